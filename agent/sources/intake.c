@@ -144,7 +144,6 @@ static bool node_changed(struct intake *in)
 		return false;
 	cluster_node_changed(in->cluster);
 	publisher_update(in->publisher);
-	feed_set_own(in->feed, publisher_own_master(in->publisher));
 	services_update(in->services);
 	in->handler.node_changed(in->handler.userdata);
 	return true;
@@ -422,7 +421,6 @@ void intake_select_anew(struct intake *in)
 void intake_reload(struct intake *in)
 {
 	publisher_update(in->publisher);
-	feed_set_own(in->feed, publisher_own_master(in->publisher));
 	in->choice.anew = true;
 	if (in->choice.table)
 		remember_owners(in, in->choice.table);

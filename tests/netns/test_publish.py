@@ -85,6 +85,9 @@ def test_changes_soon_after_a_start_are_fast(overlay):
             m.wait_all_hold(number)
             assert time.monotonic() - began < 2, number
         assert m.agents_polls() == 0
+        # The publisher asked its own master at once, instead of waiting until it may ask any.
+        log = overlay.nodes[0].log.read_text()
+        assert "this node's master leads: publishing, term 1" in log and "polling the masters" not in log, log
 
 
 @pytest.mark.overlay(nodes=6)

@@ -395,6 +395,44 @@ static void test_all_follow_and_nobody_polls(void **state)
 	paper_free(c);
 }
 
+/* Nobody waits until the publisher has been heard twice: its neighbours know that it lives, and pass that on. */
+static void test_all_follow_soon_after_they_start_at_once(void **state)
+{
+	for (uint64_t seed = 1; seed <= 20; seed++) {
+		struct paper *c = paper_new(40, 3, seed);
+
+		paper_lead(c, 0, 5);
+		paper_run(c, NSEC_PER_SEC);
+		assert_modes(c, 0);
+		assert_all_hold(c, 5);
+		paper_free(c);
+	}
+}
+
+/* A node that claims writes the term down first. The daemon has to hear of its new mode too. */
+static void test_every_change_of_mode_is_told(void **state)
+{
+	const struct publish_options o = {
+		.node = 1, .may_lead = true, .seed = 1, .believes = believes_all};
+	struct publish *p = publish_new(&o, 100 * NSEC_PER_SEC);
+	struct vip_table *t = paper_table(5);
+	struct peer_message out;
+	bool term = false, mode = false;
+
+	publish_tick(p, 110 * NSEC_PER_SEC); /* nobody else publishes */
+	while (publish_pop(p, &out))
+		;
+	assert_true(publish_lead(p, 110 * NSEC_PER_SEC, t));
+	while (publish_pop(p, &out)) {
+		term |= out.kind == OUTPUT_TERM;
+		mode |= out.kind == OUTPUT_MODE;
+	}
+	assert_true(term);
+	assert_true(mode);
+	vip_table_free(t);
+	publish_free(p);
+}
+
 static void test_a_delta_is_everywhere_within_its_way(void **state)
 {
 	struct paper *c = paper_new(20, 3, 2);
@@ -763,6 +801,8 @@ int main(void)
 		cmocka_unit_test(test_copies_do_not_disturb_each_other),
 		cmocka_unit_test(test_many_changes_are_as_many_single_ones),
 		cmocka_unit_test(test_all_follow_and_nobody_polls),
+		cmocka_unit_test(test_all_follow_soon_after_they_start_at_once),
+		cmocka_unit_test(test_every_change_of_mode_is_told),
 		cmocka_unit_test(test_a_delta_is_everywhere_within_its_way),
 		cmocka_unit_test(test_a_change_too_large_for_deltas),
 		cmocka_unit_test(test_losses_are_repaired),

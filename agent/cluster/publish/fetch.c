@@ -268,10 +268,10 @@ void fetch_take_summary(struct publish *p, uint64_t from, const struct message *
 	if (p->leading) {
 		fetch_stop(p);
 	} else if (version_cmp(&m->version, have) <= 0) {
-		if (publish_in_step(p) && have->term)
-			fetch_stop(p);
-		else
+		if (publish_needs_neighbours(p))
 			ask_next(p);
+		else
+			fetch_stop(p);
 	} else if (m->same) {
 		*have = m->version;
 		fetch_stop(p);
@@ -364,7 +364,7 @@ void fetch_tick(struct publish *p)
 {
 	if (p->now < p->fetch.due)
 		return;
-	if (p->leading || (p->mode != PUBLISH_LISTENING && publish_in_step(p)))
+	if (p->leading || !publish_needs_neighbours(p))
 		fetch_stop(p);
 	else
 		ask_next(p);

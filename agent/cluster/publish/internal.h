@@ -42,7 +42,7 @@ struct publish {
 	struct publish_options options;
 	nsec_t now, listen_until;
 	uint64_t random;
-	enum publish_mode mode, mode_told;
+	enum publish_mode mode;
 
 	struct store *store;
 	struct version have; /* of `store`; zero: none */
@@ -83,7 +83,7 @@ struct publish {
 	struct pending pending[PENDING_MAX];
 	struct fetch fetch;
 
-	bool term_due, table_due, confirmed_due, lead_due;
+	bool term_due, mode_due, table_due, confirmed_due, lead_due;
 	struct outbox outbox;
 	struct publish_status counts;
 };
@@ -104,7 +104,9 @@ void publish_vouched(struct publish *p, nsec_t silence);
 uint32_t publish_silence(const struct publish *p);
 /* `store`, which is taken over, is this version now. */
 void publish_hold(struct publish *p, struct store *store, const struct version *v);
-bool publish_in_step(struct publish *p);
+bool publish_in_step(const struct publish *p);
+/* This node lacks a version, or has just started and does not know yet whether somebody publishes. */
+bool publish_needs_neighbours(const struct publish *p);
 
 /* ---- fetch.c ---- */
 

@@ -67,6 +67,7 @@ static void set_mode(struct publish *p, enum publish_mode mode)
 	p->counts.fallbacks += mode == PUBLISH_POLLING;
 	p->given = (struct version){0};
 	p->mode = mode;
+	p->mode_due = true;
 }
 
 /* ---- sending ---- */
@@ -225,10 +226,15 @@ bool publish_note(struct publish *p, const struct version *v, const uint8_t *roo
 	return true;
 }
 
-bool publish_in_step(struct publish *p)
+bool publish_in_step(const struct publish *p)
 {
 	return version_cmp(&p->have, &p->top) == 0 &&
 	       (p->top.term == 0 || memcmp(store_root(p->store), p->top_root, STORE_DIGEST) == 0);
+}
+
+bool publish_needs_neighbours(const struct publish *p)
+{
+	return !publish_in_step(p) || (p->mode == PUBLISH_LISTENING && !beats(p));
 }
 
 void publish_hold(struct publish *p, struct store *store, const struct version *v)
@@ -362,12 +368,10 @@ static void settle(struct publish *p)
 	if (version_cmp(&p->have, &p->top) < 0 && p->top_certain &&
 		memcmp(store_root(p->store), p->top_root, STORE_DIGEST) == 0)
 		publish_hold(p, p->store, &p->top);
-	if (publish_in_step(p)) {
-		if (beats(p))
-			confirm(p);
-	} else {
+	if (publish_in_step(p) && beats(p))
+		confirm(p);
+	if (publish_needs_neighbours(p))
 		fetch_soon(p, p->now + GAP_TIME);
-	}
 	/* It may claim now, without waiting for the next poll. */
 	if (p->own_at && p->listened && (p->left || !p->claimed))
 		remind(p);
@@ -751,10 +755,7 @@ static bool pop_flag(bool *flag, enum publish_output_kind kind, struct peer_mess
 
 bool publish_pop(struct publish *p, struct peer_message *ret)
 {
-	bool mode = p->mode != p->mode_told;
-
-	p->mode_told = p->mode;
-	if (pop_flag(&p->term_due, OUTPUT_TERM, ret) || pop_flag(&mode, OUTPUT_MODE, ret) ||
+	if (pop_flag(&p->term_due, OUTPUT_TERM, ret) || pop_flag(&p->mode_due, OUTPUT_MODE, ret) ||
 		outbox_pop(&p->outbox, ret))
 		return true;
 	if (p->mode != PUBLISH_FOLLOWING)

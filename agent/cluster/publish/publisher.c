@@ -212,19 +212,19 @@ static void start(struct publisher *p)
 		return;
 	randombytes_buf(&options.seed, sizeof(options.seed));
 	p->publish = publish_new(&options, now_ns());
-	tell_mode(p);
 }
 
 void publisher_update(struct publisher *p)
 {
+	p->own = find_own(p);
 	if (!p->publish)
 		start(p);
-	p->own = find_own(p);
 	cluster_set_master(p->cluster, p->own != NULL);
 	if (!p->publish)
 		return;
 	publish_set_may_lead(p->publish, now_ns(), p->own != NULL);
 	publish_set_neighbours(p->publish, now_ns(), p->neighbours, p->n_neighbours);
+	tell_mode(p); /* whom to poll depends on the own master too */
 	drain(p);
 }
 
