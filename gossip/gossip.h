@@ -295,7 +295,7 @@ struct gossip_stats {
 	uint64_t malformed;   /* messages dropped: did not parse */
 	uint64_t refused;     /* messages dropped: a bound was met */
 	uint64_t beats_missed, tests, tests_heard, probes, words;
-	uint64_t severed_silent, severed_stalled, severed_agentless, severed_by_peer;
+	uint64_t severed_silent, severed_stalled, severed_agentless;
 	uint64_t rumours_new, pulls, syncs;
 	uint64_t reach_steps; /* members visited by reachability updates */
 	uint64_t casts;

@@ -183,7 +183,6 @@ static void gossip_metrics(FILE *f, const struct gossip_stats *g)
 	metrics_sample(f, severed, (double)g->severed_silent, "reason", "silent", NULL);
 	metrics_sample(f, severed, (double)g->severed_stalled, "reason", "stalled", NULL);
 	metrics_sample(f, severed, (double)g->severed_agentless, "reason", "agentless", NULL);
-	metrics_sample(f, severed, (double)g->severed_by_peer, "reason", "by the other side", NULL);
 }
 
 static void message_metrics(FILE *f, const struct gossip_stats *g)
