@@ -108,6 +108,7 @@ static const struct command commands[] = {
 		1, 1, run_offer,
 		{{"--port=N", "port on this node [the same as the VIP's]"},
 			{"--protocol=NAME", "tcp or udp [tcp]"},
+			{"--check=CHECK", "health check: tcp, http:/PATH or the path of a command"},
 			{"--dir=PATH", "the daemon's offers_dir [/run/vipd-services]"}}},
 	{"withdraw", "VIP:PORT", "stop offering a service that 'vipctl offer' has offered",
 		"New connections avoid this node at once; open ones may end.\n", 1, 1, run_withdraw,

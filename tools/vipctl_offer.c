@@ -17,7 +17,7 @@
 #define DEFAULT_DIR "/run/vipd-services"
 
 struct service_options {
-	const char *vip, *port, *protocol, *dir;
+	const char *vip, *port, *protocol, *check, *dir;
 };
 
 /* The value of --NAME=VALUE; NULL: it is another option. */
@@ -40,6 +40,8 @@ static int parse(struct service_options *s, int argc, char **argv)
 			s->port = v;
 		else if ((v = value_of(argv[i], "--protocol")))
 			s->protocol = v;
+		else if ((v = value_of(argv[i], "--check")))
+			s->check = v;
 		else if ((v = value_of(argv[i], "--dir")))
 			s->dir = v;
 		else {
@@ -66,14 +68,21 @@ static char *name_of(const struct service_options *s)
 /* What the file is to say, read as vipd will read it. NULL: it has told what is wrong. */
 static char *write_service(const struct service_options *s, const char *name)
 {
-	char *text = xasprintf("[%s]\nvip = %s\nprotocol = %s\n%s%s\n", name, s->vip, s->protocol,
-		s->port ? "port = " : "", str_or(s->port, ""));
+	char *text = xasprintf("[%s]\nvip = %s\nprotocol = %s\n%s%s\n%s%s\n", name, s->vip,
+		s->protocol, s->port ? "port = " : "", str_or(s->port, ""),
+		s->check ? "check = " : "", str_or(s->check, ""));
 	FILE *f = fmemopen(text, strlen(text), "r");
 	struct offered_list l = {0};
 	const struct offered_file file = {.file = f, .path = "vipctl offer", .trusted = true};
 	size_t n = offered_read(&l, &file, stderr);
 
 	fclose(f);
+	if (n == 0 && s->check && strcmp(l.list->check, s->check) != 0) {
+		fprintf(stderr, "vipctl: --check: a \";\" after a space, a line break or a space "
+				"at an end is "
+				"not possible here; put the command into a script\n");
+		n++;
+	}
 	offered_done(&l);
 	if (n == 0)
 		return text;
@@ -92,7 +101,8 @@ static int replace_file(const char *dir, const char *path, const char *text)
 	f = fopen(tmp, "we");
 	if (!f)
 		return -errno;
-	if (fputs(text, f) == EOF)
+	/* vipd runs no command from a file that others can write, whatever the umask is. */
+	if (fchmod(fileno(f), 0644) < 0 || fputs(text, f) == EOF)
 		r = -errno;
 	if (fclose(f) == EOF && r == 0)
 		r = -errno;

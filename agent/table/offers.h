@@ -29,6 +29,7 @@ struct offerer {
 	const char *task;     /* its id */
 	uint32_t framework;   /* index in offers.frameworks */
 	struct ip_addr agent; /* the node it runs on */
+	uint64_t since;       /* as owner_claim.since */
 };
 
 struct offer {

@@ -366,14 +366,17 @@ static struct ip_addr *taken_addresses(const struct decision *d, size_t *ret_n)
 }
 
 struct drawn {
-	uint64_t lot;
+	uint64_t since, lot;
 	struct names_entry entry;
 };
 
+/* Names of tasks come last: the table remembers those that have an address already. */
 static int drawn_cmp(const void *pa, const void *pb)
 {
 	const struct drawn *a = pa, *b = pb;
 
+	if (a->since != b->since)
+		return a->since - 1 < b->since - 1 ? -1 : 1; /* 0 - 1 is the greatest */
 	return a->lot != b->lot ? (a->lot < b->lot ? -1 : 1) : strcmp(a->entry.name, b->entry.name);
 }
 
@@ -389,7 +392,8 @@ static void place_names(struct decision *d, uint8_t family)
 		struct owner_claim *c = &in->claims[i];
 
 		if (c->name && !c->refused && c->address.family == family && !keeps_address(d, c))
-			news[n++] = (struct drawn){lot(in, c->name, ""), {c->name, i, {0}}};
+			news[n++] =
+				(struct drawn){c->since, lot(in, c->name, ""), {c->name, i, {0}}};
 	}
 	if (n == 0)
 		return;
@@ -488,6 +492,12 @@ static int owner_cmp(const void *pa, const void *pb)
 	return r ? r : (a->left > b->left) - (a->left < b->left); /* who has tasks comes first */
 }
 
+/* Nodes offer this name, not tasks: their names get NAMES_SUFFIX. */
+static bool is_offered(const struct vip *vip)
+{
+	return vip->name && !vip->name[names_bare_length(vip->name)];
+}
+
 struct vip_owner *owners_of(const struct vip_table *t, struct arena *arena, size_t *ret_n)
 {
 	struct vip_owner *list = arena_alloc(arena, (t->n_vips + t->n_left) * sizeof(*list));
@@ -498,7 +508,8 @@ struct vip_owner *owners_of(const struct vip_table *t, struct arena *arena, size
 		const struct vip_backend *b = first_granted(vip);
 
 		/* The ports of one address stand side by side. */
-		if (b && (n == 0 || !ip_addr_equal(&list[n - 1].address, &vip->key.address)))
+		if (b && !is_offered(vip) &&
+			(n == 0 || !ip_addr_equal(&list[n - 1].address, &vip->key.address)))
 			list[n++] = (struct vip_owner){.address = vip->key.address,
 				.name = vip->name ? names_bare(vip->name, arena) : NULL,
 				.framework = b->framework,

@@ -18,6 +18,9 @@
  * becomes `marathon` in a DNS name, but the VIPs of `marathon` are not its own: its names get a suffix.
  *
  * A function of its arguments: nodes that know the same previous owners, and have the same key, decide alike.
+ *
+ * Names that nodes offer themselves have no previous owners, because there may be no publisher who remembers them for all.
+ * Of those that collide, the one that has been offered longest comes first. So nodes decide alike whenever they have joined.
  */
 #include <stdatomic.h>
 
@@ -40,6 +43,8 @@ struct owner_claim {
 		address; /* an IP VIP's. Of a named one only the family, and afterwards what it got:
 				 * AF_UNSPEC if the range is full */
 	bool given;      /* an IP VIP's, by an `allow` rule: to all that claim the address, then */
+	/* Since when nodes offer this name themselves, in s since 1970; 0: tasks have it, or it is not known. */
+	uint64_t since;
 	enum refusal refused; /* afterwards */
 };
 
@@ -60,8 +65,8 @@ struct owners_input {
  * by address. */
 struct vip_owner *owners(const struct owners_input *in, size_t *ret_n);
 
-/* The owners of all addresses of a table, those without tasks included; sorted by address, each once. Texts are the
- * table's. */
+/* The owners of all addresses of a table, those without tasks included, but not of names that nodes offer; sorted by
+ * address, each once. Texts are the table's. */
 struct vip_owner *owners_of(const struct vip_table *t, struct arena *arena, size_t *ret_n);
 
 /* How much one framework, and all together, can have in the table. A task costs whoever starts it nothing, but each

@@ -159,6 +159,7 @@ static void note_owner(struct builder *b, struct owning *o, size_t i)
 	const struct offer *c = &b->claims[i];
 	const struct offering_framework *f = framework_of(b, c);
 	struct owner_key key = {.address = c->key.address, .name = c->name};
+	uint64_t since = offerer_of(b, c)->since;
 	size_t n = o->keys.n;
 
 	if (c->name == OFFER_NO_NAME)
@@ -166,8 +167,12 @@ static void note_owner(struct builder *b, struct owning *o, size_t i)
 	else
 		key.framework = strset_add(&o->texts, f->name, strlen(f->name));
 	o->owner[i] = strset_add(&o->keys, &key, sizeof key);
-	if (o->owner[i] < n)
+	if (o->owner[i] < n) {
+		struct owner_claim *claim = &o->claims[o->owner[i]];
+
+		claim->since = since < claim->since ? since : claim->since;
 		return;
+	}
 	if (n == o->allocated) {
 		o->allocated = 2 * o->allocated + 64;
 		o->claims = reallocarray(o->claims, o->allocated, sizeof *o->claims);
@@ -179,6 +184,7 @@ static void note_owner(struct builder *b, struct owning *o, size_t i)
 		.framework = f->name,
 		.framework_id = f->id,
 		.given = c->given,
+		.since = since,
 		.address = c->key.address};
 }
 

@@ -19,11 +19,11 @@ class Services:
         for n in overlay.nodes:
             (n.dir / "services").mkdir()
 
-    def start(self, *nodes):
+    def start(self, *nodes, **more):
         for n in nodes or self.overlay.nodes:
             n.start(source=None, services_dir=n.dir / "services", offers_dir=n.dir / "offers", dns_listen="127.0.0.61",
                     poll_interval="100ms",  # which must not get in the way
-                    drain_timeout="1s")
+                    drain_timeout="1s", **more)
 
     def write(self, node, text, name="redis"):
         new = node.dir / "new"
@@ -88,6 +88,25 @@ def test_a_file_on_one_node_is_a_backend_on_all(overlay, services):
     services.wait([one, two], timeout=40)
     services.remove(one)
     services.wait([two])
+
+
+@pytest.mark.overlay(nodes=3)
+def test_names_that_collide_have_the_same_addresses_on_all(overlay, services):
+    """Whoever joined when. The range has as many addresses as there are names, so most of these collide."""
+    one, two, late = overlay.nodes
+    names = ["a", "b", "c", "d", "e"]
+    more = {"named_range": "11.0.0.0-11.0.0.5"}
+    services.start(one, two, **more)
+    for i, name in enumerate(names):
+        services.write((one, two)[i % 2], f"[{name}]\nvip = {name}:80\nport = 8080\n", name)
+        services.wait([(one, two)[i % 2]], f"{name}.vip.internal:80", nodes=[one, two])
+    services.start(late, **more)
+    services.wait([two], f"{names[-2]}.vip.internal:80", nodes=[late])
+
+    def addresses(node):
+        return {v["vip"]: v["address"] for v in node.ask("/v1/table") or []}
+    wait_until(lambda: len(set(addresses(late).values())) == len(names) and addresses(late) == addresses(one) == addresses(two),
+               "all have the same addresses", 20)
 
 
 @pytest.mark.overlay(nodes=2)
@@ -181,5 +200,15 @@ def test_scripts_offer_and_withdraw(overlay, services):
     one.stop()
     services.start(one)
     services.wait([one])
+    # The same with a check that fails.
+    vipctl("offer", "redis:6379", "--port=8080", f"--check=/bin/cat {one.dir}/healthy")
+    wait_until(lambda: {v["verdict"] for v in two.get("/v1/table")} == {"down"}, "its check fails", 20)
+    (one.dir / "healthy").touch()
+    services.wait([one])
     vipctl("withdraw", "redis:6379")
     wait_until(lambda: not services.backends(two), "it is withdrawn", 20)
+    for check, problem in (("ping", "is neither tcp nor http:/PATH nor the path of a command"),
+                           ("/bin/true ; /bin/false", "put the command into a script")):
+        done = subprocess.run([VIPCTL, "offer", "redis:6379", f"--check={check}", f"--dir={one.dir}/offers"], text=True,
+                              capture_output=True)
+        assert done.returncode == 2 and problem in done.stderr, done

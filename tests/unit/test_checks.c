@@ -165,6 +165,8 @@ static void test_commands(void **state)
 
 	set(w, "/bin/true && test \"$(cat /proc/self/oom_score_adj)\" = 0 && test -z \"$HOME\"");
 	wait_until(w, CHECK_HEALTHY, NULL);
+	set(w, "/bin/echo to standard output >/dev/stdout && echo to standard error >/dev/stderr");
+	wait_until(w, CHECK_HEALTHY, NULL);
 	set(w, "/bin/sh -c 'exit 3'");
 	wait_until(w, CHECK_UNHEALTHY, "the command ended with status 3");
 	set(w, "/bin/echo; echo one; echo two; exit 1");

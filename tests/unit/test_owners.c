@@ -17,9 +17,9 @@
 
 #include <cmocka.h>
 
-#include "agent/sources/mesos/offer.h"
 #include "agent/base/arena.h"
 #include "agent/base/util.h"
+#include "agent/sources/mesos/offer.h"
 #include "agent/table/names.h"
 #include "agent/table/owners.h"
 #include "agent/table/ownership.h"
@@ -760,6 +760,114 @@ static void test_whatever_labels_say(void **state)
 	}
 }
 
+/* ---- names that nodes offer ---- */
+
+#define ZONE "vip.internal"
+#define N_NODES 6
+#define N_OFFERED 3 /* by each node */
+#define N_OBSERVERS 4
+
+struct offering {
+	char name[sizeof("a." ZONE)];
+	uint64_t since;
+};
+
+static void offer_names(struct offers *to, uint8_t node, const struct offering *list)
+{
+	uint32_t framework = offers_add_framework(to, &(struct offering_framework){ZONE, ZONE, ""});
+
+	for (size_t i = 0; i < N_OFFERED; i++) {
+		struct ip_addr address = {AF_INET, {10, 0, 1, node}};
+		struct offer o = {.weight = 1,
+			.port = (uint16_t)(80 + i),
+			.address = address,
+			.local_address = address,
+			.name = strset_add(&to->names, list[i].name, strlen(list[i].name)),
+			.key = {.protocol = IPPROTO_TCP, .port = 80, .address.family = AF_INET}};
+
+		o.by = offers_add_by(to, &(struct offerer){.task = "task",
+						 .framework = framework,
+						 .agent = address,
+						 .since = list[i].since});
+		offers_add(to, &o);
+	}
+}
+
+/* What a node makes of the offers that it knows, after the table that it had before. */
+static struct vip_table *observe(
+	struct vip_table *before, const struct offering nodes[][N_OFFERED], uint32_t known)
+{
+	const struct vip_table_options options = {
+		.range4 = {ip("11.0.0.0"), ip("11.0.0.12")}, .zone = ZONE};
+	struct offers *o;
+	uint64_t now;
+
+	remember(before);
+	o = offers_new(ownership_get(ownership, &now), NOW);
+	for (uint8_t i = 0; i < N_NODES; i++)
+		if (known >> i & 1)
+			offer_names(o, i, nodes[i]);
+	vip_table_free(before);
+	return vip_table_build(o, &options);
+}
+
+static void draw_names(uint64_t *random, struct offering *list)
+{
+	for (size_t i = 0; i < N_OFFERED; i++) {
+		list[i] = (struct offering){"a." ZONE, rnd(random, 5)};
+		list[i].name[0] += (char)rnd(random, 9);
+	}
+}
+
+/* Nodes come, go and are heard of in any order, and most names collide. */
+static void test_offered_names_do_not_depend_on_who_joined_when(void **state)
+{
+	const char *given = getenv("VIPD_TEST_SEED");
+	uint64_t random = given ? strtoull(given, NULL, 0) : (uint64_t)time(NULL);
+
+	print_message("# VIPD_TEST_SEED=%llu\n", (unsigned long long)random);
+	for (int run = 0; run < 200; run++) {
+		struct vip_table *tables[N_OBSERVERS] = {0};
+		struct offering nodes[N_NODES][N_OFFERED];
+
+		ownership = ownership_new();
+		for (int step = 0; step < 10; step++) {
+			draw_names(&random, nodes[step % N_NODES]);
+			if (step < N_NODES)
+				continue;
+			for (size_t i = 1; i < N_OBSERVERS; i++) /* the first one joins last */
+				tables[i] = observe(tables[i], nodes, rnd(&random, 1 << N_NODES));
+		}
+		for (size_t i = 0; i < N_OBSERVERS; i++) {
+			tables[i] = observe(tables[i], nodes, (1 << N_NODES) - 1);
+			assert_true(vip_table_equal(tables[0], tables[i]));
+		}
+		for (size_t i = 0; i < N_OBSERVERS; i++)
+			vip_table_free(tables[i]);
+		ownership = ownership_free(ownership);
+	}
+}
+
+static void test_the_oldest_offered_name_comes_first(void **state)
+{
+	struct owner_claim c[] = {to_name("new." ZONE, ZONE), to_name("old." ZONE, ZONE),
+		to_name("task.marathon", "marathon")};
+	struct world w;
+
+	c[0].since = 4;
+	c[1].since = 3;
+	for (uint8_t key = 0; key < 20; key++) { /* whatever the lot says */
+		setup(&w);
+		w.in.range4 = (struct address_range){ip("11.0.0.1"), ip("11.0.0.2")}; /* one home */
+		w.in.key[0] = key;
+		decide(&w, c, ARRAY_SIZE(c), NULL, 0);
+		assert_address(&c[1], "11.0.0.1");
+		arena_free(w.in.arena);
+		for (size_t i = 0; i < ARRAY_SIZE(c); i++)
+			c[i].address = (struct ip_addr){.family = AF_INET};
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -780,6 +888,8 @@ int main(void)
 		cmocka_unit_test(test_who_is_over_a_budget_harms_no_others),
 		cmocka_unit_test(test_a_slow_disk_is_noticed),
 		cmocka_unit_test(test_whatever_labels_say),
+		cmocka_unit_test(test_offered_names_do_not_depend_on_who_joined_when),
+		cmocka_unit_test(test_the_oldest_offered_name_comes_first),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

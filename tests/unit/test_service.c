@@ -21,7 +21,8 @@ static bool is_host(void *userdata, const struct ip_addr *address)
 /* What a file offers, as its document, and what is wrong with it. */
 static char *read_text(const char *text, char **ret_errors)
 {
-	struct offered_file file = {.path = "f", .trusted = is_trusted, .is_host = is_host};
+	struct offered_file file = {
+		.path = "f", .trusted = is_trusted, .since = 9, .is_host = is_host};
 	struct offered_list l = {0};
 	FILE *f = fmemopen((void *)text, strlen(text), "r"), *errors;
 	char *document;
@@ -52,17 +53,17 @@ static void check(const char *text, const char *services, const char *errors)
 
 static void test_files(void **state)
 {
-	check("[redis]\nvip = redis:6379\n", "service tcp 6379 redis:6379 redis\n", "");
+	check("[redis]\nvip = redis:6379\n", "service tcp 6379 redis:6379 redis 9\n", "");
 	check("; a comment\n[dns]\nprotocol=udp\nvip=10.200.0.1:53 ; here, too\nport = 5353\n",
-		"service udp 5353 10.200.0.1:53 dns\n", "");
+		"service udp 5353 10.200.0.1:53 dns 9\n", "");
 	check("[a]\nvip = a:1\n[b]\nvip = [fd00::1]:2\n",
-		"service tcp 1 a:1 a\nservice tcp 2 [fd00::1]:2 b\n", "");
+		"service tcp 1 a:1 a 9\nservice tcp 2 [fd00::1]:2 b 9\n", "");
 }
 
 static void test_a_mistake_costs_its_section(void **state)
 {
 	check("[a]\nvip = a:1\n\n[b]\nvip = b\n[c]\nvip = c:3\n",
-		"service tcp 1 a:1 a\nservice tcp 3 c:3 c\n",
+		"service tcp 1 a:1 a 9\nservice tcp 3 c:3 c 9\n",
 		"f:5: vip: \"b\": the value does not end with \":PORT\"\n");
 	check("[a b]\nvip = a:1\n", "",
 		"f:1: [a b]: a section's name has 1 to 63 letters, digits and \". _ -\"\n");
@@ -73,7 +74,7 @@ static void test_a_mistake_costs_its_section(void **state)
 
 static void test_an_address_of_a_host(void **state)
 {
-	check("[a]\nvip = 10.0.0.6:1\n[b]\nvip = 10.0.0.7:1\n", "service tcp 1 10.0.0.7:1 b\n",
+	check("[a]\nvip = 10.0.0.6:1\n[b]\nvip = 10.0.0.7:1\n", "service tcp 1 10.0.0.7:1 b 9\n",
 		"f:2: vip: \"10.0.0.6:1\": this address belongs to a host\n");
 }
 
@@ -81,7 +82,7 @@ static void test_mistakes_within_a_file(void **state)
 {
 	check("vip = x:1\n[a]\nvip = a:1\nnonsense\n[b]\nvip = b:2\n[c\nvip = c:3\n[d]\nvip = "
 	      "d:4\nport = ",
-		"service tcp 2 b:2 b\n",
+		"service tcp 2 b:2 b 9\n",
 		"f:1: neither [NAME] nor a line of the form key = value in a section\n"
 		"f:4: neither [NAME] nor a line of the form key = value in a section\n"
 		"f:7: a section begins with [NAME]\n"
@@ -92,13 +93,13 @@ static void test_checks(void **state)
 {
 	check("[a]\nvip = a:1\ncheck = tcp\n[b]\nvip = b:2\ncheck = http:/health?a=b\n"
 	      "[c]\nvip = c:3\ncheck = /bin/x a=b | grep '#1;' ; says yes\n",
-		"service tcp 1 a:1 a\nservice tcp 2 b:2 b\nservice tcp 3 c:3 c\n", "");
+		"service tcp 1 a:1 a 9\nservice tcp 2 b:2 b 9\nservice tcp 3 c:3 c 9\n", "");
 	check("[a]\nvip = a:1\ncheck = htpp:/health\n", "",
 		"f:3: check: \"htpp:/health\" is neither tcp nor http:/PATH nor the path of a "
 		"command\n");
 	is_trusted = false;
 	check("[a]\nvip = a:1\ncheck = /bin/x\n[b]\nvip = b:2\ncheck = http:/\n",
-		"service tcp 2 b:2 b\n",
+		"service tcp 2 b:2 b 9\n",
 		"f:3: check: a command may only be in a file and a directory that belong to root "
 		"and that nobody else can write\n");
 	is_trusted = true;
@@ -117,7 +118,8 @@ static void test_too_many(void **state)
 	for (const char *p = document; (p = strchr(p, '\n')); p++)
 		n_lines++;
 	assert_int_equal(n_lines, 1 + SERVICES_MAX);
-	assert_non_null(strstr(told, "f:1001: [s500]: a node can offer 500 services\n"));
+	assert_string_equal(told,
+		"f:1001: [s500] and all after it are left out: a node can offer 500 services\n");
 	free(text);
 	free(told);
 	free(document);

@@ -15,7 +15,11 @@
 
 /* Bytes of a problem's text. */
 #define PROBLEM_MAX 120
-#define COMMAND "echo 0 2>/dev/null >/proc/self/oom_score_adj; exec /bin/sh -c \"$0\""
+/* It writes to a pipe, because scripts open /dev/stderr, which fails with the files of process.c. */
+#define COMMAND                                                                          \
+	"echo 0 2>/dev/null >/proc/self/oom_score_adj; text=$(/bin/sh -c \"$0\" 2>&1); " \
+	"status=$?; "                                                                    \
+	"printf %s \"$text\"; exit $status"
 
 struct attempt {
 	sd_event_source *io, *timer;

@@ -2,6 +2,7 @@
 #include "agent/sources/services/service.h"
 
 #include <ctype.h>
+#include <inttypes.h>
 #include <stdarg.h>
 
 #include "agent/base/array.h"
@@ -47,6 +48,7 @@ struct reader {
 	size_t n_errors;
 	struct offered o;  /* the section under way */
 	bool open, broken; /* there is one; it has a mistake */
+	bool full;         /* there are SERVICES_MAX, and that was told */
 	unsigned int seen;
 };
 
@@ -75,11 +77,15 @@ static void offer(struct reader *r)
 	}
 	if (!r->o.port && vip_label_parse(r->o.vip, &label, &error) == 0)
 		r->o.port = label.port;
-	if (offered_add(r->to, &r->o))
+	if (offered_add(r->to, &r->o)) {
 		r->o.check = NULL;
-	else
-		complain(r, r->o.line, "[%s]: a node can offer %d services", r->o.name,
-			SERVICES_MAX);
+		return;
+	}
+	if (!r->full)
+		complain(r, r->o.line,
+			"[%s] and all after it are left out: a node can offer %d services",
+			r->o.name, SERVICES_MAX);
+	r->full = true;
 }
 
 static void end_section(struct reader *r)
@@ -103,7 +109,7 @@ static bool is_name(const char *s)
 static void begin_section(struct reader *r, const char *name)
 {
 	end_section(r);
-	r->o = (struct offered){.protocol = IPPROTO_TCP, .line = r->line};
+	r->o = (struct offered){.protocol = IPPROTO_TCP, .since = r->file->since, .line = r->line};
 	r->seen = 0;
 	r->broken = false;
 	r->open = true;
@@ -274,10 +280,13 @@ char *offered_to_text(const struct offered_list *l)
 		abort();
 	write_address(f, &l->address);
 	write_address(f, &l->address6);
-	for (size_t i = 0; i < l->n; i++)
-		fprintf(f, "service %s %u %s %s\n",
-			l->list[i].protocol == IPPROTO_UDP ? "udp" : "tcp", l->list[i].port,
-			l->list[i].vip, l->list[i].name);
+	for (size_t i = 0; i < l->n; i++) {
+		const struct offered *o = &l->list[i];
+
+		fprintf(f, "service %s %u %s %s %" PRIu64 "\n",
+			o->protocol == IPPROTO_UDP ? "udp" : "tcp", o->port, o->vip, o->name,
+			o->since);
+	}
 	fclose(f);
 	return text;
 }
@@ -294,7 +303,8 @@ static void take_service(struct offered_list *l, const char *line)
 			*(a.family == AF_INET ? &l->address : &l->address6) = a;
 		return;
 	}
-	if (sscanf(line, "service %3s %u %259s %63s", protocol, &port, o.vip, o.name) != 4 ||
+	if (sscanf(line, "service %3s %u %259s %63s %" SCNu64, protocol, &port, o.vip, o.name,
+		    &o.since) < 4 ||
 		port < 1 || port > 65535 || !is_name(o.name))
 		return;
 	o.port = (uint16_t)port;

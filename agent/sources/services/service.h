@@ -12,7 +12,9 @@
  * and the node tells all others in a document of text, a line each. Readers skip lines that they do not know:
  *
  *	address 10.0.0.5
- *	service tcp 6379 redis:6379 redis
+ *	service tcp 6379 redis:6379 redis 1767225600
+ *
+ * The number says when the file was written, in s since 1970.
  *
  * Pure.
  */
@@ -34,6 +36,7 @@ struct offered {
 	char vip[SERVICE_VIP_MAX + 1];   /* as a VIP label's value: "redis:6379" */
 	uint16_t port;
 	uint8_t protocol; /* IPPROTO_TCP, IPPROTO_UDP */
+	uint64_t since;   /* as in struct offered_file */
 	unsigned int line;
 	char *check; /* NULL: none. Only its own node knows it. Owned by the list. */
 };
@@ -54,7 +57,8 @@ char *offered_task(const struct offered_list *node, const char *name);
 struct offered_file {
 	FILE *file;
 	const char *path;
-	bool trusted; /* only root could write it, so it may have commands */
+	bool trusted;   /* only root could write it, so it may have commands */
+	uint64_t since; /* s since 1970 when it was written; 0: not known */
 	/* Whether a host has this address, so that no VIP can; NULL: not known. */
 	bool (*is_host)(void *userdata, const struct ip_addr *address);
 	void *userdata;

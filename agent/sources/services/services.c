@@ -57,12 +57,9 @@ static int is_service_file(const struct dirent *e)
 }
 
 /* Commands in files run as root, so nobody else may write them. */
-static bool only_root_writes(int fd)
+static bool only_root_writes(const struct stat *st)
 {
-	struct stat st;
-
-	return fstat(fd, &st) == 0 && (st.st_uid == 0 || st.st_uid == geteuid()) &&
-	       !(st.st_mode & (S_IWGRP | S_IWOTH));
+	return (st->st_uid == 0 || st->st_uid == geteuid()) && !(st->st_mode & (S_IWGRP | S_IWOTH));
 }
 
 static bool is_host(void *userdata, const struct ip_addr *address)
@@ -77,12 +74,16 @@ static void read_one(
 {
 	FILE *f = fopen(path, "re");
 	struct offered_file file = {.file = f, .path = path, .is_host = is_host, .userdata = s};
+	struct stat st;
 
-	if (!f) {
+	if (!f || fstat(fileno(f), &st) < 0) {
 		fprintf(errors, "%s: %s\n", path, strerror(errno));
+		if (f)
+			fclose(f);
 		return;
 	}
-	file.trusted = trusted && only_root_writes(fileno(f));
+	file.trusted = trusted && only_root_writes(&st);
+	file.since = (uint64_t)st.st_mtime;
 	(void)offered_read(to, &file, errors);
 	fclose(f);
 }
@@ -90,8 +91,8 @@ static void read_one(
 static void read_folder(
 	struct services *s, struct offered_list *to, const char *folder, FILE *errors)
 {
-	AUTO_CLOSE int fd = open(folder, O_PATH | O_DIRECTORY | O_CLOEXEC);
-	bool trusted = fd >= 0 && only_root_writes(fd);
+	struct stat st;
+	bool trusted = stat(folder, &st) == 0 && only_root_writes(&st);
 	struct dirent **entries;
 	int n = *folder ? scandir(folder, &entries, is_service_file, alphasort) : -ENOENT;
 
@@ -397,6 +398,7 @@ static void add_service(
 		offer.name = strset_add(&g->to->names, name, strlen(name));
 	offer.by = offers_add_by(
 		g->to, &(struct offerer){.task = task,
+			       .since = o->since,
 			       .framework = g->framework,
 			       .agent = node->address.family ? node->address : node->address6});
 	if (!offers_allow(g->to, &offer, "vip", o->vip))
