@@ -13,7 +13,7 @@ import subprocess
 import time
 
 import pytest
-from cluster import VIPCTL, wait_until
+from cluster import REPO, VIPCTL, wait_until
 
 pytestmark = pytest.mark.overlay(nodes=1, ipv6="yes", node_address6="fd00:9::1")
 
@@ -157,13 +157,16 @@ def test_systemd_resolved_is_sent_there(node, processes):
     assert_resolver(node, "127.0.0.53")
 
 
-def test_dnsmasq_is_sent_there(node, processes):
-    """As docs/dns.md has it."""
-    processes.append(start(
-        node, "dnsmasq", "dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--no-resolv", "--pid-file=",
-        "--listen-address=127.0.0.2", "--bind-interfaces", "--user=root", f"--server=/{ZONE}/dclb.thisdcos.directory/"
-        f"l4lb.thisdcos.global/dclb.thisdcos.global/{SERVER}"))
-    assert_resolver(node, "127.0.0.2")
+def test_dnsmasq_is_sent_there(node, processes, tmp_path):
+    """With what docs/dns.md has for it. It runs first, and leaves vipd's address alone."""
+    guide = (REPO / "docs" / "dns.md").read_text().split("## dnsmasq")[1].split("##")[0]
+    configuration = tmp_path / "dnsmasq.conf"
+    configuration.write_text("\n".join(re.findall(r"^    (.+)", guide, re.M)) + "\nno-resolv\nuser=root\n")
+    node.stop()
+    processes.append(start(node, "dnsmasq", "dnsmasq", "--keep-in-foreground", f"--conf-file={configuration}", "--pid-file="))
+    wait_until(lambda: ":53" in client(node, "ss", "-lnt"), "dnsmasq listens")
+    node.start()
+    assert_resolver(node, "127.0.0.1")
 
 
 def test_names_follow_the_document(overlay, node):

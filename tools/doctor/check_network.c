@@ -328,8 +328,9 @@ static char *delegation(const struct facts *f)
 			server);
 	if (strstr(conf, "nameserver 127."))
 		return xasprintf(
-			"for dnsmasq: echo server=/l4lb.thisdcos.directory/%.*s#%s > "
-			"/etc/dnsmasq.d/vipd.conf; systemctl restart dnsmasq. For CoreDNS, in its "
+			"for dnsmasq: printf 'bind-dynamic\\nserver=/l4lb.thisdcos.directory/"
+			"%.*s#%s\\n' > /etc/dnsmasq.d/vipd.conf; systemctl restart dnsmasq. For "
+			"CoreDNS, in its "
 			"Corefile: l4lb.thisdcos.directory { forward . %s }",
 			address, server, port, server);
 	return xasprintf("have the name servers of /etc/resolv.conf forward "
@@ -389,8 +390,9 @@ static size_t judge_listeners(const struct facts *f, struct findings *out)
 			continue;
 		n_failed++;
 		findings_add(out, SEVERITY_ERROR, error,
-			"find out who has the port (ss -lunp sport = :53; ss -ltnp sport = :53) "
-			"and stop it, or give vipd another address (dns_listen in vipd.conf)",
+			"find out who has the port (ss -lntup sport = :53), and let it listen on "
+			"its own addresses only (dnsmasq: bind-dynamic), or give vipd another "
+			"address (dns_listen in vipd.conf)",
 			"vipd cannot answer DNS queries on %s port %" PRId64,
 			get_text(l, "address", "?"), get_int(l, "port"));
 	}
