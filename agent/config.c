@@ -20,6 +20,7 @@ enum key_type {
 	KEY_PATH,     /* absolute */
 	KEY_DIR,      /* the same, or nothing */
 	KEY_URLS,     /* list of http(s) URLs, separated by commas or white space */
+	KEY_URL,      /* one of them */
 	KEY_DURATION, /* "500ms", "5s", "2m", "24h"; a bare number is seconds */
 	KEY_BYTES,    /* "64M", "1G" */
 	KEY_MARK,     /* "0x100000": bits of a packet mark */
@@ -179,8 +180,7 @@ static const struct key keys[] = {
 		"pools"},
 	{"ingress_role", KEY_NAME, AT(ingress_role), "auto", "auto|ROLE",
 		"run the pools of this role; auto: slave_public on public agents of DC/OS, else *"},
-	{"ingress_readers", KEY_PREFIXES, AT(ingress_readers),
-		"10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, fc00::/7, 127.0.0.0/8, ::1",
+	{"ingress_readers", KEY_PREFIXES, AT(ingress_readers), CONFIG_PRIVATE_NETWORKS(", "),
 		"NETWORK,...", "who may read the statistics of pools; default: private networks"},
 	{"external_address", KEY_NAME, AT(external_address), "-", "ADDRESS",
 		"address of this node for clients outside, for vipctl pool endpoints"},
@@ -193,6 +193,14 @@ static const struct key keys[] = {
 		"file with the token to send to Marathon", true},
 	{"marathon_basic_file", KEY_DIR, AT(marathon_basic_file), "", "PATH",
 		"file with NAME:PASSWORD to send to Marathon", true},
+	{"acme_accept_terms", KEY_BOOL, AT(acme_accept_terms), "no", "yes|no",
+		"accept the terms of the certificate authority, and get certificates from it for "
+		"the HTTPS host names of pools"},
+	{"acme_directory", KEY_URL, AT(acme_directory),
+		"https://acme-v02.api.letsencrypt.org/directory", "URL",
+		"the authority's ACME directory; default: Let's Encrypt"},
+	{"acme_contact", KEY_NAME, AT(acme_contact), "-", "ADDRESS",
+		"email address for the authority; -: none"},
 	{"http_listen", KEY_ENDPOINT, AT(http_listen), "127.0.0.1:62080", "ADDRESS:PORT",
 		"address of the read-only HTTP server (metrics, dashboard, /v1); empty: none",
 		true},
@@ -608,19 +616,21 @@ static const char *set_device(char **where, const char *value)
 	return set_string(where, value);
 }
 
-static const char *set_publish(char **where, const char *value)
+static const char *set_url(char **where, const char *value, const char *error)
 {
 	char **urls = NULL;
-	const char *error = NULL;
 
-	if (strcmp(value, "auto") == 0 || strcmp(value, "no") == 0)
-		return set_string(where, value);
-	if (parse_urls(value, &urls) || strv_len(urls) != 1)
-		error = "must be auto, no, or the URL of this node's own master";
-	else
-		set_string(where, urls[0]);
+	if (!parse_urls(value, &urls) && strv_len(urls) == 1)
+		error = set_string(where, urls[0]);
 	strv_free(urls);
 	return error;
+}
+
+static const char *set_publish(char **where, const char *value)
+{
+	if (strcmp(value, "auto") == 0 || strcmp(value, "no") == 0)
+		return set_string(where, value);
+	return set_url(where, value, "must be auto, no, or the URL of this node's own master");
 }
 
 /* Sets a key from its text. NULL, or what is wrong with it (static text). */
@@ -645,6 +655,8 @@ static const char *key_set(struct config *c, const struct key *k, const char *va
 						: "must be an absolute path, or empty";
 	case KEY_URLS:
 		return parse_urls(value, at);
+	case KEY_URL:
+		return set_url(at, value, "must be a URL such as https://ca.example.com/directory");
 	case KEY_DURATION:
 		return set_scaled(k, at, value, time_suffixes);
 	case KEY_BYTES:
@@ -742,6 +754,7 @@ static char *key_text(const struct config *c, const struct key *k)
 	switch (k->type) {
 	case KEY_PATH:
 	case KEY_DIR:
+	case KEY_URL:
 	case KEY_SOURCE:
 	case KEY_API:
 	case KEY_PUBLISH:
@@ -810,6 +823,7 @@ static void key_clear(struct config *c, const struct key *k)
 	switch (k->type) {
 	case KEY_PATH:
 	case KEY_DIR:
+	case KEY_URL:
 	case KEY_SOURCE:
 	case KEY_API:
 	case KEY_PUBLISH:

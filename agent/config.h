@@ -12,6 +12,11 @@
 #include "agent/base/util.h"
 #include "agent/table/vip_table.h"
 
+/* Those of the cluster's nodes, and not the Internet: who may read the statistics of pools by default. */
+#define CONFIG_PRIVATE_NETWORKS(between)                                                         \
+	"10.0.0.0/8" between "172.16.0.0/12" between "192.168.0.0/16" between "fc00::/7" between \
+	"127.0.0.0/8" between "::1"
+
 enum source_kind {
 	SOURCE_MESOS, /* poll the masters */
 	SOURCE_FILE,  /* watch a file of the same shapes */
@@ -74,6 +79,8 @@ struct config {
 	char *ingress_dir, *ingress_role, *external_address; /* "auto"; "-": not known */
 	char **marathon;                                     /* base URLs, as `masters` */
 	char *marathon_token_file, *marathon_basic_file;     /* "": none */
+	bool acme_accept_terms;
+	char *acme_directory, *acme_contact; /* a URL; "-": none */
 	/* where it is asked; family AF_UNSPEC: nowhere but at the socket */
 	struct endpoint http_listen;
 	struct endpoints dns_listen; /* port 0: 53 */

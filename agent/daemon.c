@@ -486,6 +486,7 @@ static int open_ingress(struct daemon *d, sd_event *loop)
 
 	d->selection = selection_new(d->facts, on_selection_changed, d);
 	d->census = census_new(d->cluster, d->facts, d->balancer);
+	d->updates = updates_new(d->facts, &d->node);
 	if (r >= 0)
 		r = statistics_new(loop, socket, &d->haproxy);
 	if (r < 0)
@@ -589,6 +590,7 @@ static void stop(struct life *l)
 	marathon_free(d->marathon);
 	selection_free(d->selection);
 	statistics_free(d->haproxy);
+	updates_free(d->updates);
 	census_free(d->census);
 	balancer_free(d->balancer);
 	dns_free(d->dns);
@@ -615,6 +617,7 @@ int daemon_run(const struct daemon_options *options)
 	kept_begin();
 	block_signals();
 	r = sd_event_default(&l.loop);
+	l.d.loop = l.loop;
 	if (r >= 0)
 		r = start(&l);
 	if (r >= 0)

@@ -16,6 +16,18 @@ static enum style style_of_status(const char *status)
 					     : STYLE_WARNING;
 }
 
+/* This node and those that are not well come first; then by address. */
+static int cmp_members(const void *pa, const void *pb)
+{
+	json_object *a = *(json_object *const *)pa, *b = *(json_object *const *)pb;
+	int calm_a = !get_bool(a, "self") && strcmp(get_text(a, "status", ""), "up") == 0;
+	int calm_b = !get_bool(b, "self") && strcmp(get_text(b, "status", ""), "up") == 0;
+
+	return calm_a != calm_b
+		       ? calm_a - calm_b
+		       : strverscmp(get_text(a, "address", ""), get_text(b, "address", ""));
+}
+
 static int show_members(json_object *nodes)
 {
 	static const char *const headings[] = {
@@ -23,6 +35,7 @@ static int show_members(json_object *nodes)
 	struct columns *c = columns_new(7, headings);
 
 	columns_may_cut(c, 6);
+	json_object_array_sort(nodes, cmp_members);
 	for (size_t i = 0; i < json_object_array_length(nodes); i++) {
 		json_object *n = json_object_array_get_idx(nodes, i);
 		const char *tested_by = get_text(n, "tested_by", NULL);

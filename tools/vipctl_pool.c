@@ -11,9 +11,13 @@
 #include <errno.h>
 #include <json-c/json.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #define STATUS_FAILED 1
 #define STATUS_USAGE 2
+/* How long a change waits for the nodes that should run it. HAProxy may have to wait for 3 s between two reloads. */
+#define PATIENCE (5 * NSEC_PER_SEC)
+#define INTERVAL_US 50000
 /* Stands for the ports that a node chooses; the first one that needs no privilege. */
 #define FIRST_FREE_PORT 1024
 
@@ -85,7 +89,7 @@ static void choose_ports(struct pool_haproxy *h)
 
 static char *config_of(const struct pool *p)
 {
-	AUTO_FREE char *stats = haproxy_config_stats(&haproxy_settings_default, &p, 1);
+	AUTO_FREE char *stats = haproxy_config_shared(&haproxy_settings_default, &p, 1);
 	AUTO_FREE char *own = haproxy_config_pool(&haproxy_settings_default, p, NULL);
 
 	return xasprintf("%s%s", stats, own);
@@ -280,8 +284,13 @@ static int run_list(const struct options *o)
 	return 0;
 }
 
-/* How many nodes run it. */
-static int64_t count_running(json_object *pool)
+static bool does_run(json_object *instance)
+{
+	return strcmp(get_text(instance, "state", ""), "runs") == 0;
+}
+
+/* How many nodes run it; with a version: this one. */
+static int64_t count_running(json_object *pool, int64_t version)
 {
 	json_object *instances = get(pool, "instances");
 	int64_t n = 0;
@@ -289,40 +298,83 @@ static int64_t count_running(json_object *pool)
 	for (size_t i = 0; i < get_length(instances); i++) {
 		json_object *instance = json_object_array_get_idx(instances, i);
 
-		n += strcmp(get_text(instance, "state", ""), "runs") == 0 &&
-		     !get(instance, "error");
+		n += does_run(instance) && !get(instance, "error") &&
+		     (!version || get_int(instance, "version") == version);
 	}
 	return n;
+}
+
+/* On how many nodes it should run; at least one. */
+static int64_t count_wanted(json_object *pool)
+{
+	int64_t wanted = get_int(get(pool, "document"), "count");
+
+	wanted = wanted == POOL_COUNT_ALL ? get_int(pool, "nodes") : wanted;
+	return wanted ? wanted : 1;
+}
+
+/* Which node has the pool's own address. False: none has it. */
+static bool show_address(json_object *pool)
+{
+	AUTO_FREE char *address = xstrdup(get_text(get(pool, "document"), "address", ""));
+	json_object *instances = get(pool, "instances");
+	bool found = false;
+
+	address[strcspn(address, "/")] = '\0';
+	if (!*address)
+		return true;
+	putchar('\n');
+	for (size_t i = 0; i < get_length(instances); i++) {
+		json_object *instance = json_object_array_get_idx(instances, i);
+
+		if (!get(instance, "holds"))
+			continue;
+		printf("%s has the address %s.\n", get_text(instance, "address", "?"), address);
+		found = true;
+	}
+	if (!found)
+		printf("No node has the address %s.\n", address);
+	for (size_t i = 0; i < get_length(instances); i++) {
+		json_object *instance = json_object_array_get_idx(instances, i);
+
+		if (get(instance, "address_error"))
+			printf("%s cannot take it: %s\n", get_text(instance, "address", "?"),
+				get_text(instance, "address_error", ""));
+	}
+	return found;
 }
 
 static int show_status(json_object *pool)
 {
 	static const char *const headings[] = {"NAME", "TASK ID", "STATE"};
-	int64_t wanted = get_int(get(pool, "document"), "count"), running = count_running(pool);
-	bool all = wanted == POOL_COUNT_ALL;
-	json_object *instances = get(pool, "instances");
+	int64_t wanted = count_wanted(pool), running = count_running(pool, 0);
+	json_object *instances = get(pool, "instances"), *lost = get(pool, "lost");
 	struct columns *c = columns_new(3, headings);
 
 	for (size_t i = 0; i < get_length(instances); i++) {
 		json_object *instance = json_object_array_get_idx(instances, i);
 		const char *error = get_text(instance, "error", "");
+		const char *certificates = get_text(instance, "certificates", "");
 
 		columns_add(c, "%s", get_text(pool, "name", "?"));
 		columns_add(c, "%s.%s", get_text(pool, "name", "?"),
 			get_text(instance, "address", "?"));
-		columns_add(
-			c, "%s%s%s", get_text(instance, "state", "?"), *error ? ": " : "", error);
+		columns_add(c, "%s%s%s%s", *error ? "problem: " : get_text(instance, "state", "?"),
+			error, *certificates ? "; no new certificate for " : "", certificates);
 	}
 	columns_print(c, stdout, 0);
-	if (all)
-		wanted = (int64_t)get_length(get(pool, "instances"));
-	wanted = wanted ? wanted : all;
 	if (running < wanted)
 		printf("\n%" PRId64 " of %" PRId64
 		       " instances run. Nodes of role %s can run them if "
 		       "vipd-ingress is installed.\n",
 			running, wanted, get_text(get(pool, "document"), "role", "?"));
-	return running < wanted;
+	for (size_t i = 0; i < get_length(lost); i++)
+		printf("\nAn update that was made on %s is lost: somebody else changed the pool "
+		       "at the same time, and version %" PRId64 " is theirs. Make it again if "
+		       "you still want it.\n",
+			json_object_get_string(json_object_array_get_idx(lost, i)),
+			get_int(pool, "version"));
+	return !show_address(pool) || running < wanted;
 }
 
 /* One row for each node that has this frontend. */
@@ -401,15 +453,117 @@ static int run_on_pool(const struct options *o, const char *name, int (*show)(js
 
 /* ---- changing them ---- */
 
-static int answer(const struct options *o, json_object *answer, const char *what)
+static void answer(const struct options *o, json_object *answer, const char *what)
 {
 	if (o->json)
 		print_json(answer);
 	else
 		printf("%s %s, version %" PRId64 "\n", what, get_text(answer, "name", "?"),
 			get_int(answer, "version"));
-	json_object_put(answer);
-	return 0;
+	fflush(stdout);
+}
+
+/* Whether a node goes on with the version before, because HAProxy refuses this one. */
+static bool is_refused(json_object *pool, int64_t version)
+{
+	json_object *instances = get(pool, "instances");
+
+	for (size_t i = 0; i < get_length(instances); i++) {
+		json_object *instance = json_object_array_get_idx(instances, i);
+
+		if (does_run(instance) && get(instance, "error") &&
+			get_int(instance, "next") == version)
+			return true;
+	}
+	return false;
+}
+
+/* Tells why nodes do not run this version. Returns the exit status: 1 if there are errors. */
+static int tell_missing(json_object *pool, int64_t version)
+{
+	const char *name = get_text(pool, "name", "?"),
+		   *role = get_text(get(pool, "document"), "role", "?");
+	json_object *instances = get(pool, "instances");
+	int64_t running = count_running(pool, version), wanted = count_wanted(pool);
+	int status = 0;
+
+	if (running >= wanted)
+		return 0;
+	if (get_int(pool, "nodes") == 0) {
+		fprintf(stderr,
+			"vipctl: no node can run pool %s: install vipd-ingress on a node with the "
+			"role %s\n",
+			name, role);
+		return 0;
+	}
+	for (size_t i = 0; i < get_length(instances); i++) {
+		json_object *instance = json_object_array_get_idx(instances, i);
+		const char *error = get_text(instance, "error", NULL);
+
+		if (!error)
+			continue;
+		fprintf(stderr, "vipctl: %s: %s\n", get_text(instance, "address", "?"), error);
+		status = STATUS_FAILED;
+	}
+	fprintf(stderr,
+		"vipctl: %" PRId64 " of %" PRId64 " nodes run version %" PRId64
+		" of pool %s until now; vipctl pool status %s shows how it goes on\n",
+		running, wanted, version, name, name);
+	return status;
+}
+
+static int tell_lost(const char *name)
+{
+	fprintf(stderr,
+		"vipctl: somebody else has changed pool %s at the same time, and your change is "
+		"lost; "
+		"look at vipctl pool show %s, and make it again if you still want it\n",
+		name, name);
+	return STATUS_FAILED;
+}
+
+/* Whether all nodes have chosen the document of somebody else, who changed the pool at the same time. `written` is vipd's answer
+ * to the change. */
+static bool is_lost(json_object *pool, json_object *written)
+{
+	json_object *lost = get(pool, "lost");
+
+	for (size_t i = 0; i < get_length(lost); i++)
+		if (json_object_equal(json_object_array_get_idx(lost, i), get(written, "address")))
+			return true;
+	return get_int(pool, "version") != get_int(written, "version");
+}
+
+/* Waits until the nodes that should run this version do, and tells what is missing. Returns the exit status. */
+static int confirm(const struct options *o, json_object *written)
+{
+	const char *name = get_text(written, "name", "?");
+	int64_t version = get_int(written, "version");
+	nsec_t deadline = now_ns() + PATIENCE;
+	bool done = false;
+	int status = 0;
+
+	while (!done) {
+		json_object *pools = NULL, *pool;
+
+		status = client_ask(o->socket, "GET", "/v1/pools", &pools);
+		if (status)
+			return status;
+		disarm_answer(pools);
+		pool = find_pool(pools, name);
+		done = is_lost(pool, written) || is_refused(pool, version) ||
+		       count_running(pool, version) >=
+			       MIN(count_wanted(pool), get_int(pool, "nodes")) ||
+		       now_ns() > deadline;
+		if (!done)
+			usleep(INTERVAL_US);
+		else if (is_lost(pool, written))
+			status = tell_lost(name);
+		else
+			status = tell_missing(pool, version);
+		json_object_put(pools);
+	}
+	return status;
 }
 
 /* `path` is for errors. */
@@ -435,13 +589,17 @@ static int write_pool(
 			p->name);
 	url = xasprintf("/v1/pool?replaces=%" PRId64, before ? get_int(before, "version") : 0);
 	json_object_put(pools);
-	pool_free(p);
 	if (update && !before)
-		return status ? status : STATUS_FAILED;
-	status = client_send(o->socket, "PUT", url, text, &written);
-	if (status)
-		return status;
-	return answer(o, written, update ? "updated" : "created");
+		status = status ? status : STATUS_FAILED;
+	if (!status)
+		status = client_send(o->socket, "PUT", url, text, &written);
+	if (!status) {
+		answer(o, written, update ? "updated" : "created");
+		status = confirm(o, written);
+	}
+	json_object_put(written);
+	pool_free(p);
+	return status;
 }
 
 static int write_file(const struct options *o, const char *path, bool update)
@@ -477,9 +635,10 @@ static int run_delete(const struct options *o, const char *name)
 
 	int status = client_ask(o->socket, "DELETE", url, &written);
 
-	if (status)
-		return status;
-	return answer(o, written, "deleted");
+	if (!status)
+		answer(o, written, "deleted");
+	json_object_put(written);
+	return status;
 }
 
 static int run_show(const struct options *o, const char *name)

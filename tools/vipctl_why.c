@@ -47,24 +47,48 @@ static bool is_url(json_object *list)
 	return strcmp(get_text(json_object_array_get_idx(list, 0), "kind", ""), "url") == 0;
 }
 
+/* They are all called the same: a VIP has an IPv4 and an IPv6 address, for example. */
+static bool have_one_name(json_object *list)
+{
+	const char *first = get_text(json_object_array_get_idx(list, 0), "object", "");
+
+	for (size_t i = 1; i < get_length(list); i++)
+		if (strcmp(get_text(json_object_array_get_idx(list, i), "object", ""), first) != 0)
+			return false;
+	return true;
+}
+
 /* Matches that are listed. */
 #define LINES_MAX 20
+
+/* Those with problems first. */
+static void show_lines(json_object *list)
+{
+	size_t n_shown = 0;
+
+	for (int well = 0; well <= 1; well++)
+		for (size_t i = 0; i < get_length(list); i++) {
+			json_object *o = json_object_array_get_idx(list, i);
+
+			if (well == (get(o, "problem") == NULL) && n_shown++ < LINES_MAX)
+				show_line(o);
+		}
+	if (n_shown > LINES_MAX)
+		printf("  and %zu more\n", n_shown - LINES_MAX);
+}
 
 static void show_all(json_object *list, const char *name)
 {
 	size_t n = get_length(list);
 
 	/* A URL has no other name by which one of several pools could be asked for. */
-	if (n == 1 || is_url(list)) {
+	if (have_one_name(list) || is_url(list)) {
 		for (size_t i = 0; i < n; i++)
 			show_object(json_object_array_get_idx(list, i));
 		return;
 	}
 	printf("%s matches several objects. Run vipctl why with one of these names:\n", name);
-	for (size_t i = 0; i < n && i < LINES_MAX; i++)
-		show_line(json_object_array_get_idx(list, i));
-	if (n > LINES_MAX)
-		puts("  ...");
+	show_lines(list);
 }
 
 static bool is_known(json_object *list)

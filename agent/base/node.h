@@ -13,6 +13,12 @@ struct node {
 	struct prefix *subnets; /* networks that links are connected to; no loopback */
 };
 
+/* The one by which people know the node: IPv4 if it has any. */
+static inline const struct ip_addr *node_main_address(const struct node *n)
+{
+	return n->address.family ? &n->address : &n->address6;
+}
+
 /* Updates all of it. `fixed` and `fixed6` are configured addresses. If they are AF_UNSPEC, the route to `toward`
  * decides, which may be AF_UNSPEC, too. 1 if something has changed; 0; or a negative errno. */
 int node_update(struct node *n, const struct ip_addr *fixed, const struct ip_addr *fixed6,

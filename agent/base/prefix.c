@@ -2,6 +2,7 @@
 #include "agent/base/prefix.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -32,6 +33,14 @@ int prefix_parse(const char *text, struct prefix *ret)
 	}
 	*ret = p;
 	return 0;
+}
+
+const char *prefix_format(const struct prefix *p, char buf[static PREFIX_STRLEN])
+{
+	char address[IP_ADDR_STRLEN];
+
+	snprintf(buf, PREFIX_STRLEN, "%s/%u", ip_addr_format(&p->address, address), p->length);
+	return buf;
 }
 
 bool prefix_covers(const struct prefix *p, const struct ip_addr *a)

@@ -9,4 +9,7 @@ struct prefix {
 
 /* "10.0.0.0/8", "fd00::/8"; an address alone is all its bits. 0 or -EINVAL. */
 int prefix_parse(const char *text, struct prefix *ret);
+/* Writes it as prefix_parse() reads it; returns buf. */
+#define PREFIX_STRLEN (IP_ADDR_STRLEN + 4)
+const char *prefix_format(const struct prefix *p, char buf[static PREFIX_STRLEN]);
 bool prefix_covers(const struct prefix *p, const struct ip_addr *a);

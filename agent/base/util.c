@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/base/util.h"
 
+#include <fcntl.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <time.h>
+
+/* More of a file is not read: /proc/net/tcp of a busy node has some ten MB. */
+#define FILE_MAX ((size_t)64 << 20)
 
 nsec_t now_ns(void)
 {
@@ -79,4 +83,23 @@ char *xasprintf(const char *format, ...)
 	r = vasprintf(&ret, format, ap);
 	va_end(ap);
 	return must(r < 0 ? NULL : ret);
+}
+
+char *file_content(const char *path)
+{
+	AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
+	size_t n = 0, allocated = 4096;
+	char *text = fd < 0 ? NULL : xcalloc(allocated, 1);
+	ssize_t got = 0;
+
+	while (text && n < FILE_MAX && (got = read(fd, text + n, allocated - n - 1)) > 0) {
+		n += (size_t)got;
+		if (n + 1 == allocated)
+			text = xrealloc(text, allocated *= 2, 1);
+	}
+	if (text && got >= 0)
+		text[n] = '\0';
+	else
+		free(STEAL(text));
+	return text;
 }

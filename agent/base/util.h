@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* Time, memory and cleanup. */
+/* Time, memory, cleanup, and the content of files. */
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -29,6 +29,9 @@ void *xrealloc(void *p, size_t n, size_t size);
 char *xstrdup(const char *s);
 char *xstrndup(const char *s, size_t n);
 __attribute__((format(printf, 1, 2))) char *xasprintf(const char *format, ...);
+
+/* The content of a file, as text. NULL: see errno. Caller frees. */
+char *file_content(const char *path);
 
 #define ARRAY_SIZE(a) (sizeof(a) / sizeof(*(a)))
 /* Less than, equal to or greater than 0, as the functions that qsort() takes. */

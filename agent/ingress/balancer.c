@@ -16,6 +16,8 @@
 #include "agent/base/arena.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
+#include "agent/ingress/acme.h"
+#include "agent/ingress/address.h"
 #include "agent/ingress/haproxy.h"
 #include "agent/ingress/placement.h"
 #include "agent/ingress/tasks.h"
@@ -34,24 +36,31 @@
 #define RELOADS_EARLY 2
 /* HAProxy may have been started, or the port that was taken may be free. */
 #define RETRY (5 * NSEC_PER_SEC)
-/* Between two comparisons with HAProxy, which take it less than a millisecond for 100 tasks. */
+/* Between two comparisons with all that HAProxy has, which take it less than a millisecond for 100 tasks. */
 #define WATCH (3 * NSEC_PER_SEC)
 /* systemd starts HAProxy again within a second. After this time other nodes take over. */
 #define ABSENT_MAX (10 * NSEC_PER_SEC)
+/* Tasks that a node names in its report. */
+#define FAILING_MAX 20
+/* A vipd that restarts is back by then. */
+#define VIPD_GONE (2 * NSEC_PER_SEC)
 /* A node that could not start a pool leaves it to others for so long. */
 #define FAILED_LIFE (60 * NSEC_PER_SEC)
 
 struct instance {
 	char *name;
-	uint64_t version;
-	char *text;  /* the document in force; NULL: none yet */
-	char *next;  /* the one to be tried; NULL: none */
+	char *text;                     /* the document in force; NULL: none yet */
+	char *next;                     /* the one to be tried; NULL: none */
+	uint64_t version, next_version; /* of both; 0: not known */
 	char *error; /* why `next` is not in force, or HAProxy does not run; NULL: all is well */
-	json_object *ports; /* by frontend; NULL: not known yet */
-	nsec_t leave_at;    /* it ends then; 0: it stays */
-	nsec_t failed_at;   /* when it could not start last; 0: it did */
-	bool wanted;        /* by the update at hand */
-	bool proven;        /* HAProxy has accepted `next` on another node */
+	json_object *ports;     /* by frontend; NULL: not known yet */
+	json_object *failing;   /* tasks that HAProxy cannot reach; NULL: none */
+	struct ip_addr address; /* the pool's own; AF_UNSPEC: none */
+	nsec_t leave_at;        /* it ends then; 0: it stays */
+	nsec_t failed_at;       /* when it could not start last; 0: it did */
+	bool wanted;            /* by the update at hand */
+	bool proven;            /* HAProxy has accepted `next` on another node */
+	char *hosts;            /* that need a certificate, one a line; NULL: not known yet */
 };
 
 /* What the thread works on: copies. */
@@ -59,10 +68,15 @@ struct job {
 	struct balancer *balancer;
 	struct haproxy_settings settings;
 	bool may_reload;
-	bool failing; /* the last one failed */
+	bool failing;  /* the last one failed */
+	bool thorough; /* it compares all that HAProxy has */
+	struct haproxy_memory *memory;
 	size_t n;
 	struct instance *instances;
 	struct slots *tasks;
+	struct acme_news news;
+	bool answers;    /* HAProxy does, as news.challenges say */
+	int not_written; /* the news: a negative errno */
 	struct haproxy_report report;
 };
 
@@ -73,6 +87,9 @@ struct balancer {
 	struct facts *facts;
 	struct checker *checker;
 	struct haproxy_settings settings;
+	struct acme *acme;             /* NULL: no authority gives certificates */
+	struct haproxy_memory *memory; /* the job's, while one runs */
+	struct addresses *addresses;
 	const struct vip_table *table; /* in force; NULL: none yet */
 	size_t n;
 	struct instance *instances;
@@ -80,6 +97,7 @@ struct balancer {
 	nsec_t started;
 	nsec_t settled;   /* it has heard which pools others run */
 	nsec_t reload_at; /* the next one that is not early */
+	nsec_t watch_at;  /* the next thorough comparison */
 	struct job *job;  /* NULL: none runs */
 	pthread_t thread;
 	bool again; /* something changed while it runs */
@@ -99,7 +117,9 @@ static void instance_clear(struct instance *i)
 	free(i->text);
 	free(i->next);
 	free(i->error);
+	free(i->hosts);
 	json_object_put(i->ports);
+	json_object_put(i->failing);
 }
 
 static struct instance *find(const struct balancer *b, const char *name)
@@ -205,8 +225,10 @@ static char *check_next(const struct job *j, const struct pool *p, struct pool *
 /* HAProxy could not start with this pool any more. It is as one that never ran here, so that another node runs it. */
 static void give_up(struct instance *i, char *error)
 {
-	if (!i->next)
+	if (!i->next) {
 		i->next = STEAL(i->text);
+		i->next_version = i->version;
+	}
 	replace(&i->text, NULL);
 	replace(&i->error, error);
 	i->leave_at = 0;
@@ -245,6 +267,24 @@ static json_object *ports_of(const struct pool *p)
 	return o;
 }
 
+/* The hosts that clients reach by HTTPS, as far as the document names them. Caller frees. */
+static char *hosts_of(const struct pool *p)
+{
+	char *text;
+	size_t n;
+	FILE *out = open_memstream(&text, &n);
+
+	for (size_t i = 0; i < p->haproxy->n_frontends; i++) {
+		const struct pool_frontend *f = &p->haproxy->frontends[i];
+
+		for (size_t k = 0; pool_has_own_certificate(f) && k < f->link->n_routes; k++)
+			if (f->link->routes[k].host_eq)
+				fprintf(out, "%s\n", f->link->routes[k].host_eq);
+	}
+	fclose(out);
+	return text;
+}
+
 static bool is_proven(const struct job *j)
 {
 	for (size_t i = 0; i < j->n; i++)
@@ -259,6 +299,8 @@ static void apply(struct job *j, bool careful)
 	AUTO_FREE bool *leaving = xcalloc(j->n, sizeof(bool));
 	struct haproxy_wish wish = {.tasks = j->tasks,
 		.leaving = leaving,
+		.memory = j->memory,
+		.thorough = j->thorough || careful,
 		.proven = !careful && !j->failing && is_proven(j)};
 
 	for (size_t i = 0; i < j->n; i++) {
@@ -268,14 +310,51 @@ static void apply(struct job *j, bool careful)
 			continue;
 		json_object_put(j->instances[i].ports);
 		j->instances[i].ports = ports_of(p);
+		replace(&j->instances[i].hosts, hosts_of(p));
 		leaving[wish.n_pools] = j->instances[i].leave_at != 0;
 		pools[wish.n_pools++] = p;
 	}
 	wish.pools = (const struct pool *const *)pools;
-	free(j->report.error);
+	haproxy_report_done(&j->report);
 	j->report = haproxy_apply(&j->settings, &wish, j->may_reload);
 	for (size_t i = 0; i < wish.n_pools; i++)
 		pool_free(pools[i]);
+}
+
+/* Tasks of the pool that fail HAProxy's own checks: "10.0.0.5:31000". NULL: none. */
+static json_object *failing_of(const struct slots *had, const char *pool)
+{
+	json_object *list = NULL;
+	char endpoint[ENDPOINT_STRLEN];
+	size_t n = strlen(pool);
+
+	for (size_t i = 0; had && i < had->n; i++) {
+		const struct slot_group *g = &had->groups[i];
+
+		if (strncmp(g->name, pool, n) != 0 || g->name[n] != '.')
+			continue;
+		for (size_t k = 0; k < g->n; k++) {
+			if (!g->slots[k].fails)
+				continue;
+			list = list ? list : json_object_new_array();
+			if (json_object_array_length(list) == FAILING_MAX)
+				return list;
+			endpoint_format(&g->slots[k].address, g->slots[k].port, endpoint);
+			json_object_array_add(list, json_object_new_string(endpoint));
+		}
+	}
+	return list;
+}
+
+/* What HAProxy needs for the authority before it reads its configuration. */
+static void prepare_certificates(struct job *j)
+{
+	if (!j->settings.certificates)
+		return;
+	j->settings.can_have_80 = haproxy_can_have(&j->settings, "0.0.0.0", 80);
+	j->settings.can_have_80_of_6 = haproxy_can_have(&j->settings, "::", 80);
+	j->not_written =
+		certificates_write(&j->settings, j->news.list, j->news.n, j->news.challenges);
 }
 
 /* HAProxy checks all pools at once. Only if it refuses them, it checks each new document, and the ports of all pools, so
@@ -285,13 +364,21 @@ static void *work(void *userdata)
 	struct job *j = userdata;
 	const uint64_t one = 1;
 
+	prepare_certificates(j);
 	apply(j, false);
 	if (j->report.outcome == HAPROXY_FAILED)
 		apply(j, true);
-	for (size_t i = 0; i < j->n; i++)
-		if (j->instances[i].next && !j->instances[i].error &&
-			(j->report.outcome == HAPROXY_DONE || j->report.outcome == HAPROXY_WAITS))
-			replace(&j->instances[i].text, STEAL(j->instances[i].next));
+	if (j->settings.certificates && j->report.runs)
+		j->answers = certificates_follow(&j->settings, j->news.challenges);
+	for (size_t i = 0; i < j->n; i++) {
+		struct instance *instance = &j->instances[i];
+
+		instance->failing = failing_of(j->report.had, instance->name);
+		if (instance->next && !instance->error && j->report.outcome == HAPROXY_DONE) {
+			replace(&instance->text, STEAL(instance->next));
+			instance->version = instance->next_version;
+		}
+	}
 	(void)!write(j->balancer->done, &one, sizeof(one));
 	return NULL;
 }
@@ -301,12 +388,30 @@ static void *work(void *userdata)
 static json_object *instance_report(const struct balancer *b, const struct instance *i)
 {
 	json_object *o = json_object_new_object();
-	const char *state = i->leave_at ? "leaves" : runs(b, i) ? "runs" : "failed";
+	const char *state = i->leave_at  ? "leaves"
+			    : runs(b, i) ? "runs"
+			    : i->error   ? "failed"
+					 : "starts";
+	AUTO_FREE char *certificates = b->acme ? acme_error(b->acme, i->name) : NULL;
+	const char *problem = addresses_problem(b->addresses, &i->address);
+	char address[IP_ADDR_STRLEN];
 
 	json_object_object_add(o, "state", json_object_new_string(state));
-	json_object_object_add(o, "version", json_object_new_int64((int64_t)i->version));
+	json_object_object_add(
+		o, "version", json_object_new_int64(i->text ? (int64_t)i->version : 0));
+	if (i->next)
+		json_object_object_add(o, "next", json_object_new_int64((int64_t)i->next_version));
 	json_object_object_add(o, "error", i->error ? json_object_new_string(i->error) : NULL);
 	json_object_object_add(o, "ports", i->text ? json_object_get(i->ports) : NULL);
+	if (i->failing)
+		json_object_object_add(o, "failing", json_object_get(i->failing));
+	if (certificates)
+		json_object_object_add(o, "certificates", json_object_new_string(certificates));
+	if (addresses_has(b->addresses, &i->address))
+		json_object_object_add(
+			o, "holds", json_object_new_string(ip_addr_format(&i->address, address)));
+	if (problem)
+		json_object_object_add(o, "address_error", json_object_new_string(problem));
 	return o;
 }
 
@@ -317,6 +422,18 @@ static const char *role_of(const struct config *c)
 	return access("/etc/mesosphere/roles/slave_public", F_OK) == 0 ? "slave_public" : "*";
 }
 
+/* A pool's own address can be only on a node of its network. */
+static json_object *networks_of(const struct node *n)
+{
+	json_object *list = json_object_new_array();
+	char text[PREFIX_STRLEN];
+
+	for (size_t i = 0; i < n->n_subnets; i++)
+		json_object_array_add(
+			list, json_object_new_string(prefix_format(&n->subnets[i], text)));
+	return list;
+}
+
 static void tell(struct balancer *b)
 {
 	json_object *o = json_object_new_object(), *pools = json_object_new_object();
@@ -324,9 +441,10 @@ static void tell(struct balancer *b)
 	const char *text;
 
 	json_object_object_add(o, "role", json_object_new_string(role_of(b->config)));
-	ip_addr_format(b->node->address.family ? &b->node->address : &b->node->address6, address);
+	ip_addr_format(node_main_address(b->node), address);
 	json_object_object_add(o, "address", json_object_new_string(address));
 	json_object_object_add(o, "external", json_object_new_string(b->config->external_address));
+	json_object_object_add(o, "networks", networks_of(b->node));
 	for (size_t i = 0; i < b->n; i++)
 		json_object_object_add(
 			pools, b->instances[i].name, instance_report(b, &b->instances[i]));
@@ -337,6 +455,14 @@ static void tell(struct balancer *b)
 	(void)facts_set(b->facts, POOLS_REPORT, (const uint8_t *)text, strlen(text));
 }
 
+static void on_address(void *userdata)
+{
+	struct balancer *b = userdata;
+
+	if (b->report)
+		tell(b);
+}
+
 json_object *balancer_report(const struct balancer *b)
 {
 	return b->report;
@@ -344,11 +470,25 @@ json_object *balancer_report(const struct balancer *b)
 
 /* ---- placement ---- */
 
+static void arm(struct balancer *b, nsec_t when)
+{
+	uint64_t usec = when / NSEC_PER_USEC, armed = 0;
+	int on = SD_EVENT_OFF;
+
+	sd_event_source_get_enabled(b->timer, &on);
+	sd_event_source_get_time(b->timer, &armed);
+	if (on != SD_EVENT_OFF && armed <= usec)
+		return;
+	sd_event_source_set_time(b->timer, usec);
+	sd_event_source_set_enabled(b->timer, SD_EVENT_ONESHOT);
+}
+
 struct search {
 	struct balancer *balancer;
 	const struct pool *pool;
 	uint64_t version;
-	bool proven; /* some node runs this version, or has until it died */
+	bool proven;    /* some node runs this version, or has until it died */
+	bool contested; /* another node says that it has that address */
 	size_t n, allocated;
 	struct candidate *list;
 };
@@ -372,6 +512,24 @@ static uint64_t get_version(json_object *instance)
 	return (uint64_t)json_object_get_int64(json_object_object_get(instance, "version"));
 }
 
+/* A node whose vipd does not come back loses the address soon. The next one runs the pool by then, and waits until nobody
+ * answers for the address. */
+static void judge_address(
+	struct search *s, struct candidate *c, const struct overlay_node *node, json_object *report)
+{
+	nsec_t gone = node->status == GOSSIP_STATUS_UP ? UINT64_MAX : node->told + VIPD_GONE;
+	json_object *own =
+		json_object_object_get(json_object_object_get(report, "pools"), s->pool->name);
+	struct ip_addr held = {0};
+
+	(void)ip_addr_parse(get_text(own, "holds"), &held);
+	c->remote = gone <= now_ns() || !pools_is_near(report, &s->pool->address);
+	c->holds = !c->remote && !c->failed && ip_addr_equal(&held, &s->pool->address);
+	s->contested |= c->holds;
+	if (!c->remote && gone != UINT64_MAX)
+		arm(s->balancer, gone);
+}
+
 /* A node whose vipd is gone goes on with what it runs, but takes nothing new. */
 static void take_candidate(void *userdata, uint64_t id, json_object *report)
 {
@@ -380,13 +538,17 @@ static void take_candidate(void *userdata, uint64_t id, json_object *report)
 	json_object *own =
 		json_object_object_get(json_object_object_get(report, "pools"), s->pool->name);
 	const char *state = own ? get_text(own, "state") : "";
-	struct candidate c = {id, strcmp(state, "runs") == 0, strcmp(state, "failed") == 0};
+	struct candidate c = {.node = id,
+		.runs = strcmp(state, "runs") == 0,
+		.failed = strcmp(state, "failed") == 0};
 
 	s->proven |=
 		c.runs && !json_object_object_get(own, "error") && get_version(own) == s->version;
 	if (id == cluster_id(s->balancer->cluster) || !node || node->status == GOSSIP_STATUS_DOWN ||
 		strcmp(get_text(report, "role"), s->pool->role) != 0)
 		return;
+	if (s->pool->address.family)
+		judge_address(s, &c, node, report);
 	if (node->status == GOSSIP_STATUS_UP || c.runs)
 		add_candidate(s, &c);
 }
@@ -400,61 +562,68 @@ static bool can_judge(const struct balancer *b)
 	       liveness_get_self(cluster_liveness(b->cluster)) == GOSSIP_SELF_WELL;
 }
 
-static bool is_placed_here(
-	struct balancer *b, const struct pool *p, uint64_t version, bool *ret_proven)
+/* What this node has to do with a pool. */
+struct place {
+	bool here;      /* it runs the pool */
+	bool address;   /* it has the pool's own address */
+	bool contested; /* another node says that it has that, too */
+	bool proven;    /* HAProxy has accepted the pool on another node */
+};
+
+static struct place find_place(struct balancer *b, const struct pool *p, uint64_t version)
 {
 	const struct instance *i = find(b, p->name);
-	struct candidate self = {
-		cluster_id(b->cluster), i && runs(b, i), i && !runs(b, i) && i->error};
+	bool holds = addresses_has(b->addresses, &p->address);
+	bool failed = i && !runs(b, i) && i->error;
+	struct candidate self = {.node = cluster_id(b->cluster),
+		.remote = p->address.family && !node_is_connected(b->node, &p->address),
+		.holds = holds && !failed, /* it can have the address before HAProxy is ready */
+		.runs = i && runs(b, i),
+		.failed = failed};
 	struct search s = {.balancer = b, .pool = p, .version = version};
-	bool here;
+	struct place place = {0};
 
 	if (strcmp(p->role, role_of(b->config)) != 0)
-		return false;
+		return place;
 	if (!can_judge(b))
-		return i && i->text && !i->leave_at;
+		return (struct place){.here = i && i->text && !i->leave_at, .address = holds};
 	add_candidate(&s, &self);
 	pools_each_report(b->facts, take_candidate, &s);
-	here = placement_has(p->name, s.list, s.n, (size_t)p->count, self.node);
-	*ret_proven = s.proven;
+	place.here = placement_has(p->name, s.list, s.n, (size_t)p->count, self.node);
+	place.address = place.here && p->address.family && s.list[0].node == self.node;
+	place.contested = s.contested;
+	place.proven = s.proven;
 	free(s.list);
-	return here;
+	return place;
 }
 
 /* ---- updates ---- */
-
-static void arm(struct balancer *b, nsec_t when)
-{
-	uint64_t usec = when / NSEC_PER_USEC, armed = 0;
-	int on = SD_EVENT_OFF;
-
-	sd_event_source_get_enabled(b->timer, &on);
-	sd_event_source_get_time(b->timer, &armed);
-	if (on != SD_EVENT_OFF && armed <= usec)
-		return;
-	sd_event_source_set_time(b->timer, usec);
-	sd_event_source_set_enabled(b->timer, SD_EVENT_ONESHOT);
-}
 
 static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 {
 	struct balancer *b = userdata;
 	struct instance *i = find(b, p->name);
 	const char *text = pool_to_json(p);
-	bool proven = false;
+	struct place place = find_place(b, p, version);
 
-	if (!is_placed_here(b, p, version, &proven))
+	if (place.address)
+		addresses_want(b->addresses, &p->address, place.contested);
+	/* The job has copies of the instances, and brings them back. */
+	if (!place.here || b->job)
 		return;
 	if (!i)
 		i = add(b, p->name);
 	i->wanted = true;
-	i->proven = proven;
+	i->proven = place.proven;
+	i->address = p->address;
 	i->leave_at = 0;
-	i->version = version;
-	if (!i->text || strcmp(i->text, text) != 0)
+	if (!i->text || strcmp(i->text, text) != 0) {
 		replace(&i->next, xstrdup(text));
-	else
+		i->next_version = version;
+	} else {
 		replace(&i->next, NULL);
+		i->version = version;
+	}
 }
 
 /* What is not wanted here any more serves until load balancers in front know. What failed is remembered, so that it is
@@ -548,7 +717,11 @@ static void start_job(struct balancer *b)
 	j->settings = b->settings;
 	j->may_reload = now_ns() + RELOADS_EARLY * RELOAD_GAP >= b->reload_at;
 	j->failing = b->outcome == HAPROXY_FAILED;
+	j->thorough = now_ns() >= b->watch_at;
+	j->memory = b->memory;
 	j->tasks = find_tasks(b);
+	if (b->acme)
+		j->news = acme_take(b->acme);
 	j->n = b->n;
 	j->instances = xcalloc(b->n, sizeof(*j->instances));
 	for (size_t i = 0; i < b->n; i++)
@@ -557,8 +730,10 @@ static void start_job(struct balancer *b)
 			.next = copy_of(b->instances[i].next),
 			.proven = b->instances[i].proven,
 			.version = b->instances[i].version,
+			.next_version = b->instances[i].next_version,
 			.error = b->instances[i].next ? NULL : copy_of(b->instances[i].error),
 			.failed_at = b->instances[i].failed_at,
+			.address = b->instances[i].address,
 			.leave_at = b->instances[i].leave_at};
 	b->job = j;
 	if (pthread_create(&b->thread, NULL, work, j) != 0)
@@ -584,13 +759,15 @@ static int on_timer(sd_event_source *s, uint64_t usec, void *userdata)
 
 	if (access(b->settings.folder, W_OK) != 0 || !knows_tasks(b))
 		return 0;
+	for (size_t i = 0; i < b->n && !b->job; i++)
+		b->instances[i].wanted = false;
+	addresses_begin(b->addresses);
+	pools_each(b->facts, take_pool, b);
+	addresses_end(b->addresses);
 	if (b->job) {
 		b->again = true;
 		return 0;
 	}
-	for (size_t i = 0; i < b->n; i++)
-		b->instances[i].wanted = false;
-	pools_each(b->facts, take_pool, b);
 	remove_unwanted(b, now_ns());
 	if (now_ns() <= b->settled)
 		arm(b, b->settled + GATHER);
@@ -643,15 +820,61 @@ static void take_results(struct balancer *b, struct job *j)
 		struct instance *result = &j->instances[i];
 
 		if (!result->error && j->report.outcome == HAPROXY_ABSENT)
-			result->error = xstrdup("HAProxy does not run on this node");
+			result->error = xstrdup("HAProxy does not run");
 		else if (!result->error && j->report.outcome == HAPROXY_FAILED)
 			result->error = xstrdup(j->report.error);
-		result->failed_at = result->text ? 0 : result->next ? now_ns() : result->failed_at;
+		if (result->text || (result->next && result->error))
+			result->failed_at = result->text ? 0 : now_ns();
 		log_result(&b->instances[i], result);
 		instance_clear(&b->instances[i]);
 		b->instances[i] = *result;
 	}
 	log_outcome(b, &j->report);
+}
+
+/* ---- certificates ---- */
+
+static bool is_up(const struct balancer *b, uint64_t node)
+{
+	const struct overlay_node *n = liveness_get(cluster_liveness(b->cluster), node);
+
+	return node == cluster_id(b->cluster) || (n && n->status == GOSSIP_STATUS_UP);
+}
+
+/* The nodes that run this pool as this one does. */
+static struct acme_pool find_nodes(struct balancer *b, const struct instance *i)
+{
+	const struct pool pool = {.name = i->name, .role = role_of(b->config)};
+	struct candidate self = {.node = cluster_id(b->cluster), .runs = true};
+	struct search s = {.balancer = b, .pool = &pool};
+	struct acme_pool p = {.name = xstrdup(i->name), .hosts = xstrdup(i->hosts)};
+
+	add_candidate(&s, &self);
+	pools_each_report(b->facts, take_candidate, &s);
+	(void)placement_has(i->name, s.list, s.n, s.n, self.node);
+	p.nodes = xcalloc(s.n, sizeof(*p.nodes));
+	for (size_t k = 0; k < s.n; k++)
+		if (s.list[k].runs && is_up(b, s.list[k].node))
+			p.nodes[p.n_nodes++] = s.list[k].node;
+	free(s.list);
+	return p;
+}
+
+static void want_certificates(struct balancer *b)
+{
+	struct acme_pool *pools = xcalloc(b->n, sizeof(*pools));
+	size_t n = 0;
+
+	for (size_t i = 0; i < b->n; i++)
+		if (runs(b, &b->instances[i]) && b->instances[i].hosts)
+			pools[n++] = find_nodes(b, &b->instances[i]);
+	acme_set_pools(b->acme, pools, n);
+}
+
+/* There is something for acme_take(). */
+static void on_acme(void *userdata)
+{
+	arm(userdata, now_ns());
 }
 
 static int on_done(sd_event_source *s, int fd, uint32_t events, void *userdata)
@@ -675,8 +898,17 @@ static int on_done(sd_event_source *s, int fd, uint32_t events, void *userdata)
 	else if (retry)
 		arm(b, now_ns() + RETRY);
 	b->again = false;
-	timer_at(b->watch, now_ns() + WATCH);
-	free(j->report.error);
+	if (j->report.thorough)
+		b->watch_at = now_ns() + WATCH;
+	timer_at(b->watch, b->watch_at);
+	if (b->acme && can_judge(b))
+		want_certificates(b);
+	if (j->not_written < 0)
+		acme_lose(b->acme, &j->news, strerror(-j->not_written));
+	else if (j->answers)
+		acme_answers(b->acme, j->news.challenges);
+	acme_news_done(&j->news);
+	haproxy_report_done(&j->report);
 	slots_free(j->tasks);
 	free(j->instances);
 	free(j);
@@ -700,7 +932,7 @@ static void on_status(
 	struct balancer *b = userdata;
 	nsec_t now = now_ns();
 
-	if (now < b->settled && now < b->started + SETTLE_MAX)
+	if (node->status == GOSSIP_STATUS_UP && now < b->settled && now < b->started + SETTLE_MAX)
 		b->settled = now + SETTLE;
 	arm(b, now + GATHER);
 }
@@ -739,8 +971,14 @@ static void load_instances(struct balancer *b)
 		struct pool *p =
 			f ? pool_parse(text, fread(text, 1, POOL_FULL_BYTES_MAX, f), &error) : NULL;
 
-		if (p)
-			add(b, p->name)->text = xstrdup(pool_to_json(p));
+		if (p) {
+			struct instance *i = add(b, p->name);
+
+			i->text = xstrdup(pool_to_json(p));
+			i->address = p->address;
+			if (p->address.family)
+				addresses_adopt(b->addresses, &p->address);
+		}
 		b->has_tasks |= p && pool_selects_tasks(p);
 		pool_free(p);
 		if (f)
@@ -779,6 +1017,19 @@ static void set_paths(struct balancer *b)
 	b->settings.readers = readers_of(b->config);
 }
 
+/* A node without HAProxy needs none. */
+static void open_acme(struct balancer *b, sd_event *loop)
+{
+	AUTO_FREE char *folder = xasprintf("%s/certificates", b->settings.folder);
+
+	if (access(b->settings.folder, W_OK) == 0)
+		b->acme = acme_new(loop, b->config, b->cluster, b->facts, folder, on_acme, b);
+	if (b->acme) {
+		b->settings.certificates = STEAL(folder);
+		b->settings.challenges = xasprintf("%s/challenges.map", b->settings.folder);
+	}
+}
+
 int balancer_new(sd_event *loop, const struct config *config, const struct node *node,
 	struct cluster *cluster, struct facts *facts, struct checker *checker,
 	struct balancer **ret)
@@ -796,7 +1047,9 @@ int balancer_new(sd_event *loop, const struct config *config, const struct node 
 		.started = now_ns(),
 		.settled = now_ns() + SETTLE};
 	*ret = b;
+	b->memory = haproxy_memory_new();
 	set_paths(b);
+	b->addresses = addresses_new(loop, on_address, b);
 	load_instances(b);
 	b->done = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	r = sd_event_add_io(loop, &b->done_source, b->done, EPOLLIN, on_done, b);
@@ -806,6 +1059,7 @@ int balancer_new(sd_event *loop, const struct config *config, const struct node 
 	if (r < 0)
 		return r;
 	b->watch = loop_timer(loop, on_watch, b);
+	open_acme(b, loop);
 	cluster_listen(cluster, &listener);
 	facts_listen(facts, on_fact, b);
 	return 0;
@@ -820,14 +1074,17 @@ struct balancer *balancer_free(struct balancer *b)
 		for (size_t i = 0; i < b->job->n; i++)
 			instance_clear(&b->job->instances[i]);
 		slots_free(b->job->tasks);
+		acme_news_done(&b->job->news);
 		free(b->job->instances);
-		free(b->job->report.error);
+		haproxy_report_done(&b->job->report);
 		free(b->job);
 	}
 	for (size_t i = 0; i < b->n; i++)
 		instance_clear(&b->instances[i]);
 	free(b->instances);
+	addresses_free(b->addresses);
 	json_object_put(b->report);
+	haproxy_memory_free(b->memory);
 	sd_event_source_disable_unref(b->done_source);
 	sd_event_source_disable_unref(b->timer);
 	sd_event_source_disable_unref(b->watch);
@@ -836,6 +1093,9 @@ struct balancer *balancer_free(struct balancer *b)
 	free((char *)b->settings.master);
 	free((char *)b->settings.certificate);
 	free((char *)b->settings.readers);
+	free((char *)b->settings.certificates);
+	free((char *)b->settings.challenges);
+	acme_free(b->acme);
 	free(b);
 	return NULL;
 }

@@ -4,7 +4,9 @@
  * names, which is why the first is called global.cfg and the others pool-NAME.cfg and stats.cfg. Another structure is written to
  * FOLDER/new, checked, and then exchanged with FOLDER/config at once.
  *
- * Which structure HAProxy runs is asked, not remembered: a digest of it is in a variable of its environment.
+ * Which structure HAProxy runs is asked, not remembered: a digest of it is in a variable of its environment. To compare all
+ * servers takes tens of milliseconds when there are thousands. So between two such comparisons only the backends are looked at
+ * whose tasks have changed.
  */
 #include "agent/ingress/haproxy.h"
 
@@ -18,13 +20,18 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 
+#include "agent/base/arena.h"
+#include "agent/base/strset.h"
 #include "agent/base/util.h"
 #include "agent/ingress/map.h"
 #include "agent/ingress/runtime.h"
 #include "agent/ingress/spares.h"
+#include "agent/readiness/port_owner.h"
 
 /* Changes that come while others are made need a second round, and a lost command a third. */
 #define ROUNDS_MAX 3
+/* To ask HAProxy about so many backends, one by one, takes as long as to ask about thousands at once. */
+#define CHANGED_MAX 16
 /* A new HAProxy answers after some 50 ms, with thousands of certificates after seconds. */
 #define RELOAD_PATIENCE (8 * NSEC_PER_SEC)
 #define RELOAD_POLL_US 5000
@@ -51,7 +58,7 @@ static char *structure_of(const struct haproxy_settings *settings, const struct 
 {
 	struct slots *empty = emptied(slots);
 	AUTO_FREE char *global = haproxy_config_global(settings, NULL);
-	AUTO_FREE char *stats = haproxy_config_stats(settings, wish->pools, wish->n_pools);
+	AUTO_FREE char *stats = haproxy_config_shared(settings, wish->pools, wish->n_pools);
 	uint8_t digest[crypto_generichash_BYTES_MIN];
 	char *text = xcalloc(2 * sizeof(digest) + 1, 1);
 	crypto_generichash_state state;
@@ -89,23 +96,6 @@ static bool has_content(const char *path, const char *text)
 	if (in)
 		fclose(in);
 	return same;
-}
-
-/* NULL: there is none. */
-static char *read_file(const char *path)
-{
-	FILE *in = fopen(path, "re");
-	char *text, piece[4096];
-	size_t n, n_text;
-	FILE *out = in ? open_memstream(&text, &n_text) : NULL;
-
-	if (!in)
-		return NULL;
-	while ((n = fread(piece, 1, sizeof(piece), in)) > 0)
-		fwrite(piece, 1, n, out);
-	fclose(in);
-	fclose(out);
-	return text;
 }
 
 /* Replaces FOLDER/NAME, if it is another one, so that HAProxy never sees half of it. */
@@ -165,7 +155,7 @@ static int write_config(const struct haproxy_settings *settings, const struct ha
 {
 	AUTO_FREE char *structure = structure_of(settings, wish, slots);
 	AUTO_FREE char *global = haproxy_config_global(settings, structure);
-	AUTO_FREE char *stats = haproxy_config_stats(settings, wish->pools, wish->n_pools);
+	AUTO_FREE char *stats = haproxy_config_shared(settings, wish->pools, wish->n_pools);
 	int r = write_file(folder, "global.cfg", global);
 
 	if (r == 0 && wish->n_pools)
@@ -310,9 +300,15 @@ bool haproxy_can_have(const struct haproxy_settings *settings, const char *addre
 static char *check_port(const struct haproxy_settings *settings, const struct pool *p,
 	const char *address, int port)
 {
+	AUTO_FREE char *owner = NULL;
+	int error;
+
 	if (haproxy_can_have(settings, address, port))
 		return NULL;
-	return xasprintf("pool %s: %s port %d: %s", p->name, address, port, strerror(errno));
+	error = errno;
+	owner = error == EADDRINUSE ? port_owner((uint16_t)port) : NULL;
+	return xasprintf("pool %s: %s port %d: %s%s%s%s", p->name, address, port, strerror(error),
+		owner ? " (" : "", owner ? owner : "", owner ? ")" : "");
 }
 
 char *haproxy_check_ports(const struct haproxy_settings *settings, const struct pool *p)
@@ -429,7 +425,7 @@ struct expanded {
 struct spares *haproxy_read_spares(const char *folder, const char *pool)
 {
 	AUTO_FREE char *path = xasprintf("%s/config/pool-%s.apps", folder, pool);
-	AUTO_FREE char *text = read_file(path);
+	AUTO_FREE char *text = file_content(path);
 
 	return text ? spares_read(text) : spares_new();
 }
@@ -439,13 +435,9 @@ static struct slots *copy_others(const struct slots *tasks)
 {
 	struct slots *s = slots_new();
 
-	for (size_t i = 0; i < tasks->n; i++) {
-		struct slot_group *g =
-			tasks->groups[i].wish ? NULL : slots_add_group(s, tasks->groups[i].name);
-
-		for (size_t k = 0; g && k < tasks->groups[i].n; k++)
-			slot_group_add(g, &tasks->groups[i].slots[k]);
-	}
+	for (size_t i = 0; i < tasks->n; i++)
+		if (!tasks->groups[i].wish)
+			slots_copy_group(s, &tasks->groups[i]);
 	return s;
 }
 
@@ -503,7 +495,7 @@ static void expanded_free(struct expanded *e)
 	free(e);
 }
 
-/* ---- all together ---- */
+/* ---- all changes ---- */
 
 /* What changes the map of each pool as HAProxy has it; caller frees. */
 static char *plan_maps(const struct haproxy_settings *settings, const struct haproxy_wish *wish)
@@ -526,20 +518,15 @@ static char *plan_maps(const struct haproxy_settings *settings, const struct hap
 	return commands;
 }
 
-/* Sends those commands that end with these words, or those that do not. */
-static int tell_some(
-	const struct haproxy_settings *settings, const char *commands, const char *end, bool with)
+/* Writes those commands that end with these words, or those that do not. */
+static void put_some(FILE *out, const char *commands, const char *end, bool with)
 {
-	AUTO_FREE char *copy = xstrdup(commands), *some = NULL;
+	AUTO_FREE char *copy = xstrdup(commands);
 	char *rest = copy, *line;
-	size_t n;
-	FILE *out = open_memstream(&some, &n);
 
 	while ((line = strsep(&rest, "\n")))
 		if (*line && str_ends_with(line, end) == with)
 			fprintf(out, "%s\n", line);
-	fclose(out);
-	return runtime_tell(settings->socket, some);
 }
 
 static size_t count_lines(const char *text)
@@ -554,11 +541,15 @@ static size_t count_lines(const char *text)
 /* An application is there before requests are sent to it, and goes after. */
 static int tell_all(const struct haproxy_settings *settings, const char *servers, const char *maps)
 {
-	int r = tell_some(settings, servers, " state maint", false);
+	AUTO_FREE char *commands = NULL;
+	size_t n;
+	FILE *out = open_memstream(&commands, &n);
 
-	if (r == 0)
-		r = runtime_tell(settings->socket, maps);
-	return r < 0 ? r : tell_some(settings, servers, " state maint", true);
+	put_some(out, servers, " state maint", false);
+	fputs(maps, out);
+	put_some(out, servers, " state maint", true);
+	fclose(out);
+	return runtime_tell(settings->socket, commands);
 }
 
 /* Which application has which backend, although the rest of the configuration has to wait for a reload. */
@@ -572,15 +563,19 @@ static int write_owners(const struct haproxy_wish *wish, const char *folder)
 	return r;
 }
 
-/* Changes what can be changed without a reload. Returns how many tasks that leaves without a slot, or a negative errno. */
+/* Changes what can be changed without a reload. `known` is what HAProxy has, or NULL. Returns how many tasks that leaves
+ * without a slot, or a negative errno. Only if it leaves none, `ret` is what HAProxy has then. */
 static int follow(const struct haproxy_settings *settings, const struct haproxy_wish *wish,
-	bool same_structure, struct haproxy_report *report)
+	bool same_structure, const struct slots *known, struct haproxy_report *report,
+	struct slots **ret)
 {
 	AUTO_FREE char *config = xasprintf("%s/config", settings->folder);
 
-	for (int round = 0; round < ROUNDS_MAX; round++) {
-		struct slots *have = runtime_read_slots(settings->socket), *after;
+	for (int round = 0; round < ROUNDS_MAX; round++, known = NULL) {
+		struct slots *read = known ? NULL : runtime_read_slots(settings->socket, "");
+		const struct slots *have = known ? known : read;
 		AUTO_FREE char *commands = NULL, *maps = plan_maps(settings, wish);
+		struct slots *after;
 		int n_missing, r;
 
 		if (!have)
@@ -588,7 +583,9 @@ static int follow(const struct haproxy_settings *settings, const struct haproxy_
 		n_missing = (int)slots_plan(have, wish->tasks, &after, &commands);
 		r = same_structure ? write_config(settings, wish, after, config)
 				   : write_owners(wish, config);
-		slots_free(have);
+		slots_free(read);
+		if (!*commands && !*maps && n_missing == 0)
+			*ret = STEAL(after);
 		slots_free(after);
 		if (!*commands && !*maps)
 			return n_missing;
@@ -616,38 +613,240 @@ static void tell_health(const struct haproxy_settings *settings, const struct ha
 	(void)runtime_tell(settings->socket, commands);
 }
 
-/* Serves applications that have just got a backend, before the whole state of HAProxy is read and compared: that takes the
- * longer, the more applications there are. What goes wrong here is repaired then. */
-static void hurry(const struct haproxy_settings *settings, const struct expanded *e, size_t pool)
+/* Nobody will answer them. HAProxy would wait for a minute, or an hour. */
+static void end_dead(const struct haproxy_settings *settings, const struct slots *tasks,
+	const struct slots *have)
 {
-	const struct spares *s = e->spares[pool];
-	AUTO_FREE char *path = haproxy_map_path(settings, e->wish.pools[pool]);
-	AUTO_FREE char *before = read_file(path), *servers = NULL, *maps = NULL;
-	size_t n, n_new = 0;
-	FILE *out = open_memstream(&servers, &n);
+	AUTO_FREE char *commands = NULL;
+	size_t n;
+	FILE *out = open_memstream(&commands, &n);
 
-	for (size_t i = 0; i < s->n; i++) {
-		AUTO_FREE char *name = xasprintf("%s.app:%zu", e->wish.pools[pool]->name, i + 1);
-		AUTO_FREE char *commands = NULL;
-		struct slots *have, *after;
+	for (size_t i = 0; tasks->dead.n && i < have->n; i++) {
+		const struct slot_group *g = &have->groups[i];
 
-		if (!s->list[i].fresh)
-			continue;
-		have = runtime_read_unused(settings->socket, name);
-		n_new += have->n;
-		slots_plan(have, e->wish.tasks, &after, &commands);
-		fputs(commands, out);
-		slots_free(have);
-		slots_free(after);
+		for (size_t k = 0; k < g->n; k++)
+			if (g->slots[k].n_connections &&
+				slot_group_find(&tasks->dead, &g->slots[k]))
+				fprintf(out, "shutdown sessions server %s-%zu\n", g->name, k + 1);
 	}
 	fclose(out);
-	if (!n_new || !before)
-		return;
-	out = open_memstream(&maps, &n);
-	map_plan(out, path, before, e->maps[pool]);
+	(void)runtime_tell(settings->socket, commands);
+}
+
+/* ---- small changes ---- */
+
+struct haproxy_memory {
+	char *pools;         /* their documents */
+	struct slots *tasks; /* that it was told; NULL: it may have others */
+	struct slots *slots; /* that it has, by which its files are written */
+};
+
+struct haproxy_memory *haproxy_memory_new(void)
+{
+	return xcalloc(1, sizeof(struct haproxy_memory));
+}
+
+static void forget(struct haproxy_memory *m)
+{
+	free(m->pools);
+	m->pools = NULL;
+	m->tasks = slots_free(m->tasks);
+	m->slots = slots_free(m->slots);
+}
+
+struct haproxy_memory *haproxy_memory_free(struct haproxy_memory *m)
+{
+	if (m)
+		forget(m);
+	free(m);
+	return NULL;
+}
+
+static char *describe_pools(const struct haproxy_wish *wish)
+{
+	char *text;
+	size_t n;
+	FILE *out = open_memstream(&text, &n);
+
+	for (size_t i = 0; i < wish->n_pools; i++)
+		fprintf(out, "%s%s\n", pool_to_json(wish->pools[i]),
+			wish->leaving && wish->leaving[i] ? " leaves" : "");
 	fclose(out);
-	if (write_map(settings, e->wish.pools[pool], e->maps[pool]) == 0)
-		(void)tell_all(settings, servers, maps);
+	return text;
+}
+
+static void replace_groups(struct slots *all, const struct slots *some)
+{
+	for (size_t i = 0; i < some->n; i++) {
+		slots_add_group(all, some->groups[i].name)->n = 0;
+		slots_copy_group(all, &some->groups[i]);
+	}
+}
+
+static bool is_same_group(const struct slot_group *a, const struct slot_group *b)
+{
+	for (size_t i = 0; i < a->n && i < b->n; i++)
+		if (a->slots[i].port != b->slots[i].port ||
+			a->slots[i].state != b->slots[i].state ||
+			!ip_addr_equal(&a->slots[i].address, &b->slots[i].address))
+			return false;
+	return a->n == b->n;
+}
+
+/* The names of the backends whose tasks are others than before. */
+static void find_changed(const struct slots *before, const struct slots *now, struct strset *ret)
+{
+	size_t i = 0, k = 0;
+
+	while (i < before->n || k < now->n) {
+		int order = i == before->n ? 1
+			    : k == now->n  ? -1
+					   : strcmp(before->groups[i].name, now->groups[k].name);
+		const char *name = order < 0 ? before->groups[i].name : now->groups[k].name;
+
+		if (order != 0 || !is_same_group(&before->groups[i], &now->groups[k]))
+			strset_add(ret, name, strcspn(name, "/"));
+		i += order <= 0;
+		k += order >= 0;
+	}
+}
+
+/* Of one backend. */
+static struct slots *copy_some(const struct slots *tasks, const char *backend)
+{
+	struct slots *s = slots_new();
+	size_t n = strlen(backend);
+
+	for (size_t i = 0; i < tasks->n; i++)
+		if (strncmp(tasks->groups[i].name, backend, n) == 0 &&
+			tasks->groups[i].name[n] == '/')
+			slots_copy_group(s, &tasks->groups[i]);
+	return s;
+}
+
+/* Writes what changes the servers of one backend, and notes them in `all`. False: that is not enough. */
+static bool plan_backend(const struct haproxy_settings *settings, const struct slots *tasks,
+	const char *backend, struct slots *all, FILE *commands)
+{
+	struct slots *have = runtime_read_slots(settings->socket, backend), *want, *after;
+	AUTO_FREE char *text = NULL;
+	size_t n_missing;
+
+	if (!have)
+		return false;
+	want = copy_some(tasks, backend);
+	n_missing = slots_plan(have, want, &after, &text);
+	fputs(text, commands);
+	replace_groups(all, after);
+	slots_free(have);
+	slots_free(want);
+	slots_free(after);
+	return n_missing == 0;
+}
+
+static char *plan_backends(const struct haproxy_settings *settings, const struct slots *tasks,
+	const struct strset *backends, struct slots *all)
+{
+	char *commands;
+	size_t n;
+	FILE *out = open_memstream(&commands, &n);
+	bool enough = true;
+
+	for (size_t i = 0; i < backends->n && enough; i++)
+		enough = plan_backend(settings, tasks, backends->strings[i], all, out);
+	fclose(out);
+	if (enough)
+		return commands;
+	free(commands);
+	return NULL;
+}
+
+/* The same as plan_maps(), but HAProxy is not asked: the files are what it was told last. */
+static char *plan_map_files(
+	const struct haproxy_settings *settings, const struct haproxy_wish *wish)
+{
+	char *commands;
+	size_t n;
+	FILE *out = open_memstream(&commands, &n);
+
+	for (size_t i = 0; i < wish->n_pools; i++) {
+		AUTO_FREE char *path = haproxy_map_path(settings, wish->pools[i]);
+		AUTO_FREE char *before = wish->pools[i]->n_groups ? file_content(path) : NULL;
+
+		if (before)
+			map_plan(out, path, before, wish->maps[i]);
+	}
+	fclose(out);
+	return commands;
+}
+
+static int write_maps(const struct haproxy_settings *settings, const struct haproxy_wish *wish)
+{
+	int r = 0;
+
+	for (size_t i = 0; i < wish->n_pools && r == 0; i++)
+		r = write_map(settings, wish->pools[i], wish->maps[i]);
+	return r;
+}
+
+static int write_pools(const struct haproxy_settings *settings, const struct haproxy_wish *wish,
+	const struct slots *slots, const char *folder)
+{
+	int r = 0;
+
+	for (size_t i = 0; i < wish->n_pools && r == 0; i++)
+		r = write_pool(settings, wish->pools[i], slots, folder);
+	return r;
+}
+
+/* Changes only backends whose tasks have changed, and compares only these: all of them can be thousands. False: that is not
+ * enough, or HAProxy has to be compared first. */
+static bool follow_changes(const struct haproxy_settings *settings, const struct haproxy_wish *wish,
+	struct haproxy_report *report)
+{
+	struct haproxy_memory *m = wish->memory;
+	AUTO_FREE char *config = xasprintf("%s/config", settings->folder);
+	AUTO_FREE char *pools = describe_pools(wish), *servers = NULL, *maps = NULL;
+	struct arena *arena;
+	struct strset backends;
+	bool done = false;
+
+	if (!m || !m->tasks || strcmp(m->pools, pools) != 0)
+		return false;
+	arena = arena_new();
+	strset_init(&backends, arena);
+	find_changed(m->tasks, wish->tasks, &backends);
+	if (backends.n <= CHANGED_MAX)
+		servers = plan_backends(settings, wish->tasks, &backends, m->slots);
+	if (servers) {
+		maps = plan_map_files(settings, wish);
+		report->n_commands = count_lines(servers) + count_lines(maps);
+		done = write_owners(wish, config) == 0 && write_maps(settings, wish) == 0 &&
+		       tell_all(settings, servers, maps) == 0 &&
+		       write_pools(settings, wish, m->slots, config) == 0;
+	}
+	strset_done(&backends);
+	arena_free(arena);
+	return done;
+}
+
+/* ---- all together ---- */
+
+/* follow(), and HAProxy's memory is in step if that was enough. */
+static int follow_all(const struct haproxy_settings *settings, struct expanded *e,
+	bool same_structure, const struct slots *known, struct haproxy_report *report)
+{
+	struct haproxy_memory *m = e->wish.memory;
+	struct slots *slots = NULL;
+	int n_missing = follow(settings, &e->wish, same_structure, known, report, &slots);
+
+	if (m)
+		forget(m);
+	if (m && same_structure && slots)
+		*m = (struct haproxy_memory){
+			describe_pools(&e->wish), STEAL(e->tasks), STEAL(slots)};
+	slots_free(slots);
+	return n_missing;
 }
 
 static struct haproxy_report apply(const struct haproxy_settings *settings,
@@ -657,7 +856,7 @@ static struct haproxy_report apply(const struct haproxy_settings *settings,
 	struct haproxy_report report = {.outcome = HAPROXY_DONE};
 	AUTO_FREE char *structure = structure_of(settings, &e->wish, have);
 	bool same = runs_structure(settings, structure), lacks = e->n_missing > 0;
-	int n_missing = follow(settings, &e->wish, same, &report);
+	int n_missing = follow_all(settings, e, same, have, &report);
 
 	if (n_missing >= 0 && (!same || n_missing > 0 || lacks)) {
 		if (!may_reload) {
@@ -668,7 +867,7 @@ static struct haproxy_report apply(const struct haproxy_settings *settings,
 		report.error = restructure(settings, &e->wish, have);
 		report.reloaded = !report.error;
 		if (report.reloaded)
-			n_missing = follow(settings, &e->wish, true, &report);
+			n_missing = follow_all(settings, e, true, NULL, &report);
 		expanded_free(e);
 	}
 	if (n_missing < 0 && !report.error)
@@ -678,29 +877,53 @@ static struct haproxy_report apply(const struct haproxy_settings *settings,
 	return report;
 }
 
+void haproxy_report_done(struct haproxy_report *r)
+{
+	free(r->error);
+	slots_free(r->had);
+	*r = (struct haproxy_report){0};
+}
+
+/* HAProxy does not run: it finds the files when it starts. */
+static struct haproxy_report prepare(
+	const struct haproxy_settings *settings, const struct haproxy_wish *wish)
+{
+	struct expanded *e = expand(settings, wish, true);
+	char *error = restructure(settings, &e->wish, NULL);
+
+	if (wish->memory)
+		forget(wish->memory);
+	expanded_free(e);
+	return (struct haproxy_report){
+		.outcome = error ? HAPROXY_FAILED : HAPROXY_ABSENT, .error = error};
+}
+
 struct haproxy_report haproxy_apply(
 	const struct haproxy_settings *settings, const struct haproxy_wish *wish, bool may_reload)
 {
 	struct expanded *e = expand(settings, wish, false);
-	struct haproxy_report report = {.outcome = HAPROXY_ABSENT};
+	struct haproxy_report report = {.outcome = HAPROXY_DONE, .runs = true};
 	struct slots *have;
 
-	for (size_t i = 0; i < wish->n_pools; i++)
-		if (wish->pools[i]->n_groups)
-			hurry(settings, e, i);
-	have = runtime_read_slots(settings->socket);
+	/* Even if more is to be done, clients do not wait for that. */
+	if (follow_changes(settings, &e->wish, &report) && !wish->thorough && !e->n_missing &&
+		!wish->tasks->dead.n) {
+		slots_free(wish->memory->tasks);
+		wish->memory->tasks = STEAL(e->tasks);
+		expanded_free(e);
+		return report;
+	}
+	have = runtime_read_slots(settings->socket, "");
 	if (have) {
 		report = apply(settings, wish, e, have, may_reload);
 		report.runs = true;
 		tell_health(settings, wish);
-		slots_free(have);
+		end_dead(settings, wish->tasks, have);
+		report.had = have;
 	} else {
-		expanded_free(e);
-		e = expand(settings, wish, true);
-		report.error = restructure(settings, &e->wish, NULL);
-		if (report.error)
-			report.outcome = HAPROXY_FAILED;
+		report = prepare(settings, wish);
 	}
+	report.thorough = true;
 	expanded_free(e);
 	return report;
 }

@@ -11,6 +11,11 @@
 
 struct spares;
 
+/* What HAProxy was told by the last haproxy_apply(). */
+struct haproxy_memory;
+struct haproxy_memory *haproxy_memory_new(void);
+struct haproxy_memory *haproxy_memory_free(struct haproxy_memory *m); /* takes NULL; returns NULL */
+
 struct haproxy_wish {
 	size_t n_pools;
 	const struct pool *const *pools; /* with different names */
@@ -19,6 +24,10 @@ struct haproxy_wish {
 	/* HAProxy has accepted these pools before, here or on another node, so that it is not asked before a reload. That takes as
 	 * long as the reload. If it refuses them all the same, it goes on as before. */
 	bool proven;
+	struct haproxy_memory *memory;
+	/* Compare all that HAProxy has, which takes the longer, the more applications there are; else only what has changed since
+	 * the last time, if that is enough. */
+	bool thorough;
 	/* For haproxy.c itself, by pool: backends and routes of applications that publish themselves. */
 	struct spares *const *spares;
 	char *const *maps;
@@ -35,11 +44,14 @@ struct haproxy_report {
 	enum haproxy_outcome outcome;
 	bool runs; /* HAProxy, whatever the outcome */
 	bool reloaded;
+	bool thorough;
 	size_t n_commands; /* through the runtime socket */
-	char *error;       /* of HAPROXY_FAILED: what HAProxy or the system says; caller frees */
+	char *error;       /* of HAPROXY_FAILED: what HAProxy or the system says */
+	struct slots *had; /* its servers before; NULL: it does not run */
 };
+void haproxy_report_done(struct haproxy_report *r);
 
-/* Takes milliseconds; a reload up to some seconds. */
+/* Takes milliseconds, a reload up to some seconds. */
 struct haproxy_report haproxy_apply(
 	const struct haproxy_settings *settings, const struct haproxy_wish *wish, bool may_reload);
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "agent/base/util.h"
+#include "agent/config.h"
 #include "agent/ingress/pattern.h"
 
 const struct haproxy_settings haproxy_settings_default = {
@@ -14,16 +15,19 @@ const struct haproxy_settings haproxy_settings_default = {
 	.nameserver = "127.0.0.61:53",
 	.secrets = "/etc/vipd/secrets",
 	.certificate = "/var/lib/vipd-ingress/autocert.pem",
-	.readers = HAPROXY_READERS,
+	.readers = CONFIG_PRIVATE_NETWORKS(" "),
 };
 
 /* For load balancers in front. */
 #define HEALTH_URL "/_haproxy_health_check"
 
-/* What is the same for all pools. Each request is balanced, over connections to servers that are used again. A
- * request that meets a server at its end goes to another one, and on to the next if many end at once; those that change
- * something only if the server cannot have seen them. After a reload an idle connection is closed with its next answer: otherwise
- * a request could be on its way. */
+/* What is the same for all pools. Each request is balanced, over connections to servers that are used again.
+ *
+ * A request that meets a server at its end goes to another one, and on to the next: if many end at once, a hundred tries take some
+ * milliseconds. One that changes something does so only if the server cannot have seen it. To try a dead host takes a
+ * second, which is less than haproxy.c waits before it ends all connections to that host.
+ *
+ * After a reload an idle connection is closed with its next answer: otherwise a request could be on its way. */
 static const char defaults_text[] = "\n"
 				    "defaults http\n"
 				    "	mode http\n"
@@ -33,9 +37,10 @@ static const char defaults_text[] = "\n"
 				    "	option dontlog-normal\n"
 				    "	option idle-close-on-response\n"
 				    "	option redispatch 1\n"
-				    "	retries 10\n"
+				    "	retries 100\n"
 				    "	retry-on conn-failure empty-response\n"
-				    "	timeout connect 3s\n"
+				    "	timeout connect 1s\n"
+				    "	timeout queue 3s\n"
 				    "	timeout check 3s\n"
 				    "	timeout http-request 10s\n"
 				    "	timeout http-keep-alive 60s\n"
@@ -51,10 +56,11 @@ static const char defaults_text[] = "\n"
 				    "	option dontlognull\n"
 				    "	option dontlog-normal\n"
 				    "	option redispatch 1\n"
-				    "	retries 10\n"
+				    "	retries 100\n"
 				    "	option clitcpka\n"
 				    "	option srvtcpka\n"
-				    "	timeout connect 3s\n"
+				    "	timeout connect 1s\n"
+				    "	timeout queue 3s\n"
 				    "	timeout check 3s\n"
 				    "	timeout client 1h\n"
 				    "	timeout server 1h\n"
@@ -157,6 +163,16 @@ static void put_certificate(FILE *out, const struct haproxy_settings *settings, 
 	put_quoted(out, path);
 }
 
+/* Those of an authority are in a folder. HAProxy takes the first certificate for hosts that have none. */
+static void put_own_certificate(FILE *out, const struct haproxy_settings *settings)
+{
+	put_certificate(out, settings, "$AUTOCERT");
+	if (settings->certificates) {
+		fputs(" crt ", out);
+		put_quoted(out, settings->certificates);
+	}
+}
+
 static void put_bind(
 	FILE *out, const struct haproxy_settings *settings, const struct pool_frontend *f)
 {
@@ -164,9 +180,12 @@ static void put_bind(
 	if (pool_ends_tls(f)) {
 		fputs(" ssl", out);
 		for (size_t i = 0; i < f->n_certificates; i++)
-			put_certificate(out, settings, f->certificates[i]);
+			if (strcmp(f->certificates[i], "$AUTOCERT") == 0)
+				put_own_certificate(out, settings);
+			else
+				put_certificate(out, settings, f->certificates[i]);
 		if (!f->n_certificates)
-			put_certificate(out, settings, "$AUTOCERT");
+			put_own_certificate(out, settings);
 	}
 	if (f->protocol == POOL_HTTPS)
 		fputs(" alpn h2,http/1.1", out);
@@ -263,6 +282,23 @@ static void put_inspection(FILE *out, const struct pool_frontend *f)
 		out);
 }
 
+/* The answer to a challenge is its token and what the map says about the host. So all load balancers can answer, and need not know
+ * the token. Applications that have certificates of their own get their challenges. */
+static void put_challenges(FILE *out, const struct haproxy_settings *settings)
+{
+	AUTO_FREE char *host = NULL;
+
+	if (!settings->challenges)
+		return;
+	host = xasprintf("req.hdr(host),host_only,lower,map(%s)", settings->challenges);
+	fprintf(out,
+		"\thttp-request return status 200 content-type text/plain"
+		" lf-string '%%[path,field(4,/)].%%[%s]'"
+		" if { path_reg '^/\\.well-known/acme-challenge/[-_A-Za-z0-9]+$' }"
+		" { %s -m found }\n",
+		host, host);
+}
+
 static void put_frontend(FILE *out, const struct haproxy_settings *settings, const struct pool *p,
 	const struct pool_frontend *f)
 {
@@ -272,6 +308,8 @@ static void put_frontend(FILE *out, const struct haproxy_settings *settings, con
 		pool_is_http((enum pool_protocol)f->protocol) ? "http" : "tcp");
 	put_bind(out, settings, f);
 	put_inspection(out, f);
+	if (pool_is_http((enum pool_protocol)f->protocol))
+		put_challenges(out, settings);
 	put_lines(out, f->lines, f->n_lines);
 	put_redirect(out, f);
 	for (size_t i = 0; i < f->link->n_routes; i++)
@@ -597,7 +635,39 @@ static void put_stats(FILE *out, const struct haproxy_settings *settings,
 		out);
 }
 
-char *haproxy_config_stats(
+/* ---- the authority's port ---- */
+
+/* The authority asks at port 80 only. Nothing else is served there if no pool has this port. */
+static void put_port_80(FILE *out, const struct haproxy_settings *settings,
+	const struct pool *const *pools, size_t n)
+{
+	bool wanted = false, wanted6 = false;
+
+	for (size_t i = 0; i < n; i++) {
+		const struct pool_haproxy *h = pools[i]->haproxy;
+
+		if (pool_has_frontend_at(h, 80) || h->stats->port == 80)
+			return;
+		for (size_t k = 0; k < h->n_frontends; k++)
+			if (pool_has_own_certificate(&h->frontends[k])) {
+				bool is6 = strchr(h->frontends[k].address, ':') != NULL;
+
+				wanted |= !is6 && settings->can_have_80;
+				wanted6 |= is6 && settings->can_have_80_of_6;
+			}
+	}
+	if (!settings->challenges || (!wanted && !wanted6))
+		return;
+	fputs("\nfrontend challenges from http\n", out);
+	if (wanted)
+		fputs("\tbind '0.0.0.0:80'\n", out);
+	if (wanted6)
+		fputs("\tbind '[::]:80' v6only\n", out);
+	put_challenges(out, settings);
+	fputs("\thttp-request return status 404\n", out);
+}
+
+char *haproxy_config_shared(
 	const struct haproxy_settings *settings, const struct pool *const *pools, size_t n)
 {
 	char *text;
@@ -607,6 +677,7 @@ char *haproxy_config_stats(
 	for (size_t i = 0; i < n; i++)
 		if (is_first(pools, i))
 			put_stats(out, settings, pools, n, pools[i]->haproxy->stats->port);
+	put_port_80(out, settings, pools, n);
 	fclose(out);
 	return text;
 }

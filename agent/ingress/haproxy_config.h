@@ -19,9 +19,12 @@ struct haproxy_settings {
 	const char *secrets;     /* folder of $SECRETS */
 	const char *certificate; /* file of $AUTOCERT */
 	const char *readers;     /* networks that may read the statistics: "10.0.0.0/8 ::1" */
+	/* If an authority gives certificates (certificates.h): their folder, and the file with what HAProxy answers to the authority;
+	 * NULL: none does. */
+	const char *certificates, *challenges;
+	/* For the authority HAProxy opens port 80 of all addresses of IPv4 and IPv6 where no pool has it. False: it cannot. */
+	bool can_have_80, can_have_80_of_6;
 };
-/* Private networks: those of the cluster's nodes, and not the Internet. */
-#define HAPROXY_READERS "10.0.0.0/8 172.16.0.0/12 192.168.0.0/16 fc00::/7 127.0.0.0/8 ::1/128"
 /* As the package has them. */
 extern const struct haproxy_settings haproxy_settings_default;
 
@@ -32,8 +35,8 @@ extern const struct haproxy_settings haproxy_settings_default;
 /* Caller frees these texts. HAProxy tells `structure` to who asks for its variable VIPD_STRUCTURE; NULL: it has none. */
 #define HAPROXY_STRUCTURE "VIPD_STRUCTURE"
 char *haproxy_config_global(const struct haproxy_settings *settings, const char *structure);
-/* The frontends with the statistics of these pools: one for each port, which pools can share. */
-char *haproxy_config_stats(
+/* What these pools share: frontends with their statistics, one for each port, and one for the authority. */
+char *haproxy_config_shared(
 	const struct haproxy_settings *settings, const struct pool *const *pools, size_t n);
 /* No port of the pool may be 0. Services that `slots` does not have get free ones; it may be NULL. */
 char *haproxy_config_pool(const struct haproxy_settings *settings, const struct pool *pool,

@@ -5,11 +5,11 @@
  */
 #include "agent/ingress/labels.h"
 
-#include <arpa/inet.h>
 #include <ctype.h>
 #include <strings.h>
 
 #include "agent/base/arena.h"
+#include "agent/base/prefix.h"
 #include "agent/base/util.h"
 
 #define HOST_MAX 253
@@ -275,23 +275,10 @@ static const char *take_auth(struct reading *r, const char *value)
 /* "10.0.0.0/8" */
 static const char *wrong_network(const char *text, size_t n)
 {
-	char address[INET6_ADDRSTRLEN] = "";
-	const char *slash = memchr(text, '/', n);
-	size_t n_address = slash ? (size_t)(slash - text) : n;
-	uint8_t bytes[16];
-	bool is4;
-	size_t digits = slash ? n - n_address - 1 : 0;
+	AUTO_FREE char *network = xstrndup(text, n);
+	struct prefix p;
 
-	if (n_address >= sizeof(address))
-		return "is no network";
-	memcpy(address, text, n_address);
-	is4 = inet_pton(AF_INET, address, bytes) == 1;
-	if (!is4 && inet_pton(AF_INET6, address, bytes) != 1)
-		return "is no network";
-	if (slash && (!digits || digits > 3 || strspn(slash + 1, "0123456789") < digits ||
-			     strtoul(slash + 1, NULL, 10) > (is4 ? 32 : 128)))
-		return "is no network";
-	return NULL;
+	return prefix_parse(network, &p) == 0 ? NULL : "is no network";
 }
 
 /* A mistake must not let everybody in, so that the others hold all the same, or nobody comes in. */

@@ -21,6 +21,10 @@ static int compare(const void *a, const void *b, void *pool)
 	const struct candidate *x = a, *y = b;
 	uint64_t rank_x = rank_of(pool, x->node), rank_y = rank_of(pool, y->node);
 
+	if (x->remote != y->remote)
+		return x->remote ? 1 : -1;
+	if (x->holds != y->holds)
+		return x->holds ? -1 : 1;
 	if (x->runs != y->runs)
 		return x->runs ? -1 : 1;
 	if (x->failed != y->failed)

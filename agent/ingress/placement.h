@@ -9,9 +9,12 @@
 
 struct candidate {
 	uint64_t node;
-	bool runs;   /* the pool already: it keeps it when others join */
+	bool remote; /* the pool has an address of its own, and the node is not in its network */
+	bool holds;  /* that address: it keeps it when others join */
+	bool runs;   /* the pool already: it keeps it, too */
 	bool failed; /* it tried and could not: a port is taken, for example */
 };
 
-/* Whether `node` is among the first `count` candidates. Sorts them: the pool's nodes come first. */
+/* Whether `node` is among the first `count` candidates. Sorts them: the pool's nodes come first, and the first one of all has the
+ * pool's own address. */
 bool placement_has(const char *pool, struct candidate *list, size_t n, size_t count, uint64_t node);

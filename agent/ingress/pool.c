@@ -9,6 +9,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "agent/base/node.h"
 #include "agent/base/util.h"
 #include "agent/ingress/document.h"
 
@@ -146,9 +147,34 @@ static const char *check_ports(const char *text)
 	return read_ports(text, &min, &max) ? NULL : "is no range of ports: \"10000-20000\"";
 }
 
+/* "192.0.2.10", or with the length of its network, which only shows mistakes. */
+static const char *check_own_address(const char *text)
+{
+	struct prefix p;
+	bool zeros = true, ones = true;
+	size_t n;
+
+	if (prefix_parse(text, &p) < 0)
+		return "is no IP address: \"192.0.2.10/24\"";
+	if (!node_is_usable(&p.address))
+		return "is an address that clients cannot use";
+	n = 8 * ip_addr_len(p.address.family);
+	for (size_t i = p.length; i < n; i++) {
+		bool bit = p.address.bytes[i / 8] & (0x80 >> i % 8);
+
+		zeros &= !bit;
+		ones &= bit;
+	}
+	if (p.length + 1U < n && (zeros || ones))
+		return "is the address of a whole network";
+	return NULL;
+}
+
 static const char *check_network(const char *text)
 {
-	return consists_of(text, LOWER UPPER DIGITS ".:/") ? NULL : "is no network";
+	struct prefix p;
+
+	return prefix_parse(text, &p) == 0 ? NULL : "is no network";
 }
 
 /* ---- the tables ---- */
@@ -378,6 +404,7 @@ static const struct field document_fields[] = {
 	{"role", FIELD_TEXT, POOL_AT(role), .fallback = "\"slave_public\""},
 	{"count", FIELD_NUMBER, POOL_AT(count), .min = 0, .max = POOL_COUNT_ALL, .fallback = "1"},
 	{"haproxy", FIELD_OBJECT, POOL_AT(haproxy), .shape = &haproxy_shape, .required = true},
+	{"address", FIELD_TEXT, POOL_AT(address_text), .check = check_own_address},
 	{"haproxyGroups", FIELD_LIST, POOL_AT(groups),
 		.count = offsetof(struct pool_document, pool.n_groups), .check = check_group},
 	{"haproxyPorts", FIELD_TEXT, POOL_AT(ports), .check = check_ports},
@@ -407,6 +434,14 @@ SHAPE(document);
 
 /* Returns a sentence, for a caller to return in turn; NULL is no error. */
 #define wrong(...) xasprintf(__VA_ARGS__)
+
+bool pool_has_own_certificate(const struct pool_frontend *f)
+{
+	for (size_t i = 0; i < f->n_certificates; i++)
+		if (strcmp(f->certificates[i], "$AUTOCERT") == 0)
+			return true;
+	return pool_ends_tls(f) && !f->n_certificates;
+}
 
 bool pool_has_frontend_at(const struct pool_haproxy *h, int port)
 {
@@ -579,9 +614,30 @@ static char *check_backend(const struct pool_haproxy *h, size_t i)
 	return NULL;
 }
 
+/* Every node of the pool opens its frontends, but only one has the address. */
+static char *check_listening(const struct pool *p)
+{
+	const char *any = p->address.family == AF_INET6 ? "::" : "0.0.0.0";
+	const struct pool_haproxy *h = p->haproxy;
+	bool found = !h->n_frontends;
+
+	for (size_t i = 0; i < h->n_frontends; i++) {
+		struct ip_addr own = {0};
+
+		(void)ip_addr_parse(h->frontends[i].address, &own);
+		if (ip_addr_equal(&own, &p->address))
+			return wrong(
+				"haproxy.frontends[%zu].bindAddress: is the pool's own address, "
+				"which only one node has; use %s",
+				i, any);
+		found |= strcmp(h->frontends[i].address, any) == 0;
+	}
+	return found ? NULL : wrong("address: no frontend has the bindAddress %s", any);
+}
+
 static char *check_pool(const struct pool *p)
 {
-	char *error = NULL;
+	char *error = p->address.family ? check_listening(p) : NULL;
 
 	for (size_t i = 0; i < p->haproxy->n_backends && !error; i++)
 		error = check_backend(p->haproxy, i);
@@ -602,6 +658,12 @@ struct pool *pool_parse(const char *text, size_t n, char **ret_error)
 		d->error = xasprintf("the document has more than %d bytes", POOL_FULL_BYTES_MAX);
 	else
 		read = document_read(d, &document_shape, text, n);
+	if (read && read->pool.address_text) {
+		struct prefix own;
+
+		if (prefix_parse(read->pool.address_text, &own) == 0)
+			read->pool.address = own.address;
+	}
 	if (read)
 		d->error = check_pool(&read->pool);
 	if (d->error) {

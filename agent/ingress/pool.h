@@ -10,6 +10,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "ipvs/model.h"
+
 struct pattern;
 struct shape;
 
@@ -75,6 +77,9 @@ static inline bool pool_ends_tls(const struct pool_frontend *f)
 {
 	return f->protocol == POOL_HTTPS || (f->protocol == POOL_TLS && f->n_certificates);
 }
+
+/* It needs a certificate that the document does not name: "$AUTOCERT". */
+bool pool_has_own_certificate(const struct pool_frontend *f);
 
 /* ---- backends ---- */
 
@@ -196,6 +201,9 @@ struct pool {
 	const char *role; /* of the nodes that run it */
 	int count;        /* how many nodes */
 	struct pool_haproxy *haproxy;
+	/* An addition to Edge-LB's format: an address of the pool's own, which one of its nodes has at a time. */
+	const char *address_text;
+	struct ip_addr address; /* AF_UNSPEC: none */
 	/* Additions to Edge-LB's format: applications with a label for one of these groups publish themselves by this pool
 	 * (labels.h), and may open these ports. */
 	size_t n_groups;

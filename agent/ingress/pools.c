@@ -4,6 +4,8 @@
 #include <errno.h>
 #include <sodium.h>
 
+#include "agent/base/prefix.h"
+
 #define PREFIX "pool/"
 /* Names are longer than keys may be, so that a digest of the name is the key. */
 #define DIGEST_BYTES 13
@@ -98,9 +100,14 @@ static void tidy_instance(json_object *instance)
 {
 	keep_type(instance, "state", json_type_string);
 	keep_type(instance, "version", json_type_int);
+	keep_type(instance, "next", json_type_int);
 	keep_type(instance, "error", json_type_string);
+	keep_type(instance, "certificates", json_type_string);
 	keep_type(instance, "ports", json_type_object);
+	keep_type(instance, "failing", json_type_array);
 	keep_all_of_type(json_object_object_get(instance, "ports"), json_type_int);
+	keep_type(instance, "holds", json_type_string);
+	keep_type(instance, "address_error", json_type_string);
 }
 
 void pools_tidy_report(json_object *report)
@@ -110,6 +117,7 @@ void pools_tidy_report(json_object *report)
 	keep_type(report, "role", json_type_string);
 	keep_type(report, "address", json_type_string);
 	keep_type(report, "external", json_type_string);
+	keep_type(report, "networks", json_type_array);
 	keep_type(report, "pools", json_type_object);
 	pools = json_object_object_get(report, "pools");
 	keep_all_of_type(pools, json_type_object);
@@ -120,6 +128,20 @@ void pools_tidy_report(json_object *report)
 		(void)name;
 		tidy_instance(instance);
 	}
+}
+
+bool pools_is_near(json_object *report, const struct ip_addr *address)
+{
+	json_object *networks = json_object_object_get(report, "networks");
+	struct prefix p;
+
+	for (size_t i = 0; networks && i < json_object_array_length(networks); i++) {
+		const char *text = json_object_get_string(json_object_array_get_idx(networks, i));
+
+		if (text && prefix_parse(text, &p) == 0 && prefix_covers(&p, address))
+			return true;
+	}
+	return false;
 }
 
 static void take_report(void *userdata, const struct document *d)

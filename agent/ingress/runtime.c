@@ -106,26 +106,21 @@ int runtime_tell(const char *socket, const char *commands)
 	return 0;
 }
 
-struct slots *runtime_read_unused(const char *socket, const char *backend)
+/* One question, since each answer has to wait until HAProxy gets the processor. */
+struct slots *runtime_read_slots(const char *socket, const char *backend)
 {
-	AUTO_FREE char *command = xasprintf("show servers state %s", backend);
-	AUTO_FREE char *state = runtime_ask(socket, command);
-	struct slots *s = state ? slots_parse(state, "") : NULL;
+	AUTO_FREE char *question =
+		xasprintf("show servers state %s;show servers conn %s", backend, backend);
+	AUTO_FREE char *answer = runtime_ask(socket, question);
+	char *connections = answer ? strstr(answer, "\n# bkname/svname ") : NULL;
+	struct slots *s = NULL;
 
-	return s ? s : slots_new();
-}
-
-struct slots *runtime_read_slots(const char *socket)
-{
-	AUTO_FREE char *state = runtime_ask(socket, "show servers state"), *connections = NULL;
-	struct slots *s;
-
-	if (!state)
+	if (!answer)
 		return NULL;
-	connections = runtime_ask(socket, "show servers conn");
-	if (!connections)
-		return NULL;
-	s = slots_parse(state, connections);
+	if (connections) {
+		*connections = '\0';
+		s = slots_parse(answer, connections + 1);
+	}
 	if (!s)
 		errno = EPROTO;
 	return s;

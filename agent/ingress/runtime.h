@@ -8,7 +8,5 @@
 char *runtime_ask(const char *socket, const char *line);
 /* Sends commands, one a line, that need no answer. 0 or a negative errno. */
 int runtime_tell(const char *socket, const char *commands);
-/* The slots as HAProxy has them; NULL as above. */
-struct slots *runtime_read_slots(const char *socket);
-/* The same of one backend that has not been used yet; there are none if HAProxy does not have it. */
-struct slots *runtime_read_unused(const char *socket, const char *backend);
+/* The slots of a backend as HAProxy has them, or of all backends (""); NULL as above, or if there is no such backend. */
+struct slots *runtime_read_slots(const char *socket, const char *backend);

@@ -22,6 +22,7 @@ struct slots *slots_free(struct slots *s)
 		free(s->groups[i].slots);
 	}
 	free(s->groups);
+	free(s->dead.slots);
 	free(s);
 	return NULL;
 }
@@ -70,6 +71,14 @@ void slot_group_add(struct slot_group *g, const struct slot *slot)
 	g->slots[g->n++] = *slot;
 }
 
+void slots_copy_group(struct slots *to, const struct slot_group *g)
+{
+	struct slot_group *copy = slots_add_group(to, g->name);
+
+	for (size_t i = 0; i < g->n; i++)
+		slot_group_add(copy, &g->slots[i]);
+}
+
 struct slot *slot_group_find(const struct slot_group *g, const struct slot *like)
 {
 	for (size_t i = 0; i < g->n; i++)
@@ -116,6 +125,7 @@ enum {
 	STATE_BACKEND = 1,
 	STATE_SERVER = 3,
 	STATE_ADDRESS = 4,
+	STATE_OPERATION = 5, /* 0: it is down */
 	STATE_ADMIN = 6,
 	STATE_PORT = 18,
 	STATE_N
@@ -140,6 +150,7 @@ static bool parse_state_line(struct slots *s, char *line)
 	slot->state = admin & ADMIN_MAINTENANCE ? SLOT_OFF
 		      : admin & ADMIN_DRAINS    ? SLOT_DRAINS
 						: SLOT_READY;
+	slot->fails = slot->state != SLOT_OFF && strcmp(words[STATE_OPERATION], "0") == 0;
 	return true;
 }
 
@@ -278,12 +289,8 @@ static struct slots *copy(const struct slots *s)
 {
 	struct slots *c = slots_new();
 
-	for (size_t i = 0; i < s->n; i++) {
-		struct slot_group *g = slots_add_group(c, s->groups[i].name);
-
-		for (size_t k = 0; k < s->groups[i].n; k++)
-			slot_group_add(g, &s->groups[i].slots[k]);
-	}
+	for (size_t i = 0; i < s->n; i++)
+		slots_copy_group(c, &s->groups[i]);
 	return c;
 }
 

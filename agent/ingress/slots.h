@@ -22,6 +22,7 @@ struct slot {
 	uint16_t port;
 	enum slot_state state;
 	unsigned int n_connections; /* as HAProxy has it */
+	bool fails;                 /* HAProxy's own check */
 };
 
 /* The slots of one service of a backend. Number i is HAProxy's server NAME-(i + 1). */
@@ -36,6 +37,7 @@ struct slot_group {
 struct slots {
 	size_t n;
 	struct slot_group *groups; /* sorted by name */
+	struct slot_group dead; /* of a wish: tasks whose hosts are dead. Connections to them end */
 };
 
 struct slots *slots_new(void);
@@ -45,6 +47,8 @@ struct slots *slots_free(struct slots *s); /* takes NULL; returns NULL */
 struct slot_group *slots_find(const struct slots *s, const char *name);
 struct slot_group *slots_add_group(struct slots *s, const char *name);
 void slot_group_add(struct slot_group *g, const struct slot *slot);
+/* Adds the slots of a group, without its wish. */
+void slots_copy_group(struct slots *to, const struct slot_group *g);
 /* The first one with this address and port; NULL: none. */
 struct slot *slot_group_find(const struct slot_group *g, const struct slot *like);
 

@@ -4,46 +4,26 @@
 #include "agent/base/arena.h"
 #include "agent/table/names.h"
 
-static bool is_down(const struct tasks_input *in, const struct vip_backend *task)
+static enum health health_of(const struct tasks_input *in, const struct vip_backend *task)
 {
 	const struct node_health *h = liveness_health(in->liveness, &task->agent);
 
-	return h && h->health != HEALTH_UP;
+	return h ? h->health : HEALTH_UP;
 }
 
 /* If all are down, rather this node is cut off. */
 static bool are_all_down(const struct tasks_input *in, const struct vip *service)
 {
 	for (size_t i = 0; i < service->n_backends; i++)
-		if (!is_down(in, &service->backends[i]))
+		if (health_of(in, &service->backends[i]) == HEALTH_UP)
 			return false;
 	return true;
 }
 
-/* The greatest rank of the tasks that should get connections: those below it get none. */
-static int64_t find_readiest(const struct tasks_input *in, const struct vip *service, bool all_down)
-{
-	int64_t best = 0;
-
-	for (size_t i = 0; i < service->n_backends; i++) {
-		const struct vip_backend *task = &service->backends[i];
-		struct backend_readiness r =
-			readiness_get_by(in->readiness, service, task, in->ports_ignored);
-
-		if (readiness_rank(&r) > best && task->weight > 0 &&
-			(all_down || !is_down(in, task)))
-			best = readiness_rank(&r);
-	}
-	return best;
-}
-
 static enum slot_state state_of(const struct tasks_input *in, const struct vip *service,
-	const struct vip_backend *task, int64_t readiest)
+	const struct vip_backend *task, int64_t best)
 {
-	struct backend_readiness r =
-		readiness_get_by(in->readiness, service, task, in->ports_ignored);
-
-	if (r.excluded || readiness_rank(&r) < readiest)
+	if (!readiness_suffices(in->readiness, service, task, in->ports_ignored, best))
 		return SLOT_OFF;
 	return task->weight ? SLOT_READY : SLOT_DRAINS;
 }
@@ -53,18 +33,24 @@ bool tasks_add(const struct tasks_input *in, const struct vip *service, struct s
 	struct arena *arena = arena_new();
 	struct slot_group *g = slots_add_group(to, names_bare(service->name, arena));
 	bool all_down = are_all_down(in, service);
-	int64_t readiest = find_readiest(in, service, all_down);
-	size_t i;
+	size_t n_healths, i;
+	const struct node_health *healths = liveness_healths(in->liveness, &n_healths);
+	int64_t best = readiness_best(
+		in->readiness, service, in->ports_ignored, healths, all_down ? 0 : n_healths);
 
 	if (service->wish && !g->wish)
 		g->wish = xstrdup(service->wish);
 	for (i = 0; i < service->n_backends && g->n < TASKS_MAX; i++) {
 		const struct vip_backend *task = &service->backends[i];
+		enum health health = all_down ? HEALTH_UP : health_of(in, task);
+		struct slot slot = {.address = task->address, .port = task->port};
 
-		if (all_down || !is_down(in, task))
-			slot_group_add(g, &(struct slot){.address = task->address,
-						  .port = task->port,
-						  .state = state_of(in, service, task, readiest)});
+		if (health == HEALTH_UP) {
+			slot.state = state_of(in, service, task, best);
+			slot_group_add(g, &slot);
+		} else if (health == HEALTH_CONFIRMED) {
+			slot_group_add(&to->dead, &slot);
+		}
 	}
 	arena_free(arena);
 	return i == service->n_backends;

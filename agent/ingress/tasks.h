@@ -17,7 +17,8 @@ struct tasks_input {
 };
 
 /*
- * Adds a group with the tasks of a service of vip_table.pools. Those on hosts that are down are left out, unless all are.
+ * Adds a group with the tasks of a service of vip_table.pools. Those on hosts that are down are left out, unless all are,
+ * and are in to->dead when that is confirmed.
  * Drained ones, and those that do not listen, get nothing new (SLOT_OFF) while others can take connections. False: there are more than
  * TASKS_MAX.
  */

@@ -9,6 +9,7 @@
 #include "agent/ingress/census.h"
 #include "agent/ingress/selection.h"
 #include "agent/ingress/statistics.h"
+#include "agent/ingress/updates.h"
 #include "agent/inspect/control.h"
 #include "agent/inspect/history/watch.h"
 #include "agent/inspect/meter.h"
@@ -21,6 +22,7 @@
 
 struct daemon {
 	struct config *config;
+	sd_event *loop;
 	nsec_t started;
 	struct node node;
 	struct cluster *cluster;
@@ -35,6 +37,7 @@ struct daemon {
 	struct balancer *balancer;   /* the pools that run here */
 	struct statistics *haproxy;  /* what their HAProxy counts */
 	struct census *census;       /* how many nodes run each pool */
+	struct updates *updates;     /* of pools, made on this node */
 	struct marathon *marathon;   /* service ports */
 	struct watch *watch;
 	struct meter *meter;

@@ -43,6 +43,15 @@ static void add_sentence(json_object *list, char *text)
 	free(text);
 }
 
+/* Without the time: it is one problem, however long it lasts. */
+static char *source_problem(const struct feed_stats *s)
+{
+	bool named = !s->url || strstr(s->error, s->url);
+
+	return xasprintf("%s%s%s; VIPs stay as they are, and new tasks are missing",
+		named ? "" : s->url, named ? "" : ": ", s->error);
+}
+
 /* Because of these, connections fail on this node, or will once backends move. */
 static json_object *list_problems(const struct daemon *d)
 {
@@ -56,9 +65,7 @@ static json_object *list_problems(const struct daemon *d)
 	if (publisher_mode(d->intake.publisher) == PUBLISH_FOLLOWING)
 		;
 	else if (s->error && s->last_success)
-		add_sentence(list,
-			xasprintf("no answer from %s for %.0f s: %s", str_or(s->url, "the source"),
-				(double)(now_ns() - s->last_success) / 1e9, s->error));
+		add_sentence(list, source_problem(s));
 	else if (!s->n_documents)
 		add_sentence(list, xasprintf("vipd knows no tasks yet%s%s", s->error ? ": " : "",
 					   str_or(s->error, "")));
@@ -103,6 +110,26 @@ static void add_nodes(const struct daemon *d, json_object *list, enum gossip_sta
 					   names, count > NAMES_SHOWN ? ", ..." : ""));
 }
 
+/* Clients outside the cluster can still connect to some, or to none. */
+static void add_pools(const struct daemon *d, json_object *list)
+{
+	size_t n, n_told = 0;
+	const struct pool_count *pools = census_get(d->census, &n);
+
+	for (size_t i = 0; i < n && n_told < NAMES_SHOWN; i++) {
+		size_t wanted = pools[i].count == POOL_COUNT_ALL ? 1 : (size_t)pools[i].count;
+
+		if (pools[i].n_running >= wanted)
+			continue;
+		n_told++;
+		if (pools[i].n_running)
+			add_sentence(list, xasprintf("only %zu of %zu nodes run pool %s",
+						   pools[i].n_running, wanted, pools[i].name));
+		else
+			add_sentence(list, xasprintf("no node runs pool %s", pools[i].name));
+	}
+}
+
 /* Connections work in spite of these, but somebody has to do something. */
 static json_object *list_warnings(const struct daemon *d)
 {
@@ -126,6 +153,7 @@ static json_object *list_warnings(const struct daemon *d)
 					   "is off"));
 		break;
 	}
+	add_pools(d, list);
 	if (summary_id_conflict(d))
 		add_sentence(list, xstrdup("another node has the same id; vipctl doctor shows how "
 					   "to fix it"));

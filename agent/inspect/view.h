@@ -29,6 +29,9 @@ void view_metrics(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply);
 /* view_kernel.c */
 void view_why(struct daemon *d, const struct control_request *request, struct control_reply *reply);
+/* view_url.c; the same for a URL. */
+void view_why_url(struct daemon *d, const struct control_request *request,
+	struct control_reply *reply, const char *url);
 void view_diff(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply);
 void view_flush(

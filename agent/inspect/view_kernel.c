@@ -129,20 +129,6 @@ static char *answer_why(struct daemon *d, const struct kernel_state *have, int e
 	return text;
 }
 
-/* The kernel has no part in it. */
-static char *answer_why_url(struct daemon *d, const char *url)
-{
-	struct why_input in = view_node(d, NULL);
-	json_object *pools = view_pools_list(d);
-	char *text;
-
-	in.query = url;
-	in.liveness = cluster_off(d->cluster) ? NULL : cluster_liveness(d->cluster);
-	text = put_to_text(why_trace_url(&in, pools));
-	json_object_put(pools);
-	return text;
-}
-
 void view_why(struct daemon *d, const struct control_request *request, struct control_reply *reply)
 {
 	const char *query = control_argument(request, "q");
@@ -153,7 +139,7 @@ void view_why(struct daemon *d, const struct control_request *request, struct co
 		return;
 	}
 	if (why_is_url(query))
-		reply->body = answer_why_url(d, query);
+		view_why_url(d, request, reply, query);
 	else
 		view_read_kernel(d, request, reply, query, answer_why);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- *   GET    /v1/pools            all pools with their documents, and the nodes that run them
+ *   GET    /v1/pools            all pools with their documents; how many nodes can run them, and those that do; the addresses of
+ *                               nodes whose update was lost
  *   PUT    /v1/pool?replaces=N  the document is the request's body; N is the version before, 0: there is none
  *   DELETE /v1/pool?name=NAME
  */
@@ -34,6 +35,32 @@ static void add_instance(json_object *pool, json_object *report)
 	json_object_array_add(json_object_object_get(pool, "instances"), copy);
 }
 
+static const char *text_of(json_object *o, const char *key)
+{
+	return str_or(json_object_get_string(json_object_object_get(o, key)), "");
+}
+
+/* Counts the node if it can run the pool. */
+static void count_node(json_object *pool, json_object *report)
+{
+	json_object *n = json_object_object_get(pool, "nodes");
+
+	if (strcmp(text_of(json_object_object_get(pool, "document"), "role"),
+		    text_of(report, "role")) == 0)
+		json_object_int_inc(n, 1);
+}
+
+static void take_report(const struct list *l, json_object *report, bool up)
+{
+	for (size_t i = 0; report && i < json_object_array_length(l->pools); i++) {
+		json_object *pool = json_object_array_get_idx(l->pools, i);
+
+		add_instance(pool, report);
+		if (up)
+			count_node(pool, report);
+	}
+}
+
 static void add_report(void *userdata, uint64_t id, json_object *report)
 {
 	const struct list *l = userdata;
@@ -41,8 +68,22 @@ static void add_report(void *userdata, uint64_t id, json_object *report)
 
 	if (id == cluster_id(l->daemon->cluster) || !node || node->status == GOSSIP_STATUS_DOWN)
 		return;
-	for (size_t i = 0; i < json_object_array_length(l->pools); i++)
-		add_instance(json_object_array_get_idx(l->pools, i), report);
+	take_report(l, report, node->status == GOSSIP_STATUS_UP);
+}
+
+static void add_lost(void *userdata, const char *address, const char *name, uint64_t version)
+{
+	const struct list *l = userdata;
+
+	for (size_t i = 0; i < json_object_array_length(l->pools); i++) {
+		json_object *pool = json_object_array_get_idx(l->pools, i);
+
+		if (strcmp(text_of(pool, "name"), name) == 0 &&
+			(uint64_t)json_object_get_int64(json_object_object_get(pool, "version")) ==
+				version)
+			json_object_array_add(json_object_object_get(pool, "lost"),
+				json_object_new_string(address));
+	}
 }
 
 static void add_pool(void *userdata, const struct pool *p, uint64_t version)
@@ -56,7 +97,9 @@ static void add_pool(void *userdata, const struct pool *p, uint64_t version)
 	for (size_t i = 0; i < p->n_warnings; i++)
 		json_object_array_add(warnings, json_object_new_string(p->warnings[i]));
 	json_object_object_add(o, "warnings", warnings);
+	put_int(o, "nodes", 0);
 	json_object_object_add(o, "instances", json_object_new_array());
+	json_object_object_add(o, "lost", json_object_new_array());
 	json_object_array_add(l->pools, o);
 }
 
@@ -88,13 +131,12 @@ static int by_address(const void *a, const void *b)
 json_object *view_pools_list(struct daemon *d)
 {
 	struct list l = {d, json_object_new_array()};
-	json_object *own = balancer_report(d->balancer);
 
 	pools_each(d->facts, add_pool, &l);
 	json_object_array_sort(l.pools, by_name);
-	for (size_t i = 0; own && i < json_object_array_length(l.pools); i++)
-		add_instance(json_object_array_get_idx(l.pools, i), own);
+	take_report(&l, balancer_report(d->balancer), true);
 	pools_each_report(d->facts, add_report, &l);
+	updates_each_lost(d->facts, add_lost, &l);
 	for (size_t i = 0; i < json_object_array_length(l.pools); i++)
 		json_object_array_sort(
 			json_object_object_get(json_object_array_get_idx(l.pools, i), "instances"),
@@ -117,8 +159,71 @@ static void refuse(struct control_reply *reply, unsigned int status, char *why)
 	free(why);
 }
 
-static void answer_write(
-	struct control_reply *reply, int r, const char *name, uint64_t replaces, uint64_t version)
+struct address_check {
+	const struct pool *pool;
+	char *other;              /* pool with the same address; caller frees */
+	size_t n_nodes, n_inside; /* that may run it, and of these in the network of its address */
+};
+
+static void look_at_pool(void *userdata, const struct pool *p, uint64_t version)
+{
+	struct address_check *c = userdata;
+
+	if (!c->other && strcmp(p->name, c->pool->name) != 0 &&
+		ip_addr_equal(&p->address, &c->pool->address))
+		c->other = xstrdup(p->name);
+}
+
+static void look_at_report(void *userdata, uint64_t node, json_object *report)
+{
+	struct address_check *c = userdata;
+	const char *role = json_object_get_string(json_object_object_get(report, "role"));
+
+	if (strcmp(str_or(role, ""), c->pool->role) != 0)
+		return;
+	c->n_nodes++;
+	c->n_inside += pools_is_near(report, &c->pool->address);
+}
+
+/* Whether it is the address by which others know this node. Among the rest may be addresses of pools. */
+static bool is_main_address(const struct overlay_node *n, const struct ip_addr *a)
+{
+	for (size_t i = 0; i < n->n_addresses; i++)
+		if (n->addresses[i].family == a->family)
+			return ip_addr_equal(&n->addresses[i], a);
+	return false;
+}
+
+/* What is against the pool's own address; NULL: nothing. Caller frees. */
+static char *check_address(struct daemon *d, const struct pool *p)
+{
+	const struct liveness *nodes = cluster_liveness(d->cluster);
+	struct address_check c = {.pool = p};
+	AUTO_FREE char *other = NULL;
+
+	if (!p->address.family)
+		return NULL;
+	for (const struct overlay_node *n = NULL; (n = liveness_next(nodes, n));)
+		if (is_main_address(n, &p->address))
+			return xasprintf("address: %s is the address of a node", p->address_text);
+	if (ip_addr_equal(&d->node.address, &p->address) ||
+		ip_addr_equal(&d->node.address6, &p->address))
+		return xasprintf("address: %s is the address of this node", p->address_text);
+	pools_each(d->facts, look_at_pool, &c);
+	other = c.other;
+	if (other)
+		return xasprintf("address: pool %s has %s already", other, p->address_text);
+	if (balancer_report(d->balancer))
+		look_at_report(&c, 0, balancer_report(d->balancer));
+	pools_each_report(d->facts, look_at_report, &c);
+	if (c.n_nodes && !c.n_inside)
+		return xasprintf("address: %s is not in a network of any node with the role %s",
+			p->address_text, p->role);
+	return NULL;
+}
+
+static void answer_write(const struct daemon *d, struct control_reply *reply, int r,
+	const char *name, uint64_t replaces, uint64_t version)
 {
 	json_object *o;
 
@@ -135,6 +240,7 @@ static void answer_write(
 		o = json_object_new_object();
 		put_string(o, "name", name);
 		put_int(o, "version", version);
+		put_address(o, "address", node_main_address(&d->node));
 		reply->body = put_to_text(o);
 	}
 }
@@ -150,6 +256,8 @@ void view_pool_put(
 
 	if (!error && !control_number(request, "replaces", 0, &replaces))
 		error = xstrdup("replaces: no number");
+	if (!error)
+		error = check_address(d, p);
 	if (error) {
 		refuse(reply, 400, error);
 		pool_free(p);
@@ -162,7 +270,9 @@ void view_pool_put(
 	else
 		r = replaces == 0 ? -ESTALE
 				  : pools_write(d->facts, p->name, replaces, request->body);
-	answer_write(reply, r, p->name, replaces, version + 1);
+	if (r == 0)
+		updates_took(d->updates, p->name, version + 1, request->body);
+	answer_write(d, reply, r, p->name, replaces, version + 1);
 	pool_free(p);
 }
 
@@ -174,7 +284,7 @@ void view_pool_delete(
 	AUTO_FREE char *before = pools_read(d->facts, name, &version);
 
 	if (before)
-		answer_write(reply, pools_write(d->facts, name, version, NULL), name, version,
+		answer_write(d, reply, pools_write(d->facts, name, version, NULL), name, version,
 			version + 1);
 	else
 		refuse(reply, 404, xasprintf("there is no pool %s", name));

@@ -347,6 +347,15 @@ static json_object *pool_backends(const struct daemon *d, const char *pool)
 	return array;
 }
 
+/* Why this node does not run it, or not as its document says; NULL: no reason. */
+static const char *pool_problem(const struct daemon *d, const char *pool)
+{
+	json_object *own = json_object_object_get(balancer_report(d->balancer), "pools");
+
+	return json_object_get_string(
+		json_object_object_get(json_object_object_get(own, pool), "error"));
+}
+
 static json_object *pools_view(const struct daemon *d)
 {
 	json_object *array = json_object_new_array();
@@ -358,6 +367,8 @@ static json_object *pools_view(const struct daemon *d)
 
 		put_string(o, "name", list[i].name);
 		put_int(o, "nodes", list[i].n_running);
+		put_int(o, "wanted", list[i].count == POOL_COUNT_ALL ? 0 : (uint64_t)list[i].count);
+		put_string(o, "problem", pool_problem(d, list[i].name));
 		json_object_object_add(o, "backends", pool_backends(d, list[i].name));
 		json_object_array_add(array, o);
 	}

@@ -110,24 +110,6 @@ static struct destination destination_of(
 	};
 }
 
-/* The greatest rank of the backends that get new connections by their health: those below it get none. */
-static int64_t readiest(const struct desired_input *in, const struct vip *vip, bool by_health)
-{
-	int64_t best = 0;
-
-	for (size_t i = 0; i < vip->n_backends && in->readiness; i++) {
-		const struct vip_backend *b = &vip->backends[i];
-		struct backend_readiness a =
-			readiness_get_by(in->readiness, vip, b, in->ports_ignored);
-		int64_t rank = readiness_rank(&a);
-
-		if (rank > best && b->weight > 0 && !b->refused &&
-			(!by_health || health_of(in, &b->agent) == HEALTH_UP))
-			best = rank;
-	}
-	return best;
-}
-
 /* Whether some backend that should get connections refuses them. New ones do not count. */
 static bool any_refuses(const struct desired_input *in, const struct vip *vip)
 {
@@ -139,14 +121,6 @@ static bool any_refuses(const struct desired_input *in, const struct vip *vip)
 			return true;
 	}
 	return false;
-}
-
-static bool is_ready(const struct desired_input *in, const struct vip *vip,
-	const struct vip_backend *b, int64_t readiest)
-{
-	struct backend_readiness a = readiness_get_by(in->readiness, vip, b, in->ports_ignored);
-
-	return !a.excluded && readiness_rank(&a) >= readiest;
 }
 
 static void add_backend(struct builder *b, const struct vip *vip, struct service *svc,
@@ -173,7 +147,8 @@ static void add_vip(struct builder *b, const struct vip *vip)
 {
 	struct service *svc = kernel_state_service(b->out->want, &vip->key);
 	bool by_health = any_up(b->in, vip), all_down = !by_health && vip->n_backends > 0;
-	int64_t best = readiest(b->in, vip, by_health);
+	int64_t best = readiness_best(b->in->readiness, vip, b->in->ports_ignored, b->in->healths,
+		by_health ? b->in->n_healths : 0);
 	size_t n_refused = b->out->n_refused;
 
 	must(svc ? 0 : -1);
@@ -186,7 +161,8 @@ static void add_vip(struct builder *b, const struct vip *vip)
 		else
 			add_backend(b, vip, svc, backend,
 				by_health ? health_of(b->in, &backend->agent) : HEALTH_UP,
-				is_ready(b->in, vip, backend, best));
+				readiness_suffices(b->in->readiness, vip, backend,
+					b->in->ports_ignored, best));
 	}
 	if (best == 0 && any_refuses(b->in, vip))
 		*ARRAY_ADD(b->out->silent, b->out->n_silent) = vip->key;

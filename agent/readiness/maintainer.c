@@ -7,6 +7,7 @@
 
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
+#include "agent/base/replace.h"
 
 /* A document takes milliseconds to another node, and back; seconds if links fail meanwhile. */
 #define ANSWER_TIME (5 * NSEC_PER_SEC)
@@ -72,23 +73,15 @@ static void changed(struct maintainer *m)
 
 static int save(const char *path, const char *text)
 {
-	AUTO_FREE char *tmp = xasprintf("%s.new", path);
 	FILE *f;
-	int r;
 
 	if (!*text)
 		return remove(path) < 0 && errno != ENOENT ? -errno : 0;
-	f = fopen(tmp, "we");
+	f = replace_begin(path);
 	if (!f)
 		return -errno;
-	r = fputs(text, f) < 0 || fflush(f) != 0 || fsync(fileno(f)) < 0 ? -errno : 0;
-	if (fclose(f) != 0 && r == 0)
-		r = -errno;
-	if (r == 0 && rename(tmp, path) < 0)
-		r = -errno;
-	if (r < 0)
-		(void)remove(tmp);
-	return r;
+	fputs(text, f);
+	return replace_end(f, path, true);
 }
 
 static struct drained_list load(const char *path)

@@ -665,6 +665,38 @@ struct backend_readiness readiness_get_by(const struct readiness *r, const struc
 		 : (struct backend_readiness){0};
 }
 
+static bool is_up(const struct node_health *healths, size_t n_healths, const struct ip_addr *agent)
+{
+	const struct node_health *h =
+		array_find(healths, n_healths, sizeof(*healths), agent, array_cmp_address);
+
+	return !h || h->health == HEALTH_UP;
+}
+
+int64_t readiness_best(const struct readiness *r, const struct vip *vip, bool ports_ignored,
+	const struct node_health *healths, size_t n_healths)
+{
+	int64_t best = 0;
+
+	for (size_t i = 0; i < vip->n_backends; i++) {
+		const struct vip_backend *b = &vip->backends[i];
+		struct backend_readiness a = readiness_get_by(r, vip, b, ports_ignored);
+
+		if (readiness_rank(&a) > best && b->weight > 0 && !b->refused &&
+			is_up(healths, n_healths, &b->agent))
+			best = readiness_rank(&a);
+	}
+	return best;
+}
+
+bool readiness_suffices(const struct readiness *r, const struct vip *vip,
+	const struct vip_backend *backend, bool ports_ignored, int64_t best)
+{
+	struct backend_readiness a = readiness_get_by(r, vip, backend, ports_ignored);
+
+	return !a.excluded && readiness_rank(&a) >= best;
+}
+
 bool readiness_take_untold_changed(struct readiness *r)
 {
 	bool changed = r->untold_changed;

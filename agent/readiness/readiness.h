@@ -94,6 +94,14 @@ struct backend_readiness readiness_get(
 struct backend_readiness readiness_get_by(const struct readiness *r, const struct vip *vip,
 	const struct vip_backend *backend, bool ports_ignored);
 
+/* The greatest rank of the backends that should get new connections: those with a weight, on hosts that are up. `healths` are the
+ * others, as liveness_healths() has them; n_healths = 0: all hosts count. */
+int64_t readiness_best(const struct readiness *r, const struct vip *vip, bool ports_ignored,
+	const struct node_health *healths, size_t n_healths);
+/* Whether this backend gets new connections, if readiness_best() says `best`. */
+bool readiness_suffices(const struct readiness *r, const struct vip *vip,
+	const struct vip_backend *backend, bool ports_ignored, int64_t best);
+
 /* Visits the backends on other nodes about which no report is valid, once for each of their VIPs and services of pools. */
 void readiness_each_untold(const struct readiness *r,
 	void (*visit)(void *userdata, const struct vip *vip, const struct port_word *backend),

@@ -57,6 +57,7 @@ class Pool:
         node.start_vipd(kernel="none", key_file=cluster.new_key(), ingress_dir=folder, ingress_role="*")
         wait_until((folder / "config" / "global.cfg").exists, "vipd has written HAProxy's configuration")
         self.haproxy = node.spawn("pool", ["haproxy", "-W", "-S", f"{folder}/master.sock,mode,600", "-f", folder / "config"])
+        self.haproxy.wait_listening(folder / "haproxy.sock")
         assert node.vipctl("pool", "create", str(document), json=False).returncode == 0
 
     def follow(self, tasks):

@@ -295,7 +295,7 @@ def test_why_names_health_and_killing(cluster, node):
     cluster.control("health", task=task, healthy=False)
     cluster.wait_backends(VIP, {b: 0 for b in cluster.backends("/web")}, [node])
     blame(node, task, "weight 0", "health check fails")
-    o = blame(node, "1.2.3.4:5000", "1 of 1 backends cannot be used")
+    o = blame(node, "1.2.3.4:5000", "no backend takes new connections: its health check fails")
     assert any("health check fails" in s["text"] for s in o["steps"])
     [waiting] = deploy(cluster, node, "/new", {"VIP_0": "1.2.3.5:80"}, command=False, health_check=True)
     blame(node, waiting, "no result yet")

@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""docs/haproxy.cfg: HAProxy takes it, and it lets the outside in to a VIP."""
+"""Clients outside reach a VIP: by docs/haproxy.cfg, and by one command."""
 import shutil
 
 import pytest
-from cluster import REPO, says, wait_until
+from cluster import REPO, Cluster, says, wait_until
+from public import Public
 
 CONFIG = REPO / "docs" / "haproxy.cfg"
 
@@ -32,3 +33,22 @@ def test_haproxy_lets_the_outside_in(cluster, haproxy):
     cluster.wait_backends("tcp 1.2.3.4:5000", cluster.backends("/web"), [node])
     report = load.stop()
     assert report["failures"]["total"] == 0, report
+
+
+def test_expose():
+    """Two versions of an application have the same VIP. Port 80 of the public node leads to both, and one version can go."""
+    with Cluster(nodes=3) as cluster:
+        public = Public(cluster)
+        public.start_nodes()
+        for version in ("version1", "version2"):
+            cluster.deploy(f"/{version}", {"VIP_0": "1.2.3.4:5000"}, say=version)
+        cluster.wait_backends("tcp 1.2.3.4:5000", cluster.backends("/version1") | cluster.backends("/version2"), [public.node])
+        done = public.client.vipctl("expose", "1.2.3.4:5000", "--on", "0.0.0.0:80", json=False)
+        assert done.returncode == 0, done.stderr
+        target = f"{public.node.address}:80"
+        assert {says(a)["says"] for a in public.client.ask(target, 8)} == {"version1", "version2"}
+        load = public.client.load(target, connections=0, new=20)
+        cluster.scale("/version1", 0)
+        wait_until(lambda: {says(a)["says"] for a in public.client.ask(target, 4)} == {"version2"}, "one version is left")
+        report = load.stop()
+        assert report["failures"]["total"] == 0, report

@@ -469,6 +469,19 @@ class Cluster:
         """Undoes it."""
         ip([f"link set port{i} master br0" for i in range(len(self.every_node))] + ["link del br1"], self.switch)
 
+    def close_port(self, port, nodes):
+        """The switch drops what these nodes and the others send to and from this port, until open_port()."""
+        names = ", ".join(f"port{self.every_node.index(n)}" for n in nodes)
+        self._nft("add table bridge closed\nadd chain bridge closed forward { type filter hook forward priority 0; }\n" + "".join(
+            f"add rule bridge closed forward {way} {{ {names} }} {protocol} {end} {port} drop\n"
+            for way in ("iifname", "oifname") for protocol in ("tcp", "udp") for end in ("sport", "dport")))
+
+    def open_port(self):
+        self._nft("delete table bridge closed\n")
+
+    def _nft(self, script):
+        subprocess.run(["nsenter", f"--net=/run/netns/{self.switch}", "nft", "-f", "-"], input=script, text=True, check=True)
+
     def new_key(self):
         """Makes a key file for the overlay: vipds that are started with it watch each other."""
         key = self.dir / "key"

@@ -5,6 +5,21 @@ import socket
 from cluster import wait_until
 
 
+def ask_haproxy(path, command):
+    """What HAProxy answers at one of its sockets. While it reloads, nobody listens there for a moment."""
+    with socket.socket(socket.AF_UNIX) as s:
+        wait_until(lambda: s.connect_ex(str(path)) == 0, f"HAProxy listens at {path}", interval=0.01)
+        s.sendall(command.encode() + b"\n")
+        s.shutdown(socket.SHUT_WR)
+        return s.makefile().read()
+
+
+def reloads(folder):
+    """How often the HAProxy whose sockets are in this folder has reloaded."""
+    answer = ask_haproxy(folder / "master.sock", "show proc")
+    return next(int(line.split()[2]) for line in answer.splitlines() if " master " in line)
+
+
 class Public:
     """The first node is public; clients are on the master's. `options` are for vipd on all nodes."""
 
@@ -14,6 +29,12 @@ class Public:
         self.folder = cluster.dir / "ingress"
 
     def start(self):
+        self.start_nodes()
+        done = self.client.vipctl("pool", "create", "--marathon-lb", json=False)
+        assert done.returncode == 0, done.stderr
+        wait_until(lambda: self.client.connect_error(f"{self.node.address}:80") is None, "port 80 is open")
+
+    def start_nodes(self):
         self.folder.mkdir()
         key = self.cluster.new_key()
         for node in self.cluster.every_node:
@@ -21,9 +42,6 @@ class Public:
             node.start_vipd(key_file=key, **more, **self.options)
         self.cluster.wait_members()
         self.start_haproxy()
-        done = self.client.vipctl("pool", "create", "--marathon-lb", json=False)
-        assert done.returncode == 0, done.stderr
-        wait_until(lambda: self.client.connect_error(f"{self.node.address}:80") is None, "port 80 is open")
 
     def start_haproxy(self):
         config = self.folder / "config" / "global.cfg"
@@ -40,9 +58,4 @@ class Public:
         return body[0] if status == "200" else status
 
     def reloads(self):
-        with socket.socket(socket.AF_UNIX) as s:
-            s.connect(str(self.folder / "master.sock"))
-            s.sendall(b"show proc\n")
-            s.shutdown(socket.SHUT_WR)
-            answer = s.makefile().read()
-        return next(int(line.split()[2]) for line in answer.splitlines() if " master " in line)
+        return reloads(self.folder)

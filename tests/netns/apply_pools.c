@@ -5,7 +5,8 @@
  *   pool FILE                 adds a pool, or replaces that of its name
  *   task ID ADDRESS PORT NAME [drains]    Marathon's, with a port of this name
  *   publish SERVICE ADDRESS PORT WISH     a task that publishes itself (agent/ingress/wish.h)
- *   apply [now]               all tasks since the last apply; "now": a reload is allowed
+ *   apply [now | some]        all tasks since the last apply; "now": a reload is allowed; "some": only what has changed is
+ *                             compared
  *   check FILE                what HAProxy says against a pool
  *
  * The last two answer by a line. FOLDER/haproxy.sock and FOLDER/master.sock are HAProxy's sockets.
@@ -104,8 +105,9 @@ static void found(void *userdata, const char *service, const struct ip_addr *add
 			.state = f->drains ? SLOT_DRAINS : SLOT_READY});
 }
 
-static void apply(const struct haproxy_settings *settings, bool may_reload)
+static void apply(const struct haproxy_settings *settings, const char *how)
 {
+	static struct haproxy_memory *memory;
 	static const char *const outcomes[] = {[HAPROXY_DONE] = "done",
 		[HAPROXY_WAITS] = "waits",
 		[HAPROXY_ABSENT] = "absent",
@@ -120,13 +122,15 @@ static void apply(const struct haproxy_settings *settings, bool may_reload)
 			pool_select(
 				pools[i], &tasks[k], found, &(struct finding){wanted, draining[k]});
 	wish.tasks = wanted;
+	wish.memory = memory = memory ? memory : haproxy_memory_new();
+	wish.thorough = strcmp(how, "some") != 0;
 	since = now_ns();
-	r = haproxy_apply(settings, &wish, may_reload);
+	r = haproxy_apply(settings, &wish, strcmp(how, "now") == 0);
 	printf("%s reloaded=%d commands=%zu us=%llu %s\n", outcomes[r.outcome], r.reloaded,
 		r.n_commands, (unsigned long long)((now_ns() - since) / NSEC_PER_USEC),
 		str_or(r.error, ""));
 	published = slots_new();
-	free(r.error);
+	haproxy_report_done(&r);
 	slots_free(wanted);
 	while (n_tasks-- > 0) {
 		free((char *)tasks[n_tasks].id);
@@ -167,7 +171,7 @@ int main(int argc, char **argv)
 		else if (strcmp(word, "publish") == 0)
 			publish(first, address, port, name);
 		else if (strcmp(word, "apply") == 0)
-			apply(&settings, n == 2);
+			apply(&settings, n == 2 ? first : "");
 		else
 			check(&settings, first);
 	}

@@ -286,7 +286,7 @@ time.sleep(600)
         node.start()
         wait_until(lambda: node.ask("/v1/table"), "it runs all the same")
         f = finds(node, "names", "127.0.0.61 port 53")
-        assert "in use" in f["evidence"] and "ss -lunp" in f["fix"]
+        assert "in use" in f["evidence"] and "ss -lntup" in f["fix"]
         f = finds(node, "http", "127.0.0.1:62080", severity="warning")
         assert "in use" in f["evidence"] and "http_listen" in f["fix"]
     finally:

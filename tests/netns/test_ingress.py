@@ -150,12 +150,13 @@ def test_another_structure(ingress):
     ingress.set_pool(pool(miscStrs=["http-response set-header X-New yes"]))
     cluster.scale("/web", 2)
     assert ingress.apply(reload=False) == ("waits", 0)
-    assert len(set(ingress.client.ask(f"{address}:80", 4))) == 2
+    # The load's requests are balanced among these, so that some in a row can go to the same task.
+    assert len(set(ingress.client.ask(f"{address}:80", 20))) == 2
     headers = ["curl", "-si", f"http://{address}/"]
     assert "x-new" not in ingress.client.run(headers).stdout
     assert ingress.apply() == ("done", 1)
     assert "x-new: yes" in ingress.client.run(headers).stdout
-    assert len(set(ingress.client.ask(f"{address}:80", 4))) == 2
+    assert len(set(ingress.client.ask(f"{address}:80", 20))) == 2
     report = load.stop()
     assert report["failures"]["total"] == 0, report
 
@@ -206,7 +207,7 @@ def test_port_is_taken(ingress):
     load = ingress.client.load(f"{address}:80", connections=4, new=50)
     ingress.set_pool(pool(bindPort=81))
     assert ingress.apply() == ("failed", 0)
-    assert ingress.error == "pool lb: 0.0.0.0 port 81: Address already in use"
+    assert ingress.error == "pool lb: 0.0.0.0 port 81: Address already in use (user root)"
     other.stop(signal.SIGKILL)
     report = load.stop()
     assert report["failures"]["total"] == 0, report
@@ -257,7 +258,8 @@ print(time.monotonic())
 
 
 def test_one_more_of_a_thousand(ingress):
-    """An application with a host name comes to 1,000 others without a reload, and in much less time."""
+    """An application with a host name comes to 1,000 others without a reload, and in much less time. Then nothing is left
+    to be done."""
     cluster = ingress.cluster
     cluster.deploy("/web")
     [(address, port)] = [b.split(":") for b in cluster.backends("/web")]
@@ -267,27 +269,27 @@ def test_one_more_of_a_thousand(ingress):
             ingress.driver.stdin.write(f'publish lb.@F/app{i}:0 {address} {port} {{"routes":["h{i}.org/"]}}\n')
         ingress.driver.stdin.flush()
 
-    def apply(n):
+    def apply(n, how="apply some"):
         publish(n)
         time.sleep(0.2)  # the driver has read it all
         begin = time.monotonic()
-        outcome, reloaded = ingress.ask("apply").split()[:2]
-        return f"{outcome} {reloaded}", begin
+        return ingress.ask(how).split(" us=")[0], begin
 
     ingress.set_pool({"name": "lb", "haproxyGroups": ["external"], "haproxy": {"frontends": [{"bindPort": 80}]}})
-    assert apply(1000)[0] == "absent reloaded=0"
+    assert apply(1000)[0] == "absent reloaded=0 commands=0"
     ingress.start()
-    assert apply(1000)[0] == "done reloaded=0"
+    assert apply(1000)[0] == "done reloaded=0 commands=0"
     took = []
     for n in range(1001, 1006):
         asker = ingress.client.spawn(f"asker{n}", ["/usr/bin/python3", "-c", ASKER, ingress.node.address, f"h{n - 1}.org"])
         time.sleep(0.3)
         outcome, begin = apply(n)
-        assert outcome == "done reloaded=0"
+        assert outcome == "done reloaded=0 commands=3"  # its address, its state, its host name
         asker.popen.wait(30)
         took.append(float(asker.output().split()[-1]) - begin)
+    assert apply(n, "apply")[0] == "done reloaded=0 commands=0"
     begin = time.monotonic()
     ingress.node.run(["haproxy", "-c", "-f", ingress.folder / "config"])  # a part of each reload
     check = time.monotonic() - begin
     print(f"one more: {sorted(took)[2] * 1000:.1f} ms; to check the configuration: {check * 1000:.0f} ms")
-    assert sorted(took)[2] < check / 2
+    assert sorted(took)[2] < check / 5

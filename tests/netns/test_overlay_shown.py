@@ -64,6 +64,33 @@ def test_what_is_shown_of_a_host_that_dies_and_of_vipds_that_go_and_stall(overla
     assert f"{victim.address} is agentless: vipd does not run, but the host answers" in a.log.read_text()
 
 
+def wait_first_line(node, *words):
+    """The first line of `vipctl status`, which is also that of the page."""
+    def says():
+        line = vipctl(node, "status").splitlines()[0]
+        assert line.startswith(words[0]) and all(word in line for word in words), line
+        return True
+    wait_until(says, f"the first line on {node} says {words}")
+
+
+@pytest.mark.overlay(nodes=7)
+def test_first_line_where_the_cluster_is_cut(overlay):
+    """Two of seven are a minority, and one is cut off: neither calls the others dead. The VIP works everywhere."""
+    overlay.up()
+    *most, a, b = overlay.nodes
+    wait_first_line(a, "OK")
+    overlay.partition(most, [a, b])
+    wait_first_line(most[0], "WARNING: 2 nodes are down: ", a.address, b.address)
+    wait_first_line(a, "WARNING: this node reaches only a minority of the nodes, so failure detection is off")
+    overlay.heal()
+    wait_first_line(a, "OK")
+    overlay.blackhole(b)
+    wait_first_line(b, "WARNING: this node reaches no other node, so failure detection is off")
+    wait_first_line(a, f"WARNING: 1 node is down: {b.address}")
+    overlay.heal()
+    wait_first_line(b, "OK")
+
+
 @pytest.mark.overlay(nodes=4)
 def test_what_is_shown_of_a_node_that_flaps(overlay):
     overlay.up()

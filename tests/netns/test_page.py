@@ -69,6 +69,7 @@ def test_page(overlay, results, tmp_path):
         check_content(b)
         b.run(f"{ROW}.find(r => r.innerText.includes('frontend')).click()")
         b.wait("document.querySelectorAll('tr.detail table tr').length == 10")
+        assert b.run("document.querySelector('#vips td.vipname').offsetWidth") > 400, "the columns keep their widths"
         assert "its health check fails" in b.run("document.querySelector('tr.detail').innerText")
         b.screenshot(results / "page-backends.png")
         check_keys(b)
@@ -90,11 +91,13 @@ def check_content(b):
     b.wait("view.top.error !== null")
     # Pools are shown where there are any.
     assert b.run("document.getElementById('pools-panel').hidden")
-    text = b.run("""(() => { view.status.pools = [{name: "away", nodes: 0, backends: []}, {name: "web", nodes: 2, backends: [
+    text = b.run("""(() => { view.status.pools = [{name: "away", nodes: 0, wanted: 1, backends: []},
+            {name: "dead", nodes: 1, wanted: 2, problem: "HAProxy does not run", backends: []}, {name: "web", nodes: 2, wanted: 0, backends: [
             {name: "shop", servers: 2, sessions: 3, requests: 1234, errors: 5}, {name: "cart", servers: 0, sessions: 0, requests: 0, errors: 0}]}];
         render(); return document.getElementById('pools').innerText; })()""")
     assert [line.split() for line in text.splitlines()[1:]] == [
-        ["away", "none", "not", "on", "this", "node"], ["web", "2", "shop", "2", "3", "1.2k", "5"], ["cart", "0", "0", "0", "0"]], text
+        ["away", "none", "not", "on", "this", "node"], ["dead", "1", "of", "2", "HAProxy", "does", "not", "run"],
+        ["web", "2", "shop", "2", "3", "1.2k", "5"], ["cart", "0", "0", "0", "0"]], text
     assert b.run("document.getElementById('overlay-count').innerText") == "12"
     assert b.run("document.querySelectorAll('#graph .member').length") == 12
     assert b.run("document.querySelectorAll('#graph .edge:not(.half)').length") >= 12
@@ -202,7 +205,7 @@ def test_page_says_what_is_wrong(overlay, results, tmp_path):
         wait_summary("s == 'OK'")
 
         m.stop(node)
-        wait_summary("s.startsWith('PROBLEM: no answer from http')")
+        wait_summary("s.startsWith('PROBLEM: http') && s.endsWith('new tasks are missing')")
         take_screenshots(b, results, "no-master")
         m.start(node)
         m.lead(node)

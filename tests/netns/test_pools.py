@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Pools in a cluster of vipds, each with a HAProxy: real processes in network namespaces, without IPVS."""
 import json
-import socket
+import re
 import time
 
 import pytest
 from cluster import REPO, Cluster, wait_until
 from port import metrics
+from public import ask_haproxy, reloads
 
 DOCUMENTS = REPO / "tests" / "golden" / "pools"
 
@@ -39,11 +40,11 @@ class Pools:
     def folder(self, node):
         return self.cluster.dir / f"ingress-{node.name}"
 
-    def start_vipd(self, node):
+    def start_vipd(self, node, role=None):
         node.start_vipd(kernel="none", key_file=self.key, ingress_dir=self.folder(node),
                         external_address=f"192.0.2.{node.address.rsplit('.')[-1]}",
                         ingress_readers="127.0.0.0/8" if node == self.private else "10.0.0.0/8",
-                        ingress_role="slave_public" if node in self.public else "*")
+                        ingress_role=role or ("slave_public" if node in self.public else "*"))
 
     def start_haproxy(self, node):
         config = self.folder(node) / "config" / "global.cfg"
@@ -53,10 +54,7 @@ class Pools:
         node.haproxy.wait_listening(self.folder(node) / "haproxy.sock")
 
     def ask_haproxy(self, node, command):
-        with socket.socket(socket.AF_UNIX) as s:
-            s.connect(str(self.folder(node) / "haproxy.sock"))
-            s.sendall(command.encode() + b"\n")
-            return b"".join(iter(lambda: s.recv(65536), b"")).decode()
+        return ask_haproxy(self.folder(node) / "haproxy.sock", command)
 
     def servers(self, node):
         """The tasks that HAProxy sends new connections to."""
@@ -82,9 +80,9 @@ class Pools:
             return True
         wait_until(says, f"vipctl explains {url}")
 
-    def change(self, action, document, **more):
-        done = self.vipctl(action, document=document, **more)
-        assert done.returncode == 0, done.stderr
+    def change(self, action, document, error=""):
+        done = self.vipctl(action, document=document)
+        assert done.returncode == bool(error) and error in done.stderr, done
 
     def serving(self, port=80):
         """The nodes whose port answers."""
@@ -107,9 +105,10 @@ def pool(cluster, app="/web", port=80, **more):
         "backends": [{"name": "web", "services": services}]}, **more}
 
 
-def deploy_named(cluster, app, port, instances, **more):
+def deploy_named(cluster, app, port, instances, container_port=None, **more):
     """Tasks without VIP labels, whose port has this name."""
-    cluster.deploy(app, instances=instances, ports=[{"name": port, "protocol": "tcp", "labels": {}}], **more)
+    cluster.deploy(app, instances=instances, ports=[
+        {"name": port, "protocol": "tcp", "labels": {}, "container_port": container_port}], **more)
 
 
 def selecting(pattern, port="web", **more):
@@ -124,7 +123,7 @@ def test_life_of_a_pool(pools):
     """The guide's document for two nodes behind another load balancer. Created on one node, it is seen on all, and run by two
     public nodes; a dead one is replaced."""
     cluster = pools.cluster
-    deploy_named(cluster, "/customer", "nginx-80", 4)
+    deploy_named(cluster, "/customer", "nginx-80", 4, container_port=80, container="DOCKER", network="bridge")
     document = json.loads((DOCUMENTS / "multi-lb-config.json").read_text())
     pools.change("create", document)
     assert "exists already" in pools.vipctl("create", document=document).stderr
@@ -141,6 +140,9 @@ def test_life_of_a_pool(pools):
         [first[1].address, "192.0.2." + first[1].address.rsplit(".")[-1]],
         ["stats", "9090", first[0].address, "192.0.2." + first[0].address.rsplit(".")[-1]],
         [first[1].address, "192.0.2." + first[1].address.rsplit(".")[-1]]], done
+    done = pools.vipctl("status", "multi-lb-config", node=pools.private).stdout.splitlines()
+    assert [line.split() for line in done] == [["NAME", "TASK", "ID", "STATE"]] + [
+        ["multi-lb-config", f"multi-lb-config.{n.address}", "runs"] for n in first], done
     assert pools.vipctl("list").stdout.split()[5:] == ["multi-lb-config", "V2", "2", "slave_public", "9090,", "80"]
     # A dead node is replaced; the other one loses nothing.
     load = pools.client.load(f"{first[1].address}:80", connections=4, new=20)
@@ -165,19 +167,30 @@ def test_life_of_a_pool(pools):
 
 
 def test_update_and_mistakes(pools):
-    """An update that HAProxy refuses leaves the version before in force, and status says why."""
+    """An update that HAProxy refuses leaves the version before in force, and status says why. Another pool does not notice."""
     cluster = pools.cluster
     cluster.deploy("/web")
     document = pool(cluster)
     assert "no pool lb" in pools.vipctl("update", document=document).stderr
     pools.change("create", document)
     [node] = pools.wait_serving(1)
-    bad = json.loads(json.dumps(document))
-    bad["haproxy"]["frontends"][0]["miscStrs"] = ["http-request fly"]
-    assert "HAProxy has to reload" in pools.vipctl("diff", document=bad).stdout
-    pools.change("update", bad)
-    status = wait_until(lambda: "fly" in (s := pools.vipctl("status", "lb").stdout) and s, "status says why")
-    assert node.address in status and pools.serving() == [node]
+    pools.change("create", pool(cluster, name="other", port=82, count=3))
+    load = pools.client.load(f"{node.address}:82", connections=4, new=20)
+
+    def mistake(**frontend):
+        bad = json.loads(json.dumps(document))
+        bad["haproxy"]["frontends"][0].update(frontend)
+        return bad
+    done = pools.vipctl("update", document=mistake(linkBackend={"map": [{"hostReg": "(", "backend": "web"}]}))
+    assert "haproxy.frontends[0].linkBackend.map[0].hostReg: " in done.stderr, done
+    assert "HAProxy has to reload" in pools.vipctl("diff", document=mistake(miscStrs=["http-request fly"])).stdout
+    for bad, words in ((mistake(miscStrs=["http-request fly"]), "fly"),
+                       (mistake(protocol="HTTPS", certificates=["$SECRETS/none.pem"]), "none.pem")):
+        pools.change("update", bad, error=words)
+        status = pools.vipctl("status", "lb").stdout
+        assert words in status and node.address in status and pools.serving() == [node], status
+    report = load.stop()
+    assert report["failures"]["total"] == 0, report
     document["haproxy"]["frontends"][0]["bindPort"] = 81
     pools.change("update", document)
     assert pools.wait_serving(1, port=81) == [node]
@@ -191,9 +204,9 @@ def test_port_is_taken(pools):
     others = {n: n.spawn(f"other-{n.name}", ["/usr/bin/python3", "-m", "http.server", "80"]) for n in pools.public[:2]}
     for n in others:
         pools.client.run(f"until curl -s {n.address}:80 >/dev/null; do sleep 0.05; done")
-    pools.change("create", pool(cluster, count=2))
+    pools.change("create", pool(cluster, count=2), error="port 80: Address already in use (user root")
     last = pools.public[2]
-    wait_until(lambda: pools.client.connect_error(f"{last.address}:80") is None, "the third node serves")
+    assert pools.client.connect_error(f"{last.address}:80") is None
     pools.why("http://example.com", f"{last.address} runs it", "port 80: Address already in use")
     status = wait_until(lambda: "port 80: Address already in use" in (s := pools.vipctl("status", "lb").stdout) and s,
                         "status names the port")
@@ -249,6 +262,54 @@ def test_restarts(pools):
     pools.wait_serving(1)
 
 
+# Drops what vipds say to each other.
+CUT = """
+table inet halves {{
+	chain in {{
+		type filter hook input priority 0;
+		ip saddr {{ {others} }} th dport 61420 drop
+		ip saddr {{ {others} }} th sport 61420 drop
+	}}
+}}
+"""
+
+
+def test_two_halves(pools):
+    """Port 61420 is cut between two halves: clients do not notice. In each half somebody changes the pool. Then all nodes have
+    the same one, and say that the other is lost."""
+    cluster = pools.cluster
+    deploy_named(cluster, "/web", "web", 2)
+    document = selecting("^/web", count=2)
+    pools.change("create", document)
+    serving = pools.wait_serving(2)
+    halves = [[serving[0], pools.private], [n for n in cluster.every_node if n not in (serving[0], pools.private)]]
+    loads = [pools.client.load(f"{n.address}:80", connections=4, new=20) for n in serving]
+    for half, others in (halves, halves[::-1]):
+        for node in half:
+            node.run(["nft", CUT.format(others=", ".join(n.address for n in others))])
+    wait_until(lambda: pools.client.status()["overlay"]["up"] == 2, "the halves do not see each other", 60)
+    for i, [node, *_] in enumerate(halves):
+        document["haproxy"]["frontends"][0]["miscStrs"] = [f"http-response set-header X-Half half{i}"]
+        done = pools.vipctl("update", document=document, node=node)
+        assert done.stdout == "updated lb, version 2\n", done
+    assert set(serving) <= set(pools.serving())  # the greater half may have replaced the other's node
+    for node in cluster.every_node:
+        node.run("nft delete table inet halves")
+
+    def agree():
+        halves = {re.search("half[01]", pools.client.run(["curl", "-si", f"http://{n.address}/"]).stdout)[0] for n in serving}
+        assert len(halves) == 1, halves
+        return halves
+    wait_until(agree, "both nodes have the same pool", 60)
+    for node in cluster.every_node:
+        wait_until(lambda node=node: "is lost" in pools.vipctl("status", "lb", node=node).stdout, "status says which one is lost")
+    pools.change("update", document)
+    wait_until(lambda: "is lost" not in pools.vipctl("status", "lb").stdout, "that is history")
+    for load in loads:
+        report = load.stop()
+        assert report["failures"]["total"] == 0, report
+
+
 def test_tasks_without_labels(pools):
     """The guide's document: one private node serves both tasks in turn. Under load tasks come and go."""
     cluster, [node] = pools.cluster, [pools.private]
@@ -262,8 +323,11 @@ def test_tasks_without_labels(pools):
         return True
     wait_until(lambda: pools.serving(15000) == [node], "the private node serves")
     wait_until(lambda: served_by(2), "both tasks answer")
-    pools.why(f"http://{target}/a", "pool internal-lb has port 15000", f"{node.address} runs it", "OK task",
-              *(t["id"] for t in cluster.tasks("/my-app")))
+    pools.why(f"http://{target}/a", "pool internal-lb has port 15000", f"{node.address} runs it and accepts connections",
+              "OK task", *(t["id"] for t in cluster.tasks("/my-app")))
+    node.run(["nft", "table inet wall { chain in { type filter hook input priority 0; tcp dport 15000 drop; }; }"])
+    pools.why(f"http://{target}/a", f"{node.address} runs it, but does not answer", status=1)
+    node.run("nft delete table inet wall")
     pools.why(f"http://{pools.public[0].address}:15000", "is a node that does not run pool internal-lb", status=1)
     answers = pools.client.ask(target, 4)
     assert answers[:2] == answers[2:]
@@ -340,8 +404,18 @@ def test_haproxy_is_watched(pools):
     web = cluster.backends("/web")
     wait_until(lambda: pools.servers(node) == web, "it has all three")
     node.haproxy.kill()
+    when = time.monotonic()
     pools.start_haproxy(node)
     assert pools.servers(node) == web
+    print(f"back after {time.monotonic() - when:.2f} s")
+    # Only this node cannot reach a task.
+    address, port = min(web).split(":")
+    node.run(["nft", f"table ip wall {{ chain out {{ type filter hook output priority 0; ip daddr {address} tcp dport {port} "
+              "reject with tcp reset; }; }"])
+    pools.why(f"http://{node.address}", f"{min(web)}, task", f"HAProxy on {node.address} cannot reach it")
+    node.run("nft delete table ip wall")
+    wait_until(lambda: "cannot reach" not in pools.client.vipctl("why", f"http://{node.address}", json=False).stdout,
+               "it can be reached again")
 
 
 def test_expose(pools):
@@ -356,6 +430,122 @@ def test_expose(pools):
     wait_until(lambda: pools.vipctl("status", "expose-80").returncode == 0, "it runs")
     clash = pool(cluster, port=80, count=3)
     clash["name"] = "other"
-    pools.change("create", clash)
-    wait_until(lambda: "port 80 is that of pool expose-80" in pools.vipctl("status", "other").stdout, "status says why")
+    pools.change("create", clash, error="port 80 is that of pool expose-80")
+    assert "port 80 is that of pool expose-80" in pools.vipctl("status", "other").stdout
     assert pools.client.ask(f"{pools.public[0].address}:80")
+
+
+def test_host_of_a_task_dies(pools):
+    """Under load: after half a second no request fails any more."""
+    cluster, target = pools.cluster, f"{pools.private.address}:80"
+    deploy_named(cluster, "/web", "web", 3, agents=[n.address for n in pools.public])
+    pools.change("create", selecting("^/web", role="*"))
+    wait_until(lambda: len(pools.servers(pools.private)) == 3, "HAProxy has all tasks")
+    load = pools.client.load(target, connections=16, new=50, rate=500)
+    time.sleep(1)
+    cluster.cut(pools.public[0])
+    time.sleep(0.5)
+    later = pools.client.load(target, connections=16, new=50, rate=500)
+    time.sleep(6)
+    later, report = later.stop(), load.stop()
+    print(f"{report['failures']['total']} of {report['requests']['sent']} requests failed, the slowest answer took "
+          f"{report['request_us']['max'] / 1e6:.1f} s")
+    assert later["failures"]["total"] == 0, later
+    # Those that the dead task had already are ended, and do not wait for it.
+    assert report["failures"]["total"] == report["failures"]["request"]["closed"] <= 16, report
+
+
+def test_scale_and_blue_green(pools):
+    """One task becomes 20, and three are left. Then another application takes over. Clients do not notice, and HAProxy reloads only
+    where it has too few servers."""
+    cluster, node, target = pools.cluster, pools.private, f"{pools.private.address}:80"
+    deploy_named(cluster, "/svc-blue", "web", 1)
+    pools.change("create", selecting("^/svc-blue$", role="*"))
+
+    def scale(app, n):
+        cluster.scale(app, n)
+        wait_until(lambda: pools.servers(node) == cluster.backends(app), f"HAProxy has the {n} tasks")
+        return reloads(pools.folder(node))
+    before = scale("/svc-blue", 1)
+    stream = pools.client.load(target, connections=0, streams=1, no_reconnect=True)
+    load = pools.client.load(target, connections=16, new=20)
+    grown = scale("/svc-blue", 20)
+    assert 1 <= grown - before <= 3  # there are 4 servers, 8, 16, 32
+    assert scale("/svc-blue", 3) == scale("/svc-blue", 20) == scale("/svc-blue", 3) == grown
+    deploy_named(cluster, "/svc-green", "web", 3)
+    when = time.monotonic()
+    pools.change("update", selecting("^/svc-green$", role="*"))
+    took = time.monotonic() - when
+    print(f"the last blue answer came within {took:.2f} s")
+    assert took < 2 and all("svc-green" in a for a in pools.client.ask(target, 20))
+    report, streamed = load.stop(), stream.stop()
+    assert report["failures"]["total"] == 0 and report["requests"]["answered"] > 1000, report
+    assert streamed["failures"]["total"] == 0, streamed
+    assert reloads(pools.folder(node)) == grown
+
+
+# As the guide sets up the provider's load balancer. It never asks a second node.
+FRONT = """
+global
+  stats socket {socket} mode 600
+defaults
+  mode http
+  retries 0
+  timeout connect 2s
+  timeout client 60s
+  timeout server 60s
+  timeout check 2s
+  default-server check inter 5s fall 2 rise 2
+listen tcp
+  bind :81
+{tcp}
+listen http
+  bind :82
+  option httpchk GET /_haproxy_health_check
+{http}
+"""
+
+
+def test_behind_a_load_balancer(pools):
+    """One with a TCP check, and one with the pool's health URL. With the latter no request fails when the pool moves from one node to
+    another, or needs fewer nodes."""
+    cluster, path = pools.cluster, pools.cluster.dir / "front.sock"
+    config = cluster.dir / "front.cfg"
+    config.write_text(FRONT.format(
+        socket=path, tcp="\n".join(f"  server {n.name} {n.address}:80" for n in pools.public),
+        http="\n".join(f"  server {n.name} {n.address}:80 port 9090" for n in pools.public)))
+    pools.client.spawn("front", ["haproxy", "-db", "-f", config]).wait_listening(path)
+
+    def wait_in_service(nodes, what):
+        """Both send requests to just these nodes. Prints how long that takes."""
+        when = time.monotonic()
+
+        def agree():
+            lines = [line.split(",") for line in ask_haproxy(path, "show stat").splitlines()]
+            for check in ("tcp", "http"):
+                up = {w[1] for w in lines if w[0] == check and w[1].startswith("node") and w[17].startswith("UP")}
+                assert up == {n.name for n in nodes}, (check, up)
+            return True
+        wait_until(agree, what, 60)
+        took = time.monotonic() - when
+        print(f"{what}: {took:.1f} s")
+        return took
+    wait_in_service([], "no node serves")
+    deploy_named(cluster, "/web", "web", 2)
+    pools.change("create", selecting("^/web$", count=2))
+    first = pools.wait_serving(2)
+    assert wait_in_service(first, "in service") < 15
+    load = pools.client.load("10.0.0.1:82", connections=4, new=20)
+    [third] = set(pools.public) - set(first)
+    first[0].kill_vipd()
+    pools.start_vipd(first[0], role="other")
+    wait_until(lambda: pools.serving() == sorted([first[1], third], key=pools.public.index), "it has moved", 60)
+    wait_in_service([first[1], third], "moved")
+    pools.change("update", selecting("^/web$", count=1))
+    [last] = pools.wait_serving(1, timeout=60)
+    wait_in_service([last], "one is left")
+    report = load.stop()
+    assert report["failures"]["total"] == 0 and report["requests"]["answered"] > 1000, report
+    cluster.cut(last)
+    [other] = {first[1], third} - {last}
+    assert wait_in_service([other], "a dead one is out, and another one in service") < 20

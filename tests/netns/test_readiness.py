@@ -103,7 +103,7 @@ def test_if_none_listens_all_are_tried(overlay):
     assert shown['vipd_table_backends_listening{state="stopped listening"}'] == 4
     assert node.get("/v1/status")["table"]["backends_not_listening"] == 4
     [vip] = node.get("/v1/table")
-    assert vip["verdict"] == "down" and "4 of 4 backends cannot be used" in vip["reason"], vip
+    assert vip["verdict"] == "down" and "and 3 more backends" in vip["reason"], vip
     overlay.open_ports(overlay.nodes[1])
     wait_weights(overlay.nodes, {n: int(n is overlay.nodes[1]) for n in overlay.nodes})
     assert [e["kind"] for e in node.events() if e.get("kind", "").startswith("silen")] == ["silent", "silence-over"]

@@ -23,6 +23,7 @@ static const char status[] =
 	" \"overlay\": {\"on\": true, \"self\": \"well\", \"up\": 2},"
 	" \"namespaces\": {\"registered\": 1, \"programmed\": 1},"
 	" \"http\": {\"listen\": \"127.0.0.1:62080\", \"error\": null},"
+	" \"pools\": [{\"name\": \"lb\", \"nodes\": 1, \"wanted\": 1}],"
 	" \"dns\": {\"listen\": [{\"address\": \"127.0.0.61\", \"port\": 53,"
 	" \"error\": null}]}}";
 static const char table[] =
@@ -294,6 +295,32 @@ static void test_no_marathon_answers(void **state)
 
 	set_part(w->f.status, "marathon", "{\"ok\": false, \"error\": \"HTTP status 502\"}");
 	expect(w, "marathon", SEVERITY_WARNING, "stay as they were", "check `marathon`");
+}
+
+static void test_pools(void **state)
+{
+	struct world *w = *state;
+	static const struct {
+		const char *pool;
+		enum severity severity;
+		const char *text, *fix;
+	} cases[] = {
+		{"{\"name\": \"lb\", \"nodes\": 1, \"wanted\": 2}", SEVERITY_WARNING,
+			"1 of 2 nodes run pool lb", "vipctl pool status lb"},
+		{"{\"name\": \"lb\", \"nodes\": 0, \"wanted\": 0}", SEVERITY_ERROR,
+			"no node runs pool lb", "vipctl pool status lb"},
+		{"{\"name\": \"lb\", \"nodes\": 1, \"wanted\": 1, \"problem\": \"no HAProxy\"}",
+			SEVERITY_WARNING, "this node does not run pool lb", "vipd-ingress"},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		AUTO_FREE char *list = xasprintf("[%s]", cases[i].pool);
+
+		set_part(w->f.status, "pools", list);
+		expect(w, "pools", cases[i].severity, cases[i].text, cases[i].fix);
+		findings_done(&w->out);
+		findings_init(&w->out);
+	}
 }
 
 static void test_label_is_left_out(void **state)
@@ -844,7 +871,7 @@ static void test_port_of_names_is_taken(void **state)
 		"{\"listen\": [{\"address\": \"127.0.0.61\", \"port\": 53, \"error\": \"in "
 		"use\"}]}");
 	w->f.name.server = NULL;
-	expect(w, "names", SEVERITY_ERROR, "on 127.0.0.61 port 53", "ss -lunp");
+	expect(w, "names", SEVERITY_ERROR, "on 127.0.0.61 port 53", "ss -lntup");
 }
 
 static void test_port_of_http_is_taken(void **state)
@@ -876,6 +903,7 @@ int main(void)
 		T(test_source_wants_credentials),
 		T(test_table_is_followed),
 		T(test_no_marathon_answers),
+		T(test_pools),
 		T(test_label_is_left_out),
 		T(test_kernel_refuses),
 		T(test_flushed),

@@ -53,6 +53,39 @@ static void test_placement(void **state)
 	assert_int_equal(place("web", nodes, N, then), N);
 }
 
+/* Which node has the pool's own address. */
+static uint64_t first_of(const struct candidate *nodes, size_t n)
+{
+	struct candidate list[N];
+
+	memcpy(list, nodes, n * sizeof(*list));
+	placement_has("web", list, n, 1, 0);
+	return list[0].node;
+}
+
+/* It moves only if its node is gone, and then to one that runs the pool. */
+static void test_address(void **state)
+{
+	struct candidate nodes[N] = {0};
+	uint64_t first, other;
+
+	for (size_t i = 0; i < N; i++)
+		nodes[i] = (struct candidate){.node = 1000 + i, .runs = i == 3 || i == N - 1};
+	first = first_of(nodes, N);
+	assert_true(first == 1003 || first == 1000 + N - 1);
+	other = first == 1003 ? 1000 + N - 1 : 1003;
+	nodes[other - 1000].holds = true;
+	assert_int_equal(first_of(nodes, N), other);
+	/* Two that have it agree on one. */
+	nodes[first - 1000].holds = true;
+	assert_int_equal(first_of(nodes, N), first);
+	/* Whoever is not in its network cannot have it, nor run the pool while others can. */
+	nodes[first - 1000].remote = nodes[other - 1000].remote = true;
+	nodes[0].failed = true;
+	assert_true(first_of(nodes, N) != first && first_of(nodes, N) != other);
+	assert_false(has("web", nodes, N - 2, first));
+}
+
 /* Many pools use all nodes. */
 static void test_pools_spread(void **state)
 {
@@ -75,6 +108,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_placement),
+		cmocka_unit_test(test_address),
 		cmocka_unit_test(test_pools_spread),
 	};
 

@@ -13,6 +13,8 @@
 	"{'name': 'p', 'haproxy': {'frontends': [{" __VA_ARGS__ "}], 'backends': [{'name': " \
 	"'b'}]}}"
 #define BACKEND(...) "{'name': 'p', 'haproxy': {'backends': [{'name': 'b', " __VA_ARGS__ "}]}}"
+#define ADDRESS(address, frontend) \
+	"{'name': 'p', 'address': '" address "', 'haproxy': {'frontends': [{" frontend "}]}}"
 #define SERVICE(...) BACKEND("'services': [{" __VA_ARGS__ "}]")
 #define APP "'marathon': {'serviceID': '/a'}"
 
@@ -88,6 +90,14 @@ static void test_mistakes(void **state)
 			"haproxy.frontends[0].linkBackend.defaultBackend: a frontend of protocol "
 			"TCP "
 			"cannot use backend \"b\" of protocol HTTP"},
+		{ADDRESS("192.0.2.300", ""), "address: \"192.0.2.300\" is no IP address"},
+		{ADDRESS("127.0.0.1", ""), "address: \"127.0.0.1\" is an address that clients "},
+		{ADDRESS("192.0.2.0/24", ""),
+			"address: \"192.0.2.0/24\" is the address of a whole "},
+		{ADDRESS("192.0.2.31/27", ""), "address: \"192.0.2.31/27\" is the address of a "},
+		{ADDRESS("fd01::1/64", ""), "address: no frontend has the bindAddress ::"},
+		{ADDRESS("192.0.2.10/24", "'bindAddress': '192.0.2.10'"),
+			"haproxy.frontends[0].bindAddress: is the pool's own address, "},
 		{BACKEND("'balance': 'fair'"),
 			"haproxy.backends[0].balance: \"fair\" begins with none "},
 		{SERVICE("'endpoint': {'portName': 'web'}"),
@@ -132,6 +142,22 @@ static void test_defaults(void **state)
 	pool_free(p);
 }
 
+static void test_own_address(void **state)
+{
+	static const char *const taken[] = {ADDRESS("192.0.2.10/24", ""), ADDRESS("192.0.2.10", ""),
+		ADDRESS("192.0.2.10/32", ""), ADDRESS("192.0.2.10/31", "")};
+
+	for (size_t i = 0; i < ARRAY_SIZE(taken); i++) {
+		AUTO_FREE char *error = NULL;
+		struct pool *p = parse(taken[i], &error);
+		char text[IP_ADDR_STRLEN];
+
+		assert_non_null(p);
+		assert_string_equal(ip_addr_format(&p->address, text), "192.0.2.10");
+		pool_free(p);
+	}
+}
+
 /* Keys that mean nothing here are kept, and named. */
 static void test_keys_without_effect(void **state)
 {
@@ -151,6 +177,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_mistakes),
 		cmocka_unit_test(test_defaults),
+		cmocka_unit_test(test_own_address),
 		cmocka_unit_test(test_keys_without_effect),
 	};
 

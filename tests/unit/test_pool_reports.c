@@ -20,6 +20,8 @@ static void test_tidy(void **state)
 		 "\"state\":\"runs\",\"version\":3,\"error\":null,\"ports\":{\"f\":80},\"later\":{}"
 		 "}}}",
 			NULL},
+		{"{\"networks\":7,\"pools\":{\"a\":{\"holds\":[],\"address_error\":1}}}",
+			"{\"pools\":{\"a\":{}}}"},
 		{"{\"role\":{},\"address\":7,\"external\":null,\"pools\":[1]}",
 			"{\"external\":null}"},
 		{"{\"pools\":{\"a\":1,\"b\":null,\"c\":[],\"d\":{}}}", "{\"pools\":{\"d\":{}}}"},
@@ -39,9 +41,28 @@ static void test_tidy(void **state)
 	}
 }
 
+static void test_networks(void **state)
+{
+	json_object *report =
+		json_tokener_parse("{\"networks\": [7, null, [], \"x\", \"10.0.0.0/33\", "
+				   "\"10.0.0.11/24\", \"fd00::1/64\"]}");
+	struct ip_addr a;
+
+	ip_addr_parse("10.0.0.50", &a);
+	assert_true(pools_is_near(report, &a));
+	ip_addr_parse("10.0.1.50", &a);
+	assert_false(pools_is_near(report, &a));
+	ip_addr_parse("fd00::2", &a);
+	assert_true(pools_is_near(report, &a));
+	json_object_put(report);
+}
+
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(test_tidy)};
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_tidy),
+		cmocka_unit_test(test_networks),
+	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

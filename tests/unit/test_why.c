@@ -251,13 +251,13 @@ static void test_verdict(void **state)
 
 	expect_verdict(w, VERDICT_OK, 2, "");
 	set_port_state(w, PORT_STOPPED);
-	expect_verdict(w, VERDICT_DEGRADED, 1,
-		"1 of 2 backends cannot be used; 10.0.0.5:31000: it has stopped listening");
+	expect_verdict(
+		w, VERDICT_DEGRADED, 1, "it has stopped listening on its port (10.0.0.5:31000)");
 	w->backends[1].weight = 0;
 	w->backends[1].weight_reason = WEIGHT_UNHEALTHY;
-	expect_verdict(w, VERDICT_DOWN, 0, "2 of 2 backends");
+	expect_verdict(w, VERDICT_DOWN, 0, "(10.0.0.5:31000, and 1 more backend)");
 	set_port_state(w, PORT_LISTENING);
-	expect_verdict(w, VERDICT_DEGRADED, 1, "10.0.0.6:31000: its health check fails");
+	expect_verdict(w, VERDICT_DEGRADED, 1, "its health check fails (10.0.0.6:31000)");
 	w->backends[1].weight_reason = WEIGHT_HEALTHY;
 	/* The kernel keeps them, since there is nothing better. That does not make them work. */
 	w->in.healths = dead;
@@ -479,7 +479,7 @@ static void test_weights(void **state)
 	w->backends[1].weight = 0;
 	w->backends[1].weight_reason = WEIGHT_UNHEALTHY;
 	w->have->services[0]->destinations[1].weight = 0;
-	expect_blame(w, NAME, "2 of 2 backends cannot be used");
+	expect_blame(w, NAME, "no backend takes new connections: ");
 }
 
 static void test_own_address(void **state)

@@ -26,43 +26,57 @@ static json_object *json(const char *text)
 #define RUNS(address) "{'address': '" address "', 'state': 'runs', 'error': null}"
 #define POOL(instances, document) "{'instances': [" instances "], 'document': {" document "}}"
 
+/* What a connection has shown. */
+#define HALF                                                                                  \
+	POOL("{'address': '10.0.0.14', 'state': 'runs', 'reachable': 'accepts connections',"  \
+	     " 'failing': ['10.0.0.7:31000']},"                                               \
+	     "{'address': '10.0.0.15', 'state': 'runs', 'unreachable': 'does not answer'}",   \
+		"'name': 'half', 'haproxy': {"                                                \
+		"'frontends': [{'bindPort': 91, 'linkBackend': {'defaultBackend': 'cart'}}]," \
+		"'backends': [{'name': 'cart', 'services': [{'marathon': {'serviceID': "      \
+		"'/cart'}}]}]}")
+#define DARK                                                                                    \
+	POOL("{'address': '10.0.0.15', 'state': 'runs', 'unreachable': 'refuses connections'}," \
+	     "{'address': '10.0.0.16', 'state': 'starts'}",                                     \
+		"'name': 'dark', 'haproxy': {'frontends': [{'bindPort': 92}]}")
+
 /* On port 80 two pools, each on a node of its own. */
-static const char pools[] =
-	"[" POOL(RUNS("10.0.0.11") ", {'address': '10.0.0.12', 'state': 'failed', 'error': 'port "
-				   "80 is taken'}",
-		"'name': 'web', 'count': 2, 'haproxy': {"
-		"'frontends': ["
-		"  {'bindPort': 80, 'linkBackend': {'map': ["
-		"    {'hostEq': 'shop.com', 'pathBeg': '/cart', 'backend': 'cart'},"
-		"    {'hostReg': '^b[0-9]+[.]org(:80)?$', 'backend': 'shop'},"
-		"    {'pathEnd': '.png', 'backend': 'images'},"
-		"    {'hostEq': 'shop.com', 'backend': 'shop'},"
-		"    {'hostEq': 'empty.com', 'backend': 'empty'}]}},"
-		"  {'bindPort': 443, 'protocol': 'HTTPS', 'linkBackend': {'defaultBackend': "
-		"'shop'}},"
-		"  {'bindPort': 6000, 'protocol': 'TLS', 'linkBackend': {"
-		"    'map': [{'hostEq': 'db.com', 'backend': 'db'}]}},"
-		"  {'bindPort': 82, 'redirectToHttps': {'except': [{'pathBeg': '/plain'}]},"
-		"   'miscStrs': ['http-request deny if { path /no }'], 'linkBackend': "
-		"{'defaultBackend': 'shop'}}],"
-		"'backends': ["
-		"  {'name': 'cart', 'services': [{'marathon': {'serviceID': '/cart'}}]},"
-		"  {'name': 'shop', 'services': [{'marathon': {'serviceID': '/shop'}}]},"
-		"  {'name': 'empty', 'services': [{'marathon': {'serviceID': '/empty'}}]},"
-		"  {'name': 'images', 'services': [{'endpoint': {'type': 'ADDRESS', 'address': "
-		"'img.local', 'port': 8080}}]},"
-		"  {'name': 'db', 'protocol': 'TCP', 'services': [{'marathon': {'serviceID': "
-		"'/cart'}}]}]}") "," POOL("{'address': '10.0.0.13', 'external': '192.0.2.13', "
-					  "'state': 'runs', 'error': null,"
-					  " 'ports': {'frontend_0.0.0.0_80': 80, 'free': 4711, "
-					  "'frontend_0.0.0.0_4712': 4712}}",
-		"'name': 'other', 'haproxy': {"
-		"'frontends': [{'bindPort': 80, 'linkBackend': {'defaultBackend': 'all'}},"
-		"              {'name': 'free', 'linkBackend': {'defaultBackend': 'all'}},"
-		"              {'linkBackend': {'defaultBackend': 'all'}}],"
-		"'backends': [{'name': 'all', 'services': [{'marathon': {'serviceID': "
-		"'/shop'}}]}]}") "," POOL("", "'name': 'nowhere', 'role': 'gone', 'haproxy': "
-					      "{'frontends': [{'bindPort': 90}]}") "]";
+static const char pools[] = "[" POOL(
+	RUNS("10.0.0.11") ", {'address': '10.0.0.12', 'state': 'failed', 'error': 'port "
+			  "80 is taken'}",
+	"'name': 'web', 'count': 2, 'haproxy': {"
+	"'frontends': ["
+	"  {'bindPort': 80, 'linkBackend': {'map': ["
+	"    {'hostEq': 'shop.com', 'pathBeg': '/cart', 'backend': 'cart'},"
+	"    {'hostReg': '^b[0-9]+[.]org(:80)?$', 'backend': 'shop'},"
+	"    {'pathEnd': '.png', 'backend': 'images'},"
+	"    {'hostEq': 'shop.com', 'backend': 'shop'},"
+	"    {'hostEq': 'empty.com', 'backend': 'empty'}]}},"
+	"  {'bindPort': 443, 'protocol': 'HTTPS', 'linkBackend': {'defaultBackend': "
+	"'shop'}},"
+	"  {'bindPort': 6000, 'protocol': 'TLS', 'linkBackend': {"
+	"    'map': [{'hostEq': 'db.com', 'backend': 'db'}]}},"
+	"  {'bindPort': 82, 'redirectToHttps': {'except': [{'pathBeg': '/plain'}]},"
+	"   'miscStrs': ['http-request deny if { path /no }'], 'linkBackend': "
+	"{'defaultBackend': 'shop'}}],"
+	"'backends': ["
+	"  {'name': 'cart', 'services': [{'marathon': {'serviceID': '/cart'}}]},"
+	"  {'name': 'shop', 'services': [{'marathon': {'serviceID': '/shop'}}]},"
+	"  {'name': 'empty', 'services': [{'marathon': {'serviceID': '/empty'}}]},"
+	"  {'name': 'images', 'services': [{'endpoint': {'type': 'ADDRESS', 'address': "
+	"'img.local', 'port': 8080}}]},"
+	"  {'name': 'db', 'protocol': 'TCP', 'services': [{'marathon': {'serviceID': "
+	"'/cart'}}]}]}") "," POOL("{'address': '10.0.0.13', 'external': '192.0.2.13', "
+				  "'state': 'runs', 'error': null,"
+				  " 'ports': {'frontend_0.0.0.0_80': 80, 'free': 4711, "
+				  "'frontend_0.0.0.0_4712': 4712}}",
+	"'name': 'other', 'haproxy': {"
+	"'frontends': [{'bindPort': 80, 'linkBackend': {'defaultBackend': 'all'}},"
+	"              {'name': 'free', 'linkBackend': {'defaultBackend': 'all'}},"
+	"              {'linkBackend': {'defaultBackend': 'all'}}],"
+	"'backends': [{'name': 'all', 'services': [{'marathon': {'serviceID': "
+	"'/shop'}}]}]}") "," POOL("", "'name': 'nowhere', 'role': 'gone', 'haproxy': "
+				      "{'frontends': [{'bindPort': 90}]}") "," HALF "," DARK "]";
 
 #define TASK(last, id, w, ...)                                                                    \
 	{                                                                                         \
@@ -75,6 +89,7 @@ static struct vip_backend shop[] = {
 	TASK(5, "shop.1", 1), TASK(6, "shop.2", 0, .weight_reason = WEIGHT_UNHEALTHY)};
 static struct vip_backend cart[] = {TASK(7, "cart.1", 1)};
 static struct vip services[] = {
+	{.name = "half.cart/service1.l4lb.thisdcos.directory", .n_backends = 1, .backends = cart},
 	{.name = "other.all/service1.l4lb.thisdcos.directory", .n_backends = 1, .backends = shop},
 	{.name = "web.cart/service1.l4lb.thisdcos.directory", .n_backends = 1, .backends = cart},
 	{.name = "web.shop/service1.l4lb.thisdcos.directory", .n_backends = 2, .backends = shop},
@@ -183,6 +198,11 @@ static void test_what_stands_in_the_way(void **state)
 	expect("http://shop.com:443/", "error frontend: this port speaks only TLS;\n");
 	expect("http://shop.com:90/", "error node: no node runs pool nowhere",
 		"error rule: no rule");
+	expect("http://shop.com:91/", "ok node: 10.0.0.14 runs it and accepts connections;",
+		"warning node: 10.0.0.15 runs it, but does not answer;",
+		"warning task: 10.0.0.7:31000, task cart.1: HAProxy on 10.0.0.14 cannot reach it;");
+	expect("http://shop.com:92/", "error node: 10.0.0.15 runs it, but refuses connections; "
+				      "note node: 10.0.0.16 is about to start it; error rule");
 	/* One of two tasks is enough, and so is an address. */
 	expect("http://shop.com/", "ok task: 10.0.0.5:31000, task shop.1",
 		"warning task: 10.0.0.6:31000, task shop.2: its health check fails");

@@ -390,3 +390,35 @@ void check_http(const struct facts *f, struct findings *out)
 	else
 		findings_add(out, SEVERITY_OK, NULL, NULL, "vipd answers on http://%s/", listen);
 }
+
+/* Whether enough nodes run each pool, and what keeps this node from running it. */
+void check_pools(const struct facts *f, struct findings *out)
+{
+	json_object *pools = get(f->status, "pools");
+	size_t n_bad = 0;
+
+	for (size_t i = 0; i < get_length(pools); i++) {
+		json_object *pool = json_object_array_get_idx(pools, i);
+		const char *name = get_text(pool, "name", "?");
+		const char *problem = get_text(pool, "problem", NULL);
+		int64_t nodes = get_int(pool, "nodes"), wanted = get_int(pool, "wanted");
+		AUTO_FREE char *fix = xasprintf("vipctl pool status %s shows all nodes", name);
+
+		if (nodes == 0)
+			findings_add(
+				out, SEVERITY_ERROR, problem, fix, "no node runs pool %s", name);
+		else if (nodes < wanted)
+			findings_add(out, SEVERITY_WARNING, problem, fix,
+				"only %" PRId64 " of %" PRId64 " nodes run pool %s", nodes, wanted,
+				name);
+		else if (problem)
+			findings_add(out, SEVERITY_WARNING, problem,
+				"systemctl status vipd-ingress; journalctl -u vipd-ingress",
+				"this node does not run pool %s as it should", name);
+		else
+			continue;
+		n_bad++;
+	}
+	if (get_length(pools) && !n_bad)
+		findings_add(out, SEVERITY_OK, NULL, NULL, "enough nodes run each pool");
+}

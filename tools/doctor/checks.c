@@ -24,6 +24,7 @@ const struct check checks[] = {
 	{"peers", check_peers},
 	{"names", check_dns},
 	{"http", check_http},
+	{"pools", check_pools},
 	{"conntrack", check_conntrack},
 	{"ports", check_ports},
 	{"clock", check_clock},

@@ -134,6 +134,7 @@ void check_sysctls(const struct facts *f, struct findings *out);
 void check_idle_timeout(const struct facts *f, struct findings *out);
 void check_namespaces(const struct facts *f, struct findings *out);
 void check_http(const struct facts *f, struct findings *out);
+void check_pools(const struct facts *f, struct findings *out);
 /* check_cluster.c */
 void check_key(const struct facts *f, struct findings *out);
 void check_overlay(const struct facts *f, struct findings *out);

@@ -6,7 +6,6 @@
 #include <arpa/inet.h>
 #include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <ifaddrs.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,43 +17,19 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
+#include "agent/base/util.h"
 #include "tools/answer.h"
 #include "tools/client.h"
 #include "tools/doctor/facts.h"
 #include "tools/doctor/probe.h"
 #include "tools/program.h"
 
-/* More of a file is not read: /proc/net/tcp of a busy node has some ten MB. */
-#define FILE_MAX ((size_t)64 << 20)
 /* Nodes whose port is tried: enough to see a firewall. */
 #define PEERS_MAX 64
 #define MASTERS_MAX 5
 #define KEY_DIGITS 64
 
 /* --- files ------------------------------------------------------------------------ */
-
-/* The whole file; NULL if it cannot be read. Caller frees. */
-static char *read_file(const char *path)
-{
-	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
-	size_t n = 0, allocated = 4096;
-	char *s = fd < 0 ? NULL : malloc(allocated);
-	ssize_t got = 0;
-
-	while (s && n < FILE_MAX && (got = read(fd, s + n, allocated - n - 1)) > 0) {
-		n += (size_t)got;
-		if (n + 1 == allocated)
-			s = realloc(s, allocated *= 2);
-	}
-	if (fd >= 0)
-		close(fd);
-	if (s && got >= 0) {
-		s[n] = '\0';
-		return s;
-	}
-	free(s);
-	return NULL;
-}
 
 static const char *const paths[_FACT_N] = {
 	[FACT_MODULES] = "/proc/modules",
@@ -81,7 +56,7 @@ static void read_modules_of(struct facts *f, const char *release)
 	for (size_t i = 0; i < sizeof(lists) / sizeof(*lists); i++) {
 		char *path = xasprintf("/lib/modules/%s/%s", release, lists[i].name);
 
-		f->texts[lists[i].fact] = read_file(path);
+		f->texts[lists[i].fact] = file_content(path);
 		free(path);
 	}
 }
@@ -92,7 +67,7 @@ static void read_files(struct facts *f)
 
 	for (size_t i = 0; i < _FACT_N; i++)
 		if (paths[i])
-			f->texts[i] = read_file(paths[i]);
+			f->texts[i] = file_content(paths[i]);
 	if (uname(&kernel) == 0)
 		read_modules_of(f, kernel.release);
 }
@@ -105,8 +80,8 @@ static void read_process(struct facts *f, int64_t pid)
 	char *fds = xasprintf("/proc/%" PRId64 "/fd", pid);
 	DIR *dir = opendir(fds);
 
-	f->texts[FACT_PID_STATUS] = read_file(status);
-	f->texts[FACT_PID_LIMITS] = read_file(limits);
+	f->texts[FACT_PID_STATUS] = file_content(status);
+	f->texts[FACT_PID_LIMITS] = file_content(limits);
 	for (struct dirent *e; dir && (e = readdir(dir));)
 		f->n_files += e->d_name[0] != '.';
 	if (dir)
@@ -294,7 +269,7 @@ static void read_key(struct facts *f)
 	if (!f->key.exists)
 		return;
 	f->key.mode = st.st_mode;
-	s = read_file(path);
+	s = file_content(path);
 	f->key.error = s ? 0 : errno;
 	for (const char *line = s; line && *line; line = strchr(line, '\n'), number++) {
 		line += *line == '\n';

@@ -53,12 +53,25 @@ const char *verdict_backend_problem(const struct why_input *in, const struct vip
 	return problem ? problem : why_port_words(in, vip, b, ret_fix);
 }
 
+/* "its health check fails (10.0.0.5:31000, and 2 more backends)": the problem first, as narrow tables cut the end. */
+static void write_problem(struct vip_verdict *v, const struct vip *vip,
+	const struct vip_backend *first, const char *problem)
+{
+	size_t n_more = vip->n_backends - v->n_usable - 1;
+	char endpoint[ENDPOINT_STRLEN], more[48] = "";
+
+	if (n_more)
+		snprintf(more, sizeof(more), ", and %zu more backend%s", n_more,
+			n_more == 1 ? "" : "s");
+	snprintf(v->reason, sizeof(v->reason), "%s (%s%s)", problem,
+		endpoint_format(&first->address, first->port, endpoint), more);
+}
+
 struct vip_verdict verdict_of(const struct why_input *in, const struct vip *vip)
 {
 	struct vip_verdict v = {.verdict = VERDICT_OK};
 	const char *reason = missing(in, vip, &v.state), *first_problem = NULL, *fix;
 	const struct vip_backend *first = NULL;
-	char endpoint[ENDPOINT_STRLEN];
 
 	for (size_t i = 0; i < vip->n_backends; i++) {
 		const char *problem = verdict_backend_problem(in, vip, &vip->backends[i], &fix);
@@ -76,8 +89,6 @@ struct vip_verdict verdict_of(const struct why_input *in, const struct vip *vip)
 	if (reason)
 		snprintf(v.reason, sizeof(v.reason), "%s", reason);
 	else if (first)
-		snprintf(v.reason, sizeof(v.reason), "%zu of %zu backends cannot be used; %s: %s",
-			vip->n_backends - v.n_usable, vip->n_backends,
-			endpoint_format(&first->address, first->port, endpoint), first_problem);
+		write_problem(&v, vip, first, first_problem);
 	return v;
 }

@@ -71,7 +71,8 @@ struct why_input {
 json_object *why_trace(const struct why_input *in);
 
 /* The same for a URL of clients outside the cluster, through the pool that serves it: one object, of kind "url" and with a
- * "pool", for each pool that can be meant. `pools` is what GET /v1/pools answers. Of `in` it needs `query`, `table`,
+ * "pool", for each pool that can be meant. `pools` is what GET /v1/pools answers; instances can have "reachable" or "unreachable", with words. Of `in` it needs `query`, `table`,
  * `healths` and `liveness`. */
 bool why_is_url(const char *query);
+int why_url_port(const char *url); /* 0: it is malformed */
 json_object *why_trace_url(const struct why_input *in, json_object *pools);

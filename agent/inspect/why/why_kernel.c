@@ -147,7 +147,8 @@ void why_check_destinations(struct trace *t)
 			n_usable, vip->n_backends, (unsigned long long)n_active,
 			(unsigned long long)n_inactive);
 	else if (last_fix)
-		why_step(t, SEVERITY_ERROR, last_fix, "%s", verdict_of(t->in, vip).reason);
+		why_step(t, SEVERITY_ERROR, last_fix, "no backend takes new connections: %s",
+			verdict_of(t->in, vip).reason);
 	else
 		why_step(t, SEVERITY_ERROR, NULL, "no backend takes new connections");
 }

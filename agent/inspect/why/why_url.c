@@ -77,6 +77,16 @@ static bool read_url(const char *url, struct arena *arena, struct request *r)
 	return true;
 }
 
+int why_url_port(const char *url)
+{
+	struct arena *arena = arena_new();
+	struct request r;
+	int port = read_url(url, arena, &r) ? r.port : 0;
+
+	arena_free(arena);
+	return port;
+}
+
 /* What this frontend sees of it. In TLS clients name no host that is an address. */
 static struct route_request seen_by(const struct pool_frontend *f, const struct request *r)
 {
@@ -145,7 +155,8 @@ struct walk {
 	struct arena *arena;
 	json_object *said;
 	size_t n;
-	struct pool **pools; /* as in `said`; NULL: this vipd cannot read it */
+	struct pool **pools;    /* as in `said`; NULL: this vipd cannot read it */
+	json_object *instances; /* of the pool that is followed */
 	struct findings steps;
 };
 
@@ -224,7 +235,8 @@ static void judge(const struct walk *w, struct place *p, const struct request *r
 	const struct pool_frontend *f = frontend_of(p);
 	const struct route_request seen = seen_by(f, r);
 
-	if (any_is_at(p, &r->address))
+	if (any_is_at(p, &r->address) ||
+		(r->address.family && ip_addr_equal(&r->address, &p->pool->address)))
 		p->fit = FIT_ADDRESS;
 	else if (route_find(f, &seen) || publisher_of(w, p, r))
 		p->fit = FIT_RULE;
@@ -257,28 +269,71 @@ static struct place *find_places(const struct walk *w, const struct request *r, 
 
 /* ---- nodes ---- */
 
-static bool serves(json_object *instance)
+static bool runs(json_object *instance)
 {
 	return strcmp(str_or(text_of(instance, "state"), ""), "runs") == 0 &&
 	       !text_of(instance, "error");
 }
 
+static bool serves(json_object *instance)
+{
+	return runs(instance) && !text_of(instance, "unreachable");
+}
+
 static void check_node(struct walk *w, json_object *instance, enum severity otherwise)
 {
 	const char *address = str_or(text_of(instance, "address"), "a node"),
-		   *error = text_of(instance, "error");
+		   *error = text_of(instance, "error"), *reachable = text_of(instance, "reachable");
 
 	if (error)
 		step(w, otherwise, NULL, "%s: %s", address, error);
 	else if (serves(instance))
-		step(w, SEVERITY_OK, NULL, "%s runs it", address);
+		step(w, SEVERITY_OK, NULL, "%s runs it%s%s", address, reachable ? " and " : "",
+			str_or(reachable, ""));
+	else if (runs(instance))
+		step(w, otherwise,
+			"look for a firewall between the nodes, and at HAProxy's log: journalctl "
+			"-u "
+			"vipd-ingress",
+			"%s runs it, but %s", address, text_of(instance, "unreachable"));
 	else
-		step(w, SEVERITY_NOTE, NULL, "%s is about to end it", address);
+		step(w, SEVERITY_NOTE, NULL, "%s is about to %s it", address,
+			strcmp(str_or(text_of(instance, "state"), ""), "starts") == 0 ? "start"
+										      : "end");
+}
+
+/* The URL has the pool's own address: some node must have that. */
+static void check_own_address(struct walk *w, const struct place *p)
+{
+	json_object *list = instances_of(p);
+	size_t n = json_object_array_length(list), n_holders = 0;
+
+	for (size_t i = 0; i < n; i++)
+		n_holders += text_of(json_object_array_get_idx(list, i), "holds") != NULL;
+	for (size_t i = 0; i < n; i++) {
+		json_object *instance = json_object_array_get_idx(list, i);
+		const char *node = str_or(text_of(instance, "address"), "a node"),
+			   *error = text_of(instance, "address_error");
+
+		if (text_of(instance, "holds"))
+			step(w, SEVERITY_OK, NULL, "%s has the address %s", node,
+				p->pool->address_text);
+		else if (error)
+			step(w, n_holders ? SEVERITY_NOTE : SEVERITY_ERROR, NULL,
+				"%s cannot take the address %s: %s", node, p->pool->address_text,
+				error);
+	}
+	if (!n_holders)
+		step(w, SEVERITY_ERROR, NULL, "no node has the address %s", p->pool->address_text);
 }
 
 /* The URL names a node, and that node does not run it. */
 static void check_address(struct walk *w, const struct place *p, const struct request *r)
 {
+	if (r->address.family && ip_addr_equal(&r->address, &p->pool->address)) {
+		check_own_address(w, p);
+		return;
+	}
 	if (r->address.family == AF_UNSPEC || any_is_at(p, &r->address) || !w->in->liveness ||
 		!liveness_find(w->in->liveness, &r->address))
 		return;
@@ -289,18 +344,21 @@ static void check_address(struct walk *w, const struct place *p, const struct re
 static void check_nodes(struct walk *w, const struct place *p, const struct request *r)
 {
 	json_object *list = instances_of(p);
-	size_t n = json_object_array_length(list), n_serving = 0;
+	size_t n = json_object_array_length(list), n_serving = 0, n_running = 0;
 	AUTO_FREE char *fix = xasprintf(
 		"install vipd-ingress on a node with the role %s, or change the pool's role",
 		p->pool->role);
 
 	w->steps.check = "node";
-	for (size_t i = 0; i < n; i++)
+	w->instances = list;
+	for (size_t i = 0; i < n; i++) {
 		n_serving += serves(json_object_array_get_idx(list, i));
+		n_running += runs(json_object_array_get_idx(list, i));
+	}
 	for (size_t i = 0; i < n; i++)
 		check_node(w, json_object_array_get_idx(list, i),
 			n_serving ? SEVERITY_WARNING : SEVERITY_ERROR);
-	if (!n_serving)
+	if (!n_running)
 		step(w, SEVERITY_ERROR, n ? NULL : fix, "no node runs pool %s", p->pool->name);
 	check_address(w, p, r);
 }
@@ -327,14 +385,35 @@ static const char *problem_of(const struct walk *w, const struct vip_backend *b,
 	return why ? why : why_health_words(w->in, b, fix);
 }
 
+/* The address of a load balancer whose own checks of this task fail; NULL: there is none. */
+static const char *failing_at(const struct walk *w, const char *endpoint)
+{
+	for (size_t i = 0; i < json_object_array_length(w->instances); i++) {
+		json_object *instance = json_object_array_get_idx(w->instances, i);
+		json_object *list = json_object_object_get(instance, "failing");
+
+		for (size_t k = 0; list && k < json_object_array_length(list); k++)
+			if (strcmp(str_or(json_object_get_string(
+						  json_object_array_get_idx(list, k)),
+					   ""),
+				    endpoint) == 0)
+				return str_or(text_of(instance, "address"), "a node");
+	}
+	return NULL;
+}
+
 static void check_task(struct walk *w, const struct vip_backend *b, enum severity otherwise)
 {
 	char endpoint[ENDPOINT_STRLEN];
-	const char *fix, *why = problem_of(w, b, &fix);
+	const char *fix, *why = problem_of(w, b, &fix), *balancer;
 
 	endpoint_format(&b->address, b->port, endpoint);
+	balancer = failing_at(w, endpoint);
 	if (why)
 		step(w, otherwise, fix, "%s, task %s: %s", endpoint, b->task, why);
+	else if (balancer)
+		step(w, SEVERITY_WARNING, "look for a firewall between the two nodes",
+			"%s, task %s: HAProxy on %s cannot reach it", endpoint, b->task, balancer);
 	else
 		step(w, SEVERITY_OK, NULL, "%s, task %s", endpoint, b->task);
 }

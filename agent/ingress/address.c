@@ -1,0 +1,339 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/*
+ * An address that is wanted here goes through these states:
+ *
+ *	ASKING --(nobody answers)--> HELD
+ *	ASKING --(a machine answers)--> WAITING --(after a moment)--> ASKING
+ *
+ * The kernel removes a held address by itself, unless vipd prolongs it (ipvs/lease.h).
+ */
+#include "agent/ingress/address.h"
+
+#include <stdio.h>
+
+#include "agent/base/array.h"
+#include "agent/base/log.h"
+#include "agent/base/loop.h"
+#include "ipvs/lease.h"
+
+/* How long a node keeps an address without a vipd, s: longer than systemd waits for one that hangs (30 s). When vipd is
+ * stopped, the rest is enough for a restart. */
+#define LEASE 60
+#define LEASE_STOPPED 5
+#define PROLONG (10 * NSEC_PER_SEC)
+
+/* One question, and how many without an answer mean that nobody has the address. Of a machine that has answered before, some
+ * answers may be late: it is there, but busy. */
+#define QUESTION (50 * NSEC_PER_MSEC)
+#define QUESTIONS 2
+#define QUESTIONS_AGAIN 6
+/* Between an answer and the next question, and how many answers are no accident: a node that starts says late what it has. */
+#define WAIT (200 * NSEC_PER_MSEC)
+#define ANSWERS 5
+/* An announcement can be lost, too: this many come soon after one another. */
+#define ANNOUNCEMENTS 4
+#define ANNOUNCE_AGAIN (250 * NSEC_PER_MSEC)
+/* This node's network is not as it should be; it may change. */
+#define RETRY (2 * NSEC_PER_SEC)
+
+enum state {
+	ASKING,
+	WAITING,
+	HELD,
+};
+
+struct claim {
+	struct ip_addr address;
+	enum state state;
+	int link;
+	bool wanted;
+	bool adopted;   /* it is kept, but not taken */
+	bool contested; /* another node says that it has it, too */
+	unsigned int n_asked, n_needed, n_answers;
+	unsigned int n_announced;
+	nsec_t next; /* when there is something to do */
+	char *problem;
+};
+
+struct addresses {
+	struct lease_socket *socket; /* NULL: not needed yet */
+	sd_event_source *timer;
+	void (*changed)(void *userdata);
+	void *userdata;
+	size_t n;
+	struct claim *list;
+};
+
+/* ---- steps ---- */
+
+static void say(struct addresses *a, struct claim *c, char *problem)
+{
+	char text[IP_ADDR_STRLEN];
+	bool same = strcmp(str_or(problem, ""), str_or(c->problem, "")) == 0;
+
+	free(c->problem);
+	c->problem = problem;
+	if (same)
+		return;
+	if (problem)
+		log_warning("ingress: address %s: %s", ip_addr_format(&c->address, text), problem);
+	a->changed(a->userdata);
+}
+
+static void fail(struct addresses *a, struct claim *c, const char *what, int error)
+{
+	c->state = WAITING;
+	c->next = now_ns() + RETRY;
+	say(a, c, xasprintf("%s: %s", what, strerror(-error)));
+}
+
+static void announce(struct claim *c)
+{
+	char text[IP_ADDR_STRLEN];
+	int r = lease_announce(c->link, &c->address);
+
+	if (r < 0 && c->n_announced == 0)
+		log_warning("ingress: address %s: cannot announce it: %s",
+			ip_addr_format(&c->address, text), strerror(-r));
+	c->n_announced++;
+}
+
+/* Takes the address, or goes on with it. */
+static void hold(struct addresses *a, struct claim *c)
+{
+	char text[IP_ADDR_STRLEN];
+	bool fresh = c->state != HELD;
+	int r = lease_set(a->socket, c->link, &c->address, LEASE);
+
+	if (r < 0) {
+		fail(a, c, "cannot take it", r);
+		return;
+	}
+	c->state = HELD;
+	c->n_announced = fresh ? 0 : c->n_announced;
+	announce(c);
+	c->next = now_ns() + (c->n_announced < ANNOUNCEMENTS ? ANNOUNCE_AGAIN : PROLONG);
+	if (!fresh)
+		return;
+	log_notice("ingress: this node has the address %s", ip_addr_format(&c->address, text));
+	free(STEAL(c->problem));
+	a->changed(a->userdata);
+}
+
+static void ask(struct addresses *a, struct claim *c)
+{
+	int r = lease_ask(a->socket, c->link, &c->address);
+
+	if (r < 0) {
+		fail(a, c, "cannot ask who has it", r);
+		return;
+	}
+	c->n_asked++;
+	c->next = now_ns() + QUESTION;
+}
+
+static void begin(struct addresses *a, struct claim *c)
+{
+	struct lease_place place;
+	int r = lease_find(a->socket, &c->address, &place);
+
+	if (r < 0) {
+		fail(a, c, "cannot read this node's addresses", r);
+		return;
+	}
+	c->state = ASKING;
+	c->n_asked = 0;
+	c->link = place.link;
+	c->next = now_ns() + RETRY;
+	if (place.held)
+		hold(a, c);
+	else if (place.fixed)
+		say(a, c, xstrdup("this node has it as an address of its own"));
+	else if (!place.link)
+		say(a, c, xstrdup("no link of this node is in its network"));
+	else if (!c->adopted)
+		ask(a, c);
+}
+
+static void hear(struct addresses *a, struct claim *c)
+{
+	uint8_t mac[6];
+	int r = lease_answer(a->socket, c->link, &c->address, mac);
+
+	if (r < 0) {
+		fail(a, c, "cannot ask who has it", r);
+	} else if (r > 0) {
+		c->state = WAITING;
+		c->next = now_ns() + WAIT;
+		c->n_needed = QUESTIONS_AGAIN;
+		if (++c->n_answers >= ANSWERS)
+			say(a, c,
+				xasprintf("another machine has it: %02x:%02x:%02x:%02x:%02x:%02x",
+					mac[0], mac[1], mac[2], mac[3], mac[4], mac[5]));
+	} else if (c->n_asked < c->n_needed) {
+		ask(a, c);
+	} else {
+		hold(a, c);
+	}
+}
+
+static void step(struct addresses *a, struct claim *c)
+{
+	int r = a->socket ? 0 : lease_socket_open(&a->socket);
+
+	if (r < 0)
+		fail(a, c, "netlink", r);
+	else if (c->state == HELD)
+		hold(a, c);
+	else if (c->state == ASKING && c->n_asked)
+		hear(a, c);
+	else
+		begin(a, c);
+}
+
+/* ---- the list ---- */
+
+static struct claim *find(const struct addresses *a, const struct ip_addr *address)
+{
+	for (size_t i = 0; i < a->n; i++)
+		if (ip_addr_equal(&a->list[i].address, address))
+			return &a->list[i];
+	return NULL;
+}
+
+static void arm(struct addresses *a)
+{
+	nsec_t next = UINT64_MAX;
+
+	for (size_t i = 0; i < a->n; i++)
+		next = a->list[i].next < next ? a->list[i].next : next;
+	timer_at(a->timer, next);
+}
+
+static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
+{
+	struct addresses *a = userdata;
+
+	for (size_t i = 0; i < a->n; i++)
+		if (a->list[i].next <= now_ns())
+			step(a, &a->list[i]);
+	arm(a);
+	return 0;
+}
+
+static struct claim *add(struct addresses *a, const struct ip_addr *address)
+{
+	struct claim *c = ARRAY_ADD(a->list, a->n);
+
+	*c = (struct claim){.address = *address, .n_needed = QUESTIONS};
+	return c;
+}
+
+void addresses_adopt(struct addresses *a, const struct ip_addr *address)
+{
+	struct claim *c = find(a, address) ? NULL : add(a, address);
+
+	if (!c)
+		return;
+	c->adopted = true;
+	step(a, c);
+	arm(a);
+}
+
+void addresses_begin(struct addresses *a)
+{
+	for (size_t i = 0; i < a->n; i++)
+		a->list[i].wanted = false;
+}
+
+void addresses_want(struct addresses *a, const struct ip_addr *address, bool contested)
+{
+	struct claim *c = find(a, address);
+
+	if (!c)
+		c = add(a, address);
+	/* Clients may still send to the machine that has just given it up. */
+	if (c->contested && !contested)
+		c->next = 0;
+	c->contested = contested;
+	c->wanted = true;
+	c->adopted = false;
+}
+
+static void give_up(struct addresses *a, const struct claim *c)
+{
+	char text[IP_ADDR_STRLEN];
+	int r = lease_set(a->socket, c->link, &c->address, 0);
+
+	ip_addr_format(&c->address, text);
+	if (r < 0)
+		log_warning("ingress: address %s: cannot give it up: %s", text, strerror(-r));
+	else
+		log_notice("ingress: this node no longer has the address %s", text);
+}
+
+void addresses_end(struct addresses *a)
+{
+	size_t n = 0;
+	bool changed = false;
+
+	for (size_t i = 0; i < a->n; i++) {
+		struct claim *c = &a->list[i];
+
+		if (c->wanted) {
+			a->list[n++] = *c;
+			continue;
+		}
+		if (c->state == HELD)
+			give_up(a, c);
+		changed |= c->state == HELD || c->problem;
+		free(c->problem);
+	}
+	a->n = n;
+	arm(a);
+	if (changed)
+		a->changed(a->userdata);
+}
+
+bool addresses_has(const struct addresses *a, const struct ip_addr *address)
+{
+	const struct claim *c = find(a, address);
+
+	return c && c->state == HELD;
+}
+
+const char *addresses_problem(const struct addresses *a, const struct ip_addr *address)
+{
+	const struct claim *c = find(a, address);
+
+	return c ? c->problem : NULL;
+}
+
+/* ---- life ---- */
+
+struct addresses *addresses_new(sd_event *loop, void (*changed)(void *userdata), void *userdata)
+{
+	struct addresses *a = xcalloc(1, sizeof(*a));
+
+	a->changed = changed;
+	a->userdata = userdata;
+	a->timer = loop_timer(loop, on_time, a);
+	return a;
+}
+
+struct addresses *addresses_free(struct addresses *a)
+{
+	if (!a)
+		return NULL;
+	for (size_t i = 0; i < a->n; i++) {
+		if (a->list[i].state == HELD)
+			(void)lease_set(
+				a->socket, a->list[i].link, &a->list[i].address, LEASE_STOPPED);
+		free(a->list[i].problem);
+	}
+	free(a->list);
+	lease_socket_free(a->socket);
+	sd_event_source_disable_unref(a->timer);
+	free(a);
+	return NULL;
+}

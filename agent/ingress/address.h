@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/*
+ * The addresses of pools that this node has, or should have. placement.h decides which node should. This one takes an
+ * address only if no other machine answers for it: so two nodes that cannot talk to each other do not both take it.
+ */
+#include <systemd/sd-event.h>
+
+#include "ipvs/model.h"
+
+struct addresses;
+
+/* `changed`: this node has got an address or lost one, or addresses_problem() says something else. */
+struct addresses *addresses_new(sd_event *loop, void (*changed)(void *userdata), void *userdata);
+/* What this node has stays for some seconds, so that a restart changes nothing. Takes NULL; returns NULL. */
+struct addresses *addresses_free(struct addresses *a);
+
+/* After a start: keeps the address if this node still has it. */
+void addresses_adopt(struct addresses *a, const struct ip_addr *address);
+
+/* Between these two addresses_want() names all that this node should have. It gives the others up. */
+void addresses_begin(struct addresses *a);
+void addresses_end(struct addresses *a);
+/* `contested`: another node says that it has it, too. */
+void addresses_want(struct addresses *a, const struct ip_addr *address, bool contested);
+
+bool addresses_has(const struct addresses *a, const struct ip_addr *address);
+/* Why this node does not have an address that it should have; NULL: it has it, or should not. */
+const char *addresses_problem(const struct addresses *a, const struct ip_addr *address);

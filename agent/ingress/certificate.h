@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/* Certificates as text: what is in them, and what their files are called. Pure. */
+#include <stdbool.h>
+#include <stdint.h>
+
+/* HAProxy's runtime socket takes 16 kB in one command. */
+#define CERTIFICATE_BYTES_MAX 15000
+/* File names have 255. */
+#define CERTIFICATE_HOST_MAX 200
+
+/* In seconds since 1970. */
+struct validity {
+	int64_t from, until;
+};
+/* When a new certificate is due: after two thirds of the time, which gives 30 days for one of 90. */
+int64_t validity_due(const struct validity *v);
+
+/* Whether an authority could have a certificate for this host: a name in lower case with a dot, no address, no wildcard. It is safe in
+ * arguments, file names, JSON and HAProxy's commands. */
+bool certificate_is_host(const char *host);
+/* A private key and a chain in one text, as HAProxy takes it. Caller frees. */
+char *certificate_join(const char *key, const char *chain);
+/* Reads such a text. NULL, or what is wrong with it: static text. */
+const char *certificate_read(const char *text, const char *host, struct validity *ret);
+
+/* "example.com_1734753989_1742529989.pem"; caller frees. */
+char *certificate_file(const char *host, const struct validity *v);
+/* The host in such a name; caller frees. NULL: it is none. */
+char *certificate_file_read(const char *name, struct validity *ret);
+
+/* A new private key for an account at an authority (PEM); caller frees. NULL: it failed. */
+char *certificate_new_account(void);
+/* The account's part of the answer to each challenge (RFC 7638); caller frees. NULL: this is no such key. */
+char *certificate_thumbprint(const char *account);

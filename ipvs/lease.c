@@ -1,0 +1,306 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/*
+ * The kernel's own neighbour table asks the network: an entry without a link-layer address makes it send a request, and
+ * has the address of whoever answers. This is the same for IPv4 and IPv6. Only the announcement has to be written here.
+ */
+#include "lease.h"
+
+#include "batch.h"
+
+#include <errno.h>
+#include <libmnl/libmnl.h>
+#include <linux/if_addr.h>
+#include <linux/if_packet.h>
+#include <linux/neighbour.h>
+#include <linux/rtnetlink.h>
+#include <net/if_arp.h>
+#include <netinet/icmp6.h>
+#include <netinet/if_ether.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+/* Room for any message that is built here, bytes. */
+#define MESSAGE_SIZE 256
+
+struct lease_socket {
+	struct mnl_socket *socket;
+	struct batch batch;
+};
+
+int lease_socket_open(struct lease_socket **ret)
+{
+	struct lease_socket *s = calloc(1, sizeof(*s));
+	int r = -ENOMEM;
+
+	if (!s)
+		return r;
+	s->socket = mnl_socket_open2(NETLINK_ROUTE, SOCK_CLOEXEC);
+	if (!s->socket || mnl_socket_bind(s->socket, 0, MNL_SOCKET_AUTOPID) < 0)
+		r = -errno;
+	else
+		r = batch_init(&s->batch, mnl_socket_get_fd(s->socket), 1);
+	if (r < 0) {
+		lease_socket_free(s);
+		return r;
+	}
+	*ret = s;
+	return 0;
+}
+
+struct lease_socket *lease_socket_free(struct lease_socket *s)
+{
+	if (!s)
+		return NULL;
+	batch_done(&s->batch);
+	if (s->socket)
+		mnl_socket_close(s->socket);
+	free(s);
+	return NULL;
+}
+
+static struct nlmsghdr *header(void *buf, uint16_t type, uint16_t flags)
+{
+	struct nlmsghdr *h = mnl_nlmsg_put_header(buf);
+
+	h->nlmsg_type = type;
+	h->nlmsg_flags = NLM_F_REQUEST | flags;
+	return h;
+}
+
+/* ---- addresses ---- */
+
+struct search {
+	struct ip_addr address;
+	struct lease_place place;
+	uint8_t length; /* of the network in which it was found, bits */
+};
+
+static bool is_covered(const struct ip_addr *a, const uint8_t *network, uint8_t length)
+{
+	uint8_t rest = length % 8, mask = (uint8_t)(0xff00 >> rest);
+
+	return memcmp(a->bytes, network, length / 8) == 0 &&
+	       (!rest || !((a->bytes[length / 8] ^ network[length / 8]) & mask));
+}
+
+/* An address of a link: the one in question, or one in the same network. */
+static int on_address(void *userdata, const struct nlmsghdr *message)
+{
+	struct search *s = userdata;
+	const struct ifaddrmsg *info = mnl_nlmsg_get_payload(message);
+	const size_t size = ip_addr_len(s->address.family);
+	const uint8_t *own = NULL;
+	const struct nlattr *attribute;
+
+	if (message->nlmsg_type != RTM_NEWADDR || info->ifa_family != s->address.family)
+		return 0;
+	/* The far end of a point-to-point link is IFA_ADDRESS; its own is IFA_LOCAL, if there is one. */
+	mnl_attr_for_each(attribute, message, sizeof(*info))
+	{
+		uint16_t type = mnl_attr_get_type(attribute);
+
+		if ((type == IFA_LOCAL || (type == IFA_ADDRESS && !own)) &&
+			mnl_attr_get_payload_len(attribute) == size)
+			own = mnl_attr_get_payload(attribute);
+	}
+	if (!own)
+		return 0;
+	if (memcmp(own, s->address.bytes, size) == 0) {
+		s->place.link = (int)info->ifa_index;
+		s->place.fixed =
+			info->ifa_flags & IFA_F_PERMANENT || info->ifa_prefixlen < 8 * size;
+		s->place.held = !s->place.fixed;
+	} else if (!s->place.held && !s->place.fixed && info->ifa_prefixlen > s->length &&
+		   info->ifa_prefixlen < 8 * size &&
+		   is_covered(&s->address, own, info->ifa_prefixlen)) {
+		s->place.link = (int)info->ifa_index;
+		s->length = info->ifa_prefixlen;
+	}
+	return 0;
+}
+
+int lease_find(struct lease_socket *s, const struct ip_addr *address, struct lease_place *ret)
+{
+	char buf[MESSAGE_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
+	struct nlmsghdr *h = header(buf, RTM_GETADDR, NLM_F_DUMP);
+	struct ifaddrmsg *info = mnl_nlmsg_put_extra_header(h, sizeof(*info));
+	struct search search = {.address = *address};
+	int r;
+
+	info->ifa_family = address->family;
+	r = batch_request(&s->batch, h, on_address, &search);
+	if (r == 0)
+		*ret = search.place;
+	return r;
+}
+
+int lease_set(struct lease_socket *s, int link, const struct ip_addr *address, uint32_t seconds)
+{
+	char buf[MESSAGE_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
+	struct nlmsghdr *h =
+		seconds ? header(buf, RTM_NEWADDR, NLM_F_CREATE | NLM_F_REPLACE | NLM_F_ACK)
+			: header(buf, RTM_DELADDR, NLM_F_ACK);
+	struct ifaddrmsg *info = mnl_nlmsg_put_extra_header(h, sizeof(*info));
+	const size_t size = ip_addr_len(address->family);
+	/* Never the preferred source of this host's own connections. */
+	const struct ifa_cacheinfo life = {.ifa_prefered = 0, .ifa_valid = seconds};
+	int r;
+
+	info->ifa_family = address->family;
+	info->ifa_prefixlen = (uint8_t)(8 * size);
+	info->ifa_index = (uint32_t)link;
+	mnl_attr_put(h, IFA_LOCAL, size, address->bytes);
+	mnl_attr_put(h, IFA_ADDRESS, size, address->bytes);
+	if (seconds) {
+		mnl_attr_put(h, IFA_CACHEINFO, sizeof(life), &life);
+		/* Whether somebody else has it was asked before, faster than the kernel does it. */
+		if (address->family == AF_INET6)
+			mnl_attr_put_u32(h, IFA_FLAGS, IFA_F_NODAD);
+	}
+	r = batch_request(&s->batch, h, NULL, NULL);
+	return !seconds && r == -EADDRNOTAVAIL ? 0 : r;
+}
+
+/* ---- neighbours ---- */
+
+static int change_neighbour(struct lease_socket *s, uint16_t type, uint16_t flags, int link,
+	const struct ip_addr *address)
+{
+	char buf[MESSAGE_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
+	struct nlmsghdr *h = header(buf, type, flags | NLM_F_ACK);
+	struct ndmsg *info = mnl_nlmsg_put_extra_header(h, sizeof(*info));
+
+	info->ndm_family = address->family;
+	info->ndm_ifindex = link;
+	info->ndm_flags = type == RTM_NEWNEIGH ? NTF_USE : 0; /* ask now */
+	mnl_attr_put(h, NDA_DST, ip_addr_len(address->family), address->bytes);
+	return batch_request(&s->batch, h, NULL, NULL);
+}
+
+int lease_ask(struct lease_socket *s, int link, const struct ip_addr *address)
+{
+	/* What was answered before does not count. */
+	int r = change_neighbour(s, RTM_DELNEIGH, 0, link, address);
+
+	return r < 0 && r != -ENOENT ? r
+				     : change_neighbour(s, RTM_NEWNEIGH,
+					       NLM_F_CREATE | NLM_F_REPLACE, link, address);
+}
+
+struct answer {
+	const struct ip_addr *address;
+	int link;
+	bool found;
+	uint8_t mac[ETH_ALEN];
+};
+
+static int on_neighbour(void *userdata, const struct nlmsghdr *message)
+{
+	struct answer *a = userdata;
+	const struct ndmsg *info = mnl_nlmsg_get_payload(message);
+	const struct nlattr *attribute, *dst = NULL, *mac = NULL;
+	const size_t size = ip_addr_len(a->address->family);
+
+	if (message->nlmsg_type != RTM_NEWNEIGH || info->ndm_ifindex != a->link ||
+		!(info->ndm_state & (NUD_REACHABLE | NUD_STALE | NUD_DELAY | NUD_PROBE)))
+		return 0;
+	mnl_attr_for_each(attribute, message, sizeof(*info))
+	{
+		dst = mnl_attr_get_type(attribute) == NDA_DST ? attribute : dst;
+		mac = mnl_attr_get_type(attribute) == NDA_LLADDR ? attribute : mac;
+	}
+	if (dst && mac && mnl_attr_get_payload_len(dst) == size &&
+		memcmp(mnl_attr_get_payload(dst), a->address->bytes, size) == 0 &&
+		mnl_attr_get_payload_len(mac) == ETH_ALEN) {
+		memcpy(a->mac, mnl_attr_get_payload(mac), ETH_ALEN);
+		a->found = true;
+	}
+	return 0;
+}
+
+int lease_answer(
+	struct lease_socket *s, int link, const struct ip_addr *address, uint8_t ret_mac[static 6])
+{
+	char buf[MESSAGE_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
+	struct nlmsghdr *h = header(buf, RTM_GETNEIGH, NLM_F_DUMP);
+	struct ndmsg *info = mnl_nlmsg_put_extra_header(h, sizeof(*info));
+	struct answer a = {.address = address, .link = link};
+	int r;
+
+	info->ndm_family = address->family;
+	r = batch_request(&s->batch, h, on_neighbour, &a);
+	if (r < 0 || !a.found)
+		return r;
+	memcpy(ret_mac, a.mac, sizeof(a.mac));
+	return 1;
+}
+
+/* ---- announcements ---- */
+
+static int announce4(int fd, const struct sockaddr_ll *own, const struct ip_addr *address)
+{
+	struct ether_arp arp = {
+		.ea_hdr = {.ar_hrd = htons(ARPHRD_ETHER),
+			.ar_pro = htons(ETH_P_IP),
+			.ar_hln = ETH_ALEN,
+			.ar_pln = 4,
+			.ar_op = htons(ARPOP_REQUEST)}, /* RFC 5227, 2.3 */
+	};
+	struct sockaddr_ll all = *own;
+
+	memcpy(arp.arp_sha, own->sll_addr, ETH_ALEN);
+	memcpy(arp.arp_spa, address->bytes, 4);
+	memcpy(arp.arp_tpa, address->bytes, 4);
+	memset(all.sll_addr, 0xff, ETH_ALEN);
+	return sendto(fd, &arp, sizeof(arp), 0, (struct sockaddr *)&all, sizeof(all)) < 0 ? -errno
+											  : 0;
+}
+
+static int announce6(const struct sockaddr_ll *own, const struct ip_addr *address)
+{
+	struct {
+		struct nd_neighbor_advert head;
+		struct nd_opt_hdr option;
+		uint8_t mac[ETH_ALEN];
+	} advert = {
+		.head = {.nd_na_type = ND_NEIGHBOR_ADVERT,
+			.nd_na_flags_reserved = ND_NA_FLAG_OVERRIDE},
+		.option = {ND_OPT_TARGET_LINKADDR, 1},
+	};
+	struct sockaddr_in6 all = {.sin6_family = AF_INET6,
+		.sin6_addr = {.s6_addr = {0xff, 2, [15] = 1}},
+		.sin6_scope_id = (uint32_t)own->sll_ifindex};
+	const int hops = 255; /* RFC 4861, 7.1.2 */
+	int fd = socket(AF_INET6, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_ICMPV6), r = 0;
+
+	memcpy(&advert.head.nd_na_target, address->bytes, 16);
+	memcpy(advert.mac, own->sll_addr, ETH_ALEN);
+	if (fd < 0)
+		return -errno;
+	if (setsockopt(fd, IPPROTO_IPV6, IPV6_MULTICAST_HOPS, &hops, sizeof(hops)) < 0 ||
+		sendto(fd, &advert, sizeof(advert), 0, (struct sockaddr *)&all, sizeof(all)) < 0)
+		r = -errno;
+	close(fd);
+	return r;
+}
+
+int lease_announce(int link, const struct ip_addr *address)
+{
+	struct sockaddr_ll own = {
+		.sll_family = AF_PACKET, .sll_protocol = htons(ETH_P_ARP), .sll_ifindex = link};
+	socklen_t size = sizeof(own);
+	int fd = socket(AF_PACKET, SOCK_DGRAM | SOCK_CLOEXEC, 0), r = 0;
+
+	if (fd < 0)
+		return -errno;
+	/* Once it is bound, its name has the link's own address. */
+	if (bind(fd, (struct sockaddr *)&own, sizeof(own)) < 0 ||
+		getsockname(fd, (struct sockaddr *)&own, &size) < 0)
+		r = -errno;
+	else if (own.sll_halen == ETH_ALEN)
+		r = address->family == AF_INET ? announce4(fd, &own, address)
+					       : announce6(&own, address);
+	close(fd);
+	return r;
+}
