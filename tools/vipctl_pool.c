@@ -613,7 +613,8 @@ static int write_file(const struct options *o, const char *path, bool update)
 /* What Marathon-LB does, on all public nodes: port 80, statistics, and applications of its usual group. */
 static const char marathon_lb[] =
 	"{\"name\": \"marathon-lb\", \"count\": 100000, \"haproxyGroups\": [\"external\"], "
-	"\"haproxy\": {\"frontends\": [{\"bindPort\": 80}]}}";
+	"\"haproxy\": {\"frontends\": [{\"bindPort\": 80}, "
+	"{\"bindPort\": 443, \"protocol\": \"HTTPS\"}]}}";
 
 static int run_create(const struct options *o, const char *path)
 {

@@ -19,6 +19,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <json-c/json.h>
+#include <limits.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -41,23 +42,33 @@
 /* After a failure vipd waits 1, 4, 16, 64 and then 256 minutes. Let's Encrypt allows 5 failures an hour for a host, */
 #define PAUSE_MIN (60 * NSEC_PER_SEC)
 #define PAUSES 4
-/* and 300 orders in 3 hours. */
+/* and 300 orders in 3 hours. One owner gets at most half of them. Renewals do not wait for these limits. */
 #define ORDERS_MAX 100
+#define OWNER_ORDERS_MAX 50
 #define ORDERS_TIME (3600 * NSEC_PER_SEC)
 /* The clock can be set, so vipd looks at it every few minutes. */
 #define LOOK_S 300
 #define LOOK (LOOK_S * NSEC_PER_SEC)
 /* A change of a document travels in one message if it has less than 32 kB. */
 #define GIVES_BYTES_MAX 20000
-/* Digests have 8 characters. Beyond 7,500 hosts that need a certificate the others are not told of the rest yet. */
+/* Digests have 8 characters, and those of all hosts must fit into one document. */
 #define DUE_LEN 8
-#define DUE_BYTES_MAX (7500 * DUE_LEN)
+#define HOSTS_MAX 7500
+#define OWNER_HOSTS_MAX 2000
 #define KEY_STRLEN 45 /* 32 bytes as base64 */
 
 #define BASE64 sodium_base64_VARIANT_ORIGINAL
 
+/* Who has published hosts. Owners take turns, so that the hosts of one cannot make the others wait. */
+struct owner {
+	char *name;
+	unsigned int n_hosts;
+	unsigned int n_orders; /* since acme.orders_since */
+};
+
 struct site {
 	char *host;
+	char *owner; /* valid while it has a pool */
 	char due_digest[DUE_LEN + 1];
 	struct validity validity;     /* 0: it has no certificate */
 	const struct acme_pool *pool; /* NULL: nobody wants it now */
@@ -85,9 +96,10 @@ struct acme {
 	char *thumbprint;
 	uint8_t public[crypto_box_PUBLICKEYBYTES], secret[crypto_box_SECRETKEYBYTES];
 	char public_text[KEY_STRLEN];
-	size_t n_pools, n_sites, n_mates;
+	size_t n_pools, n_sites, n_owners, n_mates;
 	struct acme_pool *pools;
-	struct site *sites; /* sorted by host */
+	struct site *sites;   /* sorted by host */
+	struct owner *owners; /* sorted by name */
 	struct mate *mates;
 	json_object *gives;
 	size_t n_news;
@@ -107,6 +119,31 @@ struct acme {
 static int64_t wall(void)
 {
 	return (int64_t)(wall_us() / 1000000);
+}
+
+/* ---- owners ---- */
+
+static int compare_owner(const void *owner, const void *name)
+{
+	return strcmp(((const struct owner *)owner)->name, name);
+}
+
+/* Adds it if it is new. Valid until the next call. */
+static struct owner *get_owner(struct acme *a, const char *name)
+{
+	size_t at =
+		array_lower_bound(a->owners, a->n_owners, sizeof(*a->owners), name, compare_owner);
+
+	if (at == a->n_owners || strcmp(a->owners[at].name, name) != 0)
+		*ARRAY_INSERT(a->owners, a->n_owners, at) = (struct owner){.name = xstrdup(name)};
+	return &a->owners[at];
+}
+
+static void forget_owners(struct acme *a)
+{
+	while (a->n_owners)
+		free(a->owners[--a->n_owners].name);
+	free(STEAL(a->owners));
 }
 
 /* ---- sites ---- */
@@ -139,6 +176,7 @@ static struct site *add_site(struct acme *a, const char *host)
 static void site_clear(struct site *s)
 {
 	free(s->host);
+	free(s->owner);
 	free(s->error);
 }
 
@@ -194,6 +232,7 @@ void acme_pools_free(struct acme_pool *pools, size_t n)
 		free(pools[i].name);
 		free(pools[i].hosts);
 		free(pools[i].nodes);
+		free(pools[i].left_out);
 	}
 	free(pools);
 }
@@ -211,8 +250,38 @@ static bool equal_pools(const struct acme *a, const struct acme_pool *pools, siz
 	return equal;
 }
 
+/* Returns how many of the pool's hosts it has taken: at most `room`. */
+static size_t want_hosts(struct acme *a, struct acme_pool *pool, size_t room)
+{
+	AUTO_FREE char *lines = xstrdup(pool->hosts);
+	char *rest = lines, *line;
+	size_t n = 0;
+
+	while ((line = strsep(&rest, "\n"))) {
+		const char *host = strsep(&line, " ");
+		struct owner *owner = get_owner(a, str_or(line, ""));
+		struct site *s = find_site(a, host);
+
+		if (!certificate_is_host(host) || (s && s->pool))
+			continue;
+		if (n == room || owner->n_hosts == OWNER_HOSTS_MAX) {
+			pool->left_out = pool->left_out ? pool->left_out : xstrdup(host);
+			continue;
+		}
+		s = add_site(a, host);
+		s->pool = pool;
+		free(s->owner);
+		s->owner = xstrdup(owner->name);
+		owner->n_hosts++;
+		n++;
+	}
+	return n;
+}
+
 void acme_set_pools(struct acme *a, struct acme_pool *pools, size_t n)
 {
+	size_t room = HOSTS_MAX;
+
 	if (equal_pools(a, pools, n)) {
 		acme_pools_free(pools, n);
 		return;
@@ -222,17 +291,10 @@ void acme_set_pools(struct acme *a, struct acme_pool *pools, size_t n)
 	acme_pools_free(a->pools, a->n_pools);
 	a->pools = pools;
 	a->n_pools = n;
-	for (size_t i = 0; i < n; i++) {
-		AUTO_FREE char *hosts = xstrdup(pools[i].hosts);
-		char *rest = hosts, *host;
-
-		while ((host = strsep(&rest, "\n")))
-			if (certificate_is_host(host)) {
-				struct site *s = add_site(a, host);
-
-				s->pool = s->pool ? s->pool : &pools[i];
-			}
-	}
+	for (size_t i = 0; i < a->n_owners; i++)
+		a->owners[i].n_hosts = 0;
+	for (size_t i = 0; i < n; i++)
+		room -= want_hosts(a, &pools[i], room);
 	remove_expired(a);
 	timer_at(a->timer, now_ns());
 }
@@ -379,18 +441,6 @@ static bool is_giver(const struct acme *a, const struct site *s)
 	return false;
 }
 
-static char *read_file(const char *path)
-{
-	AUTO_FREE char *text = xcalloc(CERTIFICATE_BYTES_MAX + 1, 1);
-	FILE *in = fopen(path, "re");
-
-	if (!in)
-		return NULL;
-	(void)!fread(text, 1, CERTIFICATE_BYTES_MAX, in);
-	fclose(in);
-	return STEAL(text);
-}
-
 /* The private key for the node with this public key, which the gift may have from an earlier step. */
 static void add_key(json_object *gift, const char *public_text, const char *key)
 {
@@ -438,7 +488,7 @@ static json_object *make_gift(const struct acme *a, const struct site *s)
 {
 	AUTO_FREE char *file = certificate_file(s->host, &s->validity);
 	AUTO_FREE char *path = xasprintf("%s/%s", a->certificates, file);
-	AUTO_FREE char *key = read_file(path);
+	AUTO_FREE char *key = file_content(path);
 	char *chain = key ? strstr(key, "-----BEGIN CERTIFICATE") : NULL;
 	json_object *gift = json_object_get(get(a->gives, s->host, json_type_object));
 
@@ -497,6 +547,7 @@ static void fail(struct acme *a, const char *host, char *error)
 	s->retry_at =
 		now_ns() + (PAUSE_MIN << 2 * (s->n_failures < PAUSES ? s->n_failures : PAUSES));
 	s->n_failures++;
+	a->changed(a->userdata);
 }
 
 /* What uacme says: of an answer of the authority its "detail", else its first line. Caller frees. */
@@ -519,7 +570,7 @@ static char *take_file(const struct acme *a, const char *folder, const char *hos
 {
 	AUTO_FREE char *below = xasprintf("%s%s/%s", a->folder, folder, host);
 	AUTO_FREE char *path = xasprintf("%s/%s", below, name);
-	char *text = read_file(path);
+	char *text = file_content(path);
 
 	(void)unlink(path);
 	(void)rmdir(below);
@@ -536,6 +587,8 @@ static void take_order(struct acme *a, const struct process_result *result)
 	const char *error =
 		text ? certificate_read(text, a->order, &v) : "uacme has not written it";
 
+	if (!error && validity_due(&v) <= wall())
+		error = "it expires too soon; check the clock of this node";
 	if (result->status != 0)
 		fail(a, a->order, reason_of(result));
 	else if (error)
@@ -604,7 +657,6 @@ static void start_order(struct acme *a)
 	const char *contact = a->config->acme_contact;
 	int r;
 
-	a->n_orders++;
 	if (a->registered) {
 		issue(a);
 		return;
@@ -616,40 +668,60 @@ static void start_order(struct acme *a)
 	}
 }
 
-/* Whether this node has to order it: it is the first of the pool, and nobody has one to give. */
+/* Whether this node has to order it: it is the first of the pool that uses an authority, and nobody has one to give. */
 static bool is_mine(const struct acme *a, const struct site *s)
 {
-	if (s->pool->nodes[0] != cluster_id(a->cluster))
-		return false;
-	for (size_t i = 0; i < a->n_mates; i++)
-		for (size_t k = 0; k < s->pool->n_nodes; k++)
-			if (a->mates[i].node == s->pool->nodes[k] && a->mates[i].says &&
-				!lacks(&a->mates[i], s))
-				return false;
+	bool after_self = false;
+
+	for (size_t i = 0; i < s->pool->n_nodes; i++) {
+		const struct mate *m = find_mate(a, s->pool->nodes[i]);
+
+		if (!m)
+			after_self = true;
+		else if (m->says && (!after_self || !lacks(m, s)))
+			return false;
+	}
 	return true;
 }
 
-static bool may_order(struct acme *a)
+/* The site whose owner has had the fewest orders; NULL: nothing can be ordered now. */
+static const struct site *next_site(struct acme *a)
 {
-	if (now_ns() >= a->orders_since + ORDERS_TIME) {
-		a->orders_since = now_ns();
-		a->n_orders = 0;
+	const struct site *best = NULL;
+	unsigned int fewest = UINT_MAX;
+
+	for (size_t i = 0; i < a->n_sites; i++) {
+		const struct site *s = &a->sites[i];
+		unsigned int n;
+
+		if (!is_due(s, wall()) || s->retry_at > now_ns() || !is_mine(a, s))
+			continue;
+		n = get_owner(a, s->owner)->n_orders;
+		if (!s->validity.until && (n >= OWNER_ORDERS_MAX || a->n_orders >= ORDERS_MAX))
+			continue;
+		if (n < fewest || (n == fewest && s->n_failures < best->n_failures)) {
+			best = s;
+			fewest = n;
+		}
 	}
-	return a->n_orders < ORDERS_MAX;
+	return best;
 }
 
 static void choose_order(struct acme *a)
 {
-	if (a->order || !may_order(a))
-		return;
-	for (size_t i = 0; i < a->n_sites && !a->order; i++) {
-		struct site *s = &a->sites[i];
+	const struct site *s;
 
-		if (is_due(s, wall()) && s->retry_at <= now_ns() && is_mine(a, s)) {
-			a->order = xstrdup(s->host);
-			a->order_since = now_ns();
-		}
+	if (now_ns() >= a->orders_since + ORDERS_TIME) {
+		a->orders_since = now_ns();
+		a->n_orders = 0;
+		forget_owners(a);
 	}
+	if (a->order || !(s = next_site(a)))
+		return;
+	a->order = xstrdup(s->host);
+	a->order_since = now_ns();
+	a->n_orders++;
+	get_owner(a, s->owner)->n_orders++;
 }
 
 /* Another node may say anything. */
@@ -710,8 +782,7 @@ static void tell_due(struct acme *a)
 		if (is_due(&a->sites[i], wall()))
 			memcpy(digests[n++], a->sites[i].due_digest, DUE_LEN);
 	qsort(digests, n, DUE_LEN, compare_digest);
-	n = n * DUE_LEN < DUE_BYTES_MAX ? n * DUE_LEN : DUE_BYTES_MAX;
-	(void)facts_set(a->facts, DOCUMENT_DUE, (const uint8_t *)digests, n);
+	(void)facts_set(a->facts, DOCUMENT_DUE, (const uint8_t *)digests, n * DUE_LEN);
 	free(digests);
 }
 
@@ -824,12 +895,12 @@ void acme_lose(struct acme *a, const struct acme_news *news, const char *why)
 	}
 }
 
-void acme_answers(struct acme *a, const char *challenges)
+void acme_applied(struct acme *a, const struct acme_news *news)
 {
-	if (strcmp(a->answers, challenges) == 0)
+	if (!news->n && strcmp(a->answers, news->challenges) == 0)
 		return;
 	free(a->answers);
-	a->answers = xstrdup(challenges);
+	a->answers = xstrdup(news->challenges);
 	timer_at(a->timer, now_ns());
 }
 
@@ -841,6 +912,11 @@ char *acme_error(const struct acme *a, const char *pool)
 		if (s->error && s->pool && strcmp(s->pool->name, pool) == 0)
 			return xasprintf("%s: %s", s->host, s->error);
 	}
+	for (size_t i = 0; i < a->n_pools; i++)
+		if (a->pools[i].left_out && strcmp(a->pools[i].name, pool) == 0)
+			return xasprintf(
+				"%s: too many host names (%d for one Marathon folder, %d in all)",
+				a->pools[i].left_out, OWNER_HOSTS_MAX, HOSTS_MAX);
 	return NULL;
 }
 
@@ -869,7 +945,7 @@ static int open_account(struct acme *a)
 	if ((mkdir(a->folder, 0700) < 0 && errno != EEXIST) ||
 		(mkdir(private, 0700) < 0 && errno != EEXIST))
 		return -errno;
-	key = read_file(path);
+	key = file_content(path);
 	a->thumbprint = key ? certificate_thumbprint(key) : NULL;
 	if (!a->thumbprint) {
 		free(key);
@@ -928,6 +1004,7 @@ struct acme *acme_free(struct acme *a)
 	for (size_t i = 0; i < a->n_sites; i++)
 		site_clear(&a->sites[i]);
 	free(a->sites);
+	forget_owners(a);
 	json_object_put(a->gives);
 	sd_event_source_disable_unref(a->timer);
 	free(a->certificates);

@@ -15,13 +15,14 @@ struct acme;
 /* A pool that runs on this node. */
 struct acme_pool {
 	char *name;
-	char *hosts; /* one a line */
+	char *hosts; /* one a line: "HOST", or "HOST OWNER" if an application publishes it */
 	size_t n_nodes;
 	uint64_t *nodes; /* that run it, with this one, in an order that all agree on */
+	char *left_out;  /* acme.c notes the first host beyond its limits here */
 };
 void acme_pools_free(struct acme_pool *pools, size_t n);
 
-/* `folder` has the certificates that HAProxy uses. Calls `changed` when there is something for acme_take(). NULL: the configuration
+/* `folder` has the certificates that HAProxy uses. Calls `changed` when there is something for acme_take() or acme_error(). NULL: the configuration
  * names no authority, or this node cannot have an account; then the log says why. */
 struct acme *acme_new(sd_event *loop, const struct config *config, struct cluster *cluster,
 	struct facts *facts, const char *folder, void (*changed)(void *userdata), void *userdata);
@@ -40,8 +41,8 @@ struct acme_news acme_take(struct acme *a);
 void acme_news_done(struct acme_news *news);
 /* They could not be written. */
 void acme_lose(struct acme *a, const struct acme_news *news, const char *why);
-/* HAProxy answers these challenges now. */
-void acme_answers(struct acme *a, const char *challenges);
+/* HAProxy has these certificates now, and answers these challenges. */
+void acme_applied(struct acme *a, const struct acme_news *news);
 
 /* Why hosts of this pool have no new certificate: "example.com: ..."; NULL: nothing is wrong. Caller frees. */
 char *acme_error(const struct acme *a, const char *pool);

@@ -20,6 +20,7 @@
 #include "agent/ingress/address.h"
 #include "agent/ingress/haproxy.h"
 #include "agent/ingress/placement.h"
+#include "agent/ingress/spares.h"
 #include "agent/ingress/tasks.h"
 
 /* Changes that come together are taken together. */
@@ -267,20 +268,26 @@ static json_object *ports_of(const struct pool *p)
 	return o;
 }
 
-/* The hosts that clients reach by HTTPS, as far as the document names them. Caller frees. */
-static char *hosts_of(const struct pool *p)
+/* The hosts that need a certificate of the authority, as acme_pool.hosts. Caller frees. */
+static char *hosts_of(const struct pool *p, const struct slots *tasks)
 {
 	char *text;
 	size_t n;
 	FILE *out = open_memstream(&text, &n);
+	bool https = false;
 
 	for (size_t i = 0; i < p->haproxy->n_frontends; i++) {
 		const struct pool_frontend *f = &p->haproxy->frontends[i];
 
-		for (size_t k = 0; pool_has_own_certificate(f) && k < f->link->n_routes; k++)
+		if (!pool_has_own_certificate(f))
+			continue;
+		https |= f->protocol == POOL_HTTPS;
+		for (size_t k = 0; k < f->link->n_routes; k++)
 			if (f->link->routes[k].host_eq)
 				fprintf(out, "%s\n", f->link->routes[k].host_eq);
 	}
+	if (https)
+		spares_write_hosts(p, tasks, out);
 	fclose(out);
 	return text;
 }
@@ -296,6 +303,7 @@ static bool is_proven(const struct job *j)
 static void apply(struct job *j, bool careful)
 {
 	AUTO_FREE struct pool **pools = xcalloc(j->n, sizeof(struct pool *));
+	AUTO_FREE struct instance **served = xcalloc(j->n, sizeof(*served));
 	AUTO_FREE bool *leaving = xcalloc(j->n, sizeof(bool));
 	struct haproxy_wish wish = {.tasks = j->tasks,
 		.leaving = leaving,
@@ -310,15 +318,18 @@ static void apply(struct job *j, bool careful)
 			continue;
 		json_object_put(j->instances[i].ports);
 		j->instances[i].ports = ports_of(p);
-		replace(&j->instances[i].hosts, hosts_of(p));
+		served[wish.n_pools] = &j->instances[i];
 		leaving[wish.n_pools] = j->instances[i].leave_at != 0;
 		pools[wish.n_pools++] = p;
 	}
 	wish.pools = (const struct pool *const *)pools;
 	haproxy_report_done(&j->report);
 	j->report = haproxy_apply(&j->settings, &wish, j->may_reload);
-	for (size_t i = 0; i < wish.n_pools; i++)
+	for (size_t i = 0; i < wish.n_pools; i++) {
+		if (j->settings.certificates)
+			replace(&served[i]->hosts, hosts_of(pools[i], j->tasks));
 		pool_free(pools[i]);
+	}
 }
 
 /* Tasks of the pool that fail HAProxy's own checks: "10.0.0.5:31000". NULL: none. */
@@ -825,6 +836,8 @@ static void take_results(struct balancer *b, struct job *j)
 			result->error = xstrdup(j->report.error);
 		if (result->text || (result->next && result->error))
 			result->failed_at = result->text ? 0 : now_ns();
+		if (!j->report.thorough)
+			result->failing = STEAL(b->instances[i].failing);
 		log_result(&b->instances[i], result);
 		instance_clear(&b->instances[i]);
 		b->instances[i] = *result;
@@ -906,7 +919,7 @@ static int on_done(sd_event_source *s, int fd, uint32_t events, void *userdata)
 	if (j->not_written < 0)
 		acme_lose(b->acme, &j->news, strerror(-j->not_written));
 	else if (j->answers)
-		acme_answers(b->acme, j->news.challenges);
+		acme_applied(b->acme, &j->news);
 	acme_news_done(&j->news);
 	haproxy_report_done(&j->report);
 	slots_free(j->tasks);

@@ -12,13 +12,18 @@ struct census {
 	struct pool_count *list;
 };
 
-static bool runs(json_object *report, const char *pool)
+/* What a node reports about a pool; NULL: nothing. */
+static const char *text_of(json_object *report, const char *pool, const char *key)
 {
 	json_object *instance =
 		json_object_object_get(json_object_object_get(report, "pools"), pool);
-	const char *state = json_object_get_string(json_object_object_get(instance, "state"));
 
-	return state && strcmp(state, "runs") == 0;
+	return json_object_get_string(json_object_object_get(instance, key));
+}
+
+static bool runs(json_object *report, const char *pool)
+{
+	return strcmp(str_or(text_of(report, pool, "state"), ""), "runs") == 0;
 }
 
 static void add_pool(void *userdata, const struct pool *p, uint64_t version)
@@ -36,14 +41,22 @@ static void add_report(void *userdata, uint64_t id, json_object *report)
 
 	if (id == cluster_id(c->cluster) || !node || node->status == GOSSIP_STATUS_DOWN)
 		return;
-	for (size_t i = 0; i < c->n; i++)
-		c->list[i].n_others += runs(report, c->list[i].name);
+	for (size_t i = 0; i < c->n; i++) {
+		struct pool_count *p = &c->list[i];
+		const char *certificates = text_of(report, p->name, "certificates");
+
+		p->n_others += runs(report, p->name);
+		if (certificates && !p->certificates)
+			p->certificates = xstrdup(certificates);
+	}
 }
 
 static void clear(struct census *c)
 {
-	for (size_t i = 0; i < c->n; i++)
+	for (size_t i = 0; i < c->n; i++) {
 		free(c->list[i].name);
+		free(c->list[i].certificates);
+	}
 	free(c->list);
 	c->list = NULL;
 	c->n = 0;
@@ -69,6 +82,12 @@ const struct pool_count *census_get(struct census *c, size_t *ret_n)
 			c->list[i].n_others + runs(balancer_report(c->balancer), c->list[i].name);
 	*ret_n = c->n;
 	return c->list;
+}
+
+const char *census_certificates(const struct census *c, const struct pool_count *pool)
+{
+	return str_or(text_of(balancer_report(c->balancer), pool->name, "certificates"),
+		pool->certificates);
 }
 
 static void on_fact(void *userdata, uint64_t node, const char *key)

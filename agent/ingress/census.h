@@ -8,6 +8,7 @@ struct pool_count {
 	int count;        /* how many nodes should run it */
 	size_t n_others;  /* that run it */
 	size_t n_running; /* the same with this node */
+	char *certificates; /* why another node gets no new one: "example.com: ..."; NULL: no problem */
 };
 
 struct census;
@@ -18,3 +19,5 @@ struct census *census_new(
 struct census *census_free(struct census *c); /* takes NULL; returns NULL */
 /* All pools, sorted by name. Valid until the next call. */
 const struct pool_count *census_get(struct census *c, size_t *ret_n);
+/* Which host of this pool gets no new certificate, and why, whichever node has ordered it; NULL: no problem. */
+const char *census_certificates(const struct census *c, const struct pool_count *pool);

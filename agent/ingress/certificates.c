@@ -139,14 +139,11 @@ static struct paths read_list(char *answer)
 
 static void add(const struct haproxy_settings *settings, const char *path)
 {
-	AUTO_FREE char *text = xcalloc(CERTIFICATE_BYTES_MAX + 1, 1), *commands = NULL;
+	AUTO_FREE char *text = file_content(path), *commands = NULL;
 	AUTO_FREE char *create = xasprintf("new ssl cert %s", path), *set = NULL;
-	FILE *in = fopen(path, "re");
 
-	if (!in)
+	if (!text)
 		return;
-	(void)!fread(text, 1, CERTIFICATE_BYTES_MAX, in);
-	fclose(in);
 	set = xasprintf("set ssl cert %s <<\n%s", path, text);
 	commands = xasprintf(
 		"commit ssl cert %s\nadd ssl crt-list %s %s\n", path, settings->certificates, path);

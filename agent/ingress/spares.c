@@ -247,7 +247,6 @@ size_t spares_place(struct spares *s, const struct spares_wanted *w)
 			continue;
 		}
 		s->list[a->place].service = arena_strdup(s->arena, a->service);
-		s->list[a->place].fresh = true;
 	}
 	index_done(&x);
 	return n_missing;
@@ -460,4 +459,19 @@ char *spares_map(const struct spares_wanted *w)
 	free(lines);
 	arena_free(arena);
 	return text;
+}
+
+void spares_write_hosts(const struct pool *pool, const struct slots *tasks, FILE *out)
+{
+	struct spares_wanted *w = spares_wanted_new(pool, tasks);
+
+	for (size_t i = 0; i < w->n; i++) {
+		const struct app *a = &w->apps[i];
+		const char *id = str_or(strchr(a->service, '/'), "/") + 1; /* "shop/web:0" */
+
+		for (size_t k = 0; k < a->n_routes; k++)
+			fprintf(out, "%.*s /%.*s\n", (int)strcspn(a->routes[k], "/"), a->routes[k],
+				(int)strcspn(id, "/:\n"), id);
+	}
+	spares_wanted_free(w);
 }

@@ -8,6 +8,8 @@
  * Between two reloads a backend serves one application only. Otherwise a request that waits for another try could reach
  * somebody else's application.
  */
+#include <stdio.h>
+
 #include "agent/ingress/pool.h"
 #include "agent/ingress/slots.h"
 
@@ -17,7 +19,6 @@ struct spare {
 	const char *address; /* of a port of its own */
 	int port;            /* 0: none */
 	bool closed;         /* somebody else has that port */
-	bool fresh;          /* spares_place() has just given it to the service */
 };
 
 /* Number i is the backend "app:(i + 1)" of the pool. */
@@ -59,3 +60,6 @@ struct pool *spares_extend_free(struct pool *extended); /* takes NULL; returns N
 void spares_add_tasks(const struct spares_wanted *w, struct slots *to);
 /* Where requests go: "example.com/ POOL.app:17", one a line, sorted. Caller frees. */
 char *spares_map(const struct spares_wanted *w);
+/* Writes "HOST OWNER" for the hosts that applications publish by this pool, one a line. Applications in one top-level folder of
+ * Marathon have the same owner. */
+void spares_write_hosts(const struct pool *pool, const struct slots *tasks, FILE *out);

@@ -253,6 +253,7 @@ static void overlay_metrics(FILE *f, const struct daemon *d)
 static void pool_metrics(FILE *f, const struct daemon *d)
 {
 	static const char nodes[] = "vipd_pool_nodes";
+	static const char failing[] = "vipd_pool_certificates_failing";
 	static const struct {
 		const char *name, *type, *help;
 	} metrics[] = {
@@ -271,6 +272,10 @@ static void pool_metrics(FILE *f, const struct daemon *d)
 		if (pools[i].count)
 			metrics_sample(
 				f, nodes, (double)pools[i].n_running, "pool", pools[i].name, NULL);
+	metrics_head(f, failing, "gauge", "1 if a host name of the pool gets no new certificate.");
+	for (size_t i = 0; i < n_pools && i < d->config->metrics_max; i++)
+		metrics_sample(f, failing, census_certificates(d->census, &pools[i]) != NULL,
+			"pool", pools[i].name, NULL);
 	for (size_t m = 0; m < ARRAY_SIZE(metrics); m++) {
 		metrics_head(f, metrics[m].name, metrics[m].type, metrics[m].help);
 		for (size_t i = 0; i < n && i < d->config->metrics_max; i++) {

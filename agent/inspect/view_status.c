@@ -369,6 +369,7 @@ static json_object *pools_view(const struct daemon *d)
 		put_int(o, "nodes", list[i].n_running);
 		put_int(o, "wanted", list[i].count == POOL_COUNT_ALL ? 0 : (uint64_t)list[i].count);
 		put_string(o, "problem", pool_problem(d, list[i].name));
+		put_string(o, "certificates", census_certificates(d->census, &list[i]));
 		json_object_object_add(o, "backends", pool_backends(d, list[i].name));
 		json_object_array_add(array, o);
 	}

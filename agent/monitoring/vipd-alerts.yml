@@ -72,6 +72,16 @@ groups:
             All requests to this pool fail: it has no tasks, or HAProxy cannot connect to them. Run `vipctl why URL` with
             the URL of a client: it names what is missing.
 
+      - alert: VipdCertificateFailing
+        expr: max without (instance) (vipd_pool_certificates_failing{job="vipd"}) == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Pool {{ $labels.pool }} gets no new certificate"
+          description: >-
+            Clients get the old certificate, also after it has expired, or a self-signed one. Run `vipctl doctor` on any
+            node: it names the host and the reason.
+
       # --- one node -------------------------------------------------------------------------------------------
 
       - alert: VipdNotRunning

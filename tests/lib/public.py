@@ -20,6 +20,13 @@ def reloads(folder):
     return next(int(line.split()[2]) for line in answer.splitlines() if " master " in line)
 
 
+def make_autocert(node, folder):
+    """The self-signed certificate, as the package's unit makes it."""
+    file = folder / "autocert.pem"
+    node.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
+              "-subj", f"/CN={node.name}", "-keyout", file, "-out", file])
+
+
 class Public:
     """The first node is public; clients are on the master's. `options` are for vipd on all nodes."""
 
@@ -36,6 +43,7 @@ class Public:
 
     def start_nodes(self):
         self.folder.mkdir()
+        make_autocert(self.node, self.folder)
         key = self.cluster.new_key()
         for node in self.cluster.every_node:
             more = {"ingress_dir": self.folder, "ingress_role": "slave_public"} if node == self.node else {}

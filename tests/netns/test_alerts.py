@@ -115,6 +115,6 @@ def test_the_dashboard_asks_for_what_there_is(overlay, prometheus):
 
 
 def test_every_alert_is_caused():
-    tests = "".join((REPO / "tests" / ring / "test_alerts.py").read_text() for ring in ("netns", "kernel"))
+    tests = "".join(file.read_text() for file in (REPO / "tests").glob("*/test_*.py"))
     names = re.findall(r"- alert: (\w+)", ALERTS.read_text())
     assert names and [n for n in names if f'wait_alert("{n}"' not in tests] == []

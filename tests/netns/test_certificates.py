@@ -1,15 +1,15 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Certificates that pools get from an authority by ACME: Pebble, the test server of Let's Encrypt."""
-import json
-import shutil
 import time
 
 import pytest
+from authority import VALIDITY, Authority
 from cluster import Cluster, wait_until
+from port import PORT
+from prometheus import Prometheus
+from public import make_autocert, reloads
 from test_pools import Pools, pool
 
-# Seconds; vipd renews after two thirds of it.
-VALIDITY = 45
 HOSTS = "a.example.com", "b.example.com"
 # New connections one after the other until it is stopped; then it prints how many, and what went wrong.
 CLIENT = """
@@ -31,56 +31,6 @@ print(n, len(certificates))
 """
 
 
-class Authority:
-    """Pebble, and a DNS server that it asks for hosts, on the clients' node."""
-
-    def __init__(self, cluster):
-        self.cluster, self.node, self.dir = cluster, cluster.master, cluster.dir
-        self.url = f"https://{self.node.address}:14000/dir"
-        certificate = self.dir / "pebble.pem"
-        self.node.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
-                       "-subj", "/CN=pebble", "-addext", f"subjectAltName=IP:{self.node.address}",
-                       "-keyout", certificate, "-out", certificate])
-        (self.dir / "pebble.json").write_text(json.dumps({"pebble": {
-            "listenAddress": "0.0.0.0:14000", "managementListenAddress": "0.0.0.0:15000", "httpPort": 80, "tlsPort": 443,
-            "certificate": str(certificate), "privateKey": str(certificate), "certificateValidityPeriod": VALIDITY}}))
-        for node in cluster.every_node:
-            self.trust(node, certificate)
-        self.node.spawn("dns", ["pebble-challtestsrv", "-defaultIPv6", "", "-dns01", ":8053", "-http01", "", "-https01", "",
-                                "-tlsalpn01", "", "-management", ":8055"])
-        self.start()
-
-    @staticmethod
-    def trust(node, certificate):
-        """vipd and what it starts see this certificate as the system's only authority."""
-        command = node.vipd_command
-        node.vipd_command = lambda **options: [
-            "unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/ssl/certs/ca-certificates.crt && exec "$@"',
-            certificate, *command(**options)]
-
-    def start(self):
-        self.pebble = self.node.spawn("pebble", [
-            "env", "PEBBLE_VA_NOSLEEP=1", "pebble", "-config", self.dir / "pebble.json", "-dnsserver", "127.0.0.1:8053"])
-        self.node.run(f"until curl -sk {self.url} >/dev/null; do sleep 0.1; done")
-        self.node.run(f"curl -sk https://127.0.0.1:15000/roots/0 >{self.dir}/root.pem")
-
-    def resolve(self, host, node):
-        """The authority finds this host at this node only."""
-        request = json.dumps({"host": host, "addresses": [node.address]})
-        self.node.run(["curl", "-sf", "--retry-connrefused", "--retry", "20", "-d", request, "http://127.0.0.1:8055/add-a"])
-
-    def certificate(self, node, host):
-        """The serial number of the authority's certificate that a client of this host gets from this node."""
-        done = self.node.run(["curl", "-sv", "--cacert", self.dir / "root.pem", "--resolve", f"{host}:443:{node.address}",
-                              f"https://{host}/"], check=False)
-        assert done.returncode == 0, done.stderr
-        return self.serial(node, host)
-
-    def serial(self, node, host):
-        return self.node.run(f"openssl s_client -connect {node.address}:443 -servername {host} </dev/null 2>/dev/null"
-                             " | openssl x509 -noout -serial").stdout.strip()
-
-
 @pytest.fixture
 def pools():
     with Cluster(nodes=4) as c:
@@ -88,8 +38,8 @@ def pools():
         p.authority = Authority(c)
         c.vipd_options = {**c.vipd_options, "acme_accept_terms": "yes", "acme_directory": p.authority.url}
         p.start()
-        for node in c.nodes:  # as the package's unit does it
-            shutil.copy(c.dir / "pebble.pem", p.folder(node) / "autocert.pem")
+        for node in c.nodes:
+            make_autocert(node, p.folder(node))
         yield p
 
 
@@ -136,3 +86,32 @@ def test_life_of_a_certificate(pools):
     wait_until(lambda: "Couldn't connect to server" in pools.vipctl("status", "lb").stdout, "status says why", timeout=2 * VALIDITY)
     for node in pools.public:
         assert authority.serial(node, HOSTS[0])
+
+
+def test_host_names_of_labels(pools, tmp_path):
+    """An application gets a certificate without a reload, although another one has 100 host names that the authority refuses.
+    These keep the self-signed certificate, and every node says why."""
+    cluster, authority = pools.cluster, pools.authority
+    assert pools.vipctl("create", "--marathon-lb").returncode == 0
+    first = pools.wait_serving(3, port=443)[0]
+    before = reloads(pools.folder(first))
+    cluster.deploy("/evil", app_labels={
+        "HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": ",".join(f"a{i}.example.com" for i in range(100))})
+
+    def doctor_says():
+        text = pools.client.vipctl("doctor", json=False).stdout
+        assert "gets no new certificate" in text and "a0.example.com" in text, text
+        return True
+    wait_until(doctor_says, "doctor names the host", timeout=60, interval=1)
+    assert authority.serial(first, "a0.example.com")
+    authority.resolve("shop.example.com", first)
+    begin = time.monotonic()
+    cluster.deploy("/shop", app_labels={
+        "HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "shop.example.com"})
+    for node in pools.public:
+        wait_until(lambda: authority.certificate(node, "shop.example.com"), "the application has a certificate", timeout=60)
+    print(f"a certificate after {time.monotonic() - begin:.1f} s")
+    assert reloads(pools.folder(first)) == before
+    with Prometheus(tmp_path, pools.private.netns, [f"127.0.0.1:{PORT}"]) as p:
+        p.wait_scraped(1)
+        assert "marathon-lb" in p.wait_alert("VipdCertificateFailing")["summary"]

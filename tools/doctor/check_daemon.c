@@ -391,7 +391,7 @@ void check_http(const struct facts *f, struct findings *out)
 		findings_add(out, SEVERITY_OK, NULL, NULL, "vipd answers on http://%s/", listen);
 }
 
-/* Whether enough nodes run each pool, and what keeps this node from running it. */
+/* Whether enough nodes run each pool, what keeps this node from running it, and whether it gets its certificates. */
 void check_pools(const struct facts *f, struct findings *out)
 {
 	json_object *pools = get(f->status, "pools");
@@ -401,9 +401,17 @@ void check_pools(const struct facts *f, struct findings *out)
 		json_object *pool = json_object_array_get_idx(pools, i);
 		const char *name = get_text(pool, "name", "?");
 		const char *problem = get_text(pool, "problem", NULL);
+		const char *certificates = get_text(pool, "certificates", NULL);
 		int64_t nodes = get_int(pool, "nodes"), wanted = get_int(pool, "wanted");
 		AUTO_FREE char *fix = xasprintf("vipctl pool status %s shows all nodes", name);
 
+		if (certificates)
+			findings_add(out, SEVERITY_WARNING, certificates,
+				"check that the pool's nodes reach acme_directory, and that the "
+				"host name leads to their port 80",
+				"pool %s gets no new certificate, and uses the old or the "
+				"self-signed one",
+				name);
 		if (nodes == 0)
 			findings_add(
 				out, SEVERITY_ERROR, problem, fix, "no node runs pool %s", name);

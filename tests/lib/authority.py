@@ -1,0 +1,56 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""A certificate authority that speaks ACME: Pebble, the test server of Let's Encrypt."""
+import json
+
+# Seconds; vipd renews after two thirds of it.
+VALIDITY = 45
+
+
+class Authority:
+    """Pebble, and a DNS server that it asks for hosts, on the clients' node."""
+
+    def __init__(self, cluster):
+        self.cluster, self.node, self.dir = cluster, cluster.master, cluster.dir
+        self.url = f"https://{self.node.address}:14000/dir"
+        certificate = self.own_certificate = self.dir / "pebble.pem"
+        self.node.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
+                       "-subj", "/CN=pebble", "-addext", f"subjectAltName=IP:{self.node.address}",
+                       "-keyout", certificate, "-out", certificate])
+        (self.dir / "pebble.json").write_text(json.dumps({"pebble": {
+            "listenAddress": "0.0.0.0:14000", "managementListenAddress": "0.0.0.0:15000", "httpPort": 80, "tlsPort": 443,
+            "certificate": str(certificate), "privateKey": str(certificate), "certificateValidityPeriod": VALIDITY}}))
+        for node in cluster.every_node:
+            self.trust(node, certificate)
+        self.node.spawn("dns", ["pebble-challtestsrv", "-defaultIPv6", "", "-dns01", ":8053", "-http01", "", "-https01", "",
+                                "-tlsalpn01", "", "-management", ":8055"])
+        self.start()
+
+    @staticmethod
+    def trust(node, certificate):
+        """vipd and what it starts see this certificate as the system's only authority."""
+        command = node.vipd_command
+        node.vipd_command = lambda **options: [
+            "unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/ssl/certs/ca-certificates.crt && exec "$@"',
+            certificate, *command(**options)]
+
+    def start(self):
+        self.pebble = self.node.spawn("pebble", [
+            "env", "PEBBLE_VA_NOSLEEP=1", "pebble", "-config", self.dir / "pebble.json", "-dnsserver", "127.0.0.1:8053"])
+        self.node.run(f"until curl -sk {self.url} >/dev/null; do sleep 0.1; done")
+        self.node.run(f"curl -sk https://127.0.0.1:15000/roots/0 >{self.dir}/root.pem")
+
+    def resolve(self, host, node):
+        """The authority finds this host at this node only."""
+        request = json.dumps({"host": host, "addresses": [node.address]})
+        self.node.run(["curl", "-sf", "--retry-connrefused", "--retry", "20", "-d", request, "http://127.0.0.1:8055/add-a"])
+
+    def certificate(self, node, host):
+        """The serial number of the authority's certificate that a client of this host gets from this node."""
+        done = self.node.run(["curl", "-sv", "--cacert", self.dir / "root.pem", "--resolve", f"{host}:443:{node.address}",
+                              f"https://{host}/"], check=False)
+        assert done.returncode == 0, done.stderr
+        return self.serial(node, host)
+
+    def serial(self, node, host):
+        return self.node.run(f"openssl s_client -connect {node.address}:443 -servername {host} </dev/null 2>/dev/null"
+                             " | openssl x509 -noout -serial").stdout.strip()
