@@ -12,6 +12,7 @@ import subprocess
 import time
 
 import pytest
+from authority import Authority
 from cluster import MASTER, REPO, Cluster, Failure, has_iptables, wait_until
 from machine import Machine
 
@@ -34,7 +35,7 @@ def cluster():
 def bare(cluster):
     """The machine, with nothing of vipd in it unless a test has installed it."""
     with Machine(cluster.nodes[0], os.environ["VIPD_ROOT"]) as m:
-        for name in ("first", "second"):
+        for name in ("first", "second", "ingress"):
             m.path(f"/root/{name}.deb").write_bytes((PACKAGES / f"{name}.deb").read_bytes())
         # As the guide has it.
         shutil.copy(m.path("/root/first.deb"), m.path("/root/vipd_0.1.0_amd64.deb"))
@@ -322,6 +323,41 @@ def test_moved_from_dcos_l4lb_as_the_guide_says(machine):
     machine.run("rm /etc/systemd/system/dcos-net.service; systemctl daemon-reload")
     configure(machine)
     machine.run("systemctl restart vipd")
+
+
+def test_a_pool_in_the_sandboxes(cluster, machine):
+    """vipd-ingress with all that needs rights: ports below 1024, an address of the pool, regular expressions, a secret, a
+    certificate by ACME, and HAProxy's restart."""
+    authority, host, address = Authority(cluster), "shop.example.com", "10.0.0.50"
+    authority.resolve(host, machine.node)
+    with machine.path("/etc/ssl/certs/ca-certificates.crt").open("a") as trusted:
+        trusted.write(authority.own_certificate.read_text())
+    machine.run("mkdir -m 700 -p /etc/vipd/secrets")
+    shutil.copy(authority.own_certificate, machine.path("/etc/vipd/secrets/own.pem"))
+    configure(machine, f"acme_accept_terms = yes\nacme_directory = {authority.url}\n")
+    install(machine, "ingress")
+    link = {"map": [{"hostEq": host, "backend": "web"}, {"pathReg": "^/(a|b)?$", "backend": "web"}]}
+    machine.path("/root/lb.json").write_text(json.dumps({"name": "lb", "role": "*", "address": address, "haproxy": {
+        "frontends": [{"bindPort": 80, "linkBackend": link}, {"bindPort": 443, "protocol": "HTTPS", "linkBackend": link},
+                      {"bindPort": 444, "protocol": "HTTPS", "certificates": ["$SECRETS/own.pem"], "linkBackend": link}],
+        "backends": [{"name": "web", "services": [{"marathon": {"serviceID": "/web"}, "endpoint": {"allPorts": True}}]}]}}))
+    wait_until(lambda: machine.show("vipd-ingress", "ActiveState") == "active", "HAProxy starts by itself", PATIENCE, 0.5)
+    machine.run("vipctl pool create /root/lb.json")
+
+    def serves():
+        cluster.master.run(["curl", "-sfk", "--fail-early", "-m", "5", f"http://{address}/", f"https://{address}:444/"])
+        return authority.certificate(machine.node, host)
+    try:
+        wait_until(serves, "the pool serves with the authority's certificate", 4 * PATIENCE, 1)
+        machine.run("systemctl kill -s KILL vipd-ingress")
+        wait_until(serves, "HAProxy is back", PATIENCE, 0.5)
+    finally:
+        print(machine.run("vipctl pool status lb; journalctl -n 40 -u vipd -u vipd-ingress", check=False).stdout)
+        authority.pebble.kill()
+        configure(machine)
+        machine.run("vipctl pool delete lb; dpkg --purge vipd-ingress && rm -r /etc/vipd/secrets && systemctl restart vipd",
+                    timeout=120)
+    assert cluster.master.connect_error(f"{machine.node.address}:80")
 
 
 def test_upgraded_under_load(machine):
