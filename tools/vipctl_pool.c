@@ -344,6 +344,22 @@ static bool show_address(json_object *pool)
 	return found;
 }
 
+/* Applications that wait for their port on this node. */
+static void show_closed(json_object *instance)
+{
+	json_object *closed = get(instance, "closed");
+
+	if (!closed)
+		return;
+	putchar('\n');
+	json_object_object_foreach(closed, application, text)
+	{
+		(void)application;
+		printf("%s cannot open %s.\n", get_text(instance, "address", "?"),
+			json_object_get_string(text));
+	}
+}
+
 static int show_status(json_object *pool)
 {
 	static const char *const headings[] = {"NAME", "TASK ID", "STATE"};
@@ -363,6 +379,8 @@ static int show_status(json_object *pool)
 			error, *certificates ? "; no new certificate for " : "", certificates);
 	}
 	columns_print(c, stdout, 0);
+	for (size_t i = 0; i < get_length(instances); i++)
+		show_closed(json_object_array_get_idx(instances, i));
 	if (running < wanted)
 		printf("\n%" PRId64 " of %" PRId64
 		       " instances run. Nodes of role %s can run them if "

@@ -18,10 +18,10 @@
 #include "agent/base/loop.h"
 #include "agent/ingress/acme.h"
 #include "agent/ingress/address.h"
-#include "agent/ingress/haproxy.h"
 #include "agent/ingress/placement.h"
 #include "agent/ingress/spares.h"
 #include "agent/ingress/tasks.h"
+#include "agent/readiness/port_owner.h"
 
 /* Changes that come together are taken together. */
 #define GATHER (10 * NSEC_PER_MSEC)
@@ -41,7 +41,7 @@
 #define WATCH (3 * NSEC_PER_SEC)
 /* systemd starts HAProxy again within a second. After this time other nodes take over. */
 #define ABSENT_MAX (10 * NSEC_PER_SEC)
-/* Tasks that a node names in its report. */
+/* Tasks, and applications without their port, that a node names in its report. */
 #define FAILING_MAX 20
 /* A vipd that restarts is back by then. */
 #define VIPD_GONE (2 * NSEC_PER_SEC)
@@ -56,6 +56,7 @@ struct instance {
 	char *error; /* why `next` is not in force, or HAProxy does not run; NULL: all is well */
 	json_object *ports;     /* by frontend; NULL: not known yet */
 	json_object *failing;   /* tasks that HAProxy cannot reach; NULL: none */
+	json_object *closed;    /* applications whose port HAProxy cannot open; NULL: none */
 	struct ip_addr address; /* the pool's own; AF_UNSPEC: none */
 	nsec_t leave_at;        /* it ends then; 0: it stays */
 	nsec_t failed_at;       /* when it could not start last; 0: it did */
@@ -100,6 +101,7 @@ struct balancer {
 	nsec_t reload_at; /* the next one that is not early */
 	nsec_t watch_at;  /* the next thorough comparison */
 	struct job *job;  /* NULL: none runs */
+	uint64_t n_reloads[_RELOAD_N];
 	pthread_t thread;
 	bool again; /* something changed while it runs */
 	int done;   /* eventfd */
@@ -121,6 +123,7 @@ static void instance_clear(struct instance *i)
 	free(i->hosts);
 	json_object_put(i->ports);
 	json_object_put(i->failing);
+	json_object_put(i->closed);
 }
 
 static struct instance *find(const struct balancer *b, const char *name)
@@ -211,16 +214,32 @@ static char *check_neighbour(const struct pool *p, const struct pool *other)
 	return port ? xasprintf("port %d is that of pool %s", port, other->name) : NULL;
 }
 
-static char *check_next(const struct job *j, const struct pool *p, struct pool *const *others,
-	size_t n_others, bool careful)
+/* `others` are the pools before this instance, as they will run. Those after it keep their ports, too. */
+static char *check_next(const struct job *j, const struct instance *own, const struct pool *p,
+	struct pool *const *others, size_t n_others, bool careful)
 {
 	char *error = NULL;
 
 	for (size_t i = 0; i < n_others && !error; i++)
 		error = check_neighbour(p, others[i]);
+	for (const struct instance *i = own + 1; i < j->instances + j->n && !error; i++) {
+		struct pool *other = i->text ? parse(&j->settings, i->text) : NULL;
+
+		error = other ? check_neighbour(p, other) : NULL;
+		pool_free(other);
+	}
 	if (!error && careful)
 		error = haproxy_check(&j->settings, p);
 	return error ? error : haproxy_check_ports(&j->settings, p);
+}
+
+/* A file that the pool names may be gone. Only what HAProxy says about the pool's own lines counts: a full /tmp must not end it. */
+static char *check_in_force(const struct job *j, const struct pool *p)
+{
+	AUTO_FREE char *error = haproxy_check(&j->settings, p);
+	AUTO_FREE char *file = xasprintf("/pool-%s.cfg:", p->name);
+
+	return error && strstr(error, file) ? STEAL(error) : haproxy_check_ports(&j->settings, p);
 }
 
 /* HAProxy could not start with this pool any more. It is as one that never ran here, so that another node runs it. */
@@ -243,12 +262,12 @@ static struct pool *prepare(struct job *j, struct instance *i, struct pool *cons
 	char *error;
 
 	if (i->text || i->next)
-		replace(&i->error, p ? check_next(j, p, others, n_others, careful) : NULL);
+		replace(&i->error, p ? check_next(j, i, p, others, n_others, careful) : NULL);
 	if (p && !i->error)
 		return p;
 	pool_free(p);
 	p = i->text ? parse(&j->settings, i->text) : NULL;
-	if (p && careful && (error = haproxy_check_ports(&j->settings, p))) {
+	if (p && careful && (error = check_in_force(j, p))) {
 		give_up(i, error);
 		return pool_free(p);
 	}
@@ -357,6 +376,30 @@ static json_object *failing_of(const struct slots *had, const char *pool)
 	return list;
 }
 
+/* Applications of the pool that wait for their port: "closed" in pools.h. NULL: none. */
+static json_object *closed_of(const struct job *j, const char *pool)
+{
+	struct spares *spares = haproxy_read_spares(j->settings.folder, pool);
+	json_object *closed = NULL;
+
+	for (size_t i = 0, n = 0; i < spares->n && n < FAILING_MAX; i++) {
+		const struct spare *s = &spares->list[i];
+		AUTO_FREE char *owner = NULL, *text = NULL;
+
+		if (!spare_waits(s, j->tasks))
+			continue;
+		owner = port_owner((uint16_t)s->port);
+		text = owner ? xasprintf("port %d (%s has it)", s->port, owner)
+			     : xasprintf("port %d at %s", s->port, s->address);
+		closed = closed ? closed : json_object_new_object();
+		json_object_object_add(closed, str_or(strchr(s->service, '/'), s->service),
+			json_object_new_string(text));
+		n++;
+	}
+	spares_free(spares);
+	return closed;
+}
+
 /* What HAProxy needs for the authority before it reads its configuration. */
 static void prepare_certificates(struct job *j)
 {
@@ -384,7 +427,10 @@ static void *work(void *userdata)
 	for (size_t i = 0; i < j->n; i++) {
 		struct instance *instance = &j->instances[i];
 
-		instance->failing = failing_of(j->report.had, instance->name);
+		if (j->report.thorough) {
+			instance->failing = failing_of(j->report.had, instance->name);
+			instance->closed = closed_of(j, instance->name);
+		}
 		if (instance->next && !instance->error && j->report.outcome == HAPROXY_DONE) {
 			replace(&instance->text, STEAL(instance->next));
 			instance->version = instance->next_version;
@@ -416,6 +462,8 @@ static json_object *instance_report(const struct balancer *b, const struct insta
 	json_object_object_add(o, "ports", i->text ? json_object_get(i->ports) : NULL);
 	if (i->failing)
 		json_object_object_add(o, "failing", json_object_get(i->failing));
+	if (i->closed)
+		json_object_object_add(o, "closed", json_object_get(i->closed));
 	if (certificates)
 		json_object_object_add(o, "certificates", json_object_new_string(certificates));
 	if (addresses_has(b->addresses, &i->address))
@@ -477,6 +525,11 @@ static void on_address(void *userdata)
 json_object *balancer_report(const struct balancer *b)
 {
 	return b->report;
+}
+
+uint64_t balancer_reloads(const struct balancer *b, enum reload_reason reason)
+{
+	return b->n_reloads[reason];
 }
 
 /* ---- placement ---- */
@@ -836,8 +889,10 @@ static void take_results(struct balancer *b, struct job *j)
 			result->error = xstrdup(j->report.error);
 		if (result->text || (result->next && result->error))
 			result->failed_at = result->text ? 0 : now_ns();
-		if (!j->report.thorough)
+		if (!j->report.thorough) {
 			result->failing = STEAL(b->instances[i].failing);
+			result->closed = STEAL(b->instances[i].closed);
+		}
 		log_result(&b->instances[i], result);
 		instance_clear(&b->instances[i]);
 		b->instances[i] = *result;
@@ -900,6 +955,7 @@ static int on_done(sd_event_source *s, int fd, uint32_t events, void *userdata)
 	(void)!read(fd, &count, sizeof(count));
 	pthread_join(b->thread, NULL);
 	take_results(b, j);
+	b->n_reloads[j->report.reason] += j->report.reloaded;
 	if (j->report.reloaded)
 		b->reload_at = (b->reload_at > now_ns() ? b->reload_at : now_ns()) + RELOAD_GAP;
 	for (size_t i = 0; i < b->n; i++)

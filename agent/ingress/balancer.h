@@ -7,6 +7,7 @@
  * HAProxy is a process of its own that goes on while vipd restarts. What it takes time to do, a thread does.
  */
 #include "agent/cluster/cluster.h"
+#include "agent/ingress/haproxy.h"
 #include "agent/ingress/pools.h"
 #include "agent/readiness/checker.h"
 #include "agent/table/consumer.h"
@@ -27,3 +28,5 @@ void balancer_look(struct balancer *b);
 
 /* What this node says of itself, as in pools.h; NULL: it runs no load balancer. Valid until the loop goes on. */
 json_object *balancer_report(const struct balancer *b);
+/* How often vipd has reloaded HAProxy since its own start. */
+uint64_t balancer_reloads(const struct balancer *b, enum reload_reason reason);

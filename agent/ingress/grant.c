@@ -54,8 +54,10 @@ struct granting {
 	struct strset taken;    /* "POOL ROUTE", "10000" */
 	size_t n_taken;
 	const struct app **takers; /* by number in `taken` */
-	uint32_t *spent;           /* claims by owner */
-	size_t task;               /* whose labels are read */
+	size_t n_settled;
+	const char **settled; /* what was in `taken` before any new claim; sorted */
+	uint32_t *spent;      /* claims by owner */
+	size_t task;          /* whose labels are read */
 };
 
 /* ---- applications ---- */
@@ -261,20 +263,45 @@ static const struct app *taker_of(const struct granting *g, const char *what, si
 	return k == STRSET_NONE ? NULL : g->takers[k];
 }
 
-/* Who keeps this application from a route of the pool: who has it, or, in another group, what it begins with. NULL:
- * nobody. */
-static const struct app *rival_of(const struct granting *g, const struct claim *c, const char *what)
+static int compare_texts(const void *a, const void *b)
+{
+	return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+static void note_settled(struct granting *g)
+{
+	g->n_settled = g->taken.n;
+	g->settled = arena_alloc(g->arena, (g->n_settled + 1) * sizeof(*g->settled));
+	for (size_t i = 0; i < g->n_settled; i++)
+		g->settled[i] = g->taken.strings[i];
+	qsort(g->settled, g->n_settled, sizeof(*g->settled), compare_texts);
+}
+
+/* An application of another group that has the beginning of this route, or has had a route that begins with it. */
+static const struct app *overlap_of(const struct granting *g, const struct app *a, const char *what)
+{
+	size_t i = array_lower_bound(
+		g->settled, g->n_settled, sizeof(*g->settled), &what, compare_texts);
+	const struct app *taker;
+
+	for (size_t n = (size_t)(strchr(what, '/') - what) + 1; what[n]; n++)
+		if ((taker = taker_of(g, what, n)) && taker->owner != a->owner)
+			return taker;
+	for (; i < g->n_settled && strncmp(g->settled[i], what, strlen(what)) == 0; i++)
+		if ((taker = taker_of(g, g->settled[i], strlen(g->settled[i])))->owner != a->owner)
+			return taker;
+	return NULL;
+}
+
+/* Who keeps this application from a route of the pool; NULL: nobody. `old`: it had the route before. */
+static const struct app *rival_of(
+	const struct granting *g, const struct claim *c, const char *what, bool old)
 {
 	const struct app *taker = taker_of(g, what, strlen(what));
 
 	if (taker && !taker->n_claims && taker->owner == c->app->owner)
-		taker = NULL; /* it is gone, and its group may have it at once */
-	for (size_t n = (size_t)(strchr(what, '/') - what) + 1; !taker && what[n]; n++) {
-		taker = taker_of(g, what, n);
-		if (taker && taker->owner == c->app->owner)
-			taker = NULL;
-	}
-	return taker;
+		return NULL; /* it is gone, and its group may have it at once */
+	return taker || old ? taker : overlap_of(g, c->app, what);
 }
 
 static void refuse_claim(struct granting *g, const struct claim *c, const char *key,
@@ -305,10 +332,10 @@ static bool has_room(struct granting *g, struct claim *c, size_t *n_of_pool)
 	return c->counted = true;
 }
 
-static void grant_route(struct granting *g, struct claim *c, const char *route)
+static void grant_route(struct granting *g, struct claim *c, const char *route, bool old)
 {
 	const char *key = arena_printf(g->arena, "%s %s", c->pool->name, route);
-	const struct app *rival = rival_of(g, c, key);
+	const struct app *rival = rival_of(g, c, key, old);
 
 	if (rival == c->app)
 		return; /* said twice */
@@ -338,7 +365,7 @@ static void grant_routes(struct granting *g, struct claim *c, bool old)
 			arena_printf(g->arena, "%s%s", p->hosts[i / n_paths], paths[i % n_paths]);
 
 		if (had(g, c->service, route) == old)
-			grant_route(g, c, route);
+			grant_route(g, c, route, old);
 	}
 }
 
@@ -425,11 +452,6 @@ static void grant_all(struct granting *g, const struct pool *pool, bool old, siz
 
 /* ---- what comes of it ---- */
 
-static int compare_texts(const void *a, const void *b)
-{
-	return strcmp(*(const char *const *)a, *(const char *const *)b);
-}
-
 static void tell_wish(struct granting *g, struct claim *c)
 {
 	AUTO_FREE char *text = NULL;
@@ -506,6 +528,7 @@ void grant(const struct pool *const *pools, size_t n_pools, const struct running
 		size_t n_of_pool = 0;
 
 		grant_all(&g, pools[i], true, &n_of_pool);
+		note_settled(&g);
 		grant_all(&g, pools[i], false, &n_of_pool);
 	}
 	for (size_t i = 0; i < g.n_claims; i++)

@@ -6,7 +6,7 @@
  *   1. who had a host name and path, or a port, keeps it, also for OWNERS_KEPT after its last task has ended; then only
  *      its group may have it;
  *   2. then the application comes first whose tasks are older;
- *   3. below a path that an application has, only those of its group get a path: "/shop/web" and "/shop/api" share a
+ *   3. above and below a path that an application has, only those of its group get a path: "/shop/web" and "/shop/api" share a
  *      host, "/web" and "/api" do not.
  *
  * What is not granted is refused with a reason, and changes nothing for the others.

@@ -17,6 +17,7 @@
 #include <glob.h>
 #include <sodium.h>
 #include <stdio.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 
@@ -185,8 +186,7 @@ static void remove_folder(const char *folder)
 
 /* ---- checks ---- */
 
-/* HAProxy prints "[ALERT]    (1234) : config : parsing [FILE:7]: what is wrong" among notices and warnings. It compiles regular
- * expressions to machine code, which vipd's sandbox forbids (MemoryDenyWriteExecute): that is no mistake. */
+/* HAProxy prints "[ALERT]    (1234) : config : parsing [FILE:7]: what is wrong" among notices and warnings. */
 static char *alerts_of(const char *output)
 {
 	AUTO_FREE char *copy = xstrdup(output);
@@ -197,9 +197,7 @@ static char *alerts_of(const char *output)
 	while ((line = strsep(&rest, "\n"))) {
 		const char *words = strstr(line, " : config : ");
 
-		if (strncmp(line, "[ALERT]", 7) == 0 && words &&
-			!strstr(words, "rror(s) found in") &&
-			!strstr(words, "jit compilation failed"))
+		if (strncmp(line, "[ALERT]", 7) == 0 && words && !strstr(words, "rror(s) found in"))
 			fprintf(out, "%s%s", ftell(out) ? "\n" : "",
 				words + strlen(" : config : "));
 	}
@@ -226,7 +224,7 @@ static char *check_folder(const struct haproxy_settings *settings, const char *f
 	if (*alerts)
 		return alerts;
 	free(alerts);
-	return strstr(output, "jit compilation failed") ? NULL : STEAL(output);
+	return STEAL(output);
 }
 
 /* As HAProxy does it. */
@@ -245,22 +243,21 @@ static bool can_bind(const char *address, int port)
 		       is6 ? sizeof(sa6) : sizeof(sa4)) == 0;
 }
 
-/* Whether a file of the configuration in force has this port, whatever the address. */
-static bool has_port(const char *path, int port)
+/* Whether a file of the configuration in force has a `bind` line with this text. */
+static bool has_bind(const char *path, const char *text)
 {
-	AUTO_FREE char *end = xasprintf(":%d'", port);
 	FILE *in = fopen(path, "re");
 	char line[256];
 	bool found = false;
 
 	while (in && !found && fgets(line, sizeof(line), in))
-		found = strncmp(line, "\tbind '", 7) == 0 && strstr(line, end);
+		found = strncmp(line, "\tbind '", 7) == 0 && strstr(line, text);
 	if (in)
 		fclose(in);
 	return found;
 }
 
-static bool is_configured(const struct haproxy_settings *settings, int port)
+static bool is_configured(const struct haproxy_settings *settings, const char *bind)
 {
 	AUTO_FREE char *pattern = xasprintf("%s/config/*.cfg", settings->folder);
 	glob_t files = {0};
@@ -268,17 +265,20 @@ static bool is_configured(const struct haproxy_settings *settings, int port)
 
 	(void)glob(pattern, 0, NULL, &files);
 	for (size_t i = 0; i < files.gl_pathc && !found; i++)
-		found = has_port(files.gl_pathv[i], port);
+		found = has_bind(files.gl_pathv[i], bind);
 	globfree(&files);
 	return found;
 }
 
-/* HAProxy has it, and hands it over to its successor. */
-static bool is_own(const struct haproxy_settings *settings, int port)
+/* HAProxy has it, and hands it over to its successor. `address` NULL: at any address. */
+static bool is_own(const struct haproxy_settings *settings, const char *address, int port)
 {
 	AUTO_FREE char *answer = NULL;
+	AUTO_FREE char *bind =
+		address ? xasprintf(strchr(address, ':') ? "'[%s]:%d'" : "'%s:%d'", address, port)
+			: xasprintf(":%d'", port);
 
-	if (!is_configured(settings, port))
+	if (!is_configured(settings, bind))
 		return false;
 	answer = runtime_ask(settings->socket, "show env " HAPROXY_STRUCTURE);
 	return answer != NULL;
@@ -291,7 +291,7 @@ bool haproxy_can_have(const struct haproxy_settings *settings, const char *addre
 	if (can_bind(address, port))
 		return true;
 	error = errno;
-	if (error == EADDRINUSE && is_own(settings, port))
+	if (error == EADDRINUSE && is_own(settings, NULL, port))
 		return true;
 	errno = error;
 	return false;
@@ -406,9 +406,46 @@ static char *restructure(const struct haproxy_settings *settings, const struct h
 
 /* ---- applications that publish themselves ---- */
 
-static bool can_have(const void *settings, const char *address, int port)
+/* The ports in this node's configuration. `haproxy -c` accepts a port twice, but HAProxy then does not start. */
+struct node_ports {
+	const struct haproxy_settings *settings;
+	uint8_t bits[65536 / 8];
+};
+
+static void use_ports_of_pools(struct node_ports *used, const struct haproxy_wish *wish)
 {
-	return haproxy_can_have(settings, address, port);
+	for (size_t i = 0; i < wish->n_pools; i++) {
+		const struct pool_haproxy *h = wish->pools[i]->haproxy;
+
+		setbit(used->bits, h->stats->port);
+		for (size_t k = 0; k < h->n_frontends; k++)
+			setbit(used->bits, h->frontends[k].port);
+	}
+}
+
+static bool claim_port(void *userdata, const char *address, int port)
+{
+	struct node_ports *used = userdata;
+
+	if (isset(used->bits, port) ||
+		!(can_bind(address, port) || is_own(used->settings, address, port)))
+		return false;
+	setbit(used->bits, port);
+	return true;
+}
+
+/* Applications whose port was taken, and is free now. */
+static size_t count_freed(
+	const struct node_ports *used, const struct spares *s, const struct slots *tasks)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < s->n; i++)
+		n += spare_waits(&s->list[i], tasks) &&
+		     !isset(used->bits, (uint16_t)s->list[i].port) &&
+		     can_bind(s->list[i].address, s->list[i].port) &&
+		     !is_own(used->settings, NULL, s->list[i].port);
+	return n;
 }
 
 /* What is wanted, with the backends of applications as part of their pools. */
@@ -419,7 +456,7 @@ struct expanded {
 	struct pool **pools;
 	char **maps;
 	struct slots *tasks;
-	size_t n_missing; /* applications without a backend */
+	size_t n_missing; /* applications that need a reload */
 };
 
 struct spares *haproxy_read_spares(const char *folder, const char *pool)
@@ -445,7 +482,8 @@ static struct slots *copy_others(const struct slots *tasks)
 static struct expanded *expand(
 	const struct haproxy_settings *settings, const struct haproxy_wish *wish, bool anew)
 {
-	const struct spares_ports ports = {can_have, settings};
+	struct node_ports used = {.settings = settings};
+	const struct spares_ports ports = {claim_port, &used};
 	struct expanded *e = xcalloc(1, sizeof(*e));
 
 	e->spares = xcalloc(wish->n_pools, sizeof(*e->spares));
@@ -453,6 +491,7 @@ static struct expanded *expand(
 	e->pools = xcalloc(wish->n_pools, sizeof(*e->pools));
 	e->maps = xcalloc(wish->n_pools, sizeof(*e->maps));
 	e->tasks = copy_others(wish->tasks);
+	use_ports_of_pools(&used, wish);
 	for (size_t i = 0; i < wish->n_pools; i++) {
 		const struct pool *p = wish->pools[i];
 		struct spares *s =
@@ -467,6 +506,8 @@ static struct expanded *expand(
 		}
 		e->spares[i] = s;
 		e->n_missing += spares_place(s, w);
+		if (wish->thorough)
+			e->n_missing += count_freed(&used, s, wish->tasks);
 		e->pools[i] = spares_extend(p, s);
 		e->maps[i] = spares_map(w);
 		spares_add_tasks(w, e->tasks);
@@ -866,6 +907,7 @@ static struct haproxy_report apply(const struct haproxy_settings *settings,
 		e = expand(settings, wish, true);
 		report.error = restructure(settings, &e->wish, have);
 		report.reloaded = !report.error;
+		report.reason = !same ? RELOAD_POOL : lacks ? RELOAD_APPLICATION : RELOAD_TASKS;
 		if (report.reloaded)
 			n_missing = follow_all(settings, e, true, NULL, &report);
 		expanded_free(e);

@@ -40,10 +40,18 @@ enum haproxy_outcome {
 	HAPROXY_FAILED, /* it goes on as before */
 };
 
+enum reload_reason {
+	RELOAD_POOL,        /* a pool has come, gone or changed */
+	RELOAD_APPLICATION, /* one needs a port, or there is no spare backend for it */
+	RELOAD_TASKS,       /* a backend has more tasks than slots */
+	_RELOAD_N,
+};
+
 struct haproxy_report {
 	enum haproxy_outcome outcome;
 	bool runs; /* HAProxy, whatever the outcome */
 	bool reloaded;
+	enum reload_reason reason; /* if so */
 	bool thorough;
 	size_t n_commands; /* through the runtime socket */
 	char *error;       /* of HAPROXY_FAILED: what HAProxy or the system says */

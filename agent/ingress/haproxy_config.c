@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "agent/base/prefix.h"
 #include "agent/base/util.h"
 #include "agent/config.h"
 #include "agent/ingress/pattern.h"
@@ -126,6 +127,19 @@ static void put_lines(FILE *out, const char *const *lines, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		fprintf(out, "\t%s\n", lines[i]);
+}
+
+/* Refuses clients of other networks by this action. One line for each network, because HAProxy reads at most 64 words of a line. */
+static void put_allowed(FILE *out, const char *action, const char *const *networks, size_t n)
+{
+	char text[PREFIX_STRLEN];
+	struct prefix p;
+
+	for (size_t i = 0; i < n; i++)
+		if (prefix_parse(networks[i], &p) == 0)
+			fprintf(out, "\tacl vipd_allowed src %s\n", prefix_format(&p, text));
+	if (n)
+		fprintf(out, "\t%s unless vipd_allowed\n", action);
 }
 
 static void put_endpoint(FILE *out, const char *address, int port)
@@ -258,16 +272,18 @@ char *haproxy_map_path(const struct haproxy_settings *settings, const struct poo
 	return xasprintf("%s/maps/%s.map", settings->folder, p->name);
 }
 
-/* Applications that publish themselves: the longest host and path in the map wins. */
+/* Applications that publish themselves: the longest host and path in the map wins. A "/" in the Host header would
+ * pass for the beginning of the path. */
 static void put_published(FILE *out, const struct haproxy_settings *settings, const struct pool *p,
 	const struct pool_frontend *f)
 {
 	AUTO_FREE char *path = haproxy_map_path(settings, p);
 
-	if (!p->n_groups || !pool_is_http((enum pool_protocol)f->protocol))
+	if (!p->n_groups || f->of_application || !pool_is_http((enum pool_protocol)f->protocol))
 		return;
 	fprintf(out,
-		"\thttp-request set-var-fmt(txn.route) %%[req.hdr(host),host_only,lower]%%[path]\n"
+		"\thttp-request set-var-fmt(txn.route) %%[req.hdr(host),host_only,lower]%%[path]"
+		" unless { req.hdr(host) -m sub / }\n"
 		"\tuse_backend %%[var(txn.route),map_beg(%s)]\n",
 		path);
 }
@@ -307,6 +323,7 @@ static void put_frontend(FILE *out, const struct haproxy_settings *settings, con
 	fprintf(out, "\nfrontend '%s.%s' from %s\n", p->name, name,
 		pool_is_http((enum pool_protocol)f->protocol) ? "http" : "tcp");
 	put_bind(out, settings, f);
+	put_allowed(out, "tcp-request session reject", f->allowed, f->n_allowed);
 	put_inspection(out, f);
 	if (pool_is_http((enum pool_protocol)f->protocol))
 		put_challenges(out, settings);
@@ -403,10 +420,7 @@ static void put_rewrite(FILE *out, const struct pool_rewrite *r)
 /* Whom requests may come from, and by which way. */
 static void put_access(FILE *out, const struct pool *p, const struct pool_backend *b)
 {
-	for (size_t i = 0; i < b->n_allowed; i++)
-		fprintf(out, i ? " '%s'" : "\thttp-request deny unless { src '%s'", b->allowed[i]);
-	if (b->n_allowed)
-		fputs(" }\n", out);
+	put_allowed(out, "http-request deny", b->allowed, b->n_allowed);
 	if (b->redirect_to_https)
 		fputs("\thttp-request redirect scheme https code 301 unless { ssl_fc }\n", out);
 	if (b->auth) {
@@ -415,8 +429,10 @@ static void put_access(FILE *out, const struct pool *p, const struct pool_backen
 		fprintf(out, " unless { http_auth(%s.%s) }\n", p->name, b->name);
 	}
 	if (b->redirect_root) {
+		AUTO_FREE char *location = escape_path(b->redirect_root, true);
+
 		fputs("\thttp-request redirect code 301 location ", out);
-		put_quoted(out, b->redirect_root);
+		put_quoted(out, location);
 		fputs(" if { path / }\n", out);
 	}
 	if (b->hsts)
@@ -533,6 +549,8 @@ static void put_backend(
 		put_access(out, p, b);
 		put_rewrite(out, b->rewrite);
 		put_sticky(out, p, b->rewrite->sticky);
+	} else {
+		put_allowed(out, "tcp-request content reject", b->allowed, b->n_allowed);
 	}
 	put_lines(out, b->lines, b->n_lines);
 	for (size_t i = 0; i < b->n_services; i++)

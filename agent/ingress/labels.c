@@ -88,6 +88,13 @@ static json_object *get_object(struct reading *r, const char *key)
 	return o;
 }
 
+/* A mistake in a label that restricts access must not open the port to everybody. */
+static const char *withhold(struct reading *r, const char *why)
+{
+	r->port->withheld = true;
+	return arena_printf(r->arena, "%s; the port is not published", why);
+}
+
 /* ---- labels: where clients reach it ---- */
 
 static const char *take_group(struct reading *r, const char *value)
@@ -145,7 +152,9 @@ static const char *wrong_path(const char *path, size_t n)
 
 static const char *take_paths(struct reading *r, const char *value)
 {
-	return take_words(r, value, " ", wrong_path, &r->port->paths, &r->port->n_paths);
+	const char *why = take_words(r, value, " ", wrong_path, &r->port->paths, &r->port->n_paths);
+
+	return why && !r->port->n_paths ? withhold(r, why) : why;
 }
 
 static const char *take_mode(struct reading *r, const char *value)
@@ -263,7 +272,8 @@ static const char *take_auth(struct reading *r, const char *value)
 	if (!copy || !consists_of(realm, strlen(realm), "-._ ") || strlen(realm) > TEXT_MAX ||
 		!consists_of(user, strlen(user), "-._@") || strlen(user) > TEXT_MAX ||
 		!is_hash(copy))
-		return "is not REALM:USER:HASH with a hash of mkpasswd -m sha-256 or the like";
+		return withhold(
+			r, "is not REALM:USER:HASH with a hash of mkpasswd -m sha-256 or the like");
 	auth = json_object_new_object();
 	json_object_object_add(auth, "realm", json_object_new_string(realm));
 	json_object_object_add(auth, "user", json_object_new_string(user));
@@ -428,9 +438,11 @@ static const char *take_rule(struct reading *r, const char *rule)
 		n_conditions += *c == '(' || (*c == ':' && !strchr(rule, '('));
 	if (!hosts || n_conditions != 1U + (paths != NULL) || strchr(rule, '|') ||
 		strchr(rule, '!'))
-		return "is not Host(...) or Host(...) && PathPrefix(...)";
+		return withhold(r, "is not Host(...) or Host(...) && PathPrefix(...)");
 	wrong = take_hosts(r, hosts);
-	return paths && !wrong ? take_paths(r, paths) : wrong;
+	if (wrong)
+		return withhold(r, wrong);
+	return paths ? take_paths(r, paths) : NULL;
 }
 
 static void read_traefik(const struct running_task *t, struct reading *r, labels_refuse_t refuse,
@@ -461,6 +473,22 @@ static void read_traefik(const struct running_task *t, struct reading *r, labels
 
 /* ---- all ---- */
 
+/* What follows from all labels of a port together. */
+static void finish_port(struct reading *r, size_t number, labels_refuse_t refuse, void *userdata)
+{
+	struct label_port *p = r->port;
+
+	if (!p->has_mode)
+		p->tcp = !p->n_hosts;
+	if (p->tcp && json_object_object_get(p->backend, "auth")) {
+		const struct task_label mode = {
+			arena_printf(r->arena, "HAPROXY_%zu_MODE", number), "tcp"};
+
+		refuse(userdata, &mode, withhold(r, "cannot ask for a password"));
+	}
+	p->disabled |= p->withheld;
+}
+
 void labels_read(const struct running_task *t, struct arena *arena, labels_refuse_t refuse,
 	void *userdata, struct label_port ports[static LABELS_PORTS_MAX])
 {
@@ -482,9 +510,10 @@ void labels_read(const struct running_task *t, struct arena *arena, labels_refus
 		if (wrong)
 			refuse(userdata, l, wrong);
 	}
-	for (size_t i = 0; i < LABELS_PORTS_MAX; i++)
-		if (!ports[i].has_mode)
-			ports[i].tcp = !ports[i].n_hosts;
+	for (size_t i = 0; i < LABELS_PORTS_MAX; i++) {
+		r.port = &ports[i];
+		finish_port(&r, i, refuse, userdata);
+	}
 }
 
 void labels_done(struct label_port ports[static LABELS_PORTS_MAX])

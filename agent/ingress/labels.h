@@ -21,6 +21,7 @@ struct arena;
 struct label_port {
 	const char *groups; /* "external,internal"; NULL: it is not published */
 	bool disabled, tcp, has_mode;
+	bool withheld; /* a label that restricts access has a mistake */
 	size_t n_hosts, n_paths;
 	const char **hosts, **paths; /* "example.com", "/api" */
 	int port;                    /* that the load balancer opens for it alone; 0: not said */

@@ -234,6 +234,7 @@ static const struct field frontend_fields[] = {
 	{"redirectToHttps", FIELD_OBJECT, AT(frontend, redirect), .shape = &redirect_shape},
 	{"miscStrs", FIELD_LIST, LIST_AT(frontend, lines), .check = check_line, .fallback = "[]"},
 	{"linkBackend", FIELD_OBJECT, AT(frontend, link), .shape = &link_shape, .fallback = "{}"},
+	{"allow", FIELD_LIST, LIST_AT(frontend, allowed), .check = check_network},
 	{0},
 };
 SHAPE(frontend);
@@ -605,6 +606,8 @@ static char *check_backend(const struct pool_haproxy *h, size_t i)
 		return wrong("haproxy.backends[%zu].name: names with \"app:\" are for applications "
 			     "that publish themselves",
 			i);
+	if (b->auth && !pool_is_http((enum pool_protocol)b->protocol))
+		return wrong("haproxy.backends[%zu].auth: only for protocols HTTP and HTTPS", i);
 	if (pool_find_backend(h, b->name) != b)
 		return wrong("haproxy.backends[%zu].name: another backend is called \"%s\", too", i,
 			b->name);
@@ -639,6 +642,9 @@ static char *check_pool(const struct pool *p)
 {
 	char *error = p->address.family ? check_listening(p) : NULL;
 
+	if (!error && strlen(pool_to_json(p)) > POOL_FULL_BYTES_MAX)
+		return wrong("with its defaults the document has more than %d bytes",
+			POOL_FULL_BYTES_MAX);
 	for (size_t i = 0; i < p->haproxy->n_backends && !error; i++)
 		error = check_backend(p->haproxy, i);
 	for (size_t i = 0; i < p->haproxy->n_frontends && !error; i++)
@@ -664,8 +670,10 @@ struct pool *pool_parse(const char *text, size_t n, char **ret_error)
 		if (prefix_parse(read->pool.address_text, &own) == 0)
 			read->pool.address = own.address;
 	}
-	if (read)
+	if (read) {
+		read->pool.document = d;
 		d->error = check_pool(&read->pool);
+	}
 	if (d->error) {
 		*ret_error = d->error;
 		document_done(d);
@@ -673,7 +681,6 @@ struct pool *pool_parse(const char *text, size_t n, char **ret_error)
 		return NULL;
 	}
 	p = &read->pool;
-	p->document = d;
 	(void)read_ports(str_or(p->ports, "10000-20000"), &p->min_port, &p->max_port);
 	p->n_warnings = d->n_warnings;
 	p->warnings = d->warnings;

@@ -71,6 +71,9 @@ struct pool_frontend {
 	size_t n_lines;
 	const char **lines; /* for HAProxy, as they are */
 	struct pool_link *link;
+	size_t n_allowed;
+	const char **allowed; /* networks of clients; none: all */
+	bool of_application; /* the port of one application that publishes itself; in no document */
 };
 /* A TLS frontend without certificates passes connections on as they are. */
 static inline bool pool_ends_tls(const struct pool_frontend *f)

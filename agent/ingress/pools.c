@@ -106,6 +106,8 @@ static void tidy_instance(json_object *instance)
 	keep_type(instance, "ports", json_type_object);
 	keep_type(instance, "failing", json_type_array);
 	keep_all_of_type(json_object_object_get(instance, "ports"), json_type_int);
+	keep_type(instance, "closed", json_type_object);
+	keep_all_of_type(json_object_object_get(instance, "closed"), json_type_string);
 	keep_type(instance, "holds", json_type_string);
 	keep_type(instance, "address_error", json_type_string);
 }

@@ -15,6 +15,7 @@
  * "state" is one of "starts", "runs", "leaves" (it goes on for some seconds) and "failed". "version" is in force, and "next" is not
  * yet; `error` says why. "failing" lists tasks that HAProxy cannot reach from this node, such as "10.0.0.5:31000"; it is missing if
  * there are none. "certificates" says which host has no new certificate, and why; it is missing if all is well.
+ * "closed" has the applications whose port HAProxy cannot open: {"/my/app:0": "port 10000 (user root has it)"}.
  * "holds" is the pool's own address, if this node has it; "address_error" says why not, if it should. */
 #define POOLS_REPORT "ingress"
 

@@ -35,6 +35,10 @@ struct spares_wanted {
 
 static const char plain[] = "{\"name\": \"app\", \"services\": [{}], \"protocol\": \"HTTP\"}";
 
+/* In place of options that this version cannot read: they may restrict access. */
+static const char nobody[] =
+	"{\"name\": \"app\", \"services\": [{}], \"allow\": [\"255.255.255.255\"]}";
+
 /* The options as a pool's document has a backend. Equal wishes make equal texts. */
 static const char *options_of(struct arena *arena, const struct wish *w)
 {
@@ -235,17 +239,19 @@ size_t spares_place(struct spares *s, const struct spares_wanted *w)
 
 	for (size_t i = 0; i < w->n; i++) {
 		struct app *a = &w->apps[i];
+		size_t spare;
 
 		a->place = find_place(&x, a->service);
 		if (a->place != NOWHERE && fits(&s->list[a->place], a))
 			continue;
-		if (a->place != NOWHERE)
-			s->list[a->place].service = ""; /* nobody's until the next reload */
-		a->place = find_spare(s, a);
-		if (a->place == NOWHERE) {
+		spare = find_spare(s, a);
+		if (spare == NOWHERE) {
 			n_missing++;
 			continue;
 		}
+		if (a->place != NOWHERE)
+			s->list[a->place].service = ""; /* nobody's until the next reload */
+		a->place = spare;
 		s->list[a->place].service = arena_strdup(s->arena, a->service);
 	}
 	index_done(&x);
@@ -360,7 +366,7 @@ static const struct pool_backend *read_backend(struct extended *e, const char *o
 static struct pool_backend backend_for(struct extended *e, size_t place, const struct spare *s)
 {
 	const struct pool_backend *b = read_backend(e, s->options);
-	struct pool_backend own = *(b ? b : read_backend(e, plain));
+	struct pool_backend own = *(b ? b : read_backend(e, nobody));
 
 	own.name = arena_printf(e->arena, "app:%zu", place + 1);
 	return own;
@@ -376,7 +382,8 @@ static struct pool_frontend frontend_for(
 		.address = s->address,
 		.port = s->port,
 		.protocol = b->protocol,
-		.link = link};
+		.link = link,
+		.of_application = true};
 }
 
 struct pool *spares_extend(const struct pool *pool, const struct spares *s)

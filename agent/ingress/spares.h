@@ -21,6 +21,12 @@ struct spare {
 	bool closed;         /* somebody else has that port */
 };
 
+/* Its application has tasks, and waits for its port. */
+static inline bool spare_waits(const struct spare *s, const struct slots *tasks)
+{
+	return s->closed && s->service && slots_find(tasks, s->service);
+}
+
 /* Number i is the backend "app:(i + 1)" of the pool. */
 struct spares {
 	struct arena *arena; /* of all texts */
@@ -42,12 +48,13 @@ struct spares_wanted;
 struct spares_wanted *spares_wanted_new(const struct pool *pool, const struct slots *tasks);
 struct spares_wanted *spares_wanted_free(struct spares_wanted *w); /* takes NULL; returns NULL */
 
-/* Gives spare backends to those that have none. Returns how many are left without. */
+/* Gives spare backends to those that have none. Returns how many need a reload: they have no backend, or one with their
+ * earlier options. */
 size_t spares_place(struct spares *s, const struct spares_wanted *w);
-/* Whether HAProxy can have a port. */
+/* Whether HAProxy can have a port. Asked once for each application. */
 struct spares_ports {
-	bool (*can_have)(const void *userdata, const char *address, int port);
-	const void *userdata;
+	bool (*can_have)(void *userdata, const char *address, int port);
+	void *userdata;
 };
 /* The backends that a new configuration needs: each application keeps its own, and some are spare. */
 struct spares *spares_lay_out(

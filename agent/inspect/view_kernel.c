@@ -124,7 +124,9 @@ static char *answer_why(struct daemon *d, const struct kernel_state *have, int e
 	in.sysctl_values = d->config->sysctls && !d->config->observe ? values : NULL;
 	in.masquerade = d->config->masquerade;
 	in.left_out = left_out_get(d);
+	in.pools = view_pools_list(d);
 	text = put_to_text(why_trace(&in));
+	json_object_put(in.pools);
 	left_out_done(&in.left_out);
 	return text;
 }

@@ -288,6 +288,20 @@ static void pool_metrics(FILE *f, const struct daemon *d)
 	}
 }
 
+static void reload_metrics(FILE *f, const struct daemon *d)
+{
+	static const char name[] = "vipd_haproxy_reloads_total";
+	static const char *const reasons[] = {[RELOAD_POOL] = "pool",
+		[RELOAD_APPLICATION] = "application",
+		[RELOAD_TASKS] = "tasks"};
+
+	metrics_head(f, name, "counter", "Reloads of HAProxy, by what has changed.");
+	for (size_t i = 0; i < _RELOAD_N && balancer_report(d->balancer); i++)
+		metrics_sample(f, name,
+			(double)balancer_reloads(d->balancer, (enum reload_reason)i), "reason",
+			reasons[i], NULL);
+}
+
 /* --- namespaces and doors -------------------------------------------------- */
 
 static void namespace_metrics(FILE *f, const struct daemon *d)
@@ -518,6 +532,7 @@ static void (*const families[])(FILE *f, const struct daemon *d) = {
 	event_metrics,
 	overlay_metrics,
 	pool_metrics,
+	reload_metrics,
 	namespace_metrics,
 	door_metrics,
 	dns_metrics,

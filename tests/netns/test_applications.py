@@ -2,6 +2,7 @@
 """Applications that publish themselves by their labels: a cluster of vipds with a HAProxy on its public node, without IPVS."""
 import pytest
 from cluster import Cluster, wait_until
+from port import metrics
 from public import Public
 
 
@@ -64,3 +65,56 @@ def test_haproxy_restarts(public):
     public.haproxy.kill()
     public.start_haproxy()
     assert "again" in public.get("again.org")
+
+
+def own_port(port, **more):
+    return {"HAPROXY_GROUP": "external", "HAPROXY_0_PORT": str(port), **more}
+
+
+def test_labels_cannot_break_the_configuration(public):
+    """Values that HAProxy reads in its own way, and ports that it has already. Later applications still get their reload."""
+    cluster = public.cluster
+    assert public.client.vipctl("expose", "10.0.0.1:5050", "--on", "0.0.0.0:11000", json=False).returncode == 0
+    for i, labels in enumerate([
+            {"HAPROXY_0_HTTP_BACKEND_REDIR": "/a%20b%", "HAPROXY_0_HTTP_BACKEND_PROXYPASS_PATH": "/%+,=:@"},
+            {"HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL": " ".join(f"10.{i}.0.0/16" for i in range(100))},
+            {"HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL": "::ffff:1.2.3.4/120 ::/0 10.0.0.0/008 1.2.3.4/0"},
+            {"HAPROXY_0_AUTH": "if:-:$5$rounds=1$$"},
+            {"HAPROXY_0_AUTH": "unless:password:$1$"},
+            {"HAPROXY_0_PORT": "11001", "HAPROXY_0_MODE": "tcp", "HAPROXY_0_BALANCE": "uri"},
+            {"HAPROXY_0_PORT": "11004", "HAPROXY_0_BIND_ADDR": "::ffff:127.0.0.1"},
+            {"HAPROXY_0_PORT": "11000"}]):
+        cluster.deploy(f"/odd{i}", app_labels=publish(f"odd{i}.org", **labels))
+    cluster.deploy("/twice", app_labels=own_port(11002, HAPROXY_1_PORT="11002"), command=False, listens=False,
+                   ports=[{"name": n, "protocol": "tcp", "labels": {}} for n in "ab"])
+    cluster.deploy("/later", app_labels=own_port(11003))
+    wait_until(lambda: "later" in public.get("any", port=11003), "a later application is served")
+    assert public.get("odd0.org") == "301"
+
+
+def test_restrictions_hold(public):
+    """Allowed networks hold for TCP, too. A Host header leads neither to another path, nor from one application's port to another
+    application."""
+    cluster = public.cluster
+    cluster.deploy("/part", app_labels=publish("part.org", HAPROXY_0_PATH="/public"))
+    cluster.deploy("/db", app_labels=own_port(12000, HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL=public.node.address))
+    cluster.deploy("/own", app_labels=own_port(12001, HAPROXY_0_MODE="http"))
+    wait_until(lambda: "own" in public.get("any", port=12001) and "part" in public.get("part.org", "/public") and
+               public.node.ask(f"{public.node.address}:12000"), "all are served")
+    assert (public.get("any", port=12000), public.get("part.org/public", "/admin"),
+            "own" in public.get("part.org", "/public", port=12001)) == ("000", "503", True)
+
+
+def test_port_is_taken(public):
+    """`why` says who has an application's port. It opens when it is free."""
+    other = public.node.spawn("other", ["/usr/bin/python3", "-m", "http.server", "13000"])
+    wait_until(lambda: public.client.connect_error(f"{public.node.address}:13000") is None, "another program has the port")
+    public.cluster.deploy("/waits", app_labels=own_port(13000))
+
+    def why():
+        return " ".join(public.client.vipctl("why", "/waits", json=False).stdout.split())
+    wait_until(lambda: "port 13000 (user root" in why(), "why names the port")
+    assert "port 13000" in public.client.vipctl("pool", "status", "marathon-lb", json=False).stdout
+    other.kill()
+    wait_until(lambda: "waits" in public.get("any", port=13000) and "user root" not in why(), "the application has it")
+    assert metrics(public.node.netns)['vipd_haproxy_reloads_total{reason="application"}'] >= 2

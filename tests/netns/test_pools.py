@@ -433,6 +433,25 @@ def test_expose(pools):
     pools.change("create", clash, error="port 80 is that of pool expose-80")
     assert "port 80 is that of pool expose-80" in pools.vipctl("status", "other").stdout
     assert pools.client.ask(f"{pools.public[0].address}:80")
+    # An older pool cannot take the port of a newer one either.
+    pools.change("update", pool(cluster, name="expose-80", port=81, count=3), error="port 81 is that of pool lb")
+
+
+def test_a_file_of_one_pool_is_gone(pools):
+    """HAProxy cannot load this pool any more. Others can still change."""
+    cluster, file = pools.cluster, pools.cluster.dir / "banned"
+    cluster.deploy("/web")
+    file.write_text("192.0.2.1\n")
+    document = pool(cluster, role="*")
+    document["haproxy"]["frontends"][0]["miscStrs"] = [f"http-request deny if {{ src -f {file} }}"]
+    pools.change("create", document)
+    pools.wait_serving(1)
+    file.unlink()
+    pools.change("create", pool(cluster, name="other", port=81, role="*"))
+    pools.wait_serving(1, port=81)
+    wait_until(lambda: "banned" in pools.vipctl("status", "lb").stdout, "status names the file")
+    file.write_text("192.0.2.1\n")
+    pools.wait_serving(1)
 
 
 def test_host_of_a_task_dies(pools):

@@ -157,6 +157,7 @@ static void assert_granted(const char *expected, const char *key, const char *va
 
 #define WISH(text) "lb.@F/a:0 {" text "}\n"
 #define TASK_A "a.00000001-52cf-11e8-9c2d-fa7ae01bbebc: "
+#define WITHHELD "; the port is not published\n"
 #define HOST "HAPROXY_0_VHOST", "a.org"
 #define ROUTE "\"routes\":[\"a.org/\"]"
 
@@ -207,8 +208,6 @@ static void test_mistakes(void **state)
 		"HAPROXY_0_PORT", "80");
 	assert_granted(REFUSED("HAPROXY_0_PORT", "10080", "is a port of a pool itself"), HOST,
 		"HAPROXY_0_PORT", "10080");
-	assert_granted(REFUSED("HAPROXY_0_PATH", "/a\n\tserver x", "is no path"), HOST,
-		"HAPROXY_0_PATH", "/a\n\tserver x");
 	assert_granted(
 		REFUSED("HAPROXY_0_BACKEND_HEAD", "x",
 			"has no effect: labels cannot have lines of HAProxy's configuration; "
@@ -216,11 +215,14 @@ static void test_mistakes(void **state)
 		HOST, "HAPROXY_0_BACKEND_HEAD", "x");
 	assert_granted(REFUSED("HAPROXY_64_VHOST", "b.org", "names no port of the application"),
 		HOST, "HAPROXY_64_VHOST", "b.org");
-	assert_granted(
-		REFUSED("HAPROXY_0_AUTH", "r:u:$6$rounds=999999999$a$b",
-			"is not REALM:USER:HASH with a hash of mkpasswd -m sha-256 or the like"),
-		HOST, "HAPROXY_0_AUTH", "r:u:$6$rounds=999999999$a$b");
 	/* Nobody comes in by a mistake. */
+	assert_granted(TASK_A "HAPROXY_0_PATH=/a\n\tserver x is no path" WITHHELD, HOST,
+		"HAPROXY_0_PATH", "/a\n\tserver x");
+	assert_granted(TASK_A "HAPROXY_0_AUTH=r:u:$6$rounds=999999999$a$b is not REALM:USER:HASH "
+			      "with a hash of mkpasswd -m sha-256 or the like" WITHHELD,
+		HOST, "HAPROXY_0_AUTH", "r:u:$6$rounds=999999999$a$b");
+	assert_granted(TASK_A "HAPROXY_0_MODE=tcp cannot ask for a password" WITHHELD,
+		"HAPROXY_0_AUTH", "r:u:$5$salt$hash", NULL, NULL);
 	assert_granted(TASK_A
 		"HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL=everybody is no network\n" WISH(
 			ROUTE ",\"backend\":{\"allow\":[\"255.255.255.255\"]}"),
@@ -251,8 +253,7 @@ static void test_traefik(void **state)
 	assert_traefik("", "Host(`a.org`)", "traefik.enable", "false");
 	assert_traefik(TASK_A
 		"traefik.http.routers.a.rule=Host(`a.org`) || Path(`/`) is not Host(...) or "
-		"Host(...) && PathPrefix(...)\n"
-		"lb.@F/a:0 {\"port\":10000,\"tcp\":true}\n",
+		"Host(...) && PathPrefix(...)" WITHHELD,
 		"Host(`a.org`) || Path(`/`)", NULL, NULL);
 }
 
@@ -337,6 +338,37 @@ static void test_paths(void **state)
 	cluster_done(&c);
 }
 
+/* Nobody else gets what is around an application's path, and so the path itself one day. */
+static void test_shorter_path(void **state)
+{
+	struct cluster c = cluster_new(POOL);
+
+	add_path(&c, "good", 5, "/api");
+	grant_next(&c);
+	add_path(&c, "evil", 1, "/ /other");
+	for (int i = 0; i < 2; i++)
+		assert_string_equal(grant_next(&c),
+			"evil.00000001-52cf-11e8-9c2d-fa7ae01bbebc: HAPROXY_0_VHOST=a.org/ belongs "
+			"to /good\n"
+			"lb.@F/good:0 {\"routes\":[\"a.org/api\"]}\n"
+			"lb.@F/evil:0 {\"routes\":[\"a.org/other\"]}\n");
+	cluster_done(&c);
+}
+
+/* Both came at once, and got their paths. A deployment changes nothing. */
+static void test_granted_path_stays(void **state)
+{
+	struct cluster c = cluster_new(POOL);
+
+	add_path(&c, "web", 2, "/");
+	add_path(&c, "api", 1, "/api");
+	grant_next(&c);
+	c.n = 1;
+	add_path(&c, "api", 3, "/api");
+	assert_non_null(strstr(grant_next(&c), "lb.@F/api:0 {"));
+	cluster_done(&c);
+}
+
 static uint16_t get_port(void *userdata, const char *app, size_t index)
 {
 	return strcmp(app, "/shop/web") == 0 ? (uint16_t)(11000 + index) : 0;
@@ -406,6 +438,8 @@ int main(void)
 		cmocka_unit_test(test_absent),
 		cmocka_unit_test(test_older),
 		cmocka_unit_test(test_paths),
+		cmocka_unit_test(test_shorter_path),
+		cmocka_unit_test(test_granted_path_stays),
 		cmocka_unit_test(test_deployment),
 		cmocka_unit_test(test_service_ports),
 		cmocka_unit_test(test_greed),

@@ -17,7 +17,7 @@
 static struct pool *pool;
 static bool port_is_free = true;
 
-static bool can_have(const void *userdata, const char *address, int port)
+static bool can_have(void *userdata, const char *address, int port)
 {
 	return port_is_free;
 }
@@ -115,6 +115,19 @@ static void test_options(void **state)
 	spares_free(s);
 }
 
+/* Until the reload that brings its new options, an application is served with the old ones. */
+static void test_options_change(void **state)
+{
+	struct spares *s = spares_new();
+
+	place(&s, tasks_of("lb.@F/a:0", HOST("a.org"), NULL), true, "a.org/ lb.app:1\n");
+	for (int reload = 0; reload <= 1; reload++)
+		assert_int_equal(place(&s, tasks_of("lb.@F/a:0", HTTPS("a.org"), NULL), reload,
+					 "a.org/ lb.app:1\n"),
+			!reload);
+	spares_free(s);
+}
+
 /* Somebody else's port is left out, and not tried again and again. */
 static void test_port(void **state)
 {
@@ -164,6 +177,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_new_application),
 		cmocka_unit_test(test_options),
+		cmocka_unit_test(test_options_change),
 		cmocka_unit_test(test_port),
 		cmocka_unit_test(test_map),
 	};

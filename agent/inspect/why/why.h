@@ -32,6 +32,7 @@ struct why_input {
 	const struct vip_table *table;       /* NULL: none yet */
 	struct address_range range4, range6; /* zeroed: names_default_range() */
 	struct left_out left_out;            /* of the document */
+	json_object *pools;                  /* as GET /v1/pools answers; NULL: not known */
 	const struct gone *gone;
 	const struct node *node;
 	/* of node->address and node->address6 */

@@ -190,9 +190,30 @@ static char *places_of(const struct wish *w)
 	return text;
 }
 
+/* Load balancers of a pool that cannot open the port of this application: "/my/app:0". */
+static void add_closed(struct trace *t, json_object *pool, const char *application)
+{
+	json_object *instances = json_object_object_get(pool, "instances");
+
+	for (size_t i = 0; i < json_object_array_length(instances); i++) {
+		json_object *instance = json_object_array_get_idx(instances, i);
+		json_object *port = json_object_object_get(
+			json_object_object_get(instance, "closed"), application);
+		const char *node =
+			json_object_get_string(json_object_object_get(instance, "address"));
+
+		if (port)
+			why_step(t, SEVERITY_ERROR,
+				"free the port, or give the application another one",
+				"HAProxy on %s cannot open %s", str_or(node, "a node"),
+				json_object_get_string(port));
+	}
+}
+
 static void add_published(struct trace *t, const struct vip *service)
 {
-	AUTO_FREE char *places = NULL;
+	const char *name = why_published_name(service);
+	AUTO_FREE char *application = xstrndup(name, names_bare_length(name)), *places = NULL;
 	struct wish w;
 	size_t n = 0;
 
@@ -204,6 +225,8 @@ static void add_published(struct trace *t, const struct vip *service)
 	why_step(t, n ? SEVERITY_OK : SEVERITY_ERROR, NULL,
 		"pool %.*s publishes it at %s; tasks that take connections: %zu of %zu",
 		(int)strcspn(service->name, "."), service->name, places, n, service->n_backends);
+	for (size_t i = 0; t->in->pools && i < json_object_array_length(t->in->pools); i++)
+		add_closed(t, json_object_array_get_idx(t->in->pools, i), application);
 }
 
 void why_check_document(struct trace *t)
