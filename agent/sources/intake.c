@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "agent/base/log.h"
+#include "agent/base/loop.h"
 #include "agent/sources/report.h"
 #include "agent/table/vip_keep.h"
 
@@ -13,6 +14,8 @@
 /* An unreachable agent's backend that does not answer for this long has ended: longer than a restart of its
  * process. */
 #define GONE_AFTER (10 * NSEC_PER_SEC)
+/* How often vipd looks for such backends. */
+#define UNREACHABLE_TICK (3 * NSEC_PER_SEC)
 
 /* --- owners of addresses ---------------------------------------------------- */
 
@@ -116,6 +119,9 @@ static void take(struct intake *in, struct vip_table *fresh, nsec_t since)
 	remember_owners(in, fresh);
 	if (diff.n_added + diff.n_removed > 0 && !owners_are_unsaved(in))
 		save_owners_soon(in);
+	timer_at(in->unreachable_tick, in->choice.master && fresh->n_kept[KEPT_UNREACHABLE]
+					       ? now_ns() + UNREACHABLE_TICK
+					       : UINT64_MAX);
 	in->handler.take(in->handler.userdata, &change);
 	vip_table_diff_done(&diff);
 	vip_table_free(before);
@@ -175,6 +181,29 @@ static bool has_gone(void *userdata, const struct vip *vip, const struct vip_bac
 	if (health && !health->reported_up)
 		return true;
 	return !answers && wall_age_us(port.since) > GONE_AFTER / NSEC_PER_USEC;
+}
+
+static bool has_any_gone(struct intake *in)
+{
+	const struct vip_table *t = in->choice.table;
+
+	for (size_t i = 0; i < t->n_vips; i++)
+		for (size_t k = 0; k < t->vips[i].n_backends; k++)
+			if (t->vips[i].backends[k].kept >= KEPT_UNREACHABLE &&
+				has_gone(in, &t->vips[i], &t->vips[i].backends[k]))
+				return true;
+	return false;
+}
+
+/* Such a backend leaves with the next table. Mesos has no event for it, so a subscription has to begin again. */
+static int on_unreachable_tick(sd_event_source *s, uint64_t usec, void *userdata)
+{
+	struct intake *in = userdata;
+
+	timer_at(s, now_ns() + UNREACHABLE_TICK);
+	if (feed_stats(in->feed)->subscribed && has_any_gone(in))
+		feed_restart(in->feed);
+	return 0;
 }
 
 /* HAProxy asks the ports itself. */
@@ -241,9 +270,8 @@ static void answers(struct intake *in)
 	in->handler.source(in->handler.userdata, NULL);
 }
 
-static void on_table(void *userdata, struct vip_table *fresh)
+static void take_polled(struct intake *in, struct vip_table *fresh)
 {
-	struct intake *in = userdata;
 	const struct feed_stats *s = feed_stats(in->feed);
 	const struct polled polled = {.own = s->from_own,
 		.master = s->master,
@@ -254,7 +282,6 @@ static void on_table(void *userdata, struct vip_table *fresh)
 	nsec_t since = s->last_byte;
 	bool moved = node_changed(in);
 
-	answers(in);
 	if (fresh) {
 		keep_backends(in, fresh);
 		if (s->from_own)
@@ -266,6 +293,26 @@ static void on_table(void *userdata, struct vip_table *fresh)
 	if (fresh)
 		report_polled(in->choice.table, fresh);
 	settle(in, fresh, moved, since);
+}
+
+static void on_table(void *userdata, struct vip_table *fresh)
+{
+	answers(userdata);
+	take_polled(userdata, fresh);
+}
+
+/* It counts only if the table in force is made of the same document. A publisher may have sent newer ones since. */
+static void on_rebuilt(void *userdata, struct vip_table *fresh)
+{
+	struct intake *in = userdata;
+	const struct vip_table *now = in->choice.table;
+
+	if (now && memcmp(now->digest, fresh->digest, sizeof(now->digest)) == 0) {
+		take_polled(in, fresh);
+		return;
+	}
+	in->choice.anew = true;
+	vip_table_free(fresh);
 }
 
 static const struct vip_table *known_table(void *userdata)
@@ -446,6 +493,7 @@ static int open_feed(struct intake *in)
 		.selector = in->selector,
 	};
 	const struct feed_handler handler = {.table = on_table,
+		.rebuilt = on_rebuilt,
 		.known = known_table,
 		.failure = on_failure,
 		.connecting = on_connecting,
@@ -479,11 +527,9 @@ int intake_init(struct intake *in, sd_event *loop, const struct config *config, 
 		.handler = *handler,
 		.choice = {.zone = config->services_zone},
 		.ownership = ownership_new()};
-	r = sd_event_add_time(loop, &in->owners_tick, CLOCK_MONOTONIC, 0, 0, on_owners_tick, in);
-	if (r >= 0)
-		r = sd_event_source_set_enabled(in->owners_tick, SD_EVENT_OFF);
-	if (r >= 0)
-		r = resolver_new(loop, on_resolved, in, &in->resolver);
+	in->owners_tick = loop_timer(loop, on_owners_tick, in);
+	in->unreachable_tick = loop_timer(loop, on_unreachable_tick, in);
+	r = resolver_new(loop, on_resolved, in, &in->resolver);
 	if (r >= 0)
 		r = services_new(loop, config, node, cluster, facts, &services, &in->services);
 	if (r >= 0) {
@@ -510,4 +556,5 @@ void intake_done(struct intake *in)
 	ownership_free(in->ownership);
 	choice_done(&in->choice);
 	sd_event_source_disable_unref(in->owners_tick);
+	sd_event_source_disable_unref(in->unreachable_tick);
 }

@@ -49,6 +49,7 @@ struct intake {
 	uint64_t n_changes;
 	bool failing; /* the feed failed last time, and that was told */
 	sd_event_source *owners_tick;
+	sd_event_source *unreachable_tick;
 };
 
 /* All that it is handed must outlive it. Logs errors. 0 or a negative errno. */

@@ -81,10 +81,9 @@ def test_what_ends_on_an_unreachable_agent_leaves(mesos, watchers):
     mesos.lose_agent(lost)
     watchers.wait(lambda b: b.table()["backends_unreachable"] == 2, "the agent is unreachable")
     mesos.kill_processes(lost)
-    # The subscription brings the next table with the next event.
-    watchers.wait(lambda b: len(b.backends()) == 2 or b.source()["subscribed"], "its backends leave")
+    watchers.wait(lambda b: len(b.backends()) == 2, "its backends leave")
     mesos.end_task(other)
-    watchers.wait(lambda b: len(b.backends()) == 1, "they have left everywhere")
+    watchers.wait(lambda b: len(b.backends()) == 1, "they stay away")
 
 
 def get_json(master, path, call=None):

@@ -258,3 +258,57 @@ def test_a_new_leader_without_its_registry_publishes_nothing_empty(overlay, api)
         call(m.control(second), "reregister", {"hostname": agent})
         wait_until(lambda: second.get("/v1/status")["table"]["agents_awaited"] == 0, "the agent is back", 20)
         assert backend_losses(overlay, since) == []
+
+
+@pytest.mark.overlay(nodes=3)
+def test_services_beside_mesos(overlay):
+    """What a node offers is published with the tasks. While no master answers, an offer does not bring back a document that a
+    node has polled long ago."""
+    master, offering, other = overlay.nodes
+    folder = offering.dir / "services"  # made while vipd runs
+
+    def offered(node):
+        return {v["vip"] for v in node.get("/v1/table") if ".example.net" in v["vip"]}
+    with Masters(overlay, 1) as m:
+        options = {**m.options, "publisher_timeout": "6s", "services_zone": "example.net"}
+        m.lead(master)
+        m.set_truth(1)
+        offering.start(**options, services_dir=folder)
+        other.start(**options)
+        m.wait_all_hold(1, m.agents, timeout=30)
+        master.start(**options)
+        m.wait_modes(master)
+        m.set_truth(2)
+        folder.mkdir()
+        (folder / "a.conf").write_text("[a]\nvip = a:8080\n")
+        m.wait_all_hold(2)
+        wait_until(lambda: offered(other) == {"a.example.net:8080"}, "the service is published", 20)
+        m.lead(None)
+        wait_until(lambda: m.mode(other) == "polling" and not other.get("/v1/status")["source"]["ok"], "its polls fail", 40)
+        (folder / "b.conf").write_text("[b]\nvip = b:8080\n")
+        time.sleep(1)
+        assert m.holds(other) == 2 and "a.example.net:8080" in offered(other)
+        m.lead(master)
+        wait_until(lambda: len(offered(other)) == 2, "both services are there", 40)
+
+
+@pytest.mark.overlay(nodes=4)
+@pytest.mark.parametrize("api, n", [("state", 4), ("v1", 40), ("subscribe", 40)])
+def test_an_unreachable_agent_stays_while_its_host_lives(overlay, api, n):
+    master, *_, agent = overlay.nodes
+    with Masters(overlay, 1) as m:
+        call(m.control(master), "batch", {"operations": [
+            ["raw", {"document": None}], ["agent", {"hostname": agent.address}], ["leader", {"leader": "self"}],
+            ["app", {"id": "/web", "instances": n, "ports": [{"labels": {"VIP_0": "1.2.3.4:80"}}]}]]})
+        overlay.start(**{**m.options, "mesos_api": api})
+        m.wait_modes(master)
+
+        def counts():
+            return {sum(len(v["backends"]) for v in node.get("/v1/table")) for node in overlay.others(agent)}
+        wait_until(lambda: counts() == {n}, "all have the table", 20)
+        call(m.control(master), "unreachable", {"hostname": agent.address})
+        wait_until(lambda: master.get("/v1/status")["table"]["backends_unreachable"] == n, "the agent is unreachable", 20)
+        time.sleep(2)
+        assert counts() == {n}
+        overlay.cut(agent)
+        wait_until(lambda: counts() == {0}, "the backends of a dead host leave", 30)

@@ -460,7 +460,7 @@ static void on_reading(void *userdata, struct reading *reading)
 	if (reading->kind == READING_BROKEN)
 		on_broken(f, reading->error);
 	else if (reading->kind == READING_REBUILT)
-		f->handler.table(f->handler.userdata, STEAL(reading->table));
+		f->handler.rebuilt(f->handler.userdata, STEAL(reading->table));
 	else if (f->streaming)
 		on_stream_table(f, reading);
 	else if (is_doubtful(f, reading))

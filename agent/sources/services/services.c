@@ -4,6 +4,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <pthread.h>
 #include <sys/inotify.h>
 #include <sys/stat.h>
@@ -213,6 +214,22 @@ char *services_problem(const struct services *s, const struct vip_backend *b)
 
 /* ---- this node's offers ---- */
 
+/* While the folder is missing, its parent is watched. */
+static void watch(struct services *s, const char *folder, FILE *errors)
+{
+	const uint32_t changes =
+		IN_CLOSE_WRITE | IN_MOVED_TO | IN_MOVED_FROM | IN_DELETE | IN_ATTRIB;
+	AUTO_FREE char *copy = xstrdup(folder);
+
+	if (!*folder || inotify_add_watch(s->inotify, folder, changes) >= 0)
+		return;
+	if (errno == ENOENT)
+		(void)inotify_add_watch(
+			s->inotify, dirname(copy), IN_CREATE | IN_MOVED_TO | IN_MASK_ADD);
+	else
+		fprintf(errors, "%s: %s: changes are not noticed\n", folder, strerror(errno));
+}
+
 void services_update(struct services *s)
 {
 	struct offered_list fresh = {.address = s->node->address, .address6 = s->node->address6};
@@ -220,6 +237,8 @@ void services_update(struct services *s)
 	size_t n;
 	FILE *errors = open_memstream(&complaints, &n);
 
+	watch(s, s->config->services_dir, errors);
+	watch(s, s->config->offers_dir, errors);
 	read_folder(s, &fresh, s->config->services_dir, errors);
 	read_folder(s, &fresh, s->config->offers_dir, errors);
 	fclose(errors);
@@ -253,15 +272,6 @@ static int on_inotify(sd_event_source *source, int fd, uint32_t events, void *us
 	sd_event_source_set_time_relative(s->settle, SETTLE / NSEC_PER_USEC);
 	sd_event_source_set_enabled(s->settle, SD_EVENT_ONESHOT);
 	return 0;
-}
-
-static void watch(struct services *s, const char *folder)
-{
-	if (*folder &&
-		inotify_add_watch(s->inotify, folder,
-			IN_CLOSE_WRITE | IN_MOVED_TO | IN_MOVED_FROM | IN_DELETE) < 0 &&
-		errno != ENOENT)
-		log_warning("%s: %s: changes are not noticed", folder, strerror(errno));
 }
 
 /* ---- other nodes ---- */
@@ -480,8 +490,6 @@ int services_new(sd_event *loop, const struct config *config, const struct node 
 		services_free(s);
 		return r;
 	}
-	watch(s, config->services_dir);
-	watch(s, s->config->offers_dir);
 	facts_listen(facts, on_fact, s);
 	cluster_listen(cluster, &listener);
 	*ret = s;
