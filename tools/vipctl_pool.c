@@ -509,8 +509,8 @@ static int tell_missing(json_object *pool, int64_t version)
 		return 0;
 	if (get_int(pool, "nodes") == 0) {
 		fprintf(stderr,
-			"vipctl: no node can run pool %s: install vipd-ingress on a node with the "
-			"role %s\n",
+			"vipctl: no node can run pool %s.\nInstall vipd-ingress on a node with the "
+			"role %s.\n",
 			name, role);
 		return 0;
 	}
@@ -525,7 +525,7 @@ static int tell_missing(json_object *pool, int64_t version)
 	}
 	fprintf(stderr,
 		"vipctl: %" PRId64 " of %" PRId64 " nodes run version %" PRId64
-		" of pool %s until now; vipctl pool status %s shows how it goes on\n",
+		" of pool %s so far; see vipctl pool status %s\n",
 		running, wanted, version, name, name);
 	return status;
 }

@@ -28,6 +28,8 @@ def test_counters_are_the_kernels(own_cluster):
     cluster.start_vipds([cluster.master])
     cluster.deploy("/web", {"VIP_0": VIP}, instances=3)
     cluster.deploy("/idle", {"VIP_0": "/idle:80"})
+    # All have a weight before any is known to listen, too; then only those that have answered.
+    wait_until(lambda: [v["verdict"] for v in cluster.master.api("/v1/table")] == ["ok", "ok"], "all are known to listen")
     cluster.wait_backends(f"tcp {VIP}", cluster.backends("/web"), [cluster.master])
     node = cluster.master
     assert len(node.ask(VIP, N)) == N

@@ -151,6 +151,7 @@ def test_events_go_back_to_before_a_restart(overlay):
     here, there, dead = overlay.nodes
     vipctl(there, "drain")
     wait_weights([here], [there])
+    wait_until(lambda: "drained by" in vipctl(here, "events").stdout, "the drain is written")
     here.stop(signal.SIGKILL)
     here.start()
     wait_weights([here], [there])

@@ -72,6 +72,5 @@ def test_owners_outlive_publishers_and_restarts(overlay):
             if "belongs to another framework" not in str(why):
                 raise Failure(f"{n}: {why}")
             [vip] = [v for v in n.get("/v1/table") if (v["address"], v["port"]) == (TAKEN, 80)]
-            assert vip["reason"].startswith("1 of ") and vip["reason"].endswith(
-                ": the address belongs to another framework"), vip
+            assert vip["reason"].startswith("the address belongs to another framework (") and "more" not in vip["reason"], vip
         assert a.log.read_text().count(f"refused: tcp {TAKEN}:443") >= 1
