@@ -4,6 +4,7 @@
  * work without vipd, too.
  */
 #include <errno.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -60,8 +61,14 @@ static char *name_of(const struct service_options *s)
 	for (char *p = name; *p; p++)
 		if (!strchr("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.", *p))
 			*p = '-';
-	if (strlen(name) > SERVICE_NAME_MAX)
-		name[SERVICE_NAME_MAX] = '\0';
+	/* Long names may differ only at their ends, so a hash takes the place of these. */
+	if (strlen(name) > SERVICE_NAME_MAX) {
+		uint8_t hash[crypto_generichash_BYTES_MIN];
+
+		crypto_generichash(
+			hash, sizeof(hash), (const uint8_t *)name, strlen(name), NULL, 0);
+		sodium_bin2hex(name + SERVICE_NAME_MAX - 8, 9, hash, 4);
+	}
 	return name;
 }
 

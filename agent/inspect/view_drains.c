@@ -177,7 +177,12 @@ static const struct vip_backend *find_backend(
 static char *find_target(const struct daemon *d, const char *q, struct maintainer_request *r)
 {
 	const struct vip_backend *b;
+	AUTO_FREE char *own = NULL;
+	char address[IP_ADDR_STRLEN];
 
+	if (*q == ':' && !strchr(q + 1, ':')) /* a port of this node */
+		q = own = xasprintf(d->node.address.family ? "%s%s" : "[%s]%s",
+			ip_addr_format(node_main_address(&d->node), address), q);
 	if (!*q || ip_addr_parse(q, &r->agent) == 0)
 		return NULL;
 	if (!parse_endpoint(q, &r->what.address, &r->what.port))

@@ -64,7 +64,7 @@ def test_agents_do_not_poll_and_changes_are_there_at_once(overlay):
         leader, follower = metrics(overlay.nodes[0].netns), metrics(node.netns)
         assert leader['vipd_publisher_mode{mode="leading"}'] == 1 and leader["vipd_source_documents_total"] > 0
         assert follower['vipd_publisher_mode{mode="following"}'] == 1 and follower["vipd_source_up"] == 1
-        status = node.run([VIPCTL, f"--socket={node.socket}", "status"], check=False).stdout
+        status = node.run([VIPCTL, f"--socket={node.socket}", "status"]).stdout
         assert "published by" in status and "of 0 tasks" not in status, status
         # Nothing stands in the way of a VIP that no document of this node's has brought.
         traces = node.get("/v1/why?q=" + node.get("/v1/table")[0]["address"])

@@ -207,6 +207,9 @@ def test_scripts_offer_and_withdraw(overlay, services):
     services.wait([one])
     vipctl("withdraw", "redis:6379")
     wait_until(lambda: not services.backends(two), "it is withdrawn", 20)
+    for port in 80, 443:
+        vipctl("offer", f"{'x' * 63}:{port}", "--port=8080")
+    wait_until(lambda: {v["port"] for v in two.get("/v1/table")} == {80, 443}, "a long name has both ports", 20)
     for check, problem in (("ping", "is neither tcp nor http:/PATH nor the path of a command"),
                            ("/bin/true ; /bin/false", "put the command into a script")):
         done = subprocess.run([VIPCTL, "offer", "redis:6379", f"--check={check}", f"--dir={one.dir}/offers"], text=True,

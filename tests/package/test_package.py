@@ -13,7 +13,7 @@ import time
 
 import pytest
 from authority import Authority
-from cluster import MASTER, REPO, Cluster, Failure, has_iptables, wait_until
+from cluster import HELLOWORLD, MASTER, REPO, Cluster, Failure, has_iptables, wait_until
 from machine import Machine
 
 PACKAGES = pathlib.Path(os.environ["VIPD_PACKAGES"])
@@ -323,6 +323,28 @@ def test_moved_from_dcos_l4lb_as_the_guide_says(machine):
     machine.run("rm /etc/systemd/system/dcos-net.service; systemctl daemon-reload")
     configure(machine)
     machine.run("systemctl restart vipd")
+
+
+def test_a_unit_offers_its_service_as_the_guide_says(machine):
+    """It is offered when it starts, stops only after its last connection, and works again after a restart."""
+    [lines] = re.findall(r"^```ini\n(\[Unit\].*?)^```", (REPO / "docs" / "services.md").read_text(), re.M | re.S)
+    shutil.copy(HELLOWORLD, machine.path("/root/helloworld"))
+    machine.path("/run/systemd/system/redis.service").write_text(
+        f"[Service]\nExecStart=/root/helloworld -listen {machine.node.address}:6379\n{lines}")
+    machine.run("systemctl daemon-reload && systemctl start redis")
+
+    def works():
+        vip = machine.run("getent ahostsv4 redis.vip.internal").stdout.split()[0] + ":6379"
+        return machine.node.ask(vip, timeout=1) and vip
+    load = machine.node.load(wait_until(works, "the name answers", PATIENCE, 0.5), connections=0, streams=1, no_reconnect=True)
+    wait_until(lambda: machine.run("ss -Htn state established sport = :6379").stdout, "a client is connected")
+    before = machine.show("redis", "MainPID")
+    machine.run("systemctl restart --no-block redis")
+    time.sleep(6)
+    assert machine.show("redis", "MainPID") == before and load.stop()["failures"]["total"] == 0
+    wait_until(lambda: machine.show("redis", "MainPID") not in ("0", before) and works(), "it is back", 2 * PATIENCE, 0.5)
+    machine.run("systemctl stop redis; systemctl reset-failed")
+    assert "redis" not in machine.run("vipctl vips", check=False).stdout
 
 
 def test_a_pool_in_the_sandboxes(cluster, machine):

@@ -125,6 +125,24 @@ static void test_too_many(void **state)
 	free(document);
 }
 
+/* The document must fit into what nodes tell each other. */
+static void test_long_names(void **state)
+{
+	char *text = NULL, *told, *document;
+	size_t n;
+	FILE *f = open_memstream(&text, &n);
+
+	for (int i = 0; i < SERVICES_MAX; i++)
+		fprintf(f, "[s%062d]\nvip = s%062d:80\n", i, i);
+	fclose(f);
+	document = read_text(text, &told);
+	assert_true(strlen(document) < 64000);
+	assert_non_null(strstr(told, "services with such long names"));
+	free(text);
+	free(told);
+	free(document);
+}
+
 static void test_any_document_is_survived(void **state)
 {
 	static const char *const texts[] = {"", "\n\n", "service", "service tcp 0 a:1 a\n",
@@ -153,6 +171,7 @@ int main(void)
 		cmocka_unit_test(test_mistakes_within_a_file),
 		cmocka_unit_test(test_checks),
 		cmocka_unit_test(test_too_many),
+		cmocka_unit_test(test_long_names),
 		cmocka_unit_test(test_any_document_is_survived),
 	};
 

@@ -22,7 +22,8 @@ void offered_done(struct offered_list *l)
 
 bool offered_add(struct offered_list *l, const struct offered *o)
 {
-	if (l->n == SERVICES_MAX)
+	l->n_text += strlen(o->name) + strlen(o->vip);
+	if (l->n == SERVICES_MAX || l->n_text > SERVICES_TEXT_MAX)
 		return false;
 	*ARRAY_ADD(l->list, l->n) = *o;
 	return true;
@@ -48,7 +49,7 @@ struct reader {
 	size_t n_errors;
 	struct offered o;  /* the section under way */
 	bool open, broken; /* there is one; it has a mistake */
-	bool full;         /* there are SERVICES_MAX, and that was told */
+	bool full;         /* the list is full, and that was told */
 	unsigned int seen;
 };
 
@@ -83,8 +84,9 @@ static void offer(struct reader *r)
 	}
 	if (!r->full)
 		complain(r, r->o.line,
-			"[%s] and all after it are left out: a node can offer %d services",
-			r->o.name, SERVICES_MAX);
+			"[%s] and all after it are left out: a node can offer %zu services%s",
+			r->o.name, r->to->n,
+			r->to->n < SERVICES_MAX ? " with such long names" : "");
 	r->full = true;
 }
 

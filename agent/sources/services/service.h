@@ -23,8 +23,9 @@
 
 #include "ipvs/model.h"
 
-/* Services of one node; so many fit into its document. */
+/* Services of one node, and the bytes of all their names and VIPs; so much fits into its document. */
 #define SERVICES_MAX 500
+#define SERVICES_TEXT_MAX 45000
 /* Bytes of a section's name, and of a VIP's text. */
 #define SERVICE_NAME_MAX 63
 #define SERVICE_VIP_MAX 259 /* a DNS name, colon, port */
@@ -44,11 +45,11 @@ struct offered {
 /* What one node offers. */
 struct offered_list {
 	struct ip_addr address, address6; /* AF_UNSPEC: none */
-	size_t n;
+	size_t n, n_text;
 	struct offered *list; /* owned */
 };
 void offered_done(struct offered_list *l);
-/* Adds one, and takes over its texts. False: there are SERVICES_MAX already. */
+/* Adds one, and takes over its texts. False: the list is full. */
 bool offered_add(struct offered_list *l, const struct offered *o);
 
 /* The id that a service has as a task, such as "redis@10.0.0.5"; the caller frees. */
