@@ -28,14 +28,15 @@ def test_counters_are_the_kernels(own_cluster):
     cluster.start_vipds([cluster.master])
     cluster.deploy("/web", {"VIP_0": VIP}, instances=3)
     cluster.deploy("/idle", {"VIP_0": "/idle:80"})
-    # All have a weight before any is known to listen, too; then only those that have answered.
-    wait_until(lambda: [v["verdict"] for v in cluster.master.api("/v1/table")] == ["ok", "ok"], "all are known to listen")
+    # Weights can still change until each backend has been checked.
+    wait_until(lambda: [b["listening"] for v in cluster.master.api("/v1/table") for b in v["backends"]] == ["listening"] * 4,
+               "all are known to listen")
     cluster.wait_backends(f"tcp {VIP}", cluster.backends("/web"), [cluster.master])
     node = cluster.master
     assert len(node.ask(VIP, N)) == N
     top = counted(node)
     assert sum(b["connections"] for b in top["backends"]) == N
-    assert all(b["connections"] > 0 and b["bytes_out"] > 0 for b in top["backends"])
+    assert all(b["connections"] > 0 and b["bytes_out"] > 0 for b in top["backends"]), top
     # The same by another tool.
     stats = node.run("ipvsadm -Ln --stats --exact").stdout
     kernel = {m[1]: [int(x) for x in m[2].split()] for m in re.finditer(r"->? *(\S+:\d+) +([\d ]+)", stats)}
