@@ -706,7 +706,8 @@ static const char *take_byte(struct json *j, const char *p, const char *end)
 	return unexpected(j, p, "the end");
 }
 
-int json_feed(struct json *j, const char *bytes, size_t n_bytes)
+/* Tokens are short, so calls between the functions above would take much of the time. */
+__attribute__((flatten)) int json_feed(struct json *j, const char *bytes, size_t n_bytes)
 {
 	const char *p = bytes, *end = bytes + n_bytes;
 
