@@ -42,7 +42,7 @@
 /* After a failure vipd waits 1, 4, 16, 64 and then 256 minutes. Let's Encrypt allows 5 failures an hour for a host, */
 #define PAUSE_MIN (60 * NSEC_PER_SEC)
 #define PAUSES 4
-/* and 300 orders in 3 hours. One owner gets at most half of them. Renewals do not wait for these limits. */
+/* and 300 orders in 3 hours. One owner gets at most half of them. The first try of a renewal does not wait for these limits. */
 #define ORDERS_MAX 100
 #define OWNER_ORDERS_MAX 50
 #define ORDERS_TIME (3600 * NSEC_PER_SEC)
@@ -73,6 +73,7 @@ struct site {
 	struct validity validity;     /* 0: it has no certificate */
 	const struct acme_pool *pool; /* NULL: nobody wants it now */
 	unsigned int n_failures;
+	bool unwritten; /* its last certificate could not be written */
 	nsec_t retry_at;
 	char *error; /* of the last order; NULL: it did not fail */
 };
@@ -128,7 +129,7 @@ static int compare_owner(const void *owner, const void *name)
 	return strcmp(((const struct owner *)owner)->name, name);
 }
 
-/* Adds it if it is new. Valid until the next call. */
+/* Adds it if it is new. Valid until another one is added. */
 static struct owner *get_owner(struct acme *a, const char *name)
 {
 	size_t at =
@@ -250,6 +251,12 @@ static bool equal_pools(const struct acme *a, const struct acme_pool *pools, siz
 	return equal;
 }
 
+static void set_owner(struct site *s, const struct owner *owner)
+{
+	free(s->owner);
+	s->owner = xstrdup(owner->name);
+}
+
 /* Returns how many of the pool's hosts it has taken: at most `room`. */
 static size_t want_hosts(struct acme *a, struct acme_pool *pool, size_t room)
 {
@@ -262,6 +269,8 @@ static size_t want_hosts(struct acme *a, struct acme_pool *pool, size_t room)
 		struct owner *owner = get_owner(a, str_or(line, ""));
 		struct site *s = find_site(a, host);
 
+		if (s && s->pool && owner->n_orders < get_owner(a, s->owner)->n_orders)
+			set_owner(s, owner); /* both have a path of this host */
 		if (!certificate_is_host(host) || (s && s->pool))
 			continue;
 		if (n == room || owner->n_hosts == OWNER_HOSTS_MAX) {
@@ -270,8 +279,7 @@ static size_t want_hosts(struct acme *a, struct acme_pool *pool, size_t room)
 		}
 		s = add_site(a, host);
 		s->pool = pool;
-		free(s->owner);
-		s->owner = xstrdup(owner->name);
+		set_owner(s, owner);
 		owner->n_hosts++;
 		n++;
 	}
@@ -373,7 +381,6 @@ static bool lacks(const struct mate *m, const struct site *s)
 static void take(struct acme *a, struct site *s, const struct validity *v, char *text)
 {
 	s->validity = *v;
-	s->n_failures = 0;
 	s->retry_at = 0;
 	free(s->error);
 	s->error = NULL;
@@ -402,7 +409,7 @@ static void take_gift(struct acme *a, const char *host, json_object *gift)
 	AUTO_FREE char *key = NULL, *text = NULL;
 	struct validity v;
 
-	if (!s || !is_due(s, wall()))
+	if (!s || !is_due(s, wall()) || (s->unwritten && s->retry_at > now_ns()))
 		return;
 	key = open_sealed(a, get_text(get(gift, "keys", json_type_object), a->public_text));
 	text = key ? certificate_join(key, get_text(gift, "chain")) : NULL;
@@ -461,25 +468,29 @@ static void add_key(json_object *gift, const char *public_text, const char *key)
 	json_object_object_add(keys, public_text, json_object_new_string(text));
 }
 
-/* Those that lack it. */
-static void add_keys(const struct acme *a, const struct site *s, json_object *gift, const char *key)
+/* Whether this node has to give it to that one, which may want the same host for another pool. */
+static bool owes(const struct acme *a, const struct site *s, const struct mate *m)
 {
-	for (size_t i = 0; i < s->pool->n_nodes; i++) {
-		const struct mate *m = find_mate(a, s->pool->nodes[i]);
-
-		if (m && m->says && lacks(m, s))
-			add_key(gift, get_text(m->says, "key"), key);
-	}
+	if (!m->says || !lacks(m, s))
+		return false;
+	for (size_t i = 0; i < s->pool->n_nodes; i++)
+		if (s->pool->nodes[i] == m->node)
+			return is_giver(a, s);
+	return true;
 }
 
-static bool is_lacked(const struct acme *a, const struct site *s)
+static void add_keys(const struct acme *a, const struct site *s, json_object *gift, const char *key)
 {
-	for (size_t i = 0; i < s->pool->n_nodes; i++) {
-		const struct mate *m = find_mate(a, s->pool->nodes[i]);
+	for (size_t i = 0; i < a->n_mates; i++)
+		if (owes(a, s, &a->mates[i]))
+			add_key(gift, get_text(a->mates[i].says, "key"), key);
+}
 
-		if (m && m->says && lacks(m, s))
+static bool is_owed(const struct acme *a, const struct site *s)
+{
+	for (size_t i = 0; i < a->n_mates; i++)
+		if (owes(a, s, &a->mates[i]))
 			return true;
-	}
 	return false;
 }
 
@@ -519,8 +530,7 @@ static void give(struct acme *a)
 		struct site *s = &a->sites[i];
 		json_object *gift;
 
-		if (!s->pool || is_due(s, wall()) || !is_lacked(a, s) || !is_giver(a, s) ||
-			!(gift = make_gift(a, s)))
+		if (!s->pool || is_due(s, wall()) || !is_owed(a, s) || !(gift = make_gift(a, s)))
 			continue;
 		n_bytes += strlen(json_object_to_json_string(gift));
 		json_object_object_add(gives, s->host, gift);
@@ -697,7 +707,8 @@ static const struct site *next_site(struct acme *a)
 		if (!is_due(s, wall()) || s->retry_at > now_ns() || !is_mine(a, s))
 			continue;
 		n = get_owner(a, s->owner)->n_orders;
-		if (!s->validity.until && (n >= OWNER_ORDERS_MAX || a->n_orders >= ORDERS_MAX))
+		if ((!s->validity.until || s->n_failures) &&
+			(n >= OWNER_ORDERS_MAX || a->n_orders >= ORDERS_MAX))
 			continue;
 		if (n < fewest || (n == fewest && s->n_failures < best->n_failures)) {
 			best = s;
@@ -881,22 +892,38 @@ void acme_news_done(struct acme_news *news)
 	*news = (struct acme_news){0};
 }
 
+static struct site *site_of(const struct acme *a, const struct certificate_text *c)
+{
+	struct validity v;
+	AUTO_FREE char *host = certificate_file_read(c->file, &v);
+
+	return host ? find_site(a, host) : NULL;
+}
+
 void acme_lose(struct acme *a, const struct acme_news *news, const char *why)
 {
 	for (size_t i = 0; i < news->n; i++) {
-		struct validity v;
-		AUTO_FREE char *host = certificate_file_read(news->list[i].file, &v);
-		struct site *s = host ? find_site(a, host) : NULL;
+		struct site *s = site_of(a, &news->list[i]);
 
 		if (!s)
 			continue;
 		s->validity = (struct validity){0};
-		fail(a, host, xasprintf("%s: %s", a->certificates, why));
+		s->unwritten = true;
+		fail(a, s->host, xasprintf("%s: %s", a->certificates, why));
+		timer_at(a->timer, now_ns());
 	}
 }
 
 void acme_applied(struct acme *a, const struct acme_news *news)
 {
+	for (size_t i = 0; i < news->n; i++) {
+		struct site *s = site_of(a, &news->list[i]);
+
+		if (s) {
+			s->unwritten = false;
+			s->n_failures = 0;
+		}
+	}
 	if (!news->n && strcmp(a->answers, news->challenges) == 0)
 		return;
 	free(a->answers);

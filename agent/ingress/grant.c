@@ -513,6 +513,7 @@ void grant(const struct pool *const *pools, size_t n_pools, const struct running
 		.to = to,
 		.arena = arena_new()};
 	uint32_t *app_of_task = arena_alloc(g.arena, n_tasks * sizeof(*app_of_task));
+	size_t *n_of_pool = arena_alloc(g.arena, n_pools * sizeof(*n_of_pool));
 
 	strset_init(&g.names, g.arena);
 	strset_init(&g.owners, g.arena);
@@ -524,13 +525,11 @@ void grant(const struct pool *const *pools, size_t n_pools, const struct running
 	for (size_t i = 0; i < g.n_apps; i++)
 		add_claims(&g, &g.apps[i]);
 	read_before(&g, before);
-	for (size_t i = 0; i < n_pools; i++) {
-		size_t n_of_pool = 0;
-
-		grant_all(&g, pools[i], true, &n_of_pool);
-		note_settled(&g);
-		grant_all(&g, pools[i], false, &n_of_pool);
-	}
+	for (size_t i = 0; i < n_pools; i++)
+		grant_all(&g, pools[i], true, &n_of_pool[i]);
+	note_settled(&g);
+	for (size_t i = 0; i < n_pools; i++)
+		grant_all(&g, pools[i], false, &n_of_pool[i]);
 	for (size_t i = 0; i < g.n_claims; i++)
 		tell_wish(&g, &g.claims[i]);
 	for (size_t i = 0; i < g.n_apps; i++)

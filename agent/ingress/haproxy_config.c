@@ -323,10 +323,13 @@ static void put_frontend(FILE *out, const struct haproxy_settings *settings, con
 	fprintf(out, "\nfrontend '%s.%s' from %s\n", p->name, name,
 		pool_is_http((enum pool_protocol)f->protocol) ? "http" : "tcp");
 	put_bind(out, settings, f);
-	put_allowed(out, "tcp-request session reject", f->allowed, f->n_allowed);
-	put_inspection(out, f);
-	if (pool_is_http((enum pool_protocol)f->protocol))
+	if (pool_is_http((enum pool_protocol)f->protocol)) {
 		put_challenges(out, settings);
+		put_allowed(out, "http-request deny", f->allowed, f->n_allowed);
+	} else {
+		put_allowed(out, "tcp-request session reject", f->allowed, f->n_allowed);
+	}
+	put_inspection(out, f);
 	put_lines(out, f->lines, f->n_lines);
 	put_redirect(out, f);
 	for (size_t i = 0; i < f->link->n_routes; i++)

@@ -176,11 +176,12 @@ static const char *take_port(struct reading *r, const char *value)
 
 static const char *take_address(struct reading *r, const char *value)
 {
+	char text[IP_ADDR_STRLEN];
 	struct ip_addr a;
 
 	if (ip_addr_parse(value, &a) < 0)
 		return "is no IP address";
-	r->port->address = arena_strdup(r->arena, value);
+	r->port->address = arena_strdup(r->arena, ip_addr_format(&a, text)); /* "::0" is "::" */
 	return NULL;
 }
 
@@ -438,11 +439,11 @@ static const char *take_rule(struct reading *r, const char *rule)
 		n_conditions += *c == '(' || (*c == ':' && !strchr(rule, '('));
 	if (!hosts || n_conditions != 1U + (paths != NULL) || strchr(rule, '|') ||
 		strchr(rule, '!'))
-		return withhold(r, "is not Host(...) or Host(...) && PathPrefix(...)");
+		return "is not Host(...) or Host(...) && PathPrefix(...)";
 	wrong = take_hosts(r, hosts);
-	if (wrong)
-		return withhold(r, wrong);
-	return paths ? take_paths(r, paths) : NULL;
+	if (r->port->n_hosts)
+		r->port->groups = str_or(r->port->groups, "traefik");
+	return paths ? str_or(take_paths(r, paths), wrong) : wrong;
 }
 
 static void read_traefik(const struct running_task *t, struct reading *r, labels_refuse_t refuse,
@@ -462,7 +463,6 @@ static void read_traefik(const struct running_task *t, struct reading *r, labels
 			continue;
 		if (port < LABELS_PORTS_MAX) {
 			r->port = &ports[port];
-			r->port->groups = str_or(r->port->groups, "traefik");
 			r->port->disabled = enabled && !is_true(enabled);
 			wrong = take_rule(r, l->value);
 		}

@@ -191,6 +191,13 @@ static bool fits(const struct spare *b, const struct app *a)
 	       (!a->port || strcmp(b->address, a->address) == 0);
 }
 
+/* Whether the application wants a password, or only some networks, and the backend lets everybody in. */
+static bool is_too_open(const struct spare *b, const struct app *a)
+{
+	return (strstr(a->options, "\"auth\":") && !strstr(b->options, "\"auth\":")) ||
+	       (strstr(a->options, "\"allow\":") && !strstr(b->options, "\"allow\":"));
+}
+
 /* The last backend of each service. */
 struct index {
 	struct arena *arena;
@@ -246,6 +253,8 @@ size_t spares_place(struct spares *s, const struct spares_wanted *w)
 			continue;
 		spare = find_spare(s, a);
 		if (spare == NOWHERE) {
+			if (a->place != NOWHERE && is_too_open(&s->list[a->place], a))
+				a->place = NOWHERE;
 			n_missing++;
 			continue;
 		}

@@ -115,3 +115,23 @@ def test_host_names_of_labels(pools, tmp_path):
     with Prometheus(tmp_path, pools.private.netns, [f"127.0.0.1:{PORT}"]) as p:
         p.wait_scraped(1)
         assert "marathon-lb" in p.wait_alert("VipdCertificateFailing")["summary"]
+
+
+def test_one_host_in_two_pools(pools):
+    """The node that has ordered it for one pool gives it to the nodes of the other. One that cannot write it says so, and waits."""
+    cluster, authority, host = pools.cluster, pools.authority, HOSTS[0]
+    cluster.deploy("/web")
+    pools.change("create", pool(cluster))
+    [first] = pools.wait_serving(1)
+    second, broken = set(pools.public) - {first}
+    (pools.folder(broken) / "certificate.new").mkdir()
+    authority.resolve(host, first)
+    document = secure(cluster, [host])
+    document["haproxy"]["frontends"][0]["bindPort"] = 444
+    pools.change("update", document)
+    wait_until(lambda: any((pools.folder(first) / "certificates").iterdir()), "the first pool has it", timeout=90)
+    pools.change("create", secure(cluster, [host], name="other", count=3))
+    wait_until(lambda: authority.certificate(second, host), "the other pool has it", timeout=15)
+    wait_until(lambda: "Is a directory" in pools.vipctl("status", "other").stdout, "status says why")
+    time.sleep(1)
+    assert broken.vipd.output().count("another node gave") == 1

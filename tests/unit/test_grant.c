@@ -23,7 +23,7 @@
 
 struct cluster {
 	struct arena *arena;
-	struct pool *pool;
+	struct pool *pool, *second; /* NULL: only one */
 	size_t n;
 	struct running_task *tasks;
 	/* What was granted last, in the order of its coming: "SERVICE WISH\n", and the same as a table. */
@@ -53,6 +53,7 @@ static struct cluster cluster_new(const char *pool)
 static void cluster_done(struct cluster *c)
 {
 	pool_free(c->pool);
+	pool_free(c->second);
 	arena_free(c->arena);
 	free(c->tasks);
 	free(c->vips);
@@ -135,7 +136,8 @@ static const char *grant_next(struct cluster *c)
 	free(c->text);
 	c->text = NULL;
 	c->out = open_memstream(&c->text, &c->n_text);
-	grant((const struct pool *const *)&c->pool, 1, c->tasks, c->n, c->ports, c->before, &to);
+	grant((const struct pool *[]){c->pool, c->second}, c->second ? 2 : 1, c->tasks, c->n,
+		c->ports, c->before, &to);
 	fclose(c->out);
 	free(old);
 	free(left);
@@ -166,6 +168,8 @@ static void test_labels(void **state)
 	/* The port of its VIP is its own, unless it has a host name. */
 	assert_granted(WISH("\"port\":10000,\"tcp\":true"), NULL, NULL, NULL, NULL);
 	assert_granted(WISH(ROUTE), HOST, NULL, NULL);
+	assert_granted(WISH("\"port\":10000,\"address\":\"::\",\"tcp\":true"),
+		"HAPROXY_0_BIND_ADDR", "0::0", NULL, NULL);
 	assert_granted(WISH("\"port\":10000"), "HAPROXY_0_MODE", "http", NULL, NULL);
 	assert_granted(WISH("\"port\":12000,\"address\":\"10.0.0.1\",\"tcp\":true"),
 		"HAPROXY_0_PORT", "12000", "HAPROXY_0_BIND_ADDR", "10.0.0.1");
@@ -253,7 +257,7 @@ static void test_traefik(void **state)
 	assert_traefik("", "Host(`a.org`)", "traefik.enable", "false");
 	assert_traefik(TASK_A
 		"traefik.http.routers.a.rule=Host(`a.org`) || Path(`/`) is not Host(...) or "
-		"Host(...) && PathPrefix(...)" WITHHELD,
+		"Host(...) && PathPrefix(...)\n",
 		"Host(`a.org`) || Path(`/`)", NULL, NULL);
 }
 
@@ -369,6 +373,21 @@ static void test_granted_path_stays(void **state)
 	cluster_done(&c);
 }
 
+static void test_port_in_another_pool(void **state)
+{
+	static const char second[] =
+		"{\"name\": \"in\", \"haproxyGroups\": [\"internal\"], \"haproxy\": {}}";
+	AUTO_FREE char *error = NULL;
+	struct cluster c = cluster_new(POOL);
+
+	c.second = pool_parse(second, strlen(second), &error);
+	run(&c, "good", 1, "HAPROXY_GROUP", "internal", NULL);
+	grant_next(&c);
+	run(&c, "evil", 2, "HAPROXY_GROUP", "external", NULL);
+	assert_non_null(strstr(grant_next(&c), "HAPROXY_0_PORT=10000 belongs to /good\n"));
+	cluster_done(&c);
+}
+
 static uint16_t get_port(void *userdata, const char *app, size_t index)
 {
 	return strcmp(app, "/shop/web") == 0 ? (uint16_t)(11000 + index) : 0;
@@ -438,6 +457,7 @@ int main(void)
 		cmocka_unit_test(test_absent),
 		cmocka_unit_test(test_older),
 		cmocka_unit_test(test_paths),
+		cmocka_unit_test(test_port_in_another_pool),
 		cmocka_unit_test(test_shorter_path),
 		cmocka_unit_test(test_granted_path_stays),
 		cmocka_unit_test(test_deployment),

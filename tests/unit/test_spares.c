@@ -125,6 +125,11 @@ static void test_options_change(void **state)
 		assert_int_equal(place(&s, tasks_of("lb.@F/a:0", HTTPS("a.org"), NULL), reload,
 					 "a.org/ lb.app:1\n"),
 			!reload);
+	/* Unless they restrict access. */
+	place(&s,
+		tasks_of("lb.@F/a:0",
+			"{\"routes\": [\"a.org/\"], \"backend\": {\"allow\": [\"::1\"]}}", NULL),
+		false, "");
 	spares_free(s);
 }
 
