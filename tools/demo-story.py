@@ -16,6 +16,7 @@ REPO = pathlib.Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(REPO / "tests" / "lib"))
 import cluster as lib  # noqa: E402
 from cluster import Cluster, endpoint, says, wait_until  # noqa: E402
+from public import start_haproxy  # noqa: E402
 
 APP = "/dcos-101/app2"
 NAME = "dcos-101app2.marathon.l4lb.thisdcos.directory"
@@ -188,9 +189,7 @@ class Story:
                 folder.mkdir()
             n.start_vipd(key_file=key, ingress_dir=folder, ingress_role="slave_public")
         for n in self.public:
-            config = n.dir / "ingress" / "config"
-            wait_until((config / "global.cfg").exists, "vipd has written HAProxy's configuration")
-            n.spawn(f"haproxy-{n.name}", ["haproxy", "-W", "-S", config.parent / "master.sock", "-f", config])
+            start_haproxy(n, n.dir / "ingress")
         c.wait_members()
         self.claim(True, f"{' and '.join(n.name for n in self.public)} run HAProxy")
         c.deploy("/web", instances=3)

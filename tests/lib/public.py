@@ -20,6 +20,21 @@ def reloads(folder):
     return next(int(line.split()[2]) for line in answer.splitlines() if " master " in line)
 
 
+def start_haproxy(node, folder):
+    """As the package's unit does it, with a second try: HAProxy ends if vipd replaces the configuration while it reads it."""
+    wait_until((folder / "config" / "global.cfg").exists, f"vipd on {node.name} has written HAProxy's configuration")
+
+    def start():
+        haproxy = node.spawn(f"haproxy-{node.name}", [
+            "haproxy", "-W", "-S", f"{folder}/master.sock,mode,600", "-f", folder / "config"])
+        haproxy.wait_listening(folder / "haproxy.sock")
+        return haproxy
+    try:
+        return start()
+    except RuntimeError:
+        return start()
+
+
 def make_autocert(node, folder):
     """The self-signed certificate, as the package's unit makes it."""
     file = folder / "autocert.pem"
@@ -52,11 +67,7 @@ class Public:
         self.start_haproxy()
 
     def start_haproxy(self):
-        config = self.folder / "config" / "global.cfg"
-        wait_until(config.exists, "vipd has written HAProxy's configuration")
-        self.haproxy = self.node.spawn("haproxy", [
-            "haproxy", "-W", "-S", f"{self.folder}/master.sock,mode,600", "-f", config.parent])
-        self.haproxy.wait_listening(self.folder / "haproxy.sock")
+        self.haproxy = start_haproxy(self.node, self.folder)
 
     def get(self, host, path="/", port=80, options=()):
         """The first line of the answer, or its status if that is an error."""

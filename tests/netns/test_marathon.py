@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Service ports from Marathons that fail, hang, elect a leader and forget: none is ever lost."""
 import contextlib
+import json
 import subprocess
 import sys
 import tempfile
 
 import pytest
-from cluster import REPO, Process, call, wait_until
+from cluster import REPO, Cluster, Process, call, wait_until
+from public import Public
 from vipd_bench import Bench
 
 STANDIN = REPO / "tests" / "standin" / "marathon.py"
@@ -89,3 +91,25 @@ def test_no_port_is_lost(bench):
     assert bench.marathon()["applications"] == 2
     second.set(answer="ok", events="ok", apps=[app("/a", 10002)])
     bench.wait_ports(a=10002, b=10001)
+
+
+def test_a_service_port_reaches_the_load_balancer():
+    """Only Marathon knows it. A second one comes although the events stall, and both stay when Marathon is gone."""
+    with Cluster(nodes=2) as c:
+        address = f"{c.master.address}:8080"
+        marathon = c.master.spawn("marathon", [sys.executable, STANDIN, "--listen", address])
+
+        def tell(**new):
+            wait_until(lambda: c.master.run(["curl", "-sf", "-d", json.dumps(new), f"http://{address}/control/set"]), "it listens")
+        tell(apps=[app("/first", 10005)], events="deaf")
+        public = Public(c, kernel="none", marathon=f"http://{address}")
+        public.start()
+        c.deploy("/first", app_labels={"HAPROXY_GROUP": "external"})
+        wait_until(lambda: "first" in public.get("any", port=10005), "the first one is served")
+        tell(apps=[app("/first", 10005), app("/second", 10006)])
+        c.deploy("/second", app_labels={"HAPROXY_GROUP": "external"})
+        wait_until(lambda: "second" in public.get("any", port=10006), "the second one is served", 60, 0.5)
+        marathon.kill()
+        c.scale("/first", 2)
+        wait_until(lambda: len(set(public.client.ask(f"{public.node.address}:10005", 4))) == 2, "a new task is served")
+        assert "second" in public.get("any", port=10006)

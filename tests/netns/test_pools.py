@@ -7,7 +7,7 @@ import time
 import pytest
 from cluster import REPO, Cluster, wait_until
 from port import metrics
-from public import ask_haproxy, reloads
+from public import ask_haproxy, reloads, start_haproxy
 
 DOCUMENTS = REPO / "tests" / "golden" / "pools"
 
@@ -47,11 +47,7 @@ class Pools:
                         ingress_role=role or ("slave_public" if node in self.public else "*"))
 
     def start_haproxy(self, node):
-        config = self.folder(node) / "config" / "global.cfg"
-        wait_until(config.exists, f"vipd on {node.name} has written HAProxy's configuration")
-        node.haproxy = node.spawn(f"haproxy-{node.name}", [
-            "haproxy", "-W", "-S", f"{self.folder(node)}/master.sock,mode,600", "-f", config.parent])
-        node.haproxy.wait_listening(self.folder(node) / "haproxy.sock")
+        node.haproxy = start_haproxy(node, self.folder(node))
 
     def ask_haproxy(self, node, command):
         return ask_haproxy(self.folder(node) / "haproxy.sock", command)
