@@ -509,8 +509,8 @@ static int tell_missing(json_object *pool, int64_t version)
 		return 0;
 	if (get_int(pool, "nodes") == 0) {
 		fprintf(stderr,
-			"vipctl: no node can run pool %s.\nInstall vipd-ingress on a node with the "
-			"role %s.\n",
+			"vipctl: no node can run pool %s.\nA node needs vipd-ingress, and "
+			"ingress_role = %s in vipd.conf.\n",
 			name, role);
 		return 0;
 	}

@@ -270,7 +270,7 @@ static void answers(struct intake *in)
 	in->handler.source(in->handler.userdata, NULL);
 }
 
-static void take_polled(struct intake *in, struct vip_table *fresh)
+static void take_polled(struct intake *in, struct vip_table *fresh, nsec_t since)
 {
 	const struct feed_stats *s = feed_stats(in->feed);
 	const struct polled polled = {.own = s->from_own,
@@ -279,7 +279,6 @@ static void take_polled(struct intake *in, struct vip_table *fresh)
 		.use = use_polled,
 		.userdata = in};
 	const struct vip_table *held = in->choice.held_polled;
-	nsec_t since = s->last_byte;
 	bool moved = node_changed(in);
 
 	if (fresh) {
@@ -297,8 +296,10 @@ static void take_polled(struct intake *in, struct vip_table *fresh)
 
 static void on_table(void *userdata, struct vip_table *fresh)
 {
-	answers(userdata);
-	take_polled(userdata, fresh);
+	struct intake *in = userdata;
+
+	answers(in);
+	take_polled(in, fresh, feed_stats(in->feed)->last_byte);
 }
 
 /* It counts only if the table in force is made of the same document. A publisher may have sent newer ones since. */
@@ -308,7 +309,7 @@ static void on_rebuilt(void *userdata, struct vip_table *fresh)
 	const struct vip_table *now = in->choice.table;
 
 	if (now && memcmp(now->digest, fresh->digest, sizeof(now->digest)) == 0) {
-		take_polled(in, fresh);
+		take_polled(in, fresh, now_ns());
 		return;
 	}
 	in->choice.anew = true;

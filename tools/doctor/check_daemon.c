@@ -103,7 +103,10 @@ void check_source(const struct facts *f, struct findings *out)
 		return;
 	}
 	time_text(get_seconds(source, "age"), age);
-	if (get_bool(source, "ok")) {
+	if (strcmp(get_text(source, "kind", ""), "services") == 0) {
+		findings_add(
+			out, SEVERITY_OK, NULL, NULL, "no Mesos: nodes offer their own services");
+	} else if (get_bool(source, "ok")) {
 		findings_add(out, SEVERITY_OK, NULL, NULL, "%s %s %s ago",
 			get_text(source, "url", "the source"),
 			strcmp(get_text(source, "kind", ""), "file") == 0 ? "was read" : "answered",

@@ -155,9 +155,9 @@ const char *why_health_words(
 	if (n->until)
 		return "its node is up again, but has failed too often: it has to wait before it "
 		       "gets connections";
-	return n->health == HEALTH_DOWN
-		       ? "its node is down, so it gets no new connections"
-		       : "its node has been down for longer than dead_confirm, so it was removed";
+	return n->health == HEALTH_DOWN ? "its node is down, so it gets no new connections"
+					: "its node has been down for longer than dead_confirm, so "
+					  "this backend was removed";
 }
 
 /* A backend that stays, and of whose node the overlay has something to say. True if it had. */
