@@ -24,8 +24,7 @@ static const struct field fields[] = {
 	{"routes", FIELD_LIST, offsetof(struct wish, routes), offsetof(struct wish, n_routes),
 		.check = check_route},
 	{"port", FIELD_NUMBER, offsetof(struct wish, port), .max = 65535},
-	{"address", FIELD_TEXT, offsetof(struct wish, address), .check = check_address,
-		.fallback = "\"0.0.0.0\""},
+	{"address", FIELD_TEXT, offsetof(struct wish, address), .check = check_address},
 	{"tcp", FIELD_FLAG, offsetof(struct wish, tcp)},
 	{"backend", FIELD_IGNORED},
 	{0},
@@ -45,6 +44,8 @@ bool wish_read(struct wish *w, const char *text)
 	w->document = d;
 	if (!read)
 		return false;
+	w->address = str_or(w->address,
+		"0.0.0.0"); /* a field's fallback is parsed each time, and there are thousands of wishes */
 	backend = json_object_object_get(d.json, "backend");
 	w->backend =
 		backend ? json_object_to_json_string_ext(backend, JSON_C_TO_STRING_PLAIN) : "{}";
