@@ -535,7 +535,7 @@ static void test_node_health(void **state)
 	down[0].until = 0;
 	down[0].health = HEALTH_CONFIRMED;
 	service_remove_destination(w->have->services[0], &w->backends[0].address, 31000);
-	expect_blame(w, "redis.one", "it was removed");
+	expect_blame(w, "redis.one", "this backend was removed");
 	expect_well(w, NAME);
 	w->in.n_healths = 2; /* all are down: all stay */
 	expect_blame(w, "redis.one", "10.0.0.5:31000 is missing");
