@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """An application behind a service port: from outside by HAProxy, and inside by its named VIP."""
 import pytest
-from cluster import Cluster, says, wait_until
+from cluster import HELLOWORLD, Cluster, says, wait_until
 from public import Public
 
 
@@ -15,9 +15,10 @@ def public():
 
 def test_service_port(public):
     """Two instances answer in turn at port 10000, of the public node and of the VIP. Scaled to two and back to one, no
-    request fails."""
+    request fails. A service port passes TCP on, so HAProxy cannot repeat a request: the task finishes those that it has."""
     cluster, target = public.cluster, f"{public.node.address}:10000"
-    cluster.deploy("/dcos-101/app2", {"VIP_0": "/dcos-101/app2:10000"}, app_labels={"HAPROXY_GROUP": "external"})
+    cluster.deploy("/dcos-101/app2", {"VIP_0": "/dcos-101/app2:10000"}, app_labels={"HAPROXY_GROUP": "external"},
+                   command=False, cmd=f"{HELLOWORLD} -listen :$PORT0 -host $HOST -say-string app2 -linger 5000")
     wait_until(lambda: public.client.ask(target), "the port is open")
     load = public.client.load(target, connections=2, new=20)
     cluster.scale("/dcos-101/app2", 2)

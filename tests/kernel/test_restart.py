@@ -37,6 +37,7 @@ def test_two_restarts_leave_the_kernel_as_it_is(cluster):
 def test_a_clean_stop_leaves_everything_forwarding(cluster):
     cluster.start_vipds()
     cluster.deploy("/web", IP_VIP, instances=2)
+    cluster.wait_checked(cluster.master)
     cluster.wait_backends(VIP, cluster.backends("/web"))
     for node in cluster.every_node:
         assert node.stop_vipd() == 0

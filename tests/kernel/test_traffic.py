@@ -28,9 +28,7 @@ def test_counters_are_the_kernels(own_cluster):
     cluster.start_vipds([cluster.master])
     cluster.deploy("/web", {"VIP_0": VIP}, instances=3)
     cluster.deploy("/idle", {"VIP_0": "/idle:80"})
-    # Weights can still change until each backend has been checked.
-    wait_until(lambda: [b["listening"] for v in cluster.master.api("/v1/table") for b in v["backends"]] == ["listening"] * 4,
-               "all are known to listen")
+    cluster.wait_checked(cluster.master)
     cluster.wait_backends(f"tcp {VIP}", cluster.backends("/web"), [cluster.master])
     node = cluster.master
     assert len(node.ask(VIP, N)) == N

@@ -598,6 +598,12 @@ class Cluster:
                 return True
             wait_until(agrees, f"{vip} has its backends on {node.name}", timeout)
 
+    def wait_checked(self, node):
+        """Waits until the node has seen that all its backends listen. Before that a weight can still drop to 0, by a check that
+        came before the task listened."""
+        wait_until(lambda: {b["listening"] for v in node.api("/v1/table") for b in v["backends"]} == {"listening"},
+                   f"{node.name} knows that all backends listen")
+
     def wait_in_step(self, nodes=None, timeout=PATIENCE):
         """Waits until every vipd has applied what the master says now: those that follow a published
         table after those that poll, one of which publishes it."""
