@@ -17,9 +17,8 @@ static void show_verdict(const struct findings *f)
 	if (n_errors + n_warnings == 0)
 		puts("\nNo problems on this node.");
 	else
-		printf("\n%zu error%s, %zu warning%s. vipctl why VIP follows one VIP from its "
-		       "label to the kernel.\n",
-			n_errors, n_errors == 1 ? "" : "s", n_warnings, n_warnings == 1 ? "" : "s");
+		printf("\n%zu error%s, %zu warning%s. vipctl why VIP explains one VIP.\n", n_errors,
+			n_errors == 1 ? "" : "s", n_warnings, n_warnings == 1 ? "" : "s");
 }
 
 static void show(const struct findings *f, bool all)

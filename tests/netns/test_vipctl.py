@@ -275,7 +275,7 @@ def test_a_narrow_terminal_cuts_names_not_addresses(overlay, node):
     # "drain" comes last: after it, "why" names the task.
     for command in sorted(set(commands()) - others, key="drain".__eq__):
         lines = on_terminal(node, *words(command, overlay)).stdout.splitlines()
-        assert all(len(line) <= 80 for line in lines), (command, lines)
+        assert [line for line in lines if len(line) > 80] == [], command
 
 
 @pytest.mark.overlay(nodes=1)
