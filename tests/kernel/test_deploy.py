@@ -65,6 +65,7 @@ def test_a_port_that_another_process_has(cluster):
     good = cluster.backends("/web")
     port = cluster.tasks("/web")[0]["ports"][0] + 1  # the next task's
     node.spawn("stranger", [HELLOWORLD, "-listen", f":{port}", "-say-string", "stranger"])
+    wait_until(lambda: node.connect_error(f"{node.address}:{port}") is None, "the stranger has the port")
     cluster.control("app", id="/late", cmd=f"sh -c '{HELLO} :$PORT0'", ports=[{"name": "http", "labels": IP_VIP}],
                     agents=[node.address])
     wait_until(lambda: not cluster.tasks("/late"), "the task has failed")
