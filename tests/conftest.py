@@ -17,6 +17,12 @@ def pytest_configure(config):
     config.addinivalue_line("markers", "cluster(nodes=2, **more): what the test's cluster is like")
 
 
+def pytest_collection_modifyitems(items):
+    """With VIPD_PART=2/3 only the second of every three scenarios runs. tests/run runs the parts side by side."""
+    part, parts = map(int, os.environ.get("VIPD_PART", "1/1").split("/"))
+    items[:] = items[part - 1::parts]
+
+
 _running = {}  # by what they are like: making one anew for each test would take most of the time
 
 

@@ -109,10 +109,13 @@ class Process:
         self._file = open(self.log, "ab")
         if netns:
             command = ["nsenter", f"--net=/run/netns/{netns}"] + [str(c) for c in command]
-        self.popen = subprocess.Popen([str(c) for c in command], stdin=subprocess.DEVNULL,
-                                      stdout=stdout or self._file, stderr=self._file,
-                                      start_new_session=True,
-                                      preexec_fn=lambda: signal.pthread_sigmask(signal.SIG_BLOCK, blocked))
+        # Not by preexec_fn: with that Python copies the whole process, which is slow in a guest.
+        before = signal.pthread_sigmask(signal.SIG_BLOCK, blocked)
+        try:
+            self.popen = subprocess.Popen([str(c) for c in command], stdin=subprocess.DEVNULL,
+                                          stdout=stdout or self._file, stderr=self._file, start_new_session=True)
+        finally:
+            signal.pthread_sigmask(signal.SIG_SETMASK, before)
 
     @property
     def pid(self):

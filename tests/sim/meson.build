@@ -6,6 +6,7 @@ dep_sim = declare_dependency(link_with: lib_sim, dependencies: [dep_gossip_prelo
   include_directories: root_inc)
 
 test('sim-scenarios', executable('test-scenarios', 'test_scenarios.c',
+    c_args: get_option('b_sanitize') == 'none' ? [] : '-DSANITIZED',
     dependencies: [dep_sim, dep_cmocka]), protocol: 'tap', env: test_env, suite: 'sim',
   timeout: 300)
 

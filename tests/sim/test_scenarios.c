@@ -14,6 +14,13 @@
 
 #include <cmocka.h>
 
+/* Many seeds find rare orders of events. The sanitizers are slow, and see the same code with few. */
+#ifdef SANITIZED
+#define SEEDS(n) ((n) / 5)
+#else
+#define SEEDS(n) (n)
+#endif
+
 static struct sim *cluster(unsigned n, uint64_t seed)
 {
 	struct sim_options o = sim_options(n, seed);
@@ -192,7 +199,7 @@ static void test_isolated_judges_nobody(void **state)
  * that its path works. That is not enough for one alone to judge fifteen others. */
 static void test_lossy_one_judges_nobody(void **state)
 {
-	for (unsigned seed = 1; seed <= 10; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(10); seed++) {
 		struct sim *s = cluster(16, seed);
 
 		sim_host_loss(s, 5, 0.65, 0.65);
@@ -307,7 +314,7 @@ static void test_multicast_once_each(void **state)
  * message, and the other because of the next, is left without any. */
 static void test_multicasts_at_once_leave_a_whole_tree(void **state)
 {
-	for (uint64_t seed = 1; seed <= 10; seed++) {
+	for (uint64_t seed = 1; seed <= SEEDS(10); seed++) {
 		struct sim *s = cluster(60, seed);
 		uint64_t before;
 
@@ -424,7 +431,7 @@ static void test_join_past_dead_contacts(void **state)
  * the other, but has no link yet. What it said while it was the one cut off is no vote. */
 static void test_silence_of_ones_own(void **state)
 {
-	for (unsigned seed = 1; seed <= 5; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(5); seed++) {
 		struct sim *s = cluster(30, seed);
 
 		sim_isolate(s, 7);
@@ -447,7 +454,7 @@ static void test_silence_of_ones_own(void **state)
  * moment ago does not prove that the silence since is theirs. */
 static void test_proof_from_before(void **state)
 {
-	for (unsigned seed = 1; seed <= 5; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(5); seed++) {
 		struct sim *s = cluster(3, seed);
 
 		sim_kill(s, 1);
@@ -474,7 +481,7 @@ static void test_proof_from_before(void **state)
  * of life before its own record says so. */
 static void test_linked_before_its_record_is_known(void **state)
 {
-	for (unsigned seed = 1; seed <= 40; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(40); seed++) {
 		struct sim *s = cluster(9, seed);
 
 		sim_isolate(s, 7);
@@ -491,7 +498,7 @@ static void test_linked_before_its_record_is_known(void **state)
  * that it has come back did not fit, or was sent by a way that is cut since. */
 static void test_returned_while_stopped(void **state)
 {
-	for (unsigned seed = 1; seed <= 10; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(10); seed++) {
 		struct sim *s = cluster(21, seed);
 
 		sim_stop_for(s, 17, 8 * SEC);
@@ -510,7 +517,7 @@ static void test_returned_while_stopped(void **state)
  * lost it before is no witness of its death now. */
 static void test_behind_a_stopped_process(void **state)
 {
-	for (unsigned seed = 1; seed <= 20; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(20); seed++) {
 		struct sim *s = cluster(12, seed);
 		struct sim_watch w;
 		unsigned cut;
@@ -554,7 +561,7 @@ static void test_newcomer_judges_nobody(void **state)
  * part of a split it is cut off from that, too, before it has judged: it has heard nobody since. */
 static void test_cut_off_while_it_judges(void **state)
 {
-	for (unsigned seed = 1; seed <= 30; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(30); seed++) {
 		struct sim *s = cluster(11, seed);
 
 		sim_block_udp(s, true);
@@ -574,7 +581,7 @@ static void test_cut_off_while_it_judges(void **state)
  * but a path to nobody. */
 static void test_one_sided_link_is_no_company(void **state)
 {
-	for (unsigned seed = 1; seed <= 60; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(60); seed++) {
 		struct sim_options o = sim_options(3, (seed + 1) / 2);
 		struct sim *s;
 
@@ -612,7 +619,7 @@ static void test_own_kernel_is_no_witness(void **state)
  * its kernel may answer later than the process did when it was heard last. */
 static void test_of_two_one_stops(void **state)
 {
-	for (unsigned seed = 1; seed <= 40; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(40); seed++) {
 		struct sim *s = cluster(2, seed);
 
 		sim_loss(s, seed % 2 ? 0.08 : 0.03);
@@ -633,7 +640,7 @@ static void test_of_two_one_stops(void **state)
  * into them. Whoever holds a link has it in its record. */
 static void test_full_views(void **state)
 {
-	for (unsigned seed = 1; seed <= 10; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(10); seed++) {
 		struct sim *s = cluster(54, seed);
 
 		for (unsigned i = 0; i < 54; i++) {
@@ -703,7 +710,7 @@ static void test_kernel_word_from_before(void **state)
  * others said is void since, and has to be said again. */
 static void test_voters_after_the_hearer(void **state)
 {
-	for (unsigned seed = 1; seed <= 20; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(20); seed++) {
 		struct sim *s = cluster(9, seed);
 		unsigned cut = sim_cut(s, 7, 1, 8, 1, false);
 
@@ -730,7 +737,7 @@ static void test_voters_after_the_hearer(void **state)
  * own for the other's return, and waits. */
 static void test_both_ends_stalled(void **state)
 {
-	for (unsigned seed = 1; seed <= 80; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(80); seed++) {
 		unsigned n = 3 + seed % 2;
 		struct sim_options o = sim_options(n, (seed + 1) / 2);
 		struct gossip_member m;
@@ -759,7 +766,7 @@ static void test_both_ends_stalled(void **state)
  * test nobody whom they know to be dead; unless they are asked. */
 static void test_all_voters_are_gone(void **state)
 {
-	for (unsigned seed = 1; seed <= 10; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(10); seed++) {
 		struct sim *s = cluster(20, seed);
 		struct gossip_member m;
 
@@ -827,7 +834,7 @@ static nsec_t slowest_crash(struct sim *s, unsigned n, unsigned n_crashes)
  * digests. */
 static void test_crashes_at_a_fifth_lost(void **state)
 {
-	for (unsigned seed = 1; seed <= 10; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(10); seed++) {
 		struct sim *s = cluster(30, seed);
 		size_t n_ends;
 
@@ -908,7 +915,7 @@ static void test_own_stop_is_no_lateness(void **state)
  * content with it, for half a minute. */
 static void test_no_islands_at_the_start(void **state)
 {
-	for (unsigned seed = 1; seed <= 40; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(40); seed++) {
 		struct sim_options o = sim_options(40, seed);
 		struct gossip_stats stats;
 		struct sim *s;
@@ -968,7 +975,7 @@ static uint64_t opens(struct sim *s, unsigned except)
  * and refused: ten connections for nothing in the first five seconds, and one in five seconds for ever. */
 static void test_nobody_asks_who_is_full(void **state)
 {
-	for (unsigned seed = 1; seed <= 10; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(10); seed++) {
 		struct sim *s = cluster(16, seed);
 		uint64_t before = opens(s, 9);
 
@@ -989,7 +996,7 @@ static void test_one_lost_costs_little(void **state)
 	uint64_t syncs = 0;
 	double bytes = 0;
 
-	for (unsigned seed = 1; seed <= 20; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(20); seed++) {
 		struct sim *s = cluster(16, seed);
 		struct gossip_stats stats;
 		uint64_t idle;
@@ -1023,7 +1030,7 @@ static void test_one_lost_costs_little(void **state)
  * ever. (Found by the search, seed 23759.) */
 static void test_seventh_who_hears_is_quiet(void **state)
 {
-	for (unsigned seed = 1; seed <= 5; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(5); seed++) {
 		struct sim *s = cluster(8, seed);
 		uint64_t digest;
 		struct gossip_stats stats;
@@ -1048,7 +1055,7 @@ static void test_many_lost_cost_little(void **state)
 {
 	uint64_t bytes = 0;
 
-	for (unsigned seed = 1; seed <= 10; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(10); seed++) {
 		struct sim *s = cluster(30, seed);
 
 		for (unsigned i = 1; i < 28; i += 3)
@@ -1115,7 +1122,7 @@ static void test_heartbeats_in_a_bunch(void **state)
  * for the rest of its life. (Found by the search, seed 12060.) */
 static void test_judges_again_after_a_pause(void **state)
 {
-	for (unsigned seed = 1; seed <= 40; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(40); seed++) {
 		struct sim_options o = sim_options(3, seed);
 		struct sim *s;
 		struct sim_watch w;
@@ -1147,7 +1154,7 @@ static bool first_back(struct sim *s, void *arg)
  * whose two new links is severed a moment before the other.) */
 static void test_lost_again_when_just_back(void **state)
 {
-	for (unsigned seed = 1; seed <= 40; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(40); seed++) {
 		struct sim *s = cluster(4, seed);
 		struct sim_watch w;
 
@@ -1168,7 +1175,7 @@ static void test_lost_again_when_just_back(void **state)
  * had just started passed for stalled.) */
 static void test_back_once(void **state)
 {
-	for (unsigned seed = 1; seed <= 40; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(40); seed++) {
 		struct sim_options o = sim_options(12, seed);
 		struct sim_watch w;
 		struct sim *s;

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The part of the ring `kernel` that runs inside the guest:  kernel_ring.py RESULTS PATTERN
+"""A part of the ring `kernel`, inside the guest:  kernel_programs.py RESULTS PATTERN
 
-First the programs tests/kernel/test_*.c, each in a network namespace of its own, which report in TAP;
-then the scenarios of pytest. Reports go to RESULTS as kernel-*.xml."""
+It runs the programs tests/kernel/test_*.c, each in a network namespace of its own. They report in TAP, and this
+writes RESULTS/kernel-programs.xml."""
 import os
 import pathlib
 import re
@@ -82,15 +82,5 @@ def run_programs(results, pattern):
     return any_failed
 
 
-def main(results, pattern=""):
-    results = pathlib.Path(results)
-    failed = run_programs(results, pattern)
-    scenarios = subprocess.run(
-        ["/usr/bin/python3", "-m", "pytest", "-q", "-p", "no:cacheprovider", "--color=no", "--durations=10",
-         f"--junitxml={results}/kernel-scenarios.xml", "-o", "junit_suite_name=kernel"]
-        + (["-k", pattern] if pattern else []) + ["tests/kernel"], cwd=REPO)
-    return 1 if failed else scenarios.returncode
-
-
 if __name__ == "__main__":
-    sys.exit(main(*sys.argv[1:]))
+    sys.exit(run_programs(pathlib.Path(sys.argv[1]), sys.argv[2]))
