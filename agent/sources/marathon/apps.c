@@ -162,8 +162,7 @@ static bool is_mapped(const struct json_value *app)
 	bool mapped = (ip && ip->n) ||
 		      (network && (strcmp(network, "USER") == 0 || strcmp(network, "BRIDGE") == 0));
 
-	JSON_EACH(n, json_member(app, "networks"))
-	{
+	JSON_EACH (n, json_member(app, "networks")) {
 		const char *mode = json_text(json_member(n, "mode"));
 
 		mapped = !mode || strcmp(mode, "host") != 0;
@@ -187,8 +186,7 @@ static void read_ports(const struct json_value *app, struct ports *ret)
 
 	ret->n = 0;
 	if (is_mapped(app)) {
-		JSON_EACH(m, mappings_of(app))
-		{
+		JSON_EACH (m, mappings_of(app)) {
 			add_port(ret, json_member(m, "servicePort"));
 			any |= ret->list[ret->n - 1] != 0;
 		}
@@ -196,11 +194,11 @@ static void read_ports(const struct json_value *app, struct ports *ret)
 	if (any)
 		return;
 	ret->n = 0;
-	JSON_EACH(d, definitions)
-	add_port(ret, json_member(d, "port"));
+	JSON_EACH (d, definitions)
+		add_port(ret, json_member(d, "port"));
 	if (!definitions)
-		JSON_EACH(p, json_member(app, "ports"))
-	add_port(ret, p);
+		JSON_EACH (p, json_member(app, "ports"))
+			add_port(ret, p);
 }
 
 /* One that cannot be read is its owner's mistake, and keeps the ports that it had. */

@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Two speeds. Outside elements the document is read token by token: that is little. An element, and
- * whatever is skipped, is one long token; only its quotes and brackets are looked at, 64 bytes at a
- * time, as bits of a word. Any token may be cut by the end of a piece: what is wanted of it is
- * then collected until it is complete.
+ * The reader appends each piece to a buffer and goes through it in steps. A step is a closing bracket, or a comma, a
+ * key and the beginning of a value. If the buffer ends within a step, the step begins again with the next piece.
+ *
+ * Most of a document is elements and values that nobody wants. The reader passes over these: it looks only at their
+ * quotes and brackets, 64 bytes at a time.
  */
 #include "agent/sources/mesos/json.h"
 
 #include "agent/base/arena.h"
+#include "agent/base/util.h"
 
 #include <endian.h>
 #include <errno.h>
 #include <math.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <strings.h>
 
 /* JSON_PORTABLE is for testing what other processors use. */
 #if defined(__SSE2__) && !defined(JSON_PORTABLE)
@@ -23,43 +23,32 @@
 #include <emmintrin.h>
 #endif
 
-enum expect {
-	EXPECT_DOCUMENT,
-	EXPECT_VALUE,       /* in an array */
-	EXPECT_FIRST_VALUE, /* or the end of the array */
-	EXPECT_KEY,
-	EXPECT_FIRST_KEY, /* or the end of the object */
-	EXPECT_COLON,
-	EXPECT_MEMBER, /* its value */
-	EXPECT_COMMA,  /* or the end of the object or array */
-	EXPECT_END,
-};
-
-enum token {
-	TOKEN_NONE,
-	TOKEN_STRING, /* from behind its first quote to the last */
-	TOKEN_WORD,   /* a number, true, false or null */
-	TOKEN_NESTED, /* an object or array that is no more than a text here */
-};
+/* Zeros behind the buffer's content. They end every search, and a whole block can be loaded anywhere. */
+#define PADDING 64
+/* Bytes of an incomplete step that may wait for the next piece. */
+#define STEP_MAX 65536
 
 enum want {
 	WANT_NOTHING,
 	WANT_VALUE,
 	WANT_ELEMENT,
-	WANT_ELEMENTS, /* or one */
+	WANT_ELEMENTS, /* an array of them, or one */
 };
 
-/* Brackets and quotes up to here in an object or array. */
-struct nesting {
-	size_t open;
-	bool in_string; /* the next byte is in a string */
-	bool escaped;   /* it stands behind a backslash */
-};
-
+/* An object or array that is open. */
 struct level {
-	uint32_t value;   /* the place of the object or array in the list */
-	enum want inside; /* an array: what is wanted of its values */
-	bool in_object;
+	uint32_t value;   /* its place in the list */
+	enum want inside; /* of an array's values */
+	char close;       /* '}' or ']' */
+	bool has_values;
+};
+
+/* The string, object or array that the reader passes over. */
+struct passing {
+	size_t open; /* brackets, or 1 for a string; 0: there is none */
+	uint64_t begin;
+	bool is_string;
+	bool in_string, escaped; /* the next byte is in a string, and behind a backslash */
 };
 
 struct json {
@@ -69,23 +58,19 @@ struct json {
 	struct json_value *values;
 	size_t depth;
 	struct level *levels;
-	enum expect expect;
-	enum want want;  /* of the value to come */
-	const char *key; /* and its key */
-	uint8_t n_key;
-
-	enum token token;  /* what is under way */
-	uint64_t token_at; /* where it began */
-	size_t n_token;    /* its bytes so far */
-	char *partial;     /* the bytes themselves, if they are wanted and came in several pieces */
-	size_t n_partial, partial_allocated;
-	bool has_escapes; /* the string */
-	char *whole;      /* json_read()'s copy of the document; its strings are decoded in place */
-	struct nesting nesting;
-
-	const char *piece;
-	uint64_t position; /* of the piece's first byte */
 	uint32_t n_elements;
+
+	char *buffer, *next, *end;
+	size_t allocated;
+	uint64_t offset; /* of the buffer in the document */
+	bool is_last;    /* no more bytes come, so values can point into the buffer */
+
+	/* The value at hand. */
+	enum want want;
+	const char *key;
+	uint32_t n_key;
+	struct passing passing;
+
 	bool failed;
 	uint64_t failed_at;
 	char reason[200], error[240];
@@ -130,19 +115,16 @@ static inline uint64_t bits(bytes16 x)
 #endif
 }
 
-/* The next quote, backslash or control character, or `end`. */
-static inline const char *find_special(const char *p, const char *end)
+/* The next quote, backslash or control character. */
+static inline char *find_special(char *p)
 {
-	for (; end - p >= 16; p += 16) {
+	for (;; p += 16) {
 		bytes16 x = load(p), control = (bytes16)(x < (bytes16){0} + (uint8_t)0x20);
 		uint64_t hits = bits(equal(x, '"') | equal(x, '\\') | control);
 
 		if (hits)
 			return p + __builtin_ctzll(hits);
 	}
-	while (p < end && *p != '"' && *p != '\\' && (unsigned char)*p >= 0x20)
-		p++;
-	return p;
 }
 
 /* The bytes behind a backslash, of 64. `escaped`: the first one is, and later the one behind the last. */
@@ -174,11 +156,12 @@ static inline uint64_t between(uint64_t quotes)
 	return quotes ^ quotes << 32;
 }
 
-/* Goes through n of 64 bytes. How many of them there are until the last bracket closes, or 0. */
-static size_t nested_end_in(struct nesting *nesting, const char *p, size_t n)
+/* Passes over n of 64 bytes, or fewer if the value ends in them. Returns how many. */
+static size_t pass_block(struct passing *over, const char *p, size_t n)
 {
-	uint64_t backslashes = 0, quotes = 0, brackets = 0, strings;
+	uint64_t backslashes = 0, quotes = 0, brackets = 0, strings, marks;
 
+#pragma GCC unroll 4
 	for (int i = 0; i < 64; i += 16) {
 		bytes16 x = load(p + i), folded = fold(x);
 
@@ -186,36 +169,18 @@ static size_t nested_end_in(struct nesting *nesting, const char *p, size_t n)
 		quotes |= bits(equal(x, '"')) << i;
 		brackets |= bits(equal(folded, '{') | equal(folded, '}')) << i;
 	}
-	if (backslashes | (uint64_t)nesting->escaped)
-		quotes &= ~escaped_bits(backslashes, n, &nesting->escaped);
-	strings = between(quotes) ^ -(uint64_t)nesting->in_string;
-	nesting->in_string = strings >> 63;
-	for (brackets &= ~strings; brackets; brackets &= brackets - 1) {
-		int i = __builtin_ctzll(brackets);
+	if (backslashes | (uint64_t)over->escaped)
+		quotes &= ~escaped_bits(backslashes, n, &over->escaped);
+	strings = between(quotes) ^ -(uint64_t)over->in_string;
+	over->in_string = strings >> 63;
+	for (marks = over->is_string ? quotes : brackets & ~strings; marks; marks &= marks - 1) {
+		int i = __builtin_ctzll(marks);
 
-		nesting->open += (p[i] | 0x20) == '{' ? 1 : (size_t)-1;
-		if (!nesting->open)
+		over->open += (p[i] | 0x20) == '{' ? 1 : (size_t)-1;
+		if (!over->open)
 			return (size_t)i + 1;
 	}
-	return 0;
-}
-
-/* Where the object or array ends, or NULL. */
-static const char *nested_end(struct nesting *nesting, const char *p, const char *end)
-{
-	char rest[64] = {0};
-	size_t n;
-
-	for (; end - p >= 64; p += 64) {
-		n = nested_end_in(nesting, p, 64);
-		if (n)
-			return p + n;
-	}
-	if (p == end)
-		return NULL;
-	memcpy(rest, p, (size_t)(end - p));
-	n = nested_end_in(nesting, rest, (size_t)(end - p));
-	return n ? p + n : NULL;
+	return n;
 }
 
 /* ---- errors ---- */
@@ -241,233 +206,256 @@ int json_fail_inside(struct json *j, const struct json_element *e, const struct 
 
 static uint64_t position_of(const struct json *j, const char *p)
 {
-	return j->position + (uint64_t)(p - j->piece);
+	return j->offset + (uint64_t)(p - j->buffer);
 }
 
-/* Returns NULL, as where to go on. */
-static const char *unexpected(struct json *j, const char *p, const char *expected)
+/* The functions below return where to go on. NULL: the reader has failed, or it needs more bytes. */
+#define fail(j, p, ...) (json_fail_at(j, position_of(j, p), __VA_ARGS__), (char *)NULL)
+
+static char *unexpected(struct json *j, const char *p, const char *expected)
 {
-	json_fail_at(j, position_of(j, p),
+	if (p >= j->end)
+		return NULL;
+	return fail(j, p,
 		*p > ' ' && *p < 0x7f ? "%s expected, not '%c'" : "%s expected, not byte 0x%02x",
 		expected, (unsigned char)*p);
-	return NULL;
 }
 
-/* ---- texts ---- */
+/* ---- strings ---- */
 
-/* UTF-8 of a character; returns what is behind it. */
 static char *put_utf8(char *to, uint32_t c)
 {
-	if (c >= 0xd800 && c <= 0xdfff)
-		c = 0xfffd;
-	if (c < 0x80) {
-		*to++ = (char)c;
-		return to;
-	}
-	if (c < 0x800) {
-		*to++ = (char)(0xc0 | c >> 6);
-	} else {
-		if (c < 0x10000) {
-			*to++ = (char)(0xe0 | c >> 12);
-		} else {
-			*to++ = (char)(0xf0 | c >> 18);
-			*to++ = (char)(0x80 | (c >> 12 & 0x3f));
-		}
-		*to++ = (char)(0x80 | (c >> 6 & 0x3f));
-	}
-	*to++ = (char)(0x80 | (c & 0x3f));
+	static const uint8_t first[] = {0, 0xc0, 0xe0, 0xf0};
+	int more = (c >= 0x80) + (c >= 0x800) + (c >= 0x10000);
+
+	*to++ = (char)(first[more] | c >> 6 * more);
+	while (more--)
+		*to++ = (char)(0x80 | (c >> 6 * more & 0x3f));
 	return to;
 }
 
-static int hex_digit(char c)
-{
-	if (c >= '0' && c <= '9')
-		return c - '0';
-	c |= 0x20;
-	return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 /* The number in "\u0056"; -1 if that is not what stands here. */
-static int32_t hex_escape(const char *p)
+static long hex_escape(const char *p)
 {
-	int32_t c = 0;
+	const char digits[] = {p[2], p[3], p[4], p[5], '\0'};
 
-	if (p[0] != '\\' || p[1] != 'u')
+	if (p[0] != '\\' || p[1] != 'u' || strspn(digits, "0123456789abcdefABCDEF") != 4)
 		return -1;
-	for (int i = 2; i < 6; i++) {
-		int digit = hex_digit(p[i]);
-
-		if (digit < 0)
-			return -1;
-		c = c << 4 | digit;
-	}
-	return c;
+	return strtol(digits, NULL, 16);
 }
 
-/* Decodes the escapes of a text, which only gets shorter. False if one is none. */
-static bool decode(struct json *j, char *text, uint32_t *n)
+/* Appends the character that an escape stands for. */
+static char *read_escape(struct json *j, char *p, char **to)
 {
 	static const char names[] = "\"\\/bfnrt", meanings[] = "\"\\/\b\f\n\r\t";
-	const char *p = text, *end = text + *n, *name;
-	char *to = text;
+	const char *name = memchr(names, p[1], strlen(names));
+	long c, low;
 
-	while (p < end) {
-		int32_t c, second;
-
-		if (*p != '\\') {
-			*to++ = *p++;
-			continue;
-		}
-		name = p[1] ? strchr(names, p[1]) : NULL;
-		if (name) {
-			*to++ = meanings[name - names];
-			p += 2;
-			continue;
-		}
-		c = hex_escape(p);
-		if (c < 0)
-			return json_fail_at(j, j->token_at + 1 + (uint64_t)(p - text),
-				       "an escape expected") == 0;
-		p += 6;
-		second = c >= 0xd800 && c < 0xdc00 ? hex_escape(p) : -1;
-		if (second >= 0xdc00 && second < 0xe000) {
-			c = 0x10000 + ((c - 0xd800) << 10) + (second - 0xdc00);
-			p += 6;
-		}
-		to = put_utf8(to, (uint32_t)c);
+	if (name) {
+		*(*to)++ = meanings[name - names];
+		return p + 2;
 	}
-	*to = '\0';
-	*n = (uint32_t)(to - text);
-	return true;
+	c = hex_escape(p);
+	if (c < 0)
+		return fail(j, p, "an escape expected");
+	low = hex_escape(p + 6);
+	if (c >= 0xd800 && c < 0xdc00 && low >= 0xdc00 && low < 0xe000) {
+		*to = put_utf8(*to, 0x10000 + ((c - 0xd800) << 10) + (low - 0xdc00));
+		return p + 12;
+	}
+	*to = put_utf8(*to, c >= 0xd800 && c < 0xe000 ? 0xfffd : c);
+	return p + 6;
+}
+
+/* The text is in the buffer and has no NUL behind it, unless it had escapes. */
+static char *read_string(struct json *j, char *p, struct json_value *ret)
+{
+	char *end = find_special(++p), *to;
+
+	*ret = (struct json_value){.kind = JSON_STRING, .text = p, .n = end - p};
+	if (*end == '"')
+		return end + 1;
+	while (*end == '\\')
+		end = find_special(end + 2);
+	if (*end != '"')
+		return unexpected(j, end, "no control character in a string");
+	ret->text = to = arena_alloc(j->texts, end - p); /* it gets shorter */
+	while (p && p < end)
+		if (*p == '\\')
+			p = read_escape(j, p, &to);
+		else
+			*to++ = *p++;
+	ret->n = to - ret->text;
+	ret->kind = strlen(ret->text) < ret->n ? JSON_BINARY : JSON_STRING;
+	return p ? end + 1 : NULL;
+}
+
+/* ---- numbers, true, false and null ---- */
+
+/* NULL if there is none. */
+static const char *skip_digits(const char *begin)
+{
+	const char *p = begin;
+
+	while (*p >= '0' && *p <= '9')
+		p++;
+	return p > begin ? p : NULL;
+}
+
+static const char *skip_number(const char *p)
+{
+	p += *p == '-';
+	p = *p == '0' ? p + 1 : skip_digits(p);
+	if (p && *p == '.')
+		p = skip_digits(p + 1);
+	if (p && (*p == 'e' || *p == 'E'))
+		p = skip_digits(p + 1 + (p[1] == '+' || p[1] == '-'));
+	return p;
+}
+
+static bool is_in_word(char c)
+{
+	return (c >= '0' && c <= '9') || ((c | 0x20) >= 'a' && (c | 0x20) <= 'z') || c == '-' ||
+	       c == '+' || c == '.';
+}
+
+static char *read_word(struct json *j, char *p, struct json_value *ret)
+{
+	static const char *const words[] = {
+		[JSON_TRUE] = "true", [JSON_FALSE] = "false", [JSON_NULL] = "null"};
+	char *end = p;
+
+	while (is_in_word(*end))
+		end++;
+	if (end == p || *p == '+' || *p == '.')
+		return unexpected(j, p, "a value");
+	if (end == j->end && (!j->is_last || j->depth))
+		return NULL;
+	*ret = (struct json_value){.kind = JSON_NUMBER, .text = p, .n = end - p};
+	if (skip_number(p) == end)
+		return end;
+	for (ret->kind = JSON_TRUE; ret->kind <= JSON_NULL; ret->kind++)
+		if (ret->n == strlen(words[ret->kind]) && memcmp(p, words[ret->kind], ret->n) == 0)
+			return end;
+	return fail(j, p, "a value expected, not \"%.*s\"", ret->n < 40 ? (int)ret->n : 40, p);
 }
 
 /* ---- values ---- */
 
-static struct json_value *top(const struct json *j)
+/* Adds a value to the list, or hands an element over, or does nothing: as it is wanted. */
+static void take_value(struct json *j, uint64_t begin, struct json_value v, bool too_large)
 {
-	return j->depth ? &j->values[j->levels[j->depth - 1].value] : NULL;
-}
+	if (j->want == WANT_ELEMENT) {
+		const struct json_element e = {.key = j->key,
+			.bytes = v.text,
+			.n_bytes = v.kind <= JSON_ARRAY ? v.n : 0,
+			.too_large = too_large,
+			.number = j->n_elements++,
+			.begin = begin};
 
-static void value_done(struct json *j)
-{
-	j->expect = j->depth ? EXPECT_COMMA : EXPECT_END;
-}
-
-/* Adds the value that was to come; false if there are too many. */
-static bool add_value(struct json *j, enum json_kind kind, const char *text, uint32_t n)
-{
-	if (j->n_values == j->options.values)
-		return json_fail_at(j, j->token_at, "more than %zu values", j->n_values) == 0;
-	if (j->n_values == j->values_allocated) {
-		j->values_allocated = j->values_allocated ? 2 * j->values_allocated : 256;
-		j->values = reallocarray(j->values, j->values_allocated, sizeof *j->values);
-		if (!j->values)
-			abort();
+		j->failed |= j->options.element_ready(j->options.userdata, &e) < 0;
 	}
-	j->values[j->n_values++] = (struct json_value){
-		.key = j->key, .text = text, .n = n, .kind = (uint8_t)kind, .n_key = j->n_key};
-	return true;
-}
-
-/* An object or array whose values are looked at one by one. */
-static const char *open_value(struct json *j, const char *p)
-{
-	struct level *level;
-
-	if (j->depth == j->options.depth) {
-		json_fail_at(j, position_of(j, p), "nested deeper than %zu", j->depth);
-		return NULL;
-	}
-	if (!add_value(j, *p == '{' ? JSON_OBJECT : JSON_ARRAY, NULL, 0))
-		return NULL;
-	level = &j->levels[j->depth++];
-	level->value = (uint32_t)j->n_values - 1;
-	level->inside = j->want == WANT_ELEMENTS ? WANT_ELEMENT : WANT_VALUE;
-	level->in_object = *p == '{';
-	top(j)->elements.begin = j->n_elements;
-	j->expect = *p == '{' ? EXPECT_FIRST_KEY : EXPECT_FIRST_VALUE;
-	return p + 1;
-}
-
-static const char *close_value(struct json *j, const char *p)
-{
-	struct json_value *v = top(j);
-
-	v->n = (uint32_t)(j->n_values - 1 - (size_t)(v - j->values));
-	v->elements.end = j->n_elements;
-	j->depth--;
-	value_done(j);
-	return p + 1;
-}
-
-static bool give_element(struct json *j, const char *bytes, size_t n)
-{
-	struct json_element e = {.key = j->key,
-		.bytes = bytes,
-		.n_bytes = n,
-		.too_large = j->n_token > j->options.element,
-		.number = j->n_elements++,
-		.begin = j->token_at};
-
-	if (e.too_large)
-		e.n_bytes = 0;
-	return j->options.element_ready(j->options.userdata, &e) >= 0 && !j->failed;
-}
-
-/* ---- tokens ---- */
-
-/* Where the digits end; NULL if there is none. */
-static const char *digits_end(const char *p, const char *end)
-{
-	const char *q = p;
-
-	while (q < end && *q >= '0' && *q <= '9')
-		q++;
-	return q == p ? NULL : q;
-}
-
-static bool is_number(const char *p, const char *end)
-{
-	const char *begin = p + (*p == '-');
-
-	p = digits_end(begin, end);
-	if (p && p > begin + 1 && *begin == '0')
-		return false;
-	if (p && p < end && *p == '.')
-		p = digits_end(p + 1, end);
-	if (p && p < end && (*p | 0x20) == 'e')
-		p = digits_end(p + 1 + (p + 1 < end && (p[1] == '+' || p[1] == '-')), end);
-	return p == end;
-}
-
-static bool is_word(const char *text, size_t n, const char *word)
-{
-	return n == strlen(word) && memcmp(text, word, n) == 0;
-}
-
-static bool finish_word(struct json *j, const char *text, size_t n)
-{
-	enum json_kind kind;
-
-	if (is_number(text, text + n))
-		kind = JSON_NUMBER;
-	else if (is_word(text, n, "true"))
-		kind = JSON_TRUE;
-	else if (is_word(text, n, "false"))
-		kind = JSON_FALSE;
-	else if (is_word(text, n, "null"))
-		kind = JSON_NULL;
-	else
-		return json_fail_at(j, j->token_at, "a value expected, not \"%.*s\"",
-			       n < 40 ? (int)n : 40, text) == 0;
-	value_done(j);
-	if (j->want == WANT_ELEMENT)
-		return give_element(j, NULL, 0);
 	if (j->want != WANT_VALUE)
-		return true;
-	if (!j->whole)
-		text = arena_strndup(j->texts, text, n);
-	return add_value(j, kind, text, (uint32_t)n);
+		return;
+	if (j->n_values == j->options.values) {
+		json_fail_at(j, begin, "more than %zu values", j->n_values);
+		return;
+	}
+	if (j->n_values == j->values_allocated) {
+		j->values_allocated = 2 * j->values_allocated + 256;
+		j->values = xrealloc(j->values, j->values_allocated, sizeof *j->values);
+	}
+	if (v.kind > JSON_ARRAY && !j->is_last)
+		v.text = arena_strndup(j->texts, v.text, v.n);
+	v.key = j->key;
+	v.n_key = j->n_key < UINT8_MAX ? j->n_key : UINT8_MAX;
+	j->values[j->n_values++] = v;
+}
+
+static char *open_value(struct json *j, char *p)
+{
+	const struct json_value v = {
+		.kind = *p == '{' ? JSON_OBJECT : JSON_ARRAY, .elements.begin = j->n_elements};
+
+	if (j->depth == j->options.depth)
+		return fail(j, p, "nested deeper than %zu", j->depth);
+	j->levels[j->depth++] = (struct level){.value = j->n_values,
+		.inside = j->want == WANT_ELEMENTS ? WANT_ELEMENT : WANT_VALUE,
+		.close = *p == '{' ? '}' : ']'};
+	j->want = WANT_VALUE;
+	take_value(j, position_of(j, p), v, false);
+	return p + 1;
+}
+
+static char *close_value(struct json *j, char *p)
+{
+	uint32_t i = j->levels[--j->depth].value;
+
+	j->values[i].n = j->n_values - 1 - i;
+	j->values[i].elements.end = j->n_elements;
+	return p + 1;
+}
+
+/* Where the value begins that the reader has passed over up to `p`. NULL if it is skipped, or too large. */
+static char *passed_bytes(const struct json *j, const char *p)
+{
+	bool is_skipped = j->want == WANT_NOTHING && !j->passing.is_string;
+
+	if (is_skipped || position_of(j, p) - j->passing.begin > j->options.element)
+		return NULL;
+	return j->buffer + (j->passing.begin - j->offset);
+}
+
+static char *pass(struct json *j, char *p)
+{
+	struct passing over = j->passing; /* a copy stays in registers */
+	struct json_value v = {.kind = JSON_STRING, .text = ""};
+	char *begin;
+
+	while (over.open && p < j->end)
+		p += pass_block(&over, p, j->end - p < 64 ? j->end - p : 64);
+	j->passing = over;
+	if (over.open)
+		return p;
+	begin = passed_bytes(j, p);
+	if (begin && !over.is_string)
+		v = (struct json_value){.kind = JSON_OBJECT, .text = begin, .n = p - begin};
+	else if (begin && !read_string(j, begin, &v))
+		return NULL;
+	take_value(j, over.begin, v, !begin);
+	return p;
+}
+
+static char *read_value(struct json *j, char *p)
+{
+	bool is_nested = *p == '{' || *p == '[';
+	struct json_value v = {0};
+	char *end;
+
+	if (j->want == WANT_ELEMENTS && *p != '[')
+		j->want = is_nested ? WANT_ELEMENT : WANT_NOTHING;
+	if (is_nested && (j->want == WANT_VALUE || j->want == WANT_ELEMENTS))
+		return open_value(j, p);
+	if (is_nested || (*p == '"' && !j->is_last)) {
+		j->passing = (struct passing){
+			.open = 1, .begin = position_of(j, p), .is_string = !is_nested};
+		return p + 1;
+	}
+	end = *p == '"' ? read_string(j, p, &v) : read_word(j, p, &v);
+	if (end && *p == '"')
+		end[-1] = '\0';
+	if (end)
+		take_value(j, position_of(j, p), v, false);
+	return end;
+}
+
+/* ---- steps ---- */
+
+static char *skip_space(char *p)
+{
+	while (*p <= ' ' && (*p == ' ' || *p == '\n' || *p == '\t' || *p == '\r'))
+		p++;
+	return p;
 }
 
 static const char *find_key(const char *const *list, const char *key, uint32_t n)
@@ -478,254 +466,98 @@ static const char *find_key(const char *const *list, const char *key, uint32_t n
 	return NULL;
 }
 
-/* What is wanted of the member whose key this is. */
-static void take_key(struct json *j, const char *key, uint32_t n)
+/* Reads a key and its colon, and notes what is wanted of the value. */
+static char *read_key(struct json *j, char *p, const char *expected)
 {
 	const struct json_options *o = &j->options;
+	struct json_value key = {0};
 
-	j->expect = EXPECT_COLON;
-	j->key = key;
-	j->n_key = n < UINT8_MAX ? (uint8_t)n : UINT8_MAX;
-	j->want = WANT_VALUE;
-	if (!o->read_keys || (j->key = find_key(o->read_keys, key, n)))
-		return;
-	j->key = find_key(o->element_keys, key, n);
-	j->want = j->key ? WANT_ELEMENTS : WANT_NOTHING;
+	p = *p == '"' ? read_string(j, p, &key) : unexpected(j, p, expected);
+	if (!p)
+		return NULL;
+	j->n_key = key.n;
+	j->key = o->read_keys ? find_key(o->read_keys, key.text, key.n) : key.text;
+	if (!j->key) {
+		j->key = find_key(o->element_keys, key.text, key.n);
+		j->want = j->key ? WANT_ELEMENTS : WANT_NOTHING;
+	}
+	p = skip_space(p);
+	return *p == ':' ? skip_space(p + 1) : unexpected(j, p, "':'");
 }
 
-static bool finish_string(struct json *j, const char *text, size_t size)
+static char *step(struct json *j, char *p)
 {
-	bool is_key = j->expect == EXPECT_KEY || j->expect == EXPECT_FIRST_KEY;
-	uint32_t n = (uint32_t)size;
+	struct level *in = j->depth ? &j->levels[j->depth - 1] : NULL;
 
-	if (j->whole || j->has_escapes || (!is_key && j->want == WANT_VALUE)) {
-		char *copy =
-			j->whole ? j->whole + (text - j->whole) : arena_strndup(j->texts, text, n);
-
-		copy[n] = '\0';
-		text = copy;
-		if (j->has_escapes && !decode(j, copy, &n))
-			return false;
-	}
-	if (is_key) {
-		take_key(j, text, n);
-		return true;
-	}
-	value_done(j);
-	if (j->want == WANT_ELEMENT)
-		return give_element(j, NULL, 0);
-	if (j->want != WANT_VALUE)
-		return true;
-	return add_value(
-		j, j->has_escapes && memchr(text, '\0', n) ? JSON_BINARY : JSON_STRING, text, n);
-}
-
-static bool finish_token(struct json *j, const char *text, size_t n)
-{
-	enum token token = j->token;
-
-	j->token = TOKEN_NONE;
-	j->n_partial = 0;
-	if (token == TOKEN_WORD)
-		return finish_word(j, text, n);
-	if (token == TOKEN_STRING)
-		return finish_string(j, text, n);
-	value_done(j);
-	return j->want != WANT_ELEMENT || give_element(j, text, n);
-}
-
-static const char *string_end(struct json *j, const char *p, const char *end)
-{
-	if (j->nesting.escaped && p < end) {
-		j->nesting.escaped = false;
-		p++;
-	}
-	for (;;) {
-		p = find_special(p, end);
-		if (p == end)
-			return NULL;
-		if (*p == '"')
-			return p;
-		if (*p != '\\')
-			return unexpected(j, p, "no control character in a string");
-		j->has_escapes = true;
-		j->nesting.escaped = p + 1 == end;
-		if (j->nesting.escaped)
-			return NULL;
-		p += 2;
-	}
-}
-
-static bool is_in_word(char c)
-{
-	return (c >= '0' && c <= '9') || ((c | 0x20) >= 'a' && (c | 0x20) <= 'z') || c == '-' ||
-	       c == '+' || c == '.';
-}
-
-static const char *word_end(const char *p, const char *end)
-{
-	while (p < end && is_in_word(*p))
-		p++;
-	return p < end ? p : NULL;
-}
-
-static void collect(struct json *j, const char *bytes, size_t n)
-{
-	if (j->n_token > j->options.element) {
-		j->n_partial = 0;
-		return;
-	}
-	if (n >= j->partial_allocated - j->n_partial) {
-		j->partial_allocated = 2 * (j->n_partial + n) + 64;
-		j->partial = realloc(j->partial, j->partial_allocated);
-		if (!j->partial)
-			abort();
-	}
-	memcpy(j->partial + j->n_partial, bytes, n);
-	j->n_partial += n;
-}
-
-/* What mostly stands behind a token. */
-static const char *take_separator(struct json *j, const char *p, const char *end)
-{
-	if (p < end && *p == ':' && j->expect == EXPECT_COLON) {
-		j->expect = EXPECT_MEMBER;
-		return p + 1;
-	}
-	if (p < end && *p == ',' && j->expect == EXPECT_COMMA) {
-		j->expect = j->levels[j->depth - 1].in_object ? EXPECT_KEY : EXPECT_VALUE;
-		return p + 1;
-	}
+	p = skip_space(p);
+	if (p == j->end)
+		return p;
+	if (!in)
+		return j->n_values ? unexpected(j, p, "the end") : read_value(j, p);
+	if (*p == in->close)
+		return close_value(j, p);
+	if (in->has_values && *p != ',')
+		return unexpected(j, p, in->close == '}' ? "',' or '}'" : "',' or ']'");
+	p = skip_space(p + in->has_values);
+	j->want = in->inside;
+	j->n_key = 0;
+	if (in->close == '}')
+		p = read_key(j, p, in->has_values ? "a key" : "a key or '}'");
+	else
+		j->key = j->values[in->value].key;
+	p = p ? read_value(j, p) : NULL;
+	in->has_values |= p != NULL;
 	return p;
 }
 
-/* The token under way goes on, and maybe ends. */
-static const char *take_token(struct json *j, const char *p, const char *end)
+/* Drops the bytes that the reader is through with, and adds new ones. */
+static void refill(struct json *j, const char *bytes, size_t n_bytes)
 {
-	bool wanted = j->token != TOKEN_NESTED || j->want == WANT_ELEMENT;
-	const char *token_end = j->token == TOKEN_NESTED   ? nested_end(&j->nesting, p, end)
-				: j->token == TOKEN_STRING ? string_end(j, p, end)
-							   : word_end(p, end);
-	size_t n = (size_t)((token_end ? token_end : end) - p), skip = j->token == TOKEN_STRING;
-	bool in_pieces = j->n_token > 0 || !token_end, too_long;
+	char *keep = (j->passing.open ? passed_bytes(j, j->next) : NULL) ?: j->next;
+	size_t n = j->end - keep, next = j->next - keep;
 
+	j->offset = position_of(j, keep);
+	if (keep > j->buffer)
+		memmove(j->buffer, keep, n);
+	if (n + n_bytes + PADDING > j->allocated) {
+		j->allocated = 2 * n + n_bytes + PADDING;
+		j->buffer = xrealloc(j->buffer, j->allocated, 1);
+	}
+	j->next = j->buffer + next;
+	j->end = mempcpy(j->buffer + n, bytes, n_bytes);
+	memset(j->end, 0, PADDING);
+}
+
+/* Steps are short, so calls between the functions above would take much of the time. */
+__attribute__((flatten)) static void read_buffer(struct json *j)
+{
+	char *p = j->next;
+
+	while (p && p < j->end && !j->failed) {
+		p = j->passing.open ? pass(j, p) : step(j, p);
+		j->next = p ?: j->next;
+	}
+}
+
+int json_feed(struct json *j, const char *bytes, size_t n_bytes)
+{
 	if (j->failed)
-		return NULL;
-	j->n_token += n;
-	if (wanted && in_pieces)
-		collect(j, p, n);
-	too_long = j->n_token > j->options.element && j->token != TOKEN_NESTED;
-	if (too_long && j->token == TOKEN_WORD) {
-		json_fail_at(
-			j, j->token_at, "a number has more than %zu bytes", j->options.element);
-		return NULL;
-	}
-	if (!token_end)
-		return end;
-	if (too_long && !j->whole) {
-		if (!finish_token(j, "", 0))
-			return NULL;
-	} else if (!finish_token(j, in_pieces ? j->partial : p, in_pieces ? j->n_partial : n)) {
-		return NULL;
-	}
-	return take_separator(j, token_end + skip, end);
-}
-
-static const char *begin_token(struct json *j, const char *p, const char *end, enum token token)
-{
-	j->token_at = position_of(j, p);
-	j->n_token = 0;
-	j->has_escapes = false;
-	if (token == TOKEN_STRING) { /* most are plain, short and whole */
-		const char *quote = find_special(p + 1, end);
-
-		if (quote < end && *quote == '"' && (size_t)(quote - p) <= j->options.element)
-			return finish_string(j, p + 1, (size_t)(quote - p) - 1)
-				       ? take_separator(j, quote + 1, end)
-				       : NULL;
-	}
-	j->token = token;
-	j->nesting = (struct nesting){0};
-	return take_token(j, p + (token == TOKEN_STRING), end);
-}
-
-/* ---- the document ---- */
-
-static const char *begin_value(struct json *j, const char *p, const char *end)
-{
-	if (*p == '"')
-		return begin_token(j, p, end, TOKEN_STRING);
-	if (j->want == WANT_ELEMENTS && *p == '{')
-		j->want = WANT_ELEMENT;
-	if (*p == '{' || *p == '[')
-		return j->want == WANT_VALUE || j->want == WANT_ELEMENTS
-			       ? open_value(j, p)
-			       : begin_token(j, p, end, TOKEN_NESTED);
-	if (*p != '+' && *p != '.' && is_in_word(*p))
-		return begin_token(j, p, end, TOKEN_WORD);
-	return unexpected(j, p, "a value");
-}
-
-/* What stands between tokens, and the beginning of the next. */
-static const char *take_byte(struct json *j, const char *p, const char *end)
-{
-	if (*p <= ' ' && (*p == ' ' || *p == '\n' || *p == '\t' || *p == '\r'))
-		return p + 1;
-	switch (j->expect) {
-	case EXPECT_FIRST_KEY:
-	case EXPECT_KEY:
-		if (*p == '}' && j->expect == EXPECT_FIRST_KEY)
-			return close_value(j, p);
-		if (*p == '"')
-			return begin_token(j, p, end, TOKEN_STRING);
-		return unexpected(j, p, j->expect == EXPECT_KEY ? "a key" : "a key or '}'");
-	case EXPECT_COLON:
-		if (*p == ':')
-			return take_separator(j, p, end);
-		return unexpected(j, p, "':'");
-	case EXPECT_COMMA:
-		if (*p == ',')
-			return take_separator(j, p, end);
-		if (*p == (j->levels[j->depth - 1].in_object ? '}' : ']'))
-			return close_value(j, p);
-		return unexpected(
-			j, p, j->levels[j->depth - 1].in_object ? "',' or '}'" : "',' or ']'");
-	case EXPECT_FIRST_VALUE:
-	case EXPECT_VALUE:
-		if (*p == ']' && j->expect == EXPECT_FIRST_VALUE)
-			return close_value(j, p);
-		j->want = j->levels[j->depth - 1].inside;
-		j->n_key = 0;
-		return begin_value(j, p, end);
-	case EXPECT_DOCUMENT:
-	case EXPECT_MEMBER:
-		return begin_value(j, p, end);
-	case EXPECT_END:
-		break;
-	}
-	return unexpected(j, p, "the end");
-}
-
-/* Tokens are short, so calls between the functions above would take much of the time. */
-__attribute__((flatten)) int json_feed(struct json *j, const char *bytes, size_t n_bytes)
-{
-	const char *p = bytes, *end = bytes + n_bytes;
-
-	j->piece = bytes;
-	while (p < end && !j->failed)
-		p = j->token ? take_token(j, p, end) : take_byte(j, p, end);
-	j->position += n_bytes;
+		return -EBADMSG;
+	if (j->end - j->next > STEP_MAX)
+		return json_fail_at(j, position_of(j, j->next), "a key or number is too long");
+	refill(j, bytes, n_bytes);
+	read_buffer(j);
 	return j->failed ? -EBADMSG : 0;
 }
 
 int json_finish(struct json *j, const struct json_value **ret)
 {
-	if (j->token == TOKEN_WORD && !j->depth && json_feed(j, " ", 1) == 0)
-		j->position--;
+	j->is_last = true;
+	read_buffer(j);
 	if (j->failed)
 		return -EBADMSG;
-	if (j->expect != EXPECT_END)
-		return json_fail_at(j, j->position, "the document is not complete");
+	if (j->depth || !j->n_values)
+		return json_fail_at(j, json_position(j), "the document is not complete");
 	*ret = j->values;
 	return 0;
 }
@@ -733,40 +565,32 @@ int json_finish(struct json *j, const struct json_value **ret)
 int json_read(struct json *j, const char *bytes, size_t n_bytes, const struct json_value **ret)
 {
 	json_restart(j);
-	j->whole = arena_strndup(j->texts, bytes, n_bytes);
-	return json_feed(j, j->whole, n_bytes) < 0 ? -EBADMSG : json_finish(j, ret);
+	refill(j, bytes, n_bytes);
+	return json_finish(j, ret);
 }
 
 void json_restart(struct json *j)
 {
 	arena_reset(j->texts);
-	j->n_values = j->depth = j->n_partial = 0;
-	j->expect = EXPECT_DOCUMENT;
+	j->offset = j->n_values = j->depth = j->passing.open = j->n_elements = j->n_key = 0;
+	j->next = j->end = j->buffer;
 	j->want = WANT_VALUE;
 	j->key = "";
-	j->n_key = 0;
-	j->token = TOKEN_NONE;
-	j->whole = NULL;
-	j->position = 0;
-	j->n_elements = 0;
-	j->failed = false;
+	j->is_last = j->failed = false;
 	j->error[0] = '\0';
 }
 
 struct json *json_new(const struct json_options *options)
 {
-	struct json *j = calloc(1, sizeof *j);
+	struct json *j = xcalloc(1, sizeof *j);
 
-	if (!j)
-		abort();
 	j->options = *options;
-	j->options.depth = options->depth ? options->depth : 64;
-	j->options.element = options->element ? options->element : (size_t)4 << 20;
-	j->options.values = options->values ? options->values : 1000000;
+	j->options.depth = options->depth ?: 64;
+	j->options.element = options->element ?: (size_t)4 << 20;
+	j->options.values = options->values ?: 1000000;
 	j->texts = arena_new();
-	j->levels = calloc(j->options.depth, sizeof *j->levels);
-	if (!j->levels)
-		abort();
+	j->levels = xcalloc(j->options.depth, sizeof *j->levels);
+	j->buffer = xcalloc(PADDING, 1);
 	json_restart(j);
 	return j;
 }
@@ -778,7 +602,7 @@ struct json *json_free(struct json *j)
 	arena_free(j->texts);
 	free(j->values);
 	free(j->levels);
-	free(j->partial);
+	free(j->buffer);
 	free(j);
 	return NULL;
 }
@@ -795,7 +619,7 @@ const char *json_error(const struct json *j)
 
 uint64_t json_position(const struct json *j)
 {
-	return j->position;
+	return position_of(j, j->end);
 }
 
 double json_number(const struct json_value *v, double otherwise)
@@ -805,17 +629,8 @@ double json_number(const struct json_value *v, double otherwise)
 
 int64_t json_count(const struct json_value *v, int64_t max)
 {
-	int64_t n = 0;
-	double d;
+	double d = json_number(v, -1);
 
-	if (!v || v->kind != JSON_NUMBER)
-		return -1;
-	for (size_t i = 0; v->n < 18 && v->text[i] >= '0' && v->text[i] <= '9'; i++) {
-		n = n * 10 + (v->text[i] - '0');
-		if (i + 1 == v->n)
-			return n <= max ? n : -1;
-	}
-	d = strtod(v->text, NULL);
 	return d >= 0 && d <= (double)max && d == floor(d) ? (int64_t)d : -1;
 }
 

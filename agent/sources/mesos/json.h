@@ -3,7 +3,7 @@
 /*
  * Reads JSON that arrives in pieces. With lists of keys it splits a document: values under some keys are
  * read, the elements under others (tasks) are handed over as text, one at a time, and all else is skipped.
- * Without lists it reads everything: that is how one element is read.
+ * Without lists it reads everything, and takes only whole texts (json_read()): that is how one element is read.
  *
  * What is read must be RFC 8259 JSON. What is skipped only needs brackets and quotes that end.
  * (UTF-8 is not verified; half a surrogate pair becomes U+FFFD.)
@@ -94,8 +94,7 @@ struct json_options {
 	/* Members with these keys are read, wherever they stand. Both lists end with NULL and must outlive the
 	 * reader. Without them (NULL) all members are read. */
 	const char *const *read_keys;
-	const char *const
-		*element_keys; /* members with these keys are elements, or arrays of elements */
+	const char *const *element_keys; /* these members are elements, or arrays of elements */
 	/* Returns a negative number to stop the reader, after json_fail_at(). */
 	int (*element_ready)(void *userdata, const struct json_element *e);
 	void *userdata;

@@ -347,13 +347,12 @@ static void place_tasks(struct mesos_parser *p, struct placer *to, const struct 
 
 static void place_all(struct mesos_parser *p, struct placer *to, const struct outline *o)
 {
-	JSON_EACH(f, o->frameworks)
-	{
+	JSON_EACH (f, o->frameworks) {
 		uint32_t id = strset_number(p->reader.frameworks, element_read_framework(f).id);
 
 		place_tasks(p, to, json_member(f, "tasks"), id);
-		JSON_EACH(executor, json_member(f, "executors"))
-		place_tasks(p, to, json_member(executor, "tasks"), id);
+		JSON_EACH (executor, json_member(f, "executors"))
+			place_tasks(p, to, json_member(executor, "tasks"), id);
 	}
 	place_tasks(p, to, o->launched, MESOS_NO_ID); /* the list of older agents */
 	place_tasks(p, to, o->tasks, MESOS_NO_ID);
@@ -368,28 +367,27 @@ static void add_agent(struct placer *to, const struct json_value *v, bool recove
 
 static void add_all(struct placer *to, const struct outline *o)
 {
-	JSON_EACH(v, o->frameworks)
-	{
+	JSON_EACH (v, o->frameworks) {
 		struct element_framework f = element_read_framework(v);
 
 		placer_add_framework(to, &f);
 	}
-	JSON_EACH(a, o->agents)
-	add_agent(to, a, false);
+	JSON_EACH (a, o->agents)
+		add_agent(to, a, false);
 	if (o->self) {
 		add_agent(to, o->self, false);
 		to->self = to->state->n_agents == 1 ? to->state->agents : NULL;
 	}
-	JSON_EACH(a, o->recovered)
-	add_agent(to, a, true);
+	JSON_EACH (a, o->recovered)
+		add_agent(to, a, true);
 }
 
 static size_t length(const struct json_value *list)
 {
 	size_t n = 0;
 
-	JSON_EACH(v, list)
-	n++;
+	JSON_EACH (v, list)
+		n++;
 	return n;
 }
 

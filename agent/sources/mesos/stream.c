@@ -504,15 +504,15 @@ static int take_state(
 	s->heartbeat_ms = seconds > 0 && seconds < 86400 ? (uint64_t)(seconds * 1000) : 0;
 	s->n_state = s->n_record;
 	s->known = s->changed = true;
-	JSON_EACH(f, json_member(json_member(state, "get_frameworks"), "frameworks"))
-	if (store_framework(s, f) < 0)
-		return -EBADMSG;
-	JSON_EACH(a, json_member(agents, "agents"))
-	if (store_agent(s, a, false) < 0)
-		return -EBADMSG;
-	JSON_EACH(a, json_member(agents, "recovered_agents"))
-	if (store_agent(s, a, true) < 0)
-		return -EBADMSG;
+	JSON_EACH (f, json_member(json_member(state, "get_frameworks"), "frameworks"))
+		if (store_framework(s, f) < 0)
+			return -EBADMSG;
+	JSON_EACH (a, json_member(agents, "agents"))
+		if (store_agent(s, a, false) < 0)
+			return -EBADMSG;
+	JSON_EACH (a, json_member(agents, "recovered_agents"))
+		if (store_agent(s, a, true) < 0)
+			return -EBADMSG;
 	return 0;
 }
 

@@ -82,8 +82,7 @@ static struct port_label *vip_labels(struct task_reader *r, const struct json_va
 {
 	struct port_label *first = NULL, **end = &first;
 
-	JSON_EACH(l, labels)
-	{
+	JSON_EACH (l, labels) {
 		const char *key = text_member(l, "key"), *value = text_member(l, "value");
 
 		if (!key || !is_vip_key(key))
@@ -101,8 +100,7 @@ static struct port_label *vip_labels(struct task_reader *r, const struct json_va
 
 static bool has_host_scope(const struct json_value *labels)
 {
-	JSON_EACH(l, labels)
-	{
+	JSON_EACH (l, labels) {
 		const char *key = text_member(l, "key"), *value = text_member(l, "value");
 
 		if (key && value && strcmp(key, "network-scope") == 0)
@@ -172,8 +170,7 @@ static void add_discovery_ports(struct task_reader *r, const struct json_value *
 	int last = -1;
 	uint16_t place = 0;
 
-	JSON_EACH(port, ports)
-	{
+	JSON_EACH (port, ports) {
 		int number = as_port(json_member(port, "number"));
 
 		place = (uint16_t)(place + (number <= 0 || number != last));
@@ -187,8 +184,7 @@ static void add_discovery_ports(struct task_reader *r, const struct json_value *
 /* How many there are, with those that are not usable. */
 static size_t add_mappings(struct task_reader *r, const struct json_value *mappings)
 {
-	JSON_EACH(m, mappings)
-	{
+	JSON_EACH (m, mappings) {
 		int container = as_port(json_member(m, "container_port"));
 		int host = as_port(json_member(m, "host_port"));
 		int protocol = as_protocol(json_member(m, "protocol"));
@@ -210,8 +206,8 @@ static size_t add_network_mappings(struct task_reader *r, const struct json_valu
 {
 	size_t n = 0;
 
-	JSON_EACH(info, json_member(of, "network_infos"))
-	n += add_mappings(r, json_member(info, "port_mappings"));
+	JSON_EACH (info, json_member(of, "network_infos"))
+		n += add_mappings(r, json_member(info, "port_mappings"));
 	return n;
 }
 
@@ -289,8 +285,7 @@ static void list_resource(struct held_ports *h, const struct json_value *resourc
 
 	if (!name || strcmp(name, "ports") != 0)
 		return;
-	JSON_EACH(range, json_member(json_member(resource, "ranges"), "range"))
-	{
+	JSON_EACH (range, json_member(json_member(resource, "ranges"), "range")) {
 		int begin = as_port(json_member(range, "begin"));
 		int end = as_port(json_member(range, "end"));
 
@@ -308,13 +303,13 @@ static void list_ports(struct held_ports *h, const struct json_value *task)
 	const char *text = text_member(resources, "ports");
 
 	memset(h, 0, sizeof *h);
-	JSON_EACH(resource, resources)
-	list_resource(h, resource);
+	JSON_EACH (resource, resources)
+		list_resource(h, resource);
 	if (!text)
 		return;
 	hold_text(h, text);
-	JSON_EACH(port, json_member(json_member(json_member(task, "discovery"), "ports"), "ports"))
-	list_port(h, as_port(json_member(port, "number")));
+	JSON_EACH (port, json_member(json_member(json_member(task, "discovery"), "ports"), "ports"))
+		list_port(h, as_port(json_member(port, "number")));
 	for (int port = 1; port <= 65535; port++)
 		list_port(h, port);
 }
@@ -371,8 +366,7 @@ static void add_legacy_labels(struct task_reader *r, const struct json_value *ta
 	struct held_ports ports;
 	bool are_listed = false;
 
-	JSON_EACH(l, label_list(json_member(task, "labels")))
-	{
+	JSON_EACH (l, label_list(json_member(task, "labels"))) {
 		const char *key = text_member(l, "key");
 
 		if (!key || strncasecmp(key, "vip_port", 8) != 0)
@@ -471,13 +465,12 @@ static void read_addresses(
 	struct ip_addr found[ADDRESSES_MAX];
 
 	task->addresses = found;
-	JSON_EACH(info, json_member(json_member(status, "container_status"), "network_infos"))
-	{
+	JSON_EACH (info, json_member(json_member(status, "container_status"), "network_infos")) {
 		const struct json_value *list = json_member(info, "ip_addresses");
 
-		JSON_EACH(address, list)
-		if (task->n_addresses < ADDRESSES_MAX)
-			add_address(task, text_member(address, "ip_address"));
+		JSON_EACH (address, list)
+			if (task->n_addresses < ADDRESSES_MAX)
+				add_address(task, text_member(address, "ip_address"));
 		if (!(list && list->n) && task->n_addresses < ADDRESSES_MAX)
 			add_address(task, text_member(info, "ip_address"));
 	}
@@ -502,8 +495,7 @@ static void read_labels(
 	struct task_label found[LABELS_MAX];
 	size_t n = 0, n_bytes = 0;
 
-	JSON_EACH(l, labels)
-	{
+	JSON_EACH (l, labels) {
 		const char *key = text_member(l, "key"), *value = text_member(l, "value");
 
 		if (!key || !publishes(key))
@@ -607,11 +599,11 @@ int task_read(struct task_reader *r, const struct json_value *v, const char *sta
 	state = state ? state : text_member(task, "state");
 	if (!state)
 		return TASK_READ_SKIP;
-	JSON_EACH(status, json_member(task, "statuses"))
-	take_status(&statuses, status);
-	JSON_EACH(update, v)
-	if (update != task)
-		take_status(&statuses, update);
+	JSON_EACH (status, json_member(task, "statuses"))
+		take_status(&statuses, status);
+	JSON_EACH (update, v)
+		if (update != task)
+			take_status(&statuses, update);
 	return read_object(r, task, state, &statuses, ret);
 }
 
