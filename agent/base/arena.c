@@ -25,7 +25,6 @@ struct block {
 struct arena {
 	struct block *blocks;
 	size_t block_size; /* of the next ordinary block */
-	size_t held;
 };
 
 struct arena *arena_new(void)
@@ -36,11 +35,10 @@ struct arena *arena_new(void)
 	return a;
 }
 
-static void free_blocks(struct arena *a, struct block *b)
+static void free_blocks(struct block *b)
 {
 	for (struct block *next; b; b = next) {
 		next = b->next;
-		a->held -= sizeof *b + b->size;
 		free(b);
 	}
 }
@@ -49,7 +47,7 @@ struct arena *arena_free(struct arena *a)
 {
 	if (!a)
 		return NULL;
-	free_blocks(a, a->blocks);
+	free_blocks(a->blocks);
 	free(a);
 	return NULL;
 }
@@ -58,7 +56,7 @@ void arena_reset(struct arena *a)
 {
 	if (!a->blocks)
 		return;
-	free_blocks(a, a->blocks->next);
+	free_blocks(a->blocks->next);
 	a->blocks->next = NULL;
 	a->blocks->used = 0;
 }
@@ -73,7 +71,6 @@ static struct block *block_new(struct arena *a, size_t n)
 	b = xrealloc(NULL, 1, sizeof *b + size);
 	b->size = size;
 	b->used = 0;
-	a->held += sizeof *b + size;
 	if (size == n && a->blocks) { /* a block of its own: the newest one stays in use */
 		b->next = a->blocks->next;
 		a->blocks->next = b;
@@ -110,6 +107,13 @@ void *arena_alloc(struct arena *a, size_t n)
 	return memset(take(a, n), 0, n);
 }
 
+void *arena_copy(struct arena *a, const void *bytes, size_t n)
+{
+	void *copy = arena_alloc(a, n);
+
+	return n ? memcpy(copy, bytes, n) : copy;
+}
+
 char *arena_strndup(struct arena *a, const char *s, size_t n)
 {
 	char *p = take(a, n + 1);
@@ -138,9 +142,4 @@ char *arena_printf(struct arena *a, const char *format, ...)
 	p = arena_strndup(a, text, (size_t)n);
 	free(text);
 	return p;
-}
-
-size_t arena_size(const struct arena *a)
-{
-	return a->held;
 }

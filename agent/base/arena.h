@@ -9,9 +9,9 @@ struct arena *arena_new(void);
 struct arena *arena_free(struct arena *a); /* takes NULL; returns NULL */
 /* n zeroed bytes, aligned for any type. */
 void *arena_alloc(struct arena *a, size_t n);
+void *arena_copy(struct arena *a, const void *bytes, size_t n);
 char *arena_strndup(struct arena *a, const char *s, size_t n);
 char *arena_strdup(struct arena *a, const char *s);
 __attribute__((format(printf, 2, 3))) char *arena_printf(struct arena *a, const char *format, ...);
 /* Frees everything, but keeps some memory for new allocations. */
 void arena_reset(struct arena *a);
-size_t arena_size(const struct arena *a); /* bytes held */

@@ -38,3 +38,21 @@ int array_cmp_service(const void *a, const void *b)
 {
 	return service_key_cmp(a, b);
 }
+
+size_t addresses_sort(struct ip_addr *list, size_t n)
+{
+	size_t n_kept = 0;
+
+	if (n)
+		qsort(list, n, sizeof(*list), array_cmp_address);
+	for (size_t i = 0; i < n; i++)
+		if (list[i].family != AF_UNSPEC &&
+			!(n_kept && ip_addr_equal(&list[i], &list[n_kept - 1])))
+			list[n_kept++] = list[i];
+	return n_kept;
+}
+
+bool addresses_have(const struct ip_addr *sorted, size_t n, const struct ip_addr *address)
+{
+	return array_find(sorted, n, sizeof(*sorted), address, array_cmp_address);
+}

@@ -35,3 +35,7 @@ void *array_find(const void *list, size_t n, size_t size, const void *key,
 /* For qsort() and the functions above: elements that are, or begin with, a struct ip_addr or a struct service_key. */
 int array_cmp_address(const void *a, const void *b);
 int array_cmp_service(const void *a, const void *b);
+
+/* Sorts addresses, and removes duplicates and those of AF_UNSPEC. Returns how many are left. */
+size_t addresses_sort(struct ip_addr *list, size_t n);
+bool addresses_have(const struct ip_addr *sorted, size_t n, const struct ip_addr *address);

@@ -33,11 +33,6 @@ static bool unusable(const struct ip_addr *a)
 	       (b[0] == 0xfe && (b[1] & 0xc0) == 0x80);
 }
 
-static bool is_among(const struct ip_addr *a, const struct ip_addr *list, size_t n)
-{
-	return array_find(list, n, sizeof(*list), a, array_cmp_address);
-}
-
 static bool is_allowed(const struct desired_input *in, const struct ip_addr *a)
 {
 	for (size_t i = 0; i < in->n_allowed; i++)
@@ -61,8 +56,8 @@ static enum refusal admit(const struct desired_input *in, const struct vip *vip)
 
 	if (unusable(a))
 		return REFUSAL_UNUSABLE;
-	if (node_owns(in->node, a) || is_among(a, in->masters, in->n_masters) ||
-		is_among(a, in->table->agents, in->table->n_agents))
+	if (node_owns(in->node, a) || addresses_have(in->masters, in->n_masters, a) ||
+		addresses_have(in->table->agents, in->table->n_agents, a))
 		return REFUSAL_OWN_ADDRESS;
 	if (node_is_connected(in->node, a) && !is_allowed(in, a))
 		return REFUSAL_SUBNET;

@@ -20,7 +20,7 @@ struct offers *offers_new(struct owners_basis *basis, uint64_t now)
 	o->master = "";
 	strset_init(&o->names, o->scratch);
 	strset_init(&o->framework_ids, o->arena);
-	reject_list_init(&o->rejects, o->arena);
+	o->rejects.arena = o->arena;
 	return o;
 }
 
@@ -31,7 +31,6 @@ struct offers *offers_free(struct offers *o)
 	owners_basis_unref(o->basis);
 	strset_done(&o->names);
 	strset_done(&o->framework_ids);
-	reject_list_done(&o->rejects);
 	free(o->frameworks);
 	free(o->list);
 	free(o->by);

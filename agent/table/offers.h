@@ -26,10 +26,10 @@ struct offering_framework {
 
 /* Who offers: a task. */
 struct offerer {
-	const char *task;     /* its id */
-	uint32_t framework;   /* index in offers.frameworks */
-	struct ip_addr agent; /* the node it runs on */
-	uint64_t since;       /* as owner_claim.since */
+	const char *task;            /* its id */
+	const struct ip_addr *agent; /* the node it runs on; lives as long as the offers */
+	uint32_t framework;          /* index in offers.frameworks */
+	uint32_t since;              /* as owner_claim.since */
 };
 
 struct offer {

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "agent/base/arena.h"
+#include "agent/base/array.h"
 #include "agent/base/strset.h"
 #include "agent/table/names.h"
 
@@ -37,16 +38,6 @@ struct decision {
 	uint32_t (*by_name)
 		[2]; /* by number of name: the previous owner with an IPv4, an IPv6 address */
 };
-
-static int address_cmp(const void *a, const void *b)
-{
-	return ip_addr_cmp(a, b);
-}
-
-static bool is_among(const struct ip_addr *a, const struct ip_addr *list, size_t n)
-{
-	return n && bsearch(a, list, n, sizeof(*list), address_cmp);
-}
 
 static const struct address_range *range_of(const struct owners_input *in, uint8_t family)
 {
@@ -99,7 +90,7 @@ static void note_previous(struct decision *d)
 		size_t n = d->names.n;
 		uint32_t name;
 
-		d->holds[i] = !over && !is_among(&o->address, in->nodes, in->n_nodes) &&
+		d->holds[i] = !over && !addresses_have(in->nodes, in->n_nodes, &o->address) &&
 			      (!o->name || is_in_range(in, &o->address));
 		if (!o->name || !d->holds[i])
 			continue;
@@ -182,7 +173,7 @@ static void decide_address(struct decision *d, struct owner_claim **claims, size
 	enum refusal why = REFUSAL_OTHER_FRAMEWORK;
 	struct owner_claim *winner = NULL;
 
-	if (is_among(a, in->nodes, in->n_nodes)) {
+	if (addresses_have(in->nodes, in->n_nodes, a)) {
 		why = REFUSAL_OWN_ADDRESS;
 	} else if (claims[0]->given) {
 		winner = before && !before->name ? claim_of(before, claims, n) : NULL;
@@ -197,7 +188,7 @@ static void decide_address(struct decision *d, struct owner_claim **claims, size
 		why = winner ? REFUSAL_OTHER_FRAMEWORK : REFUSAL_RESERVED;
 	} else if (before || is_in_range(in, a)) {
 		why = REFUSAL_NAMED_RANGE;
-	} else if (is_among(a, in->backends, in->n_backends)) {
+	} else if (addresses_have(in->backends, in->n_backends, a)) {
 		why = REFUSAL_BACKEND;
 	} else {
 		winner = draw(in, claims, n);

@@ -10,111 +10,60 @@
 
 const char *reject_text(enum reject_reason reason)
 {
-	switch (reason) {
-	case REJECT_NO_FRAMEWORK:
-		return "no such framework";
-	case REJECT_NO_AGENT:
-		return "no such agent";
-	case REJECT_NO_ADDRESS:
-		return "agent without address";
-	case REJECT_LABEL:
-		return "malformed label";
-	case REJECT_PORT:
-		return "unusable port";
-	case REJECT_TOO_LARGE:
-		return "too large";
-	case REJECT_MALFORMED:
-		return "malformed task";
-	case REJECT_BUDGET:
-		return "over a budget";
-	case REJECT_UNPUBLISHED:
-		return "not published";
-	case _REJECT_N:
-		break;
-	}
-	return "unknown reason";
+	static const char *const texts[_REJECT_N] = {
+		[REJECT_NO_FRAMEWORK] = "no such framework",
+		[REJECT_NO_AGENT] = "no such agent",
+		[REJECT_NO_ADDRESS] = "agent without address",
+		[REJECT_LABEL] = "malformed label",
+		[REJECT_PORT] = "unusable port",
+		[REJECT_TOO_LARGE] = "too large",
+		[REJECT_MALFORMED] = "malformed task",
+		[REJECT_BUDGET] = "over a budget",
+		[REJECT_UNPUBLISHED] = "not published",
+	};
+
+	return reason < _REJECT_N ? texts[reason] : "unknown reason";
 }
 
-void reject_list_init(struct reject_list *l, struct arena *arena)
+static const char *keep_text(struct reject_list *l, const char *text)
 {
-	*l = (struct reject_list){.arena = arena};
+	if (text && strnlen(text, REJECT_TEXT_MAX + 1) > REJECT_TEXT_MAX)
+		return arena_printf(l->arena, "%.*s...", (int)REJECT_TEXT_MAX, text);
+	return arena_strdup(l->arena, text ?: "");
 }
 
-void reject_list_done(struct reject_list *l)
-{
-	free(l->list);
-	*l = (struct reject_list){0};
-}
-
-/* A place for one more, or NULL if no more are kept. */
-static struct rejection *add(struct reject_list *l)
+static void keep(struct reject_list *l, const struct rejection *r, const char *detail)
 {
 	if (l->n == REJECTIONS_KEPT)
-		return NULL;
-	if (l->n == l->allocated) {
-		l->allocated = l->allocated ? l->allocated * 2 : 16;
-		l->list = reallocarray(l->list, l->allocated, sizeof *l->list);
-		if (!l->list)
-			abort();
+		return;
+	if (!(l->n & (l->n - 1))) { /* full at each power of two */
+		struct rejection *larger = arena_alloc(l->arena, (2 * l->n + 1) * sizeof *larger);
+
+		l->list = l->n ? memcpy(larger, l->list, l->n * sizeof *larger) : larger;
 	}
-	return &l->list[l->n++];
-}
-
-static const char *keep(struct reject_list *l, const char *text)
-{
-	size_t n;
-
-	if (!text || !*text)
-		return "";
-	n = strnlen(text, REJECT_TEXT_MAX + 1);
-	if (n <= REJECT_TEXT_MAX)
-		return arena_strndup(l->arena, text, n);
-	return arena_printf(l->arena, "%.*s...", (int)REJECT_TEXT_MAX, text);
+	l->list[l->n++] =
+		(struct rejection){r->reason, keep_text(l, r->task), keep_text(l, r->framework),
+			keep_text(l, r->key), keep_text(l, r->value), keep_text(l, detail)};
 }
 
 void reject_add(struct reject_list *l, const struct rejection *what, const char *format, ...)
 {
-	struct rejection *r;
 	char detail[REJECT_TEXT_MAX + 1];
 	va_list args;
 
 	l->n_rejected[what->reason]++;
 	l->n_all++;
-	r = add(l);
-	if (!r)
-		return;
 	va_start(args, format);
 	vsnprintf(detail, sizeof detail, format, args);
 	va_end(args);
-	*r = (struct rejection){.reason = what->reason,
-		.task = keep(l, what->task),
-		.framework = keep(l, what->framework),
-		.key = keep(l, what->key),
-		.value = keep(l, what->value),
-		.detail = keep(l, detail)};
+	keep(l, what, detail);
 }
 
-void reject_copy(struct reject_list *l, const struct rejection *list, size_t n)
+void reject_add_all(struct reject_list *l, const struct reject_list *from)
 {
-	for (size_t i = 0; i < n; i++) {
-		struct rejection *r = add(l);
-
-		if (!r)
-			return;
-		*r = (struct rejection){.reason = list[i].reason,
-			.task = keep(l, list[i].task),
-			.framework = keep(l, list[i].framework),
-			.key = keep(l, list[i].key),
-			.value = keep(l, list[i].value),
-			.detail = keep(l, list[i].detail)};
-	}
-}
-
-struct rejection *reject_list_keep(const struct reject_list *l)
-{
-	struct rejection *kept = arena_alloc(l->arena, l->n * sizeof *kept);
-
-	if (l->n)
-		memcpy(kept, l->list, l->n * sizeof *kept);
-	return kept;
+	for (size_t i = 0; i < from->n; i++)
+		keep(l, &from->list[i], from->list[i].detail);
+	for (size_t i = 0; i < _REJECT_N; i++)
+		l->n_rejected[i] += from->n_rejected[i];
+	l->n_all += from->n_all;
 }

@@ -35,19 +35,15 @@ struct rejection {
 
 #define REJECT_TEXT_MAX ((size_t)200)
 
+/* An empty one is zeroed, with the arena that is to hold it. */
 struct reject_list {
 	struct arena *arena;
 	size_t n_rejected[_REJECT_N], n_all;
-	size_t n, allocated;
+	size_t n;
 	struct rejection *list;
 };
 
-void reject_list_init(struct reject_list *l, struct arena *arena);
-void reject_list_done(struct reject_list *l);
 /* The texts of `what` are copied; NULL counts as "". The rest becomes its detail. */
 __attribute__((format(printf, 3, 4))) void reject_add(
 	struct reject_list *l, const struct rejection *what, const char *format, ...);
-/* The same from a list of another arena; only as many as are kept. */
-void reject_copy(struct reject_list *l, const struct rejection *list, size_t n);
-/* Copies the kept ones into the arena. */
-struct rejection *reject_list_keep(const struct reject_list *l);
+void reject_add_all(struct reject_list *l, const struct reject_list *from);

@@ -8,11 +8,13 @@
 #include "agent/table/vip_keep.h"
 
 #include "agent/base/arena.h"
+#include "agent/base/array.h"
 #include "agent/base/strset.h"
 #include "agent/table/names.h"
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 struct merge {
 	struct vip_table *fresh;
@@ -21,8 +23,7 @@ struct merge {
 	size_t n_stay;
 	struct vip *stay; /* VIPs of `old`, with only those of their backends that stay */
 	const struct vip_keep_judge *judge;
-	const char *
-		zone; /* framework of services that nodes offer: they say themselves what is offered */
+	const char *zone; /* the framework of services that nodes offer; these never stay */
 	size_t n_hosts;
 	struct ip_addr *hosts; /* agents of unreachable tasks that stay; sorted in the end */
 	/* The last of them, as many in a row are the same. */
@@ -30,21 +31,12 @@ struct merge {
 	const char *framework, *framework_id;           /* the same in fresh's arena */
 };
 
-static int address_cmp(const void *a, const void *b)
-{
-	return ip_addr_cmp(a, b);
-}
-
-static bool is_among(const struct ip_addr *list, size_t n, const struct ip_addr *a)
-{
-	return n && bsearch(a, list, n, sizeof *list, address_cmp);
-}
-
 /* Whether the master may yet hear from the agent that is, or was, at this address. */
 static bool is_awaited(const struct vip_table *fresh, const struct ip_addr *agent)
 {
-	return is_among(fresh->recovered, fresh->n_recovered, agent) ||
-	       (fresh->n_recovered_nowhere && !is_among(fresh->agents, fresh->n_agents, agent));
+	return addresses_have(fresh->recovered, fresh->n_recovered, agent) ||
+	       (fresh->n_recovered_nowhere &&
+		       !addresses_have(fresh->agents, fresh->n_agents, agent));
 }
 
 /* ---- what stays ---- */
@@ -87,30 +79,20 @@ static enum vip_kept why_kept(
 
 	if (m->zone && strcmp(b->framework_id, m->zone) == 0)
 		return KEPT_NOT;
-	if (is_among(t->agents, t->n_agents, &b->agent))
-		return is_among(t->recovered, t->n_recovered, &b->agent) ? KEPT_RECOVERED
-									 : KEPT_NOT;
+	if (addresses_have(t->agents, t->n_agents, &b->agent))
+		return addresses_have(t->recovered, t->n_recovered, &b->agent) ? KEPT_RECOVERED
+									       : KEPT_NOT;
 	kept = why_missing(m, b);
 	if (kept >= KEPT_UNREACHABLE && m->judge && m->judge->has_gone(m->judge->userdata, vip, b))
 		return KEPT_NOT;
 	return kept;
 }
 
-/* Many in a row are of one host. */
-static void note_host(struct merge *m, const struct ip_addr *agent)
-{
-	if (!m->n_hosts || ip_addr_cmp(&m->hosts[m->n_hosts - 1], agent) != 0)
-		m->hosts[m->n_hosts++] = *agent;
-}
-
 static void find_staying(struct merge *m)
 {
 	const struct vip_table *old = m->old;
-	size_t n = 0;
 
-	for (size_t i = 0; i < old->n_vips; i++)
-		n += old->vips[i].n_backends;
-	m->hosts = arena_alloc(m->scratch, n * sizeof *m->hosts);
+	m->hosts = arena_alloc(m->scratch, vip_table_count_backends(old) * sizeof *m->hosts);
 	m->stay = arena_alloc(m->scratch, old->n_vips * sizeof *m->stay);
 	for (size_t i = 0; i < old->n_vips; i++) {
 		const struct vip *from = &old->vips[i];
@@ -123,7 +105,7 @@ static void find_staying(struct merge *m)
 			if (!kept)
 				continue;
 			if (kept != KEPT_RECOVERED)
-				note_host(m, &from->backends[k].agent);
+				m->hosts[m->n_hosts++] = from->backends[k].agent;
 			if (!to->n_backends)
 				to->backends = arena_alloc(
 					m->scratch, (from->n_backends - k) * sizeof *to->backends);
@@ -132,8 +114,7 @@ static void find_staying(struct merge *m)
 		}
 		m->n_stay += to->n_backends > 0;
 	}
-	if (m->n_hosts)
-		qsort(m->hosts, m->n_hosts, sizeof *m->hosts, address_cmp);
+	m->n_hosts = addresses_sort(m->hosts, m->n_hosts);
 }
 
 /* ---- names ---- */
@@ -143,7 +124,7 @@ struct naming {
 	const struct address_range *range;
 	size_t n_entries, n_taken;
 	struct names_entry *entries; /* sorted, distinct */
-	struct ip_addr *taken;       /* sorted */
+	struct ip_addr *taken;
 };
 
 static int entry_cmp(const void *a, const void *b)
@@ -164,10 +145,7 @@ static void sort_noted(struct naming *n)
 {
 	size_t distinct = 0;
 
-	if (n->n_taken)
-		qsort(n->taken, n->n_taken, sizeof *n->taken, address_cmp);
-	if (n->n_entries)
-		qsort(n->entries, n->n_entries, sizeof *n->entries, entry_cmp);
+	qsort(n->entries, n->n_entries, sizeof *n->entries, entry_cmp);
 	for (size_t i = 0; i < n->n_entries; i++)
 		if (!i || entry_cmp(&n->entries[i], &n->entries[distinct - 1]) != 0)
 			n->entries[distinct++] = n->entries[i];
@@ -208,11 +186,6 @@ static void name_family(struct merge *m, const struct address_range *range)
 	rename_vips(&naming, m->stay, m->n_stay);
 }
 
-static int vip_cmp(const void *a, const void *b)
-{
-	return service_key_cmp(&((const struct vip *)a)->key, &((const struct vip *)b)->key);
-}
-
 /* Drops VIPs that lost their address, and sorts the others anew. */
 static size_t sort_vips(struct vip *vips, size_t n)
 {
@@ -221,8 +194,7 @@ static size_t sort_vips(struct vip *vips, size_t n)
 	for (size_t i = 0; i < n; i++)
 		if (vips[i].key.address.family != AF_UNSPEC)
 			vips[n_placed++] = vips[i];
-	if (n_placed)
-		qsort(vips, n_placed, sizeof *vips, vip_cmp);
+	qsort(vips, n_placed, sizeof *vips, array_cmp_service);
 	return n_placed;
 }
 
@@ -286,13 +258,6 @@ static struct vip_backend copy_backend(struct merge *m, const struct vip_backend
 	return b;
 }
 
-static int endpoint_cmp(const struct vip_backend *a, const struct vip_backend *b)
-{
-	int r = ip_addr_cmp(&a->address, &b->address);
-
-	return r ? r : (int)a->port - (int)b->port;
-}
-
 /* Whose comes next: < 0: fresh's, > 0: that of what stays, 0: both. */
 static int next_backend(const struct vip *fresh, size_t i, const struct vip *stay, size_t k)
 {
@@ -300,12 +265,7 @@ static int next_backend(const struct vip *fresh, size_t i, const struct vip *sta
 		return 1;
 	if (k == stay->n_backends)
 		return -1;
-	return endpoint_cmp(&fresh->backends[i], &stay->backends[k]);
-}
-
-static void count_kept(struct vip_table *t, const struct vip_backend *b)
-{
-	t->n_kept[b->kept == KEPT_FORGOTTEN ? KEPT_UNREACHABLE : b->kept]++;
+	return vip_backend_cmp(&fresh->backends[i], &stay->backends[k]);
 }
 
 static void merge_backends(
@@ -321,7 +281,7 @@ static void merge_backends(
 		ret->backends[ret->n_backends++] =
 			c <= 0 ? fresh->backends[i] : copy_backend(m, &stay->backends[k]);
 		if (c > 0)
-			count_kept(m->fresh, &stay->backends[k]);
+			m->fresh->n_kept[MIN(stay->backends[k].kept, KEPT_UNREACHABLE)]++;
 		i += c <= 0;
 		k += c >= 0;
 	}
@@ -333,7 +293,7 @@ static int next_vip(const struct merge *m, size_t i, size_t k)
 		return 1;
 	if (k == m->n_stay)
 		return -1;
-	return vip_cmp(&m->fresh->vips[i], &m->stay[k]);
+	return array_cmp_service(&m->fresh->vips[i], &m->stay[k]);
 }
 
 static void merge_vips(struct merge *m)
@@ -372,14 +332,11 @@ static void merge_agents(struct merge *m)
 	for (size_t i = 0; i < t->n_agents; i++)
 		agents[n++] = t->agents[i];
 	for (size_t i = 0; i < old->n_agents; i++)
-		if ((is_awaited(t, &old->agents[i]) ||
-			    is_among(m->hosts, m->n_hosts, &old->agents[i])) &&
-			!is_among(t->agents, t->n_agents, &old->agents[i]))
+		if (is_awaited(t, &old->agents[i]) ||
+			addresses_have(m->hosts, m->n_hosts, &old->agents[i]))
 			agents[n++] = old->agents[i];
-	if (n)
-		qsort(agents, n, sizeof *agents, address_cmp);
 	t->agents = agents;
-	t->n_agents = n;
+	t->n_agents = addresses_sort(agents, n);
 }
 
 void vip_table_keep(struct vip_table *fresh, const struct vip_table *old,

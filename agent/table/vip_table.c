@@ -6,6 +6,7 @@
 #include "agent/table/vip_table.h"
 
 #include "agent/base/arena.h"
+#include "agent/base/array.h"
 #include "agent/base/strset.h"
 #include "agent/base/util.h"
 #include "agent/table/names.h"
@@ -47,11 +48,6 @@ static int entry_cmp(const void *a, const void *b)
 	return strcmp(((const struct names_entry *)a)->name, ((const struct names_entry *)b)->name);
 }
 
-static int address_cmp(const void *a, const void *b)
-{
-	return ip_addr_cmp(a, b);
-}
-
 /* The addresses of IP VIPs, which names must keep off. */
 static struct ip_addr *taken_addresses(struct builder *b, size_t *ret_n)
 {
@@ -65,7 +61,6 @@ static struct ip_addr *taken_addresses(struct builder *b, size_t *ret_n)
 	for (size_t i = 0; i < b->n_claims; i++)
 		if (b->claims[i].name == OFFER_NO_NAME)
 			taken[(*ret_n)++] = b->claims[i].key.address;
-	qsort(taken, *ret_n, sizeof *taken, address_cmp);
 	return taken;
 }
 
@@ -126,20 +121,6 @@ static void allocate_names(struct builder *b)
 
 /* ---- owners ---- */
 
-/* Sorts addresses, each once and without those that are none; returns how many are left. */
-static size_t sort_addresses(struct ip_addr *list, size_t n)
-{
-	size_t n_kept = 0;
-
-	if (n)
-		qsort(list, n, sizeof *list, address_cmp);
-	for (size_t i = 0; i < n; i++)
-		if (list[i].family != AF_UNSPEC &&
-			(n_kept == 0 || ip_addr_cmp(&list[i], &list[n_kept - 1]) != 0))
-			list[n_kept++] = list[i];
-	return n_kept;
-}
-
 /* The claims of one owner: those to an IP VIP's address by one framework, or those to one name. */
 struct owner_key {
 	struct ip_addr address; /* of a name only the family */
@@ -149,7 +130,6 @@ struct owner_key {
 
 struct owning {
 	struct strset texts, keys;
-	size_t allocated;
 	struct owner_claim *claims; /* by number of key */
 	uint32_t *owner;            /* by claim: number of its key */
 };
@@ -163,7 +143,7 @@ static void note_owner(struct builder *b, struct owning *o, size_t i)
 	size_t n = o->keys.n;
 
 	if (c->name == OFFER_NO_NAME)
-		key.framework_id = strset_add(&o->texts, f->id, strlen(f->id));
+		key.framework_id = offerer_of(b, c)->framework;
 	else
 		key.framework = strset_add(&o->texts, f->name, strlen(f->name));
 	o->owner[i] = strset_add(&o->keys, &key, sizeof key);
@@ -173,13 +153,7 @@ static void note_owner(struct builder *b, struct owning *o, size_t i)
 		claim->since = since < claim->since ? since : claim->since;
 		return;
 	}
-	if (n == o->allocated) {
-		o->allocated = 2 * o->allocated + 64;
-		o->claims = reallocarray(o->claims, o->allocated, sizeof *o->claims);
-		if (!o->claims)
-			abort();
-	}
-	o->claims[n] = (struct owner_claim){
+	*ARRAY_ADD(o->claims, n) = (struct owner_claim){
 		.name = c->name == OFFER_NO_NAME ? NULL : b->offers->names.strings[c->name],
 		.framework = f->name,
 		.framework_id = f->id,
@@ -196,7 +170,7 @@ static struct ip_addr *backends_addresses(struct builder *b, size_t *ret_n)
 		list[2 * i] = b->claims[i].address;
 		list[2 * i + 1] = b->claims[i].local_address;
 	}
-	*ret_n = sort_addresses(list, 2 * b->n_claims);
+	*ret_n = addresses_sort(list, 2 * b->n_claims);
 	return list;
 }
 
@@ -210,7 +184,7 @@ static struct ip_addr *nodes_addresses(struct builder *b, size_t *ret_n)
 		list[i] = b->offers->agents[i];
 	for (size_t i = 0; i < b->basis->n_nodes; i++)
 		list[n++] = b->basis->nodes[i];
-	*ret_n = sort_addresses(list, n);
+	*ret_n = addresses_sort(list, n);
 	return list;
 }
 
@@ -296,8 +270,10 @@ static int address_port_cmp(
 	return r ? r : (int)a_port - (int)b_port;
 }
 
-static int endpoint_cmp(const struct vip_backend *a, const struct vip_backend *b)
+int vip_backend_cmp(const void *pa, const void *pb)
 {
+	const struct vip_backend *a = pa, *b = pb;
+
 	return address_port_cmp(&a->address, a->port, &b->address, b->port);
 }
 
@@ -334,23 +310,27 @@ static struct vip_backend make_backend(struct builder *b, const struct offer *cl
 		.weight = claim->weight,
 		.weight_reason = claim->weight_reason,
 		.refused = claim->refused,
-		.agent = t->agent,
+		.agent = *t->agent,
 		.task = t->task,
 		.framework = f->name,
 		.framework_id = f->id};
 }
 
-/* Makes a VIP of the claims from `claims` on that have one key; returns their number. */
-static size_t add_vip(struct builder *b, const struct offer *claims, size_t n, struct vip *vip)
+/* How many claims from this one on are to the same VIP. */
+static size_t run_length(const struct builder *b, size_t i)
 {
-	size_t end = 1, n_backends = 1;
+	size_t end = i + 1;
 
-	for (; end < n && service_key_cmp(&claims[end].key, &claims->key) == 0; end++)
-		n_backends += address_port_cmp(&claims[end].address, claims[end].port,
-				      &claims[end - 1].address, claims[end - 1].port) != 0;
-	*vip = (struct vip){.key = claims->key,
-		.backends = arena_alloc(b->arena, n_backends * sizeof *vip->backends)};
-	for (size_t i = 0; i < end; i++) {
+	while (end < b->n_claims && service_key_equal(&b->claims[end].key, &b->claims[i].key))
+		end++;
+	return end - i;
+}
+
+static void add_vip(struct builder *b, const struct offer *claims, size_t n, struct vip *vip)
+{
+	*vip = (struct vip){
+		.key = claims->key, .backends = arena_alloc(b->arena, n * sizeof *vip->backends)};
+	for (size_t i = 0; i < n; i++) {
 		if (claims[i].name != OFFER_NO_NAME) { /* others with this address are refused */
 			vip->name = b->dns[claims[i].name];
 			vip->wish = b->offers->wishes ? b->offers->wishes[claims[i].name] : NULL;
@@ -360,7 +340,6 @@ static size_t add_vip(struct builder *b, const struct offer *claims, size_t n, s
 			continue;
 		vip->backends[vip->n_backends++] = make_backend(b, &claims[i]);
 	}
-	return end;
 }
 
 /* Agents whose tasks may still be missing: those that have just registered, and the recovered ones, but for those at
@@ -379,17 +358,17 @@ static void keep_recovered(
 		const struct ip_addr *a = &o->recovered[i];
 
 		t->n_recovered_nowhere += a->family == AF_UNSPEC;
-		if (!n_agents || !bsearch(a, agents, n_agents, sizeof(*agents), address_cmp))
+		if (!addresses_have(agents, n_agents, a))
 			t->recovered[t->n_recovered++] = *a;
 	}
-	t->n_recovered = sort_addresses(t->recovered, t->n_recovered);
+	t->n_recovered = addresses_sort(t->recovered, t->n_recovered);
 }
 
 /* All agents' addresses, for who must know which addresses are nodes. */
 static void keep_agents(struct builder *b, struct vip_table *t)
 {
 	struct offers *o = b->offers;
-	size_t n = sort_addresses(o->agents, o->n_agents);
+	size_t n = addresses_sort(o->agents, o->n_agents);
 
 	keep_recovered(b, o->agents, n, t);
 	t->agents = arena_alloc(b->arena, (n + t->n_recovered) * sizeof(*t->agents));
@@ -397,7 +376,7 @@ static void keep_agents(struct builder *b, struct vip_table *t)
 		t->agents[i] = o->agents[i];
 	for (size_t i = 0; i < t->n_recovered; i++)
 		t->agents[n + i] = t->recovered[i];
-	t->n_agents = sort_addresses(t->agents, n + t->n_recovered);
+	t->n_agents = addresses_sort(t->agents, n + t->n_recovered);
 }
 
 int unreachable_task_cmp(const void *pa, const void *pb)
@@ -406,15 +385,6 @@ int unreachable_task_cmp(const void *pa, const void *pb)
 	int r = strcmp(a->framework_id, b->framework_id);
 
 	return r ? r : strcmp(a->task, b->task);
-}
-
-static size_t count_vips(const struct builder *b)
-{
-	size_t n = 0;
-
-	for (size_t i = 0; i < b->n_claims; i++)
-		n += !i || service_key_cmp(&b->claims[i].key, &b->claims[i - 1].key) != 0;
-	return n;
 }
 
 /* Protocol, family, 32 bits of the address, and the port if those are all. */
@@ -445,10 +415,7 @@ struct spent {
 enum fate { FATE_OLD, FATE_NEW, FATE_KEPT, FATE_OUT };
 
 struct spending {
-	struct strset frameworks; /* ids */
 	struct spent all, *by_framework;
-	const char *id; /* asked for last */
-	struct spent *own;
 	uint8_t *fates; /* enum fate, by claim */
 };
 
@@ -469,13 +436,7 @@ static void reject_excess(struct builder *b, const struct offer *c, const char *
 
 static struct spent *spent_by(struct builder *b, struct spending *s, const struct offer *c)
 {
-	const char *id = framework_of(b, c)->id;
-
-	if (id != s->id) {
-		s->own = &s->by_framework[strset_add(&s->frameworks, id, strlen(id))];
-		s->id = id;
-	}
-	return s->own;
+	return &s->by_framework[offerer_of(b, c)->framework];
 }
 
 static bool exceeds(uint64_t spent, uint64_t budget)
@@ -532,15 +493,6 @@ static void spend(struct builder *b, struct spending *s, size_t first, size_t n,
 	}
 }
 
-static size_t run_length(const struct builder *b, size_t i)
-{
-	size_t end = i + 1;
-
-	while (end < b->n_claims && service_key_cmp(&b->claims[end].key, &b->claims[i].key) == 0)
-		end++;
-	return end - i;
-}
-
 /* Which claims of a VIP were there before. Of equal endpoints only the first counts, as in add_vip(). */
 static void find_old(const struct builder *b, struct spending *s, size_t first, size_t n)
 {
@@ -566,12 +518,11 @@ static void find_old(const struct builder *b, struct spending *s, size_t first, 
 /* Backends that were there before come first, so the newest are left out. */
 static void keep_budgets(struct builder *b)
 {
-	struct spending s = {
-		.by_framework = arena_alloc(b->scratch, b->n_claims * sizeof *s.by_framework),
+	struct spending s = {.by_framework = arena_alloc(b->scratch,
+				     b->offers->framework_ids.n * sizeof *s.by_framework),
 		.fates = arena_alloc(b->scratch, b->n_claims)};
 	size_t n, n_kept = 0;
 
-	strset_init(&s.frameworks, b->scratch);
 	for (size_t i = 0; i < b->n_claims; i += n) {
 		n = run_length(b, i);
 		find_old(b, &s, i, n);
@@ -585,7 +536,6 @@ static void keep_budgets(struct builder *b)
 		if (s.fates[i] == FATE_KEPT)
 			b->claims[n_kept++] = b->claims[i];
 	b->n_claims = n_kept;
-	strset_done(&s.frameworks);
 }
 
 static void fill_table(struct builder *b, struct vip_table *t)
@@ -595,9 +545,13 @@ static void fill_table(struct builder *b, struct vip_table *t)
 	sort_claims(b);
 	if (b->basis)
 		keep_budgets(b);
-	t->vips = arena_alloc(b->arena, count_vips(b) * sizeof *t->vips);
-	for (size_t i = 0; i < b->n_claims;)
-		i += add_vip(b, b->claims + i, b->n_claims - i, &t->vips[t->n_vips++]);
+	for (size_t i = 0; i < b->n_claims; i += run_length(b, i))
+		t->n_vips++;
+	t->vips = arena_alloc(b->arena, t->n_vips * sizeof *t->vips);
+	for (size_t i = 0, k = 0, n; i < b->n_claims; i += n) {
+		n = run_length(b, i);
+		add_vip(b, b->claims + i, n, &t->vips[k++]);
+	}
 	keep_agents(b, t);
 	t->unreachable = o->unreachable;
 	t->n_unreachable = o->n_unreachable;
@@ -613,7 +567,7 @@ static void fill_table(struct builder *b, struct vip_table *t)
 	memcpy(t->digest, o->digest, sizeof t->digest);
 	memcpy(t->n_rejected, o->rejects.n_rejected, sizeof t->n_rejected);
 	t->n_rejections = o->rejects.n;
-	t->rejections = reject_list_keep(&o->rejects);
+	t->rejections = o->rejects.list;
 	t->arena = b->arena;
 }
 
@@ -636,11 +590,9 @@ static void builder_init(
 
 struct vip_table *vip_table_build(struct offers *offers, const struct vip_table_options *options)
 {
-	struct vip_table *t = calloc(1, sizeof *t);
+	struct vip_table *t = xcalloc(1, sizeof *t);
 	struct builder b;
 
-	if (!t)
-		abort();
 	builder_init(&b, offers, options);
 	place_claims(&b);
 	fill_table(&b, t);
@@ -708,12 +660,7 @@ static bool vip_equal(const struct vip *a, const struct vip *b)
 static bool addresses_equal(
 	const struct ip_addr *a, size_t n_a, const struct ip_addr *b, size_t n_b)
 {
-	if (n_a != n_b)
-		return false;
-	for (size_t i = 0; i < n_a; i++)
-		if (!ip_addr_equal(&a[i], &b[i]))
-			return false;
-	return true;
+	return n_a == n_b && (!n_a || memcmp(a, b, n_a * sizeof *a) == 0);
 }
 
 static bool agents_equal(const struct vip_table *a, const struct vip_table *b)
@@ -737,7 +684,7 @@ static int which_first(const struct vip_table *old, size_t i, const struct vip_t
 void vip_table_diff(
 	const struct vip_table *old, const struct vip_table *new, struct vip_table_diff *ret)
 {
-	size_t i = 0, k = 0, allocated = 0;
+	size_t i = 0, k = 0;
 
 	*ret = (struct vip_table_diff){.same_agents = old && agents_equal(old, new)};
 	while ((old && i < old->n_vips) || k < new->n_vips) {
@@ -745,14 +692,8 @@ void vip_table_diff(
 		bool changed = c == 0 && !vip_equal(&old->vips[i], &new->vips[k]);
 		size_t n = ret->n_added + ret->n_changed;
 
-		if ((c > 0 || changed) && n == allocated) {
-			allocated = allocated ? 2 * allocated : 64;
-			ret->keys = reallocarray(ret->keys, allocated, sizeof(*ret->keys));
-			if (!ret->keys)
-				abort();
-		}
 		if (c > 0 || changed)
-			ret->keys[n] = new->vips[k].key;
+			*ARRAY_ADD(ret->keys, n) = new->vips[k].key;
 		ret->n_removed += c < 0;
 		ret->n_added += c > 0;
 		ret->n_changed += changed;
@@ -786,29 +727,18 @@ size_t vip_table_count_backends(const struct vip_table *t)
 	return n;
 }
 
-static int key_cmp(const void *key, const void *vip)
-{
-	return service_key_cmp(key, &((const struct vip *)vip)->key);
-}
-
 const struct vip *vip_table_find(const struct vip_table *t, const struct service_key *key)
 {
-	return t->n_vips ? bsearch(key, t->vips, t->n_vips, sizeof *t->vips, key_cmp) : NULL;
-}
-
-static int backend_key_cmp(const void *key, const void *backend)
-{
-	return endpoint_cmp(key, backend);
+	return array_find(t->vips, t->n_vips, sizeof *t->vips, key, array_cmp_service);
 }
 
 const struct vip_backend *vip_find_backend(
 	const struct vip *vip, const struct ip_addr *address, uint16_t port)
 {
 	struct vip_backend key = {.address = *address, .port = port};
-	const struct vip_backend *b = NULL;
+	const struct vip_backend *b =
+		array_find(vip->backends, vip->n_backends, sizeof *b, &key, vip_backend_cmp);
 
-	if (vip->n_backends)
-		b = bsearch(&key, vip->backends, vip->n_backends, sizeof *b, backend_key_cmp);
 	for (size_t i = 0; !b && i < vip->n_backends; i++)
 		if (ip_addr_cmp(&vip->backends[i].local_address, address) == 0 &&
 			vip->backends[i].local_port == port)

@@ -21,13 +21,11 @@ enum vip_kept {
 };
 
 struct vip_backend {
-	struct ip_addr address; /* as reached from other nodes */
-	struct ip_addr
-		local_address; /* as reached on `agent` itself: differs, as does the port, for a */
-	struct ip_addr agent;  /* non-Docker task with a port mapping */
+	/* As other nodes reach it, and as `agent` itself does. They differ for a port mapping that is not Docker's. */
+	struct ip_addr address, local_address, agent;
 	uint16_t port, local_port;
-	uint32_t weight; /* 0 or 1 */
-	enum weight_reason weight_reason;
+	uint8_t weight;        /* 0 or 1 */
+	uint8_t weight_reason; /* enum weight_reason */
 	uint8_t refused;       /* enum refusal: behind this VIP it gets no connections */
 	uint8_t kept;          /* enum vip_kept */
 	const char *task;      /* id */
@@ -145,6 +143,8 @@ void vip_table_diff(
 void vip_table_diff_done(struct vip_table_diff *diff);
 /* True if both tables mean the same. */
 bool vip_table_equal(const struct vip_table *a, const struct vip_table *b);
+/* Orders by address, then port. */
+int vip_backend_cmp(const void *a, const void *b);
 /* Orders by framework, then task. */
 int unreachable_task_cmp(const void *a, const void *b);
 size_t vip_table_count_backends(const struct vip_table *t); /* takes NULL */

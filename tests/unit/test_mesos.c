@@ -157,8 +157,7 @@ static void test_which_tasks(void **state)
 		{"framework by place", DOC(ANY("'slave_id': 'S'"), AGENT), RESULT},
 		{"unknown agent", DOC(ANY("'framework_id': 'F', 'slave_id': 'T'"), AGENT), "",
 			REJECT_NO_AGENT, 1},
-		{"no agent named", DOC(ANY("'framework_id': 'F'"), AGENT), "",
-			REJECT_NO_AGENT, 1},
+		{"no agent named", DOC(ANY("'framework_id': 'F'"), AGENT), "", REJECT_NO_AGENT, 1},
 		{"agent by pid", DOC(TASK, HOST("node-1", "slave(1)@10.0.0.5:5051")), RESULT},
 		{"hostname before pid", DOC(TASK, HOST("10.0.0.5", "slave(1)@10.0.0.6:5051")),
 			RESULT},
@@ -237,8 +236,8 @@ static void test_labels(void **state)
 				"{'key': "
 				"'VIP_1', 'value': '1.2.3.4:5000'}]}"),
 			RESULT, REJECT_LABEL, 1},
-		{"no value", LABELED("'labels': {'labels': [{'key': 'VIP_0'}]}"), "",
-			REJECT_LABEL, 1},
+		{"no value", LABELED("'labels': {'labels': [{'key': 'VIP_0'}]}"), "", REJECT_LABEL,
+			1},
 		{"value no string",
 			LABELED("'labels': {'labels': [{'key': 'VIP_0', 'value': 80}]}"), "",
 			REJECT_LABEL, 1},
@@ -333,14 +332,12 @@ static void test_legacy_labels(void **state)
 			"tcp 1.2.3.4:5000: 10.0.0.5:31000*1"},
 		{"no resources", LEGACY("vip_port0", "tcp://1.2.3.4:5000", "'x': 1"), "",
 			REJECT_PORT, 1},
-		{"no number", LEGACY("vip_port", "tcp://1.2.3.4:5000", PORTS), "",
-			REJECT_LABEL, 1},
-		{"bad number", LEGACY("vip_port-1", "tcp://1.2.3.4:5000", PORTS), "",
-			REJECT_LABEL, 1},
-		{"bad scheme", LEGACY("vip_port0", "http://1.2.3.4:5000", PORTS), "",
-			REJECT_LABEL, 1},
-		{"no scheme", LEGACY("vip_port0", "1.2.3.4:5000", PORTS), "", REJECT_LABEL,
+		{"no number", LEGACY("vip_port", "tcp://1.2.3.4:5000", PORTS), "", REJECT_LABEL, 1},
+		{"bad number", LEGACY("vip_port-1", "tcp://1.2.3.4:5000", PORTS), "", REJECT_LABEL,
 			1},
+		{"bad scheme", LEGACY("vip_port0", "http://1.2.3.4:5000", PORTS), "", REJECT_LABEL,
+			1},
+		{"no scheme", LEGACY("vip_port0", "1.2.3.4:5000", PORTS), "", REJECT_LABEL, 1},
 		{"named", LEGACY("vip_port0", "tcp://redis:6379", PORTS),
 			"tcp 11.202.66.36:6379 redis.marathon: 10.0.0.5:31000*1"},
 		{"labels in {labels}",
@@ -681,7 +678,7 @@ static void test_limits(void **state)
 		assert_string_equal(error, rows[i].error ? rows[i].error : "");
 		if (s && !rows[i].error) {
 			assert_int_equal(s->n_tasks, 0);
-			assert_int_equal(s->n_rejected[REJECT_TOO_LARGE], 1);
+			assert_int_equal(s->rejects.n_rejected[REJECT_TOO_LARGE], 1);
 		} else if (s) {
 			assert_int_equal(s->n_tasks, 1);
 		}
@@ -719,7 +716,7 @@ static void test_texts_without_end_cost_no_others(void **state)
 		assert_string_equal(error, "");
 		assert_int_equal(s->n_tasks, 1);
 		assert_string_equal(s->tasks[0].task->id, "t");
-		assert_int_equal(s->n_rejected[REJECT_TOO_LARGE], !is_text);
+		assert_int_equal(s->rejects.n_rejected[REJECT_TOO_LARGE], !is_text);
 		mesos_state_free(s);
 		free(doc);
 		free(text);
@@ -745,7 +742,7 @@ static void test_a_long_name_of_a_framework_is_cut(void **state)
 	s = read_pieces(doc, strlen(doc), 0, NULL, error);
 	assert_string_equal(error, "");
 	assert_int_equal(s->n_tasks, 1);
-	assert_int_equal(strlen(s->tasks[0].framework), 255);
+	assert_int_equal(strlen(s->tasks[0].framework->name), 255);
 	mesos_state_free(s);
 	free(doc);
 	free(text);
@@ -760,7 +757,7 @@ static void test_too_many_labels(void **state)
 
 	assert_non_null(s);
 	assert_int_equal(s->n_tasks, 0);
-	assert_int_equal(s->n_rejected[REJECT_TOO_LARGE], 1);
+	assert_int_equal(s->rejects.n_rejected[REJECT_TOO_LARGE], 1);
 	assert_int_equal(s->n_tasks_seen, 1);
 	mesos_state_free(s);
 	free(doc);
@@ -772,13 +769,14 @@ static void test_rejections(void **state)
 	struct mesos_state *s =
 		read_doc(STATE(RUNNING ", " DISCOVERY(PORT(99999, VIP("redis:1")))), error);
 
-	assert_int_equal(s->n_rejections, 1);
-	assert_int_equal(s->rejections[0].reason, REJECT_PORT);
-	assert_string_equal(s->rejections[0].task, "t");
-	assert_string_equal(s->rejections[0].framework, "marathon");
-	assert_string_equal(s->rejections[0].key, "VIP_0");
-	assert_string_equal(s->rejections[0].value, "redis:1");
-	assert_string_equal(s->rejections[0].detail, "port number 99999 is not one of 1 to 65535");
+	assert_int_equal(s->rejects.n, 1);
+	assert_int_equal(s->rejects.list[0].reason, REJECT_PORT);
+	assert_string_equal(s->rejects.list[0].task, "t");
+	assert_string_equal(s->rejects.list[0].framework, "marathon");
+	assert_string_equal(s->rejects.list[0].key, "VIP_0");
+	assert_string_equal(s->rejects.list[0].value, "redis:1");
+	assert_string_equal(
+		s->rejects.list[0].detail, "port number 99999 is not one of 1 to 65535");
 	mesos_state_free(s);
 }
 
@@ -790,9 +788,9 @@ static void test_rejections_of_one_framework(void **state)
 	struct mesos_state *s =
 		read_doc(DOC(LOST("a") ", " LOST("b") ", " LOST("c"), AGENT), error);
 
-	assert_int_equal(s->n_rejections, 3);
+	assert_int_equal(s->rejects.n, 3);
 	for (size_t i = 0; i < 3; i++)
-		assert_string_equal(s->rejections[i].framework, "marathon");
+		assert_string_equal(s->rejects.list[i].framework, "marathon");
 	mesos_state_free(s);
 }
 

@@ -785,10 +785,11 @@ static void offer_names(struct offers *to, uint8_t node, const struct offering *
 			.name = strset_add(&to->names, list[i].name, strlen(list[i].name)),
 			.key = {.protocol = IPPROTO_TCP, .port = 80, .address.family = AF_INET}};
 
-		o.by = offers_add_by(to, &(struct offerer){.task = "task",
-						 .framework = framework,
-						 .agent = address,
-						 .since = list[i].since});
+		o.by = offers_add_by(
+			to, &(struct offerer){.task = "task",
+				    .framework = framework,
+				    .agent = arena_copy(to->scratch, &address, sizeof(address)),
+				    .since = list[i].since});
 		offers_add(to, &o);
 	}
 }

@@ -127,9 +127,9 @@ static void test_complaints_are_repeated(void **state)
 
 	assert_int_equal(read_with(pool, doc, NULL, &a), 0);
 	assert_int_equal(read_with(pool, doc, NULL, &b), 0);
-	assert_int_equal(a->n_rejected[REJECT_PORT], 1);
-	assert_int_equal(b->n_rejected[REJECT_PORT], 1);
-	assert_string_equal(b->rejections[0].task, "b");
+	assert_int_equal(a->rejects.n_rejected[REJECT_PORT], 1);
+	assert_int_equal(b->rejects.n_rejected[REJECT_PORT], 1);
+	assert_string_equal(b->rejects.list[0].task, "b");
 	mesos_state_free(a);
 	assert_int_equal(read_with(pool, doc, b->digest, &a), MESOS_UNCHANGED);
 	mesos_state_free(b);
@@ -145,7 +145,7 @@ static void test_wear(void **state)
 	for (int i = 0; i < 5000; i++) {
 		int n = snprintf(id, sizeof(id), "agent %d", i);
 
-		strset_add(task_pool_agents(pool), id, (size_t)n);
+		strset_add(&pool->agents, id, (size_t)n);
 	}
 	assert_false(task_pool_is_worn(pool, 5000));
 	assert_true(task_pool_is_worn(pool, 100));

@@ -6,28 +6,22 @@
 
 const char *element_id(const struct json_value *v)
 {
-	const char *text = json_text(v);
-
-	return text ? text : json_text(json_member(v, "value"));
+	return json_text(v) ?: json_text(json_member(v, "value"));
 }
 
-struct element_framework element_read_framework(const struct json_value *v)
+struct offering_framework element_read_framework(const struct json_value *v)
 {
-	const struct json_value *info = json_member(v, "framework_info");
+	const struct json_value *info = json_member(v, "framework_info") ?: v;
 
-	if (!info)
-		info = v;
-	return (struct element_framework){.id = element_id(json_member(info, "id")),
+	return (struct offering_framework){.id = element_id(json_member(info, "id")),
 		.name = element_id(json_member(info, "name")),
 		.principal = json_text(json_member(info, "principal"))};
 }
 
 struct element_agent element_read_agent(const struct json_value *v)
 {
-	const struct json_value *info = json_member(v, "agent_info");
+	const struct json_value *info = json_member(v, "agent_info") ?: v;
 
-	if (!info)
-		info = v;
 	return (struct element_agent){.id = element_id(json_member(info, "id")),
 		.hostname = element_id(json_member(info, "hostname")),
 		.pid = element_id(json_member(v, "pid"))};

@@ -5,15 +5,13 @@
  * are the values'.
  */
 #include "agent/sources/mesos/json.h"
-#include "ipvs/model.h"
+#include "agent/table/offers.h"
 
 /* The text of an id, as "text" or as {"value": "text"}; NULL if it is neither. */
 const char *element_id(const struct json_value *v);
 
-struct element_framework {
-	const char *id, *name, *principal; /* NULL: none */
-};
-struct element_framework element_read_framework(const struct json_value *v);
+/* Texts that are missing are NULL. */
+struct offering_framework element_read_framework(const struct json_value *v);
 
 struct element_agent {
 	const char *id, *hostname, *pid;

@@ -35,11 +35,18 @@ enum want {
 	WANT_ELEMENTS, /* an array of them, or one */
 };
 
+struct token {
+	enum json_kind kind;
+	const char *text;
+	uint32_t n;
+};
+
 /* An object or array that is open. */
 struct level {
-	uint32_t value;   /* its place in the list */
-	enum want inside; /* of an array's values */
-	char close;       /* '}' or ']' */
+	uint32_t value;      /* its place in the list */
+	uint32_t n_elements; /* before it */
+	enum want inside;    /* of an array's values */
+	char close;          /* '}' or ']' */
 	bool has_values;
 };
 
@@ -268,11 +275,11 @@ static char *read_escape(struct json *j, char *p, char **to)
 }
 
 /* The text is in the buffer and has no NUL behind it, unless it had escapes. */
-static char *read_string(struct json *j, char *p, struct json_value *ret)
+static char *read_string(struct json *j, char *p, struct token *ret)
 {
 	char *end = find_special(++p), *to;
 
-	*ret = (struct json_value){.kind = JSON_STRING, .text = p, .n = end - p};
+	*ret = (struct token){.kind = JSON_STRING, .text = p, .n = end - p};
 	if (*end == '"')
 		return end + 1;
 	while (*end == '\\')
@@ -319,7 +326,7 @@ static bool is_in_word(char c)
 	       c == '+' || c == '.';
 }
 
-static char *read_word(struct json *j, char *p, struct json_value *ret)
+static char *read_word(struct json *j, char *p, struct token *ret)
 {
 	static const char *const words[] = {
 		[JSON_TRUE] = "true", [JSON_FALSE] = "false", [JSON_NULL] = "null"};
@@ -331,7 +338,7 @@ static char *read_word(struct json *j, char *p, struct json_value *ret)
 		return unexpected(j, p, "a value");
 	if (end == j->end && (!j->is_last || j->depth))
 		return NULL;
-	*ret = (struct json_value){.kind = JSON_NUMBER, .text = p, .n = end - p};
+	*ret = (struct token){.kind = JSON_NUMBER, .text = p, .n = end - p};
 	if (skip_number(p) == end)
 		return end;
 	for (ret->kind = JSON_TRUE; ret->kind <= JSON_NULL; ret->kind++)
@@ -343,7 +350,7 @@ static char *read_word(struct json *j, char *p, struct json_value *ret)
 /* ---- values ---- */
 
 /* Adds a value to the list, or hands an element over, or does nothing: as it is wanted. */
-static void take_value(struct json *j, uint64_t begin, struct json_value v, bool too_large)
+static void take_value(struct json *j, uint64_t begin, struct token v, bool too_large)
 {
 	if (j->want == WANT_ELEMENT) {
 		const struct json_element e = {.key = j->key,
@@ -367,19 +374,21 @@ static void take_value(struct json *j, uint64_t begin, struct json_value v, bool
 	}
 	if (v.kind > JSON_ARRAY && !j->is_last)
 		v.text = arena_strndup(j->texts, v.text, v.n);
-	v.key = j->key;
-	v.n_key = j->n_key < UINT8_MAX ? j->n_key : UINT8_MAX;
-	j->values[j->n_values++] = v;
+	j->values[j->n_values++] = (struct json_value){.key = j->key,
+		.text = v.text,
+		.n = v.n,
+		.kind = v.kind,
+		.n_key = j->n_key < UINT8_MAX ? j->n_key : UINT8_MAX};
 }
 
 static char *open_value(struct json *j, char *p)
 {
-	const struct json_value v = {
-		.kind = *p == '{' ? JSON_OBJECT : JSON_ARRAY, .elements.begin = j->n_elements};
+	const struct token v = {.kind = *p == '{' ? JSON_OBJECT : JSON_ARRAY};
 
 	if (j->depth == j->options.depth)
 		return fail(j, p, "nested deeper than %zu", j->depth);
 	j->levels[j->depth++] = (struct level){.value = j->n_values,
+		.n_elements = j->n_elements,
 		.inside = j->want == WANT_ELEMENTS ? WANT_ELEMENT : WANT_VALUE,
 		.close = *p == '{' ? '}' : ']'};
 	j->want = WANT_VALUE;
@@ -392,6 +401,7 @@ static char *close_value(struct json *j, char *p)
 	uint32_t i = j->levels[--j->depth].value;
 
 	j->values[i].n = j->n_values - 1 - i;
+	j->values[i].elements.begin = j->levels[j->depth].n_elements;
 	j->values[i].elements.end = j->n_elements;
 	return p + 1;
 }
@@ -409,7 +419,7 @@ static char *passed_bytes(const struct json *j, const char *p)
 static char *pass(struct json *j, char *p)
 {
 	struct passing over = j->passing; /* a copy stays in registers */
-	struct json_value v = {.kind = JSON_STRING, .text = ""};
+	struct token v = {.kind = JSON_STRING, .text = ""};
 	char *begin;
 
 	while (over.open && p < j->end)
@@ -419,7 +429,7 @@ static char *pass(struct json *j, char *p)
 		return p;
 	begin = passed_bytes(j, p);
 	if (begin && !over.is_string)
-		v = (struct json_value){.kind = JSON_OBJECT, .text = begin, .n = p - begin};
+		v = (struct token){.kind = JSON_OBJECT, .text = begin, .n = p - begin};
 	else if (begin && !read_string(j, begin, &v))
 		return NULL;
 	take_value(j, over.begin, v, !begin);
@@ -429,7 +439,7 @@ static char *pass(struct json *j, char *p)
 static char *read_value(struct json *j, char *p)
 {
 	bool is_nested = *p == '{' || *p == '[';
-	struct json_value v = {0};
+	struct token v = {0};
 	char *end;
 
 	if (j->want == WANT_ELEMENTS && *p != '[')
@@ -470,7 +480,7 @@ static const char *find_key(const char *const *list, const char *key, uint32_t n
 static char *read_key(struct json *j, char *p, const char *expected)
 {
 	const struct json_options *o = &j->options;
-	struct json_value key = {0};
+	struct token key = {0};
 
 	p = *p == '"' ? read_string(j, p, &key) : unexpected(j, p, expected);
 	if (!p)
@@ -624,7 +634,13 @@ uint64_t json_position(const struct json *j)
 
 double json_number(const struct json_value *v, double otherwise)
 {
-	return v && v->kind == JSON_NUMBER ? strtod(v->text, NULL) : otherwise;
+	char *end;
+	long whole;
+
+	if (!v || v->kind != JSON_NUMBER)
+		return otherwise;
+	whole = strtol(v->text, &end, 10); /* much faster */
+	return v->n < 10 && end == v->text + v->n ? whole : strtod(v->text, NULL);
 }
 
 int64_t json_count(const struct json_value *v, int64_t max)

@@ -24,11 +24,6 @@ struct mesos_limits {
 	size_t depth;      /* nesting of the document; 0: 64 */
 };
 
-/* With the usual limits in place of zeros; `limits` may be NULL. */
-struct mesos_limits mesos_limits_complete(const struct mesos_limits *limits);
-/* How many JSON values frameworks and agents may have together. */
-size_t mesos_limits_values(const struct mesos_limits *limits);
-
 struct mesos_agent {
 	const char *id;
 	const char *hostname;   /* as registered; may be a name */
@@ -43,10 +38,9 @@ struct mesos_port {
 	uint16_t container_port; /* 0: none */
 	uint16_t host_port;      /* 0: none */
 	uint16_t n_vips;
-	uint16_t place;        /* only with mesos_limits.all: see port_entry */
-	const char *name;      /* only with mesos_limits.all; NULL: none */
-	const char **vips;     /* label values behind which this port stands: "/redis:6379" */
-	const char **vip_keys; /* their label keys: "VIP_0" */
+	uint16_t place;          /* only with mesos_limits.all: see port_entry */
+	const char *name;        /* only with mesos_limits.all; NULL: none */
+	struct task_label *vips; /* "VIP_0", "/redis:6379" */
 };
 
 /* What one task says of itself. Documents share it: never changed, see task_pool.h. */
@@ -61,9 +55,7 @@ struct mesos_task {
 	uint8_t n_labels;
 	uint8_t n_addresses;
 	bool docker;           /* container type DOCKER: keeps its host port on its own node */
-	bool killing;          /* TASK_KILLING */
 	bool waiting;          /* neither runs nor is being killed, but may come to it */
-	uint8_t weight;        /* 1: runs and is not known to be unhealthy; else 0 */
 	uint8_t weight_reason; /* enum weight_reason */
 };
 #define MESOS_NO_ID UINT32_MAX
@@ -71,33 +63,23 @@ struct mesos_task {
 /* A task among the frameworks and agents of a document. */
 struct mesos_placed {
 	const struct mesos_task *task;
-	const char *framework, *framework_id; /* name and id */
-	const char *principal;                /* the framework's; "": none */
+	const struct offering_framework *framework;
 	const struct mesos_agent *agent;
 };
 
 struct task_pool;
 
 struct mesos_state {
-	const char
-		*master; /* a new id each time that it starts; "" where the document does not say */
-	size_t n_tasks;
-	struct mesos_placed
-		*tasks; /* in document order, running or being killed, with VIP labels */
-	size_t n_agents;
-	struct mesos_agent *agents;
-	size_t n_recovered;
-	struct mesos_agent
-		*recovered; /* agents that the master knows from its registry only: it has
-					* not heard from them, nor of their tasks, since it took
-					* over; none of `agents` */
+	const char *master; /* a new id at each start; "" where the document does not say */
+	size_t n_tasks, n_agents, n_recovered;
+	struct mesos_placed *tasks; /* those that run or are being killed, in document order */
+	/* The master knows recovered agents only from its registry: it has not heard from them since it took over. */
+	struct mesos_agent *agents, *recovered;
 	size_t n_unreachable;
 	struct unreachable_task *unreachable; /* those that may have VIP labels */
 	size_t n_tasks_seen; /* all tasks of the document that run or are being killed */
 	uint64_t n_bytes;
-	size_t n_rejected[_REJECT_N];
-	size_t n_rejections;
-	struct rejection *rejections;
+	struct reject_list rejects;
 	struct arena *arena;    /* everything above lives here, but for */
 	struct task_pool *pool; /* tasks and ids */
 	size_t n_ids;           /* of frameworks and agents, for task_pool_is_worn() */

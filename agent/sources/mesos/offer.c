@@ -30,9 +30,9 @@ static void reject_label(struct reader *r, const struct mesos_placed *t,
 	reject_add(&r->to->rejects,
 		&(struct rejection){.reason = REJECT_LABEL,
 			.task = t->task->id,
-			.framework = t->framework,
-			.key = port->vip_keys[label],
-			.value = port->vips[label]},
+			.framework = t->framework->name,
+			.key = port->vips[label].key,
+			.value = port->vips[label].value},
 		"%s", detail);
 }
 
@@ -79,10 +79,10 @@ static bool read_label(struct reader *r, const struct mesos_placed *t,
 	char name[NAMES_MAX + 1];
 	const char *error;
 
-	if (vip_label_parse(port->vips[label], &vip, &error) < 0 ||
+	if (vip_label_parse(port->vips[label].value, &vip, &error) < 0 ||
 		(vip.address.family == AF_UNSPEC &&
-			vip_label_name(port->vips[label], vip.n_name, t->framework, name,
-				sizeof(name), &error) < 0)) {
+			vip_label_name(port->vips[label].value, vip.n_name, t->framework->name,
+				name, sizeof(name), &error) < 0)) {
 		reject_label(r, t, port, label, error);
 		return false;
 	}
@@ -95,13 +95,11 @@ static bool read_label(struct reader *r, const struct mesos_placed *t,
 
 static uint32_t offerer_of(struct reader *r, const struct mesos_placed *t)
 {
-	const struct offering_framework framework = {t->framework, t->framework_id, t->principal};
-
 	if (r->by == NO_OFFERER)
 		r->by = offers_add_by(
 			r->to, &(struct offerer){.task = arena_strdup(r->to->arena, t->task->id),
-				       .framework = offers_add_framework(r->to, &framework),
-				       .agent = *agent_address(r, t)});
+				       .framework = offers_add_framework(r->to, t->framework),
+				       .agent = agent_address(r, t)});
 	return r->by;
 }
 
@@ -110,7 +108,7 @@ static void offer_label(
 	struct reader *r, const struct mesos_placed *t, const struct mesos_port *port, size_t label)
 {
 	struct offer offer = {.name = OFFER_NO_NAME,
-		.weight = t->task->weight,
+		.weight = t->task->weight_reason == WEIGHT_HEALTHY,
 		.weight_reason = t->task->weight_reason};
 	size_t n_before = r->to->n, n;
 	const struct ip_addr *addresses = backend_addresses(r, t, port, &n);
@@ -122,7 +120,7 @@ static void offer_label(
 	if (r->no_ipv6 && family == AF_INET6)
 		return;
 	offer.by = offerer_of(r, t);
-	if (!offers_allow(r->to, &offer, port->vip_keys[label], port->vips[label]))
+	if (!offers_allow(r->to, &offer, port->vips[label].key, port->vips[label].value))
 		return;
 	offer.port = port->host_port ? port->host_port : port->container_port;
 	for (size_t i = 0; i < n; i++) {
@@ -160,7 +158,7 @@ static void offer_task(struct reader *r, const struct mesos_placed *t)
 		reject_add(&r->to->rejects,
 			&(struct rejection){.reason = REJECT_NO_ADDRESS,
 				.task = t->task->id,
-				.framework = t->framework},
+				.framework = t->framework->name},
 			"host name \"%.100s\" of agent %.100s is not resolved", t->agent->hostname,
 			t->agent->id);
 		return;
@@ -225,8 +223,7 @@ void mesos_offer(
 {
 	struct reader r = {.state = state, .to = to, .no_ipv6 = options && options->no_ipv6};
 
-	memcpy(to->rejects.n_rejected, state->n_rejected, sizeof(to->rejects.n_rejected));
-	reject_copy(&to->rejects, state->rejections, state->n_rejections);
+	reject_add_all(&to->rejects, &state->rejects);
 	resolve_agents(&r, options);
 	for (size_t i = 0; i < state->n_tasks; i++)
 		offer_task(&r, &state->tasks[i]);
@@ -269,7 +266,7 @@ static void offer_to_pool(
 		.local_address = *address,
 		.port = port,
 		.local_port = port,
-		.weight = s->task->task->weight,
+		.weight = s->task->task->weight_reason == WEIGHT_HEALTHY,
 		.weight_reason = s->task->task->weight_reason,
 		.by = offerer_of(r, s->task)};
 
@@ -288,7 +285,7 @@ static struct running_port running_port(const struct mesos_port *p)
 	struct vip_label vip;
 	const char *error;
 
-	if (p->n_vips && vip_label_parse(p->vips[0], &vip, &error) == 0)
+	if (p->n_vips && vip_label_parse(p->vips[0].value, &vip, &error) == 0)
 		port.vip_port = vip.port;
 	return port;
 }
@@ -302,8 +299,8 @@ static bool describe_task(
 
 	*ret = (struct running_task){.id = m->id,
 		.name = m->name ? m->name : "",
-		.framework = t->framework,
-		.framework_id = t->framework_id,
+		.framework = t->framework->name,
+		.framework_id = t->framework->id,
 		.agent = *agent_address(r, t),
 		.n_labels = m->n_labels,
 		.labels = m->labels};

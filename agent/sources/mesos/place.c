@@ -2,32 +2,26 @@
 #include "agent/sources/mesos/place.h"
 
 #include "agent/base/arena.h"
-#include "agent/base/strset.h"
+#include "agent/base/util.h"
 #include "agent/sources/mesos/task_pool.h"
 
-#include <stdlib.h>
-#include <string.h>
-
-void placer_init(struct placer *p, struct task_pool *pool, struct reject_list *rejects,
-	size_t n_frameworks, size_t n_agents, size_t n_tasks)
+void placer_init(struct placer *p, struct task_pool *pool, struct arena *arena, size_t n_frameworks,
+	size_t n_agents, size_t n_tasks)
 {
-	struct mesos_state *s = calloc(1, sizeof *s);
+	struct mesos_state *s = xcalloc(1, sizeof *s);
 
-	if (!s)
-		abort();
+	s->arena = s->rejects.arena = arena;
 	*p = (struct placer){.state = s,
-		.rejects = rejects,
-		.framework_ids = task_pool_frameworks(pool),
-		.agent_ids = task_pool_agents(pool),
+		.framework_ids = &pool->frameworks,
+		.agent_ids = &pool->agents,
 		.scratch = arena_new(),
 		.n_seen = 16};
-	while (p->n_seen < 2 * n_tasks)
+	while (p->n_seen < 4 * n_tasks)
 		p->n_seen *= 2;
 	p->seen = arena_alloc(p->scratch, p->n_seen * sizeof *p->seen);
-	p->frameworks = arena_alloc(
-		p->scratch, (p->framework_ids->n + n_frameworks) * sizeof *p->frameworks);
+	p->frameworks =
+		arena_alloc(s->arena, (p->framework_ids->n + n_frameworks) * sizeof *p->frameworks);
 	p->agents = arena_alloc(p->scratch, (p->agent_ids->n + n_agents) * sizeof *p->agents);
-	s->arena = rejects->arena;
 	s->pool = task_pool_ref(pool);
 	s->n_ids = n_frameworks + n_agents;
 	s->master = "";
@@ -40,33 +34,33 @@ void placer_init(struct placer *p, struct task_pool *pool, struct reject_list *r
  * published with each backend. A longer one is cut: DNS has no room for it either. */
 #define FRAMEWORK_NAME_MAX 255
 
-void placer_add_framework(struct placer *p, const struct element_framework *f)
+void placer_add_framework(struct placer *p, struct offering_framework f)
 {
 	struct arena *arena = p->state->arena;
+	uint32_t id = strset_number(p->framework_ids, f.id);
 
-	if (f->id)
-		p->frameworks[strset_number(p->framework_ids, f->id)] = (struct element_framework){
-			.name = f->name ? arena_strndup(arena, f->name,
-						  strnlen(f->name, FRAMEWORK_NAME_MAX))
-					: NULL,
-			.principal = arena_strdup(arena, f->principal ? f->principal : "")};
+	if (!f.id)
+		return;
+	p->frameworks[id] = (struct offering_framework){.id = p->framework_ids->strings[id],
+		.principal = arena_strdup(arena, f.principal ?: "")};
+	if (f.name)
+		p->frameworks[id].name = arena_printf(arena, "%.*s", FRAMEWORK_NAME_MAX, f.name);
 }
 
-struct mesos_agent *placer_add_agent(
-	struct placer *p, const struct element_agent *a, bool recovered)
+struct mesos_agent *placer_add_agent(struct placer *p, struct element_agent a, bool recovered)
 {
 	struct mesos_state *s = p->state;
-	uint32_t id = strset_number(p->agent_ids, a->id);
+	uint32_t id = strset_number(p->agent_ids, a.id);
 	struct mesos_agent *agent;
 
-	if (!a->id || (recovered && p->agents[id]))
+	if (!a.id || (recovered && p->agents[id]))
 		return NULL;
 	agent = recovered ? &s->recovered[s->n_recovered++] : p->agents[id];
 	if (!agent)
 		agent = p->agents[id] = &s->agents[s->n_agents++];
 	*agent = (struct mesos_agent){.id = p->agent_ids->strings[id],
-		.hostname = arena_strdup(s->arena, a->hostname ? a->hostname : ""),
-		.address = element_agent_address(a->hostname, a->pid)};
+		.hostname = arena_strdup(s->arena, a.hostname ? a.hostname : ""),
+		.address = element_agent_address(a.hostname, a.pid)};
 	return agent;
 }
 
@@ -75,13 +69,9 @@ static const char *text_of(const struct strset *set, uint32_t id)
 	return id == MESOS_NO_ID ? NULL : set->strings[id];
 }
 
-static bool reject(struct placer *p, const struct mesos_placed *t, enum reject_reason reason,
-	const char *what, const char *id)
+static bool reject(struct placer *p, const struct rejection *r, const char *what, const char *id)
 {
-	reject_add(p->rejects,
-		&(struct rejection){.reason = reason,
-			.task = t->task->id,
-			.framework = t->framework ? t->framework : t->framework_id},
+	reject_add(&p->state->rejects, r,
 		id ? "%s %.100s is not known to the master" : "the task names no %s", what, id);
 	return false;
 }
@@ -102,8 +92,7 @@ static struct mesos_placed *find_place(
 			*slot = (uint32_t)++s->n_tasks;
 			return &s->tasks[s->n_tasks - 1];
 		}
-		if (found->framework_id == t->framework_id &&
-			strcmp(found->task->id, t->task->id) == 0)
+		if (found->framework == t->framework && strcmp(found->task->id, t->task->id) == 0)
 			return found;
 	}
 }
@@ -111,17 +100,15 @@ static struct mesos_placed *find_place(
 bool placer_add_task(struct placer *p, const struct mesos_task *task, uint32_t framework)
 {
 	struct mesos_placed t = {.task = task}, *place;
+	struct rejection r = {REJECT_NO_FRAMEWORK, task->id, text_of(p->framework_ids, framework)};
 
-	if (framework != MESOS_NO_ID) {
-		t.framework_id = p->framework_ids->strings[framework];
-		t.framework = p->frameworks[framework].name;
-		t.principal = p->frameworks[framework].principal;
-	}
+	if (!r.framework || !p->frameworks[framework].name)
+		return reject(p, &r, "framework", r.framework);
+	t.framework = &p->frameworks[framework];
 	t.agent = task->agent == MESOS_NO_ID ? p->self : p->agents[task->agent];
-	if (!t.framework)
-		return reject(p, &t, REJECT_NO_FRAMEWORK, "framework", t.framework_id);
+	r.reason = REJECT_NO_AGENT;
 	if (!t.agent)
-		return reject(p, &t, REJECT_NO_AGENT, "agent", text_of(p->agent_ids, task->agent));
+		return reject(p, &r, "agent", text_of(p->agent_ids, task->agent));
 	place = find_place(p, &t, framework);
 	if (place->task)
 		task_pool_release(p->state->pool, place->task);
@@ -133,12 +120,9 @@ struct mesos_state *placer_finish(struct placer *p)
 {
 	struct mesos_state *s = p->state;
 
-	s->n_rejections = p->rejects->n;
-	s->rejections = reject_list_keep(p->rejects);
-	memcpy(s->n_rejected, p->rejects->n_rejected, sizeof s->n_rejected);
-	/* Those of labels were written when only the framework's id was known. */
-	for (size_t i = 0; i < s->n_rejections; i++) {
-		const char **framework = &s->rejections[i].framework;
+	/* People know frameworks by their names. */
+	for (size_t i = 0; i < s->rejects.n; i++) {
+		const char **framework = &s->rejects.list[i].framework;
 		uint32_t id = strset_find(p->framework_ids, *framework, strlen(*framework));
 
 		if (id != STRSET_NONE && p->frameworks[id].name)

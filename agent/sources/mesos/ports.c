@@ -3,14 +3,7 @@
 
 #include "agent/base/arena.h"
 
-#include <stdlib.h>
 #include <string.h>
-
-void port_set_done(struct port_set *set)
-{
-	free(set->entries);
-	*set = (struct port_set){0};
-}
 
 static bool is_same(const struct port_entry *a, const struct port_entry *b)
 {
@@ -47,19 +40,13 @@ void port_set_add(struct port_set *set, const struct port_entry *entry)
 		*e = set->entries[--set->n];
 		i = 0; /* the merged entry may be one with those passed already */
 	}
-	if (set->n == set->allocated) {
-		set->allocated = set->allocated ? set->allocated * 2 : 16;
-		set->entries = reallocarray(set->entries, set->allocated, sizeof *set->entries);
-		if (!set->entries)
-			abort();
-	}
 	set->entries[set->n++] = merged;
 }
 
 static bool has_value(const struct mesos_port *port, const char *value)
 {
 	for (size_t i = 0; i < port->n_vips; i++)
-		if (strcmp(port->vips[i], value) == 0)
+		if (strcmp(port->vips[i].value, value) == 0)
 			return true;
 	return false;
 }
@@ -72,26 +59,18 @@ static void keep_labels(
 	for (const struct port_label *l = labels; l; l = l->next)
 		n++;
 	port->vips = arena_alloc(arena, n * sizeof *port->vips);
-	port->vip_keys = arena_alloc(arena, n * sizeof *port->vip_keys);
-	for (; labels; labels = labels->next) {
-		if (has_value(port, labels->value))
-			continue;
-		port->vips[port->n_vips] = labels->value;
-		port->vip_keys[port->n_vips++] = labels->key;
-	}
+	for (; labels; labels = labels->next)
+		if (!has_value(port, labels->value))
+			port->vips[port->n_vips++] =
+				(struct task_label){labels->key, labels->value};
 }
 
 struct mesos_port *port_set_keep(
 	const struct port_set *set, bool all, struct arena *arena, size_t *ret_n)
 {
-	struct mesos_port *ports;
+	struct mesos_port *ports = arena_alloc(arena, set->n * sizeof *ports);
 	size_t n = 0;
 
-	for (size_t i = 0; i < set->n; i++)
-		n += all || set->entries[i].labels;
-	*ret_n = n;
-	ports = n ? arena_alloc(arena, n * sizeof *ports) : NULL;
-	n = 0;
 	for (size_t i = 0; i < set->n; i++) {
 		const struct port_entry *e = &set->entries[i];
 
@@ -104,5 +83,6 @@ struct mesos_port *port_set_keep(
 			.host_port = e->host};
 		keep_labels(&ports[n++], e->labels, arena);
 	}
+	*ret_n = n;
 	return ports;
 }

@@ -9,6 +9,8 @@
 /* Port mappings of one task: more than any container engine sets up, and few enough that
  * merging them, which compares all with all, stays under a millisecond or so. */
 #define PORTS_MAX 4096
+/* Each may bring a port beyond those. */
+#define VIP_LABELS_MAX 1000
 
 struct port_label {
 	const char *key, *value;
@@ -24,11 +26,10 @@ struct port_entry {
 };
 
 struct port_set {
-	size_t n, allocated;
-	struct port_entry *entries;
+	size_t n;
+	struct port_entry entries[PORTS_MAX + VIP_LABELS_MAX];
 };
 
-void port_set_done(struct port_set *set);
 /* Adds an entry, merging it with those that it makes one with. Where they contradict each
  * other (one container port mapped to two host ports) the entry added last wins. */
 void port_set_add(struct port_set *set, const struct port_entry *entry);

@@ -22,21 +22,15 @@
 #include "agent/sources/mesos/stream.h"
 
 #include "agent/base/arena.h"
-#include "agent/base/strset.h"
-#include "agent/sources/mesos/element.h"
-#include "agent/sources/mesos/json.h"
+#include "agent/base/util.h"
 #include "agent/sources/mesos/place.h"
 #include "agent/sources/mesos/task.h"
-#include "agent/sources/mesos/task_pool.h"
-#include "agent/table/reject.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <math.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 
 #define HASH_FUNCTION STRSET_UTHASH
 #include <uthash.h>
@@ -75,29 +69,19 @@ struct entry {
 	char id[];
 };
 
-struct agent {
+/* A framework or an agent. */
+struct member {
 	UT_hash_handle hh;
-	uint32_t id;
-	bool recovered;    /* not heard of since the master took over */
+	char *id;
+	char *name, *detail; /* a framework's name and principal; an agent's host name and pid */
+	bool recovered;      /* not heard of since the master took over */
 	uint8_t returning; /* was recovered, and has registered: ticks until its tasks have come */
-	char *hostname, *pid;
-};
-
-struct framework {
-	UT_hash_handle hh;
-	uint32_t id;
-	char *name, *principal;
 };
 
 struct mesos_stream {
-	struct mesos_limits limits;
-	struct json *record, *element;
-	struct task_pool *pool;
 	struct task_reader reader;
-	struct reject_list rejects; /* of the task that is being read */
 	struct entry *tasks;
-	struct agent *agents;
-	struct framework *frameworks;
+	struct member *agents, *frameworks;
 	size_t n_text; /* bytes of all tasks' texts */
 	size_t n_unlabelled;
 	uint64_t n_state; /* bytes of the whole state */
@@ -128,28 +112,54 @@ __attribute__((format(printf, 2, 3))) static int fail(
 	return -EBADMSG;
 }
 
-static void *must(void *p)
+static struct member *member_find(struct member *list, const char *id)
 {
-	if (!p)
-		abort();
-	return p;
+	struct member *m = NULL;
+
+	if (id)
+		HASH_FIND_STR(list, id, m);
+	return m;
 }
 
-static void rejects_free(struct reject_list *rejects)
+static void member_remove(struct member **list, const char *id)
 {
-	if (!rejects)
+	struct member *m = member_find(*list, id);
+
+	if (!m)
 		return;
-	arena_free(rejects->arena);
-	reject_list_done(rejects);
-	free(rejects);
+	HASH_DEL(*list, m);
+	free(m->id);
+	free(m->name);
+	free(m->detail);
+	free(m);
+}
+
+static struct member *member_set(
+	struct member **list, const char *id, const char *name, const char *detail)
+{
+	struct member *m = xcalloc(1, sizeof(*m));
+
+	member_remove(list, id);
+	m->id = xstrdup(id);
+	m->name = xstrdup(name ?: "");
+	m->detail = xstrdup(detail ?: "");
+	HASH_ADD_KEYPTR(hh, *list, m->id, strlen(id), m);
+	return m;
+}
+
+/* Drops what was read of its text. */
+static void entry_clear(struct mesos_stream *s, struct entry *e)
+{
+	if (e->task)
+		task_pool_release(s->reader.pool, STEAL(e->task));
+	if (e->rejects)
+		arena_free(STEAL(e->rejects)->arena);
 }
 
 static void entry_remove(struct mesos_stream *s, struct entry *e)
 {
 	HASH_DEL(s->tasks, e);
-	if (e->task)
-		task_pool_release(s->pool, e->task);
-	rejects_free(e->rejects);
+	entry_clear(s, e);
 	s->n_text -= e->n_text;
 	free(e->text);
 	free(e->running.text);
@@ -157,45 +167,16 @@ static void entry_remove(struct mesos_stream *s, struct entry *e)
 	free(e);
 }
 
-static void agent_remove(struct mesos_stream *s, struct agent *a)
-{
-	HASH_DEL(s->agents, a);
-	free(a->hostname);
-	free(a->pid);
-	free(a);
-}
-
-static void framework_remove(struct mesos_stream *s, struct framework *f)
-{
-	HASH_DEL(s->frameworks, f);
-	free(f->name);
-	free(f->principal);
-	free(f);
-}
-
 static void forget_all(struct mesos_stream *s)
 {
-	struct entry *e, *next_e;
-	struct agent *a, *next_a;
-	struct framework *f, *next_f;
-
-	HASH_ITER (hh, s->tasks, e, next_e)
-		entry_remove(s, e);
-	HASH_ITER (hh, s->agents, a, next_a)
-		agent_remove(s, a);
-	HASH_ITER (hh, s->frameworks, f, next_f)
-		framework_remove(s, f);
+	while (s->tasks)
+		entry_remove(s, s->tasks);
+	while (s->agents)
+		member_remove(&s->agents, s->agents->id);
+	while (s->frameworks)
+		member_remove(&s->frameworks, s->frameworks->id);
 	s->n_unlabelled = 0;
 	s->known = false;
-}
-
-static char *copy_text(const char *text, size_t n)
-{
-	char *copy = must(malloc(n + 1));
-
-	memcpy(copy, text, n);
-	copy[n] = '\0';
-	return copy;
 }
 
 /* The key is the framework's number followed by the task's id, as they stand in an entry. */
@@ -206,7 +187,7 @@ static size_t key_length(const char *id)
 
 static struct entry *entry_new(uint32_t framework, const char *id)
 {
-	struct entry *e = must(calloc(1, sizeof(*e) + strlen(id) + 1));
+	struct entry *e = xcalloc(1, sizeof(*e) + strlen(id) + 1);
 
 	e->framework = framework;
 	memcpy(e->id, id, strlen(id) + 1);
@@ -224,46 +205,28 @@ static struct entry *entry_find(struct mesos_stream *s, uint32_t framework, cons
 
 /* ---- tasks ---- */
 
-static struct reject_list *copy_complaints(const struct reject_list *from)
-{
-	struct reject_list *copy;
-
-	if (!from->n_all)
-		return NULL;
-	copy = must(calloc(1, sizeof(*copy)));
-	reject_list_init(copy, arena_new());
-	reject_copy(copy, from->list, from->n);
-	memcpy(copy->n_rejected, from->n_rejected, sizeof(from->n_rejected));
-	return copy;
-}
-
-/* As task_read(), of a text. */
 static int read_task(struct mesos_stream *s, const char *text, size_t n, const char *state,
 	struct mesos_task *ret)
 {
-	const struct json_value *v;
+	int what = task_read(&s->reader, text, n, state, ret);
 
-	*ret = (struct mesos_task){0};
-	arena_reset(s->reader.arena);
-	reject_list_done(&s->rejects);
-	reject_list_init(&s->rejects, s->reader.arena);
-	if (json_read(s->element, text, n, &v) == 0)
-		return task_read(&s->reader, v, state, ret);
-	if (json_has_too_many(s->element))
-		return TASK_READ_SKIP;
-	return fail(s, "a task: %s", json_error(s->element));
+	if (what < 0 && !json_has_too_many(s->reader.element))
+		return fail(s, "a task: %s", json_error(s->reader.element));
+	return what < 0 ? TASK_READ_SKIP : what;
 }
 
-/* Keeps what has been read of a task in place of what was. */
-static void entry_fill(
-	struct mesos_stream *s, struct entry *e, int what, const struct mesos_task *task)
+/* Keeps what has just been read of a task. */
+static void entry_fill(struct mesos_stream *s, struct entry *e, int what, struct mesos_task *task)
 {
-	if (e->task)
-		task_pool_release(s->pool, e->task);
-	rejects_free(e->rejects);
-	e->task = what == TASK_READ_KEEP ? task_pool_add(s->pool, NULL, task) : NULL;
-	e->rejects = copy_complaints(&s->rejects);
+	entry_clear(s, e);
+	e->task = what == TASK_READ_KEEP ? task_pool_add(s->reader.pool, NULL, task) : NULL;
 	e->counts = !task->waiting;
+	if (s->reader.rejects.n_all) {
+		const struct reject_list empty = {.arena = arena_new()};
+
+		e->rejects = arena_copy(empty.arena, &empty, sizeof(empty));
+		reject_add_all(e->rejects, &s->reader.rejects);
+	}
 }
 
 /* A new task, in place of one of its id. `state` as for task_read(). */
@@ -278,12 +241,12 @@ static int store_task(struct mesos_stream *s, const char *text, size_t n, const 
 	e = entry_find(s, task.framework, task.id);
 	if (e)
 		entry_remove(s, e);
-	if (HASH_COUNT(s->tasks) >= s->limits.tasks)
-		return fail(s, "more than %zu tasks with VIPs", s->limits.tasks);
-	if (n > s->limits.document - s->n_text)
-		return fail(s, "the tasks have more than %zu bytes", s->limits.document);
+	if (HASH_COUNT(s->tasks) >= s->reader.limits.tasks)
+		return fail(s, "more than %zu tasks with VIPs", s->reader.limits.tasks);
+	if (n > s->reader.limits.document - s->n_text)
+		return fail(s, "the tasks have more than %zu bytes", s->reader.limits.document);
 	e = entry_new(task.framework, task.id);
-	e->text = copy_text(text, n);
+	e->text = xstrndup(text, n);
 	e->n_text = n;
 	s->n_text += n;
 	e->unreachable = state != NULL;
@@ -307,14 +270,6 @@ static void keep_status(struct mesos_stream *s, struct entry *e, const char *sta
 	s->n_text += n - n_old;
 }
 
-static struct agent *find_agent(struct mesos_stream *s, uint32_t id)
-{
-	struct agent *a;
-
-	HASH_FIND(hh, s->agents, &id, sizeof(id), a);
-	return a;
-}
-
 /* Whether the master only lost touch with the task's agent. */
 static bool is_out_of_reach(const char *state, const struct json_value *status)
 {
@@ -325,30 +280,15 @@ static bool is_out_of_reach(const char *state, const struct json_value *status)
 		       strcmp(reason, "REASON_AGENT_REMOVED") == 0);
 }
 
-/* The agent is not registered any more. */
-static void lose_agent(struct mesos_stream *s, const struct entry *e)
-{
-	struct agent *a = e->task ? find_agent(s, e->task->agent) : NULL;
-
-	if (a)
-		agent_remove(s, a);
-}
-
 static int update_entry(struct mesos_stream *s, struct entry *e, const char *state)
 {
-	const char *running = e->running.text, *other = e->other.text;
+	AUTO_FREE char *text = xasprintf(
+		"[%s,%s,%s]", e->text, e->running.text ?: "null", e->other.text ?: "null");
 	struct mesos_task task;
-	char *text;
-	int n = asprintf(&text, "[%s%s%s%s%s]", e->text, running ? "," : "", running ? running : "",
-		other ? "," : "", other ? other : "");
-	int what;
+	int what = read_task(s, text, strlen(text), state, &task);
 
-	if (n < 0)
-		abort();
-	what = read_task(s, text, (size_t)n, state, &task);
 	if (what > 0)
 		entry_fill(s, e, what, &task);
-	free(text);
 	return what < 0 ? what : 0;
 }
 
@@ -360,16 +300,17 @@ static int update_task(struct mesos_stream *s, const struct json_value *event)
 	const struct json_value *status;
 	struct entry *e;
 
-	if (s->status && json_read(s->element, s->status, strlen(s->status), &status) == 0)
+	if (s->status && json_read(s->reader.element, s->status, strlen(s->status), &status) == 0)
 		id = element_id(json_member(status, "task_id"));
 	if (!framework || !state || !id)
 		return fail(s, "TASK_UPDATED without framework, task or state");
-	e = entry_find(s, strset_number(task_pool_frameworks(s->pool), framework), id);
+	e = entry_find(s, strset_number(&s->reader.pool->frameworks, framework), id);
 	if (!e)
 		return 0;
 	e->unreachable = is_out_of_reach(state, status);
 	if (e->unreachable) {
-		lose_agent(s, e);
+		if (e->task && e->task->agent != MESOS_NO_ID) /* it is not registered any more */
+			member_remove(&s->agents, s->reader.pool->agents.strings[e->task->agent]);
 		state = UNREACHABLE;
 	}
 	if (task_state_is_final(state)) {
@@ -384,80 +325,43 @@ static int update_task(struct mesos_stream *s, const struct json_value *event)
 
 static int store_framework(struct mesos_stream *s, const struct json_value *v)
 {
-	struct element_framework read = element_read_framework(v);
-	uint32_t id = strset_number(task_pool_frameworks(s->pool), read.id);
-	struct framework *f;
+	struct offering_framework f = element_read_framework(v);
+	size_t max = s->reader.limits.frameworks;
 
-	if (!read.id || !read.name)
-		return 0;
-	HASH_FIND(hh, s->frameworks, &id, sizeof(id), f);
-	if (f)
-		framework_remove(s, f);
-	if (HASH_COUNT(s->frameworks) >= s->limits.frameworks)
-		return fail(s, "more than %zu frameworks", s->limits.frameworks);
-	f = must(calloc(1, sizeof(*f)));
-	f->id = id;
-	f->name = copy_text(read.name, strlen(read.name));
-	f->principal = read.principal ? copy_text(read.principal, strlen(read.principal)) : NULL;
-	HASH_ADD(hh, s->frameworks, id, sizeof(f->id), f);
-	return 0;
-}
-
-/* Its tasks have ended, or will never be told of again. */
-static void forget_framework(struct mesos_stream *s, const struct json_value *v)
-{
-	uint32_t id = strset_number(task_pool_frameworks(s->pool), element_read_framework(v).id);
-	struct framework *f;
-	struct entry *e, *next;
-
-	HASH_FIND(hh, s->frameworks, &id, sizeof(id), f);
-	if (f)
-		framework_remove(s, f);
-	HASH_ITER (hh, s->tasks, e, next)
-		if (e->framework == id)
-			entry_remove(s, e);
+	if (f.id && f.name)
+		member_set(&s->frameworks, f.id, f.name, f.principal);
+	return HASH_COUNT(s->frameworks) > max ? fail(s, "more than %zu frameworks", max) : 0;
 }
 
 static int store_agent(struct mesos_stream *s, const struct json_value *v, bool recovered)
 {
 	struct element_agent read = element_read_agent(v);
-	const char *hostname = read.hostname ? read.hostname : "", *pid = read.pid ? read.pid : "";
-	uint8_t returning;
-	struct agent *a;
+	struct member *a = member_find(s->agents, read.id);
+	bool was_recovered = a && a->recovered;
+	size_t max = s->reader.limits.agents;
 
-	if (!read.id)
+	if (!read.id || (a && recovered && !was_recovered)) /* in both lists: it has registered */
 		return 0;
-	a = find_agent(s, strset_number(task_pool_agents(s->pool), read.id));
-	if (a && recovered && !a->recovered)
-		return 0; /* in both lists of a state: it has registered */
-	returning = a && a->recovered && !recovered ? RETURN_TICKS : 0;
-	if (a)
-		agent_remove(s, a);
-	if (HASH_COUNT(s->agents) >= s->limits.agents)
-		return fail(s, "more than %zu agents", s->limits.agents);
-	a = must(calloc(1, sizeof(*a)));
-	a->id = strset_number(task_pool_agents(s->pool), read.id);
+	a = member_set(&s->agents, read.id, read.hostname, read.pid);
 	a->recovered = recovered;
-	a->returning = returning;
-	a->hostname = copy_text(hostname, strlen(hostname));
-	a->pid = copy_text(pid, strlen(pid));
-	HASH_ADD(hh, s->agents, id, sizeof(a->id), a);
-	return 0;
+	a->returning = was_recovered && !recovered ? RETURN_TICKS : 0;
+	return HASH_COUNT(s->agents) > max ? fail(s, "more than %zu agents", max) : 0;
 }
 
-/* Its tasks have been told to be lost, which for once is meant. */
-static void forget_agent(struct mesos_stream *s, const struct json_value *v)
+/* A framework goes with all its tasks, and an agent with the unreachable ones. Either id may be NULL. */
+static void forget(struct mesos_stream *s, const char *framework, const char *agent)
 {
-	uint32_t id = strset_number(task_pool_agents(s->pool), element_id(v));
-	struct agent *a = find_agent(s, id);
+	uint32_t f = strset_number(&s->reader.pool->frameworks, framework);
+	uint32_t a = strset_number(&s->reader.pool->agents, agent);
 	struct entry *e, *next;
 
-	if (a)
-		agent_remove(s, a);
-	if (id == MESOS_NO_ID)
+	if (!framework && !agent)
 		return;
+	member_remove(&s->frameworks, framework);
+	member_remove(&s->agents, agent);
 	HASH_ITER (hh, s->tasks, e, next)
-		if (e->unreachable && e->task && e->task->agent == id)
+		if (framework ? e->framework == f
+			      : e->unreachable && e->task && e->task->agent == a)
 			entry_remove(s, e);
 }
 
@@ -478,15 +382,14 @@ static int take_element(void *userdata, const struct json_element *e)
 		return 0;
 	if (strcmp(e->key, "status") == 0) {
 		free(s->status);
-		s->status = copy_text(e->bytes, e->n_bytes);
+		s->status = xstrndup(e->bytes, e->n_bytes);
 		return 0;
 	}
-	what = task_look(e->bytes, e->n_bytes, s->limits.all);
+	what = task_look(e->bytes, e->n_bytes, s->reader.limits.all);
 	s->n_unlabelled += what == TASK_READ_COUNT;
-	return what == TASK_READ_KEEP && store_task(s, e->bytes, e->n_bytes,
-						 unreachable ? UNREACHABLE : NULL) < 0
-		       ? json_fail_at(s->record, e->begin, "%s", s->error)
-		       : 0;
+	if (what == TASK_READ_KEEP)
+		what = store_task(s, e->bytes, e->n_bytes, unreachable ? UNREACHABLE : NULL);
+	return what < 0 ? json_fail_at(s->reader.document, e->begin, "%s", s->error) : 0;
 }
 
 /* What a whole state has beside its tasks. */
@@ -538,9 +441,8 @@ static int take_record(struct mesos_stream *s, const struct json_value *record)
 	event = json_member(record, "agent_added");
 	if (event)
 		return store_agent(s, json_member(event, "agent"), false);
-	forget_framework(
-		s, json_member(json_member(record, "framework_removed"), "framework_info"));
-	forget_agent(s, json_member(json_member(record, "agent_removed"), "agent_id"));
+	forget(s, element_read_framework(json_member(record, "framework_removed")).id,
+		element_id(json_member(json_member(record, "agent_removed"), "agent_id")));
 	return 0;
 }
 
@@ -549,14 +451,14 @@ static int take_record(struct mesos_stream *s, const struct json_value *record)
 static int fail_in_record(struct mesos_stream *s)
 {
 	return fail(s, "record %" PRIu64 " at byte %" PRIu64 ": %s", s->n_records + 1, s->n_bytes,
-		json_error(s->record));
+		json_error(s->reader.document));
 }
 
 static int end_record(struct mesos_stream *s)
 {
 	const struct json_value *record;
 
-	if (json_finish(s->record, &record) < 0)
+	if (json_finish(s->reader.document, &record) < 0)
 		return fail_in_record(s);
 	if (take_record(s, record) < 0)
 		return -EBADMSG;
@@ -575,17 +477,17 @@ static int end_record(struct mesos_stream *s)
 static int take_length(struct mesos_stream *s, char c)
 {
 	s->n_bytes++;
-	if (c >= '0' && c <= '9' && s->n_record <= s->limits.document) {
+	if (c >= '0' && c <= '9' && s->n_record <= s->reader.limits.document) {
 		s->n_record = s->n_record * 10 + (uint64_t)(c - '0');
 		s->n_digits++;
 		return 0;
 	}
-	if (c != '\n' || !s->n_digits || s->n_record > s->limits.document)
+	if (c != '\n' || !s->n_digits || s->n_record > s->reader.limits.document)
 		return fail(s, "record %" PRIu64 ": its length is %s", s->n_records + 1,
-			s->n_record > s->limits.document ? "over the limit" : "no number");
+			s->n_record > s->reader.limits.document ? "over the limit" : "no number");
 	s->n_left = s->n_record;
 	s->in_record = true;
-	json_restart(s->record);
+	json_restart(s->reader.document);
 	return s->n_left ? 0 : end_record(s);
 }
 
@@ -602,7 +504,7 @@ int mesos_stream_feed(struct mesos_stream *s, const void *bytes, size_t n_bytes)
 		}
 		if (n > s->n_left)
 			n = (size_t)s->n_left;
-		if (json_feed(s->record, p, n) < 0) {
+		if (json_feed(s->reader.document, p, n) < 0) {
 			fail_in_record(s);
 			continue;
 		}
@@ -615,25 +517,6 @@ int mesos_stream_feed(struct mesos_stream *s, const void *bytes, size_t n_bytes)
 }
 
 /* ---- the state ---- */
-
-static void add_agents(struct mesos_stream *s, struct placer *p)
-{
-	for (const struct agent *a = s->agents; a; a = a->hh.next) {
-		struct element_agent agent = {
-			.id = p->agent_ids->strings[a->id], .hostname = a->hostname, .pid = a->pid};
-
-		placer_add_agent(p, &agent, a->recovered)->returning = a->returning > 0;
-	}
-}
-
-static void add_frameworks(struct mesos_stream *s, struct placer *p)
-{
-	for (const struct framework *f = s->frameworks; f; f = f->hh.next)
-		placer_add_framework(
-			p, &(struct element_framework){.id = p->framework_ids->strings[f->id],
-				   .name = f->name,
-				   .principal = f->principal});
-}
 
 /* Tasks come back before their agent. */
 static bool may_run_unplaced(const struct placer *p, const struct entry *e)
@@ -652,11 +535,8 @@ static void add_entry(struct placer *p, const struct entry *e)
 	state->n_tasks_seen += e->counts;
 	if (!e->counts)
 		return;
-	if (e->rejects) {
-		reject_copy(p->rejects, e->rejects->list, e->rejects->n);
-		for (size_t i = 0; i < _REJECT_N; i++)
-			p->rejects->n_rejected[i] += e->rejects->n_rejected[i];
-	}
+	if (e->rejects)
+		reject_add_all(&state->rejects, e->rejects);
 	if (e->task && placer_add_task(p, e->task, e->framework))
 		task_pool_hold(e->task);
 }
@@ -664,50 +544,38 @@ static void add_entry(struct placer *p, const struct entry *e)
 struct mesos_state *mesos_stream_state(struct mesos_stream *s)
 {
 	size_t n_tasks = HASH_COUNT(s->tasks);
-	struct reject_list rejects;
 	struct mesos_state *state;
 	struct placer placer;
 
-	reject_list_init(&rejects, arena_new());
-	placer_init(&placer, s->pool, &rejects, HASH_COUNT(s->frameworks), HASH_COUNT(s->agents),
-		n_tasks);
+	placer_init(&placer, s->reader.pool, arena_new(), HASH_COUNT(s->frameworks),
+		HASH_COUNT(s->agents), n_tasks);
 	state = placer.state;
 	state->n_bytes = s->n_state;
 	state->n_tasks_seen = s->n_unlabelled;
 	state->unreachable = arena_alloc(state->arena, n_tasks * sizeof(*state->unreachable));
-	add_agents(s, &placer);
-	add_frameworks(s, &placer);
+	for (const struct member *a = s->agents; a; a = a->hh.next) {
+		const struct element_agent agent = {a->id, a->name, a->detail};
+
+		placer_add_agent(&placer, agent, a->recovered)->returning = a->returning > 0;
+	}
+	for (const struct member *f = s->frameworks; f; f = f->hh.next)
+		placer_add_framework(
+			&placer, (struct offering_framework){f->name, f->id, f->detail});
 	for (const struct entry *e = s->tasks; e; e = e->hh.next)
 		add_entry(&placer, e);
 	s->changed = false;
-	placer_finish(&placer);
-	reject_list_done(&rejects);
-	return state;
+	return placer_finish(&placer);
 }
 
 /* ---- life ---- */
 
 struct mesos_stream *mesos_stream_new(const struct mesos_limits *limits)
 {
-	struct mesos_stream *s = must(calloc(1, sizeof(*s)));
+	struct mesos_stream *s = xcalloc(1, sizeof(*s));
+	const struct json_options split = {read_keys, element_keys, take_element, s};
 
-	s->limits = mesos_limits_complete(limits);
-	s->record = json_new(&(struct json_options){.element_keys = element_keys,
-		.read_keys = read_keys,
-		.element_ready = take_element,
-		.userdata = s,
-		.depth = s->limits.depth,
-		.element = s->limits.element,
-		.values = mesos_limits_values(&s->limits)});
-	s->element = json_new(&(struct json_options){.depth = s->limits.depth});
-	s->pool = task_pool_new();
-	s->reader = (struct task_reader){.arena = arena_new(),
-		.rejects = &s->rejects,
-		.frameworks = task_pool_frameworks(s->pool),
-		.agents = task_pool_agents(s->pool),
-		.max_labels = s->limits.labels,
-		.all = s->limits.all,
-		.keep_waiting = true};
+	task_reader_init(&s->reader, split, limits, NULL);
+	s->reader.keep_waiting = true;
 	return s;
 }
 
@@ -717,12 +585,7 @@ struct mesos_stream *mesos_stream_free(struct mesos_stream *s)
 		return NULL;
 	forget_all(s);
 	free(s->status);
-	json_free(s->record);
-	json_free(s->element);
-	reject_list_done(&s->rejects);
 	task_reader_done(&s->reader);
-	arena_free(s->reader.arena);
-	task_pool_unref(s->pool);
 	free(s);
 	return NULL;
 }
@@ -739,7 +602,7 @@ bool mesos_stream_changed(const struct mesos_stream *s)
 
 bool mesos_stream_is_settled(const struct mesos_stream *s)
 {
-	for (const struct agent *a = s->agents; a; a = a->hh.next)
+	for (const struct member *a = s->agents; a; a = a->hh.next)
 		if (a->returning)
 			return false;
 	return true;
@@ -747,7 +610,7 @@ bool mesos_stream_is_settled(const struct mesos_stream *s)
 
 void mesos_stream_settle(struct mesos_stream *s)
 {
-	for (struct agent *a = s->agents; a; a = a->hh.next)
+	for (struct member *a = s->agents; a; a = a->hh.next)
 		if (a->returning && --a->returning == 0)
 			s->changed = true;
 }

@@ -10,6 +10,7 @@
 #include "agent/sources/mesos/task.h"
 
 #include "agent/base/arena.h"
+#include "agent/base/util.h"
 #include "agent/sources/mesos/element.h"
 
 #include <errno.h>
@@ -48,7 +49,7 @@ static int as_protocol(const struct json_value *v)
 /* ---- rejections and labels ---- */
 
 #define reject(r, why, k, v, ...)                       \
-	reject_add((r)->rejects,                        \
+	reject_add(&(r)->rejects,                       \
 		&(struct rejection){.reason = (why),    \
 			.task = (r)->id,                \
 			.framework = (r)->framework_id, \
@@ -61,7 +62,7 @@ static struct port_label *label_new(struct task_reader *r, const char *key, cons
 {
 	struct port_label *l;
 
-	if (++r->n_labels > r->max_labels) {
+	if (++r->n_labels > r->limits.labels) {
 		r->too_large = true;
 		return NULL;
 	}
@@ -148,7 +149,7 @@ static void add_discovery_port(struct task_reader *r, const struct json_value *p
 	int protocol = as_protocol(json_member(port, "protocol"));
 	struct port_entry entry = {.labels = vip_labels(r, labels), .place = place};
 
-	if (!entry.labels && (!r->all || r->ports.n >= PORTS_MAX))
+	if (!entry.labels && (!r->limits.all || r->ports->n >= PORTS_MAX))
 		return;
 	entry.name = text_member(port, "name");
 	if (number <= 0 || protocol < 0) {
@@ -160,7 +161,7 @@ static void add_discovery_port(struct task_reader *r, const struct json_value *p
 		entry.host = (uint16_t)number;
 	else
 		entry.container = (uint16_t)number;
-	port_set_add(&r->ports, &entry);
+	port_set_add(r->ports, &entry);
 }
 
 /* Marathon lists a port for TCP and UDP twice. */
@@ -191,13 +192,13 @@ static size_t add_mappings(struct task_reader *r, const struct json_value *mappi
 
 		if (container <= 0 || host <= 0 || protocol < 0)
 			continue;
-		if (r->ports.n >= PORTS_MAX) {
+		if (r->ports->n >= PORTS_MAX) {
 			r->too_large = true;
 			break;
 		}
-		port_set_add(&r->ports, &(struct port_entry){.protocol = (uint8_t)protocol,
-						.container = (uint16_t)container,
-						.host = (uint16_t)host});
+		port_set_add(r->ports, &(struct port_entry){.protocol = (uint8_t)protocol,
+					       .container = (uint16_t)container,
+					       .host = (uint16_t)host});
 	}
 	return mappings && mappings->kind == JSON_ARRAY ? mappings->n : 0;
 }
@@ -233,7 +234,7 @@ struct held_ports {
 /* False if it is none, or if there would be more ports than there are. */
 static bool hold_range(struct held_ports *h, int64_t begin, int64_t end)
 {
-	if (begin < 0 || end > 65535 || end - begin >= 65536 - h->n_held)
+	if (begin < 0 || end < begin || end > 65535 || end - begin >= 65536 - h->n_held)
 		return false;
 	for (; begin <= end; begin++, h->n_held++)
 		h->held[begin / 64] |= (uint64_t)1 << begin % 64;
@@ -248,33 +249,15 @@ static void list_port(struct held_ports *h, int port)
 	h->list[h->n++] = (uint16_t)port;
 }
 
-/* Digits at *s, which moves behind them; -1 if there are none. What is too large stays so. */
-static int64_t take_number(const char **s)
-{
-	int64_t n = -1;
-
-	for (; **s >= '0' && **s <= '9'; (*s)++) {
-		n = (n < 0 ? 0 : n) * 10 + (**s - '0');
-		if (n > 65536)
-			n = 65536;
-	}
-	return n;
-}
-
 /* "[31000-31001, 31005-31005]" */
 static void hold_text(struct held_ports *h, const char *s)
 {
-	int64_t begin, end;
+	char *rest;
 
-	s += strspn(s, "[ ");
-	while ((begin = take_number(&s)) >= 0) {
-		end = begin;
-		if (*s == '-') {
-			s++;
-			end = take_number(&s);
-		}
-		hold_range(h, begin, end);
-		s += strspn(s, ", ");
+	for (s += strspn(s, "[ "); *s >= '0' && *s <= '9'; s = rest + strspn(rest, ", ")) {
+		int64_t begin = strtoll(s, &rest, 10);
+
+		hold_range(h, begin, *rest == '-' ? strtoll(rest + 1, &rest, 10) : begin);
 	}
 }
 
@@ -314,29 +297,14 @@ static void list_ports(struct held_ports *h, const struct json_value *task)
 		list_port(h, port);
 }
 
-/* Digits only, and no more of them than can be meant. */
-static int parse_index(const char *s, uint64_t *ret)
-{
-	uint64_t n = 0;
-
-	if (!*s || strlen(s) > 9)
-		return -1;
-	for (; *s; s++) {
-		if (*s < '0' || *s > '9')
-			return -1;
-		n = n * 10 + (uint64_t)(*s - '0');
-	}
-	*ret = n;
-	return 0;
-}
-
 static void add_legacy_label(
 	struct task_reader *r, const struct held_ports *ports, const char *key, const char *value)
 {
 	struct port_entry entry = {0};
-	uint64_t index;
+	const char *digits = key + strlen("vip_port");
+	size_t n = strspn(digits, "0123456789"), index = strtoul(digits, NULL, 10);
 
-	if (parse_index(key + strlen("vip_port"), &index) < 0) {
+	if (n == 0 || n > 9 || digits[n]) {
 		reject(r, REJECT_LABEL, key, value, "no number follows vip_port");
 		return;
 	}
@@ -353,12 +321,11 @@ static void add_legacy_label(
 	if (!entry.labels)
 		return;
 	if (index >= ports->n) {
-		reject(r, REJECT_PORT, key, value, "the task has no port with number %llu",
-			(unsigned long long)index);
+		reject(r, REJECT_PORT, key, value, "the task has no port with number %zu", index);
 		return;
 	}
 	entry.host = ports->list[index];
-	port_set_add(&r->ports, &entry);
+	port_set_add(r->ports, &entry);
 }
 
 static void add_legacy_labels(struct task_reader *r, const struct json_value *task)
@@ -474,8 +441,7 @@ static void read_addresses(
 		if (!(list && list->n) && task->n_addresses < ADDRESSES_MAX)
 			add_address(task, text_member(info, "ip_address"));
 	}
-	task->addresses = arena_alloc(r->arena, task->n_addresses * sizeof *task->addresses);
-	memcpy(task->addresses, found, task->n_addresses * sizeof *found);
+	task->addresses = arena_copy(r->arena, found, task->n_addresses * sizeof *found);
 }
 
 /* ---- labels that publish a task ---- */
@@ -508,17 +474,11 @@ static void read_labels(
 		}
 		found[n++] = (struct task_label){key, value};
 	}
-	task->labels = arena_alloc(r->arena, n * sizeof(*found));
-	memcpy(task->labels, found, n * sizeof(*found));
+	task->labels = arena_copy(r->arena, found, n * sizeof(*found));
 	task->n_labels = (uint8_t)n;
 }
 
 /* ---- the task ---- */
-
-bool task_state_counts(const char *state)
-{
-	return strcmp(state, "TASK_RUNNING") == 0 || strcmp(state, "TASK_KILLING") == 0;
-}
 
 bool task_state_is_final(const char *state)
 {
@@ -536,10 +496,10 @@ static int read_ports(struct task_reader *r, const struct json_value *task,
 {
 	size_t n;
 
-	r->ports.n = 0;
+	r->ports->n = 0;
 	add_discovery_ports(r, json_member(task, "discovery"));
 	add_legacy_labels(r, task);
-	if (!r->n_labels && !r->all)
+	if (!r->n_labels && !r->limits.all)
 		return 0;
 	add_port_mappings(r, json_member(task, "container"), status);
 	if (r->too_large) {
@@ -547,24 +507,25 @@ static int read_ports(struct task_reader *r, const struct json_value *task,
 			"the task has too many VIP labels or port mappings");
 		return 0;
 	}
-	ret->ports = port_set_keep(&r->ports, r->all, r->arena, &n);
+	ret->ports = port_set_keep(r->ports, r->limits.all, r->arena, &n);
 	ret->n_ports = (uint16_t)n;
-	return n > 0 || r->all;
+	return n > 0 || r->limits.all;
 }
 
 static int read_object(struct task_reader *r, const struct json_value *v, const char *state,
 	const struct statuses *statuses, struct mesos_task *ret)
 {
 	const struct json_value *status = statuses->any.status, *running = statuses->running.status;
+	bool killing = strcmp(state, "TASK_KILLING") == 0;
 	const char *type;
 
-	ret->waiting = !task_state_counts(state);
+	ret->waiting = !killing && strcmp(state, "TASK_RUNNING") != 0;
 	if (ret->waiting && (!r->keep_waiting || task_state_is_final(state)))
 		return TASK_READ_SKIP;
 	r->id = element_id(json_member(v, "id")) ?: element_id(json_member(v, "task_id"));
 	r->framework_id = element_id(json_member(v, "framework_id"));
-	ret->framework = strset_number(r->frameworks, r->framework_id);
-	ret->agent = strset_number(r->agents,
+	ret->framework = strset_number(&r->pool->frameworks, r->framework_id);
+	ret->agent = strset_number(&r->pool->agents,
 		element_id(json_member(v, "slave_id")) ?: element_id(json_member(v, "agent_id")));
 	if (!r->id) {
 		reject(r, REJECT_MALFORMED, "", "", "the task has no id");
@@ -574,29 +535,32 @@ static int read_object(struct task_reader *r, const struct json_value *v, const 
 	running = running ? running : status;
 	if (!read_ports(r, v, running, ret))
 		return TASK_READ_COUNT;
-	ret->name = r->all ? text_member(v, "name") : NULL;
-	if (r->all)
+	ret->name = r->limits.all ? text_member(v, "name") : NULL;
+	if (r->limits.all)
 		read_labels(r, label_list(json_member(v, "labels")), ret);
 	type = text_member(json_member(v, "container"), "type");
 	ret->docker = type && strcmp(type, "DOCKER") == 0;
-	ret->killing = strcmp(state, "TASK_KILLING") == 0;
-	ret->weight_reason = weight_reason(json_member(v, "health_check"), status, ret->killing);
-	ret->weight = ret->weight_reason == WEIGHT_HEALTHY;
+	ret->weight_reason = weight_reason(json_member(v, "health_check"), status, killing);
 	read_addresses(r, running, ret);
 	return TASK_READ_KEEP;
 }
 
-int task_read(struct task_reader *r, const struct json_value *v, const char *state,
+int task_read(struct task_reader *r, const char *text, size_t n, const char *state,
 	struct mesos_task *ret)
 {
-	const struct json_value *task = v->kind == JSON_ARRAY ? v + 1 : v;
+	const struct json_value *v, *task;
 	struct statuses statuses = {0};
 
 	*ret = (struct mesos_task){.framework = MESOS_NO_ID, .agent = MESOS_NO_ID};
 	r->id = r->framework_id = NULL;
 	r->n_labels = 0;
 	r->too_large = false;
-	state = state ? state : text_member(task, "state");
+	arena_reset(r->arena);
+	r->rejects = (struct reject_list){.arena = r->arena};
+	if (json_read(r->element, text, n, &v) < 0)
+		return -EBADMSG;
+	task = v->kind == JSON_ARRAY ? v + 1 : v;
+	state = state ?: text_member(task, "state");
 	if (!state)
 		return TASK_READ_SKIP;
 	JSON_EACH (status, json_member(task, "statuses"))
@@ -632,7 +596,35 @@ int task_look(const char *bytes, size_t n_bytes, bool all)
 		       : TASK_READ_SKIP;
 }
 
+/* ---- the reader ---- */
+
+void task_reader_init(struct task_reader *r, struct json_options split,
+	const struct mesos_limits *limits, struct task_pool *pool)
+{
+	struct mesos_limits l = limits ? *limits : (struct mesos_limits){0};
+
+	l.document = l.document ?: (size_t)1 << 30;
+	l.tasks = l.tasks ?: 1000000;
+	l.agents = l.agents ?: 100000;
+	l.frameworks = l.frameworks ?: 100000;
+	l.labels = l.labels && l.labels < VIP_LABELS_MAX ? l.labels : VIP_LABELS_MAX;
+	split.depth = l.depth;
+	split.element = l.element;
+	/* Each has up to 8: itself, and its ids and names in objects. The rest is for what is around them. */
+	split.values = 8 * (l.agents + l.frameworks) + 1000;
+	*r = (struct task_reader){.limits = l,
+		.document = json_new(&split),
+		.element = json_new(&(struct json_options){.depth = l.depth}),
+		.pool = pool ? task_pool_ref(pool) : task_pool_new(),
+		.arena = arena_new(),
+		.ports = xrealloc(NULL, 1, sizeof *r->ports)};
+}
+
 void task_reader_done(struct task_reader *r)
 {
-	port_set_done(&r->ports);
+	json_free(r->document);
+	json_free(r->element);
+	task_pool_unref(r->pool);
+	arena_free(r->arena);
+	free(r->ports);
 }

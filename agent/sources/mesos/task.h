@@ -4,26 +4,29 @@
  * One task, from its tokens to what matters of it to a VIP. Reads both spellings: that of
  * /state and that of the v1 API.
  */
-#include "agent/base/strset.h"
 #include "agent/sources/mesos/json.h"
-#include "agent/sources/mesos/mesos.h"
 #include "agent/sources/mesos/ports.h"
-#include "agent/table/reject.h"
+#include "agent/sources/mesos/task_pool.h"
 
-/* What the reading of all tasks of a document has in common. */
+/* What polled documents and streams of events both need to read tasks. */
 struct task_reader {
-	struct arena *arena; /* where what is read goes, but for texts, until the next task is */
-	struct reject_list *rejects;
-	struct strset *frameworks, *agents; /* ids */
-	size_t max_labels;
-	bool keep_waiting;     /* tasks that may come to run are read too */
-	bool all;              /* and tasks and ports without VIP labels */
-	struct port_set ports; /* reused */
+	struct mesos_limits limits;
+	struct json *document, *element;
+	struct task_pool *pool;
+	bool keep_waiting; /* tasks that may come to run are read too */
 	/* The task at hand. */
+	struct arena *arena;
+	struct reject_list rejects;
+	struct port_set *ports;
 	const char *id, *framework_id;
 	size_t n_labels;
 	bool too_large;
 };
+
+/* `split` has the keys and the callback for the document. `limits` and `pool` are as for mesos_parser_new(). */
+void task_reader_init(struct task_reader *r, struct json_options split,
+	const struct mesos_limits *limits, struct task_pool *pool);
+void task_reader_done(struct task_reader *r);
 
 enum {
 	TASK_READ_KEEP = 1,  /* has VIP labels, and runs, is being killed, or waits: *ret is set */
@@ -34,15 +37,11 @@ enum {
 /* Which of the above a task may be, by its text: this selects the tasks that are read at all, so whatever
  * a consumer of tasks wants beside VIP labels must be looked for here. */
 int task_look(const char *bytes, size_t n_bytes, bool all);
-/* One of the above. The value is a task, or an array of a task and later statuses of it; `state` is its state if
- * that is not the task's own. What is wrong with the task is added to the rejections. Unless it is to be
- * skipped, ret->id and the numbers of its framework and agent are set if it has any. Its texts are
- * the value's. */
-int task_read(struct task_reader *r, const struct json_value *v, const char *state,
+/* One of the above, or -EBADMSG with the error in r->element. The text is a task, or an array of a task and later
+ * statuses of it; `state` is its state if that is not the task's own. r->rejects says what is wrong with the task.
+ * Unless it is to be skipped, ret->id and the numbers of its framework and agent are set if it has any. All is valid
+ * until the next call. */
+int task_read(struct task_reader *r, const char *text, size_t n, const char *state,
 	struct mesos_task *ret);
-/* Gives back what was reused. The arena is the caller's. */
-void task_reader_done(struct task_reader *r);
-/* True for the states of tasks that belong into the table. */
-bool task_state_counts(const char *state);
 /* True for states from which a task never returns. */
 bool task_state_is_final(const char *state);

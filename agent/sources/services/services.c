@@ -410,7 +410,9 @@ static void add_service(
 		g->to, &(struct offerer){.task = task,
 			       .since = o->since,
 			       .framework = g->framework,
-			       .agent = node->address.family ? node->address : node->address6});
+			       .agent = arena_copy(g->to->scratch,
+				       node->address.family ? &node->address : &node->address6,
+				       sizeof(node->address))});
 	if (!offers_allow(g->to, &offer, "vip", o->vip))
 		return;
 	add_at(g, &offer, &node->address);
