@@ -34,8 +34,6 @@ static const char *keep_text(struct reject_list *l, const char *text)
 
 static void keep(struct reject_list *l, const struct rejection *r, const char *detail)
 {
-	if (l->n == REJECTIONS_KEPT)
-		return;
 	if (!(l->n & (l->n - 1))) { /* full at each power of two */
 		struct rejection *larger = arena_alloc(l->arena, (2 * l->n + 1) * sizeof *larger);
 
@@ -53,6 +51,8 @@ void reject_add(struct reject_list *l, const struct rejection *what, const char 
 
 	l->n_rejected[what->reason]++;
 	l->n_all++;
+	if (l->n == REJECTIONS_KEPT)
+		return;
 	va_start(args, format);
 	vsnprintf(detail, sizeof detail, format, args);
 	va_end(args);
@@ -61,7 +61,7 @@ void reject_add(struct reject_list *l, const struct rejection *what, const char 
 
 void reject_add_all(struct reject_list *l, const struct reject_list *from)
 {
-	for (size_t i = 0; i < from->n; i++)
+	for (size_t i = 0; i < from->n && l->n < REJECTIONS_KEPT; i++)
 		keep(l, &from->list[i], from->list[i].detail);
 	for (size_t i = 0; i < _REJECT_N; i++)
 		l->n_rejected[i] += from->n_rejected[i];

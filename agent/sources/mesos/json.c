@@ -101,7 +101,7 @@ static inline bytes16 equal(bytes16 x, char c)
 	return (bytes16)(x == (bytes16){0} + (uint8_t)c);
 }
 
-/* Upper and lower case are one then, and so are '[' and '{', ']' and '}': the greater of the two. */
+/* Turns upper case into lower case, '[' into '{' and ']' into '}'. */
 static inline bytes16 fold(bytes16 x)
 {
 	return x | 0x20;
@@ -134,7 +134,7 @@ static inline char *find_special(char *p)
 	}
 }
 
-/* The bytes behind a backslash, of 64. `escaped`: the first one is, and later the one behind the last. */
+/* A bit for each byte behind a backslash. `*escaped` carries over from one block to the next. */
 static uint64_t escaped_bits(uint64_t backslashes, size_t n, bool *escaped)
 {
 	uint64_t bits = *escaped;

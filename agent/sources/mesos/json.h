@@ -5,7 +5,7 @@
  * read, the elements under others (tasks) are handed over as text, one at a time, and all else is skipped.
  * Without lists it reads everything, and takes only whole texts (json_read()): that is how one element is read.
  *
- * What is read must be RFC 8259 JSON. What is skipped only needs brackets and quotes that end.
+ * What is read must be RFC 8259 JSON. Skipped objects and arrays only need brackets and quotes that end.
  * (UTF-8 is not verified; half a surrogate pair becomes U+FFFD.)
  */
 #include <stdbool.h>

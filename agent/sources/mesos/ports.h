@@ -9,7 +9,7 @@
 /* Port mappings of one task: more than any container engine sets up, and few enough that
  * merging them, which compares all with all, stays under a millisecond or so. */
 #define PORTS_MAX 4096
-/* Each may bring a port beyond those. */
+/* VIP labels of one task. Each can add a port beyond PORTS_MAX. task.c keeps both limits. */
 #define VIP_LABELS_MAX 1000
 
 struct port_label {

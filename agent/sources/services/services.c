@@ -408,7 +408,7 @@ static void add_service(
 		offer.name = strset_add(&g->to->names, name, strlen(name));
 	offer.by = offers_add_by(
 		g->to, &(struct offerer){.task = task,
-			       .since = o->since,
+			       .since = o->since < UINT32_MAX ? o->since : UINT32_MAX,
 			       .framework = g->framework,
 			       .agent = arena_copy(g->to->scratch,
 				       node->address.family ? &node->address : &node->address6,
