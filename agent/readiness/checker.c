@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/readiness/checker.h"
 
+#include "agent/base/arena.h"
 #include "agent/base/array.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
@@ -251,10 +252,25 @@ static void on_listeners(void *userdata)
 	learned(c, now);
 }
 
+struct watching {
+	struct checker *checker;
+	struct strset seen;
+};
+
+/* Each only once: a port can be behind a thousand VIPs. */
 static void add_watched(void *userdata, uint8_t protocol, const struct vip_backend *b)
 {
-	struct checker *c = userdata;
+	struct watching *w = userdata;
+	struct checker *c = w->checker;
+	const struct __attribute__((packed)) {
+		struct ip_addr address;
+		uint8_t protocol;
+		uint16_t port;
+		uint32_t task;
+	} key = {b->address, protocol, b->port, listener_task(b->task)};
 
+	if (strset_add(&w->seen, &key, sizeof(key)) < c->n_watched)
+		return;
 	*ARRAY_ADD(c->watched, c->n_watched) = (struct own_backend){
 		.protocol = protocol,
 		.address = b->address,
@@ -267,9 +283,14 @@ static void add_watched(void *userdata, uint8_t protocol, const struct vip_backe
 
 static void watch_own(struct checker *c)
 {
+	struct watching w = {c};
+
+	strset_init(&w.seen, arena_new());
 	c->n_watched = 0;
 	for (size_t i = 0; i < c->node->n_own; i++)
-		readiness_each_backend(c->readiness, &c->node->own[i], add_watched, c);
+		readiness_each_backend(c->readiness, &c->node->own[i], add_watched, &w);
+	arena_free(w.seen.arena);
+	strset_done(&w.seen);
 	listeners_watch(c->listeners, c->watched, c->n_watched);
 	take_own(c);
 }

@@ -38,7 +38,8 @@
 /* Between two checks of a full accept queue, and until it counts as full. */
 #define FULL_PAUSE (100 * NSEC_PER_MSEC)
 #define FULL_AFTER NSEC_PER_SEC
-/* A handshake takes some 20 us, ten times as long as a query. If many backends need them, each is checked less often. */
+/* A handshake takes some 20 us, ten times as long as a query. If many backends need them, each is checked less often.
+ * Each task gets the same share, so that one with a thousand ports does not delay the others. */
 #define HANDSHAKE_SPACE (20 * NSEC_PER_MSEC)
 /* All handshakes together: 100 per second, and 300 at once when vipd starts. Each has a descriptor, and a process may
  * have 1,024 by default. */
@@ -58,7 +59,8 @@ struct backend {
 	struct listeners *all;
 	struct ip_addr address; /* as this node reaches it */
 	uint16_t port;
-	int interface; /* that has the address; 0: none in this namespace */
+	int interface;  /* that has the address; 0: none in this namespace */
+	size_t n_ports; /* of its task */
 	enum way way;
 	bool found;      /* there is a socket at the port in this namespace */
 	bool queue_full; /* of that */
@@ -82,7 +84,7 @@ struct listeners {
 	/* The client's port in queries. If processes share a port, the answer depends on it, so a new one each time
 	 * finds all of them. */
 	uint16_t turn;
-	size_t n_tried;          /* backends that need handshakes */
+	double n_tried;          /* tasks that need handshakes; each port is a part of its task */
 	bool working;            /* tell changes at the end of look() */
 	nsec_t handshakes_until; /* the time that past handshakes have used up; see HANDSHAKE_COST */
 };
@@ -123,11 +125,16 @@ static void set_closed(struct backend *b, nsec_t now)
 	set_state(b, LISTENING_NO, now);
 }
 
+/* The least time between two of its handshakes. */
+static nsec_t handshake_pause(const struct backend *b)
+{
+	return (nsec_t)(b->all->n_tried * b->n_ports * HANDSHAKE_SPACE);
+}
+
 /* Until the next look. */
 static nsec_t pause_after(const struct backend *b, nsec_t now, bool handshake)
 {
-	nsec_t pause = b->full_since ? FULL_PAUSE : CALM_PAUSE,
-	       least = b->all->n_tried * HANDSHAKE_SPACE;
+	nsec_t pause = b->full_since ? FULL_PAUSE : CALM_PAUSE, least = handshake_pause(b);
 
 	if (!b->entry.known || b->entry.shown.state == LISTENING_NO) {
 		pause = (now - b->state_since) / AWAIT_SHARE;
@@ -233,16 +240,18 @@ static void on_handshake(void *userdata, enum handshake_result result, int fd)
 	tell(b->all);
 }
 
-static void try_handshake(struct backend *b, nsec_t now)
+/* False if it has to wait. */
+static bool try_handshake(struct backend *b, nsec_t now)
 {
 	struct listeners *l = b->all;
 
 	if (b->handshake || l->handshakes_until > now + HANDSHAKE_BURST)
-		return;
+		return false;
 	l->handshakes_until =
 		(l->handshakes_until > now ? l->handshakes_until : now) + HANDSHAKE_COST;
 	b->handshake =
 		handshake_start(l->loop, &b->address, b->port, HANDSHAKE_PATIENCE, on_handshake, b);
+	return true;
 }
 
 /* Whether datagrams to a port of this node without a socket go to a container. Tries one that is too large for any
@@ -299,14 +308,15 @@ static void look_again(struct backend *b, nsec_t now)
 		b->look_at = UINT64_MAX;
 		return;
 	}
-	if (b->way != WAY_SOCKET && b->try_at <= now) {
+	if (b->way != WAY_SOCKET && b->try_at <= now + SLACK) {
 		if (udp)
 			set_state(b, is_udp_mapped(b) ? LISTENING_UNKNOWN : LISTENING_NO, now);
+		if (udp || try_handshake(b, now))
+			b->try_at = now + pause_after(b, now, true);
 		else
-			try_handshake(b, now);
-		b->try_at = now + pause_after(b, now, true);
+			b->try_at = now + b->n_ports * HANDSHAKE_SPACE;
 	}
-	b->look_at = now + pause_after(b, now, !can_ask(b));
+	b->look_at = can_ask(b) ? now + pause_after(b, now, false) : b->try_at;
 }
 
 static bool is_due(const struct backend *b, nsec_t now)
@@ -348,7 +358,8 @@ static void look(struct listeners *l)
 	ask(l, now);
 	l->n_tried = 0;
 	for (size_t i = 0; i < l->roster.n; i++)
-		l->n_tried += backend_at(l, i)->way != WAY_SOCKET;
+		if (backend_at(l, i)->way != WAY_SOCKET)
+			l->n_tried += 1.0 / backend_at(l, i)->n_ports;
 	for (size_t i = 0; i < l->roster.n; i++) {
 		if (is_due(backend_at(l, i), now))
 			look_again(backend_at(l, i), now);
@@ -380,7 +391,7 @@ static void hurry(struct backend *b, nsec_t now)
 	b->look_at = can_ask(b) ? 0 : earliest(b->look_at, b->hurry_at);
 	b->try_at = earliest(b->try_at, b->hurry_at);
 	if (b->hurry_at <= now)
-		b->hurry_at = now + b->all->n_tried * HANDSHAKE_SPACE;
+		b->hurry_at = now + handshake_pause(b);
 }
 
 static int on_closed(sd_event_source *s, int fd, uint32_t revents, void *userdata)
@@ -434,8 +445,7 @@ static int find_interface(const struct ifaddrs *list, const struct ip_addr *addr
 	return 0;
 }
 
-static struct entry *make_entry(
-	struct listeners *l, const struct own_backend *o, const struct ifaddrs *interfaces)
+static struct entry *make_entry(struct listeners *l, const struct own_backend *o, int interface)
 {
 	struct backend *b = xcalloc(1, sizeof(*b));
 
@@ -446,22 +456,49 @@ static struct entry *make_entry(
 			.task = listener_task(o->task)},
 		.address = o->local_address,
 		.port = o->local_port,
-		.interface = find_interface(interfaces, &o->local_address),
+		.interface = interface,
 		.state_since = now_ns()};
 	b->way = b->interface ? WAY_UNSURE : WAY_HANDSHAKE;
 	return &b->entry;
+}
+
+static int cmp_task(const void *a, const void *b)
+{
+	return COMPARE((*(struct backend *const *)a)->entry.shown.task,
+		(*(struct backend *const *)b)->entry.shown.task);
+}
+
+static void count_ports(struct listeners *l)
+{
+	size_t n = l->roster.n;
+	AUTO_FREE struct backend **list = xcalloc(n + 1, sizeof(*list));
+
+	for (size_t i = 0; i < n; i++)
+		list[i] = backend_at(l, i);
+	qsort(list, n, sizeof(*list), cmp_task);
+	for (size_t first = 0, end = 0; first < n; first = end) {
+		while (end < n && cmp_task(&list[first], &list[end]) == 0)
+			end++;
+		for (size_t i = first; i < end; i++)
+			list[i]->n_ports = end - first;
+	}
 }
 
 void listeners_watch(struct listeners *l, const struct own_backend *list, size_t n)
 {
 	struct entry **new = xcalloc(n + 1, sizeof(struct entry *));
 	struct ifaddrs *interfaces = NULL;
+	int interface = 0;
 
 	(void)getifaddrs(&interfaces);
-	for (size_t i = 0; i < n; i++)
-		new[i] = make_entry(l, &list[i], interfaces);
+	for (size_t i = 0; i < n; i++) {
+		if (i == 0 || !ip_addr_equal(&list[i].local_address, &list[i - 1].local_address))
+			interface = find_interface(interfaces, &list[i].local_address);
+		new[i] = make_entry(l, &list[i], interface);
+	}
 	freeifaddrs(interfaces);
 	roster_replace(&l->roster, new, n);
+	count_ports(l);
 	follow(l, IPPROTO_TCP, &l->follows_tcp);
 	follow(l, IPPROTO_UDP, &l->follows_udp);
 	filter_events(l);

@@ -141,7 +141,7 @@ def test_the_last_word_of_a_vipd_holds_while_it_restarts(overlay):
 
 @pytest.mark.overlay(nodes=6)
 def test_a_backend_closes_behind_a_partition(overlay):
-    """Two of six are cut off, and judge nobody. What happened on the other side they know once they are back."""
+    """Two of six are cut off. What happened on the other side they know once they are back."""
     overlay.up()
     cut, rest = overlay.nodes[4:], overlay.nodes[:4]
     overlay.partition(cut, rest)
@@ -149,8 +149,7 @@ def test_a_backend_closes_behind_a_partition(overlay):
         wait_until(lambda n=n: set(n.weights()) == {r.address for r in rest}, f"{n} has removed the others")
     latencies(rest, rest[0], 0, overlay.close_ports(rest[0]))
     latencies([cut[1]], cut[0], 0, overlay.close_ports(cut[0]))
-    healed = overlay.heal()
-    latencies(cut, rest[0], 0, healed)
+    overlay.heal()
     wait_weights(overlay.nodes, {n: int(n not in (rest[0], cut[0])) for n in overlay.nodes})
 
 
@@ -195,3 +194,16 @@ def test_backends_of_a_vipd_that_stays_away_are_probed(overlay):
     when = overlay.close_ports(node)
     took = latencies(others, node, 0, when, timeout=30)
     assert min(took.values()) > 8, "its last word holds for 10 s"
+
+
+@pytest.mark.overlay(nodes=1, log_level="notice")
+def test_thousands_of_closed_ports_do_not_delay_another_task(overlay):
+    """One task can declare a thousand ports. Checking those must not use up the node's handshakes."""
+    overlay.write_document([
+        {"id": f"greedy{i}", "framework_id": "f", "slave_id": "s0", "state": "TASK_RUNNING",
+         "discovery": {"ports": {"ports": [{"number": 1000 * i + k, "labels": [{"key": "VIP_0", "value": "/greedy:80"}]}
+                                           for k in range(1000)]}}} for i in range(2, 7)])
+    [node] = overlay.nodes
+    node.start()
+    wait_until(lambda: [b["listening"] for v in node.ask("/v1/table") or [] for b in v["backends"] if b["task"] == "t0"]
+               == ["listening"], "vipd knows that the other task listens", interval=0.3)
