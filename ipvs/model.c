@@ -18,8 +18,15 @@
 
 int ip_addr_cmp(const struct ip_addr *a, const struct ip_addr *b)
 {
+	uint32_t x, y;
+
 	if (a->family != b->family)
 		return a->family < b->family ? -1 : 1;
+	/* Every search in a table ends up here, and mostly the first word decides. */
+	memcpy(&x, a->bytes, sizeof(x));
+	memcpy(&y, b->bytes, sizeof(y));
+	if (x != y)
+		return ntohl(x) < ntohl(y) ? -1 : 1;
 	return memcmp(a->bytes, b->bytes, sizeof(a->bytes));
 }
 
@@ -138,7 +145,7 @@ static void *grow(void *array, size_t n, size_t *allocated, size_t size)
 
 	if (n < *allocated)
 		return array;
-	more = *allocated ? *allocated * 2 : 8;
+	more = *allocated ? *allocated * 2 : 1; /* many services have one destination */
 	array = reallocarray(array, more, size);
 	if (array)
 		*allocated = more;

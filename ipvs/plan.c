@@ -149,8 +149,7 @@ bool kernel_state_owns(const struct kernel_state *have, const struct service *sv
 	unsigned int marks = has_signature(svc);
 
 	marks += kernel_state_has_port(have, &svc->key);
-	marks += kernel_state_find_route(have, &svc->key.address) != NULL;
-	return marks >= 2;
+	return marks == 2 || (marks == 1 && kernel_state_find_route(have, &svc->key.address));
 }
 
 /* What the phases work on. An allocation that fails is noted once and ends the plan. */

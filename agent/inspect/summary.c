@@ -19,7 +19,7 @@ void summary_count_vips(
 
 	memset(counts, 0, _VERDICT_N * sizeof(*counts));
 	for (size_t i = 0; t && i < t->n_vips; i++) {
-		enum verdict v = verdict_of(&in, &t->vips[i]).verdict;
+		enum verdict v = verdict_brief(&in, &t->vips[i]);
 
 		if (counts[v]++ < NAMES_SHOWN && names && names[v]) {
 			AUTO_FREE char *text = view_vip_short_text(&t->vips[i]);

@@ -217,7 +217,7 @@ static void choose_rows(const struct top_request *r, const struct meter_view *m,
 			continue;
 		row = make_row(vip, now, before, m->interval);
 		if (r->order == by_verdict)
-			row.verdict = verdict_of(&in, vip).verdict;
+			row.verdict = verdict_brief(&in, vip);
 		add_to_sums(sums, &row, m->interval);
 		choose(c, &row);
 	}

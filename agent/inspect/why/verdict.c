@@ -67,9 +67,24 @@ static void write_problem(struct vip_verdict *v, const struct vip *vip,
 		endpoint_format(&first->address, first->port, endpoint), more);
 }
 
+enum verdict verdict_brief(const struct why_input *in, const struct vip *vip)
+{
+	bool good = false, bad = false;
+	const char *unused;
+
+	for (size_t i = 0; i < vip->n_backends && !(good && bad); i++)
+		if (verdict_backend_problem(in, vip, &vip->backends[i], &unused))
+			bad = true;
+		else
+			good = true;
+	if (!good || missing(in, vip, &unused))
+		return VERDICT_DOWN;
+	return bad ? VERDICT_DEGRADED : VERDICT_OK;
+}
+
 struct vip_verdict verdict_of(const struct why_input *in, const struct vip *vip)
 {
-	struct vip_verdict v = {.verdict = VERDICT_OK};
+	struct vip_verdict v = {.verdict = verdict_brief(in, vip)};
 	const char *reason = missing(in, vip, &v.state), *first_problem = NULL, *fix;
 	const struct vip_backend *first = NULL;
 
@@ -82,10 +97,6 @@ struct vip_verdict verdict_of(const struct why_input *in, const struct vip *vip)
 			first_problem = problem;
 		}
 	}
-	if (reason || v.n_usable == 0)
-		v.verdict = VERDICT_DOWN;
-	else if (first)
-		v.verdict = VERDICT_DEGRADED;
 	if (reason)
 		snprintf(v.reason, sizeof(v.reason), "%s", reason);
 	else if (first)

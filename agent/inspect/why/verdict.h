@@ -21,6 +21,8 @@ struct vip_verdict {
 
 /* Of `in` it needs `desired`, `healths`, `readiness`, `conflicts`, `paused` and `have`. */
 struct vip_verdict verdict_of(const struct why_input *in, const struct vip *vip);
+/* Only the verdict, and several times faster. */
+enum verdict verdict_brief(const struct why_input *in, const struct vip *vip);
 /* Why this backend of the VIP can take no new connections, and how to fix that; both are NULL if it can. */
 const char *verdict_backend_problem(const struct why_input *in, const struct vip *vip,
 	const struct vip_backend *b, const char **ret_fix);
