@@ -13,6 +13,7 @@
 
 #include "agent/base/kept.h"
 #include "agent/base/log.h"
+#include "agent/base/loop.h"
 #include "agent/inspect/left_out.h"
 #include "agent/inspect/views.h"
 
@@ -88,12 +89,28 @@ static void take_in_readiness(void *self, const struct table_change *change)
 	remaining_look(d->remaining);
 }
 
+/* A name resolves only while its VIP works. So DNS learns of a change before the kernel takes its next step. */
+static void tell_dns(struct daemon *d)
+{
+	uint64_t version = forwarding_version(&d->forwarding);
+	struct ip_addr *reachable;
+	size_t n = 0;
+
+	if (version == d->dns_version)
+		return;
+	d->dns_version = version;
+	reachable = version ? forwarding_reachable(&d->forwarding, &n) : NULL;
+	dns_set_reachable(d->dns, reachable, n);
+}
+
 static void take_in_dns(void *self, const struct table_change *change)
 {
 	struct daemon *d = self;
 
-	if (!vip_table_diff_is_empty(change->diff) || !change->before)
-		dns_set_zone(d->dns, dns_zone_new(change->table, (uint32_t)time(NULL)));
+	if (vip_table_diff_is_empty(change->diff) && change->before)
+		return;
+	tell_dns(d); /* before the zone, or names would briefly get NXDOMAIN after a restart */
+	dns_set_zone(d->dns, dns_zone_new(change->table, (uint32_t)time(NULL)));
 }
 
 static void reload_dns(void *self)
@@ -238,20 +255,6 @@ static void on_rules_checked(void *userdata, uint64_t n_repairs)
 	struct daemon *d = userdata;
 
 	watch_rules(d->watch, n_repairs);
-}
-
-static bool is_on(void *userdata)
-{
-	const struct daemon *d = userdata;
-
-	return d->forwarding.surrounded && !d->forwarding.paused;
-}
-
-static bool is_reachable(void *userdata, const struct ip_addr *address)
-{
-	const struct daemon *d = userdata;
-
-	return forwarding_reaches(&d->forwarding, address);
 }
 
 static void on_service_ports(void *userdata)
@@ -464,10 +467,9 @@ static int open_kernel(struct daemon *d, sd_event *loop)
 	return r;
 }
 
-static int open_dns(struct daemon *d, sd_event *loop)
+static int open_dns(struct daemon *d)
 {
-	const struct dns_options options = {is_on, is_reachable, d->config->services_zone, d};
-	int r = dns_new(loop, &options, &d->dns);
+	int r = dns_new(d->config->services_zone, &d->dns);
 
 	if (r < 0)
 		log_error("dns: %s", strerror(-r));
@@ -561,7 +563,7 @@ static int start(struct life *l)
 	if (r < 0)
 		return r;
 	open_cluster(d, l->loop);
-	if ((r = open_kernel(d, l->loop)) < 0 || (r = open_dns(d, l->loop)) < 0 ||
+	if ((r = open_kernel(d, l->loop)) < 0 || (r = open_dns(d)) < 0 ||
 		(r = open_ingress(d, l->loop)) < 0 || (r = open_marathon(d, l->loop)) < 0 ||
 		(r = open_sources(d, l->loop)) < 0 || (r = start_timers(l)) < 0)
 		return r;
@@ -576,6 +578,24 @@ static int start(struct life *l)
 		have->n_services, have->n_routes);
 	sd_notify(0, "READY=1\nSTATUS=waiting for the first document");
 	return 0;
+}
+
+static int run(struct life *l)
+{
+	int r = 0;
+
+	while (r >= 0 && sd_event_get_state(l->loop) != SD_EVENT_FINISHED) {
+		nsec_t begun, held;
+
+		loop_wait(l->loop);
+		begun = now_ns();
+		r = sd_event_dispatch(l->loop);
+		tell_dns(&l->d);
+		held = now_ns() - begun;
+		if (held > l->d.longest_hold)
+			l->d.longest_hold = held;
+	}
+	return r < 0 ? r : 0;
 }
 
 static void stop(struct life *l)
@@ -621,7 +641,7 @@ int daemon_run(const struct daemon_options *options)
 	if (r >= 0)
 		r = start(&l);
 	if (r >= 0)
-		r = sd_event_loop(l.loop);
+		r = run(&l);
 	if (r < 0)
 		log_error("giving up: %s", strerror(-r));
 	stop(&l);

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static int max_level = LOG_INFO;
+static _Atomic int max_level = LOG_INFO;
 
 void log_set_level(int level)
 {

@@ -39,3 +39,13 @@ sd_event_source *loop_watch(sd_event *loop, int fd, sd_event_io_handler_t handle
 	must(sd_event_add_io(loop, &s, fd, EPOLLIN, handler, userdata));
 	return s;
 }
+
+void loop_wait(sd_event *loop)
+{
+	int r;
+
+	do
+		r = sd_event_prepare(loop) ?: sd_event_wait(loop, UINT64_MAX);
+	while (r == 0);
+	must(r);
+}

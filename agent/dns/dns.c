@@ -5,7 +5,7 @@
  * again every RETRY_INTERVAL.
  *
  * UDP goes in batches: one recvmmsg(), one sendmmsg(), and then the loop has its turn, so that a
- * flood holds up nothing else by more than a batch. While the loop is busy elsewhere queries wait in
+ * flood holds up nothing else by more than a batch. While the thread has no processor, queries wait in
  * the socket's buffer, which is made large enough for that.
  *
  * TCP clients are in the order of their last whole query. A new one displaces the one that has been
@@ -17,10 +17,14 @@
 #include <errno.h>
 #include <linux/sock_diag.h>
 #include <netinet/in.h>
+#include <pthread.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <sys/socket.h>
 
+#include "agent/base/array.h"
 #include "agent/base/log.h"
+#include "agent/base/loop.h"
 #include "agent/base/sockaddr.h"
 #include "agent/dns/dns_stream.h"
 
@@ -70,7 +74,15 @@ struct batch {
 
 struct dns {
 	sd_event *loop;
-	struct dns_options options;
+	pthread_t thread;
+	bool running, stopping;
+	int stop_fd; /* an eventfd */
+	sd_event_source *stop;
+	/* The thread has it as reader while it handles an event. The main loop has it as writer, and comes first, so a
+	 * flood of queries cannot keep it waiting. */
+	pthread_rwlock_t lock;
+	struct ip_addr *reachable;
+	size_t n_reachable;
 	struct dns_zone *zone;
 	uint8_t own_zone[DNS_ZONE_NAME_MAX];
 	size_t n_own_zone;
@@ -81,15 +93,22 @@ struct dns {
 	struct batch batch;
 };
 
-static struct dns_source source_at(const struct dns *d, const struct ip_addr *self)
+static bool is_reachable(void *userdata, const struct ip_addr *address)
+{
+	const struct dns *d = userdata;
+
+	return addresses_have(d->reachable, d->n_reachable, address);
+}
+
+static struct dns_source source_at(struct dns *d, const struct ip_addr *self)
 {
 	return (struct dns_source){
 		.zone = dns_get_zone(d),
 		.own_zone = d->own_zone,
 		.n_own_zone = d->n_own_zone,
 		.self = *self,
-		.is_reachable = d->options.is_reachable,
-		.userdata = d->options.userdata,
+		.is_reachable = is_reachable,
+		.userdata = d,
 	};
 }
 
@@ -175,12 +194,7 @@ static void client_free(struct client *c)
 
 static void arm_idle(struct dns *d)
 {
-	if (!d->oldest) {
-		sd_event_source_set_enabled(d->idle, SD_EVENT_OFF);
-		return;
-	}
-	sd_event_source_set_time(d->idle, d->oldest->deadline / NSEC_PER_USEC);
-	sd_event_source_set_enabled(d->idle, SD_EVENT_ONESHOT);
+	timer_at(d->idle, d->oldest ? d->oldest->deadline : UINT64_MAX);
 }
 
 static int on_idle(sd_event_source *s, uint64_t usec, void *userdata)
@@ -403,8 +417,7 @@ static void open_listeners(struct dns *d)
 			listener_open(l);
 		all = all && l->udp;
 	}
-	sd_event_source_set_time_relative(d->retry, RETRY_INTERVAL / NSEC_PER_USEC);
-	sd_event_source_set_enabled(d->retry, all ? SD_EVENT_OFF : SD_EVENT_ONESHOT);
+	timer_at(d->retry, all ? UINT64_MAX : now_ns() + RETRY_INTERVAL);
 }
 
 static int on_retry(sd_event_source *s, uint64_t usec, void *userdata)
@@ -432,7 +445,7 @@ static void free_listeners(struct listener *list)
 	}
 }
 
-void dns_listen(struct dns *d, const struct endpoints *listen)
+static void set_listeners(struct dns *d, const struct endpoints *listen)
 {
 	struct listener *before = STEAL(d->listeners), *l, **at;
 
@@ -457,29 +470,92 @@ void dns_listen(struct dns *d, const struct endpoints *listen)
 	open_listeners(d);
 }
 
+/* --- the thread ------------------------------------------------------------ */
+
+static int on_stop(sd_event_source *s, int fd, uint32_t events, void *userdata)
+{
+	struct dns *d = userdata;
+	eventfd_t value;
+
+	d->stopping = eventfd_read(fd, &value) == 0;
+	return 0;
+}
+
+static void *serve(void *userdata)
+{
+	struct dns *d = userdata;
+
+	while (!d->stopping) {
+		loop_wait(d->loop);
+		pthread_rwlock_rdlock(&d->lock);
+		sd_event_dispatch(d->loop);
+		pthread_rwlock_unlock(&d->lock);
+	}
+	return NULL;
+}
+
+/* Only one thread at a time may use an event loop. */
+static void stop_thread(struct dns *d)
+{
+	if (!d->running)
+		return;
+	eventfd_write(d->stop_fd, 1);
+	pthread_join(d->thread, NULL);
+	d->running = d->stopping = false;
+}
+
+void dns_listen(struct dns *d, const struct endpoints *listen)
+{
+	int error;
+
+	stop_thread(d);
+	set_listeners(d, listen);
+	error = pthread_create(&d->thread, NULL, serve, d);
+	d->running = !error;
+	if (error)
+		log_error("dns: cannot start its thread: %s; names get no answer until a reload",
+			strerror(error));
+}
+
 /* --- life ------------------------------------------------------------------ */
 
 void dns_set_zone(struct dns *d, struct dns_zone *zone)
 {
-	dns_zone_free(d->zone);
+	struct dns_zone *old = d->zone;
+
+	pthread_rwlock_wrlock(&d->lock);
 	d->zone = zone;
+	pthread_rwlock_unlock(&d->lock);
+	dns_zone_free(old);
+}
+
+void dns_set_reachable(struct dns *d, struct ip_addr *list, size_t n)
+{
+	pthread_rwlock_wrlock(&d->lock);
+	free(d->reachable);
+	d->reachable = list;
+	d->n_reachable = n;
+	pthread_rwlock_unlock(&d->lock);
 }
 
 const struct dns_zone *dns_get_zone(const struct dns *d)
 {
-	return d->options.is_on(d->options.userdata) ? d->zone : NULL;
+	return d->reachable ? d->zone : NULL;
 }
 
-struct dns_stats dns_stats(const struct dns *d)
+struct dns_stats dns_stats(struct dns *d)
 {
-	struct dns_stats stats = d->stats;
+	struct dns_stats stats;
 
+	pthread_rwlock_wrlock(&d->lock);
+	stats = d->stats;
 	for (const struct listener *l = d->listeners; l; l = l->next)
 		stats.n_lost += listener_lost(l);
+	pthread_rwlock_unlock(&d->lock);
 	return stats;
 }
 
-struct dns_listener_view *dns_listeners(const struct dns *d, size_t *ret_n)
+struct dns_listener_view *dns_listeners(struct dns *d, size_t *ret_n)
 {
 	struct dns_listener_view *views;
 	size_t n = 0;
@@ -489,30 +565,31 @@ struct dns_listener_view *dns_listeners(const struct dns *d, size_t *ret_n)
 	views = xcalloc(n, sizeof(*views));
 	*ret_n = n;
 	n = 0;
+	pthread_rwlock_wrlock(&d->lock);
 	for (const struct listener *l = d->listeners; l; l = l->next)
 		views[n++] = (struct dns_listener_view){
 			l->endpoint, l->error ? strerrordesc_np(l->error) : NULL};
+	pthread_rwlock_unlock(&d->lock);
 	return views;
 }
 
-int dns_new(sd_event *loop, const struct dns_options *options, struct dns **ret)
+int dns_new(const char *zone, struct dns **ret)
 {
 	struct dns *d = xcalloc(1, sizeof(*d));
 	int r;
 
-	d->loop = sd_event_ref(loop);
-	d->options = *options;
-	d->n_own_zone = dns_zone_name(options->zone, d->own_zone);
-	batch_init(&d->batch);
-	r = sd_event_add_time(loop, &d->retry, CLOCK_MONOTONIC, 0, 0, on_retry, d);
-	if (r >= 0)
-		r = sd_event_add_time(loop, &d->idle, CLOCK_MONOTONIC, 0, 0, on_idle, d);
-	if (r >= 0)
-		r = sd_event_source_set_enabled(d->idle, SD_EVENT_OFF);
+	d->stop_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	r = d->stop_fd < 0 ? -errno : sd_event_new(&d->loop);
 	if (r < 0) {
 		dns_free(d);
 		return r;
 	}
+	d->lock = (pthread_rwlock_t)PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
+	d->n_own_zone = dns_zone_name(zone, d->own_zone);
+	batch_init(&d->batch);
+	d->retry = loop_timer(d->loop, on_retry, d);
+	d->idle = loop_timer(d->loop, on_idle, d);
+	d->stop = loop_watch(d->loop, d->stop_fd, on_stop, d);
 	*ret = d;
 	return 0;
 }
@@ -521,12 +598,16 @@ struct dns *dns_free(struct dns *d)
 {
 	if (!d)
 		return NULL;
+	stop_thread(d);
 	while (d->oldest)
 		client_free(d->oldest);
 	free_listeners(d->listeners);
 	sd_event_source_disable_unref(d->retry);
 	sd_event_source_disable_unref(d->idle);
 	dns_zone_free(d->zone);
+	sd_event_source_disable_unref(d->stop);
+	cleanup_close(&d->stop_fd);
+	free(d->reachable);
 	sd_event_unref(d->loop);
 	free(d);
 	return NULL;

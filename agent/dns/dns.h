@@ -1,12 +1,9 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * The DNS server: UDP and TCP sockets on the event loop, around dns_message.h. It answers only what
- * it is handed; whoever has the table says what names there are, and whether their addresses are
- * forwarded.
+ * The DNS server: UDP and TCP sockets around dns_message.h. It has its own thread, so that no client waits while the
+ * main loop takes a large table. The main loop tells it which names exist, and which addresses are forwarded.
  */
-#include <systemd/sd-event.h>
-
 #include "agent/config.h"
 #include "agent/dns/dns_message.h"
 
@@ -26,19 +23,11 @@ struct dns_stats {
 /* One address that is to be listened on. */
 struct dns_listener_view {
 	struct endpoint endpoint;
-	const char *error; /* NULL: it is listened on. Valid until the loop runs on. */
+	const char *error; /* NULL: it is listened on. */
 };
 
-struct dns_options {
-	/* Whether VIPs are programmed at all. If not, every answer is SERVFAIL, so that resolvers ask others. */
-	bool (*is_on)(void *userdata);
-	bool (*is_reachable)(void *userdata, const struct ip_addr *address); /* see dns_source */
-	const char *zone; /* of services that nodes offer: "vip.internal" */
-	void *userdata;
-};
-
-/* Listens nowhere yet. 0 or a negative errno. */
-int dns_new(sd_event *loop, const struct dns_options *options, struct dns **ret);
+/* `zone` is that of services that nodes offer: "vip.internal". Listens nowhere yet. 0 or a negative errno. */
+int dns_new(const char *zone, struct dns **ret);
 struct dns *dns_free(struct dns *d); /* takes NULL; returns NULL */
 
 /* Listens on these from now on, port 53 unless they have another; those that stay the same are not
@@ -46,9 +35,12 @@ struct dns *dns_free(struct dns *d); /* takes NULL; returns NULL */
 void dns_listen(struct dns *d, const struct endpoints *listen);
 /* Answers from this zone from now on; takes it over. NULL: nothing is known, SERVFAIL. */
 void dns_set_zone(struct dns *d, struct dns_zone *zone);
+/* Only these addresses are given out from now on; takes the sorted list over. NULL: VIPs are not programmed at all.
+ * Then every answer is SERVFAIL, so that resolvers ask others. */
+void dns_set_reachable(struct dns *d, struct ip_addr *list, size_t n);
 
-struct dns_stats dns_stats(const struct dns *d);
+struct dns_stats dns_stats(struct dns *d);
 /* What is answered from. NULL: no table is known yet, or nothing is programmed. */
 const struct dns_zone *dns_get_zone(const struct dns *d);
 /* All that are wanted. Caller frees. */
-struct dns_listener_view *dns_listeners(const struct dns *d, size_t *ret_n);
+struct dns_listener_view *dns_listeners(struct dns *d, size_t *ret_n);

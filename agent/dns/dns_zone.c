@@ -6,6 +6,9 @@
 #include "agent/base/util.h"
 #include "agent/table/names.h"
 
+/* The zone knows the names above a name only up to this many labels. Otherwise one VIP could cost a hundred entries. */
+#define ABOVE_LABELS_MAX 6
+
 struct dns_zone {
 	struct arena *arena;
 	struct strset names;    /* without the zone, in DNS' form */
@@ -60,10 +63,22 @@ static struct dns_name *add_name(struct dns_zone *z, const uint8_t *name, size_t
 	return &z->found[i];
 }
 
+/* Where the last ABOVE_LABELS_MAX labels of a name begin; 0 if it has no more than those. */
+static size_t find_tail(const uint8_t *name, size_t n_name)
+{
+	size_t tail = 0;
+
+	for (size_t at = 0, n_labels = 1; at < n_name; at += 1U + name[at], n_labels++)
+		if (n_labels > ABOVE_LABELS_MAX)
+			tail += 1U + name[tail];
+	return tail;
+}
+
 /* The names that this one ends in. */
 static void add_above(struct dns_zone *z, const uint8_t *name, size_t n_name)
 {
-	for (size_t at = 1U + name[0]; at < n_name; at += 1U + name[at]) {
+	for (size_t at = find_tail(name, n_name) ?: 1U + name[0]; at < n_name;
+		at += 1U + name[at]) {
 		struct dns_name *above = add_name(z, name + at, n_name - at);
 
 		if (above->has_below)
@@ -86,6 +101,7 @@ static void add_vip(struct dns_zone *z, const struct vip *vip)
 		found->v4 = vip->key.address;
 	else
 		found->v6 = vip->key.address;
+	found->has_below |= find_tail(name, n) > 0; /* it may have */
 	add_above(z, name, n);
 }
 
@@ -114,9 +130,16 @@ struct dns_zone *dns_zone_free(struct dns_zone *z)
 
 const struct dns_name *dns_zone_find(const struct dns_zone *z, const uint8_t *name, size_t n_name)
 {
+	static const struct dns_name between = {.has_below = true};
 	uint32_t i = strset_find(&z->names, name, n_name);
+	size_t tail;
 
-	return i == STRSET_NONE ? NULL : &z->found[i];
+	if (i != STRSET_NONE)
+		return &z->found[i];
+	/* A longer name may end in this one. A resolver that hears "no such name" would not ask for that. */
+	tail = find_tail(name, n_name);
+	i = tail ? strset_find(&z->names, name + tail, n_name - tail) : STRSET_NONE;
+	return i != STRSET_NONE && z->found[i].has_below ? &between : NULL;
 }
 
 uint32_t dns_zone_serial(const struct dns_zone *z)

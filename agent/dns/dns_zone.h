@@ -12,7 +12,7 @@ struct dns_zone;
  * "redis.marathon"). */
 struct dns_name {
 	struct ip_addr v4, v6; /* AF_UNSPEC: none */
-	bool has_below;        /* other names end in it */
+	bool has_below;        /* other names end in it; of a name with many labels: they may */
 };
 
 /* A name in DNS' form with the root's label; returns its bytes, 0 if it is no name. */

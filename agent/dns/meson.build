@@ -4,6 +4,6 @@ lib_dns = static_library('dns',
   'dns_message.c',
   'dns_stream.c',
   'dns_zone.c',
-  dependencies: [dep_config, dep_systemd, dep_resolv],
+  dependencies: [dep_config, dep_systemd, dep_resolv, dep_threads],
   include_directories: root_inc, implicit_include_directories: false)
-dep_dns = declare_dependency(link_with: lib_dns, dependencies: [dep_config, dep_systemd, dep_resolv], include_directories: root_inc)
+dep_dns = declare_dependency(link_with: lib_dns, dependencies: [dep_config, dep_systemd, dep_resolv, dep_threads], include_directories: root_inc)

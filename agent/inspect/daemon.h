@@ -24,6 +24,7 @@ struct daemon {
 	struct config *config;
 	sd_event *loop;
 	nsec_t started;
+	nsec_t longest_hold; /* of the loop, by one event */
 	struct node node;
 	struct cluster *cluster;
 	struct facts *facts;
@@ -33,6 +34,7 @@ struct daemon {
 	struct intake intake;         /* where the table comes from */
 	struct forwarding forwarding; /* the kernel */
 	struct dns *dns;
+	uint64_t dns_version;        /* the forwarding_version() that it knows */
 	struct selection *selection; /* the tasks that pools want */
 	struct balancer *balancer;   /* the pools that run here */
 	struct statistics *haproxy;  /* what their HAProxy counts */

@@ -187,8 +187,12 @@ void view_diff(struct daemon *d, const struct control_request *request, struct c
 void view_flush(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply)
 {
-	int r = forwarding_flush(&d->forwarding);
+	int r;
 
+	/* The names go first. */
+	dns_set_reachable(d->dns, NULL, 0);
+	d->dns_version = 0;
+	r = forwarding_flush(&d->forwarding);
 	if (r < 0) {
 		log_error("flush: %s", strerror(-r));
 		reply->status = 500;

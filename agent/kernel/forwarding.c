@@ -127,13 +127,28 @@ void forwarding_take(void *forwarding, const struct table_change *change)
 		update(f, CAUSE_DOCUMENT, change->diff, change->since);
 }
 
-bool forwarding_reaches(const struct forwarding *f, const struct ip_addr *address)
+/* The route is the last that a VIP gets and the first that it loses. */
+struct ip_addr *forwarding_reachable(const struct forwarding *f, size_t *ret_n)
 {
 	const struct wanted *wanted = reconcile_wanted(f->reconcile);
+	const struct kernel_state *have = reconcile_have(f->reconcile);
+	struct ip_addr *list = xcalloc(have->n_routes + 1, sizeof(*list));
 
-	/* The route is the last that a VIP gets and the first that it loses. */
-	return wanted && kernel_state_find_route(wanted->state, address) &&
-	       kernel_state_find_route(reconcile_have(f->reconcile), address);
+	*ret_n = 0;
+	for (size_t i = 0, k = 0; wanted && i < have->n_routes && k < wanted->state->n_routes;) {
+		int c = vip_route_cmp(&have->routes[i], &wanted->state->routes[k]);
+
+		if (c == 0)
+			list[(*ret_n)++] = have->routes[i].address;
+		i += c <= 0;
+		k += c >= 0;
+	}
+	return list;
+}
+
+uint64_t forwarding_version(const struct forwarding *f)
+{
+	return f->surrounded && !f->paused ? reconcile_routes_version(f->reconcile) : 0;
 }
 
 static int on_drain_tick(sd_event_source *s, uint64_t usec, void *userdata)

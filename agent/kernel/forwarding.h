@@ -72,8 +72,10 @@ int forwarding_flush(struct forwarding *f);
 void forwarding_resume(struct forwarding *f);
 /* Removes a VIP with this address. False if that is not possible. */
 bool forwarding_evict(struct forwarding *f, const struct ip_addr *address);
-/* Whether a VIP with this address is wanted, and complete in the kernel. */
-bool forwarding_reaches(const struct forwarding *f, const struct ip_addr *address);
+/* The addresses of VIPs that are wanted, and complete in the kernel; sorted. Caller frees. */
+struct ip_addr *forwarding_reachable(const struct forwarding *f, size_t *ret_n);
+/* Another number whenever those may have changed. 0: VIPs are not programmed at all. */
+uint64_t forwarding_version(const struct forwarding *f);
 
 /* Different on each node, and the same after a restart. */
 uint64_t forwarding_seed(const struct node *n);

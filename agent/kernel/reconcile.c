@@ -68,6 +68,7 @@ struct reconcile {
 		generation; /* grows with every plan and wanted state: an older audit does not count */
 	struct audit_job *job;     /* the audit under way */
 	struct audit_job *reading; /* after a failure: nothing is applied until it has ended */
+	uint64_t n_route_steps;    /* that the kernel has taken */
 	struct plan plan;
 	size_t cursor;        /* next step of the plan */
 	size_t portion;       /* steps of the next portion */
@@ -99,6 +100,11 @@ const struct reconcile_stats *reconcile_stats(const struct reconcile *r)
 const struct kernel_state *reconcile_have(const struct reconcile *r)
 {
 	return r->have;
+}
+
+uint64_t reconcile_routes_version(const struct reconcile *r)
+{
+	return 1 + r->generation + r->n_route_steps + r->stats.n_reads + r->stats.n_audits;
 }
 
 size_t reconcile_count_owned(struct reconcile *r, size_t *ret_n_destinations)
@@ -236,8 +242,9 @@ static void meet(struct reconcile *r, const struct service *stranger)
 }
 
 /* Other programs may have made services since the last reading. vipd must know of one in the place of a VIP before
- * the VIP's first command, or the VIP's destinations would end up in that service. True if there are such. */
-static bool meet_strangers(struct reconcile *r)
+ * the VIP's first command, or the VIP's destinations would end up in that service. True if there are such.
+ * It does not look for the services of `begun`, which may be NULL. */
+static bool meet_strangers(struct reconcile *r, const struct kernel_state *begun)
 {
 	AUTO_FREE struct service_key *keys = xcalloc(r->plan.n_steps, sizeof(*keys));
 	struct kernel_state *there = NULL;
@@ -246,7 +253,8 @@ static bool meet_strangers(struct reconcile *r)
 	int x;
 
 	for (size_t i = 0; i < r->plan.n_steps; i++)
-		if (r->plan.steps[i].kind == STEP_SERVICE_ADD)
+		if (r->plan.steps[i].kind == STEP_SERVICE_ADD &&
+			!(begun && kernel_state_find(begun, &r->plan.steps[i].key)))
 			keys[n++] = r->plan.steps[i].key;
 	if (n == 0 || now_ns() - r->last_read < FRESH)
 		return false;
@@ -267,13 +275,14 @@ static bool meet_strangers(struct reconcile *r)
 	return any;
 }
 
-/* Makes a plan from what is there to what is wanted, and starts to apply it. */
-static void replan(struct reconcile *r)
+/* Makes a plan from what is there to what is wanted, and starts to apply it. If it replaces a plan that was under way,
+ * `begun` is the aim of that one: its services go on as they would have. Reading thousands of them again would hold the loop. */
+static void replan(struct reconcile *r, const struct kernel_state *begun)
 {
 	size_t n_conflicts = r->stats.n_conflicts;
 
 	make_plan(r, r->have);
-	if (meet_strangers(r))
+	if (meet_strangers(r, begun))
 		make_plan(r, r->have);
 	skip_aside(r);
 	log_conflicts(&r->plan, n_conflicts);
@@ -350,7 +359,7 @@ static void on_read(struct audit *a)
 			settle(r);
 		} else {
 			take_reading(r, STEAL(a->have));
-			replan(r);
+			replan(r, NULL);
 		}
 	}
 	kernel_state_free(a->have);
@@ -376,7 +385,7 @@ static void read_and_replan(struct reconcile *r)
 	else if (read_kernel(r) < 0)
 		settle(r);
 	else
-		replan(r);
+		replan(r, NULL);
 }
 
 static void forget_reading(struct reconcile *r)
@@ -458,6 +467,7 @@ static void take_over(
 			continue;
 		}
 		tell_step(r, step, 0);
+		r->n_route_steps += step->kind == STEP_ROUTE_ADD || step->kind == STEP_ROUTE_DEL;
 		if (kernel_state_apply(r->have, step) == -ENOMEM)
 			abort();
 		else if (r->kernel_options.dry)
@@ -504,7 +514,7 @@ static int on_retry(sd_event_source *s, uint64_t usec, void *userdata)
 	r->n_aside = r->n_skipped = 0;
 	begin(r, now_ns());
 	r->attempt = 1;
-	replan(r);
+	replan(r, NULL);
 	return 0;
 }
 
@@ -570,7 +580,7 @@ void reconcile_want(struct reconcile *r, struct kernel_state *want, nsec_t since
 	else if (in_step && plan_difference(r, before->state))
 		run_plan(r);
 	else
-		replan(r);
+		replan(r, before && r->stats.busy ? before->state : NULL);
 	wanted_unref(before);
 }
 

@@ -76,6 +76,8 @@ int reconcile_evict(struct reconcile *r, const struct ip_addr *address);
 
 const struct reconcile_stats *reconcile_stats(const struct reconcile *r);
 const struct kernel_state *reconcile_have(const struct reconcile *r);
+/* Grows whenever the routes that are there, or those that are wanted, may have changed. Never 0. */
+uint64_t reconcile_routes_version(const struct reconcile *r);
 /* How many services of reconcile_have() are vipd's own, and their destinations. Costs next to nothing unless it
  * has changed since it was asked last. */
 size_t reconcile_count_owned(struct reconcile *r, size_t *ret_n_destinations);

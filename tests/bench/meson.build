@@ -38,6 +38,8 @@ benchmark('overlay', python, args: [files('bench_overlay.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 3600)
 benchmark('services', python, args: [files('bench_services.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 900)
+benchmark('labels', python, args: [files('bench_labels.py')],
+  env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 900)
 benchmark('facts', python, args: [files('bench_facts.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [facts_node, vipctl], timeout: 300)
 # As root, in a network namespace of its own; half a minute.

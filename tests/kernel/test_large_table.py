@@ -2,48 +2,14 @@
 """vipd answers while a large table goes into the kernel, which takes many seconds."""
 import json
 import os
+import signal
 import time
 from statistics import median
 
-from cluster import wait_until
+from cluster import REPO, wait_until
 
 N_VIPS = 25000
-
-# Asks vipd for a name and for its status by turns until it is told to end, and prints how many seconds each took.
-ASKER = r"""
-import http.client, json, signal, socket, struct, sys, time
-name, path = sys.argv[1:]
-ended, took = [], {"name": [], "status": []}
-signal.signal(signal.SIGTERM, lambda *a: ended.append(1))
-labels = b"".join(bytes([len(x)]) + x.encode() for x in name.split("."))
-query = struct.pack(">HHHHHH", 1, 0x100, 1, 0, 0, 0) + labels + b"\0" + struct.pack(">HH", 1, 1)
-dns = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-dns.connect(("127.0.0.61", 53))
-dns.settimeout(60)
-
-def ask_name():
-    dns.send(query)
-    answer = dns.recv(4096)
-    assert answer[3] & 15 == 0 and answer[7] == 1, answer
-
-def ask_status():
-    connection = http.client.HTTPConnection("vipd", timeout=60)
-    connection.sock = socket.socket(socket.AF_UNIX)
-    connection.sock.connect(path)
-    connection.request("GET", "/v1/status")
-    json.loads(connection.getresponse().read())
-    connection.close()
-
-print("ready", flush=True)  # from now on SIGTERM makes it tell what it has measured
-while not ended:
-    for what, ask in (("name", ask_name), ("status", ask_status)):
-        began = time.monotonic()
-        ask()
-        took[what].append(time.monotonic() - began)
-        time.sleep(0.01)
-print(json.dumps(took))
-"""
-
+ASKER = REPO / "tests" / "lib" / "asker.py"
 
 TASK = """{"id":"%(name)s.1","name":"%(name)s","framework_id":"f","slave_id":"s","state":"TASK_RUNNING",
 "discovery":{"ports":{"ports":[{"number":%(port)d,"protocol":"tcp","labels":{"labels":[
@@ -80,10 +46,13 @@ def test_vipd_answers_while_it_programs(own_cluster):
     wait_until(lambda: node.status()["kernel"]["in_sync"] and node.status()["table"]["vips"] == 1, "one VIP")
     put_document(document, ["web"] + [f"n{i}" for i in range(N_VIPS)])
     steps = wait_until(lambda: node.status()["kernel"]["pending_steps"], "the table is under way", interval=0.01)
-    asker = node.spawn("asker", ["/usr/bin/python3", "-c", ASKER, "web.marathon.l4lb.thisdcos.directory",
+    asker = node.spawn("asker", ["/usr/bin/python3", ASKER, "web.marathon.l4lb.thisdcos.directory",
                                  node.socket])
     wait_until(lambda: "ready" in asker.output(), "the asker has started", interval=0.02)
-    time.sleep(1.5)
+    # A reload interrupts the plan when thousands of services are there. vipd once read them all again then.
+    wait_until(lambda: node.status()["kernel"]["services"] > N_VIPS / 2, "half of the services are there", 120)
+    node.vipd.send(signal.SIGHUP)
+    time.sleep(0.5)
     asker.stop()
     left = node.status()["kernel"]["pending_steps"]
     began = time.monotonic()

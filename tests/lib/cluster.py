@@ -95,7 +95,7 @@ def wait_until(condition, what, timeout=PATIENCE, interval=0.05):
             value, said = None, e
         if time.monotonic() > deadline:
             detail = f": {said}" if said else (f" (last: {value!r})" if value not in (None, False) else "")
-            raise Failure(f"not within {timeout:g} s: {what}{detail}")
+            raise Failure(f"not within {timeout:g} s: {what}{detail[:2000]}")
         time.sleep(interval)
 
 

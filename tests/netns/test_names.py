@@ -85,6 +85,40 @@ def test_dig(node, how):
     assert ask(node, REDIS, "ANY", *how) == [ADDRESS]
 
 
+def test_names_are_answered_while_the_main_loop_is_busy(node):
+    """A large table holds the loop for a moment. A configuration file that is a pipe holds it as long as the test likes."""
+    config = node.dir / "vipd.conf"
+    config.touch()
+    node.stop()
+    node.start(config=config)
+    wait_until(lambda: ask(node, REDIS) == [ADDRESS], "the names are known")
+    config.unlink()
+    os.mkfifo(config)
+    node.send(signal.SIGHUP)
+    with open(config, "w"):  # returns when vipd has begun to read
+        began = time.monotonic()
+        assert ask(node, REDIS) == ask(node, REDIS, "+tcp") == [ADDRESS]
+        time.sleep(0.3)
+        held = time.monotonic() - began
+    assert node.get("/v1/status")["kernel"]["longest_hold"] > held - 0.01
+    assert ask(node, REDIS) == [ADDRESS]
+
+
+def test_a_name_of_a_hundred_labels_costs_no_more_than_another(overlay, node):
+    """The names above it exist too, because some resolvers ask for each of them first."""
+    def memory(part):
+        overlay.write_document([task(f"t{i}", *(f"/{part}n{i}-{k}:80" for k in range(1000))) for i in range(3)])
+        node.stop()
+        node.start(log_level="notice")
+        wait_until(lambda: ask(node, f"{part}n2-7.marathon.{ZONE}"), "the names are known")
+        return node.rss()
+    few = memory(("a" * 49 + ".") * 4)
+    assert memory("a." * 100) < 1.3 * few
+    for n in 0, 4, 5, 6, 99:
+        assert status(node, f"{'a.' * n}n2-7.marathon.{ZONE}")[0] == "NOERROR"
+        assert status(node, f"{'a.' * n}no.marathon.{ZONE}")[0] == "NXDOMAIN"
+
+
 def test_dig_oddities(node):
     assert "BADVERS" in client(node, "dig", f"@{SERVER}", REDIS, "+edns=1", "+noednsnegotiation")
     assert "Transfer failed" in client(node, "dig", f"@{SERVER}", ZONE, "AXFR")
