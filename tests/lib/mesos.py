@@ -60,6 +60,7 @@ class Framework(threading.Thread):
         self.masters, self.leader = masters, masters[0]
         self.id = self.stream = None
         self.wanted = []  # [(agent's address, name, port)]
+        self.changes = {}  # by name: members of a task that are not the usual ones
         self.tasks = {}   # by id: {"state", "agent", "address", "port"}
         self.agents = {}  # address by id
         self.ended = False
@@ -146,7 +147,8 @@ class Framework(threading.Thread):
             "command": {"shell": True, "value": f"exec {hello(offer['hostname'], port)}"},
             "discovery": {"visibility": "FRAMEWORK", "name": name, "ports": {"ports": [
                 {"number": port, "name": "http", "protocol": "tcp",
-                 "labels": {"labels": [{"key": "VIP_0", "value": VIP}]}}]}}}
+                 "labels": {"labels": [{"key": "VIP_0", "value": VIP}]}}]}},
+            **self.changes.get(name, {})}
 
     def kill(self, task_id):
         self.call("KILL", kill={"task_id": {"value": task_id}, "agent_id": {"value": self.tasks[task_id]["agent"]}})
@@ -277,6 +279,16 @@ class Mesos:
             self.number += 1
         wait_until(lambda: len(self.framework.running()) == have + n, f"{n} more tasks run", 240, 0.2)
 
+    def deploy_labelled(self, ports, labels):
+        """One task on the first agent, with these host ports in this order, and labels on the task itself."""
+        self.framework.changes["labelled"] = {
+            "resources": [{"name": "cpus", "type": "SCALAR", "scalar": {"value": 0.01}},
+                          {"name": "mem", "type": "SCALAR", "scalar": {"value": 32}},
+                          {"name": "ports", "type": "RANGES", "ranges": {"range": [{"begin": p, "end": p} for p in ports]}}],
+            "discovery": {"visibility": "FRAMEWORK", "ports": {"ports": [{"number": p, "protocol": "tcp"} for p in ports]}},
+            "labels": {"labels": [{"key": k, "value": v} for k, v in labels.items()]}}
+        self.framework.wanted.append((self.agents[0], "labelled", ports[0]))
+
     def backends(self):
         return sorted(f"{t['address']}:{t['port']}" for t in self.framework.running().values())
 
@@ -385,6 +397,9 @@ class Standin:
         for _ in range(n):
             self.do("task", app=f"/web{self.agents[self.number % len(self.agents)]}")
             self.number += 1
+
+    def deploy_labelled(self, ports, labels):
+        self.do("app", id="/labelled", agents=self.agents[:1], ports=[{"host_port": p} for p in ports], labels=labels)
 
     def backends(self):
         return sorted(f"{t['address']}:{t['ports'][0]}" for t in self.tasks())

@@ -61,7 +61,7 @@ class Bench:
 
 
 class Watchers:
-    """A vipd for each way to ask the same masters."""
+    """A vipd for each way to ask the same masters. It knows them by name, so a redirect leads to one that it does not list."""
 
     def __init__(self, mesos, stack, directory):
         self.mesos = mesos
@@ -69,7 +69,8 @@ class Watchers:
         for api in APIS:
             (directory / api).mkdir()
             bench = stack.enter_context(contextlib.closing(Bench(directory / api)))
-            bench.start(",".join(f"http://{m}" for m in mesos.masters), mesos_api=api, http_listen="", dns_listen="")
+            masters = ",".join(f"http://{m}".replace("127.0.0.1", "localhost") for m in mesos.masters)
+            bench.start(masters, mesos_api=api, http_listen="", dns_listen="")
             self.benches.append(bench)
 
     def wait(self, condition, what, timeout=60):

@@ -86,6 +86,14 @@ def test_what_ends_on_an_unreachable_agent_leaves(mesos, watchers):
     watchers.wait(lambda b: len(b.backends()) == 1, "they stay away")
 
 
+def test_legacy_labels_count_ports_in_the_order_of_the_task(mesos, watchers):
+    ports = [31900, 31500, 31700]
+    mesos.deploy_labelled(ports, {f"vip_port{i}": f"tcp://1.2.3.{i + 1}:80" for i in range(3)})
+    watchers.wait(lambda b: len(b.backends()) == 3, "the task is there")
+    for bench in watchers.benches:
+        assert [v["backends"][0]["port"] for v in bench.get("/v1/table")] == ports
+
+
 def get_json(master, path, call=None):
     connection = http.client.HTTPConnection(*master.split(":"), timeout=10)
     with contextlib.closing(connection):

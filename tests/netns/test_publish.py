@@ -295,7 +295,8 @@ def test_services_beside_mesos(overlay):
 
 
 @pytest.mark.overlay(nodes=4)
-@pytest.mark.parametrize("api, n", [("state", 4), ("v1", 40), ("subscribe", 40)])
+@pytest.mark.parametrize("api", ["state", "v1", "subscribe"])
+@pytest.mark.parametrize("n", [4, 40])
 def test_an_unreachable_agent_stays_while_its_host_lives(overlay, api, n):
     master, *_, agent = overlay.nodes
     with Masters(overlay, 1) as m:

@@ -118,9 +118,12 @@ class Task:
         self.state = state
         self.statuses.append({"state": state, "timestamp": time.time(), "healthy": self.healthy})
 
-    def addresses(self):
-        if self.app.network == "container":
-            own = {4: self.app.address or self.agent.address, 6: self.agent.address6}
+    def addresses(self, state):
+        """Those in a status. CNI adds the prefix length to an IPv6 address. Docker's executor names no address while it
+        kills a task, and the agent fills in its own."""
+        docker = self.app.container == "DOCKER"
+        if self.app.network == "container" and not (docker and state == "TASK_KILLING"):
+            own = {4: self.app.address or self.agent.address, 6: f"{self.agent.address6}{'' if docker else '/80'}"}
             return [own[f] for f in self.app.families]
         return [self.agent.address]
 
@@ -464,7 +467,7 @@ class Cluster:
         resources = {"disk": 0.0, "mem": task.app.mem, "gpus": 0.0, "cpus": task.app.cpus}
         host_ports = [p["host_port"] for p in task.ports if p.get("host_port")]
         if host_ports:
-            resources["ports"] = "[" + ", ".join(f"{p}-{p}" for p in host_ports) + "]"
+            resources["ports"] = "[" + ", ".join(f"{p}-{p}" for p in sorted(host_ports)) + "]"
         body = {
             "id": task.id, "name": ".".join(reversed([p for p in task.app.id.split("/") if p])),
             "framework_id": task.framework.id, "executor_id": "", "slave_id": task.agent.id,
@@ -498,7 +501,7 @@ class Cluster:
                 "container_id": {"value": task.container},
                 "network_infos": [{"ip_addresses": [
                     {"protocol": "IPv6" if ":" in a else "IPv4", "ip_address": a}
-                    for a in task.addresses()]}],
+                    for a in task.addresses(status["state"])]}],
             },
         }
         if status["healthy"] is not None and status["state"] == "TASK_RUNNING":
@@ -529,6 +532,8 @@ class Cluster:
                       "force_pull_image": False, "network": "HOST"}
             if task.app.network == "bridge":
                 docker.update(network="BRIDGE", port_mappings=mappings)
+            elif task.app.network == "container":
+                docker.update(network="USER")
             return {"type": "DOCKER", "docker": docker}
         if task.app.network == "host":
             return None
