@@ -60,7 +60,8 @@ def tally_ring(ring, results, selected):
              for name, outcome, reason in found]
     status_file = results / f"{ring}.status"
     status = int(status_file.read_text()) if status_file.exists() else -1
-    if status != 0 and not any(outcome in ("failed", "unsteady") for _, outcome, _ in found):
+    outcomes = {outcome for _, outcome, _ in found}
+    if status != 0 and "failed" not in outcomes and not (status == 1 and "unsteady" in outcomes):
         # pytest's 5: the pattern selected nothing.
         if not (selected and status == 5):
             found.append((f"ring {ring}", "failed", f"it ended with status {status}"))
