@@ -3,6 +3,7 @@
 requests that fail meanwhile."""
 import json
 import signal
+import socket
 import subprocess
 import time
 
@@ -52,9 +53,16 @@ class Ingress:
         return outcome, int(reloaded.removeprefix("reloaded="))
 
     def start(self):
+        """Returns when a worker answers. The socket alone says little: that of a killed HAProxy lives a moment longer."""
+        (self.folder / "haproxy.sock").unlink(missing_ok=True)
         self.haproxy = self.node.spawn("haproxy", ["haproxy", "-W", "-S", f"{self.folder}/master.sock,mode,600",
                                                    "-f", self.folder / "config"])
         self.haproxy.wait_listening(self.folder / "haproxy.sock")
+        with socket.socket(socket.AF_UNIX) as s:
+            s.settimeout(30)
+            s.connect(str(self.folder / "haproxy.sock"))
+            s.sendall(b"show info\n")
+            assert s.makefile().read()
 
     def close(self):
         self.driver.stdin.close()

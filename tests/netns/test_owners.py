@@ -56,6 +56,9 @@ def test_owners_outlive_publishers_and_restarts(overlay):
         wait_reached(overlay, m, 1, own)
         publish(m, a, 2)
         wait_reached(overlay, m, 2, own)
+        publish(m, a, 22)
+        wait_reached(overlay, m, 22, own)
+        assert a.log.read_text().count(f"refused: tcp {TAKEN}:443") == 1
         publish(m, b, 3)
         m.wait_modes(b)
         wait_reached(overlay, m, 3, own)
@@ -73,4 +76,3 @@ def test_owners_outlive_publishers_and_restarts(overlay):
                 raise Failure(f"{n}: {why}")
             [vip] = [v for v in n.get("/v1/table") if (v["address"], v["port"]) == (TAKEN, 80)]
             assert vip["reason"].startswith("the address belongs to another framework (") and "more" not in vip["reason"], vip
-        assert a.log.read_text().count(f"refused: tcp {TAKEN}:443") >= 1

@@ -198,15 +198,17 @@ def test_completion_knows_what_is_there(overlay, node):
 
 @pytest.mark.overlay(nodes=1)
 def test_a_long_listing_lets_others_ask(overlay, node):
-    """`vipctl vip` reads the whole table: 13,000 backends here, which once held vipd until all was written."""
+    """`vipctl vip` reads the whole table: 130 tasks with 1,000 labels each, which once held vipd until all was written."""
+    node.stop()
+    node.start(log_level="notice")
     overlay.write_document([
         {"id": f"many{i}", "name": "many", "framework_id": "f", "slave_id": "s0", "state": "TASK_RUNNING",
          "discovery": {"ports": {"ports": [{"number": 10000 + i, "protocol": "tcp", "labels": {"labels": [
              {"key": "network-scope", "value": "host"}] + [{"key": f"VIP_{k}", "value": f"/many{k}:80"}
-                                                           for k in range(100)]}}]}},
+                                                           for k in range(1000)]}}]}},
          "statuses": [{"state": "TASK_RUNNING", "timestamp": 1.0, "container_status": {
              "network_infos": [{"ip_addresses": [{"ip_address": node.address}]}]}}]} for i in range(130)])
-    wait_until(lambda: node.get("/v1/status")["table"]["backends"] > 13000, "they are in the table")
+    wait_until(lambda: (node.ask("/v1/status") or {}).get("table", {}).get("backends", 0) > 130000, "they are in the table")
 
     def share():
         """Of the time that a listing takes: the longest that another client waits meanwhile."""
@@ -218,7 +220,7 @@ def test_a_long_listing_lets_others_ask(overlay, node):
             node.get("/v1/nodes")
             longest = max(longest, time.monotonic() - asked)
         return longest / (time.monotonic() - began)
-    shares = [share() for _ in range(5)]  # the least, for a busy machine may keep anyone waiting
+    shares = [share() for _ in range(2)]  # the least, for a busy machine may keep anyone waiting
     print(f"others wait {100 * min(shares):.0f} % of the time")
     assert min(shares) < 0.5
     [vip] = json.loads(run(node, "vip", "many7.marathon", "--json").stdout)
