@@ -122,7 +122,6 @@ static void add_backend(struct builder *b, const struct vip *vip, struct service
 	const struct vip_backend *backend, enum health health, bool ready)
 {
 	struct destination d = destination_of(b->in, backend);
-	const struct destination *twin = service_find_destination(svc, &d.address, d.port);
 
 	if (health == HEALTH_CONFIRMED ||
 		(health == HEALTH_DOWN && vip->key.protocol == IPPROTO_UDP)) {
@@ -133,9 +132,33 @@ static void add_backend(struct builder *b, const struct vip *vip, struct service
 		return;
 	if (health == HEALTH_DOWN || !ready)
 		d.weight = 0;
-	if (twin && twin->weight > d.weight)
-		return; /* two tasks with the same address and port: the healthier one counts */
-	must(service_set_destination(svc, &d));
+	must(service_append_destination(svc, &d));
+}
+
+static int cmp_destination(const void *pa, const void *pb)
+{
+	const struct destination *a = pa, *b = pb;
+
+	return destination_cmp(a, b) ?: COMPARE(b->weight, a->weight);
+}
+
+/* Backends are sorted, but those of this node may have other addresses here. Of two tasks with the same address and port
+ * the healthier one counts. */
+static void sort_destinations(struct service *svc)
+{
+	struct destination *list = svc->destinations;
+	size_t n = 1;
+
+	while (n < svc->n_destinations && destination_cmp(&list[n - 1], &list[n]) < 0)
+		n++;
+	if (n >= svc->n_destinations)
+		return;
+	qsort(list, svc->n_destinations, sizeof(*list), cmp_destination);
+	n = 1;
+	for (size_t i = 1; i < svc->n_destinations; i++)
+		if (destination_cmp(&list[n - 1], &list[i]) != 0)
+			list[n++] = list[i];
+	svc->n_destinations = n;
 }
 
 static void add_vip(struct builder *b, const struct vip *vip)
@@ -159,6 +182,7 @@ static void add_vip(struct builder *b, const struct vip *vip)
 				readiness_suffices(b->in->readiness, vip, backend,
 					b->in->ports_ignored, best));
 	}
+	sort_destinations(svc);
 	if (best == 0 && any_refuses(b->in, vip))
 		*ARRAY_ADD(b->out->silent, b->out->n_silent) = vip->key;
 	if (all_down || b->out->n_refused > n_refused)

@@ -31,6 +31,9 @@
 #define TRASH_HALF (120 * NSEC_PER_SEC)
 /* With 700 in the list adding a destination takes three times as long as with none (measured). */
 #define TRASH_MAX 700
+/* Nothing waits in a service with more destinations, or if more drain in all. They would pile up without end. */
+#define WAITING_SERVICE_MAX 40000
+#define WAITING_MAX 500000
 
 struct drains {
 	size_t n;
@@ -83,14 +86,6 @@ const struct drain *drains_find(const struct drains *d, const struct drain_key *
 	return find(d, key);
 }
 
-static struct drain *insert(struct drains *d, const struct drain *drain)
-{
-	struct drain *place = ARRAY_INSERT(d->list, d->n, lower_bound(d, &drain->key));
-
-	*place = *drain;
-	return place;
-}
-
 static bool over(const struct drain *drain, nsec_t now)
 {
 	return drain->n_idle >= IDLE_READINGS || now >= drain->deadline;
@@ -111,89 +106,70 @@ static bool may_remove(struct drains *d, nsec_t now)
 	return d->n_removed[0] + d->n_removed[1] < TRASH_MAX;
 }
 
-static void keep_at_zero(
-	struct kernel_state *want, const struct service_key *key, const struct destination *dest)
+/* The list of drains is made anew, in the order of the kernel's destinations. */
+struct extension {
+	struct drains *drains;
+	const struct drains_input *in;
+	size_t n;
+	struct drain *list;
+	bool any_begins;
+};
+
+/* A destination in the kernel that is not wanted goes on draining, begins to, or is removed. True if it stays. */
+static bool extend_destination(struct extension *x, const struct service *svc,
+	const struct destination *dest, bool vip_ends)
 {
-	struct destination zero = {.address = dest->address, .port = dest->port};
-	struct service *svc = kernel_state_service(want, key);
+	const struct drains_input *in = x->in;
+	struct drains *d = x->drains;
+	const struct drain_key key = {svc->key, dest->address, dest->port};
+	struct drain *drain, *old = find(d, &key);
 
-	if (!svc || service_set_destination(svc, &zero) < 0)
-		abort(); /* out of memory, as everywhere in agent/ */
-}
-
-/* A destination in the kernel that is not wanted goes on draining, begins to, or is removed. True if it begins. */
-static bool extend_destination(struct drains *d, struct kernel_state *want,
-	const struct drains_input *in, const struct service *svc, const struct destination *dest,
-	bool vip_ends)
-{
-	struct drain fresh = {
-		.key = {svc->key, dest->address, dest->port},
-		.since = in->now,
-		.deadline = in->now + in->timeout,
-	};
-	struct drain *drain;
-	bool begins;
-
-	if (array_find(in->gone, in->n_gone, sizeof(*in->gone), &fresh.key, cmp_key))
+	if (array_find(in->gone, in->n_gone, sizeof(*in->gone), &key, cmp_key))
 		return false;
-	drain = find(d, &fresh.key);
-	begins = !drain;
-	if (begins)
-		drain = insert(d, &fresh);
-	drain->seen = true;
-	drain->vip_ends = vip_ends;
-	if (over(drain, in->now)) {
-		/* Asked again before the kernel has done it, this counts twice: on the safe side.
-		 */
-		drain->waiting = !vip_ends && !may_remove(d, in->now);
-		if (!drain->waiting) {
-			d->n_removed[1]++;
-			return begins;
-		}
-	}
-	keep_at_zero(want, &svc->key, dest);
-	return begins;
+	x->any_begins |= !old;
+	drain = ARRAY_ADD(x->list, x->n);
+	*drain = old ? *old
+		     : (struct drain){
+			       .key = key, .since = in->now, .deadline = in->now + in->timeout};
+	drain->urgent = vip_ends || svc->n_destinations > WAITING_SERVICE_MAX || d->n > WAITING_MAX;
+	if (!over(drain, in->now))
+		return true;
+	drain->waiting = !drain->urgent && !may_remove(d, in->now);
+	d->n_removed[1] += !drain->waiting; /* twice if asked again before the kernel has done it */
+	return drain->waiting;
 }
 
-/* Forgets the drains that drains_extend() did not see. True if there were any. */
-static bool forget_unseen(struct drains *d)
+/* Adds the destinations that stay to the wanted service, with weight 0. */
+static void extend_service(
+	struct extension *x, struct kernel_state *want, const struct service *svc)
 {
-	size_t kept = 0, n = d->n;
+	struct service *wanted = kernel_state_find(want, &svc->key);
+	AUTO_FREE struct destination *stay = NULL;
+	size_t n = 0;
 
-	for (size_t i = 0; i < n; i++)
-		if (d->list[i].seen) {
-			d->list[kept] = d->list[i];
-			d->list[kept++].seen = false;
-		}
-	d->n = kept;
-	return kept < n;
-}
-
-static bool extend_service(struct drains *d, struct kernel_state *want,
-	const struct drains_input *in, const struct service *svc)
-{
-	const struct service *wanted;
-	bool changed = false, vip_ends;
-
-	if (svc->key.protocol != IPPROTO_TCP || !kernel_state_owns(in->have, svc))
-		return false;
-	wanted = kernel_state_find(want, &svc->key);
-	vip_ends = !wanted;
+	if (svc->key.protocol != IPPROTO_TCP || !kernel_state_owns(x->in->have, svc))
+		return;
 	for (size_t k = 0; k < svc->n_destinations; k++) {
 		const struct destination *dest = &svc->destinations[k];
 
 		if (wanted && service_find_destination(wanted, &dest->address, dest->port))
 			continue;
-		changed |= extend_destination(d, want, in, svc, dest, vip_ends);
-		wanted = kernel_state_find(want, &svc->key); /* it may be new */
+		if (extend_destination(x, svc, dest, !wanted))
+			*ARRAY_ADD(stay, n) = (struct destination){dest->address, dest->port};
 	}
-	return changed;
+	if (n == 0)
+		return;
+	wanted = kernel_state_service(want, &svc->key);
+	for (size_t k = 0; k < n; k++)
+		if (!wanted || service_append_destination(wanted, &stay[k]) < 0)
+			abort(); /* out of memory, as everywhere in agent/ */
+	service_sort(wanted);
 }
 
 bool drains_extend(struct drains *d, struct kernel_state *want, const struct drains_input *in)
 {
-	bool changed = false;
-	size_t w = 0;
+	struct extension x = {d, in};
+	size_t w = 0, n_before = d->n;
 
 	for (size_t i = 0; in->timeout > 0 && i < in->have->n_services; i++) {
 		const struct service *svc = in->have->services[i];
@@ -203,9 +179,12 @@ bool drains_extend(struct drains *d, struct kernel_state *want, const struct dra
 			w++;
 		/* A shared service is wanted with all its destinations. */
 		if (w == want->n_services || want->services[w] != svc)
-			changed |= extend_service(d, want, in, svc);
+			extend_service(&x, want, svc);
 	}
-	return forget_unseen(d) || changed;
+	free(d->list);
+	d->list = x.list;
+	d->n = x.n;
+	return x.any_begins || x.n != n_before;
 }
 
 size_t drains_next(struct drains *d, nsec_t now, struct service_key *keys, size_t max)
@@ -249,7 +228,7 @@ bool drains_observe(struct drains *d, const struct kernel_state *have,
 	for (size_t i = 0; i < n_keys; i++)
 		observe_service(d, have, &keys[i]);
 	for (size_t i = 0; i < d->n; i++)
-		if (over(&d->list[i], now) && (d->list[i].vip_ends || may_remove(d, now)))
+		if (over(&d->list[i], now) && (d->list[i].urgent || may_remove(d, now)))
 			return true;
 	return false;
 }
@@ -336,7 +315,7 @@ int drains_load(struct drains *d, const char *path)
 
 		r = parse_line(line, &drain);
 		if (r == 0 && !find(d, &drain.key))
-			insert(d, &drain);
+			*ARRAY_INSERT(d->list, d->n, lower_bound(d, &drain.key)) = drain;
 	}
 	fclose(f);
 	if (r < 0)

@@ -28,8 +28,7 @@ struct drain {
 	nsec_t since, deadline; /* monotonic */
 	unsigned int n_idle;    /* readings in a row that showed no active connection */
 	bool waiting;           /* over, but too many were removed recently: see drain.c */
-	bool vip_ends;          /* its whole service is not wanted */
-	bool seen;              /* by drains_extend() */
+	bool urgent;            /* it never waits: its VIP ends, or too many drain */
 };
 
 struct drains *drains_new(void);

@@ -13,6 +13,8 @@
 #define DRAIN_TICK NSEC_PER_SEC
 /* Services whose connections are counted in one tick: a few microseconds each. */
 #define DRAIN_SERVICES 100
+/* And their destinations together. In a larger service a drain takes its whole time. */
+#define DRAIN_DESTINATIONS 10000
 
 static char *drains_path(const struct forwarding *f)
 {
@@ -151,11 +153,30 @@ uint64_t forwarding_version(const struct forwarding *f)
 	return f->surrounded && !f->paused ? reconcile_routes_version(f->reconcile) : 0;
 }
 
+/* The services whose connections are counted now. */
+static size_t choose_counted(struct forwarding *f, struct service_key keys[static DRAIN_SERVICES])
+{
+	size_t n_next = drains_next(f->drains, now_ns(), keys, DRAIN_SERVICES);
+	size_t n = 0, room = DRAIN_DESTINATIONS;
+
+	for (size_t i = 0; i < n_next; i++) {
+		const struct service *svc =
+			kernel_state_find(reconcile_have(f->reconcile), &keys[i]);
+		size_t size = svc ? svc->n_destinations : 0;
+
+		if (size > room)
+			continue;
+		room -= size;
+		keys[n++] = keys[i];
+	}
+	return n;
+}
+
 static int on_drain_tick(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct forwarding *f = userdata;
 	struct service_key keys[DRAIN_SERVICES];
-	size_t n = drains_next(f->drains, now_ns(), keys, DRAIN_SERVICES);
+	size_t n = choose_counted(f, keys);
 
 	if (n > 0 && reconcile_observe(f->reconcile, keys, n) < 0)
 		n = 0;

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include <stdio.h>
+#include <time.h>
 
 #include "agent/kernel/drain.h"
 
@@ -330,6 +331,66 @@ static void test_deadlines_survive(void **state)
 	drains_free(e);
 }
 
+/* One service with the destinations from number `first` to `end`. */
+static struct kernel_state *large_state(uint32_t first, uint32_t end)
+{
+	struct kernel_state *s = kernel_state_new();
+	struct service_key k = key(IPPROTO_TCP);
+
+	for (uint32_t i = first; i < end; i++) {
+		const struct destination d = {{AF_INET, {10, i >> 16, i >> 8, i}}, 80, 1};
+
+		assert_int_equal(service_set_destination(kernel_state_service(s, &k), &d), 0);
+	}
+	assert_int_equal(kernel_state_complete(s, &(struct ip_addr){0}, &(struct ip_addr){0}), 0);
+	return s;
+}
+
+/* Of 100,000 destinations all but one half end, and then that half. Returns the processor time. */
+static clock_t end_in_halves(uint32_t first)
+{
+	struct kernel_state *have = large_state(0, 100000);
+	struct kernel_state *half = large_state(first, first + 50000), *none = kernel_state_new();
+	const struct drains_input in = {.have = have, .now = S, .timeout = TIMEOUT};
+	struct drains *d = drains_new();
+	clock_t took = -clock();
+
+	drains_extend(d, half, &in);
+	drains_extend(d, none, &in);
+	took += clock();
+	assert_int_equal(drains_count(d), 100000);
+	kernel_state_free(none);
+	kernel_state_free(half);
+	kernel_state_free(have);
+	drains_free(d);
+	return took;
+}
+
+/* Inserting each into a sorted list once took longer than the watchdog waits. */
+static void test_many_end_in_any_order(void **state)
+{
+	clock_t usual = -clock();
+
+	kernel_state_free(large_state(0, 100000));
+	usual += clock();
+	assert_in_range(end_in_halves(0) / usual, 0, 200);
+	assert_in_range(end_in_halves(50000) / usual, 0, 200);
+}
+
+/* Otherwise an application that replaces its backends all the time makes its service grow for ever. */
+static void test_a_huge_service_does_not_wait(void **state)
+{
+	struct kernel_state *have = large_state(0, 50000), *want;
+	struct drains *d = drains_new();
+
+	kernel_state_free(extended(d, have, 1, S));
+	want = extended(d, have, 1, S + TIMEOUT);
+	assert_int_equal(want->services[0]->n_destinations, 1);
+	kernel_state_free(want);
+	kernel_state_free(have);
+	drains_free(d);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -341,6 +402,8 @@ int main(void)
 		cmocka_unit_test(test_gone_does_not_drain),
 		cmocka_unit_test(test_mass_removal_is_spread),
 		cmocka_unit_test(test_vips_end_in_time),
+		cmocka_unit_test(test_many_end_in_any_order),
+		cmocka_unit_test(test_a_huge_service_does_not_wait),
 		cmocka_unit_test(test_next_goes_round),
 		cmocka_unit_test(test_deadlines_survive),
 	};
