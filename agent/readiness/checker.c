@@ -12,6 +12,11 @@
 /* With the overlay, most nodes report their own backends soon after a start. Only the others are probed. */
 #define PROBE_AFTER (2 * NSEC_PER_SEC)
 
+/* Ports of this node that are checked. The report has room for so many, even if each has its own IPv6 address. */
+#define WATCHED_MAX 1800
+/* Results of probes make vipd judge all backends again. So it collects them, for this long per backend of the table. */
+#define PROBES_PAUSE (2 * NSEC_PER_USEC)
+
 struct checker {
 	struct cluster *cluster;
 	struct facts *facts;
@@ -25,16 +30,19 @@ struct checker {
 	struct backend_check *checks; /* sorted by cmp_check() */
 	struct ports own;
 	bool has_table;
+	bool crowded; /* this node has more than WATCHED_MAX */
 	struct probes *probes;
 	struct ports probed;
 	struct untold {
 		size_t n;
 		struct listener *list;
-	} all, used;    /* backends without a report; those of VIPs in use */
-	size_t n_nodes; /* agents of the table */
+	} all, used;       /* backends without a report; those of VIPs in use */
+	size_t n_backends; /* of the table */
+	size_t n_nodes;    /* agents of the table */
 	size_t n_in_use;
 	struct service_key *in_use; /* VIPs with connections from here; sorted */
 	sd_event_source *probe;     /* when to choose which backends to probe */
+	sd_event_source *results;   /* when to take those of the probes */
 	sd_event_source *timer;     /* readiness_tick() */
 	sd_event_source *tell;      /* changes of one turn of the loop are told together */
 	nsec_t since;               /* the first of them */
@@ -281,6 +289,33 @@ static void add_watched(void *userdata, uint8_t protocol, const struct vip_backe
 	};
 }
 
+/* Keeps the first port of each task, then the second one, and so on. So no task can crowd out another. */
+static void limit_watched(struct checker *c, struct arena *arena)
+{
+	size_t *n_ports = arena_alloc(arena, c->n_watched * sizeof(size_t)); /* by task */
+	size_t *round = arena_alloc(arena, c->n_watched * sizeof(size_t));   /* by port */
+	size_t *room = arena_alloc(arena, c->n_watched * sizeof(size_t));    /* by round */
+	size_t n = 0;
+	struct strset tasks;
+
+	strset_init(&tasks, arena);
+	for (size_t i = 0; i < c->n_watched; i++) {
+		round[i] = n_ports[strset_number(&tasks, c->watched[i].task)]++;
+		room[round[i]]++;
+	}
+	strset_done(&tasks);
+	for (size_t i = 0, left = WATCHED_MAX; i < c->n_watched; i++) {
+		room[i] = room[i] < left ? room[i] : left;
+		left -= room[i];
+	}
+	for (size_t i = 0; i < c->n_watched; i++)
+		if (room[round[i]] > 0) {
+			room[round[i]]--;
+			c->watched[n++] = c->watched[i];
+		}
+	c->n_watched = n;
+}
+
 static void watch_own(struct checker *c)
 {
 	struct watching w = {c};
@@ -289,6 +324,13 @@ static void watch_own(struct checker *c)
 	c->n_watched = 0;
 	for (size_t i = 0; i < c->node->n_own; i++)
 		readiness_each_backend(c->readiness, &c->node->own[i], add_watched, &w);
+	if (c->n_watched > WATCHED_MAX && !c->crowded)
+		log_warning("the backends on this node have %zu ports; checking %d of them, and "
+			    "assuming that the others listen",
+			c->n_watched, WATCHED_MAX);
+	c->crowded = c->n_watched > WATCHED_MAX;
+	if (c->crowded)
+		limit_watched(c, w.seen.arena);
 	arena_free(w.seen.arena);
 	strset_done(&w.seen);
 	listeners_watch(c->listeners, c->watched, c->n_watched);
@@ -313,9 +355,8 @@ static void visit_untold(void *userdata, const struct vip *vip, const struct por
 		add_untold(&c->used, w);
 }
 
-static void on_probes(void *userdata)
+static void take_probed(struct checker *c)
 {
-	struct checker *c = userdata;
 	nsec_t now = now_ns();
 	size_t n;
 	const struct listener *list = probes_list(c->probes, &n);
@@ -327,6 +368,20 @@ static void on_probes(void *userdata)
 	learned(c, now);
 }
 
+static int on_results(sd_event_source *s, uint64_t usec, void *userdata)
+{
+	take_probed(userdata);
+	return 0;
+}
+
+static void on_probes(void *userdata)
+{
+	struct checker *c = userdata;
+
+	if (!timer_is_on(c->results))
+		timer_at(c->results, now_ns() + c->n_backends * PROBES_PAUSE);
+}
+
 static void choose_probed(struct checker *c)
 {
 	const struct untold *chosen;
@@ -336,7 +391,7 @@ static void choose_probed(struct checker *c)
 	chosen = c->all.n <= PROBED_ALWAYS ? &c->all : &c->used;
 	probes_watch(c->probes, chosen->list, chosen->n, c->n_nodes);
 	if (c->probed.n > 0)
-		on_probes(c); /* old results are not valid any more */
+		take_probed(c); /* old results are not valid any more */
 }
 
 static int on_probe_time(sd_event_source *s, uint64_t usec, void *userdata)
@@ -379,6 +434,7 @@ void checker_set_kernel(struct checker *c, const struct kernel_state *have)
 void checker_set_table(struct checker *c, const struct readiness_table *table)
 {
 	c->has_table = true;
+	c->n_backends = vip_table_count_backends(table->table);
 	c->n_nodes = table->table->n_agents;
 	readiness_set_table(c->readiness, table, now_ns());
 	watch_own(c);
@@ -453,6 +509,7 @@ struct checker *checker_new(sd_event *loop, struct cluster *cluster, struct fact
 	c->readiness = readiness_new(cluster_liveness(cluster), node);
 	c->timer = loop_timer(loop, on_time, c);
 	c->probe = loop_timer(loop, on_probe_time, c);
+	c->results = loop_timer(loop, on_results, c);
 	c->tell = loop_timer(loop, on_tell, c);
 	c->listeners = listeners_new(loop, on_listeners, c);
 	c->probes = probes_new(loop, on_probes, c);
@@ -471,6 +528,7 @@ struct checker *checker_free(struct checker *c)
 	sd_event_source_disable_unref(c->timer);
 	sd_event_source_disable_unref(c->tell);
 	sd_event_source_disable_unref(c->probe);
+	sd_event_source_disable_unref(c->results);
 	ports_done(&c->own);
 	ports_done(&c->probed);
 	free(c->all.list);

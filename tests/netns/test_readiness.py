@@ -196,14 +196,15 @@ def test_backends_of_a_vipd_that_stays_away_are_probed(overlay):
     assert min(took.values()) > 8, "its last word holds for 10 s"
 
 
-@pytest.mark.overlay(nodes=1, log_level="notice")
+@pytest.mark.overlay(nodes=2, log_level="notice")
 def test_thousands_of_closed_ports_do_not_delay_another_task(overlay):
-    """One task can declare a thousand ports. Checking those must not use up the node's handshakes."""
+    """One task can declare a thousand ports. Those must use up neither the node's handshakes nor the room in its report."""
     overlay.write_document([
         {"id": f"greedy{i}", "framework_id": "f", "slave_id": "s0", "state": "TASK_RUNNING",
-         "discovery": {"ports": {"ports": [{"number": 1000 * i + k, "labels": [{"key": "VIP_0", "value": "/greedy:80"}]}
-                                           for k in range(1000)]}}} for i in range(2, 7)])
-    [node] = overlay.nodes
-    node.start()
+         "discovery": {"ports": {"ports": [{"number": 1000 * i + k, "protocol": "udp" if i > 1 else "tcp",
+                                            "labels": [{"key": "VIP_0", "value": "/greedy:80"}]}
+                                           for k in range(1000)]}}} for i in range(1, 7)])
+    overlay.start()
+    node = overlay.nodes[1]
     wait_until(lambda: [b["listening"] for v in node.ask("/v1/table") or [] for b in v["backends"] if b["task"] == "t0"]
                == ["listening"], "vipd knows that the other task listens", interval=0.3)
