@@ -52,7 +52,8 @@ struct config {
 		struct prefix *list;
 	} allow_vips;
 	char *allow; /* rules of table/allow.h */
-	uint64_t max_vips, max_backends, max_framework_vips, max_framework_backends;
+	uint64_t max_vips, max_backends, max_framework_vips, max_framework_backends,
+		max_vip_backends;
 	/* the kernel */
 	char *kernel; /* "ipvs", or "none": watch only */
 	bool observe; /* derived from it */

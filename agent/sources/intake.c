@@ -86,7 +86,8 @@ static void remember_owners(struct intake *in, struct vip_table *table)
 	basis->budget = (struct owners_budget){.vips = c->max_vips,
 		.backends = c->max_backends,
 		.framework_vips = c->max_framework_vips,
-		.framework_backends = c->max_framework_backends};
+		.framework_backends = c->max_framework_backends,
+		.vip_backends = c->max_vip_backends};
 	ownership_set(in->ownership, basis);
 }
 

@@ -73,6 +73,7 @@ struct vip_owner *owners_of(const struct vip_table *t, struct arena *arena, size
  * VIP costs every node memory and time. 0: any number. */
 struct owners_budget {
 	uint64_t vips, backends, framework_vips, framework_backends;
+	uint64_t vip_backends; /* of one framework behind one VIP */
 };
 
 /* What decisions are based on beside the claims. Never changed once it is shared; any thread may hold it. */

@@ -409,7 +409,8 @@ static void sort_claims(struct builder *b)
 
 struct spent {
 	uint64_t vips, backends;
-	size_t run; /* the VIP that was counted last: the index of its first claim, plus 1 */
+	size_t run;      /* the VIP that was counted last: the index of its first claim, plus 1 */
+	uint64_t in_run; /* backends of that VIP */
 };
 
 enum fate { FATE_OLD, FATE_NEW, FATE_KEPT, FATE_OUT };
@@ -452,6 +453,8 @@ static const char *budget_over(const struct owners_budget *max, const struct spe
 		return "max_framework_vips";
 	if (all->run != run && exceeds(all->vips, max->vips))
 		return "max_vips";
+	if (own->run == run && exceeds(own->in_run, max->vip_backends))
+		return "max_vip_backends";
 	if (exceeds(own->backends, max->framework_backends))
 		return "max_framework_backends";
 	return exceeds(all->backends, max->backends) ? "max_backends" : NULL;
@@ -460,6 +463,7 @@ static const char *budget_over(const struct owners_budget *max, const struct spe
 static void count_vip(struct spent *s, size_t run, bool is_new)
 {
 	s->vips += is_new && s->run != run;
+	s->in_run = s->run == run ? s->in_run + 1 : 1;
 	s->run = run;
 }
 
@@ -528,6 +532,8 @@ static void keep_budgets(struct builder *b)
 		find_old(b, &s, i, n);
 		spend(b, &s, i, n, FATE_OLD);
 	}
+	for (size_t i = 0; i < b->offers->framework_ids.n; i++)
+		s.by_framework[i].run = 0;
 	for (size_t i = 0; i < b->n_claims; i += n) {
 		n = run_length(b, i);
 		spend(b, &s, i, n, FATE_NEW);

@@ -22,7 +22,7 @@ CASES = {
     "one-task": lambda: [[f"/n{k}:80" for k in range(1000)]],
     "names": lambda: [[f"/n{i}:80"] for i in range(25000)],
     "labels": lambda: [[f"/n{k}:80" for k in range(1000)]] * 130,
-    "one-vip": lambda: [["/n:80"]] * 25000,
+    "one-vip": lambda: [["/n:80"]] * 20000,
     "ports": lambda: [[f"1.2.3.9:{1 + 1000 * i + k}" for k in range(1000)] for i in range(25)],
     "refused": lambda: [[f"11.{i}.{k // 250}.{k % 250}:80" for k in range(1000)] for i in range(25)],
     "malformed": lambda: [[f"/n{i}-{k}" for k in range(1000)] for i in range(25)],

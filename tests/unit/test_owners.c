@@ -477,6 +477,7 @@ static void test_the_newest_beyond_a_budget_are_left_out(void **state)
 		{{.framework_vips = 2}, "t4 t5 u1 u2 "},
 		{{.vips = 1}, "t5 "},
 		{{.framework_backends = 1}, "t5 u1 "},
+		{{.vip_backends = 1}, "t4 t5 t6 u1 "},
 		{{.backends = 4}, "t4 t5 t6 u1 "},
 	};
 	struct vip_table *before;
