@@ -151,6 +151,7 @@ def open_ports(ports):
         number = port.get("host_port") or port.get("container_port")
         udp = port.get("protocol", "tcp").lower() == "udp"
         s = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM if udp else socket.SOCK_STREAM)
+        s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, not udp)  # an earlier task's connections may linger
         with contextlib.suppress(OSError):
             s.bind(("::", number))
             if not udp:
@@ -396,6 +397,8 @@ class Cluster:
     def reset(self):
         for task in list(self.tasks.values()):
             self.end_task(task, "TASK_KILLED", signal.SIGKILL)
+            if task.process:
+                task.process.wait()  # the next task gets its port
         for agent in self.agents.values():
             self.tell("agent_removed", {"agent_id": {"value": agent.id}})
         for framework in self.frameworks.values():
