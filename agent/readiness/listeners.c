@@ -20,6 +20,7 @@
 #include <errno.h>
 #include <ifaddrs.h>
 #include <net/if.h>
+#include <sys/param.h>
 
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
@@ -38,9 +39,10 @@
 /* Between two checks of a full accept queue, and until it counts as full. */
 #define FULL_PAUSE (100 * NSEC_PER_MSEC)
 #define FULL_AFTER NSEC_PER_SEC
-/* A handshake takes some 20 us, ten times as long as a query. If many backends need them, each is checked less often.
- * Each task gets the same share, so that one with a thousand ports does not delay the others. */
+/* A handshake takes some 20 us, ten times as long as a query. If many backends need them, each is checked less often. */
 #define HANDSHAKE_SPACE (20 * NSEC_PER_MSEC)
+/* A task with more ports gets only as many handshakes as one with this number, so that it does not delay the others. */
+#define FAIR_PORTS 16
 /* All handshakes together: 100 per second, and 300 at once when vipd starts. Each has a descriptor, and a process may
  * have 1,024 by default. */
 #define HANDSHAKE_COST (10 * NSEC_PER_MSEC)
@@ -59,8 +61,8 @@ struct backend {
 	struct listeners *all;
 	struct ip_addr address; /* as this node reaches it */
 	uint16_t port;
-	int interface;  /* that has the address; 0: none in this namespace */
-	size_t n_ports; /* of its task */
+	int interface; /* that has the address; 0: none in this namespace */
+	double share;  /* of the handshakes: 1, or less if its task has more than FAIR_PORTS */
 	enum way way;
 	bool found;      /* there is a socket at the port in this namespace */
 	bool queue_full; /* of that */
@@ -84,7 +86,7 @@ struct listeners {
 	/* The client's port in queries. If processes share a port, the answer depends on it, so a new one each time
 	 * finds all of them. */
 	uint16_t turn;
-	double n_tried;          /* tasks that need handshakes; each port is a part of its task */
+	double n_tried;          /* the shares of all backends that need handshakes */
 	bool working;            /* tell changes at the end of look() */
 	nsec_t handshakes_until; /* the time that past handshakes have used up; see HANDSHAKE_COST */
 };
@@ -128,7 +130,7 @@ static void set_closed(struct backend *b, nsec_t now)
 /* The least time between two of its handshakes. */
 static nsec_t handshake_pause(const struct backend *b)
 {
-	return (nsec_t)(b->all->n_tried * b->n_ports * HANDSHAKE_SPACE);
+	return (nsec_t)(b->all->n_tried / b->share * HANDSHAKE_SPACE);
 }
 
 /* Until the next look. */
@@ -193,7 +195,7 @@ static bool is_here(const struct backend *b, int fd)
 	socklen_t n = sizeof(ss);
 	struct diag_query q = {.protocol = IPPROTO_TCP, .address = b->address, .port = b->port};
 
-	if (!b->interface || getsockname(fd, (struct sockaddr *)&ss, &n) < 0)
+	if (!b->interface || !b->all->tcp_works || getsockname(fd, (struct sockaddr *)&ss, &n) < 0)
 		return false;
 	q.client = sockaddr_address((struct sockaddr *)&ss);
 	q.client_port = sockaddr_port((struct sockaddr *)&ss);
@@ -314,7 +316,7 @@ static void look_again(struct backend *b, nsec_t now)
 		if (udp || try_handshake(b, now))
 			b->try_at = now + pause_after(b, now, true);
 		else
-			b->try_at = now + b->n_ports * HANDSHAKE_SPACE;
+			b->try_at = now + (nsec_t)(HANDSHAKE_SPACE / b->share);
 	}
 	b->look_at = can_ask(b) ? now + pause_after(b, now, false) : b->try_at;
 }
@@ -359,7 +361,7 @@ static void look(struct listeners *l)
 	l->n_tried = 0;
 	for (size_t i = 0; i < l->roster.n; i++)
 		if (backend_at(l, i)->way != WAY_SOCKET)
-			l->n_tried += 1.0 / backend_at(l, i)->n_ports;
+			l->n_tried += backend_at(l, i)->share;
 	for (size_t i = 0; i < l->roster.n; i++) {
 		if (is_due(backend_at(l, i), now))
 			look_again(backend_at(l, i), now);
@@ -468,7 +470,7 @@ static int cmp_task(const void *a, const void *b)
 		(*(struct backend *const *)b)->entry.shown.task);
 }
 
-static void count_ports(struct listeners *l)
+static void set_shares(struct listeners *l)
 {
 	size_t n = l->roster.n;
 	AUTO_FREE struct backend **list = xcalloc(n + 1, sizeof(*list));
@@ -480,7 +482,7 @@ static void count_ports(struct listeners *l)
 		while (end < n && cmp_task(&list[first], &list[end]) == 0)
 			end++;
 		for (size_t i = first; i < end; i++)
-			list[i]->n_ports = end - first;
+			list[i]->share = MIN(1, (double)FAIR_PORTS / (end - first));
 	}
 }
 
@@ -498,7 +500,7 @@ void listeners_watch(struct listeners *l, const struct own_backend *list, size_t
 	}
 	freeifaddrs(interfaces);
 	roster_replace(&l->roster, new, n);
-	count_ports(l);
+	set_shares(l);
 	follow(l, IPPROTO_TCP, &l->follows_tcp);
 	follow(l, IPPROTO_UDP, &l->follows_udp);
 	filter_events(l);

@@ -5,7 +5,7 @@
  * is started. It may listen much later, at another port, or never.
  *
  * vipd notices that a new backend begins to listen within some 20 ms, and later within 200 ms. It notices within a
- * millisecond that one stops.
+ * millisecond that one stops. Backends in containers share 50 handshakes per second, so with many it takes longer.
  */
 #include <systemd/sd-event.h>
 
@@ -51,7 +51,7 @@ struct listeners *listeners_free(struct listeners *l); /* takes NULL; returns NU
  * the same. */
 void listeners_watch(struct listeners *l, const struct own_backend *list, size_t n);
 /* The backends of which something is known; sorted. A new one mostly is when listeners_watch() returns, otherwise
- * within a second. Valid until the next call or turn of the loop. */
+ * after its first handshake. Valid until the next call or turn of the loop. */
 const struct listener *listeners_list(const struct listeners *l, size_t *ret_n);
 /* 127.0.0.1 or ::1 if a backend's port is open only there, which is the most common mistake of tasks. Otherwise
  * AF_UNSPEC. */
