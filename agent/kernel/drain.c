@@ -8,7 +8,7 @@
  * for two minutes and more, and searches it whenever a destination is added. With 30,000 in it, adding one is a
  * hundred times slower. So at most TRASH_MAX are removed in that time. The others wait with weight 0, where they cost
  * nothing. This limit does not apply to a VIP that ends as a whole, because its address must not lead nowhere for
- * long.
+ * long; nor if very many destinations wait already.
  *
  * The file has monotonic times. They go on over a restart of vipd, and mean nothing after a reboot. So the file names
  * the boot.
@@ -31,7 +31,7 @@
 #define TRASH_HALF (120 * NSEC_PER_SEC)
 /* With 700 in the list adding a destination takes three times as long as with none (measured). */
 #define TRASH_MAX 700
-/* Nothing waits in a service with more destinations, or if more drain in all. They would pile up without end. */
+/* Above these sizes (destinations of one service; all drains) nothing waits, or they would pile up without end. */
 #define WAITING_SERVICE_MAX 40000
 #define WAITING_MAX 500000
 
@@ -196,7 +196,8 @@ size_t drains_next(struct drains *d, nsec_t now, struct service_key *keys, size_
 
 		if (over(drain, now))
 			continue;
-		if (n == 0 || service_key_cmp(&drain->key.service, &keys[n - 1]) != 0)
+		if (n == 0 || (!service_key_equal(&drain->key.service, &keys[n - 1]) &&
+				      !service_key_equal(&drain->key.service, &keys[0])))
 			keys[n++] = drain->key.service;
 	}
 	if (d->n)

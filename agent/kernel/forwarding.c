@@ -13,7 +13,7 @@
 #define DRAIN_TICK NSEC_PER_SEC
 /* Services whose connections are counted in one tick: a few microseconds each. */
 #define DRAIN_SERVICES 100
-/* And their destinations together. In a larger service a drain takes its whole time. */
+/* Destinations that are read in one tick. Drains in a service that does not fit last until drain_timeout. */
 #define DRAIN_DESTINATIONS 10000
 
 static char *drains_path(const struct forwarding *f)

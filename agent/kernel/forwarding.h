@@ -74,7 +74,7 @@ void forwarding_resume(struct forwarding *f);
 bool forwarding_evict(struct forwarding *f, const struct ip_addr *address);
 /* The addresses of VIPs that are wanted, and complete in the kernel; sorted. Caller frees. */
 struct ip_addr *forwarding_reachable(const struct forwarding *f, size_t *ret_n);
-/* Another number whenever those may have changed. 0: VIPs are not programmed at all. */
+/* Changes whenever those may have changed. 0: VIPs are not programmed at all. */
 uint64_t forwarding_version(const struct forwarding *f);
 
 /* Different on each node, and the same after a restart. */

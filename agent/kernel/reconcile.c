@@ -275,8 +275,8 @@ static bool meet_strangers(struct reconcile *r, const struct kernel_state *begun
 	return any;
 }
 
-/* Makes a plan from what is there to what is wanted, and starts to apply it. If it replaces a plan that was under way,
- * `begun` is the aim of that one: its services go on as they would have. Reading thousands of them again would hold the loop. */
+/* Makes a plan from what is there to what is wanted, and starts to apply it. `begun` is the wanted state of a plan
+ * that this one interrupts, or NULL. Its services are not looked up again, because that would block the loop. */
 static void replan(struct reconcile *r, const struct kernel_state *begun)
 {
 	size_t n_conflicts = r->stats.n_conflicts;

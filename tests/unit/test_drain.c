@@ -331,6 +331,22 @@ static void test_deadlines_survive(void **state)
 	drains_free(e);
 }
 
+/* Twice in one round would count as two readings without connections. */
+static void test_next_names_a_service_once(void **state)
+{
+	struct kernel_state *have = state_of(IPPROTO_TCP, 2);
+	struct service_key other = key(IPPROTO_TCP), keys[4];
+	struct drains *d = drains_new();
+
+	other.port++;
+	service_set_destination(kernel_state_service(have, &other), dest(have, "10.0.0.1"));
+	kernel_state_free(extended(d, have, 0, S));
+	assert_int_equal(drains_next(d, S, keys, 1), 1);
+	assert_int_equal(drains_next(d, S, keys, 4), 2);
+	kernel_state_free(have);
+	drains_free(d);
+}
+
 /* One service with the destinations from number `first` to `end`. */
 static struct kernel_state *large_state(uint32_t first, uint32_t end)
 {
@@ -404,6 +420,7 @@ int main(void)
 		cmocka_unit_test(test_vips_end_in_time),
 		cmocka_unit_test(test_many_end_in_any_order),
 		cmocka_unit_test(test_a_huge_service_does_not_wait),
+		cmocka_unit_test(test_next_names_a_service_once),
 		cmocka_unit_test(test_next_goes_round),
 		cmocka_unit_test(test_deadlines_survive),
 	};
