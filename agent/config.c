@@ -141,7 +141,7 @@ static const struct key keys[] = {
 	{"max_framework_backends", KEY_NUMBER, AT(max_framework_backends), "300000", "N",
 		"maximum number of backends of one framework", true, 1, 1000000},
 	{"max_vip_backends", KEY_NUMBER, AT(max_vip_backends), "20000", "N",
-		"maximum number of backends of one VIP", true, 1, 1000000},
+		"maximum number of backends of one framework behind one VIP", true, 1, 1000000},
 	{"key_file", KEY_PATH, AT(key_file), "/etc/vipd/key", "PATH",
 		"the cluster's keys (vipctl keygen makes one); without this file the overlay is "
 		"off",

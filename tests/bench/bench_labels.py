@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: GPL-2.0-or-later
 """How long labels can keep vipd from answering, on the node that publishes the table and on one that follows. Each case
-is as large as one framework's budget allows, or nearly. As root; the vipds have no kernel.
+is within one framework's budget. As root; the vipds have no kernel.
 
     bench_labels.py [CASE]...
 """

@@ -315,3 +315,18 @@ def test_an_unreachable_agent_stays_while_its_host_lives(overlay, api, n):
         assert counts() == {n}
         overlay.cut(agent)
         wait_until(lambda: counts() == {0}, "the backends of a dead host leave", 30)
+
+
+@pytest.mark.overlay(nodes=3)
+def test_who_has_the_key_can_publish_as_a_masters_node(overlay):
+    """No feature, but docs/security.md warns of it: nodes know each other only by the key and their addresses."""
+    impostor, victim, master = overlay.nodes
+    overlay.cut(master)
+    impostor.run(f"ip address add {master.address}/16 dev eth0")
+    with Masters(overlay, 1) as own:
+        own.lead(impostor)
+        own.set_truth(66)
+        options = {**own.options, "masters": f"http://{master.address}:{PORT}"}
+        impostor.start(**options, node_address=master.address, publish=own.options["masters"])
+        victim.start(**options)
+        own.wait_all_hold(66, [victim], timeout=60)
