@@ -228,7 +228,7 @@ int node_refresh(struct node *n, const struct ip_addr *fixed, const struct ip_ad
 
 bool node_owns(const struct node *n, const struct ip_addr *address)
 {
-	return array_find(n->own, n->n_own, sizeof(*n->own), address, array_cmp_address);
+	return addresses_have(n->own, n->n_own, address);
 }
 
 bool node_is_connected(const struct node *n, const struct ip_addr *address)

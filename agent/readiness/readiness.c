@@ -413,13 +413,6 @@ static const struct vip *walk_to_vip(struct old_walk *w, const struct service_ke
 		       : NULL;
 }
 
-static int cmp_endpoint(const struct vip_backend *a, const struct vip_backend *b)
-{
-	int c = ip_addr_equal(&a->address, &b->address) ? 0 : ip_addr_cmp(&a->address, &b->address);
-
-	return c ? c : COMPARE(a->port, b->port);
-}
-
 /* The place that this backend had, and whether its task is still the same; NULL: none. */
 static const struct place *walk_to_backend(
 	struct old_walk *w, const struct vip *old, const struct vip_backend *b, bool *ret_same)
@@ -427,7 +420,7 @@ static const struct place *walk_to_backend(
 	int c = 1;
 
 	while (old && w->backend < old->n_backends &&
-		(c = cmp_endpoint(&old->backends[w->backend], b)) < 0)
+		(c = vip_backend_cmp(&old->backends[w->backend], b)) < 0)
 		w->backend++;
 	if (c != 0 || !old || w->backend == old->n_backends)
 		return NULL;
