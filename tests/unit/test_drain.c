@@ -382,7 +382,7 @@ static clock_t end_in_halves(uint32_t first)
 	return took;
 }
 
-/* Inserting each into a sorted list once took longer than the watchdog waits. */
+/* Inserting each into a sorted list would take quadratic time. */
 static void test_many_end_in_any_order(void **state)
 {
 	clock_t usual = -clock();
