@@ -152,6 +152,18 @@ bool kernel_state_owns(const struct kernel_state *have, const struct service *sv
 	return marks == 2 || (marks == 1 && kernel_state_find_route(have, &svc->key.address));
 }
 
+/* IPVS searches the destinations that were deleted in the last minutes whenever one is added. So adding costs more than
+ * other steps, and only a few deletions come before the additions of other services. */
+#define ADD_COST 16
+#define EARLY_DELETIONS_MAX 700
+
+/* A service that has destinations, and gets other ones or other weights. */
+struct change {
+	const struct service *have, *want;
+	size_t cost;
+	size_t n_deleted; /* and not yet in the plan */
+};
+
 /* What the phases work on. An allocation that fails is noted once and ends the plan. */
 struct planner {
 	struct plan *plan;
@@ -159,10 +171,9 @@ struct planner {
 	const struct kernel_state *want;
 	struct plan_options options;
 	bool out_of_memory;
-	/* Noticed while looking for destinations to add; mostly there are none of these, and
-	 * then two walks over all of them are saved. */
-	bool destinations_differ, destinations_surplus;
-	/* So mostly are these, and need no walk at all. */
+	size_t n_changes;
+	struct change *changes;
+	/* Mostly these are the same, and need no walk. */
 	bool same_routes, same_ports, same_addresses;
 };
 
@@ -310,37 +321,49 @@ static void raise_first(struct planner *pl, size_t first)
 	}
 }
 
+/* A walk over the differences between the destinations of two services. */
+struct difference {
+	const struct service *have, *want; /* `have` may be NULL */
+	size_t i, j;
+	enum step_kind kind;
+	const struct destination *destination;
+};
+
+static bool next_difference(struct difference *d)
+{
+	size_t n_have = d->have ? d->have->n_destinations : 0, n_want = d->want->n_destinations;
+
+	while (d->i < n_have || d->j < n_want) {
+		const struct destination *h = d->i < n_have ? &d->have->destinations[d->i] : NULL;
+		const struct destination *w = d->j < n_want ? &d->want->destinations[d->j] : NULL;
+		int r = !h ? 1 : !w ? -1 : destination_cmp(h, w);
+
+		d->i += r <= 0;
+		d->j += r >= 0;
+		if (r == 0 && !destination_differs(h, w))
+			continue;
+		d->kind = r < 0   ? STEP_DESTINATION_DEL
+			  : r > 0 ? STEP_DESTINATION_ADD
+				  : STEP_DESTINATION_EDIT;
+		d->destination = r < 0 ? h : w;
+		return true;
+	}
+	return false;
+}
+
 /* Emits one kind of difference between the destinations of a service that is there
  * (NULL: a new one) and the wanted ones. */
 static void plan_destinations(struct planner *pl, const struct service *have,
 	const struct service *want, enum step_kind kind)
 {
-	size_t n_have = have ? have->n_destinations : 0, first = pl->plan->n_steps;
-	size_t i = 0, j = 0;
+	struct difference d = {.have = have, .want = want};
+	size_t first = pl->plan->n_steps;
 
 	if (have && pl->options.skip_destinations)
 		return;
-	while (i < n_have || j < want->n_destinations) {
-		const struct destination *h = i < n_have ? &have->destinations[i] : NULL;
-		const struct destination *w =
-			j < want->n_destinations ? &want->destinations[j] : NULL;
-		int r = !h ? 1 : !w ? -1 : destination_cmp(h, w);
-
-		if (r < 0) {
-			pl->destinations_surplus = true;
-			if (kind == STEP_DESTINATION_DEL)
-				emit_destination(pl, kind, &want->key, h);
-		} else if (r > 0) {
-			if (kind == STEP_DESTINATION_ADD)
-				emit_destination(pl, kind, &want->key, w);
-		} else if (destination_differs(h, w)) {
-			pl->destinations_differ = true;
-			if (kind == STEP_DESTINATION_EDIT)
-				emit_destination(pl, kind, &want->key, w);
-		}
-		i += r <= 0;
-		j += r >= 0;
-	}
+	while (next_difference(&d))
+		if (d.kind == kind)
+			emit_destination(pl, kind, &want->key, d.destination);
 	if (kind == STEP_DESTINATION_ADD)
 		shuffle_from(pl, first, &want->key);
 	if (kind == STEP_DESTINATION_EDIT)
@@ -386,21 +409,61 @@ static void visit_edit(struct planner *pl, const struct service *have, const str
 		return;
 	if (have && has_signature(have) && service_differs(have, want)) /* else: visit_unsigned() */
 		emit_service(pl, STEP_SERVICE_EDIT, want, want->timeout);
-	plan_destinations(pl, have, want, STEP_DESTINATION_ADD);
+	if (!have || !have->n_destinations) /* else: plan_changes() */
+		plan_destinations(pl, have, want, STEP_DESTINATION_ADD);
 }
 
-static void visit_edit_destinations(
-	struct planner *pl, const struct service *have, const struct service *want)
+static void visit_change(struct planner *pl, const struct service *have, const struct service *want)
 {
-	if (have && want)
-		plan_destinations(pl, have, want, STEP_DESTINATION_EDIT);
+	struct difference d = {.have = have, .want = want};
+	struct change c = {.have = have, .want = want};
+
+	if (!have || !want || !have->n_destinations)
+		return;
+	while (next_difference(&d)) {
+		c.cost += d.kind == STEP_DESTINATION_ADD ? ADD_COST : 1;
+		c.n_deleted += d.kind == STEP_DESTINATION_DEL;
+	}
+	if (c.cost)
+		pl->changes[pl->n_changes++] = c;
 }
 
-static void visit_del_destinations(
-	struct planner *pl, const struct service *have, const struct service *want)
+static int change_cmp(const void *pa, const void *pb)
 {
-	if (have && want)
-		plan_destinations(pl, have, want, STEP_DESTINATION_DEL);
+	const struct change *a = pa, *b = pb;
+
+	if (a->cost != b->cost)
+		return a->cost < b->cost ? -1 : 1;
+	return service_key_cmp(&a->want->key, &b->want->key);
+}
+
+static void plan_deletions(struct planner *pl, struct change *c)
+{
+	if (c->n_deleted)
+		plan_destinations(pl, c->have, c->want, STEP_DESTINATION_DEL);
+	c->n_deleted = 0;
+}
+
+/* The cheapest come first, so that a dead backend does not wait for somebody else's large change. */
+static void plan_changes(struct planner *pl)
+{
+	size_t n_deleted = 0;
+
+	pl->changes = reallocarray(NULL, pl->have->n_services + 1, sizeof(*pl->changes));
+	if (!pl->changes) {
+		pl->out_of_memory = true;
+		return;
+	}
+	each_service(pl, visit_change);
+	qsort(pl->changes, pl->n_changes, sizeof(*pl->changes), change_cmp);
+	for (struct change *c = pl->changes; c < pl->changes + pl->n_changes; c++) {
+		plan_destinations(pl, c->have, c->want, STEP_DESTINATION_ADD);
+		plan_destinations(pl, c->have, c->want, STEP_DESTINATION_EDIT);
+		if (n_deleted + c->n_deleted > EARLY_DELETIONS_MAX)
+			continue;
+		n_deleted += c->n_deleted;
+		plan_deletions(pl, c);
+	}
 }
 
 static bool is_ours(const struct planner *pl, const struct service *svc)
@@ -655,6 +718,7 @@ static void plan_all(struct planner *pl)
 	compare_parts(pl);
 	plan_frame(pl);
 	each_service(pl, visit_unsigned);
+	plan_changes(pl);
 	plan_routes(pl, STEP_ROUTE_DEL);
 	plan_ports(pl, PORTS_DEL_ADDRESS_STAYS);
 	plan_ports(pl, PORTS_ADD_NOT_ROUTED);
@@ -663,10 +727,8 @@ static void plan_all(struct planner *pl)
 	plan_ports(pl, PORTS_ADD_ROUTED);
 	plan_addresses(pl, STEP_ADDRESS_ADD);
 	plan_routes(pl, STEP_ROUTE_ADD);
-	if (pl->destinations_differ)
-		each_service(pl, visit_edit_destinations);
-	if (pl->destinations_surplus)
-		each_service(pl, visit_del_destinations);
+	for (size_t i = 0; i < pl->n_changes; i++)
+		plan_deletions(pl, &pl->changes[i]);
 	each_service(pl, visit_del);
 	plan_ports(pl, PORTS_DEL_ADDRESS_GOES);
 	plan_addresses(pl, STEP_ADDRESS_DEL);
@@ -678,7 +740,7 @@ int plan_make(struct plan *p, const struct kernel_state *have, const struct kern
 	struct kernel_state *reduced = NULL;
 	struct planner pl = {.plan = p, .have = have, .want = want};
 
-	*p = (struct plan){};
+	p->n_steps = p->n_conflicts = 0;
 	if (options)
 		pl.options = *options;
 	each_service(&pl, visit_conflict);
@@ -690,6 +752,7 @@ int plan_make(struct plan *p, const struct kernel_state *have, const struct kern
 	if (!pl.out_of_memory)
 		plan_all(&pl);
 	reduced_free(reduced);
+	free(pl.changes);
 	if (pl.out_of_memory) {
 		plan_done(p);
 		return -ENOMEM;

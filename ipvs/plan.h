@@ -8,20 +8,22 @@
  *
  *   link and sets created
  *   services that lost their signature get it back
+ *   services that have destinations, one by one,  clients use these now, so they do not wait
+ *     the smallest change first: destinations     for thousands of VIPs that come or go
+ *     added, edited (weight 0 last), deleted
  *   routes of addresses that go                   the VIP loses its route before its service
  *   port entries of services that go, where the   (from here the reject rule answers, not the
  *     address stays                                host's own daemons)
  *   port entries of services that come, where     so that a service is always known as vipd's,
  *     the address is not routed yet                also if the next step is never done
- *   services added                                (all before the first destination, so that
+ *   services added                                (all before their first destination, so that
  *                                                 a stranger's, made just before, gets none)
- *   services edited; destinations added
+ *   services edited; destinations added to those that have none
  *   port entries of services that come, where     the address is local already: complete first
  *     the address is routed already
  *   address entries added
  *   routes added or replaced                      the VIP begins to answer
- *   destinations edited (weights; of each service first those that do not become 0)
- *   destinations deleted
+ *   destinations deleted, beyond the first 700    deleted ones make adding slow
  *   services deleted
  *   port entries of services whose address went; address entries deleted
  */
@@ -104,8 +106,8 @@ struct plan_options {
 /* True if `svc`, found in `have`, is vipd's own (see SERVICE_SIGNATURE). */
 bool kernel_state_owns(const struct kernel_state *have, const struct service *svc);
 
-/* The steps from `have` to `want`, into a zeroed or done plan. `want` may be empty: then
- * everything that is vipd's goes, but the link and the sets stay. Equal states give no
+/* The steps from `have` to `want`, into a zeroed plan, or into an earlier one, whose memory is used again.
+ * `want` may be empty: then everything that is vipd's goes, but the link and the sets stay. Equal states give no
  * step. 0 or -ENOMEM (the plan is then empty). O(n log n) in the size of both; services that both
  * share (kernel_state_share_service()) are taken to be equal and vipd's own, and cost next to
  * nothing. */

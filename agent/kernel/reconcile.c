@@ -220,7 +220,6 @@ static void run_plan(struct reconcile *r)
 
 static void make_plan(struct reconcile *r, const struct kernel_state *from)
 {
-	plan_done(&r->plan);
 	if (plan_make(&r->plan, from, r->want->state, &r->options) < 0)
 		abort(); /* out of memory, as everywhere in agent/ */
 }

@@ -66,6 +66,19 @@ def test_vipd_answers_while_it_programs(own_cluster):
     assert max(took["name"] + took["status"]) < 5 and ended < 5
 
 
+def test_an_ended_task_does_not_wait_for_new_vips(own_cluster):
+    """Otherwise its clients would fail for as long as somebody else's VIPs take."""
+    cluster = own_cluster
+    node, document = cluster.nodes[0], cluster.dir / "tasks.json"
+    put_document(document, ["redis"])
+    node.start_vipd(source=f"file:{document}")
+    wait_until(lambda: node.status()["kernel"]["routes"] == 1, "one VIP")
+    put_document(document, [f"n{i}" for i in range(5000)])
+    wait_until(lambda: node.status()["kernel"]["services"] > 1, "the new VIPs begin to come", interval=0.01)
+    node.stop_vipd()
+    assert node.services()["tcp 11.202.66.36:80"] == {"10.0.0.99:10000": 0}
+
+
 def test_many_vips_end_at_once(own_cluster):
     """Each is gone when its drain is over, and its address with it."""
     cluster = own_cluster

@@ -928,6 +928,49 @@ static void test_model_answers(void **state)
 	kernel_free(k);
 }
 
+/* Adds destinations with the ports `first` to `last` to the service with this port. */
+static void add_range(
+	struct kernel_state *s, uint16_t port, uint16_t first, uint16_t last, uint32_t weight)
+{
+	struct service_key k = key(IPPROTO_TCP, "11.0.0.1", port);
+	struct destination d = dest("10.0.0.1", first, weight);
+
+	for (; d.port <= last; d.port++)
+		assert_int_equal(service_set_destination(kernel_state_service(s, &k), &d), 0);
+	assert_int_equal(kernel_state_complete(s, NULL, NULL), 0);
+}
+
+static void test_small_changes_do_not_wait_for_large_ones(void **state)
+{
+	enum { COMES = 1, GOES, GROWS, DRAINS, REPLACES_ONE, LOSES_ONE };
+	static const char *const first[] = {
+		"destination del tcp 11.0.0.1:6 -> 10.0.0.1:2",
+		"destination add tcp 11.0.0.1:5 -> 10.0.0.1:2 weight 1",
+		"destination edit tcp 11.0.0.1:5 -> 10.0.0.1:1 weight 0",
+	};
+	struct kernel_state *have = kernel_state_new(), *want = kernel_state_new();
+	char text[STEP_STRLEN];
+	struct plan p = {0};
+
+	add_range(want, COMES, 1, 1, 1);
+	add_range(have, GOES, 1, 1, 1);
+	add_range(have, GROWS, 1, 1, 1);
+	add_range(want, GROWS, 1, 100, 1);
+	add_range(have, DRAINS, 1, 100, 1);
+	add_range(want, DRAINS, 1, 100, 0);
+	add_range(have, REPLACES_ONE, 1, 1, 1);
+	add_range(want, REPLACES_ONE, 1, 1, 0);
+	add_range(want, REPLACES_ONE, 2, 2, 1);
+	add_range(have, LOSES_ONE, 1, 2, 1);
+	add_range(want, LOSES_ONE, 1, 1, 1);
+	assert_int_equal(plan_make(&p, have, want, NULL), 0);
+	for (size_t i = 0; i < sizeof(first) / sizeof(*first); i++)
+		assert_string_equal(step_format(&p.steps[i], text), first[i]);
+	plan_done(&p);
+	kernel_state_free(have);
+	kernel_state_free(want);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -938,6 +981,7 @@ int main(void)
 		cmocka_unit_test(test_conflict),
 		cmocka_unit_test(test_signature_restored),
 		cmocka_unit_test(test_fair_order),
+		cmocka_unit_test(test_small_changes_do_not_wait_for_large_ones),
 		cmocka_unit_test(test_withheld),
 		cmocka_unit_test(test_stranger_in_between),
 		cmocka_unit_test(test_model_answers),
