@@ -14,3 +14,8 @@ struct wanted {
 struct wanted *wanted_new(struct kernel_state *state); /* takes the state over */
 struct wanted *wanted_ref(struct wanted *w);           /* returns w; takes NULL */
 struct wanted *wanted_unref(struct wanted *w);         /* takes NULL; returns NULL */
+
+/* A state on the way from `have` to `want`, in which only some hundred services have come or gone. The others are as
+ * in `want`. If that is all, it is a reference to `want`. `was_read`: `have` may hold services of other programs, so
+ * nothing is taken from it. */
+struct wanted *wanted_stage(struct wanted *want, const struct kernel_state *have, bool was_read);

@@ -73,10 +73,11 @@ def test_an_ended_task_does_not_wait_for_new_vips(own_cluster):
     put_document(document, ["redis"])
     node.start_vipd(source=f"file:{document}")
     wait_until(lambda: node.status()["kernel"]["routes"] == 1, "one VIP")
-    put_document(document, [f"n{i}" for i in range(5000)])
+    put_document(document, [f"n{i}" for i in range(5000)] + ["redis"])
     wait_until(lambda: node.status()["kernel"]["services"] > 1, "the new VIPs begin to come", interval=0.01)
     node.stop_vipd()
-    assert node.services()["tcp 11.202.66.36:80"] == {"10.0.0.99:10000": 0}
+    weights = node.services()["tcp 11.202.66.36:80"]
+    assert "10.0.0.99:15000" in weights and not weights.get("10.0.0.99:10000")
 
 
 def test_many_vips_end_at_once(own_cluster):

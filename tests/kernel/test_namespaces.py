@@ -8,6 +8,7 @@ import time
 
 import pytest
 from cluster import Failure, ip, says, wait_until
+from test_large_table import put_document
 
 IP_VIP = {"VIP_0": "1.2.3.4:5000"}
 VIP = "tcp 1.2.3.4:5000"
@@ -329,6 +330,32 @@ def test_another_namespace_of_the_same_name(cluster, containers):
     again = Container(node, 1)
     cluster.scale("/web", 3)
     wait_until(lambda: len(again.services()) == 4, f"the new one is programmed: {again.services()}", timeout=30)
+
+
+def test_containers_take_turns(own_cluster):
+    """Thousands of new VIPs delay neither another VIP's change in the last container, nor the end of vipd."""
+    node, document = own_cluster.nodes[0], own_cluster.dir / "tasks.json"
+    both = [Container(node, 1), Container(node, 2)]
+
+    def count(c):
+        return int(c.run("grep -c ^TCP /proc/net/ip_vs"))
+    try:
+        put_document(document, ["redis"] + [f"n{i}" for i in range(1200)])
+        start(node, source=f"file:{document}")
+        for c in both:
+            c.register()
+            wait_programmed(c)
+            assert count(c) == 1201
+        put_document(document, ["other"] + [f"n{i}" for i in range(20000)] + ["redis"])
+        for c in both:
+            wait_until(lambda: ":30001" in c.run("ipvsadm -Ln -t 11.202.66.36:80"), "redis has its new task", 120)
+        began = time.monotonic()
+        node.stop_vipd()
+        print(f"ended {time.monotonic() - began:.2f} s after SIGTERM, with {[count(c) for c in both]} VIPs")
+        assert max(map(count, both)) < 20000
+    finally:
+        for c in both:
+            c.delete()
 
 
 def test_flush_clears_containers_too(cluster, containers):

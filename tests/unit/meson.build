@@ -38,6 +38,7 @@ unit_tests = {
   'seal': dep_agent,
   'put': [dep_agent, dep_json],
   'util': dep_agent,
+  'wanted': dep_agent,
   'why': [dep_agent, dep_json],
   'why_url': [dep_agent, dep_json],
   'json': [dep_mesos, dep_json],

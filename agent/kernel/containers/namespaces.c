@@ -7,6 +7,9 @@
  *   namespaces to be cleared
  *   audits, the most overdue one first         at intervals that limit the processor time
  *
+ * Of two in the same line, the one that has waited longer comes first. A large change takes several visits, so that it
+ * does not delay small ones in other namespaces.
+ *
  * The lock protects all of `struct namespaces`. The thread does not hold it during a visit; the event loop then reads
  * everything about the visited namespace, and changes only `leaving`.
  *
@@ -16,6 +19,7 @@
 #include "agent/kernel/containers/namespaces.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -266,12 +270,12 @@ static void on_changed(struct namespaces *n, struct namespace *s, const struct v
 	bool complete = !v->n_failing && (v->sources.v4.family || v->sources.v6.family);
 	nsec_t now = now_ns();
 
+	if (!s->audit_at && v->n_steps > 0) /* for the first time */
+		log_info("namespace %s: programmed, %" PRIu64 " commands", s->name,
+			s->view.n_steps + v->n_steps);
 	s->audit_at = now + n->options.audit_interval;
-	s->cleared = false;
 	s->n_retries = complete ? 0 : s->n_retries + 1;
 	s->retry_at = s->n_retries ? now + backoff(s->n_retries) : 0;
-	if (s->view.n_visits == 0 && v->n_steps > 0)
-		log_info("namespace %s: programmed, %zu commands", s->name, v->n_steps);
 }
 
 static void on_audited(struct namespaces *n, struct namespace *s, const struct visit *v, bool full)
@@ -417,10 +421,13 @@ static void work(struct namespaces *n, struct namespace *s, enum task task)
 	} else if (r == 0) {
 		if (task == TASK_AUDIT)
 			on_audited(n, s, &v, full);
-		else
+		else if (!v.unfinished)
 			on_changed(n, s, &v);
+		s->cleared = false;
 		s->n_faults = 0;
-		s->generation = generation;
+		s->generation = v.unfinished ? 0 : generation;
+		if (!s->leaving)
+			s->wait_until = now_ns(); /* the others come first */
 		n->stats.n_audits += task == TASK_AUDIT;
 		set_problem(s, v.problem);
 	}

@@ -28,9 +28,6 @@
 #define SO_NETNS_COOKIE 71
 #endif
 
-/* Readings for one change. */
-#define ATTEMPTS 2
-
 bool netns_id_same(const struct netns_id *a, const struct netns_id *b)
 {
 	return a->inode && a->inode == b->inode && a->device == b->device;
@@ -284,52 +281,52 @@ static bool meets_others(struct visit *v, const struct plan *p)
 	return any;
 }
 
-/* Plans from the state that the namespace has reached. 0, or 1 if it must be read. */
-static int change_from_reached(struct visit *v, struct wanted *want)
+/* Plans from the state that the namespace has reached. False if it must be read. */
+static bool change_from_reached(struct visit *v, struct wanted *want)
 {
 	struct visit_memory *m = v->memory;
+	struct wanted *stage = wanted_stage(want, m->reached->state, false);
 	struct plan p = {0};
-	int r;
+	bool done;
 
-	if (!m->reached)
-		return 1;
-	make_plan(v, &p, m->reached->state, want->state, &m->sources, false);
-	r = meets_others(v, &p) ? 1 : apply(v, &p);
+	make_plan(v, &p, m->reached->state, stage->state, &m->sources, false);
+	done = !meets_others(v, &p) && apply(v, &p) == 0 && !v->n_failing;
 	plan_done(&p);
-	if (r != 0 || v->n_failing)
-		return 1;
-	reached(v, want);
-	return 0;
+	reached(v, done ? stage : NULL);
+	v->unfinished = stage != want;
+	wanted_unref(stage);
+	return done;
 }
 
-static int change_from_reading(struct visit *v, struct wanted *want)
+static int change_from_reading(struct visit *v, struct wanted *want, bool in_stages)
 {
+	struct kernel_state *have;
+	struct wanted *stage;
 	struct plan p = {0};
-	int r = look(v, want->state, true, &p);
+	int r = kernel_read(v->kernel, &have);
 
 	if (r < 0)
-		return r;
+		return fail(v, "it cannot be read", r);
+	stage = in_stages ? wanted_stage(want, have, true) : wanted_ref(want);
+	make_plan(v, &p, have, stage->state, NULL, false);
+	kernel_state_free(have);
 	v->n_conflicts = p.n_conflicts;
 	r = apply(v, &p);
 	plan_done(&p);
+	reached(v, r == 0 ? stage : NULL);
+	v->unfinished = stage != want;
+	wanted_unref(stage);
 	return r;
 }
 
 int visit_change(struct visit *v, struct wanted *want)
 {
-	int r = change_from_reached(v, want);
-
-	if (r == 0)
+	if (v->memory->reached && change_from_reached(v, want))
 		return 0;
-	reached(v, NULL);
-	for (int i = 0; i < ATTEMPTS; i++) {
-		r = change_from_reading(v, want);
-		if (r == 0 && v->n_failing == 0)
-			break;
-	}
-	if (r == 0)
-		reached(v, want);
-	return r;
+	if (change_from_reading(v, want, true) == 0 && !v->n_failing)
+		return 0;
+	/* Without stages, or a command that always fails would keep the later VIPs out. */
+	return change_from_reading(v, want, false);
 }
 
 int visit_audit(struct visit *v, struct wanted *want, bool full)

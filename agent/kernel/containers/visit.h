@@ -43,6 +43,7 @@ struct visit {
 	size_t n_repairs;            /* those of visit_audit() that succeeded */
 	size_t n_failing;            /* commands that failed even after a new reading */
 	size_t n_conflicts;          /* wanted services that exist and belong to someone else */
+	bool unfinished;             /* visit_change() has more to do */
 	char problem[VISIT_PROBLEM_SIZE]; /* "": none */
 
 	/* its own */
@@ -56,7 +57,8 @@ struct visit {
 int visit_open(struct visit *v, const char *path);
 /* Opens the sockets inside. */
 int visit_enter(struct visit *v);
-/* Changes it to `want`. 0 even if some commands failed: see n_failing and problem. */
+/* Changes it to `want`, or one stage towards it (wanted_stage()). 0 even if some commands failed: see
+ * n_failing and problem. */
 int visit_change(struct visit *v, struct wanted *want);
 /* Compares it with `want`, which it has reached, and repairs what others have changed. Without `full`, destinations
  * of services that exist are not compared. */
