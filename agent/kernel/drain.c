@@ -48,6 +48,17 @@ struct drains *drains_new(void)
 	return xcalloc(1, sizeof(struct drains));
 }
 
+struct drains *drains_copy(const struct drains *d)
+{
+	struct drains *copy = drains_new();
+
+	*copy = *d;
+	copy->list = xrealloc(NULL, d->n, sizeof(*d->list));
+	if (d->n)
+		memcpy(copy->list, d->list, d->n * sizeof(*d->list));
+	return copy;
+}
+
 struct drains *drains_free(struct drains *d)
 {
 	if (d)

@@ -32,6 +32,7 @@ struct drain {
 };
 
 struct drains *drains_new(void);
+struct drains *drains_copy(const struct drains *d);
 struct drains *drains_free(struct drains *d); /* takes NULL; returns NULL */
 
 struct drains_input {

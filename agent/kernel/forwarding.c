@@ -6,6 +6,7 @@
 
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
+#include "agent/base/saver.h"
 #include "agent/kernel/sysctl.h"
 #include "agent/kernel/wanted.h"
 
@@ -16,21 +17,18 @@
 /* Destinations that are read in one tick. Drains in a service that does not fit last until drain_timeout. */
 #define DRAIN_DESTINATIONS 10000
 
-static char *drains_path(const struct forwarding *f)
+static int write_drains(void *drains, const char *path)
 {
-	return xasprintf("%s/drains", f->config->state_dir);
+	return drains_save(drains, path);
 }
 
-/* Writes the deadlines to disk. */
-static void drains_changed(struct forwarding *f)
+static void drop_drains(void *drains)
 {
-	AUTO_FREE char *path = drains_path(f);
-	int r = drains_save(f->drains, path);
-
-	if (r < 0)
-		log_warning("%s: %s; after a restart, draining backends get their full time again",
-			path, strerror(-r));
+	drains_free(drains);
 }
+
+static const struct saver_type drains_file = {
+	write_drains, drop_drains, "after a restart, draining backends get their full time again"};
 
 /* Ticks while something drains. */
 static void keep_ticking(struct forwarding *f)
@@ -95,7 +93,7 @@ static void update(struct forwarding *f, enum event_cause cause, const struct vi
 	desired_free(before);
 	timer_at(f->ramp_tick, ramps_deadline(f->ramps, in.now, in.slow_start));
 	if (f->desired->drains_changed)
-		drains_changed(f);
+		saver_put(f->saver, drains_copy(f->drains));
 	keep_ticking(f);
 	if (f->paused) /* this only says which VIPs are refused */
 		return;
@@ -351,7 +349,7 @@ int forwarding_init(struct forwarding *f, sd_event *loop, const struct config *c
 	const struct node *node, struct cluster *cluster, struct checker *checker,
 	const struct forwarding_handler *handler)
 {
-	AUTO_FREE char *path = NULL;
+	AUTO_FREE char *path = xasprintf("%s/drains", config->state_dir);
 
 	*f = (struct forwarding){.loop = loop,
 		.config = config,
@@ -360,8 +358,8 @@ int forwarding_init(struct forwarding *f, sd_event *loop, const struct config *c
 		.checker = checker,
 		.handler = *handler,
 		.drains = drains_new(),
+		.saver = saver_new(&drains_file, path),
 		.ramps = ramps_new()};
-	path = drains_path(f);
 	(void)drains_load(f->drains, path);
 	f->drain_tick = loop_timer(loop, on_drain_tick, f);
 	f->ramp_tick = loop_timer(loop, on_ramp_tick, f);
@@ -395,6 +393,7 @@ void forwarding_done(struct forwarding *f)
 	reconcile_free(f->reconcile);
 	auditor_free(f->auditor);
 	desired_free(f->desired);
+	saver_free(f->saver);
 	drains_free(f->drains);
 	ramps_free(f->ramps);
 	firewall_free(f->firewall);

@@ -39,6 +39,7 @@ struct forwarding {
 	bool stale; /* `desired` lacks some change */
 	bool moved; /* this node's addresses have changed: program the next table in any case */
 	struct drains *drains;
+	struct saver *saver; /* of the drains */
 	struct ramps *ramps;
 	struct auditor *auditor;
 	struct reconcile *reconcile;

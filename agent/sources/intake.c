@@ -6,6 +6,7 @@
 
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
+#include "agent/base/saver.h"
 #include "agent/sources/report.h"
 #include "agent/table/vip_keep.h"
 
@@ -37,12 +38,23 @@ static char *owners_path(const struct intake *in)
 	return xasprintf("%s/owners", in->config->state_dir);
 }
 
+static int write_owners(void *table, const char *path)
+{
+	return owners_save(table, path);
+}
+
+static void drop_table(void *table)
+{
+	vip_table_free(table);
+}
+
+static const struct saver_type owners_file = {
+	write_owners, drop_table, "only other nodes remember the owners of addresses"};
+
 static void save_owners(struct intake *in)
 {
-	AUTO_FREE char *path = owners_path(in);
-
 	if (in->choice.table)
-		ownership_save(in->ownership, in->choice.table, path);
+		saver_put(in->saver, vip_table_share(in->choice.table));
 }
 
 static void save_owners_soon(struct intake *in)
@@ -59,12 +71,7 @@ static bool owners_are_unsaved(const struct intake *in)
 
 static int on_owners_tick(sd_event_source *s, uint64_t usec, void *userdata)
 {
-	struct intake *in = userdata;
-
-	if (ownership_is_saving(in->ownership))
-		save_owners_soon(in);
-	else
-		save_owners(in);
+	save_owners(userdata);
 	return 0;
 }
 
@@ -518,6 +525,7 @@ int intake_init(struct intake *in, sd_event *loop, const struct config *config, 
 	const struct selector *selector, const struct intake_handler *handler)
 {
 	const struct services_handler services = {on_services, on_checked, in};
+	AUTO_FREE char *path = NULL;
 	int r;
 
 	*in = (struct intake){.loop = loop,
@@ -529,6 +537,8 @@ int intake_init(struct intake *in, sd_event *loop, const struct config *config, 
 		.handler = *handler,
 		.choice = {.zone = config->services_zone},
 		.ownership = ownership_new()};
+	path = owners_path(in);
+	in->saver = saver_new(&owners_file, path);
 	in->owners_tick = loop_timer(loop, on_owners_tick, in);
 	in->unreachable_tick = loop_timer(loop, on_unreachable_tick, in);
 	r = resolver_new(loop, on_resolved, in, &in->resolver);
@@ -555,6 +565,7 @@ void intake_done(struct intake *in)
 	feed_free(in->feed);
 	services_free(in->services);
 	resolver_free(in->resolver);
+	saver_free(in->saver);
 	ownership_free(in->ownership);
 	choice_done(&in->choice);
 	sd_event_source_disable_unref(in->owners_tick);

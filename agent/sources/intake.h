@@ -44,6 +44,7 @@ struct intake {
 	struct resolver *resolver;
 	struct masters masters;
 	struct ownership *ownership;
+	struct saver *saver; /* of the owners */
 	struct choice choice;
 	nsec_t changed_at; /* when the meaning of the table in force last changed */
 	uint64_t n_changes;

@@ -11,7 +11,6 @@
 #include <time.h>
 
 #include "agent/base/arena.h"
-#include "agent/base/log.h"
 #include "agent/base/replace.h"
 #include "agent/base/util.h"
 #include "agent/table/store.h"
@@ -21,12 +20,6 @@
 struct ownership {
 	pthread_mutex_t lock;
 	struct owners_basis *basis;
-	/* a file being written */
-	bool saves;
-	atomic_bool saved; /* only its thread is left to be joined */
-	pthread_t saver;
-	struct vip_table *table;
-	char *path;
 };
 
 struct ownership *ownership_new(void)
@@ -37,52 +30,10 @@ struct ownership *ownership_new(void)
 	return o;
 }
 
-static void *save(void *userdata)
-{
-	struct ownership *o = userdata;
-	int r = owners_save(o->table, o->path);
-
-	if (r < 0)
-		log_warning("%s: %s; only other nodes remember the owners of addresses", o->path,
-			strerror(-r));
-	atomic_store(&o->saved, true);
-	return NULL;
-}
-
-bool ownership_is_saving(const struct ownership *o)
-{
-	return o->saves && !atomic_load(&o->saved);
-}
-
-static void end_saving(struct ownership *o)
-{
-	if (!o->saves)
-		return;
-	pthread_join(o->saver, NULL);
-	o->saves = false;
-	o->table = vip_table_free(o->table);
-	free(STEAL(o->path));
-}
-
-void ownership_save(struct ownership *o, struct vip_table *table, const char *path)
-{
-	end_saving(o);
-	o->table = vip_table_share(table);
-	o->path = xstrdup(path);
-	atomic_store(&o->saved, false);
-	o->saves = pthread_create(&o->saver, NULL, save, o) == 0;
-	if (o->saves)
-		return;
-	save(o);
-	o->table = vip_table_free(o->table);
-	free(STEAL(o->path));
-}
-
 struct ownership *ownership_free(struct ownership *o)
 {
 	if (!o)
 		return NULL;
-	end_saving(o);
 	owners_basis_unref(o->basis);
 	pthread_mutex_destroy(&o->lock);
 	free(o);

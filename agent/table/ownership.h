@@ -17,12 +17,6 @@ void ownership_set(struct ownership *o, struct owners_basis *fresh);
 /* A reference to all that the next decision is based on. Any thread may call it. Fits vip_table_options.basis. */
 struct owners_basis *ownership_get(void *ownership, uint64_t *ret_now);
 
-/* Writes the owners of a table (shared) to this file, in a thread of its own: a large one takes longer than the event loop may be
- * held. The end is waited for by the next call, and by ownership_free(). */
-void ownership_save(struct ownership *o, struct vip_table *table, const char *path);
-/* True as long as the next call would have to wait for a slow disk. */
-bool ownership_is_saving(const struct ownership *o);
-
 /* The owners of a table, as a file. 0 or a negative errno. */
 int owners_save(const struct vip_table *t, const char *path);
 /* A table without VIPs that has these owners. From now on their addresses are kept for them for OWNERS_KEPT. 0;

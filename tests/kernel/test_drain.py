@@ -90,6 +90,7 @@ def test_a_deadline_survives_kill_9_and_is_kept(cluster):
     options = {"drain_timeout": "8s"}
     node, load, leaving = start_draining(cluster, **options)
     began = time.monotonic()
+    wait_until((node.dir / "drains").exists, "the deadline is saved")
     [line] = deadlines(node)
     address, port = leaving.split(":")
     assert line.split()[:4] == ["1.2.3.4", "5000", address, port]
@@ -114,6 +115,7 @@ def test_a_deadline_survives_kill_9_and_is_kept(cluster):
 def test_a_deadline_that_passes_while_vipd_is_dead_is_over(cluster):
     options = {"drain_timeout": "2s"}
     node, load, leaving = start_draining(cluster, **options)
+    wait_until((node.dir / "drains").exists, "the deadline is saved")
     node.kill_vipd()
     time.sleep(2.5)
     assert leaving in node.services()[VIP], "nobody removes it meanwhile"

@@ -34,6 +34,7 @@ unit_tests = {
   'registry': dep_agent,
   'reconcile': [dep_agent, dep_model_kernel],
   'rules': dep_ipvs,
+  'saver': dep_agent,
   'service': dep_service,
   'seal': dep_agent,
   'put': [dep_agent, dep_json],

@@ -541,39 +541,6 @@ static void test_who_is_over_a_budget_harms_no_others(void **state)
 	}
 }
 
-/* ---- the file ---- */
-
-/* Who must not be held asks first. The pipe blocks the writer like a disk that hangs. */
-static void test_a_slow_disk_is_noticed(void **state)
-{
-	char folder[] = "/tmp/owners-XXXXXX";
-	struct ownership *o = ownership_new();
-	struct vip_table *t = table_with(DOCUMENT(""));
-	char *path, *tmp, byte;
-	int fd;
-
-	assert_non_null(mkdtemp(folder));
-	path = xasprintf("%s/owners", folder);
-	tmp = xasprintf("%s.new", path);
-	assert_int_equal(mkfifo(tmp, 0600), 0);
-	assert_false(ownership_is_saving(o));
-	ownership_save(o, t, path);
-	assert_true(ownership_is_saving(o));
-	fd = open(tmp, O_RDONLY | O_CLOEXEC);
-	while (read(fd, &byte, 1) == 1)
-		;
-	for (int i = 0; i < 3000 && ownership_is_saving(o); i++)
-		usleep(10000);
-	assert_false(ownership_is_saving(o));
-	ownership_free(o);
-	vip_table_free(t);
-	close(fd);
-	(void)remove(path);
-	rmdir(folder);
-	free(path);
-	free(tmp);
-}
-
 /* ---- whatever labels say ---- */
 
 enum { N_STEPS = 60, N_TASKS = 40, N_CLUSTERS = 25 };
@@ -888,7 +855,6 @@ int main(void)
 		cmocka_unit_test(test_frameworks_of_one_name_share_its_names),
 		cmocka_unit_test(test_the_newest_beyond_a_budget_are_left_out),
 		cmocka_unit_test(test_who_is_over_a_budget_harms_no_others),
-		cmocka_unit_test(test_a_slow_disk_is_noticed),
 		cmocka_unit_test(test_whatever_labels_say),
 		cmocka_unit_test(test_offered_names_do_not_depend_on_who_joined_when),
 		cmocka_unit_test(test_the_oldest_offered_name_comes_first),
