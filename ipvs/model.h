@@ -160,6 +160,10 @@ int service_remove_destination(struct service *svc, const struct ip_addr *addres
  * successive wanted states, of which most is the same. From then on neither state's holder
  * may change it; the last one to be freed frees it, in whatever thread. 0 or -ENOMEM. */
 int kernel_state_share_service(struct kernel_state *s, struct service *svc);
+static inline bool service_is_shared(const struct service *svc)
+{
+	return __atomic_load_n(&svc->n_shares, __ATOMIC_RELAXED) > 0;
+}
 
 /* The other parts, one element at a time. Setting replaces an equal one: 0 or -ENOMEM. */
 int kernel_state_set_route(struct kernel_state *s, const struct vip_route *route);

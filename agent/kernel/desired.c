@@ -9,7 +9,7 @@ struct builder {
 	struct service_key
 		*anew; /* VIPs whose services cannot be shared; sorted; NULL: all of them */
 	size_t n_anew;
-	/* positions in `have`, `anew` and in->previous->silent */
+	/* positions in `wanted`, `anew` and in->previous->silent */
 	size_t at_service, at_anew, at_silent;
 	struct drain_key *gone; /* on dead nodes: do not drain */
 	size_t n_gone;
@@ -246,7 +246,8 @@ static void collect_anew(struct builder *b)
 	for (size_t i = 0; i < in->n_changed; i++)
 		*k++ = in->changed[i];
 	for (size_t i = 0; i < n_drains; i++)
-		*k++ = drains_get(in->drains, i)->key.service;
+		if (i == 0 || !service_key_equal(k - 1, &drains_get(in->drains, i)->key.service))
+			*k++ = drains_get(in->drains, i)->key.service;
 	for (size_t i = 0; i < n_ramps; i++)
 		*k++ = *ramps_get(in->ramps, i);
 	for (size_t i = 0; i < in->previous->n_special; i++)
@@ -268,14 +269,14 @@ static bool walk_to(
 /* The old service of a VIP if it can be shared; otherwise NULL. Call this in the order of the VIPs. */
 static struct service *service_to_share(struct builder *b, const struct vip *vip)
 {
-	const struct kernel_state *have = b->in->have;
+	const struct kernel_state *wanted = b->in->wanted;
 
 	if (!b->anew || walk_to(b->anew, b->n_anew, &b->at_anew, &vip->key))
 		return NULL;
 	/* The ports of a wanted state are the keys of its services, and faster to read. */
-	if (!walk_to(have->ports, have->n_ports, &b->at_service, &vip->key))
+	if (!walk_to(wanted->ports, wanted->n_ports, &b->at_service, &vip->key))
 		return NULL; /* refused */
-	return have->services[b->at_service];
+	return wanted->services[b->at_service];
 }
 
 static int cmp_gone(const void *a, const void *b)

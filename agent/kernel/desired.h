@@ -50,10 +50,11 @@ struct desired_input {
 	struct drains *drains; /* brought up to date */
 	struct ramps *ramps;   /* brought up to date */
 	nsec_t now, drain_timeout, slow_start;
-	/* The last result, if `have` is the state that it wanted; otherwise NULL. `changed` are the keys of the VIPs
+	/* The last result and the state that it wanted, or NULL. `changed` are the keys of the VIPs
 	 * that are new or have changed since then, or that have a backend whose readiness has. The result shares the
-	 * services of all others with `have`. */
+	 * services of all others with `wanted`. */
 	const struct desired *previous;
+	const struct kernel_state *wanted;
 	const struct service_key *changed;
 	size_t n_changed;
 };

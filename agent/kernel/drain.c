@@ -123,8 +123,19 @@ struct extension {
 	const struct drains_input *in;
 	size_t n;
 	struct drain *list;
+	size_t at; /* in the old list */
 	bool any_begins;
 };
+
+/* Call this in the order of the keys. NULL: it did not drain. */
+static struct drain *pass_old(struct extension *x, const struct drain_key *key)
+{
+	int c = -1;
+
+	while (x->at < x->drains->n && (c = drain_key_cmp(&x->drains->list[x->at].key, key)) < 0)
+		x->at++;
+	return c == 0 ? &x->drains->list[x->at++] : NULL;
+}
 
 /* A destination in the kernel that is not wanted goes on draining, begins to, or is removed. True if it stays. */
 static bool extend_destination(struct extension *x, const struct service *svc,
@@ -133,7 +144,7 @@ static bool extend_destination(struct extension *x, const struct service *svc,
 	const struct drains_input *in = x->in;
 	struct drains *d = x->drains;
 	const struct drain_key key = {svc->key, dest->address, dest->port};
-	struct drain *drain, *old = find(d, &key);
+	struct drain *drain, *old = pass_old(x, &key);
 
 	if (array_find(in->gone, in->n_gone, sizeof(*in->gone), &key, cmp_key))
 		return false;
@@ -150,11 +161,10 @@ static bool extend_destination(struct extension *x, const struct service *svc,
 	return drain->waiting;
 }
 
-/* Adds the destinations that stay to the wanted service, with weight 0. */
-static void extend_service(
-	struct extension *x, struct kernel_state *want, const struct service *svc)
+/* Adds the destinations that stay to the wanted service, with weight 0. `wanted` is NULL if the VIP ends. */
+static void extend_service(struct extension *x, struct kernel_state *want,
+	const struct service *svc, struct service *wanted)
 {
-	struct service *wanted = kernel_state_find(want, &svc->key);
 	AUTO_FREE struct destination *stay = NULL;
 	size_t n = 0;
 
@@ -188,9 +198,10 @@ bool drains_extend(struct drains *d, struct kernel_state *want, const struct dra
 		while (w < want->n_services && want->services[w] != svc &&
 			service_key_cmp(&want->services[w]->key, &svc->key) < 0)
 			w++;
-		/* A shared service is wanted with all its destinations. */
-		if (w == want->n_services || want->services[w] != svc)
-			extend_service(&x, want, svc);
+		if (w == want->n_services || !service_key_equal(&want->services[w]->key, &svc->key))
+			extend_service(&x, want, svc, NULL);
+		else if (!service_is_shared(want->services[w]))
+			extend_service(&x, want, svc, want->services[w]);
 	}
 	free(d->list);
 	d->list = x.list;

@@ -36,7 +36,7 @@ struct drains *drains_copy(const struct drains *d);
 struct drains *drains_free(struct drains *d); /* takes NULL; returns NULL */
 
 struct drains_input {
-	const struct kernel_state *have; /* services that `want` shares with it do not drain */
+	const struct kernel_state *have; /* services of `want` that are shared do not drain */
 	nsec_t now;
 	nsec_t timeout;               /* of a new drain; 0: nothing drains */
 	const struct drain_key *gone; /* on dead nodes: removed without draining; sorted */

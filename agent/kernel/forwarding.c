@@ -83,10 +83,12 @@ static void update(struct forwarding *f, enum event_cause cause, const struct vi
 	in.readiness = checker_readiness(f->checker);
 	in.ports_ignored = !f->config->check_listening;
 	changed = take_changed(f, diff, &in.n_changed);
-	if (!f->stale && reconcile_in_step(f->reconcile)) {
+	if (!f->stale && reconcile_wanted(f->reconcile)) {
 		in.previous = before;
 		in.changed = changed;
-		in.have = reconcile_wanted(f->reconcile)->state;
+		in.wanted = reconcile_wanted(f->reconcile)->state;
+		if (reconcile_in_step(f->reconcile))
+			in.have = in.wanted;
 	}
 	f->desired = desired_new(&in);
 	f->stale = f->paused;

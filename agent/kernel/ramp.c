@@ -245,7 +245,7 @@ void ramps_apply(struct ramps *r, struct kernel_state *want, const struct kernel
 			service_key_cmp(&have->services[h]->key, &svc->key) < 0)
 			h++;
 		old = h < have->n_services ? have->services[h] : NULL;
-		if (old && old != svc && service_key_cmp(&old->key, &svc->key) == 0 &&
+		if (old && !service_is_shared(svc) && service_key_cmp(&old->key, &svc->key) == 0 &&
 			kernel_state_find_route(have, &svc->key.address))
 			apply_service(&w, svc, old);
 	}

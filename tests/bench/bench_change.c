@@ -110,7 +110,7 @@ static void program(struct bench *b, const struct vip_table *old, const struct v
 		in.previous = before;
 		in.changed = diff.keys;
 		in.n_changed = diff.n_added + diff.n_changed;
-		in.have = reconcile_wanted(b->reconcile)->state;
+		in.have = in.wanted = reconcile_wanted(b->reconcile)->state;
 	}
 	b->desired = desired_new(&in);
 	desired_free(before);

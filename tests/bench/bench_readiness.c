@@ -145,7 +145,7 @@ int main(void)
 		in.table = tables[i % 2];
 		in.changed = changed = readiness_take_changed(r, &in.n_changed);
 		in.previous = before;
-		in.have = before ? before->want : nothing;
+		in.have = in.wanted = before ? before->want : nothing;
 		begun = cpu_ms();
 		d = desired_new(&in);
 		want[i] = cpu_ms() - begun;

@@ -421,6 +421,7 @@ struct two_ways {
 	struct ramps *ramps[2];
 	struct desired *before;
 	struct kernel_state *have;
+	bool lags; /* the kernel takes only a part of each plan */
 	size_t n_shared;
 };
 
@@ -497,6 +498,16 @@ static void change(struct two_ways *w, struct moving *m)
 		w->node.own[0].bytes[3] = (uint8_t)(5 + pick(3));
 }
 
+static void program(struct two_ways *w, const struct kernel_state *want)
+{
+	struct plan p = {0};
+
+	assert_int_equal(plan_make(&p, w->have, want, NULL), 0);
+	for (size_t i = 0, n = w->lags ? pick(p.n_steps + 1) : p.n_steps; i < n; i++)
+		assert_int_equal(kernel_state_apply(w->have, &p.steps[i]), 0);
+	plan_done(&p);
+}
+
 static void one_round(struct two_ways *w, int round)
 {
 	struct moving *old = &w->tables[round % 2], *new = &w->tables[(round + 1) % 2];
@@ -508,7 +519,8 @@ static void one_round(struct two_ways *w, int round)
 		.have = w->have,
 		.now = (nsec_t)round * NSEC_PER_SEC,
 		.drain_timeout = 4 * NSEC_PER_SEC,
-		.slow_start = 5 * NSEC_PER_SEC};
+		/* Made from nothing, a ramp that has ended would go on from a lagging kernel's weights. */
+		.slow_start = w->lags ? 0 : 5 * NSEC_PER_SEC};
 	struct desired *d[2];
 	struct service_key *changed;
 
@@ -525,6 +537,8 @@ static void one_round(struct two_ways *w, int round)
 		in.drains = w->drains[i];
 		in.ramps = w->ramps[i];
 		in.previous = i == 0 && round > 0 ? w->before : NULL;
+		in.wanted = in.previous ? in.previous->want : NULL;
+		in.have = in.wanted && !w->lags ? in.wanted : w->have;
 		in.changed = changed;
 		d[i] = desired_new(&in);
 	}
@@ -543,9 +557,7 @@ static void one_round(struct two_ways *w, int round)
 	assert_none_lost(&in, d[1]);
 	free(changed);
 	vip_table_diff_done(&diff);
-	kernel_state_free(w->have);
-	w->have = d[0]->want;
-	d[0]->want = NULL;
+	program(w, d[0]->want);
 	desired_free(w->before);
 	w->before = d[0];
 	desired_free(d[1]);
@@ -571,13 +583,14 @@ static void test_sharing(void **state)
 {
 	size_t n_shared = 0;
 
-	for (unsigned int seed = 1; seed <= 20; seed++) {
+	for (unsigned int seed = 1; seed <= 40; seed++) {
 		struct ip_addr own = addr("10.0.0.5");
 		struct two_ways w = {.node = {.address = own, .n_own = 1, .own = &own},
 			.health = {.agent = addr("10.0.0.7"), .health = HEALTH_UP},
 			.drains = {drains_new(), drains_new()},
 			.ramps = {ramps_new(), ramps_new()},
-			.have = kernel_state_new()};
+			.have = kernel_state_new(),
+			.lags = seed % 2};
 
 		print_message("# seed %u\n", seed);
 		srandom(seed);
