@@ -39,6 +39,7 @@ struct why_input view_node(const struct daemon *d, const struct kernel_state *ha
 		.readiness = checker_readiness(d->checker),
 		.paused = f->paused,
 		.have = have ? have : reconcile_have(f->reconcile),
+		.in_step = !have && !f->stale && reconcile_in_step(f->reconcile),
 	};
 
 	in.healths = liveness_healths(cluster_liveness(d->cluster), &in.n_healths);

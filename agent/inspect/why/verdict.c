@@ -26,6 +26,9 @@ static const char *missing(
 		*ret_state = "paused";
 		return "vipctl flush has removed it from this node; vipctl resume brings it back";
 	}
+	*ret_state = "programmed";
+	if (in->in_step)
+		return NULL;
 	if (why_in_conflict(in, &vip->key)) {
 		*ret_state = "conflict";
 		return "another program has an IPVS service with this address and port";
@@ -34,7 +37,6 @@ static const char *missing(
 		*ret_state = "pending";
 		return "not in the kernel yet";
 	}
-	*ret_state = "programmed";
 	return NULL;
 }
 

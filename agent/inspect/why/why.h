@@ -51,6 +51,7 @@ struct why_input {
 	size_t n_conflicts;
 	const struct kernel_state *have; /* read just now; NULL: it could not be, for this errno */
 	int error;
+	bool in_step; /* `have` is known to hold all that `desired` wants */
 	nsec_t audit_interval;
 	const struct firewall_stats *firewall; /* NULL: no rules are wanted */
 	const int *sysctl_values; /* as sysctl_read(), one per sysctls[]; NULL: not ours */
