@@ -17,6 +17,7 @@
 #include "agent/kernel/reconcile.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
 #include "agent/base/array.h"
 #include "agent/base/log.h"
@@ -28,8 +29,8 @@
 /* How long one portion may hold the event loop. */
 #define PORTION_TARGET (3 * NSEC_PER_MSEC)
 #define PORTION_MAX 512
-/* The first destinations that a plan adds. The kernel looks up each in its list of deleted ones: this takes 2 us if
- * the list is empty, and some ms if a large table has just been deleted. */
+/* The first steps of a kind. Their costs differ widely: adding a destination takes 2 us, or some ms if a large table has
+ * just been deleted. */
 #define PORTION_UNPRICED 32
 /* A younger reading of the kernel still says which services there are. */
 #define FRESH (100 * NSEC_PER_MSEC)
@@ -80,7 +81,7 @@ struct reconcile {
 	struct ip_addr *aside; /* addresses whose steps failed twice */
 	bool auditing;         /* this plan repairs what others changed */
 	bool in_step;          /* the kernel has taken all of `want` */
-	bool priced;           /* this plan has begun to add destinations */
+	unsigned int priced;   /* a bit for each kind of step in the last portion */
 	bool failing;          /* the last plan ended with errors, and that was logged */
 	struct {
 		uint64_t version; /* of `have`, when these were counted */
@@ -211,7 +212,7 @@ static void run_plan(struct reconcile *r)
 	r->stats.n_conflicts = r->plan.n_conflicts;
 	r->cursor = 0;
 	r->n_errors = 0;
-	r->priced = false;
+	r->priced = 0;
 	r->attempt++;
 	r->generation++;
 	r->stats.busy = true;
@@ -484,21 +485,20 @@ static void adapt_portion(struct reconcile *r, nsec_t held)
 		r->portion *= 2;
 }
 
-/* How many steps to apply now. The first destination to be added begins a small portion of its own. */
+/* How many steps to apply now. Portions become small again when steps of another kind begin. */
 static size_t next_portion(struct reconcile *r)
 {
-	size_t left = r->plan.n_steps - r->cursor;
-	size_t n = left < r->portion ? left : r->portion;
+	size_t n = MIN(r->plan.n_steps - r->cursor, r->portion);
+	unsigned int kinds = 0;
 
-	for (size_t i = 0; i < n && !r->priced; i++) {
-		if (r->plan.steps[r->cursor + i].kind != STEP_DESTINATION_ADD)
-			continue;
-		if (i > 0)
-			return i;
-		r->priced = true;
-		r->portion = r->portion < PORTION_UNPRICED ? r->portion : PORTION_UNPRICED;
-		n = n < r->portion ? n : r->portion;
+	for (size_t i = 0; i < n; i++) {
+		kinds |= 1U << r->plan.steps[r->cursor + i].kind;
+		if (kinds & ~r->priced) {
+			r->portion = MIN(r->portion, PORTION_UNPRICED);
+			n = MIN(n, i + r->portion);
+		}
 	}
+	r->priced = kinds;
 	return n;
 }
 
