@@ -23,7 +23,7 @@
  *     the address is routed already
  *   address entries added
  *   routes added or replaced                      the VIP begins to answer
- *   destinations deleted, beyond the first 700    deleted ones make adding slow
+ *   destinations deleted, if there are hundreds   deleted ones make adding slow
  *   services deleted
  *   port entries of services whose address went; address entries deleted
  */

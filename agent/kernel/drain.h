@@ -36,7 +36,7 @@ struct drains *drains_copy(const struct drains *d);
 struct drains *drains_free(struct drains *d); /* takes NULL; returns NULL */
 
 struct drains_input {
-	const struct kernel_state *have; /* services of `want` that are shared do not drain */
+	const struct kernel_state *have;
 	nsec_t now;
 	nsec_t timeout;               /* of a new drain; 0: nothing drains */
 	const struct drain_key *gone; /* on dead nodes: removed without draining; sorted */
@@ -46,7 +46,7 @@ struct drains_input {
 /* Adds to `want`, with weight 0, all TCP destinations that drain: those in vipd's services in `have` that are neither
  * wanted nor gone. A drain that is over is not added, and so the plan removes it. A service in which all destinations
  * drain stays with its route until it is empty. Call kernel_state_complete() after this. True if a drain has begun or
- * was forgotten. */
+ * was forgotten. Leaves services alone that `want` shares with an earlier state. */
 bool drains_extend(struct drains *d, struct kernel_state *want, const struct drains_input *in);
 /* Writes the next services with drains to `keys`, whose connections should be counted now; at most `max`, in turn.
  * Returns how many. */
@@ -56,7 +56,7 @@ size_t drains_next(struct drains *d, nsec_t now, struct service_key *keys, size_
 bool drains_observe(struct drains *d, const struct kernel_state *have,
 	const struct service_key *keys, size_t n_keys, nsec_t now);
 size_t drains_count(const struct drains *d);
-/* The i-th drain; order unspecified. */
+/* The i-th drain; sorted by key. */
 const struct drain *drains_get(const struct drains *d, size_t i);
 /* The drain of this destination, or NULL. */
 const struct drain *drains_find(const struct drains *d, const struct drain_key *key);

@@ -29,7 +29,7 @@ struct ramps *ramps_free(struct ramps *r); /* takes NULL; returns NULL */
 
 /* Sets the weights in `want` of services with a new destination: `have` has the service with other destinations of
  * weight > 0, but not this one. Nothing ramps in a service without a route, which has no clients yet, and in services
- * that are shared. `time` is the slow start; 0: off. */
+ * that are shared with an earlier state. `time` is the slow start; 0: off. */
 void ramps_apply(struct ramps *r, struct kernel_state *want, const struct kernel_state *have,
 	nsec_t now, nsec_t time);
 /* When the next weight is due; UINT64_MAX: nothing ramps. */

@@ -3,8 +3,10 @@
 
 #include "agent/base/util.h"
 
-/* Services and their destinations that come or go in one stage. */
+/* Services and their destinations that come in one stage, and that go. */
 #define STAGE_SIZE 2000
+/* Only so many go while others have yet to come, because deleted destinations make adding slow. */
+#define STAGE_EARLY 50
 
 struct wanted *wanted_new(struct kernel_state *state)
 {
@@ -31,42 +33,49 @@ struct wanted *wanted_unref(struct wanted *w)
 	return NULL;
 }
 
-/* Adds the services of the next stage to `stage`, unless that is NULL. True if it is the last one. */
-static bool walk_stage(const struct kernel_state *want, const struct kernel_state *have,
-	bool was_read, struct kernel_state *stage)
-{
-	size_t i = 0, k = 0, size = 0;
-	bool is_last = true;
+/* For services that come, or for those that go. */
+struct room {
+	int64_t left;
+	bool is_exceeded;
+};
 
-	while (i < have->n_services || k < want->n_services) {
+static bool fits(struct room *room, const struct service *svc)
+{
+	room->is_exceeded = room->left <= 0;
+	room->left -= 1 + (int64_t)svc->n_destinations;
+	return !room->is_exceeded;
+}
+
+/* Adds the services of the next stage to `stage`, unless that is NULL. */
+static void walk_stage(const struct kernel_state *want, const struct kernel_state *have,
+	struct room *come, struct room *go, struct kernel_state *stage)
+{
+	for (size_t i = 0, k = 0; i < have->n_services || k < want->n_services;) {
 		struct service *h = i < have->n_services ? have->services[i] : NULL;
 		struct service *w = k < want->n_services ? want->services[k] : NULL;
 		int c = h == w ? 0 : !h ? 1 : !w ? -1 : service_key_cmp(&h->key, &w->key);
-		bool comes = c > 0, goes = c < 0 && !was_read;
-		struct service *next = c >= 0 ? w : NULL;
+		bool is_in = c == 0 || (c > 0 ? fits(come, w) : !fits(go, h));
 
+		if (stage && is_in && kernel_state_share_service(stage, c < 0 ? h : w) < 0)
+			abort(); /* out of memory, as everywhere in agent/ */
 		i += c <= 0;
 		k += c >= 0;
-		if ((comes || goes) && size >= STAGE_SIZE) {
-			next = goes ? h : NULL;
-			is_last = false;
-		} else if (comes || goes) {
-			size += 1 + (comes ? w : h)->n_destinations;
-		}
-		if (stage && next && kernel_state_share_service(stage, next) < 0)
-			abort(); /* out of memory, as everywhere in agent/ */
 	}
-	return is_last;
 }
 
 struct wanted *wanted_stage(struct wanted *want, const struct kernel_state *have, bool was_read)
 {
+	struct room come = {STAGE_SIZE}, go = {was_read ? INT64_MAX : STAGE_SIZE};
 	struct kernel_state *stage;
 
-	if (walk_stage(want->state, have, was_read, NULL))
+	walk_stage(want->state, have, &come, &go, NULL);
+	if (!come.is_exceeded && !go.is_exceeded)
 		return wanted_ref(want);
+	if (!was_read)
+		go.left = come.is_exceeded ? STAGE_EARLY : STAGE_SIZE;
+	come.left = STAGE_SIZE;
 	stage = xcalloc(1, sizeof(*stage));
-	walk_stage(want->state, have, was_read, stage);
+	walk_stage(want->state, have, &come, &go, stage);
 	if (kernel_state_complete(stage, NULL, NULL) < 0)
 		abort();
 	return wanted_new(stage);

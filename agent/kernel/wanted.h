@@ -15,7 +15,7 @@ struct wanted *wanted_new(struct kernel_state *state); /* takes the state over *
 struct wanted *wanted_ref(struct wanted *w);           /* returns w; takes NULL */
 struct wanted *wanted_unref(struct wanted *w);         /* takes NULL; returns NULL */
 
-/* A state on the way from `have` to `want`, in which only some hundred services have come or gone. The others are as
- * in `want`. If that is all, it is a reference to `want`. `was_read`: `have` may hold services of other programs, so
- * nothing is taken from it. */
+/* The next state on the way from `have` to `want`: about a thousand services come or go, and those that stay are as in
+ * `want`. The last stage is a reference to `want`. If `have` was read from a kernel, it may hold services of other
+ * programs. Then the stage has only services of `want`. */
 struct wanted *wanted_stage(struct wanted *want, const struct kernel_state *have, bool was_read);

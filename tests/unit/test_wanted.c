@@ -26,7 +26,7 @@ static struct wanted *with_ports(uint16_t first, uint16_t last)
 
 static void test_small_stages_lead_to_the_end(void **state)
 {
-	const struct service_key stays = key(5000);
+	const struct service_key stays = key(5000), goes = key(500), comes_last = key(10000);
 	struct wanted *have = with_ports(1, 5000), *want = with_ports(5000, 10000);
 	struct plan p = {0};
 
@@ -34,7 +34,9 @@ static void test_small_stages_lead_to_the_end(void **state)
 		struct wanted *stage = wanted_stage(want, have->state, false);
 
 		assert_int_equal(plan_make(&p, have->state, stage->state, NULL), 0);
-		assert_in_range(p.n_steps, 1, 4000); /* a service and a port entry each */
+		assert_in_range(p.n_steps, 1, 8000);
+		if (!kernel_state_find(stage->state, &comes_last))
+			assert_non_null(kernel_state_find(stage->state, &goes));
 		assert_ptr_equal(kernel_state_find(stage->state, &stays),
 			kernel_state_find(want->state, &stays));
 		wanted_unref(have);

@@ -2,13 +2,13 @@
 /*
  * A thread visits one namespace after the other (visit.h). pick() chooses the next one in this order:
  *
- *   namespaces with an earlier wanted state    a few commands each
+ *   namespaces with an earlier wanted state    mostly a few commands each
  *   namespaces of which nothing is known       new ones; all of them after a restart
  *   namespaces to be cleared
  *   audits, the most overdue one first         at intervals that limit the processor time
  *
- * Of two in the same line, the one that has waited longer comes first. A large change takes several visits, so that it
- * does not delay small ones in other namespaces.
+ * Of two of the same kind, the one that has waited longer comes first. Thousands of VIPs come or go in several visits,
+ * so that they do not delay small changes in other namespaces.
  *
  * The lock protects all of `struct namespaces`. The thread does not hold it during a visit; the event loop then reads
  * everything about the visited namespace, and changes only `leaving`.

@@ -4,7 +4,7 @@
  * nothing has to be read: it costs only its own commands. If a command fails, the assumption was wrong, and the
  * namespace is read.
  *
- * A plan is applied as a whole, not in portions: nobody waits for this thread.
+ * A plan is applied as a whole, not in portions. If thousands of VIPs come or go, it leads only to the next stage.
  */
 #include "agent/kernel/containers/visit.h"
 
@@ -260,8 +260,8 @@ static void reached(struct visit *v, struct wanted *want)
 	wanted_unref(old);
 }
 
-/* Whether another program has made a service that the plan would add. Then the plan must not be applied: it begins
- * with port entries, and vipd would take the service for its own from then on. Also true if the kernel does not say. */
+/* Whether another program has made a service that the plan would add. Then the plan must not be applied: it adds
+ * the port entry first, and vipd would take the service for its own from then on. Also true if the kernel does not say. */
 static bool meets_others(struct visit *v, const struct plan *p)
 {
 	AUTO_FREE struct service_key *keys = xcalloc(p->n_steps, sizeof(*keys));
