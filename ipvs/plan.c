@@ -844,3 +844,47 @@ int kernel_state_apply(struct kernel_state *s, const struct step *step)
 	}
 	return -EINVAL;
 }
+
+static bool has_destination_step(const struct kernel_state *s, const struct step *step)
+{
+	const struct service *svc = kernel_state_find(s, &step->key);
+	const struct destination *wanted = &step->destination;
+	const struct destination *there =
+		svc ? service_find_destination(svc, &wanted->address, wanted->port) : NULL;
+
+	if (step->kind == STEP_DESTINATION_DEL)
+		return !there;
+	return there && !destination_differs(there, wanted);
+}
+
+bool kernel_state_has_step(const struct kernel_state *s, const struct step *step)
+{
+	switch (step->kind) {
+	case STEP_LINK_ADD:
+		return s->has_link;
+	case STEP_SETS_ADD:
+		return s->has_sets;
+	case STEP_ROUTE_ADD:
+		return kernel_state_find_route(s, &step->route.address);
+	case STEP_ROUTE_DEL:
+		return !kernel_state_find_route(s, &step->route.address);
+	case STEP_PORT_ADD:
+		return kernel_state_has_port(s, &step->key);
+	case STEP_PORT_DEL:
+		return !kernel_state_has_port(s, &step->key);
+	case STEP_ADDRESS_ADD:
+		return kernel_state_has_address(s, &step->route.address);
+	case STEP_ADDRESS_DEL:
+		return !kernel_state_has_address(s, &step->route.address);
+	case STEP_SERVICE_ADD:
+	case STEP_SERVICE_EDIT:
+		return kernel_state_find(s, &step->key);
+	case STEP_SERVICE_DEL:
+		return !kernel_state_find(s, &step->key);
+	case STEP_DESTINATION_ADD:
+	case STEP_DESTINATION_EDIT:
+	case STEP_DESTINATION_DEL:
+		return has_destination_step(s, step);
+	}
+	return false;
+}

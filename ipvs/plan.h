@@ -118,3 +118,5 @@ int plan_make(struct plan *p, const struct kernel_state *have, const struct kern
  * answers: -EEXIST, -ENOENT (destination, set), -ESRCH (service), -ENODEV (link). Entries
  * and routes that are as wanted already are no error. */
 int kernel_state_apply(struct kernel_state *s, const struct step *step);
+/* Whether `s` is as after this step. Of services and routes only the presence counts. */
+bool kernel_state_has_step(const struct kernel_state *s, const struct step *step);

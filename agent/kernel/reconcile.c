@@ -66,7 +66,7 @@ struct reconcile {
 		*lost; /* during a repair: what the kernel held before others changed it */
 	struct wanted *want;
 	uint64_t
-		generation; /* grows with every plan and wanted state: an older audit does not count */
+		generation; /* grows with every plan and wanted state: an older audit is outdated */
 	struct audit_job *job;     /* the audit under way */
 	struct audit_job *reading; /* after a failure: nothing is applied until it has ended */
 	uint64_t n_route_steps;    /* that the kernel has taken */
@@ -79,6 +79,7 @@ struct reconcile {
 	unsigned int attempt; /* plans made for this wanted state, this one included */
 	size_t n_aside;
 	struct ip_addr *aside; /* addresses whose steps failed twice */
+	bool audit_due;        /* it begins when the plan has ended */
 	bool auditing;         /* this plan repairs what others changed */
 	bool in_step;          /* the kernel has taken all of `want` */
 	unsigned int priced;   /* a bit for each kind of step in the last portion */
@@ -344,6 +345,8 @@ static void settle(struct reconcile *r)
 	/* There is no other program's service: from now on vipd has made whatever has a mark. */
 	if (!r->stats.n_failing && !r->stats.n_conflicts)
 		r->options.trust_marks = true;
+	if (r->audit_due)
+		reconcile_audit(r);
 	r->handler.settled(r->handler.userdata);
 }
 
@@ -608,6 +611,47 @@ static void repair(struct reconcile *r, struct audit *a)
 	run_plan(r);
 }
 
+/* Copies the numbers of connections. */
+static void take_counts(struct reconcile *r, const struct kernel_state *fresh)
+{
+	for (size_t i = 0; i < fresh->n_services; i++) {
+		const struct service *svc = fresh->services[i];
+		struct service *known = kernel_state_find(r->have, &svc->key);
+
+		for (size_t k = 0; known && k < svc->n_destinations; k++) {
+			const struct destination *d = &svc->destinations[k];
+			struct destination *mine =
+				service_find_destination(known, &d->address, d->port);
+
+			if (mine) {
+				mine->n_active = d->n_active;
+				mine->n_inactive = d->n_inactive;
+			}
+		}
+	}
+}
+
+/* vipd has changed the kernel during this audit, as it does all the time in a busy cluster. So its steps cannot be
+ * applied. But if it asks for one that vipd takes for done, something is wrong. */
+static void take_outdated(struct reconcile *r, const struct audit *a)
+{
+	char buf[STEP_STRLEN];
+	size_t i = 0;
+
+	take_counts(r, a->have);
+	while (i < a->plan.n_steps && !kernel_state_has_step(r->have, &a->plan.steps[i]))
+		i++;
+	if (i == a->plan.n_steps)
+		return;
+	log_notice("kernel: may differ from the table, reading it again: %s",
+		step_format(&a->plan.steps[i], buf));
+	if (!r->stats.busy) {
+		begin(r, now_ns());
+		r->auditing = r->stats.busy = true;
+	}
+	read_beside(r);
+}
+
 static void on_audited(struct audit *a)
 {
 	struct audit_job *job = a->userdata;
@@ -622,7 +666,8 @@ static void on_audited(struct audit *a)
 			log_error("audit: the kernel cannot be read: %s", strerror(-a->error));
 		else if (job->generation == r->generation && !r->stats.busy)
 			repair(r, a);
-		/* otherwise the kernel changed during the audit: the next one will see */
+		else if (r->want && !r->reading)
+			take_outdated(r, a);
 	}
 	wanted_unref(job->want);
 	kernel_state_free(a->have);
@@ -634,6 +679,7 @@ void reconcile_audit(struct reconcile *r)
 {
 	struct audit_job *job;
 
+	r->audit_due = r->stats.busy;
 	if (!r->auditor || !r->want || r->stats.busy || r->job)
 		return;
 	job = xcalloc(1, sizeof(*job));
@@ -658,21 +704,7 @@ int reconcile_observe(struct reconcile *r, const struct service_key *keys, size_
 
 	if (x < 0)
 		return x;
-	for (size_t i = 0; i < fresh->n_services; i++) {
-		const struct service *svc = fresh->services[i];
-		struct service *known = kernel_state_find(r->have, &svc->key);
-
-		for (size_t k = 0; known && k < svc->n_destinations; k++) {
-			const struct destination *d = &svc->destinations[k];
-			struct destination *mine =
-				service_find_destination(known, &d->address, d->port);
-
-			if (mine) {
-				mine->n_active = d->n_active;
-				mine->n_inactive = d->n_inactive;
-			}
-		}
-	}
+	take_counts(r, fresh);
 	kernel_state_free(fresh);
 	return 0;
 }

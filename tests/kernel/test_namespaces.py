@@ -319,6 +319,22 @@ def test_damage_is_repaired(cluster, containers):
     assert len(c.ask("1.2.3.4:5000", 3)) == 3
 
 
+def test_damage_is_repaired_while_other_vips_change(cluster, containers):
+    c, node, document = containers(1), cluster.nodes[0], cluster.dir / "tasks.json"
+    names = ["redis"]
+    put_document(document, names)
+    start(node, source=f"file:{document}", audit_interval="2s")
+    c.register()
+    wait_programmed(c)
+    c.run("ip route del local 11.202.66.36 dev vipd0 table local")
+
+    def change_and_look():
+        names.append(f"n{len(names)}")
+        put_document(document, names)
+        return "11.202.66.36 " in c.run("ip route show table local dev vipd0")
+    wait_until(change_and_look, "the route is back", timeout=30, interval=0.3)
+
+
 def test_another_namespace_of_the_same_name(cluster, containers):
     """The path stays, the namespace behind it is a new one, perhaps with the old inode number."""
     c, node = containers(1), cluster.nodes[0]

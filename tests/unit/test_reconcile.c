@@ -569,6 +569,30 @@ static void test_sets_in_use(void **state)
 	world_done(&w);
 }
 
+static void test_changes_do_not_cancel_audits(void **state)
+{
+	const struct step damage = {STEP_ROUTE_DEL, .route.address = key_of(0).address};
+	const struct reconcile_stats *stats;
+	struct step_error error;
+	struct world w;
+	size_t n;
+
+	world_init(&w, &faultless);
+	stats = reconcile_stats(w.reconcile);
+	reconcile_want(w.reconcile, services(0, 10), 0);
+	run_until_settled(&w);
+	assert_int_equal(kernel_apply(w.model, &damage, 1, &error, 1, &n), 0);
+	/* One change is under way when the audit is due, and another one comes while it runs. */
+	reconcile_want(w.reconcile, services(0, 11), 0);
+	reconcile_audit(w.reconcile);
+	run_until_settled(&w);
+	reconcile_want(w.reconcile, services(0, 12), 0);
+	while (stats->n_audits == 0 || stats->busy)
+		assert_true(sd_event_run(w.loop, 10000000) > 0);
+	assert_in_step(&w, services(0, 12));
+	world_done(&w);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -586,6 +610,7 @@ int main(void)
 		cmocka_unit_test(test_one_change),
 		cmocka_unit_test(test_foreign),
 		cmocka_unit_test(test_sets_in_use),
+		cmocka_unit_test(test_changes_do_not_cancel_audits),
 	};
 
 	log_set_level(LOG_CRIT);

@@ -273,7 +273,8 @@ static void on_changed(struct namespaces *n, struct namespace *s, const struct v
 	if (!s->audit_at && v->n_steps > 0) /* for the first time */
 		log_info("namespace %s: programmed, %" PRIu64 " commands", s->name,
 			s->view.n_steps + v->n_steps);
-	s->audit_at = now + n->options.audit_interval;
+	if (!s->audit_at || v->was_read)
+		s->audit_at = now + n->options.audit_interval;
 	s->n_retries = complete ? 0 : s->n_retries + 1;
 	s->retry_at = s->n_retries ? now + backoff(s->n_retries) : 0;
 }

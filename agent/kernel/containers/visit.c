@@ -307,6 +307,7 @@ static int change_from_reading(struct visit *v, struct wanted *want, bool in_sta
 
 	if (r < 0)
 		return fail(v, "it cannot be read", r);
+	v->was_read = true;
 	stage = in_stages ? wanted_stage(want, have, true) : wanted_ref(want);
 	make_plan(v, &p, have, stage->state, NULL, false);
 	kernel_state_free(have);

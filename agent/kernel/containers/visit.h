@@ -43,6 +43,7 @@ struct visit {
 	size_t n_repairs;            /* those of visit_audit() that succeeded */
 	size_t n_failing;            /* commands that failed even after a new reading */
 	size_t n_conflicts;          /* wanted services that exist and belong to someone else */
+	bool was_read;               /* by visit_change(): that is as good as an audit */
 	bool unfinished;             /* visit_change() has more to do */
 	char problem[VISIT_PROBLEM_SIZE]; /* "": none */
 
