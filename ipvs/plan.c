@@ -171,8 +171,10 @@ struct planner {
 	const struct kernel_state *want;
 	struct plan_options options;
 	bool out_of_memory;
-	size_t n_changes;
+	size_t n_changes, n_planned;
 	struct change *changes;
+	size_t n_others;  /* services that come or go, and their destinations */
+	size_t n_deleted; /* destinations so far */
 	/* Mostly these are the same, and need no walk. */
 	bool same_routes, same_ports, same_addresses;
 };
@@ -418,8 +420,10 @@ static void visit_change(struct planner *pl, const struct service *have, const s
 	struct difference d = {.have = have, .want = want};
 	struct change c = {.have = have, .want = want};
 
-	if (!have || !want || !have->n_destinations)
+	if (!have || !want || !have->n_destinations) {
+		pl->n_others += 1 + (want ? want->n_destinations : 0);
 		return;
+	}
 	while (next_difference(&d)) {
 		c.cost += d.kind == STEP_DESTINATION_ADD ? ADD_COST : 1;
 		c.n_deleted += d.kind == STEP_DESTINATION_DEL;
@@ -441,14 +445,13 @@ static void plan_deletions(struct planner *pl, struct change *c)
 {
 	if (c->n_deleted)
 		plan_destinations(pl, c->have, c->want, STEP_DESTINATION_DEL);
+	pl->n_deleted += c->n_deleted;
 	c->n_deleted = 0;
 }
 
 /* The cheapest come first, so that a dead backend does not wait for somebody else's large change. */
-static void plan_changes(struct planner *pl)
+static void find_changes(struct planner *pl)
 {
-	size_t n_deleted = 0;
-
 	pl->changes = reallocarray(NULL, pl->have->n_services + 1, sizeof(*pl->changes));
 	if (!pl->changes) {
 		pl->out_of_memory = true;
@@ -456,13 +459,28 @@ static void plan_changes(struct planner *pl)
 	}
 	each_service(pl, visit_change);
 	qsort(pl->changes, pl->n_changes, sizeof(*pl->changes), change_cmp);
-	for (struct change *c = pl->changes; c < pl->changes + pl->n_changes; c++) {
+}
+
+/* Roughly, of VIPs that come or go. Those of an interrupted plan may lack only routes or port entries. */
+static size_t cost_of_others(const struct planner *pl)
+{
+	size_t routes = labs((long)pl->want->n_routes - (long)pl->have->n_routes);
+	size_t ports = labs((long)pl->want->n_ports - (long)pl->have->n_ports);
+
+	return ADD_COST * (pl->n_others + routes + ports);
+}
+
+/* Plans the next changes, up to this cost. */
+static void plan_changes(struct planner *pl, size_t cost)
+{
+	while (pl->n_planned < pl->n_changes && pl->changes[pl->n_planned].cost <= cost) {
+		struct change *c = &pl->changes[pl->n_planned++];
+
+		cost -= c->cost;
 		plan_destinations(pl, c->have, c->want, STEP_DESTINATION_ADD);
 		plan_destinations(pl, c->have, c->want, STEP_DESTINATION_EDIT);
-		if (n_deleted + c->n_deleted > EARLY_DELETIONS_MAX)
-			continue;
-		n_deleted += c->n_deleted;
-		plan_deletions(pl, c);
+		if (pl->n_deleted + c->n_deleted <= EARLY_DELETIONS_MAX)
+			plan_deletions(pl, c);
 	}
 }
 
@@ -718,7 +736,8 @@ static void plan_all(struct planner *pl)
 	compare_parts(pl);
 	plan_frame(pl);
 	each_service(pl, visit_unsigned);
-	plan_changes(pl);
+	find_changes(pl);
+	plan_changes(pl, cost_of_others(pl));
 	plan_routes(pl, STEP_ROUTE_DEL);
 	plan_ports(pl, PORTS_DEL_ADDRESS_STAYS);
 	plan_ports(pl, PORTS_ADD_NOT_ROUTED);
@@ -727,6 +746,7 @@ static void plan_all(struct planner *pl)
 	plan_ports(pl, PORTS_ADD_ROUTED);
 	plan_addresses(pl, STEP_ADDRESS_ADD);
 	plan_routes(pl, STEP_ROUTE_ADD);
+	plan_changes(pl, SIZE_MAX);
 	for (size_t i = 0; i < pl->n_changes; i++)
 		plan_deletions(pl, &pl->changes[i]);
 	each_service(pl, visit_del);

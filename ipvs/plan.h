@@ -23,6 +23,8 @@
  *     the address is routed already
  *   address entries added
  *   routes added or replaced                      the VIP begins to answer
+ *   the larger changes of services that have      a new VIP does not wait for thousands of
+ *     destinations                                these either
  *   destinations deleted, if there are hundreds   deleted ones make adding slow
  *   services deleted
  *   port entries of services whose address went; address entries deleted

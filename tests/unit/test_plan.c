@@ -966,6 +966,9 @@ static void test_small_changes_do_not_wait_for_large_ones(void **state)
 	assert_int_equal(plan_make(&p, have, want, NULL), 0);
 	for (size_t i = 0; i < sizeof(first) / sizeof(*first); i++)
 		assert_string_equal(step_format(&p.steps[i], text), first[i]);
+	/* Nor does the new service wait for the large changes. */
+	for (size_t i = 0; p.steps[i].kind != STEP_PORT_ADD; i++)
+		assert_true(i < 10);
 	plan_done(&p);
 	kernel_state_free(have);
 	kernel_state_free(want);
