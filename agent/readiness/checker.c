@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/readiness/checker.h"
 
+#include <sys/param.h>
+
 #include "agent/base/arena.h"
 #include "agent/base/array.h"
 #include "agent/base/log.h"
@@ -16,6 +18,9 @@
 #define WATCHED_MAX 1800
 /* Results of probes make vipd judge all backends again. So it collects them, for this long per backend of the table. */
 #define PROBES_PAUSE (2 * NSEC_PER_USEC)
+/* After changes were told, the next ones are collected for as long as that took, up to this time. So ports that keep
+ * opening and closing leave time for other work. */
+#define REST_MAX (100 * NSEC_PER_MSEC)
 
 struct checker {
 	struct cluster *cluster;
@@ -46,6 +51,7 @@ struct checker {
 	sd_event_source *timer;     /* readiness_tick() */
 	sd_event_source *tell;      /* changes of one turn of the loop are told together */
 	nsec_t since;               /* the first of them */
+	nsec_t rest_until;          /* they are not told before */
 };
 
 struct readiness *checker_readiness(struct checker *c)
@@ -71,17 +77,18 @@ static void learned(struct checker *c, nsec_t since)
 	if (!readiness_has_changed(c->readiness) || c->since)
 		return;
 	c->since = since;
-	timer_at(c->tell, 0);
+	timer_at(c->tell, c->rest_until);
 }
 
 static int on_tell(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct checker *c = userdata;
-	nsec_t since = c->since;
+	nsec_t since = c->since, begun = now_ns();
 
 	c->since = 0;
 	if (readiness_has_changed(c->readiness)) /* otherwise a new table has applied it */
 		c->handler.changed(c->handler.userdata, since);
+	c->rest_until = now_ns() + MIN(now_ns() - begun, REST_MAX);
 	return 0;
 }
 
