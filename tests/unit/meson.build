@@ -43,7 +43,7 @@ unit_tests = {
   'why': [dep_agent, dep_json],
   'why_url': [dep_agent, dep_json],
   'json': [dep_mesos, dep_json],
-  'stream': dep_mesos,
+  'stream': dep_agent,
   'spread': dep_gossip_preload,
   'task_pool': dep_mesos,
   'truncation': dep_mesos,

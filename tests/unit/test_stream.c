@@ -4,6 +4,7 @@
  * streams that break.
  */
 #include "agent/sources/mesos/offer.h"
+#include "agent/sources/mesos/reader.h"
 #include "agent/sources/mesos/stream.h"
 
 #include "agent/table/vip_keep.h"
@@ -166,8 +167,7 @@ static const struct row rows[] = {
 			"{'agent_added': {'agent': " AGENT("S", "10.0.0.6") "}}"},
 		"tcp 1.2.3.4:5000: 10.0.0.6:80*1"},
 	{"an agent that is only recovered has no tasks yet",
-		{RECOVERED("S", "10.0.0.5"), ADDED("t", "TASK_RUNNING")}, "", REJECT_NO_AGENT,
-		1},
+		{RECOVERED("S", "10.0.0.5"), ADDED("t", "TASK_RUNNING")}, "", REJECT_NO_AGENT, 1},
 	{"it registers",
 		{RECOVERED("S", "10.0.0.5"), ADDED("t", "TASK_RUNNING"),
 			"{'agent_added': {'agent': " AGENT("S", "10.0.0.5") "}}"},
@@ -426,6 +426,52 @@ static void test_limits(void **state)
 	free(stream);
 }
 
+struct slow_loop {
+	struct reader *reader;
+	int n_tables;
+};
+
+static void send_record(struct reader *reader, const char *record)
+{
+	AUTO_FREE char *text = frame(NULL, record);
+
+	assert_int_equal(reader_feed(reader, text, strlen(text)), 0);
+}
+
+/* Twenty events come while it takes the first table. */
+static void take_slowly(void *userdata, struct reading *reading)
+{
+	struct slow_loop *l = userdata;
+
+	for (int i = 0; i < 20 && l->n_tables == 0; i++) {
+		send_record(l->reader, ADDED("t", "TASK_RUNNING"));
+		usleep(5000);
+	}
+	l->n_tables++;
+}
+
+static void ignore_room(void *userdata)
+{
+}
+
+static void test_tables_do_not_pile_up_before_a_slow_loop(void **state)
+{
+	struct slow_loop l = {0};
+	const struct reader_handler handler = {
+		.done = take_slowly, .room = ignore_room, .userdata = &l};
+	sd_event *loop;
+
+	assert_int_equal(sd_event_new(&loop), 0);
+	assert_int_equal(reader_new(loop, &(struct vip_table_options){0}, &handler, &l.reader), 0);
+	reader_begin(l.reader, 0, true);
+	send_record(l.reader, WHOLE(""));
+	while (sd_event_run(loop, l.n_tables < 2 ? 20000000 : 100000) > 0)
+		;
+	assert_int_equal(l.n_tables, 2);
+	reader_free(l.reader);
+	sd_event_unref(loop);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -436,6 +482,7 @@ int main(void)
 		cmocka_unit_test(test_cut_anywhere),
 		cmocka_unit_test(test_breaks),
 		cmocka_unit_test(test_limits),
+		cmocka_unit_test(test_tables_do_not_pile_up_before_a_slow_loop),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

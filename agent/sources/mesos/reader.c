@@ -5,7 +5,7 @@
  *
  * Events come one by one, but a table is made of all tasks; so it is made when the queue is empty,
  * and not again before the thread has rested twice as long as it took (at most REST_MAX): a storm of
- * events costs a third of a processor.
+ * events costs a third of a processor. The loop gets such a rest, too, after it has taken the table.
  *
  * After a change of leader an agent registers a moment before or after its tasks are told. That moment is
  * measured here, since the stream has no clock.
@@ -19,6 +19,7 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdatomic.h>
+#include <sys/param.h>
 
 #include "agent/base/loop.h"
 #include "agent/base/queue.h"
@@ -28,6 +29,8 @@
 /* Bytes that wait for the thread: some ten milliseconds of its work. */
 #define QUEUE_MAX ((size_t)1 << 20)
 #define REST_MAX (100 * NSEC_PER_MSEC)
+/* Between two looks whether the loop has taken the last table. */
+#define LOOP_TICK (2 * NSEC_PER_MSEC)
 /* An agent that has returned has another one or two of these for its tasks to be told. The master sends both
  * at once, so this is for a slow network. */
 #define SETTLE_TICK NSEC_PER_SEC
@@ -80,8 +83,9 @@ struct reader {
 	pthread_t thread;
 	bool running;
 	struct queue *jobs, *readings;
-	atomic_size_t n_queued; /* bytes of the jobs */
-	atomic_bool full;       /* the loop waits for room */
+	atomic_size_t n_queued;          /* bytes of the jobs */
+	atomic_bool full;                /* the loop waits for room */
+	_Atomic nsec_t loop_rests_until; /* UINT64_MAX: it has yet to take a table */
 	sd_event_source *io;
 	struct reader_handler handler;
 	unsigned int text; /* the loop's: the one under way; others' readings are dropped */
@@ -316,10 +320,18 @@ static struct reading *read_again(struct worker *w)
 	return reading;
 }
 
+/* When the rest ends after work that began at this time. */
+static nsec_t rest_end(nsec_t begun)
+{
+	nsec_t now = now_ns();
+
+	return now + MIN(2 * (now - begun), REST_MAX);
+}
+
 /* What is due; then comes a rest. */
 static struct reading *make_table(struct worker *w)
 {
-	nsec_t begun = now_ns(), took;
+	nsec_t begun = now_ns();
 	struct reading *reading = NULL;
 	bool known = w->stream && mesos_stream_n_records(w->stream) > 0;
 
@@ -328,8 +340,7 @@ static struct reading *make_table(struct worker *w)
 	else if (!w->stream)
 		reading = read_again(w);
 	w->rebuild = false;
-	took = now_ns() - begun;
-	w->rest_until = begun + took + (2 * took < REST_MAX ? 2 * took : REST_MAX);
+	w->rest_until = rest_end(begun);
 	return reading;
 }
 
@@ -373,9 +384,14 @@ static void *thread_main(void *userdata)
 			reading = do_job(w, job);
 			end = job->kind == JOB_END;
 		} else if (table_is_due(w) && now_ns() >= w->rest_until) {
-			reading = make_table(w);
+			if (now_ns() >= atomic_load(&r->loop_rests_until))
+				reading = make_table(w);
+			else
+				w->rest_until = now_ns() + LOOP_TICK;
 		}
 		free(job);
+		if (reading && reading->table)
+			atomic_store(&r->loop_rests_until, UINT64_MAX);
 		if (reading)
 			queue_push(r->readings, reading);
 	}
@@ -399,12 +415,17 @@ static int on_readings(sd_event_source *s, int fd, uint32_t events, void *userda
 	struct reading *reading;
 
 	while ((reading = queue_pop(r->readings))) {
+		nsec_t begun = now_ns();
+		bool has_table = reading->table;
+
 		if (reading->kind == READING_ROOM)
 			r->handler.room(r->handler.userdata);
 		/* A table that was made again is the newest there is, also if another text has begun. */
 		else if (reading->text == r->text || reading->kind == READING_REBUILT)
 			r->handler.done(r->handler.userdata, reading);
 		reading_free(reading);
+		if (has_table)
+			atomic_store(&r->loop_rests_until, rest_end(begun));
 	}
 	return 0;
 }
