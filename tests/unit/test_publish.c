@@ -460,6 +460,53 @@ static void test_a_change_too_large_for_deltas(void **state)
 	paper_free(c);
 }
 
+/* Passes on what node `id` sends. True if it has a new table. */
+static bool pass_on(struct publish *from, uint64_t id, struct publish *to, nsec_t now)
+{
+	struct peer_message o;
+	bool has_table = false;
+
+	publish_tick(from, now);
+	while (publish_pop(from, &o)) {
+		has_table |= o.kind == OUTPUT_TABLE;
+		o.peer = id;
+		if (o.kind == PEER_MULTICAST || o.kind == PEER_REQUEST || o.kind == PEER_RESPONSE)
+			publish_take(to, now, &o);
+	}
+	return has_table;
+}
+
+/* A page takes 20 ms, and all tasks are replaced every 100 ms. */
+static void test_large_changes_leave_time_to_fetch_them(void **state)
+{
+	nsec_t now = 100 * NSEC_PER_SEC;
+	struct vip_table *t = paper_table(PAPER_LARGE);
+	struct publish *leader = publish_new(
+		&(struct publish_options){.node = 1, .may_lead = true, .believes = believes_all},
+		now);
+	struct publish *follower =
+		publish_new(&(struct publish_options){.node = 2, .believes = believes_all}, now);
+	char task[16];
+	int n_tables = 0;
+
+	for (size_t i = 0; i < t->n_vips; i++)
+		for (size_t k = 0; k < t->vips[i].n_backends; k++)
+			t->vips[i].backends[k].task = task;
+	publish_set_neighbours(leader, now, (uint64_t[]){2}, 1);
+	publish_set_neighbours(follower, now, (uint64_t[]){1}, 1);
+	for (int i = 0; i < 500; i++, now += 20 * NSEC_PER_MSEC) {
+		snprintf(task, sizeof(task), "web.%d", i);
+		if (i % 5 == 0)
+			publish_lead(leader, now, t);
+		pass_on(leader, 1, follower, now);
+		n_tables += pass_on(follower, 2, leader, now);
+	}
+	assert_in_range(n_tables, 5, 100);
+	publish_free(leader);
+	publish_free(follower);
+	vip_table_free(t);
+}
+
 static void test_losses_are_repaired(void **state)
 {
 	for (uint64_t seed = 1; seed <= 5; seed++) {
@@ -805,6 +852,7 @@ int main(void)
 		cmocka_unit_test(test_every_change_of_mode_is_told),
 		cmocka_unit_test(test_a_delta_is_everywhere_within_its_way),
 		cmocka_unit_test(test_a_change_too_large_for_deltas),
+		cmocka_unit_test(test_large_changes_leave_time_to_fetch_them),
 		cmocka_unit_test(test_losses_are_repaired),
 		cmocka_unit_test(test_who_starts_late_asks_a_neighbour),
 		cmocka_unit_test(test_silence_makes_them_poll_and_the_publisher_makes_them_stop),

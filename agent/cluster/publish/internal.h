@@ -74,6 +74,7 @@ struct publish {
 	nsec_t own_at;   /* the last publish_lead(); 0: the own master does not lead */
 	nsec_t yield_at; /* the last time it yielded to a greater term */
 	nsec_t claimed_at, sent_at, remind_at;
+	nsec_t fetched_at; /* when all nodes should have the last change that was too large for a delta */
 	uint32_t own_beat;
 
 	nsec_t linked_at; /* the last new neighbour */

@@ -16,6 +16,7 @@
 #include "agent/cluster/publish/internal.h"
 
 #include <sodium.h>
+#include <sys/param.h>
 
 #define TIMEOUT (15 * NSEC_PER_SEC)
 /* After its start a node waits this long for a publisher before it polls; and longer if it hears one, but has no
@@ -45,6 +46,10 @@
 #define GAP_TIME (300 * NSEC_PER_MSEC)
 /* If a change is too large for deltas, the neighbours ask the publisher at random times within this one. */
 #define FETCH_SPREAD (50 * NSEC_PER_MSEC)
+/* Another such change would make them all begin again. So it waits, the longer the larger the table is. */
+#define FETCH_TIME (500 * NSEC_PER_MSEC)
+#define FETCH_TIME_PER_RECORD (30 * NSEC_PER_USEC)
+#define FETCH_TIME_MAX (4 * NSEC_PER_SEC)
 /* A publisher announces every 5 s. After QUIET it may be gone. After CLAIM_QUIET one that was never heard itself is
  * gone, and a leader that yielded to it claims a greater term. */
 #define QUIET (6 * NSEC_PER_SEC)
@@ -117,6 +122,9 @@ static void send_delta(struct publish *p, const uint8_t *before, const uint8_t *
 		n -= m->n_rest;
 	}
 	if (n > 0) {
+		p->fetched_at =
+			p->now + MIN(FETCH_TIME + store_count(p->store) * FETCH_TIME_PER_RECORD,
+					 FETCH_TIME_MAX);
 		announce(p, ANNOUNCE_FETCH);
 		return;
 	}
@@ -605,6 +613,10 @@ static void publish_changes(struct publish *p, const struct vip_table *table)
 	if (n == 0 && p->have.seq > 0) {
 		if (p->now - p->sent_at >= (is_fresh(p) ? RETURN_AFTER : ANNOUNCE_MIN))
 			announce(p, 0);
+		return;
+	}
+	if (n > (WIRE_PARTS_MAX - 1) * WIRE_PART_MAX && p->have.seq > 0 && p->now < p->fetched_at) {
+		p->remind_at = p->fetched_at;
 		return;
 	}
 	s = store_copy(p->store);
