@@ -15,6 +15,7 @@ Tests and the demo both use this module; it knows nothing of pytest. It needs ro
 kernel with IPVS: `tools/guest` provides both.
 """
 import contextlib
+import glob
 import functools
 import http.client
 import ipaddress
@@ -99,6 +100,20 @@ def wait_until(condition, what, timeout=PATIENCE, interval=0.05):
         time.sleep(interval)
 
 
+def group_runs(group):
+    """Whether a thread of this process group has not ended yet, and so may still have its sockets."""
+    try:
+        os.killpg(group, 0)
+    except ProcessLookupError:
+        return False
+    for path in glob.glob("/proc/[0-9]*/task/*/stat"):
+        with contextlib.suppress(OSError, ValueError):
+            state, _, its_group, *_ = pathlib.Path(path).read_text().rpartition(")")[2].split()
+            if int(its_group) == group and state not in "ZX":
+                return True
+    return False
+
+
 class Process:
     """A program that runs in a namespace in the background, its output in a log file. It starts with the
     signals `blocked`: what it is sent before it takes them waits for that."""
@@ -158,6 +173,7 @@ class Process:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(self.pid, signal.SIGKILL)
         self.popen.wait()
+        wait_until(lambda: not group_runs(self.pid), f"the children of {self.name} have ended", interval=0.01)
         self._file.close()
 
     def output(self):
