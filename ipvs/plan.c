@@ -161,6 +161,7 @@ bool kernel_state_owns(const struct kernel_state *have, const struct service *sv
 struct change {
 	const struct service *have, *want;
 	size_t cost;
+	bool is_planned;
 	size_t n_deleted; /* and not yet in the plan */
 };
 
@@ -171,7 +172,7 @@ struct planner {
 	const struct kernel_state *want;
 	struct plan_options options;
 	bool out_of_memory;
-	size_t n_changes, n_planned;
+	size_t n_changes;
 	struct change *changes;
 	size_t n_others;  /* services that come or go, and their destinations */
 	size_t n_deleted; /* destinations so far */
@@ -470,17 +471,35 @@ static size_t cost_of_others(const struct planner *pl)
 	return ADD_COST * (pl->n_others + routes + ports);
 }
 
-/* Plans the next changes, up to this cost. */
+static void plan_change(struct planner *pl, struct change *c)
+{
+	if (c->is_planned)
+		return;
+	c->is_planned = true;
+	plan_destinations(pl, c->have, c->want, STEP_DESTINATION_ADD);
+	plan_destinations(pl, c->have, c->want, STEP_DESTINATION_EDIT);
+	if (pl->n_deleted + c->n_deleted <= EARLY_DELETIONS_MAX)
+		plan_deletions(pl, c);
+}
+
+/* The first changes, up to this cost. */
 static void plan_changes(struct planner *pl, size_t cost)
 {
-	while (pl->n_planned < pl->n_changes && pl->changes[pl->n_planned].cost <= cost) {
-		struct change *c = &pl->changes[pl->n_planned++];
+	for (size_t i = 0; i < pl->n_changes && pl->changes[i].cost <= cost; i++) {
+		cost -= pl->changes[i].cost;
+		plan_change(pl, &pl->changes[i]);
+	}
+}
 
-		cost -= c->cost;
-		plan_destinations(pl, c->have, c->want, STEP_DESTINATION_ADD);
-		plan_destinations(pl, c->have, c->want, STEP_DESTINATION_EDIT);
-		if (pl->n_deleted + c->n_deleted <= EARLY_DELETIONS_MAX)
-			plan_deletions(pl, c);
+/* What an interrupted plan has left must be complete before clients reach it. */
+static void plan_half_made(struct planner *pl)
+{
+	for (size_t i = 0; i < pl->n_changes; i++) {
+		const struct service_key *key = &pl->changes[i].want->key;
+
+		if (!kernel_state_find_route(pl->have, &key->address) ||
+			!kernel_state_has_port(pl->have, key))
+			plan_change(pl, &pl->changes[i]);
 	}
 }
 
@@ -743,6 +762,7 @@ static void plan_all(struct planner *pl)
 	plan_ports(pl, PORTS_ADD_NOT_ROUTED);
 	each_service(pl, visit_add);
 	each_service(pl, visit_edit);
+	plan_half_made(pl);
 	plan_ports(pl, PORTS_ADD_ROUTED);
 	plan_addresses(pl, STEP_ADDRESS_ADD);
 	plan_routes(pl, STEP_ROUTE_ADD);

@@ -18,7 +18,7 @@
  *     the address is not routed yet                also if the next step is never done
  *   services added                                (all before their first destination, so that
  *                                                 a stranger's, made just before, gets none)
- *   services edited; destinations added to those that have none
+ *   services edited; destinations added to those that do not answer yet
  *   port entries of services that come, where     the address is local already: complete first
  *     the address is routed already
  *   address entries added

@@ -974,6 +974,22 @@ static void test_small_changes_do_not_wait_for_large_ones(void **state)
 	kernel_state_free(want);
 }
 
+static void test_a_half_made_service_is_complete_before_its_route(void **state)
+{
+	struct kernel_state *have = kernel_state_new(), *want = kernel_state_new();
+	struct plan p = {0};
+
+	add_range(have, 80, 1, 1, 1);
+	no_route(have);
+	add_range(want, 80, 1, 100, 1);
+	assert_int_equal(plan_make(&p, have, want, NULL), 0);
+	assert_int_equal(p.n_steps, 100);
+	assert_int_equal(p.steps[99].kind, STEP_ROUTE_ADD);
+	plan_done(&p);
+	kernel_state_free(have);
+	kernel_state_free(want);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -985,6 +1001,7 @@ int main(void)
 		cmocka_unit_test(test_signature_restored),
 		cmocka_unit_test(test_fair_order),
 		cmocka_unit_test(test_small_changes_do_not_wait_for_large_ones),
+		cmocka_unit_test(test_a_half_made_service_is_complete_before_its_route),
 		cmocka_unit_test(test_withheld),
 		cmocka_unit_test(test_stranger_in_between),
 		cmocka_unit_test(test_model_answers),
