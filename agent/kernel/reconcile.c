@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * It is idle, applies a plan, or waits for a reading of the kernel after a failure. A wanted state or an audit makes
+ * It is idle, applies a plan, or waits for a reading of the kernel. A wanted state or an audit makes
  * a plan. The event loop calls on_portion() once per turn. It applies some steps and measures how long they took, so
  * that the next portion takes about PORTION_TARGET. Between two portions the loop serves clients and timers.
  *
@@ -68,7 +68,7 @@ struct reconcile {
 	uint64_t
 		generation; /* grows with every plan and wanted state: an older audit is outdated */
 	struct audit_job *job;     /* the audit under way */
-	struct audit_job *reading; /* after a failure: nothing is applied until it has ended */
+	struct audit_job *reading; /* nothing is applied until it has ended */
 	uint64_t n_route_steps;    /* that the kernel has taken */
 	struct plan plan;
 	size_t cursor;        /* next step of the plan */
@@ -359,8 +359,11 @@ static void on_read(struct audit *a)
 		r->reading = NULL;
 		if (a->error < 0) {
 			log_error("kernel: cannot be read: %s", strerror(-a->error));
+			r->n_errors++;
 			settle(r);
 		} else {
+			if (!r->lost)
+				r->lost = STEAL(r->have);
 			take_reading(r, STEAL(a->have));
 			replan(r, NULL);
 		}
@@ -611,13 +614,15 @@ static void repair(struct reconcile *r, struct audit *a)
 	run_plan(r);
 }
 
-/* Copies the numbers of connections. */
-static void take_counts(struct reconcile *r, const struct kernel_state *fresh)
+/* Copies the numbers of connections, and from a whole reading also the kernel's order. */
+static void take_counts(struct reconcile *r, const struct kernel_state *fresh, bool is_whole)
 {
 	for (size_t i = 0; i < fresh->n_services; i++) {
 		const struct service *svc = fresh->services[i];
 		struct service *known = kernel_state_find(r->have, &svc->key);
 
+		if (known && is_whole)
+			known->place = svc->place;
 		for (size_t k = 0; known && k < svc->n_destinations; k++) {
 			const struct destination *d = &svc->destinations[k];
 			struct destination *mine =
@@ -638,11 +643,12 @@ static void take_outdated(struct reconcile *r, const struct audit *a)
 	char buf[STEP_STRLEN];
 	size_t i = 0;
 
-	take_counts(r, a->have);
 	while (i < a->plan.n_steps && !kernel_state_has_step(r->have, &a->plan.steps[i]))
 		i++;
-	if (i == a->plan.n_steps)
+	if (i == a->plan.n_steps) {
+		take_counts(r, a->have, true);
 		return;
+	}
 	log_notice("kernel: may differ from the table, reading it again: %s",
 		step_format(&a->plan.steps[i], buf));
 	if (!r->stats.busy) {
@@ -704,7 +710,7 @@ int reconcile_observe(struct reconcile *r, const struct service_key *keys, size_
 
 	if (x < 0)
 		return x;
-	take_counts(r, fresh);
+	take_counts(r, fresh, false);
 	kernel_state_free(fresh);
 	return 0;
 }
