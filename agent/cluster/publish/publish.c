@@ -46,7 +46,9 @@
 #define GAP_TIME (300 * NSEC_PER_MSEC)
 /* If a change is too large for deltas, the neighbours ask the publisher at random times within this one. */
 #define FETCH_SPREAD (50 * NSEC_PER_MSEC)
-/* Another such change would make them all begin again. So it waits, the longer the larger the table is. */
+/* Meanwhile a change of more than so many bytes would make them fetch much of it again. So it waits, the longer the
+ * larger the table is. */
+#define FETCH_SMALL_CHANGE 4000
 #define FETCH_TIME (500 * NSEC_PER_MSEC)
 #define FETCH_TIME_PER_RECORD (30 * NSEC_PER_USEC)
 #define FETCH_TIME_MAX (4 * NSEC_PER_SEC)
@@ -615,7 +617,7 @@ static void publish_changes(struct publish *p, const struct vip_table *table)
 			announce(p, 0);
 		return;
 	}
-	if (n > (WIRE_PARTS_MAX - 1) * WIRE_PART_MAX && p->have.seq > 0 && p->now < p->fetched_at) {
+	if (n > FETCH_SMALL_CHANGE && p->have.seq > 0 && p->now < p->fetched_at) {
 		p->remind_at = p->fetched_at;
 		return;
 	}

@@ -13,7 +13,8 @@
  * and after it. A node applies it to a copy if it holds the content before, and uses the copy if its digest is right.
  * A node that has missed something compares the digests of 1,024 buckets with a neighbour, and fetches the buckets
  * that differ into a copy, page by page. So a node never uses a part of a table, and any node that has a version can
- * serve it: when ten thousand nodes start at once, they load each other and not a master.
+ * serve it: when ten thousand nodes start at once, they load each other and not a master. After a change
+ * that is too large for a delta, the publisher holds back other large ones while the nodes fetch it.
  *
  * Who publishes. Mesos elects the leader. A vipd publishes while the master beside it says that it leads. Its first
  * version has a greater term than any that this node has heard of or written down: a Lamport clock. Wall clocks are
