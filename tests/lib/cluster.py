@@ -15,8 +15,8 @@ Tests and the demo both use this module; it knows nothing of pytest. It needs ro
 kernel with IPVS: `tools/guest` provides both.
 """
 import contextlib
-import glob
 import functools
+import glob
 import http.client
 import ipaddress
 import itertools
