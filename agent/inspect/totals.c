@@ -54,7 +54,7 @@ static bool differs(double told, double now, double noise)
 {
 	double change = now > told ? now - told : told - now;
 
-	return change > noise && change > CHANGE * told;
+	return (change > noise || now == 0) && change > CHANGE * told;
 }
 
 static void tell(struct totals_teller *t, const struct totals *now)
