@@ -498,12 +498,23 @@ static void change(struct two_ways *w, struct moving *m)
 		w->node.own[0].bytes[3] = (uint8_t)(5 + pick(3));
 }
 
+/* A service that goes before it had a route lacks its marks for a moment. Nothing drains in it then. */
+static bool owns_all(const struct kernel_state *have)
+{
+	for (size_t i = 0; i < have->n_services; i++)
+		if (!kernel_state_owns(have, have->services[i]))
+			return false;
+	return true;
+}
+
 static void program(struct two_ways *w, const struct kernel_state *want)
 {
 	struct plan p = {0};
+	size_t n;
 
 	assert_int_equal(plan_make(&p, w->have, want, NULL), 0);
-	for (size_t i = 0, n = w->lags ? pick(p.n_steps + 1) : p.n_steps; i < n; i++)
+	n = w->lags ? pick(p.n_steps + 1) : p.n_steps;
+	for (size_t i = 0; i < p.n_steps && (i < n || !owns_all(w->have)); i++)
 		assert_int_equal(kernel_state_apply(w->have, &p.steps[i]), 0);
 	plan_done(&p);
 }
