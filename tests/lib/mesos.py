@@ -250,8 +250,17 @@ class Mesos:
             answer = connection.getresponse()
             return json.load(answer) if answer.status == 200 else None
 
+    def supervise(self):
+        """A master exits if it loses its ZooKeeper session, as it may on a busy machine. systemd would start it again."""
+        for master in self.masters:
+            if master in self.processes and not self.processes[master].running:
+                print(f"master {master} has ended by itself: {self.processes[master].output()[-200:]}", flush=True)
+                self.kill(master)
+                self.start_master(master)
+
     def elected(self):
         """The master that believes to lead, ready or not; else None."""
+        self.supervise()
         for master in self.masters:
             host, port = master.split(":")
             connection = http.client.HTTPConnection(host, int(port), timeout=5)
@@ -261,7 +270,10 @@ class Mesos:
                     return master
 
     def wait_leader(self):
-        return wait_until(lambda: next((m for m in self.masters if self.ask(m, "GET_HEALTH")), None), "a master leads", 90)
+        def leader():
+            self.supervise()
+            return next((m for m in self.masters if self.ask(m, "GET_HEALTH")), None)
+        return wait_until(leader, "a master leads", 90)
 
     def registered(self):
         agents = [self.ask(m, "GET_AGENTS") for m in self.masters]
