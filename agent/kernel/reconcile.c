@@ -649,7 +649,7 @@ static void take_outdated(struct reconcile *r, const struct audit *a)
 		take_counts(r, a->have, true);
 		return;
 	}
-	log_notice("kernel: may differ from the table, reading it again: %s",
+	log_warning("kernel: differs from the table, reading it again: %s",
 		step_format(&a->plan.steps[i], buf));
 	if (!r->stats.busy) {
 		begin(r, now_ns());
