@@ -67,9 +67,11 @@ def start_draining(cluster, **options):
     node = cluster.master
     node.start_vipd(**options)
     cluster.deploy("/web", IP_VIP, instances=2)
-    cluster.wait_backends(VIP, cluster.backends("/web"), [node])
+    cluster.wait_checked(node)
+    cluster.wait_backends(VIP, dict.fromkeys(cluster.backends("/web"), 1), [node])
     load = node.load("1.2.3.4:5000", connections=0, streams=4, no_reconnect=True)
     wait_until(lambda: sum(node.connections(VIP).values()) == 4, "the streams are made")
+    assert all(node.connections(VIP).values()), "a backend without connections would not drain for long"
     staying, leaving = sorted(cluster.backends("/web"))
     # The task leaves the document while its process lives on: as one whose agent is slow to kill it.
     [task] = [t for t in cluster.tasks("/web") if f"{t['address']}:{t['ports'][0]}" == leaving]
