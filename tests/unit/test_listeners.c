@@ -485,8 +485,8 @@ static void test_filter(void **state)
 	bool everywhere;
 	int fd = diag_open_events(&everywhere);
 
-	assert_int_equal(diag_follow(fd, IPPROTO_TCP, true), 0);
 	assert_int_equal(diag_filter(fd, ports, 2), 0);
+	assert_int_equal(diag_follow(fd, IPPROTO_TCP, true), 0);
 	close(other);
 	close(one);
 	assert_int_equal(poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, 20000), 1);
