@@ -44,13 +44,6 @@ static void add(struct gone *g, const struct vip *vip, const struct vip_backend 
 	slot->task = xstrdup(b->task);
 }
 
-static int cmp_backend(const struct vip_backend *a, const struct vip_backend *b)
-{
-	int c = ip_addr_cmp(&a->address, &b->address);
-
-	return c ? c : (a->port > b->port) - (a->port < b->port);
-}
-
 /* Both are sorted. `fresh` NULL: the VIP is gone. */
 static void note_vip(struct gone *g, const struct vip *old, const struct vip *fresh, nsec_t now)
 {
@@ -60,7 +53,7 @@ static void note_vip(struct gone *g, const struct vip *old, const struct vip *fr
 		int c = -1;
 
 		while (fresh && k < fresh->n_backends &&
-			(c = cmp_backend(&old->backends[i], &fresh->backends[k])) > 0)
+			(c = vip_backend_cmp(&old->backends[i], &fresh->backends[k])) > 0)
 			k++;
 		if (!fresh || k == fresh->n_backends || c != 0)
 			add(g, old, &old->backends[i], now);

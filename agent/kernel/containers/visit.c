@@ -245,7 +245,6 @@ static int look(struct visit *v, const struct kernel_state *want, bool full, str
 
 	if (r < 0)
 		return fail(v, "it cannot be read", r);
-	plan_done(p);
 	make_plan(v, p, have, want, NULL, !full);
 	kernel_state_free(have);
 	return 0;
