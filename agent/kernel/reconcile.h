@@ -56,7 +56,7 @@ struct reconcile *reconcile_free(struct reconcile *r);
 /* Wants this; takes ownership. `since` is when its cause came in (for latencies). */
 void reconcile_want(struct reconcile *r, struct kernel_state *want, nsec_t since);
 /* Has the auditor compare the kernel with what is wanted, and repairs what others changed. Does
- * nothing while one is under way, or nothing is wanted. Waits for the end of a plan. */
+ * nothing while one is under way, or nothing is wanted. During a plan, it begins when the plan has ended. */
 void reconcile_audit(struct reconcile *r);
 /* Reads the connection counts of these services into reconcile_have(). 0 or negative errno. */
 int reconcile_observe(struct reconcile *r, const struct service_key *keys, size_t n_keys);
