@@ -41,7 +41,7 @@ struct checker {
 	struct untold {
 		size_t n;
 		struct listener *list;
-	} all, used;       /* backends without a report; those of VIPs in use */
+	} all, needed;     /* backends without a report; those that visit_untold() picks */
 	size_t n_backends; /* of the table */
 	size_t n_nodes;    /* agents of the table */
 	size_t n_in_use;
@@ -346,20 +346,24 @@ static void watch_own(struct checker *c)
 
 /* --- others', where nobody speaks for them ---------------------------------- */
 
-static void add_untold(struct untold *u, const struct port_word *w)
+static void add_untold(struct untold *u, const struct vip *vip, const struct vip_backend *b)
 {
-	*ARRAY_ADD(u->list, u->n) = (struct listener){
-		.protocol = w->protocol, .address = w->address, .port = w->port, .task = w->task};
+	*ARRAY_ADD(u->list, u->n) = (struct listener){.protocol = vip->key.protocol,
+		.address = b->address,
+		.port = b->port,
+		.task = listener_task(b->task)};
 }
 
-static void visit_untold(void *userdata, const struct vip *vip, const struct port_word *w)
+/* On an unreachable agent only a probe shows that a task has ended. */
+static void visit_untold(void *userdata, const struct vip *vip, const struct vip_backend *b)
 {
 	struct checker *c = userdata;
 
 	if (c->all.n <= PROBED_ALWAYS)
-		add_untold(&c->all, w);
-	if (array_find(c->in_use, c->n_in_use, sizeof(*c->in_use), &vip->key, array_cmp_service))
-		add_untold(&c->used, w);
+		add_untold(&c->all, vip, b);
+	if (b->kept >= KEPT_UNREACHABLE || array_find(c->in_use, c->n_in_use, sizeof(*c->in_use),
+						   &vip->key, array_cmp_service))
+		add_untold(&c->needed, vip, b);
 }
 
 static void take_probed(struct checker *c)
@@ -393,9 +397,9 @@ static void choose_probed(struct checker *c)
 {
 	const struct untold *chosen;
 
-	c->all.n = c->used.n = 0;
+	c->all.n = c->needed.n = 0;
 	readiness_each_untold(c->readiness, visit_untold, c);
-	chosen = c->all.n <= PROBED_ALWAYS ? &c->all : &c->used;
+	chosen = c->all.n <= PROBED_ALWAYS ? &c->all : &c->needed;
 	probes_watch(c->probes, chosen->list, chosen->n, c->n_nodes);
 	if (c->probed.n > 0)
 		take_probed(c); /* old results are not valid any more */
@@ -539,7 +543,7 @@ struct checker *checker_free(struct checker *c)
 	ports_done(&c->own);
 	ports_done(&c->probed);
 	free(c->all.list);
-	free(c->used.list);
+	free(c->needed.list);
 	free(c->in_use);
 	free(c->watched);
 	free(c->checks);

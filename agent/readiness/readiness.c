@@ -699,22 +699,14 @@ bool readiness_take_untold_changed(struct readiness *r)
 }
 
 void readiness_each_untold(const struct readiness *r,
-	void (*visit)(void *userdata, const struct vip *vip, const struct port_word *backend),
+	void (*visit)(void *userdata, const struct vip *vip, const struct vip_backend *b),
 	void *userdata)
 {
 	for (size_t i = 0; i < r->n_places; i++) {
 		const struct place *p = &r->places[i];
-		const struct vip *vip = vip_at(r->table, p->vip);
-		const struct vip_backend *b;
 
-		if (!p->host->untold)
-			continue;
-		b = backend_of(r, p);
-		visit(userdata, vip,
-			&(struct port_word){.address = b->address,
-				.port = b->port,
-				.protocol = vip->key.protocol,
-				.task = p->task});
+		if (p->host->untold)
+			visit(userdata, vip_at(r->table, p->vip), backend_of(r, p));
 	}
 }
 

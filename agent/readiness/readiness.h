@@ -104,7 +104,7 @@ bool readiness_suffices(const struct readiness *r, const struct vip *vip,
 
 /* Visits the backends on other nodes about which no report is valid, once for each of their VIPs and services of pools. */
 void readiness_each_untold(const struct readiness *r,
-	void (*visit)(void *userdata, const struct vip *vip, const struct port_word *backend),
+	void (*visit)(void *userdata, const struct vip *vip, const struct vip_backend *b),
 	void *userdata);
 /* True if they may have changed since the last call. */
 bool readiness_take_untold_changed(struct readiness *r);

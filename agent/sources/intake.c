@@ -188,6 +188,8 @@ static bool has_gone(void *userdata, const struct vip *vip, const struct vip_bac
 
 	if (health && !health->reported_up)
 		return true;
+	if (!port.since) /* not probed yet: that begins once the backend is kept */
+		return false;
 	return !answers && wall_age_us(port.since) > GONE_AFTER / NSEC_PER_USEC;
 }
 

@@ -86,6 +86,19 @@ def test_what_ends_on_an_unreachable_agent_leaves(mesos, watchers):
     watchers.wait(lambda b: len(b.backends()) == 1, "they stay away")
 
 
+def test_ports_that_were_never_probed_do_not_count_as_closed(mesos, request):
+    """With over 100 backends, vipd probes only those that its clients use. These have no clients."""
+    mesos.deploy(4)
+    mesos.deploy_labelled(list(range(31500, 31600)), {f"vip_port{i}": f"tcp://1.2.4.{i + 1}:80" for i in range(100)})
+    watchers = request.getfixturevalue("watchers")
+    watchers.wait(lambda b: len(b.backends()) == 104, "the tasks are there")
+    lost = mesos.agents[1]
+    mesos.lose_agent(lost)
+    watchers.wait(lambda b: b.table()["backends_unreachable"] == 2, "its backends are kept", 20)
+    mesos.kill_processes(lost)
+    watchers.wait(lambda b: len(b.backends()) == 102, "its backends leave")
+
+
 def test_legacy_labels_count_ports_in_the_order_of_the_task(mesos, watchers):
     ports = [31900, 31500, 31700]
     mesos.deploy_labelled(ports, {f"vip_port{i}": f"tcp://1.2.3.{i + 1}:80" for i in range(3)})

@@ -419,7 +419,7 @@ static void test_probed_while_awaited(void **state)
 	assert_int_equal(get(f, 3), PORT_LISTENING);
 }
 
-static void count_untold(void *userdata, const struct vip *vip, const struct port_word *backend)
+static void count_untold(void *userdata, const struct vip *vip, const struct vip_backend *b)
 {
 	++*(size_t *)userdata;
 }
