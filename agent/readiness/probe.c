@@ -86,6 +86,8 @@ static void on_result(void *userdata, enum handshake_result result, int fd)
 	struct target *t = userdata;
 
 	t->handshake = NULL;
+	if (result == HANDSHAKE_FAILED && fd >= 0) /* no route: clients do not get there either */
+		result = HANDSHAKE_SILENT;
 	if (result != HANDSHAKE_SILENT)
 		t->n_silent = 0;
 	switch (result) {

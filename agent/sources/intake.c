@@ -7,6 +7,7 @@
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 #include "agent/base/saver.h"
+#include "agent/sources/last_table.h"
 #include "agent/sources/report.h"
 #include "agent/table/vip_keep.h"
 
@@ -118,6 +119,8 @@ static void take(struct intake *in, struct vip_table *fresh, nsec_t since)
 	struct vip_table_diff diff;
 	const struct table_change change = {before, fresh, &diff, since};
 
+	if (!before)
+		last_table_remove(in->config->state_dir);
 	vip_table_diff(before, fresh, &diff);
 	if (!vip_table_diff_is_empty(&diff)) {
 		report_change(&change);
@@ -127,7 +130,7 @@ static void take(struct intake *in, struct vip_table *fresh, nsec_t since)
 	remember_owners(in, fresh);
 	if (diff.n_added + diff.n_removed > 0 && !owners_are_unsaved(in))
 		save_owners_soon(in);
-	timer_at(in->unreachable_tick, in->choice.master && fresh->n_kept[KEPT_UNREACHABLE]
+	timer_at(in->unreachable_tick, in->choice.master && vip_table_has_unreachable(fresh)
 					       ? now_ns() + UNREACHABLE_TICK
 					       : UINT64_MAX);
 	in->handler.take(in->handler.userdata, &change);
@@ -183,26 +186,24 @@ static bool has_gone(void *userdata, const struct vip *vip, const struct vip_bac
 	const struct node_health *health = liveness_health(hosts, &b->agent);
 	struct backend_readiness port = readiness_get(checker_readiness(in->checker), vip, b);
 	bool answers = liveness_find(hosts, &b->agent)
-			       ? port.state != PORT_STOPPED
+			       ? !port_state_refuses(port.state)
 			       : port.state == PORT_LISTENING || port.state == PORT_AWAITED;
 
 	if (health && !health->reported_up)
-		return true;
+		return now_ns() - health->since > GONE_AFTER;
 	if (!port.since) /* not probed yet: that begins once the backend is kept */
 		return false;
 	return !answers && wall_age_us(port.since) > GONE_AFTER / NSEC_PER_USEC;
 }
 
-static bool has_any_gone(struct intake *in)
+static bool has_any_gone(struct intake *in, const struct vip_table *t)
 {
-	const struct vip_table *t = in->choice.table;
-
 	for (size_t i = 0; i < t->n_vips; i++)
 		for (size_t k = 0; k < t->vips[i].n_backends; k++)
 			if (t->vips[i].backends[k].kept >= KEPT_UNREACHABLE &&
 				has_gone(in, &t->vips[i], &t->vips[i].backends[k]))
 				return true;
-	return false;
+	return t->pools && has_any_gone(in, t->pools);
 }
 
 /* Such a backend leaves with the next table. Mesos has no event for it, so a subscription has to begin again. */
@@ -211,31 +212,9 @@ static int on_unreachable_tick(sd_event_source *s, uint64_t usec, void *userdata
 	struct intake *in = userdata;
 
 	timer_at(s, now_ns() + UNREACHABLE_TICK);
-	if (feed_stats(in->feed)->subscribed && has_any_gone(in))
+	if (feed_stats(in->feed)->subscribed && has_any_gone(in, in->choice.table))
 		feed_restart(in->feed);
 	return 0;
-}
-
-/* HAProxy asks the ports itself. */
-static bool has_host_gone(void *userdata, const struct vip *service, const struct vip_backend *b)
-{
-	const struct intake *in = userdata;
-	const struct node_health *health =
-		liveness_health(cluster_liveness(in->cluster), &b->agent);
-
-	return health && !health->reported_up;
-}
-
-/* The same for pools. Their table needs no agents any more. */
-static void keep_pools(struct intake *in, struct vip_table *fresh, bool new_master)
-{
-	const struct vip_keep_judge judge = {has_host_gone, in, new_master};
-
-	if (!fresh->pools)
-		return;
-	vip_table_keep(
-		fresh->pools, in->choice.table ? in->choice.table->pools : NULL, NULL, &judge);
-	fresh->pools->n_agents = 0;
 }
 
 /* Backends stay whose tasks may run although the master does not list them. */
@@ -247,14 +226,24 @@ static void keep_backends(struct intake *in, struct vip_table *fresh)
 		.basis = ownership_get,
 		.zone = in->config->services_zone,
 	};
-	const struct vip_keep_judge judge = {
+	const struct vip_keep_judge by_ports = {
 		.has_gone = has_gone,
 		.userdata = in,
 		.new_master = feed_stats(in->feed)->master != in->choice.master,
 	};
+	const struct vip_table *old = in->choice.table;
+	const struct vip_keep_judge *judge =
+		old ? &by_ports : NULL; /* nothing is known of ports before the first table */
+	struct vip_table *saved = NULL;
 
-	vip_table_keep(fresh, in->choice.table, &options, &judge);
-	keep_pools(in, fresh, judge.new_master);
+	if (!old && fresh->n_recovered + fresh->n_recovered_nowhere + fresh->n_unreachable > 0)
+		old = saved = last_table_load(in->config->state_dir, !in->config->ipv6);
+	vip_table_keep(fresh, old, &options, judge);
+	if (fresh->pools) {
+		vip_table_keep(fresh->pools, old ? old->pools : NULL, NULL, judge);
+		fresh->pools->n_agents = 0; /* they were needed only for this */
+	}
+	vip_table_free(saved);
 }
 
 /* A polled table is believed. It is published if it came from this node's own leading master. True if it is to be used
@@ -563,6 +552,8 @@ void intake_done(struct intake *in)
 {
 	if (owners_are_unsaved(in))
 		save_owners(in);
+	if (in->choice.table)
+		last_table_save(in->config->state_dir, in->choice.table);
 	publisher_free(in->publisher);
 	feed_free(in->feed);
 	services_free(in->services);

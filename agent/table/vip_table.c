@@ -733,6 +733,11 @@ size_t vip_table_count_backends(const struct vip_table *t)
 	return n;
 }
 
+bool vip_table_has_unreachable(const struct vip_table *t)
+{
+	return t && (t->n_kept[KEPT_UNREACHABLE] > 0 || vip_table_has_unreachable(t->pools));
+}
+
 const struct vip *vip_table_find(const struct vip_table *t, const struct service_key *key)
 {
 	return array_find(t->vips, t->n_vips, sizeof *t->vips, key, array_cmp_service);

@@ -148,6 +148,8 @@ int vip_backend_cmp(const void *a, const void *b);
 /* Orders by framework, then task. */
 int unreachable_task_cmp(const void *a, const void *b);
 size_t vip_table_count_backends(const struct vip_table *t); /* takes NULL */
+/* Whether it keeps backends of unreachable agents, for VIPs or for pools. */
+bool vip_table_has_unreachable(const struct vip_table *t); /* takes NULL */
 const struct vip *vip_table_find(const struct vip_table *t, const struct service_key *key);
 
 /* The backend with this address and port, in either of its forms; NULL: none. */

@@ -24,7 +24,11 @@ class Bench:
         command = [VIPD, "--config=/dev/null", "--kernel=none", "--node-address=127.0.0.1", "--cni-dir=",
                    f"--masters={masters}", f"--socket={self.dir}/vipd.sock", f"--state-dir={self.dir}/state"]
         command += [f"--{k.replace('_', '-')}={v}" for k, v in options.items()]
-        self.vipd = Process("vipd", list(map(str, command)), self.dir / "vipd.log")
+        self.command = list(map(str, command))
+        self.start_again()
+
+    def start_again(self):
+        self.vipd = Process("vipd", self.command, self.dir / "vipd.log")
         self.vipd.wait_listening(self.dir / "vipd.sock")
 
     def get(self, path):
@@ -72,6 +76,14 @@ class Watchers:
             masters = ",".join(f"http://{m}".replace("127.0.0.1", "localhost") for m in mesos.masters)
             bench.start(masters, mesos_api=api, http_listen="", dns_listen="")
             self.benches.append(bench)
+
+    @contextlib.contextmanager
+    def stopped(self):
+        for bench in self.benches:
+            bench.vipd.stop()
+        yield
+        for bench in self.benches:
+            bench.start_again()
 
     def wait(self, condition, what, timeout=60):
         for api, bench in zip(APIS, self.benches):

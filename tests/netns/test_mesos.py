@@ -6,6 +6,7 @@ import http.client
 import json
 import os
 import subprocess
+import time
 
 import pytest
 from mesos import Standin, make_mesos
@@ -97,6 +98,64 @@ def test_ports_that_were_never_probed_do_not_count_as_closed(mesos, request):
     watchers.wait(lambda b: b.table()["backends_unreachable"] == 2, "its backends are kept", 20)
     mesos.kill_processes(lost)
     watchers.wait(lambda b: len(b.backends()) == 102, "its backends leave")
+
+
+def test_backends_of_an_unreachable_agent_leave_with_the_route_to_it(mesos, watchers):
+    mesos.deploy(4)
+    watchers.wait_same()
+    lost = mesos.agents[1]
+    mesos.lose_agent(lost)
+    watchers.wait(lambda b: b.table()["backends_unreachable"] == 2, "the agent is unreachable")
+    time.sleep(1)  # its ports have answered a probe
+    route = ["blackhole", lost, "table", "local"]
+    subprocess.run(["ip", "route", "add", *route], check=True)
+    try:
+        watchers.wait(lambda b: len(b.backends()) == 2, "its backends leave", 40)
+    finally:
+        subprocess.run(["ip", "route", "del", *route], check=True)
+
+
+def test_an_unreachable_agent_keeps_its_backends_when_vipd_restarts(mesos, watchers):
+    mesos.deploy(4)
+    watchers.wait_same()
+    other, lost = mesos.agents
+    mesos.lose_agent(lost)
+    watchers.wait(lambda b: b.table()["backends_unreachable"] == 2, "the agent is unreachable")
+    with watchers.stopped():
+        mesos.end_task(other)
+    watchers.wait(lambda b: b.backends(), "there is a table")
+    assert [len(b.backends()) for b in watchers.benches] == [3] * 3
+
+
+@pytest.mark.parametrize("table, n_backends", [("fresh", 4), ("old", 2), ("damaged", 2)])
+def test_vipd_and_the_master_restart_together(mesos, watchers, table, n_backends):
+    """As when the only master reboots. One agent is late, and only the table from before has its backends."""
+    mesos.deploy(4)
+    watchers.wait_same()
+    with watchers.stopped():
+        mesos.fail_over(hold=mesos.agents[:1])
+        files = [b.dir / "state" / "table" for b in watchers.benches]
+        for file in files:
+            if table == "old":
+                os.utime(file, (0, time.time() - 3600))
+            if table == "damaged":
+                file.write_bytes(file.read_bytes()[:-1])
+    watchers.wait(lambda b: b.backends() and b.table()["agents_awaited"] == 1, "the other agent is back")
+    assert [len(b.backends()) for b in watchers.benches] == [n_backends] * 3
+    assert not any(file.exists() for file in files)
+    assert all(("state/table" in b.log()) == (table == "damaged") for b in watchers.benches)
+
+
+def test_a_leader_without_its_registry_is_not_believed_after_a_restart(mesos, watchers):
+    """An empty first table would empty the kernel."""
+    mesos.deploy(4)
+    watchers.wait_same()
+    with watchers.stopped():
+        mesos.lose_registry()
+    watchers.wait(lambda b: b.source()["polls"] > 2, "it is asked")
+    assert all("error" in b.get("/v1/vips") for b in watchers.benches)
+    mesos.find_registry()
+    watchers.wait_same()
 
 
 def test_legacy_labels_count_ports_in_the_order_of_the_task(mesos, watchers):

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Pools in a cluster of vipds, each with a HAProxy: real processes in network namespaces, without IPVS."""
 import json
+import os
 import re
+import signal
 import time
 
 import pytest
@@ -564,3 +566,20 @@ def test_behind_a_load_balancer(pools):
     cluster.cut(last)
     [other] = {first[1], third} - {last}
     assert wait_in_service([other], "a dead one is out, and another one in service") < 20
+
+
+def test_a_task_on_an_unreachable_agent_stays_in_its_pool_until_it_ends(pools):
+    cluster, node = pools.cluster, pools.public[0]
+    deploy_named(cluster, "/web", "web", 4)
+    pools.change("create", selecting("/web", count=3))
+    backends = set(cluster.backends("/web"))
+    wait_until(lambda: pools.servers(node) == backends, "the pool has the tasks", 30)
+    task = next(t for t in cluster.tasks("/web") if t["address"] == pools.private.address)
+
+    def is_known():
+        return task["id"] in pools.client.vipctl("why", f"http://{node.address}/", json=False).stdout
+    cluster.control("unreachable", hostname=pools.private.address)
+    time.sleep(2)
+    assert pools.servers(node) == backends and is_known()
+    os.kill(task["pid"], signal.SIGKILL)
+    wait_until(lambda: not is_known(), "the task leaves", 40)

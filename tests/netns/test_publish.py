@@ -294,27 +294,66 @@ def test_services_beside_mesos(overlay):
         wait_until(lambda: len(offered(other)) == 2, "both services are there", 40)
 
 
+def count_backends(nodes):
+    return {sum(len(v["backends"]) for v in node.get("/v1/table")) for node in nodes}
+
+
+@contextlib.contextmanager
+def unreachable(overlay, n, api="state", listens=True):
+    """The first node publishes. The last one has n backends, and the master has lost its agent."""
+    master, *_, agent = overlay.nodes
+    with Masters(overlay, 1) as m:
+        call(m.control(master), "batch", {"operations": [
+            ["raw", {"document": None}], ["agent", {"hostname": agent.address, "netns": agent.netns}],
+            ["leader", {"leader": "self"}],
+            ["app", {"id": "/web", "instances": n, "listens": listens, "ports": [{"labels": {"VIP_0": "1.2.3.4:80"}}]}]]})
+        overlay.start(**{**m.options, "mesos_api": api})
+        m.wait_modes(master)
+        wait_until(lambda: count_backends(overlay.nodes) == {n}, "all have the table", 20)
+        call(m.control(master), "unreachable", {"hostname": agent.address})
+        if listens:
+            wait_until(lambda: master.get("/v1/status")["table"]["backends_unreachable"] == n, "they are kept", 20)
+        yield m
+
+
 @pytest.mark.overlay(nodes=4)
 @pytest.mark.parametrize("api", ["state", "v1", "subscribe"])
 @pytest.mark.parametrize("n", [4, 40])
 def test_an_unreachable_agent_stays_while_its_host_lives(overlay, api, n):
-    master, *_, agent = overlay.nodes
-    with Masters(overlay, 1) as m:
-        call(m.control(master), "batch", {"operations": [
-            ["raw", {"document": None}], ["agent", {"hostname": agent.address}], ["leader", {"leader": "self"}],
-            ["app", {"id": "/web", "instances": n, "ports": [{"labels": {"VIP_0": "1.2.3.4:80"}}]}]]})
-        overlay.start(**{**m.options, "mesos_api": api})
-        m.wait_modes(master)
-
-        def counts():
-            return {sum(len(v["backends"]) for v in node.get("/v1/table")) for node in overlay.others(agent)}
-        wait_until(lambda: counts() == {n}, "all have the table", 20)
-        call(m.control(master), "unreachable", {"hostname": agent.address})
-        wait_until(lambda: master.get("/v1/status")["table"]["backends_unreachable"] == n, "the agent is unreachable", 20)
+    *others, agent = overlay.nodes
+    with unreachable(overlay, n, api):
         time.sleep(2)
-        assert counts() == {n}
+        assert count_backends(others) == {n}
         overlay.cut(agent)
-        wait_until(lambda: counts() == {0}, "the backends of a dead host leave", 30)
+        wait_until(lambda: count_backends(others) == {0}, "the backends of a dead host leave", 40)
+
+
+@pytest.mark.overlay(nodes=4)
+def test_an_unreachable_agent_stays_after_a_short_cut(overlay):
+    with unreachable(overlay, 4):
+        overlay.cut(overlay.nodes[-1])
+        time.sleep(2)
+        overlay.mend(overlay.nodes[-1])
+        time.sleep(2)
+        assert count_backends(overlay.nodes) == {4}
+
+
+@pytest.mark.overlay(nodes=3)
+def test_an_unreachable_agent_stays_when_the_publisher_restarts(overlay):
+    master = overlay.nodes[0]
+    with unreachable(overlay, 4) as m:
+        master.stop()
+        master.start(**m.options)
+        m.wait_modes(master)
+        time.sleep(1)
+        assert count_backends(overlay.nodes) == {4}
+
+
+@pytest.mark.overlay(nodes=3)
+def test_an_unreachable_agents_backends_leave_if_they_never_listened(overlay):
+    """So it looks to a vipd whose host has rebooted."""
+    with unreachable(overlay, 4, listens=False):
+        wait_until(lambda: count_backends(overlay.nodes) == {0}, "they leave", 40)
 
 
 @pytest.mark.overlay(nodes=3)

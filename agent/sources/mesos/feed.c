@@ -354,7 +354,7 @@ static int on_body(void *userdata, const char *bytes, size_t n)
 static void finish_document(struct feed *f)
 {
 	const struct vip_table *known = f->handler.known(f->handler.userdata);
-	bool suffices = known && !known->n_kept[KEPT_UNREACHABLE];
+	bool suffices = known && !vip_table_has_unreachable(known);
 
 	reader_finish(f->reader, suffices ? known->digest : NULL);
 }
@@ -440,7 +440,8 @@ static void on_broken(struct feed *f, const char *error)
 }
 
 /* A leader that has not read its registry answers /state as if the cluster had no agents. Only the
- * v1 API tells the two apart: it answers 503 until the registry is read. */
+ * v1 API tells the two apart: it answers 503 until the registry is read. If no table is known, as
+ * after a start, the kernel may still have backends. */
 static bool is_doubtful(const struct feed *f, const struct reading *reading)
 {
 	const struct vip_table *table = reading->table, *known;
@@ -449,7 +450,7 @@ static bool is_doubtful(const struct feed *f, const struct reading *reading)
 		request_kind(f) != REQUEST_STATE)
 		return false;
 	known = f->handler.known(f->handler.userdata);
-	return known && (known->n_vips > 0 || known->pools) && table->n_agents == 0 &&
+	return (!known || known->n_vips > 0 || known->pools) && table->n_agents == 0 &&
 	       table->n_recovered_nowhere == 0;
 }
 
