@@ -46,6 +46,7 @@ static void on_result(void *userdata, enum handshake_result result, int socket)
 	static const char *const words[] = {[HANDSHAKE_ANSWERED] = "accepts connections",
 		[HANDSHAKE_REFUSED] = "refuses connections",
 		[HANDSHAKE_SILENT] = "does not answer",
+		[HANDSHAKE_NO_ROUTE] = NULL,
 		[HANDSHAKE_FAILED] = NULL};
 	struct trial *t = userdata;
 

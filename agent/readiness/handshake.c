@@ -64,6 +64,9 @@ static enum handshake_result result_of(int error)
 	case EHOSTUNREACH:
 	case EHOSTDOWN:
 		return HANDSHAKE_SILENT;
+	case ENETUNREACH:
+	case EINVAL: /* a route of type blackhole */
+		return HANDSHAKE_NO_ROUTE;
 	default:
 		return HANDSHAKE_FAILED;
 	}

@@ -13,7 +13,8 @@ enum handshake_result {
 	HANDSHAKE_ANSWERED,
 	HANDSHAKE_REFUSED, /* by its host */
 	HANDSHAKE_SILENT,  /* dropped: the accept queue is full, a firewall, no such host */
-	HANDSHAKE_FAILED,  /* not tried: no descriptor, no route */
+	HANDSHAKE_NO_ROUTE,
+	HANDSHAKE_FAILED, /* not tried: no descriptor, no memory */
 };
 
 struct handshake;

@@ -234,6 +234,7 @@ static void on_handshake(void *userdata, enum handshake_result result, int fd)
 	case HANDSHAKE_SILENT:
 		take_silence(b, now);
 		break;
+	case HANDSHAKE_NO_ROUTE:
 	case HANDSHAKE_FAILED:
 		if (!b->entry.known)
 			set_state(b, LISTENING_UNKNOWN, now);

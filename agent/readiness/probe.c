@@ -86,9 +86,7 @@ static void on_result(void *userdata, enum handshake_result result, int fd)
 	struct target *t = userdata;
 
 	t->handshake = NULL;
-	if (result == HANDSHAKE_FAILED && fd >= 0) /* no route: clients do not get there either */
-		result = HANDSHAKE_SILENT;
-	if (result != HANDSHAKE_SILENT)
+	if (result != HANDSHAKE_SILENT && result != HANDSHAKE_NO_ROUTE)
 		t->n_silent = 0;
 	switch (result) {
 	case HANDSHAKE_ANSWERED:
@@ -98,6 +96,7 @@ static void on_result(void *userdata, enum handshake_result result, int fd)
 		set_state(t, LISTENING_NO);
 		break;
 	case HANDSHAKE_SILENT:
+	case HANDSHAKE_NO_ROUTE:
 		take_silence(t);
 		break;
 	case HANDSHAKE_FAILED:
