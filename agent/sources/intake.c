@@ -236,7 +236,7 @@ static void keep_backends(struct intake *in, struct vip_table *fresh)
 		old ? &by_ports : NULL; /* nothing is known of ports before the first table */
 	struct vip_table *saved = NULL;
 
-	if (!old && fresh->n_recovered + fresh->n_recovered_nowhere + fresh->n_unreachable > 0)
+	if (!old)
 		old = saved = last_table_load(in->config->state_dir, !in->config->ipv6);
 	vip_table_keep(fresh, old, &options, judge);
 	if (fresh->pools) {

@@ -27,6 +27,16 @@ void last_table_save(const char *state_dir, const struct vip_table *t)
 			path, strerror(-r));
 }
 
+/* Another master may lead by now, which does not list the unreachable tasks. */
+static void mark_forgotten(struct vip_table *t)
+{
+	for (; t; t = t->pools)
+		for (size_t i = 0; i < t->n_vips; i++)
+			for (size_t k = 0; k < t->vips[i].n_backends; k++)
+				if (t->vips[i].backends[k].kept == KEPT_UNREACHABLE)
+					t->vips[i].backends[k].kept = KEPT_FORGOTTEN;
+}
+
 struct vip_table *last_table_load(const char *state_dir, bool no_ipv6)
 {
 	AUTO_FREE char *path = path_in(state_dir);
@@ -40,6 +50,7 @@ struct vip_table *last_table_load(const char *state_dir, bool no_ipv6)
 	if (r < 0)
 		log_warning("%s: %s; starting with only the tasks that the master lists", path,
 			strerror(-r));
+	mark_forgotten(t);
 	return t;
 }
 

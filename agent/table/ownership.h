@@ -20,5 +20,5 @@ struct owners_basis *ownership_get(void *ownership, uint64_t *ret_now);
 /* The owners of a table, as a file. 0 or a negative errno. */
 int owners_save(const struct vip_table *t, const char *path);
 /* A table without VIPs that has these owners. From now on their addresses are kept for them for OWNERS_KEPT. 0;
- * -ENOENT; -EBADMSG: it is no such file; or another negative errno. */
+ * -ENOENT; -EBADMSG: damaged, or in another format; or another negative errno. */
 int owners_load(const char *path, uint64_t now, struct vip_table **ret);

@@ -7,5 +7,5 @@
 
 /* `sync` waits for the disk. 0 or a negative errno. */
 int table_file_write(const char *path, const struct vip_table *t, bool sync);
-/* 0; -ENOENT; -EBADMSG: it is no such file; or another negative errno. */
+/* 0; -ENOENT; -EBADMSG: damaged, or in another format; or another negative errno. */
 int table_file_read(const char *path, bool no_ipv6, struct vip_table **ret);

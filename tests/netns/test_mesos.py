@@ -125,6 +125,10 @@ def test_an_unreachable_agent_keeps_its_backends_when_vipd_restarts(mesos, watch
         mesos.end_task(other)
     watchers.wait(lambda b: b.backends(), "there is a table")
     assert [len(b.backends()) for b in watchers.benches] == [3] * 3
+    with watchers.stopped():
+        mesos.fail_over()  # the next leader does not know its tasks at all
+    watchers.wait(lambda b: b.backends() and b.table()["agents_awaited"] == 0, "the new leader is asked")
+    assert [len(b.backends()) for b in watchers.benches] == [3] * 3
 
 
 @pytest.mark.parametrize("table, n_backends", [("fresh", 4), ("old", 2), ("damaged", 2)])

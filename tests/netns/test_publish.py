@@ -351,7 +351,7 @@ def test_an_unreachable_agent_stays_when_the_publisher_restarts(overlay):
 
 @pytest.mark.overlay(nodes=3)
 def test_an_unreachable_agents_backends_leave_if_they_never_listened(overlay):
-    """So it looks to a vipd whose host has rebooted."""
+    """This is what vipd sees after the agent's host has rebooted."""
     with unreachable(overlay, 4, listens=False):
         wait_until(lambda: count_backends(overlay.nodes) == {0}, "they leave", 40)
 
