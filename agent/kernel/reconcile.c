@@ -425,6 +425,12 @@ static void disown(struct reconcile *r, const struct service_key *key)
 	kernel_state_free(there);
 }
 
+/* A plan can mix changes with repairs. Those are the steps that vipd took for done. */
+static bool is_repair(const struct reconcile *r, const struct step *step)
+{
+	return r->auditing || (r->lost && kernel_state_has_step(r->lost, step));
+}
+
 static void tell_step(const struct reconcile *r, const struct step *step, int error)
 {
 	if (r->handler.step)
@@ -473,6 +479,7 @@ static void take_over(
 			continue;
 		}
 		tell_step(r, step, 0);
+		r->stats.n_repairs += is_repair(r, step);
 		r->n_route_steps += step->kind == STEP_ROUTE_ADD || step->kind == STEP_ROUTE_DEL;
 		if (kernel_state_apply(r->have, step) == -ENOMEM)
 			abort();
@@ -536,8 +543,6 @@ static int on_portion(sd_event_source *s, int fd, uint32_t events, void *userdat
 			r->kernel, &r->plan.steps[r->cursor], n, errors, ERRORS_KEPT, &n_errors);
 		r->stats.n_steps += n;
 		r->stats.n_failed += n_errors;
-		if (r->auditing)
-			r->stats.n_repairs += n - n_errors;
 		if (x < 0 || n_errors > ERRORS_KEPT) {
 			/* Nothing is known any more. */
 			log_error("kernel: a batch of commands was not answered: %s",

@@ -90,6 +90,15 @@ def test_whatever_is_damaged_is_repaired_counted_and_logged(cluster):
     node.wait_no_diff()
 
 
+def test_a_repair_during_another_change_is_counted(cluster):
+    node, paper = start(cluster, audit_interval="1h")
+    node.run("ipvsadm -D -t 1.2.3.4:81")
+    paper.set_app("/more", {"VIP_0": "1.2.3.4:81"}, [Backend("10.0.0.12", 31001), Backend("10.0.0.13", 31001)])
+    paper.write()
+    assert_mended(paper, node)
+    assert node.status()["kernel"]["repairs"] == 2, "the service and its old backend, not the new one"
+
+
 def test_with_the_default_interval_within_30_seconds(cluster):
     node, paper = start(cluster, audit_interval=None)
     time.sleep(1)
