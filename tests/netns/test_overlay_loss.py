@@ -57,8 +57,9 @@ def test_link_cut_and_back(overlay):
     for n in overlay.others(lost):
         steps = steps_to_kernel(n)
         assert steps["severed"] <= steps["known"] <= steps["kernel"], steps
-        if n in was_neighbour:
-            assert steps["missed"] <= steps["probed"] <= steps["severed"], steps
+    # A neighbour may hear it from the others before it has sent its own probe.
+    probers = [steps for steps in map(steps_to_kernel, was_neighbour) if "probed" in steps]
+    assert probers and all(s["missed"] <= s["probed"] <= s["severed"] for s in probers), probers
     wait_until(lambda: lost.get("/v1/status")["overlay"]["self"] == "cut off", "it knows that it is cut off")
     assert overlay.disturbed(when, nodes=[lost]) == [], "a node that is cut off judges nobody"
     overlay.mend(lost)
