@@ -50,13 +50,18 @@ def test_whatever_masters_do_backends_stay(mesos, watchers, n):
     assert len(mesos.backends()) == n - 1
 
 
-def test_an_unreachable_agent_keeps_its_backends(mesos, watchers):
-    """Its process is gone, and its containers run on."""
+def deploy_and_lose(mesos, watchers, agent):
+    """Each agent gets two tasks. Then this one becomes unreachable."""
     mesos.deploy(4)
     watchers.wait_same()
-    other, lost = mesos.agents
-    mesos.lose_agent(lost)
+    mesos.lose_agent(agent)
     watchers.wait(lambda b: b.table()["backends_unreachable"] == 2, "the agent is unreachable")
+
+
+def test_an_unreachable_agent_keeps_its_backends(mesos, watchers):
+    """Its process is gone, and its containers run on."""
+    other, lost = mesos.agents
+    deploy_and_lose(mesos, watchers, lost)
     # The others' tasks come and go meanwhile.
     mesos.end_task(other)
     watchers.wait(lambda b: len(b.backends()) == 3, "one that ended is gone")
@@ -76,11 +81,8 @@ def test_an_unreachable_agent_keeps_its_backends(mesos, watchers):
 
 def test_what_ends_on_an_unreachable_agent_leaves(mesos, watchers):
     """Nobody tells the master, but its port is closed."""
-    mesos.deploy(4)
-    watchers.wait_same()
     other, lost = mesos.agents
-    mesos.lose_agent(lost)
-    watchers.wait(lambda b: b.table()["backends_unreachable"] == 2, "the agent is unreachable")
+    deploy_and_lose(mesos, watchers, lost)
     mesos.kill_processes(lost)
     watchers.wait(lambda b: len(b.backends()) == 2, "its backends leave")
     mesos.end_task(other)
@@ -101,11 +103,8 @@ def test_ports_that_were_never_probed_do_not_count_as_closed(mesos, request):
 
 
 def test_backends_of_an_unreachable_agent_leave_with_the_route_to_it(mesos, watchers):
-    mesos.deploy(4)
-    watchers.wait_same()
     lost = mesos.agents[1]
-    mesos.lose_agent(lost)
-    watchers.wait(lambda b: b.table()["backends_unreachable"] == 2, "the agent is unreachable")
+    deploy_and_lose(mesos, watchers, lost)
     time.sleep(1)  # its ports have answered a probe
     route = ["blackhole", lost, "table", "local"]
     subprocess.run(["ip", "route", "add", *route], check=True)
@@ -116,11 +115,8 @@ def test_backends_of_an_unreachable_agent_leave_with_the_route_to_it(mesos, watc
 
 
 def test_an_unreachable_agent_keeps_its_backends_when_vipd_restarts(mesos, watchers):
-    mesos.deploy(4)
-    watchers.wait_same()
     other, lost = mesos.agents
-    mesos.lose_agent(lost)
-    watchers.wait(lambda b: b.table()["backends_unreachable"] == 2, "the agent is unreachable")
+    deploy_and_lose(mesos, watchers, lost)
     with watchers.stopped():
         mesos.end_task(other)
     watchers.wait(lambda b: b.backends(), "there is a table")
