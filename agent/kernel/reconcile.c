@@ -425,7 +425,7 @@ static void disown(struct reconcile *r, const struct service_key *key)
 	kernel_state_free(there);
 }
 
-/* A plan can mix changes with repairs. Those are the steps that vipd took for done. */
+/* A plan can mix changes with repairs. A step is a repair if vipd believed that the kernel had it already. */
 static bool is_repair(const struct reconcile *r, const struct step *step)
 {
 	return r->auditing || (r->lost && kernel_state_has_step(r->lost, step));

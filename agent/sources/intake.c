@@ -217,8 +217,9 @@ static int on_unreachable_tick(sd_event_source *s, uint64_t usec, void *userdata
 	return 0;
 }
 
-/* Backends stay whose tasks may run although the master does not list them. */
-static void keep_backends(struct intake *in, struct vip_table *fresh)
+/* vip_table_keep() for the VIPs and for the pools. */
+static void keep_from(const struct intake *in, struct vip_table *fresh, const struct vip_table *old,
+	const struct vip_keep_judge *judge)
 {
 	const struct vip_table_options options = {
 		.range4 = in->config->named_range,
@@ -226,23 +227,31 @@ static void keep_backends(struct intake *in, struct vip_table *fresh)
 		.basis = ownership_get,
 		.zone = in->config->services_zone,
 	};
-	const struct vip_keep_judge by_ports = {
-		.has_gone = has_gone,
-		.userdata = in,
-		.new_master = feed_stats(in->feed)->master != in->choice.master,
-	};
-	const struct vip_table *old = in->choice.table;
-	const struct vip_keep_judge *judge =
-		old ? &by_ports : NULL; /* nothing is known of ports before the first table */
-	struct vip_table *saved = NULL;
 
-	if (!old)
-		old = saved = last_table_load(in->config->state_dir, !in->config->ipv6);
 	vip_table_keep(fresh, old, &options, judge);
 	if (fresh->pools) {
 		vip_table_keep(fresh->pools, old ? old->pools : NULL, NULL, judge);
 		fresh->pools->n_agents = 0; /* they were needed only for this */
 	}
+}
+
+/* Backends stay whose tasks may run although the master does not list them. After a start they come from the saved
+ * table, and nothing is known of their ports yet. */
+static void keep_backends(struct intake *in, struct vip_table *fresh)
+{
+	const struct vip_keep_judge judge = {
+		.has_gone = has_gone,
+		.userdata = in,
+		.new_master = feed_stats(in->feed)->master != in->choice.master,
+	};
+	struct vip_table *saved;
+
+	if (in->choice.table) {
+		keep_from(in, fresh, in->choice.table, &judge);
+		return;
+	}
+	saved = last_table_load(in->config->state_dir, !in->config->ipv6);
+	keep_from(in, fresh, saved, NULL);
 	vip_table_free(saved);
 }
 
