@@ -181,3 +181,18 @@ def test_tls_with_a_client_certificate(overlay):
         host.stop()
         services.start(host, nomad="https://127.0.0.1:4646", nomad_tls_cert=cert, nomad_tls_key=key)
         assert "certificate" in wait_state(host, "away")["summary"]
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=2)
+def test_an_edited_check_removes_no_backend(overlay):
+    host = overlay.nodes[0]
+    with running(Nomad, host) as nomad:
+        _, client = start(overlay, nomad)
+        nomad.run_job(job("web", WEB, service=check()))
+        wait_used(client, "web:80", 1)
+        path = f"/v1/client/allocation/{nomad.allocations('web')[0]['ID']}/checks"
+        with nothing_leaves(client):
+            nomad.run_job(job("web", WEB, service=check().replace('"1s"', '"8s"')))
+            for status in "pending", "success":
+                nomad.wait(lambda s=status: [c["Status"] for c in nomad.api(path).values()] == [s], status)

@@ -136,9 +136,9 @@ static void run_job(struct host *h, const char *namespace, const char *tags,
 static void test_nomad_follows_checks_and_stops(void **state)
 {
 	static const char *const steps[][3] = {
+		{"{'c': {'Service': 'web', 'Status': 'failure'}}", "", "never"},
 		{"{}", "", "new"},
 		{"{'c': {'Service': 'web', 'Status': 'pending'}}", "", "new"},
-		{"{'c': {'Service': 'web', 'Status': 'failure'}}", "", "never"},
 		{"{'c': {'Service': 'other', 'Status': 'failure'}}", "", "ok"},
 		{"{'c': {}}", ", 'ClientStatus': 'unknown'", "ok"},
 		{"{'c': {}}", ", 'DesiredStatus': 'stop'", "stop"},
@@ -186,6 +186,35 @@ static void test_nomad_keeps_what_it_may_not_see(void **state)
 		TROUBLE_STOPPING);
 	assert_int_equal(driver_nomad.doubt(&(struct response){SERVICES, 200, "[]", NULL, "true"}),
 		TROUBLE_NONE);
+	host_done(&h);
+}
+
+static void set_checks(struct host *h, const char *checks)
+{
+	answer(h, CHECKS, "{%s}", checks);
+	assert_true(read_at(h, &driver_nomad, NULL, NOW));
+}
+
+static void test_nomad_holds_a_result_while_a_new_check_is_pending(void **state)
+{
+	struct host h = host_new(1);
+
+	run_job(&h, "prod", "'vipd.vip=web:80'", NULL, NOW);
+	set_checks(&h, "");
+	HAS(&h, "web.a1 0 ok");
+	set_checks(&h, "'d': {'Service': 'web', 'Status': 'pending'}");
+	HAS(&h, "web.a1 0 ok");
+	/* The service gets another name, and a sibling at the same port. */
+	answer(&h, SERVICES "prod",
+		"[{'ServiceName': 'www', 'Port': 8080, 'Tags': ['vipd.vip=web:80']},"
+		"{'ServiceName': 'api', 'Port': 8080, 'Tags': ['vipd.vip=api:80']}]");
+	set_checks(&h, "'e': {'Service': 'www', 'Status': 'pending'},"
+		       "'f': {'Service': 'api', 'Status': 'pending'}");
+	HAS(&h, "www.a1 0 ok");
+	HAS(&h, "api.a1 0 new");
+	set_checks(&h, "'e': {'Service': 'www', 'Status': 'pending'},"
+		       "'g': {'Service': 'www', 'Status': 'failure'}");
+	HAS(&h, "www.a1 0 never");
 	host_done(&h);
 }
 
@@ -570,6 +599,7 @@ int main(void)
 		cmocka_unit_test(test_consul_after_its_restart),
 		cmocka_unit_test(test_a_full_node_still_has_a_document),
 		cmocka_unit_test(test_docker_ports_versions_and_signals),
+		cmocka_unit_test(test_nomad_holds_a_result_while_a_new_check_is_pending),
 		cmocka_unit_test(test_a_name_stays_with_its_owner),
 		cmocka_unit_test(test_files_win_unless_a_rule_lets_others_in),
 		cmocka_unit_test(test_each_owner_has_a_budget),

@@ -135,6 +135,8 @@ static void take_checks(struct reading *r, json_object *checks, struct instance 
 		}
 		i->state = OFFERED_UNTRIED;
 	}
+	/* An edited check is a new one, in all allocations at once. Its first run ends this. */
+	i->unsure = i->state == OFFERED_UNTRIED;
 }
 
 static bool is_to_stop(json_object *allocation)

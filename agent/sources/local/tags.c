@@ -326,8 +326,10 @@ static void hold_last_result(const struct request *q, struct offered *o)
 	for (size_t i = 0; q->i->unsure && i < q->r->before->n; i++) {
 		const struct offered *old = &q->r->before->list[i];
 
+		/* An allocation can have several services at one port. */
 		if (old->state == OFFERED_PASSES && old->port == o->port &&
-			strcmp(old->origin, o->origin) == 0) {
+			strcmp(old->origin, o->origin) == 0 &&
+			(strcmp(old->name, o->name) == 0 || strcmp(old->vip, o->vip) == 0)) {
 			o->state = OFFERED_PASSES;
 			o->problem = NULL;
 			o->options.weight = old->options.weight;
