@@ -121,3 +121,17 @@ def test_a_pool_serves_host_names_and_rules_of_traefik(own_cluster):
         assert f"{node.address}:8002" in node.vipctl("why", "http://shop.example.com/api/cart", json=False).stdout
         consul.api("/v1/agent/service/deregister/api", {})
         wait_until(lambda: answer("shop", "/api").endswith("says shop\n"), "the path is gone")
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=2)
+def test_a_check_that_fails_without_output_takes_a_backend_out(overlay):
+    host, client = overlay.nodes
+    with running(Consul, host, discard_check_output=True) as consul:
+        start(overlay, consul)
+        consul.register("web", WEB, Check={"TCP": f"{host.address}:8081", "Interval": "1s"})
+        wait_used(client, "web:80", 1)
+        overlay.close_ports(host, ports=[8081])
+        wait_used(client, "web:80", 0)
+        overlay.open_ports(host, ports=[8081])
+        wait_used(client, "web:80", 1)

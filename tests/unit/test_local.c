@@ -28,6 +28,8 @@ struct host {
 	struct offered_list list;
 	bool offer_all;
 	size_t n_left_out;
+	json_object *holds;
+	nsec_t now, again;
 };
 
 static struct host host_new(uint8_t number)
@@ -39,6 +41,7 @@ static struct host host_new(uint8_t number)
 static void host_done(struct host *h)
 {
 	json_object_put(h->answers);
+	json_object_put(h->holds);
 	offered_done(&h->list);
 }
 
@@ -67,7 +70,8 @@ static bool read_at(struct host *h, const struct driver *d, const struct host *o
 {
 	const struct offered_list *others = other ? &other->list : NULL;
 	struct offered_list fresh = {.address = h->list.address, .address6 = h->list.address6};
-	struct reading r = {ask, h, arena_new(), ZONE, h->offer_all, &h->list, &fresh};
+	struct reading r = {ask, h, arena_new(), ZONE, h->offer_all, &h->list, &fresh,
+		.now = h->now, .holds_before = h->holds};
 	bool complete = d->read(&r);
 	struct offered_list unused = complete ? h->list : fresh;
 
@@ -77,6 +81,9 @@ static bool read_at(struct host *h, const struct driver *d, const struct host *o
 		h->list = fresh;
 	}
 	h->n_left_out = r.n_left_out;
+	h->again = r.again;
+	json_object_put(h->holds);
+	h->holds = r.holds;
 	offered_done(&unused);
 	arena_free(r.arena);
 	return complete;
@@ -287,6 +294,38 @@ static void test_consul_after_its_restart(void **state)
 		HAS(&h, checks[i][1]);
 	}
 	LACKS(&h, "proxy");
+	host_done(&h);
+}
+
+static void test_consul_without_output_holds_a_result_for_a_while(void **state)
+{
+	static const struct {
+		const char *times;
+		nsec_t hold_ms;
+	} cases[] = {{"", 40000}, {", 'Interval': '1m30s', 'Timeout': '500ms'", 90500},
+		{", 'Interval': '2.5s', 'Timeout': '0s'", 12500},
+		{", 'Interval': '1e99h', 'Timeout': 'nans'", 40000}};
+	struct host h = host_new(1);
+
+	answer(&h, "/v1/agent/services",
+		"{'db': {'ID': 'db', 'Port': 5432, 'Tags': ['vipd.vip=db:1']}}");
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		nsec_t end = h.now + cases[i].hold_ms * NSEC_PER_MSEC;
+
+		answer(&h, "/v1/agent/checks", "{'c': {'Type': 'tcp', 'Status': 'passing'}}");
+		assert_true(read_at(&h, &driver_consul, NULL, NOW));
+		answer(&h, "/v1/agent/checks", "{'c': {'Type': 'tcp', 'Status': 'critical' %s}}",
+			cases[i].times);
+		assert_true(read_at(&h, &driver_consul, NULL, NOW));
+		h.now = end - 1;
+		assert_true(read_at(&h, &driver_consul, NULL, NOW));
+		HAS(&h, "db 0 ok");
+		assert_int_equal(h.again, end);
+		h.now = end;
+		assert_true(read_at(&h, &driver_consul, NULL, NOW));
+		HAS(&h, "db 0 new");
+		assert_int_equal(h.again, 0);
+	}
 	host_done(&h);
 }
 
@@ -600,6 +639,7 @@ int main(void)
 		cmocka_unit_test(test_a_full_node_still_has_a_document),
 		cmocka_unit_test(test_docker_ports_versions_and_signals),
 		cmocka_unit_test(test_nomad_holds_a_result_while_a_new_check_is_pending),
+		cmocka_unit_test(test_consul_without_output_holds_a_result_for_a_while),
 		cmocka_unit_test(test_a_name_stays_with_its_owner),
 		cmocka_unit_test(test_files_win_unless_a_rule_lets_others_in),
 		cmocka_unit_test(test_each_owner_has_a_budget),

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /* Only the agent's own lists are read. They need no server, and they do not block. */
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "agent/base/arena.h"
 #include "agent/base/checked_file.h"
@@ -9,6 +10,11 @@
 #define EVERY (500 * NSEC_PER_MSEC)
 /* For questions whose first answer is all that counts. */
 #define SELDOM (10 * NSEC_PER_SEC)
+/* For a check whose times the agent does not tell: a usual long interval, and Consul's default time-out. */
+#define CHECK_INTERVAL (30 * NSEC_PER_SEC)
+#define CHECK_TIMEOUT (10 * NSEC_PER_SEC)
+/* s: a longer interval or time-out counts as not told. */
+#define DURATION_MAX_S 86400
 
 /* An answer that is newer than `other`. */
 static json_object *ask_after(struct reading *r, const char *path, json_object *other, nsec_t every)
@@ -29,12 +35,53 @@ static bool has_not_run(json_object *check)
 	       !text_is(check, "Type", "script") && !text_is(check, "Type", "docker");
 }
 
+/* Go's spelling: "1m30s", "2.5s", "500ms". */
+static nsec_t duration_or(const char *text, nsec_t otherwise)
+{
+	double s = 0;
+
+	while (*text) {
+		char *unit;
+		double n = strtod(text, &unit);
+		bool is_ms = strncmp(unit, "ms", 2) == 0;
+
+		if (!*unit || !strchr("hms", *unit))
+			return otherwise;
+		s += is_ms ? n / 1000 : n * (*unit == 'h' ? 3600 : *unit == 'm' ? 60 : 1);
+		text = unit + 1 + is_ms;
+	}
+	return s > 0 && s <= DURATION_MAX_S ? (nsec_t)(s * NSEC_PER_SEC) : otherwise;
+}
+
+/* By then it has run. With `discard_check_output` a failure never looks different from has_not_run(). */
+static nsec_t time_to_run(json_object *check)
+{
+	return duration_or(text_at(check, "Interval"), CHECK_INTERVAL) +
+	       duration_or(text_at(check, "Timeout"), CHECK_TIMEOUT);
+}
+
+/* True for `limit` from the first of the readings in a row that ask this. */
+static bool may_hold(struct reading *r, const char *origin, nsec_t limit)
+{
+	json_object *known = member(r->holds_before, origin);
+	nsec_t end = known ? json_object_get_uint64(known) : r->now + limit;
+
+	if (!r->holds)
+		r->holds = json_object_new_object();
+	json_object_object_add(r->holds, origin, json_object_new_uint64(end));
+	if (end <= r->now)
+		return false;
+	r->again = r->again ? MIN(r->again, end) : end;
+	return true;
+}
+
 /* Checks without a service are those of the node, and count for all. */
 static void take_checks(
 	struct reading *r, json_object *service, json_object *checks, struct instance *i)
 {
 	json_object *weights = member(service, "Weights");
 	bool warns = false;
+	nsec_t hold = 0;
 
 	i->state = OFFERED_PASSES;
 	FOR_ENTRIES (entry, checks) {
@@ -47,6 +94,7 @@ static void take_checks(
 		warns |= text_is(check, "Status", "warning");
 		if (!text_is(check, "Status", "critical"))
 			continue;
+		hold = MAX(hold, time_to_run(check));
 		if (strcmp(id, "_node_maintenance") == 0 ||
 			strncmp(id, "_service_maintenance:", 21) == 0) {
 			i->state = OFFERED_STOPPING;
@@ -58,7 +106,7 @@ static void take_checks(
 			i->problem = arena_printf(r->arena, "its check fails: %s", id);
 		}
 	}
-	i->unsure = i->state == OFFERED_UNTRIED;
+	i->unsure = i->state == OFFERED_UNTRIED && may_hold(r, i->origin, hold);
 	i->weight = json_object_get_int(member(weights, warns ? "Warning" : "Passing"));
 	if (warns && weights && i->weight == 0 && i->state == OFFERED_PASSES) {
 		i->state = OFFERED_NEVER_PASSED;

@@ -30,6 +30,10 @@ struct reading {
 	const struct offered_list *before; /* what the last reading found, also before a restart */
 	struct offered_list *to;           /* has this node's addresses */
 	size_t n_left_out;                 /* for lack of room in it */
+	nsec_t now;
+	/* By origin: when a held result ends. NULL: none. The caller passes `holds` to the next reading, and frees it. */
+	json_object *holds_before, *holds;
+	nsec_t again; /* when to read again although no answer has changed; 0: never */
 };
 
 enum trouble {

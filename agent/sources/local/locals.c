@@ -3,6 +3,7 @@
 
 #include "agent/base/arena.h"
 #include "agent/base/log.h"
+#include "agent/base/loop.h"
 #include "agent/sources/local/asker.h"
 
 static const struct {
@@ -28,6 +29,8 @@ struct local {
 	const struct local_config *config;
 	struct asker *asker;
 	struct offered_list list;
+	json_object *holds; /* as in struct reading */
+	sd_event_source *again;
 	bool has_answered, has_failed; /* since vipd started */
 	enum trouble trouble;
 	size_t n_left_out;
@@ -81,19 +84,31 @@ static void read_local(void *userdata)
 		.zone = l->all->config->services_zone,
 		.offer_all = l->all->config->offer_all,
 		.before = &l->list,
-		.to = &fresh};
+		.to = &fresh,
+		.now = now_ns(),
+		.holds_before = l->holds};
 
 	if (asker_read(l->asker, &r)) {
 		offered_done(&l->list);
 		l->list = fresh;
 		l->has_answered = true;
 		l->n_left_out = r.n_left_out;
+		json_object_put(l->holds);
+		l->holds = STEAL(r.holds);
+		timer_at(l->again, r.again ? r.again : UINT64_MAX);
 	} else {
 		offered_done(&fresh);
 	}
+	json_object_put(r.holds);
 	arena_free(r.arena);
 	note_trouble(l);
 	hand_over(l->all);
+}
+
+static int on_again(sd_event_source *s, uint64_t usec, void *userdata)
+{
+	read_local(userdata);
+	return 0;
 }
 
 void locals_update(struct locals *l)
@@ -147,6 +162,7 @@ static void open_local(struct locals *all, sd_event *loop, const struct driver *
 	for (size_t i = 0; i < own->n; i++)
 		if (offered_is_from(&own->list[i], driver->name))
 			(void)offered_add_copy(&l->list, &own->list[i]);
+	l->again = loop_timer(loop, on_again, l);
 	l->asker = asker_new(loop, driver, config, read_local, l);
 }
 
@@ -165,6 +181,8 @@ struct locals *locals_free(struct locals *l)
 {
 	for (size_t i = 0; l && i < l->n; i++) {
 		asker_free(l->list[i].asker);
+		sd_event_source_disable_unref(l->list[i].again);
+		json_object_put(l->list[i].holds);
 		offered_done(&l->list[i].list);
 		free(l->list[i].problem);
 	}
