@@ -415,6 +415,26 @@ static void test_docker_ports_versions_and_signals(void **state)
 	host_done(&h);
 }
 
+static void test_docker_holds_health_over_its_restart(void **state)
+{
+	static const char *const steps[][3] = {{"monday", "starting", "one 0 ok"},
+		{"monday", "unhealthy", "one 0 never"}, {"monday", "starting", "one 0 new"},
+		{"monday", "healthy", "one 0 ok"}, {"tuesday", "starting", "one 0 new"}};
+	struct host h = host_new(1);
+
+	answer(&h, "/version", "{'ApiVersion': '1.41'}");
+	set_container(&h, "1.41", "'vipd.vip': 'web:80'", "monday");
+	for (size_t i = 0; i < ARRAY_SIZE(steps); i++) {
+		answer(&h, "/v1.41/containers/c1/json",
+			"{'Id': 'c1', 'Name': '/one', 'State': {'Status': 'running',"
+			"'StartedAt': '%s', 'Health': {'Status': '%s'}}}",
+			steps[i][0], steps[i][1]);
+		assert_true(read_at(&h, &driver_docker, NULL, NOW));
+		HAS(&h, steps[i][2]);
+	}
+	host_done(&h);
+}
+
 /* ---- owners ---- */
 
 struct world {
@@ -640,6 +660,7 @@ int main(void)
 		cmocka_unit_test(test_docker_ports_versions_and_signals),
 		cmocka_unit_test(test_nomad_holds_a_result_while_a_new_check_is_pending),
 		cmocka_unit_test(test_consul_without_output_holds_a_result_for_a_while),
+		cmocka_unit_test(test_docker_holds_health_over_its_restart),
 		cmocka_unit_test(test_a_name_stays_with_its_owner),
 		cmocka_unit_test(test_files_win_unless_a_rule_lets_others_in),
 		cmocka_unit_test(test_each_owner_has_a_budget),

@@ -138,6 +138,8 @@ static void take_state(
 		i->problem = "it is unhealthy";
 	} else {
 		i->state = text_is(health, "Status", "starting") ? OFFERED_UNTRIED : OFFERED_PASSES;
+		/* With live-restore, a new dockerd can start the checks anew. Podman has no such restart. */
+		i->unsure = i->state == OFFERED_UNTRIED && !e->podman;
 	}
 }
 
