@@ -196,3 +196,18 @@ def test_an_edited_check_removes_no_backend(overlay):
             nomad.run_job(job("web", WEB, service=check().replace('"1s"', '"8s"')))
             for status in "pending", "success":
                 nomad.wait(lambda s=status: [c["Status"] for c in nomad.api(path).values()] == [s], status)
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=2)
+def test_a_check_counts_for_a_service_with_the_name_of_its_task(overlay):
+    host = overlay.nodes[0]
+    with running(Nomad, host) as nomad:
+        _, client = start(overlay, nomad)
+        service = ('service {\nprovider = "nomad"\nname = "$${NOMAD_TASK_NAME}"\nport = "http"\n'
+                   f'tags = ["vipd.vip=task:80"]\n{check("probe")}\n}}\n')
+        nomad.run_job(checked_job("web", []).replace("resources {", service + "resources {"))
+        wait_used(client, "task:80", 1)
+        overlay.close_ports(host, ports=[8081])
+        wait_used(client, "task:80", 0)
+        wait_why(client, nomad.allocations("web")[0]["ID"], "its check fails: alive")

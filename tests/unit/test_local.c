@@ -225,6 +225,34 @@ static void test_nomad_holds_a_result_while_a_new_check_is_pending(void **state)
 	host_done(&h);
 }
 
+static void test_nomad_finds_checks_whose_service_has_variables(void **state)
+{
+	static const char *const cases[][3] = {
+		/* the failing check's service and task; what the service "app-web" of task "app" is */
+		{"${NOMAD_TASK_NAME}-web", "app", "0 never"},
+		{"${NOMAD_TASK_NAME}-${ROLE}", "app", "0 never"},
+		{"${NAME}", "app", "0 never"},
+		{"${NAME}", "other", "0 ok"},
+		{"${NOMAD_TASK_NAME}", "app", "0 ok"},
+		{"${NAME}-admin", "app", "0 ok"},
+		{"${", "app", "0 ok"},
+	};
+	struct host h = host_new(1);
+
+	set_allocation(&h, "prod", "");
+	answer(&h, SERVICES "prod",
+		"[{'ID': '_nomad-task-a1-app-app-web-http', 'AllocID': 'a1', 'ServiceName': "
+		"'app-web',"
+		"'Port': 8080, 'Tags': ['vipd.vip=web:80']}]");
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		answer(&h, CHECKS, "{'c': {'Service': '%s', 'Task': '%s', 'Status': 'failure'}}",
+			cases[i][0], cases[i][1]);
+		assert_true(read_at(&h, &driver_nomad, NULL, NOW));
+		HAS(&h, cases[i][2]);
+	}
+	host_done(&h);
+}
+
 /* ---- tags ---- */
 
 static void test_what_tags_mean(void **state)
@@ -661,6 +689,7 @@ int main(void)
 		cmocka_unit_test(test_nomad_holds_a_result_while_a_new_check_is_pending),
 		cmocka_unit_test(test_consul_without_output_holds_a_result_for_a_while),
 		cmocka_unit_test(test_docker_holds_health_over_its_restart),
+		cmocka_unit_test(test_nomad_finds_checks_whose_service_has_variables),
 		cmocka_unit_test(test_a_name_stays_with_its_owner),
 		cmocka_unit_test(test_files_win_unless_a_rule_lets_others_in),
 		cmocka_unit_test(test_each_owner_has_a_budget),

@@ -3,6 +3,8 @@
  * Nomad has no call for the registrations of one node. So this reads the node's allocations, and then the registrations
  * and check results of each. No query is `stale`: a server that restarts would show its history.
  */
+#include <fnmatch.h>
+
 #include "agent/base/arena.h"
 #include "agent/sources/local/tags.h"
 
@@ -13,6 +15,9 @@
 #define CHECKS_EVERY (500 * NSEC_PER_MSEC)
 /* For blocking queries beyond the limit of connections. */
 #define SERVICES_EVERY (2 * NSEC_PER_SEC)
+#define TASK_NAME "${NOMAD_TASK_NAME}"
+/* In a service's name, which has at most 63 bytes in the end. */
+#define VARIABLES_MAX 16
 
 /* A server's figures can have the ids of other nodes. */
 static const char *find_node(json_object *metrics)
@@ -118,14 +123,47 @@ static bool find_port(json_object *allocation, json_object *service, struct inst
 	return best > 0;
 }
 
+/* For fnmatch(): a variable whose value is not known stands for any text. */
+static const char *pattern_of(struct reading *r, const char *name, const char *task)
+{
+	const char *pattern = "", *begin, *end;
+
+	for (int n = 0;
+		n < VARIABLES_MAX && (begin = strstr(name, "${")) && (end = strchr(begin, '}'));
+		n++) {
+		bool is_task = strncmp(begin, TASK_NAME, strlen(TASK_NAME)) == 0;
+
+		pattern = arena_printf(r->arena, "%s%.*s%s", pattern, (int)(begin - name), name,
+			is_task ? task : "*");
+		name = end + 1;
+	}
+	return arena_printf(r->arena, "%s%s", pattern, name);
+}
+
+/* In a check's result, the service's name still has the variables that only its task knows. A registration tells its task
+ * only in its id. */
+static bool is_check_of(struct reading *r, json_object *check, json_object *service)
+{
+	const char *written = text_at(check, "Service"), *task = text_at(check, "Task");
+	const char *name = text_at(service, "ServiceName"), *id;
+
+	if (!strstr(written, "${"))
+		return strcmp(written, name) == 0;
+	id = arena_printf(
+		r->arena, "_nomad-task-%s-%s-%s-", text_at(service, "AllocID"), task, name);
+	return strncmp(text_at(service, "ID"), id, strlen(id)) == 0 &&
+	       fnmatch(pattern_of(r, written, task), name, 0) == 0;
+}
+
 /* A service with a failing check stays registered. */
-static void take_checks(struct reading *r, json_object *checks, struct instance *i)
+static void take_checks(
+	struct reading *r, json_object *service, json_object *checks, struct instance *i)
 {
 	i->state = first_entry(checks) ? OFFERED_PASSES : OFFERED_UNTRIED;
 	FOR_ENTRIES (entry, checks) {
 		json_object *check = lh_entry_v(entry);
 
-		if (!text_is(check, "Service", i->service) || text_is(check, "Status", "success"))
+		if (text_is(check, "Status", "success") || !is_check_of(r, check, service))
 			continue;
 		if (text_is(check, "Status", "failure")) {
 			i->state = OFFERED_NEVER_PASSED;
@@ -166,7 +204,7 @@ static void read_service(
 	if (is_to_stop(allocation))
 		i.state = OFFERED_STOPPING;
 	else if (checks)
-		take_checks(r, checks, &i);
+		take_checks(r, service, checks, &i);
 	tags_offer(r, &i);
 }
 
