@@ -7,14 +7,17 @@
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <sys/socket.h>
+#include <sys/un.h>
 #include <time.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
 #include "agent/base/arena.h"
 #include "agent/cluster/facts/documents.h"
 #include "agent/ingress/vips.h"
-#include "agent/sources/local/driver.h"
+#include "agent/sources/local/asker.h"
 #include "agent/sources/services/claims.h"
 #include "agent/sources/services/offering.h"
 #include "agent/table/owners.h"
@@ -463,6 +466,96 @@ static void test_docker_holds_health_over_its_restart(void **state)
 	host_done(&h);
 }
 
+/* ---- the asker ---- */
+
+/* An asker, and the socket of its agent. */
+struct line {
+	sd_event *loop;
+	struct asker *asker;
+	struct local_config config;
+	char dir[32];
+	int listener;
+	bool complete; /* the last reading */
+};
+
+static void on_changed(void *userdata)
+{
+	struct line *l = userdata;
+	struct offered_list none = {0};
+	struct reading r = {.arena = arena_new(), .before = &none, .to = &none};
+
+	l->complete = asker_read(l->asker, &r);
+	arena_free(r.arena);
+}
+
+static void line_open(struct line *l, const struct driver *driver)
+{
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
+
+	*l = (struct line){.dir = "/tmp/vipd-test-XXXXXX",
+		.listener = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0)};
+	assert_non_null(mkdtemp(l->dir));
+	snprintf(address.sun_path, sizeof(address.sun_path), "%s/socket", l->dir);
+	l->config.at = xstrdup(address.sun_path);
+	assert_int_equal(bind(l->listener, (struct sockaddr *)&address, sizeof(address)), 0);
+	assert_int_equal(listen(l->listener, 100), 0);
+	assert_true(sd_event_new(&l->loop) >= 0);
+	l->asker = asker_new(l->loop, driver, &l->config, on_changed, l);
+}
+
+static void line_close(struct line *l)
+{
+	asker_free(l->asker);
+	sd_event_unref(l->loop);
+	close(l->listener);
+	unlink(l->config.at);
+	rmdir(l->dir);
+	free(l->config.at);
+}
+
+/* For less than the asker's time-out, which would make room. */
+#define RUN_UNTIL(l, condition)                                      \
+	for (nsec_t end = now_ns() + 8 * NSEC_PER_SEC; !(condition); \
+		sd_event_run((l)->loop, 1000))                       \
+	assert_true(now_ns() < end)
+
+/* Returns the connection of the next request. */
+static int line_accept(struct line *l)
+{
+	char request[1000];
+	int fd;
+
+	RUN_UNTIL(l, (fd = accept4(l->listener, NULL, NULL, SOCK_NONBLOCK)) >= 0);
+	RUN_UNTIL(l, read(fd, request, sizeof(request)) > 0);
+	return fd;
+}
+
+#define N_BLOCKING 20
+
+static bool ask_many(struct reading *r)
+{
+	for (int i = 0; i <= N_BLOCKING; i++)
+		(void)r->ask(
+			r->userdata, &(struct question){.path = arena_printf(r->arena, "/%d", i),
+					     .blocking = i < N_BLOCKING});
+	return true;
+}
+
+/* They do not block before their first answer and after an error, but a Nomad without a leader holds them for 5 s. */
+static void test_blocking_queries_leave_room_for_others(void **state)
+{
+	const struct driver driver = {.read = ask_many};
+	int fds[N_BLOCKING + 1];
+	struct line l;
+
+	line_open(&l, &driver);
+	for (size_t i = 0; i < ARRAY_SIZE(fds); i++)
+		fds[i] = line_accept(&l);
+	for (size_t i = 0; i < ARRAY_SIZE(fds); i++)
+		close(fds[i]);
+	line_close(&l);
+}
+
 /* ---- owners ---- */
 
 struct world {
@@ -690,6 +783,7 @@ int main(void)
 		cmocka_unit_test(test_consul_without_output_holds_a_result_for_a_while),
 		cmocka_unit_test(test_docker_holds_health_over_its_restart),
 		cmocka_unit_test(test_nomad_finds_checks_whose_service_has_variables),
+		cmocka_unit_test(test_blocking_queries_leave_room_for_others),
 		cmocka_unit_test(test_a_name_stays_with_its_owner),
 		cmocka_unit_test(test_files_win_unless_a_rule_lets_others_in),
 		cmocka_unit_test(test_each_owner_has_a_budget),

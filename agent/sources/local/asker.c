@@ -40,7 +40,7 @@ struct query {
 	char *detail;
 
 	CURL *easy; /* NULL: no request is under way */
-	bool is_long, outdated;
+	bool outdated;
 	struct curl_slist *headers;
 	char *bytes;
 	size_t n_bytes;
@@ -225,7 +225,6 @@ static void begin_request(struct query *q)
 
 	if (!set_token(q))
 		return;
-	q->is_long = is_long(q);
 	q->outdated = false;
 	q->easy = http_transfer_new(&tls, TIMEOUT, q->error);
 	curl_easy_setopt(q->easy, CURLOPT_URL, url);
@@ -317,6 +316,12 @@ static void on_ended(void *userdata, CURL *easy, CURLcode code)
 
 /* ---- all questions ---- */
 
+/* Also while it does not block: without a leader all such queries fail slowly, and checks must not wait for them. */
+static bool has_own_connection(const struct query *q)
+{
+	return q->question.stream || q->may_block;
+}
+
 /* The one that has waited longest, and has room; NULL: there is none. */
 static struct query *find_next(const struct asker *a)
 {
@@ -324,11 +329,11 @@ static struct query *find_next(const struct asker *a)
 	size_t n_short = 0;
 
 	for (size_t i = 0; i < a->n; i++)
-		n_short += a->queries[i]->easy && !a->queries[i]->is_long;
+		n_short += a->queries[i]->easy && !has_own_connection(a->queries[i]);
 	for (size_t i = 0; i < a->n; i++) {
 		struct query *q = a->queries[i];
 
-		if (!q->easy && (n_short < SHORT_MAX || is_long(q)) &&
+		if (!q->easy && (n_short < SHORT_MAX || has_own_connection(q)) &&
 			(!next || q->due < next->due))
 			next = q;
 	}
