@@ -556,6 +556,45 @@ static void test_blocking_queries_leave_room_for_others(void **state)
 	line_close(&l);
 }
 
+static void line_reply(struct line *l, const char *text)
+{
+	AUTO_CLOSE int fd = line_accept(l);
+
+	assert_true(dprintf(fd, "HTTP/1.0 200 OK\r\n\r\n%s", text) > 0);
+}
+
+static enum trouble line_trouble(const struct line *l)
+{
+	const char *detail;
+
+	return asker_trouble(l->asker, &detail);
+}
+
+static bool ask_gauges(struct reading *r)
+{
+	return length_of(member(r->ask(r->userdata, &(struct question){.path = "/v1/metrics",
+							    .type = json_type_object}),
+		"Gauges"));
+}
+
+static void test_nomad_needs_to_tell_its_id_only_once(void **state)
+{
+	const struct driver driver = {.read = ask_gauges, .doubt = driver_nomad.doubt};
+	struct line l;
+
+	line_open(&l, &driver);
+	line_reply(&l, "{}");
+	RUN_UNTIL(&l, line_trouble(&l) == TROUBLE_STARTING);
+	line_reply(&l, "{'Gauges': [{'Name': 'nomad.client.uptime', 'Labels': {'node_id': 'n'}}]}");
+	line_reply(&l, "{}");
+	AUTO_CLOSE int next = line_accept(&l);
+
+	assert_int_equal(line_trouble(&l), TROUBLE_NONE);
+	on_changed(&l);
+	assert_true(l.complete);
+	line_close(&l);
+}
+
 /* ---- owners ---- */
 
 struct world {
@@ -784,6 +823,7 @@ int main(void)
 		cmocka_unit_test(test_docker_holds_health_over_its_restart),
 		cmocka_unit_test(test_nomad_finds_checks_whose_service_has_variables),
 		cmocka_unit_test(test_blocking_queries_leave_room_for_others),
+		cmocka_unit_test(test_nomad_needs_to_tell_its_id_only_once),
 		cmocka_unit_test(test_a_name_stays_with_its_owner),
 		cmocka_unit_test(test_files_win_unless_a_rule_lets_others_in),
 		cmocka_unit_test(test_each_owner_has_a_budget),

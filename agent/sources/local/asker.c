@@ -268,6 +268,7 @@ static void take_response(struct query *q)
 	bool same = q->answer && q->checksum == checksum, is_200 = response.status == 200;
 	AUTO_FREE char *detail = xasprintf("HTTP status %ld%s%.200s", response.status,
 		is_200 ? "" : ": ", is_200 ? "" : response.text);
+	enum trouble trouble;
 
 	q->index = strtoull(header_of(q, "X-Nomad-Index"), NULL, 10);
 	q->due = now_ns() + (q->outdated || is_long(q) ? PAUSE : q->question.every);
@@ -277,7 +278,12 @@ static void take_response(struct query *q)
 	else
 		response.json =
 			is_200 ? json_tokener_parse(response.text) : json_object_new_boolean(false);
-	set_trouble(q, judge(q, &response), detail);
+	trouble = judge(q, &response);
+	if (trouble == TROUBLE_STARTING && q->answer) {
+		trouble = TROUBLE_NONE;
+		same = true; /* the earlier answer stays */
+	}
+	set_trouble(q, trouble, detail);
 	if (!q->trouble && !same) {
 		json_object_put(q->answer);
 		q->answer = STEAL(response.json);

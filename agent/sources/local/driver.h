@@ -39,7 +39,7 @@ struct reading {
 enum trouble {
 	TROUBLE_NONE,
 	TROUBLE_AWAY,
-	TROUBLE_STARTING,
+	TROUBLE_STARTING, /* an answer lacks something; no trouble if an earlier one had it */
 	TROUBLE_STOPPING,
 	TROUBLE_NO_LEADER,
 	TROUBLE_TOKEN,

@@ -8,7 +8,7 @@
 #include "agent/base/arena.h"
 #include "agent/sources/local/tags.h"
 
-/* The one place that tells the node's id without a token. */
+/* The one place that tells the node's id without a token. With a long `collection_interval` it does so only at times. */
 #define METRICS "/v1/metrics"
 #define METRICS_EVERY (10 * NSEC_PER_SEC)
 /* The agent answers from its memory; there is no blocking query for checks. */
