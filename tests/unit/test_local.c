@@ -303,6 +303,19 @@ static void test_what_tags_mean(void **state)
 	}
 }
 
+static void test_offer_all_ignores_a_wrong_tag(void **state)
+{
+	struct host h = host_new(1);
+
+	h.offer_all = true;
+	run_job(&h, "prod", "'vipd.weight=x'", NULL, NOW);
+	HAS(&h, "tcp 31000 web:8080 ");
+	HAS(&h, "why vipd.weight");
+	run_job(&h, "prod", "'vipd.vip=no-port'", NULL, NOW);
+	LACKS(&h, "tcp 31000");
+	host_done(&h);
+}
+
 /* ---- Consul ---- */
 
 static void test_consul_after_its_restart(void **state)
@@ -824,6 +837,7 @@ int main(void)
 		cmocka_unit_test(test_nomad_finds_checks_whose_service_has_variables),
 		cmocka_unit_test(test_blocking_queries_leave_room_for_others),
 		cmocka_unit_test(test_nomad_needs_to_tell_its_id_only_once),
+		cmocka_unit_test(test_offer_all_ignores_a_wrong_tag),
 		cmocka_unit_test(test_a_name_stays_with_its_owner),
 		cmocka_unit_test(test_files_win_unless_a_rule_lets_others_in),
 		cmocka_unit_test(test_each_owner_has_a_budget),

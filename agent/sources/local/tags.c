@@ -27,6 +27,7 @@ struct request {
 	struct reading *r;
 	const struct instance *i;
 	size_t n_mistakes;
+	bool has_vip_tag; /* also a wrong one */
 	size_t n_vips;
 	const char *vips[TAGS_VIPS_MAX];
 	uint16_t port, traefik_port; /* 0: not said */
@@ -155,6 +156,7 @@ static void take_vips(struct request *q, const char *value)
 {
 	char *rest = arena_strdup(q->r->arena, value);
 
+	q->has_vip_tag = true;
 	do {
 		const char *vip = strsep(&rest, ", "), *wrong = add_vip(q, vip);
 
@@ -435,7 +437,7 @@ void tags_offer(struct reading *r, const struct instance *i)
 		offer(&q, q.vips[k], MAX(q.protocol, IPPROTO_TCP),
 			has_routes ? STEAL(routes) : NULL);
 	}
-	if (r->offer_all && !q.n_vips && !q.n_mistakes)
+	if (r->offer_all && !q.has_vip_tag)
 		offer_fixed_ports(&q);
 	q.port = port;
 	if (routes)
