@@ -608,6 +608,18 @@ static void test_nomad_needs_to_tell_its_id_only_once(void **state)
 	line_close(&l);
 }
 
+static void test_a_missing_token_is_no_refusal(void **state)
+{
+	struct line l;
+
+	line_open(&l, &driver_consul);
+	l.config.token_file = xasprintf("%s/token", l.dir);
+	RUN_UNTIL(&l, line_trouble(&l));
+	assert_int_equal(line_trouble(&l), TROUBLE_TOKEN_FILE);
+	free(l.config.token_file);
+	line_close(&l);
+}
+
 /* ---- owners ---- */
 
 struct world {
@@ -838,6 +850,7 @@ int main(void)
 		cmocka_unit_test(test_blocking_queries_leave_room_for_others),
 		cmocka_unit_test(test_nomad_needs_to_tell_its_id_only_once),
 		cmocka_unit_test(test_offer_all_ignores_a_wrong_tag),
+		cmocka_unit_test(test_a_missing_token_is_no_refusal),
 		cmocka_unit_test(test_a_name_stays_with_its_owner),
 		cmocka_unit_test(test_files_win_unless_a_rule_lets_others_in),
 		cmocka_unit_test(test_each_owner_has_a_budget),

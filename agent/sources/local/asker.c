@@ -198,7 +198,7 @@ static bool set_token(struct query *q)
 	text = xasprintf(
 		"%s: %s", error ? path : q->asker->driver->token_header, str_or(error, token));
 	if (error)
-		set_trouble(q, TROUBLE_TOKEN, text);
+		set_trouble(q, TROUBLE_TOKEN_FILE, text);
 	else
 		q->headers = curl_slist_append(NULL, text);
 	sodium_memzero(token, sizeof(token));

@@ -19,6 +19,8 @@ static const struct {
 	[TROUBLE_TOKEN] = {"refused", "refuses the token",
 		"check the token file in vipd.conf, and the token's policy; a server that has just "
 		"started refuses all tokens for a moment"},
+	[TROUBLE_TOKEN_FILE] = {"no token", "is not asked, because vipd cannot use the token file",
+		"put the token into a file in /etc/vipd that belongs to root and has mode 600"},
 	[TROUBLE_OTHER] = {"failing", "gives no usable answer",
 		"check its address in vipd.conf, and its log"},
 };

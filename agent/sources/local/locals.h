@@ -15,8 +15,8 @@ void locals_update(struct locals *l);
 
 struct local_status {
 	const char *name;
-	const char *
-		state; /* "ok", "away", "starting", "stopping", "no leader", "refused", "failing" */
+	/* "ok", "away", "starting", "stopping", "no leader", "refused", "no token", "failing" */
+	const char *state;
 	size_t n_services;
 	const char *problem, *fix; /* sentences; NULL: all is well */
 };
