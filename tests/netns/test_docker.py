@@ -2,6 +2,7 @@
 """Containers of the real Docker and Podman. tests/kernel/test_stock.py has those with connections."""
 import concurrent.futures
 import signal
+import time
 
 import pytest
 from cluster import wait_until
@@ -109,3 +110,21 @@ def test_restarts_remove_nothing_and_a_reboot_all(overlay):
         new_boot(host)
         services.start(host, **docker.options())
         wait_until(lambda: not backends(client, "web:80"), "a reboot ends the offers")
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=2)
+def test_a_start_without_the_state_file_removes_nothing(overlay):
+    host, client = overlay.nodes
+    with running(Docker, host) as docker:
+        services = start(overlay, docker)
+        for i in range(12):
+            docker.serve(f"c{i}", *WEB, "-p", f"{8000 + i}:80")
+        wait_used(client, "web:80", 12)
+        with nothing_leaves(client):
+            for _ in range(3):
+                host.stop()
+                (host.dir / "own-services").unlink()
+                services.start(host, **docker.options())
+                wait_state(host, "ok")
+                time.sleep(2)

@@ -620,6 +620,21 @@ static void test_a_missing_token_is_no_refusal(void **state)
 	line_close(&l);
 }
 
+static void test_the_asker_tells_of_open_questions(void **state)
+{
+	struct line l;
+
+	line_open(&l, &driver_nomad);
+	line_reply(&l, "{'Gauges': [{'Name': 'nomad.client.uptime', 'Labels': {'node_id': 'n'}}]}");
+	line_reply(&l, "[{'ID': 'a1', 'ClientStatus': 'running', 'Job': {'TaskGroups': "
+		       "[{'Services': [{'Provider': 'nomad'}]}]}}]");
+	RUN_UNTIL(&l, l.complete);
+	assert_true(asker_is_waiting(l.asker));
+	line_reply(&l, "a failure ends the wait, too");
+	RUN_UNTIL(&l, !asker_is_waiting(l.asker));
+	line_close(&l);
+}
+
 /* ---- owners ---- */
 
 struct world {
@@ -851,6 +866,7 @@ int main(void)
 		cmocka_unit_test(test_nomad_needs_to_tell_its_id_only_once),
 		cmocka_unit_test(test_offer_all_ignores_a_wrong_tag),
 		cmocka_unit_test(test_a_missing_token_is_no_refusal),
+		cmocka_unit_test(test_the_asker_tells_of_open_questions),
 		cmocka_unit_test(test_a_name_stays_with_its_owner),
 		cmocka_unit_test(test_files_win_unless_a_rule_lets_others_in),
 		cmocka_unit_test(test_each_owner_has_a_budget),

@@ -412,6 +412,17 @@ bool asker_read(struct asker *a, struct reading *r)
 	return complete;
 }
 
+bool asker_is_waiting(const struct asker *a)
+{
+	for (size_t i = 0; i < a->n; i++) {
+		const struct query *q = a->queries[i];
+
+		if (!q->answer && !q->trouble && !q->question.stream)
+			return true;
+	}
+	return false;
+}
+
 enum trouble asker_trouble(const struct asker *a, const char **ret_detail)
 {
 	for (size_t i = 0; i < a->n; i++)

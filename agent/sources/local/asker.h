@@ -18,5 +18,7 @@ struct asker *asker_free(struct asker *a); /* takes NULL; returns NULL */
 
 /* Runs the driver, with r->ask set. Returns what it returns. */
 bool asker_read(struct asker *a, struct reading *r);
+/* Whether a question has had neither an answer nor a failure. Streams do not count. */
+bool asker_is_waiting(const struct asker *a);
 /* What is wrong with any of the questions. *ret_detail is valid until the loop goes on. */
 enum trouble asker_trouble(const struct asker *a, const char **ret_detail);

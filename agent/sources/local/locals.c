@@ -33,7 +33,7 @@ struct local {
 	struct offered_list list;
 	json_object *holds; /* as in struct reading */
 	sd_event_source *again;
-	bool has_answered, has_failed; /* since vipd started */
+	bool has_answered, was_tried; /* since vipd started */
 	enum trouble trouble;
 	size_t n_left_out;
 	char *problem;
@@ -46,13 +46,13 @@ struct locals {
 	struct local list[LOCALS_MAX];
 };
 
-/* What a program had before vipd's start is not complete, if the state file is missing. So all get one try. */
+/* What a program had before vipd's start is not complete, if the state file is missing. So each question gets one try. */
 static void hand_over(struct locals *l)
 {
 	const struct offered_list *lists[LOCALS_MAX];
 
 	for (size_t i = 0; i < l->n; i++) {
-		if (!l->list[i].has_answered && !l->list[i].has_failed)
+		if (!l->list[i].was_tried)
 			return;
 		lists[i] = &l->list[i].list;
 	}
@@ -65,7 +65,6 @@ static void note_trouble(struct local *l)
 	enum trouble before = l->trouble;
 
 	l->trouble = asker_trouble(l->asker, &detail);
-	l->has_failed |= l->trouble != TROUBLE_NONE;
 	free(STEAL(l->problem));
 	if (l->trouble || !l->has_answered)
 		l->problem = xasprintf("%s at %s %s%s%s%s; its services stay as they are",
@@ -104,6 +103,7 @@ static void read_local(void *userdata)
 	json_object_put(r.holds);
 	arena_free(r.arena);
 	note_trouble(l);
+	l->was_tried |= (l->has_answered || l->trouble) && !asker_is_waiting(l->asker);
 	hand_over(l->all);
 }
 
