@@ -206,6 +206,7 @@ struct suspect {
 	uint16_t member;        /* NONE: a free place */
 	uint8_t n_asked;        /* requests for records that still list it */
 	nsec_t at[TRACE_STEPS]; /* when each step was taken here; 0: it was not */
+	nsec_t noted;           /* the latest step, or repetition of one */
 	nsec_t ask_next;        /* when to request those records; NSEC_NEVER */
 	nsec_t gather_until;    /* reports of its neighbours are collected until then */
 };

@@ -96,6 +96,8 @@
 /* An answer proves that our path works for so long: a lost member is asked each second, and this is
  * half of one more. */
 #define PROOF_FRESH (1500 * MSEC)
+/* Steps that are further apart belong to two silences, of which the first led to no verdict. */
+#define TRACE_GAP (2 * SEC)
 /* Records of forgotten members are refused for so long: others forget them within seconds. */
 #define TOMBSTONE_LIFE (3600 * SEC)
 
@@ -178,6 +180,9 @@ void trace_note(struct gossip *g, uint16_t m, enum trace_step step)
 {
 	struct suspect *s = suspect_get(g, m);
 
+	if (g->now - s->noted > TRACE_GAP)
+		memset(s->at, 0, sizeof(s->at));
+	s->noted = g->now;
 	if (s->at[step] == 0)
 		s->at[step] = g->now;
 }

@@ -236,6 +236,21 @@ static void reported(struct sim *s, unsigned i, unsigned of, enum gossip_status 
 	}
 }
 
+static void steps_told(struct sim *s, unsigned i, const struct gossip_event *e)
+{
+	const nsec_t steps[] = {e->missed, e->probed, e->severed},
+		     now = s->now + s->hosts[i].offset;
+
+	for (unsigned k = 0; k < s->n_watches; k++) {
+		struct sim_watch *w = s->watches[k];
+
+		for (unsigned j = 0; j < 3 && w->subject == sim_index(e->id); j++) {
+			if (steps[j] != 0 && now - steps[j] > w->longest_steps)
+				w->longest_steps = now - steps[j];
+		}
+	}
+}
+
 static void event_take(struct sim *s, unsigned i, const struct gossip_event *e)
 {
 	if (s->verbose)
@@ -252,6 +267,7 @@ static void event_take(struct sim *s, unsigned i, const struct gossip_event *e)
 		if (wrong)
 			sim_broken(s, wrong, i, of);
 		reported(s, i, of, e->status);
+		steps_told(s, i, e);
 		return;
 	}
 	if (s->app && (e->kind == GOSSIP_EVENT_MULTICAST || e->kind == GOSSIP_EVENT_REQUEST ||

@@ -107,6 +107,7 @@ uint64_t sim_hash(const struct sim *s);
 struct sim_watch {
 	unsigned subject;
 	nsec_t since, first_down, last_down, last_gone, first_gone, last_up;
+	nsec_t longest_steps;          /* from a verdict's first step, as its event tells */
 	unsigned n_down, n_gone, n_up; /* reports; gone: down, stalled or agentless */
 };
 void sim_watch(struct sim *s, struct sim_watch *w, unsigned subject);

@@ -1201,6 +1201,23 @@ static void test_back_once(void **state)
 	}
 }
 
+/* A node that was cut off has tested its neighbours in vain. That is no step of a later verdict. */
+static void test_steps_are_of_this_silence(void **state)
+{
+	struct sim *s = cluster(6, 1);
+	struct sim_watch w;
+
+	sim_isolate(s, 0);
+	sim_run(s, SEC);
+	sim_join(s, 0);
+	sim_run(s, 10 * SEC);
+	sim_watch(s, &w, 3);
+	sim_crash(s, 3);
+	gone_within(s, &w, 6, 2 * SEC, true);
+	assert_in_range(w.longest_steps, 1, w.last_down - w.since);
+	sim_free(s);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -1254,6 +1271,7 @@ int main(void)
 		cmocka_unit_test(test_judges_again_after_a_pause),
 		cmocka_unit_test(test_lost_again_when_just_back),
 		cmocka_unit_test(test_back_once),
+		cmocka_unit_test(test_steps_are_of_this_silence),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
