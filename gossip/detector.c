@@ -718,14 +718,14 @@ void detector_severed_by(struct gossip *g, uint16_t owner, uint16_t subject)
 
 static void beat_send(struct gossip *g, struct link *l, uint8_t flags)
 {
-	nsec_t held = g->now - l->received;
+	nsec_t held = g->now - l->received, sent = l->sent[l->seq % SENT_WINDOW];
 	struct wire_beat beat = {.flags = flags};
 	struct message m;
 	unsigned n_beaten = 0;
 
 	for_each_neighbour (g, other)
 		n_beaten += !other->stalled;
-	if (l->sent > 0 && !l->echoed && l->received > l->sent + detector_timeout(g, l))
+	if (sent > 0 && !l->echoed && l->received > sent + detector_timeout(g, l))
 		loss_sample(g, l, true); /* it spoke after ours should have come, of an older one */
 	else if (l->echoed)
 		loss_sample(g, l, false);
@@ -742,7 +742,7 @@ static void beat_send(struct gossip *g, struct link *l, uint8_t flags)
 		beat.echo = l->seq_in;
 		beat.held = held / BEAT_HELD_UNIT;
 	}
-	l->sent = g->now;
+	l->sent[l->seq % SENT_WINDOW] = g->now;
 	l->echoed = false;
 	message_begin(g, &m, WIRE_BEAT);
 	wire_beat_write(&m.w, &beat);
@@ -789,15 +789,17 @@ static void late_sample(struct gossip *g, struct link *l)
 	l->n_late += l->n_late < RTT_WINDOW;
 }
 
+/* If the round trip is longer than the period of our heartbeats, the echo is never of the last. */
 static void echo_sample(struct gossip *g, struct link *l, const struct wire_beat *beat)
 {
-	nsec_t held = beat->held * BEAT_HELD_UNIT;
+	nsec_t sent = l->sent[beat->echo % SENT_WINDOW], held = beat->held * BEAT_HELD_UNIT;
+	uint16_t n_later = l->seq - beat->echo;
 
-	if (!(beat->flags & BEAT_ECHO) || beat->echo != l->seq || l->echoed)
+	if (!(beat->flags & BEAT_ECHO) || n_later >= SENT_WINDOW || sent == 0)
 		return;
-	l->echoed = true;
-	if (g->now >= l->sent + held && g->now - l->sent - held <= TIMEOUT_MAX)
-		rtt_sample(g, l, l->sent + held);
+	l->echoed |= n_later == 0;
+	if (g->now >= sent + held && g->now - sent - held <= TIMEOUT_MAX)
+		rtt_sample(g, l, sent + held);
 }
 
 /* Measures by a heartbeat. False if it came before, or a later one has. */

@@ -44,7 +44,8 @@ enum {
 	ORIGINS_MAX = GOSSIP_MEMBERS_MAX,
 	ORIGIN_WINDOW = 256, /* numbers of multicasts that are remembered for each origin */
 	RINGS_MAX = GOSSIP_NEIGHBOURS_MAX / 2,
-	RTT_WINDOW = 16, /* samples: at a beat every 2 s each, half a minute */
+	RTT_WINDOW = 16,  /* samples: at a beat every 2 s each, half a minute */
+	SENT_WINDOW = 16, /* heartbeats to an only neighbour, during the longest round trip */
 	TESTS_MAX = 32,
 	TRIES_MAX = 16,
 	SUSPECTS_MAX = 64, /* the oldest gives way: digests do the rest */
@@ -163,7 +164,8 @@ struct link {
 	uint32_t order; /* place in the rotation */
 	uint16_t seq, seq_in;
 	bool any_in, echoed;
-	nsec_t sent, received, heard, expected;
+	nsec_t sent[SENT_WINDOW]; /* by number; 0: none */
+	nsec_t received, heard, expected;
 	nsec_t period; /* of the peer's heartbeats to us, as it said last; 0: it has not yet */
 	nsec_t by_link_until; /* the peer gets no datagrams of ours: beats go by the link too */
 	uint16_t loss;        /* 65536ths, of what comes in and of what goes out */

@@ -1218,6 +1218,26 @@ static void test_steps_are_of_this_silence(void **state)
 	sim_free(s);
 }
 
+/* With few neighbours, the next heartbeat leaves before the echo of the last one is back. */
+static void test_round_trip_longer_than_a_period(void **state)
+{
+	for (unsigned n = 2; n <= 4; n++) {
+		struct sim *s = cluster(n, n);
+		struct gossip_neighbour neighbour;
+		size_t cursor = 0;
+
+		for (nsec_t extra = 0; extra <= 300 * MSEC; extra += 10 * MSEC) {
+			sim_slow(s, 0, extra);
+			sim_run(s, 2 * SEC);
+		}
+		sim_run(s, 60 * SEC);
+		assert_true(gossip_neighbour_next(sim_gossip(s, 0), &cursor, &neighbour));
+		assert_in_range(neighbour.rtt_min, 600 * MSEC, 610 * MSEC);
+		never_false(s);
+		sim_free(s);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -1272,6 +1292,7 @@ int main(void)
 		cmocka_unit_test(test_lost_again_when_just_back),
 		cmocka_unit_test(test_back_once),
 		cmocka_unit_test(test_steps_are_of_this_silence),
+		cmocka_unit_test(test_round_trip_longer_than_a_period),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
