@@ -12,6 +12,8 @@ struct builder {
 	struct service_key
 		*anew; /* VIPs whose services cannot be shared; sorted; NULL: all of them */
 	size_t n_anew;
+	struct ip_addr *moved; /* hosts whose health has changed; sorted */
+	size_t n_moved;
 	/* positions in `wanted`, `anew` and in->previous->silent */
 	size_t at_service, at_anew, at_silent;
 	struct drain_key *gone; /* on dead nodes: do not drain */
@@ -217,14 +219,9 @@ static void note_circumstances(struct desired *d, const struct desired_input *in
 		note(d, z->name, strlen(z->name) + 1);
 	}
 	note_list(d, in->allowed, in->n_allowed, sizeof(*in->allowed));
-	for (size_t i = 0; i < in->n_healths; i++) {
-		const struct node_health *h = &in->healths[i];
-
-		if (h->health == HEALTH_UP)
-			continue; /* as if it were not listed */
-		note(d, &h->agent, sizeof(h->agent));
-		note(d, &h->health, sizeof(h->health));
-	}
+	for (size_t i = 0; i < in->n_healths; i++)
+		if (in->healths[i].health != HEALTH_UP)
+			*ARRAY_ADD(d->unwell, d->n_unwell) = in->healths[i];
 	note(d, &in->inherited, sizeof(in->inherited));
 	note(d, &in->slow_start, sizeof(in->slow_start));
 	note(d, &in->readiness, sizeof(in->readiness));
@@ -235,6 +232,34 @@ static bool same_circumstances(const struct desired *a, const struct desired *b)
 {
 	return a && a->n_circumstances == b->n_circumstances &&
 	       memcmp(a->circumstances, b->circumstances, a->n_circumstances) == 0;
+}
+
+/* Hosts that are not up in `from`, and otherwise in `to`. */
+static void add_moved(struct builder *b, const struct desired *from, const struct desired *to)
+{
+	for (size_t i = 0; i < from->n_unwell; i++) {
+		const struct node_health *h = array_find(to->unwell, to->n_unwell,
+			sizeof(*to->unwell), &from->unwell[i].agent, array_cmp_address);
+
+		if (!h || h->health != from->unwell[i].health)
+			*ARRAY_ADD(b->moved, b->n_moved) = from->unwell[i].agent;
+	}
+}
+
+static void collect_moved(struct builder *b)
+{
+	add_moved(b, b->in->previous, b->out);
+	add_moved(b, b->out, b->in->previous);
+	if (b->n_moved)
+		qsort(b->moved, b->n_moved, sizeof(*b->moved), array_cmp_address);
+}
+
+static bool has_moved(const struct builder *b, const struct vip *vip)
+{
+	for (size_t i = 0; b->n_moved && i < vip->n_backends; i++)
+		if (addresses_have(b->moved, b->n_moved, &vip->backends[i].agent))
+			return true;
+	return false;
 }
 
 /* The VIPs that have changed, and those that drain, ramp or were special. */
@@ -274,7 +299,7 @@ static struct service *service_to_share(struct builder *b, const struct vip *vip
 {
 	const struct kernel_state *wanted = b->in->wanted;
 
-	if (!b->anew || walk_to(b->anew, b->n_anew, &b->at_anew, &vip->key))
+	if (!b->anew || walk_to(b->anew, b->n_anew, &b->at_anew, &vip->key) || has_moved(b, vip))
 		return NULL;
 	/* The ports of a wanted state are the keys of its services, and faster to read. */
 	if (!walk_to(wanted->ports, wanted->n_ports, &b->at_service, &vip->key))
@@ -356,8 +381,10 @@ struct desired *desired_new(const struct desired_input *in)
 	b.out->want = kernel_state_new();
 	must(b.out->want ? 0 : -1);
 	note_circumstances(b.out, in);
-	if (!in->inherited && same_circumstances(in->previous, b.out))
+	if (!in->inherited && same_circumstances(in->previous, b.out)) {
 		collect_anew(&b);
+		collect_moved(&b);
+	}
 	for (size_t i = 0; i < in->table->n_vips; i++)
 		if (!families_node_lacks(in->families, in->node, &in->table->vips[i]))
 			take_vip(&b, &in->table->vips[i]);
@@ -370,6 +397,7 @@ struct desired *desired_new(const struct desired_input *in)
 	free(b.gone);
 	free(b.young);
 	free(b.anew);
+	free(b.moved);
 	return b.out;
 }
 
@@ -382,6 +410,7 @@ struct desired *desired_free(struct desired *d)
 	free(d->silent);
 	free(d->special);
 	free(d->circumstances);
+	free(d->unwell);
 	free(d);
 	return NULL;
 }

@@ -33,6 +33,9 @@ struct desired {
 	struct service_key *special;
 	size_t n_circumstances;
 	uint8_t *circumstances;
+	/* Hosts that are not up are kept apart, because each matters to few VIPs; sorted. */
+	size_t n_unwell;
+	struct node_health *unwell;
 };
 
 struct desired_input {

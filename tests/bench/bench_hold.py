@@ -19,6 +19,7 @@ from overlay import Overlay, wait_until  # noqa: E402
 
 TARGET = 0.020  # seconds
 BACKENDS, AGENTS = 10, 1000  # of each VIP; beside the nodes of the overlay
+HELD_DOWN = 15  # seconds until a host that has come back is used again, at most
 AFTERMATH = 3  # seconds after a change in which its turns come: the choice of backends to probe is the last
 
 
@@ -67,6 +68,18 @@ class Bench:
         """By the logs, because a question would hold the loop, too."""
         return [n.log.read_bytes().count(b" VIPs added, ") for n in self.o.nodes]
 
+    def lose_host(self) -> list[float]:
+        """The last node dies, and comes back."""
+        lost = self.o.nodes[-1]
+        since = self.o.cut(lost)
+        time.sleep(AFTERMATH)
+        turns = self.turns_since(since)
+        assert self.o.nodes[0].members()[lost.address] == "down"
+        self.o.mend(lost)
+        wait_until(lambda: all(n.members()[lost.address] == "up" for n in self.o.others(lost)), "it is back", 120, 1)
+        time.sleep(HELD_DOWN)
+        return turns
+
     def publish(self):
         before = self.count_tables()
         self.m.lead(self.m.nodes[0])
@@ -77,6 +90,9 @@ class Bench:
         since = time.monotonic()
         change()
         self.publish()
+        return self.turns_since(since)
+
+    def turns_since(self, since: float) -> list[float]:
         turns = [[line.split() for line in (n.dir / "turns").read_text().splitlines()] for n in self.o.nodes]
         return [max((float(took) for begun, took in each if float(begun) >= since), default=0) for each in turns]
 
@@ -89,10 +105,10 @@ def main():
     parser.add_argument("--beside", type=pathlib.Path)
     args = parser.parse_args()
     roles = ["publisher", "follower"] + ["beside"] * bool(args.beside)
-    with Overlay(len(roles), log_level="notice", dns_listen="127.0.0.61") as o, Masters(o, 1) as m:
+    with Overlay(len(roles) + 1, log_level="notice", dns_listen="127.0.0.61") as o, Masters(o, 1) as m:
         b = Bench(o, m, args.vips)
         m.lead(m.nodes[0])
-        for role, n in zip(roles, o.nodes):
+        for role, n in zip(roles + ["lost"], o.nodes):
             n.start(before=["env", f"LD_PRELOAD={args.shim}", f"HOLDSHIM_FILE={n.dir}/turns"],
                     **m.options, **({"program": args.beside} if role == "beside" else {}))
         m.wait_modes(o.nodes[0], timeout=120)
@@ -103,8 +119,9 @@ def main():
         print(f"{'longest turn in ms':26}" + "".join(f"{role:>11}" for role in roles), flush=True)
         for what, change in (("a backend turns unhealthy", b.fall_ill), ("a backend comes", b.add_backend),
                              ("a backend goes", b.remove_backend), ("a VIP comes", b.add_vip),
-                             ("an agent comes with one", b.add_agent)):
-            took = [statistics.median(each) for each in zip(*(b.longest_turns(change) for _ in range(args.times)))]
+                             ("an agent comes with one", b.add_agent), ("a host dies", None)):
+            runs = [b.longest_turns(change) if change else b.lose_host() for _ in range(args.times)]
+            took = [statistics.median(each) for each in zip(*runs)][:len(roles)]
             print(f"{what:26}" + "".join(f"{1e3 * t:11.1f}" for t in took)
                   + f"   (target {1e3 * TARGET:.0f}) {'met' if max(took[:2]) <= TARGET else 'MISSED'}", flush=True)
 

@@ -414,7 +414,8 @@ static void assert_same_state(const struct kernel_state *a, const struct kernel_
 /* Two ways to the same desired state, side by side: built on the one before, and from nothing. */
 struct two_ways {
 	struct moving tables[2];
-	struct node_health health;
+	struct node_health healths[2];
+	bool health_changed;
 	struct node node;
 	struct liveness *liveness;
 	struct readiness *readiness;
@@ -422,8 +423,8 @@ struct two_ways {
 	struct ramps *ramps[2];
 	struct desired *before;
 	struct kernel_state *have;
-	bool lags; /* the kernel takes only a part of each plan */
-	size_t n_shared;
+	bool lags;          /* the kernel takes only a part of each plan */
+	size_t n_shared[2]; /* by health_changed */
 };
 
 /* Some nodes say something else about some port than before. */
@@ -496,8 +497,14 @@ static void change(struct two_ways *w, struct moving *m)
 	if (w->lags && pick(8) == 0)
 		m->agent_moved = !m->agent_moved;
 	make_table(m);
-	if (pick(6) == 0)
-		w->health.health = (enum health)pick(3);
+	w->health_changed = false;
+	for (size_t i = 0; i < ARRAY_SIZE(w->healths); i++) {
+		enum health before = w->healths[i].health;
+
+		if (pick(6) == 0)
+			w->healths[i].health = (enum health)pick(3);
+		w->health_changed |= w->healths[i].health != before;
+	}
 	if (pick(10) == 0)
 		w->node.own[0].bytes[3] = (uint8_t)(5 + pick(3));
 }
@@ -528,8 +535,8 @@ static void one_round(struct two_ways *w, int round)
 	struct moving *old = &w->tables[round % 2], *new = &w->tables[(round + 1) % 2];
 	struct vip_table_diff diff;
 	struct desired_input in = {.node = &w->node,
-		.healths = &w->health,
-		.n_healths = 1,
+		.healths = w->healths,
+		.n_healths = ARRAY_SIZE(w->healths),
 		.readiness = w->readiness,
 		.have = w->have,
 		.now = (nsec_t)round * NSEC_PER_SEC,
@@ -558,7 +565,7 @@ static void one_round(struct two_ways *w, int round)
 		d[i] = desired_new(&in);
 	}
 	for (size_t i = 0; i < d[0]->want->n_services; i++)
-		w->n_shared += d[0]->want->services[i]->n_shares > 0;
+		w->n_shared[w->health_changed] += d[0]->want->services[i]->n_shares > 0;
 	assert_same_state(d[0]->want, d[1]->want);
 	assert_same_state(d[1]->want, d[0]->want);
 	assert_int_equal(d[0]->n_refused, d[1]->n_refused);
@@ -596,12 +603,13 @@ static void add_nodes(struct two_ways *w)
 
 static void test_sharing(void **state)
 {
-	size_t n_shared = 0;
+	size_t n_shared = 0, n_beside_health = 0;
 
 	for (unsigned int seed = 1; seed <= 40; seed++) {
 		struct ip_addr own = addr("10.0.0.5");
 		struct two_ways w = {.node = {.address = own, .n_own = 1, .own = &own},
-			.health = {.agent = addr("10.0.0.7"), .health = HEALTH_UP},
+			.healths = {{.agent = addr("10.0.0.7"), .health = HEALTH_UP},
+				{.agent = addr("10.0.0.8"), .health = HEALTH_UP}},
 			.drains = {drains_new(), drains_new()},
 			.ramps = {ramps_new(), ramps_new()},
 			.have = kernel_state_new(),
@@ -614,7 +622,8 @@ static void test_sharing(void **state)
 			change_vip(&w.tables[0], i);
 		for (int round = 0; round < 40; round++)
 			one_round(&w, round);
-		n_shared += w.n_shared;
+		n_shared += w.n_shared[false];
+		n_beside_health += w.n_shared[true];
 		kernel_state_free(w.have);
 		desired_free(w.before);
 		readiness_free(w.readiness);
@@ -625,6 +634,7 @@ static void test_sharing(void **state)
 		}
 	}
 	assert_true(n_shared > 1000);
+	assert_true(n_beside_health > 100);
 }
 
 int main(void)
