@@ -55,3 +55,23 @@ def test_one_host_of_three_dies(cluster):
         assert after["failures"]["total"] == 0
     finally:
         cluster.mend(one)
+
+
+def test_a_check_does_not_take_the_port_of_a_connection_to_the_vip(cluster):
+    """IPVS remembers that one for two minutes, and would take the backend's answers to the check for its own."""
+    node = cluster.nodes[0]
+    file, service = node.dir / "checked" / "web.conf", "[web]\nvip = 1.2.3.7:80\nport = 8080\n"
+    file.parent.mkdir()
+    file.write_text(service)
+    node.spawn("web", [HELLOWORLD, "-listen", ":8080", "-host", node.address, "-say-string", "web"])
+    node.start_vipd(masters=None, services_dir=file.parent)
+    wait_until(lambda: node.connect_error("1.2.3.7:80") is None, "the VIP works")
+    ports = node.run("sysctl -n net.ipv4.ip_local_port_range").stdout.strip()
+    try:
+        node.run("sysctl -qw net.ipv4.ip_local_port_range='20000 20003'")
+        assert [node.connect_error("1.2.3.7:80") for _ in range(4)] == [None] * 4
+        file.write_text(f"{service}check = tcp\n")
+        wait_until(lambda: "service web: " in node.vipd.output(), "the check has its first result")
+        assert node.vipd.output().split("service web: ")[1].startswith("healthy")
+    finally:
+        node.run(["sysctl", "-qw", f"net.ipv4.ip_local_port_range={ports}"])

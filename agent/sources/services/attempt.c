@@ -15,6 +15,11 @@
 
 /* Bytes of a problem's text. */
 #define PROBLEM_MAX 120
+/* Checks come from ports that clients do not get. IPVS remembers a client's connection to the VIP for two minutes, and
+ * would take the answers to a check from the same port for its own. These ports are above Linux's default range; and
+ * they are odd, which connect() takes last. The low ports of handshake.c would all stay in TIME_WAIT. */
+#define PORT_FIRST 63001
+#define N_PORTS 1259 /* a prime, so that each service comes to all of them */
 /* It writes to a pipe, because scripts open /dev/stderr, which fails with the files of process.c. */
 #define COMMAND                                                                          \
 	"echo 0 2>/dev/null >/proc/self/oom_score_adj; text=$(/bin/sh -c \"$0\" 2>&1); " \
@@ -127,16 +132,42 @@ static int on_connected(sd_event_source *s, int fd, uint32_t events, void *userd
 	return 0;
 }
 
-static int open_connection(
-	struct attempt *a, sd_event *loop, const struct ip_addr *address, uint16_t port)
+/* If the port is taken, the kernel chooses one. */
+static void bind_next(int fd, sa_family_t family)
+{
+	static unsigned int turn;
+	const struct ip_addr any = {.family = (uint8_t)family};
+	const int on = 1;
+	struct sockaddr_storage ss;
+	socklen_t n = sockaddr_make(&any, (uint16_t)(PORT_FIRST + 2 * (turn++ % N_PORTS)), &ss);
+
+	(void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
+	(void)bind(fd, (struct sockaddr *)&ss, n);
+}
+
+static int start_connect(
+	struct attempt *a, const struct ip_addr *address, uint16_t port, bool bound)
 {
 	struct sockaddr_storage ss;
 	socklen_t n = sockaddr_make(address, port, &ss);
 
+	cleanup_close(&a->fd);
 	a->fd = socket(ss.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	if (a->fd < 0 || (connect(a->fd, (struct sockaddr *)&ss, n) < 0 && errno != EINPROGRESS))
+	if (a->fd < 0)
 		return -errno;
-	return sd_event_add_io(loop, &a->io, a->fd, EPOLLOUT, on_connected, a);
+	if (bound)
+		bind_next(a->fd, ss.ss_family);
+	return connect(a->fd, (struct sockaddr *)&ss, n) < 0 && errno != EINPROGRESS ? -errno : 0;
+}
+
+static int open_connection(
+	struct attempt *a, sd_event *loop, const struct ip_addr *address, uint16_t port)
+{
+	int r = start_connect(a, address, port, true);
+
+	if (r == -EADDRNOTAVAIL) /* an earlier check of this service is still in TIME_WAIT there */
+		r = start_connect(a, address, port, false);
+	return r < 0 ? r : sd_event_add_io(loop, &a->io, a->fd, EPOLLOUT, on_connected, a);
 }
 
 static char *request_for(const char *path, const struct ip_addr *address, uint16_t port)
