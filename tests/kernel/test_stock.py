@@ -240,6 +240,7 @@ def test_forwarding_changes_nothing_that_the_operator_has_decided(router):
     checks = router.status()["firewall"]["checks"]
     router.run(f"sysctl -qw {FORWARDING.format(0)}")
     assert rule_lines(router) == [] and router.status()["firewall"]["checks"] == checks
+    assert not router.status()["firewall"]["masquerade"]
     router.vipd.send(signal.SIGHUP)
     wait_masquerading(router, False, False)
 
