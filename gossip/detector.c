@@ -4,7 +4,7 @@
  *
  *   1. Every node sends a heartbeat each `beat_interval` to the next neighbour in turn, and says in
  *      it when that neighbour's next one is due. So some neighbour notices the silence of a dead
- *      node within beat_interval, whatever the number of neighbours, for 4 packets a second.
+ *      node within beat_interval, whatever the number of neighbours, for 7 packets a second.
  *      Heartbeats echo each other's numbers: this measures round-trip times and loss without
  *      further packets.
  *   2. A heartbeat that is late by `slack` starts a *test*: pings, `try_interval` apart, as many as
@@ -16,14 +16,14 @@
  *      Accepted means *stalled*: most stalls end by themselves, so the link is severed only after
  *      `stall_after`.
  *   4. If neither answers, the link is severed, and the node's own record says so. Time from death
- *      to this: beat_interval * U(0,1) + slack + try + n_tries * try_interval, that is 210 to 460
- *      ms.
+ *      to this: beat_interval * U(0,1) + slack + n_tries * try_interval, that is 164 to 299 ms.
  *   5. While only the kernel answers, the former neighbours ask it again each second.
  *
  * What prevents mistakes: a ping's time-out is the largest round trip of the window and a quarter
- * more. If this process runs late, all its time-outs grow, and after a pause it judges nobody by
- * the clock. An answer counts only for the number that was asked. A link that works one way only is
- * severed by the end that hears nothing, for both.
+ * more. If this process runs late, all its time-outs grow, and it announces its heartbeats for that
+ * much later than it sends them: so a host that pauses at times gets more time from its neighbours.
+ * After a pause it judges nobody by the clock. An answer counts only for the number that was asked.
+ * A link that works one way only is severed by the end that hears nothing, for both.
  *
  * A reset connection starts a test that asks the kernel at once. So a killed process is known
  * everywhere within milliseconds.
@@ -38,7 +38,9 @@
 #define TIMEOUT_SPARE (10 * MSEC)
 /* A tick that comes so late is a pause: nobody is judged by the clock alone. */
 #define PAUSE (50 * MSEC)
-/* Own lateness lengthens time-outs by this at most: a starved node must still notice a death. */
+/* Own lateness lengthens time-outs from this on: an idle machine, too, is a few milliseconds late at
+ * times. And by this at most: a starved node must still notice a death. */
+#define LATENESS_MIN (5 * MSEC)
 #define LATENESS_MAX (250 * MSEC)
 /* It decays by a sixteenth each second. */
 #define LATENESS_DECAY 16
@@ -77,6 +79,8 @@
 
 static nsec_t lateness(const struct gossip *g)
 {
+	if (g->lateness < LATENESS_MIN)
+		return 0;
 	return g->lateness < LATENESS_MAX ? g->lateness : LATENESS_MAX;
 }
 
@@ -730,7 +734,7 @@ static void beat_send(struct gossip *g, struct link *l, uint8_t flags)
 	else if (l->echoed)
 		loss_sample(g, l, false);
 	beat.seq = ++l->seq;
-	beat.next_ms = n_beaten * g->config.beat_interval / MSEC;
+	beat.next_ms = (n_beaten * g->config.beat_interval + lateness(g)) / MSEC;
 	beat.digest = digest_fold(g->digest);
 	g->exposed = true;
 	if (l->listed)

@@ -374,8 +374,8 @@ static void receive(struct gossip *g, const struct source *from, uint8_t type, s
 void gossip_config_init(struct gossip_config *config)
 {
 	memset(config, 0, sizeof(*config));
-	config->beat_interval = 250 * MSEC;
-	config->slack_min = 30 * MSEC;
+	config->beat_interval = 135 * MSEC;
+	config->slack_min = 44 * MSEC;
 	config->try_interval = 30 * MSEC;
 	config->n_tries_min = 4;
 	config->n_tries_max = 12;

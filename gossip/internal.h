@@ -44,7 +44,7 @@ enum {
 	ORIGINS_MAX = GOSSIP_MEMBERS_MAX,
 	ORIGIN_WINDOW = 256, /* numbers of multicasts that are remembered for each origin */
 	RINGS_MAX = GOSSIP_NEIGHBOURS_MAX / 2,
-	RTT_WINDOW = 16,  /* samples: at a beat every 2 s each, half a minute */
+	RTT_WINDOW = 32,  /* samples: with six neighbours, those of 26 s */
 	SENT_WINDOW = 16, /* heartbeats to an only neighbour, during the longest round trip */
 	TESTS_MAX = 32,
 	TRIES_MAX = 16,

@@ -86,9 +86,9 @@
 /* With more than VERDICT_MANY absent members, judge no more often than this. */
 #define VERDICT_INTERVAL (5 * MSEC)
 #define VERDICT_MANY 64
-/* On average one heartbeat comes in each beat_interval. A node that hears none for so many is
- * probably cut off. */
-#define DEAF_BEATS 3
+/* On average a heartbeat comes in each beat_interval, and in 250 ms from nodes of version 0.1.0. A
+ * node that hears none for so long is probably cut off. */
+#define DEAF_AFTER (750 * MSEC)
 /* While there is no link, a witness is asked so often, or the kernel of a lost member. */
 #define WITNESS_INTERVAL (200 * MSEC)
 /* An answer to our test counts against others' silence for so long. */
@@ -575,13 +575,12 @@ static void look(struct gossip *g, struct absent *a)
  * is late. */
 static bool deaf(const struct gossip *g)
 {
-	nsec_t quiet = DEAF_BEATS * g->config.beat_interval;
-	bool late = g->now - g->heard >= quiet;
+	bool late = g->now - g->heard >= DEAF_AFTER;
 
 	for_each_neighbour (g, l) {
 		if (!l->listed)
 			continue;
-		if (g->now - l->heard < quiet)
+		if (g->now - l->heard < DEAF_AFTER)
 			return false;
 		late |= l->expected + g->config.slack_min < g->now;
 	}

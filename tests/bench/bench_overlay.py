@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """How soon a dead node leaves the last survivor's kernel, what leaves when only vipd dies, and what it costs.
 
-    bench_overlay.py [--nodes 16,60] [--losses 20] [--serf-losses 5] [--idle 30] [--json FILE]
+    bench_overlay.py [--nodes 16,60] [--cuts 100] [--losses 20] [--serf-losses 5] [--idle 30] [--json FILE]
 
 As root. Real vipds with their default configuration in network namespaces of this machine, without a
 kernel to program: the times are those of the change events of the kernel's edge (vipd.conf(5), `kernel`), all by
@@ -23,9 +23,10 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from overlay import Failure, Overlay, quantiles, wait_until  # noqa: E402
 
 # The figures to reach, and the unit.
-MEDIAN, P99, IDLE, PER_FAILURE, SEEN = 0.350, 0.800, 1000, 2000, 0.100
+MEDIAN, P99, IDLE, PER_FAILURE, SEEN = 0.250, 0.800, 1000, 2000, 0.100
 SPREAD_TIME = 5  # seconds in which what a failure makes others send is counted: links are replaced within 4
 COUNTED = 5  # losses of each kind that are counted so, for the links have to be at rest before
+LEFT_ALONE = 0.6  # seconds after a loss in which this program takes no processor from the nodes
 AT_ONCE = 4  # processes that are killed, stopped or restarted together
 
 
@@ -38,6 +39,7 @@ class Bench:
         self.n, self.args = n, args
         self.rng = random.Random(args.seed)
         self.used = {}
+        self.losses = []  # (address, the moment)
 
     def victims(self, k):
         """Those that were hit least so far: who returns often is held down, which is not to be measured."""
@@ -73,6 +75,8 @@ class Bench:
             self.o.wait_settled(quiet=3)
         before, began = self.o.traffic(others), time.monotonic()
         when = self.o.cut(v) if kind == "link cut" else self.o.delete_namespace(v)
+        self.losses.append((v.address, when))
+        time.sleep(LEFT_ALONE)
         out = self.o.first_out(v, when, timeout=15)
         time.sleep(max(0, when + (SPREAD_TIME if counted else 1) - time.monotonic()))
         after, seconds = self.o.traffic(others), time.monotonic() - began
@@ -86,9 +90,24 @@ class Bench:
         self.settle()
         return out, sum(extra) / len(extra) if counted else None, strays
 
+    def steps(self) -> dict[str, float]:
+        """Where the time of the losses went, by the nodes' events: the median of each step, in seconds."""
+        events = [e for some in self.o.each(lambda v: v.events()).values() for e in some if e.get("kind") == "node-out"]
+        rows = []
+        for address, when in self.losses:
+            seen = [{step: e["monotonic"] - e["steps"]["kernel"] + at for step, at in e["steps"].items()}
+                    for e in events if e["detail"].startswith(f"{address}: ") and 0 < e["monotonic"] - when < 2]
+            if any("missed" in s for s in seen):
+                marks = [when, min(s["missed"] for s in seen if "missed" in s), min(s["known"] for s in seen),
+                         max(s["known"] for s in seen), max(s["kernel"] for s in seen)]
+                rows.append([b - a for a, b in zip(marks, marks[1:])])
+        names = ["a heartbeat is missed", "the first node knows", "all know", "the last kernel is changed"]
+        return {name: quantiles(times)[0] for name, times in zip(names, zip(*rows))}
+
     def hosts(self, kind):
         worst, every, extra, missing, strays = [], [], [], 0, 0
-        for i in range(self.args.losses):
+        self.losses = []
+        for i in range(self.args.cuts if kind == "link cut" else self.args.losses):
             out, more, wrong = self.lose(kind, i < COUNTED)
             every += out.values()
             missing += self.n - 1 - len(out)
@@ -98,11 +117,12 @@ class Bench:
         q = quantiles(worst)
         result = {"kind": kind, "losses": len(worst), "median": q[0], "p99": q[1], "worst": q[2],
                   "median_of_all": quantiles(every)[0], "bytes_per_failure": quantiles(extra)[0],
-                  "survivors_missing": missing, "other_backends_moved": strays}
+                  "survivors_missing": missing, "other_backends_moved": strays, "steps": self.steps()}
         say(f"  {kind:16} {len(worst):3} losses   median {1e3 * q[0]:5.0f} ms   p99 {1e3 * q[1]:5.0f} ms   worst "
             f"{1e3 * q[2]:5.0f} ms   {result['bytes_per_failure']:6.0f} B a node   "
             f"(targets {1e3 * MEDIAN:.0f}, {1e3 * P99:.0f} ms, {PER_FAILURE} B)"
             + (f"   NOT NOTICED {missing} times" if missing else "") + (f"   {strays} WRONG" if strays else ""))
+        say("    " + ", ".join(f"{step} +{1e3 * seconds:.0f} ms" for step, seconds in result["steps"].items()))
         return result
 
     # Processes
@@ -255,6 +275,7 @@ class Serf:
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n", 1)[0])
     parser.add_argument("--nodes", type=lambda t: [int(n) for n in t.split(",")], default=[16, 60])
+    parser.add_argument("--cuts", type=int, default=100)  # their median is uncertain by 70 ms / sqrt(cuts)
     parser.add_argument("--losses", type=int, default=20)
     parser.add_argument("--serf-losses", type=int, default=5)
     parser.add_argument("--idle", type=float, default=30)

@@ -30,6 +30,7 @@ sim_table = executable('sim-table', 'sim_table.c', dependencies: dep_sim)
 benchmark('sim-table', sim_table, args: ['--quick', '--all'], timeout: 3600)
 sim_curves = executable('sim-curves', 'sim_curves.c', dependencies: dep_sim)
 benchmark('sim-curves', sim_curves, args: ['--minutes', '5'], timeout: 1200)
+benchmark('sim-pauses', executable('sim-pauses', 'sim_pauses.c', dependencies: dep_sim), timeout: 1800)
 
 # What it costs that nodes tell each other their services; a small cluster of them as a test.
 sim_services = executable('sim-services', 'sim_services.c', dependencies: [dep_sim, dep_publish, dep_service])

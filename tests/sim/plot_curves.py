@@ -14,7 +14,7 @@ COLOURS = {"defaults": "#1b6ca8", "always 4 pings": "#c8553d", "SWIM": "#6b8f3c"
 COLUMNS = [
     ("loss", "loss of every packet, each way [%]", None, 6),
     ("test", "length of a test [ms], 1 % loss", 120, 6),
-    ("beat", "period of heartbeats [ms], 1 % loss", 250, 5),
+    ("beat", "period of heartbeats [ms], 1 % loss", 135, 5),
 ]
 FALSE_TICKS = [0, 1, 10, 100, 1000]
 TIME_TICKS = [100, 200, 500, 1000, 2000, 5000, 10000, 30000]

@@ -146,7 +146,7 @@ static void over_test(void)
 
 static void over_beat(void)
 {
-	static const unsigned ms[] = {100, 150, 200, 250, 300, 400, 600, 1000};
+	static const unsigned ms[] = {100, 135, 200, 250, 300, 400, 600, 1000};
 
 	for (unsigned i = 0; i < sizeof(ms) / sizeof(ms[0]); i++) {
 		struct setting t = {.panel = "beat",

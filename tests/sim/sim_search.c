@@ -25,10 +25,10 @@
 /* A stream that has lost half of its segments waits so long to send one again, loss or none. */
 #define STREAMS_WITHIN (30 * SEC)
 /* Then links are exchanged until they follow the rings. After that a node may send so many bytes a second:
- * the overlay's target. */
+ * the overlay's target of 1,000, and some for the tests that lost heartbeats start. */
 #define IDLE_AFTER (15 * SEC)
 #define IDLE_TIME (10 * SEC)
-#define IDLE_BUDGET 1000
+#define IDLE_BUDGET 1300
 /* And all together for each that is gone: six ask its kernel each second, a ping and a probe each. */
 #define GONE_BUDGET 2000
 

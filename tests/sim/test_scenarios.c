@@ -975,16 +975,20 @@ static uint64_t opens(struct sim *s, unsigned except)
  * and refused: ten connections for nothing in the first five seconds, and one in five seconds for ever. */
 static void test_nobody_asks_who_is_full(void **state)
 {
-	for (unsigned seed = 1; seed <= SEEDS(10); seed++) {
+	uint64_t n = 0;
+
+	for (unsigned seed = 1; seed <= 10; seed++) {
 		struct sim *s = cluster(16, seed);
 		uint64_t before = opens(s, 9);
 
 		sim_crash(s, 9);
 		sim_run(s, 20 * SEC);
-		assert_in_range(opens(s, 9) - before, 1, 7);
+		assert_in_range(opens(s, 9) - before, 1, 10);
+		n += opens(s, 9) - before;
 		never_false(s);
 		sim_free(s);
 	}
+	assert_in_range(n, 10, 50);
 }
 
 /* One of 16 dies: each severance crosses each link once, and what rides on heartbeats afterwards is told by
@@ -1032,11 +1036,13 @@ static void test_seventh_who_hears_is_quiet(void **state)
 {
 	for (unsigned seed = 1; seed <= SEEDS(5); seed++) {
 		struct sim *s = cluster(8, seed);
-		uint64_t digest;
+		uint64_t digest, idle;
 		struct gossip_stats stats;
 
 		sim_slow(s, 6, 28 * MSEC);
+		sim_traffic_reset(s);
 		sim_run(s, 5 * SEC);
+		idle = sim_traffic(s, SIM_ALL).bytes / 8 / 5;
 		sim_kill(s, 6);
 		sim_run(s, 20 * SEC);
 		gossip_stats(sim_gossip(s, 0), &stats);
@@ -1045,7 +1051,7 @@ static void test_seventh_who_hears_is_quiet(void **state)
 		sim_run(s, 20 * SEC);
 		gossip_stats(sim_gossip(s, 0), &stats);
 		assert_int_equal(stats.digest, digest);
-		assert_true(sim_traffic(s, SIM_ALL).bytes < (7 * 1000 + 2000) * 20);
+		assert_true(sim_traffic(s, SIM_ALL).bytes < (7 * idle + 5000) * 20);
 		sim_free(s);
 	}
 }
@@ -1238,6 +1244,48 @@ static void test_round_trip_longer_than_a_period(void **state)
 	}
 }
 
+/* In virtual time, which is the same on every machine. */
+static void test_most_crashes_are_known_in_a_quarter_second(void **state)
+{
+	unsigned n_in_time = 0;
+
+	for (unsigned seed = 1; seed <= 100; seed++) {
+		struct sim_options o = sim_options(seed % 2 ? 16 : 60, seed);
+		struct sim *s = sim_new(&o);
+		struct sim_watch w;
+
+		sim_run(s, 2 * SEC);
+		sim_traffic_reset(s);
+		sim_run(s, 4 * SEC);
+		assert_in_range(sim_traffic(s, SIM_ALL).bytes / o.n / 4, 1, 999);
+		sim_watch(s, &w, 9);
+		sim_crash(s, 9);
+		gone_within(s, &w, o.n, 320 * MSEC, true);
+		n_in_time += w.last_down - w.since <= 250 * MSEC;
+		sim_free(s);
+	}
+	assert_in_range(n_in_time, 51, 100);
+}
+
+/* The first pause ends in a verdict, and the new links know nothing of it. The host itself does. */
+static void test_host_that_paused_gets_more_time(void **state)
+{
+	for (unsigned seed = 1; seed <= SEEDS(40); seed++) {
+		struct sim_options o = sim_options(16, seed);
+		struct sim *s = sim_new(&o);
+		struct sim_watch w;
+
+		sim_run(s, 2 * SEC);
+		sim_pause_for(s, 9, 450 * MSEC);
+		sim_run(s, 3 * SEC);
+		sim_watch(s, &w, 9);
+		sim_pause_for(s, 9, 330 * MSEC);
+		sim_run(s, 2 * SEC);
+		assert_int_equal(w.n_down, 0);
+		sim_free(s);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -1293,6 +1341,8 @@ int main(void)
 		cmocka_unit_test(test_back_once),
 		cmocka_unit_test(test_steps_are_of_this_silence),
 		cmocka_unit_test(test_round_trip_longer_than_a_period),
+		cmocka_unit_test(test_most_crashes_are_known_in_a_quarter_second),
+		cmocka_unit_test(test_host_that_paused_gets_more_time),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

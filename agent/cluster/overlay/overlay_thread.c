@@ -426,8 +426,8 @@ static int start_gossip(struct engine *e, const struct overlay_options *o)
 
 static int start_sources(struct engine *e)
 {
-	int r = sd_event_add_time(
-		e->loop, &e->timer, CLOCK_MONOTONIC, 0, TIMER_ACCURACY, on_deadline, e);
+	/* To the microsecond: a test and its news wait for this timer a dozen times in a row. */
+	int r = sd_event_add_time(e->loop, &e->timer, CLOCK_MONOTONIC, 0, 1, on_deadline, e);
 
 	if (r >= 0)
 		r = sd_event_source_set_priority(e->timer, PRIORITY_TIMER);
