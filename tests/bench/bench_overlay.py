@@ -42,7 +42,14 @@ class Bench:
         self.losses = []  # (address, the moment)
 
     def victims(self, k):
-        """Those that were hit least so far: who returns often is held down, which is not to be measured."""
+        """Those that were hit least so far: who returns often is held down, which is not to be measured. When all have
+        been hit twice, a restart makes the nodes forget it."""
+        if sum(self.used.values()) >= 2 * self.n:
+            self.used = {}
+            for v in self.o.nodes:
+                v.stop()
+            self.o.up()
+            self.o.wait_settled()
         least = sorted(self.o.nodes, key=lambda v: (self.used.get(v, 0), self.rng.random()))[:k]
         for v in least:
             self.used[v] = self.used.get(v, 0) + 1
