@@ -600,11 +600,12 @@ static void test_nomad_needs_to_tell_its_id_only_once(void **state)
 	RUN_UNTIL(&l, line_trouble(&l) == TROUBLE_STARTING);
 	line_reply(&l, "{'Gauges': [{'Name': 'nomad.client.uptime', 'Labels': {'node_id': 'n'}}]}");
 	line_reply(&l, "{}");
-	AUTO_CLOSE int next = line_accept(&l);
+	int next = line_accept(&l);
 
 	assert_int_equal(line_trouble(&l), TROUBLE_NONE);
 	on_changed(&l);
 	assert_true(l.complete);
+	close(next);
 	line_close(&l);
 }
 
