@@ -137,6 +137,7 @@ static void test_second_doubt_is_short(void **state)
 	struct gossip *g = node();
 	nsec_t now = SEC + 100 * MSEC;
 
+	nobody_is_late_until(g, 5 * SEC);
 	gossip_set_local(g, now, false);
 	run(g, now + 3 * SEC);
 	for (unsigned i = 2; i < 5; i++)
@@ -194,6 +195,7 @@ static void test_caught_up_after_doubt(void **state)
 	struct gossip *g = node();
 	nsec_t now = SEC + 100 * MSEC;
 
+	nobody_is_late_until(g, 5 * SEC);
 	gossip_set_local(g, now, false);
 	run(g, now + 3 * SEC);
 	beat(g, now + 3 * SEC, 3, 1, digest(g)); /* while in doubt: no end of it */
