@@ -40,6 +40,17 @@ uint16_t sockaddr_port(const struct sockaddr *sa)
 					       : ((const struct sockaddr_in *)sa)->sin_port);
 }
 
+int socket_bind_port(int fd, sa_family_t family, uint16_t port)
+{
+	const struct ip_addr any = {.family = (uint8_t)family};
+	const int on = 1;
+	struct sockaddr_storage ss;
+	socklen_t n = sockaddr_make(&any, port, &ss);
+
+	(void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
+	return bind(fd, (struct sockaddr *)&ss, n) < 0 ? -errno : 0;
+}
+
 int socket_error(int fd)
 {
 	int error = 0;

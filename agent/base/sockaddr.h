@@ -11,5 +11,7 @@ socklen_t sockaddr_make(const struct ip_addr *a, uint16_t port, struct sockaddr_
 struct ip_addr sockaddr_address(const struct sockaddr *sa);
 /* In host order. */
 uint16_t sockaddr_port(const struct sockaddr *sa);
+/* Binds to this port on all addresses, with SO_REUSEADDR. 0 or a negative errno. */
+int socket_bind_port(int fd, sa_family_t family, uint16_t port);
 /* Why a connection failed that was begun without blocking; 0: it did not. */
 int socket_error(int fd);

@@ -98,16 +98,11 @@ static int on_silence(sd_event_source *s, uint64_t usec, void *userdata)
  * make our socket reset that connection. Without the right to use such a port the kernel chooses one. */
 static void bind_low(int fd, sa_family_t family)
 {
-	const struct ip_addr any = {.family = (uint8_t)family};
-	const int on = 1;
-	struct sockaddr_storage ss;
-
-	(void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
 	for (int i = 0; i < BIND_TRIES; i++) {
 		uint16_t port = (uint16_t)(LOW_FIRST + randombytes_uniform(LOW_END - LOW_FIRST));
-		socklen_t n = sockaddr_make(&any, port, &ss);
+		int r = socket_bind_port(fd, family, port);
 
-		if (bind(fd, (struct sockaddr *)&ss, n) == 0 || errno == EACCES)
+		if (r == 0 || r == -EACCES)
 			return;
 	}
 }

@@ -136,13 +136,8 @@ static int on_connected(sd_event_source *s, int fd, uint32_t events, void *userd
 static void bind_next(int fd, sa_family_t family)
 {
 	static unsigned int turn;
-	const struct ip_addr any = {.family = (uint8_t)family};
-	const int on = 1;
-	struct sockaddr_storage ss;
-	socklen_t n = sockaddr_make(&any, (uint16_t)(PORT_FIRST + 2 * (turn++ % N_PORTS)), &ss);
 
-	(void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
-	(void)bind(fd, (struct sockaddr *)&ss, n);
+	(void)socket_bind_port(fd, family, (uint16_t)(PORT_FIRST + 2 * (turn++ % N_PORTS)));
 }
 
 static int start_connect(
