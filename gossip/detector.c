@@ -22,7 +22,7 @@
  * What prevents mistakes: a ping's time-out is the largest round trip of the window and a quarter
  * more. If this process runs late, all its time-outs grow, and it announces its heartbeats for that
  * much later than it sends them: so a host that pauses at times gets more time from its neighbours.
- * After a pause it judges nobody by the clock. An answer counts only for the number that was asked.
+ * After its own pause it extends all deadlines. An answer counts only for the number that was asked.
  * A link that works one way only is severed by the end that hears nothing, for both.
  *
  * A reset connection starts a test that asks the kernel at once. So a killed process is known
@@ -38,9 +38,9 @@
 #define TIMEOUT_SPARE (10 * MSEC)
 /* A tick that comes so late is a pause: nobody is judged by the clock alone. */
 #define PAUSE (50 * MSEC)
-/* Own lateness lengthens time-outs from this on: an idle machine, too, is a few milliseconds late at
- * times. And by this at most: a starved node must still notice a death. */
+/* Smaller lateness of this process is ignored: even an idle machine has that much. */
 #define LATENESS_MIN (5 * MSEC)
+/* Own lateness lengthens time-outs by this at most: a starved node must still notice a death. */
 #define LATENESS_MAX (250 * MSEC)
 /* It decays by a sixteenth each second. */
 #define LATENESS_DECAY 16

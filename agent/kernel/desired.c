@@ -176,15 +176,10 @@ static void note_list(struct desired *d, const void *list, size_t n, size_t size
 	note(d, list, n * size);
 }
 
-static int cmp_vip(const void *vip, const void *key)
-{
-	return service_key_cmp(&((const struct vip *)vip)->key, key);
-}
-
 static bool has_vip_at(const struct vip_table *t, const struct ip_addr *a, uint8_t protocol)
 {
 	const struct service_key key = {*a, 0, protocol};
-	size_t i = array_lower_bound(t->vips, t->n_vips, sizeof(*t->vips), &key, cmp_vip);
+	size_t i = array_lower_bound(t->vips, t->n_vips, sizeof(*t->vips), &key, array_cmp_service);
 
 	return i < t->n_vips && ip_addr_equal(&t->vips[i].key.address, a);
 }
@@ -234,7 +229,7 @@ static bool same_circumstances(const struct desired *a, const struct desired *b)
 	       memcmp(a->circumstances, b->circumstances, a->n_circumstances) == 0;
 }
 
-/* Hosts that are not up in `from`, and otherwise in `to`. */
+/* Adds the hosts that are not up in `from`, and have another health in `to`. */
 static void add_moved(struct builder *b, const struct desired *from, const struct desired *to)
 {
 	for (size_t i = 0; i < from->n_unwell; i++) {

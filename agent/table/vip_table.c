@@ -763,7 +763,7 @@ void vip_table_set_revisions(struct vip_table *t, const struct vip_table *before
 		struct vip *vip = &t->vips[i];
 		const struct vip *old = before ? vip_table_find(before, &vip->key) : NULL;
 
-		vip->revision = 0;
+		vip->revision = 0; /* or vip_equal() would trust an earlier one */
 		vip->revision =
 			old && old->revision && vip_identical(old, vip) ? old->revision : ++last;
 	}
