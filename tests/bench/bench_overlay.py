@@ -40,12 +40,14 @@ class Bench:
         self.rng = random.Random(args.seed)
         self.used = {}
         self.losses = []  # (address, the moment)
+        self.earlier_events = []  # from before a restart
 
     def victims(self, k):
         """Those that were hit least so far: who returns often is held down, which is not to be measured. When all have
         been hit twice, a restart makes the nodes forget it."""
         if sum(self.used.values()) >= 2 * self.n:
             self.used = {}
+            self.earlier_events += self.events_out()
             for v in self.o.nodes:
                 v.stop()
             self.o.up()
@@ -97,9 +99,12 @@ class Bench:
         self.settle()
         return out, sum(extra) / len(extra) if counted else None, strays
 
+    def events_out(self) -> list[dict]:
+        return [e for some in self.o.each(lambda v: v.events()).values() for e in some if e.get("kind") == "node-out"]
+
     def steps(self) -> dict[str, float]:
         """Where the time of the losses went, by the nodes' events: the median of each step, in seconds."""
-        events = [e for some in self.o.each(lambda v: v.events()).values() for e in some if e.get("kind") == "node-out"]
+        events = self.earlier_events + self.events_out()
         rows = []
         for address, when in self.losses:
             seen = [{step: e["monotonic"] - e["steps"]["kernel"] + at for step, at in e["steps"].items()}
