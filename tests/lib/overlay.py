@@ -127,9 +127,10 @@ class OverlayNode:
 
     # The process
 
-    def start(self, hosts=None, before=(), pass_fds=(), program=VIPD, **options):
+    def start(self, hosts=None, before=(), pass_fds=(), program=VIPD, wait=True, **options):
         """With `hosts` ({name: address}) these are the only names that it can resolve. `before` is a program that
-        runs vipd in its place, with these descriptors. `program` is another vipd."""
+        runs vipd in its place, with these descriptors. `program` is another vipd. With `wait` it ends with
+        wait_started()."""
         o = self.overlay
         settings = {"source": f"file:{o.document}", "kernel": "none", "node_address": self.address,
                     "ipv6": "no", "slow_start": "0s", "socket": self.socket, "state_dir": self.dir, "key_file": o.key_file,
@@ -144,6 +145,12 @@ class OverlayNode:
             self.process = subprocess.Popen(
                 ["nsenter", f"--net=/run/netns/{self.netns}", *before] + command, stdin=subprocess.DEVNULL,
                 stdout=log, stderr=log, start_new_session=True, pass_fds=pass_fds)
+        if wait:
+            self.wait_started()
+
+    def wait_started(self):
+        """Until vipd has ended, or answers: then all its ports are open, and it handles signals."""
+        wait_until(lambda: not self.running or self.ask("/v1/status"), f"vipd on {self} starts", interval=0.02)
 
     @property
     def running(self):
@@ -354,8 +361,11 @@ class Overlay:
     # All nodes
 
     def start(self, nodes=None, hosts=None, **options):
+        """Starts them at the same time."""
         for n in nodes or self.nodes:
-            n.start(hosts, **options)
+            n.start(hosts, wait=False, **options)
+        for n in nodes or self.nodes:
+            n.wait_started()
 
     def up(self, nodes=None, **options):
         """Starts them, and waits until all see all."""

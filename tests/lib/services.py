@@ -17,10 +17,14 @@ class Services:
             (n.dir / "services").mkdir()
 
     def start(self, *nodes, **more):
-        for n in nodes or self.overlay.nodes:
+        nodes = nodes or self.overlay.nodes
+        for n in nodes:
             n.start(**{"source": None, "services_dir": n.dir / "services", "offers_dir": n.dir / "offers",
                        "poll_interval": "100ms",  # which must not get in the way
-                       "dns_listen": "127.0.0.61", "drain_timeout": "1s", "before": in_this_boot(n), **more})
+                       "dns_listen": "127.0.0.61", "drain_timeout": "1s", "before": in_this_boot(n), **more},
+                    wait=False)
+        for n in nodes:
+            n.wait_started()
 
     def write(self, node, text, name="redis"):
         new = node.dir / "new"

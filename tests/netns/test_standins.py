@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 from cluster import VIPLOAD, Failure, hello_command, says, wait_until
+from services import Services
 
 
 def start_hello(node, port, say, protocol="tcp"):
@@ -161,3 +162,13 @@ def test_ask_ends_when_connect_fails_at_once():
     done = subprocess.run(["unshare", "--net", VIPLOAD, "--ask", "3", "127.0.0.1:7000"], text=True,
                           capture_output=True, timeout=10)
     assert done.returncode == 1 and "3 x connect: unreachable" in done.stderr
+
+
+@pytest.mark.overlay(nodes=1)
+def test_a_node_that_is_slow_to_start_is_waited_for(overlay):
+    [node] = overlay.nodes
+    slowly = ["sh", "-c", 'sleep 0.3 && exec "$@"', "sh"]
+    for start in node.start, overlay.start, Services(overlay).start:
+        start(before=slowly)
+        assert node.get("/v1/status")
+        node.stop()
