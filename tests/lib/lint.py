@@ -3,6 +3,7 @@
 
 Runs the linters on the files below the current folder, tracked by git or not, except those in tests/lint-exempt.txt.
 BUILD has the compile_commands.json for clang-tidy. REPORT gets a JUnit case for each file and linter."""
+import concurrent.futures
 import os
 import pathlib
 import re
@@ -42,6 +43,12 @@ def linters(path, build):
     return {}
 
 
+def check(name, path, command):
+    done = subprocess.run([*command, path], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace")
+    said = re.sub(r"(?m)^\d+ warnings? generated\.\n", "", done.stdout).lstrip()
+    return name, path, (said or f"status {done.returncode}") if done.returncode else ""
+
+
 def checks(build, pattern):
     """(linter, path, its complaint or "") of each check."""
     exempt = {pathlib.Path(line) for line in EXEMPT.read_text().splitlines() if line and not line.startswith("#")}
@@ -50,11 +57,10 @@ def checks(build, pattern):
     if pattern in str(EXEMPT):
         yield "list", EXEMPT, "".join(f"{path} is gone: change its line if it has moved, else remove the line\n"
                                       for path in sorted(exempt - present))
-    for path in sorted(p for p in present - exempt if pattern in str(p)):
-        for name, command in linters(path, build).items():
-            done = subprocess.run([*command, path], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace")
-            said = re.sub(r"(?m)^\d+ warnings? generated\.\n", "", done.stdout).lstrip()
-            yield name, path, (said or f"status {done.returncode}") if done.returncode else ""
+    with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
+        started = [pool.submit(check, name, path, command) for path in sorted(present - exempt) if pattern in str(path)
+                   for name, command in linters(path, build).items()]
+        yield from (one.result() for one in started)
 
 
 def main(build, report, pattern=""):
