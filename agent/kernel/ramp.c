@@ -330,6 +330,17 @@ static void apply_service(struct walk *w, struct service *svc, const struct serv
 		weigh_by_counts(w, u, svc, parts, n_ramps);
 }
 
+/* In a new service all backends with a weight have the full one at once. */
+static void end_lapses(struct walk *w, const struct service *svc)
+{
+	for (size_t i = 0; i < svc->n_destinations; i++) {
+		const struct destination *d = &svc->destinations[i];
+
+		if (d->weight > 0)
+			(void)pass_lapse(w, &(struct drain_key){svc->key, d->address, d->port});
+	}
+}
+
 void ramps_apply(struct ramps *r, struct kernel_state *want, const struct ramps_input *in)
 {
 	const struct kernel_state *have = in->have;
@@ -344,9 +355,13 @@ void ramps_apply(struct ramps *r, struct kernel_state *want, const struct ramps_
 			service_key_cmp(&have->services[h]->key, &svc->key) < 0)
 			h++;
 		old = h < have->n_services ? have->services[h] : NULL;
-		if (old && !service_is_shared(svc) && service_key_cmp(&old->key, &svc->key) == 0 &&
+		if (service_is_shared(svc))
+			continue;
+		if (old && service_key_cmp(&old->key, &svc->key) == 0 &&
 			kernel_state_find_route(have, &svc->key.address))
 			apply_service(&w, svc, old);
+		else
+			end_lapses(&w, svc);
 	}
 	while (time > 0 && w.at_lapse < r->n_lapses)
 		add_lapse(&w, &r->lapses[w.at_lapse++]);

@@ -493,8 +493,7 @@ static void change(struct two_ways *w, struct moving *m)
 {
 	for (unsigned int n = pick(4); n > 0; n--)
 		change_vip(m, pick(N_VIPS));
-	/* Not with ramps: after a VIP has returned, their estimates differ a little on the two ways. */
-	if (w->lags && pick(8) == 0)
+	if (pick(8) == 0)
 		m->agent_moved = !m->agent_moved;
 	make_table(m);
 	w->health_changed = false;
