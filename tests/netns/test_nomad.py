@@ -211,3 +211,22 @@ def test_a_check_counts_for_a_service_with_the_name_of_its_task(overlay):
         overlay.close_ports(host, ports=[8081])
         wait_used(client, "task:80", 0)
         wait_why(client, nomad.allocations("web")[0]["ID"], "its check fails: alive")
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=2)
+def test_a_check_counts_for_a_renamed_service_and_for_two_that_share_it(overlay):
+    host = overlay.nodes[0]
+    with running(Nomad, host) as nomad:
+        _, client = start(overlay, nomad)
+        nomad.run_job(checked_job("web", WEB))
+        wait_used(client, "web:80", 1)
+        twin = f'service {{\nprovider = "nomad"\nport = "http"\ntags = ["vipd.vip=twin:80"]\n{check("probe")}\n}}'
+        nomad.run_job(checked_job("web", WEB, group=twin).replace('name     = "web"', 'name = "renamed"'))
+        wait_used(client, "twin:80", 1)
+        [allocation] = nomad.allocations("web")
+        assert [c["Service"] for c in nomad.api(f"/v1/client/allocation/{allocation['ID']}/checks").values()] == ["web"]
+        for change, n_used in (overlay.close_ports, 0), (overlay.open_ports, 1):
+            change(host, ports=[8081])
+            wait_used(client, "web:80", n_used)
+            wait_used(client, "twin:80", n_used)

@@ -33,6 +33,7 @@ struct host {
 	size_t n_left_out;
 	json_object *holds;
 	nsec_t now, again;
+	const char *declared; /* the services in Nomad's job; NULL: one with a check */
 };
 
 static struct host host_new(uint8_t number)
@@ -112,6 +113,9 @@ static void expect_in_document(const struct host *h, const char *part, bool want
 
 #define SERVICES "/v1/allocation/a1/services?namespace="
 #define CHECKS "/v1/client/allocation/a1/checks"
+#define DECLARED(name, port, checks)                                                            \
+	"{'Provider': 'nomad', 'Name': '" name "', 'PortLabel': '" port "', 'Checks': [" checks \
+	"]},"
 
 static void set_allocation(struct host *h, const char *namespace, const char *more)
 {
@@ -123,10 +127,10 @@ static void set_allocation(struct host *h, const char *namespace, const char *mo
 		"'ClientStatus': 'running',"
 		"'DesiredStatus': 'run', 'Job': {'TaskGroups': [{'Name': 'g', 'Tasks': "
 		"[{'Services':"
-		"[{'Provider': 'nomad', 'Checks': [{}]}]}]}]}, 'AllocatedResources': {'Shared': "
-		"{'Ports':"
+		"[%s]}]}]}, 'AllocatedResources': {'Shared': {'Ports':"
 		"[{'HostIP': '10.0.0.%d', 'Value': 31000, 'To': 8080}]}} %s}]",
-		namespace, h->list.address.bytes[3], more);
+		namespace, str_or(h->declared, DECLARED("", "", "{}")), h->list.address.bytes[3],
+		more);
 }
 
 /* `tags` NULL: the job is gone. */
@@ -256,6 +260,47 @@ static void test_nomad_finds_checks_whose_service_has_variables(void **state)
 	host_done(&h);
 }
 
+static void test_nomad_reports_a_check_under_another_service(void **state)
+{
+#define ALIVE "{'Name': 'alive'}"
+#define RESULT(service, check, status)                                                             \
+	"'" service check "': {'Service': '" service "', 'Check': '" check "', 'Status': '" status \
+	"'},"
+	static const char *const cases[][3] = {
+		/* the job; the results; what the service "web" at the port "http" is */
+		{DECLARED("web", "http", ALIVE), RESULT("old", "alive", "failure"), "0 never"},
+		{DECLARED("web", "http", ALIVE), RESULT("old", "alive", "success"), "0 ok"},
+		{DECLARED("web", "http", ALIVE), RESULT("api", "other", "success"), "0 new"},
+		{DECLARED("web", "http", ALIVE),
+			RESULT("api", "alive", "failure") RESULT("web", "alive", "success"),
+			"0 ok"},
+		{DECLARED("web", "http", ALIVE ", {'Name': 'own'}"),
+			RESULT("api", "alive", "failure") RESULT("web", "own", "success"),
+			"0 never"},
+		{DECLARED("${A}", "${B}", "{'Name': '${C}-alive'}"),
+			RESULT("old", "x-alive", "failure"), "0 never"},
+		{DECLARED("web", "http", "{'Name': '[${A}]'}"), RESULT("old", "[a]", "failure"),
+			"0 never"},
+		{DECLARED("web", "http", "") DECLARED("api", "http", ALIVE),
+			RESULT("api", "alive", "failure"), "0 ok"},
+		{DECLARED("${A}", "http", "") DECLARED("${B}", "admin", ALIVE),
+			RESULT("api", "alive", "failure"), "0 ok"},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		struct host h = host_new(1);
+
+		h.declared = cases[i][0];
+		set_allocation(&h, "prod", "");
+		answer(&h, SERVICES "prod",
+			"[{'ID': '_nomad-task-a1-app-web-http', 'ServiceName': 'web',"
+			"'Port': 8080, 'Tags': ['vipd.vip=web:80']}]");
+		set_checks(&h, cases[i][1]);
+		HAS(&h, cases[i][2]);
+		host_done(&h);
+	}
+}
+
 /* ---- tags ---- */
 
 static void test_what_tags_mean(void **state)
@@ -370,6 +415,21 @@ static void test_consul_without_output_holds_a_result_for_a_while(void **state)
 		HAS(&h, "db 0 new");
 		assert_int_equal(h.again, 0);
 	}
+	host_done(&h);
+}
+
+static void test_consul_drops_a_service_with_a_very_long_id(void **state)
+{
+	struct host h = host_new(1);
+
+	answer(&h, "/v1/agent/checks", "{}");
+	answer(&h, "/v1/agent/services", "{'%0500d': {'ID': '%0500d', 'Port': 1, 'Tags': [%s]}}", 0,
+		0, "'vipd.vip=db:1'");
+	assert_true(read_at(&h, &driver_consul, NULL, NOW));
+	HAS(&h, "db:1");
+	answer(&h, "/v1/agent/services", "{}");
+	assert_true(read_at(&h, &driver_consul, NULL, NOW));
+	LACKS(&h, "db:1");
 	host_done(&h);
 }
 
@@ -863,6 +923,8 @@ int main(void)
 		cmocka_unit_test(test_consul_without_output_holds_a_result_for_a_while),
 		cmocka_unit_test(test_docker_holds_health_over_its_restart),
 		cmocka_unit_test(test_nomad_finds_checks_whose_service_has_variables),
+		cmocka_unit_test(test_nomad_reports_a_check_under_another_service),
+		cmocka_unit_test(test_consul_drops_a_service_with_a_very_long_id),
 		cmocka_unit_test(test_blocking_queries_leave_room_for_others),
 		cmocka_unit_test(test_nomad_needs_to_tell_its_id_only_once),
 		cmocka_unit_test(test_offer_all_ignores_a_wrong_tag),

@@ -147,6 +147,8 @@ static void keep_hidden(struct reading *r, json_object *services)
 	for (size_t i = 0; i < r->before->n; i++) {
 		const char *id = tags_id(r, &r->before->list[i]);
 
+		if (strlen(r->before->list[i].origin) >= SERVICE_ORIGIN_MAX)
+			continue; /* the id may be cut, so nobody can be asked about it */
 		if (!json_object_object_get_ex(listed, id, NULL) &&
 			!is_gone(r->ask(r->userdata,
 				&(struct question){

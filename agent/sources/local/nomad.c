@@ -62,7 +62,8 @@ static json_object *ask_services(struct reading *r, const char *id, const char *
 /* ---- an allocation ---- */
 
 struct declared {
-	bool services, checks;
+	json_object *services; /* an array of those that Nomad provides */
+	bool checks;
 };
 
 static void note_services(json_object *services, struct declared *d)
@@ -70,15 +71,15 @@ static void note_services(json_object *services, struct declared *d)
 	FOR_ITEMS (service, services) {
 		if (!text_is(service, "Provider", "nomad"))
 			continue;
-		d->services = true;
+		json_object_array_add(d->services, json_object_get(service));
 		d->checks |= length_of(member(service, "Checks")) > 0;
 	}
 }
 
-/* What the job says. Its tags are not interpolated there, so they are of no use. */
+/* What the job says. Its tags are not interpolated there, so they are of no use. The caller puts `services`. */
 static struct declared find_declared(json_object *allocation)
 {
-	struct declared d = {0};
+	struct declared d = {json_object_new_array()};
 
 	FOR_ITEMS (group, member(member(allocation, "Job"), "TaskGroups")) {
 		if (!text_is(group, "Name", text_at(allocation, "TaskGroup")))
@@ -127,6 +128,7 @@ static bool find_port(json_object *allocation, json_object *service, struct inst
 static const char *pattern_of(struct reading *r, const char *name, const char *task)
 {
 	const char *pattern = "", *begin, *end;
+	char *whole;
 
 	for (int n = 0;
 		n < VARIABLES_MAX && (begin = strstr(name, "${")) && (end = strchr(begin, '}'));
@@ -137,7 +139,10 @@ static const char *pattern_of(struct reading *r, const char *name, const char *t
 			is_task ? task : "*");
 		name = end + 1;
 	}
-	return arena_printf(r->arena, "%s%s", pattern, name);
+	whole = arena_printf(r->arena, "%s%s", pattern, name);
+	for (char *c = whole; (c = strpbrk(c, "[\\"));) /* these would not match themselves */
+		*c = '?';
+	return whole;
 }
 
 /* In a check's result, the service's name still has the variables that only its task knows. A registration tells its task
@@ -155,23 +160,67 @@ static bool is_check_of(struct reading *r, json_object *check, json_object *serv
 	       fnmatch(pattern_of(r, written, task), name, 0) == 0;
 }
 
-/* A service with a failing check stays registered. */
-static void take_checks(
-	struct reading *r, json_object *service, json_object *checks, struct instance *i)
+/* Whether a name in the job can become `name`. */
+static bool fits(struct reading *r, const char *written, const char *name)
 {
-	i->state = first_entry(checks) ? OFFERED_PASSES : OFFERED_UNTRIED;
+	return strstr(written, "${") ? fnmatch(pattern_of(r, written, "*"), name, 0) == 0
+				     : strcmp(written, name) == 0;
+}
+
+/* A registration's id ends with the label of its port. */
+static bool declares(struct reading *r, json_object *declared, json_object *service)
+{
+	return fits(r, text_at(declared, "Name"), text_at(service, "ServiceName")) &&
+	       fits(r, arena_printf(r->arena, "${}-%s", text_at(declared, "PortLabel")),
+		       text_at(service, "ID"));
+}
+
+/* `check` NULL: it has no result yet. */
+static void take_result(struct reading *r, json_object *check, struct instance *i)
+{
+	if (i->state == OFFERED_NEVER_PASSED || text_is(check, "Status", "success"))
+		return;
+	i->state = text_is(check, "Status", "failure") ? OFFERED_NEVER_PASSED : OFFERED_UNTRIED;
+	if (i->state == OFFERED_NEVER_PASSED)
+		i->problem = arena_printf(r->arena, "its check fails: %s", text_at(check, "Check"));
+}
+
+/* Nomad runs equal checks of an allocation once, and reports that under the name that the first service had then. So a
+ * check without a result of its service gets those that have its name. */
+static void take_shared(struct reading *r, const char *name, json_object *service,
+	json_object *checks, struct instance *i)
+{
+	struct instance shared = *i;
+	bool found = false;
+
 	FOR_ENTRIES (entry, checks) {
 		json_object *check = lh_entry_v(entry);
 
-		if (text_is(check, "Status", "success") || !is_check_of(r, check, service))
+		if (!fits(r, name, text_at(check, "Check")))
 			continue;
-		if (text_is(check, "Status", "failure")) {
-			i->state = OFFERED_NEVER_PASSED;
-			i->problem = arena_printf(
-				r->arena, "its check fails: %s", text_at(check, "Check"));
+		if (is_check_of(r, check, service))
 			return;
-		}
-		i->state = OFFERED_UNTRIED;
+		take_result(r, check, &shared);
+		found = true;
+	}
+	if (!found)
+		take_result(r, NULL, &shared);
+	*i = shared;
+}
+
+/* A service with a failing check stays registered. */
+static void take_checks(struct reading *r, json_object *all_declared, json_object *service,
+	json_object *checks, struct instance *i)
+{
+	i->state = first_entry(checks) ? OFFERED_PASSES : OFFERED_UNTRIED;
+	FOR_ENTRIES (entry, checks)
+		if (is_check_of(r, lh_entry_v(entry), service))
+			take_result(r, lh_entry_v(entry), i);
+	FOR_ITEMS (declared, all_declared) {
+		if (!declares(r, declared, service))
+			continue;
+		FOR_ITEMS (check, member(declared, "Checks"))
+			take_shared(r, text_at(check, "Name"), service, checks, i);
 	}
 	/* An edited check is a new one, in all allocations at once. Its first run ends this. */
 	i->unsure = i->state == OFFERED_UNTRIED;
@@ -183,8 +232,8 @@ static bool is_to_stop(json_object *allocation)
 	       json_object_get_boolean(member(member(allocation, "DesiredTransition"), "Migrate"));
 }
 
-static void read_service(
-	struct reading *r, json_object *allocation, json_object *service, json_object *checks)
+static void read_service(struct reading *r, json_object *allocation, json_object *declared,
+	json_object *service, json_object *checks)
 {
 	const char *id = tags_escape(r, text_at(allocation, "ID"));
 	const char *name = text_at(service, "ServiceName");
@@ -204,19 +253,19 @@ static void read_service(
 	if (is_to_stop(allocation))
 		i.state = OFFERED_STOPPING;
 	else if (checks)
-		take_checks(r, service, checks, &i);
+		take_checks(r, declared, service, checks, &i);
 	tags_offer(r, &i);
 }
 
-static void read_allocation(struct reading *r, json_object *allocation)
+static void read_allocation(struct reading *r, json_object *allocation, struct declared declared)
 {
 	const char *id = tags_escape(r, text_at(allocation, "ID"));
-	struct declared declared = find_declared(allocation);
 	json_object *services, *checks = NULL;
 
 	/* "unknown": the servers had lost this node for a while. */
-	if (!declared.services || (!text_is(allocation, "ClientStatus", "running") &&
-					  !text_is(allocation, "ClientStatus", "unknown")))
+	if (!length_of(declared.services) ||
+		(!text_is(allocation, "ClientStatus", "running") &&
+			!text_is(allocation, "ClientStatus", "unknown")))
 		return;
 	services = ask_services(r, id, text_at(allocation, "Namespace"));
 	declared.checks &= !is_to_stop(allocation);
@@ -231,7 +280,7 @@ static void read_allocation(struct reading *r, json_object *allocation)
 		return;
 	}
 	FOR_ITEMS (service, services)
-		read_service(r, allocation, service, checks);
+		read_service(r, allocation, declared.services, service, checks);
 }
 
 /* ---- the node ---- */
@@ -272,8 +321,12 @@ static bool read_nomad(struct reading *r)
 			.blocking = true});
 	if (!allocations)
 		return false;
-	FOR_ITEMS (allocation, allocations)
-		read_allocation(r, allocation);
+	FOR_ITEMS (allocation, allocations) {
+		struct declared declared = find_declared(allocation);
+
+		read_allocation(r, allocation, declared);
+		json_object_put(declared.services);
+	}
 	keep_hidden(r, allocations);
 	return true;
 }
