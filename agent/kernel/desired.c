@@ -12,7 +12,7 @@ struct builder {
 	struct service_key
 		*anew; /* VIPs whose services cannot be shared; sorted; NULL: all of them */
 	size_t n_anew;
-	struct ip_addr *moved; /* hosts whose health has changed; sorted */
+	struct ip_addr *moved; /* hosts whose health or nearness has changed; sorted */
 	size_t n_moved;
 	/* positions in `wanted`, `anew` and in->previous->silent */
 	size_t at_service, at_anew, at_silent;
@@ -198,6 +198,15 @@ static void note_agents(struct desired *d, const struct vip_table *t)
 	note(d, &n, sizeof(n));
 }
 
+static void note_near(struct desired *d, const struct zones *zones, const struct node *node)
+{
+	const char *own = zones_find_own(zones, node);
+
+	for (size_t i = 0; own && i < zones->n; i++)
+		if (strcmp(zones->list[i].name, own) == 0)
+			*ARRAY_ADD(d->near, d->n_near) = zones->list[i].address;
+}
+
 static void note_circumstances(struct desired *d, const struct desired_input *in)
 {
 	_Static_assert(sizeof(struct prefix) == sizeof(struct ip_addr) + 1, "has no padding");
@@ -207,12 +216,7 @@ static void note_circumstances(struct desired *d, const struct desired_input *in
 	note_list(d, in->node->subnets, in->node->n_subnets, sizeof(*in->node->subnets));
 	note_list(d, in->masters, in->n_masters, sizeof(*in->masters));
 	note_agents(d, in->table);
-	for (size_t i = 0; i < in->table->zones.n; i++) {
-		const struct node_zone *z = &in->table->zones.list[i];
-
-		note(d, &z->address, sizeof(z->address));
-		note(d, z->name, strlen(z->name) + 1);
-	}
+	note_near(d, &in->table->zones, in->node);
 	note_list(d, in->allowed, in->n_allowed, sizeof(*in->allowed));
 	for (size_t i = 0; i < in->n_healths; i++)
 		if (in->healths[i].health != HEALTH_UP)
@@ -229,7 +233,7 @@ static bool same_circumstances(const struct desired *a, const struct desired *b)
 	       memcmp(a->circumstances, b->circumstances, a->n_circumstances) == 0;
 }
 
-/* Adds the hosts that are not up in `from`, and have another health in `to`. */
+/* Adds the hosts that are near or not up in `from`, and different in `to`. */
 static void add_moved(struct builder *b, const struct desired *from, const struct desired *to)
 {
 	for (size_t i = 0; i < from->n_unwell; i++) {
@@ -239,6 +243,9 @@ static void add_moved(struct builder *b, const struct desired *from, const struc
 		if (!h || h->health != from->unwell[i].health)
 			*ARRAY_ADD(b->moved, b->n_moved) = from->unwell[i].agent;
 	}
+	for (size_t i = 0; i < from->n_near; i++)
+		if (!addresses_have(to->near, to->n_near, &from->near[i]))
+			*ARRAY_ADD(b->moved, b->n_moved) = from->near[i];
 }
 
 static void collect_moved(struct builder *b)
@@ -406,6 +413,7 @@ struct desired *desired_free(struct desired *d)
 	free(d->special);
 	free(d->circumstances);
 	free(d->unwell);
+	free(d->near);
 	free(d);
 	return NULL;
 }

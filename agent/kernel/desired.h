@@ -33,9 +33,10 @@ struct desired {
 	struct service_key *special;
 	size_t n_circumstances;
 	uint8_t *circumstances;
-	/* Hosts that are not up are kept apart, because each matters to few VIPs; sorted. */
-	size_t n_unwell;
+	/* Hosts that are not up, and those in this node's zone, are kept apart: each matters to few VIPs. Sorted. */
+	size_t n_unwell, n_near;
 	struct node_health *unwell;
+	struct ip_addr *near;
 };
 
 struct desired_input {

@@ -30,8 +30,13 @@ class Bench:
         self.tasks = [self.task(i, i // BACKENDS) for i in range(n_vips * BACKENDS)]
         self.n_made = len(self.tasks)
         masters.document = {"frameworks": [{"id": "f", "name": "marathon", "tasks": self.tasks}],
-                            "slaves": [{"id": f"s{i}", "hostname": a, "pid": f"slave(1)@{a}:5051"}
-                                       for i, a in enumerate(self.agents)]}
+                            "slaves": [self.agent(f"s{i}", a) for i, a in enumerate(self.agents)]}
+
+    @staticmethod
+    def agent(name, address):
+        """All are in one zone, which is the most work."""
+        return {"id": name, "hostname": address, "pid": f"slave(1)@{address}:5051",
+                "domain": {"fault_domain": {"region": {"name": "r"}, "zone": {"name": "a"}}}}
 
     def task(self, number, vip):
         task = self.m.task(f"app{vip}.{number:036}", 0, f"/app{vip}:80")
@@ -58,7 +63,7 @@ class Bench:
     def add_agent(self):
         self.add_backend()
         name, address = f"new{self.n_made}", f"10.7.0.{len(self.m.document['slaves']) % 250 + 1}"
-        self.m.document["slaves"].append({"id": name, "hostname": address, "pid": f"slave(1)@{address}:5051"})
+        self.m.document["slaves"].append(self.agent(name, address))
         self.tasks[-1]["slave_id"] = name
 
     def remove_backend(self):

@@ -365,6 +365,8 @@ struct moving {
 	struct vip vips[N_VIPS];
 	struct ip_addr agents[2];
 	bool agent_moved; /* so that the first VIPs may have their address */
+	bool in_b[4];     /* the zones of the hosts 5 to 8 */
+	struct node_zone zones[4];
 	struct vip_table table;
 };
 
@@ -375,6 +377,8 @@ static unsigned int pick(unsigned int n)
 
 static void change_vip(struct moving *m, unsigned int i)
 {
+	static const struct backend_options by_zone = {.prefer = PREFER_ZONE};
+
 	m->absent[i] = pick(8) == 0;
 	m->n_backends[i] = 1 + pick(N_BACKENDS);
 	for (unsigned int k = 0; k < m->n_backends[i]; k++) {
@@ -382,6 +386,7 @@ static void change_vip(struct moving *m, unsigned int i)
 		m->backends[i][k].agent.bytes[3] = (uint8_t)(5 + pick(4));
 		m->backends[i][k].weight = pick(4) > 0;
 		m->backends[i][k].framework_id = pick(20) ? "f1" : "f2";
+		m->backends[i][k].options = i % 3 ? NULL : &by_zone;
 	}
 }
 
@@ -392,6 +397,9 @@ static void make_table(struct moving *m)
 	m->agents[0] = addr("10.0.0.5");
 	m->agents[1] = addr(m->agent_moved ? "10.0.0.9" : "10.0.0.6");
 	*t = (struct vip_table){.vips = m->vips, .n_agents = 2, .agents = m->agents};
+	t->zones = (struct zones){ARRAY_SIZE(m->zones), m->zones};
+	for (uint8_t i = 0; i < ARRAY_SIZE(m->zones); i++)
+		m->zones[i] = (struct node_zone){{AF_INET, {10, 0, 0, 5 + i}}, m->in_b[i] ? "b" : "a"};
 	for (unsigned int i = 0; i < N_VIPS; i++)
 		if (!m->absent[i])
 			t->vips[t->n_vips++] = vip(i < 3 ? "10.0.0.6" : "99.2.0.0",
@@ -415,7 +423,7 @@ static void assert_same_state(const struct kernel_state *a, const struct kernel_
 struct two_ways {
 	struct moving tables[2];
 	struct node_health healths[2];
-	bool health_changed;
+	bool health_changed, zone_changed;
 	struct node node;
 	struct liveness *liveness;
 	struct readiness *readiness;
@@ -425,6 +433,7 @@ struct two_ways {
 	struct kernel_state *have;
 	bool lags;          /* the kernel takes only a part of each plan */
 	size_t n_shared[2]; /* by health_changed */
+	size_t n_beside_zone;
 };
 
 /* Some nodes say something else about some port than before. */
@@ -495,6 +504,8 @@ static void change(struct two_ways *w, struct moving *m)
 		change_vip(m, pick(N_VIPS));
 	if (pick(8) == 0)
 		m->agent_moved = !m->agent_moved;
+	w->zone_changed = pick(6) == 0;
+	m->in_b[pick(ARRAY_SIZE(m->in_b))] ^= w->zone_changed;
 	make_table(m);
 	w->health_changed = false;
 	for (size_t i = 0; i < ARRAY_SIZE(w->healths); i++) {
@@ -563,8 +574,12 @@ static void one_round(struct two_ways *w, int round)
 		in.changed = changed;
 		d[i] = desired_new(&in);
 	}
-	for (size_t i = 0; i < d[0]->want->n_services; i++)
-		w->n_shared[w->health_changed] += d[0]->want->services[i]->n_shares > 0;
+	for (size_t i = 0; i < d[0]->want->n_services; i++) {
+		bool shared = d[0]->want->services[i]->n_shares > 0;
+
+		w->n_shared[w->health_changed] += shared;
+		w->n_beside_zone += shared && w->zone_changed;
+	}
 	assert_same_state(d[0]->want, d[1]->want);
 	assert_same_state(d[1]->want, d[0]->want);
 	assert_int_equal(d[0]->n_refused, d[1]->n_refused);
@@ -602,7 +617,7 @@ static void add_nodes(struct two_ways *w)
 
 static void test_sharing(void **state)
 {
-	size_t n_shared = 0, n_beside_health = 0;
+	size_t n_shared = 0, n_beside_health = 0, n_beside_zone = 0;
 
 	for (unsigned int seed = 1; seed <= 40; seed++) {
 		struct ip_addr own = addr("10.0.0.5");
@@ -623,6 +638,7 @@ static void test_sharing(void **state)
 			one_round(&w, round);
 		n_shared += w.n_shared[false];
 		n_beside_health += w.n_shared[true];
+		n_beside_zone += w.n_beside_zone;
 		kernel_state_free(w.have);
 		desired_free(w.before);
 		readiness_free(w.readiness);
@@ -634,6 +650,7 @@ static void test_sharing(void **state)
 	}
 	assert_true(n_shared > 1000);
 	assert_true(n_beside_health > 100);
+	assert_true(n_beside_zone > 100);
 }
 
 int main(void)
