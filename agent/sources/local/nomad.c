@@ -128,7 +128,6 @@ static bool find_port(json_object *allocation, json_object *service, struct inst
 static const char *pattern_of(struct reading *r, const char *name, const char *task)
 {
 	const char *pattern = "", *begin, *end;
-	char *whole;
 
 	for (int n = 0;
 		n < VARIABLES_MAX && (begin = strstr(name, "${")) && (end = strchr(begin, '}'));
@@ -139,10 +138,7 @@ static const char *pattern_of(struct reading *r, const char *name, const char *t
 			is_task ? task : "*");
 		name = end + 1;
 	}
-	whole = arena_printf(r->arena, "%s%s", pattern, name);
-	for (char *c = whole; (c = strpbrk(c, "[\\"));) /* these would not match themselves */
-		*c = '?';
-	return whole;
+	return arena_printf(r->arena, "%s%s", pattern, strstr(name, "}") ? "*" : name);
 }
 
 /* In a check's result, the service's name still has the variables that only its task knows. A registration tells its task
@@ -167,12 +163,21 @@ static bool fits(struct reading *r, const char *written, const char *name)
 				     : strcmp(written, name) == 0;
 }
 
-/* A registration's id ends with the label of its port. */
-static bool declares(struct reading *r, json_object *declared, json_object *service)
+/* The job's service that a registration comes from; NULL: that is not clear. Its id ends with the label of its port. */
+static json_object *find_origin(struct reading *r, json_object *declared, json_object *service)
 {
-	return fits(r, text_at(declared, "Name"), text_at(service, "ServiceName")) &&
-	       fits(r, arena_printf(r->arena, "${}-%s", text_at(declared, "PortLabel")),
-		       text_at(service, "ID"));
+	json_object *found = NULL;
+
+	FOR_ITEMS (one, declared) {
+		if (!fits(r, text_at(one, "Name"), text_at(service, "ServiceName")) ||
+			!fits(r, arena_printf(r->arena, "${}-%s", text_at(one, "PortLabel")),
+				text_at(service, "ID")))
+			continue;
+		if (found)
+			return NULL;
+		found = one;
+	}
+	return found;
 }
 
 /* `check` NULL: it has no result yet. */
@@ -196,7 +201,7 @@ static void take_shared(struct reading *r, const char *name, json_object *servic
 	FOR_ENTRIES (entry, checks) {
 		json_object *check = lh_entry_v(entry);
 
-		if (!fits(r, name, text_at(check, "Check")))
+		if (!text_is(check, "Check", name))
 			continue;
 		if (is_check_of(r, check, service))
 			return;
@@ -209,19 +214,18 @@ static void take_shared(struct reading *r, const char *name, json_object *servic
 }
 
 /* A service with a failing check stays registered. */
-static void take_checks(struct reading *r, json_object *all_declared, json_object *service,
+static void take_checks(struct reading *r, json_object *declared, json_object *service,
 	json_object *checks, struct instance *i)
 {
+	json_object *origin = find_origin(r, declared, service);
+
 	i->state = first_entry(checks) ? OFFERED_PASSES : OFFERED_UNTRIED;
 	FOR_ENTRIES (entry, checks)
 		if (is_check_of(r, lh_entry_v(entry), service))
 			take_result(r, lh_entry_v(entry), i);
-	FOR_ITEMS (declared, all_declared) {
-		if (!declares(r, declared, service))
-			continue;
-		FOR_ITEMS (check, member(declared, "Checks"))
+	FOR_ITEMS (check, member(origin, "Checks"))
+		if (!strstr(text_at(check, "Name"), "${"))
 			take_shared(r, text_at(check, "Name"), service, checks, i);
-	}
 	/* An edited check is a new one, in all allocations at once. Its first run ends this. */
 	i->unsure = i->state == OFFERED_UNTRIED;
 }
