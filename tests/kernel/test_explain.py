@@ -408,10 +408,11 @@ def test_a_dead_node_is_told_and_blamed(cluster):
     deploy(cluster, node, "/web", IP_VIP, instances=2)
     wait_until(lambda: node.status()["overlay"]["up"] >= 2, "it sees both others")
     [lost] = [t for t in cluster.tasks("/web") if t["address"] == dead.address]
+    cluster.wait_checked(node)
+    cluster.wait_backends("tcp 1.2.3.4:5000", cluster.backends("/web"), [node])
     watch = Watch(node, "--last=0")
     cluster.cut(dead)
     wait_until(lambda: dead.address in [e["detail"] for e in watch.events("node-down")], "it is told to be down")
-    # A backend that has just begun to listen may get its weight after the watch has begun.
     [weight] = wait_until(lambda: [e for e in watch.events("weight") if e["weight"] == 0], "a backend loses its weight")
     assert weight["task"] == lost["id"] and weight["cause"] == "node"
     out = watch.wait("node-out")[0]

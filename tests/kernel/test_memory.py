@@ -57,10 +57,10 @@ class Hosts:
         self.start()
         self.wait_used(self.servers)
         self.wait_state("complete")
-        return self.resolve(self.nodes[-1])
+        return wait_until(lambda: self.resolve(self.nodes[-1]), "the name resolves")
 
     def resolve(self, node):
-        address = node.run(f"dig +short +time=1 +tries=1 @127.0.0.61 {self.name} | grep -v '^;'", check=False).stdout
+        address = node.run(f"dig +short +time=5 +tries=1 @127.0.0.61 {self.name} | grep -v '^;'", check=False).stdout
         return f"{address.strip()}:6379" if address.strip() else None
 
 

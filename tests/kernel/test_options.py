@@ -15,11 +15,11 @@ VIP = {name: f"1.2.3.{i + 1}:80" for i, name in enumerate(OPTIONS)}
 class Hosts:
     """Two nodes offer a VIP for each option. The client is in the zone of the second. The master has no vipd."""
 
-    def __init__(self, cluster):
+    def __init__(self, cluster, slow_start="1s"):
         self.cluster = cluster
         self.one, self.two, self.client, *_ = cluster.nodes
         cluster.vipd_options.update(key_file=cluster.new_key(), contacts=self.one.address, masters=None, ipv6="no",
-                                    slow_start="1s", offers_dir="")
+                                    slow_start=slow_start, offers_dir="")
         self.servers = {n: n.spawn(f"server-{n.name}", [HELLOWORLD, "-listen", ":8080", "-host", n.address,
                                                         "-say-string", "x"])
                         for n in (self.one, self.two, cluster.master)}
@@ -96,7 +96,7 @@ def test_each_option_under_load_and_over_restarts(cluster, request):
 
 @pytest.mark.cluster(nodes=3)
 def test_shares_and_primaries(cluster):
-    hosts = Hosts(cluster)
+    hosts = Hosts(cluster, slow_start="0s")
     one, two, client = cluster.nodes
     hosts.wait_all()
     shares = hosts.ask("weight", 300)

@@ -126,9 +126,7 @@ def test_the_hosts_own_services_are_not_under_a_vip(cluster, container, host_dae
     node = start(cluster)
     for who in (node, container):
         for target in ("1.2.3.4:22", "[fd01:d::1]:22", "1.2.3.4:80"):
-            began = time.monotonic()
             assert who.connect_error(target) == "refused", f"{who.name} to {target}"
-            assert time.monotonic() - began < 5
     # They are where they were, and the VIPs and pings work.
     assert node.connect_error("10.0.0.11:22") is None
     node.ask(VIP, 1)
@@ -342,14 +340,15 @@ def test_a_full_conntrack_table_is_named(cluster):
     node.start_vipd(masquerade="yes")
 
     def full():
+        """Entries can expire before the doctor has counted them."""
         count = int(node.run("cat /proc/sys/net/netfilter/nf_conntrack_count").stdout)
-        if count:
-            maximum.write_text(str(count))
-        return count
-    try:
-        wait_until(full, "connections are tracked")
+        assert count, "no connection is tracked"
+        maximum.write_text(str(count))
         [f] = [f for f in node.vipctl("doctor")["findings"] if f["check"] == "conntrack"]
         assert f["severity"] == "error" and "table is full" in f["text"], f
+        return f
+    try:
+        f = wait_until(full, "the table is full")
         assert "nf_conntrack_max = " in f["evidence"] and "sysctl -w" in f["fix"], f
     finally:
         maximum.write_text(before)

@@ -41,7 +41,7 @@ class Authority:
         self.pebble = self.node.spawn("pebble", [
             "env", "PEBBLE_VA_NOSLEEP=1", "pebble", "-config", self.dir / "pebble.json", "-dnsserver", "127.0.0.1:8053"])
         self.node.run(f"until curl -sk {self.url} >/dev/null; do sleep 0.1; done")
-        self.node.run(f"curl -sk https://127.0.0.1:15000/roots/0 >{self.dir}/root.pem")
+        self.node.run(f"until curl -skf https://127.0.0.1:15000/roots/0 >{self.dir}/root.pem; do sleep 0.1; done")
 
     def replace(self, **settings):
         """Another authority takes its place: with another root, and without accounts."""

@@ -100,6 +100,18 @@ def wait_until(condition, what, timeout=PATIENCE, interval=0.05):
         time.sleep(interval)
 
 
+def ask_vipd(socket_path, path):
+    """The status and body of its answer. On a busy machine the overlay's thread can be late; then it asks again."""
+    def answer():
+        with contextlib.closing(UnixConnection(str(socket_path), PATIENCE)) as connection:
+            connection.request("GET", path)
+            got = connection.getresponse()
+            status, body = got.status, got.read()
+        assert status != 503 or b"thread does not answer" not in body, body
+        return status, body
+    return wait_until(answer, f"vipd answers {path}")
+
+
 def group_runs(group):
     """Whether a thread of this process group has not ended yet, and so may still have its sockets."""
     try:
@@ -317,12 +329,7 @@ class Node:
     def api(self, path):
         """What `vipctl --json` would print, by the same socket, but without a process: in a guest a
         process is slow, and this is asked often."""
-        connection = UnixConnection(self.socket, PATIENCE)
-        try:
-            connection.request("GET", path)
-            return json.load(connection.getresponse())
-        finally:
-            connection.close()
+        return json.loads(ask_vipd(self.socket, path)[1])
 
     def status(self):
         return self.api("/v1/status")

@@ -28,7 +28,7 @@ import tempfile
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-from cluster import (REPO, VIPCTL, VIPD, Failure, UnixConnection, endpoint, ip,  # noqa: E402, F401
+from cluster import (REPO, VIPCTL, VIPD, Failure, ask_vipd, endpoint, ip,  # noqa: E402, F401
                      wait_until)
 
 PORT = 61420
@@ -189,13 +189,8 @@ class OverlayNode:
     # What it says
 
     def get(self, path):
-        connection = UnixConnection(str(self.socket), timeout=20)
-        try:
-            connection.request("GET", path)
-            answer = connection.getresponse()
-            return json.loads(answer.read()) if answer.status == 200 else None
-        finally:
-            connection.close()
+        status, body = ask_vipd(self.socket, path)
+        return json.loads(body) if status == 200 else None
 
     def ask(self, path):
         """The same, or None while it does not answer."""
@@ -204,12 +199,7 @@ class OverlayNode:
 
     def events(self):
         """All that is kept of what happened there, oldest first."""
-        connection = UnixConnection(str(self.socket), timeout=20)
-        try:
-            connection.request("GET", "/v1/events?since=0")
-            return [json.loads(line) for line in connection.getresponse().read().splitlines()]
-        finally:
-            connection.close()
+        return [json.loads(line) for line in ask_vipd(self.socket, "/v1/events?since=0")[1].splitlines()]
 
     def members(self):
         """{address: status} as this node sees them."""

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A public node with HAProxy, and the usual pool for applications that publish themselves."""
+import contextlib
 import socket
 
 from cluster import wait_until
@@ -15,8 +16,11 @@ def ask_haproxy(path, command):
 
 
 def reloads(folder):
-    """How often the HAProxy whose sockets are in this folder has reloaded."""
-    answer = ask_haproxy(folder / "master.sock", "show proc")
+    """How often the HAProxy whose sockets are in this folder has reloaded. While it does, it drops connections."""
+    def processes():
+        with contextlib.suppress(ConnectionError):
+            return ask_haproxy(folder / "master.sock", "show proc")
+    answer = wait_until(processes, "HAProxy's master answers")
     return next(int(line.split()[2]) for line in answer.splitlines() if " master " in line)
 
 

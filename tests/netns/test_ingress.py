@@ -342,10 +342,10 @@ def test_one_owner_reloads_all_the_time(ingress):
 
 
 SILENT = """
-import socket
+import contextlib, socket
 with socket.create_server(("", 7000)) as server:
     while True:
-        with server.accept()[0] as connection:
+        with server.accept()[0] as connection, contextlib.suppress(ConnectionError):  # a check resets
             print(connection.recv(1000)[:4].decode(), flush=True)
 """
 

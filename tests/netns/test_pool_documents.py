@@ -114,8 +114,8 @@ def test_as_edge_lb(public):
     wait_until(lambda: "set-cookie: CART=" in curl(public, 7034), "the cookie is set")
     wait_until(lambda: "shop" in curl(public, 7035, path="/cart"), "the line names the backend")
     [task] = public.cluster.tasks("/shop")
-    config = (public.folder / "config" / "pool-ports.cfg").read_text()
-    assert [config.count(f":{port} ") for port in task["ports"]] == [1, 1]
+    config = public.folder / "config" / "pool-ports.cfg"
+    wait_until(lambda: [config.read_text().count(f":{p} ") for p in task["ports"]] == [1, 1], "each port is there once")
     for server in servers:
         server.kill()
 
@@ -152,8 +152,8 @@ def test_a_mistake_stops_only_its_pool(public):
                  pool("port", 7002, {"miscStrs": ["bind :61420"]})])
     wait_until(lambda: "shop" in public.get("any", port=7003), "the other pool serves")
     wait_until(lambda: "problem: HAProxy does not start" in status(public, "socket"), "the pool is blamed")
-    assert "port 61420: Address already in use" in status(public, "port")
-    assert "problem" not in status(public, "bystander")
+    wait_until(lambda: "port 61420: Address already in use" in status(public, "port"), "the port is named")
+    wait_until(lambda: "problem" not in status(public, "bystander"), "the other pool has no problem")
     for name in "socket", "port":
         public.client.vipctl("pool", "delete", name)
 

@@ -103,9 +103,13 @@ def configure(machine, more="", master="http://10.0.0.1:5050"):
     machine.path("/etc/vipd/vipd.conf").write_text(CONFIG % master + more + ("" if has_iptables() else "rules = no\n"))
 
 
+def wait_in_step(machine):
+    wait_until(lambda: machine.run("vipctl diff", check=False).returncode == 0, "the kernel is as the table")
+
+
 def vip_answers(machine):
     try:
-        return machine.node.ask(VIP, timeout=1)
+        return machine.node.ask(VIP, timeout=3)
     except Failure:
         return False
 
@@ -158,6 +162,7 @@ def test_installed_it_waits_for_a_configuration(bare):
 
 def test_the_guide_leads_to_the_first_vip(bare):
     follow(bare, "install.md", "On each node")
+    wait_until(lambda: vip_answers(bare), "the VIP answers", PATIENCE)
     follow(bare, "install.md", "The first VIP")
     follow(bare, "install.md", "The overlay")
     assert vip_answers(bare) and "1.2.3.4" in bare.run("vipctl vips").stdout
@@ -187,7 +192,7 @@ def test_it_has_the_rights_that_it_needs_and_no_others(machine):
         machine.run("cat /proc/sys/net/ipv4/vs/expire_nodest_conn").stdout == "1\n"
     assert "not permitted" not in journal and "Read-only" not in journal and "firewall: " not in journal, journal
     assert not has_iptables() or "VIPD" in machine.run("iptables-save").stdout
-    assert machine.run("vipctl diff", check=False).returncode == 0
+    wait_in_step(machine)
 
 
 def test_its_exposure_is_what_the_guide_says(machine):
@@ -285,17 +290,17 @@ def test_killed_it_comes_back(machine):
     before = pid(machine)
     machine.run(f"kill -KILL {before}")
     wait_restarted(machine, before)
-    wait_until(lambda: machine.run("vipctl diff", check=False).returncode == 0, "it is in step again")
+    wait_in_step(machine)
     assert_unhurt(load.stop())
 
 
 def test_hanging_it_is_replaced(machine):
     assert machine.show("vipd", "WatchdogUSec") == "30s"
     machine.run("mkdir -p /run/systemd/system/vipd.service.d && cd /run/systemd/system/vipd.service.d && "
-                "printf '[Service]\\nWatchdogSec=2s\\nTimeoutAbortSec=2s\\n' >quick.conf && systemctl daemon-reload && "
+                "printf '[Service]\\nWatchdogSec=4s\\nTimeoutAbortSec=2s\\n' >quick.conf && systemctl daemon-reload && "
                 "systemctl restart vipd")
     before = pid(machine)
-    time.sleep(3)
+    time.sleep(5)
     assert pid(machine) == before, "the watchdog is fed"
     load = load_of(machine)
     machine.run(f"kill -STOP {before}")
@@ -354,7 +359,8 @@ def test_moved_from_dcos_l4lb_as_the_guide_says(machine):
     def move():
         follow(machine, "migration.md", "The change, node by node")
         wait_until(lambda: vip_answers(machine), "vipd has taken over", PATIENCE)
-        assert machine.run("vipctl diff").stdout == "" and "dcos" not in machine.run("ipset list -n").stdout
+        wait_in_step(machine)
+        assert "dcos" not in machine.run("ipset list -n").stdout
         assert "fd01:c::1 " not in machine.run("ip -6 route show table all").stdout
         machine.run("systemctl is-active dcos-net")
 
@@ -400,7 +406,7 @@ def test_a_unit_offers_its_service_as_the_guide_says(machine):
     assert machine.show("redis", "MainPID") == before and load.stop()["failures"]["total"] == 0
     wait_until(lambda: machine.show("redis", "MainPID") not in ("0", before) and works(), "it is back", 2 * PATIENCE, 0.5)
     machine.run("systemctl stop redis; systemctl reset-failed")
-    assert "redis" not in machine.run("vipctl vips", check=False).stdout
+    wait_until(lambda: "redis" not in machine.run("vipctl vips", check=False).stdout, "it is withdrawn")
 
 
 def test_a_pool_in_the_sandboxes(cluster, machine):
@@ -455,7 +461,7 @@ def test_upgraded_under_load(machine):
     install(machine, "second")
     assert resolves_others(machine)
     wait_restarted(machine, before)
-    wait_until(lambda: machine.run("vipctl diff", check=False).returncode == 0, "it is in step again")
+    wait_in_step(machine)
     assert_unhurt(load.stop())
     assert machine.run("dpkg-query -W -f '${Version}' vipd").stdout == version + "+next"
     assert in_use(machine.node) == ipvs
