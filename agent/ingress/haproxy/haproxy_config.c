@@ -77,7 +77,9 @@ static const char defaults_text[] = "\n"
 				    "	default-server inter 2s fall 2 rise 1\n";
 
 /* A worker stays for as long as it has connections, however often HAProxy reloads (see reloads.h). With SO_REUSEPORT any
- * program of root could share HAProxy's ports, also one in a container; a reload does not need it. */
+ * program of root could share HAProxy's ports, also one in a container; a reload does not need it. Nothing here uses
+ * HAProxy's own HTTP client. With verification it reads all the system's authorities, which is two thirds of the time of
+ * each check and reload. */
 char *haproxy_config_global(const struct haproxy_settings *settings, const char *structure)
 {
 	return xasprintf("global\n"
@@ -85,6 +87,9 @@ char *haproxy_config_global(const struct haproxy_settings *settings, const char 
 			 "	log stderr format short daemon\n"
 			 "	stats socket '%s' mode 600 level admin\n"
 			 "	noreuseport\n"
+			 ".if version_atleast(2.6)\n"
+			 "	httpclient.ssl.verify none # not used; faster to load\n"
+			 ".endif\n"
 			 "%s%s%s"
 			 "\n"
 			 "resolvers vipd\n"
