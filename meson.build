@@ -64,6 +64,9 @@ version_commit = vcs_tag(input: 'agent/base/version_commit.c.in', output: 'versi
     'sh', meson.project_source_root(), meson.project_version()],
   fallback: meson.project_version())
 
+# The ring asan compiles without optimization, which takes less than half the time. Only the simulations need it.
+simulated = get_option('b_sanitize').contains('address') ? ['optimization=1'] : []
+
 subdir('gossip')
 subdir('ipvs')
 subdir('agent')

@@ -1,14 +1,14 @@
 # The overlay in virtual time. Deterministic: a failure is its seed.
 dep_m = cc.find_library('m', required: false)
 lib_sim = static_library('sim', 'invariants.c', 'network.c', 'preload.c', 'scenario.c', 'sim.c', 'swim.c',
-  dependencies: [dep_gossip_preload, dep_m], include_directories: root_inc)
+  dependencies: [dep_gossip_preload, dep_m], include_directories: root_inc, override_options: simulated)
 dep_sim = declare_dependency(link_with: lib_sim, dependencies: [dep_gossip_preload, dep_m],
   include_directories: root_inc)
 
 test('sim-scenarios', executable('test-scenarios', 'test_scenarios.c',
     c_args: get_option('b_sanitize') == 'none' ? [] : '-DSANITIZED',
     dependencies: [dep_sim, dep_cmocka]), protocol: 'tap', env: test_env, suite: 'sim',
-  timeout: 300)
+  timeout: 300, priority: 1) # the longest test starts first
 
 test('sim-invariants', executable('test-invariants', 'test_invariants.c',
     dependencies: [dep_sim, dep_cmocka]), protocol: 'tap', env: test_env, suite: 'sim',
