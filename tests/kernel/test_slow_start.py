@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A new backend of a busy VIP gets a small share of the new connections at first, instead of every one until it
 has caught up (test_facts.py shows that)."""
+import pytest
 from cluster import wait_until
 
 IP_VIP = {"VIP_0": "1.2.3.4:5000"}
@@ -8,6 +9,7 @@ VIP = "tcp 1.2.3.4:5000"
 RATE = 100  # new connections a second
 
 
+@pytest.mark.timing("the weights follow a reading each second, which must show in time that the traffic has dropped")
 def test_a_newcomer_is_eased_in(cluster):
     node = cluster.master
     cluster.deploy("/web", IP_VIP, instances=2)

@@ -339,6 +339,14 @@ class Node:
         return {f"{v['protocol']} {endpoint(v['address'], v['port'])}":
                 {endpoint(b["address"], b["port"]): b["weight"] for b in v["backends"]} for v in self.api("/v1/table")}
 
+    def unchecked(self):
+        """The new backends, as "ADDRESS:PORT", whose first check vipd waits for."""
+        with contextlib.suppress(OSError, http.client.HTTPException):  # none runs
+            table = self.api("/v1/table")
+            return {endpoint(b["address"], b["port"]) for v in table if isinstance(table, list) for b in v["backends"]
+                    if b.get("listening") == "new, not checked yet"}
+        return set()
+
     # The kernel
 
     def destinations(self):
@@ -621,9 +629,12 @@ class Cluster:
     def wait_backends(self, vip, backends, nodes=None, timeout=PATIENCE):
         """Waits until every node's kernel sends `vip` ("tcp 1.2.3.4:80") to just these backends: a set
         of "ADDRESS:PORT", beside which others may drain with weight 0, or a dict of all with their
-        weights. None: until it is gone."""
+        weights. None: until it is gone. New backends must have had their first check, for until then their
+        weight can come and go."""
         for node in nodes or self.every_node:
             def agrees(node=node):
+                unchecked = node.unchecked() & set(backends) if backends else None
+                assert not unchecked, f"{node.name} has not checked {unchecked}"
                 have = node.services().get(vip)
                 if have is not None and backends is not None and not isinstance(backends, dict):
                     have = {backend for backend, weight in have.items() if weight}
