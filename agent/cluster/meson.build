@@ -11,7 +11,7 @@ lib_publish = static_library('publish',
   'publish/publish.c',
   'publish/wire.c',
   dependencies: [dep_table, dep_sodium],
-  include_directories: root_inc, implicit_include_directories: false)
+  include_directories: root_inc, implicit_include_directories: false, override_options: simulated)
 dep_publish = declare_dependency(link_with: lib_publish, dependencies: [dep_table, dep_sodium], include_directories: root_inc)
 
 # The key file; vipctl doctor reads it too.

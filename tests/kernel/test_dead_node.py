@@ -87,7 +87,7 @@ def test_halves_go_on_by_themselves_and_merge(cluster):
     failures = [load.stop()["failures"]["total"] for load in loads]
     print(f"each side alone after {took:.2f} s, {failures} connections failed meanwhile")
     assert max(failures) < 20 * (took + 1)
-    loads = [side[0].load(VIP, connections=2, new=20, timeout=5) for side in sides]
+    loads = [side[0].load(VIP, connections=2, rate=500, new=20, timeout=5) for side in sides]
     time.sleep(max(0, when + split - time.monotonic()))
     for load in loads:
         report = load.stop()

@@ -344,7 +344,7 @@ def test_why_sees_a_draining_backend_and_then_its_end(cluster):
     node.start_vipd(drain_timeout="30s")
     [task] = deploy(cluster, node, "/web", IP_VIP)
     [backend] = cluster.backends("/web")
-    load = node.load("1.2.3.4:5000", connections=2, no_reconnect=True)
+    load = node.load("1.2.3.4:5000", connections=2, rate=500, no_reconnect=True)
     wait_until(lambda: node.vipctl("backends")[0]["active"] >= 2, "the load is connected")
     # The process lives on, and so do its connections.
     state = node.run("curl -sS http://10.0.0.1:5050/state").stdout
@@ -430,7 +430,7 @@ def test_a_dead_node_is_told_and_blamed(cluster):
 
 def test_backends_are_listed_with_their_connections(cluster, node):
     deploy(cluster, node, "/web", {**IP_VIP, "VIP_1": "/web:80"}, instances=2)
-    load = node.load("1.2.3.4:5000", connections=4, no_reconnect=True)
+    load = node.load("1.2.3.4:5000", connections=4, rate=500, no_reconnect=True)
     wait_until(lambda: sum(b["active"] for b in node.vipctl("backends")) >= 4, "all are connected")
     backends = node.vipctl("backends")
     assert {(b["vip"], b["agent"]) for b in backends} == {

@@ -98,8 +98,9 @@ def test_restarts_under_load_lose_no_connection(cluster, how):
 
 
 @pytest.mark.cluster(nodes=3)
-def test_kill_9_at_random_moments_of_200_changes(cluster, rng):
-    """200 changes of the table while vipd is killed again and again under load: after the last start
+@pytest.mark.parametrize("n_changes", [80, pytest.param(200, marks=pytest.mark.long)])
+def test_kill_9_at_random_moments_of_many_changes(cluster, rng, n_changes):
+    """Changes of the table while vipd is killed again and again under load: after the last start
     kernel and table agree, and no connection to a backend that lived through it was cut."""
     node = cluster.nodes[0]
     options = {"poll_interval": "100ms"}
@@ -113,16 +114,14 @@ def test_kill_9_at_random_moments_of_200_changes(cluster, rng):
     fresh = node.load("1.2.3.4:5000", connections=0, new=20, timeout=2)
 
     cluster.deploy("/passing", IP_VIP, instances=0, say="passing")
-    n_kills = 0
-    for i in range(200):
+    kills = rng.sample(range(n_changes), n_changes // 4)
+    for i in range(n_changes):
         change_something(cluster, rng)
         time.sleep(rng.uniform(0, 0.08))
-        if rng.random() < 0.25:
+        if i in kills:
             node.kill_vipd()
-            n_kills += 1
             node.start_vipd(wait=False, **options)
             time.sleep(rng.uniform(0, 0.3))
-    assert n_kills >= 20
     node.kill_vipd()
     node.start_vipd(**options)
     cluster.wait_in_step([node])

@@ -58,7 +58,7 @@ def test_rates_and_connections(cluster):
     cluster.deploy("/web", {"VIP_0": VIP}, instances=2)
     cluster.wait_backends(f"tcp {VIP}", cluster.backends("/web"), [cluster.master])
     node = cluster.master
-    load = node.load(VIP, streams=3, connections=2)
+    load = node.load(VIP, streams=3, connections=2, rate=500)
 
     def busy():
         r = row(node)

@@ -92,7 +92,7 @@ def test_vipd_restarts(pools):
     pools.change("create", pool(cluster, count=2, address=ADDRESS))
     first = wait_holder(pools)
     wait_answer(pools)
-    load = pools.client.load(f"{ADDRESS}:80", connections=4, new=20)
+    load = pools.client.load(f"{ADDRESS}:80", connections=4, rate=500, new=20)
     first.kill_vipd()
     pools.start_vipd(first)
     cluster.wait_members()

@@ -144,7 +144,7 @@ def test_life_of_a_pool(pools):
         ["multi-lb-config", f"multi-lb-config.{n.address}", "runs"] for n in first], done
     assert pools.vipctl("list").stdout.split()[5:] == ["multi-lb-config", "V2", "2", "slave_public", "9090,", "80"]
     # A dead node is replaced; the other one loses nothing.
-    load = pools.client.load(f"{first[1].address}:80", connections=4, new=20)
+    load = pools.client.load(f"{first[1].address}:80", connections=4, rate=500, new=20)
     [third] = set(pools.public) - set(first)
     when = cluster.cut(first[0])
     wait_until(lambda: pools.client.connect_error(f"{third.address}:80") is None, "the third node serves", interval=0.01)
@@ -174,7 +174,7 @@ def test_update_and_mistakes(pools):
     pools.change("create", document)
     [node] = pools.wait_serving(1)
     pools.change("create", pool(cluster, name="other", port=82, count=3))
-    load = pools.client.load(f"{node.address}:82", connections=4, new=20)
+    load = pools.client.load(f"{node.address}:82", connections=4, rate=500, new=20)
 
     def mistake(**frontend):
         bad = json.loads(json.dumps(document))
@@ -239,7 +239,7 @@ def test_restarts(pools):
     cluster.deploy("/web")
     pools.change("create", pool(cluster))
     [node] = pools.wait_serving(1)
-    load = pools.client.load(f"{node.address}:80", connections=4, new=20)
+    load = pools.client.load(f"{node.address}:80", connections=4, rate=500, new=20)
     node.kill_vipd()
     time.sleep(1)
     pools.start_vipd(node)
@@ -282,7 +282,7 @@ def test_two_halves(pools):
     pools.change("create", document)
     serving = pools.wait_serving(2)
     halves = [[serving[0], pools.private], [n for n in cluster.every_node if n not in (serving[0], pools.private)]]
-    loads = [pools.client.load(f"{n.address}:80", connections=4, new=20) for n in serving]
+    loads = [pools.client.load(f"{n.address}:80", connections=4, rate=500, new=20) for n in serving]
     for half, others in (halves, halves[::-1]):
         for node in half:
             node.run(["nft", CUT.format(others=", ".join(n.address for n in others))])
@@ -345,7 +345,7 @@ def test_tasks_without_labels(pools):
             (pools.client, node.address, "/_haproxy_health_check/other", "503"), (node, "127.0.0.1", "/metrics", "200")]:
         command = ["curl", "-s", "-o", "/dev/null", "-w", "%{http_code}", f"http://{at}:15001{path}"]
         assert asker.run(command).stdout == status, path
-    load = pools.client.load(target, connections=8, new=20)
+    load = pools.client.load(target, connections=8, rate=500, new=20)
     cluster.scale("/my-app", 6)
     wait_until(lambda: served_by(6), "all six answer")
     cluster.scale("/my-app", 2)
@@ -555,7 +555,7 @@ def test_behind_a_load_balancer(pools):
     pools.change("create", selecting("^/web$", count=2))
     first = pools.wait_serving(2)
     assert wait_in_service(first, "in service") < 15
-    load = pools.client.load("10.0.0.1:82", connections=4, new=20)
+    load = pools.client.load("10.0.0.1:82", connections=4, rate=500, new=20)
     [third] = set(pools.public) - set(first)
     first[0].kill_vipd()
     pools.start_vipd(first[0], role="other")

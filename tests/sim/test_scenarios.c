@@ -678,7 +678,7 @@ static void test_kernel_word_from_before(void **state)
 {
 	unsigned n_found = 0;
 
-	for (unsigned seed = 1; seed <= 30; seed++) {
+	for (unsigned seed = 1; seed <= SEEDS(30); seed++) {
 		struct sim *s = cluster(20, seed);
 		unsigned victim;
 
@@ -1114,7 +1114,7 @@ static void test_heartbeats_in_a_bunch(void **state)
 {
 	static const uint64_t seeds[] = {75, 132, 150, 162, 165};
 
-	for (unsigned i = 0; i < sizeof(seeds) / sizeof(seeds[0]); i++) {
+	for (unsigned i = 0; i < SEEDS(sizeof(seeds) / sizeof(seeds[0])); i++) {
 		struct sim *s = cluster(200, seeds[i]);
 
 		assert_true(slowest_crash(s, 200, 8) <= 600 * MSEC);
