@@ -10,6 +10,8 @@ from cluster import HELLOWORLD, says, wait_until
 OLD = os.environ.get("VIPD_OLD")
 OPTIONS = ("weight", "backup", "affinity", "host", "zone", "address", "primary")
 VIP = {name: f"1.2.3.{i + 1}:80" for i, name in enumerate(OPTIONS)}
+# Connections through two VIPs to one port of a backend can collide (docs/limits.md).
+PORT = {name: 8080 + i for i, name in enumerate(OPTIONS)}
 
 
 class Hosts:
@@ -20,15 +22,15 @@ class Hosts:
         self.one, self.two, self.client, *_ = cluster.nodes
         cluster.vipd_options.update(key_file=cluster.new_key(), contacts=self.one.address, masters=None, ipv6="no",
                                     slow_start=slow_start, offers_dir="")
-        self.servers = {n: n.spawn(f"server-{n.name}", [HELLOWORLD, "-listen", ":8080", "-host", n.address,
-                                                        "-say-string", "x"])
+        listen = [word for port in PORT.values() for word in ("-listen", f":{port}")]
+        self.servers = {n: n.spawn(f"server-{n.name}", [HELLOWORLD, *listen, "-host", n.address, "-say-string", "x"])
                         for n in (self.one, self.two, cluster.master)}
         for n in (self.one, self.two):
             lines = {"weight": f"weight = {1 + (n is self.one)}", "backup": f"backup = {n is self.two}",
                      "affinity": "affinity = client", "host": "prefer = host", "zone": "prefer = zone",
                      "address": f"address = {cluster.master.address}",
                      "primary": f"primary = yes\ncheck = /usr/bin/test -e {n.dir}/primary"}
-            sections = [f"[{name}]\nvip = {VIP[name]}\nport = 8080\n{text}\n" for name, text in lines.items()]
+            sections = [f"[{name}]\nvip = {VIP[name]}\nport = {PORT[name]}\n{text}\n" for name, text in lines.items()]
             (n.dir / "all.conf").write_text("".join(sections))
         (self.one.dir / "primary").touch()
         self.start(self.one, self.two, self.client)
@@ -43,7 +45,7 @@ class Hosts:
             services = node.services()
             for name, servers in wanted.items():
                 used = {b for b, weight in services.get(f"tcp {VIP[name]}", {"missing": 1}).items() if weight}
-                assert used == {f"{n.address}:8080" for n in servers}, name
+                assert used == {f"{n.address}:{PORT[name]}" for n in servers}, name
             return True
         wait_until(agrees, f"{node.name} uses the right backends")
 
@@ -105,7 +107,8 @@ def test_shares_and_primaries(cluster):
 
     groups = client.api(f"/v1/prometheus?vip={VIP['primary']}")
     states = {g["targets"][0]: g["labels"]["__meta_vipd_state"] for g in groups}
-    assert states == {f"{one.address}:8080": "active", f"{two.address}:8080": "standby"}
+    first, second = (f"{n.address}:{PORT['primary']}" for n in (one, two))
+    assert states == {first: "active", second: "standby"}
 
     # A second one passes, and then the first one fails: its open connection ends.
     client.load(VIP["primary"], connections=1, rate=20)
@@ -113,7 +116,7 @@ def test_shares_and_primaries(cluster):
     wait_until(lambda: "PROBLEM: 1 VIP has several primaries" in client.status()["summary"], "the status says it")
     assert list(hosts.ask("primary", 5)) == [one.address]
     (one.dir / "primary").unlink()
-    wait_until(lambda: client.connections(f"tcp {VIP['primary']}") == {f"{two.address}:8080": 1}, "it has moved")
+    wait_until(lambda: client.connections(f"tcp {VIP['primary']}") == {second: 1}, "it has moved")
     hosts.wait_ok()
 
 

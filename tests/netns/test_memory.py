@@ -62,6 +62,7 @@ def test_services_are_remembered_while_no_other_vipd_answers(overlay, services):
     address = resolve(client, "redis.vip.internal")
     for n in (one, two):
         wait_saved(client, "known-services", n.address.encode())
+    wait_saved(one, "known-services", two.address.encode())  # else it waits a while for that member
     for n in overlay.nodes:
         n.stop(signal.SIGKILL)
     # One of the hosts does not come back.
