@@ -78,8 +78,8 @@ static const char defaults_text[] = "\n"
 
 /* A worker stays for as long as it has connections, however often HAProxy reloads (see reloads.h). With SO_REUSEPORT any
  * program of root could share HAProxy's ports, also one in a container; a reload does not need it. Nothing here uses
- * HAProxy's own HTTP client. With verification it reads all the system's authorities, which is two thirds of the time of
- * each check and reload. */
+ * HAProxy's own HTTP client. With verification it reads all the system's authorities, in each check and
+ * reload. That takes longer than all the rest of a small configuration. */
 char *haproxy_config_global(const struct haproxy_settings *settings, const char *structure)
 {
 	return xasprintf("global\n"
