@@ -273,6 +273,36 @@ static int request_answer(void *userdata, const struct nlmsghdr *message)
 	return c->on_answer ? c->on_answer(c->userdata, message) : 0;
 }
 
+void batch_clear(struct batch *b)
+{
+	b->n = b->used = 0;
+}
+
+static void keep_first_error(void *userdata, size_t index, int error)
+{
+	int *first = userdata;
+
+	*first = *first ? *first : error;
+}
+
+/* The errors are there when send() returns. */
+int batch_transact(struct batch *b)
+{
+	uint32_t first = b->sequence - (uint32_t)b->n + 1;
+	int r = send_all(b->fd, b->buffer, b->used);
+	ssize_t n = r < 0 ? 0 : recv(b->fd, b->received, BATCH_RECEIVE_SIZE, MSG_DONTWAIT);
+	bool end = false;
+
+	if (n < 0 && errno != EAGAIN)
+		r = -errno;
+	if (n > 0 && batch_walk(b->received, (size_t)n, first, b->sequence, keep_first_error, NULL,
+			     &r, &end) < 0)
+		r = -EBADMSG;
+	drain(b);
+	batch_clear(b);
+	return r;
+}
+
 int batch_request(
 	struct batch *b, const struct nlmsghdr *request, batch_answer_fn on_answer, void *userdata)
 {

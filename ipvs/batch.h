@@ -53,6 +53,12 @@ bool batch_full(const struct batch *b);
  * is not known what became of each command (-ENOBUFS, -ETIMEDOUT, ...). */
 int batch_flush(struct batch *b, batch_error_fn on_error, void *userdata);
 
+/* Sends what was added as a transaction of netfilter, which the kernel takes whole or not at all, and does not
+ * acknowledge. 0, or the first error. */
+int batch_transact(struct batch *b);
+/* Forgets what was added. */
+void batch_clear(struct batch *b);
+
 /* Sends one request (its flags as given: NLM_F_DUMP, or NLM_F_ACK for a single answer)
  * and passes on the messages of the answer. 0 or negative errno: the kernel's, on_answer's,
  * -ETIMEDOUT, -ENOBUFS, -EMSGSIZE, -EBADMSG. */

@@ -1,10 +1,10 @@
 lib_ipvs = static_library('ipvs',
-  'batch.c', 'dry_kernel.c', 'ipset.c', 'kernel.c', 'lease.c', 'model.c', 'netconf.c', 'netlink.c', 'netns.c', 'plan.c',
-  'route.c', 'rules.c', 'traffic.c', 'wire.c',
-  dependencies: [dep_nl, dep_nl_genl, dep_ipset, dep_mnl, dep_threads],
+  'batch.c', 'dry_kernel.c', 'ipset.c', 'kernel.c', 'lease.c', 'model.c', 'netconf.c', 'netlink.c', 'netns.c', 'nft.c',
+  'nft_rules.c', 'plan.c', 'route.c', 'rules.c', 'traffic.c', 'wire.c',
+  dependencies: [dep_nl, dep_nl_genl, dep_ipset, dep_mnl, dep_nftnl, dep_threads],
   implicit_include_directories: false)
 dep_ipvs = declare_dependency(link_with: lib_ipvs,
-  dependencies: [dep_nl, dep_nl_genl, dep_ipset, dep_mnl, dep_threads])
+  dependencies: [dep_nl, dep_nl_genl, dep_ipset, dep_mnl, dep_nftnl, dep_threads])
 # A model of a kernel, for the tests of whatever stands on kernel.h.
 lib_model_kernel = static_library('model-kernel', 'model_kernel.c',
   implicit_include_directories: false)

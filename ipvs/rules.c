@@ -173,6 +173,38 @@ static struct found find_chain(const struct chain *c, const struct rules *want, 
 	return f;
 }
 
+static bool is_unreadable(const char *table, const char *saved)
+{
+	char remark[64];
+
+	snprintf(remark, sizeof(remark), "# Table `%s' is incompatible", table);
+	return strstr(saved, remark);
+}
+
+const char *rules_unreadable_table(const char *saved)
+{
+	for (size_t i = 0; i < N(tables); i++)
+		if (is_unreadable(tables[i], saved))
+			return tables[i];
+	return NULL;
+}
+
+bool rules_have_foreign_dnat(const char *saved)
+{
+	const char *own = "-j " RULES_CHAIN_PREFIX;
+	bool in_nat = false;
+
+	for (const char *line = saved; *line; line += strcspn(line, "\n"), line += *line == '\n') {
+		const char *rule = rule_of(line, "PREROUTING") ?: rule_of(line, "OUTPUT");
+
+		if (*line == '*')
+			in_nat = line_is(line + 1, "nat");
+		else if (in_nat && rule && strncmp(rule, own, strlen(own)) != 0)
+			return true;
+	}
+	return false;
+}
+
 /* --- writing --------------------------------------------------------------- */
 
 static bool jump_is_right(const struct found *f)
@@ -220,7 +252,7 @@ static void write_table(
 		found[i] = find_chain(&chains[i], &want[i], saved);
 		complete &= is_complete(&found[i]);
 	}
-	if (complete)
+	if (complete || is_unreadable(table, saved))
 		return;
 	fprintf(out, "*%s\n", table);
 	for (size_t i = 0; i < N(chains); i++)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * The iptables rules around the VIPs, as text: what `iptables-save` tells in, what
+ * The iptables rules around the VIPs, for kernels without nf_tables (nft.h), as text: what `iptables-save` tells in, what
  * `iptables-restore --noflush` takes out. Pure. All rules live in chains of vipd's own, reached by
  * one jump each from the head of a built-in chain, and speak of VIPs only through the sets.
  *
@@ -18,6 +18,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* The name of each chain is this, and that of the built-in chain. */
+#define RULES_CHAIN_PREFIX "VIPD-"
+
 struct rules_options {
 	uint8_t family;  /* AF_INET: iptables; AF_INET6: ip6tables */
 	bool masquerade; /* false: no rules for containers behind the node */
@@ -31,3 +34,9 @@ int rules_script(const struct rules_options *options, const char *saved, char **
 
 /* The same to remove every trace. */
 int rules_removal(uint8_t family, const char *saved, char **ret);
+
+/* The table that iptables-save has left out because it cannot print a rule of it, or NULL. rules_script() writes nothing
+ * there: it cannot tell whether its jumps exist. */
+const char *rules_unreadable_table(const char *saved);
+/* Whether other programs have rules that can translate destinations. */
+bool rules_have_foreign_dnat(const char *saved);

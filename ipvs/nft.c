@@ -1,0 +1,419 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/*
+ * The kernel reports each change to all who listen, with the port of the socket that made it. A socket filter drops the
+ * reports of our own changes, which would be one for each address.
+ */
+#include "nft.h"
+
+#include "netconf.h"
+#include "rules.h"
+
+#include <errno.h>
+#include <libmnl/libmnl.h>
+#include <libnftnl/chain.h>
+#include <libnftnl/expr.h>
+#include <libnftnl/rule.h>
+#include <linux/filter.h>
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <stdlib.h>
+#include <sys/utsname.h>
+
+/* Messages of a transaction. */
+#define MESSAGES_MAX 4096
+/* Chains of one family that a survey looks into. A host has a few. */
+#define CHAINS_MAX 64
+/* Receives in one call of nft_take_news(), so that a flood of reports does not hold the caller. */
+#define RECEIVES_MAX 256
+
+struct nft {
+	struct mnl_socket *socket, *news;
+	struct batch batch;
+	unsigned int held; /* the families that have NFT_TABLE_HELD */
+	char buffer[NFT_MESSAGE_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
+};
+
+/* --- writing --------------------------------------------------------------- */
+
+static struct nft_writer begin(struct nft *n, uint8_t family, const char *table)
+{
+	return (struct nft_writer){&n->batch, n->buffer, family, table,
+		batch_add(&n->batch, nftnl_batch_begin(n->buffer, 0), 0)};
+}
+
+static int commit(struct nft_writer *w)
+{
+	if (!w->error)
+		w->error = batch_full(w->batch)
+				   ? -E2BIG
+				   : batch_add(w->batch, nftnl_batch_end(w->buffer, 0), 0);
+	if (!w->error)
+		return batch_transact(w->batch);
+	batch_clear(w->batch);
+	return w->error;
+}
+
+/* `rules` NULL: only removes it. */
+static int replace(struct nft *n, uint8_t family, const char *table, const struct nft_rules *rules,
+	const struct ip_addr *vips, size_t n_vips)
+{
+	struct nft_writer w = begin(n, family, table);
+
+	nft_put_removal(&w);
+	if (rules) {
+		nft_put_table(&w, rules);
+		nft_put_addresses(&w, true, vips, n_vips);
+	}
+	return commit(&w);
+}
+
+static int release(struct nft *n, uint8_t family)
+{
+	bool is_held = n->held & netconf_bit(family);
+
+	n->held &= ~netconf_bit(family);
+	return is_held ? replace(n, family, NFT_TABLE_HELD, NULL, NULL, 0) : 0;
+}
+
+/* The rules work without the held table, which a kernel before 5.12 refuses. */
+int nft_write(
+	struct nft *n, const struct nft_rules *rules, const struct ip_addr *vips, size_t n_vips)
+{
+	int r = replace(n, rules->family, NFT_TABLE, rules, vips, n_vips);
+
+	if (r < 0)
+		return r;
+	if (!nft_rules_have_nat(rules) ||
+		replace(n, rules->family, NFT_TABLE_HELD, rules, vips, n_vips) < 0)
+		return release(n, rules->family);
+	n->held |= netconf_bit(rules->family);
+	return 0;
+}
+
+int nft_change(struct nft *n, uint8_t family, bool add, const struct ip_addr *vips, size_t n_vips)
+{
+	struct nft_writer w = begin(n, family, NFT_TABLE);
+
+	nft_put_addresses(&w, add, vips, n_vips);
+	w.table = NFT_TABLE_HELD;
+	if (n->held & netconf_bit(family))
+		nft_put_addresses(&w, add, vips, n_vips);
+	return commit(&w);
+}
+
+int nft_remove(struct nft *n, uint8_t family)
+{
+	int r = release(n, family);
+
+	return r < 0 ? r : replace(n, family, NFT_TABLE, NULL, NULL, 0);
+}
+
+/* --- other tables ---------------------------------------------------------- */
+
+static bool is_own_table(const char *name)
+{
+	return strcmp(name, NFT_TABLE) == 0 || strcmp(name, NFT_TABLE_HELD) == 0;
+}
+
+static bool is_old_chain(const char *name)
+{
+	return name && strncmp(name, RULES_CHAIN_PREFIX, strlen(RULES_CHAIN_PREFIX)) == 0;
+}
+
+struct survey {
+	uint8_t family;
+	struct nft_survey found;
+	size_t n_chains;
+	struct nftnl_chain *chains[CHAINS_MAX]; /* of rules.h, and others' chains of DNAT */
+};
+
+static const char *table_of(const struct nftnl_chain *c)
+{
+	return nftnl_chain_get_str(c, NFTNL_CHAIN_TABLE);
+}
+
+static const char *name_of(const struct nftnl_chain *c)
+{
+	return nftnl_chain_get_str(c, NFTNL_CHAIN_NAME);
+}
+
+static bool can_dnat(const struct nftnl_chain *c)
+{
+	const char *type = nftnl_chain_get_str(c, NFTNL_CHAIN_TYPE);
+	uint32_t hook = nftnl_chain_get_u32(c, NFTNL_CHAIN_HOOKNUM);
+
+	return type && strcmp(type, "nat") == 0 &&
+	       (hook == NF_INET_PRE_ROUTING || hook == NF_INET_LOCAL_OUT);
+}
+
+static bool is_to_be_opened(struct survey *s, const struct nftnl_chain *c)
+{
+	uint32_t family = nftnl_chain_get_u32(c, NFTNL_CHAIN_FAMILY);
+
+	if (!table_of(c) || !name_of(c) || (family != s->family && family != NFPROTO_INET))
+		return false;
+	if (is_own_table(table_of(c))) {
+		s->found.protects |= strcmp(name_of(c), NFT_CHAIN_PROTECT) == 0;
+		return false;
+	}
+	return can_dnat(c) || (family == s->family && is_old_chain(name_of(c)));
+}
+
+static int on_chain(void *userdata, const struct nlmsghdr *message)
+{
+	struct survey *s = userdata;
+	struct nftnl_chain *c = nftnl_chain_alloc();
+
+	if (!c)
+		return -ENOMEM;
+	if (nftnl_chain_nlmsg_parse(message, c) == 0 && is_to_be_opened(s, c) &&
+		s->n_chains < CHAINS_MAX)
+		s->chains[s->n_chains++] = c;
+	else
+		nftnl_chain_free(c);
+	return 0;
+}
+
+/* The rules of a chain. */
+struct listing {
+	bool any_foreign;
+	size_t n_jumps;
+	uint64_t jumps[MESSAGES_MAX /
+		       2]; /* the handles of the first that lead to a chain of rules.h */
+};
+
+static int find_old_jump(struct nftnl_expr *e, void *userdata)
+{
+	if (strcmp(nftnl_expr_get_str(e, NFTNL_EXPR_NAME), "immediate") == 0)
+		*(bool *)userdata |= is_old_chain(nftnl_expr_get_str(e, NFTNL_EXPR_IMM_CHAIN));
+	return 0;
+}
+
+static int on_rule(void *userdata, const struct nlmsghdr *message)
+{
+	struct listing *l = userdata;
+	struct nftnl_rule *rule = nftnl_rule_alloc();
+	bool is_old_jump = false;
+
+	if (!rule)
+		return -ENOMEM;
+	/* libnftnl fails on an expression that it does not know, which no rule of vipd has. */
+	if (nftnl_rule_nlmsg_parse(message, rule) == 0)
+		nftnl_expr_foreach(rule, find_old_jump, &is_old_jump);
+	l->any_foreign |= !is_old_jump;
+	if (is_old_jump && l->n_jumps < sizeof(l->jumps) / sizeof(*l->jumps))
+		l->jumps[l->n_jumps++] = nftnl_rule_get_u64(rule, NFTNL_RULE_HANDLE);
+	nftnl_rule_free(rule);
+	return 0;
+}
+
+/* Of `chain` in the table of `c`. */
+static int list_rules(
+	struct nft *n, const struct nftnl_chain *c, const char *chain, struct listing *l)
+{
+	struct nlmsghdr *h = nftnl_nlmsg_build_hdr(n->buffer, NFT_MSG_GETRULE,
+		(uint16_t)nftnl_chain_get_u32(c, NFTNL_CHAIN_FAMILY), NLM_F_DUMP, 0);
+
+	mnl_attr_put_strz(h, NFTA_RULE_TABLE, table_of(c));
+	mnl_attr_put_strz(h, NFTA_RULE_CHAIN, chain);
+	l->any_foreign = false;
+	l->n_jumps = 0;
+	return batch_request(&n->batch, h, on_rule, l);
+}
+
+/* There can be thousands of jumps: vipd 0.2.0 added one at each audit if it could not see the others. A chain to which
+ * another program's rule leads stays, but empty. */
+static int sweep_chain(
+	struct nft *n, uint8_t family, const struct nftnl_chain *c, struct listing *l)
+{
+	const char *parent = name_of(c) + strlen(RULES_CHAIN_PREFIX);
+	struct nft_writer w;
+	int r;
+
+	do {
+		r = list_rules(n, c, parent, l);
+		if (r < 0)
+			return r;
+		w = begin(n, family, table_of(c));
+		nft_put_rule_removal(&w, name_of(c), 0);
+		for (size_t i = 0; i < l->n_jumps; i++)
+			nft_put_rule_removal(&w, parent, l->jumps[i]);
+		r = commit(&w);
+	} while (r == 0 && l->n_jumps > 0);
+	if (r == 0) {
+		w = begin(n, family, table_of(c));
+		nft_put_chain_removal(&w, name_of(c));
+		r = commit(&w);
+	}
+	return r == -EBUSY || r == -ENOENT ? 0 : r;
+}
+
+static int walk_chains(struct nft *n, uint8_t family, bool sweep, struct nft_survey *ret)
+{
+	struct survey s = {.family = family};
+	struct listing *l = calloc(1, sizeof(*l));
+	struct nlmsghdr *h =
+		nftnl_nlmsg_build_hdr(n->buffer, NFT_MSG_GETCHAIN, NFPROTO_UNSPEC, NLM_F_DUMP, 0);
+	int r = l ? batch_request(&n->batch, h, on_chain, &s) : -ENOMEM;
+
+	for (size_t i = 0; i < s.n_chains; i++) {
+		const struct nftnl_chain *c = s.chains[i];
+
+		if (r == 0 && !can_dnat(c)) {
+			s.found.old_rules = true;
+			r = sweep ? sweep_chain(n, family, c, l) : 0;
+		} else if (r == 0 && !s.found.foreign_dnat) {
+			r = list_rules(n, c, name_of(c), l);
+			s.found.foreign_dnat = l->any_foreign;
+		}
+		nftnl_chain_free(s.chains[i]);
+	}
+	free(l);
+	if (r == 0)
+		*ret = s.found;
+	return r;
+}
+
+int nft_survey(struct nft *n, uint8_t family, struct nft_survey *ret)
+{
+	return walk_chains(n, family, false, ret);
+}
+
+int nft_sweep(struct nft *n, uint8_t family)
+{
+	return walk_chains(n, family, true, &(struct nft_survey){0});
+}
+
+/* --- news ------------------------------------------------------------------ */
+
+int nft_news_fd(const struct nft *n)
+{
+	return mnl_socket_get_fd(n->news);
+}
+
+/* "" if the message has no such text. */
+static const char *text_in(const struct nlmsghdr *h, uint16_t type)
+{
+	const struct nlattr *a;
+
+	mnl_attr_for_each(a, h, sizeof(struct nfgenmsg))
+	{
+		if (mnl_attr_get_type(a) == type && mnl_attr_validate(a, MNL_TYPE_NUL_STRING) == 0)
+			return mnl_attr_get_str(a);
+	}
+	return "";
+}
+
+/* In the reports of tables, chains, rules, sets and their elements the first attribute is the table's name. */
+static void take_report(const struct nlmsghdr *h, struct nft_news *news)
+{
+	const struct nfgenmsg *g = mnl_nlmsg_get_payload(h);
+	uint16_t type = NFNL_MSG_TYPE(h->nlmsg_type);
+	bool is_ip;
+
+	if (mnl_nlmsg_get_payload_len(h) < sizeof(*g) || type == NFT_MSG_NEWGEN)
+		return;
+	is_ip = g->nfgen_family == NFPROTO_IPV4 || g->nfgen_family == NFPROTO_IPV6;
+	if (is_ip && is_own_table(text_in(h, NFTA_TABLE_NAME)))
+		news->touched |= netconf_bit(g->nfgen_family);
+	else if (type == NFT_MSG_NEWRULE || type == NFT_MSG_DELRULE)
+		news->rules = true;
+	else if (type == NFT_MSG_NEWCHAIN)
+		news->old_rules |= is_old_chain(text_in(h, NFTA_CHAIN_NAME));
+}
+
+void nft_take_news(struct nft *n, struct nft_news *news)
+{
+	for (int i = 0; i < RECEIVES_MAX; i++) {
+		int left = (int)recv(nft_news_fd(n), n->buffer, sizeof(n->buffer), MSG_DONTWAIT);
+
+		if (left < 0 && errno != ENOBUFS)
+			return;
+		if (left < 0)
+			news->unknown = NETCONF_IPV4 | NETCONF_IPV6;
+		for (const struct nlmsghdr *h = (const struct nlmsghdr *)n->buffer;
+			left > 0 && mnl_nlmsg_ok(h, left); h = mnl_nlmsg_next(h, &left))
+			take_report(h, news);
+	}
+}
+
+/* --- life ------------------------------------------------------------------ */
+
+static bool kernel_is_too_old(void)
+{
+	struct utsname u;
+
+	return uname(&u) == 0 && strverscmp(u.release, "4.18") < 0;
+}
+
+static int connect_socket(struct mnl_socket **s, unsigned int groups)
+{
+	*s = mnl_socket_open2(NETLINK_NETFILTER, SOCK_CLOEXEC);
+	return *s && mnl_socket_bind(*s, groups, MNL_SOCKET_AUTOPID) == 0 ? 0 : -errno;
+}
+
+/* The filter loads words in network order. */
+static int listen_to_others(struct nft *n)
+{
+	struct sock_filter code[] = {
+		BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct nlmsghdr, nlmsg_pid)),
+		BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, htonl(mnl_socket_get_portid(n->socket)), 0, 1),
+		BPF_STMT(BPF_RET | BPF_K, 0),
+		BPF_STMT(BPF_RET | BPF_K, UINT32_MAX),
+	};
+	const struct sock_fprog program = {sizeof(code) / sizeof(*code), code};
+	const int size = BATCH_SOCKET_BUFFER;
+	int r = connect_socket(&n->news, 1U << (NFNLGRP_NFTABLES - 1));
+
+	if (r < 0)
+		return r;
+	(void)setsockopt(nft_news_fd(n), SOL_SOCKET, SO_RCVBUFFORCE, &size, sizeof(size));
+	r = setsockopt(nft_news_fd(n), SOL_SOCKET, SO_ATTACH_FILTER, &program, sizeof(program));
+	return r < 0 ? -errno : 0;
+}
+
+/* A kernel without the subsystem answers EINVAL. */
+static int greet(struct nft *n)
+{
+	int r = batch_request(&n->batch,
+		nftnl_nlmsg_build_hdr(n->buffer, NFT_MSG_GETGEN, NFPROTO_UNSPEC, NLM_F_ACK, 0),
+		NULL, NULL);
+
+	return r == -EINVAL ? -EPROTONOSUPPORT : r;
+}
+
+int nft_open(struct nft **ret)
+{
+	struct nft *n = calloc(1, sizeof(*n));
+	int r;
+
+	if (!n)
+		return -ENOMEM;
+	r = kernel_is_too_old() ? -EPROTONOSUPPORT : connect_socket(&n->socket, 0);
+	if (r == 0)
+		r = batch_init(&n->batch, mnl_socket_get_fd(n->socket), MESSAGES_MAX);
+	if (r == 0)
+		r = greet(n);
+	if (r == 0)
+		r = listen_to_others(n);
+	if (r < 0) {
+		nft_free(n);
+		return r;
+	}
+	*ret = n;
+	return 0;
+}
+
+struct nft *nft_free(struct nft *n)
+{
+	if (!n)
+		return NULL;
+	batch_done(&n->batch);
+	if (n->socket)
+		mnl_socket_close(n->socket);
+	if (n->news)
+		mnl_socket_close(n->news);
+	free(n);
+	return NULL;
+}

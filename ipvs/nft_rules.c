@@ -1,0 +1,450 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/*
+ * A rule is a list of expressions that work on registers. All of ours use the first register only: one expression
+ * loads it, and the next one tests or uses it.
+ */
+#include "nft_rules.h"
+
+#include <errno.h>
+#include <libmnl/libmnl.h>
+#include <libnftnl/chain.h>
+#include <libnftnl/expr.h>
+#include <libnftnl/rule.h>
+#include <libnftnl/set.h>
+#include <libnftnl/table.h>
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_conntrack_tuple_common.h>
+#include <linux/netfilter/nf_tables.h>
+#include <netinet/icmp6.h>
+#include <netinet/ip.h>
+#include <netinet/ip6.h>
+#include <netinet/ip_icmp.h>
+#include <netinet/tcp.h>
+
+#define SET "vips"
+#define REFUSE "refuse"
+/* NFT_TABLE_F_OWNER of Linux 5.12; older headers lack it. */
+#define TABLE_OWNER 0x2
+/* The numbers by which the program nft knows how to print a set's elements. */
+#define TYPE_IPV4 7
+#define TYPE_IPV6 8
+/* Addresses in one message: each takes up to 28 bytes of an attribute that holds 65,535. */
+#define ADDRESSES_AT_ONCE 2000
+/* The byte of a TCP header that has the flags. */
+#define TCP_FLAGS_AT 13
+
+/* Hooks run in the order of their priority. IPVS takes incoming packets at 99, and other programs' NAT is at -100 for
+ * the destination and at 100 for the source. */
+#define AFTER_IPVS 110
+#define BEFORE_OTHERS_DNAT (-150)
+#define BEFORE_OTHERS_SNAT 50
+
+/* --- messages -------------------------------------------------------------- */
+
+/* Notes a failed allocation. */
+static bool is_made(struct nft_writer *w, const void *object)
+{
+	if (!object)
+		w->error = -ENOMEM;
+	return object;
+}
+
+static struct nlmsghdr *begin(struct nft_writer *w, uint16_t type, uint16_t flags)
+{
+	return nftnl_nlmsg_build_hdr(w->buffer, type, w->family, flags, 0);
+}
+
+static void end(struct nft_writer *w)
+{
+	if (!w->error)
+		w->error = batch_full(w->batch) ? -E2BIG : batch_add(w->batch, w->buffer, 0);
+}
+
+static void put_table(struct nft_writer *w, uint16_t type, bool owned)
+{
+	struct nftnl_table *t = nftnl_table_alloc();
+
+	if (!is_made(w, t))
+		return;
+	nftnl_table_set_str(t, NFTNL_TABLE_NAME, w->table);
+	if (owned)
+		nftnl_table_set_u32(t, NFTNL_TABLE_FLAGS, TABLE_OWNER);
+	nftnl_table_nlmsg_build_payload(begin(w, type, 0), t);
+	nftnl_table_free(t);
+	end(w);
+}
+
+static bool is_held(const struct nft_writer *w)
+{
+	return strcmp(w->table, NFT_TABLE_HELD) == 0;
+}
+
+/* To delete a table that does not exist would fail the whole transaction. */
+void nft_put_removal(struct nft_writer *w)
+{
+	put_table(w, NFT_MSG_NEWTABLE, is_held(w));
+	put_table(w, NFT_MSG_DELTABLE, false);
+}
+
+/* Where packets enter a chain. */
+struct hook {
+	const char *type;
+	uint32_t number;
+	int32_t priority;
+};
+
+static void put_chain(
+	struct nft_writer *w, uint16_t type, const char *name, const struct hook *hook)
+{
+	struct nftnl_chain *c = nftnl_chain_alloc();
+
+	if (!is_made(w, c))
+		return;
+	nftnl_chain_set_str(c, NFTNL_CHAIN_TABLE, w->table);
+	nftnl_chain_set_str(c, NFTNL_CHAIN_NAME, name);
+	if (hook) {
+		nftnl_chain_set_str(c, NFTNL_CHAIN_TYPE, hook->type);
+		nftnl_chain_set_u32(c, NFTNL_CHAIN_HOOKNUM, hook->number);
+		nftnl_chain_set_s32(c, NFTNL_CHAIN_PRIO, hook->priority);
+	}
+	nftnl_chain_nlmsg_build_payload(begin(w, type, 0), c);
+	nftnl_chain_free(c);
+	end(w);
+}
+
+void nft_put_chain_removal(struct nft_writer *w, const char *chain)
+{
+	put_chain(w, NFT_MSG_DELCHAIN, chain, NULL);
+}
+
+static struct nftnl_set *set_new(struct nft_writer *w)
+{
+	struct nftnl_set *s = nftnl_set_alloc();
+
+	if (!is_made(w, s))
+		return NULL;
+	nftnl_set_set_str(s, NFTNL_SET_TABLE, w->table);
+	nftnl_set_set_str(s, NFTNL_SET_NAME, SET);
+	return s;
+}
+
+static void put_set(struct nft_writer *w)
+{
+	struct nftnl_set *s = set_new(w);
+
+	if (!s)
+		return;
+	nftnl_set_set_u32(s, NFTNL_SET_ID, 1);
+	nftnl_set_set_u32(s, NFTNL_SET_KEY_TYPE, w->family == AF_INET ? TYPE_IPV4 : TYPE_IPV6);
+	nftnl_set_set_u32(s, NFTNL_SET_KEY_LEN, (uint32_t)ip_addr_len(w->family));
+	nftnl_set_nlmsg_build_payload(begin(w, NFT_MSG_NEWSET, NLM_F_CREATE), s);
+	nftnl_set_free(s);
+	end(w);
+}
+
+static void put_elements(struct nft_writer *w, bool add, const struct ip_addr *list, size_t n)
+{
+	struct nftnl_set *s = set_new(w);
+	bool any = false;
+
+	for (size_t i = 0; i < n && !w->error; i++) {
+		struct nftnl_set_elem *e;
+
+		if (list[i].family != w->family)
+			continue;
+		e = nftnl_set_elem_alloc();
+		if (!is_made(w, e))
+			break;
+		nftnl_set_elem_set(
+			e, NFTNL_SET_ELEM_KEY, list[i].bytes, (uint32_t)ip_addr_len(w->family));
+		nftnl_set_elem_add(s, e);
+		any = true;
+	}
+	if (any) {
+		nftnl_set_elems_nlmsg_build_payload(
+			begin(w, add ? NFT_MSG_NEWSETELEM : NFT_MSG_DELSETELEM, 0), s);
+		end(w);
+	}
+	if (s)
+		nftnl_set_free(s);
+}
+
+void nft_put_addresses(struct nft_writer *w, bool add, const struct ip_addr *list, size_t n)
+{
+	for (size_t i = 0; i < n; i += ADDRESSES_AT_ONCE)
+		put_elements(
+			w, add, list + i, n - i < ADDRESSES_AT_ONCE ? n - i : ADDRESSES_AT_ONCE);
+}
+
+/* --- expressions ----------------------------------------------------------- */
+
+struct rule {
+	struct nft_writer *writer;
+	struct nftnl_rule *rule; /* NULL: there was no memory */
+};
+
+static struct rule rule_in(struct nft_writer *w, const char *chain)
+{
+	struct rule r = {w, nftnl_rule_alloc()};
+
+	if (is_made(w, r.rule)) {
+		nftnl_rule_set_str(r.rule, NFTNL_RULE_TABLE, w->table);
+		nftnl_rule_set_str(r.rule, NFTNL_RULE_CHAIN, chain);
+	}
+	return r;
+}
+
+static void put_rule_message(struct rule *r, uint16_t type, uint16_t flags)
+{
+	if (!r->rule)
+		return;
+	nftnl_rule_nlmsg_build_payload(begin(r->writer, type, flags), r->rule);
+	nftnl_rule_free(r->rule);
+	end(r->writer);
+}
+
+static void put_rule(struct rule *r)
+{
+	put_rule_message(r, NFT_MSG_NEWRULE, NLM_F_CREATE | NLM_F_APPEND);
+}
+
+void nft_put_rule_removal(struct nft_writer *w, const char *chain, uint64_t handle)
+{
+	struct rule r = rule_in(w, chain);
+
+	if (r.rule && handle)
+		nftnl_rule_set_u64(r.rule, NFTNL_RULE_HANDLE, handle);
+	put_rule_message(&r, NFT_MSG_DELRULE, 0);
+}
+
+/* An attribute of an expression. A list of them ends with one without data. */
+struct attribute {
+	uint16_t type;
+	const void *data;
+	size_t size;
+};
+#define U8(type, value)                                  \
+	{                                                \
+		type, &(uint8_t){value}, sizeof(uint8_t) \
+	}
+#define U32(type, value)                                   \
+	{                                                  \
+		type, &(uint32_t){value}, sizeof(uint32_t) \
+	}
+#define TEXT(type, literal)                    \
+	{                                      \
+		type, literal, sizeof(literal) \
+	}
+#define EXPRESSION(r, name, ...) \
+	add_expression(r, name, (const struct attribute[]){__VA_ARGS__, {0}})
+
+static void add_expression(struct rule *r, const char *name, const struct attribute *list)
+{
+	struct nftnl_expr *e = r->rule ? nftnl_expr_alloc(name) : NULL;
+
+	if (!is_made(r->writer, e))
+		return;
+	for (; list->data; list++)
+		nftnl_expr_set(e, list->type, list->data, (uint32_t)list->size);
+	nftnl_rule_add_expr(r->rule, e);
+}
+
+static void load_bytes(struct rule *r, uint32_t header, size_t offset, size_t n)
+{
+	EXPRESSION(r, "payload", U32(NFTNL_EXPR_PAYLOAD_DREG, NFT_REG_1),
+		U32(NFTNL_EXPR_PAYLOAD_BASE, header), U32(NFTNL_EXPR_PAYLOAD_OFFSET, offset),
+		U32(NFTNL_EXPR_PAYLOAD_LEN, n));
+}
+
+/* In both families the destination follows the source. */
+static void load_address(struct rule *r, bool destination)
+{
+	size_t n = ip_addr_len(r->writer->family);
+	size_t source = r->writer->family == AF_INET ? offsetof(struct iphdr, saddr)
+						     : offsetof(struct ip6_hdr, ip6_src);
+
+	load_bytes(r, NFT_PAYLOAD_NETWORK_HEADER, destination ? source + n : source, n);
+}
+
+static void load_meta(struct rule *r, uint32_t key)
+{
+	EXPRESSION(r, "meta", U32(NFTNL_EXPR_META_KEY, key), U32(NFTNL_EXPR_META_DREG, NFT_REG_1));
+}
+
+static void mask_and_flip(struct rule *r, const void *mask, const void *flip, size_t n)
+{
+	EXPRESSION(r, "bitwise", U32(NFTNL_EXPR_BITWISE_SREG, NFT_REG_1),
+		U32(NFTNL_EXPR_BITWISE_DREG, NFT_REG_1), U32(NFTNL_EXPR_BITWISE_LEN, n),
+		{NFTNL_EXPR_BITWISE_MASK, mask, n}, {NFTNL_EXPR_BITWISE_XOR, flip, n});
+}
+
+static void if_equal(struct rule *r, const void *value, size_t n)
+{
+	EXPRESSION(r, "cmp", U32(NFTNL_EXPR_CMP_SREG, NFT_REG_1),
+		U32(NFTNL_EXPR_CMP_OP, NFT_CMP_EQ), {NFTNL_EXPR_CMP_DATA, value, n});
+}
+
+static void if_vip(struct rule *r, bool is)
+{
+	EXPRESSION(r, "lookup", U32(NFTNL_EXPR_LOOKUP_SREG, NFT_REG_1),
+		TEXT(NFTNL_EXPR_LOOKUP_SET, SET),
+		U32(NFTNL_EXPR_LOOKUP_FLAGS, is ? 0 : NFT_LOOKUP_F_INV));
+}
+
+static void if_protocol(struct rule *r, uint8_t protocol)
+{
+	load_meta(r, NFT_META_L4PROTO);
+	if_equal(r, &protocol, sizeof(protocol));
+}
+
+static struct rule rule_for_vips(struct nft_writer *w, const char *chain)
+{
+	struct rule r = rule_in(w, chain);
+
+	load_address(&r, true);
+	if_vip(&r, true);
+	return r;
+}
+
+static void then_accept(struct rule *r)
+{
+	EXPRESSION(r, "immediate", U32(NFTNL_EXPR_IMM_DREG, NFT_REG_VERDICT),
+		U32(NFTNL_EXPR_IMM_VERDICT, NF_ACCEPT));
+	put_rule(r);
+}
+
+static void then_reject(struct rule *r, uint32_t how, uint8_t code)
+{
+	EXPRESSION(r, "reject", U32(NFTNL_EXPR_REJECT_TYPE, how), U8(NFTNL_EXPR_REJECT_CODE, code));
+	put_rule(r);
+}
+
+/* To the address in the register. */
+static void then_translate(struct rule *r, uint32_t which)
+{
+	EXPRESSION(r, "nat", U32(NFTNL_EXPR_NAT_TYPE, which),
+		U32(NFTNL_EXPR_NAT_FAMILY, r->writer->family),
+		U32(NFTNL_EXPR_NAT_REG_ADDR_MIN, NFT_REG_1));
+	put_rule(r);
+}
+
+/* --- the chains ------------------------------------------------------------ */
+
+/* A client that connects from a VIP's address gets its answers here. Of TCP only a SYN is new. For UDP it takes
+ * connection tracking to tell an answer from a request. */
+static void put_refuse(struct nft_writer *w, const struct nft_rules *rules)
+{
+	const uint8_t syn = TH_SYN, syn_ack = TH_SYN | TH_ACK, none = 0, reply = IP_CT_DIR_REPLY;
+	bool v4 = w->family == AF_INET;
+	struct rule r;
+
+	put_chain(w, NFT_MSG_NEWCHAIN, REFUSE, NULL);
+	if (rules->source.family) {
+		r = rule_in(w, REFUSE);
+		EXPRESSION(&r, "ct", U32(NFTNL_EXPR_CT_KEY, NFT_CT_DIRECTION),
+			U32(NFTNL_EXPR_CT_DREG, NFT_REG_1));
+		if_equal(&r, &reply, sizeof(reply));
+		then_accept(&r);
+	}
+	r = rule_in(w, REFUSE);
+	if_protocol(&r, IPPROTO_TCP);
+	load_bytes(&r, NFT_PAYLOAD_TRANSPORT_HEADER, TCP_FLAGS_AT, 1);
+	mask_and_flip(&r, &syn_ack, &none, 1);
+	if_equal(&r, &syn, 1);
+	then_reject(&r, NFT_REJECT_TCP_RST, 0);
+
+	r = rule_in(w, REFUSE);
+	if_protocol(&r, IPPROTO_TCP);
+	then_accept(&r);
+
+	r = rule_in(w, REFUSE);
+	if_protocol(&r, v4 ? IPPROTO_ICMP : IPPROTO_ICMPV6); /* ping and path MTU */
+	then_accept(&r);
+
+	r = rule_in(w, REFUSE);
+	then_reject(&r, NFT_REJECT_ICMP_UNREACH, v4 ? ICMP_PORT_UNREACH : ICMP6_DST_UNREACH_NOPORT);
+}
+
+static void put_input(struct nft_writer *w)
+{
+	struct rule r;
+
+	put_chain(w, NFT_MSG_NEWCHAIN, "input",
+		&(struct hook){"filter", NF_INET_LOCAL_IN, AFTER_IPVS});
+	r = rule_for_vips(w, "input");
+	EXPRESSION(&r, "immediate", U32(NFTNL_EXPR_IMM_DREG, NFT_REG_VERDICT),
+		U32(NFTNL_EXPR_IMM_VERDICT, NFT_GOTO), TEXT(NFTNL_EXPR_IMM_CHAIN, REFUSE));
+	put_rule(&r);
+}
+
+static void put_guard(struct nft_writer *w, const char *chain, uint32_t hook, uint32_t mark)
+{
+	const uint32_t others = ~mark;
+	struct rule r;
+
+	put_chain(w, NFT_MSG_NEWCHAIN, chain, &(struct hook){"nat", hook, BEFORE_OTHERS_DNAT});
+	r = rule_for_vips(w, chain);
+	if (mark) {
+		load_meta(&r, NFT_META_MARK);
+		mask_and_flip(&r, &others, &mark, sizeof(mark));
+		EXPRESSION(&r, "meta", U32(NFTNL_EXPR_META_KEY, NFT_META_MARK),
+			U32(NFTNL_EXPR_META_SREG, NFT_REG_1));
+	}
+	load_address(&r, true);
+	then_translate(&r, NFT_NAT_DNAT);
+}
+
+static struct rule source_nat_in(struct nft_writer *w, const char *chain)
+{
+	put_chain(w, NFT_MSG_NEWCHAIN, chain,
+		&(struct hook){"nat", NF_INET_POST_ROUTING, BEFORE_OTHERS_SNAT});
+	return rule_in(w, chain);
+}
+
+static void put_masquerade(struct nft_writer *w, uint32_t mark)
+{
+	struct rule r = source_nat_in(w, "containers");
+	const uint32_t none = 0;
+
+	load_meta(&r, NFT_META_MARK);
+	mask_and_flip(&r, &mark, &none, sizeof(mark));
+	if_equal(&r, &mark, sizeof(mark));
+	EXPRESSION(&r, "masq", {0});
+	put_rule(&r);
+}
+
+/* Only what IPVS has turned from a VIP to a backend: resets and pings keep the VIP's address. */
+static void put_protect(struct nft_writer *w, const struct ip_addr *source)
+{
+	struct rule r = source_nat_in(w, NFT_CHAIN_PROTECT);
+
+	load_address(&r, false);
+	if_vip(&r, true);
+	load_address(&r, true);
+	if_vip(&r, false);
+	EXPRESSION(&r, "ct",
+		U32(NFTNL_EXPR_CT_KEY, w->family == AF_INET ? NFT_CT_DST_IP : NFT_CT_DST_IP6),
+		U32(NFTNL_EXPR_CT_DREG, NFT_REG_1), U8(NFTNL_EXPR_CT_DIR, IP_CT_DIR_ORIGINAL));
+	if_vip(&r, true);
+	EXPRESSION(&r, "immediate", U32(NFTNL_EXPR_IMM_DREG, NFT_REG_1),
+		{NFTNL_EXPR_IMM_DATA, source->bytes, ip_addr_len(w->family)});
+	then_translate(&r, NFT_NAT_SNAT);
+}
+
+void nft_put_table(struct nft_writer *w, const struct nft_rules *rules)
+{
+	put_table(w, NFT_MSG_NEWTABLE, is_held(w));
+	put_set(w);
+	if (!is_held(w)) {
+		put_refuse(w, rules);
+		put_input(w);
+	}
+	if (nft_rules_have_nat(rules)) {
+		put_guard(w, "prerouting", NF_INET_PRE_ROUTING, rules->mark);
+		put_guard(w, "output", NF_INET_LOCAL_OUT, 0);
+	}
+	if (rules->mark)
+		put_masquerade(w, rules->mark);
+	if (rules->source.family)
+		put_protect(w, &rules->source);
+}

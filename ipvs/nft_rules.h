@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/*
+ * vipd's table in nftables, as netlink messages. Pure. Each family has its own, which `nft list` shows like this:
+ *
+ *   set vips             the addresses that have a route on vipd's link
+ *   chain input          after IPVS has taken its packets: what is left for a VIP's address goes to `refuse`
+ *   chain refuse         rejects new connections, so that the host's own ports are not open at a VIP
+ *   chain prerouting     translates a VIP to itself. The kernel applies only the first translation, so no port mapping
+ *   chain output           of another table captures the VIP. A container's connection gets the mark here
+ *   chain containers     what has the mark leaves with the node's address
+ *   chain protect        so does what a client sends from a VIP's address to a backend
+ *
+ * The chains of NAT make the kernel track all connections of the family, so each exists only where it is needed.
+ */
+#include "batch.h"
+#include "model.h"
+
+#define NFT_TABLE "vipd"
+/* A copy of the chains of NAT that only its socket can remove. Without it, `nft flush ruleset` stops the translation
+ * for a moment, and the host resets each translated connection that gets a packet then. */
+#define NFT_TABLE_HELD "vipd-held"
+#define NFT_CHAIN_PROTECT "protect"
+
+struct nft_rules {
+	uint8_t family;        /* AF_INET or AF_INET6 */
+	bool guard;            /* prerouting and output; the next two imply it */
+	uint32_t mark;         /* masquerade, with these bits of the packet mark; 0: no */
+	struct ip_addr source; /* protect, with this address of the node; AF_UNSPEC: no */
+};
+
+static inline bool nft_rules_have_nat(const struct nft_rules *r)
+{
+	return r->guard || r->mark || r->source.family;
+}
+
+/* Room for any message that is built here, bytes. */
+#define NFT_MESSAGE_SIZE 65536
+
+/* Adds messages about one table to a batch. */
+struct nft_writer {
+	struct batch *batch;
+	void *buffer; /* NFT_MESSAGE_SIZE */
+	uint8_t family;
+	const char *table;
+	int error; /* of the first message that could not be added; nothing is added after it */
+};
+
+/* Removes the table, whether it exists or not. */
+void nft_put_removal(struct nft_writer *w);
+/* The table with its chains and an empty set. NFT_TABLE_HELD gets only the chains of NAT. */
+void nft_put_table(struct nft_writer *w, const struct nft_rules *rules);
+/* Adds these addresses to the set, or deletes them. It skips those of the other family. */
+void nft_put_addresses(struct nft_writer *w, bool add, const struct ip_addr *list, size_t n);
+/* Deletes the rule of a chain that has this handle; 0: all its rules. */
+void nft_put_rule_removal(struct nft_writer *w, const char *chain, uint64_t handle);
+void nft_put_chain_removal(struct nft_writer *w, const char *chain);
