@@ -181,7 +181,7 @@ static const struct key keys[] = {
 	{"forget_after", KEY_DURATION, AT(forget_after), "24h", "TIME",
 		"time until a dead node is forgotten", false, 60 * S, 365 * 86400 * S},
 	{"rules", KEY_BOOL, AT(rules), "yes", "yes|no",
-		"maintain the iptables rules that VIPs need"},
+		"maintain the firewall rules that VIPs need"},
 	{"masquerade", KEY_MASQUERADE, AT(masquerade), "auto", "auto|yes|no",
 		"let containers behind this node reach VIPs with the node's address; auto: while "
 		"IP forwarding is on"},

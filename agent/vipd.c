@@ -220,7 +220,7 @@ static int flush(const struct config *config)
 	if (r >= 0)
 		r = reconcile_new(loop, &options, 0, NULL, &handler, &reconcile, &what);
 	if (r >= 0)
-		r = flush_kernel(reconcile);
+		r = flush_kernel(reconcile, NULL);
 	if (r >= 0) {
 		what = config->cni_dir;
 		r = flush_namespaces(loop, config);

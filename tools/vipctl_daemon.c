@@ -226,7 +226,8 @@ static void show_firewall(json_object *firewall, bool observing)
 	if (!get_bool(firewall, "wanted"))
 		printf("Rules     off (%s)\n", observing ? "kernel = none" : "rules = no");
 	else if (get_bool(firewall, "ok"))
-		printf("Rules     in place%s\n", masquerading(firewall));
+		printf("Rules     in place%s%s\n", masquerading(firewall),
+			get_bool(firewall, "protecting") ? "; source NAT for protected VIPs" : "");
 	else
 		printf("Rules     NOT in place: %s\n",
 			get_text(firewall, "error", "not checked yet"));
@@ -570,6 +571,10 @@ static void show_vip(json_object *vip)
 		get_text(vip, "address", "?"), get_int(vip, "port"));
 	printf("  state    %s%s%s%s%s\n", style_begin(style), verdict, style_end(style),
 		reason ? ": " : "", reason ? reason : "");
+	if (get_bool(vip, "protected"))
+		printf("  ways     protected, because %s\n", get_text(vip, "protected_because", "?"));
+	if (get(vip, "collisions"))
+		printf("  ways     %s\n", get_text(vip, "collisions", ""));
 	show_backends(get(vip, "backends"), get(vip, "draining"));
 }
 

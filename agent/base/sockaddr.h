@@ -15,3 +15,12 @@ uint16_t sockaddr_port(const struct sockaddr *sa);
 int socket_bind_port(int fd, sa_family_t family, uint16_t port);
 /* Why a connection failed that was begun without blocking; 0: it did not. */
 int socket_error(int fd);
+
+/* Health checks come from ports that clients do not get. IPVS remembers a client's connection to the VIP for two minutes,
+ * and would take the answers to a check from the same port for its own. These ports are above Linux's default range; and
+ * they are odd, which connect() takes last. The low ports of handshake.c would all stay in TIME_WAIT. */
+#define CHECK_PORT_FIRST 63001
+static inline bool is_check_port(uint16_t port)
+{
+	return port >= CHECK_PORT_FIRST && port % 2 == 1;
+}

@@ -278,13 +278,13 @@ void figures_kernel(const struct daemon *d, struct figures to)
 void figures_firewall(const struct daemon *d, struct figures to)
 {
 	const struct firewall_stats *s =
-		d->forwarding.firewall ? firewall_stats(d->forwarding.firewall) : NULL;
+		d->forwarding.ruleset ? ruleset_stats(d->forwarding.ruleset) : NULL;
 
 	if (!s)
 		return;
 	const struct figure list[] = {
 		{"ok", "vipd_rules_in_place", !s->error && s->n_checks > 0,
-			"1 if the iptables rules are as they should be.", FIGURE_BOOL},
+			"1 if vipd's firewall rules are as they should be.", FIGURE_BOOL},
 		{"checks", "vipd_rules_checks_total", s->n_checks, "Checks of the rules."},
 		{"writes", "vipd_rules_writes_total", s->n_writes, "Rules written."},
 		{"repairs", "vipd_rules_repairs_total", s->n_repairs,

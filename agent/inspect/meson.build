@@ -48,6 +48,7 @@ lib_inspect = static_library('inspect',
   'why/why_options.c',
   'why/why_pool.c', 'why/why_source.c',
   'why/why_url.c',
+  'why/why_ways.c',
   page,
   dependencies: [dep_findings, dep_sources, dep_marathon, dep_kernel, dep_balancer, dep_dns, dep_json, dep_mhd],
   include_directories: root_inc, implicit_include_directories: false)

@@ -140,7 +140,7 @@ static void add_pools(const struct daemon *d, json_object *list)
 /* Connections work in spite of these, but somebody has to do something. */
 static json_object *list_warnings(const struct daemon *d)
 {
-	const struct firewall *rules = d->forwarding.firewall;
+	const struct ruleset *rules = d->forwarding.ruleset;
 	json_object *list = json_object_new_array();
 
 	switch (liveness_get_self(cluster_liveness(d->cluster))) {
@@ -165,9 +165,9 @@ static json_object *list_warnings(const struct daemon *d)
 	if (summary_id_conflict(d))
 		add_sentence(list, xstrdup("another node has the same id; vipctl doctor shows how "
 					   "to fix it"));
-	if (rules && firewall_stats(rules)->error)
-		add_sentence(list, xasprintf("the iptables rules are missing: %s",
-					   firewall_stats(rules)->error));
+	if (rules && ruleset_stats(rules)->error)
+		add_sentence(list, xasprintf("vipd's rules are missing: %s",
+					   ruleset_stats(rules)->error));
 	return list;
 }
 

@@ -175,12 +175,14 @@ static json_object *latency_view(const struct daemon *d)
 
 static json_object *firewall_view(const struct daemon *d)
 {
-	const struct firewall *f = d->forwarding.firewall;
-	unsigned int masqueraded = f && !d->forwarding.paused ? firewall_stats(f)->masqueraded : 0;
+	const struct ruleset *f = d->forwarding.ruleset;
+	unsigned int masqueraded = f && !d->forwarding.paused ? ruleset_stats(f)->masqueraded : 0;
 	json_object *o = json_object_new_object();
 
 	put_bool(o, "wanted", f != NULL);
-	put_string(o, "error", f ? firewall_stats(f)->error : NULL);
+	put_string(o, "error", f ? ruleset_stats(f)->error : NULL);
+	put_string(o, "by", !f ? NULL : ruleset_uses_nftables(f) ? "nftables" : "iptables");
+	put_bool(o, "protecting", f && ruleset_protects(f));
 	put_bool(o, "masquerade", masqueraded & NETCONF_IPV4);
 	put_bool(o, "masquerade6", masqueraded & NETCONF_IPV6);
 	figures_firewall(d, (struct figures){.json = o});

@@ -7,6 +7,7 @@
 
 #include "agent/inspect/put.h"
 #include "agent/inspect/view.h"
+#include "agent/inspect/why/why_ways.h"
 #include "agent/inspect/why/query.h"
 #include "agent/table/names.h"
 
@@ -40,6 +41,8 @@ struct why_input view_node(const struct daemon *d, const struct kernel_state *ha
 		.readiness = checker_readiness(d->checker),
 		.options = checker_judge_options(f->config),
 		.paused = f->paused,
+		.firewall = f->ruleset ? ruleset_stats(f->ruleset) : NULL,
+		.protection = protection_state(f->protection),
 		.have = have ? have : reconcile_have(f->reconcile),
 		.in_step = !have && !f->stale && reconcile_in_step(f->reconcile),
 	};
@@ -178,6 +181,7 @@ static json_object *vip_view(
 	put_string(o, "name", vip->name);
 	put_key(o, &vip->key);
 	view_put_verdict(o, &in, vip);
+	why_put_ways(o, &in, vip);
 	for (size_t i = 0; i < vip->n_backends; i++)
 		json_object_array_add(backends,
 			view_backend(d, &in, vip, &vip->backends[i], &j->backends[i], svc, fresh));

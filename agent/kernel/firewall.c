@@ -165,6 +165,12 @@ static void on_saved(void *userdata, const struct process_result *result)
 		return;
 	}
 	f->n_read++;
+	f->stats.foreign_dnat &= ~netconf_bit(f->family);
+	if (rules_have_foreign_dnat(result->output))
+		f->stats.foreign_dnat |= netconf_bit(f->family);
+	if (!f->removing && rules_unreadable_table(result->output))
+		failed(f, tool(f, "iptables-save", "ip6tables-save"),
+			"cannot print a table that nft has changed, so vipd leaves it alone");
 	r = f->removing ? rules_removal(f->family, result->output, &script)
 			: rules_script(&options, result->output, &script);
 	if (r < 0)
@@ -198,13 +204,18 @@ void firewall_check(struct firewall *f)
 {
 	if (f->family != AF_UNSPEC)
 		return;
-	f->masquerade = f->masquerade_next;
+	f->masquerade = f->removing ? 0 : f->masquerade_next;
 	check_family(f, AF_INET);
 }
 
 void firewall_set_masquerade(struct firewall *f, unsigned int families)
 {
 	f->masquerade_next = families;
+}
+
+void firewall_set_removing(struct firewall *f, bool removing)
+{
+	f->removing = removing;
 }
 
 bool firewall_is_behind(const struct firewall *f)

@@ -23,6 +23,7 @@ struct firewall_stats {
 	uint64_t n_repairs;          /* writes because others had changed them */
 	const char *error;           /* why the last check failed, or NULL */
 	unsigned int masqueraded;    /* the families (NETCONF_*) whose rules masquerade */
+	unsigned int foreign_dnat;   /* those in which other programs' rules can translate destinations */
 };
 
 struct firewall *firewall_new(sd_event *loop, const struct firewall_options *options,
@@ -30,6 +31,8 @@ struct firewall *firewall_new(sd_event *loop, const struct firewall_options *opt
 struct firewall *firewall_free(struct firewall *f); /* takes NULL; returns NULL */
 /* The families (NETCONF_*) that the next checks masquerade. At first there are none. */
 void firewall_set_masquerade(struct firewall *f, unsigned int families);
+/* Whether the next checks remove the rules instead. */
+void firewall_set_removing(struct firewall *f, bool removing);
 /* Whether the last check began with other families, so that it takes another one. */
 bool firewall_is_behind(const struct firewall *f);
 /* Checks and repairs the rules, and then calls `checked`. Does nothing during another check. */

@@ -129,6 +129,8 @@ static void update(struct forwarding *f, enum event_cause cause, const struct vi
 	keep_ticking(f);
 	if (f->paused) /* this only says which VIPs are refused */
 		return;
+	if (f->protection)
+		protection_apply(f->protection, f->desired->want);
 	f->handler.decided(f->handler.userdata, cause, since, in.now);
 	reconcile_want(f->reconcile, STEAL(f->desired->want), since);
 	if (f->namespaces)
@@ -159,6 +161,8 @@ void forwarding_take(void *forwarding, const struct table_change *change)
 		inherited_settle(f->inherited, change->table, f->node, f->config->services_zone);
 	f->table = change->table;
 	families_set_table(&f->families, f->table);
+	if (f->protection)
+		protection_take(f->protection, f->table, change->diff);
 	f->moved = false;
 	if (news || (f->desired && f->desired->n_refused)) /* refusals name VIPs of the table */
 		update(f, CAUSE_DOCUMENT, change->diff, change->since);
@@ -251,19 +255,19 @@ static void choose_masquerade(struct forwarding *f)
 	int families = f->config->masquerade == MASQUERADE_AUTO ? netconf_forwarding() : -ENODATA;
 
 	if (families >= 0)
-		firewall_set_masquerade(f->firewall, (unsigned int)families);
+		ruleset_set_masquerade(f->ruleset, (unsigned int)families);
 }
 
 static void check_rules(struct forwarding *f)
 {
 	choose_masquerade(f);
-	firewall_check(f->firewall);
+	ruleset_check(f->ruleset);
 }
 
 static void catch_up_rules(struct forwarding *f)
 {
-	if (f->firewall && !f->paused && firewall_is_behind(f->firewall))
-		firewall_check(f->firewall);
+	if (f->ruleset && !f->paused && ruleset_is_behind(f->ruleset))
+		ruleset_check(f->ruleset);
 }
 
 static int on_netconf(sd_event_source *s, int fd, uint32_t events, void *userdata)
@@ -279,14 +283,46 @@ static void on_firewall(void *userdata)
 {
 	struct forwarding *f = userdata;
 
-	if (f->firewall)
+	if (f->ruleset)
 		f->handler.rules_checked(
-			f->handler.userdata, firewall_stats(f->firewall)->n_repairs);
+			f->handler.userdata, ruleset_stats(f->ruleset)->n_repairs);
 	catch_up_rules(f);
+	if (f->protection)
+		protection_review(f->protection);
 	if (f->surrounded)
 		return;
 	f->surrounded = true;
 	forwarding_update(f, CAUSE_START, now_ns());
+}
+
+static void on_protection(void *userdata)
+{
+	forwarding_update(userdata, CAUSE_AUDIT, now_ns());
+}
+
+static void before_steps(void *userdata, const struct step *steps, size_t n_steps)
+{
+	struct forwarding *f = userdata;
+
+	if (f->ruleset)
+		ruleset_prepare(f->ruleset, steps, n_steps);
+}
+
+static void on_step(void *userdata, const struct step *step, int error, bool repair)
+{
+	struct forwarding *f = userdata;
+
+	if (f->handler.step)
+		f->handler.step(f->handler.userdata, step, error, repair);
+}
+
+static void on_settled(void *userdata)
+{
+	struct forwarding *f = userdata;
+
+	if (f->ruleset)
+		ruleset_follow(f->ruleset);
+	f->handler.settled(f->handler.userdata);
 }
 
 /* Link, sets and rules, in this order, before any VIP. */
@@ -297,7 +333,7 @@ static void surround(struct forwarding *f)
 	f->surrounded = false;
 	if (r < 0)
 		log_error("kernel: link and sets: %s", strerror(-r));
-	if (r < 0 || !f->firewall)
+	if (r < 0 || !f->ruleset)
 		on_firewall(f);
 	else
 		check_rules(f);
@@ -307,8 +343,10 @@ void forwarding_audit(struct forwarding *f)
 {
 	if (!f->paused)
 		reconcile_audit(f->reconcile);
-	if (f->firewall && !f->paused)
+	if (f->ruleset && !f->paused)
 		check_rules(f);
+	if (f->protection && !f->paused)
+		protection_audit(f->protection, f->table);
 	if (f->namespaces)
 		namespaces_rescan(f->namespaces);
 }
@@ -335,12 +373,12 @@ void forwarding_reload(void *forwarding)
 
 /* --- removing ------------------------------------------------------------------------ */
 
-int flush_kernel(struct reconcile *reconcile)
+int flush_kernel(struct reconcile *reconcile, struct ruleset *ruleset)
 {
 	int r = reconcile_flush(reconcile);
 
 	if (r >= 0)
-		r = firewall_remove();
+		r = ruleset_remove(ruleset);
 	if (r >= 0)
 		r = reconcile_remove_frame(reconcile);
 	return r;
@@ -353,7 +391,7 @@ int forwarding_flush(struct forwarding *f)
 	f->inherited = kernel_state_free(f->inherited);
 	if (f->namespaces)
 		namespaces_flush(f->namespaces);
-	return flush_kernel(f->reconcile);
+	return flush_kernel(f->reconcile, f->ruleset);
 }
 
 bool forwarding_evict(struct forwarding *f, const struct ip_addr *address)
@@ -393,9 +431,8 @@ uint64_t forwarding_seed(const struct node *n)
 static int open_kernel(struct forwarding *f)
 {
 	struct kernel_options options = {.device = f->config->device, .dry = f->config->observe};
-	struct reconcile_handler handler = {.step = f->handler.step,
-		.settled = f->handler.settled,
-		.userdata = f->handler.userdata};
+	struct reconcile_handler handler = {
+		.before = before_steps, .step = on_step, .settled = on_settled, .userdata = f};
 	const char *what = "auditor";
 	/* Nobody else changes what only we remember: there is nothing to audit. */
 	int r = f->config->observe ? 0 : auditor_new(f->loop, &f->auditor);
@@ -472,9 +509,9 @@ static void open_firewall(struct forwarding *f)
 		.mark = (uint32_t)c->masquerade_mark,
 	};
 
-	f->firewall = firewall_new(f->loop, &options, on_firewall, f);
+	f->ruleset = ruleset_new(f->loop, &options, f->node, f->reconcile, on_firewall, f);
 	if (c->masquerade != MASQUERADE_NO)
-		firewall_set_masquerade(f->firewall, NETCONF_IPV4 | NETCONF_IPV6);
+		ruleset_set_masquerade(f->ruleset, NETCONF_IPV4 | NETCONF_IPV6);
 	if (c->masquerade == MASQUERADE_AUTO)
 		watch_netconf(f);
 }
@@ -490,6 +527,8 @@ void forwarding_start(struct forwarding *f)
 		idle_timeout_apply(c->idle_timeout);
 		if (c->rules)
 			open_firewall(f);
+		f->protection = protection_new(
+			c, f->node, f->reconcile, f->ruleset, f->auditor, on_protection, f);
 		open_namespaces(f);
 		f->counters = counters_new(f->loop, f->auditor, c->device, on_counted, f);
 	}
@@ -499,8 +538,10 @@ void forwarding_start(struct forwarding *f)
 void forwarding_done(struct forwarding *f)
 {
 	namespaces_free(f->namespaces);
+	f->surrounded = false; /* an audit that ends now changes nothing */
 	reconcile_free(f->reconcile);
 	auditor_free(f->auditor);
+	protection_free(f->protection);
 	counters_free(f->counters);
 	desired_free(f->desired);
 	families_done(&f->families);
@@ -509,7 +550,7 @@ void forwarding_done(struct forwarding *f)
 	saver_free(f->saver);
 	drains_free(f->drains);
 	ramps_free(f->ramps);
-	firewall_free(f->firewall);
+	ruleset_free(f->ruleset);
 	sd_event_source_disable_unref(f->netconf);
 	sd_event_source_disable_unref(f->drain_tick);
 	sd_event_source_disable_unref(f->ramp_tick);

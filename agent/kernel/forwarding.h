@@ -8,7 +8,7 @@
 #include "agent/kernel/cause.h"
 #include "agent/kernel/containers/namespaces.h"
 #include "agent/kernel/desired.h"
-#include "agent/kernel/firewall.h"
+#include "agent/kernel/protection.h"
 #include "agent/kernel/reconcile.h"
 #include "agent/readiness/checker.h"
 #include "agent/table/consumer.h"
@@ -49,7 +49,8 @@ struct forwarding {
 	struct auditor *auditor;
 	struct counters *counters; /* NULL: there is no kernel */
 	struct reconcile *reconcile;
-	struct firewall *firewall;     /* NULL: the operator wants no rules */
+	struct ruleset *ruleset;       /* NULL: the operator wants no rules */
+	struct protection *protection; /* NULL: there is no kernel */
 	struct namespaces *namespaces; /* NULL: the operator wants none */
 	bool surrounded;               /* link, sets and rules were made: VIPs may appear */
 	bool paused;                   /* by a flush: nothing is programmed */
@@ -87,5 +88,5 @@ uint64_t forwarding_version(const struct forwarding *f);
 
 /* Different on each node, and the same after a restart. */
 uint64_t forwarding_seed(const struct node *n);
-/* The work of a flush, for a vipd that does nothing else. */
-int flush_kernel(struct reconcile *reconcile);
+/* The work of a flush. A vipd that does nothing else has no `ruleset`. */
+int flush_kernel(struct reconcile *reconcile, struct ruleset *ruleset);

@@ -539,6 +539,8 @@ static int on_portion(sd_event_source *s, int fd, uint32_t events, void *userdat
 	int x;
 
 	if (n > 0) {
+		if (r->handler.before)
+			r->handler.before(r->handler.userdata, &r->plan.steps[r->cursor], n);
 		x = kernel_apply(
 			r->kernel, &r->plan.steps[r->cursor], n, errors, ERRORS_KEPT, &n_errors);
 		r->stats.n_steps += n;

@@ -42,6 +42,8 @@ struct reconcile_handler {
 	 * errno). reconcile_have() is as it was before the step. `repair`: it was an audit's. NULL:
 	 * nobody wants to know. */
 	void (*step)(void *userdata, const struct step *step, int error, bool repair);
+	/* These steps are about to be sent. May be NULL. */
+	void (*before)(void *userdata, const struct step *steps, size_t n_steps);
 };
 
 /* Opens the kernel and reads it. `auditor` may be NULL: then reconcile_audit() does nothing. 0 or a

@@ -56,6 +56,11 @@ int sysctl_write(const struct sysctl *s)
 	return 0;
 }
 
+bool sysctl_tracks_connections(void)
+{
+	return sysctl_read(&(struct sysctl){.name = "net.ipv4.vs.conntrack"}) > 0;
+}
+
 int sysctls_apply(bool masquerade)
 {
 	int n_failed = 0;

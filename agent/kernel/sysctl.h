@@ -19,6 +19,8 @@ extern const size_t n_sysctls;
 /* The value in force, or a negative errno. */
 int sysctl_read(const struct sysctl *s);
 int sysctl_write(const struct sysctl *s); /* sets it; 0 or a negative errno */
+/* Whether net.ipv4.vs.conntrack is on. Without it, no NAT applies to what IPVS forwards. */
+bool sysctl_tracks_connections(void);
 /* Sets what differs, and logs each with its reason. Returns the number that could not be set. */
 int sysctls_apply(bool masquerade);
 /* In whole seconds, as IPVS counts it; less than one is one. */

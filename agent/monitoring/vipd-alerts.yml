@@ -163,7 +163,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "vipd cannot write its iptables rules on {{ $labels.instance }}"
+          summary: "vipd cannot write its firewall rules on {{ $labels.instance }}"
           description: >-
             Containers may not reach VIPs. Run `vipctl status` there for the error, and `vipctl doctor` for a fix.
 

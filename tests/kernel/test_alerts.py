@@ -22,7 +22,7 @@ def test_alerts_of_the_kernel(cluster, tmp_path):
         if missing:
             p.wait_alert("VipdRulesMissing", me)
             done = node.vipctl("status", json=False)
-            assert done.stdout.startswith("WARNING: the iptables rules are missing: ") and done.returncode == 0, done.stdout
+            assert done.stdout.startswith("WARNING: vipd's rules are missing: ") and done.returncode == 0, done.stdout
         p.wait_calm("VipdFailureDetectionOff", *missing)
 
         node.run(f"ipvsadm -D -t {VIP}")

@@ -57,10 +57,9 @@ END
 ipset destroy || exit
 ! grep -q ESTABLISHED /proc/net/ip_vs_conn
 """
-# Before it, since rules use sets.
+# Before it, since the rules of iptables use sets. Debian's iptables keeps them in nftables.
 CLEAN_RULES = """
-if iptables-save | grep -q VIPD; then for t in nat filter mangle; do
-	iptables -t $t -F; iptables -t $t -X; ip6tables -t $t -F; ip6tables -t $t -X; done; fi
+nft flush ruleset
 """
 # The kernel's state that vipd could touch; a line "=" ends each part.
 KERNEL_STATE = {

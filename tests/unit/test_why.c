@@ -589,7 +589,7 @@ static void test_programming(void **state)
 	struct world *w = *state;
 
 	w->in.surrounded = false;
-	expect_blame(w, NAME, "iptables rules before the VIPs");
+	expect_blame(w, NAME, "its rules before the VIPs");
 	w->in.paused = true;
 	expect_blame(w, NAME, "vipctl flush");
 	w->in.paused = false;

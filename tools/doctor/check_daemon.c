@@ -353,12 +353,12 @@ void check_rules(const struct facts *f, struct findings *out)
 	if (!f->status || !get_bool(rules, "wanted"))
 		return;
 	if (get_bool(rules, "ok"))
-		findings_add(out, SEVERITY_OK, NULL, NULL, "iptables rules are in place");
+		findings_add(out, SEVERITY_OK, NULL, NULL, "vipd's rules are in place");
 	else
 		findings_add(out, SEVERITY_WARNING, get_text(rules, "error", "not checked yet"),
-			"check that iptables works (iptables -t nat -S), or set rules = no if "
-			"there are no containers",
-			"the iptables rules are not in place: connections from containers or to "
+			"check that nftables or iptables works (nft list ruleset), or set "
+			"rules = no if there are no containers",
+			"vipd's rules are not in place: connections from containers or to "
 			"mapped ports may fail");
 }
 

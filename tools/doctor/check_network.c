@@ -184,6 +184,31 @@ void check_firewall(const struct facts *f, struct findings *out)
 		"no rule of this host's firewall is known to keep containers from VIPs");
 }
 
+void check_ways(const struct facts *f, struct findings *out)
+{
+	json_object *first = NULL;
+	size_t n = 0, n_protected = 0;
+
+	for (size_t i = 0; i < get_length(f->table); i++) {
+		json_object *vip = json_object_array_get_idx(f->table, i);
+
+		n_protected += get_bool(vip, "protected");
+		if (get(vip, "collisions") && n++ == 0)
+			first = vip;
+	}
+	if (first) {
+		AUTO_FREE char *more = xasprintf("%zu VIPs have such a case; see vipctl vip NAME", n);
+
+		findings_add(out, SEVERITY_NOTE, n > 1 ? more : NULL,
+			get_text(first, "collisions_fix", NULL), "%s: %s", get_text(first, "vip", "?"),
+			get_text(first, "collisions", ""));
+	} else if (f->table) {
+		findings_add(out, SEVERITY_OK, NULL, NULL,
+			"no unprotected second way to a backend is known; protected VIPs: %zu",
+			n_protected);
+	}
+}
+
 /* --- networks that VIPs would hide ---------------------------------------------- */
 
 /* A network that this node has a way to. */

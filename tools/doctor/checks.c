@@ -21,6 +21,7 @@ const struct check checks[] = {
 	{"addresses", check_addresses},
 	{"mtu", check_mtu},
 	{"firewall", check_firewall},
+	{"ways", check_ways},
 	{"overlap", check_overlap},
 	{"key", check_key},
 	{"overlay", check_overlay},

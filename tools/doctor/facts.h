@@ -153,6 +153,7 @@ void check_peers(const struct facts *f, struct findings *out);
 /* check_network.c */
 void check_addresses(const struct facts *f, struct findings *out);
 void check_mtu(const struct facts *f, struct findings *out);
+void check_ways(const struct facts *f, struct findings *out);
 void check_firewall(const struct facts *f, struct findings *out);
 void check_overlap(const struct facts *f, struct findings *out);
 void check_dns(const struct facts *f, struct findings *out);

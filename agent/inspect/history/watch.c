@@ -797,7 +797,7 @@ void watch_rules(struct watch *w, uint64_t n_repairs)
 	struct event e = {
 		.kind = EVENT_REPAIRED,
 		.cause = CAUSE_AUDIT,
-		.detail = (char *)"iptables rules",
+		.detail = (char *)"firewall rules",
 	};
 
 	if (n_repairs > w->n_rule_repairs)

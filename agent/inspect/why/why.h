@@ -12,7 +12,7 @@
 #include "agent/inspect/history/gone.h"
 #include "agent/inspect/left_out.h"
 #include "agent/kernel/desired.h"
-#include "agent/kernel/firewall.h"
+#include "agent/kernel/protection.h"
 #include "agent/kernel/reconcile.h"
 #include "agent/readiness/listeners.h"
 #include "agent/sources/mesos/feed.h"
@@ -58,6 +58,7 @@ struct why_input {
 	bool in_step; /* `have` is known to hold all that `desired` wants */
 	nsec_t audit_interval;
 	const struct firewall_stats *firewall; /* NULL: no rules are wanted */
+	const struct protection_state *protection; /* NULL: there is no kernel */
 	const int *sysctl_values; /* as sysctl_read(), one per sysctls[]; NULL: not ours */
 	bool masquerade;          /* yes or auto */
 	const struct dns_listener_view *listeners; /* where names are answered */

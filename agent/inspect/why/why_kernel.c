@@ -17,7 +17,7 @@ void why_check_programming(struct trace *t)
 			"somebody ran vipctl flush: this node has no VIPs");
 	else if (!in->surrounded)
 		why_step(t, SEVERITY_ERROR, "ask again in a moment",
-			"vipd is starting: it writes the iptables rules before the VIPs");
+			"vipd is starting: it writes its rules before the VIPs");
 	else if (!in->have)
 		why_step(t, SEVERITY_ERROR,
 			"check that the module ip_vs is loaded and that vipd runs as root",
@@ -241,7 +241,7 @@ void why_check_rules(struct trace *t)
 		why_step(t, SEVERITY_OK, NULL,
 			"vipd does not manage them (rules = no, or kernel = none)");
 	else if (f->error)
-		why_step(t, SEVERITY_NOTE, "make sure that iptables works on this node",
+		why_step(t, SEVERITY_NOTE, "make sure that nftables or iptables works on this node",
 			"not in place, so connections from containers or to mapped ports may fail: "
 			"%s",
 			f->error);

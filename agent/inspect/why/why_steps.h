@@ -99,3 +99,5 @@ void why_check_sets(struct trace *t);
 void why_check_rules(struct trace *t);
 void why_check_sysctls(struct trace *t);
 void why_check_name(struct trace *t);
+/* why_ways.c */
+void why_check_ways(struct trace *t);

@@ -15,11 +15,8 @@
 
 /* Bytes of a problem's text. */
 #define PROBLEM_MAX 120
-/* Checks come from ports that clients do not get. IPVS remembers a client's connection to the VIP for two minutes, and
- * would take the answers to a check from the same port for its own. These ports are above Linux's default range; and
- * they are odd, which connect() takes last. The low ports of handshake.c would all stay in TIME_WAIT. */
-#define PORT_FIRST 63001
-#define N_PORTS 1259 /* a prime, so that each service comes to all of them */
+/* Source ports from CHECK_PORT_FIRST on; a prime, so that each service comes to all of them. */
+#define N_PORTS 1259
 /* It writes to a pipe, because scripts open /dev/stderr, which fails with the files of process.c. */
 #define COMMAND                                                                          \
 	"echo 0 2>/dev/null >/proc/self/oom_score_adj; text=$(/bin/sh -c \"$0\" 2>&1); " \
@@ -137,7 +134,7 @@ static void bind_next(int fd, sa_family_t family)
 {
 	static unsigned int turn;
 
-	(void)socket_bind_port(fd, family, (uint16_t)(PORT_FIRST + 2 * (turn++ % N_PORTS)));
+	(void)socket_bind_port(fd, family, (uint16_t)(CHECK_PORT_FIRST + 2 * (turn++ % N_PORTS)));
 }
 
 static int start_connect(

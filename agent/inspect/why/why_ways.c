@@ -1,0 +1,146 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/inspect/why/why_ways.h"
+
+#include "agent/base/array.h"
+#include "agent/inspect/put.h"
+#include "agent/inspect/why/why_steps.h"
+
+#define ONE_WAY "reach that backend in one way only, or give it a port for each way"
+
+struct words {
+	bool is_protected;
+	char *because;    /* it is protected */
+	char *collisions; /* NULL: none are known */
+	const char *fix;
+};
+
+static void words_done(struct words *w)
+{
+	free(w->because);
+	free(w->collisions);
+}
+
+static bool is_protected(const struct why_input *in, const struct service_key *key)
+{
+	return in->have && route_is_protected(kernel_state_find_route(in->have, &key->address));
+}
+
+/* Caller frees. */
+static char *way_text(const struct why_input *in, const struct way *way)
+{
+	const struct vip *other = vip_table_find(in->table, &way->other);
+	char backend[ENDPOINT_STRLEN], address[ENDPOINT_STRLEN];
+
+	endpoint_format(&way->backend.address, way->backend.port, backend);
+	if (way->kind == WAY_DIRECT)
+		return xasprintf("this host has connected to the backend %s directly", backend);
+	if (other && other->name)
+		return xasprintf(
+			"%s:%u has the backend %s too", other->name, way->other.port, backend);
+	return xasprintf("%s has the backend %s too",
+		endpoint_format(&way->other.address, way->other.port, address), backend);
+}
+
+/* The ports of an address share a route, so the way of any of them protects all. */
+static const struct way *protecting_way(const struct ways *ways, const struct service_key *vip)
+{
+	const uint8_t protocols[] = {IPPROTO_TCP, IPPROTO_UDP};
+
+	for (size_t p = 0; p < ARRAY_SIZE(protocols); p++) {
+		const struct service_key first = {vip->address, 0, protocols[p]};
+		size_t i = array_lower_bound(
+			ways->list, ways->n, sizeof(*ways->list), &first, array_cmp_service);
+
+		for (; i < ways->n && ip_addr_equal(&ways->list[i].vip.address, &vip->address); i++)
+			if (ways->list[i].kind != WAY_PORT)
+				return &ways->list[i];
+	}
+	return NULL;
+}
+
+/* Why the host's own clients are not protected, and what to do. */
+static const char *obstacle(const struct why_input *in, const struct vip *vip, const char **ret_fix)
+{
+	static const struct {
+		const char *text, *fix;
+	} hindrances[] = {
+		[HINDRANCE_NONE] = {"its address has affinity", ONE_WAY},
+		[HINDRANCE_MASQUERADE] = {"masquerade = no", "set masquerade = auto, or " ONE_WAY},
+		[HINDRANCE_NO_RULES] = {"rules = no", "set rules = yes, or " ONE_WAY},
+		[HINDRANCE_IPTABLES] = {"this kernel has no nftables", ONE_WAY},
+		[HINDRANCE_FAILED] = {"vipd's rules are missing", "see vipctl status"},
+		[HINDRANCE_SYSCTL] = {"net.ipv4.vs.conntrack is 0",
+			"sysctl -w net.ipv4.vs.conntrack=1"},
+	};
+
+	if (vip->key.address.family == AF_INET6) {
+		*ret_fix = "connect by IPv4, or " ONE_WAY;
+		return "IPv6 cannot be protected";
+	}
+	*ret_fix = hindrances[in->protection->hindrance].fix;
+	return hindrances[in->protection->hindrance].text;
+}
+
+static void say_collisions(
+	struct words *w, const struct why_input *in, const struct way *way, const char *why)
+{
+	AUTO_FREE char *text = way_text(in, way);
+
+	w->collisions = xasprintf("connections can collide and hang, because %s; %s", text, why);
+}
+
+static struct words find_words(const struct why_input *in, const struct vip *vip)
+{
+	const struct ways *ways = &in->protection->ways;
+	const struct way *shared = ways_get(ways, &vip->key, WAY_VIP),
+			 *direct = ways_get(ways, &vip->key, WAY_DIRECT),
+			 *port = ways_get(ways, &vip->key, WAY_PORT);
+	const struct way *cause = shared ?: direct ?: protecting_way(ways, &vip->key);
+	struct words w = {.is_protected = is_protected(in, &vip->key), .fix = ONE_WAY};
+	/* One protected end is enough. */
+	const struct way *open = shared && !is_protected(in, &shared->other) ? shared : direct;
+
+	if (w.is_protected)
+		w.because = cause ? way_text(in, cause)
+				  : xstrdup(in->protection->all ? "masquerade = yes"
+								: "it was before vipd started");
+	if (!in->have || !kernel_state_find_route(in->have, &vip->key.address))
+		return w;
+	if (!w.is_protected && open) {
+		AUTO_FREE char *why = xasprintf("not protected: %s", obstacle(in, vip, &w.fix));
+
+		say_collisions(&w, in, open, why);
+	} else if (port) {
+		say_collisions(&w, in, port, "two ports of one address cannot be protected");
+	} else if (shared && in->firewall &&
+		   (in->firewall->masqueraded & netconf_bit(vip->key.address.family))) {
+		say_collisions(&w, in, shared, "a container that uses both VIPs is not protected");
+	}
+	return w;
+}
+
+void why_put_ways(json_object *o, const struct why_input *in, const struct vip *vip)
+{
+	CLEANUP(words_done)
+	struct words w = in->protection ? find_words(in, vip) : (struct words){0};
+
+	put_bool(o, "protected", w.is_protected);
+	put_string(o, "protected_because", w.because);
+	put_string(o, "collisions", w.collisions);
+	put_string(o, "collisions_fix", w.collisions ? w.fix : NULL);
+}
+
+void why_check_ways(struct trace *t)
+{
+	CLEANUP(words_done)
+	struct words w = t->in->protection ? find_words(t->in, t->object->vip) : (struct words){0};
+
+	if (w.is_protected)
+		why_step(t, SEVERITY_OK, NULL,
+			"protected, because %s: clients of this host connect from the VIP's "
+			"address, and "
+			"backends see the node's",
+			w.because);
+	if (w.collisions)
+		why_step(t, SEVERITY_NOTE, w.fix, "%s", w.collisions);
+}

@@ -1,0 +1,7 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/* Words for the second ways to a VIP's backends (kernel/protection.h). */
+#include "agent/inspect/why/why.h"
+
+/* Puts "protected", and "protected_because", "collisions" and "collisions_fix", which can be null. */
+void why_put_ways(json_object *o, const struct why_input *in, const struct vip *vip);

@@ -1,0 +1,100 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/kernel/outgoing.h"
+
+#include <errno.h>
+#include <linux/inet_diag.h>
+#include <linux/sock_diag.h>
+#include <netinet/tcp.h>
+
+#include "agent/base/array.h"
+#include "agent/base/sockaddr.h"
+#include "agent/readiness/diag.h"
+#include "ipvs/batch.h"
+
+/* A connected UDP socket counts as established. */
+#define STATES (~(1U << TCP_LISTEN | 1U << TCP_CLOSE | 1U << TCP_SYN_RECV))
+
+struct reader {
+	struct outgoing *out;
+	const struct node *node;
+	uint8_t protocol;
+};
+
+/* An IPv6 socket can have an IPv4 connection. */
+static struct ip_addr address_of(uint8_t family, const uint32_t words[static 4])
+{
+	bool mapped = family == AF_INET6 && !words[0] && !words[1] && words[2] == htonl(0xffff);
+	struct ip_addr a = {.family = mapped ? AF_INET : family};
+
+	memcpy(a.bytes, mapped ? &words[3] : words, ip_addr_len(a.family));
+	return a;
+}
+
+static int on_socket(void *userdata, const struct nlmsghdr *message)
+{
+	const struct reader *r = userdata;
+	const struct inet_diag_msg *m = NLMSG_DATA(message);
+	struct outgoing *o = r->out;
+	struct service_key peer;
+	struct ip_addr own;
+
+	if (message->nlmsg_len < NLMSG_LENGTH(sizeof(*m)))
+		return -EBADMSG;
+	own = address_of(m->idiag_family, m->id.idiag_src);
+	peer = (struct service_key){address_of(m->idiag_family, m->id.idiag_dst),
+		ntohs(m->id.idiag_dport), r->protocol};
+	if (!ip_addr_equal(&own, &r->node->address) && !ip_addr_equal(&own, &r->node->address6))
+		o->from_vip |= own.family == AF_INET && ip_addr_equal(&own, &peer.address) &&
+			       ip_addr_is_usable(&own) && !node_owns(r->node, &own);
+	/* The handshakes by which vipd checks ports never get further than SYN_SENT. */
+	else if (m->idiag_state != TCP_SYN_SENT && !is_check_port(ntohs(m->id.idiag_sport)) &&
+		 !(o->n_peers && service_key_equal(&o->peers[o->n_peers - 1], &peer)))
+		*ARRAY_ADD(o->peers, o->n_peers) = peer;
+	return 0;
+}
+
+static int dump(struct batch *b, struct reader *r, uint8_t family, uint8_t protocol)
+{
+	const struct {
+		struct nlmsghdr header;
+		struct inet_diag_req_v2 body;
+	} request = {
+		.header = {.nlmsg_len = sizeof(request),
+			.nlmsg_type = SOCK_DIAG_BY_FAMILY,
+			.nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP},
+		.body = {.sdiag_family = family,
+			.sdiag_protocol = protocol,
+			.idiag_states = STATES},
+	};
+
+	r->protocol = protocol;
+	return batch_request(b, &request.header, on_socket, r);
+}
+
+int outgoing_read(struct outgoing *o, const struct node *node)
+{
+	AUTO_CLOSE int fd = diag_open();
+	struct reader reader = {o, node};
+	struct batch b;
+	int r = fd < 0 ? fd : batch_init(&b, fd, 1);
+
+	*o = (struct outgoing){0};
+	if (r < 0)
+		return r;
+	for (unsigned int i = 0; i < 4; i++) {
+		int x = dump(
+			&b, &reader, i & 1 ? AF_INET6 : AF_INET, i & 2 ? IPPROTO_UDP : IPPROTO_TCP);
+
+		r = r < 0 ? r : x;
+	}
+	batch_done(&b);
+	if (o->n_peers)
+		qsort(o->peers, o->n_peers, sizeof(*o->peers), array_cmp_service);
+	return r;
+}
+
+void outgoing_done(struct outgoing *o)
+{
+	free(o->peers);
+	*o = (struct outgoing){0};
+}

@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/* Where the programs of this host are connected to, by the kernel's list of sockets. */
+#include "agent/base/node.h"
+
+struct outgoing {
+	/* The other ends of the sockets that have the node's address, also of those in TIME_WAIT; sorted. vipd's own checks
+	 * are left out. */
+	size_t n_peers;
+	struct service_key *peers;
+	bool from_vip; /* an IPv4 socket has an address that no link has */
+};
+
+/* Of `node` it needs the addresses. Takes about a microsecond for each socket. 0; or a negative errno, and then
+ * the lists are not complete. Call outgoing_done() in both cases. */
+int outgoing_read(struct outgoing *o, const struct node *node);
+void outgoing_done(struct outgoing *o);

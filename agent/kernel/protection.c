@@ -1,0 +1,296 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/*
+ * Protection begins with the table that shows a second way, before the new VIP has a route. It ends only at an audit,
+ * and not while a source of the table is incomplete.
+ *
+ * A connection keeps the source address that it began with. So the source NAT comes before the first route changes, and
+ * stays until an audit finds no socket with a VIP's address.
+ */
+#include "agent/kernel/protection.h"
+
+#include <errno.h>
+
+#include "agent/base/array.h"
+#include "agent/base/log.h"
+#include "agent/base/saver.h"
+#include "agent/kernel/sysctl.h"
+
+/* What the auditor's thread reads and finds. */
+struct survey {
+	struct audit audit;
+	struct vip_table *table; /* a reference; NULL: no survey is under way */
+	struct node node;        /* only the addresses */
+	struct ways found;
+	bool from_vip;
+};
+
+struct protection {
+	const struct config *config;
+	const struct node *node;
+	const struct reconcile *reconcile;
+	struct ruleset *ruleset;
+	struct auditor *auditor;
+	void (*changed)(void *userdata);
+	void *userdata;
+	struct protection_state state;
+	struct saver *saver;
+	size_t n_addresses;
+	struct ip_addr *addresses; /* that protection would help; sorted */
+	size_t n_protected;        /* in the last wanted state */
+	bool tracks;               /* IPVS keeps connections tracked */
+	bool needs_nat;            /* a socket may have a VIP's address */
+	bool unused;               /* no route has been protected since the survey began */
+	bool outdated;             /* VIPs have changed since then */
+	struct survey survey;
+};
+
+const struct protection_state *protection_state(const struct protection *p)
+{
+	return p ? &p->state : NULL;
+}
+
+/* --- the ways -------------------------------------------------------------- */
+
+static int write_ways(void *ways, const char *path)
+{
+	return ways_save(ways, path);
+}
+
+static void drop_ways(void *ways)
+{
+	ways_done(ways);
+	free(ways);
+}
+
+static const struct saver_type ways_file = {write_ways, drop_ways,
+	"after a restart, VIPs are not protected until vipd sees their second ways again"};
+
+/* True if they have changed. */
+static bool list_addresses(struct protection *p)
+{
+	const struct ways *w = &p->state.ways;
+	AUTO_FREE struct ip_addr *before = p->addresses;
+	size_t n_before = p->n_addresses, n = 0;
+
+	p->addresses = xcalloc(w->n + 1, sizeof(*p->addresses));
+	for (size_t i = 0; i < w->n; i++)
+		if (w->list[i].kind != WAY_PORT && w->list[i].vip.address.family == AF_INET)
+			p->addresses[n++] = w->list[i].vip.address;
+	p->n_addresses = n = addresses_sort(p->addresses, n);
+	return n != n_before || (n && memcmp(before, p->addresses, n * sizeof(*before)) != 0);
+}
+
+/* True if other addresses need protection now. */
+static bool learn(struct protection *p, const struct ways *found, bool is_whole)
+{
+	uint64_t now = wall_us() / 1000000;
+	struct ways *copy;
+
+	if (!ways_merge(&p->state.ways, found, is_whole, now))
+		return false;
+	copy = xcalloc(1, sizeof(*copy));
+	ways_merge(copy, &p->state.ways, false, now);
+	saver_put(p->saver, copy);
+	return list_addresses(p);
+}
+
+void protection_take(
+	struct protection *p, const struct vip_table *table, const struct vip_table_diff *diff)
+{
+	size_t n = diff->n_added + diff->n_changed;
+	struct ways found = {0};
+
+	if (n == 0)
+		return;
+	ways_find_shared(&found, table, p->node, diff->keys, n);
+	p->outdated |= found.n > 0;
+	if (found.n > 0)
+		(void)learn(p, &found, false);
+	ways_done(&found);
+}
+
+/* --- the routes ------------------------------------------------------------ */
+
+static enum hindrance find_hindrance(const struct protection *p)
+{
+	if (p->config->masquerade == MASQUERADE_NO)
+		return HINDRANCE_MASQUERADE;
+	if (!p->ruleset)
+		return HINDRANCE_NO_RULES;
+	if (!ruleset_uses_nftables(p->ruleset))
+		return HINDRANCE_IPTABLES;
+	if (ruleset_stats(p->ruleset)->error)
+		return HINDRANCE_FAILED;
+	return p->tracks ? HINDRANCE_NONE : HINDRANCE_SYSCTL;
+}
+
+/* IPVS keeps a client with its backend by the client's address, which must not change. Sorted; caller frees. */
+static struct ip_addr *sticky_addresses(const struct kernel_state *want, size_t *ret_n)
+{
+	struct ip_addr *list = NULL;
+	size_t n = 0;
+
+	for (size_t i = 0; i < want->n_services; i++)
+		if (want->services[i]->flags == SERVICE_STICKY)
+			*ARRAY_ADD(list, n) = want->services[i]->key.address;
+	*ret_n = n ? addresses_sort(list, n) : 0;
+	return list;
+}
+
+/* Returns how many routes are to be protected. */
+static size_t choose_routes(const struct protection *p, struct kernel_state *want, bool change)
+{
+	size_t n_sticky, n = 0, k = 0;
+	AUTO_FREE struct ip_addr *sticky = sticky_addresses(want, &n_sticky);
+
+	for (size_t i = 0; i < want->n_routes && want->routes[i].address.family == AF_INET; i++) {
+		struct vip_route *route = &want->routes[i];
+
+		while (k < p->n_addresses && ip_addr_cmp(&p->addresses[k], &route->address) < 0)
+			k++;
+		if ((!p->state.all && (k == p->n_addresses ||
+					      !ip_addr_equal(&p->addresses[k], &route->address))) ||
+			addresses_have(sticky, n_sticky, &route->address))
+			continue;
+		n++;
+		if (change)
+			route->source = (struct ip_addr){0};
+	}
+	return n;
+}
+
+void protection_apply(struct protection *p, struct kernel_state *want)
+{
+	size_t n = 0;
+
+	if (find_hindrance(p) == HINDRANCE_NONE && p->node->address.family &&
+		(p->state.all || p->n_addresses))
+		n = choose_routes(p, want, false);
+	p->needs_nat |= n > 0;
+	p->unused &= n == 0;
+	if (p->ruleset)
+		ruleset_set_protect(p->ruleset, p->needs_nat);
+	n = n > 0 && ruleset_protects(p->ruleset) ? choose_routes(p, want, true) : 0;
+	p->state.hindrance = find_hindrance(p);
+	if (n != p->n_protected)
+		log_info("protecting %zu VIP address%s against second ways to their backends", n,
+			n == 1 ? "" : "es");
+	p->n_protected = n;
+}
+
+void protection_review(struct protection *p)
+{
+	p->tracks = sysctl_tracks_connections();
+	if (find_hindrance(p) == p->state.hindrance)
+		return;
+	p->state.hindrance = find_hindrance(p);
+	p->changed(p->userdata);
+}
+
+static bool has_protected_route(const struct protection *p)
+{
+	const struct kernel_state *have = reconcile_have(p->reconcile);
+
+	for (size_t i = 0; i < have->n_routes; i++)
+		if (route_is_protected(&have->routes[i]))
+			return true;
+	return false;
+}
+
+/* --- audits ---------------------------------------------------------------- */
+
+/* In the auditor's thread. Sockets that cannot be listed may have a VIP's address. */
+static int look(struct audit *audit, struct kernel *kernel)
+{
+	struct survey *s = &((struct protection *)audit->userdata)->survey;
+	struct outgoing outgoing;
+
+	s->from_vip = outgoing_read(&outgoing, &s->node) < 0 || outgoing.from_vip;
+	ways_find_direct(&s->found, s->table, &outgoing, wall_us() / 1000000);
+	ways_find_shared(&s->found, s->table, &s->node, NULL, 0);
+	outgoing_done(&outgoing);
+	return 0;
+}
+
+static void on_surveyed(struct audit *audit)
+{
+	struct protection *p = audit->userdata;
+	struct survey *s = &p->survey;
+	bool ok = audit->error == 0, changed;
+
+	changed = ok && learn(p, &s->found, !s->table->lacks && !p->outdated);
+	if (ok && p->needs_nat && p->unused && !s->from_vip) {
+		p->needs_nat = false;
+		changed = true;
+	}
+	ways_done(&s->found);
+	free(s->node.own);
+	s->table = vip_table_free(s->table);
+	if (changed)
+		p->changed(p->userdata);
+}
+
+void protection_audit(struct protection *p, const struct vip_table *table)
+{
+	const struct node *n = p->node;
+	struct survey *s = &p->survey;
+
+	if (!table || s->table)
+		return;
+	*s = (struct survey){
+		.audit = {.open.dry = true, .look = look, .done = on_surveyed, .userdata = p},
+		.table = vip_table_share((struct vip_table *)table),
+		.node = {.address = n->address, .address6 = n->address6, .n_own = n->n_own},
+	};
+	s->node.own = xcalloc(n->n_own + 1, sizeof(*n->own));
+	for (size_t i = 0; i < n->n_own; i++)
+		s->node.own[i] = n->own[i];
+	p->unused = p->n_protected == 0 && !has_protected_route(p);
+	p->outdated = false;
+	auditor_submit(p->auditor, &s->audit);
+}
+
+/* --- life ------------------------------------------------------------------ */
+
+struct protection *protection_new(const struct config *config, const struct node *node,
+	const struct reconcile *reconcile, struct ruleset *ruleset, struct auditor *auditor,
+	void (*changed)(void *userdata), void *userdata)
+{
+	AUTO_FREE char *path = xasprintf("%s/ways", config->state_dir);
+	struct protection *p = xcalloc(1, sizeof(*p));
+	size_t n_bad = 0;
+	int r;
+
+	*p = (struct protection){.config = config,
+		.node = node,
+		.reconcile = reconcile,
+		.ruleset = ruleset,
+		.auditor = auditor,
+		.changed = changed,
+		.userdata = userdata,
+		.state.all = config->masquerade == MASQUERADE_YES,
+		.saver = saver_new(&ways_file, path),
+		.tracks = sysctl_tracks_connections()};
+	r = ways_load(&p->state.ways, path, &n_bad);
+	if (r < 0 && r != -ENOENT)
+		log_warning("%s: %s; %s", path, strerror(-r), ways_file.loss);
+	else if (n_bad > 0)
+		log_warning("%s: %zu lines are damaged; %s", path, n_bad, ways_file.loss);
+	(void)list_addresses(p);
+	p->state.hindrance = find_hindrance(p);
+	p->needs_nat = ruleset && (ruleset_protects(ruleset) || has_protected_route(p));
+	if (ruleset)
+		ruleset_set_protect(ruleset, p->needs_nat);
+	return p;
+}
+
+struct protection *protection_free(struct protection *p)
+{
+	if (!p)
+		return NULL;
+	saver_free(p->saver);
+	ways_done(&p->state.ways);
+	free(p->addresses);
+	free(p);
+	return NULL;
+}

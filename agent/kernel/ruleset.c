@@ -1,0 +1,472 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/*
+ * With nftables the rules of iptables have to go, which an earlier vipd or somebody's saved rules may have left: they
+ * would reject the answers to clients that connect from a VIP's address. They go after the tables are written, so that
+ * no translated connection is without a rule in between. Those of the legacy iptables only its programs can remove.
+ */
+#include "agent/kernel/ruleset.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <sys/param.h>
+
+#include "agent/base/array.h"
+#include "agent/base/log.h"
+#include "agent/base/loop.h"
+#include "ipvs/nft.h"
+
+/* Between two answers to what other programs change, so that a fight with one of them does not fill a processor. */
+#define REPAIR_PAUSE (200 * NSEC_PER_MSEC)
+
+static const uint8_t families[] = {AF_INET, AF_INET6};
+
+struct ruleset {
+	struct firewall_options options;
+	const struct node *node;
+	const struct reconcile *reconcile;
+	void (*checked)(void *userdata);
+	void *userdata;
+	struct nft *nft;           /* NULL: `iptables` keeps the rules */
+	struct firewall *iptables; /* with `nft` it removes them */
+	struct firewall_stats stats;
+	sd_event_source *io, *timer;
+	nsec_t next_repair;
+	struct nft_news news; /* that has not been dealt with */
+	bool active;          /* from a check until the rules are removed */
+	bool was_written;     /* nftables has worked once */
+	bool protect;
+	unsigned int masquerade, foreign_dnat; /* families */
+	struct table {
+		struct nft_rules rules; /* in the kernel; family AF_UNSPEC: not known */
+		int error;              /* of the last write */
+	} tables[ARRAY_SIZE(families)];
+	size_t n_vips;
+	struct ip_addr *vips; /* in the tables; sorted */
+	char error[128];
+};
+
+static size_t n_families(const struct ruleset *r)
+{
+	return r->options.ipv6 ? ARRAY_SIZE(families) : 1;
+}
+
+static const char *family_name(uint8_t family)
+{
+	return family == AF_INET6 ? "IPv6" : "IPv4";
+}
+
+/* --- the tables ------------------------------------------------------------ */
+
+static struct nft_rules wanted_rules(const struct ruleset *r, uint8_t family)
+{
+	unsigned int foreign_dnat = r->foreign_dnat | firewall_stats(r->iptables)->foreign_dnat;
+	struct nft_rules rules = {.family = family};
+
+	if (r->masquerade & netconf_bit(family))
+		rules.mark = r->options.mark;
+	if (r->protect && family == AF_INET)
+		rules.source = r->node->address;
+	rules.guard = nft_rules_have_nat(&rules) || (foreign_dnat & netconf_bit(family));
+	return rules;
+}
+
+static bool same_rules(const struct nft_rules *a, const struct nft_rules *b)
+{
+	return a->family == b->family && a->guard == b->guard && a->mark == b->mark &&
+	       ip_addr_equal(&a->source, &b->source);
+}
+
+static void log_switches(const struct nft_rules *before, const struct nft_rules *now)
+{
+	if (!before->mark != !now->mark)
+		log_notice("firewall: %s forwarding is %s", family_name(now->family),
+			now->mark ? "on: masquerading connections from containers to VIPs"
+				  : "off: no longer masquerading");
+	if (nft_rules_have_nat(before) != nft_rules_have_nat(now))
+		log_notice("firewall: vipd's rules %s the kernel track %s connections",
+			nft_rules_have_nat(now) ? "make" : "no longer make",
+			family_name(now->family));
+}
+
+static void write_table(struct ruleset *r, struct table *t, uint8_t family)
+{
+	const struct nft_rules wanted = wanted_rules(r, family);
+	bool touched = t->rules.family && (r->news.touched & netconf_bit(family));
+
+	if (same_rules(&t->rules, &wanted) && !t->error && !touched &&
+		!(r->news.unknown & netconf_bit(family)))
+		return;
+	if (touched)
+		log_warning("firewall: another program changed rules of %s; restoring them",
+			family_name(family));
+	t->error = nft_write(r->nft, &wanted, r->vips, r->n_vips);
+	if (t->error < 0 && touched)
+		t->rules = (struct nft_rules){0};
+	if (t->error < 0)
+		return;
+	if (t->rules.family)
+		log_switches(&t->rules, &wanted);
+	t->rules = wanted;
+	r->stats.n_writes++;
+	r->stats.n_repairs += touched;
+}
+
+static void update_stats(struct ruleset *r)
+{
+	int error = 0;
+
+	r->stats.masqueraded = 0;
+	for (size_t i = 0; i < n_families(r); i++) {
+		error = error ? error : r->tables[i].error;
+		r->stats.masqueraded |= r->tables[i].rules.mark ? netconf_bit(families[i]) : 0;
+	}
+	snprintf(r->error, sizeof(r->error), "nftables refuses vipd's table: %s", strerror(-error));
+	if (error && !r->stats.error && r->was_written)
+		log_error("firewall: %s; connections from containers or to mapped ports may fail",
+			r->error);
+	if (!error && r->stats.error)
+		log_notice("firewall: the rules are complete again");
+	r->stats.error = error ? r->error : NULL;
+}
+
+static void write_tables(struct ruleset *r)
+{
+	for (size_t i = 0; i < n_families(r); i++)
+		write_table(r, &r->tables[i], families[i]);
+	r->news.touched = r->news.unknown = 0;
+	update_stats(r);
+}
+
+/* --- their addresses ------------------------------------------------------- */
+
+static bool keeps_tables(const struct ruleset *r)
+{
+	return r->nft && r->active;
+}
+
+/* r->vips is as it will be. If the change fails, somebody has just touched the table. */
+static void change_vips(struct ruleset *r, bool add, const struct ip_addr *list, size_t n)
+{
+	for (size_t i = 0; n && i < n_families(r); i++) {
+		bool any = list[0].family == families[i] || list[n - 1].family == families[i];
+
+		if (any && !r->tables[i].error && nft_change(r->nft, families[i], add, list, n) < 0)
+			r->news.unknown |= netconf_bit(families[i]);
+	}
+	if (r->news.unknown) {
+		nft_take_news(r->nft, &r->news);
+		write_tables(r);
+		timer_at(r->timer, r->next_repair);
+	}
+}
+
+void ruleset_prepare(struct ruleset *r, const struct step *steps, size_t n_steps)
+{
+	AUTO_FREE struct ip_addr *fresh = NULL;
+	size_t n = 0;
+
+	for (size_t i = 0; keeps_tables(r) && i < n_steps; i++)
+		if (steps[i].kind == STEP_ROUTE_ADD &&
+			!addresses_have(r->vips, r->n_vips, &steps[i].route.address))
+			*ARRAY_ADD(fresh, n) = steps[i].route.address;
+	if (n == 0)
+		return;
+	n = addresses_sort(fresh, n);
+	r->vips = xrealloc(r->vips, r->n_vips + n, sizeof(*r->vips));
+	for (size_t old = r->n_vips, k = n; k > 0;) { /* a merge, from the end */
+		struct ip_addr *to = &r->vips[old + k - 1];
+
+		*to = old > 0 && ip_addr_cmp(&r->vips[old - 1], &fresh[k - 1]) > 0 ? r->vips[--old]
+										   : fresh[--k];
+	}
+	r->n_vips += n;
+	change_vips(r, true, fresh, n);
+}
+
+/* Makes r->vips the addresses of the routes. Returns those that it had before, which the caller frees. */
+static struct ip_addr *take_routes(struct ruleset *r)
+{
+	const struct kernel_state *have = reconcile_have(r->reconcile);
+	struct ip_addr *before = r->vips;
+
+	r->n_vips = have->n_routes;
+	r->vips = xcalloc(r->n_vips + 1, sizeof(*r->vips));
+	for (size_t i = 0; i < r->n_vips; i++)
+		r->vips[i] = have->routes[i].address;
+	return before;
+}
+
+static bool has_the_routes(const struct ruleset *r)
+{
+	const struct kernel_state *have = reconcile_have(r->reconcile);
+
+	for (size_t i = 0; r->n_vips == have->n_routes && i < r->n_vips; i++)
+		if (!ip_addr_equal(&r->vips[i], &have->routes[i].address))
+			return false;
+	return r->n_vips == have->n_routes;
+}
+
+void ruleset_follow(struct ruleset *r)
+{
+	AUTO_FREE struct ip_addr *before = NULL;
+	size_t n_before = r->n_vips, n_gone = 0, n_kept = 0;
+
+	if (!keeps_tables(r) || has_the_routes(r))
+		return;
+	before = take_routes(r);
+	for (size_t i = 0, k = 0; i < n_before; i++) {
+		while (k < r->n_vips && ip_addr_cmp(&r->vips[k], &before[i]) < 0)
+			k++;
+		if (k < r->n_vips && ip_addr_equal(&r->vips[k], &before[i]))
+			n_kept++;
+		else
+			before[n_gone++] = before[i];
+	}
+	if (n_kept < r->n_vips) /* routes that vipd has not added */
+		r->news.unknown = NETCONF_IPV4 | NETCONF_IPV6;
+	change_vips(r, false, before, n_gone);
+}
+
+/* --- checks ---------------------------------------------------------------- */
+
+/* Returns the families that have rules of iptables. */
+static unsigned int survey(struct ruleset *r)
+{
+	unsigned int old_rules = 0;
+
+	for (size_t i = 0; i < n_families(r); i++) {
+		unsigned int bit = netconf_bit(families[i]);
+		struct nft_survey found;
+
+		if (nft_survey(r->nft, families[i], &found) < 0)
+			return old_rules; /* the next check tries again */
+		r->foreign_dnat = (r->foreign_dnat & ~bit) | (found.foreign_dnat ? bit : 0);
+		old_rules |= found.old_rules ? bit : 0;
+	}
+	r->news.rules = r->news.old_rules = false;
+	return old_rules;
+}
+
+static void sweep(struct ruleset *r, unsigned int old_rules)
+{
+	for (size_t i = 0; i < n_families(r) && !r->stats.error; i++) {
+		int x = old_rules & netconf_bit(families[i]) ? nft_sweep(r->nft, families[i]) : 0;
+
+		if (x < 0)
+			log_warning("firewall: cannot remove vipd's earlier chains VIPD-* from the "
+				    "iptables of %s: %s; trying again at the next audit",
+				family_name(families[i]), strerror(-x));
+		r->news.old_rules |= x < 0;
+	}
+}
+
+/* Whether other programs' rules make a difference. A host that masquerades may have very many. */
+static bool needs_survey(const struct ruleset *r)
+{
+	unsigned int all = r->options.ipv6 ? NETCONF_IPV4 | NETCONF_IPV6 : NETCONF_IPV4;
+
+	return r->news.old_rules || r->news.unknown || (r->news.rules && (~r->masquerade & all));
+}
+
+static void repair(struct ruleset *r)
+{
+	unsigned int old_rules;
+
+	nft_take_news(r->nft, &r->news);
+	old_rules = needs_survey(r) ? survey(r) : 0;
+	write_tables(r);
+	sweep(r, old_rules);
+}
+
+static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
+{
+	struct ruleset *r = userdata;
+	nsec_t begun = now_ns();
+
+	if (!keeps_tables(r))
+		return 0;
+	repair(r);
+	r->next_repair = now_ns() + MAX(REPAIR_PAUSE, now_ns() - begun);
+	r->checked(r->userdata);
+	return 0;
+}
+
+static int on_news(sd_event_source *s, int fd, uint32_t events, void *userdata)
+{
+	struct ruleset *r = userdata;
+
+	nft_take_news(r->nft, &r->news);
+	if (r->news.touched || needs_survey(r))
+		timer_at(r->timer, r->next_repair);
+	return 0;
+}
+
+static void on_iptables(void *userdata)
+{
+	struct ruleset *r = userdata;
+
+	if (keeps_tables(r))
+		write_tables(r);
+	r->checked(r->userdata);
+}
+
+static bool has_legacy_tables(void)
+{
+	AUTO_FREE char *v4 = file_content("/proc/net/ip_tables_names");
+	AUTO_FREE char *v6 = file_content("/proc/net/ip6_tables_names");
+
+	return (v4 && *v4) || (v6 && *v6);
+}
+
+static void use_iptables(struct ruleset *r, int why)
+{
+	log_notice("firewall: using iptables, because nftables does not work here: %s",
+		strerror(-why));
+	r->io = sd_event_source_disable_unref(r->io);
+	r->nft = nft_free(r->nft);
+	firewall_set_removing(r->iptables, false);
+}
+
+/* The kernel has nf_tables, but not all that the first tables need. */
+static void give_up_if_unsupported(struct ruleset *r)
+{
+	int error = r->tables[0].error ? r->tables[0].error : r->tables[1].error;
+
+	if (error == -EOPNOTSUPP || error == -EAFNOSUPPORT || error == -ENOENT) {
+		for (size_t i = 0; i < ARRAY_SIZE(families); i++)
+			(void)nft_remove(r->nft, families[i]);
+		use_iptables(r, error);
+	}
+}
+
+void ruleset_check(struct ruleset *r)
+{
+	if (r->nft && !r->active)
+		free(take_routes(r));
+	r->active = true;
+	if (r->nft) {
+		repair(r);
+		r->stats.n_checks += n_families(r);
+	}
+	if (r->nft && !r->was_written)
+		give_up_if_unsupported(r);
+	r->was_written = true;
+	if (!r->nft || has_legacy_tables())
+		firewall_check(r->iptables);
+	else
+		r->checked(r->userdata);
+}
+
+void ruleset_set_masquerade(struct ruleset *r, unsigned int masquerade)
+{
+	r->masquerade = masquerade;
+	firewall_set_masquerade(r->iptables, masquerade);
+}
+
+bool ruleset_is_behind(const struct ruleset *r)
+{
+	if (!r->nft)
+		return firewall_is_behind(r->iptables);
+	for (size_t i = 0; i < n_families(r); i++)
+		if (!r->tables[i].error &&
+			r->tables[i].rules.mark != wanted_rules(r, families[i]).mark)
+			return true;
+	return false;
+}
+
+void ruleset_set_protect(struct ruleset *r, bool on)
+{
+	bool is_news = on != r->protect;
+
+	r->protect = on;
+	if (keeps_tables(r) && (is_news || !r->tables[0].error))
+		write_tables(r);
+}
+
+bool ruleset_protects(const struct ruleset *r)
+{
+	if (!r->active)
+		return r->protect;
+	return r->nft && !r->tables[0].error && r->tables[0].rules.source.family;
+}
+
+const struct firewall_stats *ruleset_stats(const struct ruleset *r)
+{
+	return r->nft ? &r->stats : firewall_stats(r->iptables);
+}
+
+bool ruleset_uses_nftables(const struct ruleset *r)
+{
+	return r->nft;
+}
+
+/* --- life ------------------------------------------------------------------ */
+
+struct ruleset *ruleset_new(sd_event *loop, const struct firewall_options *options,
+	const struct node *node, const struct reconcile *reconcile, void (*checked)(void *userdata),
+	void *userdata)
+{
+	struct ruleset *r = xcalloc(1, sizeof(*r));
+	struct nft_survey found = {0};
+	int error;
+
+	*r = (struct ruleset){.options = *options,
+		.node = node,
+		.reconcile = reconcile,
+		.checked = checked,
+		.userdata = userdata,
+		.iptables = firewall_new(loop, options, on_iptables, r),
+		.timer = loop_timer(loop, on_time, r),
+		.news.old_rules = true};
+	error = nft_open(&r->nft);
+	if (error < 0) {
+		use_iptables(r, error);
+		return r;
+	}
+	firewall_set_removing(r->iptables, true);
+	r->io = loop_watch(loop, nft_news_fd(r->nft), on_news, r);
+	(void)nft_survey(r->nft, AF_INET, &found);
+	r->protect = found.protects;
+	return r;
+}
+
+struct ruleset *ruleset_free(struct ruleset *r)
+{
+	if (!r)
+		return NULL;
+	sd_event_source_disable_unref(r->io);
+	sd_event_source_disable_unref(r->timer);
+	firewall_free(r->iptables);
+	nft_free(r->nft);
+	free(r->vips);
+	free(r);
+	return NULL;
+}
+
+/* A family that the kernel lacks has no table. */
+static int remove_tables(struct nft *nft)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(families); i++) {
+		int x = nft_remove(nft, families[i]);
+
+		x = x < 0 ? x : nft_sweep(nft, families[i]);
+		if (x < 0 && x != -EOPNOTSUPP && x != -EAFNOSUPPORT)
+			return x;
+	}
+	return 0;
+}
+
+int ruleset_remove(struct ruleset *r)
+{
+	struct nft *own = r ? r->nft : NULL, *nft = own;
+	bool has_nftables = own || nft_open(&nft) == 0;
+	int x = has_nftables ? remove_tables(nft) : 0;
+
+	if (!own)
+		nft_free(nft);
+	if (r) {
+		r->active = r->protect = false;
+		memset(r->tables, 0, sizeof(r->tables));
+	}
+	return x < 0 || (has_nftables && !has_legacy_tables()) ? x : firewall_remove();
+}

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/*
+ * Keeps vipd's rules in place: its own tables in nftables (ipvs/nft.h), or on a kernel without those the rules of
+ * iptables (firewall.h). The tables follow the routes of the VIPs, and are written again as soon as another program
+ * touches them.
+ */
+#include "agent/base/node.h"
+#include "agent/kernel/firewall.h"
+#include "agent/kernel/reconcile.h"
+
+struct ruleset;
+
+/* Writes nothing yet. `node` and `reconcile` must outlive it. `checked` is called after each check and repair. */
+struct ruleset *ruleset_new(sd_event *loop, const struct firewall_options *options,
+	const struct node *node, const struct reconcile *reconcile, void (*checked)(void *userdata),
+	void *userdata);
+struct ruleset *ruleset_free(struct ruleset *r); /* takes NULL; returns NULL */
+
+/* As those of firewall.h. A check may end before it returns. */
+void ruleset_set_masquerade(struct ruleset *r, unsigned int families);
+bool ruleset_is_behind(const struct ruleset *r);
+void ruleset_check(struct ruleset *r);
+const struct firewall_stats *ruleset_stats(const struct ruleset *r);
+bool ruleset_uses_nftables(const struct ruleset *r);
+
+/* Switches the source NAT for IPv4 clients that connect from a VIP's address, before it returns. At first it is as the
+ * last vipd has left it. */
+void ruleset_set_protect(struct ruleset *r, bool on);
+/* Whether that source NAT is in the kernel. */
+bool ruleset_protects(const struct ruleset *r);
+
+/* These steps are about to be applied. An address must be in the tables before it has a route. */
+void ruleset_prepare(struct ruleset *r, const struct step *steps, size_t n_steps);
+/* A plan has ended: addresses without a route leave the tables. */
+void ruleset_follow(struct ruleset *r);
+
+/* Removes all rules before it returns, until the next check. `r` is NULL if this process keeps none. 0 or a negative
+ * errno. */
+int ruleset_remove(struct ruleset *r);

@@ -1,0 +1,355 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/*
+ * Most backends belong to one VIP, and a table can have 100,000 of them. So they are first counted by a hash of address
+ * and port, and only those that share their counter are sorted and compared.
+ *
+ * The file has a line for each way:
+ *
+ *	KIND PROTOCOL VIP PORT BACKEND PORT OTHER PORT SEEN
+ */
+#include "agent/kernel/ways.h"
+
+#include <errno.h>
+#include <inttypes.h>
+
+#include "agent/base/array.h"
+#include "agent/base/replace.h"
+
+#define FILE_HEADER "vipd ways 1"
+/* `seen` is renewed after so many seconds, so that the file changes seldom. */
+#define RENEW_AFTER 86400
+/* Counters for each backend that is looked for, and the least number of them. */
+#define COUNTERS_EACH 8
+#define COUNTERS_MIN 4096
+
+static const char *const kind_names[_WAY_KIND_N] = {
+	[WAY_VIP] = "vip", [WAY_DIRECT] = "direct", [WAY_PORT] = "port"};
+
+static int cmp_way(const void *pa, const void *pb)
+{
+	const struct way *a = pa, *b = pb;
+
+	return service_key_cmp(&a->vip, &b->vip) ?: COMPARE(a->kind, b->kind);
+}
+
+static int cmp_example(const void *pa, const void *pb)
+{
+	const struct way *a = pa, *b = pb;
+
+	return cmp_way(a, b) ?: service_key_cmp(&a->backend, &b->backend);
+}
+
+static void sort(struct ways *w)
+{
+	size_t n = 0;
+
+	if (w->n)
+		qsort(w->list, w->n, sizeof(*w->list), cmp_example);
+	for (size_t i = 0; i < w->n; i++)
+		if (n == 0 || cmp_way(&w->list[n - 1], &w->list[i]) != 0)
+			w->list[n++] = w->list[i];
+	w->n = n;
+}
+
+void ways_done(struct ways *w)
+{
+	free(w->list);
+	*w = (struct ways){0};
+}
+
+const struct way *ways_get(const struct ways *w, const struct service_key *vip, enum way_kind kind)
+{
+	return array_find(
+		w->list, w->n, sizeof(*w->list), &(struct way){.vip = *vip, .kind = kind}, cmp_way);
+}
+
+/* --- finding --------------------------------------------------------------- */
+
+/* A backend of a VIP, as this node's kernel has it. */
+struct use {
+	struct service_key backend;
+	const struct service_key *vip;
+};
+
+struct search {
+	const struct node *node;
+	uint8_t *
+		counters; /* 0: nobody looks for these; else 1, and 1 more for each of the first two uses */
+	size_t mask;
+	size_t n_uses;
+	struct use *uses;
+};
+
+static struct service_key backend_key(
+	const struct node *node, const struct vip *vip, const struct vip_backend *b)
+{
+	bool differs = b->local_port != b->port || !ip_addr_equal(&b->local_address, &b->address);
+
+	if (differs && node_owns(node, &b->agent))
+		return (struct service_key){b->local_address, b->local_port, vip->key.protocol};
+	return (struct service_key){b->address, b->port, vip->key.protocol};
+}
+
+static uint8_t *counter_of(const struct search *s, const struct service_key *k)
+{
+	uint64_t words[2], state;
+
+	memcpy(words, k->address.bytes, sizeof(words));
+	state = words[0] ^ words[1] ^ (uint64_t)k->port << 32;
+	return &s->counters[random_next(&state) & s->mask];
+}
+
+static void look_for(struct search *s, const struct vip *vip)
+{
+	for (size_t i = 0; vip && i < vip->n_backends; i++) {
+		const struct service_key k = backend_key(s->node, vip, &vip->backends[i]);
+
+		*counter_of(s, &k) = 1;
+	}
+}
+
+static void count_uses(struct search *s, const struct vip *vip)
+{
+	for (size_t i = 0; i < vip->n_backends; i++) {
+		const struct service_key k = backend_key(s->node, vip, &vip->backends[i]);
+		uint8_t *counter = counter_of(s, &k);
+
+		if (*counter == 0 || vip->backends[i].refused)
+			continue;
+		*counter += *counter < 3;
+		*ARRAY_ADD(s->uses, s->n_uses) = (struct use){k, &vip->key};
+	}
+}
+
+static int cmp_use(const void *pa, const void *pb)
+{
+	const struct use *a = pa, *b = pb;
+
+	return service_key_cmp(&a->backend, &b->backend) ?: service_key_cmp(a->vip, b->vip);
+}
+
+static void add_shared(struct ways *w, const struct use *u, const struct use *other)
+{
+	bool same_address = ip_addr_equal(&u->vip->address, &other->vip->address);
+
+	if (u->vip != other->vip)
+		*ARRAY_ADD(w->list, w->n) = (struct way){.vip = *u->vip,
+			.kind = same_address ? WAY_PORT : WAY_VIP,
+			.backend = u->backend,
+			.other = *other->vip};
+}
+
+/* The uses of one backend. They are sorted, so another address is at one of the ends, and another port is next. */
+static void add_group(struct ways *w, const struct use *uses, size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		const struct use *u = &uses[i];
+		const struct ip_addr *own = &u->vip->address;
+		const struct use *far =
+			ip_addr_equal(own, &uses[0].vip->address) ? &uses[n - 1] : uses;
+
+		if (!ip_addr_equal(own, &far->vip->address))
+			add_shared(w, u, far);
+		if (i > 0 && ip_addr_equal(own, &u[-1].vip->address))
+			add_shared(w, u, u - 1);
+		else if (i + 1 < n && ip_addr_equal(own, &u[1].vip->address))
+			add_shared(w, u, u + 1);
+	}
+}
+
+static void add_groups(struct ways *w, struct search *s)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < s->n_uses; i++)
+		if (*counter_of(s, &s->uses[i].backend) == 3)
+			s->uses[n++] = s->uses[i];
+	if (n)
+		qsort(s->uses, n, sizeof(*s->uses), cmp_use);
+	for (size_t first = 0, end = 0; first < n; first = end) {
+		while (end < n && service_key_equal(&s->uses[first].backend, &s->uses[end].backend))
+			end++;
+		add_group(w, &s->uses[first], end - first);
+	}
+}
+
+void ways_find_shared(struct ways *w, const struct vip_table *table, const struct node *node,
+	const struct service_key *keys, size_t n_keys)
+{
+	struct search s = {.node = node, .mask = COUNTERS_MIN - 1};
+	size_t n_wanted = keys ? 0 : vip_table_count_backends(table);
+
+	for (size_t i = 0; keys && i < n_keys; i++) {
+		const struct vip *vip = vip_table_find(table, &keys[i]);
+
+		n_wanted += vip ? vip->n_backends : 0;
+	}
+	if (n_wanted == 0)
+		return;
+	while (s.mask < COUNTERS_EACH * n_wanted)
+		s.mask = 2 * s.mask + 1;
+	s.counters = xcalloc(s.mask + 1, 1);
+	if (!keys)
+		memset(s.counters, 1, s.mask + 1);
+	for (size_t i = 0; keys && i < n_keys; i++)
+		look_for(&s, vip_table_find(table, &keys[i]));
+	for (size_t i = 0; i < table->n_vips; i++)
+		count_uses(&s, &table->vips[i]);
+	add_groups(w, &s);
+	sort(w);
+	free(s.uses);
+	free(s.counters);
+}
+
+void ways_find_direct(struct ways *w, const struct vip_table *table,
+	const struct outgoing *outgoing, uint64_t now)
+{
+	for (size_t i = 0; outgoing->n_peers && i < table->n_vips; i++) {
+		const struct vip *vip = &table->vips[i];
+
+		for (size_t k = 0; k < vip->n_backends; k++) {
+			const struct vip_backend *b = &vip->backends[k];
+			const struct service_key peer = {b->address, b->port, vip->key.protocol};
+
+			if (b->refused || !array_find(outgoing->peers, outgoing->n_peers,
+						  sizeof(peer), &peer, array_cmp_service))
+				continue;
+			*ARRAY_ADD(w->list, w->n) = (struct way){
+				.vip = vip->key, .kind = WAY_DIRECT, .backend = peer, .seen = now};
+			break;
+		}
+	}
+	sort(w);
+}
+
+/* --- the list -------------------------------------------------------------- */
+
+static bool stays(const struct way *old, bool is_whole, uint64_t now)
+{
+	return old->kind == WAY_DIRECT ? now < old->seen + WAY_DIRECT_LASTS : !is_whole;
+}
+
+static bool is_news(const struct way *old, const struct way *found, bool is_whole)
+{
+	if (old->kind == WAY_DIRECT)
+		return found->seen >= old->seen + RENEW_AFTER || found->seen < old->seen;
+	return is_whole && !(service_key_equal(&old->backend, &found->backend) &&
+				   service_key_equal(&old->other, &found->other));
+}
+
+bool ways_merge(struct ways *known, const struct ways *found, bool is_whole, uint64_t now)
+{
+	struct ways merged = {0};
+	bool changed = false;
+
+	for (size_t i = 0, k = 0; i < known->n || k < found->n;) {
+		int c = i == known->n   ? 1
+			: k == found->n ? -1
+					: cmp_way(&known->list[i], &found->list[k]);
+		bool is_kept =
+			c < 0 ? stays(&known->list[i], is_whole, now)
+			      : c == 0 && !is_news(&known->list[i], &found->list[k], is_whole);
+
+		if (is_kept || c >= 0)
+			*ARRAY_ADD(merged.list, merged.n) =
+				is_kept ? known->list[i] : found->list[k];
+		changed |= !is_kept;
+		i += c <= 0;
+		k += c >= 0;
+	}
+	ways_done(known);
+	*known = merged;
+	return changed;
+}
+
+/* --- the file -------------------------------------------------------------- */
+
+static void write_endpoint(FILE *f, const struct service_key *k)
+{
+	char text[IP_ADDR_STRLEN];
+
+	fprintf(f, " %s %u", k->address.family ? ip_addr_format(&k->address, text) : "-", k->port);
+}
+
+int ways_save(const struct ways *w, const char *path)
+{
+	FILE *f;
+
+	if (w->n == 0)
+		return unlink(path) < 0 && errno != ENOENT ? -errno : 0;
+	f = replace_begin(path);
+	if (!f)
+		return -errno;
+	fputs(FILE_HEADER "\n", f);
+	for (size_t i = 0; i < w->n; i++) {
+		const struct way *way = &w->list[i];
+
+		fprintf(f, "%s %s", kind_names[way->kind],
+			way->vip.protocol == IPPROTO_TCP ? "tcp" : "udp");
+		write_endpoint(f, &way->vip);
+		write_endpoint(f, &way->backend);
+		write_endpoint(f, &way->other);
+		fprintf(f, " %" PRIu64 "\n", way->seen);
+	}
+	return replace_end(f, path, true);
+}
+
+static bool read_number(char **rest, uint64_t max, uint64_t *ret)
+{
+	const char *word = strtok_r(NULL, " \r\n", rest);
+	char *end = NULL;
+
+	*ret = word ? strtoull(word, &end, 10) : 0;
+	return word && !*end && *ret <= max;
+}
+
+static bool read_endpoint(char **rest, uint8_t protocol, bool exists, struct service_key *ret)
+{
+	const char *address = strtok_r(NULL, " ", rest);
+	uint64_t port;
+
+	if (!address || !read_number(rest, UINT16_MAX, &port))
+		return false;
+	*ret = (struct service_key){.port = (uint16_t)port, .protocol = exists ? protocol : 0};
+	return !exists || ip_addr_parse(address, &ret->address) == 0;
+}
+
+static bool parse_line(char *line, struct way *ret)
+{
+	char *rest = NULL;
+	const char *kind = str_or(strtok_r(line, " ", &rest), "");
+	const char *name = str_or(strtok_r(NULL, " ", &rest), "");
+	uint8_t protocol = strcmp(name, "tcp") == 0 ? IPPROTO_TCP : IPPROTO_UDP;
+
+	*ret = (struct way){0};
+	while (ret->kind < _WAY_KIND_N && strcmp(kind, kind_names[ret->kind]) != 0)
+		ret->kind++;
+	return ret->kind < _WAY_KIND_N && (protocol == IPPROTO_TCP || strcmp(name, "udp") == 0) &&
+	       read_endpoint(&rest, protocol, true, &ret->vip) &&
+	       read_endpoint(&rest, protocol, true, &ret->backend) &&
+	       read_endpoint(&rest, protocol, ret->kind != WAY_DIRECT, &ret->other) &&
+	       read_number(&rest, INT64_MAX, &ret->seen);
+}
+
+int ways_load(struct ways *w, const char *path, size_t *ret_n_bad)
+{
+	char line[256];
+	FILE *f = fopen(path, "re");
+
+	if (!f)
+		return -errno;
+	*ret_n_bad = 0;
+	while (fgets(line, sizeof(line), f)) {
+		struct way way;
+
+		if (strstr(line, FILE_HEADER) || !line[strspn(line, " \r\n")])
+			continue;
+		if (parse_line(line, &way))
+			*ARRAY_ADD(w->list, w->n) = way;
+		else
+			++*ret_n_bad;
+	}
+	fclose(f);
+	sort(w);
+	return 0;
+}
