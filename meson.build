@@ -43,7 +43,7 @@ dep_nl       = dependency('libnl-3.0')
 dep_nl_genl  = dependency('libnl-genl-3.0')
 dep_ipset    = dependency('libipset', version: '>= 7.0') # ipset_session_report_msg()
 dep_mnl      = dependency('libmnl')
-dep_nftnl    = dependency('libnftnl')
+dep_nftnl    = dependency('libnftnl', version: '>= 1.1.0') # nftnl_nlmsg_build_hdr()
 dep_json     = dependency('json-c', version: '>= 0.14') # json_object_get_uint64()
 dep_curl     = dependency('libcurl', version: '>= 7.85') # CURLOPT_PROTOCOLS_STR
 dep_gnutls   = dependency('gnutls')

@@ -17,6 +17,7 @@
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
+#include <linux/netfilter/xt_CT.h>
 #include <stdlib.h>
 #include <sys/utsname.h>
 
@@ -26,6 +27,8 @@
 #define CHAINS_MAX 64
 /* Receives in one call of nft_take_news(), so that a flood of reports does not hold the caller. */
 #define RECEIVES_MAX 256
+/* NF_IP_PRI_CONNTRACK: only a chain that runs before can keep a packet from being tracked. */
+#define PRIORITY_CONNTRACK (-200)
 
 struct nft {
 	struct mnl_socket *socket, *news;
@@ -125,7 +128,8 @@ struct survey {
 	uint8_t family;
 	struct nft_survey found;
 	size_t n_chains;
-	struct nftnl_chain *chains[CHAINS_MAX]; /* of rules.h, and others' chains of DNAT */
+	struct nftnl_chain
+		*chains[CHAINS_MAX]; /* of rules.h, and others' that can translate or untrack */
 };
 
 static const char *table_of(const struct nftnl_chain *c)
@@ -147,6 +151,13 @@ static bool can_dnat(const struct nftnl_chain *c)
 	       (hook == NF_INET_PRE_ROUTING || hook == NF_INET_LOCAL_OUT);
 }
 
+static bool can_untrack(const struct nftnl_chain *c)
+{
+	return nftnl_chain_is_set(c, NFTNL_CHAIN_HOOKNUM) &&
+	       nftnl_chain_get_u32(c, NFTNL_CHAIN_HOOKNUM) == NF_INET_LOCAL_OUT &&
+	       nftnl_chain_get_s32(c, NFTNL_CHAIN_PRIO) <= PRIORITY_CONNTRACK;
+}
+
 static bool is_to_be_opened(struct survey *s, const struct nftnl_chain *c)
 {
 	uint32_t family = nftnl_chain_get_u32(c, NFTNL_CHAIN_FAMILY);
@@ -157,7 +168,7 @@ static bool is_to_be_opened(struct survey *s, const struct nftnl_chain *c)
 		s->found.protects |= strcmp(name_of(c), NFT_CHAIN_PROTECT) == 0;
 		return false;
 	}
-	return can_dnat(c) || (family == s->family && is_old_chain(name_of(c)));
+	return can_dnat(c) || can_untrack(c) || (family == s->family && is_old_chain(name_of(c)));
 }
 
 static int on_chain(void *userdata, const struct nlmsghdr *message)
@@ -177,16 +188,39 @@ static int on_chain(void *userdata, const struct nlmsghdr *message)
 
 /* The rules of a chain. */
 struct listing {
-	bool any_foreign;
+	bool any_foreign, any_untracks;
 	size_t n_jumps;
 	uint64_t jumps[MESSAGES_MAX /
 		       2]; /* the handles of the first that lead to a chain of rules.h */
 };
 
-static int find_old_jump(struct nftnl_expr *e, void *userdata)
+/* The target CT of iptables has its flags first. */
+static bool is_notrack(const struct nftnl_expr *e, const char *name)
 {
-	if (strcmp(nftnl_expr_get_str(e, NFTNL_EXPR_NAME), "immediate") == 0)
-		*(bool *)userdata |= is_old_chain(nftnl_expr_get_str(e, NFTNL_EXPR_IMM_CHAIN));
+	const char *target =
+		strcmp(name, "target") == 0 ? nftnl_expr_get_str(e, NFTNL_EXPR_TG_NAME) : NULL;
+	uint32_t size = 0;
+	const uint16_t *flags;
+
+	if (!target)
+		return strcmp(name, "notrack") == 0;
+	flags = strcmp(target, "CT") == 0 ? nftnl_expr_get(e, NFTNL_EXPR_TG_INFO, &size) : NULL;
+	return strcmp(target, "NOTRACK") == 0 ||
+	       (flags && size >= sizeof(*flags) && (*flags & XT_CT_NOTRACK));
+}
+
+struct rule_kind {
+	bool is_old_jump, untracks;
+};
+
+static int on_expression(struct nftnl_expr *e, void *userdata)
+{
+	const char *name = nftnl_expr_get_str(e, NFTNL_EXPR_NAME);
+	struct rule_kind *kind = userdata;
+
+	if (strcmp(name, "immediate") == 0)
+		kind->is_old_jump |= is_old_chain(nftnl_expr_get_str(e, NFTNL_EXPR_IMM_CHAIN));
+	kind->untracks |= is_notrack(e, name);
 	return 0;
 }
 
@@ -194,21 +228,22 @@ static int on_rule(void *userdata, const struct nlmsghdr *message)
 {
 	struct listing *l = userdata;
 	struct nftnl_rule *rule = nftnl_rule_alloc();
-	bool is_old_jump = false;
+	struct rule_kind kind = {0};
 
 	if (!rule)
 		return -ENOMEM;
 	/* libnftnl fails on an expression that it does not know, which no rule of vipd has. */
 	if (nftnl_rule_nlmsg_parse(message, rule) == 0)
-		nftnl_expr_foreach(rule, find_old_jump, &is_old_jump);
-	l->any_foreign |= !is_old_jump;
-	if (is_old_jump && l->n_jumps < sizeof(l->jumps) / sizeof(*l->jumps))
+		nftnl_expr_foreach(rule, on_expression, &kind);
+	l->any_foreign |= !kind.is_old_jump;
+	l->any_untracks |= kind.untracks;
+	if (kind.is_old_jump && l->n_jumps < sizeof(l->jumps) / sizeof(*l->jumps))
 		l->jumps[l->n_jumps++] = nftnl_rule_get_u64(rule, NFTNL_RULE_HANDLE);
 	nftnl_rule_free(rule);
 	return 0;
 }
 
-/* Of `chain` in the table of `c`. */
+/* Of `chain` in the table of `c`; NULL: of all chains there. */
 static int list_rules(
 	struct nft *n, const struct nftnl_chain *c, const char *chain, struct listing *l)
 {
@@ -216,8 +251,9 @@ static int list_rules(
 		(uint16_t)nftnl_chain_get_u32(c, NFTNL_CHAIN_FAMILY), NLM_F_DUMP, 0);
 
 	mnl_attr_put_strz(h, NFTA_RULE_TABLE, table_of(c));
-	mnl_attr_put_strz(h, NFTA_RULE_CHAIN, chain);
-	l->any_foreign = false;
+	if (chain)
+		mnl_attr_put_strz(h, NFTA_RULE_CHAIN, chain);
+	l->any_foreign = l->any_untracks = false;
 	l->n_jumps = 0;
 	return batch_request(&n->batch, h, on_rule, l);
 }
@@ -260,7 +296,10 @@ static int walk_chains(struct nft *n, uint8_t family, bool sweep, struct nft_sur
 	for (size_t i = 0; i < s.n_chains; i++) {
 		const struct nftnl_chain *c = s.chains[i];
 
-		if (r == 0 && !can_dnat(c)) {
+		if (r == 0 && can_untrack(c)) {
+			r = list_rules(n, c, NULL, l);
+			s.found.notrack |= l->any_untracks;
+		} else if (r == 0 && !can_dnat(c)) {
 			s.found.old_rules = true;
 			r = sweep ? sweep_chain(n, family, c, l) : 0;
 		} else if (r == 0 && !s.found.foreign_dnat) {
@@ -319,8 +358,6 @@ static void take_report(const struct nlmsghdr *h, struct nft_news *news)
 		news->touched |= netconf_bit(g->nfgen_family);
 	else if (type == NFT_MSG_NEWRULE || type == NFT_MSG_DELRULE)
 		news->rules = true;
-	else if (type == NFT_MSG_NEWCHAIN)
-		news->old_rules |= is_old_chain(text_in(h, NFTA_CHAIN_NAME));
 }
 
 void nft_take_news(struct nft *n, struct nft_news *news)
@@ -330,8 +367,10 @@ void nft_take_news(struct nft *n, struct nft_news *news)
 
 		if (left < 0 && errno != ENOBUFS)
 			return;
-		if (left < 0)
+		if (left < 0) {
 			news->unknown = NETCONF_IPV4 | NETCONF_IPV6;
+			news->rules = true;
+		}
 		for (const struct nlmsghdr *h = (const struct nlmsghdr *)n->buffer;
 			left > 0 && mnl_nlmsg_ok(h, left); h = mnl_nlmsg_next(h, &left))
 			take_report(h, news);

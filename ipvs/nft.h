@@ -28,6 +28,7 @@ int nft_remove(struct nft *n, uint8_t family);
 struct nft_survey {
 	bool protects;     /* vipd's table has the chain NFT_CHAIN_PROTECT */
 	bool foreign_dnat; /* another table has rules in a chain that can translate destinations */
+	bool notrack;      /* another table can keep the host's own packets from being tracked */
 	bool old_rules;    /* iptables has put the rules of rules.h into nftables */
 };
 int nft_survey(struct nft *n, uint8_t family, struct nft_survey *ret);
@@ -39,7 +40,6 @@ struct nft_news {
 	unsigned int touched; /* vipd's table */
 	unsigned int unknown; /* anything: reports were lost */
 	bool rules;           /* rules of other tables */
-	bool old_rules;       /* they have brought back a chain of rules.h */
 };
 /* Readable while there is news. */
 int nft_news_fd(const struct nft *n);

@@ -205,6 +205,18 @@ bool rules_have_foreign_dnat(const char *saved)
 	return false;
 }
 
+bool rules_have_notrack(const char *saved)
+{
+	for (const char *line = saved; *line; line += strcspn(line, "\n"), line += *line == '\n') {
+		size_t n = strcspn(line, "\n");
+
+		if (!rule_of(line, "PREROUTING") &&
+			(memmem(line, n, " -j NOTRACK", 11) || memmem(line, n, " --notrack", 10)))
+			return true;
+	}
+	return false;
+}
+
 /* --- writing --------------------------------------------------------------- */
 
 static bool jump_is_right(const struct found *f)

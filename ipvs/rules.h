@@ -40,3 +40,5 @@ int rules_removal(uint8_t family, const char *saved, char **ret);
 const char *rules_unreadable_table(const char *saved);
 /* Whether other programs have rules that can translate destinations. */
 bool rules_have_foreign_dnat(const char *saved);
+/* Whether they can keep the host's own packets from being tracked. */
+bool rules_have_notrack(const char *saved);

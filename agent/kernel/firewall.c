@@ -168,6 +168,8 @@ static void on_saved(void *userdata, const struct process_result *result)
 	f->stats.foreign_dnat &= ~netconf_bit(f->family);
 	if (rules_have_foreign_dnat(result->output))
 		f->stats.foreign_dnat |= netconf_bit(f->family);
+	if (f->family == AF_INET)
+		f->stats.notrack = rules_have_notrack(result->output);
 	if (!f->removing && rules_unreadable_table(result->output))
 		failed(f, tool(f, "iptables-save", "ip6tables-save"),
 			"cannot print a table that nft has changed, so vipd leaves it alone");

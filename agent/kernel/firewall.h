@@ -24,6 +24,7 @@ struct firewall_stats {
 	const char *error;           /* why the last check failed, or NULL */
 	unsigned int masqueraded;    /* the families (NETCONF_*) whose rules masquerade */
 	unsigned int foreign_dnat;   /* those in which other programs' rules can translate destinations */
+	bool notrack;                /* theirs can keep the host's IPv4 packets from being tracked */
 };
 
 struct firewall *firewall_new(sd_event *loop, const struct firewall_options *options,

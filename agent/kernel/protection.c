@@ -121,6 +121,8 @@ static enum hindrance find_hindrance(const struct protection *p)
 		return HINDRANCE_IPTABLES;
 	if (ruleset_stats(p->ruleset)->error)
 		return HINDRANCE_FAILED;
+	if (ruleset_stats(p->ruleset)->notrack && !p->state.all)
+		return HINDRANCE_NOTRACK;
 	return p->tracks ? HINDRANCE_NONE : HINDRANCE_SYSCTL;
 }
 

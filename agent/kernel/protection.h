@@ -18,6 +18,7 @@ enum hindrance {
 	HINDRANCE_IPTABLES,   /* the kernel has no nftables */
 	HINDRANCE_FAILED,     /* it refuses the rules */
 	HINDRANCE_SYSCTL,     /* net.ipv4.vs.conntrack is 0 */
+	HINDRANCE_NOTRACK, /* NAT would miss the connections that other rules keep from being tracked */
 };
 
 /* What people are shown. */

@@ -17,6 +17,8 @@
 
 /* Between two answers to what other programs change, so that a fight with one of them does not fill a processor. */
 #define REPAIR_PAUSE (200 * NSEC_PER_MSEC)
+/* A host can have very many chains. The pause after a look at them is so many times as long as the look. */
+#define SURVEY_IDLE 20
 
 static const uint8_t families[] = {AF_INET, AF_INET6};
 
@@ -30,11 +32,11 @@ struct ruleset {
 	struct firewall *iptables; /* with `nft` it removes them */
 	struct firewall_stats stats;
 	sd_event_source *io, *timer;
-	nsec_t next_repair;
+	nsec_t next_repair, next_survey;
 	struct nft_news news; /* that has not been dealt with */
 	bool active;          /* from a check until the rules are removed */
 	bool was_written;     /* nftables has worked once */
-	bool protect;
+	bool protect, notrack;
 	unsigned int masquerade, foreign_dnat; /* families */
 	struct table {
 		struct nft_rules rules; /* in the kernel; family AF_UNSPEC: not known */
@@ -115,6 +117,7 @@ static void update_stats(struct ruleset *r)
 {
 	int error = 0;
 
+	r->stats.notrack = r->notrack || firewall_stats(r->iptables)->notrack;
 	r->stats.masqueraded = 0;
 	for (size_t i = 0; i < n_families(r); i++) {
 		error = error ? error : r->tables[i].error;
@@ -241,9 +244,10 @@ static unsigned int survey(struct ruleset *r)
 		if (nft_survey(r->nft, families[i], &found) < 0)
 			return old_rules; /* the next check tries again */
 		r->foreign_dnat = (r->foreign_dnat & ~bit) | (found.foreign_dnat ? bit : 0);
+		r->notrack = families[i] == AF_INET ? found.notrack : r->notrack;
 		old_rules |= found.old_rules ? bit : 0;
 	}
-	r->news.rules = r->news.old_rules = false;
+	r->news.rules = false;
 	return old_rules;
 }
 
@@ -256,24 +260,20 @@ static void sweep(struct ruleset *r, unsigned int old_rules)
 			log_warning("firewall: cannot remove vipd's earlier chains VIPD-* from the "
 				    "iptables of %s: %s; trying again at the next audit",
 				family_name(families[i]), strerror(-x));
-		r->news.old_rules |= x < 0;
+		r->news.rules |= x < 0;
 	}
-}
-
-/* Whether other programs' rules make a difference. A host that masquerades may have very many. */
-static bool needs_survey(const struct ruleset *r)
-{
-	unsigned int all = r->options.ipv6 ? NETCONF_IPV4 | NETCONF_IPV6 : NETCONF_IPV4;
-
-	return r->news.old_rules || r->news.unknown || (r->news.rules && (~r->masquerade & all));
 }
 
 static void repair(struct ruleset *r)
 {
-	unsigned int old_rules;
+	unsigned int old_rules = 0;
+	nsec_t begun = now_ns();
 
 	nft_take_news(r->nft, &r->news);
-	old_rules = needs_survey(r) ? survey(r) : 0;
+	if (r->news.rules && begun >= r->next_survey) {
+		old_rules = survey(r);
+		r->next_survey = now_ns() + SURVEY_IDLE * (now_ns() - begun);
+	}
 	write_tables(r);
 	sweep(r, old_rules);
 }
@@ -281,12 +281,13 @@ static void repair(struct ruleset *r)
 static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct ruleset *r = userdata;
-	nsec_t begun = now_ns();
 
 	if (!keeps_tables(r))
 		return 0;
+	if (r->news.rules && now_ns() < r->next_survey)
+		timer_at(r->timer, MAX(r->next_survey, now_ns() + REPAIR_PAUSE));
 	repair(r);
-	r->next_repair = now_ns() + MAX(REPAIR_PAUSE, now_ns() - begun);
+	r->next_repair = now_ns() + REPAIR_PAUSE;
 	r->checked(r->userdata);
 	return 0;
 }
@@ -296,7 +297,7 @@ static int on_news(sd_event_source *s, int fd, uint32_t events, void *userdata)
 	struct ruleset *r = userdata;
 
 	nft_take_news(r->nft, &r->news);
-	if (r->news.touched || needs_survey(r))
+	if (r->news.touched || r->news.rules)
 		timer_at(r->timer, r->next_repair);
 	return 0;
 }
@@ -341,8 +342,10 @@ static void give_up_if_unsupported(struct ruleset *r)
 
 void ruleset_check(struct ruleset *r)
 {
-	if (r->nft && !r->active)
+	if (r->nft && !r->active) {
 		free(take_routes(r));
+		r->next_survey = 0;
+	}
 	r->active = true;
 	if (r->nft) {
 		repair(r);
@@ -417,7 +420,7 @@ struct ruleset *ruleset_new(sd_event *loop, const struct firewall_options *optio
 		.userdata = userdata,
 		.iptables = firewall_new(loop, options, on_iptables, r),
 		.timer = loop_timer(loop, on_time, r),
-		.news.old_rules = true};
+		.news.rules = true};
 	error = nft_open(&r->nft);
 	if (error < 0) {
 		use_iptables(r, error);

@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What a new connection, a small request and a stream of bytes cost on each way from a client to a server: directly,
-through IPVS set up by hand, a VIP of vipd, nftables' DNAT, and HAProxy in TCP mode on the client's node.
+through IPVS set up by hand (bare, or with rules as kube-proxy has them), a VIP of vipd, nftables' DNAT, and HAProxy in
+TCP mode on the client's node. Two more lead to a container on the client's own node, with and without docker-proxy.
 
 Each way has a node of its own, so that none pays for another's hooks. All end at the same process, which has four
 addresses. The ways take turns for some short rounds, and a ratio is the median of the rounds' own ratios. Both ends run
@@ -61,11 +62,22 @@ table ip bench {{
 }}
 """
 
-# A way, the one that it is compared with, and the least ratio for new connections and for throughput.
+# The least of what kube-proxy makes in its mode IPVS: a set, a mark and MASQUERADE.
+KUBE_PROXY = f"""set -e
+sysctl -qw net.ipv4.vs.conntrack=1
+ipset create services hash:ip,port
+ipset add services {ADDRESS},tcp:{PORT}
+iptables -t nat -A OUTPUT -m set --match-set services dst,dst -j MARK --set-xmark 0x4000/0x4000
+iptables -t nat -A POSTROUTING -m mark --mark 0x4000/0x4000 -j MASQUERADE
+"""
+
+# A way, the one that it is compared with, and the least ratio for new connections.
 TARGETS = [
     ("VIP", "bare IPVS", 0.97),
     ("direct, beside vipd", "direct", 0.97),
-    ("container, VIP", "container, nftables", 1),
+    ("protected VIP", "IPVS as kube-proxy", 1),
+    ("container, VIP", "container, nftables", 0.88),
+    ("own container", "own container, by proxy", 1.3),
 ]
 
 
@@ -118,8 +130,8 @@ def add_backend(node, arguments):
     return node
 
 
-def start_ipvs(node):
-    node.run(f"set -e; ip route add local {ADDRESS} dev lo src {node.address} mtu 1500; ipvsadm -A -t {VIP} -s wlc; " +
+def start_ipvs(node, source=""):
+    node.run(f"set -e; ip route add local {ADDRESS} dev lo {source} mtu 1500; ipvsadm -A -t {VIP} -s wlc; " +
              "; ".join(f"ipvsadm -a -t {VIP} -r {b}:{PORT} -m" for b in BACKENDS))
 
 
@@ -139,15 +151,33 @@ def put_behind(node, container):
     node.run("sysctl -qw net.ipv4.ip_forward=1")
 
 
+def publish(node, container, program):
+    """A server in a container, with its port published by Docker's proxy. Returns two VIPs: one leads to the container's
+    address, as vipd does it for a container that Docker tells of, and one to the published port."""
+    put_behind(node, container)
+    container.spawn("in-container", [program, "serve", PORT])
+    proxy = next(pathlib.Path(os.environ["VIPD_DOCKER"]).rglob("docker-proxy"))
+    node.spawn("proxy", ["sh", "-c", f"exec {proxy} -proto tcp -host-ip 0.0.0.0 -host-port {PORT + 1} "
+                         f"-container-ip 172.18.0.2 -container-port {PORT} 3>/dev/null"])
+    paper = Paper(node.dir / "tasks.json")
+    paper.set_app("/own", {"VIP_0": VIP}, [Backend(node.address, PORT + 2, container=("172.18.0.2", PORT))])
+    paper.set_app("/proxy", {"VIP_0": f"1.2.3.5:{PORT}"}, [Backend(node.address, PORT + 1)])
+    paper.write()
+    node.start_vipd(**paper.options, audit_interval="1h")
+    wait_until(lambda: not paper.differs(node) and f":{PORT + 1} " in node.run("ss -Hltn").stdout, "both ways are there")
+    return VIP, f"1.2.3.5:{PORT}"
+
+
 def prepare(cluster, arguments):
     """The server, and the ways to it: {name: (the client's node, its target)}."""
-    server, direct, bare, vip, haproxy, vip_host, vip_container, nft_host, nft_container = cluster.nodes
+    server, direct, bare, vip, haproxy, vip_host, vip_container, nft_host, nft_container, *more = cluster.nodes
+    protected, kube, docker_host, docker_container = more
     ip([f"addr add {b}/24 dev eth0" for b in BACKENDS + [OTHER]], server.netns)
     server.spawn("server", [arguments.program, "serve", PORT])
     for node in cluster.nodes:
         # A closed loop of short connections uses up the ports of a source otherwise.
         node.run(["sysctl", "-qw", "net.ipv4.tcp_tw_reuse=1"])
-    start_ipvs(bare)
+    start_ipvs(bare, f"src {bare.address}")
     start_vipd(vip, arguments.vips, arguments.remembered)
     start_haproxy(haproxy)
     ways = {"direct": (direct, DIRECT), "bare IPVS": (bare, VIP), "VIP": (vip, VIP), "HAProxy": (haproxy, PROXY),
@@ -159,6 +189,13 @@ def prepare(cluster, arguments):
         nft_host.run(["nft", "-f", "-"], input=NFTABLES)
         ways |= {"forwarding on, VIP": (vip_host, VIP), "forwarding on, nftables": (nft_host, VIP),
                  "container, VIP": (vip_container, VIP), "container, nftables": (nft_container, VIP)}
+        start_vipd(protected, masquerade="yes")
+        start_ipvs(kube)
+        kube.run(KUBE_PROXY)
+        ways |= {"protected VIP": (protected, VIP), "IPVS as kube-proxy": (kube, VIP)}
+    if has_iptables() and os.environ.get("VIPD_DOCKER"):
+        own, by_proxy = publish(docker_host, docker_container, arguments.program)
+        ways |= {"own container": (docker_host, own), "own container, by proxy": (docker_host, by_proxy)}
     if arguments.remembered:
         vip.run([arguments.program, "remember", VIP, arguments.remembered])
         flows = sum(inactive for backends in vip.destinations().values() for _, _, inactive in backends.values())
@@ -195,8 +232,9 @@ def report(ways, arguments):
         print(f"{way:26}" + "".join(f"{statistics.median(rates[load][way]):15.0f}  {ratio(load, way, 'direct'):.3f}"
                                     for load in LOADS))
     for way, other, least in TARGETS:
-        for load in ("connect", "stream") if way in ways and other in ways else ():
-            guest.verdict(f"{LOADS[load]}: '{way}' against '{other}'", ratio(load, way, other), least)
+        if way in ways and other in ways:
+            guest.verdict(f"new connections: '{way}' against '{other}'", ratio("connect", way, other), least)
+            print(f"    throughput: {ratio('stream', way, other):.3f}")
 
 
 @functools.cache
@@ -210,7 +248,7 @@ def sample(node, program, load, target):
     rate = float(node.run(["perf", "record", "-qBN", "-a", "-e", "cpu-clock", "-c", 50021, "-o", data,
                            program, load, target, 0.8]).stdout) / (1e6 if load == "stream" else 1)
     lines = node.run(["perf", "script", "-i", data, "-F", "comm,ip,sym"]).stdout.splitlines()
-    samples = [words[-1] for words in map(str.split, lines) if words[0] in ("bench_traffic", "haproxy")]
+    samples = [words[-1] for words in map(str.split, lines) if words[0] in ("bench_traffic", "haproxy", "docker-proxy")]
     modules, functions = collections.Counter(), collections.Counter()
     for function in samples:
         modules[modules_of_functions().get(function, "others")] += 1e9 / rate / len(samples)
@@ -230,10 +268,13 @@ def profile(ways, arguments):
 
 def main():
     arguments = parse_arguments()
-    guest.enter("stock" if arguments.stock else None, timeout=900, options=["--count-instructions"])
+    if arguments.stock and "VIPD_DOCKER" not in os.environ:
+        os.environ["VIPD_DOCKER"] = subprocess.run([guest.REPO / "tests" / "lib" / "get_program", "docker"], text=True,
+                                                   stdout=subprocess.PIPE).stdout.strip()
+    guest.enter("stock" if arguments.stock else None, timeout=1800, options=["--count-instructions"])
     if os.environ["VIPD_KERNEL"] == "stock":
         load_ipvs(arguments.table_bits)
-    with Cluster(nodes=9) as cluster:
+    with Cluster(nodes=13) as cluster:
         ways = prepare(cluster, arguments)
         print(f"kernel {os.uname().release}; {pathlib.Path('/proc/net/ip_vs').read_text().splitlines()[0]}", flush=True)
         (profile if arguments.profile else report)(ways, arguments)

@@ -29,7 +29,7 @@ bench_traffic = executable('bench_traffic', 'bench_traffic.c', dependencies: dep
   include_directories: root_inc)
 foreach name, kernel : {'traffic': [], 'traffic-stock': ['--stock']}
   benchmark(name, python, args: [files('bench_traffic.py'), bench_traffic] + kernel,
-    env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 900)
+    env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 1800)
 endforeach
 benchmark('ports', python, args: [files('bench_ports.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 300)

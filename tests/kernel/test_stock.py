@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Where IPVS and iptables rules work together. User-Mode Linux has no iptables: the ring `stock` runs these
+"""Where IPVS and firewall rules work together. User-Mode Linux has no NAT: the ring `stock` runs these
 in Debian's own kernel.
 
 Node 1 has a container behind it: a network namespace on a bridge, with addresses that the other nodes have
@@ -15,6 +15,7 @@ import time
 import pytest
 from cluster import BUILD, HELLOWORLD, REPO, Node, ip, says, wait_until
 from paper import Backend, Paper
+from stock import own_tables, start_with_iptables
 
 VIP, VIP6 = "1.2.3.4:5000", "[fd01:d::1]:80"
 CONTAINER, CONTAINER6 = "172.18.0.2", "fd00:bb::2"
@@ -66,21 +67,29 @@ def host_daemons(cluster):
     wait_until(lambda: ":22 " in cluster.nodes[0].run("ss -Hltn").stdout, "they listen")
 
 
-def start(cluster, **options):
+def start(cluster, by="nftables", **options):
     """vipd on node 1, and a VIP of each family whose backends are on node 2."""
     node, far = cluster.nodes
-    node.start_vipd(wait=False, **AUDIT | options)
+    if by == "iptables":
+        start_with_iptables(node, **AUDIT | options)
+    else:
+        node.start_vipd(wait=False, **AUDIT | options)
     cluster.deploy("/web", {"VIP_0": VIP}, instances=2, agents=[far.address])
     cluster.deploy("/six", {"VIP_0": VIP6}, network="container", families=[6], agents=[far.address])
     cluster.wait_backends(f"tcp {VIP}", cluster.backends("/web"), [node])
     wait_until(lambda: f"tcp {VIP6}" in node.services(), "the VIP of IPv6 is there")
     cluster.wait_in_step([node])
     wait_until(lambda: node.status()["firewall"]["ok"], "the rules are in place")
+    assert node.status()["firewall"]["by"] == by
     return node
 
 
-def test_a_container_behind_the_node_reaches_a_vip_on_another_node(cluster, container):
-    node = start(cluster)
+both_ways = pytest.mark.parametrize("by", ["nftables", pytest.param("iptables", marks=pytest.mark.long)])
+
+
+@both_ways
+def test_a_container_behind_the_node_reaches_a_vip_on_another_node(cluster, container, by):
+    node = start(cluster, by)
     far_pids = {t["pid"] for t in cluster.tasks("/web")}
     assert {says(a)["pid"] for a in container.ask(VIP, 4)} == far_pids
     assert len(container.ask(VIP6, 2)) == 2
@@ -89,7 +98,7 @@ def test_a_container_behind_the_node_reaches_a_vip_on_another_node(cluster, cont
     assert container.connect_error(VIP)
     node.run(node.vipctl("why", VIP)[0]["fix"])
     assert len(container.ask(VIP, 2)) == 2
-    node.run("iptables -D INPUT 3")
+    node.run("iptables -D INPUT -i br-ctr -m conntrack --ctstate NEW -j REJECT")
     # A VIP whose only backend is the container that asks: it would answer itself past the node.
     cluster.deploy("/self", {"VIP_0": "1.2.3.5:80"}, network="container", address=CONTAINER, command=False,
                    agents=[node.address], ports=[{"name": "http", "protocol": "tcp", "container_port": 8080,
@@ -99,8 +108,10 @@ def test_a_container_behind_the_node_reaches_a_vip_on_another_node(cluster, cont
     assert {says(a)["says"] for a in container.ask("1.2.3.5:80", 2) + node.ask("1.2.3.5:80", 2)} == {"container"}
 
 
-@pytest.mark.parametrize("when", ["before", "after"])
-def test_a_host_port_does_not_capture_the_vip(cluster, container, when):
+@pytest.mark.parametrize("by, when", [
+    ("nftables", "after"), pytest.param("nftables", "before", marks=pytest.mark.long),
+    pytest.param("iptables", "before", marks=pytest.mark.long), pytest.param("iptables", "after", marks=pytest.mark.long)])
+def test_a_host_port_does_not_capture_the_vip(cluster, container, by, when):
     """The port of a VIP is mapped to the container as CNI's portmap does: for all local addresses."""
     capture = [f"-t nat -{'I' if when == 'after' else 'A'} {chain} -m addrtype --dst-type LOCAL -p tcp --dport 5000 "
                f"-j DNAT --to {CONTAINER}:8080" for chain in ("OUTPUT", "PREROUTING")]
@@ -108,9 +119,10 @@ def test_a_host_port_does_not_capture_the_vip(cluster, container, when):
     commands = "set -e\n" + "\n".join(f"iptables {c}" for c in capture)
     if when == "before":
         node.run(commands)
-    start(cluster)
+    start(cluster, by)
     if when == "after":
         node.run(commands)
+    if (by, when) == ("iptables", "after"):
         wait_until(lambda: all("VIPD" in node.run(f"iptables -t nat -S {chain}").stdout.splitlines()[1]
                                for chain in ("OUTPUT", "PREROUTING")), "its jumps are first again, in both chains")
         wait_until(lambda: node.status()["firewall"]["repairs"] >= 1, "the repair is counted")
@@ -122,8 +134,24 @@ def test_a_host_port_does_not_capture_the_vip(cluster, container, when):
     assert len([l for l in foreign_rules(node) if "DNAT" in l]) == 2
 
 
-def test_the_hosts_own_services_are_not_under_a_vip(cluster, container, host_daemons):
-    node = start(cluster)
+@pytest.mark.parametrize("masquerade", ["auto", pytest.param("no", marks=pytest.mark.long)])
+def test_a_runtime_with_nftables_does_not_capture_the_vip(cluster, container, masquerade):
+    """As Podman with netavark's driver for nftables publishes a port."""
+    node = start(cluster, masquerade=masquerade, audit_interval="1h")
+    node.run(["nft", "table inet runtime { " + "".join(
+        f"chain {hook} {{ type nat hook {hook} priority -100; fib daddr type local tcp dport 5000 dnat ip to "
+        f"{CONTAINER}:8080; fib daddr type local tcp dport 80 dnat ip6 to [{CONTAINER6}]:8080; }}; "
+        for hook in ("output", "prerouting")) + "}"])
+    wait_until(lambda: all("dnat" in own_tables(node)[t] for t in ("ip vipd", "ip6 vipd")), "vipd knows of it")
+    for who in [node] + [container] * (masquerade == "auto"):
+        assert {says(a)["says"] for a in who.ask(VIP, 2) + who.ask(VIP6, 1)} == {"web", "six"}
+    assert {says(a)["says"] for a in cluster.master.ask(f"{node.address}:5000", 1) +
+            node.ask(f"{node.address}:5000", 1)} == {"container"}
+
+
+@both_ways
+def test_the_hosts_own_services_are_not_under_a_vip(cluster, container, host_daemons, by):
+    node = start(cluster, by)
     for who in (node, container):
         for target in ("1.2.3.4:22", "[fd01:d::1]:22", "1.2.3.4:80"):
             assert who.connect_error(target) == "refused", f"{who.name} to {target}"
@@ -149,8 +177,42 @@ for family, address in ((socket.AF_INET, "1.2.3.4"), (socket.AF_INET6, "fd01:d::
     assert refused.stdout.split() == ["refused"] * 2
 
 
-def test_rules_removed_by_hand_are_repaired(cluster):
-    node = start(cluster)
+def test_a_table_that_others_touch_is_repaired_at_once(cluster):
+    node = start(cluster, audit_interval="1h", masquerade="yes")
+    whole = own_tables(node)
+    for repairs, damage in enumerate(["flush chain ip vipd refuse", "delete element ip vipd vips { 1.2.3.4 }",
+                                      "add table ip6 vipd { flags dormant; }", "delete table ip6 vipd"], 1):
+        node.run(["nft", "add table ip other; " + damage])
+        wait_until(lambda: node.status()["firewall"]["repairs"] == repairs, f"repaired and counted: {damage}")
+        assert own_tables(node) == whole
+    # The tables follow the VIPs.
+    cluster.deploy("/more", {"VIP_0": "1.2.3.9:80"}, command=False)
+    wait_until(lambda: all("1.2.3.9" in own_tables(node)[t] for t in ("ip vipd", "ip vipd-held")), "it has come")
+    cluster.scale("/more", 0)
+    wait_until(lambda: own_tables(node) == whole, "it has gone")
+    assert node.status()["firewall"]["repairs"] == 4
+
+
+def test_the_rules_of_iptables_go_even_if_it_cannot_print_them(cluster):
+    """Version 0.2.0 then added a jump at each audit. Saved rules can bring the chains back later."""
+    node = cluster.nodes[0]
+    start_with_iptables(node)
+    node.stop_vipd()
+    saved = node.run("iptables-save -t nat").stdout
+    node.run("iptables-restore -n", input="*filter\n" + f"-I INPUT {JUMP.replace('$six', '')}\n" * 2500 + "COMMIT\n")
+    node.run(["nft", "add rule ip filter INPUT ct state established,related tcp dport { 22, 443 } accept"])
+    assert "incompatible" in node.run("iptables-save").stdout
+    node.start_vipd(audit_interval="1h")
+    for _ in range(2):
+        wait_until(lambda: "VIPD" not in node.run("nft list ruleset").stdout, "the old chains and jumps are gone")
+        assert "dport { 22, 443 }" in node.run("nft list chain ip filter INPUT").stdout
+        assert "nat" not in own_tables(node)["ip vipd"], "vipd takes its own old rules for nobody's port mapping"
+        node.run("iptables-restore -n", input=saved)
+
+
+@pytest.mark.long
+def test_rules_of_iptables_removed_by_hand_are_repaired(cluster):
+    node = start(cluster, "iptables")
     whole, repairs = rule_lines(node), 0
     assert len([l for l in whole if "VIPD" in l]) == 22, whole
     for damage in [
@@ -177,24 +239,26 @@ def test_rules_removed_by_hand_are_repaired(cluster):
     node.ask(VIP, 2)
 
 
-def test_flush_leaves_the_rules_of_others(cluster):
+@both_ways
+def test_flush_leaves_the_rules_of_others(cluster, by):
     node = cluster.nodes[0]
     iptables(node, ["-t nat -A PREROUTING -p tcp --dport 81 -j REDIRECT --to-ports 82", "-N OTHER", "-A OTHER -j ACCEPT",
                     "-A INPUT -p tcp --dport 83 -j OTHER", "-A INPUT -j ACCEPT"])
     before = rule_lines(node)
-    start(cluster)
+    start(cluster, by)
     assert foreign_rules(node) == before
     assert node.vipctl("flush", "--yes", json=False).returncode == 0
-    assert rule_lines(node) == before
+    assert rule_lines(node) == before and own_tables(node) == {}
     assert "vipd" not in node.run("ipset list -n; ip -o link").stdout and node.services() == {}
     # And a vipd that is killed and started leaves one set of rules, not two.
     for how in (signal.SIGKILL, signal.SIGTERM):
         node.stop_vipd(how)
-        node.start_vipd(**AUDIT)
+        start_with_iptables(node, **AUDIT) if by == "iptables" else node.start_vipd(**AUDIT)
         cluster.wait_in_step([node])
         wait_until(lambda: node.status()["firewall"]["ok"], "the rules are in place")
         assert foreign_rules(node) == before
-        assert sum("-j VIPD-INPUT" in l for l in rule_lines(node)) == 2
+        assert sum("-j VIPD-INPUT" in l for l in rule_lines(node)) == 2 * (by == "iptables")
+        assert "".join(own_tables(node).values()).count("goto refuse") == 2 * (by == "nftables")
 
 
 def wait_masquerading(node, ipv4, ipv6):
@@ -203,8 +267,8 @@ def wait_masquerading(node, ipv4, ipv6):
         rules = node.status()["firewall"]
         return (rules["ok"], rules["masquerade"], rules["masquerade6"]) == (True, ipv4, ipv6)
     wait_until(says_so, f"masquerading of IPv4 is {ipv4}, of IPv6 {ipv6}")
-    assert ["MASQUERADE" in node.run([tool, "-t", "nat", "-S", "VIPD-POSTROUTING"]).stdout
-            for tool in ("iptables", "ip6tables")] == [ipv4, ipv6]
+    tables = own_tables(node)
+    assert ["masquerade" in tables[name] for name in ("ip vipd", "ip6 vipd")] == [ipv4, ipv6]
 
 
 @pytest.fixture
@@ -237,7 +301,7 @@ def test_forwarding_changes_nothing_that_the_operator_has_decided(router):
     router.vipctl("flush", "--yes", json=False)
     checks = router.status()["firewall"]["checks"]
     router.run(f"sysctl -qw {FORWARDING.format(0)}")
-    assert rule_lines(router) == [] and router.status()["firewall"]["checks"] == checks
+    assert own_tables(router) == {} and router.status()["firewall"]["checks"] == checks
     assert not router.status()["firewall"]["masquerade"]
     router.vipd.send(signal.SIGHUP)
     wait_masquerading(router, False, False)
@@ -295,15 +359,16 @@ def test_open_connections_outlive_every_switch(cluster, router):
         wait_masquerading(router, on, on)
         talk()
     # An upgrade: version 0.1.0 always masquerades, and has a plain jump.
-    new = rule_lines(router)
-    router.restart_vipd(**paper.options, masquerade="yes")
-    wait_masquerading(router, True, True)
+    new = own_tables(router)
+    router.stop_vipd()
+    router.run("nft delete table ip vipd; nft delete table ip6 vipd")
+    start_with_iptables(router, **paper.options, masquerade="yes")
     router.stop_vipd()
     iptables(router, ["-R INPUT 1 -j VIPD-INPUT"])
     talk()
     router.start_vipd(**paper.options)
     wait_masquerading(router, False, False)
-    assert rule_lines(router) == new
+    assert own_tables(router) == new and rule_lines(router) == []
     talk()
 
 
@@ -320,6 +385,7 @@ def test_a_host_without_forwarding(cluster):
     assert "IP forwarding is off" in node.vipctl("why", VIP, json=False).stdout
     iptables(node, ["-A INPUT -p ipv6-icmp -j ACCEPT", "-A INPUT -m conntrack --ctstate ESTABLISHED -j ACCEPT",
                     "-A INPUT -p tcp -j DROP", "-t nat -A OUTPUT -m addrtype --dst-type LOCAL -p tcp -j REDIRECT --to-ports 9"])
+    wait_until(lambda: all("dnat" in own_tables(node)[t] for t in ("ip vipd", "ip6 vipd")), "vipd knows of it")
     assert len(node.ask(VIP, 2) + node.ask(VIP6, 2)) == 4
 
 

@@ -22,7 +22,7 @@ REPO = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(REPO / "tests" / "golden"))
 import reference  # noqa: E402
 
-from cluster import endpoint  # noqa: E402
+from cluster import endpoint, has_iptables  # noqa: E402
 
 
 @dataclasses.dataclass(frozen=True)
@@ -49,6 +49,7 @@ class Paper:
         self.path = pathlib.Path(path)
         self.framework = framework
         self.apps = {}
+        self.once_protected = set()
 
     @property
     def source(self):
@@ -101,6 +102,8 @@ class Paper:
         new = self.path.with_suffix(".new")
         new.write_text(json.dumps(self.document()))
         os.rename(new, self.path)
+        if has_iptables():
+            self.once_protected |= self.protected()
 
     # The expectation
 
@@ -116,6 +119,14 @@ class Paper:
                 backends[place] = max(backends.get(place, 0), b["weight"])
         return found
 
+    def protected(self, node=None):
+        """The IPv4 addresses that share a backend with another address, where the kernel has NAT."""
+        users = {}
+        for (protocol, address, _), backends in self.vips(node).items() if has_iptables() else ():
+            for backend in backends:
+                users.setdefault((protocol, backend), set()).add(address)
+        return {a for addresses in users.values() if len(addresses) > 1 for a in addresses if ":" not in a}
+
     def expected(self, node, without=()):
         """The lines of the kernel's state that are vipd's; `without`: VIPs that belong to others."""
         lines = {"ipvs": [], "set": [], "route": [], "route6": []}
@@ -125,17 +136,21 @@ class Paper:
             lines["ipvs"].append(f"-A {service} -s wlc")
             lines["ipvs"] += [f"-a {service} -r {b} -m -w {w}" for b, w in backends.items()]
             lines["set"].append(f"add vipd{'6' if ':' in address else ''} {address},{protocol}:{port}")
+        protected = self.protected(node)
         for address in {address for _, address, _ in vips}:
             six = ":" in address
             lines["set"].append(f"add vipd-ip{'6' if six else ''} {address}")
             lines["route6" if six else "route"].append(
-                f"local {address} src {node.address6 if six else node.address}")
+                f"local {address}" + f" src {node.address6 if six else node.address}" * (address not in protected))
         return {what: sorted(l) for what, l in lines.items()}
 
     def differs(self, node, without=(), foreign=None):
         """What is wrong in the node's kernel, as lines that begin with - (missing) or + (too much);
         `foreign`: a pattern of lines that are not vipd's."""
         want, have = self.expected(node, without), kernel_lines(node, foreign)
+        # Protection lasts until an audit after its reason has gone.
+        lingering = {f"local {a}" for a in self.once_protected} - set(want["route"])
+        have["route"] = [f"{l} src {node.address}" if l in lingering else l for l in have["route"]]
         return [f"- {l}" for w in want for l in sorted(set(want[w]) - set(have[w]))] + \
                [f"+ {l}" for w in want for l in sorted(set(have[w]) - set(want[w]))]
 

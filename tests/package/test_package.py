@@ -191,7 +191,7 @@ def test_it_has_the_rights_that_it_needs_and_no_others(machine):
     assert "sysctl net.ipv4.vs.expire_nodest_conn: 1" in journal or \
         machine.run("cat /proc/sys/net/ipv4/vs/expire_nodest_conn").stdout == "1\n"
     assert "not permitted" not in journal and "Read-only" not in journal and "firewall: " not in journal, journal
-    assert not has_iptables() or "VIPD" in machine.run("iptables-save").stdout
+    assert not has_iptables() or "table ip vipd" in machine.node.run("nft list tables").stdout
     wait_in_step(machine)
 
 
@@ -475,7 +475,7 @@ def test_removed_and_purged(machine):
     after = machine.node.kernel_state()
     for what in ("ipvs", "set", "route", "route6", "link"):
         assert after[what] == kernel[what], what
-    assert not has_iptables() or "VIPD" not in machine.run("iptables-save; ip6tables-save").stdout
+    assert not has_iptables() or "vipd" not in machine.node.run("nft list ruleset").stdout.lower()
     assert machine.path("/etc/vipd/key").exists()
     assert "thisdcos" not in machine.run("resolvectl domain").stdout and resolves_others(machine)
     machine.run("dpkg --purge vipd", timeout=120)

@@ -54,6 +54,7 @@ unit_tests = {
   'tombstones': dep_agent,
   'util': dep_agent,
   'wanted': dep_agent,
+  'ways': dep_kernel,
   'why': [dep_agent, dep_json],
   'why_url': [dep_agent, dep_json],
   'json': [dep_mesos, dep_json],

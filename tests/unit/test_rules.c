@@ -153,6 +153,27 @@ static void test_removal(void **state)
 	assert_null(text);
 }
 
+/* iptables-save then leaves the table out, and each check would add another jump. */
+static void test_a_table_that_cannot_be_printed_is_left_alone(void **state)
+{
+	const char *saved = "# Table `filter' is incompatible, use 'nft' tool.\n" NAT;
+
+	assert_null(script(&options, saved));
+	assert_string_equal(rules_unreadable_table(saved), "filter");
+	assert_null(rules_unreadable_table(FILTER NAT));
+}
+
+static void test_rules_of_others(void **state)
+{
+	assert_true(rules_have_foreign_dnat(FILTER NAT));
+	assert_false(rules_have_foreign_dnat("*filter\n-A OUTPUT -j DROP\nCOMMIT\n*nat\n"
+					     "-A OUTPUT -j VIPD-OUTPUT\n-A POSTROUTING -j MASQUERADE\n"));
+	assert_true(rules_have_notrack("*raw\n-A OUTPUT -p udp -j NOTRACK\n"));
+	assert_true(rules_have_notrack("*raw\n-A mine -p tcp -j CT --notrack\n"));
+	assert_false(rules_have_notrack("*raw\n-A OUTPUT -j CT --helper ftp\n"
+					"-A PREROUTING -p tcp --syn -j CT --notrack\n"));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -165,6 +186,8 @@ int main(void)
 		cmocka_unit_test(test_without_masquerade),
 		cmocka_unit_test(test_ipv6_has_its_own_sets),
 		cmocka_unit_test(test_removal),
+		cmocka_unit_test(test_a_table_that_cannot_be_printed_is_left_alone),
+		cmocka_unit_test(test_rules_of_others),
 	};
 
 	return cmocka_run_group_tests_name("rules", tests, NULL, NULL);

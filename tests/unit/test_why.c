@@ -703,6 +703,33 @@ static void test_surroundings_are_noted(void **state)
 	expect_step(w, NAME, "ok", "rules = no");
 }
 
+static void test_second_ways(void **state)
+{
+	struct world *w = *state;
+	struct way way = {.vip = w->vip.key,
+		.backend = {addr("10.0.0.5"), 31000, IPPROTO_TCP},
+		.other = {addr("1.2.3.4"), 80, IPPROTO_TCP}};
+	struct protection_state protection = {.ways = {1, &way}};
+
+	w->in.protection = &protection;
+	expect_step(w, NAME, "note", "1.2.3.4:80 has the backend 10.0.0.5:31000 too");
+	expect_step(w, NAME, "note", "not protected: its address has affinity");
+	protection.hindrance = HINDRANCE_MASQUERADE;
+	expect_step(w, NAME, "note", "not protected: masquerade = no");
+	protection.hindrance = HINDRANCE_NONE;
+	w->have->routes[0].source = (struct ip_addr){0};
+	expect_step(w, NAME, "ok", "protected, because 1.2.3.4:80 has");
+	w->firewall.masqueraded = NETCONF_IPV4;
+	expect_step(w, NAME, "note", "a container that uses both");
+	way.kind = WAY_DIRECT;
+	expect_step(w, NAME, "ok", "protected, because this host has connected");
+	way.kind = WAY_PORT;
+	protection.all = true;
+	expect_step(w, NAME, "ok", "protected, because masquerade = yes");
+	expect_step(w, NAME, "note", "two ports of one address");
+	expect_well(w, NAME);
+}
+
 #define T(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(void)
@@ -733,6 +760,7 @@ int main(void)
 		T(test_local_form),
 		T(test_drain),
 		T(test_surroundings_are_noted),
+		T(test_second_ways),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -71,6 +71,9 @@ static const char *obstacle(const struct why_input *in, const struct vip *vip, c
 		[HINDRANCE_FAILED] = {"vipd's rules are missing", "see vipctl status"},
 		[HINDRANCE_SYSCTL] = {"net.ipv4.vs.conntrack is 0",
 			"sysctl -w net.ipv4.vs.conntrack=1"},
+		[HINDRANCE_NOTRACK] = {"this host has NOTRACK rules",
+			"set masquerade = yes if they spare connections to VIPs and backends, "
+			"or " ONE_WAY},
 	};
 
 	if (vip->key.address.family == AF_INET6) {
