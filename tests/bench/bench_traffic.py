@@ -62,8 +62,12 @@ table ip bench {{
 }}
 """
 
-# The least of what kube-proxy makes in its mode IPVS: a set, a mark and MASQUERADE.
+# The least of what kube-proxy makes in its mode IPVS: the address on a dummy link, a set, a mark and MASQUERADE.
 KUBE_PROXY = f"""set -e
+ip link add services type dummy
+ip address add {ADDRESS}/32 dev services
+ip link set services up
+ip route change local {ADDRESS} dev services table local mtu 1500
 sysctl -qw net.ipv4.vs.conntrack=1
 ipset create services hash:ip,port
 ipset add services {ADDRESS},tcp:{PORT}
@@ -130,8 +134,9 @@ def add_backend(node, arguments):
     return node
 
 
-def start_ipvs(node, source=""):
-    node.run(f"set -e; ip route add local {ADDRESS} dev lo {source} mtu 1500; ipvsadm -A -t {VIP} -s wlc; " +
+def start_ipvs(node, surroundings):
+    node.run(surroundings)
+    node.run(f"set -e; ipvsadm -A -t {VIP} -s wlc; " +
              "; ".join(f"ipvsadm -a -t {VIP} -r {b}:{PORT} -m" for b in BACKENDS))
 
 
@@ -177,7 +182,7 @@ def prepare(cluster, arguments):
     for node in cluster.nodes:
         # A closed loop of short connections uses up the ports of a source otherwise.
         node.run(["sysctl", "-qw", "net.ipv4.tcp_tw_reuse=1"])
-    start_ipvs(bare, f"src {bare.address}")
+    start_ipvs(bare, f"ip route add local {ADDRESS} dev lo src {bare.address} mtu 1500")
     start_vipd(vip, arguments.vips, arguments.remembered)
     start_haproxy(haproxy)
     ways = {"direct": (direct, DIRECT), "bare IPVS": (bare, VIP), "VIP": (vip, VIP), "HAProxy": (haproxy, PROXY),
@@ -190,8 +195,7 @@ def prepare(cluster, arguments):
         ways |= {"forwarding on, VIP": (vip_host, VIP), "forwarding on, nftables": (nft_host, VIP),
                  "container, VIP": (vip_container, VIP), "container, nftables": (nft_container, VIP)}
         start_vipd(protected, masquerade="yes")
-        start_ipvs(kube)
-        kube.run(KUBE_PROXY)
+        start_ipvs(kube, KUBE_PROXY)
         ways |= {"protected VIP": (protected, VIP), "IPVS as kube-proxy": (kube, VIP)}
     if has_iptables() and os.environ.get("VIPD_DOCKER"):
         own, by_proxy = publish(docker_host, docker_container, arguments.program)
