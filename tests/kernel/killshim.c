@@ -5,6 +5,9 @@
  * before are sent. The kernel works on what is sent before send() returns, so the state left
  * behind is exactly that after these messages.
  *
+ * Each entry of a set counts as a message. libipset gathers the entries of a portion into one, and
+ * where a portion ends depends on the clock. So a message may end after any of its entries.
+ *
  *   KILLSHIM_AFTER=N    messages that are sent before the end; absent: never
  *   KILLSHIM_COUNT=FILE how many were sent is kept there as text
  */
@@ -20,6 +23,7 @@
 #include <pthread.h>
 #include <signal.h>
 #include <stdbool.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -104,6 +108,55 @@ static void tell(void)
 		abort();
 }
 
+/* The list of entries at the end of a message for a set; NULL: it has none. */
+static struct nlattr *entries_of(int protocol, const struct nlmsghdr *h)
+{
+	size_t at = NLMSG_SPACE(sizeof(struct nfgenmsg));
+
+	while (protocol == NETLINK_NETFILTER && at < h->nlmsg_len) {
+		struct nlattr *a = (struct nlattr *)((char *)h + at);
+
+		if ((a->nla_type & NLA_TYPE_MASK) == IPSET_ATTR_ADT)
+			return a;
+		at += NLA_ALIGN((size_t)a->nla_len);
+	}
+	return NULL;
+}
+
+/* Sends the bytes before `end`, and is gone. If `end` is within the `entries` of message `h`, both end there. */
+static void die(int fd, const char *bytes, const char *end, const struct nlmsghdr *h,
+	const struct nlattr *entries)
+{
+	size_t n = (size_t)(end - bytes);
+	char *copy = memcpy(malloc(n + 1), bytes, n);
+
+	if (end > (const char *)h) {
+		((struct nlmsghdr *)(copy + ((const char *)h - bytes)))->nlmsg_len =
+			(uint32_t)(end - (const char *)h);
+		((struct nlattr *)(copy + ((const char *)entries - bytes)))->nla_len =
+			(uint16_t)(end - (const char *)entries);
+	}
+	if (n)
+		real_send(fd, copy, n, 0);
+	tell();
+	kill(getpid(), SIGKILL);
+}
+
+static void count_message(int fd, int protocol, const char *bytes, const struct nlmsghdr *h)
+{
+	const struct nlattr *entries = entries_of(protocol, h);
+	const char *next = entries ? (const char *)entries + NLA_HDRLEN : NULL;
+	const char *end = (const char *)h;
+
+	do {
+		if (n_sent >= limit)
+			die(fd, bytes, end, h, entries);
+		n_sent++;
+		if (entries)
+			end = next += NLA_ALIGN((size_t)((const struct nlattr *)next)->nla_len);
+	} while (entries && next < (const char *)entries + entries->nla_len);
+}
+
 /* Counts the messages; if the limit is met among them, sends those before it, and is gone. */
 static void count(int fd, const char *bytes, size_t n)
 {
@@ -119,15 +172,8 @@ static void count(int fd, const char *bytes, size_t n)
 
 		if (h->nlmsg_len < NLMSG_HDRLEN || length > n - at)
 			break;
-		if (changes(protocol, h)) {
-			if (n_sent >= limit) {
-				if (at)
-					real_send(fd, bytes, at, 0);
-				tell();
-				kill(getpid(), SIGKILL);
-			}
-			n_sent++;
-		}
+		if (changes(protocol, h))
+			count_message(fd, protocol, bytes, h);
 		at += length;
 	}
 	tell();

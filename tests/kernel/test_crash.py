@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """kill -9 between every two netlink messages of a change of some 200 commands.
 
-killshim.so, preloaded, ends vipd after the N-th message, also in the middle of a batch. The table goes to
+killshim.so, preloaded, ends vipd after the N-th message, also in the middle of a batch. Each entry of a set
+counts as a message, so that their number does not depend on the clock. The table goes to
 and fro between two documents: each change is cut short after N messages, looked at, and then completed by a
 vipd that starts anew. A few N are tried by default, every one with VIPD_CRASH=all; VIPD_CRASH=K: every K-th."""
 import json
@@ -84,6 +85,7 @@ class Crashes:
         self.node = cluster.nodes[0]
         self.paper = Paper(cluster.dir / "tasks.json")
         self.count = cluster.dir / "count"
+        self.count.touch()
         # No draining: what goes, goes with this change, so that it can be counted.
         self.options = {**self.paper.options, "drain_timeout": "0s", "node_address": self.node.address}
         for backend, address in zip(cluster.nodes[1:], (A, B)):
@@ -123,7 +125,7 @@ class Crashes:
         assert self.node.api("/v1/diff") == []
 
     def run_until_killed(self, n):
-        """Starts vipd, which dies after n messages. False: the change has no more than n."""
+        """Starts vipd, which dies after n messages. With None it runs until the kernel is in step."""
         command = self.node.vipd_command(**self.options)
         process = self.node.spawn("vipd-killed", [
             "env", f"LD_PRELOAD={SHIM}", f"KILLSHIM_COUNT={self.count}"] +
@@ -131,7 +133,11 @@ class Crashes:
         self.node.vipd = process
         try:
             if n is not None:
-                return process.popen.wait(20) == -9
+                def ended():
+                    assert not process.running, f"it has sent {self.count.read_text().strip()}"
+                    return True
+                wait_until(ended, f"vipd is killed after {n} messages")
+                return process.popen.returncode == -9
             wait_until(lambda: self.node._vipd_answers() and self.node.status()["kernel"]["in_sync"], "in step")
         finally:
             process.kill()
@@ -212,6 +218,7 @@ def test_kill_9_between_two_netlink_messages(cluster, rng):
             crashes.run_until_killed(None)
             n_messages.append(int(crashes.count.read_text()))
             assert crashes.converge() == 0, "a start with everything in place writes nothing"
+        assert n_messages == n_commands, "each command is one message, however the clock cuts the portions"
         n_crashes = 0
         began = time.monotonic()
         which = 0
