@@ -17,10 +17,13 @@ def pytest_configure(config):
     config.addinivalue_line("markers", "cluster(nodes=2, **more): what the test's cluster is like")
     config.addinivalue_line("markers", "timing(reason): a busy machine can fail it, so tests/run tries it once more")
     config.addinivalue_line("markers", "long: it takes minutes, so only the ring `long` runs it")
+    config.addinivalue_line("markers", "random: it uses `rng`, so the ring `long` runs it with a new seed")
 
 
 def pytest_itemcollected(item):
-    """Puts the reason of the mark `timing` into the report, where tally.py reads it."""
+    """Marks random scenarios. Puts the reason of the mark `timing` into the report, where tally.py reads it."""
+    if "rng" in item.fixturenames:
+        item.add_marker("random")
     if marker := item.get_closest_marker("timing"):
         reason = marker.args[0] if marker.args else marker.kwargs.get("reason")
         if not isinstance(reason, str) or not reason.strip():
@@ -77,8 +80,8 @@ def pytest_sessionfinish(session):
 
 @pytest.fixture
 def rng(request):
-    """Random numbers; the seed is shown with a failure (and always with pytest -s), and VIPD_SEED repeats it."""
-    seed = int(os.environ.get("VIPD_SEED") or random.randrange(1 << 32))
+    """Random numbers; the seed is VIPD_SEED or a fixed one, and is shown with a failure (always with pytest -s)."""
+    seed = int(os.environ.get("VIPD_SEED") or 1)
     print(f"VIPD_SEED={seed}")
     return random.Random(seed)
 

@@ -5,10 +5,10 @@
 usage: compare_random.py VIPCTL [DOCUMENTS [SEED]]"""
 
 import json
+import os
 import random
 import subprocess
 import sys
-import time
 
 import reference
 
@@ -178,8 +178,8 @@ def document(r):
 def main():
     vipctl = sys.argv[1]
     n = int(sys.argv[2]) if len(sys.argv) > 2 else 300
-    seed = int(sys.argv[3]) if len(sys.argv) > 3 else int(time.time())
-    print(f"seed {seed}")
+    seed = int(sys.argv[3]) if len(sys.argv) > 3 else int(os.environ.get("VIPD_SEED") or 1)
+    print(f"VIPD_SEED={seed}")
     n_vips = 0
     for i in range(n):
         r = random.Random(seed + i)

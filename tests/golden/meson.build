@@ -1,7 +1,7 @@
 # Documents and what they must give; and random ones against a second, plain implementation.
 python = find_program('/usr/bin/python3')
 test('mesos-golden', python, args: [files('run_mesos.py'), vipctl], suite: 'golden')
-test('mesos-random', python, suite: 'golden', timeout: 120,
+test('mesos-random', python, suite: ['golden', 'random'], timeout: 120,
   args: [files('compare_random.py'), vipctl, get_option('b_sanitize') == 'none' ? '300' : '100'])
 
 # Pools and HAProxy's configuration.

@@ -2,6 +2,7 @@
 """Containers with a network namespace of their own, registered by a file, get VIPs inside."""
 import json
 import os
+import random
 import signal
 import subprocess
 import time
@@ -220,7 +221,7 @@ def test_only_what_is_ours_in_there(cluster, containers):
 
 def test_bad_files_disturb_nothing(cluster, containers):
     c, node = containers(1), cluster.nodes[0]
-    write_file(node, "garbage", os.urandom(200))
+    write_file(node, "garbage", random.Random(1).randbytes(200))
     write_file(node, "missing", "/run/netns/there-is-none")
     write_file(node, "host", f"/run/netns/{node.netns}")
     write_file(node, "self", "/proc/self/ns/net")

@@ -10,7 +10,6 @@
 
 It prints one line of JSON."""
 import json
-import os
 import random
 import socket
 import struct
@@ -104,7 +103,7 @@ def connections(count, address):
             s.connect((address, PORT))
             made += 1
             if i % 2:
-                s.send(os.urandom(1 + i % 200))
+                s.send(random.Random(i).randbytes(1 + i % 200))
         except OSError:
             refused += 1
         held.append(s)

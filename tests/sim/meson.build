@@ -16,8 +16,8 @@ test('sim-invariants', executable('test-invariants', 'test_invariants.c',
 
 # The search for a scenario that breaks an invariant: a little of it each time, more by hand.
 sim_search = executable('sim-search', 'sim_search.c', dependencies: dep_sim)
-test('sim-search', sim_search, suite: 'sim', timeout: 600,
-  args: ['--seed', '2000', '--runs', get_option('b_sanitize') == 'none' ? '120' : '15'])
+test('sim-search', sim_search, suite: ['sim', 'random'], timeout: 600,
+  args: ['--runs', get_option('b_sanitize') == 'none' ? '120' : '15'])
 benchmark('sim-search', sim_search, args: ['--seed', '1', '--runs', '1000'], timeout: 3600)
 
 # What publishing the table costs, beside polling: the size of a document comes from the generator.

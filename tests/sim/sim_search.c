@@ -8,7 +8,7 @@
  * a minute. Then all is healed, and started but for some that stay dead or without a process; within
  * QUIET_WITHIN everything must be in order again, who is dead be known for dead, a multicast reach
  * everyone, and the overlay be back to its idle traffic. A run is its seed: `--seed N --runs 1 --show` prints the scenario and what the nodes
- * reported. Exit status 1 if an invariant broke.
+ * reported. Without --seed the first one is VIPD_SEED, or a fixed one. Exit status 1 if an invariant broke.
  */
 #include "sim.h"
 
@@ -16,6 +16,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+
+#include "tests/lib/seed.h"
 
 #define OPS_MAX 24
 #define STORM (60 * SEC)
@@ -373,7 +375,7 @@ static void scenario_shrink(struct scenario *c)
 
 int main(int argc, char **argv)
 {
-	uint64_t seed = 1, runs = 1000, n_broken = 0, k;
+	uint64_t seed = UINT64_MAX, runs = 1000, n_broken = 0, k;
 	double seconds = 0, budget = 1e9;
 	bool shrink = false, show = false;
 	clock_t began = clock();
@@ -394,6 +396,8 @@ int main(int argc, char **argv)
 			return 2;
 		}
 	}
+	if (seed == UINT64_MAX)
+		seed = test_seed(2000);
 	for (k = 0; k < runs && (double)(clock() - began) / CLOCKS_PER_SEC < budget; k++) {
 		struct scenario c;
 		char error[256];

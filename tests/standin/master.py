@@ -27,6 +27,7 @@ import gzip
 import json
 import os
 import queue
+import random
 import resource
 import shlex
 import signal
@@ -818,7 +819,7 @@ def mode_garbage(h, doc):
 
 def mode_binary(h, doc):
     """200 with random bytes"""
-    h.send_body(200, os.urandom(20000), "application/json")
+    h.send_body(200, random.Random(1).randbytes(20000), "application/json")
 
 
 def mode_empty(h, doc):

@@ -91,12 +91,15 @@ dep_paper = declare_dependency(
 unit_tests += {'publish': dep_paper}
 # Those that start threads. `tests/run tsan` builds only these, and what they link.
 threaded = ['builder', 'checker', 'queue', 'reconcile', 'saver', 'stream']
+# Those that call test_seed(). `tests/run long` runs them with a new seed.
+seeded = ['builder', 'desired', 'facts', 'json', 'local', 'model', 'names', 'owners', 'plan', 'publish', 'reconcile',
+  'revisions', 'slots', 'tombstones', 'truncation', 'vip_keep']
 foreach name, deps : unit_tests
   test(name, executable('test-' + name, 'test_' + name + '.c', dependencies: [deps, dep_cmocka],
       include_directories: root_inc), protocol: 'tap', env: test_env,
-    suite: name in threaded ? ['unit', 'threads'] : 'unit')
+    suite: ['unit'] + (name in threaded ? ['threads'] : []) + (name in seeded ? ['random'] : []))
 endforeach
 # The same without the instructions of one processor.
 test('json-portable', executable('test-json-portable', 'test_json.c', '../../agent/sources/mesos/json.c', c_args: '-DJSON_PORTABLE',
     dependencies: [dep_mesos, dep_json, dep_cmocka], include_directories: root_inc),
-  protocol: 'tap', env: test_env, suite: 'unit')
+  protocol: 'tap', env: test_env, suite: ['unit', 'random'])

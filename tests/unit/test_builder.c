@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
  * The builder with sources that start, stall, fail and return in any order, down to the state that the kernel is to have.
- * VIPD_TEST_SEED repeats a run.
+ * VIPD_SEED repeats a run.
  */
 #include "agent/sources/builder.h"
 
@@ -18,6 +18,7 @@
 #include "agent/table/merge.h"
 #include "agent/table/names.h"
 #include "agent/table/ownership.h"
+#include "tests/lib/seed.h"
 
 #define ZONE "vip.internal"
 #define N_SOURCES 3 /* the first one has tasks, the others have services */
@@ -258,11 +259,9 @@ static void check(const struct world *w, const unsigned int *safe)
 
 static void test_only_a_source_that_knows_removes_something(void **state)
 {
-	const char *given = getenv("VIPD_TEST_SEED");
-	uint64_t random = given ? strtoull(given, NULL, 0) : (uint64_t)time(NULL);
+	uint64_t random = test_seed(1);
 	struct world *w = *state;
 
-	print_message("# VIPD_TEST_SEED=%llu\n", (unsigned long long)random);
 	for (int run = 0; run < 100; run++) {
 		unsigned int safe[N_SOURCES];
 

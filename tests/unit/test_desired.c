@@ -6,6 +6,8 @@
 
 #include <cmocka.h>
 
+#include "tests/lib/seed.h"
+
 #include <stdlib.h>
 
 #include "agent/kernel/desired.h"
@@ -618,8 +620,9 @@ static void add_nodes(struct two_ways *w)
 static void test_sharing(void **state)
 {
 	size_t n_shared = 0, n_beside_health = 0, n_beside_zone = 0;
+	unsigned int first = test_seed(1);
 
-	for (unsigned int seed = 1; seed <= 40; seed++) {
+	for (unsigned int seed = first; seed < first + 40; seed++) {
 		struct ip_addr own = addr("10.0.0.5");
 		struct two_ways w = {.node = {.address = own, .n_own = 1, .own = &own},
 			.healths = {{.agent = addr("10.0.0.7"), .health = HEALTH_UP},

@@ -12,6 +12,7 @@
 
 #include "agent/base/bytes.h"
 #include "agent/cluster/facts/shared.h"
+#include "tests/lib/seed.h"
 
 #define LATENCY_MIN (200 * NSEC_PER_USEC)
 #define LATENCY_SPREAD (2 * NSEC_PER_MSEC) /* of a neighbour; of a multicast's hop */
@@ -1211,7 +1212,7 @@ static void random_faults(uint64_t seed)
 	struct watched *w = xcalloc(1, sizeof(*w));
 	char texts[FAULTY][KEYS][32] = {0};
 
-	print_message("VIPD_TEST_SEED=%llu\n", (unsigned long long)seed);
+	print_message("VIPD_SEED=%llu\n", (unsigned long long)seed);
 	for (unsigned int i = 0; i < 400; i++) {
 		random_fault(t, w, texts);
 		run(t, draw(t, 2) ? draw(t, 20 * NSEC_PER_MSEC) : draw(t, NSEC_PER_SEC));
@@ -1239,12 +1240,12 @@ static void random_faults(uint64_t seed)
 	net_free(t);
 }
 
-/* VIPD_TEST_SEED is the first seed, VIPD_RUNS says how many there are. */
+/* VIPD_SEED is the first seed, VIPD_RUNS says how many there are. */
 static void test_random_faults(void **state)
 {
-	const char *given = getenv("VIPD_TEST_SEED"), *runs = getenv("VIPD_RUNS");
-	uint64_t first = given ? strtoull(given, NULL, 0) : 1;
-	uint64_t n = runs ? strtoull(runs, NULL, 0) : given ? 1 : 8;
+	const char *runs = getenv("VIPD_RUNS");
+	uint64_t first = test_seed(1);
+	uint64_t n = runs ? strtoull(runs, NULL, 0) : 8;
 
 	for (uint64_t seed = first; seed < first + n; seed++)
 		random_faults(seed);

@@ -14,9 +14,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include <cmocka.h>
+
+#include "tests/lib/seed.h"
 
 static const char *const element_keys[] = {"tasks", "task", NULL};
 static const char *const read_keys[] = {"list", "a", "b", NULL};
@@ -614,11 +615,9 @@ static size_t setting(const char *name, size_t usual)
 
 static void test_random(void **state)
 {
-	unsigned int seed = (unsigned int)setting("VIPD_SEED", (size_t)time(NULL));
 	struct json *j = json_new(&(struct json_options){0});
 
-	print_message("VIPD_SEED=%u\n", seed);
-	srandom(seed);
+	srandom(test_seed(1));
 	for (size_t i = 0; i < setting("VIPD_RUNS", 2000); i++) {
 		size_t n;
 		char *doc = make_document(&n);

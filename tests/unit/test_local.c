@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
  * The drivers and the tags, with answers that are written here, down to the table and the routes of pools. The scenarios
- * have the real programs. VIPD_TEST_SEED repeats a run.
+ * have the real programs. VIPD_SEED repeats a run.
  */
 #include <setjmp.h>
 #include <signal.h>
@@ -9,7 +9,6 @@
 #include <stdio.h>
 #include <sys/socket.h>
 #include <sys/un.h>
-#include <time.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -21,6 +20,7 @@
 #include "agent/sources/services/claims.h"
 #include "agent/sources/services/offering.h"
 #include "agent/table/owners.h"
+#include "tests/lib/seed.h"
 
 #define ZONE "vip.internal"
 #define NOW 1800000000
@@ -885,10 +885,8 @@ static void garble(json_object *o, uint64_t *random)
 static void test_odd_answers_make_a_readable_document(void **state)
 {
 	const struct driver *drivers[] = {&driver_nomad, &driver_consul, &driver_docker};
-	const char *seed = getenv("VIPD_TEST_SEED");
-	uint64_t random = seed ? strtoull(seed, NULL, 10) : (uint64_t)time(NULL);
+	uint64_t random = test_seed(1);
 
-	print_message("# VIPD_TEST_SEED=%llu\n", (unsigned long long)random);
 	for (int run = 0; run < 600; run++) {
 		struct world w = world_new();
 

@@ -10,6 +10,8 @@
 
 #include <cmocka.h>
 
+#include "tests/lib/seed.h"
+
 static struct ip_addr addr(const char *text)
 {
 	struct ip_addr a = {};
@@ -107,11 +109,7 @@ static void check_sorted(const struct kernel_state *s)
 /* Inserting in any order, removing, and appending with one sort all agree. */
 static void test_random_states(void **state)
 {
-	const char *given = getenv("TEST_SEED");
-	unsigned int seed = given ? (unsigned int)atoi(given) : 7;
-
-	print_message("# TEST_SEED=%u\n", seed);
-	srandom(seed);
+	srandom(test_seed(7));
 	for (int round = 0; round < 200; round++) {
 		struct kernel_state *a = kernel_state_new(), *b = kernel_state_new();
 

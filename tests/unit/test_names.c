@@ -12,6 +12,8 @@
 
 #include <cmocka.h>
 
+#include "tests/lib/seed.h"
+
 static void test_mangle(void **state)
 {
 	static const char *const rows[][2] = {
@@ -244,13 +246,12 @@ static void test_rules(void **state)
 static void test_full_range(void **state)
 {
 	const size_t n = 100000;
-	unsigned int seed = (unsigned int)time(NULL);
+	unsigned int seed = test_seed(1);
 	struct address_range range = range_of((uint32_t)n);
 	struct names_entry *e;
 	clock_t start;
 	int moved;
 
-	print_message("# seed %u\n", seed);
 	e = random_names(n, &seed);
 	start = clock();
 	moved = names_allocate(e, n, NULL, 0, &range);
@@ -305,9 +306,8 @@ static void measure(size_t n, uint32_t size, size_t n_trials, unsigned int *seed
 /* The bounds are a few times what is measured: they catch a rule that shuffles everything. */
 static void test_disturbance(void **state)
 {
-	unsigned int seed = (unsigned int)time(NULL);
+	unsigned int seed = test_seed(1);
 
-	print_message("# seed %u\n", seed);
 	measure(1000, 16777215, 100, &seed, 0.1);
 	measure(100, 1000, 1000, &seed, 0.3);
 	measure(500, 1000, 300, &seed, 3);

@@ -25,6 +25,7 @@
 #include "agent/table/ownership.h"
 #include "agent/table/store.h"
 #include "mesos_help.h"
+#include "tests/lib/seed.h"
 
 #define NOW 1000000
 
@@ -692,14 +693,13 @@ static void check(const struct vip_table *t, const struct vip_table *before)
 
 static void test_whatever_labels_say(void **state)
 {
-	const char *given = getenv("VIPD_TEST_SEED");
-	uint64_t first = given ? strtoull(given, NULL, 0) : (uint64_t)time(NULL);
+	uint64_t first = test_seed(1);
 
-	for (uint64_t seed = first; seed < first + (given ? 1 : N_CLUSTERS); seed++) {
+	for (uint64_t seed = first; seed < first + N_CLUSTERS; seed++) {
 		struct vip_table *before = xcalloc(1, sizeof(*before));
 		uint64_t random = seed;
 
-		print_message("# VIPD_TEST_SEED=%llu\n", (unsigned long long)seed);
+		print_message("# VIPD_SEED=%llu\n", (unsigned long long)seed);
 		before->arena = arena_new();
 		ownership = ownership_new();
 		for (int step = 0; step < N_STEPS; step++) {
@@ -791,10 +791,8 @@ static void draw_names(uint64_t *random, struct offering *list)
 /* Nodes come, go and are heard of in any order, and most names collide. */
 static void test_offered_names_do_not_depend_on_who_joined_when(void **state)
 {
-	const char *given = getenv("VIPD_TEST_SEED");
-	uint64_t random = given ? strtoull(given, NULL, 0) : (uint64_t)time(NULL);
+	uint64_t random = test_seed(1);
 
-	print_message("# VIPD_TEST_SEED=%llu\n", (unsigned long long)random);
 	for (int run = 0; run < 200; run++) {
 		struct vip_table *tables[N_OBSERVERS] = {0};
 		struct offering nodes[N_NODES][N_OFFERED];

@@ -18,9 +18,11 @@
 
 #include <cmocka.h>
 
+#include "tests/lib/seed.h"
+
 #define N_ERRORS 512
 
-static unsigned int seed_base = 1;
+static unsigned int seed_base;
 
 static struct ip_addr addr(const char *text)
 {
@@ -338,14 +340,12 @@ static void run_sequence(unsigned int seed, unsigned int fail, unsigned int lose
 
 static void test_random_pairs(void **state)
 {
-	print_message("# TEST_SEED=%u\n", seed_base);
 	for (unsigned int seed = seed_base; seed < seed_base + 400; seed++)
 		run_sequence(seed, UINT_MAX, 0, 1); /* no failure: one round suffices */
 }
 
 static void test_failures(void **state)
 {
-	print_message("# TEST_SEED=%u\n", seed_base);
 	for (unsigned int seed = seed_base; seed < seed_base + 400; seed++)
 		run_sequence(seed, 0, 5, 40);
 }
@@ -353,7 +353,6 @@ static void test_failures(void **state)
 /* Dumps that skip and repeat entries never make anything be deleted that stays. */
 static void test_inconsistent_dumps(void **state)
 {
-	print_message("# TEST_SEED=%u\n", seed_base);
 	for (unsigned int seed = seed_base; seed < seed_base + 200; seed++) {
 		struct model_kernel_options options = {
 			.seed = seed, .fail_one_in = UINT_MAX, .skip_one_in = 10};
@@ -417,7 +416,6 @@ static void stop_and_replan(const struct kernel_state *have, const struct kernel
 /* A crash at any step leaves nothing behind, whatever is wanted after the restart. */
 static void test_stop_anywhere(void **state)
 {
-	print_message("# TEST_SEED=%u\n", seed_base);
 	for (unsigned int seed = seed_base; seed < seed_base + 60; seed++) {
 		struct kernel *k = new_model(seed, UINT_MAX, 0);
 		struct kernel_state *a, *b, *c, *nothing = kernel_state_new();
@@ -486,7 +484,6 @@ static void damage(struct kernel_state *s)
 
 static void test_damage(void **state)
 {
-	print_message("# TEST_SEED=%u\n", seed_base);
 	for (unsigned int seed = seed_base; seed < seed_base + 300; seed++) {
 		struct kernel *k = new_model(seed, UINT_MAX, 0);
 		struct kernel_state *foreign, *want, *expected;
@@ -1012,7 +1009,6 @@ int main(void)
 		cmocka_unit_test(test_failures),
 	};
 
-	if (getenv("TEST_SEED"))
-		seed_base = (unsigned int)strtoul(getenv("TEST_SEED"), NULL, 10);
+	seed_base = test_seed(1);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "agent/base/arena.h"
+#include "tests/lib/seed.h"
 
 static void assert_all_hold(struct paper *c, unsigned int table)
 {
@@ -863,7 +864,7 @@ static void random_faults(uint64_t seed)
 	paper_random_faults(c, 300 * NSEC_PER_SEC);
 	paper_run(c, 60 * NSEC_PER_SEC);
 	if (c->error || !paper_all_equal(c))
-		fail_msg("VIPD_TEST_SEED=%llu: %s", (unsigned long long)seed,
+		fail_msg("VIPD_SEED=%llu: %s", (unsigned long long)seed,
 			c->error ? c->error : "not all are equal at the end");
 	paper_free(c);
 }
@@ -887,12 +888,12 @@ static void test_last_words_as_the_publisher_is_gone(void **state)
 	random_faults(1888);
 }
 
-/* VIPD_TEST_SEED is the first seed, VIPD_RUNS says how many there are. */
+/* VIPD_SEED is the first seed, VIPD_RUNS says how many there are. */
 static void test_random_faults(void **state)
 {
-	const char *given = getenv("VIPD_TEST_SEED"), *runs = getenv("VIPD_RUNS");
-	uint64_t first = given ? strtoull(given, NULL, 0) : 1;
-	uint64_t n = runs ? strtoull(runs, NULL, 0) : given ? 1 : 40;
+	const char *runs = getenv("VIPD_RUNS");
+	uint64_t first = test_seed(1);
+	uint64_t n = runs ? strtoull(runs, NULL, 0) : 40;
 
 	for (uint64_t seed = first; seed < first + n; seed++)
 		random_faults(seed);

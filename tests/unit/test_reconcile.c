@@ -20,6 +20,7 @@
 #include "agent/kernel/reconcile.h"
 #include "agent/kernel/wanted.h"
 #include "ipvs/model_kernel.h"
+#include "tests/lib/seed.h"
 
 /* Audits until everything must be right although one command in ten fails: far more than any
  * seed took. */
@@ -238,15 +239,17 @@ static void test_applies_once(void **state)
 /* One command in ten fails, one batch in fifty loses its answers, and things go on changing. */
 static void test_failures(void **state)
 {
-	for (unsigned int seed = 1; seed <= 20; seed++) {
+	unsigned int first = test_seed(1);
+
+	for (unsigned int seed = first; seed < first + 20; seed++) {
 		struct world w;
-		unsigned int n_audits = 0;
+		unsigned int n_audits = 0, n_services = 41 + (seed - 1) % 20;
 
 		print_message("# seed %u\n", seed);
 		world_init(&w, &(struct model_kernel_options){
 				       .seed = seed, .lose_one_in = 50, .break_one_in = 3});
 		for (unsigned int i = 0; i < 4; i++) {
-			reconcile_want(w.reconcile, services(i * 20, 40 + seed), 0);
+			reconcile_want(w.reconcile, services(i * 20, n_services), 0);
 			run_until_settled(&w);
 		}
 		while (n_differences(&w, reconcile_wanted(w.reconcile)->state) > 0) {
@@ -255,7 +258,7 @@ static void test_failures(void **state)
 		}
 		model_kernel_set(w.model, &faultless);
 		audit(&w);
-		assert_in_step(&w, services(60, 40 + seed));
+		assert_in_step(&w, services(60, n_services));
 		world_done(&w);
 	}
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
  * Passes that skip unchanged VIPs give the same results as whole passes. Each table is made twice, and only one of the
- * two gets revisions. VIPD_TEST_SEED repeats a run.
+ * two gets revisions. VIPD_SEED repeats a run.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -14,6 +14,7 @@
 #include "agent/readiness/listeners.h"
 #include "agent/readiness/readiness.h"
 #include "agent/table/store.h"
+#include "tests/lib/seed.h"
 
 enum { VIPS = 6, BACKENDS = 3, STEPS = 4000 };
 
@@ -216,12 +217,10 @@ static void side_done(struct side *s)
 
 static void test_skipping_changes_no_result(void **state)
 {
-	const char *given = getenv("VIPD_TEST_SEED");
-	struct world w = {.random = given ? strtoull(given, NULL, 0) : 1, .now = NSEC_PER_SEC};
+	struct world w = {.random = test_seed(1), .now = NSEC_PER_SEC};
 	struct liveness *liveness = liveness_new(&(struct health_options){0});
 	const struct node node = {0};
 
-	print_message("# VIPD_TEST_SEED=%llu\n", (unsigned long long)w.random);
 	w.store = store_new();
 	w.whole.readiness = readiness_new(liveness, &node);
 	w.skipping.readiness = readiness_new(liveness, &node);

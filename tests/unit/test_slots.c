@@ -10,6 +10,8 @@
 
 #include <cmocka.h>
 
+#include "tests/lib/seed.h"
+
 #define GROUP "p.b/service1"
 
 static struct slot task(unsigned int i, enum slot_state state)
@@ -120,13 +122,10 @@ static struct slots *wish(unsigned int tasks, unsigned int draining)
 /* Tasks come, drain and go, and connections stay in slots that are off. */
 static void test_random_changes(void **state)
 {
-	unsigned int seed =
-		getenv("VIPD_TEST_SEED") ? (unsigned int)atoi(getenv("VIPD_TEST_SEED")) : 1;
 	struct slots *none = wish(0, 0), *haproxy = slots_lay_out(none, NULL);
 	size_t n_reloads = 0, n_steps = 2000;
 
-	print_message("# seed %u\n", seed);
-	srandom(seed);
+	srandom(test_seed(1));
 	for (size_t step = 0; step < n_steps; step++) {
 		unsigned int tasks = (unsigned int)(random() & random() & 0xffffff);
 		struct slots *wanted = wish(tasks, (unsigned int)(random() & random()));

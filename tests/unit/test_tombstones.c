@@ -9,6 +9,7 @@
 
 #include "agent/cluster/facts/documents.h"
 #include "agent/cluster/forget/tombstones.h"
+#include "tests/lib/seed.h"
 
 static const struct ip_addr address = {AF_INET, {10, 0, 0, 1}};
 
@@ -52,9 +53,8 @@ static void test_only_an_operator_forgets_a_node_that_has_returned(void **state)
 
 static void test_the_order_of_merges_makes_no_difference(void **state)
 {
-	uint64_t seed = strtoull(str_or(getenv("VIPD_TEST_SEED"), "1"), NULL, 10);
+	uint64_t seed = test_seed(1);
 
-	printf("# VIPD_TEST_SEED=%llu\n", (unsigned long long)seed);
 	for (int run = 0; run < 200; run++) {
 		struct tombstones sets[3] = {0}, forward = {0}, backward = {0};
 

@@ -13,10 +13,11 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
 #include <cmocka.h>
+
+#include "tests/lib/seed.h"
 
 static size_t setting(const char *name, size_t usual)
 {
@@ -76,11 +77,10 @@ static int cmp_place(const void *a, const void *b)
 
 static size_t *random_places(size_t n, size_t below)
 {
-	unsigned int seed = (unsigned int)setting("VIPD_SEED", (size_t)time(NULL));
 	size_t *places = calloc(n, sizeof(*places));
 
-	print_message("VIPD_SEED=%u, %zu places in %zu bytes\n", seed, n, below);
-	srandom(seed);
+	print_message("# %zu places in %zu bytes\n", n, below);
+	srandom(test_seed(1));
 	for (size_t i = 0; i < n; i++)
 		places[i] = ((size_t)random() << 31 | (size_t)random()) % below;
 	qsort(places, n, sizeof(*places), cmp_place);

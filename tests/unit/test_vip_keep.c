@@ -13,6 +13,8 @@
 
 #include <cmocka.h>
 
+#include "tests/lib/seed.h"
+
 #define N_AGENTS 6
 
 struct task {
@@ -377,7 +379,7 @@ static void test_any_order(void **state)
 		"10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.0.5", "10.0.0.6"};
 	struct cluster c = {.tasks = tasks, .n_tasks = N_AGENTS * 6};
 	struct vip_table *whole;
-	unsigned int seed = 20;
+	unsigned int seed = test_seed(20);
 
 	for (unsigned int i = 0; i < c.n_tasks; i++) {
 		snprintf(vips[i], sizeof(vips[i]), i % 6 ? "svc%u:80" : "11.0.0.%u:80",
