@@ -1,13 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The options of docs/options.md in the kernel. tests/unit/test_roles.c has their rules."""
 import collections
-import os
 import signal
 
 import pytest
 from cluster import HELLOWORLD, says, wait_until
+from releases import VIPD_0_1
 
-OLD = os.environ.get("VIPD_OLD")
 OPTIONS = ("weight", "backup", "affinity", "host", "zone", "address", "primary")
 VIP = {name: f"1.2.3.{i + 1}:80" for i, name in enumerate(OPTIONS)}
 # Connections through two VIPs to one port of a backend can collide (docs/limits.md).
@@ -121,12 +120,12 @@ def test_shares_and_primaries(cluster):
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not OLD, reason="git does not have the earlier release")
+@pytest.mark.skipif(not VIPD_0_1, reason="git does not have version 0.1.0")
 @pytest.mark.cluster(nodes=4)
-def test_beside_the_earlier_release(cluster):
+def test_beside_0_1(cluster):
     hosts = Hosts(cluster)
     one, two, client, old = cluster.nodes
-    old.vipd = old.spawn("vipd-old", [OLD] + old.vipd_command(services_dir=old.dir)[1:])
+    old.vipd = old.spawn("vipd-old", [VIPD_0_1] + old.vipd_command(services_dir=old.dir)[1:])
     hosts.wait_all()
     hosts.wait(old, **{name: [one, two] for name in OPTIONS[:5]})
     assert len(old.services()) == 5
@@ -134,6 +133,6 @@ def test_beside_the_earlier_release(cluster):
                f"{old.address}" in client.status()["summary"], "the status names it")
     # After a downgrade the sticky service is still vipd's own.
     client.stop_vipd()
-    client.vipd = client.spawn("vipd-downgraded", [OLD] + client.vipd_command(services_dir=client.dir)[1:])
+    client.vipd = client.spawn("vipd-downgraded", [VIPD_0_1] + client.vipd_command(services_dir=client.dir)[1:])
     wait_until(lambda: len(client.services()) == 5 and "persistent" not in client.run("ipvsadm -Ln").stdout,
                "the earlier release has taken over")

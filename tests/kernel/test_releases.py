@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The drains that earlier releases stored. vipd shows a drain only if the kernel has its destination; all other stored
 things are in tests/netns/test_releases.py."""
-import pathlib
 import re
 import sys
 import time
@@ -9,7 +8,7 @@ import time
 import offers
 import pytest
 from cluster import wait_until
-from releases import RELEASES, restore
+from releases import NO_BOOT, RELEASES, boot_id, restore
 
 CLIENT = """
 import signal, socket, sys
@@ -24,8 +23,7 @@ def adapt(file):
     def move(times):
         since = time.monotonic_ns()
         return f"{since} {since + int(times[2]) - int(times[1])}"
-    boot = pathlib.Path("/proc/sys/kernel/random/boot_id").read_text().strip().replace("-", "")
-    file.write_text(re.sub(r"(\d{6,}) (\d{6,})$", move, file.read_text(), flags=re.M).replace("0" * 32, boot))
+    file.write_text(re.sub(r"(\d{6,}) (\d{6,})$", move, file.read_text(), flags=re.M).replace(NO_BOOT, boot_id()))
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.name)

@@ -14,7 +14,7 @@ import re
 import subprocess
 import sys
 
-from cluster import PATIENCE, VIPCTL, VIPD, VIPLOAD, UnixConnection, wait_until
+from cluster import PATIENCE, REPO, VIPCTL, VIPD, VIPLOAD, UnixConnection, wait_until
 from paper import Backend, Paper
 from public import make_autocert, start_haproxy
 
@@ -30,15 +30,27 @@ POOL = {"name": "lb", "haproxy": {
     "frontends": [{"bindPort": 81, "linkBackend": {"defaultBackend": "web"}}],
     "backends": [{"name": "web", "services": [
         {"endpoint": {"type": "ADDRESS", "address": "10.0.0.11", "port": PORT}}]}]}}
+# Since 0.2.0 the publisher and the follower offer these, and a container.
+SERVICES = {
+    "plain": "",
+    "udp": "protocol = udp",
+    "options": "weight = 3\naffinity = client\nprefer = zone\nhost = options.example.com",
+    "backup": "backup = yes",
+    "far": "address = 10.0.0.50\ncheck = /bin/true",
+    "primary": "primary = yes\ncheck = /usr/bin/test -e primary",
+    "never": "check = /bin/false",
+    "wrong": "weight = heavy"}
 
 ROUTES = ["/", "/metrics", "/v1/status", "/v1/table", "/v1/table?fresh=1", "/v1/tasks", "/v1/why?q=web.marathon",
           f"/v1/why?q=10.0.0.12:{PORT}", "/v1/why?q=nothing", "/v1/doctor", "/v1/events?since=0", "/v1/history",
           "/v1/vips", "/v1/nodes", "/v1/links", "/v1/top?offset=0&limit=5&backends=5&filter=web&sort=name",
-          "/v1/drains", "/v1/diff", "/v1/namespaces", "/v1/pools"]
+          "/v1/drains", "/v1/diff", "/v1/namespaces", "/v1/pools", "/v1/prometheus",
+          "/v1/why?q=primary.vip.internal", "/v1/renewal?host=renewed.example.com"]
 COMMANDS = ["status", "vips", "vip web.marathon", "backends", "backends 10.0.0.11", "tasks",
             "watch --once --last=1000", "events", "top --once", "dashboard", "why web.marathon", "why bad",
             "members", "links", "graph", "namespaces", "diff", "pool list", "pool show lb", "pool status lb",
-            "pool endpoints lb"]
+            "pool endpoints lb", "vip options.vip.internal", "vip primary.vip.internal", "vip tagged.vip.internal",
+            "why never.vip.internal"]
 # Objects whose keys are data: the kinds of messages that happened to be sent.
 MAPS = (".gossip.sent",)
 TYPES = {dict: "object", list: "array", str: "string", bool: "boolean", int: "number", float: "number"}
@@ -131,8 +143,22 @@ def tasks(cluster, ending=False):
     return paper
 
 
-def listen(node):
-    node.spawn(f"listener-{node.name}", [sys.executable, "-S", "-c", LISTENER])
+def listen(node, port=PORT):
+    node.spawn(f"listener-{node.name}", [sys.executable, "-S", "-c", LISTENER.replace(str(PORT), str(port))])
+
+
+def section(name, lines):
+    return f"[{name}]\nvip = {name}:80\nport = {PORT}\n{lines}\n"
+
+
+def offer_from(node, folder, text):
+    """The node's vipd runs in this folder, and offers `text`. Returns its options. vipd remembers a section with the
+    path of its file, so that path is the same in every run."""
+    (folder / "services").mkdir(parents=True)
+    (folder / "services" / "all.conf").write_text(text)
+    command = node.vipd_command
+    node.vipd_command = lambda **options: ["env", f"--chdir={folder}", *command(**options)]
+    return {"services_dir": "/proc/self/cwd/services"}
 
 
 class Survey:
@@ -143,6 +169,7 @@ class Survey:
         self.follower, self.victim = cluster.nodes
         self.ingress = cluster.dir / "ingress"
         self.lines = interface()
+        self.options = {}  # of each node's vipd
 
     def has(self, command):
         return f"command {command}" in self.lines
@@ -158,6 +185,8 @@ class Survey:
         self.look()
         self.undo_things()
         self.exit_statuses()
+        if self.has("forget"):
+            self.forget_node()
         return self.lines
 
     # Asking
@@ -205,23 +234,49 @@ class Survey:
     # The cluster
 
     def start(self, options):
-        cluster, known = self.cluster, settings()
+        cluster = self.cluster
+        known = {name.replace("-", "_") for name in re.findall(r"^option vipd --(.*)=$", "\n".join(self.lines), re.M)}
         self.set_tasks()
         common = {"key_file": cluster.new_key(), "kernel": "none", "mesos_api": "state", "drain_timeout": "1h",
                   "dead_confirm": "1s", "services_dir": cluster.dir / "services", "offers_dir": cluster.dir / "offers"}
         (cluster.dir / "offers").mkdir()
         self.ingress.mkdir()
         make_autocert(self.publisher, self.ingress)
+        offering = self.prepare_services() if "docker" in known else {}
         for node in cluster.every_node:
             own = {"ingress_dir": self.ingress, "ingress_role": "slave_public", **options} \
                 if node is self.publisher else {"ingress_dir": cluster.dir / "no-ingress"}
             listen(node)
-            node.start_vipd(**{k: v for k, v in {**common, **own}.items() if k in known})
+            self.options[node] = {k: v for k, v in {**common, **own, **offering.get(node, {})}.items() if k in known}
+            node.start_vipd(**self.options[node])
         cluster.wait_members()
         for node in cluster.nodes:
             wait_until(lambda: (node.status()["publisher"] or {}).get("mode") == "following", f"{node.name} follows")
         for node in cluster.every_node:
             wait_until(node.vips, f"{node.name} has a table")
+        for node in offering:
+            wait_until(lambda: len(self.backends(node, "tagged") + self.backends(node, "far")) == 3,
+                       f"{node.name} has the services")
+
+    def folder(self, node):
+        return self.cluster.dir / f"folder-{node.name}"
+
+    def prepare_services(self):
+        """Returns the options of each node that offers some."""
+        socket, options = self.cluster.dir / "docker.sock", {}
+        docker = [sys.executable, "-S", REPO / "tests" / "standin" / "docker.py", socket, PORT]
+        self.publisher.spawn("docker", docker).wait_listening(socket)
+        for node in self.publisher, self.follower:
+            text = "".join(section(*service) for service in SERVICES.items())
+            options[node] = {**offer_from(node, self.folder(node), text), "docker": socket, "node_zone": node.name}
+        (self.folder(self.publisher) / "primary").touch()
+        return options
+
+    @staticmethod
+    def backends(node, name):
+        """Those of a service's IPv4 VIP."""
+        return [b for v in node.api("/v1/table") if v["vip"] == f"{name}.vip.internal:80" and "." in v["address"]
+                for b in v["backends"]]
 
     def set_tasks(self, ending=False):
         self.cluster.control("raw", document=json.dumps(tasks(self.cluster, ending).document()))
@@ -249,6 +304,9 @@ class Survey:
             self.vipctl(node, "why http://10.0.0.1:81/")
             self.vipctl(node, "pool diff", file)
             self.vipctl(node, "pool update", file)
+        if "/v1/renew" in texts_of_vipd("/v1/renew"):
+            self.route(node, "POST", "/v1/renew?host=renewed.example.com")
+            self.vipctl(node, "pool renew renewed.example.com")
 
     def end_task(self):
         """Afterwards its backend drains, but only for a moment: it has no connections."""
@@ -276,6 +334,21 @@ class Survey:
         self.victim.kill_vipd()
         for node in self.publisher, self.follower:
             wait_until(lambda: removed(node), f"{node.name} has removed the backends of the dead node")
+
+    def forget_node(self):
+        """Twice: by the route and by the command. In between it starts alone, with its memories."""
+        def remembers():
+            return all(source["state"] == "remembered" for source in self.victim.status()["sources"])
+        self.route(self.follower, "POST", f"/v1/forget?q={self.victim.address}")
+        self.victim.start_vipd(**self.options[self.victim])
+        wait_until(remembers, "it uses its memories")
+        for path in "/v1/status", "/metrics":
+            self.route(self.victim, "GET", path)
+        self.vipctl(self.victim, "status")
+        self.cluster.mend(self.victim)
+        self.cluster.wait_members()
+        self.lose_node()
+        self.vipctl(self.publisher, f"forget {self.victim.address}")
 
     def undo_things(self):
         """The pools stay, and the drain of the publisher's backend."""

@@ -1,13 +1,56 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What tests/releases/record has saved of each release."""
 import json
+import os
 import pathlib
+import re
 import shutil
 import tempfile
+import time
 
 from cluster import REPO
 
 RELEASES = sorted(file.parent for file in (REPO / "tests" / "releases").glob("*/offers.txt"))
+# The vipd of the last release, and that of 0.1.0 for tests of what only it lacks. tests/run builds both.
+LAST_VIPD, VIPD_0_1 = os.environ.get("VIPD_OLD"), os.environ.get("VIPD_OLD_0_1")
+
+NO_BOOT = "0" * 32
+# The memories of services. They have a boot id, and a checksum in their first line.
+MEMORIES = "own-services", "known-services"
+# The times in each file after which vipd drops something by design, in seconds since 1970.
+EXPIRING = {"known-services": r"^(boot \w+ |node \w+ \d+ \d+ )(\d{10})\b",
+            "documents": r"^(\w{16} \w+ \d+ )(\d{10})\b", "acme/holds": r"^(\w+ )(\d{10})\b"}
+
+
+def boot_id():
+    return pathlib.Path("/proc/sys/kernel/random/boot_id").read_text().strip().replace("-", "")
+
+
+def checksum(text):
+    """FNV-1a."""
+    value = 0xcbf29ce484222325
+    for byte in text.encode("latin-1"):
+        value = (value ^ byte) * 0x100000001b3 % 2**64
+    return f"{value:016x}"
+
+
+def substitute(file, pattern, replacement):
+    """As re.sub() for each line. A memory must have the right checksum before, and has it afterwards."""
+    head, _, text = file.read_bytes().decode("latin-1").partition("\n")
+    if file.name in MEMORIES:
+        assert head.endswith(checksum(text)), f"{file} is damaged"
+        text = re.sub(pattern, replacement, text, flags=re.M)
+        text = f"{head[:-16]}{checksum(text)}\n{text}"
+    else:
+        text = re.sub(pattern, replacement, f"{head}\n{text}", flags=re.M)
+    file.write_bytes(text.encode("latin-1"))
+
+
+def services(node):
+    """What the node's table has of services, without what changes with time."""
+    keys = "address", "port", "agent", "task", "options", "origin", "health", "weight"
+    return {f"{v['protocol']} {v['vip']} {v['address']}": [{key: b[key] for key in keys} for b in v["backends"]]
+            for v in node.api("/v1/table") if ".vip.internal:" in v["vip"]}
 
 
 def shown(release):
@@ -20,4 +63,10 @@ def restore(release, cluster):
     copy = pathlib.Path(tempfile.mkdtemp(dir=cluster.dir))
     # The files get the time of now: vipd ignores an old table.
     shutil.copytree(release, copy, copy_function=shutil.copyfile, dirs_exist_ok=True)
+    if "time" in shown(release):
+        passed = int(time.time()) - shown(release)["time"]
+        for name, pattern in EXPIRING.items():
+            substitute(copy / "state" / name, pattern, lambda found: f"{found[1]}{int(found[2]) + passed}")
+        for name in MEMORIES:
+            substitute(copy / "state" / name, NO_BOOT, boot_id())
     return {"state_dir": copy / "state", "ingress_dir": copy / "ingress"}

@@ -2,16 +2,15 @@
 """Authorities that change, set limits and want an external account, and certificates that are renewed by hand."""
 import base64
 import json
-import os
 import runpy
 
 import pytest
 from authority import Authority
 from cluster import REPO, VIPCTL, VIPD, Cluster, wait_until
 from public import make_autocert, reloads, start_haproxy
+from releases import VIPD_0_1
 from test_certificates import secure
 
-OLD = os.environ.get("VIPD_OLD")
 HOST = "a.example.com"
 # Seconds: no certificate is due by its age.
 VALIDITY = 86400
@@ -123,13 +122,13 @@ def test_the_authority_says_when_to_come_back():
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not OLD, reason="git does not have the earlier release")
-def test_beside_the_earlier_release():
+@pytest.mark.skipif(not VIPD_0_1, reason="git does not have version 0.1.0")
+def test_beside_0_1():
     """Its certificate is taken and kept. It cannot undo a renewal, and follows it when it is upgraded."""
     with Cluster(nodes=2) as cluster:
         b, (old, new) = Balancers(cluster, key_file=cluster.new_key()), cluster.nodes
         authority, command = b.authority, old.vipd_command
-        old.vipd_command = lambda **options: [OLD if word == VIPD else word for word in command(**options)]
+        old.vipd_command = lambda **options: [VIPD_0_1 if word == VIPD else word for word in command(**options)]
         b.start(old, authority.url, contacts=new.address)
         authority.resolve(HOST, old)
         b.serve([HOST])

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Services from the real Consul."""
-import os
 import signal
 import time
 
@@ -8,6 +7,7 @@ import pytest
 from cluster import HELLOWORLD, wait_until
 from programs import Consul
 from public import make_autocert, start_haproxy
+from releases import VIPD_0_1
 from services import Services
 from tagged import backends, nothing_leaves, running, vipctl, wait_health, wait_state, wait_used, wait_why
 
@@ -77,15 +77,15 @@ def test_restarts_remove_nothing(overlay):
 
 @pytest.mark.long
 @pytest.mark.overlay(nodes=3)
-def test_a_node_of_the_last_release_skips_tagged_services(overlay):
-    if not os.environ.get("VIPD_OLD"):
-        pytest.skip("tests/lib/build_old could not build the last release")
+def test_a_node_of_0_1_skips_tagged_services(overlay):
+    if not VIPD_0_1:
+        pytest.skip("tests/lib/build_old could not build version 0.1.0")
     host, client, old = overlay.nodes
     with running(Consul, host) as consul:
         services = Services(overlay)
         services.start(host, **consul.options())
         services.start(client)
-        services.start(old, program=os.environ["VIPD_OLD"])
+        services.start(old, program=VIPD_0_1)
         consul.register("web", WEB)
         wait_used(client, "web:80", 1)
         services.write(host, "[db]\nvip = db:5432\nport = 8080\n")

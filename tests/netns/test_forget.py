@@ -9,8 +9,7 @@ import time
 import pytest
 from cluster import REPO, VIPCTL
 from overlay import BACKEND_PORT, wait_until
-
-OLD = os.environ.get("VIPD_OLD")
+from releases import VIPD_0_1
 
 
 def start(*nodes, **options):
@@ -222,13 +221,13 @@ def test_tasks_that_mesos_still_lists_there_get_no_connections(overlay):
     assert [text for _, text in b.steps_about(gone, since) if "weight 1" in text] == []
 
 
-@pytest.mark.skipif(not OLD, reason="git does not have the earlier release")
+@pytest.mark.skipif(not VIPD_0_1, reason="git does not have version 0.1.0")
 @pytest.mark.overlay(nodes=4)
-def test_beside_an_earlier_release(overlay):
+def test_beside_0_1(overlay):
     """It cannot obey. When it is forgotten itself and returns without a restart, the others revoke that for it."""
     a, b, old, unplugged = overlay.nodes
     overlay.start([a, b])
-    overlay.start([old, unplugged], program=OLD)
+    overlay.start([old, unplugged], program=VIPD_0_1)
     overlay.wait_all_up()
     overlay.cut(unplugged)
     wait_status([a, b, old], unplugged, "down")

@@ -11,9 +11,8 @@ import pytest
 from cluster import VIPCTL, VIPD, wait_until
 from masters import Masters
 from port import metrics
+from releases import LAST_VIPD, VIPD_0_1
 from services import NAME, REDIS, Services, new_boot, resolve
-
-OLD = os.environ.get("VIPD_OLD")
 
 
 @pytest.fixture
@@ -319,10 +318,11 @@ def test_a_table_that_is_too_old_or_damaged_is_not_used(overlay, services):
         node.stop()
 
 
-@pytest.mark.skipif(not OLD, reason="git does not have the earlier release")
+@pytest.mark.skipif(not (LAST_VIPD and VIPD_0_1), reason="git does not have the earlier releases")
+@pytest.mark.parametrize("release", [LAST_VIPD, VIPD_0_1], ids=["last", "0.1"])
 @pytest.mark.parametrize("old_publishes", [True, False], ids=["old publishes", "new publishes"])
 @pytest.mark.overlay(nodes=3)
-def test_tasks_and_services_in_a_cluster_of_two_releases(overlay, services, old_publishes):
+def test_tasks_and_services_in_a_cluster_of_two_releases(overlay, services, old_publishes, release):
     master, old, new = overlay.nodes
     for n in (old, new):
         services.write(n, REDIS)
@@ -330,8 +330,8 @@ def test_tasks_and_services_in_a_cluster_of_two_releases(overlay, services, old_
     with Masters(overlay, 1) as m:
         m.lead(master)
         m.set_truth(1)
-        services.start(master, program=OLD if old_publishes else VIPD, **m.options)
-        services.start(old, program=OLD, **m.options)
+        services.start(master, program=release if old_publishes else VIPD, **m.options)
+        services.start(old, program=release, **m.options)
         services.start(new, **m.options)
         m.wait_modes(master)
         m.wait_all_hold(1)

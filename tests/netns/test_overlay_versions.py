@@ -3,7 +3,6 @@
 whichever of the two publishes it, and notice a dead node."""
 import collections
 import itertools
-import os
 import time
 
 import pytest
@@ -11,9 +10,12 @@ from cluster import VIPD
 from masters import Masters
 from overlay import wait_until
 from paper import Backend, Paper
+from releases import LAST_VIPD, VIPD_0_1
 
-OLD = os.environ.get("VIPD_OLD")
-pytestmark = pytest.mark.skipif(not OLD, reason="git does not have the earlier release")
+pytestmark = [
+    pytest.mark.skipif(not (LAST_VIPD and VIPD_0_1), reason="git does not have the earlier releases"),
+    pytest.mark.parametrize("release", [pytest.param(LAST_VIPD, id="last"),
+                                        pytest.param(VIPD_0_1, id="0.1", marks=pytest.mark.long)])]
 
 
 def uses(n, node):
@@ -23,8 +25,9 @@ def uses(n, node):
 
 
 @pytest.mark.overlay(nodes=8)
-@pytest.mark.parametrize("publisher, follower", [(OLD, VIPD), (VIPD, OLD)], ids=["old publishes", "new publishes"])
-def test_two_releases_in_one_cluster(overlay, publisher, follower):
+@pytest.mark.parametrize("old_publishes", [True, False], ids=["old publishes", "new publishes"])
+def test_two_releases_in_one_cluster(overlay, release, old_publishes):
+    publisher, follower = (release, VIPD) if old_publishes else (VIPD, release)
     first, late = overlay.nodes[0], overlay.nodes[-1]
     programs = {n: publisher if i % 2 == 0 else follower for i, n in enumerate(overlay.nodes)}
     programs[late] = follower
@@ -59,7 +62,7 @@ def kinds(steps):
 
 
 @pytest.mark.overlay(nodes=6)
-def test_both_take_the_same_steps(overlay, rng):
+def test_both_take_the_same_steps(overlay, rng, release):
     """Random changes of the same tasks, and nodes that die and return: what the one would do to its kernel, the other
     would, too."""
     paper = Paper(overlay.dir / "tasks.json")
@@ -89,7 +92,7 @@ def test_both_take_the_same_steps(overlay, rng):
         change()
     paper.write()
     for n in overlay.nodes:
-        n.start(program=OLD if n is observers[0] else VIPD, **options)
+        n.start(program=release if n is observers[0] else VIPD, **options)
     for n in observers:
         wait_until(lambda n=n: len(n.members()) == 6 and n.steps(), f"{n} knows all and has a table", 40)
     for number in range(15):

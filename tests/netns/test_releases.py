@@ -6,16 +6,19 @@ import hashlib
 import json
 import re
 import subprocess
+import urllib.parse
 
 import offers
 import pytest
 from cluster import REPO, VIPD, wait_until
 from public import make_autocert, start_haproxy
-from releases import RELEASES, restore, shown
+from releases import RELEASES, restore, services, shown
 
 # Its defaults and exit statuses are not promised, and it stores only format 1.
 FIRST = "a9a2985"
 LATER = [release for release in RELEASES if release.name != FIRST]
+# Those that store format 3.
+WITH_MEMORIES = [release for release in RELEASES if "services" in shown(release)]
 # Counters of things that no longer exist.
 MAY_BE_NULL = (".gossip.severed_by_peer number",)
 # The exceptions that docs/compatibility.md names.
@@ -114,7 +117,9 @@ def test_last_table(cluster, release):
     node = cluster.master
     node.start_vipd(kernel="none", mesos_api="state", **restore(release, cluster))
     wait_until(lambda: node.status()["table"]["known"], "vipd has a table")
-    have = {vip: set(backends) for vip, backends in node.vips().items()}
+    of_services = {vip.split()[2] for vip in services(node)}
+    have = {vip: set(backends) for vip, backends in node.vips().items()
+            if vip.split()[1].rpartition(":")[0].strip("[]") not in of_services}
     assert have == {f"{protocol} {address}:{port}": set(backends)
                     for (protocol, address, port), backends in offers.tasks(cluster).vips().items()}
 
@@ -131,6 +136,61 @@ def test_operators_drains_and_events(cluster, alone, release):
     assert all(old.items() <= new.items() for old, new in zip(stored, events))
 
 
+def wait_services(node, wanted):
+    def agrees():
+        assert services(node) == wanted
+        return True
+    wait_until(agrees, "vipd has the services that the release had")
+
+
+@each(WITH_MEMORIES)
+def test_memories_of_services(own_cluster, release):
+    """Only the memories have them: the other node runs no vipd, Docker is away, and each section has a mistake."""
+    node, other, folder = own_cluster.master, own_cluster.nodes[0], own_cluster.dir / "folder"
+    stored, wanted = restore(release, own_cluster), shown(release)["services"]
+    names = {vip.split()[1].partition(".")[0] for vip in wanted} - {"tagged", "offered"}
+    options = offers.offer_from(node, folder, "".join(offers.section(name, "weight = heavy") for name in names))
+    (folder / "primary").touch()
+    node.start_vipd(**stored, **options, kernel="none", masters=None, key_file=own_cluster.new_key(),
+                    offers_dir=stored["state_dir"].parent / "offers", docker=folder / "away", node_zone=other.name,
+                    check_listening="no")
+    wait_services(node, wanted)
+    assert {s["name"]: s["state"] for s in node.status()["sources"]}["services"] == "remembered"
+    assert node.status()["service_files"]["kept"] == len(names)
+
+    def used(name):
+        return {b["address"] for b in offers.Survey.backends(node, name) if b.get("kernel_weight")}
+    wait_until(lambda: used("options") == {node.address, other.address}, "the other node's zone is known")
+    assert used("failed") == {node.address}, "a check that has passed once leaves it as the last resort"
+    assert used("never") == set()
+
+    # The host names of files and of Traefik's rule.
+    pool = {"name": "names", "haproxyGroups": ["external", "traefik"], "role": "nobody",
+            "haproxy": {"backends": [], "frontends": [{"bindPort": 8000, "protocol": "HTTP"}]}}
+    assert offers.request(node, "PUT", "/v1/pool?replaces=0", json.dumps(pool))[0] == 200
+    for name in "options", "offered", "tagged":
+        url = f"http://{name}.example.com:8000/"
+        wait_until(lambda: f"a service of {name}.vip.internal:80" in node.vipctl("why", url, json=False).stdout, url)
+
+
+@each(WITH_MEMORIES)
+def test_forgotten_nodes(cluster, alone, release):
+    """When another node is forgotten, vipd writes the list anew, with those that it has understood."""
+    def forgotten():
+        return set(re.findall(r"^(\w{16} \w+ \d+) \d+ (\S+)$", (stored["state_dir"] / "documents").read_text(), re.M))
+    node, (other, gone), stored = cluster.master, cluster.nodes, restore(release, cluster)
+    [before] = forgotten()
+    assert before[1] == shown(release)["forgotten"]
+    other.start_vipd(**alone)
+    node.start_vipd(**alone, **stored)
+    gone.start_vipd(**alone, contacts=other.address)
+    cluster.wait_members()
+    cluster.cut(gone)
+    wait_until(lambda: offers.request(node, "POST", f"/v1/forget?q={gone.address}")[0] == 200, "it is forgotten")
+    wait_until(lambda: len(forgotten()) == 2, "vipd stores both")
+    assert before in forgotten()
+
+
 def thumbprint(key_file):
     """Of an ACME account with a P-256 key (RFC 7638)."""
     def encode(data):
@@ -144,10 +204,12 @@ def thumbprint(key_file):
 def test_pools_and_certificates(cluster, alone, release):
     node, stored, certificate = cluster.master, restore(release, cluster), shown(release)["certificate"]
     offers.tasks(cluster).write()
-    offers.listen(node)  # an authority that never answers, so that the order of the second certificate stays open
+    # An authority that never answers, so that the order of the second certificate stays open.
+    directory = certificate.get("directory", f"https://127.0.0.1:{offers.PORT}/dir")
+    offers.listen(node, urllib.parse.urlsplit(directory).port)
     make_autocert(node, stored["ingress_dir"])
-    node.start_vipd(**alone, **stored, ingress_role="slave_public", acme_accept_terms="yes",
-                    acme_directory=f"https://127.0.0.1:{offers.PORT}/dir")
+    options = {**alone, **stored, "ingress_role": "slave_public", "acme_accept_terms": "yes"}
+    node.start_vipd(**options, acme_directory=directory)
     start_haproxy(node, stored["ingress_dir"])
     assert {p["name"] for p in node.api("/v1/pools")} == set(shown(release)["pools"])
     for name, document in shown(release)["pools"].items():
@@ -161,6 +223,17 @@ def test_pools_and_certificates(cluster, alone, release):
     challenge = f"curl -s -H 'Host: {certificate['pending']}' http://{node.address}/.well-known/acme-challenge/token"
     answer = "token." + thumbprint(release / "state" / "acme" / "private" / "key.pem")
     wait_until(lambda: says(challenge) == answer, "vipd orders with the stored account", interval=0.2)
+    if release not in WITH_MEMORIES:
+        return
+
+    renewal = f"/v1/renewal?host={certificate['host']}"
+    wait_until(lambda: node.api(renewal)["renewed"] == 1, "the stored certificate counts as the renewed one")
+    assert node.api(renewal)["request"] == certificate["request"]
+    assert certificate["held"] in node.vipctl("pool", "renew", "held.example.org")["error"]
+    # vipd would store today's authority as the first one if it could not read that file.
+    node.restart_vipd(**options, acme_directory="https://127.0.0.1:1/dir")
+    file = "acme/first-authority"
+    assert (stored["state_dir"] / file).read_text() == (release / "state" / file).read_text()
 
 
 def contains(new, old):

@@ -1,0 +1,37 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Answers as a Docker with one container, for the records of releases. Other tests use the real one.
+
+    docker.py SOCKET PORT
+
+The container publishes PORT of the host."""
+import json
+import signal
+import socketserver
+import sys
+from http.server import BaseHTTPRequestHandler
+
+SOCKET, PORT = sys.argv[1:]
+ID = "1f2e3d4c5b6a7988" * 4
+ANSWERS = {
+    "/version": {"ApiVersion": "1.41"},
+    "/v1.41/containers/json": [{
+        "Id": ID, "Ports": [{"IP": "0.0.0.0", "PrivatePort": 80, "PublicPort": int(PORT), "Type": "tcp"}],
+        "Labels": {"vipd.vip": "tagged:80", "vipd.weight": "4",
+                   "traefik.http.routers.tagged.rule": "Host(`tagged.example.com`)"}}],
+    f"/v1.41/containers/{ID}/json": {
+        "Id": ID, "Name": "/tagged", "State": {"Status": "running", "StartedAt": "2026-01-01T00:00:00.000000000Z"}}}
+
+
+class Handler(BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(200)
+        self.end_headers()
+        if self.path.startswith("/v1.41/events"):
+            signal.pause()
+        self.wfile.write(json.dumps(ANSWERS[self.path]).encode())
+
+    def log_message(self, *_):
+        pass
+
+
+socketserver.ThreadingUnixStreamServer(SOCKET, Handler).serve_forever()
