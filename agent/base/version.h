@@ -4,5 +4,5 @@
 /* Bytes with the final zero. Nodes of 0.1.0 ignore a longer version of another node. */
 #define VERSION_SIZE 24
 
-/* "0.2.0", or "0.2.0+1a2b3c4" in a vipd or vipctl that was built from git. */
+/* "0.3.0", or "0.3.0+1a2b3c4" in a vipd or vipctl that was built from git. */
 extern const char version_text[VERSION_SIZE];
