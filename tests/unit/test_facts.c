@@ -1212,7 +1212,7 @@ static void random_faults(uint64_t seed)
 	struct watched *w = xcalloc(1, sizeof(*w));
 	char texts[FAULTY][KEYS][32] = {0};
 
-	print_message("VIPD_SEED=%llu\n", (unsigned long long)seed);
+	print_message("# VIPD_SEED=%llu\n", (unsigned long long)seed);
 	for (unsigned int i = 0; i < 400; i++) {
 		random_fault(t, w, texts);
 		run(t, draw(t, 2) ? draw(t, 20 * NSEC_PER_MSEC) : draw(t, NSEC_PER_SEC));
