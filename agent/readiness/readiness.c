@@ -311,12 +311,12 @@ static void judge(struct readiness *r, struct place *p, const struct speech *spe
 	p->mapped = mapped;
 	judge_drained(r, p, b);
 	note_failures(r, p, b, word);
+	p->doubted &= b->remembered;
 	if (is_elsewhere(b)) {
 		p->until = 0;
 		answer(r, p, b->failing ? PORT_UNHEALTHY : PORT_UNKNOWN, 0);
 		return;
 	}
-	p->doubted &= b->remembered;
 	if (word) {
 		p->told = true;
 		p->until = 0;
@@ -514,6 +514,7 @@ static void take_vip(struct readiness *r, const struct readiness_table *t, struc
 		else
 			begin_place(r, t, vip, b, p, now);
 		if (same && (old->backends[w->backend].failing != b->failing ||
+				    is_elsewhere(&old->backends[w->backend]) != is_elsewhere(b) ||
 				    (p->doubted && !b->remembered)))
 			p->host->dirty = true;
 		if (before && !same &&

@@ -217,7 +217,7 @@ static void side_done(struct side *s)
 
 static void test_skipping_changes_no_result(void **state)
 {
-	struct world w = {.random = test_seed(1), .now = NSEC_PER_SEC};
+	struct world w = {.random = test_seed(8), .now = NSEC_PER_SEC};
 	struct liveness *liveness = liveness_new(&(struct health_options){0});
 	const struct node node = {0};
 
