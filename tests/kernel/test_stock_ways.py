@@ -137,12 +137,13 @@ def test_protection_ends_without_breaking_a_connection(world):
                 assert [p.dead() for p in (before, during, after)] == [0] * 3
             assert node.status()["firewall"]["protecting"]
     wait_until(lambda: not node.status()["firewall"]["protecting"], "the last socket is gone", 90, 1)
-    assert list(own_tables(node)) == ["ip vipd", "ip6 vipd"] and "nat" not in own_tables(node)["ip vipd"]
+    assert set(own_tables(node)) == {"ip vipd", "ip6 vipd"} and "nat" not in own_tables(node)["ip vipd"]
 
 
 @pytest.mark.long
 def test_udp_and_the_hosts_own_ports_at_a_protected_vip(world):
     node = world.node
+    world.port = next(world.ports)  # with -udp helloworld takes TCP too
     for host in (world.far, node):
         host.spawn(f"udp-{host.name}", [HELLOWORLD, "-udp", "-listen", f":{world.port + (host is node)}", "-host", "x"])
     node.spawn("own", [HELLOWORLD, "-listen", ":22"])
@@ -200,9 +201,11 @@ def test_a_reload_of_the_firewall_loses_nothing(world, name):
     with firewall(name, world.node) as (run, reload):
         world.start(masquerade="yes", audit_interval="1h")
         with world.pool(V) as pool:
-            load = world.node.load(f"{V}:{world.port}", connections=2, rate=20, new=10, timeout=20)
+            # ufw itself drops all packets while it loads its rules, which takes long in a guest.
+            load = world.node.load(f"{V}:{world.port}", connections=2, rate=5, timeout=300)
             run(reload)
-            assert pool.dead() == 0
+            assert pool.dead() == 0 and world.node.ask(f"{V}:{world.port}", 2)
+            assert world.node.status()["firewall"]["repairs"] == 0
             report = load.stop()
             assert report["requests"]["answered"] > 0 and report["failures"]["total"] == 0, report
 

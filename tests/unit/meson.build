@@ -92,7 +92,7 @@ unit_tests += {'publish': dep_paper}
 # Those that start threads. `tests/run tsan` builds only these, and what they link.
 threaded = ['builder', 'checker', 'queue', 'reconcile', 'saver', 'stream']
 # Those that call test_seed(). `tests/run long` runs them with a new seed.
-seeded = ['builder', 'desired', 'facts', 'json', 'local', 'model', 'names', 'owners', 'plan', 'publish', 'reconcile',
+seeded = ['ways', 'builder', 'desired', 'facts', 'json', 'local', 'model', 'names', 'owners', 'plan', 'publish', 'reconcile',
   'revisions', 'slots', 'tombstones', 'truncation', 'vip_keep']
 foreach name, deps : unit_tests
   test(name, executable('test-' + name, 'test_' + name + '.c', dependencies: [deps, dep_cmocka],
