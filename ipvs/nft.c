@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
  * The kernel reports each change to all who listen, with the port of the socket that made it. A socket filter drops the
- * reports of our own changes, which would be one for each address.
+ * reports of our own changes. But the kernel still makes them, with a page of memory for each address. So nobody listens
+ * during a large transaction, and the ruleset's generation tells whether another one has come between.
  */
 #include "nft.h"
 
@@ -27,13 +28,16 @@
 #define CHAINS_MAX 64
 /* Receives in one call of nft_take_news(), so that a flood of reports does not hold the caller. */
 #define RECEIVES_MAX 256
+/* A transaction of so many bytes is large: some 250 addresses. */
+#define LARGE 4096
 /* NF_IP_PRI_CONNTRACK: only a chain that runs before can keep a packet from being tracked. */
 #define PRIORITY_CONNTRACK (-200)
 
 struct nft {
 	struct mnl_socket *socket, *news;
-	struct batch batch;
-	unsigned int held; /* the families that have NFT_TABLE_HELD */
+	struct batch batch, questions; /* both of `socket` */
+	unsigned int held;             /* the families that have NFT_TABLE_HELD */
+	bool missed;                   /* a report may be lost */
 	char buffer[NFT_MESSAGE_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
 };
 
@@ -45,14 +49,57 @@ static struct nft_writer begin(struct nft *n, uint8_t family, const char *table)
 		batch_add(&n->batch, nftnl_batch_begin(n->buffer, 0), 0)};
 }
 
-static int commit(struct nft_writer *w)
+static int on_generation(void *userdata, const struct nlmsghdr *message)
+{
+	const struct nlattr *a;
+
+	mnl_attr_for_each(a, message, sizeof(struct nfgenmsg))
+	{
+		if (mnl_attr_get_type(a) == NFTA_GEN_ID && mnl_attr_validate(a, MNL_TYPE_U32) == 0)
+			*(uint32_t *)userdata = ntohl(mnl_attr_get_u32(a));
+	}
+	return 0;
+}
+
+/* It grows by one with each transaction. */
+static int read_generation(struct nft *n, uint32_t *ret)
+{
+	return batch_request(&n->questions,
+		nftnl_nlmsg_build_hdr(n->buffer, NFT_MSG_GETGEN, NFPROTO_UNSPEC, NLM_F_ACK, 0),
+		on_generation, ret);
+}
+
+static int set_listening(struct nft *n, bool on)
+{
+	int group = NFNLGRP_NFTABLES;
+
+	return mnl_socket_setsockopt(n->news, on ? NETLINK_ADD_MEMBERSHIP : NETLINK_DROP_MEMBERSHIP,
+		       &group, sizeof(group)) < 0
+		       ? -errno
+		       : 0;
+}
+
+static int transact_unheard(struct nft *n)
+{
+	uint32_t before = 0, after = 0;
+	int r;
+
+	(void)read_generation(n, &before);
+	(void)set_listening(n, false);
+	r = batch_transact(&n->batch);
+	n->missed |= set_listening(n, true) < 0 || read_generation(n, &after) < 0 ||
+		     after != before + (r == 0);
+	return r;
+}
+
+static int commit(struct nft *n, struct nft_writer *w)
 {
 	if (!w->error)
 		w->error = batch_full(w->batch)
 				   ? -E2BIG
 				   : batch_add(w->batch, nftnl_batch_end(w->buffer, 0), 0);
 	if (!w->error)
-		return batch_transact(w->batch);
+		return w->batch->used < LARGE ? batch_transact(w->batch) : transact_unheard(n);
 	batch_clear(w->batch);
 	return w->error;
 }
@@ -68,7 +115,7 @@ static int replace(struct nft *n, uint8_t family, const char *table, const struc
 		nft_put_table(&w, rules);
 		nft_put_addresses(&w, true, vips, n_vips);
 	}
-	return commit(&w);
+	return commit(n, &w);
 }
 
 static int release(struct nft *n, uint8_t family)
@@ -102,7 +149,7 @@ int nft_change(struct nft *n, uint8_t family, bool add, const struct ip_addr *vi
 	w.table = NFT_TABLE_HELD;
 	if (n->held & netconf_bit(family))
 		nft_put_addresses(&w, add, vips, n_vips);
-	return commit(&w);
+	return commit(n, &w);
 }
 
 int nft_remove(struct nft *n, uint8_t family)
@@ -255,7 +302,7 @@ static int list_rules(
 		mnl_attr_put_strz(h, NFTA_RULE_CHAIN, chain);
 	l->any_foreign = l->any_untracks = false;
 	l->n_jumps = 0;
-	return batch_request(&n->batch, h, on_rule, l);
+	return batch_request(&n->questions, h, on_rule, l);
 }
 
 /* There can be thousands of jumps: vipd 0.2.0 added one at each audit if it could not see the others. A chain to which
@@ -275,12 +322,12 @@ static int sweep_chain(
 		nft_put_rule_removal(&w, name_of(c), 0);
 		for (size_t i = 0; i < l->n_jumps; i++)
 			nft_put_rule_removal(&w, parent, l->jumps[i]);
-		r = commit(&w);
+		r = commit(n, &w);
 	} while (r == 0 && l->n_jumps > 0);
 	if (r == 0) {
 		w = begin(n, family, table_of(c));
 		nft_put_chain_removal(&w, name_of(c));
-		r = commit(&w);
+		r = commit(n, &w);
 	}
 	return r == -EBUSY || r == -ENOENT ? 0 : r;
 }
@@ -291,7 +338,7 @@ static int walk_chains(struct nft *n, uint8_t family, bool sweep, struct nft_sur
 	struct listing *l = calloc(1, sizeof(*l));
 	struct nlmsghdr *h =
 		nftnl_nlmsg_build_hdr(n->buffer, NFT_MSG_GETCHAIN, NFPROTO_UNSPEC, NLM_F_DUMP, 0);
-	int r = l ? batch_request(&n->batch, h, on_chain, &s) : -ENOMEM;
+	int r = l ? batch_request(&n->questions, h, on_chain, &s) : -ENOMEM;
 
 	for (size_t i = 0; i < s.n_chains; i++) {
 		const struct nftnl_chain *c = s.chains[i];
@@ -366,15 +413,17 @@ void nft_take_news(struct nft *n, struct nft_news *news)
 		int left = (int)recv(nft_news_fd(n), n->buffer, sizeof(n->buffer), MSG_DONTWAIT);
 
 		if (left < 0 && errno != ENOBUFS)
-			return;
-		if (left < 0) {
-			news->unknown = NETCONF_IPV4 | NETCONF_IPV6;
-			news->rules = true;
-		}
+			break;
+		n->missed |= left < 0;
 		for (const struct nlmsghdr *h = (const struct nlmsghdr *)n->buffer;
 			left > 0 && mnl_nlmsg_ok(h, left); h = mnl_nlmsg_next(h, &left))
 			take_report(h, news);
 	}
+	if (n->missed) {
+		news->unknown = NETCONF_IPV4 | NETCONF_IPV6;
+		news->rules = true;
+	}
+	n->missed = false;
 }
 
 /* --- life ------------------------------------------------------------------ */
@@ -412,16 +461,6 @@ static int listen_to_others(struct nft *n)
 	return r < 0 ? -errno : 0;
 }
 
-/* A kernel without the subsystem answers EINVAL. */
-static int greet(struct nft *n)
-{
-	int r = batch_request(&n->batch,
-		nftnl_nlmsg_build_hdr(n->buffer, NFT_MSG_GETGEN, NFPROTO_UNSPEC, NLM_F_ACK, 0),
-		NULL, NULL);
-
-	return r == -EINVAL ? -EPROTONOSUPPORT : r;
-}
-
 int nft_open(struct nft **ret)
 {
 	struct nft *n = calloc(1, sizeof(*n));
@@ -433,7 +472,11 @@ int nft_open(struct nft **ret)
 	if (r == 0)
 		r = batch_init(&n->batch, mnl_socket_get_fd(n->socket), MESSAGES_MAX);
 	if (r == 0)
-		r = greet(n);
+		r = batch_init(&n->questions, mnl_socket_get_fd(n->socket), 4);
+	if (r == 0)
+		r = read_generation(n, &(uint32_t){0});
+	if (r == -EINVAL) /* the answer of a kernel without the subsystem */
+		r = -EPROTONOSUPPORT;
 	if (r == 0)
 		r = listen_to_others(n);
 	if (r < 0) {
@@ -449,6 +492,7 @@ struct nft *nft_free(struct nft *n)
 	if (!n)
 		return NULL;
 	batch_done(&n->batch);
+	batch_done(&n->questions);
 	if (n->socket)
 		mnl_socket_close(n->socket);
 	if (n->news)

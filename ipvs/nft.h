@@ -43,5 +43,5 @@ struct nft_news {
 };
 /* Readable while there is news. */
 int nft_news_fd(const struct nft *n);
-/* Adds what has been reported since the last call. */
+/* Adds what has been reported since the last call. Call it after a write, too. */
 void nft_take_news(struct nft *n, struct nft_news *news);

@@ -162,7 +162,7 @@ void forwarding_take(void *forwarding, const struct table_change *change)
 	f->table = change->table;
 	families_set_table(&f->families, f->table);
 	if (f->protection)
-		protection_take(f->protection, f->table, change->diff);
+		protection_take(f->protection, change);
 	f->moved = false;
 	if (news || (f->desired && f->desired->n_refused)) /* refusals name VIPs of the table */
 		update(f, CAUSE_DOCUMENT, change->diff, change->since);

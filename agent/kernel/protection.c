@@ -94,15 +94,11 @@ static bool learn(struct protection *p, const struct ways *found, bool is_whole)
 	return list_addresses(p);
 }
 
-void protection_take(
-	struct protection *p, const struct vip_table *table, const struct vip_table_diff *diff)
+void protection_take(struct protection *p, const struct table_change *change)
 {
-	size_t n = diff->n_added + diff->n_changed;
 	struct ways found = {0};
 
-	if (n == 0)
-		return;
-	ways_find_shared(&found, table, p->node, diff->keys, n);
+	ways_find_new(&found, change, p->node);
 	p->outdated |= found.n > 0;
 	if (found.n > 0)
 		(void)learn(p, &found, false);
@@ -209,7 +205,7 @@ static int look(struct audit *audit, struct kernel *kernel)
 
 	s->from_vip = outgoing_read(&outgoing, &s->node) < 0 || outgoing.from_vip;
 	ways_find_direct(&s->found, s->table, &outgoing, wall_us() / 1000000);
-	ways_find_shared(&s->found, s->table, &s->node, NULL, 0);
+	ways_find_shared(&s->found, s->table, &s->node);
 	outgoing_done(&outgoing);
 	return 0;
 }

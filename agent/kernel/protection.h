@@ -38,8 +38,7 @@ struct protection *protection_new(const struct config *config, const struct node
 struct protection *protection_free(struct protection *p); /* takes NULL; returns NULL */
 
 /* Looks for ways among the VIPs that have come or changed. */
-void protection_take(
-	struct protection *p, const struct vip_table *table, const struct vip_table_diff *diff);
+void protection_take(struct protection *p, const struct table_change *change);
 /* Takes the preferred source from the routes of protected VIPs in a complete wanted state, after it has put the source NAT in
  * place. */
 void protection_apply(struct protection *p, struct kernel_state *want);

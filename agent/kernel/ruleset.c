@@ -8,7 +8,6 @@
 
 #include <errno.h>
 #include <stdio.h>
-#include <sys/param.h>
 
 #include "agent/base/array.h"
 #include "agent/base/log.h"
@@ -36,6 +35,7 @@ struct ruleset {
 	struct nft_news news; /* that has not been dealt with */
 	bool active;          /* from a check until the rules are removed */
 	bool was_written;     /* nftables has worked once */
+	bool survey_again;    /* at the next check, because something failed */
 	bool protect, notrack;
 	unsigned int masquerade, foreign_dnat; /* families */
 	struct table {
@@ -132,12 +132,20 @@ static void update_stats(struct ruleset *r)
 	r->stats.error = error ? r->error : NULL;
 }
 
+static void take_news(struct ruleset *r)
+{
+	nft_take_news(r->nft, &r->news);
+	if (r->news.touched || r->news.rules)
+		timer_at(r->timer, r->next_repair);
+}
+
 static void write_tables(struct ruleset *r)
 {
 	for (size_t i = 0; i < n_families(r); i++)
 		write_table(r, &r->tables[i], families[i]);
 	r->news.touched = r->news.unknown = 0;
 	update_stats(r);
+	take_news(r);
 }
 
 /* --- their addresses ------------------------------------------------------- */
@@ -150,17 +158,18 @@ static bool keeps_tables(const struct ruleset *r)
 /* r->vips is as it will be. If the change fails, somebody has just touched the table. */
 static void change_vips(struct ruleset *r, bool add, const struct ip_addr *list, size_t n)
 {
+	bool failed;
+
 	for (size_t i = 0; n && i < n_families(r); i++) {
 		bool any = list[0].family == families[i] || list[n - 1].family == families[i];
 
 		if (any && !r->tables[i].error && nft_change(r->nft, families[i], add, list, n) < 0)
 			r->news.unknown |= netconf_bit(families[i]);
 	}
-	if (r->news.unknown) {
-		nft_take_news(r->nft, &r->news);
+	failed = r->news.unknown;
+	take_news(r);
+	if (failed)
 		write_tables(r);
-		timer_at(r->timer, r->next_repair);
-	}
 }
 
 void ruleset_prepare(struct ruleset *r, const struct step *steps, size_t n_steps)
@@ -241,8 +250,10 @@ static unsigned int survey(struct ruleset *r)
 		unsigned int bit = netconf_bit(families[i]);
 		struct nft_survey found;
 
-		if (nft_survey(r->nft, families[i], &found) < 0)
-			return old_rules; /* the next check tries again */
+		if (nft_survey(r->nft, families[i], &found) < 0) {
+			r->survey_again = true;
+			continue;
+		}
 		r->foreign_dnat = (r->foreign_dnat & ~bit) | (found.foreign_dnat ? bit : 0);
 		r->notrack = families[i] == AF_INET ? found.notrack : r->notrack;
 		old_rules |= found.old_rules ? bit : 0;
@@ -260,7 +271,7 @@ static void sweep(struct ruleset *r, unsigned int old_rules)
 			log_warning("firewall: cannot remove vipd's earlier chains VIPD-* from the "
 				    "iptables of %s: %s; trying again at the next audit",
 				family_name(families[i]), strerror(-x));
-		r->news.rules |= x < 0;
+		r->survey_again |= x < 0;
 	}
 }
 
@@ -284,21 +295,15 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 
 	if (!keeps_tables(r))
 		return 0;
-	if (r->news.rules && now_ns() < r->next_survey)
-		timer_at(r->timer, MAX(r->next_survey, now_ns() + REPAIR_PAUSE));
-	repair(r);
 	r->next_repair = now_ns() + REPAIR_PAUSE;
+	repair(r);
 	r->checked(r->userdata);
 	return 0;
 }
 
 static int on_news(sd_event_source *s, int fd, uint32_t events, void *userdata)
 {
-	struct ruleset *r = userdata;
-
-	nft_take_news(r->nft, &r->news);
-	if (r->news.touched || r->news.rules)
-		timer_at(r->timer, r->next_repair);
+	take_news(userdata);
 	return 0;
 }
 
@@ -347,6 +352,8 @@ void ruleset_check(struct ruleset *r)
 		r->next_survey = 0;
 	}
 	r->active = true;
+	r->news.rules |= r->survey_again;
+	r->survey_again = false;
 	if (r->nft) {
 		repair(r);
 		r->stats.n_checks += n_families(r);

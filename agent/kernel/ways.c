@@ -99,13 +99,41 @@ static uint8_t *counter_of(const struct search *s, const struct service_key *k)
 	return &s->counters[random_next(&state) & s->mask];
 }
 
-static void look_for(struct search *s, const struct vip *vip)
+/* Counts the backends that `old` (may be NULL) has not. With counters, it also looks for them from now on. */
+static size_t look_for(struct search *s, const struct vip *vip, const struct vip *old)
 {
-	for (size_t i = 0; vip && i < vip->n_backends; i++) {
+	size_t n = 0, n_old = old ? old->n_backends : 0;
+
+	for (size_t i = 0, at = 0; i < vip->n_backends; i++) {
 		const struct service_key k = backend_key(s->node, vip, &vip->backends[i]);
 
-		*counter_of(s, &k) = 1;
+		while (at < n_old && vip_backend_cmp(&old->backends[at], &vip->backends[i]) < 0)
+			at++;
+		if (at < n_old && !old->backends[at].refused) {
+			const struct service_key before =
+				backend_key(s->node, old, &old->backends[at]);
+
+			if (service_key_equal(&before, &k))
+				continue;
+		}
+		n++;
+		if (s->counters)
+			*counter_of(s, &k) = 1;
 	}
+	return n;
+}
+
+static size_t look_for_news(struct search *s, const struct table_change *c)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < c->diff->n_added + c->diff->n_changed; i++) {
+		const struct service_key *key = &c->diff->keys[i];
+
+		n += look_for(s, vip_table_find(c->table, key),
+			c->before ? vip_table_find(c->before, key) : NULL);
+	}
+	return n;
 }
 
 static void count_uses(struct search *s, const struct vip *vip)
@@ -173,32 +201,42 @@ static void add_groups(struct ways *w, struct search *s)
 	}
 }
 
-void ways_find_shared(struct ways *w, const struct vip_table *table, const struct node *node,
-	const struct service_key *keys, size_t n_keys)
+static void make_counters(struct search *s, size_t n_wanted)
 {
-	struct search s = {.node = node, .mask = COUNTERS_MIN - 1};
-	size_t n_wanted = keys ? 0 : vip_table_count_backends(table);
+	for (s->mask = COUNTERS_MIN - 1; s->mask < COUNTERS_EACH * n_wanted;)
+		s->mask = 2 * s->mask + 1;
+	s->counters = xcalloc(s->mask + 1, 1);
+}
 
-	for (size_t i = 0; keys && i < n_keys; i++) {
-		const struct vip *vip = vip_table_find(table, &keys[i]);
-
-		n_wanted += vip ? vip->n_backends : 0;
-	}
-	if (n_wanted == 0)
-		return;
-	while (s.mask < COUNTERS_EACH * n_wanted)
-		s.mask = 2 * s.mask + 1;
-	s.counters = xcalloc(s.mask + 1, 1);
-	if (!keys)
-		memset(s.counters, 1, s.mask + 1);
-	for (size_t i = 0; keys && i < n_keys; i++)
-		look_for(&s, vip_table_find(table, &keys[i]));
+static void finish_search(struct ways *w, struct search *s, const struct vip_table *table)
+{
 	for (size_t i = 0; i < table->n_vips; i++)
-		count_uses(&s, &table->vips[i]);
-	add_groups(w, &s);
+		count_uses(s, &table->vips[i]);
+	add_groups(w, s);
 	sort(w);
-	free(s.uses);
-	free(s.counters);
+	free(s->uses);
+	free(s->counters);
+}
+
+void ways_find_shared(struct ways *w, const struct vip_table *table, const struct node *node)
+{
+	struct search s = {.node = node};
+
+	make_counters(&s, vip_table_count_backends(table));
+	memset(s.counters, 1, s.mask + 1);
+	finish_search(w, &s, table);
+}
+
+void ways_find_new(struct ways *w, const struct table_change *change, const struct node *node)
+{
+	struct search s = {.node = node};
+	size_t n = look_for_news(&s, change);
+
+	if (n == 0)
+		return;
+	make_counters(&s, n);
+	(void)look_for_news(&s, change);
+	finish_search(w, &s, change->table);
 }
 
 void ways_find_direct(struct ways *w, const struct vip_table *table,

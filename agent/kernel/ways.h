@@ -7,7 +7,7 @@
  */
 #include "agent/base/node.h"
 #include "agent/kernel/outgoing.h"
-#include "agent/table/vip_table.h"
+#include "agent/table/consumer.h"
 
 /* A direct connection counts for so many seconds after it was last seen: long enough for a weekly job. */
 #define WAY_DIRECT_LASTS ((uint64_t)8 * 86400)
@@ -36,10 +36,10 @@ struct ways {
 void ways_done(struct ways *w);
 const struct way *ways_get(const struct ways *w, const struct service_key *vip, enum way_kind kind);
 
-/* Adds the ways by VIPs. With `keys` it may leave out those in which none of these VIPs has a part, and is faster. Of
- * `node` it needs the own addresses. */
-void ways_find_shared(struct ways *w, const struct vip_table *table, const struct node *node,
-	const struct service_key *keys, size_t n_keys);
+/* Adds the ways by VIPs. Of `node` it needs the own addresses. */
+void ways_find_shared(struct ways *w, const struct vip_table *table, const struct node *node);
+/* The same, but faster: it may leave out those in which no new backend has a part. */
+void ways_find_new(struct ways *w, const struct table_change *change, const struct node *node);
 /* Adds the direct ways. */
 void ways_find_direct(struct ways *w, const struct vip_table *table,
 	const struct outgoing *outgoing, uint64_t now);

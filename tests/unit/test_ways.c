@@ -72,6 +72,15 @@ static void fill_at_random(
 	}
 }
 
+static void find_new(struct ways *w, const struct vip_table *t, const struct vip_table *before,
+	const struct vip *changed)
+{
+	struct service_key key = changed->key;
+	const struct vip_table_diff diff = {.n_changed = 1, .keys = &key};
+
+	ways_find_new(w, &(struct table_change){before, t, &diff}, &(struct node){0});
+}
+
 static void test_shared_backends_as_by_comparing_all_pairs(void **state)
 {
 	uint64_t seed = test_seed(1);
@@ -82,11 +91,13 @@ static void test_shared_backends_as_by_comparing_all_pairs(void **state)
 
 	for (int round = 0; round < 100; round++) {
 		const struct vip *changed = &vips[random_next(&seed) % VIPS];
-		struct ways all = {0}, some = {0};
+		struct ways all = {0}, some = {0}, none = {0};
 
 		fill_at_random(vips, backends, &seed);
-		ways_find_shared(&all, &t, &(struct node){0}, NULL, 0);
-		ways_find_shared(&some, &t, &(struct node){0}, &changed->key, 1);
+		ways_find_shared(&all, &t, &(struct node){0});
+		find_new(&some, &t, NULL, changed);
+		find_new(&none, &t, &t, changed);
+		assert_int_equal(none.n, 0);
 		for (const struct vip *v = vips; v < vips + VIPS; v++) {
 			assert_int_equal(
 				!!ways_get(&all, &v->key, WAY_VIP), has_way(&t, v, WAY_VIP));
@@ -123,9 +134,9 @@ static void test_a_container_is_shared_on_its_own_node(void **state)
 
 	b[0].local_address = b[1].local_address = addr("172.17.0.2");
 	b[0].local_port = b[1].local_port = 80;
-	ways_find_shared(&w, &t, &(struct node){0}, NULL, 0);
+	ways_find_shared(&w, &t, &(struct node){0});
 	assert_int_equal(w.n, 0);
-	ways_find_shared(&w, &t, &(struct node){.n_own = 1, .own = &b[0].agent}, NULL, 0);
+	ways_find_shared(&w, &t, &(struct node){.n_own = 1, .own = &b[0].agent});
 	assert_int_equal(w.n, 2);
 	ways_done(&w);
 }
