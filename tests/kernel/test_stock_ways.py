@@ -3,6 +3,7 @@
 that the default range gives only now and then."""
 import contextlib
 import os
+import pathlib
 import signal
 import time
 
@@ -11,7 +12,7 @@ from cluster import HELLOWORLD, listening_ports, wait_until
 from container import ADDRESS as BOX, Container
 from firewalls import firewall
 from paper import Backend, Paper
-from stock import Pool, own_tables, start_with_iptables
+from stock import Pool, inside, own_tables, start_with_iptables
 
 V, W, V6, W6 = "10.200.0.1", "10.200.0.2", "fd01:d::1", "fd01:d::2"
 PORTS = "sysctl -qw net.ipv4.ip_local_port_range='{} {}'"
@@ -71,7 +72,8 @@ def test_two_vips_are_protected_over_a_restart_and_a_flush(world):
     node = world.node
     world.offer(W)
     world.start()
-    assert world.shown()["protected_because"] == f"{W}:{world.port} has the backend {world.far.address}:{world.port} too"
+    backend = f"{world.far.address}:{world.port}"
+    assert world.shown()["protected_because"] == f"{W}:{world.port} has the backend {backend} too"
     node.run(FEW)
     with world.pool(V) as first, world.pool(W) as second:
         assert (first.sources(), second.sources()) == ({V}, {W})
@@ -101,7 +103,7 @@ def test_a_direct_connection_is_a_second_way(world, where):
     world.start(audit_interval="1s")
     with world.pool(V, 3) as old:
         audits = node.status()["kernel"]["audits"]
-        wait_until(lambda: node.status()["kernel"]["audits"] >= audits + 2, "audits have seen only the VIP's connections")
+        wait_until(lambda: node.status()["kernel"]["audits"] >= audits + 2, "audits have seen the VIP's connections")
         assert not world.shown()["protected"] and "nat" not in own_tables(node)["ip vipd"]
         node.run(FEW)
         with world.pool(world.host.address, 1):
@@ -225,7 +227,8 @@ def test_what_a_pool_of_200_loses(world, case, words):
         client = stack.enter_context(Container(node)) if case == "container" else node
         node.run(f"sysctl -qw net.ipv4.ip_forward={int(case == 'container')}")
         world.start()
-        client.run("sh", "-c", PORTS.format(40000, 41199)) if case == "container" else node.run(PORTS.format(40000, 41199))
+        with inside(client):
+            pathlib.Path("/proc/sys/net/ipv4/ip_local_port_range").write_text("40000 41199")
         assert words in world.shown(first)["collisions"] if words else world.shown(first)["collisions"] is None
         source = node.address if case == "bound" else None
         pool = stack.enter_context(Pool(client, first, port, 200, source=source))
