@@ -183,10 +183,10 @@ static int run(struct command_line *cl, struct config *config)
 /* How long the containers' namespaces may take altogether. */
 #define FLUSH_PATIENCE (30 * NSEC_PER_SEC)
 
-static int flush_namespaces(sd_event *loop, const struct config *config)
+static int flush_namespaces(sd_event *loop, const struct config *config, struct tickler *tickler)
 {
 	const struct namespaces_options options = {
-		.directory = config->cni_dir, .device = config->device};
+		.directory = config->cni_dir, .device = config->device, .tickler = tickler};
 	const struct timespec pause = {.tv_nsec = 5 * NSEC_PER_MSEC};
 	struct namespaces *n = NULL;
 	nsec_t begun = now_ns();
@@ -220,10 +220,12 @@ static int flush(const struct config *config)
 	if (r >= 0)
 		r = reconcile_new(loop, &options, 0, NULL, &handler, &reconcile, &what);
 	if (r >= 0)
+		r = reconcile_start_cutting(reconcile, loop);
+	if (r >= 0)
 		r = flush_kernel(reconcile, NULL);
 	if (r >= 0) {
 		what = config->cni_dir;
-		r = flush_namespaces(loop, config);
+		r = flush_namespaces(loop, config, reconcile_tickler(reconcile));
 	}
 	if (r < 0)
 		log_error("flush: %s: %s", what, strerror(-r));

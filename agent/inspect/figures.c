@@ -3,6 +3,7 @@
 
 #include "agent/inspect/metrics.h"
 #include "agent/inspect/put.h"
+#include "agent/kernel/cut/tickler.h"
 
 static void put_json(json_object *o, const struct figure *f)
 {
@@ -225,6 +226,7 @@ void figures_kernel(const struct daemon *d, struct figures to)
 	const struct forwarding *f = &d->forwarding;
 	const struct reconcile_stats *s = reconcile_stats(f->reconcile);
 	const struct kernel_state *have = reconcile_have(f->reconcile);
+	const struct tickler *tickler = reconcile_tickler(f->reconcile);
 	size_t n_destinations, n_services = reconcile_count_owned(f->reconcile, &n_destinations);
 	const struct figure list[] = {
 		{"in_sync", "vipd_kernel_in_sync",
@@ -256,6 +258,9 @@ void figures_kernel(const struct daemon *d, struct figures to)
 			"Commands that the kernel refused, retries included."},
 		{"repairs", "vipd_kernel_repairs_total", s->n_repairs,
 			"Commands that repaired what other programs had changed."},
+		{"cut_connections", "vipd_kernel_cut_connections_total",
+			tickler ? tickler_count(tickler) : 0,
+			"TCP connections that vipd has reset because it removed their backend."},
 		{"audits", "vipd_kernel_audits_total", s->n_audits, "Audits."},
 		{"last_audit", "vipd_kernel_audit_age_seconds", s->last_audit,
 			"Time since the last audit; -1: none yet.", FIGURE_SINCE},

@@ -440,6 +440,8 @@ static int open_kernel(struct forwarding *f)
 	if (r >= 0)
 		r = reconcile_new(f->loop, &options, forwarding_seed(f->node), f->auditor, &handler,
 			&f->reconcile, &what);
+	if (r >= 0 && !f->config->observe)
+		r = reconcile_start_cutting(f->reconcile, f->loop);
 	if (r < 0)
 		log_error("kernel: %s: %s", what, strerror(-r));
 	else if (f->config->observe)
@@ -452,6 +454,7 @@ static void open_namespaces(struct forwarding *f)
 	const struct namespaces_options options = {
 		.directory = f->config->cni_dir,
 		.device = f->config->device,
+		.tickler = reconcile_tickler(f->reconcile),
 		.seed = forwarding_seed(f->node),
 		.sysctls = f->config->sysctls,
 		.idle_timeout = f->config->idle_timeout,

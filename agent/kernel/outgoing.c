@@ -53,7 +53,8 @@ static int on_socket(void *userdata, const struct nlmsghdr *message)
 	return 0;
 }
 
-static int dump(struct batch *b, struct reader *r, uint8_t family, uint8_t protocol)
+static int dump(
+	struct batch *b, uint8_t family, uint8_t protocol, batch_answer_fn fn, void *userdata)
 {
 	const struct {
 		struct nlmsghdr header;
@@ -67,8 +68,7 @@ static int dump(struct batch *b, struct reader *r, uint8_t family, uint8_t proto
 			.idiag_states = STATES},
 	};
 
-	r->protocol = protocol;
-	return batch_request(b, &request.header, on_socket, r);
+	return batch_request(b, &request.header, fn, userdata);
 }
 
 int outgoing_read(struct outgoing *o, const struct node *node)
@@ -82,14 +82,52 @@ int outgoing_read(struct outgoing *o, const struct node *node)
 	if (r < 0)
 		return r;
 	for (unsigned int i = 0; i < 4; i++) {
-		int x = dump(
-			&b, &reader, i & 1 ? AF_INET6 : AF_INET, i & 2 ? IPPROTO_UDP : IPPROTO_TCP);
+		int x;
 
+		reader.protocol = i & 2 ? IPPROTO_UDP : IPPROTO_TCP;
+		x = dump(&b, i & 1 ? AF_INET6 : AF_INET, reader.protocol, on_socket, &reader);
 		r = r < 0 ? r : x;
 	}
 	batch_done(&b);
 	if (o->n_peers)
 		qsort(o->peers, o->n_peers, sizeof(*o->peers), array_cmp_service);
+	return r;
+}
+
+struct visitor {
+	established_fn fn;
+	void *userdata;
+};
+
+static int on_established(void *userdata, const struct nlmsghdr *message)
+{
+	const struct visitor *v = userdata;
+	const struct inet_diag_msg *m = NLMSG_DATA(message);
+
+	if (message->nlmsg_len < NLMSG_LENGTH(sizeof(*m)))
+		return -EBADMSG;
+	if (m->idiag_state == TCP_ESTABLISHED)
+		v->fn(v->userdata,
+			&(struct tcp_end){address_of(m->idiag_family, m->id.idiag_src),
+				ntohs(m->id.idiag_sport)},
+			&(struct tcp_end){address_of(m->idiag_family, m->id.idiag_dst),
+				ntohs(m->id.idiag_dport)});
+	return 0;
+}
+
+int outgoing_each_established(established_fn fn, void *userdata)
+{
+	AUTO_CLOSE int fd = diag_open();
+	struct visitor v = {fn, userdata};
+	struct batch b;
+	int r = fd < 0 ? fd : batch_init(&b, fd, 1);
+
+	if (r < 0)
+		return r;
+	r = dump(&b, AF_INET, IPPROTO_TCP, on_established, &v);
+	if (r == 0)
+		r = dump(&b, AF_INET6, IPPROTO_TCP, on_established, &v);
+	batch_done(&b);
 	return r;
 }
 

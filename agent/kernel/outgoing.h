@@ -2,6 +2,7 @@
 #pragma once
 /* Where the programs of this host are connected to, by the kernel's list of sockets. */
 #include "agent/base/node.h"
+#include "ipvs/connections.h"
 
 struct outgoing {
 	/* The other ends of the sockets that have the node's address, also of those in TIME_WAIT; sorted. vipd's own checks
@@ -15,3 +16,8 @@ struct outgoing {
  * the lists are not complete. Call outgoing_done() in both cases. */
 int outgoing_read(struct outgoing *o, const struct node *node);
 void outgoing_done(struct outgoing *o);
+
+typedef void (*established_fn)(
+	void *userdata, const struct tcp_end *own, const struct tcp_end *peer);
+/* Calls `fn` for each established TCP socket in the calling thread's network namespace. 0 or a negative errno. */
+int outgoing_each_established(established_fn fn, void *userdata);

@@ -13,6 +13,9 @@
  * address fails again, vipd sets the address aside and goes on without it. It tries these addresses again at growing
  * intervals and at every audit: an IPv6 address of this node, for example, cannot be the source of a route in its
  * first second or two. The log says when steps begin to fail, and when they work again.
+ *
+ * The cutter holds deletions back that would end connections. A plan that lacks such steps does not settle: the cutter
+ * says when to make the next one.
  */
 #include "agent/kernel/reconcile.h"
 
@@ -24,6 +27,8 @@
 #include "agent/base/loop.h"
 #include "agent/base/turn.h"
 #include "agent/kernel/additions.h"
+#include "agent/kernel/cut/at_once.h"
+#include "agent/kernel/cut/cutter.h"
 #include "agent/kernel/wanted.h"
 
 /* How long one portion may hold the event loop. */
@@ -59,6 +64,8 @@ struct reconcile {
 	struct kernel_options kernel_options;
 	struct plan_options options;
 	struct auditor *auditor;
+	struct cutter *cutter; /* may be NULL */
+	size_t n_held;         /* steps that it has taken out of this plan */
 	struct reconcile_handler handler;
 	struct reconcile_stats stats;
 	struct kernel_state *have;
@@ -210,6 +217,8 @@ static void run_plan(struct reconcile *r)
 {
 	if (r->lost)
 		additions_sort(&r->plan, r->lost);
+	if (r->cutter)
+		r->n_held = cutter_begin_plan(r->cutter, r->kernel, r->have, &r->plan);
 	r->stats.n_conflicts = r->plan.n_conflicts;
 	r->cursor = 0;
 	r->n_errors = 0;
@@ -403,10 +412,33 @@ static void forget_reading(struct reconcile *r)
 
 static void plan_ended(struct reconcile *r)
 {
-	if (r->n_errors == 0 || r->attempt >= ATTEMPTS)
-		settle(r);
-	else
+	if (r->n_errors > 0 && r->attempt < ATTEMPTS)
 		read_and_replan(r);
+	else if (r->cutter && cutter_end_plan(r->cutter))
+		sd_event_source_set_enabled(r->portions, SD_EVENT_OFF);
+	else
+		settle(r);
+}
+
+/* The next plan goes on with the same attempt. */
+static void on_cutter(void *userdata)
+{
+	struct reconcile *r = userdata;
+
+	if (!r->want || r->reading)
+		return;
+	r->attempt -= r->attempt > 0;
+	replan(r, NULL);
+}
+
+int reconcile_start_cutting(struct reconcile *r, sd_event *loop)
+{
+	return cutter_new(loop, &r->kernel_options, on_cutter, r, &r->cutter);
+}
+
+struct tickler *reconcile_tickler(const struct reconcile *r)
+{
+	return r->cutter ? cutter_tickler(r->cutter) : NULL;
 }
 
 /* Another program has just made the service that vipd wanted to add. vipd has added the port entry already, and would
@@ -552,12 +584,14 @@ static int on_portion(sd_event_source *s, int fd, uint32_t events, void *userdat
 			r->n_errors++;
 		} else {
 			take_over(r, n, errors, n_errors);
+			if (r->cutter)
+				cutter_applied(r->cutter, r->have, &r->plan.steps[r->cursor], n);
 			r->cursor += n;
 		}
 		if (n == r->portion)
 			adapt_portion(r, now_ns() - begun);
 	}
-	r->stats.n_pending = r->plan.n_steps - r->cursor;
+	r->stats.n_pending = r->plan.n_steps - r->cursor + r->n_held;
 	if (r->cursor == r->plan.n_steps || r->n_errors > 0)
 		plan_ended(r);
 	return 0;
@@ -728,8 +762,9 @@ int reconcile_diff(const struct reconcile *r, const struct kernel_state *have, s
 }
 
 /* Applies all steps of a plan before it returns. 0, or the first error. */
-static int apply_now(struct reconcile *r, const struct plan *p)
+static int apply_now(void *reconcile, const struct plan *p)
 {
+	struct reconcile *r = reconcile;
 	struct step_error error;
 	size_t n_errors = 0;
 	int n = kernel_apply(r->kernel, p->steps, p->n_steps, &error, 1, &n_errors);
@@ -742,6 +777,13 @@ static int apply_now(struct reconcile *r, const struct plan *p)
 		if (kernel_state_apply(r->have, &p->steps[i]) == -ENOMEM)
 			abort();
 	return n;
+}
+
+static int remove_now(struct reconcile *r, const struct plan *p)
+{
+	const struct cut_at_once how = {reconcile_tickler(r), r->kernel, NULL, apply_now, r};
+
+	return cut_at_once(&how, p);
 }
 
 int reconcile_frame(struct reconcile *r)
@@ -775,7 +817,7 @@ int reconcile_flush(struct reconcile *r)
 	if (n >= 0)
 		n = plan_make(&r->plan, r->have, empty, &r->options);
 	if (n >= 0)
-		n = apply_now(r, &r->plan);
+		n = remove_now(r, &r->plan);
 	drop_steps(&r->plan);
 	kernel_state_free(empty);
 	return n;
@@ -820,7 +862,7 @@ int reconcile_evict(struct reconcile *r, const struct ip_addr *address)
 	if (p.n_steps > 0) {
 		r->in_step = false;
 		r->generation++;
-		n = apply_now(r, &p);
+		n = remove_now(r, &p);
 		n = n < 0 ? n : 1;
 	}
 	plan_done(&p);
@@ -865,6 +907,7 @@ struct reconcile *reconcile_free(struct reconcile *r)
 	if (r->job)
 		r->job->reconcile = NULL;
 	forget_reading(r);
+	cutter_free(r->cutter);
 	sd_event_source_disable_unref(r->portions);
 	sd_event_source_disable_unref(r->retry);
 	plan_done(&r->plan);

@@ -13,6 +13,7 @@
 #include "agent/kernel/explain.h"
 
 struct reconcile;
+struct tickler;
 struct wanted;
 
 struct reconcile_stats {
@@ -54,6 +55,12 @@ int reconcile_new(sd_event *loop, const struct kernel_options *kernel, uint64_t 
 	const char **ret_what);
 /* Leaves the kernel as it is: everything goes on forwarding. */
 struct reconcile *reconcile_free(struct reconcile *r);
+
+/* From now on the TCP connections that a plan ends are reset at both ends (cut/doomed.h). For a real kernel. 0 or a
+ * negative errno. */
+int reconcile_start_cutting(struct reconcile *r, sd_event *loop);
+/* The thread that does it; NULL before. Borrowed. */
+struct tickler *reconcile_tickler(const struct reconcile *r);
 
 /* Wants this; takes ownership. `since` is when its cause came in (for latencies). */
 void reconcile_want(struct reconcile *r, struct kernel_state *want, nsec_t since);

@@ -124,6 +124,8 @@ def test_a_former_primary_loses_only_the_connections_of_that_vip(site):
         site.wait(f"http://{a.address}:82/", a=1)
         flags[a].rename(flags[b])
         site.wait(f"http://{a.address}:82/", b=4)
+        wait_until(lambda: len(a.run("ss -Htn state established sport = :8080").stdout.splitlines()) == 2,
+                   "the server has only the connections of the readers")
         for writer, reader in new, old:
             assert writer.recv(1) == b""
             reader.sendall(b"GET / HTTP/1.0\r\n\r\n")

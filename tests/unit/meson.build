@@ -6,6 +6,7 @@ unit_tests = {
   'choose': dep_table,
   'conduct': dep_readiness,
   'config': dep_agent,
+  'cut': dep_agent,
   'desired': dep_agent,
   'detector': dep_gossip_preload,
   'doctor': dep_vipctl,

@@ -391,6 +391,7 @@ static void work(struct namespaces *n, struct namespace *s, enum task task)
 {
 	struct visit v = {
 		.device = n->options.device,
+		.tickler = n->options.tickler,
 		.sysctls = n->options.sysctls,
 		.idle_timeout = n->options.idle_timeout,
 		.memory = &s->memory,
@@ -481,7 +482,8 @@ static void on_cleared(struct namespaces *n, struct namespace *s)
 
 static void remove_from(struct namespaces *n, struct namespace *s)
 {
-	struct visit v = {.device = n->options.device, .memory = &s->memory};
+	struct visit v = {
+		.device = n->options.device, .tickler = n->options.tickler, .memory = &s->memory};
 	int r = clear(n, s, &v);
 
 	visit_close(&v);

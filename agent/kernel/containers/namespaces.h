@@ -12,6 +12,7 @@ struct namespaces;
 struct namespaces_options {
 	const char *directory; /* registry */
 	const char *device;    /* dummy link */
+	struct tickler *tickler; /* as in struct visit; must outlive it */
 	uint64_t seed;
 	bool sysctls;
 	nsec_t idle_timeout;   /* of TCP connections in IPVS; 0: left alone */

@@ -21,6 +21,7 @@
 
 #include "agent/base/node.h"
 #include "agent/kernel/audit.h"
+#include "agent/kernel/cut/at_once.h"
 #include "agent/kernel/sysctl.h"
 #include "ipvs/netns.h"
 
@@ -218,21 +219,33 @@ static void make_plan(struct visit *v, struct plan *p, const struct kernel_state
 		abort(); /* out of memory, as everywhere in agent/ */
 }
 
-static int apply(struct visit *v, const struct plan *p)
+static int apply_part(void *visit, const struct plan *p)
 {
+	struct visit *v = visit;
 	char text[STEP_STRLEN];
 	struct step_error error;
+	size_t n_failing = 0;
 	int r;
 
-	v->n_failing = 0;
-	v->problem[0] = '\0';
 	v->n_steps += p->n_steps;
-	r = kernel_apply(v->kernel, p->steps, p->n_steps, &error, 1, &v->n_failing);
+	r = kernel_apply(v->kernel, p->steps, p->n_steps, &error, 1, &n_failing);
 	if (r < 0)
 		return fail(v, "a batch of commands was not answered", r);
-	if (v->n_failing > 0)
+	if (n_failing > 0 && v->n_failing == 0)
 		fail(v, step_format(&p->steps[error.index], text), error.error);
+	v->n_failing += n_failing;
 	return 0;
+}
+
+static int apply(struct visit *v, const struct plan *p)
+{
+	char path[64];
+	const struct cut_at_once how = {v->tickler, v->kernel, path, apply_part, v};
+
+	own_path(v->fd, path);
+	v->n_failing = 0;
+	v->problem[0] = '\0';
+	return cut_at_once(&how, p);
 }
 
 /* Reads the namespace and plans from there. Without `full`, destinations of services that exist are not compared. 0

@@ -27,9 +27,12 @@ struct visit_memory {
 };
 void visit_forget(struct visit_memory *m);
 
+struct tickler;
+
 struct visit {
 	/* given */
 	const char *device;
+	struct tickler *tickler; /* resets the connections that the visit ends; may be NULL */
 	uint64_t seed;
 	bool sysctls;        /* whether net.ipv4.vs settings are set */
 	nsec_t idle_timeout; /* of TCP connections in IPVS; 0: left alone */

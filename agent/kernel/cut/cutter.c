@@ -1,0 +1,321 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/*
+ * One listing is made at a time, by an auditor of its own, so that it does not wait for an audit. It begins when a plan
+ * has ended, because then its destinations have weight 0. Its result counts until the end of the first plan that has
+ * seen it.
+ */
+#include "agent/kernel/cut/cutter.h"
+
+#include <errno.h>
+
+#include "agent/base/array.h"
+#include "agent/base/loop.h"
+#include "agent/kernel/audit.h"
+
+/* The event loop reads so many services, and so many of their destinations, to see whether they have connections: a
+ * few microseconds each. More are left to the thread. */
+#define COUNTED_SERVICES 100
+#define COUNTED_DESTINATIONS 2000
+
+/* Destinations, and their connections. */
+struct survey {
+	struct doomed_list doomed;
+	struct listing found;
+};
+
+/* The addresses of the VIPs whose clients the tickler is telling. */
+struct telling {
+	size_t n;
+	struct ip_addr *list;
+};
+
+struct cutter {
+	struct auditor *lister;
+	struct tickler *tickler;
+	struct audit audit;
+	struct doomed_list next; /* what the present plan wants to have listed */
+	struct survey running;   /* the lister's while `listing` */
+	struct survey known;
+	bool listing;
+	bool holds; /* the present plan lacks steps */
+	bool ended; /* and has ended */
+	bool news;  /* since it began: a new one would get further */
+	size_t n_tellings;
+	struct telling **tellings;
+	struct queue *told; /* of struct telling */
+	sd_event_source *told_io, *wake;
+	void (*resume)(void *userdata);
+	void *userdata;
+};
+
+struct tickler *cutter_tickler(const struct cutter *c)
+{
+	return c->tickler;
+}
+
+static void survey_done(struct survey *s)
+{
+	free(s->doomed.list);
+	free(s->found.list);
+	*s = (struct survey){0};
+}
+
+static int on_wake(sd_event_source *s, uint64_t usec, void *userdata)
+{
+	struct cutter *c = userdata;
+
+	if (c->holds && c->ended)
+		c->resume(c->userdata);
+	return 0;
+}
+
+static void tell_news(struct cutter *c)
+{
+	c->news = true;
+	timer_at(c->wake, 0);
+}
+
+/* --- listing ---------------------------------------------------------------- */
+
+/* Takes the numbers of connections from the kernel. False if there are certainly none. */
+static bool count_connections(struct kernel *kernel, struct doomed_list *d)
+{
+	AUTO_FREE struct service_key *keys = NULL;
+	struct kernel_state *fresh;
+	size_t n = 0;
+	bool any = false;
+
+	for (size_t i = 0; i < d->n; i++)
+		if (!n || !service_key_equal(&keys[n - 1], &d->list[i].key.service))
+			*ARRAY_ADD(keys, n) = d->list[i].key.service;
+	if (kernel_read_services(kernel, keys, n, &fresh) < 0)
+		return true;
+	for (size_t i = 0; i < d->n; i++) {
+		const struct drain_key *key = &d->list[i].key;
+		const struct service *svc = kernel_state_find(fresh, &key->service);
+		const struct destination *dest =
+			svc ? service_find_destination(svc, &key->address, key->port) : NULL;
+
+		d->list[i].n_active = dest ? dest->n_active : 0;
+		any |= dest && (dest->n_active || dest->n_inactive);
+	}
+	kernel_state_free(fresh);
+	return any;
+}
+
+/* Runs in the lister's thread. */
+static int list_connections(struct audit *a, struct kernel *kernel)
+{
+	struct survey *s = &((struct cutter *)a->userdata)->running;
+
+	if (count_connections(kernel, &s->doomed))
+		s->found = listing_make(&s->doomed);
+	return 0;
+}
+
+/* After an error the destinations are deleted all the same. */
+static void on_listed(struct audit *a)
+{
+	struct cutter *c = a->userdata;
+
+	c->listing = false;
+	if (c->holds) {
+		survey_done(&c->known);
+		c->known = c->running;
+		c->running = (struct survey){0};
+		tell_news(c);
+	}
+	survey_done(&c->running);
+}
+
+/* --- plans ------------------------------------------------------------------ */
+
+/* The first line is the heading. */
+static bool count_line(void *n_lines, const struct vip_connection *c)
+{
+	return ++*(size_t *)n_lines < 2;
+}
+
+static bool is_small(const struct kernel_state *have, const struct service_key *keys, size_t n)
+{
+	size_t n_destinations = 0;
+
+	for (size_t i = 0; i < n && i < COUNTED_SERVICES; i++) {
+		const struct service *svc = kernel_state_find(have, &keys[i]);
+
+		n_destinations += svc ? svc->n_destinations : 0;
+	}
+	return n <= COUNTED_SERVICES && n_destinations <= COUNTED_DESTINATIONS;
+}
+
+/* The destinations that the plan deletes, and that may have connections. */
+static struct doomed_list find_doomed(
+	struct kernel *kernel, const struct kernel_state *have, const struct plan *p)
+{
+	size_t n, n_lines = 0;
+	AUTO_FREE struct service_key *keys = doomed_services(p, &n);
+	struct doomed_list d = {0};
+	struct kernel_state *fresh;
+
+	if (n == 0)
+		return d;
+	if (is_small(have, keys, n) && kernel_read_services(kernel, keys, n, &fresh) == 0) {
+		d = doomed_find(p, fresh, true);
+		kernel_state_free(fresh);
+	} else if (connections_read(count_line, &n_lines) == 0 && n_lines > 1) {
+		d = doomed_find(p, have, false);
+	}
+	return d;
+}
+
+/* Marks those that are listed, or drops them if they have no connections. The others go into the next listing. */
+static void take_known(struct cutter *c, struct doomed_list *d)
+{
+	size_t n = 0, first;
+
+	c->next.n = 0;
+	for (size_t i = 0; i < d->n; i++) {
+		struct doomed one = d->list[i];
+
+		one.listed = one.weight == 0 && doomed_get(&c->known.doomed, &one.key);
+		if (!one.listed)
+			*ARRAY_ADD(c->next.list, c->next.n) = one;
+		if (!one.listed || listing_find(&c->known.found, &one.key, &first) > 0)
+			d->list[n++] = one;
+	}
+	d->n = n;
+}
+
+size_t cutter_begin_plan(
+	struct cutter *c, struct kernel *kernel, const struct kernel_state *have, struct plan *p)
+{
+	struct doomed_list d = find_doomed(kernel, have, p);
+	AUTO_FREE struct ip_addr *kept = NULL;
+	struct plan later = {0};
+	size_t n_kept = 0, n_held;
+
+	take_known(c, &d);
+	for (size_t i = 0; i < c->n_tellings; i++)
+		for (size_t k = 0; k < c->tellings[i]->n; k++)
+			*ARRAY_ADD(kept, n_kept) = c->tellings[i]->list[k];
+	if (d.n + n_kept > 0)
+		doomed_split(p, &later, &d, kept, n_kept ? addresses_sort(kept, n_kept) : 0);
+	n_held = later.n_steps;
+	c->holds = n_held > 0;
+	c->ended = c->news = false;
+	plan_done(&later);
+	free(d.list);
+	return n_held;
+}
+
+bool cutter_end_plan(struct cutter *c)
+{
+	c->ended = true;
+	if (c->holds && c->news) {
+		tell_news(c);
+		return true;
+	}
+	survey_done(&c->known);
+	if (c->next.n > 0 && !c->listing) {
+		c->running.doomed = c->next;
+		c->next = (struct doomed_list){0};
+		c->listing = true;
+		auditor_submit(c->lister, &c->audit);
+	} else if (c->holds && !c->listing && c->n_tellings == 0) {
+		tell_news(c); /* the connections have ended by themselves */
+	}
+	return c->holds;
+}
+
+/* --- telling ---------------------------------------------------------------- */
+
+void cutter_applied(
+	struct cutter *c, const struct kernel_state *have, const struct step *steps, size_t n)
+{
+	struct listing cut = {.tracked = c->known.found.tracked};
+	struct telling vips = {0}, *t;
+
+	for (size_t i = 0; i < n && c->known.found.n > 0; i++) {
+		const struct step *s = &steps[i];
+		const struct drain_key key = {s->key, s->destination.address, s->destination.port};
+		size_t first, n_found;
+
+		if (s->kind != STEP_DESTINATION_DEL || !kernel_state_has_step(have, s))
+			continue;
+		n_found = listing_find(&c->known.found, &key, &first);
+		if (n_found > 0)
+			*ARRAY_ADD(vips.list, vips.n) = s->key.address;
+		for (size_t k = 0; k < n_found; k++)
+			*ARRAY_ADD(cut.list, cut.n) = c->known.found.list[first + k];
+	}
+	if (vips.n == 0)
+		return;
+	t = xcalloc(1, sizeof(*t));
+	*t = vips;
+	*ARRAY_ADD(c->tellings, c->n_tellings) = t;
+	tickler_add(c->tickler, &cut, c->told, t);
+}
+
+static void telling_free(void *telling)
+{
+	free(((struct telling *)telling)->list);
+	free(telling);
+}
+
+static int on_told(sd_event_source *s, int fd, uint32_t events, void *userdata)
+{
+	struct cutter *c = userdata;
+	struct telling *t;
+
+	while ((t = queue_pop(c->told))) {
+		size_t i = 0;
+
+		while (c->tellings[i] != t)
+			i++;
+		ARRAY_REMOVE(c->tellings, c->n_tellings, i);
+		telling_free(t);
+		tell_news(c);
+	}
+	return 0;
+}
+
+/* --- life ------------------------------------------------------------------- */
+
+int cutter_new(sd_event *loop, const struct kernel_options *kernel, void (*resume)(void *userdata),
+	void *userdata, struct cutter **ret)
+{
+	struct cutter *c = xcalloc(1, sizeof(*c));
+	int r;
+
+	c->resume = resume;
+	c->userdata = userdata;
+	c->audit = (struct audit){
+		.open = *kernel, .look = list_connections, .done = on_listed, .userdata = c};
+	c->wake = loop_timer(loop, on_wake, c);
+	c->told = queue_new(SIZE_MAX);
+	c->tickler = tickler_new();
+	r = c->told && c->tickler ? auditor_new(loop, &c->lister) : -EMFILE;
+	if (r < 0) {
+		cutter_free(c);
+		return r;
+	}
+	c->told_io = loop_watch(loop, queue_fd(c->told), on_told, c);
+	*ret = c;
+	return 0;
+}
+
+struct cutter *cutter_free(struct cutter *c)
+{
+	if (!c)
+		return NULL;
+	auditor_free(c->lister);
+	tickler_free(c->tickler);
+	sd_event_source_disable_unref(c->told_io);
+	sd_event_source_disable_unref(c->wake);
+	queue_free(c->told, telling_free);
+	survey_done(&c->known);
+	free(c->next.list);
+	free(c->tellings);
+	free(c);
+	return NULL;
+}

@@ -1,0 +1,159 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/*
+ * Connection tracking is asked first, because it is quick and knows the ports that NAT has chosen. IPVS' own table adds
+ * the connections that are not tracked. IPVS counts the established ones of each destination, so it is known when all
+ * of those are found.
+ *
+ * On a busy host with an older kernel, IPVS' table cannot be read in time. Such a host tracks its connections, or it does
+ * not forward, so that all clients are its own. Then each socket to the VIP is taken for a connection of the destination.
+ * A wrong guess costs a few packets, because a tickle does not harm a connection that works.
+ */
+#include "agent/kernel/cut/listing.h"
+
+#include <errno.h>
+
+#include "agent/base/array.h"
+#include "agent/base/log.h"
+#include "agent/kernel/outgoing.h"
+#include "agent/kernel/sysctl.h"
+
+/* For each table. The deletion waits for the listing, and until then a former primary still gets writes. */
+#define PATIENCE (400 * NSEC_PER_MSEC)
+/* To look for half-closed connections in IPVS' table, whose number nobody knows. */
+#define PATIENCE_HALF_CLOSED (50 * NSEC_PER_MSEC)
+/* 21 MB. */
+#define CONNECTIONS_MAX 262144
+
+static const struct sysctl n_tracked = {.name = "net.netfilter.nf_conntrack_count"};
+
+struct search {
+	const struct doomed_list *doomed;
+	struct listing found;
+	size_t n_sorted; /* the first ones of `found` */
+	int64_t n_missing;
+	nsec_t soon, deadline; /* when to stop if none is missing, and if some are */
+	bool gave_up;
+	struct doomed_list lacking; /* some of their connections were not found */
+};
+
+static int cmp_connection(const void *x, const void *y)
+{
+	const struct vip_connection *a = x, *b = y;
+	int c = tcp_end_cmp(&a->vip, &b->vip);
+
+	if (c == 0)
+		c = tcp_end_cmp(&a->backend, &b->backend);
+	return c ? c : tcp_end_cmp(&a->client, &b->client);
+}
+
+static void take(struct search *s, const struct vip_connection *c)
+{
+	const struct drain_key key = doomed_key_of(c);
+
+	if (!doomed_get(s->doomed, &key) ||
+		array_find(s->found.list, s->n_sorted, sizeof(*c), c, cmp_connection))
+		return;
+	*ARRAY_ADD(s->found.list, s->found.n) = *c;
+	s->n_missing -= !c->half_closed;
+}
+
+static bool on_connection(void *userdata, const struct vip_connection *c)
+{
+	struct search *s = userdata;
+
+	s->gave_up = s->found.n == CONNECTIONS_MAX ||
+		     now_ns() > (s->n_missing > 0 ? s->deadline : s->soon);
+	if (c && !s->gave_up)
+		take(s, c);
+	return !s->gave_up;
+}
+
+static void sort_found(struct search *s)
+{
+	if (s->found.n > s->n_sorted)
+		qsort(s->found.list, s->found.n, sizeof(*s->found.list), cmp_connection);
+	s->n_sorted = s->found.n;
+}
+
+static int cmp_vip(const void *doomed, const void *key)
+{
+	return service_key_cmp(&((const struct doomed *)doomed)->key.service, key);
+}
+
+static void on_socket(void *userdata, const struct tcp_end *own, const struct tcp_end *peer)
+{
+	struct search *s = userdata;
+	const struct doomed *list = s->lacking.list;
+	const struct service_key vip = {peer->address, peer->port, IPPROTO_TCP};
+	size_t i = array_lower_bound(list, s->lacking.n, sizeof(*list), &vip, cmp_vip);
+
+	for (; i < s->lacking.n && cmp_vip(&list[i], &vip) == 0 && s->found.n < CONNECTIONS_MAX;
+		i++)
+		take(s, &(struct vip_connection){.vip = *peer,
+				.backend = {list[i].key.address, list[i].key.port},
+				.client = *own,
+				.source = *own,
+				.guessed = true});
+}
+
+static void guess_missing(struct search *s)
+{
+	for (size_t i = 0; i < s->doomed->n; i++) {
+		const struct doomed *d = &s->doomed->list[i];
+		size_t first, n = listing_find(&s->found, &d->key, &first), n_established = 0;
+
+		for (size_t k = 0; k < n; k++)
+			n_established += !s->found.list[first + k].half_closed;
+		if (n_established < d->n_active)
+			*ARRAY_ADD(s->lacking.list, s->lacking.n) = *d;
+	}
+	(void)outgoing_each_established(on_socket, s);
+	free(s->lacking.list);
+	sort_found(s);
+}
+
+struct listing listing_make(const struct doomed_list *d)
+{
+	struct search s = {.doomed = d, .found.tracked = sysctl_read(&n_tracked) > 0};
+	int r;
+
+	for (size_t i = 0; i < d->n; i++)
+		s.n_missing += d->list[i].n_active;
+	s.soon = s.deadline = now_ns() + PATIENCE;
+	r = s.found.tracked ? connections_read_tracked(on_connection, &s) : 0;
+	if (r < 0)
+		log_warning("cut: connection tracking cannot be read: %s; backends may not learn "
+			    "that connections through NAT have ended",
+			strerror(-r));
+	sort_found(&s);
+	s.soon = now_ns() + PATIENCE_HALF_CLOSED;
+	s.deadline = now_ns() + PATIENCE;
+	r = connections_read(on_connection, &s);
+	sort_found(&s);
+	if (s.n_missing <= 0 || (r == 0 && !s.gave_up))
+		return s.found;
+	log_notice(
+		"cut: %lld connections were not found in IPVS: %s; trying all of this host's own "
+		"connections to their VIPs",
+		(long long)s.n_missing, r < 0 ? strerror(-r) : "it has too many to read in time");
+	guess_missing(&s);
+	return s.found;
+}
+
+static int cmp_destination(const void *connection, const void *key)
+{
+	const struct drain_key own = doomed_key_of(connection);
+
+	return drain_key_cmp(&own, key);
+}
+
+size_t listing_find(const struct listing *l, const struct drain_key *key, size_t *ret_first)
+{
+	size_t first = array_lower_bound(l->list, l->n, sizeof(*l->list), key, cmp_destination);
+	size_t end = first;
+
+	while (end < l->n && cmp_destination(&l->list[end], key) == 0)
+		end++;
+	*ret_first = first;
+	return end - first;
+}

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/* Finds the connections of destinations that are about to be deleted. */
+#include "agent/kernel/cut/doomed.h"
+
+struct listing {
+	size_t n;
+	struct vip_connection *list; /* sorted by VIP, backend and client */
+	bool tracked;                /* the namespace tracks connections */
+};
+
+/* In the calling thread's network namespace. Blocks, for about a second at most. Caller frees
+ * the list. */
+struct listing listing_make(const struct doomed_list *d);
+/* The connections of one destination: their number, and in *ret_first the index of the first. */
+size_t listing_find(const struct listing *l, const struct drain_key *key, size_t *ret_first);

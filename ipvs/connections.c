@@ -1,0 +1,182 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "connections.h"
+
+#include <errno.h>
+#include <libmnl/libmnl.h>
+#include <linux/netfilter/nf_conntrack_tcp.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <linux/netfilter/nfnetlink_conntrack.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+/* Bytes. The kernel makes the parts of a dump up to so large. */
+#define DUMP_PART 32768
+
+int tcp_end_cmp(const struct tcp_end *a, const struct tcp_end *b)
+{
+	int c = ip_addr_cmp(&a->address, &b->address);
+
+	return c ? c : a->port - b->port;
+}
+
+/* --- IPVS' table ------------------------------------------------------------ */
+
+/* IPv4 addresses and ports are hexadecimal numbers. */
+static bool parse_end(const char *address, const char *port, struct tcp_end *ret)
+{
+	char *rest;
+	uint32_t v4;
+
+	*ret = (struct tcp_end){.port = (uint16_t)strtoul(port, &rest, 16)};
+	if (*rest || !ret->port)
+		return false;
+	if (strchr(address, ':'))
+		return ip_addr_parse(address, &ret->address) == 0;
+	v4 = htonl((uint32_t)strtoul(address, &rest, 16));
+	ret->address.family = AF_INET;
+	memcpy(ret->address.bytes, &v4, sizeof(v4));
+	return !*rest;
+}
+
+bool connection_parse_line(const char *line, struct vip_connection *ret)
+{
+	char address[3][40], port[3][5], state[16];
+	struct vip_connection c = {0};
+
+	if (sscanf(line, "TCP %39s %4s %39s %4s %39s %4s %15s", address[0], port[0], address[1],
+		    port[1], address[2], port[2], state) != 7)
+		return false;
+	c.half_closed = strcmp(state, "FIN_WAIT") == 0 || strcmp(state, "CLOSE_WAIT") == 0;
+	if (!c.half_closed && strcmp(state, "ESTABLISHED") != 0)
+		return false;
+	if (!parse_end(address[0], port[0], &c.client) || !parse_end(address[1], port[1], &c.vip) ||
+		!parse_end(address[2], port[2], &c.backend))
+		return false;
+	c.source = c.client;
+	*ret = c;
+	return true;
+}
+
+int connections_read(connection_fn fn, void *userdata)
+{
+	FILE *f = fopen("/proc/thread-self/net/ip_vs_conn", "re");
+	struct vip_connection c;
+	char line[512];
+	int r;
+
+	if (!f)
+		return -errno;
+	while (fgets(line, sizeof(line), f))
+		if (!fn(userdata, connection_parse_line(line, &c) ? &c : NULL))
+			break;
+	r = ferror(f) ? -EIO : 0;
+	fclose(f);
+	return r;
+}
+
+/* --- connection tracking ---------------------------------------------------- */
+
+static const struct nlattr *find_in(const void *bytes, size_t n, uint16_t type)
+{
+	const char *end = (const char *)bytes + n;
+
+	for (const struct nlattr *a = bytes; mnl_attr_ok(a, (int)(end - (const char *)a));
+		a = mnl_attr_next(a))
+		if (mnl_attr_get_type(a) == type)
+			return a;
+	return NULL;
+}
+
+/* Takes NULL. */
+static const struct nlattr *child(const struct nlattr *nest, uint16_t type)
+{
+	return nest ? find_in(mnl_attr_get_payload(nest), mnl_attr_get_payload_len(nest), type)
+		    : NULL;
+}
+
+static bool copy_value(const struct nlattr *a, void *to, size_t n)
+{
+	if (!a || mnl_attr_get_payload_len(a) != n)
+		return false;
+	memcpy(to, mnl_attr_get_payload(a), n);
+	return true;
+}
+
+static bool parse_tuple(const struct nlattr *tuple, struct tcp_end *from, struct tcp_end *to)
+{
+	const struct nlattr *ip = child(tuple, CTA_TUPLE_IP), *l4 = child(tuple, CTA_TUPLE_PROTO);
+	bool v4 = child(ip, CTA_IP_V4_SRC) != NULL;
+	size_t n = ip_addr_len(v4 ? AF_INET : AF_INET6);
+
+	if (!copy_value(child(ip, v4 ? CTA_IP_V4_SRC : CTA_IP_V6_SRC), from->address.bytes, n) ||
+		!copy_value(child(ip, v4 ? CTA_IP_V4_DST : CTA_IP_V6_DST), to->address.bytes, n) ||
+		!copy_value(child(l4, CTA_PROTO_SRC_PORT), &from->port, sizeof(from->port)) ||
+		!copy_value(child(l4, CTA_PROTO_DST_PORT), &to->port, sizeof(to->port)))
+		return false;
+	from->address.family = to->address.family = v4 ? AF_INET : AF_INET6;
+	from->port = ntohs(from->port);
+	to->port = ntohs(to->port);
+	return true;
+}
+
+bool connection_parse_tracked(const struct nlmsghdr *message, struct vip_connection *ret)
+{
+	const size_t header = NLMSG_SPACE(sizeof(struct nfgenmsg));
+	const char *bytes = (const char *)message + header;
+	size_t n = message->nlmsg_len > header ? message->nlmsg_len - header : 0;
+	const struct nlattr *tcp = child(find_in(bytes, n, CTA_PROTOINFO), CTA_PROTOINFO_TCP);
+	struct vip_connection c = {0};
+	uint8_t state;
+
+	if (!copy_value(child(tcp, CTA_PROTOINFO_TCP_STATE), &state, sizeof(state)))
+		return false;
+	c.half_closed = state == TCP_CONNTRACK_FIN_WAIT || state == TCP_CONNTRACK_CLOSE_WAIT;
+	if (!c.half_closed && state != TCP_CONNTRACK_ESTABLISHED)
+		return false;
+	if (!parse_tuple(find_in(bytes, n, CTA_TUPLE_ORIG), &c.client, &c.vip) ||
+		!parse_tuple(find_in(bytes, n, CTA_TUPLE_REPLY), &c.backend, &c.source))
+		return false;
+	*ret = c;
+	return true;
+}
+
+struct dump {
+	connection_fn fn;
+	void *userdata;
+};
+
+static int on_entry(const struct nlmsghdr *message, void *userdata)
+{
+	const struct dump *d = userdata;
+	struct vip_connection c;
+
+	return d->fn(d->userdata, connection_parse_tracked(message, &c) ? &c : NULL) ? MNL_CB_OK
+										     : MNL_CB_STOP;
+}
+
+/* Not by batch_request(), which reads every dump to its end. */
+int connections_read_tracked(connection_fn fn, void *userdata)
+{
+	const struct {
+		struct nlmsghdr header;
+		struct nfgenmsg body;
+	} request = {.header = {.nlmsg_len = sizeof(request),
+			     .nlmsg_type = NFNL_SUBSYS_CTNETLINK << 8 | IPCTNL_MSG_CT_GET,
+			     .nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP}};
+	_Alignas(struct nlmsghdr) char part[DUMP_PART];
+	struct dump d = {fn, userdata};
+	int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER), r;
+
+	if (fd < 0)
+		return -errno;
+	r = send(fd, &request, sizeof(request), 0) < 0 ? MNL_CB_ERROR : MNL_CB_OK;
+	while (r == MNL_CB_OK) {
+		ssize_t n = recv(fd, part, sizeof(part), MSG_DONTWAIT);
+
+		r = n < 0 ? MNL_CB_ERROR : mnl_cb_run(part, (size_t)n, 0, 0, on_entry, &d);
+	}
+	r = r == MNL_CB_ERROR ? -errno : 0;
+	close(fd);
+	return r;
+}

@@ -1,0 +1,216 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/*
+ * The backend gets a SYN. Connection tracking on its host would take an ACK with a wrong number for invalid: a firewall
+ * drops that, and NAT does not pass it on to a container. But it lets a SYN pass, as from a client that has rebooted.
+ * The client gets an ACK, because vipd's rules refuse a SYN to a client that has a VIP's address.
+ *
+ * If this namespace tracks connections, an entry is made before each tickle. So no NAT rule changes the tickle, and a
+ * firewall accepts the answer. The client's entry is that of a closed connection from the client to the VIP. The one
+ * that the tickle would make has the other direction, and would make the client's next SYN from that port invalid.
+ */
+#include "tickle.h"
+
+#include <errno.h>
+#include <libmnl/libmnl.h>
+#include <linux/netfilter/nf_conntrack_tcp.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <linux/netfilter/nfnetlink_conntrack.h>
+#include <netinet/ip.h>
+#include <netinet/ip6.h>
+#include <netinet/tcp.h>
+#include <unistd.h>
+
+/* Bytes. Packets for a dead host wait for its ARP answer, up to 208 kB for each host. They must not fill the socket. */
+#define SEND_BUFFER (32 << 20)
+/* Seconds until an entry of connection tracking goes that no packet has used. */
+#define ENTRY_TIMEOUT 2
+/* Bytes; the message for an IPv6 entry has 208. */
+#define ENTRY_MAX 256
+#define HOP_LIMIT 64
+
+static int open_raw(int family)
+{
+	const int size = SEND_BUFFER;
+	int fd = socket(family, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, IPPROTO_RAW);
+
+	if (fd >= 0)
+		(void)setsockopt(fd, SOL_SOCKET, SO_SNDBUFFORCE, &size, sizeof(size));
+	return fd;
+}
+
+int tickle_open(struct tickle *t, bool tracked)
+{
+	*t = (struct tickle){.raw4 = open_raw(AF_INET), .raw6 = -1, .conntrack = -1};
+	if (t->raw4 < 0)
+		return -errno;
+	t->raw6 = open_raw(AF_INET6);
+	if (tracked)
+		t->conntrack = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER);
+	return 0;
+}
+
+static void close_one(int *fd)
+{
+	if (*fd >= 0)
+		close(*fd);
+	*fd = -1;
+}
+
+void tickle_close(struct tickle *t)
+{
+	close_one(&t->raw4);
+	close_one(&t->raw6);
+	close_one(&t->conntrack);
+}
+
+/* --- packets ---------------------------------------------------------------- */
+
+static uint32_t sum_words(const void *words, size_t n_bytes)
+{
+	const uint8_t *b = words;
+	uint32_t sum = 0;
+
+	for (size_t i = 0; i < n_bytes; i += 2)
+		sum += (uint32_t)(b[i] << 8 | b[i + 1]);
+	return sum;
+}
+
+/* RFC 9293, 3.1. The unused bytes of an IPv4 address are zero. */
+static uint16_t checksum(const struct ip_addr *a, const struct ip_addr *b, const struct tcphdr *tcp)
+{
+	uint32_t sum = sum_words(a->bytes, sizeof(a->bytes)) +
+		       sum_words(b->bytes, sizeof(b->bytes)) + IPPROTO_TCP +
+		       (uint32_t)sizeof(*tcp) + sum_words(tcp, sizeof(*tcp));
+
+	while (sum >> 16)
+		sum = (sum & 0xffff) + (sum >> 16);
+	return htons((uint16_t)~sum);
+}
+
+static size_t put_ip_header(const struct ip_addr *from, const struct ip_addr *to, uint8_t *packet)
+{
+	struct ip6_hdr v6 = {0};
+	struct iphdr v4 = {.version = IPVERSION,
+		.ihl = sizeof(v4) / 4,
+		.tot_len = htons(sizeof(v4) + sizeof(struct tcphdr)),
+		.ttl = HOP_LIMIT,
+		.protocol = IPPROTO_TCP};
+
+	if (to->family == AF_INET) {
+		memcpy(&v4.saddr, from->bytes, sizeof(v4.saddr));
+		memcpy(&v4.daddr, to->bytes, sizeof(v4.daddr));
+		memcpy(packet, &v4, sizeof(v4));
+		return sizeof(v4);
+	}
+	v6.ip6_flow = htonl(6U << 28); /* the version */
+	v6.ip6_plen = htons(sizeof(struct tcphdr));
+	v6.ip6_nxt = IPPROTO_TCP;
+	v6.ip6_hlim = HOP_LIMIT;
+	memcpy(&v6.ip6_src, from->bytes, sizeof(v6.ip6_src));
+	memcpy(&v6.ip6_dst, to->bytes, sizeof(v6.ip6_dst));
+	memcpy(packet, &v6, sizeof(v6));
+	return sizeof(v6);
+}
+
+size_t tickle_packet(const struct tcp_end *from, const struct tcp_end *to, uint8_t flags,
+	uint32_t number, uint8_t packet[static TICKLE_MAX])
+{
+	size_t n = put_ip_header(&from->address, &to->address, packet);
+	struct tcphdr tcp = {.th_sport = htons(from->port),
+		.th_dport = htons(to->port),
+		.th_seq = htonl(number),
+		.th_ack = flags & TH_ACK ? htonl(number) : 0,
+		.th_off = sizeof(tcp) / 4,
+		.th_flags = flags,
+		.th_win = UINT16_MAX};
+
+	tcp.th_sum = checksum(&from->address, &to->address, &tcp);
+	memcpy(packet + n, &tcp, sizeof(tcp));
+	return n + sizeof(tcp);
+}
+
+static int send_packet(const struct tickle *t, const struct tcp_end *from, const struct tcp_end *to,
+	uint8_t flags, uint32_t number)
+{
+	struct sockaddr_in v4 = {.sin_family = AF_INET};
+	struct sockaddr_in6 v6 = {.sin6_family = AF_INET6};
+	uint8_t packet[TICKLE_MAX];
+	size_t n = tickle_packet(from, to, flags, number, packet);
+	ssize_t sent;
+
+	memcpy(&v4.sin_addr, to->address.bytes, sizeof(v4.sin_addr));
+	memcpy(&v6.sin6_addr, to->address.bytes, sizeof(v6.sin6_addr));
+	if (to->address.family == AF_INET)
+		sent = sendto(t->raw4, packet, n, 0, (struct sockaddr *)&v4, sizeof(v4));
+	else
+		sent = sendto(t->raw6, packet, n, 0, (struct sockaddr *)&v6, sizeof(v6));
+	return sent < 0 ? -errno : 0;
+}
+
+/* --- connection tracking ---------------------------------------------------- */
+
+static void put_tuple(
+	struct nlmsghdr *m, uint16_t type, const struct tcp_end *from, const struct tcp_end *to)
+{
+	bool v4 = to->address.family == AF_INET;
+	size_t n = ip_addr_len(to->address.family);
+	struct nlattr *tuple = mnl_attr_nest_start(m, type);
+	struct nlattr *part = mnl_attr_nest_start(m, CTA_TUPLE_IP);
+
+	mnl_attr_put(m, v4 ? CTA_IP_V4_SRC : CTA_IP_V6_SRC, n, from->address.bytes);
+	mnl_attr_put(m, v4 ? CTA_IP_V4_DST : CTA_IP_V6_DST, n, to->address.bytes);
+	mnl_attr_nest_end(m, part);
+	part = mnl_attr_nest_start(m, CTA_TUPLE_PROTO);
+	mnl_attr_put_u8(m, CTA_PROTO_NUM, IPPROTO_TCP);
+	mnl_attr_put_u16(m, CTA_PROTO_SRC_PORT, htons(from->port));
+	mnl_attr_put_u16(m, CTA_PROTO_DST_PORT, htons(to->port));
+	mnl_attr_nest_end(m, part);
+	mnl_attr_nest_end(m, tuple);
+}
+
+/* With these flags any sequence number is valid, and a SYN replaces a closed entry by a new one. */
+static void put_state(struct nlmsghdr *m, uint8_t state)
+{
+	const uint8_t bits = IP_CT_TCP_FLAG_BE_LIBERAL | IP_CT_TCP_FLAG_CLOSE_INIT;
+	const struct nf_ct_tcp_flags flags = {.flags = bits, .mask = bits};
+	struct nlattr *info = mnl_attr_nest_start(m, CTA_PROTOINFO);
+	struct nlattr *tcp = mnl_attr_nest_start(m, CTA_PROTOINFO_TCP);
+
+	mnl_attr_put_u8(m, CTA_PROTOINFO_TCP_STATE, state);
+	mnl_attr_put(m, CTA_PROTOINFO_TCP_FLAGS_ORIGINAL, sizeof(flags), &flags);
+	mnl_attr_put(m, CTA_PROTOINFO_TCP_FLAGS_REPLY, sizeof(flags), &flags);
+	mnl_attr_nest_end(m, tcp);
+	mnl_attr_nest_end(m, info);
+}
+
+/* An entry that exists stays as it is. Nobody reads that error, and the kernel drops those that do not fit. */
+static void track(
+	const struct tickle *t, const struct tcp_end *from, const struct tcp_end *to, uint8_t state)
+{
+	_Alignas(struct nlmsghdr) char bytes[ENTRY_MAX] = {0};
+	struct nlmsghdr *m = mnl_nlmsg_put_header(bytes);
+	struct nfgenmsg *header = mnl_nlmsg_put_extra_header(m, sizeof(*header));
+
+	if (t->conntrack < 0)
+		return;
+	m->nlmsg_type = NFNL_SUBSYS_CTNETLINK << 8 | IPCTNL_MSG_CT_NEW;
+	m->nlmsg_flags = NLM_F_REQUEST | NLM_F_CREATE | NLM_F_EXCL;
+	header->nfgen_family = to->address.family;
+	put_tuple(m, CTA_TUPLE_ORIG, from, to);
+	put_tuple(m, CTA_TUPLE_REPLY, to, from);
+	mnl_attr_put_u32(m, CTA_TIMEOUT, htonl(ENTRY_TIMEOUT));
+	put_state(m, state);
+	(void)send(t->conntrack, m, m->nlmsg_len, MSG_DONTWAIT);
+}
+
+int tickle_client(const struct tickle *t, const struct vip_connection *c, uint32_t number)
+{
+	track(t, &c->client, &c->vip, TCP_CONNTRACK_CLOSE);
+	return send_packet(t, &c->vip, &c->client, TH_ACK, number);
+}
+
+int tickle_backend(const struct tickle *t, const struct vip_connection *c, uint32_t number)
+{
+	track(t, &c->source, &c->backend, TCP_CONNTRACK_SYN_SENT);
+	return send_packet(t, &c->source, &c->backend, TH_SYN, number);
+}

@@ -1,0 +1,108 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Where vipd ends a connection, both ends learn of it although neither speaks. test_stock_cut.py has NAT."""
+import resource
+import socket
+
+import pytest
+from cluster import wait_until
+from paper import Backend, Paper
+from test_namespaces import cni_dir, containers  # noqa: F401
+from waiting import Sockets, wait_reset
+
+FAR, NEAR, SIX, OTHER = "1.2.3.1", "1.2.3.2", "fd01:d::3", "1.2.3.4"
+
+
+@pytest.fixture
+def sockets():
+    with Sockets() as s:
+        yield s
+
+
+def offer(paper, node, far, port):
+    """Three VIPs, with backends at this port and the next two."""
+    paper.set_app("/far", {"VIP_0": f"{FAR}:80"}, [Backend(far.address, port)])
+    paper.set_app("/near", {"VIP_0": f"{NEAR}:80"}, [Backend(node.address, port + 1)])
+    paper.set_app("/six", {"VIP_0": f"[{SIX}]:80"}, [Backend(far.address, port + 2, address6=far.address6)])
+    paper.write()
+
+
+def wait_programmed(paper, node):
+    wait_until(lambda: not paper.differs(node) and node.status()["kernel"]["in_sync"], "the kernel has the table")
+
+
+@pytest.mark.parametrize("what", ["drain", "no drain", "VIP ends", "flush"])
+def test_both_ends_are_reset(cluster, containers, sockets, what):  # noqa: F811
+    node, far = cluster.nodes
+    routed, programmed = containers(1), containers(2)
+    programmed.register()
+    paper = Paper(node.dir / "tasks.json")
+    paper.set_app("/other", {"VIP_0": f"{OTHER}:80"}, [Backend(far.address, 7000)])
+    offer(paper, node, far, 7000)
+    node.start_vipd(**paper.options, cni_dir=cni_dir(node), masquerade="no",
+                    drain_timeout="1s" if what == "drain" else "0s")
+    wait_programmed(paper, node)
+    wait_until(lambda: len([s for s in programmed.services() if s.startswith("-a")]) == 4 and
+               programmed.view()["state"] == "programmed", "the container has the VIPs")
+    at = {FAR: sockets.listen(far, 7000), NEAR: sockets.listen(node, 7001), SIX: sockets.listen(far, 7002)}
+    cut = [sockets.connect(who, vip, 80, at[vip]) for who in (node, routed, programmed) for vip in (FAR, NEAR)]
+    cut.append(sockets.connect(node, SIX, 80, at[SIX]))
+    cut.append(sockets.connect(node, FAR, 80, at[FAR]))
+    cut[-1].client.shutdown(socket.SHUT_WR)
+    # From ports that the kernel does not choose, or they could collide with the others.
+    spared = [sockets.connect(node, far.address, 7000, at[FAR], source_port=20000)]
+    (cut if what == "flush" else spared).append(sockets.connect(node, OTHER, 80, at[FAR], source_port=20001))
+
+    if what == "flush":
+        node.vipctl("flush", "--yes", json=False)
+    elif what == "VIP ends":
+        paper.apps = {"/other": paper.apps["/other"]}
+        paper.write()
+    else:
+        offer(paper, node, far, 8000)
+    print(f"all ends were reset within {wait_reset(cut):.2f} s")
+    if what != "flush":
+        wait_programmed(paper, node)
+    assert node.status()["kernel"]["cut_connections"] == len(cut)
+    assert "cut: resetting" in node.vipd.output()
+    for c in spared:
+        c.assert_works()
+
+
+def test_a_former_primary_of_sticky_clients(cluster, sockets):
+    old, new = cluster.nodes
+    cluster.vipd_options.update(key_file=cluster.new_key(), contacts=old.address, masters=None, ipv6="no",
+                                offers_dir="", drain_timeout="1h", check_listening="no")
+    (old.dir / "primary").touch()
+    listeners = {n: sockets.listen(n, 7000) for n in (old, new)}
+    for n in (old, new):
+        (n.dir / "db.conf").write_text(f"[db]\nvip = {FAR}:80\nport = 7000\naffinity = client\nprimary = yes\n"
+                                       f"check = /usr/bin/test -e {n.dir}/primary\n")
+        n.start_vipd(services_dir=n.dir)
+    cluster.wait_backends(f"tcp {FAR}:80", {f"{old.address}:7000"}, [old, new])
+    cluster.wait_members([old, new])
+    cut = [sockets.connect(n, FAR, 80, listeners[old]) for n in (old, new)]
+    (old.dir / "primary").rename(new.dir / "primary")
+    wait_reset(cut)
+    sockets.connect(old, FAR, 80, listeners[new]).assert_works()
+
+
+@pytest.mark.parametrize("n", [100, pytest.param(9000, marks=pytest.mark.long)])
+def test_the_clients_of_a_dead_host(cluster, sockets, n):
+    """In a service that is too large for the main loop to count its connections."""
+    resource.setrlimit(resource.RLIMIT_NOFILE, (20000, 20000))
+    node, far = cluster.nodes
+    paper = Paper(node.dir / "tasks.json")
+    unused = [Backend(node.address, 10000 + i, healthy=False) for i in range(2100)]
+    paper.set_app("/far", {"VIP_0": f"{FAR}:80"}, [Backend(far.address, 7000), *unused])
+    paper.write()
+    node.start_vipd(**paper.options, drain_timeout="0s")
+    wait_programmed(paper, node)
+    assert len(node.services()[f"tcp {FAR}:80"]) > 2000
+    listener = sockets.listen(far, 7000)
+    cut = [sockets.connect(node, FAR, 80, listener) for _ in range(n)]
+    cluster.cut(far)
+    paper.set_app("/far", {"VIP_0": f"{FAR}:80"}, [Backend(node.address, 7000), *unused])
+    paper.write()
+    print(f"{n} clients were reset within {wait_reset(cut, ['client']):.2f} s")
+    wait_programmed(paper, node)
+    assert node.status()["kernel"]["cut_connections"] == n

@@ -1,0 +1,145 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""As test_cut.py, with NAT and stateful firewalls on the client's and the backend's host. It needs Debian's kernel."""
+import contextlib
+
+import pytest
+from cluster import Node, has_iptables, ip, wait_until
+from paper import Backend, Paper
+from waiting import Sockets, wait_reset
+
+pytestmark = pytest.mark.skipif(not has_iptables(), reason="this kernel has no NAT")
+
+FAR, PUBLISHED, NEAR, BESIDE, SIX = "1.2.3.1", "1.2.3.2", "1.2.3.3", "1.2.3.4", "fd01:d::5"
+BOX = "172.18.0.2"
+# As Docker's rules with one published port, and a firewall that is at least as strict as firewalld.
+RULES = f"""
+table inet strict {{
+    chain input {{
+        type filter hook input priority 10; policy drop
+        meta l4proto ipv6-icmp accept
+        ct state invalid drop
+        ct state established,related accept
+        iif lo accept
+        tcp dport {{ 80, 7000-9000 }} tcp flags syn accept
+    }}
+    chain forward {{
+        type filter hook forward priority 10
+        ct state invalid drop
+    }}
+    chain published {{
+        type nat hook prerouting priority -100
+        iifname eth0 tcp dport 7001 dnat ip to {BOX}
+    }}
+    chain outgoing {{
+        type nat hook postrouting priority 100
+        ip saddr 172.18.0.0/24 oifname != br-box masquerade
+    }}
+}}
+"""
+
+
+@contextlib.contextmanager
+def box_on(node):
+    """A container behind a bridge of the node."""
+    box = Node(node.cluster, f"box-{node.name}", 99)
+    ip([f"netns add {box.netns}"])
+    ip(["link add br-box type bridge forward_delay 0", f"link add box0 type veth peer name eth0 netns {box.netns}",
+        "link set box0 master br-box up", "link set br-box up", "addr add 172.18.0.1/24 dev br-box",
+        "addr add fd00:bb::1/64 dev br-box nodad"], node.netns)
+    ip(["link set lo up", "link set eth0 up", f"addr add {BOX}/24 dev eth0", "addr add fd00:bb::2/64 dev eth0 nodad",
+        "route add default via 172.18.0.1", "route add default via fd00:bb::1"], box.netns)
+    node.run("sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 && nft -f -", input=RULES)
+    try:
+        yield box
+    finally:
+        ip([f"netns del {box.netns}"])
+
+
+def offer(paper, node, far, port):
+    paper.set_app("/far", {"VIP_0": f"{FAR}:80"}, [Backend(far.address, port)])
+    paper.set_app("/published", {"VIP_0": f"{PUBLISHED}:80"}, [Backend(far.address, port + 1)])
+    paper.set_app("/near", {"VIP_0": f"{NEAR}:80"}, [Backend(node.address, port + 2)])
+    paper.set_app("/beside", {"VIP_0": f"{BESIDE}:80"}, [Backend(node.address, port + 3, container=(BOX, port + 3))])
+    paper.set_app("/six", {"VIP_0": f"[{SIX}]:80"}, [Backend(far.address, port + 4, address6=far.address6)])
+    paper.write()
+
+
+def wait_programmed(paper, node):
+    wanted = {f"tcp {f'[{a}]' if ':' in a else a}:{port}": b for (_, a, port), b in paper.vips(node).items()}
+    wait_until(lambda: node.services() == wanted and node.status()["kernel"]["in_sync"], "the kernel has the table")
+
+
+def drain_and_cut(cluster, box, far_box, masquerade, end):
+    node, far = cluster.nodes
+    paper = Paper(node.dir / "tasks.json")
+    offer(paper, node, far, 7000)
+    node.start_vipd(**paper.options, masquerade=masquerade, drain_timeout="3s")
+    wait_programmed(paper, node)
+    wait_until(lambda: node.status()["firewall"]["ok"], "the rules are in place")
+    with Sockets() as sockets:
+        at = {vip: sockets.listen(where, 7000 + i) for i, (vip, where) in enumerate(
+            [(FAR, far), (PUBLISHED, far_box), (NEAR, node), (BESIDE, box), (SIX, far)])}
+        direct = sockets.connect(node, far.address, 7000, at[FAR], source_port=20000)
+        moved = sockets.connect(box, FAR, 80, at[FAR], source_port=20000)
+        assert moved.server.getpeername()[1] != 20000, "NAT has chosen another port"
+        cut = [moved] + [sockets.connect(who, vip, 80, at[vip]) for who in (node, box) for vip in at]
+        assert (cut[1].client.getsockname()[0] == FAR) == (masquerade == "yes"), "the VIP is protected"
+
+        offer(paper, node, far, 8000)
+        wait_until(lambda: node.services()[f"tcp {FAR}:80"].get(f"{far.address}:7000") == 0, "the backend drains")
+        for c in cut:
+            c.assert_works()
+        print(f"after a drain all ends were reset within {wait_reset(cut):.2f} s")
+        direct.assert_works()
+
+        # The port of a connection that was cut works again at once.
+        wait_programmed(paper, node)
+        listener = sockets.listen(far, 8000)
+        again = [sockets.connect(box, FAR, 80, listener, source_port=20000, timeout=5),
+                 sockets.connect(node, FAR, 80, listener)]
+        if end == "flush":
+            node.vipctl("flush", "--yes", json=False)
+        else:
+            paper.remove_app("/far")
+            paper.write()
+        wait_reset(again)
+        direct.assert_works()
+
+
+@pytest.mark.timing("all connections must be tried within a drain of 3 s")
+@pytest.mark.parametrize("masquerade, end", [
+    ("yes", "VIP ends"), pytest.param("yes", "flush", marks=pytest.mark.long),
+    pytest.param("auto", "VIP ends", marks=pytest.mark.long)])
+def test_a_drain_and_a_cut(own_cluster, masquerade, end):
+    node, far = own_cluster.nodes
+    with box_on(node) as box, box_on(far) as far_box:
+        drain_and_cut(own_cluster, box, far_box, masquerade, end)
+
+
+@pytest.mark.long
+def test_a_table_that_is_too_large_to_read(own_cluster):
+    """Nothing is tracked, and this kernel needs seconds to list 60,000 entries of IPVS."""
+    node, far = own_cluster.nodes
+    paper = Paper(node.dir / "tasks.json")
+    paper.set_app("/flows", {"VIP_0": f"{NEAR}:53"}, [Backend(node.address, 7053)], "udp")
+    paper.set_app("/far", {"VIP_0": f"{FAR}:80"}, [Backend(far.address, 7000), Backend(far.address, 7001)])
+    paper.write()
+    node.start_vipd(**paper.options, rules="no", drain_timeout="0s")
+    wait_programmed(paper, node)
+    node.run(["/usr/bin/python3", "-c", f"""
+import socket
+for port in range(1024, 61024):
+    with socket.socket(type=socket.SOCK_DGRAM) as s:
+        s.bind(("", port)), s.sendto(b"", ("{NEAR}", 53))
+"""], timeout=400)
+    with Sockets() as sockets:
+        listeners = [sockets.listen(far, port) for port in (7000, 7001)]
+        both = [sockets.connect(node, FAR, 80, *listeners) for _ in range(40)]
+        cut = [c for c in both if c.server.getsockname()[1] == 7000]
+        paper.set_app("/far", {"VIP_0": f"{FAR}:80"}, [Backend(far.address, 7001)])
+        paper.write()
+        wait_reset(cut)
+        assert "too many to read in time" in node.vipd.output()
+        assert len(cut) == 20
+        for c in set(both) - set(cut):
+            c.assert_works()

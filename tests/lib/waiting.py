@@ -1,0 +1,78 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Connections on which nobody speaks. The test holds both ends, each in its own network namespace."""
+import contextlib
+import ctypes
+import select
+import socket
+import time
+
+from cluster import PATIENCE, wait_until
+
+LIBC = ctypes.CDLL(None)
+TCP_CLOSE = 7
+
+
+def socket_in(node, family):
+    with open("/proc/thread-self/ns/net") as home, open(f"/run/netns/{node.netns}") as there:
+        assert LIBC.setns(there.fileno(), 0) == 0
+        try:
+            return socket.socket(family)
+        finally:
+            LIBC.setns(home.fileno(), 0)
+
+
+def is_reset(end):
+    return end.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1)[0] == TCP_CLOSE
+
+
+class Connection:
+    def __init__(self, name, client, server):
+        self.name, self.client, self.server = name, client, server
+
+    def assert_works(self):
+        for here, there in (self.client, self.server), (self.server, self.client):
+            here.sendall(b"?")
+            assert there.recv(1) == b"?", self.name
+
+
+class Sockets(contextlib.ExitStack):
+    """Closes all at its end."""
+
+    def _new(self, node, family):
+        s = self.enter_context(socket_in(node, family))
+        s.settimeout(PATIENCE)
+        s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        return s
+
+    def listen(self, node, port):
+        """In both families."""
+        s = self._new(node, socket.AF_INET6)
+        s.bind(("::", port))
+        s.listen(100)
+        return s
+
+    def connect(self, node, host, port, *listeners, source_port=None, timeout=PATIENCE):
+        s = self._new(node, socket.AF_INET6 if ":" in host else socket.AF_INET)
+        if source_port:
+            s.bind(("", source_port))
+        s.settimeout(timeout)
+        s.connect((host, port))
+        [listener], _, _ = select.select(listeners, [], [], PATIENCE)
+        server = self.enter_context(listener.accept()[0])
+        server.settimeout(PATIENCE)
+        return Connection(f"{node.netns} to {host} port {port}", s, server)
+
+
+def wait_reset(connections, ends=("client", "server")):
+    """Returns the seconds from the first reset to the last."""
+    def open_ends():
+        return [f"{end} of {c.name}" for c in connections for end in ends if not is_reset(getattr(c, end))]
+
+    def none_is_open():
+        left = open_ends()
+        assert not left, f"{len(left)} are open: {left[:20]}"
+        return True
+    wait_until(lambda: len(open_ends()) < len(connections) * len(ends), "the first end is reset")
+    began = time.monotonic()
+    wait_until(none_is_open, "all ends are reset")
+    return time.monotonic() - began
