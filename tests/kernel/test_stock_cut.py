@@ -3,7 +3,8 @@
 import contextlib
 
 import pytest
-from cluster import Node, has_iptables, ip, wait_until
+from cluster import Node, endpoint, has_iptables, ip, wait_until
+from firewalls import firewall
 from paper import Backend, Paper
 from waiting import Sockets, wait_reset
 
@@ -39,7 +40,7 @@ table inet strict {{
 
 
 @contextlib.contextmanager
-def box_on(node):
+def box_on(node, rules=RULES):
     """A container behind a bridge of the node."""
     box = Node(node.cluster, f"box-{node.name}", 99)
     ip([f"netns add {box.netns}"])
@@ -48,7 +49,7 @@ def box_on(node):
         "addr add fd00:bb::1/64 dev br-box nodad"], node.netns)
     ip(["link set lo up", "link set eth0 up", f"addr add {BOX}/24 dev eth0", "addr add fd00:bb::2/64 dev eth0 nodad",
         "route add default via 172.18.0.1", "route add default via fd00:bb::1"], box.netns)
-    node.run("sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 && nft -f -", input=RULES)
+    node.run("sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 && nft -f -", input=rules)
     try:
         yield box
     finally:
@@ -65,7 +66,7 @@ def offer(paper, node, far, port):
 
 
 def wait_programmed(paper, node):
-    wanted = {f"tcp {f'[{a}]' if ':' in a else a}:{port}": b for (_, a, port), b in paper.vips(node).items()}
+    wanted = {f"{protocol} {endpoint(a, port)}": b for (protocol, a, port), b in paper.vips(node).items()}
     wait_until(lambda: node.services() == wanted and node.status()["kernel"]["in_sync"], "the kernel has the table")
 
 
@@ -143,3 +144,19 @@ for port in range(1024, 61024):
         assert len(cut) == 20
         for c in set(both) - set(cut):
             c.assert_works()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", ["ufw", "firewalld"])
+def test_real_firewalls_on_both_hosts(own_cluster, name):
+    node, far = own_cluster.nodes
+    with (box_on(node, "") as box, firewall(name, node, ["80/tcp"]), firewall(name, far, ["7000/tcp"]),
+          Sockets() as sockets):
+        paper = Paper(node.dir / "tasks.json")
+        offer(paper, node, far, 7000)
+        node.start_vipd(**paper.options, masquerade="yes", drain_timeout="0s")
+        wait_programmed(paper, node)
+        listener = sockets.listen(far, 7000)
+        cut = [sockets.connect(who, FAR, 80, listener) for who in (node, box)]
+        offer(paper, node, far, 8000)
+        wait_reset(cut)
