@@ -7,7 +7,7 @@ import pytest
 from cluster import wait_until
 from paper import Backend, Paper
 from test_namespaces import cni_dir, containers  # noqa: F401
-from waiting import Sockets, wait_reset
+from waiting import Sockets, wait_programmed, wait_reset
 
 FAR, NEAR, SIX, OTHER = "1.2.3.1", "1.2.3.2", "fd01:d::3", "1.2.3.4"
 
@@ -24,10 +24,6 @@ def offer(paper, node, far, port):
     paper.set_app("/near", {"VIP_0": f"{NEAR}:80"}, [Backend(node.address, port + 1)])
     paper.set_app("/six", {"VIP_0": f"[{SIX}]:80"}, [Backend(far.address, port + 2, address6=far.address6)])
     paper.write()
-
-
-def wait_programmed(paper, node):
-    wait_until(lambda: not paper.differs(node) and node.status()["kernel"]["in_sync"], "the kernel has the table")
 
 
 @pytest.mark.parametrize("what", ["drain", "no drain", "VIP ends", "flush"])

@@ -3,10 +3,10 @@
 import contextlib
 
 import pytest
-from cluster import Node, endpoint, has_iptables, ip, wait_until
+from cluster import Node, has_iptables, ip, wait_until
 from firewalls import firewall
 from paper import Backend, Paper
-from waiting import Sockets, wait_reset
+from waiting import Sockets, wait_programmed, wait_reset
 
 pytestmark = pytest.mark.skipif(not has_iptables(), reason="this kernel has no NAT")
 
@@ -63,11 +63,6 @@ def offer(paper, node, far, port):
     paper.set_app("/beside", {"VIP_0": f"{BESIDE}:80"}, [Backend(node.address, port + 3, container=(BOX, port + 3))])
     paper.set_app("/six", {"VIP_0": f"[{SIX}]:80"}, [Backend(far.address, port + 4, address6=far.address6)])
     paper.write()
-
-
-def wait_programmed(paper, node):
-    wanted = {f"{protocol} {endpoint(a, port)}": b for (protocol, a, port), b in paper.vips(node).items()}
-    wait_until(lambda: node.services() == wanted and node.status()["kernel"]["in_sync"], "the kernel has the table")
 
 
 def drain_and_cut(cluster, box, far_box, masquerade, end):

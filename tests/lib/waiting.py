@@ -6,7 +6,7 @@ import select
 import socket
 import time
 
-from cluster import PATIENCE, wait_until
+from cluster import PATIENCE, endpoint, wait_until
 
 LIBC = ctypes.CDLL(None)
 TCP_CLOSE = 7
@@ -76,3 +76,8 @@ def wait_reset(connections, ends=("client", "server")):
     began = time.monotonic()
     wait_until(none_is_open, "all ends are reset")
     return time.monotonic() - began
+
+
+def wait_programmed(paper, node):
+    wanted = {f"{protocol} {endpoint(a, port)}": b for (protocol, a, port), b in paper.vips(node).items()}
+    wait_until(lambda: node.services() == wanted and node.status()["kernel"]["in_sync"], "the kernel has the table")

@@ -252,6 +252,20 @@ static void test_without_counts_all_of_tcp_are_doomed(void **state)
 	assert_int_equal(n, 2);
 }
 
+static void test_inactive_connections_cost_no_command(void **state)
+{
+	struct world *w = *state;
+	struct destination *idle = &w->have->services[0]->destinations[1];
+
+	idle->n_inactive = 9;
+	for (idle->weight = 0; idle->weight < 2; idle->weight++) {
+		struct doomed_list d = doomed_find(&w->plan, w->have, true);
+
+		assert_int_equal(d.n, idle->weight ? 2 : 3);
+		free(d.list);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -264,6 +278,8 @@ int main(void)
 			test_a_vip_stays_while_its_clients_are_told, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_without_counts_all_of_tcp_are_doomed, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_inactive_connections_cost_no_command, set_up, tear_down),
 	};
 
 	return cmocka_run_group_tests_name("cut", tests, NULL, NULL);

@@ -29,10 +29,17 @@ static int cmp_key(const void *a, const void *b)
 	return drain_key_cmp(a, b);
 }
 
+/* Inactive connections are nearly always closed ones, and seldom half-closed. To wait for them is worth it only if it
+ * costs no command, as after a drain or with a dead host. */
+static bool is_used(const struct destination *dest)
+{
+	return dest->n_active > 0 || (dest->n_inactive > 0 && dest->weight == 0);
+}
+
 static void add_doomed(
 	struct doomed_list *d, const struct step *s, const struct destination *dest, bool counted)
 {
-	if (!dest || (counted && !dest->n_active && !dest->n_inactive))
+	if (!dest || (counted && !is_used(dest)))
 		return;
 	*ARRAY_ADD(d->list, d->n) = (struct doomed){.key = {s->key, dest->address, dest->port},
 		.weight = dest->weight,
