@@ -34,7 +34,7 @@
 #define TCP_FLAGS_AT 13
 
 /* Hooks run in the order of their priority. IPVS takes incoming packets at 99, and other programs' NAT is at -100 for
- * the destination and at 100 for the source. All chains of NAT run at those two; their own priority orders them there. */
+ * the destination and at 100 for the source. */
 #define AFTER_IPVS 110
 #define BEFORE_OTHERS_DNAT (-150)
 #define BEFORE_OTHERS_SNAT 50
@@ -332,6 +332,7 @@ static void then_translate(struct rule *r, uint32_t which)
 
 static void if_tcp_flags(struct rule *r, uint8_t mask, uint8_t flags)
 {
+	if_protocol(r, IPPROTO_TCP);
 	load_bytes(r, NFT_PAYLOAD_TRANSPORT_HEADER, TCP_FLAGS_AT, sizeof(flags));
 	mask_and_flip(r, &mask, &(uint8_t){0}, sizeof(mask));
 	if_equal(r, &flags, sizeof(flags));
@@ -345,7 +346,6 @@ static void put_refuse(struct nft_writer *w)
 
 	put_chain(w, NFT_MSG_NEWCHAIN, REFUSE, NULL);
 	r = rule_in(w, REFUSE);
-	if_protocol(&r, IPPROTO_TCP);
 	if_tcp_flags(&r, TH_SYN | TH_ACK, TH_SYN);
 	then_reject(&r, NFT_REJECT_TCP_RST, 0);
 
@@ -361,15 +361,21 @@ static void put_refuse(struct nft_writer *w)
 	then_reject(&r, NFT_REJECT_ICMP_UNREACH, v4 ? ICMP_PORT_UNREACH : ICMP6_DST_UNREACH_NOPORT);
 }
 
-/* A chain of NAT sees only the first packet of a connection. So it costs the others nothing, and lets the answers through
- * to a client that connects from a VIP's address. */
-static void put_input(struct nft_writer *w, bool tracks)
+/* Each packet for this host passes here. A client that connects from a VIP's address gets its answers at that address.
+ * A chain of NAT would see only first packets, but not those that come by the loopback. */
+static void put_input(struct nft_writer *w, const struct nft_rules *rules)
 {
 	struct rule r;
 
 	put_chain(w, NFT_MSG_NEWCHAIN, "input",
-		tracks ? &(struct hook){"nat", NF_INET_LOCAL_IN, BEFORE_OTHERS_SNAT}
-		       : &(struct hook){"filter", NF_INET_LOCAL_IN, AFTER_IPVS});
+		&(struct hook){"filter", NF_INET_LOCAL_IN, AFTER_IPVS});
+	if (rules->source.family) {
+		r = rule_in(w, "input");
+		EXPRESSION(&r, "ct", U32(NFTNL_EXPR_CT_KEY, NFT_CT_DIRECTION),
+			U32(NFTNL_EXPR_CT_DREG, NFT_REG_1));
+		if_equal(&r, &(uint8_t){IP_CT_DIR_REPLY}, 1);
+		then_accept(&r);
+	}
 	r = rule_for_vips(w, "input");
 	EXPRESSION(&r, "immediate", U32(NFTNL_EXPR_IMM_DREG, NFT_REG_VERDICT),
 		U32(NFTNL_EXPR_IMM_VERDICT, NFT_GOTO), TEXT(NFTNL_EXPR_IMM_CHAIN, REFUSE));
@@ -434,8 +440,10 @@ void nft_put_table(struct nft_writer *w, const struct nft_rules *rules)
 {
 	put_table(w, NFT_MSG_NEWTABLE, is_held(w));
 	put_set(w);
-	put_refuse(w);
-	put_input(w, nft_rules_have_nat(rules));
+	if (!is_held(w)) {
+		put_refuse(w);
+		put_input(w, rules);
+	}
 	if (nft_rules_have_nat(rules)) {
 		put_guard(w, "prerouting", NF_INET_PRE_ROUTING, rules->mark);
 		put_guard(w, "output", NF_INET_LOCAL_OUT, 0);

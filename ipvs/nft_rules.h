@@ -17,7 +17,7 @@
 #include "model.h"
 
 #define NFT_TABLE "vipd"
-/* A copy of a table with NAT, which only its socket can remove. Without it, `nft flush ruleset` stops the translation
+/* A copy of the chains of NAT that only its socket can remove. Without it, `nft flush ruleset` stops the translation
  * for a moment, and the host resets each translated connection that gets a packet then. */
 #define NFT_TABLE_HELD "vipd-held"
 #define NFT_CHAIN_PROTECT "protect"
@@ -48,7 +48,7 @@ struct nft_writer {
 
 /* Removes the table, whether it exists or not. */
 void nft_put_removal(struct nft_writer *w);
-/* The table with its chains and an empty set. */
+/* The table with its chains and an empty set. NFT_TABLE_HELD gets only the chains of NAT. */
 void nft_put_table(struct nft_writer *w, const struct nft_rules *rules);
 /* Adds these addresses to the set, or deletes them. It skips those of the other family. */
 void nft_put_addresses(struct nft_writer *w, bool add, const struct ip_addr *list, size_t n);
