@@ -39,7 +39,14 @@ struct checker {
 	size_t n_checks;
 	struct backend_check *checks; /* sorted by cmp_check() */
 	struct ports own;
+	struct {
+		const char *zone; /* NULL: nobody follows */
+		void (*changed)(void *userdata);
+		void *userdata;
+		sd_event_source *soon;
+	} follower;
 	bool has_table;
+	bool starting, lacking; /* no table before this one had the services; nor has this one */
 	bool crowded; /* this node has more than WATCHED_MAX */
 	struct probes *probes;
 	struct ports probed;
@@ -156,6 +163,7 @@ static struct ports ports_of(const struct listener *list, size_t n, const struct
 		*w = (struct port_word){.address = list[i].address,
 			.port = list[i].port,
 			.protocol = list[i].protocol,
+			.diverted = list[i].diverted,
 			.mapped = list[i].mapped,
 			.task = list[i].task,
 			.loopback = list[i].loopback,
@@ -213,9 +221,12 @@ static void apply_conduct(const struct checker *c, struct ports *p)
 		const struct port_word key = {
 			b->address, b->port, b->protocol, .task = listener_task(b->task)};
 		const struct port_word *w = ports_find(p, &key);
+		enum conduct conduct = observer_get(c->observer, b);
 
-		if (w && !port_state_refuses(w->state))
-			p->words[w - p->words].conduct = (uint8_t)observer_get(c->observer, b);
+		/* Other nodes do not come to a socket that a DNAT rule hides. */
+		if (w && !port_state_refuses(w->state) &&
+			!(w->diverted && conduct == CONDUCT_STUCK))
+			p->words[w - p->words].conduct = (uint8_t)conduct;
 	}
 }
 
@@ -229,28 +240,48 @@ static void tell_others(const struct checker *c)
 		log_warning("cannot tell other nodes which backends listen here: %s", strerror(-r));
 }
 
-static int cmp_listener(const void *a, const void *b)
+/* Whether this node's kernel would send to where the backend is not. Until the table has followed a target, a socket at the
+ * port is not trusted. After a start it is: it may be a proxy through which an earlier vipd has sent. */
+static bool is_missed(
+	const struct checker *c, const struct own_backend *b, const struct listener *l)
 {
-	return listener_cmp(a, b);
+	const struct service_key port = {b->address, b->port, b->protocol},
+				 local = {b->local_address, b->local_port, b->protocol};
+
+	if (b->follows && l->target.port && !c->starting)
+		return !service_key_equal(&local, &l->target);
+	return l->mapped && service_key_equal(&local, &port);
+}
+
+/* For a container without IPv6, docker-proxy takes the connections of IPv6 and passes them on. If no runtime tells of the
+ * container, the same port shows it in IPv4. */
+static bool is_closed_behind(
+	const struct checker *c, const struct own_backend *b, const struct listener *l)
+{
+	const struct listener *four = listeners_find(
+		c->listeners, &(struct service_key){c->node->address, b->port, b->protocol});
+
+	return b->address.family == AF_INET6 && node_owns(c->node, &b->local_address) &&
+	       !l->diverted && four && four->diverted && four->state == LISTENING_NO;
 }
 
 /* What is known of each watched backend: several services may have one port. The caller frees. */
 static struct listener *list_own(const struct checker *c, size_t *ret_n)
 {
-	size_t n_known, n = 0;
-	const struct listener *known = listeners_list(c->listeners, &n_known);
+	size_t n = 0;
 	struct listener *list = xcalloc(c->n_watched + 1, sizeof(*list));
 
 	for (size_t i = 0; i < c->n_watched; i++) {
 		const struct own_backend *b = &c->watched[i];
-		const struct listener key = {
-			.protocol = b->protocol, .address = b->address, .port = b->port};
-		const struct listener *l =
-			array_find(known, n_known, sizeof(key), &key, cmp_listener);
+		const struct listener *l = listeners_find(
+			c->listeners, &(struct service_key){b->address, b->port, b->protocol});
 
 		if (!l)
 			continue;
 		list[n] = *l;
+		list[n].mapped = is_missed(c, b, l);
+		if (is_closed_behind(c, b, l))
+			list[n].state = LISTENING_NO;
 		list[n++].task = listener_task(b->task);
 	}
 	*ret_n = n;
@@ -275,6 +306,24 @@ static void take_own(struct checker *c)
 	c->own = ports;
 	tell_others(c);
 	readiness_set_own(c->readiness, c->own.words, c->own.n, now_ns());
+	if (c->follower.zone)
+		timer_at(c->follower.soon, 0);
+}
+
+static int on_own_changed(sd_event_source *s, uint64_t usec, void *userdata)
+{
+	struct checker *c = userdata;
+
+	c->follower.changed(c->follower.userdata);
+	return 0;
+}
+
+void checker_follow_own(
+	struct checker *c, const char *zone, void (*changed)(void *userdata), void *userdata)
+{
+	c->follower.zone = zone;
+	c->follower.changed = changed;
+	c->follower.userdata = userdata;
 }
 
 void checker_set_checks(struct checker *c, const struct backend_check *list, size_t n)
@@ -315,6 +364,8 @@ static void add_watched(void *userdata, uint8_t protocol, const struct vip_backe
 		uint16_t port;
 		uint32_t task;
 	} key = {b->address, protocol, b->port, listener_task(b->task)};
+	const struct container_port *behind = &options_or_none(b->options)->container;
+	bool by_six = b->address.family == AF_INET6 && behind->address6.family;
 
 	if (options_or_none(b->options)->elsewhere ||
 		strset_add(&w->seen, &key, sizeof(key)) < c->n_watched)
@@ -326,6 +377,9 @@ static void add_watched(void *userdata, uint8_t protocol, const struct vip_backe
 		.port = b->port,
 		.local_port = b->local_port,
 		.task = b->task,
+		.follows = vip_backend_is_service(b, c->follower.zone),
+		.container = by_six ? behind->address6 : behind->address,
+		.container_port = behind->port,
 	};
 }
 
@@ -508,6 +562,8 @@ void checker_set_observing(struct checker *c, bool on)
 
 void checker_set_table(struct checker *c, const struct readiness_table *table)
 {
+	c->starting = !c->has_table || c->lacking;
+	c->lacking = c->starting && table->table->lacks & TABLE_SERVICES;
 	c->has_table = true;
 	c->n_backends = vip_table_count_backends(table->table);
 	c->n_nodes = table->table->n_agents;
@@ -586,6 +642,7 @@ struct checker *checker_new(sd_event *loop, struct cluster *cluster, struct fact
 	c->probe = loop_timer(loop, on_probe_time, c);
 	c->results = loop_timer(loop, on_results, c);
 	c->tell = loop_timer(loop, on_tell, c);
+	c->follower.soon = loop_timer(loop, on_own_changed, c);
 	c->listeners = listeners_new(loop, on_listeners, c);
 	c->observer = observer_new(loop, node, on_listeners, c);
 	c->reach = reach_new(loop, on_reach, c);
@@ -606,6 +663,7 @@ struct checker *checker_free(struct checker *c)
 	readiness_free(c->readiness);
 	sd_event_source_disable_unref(c->timer);
 	sd_event_source_disable_unref(c->tell);
+	sd_event_source_disable_unref(c->follower.soon);
 	sd_event_source_disable_unref(c->probe);
 	sd_event_source_disable_unref(c->results);
 	ports_done(&c->own);

@@ -51,6 +51,10 @@ void checker_set_observing(struct checker *c, bool on);
 void checker_set_maintenance(struct checker *c, const struct maintenance *m);
 /* Of all services that have a check. Copied. */
 void checker_set_checks(struct checker *c, const struct backend_check *list, size_t n);
+/* The table's services, whose framework is `zone`, follow the targets of their ports (struct listener). changed() is called
+ * from the loop when checker_listeners() may have changed. */
+void checker_follow_own(
+	struct checker *c, const char *zone, void (*changed)(void *userdata), void *userdata);
 /* This node's addresses have changed. */
 void checker_node_moved(struct checker *c);
 

@@ -103,7 +103,7 @@ static void judge_ports(struct hearing *h)
 		uint64_t rank = rank_of(h, i);
 		bool may_return = rank > 0 && !h->evidence[i].forced;
 
-		if (rank >= best)
+		if (rank >= best && !(h->out->backends[i].reasons & REASON_MAPPED))
 			waive(&h->out->backends[i],
 				REASONS_PORT | (may_return ? REASON_DRAINED : 0));
 	}

@@ -94,7 +94,7 @@ struct judgement {
 /*
  * A backend gets new connections if the table gives it a weight, its host is up, and no other such backend is readier.
  * The order is: takes connections; has no room for them; is drained; refuses them. So if no backend listens, all get
- * connections.
+ * connections, except those with REASON_MAPPED: a socket that never accepts may have their port.
  *
  * Of drained backends the one that was drained last is the readiest: work on one node after the other never leaves a
  * VIP without a backend. One whose drain is forced takes part in this, and gets nothing.

@@ -11,7 +11,8 @@
  * An address that this node does not have belongs to a container. One that it has may belong to either: Docker maps
  * ports of this node to containers by DNAT, and its docker-proxy listens at each of them, even if the container does
  * not. So vipd first tries a handshake with a new listener. If the half-open connection is in this namespace, the
- * listener is the backend.
+ * listener is the backend, unless a runtime has told of a container behind it: then it is a proxy, as Docker's for IPv6,
+ * and further handshakes go to the container. If the connection is elsewhere, connection tracking tells where (nat.h).
  *
  * UDP has no handshake. So nothing is known about a UDP port that is mapped or belongs to a container.
  */
@@ -22,11 +23,13 @@
 #include <net/if.h>
 #include <sys/param.h>
 
+#include "agent/base/array.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 #include "agent/base/sockaddr.h"
 #include "agent/readiness/diag.h"
 #include "agent/readiness/handshake.h"
+#include "agent/readiness/nat.h"
 #include "agent/readiness/roster.h"
 
 /* Between two checks of a backend that does not listen: 1/64 of the time since it stopped, within these bounds. A
@@ -61,8 +64,11 @@ enum way { WAY_UNSURE, WAY_SOCKET, WAY_HANDSHAKE };
 struct backend {
 	struct entry entry;
 	struct listeners *all;
-	struct ip_addr address; /* as this node reaches it */
+	struct ip_addr address; /* where it is checked */
 	uint16_t port;
+	struct ip_addr container; /* as in struct own_backend */
+	uint16_t container_port;
+	bool proxied;  /* handshakes go there */
 	int interface; /* that has the address; 0: none in this namespace */
 	double share;  /* of the handshakes: 1, or less if its task has more than FAIR_PORTS */
 	enum way way;
@@ -74,6 +80,7 @@ struct backend {
 	nsec_t hurry_at;    /* a closed socket causes no earlier handshake */
 	nsec_t state_since; /* or when the backend came */
 	nsec_t full_since;  /* 0: its accept queue has room */
+	nsec_t waiting_since; /* connections wait at a socket that a DNAT rule hides; 0: none does */
 	struct handshake *handshake;
 };
 
@@ -123,17 +130,26 @@ static void set_queue(struct backend *b, bool busy, bool roomy, nsec_t now)
 		set_state(b, LISTENING_YES, now);
 }
 
-static void set_mapped(struct backend *b, bool mapped)
+/* `target` may be NULL. */
+static void set_mapping(
+	struct backend *b, bool diverted, bool mapped, const struct service_key *target)
 {
-	b->all->roster.dirty |= b->entry.shown.mapped != mapped;
-	b->entry.shown.mapped = mapped;
+	struct listener *shown = &b->entry.shown;
+	const struct service_key to = target ? *target : (struct service_key){0};
+
+	b->all->roster.dirty |= shown->diverted != diverted || shown->mapped != mapped ||
+				!service_key_equal(&shown->target, &to);
+	shown->diverted = diverted;
+	shown->mapped = mapped;
+	shown->target = to;
 }
 
-static void set_closed(struct backend *b, nsec_t now)
+/* With `hidden`, a socket is at its port, and a DNAT rule leads past that. */
+static void set_closed(struct backend *b, bool hidden, nsec_t now)
 {
-	set_mapped(b, false);
+	set_mapping(b, hidden, hidden, NULL);
 	b->full_since = 0;
-	b->way = b->interface ? WAY_UNSURE : WAY_HANDSHAKE;
+	b->way = b->interface && !b->proxied ? WAY_UNSURE : WAY_HANDSHAKE;
 	set_state(b, LISTENING_NO, now);
 }
 
@@ -213,7 +229,7 @@ static bool is_here(const struct backend *b, int fd)
 }
 
 /* Whether a socket of this namespace has the backend's port, as docker-proxy's does; true if that is not known. */
-static bool has_socket(const struct backend *b)
+static bool has_socket(const struct backend *b, uint32_t *ret_queue)
 {
 	struct diag_query q = {.protocol = IPPROTO_TCP,
 		.address = b->address,
@@ -221,7 +237,61 @@ static bool has_socket(const struct backend *b)
 		.client_port = b->all->turn,
 		.interface = b->interface};
 
-	return !b->all->tcp_works || diag_ask(b->all->diag, &q, 1) != 0 || q.found != DIAG_NOTHING;
+	bool known = b->all->tcp_works && diag_ask(b->all->diag, &q, 1) == 0;
+
+	if (ret_queue)
+		*ret_queue = known ? q.queue : 0;
+	return !known || q.found != DIAG_NOTHING;
+}
+
+static struct service_key find_target(const struct backend *b, int fd)
+{
+	return nat_find_target(
+		fd, &(struct service_key){b->address, b->port, b->entry.shown.protocol});
+}
+
+/* A handshake has ended elsewhere. Podman, and Docker without its proxy, hold the port with a socket that never accepts. */
+static void take_diversion(struct backend *b, int fd, nsec_t now)
+{
+	const struct service_key target = find_target(b, fd);
+	uint32_t queue;
+	bool held = has_socket(b, &queue);
+
+	b->waiting_since = !queue ? 0 : b->waiting_since ? b->waiting_since : now;
+	set_mapping(b, b->all->tcp_works || target.port,
+		!held || (queue && now - b->waiting_since >= FULL_AFTER), &target);
+}
+
+static void on_handshake(void *userdata, enum handshake_result result, int fd);
+
+static void start_handshake(struct backend *b)
+{
+	struct handshake *h = handshake_start(b->all->loop,
+		b->proxied ? &b->container : &b->address, b->proxied ? b->container_port : b->port,
+		HANDSHAKE_PATIENCE, on_handshake, b);
+
+	if (h) /* otherwise it has ended, and the next one may have begun */
+		b->handshake = h;
+}
+
+static void take_success(struct backend *b, int fd, nsec_t now)
+{
+	if (b->way == WAY_UNSURE) {
+		bool here = is_here(b, fd);
+
+		b->proxied = here && b->container.family;
+		b->way = here && !b->proxied ? WAY_SOCKET : WAY_HANDSHAKE;
+		set_mapping(b, false, false, NULL);
+		if (is_mapped(b))
+			filter_events(b->all);
+		if (b->proxied) {
+			start_handshake(b);
+			return;
+		}
+	}
+	if (is_mapped(b) && !b->proxied)
+		take_diversion(b, fd, now);
+	set_queue(b, false, true, now);
 }
 
 static void take_silence(struct backend *b, nsec_t now)
@@ -243,16 +313,11 @@ static void on_handshake(void *userdata, enum handshake_result result, int fd)
 	b->handshake = NULL;
 	switch (result) {
 	case HANDSHAKE_ANSWERED:
-		if (b->way == WAY_UNSURE) {
-			b->way = is_here(b, fd) ? WAY_SOCKET : WAY_HANDSHAKE;
-			if (is_mapped(b))
-				filter_events(b->all);
-		}
-		set_mapped(b, is_mapped(b) && !has_socket(b));
-		set_queue(b, false, true, now);
+		take_success(b, fd, now);
 		break;
 	case HANDSHAKE_REFUSED:
-		set_closed(b, now);
+		/* The socket must have been there before the handshake, too. */
+		set_closed(b, b->found && !b->proxied && has_socket(b, NULL), now);
 		break;
 	case HANDSHAKE_SILENT:
 		take_silence(b, now);
@@ -275,14 +340,17 @@ static bool try_handshake(struct backend *b, nsec_t now)
 		return false;
 	l->handshakes_until =
 		(l->handshakes_until > now ? l->handshakes_until : now) + HANDSHAKE_COST;
-	b->handshake =
-		handshake_start(l->loop, &b->address, b->port, HANDSHAKE_PATIENCE, on_handshake, b);
+	if (b->proxied && !has_socket(b, NULL)) {
+		b->proxied = false;
+		b->way = WAY_UNSURE;
+	}
+	start_handshake(b);
 	return true;
 }
 
 /* Whether datagrams to a port of this node without a socket go to a container. Tries one that is too large for any
  * link to a container, so it does not arrive. */
-static bool is_udp_mapped(const struct backend *b)
+static bool is_udp_mapped(const struct backend *b, struct service_key *ret_target)
 {
 	static const char nothing[65000];
 	const int whole = IP_PMTUDISC_PROBE; /* IPV6_PMTUDISC_PROBE is the same */
@@ -291,11 +359,15 @@ static bool is_udp_mapped(const struct backend *b)
 	socklen_t n = sockaddr_make(&b->address, b->port, &ss);
 	AUTO_CLOSE int fd = socket(ss.ss_family, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 
-	return fd >= 0 &&
-	       setsockopt(fd, six ? IPPROTO_IPV6 : IPPROTO_IP,
-		       six ? IPV6_MTU_DISCOVER : IP_MTU_DISCOVER, &whole, sizeof(whole)) == 0 &&
-	       sendto(fd, nothing, sizeof(nothing), 0, (struct sockaddr *)&ss, n) < 0 &&
-	       errno == EMSGSIZE;
+	bool mapped =
+		fd >= 0 &&
+		setsockopt(fd, six ? IPPROTO_IPV6 : IPPROTO_IP,
+			six ? IPV6_MTU_DISCOVER : IP_MTU_DISCOVER, &whole, sizeof(whole)) == 0 &&
+		connect(fd, (struct sockaddr *)&ss, n) == 0 &&
+		send(fd, nothing, sizeof(nothing), 0) < 0 && errno == EMSGSIZE;
+
+	*ret_target = mapped ? find_target(b, fd) : (struct service_key){0};
+	return mapped;
 }
 
 /* --- looking ------------------------------------------------------------------ */
@@ -317,12 +389,12 @@ static void take_answer(struct backend *b, const struct diag_query *q, nsec_t no
 	b->queue_full = q->queue > q->queue_max; /* sk_acceptq_is_full() */
 	if (b->found && q->protocol == IPPROTO_UDP) {
 		b->way = WAY_SOCKET;
-		set_mapped(b, false);
+		set_mapping(b, false, false, NULL);
 	}
 	if (b->way == WAY_SOCKET && b->found)
 		set_queue(b, b->queue_full, q->queue <= q->queue_max / 2, now);
 	else if (b->way == WAY_SOCKET)
-		set_closed(b, now);
+		set_closed(b, false, now);
 	else if (b->found && !was_found)
 		b->try_at = now;
 }
@@ -372,8 +444,11 @@ static void look_again(struct backend *b, nsec_t now)
 	}
 	if (b->way != WAY_SOCKET && b->try_at <= now + SLACK) {
 		if (udp) {
-			set_mapped(b, is_udp_mapped(b));
-			set_state(b, b->entry.shown.mapped ? LISTENING_UNKNOWN : LISTENING_NO, now);
+			struct service_key target;
+			bool mapped = is_udp_mapped(b, &target);
+
+			set_mapping(b, mapped, mapped, &target);
+			set_state(b, mapped ? LISTENING_UNKNOWN : LISTENING_NO, now);
 		}
 		if (udp || try_handshake(b, now))
 			b->try_at = now + pause_after(b, now, true);
@@ -492,7 +567,9 @@ static bool is_same(const struct entry *x, const struct entry *y)
 	const struct backend *a = (const struct backend *)x, *b = (const struct backend *)y;
 
 	return x->shown.task == y->shown.task && a->interface == b->interface &&
-	       ip_addr_equal(&a->address, &b->address) && a->port == b->port;
+	       ip_addr_equal(&a->address, &b->address) && a->port == b->port &&
+	       ip_addr_equal(&a->container, &b->container) &&
+	       a->container_port == b->container_port;
 }
 
 /* The interface that has an address; 0: none. */
@@ -509,6 +586,11 @@ static int find_interface(const struct ifaddrs *list, const struct ip_addr *addr
 	return 0;
 }
 
+static const struct ip_addr *checked_address(const struct own_backend *o)
+{
+	return o->follows ? &o->address : &o->local_address;
+}
+
 static struct entry *make_entry(struct listeners *l, const struct own_backend *o, int interface)
 {
 	struct backend *b = xcalloc(1, sizeof(*b));
@@ -518,8 +600,10 @@ static struct entry *make_entry(struct listeners *l, const struct own_backend *o
 			.address = o->address,
 			.port = o->port,
 			.task = listener_task(o->task)},
-		.address = o->local_address,
-		.port = o->local_port,
+		.address = *checked_address(o),
+		.port = o->follows ? o->port : o->local_port,
+		.container = o->container,
+		.container_port = o->container_port,
 		.interface = interface,
 		.state_since = now_ns()};
 	b->way = b->interface ? WAY_UNSURE : WAY_HANDSHAKE;
@@ -556,8 +640,9 @@ void listeners_watch(struct listeners *l, const struct own_backend *list, size_t
 
 	(void)getifaddrs(&interfaces);
 	for (size_t i = 0; i < n; i++) {
-		if (i == 0 || !ip_addr_equal(&list[i].local_address, &list[i - 1].local_address))
-			interface = find_interface(interfaces, &list[i].local_address);
+		if (i == 0 ||
+			!ip_addr_equal(checked_address(&list[i]), checked_address(&list[i - 1])))
+			interface = find_interface(interfaces, checked_address(&list[i]));
 		new[i] = make_entry(l, &list[i], interface);
 	}
 	freeifaddrs(interfaces);
@@ -574,6 +659,20 @@ const struct listener *listeners_list(const struct listeners *l, size_t *ret_n)
 {
 	*ret_n = l->roster.n_shown;
 	return l->roster.shown;
+}
+
+static int cmp_listener(const void *a, const void *b)
+{
+	return listener_cmp(a, b);
+}
+
+const struct listener *listeners_find(const struct listeners *l, const struct service_key *key)
+{
+	const struct listener wanted = {
+		.protocol = key->protocol, .address = key->address, .port = key->port};
+
+	return array_find(
+		l->roster.shown, l->roster.n_shown, sizeof(wanted), &wanted, cmp_listener);
 }
 
 static const struct backend *find(

@@ -17,6 +17,11 @@ struct own_backend {
 	struct ip_addr address, local_address; /* as others reach it, and as this node does */
 	uint16_t port, local_port;
 	const char *task; /* id */
+	/* A service: it is checked where others reach it, and its local form follows what that shows. */
+	bool follows;
+	struct ip_addr
+		container; /* to which a proxy at its port passes connections on; AF_UNSPEC: not known */
+	uint16_t container_port;
 };
 
 enum listening {
@@ -35,7 +40,9 @@ struct listener {
 	int64_t since; /* of the state: ns of the wall clock, to show */
 	uint8_t loopback; /* AF_INET, AF_INET6: it listens on that loopback address only; else 0 */
 	bool silent;      /* of a probe: its last handshakes got no answer */
-	bool mapped;      /* only a DNAT rule leads from this node's port to it */
+	bool diverted;    /* a DNAT rule leads from this node's port to it */
+	bool mapped; /* and nothing else does: no socket is there, or none that gets a client further */
+	struct service_key target; /* of that rule; zero: there is none, or it is not known */
 };
 
 struct listeners;
@@ -56,6 +63,8 @@ void listeners_watch(struct listeners *l, const struct own_backend *list, size_t
 /* The backends of which something is known; sorted. A new one mostly is when listeners_watch() returns, otherwise
  * after its first handshake. Valid until the next call or turn of the loop. */
 const struct listener *listeners_list(const struct listeners *l, size_t *ret_n);
+/* The element of that list with this address, port and protocol; NULL: none. */
+const struct listener *listeners_find(const struct listeners *l, const struct service_key *key);
 /* 127.0.0.1 or ::1 if a backend's port is open only there, which is the most common mistake of tasks. Otherwise
  * AF_UNSPEC. */
 struct ip_addr listeners_find_loopback(

@@ -58,7 +58,9 @@ struct port_word {
 	uint64_t since;   /* us since 1970, by the clock of the node that found it out */
 	uint8_t conduct;  /* enum conduct */
 	uint8_t loopback; /* AF_INET, AF_INET6: it is open on that loopback address only; else 0 */
-	bool mapped;      /* as in struct listener; never in a document */
+	/* Never in a document: */
+	bool diverted; /* as in struct listener */
+	bool mapped;   /* as in struct evidence */
 };
 
 /* Orders by address, port, protocol, task. */

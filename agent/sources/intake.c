@@ -295,6 +295,20 @@ static void on_checked(void *userdata)
 	checker_set_checks(in->checker, list, n);
 }
 
+static const struct service_key *find_target(void *userdata, const struct service_key *port)
+{
+	const struct listener *l = listeners_find(checker_listeners(userdata), port);
+
+	return l ? &l->target : NULL;
+}
+
+static void on_own_ports(void *userdata)
+{
+	struct intake *in = userdata;
+
+	services_find_targets(in->services, &(struct target_finder){find_target, in->checker});
+}
+
 /* --- life ------------------------------------------------------------------------ */
 
 void intake_reload(struct intake *in)
@@ -346,6 +360,7 @@ static int open_sources(
 		add_source(in, services_source(in->services));
 		services_update(in->services);
 		in->locals = locals_new(loop, c, in->services);
+		checker_follow_own(in->checker, c->services_zone, on_own_ports, in);
 	}
 	return r;
 }

@@ -19,6 +19,12 @@ const struct backend_options *options_or_none(const struct backend_options *o)
 	return o ? o : &none;
 }
 
+bool container_port_equal(const struct container_port *a, const struct container_port *b)
+{
+	return a->port == b->port && ip_addr_equal(&a->address, &b->address) &&
+	       ip_addr_equal(&a->address6, &b->address6);
+}
+
 bool options_equal(const struct backend_options *a, const struct backend_options *b)
 {
 	if (a == b)
@@ -31,6 +37,7 @@ bool options_equal(const struct backend_options *a, const struct backend_options
 	       a->weight == b->weight && a->prefer == b->prefer && a->primary == b->primary &&
 	       a->backup == b->backup && a->affinity == b->affinity &&
 	       a->elsewhere == b->elsewhere && a->shaky == b->shaky && a->orphaned == b->orphaned &&
+	       container_port_equal(&a->container, &b->container) &&
 	       memcmp(&a->reign, &b->reign, sizeof(a->reign)) == 0;
 }
 

@@ -8,6 +8,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "ipvs/model.h"
+
 #define OPTIONS_WEIGHT_MAX 100
 /* The longest text of options_format(), with its NUL. */
 #define OPTIONS_TEXT_MAX 120
@@ -22,6 +24,13 @@ struct reign {
 	uint32_t before; /* users of the primary before it, when this one took over */
 };
 
+/* The container behind a published port, as its runtime tells it. All zero: not known. */
+struct container_port {
+	struct ip_addr address, address6; /* AF_UNSPEC: it has none that its node can reach */
+	uint16_t port;
+};
+bool container_port_equal(const struct container_port *a, const struct container_port *b);
+
 /* All zero: no options. */
 struct backend_options {
 	uint8_t weight; /* 0: 1 */
@@ -33,6 +42,7 @@ struct backend_options {
 	struct reign reign;
 	/* Only this node knows it: it is elsewhere, and the node that offers it is down. */
 	bool orphaned;
+	struct container_port container; /* likewise; only of this node's own services */
 	/* Of a service: its name for clients outside; NULL: none. Not in options_format(). A task has a label instead. */
 	const char *host;
 	/* Of a service that tags offer; NULL for all others. Not in options_format() either. */

@@ -169,7 +169,10 @@ static struct ip_addr *backends_addresses(struct builder *b, size_t *ret_n)
 
 	for (size_t i = 0; i < b->n_claims; i++) {
 		list[2 * i] = b->claims[i].address;
-		list[2 * i + 1] = b->claims[i].local_address;
+		/* All nodes must give out the same addresses, and only one knows a service's container. */
+		list[2 * i + 1] = framework_of(b, &b->claims[i])->of_services
+					  ? b->claims[i].address
+					  : b->claims[i].local_address;
 	}
 	for (size_t i = 0; i < b->offers->n_backends; i++)
 		list[n++] = b->offers->backends[i];

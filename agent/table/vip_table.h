@@ -22,7 +22,8 @@ enum vip_kept {
 
 /* vip_table_set_revisions() must compare every field of a backend and of a VIP. */
 struct vip_backend {
-	/* As other nodes reach it, and as `agent` itself does. They differ for a port mapping that is not Docker's. */
+	/* As other nodes reach it, and as `agent` itself does. They differ for a port that leads to a container: of a task
+	 * unless Docker runs it, and of a service only in the table of its own node. */
 	struct ip_addr address, local_address, agent;
 	uint16_t port, local_port;
 	uint8_t weight;        /* 0 or 1 */

@@ -6,7 +6,6 @@ import subprocess
 
 import pytest
 from cluster import HELLOWORLD, VIPCTL, wait_until
-from container import ADDRESS, Container
 from services import NAME, REDIS, Services, resolve
 
 NAT = "ip link add nat0 type veth; ip link set nat0 up; ip address add 10.0.2.15/24 dev nat0; " \
@@ -161,19 +160,3 @@ def test_a_name_has_the_families_that_work(overlay, services):
         finally:
             p.kill()
     assert not [text for _, text in without.steps() if six in text]
-
-
-@pytest.mark.overlay(nodes=2)
-def test_a_node_avoids_its_own_published_port(overlay, services):
-    host, other = overlay.nodes
-    overlay.close_ports(host)
-    with Container(host) as container:
-        overlay.open_ports(container)
-        host.run("nft -f -", input="table ip nat { chain out { type nat hook output priority -100; "
-                 f"ip daddr {host.address} tcp dport 8080 dnat to {ADDRESS}; }}; }}")
-        services.start()
-        services.wait(overlay.nodes, nodes=[other])
-        services.wait([other], nodes=[host], idle=[host])
-        assert "only a DNAT rule" in vipctl(host, "why", NAME)
-        overlay.open_ports(host)  # as docker-proxy does
-        services.wait(overlay.nodes)

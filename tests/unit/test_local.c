@@ -34,6 +34,7 @@ struct host {
 	json_object *holds;
 	nsec_t now, again;
 	const char *declared; /* the services in Nomad's job; NULL: one with a check */
+	struct node node;
 };
 
 static struct host host_new(uint8_t number)
@@ -75,7 +76,7 @@ static bool read_at(struct host *h, const struct driver *d, const struct host *o
 	const struct offered_list *others = other ? &other->list : NULL;
 	struct offered_list fresh = {.address = h->list.address, .address6 = h->list.address6};
 	struct reading r = {ask, h, arena_new(), ZONE, h->offer_all, &h->list, &fresh,
-		.now = h->now, .holds_before = h->holds};
+		.now = h->now, .holds_before = h->holds, .node = h->node};
 	bool complete = d->read(&r);
 	struct offered_list unused = complete ? h->list : fresh;
 
@@ -520,6 +521,87 @@ static void test_docker_ports_versions_and_signals(void **state)
 	host_done(&h);
 }
 
+/* `wanted`: the lines about the container in the node's own state. Other nodes get none. */
+static void expect_container(const struct host *h, const char *wanted)
+{
+	AUTO_FREE char *state = offered_to_state(&h->list), *again = NULL;
+	const char *after = strchr(strstr(state, "\nfrom ") + 1, '\n') + 1;
+	AUTO_FREE char *found = xstrndup(after, (size_t)(strstr(after, "claim ") - after));
+	struct offered_list read;
+
+	assert_string_equal(found, wanted);
+	LACKS(h, "\ncontainer ");
+	offered_from_state(&read, state);
+	again = offered_to_state(&read);
+	assert_string_equal(again, state);
+	offered_done(&read);
+}
+
+#define NETWORK(name, n, more) \
+	"'" name "': {'IPAddress': '172." #n ".0.2', 'Gateway': '172." #n ".0.1'" more "},"
+#define WITH_IPV6 ", 'GlobalIPv6Address': 'fd00:18::2', 'IPv6Gateway': 'fd00:18::1'"
+
+static void test_docker_tells_the_address_that_its_node_reaches(void **state)
+{
+	static const struct {
+		const char *networks, *sandbox, *wanted;
+	} cases[] = {
+		{NETWORK("bridge", 17, ""), "/var/run/docker/netns/1", "container 172.17.0.2 80\n"},
+		{NETWORK("bridge", 17, ""), "/run/user/1000/docker/netns/1", ""},
+		{NETWORK("macvlan", 30, ""), "", ""},
+		{"'internal': {'IPAddress': '172.18.0.2', 'Gateway': ''}", "", ""},
+		{"'odd': {'IPAddress': '127.0.0.1', 'Gateway': '172.17.0.1'}", "", ""},
+		{NETWORK("a", 30, "") NETWORK("c", 17, "") NETWORK("b", 18, ""), "",
+			"container 172.18.0.2 80\n"},
+		{NETWORK("a", 17, "") NETWORK("b", 18, WITH_IPV6), "",
+			"container 172.18.0.2 80\ncontainer fd00:18::2 80\n"},
+		{NETWORK("a", 18, WITH_IPV6) NETWORK("b", 17, ", 'GwPriority': 1"), "",
+			"container 172.17.0.2 80\n"},
+	};
+	struct ip_addr own[] = {{AF_INET, {172, 17, 0, 1}}, {AF_INET, {172, 18, 0, 1}},
+		{AF_INET6, {0xfd, 0, 0, 0x18, [15] = 1}}};
+	struct host h = host_new(1);
+
+	h.node = (struct node){.n_own = ARRAY_SIZE(own), .own = own};
+	answer(&h, "events", "{}");
+	answer(&h, "/version", "{'ApiVersion': '1.41'}");
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		answer(&h, "/v1.41/containers/json",
+			"[{'Id': 'c1', 'Labels': {'vipd.vip': 'web:1'}, 'NetworkSettings': "
+			"{'Networks': {%s}},"
+			"'Ports': [{'IP': '10.0.0.1', 'PrivatePort': 80, 'PublicPort': 4000, "
+			"'Type': 'tcp'}]}]",
+			cases[i].networks);
+		answer(&h, "/v1.41/containers/c1/json",
+			"{'Id': 'c1', 'NetworkSettings': {'SandboxKey': '%s'}}", cases[i].sandbox);
+		assert_true(read_at(&h, &driver_docker, NULL, NOW));
+		expect_container(&h, cases[i].wanted);
+	}
+	host_done(&h);
+}
+
+static void test_nomad_tells_the_address_only_in_bridge_mode(void **state)
+{
+	static const char *const cases[][2] = {
+		{"bridge", "container 172.26.64.2 8080\n"}, {"cni/macvlan", ""}, {"host", ""}};
+	struct host h = host_new(1);
+
+	run_job(&h, "default", "'vipd.vip=web:80'", NULL, NOW);
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		AUTO_FREE char *more =
+			xasprintf(", 'NetworkStatus': {'Address': '172.26.64.2'}, "
+				  "'AllocatedResources': {'Shared': {"
+				  "'Networks': [{'Mode': '%s'}], 'Ports': [{'HostIP': '10.0.0.1', "
+				  "'Value': 31000, 'To': 8080}]}}",
+				cases[i][0]);
+
+		set_allocation(&h, "default", more);
+		assert_true(read_at(&h, &driver_nomad, NULL, NOW));
+		expect_container(&h, cases[i][1]);
+	}
+	host_done(&h);
+}
+
 static void test_docker_holds_health_over_its_restart(void **state)
 {
 	static const char *const steps[][3] = {{"monday", "starting", "one 0 ok"},
@@ -921,6 +1003,8 @@ int main(void)
 		cmocka_unit_test(test_nomad_holds_a_result_while_a_new_check_is_pending),
 		cmocka_unit_test(test_consul_without_output_holds_a_result_for_a_while),
 		cmocka_unit_test(test_docker_holds_health_over_its_restart),
+		cmocka_unit_test(test_docker_tells_the_address_that_its_node_reaches),
+		cmocka_unit_test(test_nomad_tells_the_address_only_in_bridge_mode),
 		cmocka_unit_test(test_nomad_finds_checks_whose_service_has_variables),
 		cmocka_unit_test(test_nomad_reports_a_check_under_another_service),
 		cmocka_unit_test(test_consul_drops_a_service_with_a_very_long_id),

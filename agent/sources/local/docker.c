@@ -123,6 +123,81 @@ static void take_ports(struct reading *r, json_object *list, struct instance *i)
 	i->ports = ports;
 }
 
+/* The node reaches a container directly if it is its gateway. With macvlan, ipvlan and overlay networks it is not. */
+static struct ip_addr address_behind(const struct reading *r, json_object *network, uint8_t family)
+{
+	bool six = family == AF_INET6;
+	struct ip_addr gateway = address_at(network, six ? "IPv6Gateway" : "Gateway", family);
+
+	return node_owns(&r->node, &gateway)
+		       ? address_at(network, six ? "GlobalIPv6Address" : "IPAddress", family)
+		       : (struct ip_addr){0};
+}
+
+struct attachment {
+	const char *network;
+	int priority;
+	struct container_port at;
+};
+
+/* The order in which Docker chooses the network for the default route and the published ports. */
+static bool comes_before(const struct attachment *a, const struct attachment *b)
+{
+	int c = COMPARE(b->priority, a->priority);
+
+	c = c ? c : COMPARE(b->at.address6.family, a->at.address6.family);
+	return (c ? c : strcmp(a->network, b->network)) < 0;
+}
+
+/* No port leads into such a network, and the container sends its answers by another one. */
+static bool is_internal(struct reading *r, const struct engine *e, const char *network)
+{
+	json_object *details = r->ask(
+		r->userdata, &(struct question){.path = arena_printf(r->arena, "%s/networks/%s",
+							e->api, tags_escape(r, network)),
+				     .type = json_type_object,
+				     .every = INSPECT_EVERY,
+				     .may_be_gone = true});
+
+	return json_object_get_boolean(member(details, "Internal"));
+}
+
+/* For TCP a guess will do: the first handshake shows where the port leads. */
+static bool needs_right_network(json_object *networks, const struct instance *i)
+{
+	for (size_t k = 0; k < i->n_ports; k++)
+		if (i->ports[k].protocol == IPPROTO_UDP)
+			return first_entry(networks) && lh_entry_next(first_entry(networks));
+	return false;
+}
+
+static void take_container(
+	struct reading *r, const struct engine *e, json_object *networks, struct instance *i)
+{
+	struct attachment best = {0};
+
+	FOR_ENTRIES (entry, networks) {
+		json_object *network = lh_entry_v(entry);
+		const struct attachment a = {lh_entry_k(entry),
+			json_object_get_int(member(network, "GwPriority")),
+			{address_behind(r, network, AF_INET),
+				address_behind(r, network, AF_INET6)}};
+
+		if ((!a.at.address.family && !a.at.address6.family) ||
+			(needs_right_network(networks, i) && is_internal(r, e, a.network)))
+			continue;
+		if (!best.network || comes_before(&a, &best))
+			best = a;
+	}
+	i->container = best.at;
+}
+
+/* Its bridges are in another namespace, and this node's may have the same addresses. */
+static bool is_rootless(json_object *details)
+{
+	return strstr(text_at(member(details, "NetworkSettings"), "SandboxKey"), "/run/user/");
+}
+
 static void take_state(
 	const struct reading *r, const struct engine *e, json_object *details, struct instance *i)
 {
@@ -173,6 +248,8 @@ static void read_container(struct reading *r, const struct engine *e, json_objec
 		text_at(member(details, "State"), "StartedAt"));
 	i.has_all_ports = text_is(member(details, "HostConfig"), "NetworkMode", "host");
 	take_ports(r, member(container, "Ports"), &i);
+	if (!is_rootless(details))
+		take_container(r, e, member(member(container, "NetworkSettings"), "Networks"), &i);
 	take_state(r, e, details, &i);
 	tags_offer(r, &i);
 }
@@ -222,5 +299,9 @@ static bool read_docker(struct reading *r)
 	return containers != NULL;
 }
 
-const struct driver driver_docker = {
-	.name = "docker", .title = "Docker", .read = read_docker, .doubt = doubt, .fold = fold};
+const struct driver driver_docker = {.name = "docker",
+	.title = "Docker",
+	.needs_node = true,
+	.read = read_docker,
+	.doubt = doubt,
+	.fold = fold};

@@ -7,6 +7,7 @@
  */
 #include <json-c/json.h>
 
+#include "agent/base/node.h"
 #include "agent/base/util.h"
 #include "agent/sources/services/service.h"
 
@@ -34,6 +35,7 @@ struct reading {
 	/* By origin: when a held result ends. NULL: none. The caller passes `holds` to the next reading, and frees it. */
 	json_object *holds_before, *holds;
 	nsec_t again; /* when to read again although no answer has changed; 0: never */
+	struct node node; /* as it is at this moment; empty unless the driver has `needs_node` */
 };
 
 enum trouble {
@@ -59,6 +61,7 @@ struct driver {
 	const char *name;  /* "nomad": the setting, and how its owners begin */
 	const char *title; /* "Nomad" */
 	const char *token_header;
+	bool needs_node;
 	/* False: it cannot tell yet, and all stays as it is. */
 	bool (*read)(struct reading *r);
 	/* Finds answers that look good and are not, and the meaning of errors. May be NULL. */
@@ -97,6 +100,17 @@ static inline uint16_t port_at(json_object *o, const char *key)
 	int n = json_object_get_int(member(o, key));
 
 	return n > 0 && n <= UINT16_MAX ? (uint16_t)n : 0;
+}
+
+/* AF_UNSPEC: it is no address of this family that a backend can have. */
+static inline struct ip_addr address_at(json_object *o, const char *key, uint8_t family)
+{
+	struct ip_addr a;
+
+	return ip_addr_parse(text_at(o, key), &a) == 0 && a.family == family &&
+			       ip_addr_is_usable(&a)
+		       ? a
+		       : (struct ip_addr){0};
 }
 
 static inline size_t length_of(json_object *array)

@@ -89,6 +89,9 @@ static void read_local(void *userdata)
 		.now = now_ns(),
 		.holds_before = l->holds};
 
+	/* A container's network can be newer than vipd's last look at the links. */
+	if (l->driver->needs_node)
+		(void)node_update(&r.node, &(struct node_hints){0});
 	if (asker_read(l->asker, &r)) {
 		offered_done(&l->list);
 		l->list = fresh;
@@ -101,6 +104,7 @@ static void read_local(void *userdata)
 		offered_done(&fresh);
 	}
 	json_object_put(r.holds);
+	node_done(&r.node);
 	arena_free(r.arena);
 	note_trouble(l);
 	l->was_tried |= (l->has_answered || l->trouble) && !asker_is_waiting(l->asker);

@@ -124,6 +124,19 @@ static bool find_port(json_object *allocation, json_object *service, struct inst
 	return best > 0;
 }
 
+/* Only in bridge mode is it certain that the node reaches the allocation's address: a CNI network can be anything. */
+static struct container_port find_container(json_object *allocation)
+{
+	json_object *shared = member(member(allocation, "AllocatedResources"), "Shared");
+	json_object *status = member(allocation, "NetworkStatus");
+
+	FOR_ITEMS (network, member(shared, "Networks"))
+		if (text_is(network, "Mode", "bridge"))
+			return (struct container_port){address_at(status, "Address", AF_INET),
+				address_at(status, "AddressIPv6", AF_INET6)};
+	return (struct container_port){0};
+}
+
 /* For fnmatch(): a variable whose value is not known stands for any text. */
 static const char *pattern_of(struct reading *r, const char *name, const char *task)
 {
@@ -250,6 +263,7 @@ static void read_service(struct reading *r, json_object *allocation, json_object
 		.service = name,
 		.n_ports = find_port(allocation, service, &port),
 		.ports = &port,
+		.container = find_container(allocation),
 		.no_port = "its port is none of those in the group's network block",
 		.state = OFFERED_PASSES};
 

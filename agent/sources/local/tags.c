@@ -357,6 +357,8 @@ static void offer(struct request *q, const char *vip, uint8_t protocol, char *ro
 	o.protocol = protocol;
 	o.options = q->options;
 	o.routes = protocol == IPPROTO_TCP ? routes : NULL;
+	o.container = q->i->container;
+	o.container.port = o.container.address.family || o.container.address6.family ? inner : 0;
 	if (q->i->has_all_ports)
 		v4 = v6 = inner;
 	for (const struct instance_port *p = q->i->ports; p < q->i->ports + q->i->n_ports; p++) {

@@ -30,6 +30,7 @@ struct instance {
 	size_t n_tags, n_ports;
 	const struct tag *tags;
 	const struct instance_port *ports;
+	struct container_port container; /* that has the inner ports; without `port` */
 	bool has_all_ports;  /* a container in the host's network */
 	const char *no_port; /* why it has none, and what to do */
 	enum offered_state state;

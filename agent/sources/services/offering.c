@@ -23,6 +23,14 @@ struct shared_list *shared_list_new(const void *document, size_t n)
 	return l;
 }
 
+struct shared_list *shared_list_new_own(const char *state)
+{
+	struct shared_list *l = shared_list_new(NULL, 0);
+
+	offered_from_state(&l->list, state);
+	return l;
+}
+
 struct shared_list *shared_list_unref(struct shared_list *l)
 {
 	if (!l || --l->n_refs > 0)
@@ -53,8 +61,25 @@ static void reject(struct maker *g, const char *task, const struct offered *o, c
 		"%s", why);
 }
 
+/* IPVS passes no DNAT rule when it delivers to its own node, so it has to send to the container. What vipd has seen
+ * counts more than what a runtime has told: that may be old, or about another of the container's networks. */
+static void set_local(struct offer *offer, const struct offered *o)
+{
+	bool six = offer->address.family == AF_INET6;
+	const struct ip_addr *told = six ? &o->container.address6 : &o->container.address;
+
+	if (o->targets[six].port) {
+		offer->local_address = o->targets[six].address;
+		offer->local_port = o->targets[six].port;
+	} else if (told->family) {
+		offer->local_address = *told;
+		offer->local_port = o->container.port;
+	}
+}
+
 /* The offer of a service at one of its node's addresses. */
-static void add_at(struct maker *g, const struct offer *base, const struct ip_addr *address)
+static void add_at(struct maker *g, const struct offered *o, const struct offer *base,
+	const struct ip_addr *address)
 {
 	struct offer offer = *base;
 
@@ -65,6 +90,7 @@ static void add_at(struct maker *g, const struct offer *base, const struct ip_ad
 	else if (offer.key.address.family != address->family)
 		return;
 	offer.address = offer.local_address = *address;
+	set_local(&offer, o);
 	offers_add(g->to, &offer);
 }
 
@@ -201,14 +227,15 @@ static void add_service(struct maker *g, const struct offering_node *from, const
 	if (!label.address.family)
 		offer.name = strset_add(&g->to->names, name, strlen(name));
 	options.host = *o->host ? o->host : NULL;
+	options.container = o->container;
 	options.orphaned = options.elsewhere && from->down;
 	offer.by = offers_add_by(g->to, &by);
 	if (!offers_allow(g->to, &offer, o->owner ? REJECT_KEY_TAG : "vip", o->vip))
 		return;
 	if (o->family != AF_INET6)
-		add_at(g, &offer, options.elsewhere ? &o->address : &node->address);
+		add_at(g, o, &offer, options.elsewhere ? &o->address : &node->address);
 	if (o->family != AF_INET && !options.elsewhere)
-		add_at(g, &offer, &node->address6);
+		add_at(g, o, &offer, &node->address6);
 	g->to->n_tasks++;
 	g->to->n_tasks_seen++;
 }

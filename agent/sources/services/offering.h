@@ -11,6 +11,8 @@ struct shared_list {
 };
 
 struct shared_list *shared_list_new(const void *document, size_t n);
+/* This node's own, of offered_to_state(). */
+struct shared_list *shared_list_new_own(const char *state);
 struct shared_list *shared_list_unref(struct shared_list *l); /* takes NULL; returns NULL */
 
 struct offering_node {

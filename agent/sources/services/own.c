@@ -91,6 +91,7 @@ static void restore(struct own_services *o, struct offered service, bool reboote
 static void load(struct own_services *o, const char *path)
 {
 	AUTO_FREE char *boot = xasprintf("boot %s\n", boot_id());
+	bool rebooted;
 	size_t n;
 	int r = checked_file_read(path, FORMAT, &o->saved, &n);
 
@@ -106,11 +107,35 @@ static void load(struct own_services *o, const char *path)
 	}
 	offered_from_state(&o->all, o->saved);
 	o->known = true;
-	for (size_t i = 0; i < o->all.n; i++)
-		restore(o, o->all.list[i], strncmp(o->saved, boot, strlen(boot)) != 0);
+	rebooted = strncmp(o->saved, boot, strlen(boot)) != 0;
+	for (size_t i = 0; i < o->all.n; i++) {
+		struct offered *service = &o->all.list[i];
+
+		restore(o, *service, rebooted);
+		if (rebooted)
+			memset(service->targets, 0, sizeof(service->targets));
+	}
 }
 
 /* ---- files and tags together ---- */
+
+static bool is_same(const struct offered *a, const struct offered *b)
+{
+	return a->port == b->port && a->protocol == b->protocol && strcmp(a->name, b->name) == 0 &&
+	       ip_addr_equal(&a->address, &b->address);
+}
+
+/* A target ends when the runtime tells of another container. */
+static void carry_targets(struct offered *fresh, const struct offered_list *before)
+{
+	memset(fresh->targets, 0, sizeof(fresh->targets));
+	for (size_t i = 0; i < before->n; i++) {
+		const struct offered *old = &before->list[i];
+
+		if (is_same(old, fresh) && container_port_equal(&old->container, &fresh->container))
+			memcpy(fresh->targets, old->targets, sizeof(old->targets));
+	}
+}
 
 static void gather(struct own_services *o)
 {
@@ -125,6 +150,8 @@ static void gather(struct own_services *o)
 		(void)offered_add_copy(&all, &o->list.list[i]);
 	for (size_t i = 0; i < o->tagged.n; i++)
 		(void)offered_add_copy(&all, &o->tagged.list[i]);
+	for (size_t i = 0; i < all.n; i++)
+		carry_targets(&all.list[i], &o->all);
 	ends = claims_update(&all, &o->all, &others, now);
 	timer_at(o->claim_ends, ends ? now_ns() + (ends - now) * NSEC_PER_SEC : UINT64_MAX);
 	offered_done(&o->all);
@@ -132,12 +159,6 @@ static void gather(struct own_services *o)
 }
 
 /* ---- checks ---- */
-
-static bool is_same(const struct offered *a, const struct offered *b)
-{
-	return a->port == b->port && a->protocol == b->protocol && strcmp(a->name, b->name) == 0 &&
-	       ip_addr_equal(&a->address, &b->address);
-}
 
 /* The last result holds until there is a new one, also if the check's line has changed. */
 static void carry_results(struct offered_list *fresh, const struct offered_list *before)
@@ -198,6 +219,28 @@ void own_services_set_tagged(
 			(void)offered_add_copy(&o->tagged, &lists[i]->list[k]);
 	o->awaits_tagged = false;
 	on_checked(o);
+}
+
+void own_services_find_targets(struct own_services *o, const struct target_finder *finder)
+{
+	bool changed = false;
+
+	for (size_t i = 0; i < o->all.n; i++) {
+		struct offered *service = &o->all.list[i];
+
+		for (size_t six = 0; six < 2 && !service->options.elsewhere; six++) {
+			const struct service_key port = {six ? o->all.address6 : o->all.address,
+				service->port, service->protocol};
+			const struct service_key *target = finder->find(finder->userdata, &port);
+
+			if (!target || service_key_equal(target, &service->targets[six]))
+				continue;
+			service->targets[six] = *target;
+			changed = true;
+		}
+	}
+	if (changed)
+		on_checked(o);
 }
 
 static int on_claim_ends(sd_event_source *source, uint64_t usec, void *userdata)

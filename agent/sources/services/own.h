@@ -31,6 +31,14 @@ void own_services_set_tagged(
 /* Of the i-th service of the list. It is kept over a restart, but not over a reboot. */
 void own_services_set_reign(struct own_services *o, size_t i, const struct reign *reign);
 
+struct target_finder {
+	/* Where a DNAT rule leads from a port of this node; all zero: nowhere. NULL: that is not known yet. */
+	const struct service_key *(*find)(void *userdata, const struct service_key *port);
+	void *userdata;
+};
+/* Updates offered.targets. They are kept over a restart, but not over a reboot. */
+void own_services_find_targets(struct own_services *o, const struct target_finder *finder);
+
 /* Those of files first, with the states of their checks. Valid until the next change. */
 const struct offered_list *own_services_list(const struct own_services *o);
 /* False after a start without the state file, until each check has run once and the tagged services are set: what

@@ -520,6 +520,24 @@ static void write_service(FILE *f, const struct offered *o)
 		write_tagged(f, o);
 }
 
+static void write_endpoint(FILE *f, const char *word, const struct ip_addr *a, uint16_t port)
+{
+	char text[IP_ADDR_STRLEN];
+
+	if (a->family)
+		fprintf(f, "%s %s %u\n", word, ip_addr_format(a, text), port);
+}
+
+/* Older versions skip all that follows a line that they do not know, up to the next service. So new lines come last. */
+static void write_own(FILE *f, const struct offered *o)
+{
+	fprintf(f, "from %016" PRIx64 " %s\n", o->file, str_or(o->check, ""));
+	write_endpoint(f, "container", &o->container.address, o->container.port);
+	write_endpoint(f, "container", &o->container.address6, o->container.port);
+	for (size_t i = 0; i < ARRAY_SIZE(o->targets); i++)
+		write_endpoint(f, "target", &o->targets[i].address, o->targets[i].port);
+}
+
 static char *to_text(const struct offered_list *l, bool own)
 {
 	char *text = NULL;
@@ -537,7 +555,7 @@ static char *to_text(const struct offered_list *l, bool own)
 
 		write_service(f, o);
 		if (own)
-			fprintf(f, "from %016" PRIx64 " %s\n", o->file, str_or(o->check, ""));
+			write_own(f, o);
 	}
 	for (const struct claim *c = l->claims; c && c < l->claims + l->n_claims; c++)
 		fprintf(f, "claim %s %s %" PRIu64 " %" PRIu64 "\n", c->owner, c->what, c->since,
@@ -651,12 +669,34 @@ static bool take_tagged(struct offered *o, const char *line)
 	return true;
 }
 
+static bool take_endpoint(struct offered *o, const char *line)
+{
+	bool is_target = strncmp(line, "target ", 7) == 0;
+	struct service_key key = {.protocol = o->protocol};
+	char address[IP_ADDR_STRLEN];
+	unsigned int port;
+
+	if ((!is_target && strncmp(line, "container ", 10) != 0) ||
+		sscanf(line, "%*s %45s %u", address, &port) != 2 || port < 1 || port > 65535 ||
+		ip_addr_parse(address, &key.address) < 0)
+		return false;
+	key.port = (uint16_t)port;
+	if (is_target) {
+		o->targets[key.address.family == AF_INET6] = key;
+		return true;
+	}
+	*(key.address.family == AF_INET ? &o->container.address : &o->container.address6) =
+		key.address;
+	o->container.port = key.port;
+	return true;
+}
+
 /* False: the line is not about the service before it. */
 static bool take_detail(struct offered *o, const char *line, bool own)
 {
 	int at = 0;
 
-	if (o->owner && take_tagged(o, line))
+	if ((o->owner && take_tagged(o, line)) || (own && take_endpoint(o, line)))
 		return true;
 	if (strncmp(line, "at ", 3) == 0)
 		(void)ip_addr_parse(line + 3, &o->address);

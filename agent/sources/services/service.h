@@ -90,6 +90,9 @@ struct offered {
 	unsigned int line;
 	bool kept;   /* its section has a mistake, and this is the last good version */
 	char *check; /* NULL: none. Owned by the list. */
+	struct container_port container;
+	struct service_key targets
+		[2]; /* where a DNAT rule leads from its port, in IPv4 and IPv6; zero: nowhere */
 };
 
 struct claim {
@@ -152,6 +155,11 @@ char *offered_to_text(const struct offered_list *l);
 /* Survives any bytes. */
 void offered_from_text(struct offered_list *ret, const void *text, size_t n);
 
-/* The same with files and checks, for this node's own disk: after each service a line "from FILE [CHECK]". */
+/* The same with what only this node knows, for its own disk and table. After each service:
+ *
+ *	from FILE [CHECK]
+ *	container 172.17.0.2 80		these two for each family in which there is one
+ *	target 172.17.0.2 80
+ */
 char *offered_to_state(const struct offered_list *l);
 void offered_from_state(struct offered_list *ret, const char *text);

@@ -10,7 +10,6 @@
 #include "agent/base/loop.h"
 #include "agent/base/saver.h"
 #include "agent/sources/services/hosts.h"
-#include "agent/sources/services/own.h"
 
 /* The services that fail their check: lines "PORT NAME PROBLEM". It only explains. */
 #define PROBLEMS "checks"
@@ -40,7 +39,7 @@ struct services {
 	struct services_handler handler;
 
 	struct own_services *own;
-	char *document;           /* of this node; NULL until its services are known */
+	char *state;              /* of this node's services; NULL until they are known */
 	struct shared_list *told; /* the same, read */
 	char *problems;           /* of this node; NULL: none yet */
 
@@ -225,21 +224,20 @@ struct check_result *services_checks(const struct services *s, size_t *ret_n)
 static void tell_services(struct services *s)
 {
 	const struct offered_list *own = own_services_list(s->own);
-	char *text = offered_to_text(own);
+	AUTO_FREE char *state = offered_to_state(own), *text = NULL;
 	int r;
 
-	if (s->document && strcmp(s->document, text) == 0) {
-		free(text);
+	if (s->state && strcmp(s->state, state) == 0)
 		return;
-	}
-	free(s->document);
-	s->document = text;
+	free(s->state);
+	s->state = STEAL(state);
+	text = offered_to_text(own);
 	r = facts_set(s->facts, SERVICES_DOCUMENT, (const uint8_t *)text,
 		offered_is_empty(own) ? 0 : strlen(text));
 	if (r < 0)
 		log_error("services: cannot tell the other nodes: %s", strerror(-r));
 	shared_list_unref(s->told);
-	s->told = shared_list_new(text, strlen(text));
+	s->told = shared_list_new_own(s->state);
 	changed(s);
 }
 
@@ -284,6 +282,11 @@ void services_set_reign(struct services *s, size_t i, const struct reign *reign)
 void services_set_tagged(struct services *s, const struct offered_list *const *lists, size_t n)
 {
 	own_services_set_tagged(s->own, lists, n);
+}
+
+void services_find_targets(struct services *s, const struct target_finder *finder)
+{
+	own_services_find_targets(s->own, finder);
 }
 
 void services_check_complete(struct services *s)
@@ -451,7 +454,7 @@ struct services *services_free(struct services *s)
 	own_services_free(s->own);
 	hosts_free(s->hosts);
 	shared_list_unref(s->told);
-	free(s->document);
+	free(s->state);
 	free(s->problems);
 	free(s);
 	return NULL;

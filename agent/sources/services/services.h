@@ -13,6 +13,7 @@
 #include "agent/cluster/facts/facts.h"
 #include "agent/sources/services/checks.h"
 #include "agent/sources/services/files.h"
+#include "agent/sources/services/own.h"
 #include "agent/table/source.h"
 
 struct services;
@@ -36,6 +37,8 @@ void services_check_complete(struct services *s);
 
 /* Replaces this node's services that tags offer. */
 void services_set_tagged(struct services *s, const struct offered_list *const *lists, size_t n);
+/* As own_services_find_targets(). */
+void services_find_targets(struct services *s, const struct target_finder *finder);
 
 /* Valid until the loop goes on, or one of them changes. */
 const struct offered_list *services_own(const struct services *s);

@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/* An entry has a tuple for each direction. The source of the answers is the connection's real destination. */
+#include "agent/readiness/nat.h"
+
+#include <libmnl/libmnl.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <linux/netfilter/nfnetlink_conntrack.h>
+
+#include "agent/base/sockaddr.h"
+#include "agent/base/util.h"
+
+/* An entry takes some 300 bytes. */
+#define MESSAGE_SIZE 4096
+
+static void put_request(void *buffer, const struct sockaddr *from, const struct service_key *to)
+{
+	const struct ip_addr source = sockaddr_address(from);
+	bool six = to->address.family == AF_INET6;
+	size_t n = ip_addr_len(to->address.family);
+	struct nlmsghdr *h = mnl_nlmsg_put_header(buffer);
+	struct nfgenmsg *head = mnl_nlmsg_put_extra_header(h, sizeof(*head));
+	struct nlattr *tuple = mnl_attr_nest_start(h, CTA_TUPLE_ORIG), *part;
+
+	h->nlmsg_type = NFNL_SUBSYS_CTNETLINK << 8 | IPCTNL_MSG_CT_GET;
+	h->nlmsg_flags = NLM_F_REQUEST;
+	head->nfgen_family = to->address.family;
+	part = mnl_attr_nest_start(h, CTA_TUPLE_IP);
+	mnl_attr_put(h, six ? CTA_IP_V6_SRC : CTA_IP_V4_SRC, n, source.bytes);
+	mnl_attr_put(h, six ? CTA_IP_V6_DST : CTA_IP_V4_DST, n, to->address.bytes);
+	mnl_attr_nest_end(h, part);
+	part = mnl_attr_nest_start(h, CTA_TUPLE_PROTO);
+	mnl_attr_put_u8(h, CTA_PROTO_NUM, to->protocol);
+	mnl_attr_put_u16(h, CTA_PROTO_SRC_PORT, htons(sockaddr_port(from)));
+	mnl_attr_put_u16(h, CTA_PROTO_DST_PORT, htons(to->port));
+	mnl_attr_nest_end(h, part);
+	mnl_attr_nest_end(h, tuple);
+}
+
+static const struct nlattr *find_among(const void *attributes, size_t n, uint16_t type)
+{
+	const char *end = (const char *)attributes + n;
+
+	for (const struct nlattr *a = attributes; mnl_attr_ok(a, (int)(end - (const char *)a));
+		a = mnl_attr_next(a))
+		if (mnl_attr_get_type(a) == type)
+			return a;
+	return NULL;
+}
+
+/* Takes NULL. */
+static const struct nlattr *find_in(const struct nlattr *nest, uint16_t type)
+{
+	return nest ? find_among(mnl_attr_get_payload(nest), mnl_attr_get_payload_len(nest), type)
+		    : NULL;
+}
+
+static struct service_key read_answer(const struct nlmsghdr *h, const struct service_key *to)
+{
+	const uint8_t family = to->address.family;
+	const struct nlattr *reply =
+		find_among(mnl_nlmsg_get_payload_offset(h, sizeof(struct nfgenmsg)),
+			mnl_nlmsg_get_payload_len(h) - sizeof(struct nfgenmsg), CTA_TUPLE_REPLY);
+	const struct nlattr *address = find_in(
+		find_in(reply, CTA_TUPLE_IP), family == AF_INET6 ? CTA_IP_V6_SRC : CTA_IP_V4_SRC);
+	const struct nlattr *port = find_in(find_in(reply, CTA_TUPLE_PROTO), CTA_PROTO_SRC_PORT);
+	struct service_key target = {.address.family = family, .protocol = to->protocol};
+
+	if (!address || !port || mnl_attr_get_payload_len(address) != ip_addr_len(family))
+		return (struct service_key){0};
+	memcpy(target.address.bytes, mnl_attr_get_payload(address), ip_addr_len(family));
+	target.port = ntohs(mnl_attr_get_u16(port));
+	return ip_addr_is_usable(&target.address) && !service_key_equal(&target, to)
+		       ? target
+		       : (struct service_key){0};
+}
+
+struct service_key nat_find_target(int fd, const struct service_key *to)
+{
+	struct nlmsghdr message[MESSAGE_SIZE / sizeof(struct nlmsghdr)] = {0};
+	struct sockaddr_storage from = {0};
+	socklen_t n_from = sizeof(from);
+	AUTO_CLOSE int kernel =
+		socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, NETLINK_NETFILTER);
+	ssize_t n;
+
+	if (kernel < 0 || getsockname(fd, (struct sockaddr *)&from, &n_from) < 0)
+		return (struct service_key){0};
+	put_request(message, (struct sockaddr *)&from, to);
+	if (send(kernel, message, message->nlmsg_len, 0) < 0)
+		return (struct service_key){0};
+	n = recv(kernel, message, sizeof(message), 0); /* it was written before send() returned */
+	if (!mnl_nlmsg_ok(message, (int)n) || message->nlmsg_type == NLMSG_ERROR)
+		return (struct service_key){0};
+	return read_answer(message, to);
+}
