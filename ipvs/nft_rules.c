@@ -13,8 +13,11 @@
 #include <libnftnl/set.h>
 #include <libnftnl/table.h>
 #include <linux/netfilter.h>
+#include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nf_conntrack_tuple_common.h>
 #include <linux/netfilter/nf_tables.h>
+#include <linux/rtnetlink.h>
+#include <net/if.h>
 #include <netinet/icmp6.h>
 #include <netinet/ip.h>
 #include <netinet/ip6.h>
@@ -38,6 +41,7 @@
 #define AFTER_IPVS 110
 #define BEFORE_OTHERS_DNAT (-150)
 #define BEFORE_OTHERS_SNAT 50
+#define AFTER_DNAT (-90)
 
 /* --- messages -------------------------------------------------------------- */
 
@@ -297,6 +301,24 @@ static void if_protocol(struct rule *r, uint8_t protocol)
 	if_equal(r, &protocol, sizeof(protocol));
 }
 
+static void if_reply(struct rule *r)
+{
+	const uint8_t reply = IP_CT_DIR_REPLY;
+
+	EXPRESSION(r, "ct", U32(NFTNL_EXPR_CT_KEY, NFT_CT_DIRECTION),
+		U32(NFTNL_EXPR_CT_DREG, NFT_REG_1));
+	if_equal(r, &reply, sizeof(reply));
+}
+
+static void if_connection_to_vip(struct rule *r)
+{
+	EXPRESSION(r, "ct",
+		U32(NFTNL_EXPR_CT_KEY,
+			r->writer->family == AF_INET ? NFT_CT_DST_IP : NFT_CT_DST_IP6),
+		U32(NFTNL_EXPR_CT_DREG, NFT_REG_1), U8(NFTNL_EXPR_CT_DIR, IP_CT_DIR_ORIGINAL));
+	if_vip(r, true);
+}
+
 static struct rule rule_for_vips(struct nft_writer *w, const char *chain)
 {
 	struct rule r = rule_in(w, chain);
@@ -427,13 +449,41 @@ static void put_protect(struct nft_writer *w, const struct ip_addr *source)
 	if_vip(&r, true);
 	load_address(&r, true);
 	if_vip(&r, false);
-	EXPRESSION(&r, "ct",
-		U32(NFTNL_EXPR_CT_KEY, w->family == AF_INET ? NFT_CT_DST_IP : NFT_CT_DST_IP6),
-		U32(NFTNL_EXPR_CT_DREG, NFT_REG_1), U8(NFTNL_EXPR_CT_DIR, IP_CT_DIR_ORIGINAL));
-	if_vip(&r, true);
+	if_connection_to_vip(&r);
 	EXPRESSION(&r, "immediate", U32(NFTNL_EXPR_IMM_DREG, NFT_REG_1),
 		{NFTNL_EXPR_IMM_DATA, source->bytes, ip_addr_len(w->family)});
 	then_translate(&r, NFT_NAT_SNAT);
+}
+
+/* A container's request enters the node and leaves it, because IPVS takes it. The answer would be forwarded instead. But
+ * Docker forwards nothing from one of its bridges to another, and with br_netfilter a bridge sends nothing back to the
+ * port that it came from. So the answer takes the same way as the request: `dup` sends a copy from the node. */
+static void put_answers(struct nft_writer *w)
+{
+	const uint32_t masqueraded = IPS_SRC_NAT, none = 0, elsewhere = RTN_UNICAST;
+	const char bridge[IF_NAMESIZE] = "bridge";
+	struct rule r;
+
+	put_chain(w, NFT_MSG_NEWCHAIN, NFT_CHAIN_ANSWERS,
+		&(struct hook){"filter", NF_INET_PRE_ROUTING, AFTER_DNAT});
+	r = rule_in(w, NFT_CHAIN_ANSWERS);
+	EXPRESSION(&r, "ct", U32(NFTNL_EXPR_CT_KEY, NFT_CT_STATUS),
+		U32(NFTNL_EXPR_CT_DREG, NFT_REG_1));
+	mask_and_flip(&r, &masqueraded, &none, sizeof(none));
+	if_equal(&r, &masqueraded, sizeof(masqueraded));
+	if_reply(&r);
+	load_meta(&r, NFT_META_IIFKIND);
+	if_equal(&r, bridge, sizeof(bridge));
+	if_connection_to_vip(&r);
+	EXPRESSION(&r, "fib", U32(NFTNL_EXPR_FIB_DREG, NFT_REG_1),
+		U32(NFTNL_EXPR_FIB_RESULT, NFT_FIB_RESULT_ADDRTYPE),
+		U32(NFTNL_EXPR_FIB_FLAGS, NFTA_FIB_F_DADDR));
+	if_equal(&r, &elsewhere, sizeof(elsewhere));
+	load_address(&r, true);
+	EXPRESSION(&r, "dup", U32(NFTNL_EXPR_DUP_SREG_ADDR, NFT_REG_1));
+	EXPRESSION(&r, "immediate", U32(NFTNL_EXPR_IMM_DREG, NFT_REG_VERDICT),
+		U32(NFTNL_EXPR_IMM_VERDICT, NF_DROP));
+	put_rule(&r);
 }
 
 void nft_put_table(struct nft_writer *w, const struct nft_rules *rules)
@@ -450,6 +500,8 @@ void nft_put_table(struct nft_writer *w, const struct nft_rules *rules)
 	}
 	if (rules->mark)
 		put_masquerade(w, rules->mark);
+	if (rules->answers && !is_held(w))
+		put_answers(w);
 	if (rules->source.family)
 		put_protect(w, &rules->source);
 }

@@ -10,6 +10,7 @@
  *   chain output           of another table captures the VIP. A container's connection gets the mark here
  *   chain containers     what has the mark leaves with the node's address
  *   chain protect        so does what a client sends from a VIP's address to a backend
+ *   chain answers        takes what a container answers to a container, and sends it again from the node itself
  *
  * The chains of NAT make the kernel track all connections of the family, so each exists only where it is needed.
  */
@@ -21,11 +22,13 @@
  * for a moment, and the host resets each translated connection that gets a packet then. */
 #define NFT_TABLE_HELD "vipd-held"
 #define NFT_CHAIN_PROTECT "protect"
+#define NFT_CHAIN_ANSWERS "answers"
 
 struct nft_rules {
 	uint8_t family;        /* AF_INET or AF_INET6 */
 	bool guard;            /* prerouting and output; the next two imply it */
 	uint32_t mark;         /* masquerade, with these bits of the packet mark; 0: no */
+	bool answers;          /* only with `mark` */
 	struct ip_addr source; /* protect, with this address of the node; AF_UNSPEC: no */
 };
 

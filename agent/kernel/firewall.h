@@ -23,6 +23,7 @@ struct firewall_stats {
 	uint64_t n_repairs;          /* writes because others had changed them */
 	const char *error;           /* why the last check failed, or NULL */
 	unsigned int masqueraded;    /* the families (NETCONF_*) whose rules masquerade */
+	unsigned int answered;       /* those with NFT_CHAIN_ANSWERS */
 	unsigned int foreign_dnat;   /* those in which other programs' rules can translate destinations */
 	bool notrack;                /* theirs can keep the host's IPv4 packets from being tracked */
 };

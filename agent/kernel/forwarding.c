@@ -161,6 +161,8 @@ void forwarding_take(void *forwarding, const struct table_change *change)
 		inherited_settle(f->inherited, change->table, f->node, f->config->services_zone);
 	f->table = change->table;
 	families_set_table(&f->families, f->table);
+	if (f->ruleset)
+		ruleset_add_containers(f->ruleset, checker_container_families(f->checker));
 	if (f->protection)
 		protection_take(f->protection, change);
 	f->moved = false;

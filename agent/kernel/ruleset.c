@@ -37,7 +37,8 @@ struct ruleset {
 	bool was_written;     /* nftables has worked once */
 	bool survey_again;    /* at the next check, because something failed */
 	bool protect, notrack;
-	unsigned int masquerade, foreign_dnat; /* families */
+	bool lacks_answers;                                /* the kernel cannot have that chain */
+	unsigned int masquerade, foreign_dnat, containers; /* families */
 	struct table {
 		struct nft_rules rules; /* in the kernel; family AF_UNSPEC: not known */
 		int error;              /* of the last write */
@@ -66,6 +67,7 @@ static struct nft_rules wanted_rules(const struct ruleset *r, uint8_t family)
 
 	if (r->masquerade & netconf_bit(family))
 		rules.mark = r->options.mark;
+	rules.answers = rules.mark && (r->containers & netconf_bit(family)) && !r->lacks_answers;
 	if (r->protect && family == AF_INET)
 		rules.source = r->node->address;
 	rules.guard = nft_rules_have_nat(&rules) || (foreign_dnat & netconf_bit(family));
@@ -75,7 +77,7 @@ static struct nft_rules wanted_rules(const struct ruleset *r, uint8_t family)
 static bool same_rules(const struct nft_rules *a, const struct nft_rules *b)
 {
 	return a->family == b->family && a->guard == b->guard && a->mark == b->mark &&
-	       ip_addr_equal(&a->source, &b->source);
+	       a->answers == b->answers && ip_addr_equal(&a->source, &b->source);
 }
 
 static void log_switches(const struct nft_rules *before, const struct nft_rules *now)
@@ -90,9 +92,25 @@ static void log_switches(const struct nft_rules *before, const struct nft_rules 
 			family_name(now->family));
 }
 
+/* The chain for answers needs modules that the others do not. */
+static int write_what_works(struct ruleset *r, struct nft_rules *rules)
+{
+	int error = nft_write(r->nft, rules, r->vips, r->n_vips);
+
+	if (!rules->answers || (error != -ENOENT && error != -EOPNOTSUPP))
+		return error;
+	rules->answers = false;
+	error = nft_write(r->nft, rules, r->vips, r->n_vips);
+	r->lacks_answers = error == 0;
+	if (r->lacks_answers)
+		log_warning("firewall: nftables lacks dup or fib here; a container of this node "
+			    "may get no answers from itself, or from one on another bridge");
+	return error;
+}
+
 static void write_table(struct ruleset *r, struct table *t, uint8_t family)
 {
-	const struct nft_rules wanted = wanted_rules(r, family);
+	struct nft_rules wanted = wanted_rules(r, family);
 	bool touched = t->rules.family && (r->news.touched & netconf_bit(family));
 
 	if (same_rules(&t->rules, &wanted) && !t->error && !touched &&
@@ -101,7 +119,7 @@ static void write_table(struct ruleset *r, struct table *t, uint8_t family)
 	if (touched)
 		log_warning("firewall: another program changed rules of %s; restoring them",
 			family_name(family));
-	t->error = nft_write(r->nft, &wanted, r->vips, r->n_vips);
+	t->error = write_what_works(r, &wanted);
 	if (t->error < 0 && touched)
 		t->rules = (struct nft_rules){0};
 	if (t->error < 0)
@@ -118,10 +136,11 @@ static void update_stats(struct ruleset *r)
 	int error = 0;
 
 	r->stats.notrack = r->notrack || firewall_stats(r->iptables)->notrack;
-	r->stats.masqueraded = 0;
+	r->stats.masqueraded = r->stats.answered = 0;
 	for (size_t i = 0; i < n_families(r); i++) {
 		error = error ? error : r->tables[i].error;
 		r->stats.masqueraded |= r->tables[i].rules.mark ? netconf_bit(families[i]) : 0;
+		r->stats.answered |= r->tables[i].rules.answers ? netconf_bit(families[i]) : 0;
 	}
 	snprintf(r->error, sizeof(r->error), "nftables refuses vipd's table: %s", strerror(-error));
 	if (error && !r->stats.error && r->was_written)
@@ -393,6 +412,15 @@ void ruleset_set_protect(struct ruleset *r, bool on)
 		write_tables(r);
 }
 
+void ruleset_add_containers(struct ruleset *r, unsigned int containers)
+{
+	bool is_news = containers & ~r->containers;
+
+	r->containers |= containers;
+	if (keeps_tables(r) && is_news)
+		write_tables(r);
+}
+
 bool ruleset_protects(const struct ruleset *r)
 {
 	if (!r->active)
@@ -437,6 +465,9 @@ struct ruleset *ruleset_new(sd_event *loop, const struct firewall_options *optio
 	r->io = loop_watch(loop, nft_news_fd(r->nft), on_news, r);
 	(void)nft_survey(r->nft, AF_INET, &found);
 	r->protect = found.protects;
+	r->containers = found.answers ? NETCONF_IPV4 : 0;
+	if (nft_survey(r->nft, AF_INET6, &found) == 0 && found.answers)
+		r->containers |= NETCONF_IPV6;
 	return r;
 }
 

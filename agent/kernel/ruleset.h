@@ -30,6 +30,10 @@ void ruleset_set_protect(struct ruleset *r, bool on);
 /* Whether that source NAT is in the kernel. */
 bool ruleset_protects(const struct ruleset *r);
 
+/* In these families IPVS sends to containers of this node, whose answers need NFT_CHAIN_ANSWERS. The chain stays when they
+ * are gone, also over a restart: connections may still drain. */
+void ruleset_add_containers(struct ruleset *r, unsigned int families);
+
 /* These steps are about to be applied. An address must be in the tables before it has a route. */
 void ruleset_prepare(struct ruleset *r, const struct step *steps, size_t n_steps);
 /* A plan has ended: addresses without a route leave the tables. */

@@ -10,6 +10,7 @@
 #include "agent/readiness/observer.h"
 #include "agent/readiness/probe.h"
 #include "agent/readiness/reach.h"
+#include "ipvs/netconf.h"
 
 /* Up to this many backends are probed even if no client of this node uses them. */
 #define PROBED_ALWAYS 100
@@ -85,6 +86,16 @@ struct readiness *checker_readiness(struct checker *c)
 const struct listeners *checker_listeners(const struct checker *c)
 {
 	return c->listeners;
+}
+
+unsigned int checker_container_families(const struct checker *c)
+{
+	unsigned int families = 0;
+
+	for (size_t i = 0; i < c->n_watched; i++)
+		if (!ip_addr_equal(&c->watched[i].address, &c->watched[i].local_address))
+			families |= netconf_bit(c->watched[i].address.family);
+	return families;
 }
 
 /* --- telling the daemon ---------------------------------------------------- */

@@ -61,5 +61,8 @@ void checker_node_moved(struct checker *c);
 /* What the settings mean for judge_vip(). */
 struct judge_options checker_judge_options(const struct config *config);
 
+/* The families (NETCONF_*) in which this node sends to a container of its own instead of its published port. */
+unsigned int checker_container_families(const struct checker *c);
+
 struct readiness *checker_readiness(struct checker *c);
 const struct listeners *checker_listeners(const struct checker *c);

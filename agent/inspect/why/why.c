@@ -90,6 +90,7 @@ static const struct check {
 	{"kernel", OBJECT_IN_TABLE, why_check_route},
 	{"kernel", OBJECT_IN_TABLE, why_check_sets},
 	{"rules", OBJECT_IN_TABLE, why_check_rules},
+	{"rules", OBJECT_IN_TABLE, why_check_containers},
 	{"ways", OBJECT_IN_TABLE, why_check_ways},
 	{"sysctls", OBJECT_IN_TABLE, why_check_sysctls},
 	{"name", OBJECT_VIP, why_check_name},

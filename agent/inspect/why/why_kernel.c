@@ -252,6 +252,45 @@ void why_check_rules(struct trace *t)
 			t->in->masquerade ? "IP forwarding is off" : "masquerade = no");
 }
 
+/* What the node's containers cannot do with a backend that is one of them. True if it has said something. */
+static bool check_container(struct trace *t, const struct vip_backend *b)
+{
+	const struct firewall_stats *f = t->in->firewall;
+	bool direct = !ip_addr_equal(&b->address, &b->local_address);
+	char buf[ENDPOINT_STRLEN];
+
+	if (!node_owns(t->in->node, &b->agent))
+		return false;
+	endpoint_format(&b->address, b->port, buf);
+	if (direct && !(f && f->answered & netconf_bit(b->address.family)))
+		why_step(t, SEVERITY_NOTE,
+			"use rules = yes and masquerade = auto, on a kernel whose nftables has dup "
+			"and fib",
+			"%s is a container of this node, and vipd's rules do not carry its answers "
+			"to other containers or to itself",
+			buf);
+	else if (!direct && t->object->vip->key.protocol == IPPROTO_UDP &&
+		 options_or_none(b->options)->container.port)
+		why_step(t, SEVERITY_NOTE, "give the container's network IPv6, or connect by IPv4",
+			"%s is a proxy for a container without IPv6; containers of this node get "
+			"no answers from it by UDP",
+			buf);
+	else
+		return false;
+	return true;
+}
+
+void why_check_containers(struct trace *t)
+{
+	const struct vip *vip = t->object->vip;
+
+	if (t->object->kind == OBJECT_BACKEND)
+		(void)check_container(t, t->object->backend);
+	for (size_t i = 0; t->object->kind == OBJECT_VIP && i < vip->n_backends; i++)
+		if (check_container(t, &vip->backends[i]))
+			return;
+}
+
 void why_check_sysctls(struct trace *t)
 {
 	size_t n_wrong = 0;

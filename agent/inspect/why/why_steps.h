@@ -97,6 +97,7 @@ void why_check_drain(struct trace *t);
 void why_check_route(struct trace *t);
 void why_check_sets(struct trace *t);
 void why_check_rules(struct trace *t);
+void why_check_containers(struct trace *t);
 void why_check_sysctls(struct trace *t);
 void why_check_name(struct trace *t);
 /* why_ways.c */
