@@ -18,6 +18,8 @@ struct builder {
 	size_t at_service, at_anew, at_silent;
 	struct drain_key *gone; /* on dead nodes: do not drain */
 	size_t n_gone;
+	struct drain_key *bypassed; /* see struct drains_input */
+	size_t n_bypassed;
 	struct service_key *young; /* see struct ramps_input */
 	size_t n_young;
 };
@@ -83,6 +85,18 @@ static struct destination destination_of(
 	};
 }
 
+/* An earlier vipd, or this one before it knew the container, may have connections through a proxy at the published port. */
+static void note_bypassed(
+	struct builder *b, const struct vip *vip, const struct vip_backend *backend, bool cut)
+{
+	const struct drain_key published = {vip->key, backend->address, backend->port};
+
+	if (cut)
+		*ARRAY_ADD(b->gone, b->n_gone) = published;
+	else
+		*ARRAY_ADD(b->bypassed, b->n_bypassed) = published;
+}
+
 /* Weight 0 does not move the flows of UDP. They stay only with a task that is alive and listens. */
 static void add_backend(struct builder *b, const struct vip *vip, struct service *svc,
 	const struct vip_backend *backend, const struct ruling *r)
@@ -90,6 +104,8 @@ static void add_backend(struct builder *b, const struct vip *vip, struct service
 	struct destination d = destination_of(b->in, backend, r->weight);
 	bool udp = vip->key.protocol == IPPROTO_UDP;
 
+	if (d.port != backend->port || !ip_addr_equal(&d.address, &backend->address))
+		note_bypassed(b, vip, backend, r->reasons & REASONS_CUT);
 	if (r->reasons & (REASONS_CUT | (udp ? REASONS_HOST : 0)))
 		*ARRAY_ADD(b->gone, b->n_gone) = (struct drain_key){vip->key, d.address, d.port};
 	else if (!udp || !(r->reasons & ~REASON_TASK))
@@ -324,6 +340,8 @@ static void add_transitions(struct builder *b)
 		.timeout = in->drain_timeout,
 		.gone = b->gone,
 		.n_gone = b->n_gone,
+		.bypassed = b->bypassed,
+		.n_bypassed = b->n_bypassed,
 	};
 	const struct ramps_input ramps = {
 		.have = in->have,
@@ -336,6 +354,8 @@ static void add_transitions(struct builder *b)
 
 	if (b->n_gone)
 		qsort(b->gone, b->n_gone, sizeof(*b->gone), cmp_gone);
+	if (b->n_bypassed)
+		qsort(b->bypassed, b->n_bypassed, sizeof(*b->bypassed), cmp_gone);
 	b->out->drains_changed = drains_extend(in->drains, b->out->want, &drains);
 	ramps_apply(in->ramps, b->out->want, &ramps);
 }
@@ -397,6 +417,7 @@ struct desired *desired_new(const struct desired_input *in)
 	for (size_t i = 0; i < b.out->want->n_routes; i++)
 		b.out->want->routes[i].mtu = in->node->mtu;
 	free(b.gone);
+	free(b.bypassed);
 	free(b.young);
 	free(b.anew);
 	free(b.moved);

@@ -152,6 +152,9 @@ static bool extend_destination(struct extension *x, const struct service *svc,
 	*drain = old ? *old
 		     : (struct drain){
 			       .key = key, .since = in->now, .deadline = in->now + in->timeout};
+	drain->bypassed = array_find(in->bypassed, in->n_bypassed, sizeof(key), &key, cmp_key);
+	if (drain->bypassed)
+		drain->deadline = in->now + in->timeout;
 	drain->urgent = vip_ends || svc->n_destinations > WAITING_SERVICE_MAX || d->n > WAITING_MAX;
 	if (!over(drain, in->now))
 		return true;

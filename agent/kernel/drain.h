@@ -28,6 +28,7 @@ struct drain {
 	nsec_t since, deadline; /* monotonic */
 	unsigned int n_idle;    /* readings in a row that showed no active connection */
 	bool waiting;           /* over, but too many were removed recently: see drain.c */
+	bool bypassed;          /* see struct drains_input */
 	bool urgent;            /* it never waits: its VIP ends, or too many drain */
 };
 
@@ -41,6 +42,9 @@ struct drains_input {
 	nsec_t timeout;               /* of a new drain; 0: nothing drains */
 	const struct drain_key *gone; /* on dead nodes: removed without draining; sorted */
 	size_t n_gone;
+	const struct drain_key *
+		bypassed; /* their backend lives on at another destination: no time limit; sorted */
+	size_t n_bypassed;
 };
 
 /* Adds to `want`, with weight 0, all TCP destinations that drain: those in vipd's services in `have` that are neither

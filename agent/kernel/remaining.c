@@ -75,9 +75,13 @@ static void count(void *userdata, const struct vip *vip, const struct vip_backen
 		svc ? service_find_destination(svc, local ? &b->local_address : &b->address,
 			      local ? b->local_port : b->port)
 		    : NULL;
+	/* Older connections may pass a proxy at its published port. */
+	const struct destination *old =
+		svc ? service_find_destination(svc, &b->address, b->port) : NULL;
+	uint32_t n = (d ? d->n_active : 0) + (old && old != d ? old->n_active : 0);
 
-	if (d && d->n_active > 0)
-		add_use(&r->own, &(struct use){vip->key, b->address, b->port, d->n_active});
+	if (n > 0)
+		add_use(&r->own, &(struct use){vip->key, b->address, b->port, n});
 }
 
 static void tell_others(const struct remaining *r)

@@ -111,6 +111,32 @@ static void test_leaver_drains_until_deadline(void **state)
 	drains_free(d);
 }
 
+static void test_bypassed_has_no_deadline(void **state)
+{
+	const struct drain_key proxy = {key(IPPROTO_TCP), addr("10.0.0.2"), 8080};
+	struct drains *d = drains_new();
+	struct kernel_state *have = state_of(IPPROTO_TCP, 2), *want;
+
+	for (nsec_t now = S; now < 4 * TIMEOUT; now += TIMEOUT) {
+		want = state_of(IPPROTO_TCP, 1);
+		drains_extend(d, want,
+			&(struct drains_input){.have = have,
+				.now = now,
+				.timeout = TIMEOUT,
+				.bypassed = &proxy,
+				.n_bypassed = 1});
+		assert_non_null(dest(want, "10.0.0.2"));
+		assert_int_equal(dest(want, "10.0.0.2")->weight, 0);
+		kernel_state_free(want);
+	}
+	/* Its backend has ended. */
+	want = extended(d, have, 1, S + 4 * TIMEOUT);
+	assert_null(dest(want, "10.0.0.2"));
+	kernel_state_free(want);
+	kernel_state_free(have);
+	drains_free(d);
+}
+
 static void test_over_when_idle_twice(void **state)
 {
 	struct drains *d = drains_new();
@@ -411,6 +437,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_leaver_drains_until_deadline),
+		cmocka_unit_test(test_bypassed_has_no_deadline),
 		cmocka_unit_test(test_over_when_idle_twice),
 		cmocka_unit_test(test_comes_back),
 		cmocka_unit_test(test_last_service_drains),

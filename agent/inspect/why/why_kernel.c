@@ -171,6 +171,13 @@ static void add_drain(struct trace *t, enum severity s, const struct drain *drai
 	nsec_t now = t->in->now;
 	char buf[ENDPOINT_STRLEN];
 
+	if (drain->bypassed) {
+		why_step(t, s, NULL,
+			"%s keeps its %u active connections; new ones go straight to the container",
+			endpoint_format(&drain->key.address, drain->key.port, buf),
+			dest ? dest->n_active : 0);
+		return;
+	}
 	why_step(t, s, NULL,
 		"%s drains: %u active connections continue; it gets no new ones, and is removed "
 		"within %.1f s",
