@@ -183,13 +183,13 @@ class Agent(Program):
 
 
 class Nomad(Agent):
-    """A server, unless it is given one; and a client, unless `client` is False."""
+    """A server, unless it is given one; and a client, unless `client` is False. With `bridge` it has that mode."""
     name, port, CONFIG = "nomad", 4646, "-config"
     POLICY = 'namespace "*" { capabilities = ["read-job"] }\nnode { policy = "read" }'
 
     def config(self):
         address = self.node.address
-        return {
+        config = {
             "name": self.node.name, "advertise": {"http": address, "rpc": address, "serf": address},
             "acl": {"enabled": self.acl}, "tls": self.more.get("tls", {}),
             "consul": [{"auto_advertise": False, "server_auto_join": False, "client_auto_join": False}],
@@ -201,6 +201,13 @@ class Nomad(Agent):
                 "options": {"fingerprint.denylist": "env_aws,env_gce,env_azure,env_digitalocean,consul,vault",
                             "driver.allowlist": "raw_exec"}},
             "plugin": {"raw_exec": {"config": {"enabled": True}}}}
+        if self.more.get("bridge"):
+            config["client"]["cni_path"] = str(where("cni"))
+            config["server"]["heartbeat_grace"] = "10m"
+            for plugin in "bridge", "firewall", "host-local", "loopback", "portmap":
+                # Nomad gives each only seconds to answer, and in an emulator the first start takes longer.
+                subprocess.run([where("cni") / plugin], capture_output=True, stdin=subprocess.DEVNULL)
+        return config
 
     def new_token(self, rules):
         name = uuid.uuid4().hex
@@ -284,7 +291,7 @@ class Consul(Agent):
 
 class Docker(Program):
     """With the image `hello`, which has helloworld and busybox. `settings` go into daemon.json."""
-    name = "docker"
+    name, image = "docker", "hello"
 
     def __init__(self, node, **settings):
         super().__init__(node)
@@ -305,7 +312,7 @@ class Docker(Program):
                 tar.add(library)
         try:
             self.import_image()
-            self.docker("run", "--rm", "-p", "80", "hello", "busybox", "true")
+            self.docker("run", "--rm", "-p", "80", self.image, "busybox", "true")
         except Failure as e:
             raise Unavailable(f"{self.name} cannot run a container in this kernel: {e}") from None
 
@@ -333,7 +340,7 @@ class Docker(Program):
 
     def serve(self, name, *options, linger=1000):
         """Starts helloworld at port 80 of a new container. Returns its id."""
-        return self.docker("run", "-d", "--name", name, *options, "hello", "helloworld", "-listen", ":80",
+        return self.docker("run", "-d", "--name", name, *options, self.image, "helloworld", "-listen", ":80",
                            "-host", self.node.address, "-say-string", name, "-linger", linger)
 
     def options(self):
@@ -342,11 +349,15 @@ class Docker(Program):
 
 
 class Podman(Docker):
-    name = "podman"
+    """With `nftables` it has the netavark of Debian 13, which uses that."""
+    name, image = "podman", "localhost/hello"  # for a short name it writes to /var/cache
 
-    def __init__(self, node):
+    def __init__(self, node, nftables=False):
         super().__init__(node)
         self.podman = where("podman")
+        self.helpers = where("netavark").parent if nftables else self.podman / "usr" / "lib" / "podman"
+        if nftables:
+            self.env["NETAVARK_FW"] = "nftables"
         self.env.update(CONTAINERS_CONF=self.dir / "containers.conf", STORAGE_DRIVER="vfs",
                         CONTAINERS_REGISTRIES_CONF="/dev/null")
 
@@ -371,7 +382,7 @@ class Podman(Docker):
             events_logger = "file"
             runtime = "runc"
             conmon_path = ["{self.podman}/usr/bin/conmon"]
-            helper_binaries_dir = ["{self.podman}/usr/lib/podman"]
+            helper_binaries_dir = ["{self.helpers}"]
             [engine.runtimes]
             runc = ["{self.root}/usr/sbin/runc"]
             """)
