@@ -80,7 +80,11 @@ struct backend {
 	nsec_t hurry_at;    /* a closed socket causes no earlier handshake */
 	nsec_t state_since; /* or when the backend came */
 	nsec_t full_since;  /* 0: its accept queue has room */
-	nsec_t waiting_since; /* connections wait at a socket that a DNAT rule hides; 0: none does */
+	struct holder {     /* the socket at its port, if that is not the backend */
+		uint32_t queue;
+		nsec_t waiting_since;
+		bool accepts;
+	} holder;
 	struct handshake *handshake;
 };
 
@@ -148,6 +152,7 @@ static void set_mapping(
 static void set_closed(struct backend *b, bool hidden, nsec_t now)
 {
 	set_mapping(b, hidden, hidden, NULL);
+	b->holder = (struct holder){0};
 	b->full_since = 0;
 	b->way = b->interface && !b->proxied ? WAY_UNSURE : WAY_HANDSHAKE;
 	set_state(b, LISTENING_NO, now);
@@ -250,16 +255,30 @@ static struct service_key find_target(const struct backend *b, int fd)
 		fd, &(struct service_key){b->address, b->port, b->entry.shown.protocol});
 }
 
-/* A handshake has ended elsewhere. Podman, and Docker without its proxy, hold the port with a socket that never accepts. */
-static void take_diversion(struct backend *b, int fd, nsec_t now)
+/* Podman, and Docker without its proxy, hold a port with a socket that never accepts. A proxy's queue gets shorter. */
+static bool never_accepts(struct backend *b, uint32_t queue, nsec_t now)
 {
-	const struct service_key target = find_target(b, fd);
-	uint32_t queue;
-	bool held = has_socket(b, &queue);
+	b->holder.accepts |= queue < b->holder.queue;
+	if (!b->holder.queue)
+		b->holder.waiting_since = now;
+	b->holder.queue = queue;
+	return !b->holder.accepts && now - b->holder.waiting_since >= FULL_AFTER;
+}
 
-	b->waiting_since = !queue ? 0 : b->waiting_since ? b->waiting_since : now;
-	set_mapping(b, b->all->tcp_works || target.port,
-		!held || (queue && now - b->waiting_since >= FULL_AFTER), &target);
+/* A handshake has ended in a container, and the backend's port is one of this node. */
+static void take_published(struct backend *b, int fd, nsec_t now)
+{
+	uint32_t queue;
+	bool is_dead_end = !has_socket(b, &queue) || never_accepts(b, queue, now);
+	struct service_key target;
+
+	if (b->proxied) { /* no rule leads past the socket */
+		set_queue(b, is_dead_end, !is_dead_end, now);
+		return;
+	}
+	target = find_target(b, fd);
+	set_mapping(b, b->all->tcp_works || target.port, is_dead_end, &target);
+	set_queue(b, false, true, now);
 }
 
 static void on_handshake(void *userdata, enum handshake_result result, int fd);
@@ -289,14 +308,15 @@ static void take_success(struct backend *b, int fd, nsec_t now)
 			return;
 		}
 	}
-	if (is_mapped(b) && !b->proxied)
-		take_diversion(b, fd, now);
-	set_queue(b, false, true, now);
+	if (is_mapped(b))
+		take_published(b, fd, now);
+	else
+		set_queue(b, false, true, now);
 }
 
 static void take_silence(struct backend *b, nsec_t now)
 {
-	if (b->found && b->queue_full)
+	if (b->way == WAY_UNSURE && b->found && b->queue_full)
 		b->way = WAY_SOCKET;
 	if (b->entry.known &&
 		(b->entry.shown.state == LISTENING_YES || b->entry.shown.state == LISTENING_FULL))

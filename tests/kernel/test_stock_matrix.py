@@ -24,7 +24,7 @@ PATIENCE = 400
 ANSWER_WITHIN = 15
 BRIDGE_FILTERS = "net.bridge.bridge-nf-call-iptables={0} net.bridge.bridge-nf-call-ip6tables={0}"
 REQUEST = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"
-# So long that it arrives in fragments.
+# Bytes of a datagram that arrives in fragments. IPVS refuses such a one in IPv6.
 LARGE = 3000
 LIBC = ctypes.CDLL(None, use_errno=True)
 
@@ -51,7 +51,7 @@ def connect(netns, vip):
 
 def ask(s):
     """The name of who answers."""
-    s.sendall(REQUEST.ljust(LARGE if s.type == socket.SOCK_DGRAM else 0))
+    s.sendall(REQUEST.ljust(LARGE if (s.family, s.type) == (socket.AF_INET, socket.SOCK_DGRAM) else 0))
     return s.recv(65536).decode().partition(" host ")[2].partition(" ")[0]
 
 

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 from cluster import HELLOWORLD, VIPCTL, wait_until
-from services import NAME, REDIS, Services, resolve
+from services import REDIS, Services, resolve
 
 NAT = "ip link add nat0 type veth; ip link set nat0 up; ip address add 10.0.2.15/24 dev nat0; " \
       "ip route add default via 10.0.2.2"

@@ -75,7 +75,7 @@ def test_a_service_file_follows_the_rule_of_its_port(overlay, holder):
             with nothing_leaves(other):
                 publish(host, f"{OTHER_ADDRESS}:80")
                 wait_destinations(host, "redis:6379", f"{OTHER_ADDRESS}:80")
-        # Another container may get that address. And a socket at the port must get nothing, though no backend is better.
+        # Another container may get that address. A socket at the port gets nothing, though no backend is better.
         wait_listening(host, "redis:6379", "stopped listening")
         wait_destinations(host, "redis:6379", *[f"{host.address}:8080"] * (holder == "nothing"))
 

@@ -34,7 +34,7 @@ struct reading {
 	nsec_t now;
 	/* By origin: when a held result ends. NULL: none. The caller passes `holds` to the next reading, and frees it. */
 	json_object *holds_before, *holds;
-	nsec_t again; /* when to read again although no answer has changed; 0: never */
+	nsec_t again;     /* when to read again although no answer has changed; 0: never */
 	struct node node; /* as it is at this moment; empty unless the driver has `needs_node` */
 };
 

@@ -31,8 +31,8 @@ struct instance {
 	const struct tag *tags;
 	const struct instance_port *ports;
 	struct container_port container; /* that has the inner ports; without `port` */
-	bool has_all_ports;  /* a container in the host's network */
-	const char *no_port; /* why it has none, and what to do */
+	bool has_all_ports;              /* a container in the host's network */
+	const char *no_port;             /* why it has none, and what to do */
 	enum offered_state state;
 	const char *problem; /* why it is in that state; may be NULL */
 	bool unsure;         /* its checks have started anew, so their last result holds */
