@@ -3,6 +3,7 @@
 
 The backend is on node 1, and so are all clients but one. A client is a network namespace, in which the test makes its
 sockets. Each runtime starts once; docs/limits.md names the cells that cannot work."""
+import concurrent.futures
 import contextlib
 import ctypes
 import os
@@ -29,19 +30,23 @@ LARGE = 3000
 LIBC = ctypes.CDLL(None, use_errno=True)
 
 
-def serve(name):
-    return ["-listen", ":80", "-udp", "-host", name]
+def serve(name, port=80):
+    return ["-listen", f":{port}", "-udp", "-host", name]
 
 
-def connect(netns, vip):
-    """`vip` is one of /v1/table."""
+def socket_in(netns, vip):
+    """Of the family and protocol of `vip`, which is one of /v1/table."""
     with open("/proc/self/ns/net") as home, open(netns) as there:
         assert LIBC.setns(there.fileno(), 0) == 0
         try:
-            s = socket.socket(socket.AF_INET6 if ":" in vip["address"] else socket.AF_INET,
-                              socket.SOCK_DGRAM if vip["protocol"] == "udp" else socket.SOCK_STREAM)
+            return socket.socket(socket.AF_INET6 if ":" in vip["address"] else socket.AF_INET,
+                                 socket.SOCK_DGRAM if vip["protocol"] == "udp" else socket.SOCK_STREAM)
         finally:
             assert LIBC.setns(home.fileno(), 0) == 0
+
+
+def connect(netns, vip):
+    s = socket_in(netns, vip)
     with contextlib.ExitStack() as unless_connected:
         unless_connected.enter_context(s).settimeout(ANSWER_WITHIN)
         s.connect((vip["address"], vip["port"]))
@@ -120,6 +125,7 @@ class Site:
             failed["without br_netfilter"] = self.run_cells(name, families, "without br_netfilter")
             self.host.run(f"sysctl -qw {BRIDGE_FILTERS.format(1)}")
         failed["by default"] = self.run_cells(name, families, "by default")
+        assert not any(v["protected"] for v in self.host.api("/v1/table"))
         for node in self.host, self.other:
             node.stop_vipd()
             self.start(node, masquerade="yes")
@@ -159,9 +165,10 @@ def test_a_process(site):
         site.assert_all_cells_work("web")
 
 
-def run_container(engine, name, network, *options):
+def run_container(engine, name, network, *options, port=80):
     """Returns its network namespace."""
-    engine.docker("run", "-d", "--name", name, "--network", network, *options, engine.image, "helloworld", *serve(name))
+    engine.docker("run", "-d", "--name", name, "--network", network, *options, engine.image, "helloworld",
+                  *serve(name, port))
     return f"/proc/{engine.holder.pid}/root/proc/{engine.api(f'/containers/{name}/json')['State']['Pid']}/ns/net"
 
 
@@ -208,6 +215,33 @@ def assert_connections_through_the_proxy_stay(site):
     wait_until(lambda: list(site.host.services()[f"tcp {service}"]) == [container], "the proxy leaves", PATIENCE)
 
 
+def assert_large_answers_arrive(site, docker):
+    """vipd's rules copy them on their way to another container. The test is the server, in a container's namespace."""
+    netns = run_container(docker, "bulk", "near", *publish(8082), port=81)
+    with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor() as pool:
+        tcp, udp = (stack.enter_context(socket_in(netns, {"address": "::", "protocol": p})) for p in ("tcp", "udp"))
+        for server in tcp, udp:
+            server.settimeout(ANSWER_WITHIN)
+            server.bind(("::", 80))
+        tcp.listen()
+
+        def answer(protocol, data):
+            if protocol == "udp":
+                udp.sendto(data, udp.recvfrom(1)[1])
+                return
+            with tcp.accept()[0] as peer:
+                peer.recv(1)
+                peer.sendall(data)
+        for vip in site.wait_vips("bulk", [4, 6]):
+            if vip["protocol"] == "udp" and ":" in vip["address"]:
+                continue
+            data = b"x" * (LARGE if vip["protocol"] == "udp" else 1000 * LARGE)
+            pool.submit(answer, vip["protocol"], data)
+            with connect(site.clients["on another bridge"], vip) as s, s.makefile("rb") as answers:
+                s.sendall(b"?")
+                assert len(answers.read(len(data))) == len(data)
+
+
 def assert_a_container_without_ipv6_works_as_documented(site, docker):
     run_container(docker, "plain", "bridge", *publish(8081))
     failed = site.run_cells("plain", [6], "by the proxy", ["its host", "another host", "on another bridge"])
@@ -219,11 +253,12 @@ def assert_a_container_without_ipv6_works_as_documented(site, docker):
 def test_docker(site, proxy):
     with running(Docker, site.host, **{"userland-proxy": proxy, "ip6tables": True, "experimental": True}) as docker:
         run_containers(site, docker, ipv6=True)
+        site.assert_all_cells_work("web", [4, 6])
+        assert "do not carry its answers" not in site.why("web")
+        assert_large_answers_arrive(site, docker)
         if proxy:
             assert_connections_through_the_proxy_stay(site)
             assert_a_container_without_ipv6_works_as_documented(site, docker)
-        site.assert_all_cells_work("web", [4, 6])
-        assert "do not carry its answers" not in site.why("web")
         assert_a_service_file_works(site)
         site.host.stop_vipd()
         site.start(site.host, masquerade="no")
