@@ -9,6 +9,7 @@
 #include "agent/base/array.h"
 #include "agent/base/sockaddr.h"
 #include "agent/readiness/diag.h"
+#include "agent/readiness/handshake.h"
 #include "ipvs/batch.h"
 
 /* A connected UDP socket counts as established. */
@@ -46,8 +47,9 @@ static int on_socket(void *userdata, const struct nlmsghdr *message)
 	if (!ip_addr_equal(&own, &r->node->address) && !ip_addr_equal(&own, &r->node->address6))
 		o->from_vip |= own.family == AF_INET && ip_addr_equal(&own, &peer.address) &&
 			       ip_addr_is_usable(&own) && !node_owns(r->node, &own);
-	/* The handshakes by which vipd checks ports never get further than SYN_SENT. */
+	/* vipd's own handshakes are established for a moment, at their end. */
 	else if (m->idiag_state != TCP_SYN_SENT && !is_check_port(ntohs(m->id.idiag_sport)) &&
+		 !handshake_has_port(ntohs(m->id.idiag_sport)) &&
 		 !(o->n_peers && service_key_equal(&o->peers[o->n_peers - 1], &peer)))
 		*ARRAY_ADD(o->peers, o->n_peers) = peer;
 	return 0;

@@ -107,6 +107,11 @@ static void bind_low(int fd, sa_family_t family)
 	}
 }
 
+bool handshake_has_port(uint16_t port)
+{
+	return port >= LOW_FIRST && port < LOW_END;
+}
+
 /* 0 or a negative errno; without an answer yet. */
 static int send_syn(struct handshake *h, const struct ip_addr *address, uint16_t port)
 {

@@ -375,16 +375,19 @@ static bool is_udp_mapped(const struct backend *b, struct service_key *ret_targe
 	static const char nothing[65000];
 	const int whole = IP_PMTUDISC_PROBE; /* IPV6_PMTUDISC_PROBE is the same */
 	bool six = b->address.family == AF_INET6;
-	struct sockaddr_storage ss;
+	struct sockaddr_storage ss, from;
 	socklen_t n = sockaddr_make(&b->address, b->port, &ss);
 	AUTO_CLOSE int fd = socket(ss.ss_family, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	bool mapped;
 
-	bool mapped =
-		fd >= 0 &&
-		setsockopt(fd, six ? IPPROTO_IPV6 : IPPROTO_IP,
-			six ? IPV6_MTU_DISCOVER : IP_MTU_DISCOVER, &whole, sizeof(whole)) == 0 &&
-		connect(fd, (struct sockaddr *)&ss, n) == 0 &&
-		send(fd, nothing, sizeof(nothing), 0) < 0 && errno == EMSGSIZE;
+	/* Not connected, or an audit could take it for a client's socket. */
+	(void)sockaddr_make(&b->address, 0, &from);
+	mapped = fd >= 0 &&
+		 setsockopt(fd, six ? IPPROTO_IPV6 : IPPROTO_IP,
+			 six ? IPV6_MTU_DISCOVER : IP_MTU_DISCOVER, &whole, sizeof(whole)) == 0 &&
+		 bind(fd, (struct sockaddr *)&from, n) == 0 &&
+		 sendto(fd, nothing, sizeof(nothing), 0, (struct sockaddr *)&ss, n) < 0 &&
+		 errno == EMSGSIZE;
 
 	*ret_target = mapped ? find_target(b, fd) : (struct service_key){0};
 	return mapped;

@@ -3,6 +3,6 @@
 /* Asks the kernel's connection tracking where a DNAT rule has sent one of vipd's own connections. */
 #include "ipvs/model.h"
 
-/* `fd` is connected to `to`, and has sent a packet. Returns where that went instead; all zero if it went to `to` or to an
+/* `fd` has an address of its own, and has sent a packet to `to`. Returns where that went instead; all zero if it went to `to` or to an
  * address that IPVS cannot use, or if the kernel does not tell. */
 struct service_key nat_find_target(int fd, const struct service_key *to);
