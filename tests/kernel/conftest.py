@@ -5,7 +5,7 @@ import pytest
 from cluster import has_iptables
 
 # Half of what they are about would be missing.
-collect_ignore = [] if has_iptables() else ["test_stock.py"]
+collect_ignore_glob = [] if has_iptables() else ["test_stock*.py"]
 
 
 def pytest_sessionstart(session):
