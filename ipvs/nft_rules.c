@@ -391,11 +391,17 @@ static void put_input(struct nft_writer *w, const struct nft_rules *rules)
 
 	put_chain(w, NFT_MSG_NEWCHAIN, "input",
 		&(struct hook){"filter", NF_INET_LOCAL_IN, AFTER_IPVS});
-	if (rules->source.family) {
+	if (rules->protect) {
 		r = rule_in(w, "input");
 		EXPRESSION(&r, "ct", U32(NFTNL_EXPR_CT_KEY, NFT_CT_DIRECTION),
 			U32(NFTNL_EXPR_CT_DREG, NFT_REG_1));
 		if_equal(&r, &(uint8_t){IP_CT_DIR_REPLY}, 1);
+		then_accept(&r);
+	}
+	if (rules->node.family) { /* most packets need no search in the set */
+		r = rule_in(w, "input");
+		load_address(&r, true);
+		if_equal(&r, rules->node.bytes, ip_addr_len(w->family));
 		then_accept(&r);
 	}
 	r = rule_for_vips(w, "input");
@@ -502,6 +508,6 @@ void nft_put_table(struct nft_writer *w, const struct nft_rules *rules)
 		put_masquerade(w, rules->mark);
 	if (rules->answers && !is_held(w))
 		put_answers(w);
-	if (rules->source.family)
-		put_protect(w, &rules->source);
+	if (rules->protect)
+		put_protect(w, &rules->node);
 }

@@ -25,16 +25,17 @@
 #define NFT_CHAIN_ANSWERS "answers"
 
 struct nft_rules {
-	uint8_t family;        /* AF_INET or AF_INET6 */
-	bool guard;            /* prerouting and output; the next two imply it */
-	uint32_t mark;         /* masquerade, with these bits of the packet mark; 0: no */
-	bool answers;          /* only with `mark` */
-	struct ip_addr source; /* protect, with this address of the node; AF_UNSPEC: no */
+	uint8_t family;      /* AF_INET or AF_INET6 */
+	bool guard;          /* prerouting and output; the next two imply it */
+	uint32_t mark;       /* masquerade, with these bits of the packet mark; 0: no */
+	bool answers;        /* only with `mark` */
+	bool protect;        /* only with `node` */
+	struct ip_addr node; /* its address; AF_UNSPEC: it has none */
 };
 
 static inline bool nft_rules_have_nat(const struct nft_rules *r)
 {
-	return r->guard || r->mark || r->source.family;
+	return r->guard || r->mark || r->protect;
 }
 
 /* Room for any message that is built here, bytes. */

@@ -289,6 +289,9 @@ static void on_firewall(void *userdata)
 		f->handler.rules_checked(
 			f->handler.userdata, ruleset_stats(f->ruleset)->n_repairs);
 	catch_up_rules(f);
+	if (!f->config->observe)
+		checker_keep_proxies(f->checker, f->config->masquerade == MASQUERADE_NO ||
+							 !f->ruleset || !ruleset_can_answer(f->ruleset));
 	if (f->protection)
 		protection_review(f->protection);
 	if (f->surrounded)

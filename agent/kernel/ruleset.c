@@ -63,13 +63,13 @@ static const char *family_name(uint8_t family)
 static struct nft_rules wanted_rules(const struct ruleset *r, uint8_t family)
 {
 	unsigned int foreign_dnat = r->foreign_dnat | firewall_stats(r->iptables)->foreign_dnat;
-	struct nft_rules rules = {.family = family};
+	struct nft_rules rules = {
+		.family = family, .node = family == AF_INET ? r->node->address : r->node->address6};
 
 	if (r->masquerade & netconf_bit(family))
 		rules.mark = r->options.mark;
 	rules.answers = rules.mark && (r->containers & netconf_bit(family)) && !r->lacks_answers;
-	if (r->protect && family == AF_INET)
-		rules.source = r->node->address;
+	rules.protect = r->protect && rules.node.family == AF_INET;
 	rules.guard = nft_rules_have_nat(&rules) || (foreign_dnat & netconf_bit(family));
 	return rules;
 }
@@ -77,7 +77,8 @@ static struct nft_rules wanted_rules(const struct ruleset *r, uint8_t family)
 static bool same_rules(const struct nft_rules *a, const struct nft_rules *b)
 {
 	return a->family == b->family && a->guard == b->guard && a->mark == b->mark &&
-	       a->answers == b->answers && ip_addr_equal(&a->source, &b->source);
+	       a->answers == b->answers && a->protect == b->protect &&
+	       ip_addr_equal(&a->node, &b->node);
 }
 
 static void log_switches(const struct nft_rules *before, const struct nft_rules *now)
@@ -421,11 +422,16 @@ void ruleset_add_containers(struct ruleset *r, unsigned int containers)
 		write_tables(r);
 }
 
+bool ruleset_can_answer(const struct ruleset *r)
+{
+	return r->nft && !r->lacks_answers;
+}
+
 bool ruleset_protects(const struct ruleset *r)
 {
 	if (!r->active)
 		return r->protect;
-	return r->nft && !r->tables[0].error && r->tables[0].rules.source.family;
+	return r->nft && !r->tables[0].error && r->tables[0].rules.protect;
 }
 
 const struct firewall_stats *ruleset_stats(const struct ruleset *r)

@@ -34,6 +34,9 @@ bool ruleset_protects(const struct ruleset *r);
  * are gone, also over a restart: connections may still drain. */
 void ruleset_add_containers(struct ruleset *r, unsigned int families);
 
+/* Whether the kernel can have that chain. */
+bool ruleset_can_answer(const struct ruleset *r);
+
 /* These steps are about to be applied. An address must be in the tables before it has a route. */
 void ruleset_prepare(struct ruleset *r, const struct step *steps, size_t n_steps);
 /* A plan has ended: addresses without a route leave the tables. */

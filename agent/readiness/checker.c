@@ -46,6 +46,7 @@ struct checker {
 		void *userdata;
 		sd_event_source *soon;
 	} follower;
+	bool keeps_proxies;
 	bool has_table;
 	bool starting, lacking; /* no table before this one had the services; nor has this one */
 	bool crowded; /* this node has more than WATCHED_MAX */
@@ -251,16 +252,40 @@ static void tell_others(const struct checker *c)
 		log_warning("cannot tell other nodes which backends listen here: %s", strerror(-r));
 }
 
+static struct service_key target_of(const struct checker *c, const struct listener *l)
+{
+	if (c->keeps_proxies && l->protocol == IPPROTO_TCP && l->diverted && !l->mapped)
+		return (struct service_key){l->address, l->port, l->protocol};
+	return l->target;
+}
+
+bool checker_find_target(const struct checker *c, const struct service_key *port, struct service_key *ret)
+{
+	const struct listener *l = listeners_find(c->listeners, port);
+
+	if (l)
+		*ret = target_of(c, l);
+	return l;
+}
+
+void checker_keep_proxies(struct checker *c, bool keep)
+{
+	if (keep != c->keeps_proxies && c->follower.zone)
+		timer_at(c->follower.soon, 0);
+	c->keeps_proxies = keep;
+}
+
 /* Whether this node's kernel would send to where the backend is not. Until the table has followed a target, a socket at the
  * port is not trusted. After a start it is: it may be a proxy through which an earlier vipd has sent. */
 static bool is_missed(
 	const struct checker *c, const struct own_backend *b, const struct listener *l)
 {
 	const struct service_key port = {b->address, b->port, b->protocol},
-				 local = {b->local_address, b->local_port, b->protocol};
+				 local = {b->local_address, b->local_port, b->protocol},
+				 target = target_of(c, l);
 
-	if (b->follows && l->target.port && !c->starting)
-		return !service_key_equal(&local, &l->target);
+	if (b->follows && target.port && !c->starting)
+		return !service_key_equal(&local, &target);
 	return l->mapped && service_key_equal(&local, &port);
 }
 

@@ -55,6 +55,11 @@ void checker_set_checks(struct checker *c, const struct backend_check *list, siz
  * from the loop when checker_listeners() may have changed. */
 void checker_follow_own(
 	struct checker *c, const char *zone, void (*changed)(void *userdata), void *userdata);
+/* Without vipd's rules for their answers, a container's neighbours reach it only through the proxy at its published
+ * port. With `keep`, services do not go past a TCP socket that may be one. */
+void checker_keep_proxies(struct checker *c, bool keep);
+/* Where this node should send in place of one of its ports; all zero: nothing is known. False: it is not checked yet. */
+bool checker_find_target(const struct checker *c, const struct service_key *port, struct service_key *ret);
 /* This node's addresses have changed. */
 void checker_node_moved(struct checker *c);
 

@@ -295,11 +295,9 @@ static void on_checked(void *userdata)
 	checker_set_checks(in->checker, list, n);
 }
 
-static const struct service_key *find_target(void *userdata, const struct service_key *port)
+static bool find_target(void *checker, const struct service_key *port, struct service_key *ret)
 {
-	const struct listener *l = listeners_find(checker_listeners(userdata), port);
-
-	return l ? &l->target : NULL;
+	return checker_find_target(checker, port, ret);
 }
 
 static void on_own_ports(void *userdata)

@@ -215,6 +215,14 @@ def assert_connections_through_the_proxy_stay(site):
     wait_until(lambda: list(site.host.services()[f"tcp {service}"]) == [container], "the proxy leaves", PATIENCE)
 
 
+def assert_the_proxy_serves_without_the_rules(site):
+    def by_the_proxy():
+        [vip] = [v for v in site.wait_vips("web", [4]) if v["protocol"] == "tcp"]
+        return vip["backends"][0]["kernel_port"] == 8080 and vip
+    vip = wait_until(by_the_proxy, "its host sends to the published port", PATIENCE, 0.5)
+    assert [try_cell(netns, vip) for netns in site.clients.values()] == ["web"] * len(site.clients)
+
+
 def assert_large_answers_arrive(site, docker):
     """vipd's rules copy them on their way to another container. The test is the server, in a container's namespace."""
     netns = run_container(docker, "bulk", "near", *publish(8082), port=81)
@@ -263,6 +271,8 @@ def test_docker(site, proxy):
         site.host.stop_vipd()
         site.start(site.host, masquerade="no")
         wait_until(lambda: "do not carry its answers" in site.why("web"), "why tells what masquerade = no costs")
+        if proxy:
+            assert_the_proxy_serves_without_the_rules(site)
 
 
 @pytest.mark.parametrize("nftables", [False, True], ids=["iptables", "nftables"])

@@ -130,8 +130,7 @@ static struct words words_of(
 		return (struct words){"its port is only a DNAT rule, which connections to a VIP "
 				      "from its own node do not pass",
 			"other nodes use it. For a service, modprobe nf_conntrack_netlink, so that "
-			"vipd "
-			"can follow the rule; for a task, turn on Docker's userland-proxy"};
+			"vipd can follow the rule; for a task, turn on Docker's userland-proxy"};
 	case REASON_QUEUE_FULL:
 		return (struct words){"its accept queue is full",
 			"find out why it accepts no connections: "

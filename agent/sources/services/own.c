@@ -231,11 +231,12 @@ void own_services_find_targets(struct own_services *o, const struct target_finde
 		for (size_t six = 0; six < 2 && !service->options.elsewhere; six++) {
 			const struct service_key port = {six ? o->all.address6 : o->all.address,
 				service->port, service->protocol};
-			const struct service_key *target = finder->find(finder->userdata, &port);
+			struct service_key target;
 
-			if (!target || service_key_equal(target, &service->targets[six]))
+			if (!finder->find(finder->userdata, &port, &target) ||
+				service_key_equal(&target, &service->targets[six]))
 				continue;
-			service->targets[six] = *target;
+			service->targets[six] = target;
 			changed = true;
 		}
 	}

@@ -32,8 +32,8 @@ void own_services_set_tagged(
 void own_services_set_reign(struct own_services *o, size_t i, const struct reign *reign);
 
 struct target_finder {
-	/* Where a DNAT rule leads from a port of this node; all zero: nowhere. NULL: that is not known yet. */
-	const struct service_key *(*find)(void *userdata, const struct service_key *port);
+	/* Where a DNAT rule leads from a port of this node; all zero: nowhere. False: that is not known yet. */
+	bool (*find)(void *userdata, const struct service_key *port, struct service_key *ret);
 	void *userdata;
 };
 /* Updates offered.targets. They are kept over a restart, but not over a reboot. */
