@@ -513,7 +513,10 @@ static void add_drain_state(struct columns *c, json_object *d)
 {
 	char left[32];
 
-	columns_add(c, "draining, %s left", time_text(get_seconds(d, "left"), left));
+	if (get_bool(d, "bypassed"))
+		columns_add(c, "keeps its open connections; new ones go straight to the container");
+	else
+		columns_add(c, "draining, %s left", time_text(get_seconds(d, "left"), left));
 }
 
 static const char *task_heading(json_object *backends)

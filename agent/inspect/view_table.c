@@ -140,6 +140,7 @@ static json_object *drain_view(const struct daemon *d, const struct service *svc
 	put_string(o, "task", item ? item->task : NULL);
 	put_int(o, "active", dest->n_active);
 	put_int(o, "inactive", dest->n_inactive);
+	put_bool(o, "bypassed", drain->bypassed);
 	put_duration(o, "since", now - drain->since);
 	put_duration(o, "left", drain->deadline > now ? drain->deadline - now : 0);
 	return o;

@@ -73,27 +73,31 @@ static int dump(
 	return batch_request(b, &request.header, fn, userdata);
 }
 
-int outgoing_read(struct outgoing *o, const struct node *node)
+/* Both families, also if one fails. */
+static int each_socket(uint8_t protocol, batch_answer_fn fn, void *userdata)
 {
 	AUTO_CLOSE int fd = diag_open();
-	struct reader reader = {o, node};
 	struct batch b;
-	int r = fd < 0 ? fd : batch_init(&b, fd, 1);
+	int r = fd < 0 ? fd : batch_init(&b, fd, 1), r6;
 
-	*o = (struct outgoing){0};
 	if (r < 0)
 		return r;
-	for (unsigned int i = 0; i < 4; i++) {
-		int x;
-
-		reader.protocol = i & 2 ? IPPROTO_UDP : IPPROTO_TCP;
-		x = dump(&b, i & 1 ? AF_INET6 : AF_INET, reader.protocol, on_socket, &reader);
-		r = r < 0 ? r : x;
-	}
+	r = dump(&b, AF_INET, protocol, fn, userdata);
+	r6 = dump(&b, AF_INET6, protocol, fn, userdata);
 	batch_done(&b);
+	return r < 0 ? r : r6;
+}
+
+int outgoing_read(struct outgoing *o, const struct node *node)
+{
+	int tcp, udp;
+
+	*o = (struct outgoing){0};
+	tcp = each_socket(IPPROTO_TCP, on_socket, &(struct reader){o, node, IPPROTO_TCP});
+	udp = each_socket(IPPROTO_UDP, on_socket, &(struct reader){o, node, IPPROTO_UDP});
 	if (o->n_peers)
 		qsort(o->peers, o->n_peers, sizeof(*o->peers), array_cmp_service);
-	return r;
+	return tcp < 0 ? tcp : udp;
 }
 
 struct visitor {
@@ -119,18 +123,7 @@ static int on_established(void *userdata, const struct nlmsghdr *message)
 
 int outgoing_each_established(established_fn fn, void *userdata)
 {
-	AUTO_CLOSE int fd = diag_open();
-	struct visitor v = {fn, userdata};
-	struct batch b;
-	int r = fd < 0 ? fd : batch_init(&b, fd, 1);
-
-	if (r < 0)
-		return r;
-	r = dump(&b, AF_INET, IPPROTO_TCP, on_established, &v);
-	if (r == 0)
-		r = dump(&b, AF_INET6, IPPROTO_TCP, on_established, &v);
-	batch_done(&b);
-	return r;
+	return each_socket(IPPROTO_TCP, on_established, &(struct visitor){fn, userdata});
 }
 
 void outgoing_done(struct outgoing *o)

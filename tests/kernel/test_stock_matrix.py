@@ -5,7 +5,6 @@ The backend is on node 1, and so are all clients but one. A client is a network 
 sockets. Each runtime starts once; docs/limits.md names the cells that cannot work."""
 import concurrent.futures
 import contextlib
-import ctypes
 import os
 import pathlib
 import socket
@@ -15,6 +14,7 @@ import time
 import pytest
 from cluster import HELLOWORLD, endpoint, wait_until
 from container import Container
+from namespace import inside
 from programs import Docker, Nomad, Podman
 from tagged import running
 
@@ -27,7 +27,6 @@ BRIDGE_FILTERS = "net.bridge.bridge-nf-call-iptables={0} net.bridge.bridge-nf-ca
 REQUEST = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"
 # Bytes of a datagram that arrives in fragments. IPVS refuses such a one in IPv6.
 LARGE = 3000
-LIBC = ctypes.CDLL(None, use_errno=True)
 
 
 def serve(name, port=80):
@@ -36,13 +35,9 @@ def serve(name, port=80):
 
 def socket_in(netns, vip):
     """Of the family and protocol of `vip`, which is one of /v1/table."""
-    with open("/proc/self/ns/net") as home, open(netns) as there:
-        assert LIBC.setns(there.fileno(), 0) == 0
-        try:
-            return socket.socket(socket.AF_INET6 if ":" in vip["address"] else socket.AF_INET,
-                                 socket.SOCK_DGRAM if vip["protocol"] == "udp" else socket.SOCK_STREAM)
-        finally:
-            assert LIBC.setns(home.fileno(), 0) == 0
+    with inside(netns):
+        return socket.socket(socket.AF_INET6 if ":" in vip["address"] else socket.AF_INET,
+                             socket.SOCK_DGRAM if vip["protocol"] == "udp" else socket.SOCK_STREAM)
 
 
 def connect(netns, vip):

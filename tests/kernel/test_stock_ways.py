@@ -11,8 +11,9 @@ import pytest
 from cluster import HELLOWORLD, listening_ports, wait_until
 from container import ADDRESS as BOX, Container
 from firewalls import firewall
+from namespace import inside
 from paper import Backend, Paper
-from stock import Pool, inside, own_tables, start_with_iptables
+from stock import Pool, own_tables, start_with_iptables
 
 V, W, V6, W6 = "10.200.0.1", "10.200.0.2", "fd01:d::1", "fd01:d::2"
 PORTS = "sysctl -qw net.ipv4.ip_local_port_range='{} {}'"
@@ -227,7 +228,7 @@ def test_what_a_pool_of_200_loses(world, case, words):
         client = stack.enter_context(Container(node)) if case == "container" else node
         node.run(f"sysctl -qw net.ipv4.ip_forward={int(case == 'container')}")
         world.start()
-        with inside(client):
+        with inside(client.netns):
             pathlib.Path("/proc/sys/net/ipv4/ip_local_port_range").write_text("40000 41199")
         assert words in world.shown(first)["collisions"] if words else world.shown(first)["collisions"] is None
         source = node.address if case == "bound" else None

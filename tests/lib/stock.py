@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What the scenarios with NAT share."""
 import contextlib
-import ctypes
 import re
 import socket
 import time
 
 from cluster import wait_until
+from namespace import inside
 
 REQUEST = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"
 
@@ -25,23 +25,11 @@ def start_with_iptables(node, **options):
     assert node.status()["firewall"]["by"] == "iptables"
 
 
-@contextlib.contextmanager
-def inside(node):
-    """Sockets that are made meanwhile belong to this node or container."""
-    setns = ctypes.CDLL(None).setns
-    with open("/proc/thread-self/ns/net") as home, open(f"/run/netns/{node.netns}") as there:
-        assert setns(there.fileno(), 0) == 0
-        try:
-            yield
-        finally:
-            assert setns(home.fileno(), 0) == 0
-
-
 class Pool:
     """Connections to helloworld that stay open. With `wait=False` some may never be made."""
 
     def __init__(self, node, address, port, n, wait=True, source=None):
-        with inside(node):
+        with inside(node.netns):
             self.sockets = [socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET) for _ in range(n)]
         for s in self.sockets:
             if source:

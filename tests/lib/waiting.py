@@ -1,24 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Connections on which nobody speaks. The test holds both ends, each in its own network namespace."""
 import contextlib
-import ctypes
 import select
 import socket
 import time
 
 from cluster import PATIENCE, endpoint, wait_until
+from namespace import inside
 
-LIBC = ctypes.CDLL(None)
 TCP_CLOSE = 7
-
-
-def socket_in(node, family):
-    with open("/proc/thread-self/ns/net") as home, open(f"/run/netns/{node.netns}") as there:
-        assert LIBC.setns(there.fileno(), 0) == 0
-        try:
-            return socket.socket(family)
-        finally:
-            LIBC.setns(home.fileno(), 0)
 
 
 def is_reset(end):
@@ -39,7 +29,8 @@ class Sockets(contextlib.ExitStack):
     """Closes all at its end."""
 
     def _new(self, node, family):
-        s = self.enter_context(socket_in(node, family))
+        with inside(node.netns):
+            s = self.enter_context(socket.socket(family))
         s.settimeout(PATIENCE)
         s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         return s
