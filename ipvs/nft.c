@@ -166,11 +166,6 @@ static bool is_own_table(const char *name)
 	return strcmp(name, NFT_TABLE) == 0 || strcmp(name, NFT_TABLE_HELD) == 0;
 }
 
-static bool is_old_chain(const char *name)
-{
-	return name && strncmp(name, RULES_CHAIN_PREFIX, strlen(RULES_CHAIN_PREFIX)) == 0;
-}
-
 struct survey {
 	uint8_t family;
 	struct nft_survey found;
@@ -216,7 +211,8 @@ static bool is_to_be_opened(struct survey *s, const struct nftnl_chain *c)
 		s->found.answers |= strcmp(name_of(c), NFT_CHAIN_ANSWERS) == 0;
 		return false;
 	}
-	return can_dnat(c) || can_untrack(c) || (family == s->family && is_old_chain(name_of(c)));
+	return can_dnat(c) || can_untrack(c) ||
+	       (family == s->family && rules_parent_of(table_of(c), name_of(c)));
 }
 
 static int on_chain(void *userdata, const struct nlmsghdr *message)
@@ -236,6 +232,7 @@ static int on_chain(void *userdata, const struct nlmsghdr *message)
 
 /* The rules of a chain. */
 struct listing {
+	const char *table;
 	bool any_foreign, any_untracks;
 	size_t n_jumps;
 	uint64_t jumps[MESSAGES_MAX /
@@ -258,6 +255,7 @@ static bool is_notrack(const struct nftnl_expr *e, const char *name)
 }
 
 struct rule_kind {
+	const char *table;
 	bool is_old_jump, untracks;
 };
 
@@ -267,7 +265,8 @@ static int on_expression(struct nftnl_expr *e, void *userdata)
 	struct rule_kind *kind = userdata;
 
 	if (strcmp(name, "immediate") == 0)
-		kind->is_old_jump |= is_old_chain(nftnl_expr_get_str(e, NFTNL_EXPR_IMM_CHAIN));
+		kind->is_old_jump |= rules_parent_of(kind->table,
+					     nftnl_expr_get_str(e, NFTNL_EXPR_IMM_CHAIN)) != NULL;
 	kind->untracks |= is_notrack(e, name);
 	return 0;
 }
@@ -276,7 +275,7 @@ static int on_rule(void *userdata, const struct nlmsghdr *message)
 {
 	struct listing *l = userdata;
 	struct nftnl_rule *rule = nftnl_rule_alloc();
-	struct rule_kind kind = {0};
+	struct rule_kind kind = {l->table};
 
 	if (!rule)
 		return -ENOMEM;
@@ -303,6 +302,7 @@ static int list_rules(
 		mnl_attr_put_strz(h, NFTA_RULE_CHAIN, chain);
 	l->any_foreign = l->any_untracks = false;
 	l->n_jumps = 0;
+	l->table = table_of(c);
 	return batch_request(&n->questions, h, on_rule, l);
 }
 
@@ -311,7 +311,7 @@ static int list_rules(
 static int sweep_chain(
 	struct nft *n, uint8_t family, const struct nftnl_chain *c, struct listing *l)
 {
-	const char *parent = name_of(c) + strlen(RULES_CHAIN_PREFIX);
+	const char *parent = rules_parent_of(table_of(c), name_of(c));
 	struct nft_writer w;
 	int r;
 

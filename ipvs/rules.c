@@ -38,6 +38,14 @@ static const struct chain chains[] = {
 };
 static const char *const tables[] = {"nat", "filter"};
 
+const char *rules_parent_of(const char *table, const char *chain)
+{
+	for (size_t i = 0; chain && i < N(chains); i++)
+		if (strcmp(chains[i].table, table) == 0 && strcmp(chains[i].name, chain) == 0)
+			return chains[i].parent;
+	return NULL;
+}
+
 struct rules {
 	size_t n;
 	char text[MAX_RULES][RULE_MAX]; /* without "-A CHAIN " */
@@ -191,7 +199,6 @@ const char *rules_unreadable_table(const char *saved)
 
 bool rules_have_foreign_dnat(const char *saved)
 {
-	const char *own = "-j " RULES_CHAIN_PREFIX;
 	bool in_nat = false;
 
 	for (const char *line = saved; *line; line += strcspn(line, "\n"), line += *line == '\n') {
@@ -199,7 +206,8 @@ bool rules_have_foreign_dnat(const char *saved)
 
 		if (*line == '*')
 			in_nat = line_is(line + 1, "nat");
-		else if (in_nat && rule && strncmp(rule, own, strlen(own)) != 0)
+		else if (in_nat && rule && !line_is(rule, "-j VIPD-PREROUTING") &&
+			 !line_is(rule, "-j VIPD-OUTPUT"))
 			return true;
 	}
 	return false;

@@ -18,8 +18,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* The name of each chain is this, and that of the built-in chain. */
-#define RULES_CHAIN_PREFIX "VIPD-"
+/* The built-in chain that leads to one of vipd's; NULL if `chain` is none of those, or is NULL. */
+const char *rules_parent_of(const char *table, const char *chain);
 
 struct rules_options {
 	uint8_t family;  /* AF_INET: iptables; AF_INET6: ip6tables */

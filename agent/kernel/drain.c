@@ -98,7 +98,7 @@ const struct drain *drains_find(const struct drains *d, const struct drain_key *
 
 static bool over(const struct drain *drain, nsec_t now)
 {
-	return drain->n_idle >= IDLE_READINGS || now >= drain->deadline;
+	return drain->n_idle >= IDLE_READINGS || (now >= drain->deadline && !drain->bypassed);
 }
 
 static void turn_half(struct drains *d, nsec_t now)
@@ -144,17 +144,19 @@ static bool extend_destination(struct extension *x, const struct service *svc,
 	struct drains *d = x->drains;
 	const struct drain_key key = {svc->key, dest->address, dest->port};
 	struct drain *drain, *old = pass_old(x, &key);
+	bool bypassed = array_find(in->bypassed, in->n_bypassed, sizeof(key), &key, cmp_key);
 
-	if (array_find(in->gone, in->n_gone, sizeof(*in->gone), &key, cmp_key))
+	if (array_find(in->gone, in->n_gone, sizeof(*in->gone), &key, cmp_key) ||
+		(in->timeout == 0 && !bypassed))
 		return false;
 	x->any_begins |= !old;
 	drain = ARRAY_ADD(x->list, x->n);
 	*drain = old ? *old
 		     : (struct drain){
 			       .key = key, .since = in->now, .deadline = in->now + in->timeout};
-	drain->bypassed = array_find(in->bypassed, in->n_bypassed, sizeof(key), &key, cmp_key);
-	if (drain->bypassed)
+	if (bypassed || drain->bypassed) /* its time begins when its backend ends */
 		drain->deadline = in->now + in->timeout;
+	drain->bypassed = bypassed;
 	drain->urgent = vip_ends || svc->n_destinations > WAITING_SERVICE_MAX || d->n > WAITING_MAX;
 	if (!over(drain, in->now))
 		return true;
@@ -194,7 +196,7 @@ bool drains_extend(struct drains *d, struct kernel_state *want, const struct dra
 	struct extension x = {d, in};
 	size_t w = 0, n_before = d->n;
 
-	for (size_t i = 0; in->timeout > 0 && i < in->have->n_services; i++) {
+	for (size_t i = 0; (in->timeout > 0 || in->n_bypassed) && i < in->have->n_services; i++) {
 		const struct service *svc = in->have->services[i];
 
 		while (w < want->n_services && want->services[w] != svc &&

@@ -240,8 +240,11 @@ static int on_ramp_tick(sd_event_source *s, uint64_t usec, void *userdata)
 static void on_counted(void *userdata, const struct traffic_table *before)
 {
 	struct forwarding *f = userdata;
-	const struct counted reading = reading_for_ramps(f);
+	struct counted reading;
 
+	if (f->stopping)
+		return;
+	reading = reading_for_ramps(f);
 	checker_set_traffic(
 		f->checker, before, counters_last(f->counters).table, reconcile_have(f->reconcile));
 	if (ramps_need(f->ramps, &reading))
@@ -302,7 +305,10 @@ static void on_firewall(void *userdata)
 
 static void on_protection(void *userdata)
 {
-	forwarding_update(userdata, CAUSE_AUDIT, now_ns());
+	struct forwarding *f = userdata;
+
+	if (!f->stopping)
+		forwarding_update(f, CAUSE_AUDIT, now_ns());
 }
 
 static void before_steps(void *userdata, const struct step *steps, size_t n_steps)
@@ -545,8 +551,8 @@ void forwarding_start(struct forwarding *f)
 
 void forwarding_done(struct forwarding *f)
 {
+	f->stopping = true;
 	namespaces_free(f->namespaces);
-	f->surrounded = false; /* an audit that ends now changes nothing */
 	reconcile_free(f->reconcile);
 	auditor_free(f->auditor);
 	protection_free(f->protection);

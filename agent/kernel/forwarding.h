@@ -54,6 +54,7 @@ struct forwarding {
 	struct namespaces *namespaces; /* NULL: the operator wants none */
 	bool surrounded;               /* link, sets and rules were made: VIPs may appear */
 	bool paused;                   /* by a flush: nothing is programmed */
+	bool stopping;                 /* the last audits end while the rest is freed */
 	sd_event_source *drain_tick, *ramp_tick;
 	sd_event_source *netconf; /* hears when IP forwarding is switched; NULL: of no interest */
 };

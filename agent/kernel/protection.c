@@ -117,6 +117,8 @@ static enum hindrance find_hindrance(const struct protection *p)
 		return HINDRANCE_IPTABLES;
 	if (ruleset_stats(p->ruleset)->error)
 		return HINDRANCE_FAILED;
+	if (ruleset_has_old_rules(p->ruleset))
+		return HINDRANCE_OLD_RULES;
 	if (ruleset_stats(p->ruleset)->notrack && !p->state.all)
 		return HINDRANCE_NOTRACK;
 	return p->tracks ? HINDRANCE_NONE : HINDRANCE_SYSCTL;

@@ -17,6 +17,7 @@ enum hindrance {
 	HINDRANCE_NO_RULES,   /* rules = no */
 	HINDRANCE_IPTABLES,   /* the kernel has no nftables */
 	HINDRANCE_FAILED,     /* it refuses the rules */
+	HINDRANCE_OLD_RULES,  /* those of iptables cannot be removed */
 	HINDRANCE_SYSCTL,     /* net.ipv4.vs.conntrack is 0 */
 	HINDRANCE_NOTRACK, /* NAT would miss the connections that other rules keep from being tracked */
 };

@@ -414,7 +414,7 @@ static void plan_ended(struct reconcile *r)
 {
 	if (r->n_errors > 0 && r->attempt < ATTEMPTS)
 		read_and_replan(r);
-	else if (r->cutter && cutter_end_plan(r->cutter))
+	else if (r->n_errors == 0 && r->cutter && cutter_end_plan(r->cutter))
 		sd_event_source_set_enabled(r->portions, SD_EVENT_OFF);
 	else
 		settle(r);

@@ -36,7 +36,7 @@ struct ruleset {
 	bool active;          /* from a check until the rules are removed */
 	bool was_written;     /* nftables has worked once */
 	bool survey_again;    /* at the next check, because something failed */
-	bool protect, notrack;
+	bool protect, notrack, has_old_rules;
 	bool lacks_answers;                                /* the kernel cannot have that chain */
 	unsigned int masquerade, foreign_dnat, containers; /* families */
 	struct table {
@@ -121,10 +121,11 @@ static void write_table(struct ruleset *r, struct table *t, uint8_t family)
 		log_warning("firewall: another program changed rules of %s; restoring them",
 			family_name(family));
 	t->error = write_what_works(r, &wanted);
-	if (t->error < 0 && touched)
-		t->rules = (struct nft_rules){0};
-	if (t->error < 0)
+	if (t->error < 0) { /* the rules that have worked must still follow the routes */
+		if (t->rules.family && nft_write(r->nft, &t->rules, r->vips, r->n_vips) < 0)
+			t->rules = (struct nft_rules){0};
 		return;
+	}
 	if (t->rules.family)
 		log_switches(&t->rules, &wanted);
 	t->rules = wanted;
@@ -183,7 +184,8 @@ static void change_vips(struct ruleset *r, bool add, const struct ip_addr *list,
 	for (size_t i = 0; n && i < n_families(r); i++) {
 		bool any = list[0].family == families[i] || list[n - 1].family == families[i];
 
-		if (any && !r->tables[i].error && nft_change(r->nft, families[i], add, list, n) < 0)
+		if (any && r->tables[i].rules.family &&
+			nft_change(r->nft, families[i], add, list, n) < 0)
 			r->news.unknown |= netconf_bit(families[i]);
 	}
 	failed = r->news.unknown;
@@ -285,28 +287,34 @@ static unsigned int survey(struct ruleset *r)
 static void sweep(struct ruleset *r, unsigned int old_rules)
 {
 	for (size_t i = 0; i < n_families(r) && !r->stats.error; i++) {
-		int x = old_rules & netconf_bit(families[i]) ? nft_sweep(r->nft, families[i]) : 0;
+		unsigned int bit = netconf_bit(families[i]);
+		int x = old_rules & bit ? nft_sweep(r->nft, families[i]) : 0;
 
-		if (x < 0)
+		if (x < 0 && !r->has_old_rules)
 			log_warning("firewall: cannot remove vipd's earlier chains VIPD-* from the "
-				    "iptables of %s: %s; trying again at the next audit",
+				    "iptables of %s: %s; trying again at each audit",
 				family_name(families[i]), strerror(-x));
-		r->survey_again |= x < 0;
+		old_rules &= x < 0 ? ~0U : ~bit;
 	}
+	r->has_old_rules = old_rules != 0;
+	r->survey_again |= r->has_old_rules;
 }
 
 static void repair(struct ruleset *r)
 {
 	unsigned int old_rules = 0;
 	nsec_t begun = now_ns();
+	bool surveys;
 
 	nft_take_news(r->nft, &r->news);
-	if (r->news.rules && begun >= r->next_survey) {
+	surveys = r->news.rules && begun >= r->next_survey;
+	if (surveys) {
 		old_rules = survey(r);
 		r->next_survey = now_ns() + SURVEY_IDLE * (now_ns() - begun);
 	}
 	write_tables(r);
-	sweep(r, old_rules);
+	if (surveys)
+		sweep(r, old_rules);
 }
 
 static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
@@ -425,6 +433,11 @@ void ruleset_add_containers(struct ruleset *r, unsigned int containers)
 bool ruleset_can_answer(const struct ruleset *r)
 {
 	return r->nft && !r->lacks_answers;
+}
+
+bool ruleset_has_old_rules(const struct ruleset *r)
+{
+	return r->has_old_rules || firewall_stats(r->iptables)->error;
 }
 
 bool ruleset_protects(const struct ruleset *r)

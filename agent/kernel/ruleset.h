@@ -27,6 +27,8 @@ bool ruleset_uses_nftables(const struct ruleset *r);
 /* Switches the source NAT for IPv4 clients that connect from a VIP's address, before it returns. At first it is as the
  * last vipd has left it. */
 void ruleset_set_protect(struct ruleset *r, bool on);
+/* Whether rules of iptables may be left beside the tables. They would reject the answers to such clients. */
+bool ruleset_has_old_rules(const struct ruleset *r);
 /* Whether that source NAT is in the kernel. */
 bool ruleset_protects(const struct ruleset *r);
 

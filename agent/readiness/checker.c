@@ -254,7 +254,7 @@ static void tell_others(const struct checker *c)
 
 static struct service_key target_of(const struct checker *c, const struct listener *l)
 {
-	if (c->keeps_proxies && l->protocol == IPPROTO_TCP && l->diverted && !l->mapped)
+	if (c->keeps_proxies && l->protocol == IPPROTO_TCP && l->diverted && (!l->mapped || l->state == LISTENING_NO))
 		return (struct service_key){l->address, l->port, l->protocol};
 	return l->target;
 }
@@ -284,6 +284,8 @@ static bool is_missed(
 				 local = {b->local_address, b->local_port, b->protocol},
 				 target = target_of(c, l);
 
+	if (b->follows && l->target.port && l->state == LISTENING_NO)
+		return true; /* another container may get that address */
 	if (b->follows && target.port && !c->starting)
 		return !service_key_equal(&local, &target);
 	return l->mapped && service_key_equal(&local, &port);

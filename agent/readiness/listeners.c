@@ -92,7 +92,7 @@ struct listeners {
 	sd_event *loop;
 	void (*changed)(void *userdata);
 	void *userdata;
-	int diag, events; /* sockets; -1: none */
+	int diag, events, nat; /* sockets; -1: none */
 	bool tcp_works, udp_works;
 	bool follows_tcp, follows_udp; /* their closed sockets are told */
 	sd_event_source *io, *timer;
@@ -148,10 +148,11 @@ static void set_mapping(
 	shown->target = to;
 }
 
-/* With `hidden`, a socket is at its port, and a DNAT rule leads past that. */
+/* With `hidden`, a socket is at its port, and a DNAT rule leads past that. The target stays until a handshake shows
+ * another one: the container may still have connections. */
 static void set_closed(struct backend *b, bool hidden, nsec_t now)
 {
-	set_mapping(b, hidden, hidden, NULL);
+	set_mapping(b, hidden, hidden, &b->entry.shown.target);
 	b->holder = (struct holder){0};
 	b->full_since = 0;
 	b->way = b->interface && !b->proxied ? WAY_UNSURE : WAY_HANDSHAKE;
@@ -251,8 +252,8 @@ static bool has_socket(const struct backend *b, uint32_t *ret_queue)
 
 static struct service_key find_target(const struct backend *b, int fd)
 {
-	return nat_find_target(
-		fd, &(struct service_key){b->address, b->port, b->entry.shown.protocol});
+	return nat_find_target(b->all->nat, fd,
+		&(struct service_key){b->address, b->port, b->entry.shown.protocol});
 }
 
 /* Podman, and Docker without its proxy, hold a port with a socket that never accepts. A proxy's queue gets shorter. */
@@ -758,6 +759,7 @@ struct listeners *listeners_new(sd_event *loop, void (*changed)(void *userdata),
 		.changed = changed,
 		.userdata = userdata,
 		.roster = {.free_entry = backend_free, .is_same = is_same},
+		.nat = nat_open(),
 		.diag = -1,
 		.events = -1};
 	open_diag(l);
@@ -774,6 +776,7 @@ struct listeners *listeners_free(struct listeners *l)
 	sd_event_source_disable_unref(l->timer);
 	roster_done(&l->roster);
 	cleanup_close(&l->diag);
+	cleanup_close(&l->nat);
 	cleanup_close(&l->events);
 	free(l);
 	return NULL;

@@ -74,17 +74,22 @@ static struct service_key read_answer(const struct nlmsghdr *h, const struct ser
 		       : (struct service_key){0};
 }
 
-struct service_key nat_find_target(int fd, const struct service_key *to)
+int nat_open(void)
+{
+	return socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, NETLINK_NETFILTER);
+}
+
+struct service_key nat_find_target(int kernel, int fd, const struct service_key *to)
 {
 	struct nlmsghdr message[MESSAGE_SIZE / sizeof(struct nlmsghdr)] = {0};
 	struct sockaddr_storage from = {0};
 	socklen_t n_from = sizeof(from);
-	AUTO_CLOSE int kernel =
-		socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, NETLINK_NETFILTER);
 	ssize_t n;
 
 	if (kernel < 0 || getsockname(fd, (struct sockaddr *)&from, &n_from) < 0)
 		return (struct service_key){0};
+	while (recv(kernel, message, 0, 0) >= 0) /* what is left of an earlier answer */
+		;
 	put_request(message, (struct sockaddr *)&from, to);
 	if (send(kernel, message, message->nlmsg_len, 0) < 0)
 		return (struct service_key){0};

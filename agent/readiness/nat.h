@@ -3,6 +3,8 @@
 /* Asks the kernel's connection tracking where a DNAT rule has sent one of vipd's own connections. */
 #include "ipvs/model.h"
 
+/* A socket for the questions, or -1. Keep it: closing it waits for whatever other programs do in nftables. */
+int nat_open(void);
 /* `fd` has an address of its own, and has sent a packet to `to`. Returns where that went instead; all zero if it went to `to` or to an
  * address that IPVS cannot use, or if the kernel does not tell. */
-struct service_key nat_find_target(int fd, const struct service_key *to);
+struct service_key nat_find_target(int kernel, int fd, const struct service_key *to);

@@ -7,6 +7,7 @@ no way back to."""
 import itertools
 import os
 import pathlib
+import re
 import signal
 import subprocess
 import sys
@@ -200,11 +201,14 @@ def test_the_rules_of_iptables_go_even_if_it_cannot_print_them(cluster):
     node.stop_vipd()
     saved = node.run("iptables-save -t nat").stdout
     node.run("iptables-restore -n", input="*filter\n" + f"-I INPUT {JUMP.replace('$six', '')}\n" * 2500 + "COMMIT\n")
+    node.run("iptables -N VIPD-MINE; iptables -A VIPD-MINE -p udp --dport 9 -j DROP; iptables -A INPUT -j VIPD-MINE")
     node.run(["nft", "add rule ip filter INPUT ct state established,related tcp dport { 22, 443 } accept"])
     assert "incompatible" in node.run("iptables-save").stdout
     node.start_vipd(audit_interval="1h")
     for _ in range(2):
-        wait_until(lambda: "VIPD" not in node.run("nft list ruleset").stdout, "the old chains and jumps are gone")
+        wait_until(lambda: re.findall("VIPD-[A-Z]+", node.run("nft list ruleset").stdout) == ["VIPD-MINE"] * 2,
+                   "the old chains and jumps are gone")
+        assert "dport 9" in node.run("nft list chain ip filter VIPD-MINE").stdout
         assert "dport { 22, 443 }" in node.run("nft list chain ip filter INPUT").stdout
         assert "nat" not in own_tables(node)["ip vipd"], "vipd takes its own old rules for nobody's port mapping"
         node.run("iptables-restore -n", input=saved)

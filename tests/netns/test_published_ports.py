@@ -75,9 +75,11 @@ def test_a_service_file_follows_the_rule_of_its_port(overlay, holder):
             with nothing_leaves(other):
                 publish(host, f"{OTHER_ADDRESS}:80")
                 wait_destinations(host, "redis:6379", f"{OTHER_ADDRESS}:80")
-        # Another container may get that address. A socket at the port gets nothing, though no backend is better.
+        # Its connections stay. It gets no new ones though no backend is better: its address may be given out again.
         wait_listening(host, "redis:6379", "stopped listening")
-        wait_destinations(host, "redis:6379", *[f"{host.address}:8080"] * (holder == "nothing"))
+        wait_destinations(host, "redis:6379")
+        [backend] = backends(host, "redis:6379")
+        assert (backend["kernel_address"], backend["kernel_port"]) == (OTHER_ADDRESS, 80)
 
 
 @pytest.mark.overlay(nodes=1)

@@ -266,6 +266,19 @@ static void test_inactive_connections_cost_no_command(void **state)
 	}
 }
 
+/* Or a client that was just reset would connect to it, and be reset again. */
+static void test_an_idle_backend_of_a_vip_that_waits_takes_no_connections(void **state)
+{
+	struct world *w = *state;
+	struct doomed_list d;
+
+	add(w->have, IPPROTO_TCP, "2.2.2.2", "10.0.0.2", 0);
+	d = doomed_find(&w->plan, w->have, true);
+	assert_int_equal(d.n, 3);
+	assert_true(d.list[2].vip_ends && d.list[2].n_active == 0);
+	free(d.list);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -280,6 +293,9 @@ int main(void)
 			test_without_counts_all_of_tcp_are_doomed, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_inactive_connections_cost_no_command, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_an_idle_backend_of_a_vip_that_waits_takes_no_connections, set_up,
+			tear_down),
 	};
 
 	return cmocka_run_group_tests_name("cut", tests, NULL, NULL);

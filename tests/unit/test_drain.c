@@ -122,7 +122,7 @@ static void test_bypassed_has_no_deadline(void **state)
 		drains_extend(d, want,
 			&(struct drains_input){.have = have,
 				.now = now,
-				.timeout = TIMEOUT,
+				.timeout = now == S ? 0 : TIMEOUT,
 				.bypassed = &proxy,
 				.n_bypassed = 1});
 		assert_non_null(dest(want, "10.0.0.2"));
@@ -131,6 +131,9 @@ static void test_bypassed_has_no_deadline(void **state)
 	}
 	/* Its backend has ended. */
 	want = extended(d, have, 1, S + 4 * TIMEOUT);
+	assert_non_null(dest(want, "10.0.0.2"));
+	kernel_state_free(want);
+	want = extended(d, have, 1, S + 5 * TIMEOUT);
 	assert_null(dest(want, "10.0.0.2"));
 	kernel_state_free(want);
 	kernel_state_free(have);

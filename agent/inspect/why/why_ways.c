@@ -69,6 +69,9 @@ static const char *obstacle(const struct why_input *in, const struct vip *vip, c
 		[HINDRANCE_NO_RULES] = {"rules = no", "set rules = yes, or " ONE_WAY},
 		[HINDRANCE_IPTABLES] = {"this kernel has no nftables", ONE_WAY},
 		[HINDRANCE_FAILED] = {"vipd's rules are missing", "see vipctl status"},
+		[HINDRANCE_OLD_RULES] =
+			{"vipd cannot remove its earlier chains VIPD-* from iptables",
+				"see vipd's log"},
 		[HINDRANCE_SYSCTL] = {"net.ipv4.vs.conntrack is 0",
 			"sysctl -w net.ipv4.vs.conntrack=1"},
 		[HINDRANCE_NOTRACK] = {"this host has NOTRACK rules",

@@ -47,6 +47,18 @@ static void add_doomed(
 		.vip_ends = s->kind == STEP_SERVICE_DEL};
 }
 
+/* If one destination holds the service up, the others must take no connections meanwhile. */
+static void add_service(
+	struct doomed_list *d, const struct step *s, const struct service *svc, bool counted)
+{
+	bool waits = !counted;
+
+	for (size_t k = 0; k < svc->n_destinations; k++)
+		waits |= is_used(&svc->destinations[k]);
+	for (size_t k = 0; waits && k < svc->n_destinations; k++)
+		add_doomed(d, s, &svc->destinations[k], false);
+}
+
 struct doomed_list doomed_find(const struct plan *p, const struct kernel_state *state, bool counted)
 {
 	struct doomed_list d = {0};
@@ -59,9 +71,8 @@ struct doomed_list doomed_find(const struct plan *p, const struct kernel_state *
 		if (svc && s->kind == STEP_DESTINATION_DEL)
 			add_doomed(&d, s, service_find_destination(svc, &one->address, one->port),
 				counted);
-		for (size_t k = 0; svc && s->kind == STEP_SERVICE_DEL && k < svc->n_destinations;
-			k++)
-			add_doomed(&d, s, &svc->destinations[k], counted);
+		if (svc && s->kind == STEP_SERVICE_DEL)
+			add_service(&d, s, svc, counted);
 	}
 	if (d.n)
 		qsort(d.list, d.n, sizeof(*d.list), cmp_key);
