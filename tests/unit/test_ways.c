@@ -239,14 +239,17 @@ static int connect_from(uint16_t first_port, const struct vip_backend *b)
 static void test_direct_connections_of_this_host(void **state)
 {
 	struct vip_backend b = backend("127.0.0.1", 0);
-	AUTO_CLOSE int listener = listen_at_any_port(&b.port);
-	AUTO_CLOSE int check = connect_from(CHECK_PORT_FIRST, &b);
-	AUTO_CLOSE int handshake = geteuid() == 0 ? connect_from(700, &b) : -1;
+	int listener = listen_at_any_port(&b.port);
+	int check = connect_from(CHECK_PORT_FIRST, &b);
+	int handshake = geteuid() == 0 ? connect_from(700, &b) : -1;
 
 	assert_false(sees_direct_way("127.0.0.1", &b));
 	close(connect_from(0, &b)); /* it stays for a minute */
 	assert_true(sees_direct_way("127.0.0.1", &b));
 	assert_false(sees_direct_way("127.0.0.2", &b));
+	cleanup_close(&handshake);
+	close(check);
+	close(listener);
 }
 
 int main(void)
