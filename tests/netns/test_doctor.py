@@ -167,8 +167,12 @@ def test_a_blocked_udp_port(overlay):
     a, b = overlay.nodes
     overlay.drop(f"meta l4proto udp th dport {PORT}")
     overlay.up()
+    # Who notices first sends its heartbeats by TCP. The other one then misses none, and may know only its own direction.
+    a, b = wait_until(lambda: next(((x, y) for x, y in ((a, b), (b, a))
+                                    if any(l["tcp_only"] for l in x.ask("/v1/links")["links"])), None), "one notices")
     f = finds(a, "peers", f"no UDP from {b.address}", severity="warning")
     assert "udp" in f["fix"]
+    assert "udp" in finds(b, "peers", "no UDP from", a.address, severity="warning")["fix"]
     assert b.address not in [x["text"] for x in doctor(a) if x["severity"] == "error"]
 
 

@@ -1049,7 +1049,7 @@ static nsec_t settle(struct net *t, nsec_t timeout)
 
 static void report(const char *what, nsec_t took)
 {
-	print_message("%s: %.2f s\n", what, (double)took / NSEC_PER_SEC);
+	print_message("# %s: %.2f s\n", what, (double)took / NSEC_PER_SEC);
 }
 
 static void split_halves(struct net *t, bool split)
@@ -1079,7 +1079,7 @@ static void test_a_thousand_nodes(void **state)
 	bytes = t->message_bytes + t->cast_bytes;
 	run(t, 60 * NSEC_PER_SEC);
 	bytes = t->message_bytes + t->cast_bytes - bytes;
-	print_message("idle: %.1f B/s a node, without the heads of the overlay\n",
+	print_message("# idle: %.1f B/s a node, without the heads of the overlay\n",
 		(double)bytes / 60 / N);
 	assert_true(bytes / 60 / N < 10);
 
