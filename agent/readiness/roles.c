@@ -171,9 +171,10 @@ static void depose(const struct sitting *s, size_t i, unsigned int best, bool ha
 		r->reasons |= REASON_RIVAL;
 	else if (has_holder)
 		r->reasons = (r->reasons & ~check) | REASON_STANDBY;
-	else if (r->reasons & (check | REASONS_HOST) || !(r->reasons & s->closed))
+	else if (r->reasons & (check | REASON_HOST_DEAD) ||
+		 !(r->reasons & (s->closed | REASON_HOST_DOWN)))
 		r->reasons |= REASON_NO_PRIMARY;
-	/* Else it has only closed its port, and may finish its open connections. */
+	/* Else it has only closed its port, or its host may be back in a moment: its open connections stay. */
 }
 
 static void judge_primaries(struct sitting *s)

@@ -132,6 +132,8 @@ static void test_without_a_primary_nobody_gets_connections(void **state)
 	expect(c, "1xx");
 	assert_int_equal(c->j->backends[1].reasons, REASON_STANDBY);
 	c->evidence[0].health = HEALTH_DOWN;
+	expect(c, "0xx");
+	c->evidence[0].health = HEALTH_CONFIRMED;
 	expect(c, "xxx");
 	c->evidence[1].health = c->evidence[2].health = HEALTH_DOWN;
 	expect(c, "xxx");
@@ -175,6 +177,8 @@ static void test_a_demoted_primary_does_not_return(void **state)
 	set_primaries(c, "pp-");
 	c->options[0].shaky = true;
 	c->evidence[1].health = HEALTH_DOWN;
+	expect(c, "x0x");
+	c->evidence[1].health = HEALTH_CONFIRMED;
 	expect(c, "xxx");
 	c->options[0].reign = (struct reign){1, 3, 0};
 	c->options[1].reign = (struct reign){2, 3, 3};
