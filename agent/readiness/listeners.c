@@ -275,6 +275,10 @@ static void take_published(struct backend *b, int fd, nsec_t now)
 
 	if (b->proxied) { /* no rule leads past the socket */
 		set_queue(b, is_dead_end, !is_dead_end, now);
+		if (is_dead_end) { /* the rule may come back */
+			b->proxied = false;
+			b->way = WAY_UNSURE;
+		}
 		return;
 	}
 	target = find_target(b, fd);
@@ -296,6 +300,9 @@ static void start_handshake(struct backend *b)
 
 static void take_success(struct backend *b, int fd, nsec_t now)
 {
+	/* Somebody has flushed the runtime's rules, and other nodes now come to its socket. */
+	if (is_mapped(b) && !b->proxied && b->container.family && is_here(b, fd))
+		b->way = WAY_UNSURE;
 	if (b->way == WAY_UNSURE) {
 		bool here = is_here(b, fd);
 
@@ -317,7 +324,7 @@ static void take_success(struct backend *b, int fd, nsec_t now)
 
 static void take_silence(struct backend *b, nsec_t now)
 {
-	if (b->way == WAY_UNSURE && b->found && b->queue_full)
+	if (b->way == WAY_UNSURE && b->found && b->queue_full && !b->container.family)
 		b->way = WAY_SOCKET;
 	if (b->entry.known &&
 		(b->entry.shown.state == LISTENING_YES || b->entry.shown.state == LISTENING_FULL))

@@ -270,6 +270,20 @@ def test_docker(site, proxy):
             assert_the_proxy_serves_without_the_rules(site)
 
 
+def assert_a_flush_of_its_rules_is_noticed(site, podman):
+    """Other hosts then come to Podman's socket, which never accepts."""
+    def listening():
+        return next(v["backends"][0]["listening"] for v in site.other.api("/v1/table")
+                    if (v["vip"], v["protocol"]) == ("web.vip.internal:80", "tcp") and "." in v["address"])
+    [vip] = [v for v in site.wait_vips("web", [4]) if v["protocol"] == "tcp"]
+    site.host.run("nft flush ruleset")
+    with connect(site.clients["another host"], vip):
+        wait_until(lambda: "queue" in listening(), "the other host knows that it accepts nothing", PATIENCE, 0.5)
+    podman.docker("network", "reload", "web")
+    wait_until(lambda: listening() == "listening", "it is back", PATIENCE, 0.5)
+    assert try_cell(site.clients["another host"], vip) == "web"
+
+
 @pytest.mark.parametrize("nftables", [False, True], ids=["iptables", "nftables"])
 def test_podman(site, nftables):
     with running(Podman, site.host, nftables=nftables) as podman:
@@ -277,6 +291,7 @@ def test_podman(site, nftables):
         assert ("inet netavark" in site.host.run("nft list tables").stdout) == nftables
         site.assert_all_cells_work("web")
         assert_a_service_file_works(site)
+        assert_a_flush_of_its_rules_is_noticed(site, podman)
 
 
 def bridge_job(name, *tags):
