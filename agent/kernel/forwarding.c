@@ -9,6 +9,7 @@
 #include "agent/base/loop.h"
 #include "agent/base/saver.h"
 #include "agent/kernel/containers/registry.h"
+#include "agent/kernel/cut/cutter.h"
 #include "agent/kernel/inherited.h"
 #include "agent/kernel/sysctl.h"
 #include "agent/kernel/wanted.h"
@@ -80,6 +81,17 @@ static void hide_unused(struct forwarding *f)
 	f->n_hidden = n;
 }
 
+/* A node that is cut off itself does not know which hosts are back. */
+static void tell_cutter(const struct forwarding *f)
+{
+	const struct liveness *l = cluster_liveness(f->cluster);
+	size_t n;
+	const struct node_health *healths = liveness_healths(l, &n);
+
+	if (reconcile_cutter(f->reconcile) && liveness_get_self(l) == GOSSIP_SELF_WELL)
+		cutter_set_hosts(reconcile_cutter(f->reconcile), healths, n);
+}
+
 /* Makes a new wanted state. `diff`: what has changed in the table. */
 static void update(struct forwarding *f, enum event_cause cause, const struct vip_table_diff *diff,
 	nsec_t since)
@@ -109,6 +121,7 @@ static void update(struct forwarding *f, enum event_cause cause, const struct vi
 		return;
 	in.masters = masters;
 	in.healths = liveness_healths(cluster_liveness(f->cluster), &in.n_healths);
+	tell_cutter(f);
 	in.readiness = checker_readiness(f->checker);
 	in.options = checker_judge_options(f->config);
 	changed = take_changed(f, diff, &in.n_changed);

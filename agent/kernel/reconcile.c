@@ -436,6 +436,11 @@ int reconcile_start_cutting(struct reconcile *r, sd_event *loop)
 	return cutter_new(loop, &r->kernel_options, on_cutter, r, &r->cutter);
 }
 
+struct cutter *reconcile_cutter(const struct reconcile *r)
+{
+	return r->cutter;
+}
+
 struct tickler *reconcile_tickler(const struct reconcile *r)
 {
 	return r->cutter ? cutter_tickler(r->cutter) : NULL;

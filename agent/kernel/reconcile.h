@@ -61,6 +61,7 @@ struct reconcile *reconcile_free(struct reconcile *r);
 int reconcile_start_cutting(struct reconcile *r, sd_event *loop);
 /* The thread that does it; NULL before. Borrowed. */
 struct tickler *reconcile_tickler(const struct reconcile *r);
+struct cutter *reconcile_cutter(const struct reconcile *r); /* likewise */
 
 /* Wants this; takes ownership. `since` is when its cause came in (for latencies). */
 void reconcile_want(struct reconcile *r, struct kernel_state *want, nsec_t since);

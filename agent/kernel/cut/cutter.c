@@ -11,6 +11,7 @@
 #include "agent/base/array.h"
 #include "agent/base/loop.h"
 #include "agent/kernel/audit.h"
+#include "agent/kernel/cut/absent.h"
 
 /* The event loop reads so many services, and so many of their destinations, to see whether they have connections: a
  * few microseconds each. More are left to the thread. */
@@ -36,6 +37,7 @@ struct cutter {
 	struct doomed_list next; /* what the present plan wants to have listed */
 	struct survey running;   /* the lister's while `listing` */
 	struct survey known;
+	struct absent absent;
 	bool listing;
 	bool holds; /* the present plan lacks steps */
 	bool ended; /* and has ended */
@@ -253,7 +255,16 @@ void cutter_applied(
 	t = xcalloc(1, sizeof(*t));
 	*t = vips;
 	*ARRAY_ADD(c->tellings, c->n_tellings) = t;
+	absent_keep(&c->absent, &cut);
 	tickler_add(c->tickler, &cut, c->told, t);
+}
+
+void cutter_set_hosts(struct cutter *c, const struct node_health *healths, size_t n)
+{
+	struct listing back = absent_set_hosts(&c->absent, healths, n);
+
+	if (back.n > 0)
+		tickler_add_late(c->tickler, &back);
 }
 
 static void telling_free(void *telling)
@@ -314,6 +325,7 @@ struct cutter *cutter_free(struct cutter *c)
 	sd_event_source_disable_unref(c->wake);
 	queue_free(c->told, telling_free);
 	survey_done(&c->known);
+	absent_done(&c->absent);
 	free(c->next.list);
 	free(c->tellings);
 	free(c);

@@ -6,6 +6,7 @@
  */
 #include <systemd/sd-event.h>
 
+#include "agent/cluster/health.h"
 #include "agent/kernel/cut/tickler.h"
 #include "ipvs/kernel.h"
 
@@ -27,3 +28,5 @@ void cutter_applied(
 	struct cutter *c, const struct kernel_state *have, const struct step *steps, size_t n);
 /* All steps of the plan were applied. True if some were held back. */
 bool cutter_end_plan(struct cutter *c);
+/* The hosts that are not up, sorted. The backends of one that is back are told of the cuts that they have missed. */
+void cutter_set_hosts(struct cutter *c, const struct node_health *healths, size_t n);

@@ -172,7 +172,7 @@ static void log_cut(const struct listing *l, int error)
 }
 
 /* If it cannot be done, it has no rounds left. */
-static struct job *job_new(struct tickler *t, struct listing *l)
+static struct job *job_new(struct tickler *t, struct listing *l, bool again)
 {
 	struct job *j = xcalloc(1, sizeof(*j));
 	int r = tickle_open(&j->sockets, l->tracked);
@@ -181,8 +181,12 @@ static struct job *job_new(struct tickler *t, struct listing *l)
 	t->n_waiting += l->n;
 	if (t->n_waiting > WAITING_MAX)
 		r = -ENOBUFS;
-	log_cut(l, r);
-	t->n_given += r < 0 ? 0 : count_certain(l);
+	if (again && r == 0)
+		log_info("cut: telling hosts that are back of %zu connections that have ended",
+			l->n);
+	else
+		log_cut(l, r);
+	t->n_given += r < 0 || again ? 0 : count_certain(l);
 	j->connections = *l;
 	j->round = r < 0 ? ROUNDS : 0;
 	j->due = now_ns() + FIRST_ROUND;
@@ -200,7 +204,7 @@ static void submit(struct tickler *t, struct job *j)
 
 void tickler_add(struct tickler *t, struct listing *l, struct queue *done, void *token)
 {
-	struct job *j = job_new(t, l);
+	struct job *j = job_new(t, l, false);
 
 	j->clients = true;
 	j->done = done;
@@ -208,9 +212,14 @@ void tickler_add(struct tickler *t, struct listing *l, struct queue *done, void 
 	submit(t, j);
 }
 
+void tickler_add_late(struct tickler *t, struct listing *l)
+{
+	submit(t, job_new(t, l, true));
+}
+
 void tickler_add_now(struct tickler *t, struct listing *l, bool vips_stay)
 {
-	struct job *j = job_new(t, l);
+	struct job *j = job_new(t, l, false);
 	bool only_now = t->n_open > JOBS_MAX;
 	uint64_t random = now_ns();
 
