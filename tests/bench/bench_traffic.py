@@ -183,7 +183,8 @@ def prepare(cluster, arguments):
         # A closed loop of short connections uses up the ports of a source otherwise.
         node.run(["sysctl", "-qw", "net.ipv4.tcp_tw_reuse=1"])
     start_ipvs(bare, f"ip route add local {ADDRESS} dev lo src {bare.address} mtu 1500")
-    start_vipd(vip, arguments.vips, arguments.remembered)
+    # The further VIPs share a backend, which would protect them all.
+    start_vipd(vip, arguments.vips, arguments.remembered, masquerade="no" if arguments.vips > 1 else None)
     start_haproxy(haproxy)
     ways = {"direct": (direct, DIRECT), "bare IPVS": (bare, VIP), "VIP": (vip, VIP), "HAProxy": (haproxy, PROXY),
             "direct, beside bare IPVS": (bare, DIRECT), "direct, beside vipd": (vip, DIRECT)}
