@@ -88,7 +88,7 @@ static void log_switches(const struct nft_rules *before, const struct nft_rules 
 			now->mark ? "on: masquerading connections from containers to VIPs"
 				  : "off: no longer masquerading");
 	if (nft_rules_have_nat(before) != nft_rules_have_nat(now))
-		log_notice("firewall: vipd's rules %s the kernel track %s connections",
+		log_notice("conntrack: vipd's rules %s the kernel track %s connections",
 			nft_rules_have_nat(now) ? "make" : "no longer make",
 			family_name(now->family));
 }
