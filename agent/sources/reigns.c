@@ -4,7 +4,7 @@
 #include <sys/param.h>
 
 #include "agent/base/loop.h"
-#include "agent/readiness/roles.h"
+#include "agent/readiness/primaries.h"
 
 #define INTERVAL (250 * NSEC_PER_MSEC)
 /* Nodes count when they have lived for so many intervals. A node that returns may hear of the others before it hears
@@ -75,7 +75,7 @@ static struct reign next_reign(const struct reigns *r, const struct offered *o, 
 	/* Just after a restart this node has not met all others yet. */
 	if (o->options.reign.term && r->n_samples < SAMPLES)
 		living = o->options.reign.users;
-	return roles_reign(vip, j, i, &o->options.reign, living);
+	return primaries_reign(vip, j, i, &o->options.reign, living);
 }
 
 static int on_tick(sd_event_source *source, uint64_t usec, void *userdata)

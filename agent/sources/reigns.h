@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* Tells the other nodes how many nodes use each primary that this node offers (readiness/roles.h). */
+/* Tells the other nodes how many nodes use each primary that this node offers (readiness/primaries.h). */
 #include "agent/readiness/checker.h"
 #include "agent/sources/services/services.h"
 

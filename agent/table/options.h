@@ -17,7 +17,7 @@
 /* From the widest to the narrowest. */
 enum prefer { PREFER_NONE, PREFER_ZONE, PREFER_HOST };
 
-/* How many nodes use a primary, as its own node sees it (readiness/roles.h). All zero: none does. */
+/* How many nodes use a primary, as its own node sees it (readiness/primaries.h). All zero: none does. */
 struct reign {
 	uint32_t term;   /* one more than that of the primary before it */
 	uint32_t users;  /* nodes that live */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /* What the options of backends make of the judge's rulings. */
+#include "agent/readiness/primaries.h"
 #include "agent/readiness/roles.h"
 
 #include <setjmp.h>
@@ -220,7 +221,7 @@ static void look(struct court *c, size_t i, uint32_t living)
 {
 	AUTO_FREE struct judgement *j = judge_vip(&c->vip, c->evidence, &c->settings);
 
-	c->options[i].reign = roles_reign(&c->vip, j, i, &c->options[i].reign, living);
+	c->options[i].reign = primaries_reign(&c->vip, j, i, &c->options[i].reign, living);
 }
 
 /* 0 is the primary of 6 nodes. Then they lose each other, and 1 is promoted. `left`: how many nodes 0 sees then; 0: it

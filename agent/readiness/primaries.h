@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/*
+ * The judge's rules for the option `primary` (docs/databases.md). Pure.
+ *
+ * If the checks of several primaries pass, the one that most nodes use keeps the VIP. Nobody counts votes. A node that
+ * finds its own backend to be the only primary tells how many nodes it sees alive, as all of these decide alike: that is
+ * its reign. While several pass, no reign changes. So all nodes compare the same numbers.
+ */
+#include "agent/readiness/judge.h"
+
+/* The last step of judge_vip() before the weights, for a VIP with that option. */
+void primaries_judge(const struct vip *vip, const struct evidence *evidence,
+	const struct judge_options *options, struct judgement *j);
+
+/* What the node of backend `i` has to tell from now on. `told` is what it tells, `living` the nodes that it sees. */
+struct reign primaries_reign(const struct vip *vip, const struct judgement *j, size_t i,
+	const struct reign *told, uint32_t living);
