@@ -575,6 +575,7 @@ static enum apply whole_apply(struct gossip *g, uint16_t m, const struct wire_it
 	record_changed(g, m);
 	absent_learned(g, m, before != 0 && item->record.incarnation > before,
 		member_reachable(g, m) ? 0 : item->record.age);
+	other |= item->record.incarnation > before && g->members[m].status == GOSSIP_STATUS_UP;
 	if (other && before != 0)
 		event_push(g, &(struct gossip_event){.kind = GOSSIP_EVENT_METADATA,
 				      .id = item->owner,

@@ -275,7 +275,8 @@ static void on_node(void *userdata, const struct overlay_node *node)
 	enum gossip_status before = known ? known->status : GOSSIP_STATUS_UNKNOWN;
 	nsec_t silent = known ? known->silent : 0;
 	bool is_new = !known || !ip_addr_equal(&known->addresses[0], &node->addresses[0]);
-	bool moved = known && (known->n_addresses != node->n_addresses ||
+	bool moved = known && (known->incarnation != node->incarnation ||
+				      known->n_addresses != node->n_addresses ||
 				      memcmp(known->addresses, node->addresses,
 					      node->n_addresses * sizeof(*node->addresses)) != 0);
 	bool changed = liveness_node(c->liveness, node, now_ns());

@@ -22,7 +22,7 @@ struct cluster_listener {
 	/* The node's status has changed. `since` is when the links to it were lost; 0: they were not. */
 	void (*status)(void *userdata, const struct overlay_node *node, enum gossip_status before,
 		nsec_t since);
-	/* The node has other addresses, and the same status. */
+	/* The node has other addresses or has restarted, and has the same status. */
 	void (*moved)(void *userdata, const struct overlay_node *node);
 	/* The look-up of a host name has ended: cluster_refresh_node() takes it in. */
 	void (*resolved)(void *userdata);

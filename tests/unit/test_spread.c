@@ -158,11 +158,31 @@ static void test_former_life_is_told(void **state)
 	gossip_free(g);
 }
 
+/* Requests to a node name its incarnation. A restart can be over before anybody has missed the node. */
+static void test_a_quick_restart_is_told(void **state)
+{
+	struct gossip *g = node();
+	struct gossip_addr a = address(2);
+	uint64_t neighbours[] = {1, 3}, told = 0;
+	struct gossip_event event;
+
+	g->members[member_find(g, 2)].status = GOSSIP_STATUS_UP;
+	while (gossip_pop_event(g, &event))
+		;
+	assert_int_equal(gossip_preload(g, 2, 9, 1, &a, neighbours, 2), 0);
+	while (gossip_pop_event(g, &event))
+		if (event.id == 2 && event.status == GOSSIP_STATUS_UP)
+			told = event.incarnation;
+	assert_int_equal(told, 9);
+	gossip_free(g);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_unseen_changes_are_one_version),
 		cmocka_unit_test(test_whole_record_is_seen),
+		cmocka_unit_test(test_a_quick_restart_is_told),
 		cmocka_unit_test(test_urgent_in_a_whole_record),
 		cmocka_unit_test(test_former_life_is_told),
 	};

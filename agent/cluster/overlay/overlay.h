@@ -64,7 +64,7 @@ struct overlay_node {
 };
 
 struct overlay_handler {
-	/* A node's status or addresses have changed. */
+	/* A node's status, addresses or incarnation have changed. */
 	void (*node)(void *userdata, const struct overlay_node *node);
 	void (*forgotten)(void *userdata, uint64_t id);
 	void (*self)(void *userdata, enum gossip_self self);
