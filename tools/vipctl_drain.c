@@ -148,6 +148,24 @@ static bool is_used(json_object *drain)
 	return false;
 }
 
+static void show_proxy(json_object *drain)
+{
+	json_object *old = get(drain, "not_obeying");
+	size_t n = get_length(old);
+
+	if (!get_bool(get(drain, "drained"), "by_proxy"))
+		return;
+	printf("vipd on %s does not answer. The other nodes keep the drain until it does;\n"
+	       "clients on that host itself are not moved.\n",
+		get_text(drain, "node", "?"));
+	if (n == 0)
+		return;
+	printf("%zu node%s an older vipd: %s%s. There the drain only moves a primary,\n"
+	       "and only to a server whose own vipd is upgraded.\n",
+		n, n == 1 ? " runs" : "s run",
+		json_object_get_string(json_object_array_get_idx(old, 0)), n > 1 ? ", ..." : "");
+}
+
 static void show(json_object *drain)
 {
 	json_object *backends = get(drain, "backends");
@@ -159,6 +177,7 @@ static void show(json_object *drain)
 	printf("%s is drained by %s%s%s.\n", name_of(drain),
 		get_text(get(drain, "drained"), "by", "?"), left < 0 ? "" : " for ",
 		left < 0 ? "" : time_text(left, time));
+	show_proxy(drain);
 	if (get_length(backends) == 0) {
 		puts("No VIP has a backend there.");
 		return;

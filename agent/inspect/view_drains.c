@@ -23,6 +23,7 @@ void view_put_drained(json_object *o, const struct drained *d)
 	put_wall_age(v, "since", d->since);
 	put_seconds(v, "left", d->until ? (double)(d->until > now ? d->until - now : 0) / 1e6 : -1);
 	put_bool(v, "forced", d->forced);
+	put_bool(v, "by_proxy", drained_is_by_proxy(d));
 }
 
 /* --- the list -------------------------------------------------------------- */
@@ -110,6 +111,36 @@ static json_object *drained_view(
 	return o;
 }
 
+/* The nodes that go on using what is drained by proxy. */
+static json_object *not_obeying(const struct liveness *l)
+{
+	json_object *list = json_object_new_array();
+	char buf[IP_ADDR_STRLEN];
+
+	for (const struct overlay_node *n = NULL; (n = liveness_next(l, n));)
+		if (!n->obeys_orders && n->status == GOSSIP_STATUS_UP && n->n_addresses)
+			json_object_array_add(
+				list, json_object_new_string(ip_addr_format(&n->addresses[0], buf)));
+	return list;
+}
+
+/* Not one that has nothing to act on: its node has taken it over or is forgotten, or its task has ended. */
+static void add_order(const struct daemon *d, const struct drained *order, json_object *list)
+{
+	const struct liveness *l = cluster_liveness(d->cluster);
+	const struct overlay_node *n = liveness_get(l, order->proxy.node);
+	json_object *o = drained_view(d, &order->proxy.agent, order);
+	bool silent_node = !order->address.family && n && n->status != GOSSIP_STATUS_UP;
+
+	if (!silent_node && json_object_array_length(json_object_object_get(o, "backends")) == 0) {
+		json_object_put(o);
+		return;
+	}
+	json_object_object_add(o, "leaving_pools", json_object_new_array());
+	json_object_object_add(o, "not_obeying", not_obeying(l));
+	json_object_array_add(list, o);
+}
+
 void view_drains(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply)
 {
@@ -122,7 +153,9 @@ void view_drains(
 		struct drained_list l = maintenance_get(m, node);
 		struct ip_addr address = address_of(d, node);
 
-		for (size_t k = 0; k < l.n; k++) {
+		for (size_t k = 0; node == MAINTENANCE_ORDERS && k < l.n; k++)
+			add_order(d, &l.list[k], list);
+		for (size_t k = 0; node != MAINTENANCE_ORDERS && k < l.n; k++) {
 			json_object *o = drained_view(d, &address, &l.list[k]);
 
 			json_object_object_add(o, "leaving_pools",

@@ -32,6 +32,7 @@ static const char *state_of(const struct vip_backend *b, enum reason reason)
 	case REASON_UNREACHABLE:
 		return "unhealthy";
 	case REASON_DRAINED:
+	case REASON_FORCED_OUT:
 		return "drained";
 	case REASON_UNMARKED:
 	case REASON_NO_PRIMARY:

@@ -149,6 +149,19 @@ static bool is_young(
 	return in->wall_us > 0;
 }
 
+/* A server that has left the table may still take writes. It does not drain while another one is the primary. */
+static void cut_predecessors(struct builder *b, const struct vip *vip, const struct vip_backend *primary)
+{
+	const struct service *had = kernel_state_find(b->in->have, &vip->key);
+
+	for (size_t i = 0; had && i < had->n_destinations; i++) {
+		const struct destination *d = &had->destinations[i];
+
+		if (d->port != primary->port || !ip_addr_equal(&d->address, &primary->address))
+			*ARRAY_ADD(b->gone, b->n_gone) = (struct drain_key){vip->key, d->address, d->port};
+	}
+}
+
 static void add_vip(struct builder *b, const struct vip *vip)
 {
 	struct service *svc = kernel_state_service(b->out->want, &vip->key);
@@ -167,6 +180,8 @@ static void add_vip(struct builder *b, const struct vip *vip)
 		else
 			add_backend(b, vip, svc, backend, &j->backends[i]);
 	}
+	if (j->primary)
+		cut_predecessors(b, vip, j->primary);
 	sort_destinations(svc);
 	if (is_young(b->in, vip, j))
 		*ARRAY_ADD(b->young, b->n_young) = vip->key;

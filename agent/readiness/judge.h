@@ -39,6 +39,7 @@ enum reason {
 	REASON_STANDBY = 1 << 24,    /* another one is the primary */
 	REASON_BACKUP = 1 << 25,
 	REASON_FAR = 1 << 26,
+	REASON_FORCED_OUT = 1 << 27, /* a drain is forced, in a VIP with `primary` */
 };
 /* Nothing is wrong with it. */
 #define REASONS_RESTING (REASON_STANDBY | REASON_BACKUP | REASON_FAR)
@@ -46,7 +47,8 @@ enum reason {
 	(REASON_UNMARKED | REASON_NO_PRIMARY | REASON_TIED | REASON_RIVAL | REASON_STANDBY)
 #define REASONS_OPTIONS (REASONS_NOT_PRIMARY | REASON_BACKUP | REASON_FAR)
 /* Its open connections end, too. */
-#define REASONS_CUT (REASON_HOST_DEAD | REASONS_NOT_PRIMARY)
+#define REASONS_CUT \
+	(REASON_HOST_DEAD | REASON_TIED | REASON_RIVAL | REASON_STANDBY | REASON_FORCED_OUT)
 #define REASONS_HOST (REASON_HOST_DOWN | REASON_HOST_DEAD)
 #define REASONS_CLOSED (REASON_NOT_YET | REASON_STOPPED)
 #define REASONS_PORT                                                                             \
@@ -63,6 +65,7 @@ struct evidence {
 	uint64_t drained;     /* by an operator, since when: us since 1970; 0: it is not */
 	enum prefer nearness; /* to this node; only known for a backend with `prefer` */
 	bool forced;          /* that drain holds even if the VIP has no other backend */
+	bool by_proxy;        /* its node has not taken that drain over (orders.h) */
 	enum conduct conduct; /* as its node reports it */
 	bool unreachable;     /* from this node; no other node knows it */
 };
@@ -88,7 +91,9 @@ struct judgement {
 	bool silent;    /* no backend can take connections, and some refuse them */
 	bool sticky;    /* a client stays with its backend */
 	bool contested; /* the checks of several primaries pass */
-	struct ruling backends[]; /* in the order of the VIP's */
+	const struct vip_backend *primary; /* the one that has the VIP; NULL: none */
+	const struct vip_backend *heir;    /* the only claimant that a drain by proxy leaves */
+	struct ruling backends[];          /* in the order of the VIP's */
 };
 
 /*

@@ -8,6 +8,7 @@
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 #include "agent/base/replace.h"
+#include "agent/readiness/orders.h"
 
 /* A document takes milliseconds to another node, and back; seconds if links fail meanwhile. */
 #define ANSWER_TIME (5 * NSEC_PER_SEC)
@@ -38,7 +39,7 @@ struct maintainer {
 	size_t n_asking;
 	uint64_t *asking; /* nodes whose requests have changed */
 	nsec_t asked_at;  /* when the first of them did */
-	sd_event_source *timer;
+	sd_event_source *timer, *take_over;
 };
 
 const struct maintenance *maintainer_maintenance(const struct maintainer *m)
@@ -136,6 +137,14 @@ static void log_change(const struct drained *what, bool undo)
 			what->until ? " for a limited time" : "");
 }
 
+/* Also under another of this node's addresses. */
+static void withdraw_own_orders(struct maintainer *m, struct drained what)
+{
+	what.proxy.agent = *node_main_address(m->node);
+	what.proxy.node = cluster_id(m->cluster);
+	orders_withdraw(m->facts, &what);
+}
+
 /* On this node. 0 or a negative errno (logged). */
 static int apply(struct maintainer *m, const struct drained *what, bool undo)
 {
@@ -149,8 +158,11 @@ static int apply(struct maintainer *m, const struct drained *what, bool undo)
 			was = true;
 		else
 			list.list[list.n++] = old.list[i];
+	if (!drained_is_by_proxy(what))
+		withdraw_own_orders(m, *what);
 	if (!undo) {
 		list.list[list.n] = *what;
+		list.list[list.n].proxy.agent.family = AF_UNSPEC;
 		list.list[list.n++].seen = true; /* by whoever asked */
 	}
 	if ((undo && !was) || list.n > DRAINED_MAX) {
@@ -205,6 +217,85 @@ void maintainer_table_changed(struct maintainer *m)
 		maintenance_set(m->maintenance, MAINTENANCE_SELF, list);
 }
 
+/* --- drains that others keep for a node ------------------------------------- */
+
+static const struct drained *find_same(struct drained_list l, const struct drained *what)
+{
+	for (size_t i = 0; i < l.n; i++)
+		if (drained_is_same(&l.list[i], what))
+			return &l.list[i];
+	return NULL;
+}
+
+static bool is_for_this_node(const struct maintainer *m, const struct drained *order)
+{
+	return order->proxy.node ? order->proxy.node == cluster_id(m->cluster)
+				 : node_owns(m->node, &order->proxy.agent);
+}
+
+/* An order ends some time after this node has taken it over, so that no node is without both. */
+static int on_take_over(sd_event_source *s, uint64_t usec, void *userdata)
+{
+	struct maintainer *m = userdata;
+	struct drained_list all = orders_list(m->facts, wall_us());
+	bool taken = false;
+
+	for (const struct drained *order = all.list; order < all.list + all.n; order++) {
+		const struct drained *own =
+			find_same(maintenance_get(m->maintenance, MAINTENANCE_SELF), order);
+
+		if (!is_for_this_node(m, order))
+			continue;
+		if (own && own->since == order->since)
+			orders_withdraw(m->facts, order);
+		else
+			taken |= apply(m, order, false) == 0;
+	}
+	if (taken)
+		timer_at(m->take_over, now_ns() + ANSWER_TIME);
+	drained_list_done(&all);
+	return 0;
+}
+
+static void read_orders(struct maintainer *m)
+{
+	maintenance_set(m->maintenance, MAINTENANCE_ORDERS, orders_list(m->facts, wall_us()));
+	if (!timer_is_on(m->take_over))
+		timer_at(m->take_over, now_ns() + SETTLE_TIME);
+	changed(m);
+}
+
+static struct drained order_of(const struct maintainer_request *request, uint64_t node)
+{
+	struct drained order = request->what;
+
+	order.proxy.agent = request->agent;
+	order.proxy.node = node;
+	return order;
+}
+
+/* For a node that does not answer; 0: none has the address. NULL, or an error; caller frees. */
+static char *act_for(struct maintainer *m, const struct maintainer_request *request, uint64_t node)
+{
+	const struct drained order = order_of(request, node);
+	char buf[IP_ADDR_STRLEN];
+	int r;
+
+	ip_addr_format(&request->agent, buf);
+	if (request->undo && node && find_same(maintenance_get(m->maintenance, node), &order))
+		return xasprintf("vipd on %s does not answer, and that node keeps this drain; run "
+				 "the command again when it is up",
+			buf);
+	if (request->undo)
+		return NULL;
+	r = orders_give(m->facts, &order);
+	if (r < 0)
+		return xasprintf("vipd on %s does not answer, and the other nodes cannot be told: %s",
+			buf, strerror(-r));
+	log_notice("vipd on %s does not answer; the other nodes keep the drain by %s", buf, order.by);
+	return NULL;
+}
+
 /* --- requests to other nodes ----------------------------------------------- */
 
 static void tell_requests(const struct maintainer *m)
@@ -237,12 +328,9 @@ static void finish(struct maintainer *m, struct pending **at, const char *error)
 static bool is_fulfilled(const struct maintainer *m, const struct pending *p)
 {
 	const struct drained *what = &p->request.what;
-	struct drained_list l = maintenance_get(m->maintenance, p->node);
+	const struct drained *shown = find_same(maintenance_get(m->maintenance, p->node), what);
 
-	for (size_t i = 0; i < l.n; i++)
-		if (drained_is_same(&l.list[i], what))
-			return !p->request.undo && l.list[i].since == what->since;
-	return p->request.undo;
+	return p->request.undo ? !shown : shown && shown->since == what->since;
 }
 
 static void finish_fulfilled(struct maintainer *m)
@@ -261,17 +349,13 @@ static void finish_late(struct maintainer *m, nsec_t now)
 	struct pending **at = &m->pending;
 
 	while (*at) {
-		char buf[IP_ADDR_STRLEN];
 		AUTO_FREE char *error = NULL;
 
 		if ((*at)->deadline > now) {
 			at = &(*at)->next;
 			continue;
 		}
-		error = xasprintf("vipd on %s has not confirmed it within %d s: read its log, or "
-				  "upgrade it if it is an earlier version",
-			ip_addr_format(&(*at)->request.agent, buf),
-			(int)(ANSWER_TIME / NSEC_PER_SEC));
+		error = act_for(m, &(*at)->request, (*at)->node);
 		finish(m, at, error);
 	}
 }
@@ -316,6 +400,8 @@ static void on_fact(void *userdata, uint64_t node, const char *key)
 	size_t n;
 	const uint8_t *bytes = facts_get(m->facts, node, key, &n);
 
+	if (node == DOCUMENT_OF_CLUSTER && orders_is_key(key))
+		read_orders(m);
 	if (node == cluster_id(m->cluster) || node == DOCUMENT_OF_CLUSTER)
 		return;
 	if (strcmp(key, MAINTAINER_REQUESTS) == 0 && n > 0) {
@@ -330,29 +416,30 @@ static void on_fact(void *userdata, uint64_t node, const char *key)
 	}
 }
 
-/* Why the node cannot be asked; NULL: it can. Caller frees. */
+static void note_backend(void *found, uint8_t protocol, const struct vip_backend *b)
+{
+	*(bool *)found = true;
+}
+
+/* Why nothing can be done; NULL: something can. Caller frees. */
 static char *obstacle(const struct maintainer *m, const struct maintainer_request *request,
 	bool own, const struct overlay_node *n)
 {
 	const char *off = cluster_off(m->cluster);
 	char buf[IP_ADDR_STRLEN];
+	bool known = own || n;
 
 	if (own && request->undo)
 		return NULL;
 	if (off)
 		return xasprintf("the overlay is off, so other nodes cannot learn of it: %s", off);
-	if (own)
+	if (!known)
+		readiness_each_backend(
+			checker_readiness(m->checker), &request->agent, note_backend, &known);
+	if (known)
 		return NULL;
-	ip_addr_format(&request->agent, buf);
-	if (!n)
-		return xasprintf("no node of the cluster has the address %s; vipctl members lists "
-				 "them",
-			buf);
-	if (n->status != GOSSIP_STATUS_UP)
-		return xasprintf("vipd on %s does not answer (%s), and that node has to remember "
-				 "it; run the command again when it is up",
-			buf, gossip_status_name(n->status));
-	return NULL;
+	return xasprintf("no node of the cluster has the address %s; vipctl members lists them",
+		ip_addr_format(&request->agent, buf));
 }
 
 void maintainer_request(struct maintainer *m, const struct maintainer_request *request,
@@ -361,13 +448,19 @@ void maintainer_request(struct maintainer *m, const struct maintainer_request *r
 	bool own = !request->agent.family || node_owns(m->node, &request->agent);
 	const struct overlay_node *n =
 		own ? NULL : liveness_find(cluster_liveness(m->cluster), &request->agent);
+	const struct drained order = order_of(request, n ? n->id : 0);
+	bool silent = !own && (!n || n->status != GOSSIP_STATUS_UP);
 	AUTO_FREE char *error = obstacle(m, request, own, n);
 	struct pending *p;
 	int r;
 
+	if (!own && request->undo)
+		orders_withdraw(m->facts, &order);
 	if (!error && own && (r = apply(m, &request->what, request->undo)) < 0)
 		error = xasprintf("%s: %s", m->path, strerror(-r));
-	if (error || own) {
+	if (!error && silent)
+		error = act_for(m, request, order.proxy.node);
+	if (error || own || silent) {
 		done(userdata, error);
 		return;
 	}
@@ -427,6 +520,7 @@ struct maintainer *maintainer_new(sd_event *loop, const char *state_dir, struct 
 	m->path = xasprintf("%s/maintenance", state_dir);
 	m->maintenance = maintenance_new(cluster_liveness(cluster), node);
 	m->timer = loop_timer(loop, on_time, m);
+	m->take_over = loop_timer(loop, on_take_over, m);
 	maintenance_set(m->maintenance, MAINTENANCE_SELF, load(m->path));
 	(void)maintenance_expire(m->maintenance, wall_us());
 	own = maintenance_get(m->maintenance, MAINTENANCE_SELF);
@@ -451,6 +545,7 @@ struct maintainer *maintainer_free(struct maintainer *m)
 	checker_set_maintenance(m->checker, NULL);
 	maintenance_free(m->maintenance);
 	sd_event_source_disable_unref(m->timer);
+	sd_event_source_disable_unref(m->take_over);
 	free(m->asking);
 	free(m->path);
 	free(m);

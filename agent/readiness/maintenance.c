@@ -217,6 +217,22 @@ static bool is_stronger(const struct drained *a, const struct drained *b)
 	return !b || (a->forced != b->forced ? a->forced : a->since < b->since);
 }
 
+bool maintenance_is_for(
+	const struct maintenance *m, const struct drained *order, const struct ip_addr *agent)
+{
+	const struct overlay_node *n = liveness_find(m->liveness, agent);
+
+	if (n && order->proxy.node)
+		return n->id == order->proxy.node;
+	return ip_addr_equal(&order->proxy.agent, agent);
+}
+
+static bool fits(const struct drained *d, const struct ip_addr *address, uint16_t port, uint32_t task)
+{
+	return !d->address.family ||
+	       (ip_addr_equal(&d->address, address) && d->port == port && d->task == task);
+}
+
 const struct drained *maintenance_find(const struct maintenance *m, const struct ip_addr *agent,
 	const struct ip_addr *address, uint16_t port, uint32_t task)
 {
@@ -226,13 +242,13 @@ const struct drained *maintenance_find(const struct maintenance *m, const struct
 	if (!m || m->n == 0)
 		return NULL;
 	l = list_of(m, agent);
-	for (size_t i = 0; i < l.n; i++) {
-		const struct drained *d = &l.list[i];
-		bool fits = !d->address.family || (ip_addr_equal(&d->address, address) &&
-							  d->port == port && d->task == task);
-
-		if (fits && is_stronger(d, found))
-			found = d;
-	}
+	for (size_t i = 0; i < l.n; i++)
+		if (fits(&l.list[i], address, port, task) && is_stronger(&l.list[i], found))
+			found = &l.list[i];
+	l = maintenance_get(m, MAINTENANCE_ORDERS);
+	for (size_t i = 0; i < l.n; i++)
+		if (fits(&l.list[i], address, port, task) && is_stronger(&l.list[i], found) &&
+			maintenance_is_for(m, &l.list[i], agent))
+			found = &l.list[i];
 	return found;
 }

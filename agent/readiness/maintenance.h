@@ -27,7 +27,16 @@ struct drained {
 	uint64_t until;              /* likewise; 0: until it is undrained */
 	char by[DRAINED_BY_MAX + 1]; /* "root@web1" */
 	bool seen;                   /* the backend was in the table; only on its own node */
+	struct {
+		struct ip_addr agent; /* AF_UNSPEC: the drained node keeps it */
+		uint64_t node;        /* 0: no vipd is known there */
+	} proxy;                      /* for whom the other nodes keep it (orders.h) */
 };
+
+static inline bool drained_is_by_proxy(const struct drained *d)
+{
+	return d->proxy.agent.family != AF_UNSPEC;
+}
 
 struct drained_list {
 	size_t n;
@@ -48,6 +57,8 @@ char *drained_list_format(const struct drained_list *l);
 
 /* This node, in the functions below. */
 #define MAINTENANCE_SELF 0
+/* In place of a node: it has all drains by proxy. */
+#define MAINTENANCE_ORDERS UINT64_MAX
 
 struct maintenance;
 
@@ -66,6 +77,9 @@ bool maintenance_expire(struct maintenance *m, uint64_t now_us);
 /* When maintenance_expire() has something to do; UINT64_MAX: never. */
 uint64_t maintenance_deadline(const struct maintenance *m);
 
+/* Whether a drain by proxy is for the node with this address. It is not for a later node there. */
+bool maintenance_is_for(
+	const struct maintenance *m, const struct drained *order, const struct ip_addr *agent);
 /* Why this backend of this agent is drained; NULL: it is not. */
 const struct drained *maintenance_find(const struct maintenance *m, const struct ip_addr *agent,
 	const struct ip_addr *address, uint16_t port, uint32_t task);

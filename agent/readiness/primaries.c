@@ -7,13 +7,22 @@ struct sitting {
 	const struct vip *vip;
 	const struct evidence *evidence;
 	struct judgement *j;
-	uint32_t closed; /* reasons that say that a port takes no connections */
+	uint32_t closed;    /* reasons that say that a port takes no connections */
+	bool as_every_node; /* drains by proxy do not count */
+};
+
+struct election {
+	unsigned int claim; /* the best one; 0: nobody has any */
+	size_t n;           /* backends that have it */
+	size_t winner;      /* SIZE_MAX: none */
 };
 
 static const struct backend_options *options_of(const struct vip *vip, size_t i)
 {
 	return options_or_none(vip->backends[i].options);
 }
+
+/* ---- who has the VIP ---- */
 
 /* Whether it has taken over last. */
 static bool reigns(const struct vip *vip, size_t i)
@@ -30,14 +39,16 @@ static bool reigns(const struct vip *vip, size_t i)
 static unsigned int claim_of(const struct sitting *s, size_t i)
 {
 	const struct backend_options *o = options_of(s->vip, i);
+	const struct evidence *e = &s->evidence[i];
 	uint32_t reasons = s->j->backends[i].reasons;
+	bool drained = e->drained && !(e->by_proxy && s->as_every_node);
 
 	/* A failed check is forgiven only while it has the VIP: else it may have been demoted. */
 	if (!o->primary || (o->shaky && !reigns(s->vip, i)) ||
 		reasons & (REASON_REFUSED | REASON_TASK | REASON_CHECK_FAILS | REASONS_HOST |
 				  s->closed))
 		return 0;
-	return 1 + 2 * !o->shaky + !s->evidence[i].drained;
+	return 1 + 2 * !o->shaky + !drained;
 }
 
 /* A host that stood still has not noticed that its users left. It has at most those that its successor did not get. */
@@ -55,26 +66,33 @@ static uint32_t users_of(const struct sitting *s, size_t i, unsigned int claim)
 	return users;
 }
 
-/* The backend that has the VIP, of those with the best claim; SIZE_MAX: none. */
-static size_t elect(struct sitting *s, unsigned int claim)
+static struct election elect(const struct sitting *s)
 {
-	size_t holder = SIZE_MAX, n = 0;
+	struct election e = {.winner = SIZE_MAX};
 	uint32_t most = 0;
+	bool fresh = false;
 
-	for (size_t i = 0; claim && i < s->vip->n_backends; i++) {
-		uint32_t users = claim_of(s, i) == claim ? users_of(s, i, claim) : 0;
+	for (size_t i = 0; i < s->vip->n_backends; i++)
+		e.claim = MAX(e.claim, claim_of(s, i));
+	for (size_t i = 0; e.claim && i < s->vip->n_backends; i++) {
+		uint32_t users;
 
-		if (claim_of(s, i) != claim)
+		if (claim_of(s, i) != e.claim)
 			continue;
-		if (n++ == 0 || users > most)
-			holder = i;
+		users = users_of(s, i, e.claim);
+		if (e.n++ == 0 || users > most)
+			e.winner = i;
 		else if (users == most)
-			holder = SIZE_MAX;
+			e.winner = SIZE_MAX;
 		most = MAX(most, users);
+		fresh |= !options_of(s->vip, i)->stale;
 	}
-	s->j->contested = n > 1;
-	return holder;
+	if (e.winner != SIZE_MAX && options_of(s->vip, e.winner)->stale && fresh)
+		e.winner = SIZE_MAX;
+	return e;
 }
+
+/* ---- what follows for each backend ---- */
 
 /* Nothing is waived for want of a better backend: no connection is better than one to a replica. */
 static void take_back_waivers(struct sitting *s)
@@ -101,23 +119,22 @@ static void crown(const struct sitting *s, size_t i)
 	r->reasons &= firm;
 }
 
-static void depose(const struct sitting *s, size_t i, unsigned int best, bool has_holder)
+/* Open connections end only for another server with a claim. A check may fail on a healthy server. */
+static void depose(const struct sitting *s, size_t i, unsigned int best)
 {
 	struct ruling *r = &s->j->backends[i];
 	uint32_t check = REASON_TASK | REASON_CHECK_FAILS;
+	uint32_t displaced = s->j->primary ? REASON_STANDBY : best ? REASON_TIED : 0;
 
 	if (!options_of(s->vip, i)->primary)
-		r->reasons |= REASON_UNMARKED;
-	else if (!has_holder && best)
-		r->reasons = (r->reasons & ~check) | REASON_TIED;
-	else if (has_holder && claim_of(s, i) == best)
+		r->reasons |= REASON_UNMARKED | displaced;
+	else if (s->j->primary && claim_of(s, i) == best)
 		r->reasons |= REASON_RIVAL;
-	else if (has_holder)
-		r->reasons = (r->reasons & ~check) | REASON_STANDBY;
+	else if (displaced)
+		r->reasons = (r->reasons & ~check) | displaced;
 	else if (r->reasons & (check | REASON_HOST_DEAD) ||
 		 !(r->reasons & (s->closed | REASON_HOST_DOWN)))
 		r->reasons |= REASON_NO_PRIMARY;
-	/* Else it has only closed its port, or its host may be back in a moment: its open connections stay. */
 }
 
 void primaries_judge(const struct vip *vip, const struct evidence *evidence,
@@ -126,42 +143,66 @@ void primaries_judge(const struct vip *vip, const struct evidence *evidence,
 	struct sitting s = {.vip = vip,
 		.evidence = evidence,
 		.j = j,
-		.closed = options->ports_ignored ? 0 : REASONS_CLOSED};
-	unsigned int best = 0;
-	size_t holder;
+		.closed = options->ports_ignored ? 0 : REASONS_CLOSED,
+		.as_every_node = true};
+	struct election common, ours;
 
 	take_back_waivers(&s);
-	for (size_t i = 0; i < vip->n_backends; i++)
-		best = MAX(best, claim_of(&s, i));
-	holder = elect(&s, best);
-	for (size_t i = 0; i < vip->n_backends; i++)
-		if (i == holder)
+	common = elect(&s);
+	s.as_every_node = false;
+	ours = elect(&s);
+	if (ours.winner == common.winner && ours.winner != SIZE_MAX)
+		j->primary = &vip->backends[ours.winner];
+	if (ours.n == 1 && common.n > 1)
+		j->heir = &vip->backends[ours.winner];
+	j->contested = ours.n > 1 || ours.winner != common.winner;
+	for (size_t i = 0; i < vip->n_backends; i++) {
+		if (vip->backends[i].refused)
+			continue;
+		if (&vip->backends[i] == j->primary)
 			crown(&s, i);
-		else if (!vip->backends[i].refused)
-			depose(&s, i, best, holder != SIZE_MAX);
+		else
+			depose(&s, i, ours.claim);
+		if (evidence[i].forced)
+			j->backends[i].reasons |= REASON_FORCED_OUT;
+	}
 }
 
-struct reign primaries_reign(const struct vip *vip, const struct judgement *j, size_t i,
-	const struct reign *told, uint32_t living)
+/* ---- reigns ---- */
+
+static struct reign take_over(const struct vip *vip, size_t i, uint32_t living)
 {
 	struct reign next = {.term = 1, .users = living};
 
-	if (j->contested)
-		return *told;
-	if (j->backends[i].reasons & ~(REASON_AWAITED | REASON_DRAINED))
-		return (struct reign){0};
-	if (told->term) {
-		/* Every node makes a new table when it changes. In a large cluster some node comes or goes all the time. */
-		next = *told;
-		if (MAX(living, told->users) - MIN(living, told->users) > told->users / 10)
-			next.users = living;
-		return next;
-	}
 	for (size_t k = 0; k < vip->n_backends; k++) {
 		const struct reign *other = &options_of(vip, k)->reign;
 
 		if (k != i && other->term >= next.term)
 			next = (struct reign){other->term + 1, living, other->users};
 	}
+	return next;
+}
+
+struct reign primaries_reign(const struct vip *vip, const struct judgement *j, size_t i,
+	const struct reign *told, uint32_t living)
+{
+	const struct vip_backend *b = &vip->backends[i];
+	struct reign next = *told;
+
+	if (b == j->heir && b != j->primary) {
+		/* The operator speaks for all users, also for those that this node does not see. */
+		next = take_over(vip, i, living);
+		next.users = MAX(next.users, next.before);
+		return next;
+	}
+	if (j->contested || b == j->heir)
+		return *told;
+	if (b != j->primary)
+		return (struct reign){0};
+	if (!told->term)
+		return take_over(vip, i, living);
+	/* Every node makes a new table when it changes. In a large cluster some node comes or goes all the time. */
+	if (MAX(living, told->users) - MIN(living, told->users) > told->users / 10)
+		next.users = living;
 	return next;
 }

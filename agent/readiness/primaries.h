@@ -6,6 +6,10 @@
  * If the checks of several primaries pass, the one that most nodes use keeps the VIP. Nobody counts votes. A node that
  * finds its own backend to be the only primary tells how many nodes it sees alive, as all of these decide alike: that is
  * its reign. While several pass, no reign changes. So all nodes compare the same numbers.
+ *
+ * Not all nodes know that a pass is stale, or that others keep a drain for a silent node: each has its own clock, and
+ * version 0.2.0 knows neither. So these two only take the VIP from a backend, and give it to no other. After such a drain
+ * the heir's node tells a reign that outweighs the old one, and the VIP moves on all nodes at once.
  */
 #include "agent/readiness/judge.h"
 

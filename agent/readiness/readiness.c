@@ -40,7 +40,7 @@ struct place {
 	uint8_t conduct, loopback; /* as in struct port_word */
 	bool unreachable;
 	bool told;          /* its node has reported it */
-	bool forced;        /* of its drain */
+	bool forced, by_proxy; /* of its drain */
 	bool mapped;        /* as in struct evidence */
 	bool doubted;       /* it comes from a memory, and nothing has shown yet that it is there */
 	uint64_t since;
@@ -193,12 +193,13 @@ static void judge_drained(struct readiness *r, struct place *p, const struct vip
 {
 	const struct drained *d = r->maintenance ? readiness_drained(r, b) : NULL;
 	uint64_t since = d ? d->since : 0;
-	bool forced = d && d->forced;
+	bool forced = d && d->forced, by_proxy = d && drained_is_by_proxy(d);
 
-	if (p->drained != since || p->forced != forced)
+	if (p->drained != since || p->forced != forced || p->by_proxy != by_proxy)
 		note_changed(r, r->table, p->vip);
 	p->drained = since;
 	p->forced = forced;
+	p->by_proxy = by_proxy;
 }
 
 /* What is known about all backends of a host. */
@@ -769,6 +770,7 @@ struct judgement *readiness_judge(const struct readiness *r, const struct vip *v
 				.mapped = places[i].mapped,
 				.drained = places[i].drained,
 				.forced = places[i].forced,
+				.by_proxy = places[i].by_proxy,
 				.conduct = (enum conduct)places[i].conduct,
 				.unreachable = places[i].unreachable};
 		evidence[i].health = h ? h->health : HEALTH_UP;

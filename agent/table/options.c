@@ -37,7 +37,7 @@ bool options_equal(const struct backend_options *a, const struct backend_options
 	       a->weight == b->weight && a->prefer == b->prefer && a->primary == b->primary &&
 	       a->backup == b->backup && a->affinity == b->affinity &&
 	       a->elsewhere == b->elsewhere && a->shaky == b->shaky && a->orphaned == b->orphaned &&
-	       container_port_equal(&a->container, &b->container) &&
+	       a->stale == b->stale && container_port_equal(&a->container, &b->container) &&
 	       memcmp(&a->reign, &b->reign, sizeof(a->reign)) == 0;
 }
 

@@ -42,6 +42,7 @@ struct backend_options {
 	struct reign reign;
 	/* Only this node knows it: it is elsewhere, and the node that offers it is down. */
 	bool orphaned;
+	bool stale; /* likewise; of a primary: its vipd has not renewed the check's result for long */
 	struct container_port container; /* likewise; only of this node's own services */
 	/* Of a service: its name for clients outside; NULL: none. Not in options_format(). A task has a label instead. */
 	const char *host;

@@ -313,9 +313,12 @@ int vip_backend_cmp(const void *pa, const void *pb)
 	return address_port_cmp(&a->address, a->port, &b->address, b->port);
 }
 
-static bool is_orphaned(const struct builder *b, const struct offer *c)
+/* The greater, the less its node knows of the backend. */
+static int absence_of(const struct builder *b, const struct offer *c)
 {
-	return options_or_none(offerer_of(b, c)->options)->orphaned;
+	const struct backend_options *o = options_or_none(offerer_of(b, c)->options);
+
+	return 2 * o->orphaned + o->stale;
 }
 
 /* By key, then endpoint; of equal endpoints the one that stays comes first. */
@@ -332,7 +335,7 @@ static int claim_cmp(const void *pa, const void *pb, void *builder)
 	if (!r && !a->refused != !b->refused)
 		r = a->refused ? 1 : -1;
 	if (!r)
-		r = COMPARE(is_orphaned(builder, a), is_orphaned(builder, b));
+		r = COMPARE(absence_of(builder, a), absence_of(builder, b));
 	if (!r && a->weight != b->weight)
 		r = a->weight > b->weight ? -1 : 1;
 	if (!r)

@@ -27,10 +27,13 @@ class Pair:
         node.start_vipd(services_dir=node.dir, offers_dir="")
 
     def wait_used(self, server, nodes=None):
-        """Until no kernel has another destination."""
-        wanted = [{f"{server.address}:{self.db.port}": 1} if server else {}]
+        """Until no kernel has another destination. Without a primary the servers stay, with weight 0."""
+        def agrees(node):
+            [have] = node.services().values() or [None]
+            assert have is not None
+            return have == {f"{server.address}:{self.db.port}": 1} if server else not any(have.values())
         for n in nodes or self.cluster.every_node:
-            wait_until(lambda n=n: list(n.services().values()) == wanted, f"{n.name} uses {server and server.name}")
+            wait_until(lambda n=n: agrees(n), f"{n.name} uses {server and server.name}")
 
     def wait_status(self, words):
         def says():

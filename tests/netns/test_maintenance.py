@@ -77,23 +77,56 @@ def test_a_drain_holds_while_vipds_are_away(overlay):
     wait_weights(overlay.nodes)
 
 
+def wait_kept(nodes, by_proxy):
+    """Until each of these nodes knows one drain."""
+    for n in nodes:
+        wait_until(lambda n=n: [d["drained"]["by_proxy"] for d in n.get("/v1/drains")] == [by_proxy],
+                   f"{n} knows who keeps the drain")
+
+
+@pytest.mark.overlay(nodes=3)
+def test_the_others_keep_the_drain_of_a_silent_node(overlay):
+    overlay.up()
+    here, other, there = overlay.nodes
+    there.stop(signal.SIGKILL)
+    for n in here, other:
+        wait_until(lambda n=n: n.members()[there.address] == "agentless", "its vipd is known to be gone")
+    assert f"vipd on {there.address} does not answer" in vipctl(here, "drain", there.address).stdout
+    wait_weights([here, other], [there])
+    vipctl(other, "undrain", there.address)
+    wait_weights([here, other])
+    vipctl(here, "drain", f"{there.address}:{BACKEND_PORT}")
+    wait_kept([here, other], True)
+    # It is on their disks.
+    for n in here, other:
+        n.stop()
+    for n in here, other:
+        n.start()
+    wait_weights([here, other], [there])
+    there.start()
+    wait_kept(overlay.nodes, False)
+    wait_weights(overlay.nodes, [there])
+    wait_until(lambda: here.members()[there.address] == "up", "it is back")
+    vipctl(here, "undrain", f"{there.address}:{BACKEND_PORT}")
+    wait_weights(overlay.nodes)
+
+    # A vipd that hangs may still count as up.
+    there.send(signal.SIGSTOP)
+    vipctl(here, "drain", there.address)
+    wait_weights([here, other], [there])
+    there.send(signal.SIGCONT)
+    wait_kept(overlay.nodes, False)
+
+
 @pytest.mark.overlay(nodes=3)
 def test_what_cannot_be_done_is_told(overlay):
     overlay.up()
     here, there = overlay.nodes[:2]
+    vipctl(here, "drain", there.address)
     there.stop(signal.SIGKILL)
     wait_until(lambda: here.members()[there.address] == "agentless", "its vipd is known to be gone")
-    error = vipctl(here, "drain", there.address, status=1).stderr
-    assert f"vipd on {there.address} does not answer" in error
-    there.start()
-    wait_until(lambda: here.members()[there.address] == "up", "it is back")
-    there.send(signal.SIGSTOP)
-    error = vipctl(here, "drain", there.address, status=1).stderr
-    there.send(signal.SIGCONT)
-    assert f"vipd on {there.address}" in error
-    # Nobody waits for it any more, so it is not done later.
-    time.sleep(1)
-    assert here.get("/v1/drains") == []
+    error = vipctl(here, "undrain", there.address, status=1).stderr
+    assert f"vipd on {there.address} does not answer, and that node keeps this drain" in error
     assert "no node of the cluster has the address 10.1.1.1" in vipctl(here, "drain", "10.1.1.1", status=1).stderr
     assert "no VIP has the backend" in vipctl(here, "drain", f"{there.address}:1", status=1).stderr
     assert "such as 30m" in vipctl(here, "drain", "--for=soon", status=2).stderr

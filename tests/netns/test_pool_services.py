@@ -114,6 +114,9 @@ def test_a_former_primary_loses_only_the_connections_of_that_vip(site):
 
     def connect():
         return [stack.enter_context(connect_in(site.client.netns, (a.address, port), 20)) for port in (82, 83)]
+
+    def count():
+        return len(a.run("ss -Htn state established sport = :8080").stdout.splitlines())
     with contextlib.ExitStack() as stack:
         # A reload leaves the first two to an old process of HAProxy.
         old = connect()
@@ -122,10 +125,14 @@ def test_a_former_primary_loses_only_the_connections_of_that_vip(site):
         site.wait(f"http://{a.address}:84/", a=1)
         new = connect()
         site.wait(f"http://{a.address}:82/", a=1)
-        flags[a].rename(flags[b])
+        flags[a].unlink()
+        wait_until(lambda: site.client.run(["curl", "-sm5", f"http://{a.address}:82/"], check=False).returncode,
+                   "the pool has no primary")
+        time.sleep(1)
+        assert count() == 4, "a failed check alone ends no connection"
+        flags[b].touch()
         site.wait(f"http://{a.address}:82/", b=4)
-        wait_until(lambda: len(a.run("ss -Htn state established sport = :8080").stdout.splitlines()) == 2,
-                   "the server has only the connections of the readers")
+        wait_until(lambda: count() == 2, "the server has only the connections of the readers")
         for writer, reader in new, old:
             assert writer.recv(1) == b""
             reader.sendall(b"GET / HTTP/1.0\r\n\r\n")

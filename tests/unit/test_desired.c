@@ -263,6 +263,30 @@ static void test_dead_nodes(void **state)
 	desired_free(before);
 }
 
+static void test_a_withdrawn_primary_drains_until_another_takes_over(void **state)
+{
+	const struct backend_options primary = {.primary = true};
+	struct vip_backend b[] = {
+		backend("10.0.0.6", 5432, "10.0.0.6"), backend("10.0.0.7", 5432, "10.0.0.7")};
+	struct desired_input more = {0};
+	struct desired *before;
+
+	b[0].options = b[1].options = &primary;
+	before = one(vip("1.2.3.4", 80, b, 1), "10.0.0.1");
+	before->want->services[0]->destinations[0].n_active = 1;
+	more.have = before->want;
+	for (size_t passes = 0; passes < 2; passes++) {
+		struct desired *d;
+
+		b[1].failing = !passes;
+		d = one_with(vip("1.2.3.4", 80, b + 1, 1), "10.0.0.1", &more);
+		assert_int_equal(!service_find_destination(d->want->services[0], &b[0].address, 5432),
+			passes);
+		desired_free(d);
+	}
+	desired_free(before);
+}
+
 /* --- who listens ------------------------------------------------------------ */
 
 /* Says that the one port of the task "t" at this address and port is so. */
@@ -666,6 +690,7 @@ int main(void)
 		cmocka_unit_test(test_masters_and_allowed),
 		cmocka_unit_test(test_backends_that_are_refused),
 		cmocka_unit_test(test_dead_nodes),
+		cmocka_unit_test(test_a_withdrawn_primary_drains_until_another_takes_over),
 		cmocka_unit_test(test_ports),
 		cmocka_unit_test(test_sharing),
 	};

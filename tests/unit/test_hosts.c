@@ -92,20 +92,25 @@ static uint64_t restart(struct world *w, const char *boot, uint64_t after)
 	return hosts_load(w->hosts, text, n, &loader);
 }
 
-/* "-": no backend; else its weight, with "f" if its check fails and "r" if it is only remembered. */
-static void expect(const struct world *w, const char *wanted)
+static struct vip_table *table_of(const struct world *w)
 {
 	struct offering *g = offering_new("vip.internal", false);
 	struct offers *o = offers_new(NULL, 0);
 	struct source_content c;
-	struct vip_table *t;
-	char got[8] = "-";
 
 	hosts_offer(w->hosts, g);
 	c = offering_content(g);
 	c.add(c.offers, o);
 	c.drop(c.offers);
-	t = vip_table_build(o, NULL);
+	return vip_table_build(o, NULL);
+}
+
+/* "-": no backend; else its weight, with "f" if its check fails and "r" if it is only remembered. */
+static void expect(const struct world *w, const char *wanted)
+{
+	struct vip_table *t = table_of(w);
+	char got[8] = "-";
+
 	if (t->n_vips)
 		snprintf(got, sizeof(got), "%u%s%s", t->vips->backends->weight,
 			t->vips->backends->failing ? "f" : "",
@@ -178,6 +183,44 @@ static void test_after_a_reboot_a_success_needs_a_witness(void **state)
 	expect(w, "1");
 }
 
+static bool is_stale_at(struct world *w, unsigned int second)
+{
+	struct vip_table *t;
+	nsec_t next;
+	bool stale;
+
+	hosts_age(w->hosts, second * NSEC_PER_SEC, &next);
+	t = table_of(w);
+	stale = t->vips->backends->options->stale;
+	vip_table_free(t);
+	return stale;
+}
+
+static void test_a_pass_goes_stale_when_nobody_renews_it(void **state)
+{
+	const char *primary = "address 10.0.0.5\noffer tcp 1 a:1 a 9 ok\nwith primary=yes\n";
+	struct world *w = *state;
+
+	hear(w, GOSSIP_STATUS_UP, 1);
+	tell(w, 1, primary);
+	assert_false(is_stale_at(w, 100));
+	hear(w, GOSSIP_STATUS_AGENTLESS, 1);
+	assert_false(is_stale_at(w, 200));
+	hear(w, GOSSIP_STATUS_UP, 2); /* it has not run the check yet */
+	assert_false(is_stale_at(w, 229));
+	assert_true(is_stale_at(w, 230));
+	restart(w, "first", 1);
+	assert_true(is_stale_at(w, 231));
+	hear(w, GOSSIP_STATUS_UP, 2);
+	assert_true(is_stale_at(w, 232));
+	tell(w, 2, primary);
+	assert_false(is_stale_at(w, 300));
+	/* The time in which this node's own vipd was stopped does not count. */
+	restart(w, "first", 3600);
+	assert_false(is_stale_at(w, 4000));
+	assert_true(is_stale_at(w, 4030));
+}
+
 static void test_an_old_memory_is_not_used(void **state)
 {
 	struct world *w = *state;
@@ -204,6 +247,8 @@ int main(void)
 			test_a_success_ends_when_its_host_was_down, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_after_a_reboot_a_success_needs_a_witness, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_pass_goes_stale_when_nobody_renews_it, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_an_old_memory_is_not_used, set_up, tear_down),
 	};
 

@@ -22,6 +22,7 @@ static void test_there_and_back(void **state)
 	assert_string_equal(n.name, "web-1");
 	assert_true(n.master);
 	assert_true(n.can_forget);
+	assert_true(n.obeys_orders);
 	assert_int_equal(n.n_addresses, 3);
 	for (size_t i = 0; i < 3; i++)
 		assert_int_equal(ip_addr_cmp(&n.addresses[i], &own[i]), 0);

@@ -133,15 +133,31 @@ static void test_without_a_primary_nobody_gets_connections(void **state)
 	expect(c, "1xx");
 	assert_int_equal(c->j->backends[1].reasons, REASON_STANDBY);
 	c->evidence[0].health = HEALTH_DOWN;
-	expect(c, "0xx");
+	expect(c, "000");
 	c->evidence[0].health = HEALTH_CONFIRMED;
-	expect(c, "xxx");
+	expect(c, "x00");
 	c->evidence[1].health = c->evidence[2].health = HEALTH_DOWN;
-	expect(c, "xxx");
-	memset(c->evidence, 0, sizeof(c->evidence));
+	expect(c, "x00");
+}
+
+static void test_a_failed_check_alone_cuts_nothing(void **state)
+{
+	struct court *c = *state;
+
 	set_primaries(c, "---");
-	expect(c, "xxx");
+	expect(c, "000");
+	c->backends[0].weight = 0; /* as for a moment after its host was down */
+	expect(c, "000");
 	c->settings.ports_ignored = true;
+	expect(c, "000");
+	c->evidence[0].drained = 5;
+	expect(c, "000");
+	c->evidence[0].forced = true;
+	expect(c, "x00");
+	c->evidence[0] = (struct evidence){0};
+	set_primaries(c, "-p-");
+	expect(c, "x1x");
+	set_primaries(c, "-pp");
 	expect(c, "xxx");
 }
 
@@ -151,7 +167,7 @@ static void test_a_primary_that_closes_its_port_may_finish(void **state)
 
 	set_primaries(c, "p--");
 	c->evidence[0].port = PORT_STOPPED;
-	expect(c, "0xx");
+	expect(c, "000");
 	set_primaries(c, "pp-");
 	c->evidence[0].port = PORT_STOPPED;
 	expect(c, "x1x");
@@ -167,7 +183,7 @@ static void test_the_only_primary_stays_in_small_troubles(void **state)
 	c->evidence[0] = (struct evidence){.port = PORT_FULL, .drained = 5};
 	expect(c, "1xx");
 	c->evidence[0].forced = true;
-	expect(c, "0xx");
+	expect(c, "xxx");
 }
 
 /* Its check has not failed three times yet, when its successor dies. */
@@ -178,12 +194,12 @@ static void test_a_demoted_primary_does_not_return(void **state)
 	set_primaries(c, "pp-");
 	c->options[0].shaky = true;
 	c->evidence[1].health = HEALTH_DOWN;
-	expect(c, "x0x");
+	expect(c, "000");
 	c->evidence[1].health = HEALTH_CONFIRMED;
-	expect(c, "xxx");
+	expect(c, "0x0");
 	c->options[0].reign = (struct reign){1, 3, 0};
 	c->options[1].reign = (struct reign){2, 3, 3};
-	expect(c, "xxx");
+	expect(c, "0x0");
 }
 
 static void test_a_backend_without_the_option_is_no_primary(void **state)
@@ -195,6 +211,10 @@ static void test_a_backend_without_the_option_is_no_primary(void **state)
 	expect(c, "x1x");
 	assert_false(c->j->contested);
 	assert_string_equal(vip_options_of(&c->vip).disputed, "primary");
+	/* The new file has reached only standbys so far. */
+	set_primaries(c, "--p");
+	c->options[2].primary = false;
+	expect(c, "000");
 }
 
 static void test_two_primaries(void **state)
@@ -260,6 +280,102 @@ static void test_the_primary_of_most_nodes_keeps_the_vip(void **state)
 	part_and_meet(*state, 0, 5, "x1x");
 }
 
+static void test_a_stale_pass_does_not_win_against_a_fresh_one(void **state)
+{
+	struct court *c = *state;
+
+	set_primaries(c, "p--");
+	look(c, 0, 4);
+	c->options[0].stale = true;
+	expect(c, "1xx");
+	set_primaries(c, "pp-");
+	look(c, 1, 4);
+	expect(c, "xxx");
+	assert_true(c->j->contested);
+	c->options[1].stale = true;
+	expect(c, "1xx");
+	/* Nor does it take the VIP from the primary. */
+	c->options[0].stale = false;
+	expect(c, "1xx");
+}
+
+/* What a node decides that knows neither stale passes nor drains by proxy; NULL: it has no primary. */
+static const struct vip_backend *primary_of_old_node(const struct court *c)
+{
+	struct court old = *c;
+	AUTO_FREE struct judgement *j = NULL;
+
+	old.vip.backends = old.backends;
+	for (size_t i = 0; i < N; i++) {
+		old.backends[i].options = &old.options[i];
+		old.options[i].stale = false;
+		if (old.evidence[i].by_proxy)
+			old.evidence[i] = (struct evidence){.port = c->evidence[i].port};
+	}
+	j = judge_vip(&old.vip, old.evidence, &old.settings);
+	return j->primary ? &c->backends[j->primary - old.backends] : NULL;
+}
+
+static void test_a_drain_by_proxy_moves_the_vip_on_all_nodes_at_once(void **state)
+{
+	struct court *c = *state;
+
+	for (uint32_t living = 1; living <= 4; living++) {
+		memset(c->options, 0, sizeof(c->options));
+		memset(c->evidence, 0, sizeof(c->evidence));
+		set_primaries(c, "p--");
+		look(c, 0, 4);
+		c->evidence[0].drained = 5;
+		c->evidence[0].by_proxy = true;
+		expect(c, "1xx");
+		set_primaries(c, "pp-");
+		expect(c, "xxx");
+		assert_ptr_equal(primary_of_old_node(c), &c->backends[0]);
+		for (int again = 0; again < 2; again++) {
+			look(c, 1, living);
+			expect(c, "x1x");
+			assert_false(c->j->contested);
+			assert_ptr_equal(primary_of_old_node(c), &c->backends[1]);
+		}
+		c->evidence[0] = (struct evidence){0}; /* undrained */
+		expect(c, "x1x");
+	}
+}
+
+/* Each digit of `number` sets something of a backend. */
+static void set_case(struct court *c, size_t i, unsigned int number)
+{
+	static const struct reign reigns[] = {{0}, {1, 4, 0}, {2, 3, 4}};
+	unsigned int check = number % 3, drain = number / 3 % 3;
+
+	c->backends[i].failing = check == 0;
+	c->options[i] = (struct backend_options){.primary = true,
+		.shaky = check == 1,
+		.reign = reigns[number / 9 % 3],
+		.stale = number / 27 % 2};
+	c->evidence[i] = (struct evidence){.drained = drain, .by_proxy = drain == 2};
+}
+
+static void test_an_old_node_never_has_another_primary(void **state)
+{
+	enum { CASES = 54 };
+	struct court *c = *state;
+	size_t n_decided = 0;
+
+	for (unsigned int number = 0; number < CASES * CASES * CASES; number++) {
+		AUTO_FREE struct judgement *j = NULL;
+
+		set_case(c, 0, number % CASES);
+		set_case(c, 1, number / CASES % CASES);
+		set_case(c, 2, number / CASES / CASES);
+		j = judge_vip(&c->vip, c->evidence, &c->settings);
+		if (j->primary)
+			assert_ptr_equal(primary_of_old_node(c), j->primary);
+		n_decided += j->primary != NULL;
+	}
+	assert_true(n_decided > CASES * CASES);
+}
+
 static void test_a_reign_is_steady_and_ends_with_the_vip(void **state)
 {
 	struct court *c = *state;
@@ -300,12 +416,16 @@ int main(void)
 		TEST(test_near_backends_are_preferred),
 		TEST(test_a_refused_backend_has_no_say),
 		TEST(test_without_a_primary_nobody_gets_connections),
+		TEST(test_a_failed_check_alone_cuts_nothing),
 		TEST(test_a_primary_that_closes_its_port_may_finish),
 		TEST(test_the_only_primary_stays_in_small_troubles),
 		TEST(test_a_demoted_primary_does_not_return),
 		TEST(test_a_backend_without_the_option_is_no_primary),
 		TEST(test_two_primaries),
 		TEST(test_the_primary_of_most_nodes_keeps_the_vip),
+		TEST(test_a_stale_pass_does_not_win_against_a_fresh_one),
+		TEST(test_a_drain_by_proxy_moves_the_vip_on_all_nodes_at_once),
+		TEST(test_an_old_node_never_has_another_primary),
 		TEST(test_a_reign_is_steady_and_ends_with_the_vip),
 		TEST(test_a_backend_elsewhere_goes_by_the_table),
 	};

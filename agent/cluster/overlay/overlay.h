@@ -61,6 +61,7 @@ struct overlay_node {
 	char version[24]; /* of its vipd; "" if not known */
 	bool master;      /* a Mesos master runs on it */
 	bool can_forget;  /* its vipd obeys `vipctl forget` */
+	bool obeys_orders; /* and the drains that others keep for a silent node */
 };
 
 struct overlay_handler {

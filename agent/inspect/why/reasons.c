@@ -4,6 +4,9 @@
 #include "agent/base/array.h"
 #include "agent/readiness/conduct.h"
 
+/* What to do depends on all of its backends. */
+#define SEE_THE_VIP "see the step \"options\" in vipctl why of the VIP"
+
 struct words {
 	const char *problem, *fix;
 };
@@ -124,6 +127,7 @@ static struct words words_of(
 			"it is new, and its node has not reported yet whether it listens",
 			"ask again in a moment"};
 	case REASON_DRAINED:
+	case REASON_FORCED_OUT:
 		return (struct words){"it is drained",
 			"none needed if it should be drained; else vipctl undrain"};
 	case REASON_MAPPED:
@@ -152,11 +156,9 @@ static struct words words_of(
 		return (struct words){"other backends have primary = yes, and it has not",
 			"add primary = yes and a check to its file"};
 	case REASON_NO_PRIMARY:
-		return (struct words){
-			"the VIP has no primary", "start the primary, or promote a standby"};
+		return (struct words){"the VIP has no primary", SEE_THE_VIP};
 	case REASON_TIED:
-		return (struct words){
-			"the checks of several primaries pass", "demote one of them, or drain it"};
+		return (struct words){"the checks of several primaries pass", SEE_THE_VIP};
 	case REASON_RIVAL:
 		return (struct words){"its check passes, but more nodes use another primary",
 			"demote it, or drain one of the two"};

@@ -2,6 +2,7 @@
 /* What the options of a VIP and its backends do (readiness/roles.h). */
 #include "agent/inspect/why/why_steps.h"
 #include "agent/readiness/roles.h"
+#include "agent/sources/services/hosts.h"
 
 #define CONTEST_FIX "demote one of them, or take it out with vipctl drain ADDRESS:PORT"
 
@@ -19,30 +20,103 @@ static void check_dispute(struct trace *t, const struct vip_options *all)
 		"its backends disagree about the option %s, so %s", all->disputed, outcome);
 }
 
+static bool passes(const struct vip_backend *b, const struct ruling *r)
+{
+	return b->weight && !b->failing && !(r->reasons & (REASONS_HOST | REASONS_CLOSED));
+}
+
+/* Returns whether there is one. */
+static bool check_stale_passes(struct trace *t, const struct vip *vip, const struct judgement *j)
+{
+	char endpoint[ENDPOINT_STRLEN], agent[IP_ADDR_STRLEN];
+	bool any = false;
+
+	for (size_t i = 0; i < vip->n_backends; i++) {
+		const struct vip_backend *b = &vip->backends[i];
+		AUTO_FREE char *fix = NULL;
+
+		if (!options_or_none(b->options)->stale || !passes(b, &j->backends[i]) ||
+			(!j->contested && b != j->primary))
+			continue;
+		any = true;
+		endpoint_format(&b->address, b->port, endpoint);
+		fix = xasprintf("start vipd on %s; or, if that server is not the primary any more, "
+				"vipctl drain --force %s on any other node",
+			ip_addr_format(&b->agent, agent), endpoint);
+		why_step(t, j->contested ? SEVERITY_ERROR : SEVERITY_WARNING, fix,
+			"the pass of %s is old: vipd on %s has not run the check for more than %d "
+			"s",
+			endpoint, agent, (int)(HOSTS_STALE_AFTER / NSEC_PER_SEC));
+	}
+	return any;
+}
+
+static void check_contest(
+	struct trace *t, const struct judgement *j, const char *primary, bool stale)
+{
+	char heir[ENDPOINT_STRLEN];
+
+	if (j->primary)
+		why_step(t, SEVERITY_ERROR, CONTEST_FIX,
+			"the checks of several primaries pass; %s keeps the VIP, because most "
+			"nodes use it",
+			primary);
+	else if (j->heir)
+		why_step(t, SEVERITY_ERROR, "if this lasts, start or upgrade vipd on its node",
+			"connections are refused until the node of %s takes the VIP over from the "
+			"drained primary",
+			endpoint_format(&j->heir->address, j->heir->port, heir));
+	else
+		why_step(t, SEVERITY_ERROR, stale ? "see the step before" : CONTEST_FIX,
+			"the checks of several primaries pass, and %s, so connections are refused",
+			stale ? "an old pass does not win against a fresh one"
+			      : "none is used by more nodes than the others");
+}
+
+/* A server that has passed before, and still listens, may be the primary: a promotion would make two. */
+static void check_vacancy(struct trace *t, const struct vip *vip, const struct judgement *j)
+{
+	char endpoint[ENDPOINT_STRLEN];
+	bool any = false;
+
+	for (size_t i = 0; i < vip->n_backends; i++) {
+		const struct vip_backend *b = &vip->backends[i];
+		uint32_t reasons = j->backends[i].reasons;
+		AUTO_FREE char *details = NULL;
+
+		if (!b->failing || reasons & (REASON_REFUSED | REASONS_HOST | REASONS_CLOSED))
+			continue;
+		any = true;
+		details = why_details(t->in, vip, b, reasons);
+		why_step(t, SEVERITY_ERROR,
+			"find out why the check fails there. The server may still be the primary, "
+			"and keeps its open connections",
+			"there is no primary, so new connections are refused: %s listens and has "
+			"passed its check before, but fails it now%s",
+			endpoint_format(&b->address, b->port, endpoint), details);
+	}
+	if (!any)
+		why_step(t, SEVERITY_ERROR,
+			"start the primary, or correct its check. Promote a standby only when the "
+			"old primary has stopped",
+			"there is no primary, so connections are refused: no backend listens on a "
+			"living host and passes its check");
+}
+
 static void check_primaries(struct trace *t, const struct vip *vip)
 {
 	AUTO_FREE struct judgement *j = why_judge(t->in, vip);
-	char endpoint[ENDPOINT_STRLEN] = "";
+	char primary[ENDPOINT_STRLEN] = "";
+	bool stale = check_stale_passes(t, vip, j);
 
-	for (size_t i = 0; i < vip->n_backends; i++)
-		if (!(j->backends[i].reasons & ~(REASON_AWAITED | REASON_DRAINED)))
-			endpoint_format(&vip->backends[i].address, vip->backends[i].port, endpoint);
-	if (j->contested && *endpoint)
-		why_step(t, SEVERITY_ERROR, CONTEST_FIX,
-			"the checks of several primaries pass; %s keeps the VIP, because most "
-			"nodes "
-			"use it",
-			endpoint);
-	else if (j->contested)
-		why_step(t, SEVERITY_ERROR, CONTEST_FIX,
-			"the checks of several primaries pass, and none is used by more nodes than "
-			"the others, so connections are refused");
-	else if (*endpoint)
-		why_step(t, SEVERITY_OK, NULL, "the primary is %s", endpoint);
+	if (j->primary)
+		endpoint_format(&j->primary->address, j->primary->port, primary);
+	if (j->contested)
+		check_contest(t, j, primary, stale);
+	else if (j->primary)
+		why_step(t, SEVERITY_OK, NULL, "the primary is %s", primary);
 	else
-		why_step(t, SEVERITY_ERROR, "start the primary, or promote a standby",
-			"there is no primary, so connections are refused: no backend listens on a "
-			"living host and passes its check");
+		check_vacancy(t, vip, j);
 }
 
 void why_check_vip_options(struct trace *t)

@@ -32,6 +32,7 @@ struct check {
 	nsec_t began, due, told;
 	unsigned int n_failed; /* in a row */
 	bool primary;          /* then a single failure is news */
+	bool tried;
 	bool gone; /* not offered any more; freed when the attempt has ended, as waiting for a command could take long */
 };
 
@@ -85,13 +86,14 @@ static void set_result(struct check *k, enum check_state state, const char *prob
 /* `problem`: NULL for a success. */
 static void take_attempt(struct check *k, const char *problem)
 {
-	bool was_shaky = k->result.shaky;
+	bool was_shaky = k->result.shaky, first = !k->tried;
 
+	k->tried = true;
 	k->n_failed = problem ? k->n_failed + 1 : 0;
 	k->result.shaky = problem && k->n_failed < FAILURES && k->result.state == CHECK_HEALTHY;
 	if (!k->result.shaky)
 		set_result(k, problem ? CHECK_UNHEALTHY : CHECK_HEALTHY, problem);
-	if (k->result.shaky != was_shaky && k->primary)
+	if ((first || k->result.shaky != was_shaky) && k->primary)
 		k->all->changed(k->all->userdata);
 }
 
@@ -239,6 +241,14 @@ void checks_set(struct checks *c, const struct offered_list *own)
 	c->n = n;
 	c->started = true;
 	set_clock(c, 0);
+}
+
+bool checks_await_primary(const struct checks *c)
+{
+	for (size_t i = 0; i < c->n; i++)
+		if (c->list[i]->primary && !c->list[i]->tried && !c->list[i]->gone)
+			return true;
+	return false;
 }
 
 struct check_result *checks_list(const struct checks *c, size_t *ret_n)

@@ -2,6 +2,7 @@
 #include "agent/sources/services/hosts.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "agent/base/array.h"
 
@@ -14,6 +15,9 @@ struct host {
 	uint64_t seen;             /* when it was last known to live */
 	uint64_t fell;             /* the incarnation that was down; 0: none */
 	bool unsure;               /* this node has rebooted, and not heard of that one since */
+	bool renews;               /* its vipd is up, and has written the document */
+	bool stale;
+	nsec_t silent; /* since when it does not renew; 0: it does, or hosts_age() has not seen it yet */
 };
 
 struct hosts {
@@ -66,6 +70,14 @@ static void look_at(const struct hosts *h, struct host *host, uint64_t wall)
 	enum gossip_status before = host->status;
 
 	host->status = node ? node->status : GOSSIP_STATUS_UNKNOWN;
+	host->renews = node && node->status == GOSSIP_STATUS_UP &&
+		       host->document->head.incarnation >= node->incarnation;
+	if (host->renews) {
+		host->silent = 0;
+		host->stale = false;
+	} else if (node && !host->silent) {
+		host->silent = node->silent;
+	}
 	if (lives(before) || lives(host->status))
 		host->seen = wall;
 	if (node && node->n_addresses)
@@ -124,6 +136,16 @@ bool hosts_set_document(struct hosts *h, uint64_t node, const struct document *d
 	return true;
 }
 
+static bool has_primaries(const struct host *host)
+{
+	const struct offered_list *l = &host->services->list;
+
+	for (size_t i = 0; i < l->n; i++)
+		if (l->list[i].options.primary)
+			return true;
+	return false;
+}
+
 bool hosts_node_changed(struct hosts *h, uint64_t node, uint64_t wall)
 {
 	struct host *host = find(h, node), before;
@@ -133,12 +155,31 @@ bool hosts_node_changed(struct hosts *h, uint64_t node, uint64_t wall)
 	before = *host;
 	look_at(h, host, wall);
 	return host->trusted != before.trusted ||
+	       (host->renews != before.renews && has_primaries(host)) ||
 	       (host->status == GOSSIP_STATUS_UNKNOWN) !=
 		       (before.status == GOSSIP_STATUS_UNKNOWN) ||
 	       ((host->status == GOSSIP_STATUS_DOWN) != (before.status == GOSSIP_STATUS_DOWN) &&
 		       offered_has_addresses(&host->services->list)) ||
 	       (offered_has_checks(&host->services->list) &&
 		       (host->fell != before.fell || has_lapsed(host) != has_lapsed(&before)));
+}
+
+bool hosts_age(struct hosts *h, nsec_t now, nsec_t *ret_next)
+{
+	bool changed = false;
+
+	*ret_next = UINT64_MAX;
+	for (struct host *host = h->list; host < h->list + h->n; host++) {
+		if (host->renews || host->stale || !has_primaries(host))
+			continue;
+		if (!host->silent)
+			host->silent = now;
+		host->stale = host->silent + HOSTS_STALE_AFTER <= now;
+		changed |= host->stale;
+		if (!host->stale)
+			*ret_next = MIN(*ret_next, host->silent + HOSTS_STALE_AFTER);
+	}
+	return changed;
 }
 
 /* ---- to look at ---- */
@@ -153,6 +194,7 @@ void hosts_offer(const struct hosts *h, struct offering *to)
 				to, &(struct offering_node){.services = host->services,
 					    .remembered = host->status == GOSSIP_STATUS_UNKNOWN,
 					    .down = host->status == GOSSIP_STATUS_DOWN,
+					    .stale = host->stale,
 					    .lapsed = has_lapsed(host)});
 	}
 }
@@ -234,9 +276,9 @@ void hosts_save(struct hosts *h, FILE *f, const char *boot, uint64_t confirmed, 
 			continue;
 		fprintf(f,
 			"node %016" PRIx64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
-			" %d %u\n",
+			" %d %u %d\n",
 			host->id, d->head.incarnation, d->head.counter, host->seen, host->fell,
-			host->unsure, d->n);
+			host->unsure, d->n, host->stale);
 		fwrite(d->bytes, 1, d->n, f);
 	}
 }
@@ -263,16 +305,16 @@ static bool load_host(
 {
 	struct document_head head = {.key = SERVICES_DOCUMENT};
 	uint64_t seen, fell;
-	unsigned int unsure, n;
+	unsigned int unsure, n, stale = 0;
 	struct document *d;
 	struct host *host;
 	char line[160];
 
 	if (!next_line(c, line, sizeof(line)) ||
 		sscanf(line,
-			"node %" SCNx64 " %" SCNu64 " %" SCNu64 " %" SCNu64 " %" SCNu64 " %u %u",
-			&head.node, &head.incarnation, &head.counter, &seen, &fell, &unsure,
-			&n) != 7 ||
+			"node %" SCNx64 " %" SCNu64 " %" SCNu64 " %" SCNu64 " %" SCNu64 " %u %u %u",
+			&head.node, &head.incarnation, &head.counter, &seen, &fell, &unsure, &n,
+			&stale) < 7 ||
 		n > DOCUMENT_BYTES_MAX || n > (size_t)(c->end - c->at) ||
 		head.node == DOCUMENT_OF_CLUSTER ||
 		!document_is_version(head.incarnation, head.counter))
@@ -289,6 +331,7 @@ static bool load_host(
 		host->trusted = true;
 		host->seen = seen;
 		host->fell = fell;
+		host->stale = stale;
 		host->unsure = unsure || rebooted;
 	}
 	return true;

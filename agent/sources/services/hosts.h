@@ -8,6 +8,7 @@
  * - The successes of a node's checks end when its host was down, because it may have rebooted. They count again when the
  *   same vipd is back, or a new one has told new ones. After a reboot of this node the same holds for all nodes that
  *   the overlay does not know: they may have lost power, too.
+ * - A node renews its results as long as its vipd is up and has told them itself. HOSTS_STALE_AFTER later they are stale.
  */
 #include "agent/cluster/facts/documents.h"
 #include "agent/cluster/liveness.h"
@@ -15,6 +16,9 @@
 
 /* The key of a node's document (service.h). */
 #define SERVICES_DOCUMENT "services"
+
+/* Longer than a restart or an upgrade of vipd. */
+#define HOSTS_STALE_AFTER (30 * NSEC_PER_SEC)
 
 struct hosts;
 
@@ -27,6 +31,9 @@ struct hosts *hosts_free(struct hosts *h); /* takes NULL; returns NULL */
 bool hosts_set_document(struct hosts *h, uint64_t node, const struct document *d, uint64_t wall);
 /* Call this after liveness_node(). */
 bool hosts_node_changed(struct hosts *h, uint64_t node, uint64_t wall);
+/* Finds stale results of primaries. Call it soon after one of those two has returned true, and at *ret_next (UINT64_MAX:
+ * never). The times are monotonic. Returns true as they do. */
+bool hosts_age(struct hosts *h, nsec_t now, nsec_t *ret_next);
 
 /* Adds the services of all nodes that are trusted. */
 void hosts_offer(const struct hosts *h, struct offering *to);
@@ -45,9 +52,10 @@ const struct document_head *hosts_find_remembered(
  * The memory, as text. Nodes that offer nothing any more are in it too, so that an older document does not return.
  *
  *	boot ID CONFIRMED
- *	node ID INCARNATION COUNTER SEEN FELL UNSURE BYTES	and so many bytes of the document; for each node
+ *	node ID INCARNATION COUNTER SEEN FELL UNSURE BYTES STALE	and so many bytes of the document; for each node
  *
- * `confirmed` is when the source was last complete, and `seen` when that node was last known to live.
+ * `confirmed` is when the source was last complete, and `seen` when that node was last known to live. Version
+ * 0.2.0 neither writes nor reads `stale`.
  */
 void hosts_save(struct hosts *h, FILE *f, const char *boot, uint64_t confirmed, uint64_t wall);
 

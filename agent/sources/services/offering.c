@@ -229,6 +229,7 @@ static void add_service(struct maker *g, const struct offering_node *from, const
 	options.host = *o->host ? o->host : NULL;
 	options.container = o->container;
 	options.orphaned = options.elsewhere && from->down;
+	options.stale = options.primary && from->stale;
 	offer.by = offers_add_by(g->to, &by);
 	if (!offers_allow(g->to, &offer, o->owner ? REJECT_KEY_TAG : "vip", o->vip))
 		return;

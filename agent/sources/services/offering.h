@@ -19,6 +19,7 @@ struct offering_node {
 	struct shared_list *services;
 	bool remembered; /* as in struct vip_backend */
 	bool lapsed;     /* the successes of its checks have ended */
+	bool stale;      /* nobody has renewed their results for long */
 	bool down;
 };
 

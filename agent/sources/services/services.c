@@ -41,6 +41,7 @@ struct services {
 	struct own_services *own;
 	char *state;              /* of this node's services; NULL until they are known */
 	struct shared_list *told; /* the same, read */
+	bool has_spoken;          /* the other nodes have got them from this start of vipd */
 	char *problems;           /* of this node; NULL: none yet */
 
 	struct hosts *hosts;
@@ -48,7 +49,7 @@ struct services {
 	nsec_t opened;
 	nsec_t compared;   /* when this node had first got all that a neighbour has; 0: not yet */
 	nsec_t members_at; /* when it stopped waiting for members; 0: not yet */
-	sd_event_source *tick;
+	sd_event_source *tick, *age;
 
 	struct saver *saver;
 	sd_event_source *write;
@@ -221,21 +222,34 @@ struct check_result *services_checks(const struct services *s, size_t *ret_n)
 	return checks_list(own_services_checks(s->own), ret_n);
 }
 
-static void tell_services(struct services *s)
+/* The first document of a start renews all results in it. A primary may have been demoted while vipd was stopped. */
+static void tell_others(struct services *s)
 {
 	const struct offered_list *own = own_services_list(s->own);
-	AUTO_FREE char *state = offered_to_state(own), *text = NULL;
+	AUTO_FREE char *text = NULL;
 	int r;
 
-	if (s->state && strcmp(s->state, state) == 0)
+	if (!s->has_spoken && checks_await_primary(own_services_checks(s->own)))
 		return;
-	free(s->state);
-	s->state = STEAL(state);
+	s->has_spoken = true;
 	text = offered_to_text(own);
 	r = facts_set(s->facts, SERVICES_DOCUMENT, (const uint8_t *)text,
 		offered_is_empty(own) ? 0 : strlen(text));
 	if (r < 0)
 		log_error("services: cannot tell the other nodes: %s", strerror(-r));
+}
+
+static void tell_services(struct services *s)
+{
+	AUTO_FREE char *state = offered_to_state(own_services_list(s->own));
+	bool same = s->state && strcmp(s->state, state) == 0;
+
+	if (!same || !s->has_spoken)
+		tell_others(s);
+	if (same)
+		return;
+	free(s->state);
+	s->state = STEAL(state);
 	shared_list_unref(s->told);
 	s->told = shared_list_new_own(s->state);
 	changed(s);
@@ -337,14 +351,30 @@ char *services_problem(const struct services *s, const struct vip_backend *b)
 
 /* ---- other nodes ---- */
 
+static void others_changed(struct services *s)
+{
+	write_soon(s);
+	changed(s);
+	timer_at(s->age, 0);
+}
+
+static int on_age(sd_event_source *source, uint64_t usec, void *userdata)
+{
+	struct services *s = userdata;
+	nsec_t next;
+
+	if (hosts_age(s->hosts, now_ns(), &next))
+		others_changed(s);
+	timer_at(s->age, next);
+	return 0;
+}
+
 static void on_node(void *userdata, const struct overlay_node *node)
 {
 	struct services *s = userdata;
 
-	if (hosts_node_changed(s->hosts, node->id, wall())) {
-		write_soon(s);
-		changed(s);
-	}
+	if (hosts_node_changed(s->hosts, node->id, wall()))
+		others_changed(s);
 	check_complete(s);
 }
 
@@ -361,10 +391,8 @@ static void on_fact(void *userdata, uint64_t node, const char *key)
 	if (strcmp(key, SERVICES_DOCUMENT) != 0 || node == cluster_id(s->cluster) ||
 		node == DOCUMENT_OF_CLUSTER)
 		return;
-	if (hosts_set_document(s->hosts, node, facts_find(s->facts, node, key), wall())) {
-		write_soon(s);
-		changed(s);
-	}
+	if (hosts_set_document(s->hosts, node, facts_find(s->facts, node, key), wall()))
+		others_changed(s);
 }
 
 /* ---- to look at, and life ---- */
@@ -431,6 +459,7 @@ int services_new(sd_event *loop, const struct config *config, const struct node 
 	}
 	s->saver = saver_new(&memory_file, path);
 	s->tick = loop_timer(loop, on_tick, s);
+	s->age = loop_timer(loop, on_age, s);
 	s->write = loop_timer(loop, on_write, s);
 	facts_listen(facts, on_fact, s);
 	facts_set_keeper(facts, &keeper);
@@ -451,6 +480,7 @@ struct services *services_free(struct services *s)
 	saver_free(s->saver);
 	sd_event_source_disable_unref(s->write);
 	sd_event_source_disable_unref(s->tick);
+	sd_event_source_disable_unref(s->age);
 	own_services_free(s->own);
 	hosts_free(s->hosts);
 	shared_list_unref(s->told);
