@@ -92,6 +92,22 @@ static struct election elect(const struct sitting *s)
 	return e;
 }
 
+/* Whether a primary with a rival is away, and may be back in a moment. */
+static bool is_awaited(const struct sitting *s)
+{
+	for (size_t i = 0; i < s->vip->n_backends; i++) {
+		uint32_t reasons = s->j->backends[i].reasons;
+		bool away = reasons & REASON_HOST_DOWN ||
+			    (reasons & REASON_TASK &&
+				    s->vip->backends[i].weight_reason == WEIGHT_NO_RESULT);
+
+		if (away && options_of(s->vip, i)->reign.rivalled && reigns(s->vip, i) &&
+			!(reasons & (REASON_REFUSED | REASON_HOST_DEAD)) && !s->evidence[i].drained)
+			return true;
+	}
+	return false;
+}
+
 /* ---- what follows for each backend ---- */
 
 /* Nothing is waived for want of a better backend: no connection is better than one to a replica. */
@@ -151,6 +167,8 @@ void primaries_judge(const struct vip *vip, const struct evidence *evidence,
 	common = elect(&s);
 	s.as_every_node = false;
 	ours = elect(&s);
+	if (is_awaited(&s))
+		ours = common = (struct election){.winner = SIZE_MAX};
 	if (ours.winner == common.winner && ours.winner != SIZE_MAX)
 		j->primary = &vip->backends[ours.winner];
 	if (ours.n == 1 && common.n > 1)
@@ -195,8 +213,9 @@ struct reign primaries_reign(const struct vip *vip, const struct judgement *j, s
 		next.users = MAX(next.users, next.before);
 		return next;
 	}
+	next.rivalled &= j->contested;
 	if (j->contested || b == j->heir)
-		return *told;
+		return next;
 	if (b != j->primary)
 		return (struct reign){0};
 	if (!told->term)

@@ -7,6 +7,10 @@
  * finds its own backend to be the only primary tells how many nodes it sees alive, as all of these decide alike: that is
  * its reign. While several pass, no reign changes. So all nodes compare the same numbers.
  *
+ * A server that begins to pass was probably promoted, and one failure of the primary confirms that. One that has passed
+ * beside the primary for a while may be empty, and its pass says nothing. Then the reign is rivalled: the primary's node
+ * does not tell of a single failure, and the other nodes wait until its host is dead.
+ *
  * Not all nodes know that a pass is stale, or that others keep a drain for a silent node: each has its own clock, and
  * version 0.2.0 knows neither. So these two only take the VIP from a backend, and give it to no other. After such a drain
  * the heir's node tells a reign that outweighs the old one, and the VIP moves on all nodes at once.

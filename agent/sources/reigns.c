@@ -10,6 +10,8 @@
 /* Nodes count when they have lived for so many intervals. A node that returns may hear of the others before it hears
  * that they use another primary. */
 #define SAMPLES 8
+/* In a switchover two checks pass for about a second, until that of the old primary has run again. */
+#define RIVALLED_AFTER (3 * NSEC_PER_SEC)
 
 struct reigns {
 	const struct config *config;
@@ -20,6 +22,8 @@ struct reigns {
 	sd_event_source *tick;
 	size_t n_samples; /* taken since the timer has run */
 	uint32_t samples[SAMPLES];
+	nsec_t contested
+		[SERVICES_MAX]; /* since when, for each of this node's services; 0: it is not */
 };
 
 /* With this node. One whose vipd does not run still uses what its kernel has. */
@@ -60,7 +64,8 @@ static const struct vip *find(const struct reigns *r, const struct offered *o, s
 	return NULL;
 }
 
-static struct reign next_reign(const struct reigns *r, const struct offered *o, uint32_t living)
+static struct reign next_reign(
+	const struct reigns *r, const struct offered *o, uint32_t living, nsec_t *contested)
 {
 	const struct judge_options options = checker_judge_options(r->config);
 	size_t i, n_healths;
@@ -68,14 +73,22 @@ static struct reign next_reign(const struct reigns *r, const struct offered *o, 
 		liveness_healths(cluster_liveness(r->cluster), &n_healths);
 	const struct vip *vip = find(r, o, &i);
 	AUTO_FREE struct judgement *j = NULL;
+	nsec_t since = *contested ? *contested : now_ns();
+	struct reign next;
 
+	*contested = 0;
 	if (!vip)
 		return (struct reign){0};
 	j = readiness_judge(checker_readiness(r->checker), vip, healths, n_healths, &options);
 	/* Just after a restart this node has not met all others yet. */
 	if (o->options.reign.term && r->n_samples < SAMPLES)
 		living = o->options.reign.users;
-	return primaries_reign(vip, j, i, &o->options.reign, living);
+	next = primaries_reign(vip, j, i, &o->options.reign, living);
+	if (j->contested && j->primary == &vip->backends[i]) {
+		*contested = since;
+		next.rivalled |= now_ns() >= since + RIVALLED_AFTER;
+	}
+	return next;
 }
 
 static int on_tick(sd_event_source *source, uint64_t usec, void *userdata)
@@ -85,14 +98,14 @@ static int on_tick(sd_event_source *source, uint64_t usec, void *userdata)
 	bool complete = services_source(r->services)->knowledge == KNOWLEDGE_COMPLETE, any = false;
 	uint32_t living = complete ? count_steadily(r) : 0;
 
-	for (size_t i = 0; i < own->n; i++) {
+	for (size_t i = 0; i < own->n && i < SERVICES_MAX; i++) {
 		const struct offered *o = &own->list[i];
 		struct reign next;
 
 		any |= o->options.primary;
 		if (!o->options.primary || !complete)
 			continue;
-		next = next_reign(r, o, living);
+		next = next_reign(r, o, living, &r->contested[i]);
 		if (memcmp(&next, &o->options.reign, sizeof(next)) != 0)
 			services_set_reign(r->services, i, &next);
 	}

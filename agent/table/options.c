@@ -153,8 +153,9 @@ const char *options_format(
 	if (o->prefer)
 		snprintf(prefer, sizeof(prefer), " prefer=%s", preferences[o->prefer]);
 	if (all && o->reign.term)
-		snprintf(reign, sizeof(reign), " reign=%" PRIu32 ",%" PRIu32 ",%" PRIu32,
-			o->reign.term, o->reign.users, o->reign.before);
+		snprintf(reign, sizeof(reign), " reign=%" PRIu32 ",%" PRIu32 ",%" PRIu32 "%s",
+			o->reign.term, o->reign.users, o->reign.before,
+			o->reign.rivalled ? ",1" : "");
 	snprintf(buf, OPTIONS_TEXT_MAX, "%s%s%s%s%s%s%s", o->primary ? " primary=yes" : "",
 		o->backup ? " backup=yes" : "", weight, o->affinity ? " affinity=client" : "",
 		prefer, all && o->shaky ? " shaky=yes" : "", reign);
@@ -165,11 +166,12 @@ const char *options_format(
 
 static void parse_reign(struct reign *ret, const char *value)
 {
-	struct reign r;
+	struct reign r = {0};
+	int n = sscanf(value, "%9" SCNu32 ",%9" SCNu32 ",%9" SCNu32 ",%1" SCNu32, &r.term, &r.users,
+		&r.before, &r.rivalled);
 
-	if (sscanf(value, "%9" SCNu32 ",%9" SCNu32 ",%9" SCNu32, &r.term, &r.users, &r.before) ==
-			3 &&
-		r.term)
+	r.rivalled = r.rivalled != 0;
+	if (n >= 3 && r.term)
 		*ret = r;
 }
 

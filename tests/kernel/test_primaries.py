@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What it takes to move a name with `primary`, and to end its connections. A check passes while its node has a file."""
+import re
 import signal
 import time
 
@@ -23,15 +24,19 @@ class Group:
         self.listeners = {n: sockets.listen(n, PORT) for n in (self.a, self.b)}
         for n in self.listeners:
             (n.dir / "db.conf").write_text(f"[db]\nvip = {VIP}:80\nport = {PORT}\nprimary = yes\n"
-                                           f"check = /bin/cat {n.dir}/primary\n")
+                                           f"check = /bin/cat {n.dir}/primary && ! rm {n.dir}/hiccup 2>&-\n")
         self.says(self.a, True)
         for n in cluster.every_node:
             self.start(n)
         cluster.wait_members()
         self.wait_used(self.a)
         # With the next pass of another server, the reign decides.
+        self.wait_reign("")
+
+    def wait_reign(self, end):
         saved = self.a.dir / "own-services"
-        wait_until(lambda: saved.exists() and b"reign=" in saved.read_bytes(), "the primary has its reign")
+        wait_until(lambda: saved.exists() and re.search(rf"reign=\d+,\d+,\d+{end}", saved.read_text()),
+                   "the primary has stored its reign")
 
     def start(self, node):
         if node in self.old:
@@ -115,9 +120,13 @@ def test_the_primarys_vipd_is_away(cluster, sockets):
     # An empty server says that it is the primary.
     group.says(b, True)
     group.wait_contest()
+    group.wait_reign(",1")
     for number in signal.SIGTERM, signal.SIGKILL:
         a.stop_vipd(number)
+        (a.dir / "hiccup").touch()  # the check fails once
         group.start(a)
+        wait_until(lambda: not (a.dir / "hiccup").exists(), "the check has run")
+        time.sleep(1.5)  # and once more
         group.wait_contest()
     for c in held:
         c.assert_works()

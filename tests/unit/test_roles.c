@@ -299,6 +299,35 @@ static void test_a_stale_pass_does_not_win_against_a_fresh_one(void **state)
 	expect(c, "1xx");
 }
 
+static void test_a_standing_rival_waits_until_the_host_is_dead(void **state)
+{
+	struct court *c = *state;
+
+	set_primaries(c, "pp-");
+	c->options[0].reign = (struct reign){.term = 1, .users = 4, .rivalled = 1};
+	c->evidence[0].health = HEALTH_DOWN;
+	look(c, 1, 3);
+	expect(c, "000");
+	/* Its kernel answers before its vipd does. */
+	c->evidence[0].health = HEALTH_UP;
+	c->backends[0].weight = 0;
+	c->backends[0].weight_reason = WEIGHT_NO_RESULT;
+	look(c, 1, 4);
+	expect(c, "000");
+	c->backends[0].weight = 1;
+	expect(c, "1xx");
+	c->evidence[0].health = HEALTH_CONFIRMED;
+	look(c, 1, 3);
+	expect(c, "x1x");
+	c->evidence[0].health = HEALTH_DOWN;
+	expect(c, "x1x");
+
+	set_primaries(c, "-p-");
+	c->options[1].reign.rivalled = 1;
+	look(c, 1, 3);
+	assert_false(c->options[1].reign.rivalled);
+}
+
 /* What a node decides that knows neither stale passes nor drains by proxy; NULL: it has no primary. */
 static const struct vip_backend *primary_of_old_node(const struct court *c)
 {
@@ -424,6 +453,7 @@ int main(void)
 		TEST(test_two_primaries),
 		TEST(test_the_primary_of_most_nodes_keeps_the_vip),
 		TEST(test_a_stale_pass_does_not_win_against_a_fresh_one),
+		TEST(test_a_standing_rival_waits_until_the_host_is_dead),
 		TEST(test_a_drain_by_proxy_moves_the_vip_on_all_nodes_at_once),
 		TEST(test_an_old_node_never_has_another_primary),
 		TEST(test_a_reign_is_steady_and_ends_with_the_vip),

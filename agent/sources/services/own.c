@@ -193,7 +193,8 @@ static void on_checked(void *userdata)
 
 		if (!service->check)
 			continue;
-		service->options.shaky = service->options.primary && results[at].shaky;
+		service->options.shaky = service->options.primary && results[at].shaky &&
+					 !service->options.reign.rivalled;
 		service->state = results[at++].last;
 		all_tried &= service->state != OFFERED_UNTRIED;
 	}
