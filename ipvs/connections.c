@@ -120,12 +120,23 @@ static bool parse_tuple(const struct nlattr *tuple, struct tcp_end *from, struct
 	return true;
 }
 
-bool connection_parse_tracked(const struct nlmsghdr *message, struct vip_connection *ret)
+static const struct nlattr *attribute(const struct nlmsghdr *message, uint16_t type)
 {
 	const size_t header = NLMSG_SPACE(sizeof(struct nfgenmsg));
-	const char *bytes = (const char *)message + header;
-	size_t n = message->nlmsg_len > header ? message->nlmsg_len - header : 0;
-	const struct nlattr *tcp = child(find_in(bytes, n, CTA_PROTOINFO), CTA_PROTOINFO_TCP);
+
+	return find_in((const char *)message + header,
+		message->nlmsg_len > header ? message->nlmsg_len - header : 0, type);
+}
+
+bool connection_parse_tuples(const struct nlmsghdr *message, struct vip_connection *c)
+{
+	return parse_tuple(attribute(message, CTA_TUPLE_ORIG), &c->client, &c->vip) &&
+	       parse_tuple(attribute(message, CTA_TUPLE_REPLY), &c->backend, &c->source);
+}
+
+bool connection_parse_tracked(const struct nlmsghdr *message, struct vip_connection *ret)
+{
+	const struct nlattr *tcp = child(attribute(message, CTA_PROTOINFO), CTA_PROTOINFO_TCP);
 	struct vip_connection c = {0};
 	uint8_t state;
 
@@ -134,8 +145,7 @@ bool connection_parse_tracked(const struct nlmsghdr *message, struct vip_connect
 	c.half_closed = state == TCP_CONNTRACK_FIN_WAIT || state == TCP_CONNTRACK_CLOSE_WAIT;
 	if (!c.half_closed && state != TCP_CONNTRACK_ESTABLISHED)
 		return false;
-	if (!parse_tuple(find_in(bytes, n, CTA_TUPLE_ORIG), &c.client, &c.vip) ||
-		!parse_tuple(find_in(bytes, n, CTA_TUPLE_REPLY), &c.backend, &c.source))
+	if (!connection_parse_tuples(message, &c))
 		return false;
 	*ret = c;
 	return true;

@@ -35,3 +35,5 @@ int connections_read_tracked(connection_fn fn, void *userdata);
 /* The pure parts: a line of /proc/net/ip_vs_conn, and a message of ctnetlink. False: no open TCP connection. */
 bool connection_parse_line(const char *line, struct vip_connection *ret);
 bool connection_parse_tracked(const struct nlmsghdr *message, struct vip_connection *ret);
+/* Fills in the four ends of any entry of connection tracking; `c` is zero before. False: it has none. */
+bool connection_parse_tuples(const struct nlmsghdr *message, struct vip_connection *c);

@@ -8,6 +8,7 @@
 
 #include "agent/base/sockaddr.h"
 #include "agent/base/util.h"
+#include "ipvs/connections.h"
 
 /* An entry takes some 300 bytes. */
 #define MESSAGE_SIZE 4096
@@ -36,39 +37,14 @@ static void put_request(void *buffer, const struct sockaddr *from, const struct 
 	mnl_attr_nest_end(h, tuple);
 }
 
-static const struct nlattr *find_among(const void *attributes, size_t n, uint16_t type)
-{
-	const char *end = (const char *)attributes + n;
-
-	for (const struct nlattr *a = attributes; mnl_attr_ok(a, (int)(end - (const char *)a));
-		a = mnl_attr_next(a))
-		if (mnl_attr_get_type(a) == type)
-			return a;
-	return NULL;
-}
-
-/* Takes NULL. */
-static const struct nlattr *find_in(const struct nlattr *nest, uint16_t type)
-{
-	return nest ? find_among(mnl_attr_get_payload(nest), mnl_attr_get_payload_len(nest), type)
-		    : NULL;
-}
-
 static struct service_key read_answer(const struct nlmsghdr *h, const struct service_key *to)
 {
-	const uint8_t family = to->address.family;
-	const struct nlattr *reply =
-		find_among(mnl_nlmsg_get_payload_offset(h, sizeof(struct nfgenmsg)),
-			mnl_nlmsg_get_payload_len(h) - sizeof(struct nfgenmsg), CTA_TUPLE_REPLY);
-	const struct nlattr *address = find_in(
-		find_in(reply, CTA_TUPLE_IP), family == AF_INET6 ? CTA_IP_V6_SRC : CTA_IP_V4_SRC);
-	const struct nlattr *port = find_in(find_in(reply, CTA_TUPLE_PROTO), CTA_PROTO_SRC_PORT);
-	struct service_key target = {.address.family = family, .protocol = to->protocol};
+	struct vip_connection c = {0};
+	struct service_key target;
 
-	if (!address || !port || mnl_attr_get_payload_len(address) != ip_addr_len(family))
+	if (!connection_parse_tuples(h, &c))
 		return (struct service_key){0};
-	memcpy(target.address.bytes, mnl_attr_get_payload(address), ip_addr_len(family));
-	target.port = ntohs(mnl_attr_get_u16(port));
+	target = (struct service_key){c.backend.address, c.backend.port, to->protocol};
 	return ip_addr_is_usable(&target.address) && !service_key_equal(&target, to)
 		       ? target
 		       : (struct service_key){0};
