@@ -79,9 +79,11 @@ class Group:
 
     def stop(self, node):
         node.stop_vipd()
+
+        def misses(client):
+            return all(m["status"] != "up" for m in client.api("/v1/nodes") if m["address"] == node.address)
         for n in self.clients:
-            wait_until(lambda n=n: node.address not in {m["address"] for m in n.api("/v1/nodes") if m["status"] == "up"},
-                       f"{n.name} misses the vipd of {node.name}")
+            wait_until(lambda n=n: misses(n), f"{n.name} misses the vipd of {node.name}")
 
 
 @pytest.fixture
