@@ -304,6 +304,7 @@ struct gossip {
 	nsec_t heard;    /* when we last heard a member */
 	bool withheld;   /* a verdict is due, but we may not judge at the moment */
 	bool must_prove; /* no path to anybody, which may be our own fault */
+	bool in_majority; /* our part is more than half of the cluster */
 	nsec_t doubt_since;
 	bool local_ok;
 	nsec_t witness_asked, witness_heard;

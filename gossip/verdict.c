@@ -26,7 +26,8 @@
  * Doubt. A part of the cluster gives verdicts if it is at least `minority` (a third) of what was
  * there. A smaller one leaves everything as it was, and says so. What was there: members that were
  * up, without those that have been missing for SETTLED_AFTER. Else a cluster that has shrunk could
- * never judge again.
+ * never judge again. Both sides of a partition may thus judge each other. A verdict says whether its
+ * side is the majority: the other side has learned more about itself than about the member.
  *
  * A node without any link is more likely cut off than right. It gives no verdict until a witness
  * (gateway, master) or the kernel of a lost member has answered, after the silence that it is to
@@ -203,6 +204,7 @@ static void announce(struct gossip *g, const struct absent *a, enum gossip_statu
 		event.accuser = a->accuser != NONE ? g->members[a->accuser].id : 0;
 		event.silent = a->since;
 	}
+	event.by_majority = status == GOSSIP_STATUS_DOWN && g->in_majority;
 	if (status == GOSSIP_STATUS_DOWN && s) {
 		event.missed = s->at[TRACE_MISSED];
 		event.probed = s->at[TRACE_PROBED];
@@ -363,6 +365,12 @@ static bool contact_unknown(const struct gossip *g)
 	return false;
 }
 
+/* Between two nodes a witness decides. */
+static bool is_majority(const struct gossip *g, size_t part, size_t all)
+{
+	return 2 * part > all || (all == 2 && g->n_witnesses > 0 && proves(g, g->witness_heard));
+}
+
 static void doubt_update(struct gossip *g)
 {
 	size_t n_missing = 0, n_heard = 0, n_new = 0; /* new: not seen up since we started */
@@ -392,6 +400,7 @@ static void doubt_update(struct gossip *g)
 	 * kernel now and then. */
 	part = g->n_reachable + (alone(g) ? 0 : n_heard);
 	all = g->n_reachable + n_heard + n_missing;
+	g->in_majority = is_majority(g, part, all + n_new);
 	if (!g->local_ok ||
 		(g->must_prove && !proves(g, g->kernel_heard) && !proves(g, g->witness_heard)))
 		self_set(g, GOSSIP_SELF_CUT_OFF);

@@ -67,27 +67,33 @@ static bool report_down(struct node_health *n, nsec_t now)
 {
 	n->since = now;
 	n->until = 0;
-	return n->health == HEALTH_UP && enter(n, HEALTH_DOWN);
+	return enter(n, HEALTH_DOWN);
 }
 
 static bool report_up(const struct healths *h, struct node_health *n, nsec_t now)
 {
-	nsec_t hold = hold_time(h, ++n->n_flaps);
-
-	n->since = n->forgiven = now;
-	n->until = hold ? now + hold : 0;
-	return hold == 0 && enter(n, HEALTH_UP);
+	if (n->return_counts) {
+		n->hold_ends = now + hold_time(h, ++n->n_flaps);
+		n->forgiven = now;
+	}
+	n->return_counts = false;
+	n->since = now;
+	n->until = n->hold_ends > now ? n->hold_ends : 0;
+	return enter(n, n->until ? HEALTH_HELD : HEALTH_UP);
 }
 
-bool healths_report(struct healths *h, const struct ip_addr *agent, bool up, nsec_t now)
+bool healths_report(
+	struct healths *h, const struct ip_addr *agent, enum health_report report, nsec_t now)
 {
 	struct node_health *n = find(h, agent);
+	bool up = report == HEALTH_REPORT_UP;
 
 	if (!n && up)
 		return false;
 	if (!n)
 		n = add(h, agent, now);
 	n->dropped = false;
+	n->return_counts |= report == HEALTH_REPORT_DOWN;
 	if (n->reported_up == up)
 		return false;
 	n->reported_up = up;

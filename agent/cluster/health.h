@@ -6,8 +6,9 @@
  *
  * up -- down --> down -- (confirm) --> confirmed -- up --> held or up -- (hold) --> up
  *
- * A node that has often gone down recently is held when it returns: it counts as down for a time that doubles with
- * each return. Pure: times are arguments.
+ * A node that has often gone down recently is held when it returns, for a time that doubles with each return. Only a
+ * return from an absence that the majority saw counts: else this node may have been the absent one. Pure: times are
+ * arguments.
  */
 #include "agent/base/util.h"
 #include "ipvs/model.h"
@@ -16,14 +17,23 @@ enum health {
 	HEALTH_UP,
 	HEALTH_DOWN,      /* no new connections: weight 0; UDP backends are removed */
 	HEALTH_CONFIRMED, /* its connections end: its backends are removed */
+	HEALTH_HELD,      /* up again; as HEALTH_DOWN while other backends can do its work */
+};
+
+enum health_report {
+	HEALTH_REPORT_UP,
+	HEALTH_REPORT_DOWN,        /* for the majority of the nodes */
+	HEALTH_REPORT_UNREACHABLE, /* down as far as this node can tell; others may well use it */
 };
 
 struct node_health {
 	struct ip_addr agent;
 	enum health health;
-	bool reported_up;     /* the last report; up and not HEALTH_UP: held */
+	bool reported_up;     /* the last report */
+	bool return_counts;   /* the majority has seen this absence */
 	nsec_t since;         /* of the last report */
 	nsec_t until;         /* held until; 0: not held */
+	nsec_t hold_ends;     /* the same for the last return that counted; it may be past */
 	unsigned int n_flaps; /* returns that are not forgiven yet */
 	nsec_t forgiven;      /* when the last one was forgiven */
 	bool dropped;         /* it leaves the list with the next tick */
@@ -41,7 +51,8 @@ struct healths *healths_new(const struct health_options *options);
 struct healths *healths_free(struct healths *h); /* takes NULL; returns NULL */
 
 /* A node went up or down. True if this changed its health. */
-bool healths_report(struct healths *h, const struct ip_addr *agent, bool up, nsec_t now);
+bool healths_report(
+	struct healths *h, const struct ip_addr *agent, enum health_report report, nsec_t now);
 /* The next tick forgets this node, unless it is reported before. */
 void healths_drop(struct healths *h, const struct ip_addr *agent);
 /* Does what is due. True if any health changed. */

@@ -126,15 +126,18 @@ static bool is_down(const struct claim *c)
 	return down;
 }
 
-/* Updates the health of these addresses. One that no node names any more is up. */
-static bool judge(struct liveness *l, const struct ip_addr *addresses, size_t n, nsec_t now)
+/* Updates the health of a node's addresses. One that no node names any more is up. */
+static bool judge(struct liveness *l, const struct overlay_node *node, bool by_majority, nsec_t now)
 {
+	enum health_report down = by_majority ? HEALTH_REPORT_DOWN : HEALTH_REPORT_UNREACHABLE;
 	bool changed = false;
 
-	for (size_t i = 0; i < n; i++) {
-		const struct claim *c = find_claim(l, &addresses[i]);
+	for (size_t i = 0; i < node->n_addresses; i++) {
+		const struct ip_addr *address = &node->addresses[i];
+		const struct claim *c = find_claim(l, address);
 
-		changed |= healths_report(l->healths, &addresses[i], !c || !is_down(c), now);
+		changed |= healths_report(
+			l->healths, address, c && is_down(c) ? down : HEALTH_REPORT_UP, now);
 	}
 	return changed;
 }
@@ -169,8 +172,8 @@ bool liveness_node(struct liveness *l, const struct overlay_node *node, nsec_t n
 	}
 	set_node(l, k, node);
 	k->retired &= node->status != GOSSIP_STATUS_UP;
-	changed = judge(l, old.addresses, old.n_addresses, now);
-	changed |= judge(l, node->addresses, node->n_addresses, now);
+	changed = judge(l, &old, false, now);
+	changed |= judge(l, node, node->by_majority, now);
 	return visible(l, changed);
 }
 
@@ -185,7 +188,7 @@ bool liveness_forgotten(struct liveness *l, uint64_t id, nsec_t now)
 	set_node(l, k, &none);
 	HASH_DEL(l->nodes, k);
 	free(k);
-	return visible(l, judge(l, old.addresses, old.n_addresses, now));
+	return visible(l, judge(l, &old, false, now));
 }
 
 void liveness_retire(struct liveness *l, uint64_t id)

@@ -30,6 +30,7 @@ static uint32_t reasons_of(const struct vip_backend *b, const struct evidence *e
 	static const uint32_t of_host[] = {
 		[HEALTH_DOWN] = REASON_HOST_DOWN,
 		[HEALTH_CONFIRMED] = REASON_HOST_DEAD,
+		[HEALTH_HELD] = REASON_HOST_DOWN,
 	};
 	static const uint32_t of_port[_PORT_STATE_N] = {
 		[PORT_FULL] = REASON_QUEUE_FULL,

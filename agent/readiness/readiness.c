@@ -14,6 +14,7 @@
 
 #include "agent/base/array.h"
 #include "agent/base/strset.h"
+#include "agent/readiness/held.h"
 #include "agent/readiness/listeners.h"
 
 #define HASH_FUNCTION STRSET_UTHASH
@@ -777,7 +778,7 @@ struct judgement *readiness_judge(const struct readiness *r, const struct vip *v
 		if (places && options_or_none(vip->backends[i].options)->prefer)
 			evidence[i].nearness = nearness_of(r, &vip->backends[i]);
 	}
-	return judge_vip(vip, evidence, options);
+	return held_judge(vip, evidence, options);
 }
 
 bool readiness_take_untold_changed(struct readiness *r)

@@ -7,6 +7,7 @@ import signal
 import time
 
 import pytest
+from cluster import HELLOWORLD, Cluster
 from overlay import VIPCTL, quantiles, wait_until
 
 KNOWN = 2.0  # s, for what takes 0.4 s
@@ -192,6 +193,57 @@ def test_one_that_flaps_is_held_down_and_shown(overlay):
     wait_until(weight, "it is used again", 10)
     assert time.monotonic() - came_back > 3
     assert not shown().get("held")
+
+
+@pytest.mark.timing("a check must pass within a hold of 5 s")
+def test_the_only_primary_is_not_held():
+    with Cluster(nodes=3) as c:
+        primary, client, _ = c.nodes
+        primary.spawn("db", [HELLOWORLD, "-listen", ":8080", "-say-string", "x"])
+        (primary.dir / "db.conf").write_text("[db]\nvip = 1.2.3.4:8080\nprimary = yes\ncheck = /usr/bin/true\n")
+        key = c.new_key()
+        for n in c.nodes:
+            n.start_vipd(kernel="none", key_file=key, contacts=primary.address, masters=None, services_dir=n.dir)
+        c.wait_members(c.nodes)
+
+        def shown():
+            return next(m for m in client.api("/v1/nodes") if m["address"] == primary.address)
+
+        def is_used():
+            return any(b["in_kernel"] and b["kernel_weight"] for vip in client.api("/v1/table") for b in vip["backends"])
+        for _ in range(2):
+            wait_until(is_used, "the primary gets connections")
+            c.cut(primary)
+            wait_until(lambda: shown().get("backends_removed"), "its host is dead")
+            c.mend(primary)
+            wait_until(lambda: shown()["status"] == "up", "its host is back", 30)
+        wait_until(is_used, "the primary gets connections again")
+        assert shown()["held"] and not shown()["backends_removed"]
+
+
+@pytest.mark.overlay(nodes=5)
+@pytest.mark.timing("no living node may miss the failure detector's time-out")
+def test_the_smaller_side_of_a_partition_holds_nobody(overlay):
+    """Two of five nodes are enough to call the others down, but it is they who come and go."""
+    overlay.up()
+    few, most = overlay.nodes[:2], overlay.nodes[2:]
+
+    def wait_sees(side, other, status):
+        wait_until(lambda: all(n.members().get(o.address) == status for n in side for o in other), f"{other} {status}", 60)
+
+    def flaps(node, of):
+        return [m.get("flaps", 0) for m in node.get("/v1/nodes") if m["address"] in {o.address for o in of}]
+    for _ in range(2):
+        overlay.partition(few, most)
+        wait_sees(few, most, "down")
+        wait_sees(most, few, "down")
+        overlay.heal()
+        wait_sees(overlay.nodes, overlay.nodes, "up")
+    for n in few:
+        assert flaps(n, most) == [0, 0, 0]
+        wait_until(lambda n=n: all(n.weights().get(m.address) for m in most), f"{n} uses the majority")
+    for n in most:
+        wait_until(lambda n=n: min(flaps(n, few)) >= 2, f"{n} has counted the returns")
 
 
 @pytest.mark.overlay(nodes=5)

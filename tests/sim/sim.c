@@ -244,6 +244,7 @@ static void steps_told(struct sim *s, unsigned i, const struct gossip_event *e)
 	for (unsigned k = 0; k < s->n_watches; k++) {
 		struct sim_watch *w = s->watches[k];
 
+		w->n_by_majority += w->subject == sim_index(e->id) && e->by_majority;
 		for (unsigned j = 0; j < 3 && w->subject == sim_index(e->id); j++) {
 			if (steps[j] != 0 && now - steps[j] > w->longest_steps)
 				w->longest_steps = now - steps[j];

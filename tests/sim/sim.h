@@ -109,6 +109,7 @@ struct sim_watch {
 	nsec_t since, first_down, last_down, last_gone, first_gone, last_up;
 	nsec_t longest_steps;          /* from a verdict's first step, as its event tells */
 	unsigned n_down, n_gone, n_up; /* reports; gone: down, stalled or agentless */
+	unsigned n_by_majority;        /* of n_down */
 };
 void sim_watch(struct sim *s, struct sim_watch *w, unsigned subject);
 void sim_unwatch(struct sim *s, struct sim_watch *w);

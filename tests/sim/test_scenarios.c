@@ -1286,6 +1286,69 @@ static void test_host_that_paused_gets_more_time(void **state)
 	}
 }
 
+/* The first `few` hosts are cut off, or paused, again and again. Returns how often they called the last one down. */
+static unsigned come_and_go(unsigned n, unsigned few, bool paused, uint64_t seed)
+{
+	struct sim *s = cluster(n, seed);
+	struct sim_watch absent, healthy;
+
+	sim_watch(s, &absent, 0);
+	sim_watch(s, &healthy, n - 1);
+	for (unsigned round = 0; round < 4; round++) {
+		nsec_t away = 2 * SEC + sim_random(s, 4 * SEC);
+
+		if (paused) {
+			sim_pause_for(s, 0, away);
+			sim_run(s, away);
+		} else {
+			unsigned cut = sim_cut(s, 0, few, few, n - few, false);
+
+			sim_run(s, away);
+			sim_heal(s, cut);
+		}
+		sim_run(s, 12 * SEC);
+	}
+	assert_int_equal(healthy.n_by_majority, 0);
+	assert_int_equal(absent.n_by_majority, 2 * few < n ? absent.n_down : 0);
+	assert_true(absent.n_down >= n - few);
+	sim_free(s);
+	return healthy.n_down;
+}
+
+static void test_only_the_majority_says_that_it_is_one(void **state)
+{
+	for (uint64_t seed = 1; seed <= SEEDS(10); seed++) {
+		come_and_go(3, 1, false, seed);
+		come_and_go(3, 1, true, seed);
+		assert_true(come_and_go(4, 2, false, seed) > 0);
+		assert_true(come_and_go(5, 2, false, seed) > 0);
+	}
+}
+
+static void test_a_witness_makes_a_majority_of_two_nodes(void **state)
+{
+	for (unsigned witnessed = 0; witnessed < 2; witnessed++) {
+		struct sim_options o = sim_options(3, 1);
+		struct sim_watch w;
+		struct sim *s;
+
+		o.cold = true;
+		s = sim_new(&o);
+		sim_start(s, 0);
+		sim_start(s, 1);
+		sim_start(s, 2);
+		sim_kill(s, 2); /* its kernel answers */
+		if (witnessed)
+			sim_witness(s, 0, 2);
+		sim_run(s, 15 * SEC);
+		sim_watch(s, &w, 1);
+		sim_crash(s, 1);
+		sim_run(s, 5 * SEC);
+		assert_int_equal(w.n_by_majority, witnessed);
+		sim_free(s);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -1343,6 +1406,8 @@ int main(void)
 		cmocka_unit_test(test_round_trip_longer_than_a_period),
 		cmocka_unit_test(test_most_crashes_are_known_in_a_quarter_second),
 		cmocka_unit_test(test_host_that_paused_gets_more_time),
+		cmocka_unit_test(test_only_the_majority_says_that_it_is_one),
+		cmocka_unit_test(test_a_witness_makes_a_majority_of_two_nodes),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -21,6 +21,7 @@ unit_tests = {
   'firewall': [dep_agent, dep_ipvs],
   'header': dep_agent,
   'health': dep_agent,
+  'held': dep_readiness,
   'hosts': dep_services,
   'identity': dep_agent,
   'keys': dep_agent,

@@ -10,6 +10,9 @@
 
 #define S NSEC_PER_SEC
 #define HOLD_MAX (300 * S)
+#define UP HEALTH_REPORT_UP
+#define DOWN HEALTH_REPORT_DOWN
+#define UNREACHABLE HEALTH_REPORT_UNREACHABLE
 
 static const struct health_options options = {
 	.confirm = 2 * S, .hold = 5 * S, .hold_max = HOLD_MAX};
@@ -21,10 +24,10 @@ static void test_down_then_confirmed(void **state)
 	size_t n;
 
 	assert_int_equal(healths_get(h, &a), HEALTH_UP);
-	assert_false(healths_report(h, &a, true, S)); /* nothing new */
+	assert_false(healths_report(h, &a, UP, S)); /* nothing new */
 	assert_int_equal(healths_deadline(h), UINT64_MAX);
-	assert_true(healths_report(h, &a, false, 10 * S));
-	assert_false(healths_report(h, &a, false, 11 * S)); /* known */
+	assert_true(healths_report(h, &a, DOWN, 10 * S));
+	assert_false(healths_report(h, &a, DOWN, 11 * S)); /* known */
 	assert_int_equal(healths_get(h, &a), HEALTH_DOWN);
 	assert_int_equal(healths_get(h, &b), HEALTH_UP);
 	assert_int_equal(healths_deadline(h), 12 * S);
@@ -32,7 +35,7 @@ static void test_down_then_confirmed(void **state)
 	assert_true(healths_tick(h, 12 * S));
 	assert_false(healths_tick(h, 12 * S));
 	assert_int_equal(healths_get(h, &a), HEALTH_CONFIRMED);
-	assert_true(healths_report(h, &b, false, 13 * S));
+	assert_true(healths_report(h, &b, DOWN, 13 * S));
 	assert_int_equal(ip_addr_cmp(&healths_list(h, &n)[1].agent, &b), 0);
 	assert_int_equal(n, 2);
 	healths_free(h);
@@ -43,8 +46,8 @@ static void test_first_return_is_free(void **state)
 	struct healths *h = healths_new(&options);
 	size_t n;
 
-	healths_report(h, &a, false, 10 * S);
-	assert_true(healths_report(h, &a, true, 11 * S));
+	healths_report(h, &a, DOWN, 10 * S);
+	assert_true(healths_report(h, &a, UP, 11 * S));
 	assert_int_equal(healths_get(h, &a), HEALTH_UP);
 	/* Forgiven, it is forgotten. */
 	assert_int_equal(healths_deadline(h), 11 * S + HOLD_MAX);
@@ -62,10 +65,10 @@ static void test_flapping_is_held_longer(void **state)
 	nsec_t now = S;
 
 	for (size_t i = 0; i < sizeof(expected) / sizeof(*expected); i++) {
-		healths_report(h, &a, false, now);
+		healths_report(h, &a, DOWN, now);
 		now += S;
 		healths_tick(h, now);
-		healths_report(h, &a, true, now);
+		healths_report(h, &a, UP, now);
 		if (expected[i]) {
 			assert_int_not_equal(healths_get(h, &a), HEALTH_UP);
 			assert_int_equal(healths_deadline(h), now + expected[i] * S);
@@ -83,14 +86,56 @@ static void test_down_while_held(void **state)
 {
 	struct healths *h = healths_new(&options);
 
-	healths_report(h, &a, false, 1 * S);
-	healths_report(h, &a, true, 2 * S);
-	healths_report(h, &a, false, 3 * S);
-	assert_false(healths_report(h, &a, true, 4 * S)); /* held until 9 */
+	healths_report(h, &a, DOWN, 1 * S);
+	healths_report(h, &a, UP, 2 * S);
+	healths_report(h, &a, DOWN, 3 * S);
+	assert_true(healths_report(h, &a, UP, 4 * S)); /* held until 9 */
+	assert_int_equal(healths_get(h, &a), HEALTH_HELD);
+	assert_true(healths_report(h, &a, DOWN, 5 * S));
 	assert_int_equal(healths_get(h, &a), HEALTH_DOWN);
-	assert_false(healths_report(h, &a, false, 5 * S));
 	assert_true(healths_tick(h, 9 * S)); /* confirmed, not released */
 	assert_int_equal(healths_get(h, &a), HEALTH_CONFIRMED);
+	healths_free(h);
+}
+
+static void go_and_return(struct healths *h, enum health_report report, nsec_t from, nsec_t to)
+{
+	healths_report(h, &a, report, from);
+	healths_tick(h, to);
+	healths_report(h, &a, UP, to);
+}
+
+/* HEALTH_CONFIRMED would end the connections of a host that is up. */
+static void test_a_held_node_is_not_dead(void **state)
+{
+	struct healths *h = healths_new(&options);
+
+	go_and_return(h, DOWN, 1 * S, 4 * S);
+	go_and_return(h, DOWN, 5 * S, 8 * S);
+	assert_false(healths_tick(h, 12 * S));
+	assert_int_equal(healths_get(h, &a), HEALTH_HELD);
+	healths_free(h);
+}
+
+static void test_only_what_the_majority_saw_counts(void **state)
+{
+	struct healths *h = healths_new(&options);
+
+	for (nsec_t t = S; t < 30 * S; t += 4 * S) {
+		go_and_return(h, UNREACHABLE, t, t + 3 * S);
+		assert_int_equal(healths_get(h, &a), HEALTH_UP);
+	}
+	go_and_return(h, DOWN, 40 * S, 41 * S); /* still free */
+	assert_int_equal(healths_get(h, &a), HEALTH_UP);
+	/* One report of the majority is enough. */
+	healths_report(h, &a, UNREACHABLE, 42 * S);
+	healths_report(h, &a, DOWN, 42 * S);
+	go_and_return(h, UNREACHABLE, 42 * S, 43 * S);
+	assert_int_equal(healths_deadline(h), 48 * S);
+	/* The hold ends when it ends for the others. */
+	go_and_return(h, UNREACHABLE, 44 * S, 47 * S);
+	assert_int_equal(healths_get(h, &a), HEALTH_HELD);
+	assert_int_equal(healths_deadline(h), 48 * S);
 	healths_free(h);
 }
 
@@ -101,6 +146,8 @@ int main(void)
 		cmocka_unit_test(test_first_return_is_free),
 		cmocka_unit_test(test_flapping_is_held_longer),
 		cmocka_unit_test(test_down_while_held),
+		cmocka_unit_test(test_a_held_node_is_not_dead),
+		cmocka_unit_test(test_only_what_the_majority_saw_counts),
 	};
 
 	return cmocka_run_group_tests_name("health", tests, NULL, NULL);

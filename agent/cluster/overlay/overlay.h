@@ -55,6 +55,7 @@ struct overlay_node {
 	nsec_t told;   /* when the overlay's thread said so */
 	/* DOWN: when this node saw the steps to that verdict (gossip.h); 0: it did not */
 	nsec_t missed, probed, severed;
+	bool by_majority; /* DOWN: most nodes are known to see the same */
 	size_t n_addresses;
 	struct ip_addr addresses[OVERLAY_ADDRESSES_MAX];
 	char name[OVERLAY_NAME_MAX + 1]; /* of its host; "" if not known */

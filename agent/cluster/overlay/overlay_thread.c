@@ -77,6 +77,7 @@ static void tell_member(
 		m->node.status = event->status;
 		m->node.accuser = event->accuser;
 		m->node.silent = event->silent;
+		m->node.by_majority = event->by_majority;
 		m->node.missed = event->missed;
 		m->node.probed = event->probed;
 		m->node.severed = event->severed;

@@ -260,6 +260,7 @@ static void tell_node(struct watch *w, const struct ip_addr *agent, const struct
 		[HEALTH_UP] = EVENT_NODE_UP,
 		[HEALTH_DOWN] = EVENT_NODE_DOWN,
 		[HEALTH_CONFIRMED] = EVENT_NODE_CONFIRMED,
+		[HEALTH_HELD] = EVENT_NODE_HELD,
 	};
 	char buf[IP_ADDR_STRLEN];
 	struct event e = {
@@ -280,6 +281,14 @@ static void tell_node(struct watch *w, const struct ip_addr *agent, const struct
 	w->leaving[w->n_leaving++] = *agent;
 }
 
+/* tell_held() has told when a hold begins, and when the node goes down meanwhile. */
+static bool is_news(enum health before, enum health now)
+{
+	if (now == HEALTH_HELD)
+		return before == HEALTH_UP;
+	return before != now && !(before == HEALTH_HELD && now == HEALTH_DOWN);
+}
+
 /* Who is not listed is up. */
 static void change_healths(struct watch *w)
 {
@@ -294,7 +303,7 @@ static void change_healths(struct watch *w)
 		enum health before = c <= 0 ? w->healths[i].health : HEALTH_UP;
 		enum health now = c >= 0 ? fresh[k].health : HEALTH_UP;
 
-		if (before != now)
+		if (is_news(before, now))
 			tell_node(w, c <= 0 ? &w->healths[i].agent : &fresh[k].agent,
 				c >= 0 ? &fresh[k] : NULL);
 		i += c <= 0;
