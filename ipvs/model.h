@@ -81,6 +81,8 @@ struct destination {
 	uint32_t n_active;        /* connections, as the kernel last told; 0 in wanted states */
 	uint32_t n_inactive;
 	uint32_t share; /* in wanted states: the weight without slow start. Not for the kernel. */
+	uint16_t place; /* in the kernel's list, from 1; 0: it was not read */
+	bool has_sticky_clients; /* as the kernel last told; also idle ones */
 };
 
 int destination_cmp(const struct destination *a, const struct destination *b);

@@ -135,7 +135,10 @@ static int on_destination(void *userdata, const struct nlmsghdr *message)
 	struct destination dest;
 	int r = wire_parse_destination(message, svc->key.address.family, &dest);
 
-	return r < 0 ? r : service_append_destination(svc, &dest);
+	if (r < 0)
+		return r;
+	dest.place = svc->n_destinations < UINT16_MAX ? svc->n_destinations + 1 : UINT16_MAX;
+	return service_append_destination(svc, &dest);
 }
 
 /* A service that is gone by now keeps no destinations; that is no error. */

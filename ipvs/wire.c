@@ -355,6 +355,7 @@ static const struct nla_policy destination_policy[IPVS_DEST_ATTR_MAX + 1] = {
 	[IPVS_DEST_ATTR_L_THRESH] = {.type = NLA_U32},
 	[IPVS_DEST_ATTR_ACTIVE_CONNS] = {.type = NLA_U32},
 	[IPVS_DEST_ATTR_INACT_CONNS] = {.type = NLA_U32},
+	[IPVS_DEST_ATTR_PERSIST_CONNS] = {.type = NLA_U32},
 	[IPVS_DEST_ATTR_ADDR_FAMILY] = {.type = NLA_U16},
 	[IPVS_DEST_ATTR_STATS64] = {.type = NLA_NESTED},
 };
@@ -419,6 +420,7 @@ int wire_parse_destination(const struct nlmsghdr *message, uint8_t family, struc
 	dest.lower_threshold = optional_u32(a[IPVS_DEST_ATTR_L_THRESH]);
 	dest.n_active = optional_u32(a[IPVS_DEST_ATTR_ACTIVE_CONNS]);
 	dest.n_inactive = optional_u32(a[IPVS_DEST_ATTR_INACT_CONNS]);
+	dest.has_sticky_clients = optional_u32(a[IPVS_DEST_ATTR_PERSIST_CONNS]) > 0;
 	*ret = dest;
 	return 0;
 }

@@ -438,17 +438,18 @@ bool forwarding_evict(struct forwarding *f, const struct ip_addr *address)
 
 /* --- life ---------------------------------------------------------------------------- */
 
-/* FNV-1a. */
+/* FNV-1a. Clones of one image may have the same machine id. */
 uint64_t forwarding_seed(const struct node *n)
 {
+	const struct ip_addr *address = node_main_address(n);
 	uint64_t h = 0xcbf29ce484222325;
 	sd_id128_t id = SD_ID128_NULL;
 
 	(void)sd_id128_get_machine(&id);
 	for (size_t i = 0; i < sizeof(id.bytes); i++)
 		h = (h ^ id.bytes[i]) * 0x100000001b3;
-	for (size_t i = 0; i < sizeof(n->address.bytes); i++)
-		h = (h ^ n->address.bytes[i]) * 0x100000001b3;
+	for (size_t i = 0; i < sizeof(address->bytes); i++)
+		h = (h ^ address->bytes[i]) * 0x100000001b3;
 	return h;
 }
 

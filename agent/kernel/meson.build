@@ -1,6 +1,7 @@
 # What this node's kernel is to hold, and how it gets there.
 lib_kernel = static_library('kernel',
   'additions.c',
+  'affinity.c',
   'audit.c',
   'containers/namespaces.c',
   'containers/registry.c',

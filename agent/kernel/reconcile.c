@@ -27,6 +27,7 @@
 #include "agent/base/loop.h"
 #include "agent/base/turn.h"
 #include "agent/kernel/additions.h"
+#include "agent/kernel/affinity.h"
 #include "agent/kernel/cut/at_once.h"
 #include "agent/kernel/cut/cutter.h"
 #include "agent/kernel/wanted.h"
@@ -591,6 +592,9 @@ static int on_portion(sd_event_source *s, int fd, uint32_t events, void *userdat
 			take_over(r, n, errors, n_errors);
 			if (r->cutter)
 				cutter_applied(r->cutter, r->have, &r->plan.steps[r->cursor], n);
+			if (!affinity_order(r->kernel, r->want->state, r->options.seed,
+				    &r->plan.steps[r->cursor], n))
+				r->n_errors++;
 			r->cursor += n;
 		}
 		if (n == r->portion)

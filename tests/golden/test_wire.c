@@ -251,11 +251,11 @@ static void test_parse_destination(void **state)
 	struct destination d = {};
 
 	assert_int_equal(wire_parse_destination(
-				 message("6c000000 1b000200 01000000 00000000 05010000 5800 0280"
+				 message("74000000 1b000200 01000000 00000000 05010000 6000 0280"
 					 "14000100 0a000005 00000000 00000000 00000000 06000200"
 					 "79180000 08000300 03000000 08000400 01000000 08000500"
 					 "00000000 08000600 00000000 08000700 02000000 08000800"
-					 "05000000"),
+					 "05000000 08000900 01000000"),
 				 AF_INET, &d),
 		0);
 	assert_int_equal(d.port, 31000);
@@ -263,6 +263,7 @@ static void test_parse_destination(void **state)
 	assert_int_equal(d.weight, 1);
 	assert_int_equal(d.n_active, 2);
 	assert_int_equal(d.n_inactive, 5);
+	assert_true(d.has_sticky_clients);
 	assert_int_equal(d.address.family, AF_INET); /* told by the caller: an old kernel */
 	assert_int_equal(wire_parse_destination(
 				 message("34000000 1b000200 01000000 00000000 05010000 2000 0280"

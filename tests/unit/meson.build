@@ -1,5 +1,6 @@
 # One program per module under test: name and what it may link.
 unit_tests = {
+  'affinity': dep_kernel,
   'builder': [dep_sources, dep_kernel],
   'checker': dep_readiness,
   'checks': dep_agent,
@@ -94,7 +95,7 @@ unit_tests += {'publish': dep_paper}
 # Those that start threads. `tests/run tsan` builds only these, and what they link.
 threaded = ['builder', 'checker', 'queue', 'reconcile', 'saver', 'stream']
 # Those that call test_seed(). `tests/run long` runs them with a new seed.
-seeded = ['ways', 'builder', 'desired', 'facts', 'json', 'local', 'model', 'names', 'owners', 'plan', 'publish', 'reconcile',
+seeded = ['affinity', 'ways', 'builder', 'desired', 'facts', 'json', 'local', 'model', 'names', 'owners', 'plan', 'publish', 'reconcile',
   'revisions', 'slots', 'tombstones', 'truncation', 'vip_keep']
 foreach name, deps : unit_tests
   test(name, executable('test-' + name, 'test_' + name + '.c', dependencies: [deps, dep_cmocka],

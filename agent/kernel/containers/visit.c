@@ -20,6 +20,7 @@
 #include <sys/vfs.h>
 
 #include "agent/base/node.h"
+#include "agent/kernel/affinity.h"
 #include "agent/kernel/audit.h"
 #include "agent/kernel/cut/at_once.h"
 #include "agent/kernel/sysctl.h"
@@ -237,15 +238,19 @@ static int apply_part(void *visit, const struct plan *p)
 	return 0;
 }
 
-static int apply(struct visit *v, const struct plan *p)
+static int apply(struct visit *v, const struct plan *p, const struct kernel_state *want)
 {
 	char path[64];
 	const struct cut_at_once how = {v->tickler, v->kernel, path, apply_part, v};
+	int r;
 
 	own_path(v->fd, path);
 	v->n_failing = 0;
 	v->problem[0] = '\0';
-	return cut_at_once(&how, p);
+	r = cut_at_once(&how, p);
+	if (r == 0 && !affinity_order(v->kernel, want, v->seed, p->steps, p->n_steps))
+		return fail(v, "the backends of a sticky VIP cannot be put in order", -EIO);
+	return r;
 }
 
 /* Reads the namespace and plans from there. Without `full`, destinations of services that exist are not compared. 0
@@ -302,7 +307,7 @@ static bool change_from_reached(struct visit *v, struct wanted *want)
 	bool done;
 
 	make_plan(v, &p, m->reached->state, stage->state, &m->sources, false);
-	done = !meets_others(v, &p) && apply(v, &p) == 0 && !v->n_failing;
+	done = !meets_others(v, &p) && apply(v, &p, stage->state) == 0 && !v->n_failing;
 	plan_done(&p);
 	reached(v, done ? stage : NULL);
 	v->unfinished = stage != want;
@@ -324,7 +329,7 @@ static int change_from_reading(struct visit *v, struct wanted *want, bool in_sta
 	make_plan(v, &p, have, stage->state, NULL, false);
 	kernel_state_free(have);
 	v->n_conflicts = p.n_conflicts;
-	r = apply(v, &p);
+	r = apply(v, &p, stage->state);
 	plan_done(&p);
 	reached(v, r == 0 ? stage : NULL);
 	v->unfinished = stage != want;
@@ -362,7 +367,7 @@ int visit_audit(struct visit *v, struct wanted *want, bool full)
 		n_seen = second.n_steps;
 		audit_keep_confirmed(&second, &first);
 		v->n_conflicts = second.n_conflicts;
-		r = apply(v, &second);
+		r = apply(v, &second, want->state);
 	}
 	if (r == 0) {
 		v->n_repairs = second.n_steps - v->n_failing;
@@ -382,7 +387,7 @@ int visit_remove(struct visit *v)
 
 	reached(v, NULL);
 	if (r == 0)
-		r = apply(v, &p);
+		r = apply(v, &p, nothing);
 	plan_done(&p);
 	kernel_state_free(nothing);
 	if (r < 0 || v->n_failing)
