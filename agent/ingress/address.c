@@ -295,6 +295,13 @@ void addresses_end(struct addresses *a)
 		a->changed(a->userdata);
 }
 
+void addresses_drop(struct addresses *a, const struct ip_addr *address)
+{
+	for (size_t i = 0; i < a->n; i++)
+		a->list[i].wanted = !ip_addr_equal(&a->list[i].address, address);
+	addresses_end(a);
+}
+
 bool addresses_has(const struct addresses *a, const struct ip_addr *address)
 {
 	const struct claim *c = find(a, address);

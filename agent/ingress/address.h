@@ -24,6 +24,9 @@ void addresses_end(struct addresses *a);
 /* `contested`: another node says that it has it, too. */
 void addresses_want(struct addresses *a, const struct ip_addr *address, bool contested);
 
+/* Gives one up, and leaves the others as they are. */
+void addresses_drop(struct addresses *a, const struct ip_addr *address);
+
 bool addresses_has(const struct addresses *a, const struct ip_addr *address);
 /* Why this node does not have an address that it should have; NULL: it has it, or should not. */
 const char *addresses_problem(const struct addresses *a, const struct ip_addr *address);

@@ -46,6 +46,8 @@
 /* A node that could not start a pool leaves it to others for so long. */
 #define FAILED_LIFE (60 * NSEC_PER_SEC)
 
+#define ABSENT "HAProxy does not run; start it: systemctl start vipd-ingress"
+
 struct balancer {
 	const struct config *config;
 	const struct node *node;
@@ -95,9 +97,12 @@ static struct instance *add(struct balancer *b, const char *name)
 	return &b->instances[b->n++];
 }
 
-/* Clients can use it, or will in a moment. */
+/* Clients can use it, or will in a moment. A node that may not have the pool's address reports a failure: nodes of all releases
+ * then leave the address to another one. */
 static bool runs(const struct balancer *b, const struct instance *i)
 {
+	if (i->address.family && i->error && !ip_addr_equal(&i->served, &i->address))
+		return false;
 	return i->text && !i->leave_at &&
 	       (!b->absent_since || now_ns() < b->absent_since + ABSENT_MAX);
 }
@@ -222,9 +227,10 @@ static struct place find_place(
 	bool failed = i && !runs(b, i) && i->error;
 	struct candidate self = {.node = cluster_id(b->cluster),
 		.remote = p->address.family && !node_is_connected(b->node, &p->address),
-		.holds = holds && !failed, /* it can have the address before HAProxy is ready */
+		.holds = holds && !failed,
 		.runs = i && runs(b, i),
 		.failed = failed,
+		.lingers = failed && p->address.family && i->text && !i->leave_at,
 		.drained = is_drained(b)};
 	const struct candidates_input in = {cluster_liveness(b->cluster), reports, self};
 	struct place place = {0};
@@ -255,7 +261,7 @@ static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 	const char *text = pool_to_json(p);
 	struct place place = find_place(b, &round->reports, p, version);
 
-	if (place.address)
+	if (place.address && i && ip_addr_equal(&i->served, &p->address))
 		addresses_want(b->addresses, &p->address, place.contested);
 	/* The job has copies of the instances, and brings them back. */
 	if (!place.here || b->job)
@@ -434,6 +440,24 @@ void balancer_look(struct balancer *b)
 		arm(b, now_ns());
 }
 
+static bool serves_address(const struct balancer *b)
+{
+	for (size_t i = 0; i < b->n; i++)
+		if (b->instances[i].served.family)
+			return true;
+	return false;
+}
+
+/* While nothing may be changed, an address must still not outlive HAProxy. */
+static void start_asking(struct balancer *b)
+{
+	if (b->job || !serves_address(b))
+		return;
+	b->job = xcalloc(1, sizeof(*b->job));
+	*b->job = (struct job){.done = b->done, .settings = b->settings, .only_asks = true};
+	job_start(b->job);
+}
+
 static void start_job(struct balancer *b)
 {
 	struct job *j = xcalloc(1, sizeof(*j));
@@ -443,6 +467,7 @@ static void start_job(struct balancer *b)
 	j->may_reload = now_ns() + RELOADS_EARLY * RELOAD_GAP >= b->reload_at;
 	j->failing = b->outcome == HAPROXY_FAILED;
 	j->thorough = now_ns() >= b->watch_at;
+	j->serves_address = serves_address(b);
 	j->memory = b->memory;
 	j->tasks = find_tasks(b);
 	if (b->acme)
@@ -484,8 +509,10 @@ static int on_timer(sd_event_source *s, uint64_t usec, void *userdata)
 	struct balancer *b = userdata;
 	struct round round = {b};
 
-	if (access(b->settings.folder, W_OK) != 0 || !knows_tasks(b))
+	if (access(b->settings.folder, W_OK) != 0 || !knows_tasks(b)) {
+		start_asking(b);
 		return 0;
+	}
 	for (size_t i = 0; i < b->n && !b->job; i++)
 		b->instances[i].wanted = false;
 	addresses_begin(b->addresses);
@@ -553,7 +580,7 @@ static void take_results(struct balancer *b, struct job *j)
 		struct instance *result = &j->instances[i];
 
 		if (!result->error && j->report.outcome == HAPROXY_ABSENT)
-			result->error = xstrdup("HAProxy does not run");
+			result->error = xstrdup(ABSENT);
 		else if (!result->error && j->report.outcome == HAPROXY_FAILED)
 			result->error = xstrdup(j->report.error);
 		if (result->text || (result->next && result->error))
@@ -561,11 +588,36 @@ static void take_results(struct balancer *b, struct job *j)
 		if (!j->report.thorough)
 			result->faults = STEAL(b->instances[i].faults);
 		log_result(&b->instances[i], result);
+		b->again |= !ip_addr_equal(&b->instances[i].served, &result->served);
 		instance_done(&b->instances[i]);
 		b->instances[i] = *result;
 		*result = (struct instance){0};
 	}
 	log_outcome(b, &j->report);
+}
+
+/* At once: the next look at the pools may have to wait for a source. */
+static void drop_unserved(struct balancer *b)
+{
+	for (size_t i = 0; i < b->n; i++)
+		if (b->instances[i].address.family && !b->instances[i].served.family)
+			addresses_drop(b->addresses, &b->instances[i].address);
+}
+
+/* Of start_asking(). */
+static void take_answer(struct balancer *b, bool haproxy_runs)
+{
+	arm(b, now_ns() + (b->again ? 0 : WATCH));
+	b->again = false;
+	if (haproxy_runs)
+		return;
+	log_outcome(b, &(struct haproxy_report){.outcome = HAPROXY_ABSENT});
+	for (size_t i = 0; i < b->n; i++) {
+		b->instances[i].served = (struct ip_addr){0};
+		instance_set(&b->instances[i].error, xstrdup(ABSENT));
+	}
+	drop_unserved(b);
+	tell(b);
 }
 
 /* ---- certificates ---- */
@@ -603,16 +655,12 @@ static void on_acme(void *userdata)
 	arm(userdata, now_ns());
 }
 
-static int on_done(sd_event_source *s, int fd, uint32_t events, void *userdata)
+static void take_job(struct balancer *b, struct job *j)
 {
-	struct balancer *b = userdata;
-	struct job *j = STEAL(b->job);
 	bool retry = j->report.outcome == HAPROXY_ABSENT || j->report.outcome == HAPROXY_FAILED;
-	uint64_t count;
 
-	(void)!read(fd, &count, sizeof(count));
-	job_wait(j);
 	take_results(b, j);
+	drop_unserved(b);
 	b->n_reloads[j->report.reason] += j->report.reloaded;
 	if (j->report.reloaded)
 		b->reload_at = (b->reload_at > now_ns() ? b->reload_at : now_ns()) + RELOAD_GAP;
@@ -638,8 +686,22 @@ static int on_done(sd_event_source *s, int fd, uint32_t events, void *userdata)
 		acme_lose(b->acme, &j->news, strerror(-j->not_written));
 	else if (j->answers)
 		acme_applied(b->acme, &j->news);
-	job_free(j);
 	tell(b);
+}
+
+static int on_done(sd_event_source *s, int fd, uint32_t events, void *userdata)
+{
+	struct balancer *b = userdata;
+	struct job *j = STEAL(b->job);
+	uint64_t count;
+
+	(void)!read(fd, &count, sizeof(count));
+	job_wait(j);
+	if (j->only_asks)
+		take_answer(b, j->report.runs);
+	else
+		take_job(b, j);
+	job_free(j);
 	return 0;
 }
 
@@ -705,6 +767,8 @@ static void load_instances(struct balancer *b)
 			b->has_vips |= i->vips != NULL;
 			if (p->address.family)
 				addresses_adopt(b->addresses, &p->address);
+			if (addresses_has(b->addresses, &p->address))
+				i->served = p->address; /* until HAProxy has been asked */
 		}
 		b->has_tasks |= p && pool_selects_tasks(p);
 		pool_free(p);

@@ -16,8 +16,17 @@ static void add_pool(void *userdata, const struct pool *p, uint64_t version)
 {
 	struct census *c = userdata;
 
-	*ARRAY_ADD(c->list, c->n) =
-		(struct pool_count){.name = xstrdup(p->name), .count = p->count};
+	*ARRAY_ADD(c->list, c->n) = (struct pool_count){.name = xstrdup(p->name),
+		.count = p->count,
+		.role = xstrdup(p->role),
+		.address = p->address};
+}
+
+static char *failure_of(const struct pool_report *said, const char *node)
+{
+	if (said->state != POOL_STATE_FAILED || !said->error)
+		return NULL;
+	return xasprintf("on %s: %.*s", node, (int)strcspn(said->error, "\n"), said->error);
 }
 
 static void add_report(struct census *c, const struct node_report *report)
@@ -34,6 +43,8 @@ static void add_report(struct census *c, const struct node_report *report)
 		p->n_others += said.state == POOL_STATE_RUNS;
 		if (!p->outage)
 			p->outage = pool_report_outage(&said, report->address);
+		if (!p->failure)
+			p->failure = failure_of(&said, report->address);
 		if (said.certificates && !p->certificates)
 			p->certificates = xstrdup(said.certificates);
 	}
@@ -45,6 +56,8 @@ static void clear(struct census *c)
 		free(c->list[i].name);
 		free(c->list[i].certificates);
 		free(c->list[i].outage);
+		free(c->list[i].failure);
+		free(c->list[i].role);
 	}
 	free(c->list);
 	c->list = NULL;
@@ -83,6 +96,17 @@ const char *census_certificates(const struct census *c, const struct pool_count 
 {
 	return str_or(report_pool(balancer_report(c->balancer), pool->name).certificates,
 		pool->certificates);
+}
+
+char *census_failure(const struct census *c, const struct pool_count *pool)
+{
+	const struct pool_report own = report_pool(balancer_report(c->balancer), pool->name);
+	char *failure = failure_of(&own, "this node");
+
+	if (failure)
+		return failure;
+	return pool->failure ? xstrdup(pool->failure)
+			     : xasprintf("a node needs vipd-ingress and the role %s", pool->role);
 }
 
 char *census_outage(const struct census *c, const struct pool_count *pool)

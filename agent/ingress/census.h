@@ -10,6 +10,9 @@ struct pool_count {
 	size_t n_running; /* the same with this node */
 	char *certificates; /* why another node gets no new one: "example.com: ..."; NULL: no problem */
 	char *outage;       /* the same for a backend that is down */
+	char *failure;      /* the same for a node that cannot run it */
+	char *role;
+	struct ip_addr address; /* its own; AF_UNSPEC: none */
 };
 
 struct census;
@@ -22,5 +25,7 @@ struct census *census_free(struct census *c); /* takes NULL; returns NULL */
 const struct pool_count *census_get(struct census *c, size_t *ret_n);
 /* Which host of this pool gets no new certificate, and why, whichever node has ordered it; NULL: no problem. */
 const char *census_certificates(const struct census *c, const struct pool_count *pool);
+/* Why a node does not run this pool, or what a node needs to run it; one line. Caller frees. */
+char *census_failure(const struct census *c, const struct pool_count *pool);
 /* A backend of this pool that has no working server on some node, and why; NULL: there is none. Caller frees. */
 char *census_outage(const struct census *c, const struct pool_count *pool);

@@ -257,15 +257,57 @@ static void find_faults(struct job *j)
 	slots_free(fresh);
 }
 
+/* Whether another program would answer at the pool's address, at a port that only the next version has. */
+static bool is_shadowed(const struct pool *in_force, const char *text)
+{
+	AUTO_FREE char *error = NULL;
+	struct pool *next = pool_parse(text, strlen(text), &error);
+	char address[IP_ADDR_STRLEN];
+	bool found = false;
+
+	ip_addr_format(&in_force->address, address);
+	for (size_t i = 0; next && i < next->haproxy->n_frontends && !found; i++) {
+		const struct pool_frontend *f = &next->haproxy->frontends[i];
+
+		found = f->port && pool_addresses_clash(f->address, address) &&
+			!pool_has_frontend_at(in_force->haproxy, f->port) &&
+			haproxy_port_is_taken(address, f->port);
+	}
+	pool_free(next);
+	return found;
+}
+
+/* As instance.served. */
+static struct ip_addr find_served(const struct job *j, const struct instance *i)
+{
+	AUTO_FREE char *error = NULL;
+	struct pool *p = j->report.runs && i->text && i->address.family
+				 ? pool_parse(i->text, strlen(i->text), &error)
+				 : NULL;
+	struct ip_addr served = {0};
+
+	if (p && p->address.family && !(i->next && i->error && is_shadowed(p, i->next)))
+		served = p->address;
+	pool_free(p);
+	return served;
+}
+
+/* Somebody else may be reloading HAProxy. Its ports would then seem to be another program's. */
+static void outwait_reload(struct job *j)
+{
+	bool troubled = !j->report.runs || j->report.outcome == HAPROXY_FAILED;
+
+	if (j->serves_address && troubled && haproxy_wait(&j->settings) && !j->report.runs)
+		apply(j, false);
+}
+
 /* HAProxy checks all pools at once. Only if it refuses them, it checks each new document, and the ports of all pools, so
  * that the others do not notice. If each is valid alone, find_culprits() goes on. */
-static void *work(void *userdata)
+static void change_haproxy(struct job *j)
 {
-	struct job *j = userdata;
-	const uint64_t one = 1;
-
 	prepare_certificates(j);
 	apply(j, false);
+	outwait_reload(j);
 	if (j->report.outcome == HAPROXY_FAILED)
 		apply(j, true);
 	if (j->report.refused)
@@ -279,9 +321,21 @@ static void *work(void *userdata)
 			instance_set(&instance->text, STEAL(instance->next));
 			instance->version = instance->next_version;
 		}
+		instance->served = find_served(j, instance);
 	}
 	if (j->report.thorough && j->report.had)
 		find_faults(j);
+}
+
+static void *work(void *userdata)
+{
+	struct job *j = userdata;
+	const uint64_t one = 1;
+
+	if (j->only_asks)
+		j->report.runs = haproxy_wait(&j->settings);
+	else
+		change_haproxy(j);
 	(void)!write(j->done, &one, sizeof(one));
 	return NULL;
 }

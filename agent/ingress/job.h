@@ -13,8 +13,10 @@ struct job {
 	int done; /* an eventfd, which the thread writes to at its end */
 	struct haproxy_settings settings;
 	bool may_reload;
-	bool failing;  /* the last one failed */
-	bool thorough; /* it compares all that HAProxy has */
+	bool failing;        /* the last one failed */
+	bool thorough;       /* it compares all that HAProxy has */
+	bool serves_address; /* a moment without an answer must not cost it */
+	bool only_asks;      /* whether HAProxy runs: report.runs is its only result */
 	struct haproxy_memory *memory;
 	size_t n;
 	struct instance *instances;

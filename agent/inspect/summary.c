@@ -123,6 +123,7 @@ static void add_pools(const struct daemon *d, json_object *list)
 	for (size_t i = 0; i < n && n_told < NAMES_SHOWN; i++) {
 		size_t wanted = pools[i].count == POOL_COUNT_ALL ? 1 : (size_t)pools[i].count;
 		AUTO_FREE char *outage = census_outage(d->census, &pools[i]);
+		AUTO_FREE char *failure = census_failure(d->census, &pools[i]);
 
 		if (pools[i].n_running >= wanted && !outage)
 			continue;
@@ -130,10 +131,11 @@ static void add_pools(const struct daemon *d, json_object *list)
 		if (outage)
 			add_sentence(list, xasprintf("pool %s: %s", pools[i].name, outage));
 		else if (pools[i].n_running)
-			add_sentence(list, xasprintf("only %zu of %zu nodes run pool %s",
-						   pools[i].n_running, wanted, pools[i].name));
+			add_sentence(list, xasprintf("only %zu of %zu nodes run pool %s (%s)",
+						   pools[i].n_running, wanted, pools[i].name, failure));
 		else
-			add_sentence(list, xasprintf("no node runs pool %s", pools[i].name));
+			add_sentence(list,
+				xasprintf("no node runs pool %s (%s)", pools[i].name, failure));
 	}
 }
 

@@ -134,17 +134,35 @@ static char *answer_why(struct daemon *d, const struct kernel_state *have, int e
 	return text;
 }
 
+/* "10.0.0.100:5432" as a URL, if that is a pool's own address; else NULL. Caller frees. */
+static char *url_at_pool(struct daemon *d, const char *query)
+{
+	size_t n;
+	const struct pool_count *pools = census_get(d->census, &n);
+	char *url = xasprintf("http://%s", query), endpoint[ENDPOINT_STRLEN];
+	uint16_t port = (uint16_t)why_url_port(url);
+
+	for (size_t i = 0; i < n; i++)
+		if (pools[i].address.family &&
+			strcasecmp(query, endpoint_format(&pools[i].address, port, endpoint)) == 0)
+			return url;
+	free(url);
+	return NULL;
+}
+
 void view_why(struct daemon *d, const struct control_request *request, struct control_reply *reply)
 {
 	const char *query = control_argument(request, "q");
+	AUTO_FREE char *url = NULL;
 
 	if (!query || !*query) {
 		reply->status = 400;
 		reply->body = put_error("q is missing");
 		return;
 	}
-	if (why_is_url(query))
-		view_why_url(d, request, reply, query);
+	url = why_is_url(query) ? xstrdup(query) : url_at_pool(d, query);
+	if (url)
+		view_why_url(d, request, reply, url);
 	else
 		view_read_kernel(d, request, reply, query, answer_why);
 }

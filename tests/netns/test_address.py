@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A pool's own address, which moves between the nodes that run the pool. Clients are in the same network and follow ARP."""
+import signal
 import time
 
 import pytest
-from cluster import wait_until
+from cluster import HELLOWORLD, VIPCTL, Cluster, says, wait_until
+from public import make_autocert, reloads, start_haproxy
+from releases import LAST_VIPD
 from test_pools import pool, pools  # noqa: F401 (a fixture)
 
 ADDRESS = "10.0.0.50"
@@ -105,3 +108,164 @@ def test_vipd_restarts(pools):
     first.stop_vipd()
     wait_holder(pools, first)
     wait_answer(pools)
+
+
+class Hosts:
+    """Public nodes that also have the servers of a VIP. The first has the primary. Clients are on a machine without vipd."""
+    POOL = "expose-10-0-0-50"
+
+    def __init__(self, cluster, old=()):
+        self.cluster, self.client, self.key, self.old = cluster, cluster.master, cluster.new_key(), old
+        self.servers, self.haproxies = {}, {}
+        for node in cluster.nodes:
+            (node.dir / "ingress").mkdir()
+            make_autocert(node, node.dir / "ingress")
+            check = "/usr/bin/true" if node is cluster.nodes[0] else "/usr/bin/false"
+            (node.dir / "db.conf").write_text(f"[db]\nvip = db:8080\nprimary = yes\ncheck = {check}\n")
+            self.start_vipd(node)
+        cluster.wait_members(cluster.nodes)
+
+    def start_vipd(self, node, *wrapper):
+        options = {"kernel": "none", "masters": None, "key_file": self.key, "contacts": self.cluster.nodes[0].address,
+                   "services_dir": node.dir, "ingress_role": "slave_public", "ingress_dir": node.dir / "ingress"}
+        program, *arguments = node.vipd_command(**options)
+        node.vipd = node.spawn(f"vipd-{node.name}", [*wrapper, LAST_VIPD if node in self.old else program, *arguments])
+        node.vipd.wait_listening(node.socket)
+
+    def start_haproxy(self, node):
+        self.haproxies[node] = start_haproxy(node, node.dir / "ingress")
+
+    def listen(self, node, address, port=8080):
+        if (node, port) in self.servers:
+            self.servers[node, port].kill()
+        self.servers[node, port] = node.spawn(f"db-{node.name}-{port}", [
+            HELLOWORLD, "-listen", f"{address}:{port}", "-host", node.name, "-say-string", "x"])
+        wait_until(lambda: f" {address}:{port} " in node.run("ss -ltn").stdout, f"{node.name} listens at {address}:{port}")
+
+    def expose(self, port=8080):
+        """It does not wait for nodes that fail."""
+        node = self.cluster.nodes[0]
+        node.spawn(f"expose-{port}", [VIPCTL, f"--socket={node.socket}", "expose", f"db:{port}", f"--address={ADDRESS}/24"])
+
+    def wait_told(self, words, port=8080):
+        for command in ("pool", "status", self.POOL), ("status",), ("why", f"{ADDRESS}:{port}"):
+            def tells(command=command):
+                said = " ".join(self.cluster.nodes[0].vipctl(*command, json=False).stdout.split())
+                assert words in said, said
+                return True
+            wait_until(tells, f"vipctl {command} names the cure")
+
+    def wait_states(self, *states):
+        def agree():
+            said = self.cluster.nodes[0].api("/v1/pools")
+            now = {i["address"]: i["state"] for p in said for i in p["instances"]}
+            assert tuple(now.get(n.address) for n in self.cluster.nodes) == states, said
+            return True
+        wait_until(agree, f"the pool's states are {states}")
+
+    def wait_served_by(self, node):
+        wait_until(lambda: holders(self) == [node], f"only {node.name} has the address")
+
+        def primary_answers():
+            done = self.client.run(["curl", "-sf", "-m", "1", f"http://{ADDRESS}:8080/"], check=False)
+            return done.returncode == 0 and says(done.stdout)
+        assert wait_until(primary_answers, "a server answers")["host"] == self.cluster.nodes[0].name
+
+    def logged(self, words):
+        return sum(n.vipd.output().count(words) for n in self.cluster.nodes)
+
+
+def test_no_node_takes_an_address_that_it_cannot_serve():
+    with Cluster(nodes=2) as cluster:
+        hosts, (primary, standby) = Hosts(cluster), cluster.nodes
+        for node in cluster.nodes:
+            hosts.listen(node, "0.0.0.0")
+        hosts.expose()
+        hosts.wait_states("failed", "failed")
+        hosts.wait_told("let that program listen only at the node's own addresses")
+        for node in cluster.nodes:
+            hosts.listen(node, node.address)
+        hosts.wait_told("systemctl start vipd-ingress")
+        assert holders(hosts) == [] and hosts.logged("this node has the address") == 0
+        hosts.start_haproxy(standby)
+        hosts.wait_served_by(standby)
+
+
+def test_a_node_without_haproxy_does_not_take_the_address():
+    with Cluster(nodes=1) as cluster:
+        hosts, [node] = Hosts(cluster), cluster.nodes
+        node.stop_vipd()
+        hosts.start_vipd(node, "env", "PATH=/nonexistent")
+        hosts.expose()
+        hosts.wait_told("HAProxy is not installed; install the package vipd-ingress")
+        assert holders(hosts) == []
+
+
+def test_the_address_leaves_a_node_that_stops_serving():
+    with Cluster(nodes=2) as cluster:
+        hosts = Hosts(cluster)
+        for node in cluster.nodes:
+            hosts.listen(node, node.address)
+            hosts.start_haproxy(node)
+        hosts.expose()
+        hosts.wait_states("runs", "runs")
+        first = wait_holder(hosts)
+        [second] = set(cluster.nodes) - {first}
+
+        # The update fails on that node, where another program would answer at the new port.
+        hosts.listen(first, "0.0.0.0", 8081)
+        hosts.expose(8081)
+        hosts.wait_served_by(second)
+
+        hosts.haproxies[second].kill()
+        wait_until(lambda: holders(hosts) == [], "no node has the address")
+        hosts.servers[first, 8081].kill()
+        hosts.wait_served_by(first)
+
+        # A vipd that starts finds the address without HAProxy.
+        first.kill_vipd()
+        hosts.haproxies[first].kill()
+        hosts.start_vipd(first)
+        wait_until(lambda: holders(hosts) == [], "no node has the address")
+
+
+@pytest.mark.timing("HAProxy must answer within 2 s of a reload")
+def test_reloads_by_others_leave_the_address_alone():
+    with Cluster(nodes=1) as cluster:
+        hosts, [node] = Hosts(cluster), cluster.nodes
+        hosts.listen(node, node.address)
+        hosts.start_haproxy(node)
+        hosts.expose()
+        hosts.wait_served_by(node)
+        # As in a reload, HAProxy has its ports and does not answer. A drain makes vipd ask it now.
+        socket, hidden = node.dir / "ingress" / "haproxy.sock", node.dir / "ingress" / "hidden"
+        socket.rename(hidden)
+        node.vipctl("drain", "--force", json=False)
+        time.sleep(0.5)
+        hidden.rename(socket)
+        node.vipctl("undrain", json=False)
+        before = reloads(node.dir / "ingress")
+        hosts.haproxies[node].send(signal.SIGUSR2)
+        wait_until(lambda: reloads(node.dir / "ingress") > before, "HAProxy has reloaded")
+        hosts.wait_served_by(node)
+        assert hosts.logged("no longer has the address") == 0
+
+
+@pytest.mark.long
+@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
+def test_one_holder_beside_the_last_release():
+    with Cluster(nodes=2) as cluster:
+        new, old = cluster.nodes
+        hosts = Hosts(cluster, [old])
+        for node in cluster.nodes:
+            hosts.listen(node, node.address)
+        hosts.expose()
+        hosts.wait_states("failed", "failed")
+        assert new not in holders(hosts)
+        for serving, other in (new, old), (old, new), (new, old):
+            hosts.start_haproxy(serving)
+            if other in hosts.haproxies:
+                hosts.wait_states("runs", "runs")
+                assert holders(hosts) == [other]
+                hosts.haproxies.pop(other).kill()
+            hosts.wait_served_by(serving)

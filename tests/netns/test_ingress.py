@@ -217,7 +217,8 @@ def test_port_is_taken(ingress):
     load = ingress.client.load(f"{address}:80", connections=4, new=50)
     ingress.set_pool(pool(bindPort=81))
     assert ingress.apply() == ("failed", 0)
-    assert ingress.error == "pool lb: 0.0.0.0 port 81: Address already in use (user root)"
+    assert ingress.error == ("pool lb: 0.0.0.0 port 81: Address already in use (user root); "
+                             "stop that program, or give the pool another port")
     other.stop(signal.SIGKILL)
     report = load.stop()
     assert report["failures"]["total"] == 0, report

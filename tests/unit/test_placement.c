@@ -2,6 +2,7 @@
 #include "agent/ingress/pool/placement.h"
 
 #include "agent/base/util.h"
+#include "agent/ingress/pool/candidates.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -104,12 +105,42 @@ static void test_pools_spread(void **state)
 		assert_in_range(counts[i], 60, 150);
 }
 
+/* How many of ten other nodes, each in this state, take the only place of a pool from a node that lingers. */
+static unsigned int count_successors(const char *state)
+{
+	const struct pool pool = {.name = "lb", .role = "*", .count = 1};
+	AUTO_FREE char *text =
+		xasprintf("{\"role\": \"*\", \"pools\": {\"lb\": {\"state\": \"%s\"}}}", state);
+	unsigned int n = 0;
+
+	for (uint64_t other = 2; other < 2 + N; other++) {
+		struct liveness *l = liveness_new(&(struct health_options){0});
+		struct node_report report = report_read(other, json_tokener_parse(text));
+		const struct candidates_input in = {l, &(struct reports){1, &report},
+			{.node = 1, .failed = true, .lingers = true}};
+
+		liveness_node(l, &(struct overlay_node){other, .status = GOSSIP_STATUS_UP}, 1);
+		n += !candidates_place(&in, &pool, 1).here;
+		report_done(&report);
+		liveness_free(l);
+	}
+	return n;
+}
+
+static void test_an_earlier_version_stays_until_another_node_runs(void **state)
+{
+	assert_int_equal(count_successors("failed"), 0);
+	assert_int_equal(count_successors("starts"), 0);
+	assert_int_equal(count_successors("runs"), N);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_placement),
 		cmocka_unit_test(test_address),
 		cmocka_unit_test(test_pools_spread),
+		cmocka_unit_test(test_an_earlier_version_stays_until_another_node_runs),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

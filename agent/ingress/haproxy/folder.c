@@ -95,6 +95,9 @@ static char *alerts_of(const char *output)
 	return text;
 }
 
+/* The exit status of a shell that does not find the program. */
+#define SHELL_NOT_FOUND 127
+
 char *folder_check(const struct haproxy_settings *settings, const char *folder)
 {
 	AUTO_FREE char *command = xasprintf("'%s' -c -f '%s' 2>&1", settings->program, folder);
@@ -110,6 +113,8 @@ char *folder_check(const struct haproxy_settings *settings, const char *folder)
 	status = pclose(program);
 	if (status == 0)
 		return NULL;
+	if (WIFEXITED(status) && WEXITSTATUS(status) == SHELL_NOT_FOUND)
+		return xstrdup("HAProxy is not installed; install the package vipd-ingress");
 	alerts = alerts_of(output);
 	if (*alerts)
 		return alerts;

@@ -38,6 +38,8 @@
 /* A new HAProxy answers after some 50 ms, with thousands of certificates after seconds. */
 #define RELOAD_PATIENCE (8 * NSEC_PER_SEC)
 #define RELOAD_POLL_US 5000
+/* In a reload nobody answers for some milliseconds. After a crash systemd starts HAProxy again within this time, too. */
+#define SILENCE_MAX (2 * NSEC_PER_SEC)
 
 /* ---- the structure ---- */
 
@@ -177,18 +179,38 @@ static bool is_configured(const struct haproxy_settings *settings, const char *b
 	return found;
 }
 
+static bool answers(const struct haproxy_settings *settings)
+{
+	AUTO_FREE char *answer = runtime_ask(settings->socket, "show env " HAPROXY_STRUCTURE);
+
+	return answer != NULL;
+}
+
+bool haproxy_wait(const struct haproxy_settings *settings)
+{
+	nsec_t deadline = now_ns() + SILENCE_MAX;
+
+	while (!answers(settings)) {
+		if (now_ns() >= deadline)
+			return false;
+		usleep(RELOAD_POLL_US);
+	}
+	return true;
+}
+
+bool haproxy_port_is_taken(const char *address, int port)
+{
+	return !can_bind(address, port, true) && errno == EADDRINUSE;
+}
+
 /* HAProxy has it, and hands it over to its successor. `address` NULL: at any address. */
 static bool is_own(const struct haproxy_settings *settings, const char *address, int port)
 {
-	AUTO_FREE char *answer = NULL;
 	AUTO_FREE char *bind =
 		address ? xasprintf(strchr(address, ':') ? "'[%s]:%d'" : "'%s:%d'", address, port)
 			: xasprintf(":%d'", port);
 
-	if (!is_configured(settings, bind))
-		return false;
-	answer = runtime_ask(settings->socket, "show env " HAPROXY_STRUCTURE);
-	return answer != NULL;
+	return is_configured(settings, bind) && answers(settings);
 }
 
 static bool can_have(
@@ -214,15 +236,22 @@ bool haproxy_can_have(const struct haproxy_settings *settings, const char *addre
 static char *check_port(const struct haproxy_settings *settings, const struct pool *p,
 	const char *address, int port, const char *options)
 {
+	bool transparent = options && strstr(options, "transparent");
 	AUTO_FREE char *owner = NULL;
+	const char *cure = "";
 	int error;
 
-	if (can_have(settings, address, port, options && strstr(options, "transparent")))
+	if (can_have(settings, address, port, transparent))
 		return NULL;
 	error = errno;
-	owner = error == EADDRINUSE ? port_owner((uint16_t)port) : NULL;
-	return xasprintf("pool %s: %s port %d: %s%s%s%s", p->name, address, port, strerror(error),
-		owner ? " (" : "", owner ? owner : "", owner ? ")" : "");
+	if (error == EADDRINUSE) {
+		owner = port_owner((uint16_t)port);
+		cure = transparent ? "; let that program listen only at the node's own addresses, "
+				     "not at 0.0.0.0 or ::"
+				   : "; stop that program, or give the pool another port";
+	}
+	return xasprintf("pool %s: %s port %d: %s%s%s%s%s", p->name, address, port, strerror(error),
+		owner ? " (" : "", owner ? owner : "", owner ? ")" : "", cure);
 }
 
 /* "bind :8080" among the miscStrs. While HAProxy tries to get a port that is taken, all its other ports rest for seconds. */

@@ -68,6 +68,11 @@ struct haproxy_report haproxy_apply(
 /* Which applications have which backends of this pool; caller frees. */
 struct spares *haproxy_read_spares(const char *folder, const char *pool);
 
+/* Whether HAProxy answers, now or after a reload that somebody else has begun. Takes seconds if it does not. */
+bool haproxy_wait(const struct haproxy_settings *settings);
+
+/* Whether any program would answer at this address and port, if the node had the address. */
+bool haproxy_port_is_taken(const char *address, int port);
 /* Whether this port is free, or HAProxy has it. */
 bool haproxy_can_have(const struct haproxy_settings *settings, const char *address, int port);
 /* Which port of the pool somebody else has; NULL: none. Caller frees. */

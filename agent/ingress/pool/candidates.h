@@ -14,7 +14,7 @@ struct candidates_input {
 /* What this node has to do with a pool. */
 struct place {
 	bool here;      /* it runs the pool */
-	bool address;   /* it has the pool's own address */
+	bool address;   /* it has the pool's own address, while it serves the pool there */
 	bool contested; /* another node says that it has that, too */
 	bool proven;    /* HAProxy has accepted the pool on another node */
 	nsec_t again;   /* when to decide again, although nothing changes; 0: never */

@@ -13,6 +13,7 @@ struct candidate {
 	bool holds;  /* that address: it keeps it when others join */
 	bool runs;   /* the pool already: it keeps it, too */
 	bool failed; /* it tried and could not: a port is taken, for example */
+	bool lingers; /* it has failed, but has an earlier version; candidates.h looks at it */
 	bool drained; /* by an operator; candidates.h looks at it */
 };
 
