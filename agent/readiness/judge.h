@@ -93,6 +93,7 @@ struct judgement {
 	bool contested; /* the checks of several primaries pass */
 	const struct vip_backend *primary; /* the one that has the VIP; NULL: none */
 	const struct vip_backend *heir;    /* the only claimant that a drain by proxy leaves */
+	const struct vip_backend *awaited; /* a primary whose rival has to wait for it */
 	struct ruling backends[];          /* in the order of the VIP's */
 };
 

@@ -92,8 +92,8 @@ static struct election elect(const struct sitting *s)
 	return e;
 }
 
-/* Whether a primary with a rival is away, and may be back in a moment. */
-static bool is_awaited(const struct sitting *s)
+/* A primary with a rival that is away, and may be back in a moment; NULL: there is none. */
+static const struct vip_backend *find_awaited(const struct sitting *s)
 {
 	for (size_t i = 0; i < s->vip->n_backends; i++) {
 		uint32_t reasons = s->j->backends[i].reasons;
@@ -103,9 +103,9 @@ static bool is_awaited(const struct sitting *s)
 
 		if (away && options_of(s->vip, i)->reign.rivalled && reigns(s->vip, i) &&
 			!(reasons & (REASON_REFUSED | REASON_HOST_DEAD)) && !s->evidence[i].drained)
-			return true;
+			return &s->vip->backends[i];
 	}
-	return false;
+	return NULL;
 }
 
 /* ---- what follows for each backend ---- */
@@ -167,13 +167,14 @@ void primaries_judge(const struct vip *vip, const struct evidence *evidence,
 	common = elect(&s);
 	s.as_every_node = false;
 	ours = elect(&s);
-	if (is_awaited(&s))
+	j->awaited = ours.n ? find_awaited(&s) : NULL;
+	if (j->awaited)
 		ours = common = (struct election){.winner = SIZE_MAX};
 	if (ours.winner == common.winner && ours.winner != SIZE_MAX)
 		j->primary = &vip->backends[ours.winner];
 	if (ours.n == 1 && common.n > 1)
 		j->heir = &vip->backends[ours.winner];
-	j->contested = ours.n > 1 || ours.winner != common.winner;
+	j->contested = j->awaited || ours.n > 1 || ours.winner != common.winner;
 	for (size_t i = 0; i < vip->n_backends; i++) {
 		if (vip->backends[i].refused)
 			continue;

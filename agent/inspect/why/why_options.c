@@ -54,7 +54,7 @@ static bool check_stale_passes(struct trace *t, const struct vip *vip, const str
 static void check_contest(
 	struct trace *t, const struct judgement *j, const char *primary, bool stale)
 {
-	char heir[ENDPOINT_STRLEN];
+	char endpoint[ENDPOINT_STRLEN];
 
 	if (j->primary)
 		why_step(t, SEVERITY_ERROR, CONTEST_FIX,
@@ -65,7 +65,13 @@ static void check_contest(
 		why_step(t, SEVERITY_ERROR, "if this lasts, start or upgrade vipd on its node",
 			"connections are refused until the node of %s takes the VIP over from the "
 			"drained primary",
-			endpoint_format(&j->heir->address, j->heir->port, heir));
+			endpoint_format(&j->heir->address, j->heir->port, endpoint));
+	else if (j->awaited)
+		why_step(t, SEVERITY_ERROR,
+			"demote the other server; or, if that is the right one, drain this one",
+			"connections are refused while the host of the primary %s is down or held: "
+			"another server passes, but did so before, too",
+			endpoint_format(&j->awaited->address, j->awaited->port, endpoint));
 	else
 		why_step(t, SEVERITY_ERROR, stale ? "see the step before" : CONTEST_FIX,
 			"the checks of several primaries pass, and %s, so connections are refused",
