@@ -80,7 +80,7 @@ static void reload_readiness(void *self)
 {
 	struct daemon *d = self;
 
-	checker_set_observing(d->checker, checker_judge_options(d->config).eject != EJECT_NO);
+	checker_set_options(d->checker, checker_judge_options(d->config));
 }
 
 /* Who of the table's backends listens is found out. */

@@ -5,7 +5,7 @@
 
 static enum slot_state state_of(const struct ruling *r)
 {
-	if (r->reasons & ~REASON_TASK)
+	if (r->reasons & ~(REASON_TASK | r->weak))
 		return SLOT_OFF;
 	return r->weight ? SLOT_READY : SLOT_DRAINS;
 }

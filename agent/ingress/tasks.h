@@ -19,7 +19,8 @@ struct tasks_input {
 /*
  * Adds a group with the tasks of a service of vip_table.pools. Those on hosts that are down are left out, unless all are,
  * and are in to->dead when that is confirmed.
- * Drained ones, and those that do not listen, get nothing new (SLOT_OFF) while others can take connections. False: there are more than
+ * Drained ones, and those that do not listen, get nothing new (SLOT_OFF) while others can take connections. Weak evidence
+ * (judge.h) leaves a task the requests with its cookie (SLOT_DRAINS). False: there are more than
  * TASKS_MAX.
  */
 bool tasks_add(const struct tasks_input *in, const struct vip *service, struct slots *to);

@@ -119,9 +119,10 @@ static void failing_metrics(FILE *f, const struct daemon *d)
 {
 	static const char name[] = "vipd_table_backends_failing";
 	static const struct {
-		enum reason reason;
+		uint32_t reason;
 		const char *word;
-	} kinds[] = {{REASON_QUEUE_STUCK, "stuck"}, {REASON_UNANSWERED, "unanswered"},
+	} kinds[] = {{REASON_QUEUE_STUCK | REASON_QUEUE_HALTED, "stuck"},
+		{REASON_UNANSWERED, "unanswered"},
 		{REASON_RESETS, "resets"}, {REASON_UNREACHABLE, "unreachable"}};
 	const struct why_input in = view_node(d, NULL);
 	size_t counts[ARRAY_SIZE(kinds)] = {0};

@@ -25,6 +25,7 @@ static const char *state_of(const struct vip_backend *b, enum reason reason)
 	case REASON_REFUSED: /* is not listed */
 	case REASON_STOPPED:
 	case REASON_CHECK_FAILS:
+	case REASON_QUEUE_HALTED:
 	case REASON_QUEUE_FULL:
 	case REASON_QUEUE_STUCK:
 	case REASON_UNANSWERED:
@@ -64,6 +65,8 @@ static json_object *labels_of(
 	json_object *o = json_object_new_object();
 	uint32_t problems = why_resting(r) ? r->reasons : why_problems(r);
 
+	if (why_may_work(r))
+		problems = 0;
 	put_string(o, LABEL("vip"), text);
 	put_string(o, LABEL("name"), vip->name ?: "");
 	put_digits(o, LABEL("port"), vip->key.port);

@@ -35,6 +35,7 @@ struct checker {
 	struct observer *observer;
 	struct reach *reach;
 	bool blind; /* these two are turned off */
+	struct judge_options options;
 	size_t n_watched;
 	struct own_backend *watched; /* texts are the table's */
 	size_t n_checks;
@@ -226,20 +227,40 @@ static void apply_checks(const struct checker *c, struct ports *p)
 	p->n = n;
 }
 
+/* The first peer of each backend comes first, then the second one, and so on: the document has room for few. */
+static void add_peers(struct ports *p, const struct observation *seen)
+{
+	for (size_t k = 0; k < CALLERS_MAX; k++)
+		for (size_t i = 0; i < p->n; i++)
+			if (k < seen[i].n_peers)
+				*ARRAY_ADD(p->peers, p->n_peers) = (struct failed_peer){
+					p->words[i].task, p->words[i].port, seen[i].peers[k]};
+}
+
 static void apply_conduct(const struct checker *c, struct ports *p)
 {
+	AUTO_FREE struct observation *seen = xcalloc(p->n + 1, sizeof(*seen));
+
 	for (size_t i = 0; i < c->n_watched; i++) {
 		const struct own_backend *b = &c->watched[i];
 		const struct port_word key = {
 			b->address, b->port, b->protocol, .task = listener_task(b->task)};
-		const struct port_word *w = ports_find(p, &key);
-		enum conduct conduct = observer_get(c->observer, b);
+		const struct port_word *found = ports_find(p, &key);
+		const struct observation o = observer_get(c->observer, b);
+		struct port_word *w = found ? &p->words[found - p->words] : NULL;
 
 		/* Other nodes do not come to a socket that a DNAT rule hides. */
-		if (w && !port_state_refuses(w->state) &&
-			!(w->diverted && conduct == CONDUCT_STUCK))
-			p->words[w - p->words].conduct = (uint8_t)conduct;
+		if (!w || port_state_refuses(w->state) ||
+			(w->diverted && o.conduct == CONDUCT_STUCK))
+			continue;
+		seen[w - p->words] = o;
+		w->conduct = (uint8_t)o.conduct;
+		w->strangers = o.strangers;
+		if (!w->diverted && (w->state == PORT_FULL || o.conduct == CONDUCT_STUCK ||
+					    o.queue == QUEUE_HALTED))
+			w->queue = (uint8_t)o.queue;
 	}
+	add_peers(p, seen);
 }
 
 static void tell_others(const struct checker *c)
@@ -343,6 +364,7 @@ static void take_own(struct checker *c)
 	ports_done(&c->own);
 	c->own = ports;
 	tell_others(c);
+	readiness_set_own_peers(c->readiness, c->own.peers, c->own.n_peers);
 	readiness_set_own(c->readiness, c->own.words, c->own.n, now_ns());
 	if (c->follower.zone)
 		timer_at(c->follower.soon, 0);
@@ -585,11 +607,21 @@ void checker_set_traffic(struct checker *c, const struct traffic_table *before,
 	reach_counted(c->reach, before, c->blind ? NULL : now, ours);
 }
 
-void checker_set_observing(struct checker *c, bool on)
+static bool is_out(void *userdata, const struct service_key *local, uint32_t task)
 {
-	if (c->blind == !on)
+	struct checker *c = userdata;
+	size_t n;
+	const struct node_health *healths = liveness_healths(cluster_liveness(c->cluster), &n);
+
+	return readiness_is_out(c->readiness, local, task, healths, n, &c->options);
+}
+
+void checker_set_options(struct checker *c, struct judge_options options)
+{
+	c->options = options;
+	if (c->blind == (options.eject == EJECT_NO))
 		return;
-	c->blind = !on;
+	c->blind = !c->blind;
 	if (!c->has_table)
 		return;
 	watch_own(c);
@@ -682,7 +714,7 @@ struct checker *checker_new(sd_event *loop, struct cluster *cluster, struct fact
 	c->tell = loop_timer(loop, on_tell, c);
 	c->follower.soon = loop_timer(loop, on_own_changed, c);
 	c->listeners = listeners_new(loop, on_listeners, c);
-	c->observer = observer_new(loop, node, on_listeners, c);
+	c->observer = observer_new(loop, node, &(struct observer_handler){on_listeners, is_out, c});
 	c->reach = reach_new(loop, on_reach, c);
 	c->probes = probes_new(loop, on_probes, c);
 	cluster_listen(cluster, &listener);

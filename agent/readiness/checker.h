@@ -45,8 +45,8 @@ void checker_set_kernel(struct checker *c, const struct kernel_state *have);
 /* As reach_counted(). */
 void checker_set_traffic(struct checker *c, const struct traffic_table *before,
 	const struct traffic_table *now, const struct kernel_state *ours);
-/* Whether it looks for backends that listen and fail. At first it does. */
-void checker_set_observing(struct checker *c, bool on);
+/* This node's settings; at first all zero. With EJECT_NO it does not look for backends that listen and fail. */
+void checker_set_options(struct checker *c, struct judge_options options);
 /* What is drained has changed; see readiness_set_maintenance(). */
 void checker_set_maintenance(struct checker *c, const struct maintenance *m);
 /* Of all services that have a check. Copied. */

@@ -20,11 +20,15 @@
 /* How long an accept queue stands still until that causes doubt, and until the backend fails. */
 #define QUEUE_DOUBT (200 * NSEC_PER_MSEC)
 #define QUEUE_STUCK NSEC_PER_SEC
+/* A longer time between two looks at it does not count: vipd or the whole host stood still. */
+#define QUEUE_GAP (2 * NSEC_PER_SEC)
+/* After this time all nodes know that a backend is out, and the requests that they had sent have arrived. */
+#define OUT_EVERYWHERE (1500 * NSEC_PER_MSEC)
 
 /* The pauses begin anew for a backend that has worked for as long as the longest one. */
 static void fail(struct conduct_record *r, enum conduct failure, nsec_t now)
 {
-	bool again = r->pause && (r->on_trial || now < r->pause_end + CONDUCT_PAUSE_LONGEST);
+	bool again = r->pause && now < r->pause_end + CONDUCT_PAUSE_LONGEST;
 
 	r->failure = failure;
 	r->pause = again ? MIN(2 * r->pause, CONDUCT_PAUSE_LONGEST) : CONDUCT_PAUSE_FIRST;
@@ -39,6 +43,7 @@ static void begin_trial(struct conduct_record *r, nsec_t now)
 {
 	r->failure = CONDUCT_UNKNOWN;
 	r->pause_end = r->doubted = now;
+	r->out_since = 0;
 	r->on_trial = true;
 }
 
@@ -61,8 +66,16 @@ static void take_answer(struct conduct_record *r, nsec_t ago, nsec_t now)
 
 static void take_failure(struct conduct_record *r, const struct ending *e, nsec_t now)
 {
-	if (r->failure || (r->on_trial && e->ago > now - r->pause_end))
+	nsec_t window = r->out_since ? r->out_since + OUT_EVERYWHERE : 0;
+	enum blame blame;
+
+	r->on_trial &= now < r->pause_end + CONDUCT_TRIAL;
+	if (r->on_trial && !r->failure && e->ago > now - r->pause_end)
 		return; /* the request came before the trial */
+	blame = callers_failed(&r->callers, &e->peer, now >= window + e->ago ? window : 0, now);
+	if (r->failure || blame == BLAME_NONE)
+		return;
+	r->strangers = blame == BLAME_STRANGER && (r->strangers || !r->points);
 	if (r->n_answers < DOUBT_BELOW || e->ago > SLOW)
 		r->doubted = now;
 	if (!r->points)
@@ -79,10 +92,20 @@ static void take_failure(struct conduct_record *r, const struct ending *e, nsec_
 
 void conduct_ended(struct conduct_record *r, const struct ending *e, nsec_t now)
 {
-	if (e->kind == ENDING_ANSWERED)
-		take_answer(r, e->ago, now);
-	else
+	if (e->kind != ENDING_ANSWERED) {
 		take_failure(r, e, now);
+		return;
+	}
+	callers_answered(&r->callers, &e->peer, now - MIN(e->ago, now));
+	take_answer(r, e->ago, now);
+}
+
+void conduct_set_out(struct conduct_record *r, bool out, nsec_t now)
+{
+	if (!out || !r->failure)
+		r->out_since = 0;
+	else if (!r->out_since)
+		r->out_since = now;
 }
 
 static bool stands_still(const struct conduct_record *r, nsec_t time, nsec_t now)
@@ -94,7 +117,10 @@ void conduct_queue(struct conduct_record *r, uint32_t length, nsec_t now)
 {
 	if (length < r->queue || r->queue == 0)
 		r->queue_since = now;
+	else if (now - r->queue_seen > QUEUE_GAP)
+		r->queue_since = MIN(r->queue_since + (now - r->queue_seen), now);
 	r->queue = length;
+	r->queue_seen = now;
 	if (!r->failure && stands_still(r, QUEUE_STUCK, now))
 		fail(r, CONDUCT_STUCK, now);
 }
@@ -109,7 +135,7 @@ void conduct_tick(struct conduct_record *r, nsec_t now,
 	}
 	if (!r->decide_at || now < r->decide_at)
 		return;
-	if (answers(userdata, now - r->failing_since)) {
+	if (answers(userdata, now - (r->on_trial ? r->pause_end : r->failing_since))) {
 		r->acquitted = now;
 		r->on_trial = false;
 		take_answer(r, 0, now);
@@ -134,4 +160,26 @@ enum conduct conduct_get(const struct conduct_record *r, nsec_t now)
 	if ((r->doubted && now < r->doubted + DOUBT_LONGEST) || stands_still(r, QUEUE_DOUBT, now))
 		return CONDUCT_DOUBTFUL;
 	return r->has_answered ? CONDUCT_ANSWERS : CONDUCT_UNKNOWN;
+}
+
+enum queue_time conduct_queue_time(const struct conduct_record *r)
+{
+	if (r->queue && r->queue_seen >= r->queue_since + CONDUCT_HALT)
+		return QUEUE_HALTED;
+	return r->queue || r->failure == CONDUCT_STUCK ? QUEUE_TIMED : QUEUE_UNTIMED;
+}
+
+static bool fails_requests(const struct conduct_record *r)
+{
+	return r->failure && r->failure != CONDUCT_STUCK;
+}
+
+bool conduct_has_strangers(const struct conduct_record *r, nsec_t now)
+{
+	return fails_requests(r) ? r->strangers : callers_are_snubbed(&r->callers, now);
+}
+
+size_t conduct_peers(const struct conduct_record *r, nsec_t now, struct ip_addr ret[CALLERS_MAX])
+{
+	return callers_list(&r->callers, !fails_requests(r), now, ret);
 }

@@ -54,10 +54,10 @@ static const struct inet_diag_msg *parse(const struct nlmsghdr *h, struct tcp_in
 	return NULL;
 }
 
-static struct ip_addr address_of(const struct inet_diag_msg *m)
+static struct ip_addr address_of(const struct inet_diag_msg *m, const void *field)
 {
 	static const uint8_t zero[16], mapped[12] = {[10] = 0xff, [11] = 0xff};
-	const uint8_t *bytes = (const uint8_t *)m->id.idiag_src;
+	const uint8_t *bytes = field;
 	struct ip_addr a = {.family = m->idiag_family};
 
 	if (a.family == AF_INET6 && memcmp(bytes, mapped, sizeof(mapped)) == 0) {
@@ -68,7 +68,7 @@ static struct ip_addr address_of(const struct inet_diag_msg *m)
 	return memcmp(a.bytes, zero, sizeof(zero)) == 0 ? (struct ip_addr){0} : a;
 }
 
-/* A socket that its process has reset has lost its peer and its counters. Unlike a listener it still has a path. */
+/* A socket that its process has reset has lost its peer's port and its counters. Unlike a listener it still has a path. */
 static bool ending_of(const struct inet_diag_msg *m, const struct tcp_info *i, struct ending *ret)
 {
 	if (!m->id.idiag_dport) {
@@ -96,8 +96,10 @@ int endings_next(int fd, struct ended_socket *ret)
 		return 0;
 	m = NLMSG_OK(&buffer.header, n) ? parse(&buffer.header, &info) : NULL;
 	ret->port = m && ending_of(m, &info, &ret->ending) ? ntohs(m->id.idiag_sport) : 0;
-	if (m)
-		ret->address = address_of(m);
+	if (m) {
+		ret->address = address_of(m, m->id.idiag_src);
+		ret->ending.peer = address_of(m, m->id.idiag_dst);
+	}
 	return 1;
 }
 

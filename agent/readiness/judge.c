@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* First each backend gets all reasons that speak against it. Then each rule waives some, in view of the others. */
+/*
+ * First each backend gets all reasons that speak against it. Then each rule waives some, in view of the others. The weak
+ * reasons are set aside until it is decided whether the backups rest.
+ */
 #include "agent/readiness/judge.h"
 
+#include "agent/readiness/primaries.h"
 #include "agent/readiness/roles.h"
 
 struct hearing {
@@ -9,6 +13,8 @@ struct hearing {
 	const struct evidence *evidence;
 	const struct judge_options *options;
 	struct judgement *out;
+	struct vip_options all;
+	bool relieved; /* a backup that works has taken over */
 };
 
 /* Several nodes may offer a backend that is elsewhere, and the table has a living one if there is any. Whether the backend
@@ -47,9 +53,15 @@ static uint32_t reasons_of(const struct vip_backend *b, const struct evidence *e
 	};
 
 	return of_conduct[e->conduct] | (e->unreachable ? REASON_UNREACHABLE : 0) |
-	       (e->mapped ? REASON_MAPPED : 0) | (b->refused ? REASON_REFUSED : 0) |
-	       (b->weight ? 0 : REASON_TASK) | of_host[health_of(b, e)] | of_port[e->port] |
-	       (e->drained ? REASON_DRAINED : 0);
+	       (e->halted ? REASON_QUEUE_HALTED : 0) | (e->mapped ? REASON_MAPPED : 0) |
+	       (b->refused ? REASON_REFUSED : 0) | (b->weight ? 0 : REASON_TASK) |
+	       of_host[health_of(b, e)] | of_port[e->port] | (e->drained ? REASON_DRAINED : 0);
+}
+
+static uint32_t weak_of(const struct evidence *e)
+{
+	return REASON_UNANSWERED | REASON_RESETS | (e->unsure ? REASON_UNREACHABLE : 0) |
+	       (e->halted ? 0 : REASON_QUEUE_FULL | REASON_QUEUE_STUCK);
 }
 
 static void waive(struct ruling *r, uint32_t reasons)
@@ -110,65 +122,153 @@ static void judge_ports(struct hearing *h)
 	}
 }
 
-/* The failures that count, because one of the backends that would get connections does better. Returns the number of
- * those backends, too. */
-static uint32_t find_better(const struct hearing *h, size_t *ret_n)
-{
-	uint32_t counting = 0;
+/* --- backends that listen and fail --------------------------------------------- */
 
-	*ret_n = 0;
+/* Whether it is among those that share the new connections, unless it fails. */
+static bool is_equal(const struct hearing *h, size_t i)
+{
+	return !(h->out->backends[i].reasons & ~REASONS_FAILING) &&
+	       (!h->relieved || options_or_none(h->vip->backends[i].options)->backup);
+}
+
+/* Some protocols have no answers, or end with a reset. It is no failure unless some backend shows that this one differs. */
+static void drop_habits(struct hearing *h)
+{
+	for (size_t i = 0; i < h->vip->n_backends; i++)
+		if (h->evidence[i].conduct == CONDUCT_ANSWERS &&
+			!(h->out->backends[i].reasons & ~REASON_BACKUP))
+			return;
+	for (size_t i = 0; i < h->vip->n_backends; i++)
+		if (h->evidence[i].conduct != CONDUCT_UNANSWERED)
+			h->out->backends[i].weak &= ~(REASON_UNANSWERED | REASON_RESETS);
+}
+
+/* Weak reasons count from here on, unless clients would move. A full queue counts if an equal one has room. */
+static void admit_weak(struct hearing *h)
+{
+	bool pinned = h->all.affinity || h->all.primary, room = false;
+
 	for (size_t i = 0; i < h->vip->n_backends; i++) {
 		const struct ruling *r = &h->out->backends[i];
-		enum conduct conduct = h->evidence[i].conduct;
 
-		*ret_n += !(r->reasons & ~REASONS_FAILING);
-		if (r->reasons || r->waived & REASONS_PORT)
-			continue;
-		counting |= REASON_UNREACHABLE;
-		if (conduct != CONDUCT_DOUBTFUL)
-			counting |= REASON_QUEUE_STUCK;
-		if (conduct == CONDUCT_ANSWERS)
-			counting |= REASON_UNANSWERED | REASON_RESETS;
+		room |= is_equal(h, i) && !r->reasons && !((r->weak | r->waived) & REASONS_PORT);
 	}
-	return counting;
+	for (size_t i = 0; i < h->vip->n_backends; i++) {
+		struct ruling *r = &h->out->backends[i];
+
+		r->reasons |= r->weak;
+		if (pinned)
+			waive(r, r->weak);
+		if (!room || h->options->ports_ignored)
+			waive(r, r->weak & REASON_QUEUE_FULL);
+		if (h->options->eject != EJECT_YES)
+			waive(r, REASONS_FAILING);
+	}
+}
+
+/* What the equal backends show. */
+struct measure {
+	size_t n;
+	bool works;        /* one has no strong reason against it */
+	uint32_t counting; /* the weak reasons that count, because one does better */
+	bool welcoming;    /* one answers, and leaves no strangers unanswered */
+};
+
+static struct measure take_measure(const struct hearing *h)
+{
+	struct measure m = {0};
+
+	for (size_t i = 0; i < h->vip->n_backends; i++) {
+		const struct ruling *r = &h->out->backends[i];
+		const struct evidence *e = &h->evidence[i];
+
+		if (!is_equal(h, i))
+			continue;
+		m.n++;
+		if ((r->reasons | (r->waived & REASONS_PORT)) & ~r->weak)
+			continue;
+		m.works = true;
+		if (r->weak)
+			continue;
+		m.counting |= REASON_UNREACHABLE;
+		if (e->conduct != CONDUCT_DOUBTFUL)
+			m.counting |= REASON_QUEUE_STUCK;
+		if (e->conduct == CONDUCT_ANSWERS)
+			m.counting |= REASON_UNANSWERED | REASON_RESETS;
+		m.welcoming |= e->conduct == CONDUCT_ANSWERS && !e->strangers;
+	}
+	return m;
+}
+
+/* Lets so many equal backends stay out that have a strong reason, or only weak ones. Returns how many more may. */
+static size_t limit_out(struct hearing *h, bool strong, size_t n)
+{
+	for (size_t i = 0; i < h->vip->n_backends; i++) {
+		struct ruling *r = &h->out->backends[i];
+
+		if (!is_equal(h, i) || !r->reasons || strong != !!(r->reasons & ~r->weak))
+			continue;
+		if (n > 0)
+			n--;
+		else
+			waive(r, REASONS_FAILING);
+	}
+	return n;
 }
 
 static void judge_failures(struct hearing *h)
 {
-	size_t n, n_out = 0;
-	uint32_t counting = find_better(h, &n);
+	const struct measure m = take_measure(h);
 
 	for (size_t i = 0; i < h->vip->n_backends; i++) {
 		struct ruling *r = &h->out->backends[i];
-		enum conduct conduct = h->evidence[i].conduct;
+		uint32_t counting = (m.counting & r->weak) | (m.works ? ~r->weak : 0);
 
-		/* Some protocols are like that. */
-		if (conduct == CONDUCT_MUTE || conduct == CONDUCT_RESETS)
-			r->reasons &= counting | ~(REASON_UNANSWERED | REASON_RESETS);
-		if (h->options->eject == EJECT_NO)
-			r->reasons &= ~REASONS_FAILING;
-		waive(r, REASONS_FAILING & ~counting);
-		if (h->options->eject == EJECT_REPORT || r->reasons & ~REASONS_FAILING ||
-			n_out == n / 2)
+		/* A client that sends garbage is a stranger to all of them. */
+		if (h->evidence[i].strangers && !m.welcoming)
+			counting &= ~(REASON_UNANSWERED | REASON_RESETS);
+		if (r->reasons & ~REASONS_FAILING)
 			waive(r, REASONS_FAILING);
-		n_out += (r->reasons & REASONS_FAILING) != 0;
+		else if (is_equal(h, i))
+			waive(r, REASONS_FAILING & ~counting);
 	}
+	limit_out(h, false, limit_out(h, true, m.n / 2));
+}
+
+static void hear(struct hearing *h, size_t i)
+{
+	struct ruling *r = &h->out->backends[i];
+	uint32_t reasons = reasons_of(&h->vip->backends[i], &h->evidence[i]);
+
+	if (h->options->eject == EJECT_NO)
+		reasons &= ~REASONS_FAILING;
+	r->weak = reasons & weak_of(&h->evidence[i]);
+	r->reasons = reasons & ~r->weak;
+	if (h->options->eject == EJECT_REPORT)
+		waive(r, REASONS_FAILING);
+	if (h->options->ports_ignored)
+		waive(r, REASONS_PORT);
 }
 
 struct judgement *judge_vip(
 	const struct vip *vip, const struct evidence *evidence, const struct judge_options *options)
 {
 	struct judgement *j = xcalloc(1, sizeof(*j) + vip->n_backends * sizeof(*j->backends));
-	struct hearing h = {vip, evidence, options, j};
+	struct hearing h = {vip, evidence, options, j, vip_options_of(vip)};
 
+	j->sticky = h.all.affinity;
 	for (size_t i = 0; i < vip->n_backends; i++)
-		j->backends[i].reasons = reasons_of(&vip->backends[i], &evidence[i]);
-	if (options->ports_ignored)
-		waive_for_all(&h, REASONS_PORT);
+		hear(&h, i);
 	judge_hosts(&h);
 	judge_ports(&h);
+	h.relieved = !h.all.primary && roles_rest_backups(vip, options, j);
+	drop_habits(&h);
+	admit_weak(&h);
 	judge_failures(&h);
-	roles_judge(vip, evidence, options, j);
+	if (h.all.primary)
+		primaries_judge(vip, evidence, options, j);
+	else if (h.all.prefer)
+		roles_rest_far(vip, evidence, options, h.all.prefer, j);
 	for (size_t i = 0; i < vip->n_backends; i++)
 		j->backends[i].weight = j->backends[i].reasons ? 0 : weight_of(&vip->backends[i]);
 	return j;

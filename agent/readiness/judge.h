@@ -3,6 +3,28 @@
 /*
  * Which backends of a VIP get new connections, and why the others do not. This is the only place that decides it: the
  * kernel, HAProxy and `vipctl why` read the result. Pure.
+ *
+ * The more an action can destroy, the more evidence it needs. To send a new connection to an equal backend costs nothing.
+ * To wake a backup, to move a sticky client and to cut a connection can cost data.
+ *
+ *                                                new connections   wakes a   moves a         cuts open
+ *   evidence                                     go to an equal    backup    sticky client   connections
+ *   weak:
+ *     requests end unanswered, or with a reset   yes               no        no              no
+ *     its accept queue is full or stands still   yes               no        no              no
+ *     this node cannot reach it                  yes               no        no              no
+ *   strong:
+ *     that queue has stood still for 30 s        yes               yes       yes             no
+ *     this node has not reached it for 3 s       yes               yes       yes             no
+ *     its check fails, or its port is closed     yes               yes       yes             no
+ *     its host is down, or it is drained         yes               yes       yes             no
+ *     its host is dead                           yes               yes       yes             yes
+ *
+ * A backup is no equal of the others, and no measure for them. Backends that rest only by `prefer` are equals.
+ *
+ * A primary has no equal, and neither its endings nor its queue nor its reach count. If its check fails, the VIP refuses
+ * new connections. Open ones end only when another server takes over or ties with it, when its host is dead, or when an
+ * operator forces a drain.
  */
 #include "agent/cluster/health.h"
 #include "agent/readiness/ports.h"
@@ -24,13 +46,14 @@ enum reason {
 	/* An operator has ordered it. */
 	REASON_DRAINED = 1 << 8,
 	/* It listens, and does not work. */
-	REASON_QUEUE_FULL = 1 << 9,
-	REASON_QUEUE_STUCK = 1 << 10,
-	REASON_UNANSWERED = 1 << 11,
-	REASON_RESETS = 1 << 12,
-	REASON_UNREACHABLE = 1 << 13, /* from this node */
+	REASON_QUEUE_HALTED = 1 << 9, /* one of the next two, for CONDUCT_HALT */
+	REASON_QUEUE_FULL = 1 << 10,
+	REASON_QUEUE_STUCK = 1 << 11,
+	REASON_UNANSWERED = 1 << 12,
+	REASON_RESETS = 1 << 13,
+	REASON_UNREACHABLE = 1 << 14, /* from this node */
 	/* It is on this node behind a DNAT rule, which IPVS does not pass when it delivers to a local address. */
-	REASON_MAPPED = 1 << 14,
+	REASON_MAPPED = 1 << 15,
 	/* The VIP's options give the connections to others (roles.h). */
 	REASON_UNMARKED = 1 << 20,   /* others have `primary`, and it has not */
 	REASON_NO_PRIMARY = 1 << 21, /* nor does any other get them */
@@ -54,8 +77,9 @@ enum reason {
 #define REASONS_PORT                                                                             \
 	(REASON_NOT_YET | REASON_STOPPED | REASON_CHECK_FAILS | REASON_AWAITED | REASON_MAPPED | \
 		REASON_QUEUE_FULL)
-#define REASONS_FAILING \
-	(REASON_QUEUE_STUCK | REASON_UNANSWERED | REASON_RESETS | REASON_UNREACHABLE)
+#define REASONS_FAILING                                                                 \
+	(REASON_QUEUE_HALTED | REASON_QUEUE_STUCK | REASON_UNANSWERED | REASON_RESETS | \
+		REASON_UNREACHABLE)
 
 /* What is known about a backend beside the table. All zero: nothing speaks against it. */
 struct evidence {
@@ -67,7 +91,10 @@ struct evidence {
 	bool forced;          /* that drain holds even if the VIP has no other backend */
 	bool by_proxy;        /* its node has not taken that drain over (orders.h) */
 	enum conduct conduct; /* as its node reports it */
+	bool strangers;       /* as in struct port_word */
+	bool halted;          /* REASON_QUEUE_HALTED */
 	bool unreachable;     /* from this node; no other node knows it */
+	bool unsure;          /* that is new, or its full accept queue explains it */
 };
 
 /* This node's settings. */
@@ -84,6 +111,7 @@ struct ruling {
 	uint32_t weight;  /* 0: it gets no new connections, and `reasons` is not 0 */
 	uint32_t reasons; /* enum reason: what keeps connections from it */
 	uint32_t waived;  /* what would, if another backend did better or the settings let it */
+	uint32_t weak;    /* those of both that are weak evidence */
 };
 
 struct judgement {
@@ -105,7 +133,8 @@ struct judgement {
  * Of drained backends the one that was drained last is the readiest: work on one node after the other never leaves a
  * VIP without a backend. One whose drain is forced takes part in this, and gets nothing.
  *
- * Of these backends, one that fails gets nothing only while another one does better, and at most half of them do.
+ * Of these backends, one that fails gets nothing only while an equal one does better, and at most half of them do. When
+ * a backup has taken over, none of the others gets connections.
  *
  * `evidence` has an element for each backend. The caller frees the result with free().
  */

@@ -1,5 +1,6 @@
 # Which backends can take new connections.
 lib_readiness = static_library('readiness',
+  'callers.c',
   'checker.c',
   'conduct.c',
   'diag.c',

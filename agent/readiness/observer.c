@@ -18,6 +18,8 @@
 #define QUEUE_PAUSE (100 * NSEC_PER_MSEC)
 /* A look at open connections may take milliseconds. All of them get one part in so many of the time. */
 #define WALK_IDLE 100
+/* Between two changes of a backend's excused peers, at least. Each one goes to all nodes. */
+#define PEERS_PAUSE (10 * NSEC_PER_SEC)
 
 struct observed {
 	uint16_t port; /* as this node reaches it */
@@ -25,14 +27,14 @@ struct observed {
 	uint32_t task;
 	bool here; /* not in a container */
 	bool listens;
-	enum conduct told;
+	struct observation told;
+	nsec_t peers_at; /* when its peers may change again */
 	struct conduct_record record;
 };
 
 struct observer {
 	const struct node *node;
-	void (*changed)(void *userdata);
-	void *userdata;
+	struct observer_handler handler;
 	int diag, reports; /* sockets; negative: none */
 	sd_event_source *io, *rest, *timer;
 	nsec_t queues_at, queue_at; /* the next looks */
@@ -81,23 +83,62 @@ static nsec_t deadline_of(const struct observer *o, const struct observed *b)
 	return MAX(conduct_deadline(&b->record), o->walked - MIN(o->walked, NSEC_PER_SEC));
 }
 
+/* During a pause the peers stay those that have caused it. Returns whether they have changed. */
+static bool name_peers(struct observed *b, nsec_t now)
+{
+	struct ip_addr peers[CALLERS_MAX] = {0};
+	size_t n = conduct_peers(&b->record, now, peers);
+
+	if (n == b->told.n_peers && memcmp(peers, b->told.peers, sizeof(peers)) == 0)
+		return false;
+	memcpy(b->told.peers, peers, sizeof(peers));
+	b->told.n_peers = n;
+	b->peers_at = now + PEERS_PAUSE;
+	return true;
+}
+
+/* Returns whether there is something to tell. A queue that only fills and empties is not. */
+static bool observe(struct observed *b, nsec_t now)
+{
+	enum conduct conduct = conduct_get(&b->record, now);
+	enum queue_time queue = conduct_queue_time(&b->record);
+	bool strangers = conduct_has_strangers(&b->record, now);
+	bool changed = conduct != b->told.conduct || strangers != b->told.strangers ||
+		       (queue == QUEUE_HALTED) != (b->told.queue == QUEUE_HALTED);
+
+	if (conduct != b->told.conduct || (!b->record.failure && now >= b->peers_at))
+		changed |= name_peers(b, now);
+	b->told.conduct = conduct;
+	b->told.queue = queue;
+	b->told.strangers = strangers;
+	return changed;
+}
+
 static void decide(struct observer *o, nsec_t now)
 {
 	nsec_t next = o->n ? MIN(o->queues_at, o->queue_at) : UINT64_MAX;
 	bool changed = false;
 
 	for (struct observed *b = o->list; b < o->list + o->n; b++) {
-		enum conduct before = b->told;
-
 		if (deadline_of(o, b) <= now)
 			conduct_tick(&b->record, now, answers, &(struct question){o, b});
 		next = MIN(next, deadline_of(o, b));
-		b->told = conduct_get(&b->record, now);
-		changed |= b->told != before;
+		changed |= observe(b, now);
 	}
 	timer_at(o->timer, next);
 	if (changed)
-		o->changed(o->userdata);
+		o->handler.changed(o->handler.userdata);
+}
+
+static void ask_judge(struct observer *o, nsec_t now)
+{
+	for (struct observed *b = o->list; b < o->list + o->n; b++) {
+		const struct service_key local = {b->address, b->port, IPPROTO_TCP};
+
+		if (b->record.failure)
+			conduct_set_out(&b->record,
+				o->handler.is_out(o->handler.userdata, &local, b->task), now);
+	}
 }
 
 /* --- connections that end ------------------------------------------------------- */
@@ -184,8 +225,10 @@ static int on_time(sd_event_source *source, uint64_t usec, void *userdata)
 	nsec_t now = now_ns();
 	bool all = now >= o->queues_at;
 
-	if (all)
+	if (all) {
 		o->queues_at = now + QUEUES_PAUSE;
+		ask_judge(o, now);
+	}
 	if (all || now >= o->queue_at)
 		look_at_queues(o, all, now);
 	decide(o, now);
@@ -221,22 +264,21 @@ void observer_watch(struct observer *o, const struct own_backend *list, size_t n
 		timer_at(o->timer, now_ns() + QUEUES_PAUSE);
 }
 
-enum conduct observer_get(const struct observer *o, const struct own_backend *b)
+struct observation observer_get(const struct observer *o, const struct own_backend *b)
 {
 	const struct observed key = key_of(b);
 	const struct observed *found = array_find(o->list, o->n, sizeof(key), &key, cmp_observed);
 
-	return found && b->protocol == IPPROTO_TCP ? found->told : CONDUCT_UNKNOWN;
+	return found && b->protocol == IPPROTO_TCP ? found->told : (struct observation){0};
 }
 
 struct observer *observer_new(
-	sd_event *loop, const struct node *node, void (*changed)(void *userdata), void *userdata)
+	sd_event *loop, const struct node *node, const struct observer_handler *handler)
 {
 	struct observer *o = xcalloc(1, sizeof(*o));
 
 	*o = (struct observer){.node = node,
-		.changed = changed,
-		.userdata = userdata,
+		.handler = *handler,
 		.diag = diag_open(),
 		.reports = endings_open(),
 		.rest = loop_timer(loop, on_rested, o),

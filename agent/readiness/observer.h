@@ -5,17 +5,35 @@
  *
  * Of a container it sees only the connections that end, and only if the table has the container's address.
  */
+#include "agent/readiness/callers.h"
 #include "agent/readiness/listeners.h"
 #include "agent/readiness/ports.h"
 
 struct node;
 struct observer;
 
-/* changed() is called from the loop after some backend's conduct has changed. `node` must outlive it. */
+struct observer_handler {
+	/* Called from the loop after some backend's observation has changed. */
+	void (*changed)(void *userdata);
+	/* As readiness_is_out(). */
+	bool (*is_out)(void *userdata, const struct service_key *local, uint32_t task);
+	void *userdata;
+};
+
+/* What is to be told of a backend; see struct port_word. All zero: nothing. */
+struct observation {
+	enum conduct conduct;
+	enum queue_time queue;
+	bool strangers;
+	size_t n_peers;
+	struct ip_addr peers[CALLERS_MAX]; /* conduct_peers() */
+};
+
+/* `node` must outlive it. */
 struct observer *observer_new(
-	sd_event *loop, const struct node *node, void (*changed)(void *userdata), void *userdata);
+	sd_event *loop, const struct node *node, const struct observer_handler *handler);
 struct observer *observer_free(struct observer *o); /* takes NULL; returns NULL */
 
 /* Sets the backends. What is known of one stays if its task is the same. */
 void observer_watch(struct observer *o, const struct own_backend *list, size_t n);
-enum conduct observer_get(const struct observer *o, const struct own_backend *b);
+struct observation observer_get(const struct observer *o, const struct own_backend *b);

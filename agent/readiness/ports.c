@@ -8,14 +8,17 @@
 
 enum {
 	FORMAT = 1,
-	HEAD_BYTES = 8,
-	ENTRY_BYTES = 2 + 1 + 4 + 8,
+	HEAD_BYTES = 8 + 1,            /* without the peers */
+	ENTRY_LEAST = 2 + 1 + 4 + 8, /* without `more` */
+	ENTRY_BYTES = ENTRY_LEAST + 1,
 	FLAG_UDP = 1,
 	STATE_SHIFT = 1,
 	STATE_MASK = 7,
 	CONDUCT_SHIFT = 4,
 	CONDUCT_MASK = 7,
 	FLAG_LOOPBACK = 0x80,
+	QUEUE_MASK = 3,
+	MORE_STRANGERS = 4,
 	GROUP_MAX = UINT16_MAX,
 };
 
@@ -73,6 +76,7 @@ int port_word_cmp(const struct port_word *a, const struct port_word *b)
 void ports_done(struct ports *p)
 {
 	free(p->words);
+	free(p->peers);
 	*p = (struct ports){0};
 }
 
@@ -98,6 +102,36 @@ static void put_entry(struct writer *w, const struct port_word *word)
 			    (word->loopback ? FLAG_LOOPBACK : 0)));
 	put_u32(w, word->task);
 	put_u64(w, word->since);
+	put_u8(w, (uint8_t)(word->queue | (word->strangers ? MORE_STRANGERS : 0)));
+}
+
+static void put_address(struct writer *w, const struct ip_addr *a)
+{
+	put_u8(w, a->family == AF_INET6 ? 6 : 4);
+	put_bytes(w, a->bytes, ip_addr_len(a->family));
+}
+
+static void put_head(struct writer *w, const struct ports *p)
+{
+	size_t n = 0, n_head = HEAD_BYTES;
+
+	for (; n < p->n_peers; n++) {
+		size_t n_peer = 4 + 2 + 1 + ip_addr_len(p->peers[n].address.family);
+
+		if (n_head + n_peer > UINT8_MAX)
+			break;
+		n_head += n_peer;
+	}
+	put_u8(w, FORMAT);
+	put_u8(w, (uint8_t)n_head);
+	put_u8(w, ENTRY_BYTES);
+	put_u64(w, p->life);
+	put_u8(w, (uint8_t)n);
+	for (size_t i = 0; i < n; i++) {
+		put_u32(w, p->peers[i].task);
+		put_u16(w, p->peers[i].port);
+		put_address(w, &p->peers[i].address);
+	}
 }
 
 /* How many from `i` on have one address and fit into so many bytes. */
@@ -115,10 +149,7 @@ size_t ports_encode(const struct ports *p, uint8_t *bytes, size_t max)
 {
 	struct writer w = writer_init(bytes, max);
 
-	put_u8(&w, FORMAT);
-	put_u8(&w, HEAD_BYTES);
-	put_u8(&w, ENTRY_BYTES);
-	put_u64(&w, p->life);
+	put_head(&w, p);
 	for (size_t i = 0, n; i < p->n; i += n) {
 		const struct ip_addr *a = &p->words[i].address;
 		size_t n_head = 1 + ip_addr_len(a->family) + 2, left = w.max - w.n;
@@ -126,8 +157,7 @@ size_t ports_encode(const struct ports *p, uint8_t *bytes, size_t max)
 		n = left > n_head ? group_size(p, i, left - n_head) : 0;
 		if (n == 0)
 			break;
-		put_u8(&w, a->family == AF_INET6 ? 6 : 4);
-		put_bytes(&w, a->bytes, ip_addr_len(a->family));
+		put_address(&w, a);
 		put_u16(&w, (uint16_t)n);
 		for (size_t k = 0; k < n; k++)
 			put_entry(&w, &p->words[i + k]);
@@ -161,20 +191,46 @@ static struct port_word get_entry(struct reader *r, size_t n_entry, const struct
 		word.conduct = more;
 	word.task = get_u32(&entry);
 	word.since = get_u64(&entry);
+	more = reader_left(&entry) ? get_u8(&entry) : 0;
+	word.queue = (more & QUEUE_MASK) <= QUEUE_HALTED ? more & QUEUE_MASK : QUEUE_UNTIMED;
+	word.strangers = more & MORE_STRANGERS;
 	return word;
 }
 
-static void get_group(struct reader *r, size_t n_entry, struct ports *p)
+static struct ip_addr get_address(struct reader *r)
 {
 	uint8_t family = get_u8(r);
 	struct ip_addr address = {.family = family == 6 ? AF_INET6 : AF_INET};
 	const uint8_t *bytes = get_bytes(r, ip_addr_len(address.family));
+
+	r->bad |= family != 4 && family != 6;
+	if (!r->bad)
+		memcpy(address.bytes, bytes, ip_addr_len(address.family));
+	return address;
+}
+
+/* A peer that cannot be read ends the list, and leaves the document valid. */
+static void get_peers(struct reader head, struct ports *p)
+{
+	for (size_t n = get_u8(&head); p->n_peers < n;) {
+		struct failed_peer peer = {.task = get_u32(&head)};
+
+		peer.port = get_u16(&head);
+		peer.address = get_address(&head);
+		if (head.bad)
+			return;
+		*ARRAY_ADD(p->peers, p->n_peers) = peer;
+	}
+}
+
+static void get_group(struct reader *r, size_t n_entry, struct ports *p)
+{
+	const struct ip_addr address = get_address(r);
 	size_t n = get_u16(r);
 
-	r->bad |= (family != 4 && family != 6) || n == 0 || n * n_entry > reader_left(r);
+	r->bad |= n == 0 || n * n_entry > reader_left(r);
 	if (r->bad)
 		return;
-	memcpy(address.bytes, bytes, ip_addr_len(address.family));
 	p->words = xrealloc(p->words, p->n + n, sizeof(*p->words));
 	for (size_t i = 0; i < n; i++) {
 		struct port_word *word = &p->words[p->n];
@@ -193,7 +249,8 @@ int ports_decode(const uint8_t *bytes, size_t n, struct ports *ret)
 
 	head = get_part(&r, n_head);
 	p.life = get_u64(&head);
-	r.bad |= format != FORMAT || head.bad || n_entry < ENTRY_BYTES;
+	r.bad |= format != FORMAT || head.bad || n_entry < ENTRY_LEAST;
+	get_peers(head, &p);
 	while (reader_left(&r) > 0)
 		get_group(&r, n_entry, &p);
 	if (!reader_is_done(&r)) {

@@ -3,15 +3,19 @@
 /*
  * The document "ports": what a node reports about the ports of its own backends. Pure.
  *
- *	1 | n_head n_entry | life ... | groups
+ *	1 | n_head n_entry | life n_peers peers ... | groups
+ *	peer:	task port family address
  *	group:	family address n | n entries
- *	entry:	port flags task since ...
+ *	entry:	port flags task since more ...
  *
  * `n_head` is the number of bytes from `life` to the groups, and `n_entry` that of an entry. Later versions may add
  * fields at the end of each, which older ones skip. `life` (8 bytes) is the incarnation of that node's vipd. `family`
  * is 4 or 6. `n` and `port` have two bytes, `task` four, `since` eight, in network order. In `flags`, bit 0 is UDP,
  * bits 1 to 3 are the state, and bits 4 to 6 the conduct. If bit 7 is set, the port is open on a loopback address only,
  * and bits 4 to 6 are 0 for that of IPv4 and 1 for that of IPv6. Groups and entries are sorted, so that a change of one port changes few bytes.
+ *
+ * In `more` (one byte), bits 0 and 1 are the queue's time, and bit 2 is `strangers`. Release 0.2 and earlier ones write
+ * neither `more` nor `n_peers` (one byte); both are 0 then.
  */
 #include "ipvs/model.h"
 
@@ -48,6 +52,13 @@ enum conduct {
 	_CONDUCT_N,
 };
 
+/* For how long a full or stuck accept queue has stood still. The numbers are part of the document. */
+enum queue_time {
+	QUEUE_UNTIMED, /* its node does not see that queue, or is too old to tell */
+	QUEUE_TIMED,   /* for less than CONDUCT_HALT */
+	QUEUE_HALTED,
+};
+
 /* What is known about one port of one task. */
 struct port_word {
 	struct ip_addr address; /* as other nodes reach the backend */
@@ -58,6 +69,9 @@ struct port_word {
 	uint64_t since;   /* us since 1970, by the clock of the node that found it out */
 	uint8_t conduct;  /* enum conduct */
 	uint8_t loopback; /* AF_INET, AF_INET6: it is open on that loopback address only; else 0 */
+	uint8_t queue;    /* enum queue_time */
+	/* If it fails: only peers that it has never answered. Else: it fails such peers, too, and is excused (callers.h). */
+	bool strangers;
 	/* Never in a document: */
 	bool diverted; /* as in struct listener */
 	bool mapped;   /* as in struct evidence */
@@ -66,10 +80,19 @@ struct port_word {
 /* Orders by address, port, protocol, task. */
 int port_word_cmp(const struct port_word *a, const struct port_word *b);
 
+/* A peer whose requests a backend has left unanswered. Only people read it. */
+struct failed_peer {
+	uint32_t task;
+	uint16_t port;
+	struct ip_addr address;
+};
+
 struct ports {
 	uint64_t life;
 	size_t n;
 	struct port_word *words; /* sorted, unique; owned */
+	size_t n_peers;
+	struct failed_peer *peers; /* owned; a document has room for the first 22, or 10 of IPv6 */
 };
 
 void ports_done(struct ports *p);

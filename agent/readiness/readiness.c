@@ -11,9 +11,11 @@
 #include "agent/readiness/readiness.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
 #include "agent/base/array.h"
 #include "agent/base/strset.h"
+#include "agent/readiness/conduct.h"
 #include "agent/readiness/held.h"
 #include "agent/readiness/listeners.h"
 
@@ -21,6 +23,8 @@
 #include <uthash.h>
 
 #define NO_PLACE UINT32_MAX
+/* A report "stuck" that lasts so long was renewed at the end of a pause. */
+#define STUCK_RENEWED (CONDUCT_PAUSE_LONGEST + CONDUCT_PAUSE_FIRST)
 
 /* All backends of one agent address. */
 struct host {
@@ -38,8 +42,10 @@ struct place {
 	uint32_t next, vip; /* vip_at() */
 	uint32_t task;      /* listener_task() */
 	uint8_t state;      /* enum port_state */
-	uint8_t conduct, loopback; /* as in struct port_word */
-	bool unreachable;
+	uint8_t conduct, loopback, queue; /* as in struct port_word */
+	bool unreachable, halted, strangers; /* as in struct evidence */
+	bool lost;          /* unreachable, and not unsure */
+	bool told_full;     /* PORT_FULL, by its node's word */
 	bool told;          /* its node has reported it */
 	bool forced, by_proxy; /* of its drain */
 	bool mapped;        /* as in struct evidence */
@@ -47,6 +53,8 @@ struct place {
 	uint64_t since;
 	uint64_t drained; /* since when; 0: it is not */
 	nsec_t until;     /* without a report the answer stays until then */
+	/* If its state goes on until then, it is halted, or lost. 0: it is not in that state. */
+	nsec_t full_due, stuck_due, lost_due;
 };
 
 /* Another node of the overlay, and its report. */
@@ -285,12 +293,40 @@ static void note_failures(struct readiness *r, struct place *p, const struct vip
 	bool unreachable = array_find(r->unreachable, r->n_unreachable, sizeof(destination),
 		&destination, array_cmp_service);
 	uint8_t conduct = word ? word->conduct : CONDUCT_UNKNOWN;
+	bool strangers = word && word->strangers;
 
-	if (p->conduct != conduct || p->unreachable != unreachable)
+	if (p->conduct != conduct || p->unreachable != unreachable || p->strangers != strangers)
 		note_changed(r, r->table, p->vip);
 	p->conduct = conduct;
+	p->strangers = strangers;
+	p->queue = word ? word->queue : QUEUE_UNTIMED;
+	p->told_full = word && word->state == PORT_FULL;
 	p->unreachable = unreachable;
 	p->loopback = word ? word->loopback : 0;
+}
+
+/* Whether a state has lasted for so long. If it has not yet, the host is judged again then. */
+static bool lasts(const struct place *p, nsec_t *due, bool state, nsec_t time, nsec_t now)
+{
+	*due = state ? *due ?: now + time : 0;
+	if (*due > now)
+		p->host->deadline = MIN(p->host->deadline, *due);
+	return state && *due <= now;
+}
+
+/* Weak evidence becomes strong with time (judge.h). */
+static void judge_times(struct readiness *r, struct place *p, nsec_t now)
+{
+	bool full = p->state == PORT_FULL, stuck = p->conduct == CONDUCT_STUCK;
+	bool untimed = p->queue == QUEUE_UNTIMED, halted = p->queue == QUEUE_HALTED, lost;
+
+	halted |= lasts(p, &p->full_due, full && untimed, CONDUCT_HALT, now);
+	halted |= lasts(p, &p->stuck_due, stuck && untimed, STUCK_RENEWED, now);
+	lost = lasts(p, &p->lost_due, p->unreachable && !p->told_full, READINESS_LOST, now);
+	if (p->halted != halted || p->lost != lost)
+		note_changed(r, r->table, p->vip);
+	p->halted = halted;
+	p->lost = lost;
 }
 
 static void judge(struct readiness *r, struct place *p, const struct speech *speech, nsec_t now)
@@ -358,6 +394,7 @@ static void judge_host(struct readiness *r, struct host *h, nsec_t now)
 		struct place *p = &r->places[i];
 
 		judge(r, p, &speech, now);
+		judge_times(r, p, now);
 		if (p->until > now && p->until < h->deadline)
 			h->deadline = p->until;
 	}
@@ -588,6 +625,14 @@ void readiness_set_own(struct readiness *r, const struct port_word *words, size_
 	judge_addresses(r, r->node->own, r->node->n_own, now);
 }
 
+void readiness_set_own_peers(struct readiness *r, const struct failed_peer *peers, size_t n)
+{
+	r->own.peers = xrealloc(r->own.peers, n + 1, sizeof(*peers));
+	if (n)
+		memcpy(r->own.peers, peers, n * sizeof(*peers));
+	r->own.n_peers = n;
+}
+
 void readiness_set_probed(struct readiness *r, const struct port_word *words, size_t n, nsec_t now)
 {
 	copy_words(&r->probed, words, n);
@@ -773,12 +818,61 @@ struct judgement *readiness_judge(const struct readiness *r, const struct vip *v
 				.forced = places[i].forced,
 				.by_proxy = places[i].by_proxy,
 				.conduct = (enum conduct)places[i].conduct,
-				.unreachable = places[i].unreachable};
+				.strangers = places[i].strangers,
+				.halted = places[i].halted,
+				.unreachable = places[i].unreachable,
+				.unsure = places[i].unreachable && !places[i].lost};
 		evidence[i].health = h ? h->health : HEALTH_UP;
 		if (places && options_or_none(vip->backends[i].options)->prefer)
 			evidence[i].nearness = nearness_of(r, &vip->backends[i]);
 	}
 	return held_judge(vip, evidence, options);
+}
+
+bool readiness_is_out(const struct readiness *r, const struct service_key *local, uint32_t task,
+	const struct node_health *healths, size_t n_healths, const struct judge_options *options)
+{
+	for (size_t k = 0; k < r->node->n_own; k++) {
+		const struct host *h = find_host(r, &r->node->own[k]);
+
+		for (uint32_t i = h ? h->first : NO_PLACE; i != NO_PLACE; i = r->places[i].next) {
+			const struct place *p = &r->places[i];
+			const struct vip *vip = vip_at(r->table, p->vip);
+			const struct vip_backend *b = backend_of(r, p);
+			const struct service_key key = {
+				b->local_address, b->local_port, vip->key.protocol};
+			AUTO_FREE struct judgement *j = NULL;
+			uint32_t reasons;
+
+			if (p->task != task || !service_key_equal(&key, local))
+				continue;
+			j = readiness_judge(r, vip, healths, n_healths, options);
+			reasons = j->backends[b - vip->backends].reasons;
+			if (!(reasons & ~(REASON_FAR | REASON_UNREACHABLE | REASON_MAPPED)))
+				return false; /* those hold on this node only */
+		}
+	}
+	return true;
+}
+
+struct failed_peers readiness_peers(
+	const struct readiness *r, const struct vip *vip, const struct vip_backend *backend)
+{
+	struct failed_peers peers = {0};
+	const struct ports *ports;
+	const struct place *p;
+
+	if (!r || !r->table)
+		return peers;
+	p = &r->places[r->first[index_of(r->table, vip)] + (size_t)(backend - vip->backends)];
+	ports = p->told && vip->key.protocol == IPPROTO_TCP ? listen_to(r, p->host).ports : NULL;
+	peers.excused = p->conduct != CONDUCT_UNANSWERED && p->conduct != CONDUCT_MUTE &&
+			p->conduct != CONDUCT_RESETS;
+	for (size_t i = 0; ports && i < ports->n_peers && peers.n < CALLERS_MAX; i++)
+		if (ports->peers[i].task == p->task && ports->peers[i].port == backend->port)
+			peers.list[peers.n++] = ports->peers[i].address;
+	peers.n = addresses_sort(peers.list, peers.n);
+	return peers;
 }
 
 bool readiness_take_untold_changed(struct readiness *r)

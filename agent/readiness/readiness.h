@@ -15,10 +15,14 @@
  * that comes from a memory, and gets no connections from this kernel yet, waits until a report or a probe shows that it
  * listens: its host may not have come back.
  *
+ * An accept queue is halted when its node says so. If that node cannot time it, this one does: the queue must have been
+ * reported as full for CONDUCT_HALT, or as stuck for longer than any one pause lasts.
+ *
  * The answers are evidence for judge.h. The tasks of pools (vip_table.pools) have answers like the backends of VIPs.
  */
 #include "agent/base/node.h"
 #include "agent/cluster/liveness.h"
+#include "agent/readiness/callers.h"
 #include "agent/readiness/judge.h"
 #include "agent/readiness/maintenance.h"
 
@@ -26,6 +30,10 @@
 #define READINESS_FIRST_WORD NSEC_PER_SEC
 /* How long the last report of a vipd is valid after it has gone. */
 #define READINESS_LAST_WORD (10 * NSEC_PER_SEC)
+
+/* A full accept queue drops handshakes as a firewall does. Within this time its node has reported it, and within this time
+ * after that report ends, a handshake has got through. */
+#define READINESS_LOST (3 * NSEC_PER_SEC)
 
 struct readiness;
 
@@ -59,6 +67,8 @@ void readiness_set_table(struct readiness *r, const struct readiness_table *tabl
 
 /* What this node knows about its own backends; sorted. Copied. */
 void readiness_set_own(struct readiness *r, const struct port_word *words, size_t n, nsec_t now);
+/* The peers that belong to it. Copied. */
+void readiness_set_own_peers(struct readiness *r, const struct failed_peer *peers, size_t n);
 /* What probes have found out about backends on other nodes; sorted. Copied. */
 void readiness_set_probed(struct readiness *r, const struct port_word *words, size_t n, nsec_t now);
 /* The destinations that this node cannot reach, as reach_list() has them. Copied. */
@@ -94,6 +104,19 @@ struct backend_readiness readiness_find(
  * `healths` are as liveness_healths() has them. The caller frees the result. */
 struct judgement *readiness_judge(const struct readiness *r, const struct vip *vip,
 	const struct node_health *healths, size_t n_healths, const struct judge_options *options);
+
+/* Whether a backend of this node, at its local address and port, gets new connections from none of its VIPs and pools. */
+bool readiness_is_out(const struct readiness *r, const struct service_key *local, uint32_t task,
+	const struct node_health *healths, size_t n_healths, const struct judge_options *options);
+
+/* The peers whose requests a backend has left unanswered, as its node names them. */
+struct failed_peers {
+	bool excused; /* they do not count against it */
+	size_t n;
+	struct ip_addr list[CALLERS_MAX];
+};
+struct failed_peers readiness_peers(
+	const struct readiness *r, const struct vip *vip, const struct vip_backend *backend);
 
 /* Visits the backends on other nodes about which no report is valid, once for each of their VIPs and services of pools. */
 void readiness_each_untold(const struct readiness *r,

@@ -3,8 +3,6 @@
 
 #include <sys/param.h>
 
-#include "agent/readiness/primaries.h"
-
 static const struct backend_options *options_of(const struct vip *vip, size_t i)
 {
 	return options_or_none(vip->backends[i].options);
@@ -37,59 +35,41 @@ struct vip_options vip_options_of(const struct vip *vip)
 	return all;
 }
 
-struct sitting {
-	const struct vip *vip;
-	const struct evidence *evidence;
-	struct judgement *j;
-	enum prefer prefer;
-	uint32_t harmless; /* waived reasons with which a backend counts as working */
-};
-
-static bool is_backup(const struct sitting *s, size_t i)
+/* One that gets connections only for want of a better does not work. Where clients stay, weak reasons change nothing. */
+static bool works(const struct judge_options *options, const struct judgement *j, size_t i)
 {
-	return options_of(s->vip, i)->backup;
+	const struct ruling *r = &j->backends[i];
+	uint32_t harmless = REASON_DRAINED | (options->eject == EJECT_YES ? 0 : REASONS_FAILING) |
+			    (j->sticky ? r->weak : 0);
+
+	return !r->reasons && !(r->waived & ~harmless);
 }
 
-static bool is_far(const struct sitting *s, size_t i)
+bool roles_rest_backups(
+	const struct vip *vip, const struct judge_options *options, struct judgement *j)
 {
-	return s->evidence[i].nearness < s->prefer;
+	bool needed = true, ready = false;
+
+	for (size_t i = 0; i < vip->n_backends && needed; i++) {
+		bool backup = options_of(vip, i)->backup;
+
+		needed = backup || !works(options, j, i);
+		ready |= backup && works(options, j, i);
+	}
+	for (size_t i = 0; i < vip->n_backends && !needed; i++)
+		if (options_of(vip, i)->backup)
+			j->backends[i].reasons |= REASON_BACKUP;
+	return needed && ready;
 }
 
-/* Such backends rest while one of the others works. One that gets connections only for want of a better does not. */
-static void rest(
-	struct sitting *s, bool (*is_such)(const struct sitting *s, size_t i), enum reason reason)
+void roles_rest_far(const struct vip *vip, const struct evidence *evidence,
+	const struct judge_options *options, enum prefer prefer, struct judgement *j)
 {
-	struct ruling *r = s->j->backends;
 	bool needed = true;
 
-	for (size_t i = 0; i < s->vip->n_backends && needed; i++)
-		needed = is_such(s, i) || r[i].reasons || r[i].waived & ~s->harmless;
-	for (size_t i = 0; i < s->vip->n_backends && !needed; i++)
-		if (is_such(s, i))
-			r[i].reasons |= reason;
-}
-
-void roles_judge(const struct vip *vip, const struct evidence *evidence,
-	const struct judge_options *options, struct judgement *j)
-{
-	struct sitting s = {.vip = vip,
-		.evidence = evidence,
-		.j = j,
-		.harmless = REASON_DRAINED | (options->eject == EJECT_YES ? 0 : REASONS_FAILING)};
-	struct vip_options all;
-	size_t i = 0;
-
-	while (i < vip->n_backends && !vip->backends[i].options)
-		i++;
-	if (i == vip->n_backends)
-		return;
-	all = vip_options_of(vip);
-	s.prefer = all.prefer;
-	j->sticky = all.affinity;
-	if (all.primary) {
-		primaries_judge(vip, evidence, options, j);
-		return;
-	}
-	rest(&s, is_backup, REASON_BACKUP);
-	rest(&s, is_far, REASON_FAR);
+	for (size_t i = 0; i < vip->n_backends && needed; i++)
+		needed = evidence[i].nearness < prefer || !works(options, j, i);
+	for (size_t i = 0; i < vip->n_backends && !needed; i++)
+		if (evidence[i].nearness < prefer)
+			j->backends[i].reasons |= REASON_FAR;
 }

@@ -19,12 +19,16 @@
 struct story {
 	struct conduct_record record;
 	nsec_t now;
-	bool sends; /* on open connections */
+	bool sends;          /* on open connections */
+	nsec_t sent;         /* or when it did last; 0: never */
+	struct ip_addr peer; /* of the next endings */
 };
 
 static bool answers(void *userdata, nsec_t within)
 {
-	return ((struct story *)userdata)->sends;
+	const struct story *s = userdata;
+
+	return s->sends || (s->sent && s->now - s->sent <= within);
 }
 
 static enum conduct after(struct story *s, nsec_t time)
@@ -39,7 +43,8 @@ static enum conduct after(struct story *s, nsec_t time)
 static enum conduct ends(struct story *s, const char *how)
 {
 	for (; *how; how++) {
-		struct ending e = {ENDING_UNANSWERED, *how == 'o' || *how == 's' ? 30 * S : 0};
+		struct ending e = {
+			ENDING_UNANSWERED, *how == 'o' || *how == 's' ? 30 * S : 0, s->peer};
 
 		if (*how == '+' || *how == 'o')
 			e.kind = ENDING_ANSWERED;
@@ -112,6 +117,119 @@ static void test_pauses_grow_and_a_trial_ends_at_its_first_failure(void **state)
 	assert_int_equal(conduct_deadline(&s.record), s.now + 5 * S);
 }
 
+static struct story on_trial(void)
+{
+	struct story s = {.now = 100 * S};
+
+	assert_int_equal(ends(&s, "+-----"), CONDUCT_UNANSWERED);
+	assert_int_equal(after(&s, 5 * S), CONDUCT_DOUBTFUL);
+	return s;
+}
+
+static void test_a_trial_is_passed_on_open_connections_or_in_a_minute(void **state)
+{
+	struct story s = on_trial();
+
+	s.sent = s.now - S; /* during the pause */
+	after(&s, 59 * S);
+	assert_int_equal(ends(&s, "-"), CONDUCT_UNANSWERED);
+
+	s = on_trial();
+	s.sent = s.now + S;
+	after(&s, 10 * S);
+	assert_int_equal(ends(&s, "----"), CONDUCT_DOUBTFUL);
+
+	s = on_trial();
+	after(&s, 60 * S);
+	assert_int_equal(ends(&s, "----"), CONDUCT_DOUBTFUL);
+	assert_int_equal(ends(&s, "-"), CONDUCT_UNANSWERED);
+	assert_int_equal(conduct_deadline(&s.record), s.now + CONDUCT_PAUSE_FIRST);
+}
+
+static enum conduct from(struct story *s, unsigned int peer, const char *how)
+{
+	s->peer = (struct ip_addr){AF_INET, {10, 0, (uint8_t)(peer >> 8), (uint8_t)peer}};
+	return ends(s, how);
+}
+
+/* The last byte of the only peer that is named; 0: none is. */
+static int named(const struct story *s)
+{
+	struct ip_addr peers[CALLERS_MAX];
+	size_t n = conduct_peers(&s->record, s->now, peers);
+
+	assert_in_range(n, 0, 1);
+	return n ? peers[0].bytes[3] : 0;
+}
+
+static void test_a_stranger_counts_for_nothing_while_others_get_answers(void **state)
+{
+	struct story s = {.now = 100 * S};
+
+	from(&s, 1, "+");
+	assert_int_equal(from(&s, 2, "-"), CONDUCT_ANSWERS);
+	assert_int_equal(named(&s), 0);
+	assert_int_equal(from(&s, 2, "-----rrrrr"), CONDUCT_ANSWERS);
+	assert_int_equal(named(&s), 2);
+	assert_true(conduct_has_strangers(&s.record, s.now));
+	after(&s, 60 * S);
+	assert_int_equal(named(&s), 0);
+	assert_int_equal(from(&s, 2, "-----"), CONDUCT_UNANSWERED);
+	assert_int_equal(named(&s), 2);
+	assert_true(conduct_has_strangers(&s.record, s.now));
+
+	s = (struct story){.now = 100 * S};
+	from(&s, 1, "+--");
+	assert_int_equal(from(&s, 2, "---"), CONDUCT_UNANSWERED);
+	assert_false(conduct_has_strangers(&s.record, s.now));
+}
+
+static void test_no_answered_peer_is_forgotten(void **state)
+{
+	struct story s = {.now = 100 * S};
+
+	from(&s, 1, "+");
+	for (unsigned int peer = 2; peer < 5000; peer++)
+		from(&s, peer, peer % 2 ? "+" : "-");
+	assert_int_equal(from(&s, 1, "-----"), CONDUCT_UNANSWERED);
+}
+
+/* A probe at address 1 asks once a second. So do clients there, each so many half seconds, while the backend is not
+ * out. The judge takes it out if `heeded`. Returns the seconds for which it is reported as failing. */
+static unsigned int probed(
+	struct story *s, unsigned int seconds, unsigned int each, const char *clients, bool heeded)
+{
+	unsigned int n = 0;
+
+	for (unsigned int i = 0; i < 2 * seconds; i++) {
+		nsec_t end = s->now + 500 * MS;
+		bool fails = conduct_get(&s->record, s->now) >= CONDUCT_UNANSWERED;
+
+		n += fails;
+		conduct_set_out(&s->record, fails && heeded, s->now);
+		from(s, 1, i % 2 ? "" : "-");
+		from(s, 1, i % each || (fails && heeded) ? "" : clients);
+		after(s, end - s->now);
+	}
+	return n / 2;
+}
+
+static void test_a_probe_beside_clients_causes_one_pause(void **state)
+{
+	struct story s = {.now = 100 * S};
+
+	assert_int_equal(probed(&s, 900, 16, "+", true), 5);
+	assert_int_equal(named(&s), 1);
+	/* It hides no real failure. */
+	assert_in_range(probed(&s, 120, 1, "--", true), 100, 120);
+
+	s = (struct story){.now = 100 * S};
+	assert_int_equal(probed(&s, 300, 1, "", true), 5); /* it has no clients */
+	/* What arrives while it is not out may be from clients. */
+	s = (struct story){.now = 100 * S};
+	assert_in_range(probed(&s, 120, 1, "", false), 100, 120);
+}
+
 static enum conduct queue(struct story *s, uint32_t length, int n_looks)
 {
 	for (int i = 0; i < n_looks; i++) {
@@ -134,6 +252,23 @@ static void test_accept_queue(void **state)
 	assert_int_equal(queue(&s, 0, 1), CONDUCT_DOUBTFUL);
 }
 
+static void test_a_queue_halts_after_30_s(void **state)
+{
+	struct story s = {.now = 100 * S};
+
+	assert_int_equal(conduct_queue_time(&s.record), QUEUE_UNTIMED);
+	queue(&s, 3, 299);
+	queue(&s, 2, 300);
+	assert_int_equal(conduct_queue_time(&s.record), QUEUE_TIMED);
+	queue(&s, 5, 1);
+	assert_int_equal(conduct_queue_time(&s.record), QUEUE_HALTED);
+	assert_int_equal(queue(&s, 4, 1), CONDUCT_STUCK);
+	assert_int_equal(conduct_queue_time(&s.record), QUEUE_TIMED);
+	after(&s, 40 * S); /* nobody looks */
+	queue(&s, 4, 1);
+	assert_int_equal(conduct_queue_time(&s.record), QUEUE_TIMED);
+}
+
 /* --- the running kernel ---------------------------------------------------------- */
 
 static int listen_somewhere(struct sockaddr_in *ret)
@@ -154,6 +289,9 @@ static int next_kind(int reports)
 
 	assert_int_equal(poll(&(struct pollfd){reports, POLLIN}, 1, 20000), 1);
 	assert_int_equal(endings_next(reports, &s), 1);
+	if (s.port)
+		assert_memory_equal(&s.ending.peer, (&(struct ip_addr){AF_INET, {127, 0, 0, 1}}),
+			sizeof(s.ending.peer));
 	return s.port ? (int)s.ending.kind : -1;
 }
 
@@ -195,7 +333,12 @@ int main(void)
 		cmocka_unit_test(test_answers_on_open_connections_count),
 		cmocka_unit_test(test_a_burst_waits_for_the_doubts_of_others),
 		cmocka_unit_test(test_pauses_grow_and_a_trial_ends_at_its_first_failure),
+		cmocka_unit_test(test_a_trial_is_passed_on_open_connections_or_in_a_minute),
+		cmocka_unit_test(test_a_stranger_counts_for_nothing_while_others_get_answers),
+		cmocka_unit_test(test_no_answered_peer_is_forgotten),
+		cmocka_unit_test(test_a_probe_beside_clients_causes_one_pause),
 		cmocka_unit_test(test_accept_queue),
+		cmocka_unit_test(test_a_queue_halts_after_30_s),
 		cmocka_unit_test(test_what_the_kernel_reports),
 	};
 

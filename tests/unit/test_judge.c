@@ -155,8 +155,11 @@ static void test_a_failing_backend_leaves_only_for_a_better_one(void **state)
 	c->evidence[0].conduct = CONDUCT_UNANSWERED;
 	c->evidence[1] = (struct evidence){.conduct = CONDUCT_ANSWERS, .drained = 5};
 	expect(c, "10");
-	c->evidence[1] = (struct evidence){.conduct = CONDUCT_ANSWERS, .unreachable = true};
+	c->evidence[1] =
+		(struct evidence){.conduct = CONDUCT_ANSWERS, .unreachable = true, .unsure = true};
 	expect(c, "11");
+	c->evidence[1].unsure = false;
+	expect(c, "10");
 }
 
 static void test_at_most_half_leave(void **state)
@@ -204,6 +207,107 @@ static void test_failures_call_a_backup_and_depose_no_primary(void **state)
 	expect(c, "10");
 }
 
+static const struct backend_options backup = {.backup = true}, sticky = {.affinity = true};
+
+static const struct evidence weak[] = {
+	{.conduct = CONDUCT_UNANSWERED},
+	{.conduct = CONDUCT_MUTE},
+	{.conduct = CONDUCT_RESETS},
+	{.conduct = CONDUCT_STUCK},
+	{.port = PORT_FULL},
+	{.port = PORT_FULL, .conduct = CONDUCT_STUCK, .unreachable = true, .unsure = true},
+};
+
+static const struct evidence strong[] = {
+	{.conduct = CONDUCT_STUCK, .halted = true},
+	{.port = PORT_FULL, .halted = true},
+	{.unreachable = true},
+	{.port = PORT_UNHEALTHY},
+	{.port = PORT_STOPPED},
+	{.health = HEALTH_DOWN},
+	{.drained = 5},
+};
+
+/* Of two backends the second has these options, and answers. What is weak is reported all the same. */
+static void expect_strong_evidence_only(
+	struct court *c, const struct backend_options *options, const char *at_rest)
+{
+	c->backends[1].options = options;
+	for (size_t i = 0; i < ARRAY_SIZE(weak) * 4; i++) {
+		c->options = (struct judge_options){i % 4 == 3, i % 2 ? EJECT_REPORT : EJECT_YES};
+		c->evidence[0] = weak[i / 4];
+		c->evidence[1].conduct = CONDUCT_ANSWERS;
+		expect(c, at_rest);
+		assert_int_not_equal(c->j->backends[0].waived, 0);
+	}
+	c->options = (struct judge_options){0};
+	for (size_t i = 0; i < ARRAY_SIZE(strong) * 3; i++) {
+		c->evidence[0] = strong[i / 3];
+		c->evidence[1].conduct = (enum conduct[]){
+			CONDUCT_ANSWERS, CONDUCT_DOUBTFUL, CONDUCT_UNANSWERED}[i % 3];
+		expect(c, "01");
+	}
+}
+
+static void test_only_strong_evidence_wakes_a_backup(void **state)
+{
+	expect_strong_evidence_only(*state, &backup, "10");
+}
+
+static void test_only_strong_evidence_moves_a_sticky_client(void **state)
+{
+	expect_strong_evidence_only(*state, &sticky, "11");
+}
+
+static void test_a_backup_is_no_measure(void **state)
+{
+	struct court *c = *state;
+
+	c->backends[2].options = c->backends[3].options = &backup;
+	c->evidence[2].conduct = c->evidence[3].conduct = CONDUCT_ANSWERS;
+	c->evidence[0].conduct = CONDUCT_UNANSWERED;
+	c->evidence[1].conduct = CONDUCT_DOUBTFUL;
+	expect(c, "1100");
+	c->evidence[1].conduct = CONDUCT_ANSWERS;
+	expect(c, "0100");
+	c->evidence[0] = (struct evidence){.port = PORT_FULL};
+	c->evidence[1].unreachable = true;
+	expect(c, "1000");
+	/* Once they have taken over, they have all connections, and are each other's measure. */
+	c->evidence[0] = strong[0];
+	expect(c, "001");
+	c->evidence[2].conduct = CONDUCT_UNANSWERED;
+	expect(c, "0001");
+}
+
+static void test_far_backends_are_equals(void **state)
+{
+	struct court *c = *state;
+	struct backend_options near = {.prefer = PREFER_HOST};
+
+	c->backends[0].options = c->backends[1].options = &near;
+	c->evidence[1].conduct = CONDUCT_ANSWERS;
+	for (size_t i = 0; i < ARRAY_SIZE(weak) * 2; i++) {
+		near.affinity = i % 2;
+		c->evidence[0] = weak[i / 2];
+		c->evidence[0].nearness = PREFER_HOST;
+		expect(c, near.affinity ? "10" : "01");
+	}
+}
+
+static void test_strangers_count_only_if_another_backend_serves_them(void **state)
+{
+	struct court *c = *state;
+
+	c->evidence[0] = (struct evidence){.conduct = CONDUCT_UNANSWERED, .strangers = true};
+	c->evidence[1].conduct = CONDUCT_ANSWERS;
+	expect(c, "01");
+	c->evidence[1].strangers = true;
+	expect(c, "11");
+	c->evidence[0].strangers = false;
+	expect(c, "01");
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
@@ -216,6 +320,11 @@ int main(void)
 		TEST(test_ports_can_be_ignored),
 		TEST(test_a_failing_backend_leaves_only_for_a_better_one),
 		TEST(test_at_most_half_leave),
+		TEST(test_only_strong_evidence_wakes_a_backup),
+		TEST(test_only_strong_evidence_moves_a_sticky_client),
+		TEST(test_a_backup_is_no_measure),
+		TEST(test_far_backends_are_equals),
+		TEST(test_strangers_count_only_if_another_backend_serves_them),
 		TEST(test_failures_call_a_backup_and_depose_no_primary),
 		TEST(test_failures_can_be_reported_only_or_ignored),
 	};

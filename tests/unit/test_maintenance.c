@@ -315,6 +315,21 @@ static void test_changes_are_told(void **state)
 	}
 }
 
+static void test_a_cookie_outlasts_weak_evidence(void **state)
+{
+	struct fixture *f = *state;
+	const struct tasks_input in = {f->liveness, f->readiness};
+
+	for (int closed = 0; closed < 2; closed++) {
+		struct slots *tasks = slots_new();
+
+		say(f, 2, closed ? PORT_STOPPED : PORT_FULL);
+		assert_true(tasks_add(&in, &f->service, tasks));
+		assert_int_equal(tasks->groups[0].slots[1].state, closed ? SLOT_OFF : SLOT_DRAINS);
+		slots_free(tasks);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -325,6 +340,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_who_gets_connections, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_ports_that_do_not_count, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_one_backend, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_cookie_outlasts_weak_evidence, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_changes_are_told, set_up, tear_down),
 	};
 

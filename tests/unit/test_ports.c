@@ -18,6 +18,8 @@ static struct port_word word(const char *address, uint16_t port, uint8_t protoco
 		.task = task,
 		.state = PORT_STOPPED,
 		.conduct = task == 1 ? CONDUCT_STUCK : CONDUCT_UNKNOWN,
+		.queue = task == 1 ? QUEUE_HALTED : QUEUE_UNTIMED,
+		.strangers = task == 2,
 		.loopback = task == 2   ? AF_INET
 			    : task == 3 ? AF_INET6
 					: 0,
@@ -36,6 +38,8 @@ static void assert_same(const struct ports *a, const struct ports *b)
 		assert_int_equal(a->words[i].state, b->words[i].state);
 		assert_int_equal(a->words[i].conduct, b->words[i].conduct);
 		assert_int_equal(a->words[i].loopback, b->words[i].loopback);
+		assert_int_equal(a->words[i].queue, b->words[i].queue);
+		assert_int_equal(a->words[i].strangers, b->words[i].strangers);
 		assert_int_equal(a->words[i].since, b->words[i].since);
 	}
 }
@@ -53,13 +57,13 @@ static void test_round_trip(void **state)
 	uint8_t bytes[200];
 	size_t n = ports_encode(&p, bytes, sizeof(bytes));
 
-	assert_int_equal(n, 11 + (7 + 3 * 15) + (7 + 15) + (19 + 15));
+	assert_int_equal(n, 12 + (7 + 3 * 16) + (7 + 16) + (19 + 16));
 	assert_int_equal(ports_decode(bytes, n, &back), 0);
 	assert_same(&p, &back);
 	ports_done(&back);
 	for (size_t cut = 0; cut < n; cut++) /* whole groups may be missing, nothing else */
 		if (ports_decode(bytes, cut, &back) == 0) {
-			assert_true(cut == 11 || cut == 63 || cut == 85);
+			assert_true(cut == 12 || cut == 67 || cut == 90);
 			ports_done(&back);
 		}
 }
@@ -87,12 +91,12 @@ static void test_too_many(void **state)
 	for (uint16_t i = 0; i < 100; i++)
 		words[i] =
 			word(i < 50 ? "10.0.0.1" : "10.0.0.2", (uint16_t)(1 + i), IPPROTO_TCP, 0);
-	for (size_t max = 11; max < sizeof(bytes); max++) {
+	for (size_t max = 12; max < sizeof(bytes); max++) {
 		n = ports_encode(&p, bytes, max);
 		assert_true(n <= max);
 		assert_int_equal(ports_decode(bytes, n, &back), 0);
-		assert_true(back.n <= max / 15);
-		assert_true(back.n + 3 >= max / 15);
+		assert_true(back.n <= max / 16);
+		assert_true(back.n + 3 >= max / 16);
 		ports_done(&back);
 	}
 }
@@ -116,6 +120,41 @@ static void test_later_version(void **state)
 	assert_int_equal(p.words[0].state, PORT_NOT_YET);
 	assert_int_equal(p.words[1].state, PORT_UNKNOWN);
 	ports_done(&p);
+}
+
+/* As release 0.2.0 writes it. */
+static void test_earlier_version(void **state)
+{
+	static const uint8_t bytes[] = {1, 8, 15, 0, 0, 0, 0, 0, 0, 0, 5, 4, 10, 0, 0, 1, 0, 1, 0, 80,
+		6 << 4 | 2 << 1, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 1};
+	struct ports p;
+
+	assert_int_equal(ports_decode(bytes, sizeof(bytes), &p), 0);
+	assert_int_equal(p.n, 1);
+	assert_int_equal(p.n_peers, 0);
+	assert_int_equal(p.words[0].state, PORT_FULL);
+	assert_int_equal(p.words[0].conduct, CONDUCT_STUCK);
+	assert_int_equal(p.words[0].queue, QUEUE_UNTIMED);
+	ports_done(&p);
+}
+
+static void test_peers_that_fit(void **state)
+{
+	struct port_word w = word("10.0.0.1", 80, IPPROTO_TCP, 1);
+	struct failed_peer peers[30];
+	struct ports p = {.n = 1, .words = &w, .n_peers = 30, .peers = peers}, back;
+	uint8_t bytes[400];
+
+	for (uint8_t i = 0; i < 30; i++)
+		peers[i] = (struct failed_peer){i, 80, {i ? AF_INET : AF_INET6, {10, 0, 0, i}}};
+	assert_int_equal(ports_decode(bytes, ports_encode(&p, bytes, sizeof(bytes)), &back), 0);
+	assert_same(&p, &back);
+	assert_int_equal(back.n_peers, 21);
+	for (size_t i = 0; i < back.n_peers; i++) {
+		assert_true(back.peers[i].task == i && back.peers[i].port == 80);
+		assert_true(ip_addr_equal(&back.peers[i].address, &peers[i].address));
+	}
+	ports_done(&back);
 }
 
 static void test_refuses(void **state)
@@ -145,6 +184,8 @@ int main(void)
 		cmocka_unit_test(test_none),
 		cmocka_unit_test(test_too_many),
 		cmocka_unit_test(test_later_version),
+		cmocka_unit_test(test_earlier_version),
+		cmocka_unit_test(test_peers_that_fit),
 		cmocka_unit_test(test_refuses),
 	};
 

@@ -473,6 +473,92 @@ static void test_restart_here(void **state)
 	kernel_state_free(have);
 }
 
+/* "b" and its backup "c". */
+static void settle_with_backup(struct fixture *f)
+{
+	static const struct backend_options backup = {.backup = true};
+
+	settle(f);
+	set_table(f, NULL, "b", "c", 10 * S);
+	f->backends[(f->turn - 1) % 2][1].options = &backup;
+}
+
+static void say_of_b(struct fixture *f, enum port_state state, enum conduct conduct,
+	enum queue_time queue, nsec_t now)
+{
+	struct port_word w = word(2, "b", state);
+	struct ports p = {.life = 20, .n = 1, .words = &w};
+	uint8_t bytes[100];
+
+	w.conduct = (uint8_t)conduct;
+	w.queue = (uint8_t)queue;
+	assert_int_equal(readiness_set_document(
+				 f->r, 2, bytes, ports_encode(&p, bytes, sizeof(bytes)), now),
+		0);
+}
+
+static bool backup_is_awake(struct fixture *f, nsec_t now)
+{
+	AUTO_FREE struct judgement *j = NULL;
+
+	if (readiness_deadline(f->r) <= now)
+		readiness_tick(f->r, now);
+	j = readiness_judge(f->r, &f->vips[(f->turn - 1) % 2], NULL, 0, &(struct judge_options){0});
+	assert_int_equal(j->backends[0].weight + j->backends[1].weight, 1);
+	return j->backends[1].weight;
+}
+
+static void expect_backup_wakes_at(struct fixture *f, nsec_t time)
+{
+	assert_false(backup_is_awake(f, time - 1));
+	n_changed(f);
+	assert_true(backup_is_awake(f, time));
+	assert_int_equal(n_changed(f), 1);
+}
+
+static void test_its_node_times_a_queue(void **state)
+{
+	struct fixture *f = *state;
+
+	settle_with_backup(f);
+	say_of_b(f, PORT_FULL, CONDUCT_STUCK, QUEUE_TIMED, 100 * S);
+	assert_false(backup_is_awake(f, 500 * S));
+	n_changed(f);
+	say_of_b(f, PORT_FULL, CONDUCT_STUCK, QUEUE_HALTED, 500 * S);
+	assert_int_equal(n_changed(f), 1);
+	assert_true(backup_is_awake(f, 500 * S));
+	say_of_b(f, PORT_LISTENING, CONDUCT_STUCK, QUEUE_TIMED, 501 * S);
+	assert_false(backup_is_awake(f, 501 * S));
+}
+
+/* Its node is of an earlier release, or the queue is in a container. */
+static void test_this_node_times_a_queue(void **state)
+{
+	struct fixture *f = *state;
+
+	settle_with_backup(f);
+	say_of_b(f, PORT_FULL, CONDUCT_UNKNOWN, QUEUE_UNTIMED, 100 * S);
+	say_of_b(f, PORT_LISTENING, CONDUCT_UNKNOWN, QUEUE_UNTIMED, 110 * S);
+	say_of_b(f, PORT_FULL, CONDUCT_UNKNOWN, QUEUE_UNTIMED, 111 * S);
+	expect_backup_wakes_at(f, 141 * S);
+	say_of_b(f, PORT_LISTENING, CONDUCT_STUCK, QUEUE_UNTIMED, 200 * S);
+	expect_backup_wakes_at(f, 265 * S);
+}
+
+static void test_a_full_queue_is_no_firewall(void **state)
+{
+	struct fixture *f = *state;
+	const struct service_key b = {address_of(2), PORT, IPPROTO_TCP};
+
+	settle_with_backup(f);
+	readiness_set_unreachable(f->r, &b, 1, 100 * S);
+	assert_false(backup_is_awake(f, 101 * S));
+	say_of_b(f, PORT_FULL, CONDUCT_STUCK, QUEUE_TIMED, 101 * S);
+	assert_false(backup_is_awake(f, 120 * S));
+	say_of_b(f, PORT_LISTENING, CONDUCT_STUCK, QUEUE_TIMED, 120 * S);
+	expect_backup_wakes_at(f, 123 * S);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(void)
@@ -497,6 +583,9 @@ int main(void)
 		TEST(test_probed_while_awaited),
 		TEST(test_who_is_to_be_probed),
 		TEST(test_restart_here),
+		TEST(test_its_node_times_a_queue),
+		TEST(test_this_node_times_a_queue),
+		TEST(test_a_full_queue_is_no_firewall),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -279,6 +279,38 @@ static void test_verdict(void **state)
 	expect_verdict(w, VERDICT_DOWN, 2, "not in the kernel yet");
 }
 
+static void test_failing_backends_count_as_in_the_kernel(void **state)
+{
+	struct world *w = *state;
+	struct ip_addr own[] = {w->backends[0].agent, w->backends[1].agent};
+	const struct failed_peer peers[] = {{listener_task("redis.one"), 31000, addr("10.0.0.9")},
+		{listener_task("redis.one"), 31000, addr("10.0.0.8")}};
+	struct port_word words[2];
+
+	w->node.own = own;
+	w->node.n_own = 2;
+	for (size_t i = 0; i < 2; i++)
+		words[i] = (struct port_word){own[i], 31000, IPPROTO_TCP, PORT_LISTENING,
+			listener_task(w->backends[i].task), .conduct = CONDUCT_UNANSWERED};
+	words[1].conduct = CONDUCT_STUCK;
+	readiness_set_own_peers(w->readiness, peers, 2);
+	readiness_set_own(w->readiness, words, 2, NOW);
+	expect_verdict(w, VERDICT_DEGRADED, 2, "it answered none of its last 5 requests");
+	expect_well(w, NAME);
+	expect_step(w, NAME, "ok", "2 of 2 backends take new connections");
+	expect_step(w, NAME, "note", "gets connections all the same: its accept queue has not");
+	expect_well(w, "redis.one");
+	expect_step(w, "redis.one", "warning", "the requests came from 10.0.0.8, 10.0.0.9");
+	words[0].conduct = CONDUCT_ANSWERS;
+	readiness_set_own(w->readiness, words, 2, NOW);
+	expect_verdict(w, VERDICT_DEGRADED, 1, "has not moved for a second");
+	expect_step(w, "redis.one", "note", "leaves requests from 10.0.0.8, 10.0.0.9 unanswered");
+	words[0].queue = words[1].queue = QUEUE_HALTED;
+	readiness_set_own(w->readiness, words, 2, NOW);
+	expect_verdict(w, VERDICT_DOWN, 2, "has not moved for 30 s");
+	expect_blame(w, NAME, "2 of 2 backends get new connections, but none works");
+}
+
 static void test_nothing_of_that_name(void **state)
 {
 	static const char *const queries[] = {
@@ -738,6 +770,7 @@ int main(void)
 		T(test_all_is_well_by_every_name),
 		T(test_backend_does_not_listen),
 		T(test_verdict),
+		T(test_failing_backends_count_as_in_the_kernel),
 		T(test_nothing_of_that_name),
 		T(test_names_that_people_know),
 		T(test_source),

@@ -11,7 +11,7 @@ struct words {
 	const char *problem, *fix;
 };
 
-_Static_assert(CONDUCT_FAILURES == 5, "the words name this number");
+_Static_assert(CONDUCT_FAILURES == 5 && CONDUCT_HALT == 30 * NSEC_PER_SEC, "the words name these");
 static const char failing_fix[] = "read the task's log; it gets another trial within a minute";
 
 struct judgement *why_judge(const struct why_input *in, const struct vip *vip)
@@ -30,6 +30,17 @@ struct ruling why_ruling(
 uint32_t why_problems(const struct ruling *r)
 {
 	return (r->reasons & ~REASONS_RESTING) | (r->waived & ~REASON_DRAINED);
+}
+
+bool why_is_usable(const struct ruling *r)
+{
+	return r->weight && !(r->waived & (REASONS_HOST | REASONS_CLOSED | REASON_AWAITED));
+}
+
+bool why_may_work(const struct ruling *r)
+{
+	return r->weight &&
+	       !(why_problems(r) & ~(REASON_QUEUE_STUCK | REASON_UNANSWERED | REASON_RESETS));
 }
 
 const char *why_resting(const struct ruling *r)
@@ -135,6 +146,9 @@ static struct words words_of(
 				      "from its own node do not pass",
 			"other nodes use it. For a service, modprobe nf_conntrack_netlink, so that "
 			"vipd can follow the rule; for a task, turn on Docker's userland-proxy"};
+	case REASON_QUEUE_HALTED:
+		return (struct words){"its accept queue has not moved for 30 s",
+			"find out why it accepts no connections: it hangs, or is stopped"};
 	case REASON_QUEUE_FULL:
 		return (struct words){"its accept queue is full",
 			"find out why it accepts no connections: "
@@ -172,6 +186,34 @@ static struct words words_of(
 	return (struct words){0};
 }
 
+/* "10.0.0.5, 10.0.0.6"; NULL: there are none of this kind. */
+static char *peers_text(const struct why_input *in, const struct vip *vip,
+	const struct vip_backend *b, bool excused)
+{
+	const struct failed_peers peers = readiness_peers(in->readiness, vip, b);
+	char *text = NULL, address[IP_ADDR_STRLEN];
+
+	for (size_t i = 0; peers.excused == excused && i < peers.n; i++) {
+		AUTO_FREE char *before = text;
+
+		text = xasprintf("%s%s%s", before ?: "", before ? ", " : "",
+			ip_addr_format(&peers.list[i], address));
+	}
+	return text;
+}
+
+char *why_excused(const struct why_input *in, const struct vip *vip, const struct vip_backend *b,
+	const char **ret_fix)
+{
+	AUTO_FREE char *peers = peers_text(in, vip, b, true);
+
+	*ret_fix = "look on those hosts for a probe or a client that asks wrongly";
+	if (!peers)
+		return NULL;
+	return xasprintf(
+		"leaves requests from %s unanswered; that does not count against it", peers);
+}
+
 char *why_details(const struct why_input *in, const struct vip *vip, const struct vip_backend *b,
 	uint32_t reasons)
 {
@@ -179,9 +221,14 @@ char *why_details(const struct why_input *in, const struct vip *vip, const struc
 	AUTO_FREE char *check = reasons & (REASON_CHECK_FAILS | REASON_TASK)
 					? services_problem(in->services, b)
 					: NULL;
+	AUTO_FREE char *peers = reasons & -reasons & (REASON_UNANSWERED | REASON_RESETS)
+					? peers_text(in, vip, b, false)
+					: NULL;
 
 	if (check)
 		return xasprintf(": %s", check);
+	if (peers)
+		return xasprintf("; the requests came from %s", peers);
 	if (in->own_ports && node_owns(in->node, &b->agent))
 		family = listeners_find_loopback(
 			in->own_ports, vip->key.protocol, &b->address, b->port)

@@ -72,15 +72,6 @@ static bool listens_at_twin(
 	return false;
 }
 
-/* If no backend answers, the requests may be at fault. */
-static bool may_work(const struct vip *vip, const struct judgement *j)
-{
-	for (size_t i = 0; i < vip->n_backends; i++)
-		if (j->backends[i].weight && why_problems(&j->backends[i]) == REASON_UNANSWERED)
-			return true;
-	return false;
-}
-
 /* A task that listens in the other address family only does not fail. */
 static struct tally count(const struct why_input *in, const struct vip *vip)
 {
@@ -89,10 +80,11 @@ static struct tally count(const struct why_input *in, const struct vip *vip)
 	struct tally t = {.contested = j->contested};
 	size_t at = 0;
 
-	for (size_t i = 0; i < vip->n_backends; i++)
-		if (!why_problems(&j->backends[i]))
-			++*(j->backends[i].reasons ? &t.n_resting : &t.n_usable);
-	t.may_work = t.n_usable || may_work(vip, j);
+	for (size_t i = 0; i < vip->n_backends; i++) {
+		t.n_usable += why_is_usable(&j->backends[i]);
+		t.n_resting += why_resting(&j->backends[i]) != NULL;
+		t.may_work |= why_may_work(&j->backends[i]);
+	}
 	if (twin && t.n_usable && t.n_usable + t.n_resting < vip->n_backends)
 		of_twin = why_judge(in, twin);
 	for (size_t i = 0; i < vip->n_backends; i++) {

@@ -6,7 +6,7 @@
 enum verdict {
 	VERDICT_UNUSED, /* its name leads to the other address family (families.h) */
 	VERDICT_OK,
-	VERDICT_DEGRADED, /* some of its backends cannot take new connections */
+	VERDICT_DEGRADED, /* some of its backends have a problem */
 	VERDICT_DOWN,     /* new connections fail */
 	_VERDICT_N,
 };
@@ -16,7 +16,7 @@ struct vip_verdict {
 	enum verdict verdict;
 	const char *
 		state; /* in the kernel: "programmed", "pending", "refused", "conflict", "paused", "unused" */
-	size_t n_usable;  /* backends that can take new connections */
+	size_t n_usable;  /* see why_is_usable() */
 	size_t n_resting; /* see why_resting() */
 	bool contested;   /* as in struct judgement */
 	char reason[256]; /* "" if it is ok */

@@ -119,11 +119,29 @@ void why_check_destination(struct trace *t)
 		add_destination(t, &k, dest, b);
 }
 
+static void add_excused(struct trace *t)
+{
+	const struct vip *vip = t->object->vip;
+
+	for (size_t i = 0, n_shown = 0; i < vip->n_backends && n_shown < BACKENDS_SHOWN; i++) {
+		const struct vip_backend *b = &vip->backends[i];
+		const char *fix;
+		AUTO_FREE char *text = why_excused(t->in, vip, b, &fix);
+		char buf[ENDPOINT_STRLEN];
+
+		n_shown += text != NULL;
+		if (text)
+			why_step(t, SEVERITY_NOTE, fix, "backend %s %s",
+				endpoint_format(&b->address, b->port, buf), text);
+	}
+}
+
 /* A VIP answers if one backend takes connections; the problems of the others are notes. */
 void why_check_destinations(struct trace *t)
 {
 	const struct vip *vip = t->object->vip;
 	size_t n_usable = 0, n_shown = 0;
+	bool may_work = false;
 	const char *fix, *last_fix = NULL;
 	uint64_t n_active = 0, n_inactive = 0;
 	AUTO_FREE struct judgement *j = why_judge(t->in, vip);
@@ -132,32 +150,39 @@ void why_check_destinations(struct trace *t)
 		const struct vip_backend *b = &vip->backends[i];
 		struct drain_key k = why_kernel_form(t, b);
 		const struct destination *dest = why_find_destination(t->in->have, &k);
-		const char *problem =
-			why_reason_words(t->in, b, why_problems(&j->backends[i]), &fix);
-		bool works = !problem && dest && dest->weight > 0;
+		const struct ruling *r = &j->backends[i];
+		const char *problem = why_reason_words(t->in, b, why_problems(r), &fix);
+		bool used = why_is_usable(r) && dest && dest->weight > 0;
 		AUTO_FREE char *details = NULL;
 		char buf[ENDPOINT_STRLEN];
 
 		n_active += dest ? dest->n_active : 0;
 		n_inactive += dest ? dest->n_inactive : 0;
-		n_usable += works;
+		n_usable += used;
+		may_work |= used && why_may_work(r);
 		last_fix = problem ? fix : last_fix;
-		if (works || why_resting(&j->backends[i]) || n_shown++ >= BACKENDS_SHOWN)
+		if ((used && !problem) || why_resting(r) || n_shown++ >= BACKENDS_SHOWN)
 			continue;
-		details = why_details(t->in, vip, b, why_problems(&j->backends[i]));
+		details = why_details(t->in, vip, b, why_problems(r));
 		if (problem)
-			why_step(t, SEVERITY_NOTE, fix, "backend %s (%s %s) cannot be used: %s%s",
+			why_step(t, SEVERITY_NOTE, fix, "backend %s (%s %s) %s: %s%s",
 				endpoint_format(&k.address, k.port, buf), task_id_noun(b->task),
-				b->task, problem, details);
+				b->task, used ? "gets connections all the same" : "cannot be used",
+				problem, details);
 		else
 			add_destination(t, &k, dest, b);
 	}
-	if (n_usable)
+	add_excused(t);
+	if (may_work)
 		why_step(t, SEVERITY_OK, NULL,
 			"%zu of %zu backends take new connections; %llu active connections, %llu "
 			"inactive",
 			n_usable, vip->n_backends, (unsigned long long)n_active,
 			(unsigned long long)n_inactive);
+	else if (n_usable)
+		why_step(t, SEVERITY_ERROR, last_fix,
+			"%zu of %zu backends get new connections, but none works: %s", n_usable,
+			vip->n_backends, verdict_of(t->in, vip).reason);
 	else if (last_fix)
 		why_step(t, SEVERITY_ERROR, last_fix, "no backend takes new connections: %s",
 			verdict_of(t->in, vip).reason);

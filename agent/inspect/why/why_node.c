@@ -188,6 +188,23 @@ static bool check_drained(struct trace *t, const struct backend_readiness *r)
 	return r->state == PORT_DRAINED;
 }
 
+/* What its node has seen of a backend that listens. */
+static void check_conduct(struct trace *t, const struct ruling *r)
+{
+	const struct vip_backend *b = t->object->backend;
+	uint32_t problems = why_problems(r) & REASONS_FAILING;
+	const char *fix, *why = why_reason_words(t->in, b, problems, &fix);
+	AUTO_FREE char *details = why_details(t->in, t->object->vip, b, problems);
+	AUTO_FREE char *excused = NULL;
+
+	if (why)
+		why_step(t, why_may_work(r) ? SEVERITY_WARNING : SEVERITY_ERROR, fix, "%s%s%s", why,
+			details, r->weight ? "; it gets connections all the same" : "");
+	excused = why_excused(t->in, t->object->vip, b, &fix);
+	if (excused)
+		why_step(t, SEVERITY_NOTE, fix, "it %s", excused);
+}
+
 void why_check_port(struct trace *t)
 {
 	const struct vip *vip = t->object->vip;
@@ -215,8 +232,6 @@ void why_check_port(struct trace *t)
 	else
 		why_step(t, SEVERITY_OK, NULL,
 			"no node can check whether it listens; assuming that it does");
-	if (!why &&
-		(why = why_reason_words(t->in, b, why_problems(&ruling) & REASONS_FAILING, &fix)))
-		why_step(t, SEVERITY_ERROR, fix, "%s%s", why,
-			ruling.weight ? "; it gets connections all the same" : "");
+	if (!why || why_problems(&ruling) & REASON_QUEUE_HALTED)
+		check_conduct(t, &ruling);
 }

@@ -443,7 +443,7 @@ static size_t count_usable(const struct walk *w, const struct vip *service)
 	size_t n = 0;
 
 	for (size_t i = 0; service && i < service->n_backends; i++)
-		n += !why_problems(&j->backends[i]) && !why_resting(&j->backends[i]);
+		n += why_may_work(&j->backends[i]);
 	return n;
 }
 

@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/readiness/callers.h"
+
+#include <sys/param.h>
+
+#include "agent/base/strset.h"
+
+/* A backend answers others for this long after an answer, or until so many requests of answered peers have failed. */
+#define LATELY (60 * NSEC_PER_SEC)
+#define SEVERAL 2
+/* A peer is forgotten when it has not failed for this long: more than the longest pause. */
+#define MEMORY (120 * NSEC_PER_SEC)
+/* A probe is excused for this long after it was seen, or after an answer to anybody. This ends a mistake about a client. */
+#define TRUST (300 * NSEC_PER_SEC)
+/* How much time a probe may use up in advance, and the least time over which its rate is measured. */
+#define BURST (2 * NSEC_PER_SEC)
+#define WINDOW_SHORTEST NSEC_PER_SEC
+/* Two bits for each peer in 1,024: with 100 answered peers, 3 of 100 strangers pass for known. */
+#define N_HASHES 2
+
+static bool is_within(nsec_t then, nsec_t time, nsec_t now)
+{
+	return then && now < then + time;
+}
+
+static uint32_t bit_of(const struct callers *c, const struct ip_addr *peer, unsigned int i)
+{
+	return strset_hash(i, peer->bytes, ip_addr_len(peer->family)) % (8 * sizeof(c->answered));
+}
+
+static bool is_known(const struct callers *c, const struct ip_addr *peer)
+{
+	for (unsigned int i = 0; i < N_HASHES; i++) {
+		uint32_t bit = bit_of(c, peer, i);
+
+		if (!(c->answered[bit / 64] >> bit % 64 & 1))
+			return false;
+	}
+	return true;
+}
+
+void callers_answered(struct callers *c, const struct ip_addr *peer, nsec_t when)
+{
+	for (unsigned int i = 0; peer->family && i < N_HASHES; i++) {
+		uint32_t bit = bit_of(c, peer, i);
+
+		c->answered[bit / 64] |= UINT64_C(1) << bit % 64;
+	}
+	if (when <= c->last_answer)
+		return;
+	c->last_answer = when;
+	c->n_refused = 0;
+}
+
+/* The smaller, the sooner its place goes to another peer. Probes go last. */
+static nsec_t worth_of(const struct caller *k)
+{
+	return k->failed + (k->pace ? MEMORY : 0);
+}
+
+static struct caller *get_caller(struct callers *c, const struct ip_addr *peer, nsec_t now)
+{
+	struct caller *least = c->failed;
+
+	for (struct caller *k = c->failed; k < c->failed + CALLERS_MAX; k++) {
+		if (is_within(k->failed, MEMORY, now) && ip_addr_equal(&k->address, peer))
+			return k;
+		if (worth_of(k) < worth_of(least))
+			least = k;
+	}
+	*least = (struct caller){.address = *peer};
+	return least;
+}
+
+static void note_direct(struct caller *k, nsec_t window, nsec_t now)
+{
+	k->n_direct = k->window == window ? k->n_direct + 1 : 1;
+	k->window = window;
+	k->seen = now;
+	k->pace = MAX(now - window, WINDOW_SHORTEST) / 2 / k->n_direct;
+}
+
+static bool is_probe(const struct callers *c, struct caller *k, nsec_t now)
+{
+	if (!k->pace || !is_within(MAX(k->seen, c->last_answer), TRUST, now) ||
+		k->spent > now + BURST)
+		return false;
+	k->spent = MAX(k->spent, now) + k->pace;
+	return true;
+}
+
+enum blame callers_failed(struct callers *c, const struct ip_addr *peer, nsec_t window, nsec_t now)
+{
+	struct caller *k = peer->family ? get_caller(c, peer, now) : &(struct caller){0};
+	bool known = !peer->family || is_known(c, peer);
+
+	k->n_failures = MIN(k->n_failures + 1, SEVERAL);
+	k->failed = now;
+	if (window) {
+		note_direct(k, window, now);
+	} else if (!known && is_within(c->last_answer, LATELY, now) && c->n_refused < SEVERAL) {
+		k->snubbed = now;
+	} else if (!is_probe(c, k, now)) {
+		c->n_refused = MIN(c->n_refused + known, SEVERAL);
+		return known ? BLAME_KNOWN : BLAME_STRANGER;
+	}
+	k->excused = now;
+	return BLAME_NONE;
+}
+
+bool callers_are_snubbed(const struct callers *c, nsec_t now)
+{
+	for (const struct caller *k = c->failed; k < c->failed + CALLERS_MAX; k++)
+		if (k->n_failures == SEVERAL && is_within(k->snubbed, LATELY, now))
+			return true;
+	return false;
+}
+
+size_t callers_list(
+	const struct callers *c, bool only_excused, nsec_t now, struct ip_addr ret[CALLERS_MAX])
+{
+	size_t n = 0;
+
+	for (const struct caller *k = c->failed; k < c->failed + CALLERS_MAX; k++)
+		if (only_excused ? k->n_failures == SEVERAL && is_within(k->excused, LATELY, now)
+				 : is_within(k->failed, MEMORY, now))
+			ret[n++] = k->address;
+	return n;
+}

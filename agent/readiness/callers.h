@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/*
+ * The peers of one backend, and whose unanswered requests say something about it. Pure.
+ *
+ * A peer is an address, so all programs of a node are one. Two kinds of failures are excused:
+ *
+ * - Those of a stranger, a peer that the backend has never answered, while it answers others.
+ * - Those of a probe. A request that arrives while the backend is out has not come through a VIP. From then on that peer
+ *   may fail twice as often as it did then. What comes on top is from clients at the same address, and counts.
+ *
+ * The memory is fixed. Among hundreds of answered peers a stranger may pass for one of them; then the second rule remains.
+ */
+#include "agent/base/util.h"
+#include "ipvs/model.h"
+
+/* Peers with failures that are remembered. */
+#define CALLERS_MAX 4
+
+enum blame {
+	BLAME_KNOWN,    /* it counts: the backend has answered this peer before */
+	BLAME_STRANGER, /* it counts: the backend answers nobody else either */
+	BLAME_NONE,     /* excused */
+};
+
+struct caller {
+	struct ip_addr address;
+	unsigned int n_failures;
+	nsec_t failed, excused, snubbed; /* its last failure: of any kind, excused, as a stranger */
+	/* Of a probe: */
+	nsec_t window, seen;   /* since when requests had to be direct, and its last one of these */
+	unsigned int n_direct; /* in that window */
+	nsec_t pace, spent; /* what an excused failure costs, and the time that they have used up */
+};
+
+/* All zero at first. Times are monotonic, and 0 is none. */
+struct callers {
+	uint64_t answered[16]; /* a Bloom filter */
+	nsec_t last_answer;
+	unsigned int n_refused; /* failures of answered peers since then */
+	struct caller failed[CALLERS_MAX];
+};
+
+void callers_answered(struct callers *c, const struct ip_addr *peer, nsec_t when);
+/* `window`: the request came after this time, since which no VIP sends any; else 0. AF_UNSPEC counts as a known peer. */
+enum blame callers_failed(struct callers *c, const struct ip_addr *peer, nsec_t window, nsec_t now);
+
+/* Whether it has lately left several requests of one stranger unanswered, and was excused. */
+bool callers_are_snubbed(const struct callers *c, nsec_t now);
+/* The peers whose requests have failed lately; or only those that were excused, and have failed several times. */
+size_t callers_list(
+	const struct callers *c, bool only_excused, nsec_t now, struct ip_addr ret[CALLERS_MAX]);
