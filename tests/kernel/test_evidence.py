@@ -169,7 +169,6 @@ def test_a_queue_that_stands_still_for_30_s(cluster, old):
     hosts = Hosts(cluster, {"server": cluster.nodes[0], "client": cluster.master}.get(old))
     client, one, two = hosts.client, hosts.one, hosts.two
     names, moved = ["backup", "backup-full", "affinity", "affinity-full"], {}
-    homes = {name: ask(client, name) for name in names}
 
     def all_have_moved():
         for name in names:
@@ -181,7 +180,7 @@ def test_a_queue_that_stands_still_for_30_s(cluster, old):
         wait_until(all_have_moved, "the stopped servers get no connections", 100)
         assert [ask(client, name) for name in names] == [two.name] * 4
         assert old == "client" or "has not moved for 30 s" in hosts.why("backup", one)
-    print(f"seconds until the clients moved: {moved}; they were at {homes}")
+    print(f"seconds until the clients moved: {moved}")
     if old != "client":  # which goes by its own rules, and only has to understand the report
         assert min(moved.values()) >= 30
         assert max(moved.values()) < (80 if old else 45)
@@ -215,7 +214,7 @@ def test_an_answer_on_an_open_connection_ends_a_trial(cluster):
     assert len(hosts.taken_out("trial")) == 1
 
 
-# --- ordinary noise: each kind gets the node that makes it, a VIP's name, one of its servers, and a number from 0 to 1 ---
+# Ordinary noise. Each kind gets the node that makes it, a VIP's name, one of its servers, and a number from 0 to 1.
 
 def slow_request(node, name, server, size):
     ask(node, name, f"slow {1 + 3 * size}")
@@ -274,6 +273,6 @@ def test_five_minutes_of_noise_do_no_harm(cluster, rng):
                 assert not any(c.done() and c.result() is not None for c in clients)
         finally:
             until.set()
-    print(f"{sum(c.result() for c in clients)} good requests, {len([n.result() for n in noise])} times noise: {reports}")
+    print(f"{sum(c.result() for c in clients)} good requests, {len([n.result() for n in noise])} noises: {reports}")
     assert len(reports) >= 2, "vipd has seen the noise"
     assert [e for n in cluster.every_node for name in names for e in hosts.taken_out(name, n)] == []
