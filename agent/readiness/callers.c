@@ -49,7 +49,7 @@ void callers_answered(struct callers *c, const struct ip_addr *peer, nsec_t when
 	if (when <= c->last_answer)
 		return;
 	c->last_answer = when;
-	c->n_refused = 0;
+	c->n_refused = c->n_strangers = 0;
 }
 
 /* The smaller, the sooner its place goes to another peer. Probes go last. */
@@ -89,6 +89,14 @@ static bool is_probe(const struct callers *c, struct caller *k, nsec_t now)
 	return true;
 }
 
+static bool is_snubbed(struct callers *c, const struct caller *k, nsec_t now)
+{
+	if (!is_within(c->last_answer, LATELY, now) || c->n_refused == SEVERAL)
+		return false;
+	c->n_strangers = MIN(c->n_strangers + (k->snubbed < c->last_answer), CALLERS_MAX + 1);
+	return c->n_strangers <= CALLERS_MAX;
+}
+
 enum blame callers_failed(struct callers *c, const struct ip_addr *peer, nsec_t window, nsec_t now)
 {
 	struct caller *k = peer->family ? get_caller(c, peer, now) : &(struct caller){0};
@@ -98,7 +106,7 @@ enum blame callers_failed(struct callers *c, const struct ip_addr *peer, nsec_t 
 	k->failed = now;
 	if (window) {
 		note_direct(k, window, now);
-	} else if (!known && is_within(c->last_answer, LATELY, now) && c->n_refused < SEVERAL) {
+	} else if (!known && is_snubbed(c, k, now)) {
 		k->snubbed = now;
 	} else if (!is_probe(c, k, now)) {
 		c->n_refused = MIN(c->n_refused + known, SEVERAL);

@@ -5,7 +5,8 @@
  *
  * A peer is an address, so all programs of a node are one. Two kinds of failures are excused:
  *
- * - Those of a stranger, a peer that the backend has never answered, while it answers others.
+ * - Those of a stranger, a peer that the backend has never answered, while it answers others. More than CALLERS_MAX
+ *   strangers between two answers are rather new clients.
  * - Those of a probe. A request that arrives while the backend is out has not come through a VIP. From then on that peer
  *   may fail twice as often as it did then. What comes on top is from clients at the same address, and counts.
  *
@@ -37,7 +38,8 @@ struct caller {
 struct callers {
 	uint64_t answered[16]; /* a Bloom filter */
 	nsec_t last_answer;
-	unsigned int n_refused; /* failures of answered peers since then */
+	unsigned int n_refused;   /* failures of answered peers since then */
+	unsigned int n_strangers; /* that have failed since then */
 	struct caller failed[CALLERS_MAX];
 };
 

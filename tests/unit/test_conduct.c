@@ -184,6 +184,19 @@ static void test_a_stranger_counts_for_nothing_while_others_get_answers(void **s
 	assert_false(conduct_has_strangers(&s.record, s.now));
 }
 
+/* Its only answered peer is idle when it breaks. */
+static void test_many_strangers_are_no_probe(void **state)
+{
+	struct story s = {.now = 100 * S};
+
+	from(&s, 1, "+");
+	for (unsigned int i = 0; i < 40; i++)
+		assert_int_equal(from(&s, 2 + i % 4, "-"), CONDUCT_ANSWERS);
+	for (unsigned int i = 0; i < 5; i++)
+		from(&s, 6 - i, "-");
+	assert_int_equal(after(&s, 0), CONDUCT_UNANSWERED);
+}
+
 static void test_no_answered_peer_is_forgotten(void **state)
 {
 	struct story s = {.now = 100 * S};
@@ -335,6 +348,7 @@ int main(void)
 		cmocka_unit_test(test_pauses_grow_and_a_trial_ends_at_its_first_failure),
 		cmocka_unit_test(test_a_trial_is_passed_on_open_connections_or_in_a_minute),
 		cmocka_unit_test(test_a_stranger_counts_for_nothing_while_others_get_answers),
+		cmocka_unit_test(test_many_strangers_are_no_probe),
 		cmocka_unit_test(test_no_answered_peer_is_forgotten),
 		cmocka_unit_test(test_a_probe_beside_clients_causes_one_pause),
 		cmocka_unit_test(test_accept_queue),
