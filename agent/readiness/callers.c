@@ -108,6 +108,8 @@ enum blame callers_failed(struct callers *c, const struct ip_addr *peer, nsec_t 
 		note_direct(k, window, now);
 	} else if (!known && is_snubbed(c, k, now)) {
 		k->snubbed = now;
+		if (k->n_failures == SEVERAL)
+			c->snubbed = now;
 	} else if (!is_probe(c, k, now)) {
 		c->n_refused = MIN(c->n_refused + known, SEVERAL);
 		return known ? BLAME_KNOWN : BLAME_STRANGER;
@@ -118,10 +120,7 @@ enum blame callers_failed(struct callers *c, const struct ip_addr *peer, nsec_t 
 
 bool callers_are_snubbed(const struct callers *c, nsec_t now)
 {
-	for (const struct caller *k = c->failed; k < c->failed + CALLERS_MAX; k++)
-		if (k->n_failures == SEVERAL && is_within(k->snubbed, LATELY, now))
-			return true;
-	return false;
+	return is_within(c->snubbed, LATELY, now);
 }
 
 size_t callers_list(

@@ -38,6 +38,7 @@ struct caller {
 struct callers {
 	uint64_t answered[16]; /* a Bloom filter */
 	nsec_t last_answer;
+	nsec_t snubbed;           /* when a stranger was last excused for a further failure */
 	unsigned int n_refused;   /* failures of answered peers since then */
 	unsigned int n_strangers; /* that have failed since then */
 	struct caller failed[CALLERS_MAX];

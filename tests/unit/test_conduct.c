@@ -195,6 +195,16 @@ static void test_many_strangers_are_no_probe(void **state)
 	for (unsigned int i = 0; i < 5; i++)
 		from(&s, 6 - i, "-");
 	assert_int_equal(after(&s, 0), CONDUCT_UNANSWERED);
+
+	/* Each change of this goes to all nodes. It stays when others take the stranger's place. */
+	s = (struct story){.now = 100 * S};
+	from(&s, 1, "+");
+	from(&s, 2, "--");
+	for (unsigned int peer = 3; peer < 10; peer++) {
+		from(&s, 1, "+");
+		from(&s, peer, "-");
+		assert_true(conduct_has_strangers(&s.record, s.now));
+	}
 }
 
 static void test_no_answered_peer_is_forgotten(void **state)
