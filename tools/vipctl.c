@@ -113,7 +113,7 @@ static const struct command commands[] = {
 		1, 1, run_offer,
 		{{"--port=N", "port on this node [the same as the VIP's]"},
 			{"--protocol=NAME", "tcp or udp [tcp]"},
-			{"--check=CHECK", "health check: tcp, http:/PATH or the path of a command"},
+			{"--check=CHECK", "health check: tcp, tcp:PORT, http:/PATH, a URL or a command"},
 			{"--address=IP", "where the backend is, if not on this node"},
 			{"--primary", "only the backend whose check passes gets connections"},
 			{"--backup", "it gets connections only while no other backend can"},

@@ -136,7 +136,8 @@ static void check_line(const char *line, const char *wanted, const char *said)
 {
 	AUTO_FREE char *text = xasprintf("[a]\n%s\n%sport = 8080\n", line,
 			       strncmp(line, "vip", 3) == 0 ? "" : "vip = a:80\n"),
-		       *told = NULL;
+		       *told = NULL, *state = NULL, *again = NULL;
+	char *asks;
 	size_t n;
 	FILE *errors = open_memstream(&told, &n);
 	const struct offered_file file = {.text = text,
@@ -147,9 +148,21 @@ static void check_line(const char *line, const char *wanted, const char *said)
 	struct offered_list l = {0};
 
 	ip_addr_parse("10.0.0.5", &l.address);
+	ip_addr_parse("fd00::5", &l.address6);
 	offered_read(&l, &file, errors);
 	fclose(errors);
-	assert_string_equal(l.n ? l.list->check : "left out", str_or(wanted, "left out"));
+	state = offered_to_state(&l);
+	offered_done(&l);
+	offered_from_state(&l, state);
+	asks = strstr(state, "\nasks ");
+	if (asks) {
+		again = offered_to_state(&l);
+		assert_string_equal(again, state);
+		assert_non_null(strstr(state, " /bin/false\n")); /* for older versions */
+		*strchr(++asks, '\n') = '\0';
+	}
+	assert_string_equal(
+		str_or(asks, l.n ? l.list->check : "left out"), str_or(wanted, "left out"));
 	if (*said ? strncmp(told, "f:2: ", 5) != 0 || !strstr(told, said) : *told)
 		fail_msg("%s: %s", line, told);
 	offered_done(&l);
@@ -168,10 +181,52 @@ static void test_checks_as_people_type(void **state)
 	check_line("check = http://health", "http://health", "asks for a path that begins with //");
 }
 
+static void test_checks_of_another_port(void **state)
+{
+	check_line("check = http://localhost:8008/primary", "asks host 8008 http:/primary", "");
+	check_line("check = http://[::1]:8008", "asks host 8008 http:/", "");
+	check_line("check = http://localhost/health", "asks host 80 http:/health", "");
+	check_line("check = http://10.0.0.5:8008/a", "asks backend 8008 http:/a", "");
+	check_line("check = http://[fd00::5]:8008/a", "asks ipv6 8008 http:/a", "");
+	check_line("check = tcp:8008", "asks host 8008 tcp", "");
+	check_line("check = TCP://127.0.0.1:8008/", "asks host 8008 tcp", "");
+	check_line("check = tcp:localhost:8008", "asks host 8008 tcp", "");
+	check_line("check = tcp:8080", "tcp", "");
+	/* This node's loopback says nothing of another machine. */
+	check_line("check = http://localhost:8008/a\naddress = 10.0.0.7",
+		"asks backend 8008 http:/a", "");
+	check_line("check = tcp://10.0.0.7:8008\naddress = 10.0.0.7", "asks backend 8008 tcp", "");
+}
+
+static void test_the_state_of_an_earlier_release(void **state)
+{
+	static const char text[] = "address 10.0.0.5\n"
+				   "offer tcp 1 a:1 a 9 ok\nwith primary=yes reign=1,3,0\n"
+				   "from 00000000000000ab http:/primary\ntarget 172.17.0.2 80\n"
+				   "service tcp 1 b:1 b 9 bad\nwith backup=yes\n"
+				   "from 00000000000000ab /bin/false\n";
+	AUTO_FREE char *again = NULL;
+	struct offered_list l;
+
+	offered_from_state(&l, text);
+	again = offered_to_state(&l);
+	assert_string_equal(again, text);
+	offered_done(&l);
+}
+
 static void test_what_is_ambiguous_is_told(void **state)
 {
-	check_line("check = http://localhost:9090/health", NULL, "another port");
-	check_line("check = http://localhost/health", NULL, "another port");
+	check_line("check = http://localhost:0/health", NULL, "port is not between");
+	check_line("check = http://localhost:65536/health", NULL, "port is not between");
+	check_line("check = tcp:", NULL, "port is not between");
+	check_line("check = tcp://localhost", NULL, "port is not between");
+	check_line("check = tcp:8008/primary", NULL, "no path");
+	check_line("check = tcp://10.0.0.7:8008", NULL, "another host");
+	check_line("check = tcp:db:8008", NULL, "another host");
+	check_line("check = http://10.0.0.7:8008/", NULL, "another host");
+	check_line("check = http://localhost:8008@10.0.0.7:8008/", NULL, "another host");
+	check_line("check = http://10.0.0.5:8008/\naddress = 10.0.0.7", NULL, "another host");
+	check_line("check = http://[fd00::5]:8008/\naddress = 10.0.0.7", NULL, "another host");
 	check_line("check = http://db.example.com:8080/", NULL, "another host");
 	check_line("check = http://10.0.0.7:8080/", NULL, "another host");
 	check_line("check = https://localhost:8080/", NULL, "HTTPS needs a command");
@@ -298,6 +353,8 @@ int main(void)
 		cmocka_unit_test(test_an_address_of_a_host),
 		cmocka_unit_test(test_mistakes_within_a_file),
 		cmocka_unit_test(test_checks),
+		cmocka_unit_test(test_checks_of_another_port),
+		cmocka_unit_test(test_the_state_of_an_earlier_release),
 		cmocka_unit_test(test_as_people_type),
 		cmocka_unit_test(test_checks_as_people_type),
 		cmocka_unit_test(test_what_is_ambiguous_is_told),

@@ -26,7 +26,9 @@
 struct attempt {
 	sd_event_source *io, *timer;
 	int fd;
-	char *request;            /* of HTTP; NULL: a connection is enough */
+	struct attempt_target target;
+	size_t n_tried;           /* of its addresses */
+	char *path;               /* of HTTP; NULL: a connection is enough */
 	char answer[PROBLEM_MAX]; /* the beginning of it */
 	size_t n_answer;
 	struct process *process;
@@ -43,14 +45,18 @@ struct attempt *attempt_cancel(struct attempt *a)
 	sd_event_source_disable_unref(a->timer);
 	cleanup_close(&a->fd);
 	process_free(a->process);
-	free(a->request);
+	free(a->path);
 	free(a);
 	return NULL;
 }
 
 static void finish(struct attempt *a, const char *problem)
 {
-	a->done(a->userdata, problem);
+	AUTO_FREE char *with_port = problem && a->target.names_port
+					    ? xasprintf("port %u: %s", a->target.port, problem)
+					    : NULL;
+
+	a->done(a->userdata, with_port ? with_port : problem);
 	attempt_cancel(a);
 }
 
@@ -113,14 +119,34 @@ static int on_readable(sd_event_source *s, int fd, uint32_t events, void *userda
 	return 0;
 }
 
+/* 0 or an errno. */
+static int send_request(const struct attempt *a)
+{
+	char host[ENDPOINT_STRLEN];
+	AUTO_FREE char *request = xasprintf(
+		"GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: vipd\r\nConnection: close\r\n\r\n",
+		a->path,
+		endpoint_format(&a->target.addresses[a->n_tried - 1], a->target.port, host));
+
+	return send(a->fd, request, strlen(request), MSG_NOSIGNAL) < 0 ? errno : 0;
+}
+
+static int connect_next(struct attempt *a, int r);
+
 static int on_connected(sd_event_source *s, int fd, uint32_t events, void *userdata)
 {
 	struct attempt *a = userdata;
 	int error = socket_error(fd);
 
-	if (!error && a->request && send(fd, a->request, strlen(a->request), MSG_NOSIGNAL) < 0)
-		error = errno;
-	if (error || !a->request) {
+	if (error) {
+		error = -connect_next(a, -error);
+		if (error)
+			fail(a, error);
+		return 0;
+	}
+	if (a->path)
+		error = send_request(a);
+	if (error || !a->path) {
 		finish(a, error ? strerror(error) : NULL);
 		return 0;
 	}
@@ -162,13 +188,14 @@ static int open_connection(
 	return r < 0 ? r : sd_event_add_io(loop, &a->io, a->fd, EPOLLOUT, on_connected, a);
 }
 
-static char *request_for(const char *path, const struct ip_addr *address, uint16_t port)
+/* Goes on to the next address. `r` is the result if there is none. */
+static int connect_next(struct attempt *a, int r)
 {
-	char host[ENDPOINT_STRLEN];
-
-	return xasprintf(
-		"GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: vipd\r\nConnection: close\r\n\r\n",
-		path, endpoint_format(address, port, host));
+	a->io = sd_event_source_disable_unref(a->io);
+	while (r < 0 && a->n_tried < a->target.n_addresses)
+		r = open_connection(a, sd_event_source_get_event(a->timer),
+			&a->target.addresses[a->n_tried++], a->target.port);
+	return r;
 }
 
 /* ---- commands ---- */
@@ -196,21 +223,21 @@ static int run(struct attempt *a, sd_event *loop, const char *command)
 	return process_new(loop, &options, on_ended, a, &a->process);
 }
 
-struct attempt *attempt_start(sd_event *loop, const char *check, const struct ip_addr *address,
-	uint16_t port, attempt_done *done, void *userdata)
+struct attempt *attempt_start(sd_event *loop, const char *check,
+	const struct attempt_target *target, attempt_done *done, void *userdata)
 {
 	struct attempt *a = xcalloc(1, sizeof(*a));
 	int r;
 
-	*a = (struct attempt){.fd = -1, .done = done, .userdata = userdata};
+	*a = (struct attempt){.fd = -1, .target = *target, .done = done, .userdata = userdata};
 	a->timer = loop_timer(loop, on_time, a);
 	if (*check == '/') {
 		r = run(a, loop, check); /* which has its own time limit */
 	} else {
 		if (strncmp(check, "http:", 5) == 0)
-			a->request = request_for(check + 5, address, port);
+			a->path = xstrdup(check + 5);
 		timer_at(a->timer, now_ns() + ATTEMPT_LIMIT);
-		r = open_connection(a, loop, address, port);
+		r = connect_next(a, -EDESTADDRREQ);
 	}
 	if (r < 0)
 		fail(a, -r);

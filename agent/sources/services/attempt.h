@@ -11,11 +11,19 @@
 
 struct attempt;
 
+/* Where a check by TCP or HTTP connects: to the first of the addresses that accepts. */
+struct attempt_target {
+	struct ip_addr addresses[3];
+	size_t n_addresses;
+	uint16_t port;
+	bool names_port; /* problems say which port was asked */
+};
+
 /* `problem`: one printable line; NULL: it is healthy. */
 typedef void attempt_done(void *userdata, const char *problem);
 
 /* `check` is "tcp": the port accepts a connection; "http:/PATH": it answers with a status from 200 to 399; or a command
  * line for the shell, which ends with status 0. Calls done() once, later, from the loop, unless it is cancelled. */
-struct attempt *attempt_start(sd_event *loop, const char *check, const struct ip_addr *address,
-	uint16_t port, attempt_done *done, void *userdata);
+struct attempt *attempt_start(sd_event *loop, const char *check,
+	const struct attempt_target *target, attempt_done *done, void *userdata);
 struct attempt *attempt_cancel(struct attempt *a); /* takes NULL; returns NULL */

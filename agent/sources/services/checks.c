@@ -27,7 +27,7 @@ struct check {
 	struct checks *all;
 	struct check_result result;
 	char *check, *problem;
-	struct ip_addr address;
+	struct attempt_target target;
 	struct attempt *attempt; /* under way */
 	nsec_t began, due, told;
 	unsigned int n_failed; /* in a row */
@@ -165,8 +165,7 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 			take_attempt(k, "the command hangs, and cannot be killed");
 		} else {
 			k->began = now;
-			k->attempt = attempt_start(
-				c->loop, k->check, &k->address, k->result.port, on_done, k);
+			k->attempt = attempt_start(c->loop, k->check, &k->target, on_done, k);
 		}
 	}
 	set_clock(c, now + BETWEEN_STARTS);
@@ -175,20 +174,44 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 
 /* ---- the list ---- */
 
-static bool is_same(const struct check *k, const struct offered *o, const struct ip_addr *address)
+static struct attempt_target target_of(const struct offered_list *own, const struct offered *o)
+{
+	const struct check_port *other = &o->check_port;
+	bool six = !own->address.family || (other->host == CHECK_HOST_IPV6 && own->address6.family);
+	const struct ip_addr *node = six ? &own->address6 : &own->address;
+	struct attempt_target t = {
+		.port = other->number ? other->number : o->port, .names_port = other->number};
+
+	if (other->host == CHECK_HOST_ANY) {
+		t.addresses[t.n_addresses++] = (struct ip_addr){AF_INET, {127, 0, 0, 1}};
+		t.addresses[t.n_addresses++] = (struct ip_addr){AF_INET6, {[15] = 1}};
+	}
+	t.addresses[t.n_addresses++] = o->address.family ? o->address : *node;
+	return t;
+}
+
+static bool is_same_target(const struct attempt_target *a, const struct attempt_target *b)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(a->addresses); i++)
+		if (!ip_addr_equal(&a->addresses[i], &b->addresses[i]))
+			return false;
+	return a->port == b->port;
+}
+
+static bool is_same(const struct check *k, const struct offered *o, const struct attempt_target *t)
 {
 	return strcmp(k->result.name, o->name) == 0 && strcmp(k->check, o->check) == 0 &&
 	       k->primary == o->options.primary && k->result.port == o->port &&
-	       k->result.protocol == o->protocol && ip_addr_equal(&k->address, address);
+	       k->result.protocol == o->protocol && is_same_target(&k->target, t);
 }
 
-static struct check *make(struct checks *c, const struct offered *o, const struct ip_addr *address)
+static struct check *make(struct checks *c, const struct offered *o, const struct attempt_target *t)
 {
 	struct check *k = xcalloc(1, sizeof(*k));
 
 	*k = (struct check){.all = c,
 		.check = xstrdup(o->check),
-		.address = *address,
+		.target = *t,
 		.primary = o->options.primary,
 		.result = {.protocol = o->protocol, .port = o->port}};
 	strcpy(k->result.name, o->name);
@@ -207,24 +230,24 @@ static struct check *make(struct checks *c, const struct offered *o, const struc
 }
 
 /* The check of a service, from the old list if it is there. */
-static struct check *take(struct checks *c, const struct offered *o, const struct ip_addr *address)
+static struct check *take(struct checks *c, const struct offered_list *own, const struct offered *o)
 {
+	const struct attempt_target t = target_of(own, o);
+
 	for (size_t i = 0; i < c->n; i++)
-		if (c->list[i] && !c->list[i]->gone && is_same(c->list[i], o, address))
+		if (c->list[i] && !c->list[i]->gone && is_same(c->list[i], o, &t))
 			return STEAL(c->list[i]);
-	return make(c, o, address);
+	return make(c, o, &t);
 }
 
 void checks_set(struct checks *c, const struct offered_list *own)
 {
-	const struct ip_addr *address = own->address.family ? &own->address : &own->address6;
 	struct check **list = NULL;
 	size_t n = 0;
 
-	for (size_t i = 0; i < own->n && address->family; i++)
+	for (size_t i = 0; i < own->n && (own->address.family || own->address6.family); i++)
 		if (own->list[i].check)
-			*ARRAY_ADD(list, n) = take(c, &own->list[i],
-				own->list[i].address.family ? &own->list[i].address : address);
+			*ARRAY_ADD(list, n) = take(c, own, &own->list[i]);
 	for (size_t i = 0; i < c->n; i++) {
 		struct check *k = c->list[i];
 

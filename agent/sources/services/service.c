@@ -205,10 +205,9 @@ __attribute__((format(printf, 3, 4))) static void complain(
 static void resolve_check_url(struct reader *r)
 {
 	AUTO_FREE char *url = STEAL(r->o.check);
-	const struct ip_addr *address = r->o.address.family ? &r->o.address : &r->to->address;
 	const char *why = NULL;
 
-	r->o.check = spelling_check_url(url, r->o.port, address, &r->to->address6, &why);
+	r->o.check = spelling_check_url(url, &r->o, r->to, &r->o.check_port, &why);
 	if (!r->o.check)
 		complain(r, r->check_line, "check: \"%.80s\": %s", url, why);
 	else if (why && r->file->remarks)
@@ -253,7 +252,8 @@ static void offer(struct reader *r)
 	if (vip_label_parse(r->o.vip, &label, &error) == 0 && !r->o.port)
 		r->o.port = label.port;
 	resolve_options(r, &label.address);
-	if (r->o.check && strncmp(r->o.check, "http://", 7) == 0)
+	if (r->o.check &&
+		(strncmp(r->o.check, "http://", 7) == 0 || strncmp(r->o.check, "tcp:", 4) == 0))
 		resolve_check_url(r);
 	if (r->broken)
 		return;
@@ -350,7 +350,7 @@ static void set_protocol(struct reader *r, const char *value)
 static void set_check(struct reader *r, const char *value)
 {
 	bool http = strncasecmp(value, "http:/", 6) == 0 && !strpbrk(value, " \t");
-	bool tcp = strcasecmp(value, "tcp") == 0;
+	bool tcp = strcasecmp(value, "tcp") == 0 || strncasecmp(value, "tcp:", 4) == 0;
 
 	if (strlen(value) > SERVICE_CHECK_MAX)
 		complain(r, r->line, "check: longer than %d bytes", SERVICE_CHECK_MAX);
@@ -365,8 +365,10 @@ static void set_check(struct reader *r, const char *value)
 		complain(r, r->line,
 			"check: a command may only be in a file and a directory that belong to "
 			"root and that nobody else can write");
+	else if (*value == '/')
+		r->o.check = xstrdup(value);
 	else
-		r->o.check = http ? xasprintf("http%s", value + 4) : xstrdup(tcp ? "tcp" : value);
+		r->o.check = xasprintf("%s%s", http ? "http" : "tcp", strchrnul(value, ':'));
 	r->check_line = r->line;
 	r->o.state = OFFERED_UNTRIED;
 }
@@ -528,14 +530,22 @@ static void write_endpoint(FILE *f, const char *word, const struct ip_addr *a, u
 		fprintf(f, "%s %s %u\n", word, ip_addr_format(a, text), port);
 }
 
-/* Older versions skip all that follows a line that they do not know, up to the next service. So new lines come last. */
+static const char *const check_hosts[] = {
+	[CHECK_HOST_BACKEND] = "backend", [CHECK_HOST_IPV6] = "ipv6", [CHECK_HOST_ANY] = "host"};
+
+/* Older versions skip all that follows a line that they do not know, up to the next service. So new lines come last.
+ * They would send a check of another port to the service's own, where a standby may pass; so they get one that fails. */
 static void write_own(FILE *f, const struct offered *o)
 {
-	fprintf(f, "from %016" PRIx64 " %s\n", o->file, str_or(o->check, ""));
+	fprintf(f, "from %016" PRIx64 " %s\n", o->file,
+		o->check_port.number ? "/bin/false" : str_or(o->check, ""));
 	write_endpoint(f, "container", &o->container.address, o->container.port);
 	write_endpoint(f, "container", &o->container.address6, o->container.port);
 	for (size_t i = 0; i < ARRAY_SIZE(o->targets); i++)
 		write_endpoint(f, "target", &o->targets[i].address, o->targets[i].port);
+	if (o->check_port.number)
+		fprintf(f, "asks %s %u %s\n", check_hosts[o->check_port.host], o->check_port.number,
+			o->check);
 }
 
 static char *to_text(const struct offered_list *l, bool own)
@@ -691,12 +701,31 @@ static bool take_endpoint(struct offered *o, const char *line)
 	return true;
 }
 
+static bool take_check_port(struct offered *o, const char *line)
+{
+	char host[8];
+	unsigned int port;
+	int at = 0;
+
+	if (sscanf(line, "asks %7s %u %n", host, &port, &at) != 2 || port < 1 || port > 65535 ||
+		!at || !line[at])
+		return false;
+	for (size_t i = 0; i < ARRAY_SIZE(check_hosts); i++)
+		if (strcmp(host, check_hosts[i]) == 0) {
+			o->check_port = (struct check_port){(uint16_t)port, (enum check_host)i};
+			free(o->check);
+			o->check = xstrdup(line + at);
+		}
+	return true;
+}
+
 /* False: the line is not about the service before it. */
 static bool take_detail(struct offered *o, const char *line, bool own)
 {
 	int at = 0;
 
-	if ((o->owner && take_tagged(o, line)) || (own && take_endpoint(o, line)))
+	if ((o->owner && take_tagged(o, line)) ||
+		(own && (take_endpoint(o, line) || take_check_port(o, line))))
 		return true;
 	if (strncmp(line, "at ", 3) == 0)
 		(void)ip_addr_parse(line + 3, &o->address);

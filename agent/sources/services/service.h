@@ -7,7 +7,7 @@
  *	vip = redis:6379          ; or 10.200.0.1:6379
  *	port = 6379               ; on this node; the VIP's port if left out
  *	protocol = tcp            ; or udp
- *	check = http:/health      ; or tcp, or a command; the port has to listen in any case
+ *	check = http:/health      ; or tcp, a URL with another port, or a command; the port has to listen in any case
  *	address = 10.0.0.50       ; if it is not this node's
  *	host = shop.example.com   ; for clients outside
  *	weight = 2                ; and the other options of table/options.h
@@ -69,6 +69,19 @@ enum offered_state {
 	OFFERED_MISTAKEN, /* it is no service; `vip` and `problem` tell of a tag */
 };
 
+/* Where a check asks a port that is not the service's. */
+enum check_host {
+	CHECK_HOST_BACKEND, /* at the backend's address */
+	CHECK_HOST_IPV6,    /* at this node's IPv6 address */
+	CHECK_HOST_ANY,     /* at this node's loopback addresses; if they refuse, at the backend's */
+};
+
+/* All zero: the service's own. */
+struct check_port {
+	uint16_t number;
+	enum check_host host;
+};
+
 struct offered {
 	char name[SERVICE_NAME_MAX + 1]; /* the section's */
 	char vip[SERVICE_VIP_MAX + 1];   /* as a VIP label's value: "redis:6379" */
@@ -90,6 +103,7 @@ struct offered {
 	unsigned int line;
 	bool kept;   /* its section has a mistake, and this is the last good version */
 	char *check; /* NULL: none. Owned by the list. */
+	struct check_port check_port;
 	struct container_port container;
 	struct service_key targets
 		[2]; /* where a DNAT rule leads from its port, in IPv4 and IPv6; zero: nowhere */
@@ -160,6 +174,7 @@ void offered_from_text(struct offered_list *ret, const void *text, size_t n);
  *	from FILE [CHECK]
  *	container 172.17.0.2 80		these two for each family in which there is one
  *	target 172.17.0.2 80
+ *	asks host 8008 CHECK		a check of another port; it replaces the one above
  */
 char *offered_to_state(const struct offered_list *l);
 void offered_from_state(struct offered_list *ret, const char *text);

@@ -7,6 +7,7 @@
 #include "agent/table/vip_label.h"
 
 #define HTTP_PORT 80
+#define DIGITS "0123456789"
 
 /* The length of a name without the zone at its end. */
 static size_t without_zone(const char *name, size_t n_name, const char *zone)
@@ -55,44 +56,80 @@ char *spelling_vip(const char *value, const char *zone, const char **ret_why)
 		"%.*s%s", (int)without_zone(vip, label.n_name, zone), vip, vip + label.n_name);
 }
 
-static bool is_this_host(
-	const char *host, const struct ip_addr *address, const struct ip_addr *address6)
+/* False: it is not the backend's host. */
+static bool find_host(const char *host, const struct offered *service,
+	const struct offered_list *node, enum check_host *ret)
 {
-	static const char *const names[] = {"localhost", "127.0.0.1", "0.0.0.0", "::1"};
+	static const char *const names[] = {"", "localhost", "127.0.0.1", "0.0.0.0", "::1"};
+	const struct ip_addr *address =
+		service->address.family ? &service->address : &node->address;
 	struct ip_addr a;
 
+	*ret = CHECK_HOST_BACKEND;
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
-		if (strcasecmp(host, names[i]) == 0)
+		if (strcasecmp(host, names[i]) == 0) {
+			*ret = service->address.family ? CHECK_HOST_BACKEND : CHECK_HOST_ANY;
 			return true;
-	return ip_addr_parse(host, &a) == 0 &&
-	       ((!address->family && !address6->family) || ip_addr_equal(&a, address) ||
-		       ip_addr_equal(&a, address6));
+		}
+	if (ip_addr_parse(host, &a) < 0)
+		return false;
+	if (ip_addr_equal(&a, address) || (!address->family && !node->address6.family))
+		return true;
+	*ret = CHECK_HOST_IPV6;
+	return ip_addr_equal(&a, &node->address6);
 }
 
-char *spelling_check_url(const char *url, uint16_t port, const struct ip_addr *address,
-	const struct ip_addr *address6, const char **ret_why)
+/* Cuts the port off "HOST:PORT", "[HOST]:PORT" or "PORT", and returns the host. *port is 0 if it is wrong, and stays if
+ * there is none. */
+static const char *split_authority(char *authority, uint16_t *port)
 {
-	const char *start = url + strlen("http://"), *path = start + strcspn(start, "/?"), *ignored;
-	AUTO_FREE char *authority = xstrndup(start, (size_t)(path - start)), *host = NULL;
-	struct vip_label at = {.port = HTTP_PORT, .n_name = strlen(authority)};
-	size_t bracket = *authority == '[';
+	char *colon = strrchr(authority, ':'), *bracket = strrchr(authority, ']');
+	bool alone = *authority && !authority[strspn(authority, DIGITS)];
 
-	(void)vip_label_parse(authority, &at, &ignored);
-	host = xstrndup(authority + bracket, bracket ? strcspn(authority + 1, "]") : at.n_name);
-	if (is_this_host(host, address, address6)) {
-		if (at.port == port)
-			return xasprintf("http:%s%s", *path == '/' ? "" : "/", path);
-		*ret_why = "this is another port than the service's; write http:/PATH for the "
-			   "service's port, or a command such as /usr/bin/curl -fsS URL";
-		return NULL;
+	if (alone || (colon && (!bracket || bracket < colon))) {
+		const char *digits = alone ? authority : colon + 1;
+		unsigned long n = digits[strspn(digits, DIGITS)] ? 0 : strtoul(digits, NULL, 10);
+
+		*port = n <= UINT16_MAX ? (uint16_t)n : 0;
+		*(alone ? authority : colon) = '\0';
 	}
+	if (*authority != '[' || !bracket || bracket[1])
+		return authority;
+	*bracket = '\0';
+	return authority + 1;
+}
+
+char *spelling_check_url(const char *url, const struct offered *service,
+	const struct offered_list *node, struct check_port *ret_port, const char **ret_why)
+{
+	bool http = *url == 'h';
+	const char *rest = strchr(url, ':') + 1;
+	const char *start = rest + (strncmp(rest, "//", 2) == 0 ? 2 : 0);
+	const char *path = start + strcspn(start, "/?"), *why = NULL;
+	AUTO_FREE char *authority = xstrndup(start, (size_t)(path - start));
+	struct check_port at = {.number = http ? HTTP_PORT : 0};
+	bool known;
+
 	/* Many servers answer "//health" as "/health", so this may be a check that works. */
-	if (!strpbrk(authority, ".:")) {
+	if (http && !strpbrk(authority, ".:") && strcasecmp(authority, "localhost") != 0) {
 		*ret_why = "this asks for a path that begins with //; write http:/PATH, without a "
 			   "host";
 		return xstrdup(url);
 	}
-	*ret_why = "this may be another host; write http:/PATH for this one, or a command such as "
-		   "/usr/bin/curl -fsS URL";
-	return NULL;
+	known = find_host(split_authority(authority, &at.number), service, node, &at.host);
+	if (at.number == service->port)
+		at.host = CHECK_HOST_BACKEND;
+	if (!known || (at.host == CHECK_HOST_IPV6 && service->address.family))
+		why = "this may be another host; write localhost for the backend's, or a command "
+		      "such as /usr/bin/curl -fsS URL";
+	else if (!at.number)
+		why = "the port is not between 1 and 65535";
+	else if (!http && *path && strcmp(path, "/") != 0)
+		why = "TCP has no path; write tcp:PORT, or http://localhost:PORT/PATH";
+	if (why) {
+		*ret_why = why;
+		return NULL;
+	}
+	*ret_port = at.number == service->port ? (struct check_port){0} : at;
+	return http ? xasprintf("http:%s%s", *path == '/' ? "" : "/", path) : xstrdup("tcp");
 }
