@@ -198,6 +198,41 @@ static void test_checks_of_another_port(void **state)
 	check_line("check = tcp://10.0.0.7:8008\naddress = 10.0.0.7", "asks backend 8008 tcp", "");
 }
 
+static void test_backup_if_primary(void **state)
+{
+	static const struct {
+		enum offered_state state;
+		bool shaky, backup;
+	} rows[] = {{OFFERED_UNTRIED, false, true}, {OFFERED_NEVER_PASSED, false, false},
+		{OFFERED_PASSES, false, true}, {OFFERED_PASSES, true, false},
+		{OFFERED_FAILS, false, false}};
+	const struct offered_file file = {.path = "f",
+		.text = "[r]\nvip = r:1\nbackup = If Primary\n"
+			"[w]\nvip = w:1\nprimary = yes\ncheck = tcp\n"
+			"[port]\nvip = p:2\nprimary = yes\ncheck = tcp\n"
+			"[far]\nvip = f:1\nprimary = yes\ncheck = tcp\naddress = 10.0.0.7\n"};
+	struct offered_list l = {0};
+
+	assert_int_equal(offered_read(&l, &file, stderr), 0);
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		AUTO_FREE char *stored = offered_to_state(&l), *document = NULL;
+
+		offered_done(&l);
+		offered_from_state(&l, stored);
+		l.list[1].state = rows[i].state;
+		l.list[1].options.shaky = rows[i].shaky;
+		offered_set_backups(&l);
+		document = offered_to_text(&l);
+		assert_non_null(strstr(document,
+			rows[i].backup ? "r:1 r 0\nwith backup=yes\n" : "r:1 r 0\noffer "));
+		assert_null(strstr(document, "if primary"));
+	}
+	offered_done(&l);
+	check("[a]\nvip = a:1\ncheck = tcp\nprimary = yes\nbackup = if primary\n", "",
+		"f:1: [a]: primary and backup exclude each other; a standby has primary = yes, "
+		"too\n");
+}
+
 static void test_the_state_of_an_earlier_release(void **state)
 {
 	static const char text[] = "address 10.0.0.5\n"
@@ -353,6 +388,7 @@ int main(void)
 		cmocka_unit_test(test_an_address_of_a_host),
 		cmocka_unit_test(test_mistakes_within_a_file),
 		cmocka_unit_test(test_checks),
+		cmocka_unit_test(test_backup_if_primary),
 		cmocka_unit_test(test_checks_of_another_port),
 		cmocka_unit_test(test_the_state_of_an_earlier_release),
 		cmocka_unit_test(test_as_people_type),

@@ -178,7 +178,7 @@ static void mention_skipped(struct mistakes *m, const char *folder)
 	free(entries);
 }
 
-void service_files_read(const struct config *config, const struct offered_file *how,
+static void read_folders(const struct config *config, const struct offered_file *how,
 	struct offered_list *to, struct mistakes *mistakes)
 {
 	struct offered_file each = *how;
@@ -190,6 +190,28 @@ void service_files_read(const struct config *config, const struct offered_file *
 	if (!read_folder(&r, config->offers_dir) || !readable)
 		offered_keep(to, how->before, NULL);
 	mention_skipped(mistakes, config->services_dir);
+}
+
+/* A section may refer to a primary in a later file. So only a second reading can tell that there is none. */
+void service_files_read(const struct config *config, const struct offered_file *how,
+	struct offered_list *to, struct mistakes *mistakes)
+{
+	const struct offered_list empty = *to;
+	struct offered_list first;
+	struct offered_file again = *how;
+	bool lacks = false;
+
+	read_folders(config, how, to, mistakes);
+	for (size_t i = 0; i < to->n; i++)
+		lacks |= offered_lacks_primary(to, &to->list[i]);
+	if (!lacks)
+		return;
+	first = *to;
+	*to = empty;
+	again.all = &first;
+	mistakes_done(mistakes);
+	read_folders(config, &again, to, mistakes);
+	offered_done(&first);
 }
 
 /* 0 if it is a plain file. */

@@ -21,7 +21,7 @@ struct mistakes {
 };
 void mistakes_done(struct mistakes *m);
 
-/* Adds the services of all files to `to`, and what is wrong to `mistakes`. Of `how`, only `before`, is_host() and its
+/* Adds the services of all files to `to`, and what is wrong to `mistakes`; both have none yet. Of `how`, only `before`, is_host() and its
  * userdata count. */
 void service_files_read(const struct config *config, const struct offered_file *how,
 	struct offered_list *to, struct mistakes *mistakes);

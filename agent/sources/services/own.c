@@ -152,6 +152,7 @@ static void gather(struct own_services *o)
 		(void)offered_add_copy(&all, &o->tagged.list[i]);
 	for (size_t i = 0; i < all.n; i++)
 		carry_targets(&all.list[i], &o->all);
+	offered_set_backups(&all);
 	ends = claims_update(&all, &o->all, &others, now);
 	timer_at(o->claim_ends, ends ? now_ns() + (ends - now) * NSEC_PER_SEC : UINT64_MAX);
 	offered_done(&o->all);

@@ -20,6 +20,8 @@
 #define WITH_LINE_MAX (sizeof("with ") + OPTIONS_TEXT_MAX)
 /* "claim", two times, and what separates them. */
 #define CLAIM_LINE_BYTES 32
+/* In the state. */
+#define IF_PRIMARY_LINE "backup if primary"
 
 static void free_texts(struct offered *o)
 {
@@ -120,6 +122,40 @@ bool offered_has_addresses(const struct offered_list *l)
 	return false;
 }
 
+static bool is_primary_for(const struct offered *primary, const struct offered *o)
+{
+	return primary->options.primary && primary->port == o->port &&
+	       primary->protocol == o->protocol && ip_addr_equal(&primary->address, &o->address);
+}
+
+bool offered_lacks_primary(const struct offered_list *l, const struct offered *o)
+{
+	for (size_t i = 0; o->backup_if_primary && i < l->n; i++)
+		if (is_primary_for(&l->list[i], o))
+			return false;
+	return o->backup_if_primary;
+}
+
+/* One failure is enough: a read does no harm on a primary, and after a switchover it may be the only replica. */
+static bool may_be_primary(const struct offered *o)
+{
+	return o->state == OFFERED_UNTRIED || (o->state == OFFERED_PASSES && !o->options.shaky);
+}
+
+void offered_set_backups(struct offered_list *l)
+{
+	for (size_t i = 0; i < l->n; i++) {
+		struct offered *o = &l->list[i];
+
+		if (!o->backup_if_primary)
+			continue;
+		o->options.backup = offered_lacks_primary(l, o);
+		for (size_t k = 0; k < l->n; k++)
+			o->options.backup |=
+				is_primary_for(&l->list[k], o) && may_be_primary(&l->list[k]);
+	}
+}
+
 char *offered_task(const struct offered_list *node, const char *name)
 {
 	char text[IP_ADDR_STRLEN];
@@ -183,7 +219,7 @@ struct reader {
 	bool full;         /* the list is full, and that was told */
 	bool garbled;      /* a mistake may hide where a section begins */
 	unsigned int seen;
-	unsigned int check_line;
+	unsigned int check_line, backup_line;
 	bool *in_doubt; /* by service of file->before: a section of its name has a mistake */
 };
 
@@ -228,6 +264,11 @@ static void resolve_options(struct reader *r, const struct ip_addr *vip)
 			"[%s]: primary and backup exclude each other; a standby has primary = yes, "
 			"too",
 			o->name);
+	else if (r->file->all && offered_lacks_primary(r->file->all, o))
+		complain(r, r->backup_line,
+			"backup = if primary needs another section with primary = yes for port "
+			"%u%s",
+			o->port, o->address.family ? " of this address" : "");
 	if (*o->host && o->protocol != IPPROTO_TCP)
 		complain(
 			r, o->line, "[%s]: host is for HTTP, so the protocol must be tcp", o->name);
@@ -407,14 +448,25 @@ static void set_option(struct reader *r, const char *name, const char *value)
 		complain(r, r->line, "%s: \"%.80s\" %s", name, value, error);
 }
 
+static void set_backup(struct reader *r, const char *value)
+{
+	const char *error;
+
+	r->backup_line = r->line;
+	if (strcasecmp(value, "if primary") == 0 || strcasecmp(value, "if-primary") == 0)
+		r->o.backup_if_primary = r->o.options.backup = true;
+	else if (options_set(&r->o.options, "backup", value, &error) < 0)
+		complain(r, r->line, "backup: \"%.80s\" %s nor \"if primary\"", value, error);
+}
+
 static void take_entry(struct reader *r, const char *name, const char *value)
 {
 	static const struct {
 		const char *name;
 		void (*set)(struct reader *r, const char *value); /* NULL: set_option() */
 	} keys[] = {{"vip", set_vip}, {"port", set_port}, {"protocol", set_protocol},
-		{"check", set_check}, {"address", set_address}, {"primary"}, {"backup"}, {"weight"},
-		{"affinity"}, {"prefer"}, {"host", set_host}};
+		{"check", set_check}, {"address", set_address}, {"primary"}, {"backup", set_backup},
+		{"weight"}, {"affinity"}, {"prefer"}, {"host", set_host}};
 
 	for (size_t i = 0; i < ARRAY_SIZE(keys); i++) {
 		unsigned int bit = 1U << i;
@@ -546,6 +598,8 @@ static void write_own(FILE *f, const struct offered *o)
 	if (o->check_port.number)
 		fprintf(f, "asks %s %u %s\n", check_hosts[o->check_port.host], o->check_port.number,
 			o->check);
+	if (o->backup_if_primary)
+		fputs(IF_PRIMARY_LINE "\n", f);
 }
 
 static char *to_text(const struct offered_list *l, bool own)
@@ -733,6 +787,8 @@ static bool take_detail(struct offered *o, const char *line, bool own)
 		o->options = options_parse(line + 5, strlen(line + 5));
 	else if (strncmp(line, "host ", 5) == 0)
 		strcpy(o->host, options_is_host(line + 5) ? line + 5 : "");
+	else if (own && strcmp(line, IF_PRIMARY_LINE) == 0)
+		o->backup_if_primary = true;
 	else if (!own || sscanf(line, "from %" SCNx64 " %n", &o->file, &at) != 1)
 		return false;
 	if (at && line[at] && !o->check)

@@ -10,6 +10,7 @@
  *	check = http:/health      ; or tcp, a URL with another port, or a command; the port has to listen in any case
  *	address = 10.0.0.50       ; if it is not this node's
  *	host = shop.example.com   ; for clients outside
+ *	backup = if primary       ; the document says backup=yes unless the primary's check of this port fails
  *	weight = 2                ; and the other options of table/options.h
  *
  * and the node tells all others in a document of text, a line each. Readers skip lines that they do not know:
@@ -73,7 +74,7 @@ enum offered_state {
 enum check_host {
 	CHECK_HOST_BACKEND, /* at the backend's address */
 	CHECK_HOST_IPV6,    /* at this node's IPv6 address */
-	CHECK_HOST_ANY,     /* at this node's loopback addresses; if they refuse, at the backend's */
+	CHECK_HOST_ANY, /* at this node's loopback addresses; if they refuse, at the backend's */
 };
 
 /* All zero: the service's own. */
@@ -104,6 +105,7 @@ struct offered {
 	bool kept;   /* its section has a mistake, and this is the last good version */
 	char *check; /* NULL: none. Owned by the list. */
 	struct check_port check_port;
+	bool backup_if_primary; /* offered_set_backups() sets options.backup */
 	struct container_port container;
 	struct service_key targets
 		[2]; /* where a DNAT rule leads from its port, in IPv4 and IPv6; zero: nowhere */
@@ -142,6 +144,11 @@ bool offered_is_from(const struct offered *o, const char *program);
 bool offered_has_checks(const struct offered_list *l);
 bool offered_has_addresses(const struct offered_list *l);
 
+/* Whether a service has `backup = if primary`, and the list has no primary at its port. */
+bool offered_lacks_primary(const struct offered_list *l, const struct offered *o);
+/* Turns each `backup = if primary` into yes or no, by the states of the checks. Without a result it is yes. */
+void offered_set_backups(struct offered_list *l);
+
 /* The id that a service has as a task, such as "redis@10.0.0.5"; the caller frees. */
 char *offered_task(const struct offered_list *node, const char *name);
 
@@ -149,12 +156,13 @@ struct offered_file {
 	const char *text; /* from text_read() */
 	const char *path;
 	const char *zone; /* of the services' names; NULL: not known */
-	bool trusted;   /* only root could write it, so it may have commands */
-	uint64_t since; /* s since 1970 when it was written; 0: not known */
+	bool trusted;     /* only root could write it, so it may have commands */
+	uint64_t since;   /* s since 1970 when it was written; 0: not known */
 	/* Whether a host has this address, so that no VIP can; NULL: not known. */
 	bool (*is_host)(void *userdata, const struct ip_addr *address);
 	void *userdata;
 	const struct offered_list *before; /* the services of the last reading; NULL: none */
+	const struct offered_list *all; /* those of all files, to find primaries; NULL: not known */
 	FILE *remarks; /* gets lines "FILE:LINE: what" about what is taken, but is in doubt; or NULL */
 };
 /* Adds the services of a file. Every problem is written to `errors` as "FILE:LINE: what", and concerns only its own
@@ -175,6 +183,7 @@ void offered_from_text(struct offered_list *ret, const void *text, size_t n);
  *	container 172.17.0.2 80		these two for each family in which there is one
  *	target 172.17.0.2 80
  *	asks host 8008 CHECK		a check of another port; it replaces the one above
+ *	backup if primary
  */
 char *offered_to_state(const struct offered_list *l);
 void offered_from_state(struct offered_list *ret, const char *text);

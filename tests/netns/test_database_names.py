@@ -1,0 +1,118 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""What the recipes of docs/databases.md need of service files: checks of another port, and a name for the replicas."""
+import contextlib
+import signal
+import subprocess
+import time
+
+import pytest
+from cluster import HELLOWORLD, VIPCTL, wait_until
+from services import Services
+
+
+@pytest.fixture
+def services(overlay):
+    return Services(overlay)
+
+
+@contextlib.contextmanager
+def answering(node, *endpoints):
+    listen = [word for endpoint in endpoints for word in ("-listen", endpoint)]
+    with subprocess.Popen(["nsenter", f"--net=/run/netns/{node.netns}", HELLOWORLD, *listen]) as server:
+        try:
+            yield
+        finally:
+            server.kill()
+
+
+def vipctl(node, *args):
+    return subprocess.run([VIPCTL, f"--socket={node.socket}", *args], text=True, capture_output=True)
+
+
+def offer(node, *args):
+    done = vipctl(node, "offer", *args, "--port=8080", f"--dir={node.dir}/offers")
+    assert done.returncode == 0, done
+
+
+def wait_says(node, words, *command):
+    def says():
+        assert words in " ".join(vipctl(node, *command).stdout.split())
+        return True
+    wait_until(says, f"vipctl {command[0]} says it")
+
+
+@pytest.mark.overlay(nodes=2)
+def test_a_check_asks_another_port_of_the_backends_host(overlay, services):
+    one, machine = overlay.nodes
+    passing = {"loopback": "http://localhost:8001/primary", "node": "http://localhost:8002/primary",
+               "all": "http://127.0.0.1:8003/primary", "named": f"http://{one.address}:8002/", "tcp": "tcp:8001"}
+    failing = {"closed": "tcp:8004", "not-loopback": f"http://{one.address}:8001/"}
+    sections = {name: f"check = {check}" for name, check in (passing | failing).items()}
+    sections["far"] = f"check = http://localhost:8004/\naddress = {machine.address}"
+    sections["not-near"] = f"check = http://localhost:8003/\naddress = {machine.address}"
+    services.write(one, "".join(f"[{name}]\nvip = {name}:80\nport = 8080\n{text}\n" for name, text in sections.items()))
+    with answering(one, "127.0.0.1:8001", f"{one.address}:8002", "0.0.0.0:8003"), answering(machine, ":8004"):
+        services.start(one, contacts=one.address)
+        offer(one, "offered:80", "--check=http://localhost:8001/primary")
+        for name in [*passing, "offered"]:
+            services.wait([one], f"{name}.vip.internal:80", [one])
+        services.wait([machine], "far.vip.internal:80", [one])
+        for name, port in ("closed", 8004), ("not-loopback", 8001), ("not-near", 8003):
+            wait_says(one, f"port {port}: Connection refused", "why", f"{name}.vip.internal")
+
+
+def names(node):
+    return (f"[write]\nvip = write:80\nport = 8080\nprimary = yes\ncheck = /usr/bin/test -e {node.dir}/primary\n"
+            "[read]\nvip = read:80\nport = 8080\nbackup = if primary\n")
+
+
+def wait_reads(services, *servers):
+    services.wait(servers, "read.vip.internal:80", idle=services.overlay.others(*servers))
+
+
+def wait_ok(overlay):
+    for n in overlay.nodes:
+        wait_until(lambda n=n: [v["verdict"] for v in n.get("/v1/table")] == ["ok", "ok"], f"{n} finds both names ok")
+
+
+@pytest.mark.overlay(nodes=3)
+def test_a_name_leads_to_the_replicas(overlay, services):
+    one, two, three = overlay.nodes
+    (one.dir / "primary").touch()
+    for n in overlay.nodes:
+        services.write(n, names(n))
+    services.start()
+    wait_reads(services, two, three)
+    wait_ok(overlay)
+
+    since = time.monotonic()
+    for n in one, two:
+        n.stop(signal.SIGTERM if n is one else signal.SIGKILL)
+        services.start(n)
+    wait_reads(services, two, three)
+    wait_ok(overlay)
+    assert not [text for t, text in three.steps() if t >= since and "destination" in text]
+
+    (one.dir / "primary").rename(two.dir / "primary")
+    wait_reads(services, one, three)
+    overlay.close_ports(one, three)
+    wait_reads(services, two)
+    overlay.open_ports(one, three)
+    wait_reads(services, one, three)
+    wait_ok(overlay)
+
+
+@pytest.mark.overlay(nodes=1)
+def test_if_primary_needs_a_primary_in_any_file(overlay, services):
+    (one,) = overlay.nodes
+    services.write(one, "[other]\nvip = other:8081\nprimary = yes\ncheck = tcp\n"
+                   "[read]\nvip = read:8080\nbackup = if primary\n")
+    services.start()
+    mistake = "redis.conf:7: backup = if primary needs another section with primary = yes for port 8080"
+    wait_says(one, mistake, "status")
+    wait_until(lambda: [v["port"] for v in one.get("/v1/table") or []] == [8081], "only the other one is offered")
+    offer(one, "write:80", "--primary", "--check=tcp")
+    offer(one, "second:80", "--backup=if-primary")
+    for vip in "read.vip.internal:8080", "second.vip.internal:80":
+        services.wait([one], vip)
+    assert "redis.conf" not in vipctl(one, "status").stdout
