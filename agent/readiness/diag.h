@@ -23,6 +23,7 @@ struct diag_query {
 	/* The answer. */
 	enum diag_found found;
 	uint32_t queue, queue_max; /* of a TCP listener: connections not accepted yet */
+	uint64_t cookie;           /* of a TCP listener: no other socket has it until a reboot */
 };
 
 /* A socket for queries of this network namespace, or a negative errno. */

@@ -23,6 +23,8 @@ struct world {
 	sd_event_source *io, *client;
 	uint16_t port;
 	const char *answer;
+	bool primary;
+	uint64_t listener; /* as stored by an earlier vipd */
 	char request[200];
 };
 
@@ -101,6 +103,8 @@ static void set(struct world *w, const char *check)
 
 	if (check) {
 		o.check = xstrdup(check);
+		o.options.primary = w->primary;
+		o.listener = w->listener;
 		offered_add(&l, &o);
 	}
 	checks_set(w->checks, &l);
@@ -175,6 +179,63 @@ static void test_commands(void **state)
 	wait_until(w, CHECK_UNHEALTHY, "No such file");
 }
 
+static struct check_result result_of(const struct world *w)
+{
+	size_t n;
+	AUTO_FREE struct check_result *list = checks_list(w->checks, &n);
+
+	return list[0];
+}
+
+/* Starts anew with the socket of the last result, so that no pause is waited for, and runs a command with this status. */
+static bool passes_after(struct world *w, int status)
+{
+	AUTO_FREE char *command = xasprintf("/bin/sh -c 'exit %d'", status);
+	unsigned int n_changes = w->n_changes;
+
+	checks_free(w->checks);
+	w->checks = checks_new(w->loop, on_changed, w);
+	set(w, command);
+	for (nsec_t end = now_ns() + PATIENCE; w->n_changes == n_changes;) {
+		assert_true(now_ns() < end);
+		assert_true(sd_event_run(w->loop, 100000) >= 0);
+	}
+	w->listener = result_of(w).listener;
+	return result_of(w).state == CHECK_HEALTHY;
+}
+
+static void listen_anew(struct world *w)
+{
+	struct sockaddr_in a = {AF_INET, htons(w->port), {htonl(INADDR_LOOPBACK)}};
+
+	close(w->server);
+	w->server = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	assert_int_equal(bind(w->server, (struct sockaddr *)&a, sizeof(a)), 0);
+	assert_int_equal(listen(w->server, 5), 0);
+}
+
+static void test_a_primary_that_cannot_tell(void **state)
+{
+	struct world *w = *state;
+
+	w->primary = true;
+	assert_true(passes_after(w, 0));
+	assert_false(passes_after(w, 75)); /* no socket shows that it is the same server */
+	listen(w->server, 5);
+	assert_false(passes_after(w, 75)); /* it has not passed yet */
+	assert_true(passes_after(w, 0));
+	assert_true(passes_after(w, 75));
+	assert_true(passes_after(w, 75));
+	assert_false(passes_after(w, 1));
+	assert_false(passes_after(w, 75));
+	assert_true(passes_after(w, 0));
+	listen_anew(w); /* perhaps as a standby */
+	assert_false(passes_after(w, 75));
+	w->primary = false;
+	assert_true(passes_after(w, 0));
+	assert_int_equal(w->listener, 0);
+}
+
 /* Also one that has started others. Meanwhile the loop goes on. */
 static void test_a_command_that_hangs(void **state)
 {
@@ -199,6 +260,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_http, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_a_new_service_is_unhealthy_at_first, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_a_primary_that_cannot_tell, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_commands, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_command_that_hangs, set_up, tear_down),
 	};

@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <sys/socket.h>
+#include <sysexits.h>
 
 #include "agent/base/loop.h"
 #include "agent/base/process.h"
@@ -32,6 +33,7 @@ struct attempt {
 	char answer[PROBLEM_MAX]; /* the beginning of it */
 	size_t n_answer;
 	struct process *process;
+	bool unsure;
 	const char *failed; /* before anything could be waited for */
 	attempt_done *done;
 	void *userdata;
@@ -56,7 +58,7 @@ static void finish(struct attempt *a, const char *problem)
 					    ? xasprintf("port %u: %s", a->target.port, problem)
 					    : NULL;
 
-	a->done(a->userdata, with_port ? with_port : problem);
+	a->done(a->userdata, with_port ? with_port : problem, a->unsure);
 	attempt_cancel(a);
 }
 
@@ -208,6 +210,7 @@ static void on_ended(void *userdata, const struct process_result *result)
 	if (result->status != 0 && !*first_line(result->errors, text) &&
 		!*first_line(result->output, text))
 		snprintf(text, sizeof(text), "the command ended with status %d", result->status);
+	a->unsure = result->status == EX_TEMPFAIL;
 	finish(a, result->status == 0 ? NULL : text);
 }
 

@@ -19,8 +19,9 @@ struct attempt_target {
 	bool names_port; /* problems say which port was asked */
 };
 
-/* `problem`: one printable line; NULL: it is healthy. */
-typedef void attempt_done(void *userdata, const char *problem);
+/* `problem`: one printable line; NULL: it is healthy. `unsure`: the problem is that a command cannot tell, which it says
+ * by status 75 (EX_TEMPFAIL). */
+typedef void attempt_done(void *userdata, const char *problem, bool unsure);
 
 /* `check` is "tcp": the port accepts a connection; "http:/PATH": it answers with a status from 200 to 399; or a command
  * line for the shell, which ends with status 0. Calls done() once, later, from the loop, unless it is cancelled. */

@@ -4,6 +4,7 @@
 #include "agent/base/array.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
+#include "agent/readiness/diag.h"
 #include "agent/sources/services/attempt.h"
 
 /* From the end of an attempt to the next one: at least this long, ... */
@@ -31,8 +32,10 @@ struct check {
 	struct attempt *attempt; /* under way */
 	nsec_t began, due, told;
 	unsigned int n_failed; /* in a row */
+	uint64_t listener;     /* when the attempt began */
+	bool unsure;           /* the last attempt could not tell, and counted as a success */
 	bool primary;          /* then a single failure is news */
-	bool tried;
+	bool tried, elsewhere;
 	bool gone; /* not offered any more; freed when the attempt has ended, as waiting for a command could take long */
 };
 
@@ -87,13 +90,15 @@ static void set_result(struct check *k, enum check_state state, const char *prob
 static void take_attempt(struct check *k, const char *problem)
 {
 	bool was_shaky = k->result.shaky, first = !k->tried;
+	uint64_t listener = k->result.listener;
 
 	k->tried = true;
+	k->result.listener = problem ? 0 : k->listener;
 	k->n_failed = problem ? k->n_failed + 1 : 0;
 	k->result.shaky = problem && k->n_failed < FAILURES && k->result.state == CHECK_HEALTHY;
 	if (!k->result.shaky)
 		set_result(k, problem ? CHECK_UNHEALTHY : CHECK_HEALTHY, problem);
-	if ((first || k->result.shaky != was_shaky) && k->primary)
+	if ((first || k->result.shaky != was_shaky || k->result.listener != listener) && k->primary)
 		k->all->changed(k->all->userdata);
 }
 
@@ -125,7 +130,30 @@ static nsec_t pause_after(const struct check *k, nsec_t took)
 	return rest > pause ? rest : pause;
 }
 
-static void on_done(void *userdata, const char *problem)
+/* The socket at the port of a primary that has a command; 0: this host has none. */
+static uint64_t find_listener(const struct check *k)
+{
+	struct diag_query q = {.protocol = k->result.protocol,
+		.address = k->target.addresses[0],
+		.port = k->result.port};
+	AUTO_CLOSE int fd = k->primary && !k->elsewhere && *k->check == '/' ? diag_open() : -1;
+
+	return fd >= 0 && diag_ask(fd, &q, 1) == 0 ? q.cookie : 0;
+}
+
+/* The problem that counts. */
+static const char *judge_attempt(struct check *k, const char *problem, bool unsure)
+{
+	bool holds = unsure && k->result.listener && k->result.listener == find_listener(k);
+
+	if (holds && !k->unsure)
+		log_warning("service %s: its check cannot tell, so its last success holds: %s",
+			k->result.name, problem);
+	k->unsure = holds;
+	return holds ? NULL : problem;
+}
+
+static void on_done(void *userdata, const char *problem, bool unsure)
 {
 	struct check *k = userdata;
 	nsec_t now = now_ns();
@@ -137,7 +165,7 @@ static void on_done(void *userdata, const char *problem)
 	}
 	/* One that has failed by its time limit is not slow, but hangs. */
 	k->due = now + pause_after(k, problem ? 0 : now - k->began);
-	take_attempt(k, problem);
+	take_attempt(k, judge_attempt(k, problem, unsure));
 	set_clock(k->all, 0);
 }
 
@@ -165,6 +193,7 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 			take_attempt(k, "the command hangs, and cannot be killed");
 		} else {
 			k->began = now;
+			k->listener = find_listener(k);
 			k->attempt = attempt_start(c->loop, k->check, &k->target, on_done, k);
 		}
 	}
@@ -213,7 +242,8 @@ static struct check *make(struct checks *c, const struct offered *o, const struc
 		.check = xstrdup(o->check),
 		.target = *t,
 		.primary = o->options.primary,
-		.result = {.protocol = o->protocol, .port = o->port}};
+		.elsewhere = o->options.elsewhere,
+		.result = {.protocol = o->protocol, .port = o->port, .listener = o->listener}};
 	strcpy(k->result.name, o->name);
 	k->result.last = o->state == OFFERED_UNCHECKED ? OFFERED_UNTRIED : o->state;
 	k->result.since = wall_us();

@@ -3,6 +3,10 @@
 /*
  * The health checks of this node's services. Each runs once per second, or less often if it takes long, or if there
  * are many. A service is healthy after one success, and then unhealthy after three failures in a row.
+ *
+ * A primary's command may say that it cannot tell, as when PostgreSQL has no slot for it. That counts as a success if the
+ * attempt before was one, and the same socket has listened ever since; else as a failure. A server that has been
+ * restarted may be a standby now, or empty.
  */
 #include <systemd/sd-event.h>
 
@@ -23,6 +27,7 @@ struct check_result {
 	enum offered_state last;
 	bool shaky;          /* it is healthy, but has failed last */
 	uint64_t since;      /* us since 1970 */
+	uint64_t listener;   /* as in struct offered */
 	const char *problem; /* one printable line; NULL: none */
 };
 

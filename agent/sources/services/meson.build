@@ -4,6 +4,6 @@ lib_service = static_library('service', 'service.c', 'spelling.c', dependencies:
 dep_service = declare_dependency(link_with: lib_service, dependencies: dep_table, include_directories: root_inc)
 lib_services = static_library('services', 'attempt.c', 'checks.c', 'claims.c', 'files.c', 'hosts.c', 'offering.c', 'own.c',
   'services.c',
-  dependencies: [dep_service, dep_cluster],
+  dependencies: [dep_service, dep_readiness],
   include_directories: root_inc, implicit_include_directories: false)
-dep_services = declare_dependency(link_with: lib_services, dependencies: [dep_service, dep_cluster], include_directories: root_inc)
+dep_services = declare_dependency(link_with: lib_services, dependencies: [dep_service, dep_readiness], include_directories: root_inc)

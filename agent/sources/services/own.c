@@ -82,6 +82,7 @@ static void restore(struct own_services *o, struct offered service, bool reboote
 		return;
 	if (rebooted && (service.check || service.state == OFFERED_PASSES)) {
 		service.state = OFFERED_UNTRIED;
+		service.listener = 0;
 		service.options.shaky = false;
 		service.options.reign = (struct reign){0};
 	}
@@ -174,6 +175,7 @@ static void carry_results(struct offered_list *fresh, const struct offered_list 
 				continue;
 			o->state = old->state;
 			if (o->options.primary) {
+				o->listener = old->listener;
 				o->options.shaky = old->options.shaky;
 				o->options.reign = old->options.reign;
 			}
@@ -196,6 +198,7 @@ static void on_checked(void *userdata)
 			continue;
 		service->options.shaky = service->options.primary && results[at].shaky &&
 					 !service->options.reign.rivalled;
+		service->listener = results[at].listener;
 		service->state = results[at++].last;
 		all_tried &= service->state != OFFERED_UNTRIED;
 	}

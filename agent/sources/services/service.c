@@ -600,6 +600,8 @@ static void write_own(FILE *f, const struct offered *o)
 			o->check);
 	if (o->backup_if_primary)
 		fputs(IF_PRIMARY_LINE "\n", f);
+	if (o->listener)
+		fprintf(f, "listener %" PRIu64 "\n", o->listener);
 }
 
 static char *to_text(const struct offered_list *l, bool own)
@@ -789,6 +791,8 @@ static bool take_detail(struct offered *o, const char *line, bool own)
 		strcpy(o->host, options_is_host(line + 5) ? line + 5 : "");
 	else if (own && strcmp(line, IF_PRIMARY_LINE) == 0)
 		o->backup_if_primary = true;
+	else if (own && strncmp(line, "listener ", 9) == 0)
+		o->listener = strtoull(line + 9, NULL, 10);
 	else if (!own || sscanf(line, "from %" SCNx64 " %n", &o->file, &at) != 1)
 		return false;
 	if (at && line[at] && !o->check)

@@ -105,6 +105,8 @@ struct offered {
 	bool kept;   /* its section has a mistake, and this is the last good version */
 	char *check; /* NULL: none. Owned by the list. */
 	struct check_port check_port;
+	uint64_t
+		listener; /* of a primary: the socket with which its command has passed last; 0: none */
 	bool backup_if_primary; /* offered_set_backups() sets options.backup */
 	struct container_port container;
 	struct service_key targets
@@ -184,6 +186,7 @@ void offered_from_text(struct offered_list *ret, const void *text, size_t n);
  *	target 172.17.0.2 80
  *	asks host 8008 CHECK		a check of another port; it replaces the one above
  *	backup if primary
+ *	listener 4097
  */
 char *offered_to_state(const struct offered_list *l);
 void offered_from_state(struct offered_list *ret, const char *text);
