@@ -2,6 +2,7 @@
 /* Health checks of services on this machine: real commands, and a small HTTP server in the same loop. */
 #include "agent/sources/services/checks.h"
 
+#include <poll.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -149,6 +150,25 @@ static void test_http(void **state)
 	assert_int_equal(w->n_changes, 4);
 }
 
+/* Servers log a reset as an error. */
+static void test_an_answer_is_read_to_its_end(void **state)
+{
+	struct world *w = *state;
+	AUTO_FREE char *answer = xasprintf("HTTP/1.0 200 OK\r\n\r\n%1000s", "");
+	AUTO_CLOSE int fd = -1;
+	struct pollfd waiting = {.fd = w->server, .events = POLLIN};
+
+	listen(w->server, 5);
+	set(w, "http:/");
+	while (poll(&waiting, 1, 0) == 0)
+		sd_event_run(w->loop, 1000);
+	fd = accept(w->server, NULL, NULL);
+	assert_int_equal(send(fd, answer, strlen(answer), 0), strlen(answer));
+	wait_until(w, CHECK_HEALTHY, NULL); /* although the server does not close */
+	assert_true(recv(fd, w->request, sizeof(w->request), 0) > 0);
+	assert_int_equal(recv(fd, w->request, sizeof(w->request), 0), 0);
+}
+
 static void test_a_new_service_is_unhealthy_at_first(void **state)
 {
 	struct world *w = *state;
@@ -261,6 +281,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			test_a_new_service_is_unhealthy_at_first, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_primary_that_cannot_tell, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_an_answer_is_read_to_its_end, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_commands, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_command_that_hangs, set_up, tear_down),
 	};

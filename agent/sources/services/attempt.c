@@ -18,6 +18,11 @@
 #define PROBLEM_MAX 120
 /* Source ports from CHECK_PORT_FIRST on; a prime, so that each service comes to all of them. */
 #define N_PORTS 1259
+/* From the status line until vipd closes, if the server does not. To close earlier would reset the connection, which
+ * servers such as Patroni log as an error. */
+#define LINGER (50 * NSEC_PER_MSEC)
+/* Bytes of the rest of an answer that are read in one turn of the loop. */
+#define REST_MAX 65536
 /* It writes to a pipe, because scripts open /dev/stderr, which fails with the files of process.c. */
 #define COMMAND                                                                          \
 	"echo 0 2>/dev/null >/proc/self/oom_score_adj; text=$(/bin/sh -c \"$0\" 2>&1); " \
@@ -32,6 +37,7 @@ struct attempt {
 	char *path;               /* of HTTP; NULL: a connection is enough */
 	char answer[PROBLEM_MAX]; /* the beginning of it */
 	size_t n_answer;
+	bool answered; /* `answer` has all that counts */
 	struct process *process;
 	bool unsure;
 	const char *failed; /* before anything could be waited for */
@@ -74,11 +80,16 @@ static const char *first_line(const char *text, char ret[PROBLEM_MAX])
 	return ret;
 }
 
+static void judge_answer(struct attempt *a);
+
 static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct attempt *a = userdata;
 
-	finish(a, str_or(a->failed, "timed out"));
+	if (a->answered)
+		judge_answer(a);
+	else
+		finish(a, str_or(a->failed, "timed out"));
 	return 0;
 }
 
@@ -104,11 +115,25 @@ static void judge_answer(struct attempt *a)
 		finish(a, status >= 200 && status < 400 ? NULL : first_line(a->answer, text));
 }
 
+static void skip_rest(struct attempt *a)
+{
+	static char rest[REST_MAX];
+	ssize_t n = recv(a->fd, rest, sizeof(rest), 0);
+
+	if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR))
+		judge_answer(a);
+}
+
 static int on_readable(sd_event_source *s, int fd, uint32_t events, void *userdata)
 {
 	struct attempt *a = userdata;
-	ssize_t n = recv(fd, a->answer + a->n_answer, sizeof(a->answer) - 1 - a->n_answer, 0);
+	ssize_t n;
 
+	if (a->answered) {
+		skip_rest(a);
+		return 0;
+	}
+	n = recv(fd, a->answer + a->n_answer, sizeof(a->answer) - 1 - a->n_answer, 0);
 	if (n < 0 && (errno == EAGAIN || errno == EINTR))
 		return 0;
 	if (n < 0) {
@@ -116,8 +141,12 @@ static int on_readable(sd_event_source *s, int fd, uint32_t events, void *userda
 		return 0;
 	}
 	a->n_answer += (size_t)n;
-	if (n == 0 || a->n_answer == sizeof(a->answer) - 1 || memchr(a->answer, '\n', a->n_answer))
-		judge_answer(a);
+	a->answered = n == 0 || a->n_answer == sizeof(a->answer) - 1 ||
+		      memchr(a->answer, '\n', a->n_answer);
+	if (a->answered) {
+		timer_at(a->timer, now_ns() + LINGER);
+		skip_rest(a);
+	}
 	return 0;
 }
 
