@@ -17,7 +17,15 @@ PG = pathlib.Path("/usr/lib/postgresql/15/bin")
 Write = collections.namedtuple("Write", "time kind outcome server")
 
 
+def from_page(words):
+    """The block of code that has these words."""
+    (block,) = [b for b in re.findall(r"^```\w+\n(.*?)^```", PAGE.read_text(), re.M | re.S) if words in b]
+    return block
+
+
 class Database:
+    login = ""  # of the Writer: a role, or a password
+
     def __init__(self):
         self.processes = {}
 
@@ -26,7 +34,8 @@ class Database:
 
     def vip(self, node):
         def address():
-            return next(v["address"] for v in node.api("/v1/table") if v["port"] == self.port)
+            return next(v["address"] for v in node.api("/v1/table")
+                        if v["port"] == self.port and "-read." not in v["vip"])
         return f"{address()}:{self.port}"
 
 
@@ -75,7 +84,7 @@ class Postgres(Database):
             "-c", "dynamic_shared_memory_type=mmap"])
         wait_until(lambda: self.sql(node, "select 1", check=False).returncode == 0, f"PostgreSQL runs on {node.name}")
         if not primary:
-            self.sql(node, "create role vipd login; create table t (n int)")
+            self.sql(node, "create role vipd login; create table t (n int, id text)")
 
     def run(self, node, program, *arguments, check=True):
         return node.run(self.AS_USER + ["env", "-C", "/", PG / program, *arguments], check=check, timeout=120)
@@ -97,9 +106,15 @@ class Postgres(Database):
 class Writer:
     """Writes 20 times a second by a new connection, and by one that it keeps open as long as it can."""
 
-    def __init__(self, node, database):
+    def __init__(self, node, database, target=None):
         script = pathlib.Path(__file__).with_name("write_always.py")
-        self.process = node.spawn(f"writer-{node.name}", [sys.executable, script, database.name, database.vip(node)])
+        self.target = target or database.vip(node)
+        self.process = node.spawn(f"writer-{node.name}-{self.target}",
+                                  [sys.executable, script, database.name, self.target, database.login])
+
+    def id_of(self, write):
+        """What the database has stored of it."""
+        return f"{self.target}/{write.kind}/{write.time:.3f}"
 
     def writes(self, since=0):
         lines = self.process.log.read_text().split("\n")[:-1]

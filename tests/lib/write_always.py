@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""write_always.py redis|postgres ADDRESS:PORT: see databases.Writer. Prints a line for each write. It speaks the two
-protocols itself, because a process for each write is too slow in a guest. It ends after ten minutes."""
+"""write_always.py redis|postgres ADDRESS:PORT LOGIN: see databases.Writer. Prints a line for each write. It speaks
+the two protocols itself, because a process for each write is too slow in a guest. It ends after ten minutes."""
 import re
 import socket
 import struct
@@ -9,6 +9,7 @@ import threading
 import time
 
 ADDRESS, PORT = sys.argv[2].rsplit(":", 1)
+LOGIN = sys.argv[3].encode()
 SERVER = re.compile(rb"(?:laddr=|<)(\d+\.\d+\.\d+\.\d+)")
 
 
@@ -30,16 +31,19 @@ def postgres(s, kind, body):
 def connect():
     s = socket.create_connection((ADDRESS, int(PORT)), timeout=2)
     if sys.argv[1] == "postgres":
-        postgres(s, b"", b"\0\3\0\0user\0postgres\0\0")
+        postgres(s, b"", b"\0\3\0\0user\0%s\0database\0postgres\0\0" % (LOGIN or b"postgres"))
+    elif LOGIN:
+        exchange(s, b"AUTH %s\r\n" % LOGIN, rb"\r\n")
     return s
 
 
-def write(s):
+def write(s, key):
     if sys.argv[1] == "redis":
-        answer = exchange(s, b"CLIENT INFO\r\nSET key 1\r\n", rb"\n(\+OK|-.*)\r\n\Z")
+        answer = exchange(s, b"CLIENT INFO\r\nSET %s 1\r\n" % key, rb"\n(\+OK|-.*)\r\n\Z")
         written = answer.endswith(b"+OK\r\n")
     else:
-        answer = postgres(s, b"Q", b"select '<' || host(inet_server_addr()); insert into t values (1)\0")
+        query = b"select '<' || host(inet_server_addr()); insert into t values (1, '%s')\0" % key
+        answer = postgres(s, b"Q", query)
         written = b"INSERT 0 1" in answer
     server = SERVER.search(answer)
     outcome = "written" if written else "readonly" if re.search(rb"READONLY|read-only", answer) else "failed"
@@ -51,7 +55,7 @@ def attempt(kind, s):
     began = time.monotonic()
     try:
         s = s or connect()
-        outcome, server = write(s)
+        outcome, server = write(s, f"{sys.argv[2]}/{kind}/{began:.3f}".encode())
     except OSError:
         s, outcome, server = None, "failed", "-"
     sys.stdout.write(f"{began:.3f} {kind} {outcome} {server}\n")

@@ -1,0 +1,262 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The recipes of docs/databases.md with the real Patroni and Sentinel, beside HAProxy, and PostgreSQL without a free
+slot. With -s they print the figures of docs/dev/benchmarks.md."""
+import contextlib
+import pathlib
+import signal
+import sys
+import time
+
+import pytest
+from cluster import Cluster, wait_until
+from databases import Postgres, Redis, Writer, from_page
+from failover import HAPROXY, PATIENCE, Patroni, Sentinel
+from programs import Unavailable
+
+pytestmark = pytest.mark.long
+FILL_SLOTS = pathlib.Path(__file__).parents[1] / "lib" / "fill_slots.py"
+# Seconds in which a check has failed three times, if it fails.
+THREE_CHECKS = 6
+
+
+@pytest.fixture
+def own_cluster():
+    """Three servers and a client. Not shared, because the databases leave folders."""
+    with Cluster(nodes=4) as c:
+        for n in c.every_node:
+            n.run("ip route del default")
+        c.vipd_options.update(key_file=c.new_key(), contacts=c.nodes[3].address, masters=None, ipv6="no", offers_dir="")
+        yield c
+
+
+def start_vipd(node):
+    node.start_vipd(services_dir=node.dir)
+
+
+def used(client, name):
+    """The addresses to which the client's kernel sends new connections."""
+    vips = [f"tcp {v['address']}:{v['port']}" for v in client.api("/v1/table") if v["vip"].startswith(f"{name}.")]
+    return {b.split(":")[0] for vip in vips for b, weight in client.services().get(vip, {}).items() if weight}
+
+
+def wait_used(client, name, *servers):
+    def agrees():
+        assert used(client, name) == {n.address for n in servers}
+        return True
+    wait_until(agrees, f"{name} leads to {[n.name for n in servers]}", PATIENCE, 0.2)
+
+
+def assert_stays(client, name, *servers):
+    end = time.monotonic() + THREE_CHECKS
+    while time.monotonic() < end:
+        assert used(client, name) == {n.address for n in servers}
+        time.sleep(0.2)
+
+
+@contextlib.contextmanager
+def full_slots(node, port, greeting):
+    process = node.spawn(f"fill-{node.name}-{time.monotonic()}",
+                         [sys.executable, FILL_SLOTS, node.address, port, greeting.encode().hex()])
+    wait_until(lambda: "full" in process.output(), f"{node.name} has no free slot", PATIENCE)
+    yield
+    process.stop()
+
+
+class Trial:
+    """A client writes through vipd. The master's node has no vipd; there one writes through each HAProxy."""
+
+    def __init__(self, cluster, group):
+        self.cluster, self.group, self.client = cluster, group, cluster.nodes[3]
+        for n in group.servers:
+            (n.dir / "db.conf").write_text(group.file())
+        for n in reversed(cluster.nodes):
+            start_vipd(n)
+        self.wait_well()
+        proxies = {name: (f"127.0.0.1:{5000 + i}", text) for i, (name, text) in enumerate(group.haproxy().items())}
+        config = cluster.dir / "haproxy.cfg"
+        config.write_text(HAPROXY + "".join(f"listen {at}\n    bind {at}\n{text}" for at, text in proxies.values()))
+        haproxy = cluster.master.spawn("haproxy", ["haproxy", "-db", "-f", config])
+        wait_until(lambda: haproxy.output().count("is DOWN") >= 2 * len(proxies), "HAProxy knows the replicas")
+        self.writer = Writer(self.client, group)
+        self.writers = {"vipd": self.writer} | {
+            name: Writer(cluster.master, group, at) for name, (at, _) in proxies.items()}
+        self.wait_writes()
+
+    def wait_well(self):
+        self.primary = self.group.primary()
+        self.replicas = [n for n in self.group.servers if n is not self.primary]
+        wait_used(self.client, self.group.name, self.primary)
+        wait_used(self.client, f"{self.group.name}-read", *self.replicas)
+        wait_until(lambda: [v["verdict"] for v in self.client.api("/v1/table")] == ["ok", "ok"], "both names are ok")
+
+    def wait_writes(self):
+        since = time.monotonic()
+        for writer in self.writers.values():
+            writer.wait_written(self.primary, since)
+
+    def wait_moved(self):
+        since = time.monotonic()
+        wait_until(lambda: [w for w in self.writer.writes(since)
+                            if w.outcome == "written" and w.server != self.primary.address],
+                   "writes reach another server", PATIENCE, 0.5)
+
+    @contextlib.contextmanager
+    def event(self, name, may_lose=0):
+        """Afterwards all must become well. The writes that vipd's client loses must lie within `may_lose` seconds."""
+        since = time.monotonic()
+        yield since
+        self.wait_well()
+        self.wait_writes()
+        until = time.monotonic()
+        self.wait_writes()  # all before have their answer, or will not count
+        acknowledged = {way: [w for w in writer.writes(since) if w.outcome == "written" and w.time < until]
+                        for way, writer in self.writers.items()}
+        stored = self.group.stored(self.primary)
+        lost = {}
+        for way, writes in acknowledged.items():
+            lost[way] = [w.time for w in writes if self.writers[way].id_of(w) not in stored]
+            times = sorted([since] + [w.time for w in writes])
+            pause = max(b - a for a, b in zip(times, times[1:]))
+            print(f"{name:38} {way:19} lost {len(lost[way]):3} of {len(writes):4}, {pause:4.1f} s without writes")
+        assert not lost["vipd"] or max(lost["vipd"]) - min(lost["vipd"]) < may_lose
+
+    def assert_undisturbed(self, since, kinds=("new", "open")):
+        writes = [w for w in self.writer.writes(since) if w.kind in kinds]
+        assert {w[2:] for w in writes} == {("written", self.primary.address)}
+
+    def stop_each_vipd(self):
+        with self.event("vipd stopped on each server") as since:
+            for n in self.group.servers:
+                n.stop_vipd()
+                time.sleep(35 if n is self.primary else 11)  # longer than a pass is fresh, or a report valid
+                start_vipd(n)
+                self.wait_well()
+        self.assert_undisturbed(since)
+
+    def fill_slots(self):
+        with self.event("full slots") as since:
+            with full_slots(self.primary, self.group.port, self.group.FILL):
+                assert_stays(self.client, self.group.name, self.primary)
+                assert_stays(self.client, f"{self.group.name}-read", *self.replicas)
+        self.assert_undisturbed(since, ["open"])
+
+    def switch_over(self, may_lose=0, name="switchover"):
+        with self.event(name, may_lose):
+            self.group.switch_over(self.primary)
+            self.wait_moved()
+
+    def lose_a_host(self, may_lose=0):
+        with self.event("a dead host, and its return", may_lose):
+            self.cluster.cut(self.primary)
+            self.wait_moved()
+            time.sleep(3)  # until the host's own vipd has noticed that it is alone
+            self.cluster.mend(self.primary)
+
+    def switch_over_without_vipd(self, may_lose=0):
+        old = self.primary
+        with self.event("switchover, old one's vipd stopped", may_lose):
+            old.stop_vipd()
+            self.group.switch_over(old)
+            wait_used(self.client, self.group.name)  # the old pass ties with the fresh one
+            backend = f"{old.address}:{self.group.port}"
+            done = self.client.vipctl("drain", backend, "--force", json=False)
+            assert done.returncode == 0, done
+            self.wait_moved()
+            start_vipd(old)
+            wait_until(lambda: "is drained by" in old.vipd.output(), "its vipd takes the drain over")
+            self.cluster.wait_members(self.cluster.nodes)
+            wait_until(lambda: self.client.vipctl("undrain", backend, json=False).returncode == 0, "the drain ends")
+
+
+@pytest.mark.timing("no write may take 2 s while nothing happens to the primary")
+def test_patroni(own_cluster):
+    if not Postgres.installed:
+        pytest.skip("tools/deps database installs the server")
+    try:
+        patroni = Patroni(own_cluster.nodes[:3], own_cluster.master)
+    except Unavailable as e:
+        pytest.skip(str(e))
+    trial = Trial(own_cluster, patroni)
+    trial.fill_slots()
+    trial.switch_over()
+    trial.lose_a_host()
+    trial.stop_each_vipd()
+    trial.switch_over_without_vipd()
+
+
+@pytest.mark.timing("a failover loses the writes of 5 s at most, and the check must end within 2 s")
+@pytest.mark.skipif(not Redis.installed, reason="tools/deps database installs the server")
+def test_sentinel(own_cluster):
+    sentinel = Sentinel(own_cluster.nodes[:3])
+    trial = Trial(own_cluster, sentinel)
+    trial.fill_slots()
+    trial.switch_over(may_lose=5)
+
+    # Now the old master acknowledges writes for ten seconds, and only the check keeps them away.
+    for n in sentinel.servers:
+        sentinel.cli(n, "config", "set", "min-replicas-to-write", "0")
+    trial.switch_over(may_lose=5, name="the same without min-replicas-to-write")
+    for n in sentinel.servers:
+        sentinel.cli(n, "config", "set", "min-replicas-to-write", "1")
+
+    trial.lose_a_host(may_lose=1)
+
+    with trial.event("a replica restarts as empty master") as since:
+        empty, other = trial.replicas
+        sentinel.processes[empty].stop()
+        sentinel.start(empty)
+        wait_until(lambda: sentinel.role(empty) == "primary", "it says master")
+        wait_used(trial.client, "redis-read", other)
+    trial.assert_undisturbed(since)
+
+    with trial.event("all Sentinels stopped") as since:
+        for n in sentinel.servers:
+            sentinel.sentinels[n].stop()
+        assert_stays(trial.client, "redis", trial.primary)
+        for n in sentinel.servers:
+            sentinel.start_sentinel(n)
+    trial.assert_undisturbed(since)
+
+    old = trial.primary
+    with trial.event("switchover, old one's Sentinel stopped", may_lose=5):
+        sentinel.sentinels[old].stop()
+        assert_stays(trial.client, "redis", old)
+        sentinel.switch_over(old)
+        trial.wait_moved()
+        sentinel.start_sentinel(old)
+
+    trial.stop_each_vipd()
+    trial.switch_over_without_vipd(may_lose=5)
+
+
+@pytest.mark.skipif(not Postgres.installed, reason="tools/deps database installs the server")
+def test_postgres_without_a_free_slot(own_cluster):
+    a, b, _, client = own_cluster.nodes
+    pg = Postgres()
+    pg.start(a)
+    pg.sql(a, "create role app login")
+    pg.start(b, a)
+    for n in a, b:
+        (n.dir / "db.conf").write_text(from_page("[postgres]"))
+    for n in client, a, b:
+        start_vipd(n)
+    wait_used(client, "postgres", a)
+    wait_used(client, "postgres-read", b)
+
+    with full_slots(a, pg.port, Patroni.FILL), full_slots(b, pg.port, Patroni.FILL):
+        wait_until(lambda: "its check cannot tell" in a.vipd.output(), "the primary's check gets no slot")
+        a.restart_vipd(services_dir=a.dir)
+        assert_stays(client, "postgres", a)
+        assert used(client, "postgres-read") == {b.address}
+        assert client.status()["summary"] == "OK"
+
+    # It comes back as a standby, and is full again, before any check has seen that.
+    a.stop_vipd()
+    pg.processes[a].stop(signal.SIGINT)
+    pg.start(a, b)
+    with full_slots(a, pg.port, Patroni.FILL):
+        start_vipd(a)
+        wait_used(client, "postgres")
+        pg.promote(b)
+        wait_used(client, "postgres", b)
+        wait_used(client, "postgres-read", a)

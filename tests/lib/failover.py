@@ -1,0 +1,199 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The real Patroni and the real Redis Sentinel on three nodes of a Cluster, with the files and settings of
+docs/databases.md, and HAProxy's configuration for each. All listen only in the nodes' namespaces."""
+import json
+import re
+import shutil
+import sys
+
+from cluster import wait_until
+from databases import PAGE, PG, Database, Postgres, from_page
+from programs import where
+
+# For an election, or for a server to follow the new primary.
+PATIENCE = 120
+
+HAPROXY = """defaults
+    mode tcp
+    retries 2
+    timeout client 30m
+    timeout server 30m
+    timeout connect 4s
+"""
+
+
+def settings_against_loss(tool):
+    """Those in the second column of the page's table."""
+    return re.findall(r"`(.*?)`", re.search(rf"^\| {tool} \|(.*?)\|", PAGE.read_text(), re.M)[1])
+
+
+class Group(Database):
+    def __init__(self, servers):
+        super().__init__()
+        self.servers = servers
+
+    def primary(self):
+        """Waits until one is, and all others replicate."""
+        def settled():
+            roles = [self.role(n) for n in self.servers]
+            assert sorted(roles) == ["primary", "replica", "replica"]
+            return self.servers[roles.index("primary")]
+        return wait_until(settled, "one primary has two replicas", PATIENCE, 0.5)
+
+    def _haproxy_servers(self, more=""):
+        return "".join(f"    server {n.name} {n.address}:{self.port} check {more}\n" for n in self.servers)
+
+
+class Patroni(Group):
+    name, port, login = "postgres", 5432, "app"
+    FILL = "\0\0\0\x24\0\3\0\0user\0app\0database\0postgres\0\0"
+
+    def __init__(self, servers, store):
+        """etcd runs on `store`. One server has its API on 0.0.0.0."""
+        super().__init__(servers)
+        root, cluster = where("patroni"), store.cluster
+        cluster.dir.chmod(0o755)
+        # The user postgres may not be able to read the cache.
+        self.library = cluster.dir / "library"
+        shutil.copytree(root / "usr/lib/python3/dist-packages", self.library)
+        self.etcd = f"{store.address}:2379"
+        store.spawn("etcd", [root / "usr/bin/etcd", "--data-dir", cluster.dir / "etcd", "--enable-v2",
+                             "--listen-client-urls", f"http://{self.etcd}",
+                             "--advertise-client-urls", f"http://{self.etcd}"])
+        for n, api in zip(servers, [servers[0].address, "0.0.0.0", servers[2].address]):
+            self._start(n, api)
+        self.sql(self.primary(), "create role app login; create table t (n int, id text); grant all on t to app")
+
+    def _start(self, node, api):
+        home = node.cluster.dir / f"patroni-{node.name}"
+        home.mkdir()
+        shutil.chown(home, "postgres")
+        safe = {key: json.loads(value) for key, value in (s.split(": ") for s in settings_against_loss("Patroni"))}
+        (home / "patroni.yml").write_text(json.dumps({
+            "scope": "db", "name": node.name, "etcd": {"host": self.etcd}, "watchdog": {"mode": "off"},
+            "restapi": {"listen": f"{api}:8008", "connect_address": f"{node.address}:8008"},
+            "bootstrap": {
+                "initdb": ["no-sync", "no-locale"],
+                "pg_hba": ["host all,replication all 10.0.0.0/24 trust"],
+                "dcs": {"ttl": 20, "loop_wait": 2, "retry_timeout": 5, **safe, "postgresql": {
+                    "use_pg_rewind": True, "parameters": {"max_connections": 30, "wal_keep_size": "64MB"}}}},
+            "postgresql": {
+                "listen": f"127.0.0.1,{node.address}:5432", "connect_address": f"{node.address}:5432",
+                "data_dir": str(home / "data"), "bin_dir": str(PG), "pgpass": str(home / "pgpass"),
+                "basebackup": {"checkpoint": "fast"},
+                "authentication": {"superuser": {"username": "postgres"}, "replication": {"username": "replicator"}},
+                "parameters": {"unix_socket_directories": "", "shared_buffers": "8MB", "fsync": "off",
+                               "dynamic_shared_memory_type": "mmap"}}}))
+        # PostgreSQL leaves Patroni's process group; a namespace for processes ends it, too.
+        self.processes[node] = node.spawn(f"patroni-{node.name}", [
+            "unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-c", '"$@" & wait', "sh",
+            *Postgres.AS_USER, "env", "-C", home, f"PYTHONPATH={self.library}", sys.executable, "-m", "patroni",
+            "patroni.yml"])
+
+    def _api(self, node, path, *more):
+        return node.run(["curl", "-fsm", "60", f"http://{node.address}:8008/{path}", *more], check=False, timeout=90)
+
+    def sql(self, node, text):
+        return node.run([PG / "psql", "-h", "127.0.0.1", "-U", "postgres", "-XAtc", text]).stdout
+
+    def file(self):
+        return from_page("[patroni]")
+
+    def role(self, node):
+        if self._api(node, "primary").returncode == 0:
+            states = self.sql(node, "select sync_state from pg_stat_replication where state = 'streaming'").split()
+            return "primary" if sorted(states) == ["async", "sync"] else "alone"
+        return "replica" if self._api(node, "replica").returncode == 0 else "none"
+
+    def switch_over(self, primary):
+        # It refuses until etcd knows the synchronous standby.
+        wait_until(lambda: self._api(primary, "switchover", "-d", json.dumps({"leader": primary.name})).returncode == 0,
+                   "Patroni switches over", PATIENCE, 1)
+
+    def stored(self, node):
+        return set(self.sql(node, "select id from t").split())
+
+    def haproxy(self):
+        """As in Patroni's haproxy.cfg."""
+        return {"HAProxy": "    option httpchk GET /primary\n    http-check expect status 200\n    timeout check 5s\n"
+                           "    default-server inter 3s fall 3 rise 2 on-marked-down shutdown-sessions\n"
+                           + self._haproxy_servers("port 8008")}
+
+
+class Sentinel(Group):
+    name, port, login = "redis", 6379, "secret"
+    FILL = f"AUTH {login}\r\n"
+
+    def __init__(self, servers):
+        super().__init__(servers)
+        self.sentinels = {}
+        first = servers[0]
+        self.script = first.cluster.dir / "check-redis"
+        self.script.write_text(from_page("#!/bin/sh"))
+        self.script.chmod(0o700)
+        for n in servers:
+            self.start(n, "" if n is first else f"replicaof {first.address} 6379")
+            (n.dir / "sentinel").write_text(
+                f"port 26379\ndir {n.dir}\nrequirepass {self.login}\n"
+                f"sentinel monitor mymaster {first.address} 6379 2\nsentinel auth-pass mymaster {self.login}\n"
+                "sentinel down-after-milliseconds mymaster 5000\nsentinel failover-timeout mymaster 10000\n")
+        super().primary()
+        for n in servers:
+            self.start_sentinel(n)
+
+    def start(self, node, more=""):
+        """Empty, and without `more` as a master."""
+        (node.dir / "dump.rdb").unlink(missing_ok=True)
+        (node.dir / "redis").write_text("\n".join([
+            'save ""', f"dir {node.dir}", f"requirepass {self.login}", f"masterauth {self.login}", "maxclients 40",
+            "repl-diskless-sync-delay 0", *settings_against_loss("Redis"), more]))
+        self.processes[node] = node.spawn(f"redis-{node.name}", ["redis-server", node.dir / "redis"])
+
+    def start_sentinel(self, node):
+        command = ["redis-server", node.dir / "sentinel", "--sentinel"]
+        self.sentinels[node] = node.spawn(f"sentinel-{node.name}", command)
+
+    def cli(self, node, *words):
+        return node.run(["redis-cli", "--no-auth-warning", "-a", self.login, *words], check=False).stdout
+
+    def ask_sentinel(self, node, *words):
+        return self.cli(node, "-p", "26379", "sentinel", *words, "mymaster").split("\n")
+
+    def file(self):
+        return from_page("[redis-write]").replace("/usr/local/bin/check-redis", str(self.script))
+
+    def role(self, node):
+        words = self.cli(node, "role").split()
+        return "primary" if words[:1] == ["master"] else "replica" if "connected" in words else "none"
+
+    def primary(self):
+        """Also waits until each Sentinel that runs agrees, and has all that a failover needs."""
+        def agreed():
+            primary = Group.primary(self)
+            for n in (n for n, process in self.sentinels.items() if process.running):
+                words = self.ask_sentinel(n, "master")
+                master = dict(zip(words[::2], words[1::2]))
+                assert [master.get(key) for key in ("ip", "flags", "num-other-sentinels")] == [
+                    primary.address, "master", "2"]
+                replicas = self.ask_sentinel(n, "replicas")
+                assert replicas.count("ok") == 2 and not [word for word in replicas if "down," in word]
+            return primary
+        return wait_until(agreed, "the Sentinels agree", PATIENCE, 0.5)
+
+    def switch_over(self, primary):
+        node = next(n for n in self.servers if n is not primary)
+        wait_until(lambda: self.ask_sentinel(node, "failover")[0] == "OK", "Sentinel fails over", PATIENCE, 1)
+
+    def stored(self, node):
+        return set(self.cli(node, "keys", "*").split())
+
+    def haproxy(self):
+        """With the check that is usual for Redis, and with one that also asks the server's Sentinel."""
+        login = f"    tcp-check send AUTH\\ {self.login}\\r\\n\n    tcp-check expect string +OK\n"
+        role = ("    option tcp-check\n    tcp-check connect\n" + login +
+                "    tcp-check send info\\ replication\\r\\n\n    tcp-check expect string role:master\n")
+        sentinel = ("    tcp-check connect port 26379\n" + login +
+                    "    tcp-check send sentinel\\ get-master-addr-by-name\\ mymaster\\r\\n\n"
+                    "    tcp-check expect string-lf %[bc_dst]\n")
+        servers = self._haproxy_servers("inter 1s on-marked-down shutdown-sessions")
+        return {"HAProxy": role + sentinel + servers, "HAProxy, role only": role + servers}
