@@ -39,6 +39,7 @@ struct maintainer {
 	size_t n_asking;
 	uint64_t *asking; /* nodes whose requests have changed */
 	nsec_t asked_at;  /* when the first of them did */
+	nsec_t orders_end; /* of those that this node has taken over */
 	sd_event_source *timer, *take_over;
 };
 
@@ -162,6 +163,7 @@ static int apply(struct maintainer *m, const struct drained *what, bool undo)
 		withdraw_own_orders(m, *what);
 	if (!undo) {
 		list.list[list.n] = *what;
+		list.list[list.n].provisional = drained_is_by_proxy(what);
 		list.list[list.n].proxy.agent.family = AF_UNSPEC;
 		list.list[list.n++].seen = true; /* by whoever asked */
 	}
@@ -219,7 +221,7 @@ void maintainer_table_changed(struct maintainer *m)
 
 /* --- drains that others keep for a node ------------------------------------- */
 
-static const struct drained *find_same(struct drained_list l, const struct drained *what)
+static struct drained *find_same(struct drained_list l, const struct drained *what)
 {
 	for (size_t i = 0; i < l.n; i++)
 		if (drained_is_same(&l.list[i], what))
@@ -233,26 +235,49 @@ static bool is_for_this_node(const struct maintainer *m, const struct drained *o
 				 : node_owns(m->node, &order->proxy.agent);
 }
 
+static bool is_ordered(const struct maintainer *m, struct drained_list orders, const struct drained *own)
+{
+	for (size_t i = 0; i < orders.n; i++)
+		if (is_for_this_node(m, &orders.list[i]) && drained_is_same(&orders.list[i], own))
+			return true;
+	return false;
+}
+
+/* Whoever has ended the order may not have known that this node had taken it over. */
+static void undo_withdrawn(struct maintainer *m, struct drained_list orders)
+{
+	for (size_t i = maintenance_get(m->maintenance, MAINTENANCE_SELF).n; i-- > 0;) {
+		struct drained own = maintenance_get(m->maintenance, MAINTENANCE_SELF).list[i];
+
+		if (!own.provisional || is_ordered(m, orders, &own))
+			continue;
+		strcpy(own.by, "another-node");
+		(void)apply(m, &own, true);
+	}
+}
+
 /* An order ends some time after this node has taken it over, so that no node is without both. */
 static int on_take_over(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct maintainer *m = userdata;
 	struct drained_list all = orders_list(m->facts, wall_us());
-	bool taken = false;
 
+	undo_withdrawn(m, all);
 	for (const struct drained *order = all.list; order < all.list + all.n; order++) {
-		const struct drained *own =
-			find_same(maintenance_get(m->maintenance, MAINTENANCE_SELF), order);
+		struct drained *own = find_same(maintenance_get(m->maintenance, MAINTENANCE_SELF), order);
 
 		if (!is_for_this_node(m, order))
 			continue;
-		if (own && own->since == order->since)
+		if (!own || (own->provisional ? own->since < order->since : own->since != order->since)) {
+			if (apply(m, order, false) == 0)
+				m->orders_end = now_ns() + ANSWER_TIME;
+		} else if (now_ns() >= m->orders_end) {
+			own->provisional = false;
 			orders_withdraw(m->facts, order);
-		else
-			taken |= apply(m, order, false) == 0;
+		}
 	}
-	if (taken)
-		timer_at(m->take_over, now_ns() + ANSWER_TIME);
+	if (m->orders_end > now_ns())
+		timer_at(m->take_over, m->orders_end);
 	drained_list_done(&all);
 	return 0;
 }
@@ -260,8 +285,7 @@ static int on_take_over(sd_event_source *s, uint64_t usec, void *userdata)
 static void read_orders(struct maintainer *m)
 {
 	maintenance_set(m->maintenance, MAINTENANCE_ORDERS, orders_list(m->facts, wall_us()));
-	if (!timer_is_on(m->take_over))
-		timer_at(m->take_over, now_ns() + SETTLE_TIME);
+	timer_at(m->take_over, now_ns() + SETTLE_TIME);
 	changed(m);
 }
 

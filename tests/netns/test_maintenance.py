@@ -119,6 +119,24 @@ def test_the_others_keep_the_drain_of_a_silent_node(overlay):
 
 
 @pytest.mark.overlay(nodes=3)
+@pytest.mark.timing("the undrain must arrive within the 5 s in which a node takes a drain over")
+def test_an_undrain_that_crosses_the_take_over(overlay):
+    overlay.up()
+    here, other, there = overlay.nodes
+    there.stop(signal.SIGKILL)
+    wait_until(lambda: here.members()[there.address] == "agentless", "its vipd is known to be gone")
+    vipctl(here, "drain", there.address)
+    wait_kept([other], True)
+    overlay.cut(here)
+    there.start()
+    wait_until(lambda: (there.dir / "maintenance").exists(), "it has taken the drain over")
+    vipctl(here, "undrain", there.address)
+    overlay.mend(here)
+    wait_until(lambda: not (there.dir / "maintenance").exists(), "it has ended the drain", 15)
+    wait_weights(overlay.nodes)
+
+
+@pytest.mark.overlay(nodes=3)
 def test_what_cannot_be_done_is_told(overlay):
     overlay.up()
     here, there = overlay.nodes[:2]
