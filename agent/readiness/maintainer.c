@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "agent/base/array.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 #include "agent/base/replace.h"
@@ -39,7 +40,8 @@ struct maintainer {
 	size_t n_asking;
 	uint64_t *asking; /* nodes whose requests have changed */
 	nsec_t asked_at;  /* when the first of them did */
-	nsec_t orders_end; /* of those that this node has taken over */
+	struct drained_list taken; /* orders that this node has taken over, and not ended yet */
+	nsec_t taken_until;
 	sd_event_source *timer, *take_over;
 };
 
@@ -163,7 +165,6 @@ static int apply(struct maintainer *m, const struct drained *what, bool undo)
 		withdraw_own_orders(m, *what);
 	if (!undo) {
 		list.list[list.n] = *what;
-		list.list[list.n].provisional = drained_is_by_proxy(what);
 		list.list[list.n].proxy.agent.family = AF_UNSPEC;
 		list.list[list.n++].seen = true; /* by whoever asked */
 	}
@@ -235,50 +236,61 @@ static bool is_for_this_node(const struct maintainer *m, const struct drained *o
 				 : node_owns(m->node, &order->proxy.agent);
 }
 
-static bool is_ordered(const struct maintainer *m, struct drained_list orders, const struct drained *own)
+static bool is_ordered(const struct maintainer *m, struct drained_list orders, const struct drained *what)
 {
 	for (size_t i = 0; i < orders.n; i++)
-		if (is_for_this_node(m, &orders.list[i]) && drained_is_same(&orders.list[i], own))
+		if (is_for_this_node(m, &orders.list[i]) && drained_is_same(&orders.list[i], what))
 			return true;
 	return false;
 }
 
-/* Whoever has ended the order may not have known that this node had taken it over. */
+/* Whoever has ended an order may not have known that this node had taken it over. */
 static void undo_withdrawn(struct maintainer *m, struct drained_list orders)
 {
-	for (size_t i = maintenance_get(m->maintenance, MAINTENANCE_SELF).n; i-- > 0;) {
-		struct drained own = maintenance_get(m->maintenance, MAINTENANCE_SELF).list[i];
+	for (size_t i = m->taken.n; i-- > 0;) {
+		struct drained order = m->taken.list[i];
+		const struct drained *own = find_same(maintenance_get(m->maintenance, MAINTENANCE_SELF), &order);
 
-		if (!own.provisional || is_ordered(m, orders, &own))
+		if (is_ordered(m, orders, &order))
 			continue;
-		strcpy(own.by, "another-node");
-		(void)apply(m, &own, true);
+		ARRAY_REMOVE(m->taken.list, m->taken.n, i);
+		strcpy(order.by, "another-node");
+		if (own && own->since == order.since)
+			(void)apply(m, &order, true);
 	}
 }
 
-/* An order ends some time after this node has taken it over, so that no node is without both. */
+static void take_order(struct maintainer *m, const struct drained *order)
+{
+	struct drained *before = find_same(m->taken, order);
+
+	if ((before && before->since >= order->since) || apply(m, order, false) < 0)
+		return;
+	*(before ? before : ARRAY_ADD(m->taken.list, m->taken.n)) = *order;
+	m->taken_until = now_ns() + ANSWER_TIME;
+}
+
+/* An order ends some time after this node has taken it over, so that no node is without both. One for an earlier node at
+ * this address ends at once, like the drains that such a node had itself. */
 static int on_take_over(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct maintainer *m = userdata;
 	struct drained_list all = orders_list(m->facts, wall_us());
 
 	undo_withdrawn(m, all);
-	for (const struct drained *order = all.list; order < all.list + all.n; order++) {
-		struct drained *own = find_same(maintenance_get(m->maintenance, MAINTENANCE_SELF), order);
-
-		if (!is_for_this_node(m, order))
-			continue;
-		if (!own || (own->provisional ? own->since < order->since : own->since != order->since)) {
-			if (apply(m, order, false) == 0)
-				m->orders_end = now_ns() + ANSWER_TIME;
-		} else if (now_ns() >= m->orders_end) {
-			own->provisional = false;
+	for (const struct drained *order = all.list; order < all.list + all.n; order++)
+		if (is_for_this_node(m, order))
+			take_order(m, order);
+		else if (cluster_id(m->cluster) && node_owns(m->node, &order->proxy.agent))
 			orders_withdraw(m->facts, order);
-		}
-	}
-	if (m->orders_end > now_ns())
-		timer_at(m->take_over, m->orders_end);
 	drained_list_done(&all);
+	if (m->taken_until > now_ns()) {
+		timer_at(m->take_over, m->taken_until);
+		return 0;
+	}
+	for (size_t i = 0; i < m->taken.n; i++)
+		orders_withdraw(m->facts, &m->taken.list[i]);
+	drained_list_done(&m->taken);
 	return 0;
 }
 
@@ -570,6 +582,7 @@ struct maintainer *maintainer_free(struct maintainer *m)
 	maintenance_free(m->maintenance);
 	sd_event_source_disable_unref(m->timer);
 	sd_event_source_disable_unref(m->take_over);
+	drained_list_done(&m->taken);
 	free(m->asking);
 	free(m->path);
 	free(m);

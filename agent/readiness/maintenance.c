@@ -222,6 +222,8 @@ bool maintenance_is_for(
 {
 	const struct overlay_node *n = liveness_find(m->liveness, agent);
 
+	if (node_owns(m->node, agent))
+		return false; /* this node takes its own over */
 	if (n && order->proxy.node)
 		return n->id == order->proxy.node;
 	return ip_addr_equal(&order->proxy.agent, agent);

@@ -27,7 +27,6 @@ struct drained {
 	uint64_t until;              /* likewise; 0: until it is undrained */
 	char by[DRAINED_BY_MAX + 1]; /* "root@web1" */
 	bool seen;                   /* the backend was in the table; only on its own node */
-	bool provisional;            /* likewise: it ends with the order from which it was taken over */
 	struct {
 		struct ip_addr agent; /* AF_UNSPEC: the drained node keeps it */
 		uint64_t node;        /* 0: no vipd is known there */

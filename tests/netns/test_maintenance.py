@@ -137,6 +137,20 @@ def test_an_undrain_that_crosses_the_take_over(overlay):
 
 
 @pytest.mark.overlay(nodes=3)
+def test_a_drain_for_a_silent_node_ends_with_a_new_node_at_its_address(overlay):
+    overlay.up()
+    here, _, there = overlay.nodes
+    there.stop(signal.SIGKILL)
+    wait_until(lambda: here.members()[there.address] == "agentless", "its vipd is known to be gone")
+    vipctl(here, "drain", there.address, "--force")
+    assert b" * 0 " in (here.dir / "documents").read_bytes()
+    (there.dir / "node").unlink()
+    there.start()
+    wait_until(lambda: b" * 0 " not in (here.dir / "documents").read_bytes(), "no node keeps the drain")
+    wait_weights(overlay.nodes)
+
+
+@pytest.mark.overlay(nodes=3)
 def test_what_cannot_be_done_is_told(overlay):
     overlay.up()
     here, there = overlay.nodes[:2]
