@@ -92,16 +92,19 @@ static struct election elect(const struct sitting *s)
 	return e;
 }
 
-/* A primary with a rival that is away, and may be back in a moment; NULL: there is none. */
+/* The primary, if it has a rival and may be back in a moment, or is back and only held; NULL: there is none. */
 static const struct vip_backend *find_awaited(const struct sitting *s)
 {
 	for (size_t i = 0; i < s->vip->n_backends; i++) {
 		uint32_t reasons = s->j->backends[i].reasons;
+		const struct backend_options *o = options_of(s->vip, i);
+		bool held = reasons & REASON_HOST_DOWN && s->evidence[i].health == HEALTH_HELD &&
+			    !o->shaky && !(reasons & (REASON_CHECK_FAILS | s->closed));
 		bool away = reasons & REASON_HOST_DOWN ||
 			    (reasons & REASON_TASK &&
 				    s->vip->backends[i].weight_reason == WEIGHT_NO_RESULT);
 
-		if (away && options_of(s->vip, i)->reign.rivalled && reigns(s->vip, i) &&
+		if (((away && o->reign.rivalled) || held) && reigns(s->vip, i) &&
 			!(reasons & (REASON_REFUSED | REASON_HOST_DEAD)) && !s->evidence[i].drained)
 			return &s->vip->backends[i];
 	}

@@ -144,6 +144,7 @@ def test_the_primarys_vipd_is_away(cluster, sockets):
     group.start(a)
     group.wait_used(b)
     wait_until(lambda: [d["drained"]["by_proxy"] for d in client.api("/v1/drains")] == [False], "it has the drain")
+    cluster.wait_members()
     assert client.vipctl("undrain", group.backend(a), json=False).returncode == 0
     wait_until(lambda: client.status()["summary"] == "OK", "all is well")
     for c in held:

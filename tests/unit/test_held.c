@@ -95,9 +95,11 @@ static void test_another_primary_takes_over(void **state)
 
 	c->options[0].primary = c->options[1].primary = true;
 	expect(c, "x1");
-	/* Not a standing rival. Nor does the held one get the VIP: those nodes would have another primary. */
-	c->options[0].reign = (struct reign){.term = 1, .users = 3, .rivalled = 1};
+	/* Not from one that is in use and passes. Nor does that keep the VIP: those nodes would have another primary. */
+	c->options[0].reign = (struct reign){.term = 1, .users = 3};
 	expect(c, "00");
+	c->options[0].shaky = true;
+	expect(c, "x1");
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)

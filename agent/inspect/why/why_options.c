@@ -70,7 +70,7 @@ static void check_contest(
 		why_step(t, SEVERITY_ERROR,
 			"demote the other server; or, if that is the right one, drain this one",
 			"connections are refused while the host of the primary %s is down or held: "
-			"another server passes, but did so before, too",
+			"that is too little to give the VIP to the other server that passes",
 			endpoint_format(&j->awaited->address, j->awaited->port, endpoint));
 	else
 		why_step(t, SEVERITY_ERROR, stale ? "see the step before" : CONTEST_FIX,

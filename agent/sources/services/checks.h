@@ -40,7 +40,7 @@ struct checks *checks_free(struct checks *c); /* takes NULL; returns NULL */
 /* Sets this node's services. Results stay for those that are still the same; the others begin with the `state` that
  * the list gives them. */
 void checks_set(struct checks *c, const struct offered_list *own);
-/* Whether the check of a primary has not run yet. changed() is called after its first attempt. */
-bool checks_await_primary(const struct checks *c);
+/* Whether the check of a primary has not run yet, or with `shaky` has no firm result. changed() is called when that ends. */
+bool checks_await_primary(const struct checks *c, bool shaky);
 /* The result of each service with a check, in their order. Valid until the loop goes on; the caller frees the list. */
 struct check_result *checks_list(const struct checks *c, size_t *ret_n);

@@ -227,9 +227,12 @@ static void tell_others(struct services *s)
 {
 	const struct offered_list *own = own_services_list(s->own);
 	AUTO_FREE char *text = NULL;
+	bool rivalled = false; /* then the document would hide a failure */
 	int r;
 
-	if (!s->has_spoken && checks_await_primary(own_services_checks(s->own)))
+	for (size_t i = 0; i < own->n; i++)
+		rivalled |= own->list[i].options.reign.rivalled != 0;
+	if (!s->has_spoken && checks_await_primary(own_services_checks(s->own), rivalled))
 		return;
 	s->has_spoken = true;
 	text = offered_to_text(own);
