@@ -5,6 +5,9 @@
 
 #include "agent/base/array.h"
 
+/* Destinations. So many are read in a fraction of a millisecond. */
+#define SMALL_MAX 100
+
 struct ranked {
 	const struct destination *destination;
 	uint64_t rank;
@@ -108,20 +111,27 @@ static bool may_disorder(const struct step *step)
 }
 
 bool affinity_order(struct kernel *kernel, const struct kernel_state *want, uint64_t seed,
-	const struct step *steps, size_t n_steps)
+	const struct step *steps, size_t n_steps, enum affinity_sizes sizes)
 {
-	const struct service_key *last = NULL;
+	AUTO_FREE struct service_key *keys = NULL;
+	size_t n = 0;
 
 	for (size_t i = 0; i < n_steps; i++) {
 		const struct service *svc;
 
-		if (!may_disorder(&steps[i]) || (last && service_key_equal(last, &steps[i].key)))
+		if (!may_disorder(&steps[i]) ||
+			(n && service_key_equal(&keys[n - 1], &steps[i].key)))
 			continue;
-		last = &steps[i].key;
-		svc = kernel_state_find(want, last);
+		svc = kernel_state_find(want, &steps[i].key);
 		if (svc && svc->flags == SERVICE_STICKY && svc->n_destinations > 1 &&
-			!order_service(kernel, svc, seed))
-			return false;
+			sizes & (svc->n_destinations > SMALL_MAX ? AFFINITY_LARGE : AFFINITY_SMALL))
+			*ARRAY_ADD(keys, n) = svc->key;
 	}
+	if (n)
+		qsort(keys, n, sizeof(*keys), array_cmp_service);
+	for (size_t i = 0; i < n; i++)
+		if ((i == 0 || !service_key_equal(&keys[i - 1], &keys[i])) &&
+			!order_service(kernel, kernel_state_find(want, &keys[i]), seed))
+			return false;
 	return true;
 }

@@ -19,7 +19,10 @@
 size_t affinity_plan(const struct service *have, const struct service *want, uint64_t seed,
 	struct step ret[static 2 * AFFINITY_ORDERED]);
 
-/* Puts those sticky services in order that these steps have just changed. False: a command failed, so the kernel may lack a
+/* To order a service takes a reading of all its destinations. So a large one waits until its whole plan is applied. */
+enum affinity_sizes { AFFINITY_SMALL = 1, AFFINITY_LARGE = 2, AFFINITY_ALL = 3 };
+
+/* Puts those sticky services in order that these steps have changed. False: a command failed, so the kernel may lack a
  * destination. */
 bool affinity_order(struct kernel *kernel, const struct kernel_state *want, uint64_t seed,
-	const struct step *steps, size_t n_steps);
+	const struct step *steps, size_t n_steps, enum affinity_sizes sizes);

@@ -593,13 +593,17 @@ static int on_portion(sd_event_source *s, int fd, uint32_t events, void *userdat
 			if (r->cutter)
 				cutter_applied(r->cutter, r->have, &r->plan.steps[r->cursor], n);
 			if (!affinity_order(r->kernel, r->want->state, r->options.seed,
-				    &r->plan.steps[r->cursor], n))
+				    &r->plan.steps[r->cursor], n, AFFINITY_SMALL))
 				r->n_errors++;
 			r->cursor += n;
 		}
 		if (n == r->portion)
 			adapt_portion(r, now_ns() - begun);
 	}
+	if (n > 0 && r->cursor == r->plan.n_steps &&
+		!affinity_order(r->kernel, r->want->state, r->options.seed, r->plan.steps,
+			r->plan.n_steps, AFFINITY_LARGE))
+		r->n_errors++;
 	r->stats.n_pending = r->plan.n_steps - r->cursor + r->n_held;
 	if (r->cursor == r->plan.n_steps || r->n_errors > 0)
 		plan_ended(r);

@@ -36,11 +36,10 @@ def test_clients_spread_over_backends_that_come_one_by_one(cluster, containers):
     def offer(node, weight):
         server = node.spawn(f"web-{node.name}", [HELLOWORLD, "-listen", ":8080", "-host", node.name,
                                                  "-say-string", "x"])
-        (node.dir / "sticky").mkdir(exist_ok=True)
-        (node.dir / "sticky" / "all.conf").write_text("".join(
+        (node.dir / "all.conf").write_text("".join(
             f"[web{i}]\nvip = {vip}\nport = 8080\naffinity = client\nweight = {weight}\n"
             for i, vip in enumerate(VIPS)))
-        node.start_vipd(kernel="none", services_dir=node.dir / "sticky")
+        node.start_vipd(kernel="none", services_dir=node.dir)
         return server
 
     def choices():

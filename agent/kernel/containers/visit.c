@@ -248,7 +248,7 @@ static int apply(struct visit *v, const struct plan *p, const struct kernel_stat
 	v->n_failing = 0;
 	v->problem[0] = '\0';
 	r = cut_at_once(&how, p);
-	if (r == 0 && !affinity_order(v->kernel, want, v->seed, p->steps, p->n_steps))
+	if (r == 0 && !affinity_order(v->kernel, want, v->seed, p->steps, p->n_steps, AFFINITY_ALL))
 		return fail(v, "the backends of a sticky VIP cannot be put in order", -EIO);
 	return r;
 }
