@@ -28,7 +28,7 @@ static const struct command commands[] = {
 		"or\nPROBLEM (connections fail; exit status 1).\n",
 		0, 0, run_status},
 	{"vips", "[NAME]", "list all VIPs with address and state",
-		"A VIP is ok, degraded (some backends cannot be used) or down. Exit status 1 if "
+		"A VIP is ok, degraded (some backends have a problem) or down. Exit status 1 if "
 		"one\n"
 		"is down.\n",
 		0, 1, run_vips},

@@ -35,7 +35,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} VIPs have backends that cannot be used"
+          summary: "{{ $value }} VIPs have backends with a problem"
           description: >-
             The other backends take all connections. Run `vipctl status` on
             {{ with query (printf "topk(1, vipd_vips{job='%s', verdict='degraded'})" $labels.job) }}{{ . | first | label "instance" }}{{ end }}:

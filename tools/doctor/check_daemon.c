@@ -260,7 +260,7 @@ void check_vips(const struct facts *f, struct findings *out)
 	if (get_int(problems, "degraded"))
 		findings_add(out, SEVERITY_NOTE, NULL, "vipctl vips shows which, and why",
 			"%" PRId64 " of %" PRId64
-			" VIPs are degraded: some of their backends cannot be used",
+			" VIPs are degraded: some of their backends have a problem",
 			get_int(problems, "degraded"), n_all);
 	for (size_t i = 0; i < get_length(f->table) && !down; i++) {
 		json_object *v = json_object_array_get_idx(f->table, i);
