@@ -316,6 +316,7 @@ def test_lists_have_no_limit_of_words(ingress):
     ingress.set_pool(pool(redirectToHttps={"except": [{"host": f"h{i}.org", "pathBeg": "/a"} for i in range(40)] + [{}]}))
 
 
+@pytest.mark.timing("with 20 old processes, HAProxy must still answer within 3 s and reload within 8 s")
 def test_one_owner_reloads_all_the_time(ingress):
     """It holds a connection to each of HAProxy's processes. Its reloads wait, others' do not, and no connection ends."""
     cluster, address = ingress.cluster, ingress.node.address
@@ -335,7 +336,7 @@ def test_one_owner_reloads_all_the_time(ingress):
         out = ingress.folder / f"stream{i}"
         streams.append(ingress.client.spawn(out.name, ["curl", "-sN", "-o", out, f"http://{address}/stream"]))
         wait_until(out.exists, "the stream is open", interval=0.01)
-        assert publish(busy=10000 + i) == ("done", int(i < 20))
+        assert publish(busy=10000 + i) == ("done", int(i < 20)), ingress.error
     assert publish(busy=10100, other=10200) == ("done", 1)
     assert all(stream.running for stream in streams)
     for stream in streams:
