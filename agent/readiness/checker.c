@@ -678,6 +678,27 @@ static void on_status(
 	learned(c, now);
 }
 
+/* It depends on the other hosts what an unreachable backend proves. */
+static void on_healths(void *userdata, nsec_t since)
+{
+	struct checker *c = userdata;
+	size_t n;
+
+	reach_list(c->reach, &n);
+	if (n > 0)
+		on_reach(c);
+}
+
+/* What a node could not reach while it was cut off says nothing when it is back. */
+static void on_self(void *userdata, enum gossip_self self, const char *text)
+{
+	struct checker *c = userdata;
+
+	if (self == GOSSIP_SELF_WELL)
+		reach_counted(c->reach, NULL, NULL, NULL);
+	on_healths(c, 0);
+}
+
 static void on_fact(void *userdata, uint64_t node, const char *key)
 {
 	struct checker *c = userdata;
@@ -700,8 +721,11 @@ struct checker *checker_new(sd_event *loop, struct cluster *cluster, struct fact
 	const struct node *node, const struct checker_handler *handler)
 {
 	struct checker *c = xcalloc(1, sizeof(*c));
-	const struct cluster_listener listener = {
-		.opened = on_opened, .status = on_status, .userdata = c};
+	const struct cluster_listener listener = {.opened = on_opened,
+		.changed = on_healths,
+		.status = on_status,
+		.self = on_self,
+		.userdata = c};
 
 	c->cluster = cluster;
 	c->facts = facts;

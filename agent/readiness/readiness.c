@@ -314,6 +314,22 @@ static bool lasts(const struct place *p, nsec_t *due, bool state, nsec_t time, n
 	return state && *due <= now;
 }
 
+/* Whether this node may reach another backend of the VIP. Otherwise the fault is rather its own. */
+static bool has_other_way(const struct readiness *r, const struct place *p)
+{
+	const struct vip *vip = vip_at(r->table, p->vip);
+	bool cut_off = liveness_get_self(r->liveness) == GOSSIP_SELF_CUT_OFF;
+
+	for (const struct vip_backend *b = vip->backends; b < vip->backends + vip->n_backends; b++) {
+		const struct node_health *h = liveness_health(r->liveness, &b->agent);
+
+		if (b != backend_of(r, p) &&
+			(node_owns(r->node, &b->agent) || (!cut_off && (!h || h->reported_up))))
+			return true;
+	}
+	return false;
+}
+
 /* Weak evidence becomes strong with time (judge.h). */
 static void judge_times(struct readiness *r, struct place *p, nsec_t now)
 {
@@ -322,7 +338,7 @@ static void judge_times(struct readiness *r, struct place *p, nsec_t now)
 
 	halted |= lasts(p, &p->full_due, full && untimed, CONDUCT_HALT, now);
 	halted |= lasts(p, &p->stuck_due, stuck && untimed, STUCK_RENEWED, now);
-	lost = lasts(p, &p->lost_due, p->unreachable && !p->told_full, READINESS_LOST, now);
+	lost = lasts(p, &p->lost_due, p->unreachable && !p->told_full && has_other_way(r, p), READINESS_LOST, now);
 	if (p->halted != halted || p->lost != lost)
 		note_changed(r, r->table, p->vip);
 	p->halted = halted;

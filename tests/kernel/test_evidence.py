@@ -188,6 +188,22 @@ def test_a_queue_that_stands_still_for_30_s(cluster, old):
 
 
 @pytest.mark.long
+@pytest.mark.cluster(nodes=3)
+def test_a_client_that_is_cut_off_keeps_its_backends(cluster):
+    hosts = Hosts(cluster)
+    client, home = hosts.client, ask(hosts.client, "affinity")
+    cluster.part([client])
+    end = time.monotonic() + 12
+    while time.monotonic() < end:
+        for name in "affinity", "backup":
+            assert not ask(client, name, timeout=0.2)
+    cluster.merge()
+    assert wait_until(lambda: ask(client, "affinity", timeout=1), "the network is back") == home
+    time.sleep(5)
+    assert not hosts.taken_out("affinity") and not hosts.taken_out("backup")
+
+
+@pytest.mark.long
 def test_a_probe_on_the_host_of_the_clients_causes_one_pause(cluster):
     hosts = Hosts(cluster)
     for second in range(45):
