@@ -108,6 +108,23 @@ port = 8080
 
 
 @pytest.mark.overlay(nodes=2)
+def test_a_check_that_is_added_takes_nothing_out_before_it_fails(overlay, services):
+    one, two = overlay.nodes
+    services.write(one, REDIS)
+    services.write(two, REDIS)
+    services.start()
+    services.wait([one, two])
+    wait_until(lambda: all(b["listening"] == "listening" for v in two.get("/v1/table") for b in v["backends"]),
+               "both are known to listen")
+    since = time.monotonic()
+    services.write(one, f"{REDIS}check = /bin/sleep 0.3 && echo >>{one.dir}/runs\n")
+    wait_until((one.dir / "runs").exists, "the check has run")
+    assert not [text for t, text in two.steps() if t >= since and "weight 0" in text]
+    services.write(one, f"{REDIS}check = /bin/false\n")
+    services.wait([two], idle=[one])
+
+
+@pytest.mark.overlay(nodes=2)
 def test_a_service_that_fails_its_check_gets_nothing(overlay, services):
     one, two = overlay.nodes
     healthy = one.dir / "healthy"

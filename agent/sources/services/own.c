@@ -162,7 +162,8 @@ static void gather(struct own_services *o)
 
 /* ---- checks ---- */
 
-/* The last result holds until there is a new one, also if the check's line has changed. */
+/* The last result holds until there is a new one, also if the check's line has changed. A service that gets its first
+ * check stays in use meanwhile, unless it is to be a primary. */
 static void carry_results(struct offered_list *fresh, const struct offered_list *before)
 {
 	for (size_t i = 0; i < fresh->n; i++) {
@@ -171,6 +172,8 @@ static void carry_results(struct offered_list *fresh, const struct offered_list 
 		for (size_t k = 0; o->check && k < before->n; k++) {
 			const struct offered *old = &before->list[k];
 
+			if (!old->check && !o->options.primary && is_same(old, o))
+				o->state = OFFERED_PASSES;
 			if (!old->check || !is_same(old, o))
 				continue;
 			o->state = old->state;
