@@ -4,6 +4,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "agent/readiness/listeners.h"
+#include "agent/table/task_id.h"
+
 /* What is drained on one node. */
 struct place {
 	uint64_t node;
@@ -229,14 +232,14 @@ bool maintenance_is_for(
 	return ip_addr_equal(&order->proxy.agent, agent);
 }
 
-static bool fits(const struct drained *d, const struct ip_addr *address, uint16_t port, uint32_t task)
+static bool fits(const struct drained *d, const struct ip_addr *address, uint16_t port, const char *task)
 {
 	return !d->address.family ||
-	       (ip_addr_equal(&d->address, address) && d->port == port && d->task == task);
+	       (ip_addr_equal(&d->address, address) && d->port == port && (d->task == listener_task(task) || task_id_is_service(task)));
 }
 
 const struct drained *maintenance_find(const struct maintenance *m, const struct ip_addr *agent,
-	const struct ip_addr *address, uint16_t port, uint32_t task)
+	const struct ip_addr *address, uint16_t port, const char *task)
 {
 	const struct drained *found = NULL;
 	struct drained_list l;

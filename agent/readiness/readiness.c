@@ -193,9 +193,7 @@ static struct backend_readiness answer_of(const struct place *p)
 
 const struct drained *readiness_drained(const struct readiness *r, const struct vip_backend *b)
 {
-	return r ? maintenance_find(
-			   r->maintenance, &b->agent, &b->address, b->port, listener_task(b->task))
-		 : NULL;
+	return r ? maintenance_find(r->maintenance, &b->agent, &b->address, b->port, b->task) : NULL;
 }
 
 static void judge_drained(struct readiness *r, struct place *p, const struct vip_backend *b)

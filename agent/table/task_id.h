@@ -6,7 +6,7 @@
 
 #include "ipvs/model.h"
 
-/* For the words of messages only: a framework can give a task such an id too. `id` may be NULL. */
+/* Nothing that protects others may depend on it: a framework can give a task such an id too. `id` may be NULL. */
 static inline bool task_id_is_service(const char *id)
 {
 	const char *at = id ? strchr(id, '@') : NULL;

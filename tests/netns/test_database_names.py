@@ -95,6 +95,12 @@ def test_a_name_leads_to_the_replicas(overlay, services):
 
     (one.dir / "primary").rename(two.dir / "primary")
     wait_reads(services, one, three)
+    vipctl(one, "drain", f"{three.address}:8080")
+    wait_reads(services, one)
+    vipctl(one, "drain", ":8080")
+    wait_reads(services, two)
+    for backend in f"{three.address}:8080", ":8080":
+        vipctl(one, "undrain", backend)
     overlay.close_ports(one, three)
     wait_reads(services, two)
     overlay.open_ports(one, three)
