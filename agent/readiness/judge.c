@@ -100,7 +100,7 @@ static uint64_t rank_of(const struct hearing *h, size_t i)
 static void judge_ports(struct hearing *h)
 {
 	uint64_t best = 0;
-	bool refusals = false;
+	bool refusals = false, listens = false;
 
 	for (size_t i = 0; i < h->vip->n_backends; i++) {
 		uint32_t reasons = h->out->backends[i].reasons;
@@ -108,15 +108,17 @@ static void judge_ports(struct hearing *h)
 		if (reasons & (REASON_REFUSED | REASON_TASK))
 			continue;
 		refusals |= reasons & REASONS_CLOSED;
+		listens |= reasons == REASON_CHECK_FAILS;
 		if (!(reasons & REASONS_HOST) && rank_of(h, i) > best)
 			best = rank_of(h, i);
 	}
-	h->out->silent = best == 0 && refusals;
+	h->out->silent = best == 0 && refusals && !listens;
 	for (size_t i = 0; i < h->vip->n_backends; i++) {
 		uint64_t rank = rank_of(h, i);
 		bool may_return = rank > 0 && !h->evidence[i].forced;
 
-		if (rank >= best && !(h->out->backends[i].reasons & REASON_MAPPED))
+		if (rank >= best && !(h->out->backends[i].reasons &
+					    (REASON_MAPPED | (listens ? REASONS_CLOSED : 0))))
 			waive(&h->out->backends[i],
 				REASONS_PORT | (may_return ? REASON_DRAINED : 0));
 	}

@@ -101,6 +101,9 @@ static void test_only_the_readiest_get_connections(void **state)
 	assert_false(c->j->silent);
 	expect(c, "1");
 	assert_true(c->j->silent);
+	c->evidence[1] = (struct evidence){.port = PORT_UNHEALTHY};
+	expect(c, "01");
+	assert_false(c->j->silent);
 }
 
 static void test_the_last_drain_gives_way_unless_it_is_forced(void **state)
