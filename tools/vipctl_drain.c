@@ -198,7 +198,7 @@ static void show(json_object *drain)
 	if (is_used(drain))
 		puts("Where it says yes, the VIP has no other backend that takes connections. "
 		     "Start one "
-		     "on\nanother node, or use --force to leave the VIP without any.");
+		     "on\nanother node, or use --force to leave the VIP without any. For a primary, switch\nover first: --force ends its open connections.");
 }
 
 /* "12 connections left: redis.marathon:6379 10, web.marathon:80 2" */
@@ -230,6 +230,16 @@ static void show_leaving(json_object *pools)
 	fflush(stdout);
 }
 
+static void show_end(json_object *silent)
+{
+	size_t n = get_length(silent);
+
+	if (n > 0)
+		printf("vipd does not answer on %s%s. Clients there may still use it, and are not counted.\n",
+			json_object_get_string(json_object_array_get_idx(silent, 0)), n > 1 ? " and other nodes" : "");
+	puts("No connections are left.");
+}
+
 /* Until no connection is left, and no pool that leaves. Replaces *drain. 0 or the exit status (told). */
 static int wait_until_idle(const struct options *o, json_object *what, json_object **drain)
 {
@@ -258,7 +268,7 @@ static int wait_until_idle(const struct options *o, json_object *what, json_obje
 			disarm_answer(*drain);
 	}
 	if (!o->json)
-		puts("No connections are left.");
+		show_end(get(*drain, "not_answering"));
 	return 0;
 }
 

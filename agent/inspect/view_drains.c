@@ -93,6 +93,18 @@ static json_object *leaving_pools(const struct daemon *d, const struct reports *
 	return r ? report_leaving(r) : json_object_new_array();
 }
 
+/* The nodes whose kernels go on as before, and whose connections are not counted. */
+static json_object *not_answering(const struct liveness *l)
+{
+	json_object *list = json_object_new_array();
+	char buf[IP_ADDR_STRLEN];
+
+	for (const struct overlay_node *n = NULL; (n = liveness_next(l, n));)
+		if ((n->status == GOSSIP_STATUS_AGENTLESS || n->status == GOSSIP_STATUS_STALLED) && n->n_addresses)
+			json_object_array_add(list, json_object_new_string(ip_addr_format(&n->addresses[0], buf)));
+	return list;
+}
+
 static json_object *drained_view(
 	const struct daemon *d, const struct ip_addr *node, const struct drained *drained)
 {
@@ -108,6 +120,7 @@ static json_object *drained_view(
 	readiness_each_drained(checker_readiness(d->checker), collect, &c);
 	put_int(o, "connections", c.n_connections);
 	json_object_object_add(o, "backends", c.list);
+	json_object_object_add(o, "not_answering", not_answering(cluster_liveness(d->cluster)));
 	return o;
 }
 
