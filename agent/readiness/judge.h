@@ -122,12 +122,13 @@ struct judgement {
 	const struct vip_backend *primary; /* the one that has the VIP; NULL: none */
 	const struct vip_backend *heir;    /* the only claimant that a drain by proxy leaves */
 	const struct vip_backend *awaited; /* a primary whose rival has to wait for it */
+	const struct vip_backend *barred;  /* it would have the VIP, but is drained and in doubt */
 	struct ruling backends[];          /* in the order of the VIP's */
 };
 
 /*
  * A backend gets new connections if the table gives it a weight, its host is up, and no other such backend is readier.
- * The order is: takes connections; has no room for them; is drained; refuses them. So if no backend listens, all get
+ * The order is: takes connections; has no room for them; is drained; fails its check; refuses them. So if no backend listens, all get
  * connections, except those with REASON_MAPPED: a socket that never accepts may have their port.
  *
  * Of drained backends the one that was drained last is the readiest: work on one node after the other never leaves a

@@ -111,6 +111,27 @@ static const struct vip_backend *find_awaited(const struct sitting *s)
 	return NULL;
 }
 
+/* Whether an operator has taken it out as the wrong one of two. */
+static bool is_barred(const struct sitting *s, size_t i)
+{
+	const struct backend_options *o = options_of(s->vip, i);
+	const struct evidence *e = &s->evidence[i];
+
+	return e->drained && (reign_is_of_rival(&o->reign) || (e->by_proxy && o->stale));
+}
+
+/* A held host is up, and its server passes beside the primary. */
+static bool has_held_rival(const struct sitting *s)
+{
+	for (size_t i = 0; s->j->primary && i < s->vip->n_backends; i++)
+		if (s->evidence[i].health == HEALTH_HELD && !s->evidence[i].drained &&
+			&s->vip->backends[i] != s->j->primary && options_of(s->vip, i)->primary &&
+			primaries_passes(&s->vip->backends[i]) &&
+			!(s->j->backends[i].reasons & (REASON_REFUSED | s->closed)))
+			return true;
+	return false;
+}
+
 /* ---- what follows for each backend ---- */
 
 /* Nothing is waived for want of a better backend: no connection is better than one to a replica. */
@@ -171,13 +192,16 @@ void primaries_judge(const struct vip *vip, const struct evidence *evidence,
 	s.as_every_node = false;
 	ours = elect(&s);
 	j->awaited = ours.n ? find_awaited(&s) : NULL;
-	if (j->awaited)
+	if (ours.winner != SIZE_MAX && is_barred(&s, ours.winner))
+		j->barred = &vip->backends[ours.winner];
+	if (j->awaited || j->barred)
 		ours = common = (struct election){.winner = SIZE_MAX};
 	if (ours.winner == common.winner && ours.winner != SIZE_MAX)
 		j->primary = &vip->backends[ours.winner];
 	if (ours.n == 1 && common.n > 1)
 		j->heir = &vip->backends[ours.winner];
-	j->contested = j->awaited || ours.n > 1 || ours.winner != common.winner;
+	j->contested =
+		j->awaited || has_held_rival(&s) || ours.n > 1 || ours.winner != common.winner;
 	for (size_t i = 0; i < vip->n_backends; i++) {
 		if (vip->backends[i].refused)
 			continue;
@@ -217,11 +241,11 @@ struct reign primaries_reign(const struct vip *vip, const struct judgement *j, s
 		next.users = MAX(next.users, next.before);
 		return next;
 	}
-	next.rivalled &= j->contested;
+	next.rivalled &= told->term ? j->contested : primaries_passes(b);
 	if (j->contested || b == j->heir)
 		return next;
 	if (b != j->primary)
-		return (struct reign){0};
+		return (struct reign){.rivalled = reign_is_of_rival(&next)};
 	if (!told->term)
 		return take_over(vip, i, living);
 	/* Every node makes a new table when it changes. In a large cluster some node comes or goes all the time. */

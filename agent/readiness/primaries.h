@@ -9,7 +9,8 @@
  *
  * A server that begins to pass was probably promoted, and one failure of the primary confirms that. One that has passed
  * beside the primary for a while may be empty, and its pass says nothing. Then the reign is rivalled: the primary's node
- * does not tell of a single failure, and the other nodes wait until its host is dead.
+ * does not tell of a single failure, and the other nodes wait until its host is dead. If an operator drains such a
+ * rival, it does not get the VIP for want of a better one either.
  *
  * Not all nodes know that a pass is stale, or that others keep a drain for a silent node: each has its own clock, and
  * version 0.2.0 knows neither. So these two only take the VIP from a backend, and give it to no other. After such a drain
@@ -20,6 +21,12 @@
 /* The last step of judge_vip() before the weights, for a VIP with that option. */
 void primaries_judge(const struct vip *vip, const struct evidence *evidence,
 	const struct judge_options *options, struct judgement *j);
+
+/* Whether the last result of its check is a pass. */
+static inline bool primaries_passes(const struct vip_backend *b)
+{
+	return b->weight && !b->failing;
+}
 
 /* What the node of backend `i` has to tell from now on. `told` is what it tells, `living` the nodes that it sees. */
 struct reign primaries_reign(const struct vip *vip, const struct judgement *j, size_t i,

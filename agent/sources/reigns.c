@@ -74,6 +74,7 @@ static struct reign next_reign(
 	const struct vip *vip = find(r, o, &i);
 	AUTO_FREE struct judgement *j = NULL;
 	nsec_t since = *contested ? *contested : now_ns();
+	const struct vip_backend *b;
 	struct reign next;
 
 	*contested = 0;
@@ -84,9 +85,11 @@ static struct reign next_reign(
 	if (o->options.reign.term && r->n_samples < SAMPLES)
 		living = o->options.reign.users;
 	next = primaries_reign(vip, j, i, &o->options.reign, living);
-	if (j->contested && j->primary == &vip->backends[i]) {
+	b = &vip->backends[i];
+	if (j->primary && (j->primary == b ? j->contested : primaries_passes(b))) {
 		*contested = since;
-		next.rivalled |= now_ns() >= since + RIVALLED_AFTER;
+		next.rivalled |=
+			now_ns() >= since + RIVALLED_AFTER && (j->primary == b) == (next.term > 0);
 	}
 	return next;
 }

@@ -152,7 +152,7 @@ const char *options_format(
 		snprintf(weight, sizeof(weight), " weight=%u", o->weight);
 	if (o->prefer)
 		snprintf(prefer, sizeof(prefer), " prefer=%s", preferences[o->prefer]);
-	if (all && o->reign.term)
+	if (all && (o->reign.term || o->reign.rivalled))
 		snprintf(reign, sizeof(reign), " reign=%" PRIu32 ",%" PRIu32 ",%" PRIu32 "%s",
 			o->reign.term, o->reign.users, o->reign.before,
 			o->reign.rivalled ? ",1" : "");
@@ -171,7 +171,7 @@ static void parse_reign(struct reign *ret, const char *value)
 		&r.before, &r.rivalled);
 
 	r.rivalled = r.rivalled != 0;
-	if (n >= 3 && r.term)
+	if (n >= 3 && (r.term || r.rivalled))
 		*ret = r;
 }
 

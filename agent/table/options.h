@@ -19,11 +19,22 @@ enum prefer { PREFER_NONE, PREFER_ZONE, PREFER_HOST };
 
 /* How many nodes use a primary, as its own node sees it (readiness/primaries.h). All zero: none does. */
 struct reign {
-	uint32_t term;     /* one more than that of the primary before it */
-	uint32_t users;    /* nodes that live */
-	uint32_t before;   /* users of the primary before it, when this one took over */
-	uint32_t rivalled; /* 1: the check of another server has passed for a while, too */
+	uint32_t term;   /* one more than that of the primary before it */
+	uint32_t users;  /* nodes that live */
+	uint32_t before; /* users of the primary before it, when this one took over */
+	uint32_t
+		rivalled; /* 1: two checks have passed for a while. Without a term: the other is the primary */
 };
+
+static inline bool reign_has_rival(const struct reign *r)
+{
+	return r->term && r->rivalled;
+}
+
+static inline bool reign_is_of_rival(const struct reign *r)
+{
+	return !r->term && r->rivalled;
+}
 
 /* The container behind a published port, as its runtime tells it. All zero: not known. */
 struct container_port {

@@ -33,10 +33,10 @@ class Group:
         # With the next pass of another server, the reign decides.
         self.wait_reign("")
 
-    def wait_reign(self, end):
-        saved = self.a.dir / "own-services"
+    def wait_reign(self, end, node=None):
+        saved = (node or self.a).dir / "own-services"
         wait_until(lambda: saved.exists() and re.search(rf"reign=\d+,\d+,\d+{end}", saved.read_text()),
-                   "the primary has stored its reign")
+                   "the node has stored its reign")
 
     def start(self, node):
         if node in self.old:
@@ -136,6 +136,7 @@ def test_the_primarys_vipd_is_away(cluster, sockets):
     # Now it really is, and nobody runs the check of the old one.
     group.stop(a)
     group.says(a, False)
+    group.wait_why(f"Fix: start vipd on {a.address}")
     told = client.vipctl("drain", group.backend(a), json=False)
     assert told.returncode in (0, 1) and f"vipd on {a.address} does not answer" in told.stdout, told
     wait_reset(held)
@@ -147,6 +148,22 @@ def test_the_primarys_vipd_is_away(cluster, sockets):
     cluster.wait_members()
     assert client.vipctl("undrain", group.backend(a), json=False).returncode == 0
     wait_until(lambda: client.status()["summary"] == "OK", "all is well")
+    for c in held:
+        c.assert_works()
+
+
+def test_a_drained_rival_does_not_stand_in(cluster, sockets):
+    group = Group(cluster, sockets)
+    a, b, [client] = group.a, group.b, group.clients
+    held = group.connect(a)
+    group.says(b, True)
+    group.wait_reign(",1", b)
+    client.vipctl("drain", group.backend(b))
+    group.says(a, False)
+    group.wait_why(f"{group.backend(b)} passes, but was drained")
+    group.wait_used(None)
+    group.says(a, True)
+    group.wait_used(a)
     for c in held:
         c.assert_works()
 

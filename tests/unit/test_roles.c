@@ -328,6 +328,44 @@ static void test_a_standing_rival_waits_until_the_host_is_dead(void **state)
 	assert_false(c->options[1].reign.rivalled);
 }
 
+static void test_a_drained_rival_does_not_stand_in(void **state)
+{
+	struct court *c = *state;
+
+	set_primaries(c, "pp-");
+	c->options[0].reign = (struct reign){.term = 1, .users = 4};
+	c->options[1].reign.rivalled = 1;
+	c->evidence[1].drained = 5;
+	look(c, 1, 4);
+	expect(c, "1xx");
+	c->evidence[0].port = PORT_STOPPED;
+	look(c, 0, 4);
+	look(c, 1, 4);
+	expect(c, "000");
+	c->evidence[1].drained = 0;
+	expect(c, "x1x");
+
+	/* One that was a standby, and is promoted while it is drained, does. */
+	set_primaries(c, "---");
+	look(c, 1, 4);
+	set_primaries(c, "-p-");
+	c->evidence[1].drained = 5;
+	expect(c, "x1x");
+	c->evidence[1].by_proxy = c->options[1].stale = true;
+	expect(c, "000");
+}
+
+static void test_a_held_rival_is_told(void **state)
+{
+	struct court *c = *state;
+
+	set_primaries(c, "pp-");
+	c->options[1].reign = (struct reign){.term = 2, .users = 3, .before = 4};
+	c->evidence[0].health = HEALTH_HELD;
+	expect(c, "x1x");
+	assert_true(c->j->contested);
+}
+
 /* What a node decides that knows neither stale passes nor drains by proxy; NULL: it has no primary. */
 static const struct vip_backend *primary_of_old_node(const struct court *c)
 {
@@ -454,6 +492,8 @@ int main(void)
 		TEST(test_the_primary_of_most_nodes_keeps_the_vip),
 		TEST(test_a_stale_pass_does_not_win_against_a_fresh_one),
 		TEST(test_a_standing_rival_waits_until_the_host_is_dead),
+		TEST(test_a_drained_rival_does_not_stand_in),
+		TEST(test_a_held_rival_is_told),
 		TEST(test_a_drain_by_proxy_moves_the_vip_on_all_nodes_at_once),
 		TEST(test_an_old_node_never_has_another_primary),
 		TEST(test_a_reign_is_steady_and_ends_with_the_vip),

@@ -140,7 +140,8 @@ static struct words words_of(
 	case REASON_DRAINED:
 	case REASON_FORCED_OUT:
 		return (struct words){"it is drained",
-			"none needed if it should be drained; else vipctl undrain"};
+			"none needed if it should be drained; else vipctl undrain "
+			"with its node or ADDRESS:PORT"};
 	case REASON_MAPPED:
 		return (struct words){"its port is only a DNAT rule, which connections to a VIP "
 				      "from its own node do not pass",
@@ -174,8 +175,8 @@ static struct words words_of(
 	case REASON_TIED:
 		return (struct words){"the checks of several primaries pass", SEE_THE_VIP};
 	case REASON_RIVAL:
-		return (struct words){"its check passes, but more nodes use another primary",
-			"demote it, or drain one of the two"};
+		return (struct words){
+			"its check passes, but more nodes use another primary", SEE_THE_VIP};
 	case REASON_STANDBY:
 		return (struct words){"it is a standby: another backend is the primary", NULL};
 	case REASON_BACKUP:

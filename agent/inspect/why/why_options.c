@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /* What the options of a VIP and its backends do (readiness/roles.h). */
 #include "agent/inspect/why/why_steps.h"
+#include "agent/readiness/primaries.h"
 #include "agent/readiness/roles.h"
 #include "agent/sources/services/hosts.h"
 
-#define CONTEST_FIX "demote one of them, or take it out with vipctl drain ADDRESS:PORT"
+#define CONTEST_FIX "demote one of them, or take it out with vipctl drain --force ADDRESS:PORT"
 
 static void check_dispute(struct trace *t, const struct vip_options *all)
 {
@@ -22,7 +23,7 @@ static void check_dispute(struct trace *t, const struct vip_options *all)
 
 static bool passes(const struct vip_backend *b, const struct ruling *r)
 {
-	return b->weight && !b->failing && !(r->reasons & (REASONS_HOST | REASONS_CLOSED));
+	return primaries_passes(b) && !(r->reasons & (REASONS_HOST | REASONS_CLOSED));
 }
 
 /* Returns whether there is one. */
@@ -49,6 +50,16 @@ static bool check_stale_passes(struct trace *t, const struct vip *vip, const str
 			endpoint, agent, (int)(HOSTS_STALE_AFTER / NSEC_PER_SEC));
 	}
 	return any;
+}
+
+/* Its host lives, and its vipd does not answer. */
+static bool is_unchecked(const struct trace *t, const struct vip_backend *b)
+{
+	const struct overlay_node *n = t->in->liveness && !node_owns(t->in->node, &b->agent)
+					       ? liveness_find(t->in->liveness, &b->agent)
+					       : NULL;
+
+	return n && (n->status == GOSSIP_STATUS_AGENTLESS || n->status == GOSSIP_STATUS_STALLED);
 }
 
 static void check_contest(
@@ -82,31 +93,55 @@ static void check_contest(
 /* A server that has passed before, and still listens, may be the primary: a promotion would make two. */
 static void check_vacancy(struct trace *t, const struct vip *vip, const struct judgement *j)
 {
+	AUTO_FREE char *former = NULL;
 	char endpoint[ENDPOINT_STRLEN];
-	bool any = false;
 
 	for (size_t i = 0; i < vip->n_backends; i++) {
 		const struct vip_backend *b = &vip->backends[i];
 		uint32_t reasons = j->backends[i].reasons;
-		AUTO_FREE char *details = NULL;
+		AUTO_FREE char *details = NULL, *before = NULL;
 
-		if (!b->failing || reasons & (REASON_REFUSED | REASONS_HOST | REASONS_CLOSED))
+		if (!b->failing || reasons & (REASON_REFUSED | REASONS_HOST | REASONS_CLOSED) ||
+			is_unchecked(t, b))
 			continue;
-		any = true;
 		details = why_details(t->in, vip, b, reasons);
-		why_step(t, SEVERITY_ERROR,
-			"find out why the check fails there. The server may still be the primary, "
-			"and keeps its open connections",
-			"there is no primary, so new connections are refused: %s listens and has "
-			"passed its check before, but fails it now%s",
+		before = former;
+		former = xasprintf(
+			"%s%s%s listens and has passed its check before, but fails it now%s",
+			str_or(before, ""), before ? "; " : "",
 			endpoint_format(&b->address, b->port, endpoint), details);
 	}
-	if (!any)
+	if (former)
+		why_step(t, SEVERITY_ERROR,
+			"find out why the primary's check fails. The server may be well, and keeps "
+			"its open connections",
+			"there is no primary, so new connections are refused: %s", former);
+	else
 		why_step(t, SEVERITY_ERROR,
 			"start the primary, or correct its check. Promote a standby only when the "
 			"old primary has stopped",
 			"there is no primary, so connections are refused: no backend listens on a "
 			"living host and passes its check");
+}
+
+/* What the table says of such a server may be out of date, so this comes before any other advice. */
+static void check_unchecked(struct trace *t, const struct vip *vip)
+{
+	char endpoint[ENDPOINT_STRLEN], agent[IP_ADDR_STRLEN];
+
+	for (const struct vip_backend *b = vip->backends; b < vip->backends + vip->n_backends;
+		b++) {
+		AUTO_FREE char *fix = NULL;
+
+		if (b->refused || !is_unchecked(t, b))
+			continue;
+		fix = xasprintf("start vipd on %s before you change a server's role",
+			ip_addr_format(&b->agent, agent));
+		why_step(t, SEVERITY_ERROR, fix,
+			"nobody checks %s, because vipd on %s does not answer: its role may have "
+			"changed",
+			endpoint_format(&b->address, b->port, endpoint), agent);
+	}
 }
 
 static void check_primaries(struct trace *t, const struct vip *vip)
@@ -117,7 +152,15 @@ static void check_primaries(struct trace *t, const struct vip *vip)
 
 	if (j->primary)
 		endpoint_format(&j->primary->address, j->primary->port, primary);
-	if (j->contested)
+	if (!stale && (j->contested || !j->primary))
+		check_unchecked(t, vip);
+	if (j->barred)
+		why_step(t, SEVERITY_ERROR,
+			"bring the right primary back; or, if this is the right one, undrain it",
+			"there is no primary, so new connections are refused: %s passes, but was "
+			"drained as the wrong one",
+			endpoint_format(&j->barred->address, j->barred->port, primary));
+	else if (j->contested)
 		check_contest(t, j, primary, stale);
 	else if (j->primary)
 		why_step(t, SEVERITY_OK, NULL, "the primary is %s", primary);

@@ -200,7 +200,7 @@ static void on_checked(void *userdata)
 		if (!service->check)
 			continue;
 		service->options.shaky = service->options.primary && results[at].shaky &&
-					 !service->options.reign.rivalled;
+					 !reign_has_rival(&service->options.reign);
 		service->listener = results[at].listener;
 		service->state = results[at++].last;
 		all_tried &= service->state != OFFERED_UNTRIED;

@@ -231,7 +231,7 @@ static void tell_others(struct services *s)
 	int r;
 
 	for (size_t i = 0; i < own->n; i++)
-		rivalled |= own->list[i].options.reign.rivalled != 0;
+		rivalled |= reign_has_rival(&own->list[i].options.reign);
 	if (!s->has_spoken && checks_await_primary(own_services_checks(s->own), rivalled))
 		return;
 	s->has_spoken = true;
