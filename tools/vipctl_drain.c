@@ -198,7 +198,8 @@ static void show(json_object *drain)
 	if (is_used(drain))
 		puts("Where it says yes, the VIP has no other backend that takes connections. "
 		     "Start one "
-		     "on\nanother node, or use --force to leave the VIP without any. For a primary, switch\nover first: --force ends its open connections.");
+		     "on\nanother node, or use --force to leave the VIP without any. For a "
+		     "primary, switch\nover first: --force ends its open connections.");
 }
 
 /* "12 connections left: redis.marathon:6379 10, web.marathon:80 2" */
@@ -235,8 +236,10 @@ static void show_end(json_object *silent)
 	size_t n = get_length(silent);
 
 	if (n > 0)
-		printf("vipd does not answer on %s%s. Clients there may still use it, and are not counted.\n",
-			json_object_get_string(json_object_array_get_idx(silent, 0)), n > 1 ? " and other nodes" : "");
+		printf("vipd does not answer on %s%s. Clients there may still use it, and are not "
+		       "counted.\n",
+			json_object_get_string(json_object_array_get_idx(silent, 0)),
+			n > 1 ? " and other nodes" : "");
 	puts("No connections are left.");
 }
 

@@ -93,15 +93,29 @@ static json_object *leaving_pools(const struct daemon *d, const struct reports *
 	return r ? report_leaving(r) : json_object_new_array();
 }
 
-/* The nodes whose kernels go on as before, and whose connections are not counted. */
-static json_object *not_answering(const struct liveness *l)
+/* Its kernel goes on as before, and its connections are not counted. */
+static bool does_not_answer(const struct overlay_node *n)
 {
+	return n->status == GOSSIP_STATUS_AGENTLESS || n->status == GOSSIP_STATUS_STALLED;
+}
+
+/* It goes on using what is drained by proxy. */
+static bool does_not_obey(const struct overlay_node *n)
+{
+	return n->status == GOSSIP_STATUS_UP && !n->obeys_orders;
+}
+
+static json_object *nodes_that(
+	const struct daemon *d, bool (*are_such)(const struct overlay_node *n))
+{
+	const struct liveness *l = cluster_liveness(d->cluster);
 	json_object *list = json_object_new_array();
 	char buf[IP_ADDR_STRLEN];
 
 	for (const struct overlay_node *n = NULL; (n = liveness_next(l, n));)
-		if ((n->status == GOSSIP_STATUS_AGENTLESS || n->status == GOSSIP_STATUS_STALLED) && n->n_addresses)
-			json_object_array_add(list, json_object_new_string(ip_addr_format(&n->addresses[0], buf)));
+		if (n->n_addresses && are_such(n))
+			json_object_array_add(list,
+				json_object_new_string(ip_addr_format(&n->addresses[0], buf)));
 	return list;
 }
 
@@ -120,21 +134,8 @@ static json_object *drained_view(
 	readiness_each_drained(checker_readiness(d->checker), collect, &c);
 	put_int(o, "connections", c.n_connections);
 	json_object_object_add(o, "backends", c.list);
-	json_object_object_add(o, "not_answering", not_answering(cluster_liveness(d->cluster)));
+	json_object_object_add(o, "not_answering", nodes_that(d, does_not_answer));
 	return o;
-}
-
-/* The nodes that go on using what is drained by proxy. */
-static json_object *not_obeying(const struct liveness *l)
-{
-	json_object *list = json_object_new_array();
-	char buf[IP_ADDR_STRLEN];
-
-	for (const struct overlay_node *n = NULL; (n = liveness_next(l, n));)
-		if (!n->obeys_orders && n->status == GOSSIP_STATUS_UP && n->n_addresses)
-			json_object_array_add(
-				list, json_object_new_string(ip_addr_format(&n->addresses[0], buf)));
-	return list;
 }
 
 /* Not one that has nothing to act on: its node has taken it over or is forgotten, or its task has ended. */
@@ -150,7 +151,7 @@ static void add_order(const struct daemon *d, const struct drained *order, json_
 		return;
 	}
 	json_object_object_add(o, "leaving_pools", json_object_new_array());
-	json_object_object_add(o, "not_obeying", not_obeying(l));
+	json_object_object_add(o, "not_obeying", nodes_that(d, does_not_obey));
 	json_object_array_add(list, o);
 }
 

@@ -150,7 +150,8 @@ static bool is_young(
 }
 
 /* A server that has left the table may still take writes. It does not drain while another one is the primary. */
-static void cut_predecessors(struct builder *b, const struct vip *vip, const struct vip_backend *primary)
+static void cut_predecessors(
+	struct builder *b, const struct vip *vip, const struct vip_backend *primary)
 {
 	const struct service *had = kernel_state_find(b->in->have, &vip->key);
 
@@ -158,7 +159,8 @@ static void cut_predecessors(struct builder *b, const struct vip *vip, const str
 		const struct destination *d = &had->destinations[i];
 
 		if (d->port != primary->port || !ip_addr_equal(&d->address, &primary->address))
-			*ARRAY_ADD(b->gone, b->n_gone) = (struct drain_key){vip->key, d->address, d->port};
+			*ARRAY_ADD(b->gone, b->n_gone) =
+				(struct drain_key){vip->key, d->address, d->port};
 	}
 }
 

@@ -5,11 +5,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "agent/base/array.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 #include "agent/base/replace.h"
-#include "agent/readiness/orders.h"
+#include "agent/readiness/takeover.h"
 
 /* A document takes milliseconds to another node, and back; seconds if links fail meanwhile. */
 #define ANSWER_TIME (5 * NSEC_PER_SEC)
@@ -40,9 +39,8 @@ struct maintainer {
 	size_t n_asking;
 	uint64_t *asking; /* nodes whose requests have changed */
 	nsec_t asked_at;  /* when the first of them did */
-	struct drained_list taken; /* orders that this node has taken over, and not ended yet */
-	nsec_t taken_until;
-	sd_event_source *timer, *take_over;
+	sd_event_source *timer;
+	struct takeover *takeover;
 };
 
 const struct maintenance *maintainer_maintenance(const struct maintainer *m)
@@ -222,82 +220,15 @@ void maintainer_table_changed(struct maintainer *m)
 
 /* --- drains that others keep for a node ------------------------------------- */
 
-static struct drained *find_same(struct drained_list l, const struct drained *what)
+static int apply_order(void *userdata, const struct drained *what, bool undo)
 {
-	for (size_t i = 0; i < l.n; i++)
-		if (drained_is_same(&l.list[i], what))
-			return &l.list[i];
-	return NULL;
-}
-
-static bool is_for_this_node(const struct maintainer *m, const struct drained *order)
-{
-	return order->proxy.node ? order->proxy.node == cluster_id(m->cluster)
-				 : node_owns(m->node, &order->proxy.agent);
-}
-
-static bool is_ordered(const struct maintainer *m, struct drained_list orders, const struct drained *what)
-{
-	for (size_t i = 0; i < orders.n; i++)
-		if (is_for_this_node(m, &orders.list[i]) && drained_is_same(&orders.list[i], what))
-			return true;
-	return false;
-}
-
-/* Whoever has ended an order may not have known that this node had taken it over. */
-static void undo_withdrawn(struct maintainer *m, struct drained_list orders)
-{
-	for (size_t i = m->taken.n; i-- > 0;) {
-		struct drained order = m->taken.list[i];
-		const struct drained *own = find_same(maintenance_get(m->maintenance, MAINTENANCE_SELF), &order);
-
-		if (is_ordered(m, orders, &order))
-			continue;
-		ARRAY_REMOVE(m->taken.list, m->taken.n, i);
-		strcpy(order.by, "another-node");
-		if (own && own->since == order.since)
-			(void)apply(m, &order, true);
-	}
-}
-
-static void take_order(struct maintainer *m, const struct drained *order)
-{
-	struct drained *before = find_same(m->taken, order);
-
-	if ((before && before->since >= order->since) || apply(m, order, false) < 0)
-		return;
-	*(before ? before : ARRAY_ADD(m->taken.list, m->taken.n)) = *order;
-	m->taken_until = now_ns() + ANSWER_TIME;
-}
-
-/* An order ends some time after this node has taken it over, so that no node is without both. One for an earlier node at
- * this address ends at once, like the drains that such a node had itself. */
-static int on_take_over(sd_event_source *s, uint64_t usec, void *userdata)
-{
-	struct maintainer *m = userdata;
-	struct drained_list all = orders_list(m->facts, wall_us());
-
-	undo_withdrawn(m, all);
-	for (const struct drained *order = all.list; order < all.list + all.n; order++)
-		if (is_for_this_node(m, order))
-			take_order(m, order);
-		else if (cluster_id(m->cluster) && node_owns(m->node, &order->proxy.agent))
-			orders_withdraw(m->facts, order);
-	drained_list_done(&all);
-	if (m->taken_until > now_ns()) {
-		timer_at(m->take_over, m->taken_until);
-		return 0;
-	}
-	for (size_t i = 0; i < m->taken.n; i++)
-		orders_withdraw(m->facts, &m->taken.list[i]);
-	drained_list_done(&m->taken);
-	return 0;
+	return apply(userdata, what, undo);
 }
 
 static void read_orders(struct maintainer *m)
 {
 	maintenance_set(m->maintenance, MAINTENANCE_ORDERS, orders_list(m->facts, wall_us()));
-	timer_at(m->take_over, now_ns() + SETTLE_TIME);
+	takeover_look(m->takeover, now_ns() + SETTLE_TIME);
 	changed(m);
 }
 
@@ -318,7 +249,8 @@ static char *act_for(struct maintainer *m, const struct maintainer_request *requ
 	int r;
 
 	ip_addr_format(&request->agent, buf);
-	if (request->undo && node && find_same(maintenance_get(m->maintenance, node), &order))
+	if (request->undo && node &&
+		drained_list_find(maintenance_get(m->maintenance, node), &order))
 		return xasprintf("vipd on %s does not answer, and that node keeps this drain; run "
 				 "the command again when it is up",
 			buf);
@@ -326,9 +258,11 @@ static char *act_for(struct maintainer *m, const struct maintainer_request *requ
 		return NULL;
 	r = orders_give(m->facts, &order);
 	if (r < 0)
-		return xasprintf("vipd on %s does not answer, and the other nodes cannot be told: %s",
-			buf, strerror(-r));
-	log_notice("vipd on %s does not answer; the other nodes keep the drain by %s", buf, order.by);
+		return xasprintf(
+			"vipd on %s does not answer, and the other nodes cannot be told: %s", buf,
+			strerror(-r));
+	log_notice(
+		"vipd on %s does not answer; the other nodes keep the drain by %s", buf, order.by);
 	return NULL;
 }
 
@@ -364,7 +298,8 @@ static void finish(struct maintainer *m, struct pending **at, const char *error)
 static bool is_fulfilled(const struct maintainer *m, const struct pending *p)
 {
 	const struct drained *what = &p->request.what;
-	const struct drained *shown = find_same(maintenance_get(m->maintenance, p->node), what);
+	const struct drained *shown =
+		drained_list_find(maintenance_get(m->maintenance, p->node), what);
 
 	return p->request.undo ? !shown : shown && shown->since == what->since;
 }
@@ -556,7 +491,8 @@ struct maintainer *maintainer_new(sd_event *loop, const char *state_dir, struct 
 	m->path = xasprintf("%s/maintenance", state_dir);
 	m->maintenance = maintenance_new(cluster_liveness(cluster), node);
 	m->timer = loop_timer(loop, on_time, m);
-	m->take_over = loop_timer(loop, on_take_over, m);
+	m->takeover = takeover_new(loop,
+		&(struct takeover_input){cluster, facts, node, m->maintenance, apply_order, m});
 	maintenance_set(m->maintenance, MAINTENANCE_SELF, load(m->path));
 	(void)maintenance_expire(m->maintenance, wall_us());
 	own = maintenance_get(m->maintenance, MAINTENANCE_SELF);
@@ -581,8 +517,7 @@ struct maintainer *maintainer_free(struct maintainer *m)
 	checker_set_maintenance(m->checker, NULL);
 	maintenance_free(m->maintenance);
 	sd_event_source_disable_unref(m->timer);
-	sd_event_source_disable_unref(m->take_over);
-	drained_list_done(&m->taken);
+	takeover_free(m->takeover);
 	free(m->asking);
 	free(m->path);
 	free(m);

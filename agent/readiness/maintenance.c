@@ -33,6 +33,14 @@ bool drained_is_same(const struct drained *a, const struct drained *b)
 	return ip_addr_equal(&a->address, &b->address) && a->port == b->port;
 }
 
+struct drained *drained_list_find(struct drained_list l, const struct drained *what)
+{
+	for (size_t i = 0; i < l.n; i++)
+		if (drained_is_same(&l.list[i], what))
+			return &l.list[i];
+	return NULL;
+}
+
 /* It comes from people, and is shown to others. */
 static void clean(char *by)
 {
@@ -232,10 +240,12 @@ bool maintenance_is_for(
 	return ip_addr_equal(&order->proxy.agent, agent);
 }
 
-static bool fits(const struct drained *d, const struct ip_addr *address, uint16_t port, const char *task)
+static bool fits(
+	const struct drained *d, const struct ip_addr *address, uint16_t port, const char *task)
 {
 	return !d->address.family ||
-	       (ip_addr_equal(&d->address, address) && d->port == port && (d->task == listener_task(task) || task_id_is_service(task)));
+	       (ip_addr_equal(&d->address, address) && d->port == port &&
+		       (d->task == listener_task(task) || task_id_is_service(task)));
 }
 
 const struct drained *maintenance_find(const struct maintenance *m, const struct ip_addr *agent,

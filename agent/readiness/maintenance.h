@@ -46,6 +46,8 @@ struct drained_list {
 void drained_list_done(struct drained_list *l);
 /* The same node or backend. */
 bool drained_is_same(const struct drained *a, const struct drained *b);
+/* The entry for the same node or backend; NULL: none. */
+struct drained *drained_list_find(struct drained_list l, const struct drained *what);
 /* Reads a line. False if it is none. Whatever `by` contains, the result has only printable characters of ASCII there. */
 bool drained_parse(const char *line, struct drained *ret);
 /* Writes a line with its end. Caller frees. */

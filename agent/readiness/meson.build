@@ -22,6 +22,7 @@ lib_readiness = static_library('readiness',
   'readiness.c',
   'roles.c',
   'roster.c',
+  'takeover.c',
   dependencies: [dep_cluster],
   include_directories: root_inc, implicit_include_directories: false)
 dep_readiness = declare_dependency(link_with: lib_readiness, dependencies: [dep_cluster], include_directories: root_inc)

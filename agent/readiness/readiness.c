@@ -42,10 +42,10 @@ struct place {
 	uint32_t next, vip; /* vip_at() */
 	uint32_t task;      /* listener_task() */
 	uint8_t state;      /* enum port_state */
-	uint8_t conduct, loopback, queue; /* as in struct port_word */
+	uint8_t conduct, loopback, queue;    /* as in struct port_word */
 	bool unreachable, halted, strangers; /* as in struct evidence */
-	bool lost;          /* unreachable, and not unsure */
-	bool told_full;     /* PORT_FULL, by its node's word */
+	bool lost;                           /* unreachable, and not unsure */
+	bool told_full;                      /* PORT_FULL, by its node's word */
 	bool told;          /* its node has reported it */
 	bool forced, by_proxy; /* of its drain */
 	bool mapped;        /* as in struct evidence */
@@ -193,7 +193,8 @@ static struct backend_readiness answer_of(const struct place *p)
 
 const struct drained *readiness_drained(const struct readiness *r, const struct vip_backend *b)
 {
-	return r ? maintenance_find(r->maintenance, &b->agent, &b->address, b->port, b->task) : NULL;
+	return r ? maintenance_find(r->maintenance, &b->agent, &b->address, b->port, b->task)
+		 : NULL;
 }
 
 static void judge_drained(struct readiness *r, struct place *p, const struct vip_backend *b)
@@ -318,7 +319,8 @@ static bool has_other_way(const struct readiness *r, const struct place *p)
 	const struct vip *vip = vip_at(r->table, p->vip);
 	bool cut_off = liveness_get_self(r->liveness) == GOSSIP_SELF_CUT_OFF;
 
-	for (const struct vip_backend *b = vip->backends; b < vip->backends + vip->n_backends; b++) {
+	for (const struct vip_backend *b = vip->backends; b < vip->backends + vip->n_backends;
+		b++) {
 		const struct node_health *h = liveness_health(r->liveness, &b->agent);
 
 		if (b != backend_of(r, p) &&
@@ -336,7 +338,8 @@ static void judge_times(struct readiness *r, struct place *p, nsec_t now)
 
 	halted |= lasts(p, &p->full_due, full && untimed, CONDUCT_HALT, now);
 	halted |= lasts(p, &p->stuck_due, stuck && untimed, STUCK_RENEWED, now);
-	lost = lasts(p, &p->lost_due, p->unreachable && !p->told_full && has_other_way(r, p), READINESS_LOST, now);
+	lost = lasts(p, &p->lost_due, p->unreachable && !p->told_full && has_other_way(r, p),
+		READINESS_LOST, now);
 	if (p->halted != halted || p->lost != lost)
 		note_changed(r, r->table, p->vip);
 	p->halted = halted;

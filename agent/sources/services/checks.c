@@ -299,7 +299,8 @@ void checks_set(struct checks *c, const struct offered_list *own)
 bool checks_await_primary(const struct checks *c, bool shaky)
 {
 	for (size_t i = 0; i < c->n; i++)
-		if (c->list[i]->primary && !c->list[i]->gone && (!c->list[i]->tried || (shaky && c->list[i]->result.shaky)))
+		if (c->list[i]->primary && !c->list[i]->gone &&
+			(!c->list[i]->tried || (shaky && c->list[i]->result.shaky)))
 			return true;
 	return false;
 }

@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/readiness/takeover.h"
+
+#include <stdio.h>
+
+#include "agent/base/array.h"
+#include "agent/base/loop.h"
+
+/* An order ends so long after this node has taken it over, so that no node is without both. */
+#define OVERLAP (5 * NSEC_PER_SEC)
+
+struct takeover {
+	struct takeover_input in;
+	struct drained_list taken; /* orders that it has not ended yet */
+	nsec_t taken_until;
+	sd_event_source *timer;
+};
+
+static bool is_for_this_node(const struct takeover *t, const struct drained *order)
+{
+	return order->proxy.node ? order->proxy.node == cluster_id(t->in.cluster)
+				 : node_owns(t->in.node, &order->proxy.agent);
+}
+
+static bool is_ordered(
+	const struct takeover *t, struct drained_list orders, const struct drained *what)
+{
+	for (size_t i = 0; i < orders.n; i++)
+		if (is_for_this_node(t, &orders.list[i]) && drained_is_same(&orders.list[i], what))
+			return true;
+	return false;
+}
+
+/* Whoever has ended an order may not have known that this node had taken it over. */
+static void undo_withdrawn(struct takeover *t, struct drained_list orders)
+{
+	for (size_t i = t->taken.n; i-- > 0;) {
+		struct drained order = t->taken.list[i];
+		const struct drained *own = drained_list_find(
+			maintenance_get(t->in.maintenance, MAINTENANCE_SELF), &order);
+
+		if (is_ordered(t, orders, &order))
+			continue;
+		ARRAY_REMOVE(t->taken.list, t->taken.n, i);
+		snprintf(order.by, sizeof(order.by), "another-node");
+		if (own && own->since == order.since)
+			(void)t->in.apply(t->in.userdata, &order, true);
+	}
+}
+
+static void take_order(struct takeover *t, const struct drained *order)
+{
+	struct drained *before = drained_list_find(t->taken, order);
+
+	if ((before && before->since >= order->since) ||
+		t->in.apply(t->in.userdata, order, false) < 0)
+		return;
+	*(before ? before : ARRAY_ADD(t->taken.list, t->taken.n)) = *order;
+	t->taken_until = now_ns() + OVERLAP;
+}
+
+/* An order for an earlier node at this address ends, like the drains that such a node had itself. */
+static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
+{
+	struct takeover *t = userdata;
+	struct drained_list all = orders_list(t->in.facts, wall_us());
+
+	undo_withdrawn(t, all);
+	for (const struct drained *order = all.list; order < all.list + all.n; order++)
+		if (is_for_this_node(t, order))
+			take_order(t, order);
+		else if (cluster_id(t->in.cluster) && node_owns(t->in.node, &order->proxy.agent))
+			orders_withdraw(t->in.facts, order);
+	drained_list_done(&all);
+	if (t->taken_until > now_ns()) {
+		timer_at(t->timer, t->taken_until);
+		return 0;
+	}
+	for (size_t i = 0; i < t->taken.n; i++)
+		orders_withdraw(t->in.facts, &t->taken.list[i]);
+	drained_list_done(&t->taken);
+	return 0;
+}
+
+void takeover_look(struct takeover *t, nsec_t when)
+{
+	timer_at(t->timer, when);
+}
+
+struct takeover *takeover_new(sd_event *loop, const struct takeover_input *in)
+{
+	struct takeover *t = xcalloc(1, sizeof(*t));
+
+	t->in = *in;
+	t->timer = loop_timer(loop, on_time, t);
+	return t;
+}
+
+struct takeover *takeover_free(struct takeover *t)
+{
+	if (!t)
+		return NULL;
+	sd_event_source_disable_unref(t->timer);
+	drained_list_done(&t->taken);
+	free(t);
+	return NULL;
+}
