@@ -8,6 +8,7 @@
 
 #include "agent/inspect/put.h"
 #include "agent/inspect/view.h"
+#include "agent/table/task_id.h"
 
 #define FOR_MAX (10ULL * 365 * 86400) /* s */
 
@@ -261,6 +262,7 @@ static char *find_target(const struct daemon *d, const char *q, struct maintaine
 		return xasprintf("no VIP has the backend %s; vipctl backends lists them", q);
 	r->agent = b->agent;
 	r->what.task = listener_task(b->task);
+	r->what.all_services = task_id_is_service(b->task);
 	return NULL;
 }
 

@@ -51,19 +51,20 @@ static void clean(char *by)
 
 bool drained_parse(const char *line, struct drained *ret)
 {
-	char address[IP_ADDR_STRLEN];
+	char address[IP_ADDR_STRLEN], more[10] = "";
 	struct drained d = {0};
 	unsigned int port, forced;
 
 	_Static_assert(IP_ADDR_STRLEN == 46 && DRAINED_BY_MAX == 63, "the field widths below");
-	if (sscanf(line, "%45s %u %" SCNu32 " %" SCNu64 " %" SCNu64 " %u %63s", address, &port,
-		    &d.task, &d.since, &d.until, &forced, d.by) != 7 ||
+	if (sscanf(line, "%45s %u %" SCNu32 " %" SCNu64 " %" SCNu64 " %u %63s %9s", address, &port,
+		    &d.task, &d.since, &d.until, &forced, d.by, more) < 7 ||
 		port > UINT16_MAX || d.since == 0 || d.since > INT64_MAX)
 		return false;
 	if (strcmp(address, "*") != 0 && (ip_addr_parse(address, &d.address) < 0 || port == 0))
 		return false;
 	d.port = (uint16_t)port;
 	d.forced = forced;
+	d.all_services = strcmp(more, "services") == 0;
 	clean(d.by);
 	*ret = d;
 	return true;
@@ -75,8 +76,8 @@ char *drained_format(const struct drained *d)
 
 	if (d->address.family)
 		ip_addr_format(&d->address, address);
-	return xasprintf("%s %u %" PRIu32 " %" PRIu64 " %" PRIu64 " %u %s\n", address, d->port,
-		d->task, d->since, d->until, d->forced, d->by);
+	return xasprintf("%s %u %" PRIu32 " %" PRIu64 " %" PRIu64 " %u %s%s\n", address, d->port,
+		d->task, d->since, d->until, d->forced, d->by, d->all_services ? " services" : "");
 }
 
 struct drained_list drained_list_parse(const uint8_t *bytes, size_t n)
@@ -245,7 +246,8 @@ static bool fits(
 {
 	return !d->address.family ||
 	       (ip_addr_equal(&d->address, address) && d->port == port &&
-		       (d->task == listener_task(task) || task_id_is_service(task)));
+		       (d->task == listener_task(task) ||
+			       (d->all_services && task_id_is_service(task))));
 }
 
 const struct drained *maintenance_find(const struct maintenance *m, const struct ip_addr *agent,

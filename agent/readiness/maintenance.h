@@ -6,9 +6,10 @@
  * Each node keeps what is drained there in a file, and tells all others in a document (maintainer.h). Both have
  * this text, with a line for each:
  *
- *	ADDRESS PORT TASK SINCE UNTIL FORCED BY
+ *	ADDRESS PORT TASK SINCE UNTIL FORCED BY [services]
  *
- * ADDRESS is "*" for all backends of the node. Later versions may add words to a line.
+ * ADDRESS is "*" for all backends of the node. With "services" it holds for all services at that port: they are one server.
+ * Later versions may add words to a line.
  */
 #include "agent/base/node.h"
 #include "agent/cluster/liveness.h"
@@ -22,6 +23,7 @@ struct drained {
 		address; /* of a backend, as other nodes reach it; AF_UNSPEC: the whole node */
 	uint16_t port;
 	uint32_t task;               /* listener_task(): another task at this port is not drained */
+	bool all_services;           /* but if the task is a service, the other services are */
 	bool forced;                 /* even if no other backend of the VIP takes connections */
 	uint64_t since;              /* us since 1970 */
 	uint64_t until;              /* likewise; 0: until it is undrained */
@@ -82,7 +84,6 @@ uint64_t maintenance_deadline(const struct maintenance *m);
 /* Whether a drain by proxy is for the node with this address. It is not for a later node there. */
 bool maintenance_is_for(
 	const struct maintenance *m, const struct drained *order, const struct ip_addr *agent);
-/* Why this backend of this agent is drained; NULL: it is not. `task` is its id. The services at one port are one server,
- * so the drain of one holds for all. */
+/* Why this backend of this agent is drained; NULL: it is not. `task` is its id. */
 const struct drained *maintenance_find(const struct maintenance *m, const struct ip_addr *agent,
 	const struct ip_addr *address, uint16_t port, const char *task);
