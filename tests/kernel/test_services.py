@@ -70,8 +70,9 @@ def test_a_check_does_not_take_the_port_of_a_connection_to_the_vip(cluster):
     try:
         node.run("sysctl -qw net.ipv4.ip_local_port_range='20000 20003'")
         assert [node.connect_error("1.2.3.7:80") for _ in range(4)] == [None] * 4
-        file.write_text(f"{service}check = tcp\n")
-        wait_until(lambda: "service web: " in node.vipd.output(), "the check has its first result")
-        assert node.vipd.output().split("service web: ")[1].startswith("healthy")
+        # As a new service, whose first result is logged.
+        file.write_text(f"{service.replace('[web]', '[new]')}check = tcp\n")
+        wait_until(lambda: "service new: " in node.vipd.output(), "the check has its first result")
+        assert node.vipd.output().split("service new: ")[1].startswith("healthy")
     finally:
         node.run(["sysctl", "-qw", f"net.ipv4.ip_local_port_range={ports}"])

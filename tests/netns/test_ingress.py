@@ -2,6 +2,7 @@
 """Pools on a real HAProxy, with real tasks and clients: apply_pools.c does what vipd would do, and this file counts the
 requests that fail meanwhile."""
 import json
+import re
 import shutil
 import signal
 import socket
@@ -332,7 +333,13 @@ def test_one_owner_reloads_all_the_time(ingress):
             ingress.driver.stdin.write(f'publish lb.@F/{app}:0 {host} {port} {{"port":{own}}}\n')
         return ingress.apply()
 
+    def only_the_newest_accepts():
+        """Else an old worker could get the stream, and the newest would end with the next reload."""
+        owners = re.findall(r"pid=(\d+)", ingress.node.run("ss -Hltnp sport = :80").stdout)
+        return len(set(owners) - {str(ingress.haproxy.popen.pid)}) == 1
+
     for i in range(22):
+        wait_until(only_the_newest_accepts, "the old workers have closed the port")
         out = ingress.folder / f"stream{i}"
         streams.append(ingress.client.spawn(out.name, ["curl", "-sN", "-o", out, f"http://{address}/stream"]))
         wait_until(out.exists, "the stream is open", interval=0.01)
