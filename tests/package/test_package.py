@@ -136,7 +136,7 @@ def load_of(machine):
 
 
 def assert_unhurt(report):
-    assert report["failures"]["total"] == 0 and report["streams"]["open"] == 4, report
+    assert report["failures"]["total"] == 0 and report["streams"]["open"] == 4, json.dumps(report)
     assert report["requests"]["answered"] > 100, report
 
 
