@@ -8,6 +8,8 @@ unit_tests = {
   'outlier': dep_readiness,
   'config': dep_agent,
   'cut': dep_agent,
+  'listing': [dep_kernel, declare_dependency(
+    link_args: '-Wl,--wrap=sysctl_read,--wrap=connections_read,--wrap=connections_read_tracked')],
   'desired': dep_agent,
   'detector': dep_gossip_preload,
   'doctor': dep_vipctl,

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Connection tracking is asked first, because it is quick and knows the ports that NAT has chosen. IPVS' own table adds
- * the connections that are not tracked. IPVS counts the established ones of each destination, so it is known when all
- * of those are found.
+ * Connection tracking is asked first. Only it knows the address and port that NAT has chosen, and without these no tickle
+ * reaches the server. So it is read to its end, however long the kernel takes: the first reading even loads a module.
+ *
+ * IPVS' own table adds the connections that are not tracked. IPVS counts the established ones of each destination, so it
+ * is known when all of those are found.
  *
  * On a busy host with an older kernel, IPVS' table cannot be read in time. Such a host tracks its connections, or it does
  * not forward, so that all clients are its own. Then each socket to the VIP is taken for a connection of the destination.
@@ -17,7 +19,7 @@
 #include "agent/kernel/outgoing.h"
 #include "agent/kernel/sysctl.h"
 
-/* For each table. The deletion waits for the listing, and until then a former primary still gets writes. */
+/* For IPVS' table. The deletion waits for the listing, and until then a former primary still gets writes. */
 #define PATIENCE (400 * NSEC_PER_MSEC)
 /* To look for half-closed connections in IPVS' table, whose number nobody knows. */
 #define PATIENCE_HALF_CLOSED (50 * NSEC_PER_MSEC)
@@ -119,7 +121,7 @@ struct listing listing_make(const struct doomed_list *d)
 
 	for (size_t i = 0; i < d->n; i++)
 		s.n_missing += d->list[i].n_active;
-	s.soon = s.deadline = now_ns() + PATIENCE;
+	s.soon = s.deadline = UINT64_MAX;
 	r = s.found.tracked ? connections_read_tracked(on_connection, &s) : 0;
 	if (r < 0)
 		log_warning("cut: connection tracking cannot be read: %s; backends may not learn "

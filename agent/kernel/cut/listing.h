@@ -9,8 +9,8 @@ struct listing {
 	bool tracked;                /* the namespace tracks connections */
 };
 
-/* In the calling thread's network namespace. Blocks, for about a second at most. Caller frees
- * the list. */
+/* In the calling thread's network namespace. Blocks, for half a second at most after it has read the table of
+ * connection tracking. Caller frees the list. */
 struct listing listing_make(const struct doomed_list *d);
 /* The connections of one destination: their number, and in *ret_first the index of the first. */
 size_t listing_find(const struct listing *l, const struct drain_key *key, size_t *ret_first);

@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/* The linker puts the two tables of this file in place of the kernel's. Both know the one connection of a container. */
+#include "agent/kernel/cut/listing.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "agent/kernel/sysctl.h"
+
+/* us; longer than the listing waits for IPVS' table. */
+#define SLOW 450000
+
+static const struct vip_connection tracked = {.vip = {{AF_INET, {11, 0, 0, 1}}, 80},
+	.backend = {{AF_INET, {10, 0, 0, 2}}, 8080},
+	.client = {{AF_INET, {172, 17, 0, 2}}, 40000},
+	.source = {{AF_INET, {10, 0, 0, 1}}, 50000}};
+
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */
+int __wrap_sysctl_read(const struct sysctl *s);
+int __wrap_connections_read_tracked(connection_fn fn, void *userdata);
+int __wrap_connections_read(connection_fn fn, void *userdata);
+
+int __wrap_sysctl_read(const struct sysctl *s)
+{
+	return 2; /* tracked connections */
+}
+
+/* The kernel loads a module first, or the table is large, or the host is busy. */
+int __wrap_connections_read_tracked(connection_fn fn, void *userdata)
+{
+	bool more = fn(userdata, NULL);
+
+	usleep(SLOW);
+	if (more)
+		(void)fn(userdata, &tracked);
+	return 0;
+}
+
+int __wrap_connections_read(connection_fn fn, void *userdata)
+{
+	struct vip_connection c = tracked;
+
+	c.source = c.client;
+	(void)fn(userdata, &c);
+	return 0;
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+/* A tickle from the container's own address would not reach the server's socket. */
+static void test_a_slow_table_still_tells_what_nat_has_chosen(void **state)
+{
+	struct doomed one = {.key = doomed_key_of(&tracked), .n_active = 1};
+	struct listing l = listing_make(&(struct doomed_list){1, &one});
+
+	assert_int_equal(l.n, 1);
+	assert_int_equal(tcp_end_cmp(&l.list[0].source, &tracked.source), 0);
+	free(l.list);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_a_slow_table_still_tells_what_nat_has_chosen),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
