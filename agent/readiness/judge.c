@@ -272,6 +272,9 @@ struct judgement *judge_vip(
 	else if (h.all.prefer)
 		roles_rest_far(vip, evidence, options, h.all.prefer, j);
 	for (size_t i = 0; i < vip->n_backends; i++)
+		if (evidence[i].cut && j->backends[i].reasons & REASON_DRAINED)
+			j->backends[i].reasons |= REASON_FORCED_OUT;
+	for (size_t i = 0; i < vip->n_backends; i++)
 		j->backends[i].weight = j->backends[i].reasons ? 0 : weight_of(&vip->backends[i]);
 	return j;
 }

@@ -62,7 +62,7 @@ enum reason {
 	REASON_STANDBY = 1 << 24,    /* another one is the primary */
 	REASON_BACKUP = 1 << 25,
 	REASON_FAR = 1 << 26,
-	REASON_FORCED_OUT = 1 << 27, /* a drain is forced, in a VIP with `primary` */
+	REASON_FORCED_OUT = 1 << 27, /* a drain's cut is due, or it is forced with `primary` */
 };
 /* Nothing is wrong with it. */
 #define REASONS_RESTING (REASON_STANDBY | REASON_BACKUP | REASON_FAR)
@@ -90,6 +90,7 @@ struct evidence {
 	enum prefer nearness; /* to this node; only known for a backend with `prefer` */
 	bool forced;          /* that drain holds even if the VIP has no other backend */
 	bool by_proxy;        /* its node has not taken that drain over (pending_drains.h) */
+	bool cut;             /* the time of `drain --cut-after` is up */
 	enum conduct conduct; /* as its node reports it */
 	bool strangers;       /* as in struct port_word */
 	bool halted;          /* REASON_QUEUE_HALTED */

@@ -175,8 +175,9 @@ static void log_change(const struct drained *what, bool undo)
 	if (undo)
 		log_notice("%s is undrained by %s", buf, what->by);
 	else
-		log_notice("%s is drained by %s: no new connections%s", buf, what->by,
-			what->until ? " for a limited time" : "");
+		log_notice("%s is drained by %s: no new connections%s%s", buf, what->by,
+			what->until ? " for a limited time" : "",
+			what->cut ? "; open ones will be cut (--cut-after)" : "");
 }
 
 /* Also under another of this node's addresses. */

@@ -47,7 +47,7 @@ struct place {
 	bool lost;                           /* unreachable, and not unsure */
 	bool told_full;                      /* PORT_FULL, by its node's word */
 	bool told;          /* its node has reported it */
-	bool forced, by_proxy; /* of its drain */
+	bool forced, by_proxy, cut; /* of its drain */
 	bool mapped;        /* as in struct evidence */
 	bool doubted;       /* it comes from a memory, and nothing has shown yet that it is there */
 	uint64_t since;
@@ -202,12 +202,14 @@ static void judge_drained(struct readiness *r, struct place *p, const struct vip
 	const struct drained *d = r->maintenance ? readiness_drained(r, b) : NULL;
 	uint64_t since = d ? d->since : 0;
 	bool forced = d && d->forced, by_proxy = d && drained_is_by_proxy(d);
+	bool cut = d && maintenance_cuts(r->maintenance, &b->agent, &b->address, b->port, b->task);
 
-	if (p->drained != since || p->forced != forced || p->by_proxy != by_proxy)
+	if (p->drained != since || p->forced != forced || p->by_proxy != by_proxy || p->cut != cut)
 		note_changed(r, r->table, p->vip);
 	p->drained = since;
 	p->forced = forced;
 	p->by_proxy = by_proxy;
+	p->cut = cut;
 }
 
 /* What is known about all backends of a host. */
@@ -834,6 +836,7 @@ struct judgement *readiness_judge(const struct readiness *r, const struct vip *v
 				.drained = places[i].drained,
 				.forced = places[i].forced,
 				.by_proxy = places[i].by_proxy,
+				.cut = places[i].cut,
 				.conduct = (enum conduct)places[i].conduct,
 				.strangers = places[i].strangers,
 				.halted = places[i].halted,

@@ -8,6 +8,7 @@ import pytest
 from cluster import wait_until
 from paper import Backend, Paper
 from test_namespaces import cni_dir, containers  # noqa: F401
+from releases import LAST_VIPD
 from waiting import Sockets, wait_programmed, wait_reset
 
 FAR, NEAR, SIX, OTHER = "1.2.3.1", "1.2.3.2", "fd01:d::3", "1.2.3.4"
@@ -81,6 +82,84 @@ def test_a_former_primary_of_sticky_clients(cluster, sockets):
     (old.dir / "primary").rename(new.dir / "primary")
     wait_reset(cut)
     sockets.connect(old, FAR, 80, listeners[new]).assert_works()
+
+
+class TwoBackends:
+    """Each node offers one, and only accepts. The master is a client, too."""
+
+    def __init__(self, cluster, sockets, old=None):
+        self.cluster, self.sockets, self.old = cluster, sockets, old
+        cluster.vipd_options.update(key_file=cluster.new_key(), contacts=cluster.nodes[0].address, masters=None,
+                                    ipv6="no", offers_dir="", slow_start="0s")
+        self.listeners = [sockets.listen(n, 7000) for n in cluster.nodes]
+        for n in cluster.nodes:
+            (n.dir / "queue.conf").write_text(f"[queue]\nvip = {FAR}:80\nport = 7000\n")
+        for n in cluster.every_node:
+            self.start(n)
+        cluster.wait_members()
+        cluster.wait_backends(f"tcp {FAR}:80", {f"{n.address}:7000" for n in cluster.nodes})
+
+    def start(self, n):
+        if n is self.old:
+            n.vipd = n.spawn("vipd-old", [LAST_VIPD] + n.vipd_command(services_dir=n.dir)[1:])
+        else:
+            n.start_vipd(services_dir=n.dir)
+
+    def connect(self, client):
+        """One connection to each backend, in the order of the nodes."""
+        both = [self.sockets.connect(client, FAR, 80, *self.listeners) for _ in self.listeners]
+        assert len({c.server.getsockname() for c in both}) == 2
+        return sorted(both, key=lambda c: c.server.getsockname())
+
+
+def test_a_drain_cuts_after_its_time(cluster, sockets):
+    (hung, other), third = cluster.nodes, cluster.master
+    hosts, backend = TwoBackends(cluster, sockets), f"{hung.address}:7000"
+    cut, spared = zip(*(hosts.connect(n) for n in cluster.every_node))
+
+    said = third.vipctl("drain", "--cut-after=1h", backend, json=False).stdout
+    assert "connections will be cut in" in said and " for " not in said.splitlines()[0]
+    cluster.wait_backends(f"tcp {FAR}:80", {backend: 0, f"{other.address}:7000": 1})
+    assert "cuts its open connections in 3" in str(other.api(f"/v1/why?q={backend}"))
+    for c in cut:
+        c.assert_works()
+
+    # The drained node stores the time, and a client's vipd that has missed it catches up.
+    other.stop_vipd()
+    third.vipctl("drain", "--cut-after=2s", backend)
+    hung.kill_vipd()
+    hosts.start(hung)
+    wait_reset([c for c, n in zip(cut, cluster.every_node) if n is not other])
+    hosts.start(other)
+    wait_reset(cut)
+    assert other.api("/v1/drains")[0]["drained"]["cut_in"] == 0
+    assert "has cut its open connections" in str(third.api(f"/v1/why?q={backend}"))
+    for c in spared:
+        c.assert_works()
+
+    other.vipctl("undrain", backend)
+    cluster.wait_backends(f"tcp {FAR}:80", {backend, f"{other.address}:7000"})
+
+
+@pytest.mark.long
+@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
+def test_an_earlier_release_drains_and_cuts_nothing(cluster, sockets):
+    (new, old), third = cluster.nodes, cluster.master
+    if "--cut-after" in third.run([LAST_VIPD.replace("agent/vipd", "tools/vipctl"), "drain", "--help"]).stdout:
+        pytest.skip("the last release cuts, too")
+    hosts = TwoBackends(cluster, sockets, old)
+    of_old, (to_new, to_old) = hosts.connect(old), hosts.connect(third)
+
+    done = third.vipctl("drain", "--cut-after=0s", old.address, json=False, check=False)
+    assert done.returncode == 1 and "no connection will be cut" in done.stderr
+    cluster.wait_backends(f"tcp {FAR}:80", {f"{old.address}:7000": 0, f"{new.address}:7000": 1})
+    third.vipctl("undrain", old.address)
+
+    third.vipctl("drain", "--cut-after=0s", f"{new.address}:7000")
+    wait_reset([to_new])
+    cluster.wait_backends(f"tcp {FAR}:80", {f"{old.address}:7000": 1, f"{new.address}:7000": 0}, [old])
+    for c in *of_old, to_old:
+        c.assert_works()
 
 
 @pytest.mark.parametrize("n", [100, pytest.param(9000, marks=pytest.mark.long)])

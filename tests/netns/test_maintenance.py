@@ -162,6 +162,8 @@ def test_what_cannot_be_done_is_told(overlay):
     assert "no node of the cluster has the address 10.1.1.1" in vipctl(here, "drain", "10.1.1.1", status=1).stderr
     assert "no VIP has the backend" in vipctl(here, "drain", f"{there.address}:1", status=1).stderr
     assert "such as 30m" in vipctl(here, "drain", "--for=soon", status=2).stderr
+    assert "such as 0s" in vipctl(here, "drain", "--cut-after=soon", status=2).stderr
+    assert "shorter than --for" in vipctl(here, "drain", "--cut-after=1m", "--for=60s", status=2).stderr
 
 
 @pytest.mark.overlay(nodes=3)

@@ -118,8 +118,11 @@ static void expect_in_haproxy(struct fixture *f, const char *weights, bool ports
 	char found[4] = "---";
 
 	assert_true(tasks_add(&in, &f->service, tasks));
-	for (size_t i = 0; i < tasks->groups[0].n; i++)
-		found[i] = tasks->groups[0].slots[i].state == SLOT_READY ? '1' : '0';
+	for (size_t i = 0; i < tasks->groups[0].n; i++) {
+		const struct slot *s = &tasks->groups[0].slots[i];
+
+		found[s->address.bytes[3] - 1] = s->state == SLOT_READY ? '1' : '0';
+	}
 	assert_string_equal(found, weights);
 	slots_free(tasks);
 }
@@ -158,13 +161,14 @@ static void test_text(void **state)
 {
 	static const char text[] = "* 0 0 1000 0 0 root@web1\n"
 				   "10.0.0.5 31000 77 1001 2000 1 anna@web2\n"
-				   "fd01::5 80 78 1002 0 0 x\n";
+				   "fd01::5 80 78 1002 0 0 x services cut=1500\n";
 	struct drained_list l = drained_list_parse((const uint8_t *)text, strlen(text));
 	AUTO_FREE char *again = drained_list_format(&l);
 
 	assert_int_equal(l.n, 3);
 	assert_int_equal(l.list[0].address.family, AF_UNSPEC);
 	assert_true(l.list[1].forced);
+	assert_int_equal(l.list[2].cut, 1500);
 	assert_string_equal(l.list[1].by, "anna@web2");
 	assert_string_equal(again, text);
 	drained_list_done(&l);
@@ -192,6 +196,8 @@ static void test_other_text(void **state)
 		assert_int_equal(drained_parse(cases[i].line, &d), cases[i].good);
 	assert_true(drained_parse(cases[1].line, &d));
 	assert_string_equal(d.by, "?[31m");
+	assert_true(drained_parse("* 0 0 1000 0 0 a cut=15 cut=1500x cut=-1 cut= later=2000", &d));
+	assert_int_equal(d.cut, 0);
 }
 
 static void test_too_many_are_cut(void **state)
@@ -297,6 +303,39 @@ static void test_one_backend(void **state)
 	expect(f, "111", false);
 }
 
+static void pass_time(struct fixture *f, uint64_t now, bool news)
+{
+	assert_int_equal(maintenance_expire(f->maintenance, now), news);
+	readiness_set_maintenance(f->readiness, f->maintenance, 2 * S);
+	assert_int_equal(readiness_take_pools_changed(f->readiness), news);
+}
+
+static void test_a_cut(void **state)
+{
+	struct fixture *f = *state;
+	AUTO_FREE char *both = xasprintf(
+		"* 0 0 900 0 1 a\n10.0.0.2 31000 %u 1000 0 0 a cut=2000\n", listener_task("t"));
+
+	drain(f, 2, both); /* the node's drain is the stronger one, and has no cut */
+	assert_int_equal(maintenance_deadline(f->maintenance), 2000);
+	(void)readiness_take_pools_changed(f->readiness);
+	pass_time(f, 1999, false);
+	expect(f, "101", false);
+	pass_time(f, 2000, true);
+	expect(f, "1-1", false);
+	assert_int_equal(maintenance_deadline(f->maintenance), UINT64_MAX);
+
+	/* The last backend keeps its connections, unless the drain is forced. */
+	drain(f, 1, "* 0 0 500 0 0 a\n");
+	drain(f, 3, "* 0 0 500 0 0 a\n");
+	drain(f, 2, "* 0 0 1000 0 0 a cut=2000\n");
+	expect(f, "010", false);
+	drain(f, 2, "* 0 0 1000 0 1 a cut=2000\n");
+	expect(f, "0-0", false);
+	drain(f, 2, "");
+	expect(f, "010", false);
+}
+
 /* Those who program the kernel are told of what changed, and of nothing else. */
 static void test_changes_are_told(void **state)
 {
@@ -340,6 +379,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_who_gets_connections, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_ports_that_do_not_count, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_one_backend, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_a_cut, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_a_cookie_outlasts_weak_evidence, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_changes_are_told, set_up, tear_down),

@@ -114,6 +114,7 @@ static const struct command commands[] = {
 		0, 1, run_drain,
 		{{"--wait", "show how many connections are left; return when there are none"},
 			{"--for=TIME", "undrain it after this time, such as 30m, 2h or 1d"},
+			{"--cut-after=TIME", "reset the connections that are left after this time"},
 			{"--force", "even if a VIP is left without a backend"}}},
 	{"undrain", "[NODE|BACKEND]", "send new connections there again",
 		"A backend that was drained by itself stays drained when you undrain its node.\n",

@@ -20,7 +20,8 @@
 #define ASK_EVERY 500000  /* us */
 
 struct drain_options {
-	bool wait, force;
+	bool wait, force, cut;
+	unsigned long cut_after; /* s; only with `cut` */
 	unsigned long seconds; /* 0: until it is undrained */
 	char *target;          /* an address or ADDRESS:PORT; "": this node; owned */
 };
@@ -68,11 +69,23 @@ static char *resolve(const struct options *o, const char *text)
 	return NULL;
 }
 
+/* False: it is wrong (told). */
+static bool parse_cut(const char *text, struct drain_options *d)
+{
+	if (strcmp(text, "0") != 0 && strcmp(text, "0s") != 0 && !parse_time(text, &d->cut_after))
+		fputs("vipctl drain: --cut-after is a time such as 0s, 30s or 5m\n", stderr);
+	else if (d->seconds && d->cut_after >= d->seconds)
+		fputs("vipctl drain: --cut-after must be shorter than --for\n", stderr);
+	else
+		d->cut = true;
+	return d->cut;
+}
+
 /* 0 or the exit status (told). */
 static int parse(const struct options *o, const char *command, int argc, char **argv,
 	struct drain_options *ret)
 {
-	const char *target = "", *time = NULL;
+	const char *target = "", *time = NULL, *cut = NULL;
 	int n = 0;
 
 	for (int i = 0; i < argc; i++)
@@ -82,6 +95,8 @@ static int parse(const struct options *o, const char *command, int argc, char **
 			ret->force = true;
 		else if (strncmp(argv[i], "--for=", 6) == 0)
 			time = argv[i] + 6;
+		else if (strncmp(argv[i], "--cut-after=", 12) == 0)
+			cut = argv[i] + 12;
 		else if (*argv[i] == '-' || n++ > 0)
 			n = 2;
 		else
@@ -93,6 +108,8 @@ static int parse(const struct options *o, const char *command, int argc, char **
 			command);
 		return 2;
 	}
+	if (cut && !parse_cut(cut, ret))
+		return 2;
 	ret->target = resolve(o, target);
 	return ret->target ? 0 : 1;
 }
@@ -175,17 +192,38 @@ static void show_proxy(json_object *drain)
 		json_object_get_string(json_object_array_get_idx(old, 0)), n > 1 ? ", ..." : "");
 }
 
+/* Negative: the drain has no such time. */
+static double seconds_of(json_object *drain, const char *key)
+{
+	json_object *drained = get(drain, "drained");
+
+	return get(drained, key) ? get_seconds(drained, key) : -1;
+}
+
+static void show_cut(json_object *drain)
+{
+	const char *but = is_used(drain) ? ", except where it still gets new ones" : "";
+	double left = seconds_of(drain, "cut_in");
+	char time[32];
+
+	if (left > 0)
+		printf("Its open connections will be cut in %s%s.\n", time_text(left, time), but);
+	else if (left == 0)
+		printf("Its open connections are cut now%s.\n", but);
+}
+
 static void show(json_object *drain)
 {
 	json_object *backends = get(drain, "backends");
 	static const char *const headings[] = {"VIP", "BACKEND", "CONNECTIONS", "NEW ONES"};
-	double left = get_seconds(get(drain, "drained"), "left");
+	double left = seconds_of(drain, "left");
 	char time[32];
 	struct columns *c;
 
 	printf("%s is drained by %s%s%s.\n", name_of(drain),
 		get_text(get(drain, "drained"), "by", "?"), left < 0 ? "" : " for ",
 		left < 0 ? "" : time_text(left, time));
+	show_cut(drain);
 	show_proxy(drain);
 	if (get_length(backends) == 0) {
 		puts("No VIP has a backend there.");
@@ -291,8 +329,9 @@ static int change(const struct options *o, const char *command, const struct dra
 {
 	AUTO_FREE char *by = who();
 	AUTO_FREE char *escaped = client_escape(by), *target = client_escape(d->target);
-	AUTO_FREE char *path = xasprintf("/v1/%s?q=%s&by=%s&for=%lu&force=%d", command, target,
-		escaped, d->seconds, d->force);
+	AUTO_FREE char *cut = d->cut ? xasprintf("&cut_after=%lu", d->cut_after) : xstrdup("");
+	AUTO_FREE char *path = xasprintf("/v1/%s?q=%s&by=%s&for=%lu&force=%d%s", command, target,
+		escaped, d->seconds, d->force, cut);
 
 	return client_ask(o->socket, "POST", path, ret);
 }
@@ -302,6 +341,7 @@ int run_drain(const struct options *o, int argc, char **argv)
 	struct drain_options d = {0};
 	json_object *what = NULL, *drain = NULL;
 	int status = parse(o, "drain", argc, argv, &d);
+	bool ignored;
 
 	if (!status)
 		status = change(o, "drain", &d, &what);
@@ -312,6 +352,11 @@ int run_drain(const struct options *o, int argc, char **argv)
 		show(drain);
 		fflush(stdout);
 	}
+	ignored = !status && d.cut && seconds_of(drain, "cut_in") < 0;
+	if (ignored)
+		fputs("vipctl: it is drained, but no connection will be cut: vipd on this node or on the "
+		      "drained one is too old for --cut-after\n",
+			stderr);
 	if (!status && d.wait)
 		status = wait_until_idle(o, what, &drain);
 	if (!status && o->json) {
@@ -319,7 +364,7 @@ int run_drain(const struct options *o, int argc, char **argv)
 		print_json(drain);
 	}
 	if (!status)
-		status = is_used(drain);
+		status = is_used(drain) || ignored;
 	json_object_put(drain);
 	json_object_put(what);
 	free(d.target);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
  * GET /v1/drains: what operators have drained, with the connections that are left.
- * POST /v1/drain?q=WHAT&for=SECONDS&force=1&by=WHO and /v1/undrain?q=WHAT&by=WHO. WHAT is an address of a node, or
- * ADDRESS:PORT of a backend; without it, this node.
+ * POST /v1/drain?q=WHAT&for=SECONDS&cut_after=SECONDS&force=1&by=WHO and /v1/undrain?q=WHAT&by=WHO. WHAT is an address
+ * of a node, or ADDRESS:PORT of a backend; without it, this node.
  */
 #include <stdio.h>
 
@@ -23,6 +23,7 @@ void view_put_drained(json_object *o, const struct drained *d)
 	put_string(v, "by", d->by);
 	put_wall_age(v, "since", d->since);
 	put_seconds(v, "left", d->until ? (double)(d->until > now ? d->until - now : 0) / 1e6 : -1);
+	put_seconds(v, "cut_in", d->cut ? (double)(d->cut > now ? d->cut - now : 0) / 1e6 : -1);
 	put_bool(v, "forced", d->forced);
 	put_bool(v, "by_proxy", drained_is_by_proxy(d));
 }
@@ -290,10 +291,15 @@ static void change(struct daemon *d, const struct control_request *request,
 	const char *force = control_argument(request, "force");
 	AUTO_FREE char *error = find_target(d, str_or(control_argument(request, "q"), ""), &r);
 	struct order *order;
-	uint64_t seconds;
+	uint64_t seconds, cut_after = 0;
 
 	if (!control_number(request, "for", 0, &seconds) || seconds > FOR_MAX)
 		error = error ? error : xstrdup("for is a number of seconds, at most ten years");
+	else if (!control_number(request, "cut_after", 0, &cut_after) || cut_after > FOR_MAX ||
+		 (seconds && cut_after >= seconds))
+		error = error ? error
+			      : xstrdup("cut_after is a number of seconds, at most ten years, and "
+					"less than for");
 	if (error) {
 		reply->status = 400;
 		reply->body = put_error(error);
@@ -302,6 +308,7 @@ static void change(struct daemon *d, const struct control_request *request,
 	set_by(&r.what, control_argument(request, "by"));
 	r.what.forced = force && strcmp(force, "1") == 0;
 	r.what.until = seconds ? r.what.since + seconds * 1000000 : 0;
+	r.what.cut = control_argument(request, "cut_after") ? r.what.since + cut_after * 1000000 : 0;
 	order = xcalloc(1, sizeof(*order));
 	*order = (struct order){control_promise(request),
 		r.agent.family ? r.agent : address_of(d, MAINTENANCE_SELF), r.what, d};

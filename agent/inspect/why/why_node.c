@@ -174,7 +174,9 @@ static bool check_drained(struct trace *t, const struct backend_readiness *r)
 {
 	const struct vip_backend *b = t->object->backend;
 	const struct drained *d = readiness_drained(t->in->readiness, b);
-	bool used = why_ruling(t->in, t->object->vip, b).weight > 0;
+	const struct ruling ruling = why_ruling(t->in, t->object->vip, b);
+	bool used = ruling.weight > 0;
+	uint64_t now = wall_us();
 
 	if (!d)
 		return false;
@@ -186,6 +188,11 @@ static bool check_drained(struct trace *t, const struct backend_readiness *r)
 		used ? "; the VIP has no other backend that takes connections, so it still gets "
 		       "them"
 		     : "");
+	if (ruling.reasons & REASON_FORCED_OUT)
+		why_step(t, SEVERITY_NOTE, NULL, "the drain has cut its open connections");
+	else if (d->cut > now)
+		why_step(t, SEVERITY_NOTE, NULL, "the drain cuts its open connections in %.0f s",
+			(double)(d->cut - now) / 1e6);
 	return r->state == PORT_DRAINED;
 }
 

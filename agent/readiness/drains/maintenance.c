@@ -16,6 +16,7 @@ struct place {
 struct maintenance {
 	const struct liveness *liveness;
 	const struct node *node;
+	uint64_t now; /* of the last maintenance_expire() */
 	size_t n;
 	struct place *places; /* few: each is a node on which somebody works */
 };
@@ -49,22 +50,38 @@ static void clean(char *by)
 			*by = '?';
 }
 
+/* The words after BY. Those of later versions are skipped. */
+static void parse_words(const char *words, struct drained *d)
+{
+	AUTO_FREE char *copy = xstrdup(words);
+	char *save = NULL, *end;
+
+	for (char *w = strtok_r(copy, " \n", &save); w; w = strtok_r(NULL, " \n", &save)) {
+		uint64_t cut = strncmp(w, "cut=", 4) == 0 ? strtoull(w + 4, &end, 10) : 0;
+
+		d->all_services |= strcmp(w, "services") == 0;
+		if (cut >= d->since && cut <= INT64_MAX && !*end) /* a damaged time must cut nothing */
+			d->cut = cut;
+	}
+}
+
 bool drained_parse(const char *line, struct drained *ret)
 {
-	char address[IP_ADDR_STRLEN], more[10] = "";
+	char address[IP_ADDR_STRLEN];
 	struct drained d = {0};
 	unsigned int port, forced;
+	int at = 0;
 
 	_Static_assert(IP_ADDR_STRLEN == 46 && DRAINED_BY_MAX == 63, "the field widths below");
-	if (sscanf(line, "%45s %u %" SCNu32 " %" SCNu64 " %" SCNu64 " %u %63s %9s", address, &port,
-		    &d.task, &d.since, &d.until, &forced, d.by, more) < 7 ||
+	if (sscanf(line, "%45s %u %" SCNu32 " %" SCNu64 " %" SCNu64 " %u %63s%n", address, &port,
+		    &d.task, &d.since, &d.until, &forced, d.by, &at) < 7 ||
 		port > UINT16_MAX || d.since == 0 || d.since > INT64_MAX)
 		return false;
 	if (strcmp(address, "*") != 0 && (ip_addr_parse(address, &d.address) < 0 || port == 0))
 		return false;
 	d.port = (uint16_t)port;
 	d.forced = forced;
-	d.all_services = strcmp(more, "services") == 0;
+	parse_words(line + at, &d);
 	clean(d.by);
 	*ret = d;
 	return true;
@@ -72,12 +89,16 @@ bool drained_parse(const char *line, struct drained *ret)
 
 char *drained_format(const struct drained *d)
 {
-	char address[IP_ADDR_STRLEN] = "*";
+	char address[IP_ADDR_STRLEN] = "*", cut[32] = "";
 
 	if (d->address.family)
 		ip_addr_format(&d->address, address);
-	return xasprintf("%s %u %" PRIu32 " %" PRIu64 " %" PRIu64 " %u %s%s\n", address, d->port,
-		d->task, d->since, d->until, d->forced, d->by, d->all_services ? " services" : "");
+	if (d->cut)
+		snprintf(cut, sizeof(cut), " cut=%" PRIu64, d->cut);
+	/* Earlier releases look for "services" only right after BY. */
+	return xasprintf("%s %u %" PRIu32 " %" PRIu64 " %" PRIu64 " %u %s%s%s\n", address, d->port,
+		d->task, d->since, d->until, d->forced, d->by, d->all_services ? " services" : "",
+		cut);
 }
 
 struct drained_list drained_list_parse(const uint8_t *bytes, size_t n)
@@ -176,23 +197,23 @@ bool maintenance_node(const struct maintenance *m, size_t i, uint64_t *ret_node)
 	return i < m->n;
 }
 
-static bool expire(struct drained_list *l, uint64_t now_us)
+static void expire(struct drained_list *l, uint64_t now_us)
 {
-	size_t n = 0, before = l->n;
+	size_t n = 0;
 
 	for (size_t i = 0; i < l->n; i++)
 		if (l->list[i].until == 0 || l->list[i].until > now_us)
 			l->list[n++] = l->list[i];
 	l->n = n;
-	return n < before;
 }
 
 bool maintenance_expire(struct maintenance *m, uint64_t now_us)
 {
-	bool any = false;
+	bool any = maintenance_deadline(m) <= now_us;
 
+	m->now = now_us;
 	for (size_t i = m->n; i-- > 0;) {
-		any |= expire(&m->places[i].drained, now_us);
+		expire(&m->places[i].drained, now_us);
 		remove_if_empty(m, &m->places[i]);
 	}
 	return any;
@@ -204,10 +225,12 @@ uint64_t maintenance_deadline(const struct maintenance *m)
 
 	for (size_t i = 0; i < m->n; i++)
 		for (size_t k = 0; k < m->places[i].drained.n; k++) {
-			uint64_t until = m->places[i].drained.list[k].until;
+			const struct drained *d = &m->places[i].drained.list[k];
 
-			if (until && until < first)
-				first = until;
+			if (d->until && d->until < first)
+				first = d->until;
+			if (d->cut > m->now && d->cut < first)
+				first = d->cut;
 		}
 	return first;
 }
@@ -227,6 +250,11 @@ static struct drained_list list_of(const struct maintenance *m, const struct ip_
 static bool is_stronger(const struct drained *a, const struct drained *b)
 {
 	return !b || (a->forced != b->forced ? a->forced : a->since < b->since);
+}
+
+static bool cuts_sooner(const struct drained *a, const struct drained *b)
+{
+	return a->cut && (!b || a->cut < b->cut);
 }
 
 bool maintenance_is_for(
@@ -250,8 +278,9 @@ static bool fits(
 			       (d->all_services && task_id_is_service(task))));
 }
 
-const struct drained *maintenance_find(const struct maintenance *m, const struct ip_addr *agent,
-	const struct ip_addr *address, uint16_t port, const char *task)
+static const struct drained *find_best(const struct maintenance *m, const struct ip_addr *agent,
+	const struct ip_addr *address, uint16_t port, const char *task,
+	bool (*is_better)(const struct drained *a, const struct drained *b))
 {
 	const struct drained *found = NULL;
 	struct drained_list l;
@@ -260,12 +289,26 @@ const struct drained *maintenance_find(const struct maintenance *m, const struct
 		return NULL;
 	l = list_of(m, agent);
 	for (size_t i = 0; i < l.n; i++)
-		if (fits(&l.list[i], address, port, task) && is_stronger(&l.list[i], found))
+		if (fits(&l.list[i], address, port, task) && is_better(&l.list[i], found))
 			found = &l.list[i];
 	l = maintenance_get(m, MAINTENANCE_ORDERS);
 	for (size_t i = 0; i < l.n; i++)
-		if (fits(&l.list[i], address, port, task) && is_stronger(&l.list[i], found) &&
+		if (fits(&l.list[i], address, port, task) && is_better(&l.list[i], found) &&
 			maintenance_is_for(m, &l.list[i], agent))
 			found = &l.list[i];
 	return found;
+}
+
+const struct drained *maintenance_find(const struct maintenance *m, const struct ip_addr *agent,
+	const struct ip_addr *address, uint16_t port, const char *task)
+{
+	return find_best(m, agent, address, port, task, is_stronger);
+}
+
+bool maintenance_cuts(const struct maintenance *m, const struct ip_addr *agent,
+	const struct ip_addr *address, uint16_t port, const char *task)
+{
+	const struct drained *d = find_best(m, agent, address, port, task, cuts_sooner);
+
+	return d && d->cut <= m->now;
 }

@@ -6,7 +6,7 @@
  * Each node keeps what is drained there in a file, and tells all others in a document (maintainer.h). Both have
  * this text, with a line for each:
  *
- *	ADDRESS PORT TASK SINCE UNTIL FORCED BY [services]
+ *	ADDRESS PORT TASK SINCE UNTIL FORCED BY [services] [cut=TIME]
  *
  * ADDRESS is "*" for all backends of the node. With "services" it holds for all services at that port: they are one server.
  * Later versions may add words to a line.
@@ -27,6 +27,7 @@ struct drained {
 	bool forced;                 /* even if no other backend of the VIP takes connections */
 	uint64_t since;              /* us since 1970 */
 	uint64_t until;              /* likewise; 0: until it is undrained */
+	uint64_t cut;                /* likewise, when its open connections end; 0: never */
 	char by[DRAINED_BY_MAX + 1]; /* "root@web1" */
 	bool seen;                   /* the backend was in the table; only on its own node */
 	struct {
@@ -76,7 +77,8 @@ void maintenance_set(struct maintenance *m, uint64_t node, struct drained_list l
 struct drained_list maintenance_get(const struct maintenance *m, uint64_t node);
 /* The nodes on which something is drained, from 0; false after the last one. */
 bool maintenance_node(const struct maintenance *m, size_t i, uint64_t *ret_node);
-/* Removes what has ended by this time (us since 1970). True if something has. */
+/* Removes what has ended by this time (us since 1970), and notes the time for maintenance_cuts(). True if something has
+ * ended, or a cut has become due. */
 bool maintenance_expire(struct maintenance *m, uint64_t now_us);
 /* When maintenance_expire() has something to do; UINT64_MAX: never. */
 uint64_t maintenance_deadline(const struct maintenance *m);
@@ -86,4 +88,7 @@ bool maintenance_is_for(
 	const struct maintenance *m, const struct drained *order, const struct ip_addr *agent);
 /* Why this backend of this agent is drained; NULL: it is not. `task` is its id. */
 const struct drained *maintenance_find(const struct maintenance *m, const struct ip_addr *agent,
+	const struct ip_addr *address, uint16_t port, const char *task);
+/* Whether the cut of some drain of this backend was due at the last maintenance_expire(). */
+bool maintenance_cuts(const struct maintenance *m, const struct ip_addr *agent,
 	const struct ip_addr *address, uint16_t port, const char *task);
