@@ -15,7 +15,8 @@
  * will do. A failure is counted by what happened (refused, reset, ...) and by what it happened to:
  * a connection being made, a request under way, one idle between requests, a stream. Those of an
  * established connection are *cuts*, counted for the instance it was connected to as well: a cut of
- * an instance that is alive is what a load balancer must never do.
+ * an instance that is alive is what a load balancer must never do. Each failure also gets a line
+ * on standard error, by which the connection can be found in logs and in IPVS.
  *
  * One thread around epoll. Whatever has a time-out has the same one, so the queue of pending things
  * is in order of their deadlines by itself; the same holds for those that rest after a failure.
@@ -54,6 +55,8 @@ typedef uint64_t nsec_t;
 /* An answer's head must fit, with its chunk sizes; bodies of any length are only counted. */
 #define HEAD_MAX 4096
 #define EVENTS_MAX 256
+/* Failures that get a line. So many fit into a pipe that is read only at the end. */
+#define LOSSES_SHOWN 400
 
 #define _cleanup_close_ __attribute__((cleanup(close_fd)))
 static void close_fd(int *fd)
@@ -349,10 +352,46 @@ static void conn_end(struct conn *c, nsec_t rest)
 	}
 }
 
-static void conn_fail(struct conn *c, enum failure why)
+/* 0 if it has none. A socket keeps it after a failure. */
+static unsigned conn_source_port(const struct conn *c)
+{
+	union {
+		struct sockaddr any;
+		struct sockaddr_in v4;
+		struct sockaddr_in6 v6;
+	} own = {.v6 = {0}};
+
+	if (getsockname(c->fd, &own.any, &(socklen_t){sizeof(own)}) < 0)
+		return 0;
+	return ntohs(own.any.sa_family == AF_INET6 ? own.v6.sin6_port : own.v4.sin_port);
+}
+
+static void conn_show_loss(const struct conn *c, const char *error)
+{
+	static uint64_t n_losses;
+	char target[HOSTPORT_TEXT_MAX], date[32];
+	struct timespec wall;
+	struct tm utc;
+
+	if (++n_losses == LOSSES_SHOWN + 1)
+		fputs("vipload: further failures are only counted\n", stderr);
+	if (n_losses > LOSSES_SHOWN)
+		return;
+	clock_gettime(CLOCK_REALTIME, &wall);
+	strftime(date, sizeof(date), "%Y-%m-%dT%H:%M:%S", gmtime_r(&wall.tv_sec, &utc));
+	fprintf(stderr, "%s.%06ldZ lost: %s: %s, from port %u to %s, after %.3f s%s%s\n", date,
+		wall.tv_nsec / 1000, phase_names[phase_of(c)], error, conn_source_port(c),
+		hostport_format(&opt.target, target),
+		(double)(now - c->began) / (double)NSEC_PER_SEC,
+		c->instance ? ", last answered by " : "", c->instance ? c->instance->id : "");
+}
+
+/* @error tells more than the name of @why. */
+static void conn_fail_with(struct conn *c, enum failure why, const char *error)
 {
 	enum phase phase = phase_of(c);
 
+	conn_show_loss(c, error);
 	failures[phase][why]++;
 	if (phase != PHASE_CONNECT && !opt.udp) {
 		n_cut++;
@@ -360,6 +399,16 @@ static void conn_fail(struct conn *c, enum failure why)
 			c->instance->cut++;
 	}
 	conn_end(c, REST_NS);
+}
+
+static void conn_fail(struct conn *c, enum failure why)
+{
+	conn_fail_with(c, why, failure_names[why]);
+}
+
+static void conn_fail_errno(struct conn *c, int err)
+{
+	conn_fail_with(c, failure_of_errno(err), strerror(err));
 }
 
 static void conn_watch(struct conn *c, int op, uint32_t events)
@@ -387,7 +436,7 @@ static void conn_send(struct conn *c)
 	conn_enqueue(c, &pending, opt.timeout);
 	n = send(c->fd, text, len, MSG_NOSIGNAL);
 	if (n < 0)
-		conn_fail(c, failure_of_errno(errno));
+		conn_fail_errno(c, errno);
 	else if (n < (ssize_t)len)
 		conn_fail(c, FAIL_OTHER);
 }
@@ -420,7 +469,7 @@ static void conn_open(struct conn *c)
 	n_opened++;
 	c->fd = socket(opt.target.addr.ss_family, type, 0);
 	if (c->fd < 0) {
-		conn_fail(c, FAIL_OTHER);
+		conn_fail_with(c, FAIL_OTHER, strerror(errno));
 		return;
 	}
 	if (!opt.udp)
@@ -428,14 +477,14 @@ static void conn_open(struct conn *c)
 	if (opt.has_source) {
 		setsockopt(c->fd, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &on, sizeof(on));
 		if (bind(c->fd, (struct sockaddr *)&opt.source.addr, opt.source.len) < 0) {
-			conn_fail(c, FAIL_OTHER);
+			conn_fail_with(c, FAIL_OTHER, strerror(errno));
 			return;
 		}
 	}
 	conn_watch(c, EPOLL_CTL_ADD, EPOLLOUT);
 	if (connect(c->fd, (struct sockaddr *)&opt.target.addr, opt.target.len) < 0 &&
 		errno != EINPROGRESS)
-		conn_fail(c, failure_of_errno(errno));
+		conn_fail_errno(c, errno);
 }
 
 static void conn_new(enum conn_kind kind)
@@ -647,7 +696,7 @@ static void conn_event(struct conn *c)
 	if (c->state == CONN_CONNECTING) {
 		getsockopt(c->fd, SOL_SOCKET, SO_ERROR, &err, &(socklen_t){sizeof(err)});
 		if (err)
-			conn_fail(c, failure_of_errno(err));
+			conn_fail_errno(c, err);
 		else
 			conn_established(c);
 		return;
@@ -656,7 +705,7 @@ static void conn_event(struct conn *c)
 	if (n < 0 && errno == EAGAIN)
 		return;
 	if (n < 0)
-		conn_fail(c, failure_of_errno(errno));
+		conn_fail_errno(c, errno);
 	else if (opt.udp)
 		conn_take_datagram(c, bytes, (size_t)n);
 	else if (n == 0)
