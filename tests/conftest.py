@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What the scenarios in netns/ and kernel/ share: a cluster per test, and its logs with a failure."""
+"""What the scenarios in netns/ and kernel/ share: a cluster per test, and what is kept of a failure."""
 import os
 import pathlib
 import random
@@ -7,28 +7,28 @@ import sys
 
 import pytest
 
-sys.path.insert(0, str(pathlib.Path(__file__).parent / "lib"))
+LIB = pathlib.Path(__file__).parent / "lib"
+sys.path.insert(0, str(LIB))
+import postmortem  # noqa: E402
 from cluster import Cluster  # noqa: E402
 from overlay import Overlay  # noqa: E402
+from timing import TooSlow, stalls  # noqa: E402
 
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "overlay(nodes, **options): how many vipds without a kernel, and their options")
     config.addinivalue_line("markers", "cluster(nodes=2, **more): what the test's cluster is like")
-    config.addinivalue_line("markers", "timing(reason): a busy machine can fail it, so tests/run tries it once more")
     config.addinivalue_line("markers", "long: it takes minutes, so only the ring `long` runs it")
     config.addinivalue_line("markers", "random: it uses `rng`, so the ring `long` runs it with a new seed")
+    config.addinivalue_line("filterwarnings", "error::pytest.PytestUnknownMarkWarning")
+    os.environ["CURL_HOME"] = str(LIB)
+    stalls.watch()
 
 
 def pytest_itemcollected(item):
-    """Marks random scenarios. Puts the reason of the mark `timing` into the report, where tally.py reads it."""
+    """Marks random scenarios."""
     if "rng" in item.fixturenames:
         item.add_marker("random")
-    if marker := item.get_closest_marker("timing"):
-        reason = marker.args[0] if marker.args else marker.kwargs.get("reason")
-        if not isinstance(reason, str) or not reason.strip():
-            raise pytest.UsageError(f'{item.nodeid}: say which time it depends on: @pytest.mark.timing("REASON")')
-        item.user_properties.append(("timing", reason))
 
 
 @pytest.hookimpl(trylast=True)  # after -k and -m have selected
@@ -49,7 +49,9 @@ def cluster(request):
     key = repr(sorted(kind.items()))
     if key not in _running:
         _running[key] = Cluster(**kind).__enter__()
+    postmortem.watch(_running[key])
     yield _running[key]
+    postmortem.unwatch(_running[key])
     try:
         _running[key].reset()
     except Exception:
@@ -86,10 +88,29 @@ def rng(request):
     return random.Random(seed)
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    postmortem.begin(item.nodeid.removeprefix("tests/") + os.environ.get("VIPD_TRY", ""))
+    stalls.reset()
+
+
+def explain_failure(item, call, report):
+    """Saves what is watched, and tells tally.py by properties of the report where, and whether it was only too slow."""
+    if folder := postmortem.save():
+        item.user_properties.append(("kept", str(folder)))
+    if postmortem.losses:
+        report.sections.append(("last lost connections", "\n".join(loss.line for loss in postmortem.losses[-20:])))
+    only_slow = call.excinfo and call.excinfo.errisinstance(TooSlow) and all(x.expected for x in postmortem.losses)
+    item.user_properties.append(("failure", "too slow" if only_slow else "other"))
+
+
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item, call):
     outcome = yield
     report = outcome.get_result()
+    if report.failed:
+        explain_failure(item, call, report)
+        report.user_properties = list(item.user_properties)
     if report.failed and "cluster" in getattr(item, "funcargs", {}):
         report.sections.append(("cluster logs", item.funcargs["cluster"].logs()))
     if report.failed and "own_cluster" in getattr(item, "funcargs", {}):

@@ -6,6 +6,7 @@ import time
 import pytest
 from cluster import wait_until
 from databases import Postgres, Redis, Writer
+from timing import in_time
 
 
 class Pair:
@@ -47,7 +48,7 @@ class Pair:
         promoted = time.monotonic()
         first = self.writer.wait_written(node, promoted - 0.3)
         print(f"{self.db.name}: writes work {first - promoted:.2f} s after the promotion")
-        assert first - promoted < 2
+        in_time(first - promoted, 2, "writes work after a promotion")
         return first
 
     def assert_only(self, server, since):
@@ -58,7 +59,6 @@ class Pair:
 
 
 @pytest.mark.long
-@pytest.mark.timing("writes work within 2 s of a promotion")
 @pytest.mark.parametrize("kind", [Redis, Postgres], ids=lambda kind: kind.name)
 @pytest.mark.cluster(nodes=3)
 def test_a_pair_through_all_its_troubles(cluster, kind, request):

@@ -9,6 +9,7 @@ import time
 
 import pytest
 from cluster import REPO, says, wait_until
+from timing import in_time
 
 GEN_STATE = REPO / "tests" / "bench" / "gen_state.py"
 
@@ -21,7 +22,6 @@ def weights(node, lost):
 
 
 @pytest.mark.cluster(nodes=3)
-@pytest.mark.timing("a dead node must be out within 5 s")
 def test_a_dead_node_leaves_every_kernel_and_comes_back(cluster):
     cluster.start_vipds(key_file=cluster.new_key())
     cluster.deploy("/web", {"VIP_0": VIP}, instances=3)
@@ -29,7 +29,7 @@ def test_a_dead_node_leaves_every_kernel_and_comes_back(cluster):
     cluster.wait_members()
     lost, *others = cluster.nodes
     others.append(cluster.master)
-    load = cluster.master.load(VIP, connections=0, new=40, timeout=1)
+    load = cluster.master.load(VIP, connections=0, new=40, timeout=1, may_lose=True)
     time.sleep(1)
     when = cluster.cut(lost)
     try:
@@ -41,12 +41,13 @@ def test_a_dead_node_leaves_every_kernel_and_comes_back(cluster):
         report = load.stop()
         # A third of the new ones meets it, until it is out.
         print(f"out after {took:.2f} s; {report['failures']}")
-        assert report["failures"]["total"] < 40 * (took + 1) and took < 5
+        assert report["failures"]["total"] < 40 * (took + 1)
         after = cluster.master.load(VIP, connections=0, new=40, duration=1).wait()
         assert after["failures"]["total"] == 0 and len(after["instances"]) == 2
     finally:
         cluster.mend(lost)
     cluster.wait_backends(KEY, cluster.backends("/web"), timeout=40)
+    in_time(took, 5, "a dead node is out")
 
 
 @pytest.mark.cluster(nodes=3)
@@ -67,7 +68,6 @@ def test_a_killed_vipd_costs_no_backend(cluster):
 
 
 @pytest.mark.cluster(nodes=4)
-@pytest.mark.timing("no living node may miss the failure detector's time-out")
 def test_halves_go_on_by_themselves_and_merge(cluster):
     """Each side of a split serves from its own backends, and after it all serve all. VIPD_SPLIT: how long."""
     split = float(os.environ.get("VIPD_SPLIT", "6"))
@@ -101,7 +101,6 @@ def test_halves_go_on_by_themselves_and_merge(cluster):
         assert report["failures"]["total"] == 0 and hosts & {n.address for n in other}, report["instances"]
 
 
-@pytest.mark.timing("a ping may be at most 0.2 s late")
 def test_pings_keep_time_while_the_kernel_is_programmed(own_cluster):
     """A document of 55 MB, and some 110,000 commands to a real kernel, in the process that answers the
     others' pings."""
@@ -126,7 +125,8 @@ def test_pings_keep_time_while_the_kernel_is_programmed(own_cluster):
     turn, late = links["transport"]["longest_turn"], links["gossip"]["lateness"]
     print(f"{steps} commands, {took:.1f} s; longest turn {1e3 * turn:.1f} ms, lateness {1e3 * late:.1f} ms")
     assert steps > 90000
-    assert turn < 0.1 and late < 0.2
+    in_time(turn, 0.1, "the longest turn of the overlay")
+    in_time(late, 0.2, "the latest ping")
     for n in others:
         assert {m["address"]: m["status"] for m in n.api("/v1/nodes")}[victim.address] == "up"
         assert n.vipctl("watch", "--once", "--since=0", json=False).stdout.count("node-down") == 0

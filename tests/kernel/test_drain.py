@@ -9,8 +9,8 @@ import os
 import signal
 import time
 
-import pytest
 from cluster import HELLOWORLD, PATIENCE, wait_until
+from timing import in_time
 
 IP_VIP = {"VIP_0": "1.2.3.4:5000"}
 VIP = "tcp 1.2.3.4:5000"
@@ -70,7 +70,7 @@ def start_draining(cluster, **options):
     cluster.deploy("/web", IP_VIP, instances=2)
     cluster.wait_checked(node)
     cluster.wait_backends(VIP, dict.fromkeys(cluster.backends("/web"), 1), [node])
-    load = node.load("1.2.3.4:5000", connections=0, streams=4, no_reconnect=True)
+    load = node.load("1.2.3.4:5000", connections=0, streams=4, no_reconnect=True, may_lose=True)
     wait_until(lambda: sum(node.connections(VIP).values()) == 4, "the streams are made")
     assert all(node.connections(VIP).values()), "a backend without connections would not drain for long"
     staying, leaving = sorted(cluster.backends("/web"))
@@ -89,7 +89,6 @@ def deadlines(node):
     return (node.dir / "drains").read_text().splitlines()[1:]
 
 
-@pytest.mark.timing("it measures a drain of 8 s")
 def test_a_deadline_survives_kill_9_and_is_kept(cluster):
     options = {"drain_timeout": "8s"}
     node, load, leaving = start_draining(cluster, **options)
@@ -103,17 +102,19 @@ def test_a_deadline_survives_kill_9_and_is_kept(cluster):
         node.kill_vipd()
         node.start_vipd(**options)
         cluster.wait_in_step([node])
+        in_time(time.monotonic() - began, 7, "vipd restarts during a drain of 8 s")
         assert deadlines(node) == [line]
         assert node.services()[VIP][leaving] == 0 and node.status()["kernel"]["draining"] == 1
         assert sum(node.connections(VIP).values()) == 4, "the streams live"
     wait_until(lambda: leaving not in node.services()[VIP], "its time is up")
     took = time.monotonic() - began
-    assert 6 < took < 14, f"removed after {took:.1f} s of 8"
+    assert took > 6, f"removed after {took:.1f} s of 8"
     wait_until(lambda: not (node.dir / "drains").exists(), "it is forgotten")
     time.sleep(3)  # a stream notices with its next line
     report = load.stop()
     # A client that only listens may learn of it late: the kernel drops its conversation without a word.
     assert report["connections"]["cut"] <= 2, "those of the one that drained at most, and no other"
+    in_time(took, 14, "a drain of 8 s ends")
 
 
 def test_a_deadline_that_passes_while_vipd_is_dead_is_over(cluster):

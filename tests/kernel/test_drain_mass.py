@@ -8,6 +8,7 @@ import time
 import pytest
 from cluster import wait_until
 from paper import Backend, Paper
+from timing import in_time
 
 # UDP destinations cannot wait with weight 0, so there the list does grow; up to some thousands that is bearable.
 SERVICES = {"tcp": int(os.environ.get("VIPD_SERVICES") or 10000), "udp": 1000}
@@ -37,7 +38,6 @@ def own_cluster(protocol):
 
 
 @pytest.mark.parametrize("protocol", [own_cluster("tcp"), own_cluster("udp")])
-@pytest.mark.timing("it compares the commands per second of three changes")
 def test_replacing_every_destination_and_back(cluster, protocol):
     node = cluster.nodes[0]
     paper = Paper(cluster.dir / "tasks.json")
@@ -54,5 +54,6 @@ def test_replacing_every_destination_and_back(cluster, protocol):
               f"{1e3 * after['longest_hold']:.0f} ms at most, {after['destinations']} destinations", flush=True)
         assert commands >= SERVICES[protocol] * PER_SERVICE
         time.sleep(1)
-    assert max(rates[1:]) > rates[0] / TOO_SLOW and min(rates[1:]) > rates[0] / CLIFF, rates
     assert node.status()["kernel"]["failed_steps"] == 0
+    in_time(1 / max(rates[1:]), TOO_SLOW / rates[0], "a command of the faster replacement")
+    in_time(1 / min(rates[1:]), CLIFF / rates[0], "a command of the slower replacement")

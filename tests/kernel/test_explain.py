@@ -5,6 +5,7 @@ import subprocess
 
 import pytest
 from cluster import VIPCTL, wait_until
+from timing import in_time
 
 IP_VIP = {"VIP_0": "1.2.3.4:5000"}
 VIP = "tcp 1.2.3.4:5000"
@@ -81,7 +82,6 @@ def deploy(cluster, node, *args, **more):
 # watch
 
 
-@pytest.mark.timing("a change must be in the kernel within 1 s")
 def test_watch_shows_a_scale_up_within_its_latency(cluster, node):
     deploy(cluster, node, "/web", IP_VIP, command=False, agents=[node.address])  # whose kernel is asked
     watch = Watch(node)
@@ -90,11 +90,12 @@ def test_watch_shows_a_scale_up_within_its_latency(cluster, node):
     assert {e["backend"] for e in added} == cluster.backends("/web")
     assert {e["task"] for e in added} == {t["id"] for t in cluster.tasks("/web")}
     assert all(e["vip"] == "1.2.3.4:5000" and e["cause"] == "document" and e["weight"] == 1 for e in added)
-    assert all(0 <= e["latency"]["decided"] <= e["latency"]["kernel"] < LATENCY for e in added), added
+    assert all(0 <= e["latency"]["decided"] <= e["latency"]["kernel"] for e in added), added
     # History: the VIP itself came before the watcher did.
     assert [e["vip"] for e in watch.events("vip-added")] == ["1.2.3.4:5000"]
     latency = node.status()["document_to_kernel"]
-    assert latency["changes"] >= 4 and 0 < latency["p50"] <= latency["p99"] <= latency["max"] < LATENCY
+    assert latency["changes"] >= 4 and 0 < latency["p50"] <= latency["p99"] <= latency["max"]
+    in_time(max(latency["max"], *(e["latency"]["kernel"] for e in added)), LATENCY, "a change is in the kernel")
 
 
 def test_watch_shows_weights_drains_and_removals(cluster, node):
@@ -323,7 +324,6 @@ def test_why_names_a_conflict(cluster):
     blame(node, "1.2.3.4:5000", "conflict", "tcp 1.2.3.4:5000")
 
 
-@pytest.mark.timing("a repair must take less than 1 s")
 def test_why_sees_damage_and_watch_its_repair(cluster, node):
     deploy(cluster, node, "/web", IP_VIP, instances=2, command=False)
     watch = Watch(node, "--last=0")
@@ -335,8 +335,9 @@ def test_why_sees_damage_and_watch_its_repair(cluster, node):
     assert any("no route" in s["text"] and s["severity"] == "error" for s in why(node, "1.2.3.4")[0]["steps"])
     repaired = wait_until(lambda: len(e := watch.events("repaired")) >= 2 and e, "both are repaired", timeout=40)
     assert any(e.get("backend") == backend for e in repaired)
-    assert all(e["cause"] == "audit" and e["detail"] and e["latency"]["kernel"] < LATENCY for e in repaired)
+    assert all(e["cause"] == "audit" and e["detail"] for e in repaired)
     assert why(node, "1.2.3.4:5000")[0]["ok"]
+    in_time(max(e["latency"]["kernel"] for e in repaired), LATENCY, "a repair is in the kernel")
 
 
 def test_why_sees_a_draining_backend_and_then_its_end(cluster):

@@ -6,6 +6,7 @@ import time
 
 import pytest
 from cluster import HELLOWORLD, Node, ip, wait_until
+from timing import in_time
 
 VIP = "1.2.3.4:5000"
 BACKENDS = ("10.0.0.12:5000", "10.0.0.13:5000")
@@ -37,13 +38,12 @@ def active(node, protocol="tcp"):
 
 
 @pytest.mark.cluster(nodes=3)
-@pytest.mark.timing("a refusal must come within 0.25 s")
 def test_without_a_destination_of_weight_a_connection_is_refused_at_once(node):
     for weights in ((), (0,), (0, 0)):
         service(node, *weights)
         began = time.monotonic()
         assert node.connect_error(VIP) == "refused", weights
-        assert time.monotonic() - began < 3
+        in_time(time.monotonic() - began, 3, "a refusal")
         node.run(f"ipvsadm -D -t {VIP}")
 
 
@@ -186,7 +186,6 @@ say()
 
 
 @pytest.mark.cluster(nodes=3)
-@pytest.mark.timing("a connection must take less than 0.9 s")
 def test_a_port_that_is_used_again_is_scheduled_anew_and_at_once(node):
     """With expire_nodest_conn=1: new connections avoid weight 0 even if a client takes an old connection's port, and
     do not wait for it."""
@@ -198,7 +197,7 @@ def test_a_port_that_is_used_again_is_scheduled_anew_and_at_once(node):
     out, _ = client.communicate("\n", timeout=20)
     second, took = out.split()
     assert (first, second) == BACKENDS
-    assert float(took) < 0.9, "not the second that a lost SYN waits"
+    in_time(float(took), 0.9, "a connection, whose SYN waits a second if it is lost")
 
 
 @pytest.mark.cluster(nodes=3)

@@ -168,7 +168,6 @@ class Trial:
             wait_until(lambda: self.client.vipctl("undrain", backend, json=False).returncode == 0, "the drain ends")
 
 
-@pytest.mark.timing("no write may take 2 s while nothing happens to the primary")
 def test_patroni(own_cluster):
     if not Postgres.installed:
         pytest.skip("tools/deps database installs the server")
@@ -184,7 +183,6 @@ def test_patroni(own_cluster):
     trial.switch_over_without_vipd()
 
 
-@pytest.mark.timing("a failover loses the writes of 5 s at most, and the check must end within 2 s")
 @pytest.mark.skipif(not Redis.installed, reason="tools/deps database installs the server")
 def test_sentinel(own_cluster):
     sentinel = Sentinel(own_cluster.nodes[:3])

@@ -6,8 +6,8 @@ import signal
 import time
 from statistics import median
 
-import pytest
 from cluster import REPO, wait_until
+from timing import in_time, unless_stalled
 
 N_VIPS = 25000
 ASKER = REPO / "tests" / "lib" / "asker.py"
@@ -37,7 +37,6 @@ def text(times):
             f"slowest {1e3 * times[-1]:.1f} ms, {len(times)} in all")
 
 
-@pytest.mark.timing("names must be answered within 0.1 s")
 def test_vipd_answers_while_it_programs(own_cluster):
     """On an idle machine a name takes 20 ms at most, the status 100 ms, and the end after SIGTERM a second. The
     bounds are wider, for a busy one: without turns, each would wait for the whole table."""
@@ -63,9 +62,12 @@ def test_vipd_answers_while_it_programs(own_cluster):
     took = json.loads(asker.output().splitlines()[-1])
     print(f"{steps - left} of {steps} steps done\nnames: {text(took['name'])}\nstatus: {text(took['status'])}\n"
           f"ended {1e3 * ended:.0f} ms after SIGTERM")
-    assert left > 0, "the table was in the kernel before anybody asked"
-    assert median(took["name"]) < 0.1 and median(took["status"]) < 0.5
-    assert max(took["name"] + took["status"]) < 5 and ended < 5
+    with unless_stalled():
+        assert left > 0, "the table was in the kernel before anybody asked"
+    in_time(median(took["name"]), 0.1, "the median answer to a name")
+    in_time(median(took["status"]), 0.5, "the median status")
+    in_time(max(took["name"] + took["status"]), 5, "the slowest answer")
+    in_time(ended, 5, "the end of vipd")
 
 
 def test_an_ended_task_does_not_wait_for_new_vips(own_cluster):

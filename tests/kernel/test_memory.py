@@ -7,6 +7,7 @@ import time
 import pytest
 from cluster import CLEAN_KERNEL, CLEAN_RULES, HELLOWORLD, has_iptables, says, wait_until
 from services import REDIS, in_this_boot, new_boot
+from timing import in_time
 
 # A port at which no master listens.
 NO_MASTER = "http://10.0.0.1:5051"
@@ -134,7 +135,6 @@ def test_all_restart_at_once(cluster, mesos):
     assert_no_failure(*loads)
 
 
-@pytest.mark.timing("VIPs work within 5 s of the start")
 @pytest.mark.parametrize("mesos", [True, pytest.param(False, marks=pytest.mark.long)], ids=["mesos", "files"])
 @pytest.mark.cluster(nodes=4)
 def test_all_lose_power_while_the_masters_stay_away(cluster, mesos):
@@ -160,7 +160,7 @@ def test_all_lose_power_while_the_masters_stay_away(cluster, mesos):
     for n in hosts.nodes:
         assert hosts.resolve(n) == vip
         assert {says(a)["host"] for a in n.ask(vip, 6)} <= {n.address for n in back}
-    assert took < 5
+    in_time(took, 5, "VIPs work after the start")
 
 
 @pytest.mark.long

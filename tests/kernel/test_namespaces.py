@@ -7,9 +7,11 @@ import signal
 import subprocess
 import time
 
+import postmortem
 import pytest
 from cluster import Failure, ip, says, wait_until
 from test_large_table import put_document
+from timing import TooSlow
 
 IP_VIP = {"VIP_0": "1.2.3.4:5000"}
 VIP = "tcp 1.2.3.4:5000"
@@ -53,6 +55,7 @@ class Container:
     def run(self, command, check=True):
         done = subprocess.run(["nsenter", f"--net={self.path}", "sh", "-c", command], text=True,
                               stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=60)
+        postmortem.note(self.netns, done.stderr, expected=not check)
         if check and done.returncode:
             raise Failure(f"{self.netns}: {command}: {done.stdout}{done.stderr}")
         return done.stdout
@@ -349,7 +352,6 @@ def test_another_namespace_of_the_same_name(cluster, containers):
     wait_until(lambda: len(again.services()) == 4, f"the new one is programmed: {again.services()}", timeout=30)
 
 
-@pytest.mark.timing("it must stop vipd before 20,000 VIPs are programmed")
 def test_containers_take_turns(own_cluster):
     """Thousands of new VIPs delay neither another VIP's change in the last container, nor the end of vipd."""
     node, document = own_cluster.nodes[0], own_cluster.dir / "tasks.json"
@@ -370,7 +372,8 @@ def test_containers_take_turns(own_cluster):
         began = time.monotonic()
         node.stop_vipd()
         print(f"ended {time.monotonic() - began:.2f} s after SIGTERM, with {[count(c) for c in both]} VIPs")
-        assert max(map(count, both)) < 20000
+        if max(map(count, both)) >= 20000:
+            raise TooSlow("the change and the end of vipd came only after 20,000 new VIPs")
     finally:
         for c in both:
             c.delete()

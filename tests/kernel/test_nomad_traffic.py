@@ -7,7 +7,6 @@ from tagged import PATIENCE, running
 
 
 @pytest.mark.long
-@pytest.mark.timing("the word of a stop must reach the client's kernel before the task ends")
 @pytest.mark.parametrize("delay, allowed", [("1s", 0), ("0s", 4)])
 def test_a_rolling_update(own_cluster, delay, allowed):
     host, client = own_cluster.nodes

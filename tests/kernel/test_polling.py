@@ -5,6 +5,7 @@ import time
 
 import pytest
 from cluster import MASTER, call, wait_until
+from timing import in_time
 
 IP_VIP = {"VIP_0": "1.2.3.4:5000"}
 VIP = "tcp 1.2.3.4:5000"
@@ -45,7 +46,6 @@ def test_a_failing_poll_changes_nothing(cluster, node, mode):
     wait_until(lambda: source(node)["ok"], "the polls succeed again")
 
 
-@pytest.mark.timing("an event must be in the kernel within 0.2 s")
 def test_an_event_is_in_the_kernel_at_once(cluster):
     """200 ms are the promise with `mesos_api = subscribe`; the median, since other work on the machine only adds."""
     node, took = cluster.nodes[0], []
@@ -59,8 +59,8 @@ def test_an_event_is_in_the_kernel_at_once(cluster):
         wait_until(lambda n=n: len(node.services()[VIP]) == n, "the change arrives", interval=0.005)
         took.append(time.monotonic() - begun)
     print(f"from the event to the kernel: {', '.join(f'{1e3 * t:.0f} ms' for t in took)}")
-    assert sorted(took)[len(took) // 2] < 0.2, took
     assert source(node)["polls"] == 1
+    in_time(sorted(took)[len(took) // 2], 0.2, "the median event is in the kernel")
 
 
 @pytest.mark.parametrize("mode", ["chunked", "delay"])
@@ -83,13 +83,12 @@ def test_a_huge_answer_is_refused(cluster):
     wait_until(lambda: source(node)["ok"], "the next one is fine")
 
 
-@pytest.mark.timing("vipctl must answer within 1 s")
 def test_a_hanging_master_leaves_vipctl_alive(cluster, node):
     cluster.control("mode", mode="hang")
     for _ in range(10):
         started = time.monotonic()
         node.vipctl("status")
-        assert time.monotonic() - started < 1
+        in_time(time.monotonic() - started, 1, "vipctl answers")
         time.sleep(0.1)
 
 

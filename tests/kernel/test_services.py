@@ -4,6 +4,7 @@ import time
 
 import pytest
 from cluster import HELLOWORLD, says, wait_until
+from timing import in_time
 
 REDIS = "[redis]\nvip = redis:6379\nport = 8080\n"
 
@@ -22,7 +23,6 @@ def used(node):
 
 
 @pytest.mark.cluster(nodes=3)
-@pytest.mark.timing("a dead host must be out within 5 s")
 def test_one_host_of_three_dies(cluster):
     one, two, client = cluster.nodes
     key = cluster.new_key()
@@ -42,7 +42,7 @@ def test_one_host_of_three_dies(cluster):
         for n in cluster.nodes:
             assert "x" in curl_by_name(n)
         assert {says(a)["host"] for a in client.ask(vip, 8)} == {one.address, two.address}
-        load = client.load(vip, connections=0, new=40, timeout=1)
+        load = client.load(vip, connections=0, new=40, timeout=1, may_lose=True)
         time.sleep(1)
         when = cluster.cut(one)
         wait_until(lambda: not used(client).get(one.address), "the dead host gets nothing", 15, 0.02)
@@ -50,9 +50,10 @@ def test_one_host_of_three_dies(cluster):
         time.sleep(1)
         report = load.stop()
         print(f"out after {took:.2f} s; {report['failures']}")
-        assert report["failures"]["total"] < 40 * (took + 1) and took < 5
+        assert report["failures"]["total"] < 40 * (took + 1)
         after = client.load(vip, connections=0, new=40, duration=1).wait()
         assert after["failures"]["total"] == 0
+        in_time(took, 5, "a dead host is out")
     finally:
         cluster.mend(one)
 

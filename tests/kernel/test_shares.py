@@ -3,9 +3,9 @@
 import time
 
 import pytest
+from timing import unless_stalled
 
 
-@pytest.mark.timing("vipd has to read the kernel's counters every second")
 @pytest.mark.parametrize("rates, slow_start, seconds", [
     ([40], 2, 5), pytest.param([2, 20, 500], 10, 40, marks=pytest.mark.long)])
 def test_equals_get_equal_shares(cluster, rates, slow_start, seconds):
@@ -30,4 +30,6 @@ def test_equals_get_equal_shares(cluster, rates, slow_start, seconds):
     for rate, vip in vips.items():
         got = [sum(now[1:]) - sum(before[f"tcp {vip}"][b][1:]) for b, now in after[f"tcp {vip}"].items()]
         print(f"{rate} connections a second: {got}")
-        assert len(got) == 4 and 0 < 0.75 * sum(got) / 4 <= min(got) and max(got) <= 1.25 * sum(got) / 4
+        assert len(got) == 4
+        with unless_stalled():  # vipd has to read the kernel's counters every second
+            assert 0 < 0.75 * sum(got) / 4 <= min(got) and max(got) <= 1.25 * sum(got) / 4

@@ -1,15 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A new backend of a busy VIP gets a small share of the new connections at first, instead of every one until it
 has caught up (test_facts.py shows that)."""
-import pytest
 from cluster import wait_until
+from timing import unless_stalled
 
 IP_VIP = {"VIP_0": "1.2.3.4:5000"}
 VIP = "tcp 1.2.3.4:5000"
 RATE = 100  # new connections a second
 
 
-@pytest.mark.timing("the weights follow a reading each second, which must show in time that the traffic has dropped")
 def test_a_newcomer_is_eased_in(cluster):
     node = cluster.master
     cluster.deploy("/web", IP_VIP, instances=2)
@@ -28,9 +27,10 @@ def test_a_newcomer_is_eased_in(cluster):
     report = node.load("1.2.3.4:5000", connections=0, new=RATE, duration=5).wait()
     assert report["failures"]["total"] == 0
     tried = report["connections"]["opened"]
-    assert 0 < counts()[new] < tried / 4, f"of {tried} new ones, all without slow_start: {counts()}"
-    weights = node.services()[VIP]
-    assert weights[new] < min(weights[b] for b in old)
+    with unless_stalled():
+        assert 0 < counts()[new] < tried / 4, f"of {tried} new ones, all without slow_start: {counts()}"
+        weights = node.services()[VIP]
+        assert weights[new] < min(weights[b] for b in old)
     # Switched off, it ends at once.
     node.restart_vipd()
     wait_until(lambda: set(node.services()[VIP].values()) == {1}, "all weigh the same")

@@ -432,7 +432,6 @@ def test_what_the_kernel_does_with_commands():
 
 
 @pytest.mark.long
-@pytest.mark.timing("the word of a stop must reach the client's kernel within a second")
 def test_containers_of_docker_on_two_hosts():
     """By name, with Docker's rules in place; and one is replaced under load. The demo checks each of its claims."""
     if not os.environ.get("VIPD_DOCKER"):

@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """As test_cut.py, with NAT and stateful firewalls on the client's and the backend's host. It needs Debian's kernel."""
 import contextlib
+import time
 
 import pytest
 from cluster import Node, has_iptables, ip, wait_until
 from firewalls import firewall
 from paper import Backend, Paper
+from timing import in_time
 from waiting import Sockets, wait_programmed, wait_reset
 
 pytestmark = pytest.mark.skipif(not has_iptables(), reason="this kernel has no NAT")
@@ -81,10 +83,15 @@ def drain_and_cut(cluster, box, far_box, masquerade, end):
         cut = [moved] + [sockets.connect(who, vip, 80, at[vip]) for who in (node, box) for vip in at]
         assert (cut[1].client.getsockname()[0] == FAR) == (masquerade == "yes"), "the VIP is protected"
 
+        began = time.monotonic()
         offer(paper, node, far, 8000)
         wait_until(lambda: node.services()[f"tcp {FAR}:80"].get(f"{far.address}:7000") == 0, "the backend drains")
-        for c in cut:
-            c.assert_works()
+        try:
+            for c in cut:
+                c.assert_works()
+        except OSError:  # after the drain that is right
+            in_time(time.monotonic() - began, 3, "all connections are tried within the drain")
+            raise
         print(f"after a drain all ends were reset within {wait_reset(cut):.2f} s")
         direct.assert_works()
 
@@ -102,7 +109,6 @@ def drain_and_cut(cluster, box, far_box, masquerade, end):
         direct.assert_works()
 
 
-@pytest.mark.timing("all connections must be tried within a drain of 3 s")
 @pytest.mark.parametrize("masquerade, end", [
     ("yes", "VIP ends"), pytest.param("yes", "flush", marks=pytest.mark.long),
     pytest.param("auto", "VIP ends", marks=pytest.mark.long)])

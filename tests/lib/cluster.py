@@ -18,7 +18,6 @@ import contextlib
 import functools
 import glob
 import http.client
-import ipaddress
 import itertools
 import json
 import os
@@ -32,6 +31,9 @@ import subprocess
 import sys
 import tempfile
 import time
+
+import postmortem
+from endpoints import endpoint, ip_vs_endpoint
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(REPO / "tests" / "standin"))
@@ -196,9 +198,10 @@ class Process:
 
 
 class Load:
-    """A running vipload. `stop()` ends it and returns its report."""
+    """A running vipload. `stop()` ends it and returns its report. `may_lose`: the scenario provokes lost
+    connections, so they do not cost it a second try."""
 
-    def __init__(self, node, target, **options):
+    def __init__(self, node, target, may_lose=False, **options):
         node.cluster.loads += 1
         name = f"vipload-{node.name}-{node.cluster.loads}"
         args = [str(VIPLOAD), "--json"]
@@ -210,6 +213,7 @@ class Load:
                 args += [option, str(value)]
         self.report = None
         self._process = node.spawn(name, args + [target], subprocess.PIPE, [signal.SIGTERM])
+        postmortem.follow(node.netns, self._process.log, may_lose)
 
     def stop(self, number=signal.SIGTERM):
         if self.report is None:
@@ -252,6 +256,7 @@ class Node:
         done = subprocess.run(self._enter(command), text=True, timeout=timeout, input=input,
                               stdin=None if input is not None else subprocess.DEVNULL,
                               stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        postmortem.note(self.netns, done.stderr, expected=not check)
         if check and done.returncode:
             shown = command if isinstance(command, str) else shlex.join(str(c) for c in command)
             raise Failure(f"{self.name}: {shown}: exit {done.returncode}\n{done.stdout}{done.stderr}")
@@ -384,11 +389,8 @@ class Node:
 
     def ask(self, target, n=1, path="/", timeout=5, options=[]):
         """Asks n times, each by a new connection, and returns the answers' first lines."""
-        done = self.run([VIPLOAD, "--ask", n, "--timeout", timeout, "--path", path] + options + [target],
-                        check=False, timeout=timeout * n + 30)
-        if done.returncode:
-            raise Failure(f"{self.name} asked {target}: {done.stderr.strip() or done.returncode}")
-        return done.stdout.splitlines()
+        return self.run([VIPLOAD, "--ask", n, "--timeout", timeout, "--path", path] + options + [target],
+                        timeout=timeout * n + 30).stdout.splitlines()
 
     def ask_udp(self, target, n=1):
         """The same by n datagrams, each from another port."""
@@ -400,21 +402,9 @@ class Node:
 
     def connect_error(self, target):
         """How a connection fails at once: "refused", "timeout", ..., or None if it is made."""
-        report = self.load(target, connections=1, duration=0.3, timeout=0.25, no_reconnect=True).wait()
+        report = self.load(target, connections=1, duration=0.3, timeout=0.25, no_reconnect=True, may_lose=True).wait()
         bad = [kind for kind, n in report["failures"]["connect"].items() if n]
         return bad[0] if bad else None
-
-
-def endpoint(address, port):
-    return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
-
-
-def ip_vs_endpoint(text):
-    """ADDRESS:PORT of /proc/net/ip_vs, all in hexadecimal, as people write it."""
-    host, port = text.rsplit(":", 1)
-    if host.startswith("["):
-        return endpoint(str(ipaddress.IPv6Address(host.strip("[]"))), int(port, 16))
-    return endpoint(str(ipaddress.IPv4Address(int(host, 16))), int(port, 16))
 
 
 def says(line):
@@ -461,9 +451,11 @@ class Cluster:
             print(self.logs(), file=sys.stderr)
             self.close()
             raise
+        postmortem.watch(self)
         return self
 
-    def __exit__(self, *exc):
+    def __exit__(self, kind=None, error=None, traceback=None):
+        postmortem.unwatch(self, error)
         self.close()
 
     @property
@@ -685,7 +677,11 @@ class Cluster:
 
     # The end
 
+    def save(self, folder):
+        postmortem.save_nodes(folder, self.every_node, {log.name: log for log in self.dir.glob("*.log")})
+
     def close(self):
+        postmortem.unwatch(self)
         for process in self.processes:
             process.kill()
         # The tasks that the master ran are in sessions of their own.
@@ -728,8 +724,8 @@ def hello_command(host, listen, say, protocol="tcp"):
 
 
 def lingering(say):
-    """Arguments of Cluster.deploy() for tasks that go on accepting for a second after SIGTERM."""
-    return {"command": False, "cmd": hello_command("$HOST", ":$PORT0", say) + " -linger 1000"}
+    """Arguments of Cluster.deploy() for tasks that go on accepting after SIGTERM, long enough for a busy machine."""
+    return {"command": False, "cmd": hello_command("$HOST", ":$PORT0", say) + " -linger 4000"}
 
 
 def ip(lines, netns=None):

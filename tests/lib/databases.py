@@ -8,6 +8,7 @@ import shutil
 import signal
 import sys
 
+import postmortem
 from cluster import wait_until
 
 PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs" / "sources/databases.md"
@@ -112,13 +113,14 @@ class Writer:
         self.target = target or database.vip(node)
         self.process = node.spawn(f"writer-{node.name}-{self.target}",
                                   [sys.executable, script, database.name, self.target, database.login])
+        postmortem.follow(node.netns, self.process.log, expected=True)
 
     def id_of(self, write):
         """What the database has stored of it."""
         return f"{self.target}/{write.kind}/{write.time:.3f}"
 
     def writes(self, since=0):
-        lines = self.process.log.read_text().split("\n")[:-1]
+        lines = [line for line in self.process.log.read_text().split("\n")[:-1] if not line.startswith("lost: ")]
         return [w for w in (Write(float(t), *rest) for t, *rest in map(str.split, lines)) if w.time >= since]
 
     def wait_written(self, server, since):

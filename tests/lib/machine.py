@@ -7,6 +7,7 @@
 import pathlib
 import subprocess
 
+import postmortem
 from cluster import Failure, wait_until
 
 BOOT = pathlib.Path(__file__).resolve().parent / "boot_root"
@@ -16,17 +17,24 @@ class Machine:
     def __init__(self, node, root):
         self.node = node
         self._root = root
-        self.scratch = node.cluster.dir / f"machine-{node.name}"
+        self.scratch = self.dir = node.cluster.dir / f"machine-{node.name}"
         self.scratch.mkdir()
 
     def __enter__(self):
         self._process = self.node.spawn(f"machine-{self.node.name}", [BOOT, self._root, self.scratch])
         self.pid = wait_until(self._first_process, "the machine has a first process")
         wait_until(self._is_up, "systemd is up", timeout=120, interval=0.3)
+        postmortem.watch(self)
         return self
 
-    def __exit__(self, *exc):
+    def __exit__(self, kind=None, error=None, traceback=None):
+        postmortem.unwatch(self, error)
         self._process.kill()
+
+    def save(self, folder):
+        for name, command in ("journal.log", "journalctl -o short-iso-precise"), \
+                             ("events.json", "vipctl events --json"):
+            (folder / name).write_text(self.run(command, check=False).stdout)
 
     def _first_process(self):
         """systemd, once the script that mounts its root has become it."""

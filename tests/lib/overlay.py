@@ -28,8 +28,10 @@ import tempfile
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
+import postmortem  # noqa: E402
 from cluster import (REPO, VIPCTL, VIPD, Failure, ask_vipd, endpoint, ip,  # noqa: E402, F401
                      wait_until)
+from timing import unless_stalled  # noqa: E402
 
 PORT = 61420
 BACKEND_PORT = 8080
@@ -173,9 +175,12 @@ class OverlayNode:
         self.process = None
 
     def run(self, command, **more):
-        return subprocess.run(["nsenter", f"--net=/run/netns/{self.netns}"]
+        done = subprocess.run(["nsenter", f"--net=/run/netns/{self.netns}"]
                               + (["sh", "-c", command] if isinstance(command, str) else command),
-                              text=True, check=True, capture_output=True, **more)
+                              text=True, capture_output=True, **more)
+        postmortem.note(self.netns, done.stderr)
+        done.check_returncode()
+        return done
 
     def rss(self):
         text = pathlib.Path(f"/proc/{self.process.pid}/status").read_text()
@@ -260,9 +265,11 @@ class Overlay:
         except BaseException:
             self.close()
             raise
+        postmortem.watch(self)
         return self
 
-    def __exit__(self, *exc):
+    def __exit__(self, kind=None, error=None, traceback=None):
+        postmortem.unwatch(self, error)
         self.close()
 
     # What it is made of
@@ -317,7 +324,11 @@ class Overlay:
     def address_node(self, n):
         ip(["link set lo up", "link set eth0 up", f"addr add {n.address}/16 dev eth0"], n.netns)
 
+    def save(self, folder):
+        postmortem.save_nodes(folder, self.nodes, {f"vipd-{n}.log": n.log for n in self.nodes if n.log.exists()})
+
     def close(self):
+        postmortem.unwatch(self)
         for n in self.nodes:
             if n.process is not None:
                 with contextlib.suppress(ProcessLookupError):
@@ -422,6 +433,12 @@ class Overlay:
         return [(n, t, text) for n in nodes or self.nodes for t, text in n.steps()
                 if t >= since and (is_removal(text) or is_weight_zero(text))
                 and any(f"-> {endpoint(a.address, BACKEND_PORT)}" in f"{text} " for a in about or self.nodes)]
+
+    def assert_undisturbed(self, since, about=None, nodes=None):
+        """There is no such step. A stall of the machine can make a living node look dead."""
+        steps = self.disturbed(since, about, nodes)
+        with unless_stalled():
+            assert not steps, f"backends have lost their weight: {steps}"
 
     # Faults. Each returns the moment just before it.
 

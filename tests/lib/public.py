@@ -3,6 +3,7 @@
 import contextlib
 import socket
 
+import postmortem
 from cluster import wait_until
 
 
@@ -75,7 +76,7 @@ class Public:
 
     def get(self, host, path="/", port=80, options=()):
         """The first line of the answer, or its status if that is an error."""
-        done = self.client.run(["curl", "-s", "-w", "\n%{http_code}", "-H", f"Host: {host}", *options,
+        done = self.client.run(["curl", "-s", "-w", "\n%{http_code}" + postmortem.CURL, "-H", f"Host: {host}", *options,
                                 f"http://{self.node.address}:{port}{path}"], check=False)
         *body, status = done.stdout.splitlines()
         return body[0] if status == "200" else status

@@ -8,6 +8,7 @@ import pytest
 from cluster import VIPCTL, wait_until
 from overlay import is_removal, is_weight_zero
 from programs import Unavailable
+from timing import unless_stalled
 
 # Waiting for a task to start includes all that the program does for it.
 PATIENCE = 120
@@ -76,4 +77,5 @@ def nothing_leaves(node):
     """No backend in the node's kernel loses its weight meanwhile."""
     since = time.monotonic()
     yield
-    assert not [text for t, text in node.steps() if t >= since and (is_removal(text) or is_weight_zero(text))]
+    with unless_stalled():
+        assert not [text for t, text in node.steps() if t >= since and (is_removal(text) or is_weight_zero(text))]

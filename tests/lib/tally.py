@@ -6,15 +6,15 @@ Each ring leaves RING*.xml in JUnit's format and its exit status in RING.status.
 without a failed case (a crash, a time-out) counts as a failed case, and so does one that ran none,
 unless a pattern selected the cases.
 
-A failed scenario with the mark `timing` gets a second try, alone, with the report RING*-again.xml. If it passes then,
-it counts as passed and is listed as unsteady, with the reason that its mark gives."""
+A scenario that was only too slow gets a second try, alone, with the report RING*-again.xml. If it passes then, it
+counts as passed and is listed as unsteady. conftest.py decides what was only too slow."""
 import collections
 import pathlib
 import sys
 import xml.etree.ElementTree as ElementTree
 
-# `outcome` is passed, failed, skipped or unsteady. `timing` is the reason of that mark, or None.
-Case = collections.namedtuple("Case", "name outcome message timing", defaults=[None])
+# `outcome` is passed, failed, skipped or unsteady. `kept` is the folder with the logs of a failure, or None.
+Case = collections.namedtuple("Case", "name outcome message too_slow kept", defaults=[False, None])
 
 
 def cases(path):
@@ -32,8 +32,9 @@ def cases(path):
                 outcome, message = "failed", child.get("message") or ""
             elif child.tag == "skipped" and outcome == "passed":
                 outcome, message = "skipped", child.get("message") or "no reason given"
-        properties = {p.get("name"): p.get("value") for p in case.iter("property")}
-        yield Case(name, outcome, message.partition("\n")[0], properties.get("timing"))
+        properties = [(p.get("name"), p.get("value")) for p in case.iter("property")]
+        too_slow = {value for key, value in properties if key == "failure"} == {"too slow"}
+        yield Case(name, outcome, message.partition("\n")[0], too_slow, dict(properties).get("kept"))
 
 
 def tries(results, ring):
@@ -45,7 +46,7 @@ def tries(results, ring):
 
 
 def gets_second_try(case):
-    return case.outcome == "failed" and case.timing
+    return case.outcome == "failed" and case.too_slow
 
 
 def print_again(results, ring):
@@ -83,8 +84,8 @@ def main(results, pattern, *rings):
         for case in found:
             if case.outcome != "passed":
                 print(f"    {case.outcome}: {case.name}" + (f": {case.message}" if case.message else ""))
-            if case.timing and case.outcome in ("failed", "unsteady"):
-                print(f"        tried twice, because it depends on time: {case.timing}")
+            if case.kept:
+                print(f"        lost connections, logs and events: {case.kept}")
     if not total:
         print("no test matches the pattern")
     print(f"{total['passed']} passed, {total['failed']} failed, {total['skipped']} skipped", flush=True)

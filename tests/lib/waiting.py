@@ -5,6 +5,7 @@ import select
 import socket
 import time
 
+import postmortem
 from cluster import PATIENCE, endpoint, wait_until
 from namespace import inside
 
@@ -16,13 +17,15 @@ def is_reset(end):
 
 
 class Connection:
-    def __init__(self, name, client, server):
-        self.name, self.client, self.server = name, client, server
+    def __init__(self, netns, client, server, host, port):
+        self.name, self.client, self.server = f"{netns} to {host} port {port}", client, server
+        self._ends = netns, client, host, port
 
     def assert_works(self):
         for here, there in (self.client, self.server), (self.server, self.client):
-            here.sendall(b"?")
-            assert there.recv(1) == b"?", self.name
+            with postmortem.noting(*self._ends):
+                here.sendall(b"?")
+                assert there.recv(1) == b"?", self.name
 
 
 class Sockets(contextlib.ExitStack):
@@ -47,11 +50,12 @@ class Sockets(contextlib.ExitStack):
         if source_port:
             s.bind(("", source_port))
         s.settimeout(timeout)
-        s.connect((host, port))
+        with postmortem.noting(node.netns, s, host, port):
+            s.connect((host, port))
         [listener], _, _ = select.select(listeners, [], [], PATIENCE)
         server = self.enter_context(listener.accept()[0])
         server.settimeout(PATIENCE)
-        return Connection(f"{node.netns} to {host} port {port}", s, server)
+        return Connection(node.netns, s, server, host, port)
 
 
 def wait_reset(connections, ends=("client", "server")):

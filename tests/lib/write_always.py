@@ -28,13 +28,13 @@ def postgres(s, kind, body):
     return exchange(s, kind + struct.pack("!I", len(body) + 4) + body, rb"Z\0\0\0\x05.\Z")
 
 
-def connect():
-    s = socket.create_connection((ADDRESS, int(PORT)), timeout=2)
+def connect(s):
+    s.settimeout(2)
+    s.connect((ADDRESS, int(PORT)))
     if sys.argv[1] == "postgres":
         postgres(s, b"", b"\0\3\0\0user\0%s\0database\0postgres\0\0" % (LOGIN or b"postgres"))
     elif LOGIN:
         exchange(s, b"AUTH %s\r\n" % LOGIN, rb"\r\n")
-    return s
 
 
 def write(s, key):
@@ -54,9 +54,12 @@ def attempt(kind, s):
     """Returns the connection, if it is still good."""
     began = time.monotonic()
     try:
-        s = s or connect()
+        if not s:
+            s = socket.socket()
+            connect(s)
         outcome, server = write(s, f"{sys.argv[2]}/{kind}/{began:.3f}".encode())
-    except OSError:
+    except OSError as e:
+        sys.stdout.write(f"lost: {e!r}, from port {s.getsockname()[1]} to {sys.argv[2]}, begun at {began:.3f}\n")
         s, outcome, server = None, "failed", "-"
     sys.stdout.write(f"{began:.3f} {kind} {outcome} {server}\n")
     sys.stdout.flush()

@@ -8,6 +8,7 @@ from cluster import HELLOWORLD, VIPCTL, Cluster, says, wait_until
 from public import make_autocert, reloads, start_haproxy
 from releases import LAST_VIPD
 from test_pools import pool, pools  # noqa: F401 (a fixture)
+from timing import in_time, unless_stalled
 
 ADDRESS = "10.0.0.50"
 
@@ -43,13 +44,12 @@ def replace_holder(pools):
     wait_answer(pools)
     took = time.monotonic() - when
     print(f"answers after {took:.2f} s")
-    assert took < 3
     pools.cluster.mend(first)
+    in_time(took, 3, "the address moves")
     pools.cluster.wait_members()
     wait_holder(pools)
 
 
-@pytest.mark.timing("the address must move within 3 s")
 def test_dead_node(pools):
     """The next node has the address within a second, also if it did not run the pool yet."""
     cluster = pools.cluster
@@ -229,7 +229,6 @@ def test_the_address_leaves_a_node_that_stops_serving():
         wait_until(lambda: holders(hosts) == [], "no node has the address")
 
 
-@pytest.mark.timing("HAProxy must answer within 2 s of a reload")
 def test_reloads_by_others_leave_the_address_alone():
     with Cluster(nodes=1) as cluster:
         hosts, [node] = Hosts(cluster), cluster.nodes
@@ -248,7 +247,8 @@ def test_reloads_by_others_leave_the_address_alone():
         hosts.haproxies[node].send(signal.SIGUSR2)
         wait_until(lambda: reloads(node.dir / "ingress") > before, "HAProxy has reloaded")
         hosts.wait_served_by(node)
-        assert hosts.logged("no longer has the address") == 0
+        with unless_stalled():  # HAProxy must answer within 2 s of a reload
+            assert hosts.logged("no longer has the address") == 0
 
 
 @pytest.mark.long

@@ -22,7 +22,6 @@ def start(overlay, consul, **more):
 
 
 @pytest.mark.overlay(nodes=2)
-@pytest.mark.timing("neither vipd nor the program may take a slow node for dead")
 def test_checks_weights_maintenance_and_tokens(overlay):
     host, client = overlay.nodes
     with running(Consul, host, acl=True) as consul:

@@ -10,9 +10,10 @@ import pytest
 from cluster import BUILD
 from overlay import VIPCTL, wait_until
 from releases import LAST_VIPD, RELEASES, restore, shown
+from timing import TooSlow
 
 SHIM = BUILD / "tests" / "netns" / "diskshim.so"
-IN_TIME = pytest.mark.timing("a write must end within the 2 s that a command waits")
+SLOW = "the disk takes more than 2 s"
 pytestmark = pytest.mark.overlay(nodes=2)
 
 
@@ -36,7 +37,7 @@ class Disk:
     @contextlib.contextmanager
     def slow(self):
         self.hold.touch()
-        yield "the disk takes more than 2 s"
+        yield SLOW
         self.hold.unlink()
 
     @contextlib.contextmanager
@@ -75,6 +76,8 @@ def vipctl(node, *args):
     done = subprocess.run([VIPCTL, f"--socket={node.socket}", "--json", *args], text=True, capture_output=True,
                           timeout=60)
     assert done.returncode == 0, done
+    if SLOW in done.stdout and not any(node.overlay.dir.glob("*/hold")):
+        raise TooSlow(f"{SLOW}, although nothing holds it")
     return json.loads(done.stdout), done.stderr
 
 
@@ -102,7 +105,6 @@ def stored(file):
     return file.read_bytes() if file.exists() else b""
 
 
-@IN_TIME
 def test_a_command_is_answered_when_its_change_is_on_the_disk(overlay, disks):
     here, there = start(disks)
     node, calls = here.node, overlay.dir / "calls"
@@ -130,7 +132,6 @@ def test_a_command_is_answered_when_its_change_is_on_the_disk(overlay, disks):
     check(here.dir / "documents", "forget", there.node.address)
 
 
-@IN_TIME
 @pytest.mark.parametrize("fault", [Disk.slow, Disk.full, Disk.read_only], ids=lambda fault: fault.__name__)
 def test_a_change_takes_effect_on_a_bad_disk_and_is_stored_later(disks, fault):
     good, bad = disks
@@ -285,7 +286,6 @@ def test_events_go_on_after_a_line_that_was_cut_off(disks):
     assert all(json.loads(line) for line in stored(disk.dir / "events").split(b"\n")[1:-1])
 
 
-@IN_TIME
 def test_a_file_that_cannot_be_used_or_moved_is_not_overwritten(disks):
     disk = disks[0]
     later, file = b"vipd documents 2\nof a later version\n", disk.dir / "documents"

@@ -22,7 +22,6 @@ def start(overlay, docker, **more):
 
 @pytest.mark.overlay(nodes=2)
 @pytest.mark.parametrize("kind", [Docker, Podman])
-@pytest.mark.timing("neither vipd nor the program may take a slow node for dead")
 def test_a_container_is_offered_until_its_stop_signal(overlay, kind):
     host, client = overlay.nodes
     with running(kind, host) as docker, concurrent.futures.ThreadPoolExecutor() as pool:

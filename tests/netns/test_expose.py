@@ -11,6 +11,7 @@ from cluster import VIPCTL, Cluster, wait_until
 from public import make_autocert, start_haproxy
 from releases import LAST_VIPD
 from test_pool_services import SERVER
+from timing import unless_stalled
 
 ADDRESS = "10.0.0.100"
 SHOP, BLOG = "shop.example.com", "blog.example.com"
@@ -245,13 +246,13 @@ def expose_name(node, host, *options, vip="web:80"):
     return vipctl(node, "expose", vip, "--https", host, *options, status=1)
 
 
-@pytest.mark.timing("a change must reach the other node within the half second for which a command watches it")
 def test_two_people_at_the_same_time(private_cluster, node):
     hosts = [f"h{i}.example.com" for i in range(6)]
     with concurrent.futures.ThreadPoolExecutor(len(hosts)) as threads:
         for said in threads.map(expose_name, private_cluster.nodes * 3, hosts):
             assert "no node serves" in said, said
-    wait_until(lambda: all(set(names(n)) == set(hosts) for n in private_cluster.nodes), "all names are there")
+    with unless_stalled():  # a change must reach the other node within the half second for which a command watches it
+        wait_until(lambda: all(set(names(n)) == set(hosts) for n in private_cluster.nodes), "all names are there")
 
 
 def test_what_is_no_host_name(node):

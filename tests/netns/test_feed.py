@@ -11,6 +11,7 @@ import time
 
 import pytest
 from cluster import MASTER, VIPCTL, Process, UnixConnection, call, wait_until
+from timing import in_time
 from vipd_bench import Bench
 
 VIP = "tcp 1.2.3.4:5000"
@@ -111,7 +112,6 @@ def test_events_become_backends(bench):
     assert bench.source()["polls"] == 1 and m.do("polls")["total"] == 0
 
 
-@pytest.mark.timing("an event must be in the table within 0.2 s")
 def test_an_event_is_in_the_table_at_once(bench):
     """200 ms to the kernel is the promise; here the table, with the time of this test's own steps."""
     m = bench.master()
@@ -124,7 +124,7 @@ def test_an_event_is_in_the_table_at_once(bench):
         begun = time.monotonic()
         wait_until(lambda: len(bench.backends()) == n, "the change arrives", interval=0.002)
         took.append(time.monotonic() - begun)
-    assert sorted(took)[2] < 0.2, took
+    in_time(sorted(took)[2], 0.2, "the median event is in the table")
 
 
 def test_polls_replace_a_subscription_that_fails(bench):

@@ -15,6 +15,7 @@ import pytest
 from cluster import VIPCTL, UnixConnection
 from overlay import wait_until
 from port import PORT, connect_in, get, metrics
+from timing import in_time, unless_stalled
 
 
 @pytest.fixture
@@ -197,7 +198,6 @@ def all_answers(sockets):
 
 
 @pytest.mark.overlay(nodes=2)
-@pytest.mark.timing("it compares how long two clients wait")
 def test_hammered(node):
     """Fifty clients that ask for much, without a pause: each is answered in the end, and vipctl between them."""
     ask = b"GET /metrics HTTP/1.1\r\nHost: 127.0.0.1\r\n"
@@ -210,8 +210,9 @@ def test_hammered(node):
     answers = list(all_answers(sockets))
     everything = time.monotonic() - began
     assert [a.count(b"HTTP/1.1 200 OK") for a in answers] == [10] * 50
-    assert between < everything / 2, f"vipctl waited {between:.3f} s, all others {everything:.3f} s"
-    assert node.get("/v1/status")["http"]["deferred"] > 50
+    in_time(between, everything / 2, "vipctl is answered in half the time of all others")
+    with unless_stalled():
+        assert node.get("/v1/status")["http"]["deferred"] > 50
     for s in sockets:
         s.close()
 

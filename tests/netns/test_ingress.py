@@ -12,6 +12,7 @@ import time
 import pytest
 from cluster import BUILD, REPO, Cluster, wait_until
 from public import make_autocert
+from timing import in_time, unless_stalled
 
 POOLS = REPO / "tests" / "golden" / "pools"
 
@@ -269,7 +270,6 @@ print(time.monotonic())
 """
 
 
-@pytest.mark.timing("it compares the time of a change with that of a check by HAProxy")
 def test_one_more_of_a_thousand(ingress):
     """An application with a host name comes to 1,000 others without a reload, and in much less time. Then nothing is left
     to be done."""
@@ -305,7 +305,7 @@ def test_one_more_of_a_thousand(ingress):
     ingress.node.run(["haproxy", "-c", "-f", ingress.folder / "config"])  # a part of each reload
     check = time.monotonic() - begin
     print(f"one more: {sorted(took)[2] * 1000:.1f} ms; to check the configuration: {check * 1000:.0f} ms")
-    assert min(took) < check / 5  # a busy machine delays the others
+    in_time(min(took), check / 5, "the fastest change takes a fifth of a check")
 
 
 def test_lists_have_no_limit_of_words(ingress):
@@ -317,7 +317,6 @@ def test_lists_have_no_limit_of_words(ingress):
     ingress.set_pool(pool(redirectToHttps={"except": [{"host": f"h{i}.org", "pathBeg": "/a"} for i in range(40)] + [{}]}))
 
 
-@pytest.mark.timing("with 20 old processes, HAProxy must still answer within 3 s and reload within 8 s")
 def test_one_owner_reloads_all_the_time(ingress):
     """It holds a connection to each of HAProxy's processes. Its reloads wait, others' do not, and no connection ends."""
     cluster, address = ingress.cluster, ingress.node.address
@@ -343,8 +342,11 @@ def test_one_owner_reloads_all_the_time(ingress):
         out = ingress.folder / f"stream{i}"
         streams.append(ingress.client.spawn(out.name, ["curl", "-sN", "-o", out, f"http://{address}/stream"]))
         wait_until(out.exists, "the stream is open", interval=0.01)
-        assert publish(busy=10000 + i) == ("done", int(i < 20)), ingress.error
-    assert publish(busy=10100, other=10200) == ("done", 1)
+        assert all(stream.running for stream in streams)
+        with unless_stalled():
+            assert publish(busy=10000 + i) == ("done", int(i < 20)), ingress.error
+    with unless_stalled():
+        assert publish(busy=10100, other=10200) == ("done", 1)
     assert all(stream.running for stream in streams)
     for stream in streams:
         stream.kill()

@@ -38,7 +38,6 @@ def explains(public, query, words, status=0):
     return wait_until(says, f"vipctl explains {query}")
 
 
-@pytest.mark.timing("HAProxy must have lost green's tasks within the second for which they linger")
 def test_blue_green(public):
     """Three changes in a row under load, at the host name and at the group's port. Blue's one task just ends. Green's
     three linger, as they have to: a request could meet all of them."""

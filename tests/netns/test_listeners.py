@@ -11,6 +11,7 @@ import time
 
 import pytest
 from cluster import BUILD, REPO, ip, wait_until
+from timing import in_time
 
 LIBC = ctypes.CDLL(None, use_errno=True)
 NODE, CONTAINER = "10.7.0.1", "172.16.7.2"
@@ -153,7 +154,6 @@ def map_port(node, port, protocol="tcp"):
 
 
 @pytest.mark.parametrize("proxy", [True, False])
-@pytest.mark.timing("a closed port must be known within 0.2 s")
 def test_docker_mapping(node, container, watch, proxy):
     """Docker maps a port of the node by DNAT, and mostly has a docker-proxy that listens there, whatever the container
     does."""
@@ -167,7 +167,7 @@ def test_docker_mapping(node, container, watch, proxy):
         with container.listen(80):
             w.wait(backend, "yes")
         best = min(best, w.wait(backend, "no"))
-    assert best < 0.2, "the kernel has told of the closing: looking alone takes up to half a second"
+    in_time(best, 0.2, "the kernel tells of the closing; looking alone takes up to half a second")
     if listener:
         listener.close()
 
@@ -228,7 +228,6 @@ def test_stuck_container(node, container, watch):
             c.close()
 
 
-@pytest.mark.timing("a change must be known within 0.5 s")
 def test_restless_container(node, container, watch):
     """One that opens and closes its port all the time does not keep vipd from looking at others."""
     restless, calm = f"tcp/{NODE}:31000", f"tcp/{NODE}:31001"
@@ -252,7 +251,7 @@ def test_restless_container(node, container, watch):
             with node.listen(31001):
                 took.append(w.wait(calm, "yes"))
             w.wait(calm, "no")
-        assert min(took) < 0.5
+        in_time(min(took), 0.5, "a calm port is known")
     finally:
         stop.set()
         thread.join()

@@ -8,6 +8,7 @@ import time
 
 import pytest
 from overlay import BACKEND_PORT, VIPCTL, wait_until
+from timing import unless_stalled
 
 
 def vipctl(node, *args, status=0):
@@ -119,7 +120,6 @@ def test_the_others_keep_the_drain_of_a_silent_node(overlay):
 
 
 @pytest.mark.overlay(nodes=3)
-@pytest.mark.timing("the undrain must arrive within the 5 s in which a node takes a drain over")
 def test_an_undrain_that_crosses_the_take_over(overlay):
     overlay.up()
     here, other, there = overlay.nodes
@@ -132,7 +132,8 @@ def test_an_undrain_that_crosses_the_take_over(overlay):
     wait_until(lambda: (there.dir / "maintenance").exists(), "it has taken the drain over")
     vipctl(here, "undrain", there.address)
     overlay.mend(here)
-    wait_until(lambda: not (there.dir / "maintenance").exists(), "it has ended the drain", 15)
+    with unless_stalled():  # the undrain must arrive within the 5 s in which a node takes a drain over
+        wait_until(lambda: not (there.dir / "maintenance").exists(), "it has ended the drain", 15)
     wait_weights(overlay.nodes)
 
 
@@ -183,13 +184,15 @@ def test_the_last_backend_goes_on_unless_the_operator_insists(overlay):
 
 
 @pytest.mark.overlay(nodes=2)
-@pytest.mark.timing("it must see a drain before its 4 s are over")
 def test_it_ends_when_its_time_is_up(overlay):
     overlay.up()
     here, there = overlay.nodes
     vipctl(here, "drain", there.address, "--for", "4s")
-    wait_weights(overlay.nodes, [there])
-    assert 0 < backend_of(here, there)["drained"]["left"] <= 4
+    with unless_stalled():  # the drain must be seen before it is over
+        wait_weights(overlay.nodes, [there])
+        drained = backend_of(here, there).get("drained")
+        assert drained
+    assert 0 < drained["left"] <= 4
     wait_weights(overlay.nodes)
     assert here.get("/v1/drains") == there.get("/v1/drains") == []
     wait_until(lambda: not (there.dir / "maintenance").exists(), "the file is gone")

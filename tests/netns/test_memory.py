@@ -13,6 +13,7 @@ from masters import Masters
 from port import metrics
 from releases import LAST_VIPD, VIPD_0_1
 from services import NAME, REDIS, Services, new_boot, resolve
+from timing import in_time
 
 
 @pytest.fixture
@@ -109,7 +110,6 @@ def test_a_damaged_memory_is_ignored_and_no_name_is_denied(overlay, services):
     wait_until(lambda: rcode(client, "nothing.vip.internal") == "NXDOMAIN", "it knows that there is no such name")
 
 
-@pytest.mark.timing("the old service leaves within a second")
 @pytest.mark.overlay(nodes=4)
 def test_what_was_withdrawn_does_not_come_back(overlay, services):
     stays, withdraws, rebooted, away = overlay.nodes
@@ -140,7 +140,7 @@ def test_what_was_withdrawn_does_not_come_back(overlay, services):
     joined = time.monotonic()
     wait_until(lambda: [len(v["backends"]) for v in away.get("/v1/table")] == [1], "they leave", interval=0.01)
     print(f"left {time.monotonic() - joined:.3f} s after joining")
-    assert time.monotonic() - joined < 1
+    in_time(time.monotonic() - joined, 1, "what has ended leaves after joining")
     services.wait([stays], nodes=[stays, away])
     steps = [text for t, text in stays.steps() if t >= since and "destination" in text]
     assert steps and all(f"{stays.address}:8080" in text for text in steps)
@@ -257,7 +257,6 @@ def test_a_mistake_keeps_what_worked(overlay, services):
 
 # Mesos
 
-@pytest.mark.timing("the old task leaves within a second")
 @pytest.mark.parametrize("publish", ["auto", "no"], ids=["published", "polled"])
 @pytest.mark.overlay(nodes=4)
 def test_tasks_are_remembered_while_no_master_answers(overlay, services, publish):
@@ -282,7 +281,7 @@ def test_tasks_are_remembered_while_no_master_answers(overlay, services, publish
     joined = time.monotonic()
     m.wait_all_hold(2, [away])
     print(f"left {time.monotonic() - joined:.3f} s after joining")
-    assert time.monotonic() - joined < 1
+    in_time(time.monotonic() - joined, 1, "what has ended leaves after joining")
     # One that has no memory of its own; and services do not wait for a master.
     services.start(fresh, **options)
     m.wait_all_hold(2, [fresh])

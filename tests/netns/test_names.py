@@ -14,6 +14,7 @@ import time
 import pytest
 from cluster import REPO, VIPCTL, wait_until
 from container import Container
+from timing import in_time, unless_stalled
 
 pytestmark = pytest.mark.overlay(nodes=1, ipv6="yes", node_address6="fd00:9::1")
 
@@ -303,7 +304,6 @@ print(1)""")
     assert node.rss() < 60 << 20
 
 
-@pytest.mark.timing("it measures when quiet connections are closed")
 def test_tcp_clients_that_are_quiet_are_let_go(node):
     """Half a query now and then is quiet too; whole ones are not."""
     waited = talk(node, f"""
@@ -322,8 +322,11 @@ threads = [threading.Thread(target=idle, args=a) for a in ((0, whole[:1]), (1, w
 for t in threads: t.start()
 for t in threads: t.join()
 print(json.dumps(waited))""")
-    assert 4.9 < waited[0] < 7 and 5.9 < waited[1] < 9, waited
+    with unless_stalled():  # the clients begin to count a moment after vipd
+        assert waited[0] > 4.9 and waited[1] > 5.9, waited
     assert node.get("/v1/status")["dns"]["timed_out"] == 2
+    in_time(waited[0], 7, "half a query is let go")
+    in_time(waited[1], 9, "a quiet client is let go")
 
 
 def test_datagrams_that_are_no_query(node):
@@ -405,7 +408,6 @@ def test_a_port_that_is_taken(overlay, node):
     wait_until(lambda: ":53 " not in client(node, "ss", "-Hlunt"), "nothing is listened on")
 
 
-@pytest.mark.timing("an answer must come within 2 s")
 def test_by_ipv6(overlay, node):
     node.stop()
     node.run("ip addr add fd00:9::61/64 dev lo nodad")
@@ -414,4 +416,5 @@ def test_by_ipv6(overlay, node):
     assert ask(node, REDIS, "+tcp", server="fd00:9::61") == [ADDRESS]
     assert ask(node, f"ns.{ZONE}", "AAAA", server="fd00:9::61") == ["fd00:9::61"]
     began = time.monotonic()
-    assert ask(node, f"ns.{ZONE}", "A", server="fd00:9::61") == [] and time.monotonic() - began < 2
+    assert ask(node, f"ns.{ZONE}", "A", server="fd00:9::61") == []
+    in_time(time.monotonic() - began, 2, "an empty answer")

@@ -28,7 +28,6 @@ def checked_job(name, tags, **more):
 
 
 @pytest.mark.overlay(nodes=2)
-@pytest.mark.timing("neither vipd nor the program may take a slow node for dead")
 def test_a_job_is_offered_while_it_is_healthy_and_whatever_nomad_does(overlay):
     host, client = overlay.nodes
     with running(Nomad, client, acl=True, client=False) as server, running(Nomad, host, server=server) as nomad:

@@ -6,6 +6,7 @@ import time
 import pytest
 from facts import Facts
 from overlay import quantiles
+from timing import in_time
 
 
 @pytest.fixture
@@ -20,7 +21,6 @@ def facts(overlay):
 
 
 @pytest.mark.overlay(nodes=12)
-@pytest.mark.timing("a change must reach all nodes within 0.5 s")
 def test_changes_are_everywhere_at_once(facts):
     last = []
     for i in range(30):
@@ -29,7 +29,7 @@ def test_changes_are_everywhere_at_once(facts):
         last.append(max(facts.wait_arrivals(writer, "a", f"change-{i}")) - when)
     median, _, worst = quantiles(last)
     print(f"a change is at the last of {len(facts.nodes)} nodes after {1e3 * median:.1f} ms, at worst {1e3 * worst:.1f} ms")
-    assert median < 0.5  # on a busy machine; tests/bench/bench_facts.py has the target
+    in_time(median, 0.5, "the median change is everywhere")  # tests/bench/bench_facts.py has the target
 
 
 @pytest.mark.overlay(nodes=12)

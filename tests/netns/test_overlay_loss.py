@@ -9,6 +9,7 @@ import time
 import pytest
 from cluster import HELLOWORLD, Cluster
 from overlay import VIPCTL, quantiles, wait_until
+from timing import in_time, unless_stalled, wait_in_time
 
 KNOWN = 2.0  # s, for what takes 0.4 s
 
@@ -19,12 +20,12 @@ def check_loss(o, lost, when):
     assert len(out) == len(survivors), f"nothing happened at {set(survivors) - set(out)}"
     median, _, worst = quantiles(out.values())
     print(f"{lost} lost: out after {median:.3f} s, at the last survivor after {worst:.3f} s")
-    assert worst < KNOWN
+    in_time(worst, KNOWN, "the last survivor knows")
     # In two steps: no new connections at once, none at all when it is confirmed.
     removed = o.first_out(lost, when, removed=True)
     assert len(removed) == len(survivors)
     assert min(removed.values()) > 1.9
-    assert o.disturbed(when, about=survivors) == [], "a backend of a living node lost its weight"
+    o.assert_undisturbed(when, about=survivors)
 
 
 def steps_to_kernel(node):
@@ -45,7 +46,6 @@ def test_all_see_all_from_nothing(overlay):
 
 
 @pytest.mark.overlay(nodes=16)
-@pytest.mark.timing("a lost node must be known within 2 s")
 def test_link_cut_and_back(overlay):
     overlay.up()
     lost = overlay.nodes[5]
@@ -63,13 +63,12 @@ def test_link_cut_and_back(overlay):
     probers = [steps for steps in map(steps_to_kernel, was_neighbour) if "probed" in steps]
     assert probers and all(s["missed"] <= s["probed"] <= s["severed"] for s in probers), probers
     wait_until(lambda: lost.get("/v1/status")["overlay"]["self"] == "cut off", "it knows that it is cut off")
-    assert overlay.disturbed(when, nodes=[lost]) == [], "a node that is cut off judges nobody"
+    overlay.assert_undisturbed(when, nodes=[lost])  # a node that is cut off judges nobody
     overlay.mend(lost)
     overlay.wait_all_up(timeout=30)
 
 
 @pytest.mark.overlay(nodes=16)
-@pytest.mark.timing("a lost node must be known within 2 s")
 def test_namespace_gone_and_back(overlay):
     overlay.up()
     lost = overlay.nodes[11]
@@ -81,7 +80,6 @@ def test_namespace_gone_and_back(overlay):
 
 
 @pytest.mark.overlay(nodes=20)
-@pytest.mark.timing("lost nodes must be known within 4 s")
 def test_several_at_once(overlay):
     overlay.up()
     lost = overlay.nodes[3:9]
@@ -89,12 +87,12 @@ def test_several_at_once(overlay):
     survivors = overlay.others(*lost)
     for v in lost:
         out = overlay.first_out(v, when, survivors)
-        assert len(out) == len(survivors) and max(out.values()) < 2 * KNOWN, out
-    assert overlay.disturbed(when, about=survivors) == []
+        assert len(out) == len(survivors), out
+        in_time(max(out.values()), 2 * KNOWN, "the last survivor knows")
+    overlay.assert_undisturbed(when, about=survivors)
 
 
 @pytest.mark.overlay(nodes=16)
-@pytest.mark.timing("no living node may miss the failure detector's time-out")
 def test_halves_part_and_merge(overlay):
     overlay.up()
     one, two = overlay.nodes[:8], overlay.nodes[8:]
@@ -103,7 +101,7 @@ def test_halves_part_and_merge(overlay):
         for v in other:
             out = overlay.first_out(v, when, side, timeout=20)
             assert len(out) == len(side), f"{v} is still used by {set(side) - set(out)}"
-        assert overlay.disturbed(when, about=side, nodes=side) == []
+        overlay.assert_undisturbed(when, about=side, nodes=side)
     time.sleep(3)
     overlay.heal()
     overlay.wait_all_up(timeout=60)
@@ -115,18 +113,18 @@ def doubts(node, since):
 
 
 @pytest.mark.overlay(nodes=12)
-@pytest.mark.timing("no living node may miss the failure detector's time-out")
 def test_one_isolated_judges_nobody(overlay):
     overlay.up()
     alone = overlay.nodes[7]
     for _ in range(2):
         when = overlay.blackhole(alone)
         time.sleep(8)
-        assert overlay.disturbed(when, nodes=[alone]) == []
-        assert overlay.disturbed(when, about=overlay.others(alone)) == []
+        overlay.assert_undisturbed(when, nodes=[alone])
+        overlay.assert_undisturbed(when, about=overlay.others(alone))
         assert len(overlay.first_out(alone, when)) == 11
-        assert doubts(alone, when) == ["self-doubt"]
-        assert not any(doubts(n, when) for n in overlay.others(alone))
+        with unless_stalled():
+            assert doubts(alone, when) == ["self-doubt"]
+            assert not any(doubts(n, when) for n in overlay.others(alone))
         overlay.heal()
         # The second return in so short a time is held; its status is not.
         wait_until(lambda: all(s == "up" for n in overlay.nodes for s in n.members().values()),
@@ -135,30 +133,27 @@ def test_one_isolated_judges_nobody(overlay):
 
 
 @pytest.mark.overlay(nodes=12)
-@pytest.mark.timing("no living node may miss the failure detector's time-out")
 def test_one_way_cut_is_no_death(overlay):
     overlay.up()
     a, b = overlay.nodes[2], overlay.nodes[6]
     when = time.monotonic()
     overlay.drop(f"iifname p{a.number} oifname p{b.number}")
     time.sleep(8)
-    assert overlay.disturbed(when) == []
+    overlay.assert_undisturbed(when)
 
 
 @pytest.mark.overlay(nodes=12)
-@pytest.mark.timing("no living node may miss the failure detector's time-out")
 def test_loss_of_packets_is_no_death(overlay):
     overlay.up()
     when = time.monotonic()
     overlay.lose(20)
     time.sleep(12)
-    assert overlay.disturbed(when) == []
+    overlay.assert_undisturbed(when)
     overlay.heal()
     overlay.wait_all_up(timeout=30)
 
 
 @pytest.mark.overlay(nodes=12)
-@pytest.mark.timing("no living node may miss the failure detector's time-out")
 def test_lost_and_killed_are_told_apart(overlay):
     overlay.up()
     lost, killed = overlay.nodes[4], overlay.nodes[8]
@@ -167,11 +162,10 @@ def test_lost_and_killed_are_told_apart(overlay):
     survivors = overlay.others(lost, killed)
     assert len(overlay.first_out(lost, when, survivors)) == len(survivors)
     time.sleep(3)
-    assert overlay.disturbed(when, about=overlay.others(lost)) == []
+    overlay.assert_undisturbed(when, about=overlay.others(lost))
 
 
 @pytest.mark.overlay(nodes=4)
-@pytest.mark.timing("it measures a hold of 5 s")
 def test_one_that_flaps_is_held_down_and_shown(overlay):
     """The first return is free; the second one is held for 5 s, as vipctl members tells."""
     overlay.up()
@@ -185,17 +179,17 @@ def test_one_that_flaps_is_held_down_and_shown(overlay):
         overlay.mend(flapping)
         wait_until(lambda: shown()["status"] == "up", "it is linked again", 30)
         if not held:
-            wait_until(weight, "it is used at once", 3)
+            wait_in_time(weight, "it is used at once", 3)
     came_back = time.monotonic()
     node = shown()
-    assert node["held"] and 0 < node["held_for"] <= 5 and node["flaps"] == 2 and not weight()
-    assert "went down 2 times: held down for" in judge.run([str(VIPCTL), f"--socket={judge.socket}", "members"]).stdout
-    wait_until(weight, "it is used again", 10)
-    assert time.monotonic() - came_back > 3
+    with unless_stalled():
+        assert node["held"] and 0 < node["held_for"] <= 5 and node["flaps"] == 2 and not weight()
+        assert "went down 2 times: held down for" in judge.run([str(VIPCTL), f"--socket={judge.socket}", "members"]).stdout
+        wait_until(weight, "it is used again", 10)
+        assert time.monotonic() - came_back > 3
     assert not shown().get("held")
 
 
-@pytest.mark.timing("a check must pass within a hold of 5 s")
 def test_the_only_primary_is_not_held():
     with Cluster(nodes=3) as c:
         primary, client, _ = c.nodes
@@ -218,11 +212,11 @@ def test_the_only_primary_is_not_held():
             c.mend(primary)
             wait_until(lambda: shown()["status"] == "up", "its host is back", 30)
         wait_until(is_used, "the primary gets connections again")
-        assert shown()["held"] and not shown()["backends_removed"]
+        with unless_stalled():
+            assert shown()["held"] and not shown()["backends_removed"]
 
 
 @pytest.mark.overlay(nodes=5)
-@pytest.mark.timing("no living node may miss the failure detector's time-out")
 def test_the_smaller_side_of_a_partition_holds_nobody(overlay):
     """Two of five nodes are enough to call the others down, but it is they who come and go."""
     overlay.up()
@@ -240,14 +234,14 @@ def test_the_smaller_side_of_a_partition_holds_nobody(overlay):
         overlay.heal()
         wait_sees(overlay.nodes, overlay.nodes, "up")
     for n in few:
-        assert flaps(n, most) == [0, 0, 0]
+        with unless_stalled():
+            assert flaps(n, most) == [0, 0, 0]
         wait_until(lambda n=n: all(n.weights().get(m.address) for m in most), f"{n} uses the majority")
     for n in most:
         wait_until(lambda n=n: min(flaps(n, few)) >= 2, f"{n} has counted the returns")
 
 
 @pytest.mark.overlay(nodes=5)
-@pytest.mark.timing("no living node may miss the failure detector's time-out")
 def test_who_lost_its_id_is_no_witness_for_itself(overlay):
     """Its earlier id is a member at its own address, whose kernel always answers it."""
     overlay.up()
@@ -261,5 +255,5 @@ def test_who_lost_its_id_is_no_witness_for_itself(overlay):
     time.sleep(3)
     when = overlay.cut(lost)
     time.sleep(6)
-    assert overlay.disturbed(when, nodes=[lost]) == []
+    overlay.assert_undisturbed(when, nodes=[lost])
     assert lost.get("/v1/status")["overlay"]["self"] == "cut off"

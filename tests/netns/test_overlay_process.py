@@ -11,6 +11,7 @@ import time
 import pytest
 from overlay import PORT, REPO, wait_until
 from port import get
+from timing import in_time, unless_stalled, wait_in_time
 
 GEN_STATE = REPO / "tests" / "bench" / "gen_state.py"
 STRANGER = REPO / "tests" / "lib" / "stranger.py"
@@ -18,7 +19,8 @@ STRANGER = REPO / "tests" / "lib" / "stranger.py"
 
 def seen_as(o, node, status, timeout=5):
     for n in filter(lambda n: n.running, o.others(node)):
-        wait_until(lambda n=n: n.members().get(node.address) == status, f"{node} is {status} for {n}", timeout, 0.02)
+        wait_in_time(lambda n=n: n.members().get(node.address) == status, f"{node} is {status} for {n}", timeout,
+                     interval=0.02)
 
 
 def told(n, kind, node):
@@ -28,7 +30,6 @@ def told(n, kind, node):
 
 
 @pytest.mark.overlay(nodes=12)
-@pytest.mark.timing("no living node may miss the failure detector's time-out")
 def test_killed_and_started(overlay):
     overlay.up()
     when = time.monotonic()
@@ -39,16 +40,17 @@ def test_killed_and_started(overlay):
     overlay.start(overlay.nodes[2:5])
     overlay.wait_all_up()
     others = overlay.others(*overlay.nodes[2:5])
-    assert overlay.disturbed(when, nodes=others) == []
+    overlay.assert_undisturbed(when, nodes=others)
     for n in others:
         for victim in overlay.nodes[2:5]:
-            assert told(n, "vipd-gone", victim) == ["vipd does not run, but the host answers, so its backends stay"]
+            with unless_stalled():
+                assert told(n, "vipd-gone", victim) == ["vipd does not run, but the host answers, so its backends stay"]
+                assert len(told(n, "vipd-back", victim)) == 1
             [back] = told(n, "vipd-back", victim)
             assert 3 <= float(re.fullmatch(r"after (\d+\.\d) s", back)[1]) <= time.monotonic() - when
 
 
 @pytest.mark.overlay(nodes=12)
-@pytest.mark.timing("no living node may miss the failure detector's time-out")
 def test_stopped_for_ten_seconds(overlay):
     overlay.up()
     when = time.monotonic()
@@ -58,10 +60,11 @@ def test_stopped_for_ten_seconds(overlay):
     time.sleep(max(0, when + 10 - time.monotonic()))
     victim.send(signal.SIGCONT)
     overlay.wait_all_up()
-    assert overlay.disturbed(when) == []
+    overlay.assert_undisturbed(when)
     for n in overlay.others(victim):
-        assert told(n, "vipd-stalled", victim) == ["vipd does not answer, but the host answers, so its backends stay"]
-        assert len(told(n, "vipd-back", victim)) == 1
+        with unless_stalled():
+            assert told(n, "vipd-stalled", victim) == ["vipd does not answer, but the host answers, so its backends stay"]
+            assert len(told(n, "vipd-back", victim)) == 1
 
 
 @pytest.mark.overlay(nodes=3)
@@ -86,7 +89,6 @@ def test_a_file_of_members_that_is_none(overlay):
 
 
 @pytest.mark.overlay(nodes=30)
-@pytest.mark.timing("no living node may miss the failure detector's time-out")
 def test_thirty_restart_one_by_one_and_all_at_once(overlay):
     overlay.up()
     when = time.monotonic()
@@ -95,18 +97,17 @@ def test_thirty_restart_one_by_one_and_all_at_once(overlay):
         n.start()
         wait_until(lambda n=n: n.ask("/v1/status"), f"{n} runs")
     overlay.wait_all_up()
-    assert overlay.disturbed(when) == []
+    overlay.assert_undisturbed(when)
     for n in overlay.nodes:
         n.send(signal.SIGTERM)
     for n in overlay.nodes:
         n.stop()
     overlay.start()
     overlay.wait_all_up()
-    assert overlay.disturbed(when) == []
+    overlay.assert_undisturbed(when)
 
 
 @pytest.mark.overlay(nodes=12)
-@pytest.mark.timing("no living node may miss the failure detector's time-out")
 def test_busy_processors_are_no_death(overlay):
     overlay.up()
     when = time.monotonic()
@@ -117,12 +118,11 @@ def test_busy_processors_are_no_death(overlay):
         for p in busy:
             p.kill()
             p.wait()
-    assert overlay.disturbed(when) == []
+    overlay.assert_undisturbed(when)
     assert overlay.wait_all_up() is None
 
 
 @pytest.mark.overlay(nodes=4)
-@pytest.mark.timing("a ping may be at most 0.1 s late")
 def test_pings_keep_time_while_a_large_document_is_parsed(overlay):
     """50 MB to parse, and all its VIPs to be programmed, in the same process."""
     overlay.up(log_level="warning")
@@ -141,9 +141,10 @@ def test_pings_keep_time_while_a_large_document_is_parsed(overlay):
     status = victim.get("/v1/status")
     print(f"{status['table']['backends']} backends in {status['kernel']['steps']} steps, {took:.1f} s; "
           f"longest turn {1e3 * turn:.1f} ms, lateness {1e3 * late:.1f} ms")
-    assert turn < 0.05 and late < 0.1
+    in_time(turn, 0.05, "the longest turn of the overlay")
+    in_time(late, 0.1, "the latest ping")
     others = overlay.others(victim)
-    assert overlay.disturbed(when, nodes=others) == []
+    overlay.assert_undisturbed(when, nodes=others)
     assert all(n.members()[victim.address] == "up" for n in others)
 
 

@@ -10,6 +10,7 @@ import time
 import pytest
 from overlay import BACKEND_PORT, VIPCTL, wait_until
 from port import get
+from timing import unless_stalled
 
 
 def vipctl(node, *words):
@@ -92,7 +93,6 @@ def test_first_line_where_the_cluster_is_cut(overlay):
 
 
 @pytest.mark.overlay(nodes=4)
-@pytest.mark.timing("the node must go down again before its hold of 5 s is over")
 def test_what_is_shown_of_a_node_that_flaps(overlay):
     overlay.up()
     a, *_, flapping = overlay.nodes
@@ -103,8 +103,9 @@ def test_what_is_shown_of_a_node_that_flaps(overlay):
         wait_status(a, flapping, "up")
     told = [(e["kind"], e.get("detail", "")) for e in a.events()
             if e.get("kind") in ("node-down", "node-up", "node-held") and flapping.address in e.get("detail", "")]
-    assert [kind for kind, _ in told] == ["node-down", "node-up", "node-down", "node-held", "node-down", "node-held"]
-    assert re.search(r"went down 3 times: held down for (9|10) s", told[-1][1]), told[-1]
+    with unless_stalled():
+        assert [kind for kind, _ in told] == ["node-down", "node-up", "node-down", "node-held", "node-down", "node-held"]
+        assert re.search(r"went down 3 times: held down for (9|10) s", told[-1][1]), told[-1]
     assert "it went down 3 times: held down for" in a.log.read_text()
     assert any("again and again" in f["text"] for f in findings(a, "overlay"))
 

@@ -10,6 +10,7 @@ import time
 
 import pytest
 from overlay import REPO, wait_until
+from timing import in_time, unless_stalled
 
 STRANGER = REPO / "tests" / "lib" / "stranger.py"
 PACKETS, CONNECTIONS = map(int, os.environ.get("VIPD_STRANGER", "100000,1500").split(","))
@@ -60,7 +61,6 @@ def test_another_cluster_with_the_same_key_too(overlay):
 
 
 @pytest.mark.overlay(nodes=6)
-@pytest.mark.timing("no living node may miss the failure detector's time-out")
 def test_keys_rotate_without_a_stop(overlay):
     overlay.up()
     when = time.monotonic()
@@ -73,7 +73,7 @@ def test_keys_rotate_without_a_stop(overlay):
         time.sleep(1)
     time.sleep(12)  # links of the old key have ended by now
     overlay.wait_all_up()
-    assert overlay.disturbed(when) == []
+    overlay.assert_undisturbed(when)
     # Who has only the old key is out.
     late = overlay.nodes[5]
     late.stop()
@@ -95,7 +95,6 @@ def test_a_broken_key_file_changes_nothing(overlay):
 
 
 @pytest.mark.overlay(nodes=6)
-@pytest.mark.timing("no living node may miss the failure detector's time-out")
 def test_a_stranger_changes_nothing(overlay):
     *members, outsider = overlay.nodes
     overlay.up(nodes=members)
@@ -121,10 +120,11 @@ def test_a_stranger_changes_nothing(overlay):
     assert stranger(outsider, "replay", captured)["frames"] > 20
     time.sleep(3)
     assert target.rss() - memory < 4 << 20, "memory grew"
-    assert overlay.disturbed(when, nodes=members) == []
+    overlay.assert_undisturbed(when, nodes=members)
     for n in members:
-        assert n.members() == {m.address: "up" for m in members}
-    assert target.links()["gossip"]["lateness"] < 0.25
+        with unless_stalled():
+            assert n.members() == {m.address: "up" for m in members}
+    in_time(target.links()["gossip"]["lateness"], 0.25, "the latest ping")
 
 
 @pytest.mark.overlay(nodes=4)
@@ -146,7 +146,6 @@ def test_a_capture_means_nothing_to_who_has_restarted(overlay):
 
 
 @pytest.mark.overlay(nodes=4)
-@pytest.mark.timing("no living node may miss the failure detector's time-out")
 def test_no_descriptor_left_for_links(overlay):
     """What it has goes on, it does not spin, and afterwards all is as before."""
     *members, outsider = overlay.nodes
@@ -162,4 +161,4 @@ def test_no_descriptor_left_for_links(overlay):
     resource.prlimit(target.process.pid, resource.RLIMIT_NOFILE, (4096, 4096))
     assert target.links()["transport"]["accepts_paused"] > 0
     overlay.wait_all_up(members)
-    assert overlay.disturbed(when, nodes=members) == []
+    overlay.assert_undisturbed(when, nodes=members)

@@ -10,6 +10,7 @@ import pytest
 from cluster import REPO, Cluster, lingering, wait_until
 from port import metrics
 from public import ask_haproxy, reloads, start_haproxy
+from timing import in_time
 
 DOCUMENTS = REPO / "tests" / "golden" / "pools"
 
@@ -117,7 +118,6 @@ def selecting(pattern, port="web", **more):
             {"marathon": {"serviceIDPattern": pattern}, "endpoint": {"portName": port}}]}]}, **more}
 
 
-@pytest.mark.timing("a dead node must be replaced within 5 s")
 def test_life_of_a_pool(pools):
     """The guide's document for two nodes behind another load balancer. Created on one node, it is seen on all, and run by two
     public nodes; a dead one is replaced."""
@@ -150,9 +150,9 @@ def test_life_of_a_pool(pools):
     wait_until(lambda: pools.client.connect_error(f"{third.address}:80") is None, "the third node serves", interval=0.01)
     took = time.monotonic() - when
     print(f"replaced after {took:.2f} s")
-    assert took < 5
     report = load.stop()
     assert report["failures"]["total"] == 0, report
+    in_time(took, 5, "a dead node is replaced")
     # Deleted, it goes from all nodes after it has left the load balancers in front.
     cluster.mend(first[0])
     assert pools.vipctl("delete", "multi-lb-config", node=first[1]).returncode == 0
@@ -474,7 +474,6 @@ def test_host_of_a_task_dies(pools):
     assert report["failures"]["total"] == report["failures"]["request"]["closed"] <= 16, report
 
 
-@pytest.mark.timing("the switch to green must take less than 2 s")
 def test_scale_and_blue_green(pools):
     """One task becomes 20, and three are left. Then another application takes over. Clients do not notice, and HAProxy reloads only
     where it has too few servers."""
@@ -497,11 +496,12 @@ def test_scale_and_blue_green(pools):
     pools.change("update", selecting("^/svc-green$", role="*"))
     took = time.monotonic() - when
     print(f"the last blue answer came within {took:.2f} s")
-    assert took < 2 and all("svc-green" in a for a in pools.client.ask(target, 20))
+    assert all("svc-green" in a for a in pools.client.ask(target, 20))
     report, streamed = load.stop(), stream.stop()
     assert report["failures"]["total"] == 0 and report["requests"]["answered"] > 1000, report
     assert streamed["failures"]["total"] == 0, streamed
     assert reloads(pools.folder(node)) == grown
+    in_time(took, 2, "the switch to green")
 
 
 # As the guide sets up the provider's load balancer. It never asks a second node.
@@ -526,7 +526,6 @@ listen http
 """
 
 
-@pytest.mark.timing("a node must be in service within 15 s, and replaced within 20 s")
 def test_behind_a_load_balancer(pools):
     """One with a TCP check, and one with the pool's health URL. With the latter no request fails when the pool moves from one node to
     another, or needs fewer nodes."""
@@ -555,7 +554,7 @@ def test_behind_a_load_balancer(pools):
     deploy_named(cluster, "/web", "web", 2)
     pools.change("create", selecting("^/web$", count=2))
     first = pools.wait_serving(2)
-    assert wait_in_service(first, "in service") < 15
+    in_time(wait_in_service(first, "in service"), 15, "nodes are in service")
     load = pools.client.load("10.0.0.1:82", connections=4, rate=500, new=20)
     [third] = set(pools.public) - set(first)
     first[0].kill_vipd()
@@ -569,7 +568,7 @@ def test_behind_a_load_balancer(pools):
     assert report["failures"]["total"] == 0 and report["requests"]["answered"] > 1000, report
     cluster.cut(last)
     [other] = {first[1], third} - {last}
-    assert wait_in_service([other], "a dead one is out, and another one in service") < 20
+    in_time(wait_in_service([other], "a dead one is out, and another one in service"), 20, "a dead node is replaced")
 
 
 def test_a_task_on_an_unreachable_agent_stays_in_its_pool_until_it_ends(pools):

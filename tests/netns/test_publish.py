@@ -10,6 +10,7 @@ from cluster import VIPCTL, call
 from masters import PORT, Masters
 from overlay import wait_until
 from port import metrics
+from timing import in_time, unless_stalled
 
 
 @contextlib.contextmanager
@@ -37,7 +38,6 @@ def numbers(node):
 
 
 @pytest.mark.overlay(nodes=8)
-@pytest.mark.timing("a change must reach all nodes within 0.1 s")
 def test_agents_do_not_poll_and_changes_are_there_at_once(overlay):
     with published(overlay) as m:
         before = m.agents_polls()
@@ -52,7 +52,7 @@ def test_agents_do_not_poll_and_changes_are_there_at_once(overlay):
             assert all(len(t) == 1 for t in when.values()), when
             late.append(max(t[0] for t in when.values()) - when[overlay.nodes[0]][0])
         print(f"from the publisher's kernel to the last one's: {', '.join(f'{1e3 * t:.0f} ms' for t in late)}")
-        assert sorted(late)[len(late) // 2] < 0.1
+        in_time(sorted(late)[len(late) // 2], 0.1, "the median change is everywhere")
         time.sleep(3)
         # One that starts has it from a neighbour.
         node = overlay.nodes[7]
@@ -60,8 +60,9 @@ def test_agents_do_not_poll_and_changes_are_there_at_once(overlay):
         node.start(**m.options)
         m.wait_all_hold(5, [node], timeout=5)
         m.wait_modes(overlay.nodes[0], [node])
-        assert m.agents_polls() == before
-        assert backend_losses(overlay, since) == []
+        with unless_stalled():
+            assert m.agents_polls() == before
+            assert backend_losses(overlay, since) == []
         leader, follower = metrics(overlay.nodes[0].netns), metrics(node.netns)
         assert leader['vipd_publisher_mode{mode="leading"}'] == 1 and leader["vipd_source_documents_total"] > 0
         assert follower['vipd_publisher_mode{mode="following"}'] == 1 and follower["vipd_source_up"] == 1
@@ -73,7 +74,6 @@ def test_agents_do_not_poll_and_changes_are_there_at_once(overlay):
 
 
 @pytest.mark.overlay(nodes=4)
-@pytest.mark.timing("a change must reach all nodes within 2 s")
 def test_changes_soon_after_a_start_are_fast(overlay):
     """All nodes start at once: they wait for the publisher instead of polling, and then have its changes."""
     with Masters(overlay, 1) as m:
@@ -87,8 +87,9 @@ def test_changes_soon_after_a_start_are_fast(overlay):
             began = time.monotonic()
             m.set_truth(number)
             m.wait_all_hold(number)
-            assert time.monotonic() - began < 2, number
-        assert m.agents_polls() == 0
+            in_time(time.monotonic() - began, 2, f"change {number} is everywhere")
+        with unless_stalled():
+            assert m.agents_polls() == 0
         # The publisher asked its own master at once, instead of waiting until it may ask any.
         log = overlay.nodes[0].log.read_text()
         assert "this node's master leads: publishing, term 1" in log and "polling the masters" not in log, log
@@ -202,7 +203,6 @@ def test_who_is_no_master_is_not_believed(overlay):
 
 
 @pytest.mark.overlay(nodes=6)
-@pytest.mark.timing("an event must reach all nodes within 0.5 s")
 def test_subscribed_beside_the_master_published_to_all(overlay):
     """A change takes two steps, an event and a delta, and nobody polls: not for it, and not when another master
     leads."""
@@ -236,7 +236,7 @@ def test_subscribed_beside_the_master_published_to_all(overlay):
             m.wait_all_hold(number, timeout=10)
             took.append(time.monotonic() - since)
         print(f"from the master's event to the last node's table: {', '.join(f'{1e3 * t:.0f} ms' for t in took)}")
-        assert sorted(took)[len(took) // 2] < 0.5
+        in_time(sorted(took)[len(took) // 2], 0.5, "the median event is everywhere")
         assert first.get("/v1/status")["source"]["subscribed"]
         assert sum(call(m.control(n), "subscribers")["subscribers"] for n in m.nodes) == 1
         lead(second)

@@ -8,6 +8,7 @@ import time
 import pytest
 from overlay import BACKEND_PORT, endpoint, quantiles, wait_until
 from port import metrics
+from timing import in_time, unless_stalled
 
 
 def latencies(nodes, about, weight, since, timeout=20):
@@ -32,14 +33,13 @@ def wait_weights(nodes, wanted):
         wait_until(agrees, f"{n} has the weights {wanted}")
 
 
-def show(what, seconds):
+def median_in_time(seconds, limit, what):
     median, p99, worst = (1e3 * s for s in quantiles(seconds))
     print(f"{what}: median {median:.1f} ms, p99 {p99:.1f} ms, at worst {worst:.1f} ms ({len(seconds)} samples)")
-    return median
+    in_time(median / 1e3, limit, what)
 
 
 @pytest.mark.overlay(nodes=16)
-@pytest.mark.timing("a port that opens or closes must be known within 0.1 s")
 def test_every_kernel_knows_at_once(overlay):
     """The targets are a median of 100 ms and a p99 of 300 ms. Beside other work only the median is asserted."""
     overlay.up()
@@ -49,11 +49,12 @@ def test_every_kernel_knows_at_once(overlay):
         closed += latencies(overlay.nodes, node, 0, when).values()
         when = overlay.open_ports(node)
         opened += latencies(overlay.nodes, node, 1, when).values()
-    assert show("closed, to the weight in each kernel", closed) < 100
-    assert show("opened, to the weight in each kernel", opened) < 100
+    median_in_time(closed, 0.1, "closed, to the weight in each kernel")
+    median_in_time(opened, 0.1, "opened, to the weight in each kernel")
     # The same is told to those who watch, with the latency from the listener on.
     event = [e for e in overlay.nodes[15].events() if e.get("cause") == "listener"][-1]
-    assert event["detail"] == "listening" and event["latency"]["listener"] < 1, event
+    assert event["detail"] == "listening", event
+    in_time(event["latency"]["listener"], 1, "the latency from the listener on")
 
 
 @pytest.mark.overlay(nodes=4)
@@ -127,7 +128,6 @@ def test_one_that_joins_late_knows(overlay):
 
 
 @pytest.mark.overlay(nodes=4)
-@pytest.mark.timing("vipd must be back before its last report expires")
 def test_the_last_word_of_a_vipd_holds_while_it_restarts(overlay):
     """Its backend closes, and opens again while vipd is away: that is known when vipd is back, and no earlier."""
     overlay.up()
@@ -138,8 +138,9 @@ def test_the_last_word_of_a_vipd_holds_while_it_restarts(overlay):
     overlay.open_ports(node)
     for n in others:
         wait_until(lambda n=n: n.members()[node.address] == "agentless", f"{n} sees that vipd is gone")
-    assert overlay.disturbed(since) == []
-    assert all(n.steps_about(node, since) == [] for n in others)
+    overlay.assert_undisturbed(since)
+    with unless_stalled():
+        assert all(n.steps_about(node, since) == [] for n in others)
     back = time.monotonic()
     node.start()
     latencies(others, node, 1, back)
@@ -180,7 +181,6 @@ def test_another_task_at_the_same_port_is_checked_anew(overlay):
 
 
 @pytest.mark.overlay(nodes=4)
-@pytest.mark.timing("a port that opens or closes must be known within 1 s")
 def test_without_the_overlay_nodes_find_out_by_themselves(overlay):
     """They ask each other's backends by handshakes that are not completed."""
     overlay.start(key_file=None)
@@ -189,8 +189,8 @@ def test_without_the_overlay_nodes_find_out_by_themselves(overlay):
     for node in overlay.nodes:
         closed += latencies(overlay.nodes, node, 0, overlay.close_ports(node)).values()
         opened += latencies(overlay.nodes, node, 1, overlay.open_ports(node)).values()
-    assert show("closed, to the weight in each kernel", closed) < 1000
-    assert show("opened, to the weight in each kernel", opened) < 1000
+    median_in_time(closed, 1, "closed, to the weight in each kernel")
+    median_in_time(opened, 1, "opened, to the weight in each kernel")
 
 
 @pytest.mark.overlay(nodes=4)

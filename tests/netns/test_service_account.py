@@ -12,6 +12,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from test_feed import FeedBench, never_withdrawn, write_secret
 from test_marathon import Marathon, app
+from timing import unless_stalled
 
 KEY = new_key()
 
@@ -77,16 +78,15 @@ def test_masters_and_marathon_get_the_token_and_nobody_sees_it(bench):
         assert secret not in seen
 
 
-@pytest.mark.timing("a login must take less than 2 s")
 def test_the_token_is_renewed_before_it_ends(bench):
     bench.router.lifetime = 5
     bench.run()
     wait_until(lambda: len(set(bench.mesos.do("shown")["shown"])) == 2, "the master sees a second token")
-    assert (bench.router.n_logins, bench.router.n_refused, bench.source()["failures"]) == (2, 0, 0)
+    with unless_stalled():
+        assert (bench.router.n_logins, bench.router.n_refused, bench.source()["failures"]) == (2, 0, 0)
 
 
 @pytest.mark.long
-@pytest.mark.timing("a new token must be there 5 s after a login has begun to hang")
 def test_a_renewal_that_hangs_delays_no_poll(bench):
     bench.router.lifetime = 12
     bench.run(request_timeout="1s")
@@ -96,10 +96,10 @@ def test_a_renewal_that_hangs_delays_no_poll(bench):
     bench.router.answer = None
     wait_until(lambda: len(set(bench.mesos.do("shown")["shown"])) == 2, "the master sees a second token")
     assert "using the old token" in bench.log()
-    assert (bench.router.n_refused, bench.source()["failures"]) == (0, 0)
+    with unless_stalled():
+        assert (bench.router.n_refused, bench.source()["failures"]) == (0, 0)
 
 
-@pytest.mark.timing("it counts the logins of ten polls")
 def test_a_refused_token_is_replaced_and_the_vips_stay(bench):
     bench.run()
     bench.wait_same(bench.mesos)
@@ -113,7 +113,8 @@ def test_a_refused_token_is_replaced_and_the_vips_stay(bench):
     bench.wait_error("check the service account's uid and key")
     assert "login_endpoint" in bench.doctor()
     bench.wait_polls(10)
-    assert bench.router.n_logins < 8, "it pauses between logins"
+    with unless_stalled():
+        assert bench.router.n_logins < 8, "it pauses between logins"
     never_withdrawn(bench, 2)
 
 

@@ -10,6 +10,7 @@ import time
 import pytest
 from masters import Masters
 from overlay import REPO, VIPCTL, wait_until
+from timing import TooSlow, in_time
 
 # What a command that needs more is given; each of the others runs without arguments.
 ARGUMENTS = {"vip": ["9.9.9.9"], "why": ["9.9.9.9:80"], "table": ["--state={document}"], "watch": ["--once"],
@@ -210,7 +211,6 @@ def test_completion_knows_what_is_there(overlay, node):
 
 
 @pytest.mark.overlay(nodes=1)
-@pytest.mark.timing("it compares how long two clients wait")
 def test_a_long_listing_lets_others_ask(overlay, node):
     """`vipctl vip` reads the whole table: 130 tasks with 1,000 labels each, which once held vipd until all was written."""
     node.stop()
@@ -236,7 +236,8 @@ def test_a_long_listing_lets_others_ask(overlay, node):
         return longest / (time.monotonic() - began)
     shares = [share() for _ in range(2)]  # the least, for a busy machine may keep anyone waiting
     print(f"others wait {100 * min(shares):.0f} % of the time")
-    assert min(shares) < 0.5
+    if min(shares) >= 0.5:
+        raise TooSlow(f"others wait for {min(shares):.0%} of a listing's time")
     [vip] = json.loads(run(node, "vip", "many7.marathon", "--json").stdout)
     assert len(vip["backends"]) == 130
 
@@ -333,7 +334,6 @@ def test_refused_vips_keep_their_reason_after_a_flush(overlay, node):
 
 
 @pytest.mark.overlay(nodes=1)
-@pytest.mark.timing("it measures when vipctl gives up")
 def test_a_vipd_that_hangs_and_one_that_only_root_may_ask(overlay, node):
     overlay.dir.chmod(0o755)
     done = subprocess.run(["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", str(VIPCTL),
@@ -344,7 +344,8 @@ def test_a_vipd_that_hangs_and_one_that_only_root_may_ask(overlay, node):
     done = run(node, "status")
     took = time.monotonic() - began
     node.send(signal.SIGCONT)
-    assert done.returncode == 2 and "does not answer" in done.stderr and 4 < took < 10, (took, done)
+    assert done.returncode == 2 and "does not answer" in done.stderr and took > 4, (took, done)
+    in_time(took, 10, "vipctl gives up")
 
 
 @pytest.mark.overlay(nodes=1)

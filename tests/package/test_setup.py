@@ -127,7 +127,6 @@ def test_each_cause_has_its_fix(world, hosts):
         second.run("systemctl start systemd-resolved; ln -sf /run/systemd/resolve/stub-resolv.conf /etc/resolv.conf")
 
 
-@pytest.mark.timing("the old cluster must hear of the drain within a second")
 def test_a_host_changes_its_cluster_only_by_force_and_takes_no_pool_along(world, hosts):
     cluster, (old, mover, new) = world[0], hosts
     says(mover, f"join {init(old)}")

@@ -10,20 +10,27 @@ import pytest
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 SCENARIOS = """
-import os, pytest
+import os, postmortem, pytest, timing
 
-def check(name):
-    assert name not in os.environ["FAIL"].split(), "too late"
+def wanted(name):
+    return name in os.environ["FAIL"].split()
+
+@pytest.fixture
+def mess():
+    yield
+    assert not wanted("teardown")
 
 def test_plain():
-    check("plain")
+    assert not wanted("plain")
 
-@pytest.mark.timing("it has 1 s")
 @pytest.mark.parametrize("n", [1, 2])
-def test_timed(n):
-    if "skip" in os.environ["FAIL"]:
+def test_timed(n, mess):
+    if wanted("skip"):
         pytest.skip("not here")
-    check(f"timed{n}")
+    if wanted("lost") or wanted("provoked"):
+        postmortem.note("none", "lost: reset, from port 40000 to 1.2.3.4:80", expected=wanted("provoked"))
+    assert not wanted(f"wrong{n}")
+    timing.in_time(2 if wanted(f"timed{n}") else 0.5, 1, "an answer")
 """
 FILE = "tests/netns/test_x.py"
 
@@ -46,8 +53,9 @@ class Run:
         return subprocess.run([sys.executable, *args], cwd=self.root, env={**os.environ, **env}, text=True,
                               capture_output=True)
 
-    def pytest(self, report, fail, *args):
-        return self.python("-m", "pytest", f"--junitxml={report}.xml", *(args or [FILE]), FAIL=fail)
+    def pytest(self, report, fail, *args, **env):
+        return self.python("-m", "pytest", f"--junitxml={report}.xml", *(args or [FILE]), FAIL=fail,
+                           VIPD_RESULTS=str(self.root), **env)
 
     def again(self, ring="netns"):
         return self.python("tests/lib/tally.py", "--again", ".", ring).stdout.split()
@@ -64,27 +72,28 @@ def run(tmp_path):
 
 
 @pytest.mark.parametrize("ring, report", [("netns", "netns"), ("long", "long-netns")])
-def test_a_timed_scenario_that_passes_again_is_listed_with_its_reason(run, ring, report):
+def test_a_slow_scenario_that_passes_again_is_listed(run, ring, report):
     run.status(0, ring)
-    run.pytest(f"{report}-1", "timed2")
+    run.pytest(f"{report}-1", "timed2 provoked")
     assert run.again(report) == [f"{FILE}::test_timed[2]"]
     run.pytest(f"{report}-again", "", *run.again(report))
     status, lines = run.summary(ring)
     assert status == 0 and lines[-1] == "3 passed, 0 failed, 0 skipped"
-    assert lines[1].startswith("    unsteady: tests.netns.test_x::test_timed[2]: AssertionError: too late")
-    assert lines[2].endswith("it has 1 s")
+    assert lines[1].startswith("    unsteady: tests.netns.test_x::test_timed[2]: ")
+    assert lines[1].endswith("TooSlow: an answer: 2 s, and the limit is 1 s")
 
 
-def test_a_scenario_without_the_mark_fails_even_if_it_passes_again(run):
-    run.pytest("netns-1", "plain")
+@pytest.mark.parametrize("fail", ["plain", "wrong1 timed1", "lost timed1", "teardown timed1"])
+def test_any_other_failure_stays_even_if_the_scenario_passes_again(run, fail):
+    run.pytest("netns-1", fail)
     assert run.again() == []
     run.pytest("netns-again", "")
     status, lines = run.summary()
-    assert status == 1 and lines[-1] == "2 passed, 1 failed, 0 skipped"
+    assert status == 1 and not any("unsteady" in line for line in lines)
 
 
 @pytest.mark.parametrize("second_try", ["timed1", "skip", None])
-def test_a_timed_scenario_fails_unless_its_second_try_passes(run, second_try):
+def test_a_slow_scenario_fails_unless_its_second_try_passes(run, second_try):
     run.pytest("netns-1", "timed1")
     if second_try:
         run.pytest("netns-again", second_try, *run.again())
@@ -108,8 +117,15 @@ def test_a_ring_without_cases_or_with_a_broken_report_fails(run):
     assert status == 1 and "the report is broken" in lines[1]
 
 
-@pytest.mark.parametrize("mark", ["timing", 'timing(" ")'])
-def test_the_mark_needs_a_reason(run, mark):
-    (run.root / FILE).write_text(SCENARIOS.replace('timing("it has 1 s")', mark))
-    done = run.pytest("netns-1", "")
-    assert done.returncode == pytest.ExitCode.USAGE_ERROR and "say which time it depends on" in done.stderr
+def test_the_summary_names_the_folder_of_each_try(run):
+    run.pytest("netns-1", "timed1 provoked")
+    run.pytest("netns-again", "wrong1", *run.again(), VIPD_TRY="-again")
+    first = run.root / "failures" / "netns_test_x.py_test_timed_1"
+    assert f"        lost connections, logs and events: {first}" in run.summary()[1]
+    assert "reset, from port 40000 to 1.2.3.4:80" in (first / "lost.txt").read_text()
+    assert len(list(first.parent.iterdir())) == 2
+
+
+def test_an_unknown_mark_is_an_error(run):
+    (run.root / FILE).write_text(SCENARIOS.replace("def test_plain", "@pytest.mark.timing\ndef test_plain"))
+    assert run.pytest("netns-1", "").returncode == pytest.ExitCode.INTERRUPTED
