@@ -439,12 +439,14 @@ static int judge_type(uint16_t type)
 /* "I do not know yet" must not be cached as "there is no such name", nor some backends be taken for all. */
 static bool is_unknown(const struct dns_source *source, const struct query *q, struct target t)
 {
+	enum table_part part = t.n_key == t.n_relative ? TABLE_TASKS : TABLE_SERVICES;
+
 	if (!source->zone || (q->type == ns_t_srv && !source->backends))
 		return true;
-	if (!dns_zone_lacks(source->zone, t.n_key == t.n_relative ? TABLE_TASKS : TABLE_SERVICES))
+	if (!dns_zone_is_incomplete(source->zone, part))
 		return false;
 	find_target(source, q, &t);
-	return !t.exists || q->type == ns_t_srv;
+	return !t.exists || (q->type == ns_t_srv && dns_zone_lacks(source->zone, part));
 }
 
 /* What is to be said before any name is looked up. The RCODE; ns_r_noerror: go on. */

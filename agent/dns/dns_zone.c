@@ -15,7 +15,7 @@ struct dns_zone {
 	struct dns_name *found; /* by number of the name */
 	size_t allocated, n_names;
 	uint32_t serial;
-	unsigned int lacks; /* as its table */
+	unsigned int lacks, incomplete; /* as its table */
 };
 
 /* "redis.marathon.l4lb.thisdcos.directory" without the zone and in DNS' form, or all of "redis.vip.internal"; returns its
@@ -114,6 +114,7 @@ struct dns_zone *dns_zone_new(const struct vip_table *table, uint32_t serial)
 	strset_init(&z->names, z->arena);
 	z->serial = serial;
 	z->lacks = table->lacks;
+	z->incomplete = table->incomplete | table->lacks;
 	for (size_t i = 0; i < table->n_vips; i++)
 		add_vip(z, &table->vips[i]);
 	return z;
@@ -147,6 +148,11 @@ const struct dns_name *dns_zone_find(const struct dns_zone *z, const uint8_t *na
 bool dns_zone_lacks(const struct dns_zone *z, enum table_part part)
 {
 	return z->lacks & part;
+}
+
+bool dns_zone_is_incomplete(const struct dns_zone *z, enum table_part part)
+{
+	return z->incomplete & part;
 }
 
 uint32_t dns_zone_serial(const struct dns_zone *z)

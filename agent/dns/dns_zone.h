@@ -26,7 +26,9 @@ struct dns_zone *dns_zone_free(struct dns_zone *z); /* takes NULL; returns NULL 
 /* What there is under this name, given without the zone's own part, in DNS' form (each label
  * after its length, "\5redis\10marathon") and lower case. NULL: nothing. O(1). */
 const struct dns_name *dns_zone_find(const struct dns_zone *z, const uint8_t *name, size_t n_name);
-/* Whether names of this part may be missing, because their source does not know yet. */
+/* Whether the source of this part does not know yet, and has no memory. */
 bool dns_zone_lacks(const struct dns_zone *z, enum table_part part);
+/* Whether names of this part may be missing: in that case, or because they come from a memory. */
+bool dns_zone_is_incomplete(const struct dns_zone *z, enum table_part part);
 uint32_t dns_zone_serial(const struct dns_zone *z);
 size_t dns_zone_n_names(const struct dns_zone *z); /* with an address */

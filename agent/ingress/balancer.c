@@ -490,7 +490,7 @@ static void start_job(struct balancer *b)
 
 static bool knows_vips(const struct balancer *b)
 {
-	for (size_t i = 0; b->table->lacks && i < b->n; i++)
+	for (size_t i = 0; b->table->incomplete && i < b->n; i++)
 		if (!add_vips(b, &b->instances[i], NULL, NULL))
 			return false;
 	return true;

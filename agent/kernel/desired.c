@@ -2,6 +2,7 @@
 #include "agent/kernel/desired.h"
 
 #include "agent/base/array.h"
+#include "agent/kernel/leftovers.h"
 
 /* Backends that begin to listen within this time arrive together; us. */
 #define TOGETHER_US 3000000
@@ -408,8 +409,8 @@ static void add_inherited(struct builder *b)
 		svc = kernel_state_service(b->out->want, &from->key);
 		must(svc ? 0 : -1);
 		svc->flags |= from->flags;
-		for (size_t k = 0; k < from->n_destinations; k++)
-			must(service_set_destination(svc, &from->destinations[k]));
+		leftovers_add(from, vip_table_find(b->in->table, &from->key), b->in->healths,
+			b->in->n_healths, svc);
 	}
 }
 

@@ -180,8 +180,8 @@ void forwarding_take(void *forwarding, const struct table_change *change)
 	bool news = !vip_table_diff_is_empty(change->diff) || f->moved ||
 		    readiness_has_changed(checker_readiness(f->checker));
 
-	if (!f->table && change->table->lacks)
-		f->inherited = leftovers_new(reconcile_have(f->reconcile));
+	if (!f->table && change->table->incomplete)
+		f->inherited = leftovers_new(reconcile_have(f->reconcile), f->drains);
 	f->inherited =
 		leftovers_settle(f->inherited, change->table, f->node, f->config->services_zone);
 	f->table = change->table;

@@ -1,37 +1,40 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/kernel/leftovers.h"
 
-#include "agent/base/util.h"
+#include "agent/base/array.h"
+#include "agent/readiness/roles.h"
 #include "agent/table/owners.h"
 #include "ipvs/plan.h"
 
-struct kernel_state *leftovers_new(const struct kernel_state *have)
+static void add_service(
+	struct kernel_state *to, const struct service *from, const struct drains *drains)
+{
+	for (size_t i = 0; i < from->n_destinations; i++) {
+		const struct destination *old = &from->destinations[i];
+		const struct drain_key key = {from->key, old->address, old->port};
+		const struct destination d = {
+			.address = old->address, .port = old->port, .weight = old->weight > 0};
+		struct service *svc;
+
+		if (d.weight == 0 && drains_find(drains, &key))
+			continue;
+		svc = kernel_state_service(to, &from->key);
+		if (!svc || service_append_destination(svc, &d) < 0)
+			abort(); /* out of memory */
+		if (from->flags == SERVICE_STICKY)
+			svc->flags = SERVICE_STICKY;
+	}
+}
+
+struct kernel_state *leftovers_new(const struct kernel_state *have, const struct drains *drains)
 {
 	struct kernel_state *s = kernel_state_new();
 
-	for (size_t i = 0; s && i < have->n_services; i++) {
-		const struct service *from = have->services[i];
-		struct service *svc;
-
-		if (!kernel_state_owns(have, from))
-			continue;
-		svc = kernel_state_service(s, &from->key);
-		if (svc && from->flags == SERVICE_STICKY)
-			svc->flags = SERVICE_STICKY;
-		for (size_t k = 0; svc && k < from->n_destinations; k++) {
-			const struct destination *old = &from->destinations[k];
-			const struct destination d = {.address = old->address,
-				.port = old->port,
-				.weight = old->weight > 0};
-
-			if (service_append_destination(svc, &d) < 0)
-				svc = NULL;
-		}
-		if (!svc)
-			abort(); /* out of memory */
-	}
 	if (!s)
-		abort();
+		abort(); /* out of memory */
+	for (size_t i = 0; i < have->n_services; i++)
+		if (kernel_state_owns(have, have->services[i]))
+			add_service(s, have->services[i], drains);
 	return s;
 }
 
@@ -40,16 +43,30 @@ static void take_out_backends(struct service *svc, const struct vip *vip, const 
 	for (size_t i = 0; i < vip->n_backends; i++) {
 		const struct vip_backend *b = &vip->backends[i];
 		bool local = node_owns(node, &b->agent);
+		const struct ip_addr *address = local ? &b->local_address : &b->address;
+		uint16_t port = local ? b->local_port : b->port;
+		const struct destination *d = service_find_destination(svc, address, port);
 
-		(void)service_remove_destination(svc, local ? &b->local_address : &b->address,
-			local ? b->local_port : b->port);
+		if (d && !(d->weight > 0 && b->remembered && b->weight == 0))
+			(void)service_remove_destination(svc, address, port);
+	}
+}
+
+/* This node needs no other to know which services it offers itself. */
+static void take_out_own(struct service *svc, const struct node *node)
+{
+	for (size_t i = svc->n_destinations; i-- > 0;) {
+		const struct destination d = svc->destinations[i];
+
+		if (node_owns(node, &d.address))
+			(void)service_remove_destination(svc, &d.address, d.port);
 	}
 }
 
 struct kernel_state *leftovers_settle(struct kernel_state *leftovers, const struct vip_table *table,
 	const struct node *node, const char *zone)
 {
-	if (!leftovers || !table->lacks)
+	if (!leftovers || !table->incomplete)
 		return kernel_state_free(leftovers);
 	/* From the end, so that a removal moves little. */
 	for (size_t i = leftovers->n_services; i-- > 0;) {
@@ -62,10 +79,51 @@ struct kernel_state *leftovers_settle(struct kernel_state *leftovers, const stru
 		if (!owner)
 			continue;
 		part = vip_backend_is_service(owner, zone) ? TABLE_SERVICES : TABLE_TASKS;
-		if (table->lacks & part)
+		if (table->incomplete & part)
 			take_out_backends(svc, vip, node);
-		if (!(table->lacks & part) || svc->n_destinations == 0)
+		if (part == TABLE_SERVICES && !(table->lacks & part))
+			take_out_own(svc, node);
+		if (!(table->incomplete & part) || svc->n_destinations == 0)
 			(void)kernel_state_remove_service(leftovers, &key);
 	}
 	return leftovers->n_services ? leftovers : kernel_state_free(leftovers);
+}
+
+/* The first destination that gets connections; NULL: none. */
+static struct destination *find_used(const struct service *svc)
+{
+	for (size_t i = 0; i < svc->n_destinations; i++)
+		if (svc->destinations[i].weight > 0)
+			return &svc->destinations[i];
+	return NULL;
+}
+
+static bool is_remembered(const struct vip *vip, const struct destination *d)
+{
+	const struct vip_backend *b = vip_find_backend(vip, &d->address, d->port);
+
+	return b && b->remembered;
+}
+
+void leftovers_add(const struct service *leftover, const struct vip *vip,
+	const struct node_health *healths, size_t n_healths, struct service *to)
+{
+	struct destination *used = find_used(to);
+	bool has_primary = used && vip && vip_options_of(vip).primary, has_other = used;
+
+	/* The kernel's primary is newer than a memory's, and older than one that its node tells of. */
+	if (has_primary && find_used(leftover) && is_remembered(vip, used)) {
+		used->weight = used->share = 0;
+		has_primary = has_other = false;
+	}
+	for (size_t i = 0; i < leftover->n_destinations; i++) {
+		struct destination d = leftover->destinations[i];
+		const struct node_health *host = array_find(
+			healths, n_healths, sizeof(*healths), &d.address, array_cmp_address);
+
+		if (has_primary || (has_other && host && host->health != HEALTH_UP))
+			d.weight = 0;
+		if (service_set_destination(to, &d) < 0)
+			abort(); /* out of memory */
+	}
 }

@@ -235,7 +235,7 @@ static void on_surveyed(struct audit *audit)
 	struct survey *s = &p->survey;
 	bool ok = audit->error == 0, changed;
 
-	changed = ok && learn(p, &s->found, !s->table->lacks && !p->outdated);
+	changed = ok && learn(p, &s->found, !s->table->incomplete && !p->outdated);
 	if (ok && p->needs_nat && p->unused && !s->from_vip) {
 		p->needs_nat = false;
 		changed = true;

@@ -478,7 +478,7 @@ static nsec_t patience(const struct readiness *r, const struct host *h, nsec_t l
 static void begin_place(struct readiness *r, const struct readiness_table *t, const struct vip *vip,
 	const struct vip_backend *b, struct place *p, nsec_t now)
 {
-	bool starting = !r->table || r->table->lacks;
+	bool starting = !r->table || r->table->incomplete;
 	const struct service *svc = t->have && (starting || b->remembered)
 					    ? kernel_state_find(t->have, &vip->key)
 					    : NULL;

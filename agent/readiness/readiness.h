@@ -55,7 +55,7 @@ const struct drained *readiness_drained(const struct readiness *r, const struct 
 
 struct readiness_table {
 	const struct vip_table *table; /* must live until the next one is set */
-	/* For the first tables after a start, up to one that lacks nothing: what the kernel holds. A backend that has weight 0 there, and a UDP
+	/* For the first tables after a start, up to one that is complete: what the kernel holds. A backend that has weight 0 there, and a UDP
 	 * backend that is missing, did not listen when vipd ended. It waits for a report for READINESS_LAST_WORD. All
 	 * others keep their weight. */
 	const struct kernel_state *have;

@@ -18,7 +18,7 @@ struct job {
 	bool is_last; /* ends the thread */
 	size_t n;
 	struct source_content contents[BUILDER_SOURCES_MAX];
-	unsigned int lacks, unchecked; /* as in struct vip_table */
+	unsigned int lacks, incomplete, unchecked; /* as in struct vip_table */
 	nsec_t since;
 	struct vip_table *table; /* the result */
 };
@@ -70,6 +70,7 @@ static void build(struct job *job, const struct vip_table_options *options)
 			job->contents[i].add(job->contents[i].offers, offers);
 	job->table = vip_table_merge(tasks, offers, options);
 	job->table->lacks = job->lacks;
+	job->table->incomplete = job->incomplete;
 	job->table->unchecked = job->unchecked;
 }
 
@@ -107,6 +108,8 @@ static int on_begin(sd_event_source *s, void *userdata)
 		job->contents[job->n++] = source->content(source->self);
 		if (source->knowledge == KNOWLEDGE_NONE)
 			job->lacks |= source->part;
+		if (source->knowledge != KNOWLEDGE_COMPLETE)
+			job->incomplete |= source->part;
 		if (source->knowledge == KNOWLEDGE_DISK)
 			job->unchecked |= source->part;
 	}

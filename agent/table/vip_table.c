@@ -783,7 +783,8 @@ void vip_table_diff(
 	size_t i = 0, k = 0;
 
 	*ret = (struct vip_table_diff){
-		.same_agents = old && agents_equal(old, new) && old->lacks == new->lacks};
+		.same_agents = old && agents_equal(old, new) && old->lacks == new->lacks &&
+			       old->incomplete == new->incomplete};
 	while ((old && i < old->n_vips) || k < new->n_vips) {
 		int c = which_first(old, i, new, k);
 		bool changed = c == 0 && !vip_equal(&old->vips[i], &new->vips[k]);

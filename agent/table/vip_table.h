@@ -107,6 +107,7 @@ struct vip_table {
 	/* Of a table of all sources (sources/builder.h). Bits of enum table_part: */
 	unsigned int
 		lacks; /* their source does not know yet, so VIPs and backends may be missing */
+	unsigned int incomplete; /* those, and the ones that come from a memory, which may be old */
 	unsigned int
 		unchecked; /* they come from this node's disk, and neighbours may know better */
 	struct vip_table *tasks; /* the table that its tasks come from; a reference, or NULL */
@@ -161,7 +162,7 @@ static inline bool vip_is_unchanged(const struct vip *a, const struct vip *b)
 /* How two tables differ in what they mean to kernels and names (task ids may differ). */
 struct vip_table_diff {
 	size_t n_added, n_removed, n_changed;
-	bool same_agents;         /* and masters, and what the tables lack */
+	bool same_agents;         /* and masters, and how much the sources know */
 	struct service_key *keys; /* of the n_added + n_changed VIPs, sorted; owned */
 };
 static inline bool vip_table_diff_is_empty(const struct vip_table_diff *d)

@@ -124,6 +124,34 @@ def test_the_client_restarts_while_no_other_vipd_answers(cluster):
 
 
 @pytest.mark.parametrize("mesos", [False, True], ids=["files", "mesos"])
+@pytest.mark.cluster(nodes=3)
+def test_an_old_memory_removes_nothing(cluster, mesos):
+    """vipd is killed before its disk has a new backend and a new VIP, and then its source is silent."""
+    one, two, client = cluster.nodes
+    hosts = Hosts(cluster, cluster.nodes, [one], mesos)
+    hosts.options["publish"] = "no"
+    hosts.up()
+    file = client.dir / ("table" if mesos else "known-services")
+    older = wait_until(lambda: b"redis" in (saved := file.read_bytes()) and saved, "the memory is on the disk")
+    if mesos:
+        cluster.deploy("/new", {"VIP_0": "/redis:6379", "VIP_1": "/new:6379"}, agents=[two.address])
+    else:
+        two.spawn("server-two", [HELLOWORLD, "-listen", ":8080", "-host", two.address, "-say-string", "x"])
+        (two.dir / "redis.conf").write_text(REDIS + REDIS.replace("redis", "new"))
+    hosts.name = hosts.name.replace("redis", "new")
+    vip = wait_until(lambda: hosts.resolve(client), "the new name resolves")
+    wait_until(lambda: [all(b.values()) for b in client.services().values()] == [True] * 2, "all backends are in use")
+    before, load = client.services(), steady_load(client, vip)
+    hosts.stop(number=signal.SIGKILL)
+    file.write_bytes(older)
+    hosts.start(client, **{"masters": NO_MASTER} if mesos else {})
+    hosts.wait_state("remembered", client)
+    assert client.services() == before
+    assert "NXDOMAIN" not in client.run(f"dig +time=9 @127.0.0.61 {hosts.name}").stdout
+    assert_no_failure(load)
+
+
+@pytest.mark.parametrize("mesos", [False, True], ids=["files", "mesos"])
 @pytest.mark.cluster(nodes=4)
 def test_all_restart_at_once(cluster, mesos):
     hosts = Hosts(cluster, cluster.every_node, cluster.nodes[:3], mesos)

@@ -122,8 +122,8 @@ static void on_table(void *userdata, struct vip_table *table, nsec_t since)
 		.ramps = ramps_new()};
 	struct desired *d;
 
-	if (!w->table && table->lacks)
-		w->inherited = leftovers_new(w->kernel);
+	if (!w->table && table->incomplete)
+		w->inherited = leftovers_new(w->kernel, in.drains);
 	in.inherited = w->inherited = leftovers_settle(w->inherited, table, &node, ZONE);
 	d = desired_new(&in);
 	kernel_state_free(w->kernel);
@@ -231,17 +231,15 @@ static void step(struct world *w, uint64_t *random, unsigned int *safe)
 		/* It answers; or it fails, and keeps what it had. */
 		f->has = knows == KNOWLEDGE_COMPLETE ? some : f->has;
 		safe[s] &= f->has;
-	} else if (knows != KNOWLEDGE_NONE) {
-		f->has |= safe[s]; /* its memory */
-	} else if (s) {
-		f->has |= some; /* it has heard of a few */
+	} else if (knows != KNOWLEDGE_NONE || s) {
+		f->has |= some; /* it has heard of a few, or has a memory that may be old */
 	}
 	source_changed(&f->source, knows, now_ns());
 }
 
 static void check(const struct world *w, const unsigned int *safe)
 {
-	bool all_know = true;
+	bool all_know = true, all_complete = true;
 
 	for (uint8_t s = 0; s < N_SOURCES; s++) {
 		const struct fake *f = &w->fakes[s];
@@ -250,14 +248,15 @@ static void check(const struct world *w, const unsigned int *safe)
 		/* No source waits for another one. */
 		assert_int_equal(in_kernel(w, s) & f->has, f->has);
 		all_know &= f->source.knowledge != KNOWLEDGE_NONE;
+		all_complete &= f->source.knowledge == KNOWLEDGE_COMPLETE;
 	}
-	for (uint8_t s = 0; all_know && s < N_SOURCES; s++)
+	for (uint8_t s = 0; all_complete && s < N_SOURCES; s++)
 		assert_int_equal(in_kernel(w, s), w->fakes[s].has);
 	assert_int_equal(in_kernel(w, 9), 0);
 	assert_int_equal(w->table && !w->table->lacks, all_know);
 }
 
-static void test_only_a_source_that_knows_removes_something(void **state)
+static void test_only_a_complete_source_removes_something(void **state)
 {
 	uint64_t random = test_seed(1);
 	struct world *w = *state;
@@ -284,6 +283,66 @@ static void test_only_a_source_that_knows_removes_something(void **state)
 		}
 		stop(w);
 	}
+}
+
+/* ---- a memory beside a kernel that is newer ---- */
+
+/* A VIP with two backends. The kernel has used the second one, and the table gives only the first one a weight. */
+struct dispute {
+	bool remembered, primary, second_is_known, second_is_down;
+};
+
+/* The backends that get connections, a bit each. */
+static unsigned int settle_dispute(struct dispute how)
+{
+	static const struct node node;
+	const struct backend_options options = {.primary = how.primary};
+	const struct node_health down = {address_of(1, 1), HEALTH_DOWN};
+	struct vip_backend backends[2];
+	struct vip vip = {
+		.key = key_of(1, 0), .n_backends = 1 + how.second_is_known, .backends = backends};
+	const struct vip_table table = {.n_vips = 1, .vips = &vip, .incomplete = TABLE_SERVICES};
+	struct kernel_state *left = kernel_state_new(), *want = kernel_state_new();
+	struct service *svc = kernel_state_service(want, &vip.key);
+	unsigned int used = 0;
+
+	for (unsigned int i = 0; i < 2; i++)
+		backends[i] = (struct vip_backend){.address = address_of(1, i),
+			.port = 8080,
+			.weight = i == 0,
+			.remembered = how.remembered,
+			.framework_id = ZONE,
+			.options = &options};
+	service_set_destination(svc, &(struct destination){address_of(1, 0), 8080, 1});
+	service_set_destination(kernel_state_service(left, &vip.key),
+		&(struct destination){address_of(1, 1), 8080, 1});
+	left = leftovers_settle(left, &table, &node, ZONE);
+	if (left)
+		leftovers_add(left->services[0], &vip, &down, how.second_is_down, svc);
+	for (size_t i = 0; i < svc->n_destinations; i++)
+		used |= (svc->destinations[i].weight > 0) << i;
+	kernel_state_free(left);
+	kernel_state_free(want);
+	return used;
+}
+
+static void test_a_memory_takes_no_connections_from_a_backend(void **state)
+{
+	assert_int_equal(
+		settle_dispute((struct dispute){.remembered = true, .second_is_known = true}), 3);
+	assert_int_equal(settle_dispute((struct dispute){.second_is_known = true}), 1);
+	assert_int_equal(
+		settle_dispute((struct dispute){.remembered = true, .second_is_down = true}), 1);
+}
+
+static void test_a_memory_does_not_bring_an_old_primary_back(void **state)
+{
+	struct dispute how = {.remembered = true, .primary = true};
+
+	assert_int_equal(settle_dispute(how), 2);
+	how.second_is_known = true;
+	assert_int_equal(settle_dispute(how), 2);
+	assert_int_equal(settle_dispute((struct dispute){.primary = true}), 1);
 }
 
 /* ---- tasks and services that want the same ---- */
@@ -411,7 +470,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
-			test_only_a_source_that_knows_removes_something, set_up, tear_down),
+			test_only_a_complete_source_removes_something, set_up, tear_down),
+		cmocka_unit_test(test_a_memory_takes_no_connections_from_a_backend),
+		cmocka_unit_test(test_a_memory_does_not_bring_an_old_primary_back),
 		cmocka_unit_test_setup_teardown(
 			test_an_address_stays_with_its_service, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
