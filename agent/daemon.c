@@ -16,6 +16,7 @@
 #include "agent/base/loop.h"
 #include "agent/base/state_file.h"
 #include "agent/base/version.h"
+#include "agent/dns/startup.h"
 #include "agent/inspect/left_out_routers.h"
 #include "agent/inspect/problems/teller.h"
 #include "agent/inspect/views/views.h"
@@ -30,6 +31,7 @@ struct life {
 	const struct daemon_options *options;
 	sd_event *loop;
 	sd_event_source *audit, *signals[3];
+	struct startup *startup; /* NULL: it is over */
 };
 
 /* --- consumers of the table ------------------------------------------------ */
@@ -644,8 +646,21 @@ static int start(struct life *l)
 	have = reconcile_have(d->forwarding.reconcile);
 	log_notice("vipd %s started; the kernel holds %zu IPVS services, %zu VIP routes",
 		version_text, have->n_services, have->n_routes);
-	sd_notify(0, "READY=1\nSTATUS=waiting for the first table");
+	sd_notify(0, "STATUS=waiting for the first table");
+	l->startup = startup_new(l->loop, d->dns);
 	return 0;
+}
+
+static void look_at_startup(struct life *l)
+{
+	const struct daemon *d = &l->d;
+	const struct reconcile_stats *kernel = reconcile_stats(d->forwarding.reconcile);
+	const struct startup_progress progress = {.table = d->intake.table,
+		.programmed = reconcile_wanted(d->forwarding.reconcile) && !kernel->busy &&
+			      !kernel->n_failing && builder_is_idle(d->intake.builder),
+		.resolver_waits = resolved_is_pending(d->resolved)};
+
+	l->startup = startup_look(l->startup, &progress);
 }
 
 static int run(struct life *l)
@@ -659,6 +674,8 @@ static int run(struct life *l)
 		begun = now_ns();
 		r = sd_event_dispatch(l->loop);
 		tell_dns(&l->d);
+		if (l->startup)
+			look_at_startup(l);
 		held = now_ns() - begun;
 		if (held > l->d.longest_hold)
 			l->d.longest_hold = held;
@@ -685,6 +702,7 @@ static void stop(struct life *l)
 	updates_free(d->updates);
 	census_free(d->census);
 	balancer_free(d->balancer);
+	startup_free(l->startup);
 	resolved_free(d->resolved);
 	dns_free(d->dns);
 	wanted_unref(d->dns_wanted);

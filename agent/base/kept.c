@@ -1,15 +1,18 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/base/kept.h"
 
+#include <dirent.h>
+#include <errno.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <sys/syscall.h>
 #include <systemd/sd-daemon.h>
 
 #include "agent/base/sockaddr.h"
 #include "agent/base/util.h"
 
-/* Two sockets of the overlay in two families, and the HTTP port. */
-#define KEPT_MAX 8
+/* The overlay has four sockets, HTTP one, and DNS two for each address. As FileDescriptorStoreMax= of the unit. */
+#define KEPT_MAX 64
 /* Old datagrams in a socket, which are dropped. */
 #define STALE_MAX 100000
 
@@ -43,22 +46,28 @@ static bool is_bound_to(int fd, const struct sockaddr *address, int type)
 	       sockaddr_port((struct sockaddr *)&own) == sockaddr_port(address);
 }
 
-int kept_take(const struct sockaddr *address, int type)
+int kept_take_unread(const struct sockaddr *address, int type)
 {
-	char byte;
-
 	for (int i = 0; i < n_handed; i++) {
 		int fd = handed[i];
 
 		if (!is_bound_to(fd, address, type))
 			continue;
 		handed[i] = handed[--n_handed];
-		for (int k = 0; type == SOCK_DGRAM && k < STALE_MAX &&
-				recv(fd, &byte, 1, MSG_DONTWAIT) >= 0;)
-			k++;
 		return fd;
 	}
 	return -1;
+}
+
+int kept_take(const struct sockaddr *address, int type)
+{
+	int fd = kept_take_unread(address, type);
+	char byte;
+
+	for (int k = 0; fd >= 0 && type == SOCK_DGRAM && k < STALE_MAX &&
+			recv(fd, &byte, 1, MSG_DONTWAIT) >= 0;)
+		k++;
+	return fd;
 }
 
 /* "tcp 10.0.0.1 61420": a name for systemd, without colons. */
@@ -82,12 +91,42 @@ static char *name_of(int fd)
 		sockaddr_port((struct sockaddr *)&own));
 }
 
-void kept_add(int fd)
+/* In the name of this process; 0: this one. */
+static int store(pid_t pid, int fd)
 {
 	AUTO_FREE char *name = name_of(fd);
 	AUTO_FREE char *text = xasprintf("FDSTORE=1\nFDPOLL=0\nFDNAME=%s", name);
 
-	(void)sd_pid_notify_with_fds(0, 0, text, &fd, 1);
+	return sd_pid_notify_with_fds(pid, 0, text, &fd, 1);
+}
+
+void kept_add(int fd)
+{
+	(void)store(0, fd);
+}
+
+int kept_add_from(pid_t pid, const struct sockaddr *address)
+{
+	AUTO_FREE char *path = xasprintf("/proc/%d/fd", (int)pid);
+	AUTO_CLOSE int process = (int)syscall(SYS_pidfd_open, pid, 0);
+	DIR *fds = process < 0 ? NULL : opendir(path);
+	int r = 0;
+
+	if (!fds)
+		return -errno;
+	for (const struct dirent *e; r >= 0 && (e = readdir(fds));) {
+		AUTO_CLOSE int fd = (int)syscall(SYS_pidfd_getfd, process, atoi(e->d_name), 0);
+		struct sockaddr_storage peer;
+
+		if (fd < 0 && errno != EBADF) /* that one was closed meanwhile */
+			r = -errno;
+		else if ((is_bound_to(fd, address, SOCK_DGRAM) ||
+				 is_bound_to(fd, address, SOCK_STREAM)) &&
+			 getpeername(fd, (struct sockaddr *)&peer, &(socklen_t){sizeof(peer)}) < 0)
+			r = store(pid, fd);
+	}
+	closedir(fds);
+	return r < 0 ? r : 0;
 }
 
 static void forget(int fd)

@@ -11,6 +11,9 @@
  * TCP clients are in the order of their last whole query. A new one displaces the one that has been
  * quiet for longest when there are MAX_CLIENTS, so connections that are held open keep nobody out;
  * and since only whole queries count, neither does sending them byte by byte.
+ *
+ * systemd keeps the listeners' sockets over a restart (kept.h), so queries wait in them for the next vipd. While that
+ * starts, it puts off the queries that it would deny, and tries them again whenever it has learned something.
  */
 #include "agent/dns/dns.h"
 
@@ -18,11 +21,13 @@
 #include <linux/sock_diag.h>
 #include <netinet/in.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
 
 #include "agent/base/array.h"
+#include "agent/base/kept.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 #include "agent/base/sockaddr.h"
@@ -46,12 +51,26 @@
 /* RFC 7766: on the order of a few seconds. */
 #define IDLE_TIMEOUT (5 * NSEC_PER_SEC)
 #define RETRY_INTERVAL (10 * NSEC_PER_SEC)
+/* Datagrams that are put off: more than RECEIVE_BUFFER holds. */
+#define DEFERRED_MAX 16384
+/* When vipd stops, a TCP client that has just connected has this long to ask. */
+#define LAST_CALL (100 * NSEC_PER_MSEC)
+
+/* A query by UDP that was put off. */
+struct deferred {
+	struct sockaddr_storage from;
+	socklen_t n_from;
+	size_t n;
+	struct deferred *next;
+	uint8_t query[];
+};
 
 struct listener {
 	struct dns *dns;
 	struct endpoint endpoint;
 	sd_event_source *udp, *tcp; /* each with its socket; NULL: not listened on */
 	int error;                  /* errno why not, logged already; 0: none */
+	struct deferred *deferred;
 	struct listener *next;
 };
 
@@ -60,7 +79,8 @@ struct client {
 	struct ip_addr self; /* where it came to */
 	sd_event_source *io;
 	nsec_t deadline;
-	bool ended; /* it will send no more */
+	bool ended;     /* it will send no more */
+	bool has_asked; /* a whole query was answered */
 	struct client *next, *prev;
 	struct dns_stream stream;
 };
@@ -76,9 +96,10 @@ struct batch {
 struct dns {
 	sd_event *loop;
 	pthread_t thread;
-	bool running, stopping;
-	int stop_fd; /* an eventfd */
-	sd_event_source *stop;
+	bool running;
+	atomic_bool stopping;
+	int wake_fd; /* an eventfd */
+	sd_event_source *wake;
 	/* The thread has it as reader while it handles an event. The main loop has it as writer, and comes first, so a
 	 * flood of queries cannot keep it waiting. */
 	pthread_rwlock_t lock;
@@ -86,6 +107,8 @@ struct dns {
 	size_t n_reachable;
 	struct dns_zone *zone;
 	const struct kernel_state *backends;
+	bool starting;
+	size_t n_deferred;
 	uint32_t seed;
 	uint8_t own_zone[DNS_ZONE_NAME_MAX];
 	size_t n_own_zone;
@@ -109,6 +132,7 @@ static struct dns_source source_at(struct dns *d, const struct ip_addr *self)
 		.zone = dns_get_zone(d),
 		.backends = d->backends,
 		.seed = d->seed,
+		.defers_denials = d->starting,
 		.own_zone = d->own_zone,
 		.n_own_zone = d->n_own_zone,
 		.self = *self,
@@ -143,6 +167,51 @@ static void send_batch(struct dns *d, int fd, size_t n)
 	}
 }
 
+static void defer(struct listener *l, const struct mmsghdr *m)
+{
+	struct deferred *q = xcalloc(1, sizeof(*q) + m->msg_len);
+
+	q->n_from = m->msg_hdr.msg_namelen;
+	memcpy(&q->from, m->msg_hdr.msg_name, q->n_from);
+	q->n = m->msg_len;
+	memcpy(q->query, m->msg_hdr.msg_iov->iov_base, q->n);
+	q->next = l->deferred;
+	l->deferred = q;
+	l->dns->n_deferred++;
+}
+
+static void drop_deferred(struct dns *d, struct deferred **at)
+{
+	struct deferred *q = *at;
+
+	*at = q->next;
+	free(q);
+	d->n_deferred--;
+}
+
+static void answer_deferred(struct listener *l)
+{
+	struct dns *d = l->dns;
+	struct dns_source source = source_at(d, &l->endpoint.address);
+	uint8_t answer[DNS_ANSWER_MAX];
+
+	for (struct deferred **at = &l->deferred, *q; (q = *at);) {
+		struct sockaddr *from = (struct sockaddr *)&q->from;
+		size_t n;
+
+		source.client = sockaddr_address(from);
+		n = dns_answer(
+			&source, q->query, q->n, false, answer, sizeof(answer), &d->stats.udp);
+		if (n == DNS_LATER) {
+			at = &q->next;
+			continue;
+		}
+		d->stats.n_unsent += sendto(sd_event_source_get_io_fd(l->udp), answer, n,
+					     MSG_DONTWAIT, from, q->n_from) < 0;
+		drop_deferred(d, at);
+	}
+}
+
 static int on_datagrams(sd_event_source *s, int fd, uint32_t events, void *userdata)
 {
 	struct listener *l = userdata;
@@ -159,9 +228,12 @@ static int on_datagrams(sd_event_source *s, int fd, uint32_t events, void *userd
 		size_t size;
 
 		source.client = sockaddr_address((struct sockaddr *)&b->from[i]);
+		source.defers_denials &= d->n_deferred < DEFERRED_MAX;
 		size = dns_answer(&source, b->queries[i], b->in[i].msg_len, false,
 			b->answers[n_out], DNS_ANSWER_MAX, &d->stats.udp);
-		if (!size)
+		if (size == DNS_LATER)
+			defer(l, &b->in[i]);
+		if (!size || size == DNS_LATER)
 			continue;
 		b->out_iov[n_out] = (struct iovec){b->answers[n_out], size};
 		b->out[n_out].msg_hdr = (struct msghdr){.msg_name = &b->from[i],
@@ -253,13 +325,14 @@ static bool client_serve(struct client *c, int fd)
 	do {
 		n = dns_stream_answer(&c->stream, &source, &c->dns->stats.tcp);
 		if (n > 0) {
+			c->has_asked = true;
 			client_unlink(c);
 			client_append(c);
 		}
 		if (!client_write(c, fd))
 			return false;
 	} while (n > 0 && c->stream.n_out == 0);
-	return c->stream.n_out > 0 || (!c->ended && !c->stream.malformed);
+	return c->stream.n_out > 0 || c->stream.deferred || (!c->ended && !c->stream.malformed);
 }
 
 static int on_client(sd_event_source *s, int fd, uint32_t events, void *userdata)
@@ -267,10 +340,11 @@ static int on_client(sd_event_source *s, int fd, uint32_t events, void *userdata
 	struct client *c = userdata;
 	struct dns *d = c->dns;
 	bool stays = client_read(c, fd) && client_serve(c, fd);
+	uint32_t next = c->stream.n_out > 0 ? EPOLLOUT : c->stream.deferred ? 0 : EPOLLIN;
 
 	d->stats.n_malformed += c->stream.malformed && !stays;
-	if (stays)
-		sd_event_source_set_io_events(c->io, c->stream.n_out > 0 ? EPOLLOUT : EPOLLIN);
+	if (stays && (next || !(events & (EPOLLERR | EPOLLHUP))))
+		sd_event_source_set_io_events(c->io, next);
 	else
 		client_free(c);
 	arm_idle(d);
@@ -328,12 +402,17 @@ static void set_receive_buffer(int fd)
 		(void)set_option(fd, SOL_SOCKET, SO_RCVBUF, RECEIVE_BUFFER);
 }
 
+static socklen_t address_of(const struct endpoint *e, struct sockaddr_storage *ret)
+{
+	return sockaddr_make(&e->address, e->port ? e->port : DNS_PORT, ret);
+}
+
 /* A bound socket, or a negative errno. */
 static int open_socket(const struct endpoint *e, int type)
 {
 	bool is_v6 = e->address.family == AF_INET6;
 	struct sockaddr_storage address;
-	socklen_t n = sockaddr_make(&e->address, e->port, &address);
+	socklen_t n = address_of(e, &address);
 	AUTO_CLOSE int fd = socket(e->address.family, type | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	int ret;
 
@@ -347,6 +426,7 @@ static int open_socket(const struct endpoint *e, int type)
 	if (bind(fd, (struct sockaddr *)&address, n) < 0 ||
 		(type == SOCK_STREAM && listen(fd, BACKLOG) < 0))
 		return -errno;
+	kept_add(fd);
 	ret = fd;
 	fd = -1;
 	return ret;
@@ -356,16 +436,31 @@ static int open_socket(const struct endpoint *e, int type)
 static int open_source(
 	struct listener *l, int type, sd_event_io_handler_t handler, sd_event_source **ret)
 {
-	int fd = open_socket(&l->endpoint, type), r;
+	struct sockaddr_storage address;
+	int fd = -1, r;
 
+	address_of(&l->endpoint, &address);
+	if (!l->error) /* later tries run in the thread */
+		fd = kept_take_unread((struct sockaddr *)&address, type);
+	if (fd < 0)
+		fd = open_socket(&l->endpoint, type);
 	if (fd < 0)
 		return fd;
 	r = sd_event_add_io(l->dns->loop, ret, fd, EPOLLIN, handler, l);
-	if (r < 0) {
-		close(fd);
-		return r;
-	}
-	return sd_event_source_set_io_fd_own(*ret, true);
+	if (r < 0)
+		kept_close(fd);
+	return r;
+}
+
+/* Takes NULL; returns NULL. */
+static sd_event_source *close_source(sd_event_source *s)
+{
+	int fd = s ? sd_event_source_get_io_fd(s) : -1;
+
+	sd_event_source_disable_unref(s);
+	if (fd >= 0)
+		kept_close(fd);
+	return NULL;
 }
 
 /* Datagrams that the kernel has dropped because the socket's buffer was full. */
@@ -383,8 +478,10 @@ static uint64_t listener_lost(const struct listener *l)
 static void listener_close(struct listener *l)
 {
 	l->dns->stats.n_lost += listener_lost(l);
-	l->udp = sd_event_source_disable_unref(l->udp);
-	l->tcp = sd_event_source_disable_unref(l->tcp);
+	while (l->deferred) /* their clients ask again */
+		drop_deferred(l->dns, &l->deferred);
+	l->udp = close_source(l->udp);
+	l->tcp = close_source(l->tcp);
 }
 
 static void listener_open(struct listener *l)
@@ -479,12 +576,17 @@ static void set_listeners(struct dns *d, const struct endpoints *listen)
 
 /* --- the thread ------------------------------------------------------------ */
 
-static int on_stop(sd_event_source *s, int fd, uint32_t events, void *userdata)
+static int on_wake(sd_event_source *s, int fd, uint32_t events, void *userdata)
 {
 	struct dns *d = userdata;
 	eventfd_t value;
 
-	d->stopping = eventfd_read(fd, &value) == 0;
+	(void)eventfd_read(fd, &value);
+	for (struct listener *l = d->listeners; l; l = l->next)
+		answer_deferred(l);
+	for (struct client *c = d->oldest; c; c = c->next)
+		if (c->stream.deferred) /* on_client() tries again */
+			sd_event_source_set_io_events(c->io, EPOLLOUT);
 	return 0;
 }
 
@@ -506,9 +608,11 @@ static void stop_thread(struct dns *d)
 {
 	if (!d->running)
 		return;
-	eventfd_write(d->stop_fd, 1);
+	d->stopping = true;
+	eventfd_write(d->wake_fd, 1);
 	pthread_join(d->thread, NULL);
-	d->running = d->stopping = false;
+	d->running = false;
+	d->stopping = false;
 }
 
 void dns_listen(struct dns *d, const struct endpoints *listen)
@@ -526,13 +630,29 @@ void dns_listen(struct dns *d, const struct endpoints *listen)
 
 /* --- life ------------------------------------------------------------------ */
 
+/* Ends a change by the main loop. Queries that were put off may have an answer now. */
+static void unlock_and_wake(struct dns *d)
+{
+	pthread_rwlock_unlock(&d->lock);
+	if (d->starting)
+		eventfd_write(d->wake_fd, 1);
+}
+
+void dns_set_started(struct dns *d)
+{
+	pthread_rwlock_wrlock(&d->lock);
+	d->starting = false;
+	pthread_rwlock_unlock(&d->lock);
+	eventfd_write(d->wake_fd, 1);
+}
+
 void dns_set_zone(struct dns *d, struct dns_zone *zone)
 {
 	struct dns_zone *old = d->zone;
 
 	pthread_rwlock_wrlock(&d->lock);
 	d->zone = zone;
-	pthread_rwlock_unlock(&d->lock);
+	unlock_and_wake(d);
 	dns_zone_free(old);
 }
 
@@ -542,14 +662,14 @@ void dns_set_reachable(struct dns *d, struct ip_addr *list, size_t n)
 	free(d->reachable);
 	d->reachable = list;
 	d->n_reachable = n;
-	pthread_rwlock_unlock(&d->lock);
+	unlock_and_wake(d);
 }
 
 void dns_set_backends(struct dns *d, const struct kernel_state *wanted)
 {
 	pthread_rwlock_wrlock(&d->lock);
 	d->backends = wanted;
-	pthread_rwlock_unlock(&d->lock);
+	unlock_and_wake(d);
 }
 
 const struct dns_zone *dns_get_zone(const struct dns *d)
@@ -592,8 +712,8 @@ int dns_new(const char *zone, struct dns **ret)
 	struct dns *d = xcalloc(1, sizeof(*d));
 	int r;
 
-	d->stop_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-	r = d->stop_fd < 0 ? -errno : sd_event_new(&d->loop);
+	d->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	r = d->wake_fd < 0 ? -errno : sd_event_new(&d->loop);
 	if (r < 0) {
 		dns_free(d);
 		return r;
@@ -604,9 +724,40 @@ int dns_new(const char *zone, struct dns **ret)
 	batch_init(&d->batch);
 	d->retry = loop_timer(d->loop, on_retry, d);
 	d->idle = loop_timer(d->loop, on_idle, d);
-	d->stop = loop_watch(d->loop, d->stop_fd, on_stop, d);
+	d->wake = loop_watch(d->loop, d->wake_fd, on_wake, d);
+	d->starting = true;
 	*ret = d;
 	return 0;
+}
+
+int dns_keep_sockets_of(pid_t pid, const struct endpoints *listen)
+{
+	struct sockaddr_storage address;
+	int r = 0;
+
+	for (size_t i = 0; i < listen->n && r == 0; i++) {
+		address_of(&listen->list[i], &address);
+		r = kept_add_from(pid, (struct sockaddr *)&address);
+	}
+	return r;
+}
+
+static bool has_new_client(const struct dns *d)
+{
+	for (const struct client *c = d->oldest; c; c = c->next)
+		if (!c->has_asked)
+			return true;
+	return false;
+}
+
+/* A client that was accepted cannot wait for the next vipd. */
+static void serve_last_clients(struct dns *d)
+{
+	nsec_t end = now_ns() + LAST_CALL;
+
+	timer_at(d->retry, UINT64_MAX);
+	for (nsec_t now; has_new_client(d) && (now = now_ns()) < end;)
+		sd_event_run(d->loop, (end - now) / NSEC_PER_USEC);
 }
 
 struct dns *dns_free(struct dns *d)
@@ -614,14 +765,16 @@ struct dns *dns_free(struct dns *d)
 	if (!d)
 		return NULL;
 	stop_thread(d);
+	free_listeners(STEAL(d->listeners));
+	if (d->oldest)
+		serve_last_clients(d);
 	while (d->oldest)
 		client_free(d->oldest);
-	free_listeners(d->listeners);
 	sd_event_source_disable_unref(d->retry);
 	sd_event_source_disable_unref(d->idle);
 	dns_zone_free(d->zone);
-	sd_event_source_disable_unref(d->stop);
-	cleanup_close(&d->stop_fd);
+	sd_event_source_disable_unref(d->wake);
+	cleanup_close(&d->wake_fd);
 	free(d->reachable);
 	sd_event_unref(d->loop);
 	free(d);

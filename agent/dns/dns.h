@@ -33,6 +33,8 @@ struct dns *dns_free(struct dns *d); /* takes NULL; returns NULL */
 /* Listens on these from now on, port 53 unless they have another; those that stay the same are not
  * touched. An address that cannot be listened on is no failure: it is logged, shown and tried again. */
 void dns_listen(struct dns *d, const struct endpoints *listen);
+/* Until this is called, a query waits for its answer if that would be SERVFAIL or NXDOMAIN (startup.h). */
+void dns_set_started(struct dns *d);
 /* Answers from this zone from now on; takes it over. NULL: nothing is known, SERVFAIL. */
 void dns_set_zone(struct dns *d, struct dns_zone *zone);
 /* Only these addresses are given out from now on; takes the sorted list over. NULL: VIPs are not programmed at all.
@@ -41,6 +43,10 @@ void dns_set_reachable(struct dns *d, struct ip_addr *list, size_t n);
 /* SRV records list the destinations of this wanted state from now on. It must stay as it is until the next call has
  * returned. NULL: they are not known, SERVFAIL. */
 void dns_set_backends(struct dns *d, const struct kernel_state *wanted);
+
+/* Has systemd keep the sockets of another vipd for the next one. Versions before 0.4.0 do not see to that themselves. As
+ * kept_add_from(). */
+int dns_keep_sockets_of(pid_t pid, const struct endpoints *listen);
 
 struct dns_stats dns_stats(struct dns *d);
 /* What is answered from. NULL: no table is known yet, or nothing is programmed. */

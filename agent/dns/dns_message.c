@@ -709,8 +709,8 @@ size_t dns_answer(const struct dns_source *source, const uint8_t *query, size_t 
 	bool truncated = false;
 	int rcode = parse_query(&q, query, n_query);
 
-	counts->n_queries++;
 	if (rcode < 0) {
+		counts->n_queries++;
 		counts->n_ignored++;
 		return 0;
 	}
@@ -721,6 +721,9 @@ size_t dns_answer(const struct dns_source *source, const uint8_t *query, size_t 
 	memset(answer, 0, NS_HFIXEDSZ);
 	ns_put16(q.id, answer);
 	rcode = put_message(&w, source, &q, rcode, &truncated);
+	if (source->defers_denials && (rcode == ns_r_servfail || rcode == ns_r_nxdomain))
+		return DNS_LATER;
+	counts->n_queries++;
 	counts->n_answers[rcode]++;
 	counts->n_truncated += truncated;
 	counts->n_srv += q.type == ns_t_srv && ns_get16(answer + 6) > 0;

@@ -49,6 +49,7 @@ struct dns_source {
 	const struct kernel_state *backends;
 	/* Chooses the backends if not all fit. Always the same, or a client would replace its servers with each answer. */
 	uint32_t seed;
+	bool defers_denials;   /* vipd is starting, and may know better soon: see DNS_LATER */
 	struct ip_addr client; /* of a query by UDP */
 	/* One more zone, in DNS' form with the root's label, whose names are whole in `zone`; NULL: none. */
 	const uint8_t *own_zone;
@@ -59,6 +60,9 @@ struct dns_source {
 	bool (*is_reachable)(void *userdata, const struct ip_addr *address);
 	void *userdata;
 };
+
+/* In place of an answer's length: it would be SERVFAIL or NXDOMAIN, and the source defers those. Nothing was counted. */
+#define DNS_LATER SIZE_MAX
 
 /*
  * Answers the message `query` of n_query bytes into `answer`, of at most n_answer bytes, and of at

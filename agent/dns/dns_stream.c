@@ -28,7 +28,8 @@ static void answer(struct dns_stream *s, const struct dns_source *source, const 
 	uint8_t *at = s->out + s->n_out;
 	size_t n = dns_answer(source, query, n_query, true, at + 2, DNS_STREAM_ANSWER_MAX, counts);
 
-	if (!n)
+	s->deferred = n == DNS_LATER;
+	if (!n || s->deferred)
 		return;
 	at[0] = (uint8_t)(n >> 8);
 	at[1] = (uint8_t)n;
@@ -47,6 +48,8 @@ size_t dns_stream_answer(
 		if (s->malformed || s->n_in - at < 2 + n)
 			break;
 		answer(s, source, s->in + at + 2, n, counts);
+		if (s->deferred)
+			break;
 		at += 2 + n;
 		n_taken++;
 	}

@@ -13,6 +13,7 @@
 struct dns_stream {
 	size_t n_in, n_out;
 	bool malformed; /* a frame is longer or shorter than any query: the rest means nothing */
+	bool deferred;  /* the first frame waits for its answer (DNS_LATER), and so do those behind it */
 	uint8_t in[2 + DNS_QUERY_MAX];
 	uint8_t out[DNS_STREAM_OUT + 2 + DNS_STREAM_ANSWER_MAX];
 };

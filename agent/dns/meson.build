@@ -6,6 +6,7 @@ lib_dns = static_library('dns',
   'dns_stream.c',
   'dns_zone.c',
   'resolved.c',
+  'startup.c',
   dependencies: [dep_config, dep_systemd, dep_resolv, dep_threads],
   include_directories: root_inc, implicit_include_directories: false)
 dep_dns = declare_dependency(link_with: lib_dns, dependencies: [dep_config, dep_systemd, dep_resolv, dep_threads], include_directories: root_inc)

@@ -7,6 +7,8 @@
 
 #include <errno.h>
 #include <net/if.h>
+#include <sys/socket.h>
+#include <sys/un.h>
 #include <systemd/sd-bus.h>
 #include <systemd/sd-login.h>
 
@@ -21,6 +23,10 @@
 #define EVERY (3 * NSEC_PER_SEC)
 /* After a first failure: systemd-resolved may not have heard of a new link yet. */
 #define SOON (200 * NSEC_PER_MSEC)
+/* At a boot systemd-resolved runs before the bus does, and joins it a moment later. It has this long. */
+#define WAIT_FOR_BUS (5 * NSEC_PER_SEC)
+/* It listens here from its start on (since version 247). */
+#define OWN_SOCKET "/run/systemd/resolve/io.systemd.Resolve"
 
 /* systemd-resolved ignores a link that has no address. This one is link-local (RFC 3927), so it hides no host. */
 static const struct ip_addr link_address = {AF_INET, {169, 254, 61, 61}};
@@ -36,6 +42,8 @@ struct resolved {
 	struct endpoint server; /* AF_UNSPEC: vipd answers nowhere */
 	char *telling, *told;   /* who gets which settings; NULL: nobody has them */
 	char *error;
+	nsec_t begun;
+	bool pending; /* see resolved_is_pending() */
 };
 
 /* ---- the calls ---- */
@@ -90,12 +98,14 @@ static const struct {
 
 static void end_round(struct resolved *r)
 {
+	r->pending = false;
 	free(STEAL(r->error));
 	timer_at(r->timer, now_ns() + EVERY);
 }
 
 static void fail(struct resolved *r, const char *why)
 {
+	r->pending &= !r->error;
 	timer_at(r->timer, now_ns() + (r->error ? EVERY : SOON));
 	if (!r->error || strcmp(r->error, why) != 0)
 		log_warning("dns: cannot tell systemd-resolved to ask vipd: %s; trying again", why);
@@ -158,6 +168,17 @@ static int give_link_address(const char *device)
 	return x;
 }
 
+static bool is_on_its_way(const struct resolved *r)
+{
+	const struct sockaddr_un address = {AF_UNIX, OWN_SOCKET};
+	AUTO_CLOSE int fd = -1;
+
+	if (!r->pending || now_ns() - r->begun > WAIT_FOR_BUS)
+		return false;
+	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	return connect(fd, (const struct sockaddr *)&address, sizeof(address)) == 0;
+}
+
 static int on_pong(sd_bus_message *answer, void *userdata, sd_bus_error *unused)
 {
 	struct resolved *r = userdata;
@@ -165,6 +186,10 @@ static int on_pong(sd_bus_message *answer, void *userdata, sd_bus_error *unused)
 	char text[ENDPOINT_STRLEN];
 	int x;
 
+	if (sd_bus_message_get_error(answer) && is_on_its_way(r)) {
+		timer_at(r->timer, now_ns() + SOON);
+		return 0;
+	}
 	r->link = (int)if_nametoindex(r->config->device);
 	r->server = listen->n ? listen->list[0] : (struct endpoint){0};
 	if (sd_bus_message_get_error(answer) || !r->link || (!listen->n && !r->told)) {
@@ -222,6 +247,11 @@ const char *resolved_error(const struct resolved *r)
 	return r ? r->error : NULL;
 }
 
+bool resolved_is_pending(const struct resolved *r)
+{
+	return r && r->pending;
+}
+
 struct resolved *resolved_new(sd_event *loop, const struct config *config)
 {
 	AUTO_FREE char *unit = NULL;
@@ -233,6 +263,8 @@ struct resolved *resolved_new(sd_event *loop, const struct config *config)
 	r = xcalloc(1, sizeof(*r));
 	r->loop = loop;
 	r->config = config;
+	r->begun = now_ns();
+	r->pending = true;
 	r->timer = loop_timer(loop, on_timer, r);
 	timer_at(r->timer, 0);
 	return r;

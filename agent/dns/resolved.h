@@ -17,3 +17,5 @@ struct resolved *resolved_new(sd_event *loop, const struct config *config);
 struct resolved *resolved_free(struct resolved *r); /* takes NULL; returns NULL */
 /* Why the running systemd-resolved does not have the settings; NULL: it has, or none runs. Takes NULL. */
 const char *resolved_error(const struct resolved *r);
+/* Whether the first attempt to tell it is still under way. Takes NULL. */
+bool resolved_is_pending(const struct resolved *r);

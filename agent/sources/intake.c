@@ -18,6 +18,9 @@
 #define WAIT_FOR_NEWER (2 * NSEC_PER_SEC)
 /* This node's addresses are looked at every poll_interval, and at least so often. */
 #define LOOK_EVERY (5 * NSEC_PER_SEC)
+/* And so often while the network is late at a boot, for as long as network-online.target waits by default. */
+#define LOOK_FOR_NETWORK_EVERY (200 * NSEC_PER_MSEC)
+#define WAIT_FOR_NETWORK (120 * NSEC_PER_SEC)
 /* Changed VIPs of one table that are logged by name; the rest is summed up. */
 #define CHANGES_LOGGED 20
 
@@ -202,7 +205,11 @@ static int on_wait_over(sd_event_source *s, uint64_t usec, void *userdata)
 
 static void look_later(struct intake *in)
 {
-	timer_at(in->look, now_ns() + MIN(in->config->poll_interval, LOOK_EVERY));
+	bool is_late = !node_owns(in->node, node_main_address(in->node)) &&
+		       now_ns() - in->opened < WAIT_FOR_NETWORK;
+
+	timer_at(in->look, now_ns() + MIN(in->config->poll_interval,
+					      is_late ? LOOK_FOR_NETWORK_EVERY : LOOK_EVERY));
 }
 
 static void look_now(void *userdata)
@@ -352,6 +359,7 @@ int intake_init(struct intake *in, sd_event *loop, const struct config *config, 
 		.cluster = cluster,
 		.checker = checker,
 		.handler = *handler,
+		.opened = now_ns(),
 		.ownership = ownership_new()};
 	in->wait_over = loop_timer(loop, on_wait_over, in);
 	in->look = loop_timer(loop, on_look, in);

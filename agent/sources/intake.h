@@ -47,6 +47,7 @@ struct intake {
 	struct ownership *ownership;
 	struct vip_table *saved_owners; /* from the disk, until a table is in force; NULL: none */
 	struct state_file *owners_file;
+	nsec_t opened;
 	sd_event_source *wait_over, *look;
 };
 

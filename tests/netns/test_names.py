@@ -205,9 +205,10 @@ def test_names_follow_the_document(overlay, node):
     wait_until(lambda: node.get("/v1/status")["source"]["error"], "the document is found bad")
     assert ask(node, REDIS) == [ADDRESS]
     node.stop()
+    (node.dir / "table").unlink()
     node.start()
     wait_until(lambda: node.ask("/v1/status"), "vipd runs")
-    assert status(node, REDIS) == ("SERVFAIL", {"qr", "rd"})
+    assert status(node, REDIS, "+time=9") == ("SERVFAIL", {"qr", "rd"})
     assert "Not Ready" in client(node, "kdig", "+edns", f"@{SERVER}", f"no.such.{ZONE}")
     overlay.write_document(TASKS[:1])
     wait_until(lambda: ask(node, REDIS) == [ADDRESS], "the names are known")

@@ -225,13 +225,14 @@ def test_ports_stay_over_a_restart(overlay, monkeypatch):
     monkeypatch.delenv("NOTIFY_SOCKET")
     other.start()
     overlay.wait_all_up()
-    assert set(store.fds) == {f"tcp {node.address} {PORT}", f"udp {node.address} {PORT}", "tcp 127.0.0.1 62080"}
+    assert set(store.fds) == {f"tcp {node.address} {PORT}", f"udp {node.address} {PORT}", "tcp 127.0.0.1 62080",
+                              "tcp 127.0.0.61 53", "udp 127.0.0.61 53"}
     node.stop()
     store.read_until("STOPPING=1")
     store.socket.setblocking(False)
     with pytest.raises(BlockingIOError):
         store.read_until("no such line")  # no copy was given up
-    assert len(store.fds) == 3
+    assert len(store.fds) == 5
     tried = node.run([sys.executable, "-c", TAKE, node.address]).stdout
     assert tried.splitlines() == ["not to be had"] * 3
     fds = tuple(store.fds.values())
