@@ -116,6 +116,17 @@ static void tell_dns_backends(struct daemon *d)
 	d->dns_wanted = wanted_ref(wanted);
 }
 
+static void tell_dns_names(struct daemon *d, const struct vip_table *table)
+{
+	struct dns_zone *zone = dns_zone_new(table, (uint32_t)time(NULL));
+	size_t n;
+	const struct vip *lingering = lingering_vips(d->forwarding.lingering, &n);
+
+	dns_zone_add_missing(zone, lingering, n);
+	dns_set_zone(d->dns, zone);
+	d->dns_expiries = d->forwarding.n_expiries;
+}
+
 /* A name resolves only while its VIP works. So DNS learns of a change before the kernel takes its next step. */
 static void tell_dns(struct daemon *d)
 {
@@ -124,6 +135,8 @@ static void tell_dns(struct daemon *d)
 	size_t n = 0;
 
 	tell_dns_backends(d);
+	if (d->dns_expiries != d->forwarding.n_expiries)
+		tell_dns_names(d, d->intake.table);
 	if (version == d->dns_version)
 		return;
 	d->dns_version = version;
@@ -143,7 +156,7 @@ static void take_in_dns(void *self, const struct table_change *change)
 	if (vip_table_diff_is_empty(change->diff) && change->before)
 		return;
 	tell_dns(d); /* before the zone, or names would briefly get NXDOMAIN after a restart */
-	dns_set_zone(d->dns, dns_zone_new(change->table, (uint32_t)time(NULL)));
+	tell_dns_names(d, change->table);
 }
 
 static void reload_dns(void *self)
@@ -198,7 +211,7 @@ static void on_preview(void *userdata, const struct vip_table *table)
 	struct daemon *d = userdata;
 
 	if (reconcile_have(d->forwarding.reconcile)->n_routes)
-		dns_set_zone(d->dns, dns_zone_new(table, (uint32_t)time(NULL)));
+		tell_dns_names(d, table);
 }
 
 static void on_node_changed(void *userdata)

@@ -120,6 +120,25 @@ struct dns_zone *dns_zone_new(const struct vip_table *table, uint32_t serial)
 	return z;
 }
 
+static bool has_address(const struct dns_zone *z, const char *text)
+{
+	uint8_t name[NAMES_MAX + 1];
+	uint32_t i = strset_find(&z->names, name, relative_name(text, name));
+
+	return i != STRSET_NONE && (z->found[i].v4.family || z->found[i].v6.family);
+}
+
+void dns_zone_add_missing(struct dns_zone *z, const struct vip *vips, size_t n)
+{
+	AUTO_FREE bool *had = xcalloc(n + 1, sizeof(*had));
+
+	for (size_t i = 0; i < n; i++) /* first, because a name may come with two addresses */
+		had[i] = has_address(z, vips[i].name);
+	for (size_t i = 0; i < n; i++)
+		if (!had[i])
+			add_vip(z, &vips[i]);
+}
+
 struct dns_zone *dns_zone_free(struct dns_zone *z)
 {
 	if (!z)

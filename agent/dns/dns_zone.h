@@ -21,6 +21,8 @@ size_t dns_zone_name(const char *text, uint8_t ret[static DNS_ZONE_NAME_MAX]);
 
 /* `serial` is the zone's version, in its SOA record. O(names). */
 struct dns_zone *dns_zone_new(const struct vip_table *table, uint32_t serial);
+/* Before the zone is used: adds the names of these VIPs, except those that it has already. */
+void dns_zone_add_missing(struct dns_zone *z, const struct vip *vips, size_t n);
 struct dns_zone *dns_zone_free(struct dns_zone *z); /* takes NULL; returns NULL */
 
 /* What there is under this name, given without the zone's own part, in DNS' form (each label

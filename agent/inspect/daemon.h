@@ -42,6 +42,7 @@ struct daemon {
 	struct dns *dns;
 	struct resolved *resolved;   /* NULL: systemd-resolved is not told */
 	uint64_t dns_version;        /* the forwarding_version() that it knows */
+	uint64_t dns_expiries;       /* forwarding.n_expiries when its zone was made */
 	struct wanted *dns_wanted;   /* whose state it has borrowed; a reference */
 	struct selection *selection; /* the tasks that pools want */
 	struct balancer *balancer;   /* the pools that run here */

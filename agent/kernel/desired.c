@@ -430,6 +430,9 @@ struct desired *desired_new(const struct desired_input *in)
 			take_vip(&b, &in->table->vips[i]);
 	if (in->inherited)
 		add_inherited(&b);
+	for (size_t i = 0; i < in->n_lingering; i++)
+		if (admit(in, &in->lingering[i]) == REFUSAL_NONE)
+			must(kernel_state_service(b.out->want, &in->lingering[i].key) ? 0 : -1);
 	add_transitions(&b);
 	must(kernel_state_complete(b.out->want, &in->node->address, &in->node->address6));
 	for (size_t i = 0; i < b.out->want->n_routes; i++)

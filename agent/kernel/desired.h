@@ -55,6 +55,8 @@ struct desired_input {
 		*have;         /* what the kernel holds: what leaves it may have to drain */
 	const struct kernel_state
 		*inherited;    /* stays beside the table (leftovers.h); NULL: nothing */
+	const struct vip *lingering; /* services without destinations (lingering.h) */
+	size_t n_lingering;
 	struct drains *drains; /* brought up to date */
 	struct ramps *ramps;   /* brought up to date */
 	struct counted reading; /* for the ramps */

@@ -46,6 +46,30 @@ static void load_drains(struct forwarding *f)
 	}
 }
 
+static const struct state_format names_format = {.head = LINGERING_FORMAT,
+	.has_checksum = true,
+	.delay = 100 * NSEC_PER_MSEC, /* the kernel comes first */
+	.loss = "after a restart, a name resolves only while a node offers it"};
+
+static void load_names(struct forwarding *f)
+{
+	AUTO_FREE char *path = xasprintf("%s/names", f->config->state_dir);
+	AUTO_CONTENT struct state_content c = {0};
+
+	f->lingering = lingering_new();
+	f->names_file = state_file_new(&names_format, path);
+	if (state_file_read(f->names_file, &c))
+		lingering_load(f->lingering, c.stream);
+}
+
+static void save_names(struct forwarding *f)
+{
+	char *text = lingering_take_text(f->lingering);
+
+	if (text)
+		state_file_save(f->names_file, text);
+}
+
 /* Ticks while something drains. */
 static void keep_ticking(struct forwarding *f)
 {
@@ -91,6 +115,7 @@ static void hide_unused(struct forwarding *f)
 	free(f->hidden);
 	f->hidden = fresh;
 	f->n_hidden = n;
+	lingering_set_hidden(f->lingering, fresh, n);
 }
 
 /* A node that is cut off itself does not know which hosts are back. */
@@ -132,6 +157,7 @@ static void update(struct forwarding *f, enum event_cause cause, const struct vi
 	if (!f->table || !f->surrounded)
 		return;
 	in.masters = masters;
+	in.lingering = lingering_vips(f->lingering, &in.n_lingering);
 	in.healths = liveness_healths(cluster_liveness(f->cluster), &in.n_healths);
 	tell_cutter(f);
 	in.readiness = checker_readiness(f->checker);
@@ -148,6 +174,7 @@ static void update(struct forwarding *f, enum event_cause cause, const struct vi
 	f->stale = f->paused;
 	desired_free(before);
 	hide_unused(f);
+	save_names(f);
 	timer_at(f->ramp_tick, ramps_deadline(f->ramps, in.now, in.slow_start));
 	if (f->desired->drains_changed)
 		state_file_save(f->drains_file, drains_copy(f->drains));
@@ -169,6 +196,22 @@ void forwarding_update(struct forwarding *f, enum event_cause cause, nsec_t sinc
 	update(f, cause, &none, since);
 }
 
+static void linger(struct forwarding *f)
+{
+	lingering_set_table(f->lingering, f->table, now_ns());
+	timer_at(f->linger_tick, lingering_deadline(f->lingering));
+}
+
+static int on_linger_tick(sd_event_source *s, uint64_t usec, void *userdata)
+{
+	struct forwarding *f = userdata;
+
+	linger(f);
+	f->n_expiries++;
+	forwarding_update(f, CAUSE_DRAIN, now_ns());
+	return 0;
+}
+
 void forwarding_node_changed(struct forwarding *f)
 {
 	f->moved = true;
@@ -185,6 +228,8 @@ void forwarding_take(void *forwarding, const struct table_change *change)
 	f->inherited =
 		leftovers_settle(f->inherited, change->table, f->node, f->config->services_zone);
 	f->table = change->table;
+	if (!change->before || !vip_table_diff_is_empty(change->diff))
+		linger(f);
 	families_set_table(&f->families, f->table);
 	if (f->ruleset)
 		ruleset_add_containers(f->ruleset, checker_container_families(f->checker));
@@ -521,6 +566,8 @@ int forwarding_init(struct forwarding *f, sd_event *loop, const struct config *c
 		.drains_file = state_file_new(&drains_format, path),
 		.ramps = ramps_new()};
 	load_drains(f);
+	load_names(f);
+	f->linger_tick = loop_timer(loop, on_linger_tick, f);
 	f->drain_tick = loop_timer(loop, on_drain_tick, f);
 	f->ramp_tick = loop_timer(loop, on_ramp_tick, f);
 	return open_kernel(f);
@@ -587,6 +634,9 @@ void forwarding_done(struct forwarding *f)
 	families_done(&f->families);
 	free(f->hidden);
 	kernel_state_free(f->inherited);
+	state_file_free(f->names_file);
+	lingering_free(f->lingering);
+	sd_event_source_disable_unref(f->linger_tick);
 	state_file_free(f->drains_file);
 	drains_free(f->drains);
 	ramps_free(f->ramps);

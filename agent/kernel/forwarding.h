@@ -8,6 +8,7 @@
 #include "agent/kernel/cause.h"
 #include "agent/kernel/containers/namespaces.h"
 #include "agent/kernel/desired.h"
+#include "agent/kernel/lingering.h"
 #include "agent/kernel/protection.h"
 #include "agent/kernel/reconcile.h"
 #include "agent/readiness/checker.h"
@@ -36,6 +37,9 @@ struct forwarding {
 	struct forwarding_handler handler;
 	const struct vip_table *table; /* in force; NULL until the first one */
 	struct kernel_state *inherited; /* leftovers.h; NULL: nothing */
+	struct lingering *lingering;
+	struct state_file *names_file;
+	uint64_t n_expiries; /* how often VIPs have stopped lingering without a new table */
 	struct desired *desired;
 	struct families families;
 	size_t n_hidden;
@@ -55,7 +59,7 @@ struct forwarding {
 	bool surrounded;               /* link, sets and rules were made: VIPs may appear */
 	bool paused;                   /* by a flush: nothing is programmed */
 	bool stopping;                 /* the last audits end while the rest is freed */
-	sd_event_source *drain_tick, *ramp_tick;
+	sd_event_source *drain_tick, *ramp_tick, *linger_tick;
 	sd_event_source *netconf; /* hears when IP forwarding is switched; NULL: of no interest */
 };
 

@@ -100,6 +100,7 @@ def test_a_damaged_memory_is_ignored_and_no_name_is_denied(overlay, services):
         n.stop()
     file = client.dir / "known-services"
     file.write_bytes(file.read_bytes().replace(b"6379", b"6380"))
+    (client.dir / "names").unlink()
     services.start(client)
     services.wait([client], "own.vip.internal:80", nodes=[client])
     assert "known-services: the file is damaged" in client.log.read_text()

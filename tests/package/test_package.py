@@ -15,6 +15,7 @@ import pytest
 from authority import Authority
 from cluster import HELLOWORLD, MASTER, REPO, Cluster, Failure, has_iptables, wait_until
 from container import Container
+from look_ups import LookUps
 from machine import Machine
 
 PACKAGES = pathlib.Path(os.environ["VIPD_PACKAGES"])
@@ -138,6 +139,13 @@ def load_of(machine):
 def assert_unhurt(report):
     assert report["failures"]["total"] == 0 and report["streams"]["open"] == 4, json.dumps(report)
     assert report["requests"]["answered"] > 100, report
+
+
+def look_ups_of(machine):
+    """At vipd's port, and through systemd-resolved."""
+    name = "web.marathon.l4lb.thisdcos.directory"
+    wait_until(lambda: machine.run(f"resolvectl query -4 {name}"), "the name resolves", PATIENCE)
+    return LookUps(machine.node.netns, name, ("127.0.0.61", "127.0.0.53"))
 
 
 def everything(machine):
@@ -285,6 +293,13 @@ def test_a_master_by_https(machine):
     machine.run("systemctl restart vipd")
 
 
+def test_a_restart_fails_no_look_up(machine):
+    with look_ups_of(machine) as look_ups:
+        machine.run("systemctl restart vipd")
+        install(machine, "first")
+    assert not look_ups.failures
+
+
 def test_killed_it_comes_back(machine):
     load = load_of(machine)
     before = pid(machine)
@@ -388,7 +403,7 @@ def test_moved_from_dcos_l4lb_as_the_guide_says(machine):
 
 
 def test_a_unit_offers_its_service_as_the_guide_says(machine):
-    """It is offered when it starts, stops only after its last connection, and works again after a restart."""
+    """It is offered when it starts, and the only instance restarts without a wait. tests/kernel/test_withdraw.py has more."""
     [lines] = re.findall(r"^```ini\n(\[Unit\].*?)^```", (REPO / "docs" / "sources/files.md").read_text(), re.M | re.S)
     shutil.copy(HELLOWORLD, machine.path("/root/helloworld"))
     machine.path("/run/systemd/system/redis.service").write_text(
@@ -398,13 +413,14 @@ def test_a_unit_offers_its_service_as_the_guide_says(machine):
     def works():
         vip = machine.run("resolvectl query -4 redis.vip.internal").stdout.split()[1] + ":6379"
         return machine.node.ask(vip, timeout=1) and vip
-    load = machine.node.load(wait_until(works, "the name answers", PATIENCE, 0.5), connections=0, streams=1, no_reconnect=True)
+    load = machine.node.load(wait_until(works, "the name answers", PATIENCE, 0.5), connections=0, streams=1, no_reconnect=True,
+                             may_lose=True)
     wait_until(lambda: machine.run("ss -Htn state established sport = :6379").stdout, "a client is connected")
-    before = machine.show("redis", "MainPID")
-    machine.run("systemctl restart --no-block redis")
-    time.sleep(6)
-    assert machine.show("redis", "MainPID") == before and load.stop()["failures"]["total"] == 0
-    wait_until(lambda: machine.show("redis", "MainPID") not in ("0", before) and works(), "it is back", 2 * PATIENCE, 0.5)
+    with LookUps(machine.node.netns, "redis.vip.internal") as look_ups:
+        machine.run("systemctl restart redis", timeout=25)
+        wait_until(works, "it is back", PATIENCE, 0.5)
+    load.stop()
+    assert not look_ups.failures and "without a drain" not in machine.journal("redis")
     machine.run("systemctl stop redis; systemctl reset-failed")
     wait_until(lambda: "redis" not in machine.run("vipctl vips", check=False).stdout, "it is withdrawn")
 

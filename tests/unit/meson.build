@@ -29,6 +29,7 @@ unit_tests = {
   'hosts': dep_services,
   'identity': dep_agent,
   'keys': dep_agent,
+  'lingering': dep_kernel,
   'joining': dep_agent,
   'journal': dep_agent,
   'judge': dep_readiness,

@@ -155,6 +155,7 @@ static const struct command commands[] = {
 		1, 1,
 		run_withdraw,
 		{{"--protocol=NAME", "tcp or udp [tcp]"}, {"--address=IP", "as it was offered"},
+			{"--drain=TIME", "wait this long for open connections, unless it is the last backend"},
 			{"--dir=PATH", "the daemon's offers_dir [/run/vipd-services]"}}},
 	{"namespaces", "", "list the containers in whose network namespaces vipd programs VIPs",
 		"Exit status 1 if vipd fails in one of them.\n", 0, 0, run_namespaces},

@@ -14,6 +14,7 @@
 #include "agent/base/util.h"
 #include "agent/sources/services/command.h"
 #include "agent/sources/services/service.h"
+#include "offer_drain.h"
 #include "offer_files.h"
 #include "offer_report.h"
 #include "vipctl.h"
@@ -21,7 +22,7 @@
 #define DEFAULT_DIR "/run/vipd-services"
 
 struct service_options {
-	const char *vip, *port, *protocol, *check, *dir, *address;
+	const char *vip, *port, *protocol, *check, *dir, *address, *drain;
 	const char *more[OPTION_TABLE_MAX]; /* each is a line of the file, if it is given */
 	bool keep, has_dir;
 };
@@ -68,6 +69,8 @@ static int parse(struct service_options *s, int argc, char **argv)
 			s->check = v;
 		else if ((v = option_value(argv[i], "--dir", NULL)))
 			s->dir = v;
+		else if ((v = option_value(argv[i], "--drain", NULL)))
+			s->drain = v;
 		else if (!take_more(s, argv[i])) {
 			fprintf(stderr, "vipctl: unknown option %s\n", argv[i]);
 			return 2;
@@ -334,24 +337,59 @@ static int withdraw_existing(
 	return status || (!kept && !withdrawn);
 }
 
-int run_withdraw(const struct options *o, int argc, char **argv)
+static int withdraw(
+	const struct options *o, const struct service_options *s, const char *name, const char *path)
 {
-	struct service_options s;
 	CLEANUP(existing_done) struct existing e = {0};
-	AUTO_FREE char *name = NULL, *path = NULL, *section = NULL;
-	int r = parse(&s, argc, argv);
+	AUTO_FREE char *section = NULL;
+	int r = offer_file_remove(path, false);
 
-	if (r)
-		return r;
-	name = name_of(&s);
-	path = xasprintf("%s/%s.conf", s.dir, name);
-	r = offer_file_remove(path, false);
 	if (r < 0 && r != -ENOENT)
 		return tell(path, r);
 	if (r == 0 && is_unit_stopping()) /* it must not wait for a vipd that hangs */
 		return 0;
-	section = section_of(&s, name);
-	if (!existing_find(&e, o, &s, name, section))
+	section = section_of(s, name);
+	if (!existing_find(&e, o, s, name, section))
 		return r == 0 ? 0 : tell_unknown_folder();
-	return withdraw_existing(o, &e, s.vip, r == 0);
+	return withdraw_existing(o, &e, s->vip, r == 0);
+}
+
+/* Only the offer's file knows the port on this node. */
+static struct offer_drain drain_offer(const struct options *o, const struct service_options *s,
+	const char *name, const char *path, unsigned long seconds)
+{
+	CLEANUP(existing_done) struct existing e = {0};
+	AUTO_FREE char *text = file_content(path), *section = section_of(s, name);
+	struct offer_drain drain = {0};
+	struct offered_list l = {0};
+
+	if (!text && existing_find(&e, o, s, name, section) && existing_by(&e, OFFER_BY_KEEP))
+		text = file_content(existing_by(&e, OFFER_BY_KEEP));
+	if (text && read_section(&l, text) == 0 && l.n > 0)
+		drain = offer_drain_begin(o->socket, l.list, seconds);
+	offered_done(&l);
+	return drain;
+}
+
+int run_withdraw(const struct options *o, int argc, char **argv)
+{
+	struct service_options s;
+	struct offer_drain drain = {0};
+	AUTO_FREE char *name = NULL, *path = NULL;
+	unsigned long seconds = 0;
+	int r = parse(&s, argc, argv);
+
+	if (r)
+		return r;
+	if (s.drain && !parse_time(s.drain, &seconds)) {
+		fputs("vipctl withdraw: --drain is a time such as 30s or 5m\n", stderr);
+		return 2;
+	}
+	name = name_of(&s);
+	path = xasprintf("%s/%s.conf", s.dir, name);
+	if (seconds)
+		drain = drain_offer(o, &s, name, path, seconds);
+	r = withdraw(o, &s, name, path);
+	offer_drain_end(&drain);
+	return r;
 }

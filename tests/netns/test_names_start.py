@@ -1,0 +1,102 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Names while vipd starts and restarts, with a stand-in for systemd. tests/package/ and tests/systems/test_boot.py have
+the real one. These vipds have no kernel, so each start finds it empty, as after a reboot."""
+import signal
+import subprocess
+import sys
+
+import pytest
+from cluster import VIPD, wait_until
+from look_ups import LookUps
+from services import REDIS, Services, new_boot, resolve
+from test_overlay_process import ACTIVATE, Store
+
+NAME = "redis.vip.internal"
+
+
+class Unit:
+    """Starts a node's vipd as systemd does."""
+
+    def __init__(self, services, node):
+        self.services, self.node = services, node
+        self.store = Store(node.dir / "notify")
+        self.environment = ["env", f"NOTIFY_SOCKET={node.dir}/notify"]
+
+    def start(self):
+        """Returns when vipd says that it is ready."""
+        fds = tuple(self.store.fds.values())
+        self.services.start(self.node, pass_fds=fds, before=[
+            *self.environment, sys.executable, "-c", ACTIVATE, str(len(fds)), *map(str, fds)])
+        self.store.read_until("READY=1")
+
+
+@pytest.mark.overlay(nodes=1)
+def test_no_look_up_fails_over_a_restart(overlay):
+    [node], services = overlay.nodes, Services(overlay)
+    unit = Unit(services, node)
+    services.write(node, REDIS)
+    unit.start()
+    wait_until(lambda: resolve(node, NAME), "the name resolves")
+    with LookUps(node.netns, NAME) as look_ups:
+        for _ in range(3):
+            node.stop()
+            unit.start()
+    assert not look_ups.failures
+    with LookUps(node.netns, NAME) as look_ups:
+        node.stop(signal.SIGKILL)
+        unit.start()
+    assert len(look_ups.failures) <= 2, "only those that vipd had in its hands"
+    assert all("RCODE" not in f["error"] and "Refused" not in f["error"] for f in look_ups.failures)
+
+
+@pytest.mark.overlay(nodes=1)
+def test_an_upgrade_keeps_the_sockets_of_a_vipd_that_does_not(overlay):
+    [node], services = overlay.nodes, Services(overlay)
+    unit = Unit(services, node)
+    services.write(node, REDIS)
+    services.start(node)
+    wait_until(lambda: resolve(node, NAME), "the name resolves")
+    with LookUps(node.netns, NAME) as look_ups:
+        subprocess.run([*unit.environment, VIPD, "--config=/dev/null", "--contacts=127.0.0.1",
+                        f"--keep-sockets={node.process.pid}"], check=True)
+        for _ in range(2):
+            unit.store.read_until("FDSTORE=1")
+        assert set(unit.store.fds) == {"udp 127.0.0.61 53", "tcp 127.0.0.61 53"}
+        node.stop()
+        unit.start()
+    assert not look_ups.failures
+
+
+@pytest.mark.overlay(nodes=2)
+def test_it_is_ready_when_remembered_names_resolve(overlay):
+    """All other hosts are off, and a service of this one is not offered again yet."""
+    (server, client), services = overlay.nodes, Services(overlay)
+    services.write(server, REDIS)
+    services.write(client, REDIS.replace("redis", "own"), "own")
+    services.start()
+    addresses = wait_until(lambda: all(found := [resolve(client, n) for n in (NAME, "own.vip.internal")]) and found,
+                           "both names resolve")
+    wait_until(lambda: client.get("/v1/status")["sources"][0]["state"] == "complete", "the memory is worth saving")
+    client.stop()
+    server.stop()
+    services.remove(client, "own")
+    new_boot(client)
+    Unit(services, client).start()
+    assert client.get("/v1/status")["dns"]["known"]
+    assert [resolve(client, n) for n in (NAME, "own.vip.internal")] == addresses
+
+
+@pytest.mark.overlay(nodes=2)
+def test_without_a_memory_it_waits_for_a_neighbour_but_not_for_long(overlay):
+    (server, client), services = overlay.nodes, Services(overlay)
+    services.write(server, REDIS)
+    unit = Unit(services, client)
+    unit.start()
+    assert "status: SERVFAIL" in client.run(f"dig +tries=1 @127.0.0.61 {NAME}").stdout
+    client.stop()
+    services.start(server)
+    wait_until(lambda: resolve(server, NAME), "the server offers it")
+    with LookUps(client.netns, NAME) as look_ups:
+        unit.start()
+        assert client.get("/v1/status")["dns"]["names"] == 1
+    assert not look_ups.failures

@@ -1,0 +1,79 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Debian's nginx has the name of a VIP in its configuration, and does not start unless that resolves. Its host boots in
+worse and worse circumstances; each scenario keeps those of the one before."""
+import pytest
+from cluster import wait_until
+from vms import Network
+
+# The order of Debian's dnsmasq.service, of its next version, and of a program that needs both targets.
+NEIGHBOURS = {
+    "resolver": "Requires=network.target\nAfter=network.target\nWants=nss-lookup.target\nBefore=nss-lookup.target",
+    "late-resolver": "Wants=network-online.target\nAfter=network-online.target\nBefore=nss-lookup.target",
+    "user": "Wants=network-online.target\nAfter=network-online.target nss-lookup.target",
+}
+
+
+@pytest.fixture(scope="module")
+def hosts():
+    with Network() as net:
+        server, front = net.cluster(2)
+        server.run("systemd-run python3 -m http.server 8080 && vipctl offer web:8080 --keep")
+        front.run("vipctl offer own:8080")
+        front.write("/etc/nginx/conf.d/front.conf", "server { listen 81; location / { proxy_pass "
+                    "http://web.vip.internal:8080; } location /own { proxy_pass http://own.vip.internal:8080; } }\n")
+        for name, order in NEIGHBOURS.items():
+            front.add_unit(name, f"[Unit]\n{order}\n[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=true\n")
+        front.run("systemctl unmask nginx && systemctl enable nginx")
+        wait_until(lambda: front.run("systemctl restart nginx && curl -f localhost:81"), "nginx works")
+        yield server, front
+
+
+def reboot(vm):
+    vm.shut_down()
+    vm.boot()
+    assert "ordering cycle" not in vm.run("journalctl -b _PID=1").stdout
+    assert vm.show("nss-lookup.target", "ActiveState") == "active"
+
+
+def assert_nginx_runs(vm):
+    assert vm.show("nginx", "ActiveState") == "active", vm.run("journalctl -b -o short-monotonic -n 60").stdout
+
+
+def test_a_plain_reboot(hosts):
+    _, front = hosts
+    reboot(front)
+    assert_nginx_runs(front)
+    front.run("curl -f localhost:81 && vipctl offer own:8080")
+
+
+def test_all_other_hosts_are_off(hosts):
+    server, front = hosts
+    server.power_off()
+    reboot(front)
+    assert_nginx_runs(front)
+
+
+def test_the_network_comes_after_the_boot(hosts):
+    _, front = hosts
+    front.write("/etc/network/interfaces", "auto lo\niface lo inet loopback\n")
+    front.run("systemctl enable systemd-networkd && systemctl mask systemd-networkd-wait-online")
+    reboot(front)
+    assert_nginx_runs(front)
+    front.write("/etc/systemd/network/eth0.network", f"[Match]\nName=eth0\n[Network]\nAddress={front.address}/24\n")
+    front.run(f"ip link set eth0 up && ip address add {front.address}/24 dev eth0")
+    wait_until(lambda: f"src {front.address}" in front.run("ip route show table local dev vipd0 root 11/8").stdout,
+               "VIPs use the new address")
+
+
+def test_without_a_memory_the_boot_goes_on(hosts):
+    _, front = hosts
+    front.run("systemctl stop vipd && rm /var/lib/vipd/known-services /var/lib/vipd/names")
+    reboot(front)
+    assert front.show("vipd", "ActiveState") == "active" and front.show("vipd", "NRestarts") == "0"
+
+
+def test_with_a_bad_configuration_the_boot_goes_on(hosts):
+    _, front = hosts
+    front.write("/etc/vipd/vipd.conf", "[vipd]\nnonsense = 1\n")
+    reboot(front)
+    assert front.show("vipd", "ActiveState") == "failed" and front.show("user", "ActiveState") == "active"

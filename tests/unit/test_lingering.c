@@ -1,0 +1,142 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/* Which VIPs linger, and for how long. */
+#include "agent/kernel/lingering.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+#include "agent/table/names.h"
+
+/* The VIPs that a table can have; a bit each. */
+enum { WEB = 1, DB = 2, TASK = 4, SQUATTER = 8, WEB6 = 16 };
+
+static const struct vip all[] = {
+	{{{AF_INET, {11, 0, 0, 1}}, 80, IPPROTO_TCP}, "web.vip.internal"},
+	{{{AF_INET, {11, 0, 0, 2}}, 80, IPPROTO_TCP}, "db.vip.internal"},
+	{{{AF_INET, {11, 0, 0, 3}}, 80, IPPROTO_TCP}, "task.marathon." NAMES_SUFFIX},
+	{{{AF_INET, {11, 0, 0, 2}}, 81, IPPROTO_TCP}, "squatter.vip.internal"},
+	{{{AF_INET6, {0xfd, 1}}, 80, IPPROTO_TCP}, "web.vip.internal"},
+};
+
+static unsigned int lingering(const struct lingering *l)
+{
+	unsigned int found = 0;
+	size_t n;
+	const struct vip *vips = lingering_vips(l, &n);
+
+	for (size_t i = 0; i < n; i++)
+		for (size_t k = 0; k < ARRAY_SIZE(all); k++)
+			if (service_key_equal(&vips[i].key, &all[k].key) &&
+				strcmp(vips[i].name, all[k].name) == 0)
+				found |= 1U << k;
+	assert_int_equal(__builtin_popcount(found), n);
+	return found;
+}
+
+/* Returns those that linger then. */
+static unsigned int take(struct lingering *l, unsigned int has, bool complete, nsec_t seconds)
+{
+	struct vip_backend backend = {0};
+	struct vip vips[ARRAY_SIZE(all)];
+	struct vip_table table = {.vips = vips, .incomplete = complete ? 0 : TABLE_SERVICES};
+
+	for (size_t i = 0; i < ARRAY_SIZE(all); i++)
+		if (has >> i & 1)
+			vips[table.n_vips++] = (struct vip){.key = all[i].key,
+				.name = all[i].name,
+				.n_backends = 1,
+				.backends = &backend};
+	lingering_set_table(l, &table, seconds * NSEC_PER_SEC);
+	return lingering(l);
+}
+
+static struct lingering *load(char *text)
+{
+	struct lingering *l = lingering_new();
+	FILE *f = fmemopen(text, strlen(text), "r");
+
+	lingering_load(l, f);
+	fclose(f);
+	return l;
+}
+
+static void test_a_withdrawn_name_lingers_for_a_minute(void **state)
+{
+	struct lingering *l = lingering_new();
+
+	assert_int_equal(take(l, WEB | DB | TASK, true, 1), 0);
+	assert_int_equal(take(l, DB, true, 10), WEB);
+	assert_int_equal(take(l, 0, true, 69), WEB | DB);
+	assert_int_equal(lingering_deadline(l), 70 * NSEC_PER_SEC);
+	assert_int_equal(take(l, 0, true, 70), DB);
+	assert_int_equal(take(l, DB, true, 71), 0);
+	assert_int_equal(lingering_deadline(l), UINT64_MAX);
+	assert_int_equal(take(l, 0, true, 128), DB);
+	assert_int_equal(lingering_deadline(l), 188 * NSEC_PER_SEC);
+	lingering_free(l);
+}
+
+static void test_it_gives_way_to_a_new_owner_of_its_address(void **state)
+{
+	struct lingering *l = lingering_new();
+
+	take(l, DB, true, 1);
+	assert_int_equal(take(l, 0, true, 2), DB);
+	assert_int_equal(take(l, SQUATTER, true, 3), 0);
+	lingering_free(l);
+}
+
+static void test_an_address_that_nobody_was_told_does_not_linger(void **state)
+{
+	struct lingering *l = lingering_new();
+
+	take(l, WEB | WEB6, true, 1);
+	lingering_set_hidden(l, &all[4].key.address, 1);
+	assert_int_equal(take(l, 0, true, 2), WEB);
+	lingering_free(l);
+}
+
+static void test_after_a_start_the_minute_waits_for_the_source(void **state)
+{
+	struct lingering *l = lingering_new();
+	AUTO_FREE char *text = NULL;
+
+	take(l, WEB | DB | WEB6, true, 1);
+	take(l, WEB | WEB6, true, 2);
+	text = lingering_take_text(l);
+	take(l, WEB, true, 3);
+	assert_null(lingering_take_text(l));
+	lingering_free(l);
+
+	l = load(text);
+	assert_int_equal(lingering(l), WEB | DB | WEB6);
+	assert_int_equal(take(l, WEB | WEB6, false, 1), DB);
+	assert_int_equal(take(l, WEB | WEB6, true, 500), DB);
+	assert_int_equal(take(l, WEB | WEB6, true, 560), 0);
+	lingering_free(l);
+}
+
+static void test_what_is_no_line_is_skipped(void **state)
+{
+	char text[] = "\ntcp\ntcp 11.0.0.1 0 a\ntcp 11.0.0.1 65536 a\ntcp 11.0.0 80 a\n"
+		      "tcp 11.0.0.2 80 db.vip.internal later\ntcp 11.0.0.1 80 out.of.order\n";
+	struct lingering *l = load(text);
+
+	assert_int_equal(lingering(l), DB);
+	lingering_free(l);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_a_withdrawn_name_lingers_for_a_minute),
+		cmocka_unit_test(test_it_gives_way_to_a_new_owner_of_its_address),
+		cmocka_unit_test(test_an_address_that_nobody_was_told_does_not_linger),
+		cmocka_unit_test(test_after_a_start_the_minute_waits_for_the_source),
+		cmocka_unit_test(test_what_is_no_line_is_skipped),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,117 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "tools/vipctl/offer_drain.h"
+
+#include <stdio.h>
+#include <unistd.h>
+
+#include "agent/base/util.h"
+#include "tools/vipctl/answer.h"
+#include "tools/vipctl/client.h"
+
+/* Each node counts its connections once a second, and needs a moment to tell the others. */
+#define COUNTED_AFTER (3 * NSEC_PER_SEC)
+#define ASK_EVERY_US 250000
+/* The withdrawal ends the drain. If this command dies before, the drain ends so many seconds after the wait would have. */
+#define DRAIN_MARGIN 5
+/* For vipd to notice the withdrawal, and for the other nodes to hear of it. */
+#define NOTICE_TIME NSEC_PER_SEC
+#define NOTICE_EVERY_US 20000
+
+static bool is_backend(const struct offer_drain *d, json_object *b)
+{
+	char text[ENDPOINT_STRLEN];
+	struct ip_addr address;
+
+	return ip_addr_parse(get_text(b, "address", ""), &address) == 0 &&
+	       strcmp(endpoint_format(&address, (uint16_t)get_int(b, "port"), text), d->backend) ==
+		       0;
+}
+
+/* What vipd says about the backend, in all its VIPs. All false if it does not answer. */
+struct progress {
+	bool drained, moved;
+	bool connected; /* only where it has moved: a VIP without another backend gets new connections all the time */
+};
+
+/* It may be listed under a drain of the whole node. */
+static struct progress ask_progress(const struct offer_drain *d)
+{
+	struct progress p = {0};
+	json_object *drains = NULL;
+
+	if (client_try(d->socket, "GET", "/v1/drains", &drains) < 0)
+		return p;
+	for (size_t i = 0; i < get_length(drains); i++) {
+		json_object *backends = get(json_object_array_get_idx(drains, i), "backends");
+
+		for (size_t k = 0; k < get_length(backends); k++) {
+			json_object *b = json_object_array_get_idx(backends, k);
+
+			if (!is_backend(d, b))
+				continue;
+			p.drained = true;
+			p.moved |= !get_bool(b, "used");
+			p.connected |= !get_bool(b, "used") && get_int(b, "connections") > 0;
+		}
+	}
+	json_object_put(drains);
+	return p;
+}
+
+/* Returns the backend, or NULL. */
+static char *order_drain(const char *socket, const struct offered *service, unsigned long seconds)
+{
+	char text[ENDPOINT_STRLEN];
+	AUTO_FREE char *target = NULL, *path = NULL;
+	json_object *answer = NULL;
+	char *backend;
+
+	if (service->address.family)
+		endpoint_format(&service->address, service->port, text);
+	else
+		snprintf(text, sizeof(text), ":%u", service->port);
+	target = client_escape(text);
+	path = xasprintf("/v1/drain?q=%s&by=withdraw&for=%lu", target, seconds + DRAIN_MARGIN);
+	/* This question has a short time-out, and a unit must not wait for a vipd that hangs. */
+	if (client_try(socket, "GET", "/v1/status", &answer) < 0)
+		return NULL;
+	json_object_put(STEAL(answer));
+	if (client_try(socket, "POST", path, &answer) < 0)
+		return NULL;
+	backend = xstrdup(get_text(answer, "backend", ""));
+	json_object_put(answer);
+	return backend;
+}
+
+struct offer_drain offer_drain_begin(
+	const char *socket, const struct offered *service, unsigned long seconds)
+{
+	struct offer_drain d = {.socket = socket, .backend = order_drain(socket, service, seconds)};
+	nsec_t begun = now_ns();
+
+	if (!d.backend)
+		fprintf(stderr,
+			"vipctl: warning: vipd does not answer, or does not know %s; withdrawing "
+			"it "
+			"without a drain\n",
+			service->vip);
+	while (d.backend && now_ns() - begun < seconds * NSEC_PER_SEC) {
+		struct progress p = ask_progress(&d);
+
+		d.moved = p.moved;
+		if (!p.moved || (!p.connected && now_ns() - begun >= COUNTED_AFTER))
+			break;
+		usleep(ASK_EVERY_US);
+	}
+	return d;
+}
+
+void offer_drain_end(struct offer_drain *d)
+{
+	nsec_t end = now_ns() + NOTICE_TIME;
+
+	/* An offer that came back before vipd has missed it would still be drained. */
+	while (d->backend && now_ns() < end && (d->moved || ask_progress(d).drained))
+		usleep(NOTICE_EVERY_US);
+	free(STEAL(d->backend));
+}
