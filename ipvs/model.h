@@ -80,7 +80,7 @@ struct destination {
 	uint32_t forward;         /* IP_VS_CONN_F_FWD_MASK bits; 0 is masquerade. Read only. */
 	uint32_t n_active;        /* connections, as the kernel last told; 0 in wanted states */
 	uint32_t n_inactive;
-	uint32_t share; /* in wanted states: the weight without slow start. Not for the kernel. */
+	uint32_t share; /* in wanted states: its weight while all is well. Not for the kernel. */
 	uint16_t place; /* in the kernel's list, from 1; 0: it was not read */
 	bool has_sticky_clients; /* as the kernel last told; also idle ones */
 };

@@ -278,37 +278,67 @@ static uint64_t splitmix64(uint64_t *state)
 	return z ^ (z >> 31);
 }
 
-/* Mixes the key into the seed, so that one node's services do not all start alike. */
-static uint64_t seed_of(uint64_t seed, const struct service_key *key)
+static uint64_t mix(uint64_t state, const struct ip_addr *address, uint16_t port)
 {
-	uint64_t words[3] = {(uint64_t)key->protocol << 32 | key->port};
+	uint64_t words[3] = {port};
 
-	memcpy(&words[1], key->address.bytes, sizeof(key->address.bytes));
+	memcpy(&words[1], address->bytes, sizeof(address->bytes));
 	for (size_t i = 0; i < 3; i++) {
-		seed ^= words[i];
-		seed = splitmix64(&seed);
+		state ^= words[i];
+		state = splitmix64(&state);
 	}
-	return seed;
+	return state;
 }
 
-/* Fisher and Yates, over the destination steps that were emitted since `first`. */
-static void shuffle_from(struct planner *pl, size_t first, const struct service_key *key)
+/* Each unit of the share draws a lot. So the chance to have the greatest of all is in proportion to the share. */
+uint64_t destination_rank(uint64_t seed, const struct service_key *key, const struct destination *d)
+{
+	uint64_t state = mix(mix(seed, &key->address, key->port), &d->address, d->port);
+	uint64_t best = splitmix64(&state);
+
+	for (uint32_t i = 1; i < d->share; i++) {
+		uint64_t lot = splitmix64(&state);
+
+		best = lot > best ? lot : best;
+	}
+	return best;
+}
+
+struct ranked {
+	uint64_t rank;
+	struct destination destination;
+};
+
+static int ranked_cmp(const void *pa, const void *pb)
+{
+	const struct ranked *a = pa, *b = pb;
+
+	return (a->rank > b->rank) - (a->rank < b->rank);
+}
+
+/* Sorts the destination steps that were emitted since `first`. The one that is added last is the first in IPVS. */
+static void best_last(struct planner *pl, size_t first, const struct service_key *key)
 {
 	size_t n = pl->plan->n_steps - first;
+	struct ranked *list;
 	struct step *steps;
-	uint64_t state;
 
 	if (n < 2)
 		return;
 	steps = pl->plan->steps + first;
-	state = seed_of(pl->options.seed, key);
-	for (size_t i = n - 1; i > 0; i--) {
-		size_t j = splitmix64(&state) % (i + 1);
-		struct step tmp = steps[i];
-
-		steps[i] = steps[j];
-		steps[j] = tmp;
+	list = reallocarray(NULL, n, sizeof(*list));
+	if (!list) {
+		pl->out_of_memory = true;
+		return;
 	}
+	for (size_t i = 0; i < n; i++)
+		list[i] = (struct ranked){
+			destination_rank(pl->options.seed, key, &steps[i].destination),
+			steps[i].destination};
+	qsort(list, n, sizeof(*list), ranked_cmp);
+	for (size_t i = 0; i < n; i++)
+		steps[i].destination = list[i].destination;
+	free(list);
 }
 
 /* Weights that rise from 0 come before those that fall to it, so that a service which has
@@ -371,7 +401,7 @@ static void plan_destinations(struct planner *pl, const struct service *have,
 		if (d.kind == kind)
 			emit_destination(pl, kind, &want->key, d.destination);
 	if (kind == STEP_DESTINATION_ADD)
-		shuffle_from(pl, first, &want->key);
+		best_last(pl, first, &want->key);
 	if (kind == STEP_DESTINATION_EDIT)
 		raise_first(pl, first);
 }

@@ -91,9 +91,7 @@ struct plan_sources {
 };
 
 struct plan_options {
-	/* Seeds the order in which new destinations are added to each service, so that the
-	 * nodes of a cluster do not all start with the same one (IPVS' wlc breaks ties by
-	 * position). Any value that differs per node. */
+	/* For destination_rank(). Any value that differs per node. */
 	uint64_t seed;
 	/* Instead of the sources that the routes of a state bear, so that one wanted state
 	 * serves namespaces with different addresses; NULL: those. `have_sources` is for a
@@ -105,6 +103,10 @@ struct plan_options {
 	/* `have` was read without destinations: those of services that exist are left alone. */
 	bool skip_destinations;
 };
+
+/* IPVS' wlc breaks ties by position, so the nodes of a cluster must not all have the same order. On the node with this
+ * seed, the wanted destination with the greatest rank belongs first (weighted rendezvous hashing). */
+uint64_t destination_rank(uint64_t seed, const struct service_key *key, const struct destination *d);
 
 /* True if `svc`, found in `have`, is vipd's own (see SERVICE_SIGNATURE). */
 bool kernel_state_owns(const struct kernel_state *have, const struct service *svc);

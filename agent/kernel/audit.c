@@ -76,6 +76,8 @@ static void run_audit(struct audit *a)
 	if (a->error >= 0)
 		a->error = a->look ? a->look(a, kernel) : look_twice(a, kernel);
 	kernel_free(kernel);
+	if (a->error >= 0 && a->then)
+		a->then(a);
 	if (a->error < 0) {
 		a->have = kernel_state_free(a->have);
 		plan_done(&a->plan);

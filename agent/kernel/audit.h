@@ -21,6 +21,8 @@ struct audit {
 	struct plan_options options;
 	/* Called in the thread instead of reading and comparing; returns `error`. May be NULL. */
 	int (*look)(struct audit *audit, struct kernel *kernel);
+	/* Called in the thread after that has succeeded. May be NULL. */
+	void (*then)(struct audit *audit);
 	void (*done)(struct audit *audit); /* called from the event loop */
 	void *userdata;
 

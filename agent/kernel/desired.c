@@ -82,7 +82,7 @@ static struct destination destination_of(
 		.address = local ? b->local_address : b->address,
 		.port = local ? b->local_port : b->port,
 		.weight = weight,
-		.share = weight,
+		.share = weight ?: options_or_none(b->options)->weight,
 	};
 }
 

@@ -16,6 +16,8 @@
  *
  * The cutter holds deletions back that would end connections. A plan that lacks such steps does not settle: the cutter
  * says when to make the next one.
+ *
+ * The last portions of a plan put the destinations in this node's order (order.h).
  */
 #include "agent/kernel/reconcile.h"
 
@@ -27,9 +29,9 @@
 #include "agent/base/loop.h"
 #include "agent/base/turn.h"
 #include "agent/kernel/additions.h"
-#include "agent/kernel/affinity.h"
 #include "agent/kernel/cut/at_once.h"
 #include "agent/kernel/cut/cutter.h"
+#include "agent/kernel/order.h"
 #include "agent/kernel/wanted.h"
 
 /* How long one portion may hold the event loop. */
@@ -58,6 +60,7 @@ struct audit_job {
 	struct reconcile *reconcile; /* NULL: nobody wants the result any more */
 	struct wanted *want;
 	uint64_t generation;
+	struct order_queue misplaced; /* the thread's result */
 };
 
 struct reconcile {
@@ -79,6 +82,7 @@ struct reconcile {
 	struct audit_job *reading; /* nothing is applied until it has ended */
 	uint64_t n_route_steps;    /* that the kernel has taken */
 	struct plan plan;
+	struct order_queue unordered;
 	size_t cursor;        /* next step of the plan */
 	size_t portion;       /* steps of the next portion */
 	size_t n_errors;      /* of this plan */
@@ -220,6 +224,7 @@ static void run_plan(struct reconcile *r)
 		additions_sort(&r->plan, r->lost);
 	if (r->cutter)
 		r->n_held = cutter_begin_plan(r->cutter, r->kernel, r->have, &r->plan);
+	order_queue_add_planned(&r->unordered, r->have, &r->plan);
 	r->stats.n_conflicts = r->plan.n_conflicts;
 	r->cursor = 0;
 	r->n_errors = 0;
@@ -568,6 +573,18 @@ static int on_retry(sd_event_source *s, uint64_t usec, void *userdata)
 	return 0;
 }
 
+/* In what is left of the portion's time. False: it needs another one. A cut does not wait: its next plan does this. */
+static bool put_in_order(struct reconcile *r, nsec_t begun)
+{
+	while (r->unordered.n > 0 && r->n_held == 0 && r->n_errors == 0) {
+		if (order_next(&r->unordered, r->kernel, r->want->state, r->options.seed) < 0)
+			r->n_errors++;
+		if (now_ns() - begun > PORTION_TARGET)
+			return r->unordered.n == 0;
+	}
+	return true;
+}
+
 static int on_portion(sd_event_source *s, int fd, uint32_t events, void *userdata)
 {
 	struct reconcile *r = userdata;
@@ -592,20 +609,13 @@ static int on_portion(sd_event_source *s, int fd, uint32_t events, void *userdat
 			take_over(r, n, errors, n_errors);
 			if (r->cutter)
 				cutter_applied(r->cutter, r->have, &r->plan.steps[r->cursor], n);
-			if (!affinity_order(r->kernel, r->want->state, r->options.seed,
-				    &r->plan.steps[r->cursor], n, AFFINITY_SMALL))
-				r->n_errors++;
 			r->cursor += n;
 		}
 		if (n == r->portion)
 			adapt_portion(r, now_ns() - begun);
 	}
-	if (n > 0 && r->cursor == r->plan.n_steps &&
-		!affinity_order(r->kernel, r->want->state, r->options.seed, r->plan.steps,
-			r->plan.n_steps, AFFINITY_LARGE))
-		r->n_errors++;
 	r->stats.n_pending = r->plan.n_steps - r->cursor + r->n_held;
-	if (r->cursor == r->plan.n_steps || r->n_errors > 0)
+	if ((r->cursor == r->plan.n_steps && put_in_order(r, begun)) || r->n_errors > 0)
 		plan_ended(r);
 	return 0;
 }
@@ -651,11 +661,11 @@ static void repair(struct reconcile *r, struct audit *a)
 	kernel_state_free(r->lost);
 	r->lost = r->have;
 	r->have = STEAL(a->have);
-	if (a->plan.n_steps == 0) {
+	if (a->plan.n_steps + r->unordered.n == 0) {
 		r->lost = kernel_state_free(r->lost);
 		return;
 	}
-	if (!r->failing)
+	if (a->plan.n_steps > 0 && !r->failing)
 		log_warning("kernel: differs from the table in %zu steps, repairing: %s%s",
 			a->plan.n_steps, step_format(&a->plan.steps[0], buf),
 			a->plan.n_steps > 1 ? ", ..." : "");
@@ -712,6 +722,14 @@ static void take_outdated(struct reconcile *r, const struct audit *a)
 	read_beside(r);
 }
 
+/* In the auditor's thread. */
+static void find_misplaced(struct audit *a)
+{
+	struct audit_job *job = a->userdata;
+
+	order_queue_add_misplaced(&job->misplaced, a->have, a->want, a->options.seed);
+}
+
 static void on_audited(struct audit *a)
 {
 	struct audit_job *job = a->userdata;
@@ -722,6 +740,7 @@ static void on_audited(struct audit *a)
 		r->stats.n_audits++;
 		r->stats.last_audit = now_ns();
 		r->stats.last_audit_duration = a->duration;
+		order_queue_take(&r->unordered, &job->misplaced);
 		if (a->error < 0)
 			log_error("audit: the kernel cannot be read: %s", strerror(-a->error));
 		else if (job->generation == r->generation && !r->stats.busy)
@@ -729,6 +748,7 @@ static void on_audited(struct audit *a)
 		else if (r->want && !r->reading)
 			take_outdated(r, a);
 	}
+	order_queue_done(&job->misplaced);
 	wanted_unref(job->want);
 	kernel_state_free(a->have);
 	plan_done(&a->plan);
@@ -750,6 +770,7 @@ void reconcile_audit(struct reconcile *r)
 		.open = r->kernel_options,
 		.want = r->want->state,
 		.options = r->options,
+		.then = find_misplaced,
 		.done = on_audited,
 		.userdata = job,
 	};
@@ -928,6 +949,7 @@ struct reconcile *reconcile_free(struct reconcile *r)
 	kernel_state_free(r->lost);
 	wanted_unref(r->want);
 	kernel_free(r->kernel);
+	order_queue_done(&r->unordered);
 	free(r->aside);
 	free(r);
 	return NULL;

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Which backend a sticky client chooses. A node draws lots for each VIP, so many VIPs stand for many nodes here.
-tests/unit/test_affinity.c has the shares."""
+tests/unit/test_order.c has the shares."""
 import collections
 
 import pytest

@@ -1,6 +1,6 @@
 # One program per module under test: name and what it may link.
 unit_tests = {
-  'affinity': dep_kernel,
+  'order': dep_kernel,
   'builder': [dep_sources, dep_kernel],
   'checker': dep_readiness,
   'checks': dep_agent,
@@ -102,7 +102,7 @@ unit_tests += {'publish': dep_paper}
 # Those that start threads. `tests/run tsan` builds only these, and what they link.
 threaded = ['builder', 'checker', 'queue', 'reconcile', 'state_file', 'stream']
 # Those that call test_seed(). `tests/run long` runs them with a new seed.
-seeded = ['affinity', 'ways', 'builder', 'desired', 'facts', 'json', 'local', 'model', 'names', 'owners', 'plan', 'publish', 'reconcile',
+seeded = ['order', 'ways', 'builder', 'desired', 'facts', 'json', 'local', 'model', 'names', 'owners', 'plan', 'publish', 'reconcile',
   'revisions', 'slots', 'tombstones', 'traefik', 'truncation', 'vip_keep']
 foreach name, deps : unit_tests
   test(name, executable('test-' + name, 'test_' + name + '.c', dependencies: [deps, dep_cmocka],

@@ -20,7 +20,6 @@
 #include <sys/vfs.h>
 
 #include "agent/base/node.h"
-#include "agent/kernel/affinity.h"
 #include "agent/kernel/audit.h"
 #include "agent/kernel/cut/at_once.h"
 #include "agent/kernel/sysctl.h"
@@ -198,6 +197,7 @@ int visit_enter(struct visit *v)
 
 void visit_close(struct visit *v)
 {
+	order_queue_done(&v->unordered);
 	v->kernel = kernel_free(v->kernel);
 	cleanup_close(&v->fd);
 	v->fd = -1;
@@ -218,6 +218,16 @@ static void make_plan(struct visit *v, struct plan *p, const struct kernel_state
 
 	if (plan_make(p, have, want, &options) < 0)
 		abort(); /* out of memory, as everywhere in agent/ */
+	order_queue_add_planned(&v->unordered, have, p);
+}
+
+static int put_in_order(struct visit *v, const struct kernel_state *want)
+{
+	int r = 0;
+
+	while (r == 0 && v->unordered.n > 0)
+		r = order_next(&v->unordered, v->kernel, want, v->seed);
+	return r < 0 ? fail(v, "the backends of a VIP cannot be put in order", r) : 0;
 }
 
 static int apply_part(void *visit, const struct plan *p)
@@ -248,9 +258,7 @@ static int apply(struct visit *v, const struct plan *p, const struct kernel_stat
 	v->n_failing = 0;
 	v->problem[0] = '\0';
 	r = cut_at_once(&how, p);
-	if (r == 0 && !affinity_order(v->kernel, want, v->seed, p->steps, p->n_steps, AFFINITY_ALL))
-		return fail(v, "the backends of a sticky VIP cannot be put in order", -EIO);
-	return r;
+	return r < 0 ? r : put_in_order(v, want);
 }
 
 /* Reads the namespace and plans from there. Without `full`, destinations of services that exist are not compared. 0
@@ -264,6 +272,8 @@ static int look(struct visit *v, const struct kernel_state *want, bool full, str
 	if (r < 0)
 		return fail(v, "it cannot be read", r);
 	make_plan(v, p, have, want, NULL, !full);
+	if (full)
+		order_queue_add_misplaced(&v->unordered, have, want, v->seed);
 	kernel_state_free(have);
 	return 0;
 }
@@ -355,7 +365,7 @@ int visit_audit(struct visit *v, struct wanted *want, bool full)
 
 	if (r < 0 || first.n_steps + first.n_conflicts == 0) {
 		plan_done(&first);
-		return r;
+		return r < 0 ? r : put_in_order(v, want->state);
 	}
 	reached(v, NULL);
 	/* A dump may lack entries. What two dumps lack is missing. */

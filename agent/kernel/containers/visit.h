@@ -5,8 +5,8 @@
  * it, and closes everything. An open socket or descriptor would keep the namespace alive after its container. Blocks.
  */
 #include "agent/base/util.h"
+#include "agent/kernel/order.h"
 #include "agent/kernel/wanted.h"
-#include "ipvs/kernel.h"
 
 /* Longest text about what is wrong, with its final NUL. */
 #define VISIT_PROBLEM_SIZE (STEP_STRLEN + 64)
@@ -53,6 +53,7 @@ struct visit {
 	/* its own */
 	int fd;
 	struct kernel *kernel;
+	struct order_queue unordered;
 };
 
 /* These return 0, or a negative errno with v->problem set. Always call visit_close() at the end. */
