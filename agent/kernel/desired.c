@@ -165,6 +165,19 @@ static void cut_predecessors(
 	}
 }
 
+/* True if some destination rests. */
+static bool let_rest(struct builder *b, struct service *svc)
+{
+	struct resting *r = &b->out->resting;
+	size_t first = r->n;
+
+	if (b->in->kernel && svc->flags == SERVICE_STICKY)
+		sticky_find_resting(r, b->in->kernel, kernel_state_find(b->in->have, &svc->key), svc);
+	for (size_t i = first; i < r->n; i++)
+		service_find_destination(svc, &r->list[i].address, r->list[i].port)->weight = 0;
+	return r->n > first;
+}
+
 static void add_vip(struct builder *b, const struct vip *vip)
 {
 	struct service *svc = kernel_state_service(b->out->want, &vip->key);
@@ -190,7 +203,7 @@ static void add_vip(struct builder *b, const struct vip *vip)
 		*ARRAY_ADD(b->young, b->n_young) = vip->key;
 	if (j->silent)
 		*ARRAY_ADD(b->out->silent, b->out->n_silent) = vip->key;
-	if (j->all_down || b->out->n_refused > n_refused)
+	if (let_rest(b, svc) || j->all_down || b->out->n_refused > n_refused)
 		*ARRAY_ADD(b->out->special, b->out->n_special) = vip->key;
 }
 
@@ -452,6 +465,7 @@ struct desired *desired_free(struct desired *d)
 	kernel_state_free(d->want);
 	free(d->refused);
 	free(d->silent);
+	free(d->resting.list);
 	free(d->special);
 	free(d->circumstances);
 	free(d->unwell);

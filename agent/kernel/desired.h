@@ -2,13 +2,14 @@
 #pragma once
 /*
  * Makes the state that this node's kernel should hold from the cluster's table and what is particular to the node.
- * Pure.
+ * Pure, except that it reads the counts of a sticky service to which a backend returns.
  */
 #include "agent/base/node.h"
 #include "agent/cluster/health.h"
 #include "agent/kernel/drain.h"
 #include "agent/kernel/families.h"
 #include "agent/kernel/ramp.h"
+#include "agent/kernel/sticky.h"
 #include "agent/readiness/readiness.h"
 #include "agent/table/vip_table.h"
 
@@ -27,6 +28,7 @@ struct desired {
 	/* VIPs of which no backend can take connections; sorted. */
 	size_t n_silent;
 	struct service_key *silent;
+	struct resting resting; /* these have weight 0; call again until there are none */
 	/* For the next call: VIPs whose services it cannot share, sorted; and everything except the VIP itself that
 	 * decides about a VIP, as bytes. */
 	size_t n_special;
@@ -57,6 +59,7 @@ struct desired_input {
 		*inherited;    /* stays beside the table (leftovers.h); NULL: nothing */
 	const struct vip *lingering; /* services without destinations (lingering.h) */
 	size_t n_lingering;
+	struct kernel *kernel; /* for sticky.h; NULL: nothing rests */
 	struct drains *drains; /* brought up to date */
 	struct ramps *ramps;   /* brought up to date */
 	struct counted reading; /* for the ramps */

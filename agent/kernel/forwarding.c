@@ -2,6 +2,7 @@
 #include "agent/kernel/forwarding.h"
 
 #include <errno.h>
+#include <sys/param.h>
 #include <systemd/sd-id128.h>
 
 #include "agent/base/array.h"
@@ -20,6 +21,8 @@
 #define DRAIN_SERVICES 100
 /* Destinations that are read in one tick. Drains in a service that does not fit last until drain_timeout. */
 #define DRAIN_DESTINATIONS 10000
+/* How often the connections of resting destinations are counted (sticky.h). They rest for minutes. */
+#define REST_TICK (10 * NSEC_PER_SEC)
 
 static void put_drains(FILE *f, const void *drains)
 {
@@ -142,6 +145,7 @@ static void update(struct forwarding *f, enum event_cause cause, const struct vi
 		.n_allowed = f->config->allow_vips.n,
 		.have = reconcile_have(f->reconcile),
 		.inherited = f->inherited,
+		.kernel = reconcile_kernel(f->reconcile),
 		.drains = f->drains,
 		.ramps = f->ramps,
 		.reading = reading_for_ramps(f),
@@ -175,7 +179,8 @@ static void update(struct forwarding *f, enum event_cause cause, const struct vi
 	desired_free(before);
 	hide_unused(f);
 	save_names(f);
-	timer_at(f->ramp_tick, ramps_deadline(f->ramps, in.now, in.slow_start));
+	timer_at(f->ramp_tick, MIN(ramps_deadline(f->ramps, in.now, in.slow_start),
+				       f->desired->resting.n ? in.now + REST_TICK : UINT64_MAX));
 	if (f->desired->drains_changed)
 		state_file_save(f->drains_file, drains_copy(f->drains));
 	keep_ticking(f);

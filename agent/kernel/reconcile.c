@@ -116,6 +116,11 @@ const struct kernel_state *reconcile_have(const struct reconcile *r)
 	return r->have;
 }
 
+struct kernel *reconcile_kernel(const struct reconcile *r)
+{
+	return r->kernel;
+}
+
 uint64_t reconcile_routes_version(const struct reconcile *r)
 {
 	return 1 + r->generation + r->n_route_steps + r->stats.n_reads + r->stats.n_audits;

@@ -86,6 +86,7 @@ int reconcile_evict(struct reconcile *r, const struct ip_addr *address);
 
 const struct reconcile_stats *reconcile_stats(const struct reconcile *r);
 const struct kernel_state *reconcile_have(const struct reconcile *r);
+struct kernel *reconcile_kernel(const struct reconcile *r); /* only to read; borrowed */
 /* Grows whenever the routes that are there, or those that are wanted, may have changed. Never 0. */
 uint64_t reconcile_routes_version(const struct reconcile *r);
 /* How many services of reconcile_have() are vipd's own, and their destinations. Costs next to nothing unless it

@@ -102,6 +102,7 @@ class TwoBackends:
     def start(self, n):
         if n is self.old:
             n.vipd = n.spawn("vipd-old", [LAST_VIPD] + n.vipd_command(services_dir=n.dir)[1:])
+            n.vipd.wait_listening(n.socket)
         else:
             n.start_vipd(services_dir=n.dir)
 

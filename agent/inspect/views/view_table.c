@@ -70,7 +70,11 @@ json_object *view_backend(const struct daemon *d, const struct why_input *in, co
 	put_bool(o, "local", local);
 	put_string(o, "refused", refused ? why_refusal_text(in, refused->reason) : NULL);
 	put_bool(o, "usable", why_is_usable(r));
-	put_string(o, "resting", why_resting(r));
+	put_string(o, "resting",
+		in->desired && sticky_rests(&in->desired->resting,
+				       &(struct drain_key){vip->key, *address, port})
+			? "its sticky clients have moved"
+			: why_resting(r));
 	put_string(o, "options", options);
 	put_string(o, "origin", options_or_none(b->options)->origin);
 	put_string(o, "problem", problem);

@@ -66,6 +66,11 @@ static void add_destination(struct trace *t, const struct drain_key *k,
 	if (!dest) {
 		text = xasprintf("destination %s is missing", buf);
 		why_absent(t, text);
+	} else if (t->in->desired && sticky_rests(&t->in->desired->resting, k)) {
+		why_step(t, SEVERITY_NOTE, NULL,
+			"destination %s rests on this node, so that sticky clients do not return to "
+			"it, until IPVS has forgotten its %u active connections and %u inactive",
+			buf, dest->n_active, dest->n_inactive);
 	} else if (dest->weight == 0 && b->weight > 0) {
 		text = xasprintf("destination %s has weight 0 in the kernel, and %u in the table",
 			buf, b->weight);

@@ -22,6 +22,7 @@
 #include "agent/base/node.h"
 #include "agent/kernel/audit.h"
 #include "agent/kernel/cut/at_once.h"
+#include "agent/kernel/sticky.h"
 #include "agent/kernel/sysctl.h"
 #include "ipvs/netns.h"
 
@@ -218,6 +219,7 @@ static void make_plan(struct visit *v, struct plan *p, const struct kernel_state
 
 	if (plan_make(p, have, want, &options) < 0)
 		abort(); /* out of memory, as everywhere in agent/ */
+	v->rests = sticky_filter_plan(p, v->kernel, have, want);
 	order_queue_add_planned(&v->unordered, have, p);
 }
 
@@ -282,7 +284,8 @@ static void reached(struct visit *v, struct wanted *want)
 {
 	struct wanted *old = v->memory->reached;
 
-	v->memory->reached = want && !v->n_failing && !v->n_conflicts ? wanted_ref(want) : NULL;
+	v->memory->reached =
+		want && !v->n_failing && !v->n_conflicts && !v->rests ? wanted_ref(want) : NULL;
 	v->memory->sources = v->sources;
 	wanted_unref(old);
 }
@@ -363,7 +366,7 @@ int visit_audit(struct visit *v, struct wanted *want, bool full)
 	size_t n_seen;
 	int r = look(v, want->state, full, &first);
 
-	if (r < 0 || first.n_steps + first.n_conflicts == 0) {
+	if (r < 0 || first.n_steps + first.n_conflicts + v->rests == 0) {
 		plan_done(&first);
 		return r < 0 ? r : put_in_order(v, want->state);
 	}

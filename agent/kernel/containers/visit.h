@@ -54,6 +54,7 @@ struct visit {
 	int fd;
 	struct kernel *kernel;
 	struct order_queue unordered;
+	bool rests; /* a destination does, here only: the next visit has to read (sticky.h) */
 };
 
 /* These return 0, or a negative errno with v->problem set. Always call visit_close() at the end. */
