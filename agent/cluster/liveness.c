@@ -317,6 +317,21 @@ bool liveness_stands_for_host(const struct liveness *l, const struct overlay_nod
 	return true;
 }
 
+const struct overlay_node *liveness_successor(
+	const struct liveness *l, uint64_t id, uint64_t incarnation, const struct ip_addr *address)
+{
+	const struct claim *c = find_claim(l, address);
+
+	for (size_t i = 0; c && i < c->n; i++) {
+		const struct overlay_node *n = &c->by[i]->node;
+
+		if (n->id != id && ip_addr_equal(&n->addresses[0], address) &&
+			(n->status == GOSSIP_STATUS_UP || n->incarnation > incarnation))
+			return n;
+	}
+	return NULL;
+}
+
 size_t liveness_count_hosts(const struct liveness *l, enum gossip_status status)
 {
 	size_t n = 0;

@@ -119,6 +119,46 @@ static void expect(const struct world *w, const char *wanted)
 	assert_string_equal(got, wanted);
 }
 
+/* Another id at the same address, which started in this second. */
+static bool hear_newcomer(struct world *w, enum gossip_status status, uint64_t started)
+{
+	const struct overlay_node node = {.id = ID + 1,
+		.incarnation = started << 32,
+		.status = status,
+		.n_addresses = 1,
+		.addresses = {{AF_INET, {10, 0, 0, 5}}}};
+	bool again;
+
+	liveness_node(w->liveness, &node, 1);
+	hosts_find_replaced(w->hosts, NULL, w->wall, &again);
+	return again;
+}
+
+static void test_services_end_when_another_id_has_their_address(void **state)
+{
+	struct world *w = *state;
+
+	tell(w, 1, PASSES);
+	hear(w, GOSSIP_STATUS_UP, 1);
+	hear_newcomer(w, GOSSIP_STATUS_UP, WALL - 60);
+	expect(w, "1"); /* both are up */
+	hear(w, GOSSIP_STATUS_AGENTLESS, 1);
+	assert_true(hear_newcomer(w, GOSSIP_STATUS_UP, WALL));
+	expect(w, "1"); /* it may be about to offer the same */
+	w->wall += 5;
+	assert_false(hear_newcomer(w, GOSSIP_STATUS_UP, WALL));
+	expect(w, "-");
+	restart(w, "first", 1);
+	expect(w, "-");
+	tell(w, 1, PASSES); /* a neighbour still has it */
+	hear(w, GOSSIP_STATUS_DOWN, 1);
+	hear_newcomer(w, GOSSIP_STATUS_DOWN, WALL);
+	expect(w, "-");
+	hear(w, GOSSIP_STATUS_UP, 1);
+	hear_newcomer(w, GOSSIP_STATUS_DOWN, WALL);
+	expect(w, "1");
+}
+
 static void test_a_node_speaks_for_its_own_addresses(void **state)
 {
 	struct world *w = *state;
@@ -239,6 +279,8 @@ static void test_an_old_memory_is_not_used(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(
+			test_services_end_when_another_id_has_their_address, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_a_node_speaks_for_its_own_addresses, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(

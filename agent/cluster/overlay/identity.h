@@ -18,6 +18,12 @@ struct identity {
 	uint64_t incarnation; /* number of the start << 32 | what tells two copies apart */
 };
 
+/* About when this start was, by its node's clock: s since 1970. */
+static inline uint64_t identity_started(uint64_t incarnation)
+{
+	return incarnation >> 32;
+}
+
 extern const struct state_format identity_format;
 
 /* What the file says; zeros if it is missing or damaged, or a copy, which *ret_copied tells. */

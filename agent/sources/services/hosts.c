@@ -6,11 +6,15 @@
 
 #include "agent/base/array.h"
 
+/* Seconds after its start by which a node has told its services. */
+#define TELLS_WITHIN 5
+
 struct host {
 	uint64_t id;
 	struct document *document; /* a copy */
 	struct shared_list *services;
 	bool trusted;
+	bool replaced;             /* another id has its address */
 	enum gossip_status status; /* UNKNOWN: the overlay has nothing to say about it */
 	uint64_t seen;             /* when it was last known to live */
 	uint64_t fell;             /* the incarnation that was down; 0: none */
@@ -182,14 +186,55 @@ bool hosts_age(struct hosts *h, nsec_t now, nsec_t *ret_next)
 	return changed;
 }
 
+/* The same machine with a new id is about to tell the same services. They must not be missing meanwhile. */
+static bool is_about_to_tell(const struct hosts *h, const struct overlay_node *n, uint64_t wall)
+{
+	uint64_t started = identity_started(n->incarnation);
+
+	return !find(h, n->id) && MAX(wall, started) - MIN(wall, started) < TELLS_WITHIN;
+}
+
+bool hosts_find_replaced(struct hosts *h, const struct ip_addr *own, uint64_t wall, bool *ret_again)
+{
+	bool changed = false;
+
+	*ret_again = false;
+	for (struct host *host = h->list; host < h->list + h->n; host++) {
+		const struct offered_list *l = &host->services->list;
+		const struct overlay_node *next;
+		const struct ip_addr *address;
+		bool waits;
+
+		if (host->status == GOSSIP_STATUS_UP) {
+			changed |= host->replaced;
+			host->replaced = false;
+		}
+		if (host->status == GOSSIP_STATUS_UP || host->replaced)
+			continue;
+		address = l->address.family ? &l->address : &l->address6;
+		next = liveness_successor(
+			h->liveness, host->id, host->document->head.incarnation, address);
+		waits = next && is_about_to_tell(h, next, wall);
+		host->replaced = (next && !waits) || (own && ip_addr_equal(own, address));
+		changed |= host->replaced;
+		*ret_again |= waits;
+	}
+	return changed;
+}
+
 /* ---- to look at ---- */
+
+static bool counts(const struct host *host)
+{
+	return host->trusted && !host->replaced;
+}
 
 void hosts_offer(const struct hosts *h, struct offering *to)
 {
 	for (size_t i = 0; i < h->n; i++) {
 		const struct host *host = &h->list[i];
 
-		if (host->trusted)
+		if (counts(host))
 			offering_add(
 				to, &(struct offering_node){.services = host->services,
 					    .remembered = host->status == GOSSIP_STATUS_UNKNOWN,
@@ -205,7 +250,7 @@ const struct offered_list **hosts_lists(const struct hosts *h, size_t *ret_n)
 
 	*ret_n = 0;
 	for (size_t i = 0; i < h->n; i++)
-		if (h->list[i].trusted)
+		if (counts(&h->list[i]))
 			lists[(*ret_n)++] = &h->list[i].services->list;
 	return lists;
 }
@@ -215,7 +260,7 @@ size_t hosts_count_services(const struct hosts *h)
 	size_t n = 0;
 
 	for (size_t i = 0; i < h->n; i++)
-		if (h->list[i].trusted)
+		if (counts(&h->list[i]))
 			n += h->list[i].services->list.n - h->list[i].services->list.n_mistaken;
 	return n;
 }
@@ -236,7 +281,7 @@ static bool is_recent(uint64_t when, uint64_t wall, uint64_t max_age)
 /* An empty document has no addresses to be trusted for. */
 static bool is_worth_keeping(const struct host *host)
 {
-	return host->trusted || host->document->n == 0;
+	return counts(host) || host->document->n == 0;
 }
 
 bool hosts_is_recent(const struct hosts *h, uint64_t node, uint64_t wall, uint64_t max_age)

@@ -5,6 +5,7 @@
  *
  * - A node speaks for its own addresses only. While the overlay does not know the node, a memory of these addresses
  *   counts in place of that.
+ * - A node that is not up has lost its address when another id has it. Its services are then left out.
  * - The successes of a node's checks end when its host was down, because it may have rebooted. They count again when the
  *   same vipd is back, or a new one has told new ones. After a reboot of this node the same holds for all nodes that
  *   the overlay does not know: they may have lost power, too.
@@ -34,6 +35,10 @@ bool hosts_node_changed(struct hosts *h, uint64_t node, uint64_t wall);
 /* Finds stale results of primaries. Call it soon after one of those two has returned true, and at *ret_next (UINT64_MAX:
  * never). The times are monotonic. Returns true as they do. */
 bool hosts_age(struct hosts *h, nsec_t now, nsec_t *ret_next);
+
+/* Finds the nodes that have lost their address. `own` is this node's, once its services are known; else NULL. Call it after
+ * each change, and a second later if *ret_again. Returns true as those above do. */
+bool hosts_find_replaced(struct hosts *h, const struct ip_addr *own, uint64_t wall, bool *ret_again);
 
 /* Adds the services of all nodes that are trusted. */
 void hosts_offer(const struct hosts *h, struct offering *to);

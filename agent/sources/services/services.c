@@ -48,7 +48,7 @@ struct services {
 	nsec_t opened;
 	nsec_t compared;   /* when this node had first got all that a neighbour has; 0: not yet */
 	nsec_t members_at; /* when it stopped waiting for members; 0: not yet */
-	sd_event_source *tick, *age;
+	sd_event_source *tick, *age, *replace;
 
 	struct state_file *file;
 	sd_event_source *write;
@@ -252,6 +252,7 @@ static void tell_services(struct services *s)
 	s->state = STEAL(state);
 	shared_list_unref(s->told);
 	s->told = shared_list_new_own(s->state);
+	timer_at(s->replace, 0);
 	changed(s);
 }
 
@@ -351,8 +352,19 @@ char *services_problem(const struct services *s, const struct vip_backend *b)
 
 /* ---- other nodes ---- */
 
+static bool find_replaced(struct services *s)
+{
+	bool again, any = hosts_find_replaced(
+			    s->hosts, s->told ? node_main_address(s->node) : NULL, wall(), &again);
+
+	if (again)
+		timer_at(s->replace, now_ns() + NSEC_PER_SEC);
+	return any;
+}
+
 static void others_changed(struct services *s)
 {
+	find_replaced(s);
 	write_soon(s);
 	changed(s);
 	timer_at(s->age, 0);
@@ -369,11 +381,18 @@ static int on_age(sd_event_source *source, uint64_t usec, void *userdata)
 	return 0;
 }
 
+static int on_replace(sd_event_source *source, uint64_t usec, void *userdata)
+{
+	if (find_replaced(userdata))
+		others_changed(userdata);
+	return 0;
+}
+
 static void on_node(void *userdata, const struct overlay_node *node)
 {
 	struct services *s = userdata;
 
-	if (hosts_node_changed(s->hosts, node->id, wall()))
+	if (hosts_node_changed(s->hosts, node->id, wall()) || find_replaced(s))
 		others_changed(s);
 	check_complete(s);
 }
@@ -451,8 +470,10 @@ int services_new(sd_event *loop, const struct config *config, const struct node 
 		.handler = *handler,
 		.hosts = hosts_new(cluster_liveness(cluster)),
 		.opened = now_ns()};
+	s->replace = loop_timer(loop, on_replace, s);
 	r = own_services_new(loop, config, node, cluster, s->hosts, programs, on_own, s, &s->own);
 	if (r < 0) {
+		sd_event_source_disable_unref(s->replace);
 		hosts_free(s->hosts);
 		free(s);
 		return r;
@@ -481,6 +502,7 @@ struct services *services_free(struct services *s)
 	sd_event_source_disable_unref(s->write);
 	sd_event_source_disable_unref(s->tick);
 	sd_event_source_disable_unref(s->age);
+	sd_event_source_disable_unref(s->replace);
 	own_services_free(s->own);
 	hosts_free(s->hosts);
 	shared_list_unref(s->told);
