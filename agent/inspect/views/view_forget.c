@@ -5,7 +5,8 @@
  * the addresses of the nodes whose vipd is too old for it.
  *
  * A node that is up is never forgotten, and one that is down always. If only its host answers, its vipd may just have stopped,
- * while its backends work. Then it takes `force`, unless none of them is in use.
+ * while its backends work. Then it takes `force`, unless none of them is in use. It also takes `force` on a node that
+ * cannot judge the others: its operator may know that they are gone.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -43,16 +44,21 @@ static bool is_meant(const struct overlay_node *n, const char *q)
 					       : strcasecmp(q, format_id(n->id, id)) == 0;
 }
 
-/* The nodes that `q` means, with id, incarnation, status and addresses. Caller frees. */
+/* The nodes that `q` means, with id, incarnation, status and addresses. Caller frees. A node that is
+ * `unsure` has declared nobody down, so all without a path count as that. */
 static struct overlay_node *find_nodes(
-	const struct overlay_snapshot *s, const char *q, size_t *ret_n)
+	const struct overlay_snapshot *s, const char *q, bool unsure, size_t *ret_n)
 {
 	struct overlay_node *nodes = NULL;
 	size_t n = 0;
 
-	for (size_t i = 0; i < s->n_members; i++)
-		if (is_meant(&s->nodes[i], q))
-			*ARRAY_ADD(nodes, n) = s->nodes[i];
+	for (size_t i = 0; i < s->n_members; i++) {
+		if (!is_meant(&s->nodes[i], q))
+			continue;
+		*ARRAY_ADD(nodes, n) = s->nodes[i];
+		if (unsure && !s->members[i].reachable)
+			nodes[n - 1].status = GOSSIP_STATUS_DOWN;
+	}
 	*ret_n = n;
 	return nodes;
 }
@@ -278,13 +284,13 @@ static unsigned int forget(struct daemon *d, const struct overlay_snapshot *s, c
 	size_t n;
 	int r;
 
-	if (why) {
+	if (why && !(s && force)) {
 		*ret_text = xasprintf("this node cannot know whether %s is gone, because %s; run "
-				      "the command on another node",
-			q, why);
+				      "the command on another node%s",
+			q, why, s ? ", or add --force if you know it" : "");
 		return 503;
 	}
-	nodes = find_nodes(s, q, &n);
+	nodes = find_nodes(s, q, why, &n);
 	if (n == 0 && find_remembered(d, q, &remembered))
 		*ARRAY_ADD(nodes, n) = remembered;
 	if (n == 0) {
