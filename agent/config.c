@@ -84,7 +84,7 @@ static const struct key keys[] = {
 		"UDP and TCP port of the overlay; the same on all nodes"},
 	{"minority", KEY_PERMILLE, AT(minority), "1/3", "SHARE",
 		"a partition smaller than this share of the cluster declares no node dead"},
-	{"dead_confirm", KEY_DURATION, AT(dead_confirm), "2s", "TIME",
+	{"dead_confirm", KEY_DURATION, AT(dead_confirm), "15s", "TIME",
 		"time until the open connections to a dead node are closed", true, 0, 3600 * S},
 	{"forget_after", KEY_DURATION, AT(forget_after), "24h", "TIME",
 		"time until a dead node is forgotten", false, 60 * S, 365 * 86400 * S},

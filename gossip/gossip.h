@@ -73,6 +73,9 @@ struct gossip_config {
 	struct gossip_addr address;
 	const void *metadata; /* copied */
 	size_t n_metadata;
+	/* Whether a member's metadata says that it leaves on purpose. Its absence then is no reason
+	 * for doubt. May be NULL. */
+	bool (*has_left)(const uint8_t *metadata, size_t n);
 
 	/* Detection, explained in detector.c. The simulator's curves (tests/sim) gave the defaults. */
 	nsec_t beat_interval; /* a heartbeat to the next neighbour in turn */

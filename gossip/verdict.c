@@ -25,9 +25,9 @@
  *
  * Doubt. A part of the cluster gives verdicts if it is at least `minority` (a third) of what was
  * there. A smaller one leaves everything as it was, and says so. What was there: members that were
- * up, without those that have been missing for SETTLED_AFTER. Else a cluster that has shrunk could
- * never judge again. Both sides of a partition may thus judge each other. A verdict says whether its
- * side is the majority: the other side has learned more about itself than about the member.
+ * up, without those that have said goodbye or been missing for SETTLED_AFTER. Else a cluster that has
+ * shrunk could never judge again. Both sides of a partition may thus judge each other. A verdict says
+ * whether its side is the majority: the other side has learned more about itself than about the member.
  *
  * A node without any link is more likely cut off than right. It gives no verdict until a witness
  * (gateway, master) or the kernel of a lost member has answered, after the silence that it is to
@@ -62,6 +62,8 @@
  * some votes are newer than the last sign of life: the others may know that too, and do not vote
  * again. */
 #define NEW_TIME (3 * SEC)
+/* A member that was down, and whose process runs, has a link so soon after its kernel was heard. */
+#define RETURN_TIME (1 * SEC)
 /* A stalled or agentless member is up again when it has had a path for so long. Its neighbours
  * replace their links to it within milliseconds, so the first path may end before the next one
  * begins. No backend waits for this. */
@@ -371,6 +373,13 @@ static bool is_majority(const struct gossip *g, size_t part, size_t all)
 	return 2 * part > all || (all == 2 && g->n_witnesses > 0 && proves(g, g->witness_heard));
 }
 
+static bool has_left(const struct gossip *g, uint16_t m)
+{
+	const struct metadata *said = g->metadata ? g->metadata[m] : NULL;
+
+	return said && g->config.has_left && g->config.has_left(said->bytes, said->n);
+}
+
 static void doubt_update(struct gossip *g)
 {
 	size_t n_missing = 0, n_heard = 0, n_new = 0; /* new: not seen up since we started */
@@ -383,7 +392,7 @@ static void doubt_update(struct gossip *g)
 			continue;
 		if (a->stalled || a->agentless)
 			n_heard++;
-		else if (a->settled)
+		else if (a->settled || has_left(g, a->member))
 			continue;
 		else if (g->members[a->member].flags & MEMBER_SEEN_UP)
 			n_missing++;
@@ -662,13 +671,15 @@ static bool judge_reachable(struct gossip *g, struct absent *a)
 	return true;
 }
 
-/* Its kernel answers. If a process listens now where none was, it is starting: it is stalled only
- * if no path leads to it for long. */
+/* Its kernel answers. If a process listens now where none was heard, it is starting, or back from a
+ * pause, and its links will tell which: it is stalled only if no path leads to it for long. */
 static void judge_heard(struct gossip *g, struct absent *a)
 {
-	bool starts = !a->agentless && g->members[a->member].status == GOSSIP_STATUS_AGENTLESS;
+	enum gossip_status was = g->members[a->member].status;
+	bool starts =
+		!a->agentless && (was == GOSSIP_STATUS_AGENTLESS || was == GOSSIP_STATUS_DOWN);
 
-	if (starts && !lasts(g, &a->starting, NEW_TIME))
+	if (starts && !lasts(g, &a->starting, was == GOSSIP_STATUS_DOWN ? RETURN_TIME : NEW_TIME))
 		return;
 	a->starting = 0;
 	announce(g, a, a->agentless ? GOSSIP_STATUS_AGENTLESS : GOSSIP_STATUS_STALLED);

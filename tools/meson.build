@@ -24,7 +24,7 @@ vipctl = executable('vipctl',
   'vipctl/vipctl.c', 'vipctl/vipctl_daemon.c', 'vipctl/vipctl_doctor.c', 'vipctl/vipctl_drain.c', 'vipctl/vipctl_events.c', 'vipctl/vipctl_forget.c',
   'vipctl/vipctl_offer.c', 'vipctl/vipctl_overlay.c', 'vipctl/vipctl_pool.c', 'vipctl/vipctl_renew.c',
   'vipctl/vipctl_expose.c', 'vipctl/expose_plan.c', 'vipctl/expose_wait.c', 'vipctl/exposure.c', 'vipctl/pool_state.c',
-  'vipctl/vipctl_join.c', 'vipctl/vipctl_table.c', 'vipctl/vipctl_tasks.c',
+  'vipctl/vipctl_goodbye.c', 'vipctl/vipctl_join.c', 'vipctl/vipctl_table.c', 'vipctl/vipctl_tasks.c',
   'vipctl/vipctl_top.c', 'vipctl/vipctl_watch.c', 'vipctl/vipctl_why.c', version_commit,
   dependencies: [dep_vipctl, dep_service, dep_ingress],
   install: true)

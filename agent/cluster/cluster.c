@@ -23,6 +23,8 @@
 #define RETRY (5 * NSEC_PER_SEC)
 /* A node that is refused again so soon after a new start under the same id has a twin. */
 #define TWIN_WITHIN (60 * NSEC_PER_SEC)
+/* A timer that is so late shows that this node has stood still. */
+#define STOOD_STILL (500 * NSEC_PER_MSEC)
 /* Changes of nodes that are logged by name per second. Of the others the log has only the number. */
 #define LOGGED_PER_SECOND 10
 
@@ -55,6 +57,7 @@ struct cluster {
 	uint8_t key_ids[KEYS_MAX];
 	uint64_t id, incarnation; /* this node's; 0 before the overlay was first on */
 	bool master;              /* a Mesos master runs on this node */
+	bool leaving;             /* its host is shutting down */
 };
 
 /* Calls this function of all listeners that have it. */
@@ -141,6 +144,8 @@ static int on_tick(sd_event_source *s, uint64_t usec, void *userdata)
 	struct cluster *c = userdata;
 	nsec_t now = now_ns();
 
+	if (usec && now > usec * NSEC_PER_USEC + STOOD_STILL)
+		liveness_postpone(c->liveness, now);
 	judged(c, liveness_tick(c->liveness, now), now);
 	return 0;
 }
@@ -223,9 +228,11 @@ static void log_status(const struct cluster *c, const struct overlay_node *n, ns
 	char buf[NODE_STRLEN];
 	const char *name = name_node(c, n, buf), *status = gossip_status_name(n->status);
 
-	if (n->status == GOSSIP_STATUS_DOWN)
+	if (n->status == GOSSIP_STATUS_DOWN && n->leaving)
+		log_notice("overlay: node %s has shut down", name);
+	else if (n->status == GOSSIP_STATUS_DOWN)
 		log_down(c, n, name);
-	else if (liveness_only_host_answers(n->status))
+	else if (liveness_only_host_answers(n->status) && !n->leaving)
 		log_notice("overlay: node %s is %s: vipd %s, but the host answers, so its backends "
 			   "stay",
 			name, status,
@@ -300,6 +307,7 @@ static void on_node(void *userdata, const struct overlay_node *node)
 	nsec_t silent = known ? known->silent : 0;
 	bool is_new = !known || !ip_addr_equal(&known->addresses[0], &node->addresses[0]);
 	bool moved = known && (known->incarnation != node->incarnation ||
+				      known->leaving != node->leaving ||
 				      known->n_addresses != node->n_addresses ||
 				      memcmp(known->addresses, node->addresses,
 					      node->n_addresses * sizeof(*node->addresses)) != 0);
@@ -381,6 +389,7 @@ static void on_self(void *userdata, enum gossip_self self)
 	if (liveness_get_self(c->liveness) != self) {
 		log_notice("overlay: %s", text);
 		TELL(c, self, self, text);
+		liveness_postpone(c->liveness, now_ns());
 	}
 	judged(c, liveness_self(c->liveness, self), now_ns());
 }
@@ -476,7 +485,7 @@ static void add_own(const struct node *n, struct overlay_view *v)
 
 static struct overlay_view make_view(const struct cluster *c)
 {
-	struct overlay_view v = {.master = c->master};
+	struct overlay_view v = {.master = c->master, .leaving = c->leaving};
 	size_t n_remembered;
 	const struct gossip_addr *remembered = members_file_list(c->members, &n_remembered);
 
@@ -952,6 +961,14 @@ void cluster_set_master(struct cluster *c, bool master)
 	if (c->master == master)
 		return;
 	c->master = master;
+	update_view(c);
+}
+
+void cluster_set_leaving(struct cluster *c, bool leaving)
+{
+	if (c->leaving == leaving)
+		return;
+	c->leaving = leaving;
 	update_view(c);
 }
 

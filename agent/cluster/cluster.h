@@ -22,7 +22,7 @@ struct cluster_listener {
 	/* The node's status has changed. `since` is when the links to it were lost; 0: they were not. */
 	void (*status)(void *userdata, const struct overlay_node *node, enum gossip_status before,
 		nsec_t since);
-	/* The node has other addresses or has restarted, and has the same status. */
+	/* The node has other addresses, has restarted or says goodbye, and has the same status. */
 	void (*moved)(void *userdata, const struct overlay_node *node);
 	/* The look-up of a host name has ended: cluster_refresh_node() takes it in. */
 	void (*resolved)(void *userdata);
@@ -91,6 +91,8 @@ uint64_t cluster_incarnation(const struct cluster *c);
 void cluster_send(struct cluster *c, const struct peer_message *message);
 /* Tells the other nodes whether a Mesos master runs on this one. */
 void cluster_set_master(struct cluster *c, bool master);
+/* Tells them that this host is shutting down. They will not wait for it, nor miss it when they count a majority. */
+void cluster_set_leaving(struct cluster *c, bool leaving);
 /* Whether this node may speak for a Mesos master: it says that it has one, and has the address of a configured master
  * (any address if one is configured by name). If `up`, it must also be up. This prevents mistakes, such as an agent
  * that is configured like a master; a node with the key could still lie. */

@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/cluster/health.h"
 
+#include <sys/param.h>
+
 #include "agent/base/array.h"
 
 /* A node that was restarted once does not have to wait. */
 #define FREE_FLAPS 1
+/* After a pause or a cut, a node knows within this time who lives. */
+#define RELINK (2 * NSEC_PER_SEC)
 
 struct healths {
 	struct health_options options;
@@ -63,11 +67,11 @@ static bool enter(struct node_health *n, enum health health)
 	return changed;
 }
 
-static bool report_down(struct node_health *n, nsec_t now)
+static bool report_down(struct node_health *n, bool off, nsec_t now)
 {
 	n->since = now;
 	n->until = 0;
-	return enter(n, HEALTH_DOWN);
+	return enter(n, off ? HEALTH_CONFIRMED : HEALTH_SILENT);
 }
 
 static bool report_up(const struct healths *h, struct node_health *n, nsec_t now)
@@ -97,7 +101,7 @@ bool healths_report(
 	if (n->reported_up == up)
 		return false;
 	n->reported_up = up;
-	return up ? report_up(h, n, now) : report_down(n, now);
+	return up ? report_up(h, n, now) : report_down(n, report == HEALTH_REPORT_OFF, now);
 }
 
 void healths_drop(struct healths *h, const struct ip_addr *agent)
@@ -108,6 +112,24 @@ void healths_drop(struct healths *h, const struct ip_addr *agent)
 		n->dropped = true;
 }
 
+void healths_postpone(struct healths *h, nsec_t now)
+{
+	for (size_t i = 0; i < h->n; i++)
+		h->list[i].not_before = now + RELINK;
+}
+
+/* When a silent or down node gets the next worse health; UINT64_MAX: it is neither. */
+static nsec_t worsens_at(const struct healths *h, const struct node_health *n)
+{
+	nsec_t after = h->options.confirm;
+
+	if (n->health == HEALTH_SILENT)
+		after = MIN(after, HEALTH_PAUSE);
+	else if (n->health != HEALTH_DOWN)
+		return UINT64_MAX;
+	return MAX(n->since + after, n->not_before);
+}
+
 static bool tick_node(const struct healths *h, struct node_health *n, nsec_t now)
 {
 	bool changed = false;
@@ -116,8 +138,9 @@ static bool tick_node(const struct healths *h, struct node_health *n, nsec_t now
 		n->until = 0;
 		changed |= enter(n, HEALTH_UP);
 	}
-	if (!n->reported_up && n->health == HEALTH_DOWN && now - n->since >= h->options.confirm)
-		changed |= enter(n, HEALTH_CONFIRMED);
+	if (now >= worsens_at(h, n))
+		changed |= enter(
+			n, now - n->since >= h->options.confirm ? HEALTH_CONFIRMED : HEALTH_DOWN);
 	while (n->n_flaps && n->health == HEALTH_UP && now - n->forgiven >= h->options.hold_max) {
 		n->n_flaps--;
 		n->forgiven += h->options.hold_max;
@@ -148,9 +171,7 @@ static nsec_t node_deadline(const struct healths *h, const struct node_health *n
 		return 0;
 	if (n->until)
 		return n->until;
-	if (n->health == HEALTH_DOWN)
-		return n->since + h->options.confirm;
-	return n->health == HEALTH_UP ? n->forgiven + h->options.hold_max : UINT64_MAX;
+	return n->health == HEALTH_UP ? n->forgiven + h->options.hold_max : worsens_at(h, n);
 }
 
 nsec_t healths_deadline(const struct healths *h)

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * The health of nodes, which decides about their backends: a node that is down gets no new connections at once, and
- * loses its connections when that is confirmed.
+ * The health of nodes, which decides about their backends. A healthy host may stand still for seconds, so each step that
+ * costs its clients more waits longer (judge.h):
  *
- * up -- down --> down -- (confirm) --> confirmed -- up --> held or up -- (hold) --> up
+ * up -- down --> silent -- (HEALTH_PAUSE) --> down -- (confirm) --> confirmed -- up --> held or up -- (hold) --> up
  *
  * A node that has often gone down recently is held when it returns, for a time that doubles with each return. Only a
  * return from an absence that the majority saw counts: else this node may have been the absent one. Pure: times are
@@ -13,17 +13,22 @@
 #include "agent/base/util.h"
 #include "ipvs/model.h"
 
+/* A shorter silence is rather a pause than a death. */
+#define HEALTH_PAUSE (3 * NSEC_PER_SEC)
+
 enum health {
 	HEALTH_UP,
 	HEALTH_DOWN,      /* no new connections: weight 0; UDP backends are removed */
 	HEALTH_CONFIRMED, /* its connections end: its backends are removed */
-	HEALTH_HELD,      /* up again; as HEALTH_DOWN while other backends can do its work */
+	HEALTH_HELD,      /* up again; as HEALTH_SILENT */
+	HEALTH_SILENT,    /* as HEALTH_DOWN while equal backends can do its work */
 };
 
 enum health_report {
 	HEALTH_REPORT_UP,
 	HEALTH_REPORT_DOWN,        /* for the majority of the nodes */
 	HEALTH_REPORT_UNREACHABLE, /* down as far as this node can tell; others may well use it */
+	HEALTH_REPORT_OFF,         /* down after a goodbye, so it is no pause */
 };
 
 struct node_health {
@@ -32,6 +37,7 @@ struct node_health {
 	bool reported_up;     /* the last report */
 	bool return_counts;   /* the majority has seen this absence */
 	nsec_t since;         /* of the last report */
+	nsec_t not_before;    /* of its next step down */
 	nsec_t until;         /* held until; 0: not held */
 	nsec_t hold_ends;     /* the same for the last return that counted; it may be past */
 	unsigned int n_flaps; /* returns that are not forgiven yet */
@@ -55,6 +61,8 @@ bool healths_report(
 	struct healths *h, const struct ip_addr *agent, enum health_report report, nsec_t now);
 /* The next tick forgets this node, unless it is reported before. */
 void healths_drop(struct healths *h, const struct ip_addr *agent);
+/* This node has heard nobody for a while. No health gets worse before its node has had time to be heard again. */
+void healths_postpone(struct healths *h, nsec_t now);
 /* Does what is due. True if any health changed. */
 bool healths_tick(struct healths *h, nsec_t now);
 /* When healths_tick() has something to do; UINT64_MAX: never. */

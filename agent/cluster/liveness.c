@@ -131,6 +131,8 @@ static bool judge(struct liveness *l, const struct overlay_node *node, bool by_m
 	enum health_report down = by_majority ? HEALTH_REPORT_DOWN : HEALTH_REPORT_UNREACHABLE;
 	bool changed = false;
 
+	if (node->leaving)
+		down = HEALTH_REPORT_OFF;
 	for (size_t i = 0; i < node->n_addresses; i++) {
 		const struct ip_addr *address = &node->addresses[i];
 		const struct claim *c = find_claim(l, address);
@@ -218,6 +220,11 @@ bool liveness_self(struct liveness *l, enum gossip_self self)
 	l->self = self;
 	healths_list(l->healths, &n);
 	return judged != judges && n > 0;
+}
+
+void liveness_postpone(struct liveness *l, nsec_t now)
+{
+	healths_postpone(l->healths, now);
 }
 
 bool liveness_tick(struct liveness *l, nsec_t now)

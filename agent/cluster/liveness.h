@@ -26,6 +26,7 @@ bool liveness_node(struct liveness *l, const struct overlay_node *node, nsec_t n
 bool liveness_forgotten(struct liveness *l, uint64_t id, nsec_t now);
 /* While this node is cut off or in a small partition, all addresses count as up. */
 bool liveness_self(struct liveness *l, enum gossip_self self);
+void liveness_postpone(struct liveness *l, nsec_t now); /* as healths_postpone() */
 bool liveness_tick(struct liveness *l, nsec_t now);
 nsec_t liveness_deadline(const struct liveness *l);
 

@@ -196,6 +196,14 @@ const struct node_report *balancer_report(const struct balancer *b)
 	return b->report.json ? &b->report : NULL;
 }
 
+bool balancer_holds_address(const struct balancer *b)
+{
+	for (size_t i = 0; i < b->n; i++)
+		if (addresses_has(b->addresses, &b->instances[i].address))
+			return true;
+	return false;
+}
+
 uint64_t balancer_reloads(const struct balancer *b, enum reload_reason reason)
 {
 	return b->n_reloads[reason];

@@ -29,6 +29,8 @@ void balancer_look(struct balancer *b);
 
 /* What this node says of itself; NULL: it runs no load balancer. Valid until the loop goes on. */
 const struct node_report *balancer_report(const struct balancer *b);
+/* Whether this node has the address of some pool. */
+bool balancer_holds_address(const struct balancer *b);
 /* What gets the certificates of this node's pools (acme.h); NULL: nothing does. */
 const struct acme *balancer_acme(const struct balancer *b);
 /* How often vipd has reloaded HAProxy since its own start. */

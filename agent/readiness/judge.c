@@ -21,9 +21,12 @@ struct hearing {
  * itself is dead, nobody knows. */
 static enum health health_of(const struct vip_backend *b, const struct evidence *e)
 {
-	if (b->options && b->options->elsewhere)
-		return b->options->orphaned ? HEALTH_DOWN : HEALTH_UP;
-	return e->health;
+	if (!b->options || !b->options->elsewhere)
+		return e->health;
+	if (!b->options->orphaned)
+		return HEALTH_UP;
+	return e->health == HEALTH_DOWN || e->health == HEALTH_CONFIRMED ? HEALTH_DOWN
+									 : HEALTH_SILENT;
 }
 
 static uint32_t weight_of(const struct vip_backend *b)
@@ -37,6 +40,7 @@ static uint32_t reasons_of(const struct vip_backend *b, const struct evidence *e
 		[HEALTH_DOWN] = REASON_HOST_DOWN,
 		[HEALTH_CONFIRMED] = REASON_HOST_DEAD,
 		[HEALTH_HELD] = REASON_HOST_DOWN,
+		[HEALTH_SILENT] = REASON_HOST_DOWN,
 	};
 	static const uint32_t of_port[_PORT_STATE_N] = {
 		[PORT_FULL] = REASON_QUEUE_FULL,
@@ -76,13 +80,53 @@ static void waive_for_all(struct hearing *h, uint32_t reasons)
 		waive(&h->out->backends[i], reasons);
 }
 
+/* Whether it would refuse a connection, or get none, whatever becomes of its host. */
+static bool is_shut(const struct hearing *h, size_t i)
+{
+	return h->evidence[i].forced ||
+	       h->out->backends[i].reasons &
+		       (REASON_REFUSED | REASON_TASK | REASON_MAPPED | REASONS_CLOSED);
+}
+
+/* A connection that waits for a silent host may still succeed. One that is refused has failed. */
 static void judge_hosts(struct hearing *h)
 {
-	for (size_t i = 0; i < h->vip->n_backends; i++)
-		if (!(h->out->backends[i].reasons & (REASON_REFUSED | REASONS_HOST)))
-			return;
-	h->out->all_down = h->vip->n_backends > 0;
-	waive_for_all(h, REASONS_HOST);
+	bool heard = false, way = false;
+
+	for (size_t i = 0; i < h->vip->n_backends; i++) {
+		uint32_t reasons = h->out->backends[i].reasons;
+		bool is_up = !(reasons & (REASON_REFUSED | REASONS_HOST));
+
+		heard |= is_up && health_of(&h->vip->backends[i], &h->evidence[i]) != HEALTH_SILENT;
+		way |= is_up && !is_shut(h, i);
+	}
+	h->out->all_down = h->vip->n_backends > 0 && !heard;
+	if (!way)
+		waive_for_all(h, REASONS_HOST);
+}
+
+/* A host that may only pause, or is back and held, gives way to equal backends that work, and to no others. */
+static void judge_pauses(struct hearing *h)
+{
+	bool relief = false;
+
+	for (size_t i = 0; i < h->vip->n_backends; i++) {
+		const struct ruling *r = &h->out->backends[i];
+
+		relief |= !r->reasons && !((r->weak | r->waived) & REASONS_HOST) &&
+			  (!h->relieved || options_or_none(h->vip->backends[i].options)->backup);
+	}
+	relief &= !h->all.affinity && !h->all.primary;
+	for (size_t i = 0; i < h->vip->n_backends; i++) {
+		struct ruling *r = &h->out->backends[i];
+
+		if (relief)
+			r->reasons |= r->weak & REASON_HOST_DOWN;
+		else if (h->evidence[i].health != HEALTH_HELD)
+			r->waived |= r->weak & REASON_HOST_DOWN;
+		else
+			r->weak &= ~REASON_HOST_DOWN;
+	}
 }
 
 /* The greater, the readier. 0: it refuses connections. */
@@ -92,6 +136,8 @@ static uint64_t rank_of(const struct hearing *h, size_t i)
 
 	if (reasons & REASONS_PORT & ~REASON_QUEUE_FULL)
 		return 0;
+	if (h->evidence[i].leaving)
+		return 1;
 	if (reasons & REASON_DRAINED)
 		return h->evidence[i].drained < INT64_MAX ? h->evidence[i].drained : INT64_MAX;
 	return reasons & REASON_QUEUE_FULL ? UINT64_MAX - 1 : UINT64_MAX;
@@ -100,7 +146,7 @@ static uint64_t rank_of(const struct hearing *h, size_t i)
 static void judge_ports(struct hearing *h)
 {
 	uint64_t best = 0;
-	bool refusals = false, listens = false;
+	bool refusals = false, listens = false, takes = false;
 
 	for (size_t i = 0; i < h->vip->n_backends; i++) {
 		uint32_t reasons = h->out->backends[i].reasons;
@@ -111,8 +157,10 @@ static void judge_ports(struct hearing *h)
 		listens |= reasons == REASON_CHECK_FAILS;
 		if (!(reasons & REASONS_HOST) && rank_of(h, i) > best)
 			best = rank_of(h, i);
+		takes |= rank_of(h, i) > 0 && !(reasons & REASONS_HOST) &&
+			 (h->out->all_down || !(h->out->backends[i].waived & REASONS_HOST));
 	}
-	h->out->silent = best == 0 && refusals && !listens;
+	h->out->silent = !takes && refusals && !listens;
 	for (size_t i = 0; i < h->vip->n_backends; i++) {
 		uint64_t rank = rank_of(h, i);
 		bool may_return = rank > 0 && !h->evidence[i].forced;
@@ -158,7 +206,7 @@ static void admit_weak(struct hearing *h)
 	for (size_t i = 0; i < h->vip->n_backends; i++) {
 		struct ruling *r = &h->out->backends[i];
 
-		r->reasons |= r->weak;
+		r->reasons |= r->weak & ~REASON_HOST_DOWN; /* judge_pauses() has dealt with that */
 		if (pinned)
 			waive(r, r->weak);
 		if (!room || h->options->ports_ignored)
@@ -241,10 +289,13 @@ static void hear(struct hearing *h, size_t i)
 {
 	struct ruling *r = &h->out->backends[i];
 	uint32_t reasons = reasons_of(&h->vip->backends[i], &h->evidence[i]);
+	enum health health = health_of(&h->vip->backends[i], &h->evidence[i]);
 
 	if (h->options->eject == EJECT_NO)
 		reasons &= ~REASONS_FAILING;
 	r->weak = reasons & weak_of(&h->evidence[i]);
+	if (health == HEALTH_SILENT || (health == HEALTH_HELD && !h->all.primary))
+		r->weak |= REASON_HOST_DOWN;
 	r->reasons = reasons & ~r->weak;
 	if (h->options->eject == EJECT_REPORT)
 		waive(r, REASONS_FAILING);
@@ -264,6 +315,7 @@ struct judgement *judge_vip(
 	judge_hosts(&h);
 	judge_ports(&h);
 	h.relieved = !h.all.primary && roles_rest_backups(vip, options, j);
+	judge_pauses(&h);
 	drop_habits(&h);
 	admit_weak(&h);
 	judge_failures(&h);

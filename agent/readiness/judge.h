@@ -13,18 +13,20 @@
  *     requests end unanswered, or with a reset   yes               no        no              no
  *     its accept queue is full or stands still   yes               no        no              no
  *     this node cannot reach it                  yes               no        no              no
+ *     its host is silent, or held                yes               no        no              no
  *   strong:
  *     that queue has stood still for 30 s        yes               yes       yes             no
  *     this node has not reached it for 3 s       yes               yes       yes             no
  *     its check fails, or its port is closed     yes               yes       yes             no
- *     its host is down, or it is drained         yes               yes       yes             no
+ *     its host is down for 3 s, or it is drained yes               yes       yes             no
  *     its host is dead                           yes               yes       yes             yes
  *
  * A backup is no equal of the others, and no measure for them. Backends that rest only by `prefer` are equals.
  *
+ * Nothing is held against a host's silence while the VIP has nowhere else to go: its connections stay, and new ones wait.
+ *
  * A primary has no equal, and neither its closed sockets nor its queue nor its reach count. If its check fails, the VIP refuses
- * new connections. Open ones end only when another server takes over or ties with it, when its host is dead, or when an
- * operator forces a drain.
+ * new connections. Open ones end only when another server takes over or ties with it, or when an operator forces a drain.
  */
 #include "agent/cluster/health.h"
 #include "agent/readiness/ports/ports.h"
@@ -91,6 +93,7 @@ struct evidence {
 	bool forced;          /* that drain holds even if the VIP has no other backend */
 	bool by_proxy;        /* its node has not taken that drain over (pending_drains.h) */
 	bool cut;             /* the time of `drain --cut-after` is up */
+	bool leaving;         /* it is drained, and its host is shutting down */
 	enum conduct conduct; /* as its node reports it */
 	bool strangers;       /* as in struct port_word */
 	bool halted;          /* REASON_QUEUE_HALTED */
@@ -122,6 +125,7 @@ struct judgement {
 	bool contested; /* the checks of several primaries pass */
 	const struct vip_backend *primary; /* the one that has the VIP; NULL: none */
 	const struct vip_backend *heir;    /* the only claimant that a drain by proxy leaves */
+	const struct vip_backend *absent;  /* a primary on a silent host, for which clients wait */
 	const struct vip_backend *awaited; /* a primary whose rival has to wait for it */
 	const struct vip_backend
 		*ineligible;                /* it would have the VIP, but is drained and in doubt */
@@ -136,7 +140,8 @@ struct judgement {
  * connections, except those with REASON_MAPPED: a socket that never accepts may have their port.
  *
  * Of drained backends the one that was drained last is the readiest: work on one node after the other never leaves a
- * VIP without a backend. One whose drain is forced takes part in this, and gets nothing.
+ * VIP without a backend. One whose drain is forced takes part in this, and gets nothing. One whose host is shutting down is
+ * the least ready, because its port may close when nobody is left to report it.
  *
  * Of these backends, one that fails gets nothing only while an equal one does better, and at most half of them do. When
  * a backup has taken over, none of the others gets connections.

@@ -22,6 +22,8 @@
 #define LOOK_AT_BAD_DISK NSEC_PER_SEC
 /* Characters of the reason that other nodes are told: it fits into a document beside DRAINED_MAX drains. */
 #define UNSAVED_MAX 300
+/* Who has ordered the drain of a goodbye. Operators are named USER@HOST. */
+#define BY_SHUTDOWN "shutdown"
 
 /* A request to another node that has not been fulfilled yet. */
 struct pending {
@@ -107,8 +109,13 @@ static void tell_others(const struct maintainer *m)
 static void save(struct maintainer *m)
 {
 	struct drained_list own = maintenance_get(m->maintenance, MAINTENANCE_SELF);
+	struct drained_list lasting = {.list = xcalloc(own.n + 1, sizeof(*own.list))};
 
-	state_file_save(m->file, drained_list_format(&own));
+	for (size_t i = 0; i < own.n; i++)
+		if (strcmp(own.list[i].by, BY_SHUTDOWN) != 0)
+			lasting.list[lasting.n++] = own.list[i];
+	state_file_save(m->file, drained_list_format(&lasting));
+	drained_list_done(&lasting);
 	free(m->unsaved);
 	m->unsaved = xstrdup("");
 	m->saved_at = now_ns();
@@ -202,6 +209,8 @@ static int apply(struct maintainer *m, const struct drained *what, bool undo)
 			list.list[list.n++] = old.list[i];
 	if (!drained_is_by_proxy(what))
 		withdraw_own_orders(m, *what);
+	if (undo && !what->address.family)
+		cluster_set_leaving(m->cluster, false);
 	if (!undo) {
 		list.list[list.n] = *what;
 		list.list[list.n].proxy.agent.family = AF_UNSPEC;
@@ -214,6 +223,15 @@ static int apply(struct maintainer *m, const struct drained *what, bool undo)
 	set_own(m, list);
 	log_change(what, undo);
 	return 0;
+}
+
+void maintainer_say_goodbye(struct maintainer *m)
+{
+	const struct drained all = {.since = wall_us(), .by = BY_SHUTDOWN};
+
+	cluster_set_leaving(m->cluster, true);
+	if (!drained_list_find(maintenance_get(m->maintenance, MAINTENANCE_SELF), &all))
+		(void)apply(m, &all, false);
 }
 
 static void see(void *userdata, uint8_t protocol, const struct vip_backend *b)

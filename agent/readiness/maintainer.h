@@ -32,6 +32,9 @@ struct state_file *maintainer_file(const struct maintainer *m);
 /* The checker has another table: the drain of a backend ends with its task. */
 void maintainer_table_changed(struct maintainer *m);
 
+/* This host is about to shut down: says so, and drains the node until vipd starts again or an operator undrains it. */
+void maintainer_say_goodbye(struct maintainer *m);
+
 struct maintainer_request {
 	struct ip_addr agent; /* an address of the node; AF_UNSPEC: this node */
 	bool undo;            /* undrain it; of `what`, only address, port and `by` count */

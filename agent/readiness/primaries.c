@@ -9,6 +9,7 @@ struct sitting {
 	struct judgement *j;
 	uint32_t closed;    /* reasons that say that a port takes no connections */
 	bool as_every_node; /* drains by proxy do not count */
+	bool as_if_back;    /* nor does the silence of hosts */
 };
 
 struct election {
@@ -45,8 +46,8 @@ static unsigned int claim_of(const struct sitting *s, size_t i)
 
 	/* A failed check is forgiven only while it has the VIP: else it may have been demoted. */
 	if (!o->primary || o->primary_status.replaced || (o->shaky && !has_term(s->vip, i)) ||
-		reasons & (REASON_REFUSED | REASON_TASK | REASON_CHECK_FAILS | REASONS_HOST |
-				  s->closed))
+		reasons & (REASON_REFUSED | REASON_TASK | REASON_CHECK_FAILS | s->closed |
+				  (s->as_if_back ? 0 : REASONS_HOST)))
 		return 0;
 	return 1 + 2 * !o->shaky + !drained;
 }
@@ -171,7 +172,7 @@ static void take_back_waivers(struct sitting *s)
 {
 	for (size_t i = 0; i < s->vip->n_backends; i++) {
 		struct ruling *r = &s->j->backends[i];
-		uint32_t firm = REASONS_HOST | REASON_CHECK_FAILS | s->closed |
+		uint32_t firm = (REASONS_HOST & ~r->weak) | REASON_CHECK_FAILS | s->closed |
 				(s->closed ? REASON_AWAITED : 0);
 
 		r->reasons |=
@@ -210,6 +211,18 @@ static void depose(const struct sitting *s, size_t i, unsigned int best)
 		r->reasons |= REASON_NO_PRIMARY;
 }
 
+/* While no server on a living host has a claim, clients wait for the one that would win if its host were back. */
+static const struct vip_backend *find_absent(struct sitting s)
+{
+	size_t winner;
+
+	s.as_if_back = true;
+	winner = elect(&s).winner;
+	return winner == SIZE_MAX || s.evidence[winner].health == HEALTH_HELD
+		       ? NULL
+		       : &s.vip->backends[winner];
+}
+
 void primaries_judge(const struct vip *vip, const struct evidence *evidence,
 	const struct judge_options *options, struct judgement *j)
 {
@@ -226,6 +239,10 @@ void primaries_judge(const struct vip *vip, const struct evidence *evidence,
 	ours = elect(&s);
 	j->silent |= !ours.n && has_closed_primary(&s);
 	j->awaited = ours.n ? find_awaited(&s) : NULL;
+	if (j->awaited || !ours.n)
+		j->absent = find_absent(s);
+	if (j->awaited && j->absent != j->awaited)
+		j->absent = NULL;
 	if (ours.winner != SIZE_MAX && is_barred(&s, ours.winner))
 		j->ineligible = &vip->backends[ours.winner];
 	if (j->awaited || j->ineligible)
@@ -240,7 +257,7 @@ void primaries_judge(const struct vip *vip, const struct evidence *evidence,
 	for (size_t i = 0; i < vip->n_backends; i++) {
 		if (vip->backends[i].refused)
 			continue;
-		if (&vip->backends[i] == j->primary)
+		if (&vip->backends[i] == j->primary || &vip->backends[i] == j->absent)
 			crown(&s, i);
 		else
 			depose(&s, i, ours.claim);

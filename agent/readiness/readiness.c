@@ -48,6 +48,7 @@ struct place {
 	bool told_full;                      /* PORT_FULL, by its node's word */
 	bool told;          /* its node has reported it */
 	bool forced, by_proxy, cut; /* of its drain */
+	bool leaving;          /* as in struct evidence */
 	bool mapped;        /* as in struct evidence */
 	bool doubted;       /* it comes from a memory, and nothing has shown yet that it is there */
 	uint64_t since;
@@ -200,16 +201,20 @@ const struct drained *readiness_drained(const struct readiness *r, const struct 
 static void judge_drained(struct readiness *r, struct place *p, const struct vip_backend *b)
 {
 	const struct drained *d = r->maintenance ? readiness_drained(r, b) : NULL;
+	const struct overlay_node *n = d ? liveness_find(r->liveness, &b->agent) : NULL;
 	uint64_t since = d ? d->since : 0;
 	bool forced = d && d->forced, by_proxy = d && drained_is_by_proxy(d);
 	bool cut = d && maintenance_cuts(r->maintenance, &b->agent, &b->address, b->port, b->task);
+	bool leaving = n && n->leaving;
 
-	if (p->drained != since || p->forced != forced || p->by_proxy != by_proxy || p->cut != cut)
+	if (p->drained != since || p->forced != forced || p->by_proxy != by_proxy ||
+		p->cut != cut || p->leaving != leaving)
 		note_changed(r, r->table, p->vip);
 	p->drained = since;
 	p->forced = forced;
 	p->by_proxy = by_proxy;
 	p->cut = cut;
+	p->leaving = leaving;
 }
 
 /* What is known about all backends of a host. */
@@ -837,6 +842,7 @@ struct judgement *readiness_judge(const struct readiness *r, const struct vip *v
 				.forced = places[i].forced,
 				.by_proxy = places[i].by_proxy,
 				.cut = places[i].cut,
+				.leaving = places[i].leaving,
 				.conduct = (enum conduct)places[i].conduct,
 				.strangers = places[i].strangers,
 				.halted = places[i].halted,

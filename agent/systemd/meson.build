@@ -9,6 +9,8 @@ vipd_service = configure_file(input: 'vipd.service.in', output: 'vipd.service',
     'docdir': prefix / docdir,
   },
   install: true, install_dir: unitdir)
+configure_file(input: 'vipd-goodbye.service.in', output: 'vipd-goodbye.service',
+  configuration: {'bindir': prefix / get_option('bindir')}, install: true, install_dir: unitdir)
 install_data('modules-load.conf', install_dir: 'lib/modules-load.d', rename: 'vipd.conf')
 install_data('modprobe.conf', install_dir: 'lib/modprobe.d', rename: '10-vipd.conf')
 install_data('tmpfiles.conf', install_dir: 'lib/tmpfiles.d', rename: 'vipd.conf')

@@ -19,8 +19,9 @@ options = {o["name"]: o["value"] for o in json.loads(subprocess.run(
 prefix = pathlib.Path(options["prefix"])
 names = {str(prefix / line) for line in wanted.read_text().splitlines() if line and not line.startswith("#")}
 if options["unitdir"]:
-    names.remove(str(prefix / "lib/systemd/system/vipd.service"))
-    names.add(str(prefix / options["unitdir"] / "vipd.service"))
+    for unit in "vipd.service", "vipd-goodbye.service":
+        names.remove(str(prefix / "lib/systemd/system" / unit))
+        names.add(str(prefix / options["unitdir"] / unit))
 
 with tempfile.TemporaryDirectory() as root:
     subprocess.run([meson, "install", "-C", build, "--no-rebuild", "--quiet", "--destdir", root], check=True)

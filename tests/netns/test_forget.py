@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """`vipctl forget`: a host that is gone leaves all nodes, with its services."""
+import concurrent.futures
 import json
 import os
 import signal
@@ -303,6 +304,30 @@ def test_who_sees_too_few_nodes_forgets_nobody(overlay):
     start(a)
     wait_until(lambda: a.ask("/v1/status"), "it runs")
     check_refused(a, others[0].address, "it has not joined")
+
+
+@pytest.mark.overlay(nodes=10)
+@pytest.mark.parametrize("goodbye", [True, False])
+def test_most_hosts_leave(overlay, goodbye):
+    """Hosts that vanish without a word may be the larger part of a split, so the operator has to say that they are gone."""
+    (a, b, c), visitors = overlay.nodes[:3], overlay.nodes[3:]
+    start(*overlay.nodes)
+    wait_cluster(overlay.nodes)
+    if goodbye:
+        with concurrent.futures.ThreadPoolExecutor(len(visitors)) as pool:
+            assert [done.returncode for done in pool.map(lambda n: vipctl(n, "goodbye"), visitors)] == [0] * 7
+    for n in visitors:
+        switch_off(overlay, n)
+    if not goodbye:
+        wait_self(a, "minority")
+        check_refused(a, visitors[-1].address, "or add --force")
+        check_refused(a, b.address, "is up", "--force")
+        for n in visitors:
+            wait_until(lambda n=n: vipctl(a, "forget", "--force", n.address).returncode == 0, f"{n} is forgotten")
+        wait_cluster([a, b, c])
+    switch_off(overlay, c)
+    wait_status([a, b], c, "down")
+    forget(a, c.address)
 
 
 @pytest.mark.overlay(nodes=2)

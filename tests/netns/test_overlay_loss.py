@@ -45,7 +45,7 @@ def test_all_see_all_from_nothing(overlay):
         assert 4 <= len(n.links()["links"]) <= 8
 
 
-@pytest.mark.overlay(nodes=16)
+@pytest.mark.overlay(nodes=16, dead_confirm="2s")
 def test_link_cut_and_back(overlay):
     overlay.up()
     lost = overlay.nodes[5]
@@ -68,7 +68,7 @@ def test_link_cut_and_back(overlay):
     overlay.wait_all_up(timeout=30)
 
 
-@pytest.mark.overlay(nodes=16)
+@pytest.mark.overlay(nodes=16, dead_confirm="2s")
 def test_namespace_gone_and_back(overlay):
     overlay.up()
     lost = overlay.nodes[11]

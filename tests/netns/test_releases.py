@@ -22,7 +22,7 @@ WITH_MEMORIES = [release for release in RELEASES if "services" in shown(release)
 # Counters of things that no longer exist.
 MAY_BE_NULL = (".gossip.severed_by_peer number",)
 # The exceptions that docs/reference/compatibility.md names.
-NEW_DEFAULTS = {"masquerade": "auto"}
+NEW_DEFAULTS = {"masquerade": "auto", "dead_confirm": "15s"}
 
 
 def each(releases):

@@ -28,7 +28,7 @@ static void test_down_then_confirmed(void **state)
 	assert_int_equal(healths_deadline(h), UINT64_MAX);
 	assert_true(healths_report(h, &a, DOWN, 10 * S));
 	assert_false(healths_report(h, &a, DOWN, 11 * S)); /* known */
-	assert_int_equal(healths_get(h, &a), HEALTH_DOWN);
+	assert_int_equal(healths_get(h, &a), HEALTH_SILENT);
 	assert_int_equal(healths_get(h, &b), HEALTH_UP);
 	assert_int_equal(healths_deadline(h), 12 * S);
 	assert_false(healths_tick(h, 12 * S - 1));
@@ -38,6 +38,51 @@ static void test_down_then_confirmed(void **state)
 	assert_true(healths_report(h, &b, DOWN, 13 * S));
 	assert_int_equal(ip_addr_cmp(&healths_list(h, &n)[1].agent, &b), 0);
 	assert_int_equal(n, 2);
+	healths_free(h);
+}
+
+static const struct health_options patient = {15 * S, 5 * S, HOLD_MAX};
+
+static void expect_at(struct healths *h, nsec_t when, enum health health)
+{
+	assert_int_equal(healths_deadline(h), when);
+	assert_false(healths_tick(h, when - 1));
+	assert_true(healths_tick(h, when));
+	assert_int_equal(healths_get(h, &a), health);
+}
+
+static void test_silent_then_down_then_confirmed(void **state)
+{
+	struct healths *h = healths_new(&patient);
+
+	healths_report(h, &a, DOWN, 10 * S);
+	expect_at(h, 13 * S, HEALTH_DOWN);
+	expect_at(h, 25 * S, HEALTH_CONFIRMED);
+	healths_free(h);
+}
+
+/* The other node may have been back for long. */
+static void test_a_node_that_stood_still_listens_before_it_cuts(void **state)
+{
+	struct healths *h = healths_new(&patient);
+
+	healths_report(h, &a, DOWN, 10 * S);
+	healths_postpone(h, 30 * S);
+	assert_false(healths_tick(h, 30 * S));
+	expect_at(h, 32 * S, HEALTH_CONFIRMED);
+	healths_free(h);
+}
+
+static void test_a_host_that_has_shut_down_is_neither_awaited_nor_held(void **state)
+{
+	struct healths *h = healths_new(&patient);
+
+	for (nsec_t now = S; now < 10 * S; now += 2 * S) {
+		healths_report(h, &a, HEALTH_REPORT_OFF, now);
+		assert_int_equal(healths_get(h, &a), HEALTH_CONFIRMED);
+		healths_report(h, &a, UP, now + S);
+		assert_int_equal(healths_get(h, &a), HEALTH_UP);
+	}
 	healths_free(h);
 }
 
@@ -92,7 +137,7 @@ static void test_down_while_held(void **state)
 	assert_true(healths_report(h, &a, UP, 4 * S)); /* held until 9 */
 	assert_int_equal(healths_get(h, &a), HEALTH_HELD);
 	assert_true(healths_report(h, &a, DOWN, 5 * S));
-	assert_int_equal(healths_get(h, &a), HEALTH_DOWN);
+	assert_int_equal(healths_get(h, &a), HEALTH_SILENT);
 	assert_true(healths_tick(h, 9 * S)); /* confirmed, not released */
 	assert_int_equal(healths_get(h, &a), HEALTH_CONFIRMED);
 	healths_free(h);
@@ -143,6 +188,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_down_then_confirmed),
+		cmocka_unit_test(test_silent_then_down_then_confirmed),
+		cmocka_unit_test(test_a_node_that_stood_still_listens_before_it_cuts),
+		cmocka_unit_test(test_a_host_that_has_shut_down_is_neither_awaited_nor_held),
 		cmocka_unit_test(test_first_return_is_free),
 		cmocka_unit_test(test_flapping_is_held_longer),
 		cmocka_unit_test(test_down_while_held),

@@ -51,7 +51,7 @@ static void test_down_and_back(void **state)
 	assert_false(report(l, 1, GOSSIP_STATUS_UP, &a, S));
 	assert_false(report(l, 2, GOSSIP_STATUS_UP, &b, S));
 	assert_true(report(l, 1, GOSSIP_STATUS_DOWN, &a, 2 * S));
-	assert_int_equal(health(l, &a), HEALTH_DOWN);
+	assert_int_equal(health(l, &a), HEALTH_SILENT);
 	assert_int_equal(health(l, &bridge), HEALTH_UP); /* the other one has it too */
 	assert_int_equal(liveness_count(l, GOSSIP_STATUS_DOWN), 1);
 	assert_int_equal(liveness_get(l, 1)->status, GOSSIP_STATUS_DOWN);
@@ -114,10 +114,10 @@ static void test_addresses_change(void **state)
 	struct liveness *l = liveness_new(&options);
 
 	report(l, 1, GOSSIP_STATUS_DOWN, &a, S);
-	assert_int_equal(health(l, &a), HEALTH_DOWN);
+	assert_int_equal(health(l, &a), HEALTH_SILENT);
 	assert_true(report(l, 1, GOSSIP_STATUS_DOWN, &b, 2 * S));
 	assert_int_equal(health(l, &a), HEALTH_UP);
-	assert_int_equal(health(l, &b), HEALTH_DOWN);
+	assert_int_equal(health(l, &b), HEALTH_SILENT);
 	assert_null(liveness_find(l, &a));
 	assert_true(liveness_forgotten(l, 1, 3 * S));
 	assert_int_equal(health(l, &b), HEALTH_UP);
@@ -159,12 +159,12 @@ static void test_a_retired_node_stays_down_while_its_address_is_used(void **stat
 	assert_false(liveness_forgotten(l, 1, S));
 	liveness_release(l, is_same, &a);
 	assert_false(liveness_tick(l, S));
-	assert_int_equal(health(l, &a), HEALTH_DOWN);
+	assert_int_equal(health(l, &a), HEALTH_SILENT);
 	liveness_release(l, is_same, &bridge);
 	assert_true(liveness_deadline(l) <= S);
 	assert_true(liveness_tick(l, S));
 	assert_int_equal(health(l, &a), HEALTH_UP);
-	assert_int_equal(health(l, &b), HEALTH_DOWN);
+	assert_int_equal(health(l, &b), HEALTH_SILENT);
 	/* A new node with the address is up at once. */
 	liveness_retire(l, 2);
 	liveness_forgotten(l, 2, S);

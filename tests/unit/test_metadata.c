@@ -15,7 +15,8 @@ static void test_there_and_back(void **state)
 		{AF_INET, {172, 17, 0, 1}}};
 	struct overlay_node n = {0};
 	uint8_t bytes[GOSSIP_METADATA_MAX];
-	size_t len = metadata_encode(own, 3, true, "1.2.3", "web-1", bytes);
+	struct overlay_view view = {3, {own[0], own[1], own[2]}, "web-1", .master = true};
+	size_t len = metadata_encode(&view, "1.2.3", bytes);
 
 	metadata_decode(bytes, len, &n);
 	assert_string_equal(n.version, "1.2.3");
@@ -33,18 +34,21 @@ static void test_there_and_back(void **state)
 		metadata_decode(bytes, cut, &m);
 		assert_true(m.n_addresses < 3);
 	}
+	assert_false(metadata_is_leaving(bytes, len));
+	view.leaving = true;
+	assert_true(metadata_is_leaving(bytes, metadata_encode(&view, "1.2.3", bytes)));
 }
 
 static void test_bounds(void **state)
 {
-	struct ip_addr own[2 * OVERLAY_ADDRESSES_MAX];
+	struct overlay_view view = {.n_own = OVERLAY_ADDRESSES_MAX};
 	uint8_t bytes[GOSSIP_METADATA_MAX];
 	struct overlay_node n = {0};
 	size_t len;
 
-	for (size_t i = 0; i < ARRAY_SIZE(own); i++)
-		own[i] = (struct ip_addr){AF_INET6, {0xfd, [15] = (uint8_t)i}};
-	len = metadata_encode(own, ARRAY_SIZE(own), false, "1", "", bytes);
+	for (size_t i = 0; i < view.n_own; i++)
+		view.own[i] = (struct ip_addr){AF_INET6, {0xfd, [15] = (uint8_t)i}};
+	len = metadata_encode(&view, "1", bytes);
 	metadata_decode(bytes, len, &n);
 	metadata_decode(bytes, len, &n); /* and more than there is room for */
 	assert_int_equal(n.n_addresses, OVERLAY_ADDRESSES_MAX);

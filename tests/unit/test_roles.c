@@ -126,7 +126,7 @@ static void test_a_refused_backend_has_no_say(void **state)
 	assert_true(c->j->sticky);
 }
 
-static void test_without_a_primary_nobody_gets_connections(void **state)
+static void test_clients_wait_for_a_silent_primary_that_has_no_successor(void **state)
 {
 	struct court *c = *state;
 
@@ -134,11 +134,75 @@ static void test_without_a_primary_nobody_gets_connections(void **state)
 	expect(c, "1xx");
 	assert_int_equal(c->j->backends[1].reasons, REASON_STANDBY);
 	c->evidence[0].health = HEALTH_DOWN;
-	expect(c, "000");
+	expect(c, "100");
+	assert_null(c->j->primary);
 	c->evidence[0].health = HEALTH_CONFIRMED;
-	expect(c, "x00");
+	expect(c, "100");
 	c->evidence[1].health = c->evidence[2].health = HEALTH_DOWN;
+	expect(c, "100");
+	c->evidence[0] = (struct evidence){HEALTH_CONFIRMED, .drained = 5, .forced = true};
 	expect(c, "x00");
+}
+
+static void test_only_equals_take_over_from_a_host_that_pauses(void **state)
+{
+	static const enum health doubts[] = {HEALTH_SILENT, HEALTH_HELD};
+	struct court *c = *state;
+
+	c->options[2].backup = true;
+	for (size_t i = 0; i < ARRAY_SIZE(doubts); i++) {
+		c->evidence[0] = (struct evidence){doubts[i]};
+		c->evidence[1] = (struct evidence){0};
+		expect(c, "010");
+		c->evidence[1].drained = 5;
+		expect(c, "100");
+		c->evidence[1] = (struct evidence){doubts[i]};
+		expect(c, "110");
+		c->evidence[1] = (struct evidence){0};
+		c->options[0].affinity = true;
+		expect(c, "110");
+		c->options[0].affinity = false;
+	}
+	c->evidence[0].health = c->evidence[1].health = HEALTH_DOWN;
+	expect(c, "001");
+}
+
+static void test_a_primary_that_pauses_keeps_the_name(void **state)
+{
+	struct court *c = *state;
+
+	set_primaries(c, "pp-");
+	c->options[0].primary_status = (struct primary_status){.term = 1, .users = 4};
+	c->evidence[0].health = HEALTH_SILENT;
+	expect(c, "1xx");
+	c->evidence[0].health = HEALTH_DOWN;
+	expect(c, "x1x");
+}
+
+static void test_clients_wait_for_a_dead_host_while_the_others_refuse(void **state)
+{
+	struct court *c = *state;
+
+	c->evidence[0].health = HEALTH_CONFIRMED;
+	c->evidence[1].port = PORT_STOPPED;
+	expect(c, "x01");
+	c->evidence[2] = (struct evidence){.drained = 5, .forced = true};
+	expect(c, "100");
+	c->evidence[2] = (struct evidence){.port = PORT_STOPPED};
+	expect(c, "100");
+	assert_true(c->j->silent); /* so a name prefers its other address family */
+}
+
+static void test_a_host_that_shuts_down_is_the_last_choice(void **state)
+{
+	struct court *c = *state;
+
+	c->evidence[0].port = PORT_STOPPED;
+	c->evidence[1].drained = 5;
+	c->evidence[2] = (struct evidence){.drained = 9, .leaving = true};
+	expect(c, "010");
+	c->evidence[1].port = PORT_STOPPED;
+	expect(c, "001");
 }
 
 static void test_a_failed_check_alone_cuts_nothing(void **state)
@@ -195,12 +259,12 @@ static void test_a_demoted_primary_does_not_return(void **state)
 	set_primaries(c, "pp-");
 	c->options[0].shaky = true;
 	c->evidence[1].health = HEALTH_DOWN;
-	expect(c, "000");
+	expect(c, "010");
 	c->evidence[1].health = HEALTH_CONFIRMED;
-	expect(c, "0x0");
+	expect(c, "010");
 	c->options[0].primary_status = (struct primary_status){1, 3, 0};
 	c->options[1].primary_status = (struct primary_status){2, 3, 3};
-	expect(c, "0x0");
+	expect(c, "010");
 }
 
 static void test_a_backend_without_the_option_is_no_primary(void **state)
@@ -378,7 +442,7 @@ static void test_a_standing_rival_waits_until_the_host_is_dead(void **state)
 		(struct primary_status){.term = 1, .users = 4, .rivalled = 1};
 	c->evidence[0].health = HEALTH_DOWN;
 	look(c, 1, 3);
-	expect(c, "000");
+	expect(c, "100");
 	/* Its kernel answers before its vipd does. */
 	c->evidence[0].health = HEALTH_UP;
 	c->backends[0].weight = 0;
@@ -552,8 +616,12 @@ int main(void)
 		TEST(test_weights),
 		TEST(test_a_backup_rests_while_another_backend_works),
 		TEST(test_near_backends_are_preferred),
+		TEST(test_only_equals_take_over_from_a_host_that_pauses),
+		TEST(test_a_primary_that_pauses_keeps_the_name),
+		TEST(test_clients_wait_for_a_dead_host_while_the_others_refuse),
+		TEST(test_a_host_that_shuts_down_is_the_last_choice),
 		TEST(test_a_refused_backend_has_no_say),
-		TEST(test_without_a_primary_nobody_gets_connections),
+		TEST(test_clients_wait_for_a_silent_primary_that_has_no_successor),
 		TEST(test_a_failed_check_alone_cuts_nothing),
 		TEST(test_a_primary_that_closes_its_port_may_finish),
 		TEST(test_the_only_primary_stays_in_small_troubles),

@@ -577,7 +577,7 @@ static void test_node_health(void **state)
 	expect_well(w, NAME);
 	w->in.n_healths = 2; /* all are down: all stay */
 	expect_blame(w, "redis.one", "10.0.0.5:31000 is missing");
-	expect_step(w, "redis.two", "note", "all backends stay");
+	expect_step(w, "redis.two", "note", "its connections stay, and new ones wait");
 }
 
 /* What the overlay says of nodes whose backends stay. */

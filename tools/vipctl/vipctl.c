@@ -119,13 +119,19 @@ static const struct command commands[] = {
 	{"undrain", "[NODE|BACKEND]", "send new connections there again",
 		"A backend that was drained by itself stays drained when you undrain its node.\n",
 		0, 1, run_undrain},
+	{"goodbye", "", "take this host out, because it is about to shut down",
+		"systemd runs it for you. The node is drained until vipd starts again, and the\n"
+		"other nodes do not wait for it when it falls silent. It returns when they have\n"
+		"taken over, after 1 to 5 s. vipctl undrain takes it back.\n",
+		0, 0, run_goodbye},
 	{"members", "", "list the nodes of the cluster and show which are alive", NULL, 0, 0,
 		run_members},
 	{"forget", "NODE", "remove a host that has left from all nodes, with its services",
 		"NODE is an address, a host name, or an id from vipctl members. It must not be\n"
 		"up. If the host still answers, none of its backends may be in use: drain it\n"
 		"first. If its vipd returns, it joins as a new node.\n",
-		1, 1, run_forget, {{"--force", "even if the host still has backends in use"}}},
+		1, 1, run_forget,
+		{{"--force", "even if the host has backends in use, or this node is cut off"}}},
 	{"links", "", "show this node's links to others: round trips, timeouts, losses", NULL, 0, 0,
 		run_links},
 	{"graph", "", "print the overlay as a Graphviz graph",

@@ -58,6 +58,8 @@ int run_members(const struct options *o, int argc, char **argv);
 int run_links(const struct options *o, int argc, char **argv);
 int run_graph(const struct options *o, int argc, char **argv);
 int run_keygen(const struct options *o, int argc, char **argv);
+/* vipctl_goodbye.c */
+int run_goodbye(const struct options *o, int argc, char **argv);
 /* vipctl_forget.c */
 int run_forget(const struct options *o, int argc, char **argv);
 /* vipctl_offer.c: this node's own services */

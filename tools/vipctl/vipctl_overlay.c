@@ -48,6 +48,8 @@ static char *remark_on(json_object *n)
 		return xstrdup("this node");
 	if (get_bool(n, "replaced"))
 		return xstrdup("an earlier id of this address");
+	if (get_bool(n, "leaving"))
+		return xstrdup("has said goodbye for a shutdown");
 	if (strcmp(get_text(n, "status", ""), "agentless") == 0)
 		return xasprintf("%s%s%sruns no vipd", tested_by ? "tested by " : "",
 			tested_by ? tested_by : "", tested_by ? "; " : "");

@@ -9,7 +9,7 @@ enum {
 	META_FEATURES = 5,
 	META_NAME = 6
 };
-enum { ROLE_MASTER = 1 }; /* a bit each */
+enum { ROLE_MASTER = 1, ROLE_LEAVING = 2 }; /* a bit each */
 enum { FEATURE_FORGET = 1, FEATURE_ORDERS = 2, FEATURE_PROBLEMS = 4 };
 
 static void meta_put(uint8_t *out, size_t *n, uint8_t type, const void *bytes, size_t n_bytes)
@@ -22,22 +22,22 @@ static void meta_put(uint8_t *out, size_t *n, uint8_t type, const void *bytes, s
 	*n += n_bytes;
 }
 
-size_t metadata_encode(const struct ip_addr *addresses, size_t n_addresses, bool master,
-	const char *version, const char *name, uint8_t out[static GOSSIP_METADATA_MAX])
+size_t metadata_encode(
+	const struct overlay_view *v, const char *version, uint8_t out[static GOSSIP_METADATA_MAX])
 {
-	static const uint8_t role = ROLE_MASTER;
 	static const uint8_t features = FEATURE_FORGET | FEATURE_ORDERS | FEATURE_PROBLEMS;
+	const uint8_t role = (v->master ? ROLE_MASTER : 0) | (v->leaving ? ROLE_LEAVING : 0);
 	size_t n = 0;
 
 	meta_put(out, &n, META_VERSION, version, strlen(version));
 	meta_put(out, &n, META_FEATURES, &features, sizeof(features));
-	if (*name)
-		meta_put(out, &n, META_NAME, name, strlen(name));
-	if (master)
+	if (*v->name)
+		meta_put(out, &n, META_NAME, v->name, strlen(v->name));
+	if (role)
 		meta_put(out, &n, META_ROLE, &role, sizeof(role));
-	for (size_t i = 0; i < n_addresses && i < OVERLAY_ADDRESSES_MAX; i++)
-		meta_put(out, &n, addresses[i].family == AF_INET6 ? META_IPV6 : META_IPV4,
-			addresses[i].bytes, ip_addr_len(addresses[i].family));
+	for (size_t i = 0; i < v->n_own; i++)
+		meta_put(out, &n, v->own[i].family == AF_INET6 ? META_IPV6 : META_IPV4,
+			v->own[i].bytes, ip_addr_len(v->own[i].family));
 	return n;
 }
 
@@ -66,6 +66,7 @@ void metadata_decode(const uint8_t *bytes, size_t n, struct overlay_node *ret)
 			ret->name[len] = '\0';
 		} else if (bytes[at] == META_ROLE && len >= 1) {
 			ret->master = value[0] & ROLE_MASTER;
+			ret->leaving = value[0] & ROLE_LEAVING;
 		} else if (bytes[at] == META_FEATURES && len >= 1) {
 			ret->can_forget = value[0] & FEATURE_FORGET;
 			ret->obeys_orders = value[0] & FEATURE_ORDERS;
@@ -78,6 +79,14 @@ void metadata_decode(const uint8_t *bytes, size_t n, struct overlay_node *ret)
 			memcpy(a->bytes, value, len);
 		}
 	}
+}
+
+bool metadata_is_leaving(const uint8_t *bytes, size_t n)
+{
+	struct overlay_node node = {0};
+
+	metadata_decode(bytes, n, &node);
+	return node.leaving;
 }
 
 void metadata_describe(const struct gossip_member *m, struct overlay_node *ret)

@@ -28,6 +28,7 @@ struct overlay_view {
 	struct ip_addr own[OVERLAY_ADDRESSES_MAX]; /* all addresses of this node */
 	char name[OVERLAY_NAME_MAX + 1];           /* of the host */
 	bool master;                               /* a Mesos master runs here */
+	bool leaving;                              /* the host is shutting down */
 	/* Whom to join through. */
 	size_t n_contacts;
 	struct gossip_addr contacts[GOSSIP_CONTACTS_MAX];
@@ -61,6 +62,7 @@ struct overlay_node {
 	char name[OVERLAY_NAME_MAX + 1]; /* of its host; "" if not known */
 	char version[24]; /* of its vipd; "" if not known */
 	bool master;      /* a Mesos master runs on it */
+	bool leaving;     /* it has said goodbye: its host is shutting down, or off */
 	bool can_forget;  /* its vipd obeys `vipctl forget` */
 	bool obeys_orders; /* and the drains that others keep for a silent node */
 	bool tells_problems; /* so without a document of problems it has none */

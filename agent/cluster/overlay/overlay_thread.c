@@ -303,17 +303,13 @@ static void fill_snapshot(struct engine *e, struct overlay_snapshot *s)
 	links_find_stuck(e, s);
 }
 
-static size_t encode_own(const struct overlay_view *v, uint8_t metadata[static GOSSIP_METADATA_MAX])
-{
-	return metadata_encode(v->own, v->n_own, v->master, version_text, v->name, metadata);
-}
-
 static void set_view(struct engine *e, const struct overlay_view *v)
 {
 	uint8_t metadata[GOSSIP_METADATA_MAX];
 	nsec_t now = now_ns();
 
-	engine_must(gossip_set_metadata(e->gossip, now, metadata, encode_own(v, metadata)));
+	engine_must(gossip_set_metadata(
+		e->gossip, now, metadata, metadata_encode(v, version_text, metadata)));
 	engine_must(gossip_set_contacts(e->gossip, now, v->contacts, v->n_contacts));
 	engine_must(gossip_set_witnesses(e->gossip, v->witnesses, v->n_witnesses));
 }
@@ -415,7 +411,8 @@ static int start_gossip(struct engine *e, const struct overlay_options *o)
 	config.seed = o->identity.id ^ o->identity.incarnation;
 	config.address = e->self[e->self[0].family ? 0 : 1];
 	config.metadata = metadata;
-	config.n_metadata = encode_own(&o->view, metadata);
+	config.n_metadata = metadata_encode(&o->view, version_text, metadata);
+	config.has_left = metadata_is_leaving;
 	if (o->minority_permille)
 		config.minority_permille = o->minority_permille;
 	if (o->forget_after)

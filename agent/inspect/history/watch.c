@@ -264,6 +264,7 @@ static void tell_node(struct watch *w, const struct ip_addr *agent, const struct
 		[HEALTH_DOWN] = EVENT_NODE_DOWN,
 		[HEALTH_CONFIRMED] = EVENT_NODE_CONFIRMED,
 		[HEALTH_HELD] = EVENT_NODE_HELD,
+		[HEALTH_SILENT] = EVENT_NODE_DOWN,
 	};
 	char buf[IP_ADDR_STRLEN];
 	struct event e = {
@@ -278,7 +279,7 @@ static void tell_node(struct watch *w, const struct ip_addr *agent, const struct
 		e.detail = confirmed = xasprintf("%s: down for %.1f s, so its backends are removed",
 			buf, (double)(now_ns() - h->since) / (double)NSEC_PER_SEC);
 	tell(w, &e);
-	if (health != HEALTH_DOWN || w->n_leaving >= RUN_TOLD)
+	if (kinds[health] != EVENT_NODE_DOWN || w->n_leaving >= RUN_TOLD)
 		return;
 	w->leaving = xrealloc(w->leaving, w->n_leaving + 1, sizeof(*w->leaving));
 	w->leaving[w->n_leaving++] = *agent;
@@ -287,9 +288,9 @@ static void tell_node(struct watch *w, const struct ip_addr *agent, const struct
 /* tell_held() has told when a hold begins, and when the node goes down meanwhile. */
 static bool is_news(enum health before, enum health now)
 {
-	if (now == HEALTH_HELD)
+	if (now == HEALTH_HELD || now == HEALTH_SILENT || now == HEALTH_DOWN)
 		return before == HEALTH_UP;
-	return before != now && !(before == HEALTH_HELD && now == HEALTH_DOWN);
+	return before != now;
 }
 
 /* Who is not listed is up. */

@@ -62,6 +62,10 @@ void view_undrain(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply);
 /* Puts "drained": who asked for it, and when; null if `drained` is NULL. */
 void view_put_drained(json_object *o, const struct drained *drained);
+/* view_goodbye.c */
+void view_goodbye(
+	struct daemon *d, const struct control_request *request, struct control_reply *reply);
+
 /* view_forget.c */
 void view_forget(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply);

@@ -76,6 +76,7 @@ static json_object *member_view(const struct daemon *d, const struct overlay_sna
 	put_string(o, "host", *node->name ? node->name : NULL);
 	put_int(o, "port", m->address.port);
 	put_string(o, "status", gossip_status_name(m->id == s->id ? GOSSIP_STATUS_UP : m->status));
+	put_bool(o, "leaving", node->leaving);
 	put_silence(d, s, o, m);
 	put_problems(d, o, m->id);
 	put_id(o, "incarnation", m->incarnation);

@@ -19,6 +19,7 @@
  *   GET  /metrics    for Prometheus
  *   GET  /v1/drains  what operators have drained
  *   POST /v1/drain   ?q=NODE|BACKEND: no new connections there (view_drains.c); /v1/undrain: again
+ *   POST /v1/goodbye this host is about to shut down
  *   GET  /v1/diff    the steps from kernel to table: [] if there are none
  *   GET  /v1/namespaces  the registered containers' namespaces
  *   POST /v1/flush   removes everything from the kernel, until
@@ -98,6 +99,7 @@ static const struct view {
 	{"GET", "/v1/drains", view_drains},
 	{"POST", "/v1/drain", view_drain, true},
 	{"POST", "/v1/undrain", view_undrain, true},
+	{"POST", "/v1/goodbye", view_goodbye, true},
 	{"GET", "/v1/diff", view_diff, true},
 	{"GET", "/v1/namespaces", view_namespaces},
 	{"POST", "/v1/flush", view_flush, true},

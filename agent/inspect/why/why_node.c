@@ -107,7 +107,8 @@ void why_check_health(struct trace *t)
 		return;
 	else if (why_reason_words(t->in, b, r.waived & REASONS_HOST, &fix))
 		why_step(t, SEVERITY_NOTE, fix,
-			"the nodes of all backends of this VIP are down, so all backends stay");
+			"its node is down, but no other backend takes its place: its connections "
+			"stay, and new ones wait");
 	else
 		why_step(t, SEVERITY_OK, NULL, "its node is not known to be down");
 	t->stopped = r.reasons & REASON_HOST_DEAD;

@@ -81,8 +81,9 @@ static void check_contest(
 	else if (j->awaited)
 		why_step(t, SEVERITY_ERROR,
 			"demote the other server; or, if that is the right one, drain this one",
-			"connections are refused while the host of the primary %s is down or held: "
+			"connections %s while the host of the primary %s is down or held: "
 			"that is too little to give the VIP to the other server that passes",
+			j->absent ? "wait" : "are refused",
 			endpoint_format(&j->awaited->address, j->awaited->port, endpoint));
 	else
 		why_step(t, SEVERITY_ERROR, stale ? "see the step before" : CONTEST_FIX,
@@ -112,7 +113,13 @@ static void check_vacancy(struct trace *t, const struct vip *vip, const struct j
 			str_or(before, ""), before ? "; " : "",
 			endpoint_format(&b->address, b->port, endpoint), details);
 	}
-	if (former)
+	if (j->absent)
+		why_step(t, SEVERITY_ERROR,
+			"bring its host back. Promote a standby only when the old primary has "
+			"stopped",
+			"there is no primary on a living host, so connections wait for %s",
+			endpoint_format(&j->absent->address, j->absent->port, endpoint));
+	else if (former)
 		why_step(t, SEVERITY_ERROR,
 			"find out why the primary's check fails. The server may be well, and keeps "
 			"its open connections",

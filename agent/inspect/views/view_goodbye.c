@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/*
+ * POST /v1/goodbye: this host is about to shut down. To ask again changes nothing. The answer has "holds_address": whether
+ * this node still has the address of a pool.
+ */
+#include "agent/inspect/put.h"
+#include "agent/inspect/views/view.h"
+
+void view_goodbye(
+	struct daemon *d, const struct control_request *request, struct control_reply *reply)
+{
+	json_object *o = json_object_new_object();
+
+	maintainer_say_goodbye(d->maintainer);
+	put_bool(o, "holds_address", balancer_holds_address(d->balancer));
+	reply->body = put_to_text(o);
+}

@@ -1,0 +1,135 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""A host that stands still, shuts down or is replaced. tests/unit/test_roles.c has the rules."""
+import contextlib
+import signal
+import time
+
+import pytest
+from cluster import wait_until
+from waiting import Sockets, is_reset
+
+ADDRESS = "1.2.6.1"
+PORT = {name: 7100 + i for i, name in enumerate(("equal", "only", "backup", "sticky", "primary"))}
+
+
+class Hosts(Sockets):
+    """The first node has all VIPs. The second has an equal backend, a backup or a standby. The master's node is the client."""
+
+    def __init__(self, cluster):
+        super().__init__()
+        self.cluster, self.client, self.nodes = cluster, cluster.master, cluster.nodes[:2]
+        cluster.vipd_options.update(key_file=cluster.new_key(), contacts=self.client.address, masters=None, ipv6="no",
+                                    offers_dir="")
+        self.listeners = {(n, name): self.listen(n, port) for n in self.nodes for name, port in PORT.items()}
+        for n in self.nodes:
+            first = n is self.nodes[0]
+            lines = {"backup": f"backup = {not first}", "sticky": "affinity = client",
+                     "primary": f"primary = yes\ncheck = /bin/{str(first).lower()}"}
+            (n.dir / "all.conf").write_text("".join(f"[{name}]\nvip = {ADDRESS}:{port}\n{lines.get(name, '')}\n"
+                                                    for name, port in PORT.items() if first or name != "only"))
+        for n in cluster.every_node:
+            n.start_vipd(services_dir=n.dir)
+        cluster.wait_members()
+        self.wait("equal", self.nodes)
+        for name in "only", "backup", "primary":
+            self.wait(name, self.nodes[:1])
+        wait_until(lambda: not self.client.unchecked() and self.used("sticky"), "all backends have been checked")
+
+    def used(self, name):
+        weights = self.client.services().get(f"tcp {ADDRESS}:{PORT[name]}", {})
+        return [n for n in self.nodes if weights.get(f"{n.address}:{PORT[name]}")]
+
+    def wait(self, name, nodes, timeout=20):
+        wait_until(lambda: self.used(name) == nodes, f"{name} uses {[n.name for n in nodes]}", timeout)
+
+    def session(self, name):
+        """The connection, and the node at which it ends."""
+        c = self.connect(self.client, ADDRESS, PORT[name], *(self.listeners[n, name] for n in self.nodes))
+        return c, next(n for n in self.nodes if c.server.getsockname()[0].endswith(n.address))
+
+    def session_at(self, name, node):
+        return next(c for c, at in (self.session(name) for _ in range(4)) if at is node)
+
+    def events(self):
+        return self.client.vipctl("watch", "--once", "--since=0", json=False).stdout.splitlines()
+
+    @contextlib.contextmanager
+    def paused(self, node):
+        self.cluster.cut(node)
+        node.vipd.send(signal.SIGSTOP)
+        try:
+            wait_until(lambda: node not in self.used("equal"), "the equal backend takes over")
+            yield
+        finally:
+            node.vipd.send(signal.SIGCONT)
+            self.cluster.mend(node)
+        wait_until(lambda: all(m["status"] == "up" for m in self.client.api("/v1/nodes")), "it is back")
+
+
+@pytest.mark.parametrize("seconds", [4, pytest.param(10, marks=pytest.mark.long)])
+def test_sessions_outlive_a_pause(cluster, seconds):
+    with Hosts(cluster) as h:
+        first = h.nodes[0]
+        sessions = [h.session_at(name, first) for name in ("equal", "only", "backup", "primary")]
+        with h.paused(first):
+            time.sleep(seconds)
+            assert [h.used(name) for name in ("only", "primary", "backup")] == [[first], [first], h.nodes[1:]]
+        for c in sessions:
+            c.assert_works()
+        assert h.session("primary")[1] is first
+
+
+def test_short_pauses_wake_no_backup_and_move_no_client(cluster):
+    with Hosts(cluster) as h:
+        home, before = h.session("sticky")[1], len(h.events())
+        for node in h.nodes[0], h.nodes[0], home, home:
+            with h.paused(node):
+                time.sleep(0.5)
+        assert any(m.get("held") for m in h.client.api("/v1/nodes"))
+        for name in "backup", "primary":
+            assert [line for line in h.events()[before:] if f"{ADDRESS}:{PORT[name]}" in line] == []
+        assert (h.session("sticky")[1], h.session("backup")[1]) == (home, h.nodes[0])
+
+
+def test_a_goodbye_lasts_until_vipd_starts_again(cluster):
+    with Hosts(cluster) as h:
+        first = h.nodes[0]
+        idle = h.session_at("equal", first)
+        first.vipctl("goodbye")
+        first.stop_vipd()
+        for name in "equal", "backup", "sticky":
+            h.wait(name, h.nodes[1:])
+        assert h.used("only") == h.used("primary") == [first]
+        idle.assert_works()
+        cluster.cut(first)
+        wait_until(lambda: is_reset(idle.client), "nobody waits for dead_confirm", 12)
+        cluster.mend(first)
+        first.start_vipd(services_dir=first.dir)
+        h.wait("equal", h.nodes)
+        assert h.client.api("/v1/drains") == [] and not any(m["leaving"] for m in h.client.api("/v1/nodes"))
+
+
+def test_a_goodbye_leaves_an_operators_drain(cluster):
+    with Hosts(cluster) as h:
+        first = h.nodes[0]
+        first.vipctl("drain", check=False)
+        first.vipctl("goodbye")
+        first.restart_vipd(services_dir=first.dir)
+        assert len(first.api("/v1/drains")) == 1
+        first.vipctl("goodbye")
+        first.vipctl("undrain")
+        wait_until(lambda: not any(m["leaving"] for m in h.client.api("/v1/nodes")), "undrain takes the goodbye back")
+
+
+def test_a_new_machine_does_not_answer_for_the_dead_one(cluster):
+    """The same address with another state_dir, which offers one of the services."""
+    with Hosts(cluster) as h:
+        first = h.nodes[0]
+        first.kill_vipd()
+        (first.dir / "all.conf").write_text(f"[equal]\nvip = {ADDRESS}:{PORT['equal']}\n")
+        first.start_vipd(services_dir=first.dir, state_dir=first.dir / "new")
+        for node in cluster.every_node:
+            wait_until(lambda node=node: PORT["only"] not in [v["port"] for v in node.api("/v1/table")]
+                       and node.api("/v1/table"), f"{node.name} has dropped the service")
+        h.wait("backup", h.nodes[1:])
+        h.wait("equal", h.nodes)
