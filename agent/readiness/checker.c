@@ -679,6 +679,8 @@ static void on_status(
 	struct checker *c = userdata;
 	nsec_t now = now_ns();
 
+	for (size_t i = 0; before == GOSSIP_STATUS_DOWN && i < node->n_addresses; i++)
+		reach_forget(c->reach, &node->addresses[i]);
 	readiness_node_changed(c->readiness, node, now);
 	learned(c, now);
 }

@@ -100,6 +100,20 @@ void reach_counted(struct reach *r, const struct traffic_table *before,
 	on_probes(r);
 }
 
+void reach_forget(struct reach *r, const struct ip_addr *address)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < r->n_suspects; i++)
+		if (!ip_addr_equal(&r->suspects[i].address, address))
+			r->suspects[n++] = r->suspects[i];
+	if (n == r->n_suspects)
+		return;
+	r->n_suspects = n;
+	probes_watch(r->probes, r->suspects, n, 1);
+	on_probes(r);
+}
+
 const struct service_key *reach_list(const struct reach *r, size_t *ret_n)
 {
 	*ret_n = r->n_lost;

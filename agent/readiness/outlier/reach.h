@@ -17,5 +17,7 @@ struct reach *reach_free(struct reach *r); /* takes NULL; returns NULL */
 /* Two readings in a row; `before` may be NULL. Only services that `ours` has count. Without `now` it forgets all. */
 void reach_counted(struct reach *r, const struct traffic_table *before,
 	const struct traffic_table *now, const struct kernel_state *ours);
+/* A host is back: its backends were out of reach for that reason. */
+void reach_forget(struct reach *r, const struct ip_addr *address);
 /* Addresses and ports as IPVS has them; sorted. */
 const struct service_key *reach_list(const struct reach *r, size_t *ret_n);
