@@ -185,13 +185,14 @@ def test_the_clients_of_a_dead_host(cluster, sockets, n):
     assert node.status()["kernel"]["cut_connections"] == n
 
 
-def test_a_primary_that_is_cut_off_and_returns(cluster, sockets):
+def test_a_backend_that_is_cut_off_and_returns(cluster, sockets):
     """Its connections outlast a short outage. Of those that end in a long one, its server learns when it is back."""
     node, far = cluster.nodes
     cluster.vipd_options.update(key_file=cluster.new_key(), contacts=node.address, masters=None, ipv6="no",
                                 offers_dir="", check_listening="no")
     listener = sockets.listen(far, 7000)
-    (far.dir / "db.conf").write_text(f"[db]\nvip = {FAR}:80\nport = 7000\nprimary = yes\ncheck = /usr/bin/true\n")
+    for n in far, node:
+        (n.dir / "db.conf").write_text(f"[db]\nvip = {FAR}:80\nport = 7000\nbackup = {n is node}\n")
     for n in cluster.every_node:
         n.start_vipd(services_dir=n.dir, dead_confirm="1h" if n is node else "1s")
     vip, backend = f"tcp {FAR}:80", f"{far.address}:7000"
@@ -199,7 +200,7 @@ def test_a_primary_that_is_cut_off_and_returns(cluster, sockets):
     cluster.wait_backends(vip, {backend})
     patient, hasty = (sockets.connect(n, FAR, 80, listener) for n in (node, cluster.master))
     cluster.cut(far)
-    cluster.wait_backends(vip, {backend: 0}, [node])
+    cluster.wait_backends(vip, {backend: 0, f"{node.address}:7000": 1}, [node])
     wait_reset([hasty], ["client"])
     time.sleep(2)  # the tickles of the cut are lost
     cluster.mend(far)

@@ -89,9 +89,10 @@ def test_a_pair_through_all_its_troubles(cluster, kind, request):
     # The primary's host dies: the replica gets nothing until it is promoted.
     since = cluster.cut(b)
     request.addfinalizer(lambda: cluster.mend(b))
-    pair.wait_used(None, [a, client])
     pair.wait_status("PROBLEM: 1 of 1 VIP is down")
-    time.sleep(1)
+    time.sleep(3)
+    assert not any(weight for backends in client.services().values() for backend, weight in backends.items()
+                   if backend.startswith(f"{a.address}:"))
     assert {w.outcome for w in writer.writes(since + 0.3)} == {"failed"}
     pair.promote(a)
 

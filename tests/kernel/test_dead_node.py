@@ -23,7 +23,7 @@ def weights(node, lost):
 
 @pytest.mark.cluster(nodes=3)
 def test_a_dead_node_leaves_every_kernel_and_comes_back(cluster):
-    cluster.start_vipds(key_file=cluster.new_key())
+    cluster.start_vipds(key_file=cluster.new_key(), dead_confirm="2s")
     cluster.deploy("/web", {"VIP_0": VIP}, instances=3)
     cluster.wait_backends(KEY, cluster.backends("/web"))
     cluster.wait_members()
@@ -71,7 +71,7 @@ def test_a_killed_vipd_costs_no_backend(cluster):
 def test_halves_go_on_by_themselves_and_merge(cluster):
     """Each side of a split serves from its own backends, and after it all serve all. VIPD_SPLIT: how long."""
     split = float(os.environ.get("VIPD_SPLIT", "6"))
-    cluster.start_vipds(key_file=cluster.new_key())
+    cluster.start_vipds(key_file=cluster.new_key(), dead_confirm="2s")
     cluster.deploy("/web", {"VIP_0": VIP}, instances=4)
     everywhere = cluster.backends("/web")
     cluster.wait_backends(KEY, everywhere)

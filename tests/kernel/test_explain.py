@@ -404,7 +404,7 @@ def test_idle_connections_live_and_whoever_prevents_it_is_noticed(cluster):
 
 
 def test_a_dead_node_is_told_and_blamed(cluster):
-    cluster.start_vipds(insecure="yes")
+    cluster.start_vipds(insecure="yes", dead_confirm="2s")
     node, dead = cluster.nodes
     deploy(cluster, node, "/web", IP_VIP, instances=2)
     wait_until(lambda: node.status()["overlay"]["up"] >= 2, "it sees both others")
@@ -419,7 +419,7 @@ def test_a_dead_node_is_told_and_blamed(cluster):
     out = watch.wait("node-out")[0]
     assert out["detail"].startswith(f"{dead.address}: is down") and out["latency"]["kernel"] >= 0
     watch.wait("node-confirmed")
-    blame(node, lost["id"], "its node has been down")
+    blame(node, lost["id"], "has been down for longer")
     assert dead.address in doctor(node, "overlay", "1 node is down", severity="warning")["objects"]
     assert why(node, "1.2.3.4:5000")[0]["ok"]
     cluster.mend(dead)

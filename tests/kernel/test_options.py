@@ -89,9 +89,9 @@ def test_each_option_under_load_and_over_restarts(cluster, request):
     load = client.load(VIP["address"], connections=1, rate=10, new=20)
     cluster.cut(one)
     request.addfinalizer(lambda: cluster.mend(one))
-    hosts.wait(client, backup=[two], affinity=[two], primary=[])
+    hosts.wait(client, backup=[two], affinity=[two], primary=[one])
     assert list(hosts.ask("affinity", 3)) == list(hosts.ask("backup", 3)) == [two.address]
-    assert client.connect_error(VIP["primary"]) == "refused"
+    assert client.connect_error(VIP["primary"]) not in (None, "refused"), "clients wait for the primary's host"
     assert load.stop()["failures"]["total"] == 0
 
 

@@ -172,7 +172,8 @@ def fail_over(group, meanwhile=lambda: None):
     """The host of `a` is unplugged, `b` is promoted, and `a` returns."""
     group.cluster.cut(group.a)
     try:
-        group.wait_used(None, [group.b, *group.clients])
+        for n in group.b, *group.clients:
+            wait_until(lambda n=n: "is down" in n.status()["summary"], f"{n.name} misses it")
         group.says(group.b, True)
         group.wait_used(group.b, [group.b, *group.clients])
         group.wait_reign("", group.b)
