@@ -22,8 +22,8 @@
 #define N_NODES 200
 #define N_BACKENDS 20
 #define N_VIPS 3
-/* Of 200; a herd would be 200. 10 would be even, and chance alone gives 21 once in 60 times. */
-#define MOST 20
+/* Of 200; a herd would be 200. 10 would be even, and chance alone gives 28 once in 50,000 times. */
+#define MOST 27
 
 static struct ip_addr addr(const char *text)
 {
