@@ -671,6 +671,7 @@ static void look_at_startup(struct life *l)
 	const struct startup_progress progress = {.table = d->intake.table,
 		.programmed = reconcile_wanted(d->forwarding.reconcile) && !kernel->busy &&
 			      !kernel->n_failing && builder_is_idle(d->intake.builder),
+		.names_resolve = dns_get_zone(d->dns),
 		.resolver_waits = resolved_is_pending(d->resolved)};
 
 	l->startup = startup_look(l->startup, &progress);

@@ -50,7 +50,7 @@ struct startup *startup_free(struct startup *s)
 /* NULL: nothing. */
 static const char *find_awaited(const struct startup_progress *p, nsec_t age)
 {
-	if ((!p->table || p->table->lacks) && age < WAIT_FOR_SOURCES)
+	if ((p->table ? p->table->lacks : !p->names_resolve) && age < WAIT_FOR_SOURCES)
 		return "a source";
 	if (p->table && !p->programmed)
 		return "the kernel";

@@ -15,6 +15,7 @@ struct startup;
 struct startup_progress {
 	const struct vip_table *table; /* in force; NULL: none yet */
 	bool programmed;     /* the kernel has all of it, and no newer one is being made */
+	bool names_resolve;  /* from a memory, because the kernel has the VIPs of the last vipd */
 	bool resolver_waits; /* resolved_is_pending() */
 };
 
