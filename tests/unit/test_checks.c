@@ -183,6 +183,17 @@ static void test_a_new_service_is_unhealthy_at_first(void **state)
 	assert_true(is_now(w, CHECK_HEALTHY, NULL));
 }
 
+/* MariaDB blocks a host after 100 connections that end before the login. */
+static void test_the_server_does_not_see_a_check_by_tcp(void **state)
+{
+	struct world *w = *state;
+
+	assert_int_equal(listen(w->server, 1), 0);
+	set(w, "tcp");
+	wait_until(w, CHECK_HEALTHY, NULL);
+	assert_int_equal(poll(&(struct pollfd){w->server, POLLIN}, 1, 300), 0);
+}
+
 static void test_commands(void **state)
 {
 	struct world *w = *state;
@@ -287,6 +298,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_primary_that_cannot_tell, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_an_answer_is_read_to_its_end, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_the_server_does_not_see_a_check_by_tcp, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_commands, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_command_that_hangs, set_up, tear_down),
 	};

@@ -112,17 +112,25 @@ bool handshake_has_port(uint16_t port)
 	return port >= LOW_FIRST && port < LOW_END;
 }
 
-/* 0 or a negative errno; without an answer yet. */
-static int send_syn(struct handshake *h, const struct ip_addr *address, uint16_t port)
+int handshake_prepare(int fd)
 {
 	const struct linger reset = {.l_onoff = 1};
 	const int zero = 0;
+
+	if (setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset)) < 0 ||
+		setsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, &zero, sizeof(zero)) < 0)
+		return -errno;
+	return 0;
+}
+
+/* 0 or a negative errno; without an answer yet. */
+static int send_syn(struct handshake *h, const struct ip_addr *address, uint16_t port)
+{
 	struct sockaddr_storage ss;
 	socklen_t n = sockaddr_make(address, port, &ss);
 
 	h->fd = socket(ss.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	if (h->fd < 0 || setsockopt(h->fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset)) < 0 ||
-		setsockopt(h->fd, IPPROTO_TCP, TCP_QUICKACK, &zero, sizeof(zero)) < 0)
+	if (h->fd < 0 || handshake_prepare(h->fd) < 0)
 		return -errno;
 	bind_low(h->fd, ss.ss_family);
 	return connect(h->fd, (struct sockaddr *)&ss, n) < 0 && errno != EINPROGRESS ? -errno : 0;

@@ -27,5 +27,8 @@ typedef void handshake_done(void *userdata, enum handshake_result result, int so
 struct handshake *handshake_start(sd_event *loop, const struct ip_addr *address, uint16_t port,
 	nsec_t patience, handshake_done *done, void *userdata);
 struct handshake *handshake_cancel(struct handshake *h); /* takes NULL; returns NULL */
+/* For a caller with its own socket, before connect(): the handshake stays incomplete if the caller closes the socket
+ * within 200 ms of the answer. 0, or -errno with errno set. */
+int handshake_prepare(int fd);
 /* Whether handshakes come from this port. No client gets it. */
 bool handshake_has_port(uint16_t port);

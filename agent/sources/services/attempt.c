@@ -13,6 +13,7 @@
 #include "agent/base/loop.h"
 #include "agent/base/process.h"
 #include "agent/base/sockaddr.h"
+#include "agent/readiness/ports/handshake.h"
 
 /* Bytes of a problem's text. */
 #define PROBLEM_MAX 120
@@ -38,7 +39,7 @@ struct attempt {
 	int fd;
 	struct attempt_target target;
 	size_t n_tried;           /* of its addresses */
-	char *path;               /* of HTTP; NULL: a connection is enough */
+	char *path;               /* of HTTP; NULL: a handshake is enough */
 	char answer[PROBLEM_MAX]; /* the beginning of it */
 	size_t n_answer;
 	bool answered; /* `answer` has all that counts */
@@ -68,6 +69,10 @@ static void finish(struct attempt *a, const char *problem)
 					    ? xasprintf("port %u: %s", a->target.port, problem)
 					    : NULL;
 
+	/* Before done(), which may take so long that the kernel completes the handshake. */
+	a->io = sd_event_source_disable_unref(a->io);
+	cleanup_close(&a->fd);
+	a->fd = -1;
 	a->done(a->userdata, with_port ? with_port : problem, a->unsure);
 	attempt_cancel(a);
 }
@@ -206,7 +211,7 @@ static int start_connect(
 
 	cleanup_close(&a->fd);
 	a->fd = socket(ss.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	if (a->fd < 0)
+	if (a->fd < 0 || (!a->path && handshake_prepare(a->fd) < 0))
 		return -errno;
 	if (bound)
 		bind_next(a->fd, ss.ss_family);

@@ -23,8 +23,9 @@ struct attempt_target {
  * by status 75 (EX_TEMPFAIL). */
 typedef void attempt_done(void *userdata, const char *problem, bool unsure);
 
-/* `check` is "tcp": the port accepts a connection; "http:/PATH": it answers with a status from 200 to 399; or a command
- * line for the shell, which ends with status 0. Calls done() once, later, from the loop, unless it is cancelled. */
+/* `check` is "tcp": the port answers a handshake, which is never completed; "http:/PATH": it answers with a status from
+ * 200 to 399; or a command line for the shell, which ends with status 0.
+ * Calls done() once, later, from the loop, unless it is cancelled. */
 struct attempt *attempt_start(sd_event *loop, const char *check,
 	const struct attempt_target *target, attempt_done *done, void *userdata);
 struct attempt *attempt_cancel(struct attempt *a); /* takes NULL; returns NULL */
