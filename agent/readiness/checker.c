@@ -35,7 +35,6 @@ struct checker {
 	struct observer *observer;
 	struct reach *reach;
 	bool blind; /* these two are turned off */
-	struct judge_options options;
 	size_t n_watched;
 	struct own_backend *watched; /* texts are the table's */
 	size_t n_checks;
@@ -612,18 +611,8 @@ void checker_set_traffic(struct checker *c, const struct traffic_table *before,
 	reach_counted(c->reach, before, c->blind ? NULL : now, ours);
 }
 
-static bool is_out(void *userdata, const struct service_key *local, uint32_t task)
-{
-	struct checker *c = userdata;
-	size_t n;
-	const struct node_health *healths = liveness_healths(cluster_liveness(c->cluster), &n);
-
-	return readiness_is_out(c->readiness, local, task, healths, n, &c->options);
-}
-
 void checker_set_options(struct checker *c, struct judge_options options)
 {
-	c->options = options;
 	if (c->blind == (options.eject == EJECT_NO))
 		return;
 	c->blind = !c->blind;
@@ -745,7 +734,7 @@ struct checker *checker_new(sd_event *loop, struct cluster *cluster, struct fact
 	c->tell = loop_timer(loop, on_tell, c);
 	c->follower.soon = loop_timer(loop, on_own_changed, c);
 	c->listeners = listeners_new(loop, on_listeners, c);
-	c->observer = observer_new(loop, node, &(struct observer_handler){on_listeners, is_out, c});
+	c->observer = observer_new(loop, node, on_listeners, c);
 	c->reach = reach_new(loop, on_reach, c);
 	c->probes = probes_new(loop, on_probes, c);
 	cluster_listen(cluster, &listener);

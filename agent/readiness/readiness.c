@@ -855,32 +855,6 @@ struct judgement *readiness_judge(const struct readiness *r, const struct vip *v
 	return held_judge(vip, evidence, options);
 }
 
-bool readiness_is_out(const struct readiness *r, const struct service_key *local, uint32_t task,
-	const struct node_health *healths, size_t n_healths, const struct judge_options *options)
-{
-	for (size_t k = 0; k < r->node->n_own; k++) {
-		const struct host *h = find_host(r, &r->node->own[k]);
-
-		for (uint32_t i = h ? h->first : NO_PLACE; i != NO_PLACE; i = r->places[i].next) {
-			const struct place *p = &r->places[i];
-			const struct vip *vip = vip_at(r->table, p->vip);
-			const struct vip_backend *b = backend_of(r, p);
-			const struct service_key key = {
-				b->local_address, b->local_port, vip->key.protocol};
-			AUTO_FREE struct judgement *j = NULL;
-			uint32_t reasons;
-
-			if (p->task != task || !service_key_equal(&key, local))
-				continue;
-			j = readiness_judge(r, vip, healths, n_healths, options);
-			reasons = j->backends[b - vip->backends].reasons;
-			if (!(reasons & ~(REASON_FAR | REASON_UNREACHABLE | REASON_MAPPED)))
-				return false; /* those hold on this node only */
-		}
-	}
-	return true;
-}
-
 struct failed_peers readiness_peers(
 	const struct readiness *r, const struct vip *vip, const struct vip_backend *backend)
 {

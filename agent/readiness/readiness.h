@@ -105,10 +105,6 @@ struct backend_readiness readiness_find(
 struct judgement *readiness_judge(const struct readiness *r, const struct vip *vip,
 	const struct node_health *healths, size_t n_healths, const struct judge_options *options);
 
-/* Whether a backend of this node, at its local address and port, gets new connections from none of its VIPs and pools. */
-bool readiness_is_out(const struct readiness *r, const struct service_key *local, uint32_t task,
-	const struct node_health *healths, size_t n_healths, const struct judge_options *options);
-
 /* The peers whose requests a backend has left unanswered, as its node names them. */
 struct failed_peers {
 	bool excused; /* they do not count against it */

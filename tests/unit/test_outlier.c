@@ -229,7 +229,6 @@ static unsigned int probed(
 		bool fails = outlier_get(&s->record, s->now) >= CONDUCT_UNANSWERED;
 
 		n += fails;
-		outlier_set_out(&s->record, fails && heeded, s->now);
 		from(s, 1, i % 2 ? "" : "-");
 		from(s, 1, i % each || (fails && heeded) ? "" : clients);
 		after(s, end - s->now);
@@ -246,11 +245,28 @@ static void test_a_probe_beside_clients_causes_one_pause(void **state)
 	/* It hides no real failure. */
 	assert_in_range(probed(&s, 120, 1, "--", true), 100, 120);
 
-	s = (struct story){.now = 100 * S};
-	assert_int_equal(probed(&s, 300, 1, "", true), 5); /* it has no clients */
 	/* What arrives while it is not out may be from clients. */
 	s = (struct story){.now = 100 * S};
 	assert_in_range(probed(&s, 120, 1, "", false), 100, 120);
+}
+
+/* It breaks, and a proxy on its clients' host goes on asking it directly, as often as they do. */
+static void test_direct_requests_hide_no_backend_that_answers_nobody(void **state)
+{
+	static const struct {
+		unsigned int n_answers;
+		bool heeded;
+	} cases[] = {{0, true}, {2, true}, {40, true}, {40, false}};
+
+	for (size_t k = 0; k < ARRAY_SIZE(cases); k++) {
+		struct story s = {.now = 100 * S};
+
+		for (unsigned int i = 0; i < cases[k].n_answers; i++) {
+			from(&s, 1, "+");
+			after(&s, 450 * MS);
+		}
+		assert_in_range(probed(&s, 600, 2, "-", cases[k].heeded), 595, 600);
+	}
 }
 
 static enum conduct queue(struct story *s, uint32_t length, int n_looks)
@@ -361,6 +377,7 @@ int main(void)
 		cmocka_unit_test(test_many_strangers_are_no_probe),
 		cmocka_unit_test(test_no_answered_peer_is_forgotten),
 		cmocka_unit_test(test_a_probe_beside_clients_causes_one_pause),
+		cmocka_unit_test(test_direct_requests_hide_no_backend_that_answers_nobody),
 		cmocka_unit_test(test_accept_queue),
 		cmocka_unit_test(test_a_queue_halts_after_30_s),
 		cmocka_unit_test(test_what_the_kernel_reports),

@@ -10,8 +10,9 @@
 #define SEVERAL 2
 /* A peer is forgotten when it has not failed for this long: more than the longest pause. */
 #define MEMORY (120 * NSEC_PER_SEC)
-/* A probe is excused for this long after it was seen, or after an answer to anybody. This ends a mistake about a client. */
-#define TRUST (300 * NSEC_PER_SEC)
+/* A backend has fallen silent after so many of its usual gaps between two answers. If vipd takes a proxy for a probe,
+ * about so many clients fail, once. */
+#define SILENT_GAPS 8
 /* How much time a probe may use up in advance, and the least time over which its rate is measured. */
 #define BURST (2 * NSEC_PER_SEC)
 #define WINDOW_SHORTEST NSEC_PER_SEC
@@ -48,6 +49,8 @@ void clients_answered(struct clients *c, const struct ip_addr *peer, nsec_t when
 	}
 	if (when <= c->last_answer)
 		return;
+	if (c->last_answer)
+		c->gap = MIN(MAX(when - c->last_answer, c->gap - c->gap / 4), LATELY / SILENT_GAPS);
 	c->last_answer = when;
 	c->n_refused = c->n_strangers = 0;
 }
@@ -76,14 +79,17 @@ static void note_direct(struct client_record *k, nsec_t window, nsec_t now)
 {
 	k->n_direct = k->window == window ? k->n_direct + 1 : 1;
 	k->window = window;
-	k->seen = now;
 	k->pace = MAX(now - window, WINDOW_SHORTEST) / 2 / k->n_direct;
+}
+
+static bool still_answers(const struct clients *c, nsec_t now)
+{
+	return is_within(c->last_answer, c->gap ? SILENT_GAPS * c->gap : LATELY, now);
 }
 
 static bool is_probe(const struct clients *c, struct client_record *k, nsec_t now)
 {
-	if (!k->pace || !is_within(MAX(k->seen, c->last_answer), TRUST, now) ||
-		k->spent > now + BURST)
+	if (!k->pace || !still_answers(c, now) || k->spent > now + BURST)
 		return false;
 	k->spent = MAX(k->spent, now) + k->pace;
 	return true;

@@ -34,7 +34,8 @@ struct observed {
 
 struct observer {
 	const struct node *node;
-	struct observer_handler handler;
+	void (*changed)(void *userdata);
+	void *userdata;
 	int diag, reports; /* sockets; negative: none */
 	sd_event_source *io, *rest, *timer;
 	nsec_t queues_at, queue_at; /* the next looks */
@@ -127,18 +128,7 @@ static void decide(struct observer *o, nsec_t now)
 	}
 	timer_at(o->timer, next);
 	if (changed)
-		o->handler.changed(o->handler.userdata);
-}
-
-static void ask_judge(struct observer *o, nsec_t now)
-{
-	for (struct observed *b = o->list; b < o->list + o->n; b++) {
-		const struct service_key local = {b->address, b->port, IPPROTO_TCP};
-
-		if (b->record.failure)
-			outlier_set_out(&b->record,
-				o->handler.is_out(o->handler.userdata, &local, b->task), now);
-	}
+		o->changed(o->userdata);
 }
 
 /* --- connections that end ------------------------------------------------------- */
@@ -225,10 +215,8 @@ static int on_time(sd_event_source *source, uint64_t usec, void *userdata)
 	nsec_t now = now_ns();
 	bool all = now >= o->queues_at;
 
-	if (all) {
+	if (all)
 		o->queues_at = now + QUEUES_PAUSE;
-		ask_judge(o, now);
-	}
 	if (all || now >= o->queue_at)
 		look_at_queues(o, all, now);
 	decide(o, now);
@@ -273,12 +261,13 @@ struct observation observer_get(const struct observer *o, const struct own_backe
 }
 
 struct observer *observer_new(
-	sd_event *loop, const struct node *node, const struct observer_handler *handler)
+	sd_event *loop, const struct node *node, void (*changed)(void *userdata), void *userdata)
 {
 	struct observer *o = xcalloc(1, sizeof(*o));
 
 	*o = (struct observer){.node = node,
-		.handler = *handler,
+		.changed = changed,
+		.userdata = userdata,
 		.diag = diag_open(),
 		.reports = closed_sockets_open(),
 		.rest = loop_timer(loop, on_rested, o),

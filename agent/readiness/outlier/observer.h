@@ -12,14 +12,6 @@
 struct node;
 struct observer;
 
-struct observer_handler {
-	/* Called from the loop after some backend's observation has changed. */
-	void (*changed)(void *userdata);
-	/* As readiness_is_out(). */
-	bool (*is_out)(void *userdata, const struct service_key *local, uint32_t task);
-	void *userdata;
-};
-
 /* What is to be told of a backend; see struct port_word. All zero: nothing. */
 struct observation {
 	enum conduct conduct;
@@ -29,9 +21,9 @@ struct observation {
 	struct ip_addr peers[CLIENTS_MAX]; /* outlier_peers() */
 };
 
-/* `node` must outlive it. */
+/* `node` must outlive it. changed() is called from the loop after some backend's observation has changed. */
 struct observer *observer_new(
-	sd_event *loop, const struct node *node, const struct observer_handler *handler);
+	sd_event *loop, const struct node *node, void (*changed)(void *userdata), void *userdata);
 struct observer *observer_free(struct observer *o); /* takes NULL; returns NULL */
 
 /* Sets the backends. What is known of one stays if its task is the same. */

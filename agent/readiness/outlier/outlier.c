@@ -43,7 +43,6 @@ static void begin_trial(struct outlier_record *r, nsec_t now)
 {
 	r->failure = CONDUCT_UNKNOWN;
 	r->pause_end = r->doubted = now;
-	r->out_since = 0;
 	r->on_trial = true;
 }
 
@@ -66,7 +65,7 @@ static void take_answer(struct outlier_record *r, nsec_t ago, nsec_t now)
 
 static void take_failure(struct outlier_record *r, const struct socket_close *e, nsec_t now)
 {
-	nsec_t window = r->out_since ? r->out_since + OUT_EVERYWHERE : 0;
+	nsec_t window = r->failure ? r->failing_since + OUT_EVERYWHERE : 0;
 	enum blame blame;
 
 	r->on_trial &= now < r->pause_end + OUTLIER_TRIAL;
@@ -98,14 +97,6 @@ void outlier_ended(struct outlier_record *r, const struct socket_close *e, nsec_
 	}
 	clients_answered(&r->clients, &e->peer, now - MIN(e->ago, now));
 	take_answer(r, e->ago, now);
-}
-
-void outlier_set_out(struct outlier_record *r, bool out, nsec_t now)
-{
-	if (!out || !r->failure)
-		r->out_since = 0;
-	else if (!r->out_since)
-		r->out_since = now;
 }
 
 static bool stands_still(const struct outlier_record *r, nsec_t time, nsec_t now)

@@ -36,7 +36,7 @@ struct outlier_record {
 	unsigned int points;    /* for failures in a row */
 	bool reset;             /* the last of them was a reset */
 	bool strangers;         /* all of them were BLAME_STRANGER */
-	nsec_t failing_since;   /* the first of them */
+	nsec_t failing_since;   /* the first of them, or the start of the pause */
 	nsec_t doubted;         /* when a failure last came soon after another */
 	nsec_t decide_at;       /* there were enough */
 	nsec_t acquitted;       /* when open connections last showed that it answers */
@@ -45,7 +45,6 @@ struct outlier_record {
 	nsec_t queue_seen;      /* the last look at it */
 	enum conduct failure;   /* during a pause; else CONDUCT_UNKNOWN */
 	nsec_t pause, pause_end;
-	nsec_t out_since; /* during a pause: no VIP sends it connections */
 	bool on_trial;
 	struct clients clients;
 };
@@ -53,8 +52,6 @@ struct outlier_record {
 void outlier_ended(struct outlier_record *r, const struct socket_close *e, nsec_t now);
 /* Call it several times per second while the queue is not empty. */
 void outlier_queue(struct outlier_record *r, uint32_t length, nsec_t now);
-/* During a pause: whether the judge keeps new connections from it, in all its VIPs. */
-void outlier_set_out(struct outlier_record *r, bool out, nsec_t now);
 /* Does what is due. answers() says whether the backend has sent something on an open connection within this time. */
 void outlier_tick(struct outlier_record *r, nsec_t now,
 	bool (*answers)(void *userdata, nsec_t within), void *userdata);
