@@ -14,7 +14,7 @@ import pytest
 from cluster import listening_ports, wait_until
 from namespace import inside
 from port import get
-from releases import LAST_VIPD
+from releases import VIPD_0_2
 
 ADDRESS = "1.2.5.1"
 # The name of a VIP says which option it has. The servers of the last two have room for three waiting connections.
@@ -56,7 +56,7 @@ class Hosts:
         (self.one.dir / "primary").touch()
         for n in cluster.every_node:
             if n is old:
-                n.vipd = n.spawn("vipd-old", [LAST_VIPD] + n.vipd_command(services_dir=n.dir)[1:])
+                n.vipd = n.spawn("vipd-old", [VIPD_0_2] + n.vipd_command(services_dir=n.dir)[1:])
             else:
                 n.start_vipd(services_dir=n.dir)
         for n in cluster.every_node:
@@ -164,8 +164,8 @@ def test_weak_evidence_moves_nobody(cluster):
 @pytest.mark.long
 @pytest.mark.parametrize("old", [None, "server", "client"])
 def test_a_queue_that_stands_still_for_30_s(cluster, old):
-    if old and not LAST_VIPD:
-        pytest.skip("git does not have the last release")
+    if old and not VIPD_0_2:
+        pytest.skip("git does not have version 0.2.0")
     hosts = Hosts(cluster, {"server": cluster.nodes[0], "client": cluster.master}.get(old))
     client, one, two = hosts.client, hosts.one, hosts.two
     names, moved = ["backup", "backup-full", "affinity", "affinity-full"], {}

@@ -6,7 +6,7 @@ import time
 
 import pytest
 from cluster import wait_until
-from releases import LAST_VIPD
+from releases import VIPD_0_2
 from waiting import Sockets, is_reset, wait_reset
 
 VIP, PORT = "1.2.3.1", 7000
@@ -40,7 +40,7 @@ class Group:
 
     def start(self, node):
         if node in self.old:
-            node.vipd = node.spawn("vipd-old", [LAST_VIPD] + node.vipd_command(services_dir=node.dir)[1:])
+            node.vipd = node.spawn("vipd-old", [VIPD_0_2] + node.vipd_command(services_dir=node.dir)[1:])
         else:
             node.start_vipd(services_dir=node.dir)
 
@@ -189,7 +189,7 @@ def wait_stored(node, words):
 
 
 @pytest.mark.parametrize("beside_old", [False, pytest.param(True, marks=[
-    pytest.mark.long, pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")])])
+    pytest.mark.long, pytest.mark.skipif(not VIPD_0_2, reason="git does not have version 0.2.0")])])
 @pytest.mark.cluster(nodes=3)
 def test_a_replaced_primary_does_not_return(cluster, sockets, beside_old):
     group = Group(cluster, sockets, old=cluster.nodes[1:] if beside_old else ())
@@ -235,9 +235,9 @@ def test_an_old_primary_is_drained_while_it_is_unreachable(cluster, sockets):
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
+@pytest.mark.skipif(not VIPD_0_2, reason="git does not have version 0.2.0")
 @pytest.mark.cluster(nodes=4)
-def test_a_switchover_while_vipd_is_stopped_beside_the_last_release(cluster, sockets):
+def test_a_switchover_while_vipd_is_stopped_beside_0_2(cluster, sockets):
     old, newcomer = cluster.nodes[2:]
     group = Group(cluster, sockets, old=[old])
     a, b, client = group.a, group.b, cluster.master

@@ -1,14 +1,15 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The drains that earlier releases stored. vipd shows a drain only if the kernel has its destination; all other stored
-things are in tests/netns/test_releases.py."""
+"""What earlier releases stored, and vipd shows only with IPVS. All other stored things are in
+tests/netns/test_releases.py."""
 import re
+import shutil
 import sys
 import time
 
 import offers
 import pytest
 from cluster import wait_until
-from releases import NO_BOOT, RELEASES, boot_id, restore
+from releases import NO_BOOT, RELEASES, WITH_KERNEL, boot_id, restore, shown, substitute
 
 CLIENT = """
 import signal, socket, sys
@@ -46,3 +47,34 @@ def test_drains(cluster, release):
     wait_until(lambda: node.services()[vip].get(backend) == 0, "the backend drains")
     [drain] = [b for b in node.vipctl("backends") if b["port"] == port]
     assert 3000 < drain["left"] <= 3600
+
+
+def start_with_kernel_record(cluster, release):
+    """No VIP has a second way now, and no other node runs: only the stored files know."""
+    node, record = cluster.master, release / "kernel"
+    for name in "ways", "documents":
+        shutil.copyfile(record / name, node.dir / name)
+    passed = int(time.time()) - shown(record)["time"]
+    substitute(node.dir / "ways", r" (\d{10})$", lambda found: f" {int(found[1]) + passed}")
+    paper = offers.ways(cluster, shared=False)
+    node.start_vipd(**paper.options, key_file=cluster.new_key(), audit_interval="1h")
+    return node, shown(record)
+
+
+@pytest.mark.parametrize("release", WITH_KERNEL, ids=lambda release: release.name)
+def test_protected_vips(cluster, release):
+    node, said = start_with_kernel_record(cluster, release)
+
+    def agrees():
+        assert offers.second_ways(node) == said["ways"]
+        return True
+    assert len(said["ways"]) == 5
+    wait_until(agrees, "vipd knows the second ways that the release knew")
+
+
+@pytest.mark.parametrize("release", WITH_KERNEL, ids=lambda release: release.name)
+def test_drains_of_silent_nodes(cluster, release):
+    node, said = start_with_kernel_record(cluster, release)
+    assert [d["by_proxy"] for d in said["drained"]] == [True, True]
+    cluster.wait_backends(f"tcp {offers.DRAINED_VIP}", {f"{node.address}:{offers.PORT}"}, [node])
+    assert offers.drains(node) == said["drained"]

@@ -144,14 +144,14 @@ def test_protection_ends_without_breaking_a_connection(world):
 
 
 @pytest.mark.long
-def test_an_upgrade_from_the_last_release_breaks_no_connection(world):
-    if not os.environ.get("VIPD_OLD"):
-        pytest.skip("git does not have the last release")
+def test_an_upgrade_from_0_2_breaks_no_connection(world):
+    if not os.environ.get("VIPD_OLD_0_2"):
+        pytest.skip("git does not have version 0.2.0")
     node = world.node
     world.offer(W)
     with Container(node) as box:
         node.run("sysctl -qw net.ipv4.ip_forward=1")
-        node.vipd = node.spawn("old", [os.environ["VIPD_OLD"], *node.vipd_command(**world.paper.options)[1:]])
+        node.vipd = node.spawn("old", [os.environ["VIPD_OLD_0_2"], *node.vipd_command(**world.paper.options)[1:]])
         node.vipd.wait_listening(node.socket)
         world.wait()
         assert "VIPD-INPUT" in node.run("iptables-save").stdout

@@ -10,6 +10,7 @@ tests/releases/record saves these lines for a release, and tests/netns/test_rele
 So the cluster here must work with every release: ask `has()` before using what the first one lacks. Add requests, and
 never change one: its text is part of the recorded lines."""
 import json
+import os
 import re
 import subprocess
 import sys
@@ -26,6 +27,9 @@ OWNED_VIP = "1.2.3.9:80"
 SHARED_VIP = "1.2.3.4:80"
 # The task of this backend comes and goes.
 ENDING = Backend("10.0.0.11", 31000)
+# For tests/releases/record-kernel: the VIP of the silent nodes, and a backend that is also reached directly.
+DRAINED_VIP = "1.2.4.6:80"
+DIRECT = Backend("10.0.0.1", 7005)
 POOL = {"name": "lb", "haproxy": {
     "frontends": [{"bindPort": 81, "linkBackend": {"defaultBackend": "web"}}],
     "backends": [{"name": "web", "services": [
@@ -45,7 +49,8 @@ ROUTES = ["/", "/metrics", "/v1/status", "/v1/table", "/v1/table?fresh=1", "/v1/
           f"/v1/why?q=10.0.0.12:{PORT}", "/v1/why?q=nothing", "/v1/doctor", "/v1/events?since=0", "/v1/history",
           "/v1/vips", "/v1/nodes", "/v1/links", "/v1/top?offset=0&limit=5&backends=5&filter=web&sort=name",
           "/v1/drains", "/v1/diff", "/v1/namespaces", "/v1/pools", "/v1/prometheus",
-          "/v1/why?q=primary.vip.internal", "/v1/renewal?host=renewed.example.com"]
+          "/v1/why?q=primary.vip.internal", "/v1/renewal?host=renewed.example.com",
+          "/v1/prometheus?vip=plain.vip.internal:80&once=1"]
 COMMANDS = ["status", "vips", "vip web.marathon", "backends", "backends 10.0.0.11", "tasks",
             "watch --once --last=1000", "events", "top --once", "dashboard", "why web.marathon", "why bad",
             "members", "links", "graph", "namespaces", "diff", "pool list", "pool show lb", "pool status lb",
@@ -143,6 +148,30 @@ def tasks(cluster, ending=False):
     return paper
 
 
+def ways(cluster, shared=True):
+    """For tests/releases/record-kernel. If `shared`, two VIPs have one backend, and so have two ports of one address."""
+    paper, own = Paper(cluster.dir / "tasks.json"), cluster.master.address
+    ports = {"1.2.4.1:80": 7001, "1.2.4.2:80": 7001 if shared else 7002, "1.2.4.3:80": 7003,
+             "1.2.4.3:81": 7003 if shared else 7004, "1.2.4.5:80": DIRECT.port}
+    for i, (vip, port) in enumerate(ports.items()):
+        paper.set_app(f"/app{i}", {"VIP_0": vip}, [Backend(own, port)])
+    paper.set_app("/drained", {"VIP_0": DRAINED_VIP}, [Backend(node.address, PORT) for node in cluster.every_node])
+    paper.write()
+    return paper
+
+
+def second_ways(node):
+    """{VIP: the endpoints that vipd names as its second way, in order}, whether this kernel can protect it or not."""
+    texts = {v["vip"]: v["protected_because"] or v["collisions"] for v in node.api("/v1/table")}
+    return {vip: re.findall(r"[\d.]+:\d+", text) for vip, text in texts.items() if text}
+
+
+def drains(node):
+    listed = [{"node": d["node"], "backend": d["backend"], **{key: d["drained"][key] for key in ("by", "by_proxy")}}
+              for d in node.api("/v1/drains")]
+    return sorted(listed, key=lambda d: d["node"])
+
+
 def listen(node, port=PORT):
     node.spawn(f"listener-{node.name}", [sys.executable, "-S", "-c", LISTENER.replace(str(PORT), str(port))])
 
@@ -187,6 +216,9 @@ class Survey:
         self.exit_statuses()
         if self.has("forget"):
             self.forget_node()
+        if self.has("token"):
+            self.drain_and_forget_silent_node()
+            self.set_up_host()
         return self.lines
 
     # Asking
@@ -350,6 +382,30 @@ class Survey:
         self.lose_node()
         self.vipctl(self.publisher, f"forget {self.victim.address}")
 
+    def drain_and_forget_silent_node(self):
+        node, address = self.follower, self.victim.address
+        self.victim.start_vipd(**self.options[self.victim])
+        self.cluster.mend(self.victim)
+        self.cluster.wait_members()
+        self.lose_node()
+        self.vipctl(node, f"drain {address}")
+        self.route(node, "GET", "/v1/drains")
+        self.vipctl(node, f"undrain {address}")
+        self.route(node, "POST", f"/v1/forget?q={address}&force=1")
+
+    def set_up_host(self):
+        """These commands take no --socket. They get an /etc of their own, and a /run without systemd."""
+        node, etc = self.follower, self.cluster.dir / "etc"
+        config = etc / "vipd" / "vipd.conf"
+        config.parent.mkdir(parents=True)
+        config.write_text(f"[vipd]\nsocket = {node.socket}\nkey_file = {self.options[node]['key_file']}\n")
+        os.utime(config, (0, 0))  # or they would want to restart vipd
+        script = f'mount --bind {etc} /etc && mount -t tmpfs run /run && exec "$@"'
+        for command in "token", "init", "join":
+            done = node.run(["unshare", "--mount", "sh", "-c", script, "sh", VIPCTL, "--json", command], check=False)
+            assert done.stdout, done.stderr
+            self.add_json(f"vipctl {command}", done.stdout)
+
     def undo_things(self):
         """The pools stay, and the drain of the publisher's backend."""
         node = self.follower
@@ -361,6 +417,9 @@ class Survey:
             self.route(node, "PUT", "/v1/pool?replaces=0", json.dumps({**POOL, "name": "brief", "role": "nobody"}))
             self.route(node, "DELETE", "/v1/pool?name=brief")
         self.vipctl(node, f"expose {SHARED_VIP} --on=0.0.0.0:82")
+        if self.has("unexpose"):
+            self.vipctl(node, f"expose {SHARED_VIP} --on=0.0.0.0:83")
+            self.vipctl(node, "unexpose 0.0.0.0:83")
         self.route(node, "POST", "/v1/flush")
         self.route(node, "POST", "/v1/resume")
         self.vipctl(node, "flush", *["--yes"] * ("option vipctl flush --yes" in self.lines))

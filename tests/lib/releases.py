@@ -11,8 +11,11 @@ import time
 from cluster import REPO
 
 RELEASES = sorted(file.parent for file in (REPO / "tests" / "releases").glob("*/offers.txt"))
-# The vipd of the last release, and that of 0.1.0 for tests of what only it lacks. tests/run builds both.
-LAST_VIPD, VIPD_0_1 = os.environ.get("VIPD_OLD"), os.environ.get("VIPD_OLD_0_1")
+# Those that tests/releases/record-kernel has run, too. They store format 4.
+WITH_KERNEL = [release for release in RELEASES if (release / "kernel").exists()]
+# The vipd of the last release, and earlier ones for tests of what only they lack. tests/run builds 0.2.0 only for the
+# ring `long`, so a test that needs it must have that mark.
+LAST_VIPD, VIPD_0_2, VIPD_0_1 = map(os.environ.get, ["VIPD_OLD", "VIPD_OLD_0_2", "VIPD_OLD_0_1"])
 
 NO_BOOT = "0" * 32
 # The memories of services. They have a boot id, and a checksum in their first line.
@@ -34,13 +37,24 @@ def checksum(text):
     return f"{value:016x}"
 
 
+def tombstones_checksum(text):
+    """Of the only entry in the file `documents` that has times to move. Since 0.3.0 the file's end lists it."""
+    found = re.search(r"^(forgotten \d+) (\d+)\n", text, re.M)
+    return checksum(found[1] + text[found.end():found.end() + int(found[2])])
+
+
 def substitute(file, pattern, replacement):
-    """As re.sub() for each line. A memory must have the right checksum before, and has it afterwards."""
+    """As re.sub() for each line. What has a checksum must have the right one before, and has it afterwards."""
     head, _, text = file.read_bytes().decode("latin-1").partition("\n")
     if file.name in MEMORIES:
         assert head.endswith(checksum(text)), f"{file} is damaged"
         text = re.sub(pattern, replacement, text, flags=re.M)
         text = f"{head[:-16]}{checksum(text)}\n{text}"
+    elif file.name == "documents" and "\nchecksums\n" in text:
+        before = tombstones_checksum(text)
+        assert before in text, f"{file} is damaged"
+        text = re.sub(pattern, replacement, text, flags=re.M)
+        text = f"{head}\n{text.replace(before, tombstones_checksum(text))}"
     else:
         text = re.sub(pattern, replacement, f"{head}\n{text}", flags=re.M)
     file.write_bytes(text.encode("latin-1"))

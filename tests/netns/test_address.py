@@ -6,7 +6,7 @@ import time
 import pytest
 from cluster import HELLOWORLD, VIPCTL, Cluster, says, wait_until
 from public import make_autocert, reloads, start_haproxy
-from releases import LAST_VIPD
+from releases import VIPD_0_2
 from test_pools import pool, pools  # noqa: F401 (a fixture)
 from timing import in_time, unless_stalled
 
@@ -129,7 +129,7 @@ class Hosts:
         options = {"kernel": "none", "masters": None, "key_file": self.key, "contacts": self.cluster.nodes[0].address,
                    "services_dir": node.dir, "ingress_role": "slave_public", "ingress_dir": node.dir / "ingress"}
         program, *arguments = node.vipd_command(**options)
-        node.vipd = node.spawn(f"vipd-{node.name}", [*wrapper, LAST_VIPD if node in self.old else program, *arguments])
+        node.vipd = node.spawn(f"vipd-{node.name}", [*wrapper, VIPD_0_2 if node in self.old else program, *arguments])
         node.vipd.wait_listening(node.socket)
 
     def start_haproxy(self, node):
@@ -252,8 +252,8 @@ def test_reloads_by_others_leave_the_address_alone():
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
-def test_one_holder_beside_the_last_release():
+@pytest.mark.skipif(not VIPD_0_2, reason="git does not have version 0.2.0")
+def test_one_holder_beside_0_2():
     with Cluster(nodes=2) as cluster:
         new, old = cluster.nodes
         hosts = Hosts(cluster, [old])

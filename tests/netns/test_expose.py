@@ -9,7 +9,7 @@ import pytest
 from authority import Authority
 from cluster import VIPCTL, Cluster, wait_until
 from public import make_autocert, start_haproxy
-from releases import LAST_VIPD
+from releases import VIPD_0_2
 from test_pool_services import SERVER
 from timing import unless_stalled
 
@@ -203,9 +203,9 @@ def test_the_ports_change_hands(site):
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
-def test_a_public_node_of_the_last_release(site):
-    site.make_public(site.a, program=LAST_VIPD, ingress_role="slave_public", acme_accept_terms="yes")
+@pytest.mark.skipif(not VIPD_0_2, reason="git does not have version 0.2.0")
+def test_a_public_node_of_0_2(site):
+    site.make_public(site.a, program=VIPD_0_2, ingress_role="slave_public", acme_accept_terms="yes")
     site.make_public(site.b, **PUBLIC)
     site.cluster.wait_members([site.a, site.b])
     site.resolve(SHOP, ADDRESS)

@@ -11,7 +11,7 @@ import pytest
 from cluster import VIPCTL, VIPD, wait_until
 from masters import Masters
 from port import metrics
-from releases import LAST_VIPD, VIPD_0_1
+from releases import LAST_VIPD, VIPD_0_1, VIPD_0_2
 from services import NAME, REDIS, Services, new_boot, resolve
 from timing import in_time
 
@@ -319,7 +319,8 @@ def test_a_table_that_is_too_old_or_damaged_is_not_used(overlay, services):
 
 
 @pytest.mark.skipif(not (LAST_VIPD and VIPD_0_1), reason="git does not have the earlier releases")
-@pytest.mark.parametrize("release", [LAST_VIPD, VIPD_0_1], ids=["last", "0.1"])
+@pytest.mark.parametrize("release", [LAST_VIPD, pytest.param(VIPD_0_2, marks=pytest.mark.long), VIPD_0_1],
+                         ids=["last", "0.2", "0.1"])
 @pytest.mark.parametrize("old_publishes", [True, False], ids=["old publishes", "new publishes"])
 @pytest.mark.overlay(nodes=3)
 def test_tasks_and_services_in_a_cluster_of_two_releases(overlay, services, old_publishes, release):

@@ -10,11 +10,12 @@ from cluster import VIPD
 from masters import Masters
 from overlay import wait_until
 from paper import Backend, Paper
-from releases import LAST_VIPD, VIPD_0_1
+from releases import LAST_VIPD, VIPD_0_1, VIPD_0_2
 
 pytestmark = [
     pytest.mark.skipif(not (LAST_VIPD and VIPD_0_1), reason="git does not have the earlier releases"),
     pytest.mark.parametrize("release", [pytest.param(LAST_VIPD, id="last"),
+                                        pytest.param(VIPD_0_2, id="0.2", marks=pytest.mark.long),
                                         pytest.param(VIPD_0_1, id="0.1", marks=pytest.mark.long)])]
 
 

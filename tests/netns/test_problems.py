@@ -9,7 +9,7 @@ import pytest
 from browser import CHROMIUM, Browser
 from cluster import HELLOWORLD, wait_until
 from problems import ids, listed, samples, wait_shown, wait_told
-from releases import LAST_VIPD
+from releases import VIPD_0_2
 
 BROKEN = "[web]\nno such key\n"
 HOLDER = """
@@ -171,11 +171,12 @@ def test_what_all_nodes_see_is_not_told(cluster):
     assert (told["id"], told["nodes"]) == ("service-file", [node.address])
 
 
-@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the earlier releases")
+@pytest.mark.long
+@pytest.mark.skipif(not VIPD_0_2, reason="git does not have version 0.2.0")
 def test_an_old_node_is_not_known_and_passes_on_what_others_tell(cluster):
     prepare(cluster)
     old, (observer, sick) = cluster.master, cluster.nodes
-    old.vipd = old.spawn("vipd-old", [LAST_VIPD] + old.vipd_command(services_dir="")[1:])
+    old.vipd = old.spawn("vipd-old", [VIPD_0_2] + old.vipd_command(services_dir="")[1:])
     offer(sick, "broken", BROKEN)
     start(observer)
     start(sick)
