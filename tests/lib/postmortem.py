@@ -64,23 +64,28 @@ def kernel_table(netns, name):
 def backend_of(table, port, target):
     """What ip_vs_conn says about this source port, also for other VIPs. curl does not tell the port of a connection
     that it could not make; then all broken ones to the target are candidates."""
-    marks = [f" {port:04X} "] if port > 0 else [" SYN_", " CLOSE "]
     found = []
-    for words in (line.split() for line in table if any(mark in line for mark in marks)):
-        its_port, vip, backend = int(words[2], 16), *(ip_vs_endpoint(":".join(words[i:i + 2])) for i in (3, 5))
-        if its_port == port:
-            found.append(f"{'backend' if vip in target else f'the same port by {vip} to'} {backend} ({words[7]})")
-        elif port <= 0 and vip in target:
-            found.append(f"perhaps port {its_port} and backend {backend} ({words[7]})")
-    return ", ".join(found[:10]) or "IPVS has no backend for it"
+    for mark in [f" {port:04X} "] if port > 0 else [" SYN_", " CLOSE "]:
+        at = 0
+        while len(found) < 10 and (at := table.find(mark, at + 1)) > 0:
+            words = table[table.rfind("\n", 0, at):table.find("\n", at)].split()
+            its_port, vip, backend = int(words[2], 16), *(ip_vs_endpoint(":".join(words[i:i + 2])) for i in (3, 5))
+            if its_port == port:
+                found.append(f"{'backend' if vip in target else f'the same port by {vip} to'} {backend} ({words[7]})")
+            elif port <= 0 and vip in target:
+                found.append(f"perhaps port {its_port} and backend {backend} ({words[7]})")
+    return ", ".join(found) or "IPVS has no backend for it"
 
 
-def note(netns, text, expected=False):
-    """Takes the lost connections from the output of a client that ran in this namespace."""
-    found = LOST.findall(text)
-    table = kernel_table(netns, "ip_vs_conn").splitlines()[1:] if found else []
-    for when, what, port, target in found:
-        losses.append(Loss(f"{when or now()} {netns}: {what}; {backend_of(table, int(port), target)}", expected))
+def note(netns, text, expected=False, tables=None):
+    """Takes the lost connections from the output of a client that ran in this namespace. Calls that share the
+    dictionary `tables` read each kernel once: a guest has one processor, which the scenario needs."""
+    tables = {} if tables is None else tables
+    for when, what, port, target in LOST.findall(text):
+        if netns not in tables:
+            tables[netns] = kernel_table(netns, "ip_vs_conn")
+        backend = backend_of(tables[netns], int(port), target)
+        losses.append(Loss(f"{when or now()} {netns}: {what}; {backend}", expected))
 
 
 @contextlib.contextmanager
@@ -102,11 +107,12 @@ def follow(netns, log, expected=False):
 
 
 def read_logs():
+    tables = {}
     with _lock:
         for log, (netns, expected) in _followed.items():
             text, _, unfinished = log.read().rpartition(b"\n")
             log.seek(-len(unfinished), os.SEEK_CUR)
-            note(netns, text.decode(errors="replace"), expected)
+            note(netns, text.decode(errors="replace"), expected, tables)
 
 
 def _keep_reading():
