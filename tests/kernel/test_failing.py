@@ -81,9 +81,9 @@ def test_no_backend_leaves(cluster, seconds):
     def verdicts():
         return {v["vip"]: v["verdict"] for v in client.api("/v1/table") if v["verdict"] != "ok"}
     wait_until(lambda: verdicts().get(vips["alike"][0]) == "degraded", "backends that fail alike are shown")
-    assert not {vips[name][0] for name in ("swallows", "greets", "slams", "knocks")} & set(verdicts())
-    assert [e for e in taken_out(client, begun) if e["vip"] != vips["alike"][0]] == []
+    not_ok = set(verdicts())
     assert knocks.running
     assert all(load.stop()["requests"] for load in loads)
-    with unless_stalled():  # backends that fail alike must hear of each other within 0.1 s
+    with unless_stalled():  # no accept queue may stand still, and doubts must reach the others within 0.1 s
+        assert not {vips[name][0] for name in ("swallows", "greets", "slams", "knocks")} & not_ok
         assert taken_out(client, begun) == []
