@@ -149,7 +149,7 @@ def tasks(cluster, ending=False):
 
 
 def ways(cluster, shared=True):
-    """For tests/releases/record-kernel. If `shared`, two VIPs have one backend, and so have two ports of one address."""
+    """For tests/releases/record-kernel. If `shared`, two VIPs have one backend, and so do two ports of one address."""
     paper, own = Paper(cluster.dir / "tasks.json"), cluster.master.address
     ports = {"1.2.4.1:80": 7001, "1.2.4.2:80": 7001 if shared else 7002, "1.2.4.3:80": 7003,
              "1.2.4.3:81": 7003 if shared else 7004, "1.2.4.5:80": DIRECT.port}
@@ -161,7 +161,7 @@ def ways(cluster, shared=True):
 
 
 def second_ways(node):
-    """{VIP: the endpoints that vipd names as its second way, in order}, whether this kernel can protect it or not."""
+    """{VIP: the endpoints that vipd names as its second way}, whether this kernel can protect it or not."""
     texts = {v["vip"]: v["protected_because"] or v["collisions"] for v in node.api("/v1/table")}
     return {vip: re.findall(r"[\d.]+:\d+", text) for vip, text in texts.items() if text}
 
