@@ -13,7 +13,7 @@ PORT = {name: 7100 + i for i, name in enumerate(("equal", "only", "backup", "sti
 
 
 class Hosts(Sockets):
-    """The first node has all VIPs. The second has an equal backend, a backup or a standby. The master's node is the client."""
+    """The first node has all VIPs. The second has an equal backend, a backup or a standby."""
 
     def __init__(self, cluster):
         super().__init__()

@@ -11,6 +11,6 @@ def output(command):
     return subprocess.run(command.split(), cwd=REPO, check=True, text=True, stdout=subprocess.PIPE).stdout.strip()
 
 
-def run_in_guest(scenarios, **environment):
-    subprocess.run(["tools/guest", "--timeout", "3000", "--", sys.executable, "-m", "pytest", "-q", "-p",
-                    "no:cacheprovider", scenarios], cwd=REPO, env=os.environ | environment, check=True)
+def run_in_guest(*arguments, guest=(), **environment):
+    subprocess.run(["tools/guest", "--timeout", "3000", *guest, "--", sys.executable, "-m", "pytest", "-q", "-p",
+                    "no:cacheprovider", *arguments], cwd=REPO, env=os.environ | environment, check=True)

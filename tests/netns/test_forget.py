@@ -309,7 +309,7 @@ def test_who_sees_too_few_nodes_forgets_nobody(overlay):
 @pytest.mark.overlay(nodes=10)
 @pytest.mark.parametrize("goodbye", [True, False])
 def test_most_hosts_leave(overlay, goodbye):
-    """Hosts that vanish without a word may be the larger part of a split, so the operator has to say that they are gone."""
+    """Hosts that vanish without a word may be the larger part of a split, so the operator has to speak."""
     (a, b, c), visitors = overlay.nodes[:3], overlay.nodes[3:]
     start(*overlay.nodes)
     wait_cluster(overlay.nodes)

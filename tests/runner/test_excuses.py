@@ -1,0 +1,71 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The judge of the week excuses what its table says, and no more."""
+import pathlib
+import sys
+
+import pytest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "systems" / "week"))
+import excuses  # noqa: E402
+from excuses import Outage, Week  # noqa: E402
+
+BACKENDS = {"web": ("a", "b"), "single": ("a",), "standby": ("a", "b"), "sticky": ("a", "b"), "db": ("a", "b")}
+
+
+def record(kind, service, began, ended=None, **more):
+    return {"client": "c", "kind": kind, "service": service, "began": began, "ended": ended or began + 0.01, **more}
+
+
+def answer(service, began, backend, **more):
+    return record("new", service, began, **{"backend": backend, "answered_as": service, "role": "-", **more})
+
+
+def verdicts(outages, *records):
+    return [r["excuse"] for r in Week(BACKENDS, (), outages).failures(list(records))]
+
+
+def of_a(kind, seconds):
+    return [Outage(kind, ("a",), 100, ended=100 + seconds)]
+
+
+@pytest.mark.parametrize("outages, failure, excuse", [
+    ([], record("new", "web", 100, error="ECONNREFUSED"), None),
+    (of_a("power cut", 30), record("new", "web", 100.5, 132, error="ETIMEDOUT"), excuses.SILENT),
+    (of_a("power cut", 30), record("new", "web", 102, 134, error="ETIMEDOUT"), None),
+    (of_a("shutdown", 30), record("new", "web", 100.5, error="ECONNREFUSED"), None),
+    (of_a("shutdown", 30), record("new", "single", 105, error="ECONNREFUSED"), excuses.NO_BACKEND),
+    (of_a("restart", 3), record("new", "web", 100.5, error="ECONNREFUSED"), excuses.STOPPED),
+    (of_a("restart", 3), record("new", "web", 102, error="ECONNREFUSED"), None),
+    (of_a("pause", 10), record("new", "db", 102, error="ECONNREFUSED"), None),
+    (of_a("pause", 10), answer("single", 102, "a") | {"ended": 112}, excuses.NO_BACKEND),
+    (of_a("pause", 10), answer("web", 102, "a") | {"ended": 112}, None),
+    (of_a("pause", 10), record("pooled", "web", 99, 103, error="ECONNRESET", backend="a"), None),
+    (of_a("split", 20), record("pooled", "web", 99, 116, error="ECONNRESET", backend="a"), excuses.LONG_SILENCE),
+    (of_a("split", 20), record("pooled", "web", 99, 116, error="ECONNRESET", backend="b"), None),
+    (of_a("drain", 5), record("idle", "web", 80, 120, error="ECONNRESET", backend="a"), None),
+    (of_a("pause", 1.5), answer("standby", 101, "b"), None),
+    (of_a("pause", 4), answer("standby", 103.5, "b"), excuses.STOPPED),
+    (of_a("power cut", 30), answer("web", 120, "a", answered_as="stranger"), None),
+    ([], answer("db", 100, "b"), None),
+    (of_a("restart", 3), record("lookup", "single", 101, error="Name or service not known"), None),
+])
+def test_excuse(outages, failure, excuse):
+    assert verdicts(outages, failure) == [excuse]
+
+
+def test_a_direct_connection_excuses_only_its_own_time_and_backend():
+    lost = record("pooled", "web", 99, 103, error="ECONNRESET", backend="a")
+    for began, backend, excuse in (100, "a", excuses.DIRECT), (104, "a", None), (100, "b", None):
+        assert verdicts([], lost, record("direct", "web", began, 110, error="closed", backend=backend)) == [excuse]
+
+
+def test_a_sticky_client_may_move_away_but_not_back():
+    answers = [answer("sticky", began, backend) for began, backend in ((99, "a"), (104, "b"), (115, "b"), (116, "a"))]
+    assert verdicts(of_a("pause", 10), *answers) == [excuses.STOPPED, None]
+
+
+@pytest.mark.parametrize("verdict, at, found", [("ok", 107, 1), ("problem", 107, 0), ("ok", 102, 0), ("ok", 112, 0)])
+def test_status_must_not_say_ok(verdict, at, found):
+    refused = [record("new", "single", began, error="ECONNREFUSED") for began in range(100, 110)]
+    status = record("status", None, at, verdict=verdict)
+    assert verdicts(of_a("restart", 10), *refused, answer("single", 111, "a"), status).count(None) == found

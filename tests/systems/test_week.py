@@ -1,0 +1,28 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""An ordinary week in a quarter of an hour: each failure of a client needs an excuse (docs/operate/promises.md).
+
+VIPD_SEED chooses the events, and VIPD_WEEK_MINUTES says for how long. The hosts begin with the last release, and are
+upgraded to this tree, or to the release VIPD_WEEK_RELEASE.
+"""
+import os
+import pathlib
+import shutil
+
+import pytest
+import vms
+from cluster import REPO
+from roots import output, run_in_guest
+
+LAST_RELEASE = "8940ef5"
+
+
+@pytest.mark.long
+def test_week():
+    seed, release = os.environ.get("VIPD_SEED") or "1", os.environ.get("VIPD_WEEK_RELEASE")
+    folder = pathlib.Path(os.environ.get("VIPD_RESULTS") or REPO / "build") / f"week-{seed}"
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir(parents=True)
+    run_in_guest("tests/systems/week/scenario.py", "-s", guest=["--memory", "3G", "--share", folder],
+                 **vms.environment(release and output(f"tests/lib/build_debs {release}")),
+                 VIPD_OLD_PACKAGES=output(f"tests/lib/build_debs {LAST_RELEASE}"), VIPD_SEED=seed,
+                 VIPD_WEEK_MINUTES=os.environ.get("VIPD_WEEK_MINUTES", "15"), VIPD_WEEK_RESULTS=str(folder))

@@ -1,0 +1,169 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""What happens in the week. Each function does one thing to one host, and returns when that is over.
+
+An event draws from a generator of its own, so a seed gives the same events however the threads run.
+"""
+import time
+
+from excuses import Outage
+from world import BACKENDS, PUBLIC, VISITOR, names
+
+
+def pause(w, vm, rng):
+    seconds = rng.choice((4, 10))
+    with w.event(f"{vm.name} stands still for {seconds} s"), w.outage("pause", [vm.number]), vm.paused():
+        time.sleep(seconds)
+
+
+def short_pauses(w, vm, rng):
+    with w.event(f"{vm.name} stands still for 1.5 s, three times"):
+        for _ in range(3):
+            with w.outage("pause", [vm.number]), vm.paused():
+                time.sleep(1.5)
+            time.sleep(rng.uniform(2.5, 4))
+
+
+def split(w, vm, rng):
+    seconds, others = rng.choice((2, 8, 20)), [n for n in sorted(w.hosts) if n != vm.number]
+    side = [vm.number, *rng.sample(others, rng.randint(0, 1))]
+    with w.event(f"{' and '.join(names(side))} split off for {seconds} s"):
+        with w.outage("split", side, small=3 * len(side) < len(w.hosts)):
+            for number in side:
+                w.hosts[number].plug("br1")
+            time.sleep(seconds)
+            for number in side:
+                w.hosts[number].plug()
+
+
+def come_back(w, vm, after):
+    time.sleep(after)
+    vm.boot()
+    w.wait_listening(vm, w.services(vm.number))
+
+
+def reboot(w, vm, rng):
+    with w.event(f"{vm.name} reboots"), w.outage("shutdown", [vm.number]):
+        vm.shut_down()
+        come_back(w, vm, rng.uniform(0, 3))
+
+
+def power_cut(w, vm, rng):
+    seconds = rng.choice((1, 6, 18))
+    with w.event(f"{vm.name} loses power for {seconds} s"), w.outage("power cut", [vm.number]):
+        vm.power_off()
+        come_back(w, vm, seconds)
+
+
+def restart_vipd(w, vm, rng):
+    with w.event(f"vipd restarts on {vm.name}"):
+        vm.run("systemctl restart vipd")
+
+
+def kill_vipd(w, vm, rng):
+    """It had not written its memories since its machine's first minute."""
+    with w.event(f"vipd is killed on {vm.name}, and has an old memory"):
+        vm.run("systemctl kill --kill-whom=main -s KILL vipd; cp /root/memory/* /var/lib/vipd")
+        time.sleep(3)
+
+
+def keep_memory(vm):
+    vm.run("mkdir -p /root/memory; cd /var/lib/vipd; for f in table known-services; do "
+           "[ ! -e $f ] || cp $f /root/memory; done")
+
+
+def upgrade(w, vm, rng):
+    with w.event(f"{vm.name} is upgraded"):
+        vm.install(ingress=vm.number in PUBLIC)
+
+
+def drain(w, vm, rng):
+    with w.event(f"{vm.name} is drained"), w.outage("drain", [vm.number]):
+        vm.run("vipctl drain || [ $? = 1 ]")
+        time.sleep(rng.uniform(3, 8))
+        vm.run("vipctl undrain")
+
+
+def restart_service(w, vm, rng):
+    service = rng.choice(w.services(vm.number))
+    with w.event(f"{service} restarts on {vm.name}"), w.outage("restart", [vm.number], service):
+        vm.run(f"systemctl restart {service}")
+        w.wait_listening(vm, [service])
+
+
+def hang(w, vm, rng):
+    """The operator is quick. A release without --cut-after can only drain."""
+    backend = f"{vm.address}:{w.port('web', vm.number)}"
+    with w.event(f"web hangs on {vm.name}, and is drained"), w.outage("hang", [vm.number], "web") as outage:
+        vm.run("systemctl kill -s STOP web")
+        time.sleep(2)
+        vm.run(f"vipctl drain --cut-after=1s {backend} || vipctl drain {backend}", check=False)
+        outage.noticed = time.monotonic() + 1
+        time.sleep(8)
+        vm.run("systemctl kill -s KILL web; systemctl restart web")
+        w.wait_listening(vm, ["web"])
+        vm.run(f"vipctl undrain {backend}")
+
+
+def switch_over(w, vm, rng):
+    old, new = w.hosts[w.primary], w.hosts[next(n for n in BACKENDS["db"] if n != w.primary)]
+    with w.event(f"{new.name} becomes the primary"), w.outage("switchover", [new.number]):
+        old.file("/etc/primary").unlink()
+        new.write("/etc/primary", "")
+        w.primary = new.number
+
+
+def set_up(w, number):
+    """A new machine joins, and offers the services of that host."""
+    vm, member = w.network.new(number), next(vm for n, vm in w.hosts.items() if n != number)
+    vm.boot()
+    vm.install(ingress=number in PUBLIC)
+    vm.run(f"vipctl join {member.run('vipctl token').stdout.strip()}{' --public' * (number in PUBLIC)}", timeout=120)
+    w.hosts[number] = vm
+    w.start_services(vm)
+    return vm
+
+
+def welcome(w, vm):
+    keep_memory(vm)
+    w.start_clients(vm)
+
+
+def replace(w, vm, rng):
+    """Nobody forgets the dead host. Its successor has another program at the old ports."""
+    old_ports = [w.port(service, vm.number) for service in w.services(vm.number)]
+    with w.event(f"{vm.name} dies, and a new machine gets its address"):
+        with w.outage("power cut", [vm.number]):
+            vm.power_off()
+            w.shift[vm.number] += 1
+            vm = set_up(w, vm.number)
+        for port in old_ports:
+            w.add_server(vm, f"stranger{port}", "stranger", port)
+        vm.run("systemctl daemon-reload && systemctl start " + " ".join(f"stranger{port}" for port in old_ports))
+        for other in w.hosts.values():
+            w.write_plan(other)
+        welcome(w, vm)
+
+
+def add_or_remove(w, vm, rng):
+    if VISITOR not in w.hosts:
+        with w.event(f"host{VISITOR} is added"):
+            visitor = set_up(w, VISITOR)
+            w.absence.ended = time.monotonic()
+            welcome(w, visitor)
+        return
+    with w.event(f"host{VISITOR} is shut down for good"):
+        w.absence = Outage("shutdown", names([VISITOR]), time.monotonic())
+        w.week.outages.append(w.absence)
+        w.hosts.pop(VISITOR).shut_down()
+        time.sleep(3)
+        w.hosts[1].run(f"vipctl forget host{VISITOR}")
+
+
+# These need only their host, so two of them can happen at once, on two hosts.
+LOCAL = pause, short_pauses, reboot, power_cut, restart_vipd, kill_vipd, upgrade, drain, restart_service, hang
+# These need others, too.
+WIDE = split, switch_over, replace, add_or_remove
+
+
+def hosts_for(event):
+    return [n for n in (BACKENDS["web"] if event is hang else range(1, VISITOR)) if n != VISITOR]

@@ -1,0 +1,195 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Which records of the week's clients are failures, and which of these have an excuse. Pure.
+
+docs/operate/promises.md has the table of excuses. A record has "client", "kind", "service", "began" and "ended". It has
+"error" if it failed, and "backend", "answered_as", "role" and "peer" as far as they are known.
+"""
+import collections
+import dataclasses
+import math
+
+# Seconds.
+NOTICED = 1  # until all nodes avoid a backend that has stopped or fallen silent
+PAUSE = 3  # until a backup wakes, or a sticky client moves
+DEAD = 15  # dead_confirm
+CHECKED = 4  # until all nodes follow a check
+SLOW = 5  # a new connection that takes longer has failed
+KEEPS_FAILING = 5
+
+DIRECT = "direct connection lost, too"
+STOPPED = "backend stopped"
+SILENT = "backend fell silent"
+NO_BACKEND = "no backend"
+LONG_SILENCE = "long silence"
+PRIMARY = "new primary"
+ADDRESS = "address moved"
+CUT_OFF = "client cut off"
+EXCUSES = DIRECT, STOPPED, SILENT, NO_BACKEND, LONG_SILENCE, PRIMARY, ADDRESS, CUT_OFF
+
+# The kinds of outages. In the first ones a program is gone; in the others it does not answer.
+GONE = "restart", "shutdown", "power cut"
+MUTE = "pause", "split", "hang", "power cut"
+# How a connection ends that nobody answers.
+WAITED = "slow", "ETIMEDOUT", "EHOSTUNREACH"
+OUTSIDE = "outside"
+
+
+@dataclasses.dataclass
+class Outage:
+    """Of some hosts, or of one service there. Further kinds are "drain" and "switchover"."""
+    kind: str
+    hosts: tuple
+    began: float
+    service: str = None
+    ended: float = math.inf
+    small: bool = False  # a split: these hosts are less than a third of all
+    noticed: float = None  # a hang: when the operator's drain has ended its connections
+
+    def overlaps(self, began, ended):
+        return self.began <= ended and began <= self.ended
+
+    def parts(self, client, host):
+        if self.kind == "split":
+            return (client in self.hosts) != (host in self.hosts)
+        return host in self.hosts or (self.kind == "pause" and client in self.hosts)
+
+
+@dataclasses.dataclass
+class Week:
+    backends: dict  # service: the hosts that ever had it. Of "standby" the first is the main one.
+    public: tuple
+    outages: list
+
+    def out(self, r, host, kinds, before=0, began=None):
+        """The outages of that host's backend that the client met, or that had ended `before` seconds earlier."""
+        return [o for o in self.outages
+                if o.kind in kinds and o.service in (None, r["service"]) and o.parts(r["client"], host)
+                and o.overlaps((began or r["began"]) - before, r["ended"])]
+
+    def silence(self, r, host, before=0, began=None):
+        """How long the host had been silent at most, up to the record's end."""
+        longest, start, end = 0, 0, -math.inf
+        for o in sorted(self.out(r, host, MUTE, before + DEAD, began), key=lambda o: o.began):
+            start = start if o.began - end < NOTICED else o.began
+            end = max(end, min(o.ended, r["ended"]))
+            if end >= (began or r["began"]) - before:
+                longest = max(longest, end - start)
+        return longest
+
+    def suspects(self, r):
+        return [r["backend"]] if r.get("backend") else self.backends[r["service"]]
+
+    def cannot_serve(self, r, host):
+        """Whether a direct connection would have failed in the same way. One to a silent host waits, but HAProxy
+        gives up on it."""
+        before = CHECKED if r["service"] == "db" else 0
+        waited = r["error"] in WAITED or r["client"] == OUTSIDE or self.silence(r, host, NOTICED) >= DEAD - NOTICED
+        return bool(self.out(r, host, GONE, before) or (waited and self.out(r, host, MUTE, NOTICED)))
+
+    def primaries(self, r):
+        moves = [o for o in self.outages if o.kind == "switchover" and o.began <= r["ended"]]
+        return moves[-1].hosts if moves else self.backends["db"][:1]
+
+    def was_taken_out(self, r, host, began=None):
+        """Whether vipd had the strong evidence that wakes a backup, and moves a sticky client."""
+        return bool(self.out(r, host, (*GONE, "drain"), CHECKED, began)
+                    or self.silence(r, host, CHECKED, began) >= PAUSE - NOTICED / 2)
+
+    def switched(self, r):
+        return r["service"] == "db" and any(
+            o.kind == "switchover" and o.overlaps(r["began"] - CHECKED, r["ended"]) for o in self.outages)
+
+    def moved(self, r):
+        """Only a host's return may move the address again, and a new connection is lost only around a move."""
+        moments = [moment for host in self.public for o in self.out(r, host, (*GONE, *MUTE, "drain"), CHECKED)
+                   for moment in (o.began, o.ended) if not o.service]
+        return r["client"] == OUTSIDE and any(r["began"] - CHECKED <= m <= r["ended"] for m in moments)
+
+    def excuse_open(self, r, direct):
+        host = r["backend"]
+        if any((d["service"], d["backend"]) == (r["service"], host) and d["began"] <= r["ended"]
+               and r["began"] <= d["ended"] for d in direct):
+            return DIRECT
+        if self.out(r, host, (*GONE, "hang")):
+            return STOPPED
+        if self.silence(r, host) >= DEAD - NOTICED / 2:
+            return LONG_SILENCE
+        return PRIMARY if self.switched(r) else ADDRESS if self.moved(r) else None
+
+    def excuse_new(self, r):
+        hosts = self.primaries(r) if r["service"] == "db" else self.backends[r["service"]]
+        if all(self.cannot_serve(r, host) for host in hosts):
+            return NO_BACKEND
+        notice = NOTICED + (PAUSE if r["service"] in ("standby", "sticky", "db") else 0)
+        for host in self.suspects(r):
+            if any(r["began"] <= (o.noticed or o.began + NOTICED) for o in self.out(r, host, ("restart", "hang"))):
+                return STOPPED
+            if self.cannot_serve(r, host) and any(r["began"] <= o.began + notice for o in self.out(r, host, MUTE)):
+                return SILENT
+        if any(o.small and r["client"] in o.hosts and o.overlaps(r["began"], r["ended"]) for o in self.outages):
+            return CUT_OFF if r["error"] in WAITED else None
+        return PRIMARY if self.switched(r) else ADDRESS if self.moved(r) else None
+
+    def excuse(self, r, direct):
+        """`direct` are the failed direct connections of the record's client."""
+        if r["error"] == "another service answered":
+            return None
+        if r["error"] == "a standby answered":
+            return PRIMARY if self.switched(r) else None
+        if r["error"] == "the backup answered":
+            return STOPPED if self.was_taken_out(r, self.backends["standby"][0]) else None
+        if r["error"] == "the client moved":
+            rebooted = self.out(r, r["client"], GONE[1:], began=r["stayed"])
+            return STOPPED if rebooted or self.was_taken_out(r, r["former"], r["stayed"]) else None
+        if r["kind"] == "lookup":
+            if self.out(r, r["client"], ("pause",)):
+                return CUT_OFF
+            gone = all(any(r["ended"] - o.began > 55 for o in self.out(r, host, GONE, CHECKED))
+                       for host in self.backends[r["service"]])
+            return NO_BACKEND if gone else None
+        return self.excuse_new(r) if r["kind"] == "new" else self.excuse_open(r, direct)
+
+    def fault_of(self, r):
+        """What is wrong with a new connection that got an answer."""
+        if r["answered_as"] != r["service"]:
+            return "another service answered"
+        if r["service"] == "db" and r["role"] != "primary":
+            return "a standby answered"
+        if r["service"] == "standby" and r["backend"] != self.backends["standby"][0]:
+            return "the backup answered"
+        return "slow" if r["ended"] - r["began"] > SLOW else None
+
+    def failures(self, records):
+        """Of one client; each gets "error" and "excuse"."""
+        direct = [r for r in records if r["kind"] == "direct" and "error" in r]
+        found = [dict(r) for r in records if "error" in r and not r["kind"].startswith("direct")]
+        answered = [r for r in records if r["kind"] == "new" and "error" not in r]
+        found += [r | {"error": fault} for r in answered if (fault := self.fault_of(r))]
+        found += moves([r for r in answered if r["service"] == "sticky"])
+        for r in found:
+            r["excuse"] = self.excuse(r, direct)
+        return found + list(false_oks(records))
+
+
+def moves(answered):
+    """A connection that has waited may have chosen its backend at any time, so only quick ones count."""
+    quick = sorted((r for r in answered if r["ended"] - r["began"] < NOTICED / 2), key=lambda r: r["began"])
+    return [r | {"error": "the client moved", "former": last["backend"], "stayed": last["began"]}
+            for last, r in zip(quick, quick[1:]) if r["backend"] != last["backend"]]
+
+
+def false_oks(records):
+    """Each status that says OK in the middle of a time in which all new connections to a service fail."""
+    oks = [r for r in records if r["kind"] == "status" and r["verdict"] == "ok"]
+    tries = collections.defaultdict(list)
+    for r in sorted(records, key=lambda r: r["began"]):
+        if r["kind"] == "new" or (r["kind"] == "lookup" and "error" in r):
+            tries[r["service"]].append(r)
+    for service, rs in tries.items():
+        first = None
+        for last, r in zip(rs, [*rs[1:], {}]):
+            first = (first or last) if "error" in last else None
+            if first and "error" not in r:
+                since, until = first["began"] + KEEPS_FAILING, last["began"] - NOTICED
+                yield from (ok | {"service": service, "error": "status says OK", "excuse": None}
+                            for ok in oks if since <= ok["began"] and ok["ended"] <= until)

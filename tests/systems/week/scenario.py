@@ -1,0 +1,112 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The week itself. test_week.py runs it in a guest, and explains its variables."""
+import collections
+import concurrent.futures
+import json
+import os
+import pathlib
+import random
+import time
+
+import events
+from excuses import EXCUSES
+from vms import Network
+from world import World
+
+# Seconds between two events, and for the last connections to end.
+CALM = 3, 7
+LAST_CALM = 35
+# Of the events that need only their host.
+SHARE_IN_PAIRS = 0.3
+# Failures without an excuse that are printed for each event.
+SHOWN = 4
+
+
+def rounds(rng):
+    """For ever: one event or two, each with its host and seed. All kinds come before one comes again."""
+    while True:
+        kinds = [*events.LOCAL, *events.WIDE]
+        rng.shuffle(kinds)
+        for kind in kinds:
+            chosen = [(kind, rng.choice(events.hosts_for(kind)), rng.random())]
+            if kind in events.LOCAL and rng.random() < SHARE_IN_PAIRS:
+                other = rng.choice(events.LOCAL)
+                chosen.append((other, rng.choice([n for n in events.hosts_for(other) if n != chosen[0][1]]),
+                               rng.random()))
+            yield chosen
+
+
+def live(w, rng, seconds):
+    def happen(kind, number, seed):
+        own = random.Random(seed)
+        time.sleep(own.uniform(0, 2))
+        kind(w, w.hosts[number], own)
+    end = time.monotonic() + seconds
+    time.sleep(CALM[1])
+    for number in rng.sample(sorted(w.hosts), len(w.hosts)):
+        events.keep_memory(w.hosts[number])
+        happen(events.upgrade, number, rng.random())
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        for chosen in rounds(rng):
+            time.sleep(rng.uniform(*CALM))
+            if time.monotonic() > end:
+                break
+            for done in [pool.submit(happen, *one) for one in chosen]:
+                done.result()
+    time.sleep(LAST_CALM)
+
+
+def describe(w, r):
+    known = ", ".join(f"{key} {r[key]}" for key in ("backend", "former", "port", "tracked", "summary") if r.get(key))
+    return (f"{r['began'] - w.began:.2f} to {r['ended'] - w.began:.2f} s, {r['client']}, {r['kind']} {r['service']}: "
+            f"{r['error']}; {known}")
+
+
+def around(w, r):
+    """The events during a failure, or else the last one before."""
+    before = [entry for entry in w.diary if entry[1] <= r["ended"]]
+    during = [entry for entry in before if entry[2] >= r["began"]] or before[-1:]
+    return "; ".join(f"{what} ({began - w.began:.1f} to {ended - w.began:.1f} s)" for what, began, ended in during)
+
+
+def report(w, records, failures):
+    kinds = collections.Counter(r["kind"] for r in records)
+    yield (f"{len(w.diary)} events; {kinds['lookup']} look-ups, {kinds['new']} new connections, {kinds['pooled']} "
+           f"requests on pooled and {kinds['idle']} on idle ones")
+    yield (f"direct: {kinds['direct']} requests, {sum(r['kind'] == 'direct' and 'error' in r for r in records)} "
+           "connections lost")
+    counts = collections.Counter(r["excuse"] for r in failures)
+    for excuse in *EXCUSES, None:
+        yield f"{counts[excuse]:6} {excuse or 'WITHOUT AN EXCUSE'}"
+    by_event = collections.defaultdict(list)
+    for r in sorted((r for r in failures if not r["excuse"]), key=lambda r: r["ended"]):
+        by_event[around(w, r)].append(r)
+    for event, rs in by_event.items():
+        tally = collections.Counter(f"{r['kind']} {r['service']}: {r['error']}" for r in rs)
+        yield f"{event or 'before the first event'}: {dict(tally)}"
+        yield from (f"    {describe(w, r)}" for r in rs[:SHOWN])
+
+
+def test_week():
+    seed, folder = int(os.environ["VIPD_SEED"]), pathlib.Path(os.environ["VIPD_WEEK_RESULTS"])
+    print(f"VIPD_SEED={seed}", flush=True)
+    with Network() as network:
+        w = World(network, os.environ["VIPD_OLD_PACKAGES"])
+        try:
+            live(w, random.Random(seed), 60 * float(os.environ["VIPD_WEEK_MINUTES"]))
+        finally:
+            w.outside.kill()
+            by_client = w.records()
+            records = [r for rs in by_client.values() for r in rs]
+            failures = [r for rs in by_client.values() for r in w.week.failures(rs)]
+            text = "\n".join([f"VIPD_SEED={seed}; 0 s is {time.time() - time.monotonic() + w.began:.2f} in the "
+                              f"journals, and {w.began:.2f} in the records", *report(w, records, failures)])
+            print(text, flush=True)
+            (folder / "report").write_text(text + "\n")
+            for name, lines in ("records", records), ("failures", failures), ("outages", map(vars, w.week.outages)):
+                (folder / name).write_text("".join(json.dumps(line) + "\n" for line in lines))
+            w.save_evidence(folder)
+    for client, rs in by_client.items():
+        assert any(r["kind"] == "new" and "error" not in r for r in rs), f"{client} has had no answer at all"
+    unexcused = sum(not r["excuse"] for r in failures)
+    assert not unexcused, f"{unexcused} failures have no excuse; {folder} has all records and logs"
