@@ -17,7 +17,8 @@ VIPS = VIPS4 + VIPS6
 
 
 def curl(vips):
-    return "curl -gsS --max-time 20 " + " ".join(f"'http://{vip}/'" for vip in vips)
+    """The VIPs share a backend's port and have no NAT, so no two connections may have the same source port."""
+    return "curl -gsS --max-time 20 --local-port 20000-30000 " + " ".join(f"'http://{vip}/'" for vip in vips)
 
 
 @pytest.mark.cluster(nodes=3)
