@@ -29,6 +29,8 @@
  * join, but no longer than SETTLE_MAX. */
 #define SETTLE (3 * NSEC_PER_SEC)
 #define SETTLE_MAX (20 * NSEC_PER_SEC)
+/* HAProxy may be newer than a memory. After a start it keeps its servers so long, unless the sources answer. */
+#define MEMORY_DOUBT (10 * NSEC_PER_SEC)
 /* A load balancer in front asks every 5 s, and takes a node out after 2 failures within 2 s each. */
 #define LEAVE (12 * NSEC_PER_SEC)
 /* Each reload leaves an old process behind for as long as its connections last. So there is one in this time on average, and
@@ -438,6 +440,7 @@ void balancer_take(void *balancer, const struct table_change *change)
 	b->table = change->table;
 	balancer_look(b);
 	if (!change->before || change->before->lacks != change->table->lacks ||
+		change->before->incomplete != change->table->incomplete ||
 		(change->before->lacks & TABLE_TASKS) ||
 		((!vip_table_diff_is_empty(change->diff) ||
 			 !vips_have_same_idle(change->before, change->table)) &&
@@ -498,7 +501,7 @@ static void start_job(struct balancer *b)
 
 static bool knows_vips(const struct balancer *b)
 {
-	for (size_t i = 0; b->table->incomplete && i < b->n; i++)
+	for (size_t i = 0; b->table->lacks && i < b->n; i++)
 		if (!add_vips(b, &b->instances[i], NULL, NULL))
 			return false;
 	return true;
@@ -516,6 +519,11 @@ static bool knows_tasks(struct balancer *b)
 		arm(b, told);
 	if (!b->table || now_ns() < told || (b->has_tasks && (b->table->lacks & TABLE_TASKS)))
 		return false;
+	if (now_ns() < b->started + MEMORY_DOUBT &&
+		b->table->incomplete & (b->has_vips ? ~0U : TABLE_TASKS)) {
+		arm(b, b->started + MEMORY_DOUBT);
+		return false;
+	}
 	b->has_vips = b->has_vips && !knows_vips(b);
 	return !b->has_vips;
 }

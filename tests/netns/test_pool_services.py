@@ -196,6 +196,27 @@ def test_names_and_pools_of_services_stay_over_restarts(site):
 ADDRESS = "10.0.0.100"
 
 
+def test_an_old_memory_takes_no_server_from_a_pool(site):
+    """vipd is killed before its disk has the newest backend, and that one's vipd is slow to answer."""
+    site.offer(site.a, "fresh:80")
+    site.vipctl("expose", "fresh:80", "--on", "0.0.0.0:8099")
+    url, memory = f"http://{site.a.address}:8099/", site.a.dir / "known-services"
+    site.wait(url, a=2)
+    older = memory.read_bytes()
+    site.offer(site.b, "fresh:80")
+    site.wait(url, a=1, b=1)
+    site.b.vipd.send(signal.SIGSTOP)
+    try:
+        site.a.kill_vipd()
+        memory.write_bytes(older)
+        site.start_vipd(site.a)
+        time.sleep(4)
+        assert site.get(url, times=4).keys() == {"a", "b"}
+    finally:
+        site.b.vipd.send(signal.SIGCONT)
+    site.vipctl("unexpose", "0.0.0.0:8099")
+
+
 def test_an_address_for_machines_without_vipd(site):
     """The backend has the same port at its node's address."""
     site.offer(site.a, "one:8080")
