@@ -223,22 +223,14 @@ static void note_list(struct desired *d, const void *list, size_t n, size_t size
 	note(d, list, n * size);
 }
 
-static bool has_vip_at(const struct vip_table *t, const struct ip_addr *a, uint8_t protocol)
-{
-	const struct service_key key = {*a, 0, protocol};
-	size_t i = array_lower_bound(t->vips, t->n_vips, sizeof(*t->vips), &key, array_cmp_service);
-
-	return i < t->n_vips && ip_addr_equal(&t->vips[i].key.address, a);
-}
-
 /* An agent matters only if a VIP wants its address. So one that comes or goes leaves the services as they are. */
 static void note_agents(struct desired *d, const struct vip_table *t)
 {
 	size_t n = 0;
 
 	for (size_t i = 0; i < t->n_agents; i++)
-		if (has_vip_at(t, &t->agents[i], IPPROTO_TCP) ||
-			has_vip_at(t, &t->agents[i], IPPROTO_UDP)) {
+		if (vip_table_has_address(t, &t->agents[i], IPPROTO_TCP) ||
+			vip_table_has_address(t, &t->agents[i], IPPROTO_UDP)) {
 			note(d, &t->agents[i], sizeof(*t->agents));
 			n++;
 		}
@@ -356,11 +348,6 @@ static struct service *service_to_share(struct builder *b, const struct vip *vip
 	return wanted->services[b->at_service];
 }
 
-static int cmp_gone(const void *a, const void *b)
-{
-	return drain_key_cmp(a, b);
-}
-
 /* Old destinations drain, and new ones ramp. */
 static void add_transitions(struct builder *b)
 {
@@ -384,9 +371,9 @@ static void add_transitions(struct builder *b)
 	};
 
 	if (b->n_gone)
-		qsort(b->gone, b->n_gone, sizeof(*b->gone), cmp_gone);
+		qsort(b->gone, b->n_gone, sizeof(*b->gone), array_cmp_drain_key);
 	if (b->n_bypassed)
-		qsort(b->bypassed, b->n_bypassed, sizeof(*b->bypassed), cmp_gone);
+		qsort(b->bypassed, b->n_bypassed, sizeof(*b->bypassed), array_cmp_drain_key);
 	b->out->drains_changed = drains_extend(in->drains, b->out->want, &drains);
 	ramps_apply(in->ramps, b->out->want, &ramps);
 }

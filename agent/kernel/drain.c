@@ -74,20 +74,19 @@ int drain_key_cmp(const struct drain_key *a, const struct drain_key *b)
 	return c ? c : COMPARE(a->port, b->port);
 }
 
-/* An element of struct drains, or of a list of keys, and a key. */
-static int cmp_key(const void *element, const void *key)
+int array_cmp_drain_key(const void *element, const void *key)
 {
 	return drain_key_cmp(element, key);
 }
 
 static size_t lower_bound(const struct drains *d, const struct drain_key *key)
 {
-	return array_lower_bound(d->list, d->n, sizeof(*d->list), key, cmp_key);
+	return array_lower_bound(d->list, d->n, sizeof(*d->list), key, array_cmp_drain_key);
 }
 
 static struct drain *find(const struct drains *d, const struct drain_key *key)
 {
-	return array_find(d->list, d->n, sizeof(*d->list), key, cmp_key);
+	return array_find(d->list, d->n, sizeof(*d->list), key, array_cmp_drain_key);
 }
 
 const struct drain *drains_find(const struct drains *d, const struct drain_key *key)
@@ -143,9 +142,9 @@ static bool extend_destination(struct extension *x, const struct service *svc,
 	struct drains *d = x->drains;
 	const struct drain_key key = {svc->key, dest->address, dest->port};
 	struct drain *drain, *old = pass_old(x, &key);
-	bool bypassed = array_find(in->bypassed, in->n_bypassed, sizeof(key), &key, cmp_key);
+	bool bypassed = array_find(in->bypassed, in->n_bypassed, sizeof(key), &key, array_cmp_drain_key);
 
-	if (array_find(in->gone, in->n_gone, sizeof(*in->gone), &key, cmp_key) ||
+	if (array_find(in->gone, in->n_gone, sizeof(*in->gone), &key, array_cmp_drain_key) ||
 		(in->timeout == 0 && !bypassed))
 		return false;
 	x->any_begins |= !old;

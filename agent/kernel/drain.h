@@ -22,6 +22,8 @@ struct drain_key {
 };
 
 int drain_key_cmp(const struct drain_key *a, const struct drain_key *b);
+/* The same for qsort() and array.h: both begin with a key. */
+int array_cmp_drain_key(const void *a, const void *b);
 
 /* A destination that drains. */
 struct drain {

@@ -54,14 +54,6 @@ static void append(struct lingering *l, struct entry e)
 		*ARRAY_ADD(l->vips, l->n_vips) = (struct vip){.key = e.key, .name = e.name};
 }
 
-static bool has_vip_at(const struct vip_table *t, const struct ip_addr *address, uint8_t protocol)
-{
-	const struct service_key key = {*address, 0, protocol};
-	size_t i = array_lower_bound(t->vips, t->n_vips, sizeof(*t->vips), &key, array_cmp_service);
-
-	return i < t->n_vips && ip_addr_equal(&t->vips[i].key.address, address);
-}
-
 /* For an entry whose key is not among the table's names. */
 static void keep_missing(
 	struct lingering *to, struct entry *e, const struct vip_table *table, nsec_t now)
@@ -71,8 +63,8 @@ static void keep_missing(
 	if (e->until)
 		until = MIN(until, e->until);
 	if (e->hidden || until <= now || to->n_vips >= LINGERING_MAX ||
-		has_vip_at(table, &e->key.address, IPPROTO_TCP) ||
-		has_vip_at(table, &e->key.address, IPPROTO_UDP))
+		vip_table_has_address(table, &e->key.address, IPPROTO_TCP) ||
+		vip_table_has_address(table, &e->key.address, IPPROTO_UDP))
 		to->unsaved = true;
 	else
 		append(to, (struct entry){.key = e->key, .name = STEAL(e->name), .until = until});

@@ -830,6 +830,14 @@ bool vip_table_has_unreachable(const struct vip_table *t)
 	return t && (t->n_kept[KEPT_UNREACHABLE] > 0 || vip_table_has_unreachable(t->pools));
 }
 
+bool vip_table_has_address(const struct vip_table *t, const struct ip_addr *a, uint8_t protocol)
+{
+	const struct service_key key = {*a, 0, protocol};
+	size_t i = array_lower_bound(t->vips, t->n_vips, sizeof(*t->vips), &key, array_cmp_service);
+
+	return i < t->n_vips && ip_addr_equal(&t->vips[i].key.address, a);
+}
+
 const struct vip *vip_table_find(const struct vip_table *t, const struct service_key *key)
 {
 	return array_find(t->vips, t->n_vips, sizeof *t->vips, key, array_cmp_service);

@@ -183,6 +183,8 @@ size_t vip_table_count_backends(const struct vip_table *t); /* takes NULL */
 /* Whether it keeps backends of unreachable agents, for VIPs or for pools. */
 bool vip_table_has_unreachable(const struct vip_table *t); /* takes NULL */
 const struct vip *vip_table_find(const struct vip_table *t, const struct service_key *key);
+/* Whether a VIP has this address and protocol, at any port. */
+bool vip_table_has_address(const struct vip_table *t, const struct ip_addr *a, uint8_t protocol);
 
 /* Whether a node offers it itself; `zone` as in the options. */
 bool vip_backend_is_service(const struct vip_backend *b, const char *zone);

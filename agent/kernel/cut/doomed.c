@@ -24,11 +24,6 @@ struct service_key *doomed_services(const struct plan *p, size_t *ret_n)
 	return keys;
 }
 
-static int cmp_key(const void *a, const void *b)
-{
-	return drain_key_cmp(a, b);
-}
-
 /* Inactive connections are nearly always closed ones, and seldom half-closed. To wait for them is worth it only if it
  * costs no command, as after a drain or with a dead host. */
 static bool is_used(const struct destination *dest)
@@ -75,13 +70,13 @@ struct doomed_list doomed_find(const struct plan *p, const struct kernel_state *
 			add_service(&d, s, svc, counted);
 	}
 	if (d.n)
-		qsort(d.list, d.n, sizeof(*d.list), cmp_key);
+		qsort(d.list, d.n, sizeof(*d.list), array_cmp_drain_key);
 	return d;
 }
 
 struct doomed *doomed_get(const struct doomed_list *d, const struct drain_key *key)
 {
-	return array_find(d->list, d->n, sizeof(*d->list), key, cmp_key);
+	return array_find(d->list, d->n, sizeof(*d->list), key, array_cmp_drain_key);
 }
 
 struct drain_key doomed_key_of(const struct vip_connection *c)
