@@ -59,6 +59,7 @@ def test_the_only_instance_stops_at_once_and_its_name_stays(cluster):
     # The server still listens, so a connection to the VIP of its own host must not reach its port.
     for n in cluster.nodes:
         assert resolve(n) == vip and n.connect_error(vip) == "refused"
+    assert "lost its last offer" in client.status()["summary"]
     client.restart_vipd(**options)
     wait_until(lambda: client.status()["sources"][0]["state"] == "complete", "the client knows that nobody offers it")
     assert resolve(client) == vip and client.connect_error(vip) == "refused"

@@ -222,6 +222,23 @@ static void find_unreachable(const struct daemon *d, struct problems *to)
 		"backends on living hosts do not answer this node");
 }
 
+static void find_withdrawn(const struct daemon *d, struct problems *to)
+{
+	size_t n = 0;
+	const struct lingering *l = d->forwarding.lingering;
+	const struct vip *list = l && d->intake.table ? lingering_vips(l, &n) : NULL;
+	struct problem group = {0};
+	struct strset names;
+
+	strset_init(&names, to->arena);
+	for (size_t i = 0; i < n; i++)
+		if (strset_number(&names, list[i].name) >= group.n_all)
+			note_vip(to, &group, &list[i]);
+	strset_done(&names);
+	problem_add_group(to, &group, "name has just lost its last offer, and refuses connections",
+		"names have just lost their last offer, and refuse connections");
+}
+
 /* Their owners' part, so a note. */
 static void find_left_out(const struct daemon *d, struct problems *to)
 {
@@ -253,6 +270,9 @@ const struct problem_kind kinds_of_vips[] = {
 		"a VIP has several primaries",
 		"demote one of them, or take it out with vipctl drain --force ADDRESS:PORT; vipctl "
 		"why NAME names them. Until then a restart of one can hand the name to the other"},
+	{"vip-withdrawn", "vips", SEVERITY_WARNING, 0, find_withdrawn,
+		"no node offers a name any more",
+		"offer it again, or wait: the name ends within a minute"},
 	{"vip-degraded", "vips", SEVERITY_NOTE, 0, find_degraded,
 		"some backends of a VIP have a problem",
 		"vipctl vips shows which backends have a problem, and why"},
