@@ -76,9 +76,6 @@ class Week:
                 longest = max(longest, end - start)
         return longest
 
-    def suspects(self, r):
-        return [r["backend"]] if r.get("backend") else self.backends[r["service"]]
-
     def cannot_serve(self, r, host):
         """Whether a direct connection would have failed in the same way. One to a silent host waits, but HAProxy
         gives up on it."""
@@ -121,7 +118,8 @@ class Week:
         if all(self.cannot_serve(r, host) for host in hosts):
             return NO_BACKEND
         notice = NOTICED + (PAUSE if r["service"] in ("standby", "sticky", "db") else 0)
-        for host in self.suspects(r):
+        # Whoever has answered in the end, the connection may have gone to another backend at first.
+        for host in self.backends[r["service"]]:
             if any(r["began"] <= (o.noticed or o.began + NOTICED) for o in self.out(r, host, ("restart", "hang"))):
                 return STOPPED
             if self.cannot_serve(r, host) and any(r["began"] <= o.began + notice for o in self.out(r, host, MUTE)):
