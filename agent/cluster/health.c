@@ -67,11 +67,13 @@ static bool enter(struct node_health *n, enum health health)
 	return changed;
 }
 
-static bool report_down(struct node_health *n, bool off, nsec_t now)
+static bool report_down(struct node_health *n, enum health_report report, nsec_t now)
 {
 	n->since = now;
 	n->until = 0;
-	return enter(n, off ? HEALTH_CONFIRMED : HEALTH_SILENT);
+	if (report == HEALTH_REPORT_OFF)
+		return enter(n, HEALTH_CONFIRMED);
+	return enter(n, report == HEALTH_REPORT_ABSENT ? HEALTH_DOWN : HEALTH_SILENT);
 }
 
 static bool report_up(const struct healths *h, struct node_health *n, nsec_t now)
@@ -101,7 +103,7 @@ bool healths_report(
 	if (n->reported_up == up)
 		return false;
 	n->reported_up = up;
-	return up ? report_up(h, n, now) : report_down(n, report == HEALTH_REPORT_OFF, now);
+	return up ? report_up(h, n, now) : report_down(n, report, now);
 }
 
 void healths_drop(struct healths *h, const struct ip_addr *agent)

@@ -28,6 +28,7 @@ enum health_report {
 	HEALTH_REPORT_UP,
 	HEALTH_REPORT_DOWN,        /* for the majority of the nodes */
 	HEALTH_REPORT_UNREACHABLE, /* down as far as this node can tell; others may well use it */
+	HEALTH_REPORT_ABSENT,      /* down, and never seen to live: it may have been for long */
 	HEALTH_REPORT_OFF,         /* down after a goodbye, so it is no pause */
 };
 

@@ -126,13 +126,11 @@ static bool is_down(const struct claim *c)
 }
 
 /* Updates the health of a node's addresses. One that no node names any more is up. */
-static bool judge(struct liveness *l, const struct overlay_node *node, bool by_majority, nsec_t now)
+static bool judge(
+	struct liveness *l, const struct overlay_node *node, enum health_report down, nsec_t now)
 {
-	enum health_report down = by_majority ? HEALTH_REPORT_DOWN : HEALTH_REPORT_UNREACHABLE;
 	bool changed = false;
 
-	if (node->leaving)
-		down = HEALTH_REPORT_OFF;
 	for (size_t i = 0; i < node->n_addresses; i++) {
 		const struct ip_addr *address = &node->addresses[i];
 		const struct claim *c = find_claim(l, address);
@@ -141,6 +139,15 @@ static bool judge(struct liveness *l, const struct overlay_node *node, bool by_m
 			l->healths, address, c && is_down(c) ? down : HEALTH_REPORT_UP, now);
 	}
 	return changed;
+}
+
+static enum health_report report_of(const struct overlay_node *node, enum gossip_status before)
+{
+	if (node->leaving)
+		return HEALTH_REPORT_OFF;
+	if (before == GOSSIP_STATUS_UNKNOWN)
+		return HEALTH_REPORT_ABSENT;
+	return node->by_majority ? HEALTH_REPORT_DOWN : HEALTH_REPORT_UNREACHABLE;
 }
 
 static void set_node(struct liveness *l, struct known *k, const struct overlay_node *node)
@@ -173,8 +180,8 @@ bool liveness_node(struct liveness *l, const struct overlay_node *node, nsec_t n
 	}
 	set_node(l, k, node);
 	k->retired &= node->status != GOSSIP_STATUS_UP;
-	changed = judge(l, &old, false, now);
-	changed |= judge(l, node, node->by_majority, now);
+	changed = judge(l, node, report_of(node, old.status), now);
+	changed |= judge(l, &old, HEALTH_REPORT_UNREACHABLE, now);
 	return visible(l, changed);
 }
 
@@ -189,7 +196,7 @@ bool liveness_forgotten(struct liveness *l, uint64_t id, nsec_t now)
 	set_node(l, k, &none);
 	HASH_DEL(l->nodes, k);
 	free(k);
-	return visible(l, judge(l, &old, false, now));
+	return visible(l, judge(l, &old, HEALTH_REPORT_UNREACHABLE, now));
 }
 
 void liveness_retire(struct liveness *l, uint64_t id)

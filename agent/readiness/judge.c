@@ -88,10 +88,11 @@ static bool is_shut(const struct hearing *h, size_t i)
 		       (REASON_REFUSED | REASON_TASK | REASON_MAPPED | REASONS_CLOSED);
 }
 
-/* A connection that waits for a silent host may still succeed. One that is refused has failed. */
+/* A connection that waits for a silent host may still succeed. One that is refused has failed. A host that has only just
+ * fallen silent is the better hope. */
 static void judge_hosts(struct hearing *h)
 {
-	bool heard = false, way = false;
+	bool heard = false, way = false, fresh = false;
 
 	for (size_t i = 0; i < h->vip->n_backends; i++) {
 		uint32_t reasons = h->out->backends[i].reasons;
@@ -99,10 +100,11 @@ static void judge_hosts(struct hearing *h)
 
 		heard |= is_up && health_of(&h->vip->backends[i], &h->evidence[i]) != HEALTH_SILENT;
 		way |= is_up && !is_shut(h, i);
+		fresh |= reasons & REASON_HOST_DOWN && !is_shut(h, i);
 	}
 	h->out->all_down = h->vip->n_backends > 0 && !heard;
 	if (!way)
-		waive_for_all(h, REASONS_HOST);
+		waive_for_all(h, fresh ? REASON_HOST_DOWN : REASONS_HOST);
 }
 
 /* A host that may only pause, or is back and held, gives way to equal backends that work, and to no others. */

@@ -93,6 +93,7 @@ struct evidence {
 	bool forced;          /* that drain holds even if the VIP has no other backend */
 	bool by_proxy;        /* its node has not taken that drain over (pending_drains.h) */
 	bool cut;             /* the time of `drain --cut-after` is up */
+	bool succeeded;       /* a primary: another one has had the VIP since its host was heard */
 	bool leaving;         /* it is drained, and its host is shutting down */
 	enum conduct conduct; /* as its node reports it */
 	bool strangers;       /* as in struct port_word */

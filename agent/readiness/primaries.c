@@ -218,9 +218,10 @@ static const struct vip_backend *find_absent(struct sitting s)
 
 	s.as_if_back = true;
 	winner = elect(&s).winner;
-	return winner == SIZE_MAX || s.evidence[winner].health == HEALTH_HELD
-		       ? NULL
-		       : &s.vip->backends[winner];
+	if (winner == SIZE_MAX || s.evidence[winner].health == HEALTH_HELD ||
+		s.evidence[winner].succeeded)
+		return NULL;
+	return &s.vip->backends[winner];
 }
 
 void primaries_judge(const struct vip *vip, const struct evidence *evidence,

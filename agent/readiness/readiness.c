@@ -48,7 +48,7 @@ struct place {
 	bool told_full;                      /* PORT_FULL, by its node's word */
 	bool told;          /* its node has reported it */
 	bool forced, by_proxy, cut; /* of its drain */
-	bool leaving;          /* as in struct evidence */
+	bool leaving, succeeded; /* as in struct evidence */
 	bool mapped;        /* as in struct evidence */
 	bool doubted;       /* it comes from a memory, and nothing has shown yet that it is there */
 	uint64_t since;
@@ -353,6 +353,21 @@ static void judge_times(struct readiness *r, struct place *p, nsec_t now)
 	p->lost = lost;
 }
 
+/* A primary's term ends with its VIP. So it must be remembered that one on a silent host has had a successor. */
+static void judge_succession(struct readiness *r, struct place *p, const struct vip_backend *b)
+{
+	const struct vip *vip = vip_at(r->table, p->vip);
+	const struct overlay_node *n = liveness_find(r->liveness, &b->agent);
+	bool succeeded = p->succeeded && !(n && n->status == GOSSIP_STATUS_UP);
+
+	for (size_t i = 0; i < vip->n_backends; i++)
+		succeeded |= options_or_none(vip->backends[i].options)->primary_status.term >
+			     b->options->primary_status.term;
+	if (p->succeeded != succeeded)
+		note_changed(r, r->table, p->vip);
+	p->succeeded = succeeded;
+}
+
 static void judge(struct readiness *r, struct place *p, const struct speech *speech, nsec_t now)
 {
 	const struct vip_backend *b = backend_of(r, p);
@@ -372,6 +387,8 @@ static void judge(struct readiness *r, struct place *p, const struct speech *spe
 		note_changed(r, r->table, p->vip);
 	p->mapped = mapped;
 	judge_drained(r, p, b);
+	if (options_or_none(b->options)->primary)
+		judge_succession(r, p, b);
 	note_failures(r, p, b, word);
 	p->doubted &= b->remembered;
 	if (is_elsewhere(b)) {
@@ -493,6 +510,7 @@ static void begin_place(struct readiness *r, const struct readiness_table *t, co
 	p->host = get_host(r, &b->agent);
 	p->host->dirty = true;
 	p->doubted = b->remembered && !in_use;
+	p->succeeded = !in_use;
 	/* An earlier vipd may have left it without new connections, although it should get some. */
 	if (starting && svc && b->weight > 0 && !in_use)
 		p->until = now + READINESS_LAST_WORD;
@@ -577,6 +595,7 @@ static void take_vip(struct readiness *r, const struct readiness_table *t, struc
 		else
 			begin_place(r, t, vip, b, p, now);
 		if (same && (old->backends[w->backend].failing != b->failing ||
+				    options_or_none(b->options)->primary ||
 				    is_elsewhere(&old->backends[w->backend]) != is_elsewhere(b) ||
 				    (p->doubted && !b->remembered)))
 			p->host->dirty = true;
@@ -843,6 +862,7 @@ struct judgement *readiness_judge(const struct readiness *r, const struct vip *v
 				.by_proxy = places[i].by_proxy,
 				.cut = places[i].cut,
 				.leaving = places[i].leaving,
+				.succeeded = places[i].succeeded,
 				.conduct = (enum conduct)places[i].conduct,
 				.strangers = places[i].strangers,
 				.halted = places[i].halted,

@@ -91,6 +91,25 @@ def test_short_pauses_wake_no_backup_and_move_no_client(cluster):
         assert (h.session("sticky")[1], h.session("backup")[1]) == (home, h.nodes[0])
 
 
+@pytest.mark.long
+def test_a_host_that_has_died_stays_out(cluster):
+    """Also when the new primary fails, and when the client's vipd starts and hears of the death anew."""
+    with Hosts(cluster) as h:
+        first, second = h.nodes
+        file = second.dir / "all.conf"
+        with h.paused(first):
+            file.write_text(file.read_text().replace("/bin/false", f"/usr/bin/test ! -e {second.dir}/stop"))
+            h.wait("primary", [second])
+            time.sleep(1)  # until it has told its term
+            (second.dir / "stop").touch()
+            h.wait("primary", [])
+            h.client.restart_vipd(services_dir=h.client.dir)
+            wait_until(lambda: first.address in [m["address"] for m in h.client.api("/v1/nodes")
+                                                 if m["status"] == "down"], "it is known to be down")
+            time.sleep(0.5)
+            assert [h.used("backup"), h.used("primary")] == [[second], []]
+
+
 def test_a_goodbye_lasts_until_vipd_starts_again(cluster):
     with Hosts(cluster) as h:
         first = h.nodes[0]
@@ -103,6 +122,7 @@ def test_a_goodbye_lasts_until_vipd_starts_again(cluster):
         idle.assert_works()
         cluster.cut(first)
         wait_until(lambda: is_reset(idle.client), "nobody waits for dead_confirm", 12)
+        assert any("node-down" in line for line in h.events())
         cluster.mend(first)
         first.start_vipd(services_dir=first.dir)
         h.wait("equal", h.nodes)

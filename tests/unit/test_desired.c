@@ -248,8 +248,14 @@ static void test_dead_nodes(void **state)
 	assert_int_equal(d->want->services[0]->n_destinations, 1);
 	desired_free(d);
 
-	/* all of them down: they stay */
+	/* the one that may only pause is the better hope */
 	d = with_health(IPPROTO_TCP, HEALTH_CONFIRMED, HEALTH_DOWN, before->want);
+	assert_int_equal(d->want->services[0]->n_destinations, 1);
+	assert_int_equal(d->want->services[0]->destinations[0].weight, 1);
+	desired_free(d);
+
+	/* all of them down: they stay */
+	d = with_health(IPPROTO_TCP, HEALTH_CONFIRMED, HEALTH_CONFIRMED, before->want);
 	assert_int_equal(d->want->services[0]->n_destinations, 2);
 	assert_int_equal(d->want->services[0]->destinations[0].weight, 1);
 	assert_int_equal(d->want->services[0]->destinations[1].weight, 1);

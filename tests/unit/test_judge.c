@@ -82,7 +82,7 @@ static void test_if_all_hosts_are_down_none_is(void **state)
 	expect(c, "100");
 	assert_true(c->j->all_down);
 	assert_int_equal(c->j->backends[0].waived, REASON_HOST_DOWN);
-	assert_int_equal(c->j->backends[1].reasons, REASON_STOPPED);
+	assert_int_equal(c->j->backends[1].reasons, REASON_STOPPED | REASON_HOST_DEAD);
 	expect(c, "");
 	assert_false(c->j->all_down);
 }

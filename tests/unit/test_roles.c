@@ -140,6 +140,8 @@ static void test_clients_wait_for_a_silent_primary_that_has_no_successor(void **
 	expect(c, "100");
 	c->evidence[1].health = c->evidence[2].health = HEALTH_DOWN;
 	expect(c, "100");
+	c->evidence[0].succeeded = true;
+	expect(c, "x00");
 	c->evidence[0] = (struct evidence){HEALTH_CONFIRMED, .drained = 5, .forced = true};
 	expect(c, "x00");
 }
@@ -191,6 +193,8 @@ static void test_clients_wait_for_a_dead_host_while_the_others_refuse(void **sta
 	c->evidence[2] = (struct evidence){.port = PORT_STOPPED};
 	expect(c, "100");
 	assert_true(c->j->silent); /* so a name prefers its other address family */
+	c->evidence[2] = (struct evidence){HEALTH_DOWN};
+	expect(c, "x01");
 }
 
 static void test_a_host_that_shuts_down_is_the_last_choice(void **state)

@@ -575,6 +575,7 @@ static void test_node_health(void **state)
 	service_remove_destination(w->have->services[0], &w->backends[0].address, 31000);
 	expect_blame(w, "redis.one", "this backend was removed");
 	expect_well(w, NAME);
+	down[1].health = HEALTH_CONFIRMED;
 	w->in.n_healths = 2; /* all are down: all stay */
 	expect_blame(w, "redis.one", "10.0.0.5:31000 is missing");
 	expect_step(w, "redis.two", "note", "its connections stay, and new ones wait");

@@ -307,6 +307,8 @@ static void change_healths(struct watch *w)
 		enum health before = c <= 0 ? w->healths[i].health : HEALTH_UP;
 		enum health now = c >= 0 ? fresh[k].health : HEALTH_UP;
 
+		if (before == HEALTH_UP && now == HEALTH_CONFIRMED) /* it has shut down */
+			tell_node(w, &fresh[k].agent, &(struct node_health){.health = HEALTH_DOWN});
 		if (is_news(before, now))
 			tell_node(w, c <= 0 ? &w->healths[i].agent : &fresh[k].agent,
 				c >= 0 ? &fresh[k] : NULL);
