@@ -76,7 +76,8 @@ void sticky_find_resting(struct resting *resting, struct kernel *kernel,
 
 bool sticky_rests(const struct resting *resting, const struct drain_key *key)
 {
-	return array_find(resting->list, resting->n, sizeof(*key), key, array_cmp_drain_key) != NULL;
+	return array_find(resting->list, resting->n, sizeof(*key), key, array_cmp_drain_key) !=
+	       NULL;
 }
 
 bool sticky_filter_plan(struct plan *p, struct kernel *kernel, const struct kernel_state *have,

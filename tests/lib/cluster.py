@@ -382,7 +382,9 @@ class Node:
     def kernel_state(self):
         """All of the kernel's state that vipd could touch, in lines whose order means nothing."""
         parts = self.run("set -e\n" + "\necho =\n".join(KERNEL_STATE.values())).stdout.split("=\n")
-        return {what: sorted(re.sub(r" expires \d+sec", "", line).strip() for line in part.splitlines())
+        # The route of eth0's link-local address appears a second or two after the link.
+        return {what: sorted(re.sub(r" expires \d+sec", "", line).strip() for line in part.splitlines()
+                             if not re.match(r"(local|anycast) fe80::\S* dev eth0", line))
                 for what, part in zip(KERNEL_STATE, parts, strict=True)}
 
     # Traffic

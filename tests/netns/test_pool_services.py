@@ -199,7 +199,8 @@ ADDRESS = "10.0.0.100"
 def test_an_old_memory_takes_no_server_from_a_pool(site):
     """vipd is killed before its disk has the newest backend, and that one's vipd is slow to answer."""
     site.offer(site.a, "fresh:80")
-    site.vipctl("expose", "fresh:80", "--on", "0.0.0.0:8099")
+    create(site, "fresh", [{"bindPort": 8099, "linkBackend": {"defaultBackend": "fresh"}}],
+           [{"name": "fresh", "services": [{"vip": "fresh:80"}]}])
     url, memory = f"http://{site.a.address}:8099/", site.a.dir / "known-services"
     site.wait(url, a=2)
     older = memory.read_bytes()
@@ -214,7 +215,7 @@ def test_an_old_memory_takes_no_server_from_a_pool(site):
         assert site.get(url, times=4).keys() == {"a", "b"}
     finally:
         site.b.vipd.send(signal.SIGCONT)
-    site.vipctl("unexpose", "0.0.0.0:8099")
+    site.vipctl("pool", "delete", "fresh")
 
 
 def test_an_address_for_machines_without_vipd(site):

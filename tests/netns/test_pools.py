@@ -45,7 +45,7 @@ class Pools:
 
     def start_vipd(self, node, role=None):
         node.start_vipd(kernel="none", key_file=self.key, ingress_dir=self.folder(node), offers_dir=node.dir / "offers",
-                        external_address=f"192.0.2.{node.address.rsplit('.')[-1]}",
+                        external_address=f"192.0.2.{node.address.rsplit('.')[-1]}", dead_confirm="2s",
                         ingress_readers="127.0.0.0/8" if node == self.private else "10.0.0.0/8",
                         ingress_role=role or ("slave_public" if node in self.public else "*"))
 

@@ -289,8 +289,8 @@ def test_a_narrow_terminal_cuts_names_not_addresses(overlay, node):
     lines = on_terminal(node, "backends").stdout.splitlines()
     assert "..." in lines[1] and f"{node.address}:8080" in lines[1], lines
     others = {"flush", "graph", "keygen", "dashboard", "table", "watch", "events", "offer", "withdraw"}
-    # "drain" comes last: after it, "why" names the task.
-    for command in sorted(set(commands()) - others, key="drain".__eq__):
+    # Those that drain come last: after them, "why" names the task.
+    for command in sorted(set(commands()) - others, key=("drain", "goodbye").__contains__):
         lines = on_terminal(node, *words(command, overlay)).stdout.splitlines()
         assert [line for line in lines if len(line) > 80] == [], command
 

@@ -38,7 +38,8 @@ bool hosts_age(struct hosts *h, nsec_t now, nsec_t *ret_next);
 
 /* Finds the nodes that have lost their address. `own` is this node's, once its services are known; else NULL. Call it after
  * each change, and a second later if *ret_again. Returns true as those above do. */
-bool hosts_find_replaced(struct hosts *h, const struct ip_addr *own, uint64_t wall, bool *ret_again);
+bool hosts_find_replaced(
+	struct hosts *h, const struct ip_addr *own, uint64_t wall, bool *ret_again);
 
 /* Adds the services of all nodes that are trusted. */
 void hosts_offer(const struct hosts *h, struct offering *to);
