@@ -225,6 +225,12 @@ struct speech {
 	const struct ports *last;  /* the last report, valid or not; NULL: none */
 };
 
+/* Whether its node would say so if something changed. */
+static bool is_current(const struct speech *s)
+{
+	return s->ports && s->until == UINT64_MAX;
+}
+
 static struct speaker *find_speaker(const struct readiness *r, uint64_t id)
 {
 	struct speaker *s;
@@ -397,6 +403,11 @@ static void judge(struct readiness *r, struct place *p, const struct speech *spe
 		return;
 	}
 	if (word) {
+		const struct port_word *probed =
+			is_current(speech) ? NULL : ports_find(&r->probed, &key);
+
+		if (probed && port_state_refuses(probed->state) && !port_state_refuses(word->state))
+			word = probed;
 		p->told = true;
 		p->until = 0;
 	} else if (b->failing || (last && last->state == PORT_UNHEALTHY)) {
@@ -430,7 +441,7 @@ static void judge_host(struct readiness *r, struct host *h, nsec_t now)
 		speech.ports = NULL;
 	else if (speech.ports)
 		h->deadline = speech.until;
-	set_untold(r, h, !speech.ports && !node_owns(r->node, &h->agent));
+	set_untold(r, h, !is_current(&speech) && !node_owns(r->node, &h->agent));
 	for (uint32_t i = h->first; i != NO_PLACE; i = r->places[i].next) {
 		struct place *p = &r->places[i];
 

@@ -7,7 +7,8 @@
  * otherwise.
  *
  * A node reports only about the backends whose agent has one of its addresses. Its report is valid
- * - while its vipd is connected, and for READINESS_LAST_WORD after that, because a restart takes less;
+ * - while its vipd is connected, and for READINESS_LAST_WORD after that, because a restart takes less. Meanwhile a probe
+ *   that is refused counts for more;
  * - not after its host was down, until its vipd reports again.
  *
  * If no report is valid, the result of a probe counts. If there is none, a new backend waits, and any other counts as
@@ -114,7 +115,7 @@ struct failed_peers {
 struct failed_peers readiness_peers(
 	const struct readiness *r, const struct vip *vip, const struct vip_backend *backend);
 
-/* Visits the backends on other nodes about which no report is valid, once for each of their VIPs and services of pools. */
+/* Visits the backends on other nodes about which no report is current, once for each of their VIPs and services of pools. */
 void readiness_each_untold(const struct readiness *r,
 	void (*visit)(void *userdata, const struct vip *vip, const struct vip_backend *b),
 	void *userdata);

@@ -6,6 +6,7 @@ import time
 
 import pytest
 from cluster import wait_until
+from timing import wait_in_time
 from waiting import Sockets, is_reset
 
 ADDRESS = "1.2.6.1"
@@ -127,6 +128,15 @@ def test_a_goodbye_lasts_until_vipd_starts_again(cluster):
         first.start_vipd(services_dir=first.dir)
         h.wait("equal", h.nodes)
         assert h.client.api("/v1/drains") == [] and not any(m["leaving"] for m in h.client.api("/v1/nodes"))
+
+
+def test_a_port_closes_while_its_vipd_is_stopped(cluster):
+    with Hosts(cluster) as h:
+        first = h.nodes[0]
+        first.stop_vipd()
+        h.listeners[first, "equal"].close()
+        wait_in_time(lambda: h.used("equal") == h.nodes[1:], "the other backend gets all connections", 6)
+        assert h.used("backup") == [first]
 
 
 def test_a_goodbye_leaves_an_operators_drain(cluster):
