@@ -51,6 +51,7 @@ def test_the_names_that_members_shows(overlay):
         assert [o["object"] for o in ask(a, "why", name)] == [o["object"] for o in ask(a, "why", b.address)]
         assert ask(a, "drain", name)["node"] == b.address
         assert ask(a, "undrain", name)["node"] == b.address
+    assert ask(a, "undrain", f"host1:{BACKEND_PORT}")["backend"] == f"{b.address}:{BACKEND_PORT}"
     assert len(agents(a, "db")) == 5  # where a VIP can be meant, its whole name wins
     assert ask(a, "undrain", "db")["node"] == db.address
 

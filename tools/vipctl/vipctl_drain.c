@@ -50,22 +50,25 @@ bool parse_time(const char *text, unsigned long *ret)
 /* The name of a host becomes its address; everything else stays. NULL: it means no single host (told). */
 static char *resolve(const struct options *o, const char *text)
 {
+	const char *port = strchrnul(text, ':');
+	AUTO_FREE char *name = xstrndup(text, (size_t)(port - text));
 	struct named_host host;
 	struct ip_addr ip;
 
-	if (!*text || strchr(text, ':') || ip_addr_parse(text, &ip) == 0)
+	if (!*name || (*port && strchr(port + 1, ':')) || ip_addr_parse(name, &ip) == 0)
 		return xstrdup(text);
-	if (host_find(o, text, &host) != 0)
+	if (host_find(o, name, &host) != 0)
 		return NULL;
 	if (!*host.address)
 		fprintf(stderr,
 			"vipctl: there is no host with the name %s; vipctl members lists the nodes\n",
-			text);
+			name);
 	else if (*host.earlier_id)
 		fprintf(stderr, "vipctl: %s is an earlier name of %s; give the address if you mean it\n",
-			text, host.address);
+			name, host.address);
 	else
-		return xstrdup(host.address);
+		return xasprintf(*port && strchr(host.address, ':') ? "[%s]%s" : "%s%s",
+			host.address, port);
 	return NULL;
 }
 
