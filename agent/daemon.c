@@ -453,7 +453,8 @@ static int on_reload(sd_event_source *s, const struct signalfd_siginfo *si, void
 
 	sd_notifyf(0, "RELOADING=1\nMONOTONIC_USEC=%llu",
 		(unsigned long long)(now_ns() / NSEC_PER_USEC));
-	if (reload_config(l)) {
+	l->d.config_refused = !reload_config(l);
+	if (!l->d.config_refused) {
 		log_set_level(l->d.config->log_level);
 		open_http(&l->d, l->loop);
 		log_notice("reload: done");

@@ -59,5 +59,6 @@ struct daemon {
 	struct control *control;
 	struct control *http;    /* the port; NULL: none is wanted, or it cannot be had */
 	int http_error;          /* why not: a negative errno; 0: it is not wanted */
+	bool config_refused; /* by the last reload */
 	struct endpoint http_at; /* where it is, or was tried last */
 };

@@ -158,6 +158,7 @@ def test_weak_evidence_moves_nobody(cluster):
         wait_until(lambda: "has not moved" in (hosts.entry("backup")["reason"] or ""), "vipd reports the queue")
         wait_until(lambda: "is full" in (hosts.entry("backup-full")["reason"] or ""), "vipd reports the full queue")
         assert hosts.entry("backup")["verdict"] == "degraded"
+        assert "not accept them" in hosts.client.status()["summary"]
     assert [hosts.taken_out(name) for name in ("backup", "backup-full", "probed")] == [[]] * 3
 
 

@@ -253,8 +253,11 @@ def test_reload(machine):
     machine.path("/etc/vipd/vipd.conf").write_text("[vipd]\nnonsense = 1\n")
     machine.run("systemctl reload vipd")
     wait_until(lambda: "nothing was changed" in machine.journal("vipd"), "a bad configuration is refused")
+    assert "the configuration has a mistake" in machine.run("vipctl status").stdout
+    assert "keeps running" in machine.run("dpkg -i /root/first.deb").stderr
     assert pid(machine) == before and vip_answers(machine)
     configure(machine)
+    machine.run("systemctl reload vipd")
 
 
 def test_a_bad_configuration_does_not_start_again_and_again(machine):

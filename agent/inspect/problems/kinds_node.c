@@ -21,6 +21,13 @@ static void find_dns(const struct daemon *d, struct problems *to)
 	}
 }
 
+static void find_config(const struct daemon *d, struct problems *to)
+{
+	if (d->config_refused)
+		problem_add(
+			to, NULL, "the configuration has a mistake, so vipd would not start again");
+}
+
 static void find_http(const struct daemon *d, struct problems *to)
 {
 	const struct endpoint *e = &d->config->http_listen;
@@ -76,6 +83,9 @@ const struct problem_kind kinds_of_node[] = {
 		"find out who has the port (ss -lntup sport = :53), and let it listen on its own "
 		"addresses only (dnsmasq: "
 		"bind-dynamic), or give vipd another address (dns_listen in vipd.conf)"},
+	{"config-refused", "config", SEVERITY_WARNING, PROBLEM_TOLD, find_config,
+		"the configuration has a mistake",
+		"vipd --check-config names it; correct it, then: systemctl reload vipd"},
 	{"http-port", "http", SEVERITY_WARNING, PROBLEM_TOLD, find_http,
 		"vipd cannot listen for HTTP",
 		"find out who has the port (ss -ltnp) and stop it, or give vipd another port "

@@ -33,6 +33,17 @@ static unsigned int note_options(struct vip_tally *t, const struct vip *vip)
 	return used;
 }
 
+/* Whether new connections go to a backend that does not accept them, because nothing may take its place yet. */
+static bool uses_stuck(const struct why_input *in, const struct vip *vip)
+{
+	AUTO_FREE struct judgement *j = why_judge(in, vip);
+
+	for (const struct ruling *r = j->backends; r < j->backends + vip->n_backends; r++)
+		if (r->weight && r->waived & (REASON_QUEUE_STUCK | REASON_QUEUE_FULL))
+			return true;
+	return false;
+}
+
 const struct vip_tally *problems_tally(const struct daemon *d, struct problems *to)
 {
 	const struct vip_table *table = d->intake.table;
@@ -58,6 +69,8 @@ const struct vip_tally *problems_tally(const struct daemon *d, struct problems *
 			v = other;
 			vip = twin;
 		}
+		if (v == VERDICT_DEGRADED && uses_stuck(&in, vip))
+			note_vip(to, &t->stuck, vip);
 		t->n++;
 		t->by_verdict[v]++;
 		if (v == VERDICT_DOWN && !t->first_down)
@@ -222,6 +235,13 @@ static void find_unreachable(const struct daemon *d, struct problems *to)
 		"backends on living hosts do not answer this node");
 }
 
+static void find_stuck(const struct daemon *d, struct problems *to)
+{
+	problem_add_group(to, &problems_tally(d, to)->stuck,
+		"VIP sends connections to a backend that does not accept them",
+		"VIPs send connections to backends that do not accept them");
+}
+
 static void find_withdrawn(const struct daemon *d, struct problems *to)
 {
 	size_t n = 0;
@@ -270,6 +290,9 @@ const struct problem_kind kinds_of_vips[] = {
 		"a VIP has several primaries",
 		"demote one of them, or take it out with vipctl drain --force ADDRESS:PORT; vipctl "
 		"why NAME names them. Until then a restart of one can hand the name to the other"},
+	{"vip-stuck", "vips", SEVERITY_WARNING, 0, find_stuck,
+		"a backend that is in use does not accept connections",
+		"vipctl why NAME names the backend; restart it, or drain it"},
 	{"vip-withdrawn", "vips", SEVERITY_WARNING, 0, find_withdrawn,
 		"no node offers a name any more",
 		"offer it again, or wait: the name ends within a minute"},

@@ -47,7 +47,7 @@ struct problem {
 /* The VIPs as people count them: twins are one, with the worse verdict. */
 struct vip_tally {
 	size_t n, by_verdict[_VERDICT_N];
-	struct problem down, degraded, contested; /* their objects */
+	struct problem down, degraded, contested, stuck; /* their objects */
 	const struct vip *first_down;
 	unsigned int options; /* options_used() of all backends */
 	bool has_tags, has_hosts;
