@@ -200,7 +200,8 @@ def test_backends_of_a_vipd_that_stays_away_are_probed(overlay):
     node.stop(signal.SIGKILL)
     when = overlay.close_ports(node)
     took = latencies(others, node, 0, when, timeout=30)
-    assert min(took.values()) > 8, "its last word holds for 10 s"
+    assert min(took.values()) > 1, "a restart must cause no probes"
+    in_time(max(took.values()), 5, "a closed port is found before its node's last word ends")
 
 
 @pytest.mark.overlay(nodes=2, log_level="notice")
