@@ -129,7 +129,7 @@ def test_beside_0_1(cluster):
     hosts.wait_all()
     hosts.wait(old, **{name: [one, two] for name in OPTIONS[:5]})
     assert len(old.services()) == 5
-    wait_until(lambda: f"1 node runs vipd 0.1, which does not know primary, address, backup, weight, affinity, prefer: "
+    wait_until(lambda: f"1 node runs vipd 0.1, which does not know address, primary, backup, weight, affinity, prefer: "
                f"{old.address}" in client.status()["summary"], "the status names it")
     # After a downgrade the sticky service is still vipd's own.
     client.stop_vipd()
