@@ -33,6 +33,8 @@ struct host {
 	uint32_t first;  /* place; the others follow by `next` */
 	nsec_t deadline; /* when to judge it again; UINT64_MAX: never */
 	bool dirty;      /* judge it at the end of readiness_set_table() */
+	uint64_t dead;   /* the node that had the address, while it is down; else 0 */
+	nsec_t new_until; /* another node has followed that one: its report is awaited so long */
 	bool untold;     /* another node's, without a valid report */
 };
 
@@ -431,10 +433,22 @@ static void set_untold(struct readiness *r, struct host *h, bool untold)
 	h->untold = untold;
 }
 
+/* A new machine at a dead one's address has none of its backends. The table takes a moment to follow. */
+static void note_successor(const struct readiness *r, struct host *h, nsec_t now)
+{
+	const struct overlay_node *n = liveness_find(r->liveness, &h->agent);
+
+	if (n && h->dead && n->id != h->dead)
+		h->new_until = now + READINESS_FIRST_WORD;
+	h->dead = n && n->status == GOSSIP_STATUS_DOWN ? n->id : 0;
+}
+
 static void judge_host(struct readiness *r, struct host *h, nsec_t now)
 {
 	struct speech speech = listen_to(r, h);
 
+	note_successor(r, h, now);
+	speech.wait = MAX(speech.wait, h->new_until);
 	h->dirty = false;
 	h->deadline = UINT64_MAX;
 	if (speech.ports && speech.until <= now)

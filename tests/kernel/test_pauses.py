@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A host that stands still, shuts down or is replaced. tests/unit/test_roles.c has the rules."""
 import contextlib
+import re
 import signal
 import time
 
@@ -149,6 +150,21 @@ def test_a_goodbye_leaves_an_operators_drain(cluster):
         first.vipctl("goodbye")
         first.vipctl("undrain")
         wait_until(lambda: not any(m["leaving"] for m in h.client.api("/v1/nodes")), "undrain takes the goodbye back")
+
+
+def test_a_dead_hosts_backends_get_no_moment_on_its_successor(cluster):
+    with Hosts(cluster) as h:
+        first = h.nodes[0]
+        cluster.cut(first)
+        first.kill_vipd()
+        h.wait("equal", h.nodes[1:])
+        before = len(h.events())
+        (first.dir / "all.conf").unlink()
+        first.start_vipd(services_dir=first.dir, state_dir=first.dir / "successor")
+        cluster.mend(first)
+        wait_until(lambda: PORT["only"] not in [v["port"] for v in h.client.api("/v1/table")], "its services end")
+        assert [line for line in h.events()[before:] if f"{first.address}:{PORT['equal']}" in line
+                and re.search(r"weight (0 -> )?[1-9]", line)] == []
 
 
 def test_a_new_machine_does_not_answer_for_the_dead_one(cluster):

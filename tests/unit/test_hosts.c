@@ -157,6 +157,9 @@ static void test_services_end_when_another_id_has_their_address(void **state)
 	hear(w, GOSSIP_STATUS_UP, 1);
 	hear_newcomer(w, GOSSIP_STATUS_DOWN, WALL);
 	expect(w, "1");
+	hear(w, GOSSIP_STATUS_DOWN, 1);
+	assert_false(hear_newcomer(w, GOSSIP_STATUS_UP, w->wall));
+	expect(w, "-"); /* they were out anyway, so nothing is waited for */
 }
 
 static void test_a_node_speaks_for_its_own_addresses(void **state)

@@ -186,7 +186,8 @@ bool hosts_age(struct hosts *h, nsec_t now, nsec_t *ret_next)
 	return changed;
 }
 
-/* The same machine with a new id is about to tell the same services. They must not be missing meanwhile. */
+/* A machine that has only got a new id, and was never down, is about to tell the same services. They must not be missing
+ * meanwhile. */
 static bool is_about_to_tell(const struct hosts *h, const struct overlay_node *n, uint64_t wall)
 {
 	uint64_t started = identity_started(n->incarnation);
@@ -214,7 +215,7 @@ bool hosts_find_replaced(struct hosts *h, const struct ip_addr *own, uint64_t wa
 		address = l->address.family ? &l->address : &l->address6;
 		next = liveness_successor(
 			h->liveness, host->id, host->document->head.incarnation, address);
-		waits = next && is_about_to_tell(h, next, wall);
+		waits = next && !host->fell && is_about_to_tell(h, next, wall);
 		host->replaced = (next && !waits) || (own && ip_addr_equal(own, address));
 		changed |= host->replaced;
 		*ret_again |= waits;

@@ -12,7 +12,7 @@ import math
 NOTICED = 1  # until all nodes avoid a backend that has stopped or fallen silent
 PAUSE = 3  # until a backup wakes, or a sticky client moves
 DEAD = 15  # dead_confirm
-CHECKED = 4  # until all nodes follow a check
+CHECKED = 4  # until all nodes follow a check, and HAProxy its own
 SLOW = 5  # a new connection that takes longer has failed
 KEEPS_FAILING = 5
 
@@ -79,9 +79,9 @@ class Week:
     def cannot_serve(self, r, host):
         """Whether a direct connection would have failed in the same way. One to a silent host waits, but HAProxy
         gives up on it."""
-        before = CHECKED if r["service"] == "db" else 0
+        before = CHECKED if r["service"] == "db" or r["client"] == OUTSIDE else 0
         waited = r["error"] in WAITED or r["client"] == OUTSIDE or self.silence(r, host, NOTICED) >= DEAD - NOTICED
-        return bool(self.out(r, host, GONE, before) or (waited and self.out(r, host, MUTE, NOTICED)))
+        return bool(self.out(r, host, GONE, before) or (waited and self.out(r, host, MUTE, max(before, NOTICED))))
 
     def primaries(self, r):
         moves = [o for o in self.outages if o.kind == "switchover" and o.began <= r["ended"]]
