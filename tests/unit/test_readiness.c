@@ -444,10 +444,10 @@ static void test_who_is_to_be_probed(void **state)
 	assert_true(readiness_take_untold_changed(f->r));
 	assert_int_equal(n_untold(f), 0);
 	set_status(f, 3, GOSSIP_STATUS_AGENTLESS, 30, 3 * S);
-	assert_false(readiness_take_untold_changed(f->r));
-	readiness_tick(f->r, 13 * S);
 	assert_true(readiness_take_untold_changed(f->r));
 	assert_int_equal(n_untold(f), 1);
+	readiness_tick(f->r, 13 * S);
+	assert_false(readiness_take_untold_changed(f->r));
 }
 
 /* What the kernel holds at the start counts until words have come. */
