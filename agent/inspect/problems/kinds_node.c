@@ -83,7 +83,7 @@ const struct problem_kind kinds_of_node[] = {
 		"find out who has the port (ss -lntup sport = :53), and let it listen on its own "
 		"addresses only (dnsmasq: "
 		"bind-dynamic), or give vipd another address (dns_listen in vipd.conf)"},
-	{"config-refused", "config", SEVERITY_WARNING, PROBLEM_TOLD, find_config,
+	{"config-refused", "settings", SEVERITY_WARNING, PROBLEM_TOLD, find_config,
 		"the configuration has a mistake",
 		"vipd --check-config names it; correct it, then: systemctl reload vipd"},
 	{"http-port", "http", SEVERITY_WARNING, PROBLEM_TOLD, find_http,
