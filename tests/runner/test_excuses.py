@@ -28,6 +28,9 @@ def of_a(kind, seconds):
     return [Outage(kind, ("a",), 100, ended=100 + seconds)]
 
 
+AWAY = [*of_a("shutdown", 30), Outage("pause", ("c",), 100, ended=104)]
+
+
 @pytest.mark.parametrize("outages, failure, excuse", [
     ([], record("new", "web", 100, error="ECONNREFUSED"), None),
     (of_a("power cut", 30), record("new", "web", 100.5, 132, error="ETIMEDOUT"), excuses.SILENT),
@@ -46,6 +49,8 @@ def of_a(kind, seconds):
     (of_a("pause", 1.5), answer("standby", 101, "b"), None),
     (of_a("pause", 4), answer("standby", 103.5, "b"), excuses.STOPPED),
     (of_a("power cut", 30), answer("web", 120, "a", answered_as="stranger"), None),
+    (AWAY, record("new", "web", 104.5, error="ECONNREFUSED"), excuses.CUT_OFF),
+    (AWAY, record("new", "web", 105.5, error="ECONNREFUSED"), None),
     ([], answer("db", 100, "b"), None),
     (of_a("restart", 3), record("lookup", "single", 101, error="Name or service not known"), None),
 ])

@@ -92,6 +92,11 @@ class Week:
         return bool(self.out(r, host, (*GONE, "drain"), CHECKED, began)
                     or self.silence(r, host, CHECKED, began) >= PAUSE - NOTICED / 2)
 
+    def missed_the_news(self, r, host):
+        """The backend went while the client could not hear of it, and the client has only just come back."""
+        return any(gone.began <= away.ended <= r["began"] <= away.ended + NOTICED and away.began <= gone.began + PAUSE
+                   for away in self.out(r, host, ("pause", "split"), NOTICED) for gone in self.out(r, host, GONE))
+
     def switched(self, r):
         return r["service"] == "db" and any(
             o.kind == "switchover" and o.overlaps(r["began"] - CHECKED, r["ended"]) for o in self.outages)
@@ -124,6 +129,8 @@ class Week:
                 return STOPPED
             if self.cannot_serve(r, host) and any(r["began"] <= o.began + notice for o in self.out(r, host, MUTE)):
                 return SILENT
+            if self.missed_the_news(r, host):
+                return CUT_OFF
         if any(o.small and r["client"] in o.hosts and o.overlaps(r["began"], r["ended"]) for o in self.outages):
             return CUT_OFF if r["error"] in WAITED else None
         return PRIMARY if self.switched(r) else ADDRESS if self.moved(r) else None
