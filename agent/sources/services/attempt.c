@@ -8,7 +8,6 @@
 #include <errno.h>
 #include <stdio.h>
 #include <sys/socket.h>
-#include <sysexits.h>
 
 #include "agent/base/loop.h"
 #include "agent/base/process.h"
@@ -44,7 +43,7 @@ struct attempt {
 	size_t n_answer;
 	bool answered; /* `answer` has all that counts */
 	struct process *process;
-	bool unsure;
+	enum answer failure; /* what a problem means */
 	const char *failed; /* before anything could be waited for */
 	attempt_done *done;
 	void *userdata;
@@ -73,7 +72,7 @@ static void finish(struct attempt *a, const char *problem)
 	a->io = sd_event_source_disable_unref(a->io);
 	cleanup_close(&a->fd);
 	a->fd = -1;
-	a->done(a->userdata, with_port ? with_port : problem, a->unsure);
+	a->done(a->userdata, problem ? a->failure : ANSWER_PASSES, with_port ? with_port : problem);
 	attempt_cancel(a);
 }
 
@@ -270,7 +269,10 @@ static void on_ended(void *userdata, const struct process_result *result)
 	if (result->status != 0 && !*summarize(result->errors, text) &&
 		!*summarize(result->output, text))
 		snprintf(text, sizeof(text), "the command ended with status %d", result->status);
-	a->unsure = result->status == EX_TEMPFAIL;
+	if (result->status == ATTEMPT_STATUS_UNSURE)
+		a->failure = ANSWER_UNSURE;
+	if (result->status == ATTEMPT_STATUS_STANDBY)
+		a->failure = ANSWER_STANDBY;
 	finish(a, result->status == 0 ? NULL : text);
 }
 

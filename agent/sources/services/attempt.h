@@ -19,9 +19,19 @@ struct attempt_target {
 	bool names_port; /* problems say which port was asked */
 };
 
-/* `problem`: one printable line; NULL: it is healthy. `unsure`: the problem is that a command cannot tell, which it says
- * by status 75 (EX_TEMPFAIL). */
-typedef void attempt_done(void *userdata, const char *problem, bool unsure);
+/* Exit statuses of a command. curl and the clients of databases end with neither. */
+#define ATTEMPT_STATUS_UNSURE 75
+#define ATTEMPT_STATUS_STANDBY 76
+
+enum answer {
+	ANSWER_BROKEN,
+	ANSWER_PASSES,
+	ANSWER_STANDBY, /* it works, and follows another server */
+	ANSWER_UNSURE,  /* it cannot tell, as when PostgreSQL has no slot for it */
+};
+
+/* `problem`: one printable line; NULL exactly with ANSWER_PASSES. */
+typedef void attempt_done(void *userdata, enum answer answer, const char *problem);
 
 /* `check` is "tcp": the port answers a handshake, which is never completed; "http:/PATH": it answers with a status from
  * 200 to 399; or a command line for the shell, which ends with status 0.

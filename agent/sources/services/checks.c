@@ -153,7 +153,7 @@ static const char *judge_attempt(struct check *k, const char *problem, bool unsu
 	return holds ? NULL : problem;
 }
 
-static void on_done(void *userdata, const char *problem, bool unsure)
+static void on_done(void *userdata, enum answer answer, const char *problem)
 {
 	struct check *k = userdata;
 	nsec_t now = now_ns();
@@ -165,7 +165,7 @@ static void on_done(void *userdata, const char *problem, bool unsure)
 	}
 	/* One that has failed by its time limit is not slow, but hangs. */
 	k->due = now + pause_after(k, problem ? 0 : now - k->began);
-	take_attempt(k, judge_attempt(k, problem, unsure));
+	take_attempt(k, judge_attempt(k, problem, answer == ANSWER_UNSURE));
 	set_clock(k->all, 0);
 }
 
