@@ -1,5 +1,7 @@
 # The daemon's rooms. Each is a library that can use only those before it; ARCHITECTURE.md has the rules, and
 # tests/golden/check_rooms.py holds the includes against them.
+embed = files('embed.py')
+
 subdir('base')
 subdir('table')
 lib_config = static_library('config', 'config.c', dependencies: dep_table,

@@ -15,7 +15,7 @@ dep_ingress = declare_dependency(link_with: lib_ingress,
   dependencies: [dep_table, dep_base, dep_json, dep_pcre2, dep_sodium, dep_gnutls, dep_zlib], include_directories: root_inc)
 
 # The daemon's side: pools that all nodes keep, and those that run on this one.
-order_script = custom_target('order_script', input: ['acme/embed_order.py', 'acme/order.py'], output: 'order_script.c',
+order_script = custom_target('order_script', input: [embed, 'acme/order.py'], output: 'order_script.c',
   command: [find_program('python3'), '@INPUT0@', '@INPUT1@', '@OUTPUT@'])
 lib_balancer = static_library('balancer',
   'acme/acme.c', 'acme/retry_after.c', 'acme/order.c', 'acme/renewals.c', order_script,

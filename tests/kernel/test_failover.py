@@ -2,19 +2,16 @@
 """The recipes of docs/sources/databases.md with the real Patroni and Sentinel, beside HAProxy, and PostgreSQL without
 a free slot. With -s they print the figures of docs/dev/benchmarks.md."""
 import contextlib
-import pathlib
 import signal
-import sys
 import time
 
 import pytest
 from cluster import Cluster, wait_until
-from databases import Postgres, Redis, Writer, from_page
+from databases import Postgres, Redis, Writer, from_page, full_slots
 from failover import HAPROXY, PATIENCE, Patroni, Sentinel
 from programs import Unavailable
 
 pytestmark = pytest.mark.long
-FILL_SLOTS = pathlib.Path(__file__).parents[1] / "lib" / "fill_slots.py"
 # Seconds in which a check has failed three times, if it fails.
 THREE_CHECKS = 6
 
@@ -51,15 +48,6 @@ def assert_stays(client, name, *servers):
     while time.monotonic() < end:
         assert used(client, name) == {n.address for n in servers}
         time.sleep(0.2)
-
-
-@contextlib.contextmanager
-def full_slots(node, port, greeting):
-    process = node.spawn(f"fill-{node.name}-{time.monotonic()}",
-                         [sys.executable, FILL_SLOTS, node.address, port, greeting.encode().hex()])
-    wait_until(lambda: "full" in process.output(), f"{node.name} has no free slot", PATIENCE)
-    yield
-    process.stop()
 
 
 class Trial:
@@ -241,7 +229,7 @@ def test_postgres_without_a_free_slot(own_cluster):
     wait_used(client, "postgres", a)
     wait_used(client, "postgres-read", b)
 
-    with full_slots(a, pg.port, Patroni.FILL), full_slots(b, pg.port, Patroni.FILL):
+    with full_slots(a, pg.port, pg.FILL), full_slots(b, pg.port, pg.FILL):
         wait_until(lambda: "its check cannot tell" in a.vipd.output(), "the primary's check gets no slot")
         a.restart_vipd(services_dir=a.dir)
         assert_stays(client, "postgres", a)
@@ -252,7 +240,7 @@ def test_postgres_without_a_free_slot(own_cluster):
     a.stop_vipd()
     pg.processes[a].stop(signal.SIGINT)
     pg.start(a, b)
-    with full_slots(a, pg.port, Patroni.FILL):
+    with full_slots(a, pg.port, pg.FILL):
         start_vipd(a)
         wait_used(client, "postgres")
         pg.promote(b)

@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Debian's PostgreSQL and Redis on the nodes of a Cluster, with the service files of docs/sources/databases.md, and
-a client that writes to them all the time."""
+"""Debian's PostgreSQL, Redis and MariaDB on the nodes of a Cluster, with the service files of
+docs/sources/databases.md, and a client that writes to them all the time."""
 import collections
+import contextlib
 import pathlib
 import re
 import shutil
 import signal
 import sys
+import time
 
 import postmortem
 from cluster import wait_until
@@ -22,6 +24,23 @@ def from_page(words):
     """The block of code that has these words."""
     (block,) = [b for b in re.findall(r"^```\w+\n(.*?)^```", PAGE.read_text(), re.M | re.S) if words in b]
     return block
+
+
+@contextlib.contextmanager
+def full_slots(node, port, greeting):
+    script = pathlib.Path(__file__).with_name("fill_slots.py")
+    process = node.spawn(f"fill-{node.name}-{time.monotonic()}",
+                         [sys.executable, script, node.address, port, greeting.encode("latin-1").hex()])
+    wait_until(lambda: "full" in process.output(), f"{node.name} has no free slot", 120)
+    yield
+    process.stop()
+
+
+def write_secret(path, text):
+    """A check's file."""
+    path.touch(mode=0o600)
+    path.write_text(text)
+    return path
 
 
 class Database:
@@ -43,11 +62,11 @@ class Database:
 class Redis(Database):
     name, port, installed = "redis", 6379, bool(shutil.which("redis-server"))
 
-    def start(self, node, primary=None):
+    def start(self, node, primary=None, more=()):
         self.processes[node] = node.spawn(f"redis-{node.name}", [
             "redis-server", "--save", "", "--protected-mode", "no", "--dir", node.dir,
-            "--repl-diskless-sync-delay", "0"])
-        wait_until(lambda: "PONG" in node.run(["redis-cli", "ping"], check=False).stdout, f"Redis runs on {node.name}")
+            "--repl-diskless-sync-delay", "0", *more])
+        wait_until(lambda: node.run(["redis-cli", "ping"], check=False).stdout, f"Redis runs on {node.name}")
         if primary:
             self.follow(node, primary)
 
@@ -63,6 +82,7 @@ class Redis(Database):
 
 class Postgres(Database):
     name, port, installed = "postgres", 5432, PG.exists()
+    FILL = "\0\0\0\x24\0\3\0\0user\0app\0database\0postgres\0\0"
     listen = "*"  # "{}" stands for the node's address
     AS_USER = ["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups"]
 
@@ -81,12 +101,15 @@ class Postgres(Database):
             self.run(node, "initdb", "-D", data, "--no-sync", "--no-locale", "-A", "trust")
             with open(data / "pg_hba.conf", "a") as hba:
                 hba.write("host all,replication all 10.0.0.0/24 trust\n")
-        self.processes[node] = node.spawn(f"postgres-{node.name}", self.AS_USER + [
-            PG / "postgres", "-D", data, "-h", self.listen.format(node.address), "-k", "", "-F", "-B", "8MB",
-            "-c", "dynamic_shared_memory_type=mmap"])
+        self.launch(node)
         wait_until(lambda: self.sql(node, "select 1", check=False).returncode == 0, f"PostgreSQL runs on {node.name}")
         if not primary:
             self.sql(node, "create role vipd login; create table t (n int, id text)")
+
+    def launch(self, node, *more, environment=()):
+        self.processes[node] = node.spawn(f"postgres-{node.name}", self.AS_USER + [
+            "env", *environment, PG / "postgres", "-D", self.data(node), "-h", self.listen.format(node.address),
+            "-k", "", "-F", "-B", "8MB", "-c", "dynamic_shared_memory_type=mmap", *more])
 
     def run(self, node, program, *arguments, check=True):
         return node.run(self.AS_USER + ["env", "-C", "/", PG / program, *arguments], check=check, timeout=120)
@@ -103,6 +126,78 @@ class Postgres(Database):
 
     def step_down(self, node, successor):
         self.processes[node].stop(signal.SIGINT)
+
+
+class MariaDB(Database):
+    """With its defaults, but small. root logs in by the Unix socket, as on Debian."""
+    name, port, login, installed = "mariadb", 3306, "app", bool(shutil.which("mariadbd"))
+    # The answer to the server's greeting, for the user app without a password.
+    FILL = "\x25\0\0\1" + "\1\x82\0\0" + "\0\0\0\1" + "\x08" + "\0" * 23 + "app\0\0"
+    SMALL = ["--no-defaults", "--user=root", "--innodb-buffer-pool-size=16M", "--innodb-log-file-size=8M",
+             "--innodb-use-native-aio=0", "--innodb-flush-method=fsync", "--key-buffer-size=1M", "--debug-no-sync",
+             "--aria-pagecache-buffer-size=4M", "--innodb-flush-log-at-trx-commit=2"]
+    socket = "{}/mysqld.sock"  # "{}" stands for the node's folder
+
+    def data(self, node):
+        return node.cluster.dir / f"mariadb-{node.name}"
+
+    def install(self, node):
+        empty = node.cluster.dir / "mariadb-empty"
+        if not empty.exists():
+            node.run(["mariadb-install-db", *self.SMALL, f"--datadir={empty}", "--skip-test-db", "--force"],
+                     timeout=300)
+        shutil.copytree(empty, self.data(node))
+
+    def launch(self, node, *more):
+        self.processes[node] = node.spawn(f"mariadb-{node.name}", [
+            "mariadbd", *self.SMALL, f"--datadir={self.data(node)}", f"--socket={self.socket.format(node.dir)}",
+            f"--server-id={node.address.split('.')[-1]}", "--log-bin=log", "--relay-log=relay", "--log-slave-updates",
+            "--skip-name-resolve", *more])
+        wait_until(lambda: self.sql(node, "select 1", check=False) == "1", f"MariaDB runs on {node.name}", 120, 0.1)
+
+    def create_users(self, node):
+        self.sql(node, "create user app, vipd@'127.0.0.1', copier; grant replication slave on *.* to copier;"
+                       "grant replica monitor on *.* to vipd@'127.0.0.1'; create database d;"
+                       "create table d.t (id varchar(80) primary key); grant all on d.* to app")
+
+    def start(self, node, primary=None, more=()):
+        self.install(node)
+        self.launch(node, *more)
+        if primary:
+            self.follow(node, primary)
+        else:
+            self.create_users(node)
+
+    def sql(self, node, text, check=True):
+        command = ["mariadb", "--no-defaults", "-S", self.socket.format(node.dir), "-NBe", text]
+        return node.run(command, check=check).stdout.strip()
+
+    def follow(self, node, primary):
+        self.sql(node, f"set global read_only = on; change master to master_host = '{primary.address}',"
+                       "master_user = 'copier', master_use_gtid = current_pos, master_connect_retry = 1; start replica")
+        position = self.sql(primary, "select @@gtid_binlog_pos")
+        assert self.sql(node, f"select master_gtid_wait('{position}', 50)") == "0"
+
+    def promote(self, node):
+        self.sql(node, "stop replica; reset replica all; set global read_only = off")
+
+    def step_down(self, node, successor):
+        position = self.sql(node, "set global read_only = on; select @@gtid_binlog_pos")
+        assert self.sql(successor, f"select master_gtid_wait('{position}', 50)") == "0"
+
+
+class Galera(MariaDB):
+    name, installed = "galera", MariaDB.installed and pathlib.Path("/usr/lib/galera/libgalera_smm.so").exists()
+
+    def join(self, node, servers, *more):
+        self.launch(node, "--wsrep-on=ON", "--wsrep-provider=/usr/lib/galera/libgalera_smm.so", "--binlog-format=ROW",
+                    "--wsrep-cluster-address=gcomm://" + ",".join(s.address for s in servers),
+                    f"--wsrep-node-address={node.address}", f"--wsrep-node-name={node.name}",
+                    "--wsrep-provider-options=gcache.size=8M", *more)
+        wait_until(lambda: self.is_synced(node), f"{node.name} is synced", 120, 0.1)
+
+    def is_synced(self, node):
+        return self.sql(node, "show status like 'wsrep_local_state_comment'", check=False).endswith("Synced")
 
 
 class Writer:

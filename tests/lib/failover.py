@@ -7,7 +7,7 @@ import shutil
 import sys
 
 from cluster import wait_until
-from databases import PAGE, PG, Database, Postgres, from_page
+from databases import PAGE, PG, Database, Postgres, from_page, write_secret
 from programs import where
 
 # For an election, or for a server to follow the new primary.
@@ -46,7 +46,7 @@ class Group(Database):
 
 class Patroni(Group):
     name, port, login = "postgres", 5432, "app"
-    FILL = "\0\0\0\x24\0\3\0\0user\0app\0database\0postgres\0\0"
+    FILL = Postgres.FILL
 
     def __init__(self, servers, store):
         """etcd runs on `store`. One server has its API on 0.0.0.0."""
@@ -128,9 +128,7 @@ class Sentinel(Group):
         super().__init__(servers)
         self.sentinels = {}
         first = servers[0]
-        self.script = first.cluster.dir / "check-redis"
-        self.script.write_text(from_page("#!/bin/sh"))
-        self.script.chmod(0o700)
+        self.settings = write_secret(first.cluster.dir / "sentinel.conf", from_page("sentinels = "))
         for n in servers:
             self.start(n, "" if n is first else f"replicaof {first.address} 6379")
             (n.dir / "sentinel").write_text(
@@ -160,7 +158,7 @@ class Sentinel(Group):
         return self.cli(node, "-p", "26379", "sentinel", *words, "mymaster").split("\n")
 
     def file(self):
-        return from_page("[redis-write]").replace("/usr/local/bin/check-redis", str(self.script))
+        return from_page("[redis-write]").replace("check = sentinel", f"check = sentinel {self.settings}")
 
     def role(self, node):
         words = self.cli(node, "role").split()

@@ -99,8 +99,17 @@ static void test_checks(void **state)
 		"offer tcp 1 a:1 a 9 new\noffer tcp 2 b:2 b 9 new\noffer tcp 3 c:3 c 9 new\n", "");
 	check("[a]\nvip = a:1\ncheck = htpp:/health\n", "",
 		"f:3: check: \"htpp:/health\" is neither tcp nor http:/PATH nor the path of a "
-		"command; write a program with its full path, which \"which NAME\" shows\n");
+		"command; write a program with its full path, which \"which NAME\" shows, or one of "
+		"postgres, patroni, redis, sentinel, mariadb, mysql, galera\n");
+	check("[a]\nvip = a:1\ncheck = Postgres\n[b]\nvip = b:2\ncheck = redis  '/a b'\n"
+	      "[c]\nvip = c:3\ncheck = mysql -psecret\n",
+		"offer tcp 1 a:1 a 9 new\noffer tcp 2 b:2 b 9 new\n",
+		"f:9: check: only the full path of a file, with user and password, may follow "
+		"mysql\n");
 	is_trusted = false;
+	check("[a]\nvip = a:1\ncheck = postgres\n", "",
+		"f:3: check: the check of a database may only be in a file and a directory that "
+		"belong to root and that nobody else can write\n");
 	check("[a]\nvip = a:1\ncheck = /bin/x\n[b]\nvip = b:2\ncheck = http:/\n",
 		"offer tcp 2 b:2 b 9 new\n",
 		"f:3: check: a command may only be in a file and a directory that belong to root "

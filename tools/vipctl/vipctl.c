@@ -145,13 +145,16 @@ static const struct command commands[] = {
 		"vipctl offer web:8080 makes this node a backend of web.vip.internal:8080 on all\n"
 		"nodes, while the port listens, until the next reboot. With --keep it stays: vipctl\n"
 		"writes a file into /etc/vipd/services.d, and says whether the service works. Run it\n"
-		"again to change the options.\n",
+		"again to change the options.\n"
+		"\n"
+		"A check can also be tcp:PORT or a URL. Those for databases are postgres, patroni,\n"
+		"redis, sentinel, mariadb, mysql and galera.\n",
 		1, 1, run_offer,
 		{{"--keep", "also after a reboot, until vipctl withdraw"},
 			{"--port=N", "port on this node [the same as the VIP's]"},
 			{"--protocol=NAME", "tcp or udp [tcp]"},
 			{"--check=CHECK",
-				"health check: tcp, tcp:PORT, http:/PATH, a URL or a command"},
+				"health check: tcp, http:/PATH, a command, postgres, redis, ..."},
 			{"--dir=PATH", "the daemon's offers_dir [/run/vipd-services]"}},
 		.backend_options_at = 4},
 	{"withdraw", "VIP:PORT", "stop offering a service that 'vipctl offer' has offered",

@@ -112,6 +112,7 @@ static int take_answer(const struct answer *a, size_t n, struct diag_query *q)
 	if (q->found == DIAG_LISTENER && q->protocol == IPPROTO_TCP) {
 		q->queue = a->socket.idiag_rqueue; /* else these are bytes */
 		q->queue_max = a->socket.idiag_wqueue;
+		q->uid = a->socket.idiag_uid;
 		memcpy(&q->cookie, a->socket.id.idiag_cookie, sizeof(q->cookie));
 	}
 	return 0;

@@ -25,6 +25,7 @@ struct diag_query {
 	enum diag_found found;
 	uint32_t queue, queue_max; /* of a TCP listener: connections not accepted yet */
 	uint64_t cookie;           /* of a TCP listener: no other socket has it until a reboot */
+	uid_t uid;                 /* of a TCP listener: its owner */
 };
 
 /* A socket for queries of this network namespace, or a negative errno. */

@@ -13,6 +13,8 @@
 #include "agent/base/process.h"
 #include "agent/base/sockaddr.h"
 #include "agent/readiness/ports/handshake.h"
+#include "agent/sources/services/database.h"
+#include "agent/sources/services/database_input.h"
 
 /* Bytes of a problem's text. */
 #define PROBLEM_MAX 120
@@ -279,13 +281,35 @@ static void on_ended(void *userdata, const struct process_result *result)
 static int run(struct attempt *a, sd_event *loop, const char *command)
 {
 	const char *const argv[] = {"/bin/sh", "-c", COMMAND, command, NULL};
-	const char *const environment[] = {
-		"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LANG=C.UTF-8",
-		NULL};
+	const char *const environment[] = {"PATH=" ATTEMPT_PATH, "LANG=C.UTF-8", NULL};
 	const struct process_options options = {
 		.argv = argv, .environment = environment, .time_limit = ATTEMPT_LIMIT};
 
 	return process_new(loop, &options, on_ended, a, &a->process);
+}
+
+static int ask_database(struct attempt *a, sd_event *loop, const char *check)
+{
+	const char *const argv[] = {"/bin/sh", "-s", NULL};
+	CLEANUP(database_input_done) struct database_input in = {0};
+	AUTO_FREE char *problem = database_input_make(&in, check, &a->target);
+	const struct process_options options = {.argv = argv,
+		.input = database_script,
+		.environment = (const char *const *)in.environment,
+		.time_limit = ATTEMPT_LIMIT};
+
+	if (!problem)
+		return process_new(loop, &options, on_ended, a, &a->process);
+	a->failed = first_line(problem, a->answer);
+	timer_at(a->timer, 0);
+	return 0;
+}
+
+bool attempt_knows_standby(const char *check)
+{
+	const char *file;
+
+	return database_of(check, &file) != NULL;
 }
 
 struct attempt *attempt_start(sd_event *loop, const char *check,
@@ -296,7 +320,9 @@ struct attempt *attempt_start(sd_event *loop, const char *check,
 
 	*a = (struct attempt){.fd = -1, .target = *target, .done = done, .userdata = userdata};
 	a->timer = loop_timer(loop, on_time, a);
-	if (*check == '/') {
+	if (attempt_knows_standby(check)) {
+		r = ask_database(a, loop, check);
+	} else if (*check == '/') {
 		r = run(a, loop, check); /* which has its own time limit */
 	} else {
 		if (strncmp(check, "http:", 5) == 0)

@@ -9,14 +9,20 @@
 /* An answer that takes longer is none. */
 #define ATTEMPT_LIMIT (2 * NSEC_PER_SEC)
 
+/* Where commands find programs. */
+#define ATTEMPT_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
 struct attempt;
 
-/* Where a check by TCP or HTTP connects: to the first of the addresses that accepts. */
+/* Where a check by TCP or HTTP connects: to the first of the addresses that accepts. The check of a database
+ * gets the backend's addresses, and asks one at which the port listens. */
 struct attempt_target {
 	struct ip_addr addresses[3];
 	size_t n_addresses;
 	uint16_t port;
 	bool names_port; /* problems say which port was asked */
+	bool elsewhere;  /* the backend is not on this host */
+	bool primary;    /* else a database says ANSWER_STANDBY only if it can serve reads */
 };
 
 /* Exit statuses of a command. curl and the clients of databases end with neither. */
@@ -34,8 +40,11 @@ enum answer {
 typedef void attempt_done(void *userdata, enum answer answer, const char *problem);
 
 /* `check` is "tcp": the port answers a handshake, which is never completed; "http:/PATH": it answers with a status from
- * 200 to 399; or a command line for the shell, which ends with status 0.
+ * 200 to 399; one of database.h; or a command line for the shell, which ends with status 0.
  * Calls done() once, later, from the loop, unless it is cancelled. */
 struct attempt *attempt_start(sd_event *loop, const char *check,
 	const struct attempt_target *target, attempt_done *done, void *userdata);
 struct attempt *attempt_cancel(struct attempt *a); /* takes NULL; returns NULL */
+
+/* Whether a check (may be NULL) is sure to give ANSWER_STANDBY for a standby: those of database.h are. */
+bool attempt_knows_standby(const char *check);

@@ -216,6 +216,10 @@ static struct attempt_target target_of(const struct offered_list *own, const str
 		t.addresses[t.n_addresses++] = (struct ip_addr){AF_INET6, {[15] = 1}};
 	}
 	t.addresses[t.n_addresses++] = o->address.family ? o->address : *node;
+	if (attempt_knows_standby(o->check) && !o->address.family && !six && own->address6.family)
+		t.addresses[t.n_addresses++] = own->address6;
+	t.elsewhere = o->address.family;
+	t.primary = o->options.primary;
 	return t;
 }
 

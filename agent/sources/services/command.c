@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "agent/base/util.h"
+#include "agent/sources/services/database.h"
 
 /* What ends a word for the shell, and what makes it another word. */
 #define WORD_ENDS " \t;&|<>()"
@@ -24,8 +25,9 @@ static int why_not(const char *path)
 
 char *command_problem(const char *check)
 {
-	AUTO_FREE char *path =
-		check && *check == '/' ? xstrndup(check, strcspn(check, WORD_ENDS)) : NULL;
+	const char *file;
+	bool is_command = check && *check == '/' && !database_of(check, &file);
+	AUTO_FREE char *path = is_command ? xstrndup(check, strcspn(check, WORD_ENDS)) : NULL;
 	int error = path && !strpbrk(path, EXPANDED) ? why_not(path) : 0;
 
 	return error ? xasprintf("cannot run %s: %s", path, strerror(error)) : NULL;

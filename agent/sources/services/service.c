@@ -11,6 +11,7 @@
 #include "agent/base/checksum.h"
 #include "agent/base/ini.h"
 #include "agent/base/util.h"
+#include "agent/sources/services/database.h"
 #include "agent/sources/services/spelling.h"
 #include "agent/table/vip_label.h"
 
@@ -406,25 +407,39 @@ static void set_protocol(struct reader *r, const char *value)
 		complain(r, r->line, "protocol: \"%.80s\" is neither tcp nor udp", value);
 }
 
+static void set_database_check(struct reader *r, const char *value)
+{
+	r->o.check = database_check(value);
+	if (!r->o.check)
+		complain(r, r->line,
+			"check: only the full path of a file, with user and password, may follow %.*s",
+			(int)strcspn(value, " \t"), value);
+}
+
 static void set_check(struct reader *r, const char *value)
 {
 	bool http = strncasecmp(value, "http:/", 6) == 0 && !strpbrk(value, " \t");
 	bool tcp = strcasecmp(value, "tcp") == 0 || strncasecmp(value, "tcp:", 4) == 0;
+	bool database = database_is_named(value);
 
 	if (strlen(value) > SERVICE_CHECK_MAX)
 		complain(r, r->line, "check: longer than %d bytes", SERVICE_CHECK_MAX);
 	else if (strncasecmp(value, "https:", 6) == 0)
 		complain(
 			r, r->line, "check: HTTPS needs a command, such as /usr/bin/curl -fsS URL");
-	else if (*value != '/' && !tcp && !http)
+	else if (*value != '/' && !tcp && !http && !database)
 		complain(r, r->line,
 			"check: \"%.80s\" is neither tcp nor http:/PATH nor the path of a command; "
-			"write a program with its full path, which \"which NAME\" shows",
+			"write a program with its full path, which \"which NAME\" shows, or "
+			"one of " DATABASE_NAMES,
 			value);
-	else if (*value == '/' && !r->file->trusted)
+	else if ((*value == '/' || database) && !r->file->trusted)
 		complain(r, r->line,
-			"check: a command may only be in a file and a directory that belong to "
-			"root and that nobody else can write");
+			"check: %s may only be in a file and a directory that belong to "
+			"root and that nobody else can write",
+			database ? "the check of a database" : "a command");
+	else if (database)
+		set_database_check(r, value);
 	else if (*value == '/')
 		r->o.check = xstrdup(value);
 	else

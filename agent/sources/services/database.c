@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/sources/services/database.h"
+
+#include <strings.h>
+
+#include "agent/base/ini.h"
+#include "agent/base/util.h"
+
+#define PREFIX "/built-in/"
+#define LOGIN " user password host "
+#define TLS "tls tls_ca tls_cert tls_key "
+
+static const struct database databases[] = {
+	{"postgres", LOGIN "database "},
+	{"patroni", " host port " TLS},
+	{"redis", LOGIN TLS},
+	{"sentinel", LOGIN TLS "sentinels master sentinel_user sentinel_password "},
+	{"mariadb", LOGIN},
+	{"mysql", LOGIN},
+	{"galera", LOGIN},
+};
+
+/* By the first word. */
+static const struct database *find(const char *text, const char **ret_rest)
+{
+	size_t n = strcspn(text, " \t");
+
+	for (size_t i = 0; i < ARRAY_SIZE(databases); i++)
+		if (strlen(databases[i].name) == n &&
+			strncasecmp(text, databases[i].name, n) == 0) {
+			*ret_rest = text + n + strspn(text + n, " \t");
+			return &databases[i];
+		}
+	return NULL;
+}
+
+bool database_is_named(const char *value)
+{
+	const char *rest;
+
+	return find(value, &rest) != NULL;
+}
+
+char *database_check(const char *value)
+{
+	const char *rest = "";
+	const struct database *d = find(value, &rest);
+	AUTO_FREE char *file = xstrdup(rest);
+
+	ini_value(file);
+	if (!d || (*file && *file != '/'))
+		return NULL;
+	return xasprintf(PREFIX "%s%s%s", d->name, *file ? " " : "", file);
+}
+
+const struct database *database_of(const char *check, const char **ret_file)
+{
+	if (!check || strncmp(check, PREFIX, strlen(PREFIX)) != 0)
+		return NULL;
+	return find(check + strlen(PREFIX), ret_file);
+}

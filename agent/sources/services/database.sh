@@ -1,0 +1,321 @@
+#!/bin/sh
+# SPDX-License-Identifier: GPL-2.0-or-later
+#
+# The checks of databases that come with vipd. The script is built into vipd, which feeds it to sh once a second. It ends
+# with one of the four answers, and prints one line of up to 119 bytes unless it passes. database_input.c sets:
+#
+#   check, file   the check's name and its file
+#   set_KEY       each line of that file
+#   host, port    where to ask
+#   address       the backend's, as clients use it
+#   own           not empty: the server is a process of this host
+#   elsewhere     not empty: the backend has `address`
+#   primary       not empty: the service has `primary`; else it is a name for reads
+#
+# Passwords go to the clients by the environment. Some servers translate their errors, so only codes count.
+# shellcheck disable=SC2154 # the variables above
+# shellcheck disable=SC2317 # the last line calls the checks by name
+
+say() { printf '%s\n' "$*"; }
+passes() { exit 0; }
+broken() { say "$@"; exit 1; }
+unsure() { say "$@"; exit 75; }
+standby() { say "$@"; exit 76; }
+
+newline='
+'
+
+# find_client PACKAGE NAME...: sets $client to the first that exists.
+find_client() {
+	package=$1
+	shift
+	for client; do
+		command -v "$client" >/dev/null && return
+	done
+	broken "the check needs ${client##*/}: apt install $package"
+}
+
+# find_socket PATTERN: sets $socket to the server's Unix socket, if the check is to log in there as root. The kernel's list
+# has no stale socket, and none of a container.
+find_socket() {
+	[ -n "$own" ] && [ -z "$set_user$set_password" ] && socket=$(grep -Eom 1 " ($1)\$" /proc/net/unix) && socket=${socket# }
+}
+
+uses_tls() { [ -n "$set_tls$set_tls_ca$set_tls_cert" ]; }
+
+# ---- PostgreSQL ----
+
+# psql does not show the code of a refused login. But in every language, only the errors about a login name the user.
+postgres_refused() {
+	why=${1%%"$newline"*}
+	why=${why#psql: error: }
+	why=${why#connection to server * failed: }
+	why=${why#*:  }
+	"${client%psql}pg_isready" -q || broken "$PGHOST port $port: $why"
+	case " $why " in
+	*'no password supplied'*) broken "role $PGUSER needs a password: set password in $file" ;;
+	*pg_hba.conf*) broken "allow it in pg_hba.conf: role $PGUSER, database $PGDATABASE, server at $PGHOST" ;;
+	*[!a-zA-Z]"$PGUSER"[!a-zA-Z]*) ;;
+	*) unsure "$why" ;;
+	esac
+	[ -z "$socket" ] || broken "root cannot log in; run on the primary: sudo -u postgres createuser root ($why)"
+	broken "$why; set the login in $file"
+}
+
+check_postgres() {
+	# Debian's /usr/bin/psql is a Perl script that takes ten times as long.
+	set +f
+	find_client postgresql-client /usr/lib/postgresql/*/bin/psql /usr/pgsql-*/bin/psql psql
+	set -f
+	export PGHOST="$host" PGPORT="$port" PGUSER="${set_user:-vipd}" PGPASSWORD="$set_password" \
+		PGDATABASE="${set_database:-postgres}" PGAPPNAME=vipd PGGSSENCMODE=disable
+	if find_socket "(/var)?/run/postgresql/\.s\.PGSQL\.$port"; then
+		PGHOST=${socket%/*} PGUSER=root
+	fi
+	# A server in crash recovery accepts no connections.
+	said=$("$client" -XAtwc 'select pg_is_in_recovery()' 2>&1)
+	case $newline$said in
+	*"$newline"f) passes ;;
+	*"$newline"t) standby 'PostgreSQL is a standby' ;;
+	esac
+	postgres_refused "$said"
+}
+
+# ---- Patroni ----
+
+check_patroni() {
+	find_client curl curl
+	case $host in *:*) host="[$host]" ;; esac
+	url=http://$host:$port
+	set --
+	if uses_tls; then
+		url=https://$host:$port
+		if [ -n "$set_tls_ca" ]; then set -- --cacert "$set_tls_ca"; else set -- --insecure; fi
+		set -- "$@" ${set_tls_cert:+--cert "$set_tls_cert"} ${set_tls_key:+--key "$set_tls_key"}
+	fi
+	set -- -qgsS -w ' status %{http_code}' "$@"
+	said=$("$client" "$@" "$url/primary" 2>&1) || {
+		why=${said%%"$newline"*}
+		broken "Patroni at $url: ${why##*: }"
+	}
+	case $said in
+	*' status 200') passes ;;
+	*' status 503') ;;
+	*) broken "$url/primary answers with status ${said##* }; set host, port and tls in $file" ;;
+	esac
+	case $said in
+	*'"state": "running"'*) ;;
+	*) broken 'Patroni says that PostgreSQL does not run' ;;
+	esac
+	case $said in
+	*'"role": "replica"'* | *'"role": "standby_leader"'*) ;;
+	*) broken 'PostgreSQL is no standby, but Patroni does not hold the leader lock' ;;
+	esac
+	case $primary$said in
+	\{*'"noloadbalance": true'*) broken 'the replica has the tag noloadbalance' ;;
+	esac
+	standby 'Patroni says that it is a replica'
+}
+
+# ---- Redis and Valkey ----
+
+# redis_cli USER PASSWORD TIME ARGUMENT...: an error about AUTH may quote the password, so it is left out. The command's
+# own error follows.
+redis_cli() (
+	user=$1 password=$2 limit=$3
+	shift 3
+	[ -z "$password" ] || export REDISCLI_AUTH="$password"
+	if uses_tls; then
+		if [ -n "$set_tls_ca" ]; then set -- --cacert "$set_tls_ca" "$@"; else set -- --insecure "$@"; fi
+		set -- --tls ${set_tls_cert:+--cert "$set_tls_cert"} ${set_tls_key:+--key "$set_tls_key"} "$@"
+	fi
+	set -- "$client" ${user:+--user "$user"} "$@"
+	[ -z "$limit" ] || set -- timeout --foreground "$limit" "$@"
+	"$@" 2>&1 | sed -e 's/^.*AUTH failed: .*max number of clients.*/max number of clients/' -e '/AUTH failed/d' -e 's/\r$//' -e '/^$/d'
+)
+
+# field NAME: sets $value to that line of INFO.
+field() {
+	case $said in
+	*"$newline$1:"*) value=${said#*"$newline$1:"} && value=${value%%"$newline"*} ;;
+	*) value= ;;
+	esac
+}
+
+# A replica whose master is away still has its data. One that has never reached it has none, or a former master's.
+redis_replica() {
+	field master_link_status
+	[ "$value" != up ] || standby 'Redis is a replica'
+	field master_link_down_since_seconds
+	case $value in
+	-1 | ??????????*) broken 'Redis is a replica, but has no data from its master yet' ;; # earlier versions count from 1970
+	esac
+	[ -n "$primary" ] || case $(redis_cli "$set_user" "$set_password" '' -h "$host" -p "$port" ping) in
+	*MASTERDOWN*) broken 'Redis is a replica without a link to its master, and serves no stale data' ;;
+	esac
+	standby 'Redis is a replica; its link to the master is down'
+}
+
+# Returns if it is a master, or with $busy set if it does not tell.
+ask_redis() {
+	find_client redis-tools valkey-cli redis-cli
+	said=$(redis_cli "$set_user" "$set_password" '' -h "$host" -p "$port" info)
+	field loading
+	[ "$value" != 1 ] || broken 'Redis is loading its data'
+	field role
+	case $value:$said in
+	master:*) ;;
+	slave:*) redis_replica ;;
+	*'max number of clients'*) busy='Redis has no free connection slot' ;;
+	:BUSY*) busy='Redis is busy with a script' ;;
+	*NOAUTH*) broken "Redis refuses the login: set the right user and password in $file" ;;
+	*NOPERM*) broken "Redis refuses INFO: give user ${set_user:-default} the rights +info +ping" ;;
+	*) broken "${said:-Redis gives no answer}" ;;
+	esac
+}
+
+check_redis() {
+	ask_redis
+	[ -z "$busy" ] || unsure "$busy"
+	passes
+}
+
+# is_this_server HOST PORT
+is_this_server() {
+	[ "$2" = "$port" ] || return
+	[ "$1" != "$address" ] || return 0
+	mine=$address
+	[ -n "$elsewhere" ] || mine="$mine $(hostname -I 2>/dev/null)"
+	for word in "$1" $(getent ahosts -- "$1"); do
+		case " $mine " in *" $word "*) return 0 ;; esac
+	done
+	return 1
+}
+
+# ask_sentinel HOST[:PORT]: ends the check if it names a master. Else it sets $why, or counts a silence.
+ask_sentinel() {
+	case $1 in
+	\[*\]:*) at=${1%]:*} && set -- "$1" "${at#?}" "${1##*:}" ;;
+	\[*\]) at=${1%]} && set -- "$1" "${at#?}" 26379 ;;
+	*:*:*) set -- "$1" "$1" 26379 ;;
+	*:*) set -- "$1" "${1%:*}" "${1##*:}" ;;
+	*) set -- "$1" "$1" 26379 ;;
+	esac
+	name=${set_master:-mymaster}
+	said=$(redis_cli "$set_sentinel_user" "${set_sentinel_password-$set_password}" 0.4 -h "$2" -p "$3" \
+		--no-raw sentinel get-master-addr-by-name "$name")
+	case $said in
+	'1) "'*"\"${newline}2) \""*) ;;
+	*NOAUTH* | *NOPERM*) why="Sentinel $1 refuses the login: set sentinel_password in $file" && return ;;
+	'(nil)') why="Sentinel $1 knows no master \"$name\": set master in $file" && return ;;
+	'') n_silent=$((n_silent + 1)) && return ;;
+	*) return ;;
+	esac
+	master=${said#*\"} && master=${master%%\"*}
+	master_port=${said%\"} && master_port=${master_port##*\"}
+	is_this_server "$master" "$master_port" && passes
+	[ -n "$primary" ] || [ -z "$busy" ] || unsure "$busy"
+	broken "Sentinel says that $master port $master_port is the master${busy:+, and }${busy:-, but this server is no replica yet}"
+}
+
+# After a failover the old master says "master" for ten more seconds, and so does a server that has restarted empty.
+check_sentinel() {
+	ask_redis
+	why="no Sentinel answers; are they all in the line sentinels of $file?"
+	n_silent=0
+	IFS="$IFS,"
+	for sentinel in ${set_sentinels:-$host}; do
+		# A fourth silence would use up the check's time.
+		[ -z "$sentinel" ] || [ $n_silent = 3 ] || ask_sentinel "$sentinel"
+	done
+	unsure "$why"
+}
+
+# ---- MariaDB, MySQL and Galera ----
+
+# sql STATEMENTS OPTION...: sets $said, with single spaces.
+sql() {
+	statements="show global variables where variable_name in ('port', 'read_only', 'wsrep_sst_method', 'wsrep_reject_queries'); $1"
+	shift
+	# MariaDB 11.4 would refuse a server without TLS.
+	[ "$client" != mariadb ] || set -- "$@" --disable-ssl-verify-server-cert
+	said=$("$client" --no-defaults --batch --vertical --comments "$@" -e "$statements" 2>&1)
+	case $said in
+	*"${newline}ERROR "* | 'ERROR '*) error=${said##*ERROR } && error="ERROR ${error%%"$newline"*}" ;;
+	*) error= ;;
+	esac
+	# shellcheck disable=SC2086 # into words
+	set -- $said
+	said=" $* "
+}
+
+# has NAME VALUE
+has() {
+	case $said in *" Variable_name: $1 Value: $2 "*) return 0 ;; esac
+	return 1
+}
+
+# ask_mysql STATEMENTS: returns if the login has worked. It never leaves a handshake unfinished, for which the server would
+# block this host.
+ask_mysql() {
+	find_client mariadb-client mysql mariadb
+	! command -v mariadb >/dev/null || client=mariadb
+	user=root
+	if find_socket '(/var)?/run/mysqld/mysqld\.sock|/var/lib/mysql/mysql\.sock'; then
+		sql "$1" --socket="$socket" --user=root
+		case $said in *' Variable_name: port '*) has port "$port" || socket= ;; esac
+	fi
+	if [ -z "$socket" ]; then
+		user=${set_user:-vipd}
+		[ -z "$set_password" ] || export MYSQL_PWD="$set_password"
+		sql "$1" --protocol=tcp --host="$host" --port="$port" --user="$user"
+	fi
+	case $said in *' Variable_name: port '*) return ;; esac
+	# With TLS, the client puts an early error of the server into one of its own.
+	case $error in
+	'ERROR 1040 '* | *': 1040 - '* | 'ERROR 1203 '* | 'ERROR 1226 '*) unsure 'the server has no free connection slot' ;;
+	'ERROR 1045 '* | 'ERROR 1698 '* | 'ERROR 1130 '* | *': 1130 - '*)
+		broken "$user cannot log in: create that user, or set user and password in $file" ;;
+	*) broken "${error:-$said}" ;;
+	esac
+}
+
+check_mysql() {
+	# The first is only for MariaDB, whose connections can have names, and the second only for MySQL.
+	ask_mysql '/*M! show all slaves status */ /*!80022 show replica status */'
+	has read_only OFF && passes
+	case $error in
+	'ERROR 1227 '*) broken "$user lacks a right: grant replica monitor (MySQL: replication client) on *.* to it" ;;
+	?*) broken "$error" ;;
+	esac
+	case $said in
+	*'_IO_Running: No '* | *'_SQL_Running: No '*) broken 'it is read-only, and its replication has stopped; see show replica status' ;;
+	*'_SQL_Running: Yes '*) standby 'it is a read-only replica' ;;
+	*) broken 'it is read-only, but replicates from nobody; on the primary: set global read_only = off' ;;
+	esac
+}
+
+check_mariadb() { check_mysql; }
+
+check_galera() {
+	ask_mysql "show global status where variable_name in ('wsrep_cluster_status', 'wsrep_local_state')"
+	[ -z "$error" ] || broken "$error"
+	has wsrep_cluster_status Primary || broken 'it is not in the primary component of a Galera cluster'
+	has read_only OFF || broken 'it is read-only'
+	has wsrep_reject_queries NONE || broken 'it has wsrep_reject_queries set'
+	has wsrep_local_state 4 && passes
+	# A donor goes on working, unless the transfer locks it. To move its clients would end their connections.
+	if has wsrep_local_state 2; then
+		case $said in
+		*' wsrep_sst_method Value: rsync'* | *' wsrep_sst_method Value: mysqldump '*)
+			broken 'it is a donor or desynced, and its wsrep_sst_method blocks writes' ;;
+		esac
+		unsure 'it is a donor or desynced'
+	fi
+	! has wsrep_local_state 3 || unsure 'it is catching up with the cluster'
+	broken 'it is joining the cluster'
+}
+
+set -f
+{ echo 0 >/proc/self/oom_score_adj; } 2>/dev/null
+"check_$check" </dev/null

@@ -1,0 +1,197 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/sources/services/database_input.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <strings.h>
+#include <sys/stat.h>
+
+#include "agent/base/array.h"
+#include "agent/base/ini.h"
+#include "agent/base/text.h"
+#include "agent/readiness/ports/diag.h"
+#include "agent/sources/services/database.h"
+
+#define FOLDER "/etc/vipd"
+/* Bytes of a check's file. */
+#define FILE_MAX 16000
+#define PATRONI_PORT 8008
+
+static void put(struct database_input *in, const char *name, const char *value)
+{
+	*ARRAY_ADD(in->environment, in->n) = xasprintf("%s=%s", name, value);
+}
+
+/* NULL: it is not set. */
+static const char *get(const struct database_input *in, const char *name)
+{
+	size_t n = strlen(name);
+
+	for (size_t i = 0; i < in->n; i++)
+		if (strncmp(in->environment[i], name, n) == 0 && in->environment[i][n] == '=')
+			return in->environment[i] + n + 1;
+	return NULL;
+}
+
+/* ---- the file ---- */
+
+/* 0: it is none. */
+static uint16_t port_of(const char *text)
+{
+	unsigned long n = text[strspn(text, "0123456789")] ? 0 : strtoul(text, NULL, 10);
+
+	return n <= UINT16_MAX ? (uint16_t)n : 0;
+}
+
+/* NULL, or what is wrong; the caller frees. It does not quote the line, which may be a password. */
+static char *take_line(struct database_input *in, const struct database *d, const struct ini *ini)
+{
+	AUTO_FREE char *word = NULL, *name = NULL;
+	const char *value = ini->value;
+
+	if (ini->kind != INI_ENTRY)
+		return xstrdup("write key = value; this file has no sections");
+	word = xasprintf(" %s ", ini->name);
+	name = xasprintf("set_%s", ini->name);
+	if (strchr(ini->name, ' ') || !strstr(d->keys, word))
+		return xasprintf("unknown key; there are%.*s", (int)strlen(d->keys) - 1, d->keys);
+	if (get(in, name))
+		return xasprintf("a second line \"%s\"", ini->name);
+	if (strcmp(ini->name, "port") == 0 && !port_of(value))
+		return xstrdup("the port is not between 1 and 65535");
+	if (strcmp(ini->name, "tls") == 0) {
+		if (strcasecmp(value, "yes") != 0 && strcasecmp(value, "no") != 0)
+			return xstrdup("tls is neither yes nor no");
+		value = strcasecmp(value, "yes") == 0 ? "yes" : "";
+	}
+	put(in, name, value);
+	return NULL;
+}
+
+static char *take_text(
+	struct database_input *in, const struct database *d, const char *path, const char *text)
+{
+	char *problem = NULL;
+
+	for (struct ini ini = {.rest = text}; ini_next(&ini);) {
+		AUTO_FREE char *why = problem ? NULL : take_line(in, d, &ini);
+
+		if (why)
+			problem = xasprintf("%s:%u: %s", path, ini.line, why);
+	}
+	return problem;
+}
+
+static char *take_file(
+	struct database_input *in, const struct database *d, const char *path, bool needed)
+{
+	AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
+	AUTO_FREE char *text = NULL, *error = NULL;
+	struct stat st;
+
+	if (fd < 0 && errno == ENOENT && !needed)
+		return NULL;
+	/* vipd's unit lets it read no file of another user. */
+	if ((fd < 0 ? stat(path, &st) : fstat(fd, &st)) == 0 && st.st_uid != 0 &&
+		st.st_uid != geteuid())
+		return xasprintf("the check's file must belong to root: chown root %s", path);
+	if (fd < 0 || fstat(fd, &st) < 0)
+		return xasprintf("cannot read %s: %s", path, strerror(errno));
+	if (!S_ISREG(st.st_mode))
+		return xasprintf("%s is not a file", path);
+	if (st.st_mode & (S_IRWXG | S_IRWXO))
+		return xasprintf("only root may read the check's file: chmod 600 %s", path);
+	text = text_read(fd, FILE_MAX, &error);
+	return text ? take_text(in, d, path, text) : xasprintf("%s: %s", path, error);
+}
+
+/* ---- where the server is ---- */
+
+static const struct diag_query *first_listener(const struct diag_query *q, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		if (q[i].found == DIAG_LISTENER)
+			return &q[i];
+	return NULL;
+}
+
+/*
+ * Databases admit logins from loopback by default, so that address is the best. But it may be another server's, as when a
+ * container has the port at the node's address. So it counts only if the same user listens at both. An `api` is not for
+ * clients, and may listen only on loopback.
+ *
+ * *ret_own: the server is a process of this host, so its Unix socket may be used.
+ */
+static struct ip_addr find_server(
+	const struct attempt_target *t, uint16_t port, bool api, bool *ret_own)
+{
+	enum { N_LOOPBACK = 2 };
+	struct diag_query q[N_LOOPBACK + ARRAY_SIZE(t->addresses)] = {
+		{.address = {AF_INET, {127, 0, 0, 1}}}, {.address = {AF_INET6, {[15] = 1}}}};
+	const struct diag_query *loopback, *node;
+	AUTO_CLOSE int fd = t->elsewhere ? -1 : diag_open();
+
+	for (size_t i = 0; i < t->n_addresses; i++)
+		q[N_LOOPBACK + i].address = t->addresses[i];
+	for (size_t i = 0; i < N_LOOPBACK + t->n_addresses; i++) {
+		q[i].protocol = IPPROTO_TCP;
+		q[i].port = port;
+		/* Each alone: a kernel may lack IPv6. */
+		if (fd < 0 || diag_ask(fd, &q[i], 1) < 0)
+			q[i].found = DIAG_NOTHING;
+	}
+	loopback = first_listener(q, N_LOOPBACK);
+	node = first_listener(q + N_LOOPBACK, t->n_addresses);
+	*ret_own = node && (!loopback || loopback->uid == node->uid);
+	if (loopback && (*ret_own || (api && !node)))
+		return loopback->address;
+	return node ? node->address : t->addresses[0];
+}
+
+static void put_server(
+	struct database_input *in, const struct database *d, const struct attempt_target *t)
+{
+	bool api = strcmp(d->name, "patroni") == 0, own = false;
+	const char *set_host = str_or(get(in, "set_host"), ""), *set_port = get(in, "set_port");
+	uint16_t port = set_port ? port_of(set_port) : api ? PATRONI_PORT : t->port;
+	const struct ip_addr host = *set_host ? t->addresses[0] : find_server(t, port, api, &own);
+	AUTO_FREE char *number = xasprintf("%u", port);
+	char text[IP_ADDR_STRLEN];
+
+	put(in, "host", *set_host ? set_host : ip_addr_format(&host, text));
+	put(in, "port", number);
+	put(in, "address", ip_addr_format(&t->addresses[0], text));
+	put(in, "own", own ? "yes" : "");
+	put(in, "elsewhere", t->elsewhere ? "yes" : "");
+	put(in, "primary", t->primary ? "yes" : "");
+}
+
+char *database_input_make(
+	struct database_input *ret, const char *check, const struct attempt_target *target)
+{
+	const char *file;
+	const struct database *d = database_of(check, &file);
+	AUTO_FREE char *path = *file ? xstrdup(file) : xasprintf(FOLDER "/%s.conf", d->name);
+	char *problem;
+
+	*ret = (struct database_input){0};
+	problem = take_file(ret, d, path, *file);
+	if (problem)
+		return problem;
+	put_server(ret, d, target);
+	put(ret, "check", d->name);
+	put(ret, "file", path);
+	put(ret, "PATH", ATTEMPT_PATH);
+	put(ret, "HOME", "/nonexistent");
+	put(ret, "LC_ALL", "C");
+	*ARRAY_ADD(ret->environment, ret->n) = NULL;
+	return NULL;
+}
+
+void database_input_done(struct database_input *in)
+{
+	for (size_t i = 0; i < in->n; i++)
+		free(in->environment[i]);
+	free(in->environment);
+	*in = (struct database_input){0};
+}

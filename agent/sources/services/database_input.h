@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/*
+ * What database.sh gets to know: where the server is, and the lines of the check's file. All of it goes by the environment,
+ * which only root can read and the shell never interprets. The head of the script lists the variables.
+ */
+#include "agent/sources/services/attempt.h"
+
+extern const char database_script[];
+
+struct database_input {
+	size_t n;
+	char **environment; /* NULL follows the last */
+};
+
+/* For a check that database_of() knows. It reads the file anew. NULL, or what is wrong with the file and how to fix it:
+ * the caller frees that text, which has nothing of the file's content. *ret needs database_input_done() in both cases. */
+char *database_input_make(
+	struct database_input *ret, const char *check, const struct attempt_target *target);
+void database_input_done(struct database_input *in);

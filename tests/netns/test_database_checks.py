@@ -1,0 +1,354 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Each answer of the checks that come with vipd, with Debian's servers. run-check runs a check once, as vipd does.
+Patroni is a stand-in here; tests/kernel/test_failover.py has the real one."""
+import json
+import shutil
+import signal
+import sys
+
+import pytest
+from cluster import BUILD, VIPCTL, Cluster, Node, wait_until
+from databases import PG, Galera, MariaDB, Postgres, Redis, full_slots, write_secret
+
+PASSWORD = "s3 'c$(r)`e\\t;#*"
+OWN_FOLDERS = """set -e
+mount -t tmpfs none /run; mkdir -m 1777 /run/postgresql /run/mysqld /run/etc
+mount --rbind /etc /run/etc; mount -t tmpfs -o mode=755 none /etc; ln -s /run/etc/* /etc; rm -f /etc/vipd
+mkdir /etc/vipd; echo ready; exec sleep infinity"""
+
+
+def needs(database):
+    return pytest.mark.skipif(not database.installed, reason="tools/deps database installs the server")
+
+
+class Host(Node):
+    """A node with a /run and an /etc/vipd of its own."""
+
+    def __init__(self, node):
+        vars(self).update(vars(node))
+        holder = node.spawn(f"folders-{node.name}", ["unshare", "--mount", "sh", "-c", OWN_FOLDERS])
+        wait_until(lambda: "ready" in holder.output(), "the host has its folders", interval=0.01)
+        self.inside = ["nsenter", f"--target={holder.pid}", "--mount"]
+
+    def _enter(self, command):
+        return super()._enter(self.inside + (["sh", "-c", command] if isinstance(command, str) else command))
+
+    def spawn(self, name, command):
+        return super().spawn(name, self.inside + command)
+
+    def configure(self, check, text):
+        self.run(f"umask 77; cat >/etc/vipd/{check}.conf", input=text)
+
+    def answer(self, check, port, use="primary", at=None):
+        where = ["elsewhere", at.address] if at else ["here", self.address, self.address6]
+        said = self.run([BUILD / "tests/netns/run-check", check, port, use, *where]).stdout.strip()
+        assert "s3 " not in said and " ... " not in said
+        return said
+
+    def expect(self, words, *check, **more):
+        def says():
+            assert self.answer(*check, **more).startswith(words)
+            return True
+        wait_until(says, f"the check on {self.name} says {words}")
+
+
+@pytest.fixture
+def hosts():
+    with Cluster(nodes=2) as c:
+        for n in c.every_node:
+            n.run("ip route del default")
+        yield [Host(n) for n in c.nodes]
+
+
+def make_certificate(host):
+    cert, key = host.dir / "cert.pem", host.dir / "key.pem"
+    host.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
+              "-subj", f"/CN={host.name}", "-addext", "subjectAltName=IP:127.0.0.1", "-out", cert, "-keyout", key])
+    return cert, key
+
+
+@needs(Postgres)
+def test_postgres(hosts):
+    a, b = hosts
+    pg, check = Postgres(), ("postgres", 5432)
+    assert a.answer(*check) == f"broken: {a.address} port 5432: Connection refused"
+    pg.start(a)
+    pg.sql(a, f"create role app login; create role other login password $x${PASSWORD}$x$")
+    pg.start(b, a)
+    assert a.answer(*check) == "passes:"
+    assert b.answer(*check) == b.answer(*check, "reads") == "standby: PostgreSQL is a standby"
+    assert b.answer(*check, at=a) == "passes:"
+
+    def restart(host, *more, **other):
+        pg.processes[host].stop(signal.SIGINT)
+        pg.launch(host, *more, **other)
+
+    # It refuses all logins, as in a crash recovery.
+    restart(b, "-c", "hot_standby=off")
+    b.expect("broken: 127.0.0.1 port 5432: the database system is not accepting connections", *check)
+    restart(b, "-h", b.address6)
+    b.expect(f"broken: allow it in pg_hba.conf: role vipd, database postgres, server at {b.address6}", *check)
+    with open(pg.data(b) / "pg_hba.conf", "a") as hba:
+        hba.write(f"host all vipd {b.address6}/128 trust\n")
+    pg.processes[b].send(signal.SIGHUP)
+    b.expect("standby", *check)
+
+    # Debian's rules, in German.
+    (pg.data(a) / "pg_hba.conf").write_text(
+        "local all all peer\nhost all all 127.0.0.1/32 scram-sha-256\nhost all app 10.0.0.0/24 trust\n")
+    shutil.copytree("/usr/lib/locale/C.utf8", a.cluster.dir / "de_DE.utf8")
+    restart(a, "-k", "/var/run/postgresql", "-N", "8", "-c", "lc_messages=de_DE.utf8",
+            environment=[f"LOCPATH={a.cluster.dir}"])
+    a.expect("broken: root cannot log in; run on the primary: sudo -u postgres createuser root (Rolle ", *check)
+    a.run([*pg.AS_USER, "env", "-C", "/", PG / "createuser", "root"])
+    assert a.answer(*check) == "passes:"
+    with full_slots(a, 5432, pg.FILL):
+        assert a.answer(*check).startswith("unsure: ")
+        assert "Verbindung" in a.answer(*check)
+
+    a.configure("postgres", "user = other\n")
+    assert a.answer(*check) == "broken: role other needs a password: set password in /etc/vipd/postgres.conf"
+    a.configure("postgres", "user = other\npassword = wrong\n")
+    a.expect("broken: Passwort-Authentifizierung", *check)
+    a.configure("postgres", f'\ufeff# for vipd\r\n User: other \r\npassword = "{PASSWORD}"  # new\r\n')
+    assert a.answer(*check) == "passes:"
+
+    # Another server has the port at the host's address, as a container would.
+    restart(a, "-k", "/var/run/postgresql", "-h", "127.0.0.1")
+    a.configure("postgres", "host = 127.0.0.1\nuser = other\n" + f'password = "{PASSWORD}"')
+    a.expect("passes", *check)
+    a.configure("postgres", "")
+    a.spawn("proxy", [sys.executable, "-c", f"import socket\ns = socket.create_server(('{a.address}', 5432))\n"
+                      "while True: s.accept()[0].close()"])
+    a.expect(f"broken: {a.address} port 5432: server closed the connection", *check)
+
+
+def test_the_file_and_the_client(hosts):
+    a, _ = hosts
+    path = a.dir / "a b.conf"
+    check = (f'redis "{path}"', 6379)
+    assert a.answer(*check) == f"broken: cannot read {path}: No such file or directory"
+    for text, problem in [("\npassword s3 cret", "2: write key = value; this file has no sections"),
+                          ("s3 cret: x", "1: unknown key; there are user password host tls "),
+                          ("user password = x", "1: unknown key"), ("master = x", "1: unknown key"),
+                          ("user = a\nuser = b", '2: a second line "user"'), ("tls = on", "1: tls is neither")]:
+        write_secret(path, text)
+        assert a.answer(*check).startswith(f"broken: {path}:{problem}")
+    write_secret(path, "port = 80x")
+    assert a.answer(f"patroni {path}", 5432) == f"broken: {path}:1: the port is not between 1 and 65535"
+    path.chmod(0o640)
+    assert a.answer(*check) == f"broken: only root may read the check's file: chmod 600 {path}"
+    shutil.chown(path, "nobody")
+    assert a.answer(*check) == f"broken: the check's file must belong to root: chown root {path}"
+
+    # Only the shell and its built-in commands are left.
+    a.run("""set -e; mkdir /run/bin; cp /bin/sh /run/bin
+              for d in /usr/lib/postgresql /usr/local; do [ ! -d $d ] || mount -t tmpfs none $d; done
+              mount --bind /run/bin /usr/bin""")
+    for name, package in ("postgres", "postgresql-client"), ("patroni", "curl"), ("sentinel", "redis-tools"), (
+            "mysql", "mariadb-client"):
+        assert a.answer(name, 1).startswith("broken: the check needs ")
+        assert a.answer(name, 1).endswith(f": apt install {package}")
+
+
+@needs(Redis)
+def test_redis(hosts):
+    a, b = hosts
+    redis, check = Redis(), ("redis", 6379)
+    assert a.answer(*check) == f"broken: Could not connect to Redis at {a.address}:6379: Connection refused"
+    redis.start(b, a)
+    assert b.answer(*check) == "broken: Redis is a replica, but has no data from its master yet"
+    redis.start(a, more=["--maxclients", "8"])
+    assert a.answer(*check) == "passes:"
+    b.expect("standby: Redis is a replica", *check, "reads")
+    with full_slots(a, 6379, "SELECT 0\r\n"):
+        a.expect("unsure: Redis has no free connection slot", *check)
+
+    a.expect("passes", *check)
+    a.run(["redis-cli", "config", "set", "requirepass", PASSWORD])
+    for text in "", "password = wrong":
+        a.configure("redis", text)
+        assert a.answer(*check) == (
+            "broken: Redis refuses the login: set the right user and password in /etc/vipd/redis.conf")
+    a.configure("redis", f'password = "{PASSWORD}"')
+    assert a.answer(*check) == "passes:"
+    with full_slots(a, 6379, f"*2\r\n$4\r\nAUTH\r\n${len(PASSWORD)}\r\n{PASSWORD}\r\n"):
+        a.expect("unsure: Redis has no free connection slot", *check)
+    a.expect("passes", *check)
+    a.configure("redis", "user = vipd\npassword = x")
+    for right, answer in ("+ping", "broken: Redis refuses INFO: give user vipd the rights"), ("+info", "passes"):
+        a.run(["redis-cli", "-a", PASSWORD, "acl", "setuser", "vipd", "on", ">x", right])
+        assert a.answer(*check).startswith(answer)
+
+    redis.processes[a].stop()
+    b.expect("standby: Redis is a replica; its link to the master is down", *check, "reads")
+    b.run("redis-cli config set replica-serve-stale-data no")
+    assert b.answer(*check, "reads").startswith("broken: Redis is a replica without a link")
+    assert b.answer(*check).startswith("standby")
+
+    redis.promote(b)
+    b.run("redis-cli config set busy-reply-threshold 10; redis-cli eval \"for i = 1, 999 do redis.call('set', i, "
+          "string.rep('x', 2000)) end\" 0; redis-cli config set rdbcompression no; redis-cli save")
+    b.spawn("script", ["redis-cli", "eval", "while true do end", "0"])
+    b.expect("unsure: Redis is busy with a script", *check)
+    redis.processes[b].kill()
+    redis.start(b, more=["--key-load-delay", "20000", "--loading-process-events-interval-bytes", "1024"])
+    assert b.answer(*check) == "broken: Redis is loading its data"
+
+    cert, key = make_certificate(a)
+    redis.start(a, more=["--tls-port", "6380", "--tls-cert-file", cert, "--tls-key-file", key,
+                         "--tls-ca-cert-file", cert])
+    for ca, answer in (cert, "passes"), (make_certificate(b)[0], "broken: Could not "):
+        a.configure("redis", f"tls_ca = {ca}\ntls_cert = {cert}\ntls_key = {key}")
+        assert a.answer("redis", 6380).startswith(answer)
+
+
+@needs(Redis)
+def test_sentinel(hosts):
+    a, b = hosts
+    redis, check = Redis(), ("sentinel", 6379)
+    for h in hosts:
+        redis.start(h, more=["--maxclients", "8"])
+    assert a.answer(*check).startswith("unsure: no Sentinel answers; ")
+    a.run("ip address add 10.0.0.99/24 dev eth0")
+    (a.dir / "sentinel").write_text(
+        f"dir {a.dir}\nport 26379\nprotected-mode no\nsentinel monitor mymaster {a.address} 6379 2\n"
+        f"sentinel monitor second 10.0.0.99 6379 2\nsentinel monitor third {a.address} 6380 2\n")
+    sentinel = a.spawn("sentinel", ["redis-server", a.dir / "sentinel", "--sentinel"])
+    a.expect("passes", *check)
+    for text, answer in [("master = second", "passes"), ("master = none", "unsure: Sentinel 127.0.0.1 knows no master"),
+                         ("master = third", f"broken: Sentinel says that {a.address} port 6380 is the master, but"),
+                         ("sentinel_password = unasked", "passes")]:
+        a.configure("sentinel", text)
+        assert a.answer(*check).startswith(answer)
+
+    old_master = f"broken: Sentinel says that {a.address} port 6379 is the master, but this server is no replica yet"
+    for form in a.address, f"{a.address}:26379", a.address6, f"[{a.address6}]", f"[{a.address6}]:26379":
+        b.configure("sentinel", f"sentinels = 127.0.0.1,{b.address}:1, {form}")
+        assert b.answer(*check) == old_master
+    assert b.answer(*check, at=a) == "passes:"
+    assert b.answer(*check, "reads") == old_master
+    redis.follow(b, a)
+    b.expect("standby", *check)
+    with full_slots(a, 6379, "SELECT 0\r\n"), full_slots(b, 6379, "SELECT 0\r\n"):
+        assert a.answer(*check) == "passes:"
+        b.expect("unsure: Redis has no free connection slot", *check, "reads")
+        b.expect(f"broken: Sentinel says that {a.address} port 6379 is the master, and Redis has no free", *check)
+
+    a.run(["redis-cli", "-p", "26379", "acl", "setuser", "default", f">{PASSWORD}"])
+    a.configure("sentinel", "")
+    assert a.answer(*check).startswith("unsure: Sentinel 127.0.0.1 refuses the login: set sentinel_password in")
+    a.configure("sentinel", f'password = "{PASSWORD}"\nsentinels = ' + "127.0.0.1 " * 9)
+    a.expect("passes", *check)
+    sentinel.send(signal.SIGSTOP)
+    assert a.answer(*check).startswith("unsure: no Sentinel answers; ")
+
+
+@needs(MariaDB)
+def test_mariadb(hosts):
+    a, b = hosts
+    db, check = MariaDB(), ("mariadb", 3306)
+    db.socket = "/run/mysqld/mysqld.sock"
+    assert a.answer(*check).startswith(f"broken: ERROR 2002 (HY000): Can't connect to server on '{a.address}'")
+    db.start(a, more=["--max-connections=10", "--skip-name-resolve=0", "--max-connect-errors=2"])
+    db.start(b, a)
+    assert a.answer(*check) == a.answer("mysql", 3306) == "passes:"
+    assert b.answer(*check) == b.answer(*check, "reads") == "standby: it is a read-only replica"
+    assert a.answer("galera", 3306) == "broken: it is not in the primary component of a Galera cluster"
+    assert a.answer("mariadb", 3307).startswith("broken: ERROR 2002"), "the socket is another server's"
+
+    db.sql(a, f"set sql_mode = no_backslash_escapes; create user other identified by \"{PASSWORD}\"")
+    b.configure("mariadb", "user = other\npassword = wrong")
+    for _ in range(4):
+        assert b.answer(*check, at=a) == (
+            "broken: other cannot log in: create that user, or set user and password in /etc/vipd/mariadb.conf")
+    b.configure("mariadb", f'user = other\npassword = "{PASSWORD}"')
+    assert b.answer(*check, at=a) == "passes:"
+    b.expect("broken: other lacks a right: grant replica monitor", *check)
+    with full_slots(a, 3306, db.FILL):
+        assert b.answer(*check, at=a) == "unsure: the server has no free connection slot"
+        a.expect("passes", *check)  # root has a slot of its own
+
+    b.configure("mariadb", "user = vipd")
+    db.step_down(a, b)
+    assert a.answer(*check).startswith("broken: it is read-only, but replicates from nobody")
+    db.processes[a].kill()
+    wait_until(lambda: "Connecting" in db.sql(b, "show replica status"), "the replica has lost its primary")
+    assert b.answer(*check, "reads").startswith("standby")
+    for thread in "io_thread", "sql_thread":
+        db.sql(b, f"start replica; stop replica {thread}")
+        assert b.answer(*check).startswith("broken: it is read-only, and its replication has stopped")
+    db.promote(b)
+    assert b.answer(*check) == "passes:"
+
+
+@needs(Galera)
+def test_galera(hosts):
+    a, _ = hosts
+    db, check = Galera(), ("galera", 3306)
+    db.socket = "/run/mysqld/mysqld.sock"
+    db.install(a)
+    db.join(a, [a], "--wsrep-new-cluster")
+    for setting, answer in [("read_only = off", "passes"), ("read_only = on", "broken: it is read-only"),
+                            ("read_only = off, global wsrep_desync = on", "broken: it is a donor or desynced, and"),
+                            ("wsrep_sst_method = mariabackup", "unsure: it is a donor or desynced"),
+                            ("wsrep_desync = off", "passes"), ("wsrep_reject_queries = 'all'", "broken: ")]:
+        db.sql(a, f"set global {setting}")
+        a.expect(answer, *check)
+
+
+PATRONI = """
+import http.server, json, pathlib, ssl, sys
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        status, body = json.loads(pathlib.Path(sys.argv[1]).read_text())
+        self.send_response(status if self.path == "/primary" else 404)
+        self.end_headers()
+        self.wfile.write(json.dumps(body).encode())
+server = http.server.socketserver.TCPServer((sys.argv[2], int(sys.argv[3])), Handler)
+if sys.argv[4:]:
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(*sys.argv[4:])
+    server.socket = tls.wrap_socket(server.socket, server_side=True)
+server.serve_forever()
+"""
+
+
+def test_patroni(hosts):
+    a, b = hosts
+    check, state = ("patroni", 5432), a.dir / "state"
+    assert a.answer(*check).startswith(f"broken: Patroni at http://{a.address}:8008: ")
+    state.write_text(json.dumps([200, {"state": "running", "role": "master"}]))
+    cert, key = make_certificate(b)
+    a.spawn("patroni", [sys.executable, "-c", PATRONI, state, a.address, 8008])
+    b.spawn("patroni", [sys.executable, "-c", PATRONI, state, "127.0.0.1", 8443, cert, key])
+    a.expect("passes", *check)
+    b.configure("patroni", "port = 8443\ntls = yes")
+    b.expect("passes", *check)
+    for ca, answer in (cert, "passes"), (make_certificate(a)[0], "broken: Patroni at https://127.0.0.1:8443: "):
+        b.configure("patroni", f"port = 8443\ntls_ca = {ca}")
+        assert b.answer(*check).startswith(answer)
+
+    replica = {"state": "running", "role": "replica"}
+    for status, body, answer, for_reads in [
+            (503, replica, "standby", "standby"), (503, replica | {"role": "standby_leader"}, "standby", "standby"),
+            (503, replica | {"tags": {"noloadbalance": True}}, "standby", "broken"),
+            (503, replica | {"state": "starting"}, "broken", "broken"), (401, replica, "broken", "broken"),
+            (503, replica | {"role": "master"}, "broken", "broken")]:
+        state.write_text(json.dumps([status, body]))
+        assert [a.answer(*check, use).split(":")[0] for use in ("primary", "reads")] == [answer, for_reads]
+
+
+@needs(Redis)
+def test_vipd_runs_the_check_that_vipctl_offers(hosts):
+    a, _ = hosts
+    Redis().start(a, more=["--bind", "127.0.0.1", a.address6, "--requirepass", PASSWORD])
+    a.start_vipd(masters=None, kernel="none", services_dir="", offers_dir=a.dir / "offers")
+    a.run([VIPCTL, "offer", "db:6379", "--primary", "--check=redis", f"--dir={a.dir}/offers"])
+    wait_until(lambda: "set the right user and password in /etc/vipd/redis.conf" in a.vipd.output(), "the log has it")
+    a.configure("redis", f'password = "{PASSWORD}"')
+    wait_until(lambda: ": healthy" in a.vipd.output(), "the check passes")
+    assert "check-program" not in str(a.status())
+    assert "s3 " not in a.vipd.output()
+    a.stop_vipd()
+    assert not [f for f in a.dir.rglob("*") if f.is_file() and b"s3 " in f.read_bytes()]
