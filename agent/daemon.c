@@ -144,9 +144,9 @@ static void tell_dns(struct daemon *d)
 	dns_set_reachable(d->dns, reachable, n);
 }
 
-static void take_in_reigns(void *self, const struct table_change *change)
+static void take_in_primaries(void *self, const struct table_change *change)
 {
-	primary_reporter_set_table(self, change->table);
+	keeper_set_table(self, change->table);
 }
 
 static void take_in_dns(void *self, const struct table_change *change)
@@ -176,8 +176,8 @@ static void each_consumer(
 		{"cluster", take_in_cluster, reload_cluster, d},
 		{"marathon", take_in_marathon, reload_marathon, d},
 		{"readiness", take_in_readiness, reload_readiness, d},
+		{"primaries", take_in_primaries, NULL, d->primaries},
 		{"kernel", forwarding_take, forwarding_reload, &d->forwarding},
-		{"reigns", take_in_reigns, NULL, d->reigns},
 		{"dns", take_in_dns, reload_dns, d},
 		{"ingress", balancer_take, NULL, d->balancer},
 		{"holds", expiry_take, NULL, d->holds},
@@ -608,7 +608,8 @@ static int open_sources(struct daemon *d, sd_event *loop)
 	int r = intake_init(&d->intake, loop, d->config, &d->node, d->cluster, d->facts, d->checker,
 		selection_selector(d->selection), &handler);
 
-	d->reigns = primary_reporter_new(loop, d->config, d->cluster, d->checker, d->intake.services);
+	d->primaries = keeper_new(
+		loop, d->config, &d->node, d->cluster, d->facts, d->checker, d->intake.services);
 	return r;
 }
 
@@ -707,7 +708,7 @@ static void stop(struct life *l)
 	d->control = control_free(d->control);
 	d->http = control_free(d->http);
 	maintainer_free(d->maintainer); /* looks at the table in force once more */
-	primary_reporter_free(d->reigns);
+	keeper_free(d->primaries);
 	intake_done(&d->intake);
 	marathon_free(d->marathon);
 	expiry_free(d->holds);

@@ -19,10 +19,10 @@
 #include "agent/inspect/totals.h"
 #include "agent/kernel/forwarding.h"
 #include "agent/kernel/remaining.h"
+#include "agent/primary/keeper.h"
 #include "agent/readiness/maintainer.h"
 #include "agent/sources/intake.h"
 #include "agent/sources/marathon/marathon.h"
-#include "agent/sources/primary_reporter.h"
 
 struct daemon {
 	struct config *config;
@@ -35,7 +35,7 @@ struct daemon {
 	struct forgetter *forgetter;
 	struct checker *checker;
 	struct maintainer *maintainer;
-	struct primary_reporter *reigns;
+	struct keeper *primaries;
 	struct remaining *remaining;
 	struct intake intake;         /* where the table comes from */
 	struct forwarding forwarding; /* the kernel */

@@ -36,6 +36,9 @@ lib_inspect = static_library('inspect',
   'views/view_doctor.c',
   'views/view_drains.c',
   'views/view_forget.c',
+  'views/view_primary.c',
+  'why/why_primary.c',
+  'problems/kinds_primaries.c',
   'views/view_goodbye.c',
   'views/view_kernel.c',
   'views/view_metrics.c',
@@ -68,6 +71,6 @@ lib_inspect = static_library('inspect',
   'why/why_url.c',
   'why/why_ways.c',
   page,
-  dependencies: [dep_findings, dep_sources, dep_marathon, dep_kernel, dep_balancer, dep_dns, dep_json, dep_mhd],
+  dependencies: [dep_findings, dep_sources, dep_primary, dep_marathon, dep_kernel, dep_balancer, dep_dns, dep_json, dep_mhd],
   include_directories: root_inc, implicit_include_directories: false)
-dep_inspect = declare_dependency(link_with: lib_inspect, dependencies: [dep_findings, dep_sources, dep_marathon, dep_kernel, dep_balancer, dep_dns, dep_json, dep_mhd], include_directories: root_inc)
+dep_inspect = declare_dependency(link_with: lib_inspect, dependencies: [dep_findings, dep_sources, dep_primary, dep_marathon, dep_kernel, dep_balancer, dep_dns, dep_json, dep_mhd], include_directories: root_inc)

@@ -423,7 +423,7 @@ static void add_watched(void *userdata, uint8_t protocol, const struct vip_backe
 		uint16_t port;
 		uint32_t task;
 	} key = {b->address, protocol, b->port, listener_task(b->task)};
-	const struct container_port *behind = &options_or_none(b->options)->container;
+	const struct container_port *behind = &notes_or_none(b->notes)->container;
 	bool by_six = b->address.family == AF_INET6 && behind->address6.family;
 
 	if (options_or_none(b->options)->elsewhere ||
@@ -644,6 +644,12 @@ void checker_set_maintenance(struct checker *c, const struct maintenance *m)
 
 	readiness_set_maintenance(c->readiness, m, now);
 	learned(c, now);
+}
+
+void checker_roles_changed(struct checker *c)
+{
+	readiness_roles_changed(c->readiness);
+	learned(c, now_ns());
 }
 
 void checker_node_moved(struct checker *c)

@@ -52,6 +52,8 @@ void checker_set_traffic(struct checker *c, const struct traffic_table *before,
 void checker_set_options(struct checker *c, struct judge_options options);
 /* What is drained has changed; see readiness_set_maintenance(). */
 void checker_set_maintenance(struct checker *c, const struct maintenance *m);
+/* As readiness_roles_changed(). */
+void checker_roles_changed(struct checker *c);
 /* Of all services that have a check. Copied. */
 void checker_set_checks(struct checker *c, const struct backend_check *list, size_t n);
 /* The table's services, whose framework is `zone`, follow the targets of their ports (struct listener). changed() is called

@@ -5,7 +5,6 @@
  */
 #include "agent/readiness/judge.h"
 
-#include "agent/readiness/primaries.h"
 #include "agent/readiness/roles.h"
 
 struct hearing {
@@ -19,11 +18,11 @@ struct hearing {
 
 /* Several nodes may offer a backend that is elsewhere, and the table has a living one if there is any. Whether the backend
  * itself is dead, nobody knows. */
-static enum health health_of(const struct vip_backend *b, const struct evidence *e)
+enum health judge_health(const struct vip_backend *b, const struct evidence *e)
 {
 	if (!b->options || !b->options->elsewhere)
 		return e->health;
-	if (!b->options->orphaned)
+	if (!notes_or_none(b->notes)->orphaned)
 		return HEALTH_UP;
 	return e->health == HEALTH_DOWN || e->health == HEALTH_CONFIRMED ? HEALTH_DOWN
 									 : HEALTH_SILENT;
@@ -59,7 +58,7 @@ static uint32_t reasons_of(const struct vip_backend *b, const struct evidence *e
 	return of_conduct[e->conduct] | (e->unreachable ? REASON_UNREACHABLE : 0) |
 	       (e->halted ? REASON_QUEUE_HALTED : 0) | (e->mapped ? REASON_MAPPED : 0) |
 	       (b->refused ? REASON_REFUSED : 0) | (b->weight ? 0 : REASON_TASK) |
-	       of_host[health_of(b, e)] | of_port[e->port] | (e->drained ? REASON_DRAINED : 0);
+	       of_host[judge_health(b, e)] | of_port[e->port] | (e->drained ? REASON_DRAINED : 0);
 }
 
 static uint32_t weak_of(const struct evidence *e)
@@ -98,7 +97,7 @@ static void judge_hosts(struct hearing *h)
 		uint32_t reasons = h->out->backends[i].reasons;
 		bool is_up = !(reasons & (REASON_REFUSED | REASONS_HOST));
 
-		heard |= is_up && health_of(&h->vip->backends[i], &h->evidence[i]) != HEALTH_SILENT;
+		heard |= is_up && judge_health(&h->vip->backends[i], &h->evidence[i]) != HEALTH_SILENT;
 		way |= is_up && !is_shut(h, i);
 		fresh |= reasons & REASON_HOST_DOWN && !is_shut(h, i);
 	}
@@ -291,12 +290,12 @@ static void hear(struct hearing *h, size_t i)
 {
 	struct ruling *r = &h->out->backends[i];
 	uint32_t reasons = reasons_of(&h->vip->backends[i], &h->evidence[i]);
-	enum health health = health_of(&h->vip->backends[i], &h->evidence[i]);
+	enum health health = judge_health(&h->vip->backends[i], &h->evidence[i]);
 
 	if (h->options->eject == EJECT_NO)
 		reasons &= ~REASONS_FAILING;
 	r->weak = reasons & weak_of(&h->evidence[i]);
-	if (health == HEALTH_SILENT || (health == HEALTH_HELD && !h->all.primary))
+	if (health == HEALTH_SILENT || health == HEALTH_HELD)
 		r->weak |= REASON_HOST_DOWN;
 	r->reasons = reasons & ~r->weak;
 	if (h->options->eject == EJECT_REPORT)
@@ -322,7 +321,7 @@ struct judgement *judge_vip(
 	admit_weak(&h);
 	judge_failures(&h);
 	if (h.all.primary)
-		primaries_judge(vip, evidence, options, j);
+		roles_follow_primary(vip, evidence, options, j);
 	else if (h.all.prefer)
 		roles_rest_far(vip, evidence, options, h.all.prefer, j);
 	for (size_t i = 0; i < vip->n_backends; i++)

@@ -25,8 +25,7 @@
  *
  * Nothing is held against a host's silence while the VIP has nowhere else to go: its connections stay, and new ones wait.
  *
- * A primary has no equal, and neither its closed sockets nor its queue nor its reach count. If its check fails, the VIP refuses
- * new connections. Open ones end only when another server takes over or ties with it, or when an operator forces a drain.
+ * A primary has no equal, and neither its closed sockets nor its queue nor its reach count. primary/rules.h says which server it is.
  */
 #include "agent/cluster/health.h"
 #include "agent/readiness/ports/ports.h"
@@ -59,8 +58,8 @@ enum reason {
 	/* The VIP's options give the connections to others (roles.h). */
 	REASON_UNMARKED = 1 << 20,   /* others have `primary`, and it has not */
 	REASON_NO_PRIMARY = 1 << 21, /* nor does any other get them */
-	REASON_TIED = 1 << 22,       /* the checks of several pass, and none keeps the VIP */
-	REASON_RIVAL = 1 << 23,      /* its check passes, but more nodes use another one */
+	REASON_TIED = 1 << 22,       /* it has the name, and so has another one */
+	REASON_RIVAL = 1 << 23,      /* its check passes, but it does not have the name */
 	REASON_STANDBY = 1 << 24,    /* another one is the primary */
 	REASON_BACKUP = 1 << 25,
 	REASON_FAR = 1 << 26,
@@ -83,6 +82,16 @@ enum reason {
 	(REASON_QUEUE_HALTED | REASON_QUEUE_STUCK | REASON_UNANSWERED | REASON_RESETS | \
 		REASON_UNREACHABLE)
 
+/* What the rules for primaries say of a server. */
+enum role {
+	ROLE_WAITING, /* it gets no new connections, and keeps its open ones */
+	ROLE_PRIMARY,
+	/* The connections of the others end. */
+	ROLE_STANDBY,
+	ROLE_RIVAL,
+	ROLE_TIED,
+};
+
 /* What is known about a backend beside the table. All zero: nothing speaks against it. */
 struct evidence {
 	enum health health;   /* of its host */
@@ -91,9 +100,9 @@ struct evidence {
 	uint64_t drained;     /* by an operator, since when: us since 1970; 0: it is not */
 	enum prefer nearness; /* to this node; only known for a backend with `prefer` */
 	bool forced;          /* that drain holds even if the VIP has no other backend */
-	bool by_proxy;        /* its node has not taken that drain over (pending_drains.h) */
 	bool cut;             /* the time of `drain --cut-after` is up */
-	bool succeeded;       /* a primary: another one has had the VIP since its host was heard */
+	bool in_kernel;       /* it got connections when this vipd started */
+	enum role role;       /* only with the option `primary` */
 	bool leaving;         /* it is drained, and its host is shutting down */
 	enum conduct conduct; /* as its node reports it */
 	bool strangers;       /* as in struct port_word */
@@ -123,15 +132,7 @@ struct judgement {
 	bool all_down;  /* no host is up, so all count as up: rather this node is cut off */
 	bool silent;    /* no backend can take connections, and some refuse them */
 	bool sticky;    /* a client stays with its backend */
-	bool contested; /* the checks of several primaries pass */
 	const struct vip_backend *primary; /* the one that has the VIP; NULL: none */
-	const struct vip_backend *heir;    /* the only claimant that a drain by proxy leaves */
-	const struct vip_backend *absent;  /* a primary on a silent host, for which clients wait */
-	const struct vip_backend *awaited; /* a primary whose rival has to wait for it */
-	const struct vip_backend
-		*ineligible;                /* it would have the VIP, but is drained and in doubt */
-	const struct vip_backend *replaced; /* a former primary that still passes */
-	bool doubled;             /* such a one passes beside the primary, and is not drained */
 	struct ruling backends[]; /* in the order of the VIP's */
 };
 
@@ -151,3 +152,5 @@ struct judgement {
  */
 struct judgement *judge_vip(const struct vip *vip, const struct evidence *evidence,
 	const struct judge_options *options);
+/* The health of the backend's own host, which is not that of its node if it is elsewhere. */
+enum health judge_health(const struct vip_backend *b, const struct evidence *e);

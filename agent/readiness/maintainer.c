@@ -242,20 +242,23 @@ static void see(void *userdata, uint8_t protocol, const struct vip_backend *b)
 	for (size_t i = 0; i < present->n; i++) {
 		struct drained *d = &present->list[i];
 
-		d->seen |= d->port == b->port && d->task == task &&
-			   ip_addr_equal(&d->address, &b->address);
+		if (d->port != b->port || !ip_addr_equal(&d->address, &b->address))
+			continue;
+		d->seen |= d->task == task;
+		d->lasting |= !d->until && options_or_none(b->options)->primary;
 	}
 }
 
 /* The drain of a backend that has been in the table and is not any more. */
 static bool is_over(const struct drained *before, const struct drained *now)
 {
-	return before->address.family && before->seen && !now->seen;
+	return before->address.family && !before->lasting && before->seen && !now->seen;
 }
 
 void maintainer_table_changed(struct maintainer *m)
 {
 	struct drained_list old = maintenance_get(m->maintenance, MAINTENANCE_SELF), list = old;
+	bool news = false;
 	size_t n = 0;
 
 	if (old.n == 0)
@@ -266,11 +269,13 @@ void maintainer_table_changed(struct maintainer *m)
 		list.list[i].seen = false;
 	for (size_t i = 0; i < m->node->n_own; i++)
 		readiness_each_backend(checker_readiness(m->checker), &m->node->own[i], see, &list);
-	for (size_t i = 0; i < old.n; i++)
+	for (size_t i = 0; i < old.n; i++) {
+		news |= list.list[i].lasting != old.list[i].lasting;
 		if (!is_over(&old.list[i], &list.list[i]))
 			list.list[n++] = list.list[i];
+	}
 	list.n = n;
-	if (n < old.n)
+	if (n < old.n || news)
 		set_own(m, list);
 	else
 		maintenance_set(m->maintenance, MAINTENANCE_SELF, list);

@@ -16,8 +16,8 @@
 #include "agent/base/array.h"
 #include "agent/base/strset.h"
 #include "agent/readiness/outlier/outlier.h"
-#include "agent/readiness/held.h"
 #include "agent/readiness/ports/listeners.h"
+#include "agent/readiness/roles.h"
 
 #define HASH_FUNCTION STRSET_UTHASH
 #include <uthash.h>
@@ -49,8 +49,8 @@ struct place {
 	bool lost;                           /* unreachable, and not unsure */
 	bool told_full;                      /* PORT_FULL, by its node's word */
 	bool told;          /* its node has reported it */
-	bool forced, by_proxy, cut; /* of its drain */
-	bool leaving, succeeded; /* as in struct evidence */
+	bool forced, cut; /* of its drain */
+	bool leaving, in_kernel; /* as in struct evidence */
 	bool mapped;        /* as in struct evidence */
 	bool doubted;       /* it comes from a memory, and nothing has shown yet that it is there */
 	uint64_t since;
@@ -77,6 +77,7 @@ struct readiness {
 	const struct liveness *liveness;
 	const struct node *node;
 	const struct maintenance *maintenance;
+	struct role_finder roles;
 	const struct vip_table *table;
 	size_t n_places, n_vip_places; /* those of pools follow */
 	struct place *places;
@@ -205,16 +206,14 @@ static void judge_drained(struct readiness *r, struct place *p, const struct vip
 	const struct drained *d = r->maintenance ? readiness_drained(r, b) : NULL;
 	const struct overlay_node *n = d ? liveness_find(r->liveness, &b->agent) : NULL;
 	uint64_t since = d ? d->since : 0;
-	bool forced = d && d->forced, by_proxy = d && drained_is_by_proxy(d);
+	bool forced = d && d->forced;
 	bool cut = d && maintenance_cuts(r->maintenance, &b->agent, &b->address, b->port, b->task);
 	bool leaving = n && n->leaving;
 
-	if (p->drained != since || p->forced != forced || p->by_proxy != by_proxy ||
-		p->cut != cut || p->leaving != leaving)
+	if (p->drained != since || p->forced != forced || p->cut != cut || p->leaving != leaving)
 		note_changed(r, r->table, p->vip);
 	p->drained = since;
 	p->forced = forced;
-	p->by_proxy = by_proxy;
 	p->cut = cut;
 	p->leaving = leaving;
 }
@@ -361,21 +360,6 @@ static void judge_times(struct readiness *r, struct place *p, nsec_t now)
 	p->lost = lost;
 }
 
-/* A primary's term ends with its VIP. So it must be remembered that one on a silent host has had a successor. */
-static void judge_succession(struct readiness *r, struct place *p, const struct vip_backend *b)
-{
-	const struct vip *vip = vip_at(r->table, p->vip);
-	const struct overlay_node *n = liveness_find(r->liveness, &b->agent);
-	bool succeeded = p->succeeded && !(n && n->status == GOSSIP_STATUS_UP);
-
-	for (size_t i = 0; i < vip->n_backends; i++)
-		succeeded |= options_or_none(vip->backends[i].options)->primary_status.term >
-			     b->options->primary_status.term;
-	if (p->succeeded != succeeded)
-		note_changed(r, r->table, p->vip);
-	p->succeeded = succeeded;
-}
-
 static void judge(struct readiness *r, struct place *p, const struct speech *speech, nsec_t now)
 {
 	const struct vip_backend *b = backend_of(r, p);
@@ -395,8 +379,6 @@ static void judge(struct readiness *r, struct place *p, const struct speech *spe
 		note_changed(r, r->table, p->vip);
 	p->mapped = mapped;
 	judge_drained(r, p, b);
-	if (options_or_none(b->options)->primary)
-		judge_succession(r, p, b);
 	note_failures(r, p, b, word);
 	p->doubted &= b->remembered;
 	if (is_elsewhere(b)) {
@@ -535,7 +517,7 @@ static void begin_place(struct readiness *r, const struct readiness_table *t, co
 	p->host = get_host(r, &b->agent);
 	p->host->dirty = true;
 	p->doubted = b->remembered && !in_use;
-	p->succeeded = !in_use;
+	p->in_kernel = in_use;
 	/* An earlier vipd may have left it without new connections, although it should get some. */
 	if (starting && svc && b->weight > 0 && !in_use)
 		p->until = now + READINESS_LAST_WORD;
@@ -620,7 +602,6 @@ static void take_vip(struct readiness *r, const struct readiness_table *t, struc
 		else
 			begin_place(r, t, vip, b, p, now);
 		if (same && (old->backends[w->backend].failing != b->failing ||
-				    options_or_none(b->options)->primary ||
 				    is_elsewhere(&old->backends[w->backend]) != is_elsewhere(b) ||
 				    (p->doubted && !b->remembered)))
 			p->host->dirty = true;
@@ -717,6 +698,18 @@ void readiness_set_maintenance(struct readiness *r, const struct maintenance *m,
 {
 	r->maintenance = m;
 	readiness_refresh(r, now);
+}
+
+void readiness_set_roles(struct readiness *r, const struct role_finder *finder)
+{
+	r->roles = *finder;
+}
+
+void readiness_roles_changed(struct readiness *r)
+{
+	for (size_t i = 0; r->table && i < r->table->n_vips; i++)
+		if (vip_options_of(&r->table->vips[i]).primary)
+			note_changed(r, r->table, i);
 }
 
 static struct speaker *get_speaker(struct readiness *r, uint64_t id, nsec_t now)
@@ -868,12 +861,12 @@ static enum prefer nearness_of(const struct readiness *r, const struct vip_backe
 	return zone && own && strcmp(zone, own) == 0 ? PREFER_ZONE : PREFER_NONE;
 }
 
-struct judgement *readiness_judge(const struct readiness *r, const struct vip *vip,
-	const struct node_health *healths, size_t n_healths, const struct judge_options *options)
+struct evidence *readiness_evidence(const struct readiness *r, const struct vip *vip,
+	const struct node_health *healths, size_t n_healths)
 {
 	const struct place *places =
 		r && r->table ? &r->places[r->first[index_of(r->table, vip)]] : NULL;
-	AUTO_FREE struct evidence *evidence = xcalloc(vip->n_backends + 1, sizeof(*evidence));
+	struct evidence *evidence = xcalloc(vip->n_backends + 1, sizeof(*evidence));
 
 	for (size_t i = 0; i < vip->n_backends; i++) {
 		const struct node_health *h = array_find(healths, n_healths, sizeof(*healths),
@@ -884,10 +877,9 @@ struct judgement *readiness_judge(const struct readiness *r, const struct vip *v
 				.mapped = places[i].mapped,
 				.drained = places[i].drained,
 				.forced = places[i].forced,
-				.by_proxy = places[i].by_proxy,
 				.cut = places[i].cut,
 				.leaving = places[i].leaving,
-				.succeeded = places[i].succeeded,
+				.in_kernel = places[i].in_kernel,
 				.conduct = (enum conduct)places[i].conduct,
 				.strangers = places[i].strangers,
 				.halted = places[i].halted,
@@ -897,7 +889,17 @@ struct judgement *readiness_judge(const struct readiness *r, const struct vip *v
 		if (places && options_or_none(vip->backends[i].options)->prefer)
 			evidence[i].nearness = nearness_of(r, &vip->backends[i]);
 	}
-	return held_judge(vip, evidence, options);
+	return evidence;
+}
+
+struct judgement *readiness_judge(const struct readiness *r, const struct vip *vip,
+	const struct node_health *healths, size_t n_healths, const struct judge_options *options)
+{
+	AUTO_FREE struct evidence *evidence = readiness_evidence(r, vip, healths, n_healths);
+
+	if (r && r->roles.assign && vip_options_of(vip).primary)
+		r->roles.assign(r->roles.userdata, vip, evidence);
+	return judge_vip(vip, evidence, options);
 }
 
 struct failed_peers readiness_peers(

@@ -54,6 +54,15 @@ void readiness_set_maintenance(struct readiness *r, const struct maintenance *m,
 /* Why the backend is drained; NULL: it is not. */
 const struct drained *readiness_drained(const struct readiness *r, const struct vip_backend *b);
 
+/* Sets evidence.role for the backends of a VIP with the option `primary`. Without one, none gets connections. */
+struct role_finder {
+	void (*assign)(void *userdata, const struct vip *vip, struct evidence *evidence);
+	void *userdata;
+};
+void readiness_set_roles(struct readiness *r, const struct role_finder *finder);
+/* It may give other roles for the same evidence now. */
+void readiness_roles_changed(struct readiness *r);
+
 struct readiness_table {
 	const struct vip_table *table; /* must live until the next one is set */
 	/* For the first tables after a start, up to one that is complete: what the kernel holds. A backend that has weight 0 there, and a UDP
@@ -101,8 +110,11 @@ struct backend_readiness readiness_get(
 struct backend_readiness readiness_find(
 	const struct readiness *r, const struct vip *vip, const struct vip_backend *backend);
 
-/* Gathers the evidence about the backends of a VIP, and calls judge_vip(). `r` may be NULL: all backends listen.
- * `healths` are as liveness_healths() has them. The caller frees the result. */
+/* The evidence about each backend of a VIP, without roles. `r` may be NULL: all backends listen. `healths` are as
+ * liveness_healths() has them. The caller frees the result. */
+struct evidence *readiness_evidence(const struct readiness *r, const struct vip *vip,
+	const struct node_health *healths, size_t n_healths);
+/* Calls judge_vip() with that evidence and the roles. The caller frees the result. */
 struct judgement *readiness_judge(const struct readiness *r, const struct vip *vip,
 	const struct node_health *healths, size_t n_healths, const struct judge_options *options);
 

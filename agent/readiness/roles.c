@@ -22,7 +22,7 @@ struct vip_options vip_options_of(const struct vip *vip)
 			first = o;
 			all.prefer = (enum prefer)o->prefer;
 		}
-		all.primary |= o->primary;
+		all.primary |= o->primary != PRIMARY_NO;
 		all.affinity |= o->affinity;
 		all.prefer = MIN(all.prefer, (enum prefer)o->prefer);
 		if (o->primary != first->primary)
@@ -72,4 +72,69 @@ void roles_rest_far(const struct vip *vip, const struct evidence *evidence,
 	for (size_t i = 0; i < vip->n_backends && !needed; i++)
 		if (evidence[i].nearness < prefer)
 			j->backends[i].reasons |= REASON_FAR;
+}
+
+/* ---- primaries ---- */
+
+/* No other backend could do better, so clients wait even for a host that is down. */
+static void crown(struct ruling *r)
+{
+	r->waived |= r->reasons & ~REASON_AWAITED;
+	r->reasons &= REASON_AWAITED;
+}
+
+/* A failed check is what a standby should have. */
+static void depose(struct ruling *r, enum role role, bool vacant, uint32_t closed)
+{
+	static const uint32_t reasons[] = {[ROLE_STANDBY] = REASON_STANDBY,
+		[ROLE_RIVAL] = REASON_RIVAL,
+		[ROLE_TIED] = REASON_TIED};
+	const uint32_t check = REASON_TASK | REASON_CHECK_FAILS;
+
+	if (!vacant && role == ROLE_STANDBY)
+		r->reasons &= ~check;
+	else if (role != ROLE_RIVAL && role != ROLE_TIED &&
+		 (r->reasons & (check | REASON_HOST_DEAD) || !(r->reasons & (closed | REASON_HOST_DOWN))))
+		r->reasons |= REASON_NO_PRIMARY;
+	r->reasons |= reasons[role];
+}
+
+void roles_follow_primary(const struct vip *vip, const struct evidence *evidence,
+	const struct judge_options *options, struct judgement *j)
+{
+	const uint32_t closed = options->ports_ignored ? 0 : REASONS_CLOSED;
+	bool named = false, here = false;
+
+	for (size_t i = 0; i < vip->n_backends; i++) {
+		const struct vip_backend *b = &vip->backends[i];
+		struct ruling *r = &j->backends[i];
+		/* Nothing is waived for want of a better backend: no connection is better than one to a replica. */
+		uint32_t firm = (REASONS_HOST & ~r->weak) | REASON_CHECK_FAILS | closed |
+				(closed ? REASON_AWAITED : 0);
+
+		r->reasons |= (r->waived & firm) | (b->failing ? REASON_CHECK_FAILS : 0);
+		r->waived &= ~firm;
+		if (b->refused || !options_of(vip, i)->primary)
+			continue;
+		named |= evidence[i].role > ROLE_PRIMARY;
+		here |= evidence[i].role <= ROLE_PRIMARY && !(r->reasons & closed);
+		if (evidence[i].role == ROLE_PRIMARY)
+			j->primary = b;
+	}
+	j->all_down = false;
+	j->silent = !j->primary && (j->silent || (named && !here));
+	for (size_t i = 0; i < vip->n_backends; i++) {
+		struct ruling *r = &j->backends[i];
+
+		if (vip->backends[i].refused)
+			continue;
+		if (&vip->backends[i] == j->primary)
+			crown(r);
+		else if (options_of(vip, i)->primary)
+			depose(r, evidence[i].role, !j->primary, closed);
+		else
+			r->reasons |= REASON_UNMARKED | (j->primary ? REASON_STANDBY : 0);
+		if (evidence[i].forced)
+			r->reasons |= REASON_FORCED_OUT;
+	}
 }

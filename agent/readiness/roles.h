@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* The judge's rules for the options `backup` and `prefer` (docs/reference/options.md). primaries.h has those for `primary`. Pure. */
+/* The judge's rules for the options `backup`, `prefer` and `primary` (docs/reference/options.md). Pure. */
 #include "agent/readiness/judge.h"
 
 /* The options that hold for a VIP as a whole. Where its backends disagree, the safe side counts. */
@@ -20,3 +20,6 @@ bool roles_rest_backups(
 /* The last step of judge_vip() before the weights. */
 void roles_rest_far(const struct vip *vip, const struct evidence *evidence,
 	const struct judge_options *options, enum prefer prefer, struct judgement *j);
+/* In its place, for a VIP with `primary`: turns each server's role into its ruling. */
+void roles_follow_primary(const struct vip *vip, const struct evidence *evidence,
+	const struct judge_options *options, struct judgement *j);

@@ -7,6 +7,5 @@ lib_sources = static_library('sources',
   'mesos/memory_sync.c',
   'mesos/report.c',
   'mesos/source.c',
-  'primary_reporter.c',
   dependencies: deps, include_directories: root_inc, implicit_include_directories: false)
 dep_sources = declare_dependency(link_with: lib_sources, dependencies: deps, include_directories: root_inc)

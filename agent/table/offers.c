@@ -81,6 +81,7 @@ uint32_t offers_add_by(struct offers *o, const struct offerer *by)
 
 	*added = *by;
 	added->options = options_keep(o->arena, by->options);
+	added->notes = notes_keep(o->arena, by->notes);
 	return (uint32_t)(o->n_by - 1);
 }
 

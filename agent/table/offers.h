@@ -9,6 +9,7 @@
  */
 #include "agent/base/strset.h"
 #include "agent/table/allow.h"
+#include "agent/table/notes.h"
 #include "agent/table/options.h"
 #include "agent/table/reject.h"
 #include "agent/table/zones.h"
@@ -41,6 +42,7 @@ struct offerer {
 	bool failing, remembered;    /* as in struct vip_backend */
 	const struct backend_options
 		*options; /* as in struct vip_backend; offers_add_by() copies them */
+	const struct backend_notes *notes; /* likewise */
 };
 
 struct offer {

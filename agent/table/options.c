@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/table/options.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <strings.h>
 
@@ -14,8 +13,9 @@
 const struct backend_option option_table[] = {
 	{"address", OPTION_ADDRESS, AT(elsewhere), "--address=IP",
 		"where the backend is, if not on this node", .files_only = true},
-	{"primary", OPTION_SWITCH, AT(primary), "--primary",
-		"only the backend whose check passes gets connections", .files_only = true},
+	{"primary", OPTION_SWITCH, AT(primary), "--primary[=any]",
+		"only the primary gets connections; any: one at a time",
+		"is neither yes nor no nor any", {"any"}, .files_only = true},
 	{"backup", OPTION_SWITCH, AT(backup), "--backup",
 		"it gets connections only while no other backend can"},
 	{"weight", OPTION_NUMBER, AT(weight), "--weight=N", "its share, from 1 to 100 [1]",
@@ -51,12 +51,6 @@ const struct backend_options *options_or_none(const struct backend_options *o)
 	return o ? o : &none;
 }
 
-bool container_port_equal(const struct container_port *a, const struct container_port *b)
-{
-	return a->port == b->port && ip_addr_equal(&a->address, &b->address) &&
-	       ip_addr_equal(&a->address6, &b->address6);
-}
-
 bool options_equal(const struct backend_options *a, const struct backend_options *b)
 {
 	if (a == b)
@@ -67,11 +61,7 @@ bool options_equal(const struct backend_options *a, const struct backend_options
 		if (k->type != OPTION_HOST && value_of(a, k) != value_of(b, k))
 			return false;
 	return strcmp(str_or(a->host, ""), str_or(b->host, "")) == 0 &&
-	       strcmp(str_or(a->origin, ""), str_or(b->origin, "")) == 0 &&
-	       strcmp(str_or(a->routes, ""), str_or(b->routes, "")) == 0 && a->shaky == b->shaky &&
-	       a->orphaned == b->orphaned && a->stale == b->stale &&
-	       container_port_equal(&a->container, &b->container) &&
-	       memcmp(&a->primary_status, &b->primary_status, sizeof(a->primary_status)) == 0;
+	       strcmp(str_or(a->routes, ""), str_or(b->routes, "")) == 0;
 }
 
 const struct backend_options *options_keep(struct arena *arena, const struct backend_options *o)
@@ -80,8 +70,6 @@ const struct backend_options *options_keep(struct arena *arena, const struct bac
 
 	if (copy && copy->host)
 		copy->host = arena_strdup(arena, copy->host);
-	if (copy && copy->origin)
-		copy->origin = arena_strdup(arena, copy->origin);
 	if (copy && copy->routes)
 		copy->routes = arena_strdup(arena, copy->routes);
 	return copy;
@@ -150,13 +138,13 @@ static int find_word(const char *value, const char *const *words)
 	return -1;
 }
 
-/* 0 or 1; -1: it is neither. */
-static int parse_switch(const char *value)
+/* 0, 1, or 2 for its own word; -1: it is none of them. */
+static int parse_switch(const char *value, const struct backend_option *option)
 {
 	static const char *const words[] = {
 		"no", "yes", "false", "true", "off", "on", "0", "1", NULL};
 
-	return find_word(value, words) % 2;
+	return find_word(value, option->words) == 0 ? 2 : find_word(value, words) % 2;
 }
 
 /* As it is kept; -1: it is none up to `max`. */
@@ -173,7 +161,7 @@ static int parse_number(const char *value, uint8_t max)
 const char *options_set(
 	struct backend_options *o, const struct backend_option *option, const char *value)
 {
-	int n = option->type == OPTION_SWITCH   ? parse_switch(value)
+	int n = option->type == OPTION_SWITCH   ? parse_switch(value, option)
 		: option->type == OPTION_NUMBER ? parse_number(value, option->max)
 						: find_word(value, option->words);
 
@@ -192,10 +180,8 @@ static void append(char buf[static OPTIONS_TEXT_MAX], const char *key, const cha
 	snprintf(buf + n, OPTIONS_TEXT_MAX - n, "%s%s=%s", n ? " " : "", key, value);
 }
 
-const char *options_format(
-	const struct backend_options *o, bool all, char buf[static OPTIONS_TEXT_MAX])
+const char *options_format(const struct backend_options *o, char buf[static OPTIONS_TEXT_MAX])
 {
-	const struct primary_status *status = &options_or_none(o)->primary_status;
 	char text[40];
 
 	*buf = '\0';
@@ -205,32 +191,13 @@ const char *options_format(
 		if (value && k->type == OPTION_NUMBER) {
 			snprintf(text, sizeof(text), "%u", value);
 			append(buf, k->key, text);
+		} else if (value && k->type == OPTION_SWITCH) {
+			append(buf, k->key, value == 1 ? "yes" : k->words[0]);
 		} else if (value) {
-			append(buf, k->key, k->type == OPTION_WORD ? k->words[value] : "yes");
+			append(buf, k->key, k->words[value]);
 		}
 	}
-	/* Version 0.2.0 does not know `replaced`, but gives no VIP to one that is shaky and has no term. */
-	if (all && o && (o->shaky || status->replaced))
-		append(buf, "shaky", "yes");
-	if (all && (status->term || status->rivalled)) {
-		snprintf(text, sizeof(text), "%" PRIu32 ",%" PRIu32 ",%" PRIu32 "%s", status->term,
-			status->users, status->before, status->rivalled ? ",1" : "");
-		append(buf, "reign", text);
-	}
-	if (all && status->replaced)
-		append(buf, "replaced", "yes");
 	return buf;
-}
-
-static void parse_primary_status(struct primary_status *ret, const char *value)
-{
-	struct primary_status r = {0};
-	int n = sscanf(value, "%9" SCNu32 ",%9" SCNu32 ",%9" SCNu32 ",%1" SCNu32, &r.term, &r.users,
-		&r.before, &r.rivalled);
-
-	r.rivalled = r.rivalled != 0;
-	if (n >= 3 && (r.term || r.rivalled))
-		*ret = r;
 }
 
 struct backend_options options_parse(const char *text, size_t n)
@@ -246,13 +213,7 @@ struct backend_options options_parse(const char *text, size_t n)
 		if (!value)
 			continue;
 		*value++ = '\0';
-		if (strcmp(key, "shaky") == 0 && parse_switch(value) >= 0)
-			o.shaky = parse_switch(value);
-		else if (strcmp(key, "reign") == 0)
-			parse_primary_status(&o.primary_status, value);
-		else if (strcmp(key, "replaced") == 0 && parse_switch(value) > 0)
-			o.primary_status = PRIMARY_REPLACED;
-		else if ((option = options_find(key)))
+		if ((option = options_find(key)))
 			(void)options_set(&o, option, value);
 	}
 	return o;

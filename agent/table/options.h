@@ -17,53 +17,18 @@
 /* From the widest to the narrowest. */
 enum prefer { PREFER_NONE, PREFER_ZONE, PREFER_HOST };
 
-/* How many nodes use a primary, as its own node sees it (readiness/primaries.h). All zero: none does. */
-struct primary_status {
-	uint32_t term;   /* one more than that of the primary before it */
-	uint32_t users;  /* nodes that live */
-	uint32_t before; /* users of the primary before it, when this one took over */
-	uint32_t
-		rivalled; /* 1: two checks have passed for a while. Without a term: the other is the primary */
-	uint32_t replaced; /* 1: it has lost the VIP while its check passed. It has no term */
-};
-
-#define PRIMARY_REPLACED ((struct primary_status){.rivalled = 1, .replaced = 1})
-
-static inline bool primary_has_rival(const struct primary_status *r)
-{
-	return r->term && r->rivalled;
-}
-
-static inline bool primary_is_rival(const struct primary_status *r)
-{
-	return !r->term && r->rivalled;
-}
-
-/* The container behind a published port, as its runtime tells it. All zero: not known. */
-struct container_port {
-	struct ip_addr address, address6; /* AF_UNSPEC: it has none that its node can reach */
-	uint16_t port;
-};
-bool container_port_equal(const struct container_port *a, const struct container_port *b);
+/* With `any`, all servers may pass their checks, and one at a time gets the connections. */
+enum primary { PRIMARY_NO, PRIMARY_YES, PRIMARY_ANY };
 
 /* All zero: no options. */
 struct backend_options {
 	uint8_t weight; /* 0: 1 */
 	uint8_t prefer; /* enum prefer */
-	bool primary, backup, affinity;
+	uint8_t primary; /* enum primary */
+	bool backup, affinity;
 	bool elsewhere; /* "address": it is not at the address of the node that offers it */
 	/* Of a service: its name for clients outside; NULL: none. Not in options_format(). A task has a label instead. */
 	const char *host;
-
-	/* The rest are no options, but what vipd has found out. The node that offers it says the first two. */
-	bool shaky; /* of a primary: its check has failed last, but not often enough yet */
-	struct primary_status primary_status;
-	/* Only this node knows it: it is elsewhere, and the node that offers it is down. */
-	bool orphaned;
-	bool stale; /* likewise; of a primary: its vipd has not renewed the check's result for long */
-	struct container_port container; /* likewise; only of this node's own services */
-	/* Of a service that tags offer; NULL for all others. Not in options_format(). */
-	const char *origin; /* for people: "allocation ID of job web, owner nomad/default" */
 	/* The group of pools, and what they serve: "external a.com/ b.com/", or "traefik" and routers (router.h). */
 	const char *routes;
 };
@@ -94,15 +59,14 @@ struct arena;
 /* A copy for a table; NULL if none is set. */
 const struct backend_options *options_keep(struct arena *arena, const struct backend_options *o);
 
-/* A node of version 0.1.0 must not use such a backend: it would write to a replica, connect to the wrong host, or take a
- * tenant's service for the operator's. */
+/* A node of version 0.1.0 must not use such a backend: it would write to a replica, or connect to the wrong host. */
 static inline bool options_hide_backend(const struct backend_options *o)
 {
-	return o && (o->primary || o->elsewhere || o->origin);
+	return o && (o->primary || o->elsewhere);
 }
 
 enum option_type {
-	OPTION_SWITCH, /* a bool */
+	OPTION_SWITCH, /* a byte: no, yes, or else `words[0]`, if there is one */
 	OPTION_NUMBER, /* a uint8_t from 1 to `max`; 1 is the default, and is kept as 0 */
 	OPTION_WORD,   /* a byte: its place among `words` */
 	/* Each source reads and keeps the values of these two in its own way. */
@@ -136,8 +100,7 @@ const struct backend_option *options_find(const char *key);
 const char *options_set(
 	struct backend_options *o, const struct backend_option *option, const char *value);
 
-/* "weight=2 backup=yes"; with `all` also `shaky` and `primary_status`, as "reign=". Returns `buf`. */
-const char *options_format(
-	const struct backend_options *o, bool all, char buf[static OPTIONS_TEXT_MAX]);
+/* "weight=2 backup=yes". Returns `buf`. */
+const char *options_format(const struct backend_options *o, char buf[static OPTIONS_TEXT_MAX]);
 /* The reverse. Survives any bytes, and skips the words of later versions. */
 struct backend_options options_parse(const char *text, size_t n);

@@ -80,7 +80,7 @@ static void put_backend_value(struct writer *w, const struct vip_backend *b)
 	if (b->refused)
 		put_u8(w, b->refused);
 	if (b->options)
-		put_text(w, options_format(b->options, false, options));
+		put_text(w, options_format(b->options, options));
 }
 
 /* ---- walking a table ---- */
@@ -169,6 +169,12 @@ static bool walk_owner(struct record_walk *walk, const struct vip_owner *o)
 	return true;
 }
 
+/* A node of version 0.1.0 would take a tenant's service for the operator's. */
+static bool is_hidden(const struct vip_backend *b)
+{
+	return options_hide_backend(b->options) || notes_or_none(b->notes)->origin;
+}
+
 static bool walk_table(struct record_walk *w)
 {
 	const struct vip_table *t = w->table;
@@ -179,7 +185,7 @@ static bool walk_table(struct record_walk *w)
 		const struct vip *vip = &w->vips[w->vip];
 
 		while (w->backend < vip->n_backends &&
-			options_hide_backend(vip->backends[w->backend].options))
+			is_hidden(&vip->backends[w->backend]))
 			w->backend++;
 		if (vip->name && !w->named && w->backend < vip->n_backends) {
 			w->named = true;

@@ -51,7 +51,7 @@ static void write_backend(FILE *f, const struct vip_backend *b)
 	write_address(f, "agent", &b->agent);
 	fputs(", \"task\": ", f);
 	write_string(f, b->task);
-	if (*options_format(b->options, false, options))
+	if (*options_format(b->options, options))
 		fprintf(f, ", \"options\": \"%s\"", options);
 	fputs("}", f);
 }

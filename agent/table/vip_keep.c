@@ -257,6 +257,7 @@ static struct vip_backend copy_backend(struct merge *m, const struct vip_backend
 	b.framework_id = m->framework_id;
 	b.task = arena_strdup(arena, from->task);
 	b.options = options_keep(arena, from->options);
+	b.notes = notes_keep(arena, from->notes);
 	return b;
 }
 

@@ -316,9 +316,9 @@ int vip_backend_cmp(const void *pa, const void *pb)
 /* The greater, the less its node knows of the backend. */
 static int absence_of(const struct builder *b, const struct offer *c)
 {
-	const struct backend_options *o = options_or_none(offerer_of(b, c)->options);
+	const struct backend_notes *n = notes_or_none(offerer_of(b, c)->notes);
 
-	return 2 * o->orphaned + o->stale;
+	return 2 * n->orphaned + n->stale;
 }
 
 /* By key, then endpoint; of equal endpoints the one that stays comes first. */
@@ -361,6 +361,7 @@ static struct vip_backend make_backend(struct builder *b, const struct offer *cl
 		.failing = t->failing,
 		.remembered = t->remembered,
 		.options = t->options,
+		.notes = t->notes,
 		.agent = *t->agent,
 		.task = t->task,
 		.framework = f->name,
@@ -688,7 +689,8 @@ static bool backend_equal(const struct vip_backend *a, const struct vip_backend 
 	       ip_addr_equal(&a->local_address, &b->local_address) &&
 	       a->local_port == b->local_port && a->weight == b->weight &&
 	       a->refused == b->refused && ip_addr_equal(&a->agent, &b->agent) &&
-	       (a->options == b->options || options_equal(a->options, b->options));
+	       (a->options == b->options || options_equal(a->options, b->options)) &&
+	       (a->notes == b->notes || notes_equal(a->notes, b->notes));
 }
 
 static bool framework_equal(const struct vip_backend *a, const struct vip_backend *b)

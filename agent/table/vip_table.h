@@ -37,6 +37,7 @@ struct vip_backend {
 	const char *framework; /* name */
 	const char *framework_id;
 	const struct backend_options *options; /* NULL: none */
+	const struct backend_notes *notes;     /* likewise; records do not have them */
 };
 
 struct vip {

@@ -25,7 +25,6 @@ unit_tests = {
   'header': dep_agent,
   'http_field': dep_http,
   'health': dep_agent,
-  'held': dep_readiness,
   'hosts': dep_services,
   'identity': dep_agent,
   'keys': dep_agent,
@@ -51,6 +50,7 @@ unit_tests = {
   'registry': dep_agent,
   'reconcile': [dep_kernel, dep_model_kernel],
   'revisions': dep_readiness,
+  'primary': dep_primary,
   'roles': dep_readiness,
   'rules': dep_ipvs,
   'service': dep_service,
@@ -102,7 +102,7 @@ unit_tests += {'publish': dep_paper}
 # Those that start threads. `tests/run tsan` builds only these, and what they link.
 threaded = ['builder', 'checker', 'queue', 'reconcile', 'state_file', 'stream']
 # Those that call test_seed(). `tests/run long` runs them with a new seed.
-seeded = ['order', 'ways', 'builder', 'desired', 'facts', 'json', 'local', 'model', 'names', 'owners', 'plan', 'publish', 'reconcile',
+seeded = ['primary', 'order', 'ways', 'builder', 'desired', 'facts', 'json', 'local', 'model', 'names', 'owners', 'plan', 'publish', 'reconcile',
   'revisions', 'slots', 'tombstones', 'traefik', 'truncation', 'vip_keep']
 foreach name, deps : unit_tests
   test(name, executable('test-' + name, 'test_' + name + '.c', dependencies: [deps, dep_cmocka],

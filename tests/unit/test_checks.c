@@ -266,9 +266,12 @@ static void test_a_primary_that_cannot_tell(void **state)
 	assert_true(passes_after(w, 0));
 	listen_anew(w); /* perhaps as a standby */
 	assert_false(passes_after(w, 75));
+	assert_true(passes_after(w, 0));
+	assert_false(passes_after(w, 76));
 	w->primary = false;
 	assert_true(passes_after(w, 0));
 	assert_int_equal(w->listener, 0);
+	assert_true(passes_after(w, 76)); /* a standby serves reads */
 }
 
 /* Also one that has started others. Meanwhile the loop goes on. */

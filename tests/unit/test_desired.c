@@ -269,16 +269,23 @@ static void test_dead_nodes(void **state)
 	desired_free(before);
 }
 
+static void crown_who_passes(void *userdata, const struct vip *vip, struct evidence *evidence)
+{
+	evidence[0].role = vip->backends[0].failing ? ROLE_WAITING : ROLE_PRIMARY;
+}
+
 static void test_a_withdrawn_primary_drains_until_another_takes_over(void **state)
 {
 	const struct backend_options primary = {.primary = true};
 	struct vip_backend b[] = {
 		backend("10.0.0.6", 5432, "10.0.0.6"), backend("10.0.0.7", 5432, "10.0.0.7")};
-	struct desired_input more = {0};
+	struct readiness *roles = readiness_new(NULL, NULL);
+	struct desired_input more = {.readiness = roles};
 	struct desired *before;
 
+	readiness_set_roles(roles, &(struct role_finder){crown_who_passes});
 	b[0].options = b[1].options = &primary;
-	before = one(vip("1.2.3.4", 80, b, 1), "10.0.0.1");
+	before = one_with(vip("1.2.3.4", 80, b, 1), "10.0.0.1", &more);
 	before->want->services[0]->destinations[0].n_active = 1;
 	more.have = before->want;
 	for (size_t passes = 0; passes < 2; passes++) {
@@ -291,6 +298,7 @@ static void test_a_withdrawn_primary_drains_until_another_takes_over(void **stat
 		desired_free(d);
 	}
 	desired_free(before);
+	readiness_free(roles);
 }
 
 /* --- who listens ------------------------------------------------------------ */

@@ -234,7 +234,7 @@ static bool is_stale_at(struct world *w, unsigned int second)
 
 	hosts_age(w->hosts, second * NSEC_PER_SEC, &next);
 	t = table_of(w);
-	stale = t->vips->backends->options->stale;
+	stale = notes_or_none(t->vips->backends->notes)->stale;
 	vip_table_free(t);
 	return stale;
 }

@@ -207,6 +207,7 @@ static void test_failures_call_a_backup_and_depose_no_primary(void **state)
 	c->options.eject = EJECT_YES;
 	c->backends[0].options = &(struct backend_options){.primary = true};
 	c->backends[1].options = NULL;
+	c->evidence[0].role = ROLE_PRIMARY;
 	expect(c, "10");
 }
 

@@ -267,8 +267,7 @@ static void test_texts_name_the_limits(void **state)
 
 static void test_all_fit_into_one_text(void **state)
 {
-	struct backend_options all = {
-		.shaky = true, .primary_status = {999999999, 999999999, 999999999, 1}};
+	struct backend_options all = {0};
 	struct backend_options read;
 	char text[OPTIONS_TEXT_MAX];
 
@@ -280,7 +279,7 @@ static void test_all_fit_into_one_text(void **state)
 		assert_null(options_set(&all, k, sample(k)));
 		assert_false(options_equal(&before, &all));
 	}
-	options_format(&all, true, text);
+	options_format(&all, text);
 	read = options_parse(text, strlen(text));
 	assert_true(options_equal(&read, &all));
 }

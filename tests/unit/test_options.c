@@ -38,7 +38,12 @@ static void test_lines_of_a_file(void **state)
 			"service tcp 1 a:1 a 9\nwith backup=yes weight=100 affinity=client "
 			"prefer=zone\n"},
 		{"primary = true\ncheck = /bin/true\n",
-			"offer tcp 1 a:1 a 9 new\nwith primary=yes\n"},
+			"offer tcp 1 a:1 a 9 new\nwith primary=yes shaky=yes says=ok\n"},
+		/* An earlier release skips the second word, and must not use all servers. */
+		{"primary = Any\n",
+			"offer tcp 1 a:1 a 9 new\nwith primary=yes primary=any shaky=yes says=ok\n"},
+		{"primary = any\nprotocol = udp\n", "f:1: [a]: primary = any needs a check for UDP\n"},
+		{"primary = all\n", "f:3: primary: \"all\" is neither yes nor no nor any\n"},
 		{"address = 10.0.0.50\n", "offer tcp 1 a:1 a 9 new\nat 10.0.0.50\n"},
 		{"address = 10.0.0.50\nprotocol = udp\n", "offer udp 1 a:1 a 9\nat 10.0.0.50\n"},
 		{"address = 10.0.0.5\n", "service tcp 1 a:1 a 9\n"},
@@ -67,7 +72,7 @@ static void test_a_document_keeps_its_meaning(void **state)
 {
 	static const char text[] = "address 10.0.0.5\nzone r1\n"
 				   "offer tcp 1 a:1 a 9 ok\nat 10.0.0.50\n"
-				   "with primary=yes weight=3 shaky=yes reign=2,4,5\n"
+				   "with primary=yes weight=3 shaky=yes reign=2,1,0\n"
 				   "service tcp 2 b:2 b 9\n";
 	/* Lines and words of a later version. */
 	AUTO_FREE char *later = xasprintf("%swith future=1\nthing tcp 3\nwith weight=9\n", text);
@@ -111,7 +116,7 @@ static void check_offerer(const char *one, const char *two, unsigned int down, c
 	assert_int_equal(t->vips[0].n_backends, 1);
 	assert_int_equal(t->vips[0].backends[0].address.bytes[3], 50);
 	assert_string_equal(t->vips[0].backends[0].task, task);
-	assert_int_equal(t->vips[0].backends[0].options->orphaned, down == 3);
+	assert_int_equal(notes_or_none(t->vips[0].backends[0].notes)->orphaned, down == 3);
 	vip_table_free(t);
 }
 
@@ -176,7 +181,7 @@ static void check_task(struct mesos_state *s)
 	mesos_state_free(s);
 	assert_int_equal(t->n_rejected[REJECT_LABEL], 3);
 	assert_true(vip_table_equal(t, copy));
-	assert_string_equal(options_format(copy->vips[0].backends[0].options, true, text),
+	assert_string_equal(options_format(copy->vips[0].backends[0].options, text),
 		"weight=3 prefer=zone");
 	assert_string_equal(zones_find(&copy->zones, &copy->vips[0].backends[0].agent), "eu-1");
 	vip_table_free(t);

@@ -229,7 +229,7 @@ static void test_backup_if_primary(void **state)
 		offered_done(&l);
 		offered_from_state(&l, stored);
 		l.list[1].state = rows[i].state;
-		l.list[1].options.shaky = rows[i].shaky;
+		l.list[1].words.shaky = rows[i].shaky;
 		offered_set_backups(&l);
 		document = offered_to_text(&l);
 		assert_non_null(strstr(document,
@@ -245,7 +245,7 @@ static void test_backup_if_primary(void **state)
 static void test_the_state_of_an_earlier_release(void **state)
 {
 	static const char text[] = "address 10.0.0.5\n"
-				   "offer tcp 1 a:1 a 9 ok\nwith primary=yes reign=1,3,0\n"
+				   "offer tcp 1 a:1 a 9 ok\nwith primary=yes reign=1,1,0\n"
 				   "from 00000000000000ab http:/primary\ntarget 172.17.0.2 80\n"
 				   "service tcp 1 b:1 b 9 bad\nwith backup=yes\n"
 				   "from 00000000000000ab /bin/false\n";

@@ -175,3 +175,27 @@ int host_find(const struct options *o, const char *name, struct named_host *ret)
 	json_object_put(members);
 	return status;
 }
+
+char *host_resolve_endpoint(const struct options *o, const char *text)
+{
+	const char *port = strchrnul(text, ':');
+	AUTO_FREE char *name = xstrndup(text, (size_t)(port - text));
+	struct named_host host;
+	struct ip_addr ip;
+
+	if (!*name || (*port && strchr(port + 1, ':')) || ip_addr_parse(name, &ip) == 0)
+		return xstrdup(text);
+	if (host_find(o, name, &host) != 0)
+		return NULL;
+	if (!*host.address)
+		fprintf(stderr,
+			"vipctl: there is no host with the name %s; vipctl members lists the nodes\n",
+			name);
+	else if (*host.earlier_id)
+		fprintf(stderr, "vipctl: %s is an earlier name of %s; give the address if you mean it\n",
+			name, host.address);
+	else
+		return xasprintf(*port && strchr(host.address, ':') ? "[%s]%s" : "%s%s",
+			host.address, port);
+	return NULL;
+}

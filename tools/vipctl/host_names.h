@@ -20,3 +20,5 @@ struct named_host {
 int host_find_member(const struct options *o, const char *name, struct named_host *ret);
 /* The same, and then the resolver. Of its answers, one that is a node's counts. */
 int host_find(const struct options *o, const char *name, struct named_host *ret);
+/* In HOST or HOST:PORT, a name becomes its address; everything else stays. Caller frees. NULL: it means no single host (told). */
+char *host_resolve_endpoint(const struct options *o, const char *text);

@@ -119,6 +119,14 @@ static const struct command commands[] = {
 	{"undrain", "[NODE|BACKEND]", "send new connections there again",
 		"A backend that was drained by itself stays drained when you undrain its node.\n",
 		0, 1, run_undrain},
+	{"primary", "[VIP [SERVER]]", "show who is the primary of a VIP, or make a server the primary",
+		"vipctl primary db:5432\n"
+		"  Who has the name, since when, and who is barred. Exit status 1 on a problem.\n"
+		"vipctl primary db:5432 10.0.0.3\n"
+		"  Gives the name to this server, also if it is barred, and ends the connections\n"
+		"  to the last one. Its check must pass: vipd promotes nothing. SERVER is an\n"
+		"  address or a host name. Run it on any node.\n",
+		0, 2, run_primary},
 	{"goodbye", "", "take this host out, because it is about to shut down",
 		"systemd runs it for you. The node is drained until vipd starts again, and the\n"
 		"other nodes do not wait for it when it falls silent. It returns when they have\n"

@@ -60,6 +60,10 @@ int run_graph(const struct options *o, int argc, char **argv);
 int run_keygen(const struct options *o, int argc, char **argv);
 /* vipctl_goodbye.c */
 int run_goodbye(const struct options *o, int argc, char **argv);
+/* Who runs the command: "root@web1". Caller frees. */
+char *operator_name(void);
+/* vipctl_primary.c */
+int run_primary(const struct options *o, int argc, char **argv);
 /* vipctl_forget.c */
 int run_forget(const struct options *o, int argc, char **argv);
 /* vipctl_offer.c: this node's own services */

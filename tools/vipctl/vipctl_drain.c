@@ -47,31 +47,6 @@ bool parse_time(const char *text, unsigned long *ret)
 	return false;
 }
 
-/* The name of a host becomes its address; everything else stays. NULL: it means no single host (told). */
-static char *resolve(const struct options *o, const char *text)
-{
-	const char *port = strchrnul(text, ':');
-	AUTO_FREE char *name = xstrndup(text, (size_t)(port - text));
-	struct named_host host;
-	struct ip_addr ip;
-
-	if (!*name || (*port && strchr(port + 1, ':')) || ip_addr_parse(name, &ip) == 0)
-		return xstrdup(text);
-	if (host_find(o, name, &host) != 0)
-		return NULL;
-	if (!*host.address)
-		fprintf(stderr,
-			"vipctl: there is no host with the name %s; vipctl members lists the nodes\n",
-			name);
-	else if (*host.earlier_id)
-		fprintf(stderr, "vipctl: %s is an earlier name of %s; give the address if you mean it\n",
-			name, host.address);
-	else
-		return xasprintf(*port && strchr(host.address, ':') ? "[%s]%s" : "%s%s",
-			host.address, port);
-	return NULL;
-}
-
 /* False: it is wrong (told). */
 static bool parse_cut(const char *text, struct drain_options *d)
 {
@@ -113,12 +88,11 @@ static int parse(const struct options *o, const char *command, int argc, char **
 	}
 	if (cut && !parse_cut(cut, ret))
 		return 2;
-	ret->target = resolve(o, target);
+	ret->target = host_resolve_endpoint(o, target);
 	return ret->target ? 0 : 1;
 }
 
-/* "root@web1" */
-static char *who(void)
+char *operator_name(void)
 {
 	const struct passwd *user = getpwuid(getuid());
 	const char *sudo = getenv("SUDO_USER");
@@ -330,7 +304,7 @@ static int wait_until_idle(const struct options *o, json_object *what, json_obje
 static int change(const struct options *o, const char *command, const struct drain_options *d,
 	json_object **ret)
 {
-	AUTO_FREE char *by = who();
+	AUTO_FREE char *by = operator_name();
 	AUTO_FREE char *escaped = client_escape(by), *target = client_escape(d->target);
 	AUTO_FREE char *cut = d->cut ? xasprintf("&cut_after=%lu", d->cut_after) : xstrdup("");
 	AUTO_FREE char *path = xasprintf("/v1/%s?q=%s&by=%s&for=%lu&force=%d%s", command, target,

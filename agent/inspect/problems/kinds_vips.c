@@ -16,21 +16,16 @@ static void note_vip(struct problems *to, struct problem *group, const struct vi
 	problem_note(to, group, name);
 }
 
-/* Returns the options of the VIP's backends. */
-static unsigned int note_options(struct vip_tally *t, const struct vip *vip)
+static void note_options(struct vip_tally *t, const struct vip *vip)
 {
-	unsigned int used = 0;
-
 	for (const struct vip_backend *b = vip->backends; b < vip->backends + vip->n_backends;
 		b++) {
-		if (!b->options || b->refused)
+		if ((!b->options && !b->notes) || b->refused)
 			continue;
-		used |= options_used(b->options);
-		t->has_tags |= b->options->origin != NULL;
+		t->options |= options_used(b->options);
+		t->has_tags |= notes_or_none(b->notes)->origin != NULL;
 		t->has_hosts |= options_have_host(b->options);
 	}
-	t->options |= used;
-	return used;
 }
 
 /* Whether new connections go to a backend that does not accept them, because nothing may take its place yet. */
@@ -55,16 +50,13 @@ const struct vip_tally *problems_tally(const struct daemon *d, struct problems *
 	t = to->vips = arena_alloc(to->arena, sizeof(*t));
 	for (size_t i = 0; table && i < table->n_vips; i++) {
 		const struct vip *vip = &table->vips[i], *twin = families_twin(in.families, vip);
-		bool has_options = note_options(t, vip);
 		enum verdict v, other;
 
+		note_options(t, vip);
 		if (twin && twin->key.address.family == AF_INET)
 			continue;
 		v = verdict_brief(&in, vip);
 		other = twin ? verdict_brief(&in, twin) : v;
-		if (has_options && (verdict_of(&in, vip).contested ||
-					   (twin && verdict_of(&in, twin).contested)))
-			note_vip(to, &t->contested, vip);
 		if (other > v) {
 			v = other;
 			vip = twin;
@@ -105,57 +97,11 @@ static void find_down(const struct daemon *d, struct problems *to)
 	p->fix = arena_printf(to->arena, "vipctl why %s", p->objects[0]);
 }
 
-static bool has_replaced(const struct vip *vip)
-{
-	for (size_t i = 0; i < vip->n_backends; i++)
-		if (options_or_none(vip->backends[i].options)->primary_status.replaced)
-			return true;
-	return false;
-}
-
-/* Returns whether it is a problem. */
-static bool add_replaced(const struct why_input *in, struct problems *to, const struct vip *vip)
-{
-	AUTO_FREE struct judgement *j = why_judge(in, vip);
-	AUTO_FREE char *name = NULL, *fix = NULL;
-	char old[ENDPOINT_STRLEN];
-
-	if (!j->replaced || j->primary || j->contested ||
-		families_unused(in->families, in->node, in->desired, vip))
-		return false;
-	name = view_vip_short_text(vip);
-	fix = why_replaced_fix(vip, j);
-	problem_add(to, problem_copy(to, name),
-		"%s was replaced as the primary of %s, and stays out: %s",
-		endpoint_format(&j->replaced->address, j->replaced->port, old), name, fix);
-	return true;
-}
-
-static void find_replaced(const struct daemon *d, struct problems *to)
-{
-	const struct why_input in = view_node(d, NULL);
-
-	for (size_t i = 0; in.table && i < in.table->n_vips; i++) {
-		const struct vip *vip = &in.table->vips[i], *twin = families_twin(in.families, vip);
-
-		if (twin && twin->key.address.family == AF_INET)
-			continue;
-		if (has_replaced(vip) && !add_replaced(&in, to, vip) && twin)
-			add_replaced(&in, to, twin);
-	}
-}
-
 static void find_degraded(const struct daemon *d, struct problems *to)
 {
 	const struct vip_tally *t = problems_tally(d, to);
 
 	add_share(to, &t->degraded, t->n, "degraded");
-}
-
-static void find_contested(const struct daemon *d, struct problems *to)
-{
-	problem_add_group(to, &problems_tally(d, to)->contested, "VIP has several primaries",
-		"VIPs have several primaries");
 }
 
 /* A standby listens and fails its check. If all servers do, the VIP is down, and that is told. */
@@ -283,13 +229,6 @@ static void find_left_out(const struct daemon *d, struct problems *to)
 const struct problem_kind kinds_of_vips[] = {
 	{"vip-down", "vips", SEVERITY_ERROR, PROBLEM_FAILS, find_down, "a VIP is down",
 		"vipctl why NAME"},
-	{"primary-replaced", "vips", SEVERITY_ERROR, PROBLEM_FAILS, find_replaced,
-		"only a replaced primary passes its check",
-		"start the newer primary, and demote the old one; vipctl why NAME says more"},
-	{"several-primaries", "vips", SEVERITY_ERROR, PROBLEM_FAILS, find_contested,
-		"a VIP has several primaries",
-		"demote one of them, or take it out with vipctl drain --force ADDRESS:PORT; vipctl "
-		"why NAME names them. Until then a restart of one can hand the name to the other"},
 	{"vip-stuck", "vips", SEVERITY_WARNING, 0, find_stuck,
 		"a backend that is in use does not accept connections",
 		"vipctl why NAME names the backend; restart it, or drain it"},

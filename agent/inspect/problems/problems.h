@@ -47,7 +47,7 @@ struct problem {
 /* The VIPs as people count them: twins are one, with the worse verdict. */
 struct vip_tally {
 	size_t n, by_verdict[_VERDICT_N];
-	struct problem down, degraded, contested, stuck; /* their objects */
+	struct problem down, degraded, stuck; /* their objects */
 	const struct vip *first_down;
 	unsigned int options; /* options_used() of all backends */
 	bool has_tags, has_hosts;
@@ -78,7 +78,8 @@ json_object *problems_to_json(const struct problems *p);
 /* ---- for the kinds ---- */
 
 /* Each list ends with an empty row. */
-extern const struct problem_kind kinds_of_vips[], kinds_of_sources[], kinds_of_kernel[],
+extern const struct problem_kind kinds_of_primaries[], kinds_of_vips[],
+	kinds_of_sources[], kinds_of_kernel[],
 	kinds_of_cluster[], kinds_of_pools[], kinds_of_node[];
 
 /* Adds a sentence without its full stop; `object` is NULL if it is about the whole node. The result is valid until the

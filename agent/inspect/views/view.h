@@ -66,6 +66,12 @@ void view_put_drained(json_object *o, const struct drained *drained);
 void view_goodbye(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply);
 
+/* view_primary.c */
+void view_primaries(
+	struct daemon *d, const struct control_request *request, struct control_reply *reply);
+void view_give_primary(
+	struct daemon *d, const struct control_request *request, struct control_reply *reply);
+
 /* view_forget.c */
 void view_forget(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply);

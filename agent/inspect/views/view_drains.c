@@ -148,7 +148,8 @@ static void add_order(const struct daemon *d, const struct drained *order, json_
 	json_object *o = drained_view(d, &order->proxy.agent, order);
 	bool silent_node = !order->address.family && n && n->status != GOSSIP_STATUS_UP;
 
-	if (!silent_node && json_object_array_length(json_object_object_get(o, "backends")) == 0) {
+	if (!silent_node && !(order->lasting && n && n->status != GOSSIP_STATUS_UP) &&
+		json_object_array_length(json_object_object_get(o, "backends")) == 0) {
 		json_object_put(o);
 		return;
 	}
@@ -235,18 +236,38 @@ static bool parse_endpoint(const char *text, struct ip_addr *ret_address, uint16
 	return !*end && port > 0 && port <= UINT16_MAX && ip_addr_parse(address, ret_address) == 0;
 }
 
-/* A backend with this address and port, behind whatever VIP or service of a pool. */
+/* A backend with this address and port, behind whatever VIP or service of a pool; a primary, if there is one. */
 static const struct vip_backend *find_backend(
 	const struct vip_table *t, const struct ip_addr *address, uint16_t port)
 {
+	const struct vip_backend *found = NULL;
+
 	for (size_t i = 0; t && i < t->n_vips; i++)
 		for (size_t k = 0; k < t->vips[i].n_backends; k++) {
 			const struct vip_backend *b = &t->vips[i].backends[k];
 
-			if (b->port == port && ip_addr_equal(&b->address, address))
-				return b;
+			if (b->port == port && ip_addr_equal(&b->address, address) &&
+				(!found || options_or_none(b->options)->primary))
+				found = b;
 		}
-	return NULL;
+	return found;
+}
+
+/* The drain of a primary outlasts its offer, and can be ended meanwhile. */
+static bool find_lasting(const struct daemon *d, struct maintainer_request *r)
+{
+	const struct maintenance *m = maintainer_maintenance(d->maintainer);
+	uint64_t node;
+
+	for (size_t i = 0; r->undo && maintenance_node(m, i, &node); i++) {
+		const struct drained *found = drained_list_find(maintenance_get(m, node), &r->what);
+
+		if (found && found->lasting) {
+			r->agent = node == MAINTENANCE_ORDERS ? found->proxy.agent : address_of(d, node);
+			return true;
+		}
+	}
+	return false;
 }
 
 /* What is meant. NULL, or an error; caller frees. */
@@ -267,11 +288,14 @@ static char *find_target(const struct daemon *d, const char *q, struct maintaine
 	b = find_backend(d->intake.table, &r->what.address, r->what.port);
 	if (!b && d->intake.table)
 		b = find_backend(d->intake.table->pools, &r->what.address, r->what.port);
+	if (!b && find_lasting(d, r))
+		return NULL;
 	if (!b)
 		return xasprintf("no VIP has the backend %s; vipctl backends lists them", q);
 	r->agent = b->agent;
 	r->what.task = listener_task(b->task);
 	r->what.all_services = task_id_is_service(b->task);
+	r->what.lasting = options_or_none(b->options)->primary;
 	return NULL;
 }
 
@@ -308,6 +332,7 @@ static void change(struct daemon *d, const struct control_request *request,
 	set_by(&r.what, control_argument(request, "by"));
 	r.what.forced = force && strcmp(force, "1") == 0;
 	r.what.until = seconds ? r.what.since + seconds * 1000000 : 0;
+	r.what.lasting &= !seconds;
 	r.what.cut = control_argument(request, "cut_after") ? r.what.since + cut_after * 1000000 : 0;
 	order = xcalloc(1, sizeof(*order));
 	*order = (struct order){control_promise(request),

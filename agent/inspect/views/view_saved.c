@@ -3,7 +3,7 @@
 #include "agent/inspect/put.h"
 #include "agent/inspect/views/view.h"
 
-struct answer {
+struct saving {
 	struct control_promise *promise;
 	json_object *object;
 	struct ip_addr node;
@@ -24,7 +24,7 @@ void view_answer_unsaved(struct control_promise *promise, json_object *answer,
 
 static void on_saved(void *userdata, const char *why)
 {
-	AUTO_FREE struct answer *a = userdata;
+	AUTO_FREE struct saving *a = userdata;
 
 	if (why) {
 		view_answer_unsaved(a->promise, a->object, &a->node, why);
@@ -38,8 +38,8 @@ void view_answer_when_saved(struct daemon *d, struct control_promise *promise, j
 	struct state_file *file, struct state_file *other)
 {
 	struct state_file *const files[STATE_WAIT_FILES] = {file, other};
-	struct answer *a = xcalloc(1, sizeof(*a));
+	struct saving *a = xcalloc(1, sizeof(*a));
 
-	*a = (struct answer){promise, answer, *node_main_address(&d->node)};
+	*a = (struct saving){promise, answer, *node_main_address(&d->node)};
 	state_wait(d->loop, files, on_saved, a);
 }

@@ -76,7 +76,7 @@ json_object *view_backend(const struct daemon *d, const struct why_input *in, co
 			? "its sticky clients have moved"
 			: why_resting(r));
 	put_string(o, "options", options);
-	put_string(o, "origin", options_or_none(b->options)->origin);
+	put_string(o, "origin", notes_or_none(b->notes)->origin);
 	put_string(o, "problem", problem);
 	put_bool(o, "in_kernel", dest != NULL);
 	if (dest) {

@@ -19,6 +19,7 @@
  *   GET  /metrics    for Prometheus
  *   GET  /v1/drains  what operators have drained
  *   POST /v1/drain   ?q=NODE|BACKEND: no new connections there (view_drains.c); /v1/undrain: again
+ *   GET  /v1/primaries  who has each name with `primary`; POST /v1/primary moves one (view_primary.c)
  *   POST /v1/goodbye this host is about to shut down
  *   GET  /v1/diff    the steps from kernel to table: [] if there are none
  *   GET  /v1/namespaces  the registered containers' namespaces
@@ -99,6 +100,8 @@ static const struct view {
 	{"GET", "/v1/drains", view_drains},
 	{"POST", "/v1/drain", view_drain, true},
 	{"POST", "/v1/undrain", view_undrain, true},
+	{"GET", "/v1/primaries", view_primaries, true}, /* it has the output of checks */
+	{"POST", "/v1/primary", view_give_primary, true},
 	{"POST", "/v1/goodbye", view_goodbye, true},
 	{"GET", "/v1/diff", view_diff, true},
 	{"GET", "/v1/namespaces", view_namespaces},

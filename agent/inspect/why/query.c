@@ -131,7 +131,7 @@ enum query_fit query_fit_backend(const struct query *q, const struct vip_backend
 	if (strcmp(q->text, b->task) == 0 || query_is_endpoint(q, &b->address, b->port) ||
 		query_is_endpoint(q, &b->local_address, b->local_port))
 		return QUERY_BACKEND;
-	if (is_origin(q, options_or_none(b->options)->origin))
+	if (is_origin(q, notes_or_none(b->notes)->origin))
 		return QUERY_TASKS;
 	return query_is_endpoint(q, &b->agent, 0) || query_begins_task(q, b->task) ? QUERY_TASKS
 										   : QUERY_NO;

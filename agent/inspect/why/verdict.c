@@ -68,7 +68,7 @@ static void write_problem(struct vip_verdict *v, size_t n_failing, const struct 
 /* The backends of a VIP, counted. */
 struct tally {
 	size_t n_usable, n_resting, n_failing;
-	bool contested, may_work;
+	bool may_work;
 	const struct vip_backend *first; /* of those that fail */
 	uint32_t problems;               /* of that one */
 };
@@ -88,7 +88,7 @@ static struct tally count(const struct why_input *in, const struct vip *vip)
 {
 	const struct vip *twin = families_twin(in->families, vip);
 	AUTO_FREE struct judgement *j = why_judge(in, vip), *of_twin = NULL;
-	struct tally t = {.contested = j->contested || j->doubled};
+	struct tally t = {0};
 	size_t at = 0;
 
 	for (size_t i = 0; i < vip->n_backends; i++) {
@@ -133,8 +133,7 @@ enum verdict verdict_brief(const struct why_input *in, const struct vip *vip)
 struct vip_verdict verdict_of(const struct why_input *in, const struct vip *vip)
 {
 	struct tally t = count(in, vip);
-	struct vip_verdict v = {
-		.n_usable = t.n_usable, .n_resting = t.n_resting, .contested = t.contested};
+	struct vip_verdict v = {.n_usable = t.n_usable, .n_resting = t.n_resting};
 	const char *unused = families_unused(in->families, in->node, in->desired, vip);
 	const char *reason = missing(in, vip, &v.state), *fix;
 

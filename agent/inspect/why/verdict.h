@@ -18,7 +18,6 @@ struct vip_verdict {
 		state; /* in the kernel: "programmed", "pending", "refused", "conflict", "paused", "unused" */
 	size_t n_usable;  /* see why_is_usable() */
 	size_t n_resting; /* see why_resting() */
-	bool contested;   /* as in struct judgement, or doubled */
 	char reason[256]; /* "" if it is ok */
 };
 
@@ -29,6 +28,3 @@ enum verdict verdict_brief(const struct why_input *in, const struct vip *vip);
 
 /* True if IPVS has a service at the VIP's place that vipd did not make. */
 bool why_in_conflict(const struct why_input *in, const struct service_key *key);
-
-/* What to do about j->replaced, which is not NULL. Caller frees. */
-char *why_replaced_fix(const struct vip *vip, const struct judgement *j);

@@ -14,6 +14,7 @@
 #include "agent/kernel/desired.h"
 #include "agent/kernel/protection.h"
 #include "agent/kernel/reconcile.h"
+#include "agent/primary/keeper.h"
 #include "agent/readiness/ports/listeners.h"
 #include "agent/sources/mesos/feed.h"
 #include "agent/sources/services/services.h"
@@ -47,6 +48,7 @@ struct why_input {
 	const struct readiness *readiness; /* of `table` */
 	struct judge_options options;
 	const struct services *services;   /* NULL: their health checks are not known */
+	const struct keeper *primaries;    /* NULL: their records are not known */
 	const struct listeners *own_ports; /* of this node's backends; NULL: they are not watched */
 	const struct liveness *liveness;   /* what the overlay knows of nodes; NULL: it is off */
 	const struct drains *drains;

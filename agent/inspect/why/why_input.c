@@ -31,6 +31,7 @@ struct why_input view_node(const struct daemon *d, const struct kernel_state *ha
 		.families = f->table == d->intake.table ? &f->families : NULL,
 		.desired = f->stale && !f->paused ? NULL : f->desired,
 		.readiness = checker_readiness(d->checker),
+		.primaries = d->primaries,
 		.options = checker_judge_options(f->config),
 		.paused = f->paused,
 		.firewall = f->ruleset ? ruleset_stats(f->ruleset) : NULL,

@@ -262,9 +262,9 @@ static void check_task(struct trace *t, const struct vip_backend *b)
 	char host[IP_ADDR_STRLEN];
 
 	ip_addr_format(&b->agent, host);
-	if (options_or_none(b->options)->origin)
+	if (notes_or_none(b->notes)->origin)
 		why_step(t, SEVERITY_OK, NULL, "service %s on host %s: %s", b->task, host,
-			b->options->origin);
+			b->notes->origin);
 	else if (task_id_is_service(b->task))
 		why_step(t, SEVERITY_OK, NULL, "service %s on host %s", b->task, host);
 	else

@@ -60,6 +60,7 @@ static void parse_words(const char *words, struct drained *d)
 		uint64_t cut = strncmp(w, "cut=", 4) == 0 ? strtoull(w + 4, &end, 10) : 0;
 
 		d->all_services |= strcmp(w, "services") == 0;
+		d->lasting |= strcmp(w, "lasting") == 0;
 		if (cut >= d->since && cut <= INT64_MAX && !*end) /* a damaged time must cut nothing */
 			d->cut = cut;
 	}
@@ -96,9 +97,9 @@ char *drained_format(const struct drained *d)
 	if (d->cut)
 		snprintf(cut, sizeof(cut), " cut=%" PRIu64, d->cut);
 	/* Earlier releases look for "services" only right after BY. */
-	return xasprintf("%s %u %" PRIu32 " %" PRIu64 " %" PRIu64 " %u %s%s%s\n", address, d->port,
+	return xasprintf("%s %u %" PRIu32 " %" PRIu64 " %" PRIu64 " %u %s%s%s%s\n", address, d->port,
 		d->task, d->since, d->until, d->forced, d->by, d->all_services ? " services" : "",
-		cut);
+		cut, d->lasting ? " lasting" : "");
 }
 
 struct drained_list drained_list_parse(const uint8_t *bytes, size_t n)
@@ -269,11 +270,22 @@ bool maintenance_is_for(
 	return ip_addr_equal(&order->proxy.agent, agent);
 }
 
-static bool fits(
-	const struct drained *d, const struct ip_addr *address, uint16_t port, const char *task)
+/* A host's server is the same in both address families. */
+static bool is_same_host(const struct maintenance *m, const struct ip_addr *a, const struct ip_addr *b)
+{
+	const struct overlay_node *n = liveness_find(m->liveness, a);
+
+	return a->family != b->family && (n ? n == liveness_find(m->liveness, b)
+					    : node_owns(m->node, a) && node_owns(m->node, b));
+}
+
+static bool fits(const struct maintenance *m, const struct drained *d,
+	const struct ip_addr *address, uint16_t port, const char *task)
 {
 	return !d->address.family ||
-	       (ip_addr_equal(&d->address, address) && d->port == port &&
+	       (d->port == port &&
+		       (ip_addr_equal(&d->address, address) ||
+			       (d->all_services && is_same_host(m, &d->address, address))) &&
 		       (d->task == listener_task(task) ||
 			       (d->all_services && task_id_is_service(task))));
 }
@@ -289,11 +301,11 @@ static const struct drained *find_best(const struct maintenance *m, const struct
 		return NULL;
 	l = list_of(m, agent);
 	for (size_t i = 0; i < l.n; i++)
-		if (fits(&l.list[i], address, port, task) && is_better(&l.list[i], found))
+		if (fits(m, &l.list[i], address, port, task) && is_better(&l.list[i], found))
 			found = &l.list[i];
 	l = maintenance_get(m, MAINTENANCE_ORDERS);
 	for (size_t i = 0; i < l.n; i++)
-		if (fits(&l.list[i], address, port, task) && is_better(&l.list[i], found) &&
+		if (fits(m, &l.list[i], address, port, task) && is_better(&l.list[i], found) &&
 			maintenance_is_for(m, &l.list[i], agent))
 			found = &l.list[i];
 	return found;

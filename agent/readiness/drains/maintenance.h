@@ -6,7 +6,7 @@
  * Each node keeps what is drained there in a file, and tells all others in a document (maintainer.h). Both have
  * this text, with a line for each:
  *
- *	ADDRESS PORT TASK SINCE UNTIL FORCED BY [services] [cut=TIME]
+ *	ADDRESS PORT TASK SINCE UNTIL FORCED BY [services] [cut=TIME] [lasting]
  *
  * ADDRESS is "*" for all backends of the node. With "services" it holds for all services at that port: they are one server.
  * Later versions may add words to a line.
@@ -25,6 +25,7 @@ struct drained {
 	uint32_t task;               /* listener_task(): another task at this port is not drained */
 	bool all_services;           /* but if the task is a service, the other services are */
 	bool forced;                 /* even if no other backend of the VIP takes connections */
+	bool lasting;                /* it does not end when the backend leaves the table */
 	uint64_t since;              /* us since 1970 */
 	uint64_t until;              /* likewise; 0: until it is undrained */
 	uint64_t cut;                /* likewise, when its open connections end; 0: never */

@@ -5,7 +5,6 @@
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 #include "agent/readiness/ports/diag.h"
-#include "agent/sources/services/attempt.h"
 
 /* From the end of an attempt to the next one: at least this long, ... */
 #define PAUSE NSEC_PER_SEC
@@ -35,7 +34,9 @@ struct check {
 	uint64_t listener;     /* when the attempt began */
 	bool unsure;           /* the last attempt could not tell, and counted as a success */
 	bool primary;          /* then a single failure is news */
-	bool tried, elsewhere;
+	bool tried;
+	struct ip_addr at[2]; /* where a primary of this host may listen */
+	struct check_attempt last;
 	bool gone; /* not offered any more; freed when the attempt has ended, as waiting for a command could take long */
 };
 
@@ -45,6 +46,7 @@ struct checks {
 	void *userdata;
 	sd_event_source *timer;
 	bool started; /* checks_set() was called */
+	uint64_t n_attempts;
 	size_t n;
 	struct check **list;
 };
@@ -72,7 +74,9 @@ static void set_result(struct check *k, enum check_state state, const char *prob
 
 	if (same && (!problem || now < k->told + PROBLEM_KEPT || strcmp(k->problem, problem) == 0))
 		return;
-	if (problem)
+	if (problem && k->result.standby)
+		log_notice("service %s: a standby: %s", k->result.name, problem);
+	else if (problem)
 		log_warning("service %s: unhealthy: %s", k->result.name, problem);
 	else if (k->problem)
 		log_notice("service %s: healthy", k->result.name);
@@ -87,18 +91,19 @@ static void set_result(struct check *k, enum check_state state, const char *prob
 }
 
 /* `problem`: NULL for a success. */
-static void take_attempt(struct check *k, const char *problem)
+static void take_attempt(struct check *k, const char *problem, bool standby)
 {
-	bool was_shaky = k->result.shaky, first = !k->tried;
+	bool was_shaky = k->result.shaky, news = !k->tried || standby != k->result.standby;
 	uint64_t listener = k->result.listener;
 
 	k->tried = true;
 	k->result.listener = problem ? 0 : k->listener;
-	k->n_failed = problem ? k->n_failed + 1 : 0;
+	k->result.standby = standby;
+	k->n_failed = standby ? FAILURES : problem ? k->n_failed + 1 : 0;
 	k->result.shaky = problem && k->n_failed < FAILURES && k->result.state == CHECK_HEALTHY;
 	if (!k->result.shaky)
 		set_result(k, problem ? CHECK_UNHEALTHY : CHECK_HEALTHY, problem);
-	if ((first || k->result.shaky != was_shaky || k->result.listener != listener) && k->primary)
+	if ((news || k->result.shaky != was_shaky || k->result.listener != listener) && k->primary)
 		k->all->changed(k->all->userdata);
 }
 
@@ -130,21 +135,26 @@ static nsec_t pause_after(const struct check *k, nsec_t took)
 	return rest > pause ? rest : pause;
 }
 
-/* The socket at the port of a primary that has a command; 0: this host has none. */
+/* The socket at the port of a primary or a database; 0: this host has none. */
 static uint64_t find_listener(const struct check *k)
 {
-	struct diag_query q = {.protocol = k->result.protocol,
-		.address = k->target.addresses[0],
-		.port = k->result.port};
-	AUTO_CLOSE int fd = k->primary && !k->elsewhere && *k->check == '/' ? diag_open() : -1;
+	bool matters = k->primary || attempt_knows_standby(k->check);
+	AUTO_CLOSE int fd = matters && !k->target.elsewhere ? diag_open() : -1;
 
-	return fd >= 0 && diag_ask(fd, &q, 1) == 0 ? q.cookie : 0;
+	for (size_t i = 0; fd >= 0 && i < ARRAY_SIZE(k->at); i++) {
+		struct diag_query q = {
+			.protocol = k->result.protocol, .address = k->at[i], .port = k->result.port};
+
+		if (q.address.family && diag_ask(fd, &q, 1) == 0 && q.cookie)
+			return q.cookie;
+	}
+	return 0;
 }
 
 /* The problem that counts. */
 static const char *judge_attempt(struct check *k, const char *problem, bool unsure)
 {
-	bool holds = unsure && k->result.listener && k->result.listener == find_listener(k);
+	bool holds = unsure && k->result.listener && k->result.listener == k->last.socket;
 
 	if (holds && !k->unsure)
 		log_warning("service %s: its check cannot tell, so its last success holds: %s",
@@ -164,8 +174,14 @@ static void on_done(void *userdata, enum answer answer, const char *problem)
 		return;
 	}
 	/* One that has failed by its time limit is not slow, but hangs. */
-	k->due = now + pause_after(k, problem ? 0 : now - k->began);
-	take_attempt(k, judge_attempt(k, problem, answer == ANSWER_UNSURE));
+	k->due = now + pause_after(k, problem && answer != ANSWER_STANDBY ? 0 : now - k->began);
+	k->last = (struct check_attempt){++k->all->n_attempts, answer, find_listener(k)};
+	if (k->last.socket != k->listener) /* nobody knows which server has answered */
+		k->last.answer = ANSWER_UNSURE;
+	if (answer == ANSWER_STANDBY && !k->primary)
+		problem = NULL;
+	take_attempt(k, judge_attempt(k, problem, answer == ANSWER_UNSURE),
+		answer == ANSWER_STANDBY && k->primary);
 	set_clock(k->all, 0);
 }
 
@@ -190,7 +206,7 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 	if (k && k->due <= now) {
 		k->due = now + STUCK_AFTER;
 		if (k->attempt) {
-			take_attempt(k, "the command hangs, and cannot be killed");
+			take_attempt(k, "the command hangs, and cannot be killed", false);
 		} else {
 			k->began = now;
 			k->listener = find_listener(k);
@@ -234,7 +250,7 @@ static bool is_same_target(const struct attempt_target *a, const struct attempt_
 static bool is_same(const struct check *k, const struct offered *o, const struct attempt_target *t)
 {
 	return strcmp(k->result.name, o->name) == 0 && strcmp(k->check, o->check) == 0 &&
-	       k->primary == o->options.primary && k->result.port == o->port &&
+	       k->primary == (o->options.primary != PRIMARY_NO) && k->result.port == o->port &&
 	       k->result.protocol == o->protocol && is_same_target(&k->target, t);
 }
 
@@ -246,14 +262,14 @@ static struct check *make(struct checks *c, const struct offered *o, const struc
 		.check = xstrdup(o->check),
 		.target = *t,
 		.primary = o->options.primary,
-		.elsewhere = o->options.elsewhere,
 		.result = {.protocol = o->protocol, .port = o->port, .listener = o->listener}};
 	strcpy(k->result.name, o->name);
+	k->result.standby = o->words.standby;
 	k->result.last = o->state == OFFERED_UNCHECKED ? OFFERED_UNTRIED : o->state;
 	k->result.since = wall_us();
 	if (k->result.last == OFFERED_PASSES) {
 		k->result.state = CHECK_HEALTHY;
-		k->result.shaky = o->options.shaky;
+		k->result.shaky = o->words.shaky;
 	} else if (c->started || k->result.last != OFFERED_UNTRIED) {
 		k->result.state = CHECK_UNHEALTHY;
 		k->result.problem = k->problem =
@@ -267,11 +283,15 @@ static struct check *make(struct checks *c, const struct offered *o, const struc
 static struct check *take(struct checks *c, const struct offered_list *own, const struct offered *o)
 {
 	const struct attempt_target t = target_of(own, o);
+	struct check *k = NULL;
 
-	for (size_t i = 0; i < c->n; i++)
+	for (size_t i = 0; i < c->n && !k; i++)
 		if (c->list[i] && !c->list[i]->gone && is_same(c->list[i], o, &t))
-			return STEAL(c->list[i]);
-	return make(c, o, &t);
+			k = STEAL(c->list[i]);
+	k = k ? k : make(c, o, &t);
+	k->at[0] = own->address;
+	k->at[1] = own->address6;
+	return k;
 }
 
 void checks_set(struct checks *c, const struct offered_list *own)
@@ -300,13 +320,25 @@ void checks_set(struct checks *c, const struct offered_list *own)
 	set_clock(c, 0);
 }
 
-bool checks_await_primary(const struct checks *c, bool shaky)
+bool checks_await_primary(const struct checks *c)
 {
 	for (size_t i = 0; i < c->n; i++)
-		if (c->list[i]->primary && !c->list[i]->gone &&
-			(!c->list[i]->tried || (shaky && c->list[i]->result.shaky)))
+		if (c->list[i]->primary && !c->list[i]->gone && !c->list[i]->tried)
 			return true;
 	return false;
+}
+
+const struct check_attempt *checks_last_attempt(const struct checks *c, const struct offered *o)
+{
+	for (size_t i = 0; i < c->n; i++) {
+		const struct check *k = c->list[i];
+
+		if (k->primary && !k->gone && k->last.serial && k->result.port == o->port &&
+			k->result.protocol == o->protocol && strcmp(k->result.name, o->name) == 0 &&
+			(!o->address.family || ip_addr_equal(&k->target.addresses[k->target.n_addresses - 1], &o->address)))
+			return &k->last;
+	}
+	return NULL;
 }
 
 struct check_result *checks_list(const struct checks *c, size_t *ret_n)

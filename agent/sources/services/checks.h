@@ -2,7 +2,8 @@
 #pragma once
 /*
  * The health checks of this node's services. Each runs once per second, or less often if it takes long, or if there
- * are many. A service is healthy after one success, and then unhealthy after three failures in a row.
+ * are many. A service is healthy after one success, and then unhealthy after three failures in a row. A server that
+ * says "standby" is healthy, unless it has the option `primary`: then it fails at once.
  *
  * A primary's command may say that it cannot tell, as when PostgreSQL has no slot for it. That counts as a success if the
  * attempt before was one, and the same socket has listened ever since; else as a failure. A server that has been
@@ -11,6 +12,7 @@
 #include <systemd/sd-event.h>
 
 #include "agent/base/util.h"
+#include "agent/sources/services/attempt.h"
 #include "agent/sources/services/service.h"
 
 enum check_state {
@@ -26,9 +28,17 @@ struct check_result {
 	enum check_state state;
 	enum offered_state last;
 	bool shaky;          /* it is healthy, but has failed last */
+	bool standby;        /* that was its last answer */
 	uint64_t since;      /* us since 1970 */
 	uint64_t listener;   /* as in struct offered */
 	const char *problem; /* one printable line; NULL: none */
+};
+
+/* One run of a primary's check. */
+struct check_attempt {
+	uint64_t serial; /* no other has it */
+	enum answer answer;
+	uint64_t socket; /* that listens at its port; 0: this host has none */
 };
 
 struct checks;
@@ -40,7 +50,9 @@ struct checks *checks_free(struct checks *c); /* takes NULL; returns NULL */
 /* Sets this node's services. Results stay for those that are still the same; the others begin with the `state` that
  * the list gives them. */
 void checks_set(struct checks *c, const struct offered_list *own);
-/* Whether the check of a primary has not run yet, or with `shaky` has no firm result. changed() is called when that ends. */
-bool checks_await_primary(const struct checks *c, bool shaky);
+/* Whether the check of a primary has not run yet. changed() is called when that ends. */
+bool checks_await_primary(const struct checks *c);
+/* Of one of the services; NULL: there was none yet. */
+const struct check_attempt *checks_last_attempt(const struct checks *c, const struct offered *o);
 /* The result of each service with a check, in their order. Valid until the loop goes on; the caller frees the list. */
 struct check_result *checks_list(const struct checks *c, size_t *ret_n);

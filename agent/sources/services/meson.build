@@ -1,5 +1,5 @@
 # What nodes offer themselves. The files and documents are pure; vipctl links them for `vipctl offer`.
-lib_service = static_library('service', 'command.c', 'database.c', 'service.c', 'spelling.c', dependencies: dep_table,
+lib_service = static_library('service', 'command.c', 'database.c', 'service.c', 'spelling.c', 'words.c', dependencies: dep_table,
   include_directories: root_inc, implicit_include_directories: false)
 dep_service = declare_dependency(link_with: lib_service, dependencies: dep_table, include_directories: root_inc)
 database_script = custom_target('database_script', input: [embed, 'database.sh'], output: 'database_script.c',

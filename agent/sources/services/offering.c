@@ -186,7 +186,8 @@ static void add_mistake(struct maker *g, const char *task, const struct offered 
 
 /* Gives a tagged service its owner. `name` is NULL for an IP VIP. False: another owner has the VIP. */
 static bool admit(struct maker *g, const struct offered *o, const char *name,
-	const struct ip_addr *address, struct offerer *by, struct backend_options *options)
+	const struct ip_addr *address, struct offerer *by, struct backend_options *options,
+	struct backend_notes *notes)
 {
 	struct arena *scratch = g->to->scratch;
 	const char *what = claims_name_vip(o, scratch);
@@ -203,7 +204,7 @@ static bool admit(struct maker *g, const struct offered *o, const char *name,
 		reject_taken(g, by, o, str_or(name, what), h);
 		return false;
 	}
-	options->origin = arena_printf(scratch, "%s, owner %s%s%s", o->origin, o->owner,
+	notes->origin = arena_printf(scratch, "%s, owner %s%s%s", o->origin, o->owner,
 		o->problem ? ": " : "", str_or(o->problem, ""));
 	options->routes = o->routes || o->routers ? grant_routes(g, by, o) : NULL;
 	/* An address has one framework. */
@@ -222,6 +223,10 @@ static void add_service(struct maker *g, const struct offering_node *from, const
 	char name[NAMES_MAX + 1];
 	struct vip_label label;
 	struct backend_options options = o->options;
+	struct backend_notes notes = {.primary = o->words,
+		.orphaned = options.elsewhere && from->down,
+		.stale = options.primary && from->stale,
+		.container = o->container};
 	struct offer offer = {.name = OFFER_NO_NAME,
 		.weight = weight_reason(from, o) == WEIGHT_HEALTHY,
 		.weight_reason = (uint8_t)weight_reason(from, o),
@@ -233,6 +238,7 @@ static void add_service(struct maker *g, const struct offering_node *from, const
 		.failing = o->state == OFFERED_FAILS,
 		.remembered = from->remembered,
 		.options = &options,
+		.notes = &notes,
 		.agent = arena_copy(g->to->scratch,
 			node->address.family ? &node->address : &node->address6,
 			sizeof(node->address))};
@@ -248,16 +254,14 @@ static void add_service(struct maker *g, const struct offering_node *from, const
 		return;
 	}
 	if (o->owner &&
-		!admit(g, o, label.address.family ? NULL : name, &label.address, &by, &options))
+		!admit(g, o, label.address.family ? NULL : name, &label.address, &by, &options,
+			&notes))
 		return;
 	offer.key = (struct service_key){
 		.protocol = o->protocol, .port = label.port, .address = label.address};
 	if (!label.address.family)
 		offer.name = strset_add(&g->to->names, name, strlen(name));
 	options.host = *o->host ? o->host : NULL;
-	options.container = o->container;
-	options.orphaned = options.elsewhere && from->down;
-	options.stale = options.primary && from->stale;
 	offer.by = offers_add_by(g->to, &by);
 	if (!offers_allow(g->to, &offer, o->owner ? REJECT_KEY_TAG : "vip", o->vip))
 		return;

@@ -81,10 +81,9 @@ static void restore(struct own_services *o, struct offered service, bool reboote
 		return;
 	if (rebooted && (service.check || service.state == OFFERED_PASSES)) {
 		service.state = OFFERED_UNTRIED;
-		service.listener = 0;
-		service.options.shaky = false;
-		if (!service.options.primary_status.replaced)
-			service.options.primary_status = (struct primary_status){0};
+		service.listener = service.standby_socket = 0;
+		service.words = (struct primary_words){.replaced = service.words.replaced,
+			.old = service.words.old && service.words.replaced};
 	}
 	(void)offered_add_copy(service.owner ? &o->tagged : &o->list, &service);
 }
@@ -176,8 +175,8 @@ static void carry_results(struct offered_list *fresh, const struct offered_list 
 			o->state = old->state;
 			if (o->options.primary) {
 				o->listener = old->listener;
-				o->options.shaky = old->options.shaky;
-				o->options.primary_status = old->options.primary_status;
+				o->standby_socket = old->standby_socket;
+				o->words = old->words;
 			}
 		}
 	}
@@ -196,8 +195,8 @@ static void on_checked(void *userdata)
 
 		if (!service->check)
 			continue;
-		service->options.shaky = service->options.primary && results[at].shaky &&
-					 !primary_has_rival(&service->options.primary_status);
+		service->words.shaky = service->options.primary && results[at].shaky;
+		service->words.standby = service->options.primary && results[at].standby;
 		service->listener = results[at].listener;
 		service->state = results[at++].last;
 		all_tried &= service->state != OFFERED_UNTRIED;
@@ -209,10 +208,17 @@ static void on_checked(void *userdata)
 	o->changed(o->userdata);
 }
 
-void own_services_set_primary_status(
-	struct own_services *o, size_t i, const struct primary_status *status)
+void own_services_set_primary(
+	struct own_services *o, size_t i, uint32_t reign, bool barred, uint64_t standby_socket)
 {
-	o->list.list[i].options.primary_status = *status;
+	struct offered *service = &o->list.list[i];
+	struct primary_words *w = &service->words;
+
+	if (!w->old && w->reign == reign && w->replaced == barred &&
+		service->standby_socket == standby_socket)
+		return;
+	*w = (struct primary_words){.reign = reign, .replaced = barred};
+	service->standby_socket = standby_socket;
 	on_checked(o);
 }
 

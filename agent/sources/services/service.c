@@ -13,6 +13,7 @@
 #include "agent/base/util.h"
 #include "agent/sources/services/database.h"
 #include "agent/sources/services/spelling.h"
+#include "agent/sources/services/words.h"
 #include "agent/table/vip_label.h"
 
 /* Bytes of a service's further lines in the document. */
@@ -158,7 +159,9 @@ bool offered_lacks_primary(const struct offered_list *l, const struct offered *o
 /* One failure is enough: a read does no harm on a primary, and after a switchover it may be the only replica. */
 static bool may_be_primary(const struct offered *o)
 {
-	return o->state == OFFERED_UNTRIED || (o->state == OFFERED_PASSES && !o->options.shaky);
+	if (o->options.primary == PRIMARY_ANY)
+		return o->words.reign;
+	return o->state == OFFERED_UNTRIED || (o->state == OFFERED_PASSES && !o->words.shaky);
 }
 
 void offered_set_backups(struct offered_list *l)
@@ -275,7 +278,7 @@ static void resolve_options(struct reader *r, const struct ip_addr *vip)
 {
 	struct offered *o = &r->o;
 
-	if (o->options.primary && o->state == OFFERED_UNCHECKED)
+	if (o->options.primary == PRIMARY_YES && o->state == OFFERED_UNCHECKED)
 		complain(r, o->line, "[%s]: primary needs a check that only the primary passes",
 			o->name);
 	else if (o->options.primary && o->options.backup)
@@ -294,8 +297,12 @@ static void resolve_options(struct reader *r, const struct ip_addr *vip)
 	if (o->address.family && vip->family && o->address.family != vip->family)
 		complain(r, o->line, "[%s]: vip and address must both be IPv4, or both IPv6",
 			o->name);
-	if (o->address.family && o->state == OFFERED_UNCHECKED && o->protocol == IPPROTO_TCP) {
-		o->check = xstrdup("tcp"); /* no node sees whether it listens */
+	if (o->options.primary == PRIMARY_ANY && o->state == OFFERED_UNCHECKED &&
+		o->protocol != IPPROTO_TCP)
+		complain(r, o->line, "[%s]: primary = any needs a check for UDP", o->name);
+	if ((o->address.family || o->options.primary == PRIMARY_ANY) &&
+		o->state == OFFERED_UNCHECKED && o->protocol == IPPROTO_TCP) {
+		o->check = xstrdup("tcp"); /* elsewhere, no node sees whether it listens */
 		o->state = OFFERED_UNTRIED;
 	}
 }
@@ -606,7 +613,9 @@ static void write_service(FILE *f, const struct offered *o)
 		*results[o->state] ? " " : "", results[o->state]);
 	if (o->address.family)
 		fprintf(f, "at %s\n", ip_addr_format(&o->address, address));
-	if (*options_format(&o->options, true, options))
+	if (o->options.primary)
+		words_write(f, &o->options, &o->words);
+	else if (*options_format(&o->options, options))
 		fprintf(f, "with %s\n", options);
 	if (*o->host)
 		fprintf(f, "host %s\n", o->host);
@@ -642,6 +651,8 @@ static void write_own(FILE *f, const struct offered *o)
 		fputs(IF_PRIMARY_LINE "\n", f);
 	if (o->listener)
 		fprintf(f, "listener %" PRIu64 "\n", o->listener);
+	if (o->standby_socket)
+		fprintf(f, "standby %" PRIu64 "\n", o->standby_socket);
 }
 
 static char *to_text(const struct offered_list *l, bool own)
@@ -823,6 +834,12 @@ static bool take_check_port(struct offered *o, const char *line)
 	return true;
 }
 
+static void take_options(struct offered *o, const char *line)
+{
+	o->options = options_parse(line + 5, strlen(line + 5));
+	o->words = o->options.primary ? words_read(line) : (struct primary_words){0};
+}
+
 /* False: the line is not about the service before it. */
 static bool take_detail(struct offered *o, const char *line, bool own)
 {
@@ -834,13 +851,15 @@ static bool take_detail(struct offered *o, const char *line, bool own)
 	if (strncmp(line, "at ", 3) == 0)
 		(void)ip_addr_parse(line + 3, &o->address);
 	else if (strncmp(line, "with ", 5) == 0)
-		o->options = options_parse(line + 5, strlen(line + 5));
+		take_options(o, line);
 	else if (strncmp(line, "host ", 5) == 0)
 		strcpy(o->host, options_is_host(line + 5) ? line + 5 : "");
 	else if (own && strcmp(line, IF_PRIMARY_LINE) == 0)
 		o->backup_if_primary = true;
 	else if (own && strncmp(line, "listener ", 9) == 0)
 		o->listener = strtoull(line + 9, NULL, 10);
+	else if (own && strncmp(line, "standby ", 8) == 0)
+		o->standby_socket = strtoull(line + 8, NULL, 10);
 	else if (!own || sscanf(line, "from %" SCNx64 " %n", &o->file, &at) != 1)
 		return false;
 	if (at && line[at] && !o->check)

@@ -46,6 +46,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
+#include "agent/table/notes.h"
 #include "agent/table/options.h"
 #include "agent/table/zones.h"
 
@@ -98,6 +99,7 @@ struct offered {
 	enum offered_state state;
 	struct ip_addr address; /* AF_UNSPEC: the node's */
 	struct backend_options options;
+	struct primary_words words; /* words.h */
 	char host[OPTIONS_HOST_MAX + 1]; /* its name for clients outside; "": none */
 	/* Of a tagged service; otherwise NULL. Owned by the list. */
 	char *owner;    /* "nomad/NAMESPACE", "consul", "docker" */
@@ -115,6 +117,7 @@ struct offered {
 	struct check_port check_port;
 	uint64_t
 		listener; /* of a primary: the socket with which its command has passed last; 0: none */
+	uint64_t standby_socket; /* of a primary: as in struct primary_watch */
 	bool backup_if_primary; /* offered_set_backups() sets options.backup */
 	struct container_port container;
 	struct service_key targets
@@ -207,6 +210,7 @@ void offered_from_text(struct offered_list *ret, const void *text, size_t n);
  *	asks host 8008 CHECK		a check of another port; it replaces the one above
  *	backup if primary
  *	listener 4097
+ *	standby 4097
  */
 char *offered_to_state(const struct offered_list *l);
 void offered_from_state(struct offered_list *ret, const char *text);

@@ -224,12 +224,9 @@ static void tell_others(struct services *s)
 {
 	const struct offered_list *own = own_services_list(s->own);
 	AUTO_FREE char *text = NULL;
-	bool rivalled = false; /* then the document would hide a failure */
 	int r;
 
-	for (size_t i = 0; i < own->n; i++)
-		rivalled |= primary_has_rival(&own->list[i].options.primary_status);
-	if (!s->has_spoken && checks_await_primary(own_services_checks(s->own), rivalled))
+	if (!s->has_spoken && checks_await_primary(own_services_checks(s->own)))
 		return;
 	s->has_spoken = true;
 	text = offered_to_text(own);
@@ -289,9 +286,15 @@ const struct offered_list *services_own(const struct services *s)
 	return own_services_list(s->own);
 }
 
-void services_set_reign(struct services *s, size_t i, const struct primary_status *reign)
+void services_set_primary(
+	struct services *s, size_t i, uint32_t reign, bool barred, uint64_t standby_socket)
 {
-	own_services_set_primary_status(s->own, i, reign);
+	own_services_set_primary(s->own, i, reign, barred, standby_socket);
+}
+
+const struct check_attempt *services_last_attempt(const struct services *s, const struct offered *o)
+{
+	return checks_last_attempt(own_services_checks(s->own), o);
 }
 
 void services_set_tagged(struct services *s, const struct offered_list *const *lists, size_t n)

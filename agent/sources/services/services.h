@@ -42,8 +42,10 @@ void services_find_targets(struct services *s, const struct target_finder *finde
 
 /* Valid until the loop goes on, or one of them changes. */
 const struct offered_list *services_own(const struct services *s);
-/* Tells the reign of the i-th of them. */
-void services_set_reign(struct services *s, size_t i, const struct primary_status *reign);
+/* As own_services_set_primary() and checks_last_attempt(). */
+void services_set_primary(
+	struct services *s, size_t i, uint32_t reign, bool barred, uint64_t standby_socket);
+const struct check_attempt *services_last_attempt(const struct services *s, const struct offered *o);
 
 /* How many services are offered, by this node and by all. */
 size_t services_count(const struct services *s, size_t *ret_own);

@@ -1,0 +1,218 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/*
+ * GET /v1/primaries?q=NAME: the names with the option `primary`, each with its record and its servers; without q, all.
+ * POST /v1/primary?q=NAME&server=ADDRESS[:PORT]&by=WHO: gives the name to that server. The answer is the name's entry.
+ */
+#include "agent/inspect/put.h"
+#include "agent/inspect/views/view.h"
+#include "agent/inspect/why/query.h"
+#include "agent/inspect/why/why_primary.h"
+
+#define AUTO_REPORT CLEANUP(primary_report_done) struct primary_report
+
+static const char *check_word(const struct daemon *d, const struct primary_report *r, size_t i)
+{
+	const struct primary_server *s = &r->view.servers[i];
+	const struct vip_backend *b = r->backends[i];
+
+	if (s->down)
+		return "host down";
+	if (s->passes)
+		return s->shaky ? "failed once" : "passes";
+	if (notes_or_none(b->notes)->primary.standby)
+		return "standby";
+	if (port_state_refuses(readiness_find(checker_readiness(d->checker), r->vip, b).state))
+		return "port closed";
+	return b->weight_reason == WEIGHT_NO_RESULT ? "no result" : "fails";
+}
+
+static json_object *server_view(const struct daemon *d, const struct primary_report *r, size_t i)
+{
+	const struct primary_server *s = &r->view.servers[i];
+	enum primary_standing standing = primary_standing(r->record, &r->view, &s->id);
+	AUTO_FREE char *said = services_problem(d->intake.services, r->backends[i]);
+	json_object *o = json_object_new_object();
+
+	put_address(o, "address", &s->id.address);
+	put_int(o, "port", s->id.port);
+	put_bool(o, "holds", standing == STANDING_HOLDS);
+	put_string(o, "barred", s->old ? NULL : why_primary_bar(standing));
+	put_string(o, "check", check_word(d, r, i));
+	put_string(o, "output", said);
+	put_bool(o, "drained", s->drained);
+	put_bool(o, "vipd_answers", !s->unwatched);
+	put_bool(o, "older_vipd", s->old);
+	return o;
+}
+
+static void put_holder(json_object *o, const struct primary_report *r)
+{
+	const struct primary_entry *holder = NULL;
+	char text[ENDPOINT_STRLEN];
+
+	for (size_t i = 0; i < r->record->n && r->outcome.state != PRIMARY_CONFLICT; i++)
+		if (primary_standing(r->record, &r->view, &r->record->entries[i].server) == STANDING_HOLDS)
+			holder = &r->record->entries[i];
+	put_int(o, "term", primary_record_term(r->record));
+	put_string(o, "holder",
+		holder ? endpoint_format(&holder->server.address, holder->server.port, text) : NULL);
+	put_wall_age(o, "since", holder ? holder->since * 1000000 : 0);
+	put_string(o, "by", holder && *holder->by ? holder->by : NULL);
+}
+
+static json_object *name_view(const struct daemon *d, const struct vip *vip)
+{
+	AUTO_REPORT r = {0};
+	CLEANUP(primary_trouble_done) struct primary_trouble trouble = {0};
+	AUTO_FREE char *name = view_vip_text(vip);
+	json_object *o = json_object_new_object(), *servers = json_object_new_array();
+	struct why_input in = view_node(d, NULL);
+
+	in.services = d->intake.services;
+	keeper_report(d->primaries, vip, &r);
+	trouble = why_primary_trouble(&in, &r);
+	put_string(o, "vip", name);
+	put_protocol(o, "protocol", vip->key.protocol);
+	put_string(o, "primary", r.view.any ? "any" : "yes");
+	put_holder(o, &r);
+	put_bool(o, "served", primary_is_served(r.outcome.state));
+	put_string(o, "problem", trouble.id);
+	put_string(o, "text", trouble.text);
+	put_string(o, "fix", trouble.fix);
+	for (size_t i = 0; i < r.view.n; i++)
+		json_object_array_add(servers, server_view(d, &r, i));
+	json_object_object_add(o, "servers", servers);
+	return o;
+}
+
+/* Also by the first labels of its name: "db:5432". */
+static bool is_meant(const struct query *q, const struct daemon *d, const struct vip *vip)
+{
+	AUTO_FREE char *whole = xasprintf("%s.%s", q->host, d->config->services_zone);
+
+	return query_is_vip(q, vip) || (vip->name && strcasecmp(whole, vip->name) == 0 &&
+					       (!q->port || q->port == vip->key.port));
+}
+
+void view_primaries(
+	struct daemon *d, const struct control_request *request, struct control_reply *reply)
+{
+	const char *text = str_or(control_argument(request, "q"), "");
+	json_object *list = json_object_new_array();
+	const struct vip *vip;
+	struct query q;
+
+	query_parse(text, &q);
+	for (size_t at = 0; (vip = keeper_next(d->primaries, &at));)
+		if (!*text || is_meant(&q, d, vip))
+			json_object_array_add(list, name_view(d, vip));
+	reply->body = put_to_text(list);
+}
+
+/* ---- an operator's order ---- */
+
+/* NULL: none or several are meant, as *ret_error says; caller frees that. */
+static const struct vip *find_name(const struct daemon *d, const char *text, char **ret_error)
+{
+	const struct vip *vip, *found = NULL;
+	struct query q;
+	size_t n = 0;
+
+	query_parse(text, &q);
+	for (size_t at = 0; (vip = keeper_next(d->primaries, &at));)
+		if (is_meant(&q, d, vip)) {
+			found = vip;
+			n++;
+		}
+	if (n == 1)
+		return found;
+	*ret_error = xasprintf(n ? "%s means several VIPs; add the port"
+				 : "%s is no VIP with the option primary; vipctl primary lists them",
+		text);
+	return NULL;
+}
+
+/* By any address of its host. */
+static bool is_server(const struct daemon *d, const struct query *q, const struct primary_server *s)
+{
+	const struct liveness *l = cluster_liveness(d->cluster);
+	const struct overlay_node *n = liveness_find(l, &q->address);
+
+	return (!q->port || q->port == s->id.port) &&
+	       (ip_addr_equal(&q->address, &s->id.address) || (n && n == liveness_find(l, &s->id.address)) ||
+		       (node_owns(&d->node, &q->address) && node_owns(&d->node, &s->id.address)));
+}
+
+/* As find_name(). */
+static const struct primary_server *find_server(
+	const struct daemon *d, const struct primary_report *r, const char *text, char **ret_error)
+{
+	const struct primary_server *found = NULL;
+	struct query q;
+	size_t n = 0;
+
+	query_parse(text, &q);
+	for (size_t i = 0; q.address.family && i < r->view.n; i++)
+		if (is_server(d, &q, &r->view.servers[i])) {
+			found = &r->view.servers[i];
+			n++;
+		}
+	if (n == 1)
+		return found;
+	*ret_error = xasprintf(n ? "%s has several servers of this name; add the port"
+				 : "%s is no server of this name; vipctl primary NAME lists them",
+		text);
+	return NULL;
+}
+
+/* The order ends the holder's connections. So it is refused where the name could not stay with the new server. */
+static char *find_objection(
+	const struct daemon *d, const struct primary_report *r, const struct primary_server *s)
+{
+	const struct primary_server *holder = r->outcome.holder;
+	size_t i = (size_t)(s - r->view.servers);
+	AUTO_FREE char *said = services_problem(d->intake.services, r->backends[i]);
+	char text[ENDPOINT_STRLEN], old[ENDPOINT_STRLEN];
+
+	endpoint_format(&s->id.address, s->id.port, text);
+	if (!s->passes || s->shaky || s->down)
+		return xasprintf("%s does not pass its check (%s%s%s); %s", text, check_word(d, r, i),
+			said ? ": " : "", str_or(said, ""),
+			s->unwatched  ? "start its host and its vipd first"
+			: r->view.any ? "start it first"
+				      : "promote it first: vipd only moves the name");
+	if (s->drained)
+		return xasprintf("%s is drained; undrain it first", text);
+	if (s->old && holder && holder != s && holder->old && holder->passes && !holder->down)
+		return xasprintf("both servers are on nodes with an older vipd, which choose by themselves; "
+				 "run vipctl drain --force %s",
+			endpoint_format(&holder->id.address, holder->id.port, old));
+	return NULL;
+}
+
+void view_give_primary(
+	struct daemon *d, const struct control_request *request, struct control_reply *reply)
+{
+	AUTO_REPORT r = {0};
+	AUTO_FREE char *error = NULL;
+	const struct vip *vip = find_name(d, str_or(control_argument(request, "q"), ""), &error);
+	const struct primary_server *s = NULL;
+	int result = 0;
+
+	reply->status = 404;
+	if (vip && keeper_report(d->primaries, vip, &r))
+		s = find_server(d, &r, str_or(control_argument(request, "server"), ""), &error);
+	if (s && (error = find_objection(d, &r, s)))
+		reply->status = 409;
+	if (!error && !(s == r.outcome.holder && r.view.heard && primary_is_served(r.outcome.state)))
+		result = keeper_give(d->primaries, vip, &s->id, str_or(control_argument(request, "by"), "?"));
+	if (result < 0) {
+		reply->status = 503;
+		error = xasprintf("cannot tell the other nodes: %s", strerror(-result));
+	}
+	reply->promised = !error;
+	if (error)
+		reply->body = put_error(error);
+	else
+		view_answer_when_saved(d, control_promise(request), name_view(d, vip), facts_file(d->facts), NULL);
+}

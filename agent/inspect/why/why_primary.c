@@ -1,0 +1,239 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/inspect/why/why_primary.h"
+
+#include "agent/inspect/why/reasons.h"
+#include "agent/inspect/why/why_input.h"
+#include "agent/sources/services/hosts.h"
+
+#define SEVERAL "several-primaries"
+#define PROMOTE "Promote a standby only when the old primary has stopped"
+
+_Static_assert(HOSTS_STALE_AFTER == PRIMARY_WAIT && PRIMARY_WAIT == 30 * NSEC_PER_SEC,
+	"the words name this time");
+
+struct telling {
+	const struct why_input *in;
+	const struct primary_report *r;
+	char holder[ENDPOINT_STRLEN], other[ENDPOINT_STRLEN];
+	char *name;
+	char *command; /* gives the name to `other` */
+};
+
+void primary_trouble_done(struct primary_trouble *t)
+{
+	free(t->text);
+	free(t->fix);
+}
+
+const char *why_primary_bar(enum primary_standing standing)
+{
+	if (standing == STANDING_LOST)
+		return "has lost the name, and has not been a standby since";
+	return standing == STANDING_RESTARTED
+		       ? "came back from a restart as a primary, while another server had the name"
+		       : NULL;
+}
+
+static const struct vip_backend *backend_of(
+	const struct primary_report *r, const struct primary_server *s)
+{
+	return r->backends[s - r->view.servers];
+}
+
+/* Its address, and its port if another server has the same address. */
+static char *format_command(const struct telling *t, const struct primary_server *s)
+{
+	const struct primary_view *v = &t->r->view;
+	char text[ENDPOINT_STRLEN] = "ADDRESS";
+
+	if (s)
+		ip_addr_format(&s->id.address, text);
+	for (size_t i = 0; s && i < v->n; i++)
+		if (&v->servers[i] != s && ip_addr_equal(&v->servers[i].id.address, &s->id.address))
+			endpoint_format(&s->id.address, s->id.port, text);
+	return xasprintf("vipctl primary %s %s", t->name, text);
+}
+
+static const char *bar_of_other(const struct telling *t)
+{
+	return why_primary_bar(primary_standing(t->r->record, &t->r->view, &t->r->outcome.other->id));
+}
+
+static struct primary_trouble tell_doubled(const struct telling *t)
+{
+	const char *bar = bar_of_other(t);
+
+	return (struct primary_trouble){SEVERAL,
+		xasprintf("has several primaries: %s keeps the name, and %s passes its check, too%s%s",
+			t->holder, t->other, bar ? ". That one " : "", str_or(bar, "")),
+		xasprintf("make %s a standby. If it is the right one, run %s", t->other, t->command)};
+}
+
+static struct primary_trouble tell_untaken(const struct telling *t)
+{
+	const struct primary_report *r = t->r;
+	char rival[ENDPOINT_STRLEN];
+
+	for (const struct primary_server *s = r->view.servers; s < r->view.servers + r->view.n; s++)
+		if (!r->view.any && s != r->outcome.other && s->passes && !s->down &&
+			primary_standing(r->record, &r->view, &s->id) == STANDING_FREE)
+			return (struct primary_trouble){SEVERAL,
+				xasprintf("has several primaries: %s and %s pass their checks, and neither "
+					  "has the name, so connections are refused",
+					t->other, endpoint_format(&s->id.address, s->id.port, rival)),
+				xasprintf("make one a standby; or name the right one, as in %s", t->command)};
+	return (struct primary_trouble){"primary-unknown",
+		xasprintf("refuses connections: %s passes its check, but has not taken the name%s",
+			t->other,
+			r->outcome.other->unwatched ? ", because its vipd does not answer"
+			: r->view.cut_off           ? ", because too few nodes reach each other"
+						    : " yet"),
+		xasprintf("if no other server is a primary, run %s", t->command)};
+}
+
+/* A holder that has passed before, and still listens, may be well: a promotion would make two. */
+static struct primary_trouble tell_missing(const struct telling *t)
+{
+	const struct primary_server *holder = t->r->outcome.holder;
+	const struct vip_backend *b = holder ? backend_of(t->r, holder) : NULL;
+	AUTO_FREE char *said = b ? services_problem(t->in->services, b) : NULL;
+	struct primary_trouble trouble = {"primary-missing"};
+
+	if (holder && holder->forced) {
+		trouble.text = xasprintf("refuses connections: its primary %s is drained", t->holder);
+		trouble.fix = xasprintf("vipctl undrain %s; or stop it, and promote a standby", t->holder);
+	} else if (b && b->failing && !b->notes->primary.standby && !holder->down && !holder->unwatched &&
+		   !port_state_refuses(readiness_find(t->in->readiness, t->r->vip, b).state)) {
+		trouble.text = xasprintf("has no primary, so new connections are refused: %s listens and has "
+					 "passed its check before, but fails it now%s%s",
+			t->holder, said ? ": " : "", str_or(said, ""));
+		trouble.fix = xstrdup("find out why its check fails. The server may be well, and keeps its "
+				      "open connections");
+	} else {
+		trouble.text = xstrdup("has no primary, so connections are refused: no server listens on a "
+				       "living host and passes its check");
+		trouble.fix = xasprintf("start the primary%s%s, or correct its check; vipctl primary %s shows "
+					"what each check says. " PROMOTE,
+			holder ? " " : "", t->holder, t->name);
+	}
+	return trouble;
+}
+
+static struct primary_trouble tell(const struct telling *t)
+{
+	const struct primary_outcome *o = &t->r->outcome;
+	char agent[IP_ADDR_STRLEN];
+
+	if (primary_is_served(o->state) && o->holder->down)
+		return (struct primary_trouble){"primary-missing",
+			xasprintf("has no primary on a living host, so connections wait for %s", t->holder),
+			o->other ? xasprintf("bring its host back. To go on with %s without its writes, run %s", t->other, t->command)
+				 : xstrdup("bring its host back. " PROMOTE)};
+	switch (o->state) {
+	case PRIMARY_SERVED:
+		break;
+	case PRIMARY_DOUBLED:
+		return tell_doubled(t);
+	case PRIMARY_STARTING:
+		return (struct primary_trouble){"primary-unknown",
+			xstrdup("refuses connections until this node has heard most others: its primary may have "
+				"changed meanwhile"),
+			xasprintf("wait, at most 30 s after the start of vipd; or run %s", t->command)};
+	case PRIMARY_MISSING:
+		return tell_missing(t);
+	case PRIMARY_BARRED:
+		return (struct primary_trouble){"primary-replaced",
+			xasprintf("refuses connections: only %s passes its check, and that server %s", t->other,
+				bar_of_other(t)),
+			xasprintf("start the primary%s%s, and make %s a standby. To go on with it without the "
+				  "primary's writes, run %s",
+				o->holder ? " " : "", t->holder, t->other, t->command)};
+	case PRIMARY_UNTAKEN:
+		return tell_untaken(t);
+	case PRIMARY_UNCHECKED:
+		return (struct primary_trouble){SEVERAL,
+			xasprintf("may have several primaries, so connections are refused: %s passes its check, and "
+				  "nobody has checked %s for more than 30 s",
+				t->other, t->holder),
+			xasprintf("start vipd on %s; or, if its server is not the primary any more, run %s",
+				ip_addr_format(&backend_of(t->r, o->holder)->agent, agent), t->command)};
+	case PRIMARY_CONFLICT:
+		return (struct primary_trouble){SEVERAL,
+			xstrdup("has several primaries: two servers took the name at the same time, and each may "
+				"have writes that the other lacks, so connections are refused"),
+			xasprintf("vipctl primary %s lists them. Make one a standby; or name the right one, as in %s",
+				t->name, t->command)};
+	}
+	return (struct primary_trouble){0};
+}
+
+struct primary_trouble why_primary_trouble(const struct why_input *in, const struct primary_report *r)
+{
+	const struct primary_server *holder = r->outcome.holder, *other = r->outcome.other;
+	AUTO_FREE char *name = view_vip_short_text(r->vip), *command = NULL;
+	struct telling t = {.in = in, .r = r, .name = name};
+
+	if (holder)
+		endpoint_format(&holder->id.address, holder->id.port, t.holder);
+	if (other)
+		endpoint_format(&other->id.address, other->id.port, t.other);
+	t.command = command = format_command(&t, other ? other : holder);
+	return tell(&t);
+}
+
+/* ---- the steps of `why` ---- */
+
+/* What the table says of such a server may be out of date, so this comes before any other advice. */
+static void check_unwatched(struct trace *t, const struct primary_report *r, bool troubled)
+{
+	char server[ENDPOINT_STRLEN], agent[IP_ADDR_STRLEN];
+
+	for (const struct primary_server *s = r->view.servers; s < r->view.servers + r->view.n; s++) {
+		AUTO_FREE char *fix = NULL;
+
+		if (!s->unwatched || s->down || r->view.any || r->outcome.state == PRIMARY_UNCHECKED ||
+			!(troubled || (s->stale && s == r->outcome.holder)))
+			continue;
+		fix = xasprintf("start vipd on %s before you change a server's role",
+			ip_addr_format(&backend_of(r, s)->agent, agent));
+		why_step(t, troubled ? SEVERITY_ERROR : SEVERITY_WARNING, fix,
+			"nobody checks %s, because vipd on %s does not answer: its role may have changed",
+			endpoint_format(&s->id.address, s->id.port, server), agent);
+	}
+}
+
+/* Without a word for it, a broken check fails just as that of a standby does. Only its output tells them apart. */
+static void check_own_standbys(struct trace *t, const struct primary_report *r)
+{
+	char server[ENDPOINT_STRLEN];
+
+	for (size_t i = 0; primary_is_served(r->outcome.state) && i < r->view.n; i++) {
+		const struct vip_backend *b = r->backends[i];
+		AUTO_FREE char *said = node_owns(t->in->node, &b->agent) && !notes_or_none(b->notes)->primary.standby
+					       ? services_problem(t->in->services, b)
+					       : NULL;
+
+		if (said)
+			why_step(t, SEVERITY_OK, NULL,
+				"%s on this node is a standby, because its check fails: %s",
+				endpoint_format(&b->address, b->port, server), said);
+	}
+}
+
+void why_check_primary(struct trace *t)
+{
+	CLEANUP(primary_report_done) struct primary_report r = {0};
+	CLEANUP(primary_trouble_done) struct primary_trouble trouble = {0};
+	char holder[ENDPOINT_STRLEN];
+
+	if (!keeper_report(t->in->primaries, t->object->vip, &r))
+		return;
+	trouble = why_primary_trouble(t->in, &r);
+	check_unwatched(t, &r, trouble.id);
+	if (trouble.id)
+		why_step(t, SEVERITY_ERROR, trouble.fix, "it %s", trouble.text);
+	else
+		why_step(t, SEVERITY_OK, NULL, "the primary is %s",
+			endpoint_format(&r.outcome.holder->id.address, r.outcome.holder->id.port, holder));
+	check_own_standbys(t, &r);
+}

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/* The state of a name with `primary` in words, for `why`, the list of problems and `vipctl primary`. */
+#include "agent/inspect/why/why_steps.h"
+#include "agent/primary/keeper.h"
+
+struct primary_trouble {
+	const char *id; /* of its kind of problem; NULL: there is none */
+	char *text;     /* it follows the name: "has several primaries: ..." */
+	char *fix;      /* the command that ends it */
+};
+void primary_trouble_done(struct primary_trouble *t);
+
+/* Of `in` it needs `readiness`. With `services`, the text may have the output of a check. */
+struct primary_trouble why_primary_trouble(
+	const struct why_input *in, const struct primary_report *r);
+/* Why a server must not take the name; NULL: it may. */
+const char *why_primary_bar(enum primary_standing standing);
+
+/* Adds the steps for the traced VIP. */
+void why_check_primary(struct trace *t);

@@ -1,0 +1,548 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/primary/keeper.h"
+
+#include <inttypes.h>
+#include <sys/param.h>
+#include <time.h>
+
+#include "agent/base/array.h"
+#include "agent/base/checksum.h"
+#include "agent/base/log.h"
+#include "agent/base/loop.h"
+#include "agent/readiness/roles.h"
+#include "agent/table/names.h"
+#include "agent/table/vip_label.h"
+
+#define KEY "primary/"
+/* Shorter than the pause between two attempts of a check, so that none is missed. */
+#define INTERVAL (250 * NSEC_PER_MSEC)
+/* While this node offers no primary, all that can be due may take this long. */
+#define IDLE_INTERVAL NSEC_PER_SEC
+/* A record ends when nobody has offered its name for so long. */
+#define RECORD_LIFE (86400 * NSEC_PER_SEC)
+/* Many nodes may have the same news. Each waits up to this for each member, so that mostly one writes it. */
+#define SPREAD_PER_NODE (50 * NSEC_PER_MSEC)
+
+struct name {
+	uint64_t id; /* a checksum of `text` */
+	char *text;  /* "tcp db.vip.internal:5432"; NULL: it was never in the table */
+	struct primary_record record;
+	const struct vip *vips[2]; /* in the table; NULL: it has no more */
+	nsec_t offered_at;
+	nsec_t write_at; /* 0: the document has all that the record has */
+	uint32_t logged; /* the last term that the log has told */
+	bool is_author;  /* this node has changed the record itself */
+};
+
+/* A server that this node checks. */
+struct own {
+	uint64_t name;
+	struct service_key server;
+	uint64_t serial; /* of the last attempt that the watch has taken */
+	struct primary_watch watch;
+};
+
+struct keeper {
+	const struct config *config;
+	const struct node *node;
+	struct cluster *cluster;
+	struct facts *facts;
+	struct checker *checker;
+	struct services *services;
+	const struct vip_table *table;
+	size_t n_names, n_own;
+	struct name *names; /* sorted by id */
+	struct own *own;
+	nsec_t started;
+	bool heard;
+	bool changed; /* the judge has to be told */
+	sd_event_source *timer;
+};
+
+/* ---- names ---- */
+
+static char *format_name(uint8_t protocol, const char *name, const struct ip_addr *a, uint16_t port)
+{
+	char address[IP_ADDR_STRLEN];
+
+	return xasprintf("%s %s:%u", protocol == IPPROTO_UDP ? "udp" : "tcp",
+		name ? name : ip_addr_format(a, address), port);
+}
+
+static char *name_of_vip(const struct vip *vip)
+{
+	return format_name(vip->key.protocol, vip->name, &vip->key.address, vip->key.port);
+}
+
+static uint64_t id_of(const char *text)
+{
+	return checksum_add(CHECKSUM_START, text, strlen(text));
+}
+
+static int cmp_id(const void *name, const void *id)
+{
+	return COMPARE(((const struct name *)name)->id, *(const uint64_t *)id);
+}
+
+static struct name *find_name(const struct keeper *k, const char *text)
+{
+	uint64_t id = id_of(text);
+
+	return array_find(k->names, k->n_names, sizeof(*k->names), &id, cmp_id);
+}
+
+static struct name *get_name(struct keeper *k, uint64_t id)
+{
+	size_t at = array_lower_bound(k->names, k->n_names, sizeof(*k->names), &id, cmp_id);
+
+	if (at == k->n_names || k->names[at].id != id)
+		*ARRAY_INSERT(k->names, k->n_names, at) =
+			(struct name){.id = id, .offered_at = now_ns()};
+	return &k->names[at];
+}
+
+static void name_done(struct name *n)
+{
+	primary_record_done(&n->record);
+	free(n->text);
+}
+
+/* ---- what the rules see ---- */
+
+static struct service_key server_of(const struct vip_backend *b)
+{
+	return (struct service_key){b->options->elsewhere ? b->address : b->agent, b->port};
+}
+
+static bool is_server(const struct vip_backend *b)
+{
+	return options_or_none(b->options)->primary && !b->refused;
+}
+
+static struct primary_server describe(
+	const struct keeper *k, const struct vip_backend *b, const struct evidence *e)
+{
+	const struct backend_notes *notes = notes_or_none(b->notes);
+	const struct overlay_node *n = liveness_find(cluster_liveness(k->cluster), &b->agent);
+	enum health health = judge_health(b, e);
+	bool closed = port_state_refuses(e->port) && k->config->check_listening;
+
+	return (struct primary_server){.id = server_of(b),
+		.passes = b->weight && !b->failing && e->port != PORT_UNHEALTHY && !closed,
+		.shaky = notes->primary.shaky,
+		.down = health == HEALTH_DOWN || health == HEALTH_CONFIRMED,
+		.unknown = b->remembered,
+		.unwatched = !node_owns(k->node, &b->agent) && !(n && n->status == GOSSIP_STATUS_UP),
+		.stale = notes->stale,
+		.drained = e->drained,
+		.forced = e->forced,
+		.in_kernel = e->in_kernel,
+		.old = notes->primary.old,
+		.reign = notes->primary.reign};
+}
+
+static struct primary_report report_new(const struct keeper *k, const struct name *n)
+{
+	static const struct primary_record none;
+
+	return (struct primary_report){.vip = n ? n->vips[0] : NULL,
+		.record = n ? &n->record : &none,
+		.view = {.any = true,
+			.heard = k->heard,
+			.waited = now_ns() >= k->started + PRIMARY_WAIT,
+			.cut_off = liveness_get_self(cluster_liveness(k->cluster)) != GOSSIP_SELF_WELL}};
+}
+
+/* A server passes if it does in one address family. */
+static void report_add(const struct keeper *k, struct primary_report *r, const struct vip *vip,
+	const struct evidence *evidence)
+{
+	struct primary_view *v = &r->view;
+
+	for (size_t i = 0; i < vip->n_backends; i++) {
+		const struct vip_backend *b = &vip->backends[i];
+		struct primary_server s;
+		size_t at, n = v->n;
+
+		if (!is_server(b))
+			continue;
+		s = describe(k, b, &evidence[i]);
+		v->any &= b->options->primary == PRIMARY_ANY;
+		at = array_lower_bound(v->servers, v->n, sizeof(s), &s.id, array_cmp_service);
+		if (at == v->n || !service_key_equal(&v->servers[at].id, &s.id)) {
+			*ARRAY_INSERT(v->servers, v->n, at) = s;
+			*ARRAY_INSERT(r->backends, n, at) = b;
+		} else if (s.passes && !v->servers[at].passes) {
+			v->servers[at] = s;
+			r->backends[at] = b;
+		}
+	}
+}
+
+static struct primary_report report_of(const struct keeper *k, const struct name *n)
+{
+	struct primary_report r = report_new(k, n);
+	size_t n_healths;
+	const struct node_health *healths =
+		liveness_healths(cluster_liveness(k->cluster), &n_healths);
+
+	for (size_t i = 0; i < ARRAY_SIZE(n->vips) && n->vips[i]; i++) {
+		AUTO_FREE struct evidence *evidence = readiness_evidence(
+			checker_readiness(k->checker), n->vips[i], healths, n_healths);
+
+		report_add(k, &r, n->vips[i], evidence);
+	}
+	r.outcome = primary_decide(r.record, &r.view);
+	return r;
+}
+
+void primary_report_done(struct primary_report *r)
+{
+	free(r->view.servers);
+	free(r->backends);
+}
+
+static const struct primary_server *find_server(
+	const struct primary_view *v, const struct service_key *id)
+{
+	return array_find(v->servers, v->n, sizeof(*v->servers), id, array_cmp_service);
+}
+
+/* For the judge. Both families follow one record, and each looks only at its own ports. */
+static void assign_roles(void *userdata, const struct vip *vip, struct evidence *evidence)
+{
+	const struct keeper *k = userdata;
+	AUTO_FREE char *text = name_of_vip(vip);
+	CLEANUP(primary_report_done) struct primary_report r = report_new(k, find_name(k, text));
+
+	report_add(k, &r, vip, evidence);
+	r.outcome = primary_decide(r.record, &r.view);
+	for (size_t i = 0; i < vip->n_backends; i++)
+		if (is_server(&vip->backends[i])) {
+			struct service_key id = server_of(&vip->backends[i]);
+
+			evidence[i].role =
+				primary_role(r.record, &r.view, &r.outcome, find_server(&r.view, &id));
+		}
+}
+
+/* ---- the documents ---- */
+
+static int write_document(struct keeper *k, struct name *n, const char *text)
+{
+	AUTO_FREE char *key = xasprintf(KEY "%016" PRIx64, n->id);
+	int r;
+
+	n->write_at = 0;
+	r = facts_write(k->facts, key, facts_version(k->facts, key), (const uint8_t *)text, strlen(text));
+	if (r < 0)
+		log_error("%s: cannot tell the other nodes who is the primary: %s",
+			str_or(n->text, key), strerror(-r));
+	return r;
+}
+
+static int write_record(struct keeper *k, struct name *n)
+{
+	AUTO_FREE char *text = primary_record_format(&n->record, str_or(n->text, "?"));
+
+	return write_document(k, n, text);
+}
+
+static void write_soon(struct keeper *k, struct name *n)
+{
+	nsec_t spread = SPREAD_PER_NODE * liveness_count_all(cluster_liveness(k->cluster));
+	uint64_t luck = checksum_add(cluster_id(k->cluster), &n->id, sizeof(n->id));
+
+	if (!n->write_at)
+		n->write_at = now_ns() + (n->is_author ? 0 : luck % (spread + 1));
+}
+
+static void take_document(void *userdata, const struct document *d)
+{
+	struct keeper *k = userdata;
+	CLEANUP(primary_record_done) struct primary_record told = {0};
+	struct name *n;
+
+	if (d->head.node != DOCUMENT_OF_CLUSTER || strncmp(d->head.key, KEY, strlen(KEY)) != 0)
+		return;
+	n = get_name(k, strtoull(d->head.key + strlen(KEY), NULL, 16));
+	told = primary_record_parse(d->bytes, d->n);
+	if (!d->n && !n->vips[0]) /* it has ended */
+		primary_record_done(&n->record);
+	k->changed |= primary_record_merge(&n->record, &told);
+	if (primary_record_merge(&told, &n->record))
+		write_soon(k, n);
+	else
+		n->write_at = 0;
+	timer_at(k->timer, 0);
+}
+
+static void on_fact(void *userdata, uint64_t node, const char *key)
+{
+	struct keeper *k = userdata;
+	const struct document *d = node == DOCUMENT_OF_CLUSTER ? facts_find(k->facts, node, key) : NULL;
+
+	if (d)
+		take_document(k, d);
+}
+
+/* ---- this node's servers ---- */
+
+static struct name *name_of_offer(const struct keeper *k, const struct offered *o)
+{
+	AUTO_FREE char *text = NULL;
+	char name[NAMES_MAX + 1];
+	struct vip_label label;
+	const char *error;
+
+	if (vip_label_parse(o->vip, &label, &error) < 0 ||
+		(!label.address.family &&
+			vip_label_name(o->vip, label.n_name, k->config->services_zone, name,
+				sizeof(name), &error) < 0))
+		return NULL;
+	text = format_name(o->protocol, label.address.family ? NULL : name, &label.address, label.port);
+	return find_name(k, text);
+}
+
+static struct own *get_own(struct keeper *k, const struct name *n, const struct service_key *server,
+	const struct offered *o)
+{
+	for (struct own *own = k->own; own && own < k->own + k->n_own; own++)
+		if (own->name == n->id && service_key_equal(&own->server, server))
+			return own;
+	*ARRAY_ADD(k->own, k->n_own) =
+		(struct own){n->id, *server, .watch.standby_socket = o->standby_socket};
+	return &k->own[k->n_own - 1];
+}
+
+/* A socket that this host does not show is in a container or on another machine. Then only a closed port tells of a restart. */
+static void take_attempt(const struct keeper *k, struct own *own, const struct primary_report *r,
+	const struct primary_server *s, const struct offered *o)
+{
+	const struct check_attempt *a = services_last_attempt(k->services, o);
+	const struct vip_backend *b = r->backends[s - r->view.servers];
+	struct primary_attempt attempt;
+
+	if (!a || a->serial == own->serial)
+		return;
+	attempt = (struct primary_attempt){.answer = a->answer,
+		.socket = a->socket,
+		.built_in = attempt_knows_standby(o->check),
+		.passed_before = o->state == OFFERED_PASSES || o->state == OFFERED_FAILS};
+	if (!a->socket)
+		attempt.socket = a->answer != ANSWER_BROKEN ||
+				 !port_state_refuses(readiness_find(checker_readiness(k->checker), r->vip, b).state);
+	own->serial = a->serial;
+	primary_watch_take(&own->watch, r->record, &r->view, s, &attempt);
+}
+
+/* Of the nodes that offer a server at another address, the one whose offer is in the table speaks for it. */
+static void step_own(struct keeper *k, struct name *n, size_t i)
+{
+	const struct offered *o = &services_own(k->services)->list[i];
+	const struct service_key id = {o->address.family ? o->address : *node_main_address(k->node), o->port};
+	CLEANUP(primary_report_done) struct primary_report r = report_of(k, n);
+	const struct primary_server *s = find_server(&r.view, &id);
+	struct own *own = get_own(k, n, &id, o);
+	bool wrote = o->words.old && o->words.replaced && k->heard;
+	enum primary_standing standing;
+
+	if (!s)
+		return;
+	take_attempt(k, own, &r, s, o);
+	if (wrote) /* the last release has stored that */
+		primary_record_state(&n->record, &id, true);
+	if (node_owns(k->node, &r.backends[s - r.view.servers]->agent))
+		wrote |= primary_step(&own->watch, &n->record, &r.view, s, (uint64_t)time(NULL));
+	if (wrote || n->write_at) {
+		k->changed = n->is_author = true;
+		(void)write_record(k, n);
+	}
+	standing = primary_standing(&n->record, &r.view, &id);
+	if (k->heard)
+		services_set_primary(k->services, i,
+			standing == STANDING_HOLDS ? primary_reign(&n->record) : 0,
+			standing == STANDING_LOST || standing == STANDING_RESTARTED,
+			own->watch.standby_socket);
+}
+
+/* ---- time ---- */
+
+static void log_holder(struct name *n)
+{
+	uint32_t term = primary_record_term(&n->record);
+	char server[ENDPOINT_STRLEN];
+
+	for (const struct primary_entry *e = n->record.entries;
+		n->logged != term && e && e < n->record.entries + n->record.n; e++)
+		if (e->held == term)
+			log_notice("%s: the primary is %s, in term %" PRIu32 "%s%s", n->text,
+				endpoint_format(&e->server.address, e->server.port, server), term,
+				*e->by ? ", by order of " : "", e->by);
+	n->logged = term;
+}
+
+static void step_name(struct keeper *k, struct name *n)
+{
+	CLEANUP(primary_report_done) struct primary_report r = report_of(k, n);
+
+	n->offered_at = now_ns();
+	if (primary_follow_old(&n->record, &r.view)) {
+		k->changed = true;
+		write_soon(k, n);
+	}
+	log_holder(n);
+}
+
+static void look_who_is_heard(struct keeper *k)
+{
+	size_t n_missed, n_members = cluster_off(k->cluster) ? 0 : cluster_count_remembered(k->cluster, &n_missed);
+
+	k->heard = primary_has_heard(!(k->table->incomplete & TABLE_SERVICES),
+		liveness_count(cluster_liveness(k->cluster), GOSSIP_STATUS_UP), n_members,
+		now_ns() >= k->started + PRIMARY_WAIT);
+	k->changed |= k->heard;
+}
+
+static void step_names(struct keeper *k)
+{
+	if (!k->heard)
+		look_who_is_heard(k);
+	for (size_t i = 0; i < k->n_names; i++)
+		if (k->names[i].vips[0])
+			step_name(k, &k->names[i]);
+}
+
+static void tell_judge(struct keeper *k)
+{
+	if (k->changed)
+		checker_roles_changed(k->checker);
+	k->changed = false;
+}
+
+/* Returns whether this node offers a primary. */
+static bool step_offers(struct keeper *k)
+{
+	bool offers = false;
+
+	for (size_t i = 0; i < services_own(k->services)->n; i++) {
+		const struct offered *o = &services_own(k->services)->list[i];
+		struct name *n = o->options.primary ? name_of_offer(k, o) : NULL;
+
+		offers |= n != NULL;
+		if (n && n->vips[0])
+			step_own(k, n, i);
+	}
+	return offers;
+}
+
+static int on_timer(sd_event_source *source, uint64_t usec, void *userdata)
+{
+	struct keeper *k = userdata;
+	bool offers;
+
+	if (!k->table)
+		return 0;
+	step_names(k);
+	offers = step_offers(k);
+	for (size_t i = k->n_names; i-- > 0;) {
+		struct name *n = &k->names[i];
+
+		if (n->record.n && now_ns() > n->offered_at + RECORD_LIFE && !k->table->incomplete)
+			(void)write_document(k, n, "");
+		else if (n->write_at && n->write_at <= now_ns())
+			(void)write_record(k, n);
+		if (!n->record.n && !n->vips[0]) {
+			name_done(n);
+			ARRAY_REMOVE(k->names, k->n_names, i);
+		}
+	}
+	if ((k->n_names || !k->heard) && !timer_is_on(k->timer))
+		timer_at(k->timer, now_ns() + (offers || !k->heard ? INTERVAL : IDLE_INTERVAL));
+	tell_judge(k);
+	return 0;
+}
+
+void keeper_set_table(struct keeper *k, const struct vip_table *table)
+{
+	k->table = table;
+	for (size_t i = 0; i < k->n_names; i++)
+		memset(k->names[i].vips, 0, sizeof(k->names[i].vips));
+	for (const struct vip *vip = table->vips; vip && vip < table->vips + table->n_vips; vip++) {
+		char *text = vip_options_of(vip).primary ? name_of_vip(vip) : NULL;
+		struct name *n = text ? get_name(k, id_of(text)) : NULL;
+
+		if (!n)
+			continue;
+		free(n->text);
+		n->text = text;
+		n->vips[n->vips[0] != NULL] = vip;
+	}
+	step_names(k); /* before the kernel gets the table: an upgrade must not close the name */
+	tell_judge(k);
+	timer_at(k->timer, 0);
+}
+
+/* ---- for people ---- */
+
+bool keeper_report(const struct keeper *k, const struct vip *vip, struct primary_report *ret)
+{
+	AUTO_FREE char *text = name_of_vip(vip);
+	const struct name *n = k ? find_name(k, text) : NULL;
+
+	if (!n || !n->vips[0])
+		return false;
+	*ret = report_of(k, n);
+	return true;
+}
+
+const struct vip *keeper_next(const struct keeper *k, size_t *at)
+{
+	while (*at < k->n_names)
+		if (k->names[(*at)++].vips[0])
+			return k->names[*at - 1].vips[0];
+	return NULL;
+}
+
+/* The operator knows more than this node could hear. */
+int keeper_give(
+	struct keeper *k, const struct vip *vip, const struct service_key *server, const char *by)
+{
+	AUTO_FREE char *text = name_of_vip(vip);
+	struct name *n = find_name(k, text);
+
+	primary_record_give(&n->record, server, (uint64_t)time(NULL), by);
+	k->heard = k->changed = n->is_author = true;
+	timer_at(k->timer, 0);
+	return write_record(k, n);
+}
+
+/* ---- life ---- */
+
+struct keeper *keeper_new(sd_event *loop, const struct config *config, const struct node *node,
+	struct cluster *cluster, struct facts *facts, struct checker *checker,
+	struct services *services)
+{
+	struct keeper *k = xcalloc(1, sizeof(*k));
+
+	*k = (struct keeper){config, node, cluster, facts, checker, services, .started = now_ns()};
+	k->timer = loop_timer(loop, on_timer, k);
+	facts_each(facts, take_document, k);
+	facts_listen(facts, on_fact, k);
+	readiness_set_roles(checker_readiness(checker), &(struct role_finder){assign_roles, k});
+	return k;
+}
+
+struct keeper *keeper_free(struct keeper *k)
+{
+	if (!k)
+		return NULL;
+	readiness_set_roles(checker_readiness(k->checker), &(struct role_finder){0});
+	for (size_t i = 0; i < k->n_names; i++)
+		name_done(&k->names[i]);
+	free(k->names);
+	free(k->own);
+	sd_event_source_disable_unref(k->timer);
+	free(k);
+	return NULL;
+}

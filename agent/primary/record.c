@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/primary/record.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/param.h>
+
+#include "agent/base/array.h"
+#include "agent/base/util.h"
+
+void primary_record_done(struct primary_record *r)
+{
+	free(r->entries);
+	*r = (struct primary_record){0};
+}
+
+uint32_t primary_record_term(const struct primary_record *r)
+{
+	uint32_t term = 0;
+
+	for (size_t i = 0; i < r->n; i++)
+		term = MAX(term, r->entries[i].held);
+	return term;
+}
+
+const struct primary_entry *primary_record_find(
+	const struct primary_record *r, const struct service_key *server)
+{
+	return array_find(r->entries, r->n, sizeof(*r->entries), server, array_cmp_service);
+}
+
+/* A server takes the term after the one that it knows. So a statement is as new as its term only if it came later. */
+enum primary_standing primary_record_standing(
+	const struct primary_record *r, const struct service_key *server)
+{
+	const struct primary_entry *e = primary_record_find(r, server);
+
+	if (e && e->held > e->stated)
+		return e->held == primary_record_term(r) ? STANDING_HOLDS : STANDING_LOST;
+	return e && e->statement % 2 ? STANDING_RESTARTED : STANDING_FREE;
+}
+
+/* ---- changes ---- */
+
+static uint32_t mentioned(const struct primary_entry *e)
+{
+	return MAX(e->held, e->stated);
+}
+
+static void drop_oldest(struct primary_record *r)
+{
+	size_t oldest = 0;
+
+	for (size_t i = 1; i < r->n; i++) {
+		const struct primary_entry *e = &r->entries[i], *o = &r->entries[oldest];
+
+		if ((COMPARE(mentioned(e), mentioned(o)) ?: COMPARE(e->held, o->held)) < 0)
+			oldest = i;
+	}
+	ARRAY_REMOVE(r->entries, r->n, oldest);
+}
+
+static bool merge_entry(struct primary_record *r, const struct primary_entry *from)
+{
+	size_t at = array_lower_bound(r->entries, r->n, sizeof(*from), from, array_cmp_service);
+	struct primary_entry *e;
+	bool term, statement;
+
+	if (!primary_record_find(r, &from->server)) {
+		*ARRAY_INSERT(r->entries, r->n, at) = *from;
+		if (r->n > PRIMARY_SERVERS_MAX)
+			drop_oldest(r);
+		return primary_record_find(r, &from->server);
+	}
+	e = &r->entries[at];
+	term = (COMPARE(from->held, e->held) ?: COMPARE(from->since, e->since)
+			?: strcmp(from->by, e->by)) > 0;
+	statement = (COMPARE(from->stated, e->stated) ?: COMPARE(from->statement, e->statement)) > 0;
+	if (term) {
+		e->held = from->held;
+		e->since = from->since;
+		strcpy(e->by, from->by);
+	}
+	if (statement) {
+		e->stated = from->stated;
+		e->statement = from->statement;
+	}
+	return term || statement;
+}
+
+bool primary_record_merge(struct primary_record *to, const struct primary_record *from)
+{
+	bool news = from->spoken > to->spoken;
+
+	to->spoken = MAX(to->spoken, from->spoken);
+	for (size_t i = 0; i < from->n; i++)
+		news |= merge_entry(to, &from->entries[i]);
+	return news;
+}
+
+/* It comes from people or other nodes, is one word of a line, and is shown. */
+static void set_by(struct primary_entry *e, const char *by)
+{
+	snprintf(e->by, sizeof(e->by), "%s", strcmp(by, "-") == 0 ? "" : by);
+	for (char *c = e->by; *c; c++)
+		if (*c <= ' ' || *c > '~')
+			*c = '?';
+}
+
+void primary_record_give(
+	struct primary_record *r, const struct service_key *server, uint64_t since, const char *by)
+{
+	struct primary_entry e = {*server, primary_record_term(r) + 1, since};
+
+	set_by(&e, by);
+	merge_entry(r, &e);
+}
+
+void primary_record_state(struct primary_record *r, const struct service_key *server, bool barred)
+{
+	const struct primary_entry *last = primary_record_find(r, server);
+	struct primary_entry e = {*server, .stated = primary_record_term(r)};
+
+	e.statement = (last ? last->statement / 2 * 2 : 0) + 2 + barred;
+	merge_entry(r, &e);
+}
+
+/* ---- as text ---- */
+
+char *primary_record_format(const struct primary_record *r, const char *name)
+{
+	char *text, address[IP_ADDR_STRLEN];
+	size_t n;
+	FILE *f = open_memstream(&text, &n);
+
+	if (!f)
+		abort(); /* out of memory */
+	fprintf(f, "name %s\nspoken %" PRIu32 "\n", name, r->spoken);
+	for (const struct primary_entry *e = r->entries; e && e < r->entries + r->n; e++)
+		fprintf(f, "server %s %u %" PRIu32 " %" PRIu32 " %" PRIu32 " %" PRIu64 " %s\n",
+			ip_addr_format(&e->server.address, address), e->server.port, e->held,
+			e->stated, e->statement, e->since, *e->by ? e->by : "-");
+	fclose(f);
+	return text;
+}
+
+/* Nine digits keep the numbers far from where they would wrap. */
+static bool parse_entry(const char *line, struct primary_entry *e)
+{
+	char address[IP_ADDR_STRLEN], numbers[3][11], by[PRIMARY_BY_MAX + 1];
+	unsigned int port;
+
+	if (sscanf(line, "server %45s %5u %10[0-9] %10[0-9] %10[0-9] %11" SCNu64 " %63s", address,
+		    &port, numbers[0], numbers[1], numbers[2], &e->since, by) != 7 ||
+		strlen(numbers[0]) > 9 || strlen(numbers[1]) > 9 || strlen(numbers[2]) > 9 ||
+		port > UINT16_MAX || ip_addr_parse(address, &e->server.address) < 0)
+		return false;
+	e->server.port = (uint16_t)port;
+	e->held = (uint32_t)strtoul(numbers[0], NULL, 10);
+	e->stated = (uint32_t)strtoul(numbers[1], NULL, 10);
+	e->statement = (uint32_t)strtoul(numbers[2], NULL, 10);
+	set_by(e, by);
+	return true;
+}
+
+struct primary_record primary_record_parse(const void *bytes, size_t n)
+{
+	AUTO_FREE char *text = xstrndup(n ? bytes : "", n);
+	struct primary_record r = {0};
+	char *save = NULL;
+
+	for (char *line = strtok_r(text, "\n", &save); line; line = strtok_r(NULL, "\n", &save)) {
+		struct primary_entry e = {0};
+
+		if (parse_entry(line, &e))
+			merge_entry(&r, &e);
+		else
+			(void)sscanf(line, "spoken %9" SCNu32, &r.spoken);
+	}
+	return r;
+}

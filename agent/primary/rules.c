@@ -1,0 +1,258 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/primary/rules.h"
+
+#include <limits.h>
+#include <sys/param.h>
+
+/* Between the reigns of two terms: more than the take-overs that nodes of earlier releases can count in one. */
+#define REIGN_STEP 1000
+#define REIGN_MAX 999999000 /* they read nine digits */
+
+#define EACH_SERVER(s, v) \
+	for (const struct primary_server *s = (v)->servers; s && s < (v)->servers + (v)->n; s++)
+
+/* A majority has a node that saw the last change. */
+bool primary_has_heard(bool compared, size_t n_up, size_t n_members, bool waited)
+{
+	return waited || (compared && 2 * (n_up + 1) > n_members + 1);
+}
+
+/* The next holder after `e`, or the first one; NULL: there is none. */
+static const struct primary_entry *next_holder(
+	const struct primary_record *r, const struct primary_entry *e)
+{
+	for (size_t i = e ? (size_t)(e - r->entries) + 1 : 0; i < r->n; i++)
+		if (primary_record_standing(r, &r->entries[i].server) == STANDING_HOLDS)
+			return &r->entries[i];
+	return NULL;
+}
+
+static bool has_conflict(const struct primary_record *r, const struct primary_view *v)
+{
+	const struct primary_entry *first = next_holder(r, NULL);
+
+	return !v->any && first && next_holder(r, first);
+}
+
+enum primary_standing primary_standing(
+	const struct primary_record *r, const struct primary_view *v, const struct service_key *id)
+{
+	const struct primary_entry *first = v->any ? next_holder(r, NULL) : NULL;
+
+	if (!v->any)
+		return primary_record_standing(r, id);
+	return first && service_key_equal(&first->server, id) ? STANDING_HOLDS : STANDING_FREE;
+}
+
+/* The first one that is offered, other than `but`. */
+static const struct primary_server *find_holder(const struct primary_record *r,
+	const struct primary_view *v, const struct primary_server *but)
+{
+	EACH_SERVER(s, v)
+		if (s != but && primary_standing(r, v, &s->id) == STANDING_HOLDS)
+			return s;
+	return NULL;
+}
+
+/* Whether it could take connections now. With `yes`, one failed check may be a demotion. */
+static bool works(const struct primary_view *v, const struct primary_server *s)
+{
+	return s && s->passes && (v->any || !s->shaky) && !s->down && !s->forced;
+}
+
+/* ---- what every node does ---- */
+
+/* Another server that says that it is the primary; one that is not barred comes first. */
+static const struct primary_server *find_other(const struct primary_record *r,
+	const struct primary_view *v, const struct primary_server *holder)
+{
+	const struct primary_server *found = NULL;
+
+	EACH_SERVER(s, v)
+		if (s != holder && works(v, s) && !(s->drained && works(v, holder)) &&
+			(!found || primary_standing(r, v, &found->id) != STANDING_FREE))
+			found = s;
+	return found;
+}
+
+/* The stored record may be old, and the kernel is not older. After a boot it has nothing. */
+static struct primary_outcome keep_kernel(const struct primary_view *v)
+{
+	EACH_SERVER(s, v)
+		if (s->in_kernel && s->passes && !s->forced)
+			return (struct primary_outcome){PRIMARY_SERVED, s};
+	return (struct primary_outcome){PRIMARY_STARTING};
+}
+
+struct primary_outcome primary_decide(const struct primary_record *r, const struct primary_view *v)
+{
+	const struct primary_server *holder = find_holder(r, v, NULL);
+	const struct primary_server *other = find_other(r, v, holder);
+	bool is_free = other && primary_standing(r, v, &other->id) == STANDING_FREE;
+
+	if (!v->heard)
+		return keep_kernel(v);
+	if (has_conflict(r, v))
+		return (struct primary_outcome){PRIMARY_CONFLICT, holder, find_holder(r, v, holder)};
+	if (!holder || !holder->passes || holder->forced)
+		return (struct primary_outcome){!other    ? PRIMARY_MISSING
+						: is_free ? PRIMARY_UNTAKEN
+							  : PRIMARY_BARRED,
+			holder, other};
+	if (v->any || !other)
+		return (struct primary_outcome){PRIMARY_SERVED, holder};
+	if (holder->stale && !holder->down && is_free && !other->stale)
+		return (struct primary_outcome){PRIMARY_UNCHECKED, holder, other};
+	return (struct primary_outcome){PRIMARY_DOUBLED, holder, other};
+}
+
+/* Connections end only where the record says that the name has gone to another server. */
+enum role primary_role(const struct primary_record *r, const struct primary_view *v,
+	const struct primary_outcome *outcome, const struct primary_server *s)
+{
+	bool holds = primary_standing(r, v, &s->id) == STANDING_HOLDS;
+
+	if (s == outcome->holder && primary_is_served(outcome->state))
+		return ROLE_PRIMARY;
+	if (!v->heard || !primary_record_term(r))
+		return primary_is_served(outcome->state) ? ROLE_STANDBY : ROLE_WAITING;
+	if (holds)
+		return outcome->state == PRIMARY_CONFLICT ? ROLE_TIED : ROLE_WAITING;
+	return !v->any && works(v, s) && !s->drained ? ROLE_RIVAL : ROLE_STANDBY;
+}
+
+/* ---- what a server's own node does ---- */
+
+/* Whether a failure of its check says nothing, because the check would say "standby". */
+static bool has_the_word(const struct primary_watch *w, const struct primary_record *r,
+	const struct primary_server *own)
+{
+	const struct primary_entry *e = primary_record_find(r, &own->id);
+
+	return w->last.built_in || (r->spoken && r->spoken >= (e ? e->held : 0));
+}
+
+static bool is_standby(const struct primary_watch *w, const struct primary_record *r,
+	const struct primary_server *own)
+{
+	unsigned int enough =
+		w->last.passed_before ? PRIMARY_FAILURES : PRIMARY_FAILURES_AFTER_BOOT;
+
+	return w->last.answer == ANSWER_STANDBY ||
+	       (!has_the_word(w, r, own) && w->n_beside >= enough);
+}
+
+void primary_watch_take(struct primary_watch *w, const struct primary_record *r,
+	const struct primary_view *v, const struct primary_server *own,
+	const struct primary_attempt *attempt)
+{
+	bool failed = attempt->answer == ANSWER_BROKEN && attempt->socket;
+
+	if (!failed || attempt->socket != w->last.socket)
+		w->n_failed = w->n_beside = 0;
+	w->last = *attempt;
+	w->n_failed += failed;
+	w->n_beside = failed && works(v, find_holder(r, v, own)) ? w->n_beside + 1 : 0;
+	if (attempt->socket != w->standby_socket)
+		w->standby_socket = 0;
+	if (attempt->answer == ANSWER_STANDBY ||
+		(!has_the_word(w, r, own) && w->n_failed >= PRIMARY_FAILURES))
+		w->standby_socket = attempt->socket;
+}
+
+/* The greater, the better its claim to the next term. 0: it has none. */
+static unsigned int rank_of(
+	const struct primary_record *r, const struct primary_view *v, const struct primary_server *s)
+{
+	enum primary_standing standing = primary_standing(r, v, &s->id);
+
+	/* Each of the two may have writes that the other lacks. Only an operator or a demotion chooses. */
+	if (standing == STANDING_HOLDS && has_conflict(r, v))
+		return s->drained ? 0 : UINT_MAX;
+	if (!works(v, s) || (standing != STANDING_HOLDS && standing != STANDING_FREE))
+		return 0;
+	/* It could not take its turn. */
+	if (v->any && standing == STANDING_FREE && s->unwatched)
+		return 0;
+	return s->drained ? 1 : 2;
+}
+
+/* With `any`, the first of equals is. With `yes`, none of them. */
+static bool is_next(const struct primary_record *r, const struct primary_view *v,
+	const struct primary_server *own)
+{
+	unsigned int rank = rank_of(r, v, own);
+
+	EACH_SERVER(s, v) {
+		bool gives_way = v->any && s > own && s != find_holder(r, v, NULL);
+
+		if (s != own && rank_of(r, v, s) >= rank + gives_way)
+			return false;
+	}
+	return rank > 0 && works(v, own);
+}
+
+static bool note_standby(struct primary_watch *w, struct primary_record *r,
+	const struct primary_view *v, const struct primary_server *own)
+{
+	enum primary_standing standing = primary_standing(r, v, &own->id);
+	bool lifts = standing != STANDING_FREE && (standing != STANDING_HOLDS || has_conflict(r, v));
+	bool speaks = w->last.answer == ANSWER_STANDBY && !w->last.built_in &&
+		      r->spoken < primary_record_term(r);
+
+	if (lifts)
+		primary_record_state(r, &own->id, false);
+	if (speaks)
+		r->spoken = primary_record_term(r);
+	return lifts || speaks;
+}
+
+bool primary_step(struct primary_watch *w, struct primary_record *r, const struct primary_view *v,
+	const struct primary_server *own, uint64_t wall)
+{
+	const struct primary_server *holder = find_holder(r, v, own);
+	enum primary_standing standing = primary_standing(r, v, &own->id);
+	bool restarted = !v->any && standing == STANDING_FREE && !w->standby_socket;
+
+	if (!v->heard)
+		return false;
+	w->saw_holder |= works(v, holder);
+	if (!v->any && is_standby(w, r, own))
+		return note_standby(w, r, v, own);
+	if (w->last.answer != ANSWER_PASSES || (standing == STANDING_HOLDS && !has_conflict(r, v)))
+		return false;
+	if (restarted && works(v, holder)) {
+		primary_record_state(r, &own->id, true);
+		return true;
+	}
+	/* After a power cut of all hosts, the holder may only be the slower one. */
+	if (holder && !v->waited && (holder->unknown || (restarted && !w->saw_holder)))
+		return false;
+	if (v->cut_off || !is_next(r, v, own))
+		return false;
+	primary_record_give(r, &own->id, wall, "");
+	return true;
+}
+
+/* ---- beside earlier releases ---- */
+
+uint32_t primary_reign(const struct primary_record *r)
+{
+	return MIN(primary_record_term(r), REIGN_MAX / REIGN_STEP) * REIGN_STEP;
+}
+
+bool primary_follow_old(struct primary_record *r, const struct primary_view *v)
+{
+	const struct primary_server *holder = find_holder(r, v, NULL), *heir = NULL;
+	uint32_t reign = !holder ? 0 : holder->old ? holder->reign : primary_reign(r);
+
+	EACH_SERVER(s, v)
+		if (s->old && s->reign > reign && works(v, s)) {
+			heir = s;
+			reign = s->reign;
+		}
+	if (!v->heard || !heir)
+		return false;
+	primary_record_give(r, &heir->id, 0, "");
+	return true;
+}

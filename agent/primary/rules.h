@@ -1,0 +1,117 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/*
+ * The rules for a name with the option `primary` (docs/sources/databases.md). Pure.
+ *
+ * - Every node sends to the holder of the record while that passes, and otherwise to nobody: primary_decide().
+ * - Only a server's own node writes about it: that it takes the name, is barred, or has been a standby: primary_step().
+ * - An operator gives the name with primary_record_give(). That is the way out wherever vipd cannot know.
+ *
+ * They promise that the name never goes back to a barred server, and that nodes which have heard the same use the same server.
+ * tests/sim/sim_primary.c checks that. They are no fencing, and need no quorum.
+ */
+#include "agent/primary/record.h"
+#include "agent/readiness/judge.h"
+#include "agent/sources/services/attempt.h"
+
+/* After its start, a node waits so long for the others and for the holder. A host boots in less. */
+#define PRIMARY_WAIT (30 * NSEC_PER_SEC)
+/* For a check without a word for it, so many failures in a row mean "standby"; and so many for a server that has not passed since
+ * its host booted, as a crash recovery looks the same. */
+#define PRIMARY_FAILURES 3
+#define PRIMARY_FAILURES_AFTER_BOOT 60
+
+/* A server, as this node knows it now. */
+struct primary_server {
+	struct service_key id;
+	bool passes;    /* its check does, and its port is open, as far as is known */
+	bool shaky;     /* it passes, but its check has failed last */
+	bool down;      /* its host has been silent for HEALTH_PAUSE */
+	bool unknown;   /* only a memory tells of it */
+	bool unwatched; /* its vipd does not answer */
+	bool stale;     /* that has lasted for HOSTS_STALE_AFTER */
+	bool drained, forced;
+	bool in_kernel; /* it got the connections when this vipd started */
+	/* Its node runs an earlier release, which writes no record; and the `reign` that this tells (struct primary_words). */
+	bool old;
+	uint32_t reign;
+};
+
+struct primary_view {
+	size_t n;
+	struct primary_server *servers; /* sorted by id */
+	bool any;                       /* primary = any: there are no bars */
+	bool heard;                     /* primary_has_heard() has been true */
+	bool waited;                    /* this vipd has run for PRIMARY_WAIT */
+	bool cut_off;                   /* this node reaches too few others to judge them */
+};
+
+/* Whether a node that has started may trust its records. `compared`: it has all documents of a neighbour, or has nobody to
+ * join. It knew `n_members` other nodes before, and hears `n_up` now. */
+bool primary_has_heard(bool compared, size_t n_up, size_t n_members, bool waited);
+
+/* ---- what every node does ---- */
+
+enum primary_state {
+	PRIMARY_SERVED,    /* by `holder` */
+	PRIMARY_DOUBLED,   /* likewise, but `other` passes beside it */
+	PRIMARY_STARTING,  /* this node has not heard the others yet */
+	PRIMARY_MISSING,   /* no server passes */
+	PRIMARY_BARRED,    /* only barred ones do, such as `other` */
+	PRIMARY_UNTAKEN,   /* `other` passes, and has not taken the name */
+	PRIMARY_UNCHECKED, /* the holder's pass is stale, and `other` passes */
+	PRIMARY_CONFLICT,  /* `holder` and `other` have the same term */
+};
+
+struct primary_outcome {
+	enum primary_state state;
+	const struct primary_server *holder, *other; /* NULL: none, or it is not offered */
+};
+
+static inline bool primary_is_served(enum primary_state state)
+{
+	return state == PRIMARY_SERVED || state == PRIMARY_DOUBLED;
+}
+
+struct primary_outcome primary_decide(const struct primary_record *r, const struct primary_view *v);
+/* What follows from that for one of the view's servers. */
+enum role primary_role(const struct primary_record *r, const struct primary_view *v,
+	const struct primary_outcome *outcome, const struct primary_server *s);
+/* The record's, but with `any` nobody is barred, and of two holders the first counts. */
+enum primary_standing primary_standing(
+	const struct primary_record *r, const struct primary_view *v, const struct service_key *id);
+
+/* ---- what a server's own node does ---- */
+
+/* One run of its check. */
+struct primary_attempt {
+	enum answer answer;
+	uint64_t socket;    /* that listens, as in struct diag_query; 1: one that is not known; 0: none */
+	bool built_in;      /* the check comes with vipd, so it has the word "standby" */
+	bool passed_before; /* since its host booted */
+};
+
+/* All zero at a start, but for `standby_socket`, which lasts until a reboot. */
+struct primary_watch {
+	struct primary_attempt last;
+	unsigned int n_failed;   /* attempts in a row, while the same socket listened */
+	unsigned int n_beside;   /* the last of these, while another server passed as the holder */
+	uint64_t standby_socket; /* with which it was a standby. If it passes with that one, it was promoted */
+	bool saw_holder;         /* one has passed */
+};
+
+/* Call it once for each attempt, before primary_step(). */
+void primary_watch_take(struct primary_watch *w, const struct primary_record *r,
+	const struct primary_view *v, const struct primary_server *own,
+	const struct primary_attempt *attempt);
+/* Writes into the record what is due. Call it whenever an argument may have changed. `wall`: s since 1970. True: it has written. */
+bool primary_step(struct primary_watch *w, struct primary_record *r, const struct primary_view *v,
+	const struct primary_server *own, uint64_t wall);
+
+/* ---- beside earlier releases ---- */
+
+/* They give the name to the passing server with the highest `reign`, and count it up by one when their own server takes over.
+ * This is what a holder tells them. */
+uint32_t primary_reign(const struct primary_record *r);
+/* Gives the name to a server that has taken it by their rules. Every node calls it. True: it has written. */
+bool primary_follow_old(struct primary_record *r, const struct primary_view *v);

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/sources/services/words.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+void words_write(FILE *f, const struct backend_options *options, const struct primary_words *w)
+{
+	bool any = options->primary == PRIMARY_ANY;
+	char text[OPTIONS_TEXT_MAX];
+
+	fprintf(f, "with %s%s", any ? "primary=yes " : "", options_format(options, text));
+	if (w->replaced || (w->shaky && !any) || (!w->reign && !w->old))
+		fputs(" shaky=yes", f);
+	if (w->reign)
+		fprintf(f, " reign=%" PRIu32 ",1,0", w->reign);
+	if (w->replaced)
+		fputs(" replaced=yes", f);
+	if (!w->old)
+		fprintf(f, " says=%s", w->standby ? "standby" : w->shaky ? "shaky" : "ok");
+	fputc('\n', f);
+}
+
+struct primary_words words_read(const char *line)
+{
+	const char *reign = strstr(line, " reign=");
+	struct primary_words w = {.old = !strstr(line, " says="),
+		.standby = strstr(line, " says=standby"),
+		.replaced = strstr(line, " replaced=yes")};
+
+	w.shaky = strstr(line, w.old ? " shaky=yes" : " says=shaky");
+	if (reign)
+		(void)sscanf(reign, " reign=%9" SCNu32, &w.reign);
+	return w;
+}

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/table/notes.h"
+
+#include "agent/base/arena.h"
+#include "agent/base/util.h"
+
+bool container_port_equal(const struct container_port *a, const struct container_port *b)
+{
+	return a->port == b->port && ip_addr_equal(&a->address, &b->address) &&
+	       ip_addr_equal(&a->address6, &b->address6);
+}
+
+const struct backend_notes *notes_or_none(const struct backend_notes *n)
+{
+	static const struct backend_notes none;
+
+	return n ? n : &none;
+}
+
+static bool words_equal(const struct primary_words *a, const struct primary_words *b)
+{
+	return a->shaky == b->shaky && a->standby == b->standby && a->reign == b->reign &&
+	       a->replaced == b->replaced && a->old == b->old;
+}
+
+bool notes_equal(const struct backend_notes *a, const struct backend_notes *b)
+{
+	if (a == b)
+		return true;
+	a = notes_or_none(a);
+	b = notes_or_none(b);
+	return words_equal(&a->primary, &b->primary) && a->orphaned == b->orphaned &&
+	       a->stale == b->stale && container_port_equal(&a->container, &b->container) &&
+	       strcmp(str_or(a->origin, ""), str_or(b->origin, "")) == 0;
+}
+
+const struct backend_notes *notes_keep(struct arena *arena, const struct backend_notes *n)
+{
+	struct backend_notes *copy = notes_equal(n, NULL) ? NULL : arena_copy(arena, n, sizeof(*n));
+
+	if (copy && copy->origin)
+		copy->origin = arena_strdup(arena, copy->origin);
+	return copy;
+}

@@ -1,0 +1,305 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/* The record of a primary, and single cases of its rules. tests/sim/sim_primary.c tries sequences. */
+#include "agent/primary/rules.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+#include "tests/lib/seed.h"
+
+#define N 3
+
+static struct service_key id_of(size_t i)
+{
+	return (struct service_key){{AF_INET, {10, 0, 0, (uint8_t)(i + 1)}}, 5432};
+}
+
+/* ---- the record ---- */
+
+static bool is_same(const struct primary_record *a, const struct primary_record *b)
+{
+	AUTO_FREE char *x = primary_record_format(a, "n"), *y = primary_record_format(b, "n");
+
+	return strcmp(x, y) == 0;
+}
+
+static void test_copies_merge_in_any_order(void **state)
+{
+	unsigned int seed = test_seed(46);
+
+	for (int round = 0; round < 300; round++) {
+		struct primary_record copies[N] = {0}, forward = {0}, backward = {0};
+
+		for (int step = 0; step < 20; step++) {
+			struct primary_record *r = &copies[rand_r(&seed) % N];
+			const struct service_key id = id_of((size_t)rand_r(&seed) % N);
+			int what = rand_r(&seed) % 4;
+
+			if (what == 0)
+				primary_record_give(r, &id, (uint64_t)rand_r(&seed) % 2, step % 2 ? "a b" : "");
+			else if (what == 1)
+				primary_record_merge(r, &copies[rand_r(&seed) % N]);
+			else
+				primary_record_state(r, &id, what == 2);
+		}
+		for (size_t i = 0; i < N; i++) {
+			AUTO_FREE char *text = primary_record_format(&copies[N - 1 - i], "tcp a:1");
+			struct primary_record read = primary_record_parse(text, strlen(text));
+
+			primary_record_merge(&forward, &copies[i]);
+			primary_record_merge(&backward, &read);
+			primary_record_done(&read);
+		}
+		assert_true(is_same(&forward, &backward));
+		for (size_t i = 0; i < N; i++) {
+			assert_false(primary_record_merge(&forward, &copies[i]));
+			primary_record_done(&copies[i]);
+		}
+		primary_record_done(&forward);
+		primary_record_done(&backward);
+	}
+}
+
+static void test_what_is_no_entry_is_skipped(void **state)
+{
+	static const char text[] = "name tcp a:1\nlater 1\nserver 10.0.0.1 5432 2 0 0 17 root@a later\n"
+				   "server 10.0.0.2 5432 -1 0 0 0 -\nserver 10.0.0.2 70000 3 0 0 0 -\n"
+				   "server 10.0.0.2 5432 4294967295 0 0 0 -\nserver nobody 1 3 0 0 0 -\n"
+				   "server 10.0.0.3 5432 3";
+	struct primary_record r = primary_record_parse(text, sizeof(text) - 1);
+
+	assert_int_equal(r.n, 1);
+	assert_int_equal(primary_record_term(&r), 2);
+	assert_string_equal(r.entries[0].by, "root@a");
+	primary_record_done(&r);
+}
+
+static void test_a_full_record_keeps_the_last_holders(void **state)
+{
+	struct primary_record r = {0};
+	struct service_key id;
+
+	for (size_t i = 200; i-- > 0;) {
+		id = id_of(i);
+		primary_record_give(&r, &id, 0, "");
+	}
+	assert_int_equal(r.n, PRIMARY_SERVERS_MAX);
+	assert_int_equal(primary_record_standing(&r, &id), STANDING_HOLDS);
+	id = id_of(PRIMARY_SERVERS_MAX - 1);
+	assert_int_equal(primary_record_standing(&r, &id), STANDING_LOST);
+	primary_record_done(&r);
+}
+
+/* ---- the rules, with one copy of the record ---- */
+
+struct group {
+	struct primary_record record;
+	struct primary_server servers[N];
+	struct primary_view view;
+	struct primary_watch watches[N];
+	struct primary_attempt attempts[N];
+};
+
+static int setup(void **state)
+{
+	struct group *g = xcalloc(1, sizeof(*g));
+
+	g->view = (struct primary_view){N, g->servers, .heard = true, .waited = true};
+	for (size_t i = 0; i < N; i++) {
+		g->servers[i].id = id_of(i);
+		g->attempts[i] = (struct primary_attempt){.socket = 2, .passed_before = true};
+	}
+	*state = g;
+	return 0;
+}
+
+static int teardown(void **state)
+{
+	struct group *g = *state;
+
+	primary_record_done(&g->record);
+	free(g);
+	return 0;
+}
+
+/* Each check runs once. A letter for each: p passes, P passes after a restart, s says "standby", - fails, . is stopped. */
+static void run(struct group *g, const char *answers)
+{
+	for (size_t i = 0; i < N; i++) {
+		g->servers[i].passes = (answers[i] | 0x20) == 'p';
+		g->attempts[i].socket += answers[i] == 'P' || answers[i] == '.';
+		g->attempts[i].answer = g->servers[i].passes ? ANSWER_PASSES
+					: answers[i] == 's'  ? ANSWER_STANDBY
+							     : ANSWER_BROKEN;
+	}
+	for (size_t i = 0; i < N; i++) {
+		struct primary_attempt a = g->attempts[i];
+
+		if (g->servers[i].old || g->servers[i].unwatched)
+			continue;
+		a.socket = answers[i] == '.' ? 0 : a.socket;
+		primary_watch_take(&g->watches[i], &g->record, &g->view, &g->servers[i], &a);
+		primary_step(&g->watches[i], &g->record, &g->view, &g->servers[i], 1);
+	}
+	primary_follow_old(&g->record, &g->view);
+}
+
+/* A character for each server: 1 gets connections, 0 keeps its open ones, x loses them. */
+static void expect(struct group *g, const char *answers, enum primary_state state, const char *wanted)
+{
+	struct primary_outcome o;
+	char got[N + 1] = "";
+
+	run(g, answers);
+	o = primary_decide(&g->record, &g->view);
+	for (size_t i = 0; i < N; i++)
+		got[i] = "01xxx"[primary_role(&g->record, &g->view, &o, &g->servers[i])];
+	assert_string_equal(got, wanted);
+	assert_int_equal(o.state, state);
+}
+
+static void repeat(struct group *g, const char *answers, int n)
+{
+	while (n-- > 0)
+		run(g, answers);
+}
+
+static void test_a_check_without_the_word_counts_failures(void **state)
+{
+	struct group *g = *state;
+
+	repeat(g, "p--", PRIMARY_FAILURES);
+	expect(g, "pp-", PRIMARY_DOUBLED, "1xx"); /* promoted first */
+	repeat(g, "-p-", PRIMARY_FAILURES);
+	expect(g, "p--", PRIMARY_BARRED, "x0x"); /* the first failure was not beside a holder */
+	repeat(g, ".p-", PRIMARY_FAILURES);
+	expect(g, "p--", PRIMARY_BARRED, "x0x");
+	repeat(g, "-p-", PRIMARY_FAILURES);
+	expect(g, "p--", PRIMARY_SERVED, "1xx");
+
+	g->attempts[1].passed_before = false;
+	repeat(g, "p--", PRIMARY_FAILURES_AFTER_BOOT - 1);
+	expect(g, "-p-", PRIMARY_BARRED, "0xx");
+	repeat(g, "p--", PRIMARY_FAILURES_AFTER_BOOT);
+	expect(g, "-p-", PRIMARY_SERVED, "x1x");
+}
+
+/* Its own command has never had a reason to say it. */
+static void test_the_word_of_another_server_counts(void **state)
+{
+	struct group *g = *state;
+
+	repeat(g, "ps.", 2);
+	repeat(g, "-p.", PRIMARY_FAILURES_AFTER_BOOT + 2);
+	expect(g, "p-.", PRIMARY_BARRED, "x0x");
+	run(g, "sp.");
+	expect(g, "p-.", PRIMARY_SERVED, "1xx");
+}
+
+static void test_drains_choose_and_lift_no_bar(void **state)
+{
+	struct group *g = *state;
+
+	run(g, "sss");
+	expect(g, "pps", PRIMARY_UNTAKEN, "000");
+	g->servers[1].drained = true;
+	expect(g, "pps", PRIMARY_SERVED, "1xx");
+	g->servers[1].drained = false;
+	g->servers[0].drained = true;
+	expect(g, "pps", PRIMARY_SERVED, "x1x");
+	g->servers[0].drained = false;
+	g->servers[1].drained = g->servers[1].forced = true;
+	expect(g, "pps", PRIMARY_BARRED, "x0x");
+}
+
+static void test_a_conflict_waits_for_a_demotion(void **state)
+{
+	struct group *g = *state;
+	struct primary_record other = {0};
+
+	run(g, "pss");
+	primary_record_give(&other, &g->servers[1].id, 0, "");
+	primary_record_merge(&g->record, &other);
+	primary_record_done(&other);
+	expect(g, "pps", PRIMARY_CONFLICT, "xxx");
+	expect(g, "p.s", PRIMARY_CONFLICT, "xxx");
+	expect(g, "..p", PRIMARY_CONFLICT, "xxx");
+	g->view.any = true;
+	expect(g, "ppp", PRIMARY_SERVED, "1xx");
+	g->view.any = false;
+	expect(g, "sps", PRIMARY_SERVED, "x1x");
+}
+
+static void test_with_any_the_holder_stays(void **state)
+{
+	struct group *g = *state;
+
+	g->view.any = true;
+	expect(g, "-pp", PRIMARY_SERVED, "x1x");
+	g->servers[1].shaky = true;
+	expect(g, "Ppp", PRIMARY_SERVED, "x1x");
+	g->servers[0].unwatched = true;
+	expect(g, "p-p", PRIMARY_SERVED, "xx1");
+	g->servers[0].unwatched = g->servers[1].shaky = false;
+	g->servers[2].unknown = true;
+	g->view.waited = false;
+	expect(g, "pp-", PRIMARY_UNTAKEN, "xx0");
+	g->servers[2].unknown = false;
+	expect(g, "pp-", PRIMARY_SERVED, "1xx");
+}
+
+static void test_a_node_that_has_not_heard_keeps_its_kernel(void **state)
+{
+	struct group *g = *state;
+
+	run(g, "pss");
+	g->view.heard = false;
+	expect(g, "pps", PRIMARY_STARTING, "000");
+	g->servers[1].in_kernel = true;
+	expect(g, "pps", PRIMARY_SERVED, "x1x");
+
+	assert_true(primary_has_heard(true, 0, 0, false));
+	assert_false(primary_has_heard(true, 1, 3, false));
+	assert_true(primary_has_heard(true, 2, 4, false));
+	assert_false(primary_has_heard(false, 4, 4, false));
+	assert_true(primary_has_heard(false, 0, 4, true));
+}
+
+static void test_servers_of_earlier_releases_are_followed(void **state)
+{
+	struct group *g = *state;
+
+	g->servers[0].old = g->servers[1].old = true;
+	expect(g, "p-s", PRIMARY_UNTAKEN, "000");
+	g->servers[0].reign = 7;
+	expect(g, "p-s", PRIMARY_SERVED, "1xx");
+	g->servers[1].reign = 8;
+	expect(g, "pps", PRIMARY_DOUBLED, "x1x");
+	expect(g, "--p", PRIMARY_SERVED, "xx1");
+	assert_true(primary_reign(&g->record) > 8);
+	expect(g, "-p-", PRIMARY_BARRED, "xx0"); /* it was cut off, and has not heard yet */
+	g->servers[1].reign = primary_reign(&g->record) + 1;
+	expect(g, "-pp", PRIMARY_DOUBLED, "x1x");
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_copies_merge_in_any_order),
+		cmocka_unit_test(test_what_is_no_entry_is_skipped),
+		cmocka_unit_test(test_a_full_record_keeps_the_last_holders),
+		TEST(test_a_check_without_the_word_counts_failures),
+		TEST(test_the_word_of_another_server_counts),
+		TEST(test_drains_choose_and_lift_no_bar),
+		TEST(test_a_conflict_waits_for_a_demotion),
+		TEST(test_with_any_the_holder_stays),
+		TEST(test_a_node_that_has_not_heard_keeps_its_kernel),
+		TEST(test_servers_of_earlier_releases_are_followed),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
