@@ -120,7 +120,7 @@ check_patroni() {
 # ---- Redis and Valkey ----
 
 # redis_cli USER PASSWORD TIME ARGUMENT...: an error about AUTH may quote the password, so it is left out. The command's
-# own error follows.
+# own error follows. Of INFO only the lines that count are left, because sh is slow with long texts.
 redis_cli() (
 	user=$1 password=$2 limit=$3
 	shift 3
@@ -131,13 +131,15 @@ redis_cli() (
 	fi
 	set -- "$client" ${user:+--user "$user"} "$@"
 	[ -z "$limit" ] || set -- timeout --foreground "$limit" "$@"
-	"$@" 2>&1 | sed -e 's/^.*AUTH failed: .*max number of clients.*/max number of clients/' -e '/AUTH failed/d' -e 's/\r$//' -e '/^$/d'
+	"$@" 2>&1 | sed -E -e 's/.*(max number of clients).*/\1/' -e '/AUTH failed/d' -e 's/\r$//' \
+		-e '/^(loading|role|master_link_[a-z_]*):/b' -e '/^[a-z0-9_.-]+:/d' -e '/^(#|$)/d'
 )
 
 # field NAME: sets $value to that line of INFO.
 field() {
-	case $said in
-	*"$newline$1:"*) value=${said#*"$newline$1:"} && value=${value%%"$newline"*} ;;
+	value=$newline$said
+	case $value in
+	*"$newline$1:"*) value=${value#*"$newline$1:"} && value=${value%%"$newline"*} ;;
 	*) value= ;;
 	esac
 }
