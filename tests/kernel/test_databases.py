@@ -5,12 +5,12 @@ import time
 
 import pytest
 from cluster import wait_until
-from databases import Postgres, Redis, Writer
+from databases import MariaDB, Postgres, Redis, Writer
 from timing import in_time
 
 
 class Pair:
-    def __init__(self, cluster, database):
+    def __init__(self, cluster, database, own_check):
         self.cluster, self.db = cluster, database
         self.a, self.b, self.client = cluster.nodes
         cluster.vipd_options.update(key_file=cluster.new_key(), contacts=cluster.master.address, masters=None,
@@ -18,7 +18,7 @@ class Pair:
         database.start(self.a)
         database.start(self.b, self.a)
         for n in (self.a, self.b):
-            (n.dir / "db.conf").write_text(database.section())
+            (n.dir / "db.conf").write_text(database.section(own_check))
         for n in cluster.every_node:
             self.start(n)
         self.wait_used(self.a)
@@ -59,12 +59,13 @@ class Pair:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("kind", [Redis, Postgres], ids=lambda kind: kind.name)
+@pytest.mark.parametrize("kind, own_check", [(Redis, False), (Redis, True), (Postgres, False), (MariaDB, False)],
+                         ids=["redis", "redis-own-check", "postgres", "mariadb"])
 @pytest.mark.cluster(nodes=3)
-def test_a_pair_through_all_its_troubles(cluster, kind, request):
+def test_a_pair_through_all_its_troubles(cluster, kind, own_check, request):
     if not kind.installed:
         pytest.skip("tools/deps database installs the server")
-    pair = Pair(cluster, kind())
+    pair = Pair(cluster, kind(), own_check)
     a, b, client, writer = pair.a, pair.b, pair.client, pair.writer
     pair.wait_status("OK.")
 

@@ -1,14 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The recipes of docs/sources/databases.md with the real Patroni and Sentinel, beside HAProxy, and PostgreSQL without
-a free slot. With -s they print the figures of docs/dev/benchmarks.md."""
+"""The recipes of docs/sources/databases.md with the real Patroni and Sentinel, beside HAProxy, with MariaDB and
+Galera, and PostgreSQL without a free slot. With -s they print the figures of docs/dev/benchmarks.md."""
 import contextlib
 import signal
 import time
 
 import pytest
 from cluster import Cluster, wait_until
-from databases import Postgres, Redis, Writer, from_page, full_slots
-from failover import HAPROXY, PATIENCE, Patroni, Sentinel
+from databases import OWN_CHECKS, Galera, MariaDB, Postgres, Redis, Writer, from_page, full_slots
+from failover import HAPROXY, PATIENCE, Members, Patroni, Replication, Sentinel
 from programs import Unavailable
 
 pytestmark = pytest.mark.long
@@ -55,27 +55,34 @@ class Trial:
 
     def __init__(self, cluster, group):
         self.cluster, self.group, self.client = cluster, group, cluster.nodes[3]
-        for n in group.servers:
-            (n.dir / "db.conf").write_text(group.file())
+        self.write(group.file())
         for n in reversed(cluster.nodes):
             start_vipd(n)
         self.wait_well()
         proxies = {name: (f"127.0.0.1:{5000 + i}", text) for i, (name, text) in enumerate(group.haproxy().items())}
         config = cluster.dir / "haproxy.cfg"
         config.write_text(HAPROXY + "".join(f"listen {at}\n    bind {at}\n{text}" for at, text in proxies.values()))
-        haproxy = cluster.master.spawn("haproxy", ["haproxy", "-db", "-f", config])
-        wait_until(lambda: haproxy.output().count("is DOWN") >= 2 * len(proxies), "HAProxy knows the replicas")
+        if proxies:
+            haproxy = cluster.master.spawn("haproxy", ["haproxy", "-db", "-f", config])
+            wait_until(lambda: haproxy.output().count("is DOWN") >= 2 * len(proxies), "HAProxy knows the replicas")
         self.writer = Writer(self.client, group)
         self.writers = {"vipd": self.writer} | {
             name: Writer(cluster.master, group, at) for name, (at, _) in proxies.items()}
         self.wait_writes()
 
+    def write(self, text):
+        self.has_reads = "-read" in text
+        for n in self.group.servers:
+            (n.dir / "new").write_text(text)
+            (n.dir / "new").rename(n.dir / "db.conf")
+
     def wait_well(self):
         self.primary = self.group.primary()
         self.replicas = [n for n in self.group.servers if n is not self.primary]
         wait_used(self.client, self.group.name, self.primary)
-        wait_used(self.client, f"{self.group.name}-read", *self.replicas)
-        wait_until(lambda: [v["verdict"] for v in self.client.api("/v1/table")] == ["ok", "ok"], "both names are ok")
+        if self.has_reads:
+            wait_used(self.client, f"{self.group.name}-read", *self.replicas)
+        wait_until(lambda: {v["verdict"] for v in self.client.api("/v1/table")} == {"ok"}, "the names are ok")
 
     def wait_writes(self):
         since = time.monotonic()
@@ -125,7 +132,8 @@ class Trial:
         with self.event("full slots") as since:
             with full_slots(self.primary, self.group.port, self.group.FILL):
                 assert_stays(self.client, self.group.name, self.primary)
-                assert_stays(self.client, f"{self.group.name}-read", *self.replicas)
+                if self.has_reads:
+                    assert_stays(self.client, f"{self.group.name}-read", *self.replicas)
         self.assert_undisturbed(since, ["open"])
 
     def switch_over(self, may_lose=0, name="switchover"):
@@ -136,9 +144,21 @@ class Trial:
     def lose_a_host(self, may_lose=0):
         with self.event("a dead host, and its return", may_lose):
             self.cluster.cut(self.primary)
+            self.group.lose(self.primary)
             self.wait_moved()
             time.sleep(3)  # until the host's own vipd has noticed that it is alone
             self.cluster.mend(self.primary)
+            self.group.regain(self.primary)
+
+    def use_own_checks(self, may_lose=0):
+        """Three switchovers, so that the name also goes to a server that has had it."""
+        with self.event("a change to own checks") as since:
+            self.write(self.group.file_with_own_checks())
+            assert_stays(self.client, self.group.name, self.primary)
+        self.assert_undisturbed(since)
+        for _ in range(3):
+            self.switch_over(may_lose, "switchover with own checks")
+            assert_stays(self.client, self.group.name, self.primary)
 
     def switch_over_without_vipd(self, may_lose=0):
         old = self.primary
@@ -169,6 +189,7 @@ def test_patroni(own_cluster):
     trial.lose_a_host()
     trial.stop_each_vipd()
     trial.switch_over_without_vipd()
+    trial.use_own_checks()
 
 
 @pytest.mark.skipif(not Redis.installed, reason="tools/deps database installs the server")
@@ -213,17 +234,82 @@ def test_sentinel(own_cluster):
 
     trial.stop_each_vipd()
     trial.switch_over_without_vipd(may_lose=5)
+    trial.use_own_checks(may_lose=5)
+
+
+@pytest.mark.skipif(not MariaDB.installed, reason="tools/deps database installs the server")
+def test_mariadb(own_cluster):
+    mariadb = Replication(own_cluster.nodes[:3])
+    trial = Trial(own_cluster, mariadb)
+    trial.fill_slots()
+    trial.switch_over()
+    trial.lose_a_host()
+
+    with trial.event("a replica restarts without read_only") as since:
+        writable, other = trial.replicas
+        mariadb.processes[writable].stop()
+        mariadb.launch(writable)
+        assert_stays(trial.client, "mariadb", trial.primary)
+        mariadb.follow(writable, trial.primary)
+    trial.assert_undisturbed(since)
+    trial.switch_over_without_vipd()
+
+
+@pytest.mark.skipif(not Galera.installed, reason="tools/deps database installs the server")
+def test_galera(own_cluster):
+    *servers, client = own_cluster.nodes
+    galera = Members(servers, lambda: next((n for n in servers if used(client, "galera") == {n.address}), None))
+    trial = Trial(own_cluster, galera)
+    trial.fill_slots()
+
+    with trial.event("the member is desynced for a backup") as since:
+        galera.sql(trial.primary, "set global wsrep_desync = on")
+        assert_stays(client, "galera", trial.primary)
+        galera.sql(trial.primary, "set global wsrep_desync = off")
+    trial.assert_undisturbed(since)
+
+    def assert_one_move(old, since):
+        """Also for the open connection, and although the former member is back."""
+        assert_stays(client, "galera", trial.primary)
+        order = [w.server for w in sorted(trial.writer.writes(since)) if w.outcome == "written"]
+        assert trial.primary is not old
+        assert set(order[order.index(trial.primary.address):]) == {trial.primary.address}
+
+    old = trial.primary
+    with trial.event("the member is restarted") as since:
+        galera.processes[old].stop()
+        trial.wait_moved()
+        galera.join(old, servers)
+    assert_one_move(old, since)
+
+    old, since = trial.primary, time.monotonic()
+    with trial.event("a dead host, and its return"):
+        own_cluster.cut(old)
+        trial.wait_moved()
+        wait_until(lambda: "not in the primary component" in old.vipd.output(), "its check has noticed", PATIENCE)
+        own_cluster.mend(old)
+    assert_one_move(old, since)
+
+    # Its connections would go on working.
+    old = trial.primary
+    with trial.event("the member is drained") as since:
+        assert client.vipctl("drain", f"{old.address}:3306", json=False).returncode == 0
+        trial.wait_moved()
+        assert client.vipctl("undrain", f"{old.address}:3306", json=False).returncode == 0
+    assert_one_move(old, since)
 
 
 @pytest.mark.skipif(not Postgres.installed, reason="tools/deps database installs the server")
-def test_postgres_without_a_free_slot(own_cluster):
+@pytest.mark.parametrize("own_check", [False, True], ids=["built-in", "own"])
+def test_postgres_without_a_free_slot(own_cluster, own_check):
     a, b, _, client = own_cluster.nodes
     pg = Postgres()
     pg.start(a)
     pg.sql(a, "create role app login")
     pg.start(b, a)
     for n in a, b:
-        (n.dir / "db.conf").write_text(from_page("[postgres]"))
+        (n.dir / "db.conf").write_text(
+            (OWN_CHECKS / "postgres.conf").read_text() if own_check else from_page("[postgres]"))
     for n in client, a, b:
         start_vipd(n)
     wait_used(client, "postgres", a)

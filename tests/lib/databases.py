@@ -14,6 +14,8 @@ import postmortem
 from cluster import wait_until
 
 PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs" / "sources/databases.md"
+# The files that the manual of release 0.3.0 told users to write. Their checks have no word for "standby".
+OWN_CHECKS = pathlib.Path(__file__).with_name("own_checks")
 PG = pathlib.Path("/usr/lib/postgresql/15/bin")
 
 # `kind` is "new" or "open" (the connection), `outcome` "written", "readonly" or "failed", `server` an address or "-".
@@ -49,8 +51,9 @@ class Database:
     def __init__(self):
         self.processes = {}
 
-    def section(self):
-        return re.search(rf"^\[{self.name}\]\n(?:\w.*\n)+", PAGE.read_text(), re.M)[0]
+    def section(self, own_check=False):
+        text = (OWN_CHECKS / f"{self.name}.conf" if own_check else PAGE).read_text()
+        return re.search(rf"^\[{self.name}\]\n(?:\w.*\n)+", text, re.M)[0]
 
     def vip(self, node):
         def address():
@@ -136,6 +139,7 @@ class MariaDB(Database):
     SMALL = ["--no-defaults", "--user=root", "--innodb-buffer-pool-size=16M", "--innodb-log-file-size=8M",
              "--innodb-use-native-aio=0", "--innodb-flush-method=fsync", "--key-buffer-size=1M", "--debug-no-sync",
              "--aria-pagecache-buffer-size=4M", "--innodb-flush-log-at-trx-commit=2"]
+    options = ()
     socket = "{}/mysqld.sock"  # "{}" stands for the node's folder
 
     def data(self, node):
@@ -150,9 +154,10 @@ class MariaDB(Database):
 
     def launch(self, node, *more):
         self.processes[node] = node.spawn(f"mariadb-{node.name}", [
+            "env", f"PATH=/usr/sbin:/usr/bin:{pathlib.Path(__file__).parent}",  # for wsrep_sst_position
             "mariadbd", *self.SMALL, f"--datadir={self.data(node)}", f"--socket={self.socket.format(node.dir)}",
             f"--server-id={node.address.split('.')[-1]}", "--log-bin=log", "--relay-log=relay", "--log-slave-updates",
-            "--skip-name-resolve", *more])
+            "--skip-name-resolve", *self.options, *more])
         wait_until(lambda: self.sql(node, "select 1", check=False) == "1", f"MariaDB runs on {node.name}", 120, 0.1)
 
     def create_users(self, node):
@@ -173,7 +178,15 @@ class MariaDB(Database):
         return node.run(command, check=check).stdout.strip()
 
     def follow(self, node, primary):
-        self.sql(node, f"set global read_only = on; change master to master_host = '{primary.address}',"
+        """A former primary that has writes of its own begins anew."""
+        last = self.sql(node, "select @@gtid_binlog_pos").split("-")[1:]
+        known = dict(gtid.split("-")[1:] for gtid in self.sql(primary, "select @@gtid_binlog_state").split(","))
+        if last and int(last[1]) > int(known.get(last[0], 0)):
+            self.processes[node].kill()
+            shutil.rmtree(self.data(node))
+            self.install(node)
+            self.launch(node, "--read-only")
+        self.sql(node, f"stop replica; set global read_only = on; change master to master_host = '{primary.address}',"
                        "master_user = 'copier', master_use_gtid = current_pos, master_connect_retry = 1; start replica")
         position = self.sql(primary, "select @@gtid_binlog_pos")
         assert self.sql(node, f"select master_gtid_wait('{position}', 50)") == "0"
@@ -193,7 +206,7 @@ class Galera(MariaDB):
         self.launch(node, "--wsrep-on=ON", "--wsrep-provider=/usr/lib/galera/libgalera_smm.so", "--binlog-format=ROW",
                     "--wsrep-cluster-address=gcomm://" + ",".join(s.address for s in servers),
                     f"--wsrep-node-address={node.address}", f"--wsrep-node-name={node.name}",
-                    "--wsrep-provider-options=gcache.size=8M", *more)
+                    "--wsrep-provider-options=gcache.size=16M", "--wsrep-sst-method=position", *more)
         wait_until(lambda: self.is_synced(node), f"{node.name} is synced", 120, 0.1)
 
     def is_synced(self, node):

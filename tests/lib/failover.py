@@ -1,13 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The real Patroni and the real Redis Sentinel on three nodes of a Cluster, with the files and settings of
-docs/sources/databases.md, and HAProxy's configuration for each. All listen only in the nodes' namespaces."""
+"""The real Patroni, Redis Sentinel, MariaDB and Galera on three nodes of a Cluster, with the files and settings of
+docs/sources/databases.md, and HAProxy's configuration for the first two. All listen only in the nodes' namespaces."""
 import json
 import re
 import shutil
 import sys
 
 from cluster import wait_until
-from databases import PAGE, PG, Database, Postgres, from_page, write_secret
+from databases import OWN_CHECKS, PAGE, PG, Database, Galera, MariaDB, Postgres, from_page, write_secret
 from programs import where
 
 # For an election, or for a server to follow the new primary.
@@ -39,6 +39,15 @@ class Group(Database):
             assert sorted(roles) == ["primary", "replica", "replica"]
             return self.servers[roles.index("primary")]
         return wait_until(settled, "one primary has two replicas", PATIENCE, 0.5)
+
+    def lose(self, primary):
+        """What an operator does after its host has died."""
+
+    def regain(self, former):
+        """And after that host has returned."""
+
+    def haproxy(self):
+        return {}
 
     def _haproxy_servers(self, more=""):
         return "".join(f"    server {n.name} {n.address}:{self.port} check {more}\n" for n in self.servers)
@@ -98,6 +107,9 @@ class Patroni(Group):
 
     def file(self):
         return from_page("[patroni]")
+
+    def file_with_own_checks(self):
+        return (OWN_CHECKS / "patroni.conf").read_text()
 
     def role(self, node):
         if self._api(node, "primary").returncode == 0:
@@ -160,6 +172,9 @@ class Sentinel(Group):
     def file(self):
         return from_page("[redis-write]").replace("check = sentinel", f"check = sentinel {self.settings}")
 
+    def file_with_own_checks(self):
+        return (OWN_CHECKS / "sentinel.conf").read_text().replace("/usr/local/bin", str(OWN_CHECKS))
+
     def role(self, node):
         words = self.cli(node, "role").split()
         return "primary" if words[:1] == ["master"] else "replica" if "connected" in words else "none"
@@ -195,3 +210,83 @@ class Sentinel(Group):
                     "    tcp-check expect string-lf %[bc_dst]\n")
         servers = self._haproxy_servers("inter 1s on-marked-down shutdown-sessions")
         return {"HAProxy": role + sentinel + servers, "HAProxy, role only": role + servers}
+
+
+class Replication(Group, MariaDB):
+    """Promoted by hand."""
+    options = ["--max-connections=20", "--rpl-semi-sync-slave-enabled"]
+
+    def __init__(self, servers):
+        super().__init__(servers)
+        self.start(servers[0])
+        for n in servers[1:]:
+            self.start(n, servers[0])
+        self.promote(servers[0])
+
+    def promote(self, node):
+        self.sql(node, "set " + ", ".join(f"global {s}" for s in settings_against_loss("MariaDB")))
+        super().promote(node)
+
+    def follow(self, node, primary):
+        self.sql(node, "set global rpl_semi_sync_master_enabled = off")
+        super().follow(node, primary)
+
+    def file(self):
+        return from_page("[mariadb]")
+
+    def role(self, node):
+        if self.sql(node, "select @@read_only") == "0":
+            return "primary"
+        return "replica" if "\tYes\tYes\t" in self.sql(node, "show replica status") else "none"
+
+    def stored(self, node):
+        return set(self.sql(node, "select id from d.t").split())
+
+    def _replace(self, primary):
+        """By the replica that has received the most."""
+        def position(node):
+            wait_until(lambda: "has read all relay log" in self.sql(node, "show processlist"), "it has applied all")
+            return int(self.sql(node, "select @@gtid_current_pos").split("-")[2])
+        other, self.successor = sorted((n for n in self.servers if n is not primary), key=position)
+        self.follow(other, self.successor)
+        self.promote(self.successor)
+
+    def switch_over(self, primary):
+        for n in self.servers:
+            if n is not primary:
+                self.step_down(primary, n)
+        self._replace(primary)
+        self.regain(primary)
+
+    def lose(self, primary):
+        self._replace(primary)
+
+    def regain(self, former):
+        self.follow(former, self.successor)
+
+
+class Members(Group, Galera):
+    """`holder` is a function that tells which of them vipd has chosen."""
+    options = ["--max-connections=20"]
+
+    def __init__(self, servers, holder):
+        super().__init__(servers)
+        first, self.holder = servers[0], holder
+        self.install(first)
+        self.join(first, servers, "--wsrep-new-cluster")
+        self.create_users(first)
+        self.processes[first].stop()
+        for n in servers[1:]:
+            shutil.copytree(self.data(first), self.data(n))
+        for n in servers:
+            self.join(n, servers, *["--wsrep-new-cluster"] * (n is first))
+
+    def file(self):
+        return from_page("[galera]")
+
+    def primary(self):
+        wait_until(lambda: all(map(self.is_synced, self.servers)), "all members are synced", PATIENCE, 0.5)
+        return wait_until(self.holder, "vipd has chosen a member", PATIENCE, 0.2)
+
+    def stored(self, node):
+        return set(self.sql(node, "select id from d.t").split())

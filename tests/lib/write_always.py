@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""write_always.py redis|postgres ADDRESS:PORT LOGIN: see databases.Writer. Prints a line for each write. It speaks
-the two protocols itself, because a process for each write is too slow in a guest. It ends after ten minutes."""
+"""write_always.py DATABASE ADDRESS:PORT LOGIN: see databases.Writer. Prints a line for each write. It speaks
+the protocols itself, because a process for each write is too slow in a guest. It ends after ten minutes."""
 import re
 import socket
 import struct
@@ -10,6 +10,7 @@ import time
 
 ADDRESS, PORT = sys.argv[2].rsplit(":", 1)
 LOGIN = sys.argv[3].encode()
+MARIADB = sys.argv[1] in ("mariadb", "galera")
 SERVER = re.compile(rb"(?:laddr=|<)(\d+\.\d+\.\d+\.\d+)")
 
 
@@ -28,11 +29,19 @@ def postgres(s, kind, body):
     return exchange(s, kind + struct.pack("!I", len(body) + 4) + body, rb"Z\0\0\0\x05.\Z")
 
 
+def mariadb(s, number, body, end=rb"\A.{4}\0.{6}"):
+    return exchange(s, struct.pack("<HxB", len(body), number) + body, rb"(?s)\A.{4}\xff.{9}|" + end)
+
+
 def connect(s):
     s.settimeout(2)
     s.connect((ADDRESS, int(PORT)))
     if sys.argv[1] == "postgres":
         postgres(s, b"", b"\0\3\0\0user\0%s\0database\0postgres\0\0" % (LOGIN or b"postgres"))
+    elif MARIADB:
+        exchange(s, b"", rb"(?s).{5}")
+        if mariadb(s, 1, struct.pack("<IIB23x", 0x8201, 1 << 24, 8) + LOGIN + b"\0\0")[4]:
+            raise ConnectionRefusedError
     elif LOGIN:
         exchange(s, b"AUTH %s\r\n" % LOGIN, rb"\r\n")
 
@@ -41,6 +50,10 @@ def write(s, key):
     if sys.argv[1] == "redis":
         answer = exchange(s, b"CLIENT INFO\r\nSET %s 1\r\n" % key, rb"\n(\+OK|-.*)\r\n\Z")
         written = answer.endswith(b"+OK\r\n")
+    elif MARIADB:
+        answer = mariadb(s, 0, b"\3select concat('<10.0.0.', @@server_id) as s", rb"<[\d.]+\x05\0\0.\xfe.{4}")
+        result = mariadb(s, 0, b"\3insert into d.t values ('%s')" % key)
+        answer, written = answer + result, result[4] == 0
     else:
         query = b"select '<' || host(inet_server_addr()); insert into t values (1, '%s')\0" % key
         answer = postgres(s, b"Q", query)

@@ -288,7 +288,7 @@ def test_galera(hosts):
     db, check = Galera(), ("galera", 3306)
     db.socket = "/run/mysqld/mysqld.sock"
     db.install(a)
-    db.join(a, [a], "--wsrep-new-cluster")
+    db.join(a, [a], "--wsrep-new-cluster", "--wsrep-sst-method=rsync")
     for setting, answer in [("read_only = off", "passes"), ("read_only = on", "broken: it is read-only"),
                             ("read_only = off, global wsrep_desync = on", "broken: it is a donor or desynced, and"),
                             ("wsrep_sst_method = mariabackup", "unsure: it is a donor or desynced"),

@@ -257,8 +257,8 @@ has() {
 	return 1
 }
 
-# ask_mysql STATEMENTS: returns if the login has worked. It never leaves a handshake unfinished, for which the server would
-# block this host.
+# ask_mysql STATEMENTS: returns if the login has worked. The server blocks a host for unfinished handshakes, but not for
+# refused logins.
 ask_mysql() {
 	find_client mariadb-client mysql mariadb
 	! command -v mariadb >/dev/null || client=mariadb
