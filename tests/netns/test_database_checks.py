@@ -39,6 +39,13 @@ class Host(Node):
     def configure(self, check, text):
         self.run(f"umask 77; cat >/etc/vipd/{check}.conf", input=text)
 
+    def listen(self, port):
+        """As root, and closes each connection."""
+        self.spawn("other", [sys.executable, "-c",
+                             f"import socket\ns = socket.create_server(('{self.address}', {port}))\n"
+                             "while True: c = s.accept()[0]; c.shutdown(socket.SHUT_WR)"])
+        wait_until(lambda: self.run(f"ss -Hltn src {self.address}:{port}").stdout, "another server listens")
+
     def answer(self, check, port, use="primary", at=None):
         where = ["elsewhere", at.address] if at else ["here", self.address, self.address6]
         said = self.run([BUILD / "tests/netns/run-check", check, port, use, *where]).stdout.strip()
@@ -118,8 +125,7 @@ def test_postgres(hosts):
     a.configure("postgres", "host = 127.0.0.1\nuser = other\n" + f'password = "{PASSWORD}"')
     a.expect("passes", *check)
     a.configure("postgres", "")
-    a.spawn("proxy", [sys.executable, "-c", f"import socket\ns = socket.create_server(('{a.address}', 5432))\n"
-                      "while True: s.accept()[0].close()"])
+    a.listen(5432)
     a.expect(f"broken: {a.address} port 5432: server closed the connection", *check)
 
 
@@ -255,7 +261,8 @@ def test_mariadb(hosts):
     assert a.answer(*check) == a.answer("mysql", 3306) == "passes:"
     assert b.answer(*check) == b.answer(*check, "reads") == "standby: it is a read-only replica"
     assert a.answer("galera", 3306) == "broken: it is not in the primary component of a Galera cluster"
-    assert a.answer("mariadb", 3307).startswith("broken: ERROR 2002"), "the socket is another server's"
+    a.listen(3307)
+    assert a.answer("mariadb", 3307).startswith("broken: ERROR 20"), "the socket is another server's"
 
     db.sql(a, f"set sql_mode = no_backslash_escapes; create user other identified by \"{PASSWORD}\"")
     b.configure("mariadb", "user = other\npassword = wrong")
