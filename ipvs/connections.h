@@ -19,7 +19,7 @@ struct vip_connection {
 	struct tcp_end vip, backend, client;
 	struct tcp_end source; /* the client as the backend sees it */
 	bool half_closed;      /* one end has sent its FIN. IPVS counts it as inactive. */
-	bool guessed;          /* it may have another backend; no table says so */
+	bool surplus;          /* a guess beyond the number of connections that IPVS counts */
 };
 
 /* Called for each entry of a table; `c` is NULL if that is no open TCP connection. False ends the reading. */

@@ -142,7 +142,7 @@ for port in range(1024, 61024):
         paper.write()
         wait_reset(cut)
         assert "too many to read in time" in node.vipd.output()
-        assert len(cut) == 20
+        assert len(cut) == 20 == node.status()["kernel"]["cut_connections"]
         for c in set(both) - set(cut):
             c.assert_works()
 

@@ -35,7 +35,7 @@ struct search {
 	int64_t n_missing;
 	nsec_t soon, deadline; /* when to stop if none is missing, and if some are */
 	bool gave_up;
-	struct doomed_list lacking; /* some of their connections were not found */
+	struct doomed_list lacking; /* `n_active` of their connections were not found */
 };
 
 static int cmp_connection(const void *x, const void *y)
@@ -48,15 +48,17 @@ static int cmp_connection(const void *x, const void *y)
 	return c ? c : tcp_end_cmp(&a->client, &b->client);
 }
 
-static void take(struct search *s, const struct vip_connection *c)
+/* False: it is of another destination, or known. */
+static bool take(struct search *s, const struct vip_connection *c)
 {
 	const struct drain_key key = doomed_key_of(c);
 
 	if (!doomed_get(s->doomed, &key) ||
 		array_find(s->found.list, s->n_sorted, sizeof(*c), c, cmp_connection))
-		return;
+		return false;
 	*ARRAY_ADD(s->found.list, s->found.n) = *c;
 	s->n_missing -= !c->half_closed;
+	return true;
 }
 
 static bool on_connection(void *userdata, const struct vip_connection *c)
@@ -85,29 +87,35 @@ static int cmp_vip(const void *doomed, const void *key)
 static void on_socket(void *userdata, const struct tcp_end *own, const struct tcp_end *peer)
 {
 	struct search *s = userdata;
-	const struct doomed *list = s->lacking.list;
+	struct doomed *list = s->lacking.list;
 	const struct service_key vip = {peer->address, peer->port, IPPROTO_TCP};
 	size_t i = array_lower_bound(list, s->lacking.n, sizeof(*list), &vip, cmp_vip);
 
 	for (; i < s->lacking.n && cmp_vip(&list[i], &vip) == 0 && s->found.n < CONNECTIONS_MAX;
-		i++)
-		take(s, &(struct vip_connection){.vip = *peer,
-				.backend = {list[i].key.address, list[i].key.port},
-				.client = *own,
-				.source = *own,
-				.guessed = true});
+		i++) {
+		const struct vip_connection guess = {.vip = *peer,
+			.backend = {list[i].key.address, list[i].key.port},
+			.client = *own,
+			.source = *own,
+			.surplus = list[i].n_active == 0};
+
+		if (take(s, &guess) && !guess.surplus)
+			list[i].n_active--;
+	}
 }
 
 static void guess_missing(struct search *s)
 {
 	for (size_t i = 0; i < s->doomed->n; i++) {
 		const struct doomed *d = &s->doomed->list[i];
-		size_t first, n = listing_find(&s->found, &d->key, &first), n_established = 0;
+		size_t first, n = listing_find(&s->found, &d->key, &first);
+		uint32_t n_active = 0;
 
 		for (size_t k = 0; k < n; k++)
-			n_established += !s->found.list[first + k].half_closed;
-		if (n_established < d->n_active)
-			*ARRAY_ADD(s->lacking.list, s->lacking.n) = *d;
+			n_active += !s->found.list[first + k].half_closed;
+		if (n_active < d->n_active)
+			*ARRAY_ADD(s->lacking.list, s->lacking.n) =
+				(struct doomed){.key = d->key, .n_active = d->n_active - n_active};
 	}
 	(void)outgoing_each_established(on_socket, s);
 	free(s->lacking.list);
