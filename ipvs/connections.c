@@ -48,7 +48,8 @@ bool connection_parse_line(const char *line, struct vip_connection *ret)
 		    port[1], address[2], port[2], state) != 7)
 		return false;
 	c.half_closed = strcmp(state, "FIN_WAIT") == 0 || strcmp(state, "CLOSE_WAIT") == 0;
-	if (!c.half_closed && strcmp(state, "ESTABLISHED") != 0)
+	c.handshake = strncmp(state, "SYN", 3) == 0;
+	if (!c.half_closed && !c.handshake && strcmp(state, "ESTABLISHED") != 0)
 		return false;
 	if (!parse_end(address[0], port[0], &c.client) || !parse_end(address[1], port[1], &c.vip) ||
 		!parse_end(address[2], port[2], &c.backend))
@@ -143,7 +144,8 @@ bool connection_parse_tracked(const struct nlmsghdr *message, struct vip_connect
 	if (!copy_value(child(tcp, CTA_PROTOINFO_TCP_STATE), &state, sizeof(state)))
 		return false;
 	c.half_closed = state == TCP_CONNTRACK_FIN_WAIT || state == TCP_CONNTRACK_CLOSE_WAIT;
-	if (!c.half_closed && state != TCP_CONNTRACK_ESTABLISHED)
+	c.handshake = state == TCP_CONNTRACK_SYN_SENT || state == TCP_CONNTRACK_SYN_RECV;
+	if (!c.half_closed && !c.handshake && state != TCP_CONNTRACK_ESTABLISHED)
 		return false;
 	if (!connection_parse_tuples(message, &c))
 		return false;

@@ -19,6 +19,7 @@ struct vip_connection {
 	struct tcp_end vip, backend, client;
 	struct tcp_end source; /* the client as the backend sees it */
 	bool half_closed;      /* one end has sent its FIN. IPVS counts it as inactive. */
+	bool handshake;        /* not established when it was read. IPVS counts it as active. */
 	bool surplus;          /* a guess beyond the number of connections that IPVS counts */
 };
 

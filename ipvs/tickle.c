@@ -7,6 +7,10 @@
  * If this namespace tracks connections, an entry is made before each tickle. So no NAT rule changes the tickle, and a
  * firewall accepts the answer. The client's entry is that of a closed connection from the client to the VIP. The one
  * that the tickle would make has the other direction, and would make the client's next SYN from that port invalid.
+ *
+ * A client may have a new connection from the same port: it repeats a SYN, which IPVS gives to another backend. It gets no
+ * tickle then. NAT would change the tickle's port, the client would answer with a reset, and IPVS would take that for the
+ * end of the new connection.
  */
 #include "tickle.h"
 
@@ -26,6 +30,8 @@
 #define ENTRY_TIMEOUT 2
 /* Bytes; the message for an IPv6 entry has 208. */
 #define ENTRY_MAX 256
+/* Bytes; the kernel's answer about an entry has some 300. */
+#define ANSWER_MAX 4096
 #define HOP_LIMIT 64
 
 static int open_raw(int family)
@@ -183,28 +189,58 @@ static void put_state(struct nlmsghdr *m, uint8_t state)
 	mnl_attr_nest_end(m, info);
 }
 
-/* An entry that exists stays as it is. Nobody reads that error, and the kernel drops those that do not fit. */
+static struct nlmsghdr *put_request(
+	void *bytes, uint8_t type, const struct tcp_end *from, const struct tcp_end *to)
+{
+	struct nlmsghdr *m = mnl_nlmsg_put_header(bytes);
+	struct nfgenmsg *header = mnl_nlmsg_put_extra_header(m, sizeof(*header));
+
+	m->nlmsg_type = NFNL_SUBSYS_CTNETLINK << 8 | type;
+	m->nlmsg_flags = NLM_F_REQUEST;
+	header->nfgen_family = to->address.family;
+	put_tuple(m, CTA_TUPLE_ORIG, from, to);
+	return m;
+}
+
+/* An entry that exists stays as it is. */
 static void track(
 	const struct tickle *t, const struct tcp_end *from, const struct tcp_end *to, uint8_t state)
 {
 	_Alignas(struct nlmsghdr) char bytes[ENTRY_MAX] = {0};
-	struct nlmsghdr *m = mnl_nlmsg_put_header(bytes);
-	struct nfgenmsg *header = mnl_nlmsg_put_extra_header(m, sizeof(*header));
+	struct nlmsghdr *m = put_request(bytes, IPCTNL_MSG_CT_NEW, from, to);
 
 	if (t->conntrack < 0)
 		return;
-	m->nlmsg_type = NFNL_SUBSYS_CTNETLINK << 8 | IPCTNL_MSG_CT_NEW;
-	m->nlmsg_flags = NLM_F_REQUEST | NLM_F_CREATE | NLM_F_EXCL;
-	header->nfgen_family = to->address.family;
-	put_tuple(m, CTA_TUPLE_ORIG, from, to);
+	m->nlmsg_flags |= NLM_F_CREATE | NLM_F_EXCL;
 	put_tuple(m, CTA_TUPLE_REPLY, to, from);
 	mnl_attr_put_u32(m, CTA_TIMEOUT, htonl(ENTRY_TIMEOUT));
 	put_state(m, state);
 	(void)send(t->conntrack, m, m->nlmsg_len, MSG_DONTWAIT);
 }
 
+static bool has_other_backend(const struct tickle *t, const struct vip_connection *c)
+{
+	_Alignas(struct nlmsghdr) char bytes[ENTRY_MAX] = {0};
+	const struct nlmsghdr *m = put_request(bytes, IPCTNL_MSG_CT_GET, &c->client, &c->vip);
+	struct nlmsghdr answer[ANSWER_MAX / sizeof(struct nlmsghdr)];
+	struct vip_connection now = {0};
+	ssize_t n;
+
+	if (t->conntrack < 0)
+		return false;
+	while (recv(t->conntrack, answer, 0, MSG_DONTWAIT) >= 0) /* the errors of track() */
+		;
+	(void)send(t->conntrack, m, m->nlmsg_len, MSG_DONTWAIT);
+	n = recv(t->conntrack, answer, sizeof(answer), MSG_DONTWAIT); /* send() has written it */
+	return mnl_nlmsg_ok(answer, (int)n) && answer->nlmsg_type != NLMSG_ERROR &&
+	       connection_parse_tuples(answer, &now) && tcp_end_cmp(&now.vip, &c->vip) == 0 &&
+	       tcp_end_cmp(&now.backend, &c->vip) && tcp_end_cmp(&now.backend, &c->backend);
+}
+
 int tickle_client(const struct tickle *t, const struct vip_connection *c, uint32_t number)
 {
+	if (has_other_backend(t, c))
+		return 0;
 	track(t, &c->client, &c->vip, TCP_CONNTRACK_CLOSE);
 	return send_packet(t, &c->vip, &c->client, TH_ACK, number);
 }

@@ -1,17 +1,20 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Where vipd ends a connection, both ends learn of it although neither speaks. test_stock_cut.py has NAT."""
 import resource
+import select
 import socket
 import time
 
 import pytest
 from cluster import wait_until
+from namespace import inside
 from paper import Backend, Paper
 from test_namespaces import cni_dir, containers  # noqa: F401
 from releases import LAST_VIPD
-from waiting import Sockets, wait_programmed, wait_reset
+from waiting import Sockets, is_reset, wait_programmed, wait_reset
 
 FAR, NEAR, SIX, OTHER = "1.2.3.1", "1.2.3.2", "fd01:d::3", "1.2.3.4"
+MUTE, UNMUTE = "tc qdisc add dev eth0 root netem loss 100%", "tc qdisc del dev eth0 root"
 
 
 @pytest.fixture
@@ -64,6 +67,31 @@ def test_both_ends_are_reset(cluster, containers, sockets, what):  # noqa: F811
     assert "cut: resetting" in node.vipd.output()
     for c in spared:
         c.assert_works()
+
+
+def test_a_handshake_that_the_listing_sees_unfinished(cluster, containers, sockets):  # noqa: F811
+    """It may end before the deletion. Here only the client has ended it, so IPVS' entry stays as the listing saw it."""
+    node, far = cluster.nodes
+    box = containers(1)
+    paper = Paper(node.dir / "tasks.json")
+    offer(paper, node, far, 7000)
+    node.start_vipd(**paper.options, masquerade="no", drain_timeout="0s")
+    wait_programmed(paper, node)
+    listener = sockets.listen(far, 7000)
+    sockets.connect(box, far.address, 7001, sockets.listen(far, 7001))  # ARP needs no packet later
+    with inside(box.netns), socket.socket() as client:
+        client.setblocking(False)
+        far.run(MUTE)
+        client.connect_ex((FAR, 80))
+        wait_until(lambda: far.run("ss -Htn state syn-recv").stdout, "the server has the SYN")
+        box.run(MUTE)
+        far.run(UNMUTE)
+        wait_until(lambda: select.select([], [client], [], 0)[1], "the client is connected")
+        listener.close()  # it sends no further SYN-ACK
+        box.run(UNMUTE)
+        assert "SYN_RECV" in node.run("ipvsadm -Lnc").stdout
+        offer(paper, node, far, 8000)
+        wait_until(lambda: is_reset(client), "the client is reset")
 
 
 def test_a_former_primary_of_sticky_clients(cluster, sockets):

@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """As test_cut.py, with NAT and stateful firewalls on the client's and the backend's host. It needs Debian's kernel."""
 import contextlib
+import select
+import socket
 import time
 
 import pytest
 from cluster import Node, has_iptables, ip, wait_until
 from firewalls import firewall
+from namespace import inside
 from paper import Backend, Paper
 from timing import in_time
 from waiting import Sockets, wait_programmed, wait_reset
@@ -116,6 +119,34 @@ def test_a_drain_and_a_cut(own_cluster, masquerade, end):
     node, far = own_cluster.nodes
     with box_on(node) as box, box_on(far) as far_box:
         drain_and_cut(own_cluster, box, far_box, masquerade, end)
+
+
+@pytest.mark.long
+def test_a_client_that_has_connected_anew_is_left_alone(own_cluster):
+    """Its SYN is lost at the backend that is cut. The repeated one, from the same port, goes to the next backend."""
+    node, far = own_cluster.nodes
+    with box_on(node) as box, Sockets() as sockets:
+        paper = Paper(node.dir / "tasks.json")
+        offer(paper, node, far, 7000)
+        node.start_vipd(**paper.options, masquerade="yes", drain_timeout="0s")
+        wait_programmed(paper, node)
+        wait_until(lambda: node.status()["firewall"]["ok"], "the rules are in place")
+        sockets.listen(far, 8000)
+        far.run("nft -f -", input="table ip deaf { chain input { type filter hook input priority 0; tcp dport 7000 drop; }; }")
+        clients = []
+        for who in (node, box) * 10:
+            if len(clients) == 18:
+                offer(paper, node, far, 8000)
+            with inside(who.netns):
+                clients.append(sockets.enter_context(socket.socket()))
+            clients[-1].setblocking(False)
+            clients[-1].connect_ex((FAR, 80))
+            time.sleep(0.05)
+        wait_until(lambda: "cut: resetting" in node.vipd.output(), "the handshakes are listed")
+        wait_until(lambda: len(select.select([], clients, [], 0)[1]) == len(clients), "all are connected")
+        time.sleep(2)  # the tickles
+        entries = [line for line in node.run("ipvsadm -Lnc").stdout.splitlines() if line.endswith(":8000")]
+        assert [line.split()[2] for line in entries] == ["ESTABLISHED"] * len(clients)
 
 
 @pytest.mark.long

@@ -38,7 +38,6 @@ static void test_lines_of_ipvs(void **state)
 	static const char *const others[] = {
 		"Pro FromIP   FPrt ToIP     TPrt DestIP   DPrt State       Expires PEName PEData\n",
 		"TCP 0A00000B 9C40 01020304 0050 0A00000C 1B58 TIME_WAIT       119\n",
-		"TCP 0A00000B 9C40 01020304 0050 0A00000C 1B58 SYN_RECV         59\n",
 		"TCP 0A00000B 0000 01020304 0050 0A00000C 1B58 ASSURED       61419\n",
 		"UDP 0A00000B 9C40 01020304 0050 0A00000C 1B58 UDP             299\n",
 		"TCP 0A00000X 9C40 01020304 0050 0A00000C 1B58 ESTABLISHED     899\n",
@@ -52,7 +51,10 @@ static void test_lines_of_ipvs(void **state)
 	assert_end(&c.source, "10.0.0.11:40000");
 	assert_end(&c.vip, "1.2.3.4:80");
 	assert_end(&c.backend, "10.0.0.12:7000");
-	assert_false(c.half_closed);
+	assert_false(c.half_closed || c.handshake);
+	assert_true(connection_parse_line(
+		"TCP 0A00000B 9C40 01020304 0050 0A00000C 1B58 SYN_RECV         59\n", &c));
+	assert_true(c.handshake);
 	assert_true(connection_parse_line(
 		"TCP fd00:00aa:0000:0000:0000:0000:0000:0011 9C40 "
 		"fd01:000d:0000:0000:0000:0000:0000:0003 0050 "
@@ -112,6 +114,8 @@ static void test_tracked_connections(void **state)
 	assert_false(connection_parse_tracked(masqueraded(bytes, TCP_CONNTRACK_TIME_WAIT), &c));
 	assert_true(connection_parse_tracked(masqueraded(bytes, TCP_CONNTRACK_CLOSE_WAIT), &c));
 	assert_true(c.half_closed);
+	assert_true(connection_parse_tracked(masqueraded(bytes, TCP_CONNTRACK_SYN_RECV), &c));
+	assert_true(c.handshake);
 }
 
 /* --- packets ---------------------------------------------------------------- */

@@ -13,7 +13,7 @@
 struct doomed {
 	struct drain_key key;
 	uint32_t weight;
-	uint32_t n_active; /* established connections */
+	uint32_t n_active; /* established connections, and handshakes */
 	bool vip_ends;     /* the plan deletes its whole service */
 	bool listed;       /* its connections are known: it may be deleted */
 };

@@ -3,8 +3,8 @@
  * Connection tracking is asked first. Only it knows the address and port that NAT has chosen, and without these no tickle
  * reaches the server. So it is read to its end, however long the kernel takes: the first reading even loads a module.
  *
- * IPVS' own table adds the connections that are not tracked. IPVS counts the established ones of each destination, so it
- * is known when all of those are found.
+ * IPVS' own table adds the connections that are not tracked. IPVS counts the active ones of each destination, so it is
+ * known when all of those are found. Handshakes are listed too, because they may end before the deletion.
  *
  * On a busy host with an older kernel, IPVS' table cannot be read in time. Such a host tracks its connections, or it does
  * not forward, so that all clients are its own. Then each socket to the VIP is taken for a connection of the destination.

@@ -149,7 +149,7 @@ static size_t count_certain(const struct listing *l)
 	size_t n = 0;
 
 	for (size_t i = 0; i < l->n; i++)
-		n += !l->list[i].surplus;
+		n += !l->list[i].surplus && !l->list[i].handshake;
 	return n;
 }
 

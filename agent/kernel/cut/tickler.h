@@ -24,5 +24,5 @@ void tickler_add_now(struct tickler *t, struct listing *l, bool vips_stay);
 /* Only the backends, of connections that it has had before. */
 void tickler_add_late(struct tickler *t, struct listing *l);
 
-/* How many connections it has taken, without guesses beyond IPVS' count. */
+/* How many connections it has taken, without handshakes, and guesses beyond IPVS' count. */
 uint64_t tickler_count(const struct tickler *t);
