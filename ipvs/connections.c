@@ -12,6 +12,17 @@
 
 /* Bytes. The kernel makes the parts of a dump up to so large. */
 #define DUMP_PART 32768
+/* Bytes; a request with a whole filter has about 110. */
+#define REQUEST_MAX 256
+
+/* Flags of CTA_FILTER. The kernel has them in net/netfilter/nf_internals.h, and in no public header. */
+enum {
+	FILTER_SOURCE = 1 << 0,
+	FILTER_DESTINATION = 1 << 1,
+	FILTER_PROTOCOL = 1 << 3,
+	FILTER_SOURCE_PORT = 1 << 4,
+	FILTER_DESTINATION_PORT = 1 << 5,
+};
 
 int tcp_end_cmp(const struct tcp_end *a, const struct tcp_end *b)
 {
@@ -167,22 +178,67 @@ static int on_entry(const struct nlmsghdr *message, void *userdata)
 										     : MNL_CB_STOP;
 }
 
-/* Not by batch_request(), which reads every dump to its end. */
-int connections_read_tracked(connection_fn fn, void *userdata)
+/* The backend is the source of its tuple. Returns the flags for what it has put. IPv6 addresses are left out, because
+ * many kernels compare them the wrong way round. */
+static uint32_t put_filter_tuple(struct nlmsghdr *m, uint16_t type, const struct tcp_end *end)
 {
-	const struct {
-		struct nlmsghdr header;
-		struct nfgenmsg body;
-	} request = {.header = {.nlmsg_len = sizeof(request),
-			     .nlmsg_type = NFNL_SUBSYS_CTNETLINK << 8 | IPCTNL_MSG_CT_GET,
-			     .nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP}};
+	const bool source = type == CTA_TUPLE_REPLY;
+	struct nlattr *tuple = mnl_attr_nest_start(m, type), *part;
+	uint32_t flags = FILTER_PROTOCOL;
+
+	if (end->address.family == AF_INET &&
+		!ip_addr_equal(&end->address, &(struct ip_addr){.family = AF_INET})) {
+		part = mnl_attr_nest_start(m, CTA_TUPLE_IP);
+		mnl_attr_put(m, source ? CTA_IP_V4_SRC : CTA_IP_V4_DST, ip_addr_len(AF_INET),
+			end->address.bytes);
+		mnl_attr_nest_end(m, part);
+		flags |= source ? FILTER_SOURCE : FILTER_DESTINATION;
+	}
+	part = mnl_attr_nest_start(m, CTA_TUPLE_PROTO);
+	mnl_attr_put_u8(m, CTA_PROTO_NUM, IPPROTO_TCP);
+	if (end->port) {
+		mnl_attr_put_u16(
+			m, source ? CTA_PROTO_SRC_PORT : CTA_PROTO_DST_PORT, htons(end->port));
+		flags |= source ? FILTER_SOURCE_PORT : FILTER_DESTINATION_PORT;
+	}
+	mnl_attr_nest_end(m, part);
+	mnl_attr_nest_end(m, tuple);
+	return flags;
+}
+
+static const struct nlmsghdr *put_dump_request(void *bytes, const struct vip_connection *like)
+{
+	struct nlmsghdr *m = mnl_nlmsg_put_header(bytes);
+	struct nfgenmsg *header = mnl_nlmsg_put_extra_header(m, sizeof(*header));
+	uint32_t original, reply;
+	struct nlattr *filter;
+
+	m->nlmsg_type = NFNL_SUBSYS_CTNETLINK << 8 | IPCTNL_MSG_CT_GET;
+	m->nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP;
+	header->nfgen_family = like->vip.address.family;
+	if (!header->nfgen_family)
+		return m;
+	original = put_filter_tuple(m, CTA_TUPLE_ORIG, &like->vip);
+	reply = put_filter_tuple(m, CTA_TUPLE_REPLY, &like->backend);
+	filter = mnl_attr_nest_start(m, CTA_FILTER);
+	mnl_attr_put_u32(m, CTA_FILTER_ORIG_FLAGS, original);
+	mnl_attr_put_u32(m, CTA_FILTER_REPLY_FLAGS, reply);
+	mnl_attr_nest_end(m, filter);
+	return m;
+}
+
+/* Not by batch_request(), which reads every dump to its end. */
+int connections_read_tracked(const struct vip_connection *like, connection_fn fn, void *userdata)
+{
+	_Alignas(struct nlmsghdr) char bytes[REQUEST_MAX] = {0};
+	const struct nlmsghdr *request = put_dump_request(bytes, like);
 	_Alignas(struct nlmsghdr) char part[DUMP_PART];
 	struct dump d = {fn, userdata};
 	int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER), r;
 
 	if (fd < 0)
 		return -errno;
-	r = send(fd, &request, sizeof(request), 0) < 0 ? MNL_CB_ERROR : MNL_CB_OK;
+	r = send(fd, request, request->nlmsg_len, 0) < 0 ? MNL_CB_ERROR : MNL_CB_OK;
 	while (r == MNL_CB_OK) {
 		ssize_t n = recv(fd, part, sizeof(part), MSG_DONTWAIT);
 

@@ -29,9 +29,10 @@ typedef bool (*connection_fn)(void *userdata, const struct vip_connection *c);
 /* Reads IPVS' table; `source` is the client. Older kernels walk it from its start for each 4 kB, so 100,000 entries
  * take seconds. 0 or a negative errno. */
 int connections_read(connection_fn fn, void *userdata);
-/* Reads the table of connection tracking, in linear time. It also has connections that are not IPVS'. 0 or a negative
- * errno. */
-int connections_read_tracked(connection_fn fn, void *userdata);
+/* Reads the table of connection tracking, in linear time. It also has connections that are not IPVS'. Since Linux 5.8
+ * the kernel skips most that differ from the VIP and the backend of `like`, which is ten times faster. An address or a port
+ * of zeros matches all; so does a VIP without a family. 0 or a negative errno. */
+int connections_read_tracked(const struct vip_connection *like, connection_fn fn, void *userdata);
 
 /* The pure parts: a line of /proc/net/ip_vs_conn, and a message of ctnetlink. False: no open TCP connection. */
 bool connection_parse_line(const char *line, struct vip_connection *ret);

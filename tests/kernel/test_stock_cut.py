@@ -122,6 +122,24 @@ def test_a_drain_and_a_cut(own_cluster, masquerade, end):
 
 
 @pytest.mark.long
+def test_the_kernels_filter_lets_the_connections_of_one_vip_through(own_cluster):
+    """Only connection tracking knows what the server takes for its client."""
+    node, far = own_cluster.nodes
+    with box_on(node) as box, Sockets() as sockets:
+        paper = Paper(node.dir / "tasks.json")
+        offer(paper, node, far, 7000)
+        node.start_vipd(**paper.options, masquerade="yes", drain_timeout="0s")
+        wait_programmed(paper, node)
+        wait_until(lambda: node.status()["firewall"]["ok"], "the rules are in place")
+        for app, vip, port in ("/far", FAR, 7000), ("/six", SIX, 7004):
+            cut = sockets.connect(box, vip, 80, sockets.listen(far, port))
+            assert not cut.server.getpeername()[0].endswith(cut.client.getsockname()[0])
+            paper.remove_app(app)
+            paper.write()
+            wait_reset([cut])
+
+
+@pytest.mark.long
 def test_a_client_that_has_connected_anew_is_left_alone(own_cluster):
     """Its SYN is lost at the backend that is cut. The repeated one, from the same port, goes to the next backend."""
     node, far = own_cluster.nodes
@@ -132,7 +150,8 @@ def test_a_client_that_has_connected_anew_is_left_alone(own_cluster):
         wait_programmed(paper, node)
         wait_until(lambda: node.status()["firewall"]["ok"], "the rules are in place")
         sockets.listen(far, 8000)
-        far.run("nft -f -", input="table ip deaf { chain input { type filter hook input priority 0; tcp dport 7000 drop; }; }")
+        far.run("nft -f -", input="table ip deaf { chain input { type filter hook input priority 0; "
+                                  "tcp dport 7000 drop; }; }")
         clients = []
         for who in (node, box) * 10:
             if len(clients) == 18:

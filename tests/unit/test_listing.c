@@ -17,10 +17,12 @@ static const struct vip_connection tracked = {.vip = {{AF_INET, {11, 0, 0, 1}}, 
 	.backend = {{AF_INET, {10, 0, 0, 2}}, 8080},
 	.client = {{AF_INET, {172, 17, 0, 2}}, 40000},
 	.source = {{AF_INET, {10, 0, 0, 1}}, 50000}};
+static struct vip_connection asked;
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */
 int __wrap_sysctl_read(const struct sysctl *s);
-int __wrap_connections_read_tracked(connection_fn fn, void *userdata);
+int __wrap_connections_read_tracked(
+	const struct vip_connection *like, connection_fn fn, void *userdata);
 int __wrap_connections_read(connection_fn fn, void *userdata);
 
 int __wrap_sysctl_read(const struct sysctl *s)
@@ -29,10 +31,12 @@ int __wrap_sysctl_read(const struct sysctl *s)
 }
 
 /* The kernel loads a module first, or the table is large, or the host is busy. */
-int __wrap_connections_read_tracked(connection_fn fn, void *userdata)
+int __wrap_connections_read_tracked(
+	const struct vip_connection *like, connection_fn fn, void *userdata)
 {
 	bool more = fn(userdata, NULL);
 
+	asked = *like;
 	usleep(SLOW);
 	if (more)
 		(void)fn(userdata, &tracked);
@@ -60,10 +64,28 @@ static void test_a_slow_table_still_tells_what_nat_has_chosen(void **state)
 	free(l.list);
 }
 
+static void test_the_kernel_is_asked_for_what_all_have_in_common(void **state)
+{
+	struct doomed two[] = {{.key = doomed_key_of(&tracked)}, {.key = doomed_key_of(&tracked)}};
+	const struct tcp_end any_vip = {{.family = AF_INET}, 80},
+			     host = {tracked.backend.address, 0};
+
+	two[1].key.service.address.bytes[3]++;
+	two[1].key.port++;
+	free(listing_make(&(struct doomed_list){2, two}).list);
+	assert_int_equal(tcp_end_cmp(&asked.vip, &any_vip), 0);
+	assert_int_equal(tcp_end_cmp(&asked.backend, &host), 0);
+
+	two[1].key.service.address.family = two[1].key.address.family = AF_INET6;
+	free(listing_make(&(struct doomed_list){2, two}).list);
+	assert_int_equal(asked.vip.address.family, 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_slow_table_still_tells_what_nat_has_chosen),
+		cmocka_unit_test(test_the_kernel_is_asked_for_what_all_have_in_common),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -2,6 +2,7 @@
 /*
  * Connection tracking is asked first. Only it knows the address and port that NAT has chosen, and without these no tickle
  * reaches the server. So it is read to its end, however long the kernel takes: the first reading even loads a module.
+ * The kernel filters it, where it can.
  *
  * IPVS' own table adds the connections that are not tracked. IPVS counts the active ones of each destination, so it is
  * known when all of those are found. Handshakes are listed too, because they may end before the deletion.
@@ -122,15 +123,44 @@ static void guess_missing(struct search *s)
 	sort_found(s);
 }
 
+static void keep_common(struct tcp_end *end, const struct ip_addr *address, uint16_t port)
+{
+	if (end->address.family != address->family)
+		end->address = (struct ip_addr){0};
+	else if (!ip_addr_equal(&end->address, address))
+		end->address = (struct ip_addr){.family = address->family};
+	if (end->port != port)
+		end->port = 0;
+}
+
+/* What the connections of all these destinations have in common. Mostly it is one backend, or one host. */
+static struct vip_connection find_common(const struct doomed_list *d)
+{
+	struct vip_connection c = {0};
+
+	for (size_t i = 0; i < d->n; i++) {
+		const struct drain_key *key = &d->list[i].key;
+
+		if (i == 0) {
+			c.vip = (struct tcp_end){key->service.address, key->service.port};
+			c.backend = (struct tcp_end){key->address, key->port};
+		}
+		keep_common(&c.vip, &key->service.address, key->service.port);
+		keep_common(&c.backend, &key->address, key->port);
+	}
+	return c;
+}
+
 struct listing listing_make(const struct doomed_list *d)
 {
 	struct search s = {.doomed = d, .found.tracked = sysctl_read(&n_tracked) > 0};
+	const struct vip_connection like = find_common(d);
 	int r;
 
 	for (size_t i = 0; i < d->n; i++)
 		s.n_missing += d->list[i].n_active;
 	s.soon = s.deadline = UINT64_MAX;
-	r = s.found.tracked ? connections_read_tracked(on_connection, &s) : 0;
+	r = s.found.tracked ? connections_read_tracked(&like, on_connection, &s) : 0;
 	if (r < 0)
 		log_warning("cut: connection tracking cannot be read: %s; backends may not learn "
 			    "that connections through NAT have ended",
