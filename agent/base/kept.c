@@ -3,6 +3,8 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <sys/syscall.h>
@@ -15,6 +17,8 @@
 #define KEPT_MAX 64
 /* Old datagrams in a socket, which are dropped. */
 #define STALE_MAX 100000
+/* Seconds for which a connection that has sent nothing stays in the kernel: longer than a restart takes. */
+#define SILENT_WAITS 5
 
 static int handed[KEPT_MAX];
 static int n_handed;
@@ -105,6 +109,14 @@ void kept_add(int fd)
 	(void)store(0, fd);
 }
 
+/* The other vipd resets the connections that it has accepted when it stops. So it gets only those that have sent
+ * something, which it answers at once. */
+static int store_for(pid_t pid, int fd)
+{
+	(void)setsockopt(fd, IPPROTO_TCP, TCP_DEFER_ACCEPT, &(int){SILENT_WAITS}, sizeof(int));
+	return store(pid, fd);
+}
+
 int kept_add_from(pid_t pid, const struct sockaddr *address)
 {
 	AUTO_FREE char *path = xasprintf("/proc/%d/fd", (int)pid);
@@ -123,7 +135,7 @@ int kept_add_from(pid_t pid, const struct sockaddr *address)
 		else if ((is_bound_to(fd, address, SOCK_DGRAM) ||
 				 is_bound_to(fd, address, SOCK_STREAM)) &&
 			 getpeername(fd, (struct sockaddr *)&peer, &(socklen_t){sizeof(peer)}) < 0)
-			r = store(pid, fd);
+			r = store_for(pid, fd);
 	}
 	closedir(fds);
 	return r < 0 ? r : 0;

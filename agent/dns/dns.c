@@ -53,8 +53,9 @@
 #define RETRY_INTERVAL (10 * NSEC_PER_SEC)
 /* Datagrams that are put off: more than RECEIVE_BUFFER holds. */
 #define DEFERRED_MAX 16384
-/* When vipd stops, a TCP client that has just connected has this long to ask. */
-#define LAST_CALL (100 * NSEC_PER_MSEC)
+/* When vipd stops, a look-up by TCP has this long to end: enough for a packet that is lost once. Other look-ups wait
+ * meanwhile. */
+#define LAST_CALL (500 * NSEC_PER_MSEC)
 
 /* A query by UDP that was put off. */
 struct deferred {
@@ -742,10 +743,22 @@ int dns_keep_sockets_of(pid_t pid, const struct endpoints *listen)
 	return r;
 }
 
-static bool has_new_client(const struct dns *d)
+/* A query that was put off does not count: this vipd learns nothing more. */
+static bool is_looking_up(const struct client *c)
+{
+	char byte;
+
+	if (c->stream.n_out > 0)
+		return true;
+	return !c->stream.deferred &&
+	       (!c->has_asked || c->stream.n_in > 0 ||
+		       recv(sd_event_source_get_io_fd(c->io), &byte, 1, MSG_PEEK | MSG_DONTWAIT) > 0);
+}
+
+static bool has_look_ups(const struct dns *d)
 {
 	for (const struct client *c = d->oldest; c; c = c->next)
-		if (!c->has_asked)
+		if (is_looking_up(c))
 			return true;
 	return false;
 }
@@ -756,7 +769,7 @@ static void serve_last_clients(struct dns *d)
 	nsec_t end = now_ns() + LAST_CALL;
 
 	timer_at(d->retry, UINT64_MAX);
-	for (nsec_t now; has_new_client(d) && (now = now_ns()) < end;)
+	for (nsec_t now; has_look_ups(d) && (now = now_ns()) < end;)
 		sd_event_run(d->loop, (end - now) / NSEC_PER_USEC);
 }
 

@@ -2,14 +2,19 @@
 """Names while vipd starts and restarts, with a stand-in for systemd. tests/package/ and tests/systems/test_boot.py have
 the real one. These vipds have no kernel, so each start finds it empty, as after a reboot."""
 import signal
+import socket
 import subprocess
 import sys
+import time
 
 import pytest
 from cluster import VIPD, wait_until
 from look_ups import LookUps
+from namespace import inside
 from services import REDIS, Services, new_boot, resolve
+from test_names import frame, query
 from test_overlay_process import ACTIVATE, Store
+from timing import unless_stalled
 
 NAME = "redis.vip.internal"
 
@@ -49,6 +54,37 @@ def test_no_look_up_fails_over_a_restart(overlay):
     assert all("RCODE" not in f["error"] and "Refused" not in f["error"] for f in look_ups.failures)
 
 
+def connect(node):
+    with inside(node.netns):
+        return socket.create_connection(("127.0.0.61", 53), 10)
+
+
+def has_address(client):
+    """In the next answer."""
+    return client.recv(4096)[8:10] == b"\0\1"
+
+
+@pytest.mark.overlay(nodes=1)
+@pytest.mark.parametrize("earlier, sent", [(0, 0), (1, 10)], ids=["open", "second half read"])
+def test_a_look_up_by_tcp_that_has_begun_is_answered_at_a_stop(overlay, earlier, sent):
+    """The rest comes as late as a packet that was lost once."""
+    [node], services, whole = overlay.nodes, Services(overlay), frame(query(NAME))
+    services.write(node, REDIS)
+    services.start(node)
+    wait_until(lambda: resolve(node, NAME), "the name resolves")
+    with connect(node) as client:
+        for _ in range(earlier):
+            client.sendall(whole)
+            assert has_address(client)
+        client.sendall(whole[:sent])
+        wait_until(lambda: node.get("/v1/status")["dns"]["accepted"], "vipd has the client")
+        with unless_stalled():
+            node.process.terminate()
+            time.sleep(0.25)
+            client.sendall(whole[sent:])
+            assert has_address(client)
+
+
 @pytest.mark.overlay(nodes=1)
 def test_an_upgrade_keeps_the_sockets_of_a_vipd_that_does_not(overlay):
     [node], services = overlay.nodes, Services(overlay)
@@ -62,8 +98,12 @@ def test_an_upgrade_keeps_the_sockets_of_a_vipd_that_does_not(overlay):
         for _ in range(2):
             unit.store.read_until("FDSTORE=1")
         assert set(unit.store.fds) == {"udp 127.0.0.61 53", "tcp 127.0.0.61 53"}
-        node.stop()
-        unit.start()
+        with connect(node) as slow:
+            resolve(node, NAME)  # by now it could have been accepted
+            node.stop()
+            unit.start()
+            slow.sendall(frame(query(NAME)))
+            assert has_address(slow)
     assert not look_ups.failures
 
 
