@@ -112,12 +112,11 @@ bool cluster_has_conflict(const struct cluster *c)
 
 bool cluster_is_replaced(const struct cluster *c, const struct overlay_node *n)
 {
-	const struct overlay_node *now;
+	const struct ip_addr *address = &n->addresses[0];
 
-	if (n->status == GOSSIP_STATUS_UP || !n->n_addresses)
-		return false;
-	now = liveness_find(c->liveness, &n->addresses[0]);
-	return node_owns(c->node, &n->addresses[0]) || (now && now->status == GOSSIP_STATUS_UP);
+	return n->status != GOSSIP_STATUS_UP && n->n_addresses &&
+	       (node_owns(c->node, address) ||
+		       liveness_successor(c->liveness, n->id, UINT64_MAX, address));
 }
 
 struct overlay_snapshot *cluster_snapshot(struct cluster *c)

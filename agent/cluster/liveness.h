@@ -52,7 +52,8 @@ size_t liveness_count(const struct liveness *l, enum gossip_status status);
 /* A host that has lost its state_dir has several ids with one main address. Only one of them stands for it: the one that
  * shows the most life. */
 bool liveness_stands_for_host(const struct liveness *l, const struct overlay_node *n);
-/* A node with another id and this main address that is up, or has started later; NULL: there is none. */
+/* A node with another id and this main address that is up, or has started after `incarnation`; NULL: there is
+ * none. With UINT64_MAX it must be up. */
 const struct overlay_node *liveness_successor(
 	const struct liveness *l, uint64_t id, uint64_t incarnation, const struct ip_addr *address);
 /* As liveness_count(), but only those that stand for their hosts. */

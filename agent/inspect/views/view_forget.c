@@ -116,16 +116,6 @@ static const char *find_doubt(const struct daemon *d, const struct overlay_snaps
 						     : NULL;
 }
 
-/* The host has lost its state_dir, and is up under another id. So its kernel answers for this one, too. */
-static bool is_earlier_id(const struct daemon *d, const struct overlay_node *n)
-{
-	const struct overlay_node *now =
-		liveness_find(cluster_liveness(d->cluster), &n->addresses[0]);
-
-	return node_owns(&d->node, &n->addresses[0]) ||
-	       (now && now->id != n->id && now->status == GOSSIP_STATUS_UP);
-}
-
 /* Why the node must not be forgotten, even by force; NULL: it may. */
 static const char *find_objection(const struct daemon *d, const struct overlay_node *n)
 {
@@ -133,7 +123,7 @@ static const char *find_objection(const struct daemon *d, const struct overlay_n
 		return "is this node; stop vipd here, and run the command on another node";
 	if (n->status == GOSSIP_STATUS_UP)
 		return "is up; drain it, then remove vipd there or switch the host off";
-	if (n->status == GOSSIP_STATUS_UNKNOWN && !is_earlier_id(d, n))
+	if (n->status == GOSSIP_STATUS_UNKNOWN && !cluster_is_replaced(d->cluster, n))
 		return "has not been tested yet; try again in a few seconds";
 	return NULL;
 }
@@ -204,7 +194,7 @@ static char *find_risk(const struct daemon *d, const char *q, const struct overl
 	struct harms harms = {0};
 	AUTO_FREE char *named = NULL, *more = NULL;
 
-	if (!liveness_only_host_answers(n->status) || is_earlier_id(d, n))
+	if (!liveness_only_host_answers(n->status) || cluster_is_replaced(d->cluster, n))
 		return NULL;
 	if (!t || t->lacks & TABLE_SERVICES)
 		return xasprintf("%s lives, and this node does not know yet what it serves; try "
