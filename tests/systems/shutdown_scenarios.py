@@ -5,6 +5,7 @@ import socket
 import threading
 import time
 
+import postmortem
 from cluster import wait_until
 from namespace import inside
 from vms import SUBNET, Network
@@ -32,6 +33,8 @@ class Client(threading.Thread):
                         self.answers[s.makefile().read().splitlines()[-1]] += 1
                     except (OSError, IndexError) as error:
                         self.lost.append((began, repr(error), s.getsockname()))
+                        port = s.getsockname()[1]
+                        postmortem.note(self.netns, f"lost: {error!r}, from port {port} to {self.address}:8000")
                 time.sleep(0.05)
 
     def stop(self):
