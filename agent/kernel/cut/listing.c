@@ -2,9 +2,10 @@
 /*
  * Connection tracking is asked first. Only it knows the address and port that NAT has chosen, and without these no tickle
  * reaches the server. So it is read to its end, however long the kernel takes: the first reading even loads a module.
+ * The kernel filters it, where it can.
  *
- * IPVS' own table adds the connections that are not tracked. IPVS counts the established ones of each destination, so it
- * is known when all of those are found.
+ * IPVS' own table adds the connections that are not tracked. IPVS counts the active ones of each destination, so it is
+ * known when all of those are found. Handshakes are listed too, because they may end before the deletion.
  *
  * On a busy host with an older kernel, IPVS' table cannot be read in time. Such a host tracks its connections, or it does
  * not forward, so that all clients are its own. Then each socket to the VIP is taken for a connection of the destination.
@@ -35,7 +36,7 @@ struct search {
 	int64_t n_missing;
 	nsec_t soon, deadline; /* when to stop if none is missing, and if some are */
 	bool gave_up;
-	struct doomed_list lacking; /* some of their connections were not found */
+	struct doomed_list lacking; /* `n_active` of their connections were not found */
 };
 
 static int cmp_connection(const void *x, const void *y)
@@ -48,15 +49,17 @@ static int cmp_connection(const void *x, const void *y)
 	return c ? c : tcp_end_cmp(&a->client, &b->client);
 }
 
-static void take(struct search *s, const struct vip_connection *c)
+/* False: it is of another destination, or known. */
+static bool take(struct search *s, const struct vip_connection *c)
 {
 	const struct drain_key key = doomed_key_of(c);
 
 	if (!doomed_get(s->doomed, &key) ||
 		array_find(s->found.list, s->n_sorted, sizeof(*c), c, cmp_connection))
-		return;
+		return false;
 	*ARRAY_ADD(s->found.list, s->found.n) = *c;
 	s->n_missing -= !c->half_closed;
+	return true;
 }
 
 static bool on_connection(void *userdata, const struct vip_connection *c)
@@ -85,44 +88,79 @@ static int cmp_vip(const void *doomed, const void *key)
 static void on_socket(void *userdata, const struct tcp_end *own, const struct tcp_end *peer)
 {
 	struct search *s = userdata;
-	const struct doomed *list = s->lacking.list;
+	struct doomed *list = s->lacking.list;
 	const struct service_key vip = {peer->address, peer->port, IPPROTO_TCP};
 	size_t i = array_lower_bound(list, s->lacking.n, sizeof(*list), &vip, cmp_vip);
 
 	for (; i < s->lacking.n && cmp_vip(&list[i], &vip) == 0 && s->found.n < CONNECTIONS_MAX;
-		i++)
-		take(s, &(struct vip_connection){.vip = *peer,
-				.backend = {list[i].key.address, list[i].key.port},
-				.client = *own,
-				.source = *own,
-				.guessed = true});
+		i++) {
+		const struct vip_connection guess = {.vip = *peer,
+			.backend = {list[i].key.address, list[i].key.port},
+			.client = *own,
+			.source = *own,
+			.surplus = list[i].n_active == 0};
+
+		if (take(s, &guess) && !guess.surplus)
+			list[i].n_active--;
+	}
 }
 
 static void guess_missing(struct search *s)
 {
 	for (size_t i = 0; i < s->doomed->n; i++) {
 		const struct doomed *d = &s->doomed->list[i];
-		size_t first, n = listing_find(&s->found, &d->key, &first), n_established = 0;
+		size_t first, n = listing_find(&s->found, &d->key, &first);
+		uint32_t n_active = 0;
 
 		for (size_t k = 0; k < n; k++)
-			n_established += !s->found.list[first + k].half_closed;
-		if (n_established < d->n_active)
-			*ARRAY_ADD(s->lacking.list, s->lacking.n) = *d;
+			n_active += !s->found.list[first + k].half_closed;
+		if (n_active < d->n_active)
+			*ARRAY_ADD(s->lacking.list, s->lacking.n) =
+				(struct doomed){.key = d->key, .n_active = d->n_active - n_active};
 	}
 	(void)outgoing_each_established(on_socket, s);
 	free(s->lacking.list);
 	sort_found(s);
 }
 
+static void keep_common(struct tcp_end *end, const struct ip_addr *address, uint16_t port)
+{
+	if (end->address.family != address->family)
+		end->address = (struct ip_addr){0};
+	else if (!ip_addr_equal(&end->address, address))
+		end->address = (struct ip_addr){.family = address->family};
+	if (end->port != port)
+		end->port = 0;
+}
+
+/* What the connections of all these destinations have in common. Mostly it is one backend, or one host. */
+static struct vip_connection find_common(const struct doomed_list *d)
+{
+	struct vip_connection c = {0};
+
+	for (size_t i = 0; i < d->n; i++) {
+		const struct drain_key *key = &d->list[i].key;
+
+		if (i == 0) {
+			c.vip = (struct tcp_end){key->service.address, key->service.port};
+			c.backend = (struct tcp_end){key->address, key->port};
+		}
+		keep_common(&c.vip, &key->service.address, key->service.port);
+		keep_common(&c.backend, &key->address, key->port);
+	}
+	return c;
+}
+
 struct listing listing_make(const struct doomed_list *d)
 {
 	struct search s = {.doomed = d, .found.tracked = sysctl_read(&n_tracked) > 0};
+	const struct vip_connection like = find_common(d);
 	int r;
 
 	for (size_t i = 0; i < d->n; i++)
 		s.n_missing += d->list[i].n_active;
 	s.soon = s.deadline = UINT64_MAX;
-	r = s.found.tracked ? connections_read_tracked(on_connection, &s) : 0;
+	r = s.found.tracked ? connections_read_tracked(&like, on_connection, &s) : 0;
 	if (r < 0)
 		log_warning("cut: connection tracking cannot be read: %s; backends may not learn "
 			    "that connections through NAT have ended",
