@@ -4,6 +4,7 @@
  *
  *	ASKING --(nobody answers)--> HELD
  *	ASKING --(a machine answers)--> WAITING --(after a moment)--> ASKING
+ *	HELD --(the kernel has removed it)--> ASKING
  *
  * The kernel removes a held address by itself, unless vipd prolongs it (ipvs/lease.h).
  */
@@ -16,11 +17,11 @@
 #include "agent/base/loop.h"
 #include "ipvs/lease.h"
 
-/* How long a node keeps an address without a vipd, s: longer than systemd waits for one that hangs (30 s). When vipd is
- * stopped, the rest is enough for a restart. */
-#define LEASE 60
+/* How long a node keeps an address without a vipd, s; the kernel may take a second more. So long its pool can lead to a former
+ * primary. What is left of the first after a crash, and the second after a stop, is enough for a restart. */
+#define LEASE 8
 #define LEASE_STOPPED 5
-#define PROLONG (10 * NSEC_PER_SEC)
+#define PROLONG NSEC_PER_SEC
 
 /* One question, and how many without an answer mean that nobody has the address. Of a machine that has answered before, some
  * answers may be late: it is there, but busy. */
@@ -30,9 +31,10 @@
 /* Between an answer and the next question, and how many answers are no accident: a node that starts says late what it has. */
 #define WAIT (200 * NSEC_PER_MSEC)
 #define ANSWERS 5
-/* An announcement can be lost, too: this many come soon after one another. */
+/* An announcement can be lost, too: this many come soon after one another, and later ones seldom. */
 #define ANNOUNCEMENTS 4
 #define ANNOUNCE_AGAIN (250 * NSEC_PER_MSEC)
+#define ANNOUNCE_LATER (10 * NSEC_PER_SEC)
 /* This node's network is not as it should be; it may change. */
 #define RETRY (2 * NSEC_PER_SEC)
 
@@ -51,6 +53,7 @@ struct claim {
 	bool contested; /* another node says that it has it, too */
 	unsigned int n_asked, n_needed, n_answers;
 	unsigned int n_announced;
+	nsec_t announce_at;
 	nsec_t next; /* when there is something to do */
 	char *problem;
 };
@@ -96,6 +99,7 @@ static void announce(struct claim *c)
 		log_warning("ingress: address %s: cannot announce it: %s",
 			ip_addr_format(&c->address, text), strerror(-r));
 	c->n_announced++;
+	c->announce_at = now_ns() + ANNOUNCE_LATER;
 }
 
 /* Takes the address, or goes on with it. */
@@ -111,7 +115,8 @@ static void hold(struct addresses *a, struct claim *c)
 	}
 	c->state = HELD;
 	c->n_announced = fresh ? 0 : c->n_announced;
-	announce(c);
+	if (c->n_announced < ANNOUNCEMENTS || c->announce_at <= now_ns())
+		announce(c);
 	c->next = now_ns() + (c->n_announced < ANNOUNCEMENTS ? ANNOUNCE_AGAIN : PROLONG);
 	if (!fresh)
 		return;
@@ -177,6 +182,31 @@ static void hear(struct addresses *a, struct claim *c)
 	}
 }
 
+/* In doubt it is not. */
+static bool is_lost(struct addresses *a, const struct claim *c)
+{
+	struct lease_place place;
+
+	return lease_find(a->socket, &c->address, &place) == 0 && !place.held;
+}
+
+/* While vipd or its host stood still, another node may have taken the address. */
+static void prolong(struct addresses *a, struct claim *c)
+{
+	char text[IP_ADDR_STRLEN];
+
+	if (!is_lost(a, c)) {
+		hold(a, c);
+		return;
+	}
+	log_warning("ingress: this node no longer has the address %s: vipd has stood still, or "
+		    "another program has removed it",
+		ip_addr_format(&c->address, text));
+	c->adopted = false;
+	begin(a, c);
+	a->changed(a->userdata);
+}
+
 static void step(struct addresses *a, struct claim *c)
 {
 	int r = a->socket ? 0 : lease_socket_open(&a->socket);
@@ -184,7 +214,7 @@ static void step(struct addresses *a, struct claim *c)
 	if (r < 0)
 		fail(a, c, "netlink", r);
 	else if (c->state == HELD)
-		hold(a, c);
+		prolong(a, c);
 	else if (c->state == ASKING && c->n_asked)
 		hear(a, c);
 	else
@@ -254,7 +284,7 @@ void addresses_want(struct addresses *a, const struct ip_addr *address, bool con
 		c = add(a, address);
 	/* Clients may still send to the machine that has just given it up. */
 	if (c->contested && !contested)
-		c->next = 0;
+		c->next = c->announce_at = 0;
 	c->contested = contested;
 	c->wanted = true;
 	c->adopted = false;
@@ -328,16 +358,21 @@ struct addresses *addresses_new(sd_event *loop, void (*changed)(void *userdata),
 	return a;
 }
 
+void addresses_keep(struct addresses *a)
+{
+	for (size_t i = 0; i < a->n; i++)
+		if (a->list[i].state == HELD && !is_lost(a, &a->list[i]))
+			(void)lease_set(
+				a->socket, a->list[i].link, &a->list[i].address, LEASE_STOPPED);
+}
+
 struct addresses *addresses_free(struct addresses *a)
 {
 	if (!a)
 		return NULL;
-	for (size_t i = 0; i < a->n; i++) {
-		if (a->list[i].state == HELD)
-			(void)lease_set(
-				a->socket, a->list[i].link, &a->list[i].address, LEASE_STOPPED);
+	addresses_keep(a);
+	for (size_t i = 0; i < a->n; i++)
 		free(a->list[i].problem);
-	}
 	free(a->list);
 	lease_socket_free(a->socket);
 	sd_event_source_disable_unref(a->timer);

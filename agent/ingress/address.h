@@ -14,6 +14,8 @@ struct addresses;
 struct addresses *addresses_new(sd_event *loop, void (*changed)(void *userdata), void *userdata);
 /* What this node has stays for some seconds, so that a restart changes nothing. Takes NULL; returns NULL. */
 struct addresses *addresses_free(struct addresses *a);
+/* For a vipd that is ending, and whose loop no longer runs: these seconds begin anew. */
+void addresses_keep(struct addresses *a);
 
 /* After a start: keeps the address if this node still has it. */
 void addresses_adopt(struct addresses *a, const struct ip_addr *address);

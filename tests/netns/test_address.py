@@ -229,6 +229,35 @@ def test_the_address_leaves_a_node_that_stops_serving():
         wait_until(lambda: holders(hosts) == [], "no node has the address")
 
 
+@pytest.mark.parametrize("times", [1, pytest.param(2, marks=pytest.mark.long)])
+def test_the_address_leaves_a_vipd_that_hangs(times):
+    """When it goes on, the address stays where it is. Of two times, one is that of the node with the better rank."""
+    with Cluster(nodes=2) as cluster:
+        hosts = Hosts(cluster)
+        for node in cluster.nodes:
+            hosts.listen(node, node.address)
+            hosts.start_haproxy(node)
+        hosts.expose()
+        hosts.wait_states("runs", "runs")
+        for _ in range(times):
+            first = wait_holder(hosts)
+            [second] = set(cluster.nodes) - {first}
+            first.vipd.send(signal.SIGSTOP)
+            began = time.monotonic()
+            try:
+                hosts.wait_served_by(second)
+                took, taken = time.monotonic() - began, hosts.logged("this node has the address")
+            finally:
+                first.vipd.send(signal.SIGCONT)
+            end = time.monotonic() + 1.5
+            while time.monotonic() < end:
+                assert holders(hosts) == [second]
+                time.sleep(0.05)
+            assert hosts.logged("this node has the address") == taken
+            in_time(took, 10, "the address moves")
+            cluster.wait_members(cluster.nodes)
+
+
 def test_reloads_by_others_leave_the_address_alone():
     with Cluster(nodes=1) as cluster:
         hosts, [node] = Hosts(cluster), cluster.nodes

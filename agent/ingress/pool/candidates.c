@@ -5,6 +5,8 @@
 
 /* A vipd that restarts is back by then. */
 #define VIPD_GONE (2 * NSEC_PER_SEC)
+/* A vipd that is back may have lost the address meanwhile. By then its report says so. */
+#define REPORT_RENEWED (500 * NSEC_PER_MSEC)
 
 struct search {
 	const struct candidates_input *in;
@@ -16,19 +18,30 @@ struct search {
 	struct candidate *list;
 };
 
+static void look_again(struct search *s, nsec_t when)
+{
+	if (!s->place.again || when < s->place.again)
+		s->place.again = when;
+}
+
 /* A node whose vipd does not come back loses the address soon. The next one runs the pool by then, and waits until nobody
- * answers for the address. */
+ * answers for the address. It does not give the address up for an old report. */
 static void judge_address(struct search *s, struct candidate *c, const struct overlay_node *node,
 	const struct node_report *report)
 {
 	nsec_t gone = node->status == GOSSIP_STATUS_UP ? UINT64_MAX : node->told + VIPD_GONE;
+	nsec_t renewed = node->told + REPORT_RENEWED;
 	const struct pool_report own = report_pool(report, s->pool->name);
 
 	c->remote = gone <= now_ns() || !report_is_near(report, &s->pool->address);
 	c->holds = !c->remote && !c->failed && ip_addr_equal(&own.holds, &s->pool->address);
 	s->place.contested |= c->holds;
-	if (!c->remote && gone != UINT64_MAX && (!s->place.again || gone < s->place.again))
-		s->place.again = gone;
+	if (c->holds && s->in->self.holds && now_ns() < renewed) {
+		c->holds = false;
+		look_again(s, renewed);
+	}
+	if (!c->remote && gone != UINT64_MAX)
+		look_again(s, gone);
 }
 
 /* A node whose vipd is gone goes on with what it runs, but takes nothing new. */
