@@ -8,6 +8,7 @@
 #include "agent/ingress/balancer.h"
 
 #include <dirent.h>
+#include <poll.h>
 #include <stdio.h>
 #include <sys/eventfd.h>
 
@@ -29,8 +30,6 @@
  * join, but no longer than SETTLE_MAX. */
 #define SETTLE (3 * NSEC_PER_SEC)
 #define SETTLE_MAX (20 * NSEC_PER_SEC)
-/* HAProxy may be newer than a memory. After a start it keeps its servers so long, unless the sources answer. */
-#define MEMORY_DOUBT (10 * NSEC_PER_SEC)
 /* A load balancer in front asks every 5 s, and takes a node out after 2 failures within 2 s each. */
 #define LEAVE (12 * NSEC_PER_SEC)
 /* Each reload leaves an old process behind for as long as its connections last. So there is one in this time on average, and
@@ -61,6 +60,7 @@ struct balancer {
 	struct haproxy_memory *memory; /* the job's, while one runs */
 	struct addresses *addresses;
 	const struct vip_table *table; /* in force; NULL: none yet */
+	struct pool_leftovers *leftovers; /* NULL: none */
 	size_t n;
 	struct instance *instances;
 	struct node_report report; /* without JSON: none yet */
@@ -77,8 +77,7 @@ struct balancer {
 	nsec_t absent_since; /* HAProxy; 0: it runs */
 	bool crowded;        /* a service has more than TASKS_MAX tasks, and the log says so */
 	bool puts_off;       /* reloads, and the log says so */
-	bool has_tasks;      /* HAProxy had some when vipd started */
-	bool has_vips;       /* the same for backends of VIPs */
+	nsec_t first_change; /* of HAProxy: not before; UINT64_MAX: the leftovers are not known yet */
 	bool follows_vips;   /* the last job has looked at some */
 };
 
@@ -185,14 +184,6 @@ static void tell(struct balancer *b)
 	(void)facts_set(b->facts, POOLS_REPORT, (const uint8_t *)text, strlen(text));
 }
 
-static void on_address(void *userdata)
-{
-	struct balancer *b = userdata;
-
-	if (b->report.json)
-		tell(b);
-}
-
 const struct node_report *balancer_report(const struct balancer *b)
 {
 	return b->report.json ? &b->report : NULL;
@@ -289,6 +280,7 @@ static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 	i->awaits = place.awaits;
 	i->address = p->address;
 	instance_take_vips(i, p);
+	pool_leftovers_update(b->leftovers, p);
 	i->leave_at = 0;
 	if (!i->text || strcmp(i->text, text) != 0) {
 		if (i->next_version != version)
@@ -322,6 +314,7 @@ static void remove_unwanted(struct balancer *b, nsec_t now)
 		nsec_t end = i->wanted || (i->text && !can_judge(b)) ? UINT64_MAX : end_of(i, now);
 
 		if (end <= now) {
+			pool_leftovers_forget(b->leftovers, i->name);
 			instance_done(i);
 			continue;
 		}
@@ -346,23 +339,20 @@ static bool is_mine(const struct balancer *b, const char *service)
 	return false;
 }
 
-/* The backends of the VIPs that a pool names. Returns whether the table has all of these VIPs. `to` may be NULL. */
-static bool add_vips(const struct balancer *b, const struct instance *i,
+/* The backends of the VIPs that a pool names. */
+static void add_vips(const struct balancer *b, const struct instance *i,
 	const struct tasks_input *in, struct slots *to)
 {
 	AUTO_FREE char *lines = xstrdup(str_or(i->vips, ""));
 	char *rest = lines, *group;
-	bool all = true;
 
 	while ((group = strsep(&rest, " ")) && rest) {
 		const struct vip *v =
 			vips_find(b->table, b->config->services_zone, strsep(&rest, "\n"));
 
-		if (v && to)
+		if (v)
 			(void)tasks_add_as(in, v, group, to);
-		all &= v != NULL;
 	}
-	return all;
 }
 
 /* The VIPs with host names, as applications of a pool. Returns whether there are any. */
@@ -411,6 +401,8 @@ static struct slots *find_tasks(struct balancer *b)
 		b->table && !(b->table->lacks & TABLE_TASKS) ? b->table->pools : NULL;
 	const struct tasks_input in = {cluster_liveness(b->cluster), checker_readiness(b->checker),
 		checker_judge_options(b->config)};
+	const struct pool_leftovers_input known = {
+		b->table, b->config->services_zone, b->node, in.liveness, in.readiness};
 	struct slots *tasks = slots_new();
 	const char *crowded = NULL;
 
@@ -424,10 +416,11 @@ static struct slots *find_tasks(struct balancer *b)
 	b->crowded = crowded != NULL;
 	b->follows_vips = false;
 	for (size_t i = 0; i < b->n; i++) {
-		(void)add_vips(b, &b->instances[i], &in, tasks);
+		add_vips(b, &b->instances[i], &in, tasks);
 		b->follows_vips |= b->instances[i].vips != NULL;
 		b->follows_vips |= add_hosts(&b->instances[i], &in, b->table, tasks);
 	}
+	b->leftovers = pool_leftovers_add(b->leftovers, &known, tasks);
 	return tasks;
 }
 
@@ -439,12 +432,12 @@ void balancer_take(void *balancer, const struct table_change *change)
 
 	b->table = change->table;
 	balancer_look(b);
-	if (!change->before || change->before->lacks != change->table->lacks ||
+	if (!change->before || b->leftovers || change->before->lacks != change->table->lacks ||
 		change->before->incomplete != change->table->incomplete ||
 		(change->before->lacks & TABLE_TASKS) ||
 		((!vip_table_diff_is_empty(change->diff) ||
 			 !vips_have_same_idle(change->before, change->table)) &&
-			(b->follows_vips || b->has_vips || has_hosts(b))) ||
+			(b->follows_vips || has_hosts(b))) ||
 		(old != new && (!old || !new || !vip_table_equal(old, new))))
 		arm(b, now_ns());
 }
@@ -467,13 +460,28 @@ static bool serves_address(const struct balancer *b)
 	return false;
 }
 
-/* While nothing may be changed, an address must still not outlive HAProxy. */
+static void copy_instances(const struct balancer *b, struct job *j)
+{
+	j->n = b->n;
+	j->instances = xcalloc(b->n, sizeof(*j->instances));
+	for (size_t i = 0; i < b->n; i++)
+		j->instances[i] = instance_copy(&b->instances[i]);
+}
+
+/* While nothing may be changed, an address must still not outlive HAProxy. The first question is also about the leftovers. */
 static void start_asking(struct balancer *b)
 {
-	if (b->job || !serves_address(b))
+	bool first = b->first_change == UINT64_MAX;
+
+	if (b->job || !(first || serves_address(b)))
 		return;
 	b->job = xcalloc(1, sizeof(*b->job));
-	*b->job = (struct job){.done = b->done, .settings = b->settings, .only_asks = true};
+	*b->job = (struct job){.done = b->done,
+		.settings = b->settings,
+		.serves_address = serves_address(b),
+		.only_asks = true,
+		.leftovers = first ? pool_leftovers_new() : NULL};
+	copy_instances(b, b->job);
 	job_start(b->job);
 }
 
@@ -491,41 +499,9 @@ static void start_job(struct balancer *b)
 	j->tasks = find_tasks(b);
 	if (b->acme)
 		j->news = acme_take(b->acme);
-	j->n = b->n;
-	j->instances = xcalloc(b->n, sizeof(*j->instances));
-	for (size_t i = 0; i < b->n; i++)
-		j->instances[i] = instance_copy(&b->instances[i]);
+	copy_instances(b, j);
 	b->job = j;
 	job_start(j);
-}
-
-static bool knows_vips(const struct balancer *b)
-{
-	for (size_t i = 0; b->table->lacks && i < b->n; i++)
-		if (!add_vips(b, &b->instances[i], NULL, NULL))
-			return false;
-	return true;
-}
-
-/* After a start HAProxy goes on with the tasks that it has until there is a table, and other nodes have said which of them
- * listen. */
-static bool knows_tasks(struct balancer *b)
-{
-	nsec_t told = cluster_off(b->cluster) ? 0 : b->started + READINESS_FIRST_WORD;
-
-	if (!b->has_tasks && !b->has_vips)
-		return true;
-	if (now_ns() < told)
-		arm(b, told);
-	if (!b->table || now_ns() < told || (b->has_tasks && (b->table->lacks & TABLE_TASKS)))
-		return false;
-	if (now_ns() < b->started + MEMORY_DOUBT &&
-		b->table->incomplete & (b->has_vips ? ~0U : TABLE_TASKS)) {
-		arm(b, b->started + MEMORY_DOUBT);
-		return false;
-	}
-	b->has_vips = b->has_vips && !knows_vips(b);
-	return !b->has_vips;
 }
 
 static int on_timer(sd_event_source *s, uint64_t usec, void *userdata)
@@ -533,7 +509,9 @@ static int on_timer(sd_event_source *s, uint64_t usec, void *userdata)
 	struct balancer *b = userdata;
 	struct round round = {b};
 
-	if (access(b->settings.folder, W_OK) != 0 || !knows_tasks(b)) {
+	if (now_ns() < b->first_change && b->first_change != UINT64_MAX)
+		arm(b, b->first_change);
+	if (access(b->settings.folder, W_OK) != 0 || now_ns() < b->first_change) {
 		start_asking(b);
 		return 0;
 	}
@@ -630,12 +608,17 @@ static void drop_unserved(struct balancer *b)
 			addresses_drop(b->addresses, &b->instances[i].address);
 }
 
-/* Of start_asking(). */
-static void take_answer(struct balancer *b, bool haproxy_runs)
+/* Of start_asking(). HAProxy goes on with what it has until other nodes have said which tasks listen. */
+static void take_answer(struct balancer *b, struct job *j)
 {
+	if (j->leftovers) {
+		b->leftovers = STEAL(j->leftovers);
+		b->first_change = cluster_off(b->cluster) ? 0 : b->started + READINESS_FIRST_WORD;
+		arm(b, b->first_change);
+	}
 	arm(b, now_ns() + (b->again ? 0 : WATCH));
 	b->again = false;
-	if (haproxy_runs)
+	if (j->report.runs)
 		return;
 	log_outcome(b, &(struct haproxy_report){.outcome = HAPROXY_ABSENT});
 	for (size_t i = 0; i < b->n; i++) {
@@ -732,7 +715,7 @@ static int on_done(sd_event_source *s, int fd, uint32_t events, void *userdata)
 	(void)!read(fd, &count, sizeof(count));
 	job_wait(j);
 	if (j->only_asks)
-		take_answer(b, j->report.runs);
+		take_answer(b, j);
 	else
 		take_job(b, j);
 	job_free(j);
@@ -769,6 +752,17 @@ static void on_healths(void *userdata, nsec_t since)
 		arm(b, now_ns());
 }
 
+/* An address that this node has lost may be another one's by now. */
+static void on_address(void *userdata)
+{
+	struct balancer *b = userdata;
+
+	if (!b->report.json)
+		return;
+	tell(b);
+	arm(b, now_ns() + GATHER);
+}
+
 static void on_self(void *userdata, enum gossip_self self, const char *text)
 {
 	struct balancer *b = userdata;
@@ -797,13 +791,12 @@ static void load_instances(struct balancer *b)
 			i->text = xstrdup(pool_to_json(p));
 			i->address = p->address;
 			instance_take_vips(i, p);
-			b->has_vips |= i->vips != NULL;
+			b->first_change = UINT64_MAX;
 			if (p->address.family)
 				addresses_adopt(b->addresses, &p->address);
 			if (addresses_has(b->addresses, &p->address))
 				i->served = p->address; /* until HAProxy has been asked */
 		}
-		b->has_tasks |= p && pool_selects_tasks(p);
 		pool_free(p);
 	}
 	if (dir)
@@ -895,12 +888,16 @@ struct balancer *balancer_free(struct balancer *b)
 	if (!b)
 		return NULL;
 	if (b->job) {
+		/* A reload can take longer than an address stays. */
+		while (poll(&(struct pollfd){.fd = b->done, .events = POLLIN}, 1, 1000) == 0)
+			addresses_keep(b->addresses);
 		job_wait(b->job);
 		job_free(b->job);
 	}
 	for (size_t i = 0; i < b->n; i++)
 		instance_done(&b->instances[i]);
 	free(b->instances);
+	pool_leftovers_free(b->leftovers);
 	addresses_free(b->addresses);
 	report_done(&b->report);
 	haproxy_memory_free(b->memory);

@@ -5,6 +5,7 @@
 #include "agent/ingress/haproxy/faults.h"
 #include "agent/ingress/haproxy/folder.h"
 #include "agent/ingress/haproxy/runtime.h"
+#include "agent/ingress/haproxy/served.h"
 
 /* A port that the document leaves to the node is the same again after a restart, if it is free. */
 static void choose_port(const struct haproxy_settings *s, const struct pool *p, const char *address,
@@ -327,13 +328,30 @@ static void change_haproxy(struct job *j)
 		find_faults(j);
 }
 
+static void find_leftovers(struct job *j)
+{
+	struct slots *running = runtime_read_slots(j->settings.socket, "");
+
+	for (const struct instance *i = j->instances; i < j->instances + j->n; i++) {
+		AUTO_FREE char *error = NULL;
+		struct pool *p = pool_parse(i->text, strlen(i->text), &error);
+
+		if (p)
+			pool_leftovers_adopt(
+				j->leftovers, p, served_read(&j->settings, p, running));
+	}
+	slots_free(running);
+}
+
 static void *work(void *userdata)
 {
 	struct job *j = userdata;
 	const uint64_t one = 1;
 
+	if (j->leftovers)
+		find_leftovers(j);
 	if (j->only_asks)
-		j->report.runs = haproxy_wait(&j->settings);
+		j->report.runs = !j->serves_address || haproxy_wait(&j->settings);
 	else
 		change_haproxy(j);
 	(void)!write(j->done, &one, sizeof(one));
@@ -357,6 +375,7 @@ void job_free(struct job *j)
 		instance_done(&j->instances[i]);
 	free(j->instances);
 	slots_free(j->tasks);
+	pool_leftovers_free(j->leftovers);
 	acme_news_done(&j->news);
 	haproxy_report_done(&j->report);
 	free(j);

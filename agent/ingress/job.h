@@ -6,6 +6,7 @@
 #include "agent/ingress/acme/acme.h"
 #include "agent/ingress/haproxy/haproxy.h"
 #include "agent/ingress/instance.h"
+#include "agent/ingress/leftovers.h"
 
 /* What the thread works on: copies. */
 struct job {
@@ -13,10 +14,11 @@ struct job {
 	int done; /* an eventfd, which the thread writes to at its end */
 	struct haproxy_settings settings;
 	bool may_reload;
-	bool failing;        /* the last one failed */
-	bool thorough;       /* it compares all that HAProxy has */
-	bool serves_address; /* a moment without an answer must not cost it */
-	bool only_asks;      /* whether HAProxy runs: report.runs is its only result */
+	bool failing;                     /* the last one failed */
+	bool thorough;                    /* it compares all that HAProxy has */
+	bool serves_address;              /* a moment without an answer must not cost it */
+	bool only_asks;                   /* whether HAProxy runs: report.runs is its only result */
+	struct pool_leftovers *leftovers; /* not NULL: it also adds what the instances have there */
 	struct haproxy_memory *memory;
 	size_t n;
 	struct instance *instances;

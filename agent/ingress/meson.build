@@ -1,11 +1,11 @@
-# How clients outside the cluster reach services: pools and HAProxy. All but haproxy.c, runtime.c and cuts.c is pure: no sockets, no clock.
+# How clients outside the cluster reach services: pools and HAProxy. Only haproxy/ talks to HAProxy.
 # vipctl links it too, for `vipctl pool check`.
 dep_pcre2 = dependency('libpcre2-8')
 dep_zlib = dependency('zlib')
 lib_ingress = static_library('ingress',
   'acme/certificate.c', 'acme/certificates.c', 'acme/hosts.c',
   'haproxy/cuts.c', 'haproxy/folder.c', 'haproxy/haproxy.c', 'haproxy/haproxy_config.c', 'haproxy/map.c', 'haproxy/reloads.c',
-  'haproxy/runtime.c', 'haproxy/slots.c', 'haproxy/spares.c',
+  'haproxy/returns.c', 'haproxy/runtime.c', 'haproxy/served.c', 'haproxy/slots.c', 'haproxy/spares.c',
   'labels/wish.c',
   'pool/document.c', 'pool/packed.c', 'pool/pattern.c', 'pool/pool.c', 'pool/report.c', 'pool/route.c', 'pool/select.c',
   dependencies: [dep_table, dep_base, dep_json, dep_pcre2, dep_sodium, dep_gnutls, dep_zlib],
@@ -19,7 +19,7 @@ order_script = custom_target('order_script', input: ['acme/embed_order.py', 'acm
   command: [find_program('python3'), '@INPUT0@', '@INPUT1@', '@OUTPUT@'])
 lib_balancer = static_library('balancer',
   'acme/acme.c', 'acme/retry_after.c', 'acme/order.c', 'acme/renewals.c', order_script,
-  'address.c', 'balancer.c', 'census.c', 'instance.c', 'job.c', 'tasks.c', 'vips.c',
+  'address.c', 'balancer.c', 'census.c', 'instance.c', 'job.c', 'leftovers.c', 'tasks.c', 'vips.c',
   'haproxy/faults.c', 'haproxy/statistics.c',
   'labels/deployment.c', 'labels/grant.c', 'labels/expiry.c', 'labels/labels.c', 'labels/routing.c', 'labels/templates.c',
   'pool/candidates.c', 'pool/placement.c', 'pool/pools.c', 'pool/selection.c', 'pool/updates.c',

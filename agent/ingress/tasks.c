@@ -10,6 +10,41 @@ static enum slot_state state_of(const struct ruling *r)
 	return r->weight ? SLOT_READY : SLOT_DRAINS;
 }
 
+/* No memory says these. */
+#define REASONS_SEEN                                                                              \
+	(REASONS_HOST | REASONS_CLOSED | REASONS_FAILING | REASON_QUEUE_FULL | REASON_DRAINED | \
+		REASON_FORCED_OUT | REASON_BACKUP | REASON_FAR)
+
+/* The overlay's word counts, because no host is down for a node that is cut off. */
+static bool is_away(
+	const struct tasks_input *in, const struct vip *service, const struct vip_backend *task)
+{
+	const struct overlay_node *node = liveness_find(in->liveness, &task->agent);
+
+	return (node && node->status == GOSSIP_STATUS_DOWN) ||
+	       port_state_refuses(readiness_get(in->readiness, service, task).state);
+}
+
+static struct slot slot_of(const struct tasks_input *in, const struct vip *service,
+	const struct vip_backend *task, const struct ruling *r)
+{
+	bool withheld = in->withholds && in->withholds(in->userdata, task);
+	bool out = withheld || r->reasons & (REASONS_HOST | REASONS_CUT);
+	uint32_t faults = REASONS_HOST | REASON_DRAINED |
+			  (in->options.ports_ignored ? 0 : REASONS_CLOSED | REASON_CHECK_FAILS);
+
+	return (struct slot){.address = task->address,
+		.port = task->port,
+		.state = out ? SLOT_OFF : state_of(r),
+		.share = options_or_none(task->options)->weight,
+		.cut = r->reasons & REASONS_CUT,
+		.away = !out && is_away(in, service, task),
+		.stopgap = r->waived & faults,
+		.remembered = task->remembered,
+		.hearsay = task->remembered && !withheld && r->reasons &&
+			   !(r->reasons & REASONS_SEEN)};
+}
+
 bool tasks_add_as(const struct tasks_input *in, const struct vip *service, const char *group,
 	struct slots *to)
 {
@@ -23,18 +58,15 @@ bool tasks_add_as(const struct tasks_input *in, const struct vip *service, const
 		g->wish = xstrdup(service->wish);
 	for (i = 0; i < service->n_backends && g->n < TASKS_MAX; i++) {
 		const struct vip_backend *task = &service->backends[i];
-		const struct ruling *r = &j->backends[i];
-		struct slot slot = {.address = task->address, .port = task->port};
+		struct slot slot;
 
-		if (r->reasons & REASON_REFUSED || (in->withholds && in->withholds(in->userdata, task)))
+		if (j->backends[i].reasons & REASON_REFUSED)
 			continue;
-		slot.share = options_or_none(task->options)->weight;
-		if (!(r->reasons & (REASONS_HOST | REASONS_CUT))) {
-			slot.state = state_of(r);
-			slot_group_add(g, &slot);
-		} else if (r->reasons & REASONS_CUT) {
+		slot = slot_of(in, service, task, &j->backends[i]);
+		g->primary |= options_or_none(task->options)->primary;
+		slot_group_add(g, &slot);
+		if (slot.cut)
 			slot_group_add(&to->dead, &slot);
-		}
 	}
 	return i == service->n_backends;
 }

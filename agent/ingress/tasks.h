@@ -20,8 +20,8 @@ struct tasks_input {
 };
 
 /*
- * Adds a group with the tasks of a service of vip_table.pools. Those on hosts that are down are left out, unless all are,
- * and are in to->dead when that is confirmed.
+ * Adds a group with the tasks of a service of vip_table.pools. Those that are cut, or on hosts that are down, are off but
+ * keep their slots: HAProxy ends connections by the slot.
  * Drained ones, and those that do not listen, get nothing new (SLOT_OFF) while others can take connections. Weak evidence
  * (judge.h) leaves a task the requests with its cookie (SLOT_DRAINS). False: there are more than
  * TASKS_MAX.

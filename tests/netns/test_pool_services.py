@@ -7,13 +7,13 @@ import signal
 import time
 
 import pytest
-from cluster import Cluster, wait_until
+from cluster import VIPCTL, Cluster, wait_until
 from port import connect_in
-from public import make_autocert, start_haproxy
+from public import ask_haproxy, make_autocert, start_haproxy
 
 # Answers with its name; a connection that sends nothing stays open.
 SERVER = """
-import http.server, sys
+import http.server, socket, sys
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         self.send_response(200)
@@ -23,8 +23,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         pass
 class Server(http.server.ThreadingHTTPServer):
     def server_bind(self):
+        self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         self.socket.bind(self.server_address)
-Server((sys.argv[2], 8080), Handler).serve_forever()
+Server((sys.argv[2], int(sys.argv[3])), Handler).serve_forever()
 """
 
 
@@ -37,10 +38,13 @@ class Site:
         for node, name in zip(cluster.nodes, "ab"):
             self.folder(node, "ingress").mkdir()
             make_autocert(node, self.folder(node, "ingress"))
-            node.spawn(f"web-{name}", ["/usr/bin/python3", "-c", SERVER, name, node.address])
+            self.serve(node, name, 8080)
             self.start_vipd(node)
         for node in cluster.nodes:
             start_haproxy(node, self.folder(node, "ingress"))
+
+    def serve(self, node, name, port):
+        return node.spawn(f"web-{name}", ["/usr/bin/python3", "-c", SERVER, name, node.address, port])
 
     def folder(self, node, kind):
         return self.cluster.dir / f"{kind}-{node.name}"
@@ -55,8 +59,8 @@ class Site:
         assert done.returncode == 0, done
         return done.stdout
 
-    def offer(self, node, vip, *options):
-        self.vipctl("offer", vip, "--port=8080", f"--dir={self.folder(node, 'offers')}", *options, node=node)
+    def offer(self, node, vip, *options, port=8080):
+        self.vipctl("offer", vip, f"--port={port}", f"--dir={self.folder(node, 'offers')}", *options, node=node)
 
     def get(self, url, *options, times=1):
         done = self.client.run(["curl", "-sfk", "-m", "2", *options] + [url] * times, check=False)
@@ -75,10 +79,21 @@ def site():
         yield Site(c)
 
 
-def create(site, name, frontends, backends):
+def write(site, name, frontends, backends, **more):
     file = site.cluster.dir / "pool.json"
-    file.write_text(json.dumps({"name": name, "count": 2, "haproxy": {"frontends": frontends, "backends": backends}}))
-    site.vipctl("pool", "create", str(file))
+    haproxy = {"frontends": frontends, "backends": backends}
+    file.write_text(json.dumps({"name": name, "count": 2, "haproxy": haproxy, **more}))
+    return str(file)
+
+
+def create(site, *pool, **more):
+    site.vipctl("pool", "create", write(site, *pool, **more))
+
+
+def ports(protocol="HTTP", **backends):
+    """A frontend for each backend."""
+    return [{"bindPort": port, "protocol": protocol, "linkBackend": {"defaultBackend": name}}
+            for name, port in backends.items()]
 
 
 def test_a_pool_has_the_backends_of_a_vip_as_servers(site):
@@ -196,26 +211,124 @@ def test_names_and_pools_of_services_stay_over_restarts(site):
 ADDRESS = "10.0.0.100"
 
 
-def test_an_old_memory_takes_no_server_from_a_pool(site):
-    """vipd is killed before its disk has the newest backend, and that one's vipd is slow to answer."""
-    site.offer(site.a, "fresh:80")
-    create(site, "fresh", [{"bindPort": 8099, "linkBackend": {"defaultBackend": "fresh"}}],
-           [{"name": "fresh", "services": [{"vip": "fresh:80"}]}])
-    url, memory = f"http://{site.a.address}:8099/", site.a.dir / "known-services"
+@pytest.mark.parametrize("seconds", [2, pytest.param(13, marks=pytest.mark.long)])
+def test_an_old_memory_takes_no_server_from_a_pool(site, seconds):
+    """vipd is killed before its disk has the newest backends, and their vipd does not answer. The pool still
+    follows what this node knows."""
+    a, b = site.a, site.b
+    vip, named, memory = f"fresh{seconds}:80", f"named{seconds}:80", a.dir / "known-services"
+    url, host = f"http://{a.address}:8099/", ("-H", f"Host: fresh{seconds}.example.com")
+    backends = [{"name": "fresh", "services": [{"vip": vip}]}]
+    site.offer(a, vip)
+    create(site, "fresh", ports(fresh=8099), backends, haproxyGroups=["external"])
     site.wait(url, a=2)
     older = memory.read_bytes()
-    site.offer(site.b, "fresh:80")
+    site.offer(b, vip)
+    site.offer(b, named, f"--host=fresh{seconds}.example.com")
     site.wait(url, a=1, b=1)
-    site.b.vipd.send(signal.SIGSTOP)
+    site.wait(url, *host, b=4)
+    b.vipd.send(signal.SIGSTOP)
+    third = site.serve(a, "c", 8081)
     try:
-        site.a.kill_vipd()
+        a.kill_vipd()
         memory.write_bytes(older)
-        site.start_vipd(site.a)
-        time.sleep(4)
+        site.start_vipd(a)
+        time.sleep(seconds)
         assert site.get(url, times=4).keys() == {"a", "b"}
+        site.offer(a, vip, port=8081)
+        update = write(site, "fresh", ports(fresh=8099) + ports(fresh=8098), backends, haproxyGroups=["external"])
+        a.spawn("update", [VIPCTL, f"--socket={a.socket}", "pool", "update", update])
+        url = f"http://{a.address}:8098/"
+        wait_until(lambda: {"b", "c"} <= site.get(url, times=6).keys(), "the new port has the old and the new server")
+        third.kill()
+        wait_until(lambda: (a.address, "8081") not in servers(site, "fresh.fresh"), "a closed port is switched off")
+        assert "b" in site.get(url, times=4) and site.get(url, *host, times=4) == {"b": 4}
+        # Its vipd has not heard of this, and only the source may end what HAProxy has.
+        for file in site.folder(b, "offers").glob(f"*{seconds}*"):
+            file.unlink()
     finally:
-        site.b.vipd.send(signal.SIGCONT)
+        third.kill()
+        b.vipd.send(signal.SIGCONT)
+    wait_until(lambda: (b.address, "8080") not in servers(site, "fresh.fresh"), "the withdrawn server is gone")
     site.vipctl("pool", "delete", "fresh")
+
+
+def servers(site, backend):
+    """Those that are switched on at the first node, and whether HAProxy holds each to be up."""
+    lines = ask_haproxy(site.folder(site.a, "ingress") / "haproxy.sock", f"show servers state {backend}").splitlines()
+    return {(w[4], w[18]): w[5] != "0" for w in map(str.split, lines[2:]) if w and int(w[6]) & 1 == 0}
+
+
+@pytest.mark.parametrize("event", ["split", "restart"])
+def test_a_backend_that_is_back_need_not_wait_for_haproxys_check(event):
+    """Here HAProxy would look again after an hour. A check that asks for more than a connection has the last word."""
+    with Cluster(nodes=2) as cluster:
+        site = Site(cluster)
+        server, url = site.serve(site.b, "c", 8081), f"http://{site.a.address}:81/"
+        site.offer(site.b, "back:80", port=8081)
+        services = [{"vip": "back:80", "endpoint": {"check": {"customStr": "inter 1s fall 1 downinter 1h"}}}]
+        wait_until(lambda: site.client.connect_error(f"{site.b.address}:8081") is None, "the server listens")
+        create(site, "back", ports(plain=81, http=82), [
+            {"name": "plain", "services": services},
+            {"name": "http", "customCheck": {"httpchk": True, "httpchkMiscStr": "GET /"}, "services": services}])
+        site.wait(url, c=1)
+        site.wait(f"http://{site.a.address}:82/", c=1)
+        if event == "split":
+            cluster.part([site.b])
+        else:
+            server.kill()
+        down = {(site.b.address, "8081"): False}
+
+        def fail():
+            assert servers(site, "back.plain") == servers(site, "back.http") == down
+            return True
+        wait_until(fail, "HAProxy's checks fail")
+        time.sleep(1.5)  # vipd has noticed it, too
+        if event == "split":
+            cluster.merge()
+        else:
+            site.serve(site.b, "c", 8081)
+        site.wait(url, c=1)
+        assert servers(site, "back.http") == down
+
+
+def test_a_primary_that_is_withdrawn_loses_its_connections_to_the_next(site):
+    """The next one is new, and gets the slot of the former. A reload has left one connection to an old process."""
+    a, b = site.a, site.b
+    site.offer(a, "gone:5432", "--primary", "--check=/usr/bin/true")
+    backends = [{"name": "db", "protocol": "TCP", "services": [{"vip": "gone:5432"}]}]
+    create(site, "gone", ports("TCP", db=86), backends)
+    site.wait(f"http://{a.address}:86/", a=1)
+    with connect_in(site.client.netns, (a.address, 86), 5) as old:
+        site.vipctl("pool", "update", write(site, "gone", ports("TCP", db=86) + ports("TCP", db=87), backends))
+        site.wait(f"http://{a.address}:87/", a=1)
+        with connect_in(site.client.netns, (a.address, 86), 5) as new:
+            site.wait(f"http://{a.address}:86/", a=1)
+            for file in site.folder(a, "offers").glob("*gone*"):
+                file.unlink()
+            wait_until(lambda: not servers(site, "gone.db"), "the pool has no primary")
+            site.offer(b, "gone:5432", "--primary", "--check=/usr/bin/true")
+            site.wait(f"http://{a.address}:86/", b=1)
+            assert new.recv(1) == old.recv(1) == b""
+
+
+def test_the_cut_of_a_drain_ends_connections_through_a_pool(site):
+    a, b = site.a, site.b
+    for node in a, b:
+        site.offer(node, "cut:80", *["--backup"] * (node is b))
+    backends = [{"name": "cut", "protocol": "TCP", "services": [{"vip": "cut:80"}]}]
+    create(site, "cut", ports("TCP", cut=88), backends)
+    site.wait(f"http://{b.address}:88/", a=2)
+    with connect_in(site.client.netns, (b.address, 88), 5) as old:
+        site.vipctl("pool", "update", write(site, "cut", ports("TCP", cut=88) + ports("TCP", cut=89), backends))
+        site.wait(f"http://{b.address}:89/", a=1)
+        with connect_in(site.client.netns, (b.address, 88), 5) as new:
+            site.wait(f"http://{b.address}:88/", a=1)
+            site.vipctl("drain", f"{a.address}:8080", "--force", "--cut-after=1s")
+            try:
+                assert new.recv(1) == old.recv(1) == b""
+            finally:
+                site.vipctl("undrain", f"{a.address}:8080")
 
 
 def test_an_address_for_machines_without_vipd(site):

@@ -85,6 +85,7 @@ unit_tests = {
   'grant': dep_balancer,
   'traefik': dep_balancer,
   'placement': dep_balancer,
+  'pool_leftovers': dep_balancer,
   'pool_reports': dep_balancer,
   'pool_tasks': dep_mesos,
   'pool': dep_ingress,

@@ -121,7 +121,7 @@ static void expect_in_haproxy(struct fixture *f, const char *weights, bool ports
 	for (size_t i = 0; i < tasks->groups[0].n; i++) {
 		const struct slot *s = &tasks->groups[0].slots[i];
 
-		found[s->address.bytes[3] - 1] = s->state == SLOT_READY ? '1' : '0';
+		found[s->address.bytes[3] - 1] = s->state == SLOT_READY ? '1' : s->cut ? '-' : '0';
 	}
 	assert_string_equal(found, weights);
 	slots_free(tasks);

@@ -161,6 +161,23 @@ static void test_order(void **state)
 	slots_free(haproxy);
 }
 
+/* There are never two. Whoever has had the slot of the next one loses its connections before they could pass for that one's. */
+static void test_order_of_primaries(void **state)
+{
+	struct slots *old = wish(1 << 1, 0), *new = wish(1 << 2, 0),
+		     *haproxy = slots_lay_out(old, NULL);
+
+	new->groups[0].primary = true;
+	assert_commands(haproxy, new,
+		"disable server p.b/service1-1\n"
+		"shutdown sessions server p.b/service1-1\n"
+		"set server p.b/service1-1 addr 10.0.0.2 port 31002\n"
+		"set server p.b/service1-1 state ready\n");
+	slots_free(old);
+	slots_free(new);
+	slots_free(haproxy);
+}
+
 static void test_number_of_slots(void **state)
 {
 	static const size_t sizes[][2] = {
@@ -243,6 +260,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_random_changes),
 		cmocka_unit_test(test_order),
+		cmocka_unit_test(test_order_of_primaries),
 		cmocka_unit_test(test_number_of_slots),
 		cmocka_unit_test(test_slots_stay),
 		cmocka_unit_test(test_groups),

@@ -27,6 +27,7 @@
 #include "agent/ingress/haproxy/folder.h"
 #include "agent/ingress/haproxy/map.h"
 #include "agent/ingress/haproxy/reloads.h"
+#include "agent/ingress/haproxy/returns.h"
 #include "agent/ingress/haproxy/runtime.h"
 #include "agent/ingress/haproxy/spares.h"
 #include "agent/readiness/ports/port_owner.h"
@@ -631,7 +632,8 @@ struct haproxy_memory {
 	struct slots *tasks; /* that it was told; NULL: it may have others */
 	struct slots *slots; /* that it has, by which its files are written */
 	struct reloads reloads;
-	char *cuts; /* the last slots_plan_cuts(); NULL: old processes are told of the next */
+	char *cuts;         /* the last describe_cuts(); NULL: old processes are told of the next */
+	struct slots *away; /* for returns_tell() */
 };
 
 struct haproxy_memory *haproxy_memory_new(void)
@@ -653,6 +655,7 @@ struct haproxy_memory *haproxy_memory_free(struct haproxy_memory *m)
 		forget(m);
 		reloads_done(&m->reloads);
 		free(m->cuts);
+		slots_free(m->away);
 	}
 	free(m);
 	return NULL;
@@ -840,7 +843,7 @@ static int follow_all(const struct haproxy_settings *settings, struct expanded *
 		forget(m);
 	if (m && same_structure && slots)
 		*m = (struct haproxy_memory){describe_pools(&e->wish), STEAL(e->tasks),
-			STEAL(slots), m->reloads, m->cuts};
+			STEAL(slots), m->reloads, m->cuts, m->away};
 	slots_free(slots);
 	return n_missing;
 }
@@ -916,17 +919,56 @@ static struct haproxy_report prepare(
 		.refused = refused};
 }
 
-/* Old processes get no new connections, so they are told only when the plan for the current one changes. */
-static void cut_in_old(const struct haproxy_settings *settings, const struct expanded *e,
-	const struct slot_group *dead, const char *cuts)
+static bool may_cut(const struct slots *tasks)
 {
-	struct haproxy_memory *m = e->wish.memory;
+	for (size_t i = 0; i < tasks->n; i++)
+		if (tasks->groups[i].primary)
+			return true;
+	return tasks->dead.n > 0;
+}
 
-	if (!m || !dead->n || (m->cuts && strcmp(m->cuts, cuts) == 0))
+/* The current process need not have a slot for the server that a primary has replaced. */
+static char *describe_cuts(const struct slots *tasks, const char *plan)
+{
+	char *text, endpoint[ENDPOINT_STRLEN];
+	size_t n;
+	FILE *out = open_memstream(&text, &n);
+
+	fputs(plan, out);
+	for (size_t i = 0; i < tasks->n; i++) {
+		const struct slot *p = slot_group_primary(&tasks->groups[i]);
+
+		if (p)
+			fprintf(out, "%zu %s\n", i, endpoint_format(&p->address, p->port, endpoint));
+	}
+	fclose(out);
+	return text;
+}
+
+/* HAProxy would wait for up to an hour. Old processes get no new connections, so they are told only of a change. `had` are the
+ * slots before what the report tells of. */
+static void cut(const struct haproxy_settings *settings, const struct haproxy_wish *wish,
+	struct slots *tasks, const struct slots *had, const struct haproxy_report *report)
+{
+	struct haproxy_memory *m = wish->memory;
+	bool changed = report->reloaded || report->n_commands;
+	struct slots *fresh = changed ? runtime_read_slots(settings->socket, "") : NULL;
+	AUTO_FREE char *plan = NULL, *description = NULL;
+
+	if (changed && !fresh)
 		return;
-	cuts_in_old_processes(settings->master, e->wish.tasks, dead);
+	plan = slots_plan_cuts(fresh ? fresh : had, tasks, &wish->tasks->dead);
+	slots_free(fresh);
+	(void)runtime_tell(settings->socket, plan);
+	description = describe_cuts(tasks, plan);
+	if (!m || (m->cuts && !report->reloaded && strcmp(m->cuts, description) == 0))
+		return;
+	/* There such a backend may be another application's, whose servers are no former primaries. */
+	for (size_t i = 0; i < tasks->n; i++)
+		tasks->groups[i].primary &= !strstr(tasks->groups[i].name, ".app:");
+	cuts_in_old_processes(settings->master, tasks, &wish->tasks->dead);
 	free(m->cuts);
-	m->cuts = xstrdup(cuts);
+	m->cuts = STEAL(description);
 }
 
 struct haproxy_report haproxy_apply(
@@ -935,12 +977,16 @@ struct haproxy_report haproxy_apply(
 	struct expanded *e = expand(settings, wish, false);
 	struct haproxy_report report = {.outcome = HAPROXY_DONE, .runs = true};
 	struct slots *have;
+	bool cuts = may_cut(wish->tasks);
 
-	if (wish->memory && !wish->tasks->dead.n)
+	if (wish->memory && !cuts)
 		free(STEAL(wish->memory->cuts));
+	if (wish->memory)
+		returns_tell(settings->socket, e->wish.pools, wish->n_pools, e->tasks,
+			&wish->memory->away);
 	/* Even if more is to be done, clients do not wait for that. */
 	if (follow_changes(settings, &e->wish, &report) && !wish->thorough && !e->n_missing &&
-		!wish->tasks->dead.n) {
+		!cuts) {
 		slots_free(wish->memory->tasks);
 		wish->memory->tasks = STEAL(e->tasks);
 		expanded_free(e);
@@ -949,17 +995,15 @@ struct haproxy_report haproxy_apply(
 	have = runtime_read_slots(settings->socket, "");
 	if (have) {
 		AUTO_FREE char *weights = slots_plan_weights(have, e->wish.tasks);
-		AUTO_FREE char *cuts = slots_plan_cuts(have, e->wish.tasks, &wish->tasks->dead);
+		struct slots *tasks = cuts ? copy_others(e->tasks) : NULL; /* apply() takes them */
 
 		(void)runtime_tell(settings->socket, weights);
-		cut_in_old(settings, e, &wish->tasks->dead, cuts);
 		report = apply(settings, wish, e, have, may_reload);
 		report.runs = true;
+		if (cuts)
+			cut(settings, wish, tasks, have, &report);
 		tell_health(settings, wish);
-		/* HAProxy would wait for up to an hour. */
-		(void)runtime_tell(settings->socket, cuts);
-		if (wish->memory && report.reloaded)
-			free(STEAL(wish->memory->cuts));
+		slots_free(tasks);
 		report.had = have;
 	} else {
 		report = prepare(settings, wish);

@@ -75,12 +75,24 @@ void slot_group_add(struct slot_group *g, const struct slot *slot)
 	g->slots[g->n++] = *slot;
 }
 
+void slot_group_append(struct slot_group *to, const struct slot_group *g)
+{
+	to->primary = g->primary;
+	for (size_t i = 0; i < g->n; i++)
+		slot_group_add(to, &g->slots[i]);
+}
+
 void slots_copy_group(struct slots *to, const struct slot_group *g)
 {
-	struct slot_group *copy = slots_add_group(to, g->name);
+	slot_group_append(slots_add_group(to, g->name), g);
+}
 
-	for (size_t i = 0; i < g->n; i++)
-		slot_group_add(copy, &g->slots[i]);
+struct slot *slot_group_primary(const struct slot_group *g)
+{
+	for (size_t i = 0; g->primary && i < g->n; i++)
+		if (g->slots[i].state == SLOT_READY)
+			return &g->slots[i];
+	return NULL;
 }
 
 struct slot *slot_group_find(const struct slot_group *g, const struct slot *like)
@@ -271,6 +283,18 @@ static void set_state(
 	slot->state = state;
 }
 
+/* The configuration gives the others the port 1. */
+static bool was_used(const struct slot *slot)
+{
+	return slot->port > 1;
+}
+
+static void put_cut(FILE *commands, const struct slot_group *g, const struct slot *slot)
+{
+	fprintf(commands, "shutdown sessions server %s-%zu\n", g->name,
+		(size_t)(slot - g->slots) + 1);
+}
+
 /* A slot whose address may change: nobody uses it, and nobody wants it as it is. */
 static struct slot *find_free(const struct slot_group *g, const struct slot_group *want)
 {
@@ -292,6 +316,9 @@ static bool add_task(FILE *commands, struct slot_group *g, const struct slot_gro
 		slot = find_free(g, want);
 		if (!slot)
 			return false;
+		/* Later its connections could not be told from those of the new task. */
+		if (want->primary && was_used(slot))
+			put_cut(commands, g, slot);
 		slot->address = task->address;
 		slot->port = task->port;
 		fprintf(commands, "set server %s-%zu addr %s port %u\n", g->name,
@@ -302,11 +329,26 @@ static bool add_task(FILE *commands, struct slot_group *g, const struct slot_gro
 	return true;
 }
 
+/* A primary goes before the next one comes. The command is another than set_state()'s, which haproxy.c sends last. */
+static void depose(FILE *commands, struct slot_group *g, const struct slot *primary)
+{
+	const struct slot *next = slot_group_find(g, primary);
+
+	for (size_t i = 0; i < g->n; i++)
+		if (&g->slots[i] != next && g->slots[i].state == SLOT_READY) {
+			fprintf(commands, "disable server %s-%zu\n", g->name, i + 1);
+			g->slots[i].state = SLOT_OFF;
+		}
+}
+
 /* Tasks that take connections first, so that there is always one. Returns how many get no slot. */
 static size_t plan_group(FILE *commands, struct slot_group *g, const struct slot_group *want)
 {
+	const struct slot *primary = slot_group_primary(want);
 	size_t n_missing = 0;
 
+	if (primary)
+		depose(commands, g, primary);
 	for (int ready = 1; ready >= 0; ready--)
 		for (size_t i = 0; i < want->n; i++)
 			if ((want->slots[i].state == SLOT_READY) == ready)
@@ -390,6 +432,17 @@ char *slots_plan_weights(const struct slots *have, const struct slots *wanted)
 	return text;
 }
 
+/* `want` may be NULL. */
+static bool is_cut(
+	const struct slot *slot, const struct slot_group *want, const struct slot_group *dead)
+{
+	const struct slot *task = want ? slot_group_find(want, slot) : NULL;
+
+	if (task)
+		return task->cut;
+	return slot_group_find(dead, slot) || (want && was_used(slot) && slot_group_primary(want));
+}
+
 /* HAProxy 2.6 does not count connections of the mode tcp as used, so n_connections cannot spare a command. */
 char *slots_plan_cuts(
 	const struct slots *have, const struct slots *wanted, const struct slot_group *dead)
@@ -398,14 +451,12 @@ char *slots_plan_cuts(
 	size_t n;
 	FILE *commands = open_memstream(&text, &n);
 
-	for (size_t i = 0; dead->n && i < have->n; i++) {
+	for (size_t i = 0; i < have->n; i++) {
 		const struct slot_group *g = &have->groups[i], *want = slots_find(wanted, g->name);
 
 		for (size_t k = 0; k < g->n; k++)
-			if (slot_group_find(dead, &g->slots[k]) &&
-				!(want && slot_group_find(want, &g->slots[k])))
-				fprintf(commands, "shutdown sessions server %s-%zu\n", g->name,
-					k + 1);
+			if (is_cut(&g->slots[k], want, dead))
+				put_cut(commands, g, &g->slots[k]);
 	}
 	fclose(commands);
 	return text;

@@ -25,12 +25,19 @@ struct slot {
 	bool fails;                 /* HAProxy's own check */
 	uint8_t share;              /* of a wish: its option `weight`; 0: none */
 	uint16_t weight, configured_weight; /* as HAProxy has them */
+	/* Of a wish: */
+	bool cut;        /* it is off, and its connections end */
+	bool away;       /* its host is silent or its port closed, whatever its state */
+	bool stopgap;    /* it is ready only because no other task does better */
+	bool remembered; /* only a memory knows of it */
+	bool hearsay;    /* and only that memory keeps connections from it */
 };
 
 /* The slots of one service of a backend. Number i is HAProxy's server NAME-(i + 1). */
 struct slot_group {
 	char *name; /* "internal-lb.app-backend/service1" */
 	char *wish; /* of an application that publishes itself (wish.h); NULL: it does not */
+	bool primary; /* of a wish: its VIP has one, so at most one task is ready */
 	size_t n;
 	struct slot *slots;
 };
@@ -45,7 +52,7 @@ struct doubtful {
 struct slots {
 	size_t n;
 	struct slot_group *groups; /* sorted by name */
-	struct slot_group dead; /* of a wish: tasks whose hosts are dead. Connections to them end */
+	struct slot_group dead; /* of a wish: the tasks that are cut, of all groups */
 	size_t n_doubtful;      /* of what HAProxy has */
 	struct doubtful *doubtful;
 };
@@ -57,8 +64,11 @@ struct slots *slots_free(struct slots *s); /* takes NULL; returns NULL */
 struct slot_group *slots_find(const struct slots *s, const char *name);
 struct slot_group *slots_add_group(struct slots *s, const char *name);
 void slot_group_add(struct slot_group *g, const struct slot *slot);
-/* Adds the slots of a group, without its wish. */
+/* Adds the slots of a group to one of the same name, or to that one; without its wish. */
 void slots_copy_group(struct slots *to, const struct slot_group *g);
+void slot_group_append(struct slot_group *to, const struct slot_group *g);
+/* The task that a group of a wish has as its primary; NULL: none. */
+struct slot *slot_group_primary(const struct slot_group *g);
 /* The first one with this address and port; NULL: none. */
 struct slot *slot_group_find(const struct slot_group *g, const struct slot *like);
 
@@ -79,7 +89,7 @@ size_t slots_plan(const struct slots *have, const struct slots *wanted, struct s
 /* Commands that multiply the configured weight of each server by its task's share. They stand apart from the plan, because
  * HAProxy refuses them for algorithms such as `source`. Caller frees. */
 char *slots_plan_weights(const struct slots *have, const struct slots *wanted);
-/* Commands that end the connections to the `dead` tasks. A standby of one VIP can serve another one, so groups that want
- * the task keep theirs. Caller frees. */
+/* Commands that end the connections to tasks that are cut. Of those that a group does not want any more, the `dead` ones
+ * lose theirs, and all do beside a primary. A standby of one VIP keeps its connections for another one. Caller frees. */
 char *slots_plan_cuts(
 	const struct slots *have, const struct slots *wanted, const struct slot_group *dead);

@@ -54,6 +54,24 @@ static const char *options_of(struct arena *arena, const struct wish *w)
 		w->tcp ? "TCP" : "HTTP", none ? "" : ", ", w->backend + 1);
 }
 
+char *spares_wish(const struct spare *s, const char *const *routes, size_t n_routes)
+{
+	json_object *backend = json_tokener_parse(s->options);
+	const char *protocol = json_object_get_string(json_object_object_get(backend, "protocol"));
+	bool tcp = strcmp(str_or(protocol, ""), "TCP") == 0;
+	char *wish = NULL;
+
+	if (json_object_is_type(backend, json_type_object)) {
+		json_object_object_del(backend, "name");
+		json_object_object_del(backend, "services");
+		json_object_object_del(backend, "protocol");
+		wish = wish_write(
+			routes, n_routes, s->port, s->address, s->certificate, tcp, backend);
+	}
+	json_object_put(backend);
+	return wish;
+}
+
 static void add_app(struct spares_wanted *to, const struct slot_group *g)
 {
 	struct wish w;
@@ -492,13 +510,9 @@ void spares_add_tasks(const struct spares_wanted *w, struct slots *to)
 	for (size_t i = 0; i < w->n; i++) {
 		const struct app *a = &w->apps[i];
 		AUTO_FREE char *name = xasprintf("%s.app:%zu/service1", w->pool, a->place + 1);
-		struct slot_group *g;
 
-		if (a->place == NOWHERE)
-			continue;
-		g = slots_add_group(to, name);
-		for (size_t k = 0; k < a->tasks->n; k++)
-			slot_group_add(g, &a->tasks->slots[k]);
+		if (a->place != NOWHERE)
+			slot_group_append(slots_add_group(to, name), a->tasks);
 	}
 }
 

@@ -44,6 +44,9 @@ char *spares_write(const struct spares *s);
 /* "/my/app:0" of the backend "app:17"; NULL: nobody's. */
 const char *spares_application(const struct spares *s, const char *backend);
 
+/* The wish (wish.h) that this backend fits, with these routes; NULL: its options are damaged. Caller frees. */
+char *spares_wish(const struct spare *s, const char *const *routes, size_t n_routes);
+
 /* What the applications of a pool want of HAProxy. */
 struct spares_wanted;
 struct spares_wanted *spares_wanted_new(const struct pool *pool, const struct slots *tasks);

@@ -17,6 +17,11 @@ const char *wish_mark(
 	return arena_printf(arena, "%s%s:%s%s", actions[action], host, tls ? "HTTPS" : "HTTP", path);
 }
 
+const char *wish_with_action(struct arena *arena, enum wish_action action, const char *key)
+{
+	return arena_printf(arena, "%s%s", actions[action], key);
+}
+
 const char *wish_key(const char *route)
 {
 	size_t n = strcspn(route, ",/");

@@ -33,6 +33,8 @@ const char *wish_mark(
 enum wish_action wish_action_of(const char *route);
 /* The route without its action, as HAProxy's map has it. */
 const char *wish_key(const char *route);
+/* The other way round. */
+const char *wish_with_action(struct arena *arena, enum wish_action action, const char *key);
 bool wish_is_marked(const char *route);
 /* The route without its scheme, if it serves requests; otherwise NULL. */
 const char *wish_unmark(struct arena *arena, const char *route);

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/*
+ * Tasks that are back. One that stays switched on while it is away, because no other can do its work, fails HAProxy's own
+ * check. HAProxy would use it again only after its next check, seconds later than the kernel.
+ *
+ * vipd overrules that check once, at the return, and only if the check asks for no more than vipd knows: that a connection
+ * is accepted.
+ */
+#include "agent/ingress/haproxy/slots.h"
+#include "agent/ingress/pool/pool.h"
+
+/* Tells HAProxy which of the tasks in *away (NULL: none) are no longer away, and replaces *away for the next call. `socket` is the
+ * path of its runtime socket. */
+void returns_tell(const char *socket, const struct pool *const *pools, size_t n_pools,
+	const struct slots *tasks, struct slots **away);

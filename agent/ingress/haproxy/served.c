@@ -1,0 +1,202 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/ingress/haproxy/served.h"
+
+#include <stdio.h>
+
+#include "agent/base/arena.h"
+#include "agent/base/array.h"
+#include "agent/base/strset.h"
+#include "agent/ingress/haproxy/haproxy.h"
+#include "agent/ingress/haproxy/map.h"
+#include "agent/ingress/haproxy/spares.h"
+#include "agent/ingress/labels/wish.h"
+
+/* ---- servers ---- */
+
+/* "10.0.0.1:80", "[fd00::1]:80". */
+static bool read_endpoint(char *text, struct slot *ret)
+{
+	char *colon = strrchr(text, ':');
+
+	if (!colon)
+		return false;
+	ret->port = (uint16_t)strtoul(colon + 1, NULL, 10);
+	*colon = '\0';
+	text[strcspn(text, "]")] = '\0';
+	return ip_addr_parse(text + (*text == '['), &ret->address) == 0;
+}
+
+/* As put_backend() and put_slot() of haproxy_config.c write them. */
+static struct slots *read_file(const char *folder, const char *pool)
+{
+	AUTO_FREE char *path = xasprintf("%s/config/pool-%s.cfg", folder, pool);
+	AUTO_FREE char *text = file_content(path), *backend = NULL;
+	struct slots *s = slots_new();
+	char *rest = text, *line, service[16], endpoint[64];
+
+	while ((line = strsep(&rest, "\n"))) {
+		struct slot slot = {.state = SLOT_READY};
+
+		if (strncmp(line, "backend '", strlen("backend '")) == 0) {
+			line += strlen("backend '");
+			free(backend);
+			backend = xstrndup(line, strcspn(line, "'"));
+		} else if (backend &&
+			   sscanf(line, " server service%15[0-9]-%*[0-9] %63s", service,
+				   endpoint) == 2 &&
+			   !strstr(line, " 0.0.0.0:1 disabled") && read_endpoint(endpoint, &slot)) {
+			AUTO_FREE char *name = xasprintf("%s/service%s", backend, service);
+
+			slot_group_add(slots_add_group(s, name), &slot);
+		}
+	}
+	return s;
+}
+
+/* `have` may be NULL. */
+static void add_servers(struct slot_group *to, const struct slot_group *have)
+{
+	for (size_t i = 0; have && i < have->n; i++) {
+		const struct slot *s = &have->slots[i];
+		unsigned int share = s->configured_weight ? s->weight / s->configured_weight : 0;
+
+		if (s->state != SLOT_OFF)
+			slot_group_add(to,
+				&(struct slot){.address = s->address,
+					.port = s->port,
+					.state = s->state,
+					.share = share > 1 && share <= UINT8_MAX ? (uint8_t)share
+										 : 0});
+	}
+}
+
+static void add_services(struct slots *to, const struct pool *p, const struct slots *have)
+{
+	for (size_t i = 0; i < p->haproxy->n_backends; i++)
+		for (size_t k = 0; k < p->haproxy->backends[i].n_services; k++) {
+			AUTO_FREE char *name = haproxy_group_name(p, &p->haproxy->backends[i], k);
+			const struct slot_group *g = slots_find(have, name);
+
+			if (g)
+				add_servers(slots_add_group(to, name), g);
+		}
+}
+
+/* ---- applications ---- */
+
+struct routes {
+	size_t n;
+	const char **list;
+};
+
+/* A pool's map, by the backends of applications. */
+struct map_reading {
+	struct arena *arena;
+	size_t n_places;
+	struct routes *routes; /* of each place */
+	struct strset hosts;
+	size_t n_homes;
+	size_t *homes; /* of each host: a place that serves it */
+};
+
+/* "lb.app:17" has 16. SIZE_MAX: the value is no such backend. */
+static size_t place_of(const struct map_reading *m, const char *value)
+{
+	const char *app = strstr(value, ".app:");
+	size_t number = app ? strtoul(app + strlen(".app:"), NULL, 10) : 0;
+
+	return number && number <= m->n_places ? number - 1 : SIZE_MAX;
+}
+
+static void add_route(struct map_reading *m, size_t place, const char *route)
+{
+	*ARRAY_ADD(m->routes[place].list, m->routes[place].n) = route;
+}
+
+static void take_served(struct map_reading *m, const char *key, const char *value)
+{
+	size_t place = place_of(m, value);
+
+	if (place == SIZE_MAX)
+		return;
+	add_route(m, place, key);
+	if (strset_add(&m->hosts, key, strcspn(key, ":/")) == m->n_homes)
+		*ARRAY_ADD(m->homes, m->n_homes) = place;
+}
+
+/* The map does not say whose a route is that closes or redirects. It goes with an application of its host, or else with any. */
+static void take_unserved(struct map_reading *m, const char *key, const char *value)
+{
+	uint32_t host = strset_find(&m->hosts, key, strcspn(key, ":/"));
+	enum wish_action action = strcmp(value, MAP_NOWHERE) == 0 ? WISH_CLOSES : WISH_REDIRECTS;
+
+	if (place_of(m, value) == SIZE_MAX && m->n_homes)
+		add_route(m, m->homes[host == STRSET_NONE ? 0 : host],
+			wish_with_action(m->arena, action, key));
+}
+
+static void each_entry(struct map_reading *m, const char *text,
+	void (*take)(struct map_reading *m, const char *key, const char *value))
+{
+	char *rest = arena_strdup(m->arena, text), *line;
+
+	while ((line = strsep(&rest, "\n"))) {
+		const char *key = strsep(&line, " ");
+
+		if (line)
+			take(m, key, line);
+	}
+}
+
+/* A backend keeps the name of an application that has gone. */
+static void add_application(struct slots *to, const struct spare *s, const struct routes *routes,
+	const struct slot_group *have)
+{
+	struct slot_group servers = {0}, *g;
+
+	add_servers(&servers, have);
+	if (s->service && *s->service && (routes->n || servers.n)) {
+		g = slots_add_group(to, s->service);
+		free(g->wish);
+		g->wish = spares_wish(s, routes->list, routes->n);
+		slot_group_append(g, &servers);
+	}
+	free(servers.slots);
+}
+
+static void add_applications(struct slots *to, const struct haproxy_settings *settings,
+	const struct pool *p, const struct slots *have)
+{
+	struct spares *spares = haproxy_read_spares(settings->folder, p->name);
+	AUTO_FREE char *path = haproxy_map_path(settings, p), *map = file_content(path);
+	struct map_reading m = {.arena = spares->arena,
+		.n_places = spares->n,
+		.routes = xcalloc(spares->n + 1, sizeof(*m.routes))};
+
+	strset_init(&m.hosts, m.arena);
+	each_entry(&m, str_or(map, ""), take_served);
+	each_entry(&m, str_or(map, ""), take_unserved);
+	for (size_t i = 0; i < spares->n; i++) {
+		AUTO_FREE char *group = xasprintf("%s.app:%zu/service1", p->name, i + 1);
+
+		add_application(to, &spares->list[i], &m.routes[i], slots_find(have, group));
+		free(m.routes[i].list);
+	}
+	strset_done(&m.hosts);
+	free(m.routes);
+	free(m.homes);
+	spares_free(spares);
+}
+
+struct slots *served_read(const struct haproxy_settings *settings, const struct pool *pool,
+	const struct slots *running)
+{
+	struct slots *written = running ? NULL : read_file(settings->folder, pool->name);
+	struct slots *s = slots_new();
+
+	add_services(s, pool, running ? running : written);
+	if (pool->n_groups)
+		add_applications(s, settings, pool, running ? running : written);
+	slots_free(written);
+	return s;
+}
