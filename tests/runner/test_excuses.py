@@ -51,6 +51,10 @@ AWAY = [*of_a("shutdown", 30), Outage("pause", ("c",), 100, ended=104)]
     (of_a("power cut", 30), answer("web", 120, "a", answered_as="stranger"), None),
     (AWAY, record("new", "web", 104.5, error="ECONNREFUSED"), excuses.CUT_OFF),
     (AWAY, record("new", "web", 105.5, error="ECONNREFUSED"), None),
+    (of_a("split", 20), record("new", "single", 120.5, error="closed", client=excuses.OUTSIDE), excuses.NO_BACKEND),
+    (of_a("split", 20), record("new", "single", 122, error="closed", client=excuses.OUTSIDE), None),
+    (of_a("restart", 3), record("new", "single", 103.5, error="closed", client=excuses.OUTSIDE), excuses.NO_BACKEND),
+    (of_a("restart", 3), record("new", "single", 105, error="closed", client=excuses.OUTSIDE), None),
     ([], answer("db", 100, "b"), None),
     (of_a("restart", 3), record("lookup", "single", 101, error="Name or service not known"), None),
 ])

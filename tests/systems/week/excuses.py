@@ -12,7 +12,7 @@ import math
 NOTICED = 1  # until all nodes avoid a backend that has stopped or fallen silent
 PAUSE = 3  # until a backup wakes, or a sticky client moves
 DEAD = 15  # dead_confirm
-CHECKED = 4  # until all nodes follow a check, and HAProxy its own
+CHECKED = 4  # until all nodes follow a check
 SLOW = 5  # a new connection that takes longer has failed
 KEEPS_FAILING = 5
 
@@ -79,7 +79,7 @@ class Week:
     def cannot_serve(self, r, host):
         """Whether a direct connection would have failed in the same way. One to a silent host waits, but HAProxy
         gives up on it."""
-        before = CHECKED if r["service"] == "db" or r["client"] == OUTSIDE else 0
+        before = CHECKED if r["service"] == "db" else NOTICED if r["client"] == OUTSIDE else 0
         waited = r["error"] in WAITED or r["client"] == OUTSIDE or self.silence(r, host, NOTICED) >= DEAD - NOTICED
         return bool(self.out(r, host, GONE, before) or (waited and self.out(r, host, MUTE, max(before, NOTICED))))
 
