@@ -180,7 +180,7 @@ static void test_a_check_without_the_word_counts_failures(void **state)
 	expect(g, "p--", PRIMARY_SERVED, "1xx");
 
 	g->attempts[1].passed_before = false;
-	repeat(g, "p--", PRIMARY_FAILURES_AFTER_BOOT - 1);
+	repeat(g, "p--", PRIMARY_FAILURES_AFTER_BOOT - 2); /* and the one above */
 	expect(g, "-p-", PRIMARY_BARRED, "0xx");
 	repeat(g, "p--", PRIMARY_FAILURES_AFTER_BOOT);
 	expect(g, "-p-", PRIMARY_SERVED, "x1x");
