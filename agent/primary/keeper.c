@@ -483,6 +483,11 @@ void keeper_set_table(struct keeper *k, const struct vip_table *table)
 	timer_at(k->timer, 0);
 }
 
+bool keeper_awaits_members(const struct keeper *k)
+{
+	return !k->heard && k->n_names && k->table && !(k->table->incomplete & TABLE_SERVICES);
+}
+
 /* ---- for people ---- */
 
 bool keeper_report(const struct keeper *k, const struct vip *vip, struct primary_report *ret)

@@ -22,6 +22,9 @@ struct keeper *keeper_free(struct keeper *k); /* takes NULL; returns NULL */
 /* The table that the checker has just got; it must live until the next one is set. */
 void keeper_set_table(struct keeper *k, const struct vip_table *table);
 
+/* Whether names refuse only because this node has met a neighbour, and not yet most of the others. */
+bool keeper_awaits_members(const struct keeper *k);
+
 /* A name in both address families, as this node sees it now. Valid until the loop goes on. */
 struct primary_report {
 	const struct vip *vip; /* of IPv4, if it has one */

@@ -112,7 +112,7 @@ def test_shares_and_primaries(cluster):
     # A second one passes, and then the first one fails: its open connection ends.
     client.load(VIP["primary"], connections=1, rate=20)
     (two.dir / "primary").touch()
-    wait_until(lambda: "PROBLEM: 1 VIP has several primaries" in client.status()["summary"], "the status says it")
+    wait_until(lambda: "has several primaries" in client.status()["summary"], "the status says it")
     assert list(hosts.ask("primary", 5)) == [one.address]
     (one.dir / "primary").unlink()
     wait_until(lambda: client.connections(f"tcp {VIP['primary']}") == {second: 1}, "it has moved")

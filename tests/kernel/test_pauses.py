@@ -102,7 +102,6 @@ def test_a_host_that_has_died_stays_out(cluster):
         with h.paused(first):
             file.write_text(file.read_text().replace("/bin/false", f"/usr/bin/test ! -e {second.dir}/stop"))
             h.wait("primary", [second])
-            time.sleep(1)  # until it has told its term
             (second.dir / "stop").touch()
             h.wait("primary", [])
             h.client.restart_vipd(services_dir=h.client.dir)

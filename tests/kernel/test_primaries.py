@@ -1,46 +1,54 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What it takes to move a name with `primary`, and to end its connections. A check passes while its node has a file."""
-import re
 import signal
+import threading
 import time
 
 import pytest
 from cluster import wait_until
-from releases import VIPD_0_2
+from releases import LAST_VIPD, VIPD_0_2
 from waiting import Sockets, is_reset, wait_reset
 
 VIP, PORT = "1.2.3.1", 7000
+NAME = f"{VIP}:80"
 
 
 class Group:
     """The nodes `a` and `b` are servers, and `a` is the primary. All others are clients."""
 
-    def __init__(self, cluster, sockets, old=()):
-        self.cluster, self.sockets, self.old = cluster, sockets, old
+    def __init__(self, cluster, sockets, old=(), old_vipd=VIPD_0_2, primary="yes"):
+        self.cluster, self.sockets, self.old, self.old_vipd = cluster, sockets, list(old), old_vipd
         self.a, self.b, *others = cluster.nodes
         self.clients = [cluster.master, *others]
         cluster.vipd_options.update(key_file=cluster.new_key(), contacts=cluster.master.address, masters=None,
                                     ipv6="no", offers_dir="", check_listening="no")
         self.listeners = {n: sockets.listen(n, PORT) for n in (self.a, self.b)}
         for n in self.listeners:
-            (n.dir / "db.conf").write_text(f"[db]\nvip = {VIP}:80\nport = {PORT}\nprimary = yes\n"
-                                           f"check = /bin/cat {n.dir}/primary && ! rm {n.dir}/hiccup 2>&-\n")
+            (n.dir / "db.conf").write_text(f"[db]\nvip = {VIP}:80\nport = {PORT}\nprimary = {primary}\n"
+                                           f"check = /bin/cat {n.dir}/primary || exit $(cat {n.dir}/status)\n")
+            (n.dir / "status").write_text("76")
         self.says(self.a, True)
         for n in cluster.every_node:
             self.start(n)
         cluster.wait_members()
         self.wait_used(self.a)
-        # With the next pass of another server, the reign decides.
-        self.wait_reign("")
 
-    def wait_reign(self, end, node=None):
-        saved = (node or self.a).dir / "own-services"
-        wait_until(lambda: saved.exists() and re.search(rf"reign=\d+,\d+,\d+{end}", saved.read_text()),
-                   "the node has stored its reign")
+    def restart_server(self, node):
+        self.listeners[node].close()
+        self.listeners[node] = self.sockets.listen(node, PORT)
+
+    def server(self, node):
+        [name] = self.clients[0].api("/v1/primaries")
+        return next(s for s in name["servers"] if s["address"] == node.address)
+
+    def wait_standby(self, node):
+        wait_until(lambda: self.server(node)["check"] == "standby" and not self.server(node)["barred"],
+                   f"{node.name} is a standby")
+        time.sleep(0.5)  # until its own node has noted that
 
     def start(self, node):
         if node in self.old:
-            node.vipd = node.spawn("vipd-old", [VIPD_0_2] + node.vipd_command(services_dir=node.dir)[1:])
+            node.vipd = node.spawn("vipd-old", [self.old_vipd] + node.vipd_command(services_dir=node.dir)[1:])
         else:
             node.start_vipd(services_dir=node.dir)
 
@@ -73,10 +81,6 @@ class Group:
             return text
         return wait_until(says, f"why says {words}")
 
-    def wait_contest(self):
-        for n in self.cluster.every_node:
-            wait_until(lambda n=n: "several primaries" in n.status()["summary"], f"{n.name} knows that two pass")
-
     def stop(self, node):
         node.stop_vipd()
 
@@ -96,9 +100,10 @@ def test_connections_end_only_for_a_successor_or_by_force(cluster, sockets):
     group = Group(cluster, sockets)
     a, b = group.a, group.b
     held = group.connect(a)
+    (a.dir / "status").write_text("1")
     group.says(a, False)
     group.wait_used(None)
-    assert cluster.master.connect_error(f"{VIP}:80") == "refused"
+    assert cluster.master.connect_error(NAME) == "refused"
     advice = group.wait_why(f"{group.backend(a)} listens and has passed its check before, but fails it now: /bin/cat")
     assert "promote" not in advice.lower()
     group.says(a, True)
@@ -115,28 +120,41 @@ def test_connections_end_only_for_a_successor_or_by_force(cluster, sockets):
     wait_reset(held)
 
 
-def test_the_primarys_vipd_is_away(cluster, sockets):
+def test_a_server_that_restarts_empty_is_barred(cluster, sockets):
     group = Group(cluster, sockets)
     a, b, [client] = group.a, group.b, group.clients
     held = group.connect(a)
-    # An empty server says that it is the primary.
+    group.wait_standby(b)
+    b.stop_vipd()
+    group.restart_server(b)
     group.says(b, True)
-    group.wait_contest()
-    group.wait_reign(",1")
-    for number in signal.SIGTERM, signal.SIGKILL:
-        a.stop_vipd(number)
-        (a.dir / "hiccup").touch()  # the check fails once
-        group.start(a)
-        wait_until(lambda: not (a.dir / "hiccup").exists(), "the check has run")
-        time.sleep(1.5)  # and once more
-        group.wait_contest()
+    group.start(b)
+    wait_until(lambda: "came back from a restart" in (group.server(b)["barred"] or ""), "it is barred")
+    group.says(a, False)
+    group.wait_why(f"vipctl primary {NAME} {b.address}")
+    group.wait_used(None)
+    group.says(a, True)
+    group.wait_used(a)
     for c in held:
         c.assert_works()
 
-    # Now it really is, and nobody runs the check of the old one.
+    client.vipctl("primary", NAME, b.address, json=False)
+    wait_reset(held)
+    group.wait_used(b)
+
+
+def test_the_primarys_vipd_is_away(cluster, sockets):
+    """Nobody runs the check of the old primary."""
+    group = Group(cluster, sockets)
+    a, b, [client] = group.a, group.b, group.clients
+    held = group.connect(a)
+    group.wait_standby(b)
     group.stop(a)
     group.says(a, False)
+    group.says(b, True)
     group.wait_why(f"Fix: start vipd on {a.address}")
+    for c in held:
+        c.assert_works()
     told = client.vipctl("drain", group.backend(a), json=False)
     assert told.returncode in (0, 1) and f"vipd on {a.address} does not answer" in told.stdout, told
     wait_reset(held)
@@ -152,86 +170,94 @@ def test_the_primarys_vipd_is_away(cluster, sockets):
         c.assert_works()
 
 
-def test_a_drained_rival_does_not_stand_in(cluster, sockets):
-    group = Group(cluster, sockets)
-    a, b, [client] = group.a, group.b, group.clients
+def test_with_any_a_move_ends_the_connections_and_a_return_does_not(cluster, sockets):
+    group = Group(cluster, sockets, primary="any")
+    a, b = group.a, group.b
     held = group.connect(a)
     group.says(b, True)
-    group.wait_reign(",1", b)
-    client.vipctl("drain", group.backend(b))
+    wait_until(lambda: group.server(b)["check"] == "passes", "both pass")
+    for c in held:
+        c.assert_works()
     group.says(a, False)
-    group.wait_why(f"{group.backend(b)} passes, but was drained")
-    group.wait_used(None)
+    wait_reset(held)
+    group.wait_used(b)
+    held = group.connect(b)
     group.says(a, True)
-    group.wait_used(a)
+    wait_until(lambda: group.server(a)["check"] == "passes" and cluster.master.status()["summary"] == "OK", "it is OK")
     for c in held:
         c.assert_works()
 
 
-def fail_over(group, meanwhile=lambda: None):
-    """The host of `a` is unplugged, `b` is promoted, and `a` returns."""
-    group.cluster.cut(group.a)
-    try:
-        for n in group.b, *group.clients:
-            wait_until(lambda n=n: "is down" in n.status()["summary"], f"{n.name} misses it")
-        group.says(group.b, True)
-        group.wait_used(group.b, [group.b, *group.clients])
-        group.wait_reign("", group.b)
-        meanwhile()
-    finally:
-        group.cluster.mend(group.a)
-    group.cluster.wait_members()
-    group.wait_used(group.b)
+class Sampler(threading.Thread):
+    """Reads all kernels round and round. While the name moves, one round may see both servers. Two in a row must not,
+    and no kernel may ever use both."""
+
+    def __init__(self, group):
+        super().__init__(daemon=True)
+        self.group, self.rounds, self.ended = group, [], threading.Event()
+
+    def run(self):
+        while not self.ended.wait(0.05):
+            self.rounds.append([self.group.used(n) for n in self.group.cluster.every_node])
+
+    def assert_one_primary(self):
+        self.ended.set()
+        self.join()
+        doubled = [len(set().union(*kernels)) > 1 for kernels in self.rounds]
+        assert len(self.rounds) > 20 and all(len(used) <= 1 for kernels in self.rounds for used in kernels)
+        assert not any(map(all, zip(doubled, doubled[1:]))), self.rounds
+        print(f"{len(self.rounds)} rounds, {sum(doubled)} in the middle of a move")
 
 
-def wait_stored(node, words):
-    wait_until(lambda: words in (node.dir / "own-services").read_text(), f"{node.name} has stored {words}")
-
-
-@pytest.mark.parametrize("beside_old", [False, pytest.param(True, marks=[
-    pytest.mark.long, pytest.mark.skipif(not VIPD_0_2, reason="git does not have version 0.2.0")])])
+@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
+@pytest.mark.parametrize("order", ["cab", pytest.param("bac", marks=pytest.mark.long),
+                                   pytest.param("abc", marks=pytest.mark.long)])
 @pytest.mark.cluster(nodes=3)
-def test_a_replaced_primary_does_not_return(cluster, sockets, beside_old):
-    group = Group(cluster, sockets, old=cluster.nodes[1:] if beside_old else ())
-    a, b, client = group.a, group.b, cluster.master
-    fail_over(group)
-    wait_until(lambda: "several primaries" in client.status()["summary"], "it knows that two pass")
-    wait_stored(a, "shaky=yes")
-    group.says(b, False)
-    group.wait_used(None)
-    a.stop_vipd(signal.SIGKILL)
-    group.start(a)
-    for n in a, client:
-        wait_until(lambda n=n: f"vipctl drain --force {group.backend(b)}"
-                   in " ".join(n.vipctl("status", json=False).stdout.split()), f"{n.name} names the command")
-    group.wait_used(None)
-    group.says(b, True)
-    group.wait_used(b)
-
-    client.vipctl("drain", group.backend(b), "--force", json=False)
-    group.wait_used(a)
+def test_an_upgrade_with_switchovers_in_the_middle(cluster, sockets, order):
+    """After each node's upgrade the servers change roles. The master's node stays with the last release."""
+    group = Group(cluster, sockets, old=cluster.every_node, old_vipd=LAST_VIPD)
+    primary, standby = group.a, group.b
+    sampler = Sampler(group)
+    sampler.start()
+    for node in (dict(zip("abc", cluster.nodes))[letter] for letter in order):
+        held = group.connect(primary)
+        time.sleep(1.5)  # until a node of the last release has stored its reign, and the standby has said what it is
+        node.stop_vipd()
+        group.old.remove(node)
+        group.start(node)
+        wait_until(lambda: [name["served"] for name in node.api("/v1/primaries")] == [True], "it has the record")
+        assert node.status()["kernel"]["steps"] == 0
+        cluster.wait_members()
+        for c in held:
+            c.assert_works()
+        group.says(primary, False)
+        group.says(standby, True)
+        primary, standby = standby, primary
+        wait_reset(held)
+        group.wait_used(primary)
+    sampler.assert_one_primary()
 
 
 @pytest.mark.long
+@pytest.mark.skipif(not (LAST_VIPD and VIPD_0_2), reason="git does not have the earlier releases")
+@pytest.mark.parametrize("old_vipd", [LAST_VIPD, VIPD_0_2], ids=["0.3", "0.2"])
+@pytest.mark.parametrize("primary", ["yes", "any"])
 @pytest.mark.cluster(nodes=3)
-def test_an_old_primary_is_drained_while_it_is_unreachable(cluster, sockets):
-    """It forgets that it was the primary, as in a reboot, so only the drain keeps it out."""
-    group = Group(cluster, sockets)
+def test_clients_on_older_nodes_follow_the_record(cluster, sockets, old_vipd, primary):
+    group = Group(cluster, sockets, old=cluster.nodes[2:], old_vipd=old_vipd, primary=primary)
     a, b, client = group.a, group.b, cluster.master
-
-    def drain():
-        client.vipctl("drain", group.backend(a), json=False)
-        a.stop_vipd()
-        (a.dir / "own-services").unlink()
-        group.start(a)
-        wait_until(lambda: (a.dir / "own-services").exists(), "its check has run")
-    fail_over(group, drain)
-    group.wait_reign(",1")
-    group.says(b, False)
-    group.wait_why("there is no primary")
-    group.wait_used(None)
+    group.wait_standby(b)
+    sampler = Sampler(group)
+    sampler.start()
     group.says(b, True)
+    wait_until(lambda: group.server(b)["check"] == "passes", "both pass")
+    group.wait_used(a)
+    client.vipctl("primary", NAME, b.address, json=False)
     group.wait_used(b)
+    group.says(b, False)
+    time.sleep(3)
+    group.wait_used(a if primary == "any" else None)
+    sampler.assert_one_primary()
 
 
 @pytest.mark.long
@@ -242,16 +268,16 @@ def test_a_switchover_while_vipd_is_stopped_beside_0_2(cluster, sockets):
     group = Group(cluster, sockets, old=[old])
     a, b, client = group.a, group.b, cluster.master
     held = group.connect(a)
+    group.wait_standby(b)
     stopped = time.monotonic()
     group.stop(a)
     group.says(a, False)
     group.says(b, True)
     group.wait_used(None, [client, b, newcomer])
     assert time.monotonic() - stopped > 29
-    wait_reset([held[0], held[2]])
-    assert group.used(old) == {group.backend(a)} and not is_reset(held[1].client)
-    advice = group.wait_why(f"the pass of {group.backend(a)} is old")
-    assert "demote" not in advice and f"vipctl drain --force {group.backend(a)}" in advice
+    assert group.used(old) == {group.backend(a)} and not any(is_reset(c.client) for c in held)
+    advice = group.wait_why(f"nobody has checked {group.backend(a)} for more than 30 s")
+    assert f"vipctl primary {NAME} {b.address}" in advice
 
     # Neither a restart nor an empty memory makes the pass young.
     client.restart_vipd(services_dir=client.dir)
@@ -264,11 +290,10 @@ def test_a_switchover_while_vipd_is_stopped_beside_0_2(cluster, sockets):
     assert client.status()["kernel"]["steps"] == 0
     wait_until(lambda: not group.used(newcomer), "the others tell how long that vipd is away", 15)
 
-    told = client.vipctl("drain", group.backend(a), "--force", json=False)
-    assert told.returncode == 0 and f"1 node runs an older vipd: {old.address}" in told.stdout, told
+    assert client.vipctl("primary", NAME, b.address, json=False).returncode == 0
     group.wait_used(b)
+    wait_reset(held)
     held = group.connect(b)
-    assert client.vipctl("undrain", group.backend(a), json=False).returncode == 0
     group.start(a)
     group.wait_used(b)
     wait_until(lambda: "PROBLEM" not in client.status()["summary"], "only one passes")

@@ -87,6 +87,7 @@ def test_no_word_of_mesos(overlay):
     steps = node.ask("/v1/why?q=redis")[0]["steps"]
     assert [s["title"] for s in steps if s["check"] == "document"] == ["services"]
     said.ask(node, f"undrain {other.address}", f"forget {other.address}", f"forget {victim.address}", "keygen",
+             "primary", "primary redis", f"primary redis {other.address}",
              "offer web:8080 --keep", f"withdraw web:8080 --dir={node.dir}/offers", "offer redis:6379 --keep",
              "flush --yes", "status", "why redis", "resume", "goodbye", "undrain")
 

@@ -112,6 +112,26 @@ def switch_over(w, vm, rng):
         w.primary = new.number
 
 
+def fail_over(w, vm, rng):
+    """The old primary returns as it was, and is demoted only after the new one has restarted."""
+    old, new = w.hosts[w.primary], w.hosts[next(n for n in BACKENDS["db"] if n != w.primary)]
+    with w.event(f"{old.name} loses power, {new.name} is promoted, and restarts beside the old primary"):
+        with w.outage("power cut", [old.number]):
+            old.power_off()
+            time.sleep(rng.uniform(4, 6))
+            with w.outage("switchover", [new.number]):
+                new.write("/etc/primary", "")
+                w.primary = new.number
+            old.write("/etc/deposed", "")
+            come_back(w, old, 5)
+        time.sleep(4)
+        with w.outage("restart", [new.number], "db"):
+            new.run("systemctl stop db; sleep 3; systemctl start db")
+            w.wait_listening(new, ["db"])
+        time.sleep(2)
+        old.run("rm /etc/primary /etc/deposed")
+
+
 def set_up(w, number):
     """A new machine joins, and offers the services of that host."""
     vm, member = w.network.new(number), next(vm for n, vm in w.hosts.items() if n != number)
@@ -162,7 +182,7 @@ def add_or_remove(w, vm, rng):
 # These need only their host, so two of them can happen at once, on two hosts.
 LOCAL = pause, short_pauses, reboot, power_cut, restart_vipd, kill_vipd, upgrade, drain, restart_service, hang
 # These need others, too.
-WIDE = split, switch_over, replace, add_or_remove
+WIDE = split, switch_over, fail_over, replace, add_or_remove
 
 
 def hosts_for(event):

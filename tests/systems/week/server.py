@@ -9,7 +9,8 @@ import selectors
 import socket
 import sys
 
-PRIMARY = "/etc/primary"
+# The check of a deposed primary passes, and it must get no clients all the same.
+PRIMARY, DEPOSED = "/etc/primary", "/etc/deposed"
 
 
 def main(service, port):
@@ -24,7 +25,8 @@ def main(service, port):
                 continue
             try:
                 if key.fileobj.recv(99):
-                    role = "primary" if service == "db" and os.path.exists(PRIMARY) else "-"
+                    is_primary = service == "db" and os.path.exists(PRIMARY) and not os.path.exists(DEPOSED)
+                    role = "primary" if is_primary else "-"
                     key.fileobj.sendall(f"{host} {service} {role} {key.data}\n".encode())
                     continue
             except OSError:

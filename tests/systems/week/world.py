@@ -28,7 +28,7 @@ def names(numbers):
 
 def options(service, number):
     return {"standby": "backup = yes\n" * (number != BACKENDS["standby"][0]), "sticky": "affinity = client\n",
-            "db": "primary = yes\ncheck = /usr/bin/test -e /etc/primary\n"}.get(service, "")
+            "db": "primary = yes\ncheck = /usr/bin/test -e /etc/primary || exit 76\n"}.get(service, "")
 
 
 def recipe(port):

@@ -1,0 +1,141 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The record of a primary among real daemons, and `vipctl primary`. A check passes while its node has a file."""
+import signal
+import subprocess
+import time
+
+import pytest
+from cluster import VIPCTL, wait_until
+from services import Services, new_boot
+
+NAME = "db.vip.internal:8080"
+
+
+@pytest.fixture
+def services(overlay):
+    return Services(overlay)
+
+
+def vipctl(node, *args):
+    done = subprocess.run([VIPCTL, f"--socket={node.socket}", *args], text=True, capture_output=True)
+    return done.returncode, " ".join((done.stdout + done.stderr).split())
+
+
+def offer(services, *servers):
+    """The first one is the primary."""
+    (servers[0].dir / "primary").touch()
+    for n in servers:
+        services.write(n, f"[db]\nvip = db:8080\nprimary = yes\ncheck = /bin/test -e {n.dir}/primary || exit 76\n")
+
+
+def wait_used(nodes, server):
+    """In all families."""
+    def agrees(node):
+        vips = [v for v in node.ask("/v1/table") or [] if v["vip"] == NAME]
+        used = [[b["agent"] for b in v["backends"] if b["in_kernel"] and b["kernel_weight"]] for v in vips]
+        assert vips and used == [[server.address] if server else []] * len(vips)
+        return True
+    for n in nodes:
+        wait_until(lambda n=n: agrees(n), f"{n} uses {server}")
+
+
+def wait_problem(node, kind):
+    def has():
+        found = [p for p in node.get("/v1/status")["problems"]["list"] if "primar" in p["id"]]
+        assert [p["id"] for p in found] == [kind]
+        return found[0]
+    return wait_until(has, f"{node} has {kind}")
+
+
+@pytest.mark.overlay(nodes=3)
+def test_the_name_never_goes_back(overlay, services):
+    old, new, client = overlay.nodes
+    offer(services, old, new)
+    services.start()
+    wait_used(overlay.nodes, old)
+    old.stop(signal.SIGKILL)
+    overlay.cut(old)
+    (new.dir / "primary").touch()
+    wait_used([new, client], new)
+
+    # Alone, it does not trust its record.
+    new_boot(old)
+    since = time.monotonic()
+    services.start(old)
+    assert "until this node has heard most others" in wait_problem(old, "primary-unknown")["text"]
+    overlay.mend(old)
+    wait_used(overlay.nodes, new)
+    assert "has lost the name" in wait_problem(client, "several-primaries")["text"]
+
+    # All lose power, and the new primary's server stays away.
+    for n in overlay.nodes:
+        n.stop(signal.SIGKILL)
+        new_boot(n)
+    (new.dir / "primary").unlink()
+    services.start()
+    for n in overlay.nodes:
+        assert f"vipctl primary {NAME} {old.address}" in wait_problem(n, "primary-replaced")["fix"]
+    assert not [text for n in overlay.nodes for t, text in n.steps()
+                if t >= since and f"{old.address}:8080" in text and "weight 0" not in text and "delete" not in text]
+    status, text = vipctl(client, "primary", "db")
+    assert status == 1 and f"{new.address}:8080 has the name" in text and f"{old.address} is barred: it has" in text
+
+    # It is a standby, and is promoted again.
+    (old.dir / "primary").unlink()
+    wait_until(lambda: "barred" not in vipctl(client, "primary", "db:8080")[1], "the bar is lifted")
+    assert "start the primary" in wait_problem(client, "primary-missing")["fix"]
+    (old.dir / "primary").touch()
+    wait_used(overlay.nodes, old)
+
+
+@pytest.mark.overlay(nodes=2)
+def test_two_hosts_fail_over_by_the_command(overlay, services):
+    old, new = overlay.nodes
+    offer(services, old, new)
+    services.start()
+    wait_used(overlay.nodes, old)
+    overlay.cut(old)
+    for words, why in ((["db", "10.9.9.9"], "is no server of this name"), (["other", new.address], "is no VIP with"),
+                       (["db", new.address], "promote it first")):
+        status, text = vipctl(new, "primary", *words)
+        assert status == 1 and why in text
+    (new.dir / "primary").touch()
+    assert f"vipctl primary {NAME} {new.address}" in wait_problem(new, "several-primaries")["fix"]
+    wait_used([new], old)
+    status, text = vipctl(new, "primary", "db:8080", new.address)
+    assert status == 0 and "by order of root@" in text and "(term 2)" in text
+    wait_used([new], new)
+    overlay.mend(old)
+    wait_used(overlay.nodes, new)
+
+
+@pytest.mark.overlay(nodes=2)
+def test_both_families_follow_one_record_and_one_drain(overlay, services):
+    one, two = overlay.nodes
+    for n in overlay.nodes:
+        n.run(f"ip address add fd00:9::{n.number + 1}/64 dev eth0 nodad")
+    offer(services, one, two)
+    services.start(ipv6="yes", check_listening="no")
+    wait_used(overlay.nodes, one)
+    assert len(one.ask("/v1/table")) == 2
+    (two.dir / "primary").touch()
+    wait_problem(one, "several-primaries")
+    vipctl(one, "primary", "db", f"fd00:9::{two.number + 1}")
+    wait_used(overlay.nodes, two)
+
+    # The drain outlasts the offer, and a reboot.
+    vipctl(one, "drain", "--force", f"{two.address}:8080")
+    wait_used(overlay.nodes, None)
+    services.remove(two)
+    wait_until(lambda: len(one.ask("/v1/primaries")[0]["servers"]) == 1, "it is withdrawn")
+    two.stop()
+    new_boot(two)
+    services.start(two, ipv6="yes", check_listening="no")
+    offer(services, two)
+    wait_until(lambda: [s["check"] for s in one.ask("/v1/primaries")[0]["servers"]] == ["passes"] * 2, "it is back")
+    wait_used(overlay.nodes, None)
+    services.remove(two)
+    wait_until(lambda: len(one.ask("/v1/primaries")[0]["servers"]) == 1, "it is withdrawn")
+    assert vipctl(one, "undrain", f"{two.address}:8080")[0] == 0
+    offer(services, two)
+    wait_used(overlay.nodes, two)
