@@ -60,6 +60,7 @@ _vipctl() {
 		why) words=$(_vipctl_words "$socket" 'vip|address' task) ;;
 		backends) words=$(_vipctl_words "$socket" vip agent) ;;
 		drain | undrain) words=$(_vipctl_words "$socket" none agent) ;;
+		primary) words=$(_vipctl_words "$socket" vip agent) ;;
 		expose) words=$(_vipctl_words "$socket" vip none) ;;
 		unexpose) words=$(_vipctl_exposed "$socket") ;;
 		forget) words=$(_vipctl_down "$socket") ;;
