@@ -132,7 +132,8 @@ static struct primary_server describe(
 		.shaky = notes->primary.shaky,
 		.down = health == HEALTH_DOWN || health == HEALTH_CONFIRMED,
 		.unknown = b->remembered,
-		.unwatched = !node_owns(k->node, &b->agent) && !(n && n->status == GOSSIP_STATUS_UP),
+		.unwatched =
+			!node_owns(k->node, &b->agent) && !(n && n->status == GOSSIP_STATUS_UP),
 		.stale = notes->stale,
 		.drained = e->drained,
 		.forced = e->forced,
@@ -150,7 +151,8 @@ static struct primary_report report_new(const struct keeper *k, const struct nam
 		.view = {.any = true,
 			.heard = k->heard,
 			.waited = now_ns() >= k->started + PRIMARY_WAIT,
-			.cut_off = liveness_get_self(cluster_liveness(k->cluster)) != GOSSIP_SELF_WELL}};
+			.cut_off = liveness_get_self(cluster_liveness(k->cluster)) !=
+				   GOSSIP_SELF_WELL}};
 }
 
 /* A server passes if it does in one address family. */
@@ -221,8 +223,8 @@ static void assign_roles(void *userdata, const struct vip *vip, struct evidence 
 		if (is_server(&vip->backends[i])) {
 			struct service_key id = server_of(&vip->backends[i]);
 
-			evidence[i].role =
-				primary_role(r.record, &r.view, &r.outcome, find_server(&r.view, &id));
+			evidence[i].role = primary_role(
+				r.record, &r.view, &r.outcome, find_server(&r.view, &id));
 		}
 }
 
@@ -234,7 +236,8 @@ static int write_document(struct keeper *k, struct name *n, const char *text)
 	int r;
 
 	n->write_at = 0;
-	r = facts_write(k->facts, key, facts_version(k->facts, key), (const uint8_t *)text, strlen(text));
+	r = facts_write(
+		k->facts, key, facts_version(k->facts, key), (const uint8_t *)text, strlen(text));
 	if (r < 0)
 		log_error("%s: cannot tell the other nodes who is the primary: %s",
 			str_or(n->text, key), strerror(-r));
@@ -280,7 +283,8 @@ static void take_document(void *userdata, const struct document *d)
 static void on_fact(void *userdata, uint64_t node, const char *key)
 {
 	struct keeper *k = userdata;
-	const struct document *d = node == DOCUMENT_OF_CLUSTER ? facts_find(k->facts, node, key) : NULL;
+	const struct document *d =
+		node == DOCUMENT_OF_CLUSTER ? facts_find(k->facts, node, key) : NULL;
 
 	if (d)
 		take_document(k, d);
@@ -300,7 +304,8 @@ static struct name *name_of_offer(const struct keeper *k, const struct offered *
 			vip_label_name(o->vip, label.n_name, k->config->services_zone, name,
 				sizeof(name), &error) < 0))
 		return NULL;
-	text = format_name(o->protocol, label.address.family ? NULL : name, &label.address, label.port);
+	text = format_name(
+		o->protocol, label.address.family ? NULL : name, &label.address, label.port);
 	return find_name(k, text);
 }
 
@@ -330,8 +335,10 @@ static void take_attempt(const struct keeper *k, struct own *own, const struct p
 		.built_in = attempt_knows_standby(o->check),
 		.passed_before = o->state == OFFERED_PASSES || o->state == OFFERED_FAILS};
 	if (!a->socket)
-		attempt.socket = a->answer != ANSWER_BROKEN ||
-				 !port_state_refuses(readiness_find(checker_readiness(k->checker), r->vip, b).state);
+		attempt.socket =
+			a->answer != ANSWER_BROKEN ||
+			!port_state_refuses(
+				readiness_find(checker_readiness(k->checker), r->vip, b).state);
 	own->serial = a->serial;
 	primary_watch_take(&own->watch, r->record, &r->view, s, &attempt);
 }
@@ -340,7 +347,8 @@ static void take_attempt(const struct keeper *k, struct own *own, const struct p
 static void step_own(struct keeper *k, struct name *n, size_t i)
 {
 	const struct offered *o = &services_own(k->services)->list[i];
-	const struct service_key id = {o->address.family ? o->address : *node_main_address(k->node), o->port};
+	const struct service_key id = {
+		o->address.family ? o->address : *node_main_address(k->node), o->port};
 	CLEANUP(primary_report_done) struct primary_report r = report_of(k, n);
 	const struct primary_server *s = find_server(&r.view, &id);
 	struct own *own = get_own(k, n, &id, o);
@@ -396,7 +404,9 @@ static void step_name(struct keeper *k, struct name *n)
 
 static void look_who_is_heard(struct keeper *k)
 {
-	size_t n_missed, n_members = cluster_off(k->cluster) ? 0 : cluster_count_remembered(k->cluster, &n_missed);
+	size_t n_missed, n_members = cluster_off(k->cluster)
+					     ? 0
+					     : cluster_count_remembered(k->cluster, &n_missed);
 
 	k->heard = primary_has_heard(!(k->table->incomplete & TABLE_SERVICES),
 		liveness_count(cluster_liveness(k->cluster), GOSSIP_STATUS_UP), n_members,

@@ -97,7 +97,8 @@ static void judge_hosts(struct hearing *h)
 		uint32_t reasons = h->out->backends[i].reasons;
 		bool is_up = !(reasons & (REASON_REFUSED | REASONS_HOST));
 
-		heard |= is_up && judge_health(&h->vip->backends[i], &h->evidence[i]) != HEALTH_SILENT;
+		heard |= is_up &&
+			 judge_health(&h->vip->backends[i], &h->evidence[i]) != HEALTH_SILENT;
 		way |= is_up && !is_shut(h, i);
 		fresh |= reasons & REASON_HOST_DOWN && !is_shut(h, i);
 	}

@@ -129,11 +129,11 @@ struct ruling {
 };
 
 struct judgement {
-	bool all_down;  /* no host is up, so all count as up: rather this node is cut off */
-	bool silent;    /* no backend can take connections, and some refuse them */
-	bool sticky;    /* a client stays with its backend */
+	bool all_down; /* no host is up, so all count as up: rather this node is cut off */
+	bool silent;   /* no backend can take connections, and some refuse them */
+	bool sticky;   /* a client stays with its backend */
 	const struct vip_backend *primary; /* the one that has the VIP; NULL: none */
-	struct ruling backends[]; /* in the order of the VIP's */
+	struct ruling backends[];          /* in the order of the VIP's */
 };
 
 /*

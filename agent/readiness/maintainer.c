@@ -245,7 +245,8 @@ static void see(void *userdata, uint8_t protocol, const struct vip_backend *b)
 		if (d->port != b->port || !ip_addr_equal(&d->address, &b->address))
 			continue;
 		d->seen |= d->task == task;
-		d->lasting |= !d->until && options_or_none(b->options)->primary;
+		d->lasting |= !d->until && options_or_none(b->options)->primary &&
+			      (d->all_services || d->task == task);
 	}
 }
 

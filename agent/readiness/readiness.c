@@ -605,6 +605,10 @@ static void take_vip(struct readiness *r, const struct readiness_table *t, struc
 				    is_elsewhere(&old->backends[w->backend]) != is_elsewhere(b) ||
 				    (p->doubted && !b->remembered)))
 			p->host->dirty = true;
+		/* The judge asks the table, too, whether a primary passes. */
+		if (same && options_or_none(b->options)->primary &&
+			old->backends[w->backend].failing != b->failing)
+			note_changed(r, t->table, i);
 		if (before && !same &&
 			(port_state_rank(before->state) != port_state_rank(p->state) ||
 				before->drained || before->conduct || before->unreachable ||

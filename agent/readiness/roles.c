@@ -94,7 +94,8 @@ static void depose(struct ruling *r, enum role role, bool vacant, uint32_t close
 	if (!vacant && role == ROLE_STANDBY)
 		r->reasons &= ~check;
 	else if (role != ROLE_RIVAL && role != ROLE_TIED &&
-		 (r->reasons & (check | REASON_HOST_DEAD) || !(r->reasons & (closed | REASON_HOST_DOWN))))
+		 (r->reasons & (check | REASON_HOST_DEAD) ||
+			 !(r->reasons & (closed | REASON_HOST_DOWN))))
 		r->reasons |= REASON_NO_PRIMARY;
 	r->reasons |= reasons[role];
 }

@@ -13,8 +13,8 @@
 const struct backend_option option_table[] = {
 	{"address", OPTION_ADDRESS, AT(elsewhere), "--address=IP",
 		"where the backend is, if not on this node", .files_only = true},
-	{"primary", OPTION_SWITCH, AT(primary), "--primary[=any]",
-		"only the primary gets connections; any: one at a time",
+	{"primary", OPTION_SWITCH, AT(primary), "--primary",
+		"only the primary gets clients; =any: one at a time",
 		"is neither yes nor no nor any", {"any"}, .files_only = true},
 	{"backup", OPTION_SWITCH, AT(backup), "--backup",
 		"it gets connections only while no other backend can"},

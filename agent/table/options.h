@@ -22,8 +22,8 @@ enum primary { PRIMARY_NO, PRIMARY_YES, PRIMARY_ANY };
 
 /* All zero: no options. */
 struct backend_options {
-	uint8_t weight; /* 0: 1 */
-	uint8_t prefer; /* enum prefer */
+	uint8_t weight;  /* 0: 1 */
+	uint8_t prefer;  /* enum prefer */
 	uint8_t primary; /* enum primary */
 	bool backup, affinity;
 	bool elsewhere; /* "address": it is not at the address of the node that offers it */

@@ -2,6 +2,7 @@
 """The options of docs/reference/options.md in the kernel. tests/unit/test_roles.c has their rules."""
 import collections
 import signal
+import time
 
 import pytest
 from cluster import HELLOWORLD, says, wait_until
@@ -111,6 +112,7 @@ def test_shares_and_primaries(cluster):
 
     # A second one passes, and then the first one fails: its open connection ends.
     client.load(VIP["primary"], connections=1, rate=20)
+    time.sleep(3.5)  # three failures of this check show a standby
     (two.dir / "primary").touch()
     wait_until(lambda: "has several primaries" in client.status()["summary"], "the status says it")
     assert list(hosts.ask("primary", 5)) == [one.address]

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What it takes to move a name with `primary`, and to end its connections. A check passes while its node has a file."""
-import signal
 import threading
 import time
 
@@ -49,6 +48,7 @@ class Group:
     def start(self, node):
         if node in self.old:
             node.vipd = node.spawn("vipd-old", [self.old_vipd] + node.vipd_command(services_dir=node.dir)[1:])
+            wait_until(node.socket.exists, f"the old vipd of {node.name} has started")
         else:
             node.start_vipd(services_dir=node.dir)
 

@@ -76,7 +76,7 @@ def test_the_name_never_goes_back(overlay, services):
     for n in overlay.nodes:
         assert f"vipctl primary {NAME} {old.address}" in wait_problem(n, "primary-replaced")["fix"]
     assert not [text for n in overlay.nodes for t, text in n.steps()
-                if t >= since and f"{old.address}:8080" in text and "weight 0" not in text and "delete" not in text]
+                if t >= since and f"{old.address}:8080" in text and "weight 0" not in text and " del " not in text]
     status, text = vipctl(client, "primary", "db")
     assert status == 1 and f"{new.address}:8080 has the name" in text and f"{old.address} is barred: it has" in text
 
@@ -94,7 +94,7 @@ def test_two_hosts_fail_over_by_the_command(overlay, services):
     offer(services, old, new)
     services.start()
     wait_used(overlay.nodes, old)
-    overlay.cut(old)
+    overlay.cut(old, new)  # so that no witness tells `new` that its own network works
     for words, why in ((["db", "10.9.9.9"], "is no server of this name"), (["other", new.address], "is no VIP with"),
                        (["db", new.address], "promote it first")):
         status, text = vipctl(new, "primary", *words)
@@ -105,7 +105,7 @@ def test_two_hosts_fail_over_by_the_command(overlay, services):
     status, text = vipctl(new, "primary", "db:8080", new.address)
     assert status == 0 and "by order of root@" in text and "(term 2)" in text
     wait_used([new], new)
-    overlay.mend(old)
+    overlay.mend(old, new)
     wait_used(overlay.nodes, new)
 
 

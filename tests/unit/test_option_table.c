@@ -224,7 +224,7 @@ static void test_vipctl_offer(void **state)
 		AUTO_FREE char *path = xasprintf("%s/1.2.3.4-80-tcp%s.conf", dir,
 			k->type == OPTION_ADDRESS ? "-10.0.0.50" : "");
 
-		expect_part(help, "  ", name, k->type != OPTION_SWITCH ? "=" : k->words[0] ? "[=" : " ");
+		expect_part(help, "  ", name, k->type == OPTION_SWITCH ? " " : "=");
 		expect_part(help, " ", k->help, "\n");
 		free(run((const char *[]){
 			vipctl, "offer", "1.2.3.4:80", "--check=tcp", in_dir, word, NULL}));

@@ -40,9 +40,10 @@ static void test_lines_of_a_file(void **state)
 		{"primary = true\ncheck = /bin/true\n",
 			"offer tcp 1 a:1 a 9 new\nwith primary=yes shaky=yes says=ok\n"},
 		/* An earlier release skips the second word, and must not use all servers. */
-		{"primary = Any\n",
-			"offer tcp 1 a:1 a 9 new\nwith primary=yes primary=any shaky=yes says=ok\n"},
-		{"primary = any\nprotocol = udp\n", "f:1: [a]: primary = any needs a check for UDP\n"},
+		{"primary = Any\n", "offer tcp 1 a:1 a 9 new\nwith primary=yes primary=any "
+				    "shaky=yes says=ok\n"},
+		{"primary = any\nprotocol = udp\n",
+			"f:1: [a]: primary = any needs a check for UDP\n"},
 		{"primary = all\n", "f:3: primary: \"all\" is neither yes nor no nor any\n"},
 		{"address = 10.0.0.50\n", "offer tcp 1 a:1 a 9 new\nat 10.0.0.50\n"},
 		{"address = 10.0.0.50\nprotocol = udp\n", "offer udp 1 a:1 a 9\nat 10.0.0.50\n"},
@@ -181,8 +182,8 @@ static void check_task(struct mesos_state *s)
 	mesos_state_free(s);
 	assert_int_equal(t->n_rejected[REJECT_LABEL], 3);
 	assert_true(vip_table_equal(t, copy));
-	assert_string_equal(options_format(copy->vips[0].backends[0].options, text),
-		"weight=3 prefer=zone");
+	assert_string_equal(
+		options_format(copy->vips[0].backends[0].options, text), "weight=3 prefer=zone");
 	assert_string_equal(zones_find(&copy->zones, &copy->vips[0].backends[0].agent), "eu-1");
 	vip_table_free(t);
 	vip_table_free(copy);

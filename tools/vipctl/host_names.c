@@ -189,13 +189,15 @@ char *host_resolve_endpoint(const struct options *o, const char *text)
 		return NULL;
 	if (!*host.address)
 		fprintf(stderr,
-			"vipctl: there is no host with the name %s; vipctl members lists the nodes\n",
+			"vipctl: there is no host with the name %s; vipctl members lists the "
+			"nodes\n",
 			name);
 	else if (*host.earlier_id)
-		fprintf(stderr, "vipctl: %s is an earlier name of %s; give the address if you mean it\n",
+		fprintf(stderr,
+			"vipctl: %s is an earlier name of %s; give the address if you mean it\n",
 			name, host.address);
 	else
-		return xasprintf(*port && strchr(host.address, ':') ? "[%s]%s" : "%s%s",
-			host.address, port);
+		return xasprintf(
+			*port && strchr(host.address, ':') ? "[%s]%s" : "%s%s", host.address, port);
 	return NULL;
 }

@@ -46,8 +46,8 @@ static void add_server(struct columns *c, json_object *s)
 		get_bool(s, "drained") ? ", drained" : "");
 	columns_style(c, barred ? STYLE_WARNING : STYLE_PLAIN);
 	columns_add(c, "%s%s%s%s", get_text(s, "check", "?"),
-		get_bool(s, "vipd_answers") ? "" : " (its vipd does not answer)", output ? ": " : "",
-		str_or(output, ""));
+		get_bool(s, "vipd_answers") ? "" : " (its vipd does not answer)",
+		output ? ": " : "", str_or(output, ""));
 }
 
 static void show_servers(json_object *servers)
@@ -97,7 +97,9 @@ static int list(const struct options *o, const char *name)
 			show(json_object_array_get_idx(names, i));
 	}
 	if (!get_length(names) && *name) {
-		fprintf(stderr, "vipctl: %s is no VIP with the option primary; vipctl primary lists them\n", name);
+		fprintf(stderr,
+			"vipctl: %s is no VIP with the option primary; vipctl primary lists them\n",
+			name);
 		status = 1;
 	} else if (!get_length(names) && !o->json) {
 		puts("No VIP has the option primary.");

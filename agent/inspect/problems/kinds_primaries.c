@@ -16,7 +16,8 @@ static bool add_trouble(const struct daemon *d, struct problems *to, const struc
 		t = why_primary_trouble(&in, &r);
 	if (!t.id || strcmp(t.id, to->kind->id) != 0)
 		return false;
-	problem_add(to, problem_copy(to, name), "%s %s", name, t.text)->fix = problem_copy(to, t.fix);
+	problem_add(to, problem_copy(to, name), "%s %s", name, t.text)->fix =
+		problem_copy(to, t.fix);
 	return true;
 }
 
@@ -24,7 +25,8 @@ static void find_troubles(const struct daemon *d, struct problems *to)
 {
 	const struct vip *vip;
 
-	for (size_t at = 0, n = 0; n < PROBLEM_OBJECTS_MAX && (vip = keeper_next(d->primaries, &at));)
+	for (size_t at = 0, n = 0;
+		n < PROBLEM_OBJECTS_MAX && (vip = keeper_next(d->primaries, &at));)
 		n += add_trouble(d, to, vip);
 }
 

@@ -236,21 +236,29 @@ static bool parse_endpoint(const char *text, struct ip_addr *ret_address, uint16
 	return !*end && port > 0 && port <= UINT16_MAX && ip_addr_parse(address, ret_address) == 0;
 }
 
-/* A backend with this address and port, behind whatever VIP or service of a pool; a primary, if there is one. */
+/* A backend with this address and port, behind whatever VIP or service of a pool. */
 static const struct vip_backend *find_backend(
 	const struct vip_table *t, const struct ip_addr *address, uint16_t port)
 {
-	const struct vip_backend *found = NULL;
-
 	for (size_t i = 0; t && i < t->n_vips; i++)
 		for (size_t k = 0; k < t->vips[i].n_backends; k++) {
 			const struct vip_backend *b = &t->vips[i].backends[k];
 
-			if (b->port == port && ip_addr_equal(&b->address, address) &&
-				(!found || options_or_none(b->options)->primary))
-				found = b;
+			if (b->port == port && ip_addr_equal(&b->address, address))
+				return b;
 		}
-	return found;
+	return NULL;
+}
+
+static bool is_primary(const struct vip_table *t, const struct vip_backend *like)
+{
+	for (size_t i = 0; i < t->n_vips; i++) {
+		const struct vip_backend *b = vip_find_backend(&t->vips[i], &like->address, like->port);
+
+		if (b && options_or_none(b->options)->primary)
+			return true;
+	}
+	return false;
 }
 
 /* The drain of a primary outlasts its offer, and can be ended meanwhile. */
@@ -295,7 +303,7 @@ static char *find_target(const struct daemon *d, const char *q, struct maintaine
 	r->agent = b->agent;
 	r->what.task = listener_task(b->task);
 	r->what.all_services = task_id_is_service(b->task);
-	r->what.lasting = options_or_none(b->options)->primary;
+	r->what.lasting = r->what.all_services && is_primary(d->intake.table, b);
 	return NULL;
 }
 

@@ -51,11 +51,13 @@ static void put_holder(json_object *o, const struct primary_report *r)
 	char text[ENDPOINT_STRLEN];
 
 	for (size_t i = 0; i < r->record->n && r->outcome.state != PRIMARY_CONFLICT; i++)
-		if (primary_standing(r->record, &r->view, &r->record->entries[i].server) == STANDING_HOLDS)
+		if (primary_standing(r->record, &r->view, &r->record->entries[i].server) ==
+			STANDING_HOLDS)
 			holder = &r->record->entries[i];
 	put_int(o, "term", primary_record_term(r->record));
 	put_string(o, "holder",
-		holder ? endpoint_format(&holder->server.address, holder->server.port, text) : NULL);
+		holder ? endpoint_format(&holder->server.address, holder->server.port, text)
+		       : NULL);
 	put_wall_age(o, "since", holder ? holder->since * 1000000 : 0);
 	put_string(o, "by", holder && *holder->by ? holder->by : NULL);
 }
@@ -126,9 +128,10 @@ static const struct vip *find_name(const struct daemon *d, const char *text, cha
 		}
 	if (n == 1)
 		return found;
-	*ret_error = xasprintf(n ? "%s means several VIPs; add the port"
-				 : "%s is no VIP with the option primary; vipctl primary lists them",
-		text);
+	*ret_error =
+		xasprintf(n ? "%s means several VIPs; add the port"
+			    : "%s is no VIP with the option primary; vipctl primary lists them",
+			text);
 	return NULL;
 }
 
@@ -139,7 +142,8 @@ static bool is_server(const struct daemon *d, const struct query *q, const struc
 	const struct overlay_node *n = liveness_find(l, &q->address);
 
 	return (!q->port || q->port == s->id.port) &&
-	       (ip_addr_equal(&q->address, &s->id.address) || (n && n == liveness_find(l, &s->id.address)) ||
+	       (ip_addr_equal(&q->address, &s->id.address) ||
+		       (n && n == liveness_find(l, &s->id.address)) ||
 		       (node_owns(&d->node, &q->address) && node_owns(&d->node, &s->id.address)));
 }
 
@@ -176,16 +180,17 @@ static char *find_objection(
 
 	endpoint_format(&s->id.address, s->id.port, text);
 	if (!s->passes || s->shaky || s->down)
-		return xasprintf("%s does not pass its check (%s%s%s); %s", text, check_word(d, r, i),
-			said ? ": " : "", str_or(said, ""),
+		return xasprintf("%s does not pass its check (%s%s%s); %s", text,
+			check_word(d, r, i), said ? ": " : "", str_or(said, ""),
 			s->unwatched  ? "start its host and its vipd first"
 			: r->view.any ? "start it first"
 				      : "promote it first: vipd only moves the name");
 	if (s->drained)
 		return xasprintf("%s is drained; undrain it first", text);
 	if (s->old && holder && holder != s && holder->old && holder->passes && !holder->down)
-		return xasprintf("both servers are on nodes with an older vipd, which choose by themselves; "
-				 "run vipctl drain --force %s",
+		return xasprintf(
+			"both servers are on nodes with an older vipd, which choose by themselves; "
+			"run vipctl drain --force %s",
 			endpoint_format(&holder->id.address, holder->id.port, old));
 	return NULL;
 }
@@ -204,8 +209,10 @@ void view_give_primary(
 		s = find_server(d, &r, str_or(control_argument(request, "server"), ""), &error);
 	if (s && (error = find_objection(d, &r, s)))
 		reply->status = 409;
-	if (!error && !(s == r.outcome.holder && r.view.heard && primary_is_served(r.outcome.state)))
-		result = keeper_give(d->primaries, vip, &s->id, str_or(control_argument(request, "by"), "?"));
+	if (!error &&
+		!(s == r.outcome.holder && r.view.heard && primary_is_served(r.outcome.state)))
+		result = keeper_give(
+			d->primaries, vip, &s->id, str_or(control_argument(request, "by"), "?"));
 	if (result < 0) {
 		reply->status = 503;
 		error = xasprintf("cannot tell the other nodes: %s", strerror(-result));
@@ -214,5 +221,6 @@ void view_give_primary(
 	if (error)
 		reply->body = put_error(error);
 	else
-		view_answer_when_saved(d, control_promise(request), name_view(d, vip), facts_file(d->facts), NULL);
+		view_answer_when_saved(
+			d, control_promise(request), name_view(d, vip), facts_file(d->facts), NULL);
 }

@@ -185,7 +185,8 @@ static struct words words_of(
 	case REASON_NO_PRIMARY:
 		return (struct words){"the VIP has no primary", SEE_THE_VIP};
 	case REASON_TIED:
-		return (struct words){"it and another server have taken the name at the same time", SEE_THE_VIP};
+		return (struct words){
+			"it and another server have taken the name at the same time", SEE_THE_VIP};
 	case REASON_RIVAL:
 		return (struct words){
 			"its check passes, but it does not have the name", SEE_THE_VIP};

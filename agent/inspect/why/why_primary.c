@@ -56,7 +56,8 @@ static char *format_command(const struct telling *t, const struct primary_server
 
 static const char *bar_of_other(const struct telling *t)
 {
-	return why_primary_bar(primary_standing(t->r->record, &t->r->view, &t->r->outcome.other->id));
+	return why_primary_bar(
+		primary_standing(t->r->record, &t->r->view, &t->r->outcome.other->id));
 }
 
 static struct primary_trouble tell_doubled(const struct telling *t)
@@ -64,9 +65,11 @@ static struct primary_trouble tell_doubled(const struct telling *t)
 	const char *bar = bar_of_other(t);
 
 	return (struct primary_trouble){SEVERAL,
-		xasprintf("has several primaries: %s keeps the name, and %s passes its check, too%s%s",
+		xasprintf("has several primaries: %s keeps the name, and %s passes its check, "
+			  "too%s%s",
 			t->holder, t->other, bar ? ". That one " : "", str_or(bar, "")),
-		xasprintf("make %s a standby. If it is the right one, run %s", t->other, t->command)};
+		xasprintf(
+			"make %s a standby. If it is the right one, run %s", t->other, t->command)};
 }
 
 static struct primary_trouble tell_untaken(const struct telling *t)
@@ -78,10 +81,13 @@ static struct primary_trouble tell_untaken(const struct telling *t)
 		if (!r->view.any && s != r->outcome.other && s->passes && !s->down &&
 			primary_standing(r->record, &r->view, &s->id) == STANDING_FREE)
 			return (struct primary_trouble){SEVERAL,
-				xasprintf("has several primaries: %s and %s pass their checks, and neither "
+				xasprintf("has several primaries: %s and %s pass their checks, and "
+					  "neither "
 					  "has the name, so connections are refused",
-					t->other, endpoint_format(&s->id.address, s->id.port, rival)),
-				xasprintf("make one a standby; or name the right one, as in %s", t->command)};
+					t->other,
+					endpoint_format(&s->id.address, s->id.port, rival)),
+				xasprintf("make one a standby; or name the right one, as in %s",
+					t->command)};
 	return (struct primary_trouble){"primary-unknown",
 		xasprintf("refuses connections: %s passes its check, but has not taken the name%s",
 			t->other,
@@ -100,20 +106,27 @@ static struct primary_trouble tell_missing(const struct telling *t)
 	struct primary_trouble trouble = {"primary-missing"};
 
 	if (holder && holder->forced) {
-		trouble.text = xasprintf("refuses connections: its primary %s is drained", t->holder);
-		trouble.fix = xasprintf("vipctl undrain %s; or stop it, and promote a standby", t->holder);
-	} else if (b && b->failing && !b->notes->primary.standby && !holder->down && !holder->unwatched &&
+		trouble.text =
+			xasprintf("refuses connections: its primary %s is drained", t->holder);
+		trouble.fix = xasprintf(
+			"vipctl undrain %s; or stop it, and promote a standby", t->holder);
+	} else if (b && b->failing && !b->notes->primary.standby && !holder->down &&
+		   !holder->unwatched &&
 		   !port_state_refuses(readiness_find(t->in->readiness, t->r->vip, b).state)) {
-		trouble.text = xasprintf("has no primary, so new connections are refused: %s listens and has "
-					 "passed its check before, but fails it now%s%s",
+		trouble.text = xasprintf(
+			"has no primary, so new connections are refused: %s listens and has "
+			"passed its check before, but fails it now%s%s",
 			t->holder, said ? ": " : "", str_or(said, ""));
-		trouble.fix = xstrdup("find out why its check fails. The server may be well, and keeps its "
-				      "open connections");
+		trouble.fix = xstrdup(
+			"find out why its check fails. The server may be well, and keeps its "
+			"open connections");
 	} else {
-		trouble.text = xstrdup("has no primary, so connections are refused: no server listens on a "
-				       "living host and passes its check");
-		trouble.fix = xasprintf("start the primary%s%s, or correct its check; vipctl primary %s shows "
-					"what each check says. " PROMOTE,
+		trouble.text = xstrdup(
+			"has no primary, so connections are refused: no server listens on a "
+			"living host and passes its check");
+		trouble.fix = xasprintf(
+			"start the primary%s%s, or correct its check; vipctl primary %s shows "
+			"what each check says. " PROMOTE,
 			holder ? " " : "", t->holder, t->name);
 	}
 	return trouble;
@@ -126,8 +139,11 @@ static struct primary_trouble tell(const struct telling *t)
 
 	if (primary_is_served(o->state) && o->holder->down)
 		return (struct primary_trouble){"primary-missing",
-			xasprintf("has no primary on a living host, so connections wait for %s", t->holder),
-			o->other ? xasprintf("bring its host back. To go on with %s without its writes, run %s", t->other, t->command)
+			xasprintf("has no primary on a living host, so connections wait for %s",
+				t->holder),
+			o->other ? xasprintf("bring its host back. To go on with %s without its "
+					     "writes, run %s",
+					   t->other, t->command)
 				 : xstrdup("bring its host back. " PROMOTE)};
 	switch (o->state) {
 	case PRIMARY_SERVED:
@@ -136,38 +152,48 @@ static struct primary_trouble tell(const struct telling *t)
 		return tell_doubled(t);
 	case PRIMARY_STARTING:
 		return (struct primary_trouble){"primary-unknown",
-			xstrdup("refuses connections until this node has heard most others: its primary may have "
+			xstrdup("refuses connections until this node has heard most others: its "
+				"primary may have "
 				"changed meanwhile"),
-			xasprintf("wait, at most 30 s after the start of vipd; or run %s", t->command)};
+			xasprintf("wait, at most 30 s after the start of vipd; or run %s",
+				t->command)};
 	case PRIMARY_MISSING:
 		return tell_missing(t);
 	case PRIMARY_BARRED:
 		return (struct primary_trouble){"primary-replaced",
-			xasprintf("refuses connections: only %s passes its check, and that server %s", t->other,
-				bar_of_other(t)),
-			xasprintf("start the primary%s%s, and make %s a standby. To go on with it without the "
+			xasprintf(
+				"refuses connections: only %s passes its check, and that server %s",
+				t->other, bar_of_other(t)),
+			xasprintf("start the primary%s%s, and make %s a standby. To go on with it "
+				  "without the "
 				  "primary's writes, run %s",
 				o->holder ? " " : "", t->holder, t->other, t->command)};
 	case PRIMARY_UNTAKEN:
 		return tell_untaken(t);
 	case PRIMARY_UNCHECKED:
 		return (struct primary_trouble){SEVERAL,
-			xasprintf("may have several primaries, so connections are refused: %s passes its check, and "
+			xasprintf("may have several primaries, so connections are refused: %s "
+				  "passes its check, and "
 				  "nobody has checked %s for more than 30 s",
 				t->other, t->holder),
-			xasprintf("start vipd on %s; or, if its server is not the primary any more, run %s",
-				ip_addr_format(&backend_of(t->r, o->holder)->agent, agent), t->command)};
+			xasprintf("start vipd on %s; or, if its server is not the primary any "
+				  "more, run %s",
+				ip_addr_format(&backend_of(t->r, o->holder)->agent, agent),
+				t->command)};
 	case PRIMARY_CONFLICT:
 		return (struct primary_trouble){SEVERAL,
-			xstrdup("has several primaries: two servers took the name at the same time, and each may "
+			xstrdup("has several primaries: two servers took the name at the same "
+				"time, and each may "
 				"have writes that the other lacks, so connections are refused"),
-			xasprintf("vipctl primary %s lists them. Make one a standby; or name the right one, as in %s",
+			xasprintf("vipctl primary %s lists them. Make one a standby; or name the "
+				  "right one, as in %s",
 				t->name, t->command)};
 	}
 	return (struct primary_trouble){0};
 }
 
-struct primary_trouble why_primary_trouble(const struct why_input *in, const struct primary_report *r)
+struct primary_trouble why_primary_trouble(
+	const struct why_input *in, const struct primary_report *r)
 {
 	const struct primary_server *holder = r->outcome.holder, *other = r->outcome.other;
 	AUTO_FREE char *name = view_vip_short_text(r->vip), *command = NULL;
@@ -188,16 +214,19 @@ static void check_unwatched(struct trace *t, const struct primary_report *r, boo
 {
 	char server[ENDPOINT_STRLEN], agent[IP_ADDR_STRLEN];
 
-	for (const struct primary_server *s = r->view.servers; s < r->view.servers + r->view.n; s++) {
+	for (const struct primary_server *s = r->view.servers; s < r->view.servers + r->view.n;
+		s++) {
 		AUTO_FREE char *fix = NULL;
 
-		if (!s->unwatched || s->down || r->view.any || r->outcome.state == PRIMARY_UNCHECKED ||
+		if (!s->unwatched || s->down || r->view.any ||
+			r->outcome.state == PRIMARY_UNCHECKED ||
 			!(troubled || (s->stale && s == r->outcome.holder)))
 			continue;
 		fix = xasprintf("start vipd on %s before you change a server's role",
 			ip_addr_format(&backend_of(r, s)->agent, agent));
 		why_step(t, troubled ? SEVERITY_ERROR : SEVERITY_WARNING, fix,
-			"nobody checks %s, because vipd on %s does not answer: its role may have changed",
+			"nobody checks %s, because vipd on %s does not answer: its role may have "
+			"changed",
 			endpoint_format(&s->id.address, s->id.port, server), agent);
 	}
 }
@@ -209,7 +238,8 @@ static void check_own_standbys(struct trace *t, const struct primary_report *r)
 
 	for (size_t i = 0; primary_is_served(r->outcome.state) && i < r->view.n; i++) {
 		const struct vip_backend *b = r->backends[i];
-		AUTO_FREE char *said = node_owns(t->in->node, &b->agent) && !notes_or_none(b->notes)->primary.standby
+		AUTO_FREE char *said = node_owns(t->in->node, &b->agent) &&
+						       !notes_or_none(b->notes)->primary.standby
 					       ? services_problem(t->in->services, b)
 					       : NULL;
 
@@ -234,6 +264,7 @@ void why_check_primary(struct trace *t)
 		why_step(t, SEVERITY_ERROR, trouble.fix, "it %s", trouble.text);
 	else
 		why_step(t, SEVERITY_OK, NULL, "the primary is %s",
-			endpoint_format(&r.outcome.holder->id.address, r.outcome.holder->id.port, holder));
+			endpoint_format(
+				&r.outcome.holder->id.address, r.outcome.holder->id.port, holder));
 	check_own_standbys(t, &r);
 }

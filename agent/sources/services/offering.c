@@ -253,9 +253,8 @@ static void add_service(struct maker *g, const struct offering_node *from, const
 		reject(g, task, o, error, NULL);
 		return;
 	}
-	if (o->owner &&
-		!admit(g, o, label.address.family ? NULL : name, &label.address, &by, &options,
-			&notes))
+	if (o->owner && !admit(g, o, label.address.family ? NULL : name, &label.address, &by,
+				&options, &notes))
 		return;
 	offer.key = (struct service_key){
 		.protocol = o->protocol, .port = label.port, .address = label.address};
