@@ -340,7 +340,20 @@ static void take_attempt(const struct keeper *k, struct own *own, const struct p
 			!port_state_refuses(
 				readiness_find(checker_readiness(k->checker), r->vip, b).state);
 	own->serial = a->serial;
+	if (own->watch.standby_socket == OFFERED_SOME_SOCKET)
+		own->watch.standby_socket = attempt.socket;
 	primary_watch_take(&own->watch, r->record, &r->view, s, &attempt);
+}
+
+/* What an earlier release has stored about this node's server. Its reign is for primary_follow_old(). */
+static bool take_over_words(struct name *n, const struct service_key *id, const struct offered *o)
+{
+	bool lost = primary_record_standing(&n->record, id) == STANDING_LOST;
+
+	if (!o->words.old || !(o->words.replaced || (lost && o->standby_socket)))
+		return false;
+	primary_record_state(&n->record, id, o->words.replaced);
+	return true;
 }
 
 /* Of the nodes that offer a server at another address, the one whose offer is in the table speaks for it. */
@@ -352,14 +365,13 @@ static void step_own(struct keeper *k, struct name *n, size_t i)
 	CLEANUP(primary_report_done) struct primary_report r = report_of(k, n);
 	const struct primary_server *s = find_server(&r.view, &id);
 	struct own *own = get_own(k, n, &id, o);
-	bool wrote = o->words.old && o->words.replaced && k->heard;
+	bool wrote;
 	enum primary_standing standing;
 
 	if (!s)
 		return;
 	take_attempt(k, own, &r, s, o);
-	if (wrote) /* the last release has stored that */
-		primary_record_state(&n->record, &id, true);
+	wrote = k->heard && take_over_words(n, &id, o);
 	if (node_owns(k->node, &r.backends[s - r.view.servers]->agent))
 		wrote |= primary_step(&own->watch, &n->record, &r.view, s, (uint64_t)time(NULL));
 	if (wrote || n->write_at) {

@@ -200,9 +200,17 @@ class Sampler(threading.Thread):
         while not self.ended.wait(0.05):
             self.rounds.append([self.group.used(n) for n in self.group.cluster.every_node])
 
-    def assert_one_primary(self):
+    def __enter__(self):
+        self.start()
+        return self
+
+    def __exit__(self, failure, *more):
         self.ended.set()
         self.join()
+        if not failure:
+            self.assert_one_primary()
+
+    def assert_one_primary(self):
         doubled = [len(set().union(*kernels)) > 1 for kernels in self.rounds]
         assert len(self.rounds) > 20 and all(len(used) <= 1 for kernels in self.rounds for used in kernels)
         assert not any(map(all, zip(doubled, doubled[1:]))), self.rounds
@@ -217,25 +225,25 @@ def test_an_upgrade_with_switchovers_in_the_middle(cluster, sockets, order):
     """After each node's upgrade the servers change roles. The master's node stays with the last release."""
     group = Group(cluster, sockets, old=cluster.every_node, old_vipd=LAST_VIPD)
     primary, standby = group.a, group.b
-    sampler = Sampler(group)
-    sampler.start()
-    for node in (dict(zip("abc", cluster.nodes))[letter] for letter in order):
-        held = group.connect(primary)
-        time.sleep(1.5)  # until a node of the last release has stored its reign, and the standby has said what it is
-        node.stop_vipd()
-        group.old.remove(node)
-        group.start(node)
-        wait_until(lambda: [name["served"] for name in node.api("/v1/primaries")] == [True], "it has the record")
-        assert node.status()["kernel"]["steps"] == 0
-        cluster.wait_members()
-        for c in held:
-            c.assert_works()
-        group.says(primary, False)
-        group.says(standby, True)
-        primary, standby = standby, primary
-        wait_reset(held)
-        group.wait_used(primary)
-    sampler.assert_one_primary()
+    with Sampler(group):
+        for node in (dict(zip("abc", cluster.nodes))[letter] for letter in order):
+            held = group.connect(primary)
+            wait_until(lambda: " bad" in (standby.dir / "own-services").read_text()
+                       or " never" in (standby.dir / "own-services").read_text(), "the standby is known as one")
+            time.sleep(1)  # until a node of the last release has stored its reign
+            node.stop_vipd()
+            group.old.remove(node)
+            group.start(node)
+            wait_until(lambda: [name["served"] for name in node.api("/v1/primaries")] == [True], "it has the record")
+            assert node.status()["kernel"]["steps"] == 0
+            cluster.wait_members()
+            for c in held:
+                c.assert_works()
+            group.says(primary, False)
+            group.says(standby, True)
+            primary, standby = standby, primary
+            wait_reset(held)
+            group.wait_used(primary)
 
 
 @pytest.mark.long
@@ -247,17 +255,15 @@ def test_clients_on_older_nodes_follow_the_record(cluster, sockets, old_vipd, pr
     group = Group(cluster, sockets, old=cluster.nodes[2:], old_vipd=old_vipd, primary=primary)
     a, b, client = group.a, group.b, cluster.master
     group.wait_standby(b)
-    sampler = Sampler(group)
-    sampler.start()
-    group.says(b, True)
-    wait_until(lambda: group.server(b)["check"] == "passes", "both pass")
-    group.wait_used(a)
-    client.vipctl("primary", NAME, b.address, json=False)
-    group.wait_used(b)
-    group.says(b, False)
-    time.sleep(3)
-    group.wait_used(a if primary == "any" else None)
-    sampler.assert_one_primary()
+    with Sampler(group):
+        group.says(b, True)
+        wait_until(lambda: group.server(b)["check"] == "passes", "both pass")
+        group.wait_used(a)
+        client.vipctl("primary", NAME, b.address, json=False)
+        group.wait_used(b)
+        group.says(b, False)
+        time.sleep(3)
+        group.wait_used(a if primary == "any" else None)
 
 
 @pytest.mark.long

@@ -88,13 +88,13 @@ def test_the_name_never_goes_back(overlay, services):
     wait_used(overlay.nodes, old)
 
 
-@pytest.mark.overlay(nodes=2)
-def test_two_hosts_fail_over_by_the_command(overlay, services):
-    old, new = overlay.nodes
+@pytest.mark.overlay(nodes=3)
+def test_a_node_that_declares_no_host_down_fails_over_by_the_command(overlay, services):
+    old, new, third = overlay.nodes
     offer(services, old, new)
     services.start()
     wait_used(overlay.nodes, old)
-    overlay.cut(old, new)  # so that no witness tells `new` that its own network works
+    overlay.cut(old, third)
     for words, why in ((["db", "10.9.9.9"], "is no server of this name"), (["other", new.address], "is no VIP with"),
                        (["db", new.address], "promote it first")):
         status, text = vipctl(new, "primary", *words)
@@ -105,7 +105,22 @@ def test_two_hosts_fail_over_by_the_command(overlay, services):
     status, text = vipctl(new, "primary", "db:8080", new.address)
     assert status == 0 and "by order of root@" in text and "(term 2)" in text
     wait_used([new], new)
-    overlay.mend(old, new)
+    overlay.mend(old, third)
+    wait_used(overlay.nodes, new)
+
+
+@pytest.mark.overlay(nodes=2)
+def test_two_hosts_fail_over(overlay, services):
+    """Whether or not one has declared the other down by then, the command ends with the name at the new primary."""
+    old, new = overlay.nodes
+    offer(services, old, new)
+    services.start()
+    wait_used(overlay.nodes, old)
+    overlay.cut(old)
+    (new.dir / "primary").touch()
+    assert vipctl(new, "primary", "db:8080", new.address)[0] == 0
+    wait_used([new], new)
+    overlay.mend(old)
     wait_used(overlay.nodes, new)
 
 

@@ -90,6 +90,9 @@ struct check_port {
 	enum check_host host;
 };
 
+/* In place of offered.standby_socket: an earlier release took the server for a standby, and did not note its socket. */
+#define OFFERED_SOME_SOCKET UINT64_MAX
+
 struct offered {
 	char name[SERVICE_NAME_MAX + 1]; /* the section's */
 	char vip[SERVICE_VIP_MAX + 1];   /* as a VIP label's value: "redis:6379" */
