@@ -36,3 +36,15 @@ benchmark('sim-pauses', executable('sim-pauses', 'sim_pauses.c', dependencies: d
 sim_services = executable('sim-services', 'sim_services.c', dependencies: [dep_sim, dep_publish, dep_service])
 test('sim-services', sim_services, suite: 'sim', timeout: 300, args: ['--nodes', '100', '--changes', '5'])
 benchmark('services-sim', sim_services, timeout: 1200)
+
+# The rules for primaries, with three servers on five nodes.
+lib_sim_primary = static_library('sim-primary', 'sim_primary.c', 'primary_promises.c', 'primary_world.c',
+  dependencies: dep_primary, override_options: simulated)
+sim_primary = executable('sim-primary', link_whole: lib_sim_primary, dependencies: dep_primary)
+test('sim-primary', sim_primary, suite: ['sim', 'random'], timeout: 300,
+  args: get_option('b_sanitize') == 'none' ? ['2', '5000'] : ['1', '300'])
+benchmark('sim-primary', sim_primary, args: ['3', '100000'], timeout: 3600)
+if get_option('b_sanitize') == 'none' and not get_option('b_coverage')
+  test('sim-primary-mistakes', python, suite: 'sim', timeout: 300,
+    args: [files('primary_mistakes.py'), lib_sim_primary, lib_base, lib_ipvs, '--', cc.cmd_array()])
+endif

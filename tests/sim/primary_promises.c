@@ -1,0 +1,539 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "primary_promises.h"
+
+#include <sys/param.h>
+
+#define FOLLOWS_WITHIN (2 * SECOND)
+/* The last late message has come, and what it caused is repaired. */
+#define CALM_AFTER (LATE_MAX + 2 * SECOND)
+/* The manual's numbers for a check without the word "standby". */
+#define FAILURES 3
+#define FAILURES_AFTER_BOOT 60
+
+const char *const promises_limits[N_LIMITS] = {
+	[LIMIT_NOT_HEARD] = "a node that has not heard of a move acts on the record that it has",
+	[LIMIT_NOT_STORED] = "a power cut undoes what a node has neither stored nor told",
+	[LIMIT_NOT_SEEN_BESIDE] =
+		"a restarted primary is barred only if its node sees it pass beside the holder",
+	[LIMIT_LOOKS_LIKE_STANDBY] =
+		"without the word, a server that listens and fails looks like a standby",
+	[LIMIT_NOT_SEEN_AS_STANDBY] =
+		"a server that its node has not seen as a standby may need the operator",
+	[LIMIT_NO_VIPD] =
+		"a server without vipd takes no name, and its last result holds while it listens",
+	[LIMIT_LAPSED] = "the pass of a server without vipd ends when its host was down, or the "
+			 "observer boots",
+	[LIMIT_FULL] = "a server whose check cannot tell takes no name, and its last pass holds",
+	[LIMIT_TWO_PRIMARIES] = "vipd does not choose between two primaries that are not barred",
+	[LIMIT_TIE] =
+		"two servers that got the name in the same term need a demotion or the operator",
+	[LIMIT_JUST_STARTED] =
+		"a node that has started waits up to 30 s for the others and the holder",
+	[LIMIT_CUT_OFF] = "a node that is cut off takes no name",
+};
+
+void promises_break(struct world *w, int node, const char *promise)
+{
+	if (w->promises->broken)
+		return;
+	w->promises->broken = promise;
+	w->promises->broken_by = node;
+}
+
+static bool excuse(const struct world *w, enum limit limit, bool applies)
+{
+	w->promises->limits |= (unsigned int)applies << limit;
+	return applies;
+}
+
+bool promises_is_calm(const struct world *w)
+{
+	return w->now >= w->promises->disturbed_at + CALM_AFTER;
+}
+
+static int last_turn(const struct news *news)
+{
+	return MAX(news->turn[0], MAX(news->turn[1], news->turn[2]));
+}
+
+static bool holds(const struct news *news, int server)
+{
+	return news->turn[server] && news->turn[server] == last_turn(news);
+}
+
+/* NOBODY also if there are two. */
+static int only_holder(const struct news *news)
+{
+	int found = NOBODY, n = 0;
+
+	EACH_SERVER (s)
+		if (holds(news, s)) {
+			found = s;
+			n++;
+		}
+	return n == 1 ? found : NOBODY;
+}
+
+static bool looks_well(const struct primary_server *s)
+{
+	return s->passes && !s->shaky && !s->down;
+}
+
+/* Whether a server's node has been told that another one has the name and passes. */
+static bool sees_a_holder(const struct world *w, int server, bool the_only)
+{
+	const struct host *h = &w->hosts[server];
+
+	EACH_SERVER (s)
+		if (s != server && looks_well(&h->servers[s]) &&
+			(the_only ? only_holder(&h->news) == s : holds(&h->news, s)))
+			return true;
+	return false;
+}
+
+/* ---- what has happened ---- */
+
+void promises_event(struct world *w, const struct event *e)
+{
+	const struct host *h = &w->hosts[e->who];
+	bool returns = e->kind == EVENT_PAUSE && !h->paused;
+
+	w->promises->changed_at = w->now;
+	if (e->who < N_SERVERS && (!world_is_primary(w, e->who) || h->db.fails_once))
+		w->promises->servers[e->who].unwell_at = w->now;
+	if (returns || e->kind >= EVENT_POWER_ALL)
+		w->promises->disturbed_at = w->now;
+}
+
+static void add_news(struct news *to, const struct news *from)
+{
+	EACH_SERVER (s)
+		to->turn[s] = MAX(to->turn[s], from->turn[s]);
+}
+
+/* A move of the name that no node has any more is undone. */
+static void drop_forgotten_moves(struct world *w)
+{
+	struct promises *p = w->promises;
+	struct news left = {0};
+
+	EACH_NODE (i)
+		add_news(&left, w->hosts[i].off ? &w->versions[w->hosts[i].stored].news
+						: &w->hosts[i].news);
+	if (!excuse(w, LIMIT_NOT_STORED, memcmp(&left, &p->all, sizeof(left)) != 0))
+		return;
+	p->all = left;
+	EACH_SERVER (s) {
+		p->servers[s].doubted = true;
+		if (p->servers[s].lost_to > last_turn(&left))
+			p->servers[s].lost_to = 0;
+	}
+}
+
+void promises_started(struct world *w, int node)
+{
+	struct promises *p = w->promises;
+
+	p->disturbed_at = w->now;
+	p->nodes[node].informed = false;
+	if (node < N_SERVERS)
+		p->servers[node].n_standby = p->servers[node].n_counted = 0;
+}
+
+void promises_power_cut(struct world *w, int node)
+{
+	struct promises *p = w->promises;
+	const struct host *h = &w->hosts[node];
+	struct history *own = node < N_SERVERS ? &p->servers[node] : NULL;
+
+	p->nodes[node].connected = 0;
+	if (!own || !excuse(w, LIMIT_NOT_STORED, h->stored != h->document))
+		return;
+	if (w->now <= own->noticed_at + STORED_AFTER || h->paused)
+		own->noticed_at = 0;
+	own->doubted = true;
+}
+
+void promises_looked(struct world *w, int node, size_t n_up)
+{
+	const struct host *h = &w->hosts[node];
+
+	w->promises->nodes[node].informed |=
+		(h->compared && n_up >= N_NODES / 2) || w->now >= h->started_at + START_WAIT;
+}
+
+static void note_standby(struct promises *p, int server)
+{
+	struct history *own = &p->servers[server];
+
+	own->yielded |= holds(&p->all, server) && only_holder(&p->all) == NOBODY;
+	own->lost_to = own->noticed_at = 0;
+	own->beside = false;
+}
+
+/* Without the word, failures of a server that listens count as "standby". */
+static void count_failures(struct world *w, int server, enum answer answer)
+{
+	struct history *own = &w->promises->servers[server];
+	const struct host *h = &w->hosts[server];
+
+	own->n_failed = answer == ANSWER_BROKEN && h->db.socket ? own->n_failed + 1 : 0;
+	if (w->mode != MODE_PLAIN || own->n_failed < FAILURES)
+		return;
+	own->standby_socket = h->db.socket;
+	if (!own->noticed_at)
+		own->beside = false;
+	if (own->n_failed >= (h->passed_before ? FAILURES : FAILURES_AFTER_BOOT) &&
+		sees_a_holder(w, server, false)) {
+		excuse(w, LIMIT_LOOKS_LIKE_STANDBY, !world_is_standby(w, server) && own->lost_to);
+		own->checked_standby = true;
+	}
+}
+
+/* When a node must have understood that its server is a standby. */
+static void count_standby(struct world *w, int server, enum answer answer)
+{
+	struct history *own = &w->promises->servers[server];
+	const struct host *h = &w->hosts[server];
+	bool plain = w->mode == MODE_PLAIN;
+	bool shows =
+		world_is_standby(w, server) && answer == (plain ? ANSWER_BROKEN : ANSWER_STANDBY);
+	bool counts = shows && promises_is_calm(w) && w->promises->nodes[server].informed &&
+		      (!plain || sees_a_holder(w, server, true));
+
+	own->n_standby = shows ? own->n_standby + 1 : 0;
+	own->n_counted = counts ? own->n_counted + 1 : 0;
+	if (own->n_standby >= (plain ? FAILURES : 1))
+		own->seen_socket = h->db.socket;
+	if (own->n_counted > (!plain ? 1 : h->passed_before ? FAILURES : FAILURES_AFTER_BOOT))
+		own->doubted = false;
+}
+
+void promises_checked(struct world *w, int server, enum answer answer)
+{
+	struct history *own = &w->promises->servers[server];
+
+	if (own->socket != w->hosts[server].db.socket)
+		own->n_failed = own->n_standby = own->n_counted = 0;
+	own->socket = w->hosts[server].db.socket;
+	own->checked_standby = world_is_standby(w, server);
+	count_failures(w, server, answer);
+	count_standby(w, server, answer);
+}
+
+void promises_before_step(struct world *w, int server)
+{
+	struct history *own = &w->promises->servers[server];
+	const struct host *h = &w->hosts[server];
+
+	if (own->checked_standby)
+		note_standby(w->promises, server);
+	if (w->mode == MODE_ANY || h->watch.last.answer != ANSWER_PASSES)
+		return;
+	if (own->seen_socket != own->socket && sees_a_holder(w, server, false))
+		own->doubted = true;
+	if (own->beside && !own->noticed_at && own->socket == h->db.socket &&
+		w->promises->nodes[server].informed && sees_a_holder(w, server, true))
+		own->noticed_at = w->now;
+}
+
+static void follow_database(struct world *w, int server)
+{
+	struct promises *p = w->promises;
+	struct history *own = &p->servers[server];
+	const struct database *db = &w->hosts[server].db;
+	int holder = only_holder(&p->all);
+
+	if (!world_is_primary(w, server) || db->full || db->fails_once)
+		own->unwell_at = w->now;
+	if (w->now == db->answers_at || w->now == db->listens_at ||
+		(db->fails_once && host_runs_vipd(&w->hosts[server])))
+		p->changed_at = w->now;
+	if (w->now == w->hosts[server].started_at + START_WAIT)
+		own->due_at = w->now + FOLLOWS_WITHIN;
+	if (world_is_standby(w, server)) {
+		own->standby_socket = db->socket;
+		note_standby(p, server);
+	} else if (world_is_primary(w, server) && own->standby_socket != db->socket &&
+		   holder != NOBODY && holder != server && world_is_primary(w, holder) &&
+		   !own->lost_to) {
+		own->beside = true;
+	}
+}
+
+static void move_name(struct world *w, int server, int node)
+{
+	struct promises *p = w->promises;
+	struct news *news = &w->hosts[node].news;
+	const struct news before = p->all;
+	int turn = last_turn(news) + 1;
+
+	news->turn[server] = turn;
+	p->all.turn[server] = MAX(p->all.turn[server], turn);
+	p->servers[server].lost_to = p->servers[server].noticed_at = 0;
+	p->servers[server].beside = p->servers[server].yielded = false;
+	p->servers[server].doubted = turn <= last_turn(&before);
+	EACH_SERVER (s) {
+		p->servers[s].n_counted = 0;
+		if (s == server || !holds(&before, s))
+			continue;
+		p->servers[s].doubted = true;
+		if (!holds(&p->all, s) && !p->servers[s].yielded)
+			p->servers[s].lost_to = turn;
+	}
+}
+
+void promises_named(struct world *w, int server, int node)
+{
+	w->promises->nodes[node].informed = true;
+	move_name(w, server, node);
+}
+
+/* ---- who may take the name ---- */
+
+static bool has_lapsed(const struct world *w, int node, int server)
+{
+	return excuse(
+		w, LIMIT_LAPSED, w->hosts[server].stopped && w->hosts[node].peers[server].lapsed);
+}
+
+static void check_never_back(struct world *w, int server)
+{
+	const struct history *own = &w->promises->servers[server];
+	const struct news *news = &w->hosts[server].news;
+
+	if (own->lost_to && !excuse(w, LIMIT_NOT_HEARD,
+				    last_turn(news) < own->lost_to ||
+					    news->turn[server] < w->promises->all.turn[server]))
+		promises_break(w, server, "1: a server that has lost the name takes it back");
+	if (own->beside && !excuse(w, LIMIT_NOT_SEEN_BESIDE, !own->noticed_at))
+		promises_break(w, server,
+			"1: a server that restarted as a primary beside the holder takes the name");
+}
+
+/* Whether the holder is well, and the server's node has to know that. */
+static bool knows_holder_is_well(const struct world *w, int server, int holder)
+{
+	const struct host *own = &w->hosts[server], *h = &w->hosts[holder];
+	const struct result *told = &own->peers[holder].result;
+
+	return promises_is_calm(w) && holds(&own->news, holder) &&
+	       w->now > w->promises->servers[holder].unwell_at + CALM_AFTER &&
+	       !has_lapsed(w, server, holder) &&
+	       !excuse(w, LIMIT_NO_VIPD, h->stopped && (!told->passes || told->shaky));
+}
+
+void promises_taken(struct world *w, int server)
+{
+	const struct promises *p = w->promises;
+	int holder = only_holder(&p->all);
+
+	if (w->mode != MODE_ANY)
+		check_never_back(w, server);
+	if (!p->nodes[server].informed)
+		promises_break(
+			w, server, "1: a node takes the name before it has heard the others");
+	if (w->side == 1U << server || (w->side ^ 1U << server) == (1U << N_NODES) - 1)
+		promises_break(w, server, "4: a node that is cut off takes the name");
+	if (holder != NOBODY && holder != server && knows_holder_is_well(w, server, holder))
+		promises_break(w, server, "4: a server takes the name from a holder that is well");
+	move_name(w, server, server);
+}
+
+/* ---- whom a node may use ---- */
+
+static void check_use(struct world *w, int node, int server)
+{
+	const struct promises *p = w->promises;
+	const struct host *h = &w->hosts[node];
+
+	if (!h->servers[server].passes)
+		promises_break(w, node, "2: a node uses a server that does not pass");
+	if (!p->nodes[node].informed) {
+		if (server != h->uses)
+			promises_break(w, node,
+				"1: a node trusts its stored record before it has heard the "
+				"others");
+		return;
+	}
+	if (!holds(&h->news, server))
+		promises_break(w, node,
+			"1: a node uses a server that has not got the name, or has lost it");
+	excuse(w, LIMIT_NOT_HEARD, !holds(&p->all, server));
+}
+
+static bool sees_another(const struct host *h, int server)
+{
+	EACH_SERVER (s)
+		if (s != server && h->servers[s].passes)
+			return true;
+	return false;
+}
+
+void promises_decided(struct world *w, int node, const enum role *roles)
+{
+	struct promises *p = w->promises;
+	const struct host *h = &w->hosts[node];
+	int holder = only_holder(&h->news), n_used = 0;
+	int connected = p->nodes[node].connected - 1;
+
+	if (holder != NOBODY && holder == connected && roles[holder] > ROLE_PRIMARY)
+		promises_break(w, node, "4: the holder's connections are cut");
+	if (holder != NOBODY && p->nodes[node].informed && h->servers[holder].passes &&
+		roles[holder] != ROLE_PRIMARY &&
+		!(h->servers[holder].stale && sees_another(h, holder)))
+		promises_break(w, node, "4: a holder that still passes is not used");
+	if (connected != NOBODY && p->nodes[node].informed && !holds(&h->news, connected) &&
+		last_turn(&h->news) && roles[connected] <= ROLE_PRIMARY)
+		promises_break(w, node, "2: the connections to a former holder stay open");
+	if (connected != NOBODY && roles[connected] > ROLE_PRIMARY)
+		p->nodes[node].connected = 0;
+	EACH_SERVER (s)
+		if (roles[s] == ROLE_PRIMARY) {
+			check_use(w, node, s);
+			p->nodes[node].connected = s + 1;
+			n_used++;
+		}
+	if (n_used > 1)
+		promises_break(w, node, "2: a node uses two servers");
+}
+
+static bool is_serving(const struct world *w, int node)
+{
+	return host_runs_vipd(&w->hosts[node]) && w->promises->nodes[node].informed &&
+	       w->hosts[node].uses != NOBODY;
+}
+
+static void check_one_server(struct world *w)
+{
+	EACH_NODE (a)
+		for (int b = 0; b < a; b++) {
+			const struct host *x = &w->hosts[a], *y = &w->hosts[b];
+
+			if (x->uses != y->uses && is_serving(w, a) && is_serving(w, b) &&
+				x->document == y->document && x->write_at == NEVER &&
+				y->write_at == NEVER)
+				promises_break(
+					w, a, "2: nodes that have heard the same use two servers");
+		}
+}
+
+/* ---- when the name has to be served ---- */
+
+static bool is_surely_barred(const struct world *w, int server)
+{
+	const struct history *own = &w->promises->servers[server];
+	const struct news *news = &w->hosts[server].news;
+
+	return w->mode != MODE_ANY && host_runs_vipd(&w->hosts[server]) &&
+	       ((own->lost_to && news->turn[server] == w->promises->all.turn[server] &&
+			!holds(news, server)) ||
+		       own->noticed_at);
+}
+
+static bool still_waits(const struct world *w, int server)
+{
+	const struct history *own = &w->promises->servers[server];
+	const struct host *h = &w->hosts[server];
+	bool waits = !w->promises->nodes[server].informed;
+
+	if (w->now >= h->started_at + START_WAIT)
+		return false;
+	EACH_SERVER (s)
+		waits |= s != server && holds(&h->news, s) && h->servers[s].unknown;
+	return waits || (w->mode != MODE_ANY && own->seen_socket != h->db.socket);
+}
+
+/* Whether another server may keep `server` from getting the name. */
+static bool is_in_the_way(const struct world *w, int other, int server)
+{
+	const struct host *h = &w->hosts[other], *own = &w->hosts[server];
+	bool tied = w->mode != MODE_ANY && holds(&own->news, other) &&
+		    only_holder(&own->news) == NOBODY;
+
+	if (excuse(w, LIMIT_TIE, tied && w->promises->servers[other].doubted))
+		return true;
+	if (!host_is_alive(h) || !h->db.socket || is_surely_barred(w, other))
+		return false;
+	return excuse(w, LIMIT_NO_VIPD, h->stopped && own->servers[other].passes) ||
+	       excuse(w, LIMIT_FULL, h->db.full && h->result.passes) ||
+	       (w->mode == MODE_ANY ? excuse(w, LIMIT_JUST_STARTED,
+					      other < server && h->result.passes &&
+						      still_waits(w, other))
+				    : excuse(w, LIMIT_TWO_PRIMARIES, world_is_primary(w, other)));
+}
+
+/* Whether this primary must have the name by now; with `any`, this one or another. */
+static bool is_due(const struct world *w, int server)
+{
+	const struct host *h = &w->hosts[server];
+	bool has_it = only_holder(&h->news) == server;
+
+	if (!world_is_primary(w, server) || is_surely_barred(w, server) ||
+		excuse(w, LIMIT_NO_VIPD, h->stopped) || excuse(w, LIMIT_FULL, h->db.full) ||
+		excuse(w, LIMIT_CUT_OFF, h->view.cut_off))
+		return false;
+	if (has_it)
+		return !excuse(w, LIMIT_JUST_STARTED, !w->promises->nodes[server].informed);
+	EACH_SERVER (s)
+		if (s != server && is_in_the_way(w, s, server))
+			return false;
+	return !excuse(w, LIMIT_JUST_STARTED, still_waits(w, server)) &&
+	       !excuse(w, LIMIT_NOT_SEEN_AS_STANDBY,
+		       w->mode != MODE_ANY && w->promises->servers[server].doubted);
+}
+
+static int time_allowed(const struct world *w)
+{
+	int more = 0;
+
+	EACH_SERVER (s)
+		if (!host_is_alive(&w->hosts[s]))
+			more = MAX(more, DOWN_AFTER);
+		else if (w->mode == MODE_ANY && (!world_answers(w, s) || w->hosts[s].db.full))
+			/* it passes until its third failure */
+			more = MAX(more, (FAILURES - 1) * SECOND);
+	return FOLLOWS_WITHIN + more;
+}
+
+static bool has_followed(const struct world *w, int node, int server)
+{
+	const struct host *h = &w->hosts[node];
+
+	if (h->uses == server ||
+		(w->mode == MODE_ANY && h->uses != NOBODY && world_is_primary(w, h->uses)))
+		return true;
+	EACH_SERVER (s)
+		if (holds(&h->news, s) && w->mode == MODE_ANY && has_lapsed(w, node, s))
+			return true;
+	return excuse(w, LIMIT_JUST_STARTED, !w->promises->nodes[node].informed);
+}
+
+static void check_followed(struct world *w)
+{
+	struct promises *p = w->promises;
+
+	if (!promises_is_calm(w) || w->now < p->changed_at + time_allowed(w))
+		return;
+	EACH_SERVER (s) {
+		if (!is_due(w, s))
+			p->servers[s].due_at = w->now + FOLLOWS_WITHIN;
+		if (w->now < p->servers[s].due_at)
+			continue;
+		EACH_NODE (i)
+			if (host_runs_vipd(&w->hosts[i]) && !has_followed(w, i, s))
+				promises_break(
+					w, i, "3: a node has not followed the primary in time");
+	}
+}
+
+void promises_ticked(struct world *w)
+{
+	drop_forgotten_moves(w);
+	if (w->rough || w->side)
+		w->promises->disturbed_at = w->now;
+	EACH_SERVER (s)
+		follow_database(w, s);
+	check_one_server(w);
+	check_followed(w);
+}

@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/*
+ * The promises of agent/primary/rules.h, checked against what has really happened. Nothing here calls the rules or reads a record.
+ */
+#include "primary_world.h"
+
+/* What vipd cannot promise. A check is left out only for one of these reasons; promises_limits[] has the sentences. */
+enum limit {
+	LIMIT_NOT_HEARD,
+	LIMIT_NOT_STORED,
+	LIMIT_NOT_SEEN_BESIDE,
+	LIMIT_LOOKS_LIKE_STANDBY,
+	LIMIT_NOT_SEEN_AS_STANDBY,
+	LIMIT_NO_VIPD,
+	LIMIT_LAPSED,
+	LIMIT_FULL,
+	LIMIT_TWO_PRIMARIES,
+	LIMIT_TIE,
+	LIMIT_JUST_STARTED,
+	LIMIT_CUT_OFF,
+	N_LIMITS,
+};
+extern const char *const promises_limits[N_LIMITS];
+
+/* The truth about a server. */
+struct history {
+	int lost_to; /* the turn that took the name from it; 0: none, or it has been a standby since */
+	bool yielded;    /* it had the name in a tie, and was a standby then */
+	bool beside;     /* it came back from a restart as a primary beside the holder */
+	int noticed_at;  /* when its node saw that; 0: it has not */
+	bool doubted;    /* its node may have a reason to bar it */
+	int due_at;      /* 2 s after the last reason ended why it need not have the name */
+	int unwell_at;   /* when it last was no primary that passes its check */
+	uint64_t socket; /* of the last check */
+	uint64_t standby_socket,
+		seen_socket; /* with which it was a standby, and its node had the time to see that */
+	bool checked_standby;               /* it was one at its last check */
+	int n_failed, n_standby, n_counted; /* checks in a row */
+};
+
+struct promises {
+	struct news all;
+	struct history servers[N_SERVERS];
+	struct {
+		bool informed; /* it has asked a majority since its start, or has waited */
+		int connected; /* the server + 1 to which it has open connections */
+	} nodes[N_NODES];
+	int changed_at;      /* a server, last */
+	int disturbed_at;    /* the network or a node, last */
+	unsigned int limits; /* a bit for each one that was met */
+	const char *broken;  /* the first promise that was; NULL: none */
+	int broken_by;       /* a node */
+};
+
+/* The world calls these. The two that move the name add to the node's `news`. */
+void promises_event(struct world *w, const struct event *e);
+void promises_started(struct world *w, int node);
+void promises_power_cut(struct world *w, int node);
+void promises_looked(struct world *w, int node, size_t n_up);
+void promises_checked(struct world *w, int server, enum answer answer);
+void promises_before_step(struct world *w, int server);
+void promises_taken(struct world *w, int server);
+void promises_named(struct world *w, int server, int node);
+void promises_decided(struct world *w, int node, const enum role *roles);
+void promises_ticked(struct world *w);
+
+void promises_break(struct world *w, int node, const char *promise);
+/* Whether nothing has disturbed the network for so long that all nodes have the news. */
+bool promises_is_calm(const struct world *w);

@@ -1,0 +1,493 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "primary_world.h"
+
+#include <sys/param.h>
+
+#include "agent/base/array.h"
+#include "primary_promises.h"
+
+#define CHECK_FAILURES 3 /* end a pass */
+#define RESTART_TAKES 2
+#define RECOVERY_TAKES (8 * SECOND)
+#define BOOT_TAKES (2 * SECOND)
+
+static struct service_key id_of(int server)
+{
+	return (struct service_key){{AF_INET, {10, 0, 0, (uint8_t)(server + 1)}}, 5432};
+}
+
+static int draw(struct world *w, int n)
+{
+	return rand_r(&w->random) % n;
+}
+
+static bool reaches(const struct world *w, int from, int to)
+{
+	return host_is_alive(&w->hosts[to]) && (w->side >> from & 1) == (w->side >> to & 1);
+}
+
+/* ---- the document and the results ---- */
+
+static void send_to(struct world *w, int from, int to)
+{
+	struct message *m;
+
+	if (from == to || !reaches(w, from, to) || (w->rough && draw(w, 3) == 0))
+		return;
+	m = ARRAY_ADD(w->messages, w->n_messages);
+	*m = (struct message){
+		w->now + 1 + (w->rough ? draw(w, LATE_MAX) : 0), from, to, w->hosts[from].document};
+	EACH_SERVER (s)
+		m->results[s] = w->hosts[from].peers[s].result;
+}
+
+static void send_to_all(struct world *w, int from)
+{
+	EACH_NODE (to)
+		send_to(w, from, to);
+}
+
+static void set_document(struct world *w, struct host *h, int document)
+{
+	h->document = document;
+	h->store_at = MIN(h->store_at, w->now + STORED_AFTER);
+	h->write_at = NEVER;
+	h->changed = true;
+}
+
+static void write_record(struct world *w, int node)
+{
+	struct host *h = &w->hosts[node];
+	struct version v = {
+		w->versions[h->document].number + 1, node, h->record.n, .news = h->news};
+
+	for (size_t i = 0; i < v.n; i++)
+		v.entries[i] = h->record.entries[i];
+	*ARRAY_ADD(w->versions, w->n_versions) = v;
+	set_document(w, h, (int)w->n_versions - 1);
+	send_to_all(w, node);
+}
+
+static void take_document(struct world *w, struct host *h, int document)
+{
+	struct version *v = &w->versions[document];
+	struct primary_record told = {0};
+
+	set_document(w, h, document);
+	primary_record_merge(&told, &(struct primary_record){v->n, v->entries});
+	primary_record_merge(&h->record, &told);
+	if (primary_record_merge(&told, &h->record))
+		h->write_at = w->now + draw(w, 2);
+	primary_record_done(&told);
+	EACH_SERVER (s)
+		h->news.turn[s] = MAX(h->news.turn[s], v->news.turn[s]);
+}
+
+/* The last writer wins. */
+static bool is_newer(const struct world *w, int a, int b)
+{
+	const struct version *x = &w->versions[a], *y = &w->versions[b];
+
+	return (COMPARE(x->number, y->number) ?: COMPARE(x->author, y->author) ?: COMPARE(a, b)) > 0;
+}
+
+static void receive(struct world *w, const struct message *m)
+{
+	struct host *h = &w->hosts[m->to];
+
+	if (!host_runs_vipd(h) || !reaches(w, m->from, m->to))
+		return;
+	h->compared = true;
+	if (is_newer(w, m->document, h->document))
+		take_document(w, h, m->document);
+	EACH_SERVER (s)
+		if (s != m->to && m->results[s].serial > h->peers[s].result.serial)
+			h->peers[s].result = m->results[s];
+}
+
+static void deliver(struct world *w)
+{
+	size_t n_kept = 0;
+
+	for (size_t i = 0; i < w->n_messages; i++)
+		if (w->messages[i].due <= w->now)
+			receive(w, &w->messages[i]);
+		else
+			w->messages[n_kept++] = w->messages[i];
+	w->n_messages = n_kept;
+}
+
+/* Neighbours compare what they have. */
+static void repair(struct world *w, int from)
+{
+	const struct host *h = &w->hosts[from];
+
+	EACH_NODE (to) {
+		const struct host *other = &w->hosts[to];
+		bool lacks = !other->compared || other->document != h->document;
+
+		EACH_SERVER (s)
+			lacks |= h->peers[s].result.serial > other->peers[s].result.serial;
+		if (lacks && host_runs_vipd(other))
+			send_to(w, from, to);
+	}
+}
+
+/* ---- what a node sees ---- */
+
+static void watch_peer(struct world *w, int node, int server)
+{
+	struct peer *p = &w->hosts[node].peers[server];
+	const struct host *other = &w->hosts[server];
+	bool answers = reaches(w, node, server), up = answers && !other->stopped;
+
+	p->n_silent = answers ? 0 : p->n_silent + 1;
+	p->n_unwatched = up ? 0 : p->n_unwatched + 1;
+	p->known |= up;
+	if (answers && (!w->rough || node == server || draw(w, SECOND) == 0))
+		p->closed = !other->db.socket;
+	if (up && p->result.run == other->run)
+		p->fell = p->lapsed = false;
+}
+
+static struct primary_server describe(struct host *h, int server, bool cut_off)
+{
+	struct peer *p = &h->peers[server];
+	bool down = p->n_silent >= DOWN_AFTER && !cut_off;
+
+	p->fell |= down;
+	p->lapsed |= p->fell && !p->n_silent; /* a host that is back may have rebooted */
+	return (struct primary_server){.id = h->servers[server].id,
+		.passes = p->result.passes && !p->closed && !p->lapsed,
+		.shaky = p->result.shaky,
+		.down = down,
+		.unknown = !p->known,
+		.unwatched = !p->known || p->n_unwatched >= SECOND,
+		.stale = p->n_unwatched >= STALE_AFTER,
+		.in_kernel = !h->heard && h->uses == server};
+}
+
+static bool is_same(const struct primary_server *a, const struct primary_server *b)
+{
+	return a->passes == b->passes && a->shaky == b->shaky && a->down == b->down &&
+	       a->unknown == b->unknown && a->unwatched == b->unwatched && a->stale == b->stale &&
+	       a->in_kernel == b->in_kernel;
+}
+
+static void look(struct world *w, int node)
+{
+	struct host *h = &w->hosts[node];
+	bool waited = w->now >= h->started_at + START_WAIT, cut_off;
+	size_t n_hosts = 0, n_up = 0;
+
+	EACH_NODE (i)
+		if (i != node && reaches(w, node, i)) {
+			n_hosts++;
+			n_up += !w->hosts[i].stopped;
+		}
+	cut_off = 3 * (n_hosts + 1) < N_NODES; /* the default of `minority` */
+	h->heard = h->heard || primary_has_heard(h->compared, n_up, N_NODES - 1, waited);
+	h->changed |=
+		h->view.heard != h->heard || h->view.waited != waited || h->view.cut_off != cut_off;
+	h->view = (struct primary_view){
+		N_SERVERS, h->servers, w->mode == MODE_ANY, h->heard, waited, cut_off};
+	EACH_SERVER (s) {
+		struct primary_server seen;
+
+		watch_peer(w, node, s);
+		seen = describe(h, s, cut_off);
+		h->changed |= !is_same(&seen, &h->servers[s]);
+		h->servers[s] = seen;
+	}
+	promises_looked(w, node, n_up);
+}
+
+/* ---- what a node does ---- */
+
+static enum answer ask_database(const struct world *w, int server)
+{
+	const struct database *db = &w->hosts[server].db;
+
+	if (!world_answers(w, server) || db->fails_once)
+		return ANSWER_BROKEN;
+	if (db->full)
+		return ANSWER_UNSURE;
+	return db->primary ? ANSWER_PASSES : w->mode == MODE_PLAIN ? ANSWER_BROKEN : ANSWER_STANDBY;
+}
+
+static struct primary_attempt run_check(struct world *w, int server)
+{
+	struct host *h = &w->hosts[server];
+	enum answer answer = ask_database(w, server);
+	bool ok = answer == ANSWER_PASSES ||
+		  (answer == ANSWER_UNSURE && h->passed_with == h->db.socket);
+	bool shaky;
+
+	h->check_at = w->now + SECOND;
+	h->db.fails_once = false;
+	h->passed_with = ok ? h->db.socket : 0;
+	h->passed_before |= ok;
+	h->n_failed = ok ? 0 : answer == ANSWER_STANDBY ? CHECK_FAILURES : h->n_failed + 1;
+	shaky = !ok && h->n_failed < CHECK_FAILURES && h->result.passes;
+	if (h->result.run != h->run || h->result.passes != (ok || shaky) ||
+		h->result.shaky != shaky) {
+		h->result = (struct result){h->result.serial + 1, h->run, ok || shaky, shaky};
+		h->peers[server].result = h->result;
+		send_to_all(w, server);
+	}
+	return (struct primary_attempt){
+		answer, h->db.socket, w->mode != MODE_PLAIN, h->passed_before};
+}
+
+static void step_own(struct world *w, int server)
+{
+	struct host *h = &w->hosts[server];
+	uint32_t term = primary_record_term(&h->record);
+
+	promises_before_step(w, server);
+	if (!primary_step(&h->watch, &h->record, &h->view, &h->servers[server],
+		    (uint64_t)w->now / SECOND))
+		return;
+	if (primary_record_term(&h->record) != term)
+		promises_taken(w, server);
+	write_record(w, server);
+}
+
+static void decide(struct world *w, int node)
+{
+	struct host *h = &w->hosts[node];
+	const struct primary_outcome outcome = primary_decide(&h->record, &h->view);
+	enum role roles[N_SERVERS];
+
+	EACH_SERVER (s)
+		roles[s] = primary_role(&h->record, &h->view, &outcome, &h->servers[s]);
+	promises_decided(w, node, roles);
+	h->changed = false;
+	h->state = outcome.state;
+	h->uses = NOBODY;
+	EACH_SERVER (s)
+		if (roles[s] == ROLE_PRIMARY)
+			h->uses = s;
+}
+
+static void run_vipd(struct world *w, int node)
+{
+	struct host *h = &w->hosts[node];
+
+	if (node < N_SERVERS && w->now >= h->check_at) {
+		const struct primary_attempt attempt = run_check(w, node);
+
+		look(w, node);
+		promises_checked(w, node, attempt.answer);
+		primary_watch_take(&h->watch, &h->record, &h->view, &h->servers[node], &attempt);
+	} else {
+		look(w, node);
+	}
+	if (node < N_SERVERS)
+		step_own(w, node);
+	if (w->now >= h->write_at)
+		write_record(w, node);
+	if (w->now >= h->store_at) {
+		h->stored = h->document;
+		h->store_at = NEVER;
+	}
+	if ((w->now + node) % SECOND == 0)
+		repair(w, node);
+	if (h->changed)
+		decide(w, node);
+}
+
+/* ---- events ---- */
+
+static void start_vipd(struct world *w, int node)
+{
+	struct host *h = &w->hosts[node];
+
+	h->stopped = h->compared = h->heard = false;
+	h->started_at = h->check_at = w->now;
+	h->run++;
+	h->n_failed = 0;
+	h->watch = (struct primary_watch){.standby_socket = h->watch.standby_socket};
+	h->news = (struct news){0};
+	primary_record_done(&h->record);
+	take_document(w, h, h->stored);
+	EACH_SERVER (s) {
+		h->peers[s].known = h->peers[s].closed = false;
+		h->peers[s].n_silent = 0;
+	}
+	promises_started(w, node);
+}
+
+static void restart_database(struct world *w, int server, int recovery)
+{
+	struct database *db = &w->hosts[server].db;
+
+	*db = (struct database){db->primary, .listens_at = w->now + RESTART_TAKES,
+		.answers_at = w->now + RESTART_TAKES + recovery};
+}
+
+static void cut_power(struct world *w, int node, int boots_at)
+{
+	struct host *h = &w->hosts[node];
+
+	promises_power_cut(w, node);
+	h->off = true;
+	h->boots_at = boots_at;
+	h->paused = h->passed_before = h->result.passes = h->result.shaky = false;
+	h->db.socket = h->watch.standby_socket = 0;
+	h->uses = NOBODY;
+	EACH_SERVER (s)
+		h->peers[s].lapsed = true;
+}
+
+static void boot(struct world *w, int node)
+{
+	w->hosts[node].off = false;
+	restart_database(w, node, draw(w, 2) ? draw(w, RECOVERY_TAKES) : 0);
+	start_vipd(w, node);
+}
+
+static bool command(struct world *w, int server, int node)
+{
+	struct host *h = &w->hosts[node];
+	const struct service_key id = id_of(server);
+
+	if (!host_runs_vipd(h))
+		return false;
+	primary_record_give(&h->record, &id, (uint64_t)w->now / SECOND, "operator");
+	h->heard = true;
+	promises_named(w, server, node);
+	write_record(w, node);
+	return true;
+}
+
+static bool toggle_vipd(struct world *w, int node)
+{
+	struct host *h = &w->hosts[node];
+
+	if (!host_is_alive(h))
+		return false;
+	if (h->stopped) {
+		start_vipd(w, node);
+	} else {
+		h->stopped = true;
+		h->stored = h->document;
+	}
+	return true;
+}
+
+static bool apply(struct world *w, const struct event *e)
+{
+	struct host *h = &w->hosts[e->who];
+
+	if (e->kind <= EVENT_FULL && !host_is_alive(h))
+		return false;
+	switch (e->kind) {
+	case EVENT_PROMOTE:
+	case EVENT_DEMOTE:
+		if (h->db.primary == (e->kind == EVENT_PROMOTE))
+			return false;
+		h->db.primary = !h->db.primary;
+		break;
+	case EVENT_STOP:
+		h->db = (struct database){h->db.primary, .listens_at = NEVER};
+		break;
+	case EVENT_RESTART_EMPTY:
+		h->db.primary = true;
+		restart_database(w, e->who, 0);
+		break;
+	case EVENT_RESTART:
+	case EVENT_RECOVER:
+		restart_database(w, e->who, e->kind == EVENT_RECOVER ? RECOVERY_TAKES : 0);
+		break;
+	case EVENT_FAIL:
+		h->db.fails_once = true;
+		break;
+	case EVENT_FULL:
+		h->db.full = !h->db.full;
+		break;
+	case EVENT_COMMAND:
+		return command(w, e->who, e->arg);
+	case EVENT_POWER:
+		if (h->off)
+			boot(w, e->who);
+		else
+			cut_power(w, e->who, NEVER);
+		break;
+	case EVENT_PAUSE:
+		h->paused = !h->paused && !h->off;
+		return !h->off;
+	case EVENT_VIPD:
+		return toggle_vipd(w, e->who);
+	case EVENT_POWER_ALL:
+		EACH_NODE (i)
+			cut_power(w, i,
+				w->now + BOOT_TAKES + (i == e->who ? 0 : draw(w, 10 * SECOND)));
+		break;
+	case EVENT_SPLIT:
+		if (w->side == (unsigned int)e->arg)
+			return false;
+		w->side = (unsigned int)e->arg;
+		break;
+	case EVENT_ROUGH:
+		w->rough = !w->rough;
+		break;
+	case N_EVENT_KINDS:
+		abort();
+	}
+	return true;
+}
+
+bool world_apply(struct world *w, const struct event *e)
+{
+	if (!apply(w, e))
+		return false;
+	promises_event(w, e);
+	return true;
+}
+
+/* ---- life ---- */
+
+void world_tick(struct world *w)
+{
+	w->now++;
+	EACH_NODE (i) {
+		struct host *h = &w->hosts[i];
+
+		if (h->off && w->now >= h->boots_at)
+			boot(w, i);
+		if (host_is_alive(h) && !h->db.socket && w->now >= h->db.listens_at)
+			h->db.socket = ++w->n_sockets;
+	}
+	deliver(w);
+	EACH_NODE (i)
+		if (host_runs_vipd(&w->hosts[i]))
+			run_vipd(w, i);
+	promises_ticked(w);
+}
+
+/* The nodes have run for long, and the name is new. Server 0 is its primary; with `any`, all are. */
+void world_init(struct world *w, enum mode mode, unsigned int seed, struct promises *promises)
+{
+	*w = (struct world){mode, seed, .n_sockets = 1, .promises = promises};
+	*promises = (struct promises){0};
+	*ARRAY_ADD(w->versions, w->n_versions) = (struct version){0};
+	EACH_NODE (i) {
+		struct host *h = &w->hosts[i];
+
+		*h = (struct host){.db.primary = i == 0 || mode == MODE_ANY, .uses = NOBODY};
+		EACH_SERVER (s)
+			h->servers[s].id = id_of(s);
+		start_vipd(w, i);
+		h->started_at = -START_WAIT;
+		h->check_at = draw(w, SECOND);
+	}
+}
+
+void world_done(struct world *w)
+{
+	EACH_NODE (i)
+		primary_record_done(&w->hosts[i].record);
+	free(w->versions);
+	free(w->messages);
+}

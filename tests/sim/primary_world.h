@@ -1,0 +1,170 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/*
+ * Five hosts in virtual time; the first three have a database. The rules and the record are the real ones. All around them is a
+ * model of agent/primary/keeper.c, of checks.c and hosts.c in agent/sources/services/, and of the overlay.
+ */
+#include <limits.h>
+
+#include "agent/primary/rules.h"
+
+#define N_SERVERS 3
+#define N_NODES 5
+#define NOBODY (-1)
+/* All times are ticks of 250 ms, the keeper's interval. */
+#define SECOND 4
+#define NEVER INT_MAX
+#define DOWN_AFTER (3 * SECOND)   /* HEALTH_PAUSE */
+#define STALE_AFTER (30 * SECOND) /* HOSTS_STALE_AFTER */
+#define START_WAIT (30 * SECOND)  /* PRIMARY_WAIT */
+#define STORED_AFTER SECOND       /* a document is on the disk */
+#define LATE_MAX (3 * SECOND)     /* of a message in a rough network */
+
+#define EACH_SERVER(s) for (int s = 0; s < N_SERVERS; s++)
+#define EACH_NODE(i) for (int i = 0; i < N_NODES; i++)
+
+enum mode {
+	MODE_BUILT_IN, /* the check says "standby" */
+	MODE_PLAIN,    /* it fails on a standby */
+	MODE_ANY,      /* primary = any */
+	N_MODES,
+};
+
+enum event_kind {
+	/* `who` is a server. */
+	EVENT_PROMOTE,
+	EVENT_DEMOTE,
+	EVENT_STOP,
+	EVENT_RESTART,
+	EVENT_RESTART_EMPTY, /* it comes back as a primary, whatever it was */
+	EVENT_RECOVER,       /* it crashes, and listens for a while before it answers */
+	EVENT_FAIL,          /* its check does, once */
+	EVENT_FULL,          /* begins or ends: its check cannot tell */
+	EVENT_COMMAND,       /* an operator names it, on node `arg` */
+	/* `who` is a node. Each begins or ends. */
+	EVENT_POWER,
+	EVENT_PAUSE,
+	EVENT_VIPD,
+	/* Of all. */
+	EVENT_POWER_ALL, /* they boot one by one, node `who` first */
+	EVENT_SPLIT,     /* `arg` has a bit for each node of one side; 0 heals */
+	EVENT_ROUGH,     /* begins or ends: messages are late, lost and out of order */
+	N_EVENT_KINDS,
+};
+
+struct event {
+	enum event_kind kind;
+	int who, arg;
+	int then; /* ticks until the next one */
+};
+
+/* For the promises only, and never shown to the rules: how many moves of the name led to each server's last turn, as far as news
+ * of them has come to a place. 0: it had no turn. */
+struct news {
+	int turn[N_SERVERS];
+};
+
+/* One version of the cluster's document. */
+struct version {
+	int number, author;
+	size_t n;
+	struct primary_entry entries[N_SERVERS];
+	struct news news;
+};
+
+/* What a node tells of its check. */
+struct result {
+	int serial, run; /* `run` counts the starts of its vipd */
+	bool passes, shaky;
+};
+
+struct database {
+	bool primary; /* or it will be, when it has started */
+	bool full, fails_once;
+	uint64_t socket; /* 0: its port is closed */
+	int listens_at, answers_at;
+};
+
+/* What a node knows of a server. */
+struct peer {
+	struct result result;
+	int n_silent, n_unwatched; /* ticks */
+	bool closed, known, fell, lapsed;
+};
+
+struct host {
+	bool off, paused, stopped; /* the last: only its vipd */
+	int boots_at, started_at, run;
+
+	struct primary_record record;
+	struct news news;
+	int document, stored; /* in world.versions */
+	int store_at, write_at;
+	bool compared, heard;
+	struct peer peers[N_SERVERS];
+
+	struct database db;
+	struct result result;
+	struct primary_watch watch;
+	int check_at, n_failed;
+	uint64_t passed_with; /* the socket */
+	bool passed_before;
+
+	struct primary_server servers[N_SERVERS];
+	struct primary_view view;
+	bool changed; /* the record or the view, since the last decision */
+	enum primary_state state;
+	int uses; /* the server that its kernel gives new connections */
+};
+
+struct message {
+	int due, from, to, document;
+	struct result results[N_SERVERS];
+};
+
+struct world {
+	enum mode mode;
+	unsigned int random;
+	int now;
+	unsigned int side; /* a bit for each node */
+	bool rough;
+	uint64_t n_sockets;
+	struct host hosts[N_NODES];
+	size_t n_versions, n_messages;
+	struct version *versions;
+	struct message *messages;
+	struct promises *promises;
+};
+
+void world_init(struct world *w, enum mode mode, unsigned int seed, struct promises *promises);
+void world_done(struct world *w);
+/* False: it cannot happen now, and nothing has changed. */
+bool world_apply(struct world *w, const struct event *e);
+void world_tick(struct world *w);
+
+static inline bool host_is_alive(const struct host *h)
+{
+	return !h->off && !h->paused;
+}
+
+static inline bool host_runs_vipd(const struct host *h)
+{
+	return host_is_alive(h) && !h->stopped;
+}
+
+static inline bool world_answers(const struct world *w, int server)
+{
+	const struct host *h = &w->hosts[server];
+
+	return host_is_alive(h) && h->db.socket && w->now >= h->db.answers_at;
+}
+
+static inline bool world_is_primary(const struct world *w, int server)
+{
+	return world_answers(w, server) && w->hosts[server].db.primary;
+}
+
+static inline bool world_is_standby(const struct world *w, int server)
+{
+	return world_answers(w, server) && !w->hosts[server].db.primary;
+}
