@@ -48,7 +48,7 @@ enum primary_standing primary_standing(
 static const struct primary_server *find_holder(const struct primary_record *r,
 	const struct primary_view *v, const struct primary_server *but)
 {
-	EACH_SERVER(s, v)
+	EACH_SERVER (s, v)
 		if (s != but && primary_standing(r, v, &s->id) == STANDING_HOLDS)
 			return s;
 	return NULL;
@@ -68,7 +68,7 @@ static const struct primary_server *find_other(const struct primary_record *r,
 {
 	const struct primary_server *found = NULL;
 
-	EACH_SERVER(s, v)
+	EACH_SERVER (s, v)
 		if (s != holder && works(v, s) && !(s->drained && works(v, holder)) &&
 			(!found || primary_standing(r, v, &found->id) != STANDING_FREE))
 			found = s;
@@ -78,7 +78,7 @@ static const struct primary_server *find_other(const struct primary_record *r,
 /* The stored record may be old, and the kernel is not older. After a boot it has nothing. */
 static struct primary_outcome keep_kernel(const struct primary_view *v)
 {
-	EACH_SERVER(s, v)
+	EACH_SERVER (s, v)
 		if (s->in_kernel && s->passes && !s->forced)
 			return (struct primary_outcome){PRIMARY_SERVED, s};
 	return (struct primary_outcome){PRIMARY_STARTING};
@@ -93,7 +93,8 @@ struct primary_outcome primary_decide(const struct primary_record *r, const stru
 	if (!v->heard)
 		return keep_kernel(v);
 	if (has_conflict(r, v))
-		return (struct primary_outcome){PRIMARY_CONFLICT, holder, find_holder(r, v, holder)};
+		return (struct primary_outcome){
+			PRIMARY_CONFLICT, holder, find_holder(r, v, holder)};
 	if (!holder || !holder->passes || holder->forced)
 		return (struct primary_outcome){!other    ? PRIMARY_MISSING
 						: is_free ? PRIMARY_UNTAKEN
@@ -161,8 +162,8 @@ void primary_watch_take(struct primary_watch *w, const struct primary_record *r,
 }
 
 /* The greater, the better its claim to the next term. 0: it has none. */
-static unsigned int rank_of(
-	const struct primary_record *r, const struct primary_view *v, const struct primary_server *s)
+static unsigned int rank_of(const struct primary_record *r, const struct primary_view *v,
+	const struct primary_server *s)
 {
 	enum primary_standing standing = primary_standing(r, v, &s->id);
 
@@ -183,7 +184,7 @@ static bool is_next(const struct primary_record *r, const struct primary_view *v
 {
 	unsigned int rank = rank_of(r, v, own);
 
-	EACH_SERVER(s, v) {
+	EACH_SERVER (s, v) {
 		bool gives_way = v->any && s > own && s != find_holder(r, v, NULL);
 
 		if (s != own && rank_of(r, v, s) >= rank + gives_way)
@@ -196,7 +197,8 @@ static bool note_standby(struct primary_watch *w, struct primary_record *r,
 	const struct primary_view *v, const struct primary_server *own)
 {
 	enum primary_standing standing = primary_standing(r, v, &own->id);
-	bool lifts = standing != STANDING_FREE && (standing != STANDING_HOLDS || has_conflict(r, v));
+	bool lifts =
+		standing != STANDING_FREE && (standing != STANDING_HOLDS || has_conflict(r, v));
 	bool speaks = w->last.answer == ANSWER_STANDBY && !w->last.built_in &&
 		      r->spoken < primary_record_term(r);
 
@@ -225,6 +227,9 @@ bool primary_step(struct primary_watch *w, struct primary_record *r, const struc
 		primary_record_state(r, &own->id, true);
 		return true;
 	}
+	/* The holder's next checks tell whether it was demoted. */
+	if (restarted && holder && holder->passes && !holder->down && !holder->forced)
+		return false;
 	/* After a power cut of all hosts, the holder may only be the slower one. */
 	if (holder && !v->waited && (holder->unknown || (restarted && !w->saw_holder)))
 		return false;
@@ -246,7 +251,7 @@ bool primary_follow_old(struct primary_record *r, const struct primary_view *v)
 	const struct primary_server *holder = find_holder(r, v, NULL), *heir = NULL;
 	uint32_t reign = !holder ? 0 : holder->old ? holder->reign : primary_reign(r);
 
-	EACH_SERVER(s, v)
+	EACH_SERVER (s, v)
 		if (s->old && s->reign > reign && works(v, s)) {
 			heir = s;
 			reign = s->reign;

@@ -38,7 +38,8 @@ static void test_copies_merge_in_any_order(void **state)
 			int what = rand_r(&seed) % 4;
 
 			if (what == 0)
-				primary_record_give(r, &id, (uint64_t)rand_r(&seed) % 2, step % 2 ? "a b" : "");
+				primary_record_give(
+					r, &id, (uint64_t)rand_r(&seed) % 2, step % 2 ? "a b" : "");
 			else if (what == 1)
 				primary_record_merge(r, &copies[rand_r(&seed) % N]);
 			else
@@ -64,10 +65,11 @@ static void test_copies_merge_in_any_order(void **state)
 
 static void test_what_is_no_entry_is_skipped(void **state)
 {
-	static const char text[] = "name tcp a:1\nlater 1\nserver 10.0.0.1 5432 2 0 0 17 root@a later\n"
-				   "server 10.0.0.2 5432 -1 0 0 0 -\nserver 10.0.0.2 70000 3 0 0 0 -\n"
-				   "server 10.0.0.2 5432 4294967295 0 0 0 -\nserver nobody 1 3 0 0 0 -\n"
-				   "server 10.0.0.3 5432 3";
+	static const char text[] =
+		"name tcp a:1\nlater 1\nserver 10.0.0.1 5432 2 0 0 17 root@a later\n"
+		"server 10.0.0.2 5432 -1 0 0 0 -\nserver 10.0.0.2 70000 3 0 0 0 -\n"
+		"server 10.0.0.2 5432 4294967295 0 0 0 -\nserver nobody 1 3 0 0 0 -\n"
+		"server 10.0.0.3 5432 3";
 	struct primary_record r = primary_record_parse(text, sizeof(text) - 1);
 
 	assert_int_equal(r.n, 1);
@@ -147,7 +149,8 @@ static void run(struct group *g, const char *answers)
 }
 
 /* A character for each server: 1 gets connections, 0 keeps its open ones, x loses them. */
-static void expect(struct group *g, const char *answers, enum primary_state state, const char *wanted)
+static void expect(
+	struct group *g, const char *answers, enum primary_state state, const char *wanted)
 {
 	struct primary_outcome o;
 	char got[N + 1] = "";
@@ -196,6 +199,24 @@ static void test_the_word_of_another_server_counts(void **state)
 	expect(g, "p-.", PRIMARY_BARRED, "x0x");
 	run(g, "sp.");
 	expect(g, "p-.", PRIMARY_SERVED, "1xx");
+}
+
+static void test_one_failed_check_gives_a_restarted_server_nothing(void **state)
+{
+	struct group *g = *state;
+
+	run(g, "pss");
+	g->servers[0].shaky = true;
+	expect(g, "pPs", PRIMARY_DOUBLED, "1xx");
+	g->servers[0].shaky = false;
+	run(g, "pps");
+	expect(g, "-ps", PRIMARY_BARRED, "0xx");
+
+	/* It is not barred if the holder goes on failing. */
+	run(g, "pss");
+	g->servers[0].shaky = true;
+	expect(g, "pPs", PRIMARY_DOUBLED, "1xx");
+	expect(g, "-ps", PRIMARY_SERVED, "x1x");
 }
 
 static void test_drains_choose_and_lift_no_bar(void **state)
@@ -294,6 +315,7 @@ int main(void)
 		cmocka_unit_test(test_a_full_record_keeps_the_last_holders),
 		TEST(test_a_check_without_the_word_counts_failures),
 		TEST(test_the_word_of_another_server_counts),
+		TEST(test_one_failed_check_gives_a_restarted_server_nothing),
 		TEST(test_drains_choose_and_lift_no_bar),
 		TEST(test_a_conflict_waits_for_a_demotion),
 		TEST(test_with_any_the_holder_stays),
