@@ -15,7 +15,7 @@ ROOT = Path(__file__).resolve().parents[2]
 MISTAKES = [
     ("record.c", "STANDING_HOLDS : STANDING_LOST", "STANDING_HOLDS : STANDING_FREE",
      "1: a server that has lost the name takes it back"),
-    ("rules.c", "primary_record_state(r, &own->id, true);", "primary_record_state(r, &own->id, false);",
+    ("rules.c", "restarted && holder && holder->passes", "false && holder->passes",
      "1: a server that restarted as a primary beside the holder takes the name"),
     ("rules.c", "return waited || (compared &&", "return true || (compared &&",
      "before it has heard the others"),

@@ -12,7 +12,11 @@
 
 const char *const promises_limits[N_LIMITS] = {
 	[LIMIT_NOT_HEARD] = "a node that has not heard of a move acts on the record that it has",
+	[LIMIT_EARLY_COMMAND] =
+		"a command on a node that has not heard of the last move may have no effect",
 	[LIMIT_NOT_STORED] = "a power cut undoes what a node has neither stored nor told",
+	[LIMIT_BETWEEN_CHECKS] =
+		"a node learns of a restart, a promotion or a demotion only at its next check",
 	[LIMIT_NOT_SEEN_BESIDE] =
 		"a restarted primary is barred only if its node sees it pass beside the holder",
 	[LIMIT_LOOKS_LIKE_STANDBY] =
@@ -87,6 +91,18 @@ static bool sees_a_holder(const struct world *w, int server, bool the_only)
 	EACH_SERVER (s)
 		if (s != server && looks_well(&h->servers[s]) &&
 			(the_only ? only_holder(&h->news) == s : holds(&h->news, s)))
+			return true;
+	return false;
+}
+
+/* Likewise, but its last checks may have failed. */
+static bool sees_a_pass(const struct world *w, int server)
+{
+	const struct host *h = &w->hosts[server];
+
+	EACH_SERVER (s)
+		if (s != server && holds(&h->news, s) && h->servers[s].passes &&
+			!h->servers[s].down)
 			return true;
 	return false;
 }
@@ -166,6 +182,7 @@ static void note_standby(struct promises *p, int server)
 {
 	struct history *own = &p->servers[server];
 
+	own->stood_by_in = MAX(own->stood_by_in, p->all.turn[server]);
 	own->yielded |= holds(&p->all, server) && only_holder(&p->all) == NOBODY;
 	own->lost_to = own->noticed_at = 0;
 	own->beside = false;
@@ -232,6 +249,8 @@ void promises_before_step(struct world *w, int server)
 		return;
 	if (own->seen_socket != own->socket && sees_a_holder(w, server, false))
 		own->doubted = true;
+	if (own->seen_socket != own->socket && sees_a_pass(w, server))
+		own->due_at = w->now + FOLLOWS_WITHIN; /* counts from the holder's third failure */
 	if (own->beside && !own->noticed_at && own->socket == h->db.socket &&
 		w->promises->nodes[server].informed && sees_a_holder(w, server, true))
 		own->noticed_at = w->now;
@@ -285,8 +304,11 @@ static void move_name(struct world *w, int server, int node)
 
 void promises_named(struct world *w, int server, int node)
 {
+	struct history *own = &w->promises->servers[server];
+
 	w->promises->nodes[node].informed = true;
 	move_name(w, server, node);
+	own->named_in = MAX(own->named_in, w->hosts[node].news.turn[server]);
 }
 
 /* ---- who may take the name ---- */
@@ -306,7 +328,16 @@ static void check_never_back(struct world *w, int server)
 				    last_turn(news) < own->lost_to ||
 					    news->turn[server] < w->promises->all.turn[server]))
 		promises_break(w, server, "1: a server that has lost the name takes it back");
-	if (own->beside && !excuse(w, LIMIT_NOT_SEEN_BESIDE, !own->noticed_at))
+	if (w->now < w->hosts[server].started_at + START_WAIT && only_holder(news) != NOBODY &&
+		w->hosts[server].servers[only_holder(news)].unknown)
+		promises_break(
+			w, server, "1: a node that has started does not wait for the holder");
+	if (own->beside &&
+		!excuse(w, LIMIT_BETWEEN_CHECKS,
+			!own->noticed_at && own->socket != w->hosts[server].db.socket) &&
+		!excuse(w, LIMIT_NOT_SEEN_BESIDE,
+			!own->noticed_at &&
+				!(only_holder(news) != NOBODY && sees_a_pass(w, server))))
 		promises_break(w, server,
 			"1: a server that restarted as a primary beside the holder takes the name");
 }
@@ -359,7 +390,20 @@ static void check_use(struct world *w, int node, int server)
 	if (!holds(&h->news, server))
 		promises_break(w, node,
 			"1: a node uses a server that has not got the name, or has lost it");
-	excuse(w, LIMIT_NOT_HEARD, !holds(&p->all, server));
+	excuse(w, LIMIT_NOT_HEARD, !holds(&p->all, server) && !promises_is_calm(w));
+	EACH_SERVER (s) {
+		if (s == server || w->mode == MODE_ANY)
+			continue;
+		if (holds(&h->news, s) && p->servers[s].stood_by_in < h->news.turn[s] &&
+			!excuse(w, LIMIT_EARLY_COMMAND, p->servers[s].named_in >= h->news.turn[s]))
+			promises_break(w, node,
+				"2: a node chooses between two servers with the same term");
+		if (h->servers[server].stale && !h->servers[server].down &&
+			looks_well(&h->servers[s]) && !h->servers[s].stale && promises_is_calm(w) &&
+			!p->servers[s].doubted && !holds(&h->news, s))
+			promises_break(w, node,
+				"5: a node uses a holder without vipd beside a promoted server");
+	}
 }
 
 static bool sees_another(const struct host *h, int server)
@@ -431,9 +475,15 @@ static bool is_surely_barred(const struct world *w, int server)
 		       own->noticed_at);
 }
 
+/* Whether its node can tell that it did not become a primary by a restart. With `any` that does not matter. */
+static bool was_promoted(const struct world *w, int server)
+{
+	return w->mode == MODE_ANY ||
+	       w->promises->servers[server].seen_socket == w->hosts[server].db.socket;
+}
+
 static bool still_waits(const struct world *w, int server)
 {
-	const struct history *own = &w->promises->servers[server];
 	const struct host *h = &w->hosts[server];
 	bool waits = !w->promises->nodes[server].informed;
 
@@ -441,7 +491,7 @@ static bool still_waits(const struct world *w, int server)
 		return false;
 	EACH_SERVER (s)
 		waits |= s != server && holds(&h->news, s) && h->servers[s].unknown;
-	return waits || (w->mode != MODE_ANY && own->seen_socket != h->db.socket);
+	return waits || !was_promoted(w, server);
 }
 
 /* Whether another server may keep `server` from getting the name. */

@@ -8,7 +8,9 @@
 /* What vipd cannot promise. A check is left out only for one of these reasons; promises_limits[] has the sentences. */
 enum limit {
 	LIMIT_NOT_HEARD,
+	LIMIT_EARLY_COMMAND,
 	LIMIT_NOT_STORED,
+	LIMIT_BETWEEN_CHECKS,
 	LIMIT_NOT_SEEN_BESIDE,
 	LIMIT_LOOKS_LIKE_STANDBY,
 	LIMIT_NOT_SEEN_AS_STANDBY,
@@ -26,6 +28,8 @@ extern const char *const promises_limits[N_LIMITS];
 /* The truth about a server. */
 struct history {
 	int lost_to; /* the turn that took the name from it; 0: none, or it has been a standby since */
+	int stood_by_in; /* the last of its turns in or after which it was a standby */
+	int named_in;    /* the last of its turns that an operator gave */
 	bool yielded;    /* it had the name in a tie, and was a standby then */
 	bool beside;     /* it came back from a restart as a primary beside the holder */
 	int noticed_at;  /* when its node saw that; 0: it has not */
