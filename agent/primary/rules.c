@@ -62,7 +62,7 @@ static bool works(const struct primary_view *v, const struct primary_server *s)
 
 /* ---- what every node does ---- */
 
-/* Another server that says that it is the primary; one that is not barred comes first. */
+/* Another server that says that it is the primary; one that is not barred comes first, and then one that is not stale. */
 static const struct primary_server *find_other(const struct primary_record *r,
 	const struct primary_view *v, const struct primary_server *holder)
 {
@@ -70,7 +70,8 @@ static const struct primary_server *find_other(const struct primary_record *r,
 
 	EACH_SERVER (s, v)
 		if (s != holder && works(v, s) && !(s->drained && works(v, holder)) &&
-			(!found || primary_standing(r, v, &found->id) != STANDING_FREE))
+			(!found || primary_standing(r, v, &found->id) != STANDING_FREE ||
+				(found->stale && primary_standing(r, v, &s->id) == STANDING_FREE)))
 			found = s;
 	return found;
 }

@@ -219,6 +219,17 @@ static void test_one_failed_check_gives_a_restarted_server_nothing(void **state)
 	expect(g, "-ps", PRIMARY_SERVED, "x1x");
 }
 
+static void test_a_stale_server_hides_no_promotion(void **state)
+{
+	struct group *g = *state;
+
+	run(g, "pss");
+	for (size_t i = 0; i < 2; i++)
+		g->servers[i].unwatched = g->servers[i].stale = true;
+	expect(g, "pps", PRIMARY_DOUBLED, "1xx");
+	expect(g, "ppp", PRIMARY_UNCHECKED, "0xx");
+}
+
 static void test_drains_choose_and_lift_no_bar(void **state)
 {
 	struct group *g = *state;
@@ -316,6 +327,7 @@ int main(void)
 		TEST(test_a_check_without_the_word_counts_failures),
 		TEST(test_the_word_of_another_server_counts),
 		TEST(test_one_failed_check_gives_a_restarted_server_nothing),
+		TEST(test_a_stale_server_hides_no_promotion),
 		TEST(test_drains_choose_and_lift_no_bar),
 		TEST(test_a_conflict_waits_for_a_demotion),
 		TEST(test_with_any_the_holder_stays),
