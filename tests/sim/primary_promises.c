@@ -25,8 +25,7 @@ const char *const promises_limits[N_LIMITS] = {
 		"a server that its node has not seen as a standby may need the operator",
 	[LIMIT_NO_VIPD] =
 		"a server without vipd takes no name, and its last result holds while it listens",
-	[LIMIT_LAPSED] = "the pass of a server without vipd ends when its host was down, or the "
-			 "observer boots",
+	[LIMIT_LAPSED] = "a pass without vipd ends when either host has been down",
 	[LIMIT_FULL] = "a server whose check cannot tell takes no name, and its last pass holds",
 	[LIMIT_TWO_PRIMARIES] = "vipd does not choose between two primaries that are not barred",
 	[LIMIT_TIE] =
@@ -152,8 +151,10 @@ void promises_started(struct world *w, int node)
 
 	p->disturbed_at = w->now;
 	p->nodes[node].informed = false;
-	if (node < N_SERVERS)
-		p->servers[node].n_standby = p->servers[node].n_counted = 0;
+	if (node >= N_SERVERS)
+		return;
+	p->servers[node].n_standby = p->servers[node].n_counted = 0;
+	p->servers[node].met_holder = false;
 }
 
 void promises_power_cut(struct world *w, int node)
@@ -243,6 +244,7 @@ void promises_before_step(struct world *w, int server)
 	struct history *own = &w->promises->servers[server];
 	const struct host *h = &w->hosts[server];
 
+	own->met_holder |= sees_a_holder(w, server, false);
 	if (own->checked_standby)
 		note_standby(w->promises, server);
 	if (w->mode == MODE_ANY || h->watch.last.answer != ANSWER_PASSES)
@@ -313,10 +315,22 @@ void promises_named(struct world *w, int server, int node)
 
 /* ---- who may take the name ---- */
 
-static bool has_lapsed(const struct world *w, int node, int server)
+static bool has_lapsed(const struct world *w, int node, int holder)
 {
 	return excuse(
-		w, LIMIT_LAPSED, w->hosts[server].stopped && w->hosts[node].peers[server].lapsed);
+		w, LIMIT_LAPSED, w->hosts[holder].stopped && w->hosts[node].peers[holder].lapsed);
+}
+
+/* After a power cut of all hosts, the holder may only be the slower one. */
+static bool must_wait(const struct world *w, int server)
+{
+	const struct history *own = &w->promises->servers[server];
+	const struct host *h = &w->hosts[server];
+	int holder = only_holder(&h->news);
+
+	return holder != NOBODY && holder != server && w->now < h->started_at + START_WAIT &&
+	       (h->servers[holder].unknown ||
+		       (own->standby_socket != own->socket && !own->met_holder));
 }
 
 static void check_never_back(struct world *w, int server)
@@ -328,8 +342,7 @@ static void check_never_back(struct world *w, int server)
 				    last_turn(news) < own->lost_to ||
 					    news->turn[server] < w->promises->all.turn[server]))
 		promises_break(w, server, "1: a server that has lost the name takes it back");
-	if (w->now < w->hosts[server].started_at + START_WAIT && only_holder(news) != NOBODY &&
-		w->hosts[server].servers[only_holder(news)].unknown)
+	if (must_wait(w, server))
 		promises_break(
 			w, server, "1: a node that has started does not wait for the holder");
 	if (own->beside &&
@@ -505,7 +518,9 @@ static bool is_in_the_way(const struct world *w, int other, int server)
 		return true;
 	if (!host_is_alive(h) || !h->db.socket || is_surely_barred(w, other))
 		return false;
-	return excuse(w, LIMIT_NO_VIPD, h->stopped && own->servers[other].passes) ||
+	return excuse(w, LIMIT_NO_VIPD,
+		       h->stopped && own->servers[other].passes &&
+			       (w->mode != MODE_ANY || holds(&own->news, other))) ||
 	       excuse(w, LIMIT_FULL, h->db.full && h->result.passes) ||
 	       (w->mode == MODE_ANY ? excuse(w, LIMIT_JUST_STARTED,
 					      other < server && h->result.passes &&

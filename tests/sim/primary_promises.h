@@ -33,6 +33,7 @@ struct history {
 	bool yielded;    /* it had the name in a tie, and was a standby then */
 	bool beside;     /* it came back from a restart as a primary beside the holder */
 	int noticed_at;  /* when its node saw that; 0: it has not */
+	bool met_holder; /* its node has seen one pass since it started */
 	bool doubted;    /* its node may have a reason to bar it */
 	int due_at;      /* 2 s after the last reason ended why it need not have the name */
 	int unwell_at;   /* when it last was no primary that passes its check */

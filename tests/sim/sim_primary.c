@@ -115,6 +115,14 @@ static int settled_on(const struct world *w)
 	return server != NOBODY && world_is_primary(w, server) ? server : NOBODY;
 }
 
+static bool is_used(const struct world *w)
+{
+	EACH_NODE (i)
+		if (w->hosts[i].uses != NOBODY)
+			return true;
+	return false;
+}
+
 static bool is_quiet(const struct world *w)
 {
 	EACH_SERVER (s)
@@ -163,6 +171,8 @@ static void settle(struct run *r)
 				  EVENT_PROMOTE, (int)(w->random % N_SERVERS), .then = 2 * SECOND});
 	for (int i = 0; i < START_WAIT && settled_on(w) == NOBODY; i++)
 		pass_time(r, 1);
+	for (int i = 0; i < SECOND && settled_on(w) == NOBODY && is_used(w); i++)
+		pass_time(r, 1); /* it is just settling */
 	if (settled_on(w) == NOBODY && !r->promises.broken)
 		call_operator(r);
 }
