@@ -8,8 +8,10 @@
 #define REIGN_STEP 1000
 #define REIGN_MAX 999999000 /* they read nine digits */
 
+/* NOLINTBEGIN(bugprone-macro-parentheses): `s` is the name that it declares */
 #define EACH_SERVER(s, v) \
 	for (const struct primary_server *s = (v)->servers; s && s < (v)->servers + (v)->n; s++)
+/* NOLINTEND(bugprone-macro-parentheses) */
 
 /* A majority has a node that saw the last change. */
 bool primary_has_heard(bool compared, size_t n_up, size_t n_members, bool waited)
