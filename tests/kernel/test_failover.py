@@ -165,15 +165,12 @@ class Trial:
         with self.event("switchover, old one's vipd stopped", may_lose):
             old.stop_vipd()
             self.group.switch_over(old)
-            wait_used(self.client, self.group.name)  # the old pass ties with the fresh one
-            backend = f"{old.address}:{self.group.port}"
-            done = self.client.vipctl("drain", backend, "--force", json=False)
+            wait_used(self.client, self.group.name)  # the old pass is too old to decide
+            done = self.client.vipctl("primary", self.group.name, self.group.primary().address, json=False)
             assert done.returncode == 0, done
             self.wait_moved()
             start_vipd(old)
-            wait_until(lambda: "is drained by" in old.vipd.output(), "its vipd takes the drain over")
             self.cluster.wait_members(self.cluster.nodes)
-            wait_until(lambda: self.client.vipctl("undrain", backend, json=False).returncode == 0, "the drain ends")
 
 
 def test_patroni(own_cluster):
