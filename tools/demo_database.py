@@ -58,6 +58,6 @@ class DatabaseStory:
         since = time.monotonic()
         self.story.cluster.mend(self.two)
         self.wait_status("several primaries")
-        self.story.show(self.client, "vipctl", "vip", "redis")
+        self.story.show(self.client, "vipctl", "primary", "redis")
         self.story.claim({w.server for w in self.writer.writes(since)} == {self.one.address},
                          f"all writes go on to {self.one.name}, and the status is PROBLEM")

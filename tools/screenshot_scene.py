@@ -46,7 +46,7 @@ def start(cluster: Hosts) -> Any:
     for host in hosts:
         keep(host, "web:8080")
     for host in two, three:
-        keep(host, "db:5432", "--primary", "--check=" + postgres.section().partition("check = ")[2].strip())
+        keep(host, "db:5432", "--primary", "--check=postgres")
     one.load(address_of(one, "web", 3), connections=0, new=40, duration=300)
     Writer(one, postgres, address_of(one, "db", 2))
     return one

@@ -52,6 +52,7 @@ class Lan(Cluster):
 
 
 class Database(Postgres):
+    """It runs beside the machine and has no Unix socket, so the check logs in as vipd at 127.0.0.1."""
     listen = "127.0.0.1,{}"
 
 
@@ -98,6 +99,12 @@ def test_from_bare_hosts_to_https():
         database.promote(replica)
         wait_until(lambda: database_at("db.vip.internal") == database_at("10.0.0.100") == replica.address,
                    "the name follows the primary", PATIENCE)
+
+        database.launch(primary)
+        wait_until(lambda: "has several primaries" in hosts[0].run("vipctl primary db", check=False).stdout,
+                   "the old primary passes its check again", PATIENCE)
+        assert f"{primary.address} is barred" in hosts[0].run("vipctl primary db", check=False).stdout
+        assert database_at("db.vip.internal") == replica.address
 
         [holder] = [h.node for h in hosts if "10.0.0.100/" in h.node.run("ip address").stdout]
         lan.cut(holder)
