@@ -18,6 +18,9 @@
 /* Each node counts its connections once a second, and needs a moment to tell the others. */
 #define COUNTED_AFTER 3.0 /* s */
 #define ASK_EVERY 500000  /* us */
+/* The name of a drained primary moves only when another server's node has heard of the drain, and takes it. */
+#define TAKEN_WITHIN (2 * NSEC_PER_SEC)
+#define ASK_TAKEN_EVERY 100000 /* us */
 
 struct drain_options {
 	bool wait, force, cut;
@@ -149,6 +152,32 @@ static bool is_used(json_object *drain)
 		if (get_bool(json_object_array_get_idx(backends, i), "used"))
 			return true;
 	return false;
+}
+
+static bool has_used_primary(json_object *drain)
+{
+	json_object *backends = get(drain, "backends");
+
+	for (size_t i = 0; i < get_length(backends); i++) {
+		json_object *b = json_object_array_get_idx(backends, i);
+
+		if (get_bool(b, "used") && get_bool(b, "has_primary"))
+			return true;
+	}
+	return false;
+}
+
+/* As ask(), but gives other servers the time to take its names. */
+static int ask_settled(const struct options *o, json_object *what, json_object **ret)
+{
+	nsec_t until = now_ns() + TAKEN_WITHIN;
+	int status;
+
+	while (!(status = ask(o, what, ret)) && has_used_primary(*ret) && now_ns() < until) {
+		json_object_put(STEAL(*ret));
+		usleep(ASK_TAKEN_EVERY);
+	}
+	return status;
 }
 
 static void show_proxy(json_object *drain)
@@ -323,7 +352,7 @@ int run_drain(const struct options *o, int argc, char **argv)
 	if (!status)
 		status = change(o, "drain", &d, &what);
 	if (!status)
-		status = ask(o, what, &drain);
+		status = ask_settled(o, what, &drain);
 	if (!status && !o->json) {
 		disarm_answer(drain);
 		show(drain);

@@ -72,6 +72,7 @@ static void collect(void *userdata, const struct vip *vip, const struct vip_back
 	put_string(o, "task", b->task);
 	put_int(o, "connections", n);
 	put_bool(o, "used", is_used(d, vip, b));
+	put_bool(o, "has_primary", options_or_none(b->options)->primary);
 	json_object_array_add(c->list, o);
 }
 
