@@ -160,14 +160,19 @@ class Trial:
             self.switch_over(may_lose, "switchover with own checks")
             assert_stays(self.client, self.group.name, self.primary)
 
-    def switch_over_without_vipd(self, may_lose=0):
-        old = self.primary
+    def switch_over_without_vipd(self, may_lose=0, closes_port=False):
+        """If other nodes see that the old primary's port closes, the name moves without an operator."""
+        old, name = self.primary, self.group.name
         with self.event("switchover, old one's vipd stopped", may_lose):
             old.stop_vipd()
             self.group.switch_over(old)
-            wait_used(self.client, self.group.name)  # the old pass is too old to decide
-            done = self.client.vipctl("primary", self.group.name, self.group.primary().address, json=False)
-            assert done.returncode == 0, done
+            wait_until(lambda: old.address not in used(self.client, name), "the old pass ends", PATIENCE, 0.2)
+            if not closes_port:
+                assert not used(self.client, name)
+            new = self.group.primary()
+            if not used(self.client, name):
+                done = self.client.vipctl("primary", name, new.address, json=False)
+                assert done.returncode == 0, done
             self.wait_moved()
             start_vipd(old)
             self.cluster.wait_members(self.cluster.nodes)
@@ -185,7 +190,7 @@ def test_patroni(own_cluster):
     trial.switch_over()
     trial.lose_a_host()
     trial.stop_each_vipd()
-    trial.switch_over_without_vipd()
+    trial.switch_over_without_vipd(closes_port=True)
     trial.use_own_checks()
 
 
