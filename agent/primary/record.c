@@ -75,7 +75,8 @@ static bool merge_entry(struct primary_record *r, const struct primary_entry *fr
 	e = &r->entries[at];
 	term = (COMPARE(from->held, e->held) ?: COMPARE(from->since, e->since)
 			?: strcmp(from->by, e->by)) > 0;
-	statement = (COMPARE(from->stated, e->stated) ?: COMPARE(from->statement, e->statement)) > 0;
+	statement =
+		(COMPARE(from->stated, e->stated) ?: COMPARE(from->statement, e->statement)) > 0;
 	if (term) {
 		e->held = from->held;
 		e->since = from->since;

@@ -19,8 +19,8 @@
 /* A server is the same in both address families: it has the main address of its node, or else its own. */
 struct primary_entry {
 	struct service_key server;
-	uint32_t held;  /* the last term in which it had the name; 0: none */
-	uint64_t since; /* when it got that: s since 1970; 0: not known */
+	uint32_t held;               /* the last term in which it had the name; 0: none */
+	uint64_t since;              /* when it got that: s since 1970; 0: not known */
 	char by[PRIMARY_BY_MAX + 1]; /* the operator who gave it; "": it took the name itself */
 	/* What its node has said last, and the term that it knew then. An odd statement bars it. */
 	uint32_t stated, statement;

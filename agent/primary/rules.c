@@ -13,7 +13,7 @@
 	for (const struct primary_server *s = (v)->servers; s && s < (v)->servers + (v)->n; s++)
 /* NOLINTEND(bugprone-macro-parentheses) */
 
-/* A majority has a node that saw the last change. */
+/* In a majority, some node has probably seen the last change, and has told its neighbours. */
 bool primary_has_heard(bool compared, size_t n_up, size_t n_members, bool waited)
 {
 	return waited || (compared && 2 * (n_up + 1) > n_members + 1);

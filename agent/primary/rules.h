@@ -86,7 +86,8 @@ enum primary_standing primary_standing(
 /* One run of its check. */
 struct primary_attempt {
 	enum answer answer;
-	uint64_t socket;    /* that listens, as in struct diag_query; 1: one that is not known; 0: none */
+	uint64_t
+		socket; /* that listens, as in struct diag_query; 1: one that is not known; 0: none */
 	bool built_in;      /* the check comes with vipd, so it has the word "standby" */
 	bool passed_before; /* since its host booted */
 };
@@ -94,10 +95,11 @@ struct primary_attempt {
 /* All zero at a start, but for `standby_socket`, which lasts until a reboot. */
 struct primary_watch {
 	struct primary_attempt last;
-	unsigned int n_failed;   /* attempts in a row, while the same socket listened */
-	unsigned int n_beside;   /* the last of these, while another server passed as the holder */
-	uint64_t standby_socket; /* with which it was a standby. If it passes with that one, it was promoted */
-	bool saw_holder;         /* one has passed */
+	unsigned int n_failed; /* attempts in a row, while the same socket listened */
+	unsigned int n_beside; /* the last of these, while another server passed as the holder */
+	uint64_t
+		standby_socket; /* with which it was a standby. If it passes with that one, it was promoted */
+	bool saw_holder; /* one has passed */
 };
 
 /* Call it once for each attempt, before primary_step(). */

@@ -154,3 +154,21 @@ def test_both_families_follow_one_record_and_one_drain(overlay, services):
     assert vipctl(one, "undrain", f"{two.address}:8080")[0] == 0
     offer(services, two)
     wait_used(overlay.nodes, two)
+
+
+@pytest.mark.overlay(nodes=2)
+def test_the_name_for_reads_avoids_a_barred_primary(overlay, services):
+    old, new = overlay.nodes
+    offer(services, old, new)
+    for n in overlay.nodes:
+        services.write(n, "[read]\nvip = read:8080\nbackup = if primary\n", "read")
+    services.start()
+    wait_used(overlay.nodes, old)
+    (new.dir / "primary").touch()
+    assert vipctl(old, "primary", "db", new.address)[0] == 0
+    services.wait([new], "read.vip.internal:8080", idle=[old])
+    old.stop()
+    services.start(old)
+    services.wait([new], "read.vip.internal:8080", idle=[old])
+    (old.dir / "primary").unlink()
+    services.wait([old], "read.vip.internal:8080", idle=[new])

@@ -172,9 +172,14 @@ void offered_set_backups(struct offered_list *l)
 		if (!o->backup_if_primary)
 			continue;
 		o->options.backup = offered_lacks_primary(l, o);
-		for (size_t k = 0; k < l->n; k++)
-			o->options.backup |=
-				is_primary_for(&l->list[k], o) && may_be_primary(&l->list[k]);
+		for (const struct offered *p = l->list; p < l->list + l->n; p++) {
+			if (!is_primary_for(p, o) || !may_be_primary(p))
+				continue;
+			o->options.backup = true;
+			/* Its data is old, and it would accept writes. This state has weight 0 in all releases. */
+			if (p->words.replaced)
+				o->state = OFFERED_NEVER_PASSED;
+		}
 	}
 }
 
