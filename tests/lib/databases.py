@@ -189,7 +189,9 @@ class MariaDB(Database):
         self.sql(node, f"stop replica; set global read_only = on; change master to master_host = '{primary.address}',"
                        "master_user = 'copier', master_use_gtid = current_pos, master_connect_retry = 1; start replica")
         position = self.sql(primary, "select @@gtid_binlog_pos")
-        assert self.sql(node, f"select master_gtid_wait('{position}', 50)") == "0"
+        # The wait counts only replicated writes, and a former primary has made the last one itself.
+        if position != self.sql(node, "select @@gtid_current_pos"):
+            assert self.sql(node, f"select master_gtid_wait('{position}', 50)") == "0"
 
     def promote(self, node):
         self.sql(node, "stop replica; reset replica all; set global read_only = off")
