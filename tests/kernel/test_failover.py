@@ -301,11 +301,18 @@ def test_galera(own_cluster):
     assert_one_move(old, since)
 
 
+class SmallPostgres(Postgres):
+    """To fill 100 slots keeps a guest so busy that checks time out."""
+
+    def launch(self, node):
+        super().launch(node, "-N", "15")
+
+
 @pytest.mark.skipif(not Postgres.installed, reason="tools/deps database installs the server")
 @pytest.mark.parametrize("own_check", [False, True], ids=["built-in", "own"])
 def test_postgres_without_a_free_slot(own_cluster, own_check):
     a, b, _, client = own_cluster.nodes
-    pg = Postgres()
+    pg = SmallPostgres()
     pg.start(a)
     pg.sql(a, "create role app login")
     pg.start(b, a)

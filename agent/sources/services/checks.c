@@ -103,7 +103,7 @@ static void take_attempt(struct check *k, const char *problem, bool standby)
 	k->result.shaky = problem && k->n_failed < FAILURES && k->result.state == CHECK_HEALTHY;
 	if (!k->result.shaky)
 		set_result(k, problem ? CHECK_UNHEALTHY : CHECK_HEALTHY, problem);
-	if ((news || k->result.shaky != was_shaky || k->result.listener != listener) && k->primary)
+	if (k->result.listener != listener || ((news || k->result.shaky != was_shaky) && k->primary))
 		k->all->changed(k->all->userdata);
 }
 

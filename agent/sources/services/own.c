@@ -173,8 +173,8 @@ static void carry_results(struct offered_list *fresh, const struct offered_list 
 			if (!old->check || !is_same(old, o))
 				continue;
 			o->state = old->state;
+			o->listener = old->listener;
 			if (o->options.primary) {
-				o->listener = old->listener;
 				o->standby_socket = old->standby_socket;
 				o->words = old->words;
 			}
