@@ -222,10 +222,12 @@ static struct check_result result_of(const struct world *w)
 	return list[0];
 }
 
-/* Starts anew with the socket of the last result, so that no pause is waited for, and runs a command with this status. */
+/* Starts anew with the socket of the last result, so that no pause is waited for, and runs a command with this status.
+ * -1: one that runs out of time. */
 static bool passes_after(struct world *w, int status)
 {
-	AUTO_FREE char *command = xasprintf("/bin/sh -c 'exit %d'", status);
+	AUTO_FREE char *command =
+		status < 0 ? xstrdup("/bin/sleep 9") : xasprintf("/bin/sh -c 'exit %d'", status);
 	unsigned int n_changes = w->n_changes;
 
 	checks_free(w->checks);
@@ -260,6 +262,7 @@ static void test_a_primary_that_cannot_tell(void **state)
 	assert_false(passes_after(w, 75)); /* it has not passed yet */
 	assert_true(passes_after(w, 0));
 	assert_true(passes_after(w, 75));
+	assert_false(passes_after(w, -1)); /* the storm that fills its slots also slows the host */
 	assert_true(passes_after(w, 75));
 	assert_false(passes_after(w, 1));
 	assert_false(passes_after(w, 75));

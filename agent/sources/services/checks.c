@@ -35,6 +35,7 @@ struct check {
 	bool unsure;           /* the last attempt could not tell, and counted as a success */
 	bool primary;          /* then a single failure is news */
 	bool tried;
+	bool hung; /* the last attempt ran out of time, which says nothing about the role */
 	struct ip_addr at[2]; /* where a primary of this host may listen */
 	struct check_attempt last;
 	bool gone; /* not offered any more; freed when the attempt has ended, as waiting for a command could take long */
@@ -97,7 +98,8 @@ static void take_attempt(struct check *k, const char *problem, bool standby)
 	uint64_t listener = k->result.listener;
 
 	k->tried = true;
-	k->result.listener = problem ? 0 : k->listener;
+	if (!problem || !k->hung)
+		k->result.listener = problem ? 0 : k->listener;
 	k->result.standby = standby;
 	k->n_failed = standby ? FAILURES : problem ? k->n_failed + 1 : 0;
 	k->result.shaky = problem && k->n_failed < FAILURES && k->result.state == CHECK_HEALTHY;
@@ -176,7 +178,9 @@ static void on_done(void *userdata, enum answer answer, const char *problem)
 	/* One that has failed by its time limit is not slow, but hangs. */
 	k->due = now + pause_after(k, problem && answer != ANSWER_STANDBY ? 0 : now - k->began);
 	k->last = (struct check_attempt){++k->all->n_attempts, answer, find_listener(k)};
-	if (k->last.socket != k->listener) /* nobody knows which server has answered */
+	k->hung = answer == ANSWER_BROKEN && now - k->began >= ATTEMPT_LIMIT;
+	/* With another socket, nobody knows which server has answered. */
+	if (k->hung || k->last.socket != k->listener)
 		k->last.answer = ANSWER_UNSURE;
 	if (answer == ANSWER_STANDBY && !k->primary)
 		problem = NULL;

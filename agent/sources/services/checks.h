@@ -6,7 +6,7 @@
  * says "standby" is healthy, unless it has the option `primary`: then it fails at once.
  *
  * A primary's command may say that it cannot tell, as when PostgreSQL has no slot for it. That counts as a success if the
- * attempt before was one, and the same socket has listened ever since; else as a failure. A server that has been
+ * last attempt that ended in time was one, and the same socket has listened ever since; else as a failure. A server that has been
  * restarted may be a standby now, or empty.
  */
 #include <systemd/sd-event.h>
