@@ -171,7 +171,7 @@ static void report_add(const struct keeper *k, struct primary_report *r, const s
 		s = describe(k, b, &evidence[i]);
 		v->any &= b->options->primary == PRIMARY_ANY;
 		at = array_lower_bound(v->servers, v->n, sizeof(s), &s.id, array_cmp_service);
-		if (at == v->n || !service_key_equal(&v->servers[at].id, &s.id)) {
+		if (!v->servers || at == v->n || !service_key_equal(&v->servers[at].id, &s.id)) {
 			*ARRAY_INSERT(v->servers, v->n, at) = s;
 			*ARRAY_INSERT(r->backends, n, at) = b;
 		} else if (s.passes && !v->servers[at].passes) {

@@ -66,7 +66,7 @@ static bool merge_entry(struct primary_record *r, const struct primary_entry *fr
 	struct primary_entry *e;
 	bool term, statement;
 
-	if (!primary_record_find(r, &from->server)) {
+	if (!r->entries || !primary_record_find(r, &from->server)) {
 		*ARRAY_INSERT(r->entries, r->n, at) = *from;
 		if (r->n > PRIMARY_SERVERS_MAX)
 			drop_oldest(r);

@@ -20,8 +20,10 @@
 #define STORED_AFTER SECOND       /* a document is on the disk */
 #define LATE_MAX (3 * SECOND)     /* of a message in a rough network */
 
+/* NOLINTBEGIN(bugprone-macro-parentheses): they declare their argument */
 #define EACH_SERVER(s) for (int s = 0; s < N_SERVERS; s++)
 #define EACH_NODE(i) for (int i = 0; i < N_NODES; i++)
+/* NOLINTEND(bugprone-macro-parentheses) */
 
 enum mode {
 	MODE_BUILT_IN, /* the check says "standby" */

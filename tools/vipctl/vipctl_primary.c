@@ -74,7 +74,7 @@ static void show(json_object *name)
 	show_holder(name);
 	show_servers(get(name, "servers"));
 	if (get_text(name, "problem", NULL))
-		printf("PROBLEM: it %s.\nFix: %s.\n", get_text(name, "text", "?"),
+		printf("PROBLEM: it %s\nFix: %s\n", get_text(name, "text", "?"),
 			get_text(name, "fix", "?"));
 }
 

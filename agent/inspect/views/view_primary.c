@@ -188,9 +188,8 @@ static char *find_objection(
 	if (s->drained)
 		return xasprintf("%s is drained; undrain it first", text);
 	if (s->old && holder && holder != s && holder->old && holder->passes && !holder->down)
-		return xasprintf(
-			"both servers are on nodes with an older vipd, which choose by themselves; "
-			"run vipctl drain --force %s",
+		return xasprintf("both servers are on nodes with an older vipd, which choose by "
+				 "themselves; run vipctl drain --force %s",
 			endpoint_format(&holder->id.address, holder->id.port, old));
 	return NULL;
 }

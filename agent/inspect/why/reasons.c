@@ -188,8 +188,8 @@ static struct words words_of(
 		return (struct words){
 			"it and another server have taken the name at the same time", SEE_THE_VIP};
 	case REASON_RIVAL:
-		return (struct words){
-			"its check passes, but it does not have the name", SEE_THE_VIP};
+		return (struct words){"its check passes, but it does not have the name",
+			"vipctl primary shows who has it, and who is barred"};
 	case REASON_STANDBY:
 		return (struct words){"it is a standby: another backend is the primary", NULL};
 	case REASON_BACKUP:

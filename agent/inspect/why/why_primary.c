@@ -8,8 +8,8 @@
 #define SEVERAL "several-primaries"
 #define PROMOTE "Promote a standby only when the old primary has stopped"
 
-_Static_assert(HOSTS_STALE_AFTER == PRIMARY_WAIT && PRIMARY_WAIT == 30 * NSEC_PER_SEC,
-	"the words name this time");
+_Static_assert(HOSTS_STALE_AFTER / NSEC_PER_SEC == 30, "the words name this time");
+_Static_assert(PRIMARY_WAIT / NSEC_PER_SEC == 30, "and this one");
 
 struct telling {
 	const struct why_input *in;
@@ -82,8 +82,7 @@ static struct primary_trouble tell_untaken(const struct telling *t)
 			primary_standing(r->record, &r->view, &s->id) == STANDING_FREE)
 			return (struct primary_trouble){SEVERAL,
 				xasprintf("has several primaries: %s and %s pass their checks, and "
-					  "neither "
-					  "has the name, so connections are refused",
+					  "neither has the name, so connections are refused",
 					t->other,
 					endpoint_format(&s->id.address, s->id.port, rival)),
 				xasprintf("make one a standby; or name the right one, as in %s",
@@ -113,22 +112,38 @@ static struct primary_trouble tell_missing(const struct telling *t)
 	} else if (b && b->failing && !b->notes->primary.standby && !holder->down &&
 		   !holder->unwatched &&
 		   !port_state_refuses(readiness_find(t->in->readiness, t->r->vip, b).state)) {
-		trouble.text = xasprintf(
-			"has no primary, so new connections are refused: %s listens and has "
-			"passed its check before, but fails it now%s%s",
-			t->holder, said ? ": " : "", str_or(said, ""));
-		trouble.fix = xstrdup(
-			"find out why its check fails. The server may be well, and keeps its "
-			"open connections");
+		trouble.text =
+			xasprintf("has no primary, so new connections are refused: %s listens and "
+				  "has passed its check before, but fails it now%s%s",
+				t->holder, said ? ": " : "", str_or(said, ""));
+		trouble.fix =
+			xstrdup("remove the cause of that failure, which vipctl primary shows. The "
+				"server may be well, and keeps its open connections");
 	} else {
-		trouble.text = xstrdup(
-			"has no primary, so connections are refused: no server listens on a "
-			"living host and passes its check");
-		trouble.fix = xasprintf(
-			"start the primary%s%s, or correct its check; vipctl primary %s shows "
-			"what each check says. " PROMOTE,
+		trouble.text = xstrdup("has no primary, so connections are refused: no server "
+				       "listens on a living host and passes its check");
+		trouble.fix = xasprintf("start the primary%s%s, or correct its check; vipctl "
+					"primary %s shows what each check says. " PROMOTE,
 			holder ? " " : "", t->holder, t->name);
 	}
+	return trouble;
+}
+
+static struct primary_trouble tell_barred(const struct telling *t)
+{
+	const struct primary_server *holder = t->r->outcome.holder;
+	struct primary_trouble trouble = {"primary-replaced",
+		xasprintf("refuses connections: only %s passes its check, and that server %s",
+			t->other, bar_of_other(t))};
+
+	if (holder && notes_or_none(backend_of(t->r, holder)->notes)->primary.standby)
+		trouble.fix = xasprintf("%s had the name last, and is a standby now. If %s has all "
+					"its writes, run %s; otherwise promote it again",
+			t->holder, t->other, t->command);
+	else
+		trouble.fix = xasprintf("start the primary%s%s, and make %s a standby. To go on "
+					"with it without the primary's writes, run %s",
+			holder ? " " : "", t->holder, t->other, t->command);
 	return trouble;
 }
 
@@ -153,28 +168,19 @@ static struct primary_trouble tell(const struct telling *t)
 	case PRIMARY_STARTING:
 		return (struct primary_trouble){"primary-unknown",
 			xstrdup("refuses connections until this node has heard most others: its "
-				"primary may have "
-				"changed meanwhile"),
+				"primary may have changed meanwhile"),
 			xasprintf("wait, at most 30 s after the start of vipd; or run %s",
 				t->command)};
 	case PRIMARY_MISSING:
 		return tell_missing(t);
 	case PRIMARY_BARRED:
-		return (struct primary_trouble){"primary-replaced",
-			xasprintf(
-				"refuses connections: only %s passes its check, and that server %s",
-				t->other, bar_of_other(t)),
-			xasprintf("start the primary%s%s, and make %s a standby. To go on with it "
-				  "without the "
-				  "primary's writes, run %s",
-				o->holder ? " " : "", t->holder, t->other, t->command)};
+		return o->holder && o->holder->forced ? tell_missing(t) : tell_barred(t);
 	case PRIMARY_UNTAKEN:
 		return tell_untaken(t);
 	case PRIMARY_UNCHECKED:
 		return (struct primary_trouble){SEVERAL,
 			xasprintf("may have several primaries, so connections are refused: %s "
-				  "passes its check, and "
-				  "nobody has checked %s for more than 30 s",
+				  "passes its check, and nobody has checked %s for more than 30 s",
 				t->other, t->holder),
 			xasprintf("start vipd on %s; or, if its server is not the primary any "
 				  "more, run %s",
@@ -183,8 +189,8 @@ static struct primary_trouble tell(const struct telling *t)
 	case PRIMARY_CONFLICT:
 		return (struct primary_trouble){SEVERAL,
 			xstrdup("has several primaries: two servers took the name at the same "
-				"time, and each may "
-				"have writes that the other lacks, so connections are refused"),
+				"time, and each may have writes that the other lacks, so "
+				"connections are refused"),
 			xasprintf("vipctl primary %s lists them. Make one a standby; or name the "
 				  "right one, as in %s",
 				t->name, t->command)};

@@ -73,7 +73,8 @@ static void set_result(struct check *k, enum check_state state, const char *prob
 	bool same = k->result.last == last;
 	nsec_t now = now_ns();
 
-	if (same && (!problem || now < k->told + PROBLEM_KEPT || strcmp(k->problem, problem) == 0))
+	if (same && (!problem || (k->told && now < k->told + PROBLEM_KEPT) ||
+			    strcmp(k->problem, problem) == 0))
 		return;
 	if (problem && k->result.standby)
 		log_notice("service %s: a standby: %s", k->result.name, problem);
@@ -100,6 +101,8 @@ static void take_attempt(struct check *k, const char *problem, bool standby)
 	k->tried = true;
 	if (!problem || !k->hung)
 		k->result.listener = problem ? 0 : k->listener;
+	if (standby != k->result.standby)
+		k->told = 0; /* the old text would contradict the new answer */
 	k->result.standby = standby;
 	k->n_failed = standby ? FAILURES : problem ? k->n_failed + 1 : 0;
 	k->result.shaky = problem && k->n_failed < FAILURES && k->result.state == CHECK_HEALTHY;
