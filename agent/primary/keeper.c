@@ -312,20 +312,21 @@ static struct name *name_of_offer(const struct keeper *k, const struct offered *
 static struct own *get_own(struct keeper *k, const struct name *n, const struct service_key *server,
 	const struct offered *o)
 {
-	for (struct own *own = k->own; own && own < k->own + k->n_own; own++)
-		if (own->name == n->id && service_key_equal(&own->server, server))
-			return own;
-	*ARRAY_ADD(k->own, k->n_own) =
-		(struct own){n->id, *server, .watch.standby_socket = o->standby_socket};
-	return &k->own[k->n_own - 1];
+	struct own *own;
+
+	for (size_t i = 0; i < k->n_own; i++)
+		if (k->own[i].name == n->id && service_key_equal(&k->own[i].server, server))
+			return &k->own[i];
+	own = ARRAY_ADD(k->own, k->n_own);
+	*own = (struct own){n->id, *server, .watch.standby_socket = o->standby_socket};
+	return own;
 }
 
 /* A socket that this host does not show is in a container or on another machine. Then only a closed port tells of a restart. */
 static void take_attempt(const struct keeper *k, struct own *own, const struct primary_report *r,
-	const struct primary_server *s, const struct offered *o)
+	const struct primary_server *s, const struct vip_backend *b, const struct offered *o)
 {
 	const struct check_attempt *a = services_last_attempt(k->services, o);
-	const struct vip_backend *b = r->backends[s - r->view.servers];
 	struct primary_attempt attempt;
 
 	if (!a || a->serial == own->serial)
@@ -365,14 +366,16 @@ static void step_own(struct keeper *k, struct name *n, size_t i)
 	CLEANUP(primary_report_done) struct primary_report r = report_of(k, n);
 	const struct primary_server *s = find_server(&r.view, &id);
 	struct own *own = get_own(k, n, &id, o);
+	const struct vip_backend *b;
 	bool wrote;
 	enum primary_standing standing;
 
-	if (!s)
+	if (!s || !r.backends)
 		return;
-	take_attempt(k, own, &r, s, o);
+	b = r.backends[s - r.view.servers];
+	take_attempt(k, own, &r, s, b, o);
 	wrote = k->heard && take_over_words(n, &id, o);
-	if (node_owns(k->node, &r.backends[s - r.view.servers]->agent))
+	if (node_owns(k->node, &b->agent))
 		wrote |= primary_step(&own->watch, &n->record, &r.view, s, (uint64_t)time(NULL));
 	if (wrote || n->write_at) {
 		k->changed = n->is_author = true;

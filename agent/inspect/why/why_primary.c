@@ -75,6 +75,7 @@ static struct primary_trouble tell_doubled(const struct telling *t)
 static struct primary_trouble tell_untaken(const struct telling *t)
 {
 	const struct primary_report *r = t->r;
+	bool unwatched = r->outcome.other && r->outcome.other->unwatched;
 	char rival[ENDPOINT_STRLEN];
 
 	for (const struct primary_server *s = r->view.servers; s < r->view.servers + r->view.n; s++)
@@ -90,9 +91,9 @@ static struct primary_trouble tell_untaken(const struct telling *t)
 	return (struct primary_trouble){"primary-unknown",
 		xasprintf("refuses connections: %s passes its check, but has not taken the name%s",
 			t->other,
-			r->outcome.other->unwatched ? ", because its vipd does not answer"
-			: r->view.cut_off           ? ", because too few nodes reach each other"
-						    : " yet"),
+			unwatched         ? ", because its vipd does not answer"
+			: r->view.cut_off ? ", because too few nodes reach each other"
+					  : " yet"),
 		xasprintf("if no other server is a primary, run %s", t->command)};
 }
 
@@ -152,7 +153,7 @@ static struct primary_trouble tell(const struct telling *t)
 	const struct primary_outcome *o = &t->r->outcome;
 	char agent[IP_ADDR_STRLEN];
 
-	if (primary_is_served(o->state) && o->holder->down)
+	if (primary_is_served(o->state) && o->holder && o->holder->down)
 		return (struct primary_trouble){"primary-missing",
 			xasprintf("has no primary on a living host, so connections wait for %s",
 				t->holder),
@@ -209,7 +210,8 @@ struct primary_trouble why_primary_trouble(
 		endpoint_format(&holder->id.address, holder->id.port, t.holder);
 	if (other)
 		endpoint_format(&other->id.address, other->id.port, t.other);
-	t.command = command = format_command(&t, other ? other : holder);
+	command = format_command(&t, other ? other : holder);
+	t.command = command;
 	return tell(&t);
 }
 
