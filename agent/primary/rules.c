@@ -98,7 +98,9 @@ struct primary_outcome primary_decide(const struct primary_record *r, const stru
 	if (has_conflict(r, v))
 		return (struct primary_outcome){
 			PRIMARY_CONFLICT, holder, find_holder(r, v, holder)};
-	if (!holder || !holder->passes || holder->forced)
+	/* Among servers of earlier releases, their nodes have moved before the new reign is told. */
+	if (!holder || !holder->passes || holder->forced ||
+		(holder->old && holder->shaky && other && other->old))
 		return (struct primary_outcome){!other    ? PRIMARY_MISSING
 						: is_free ? PRIMARY_UNTAKEN
 							  : PRIMARY_BARRED,

@@ -102,7 +102,7 @@ def test_a_former_primary_of_sticky_clients(cluster, sockets):
     listeners = {n: sockets.listen(n, 7000) for n in (old, new)}
     for n in (old, new):
         (n.dir / "db.conf").write_text(f"[db]\nvip = {FAR}:80\nport = 7000\naffinity = client\nprimary = yes\n"
-                                       f"check = /usr/bin/test -e {n.dir}/primary\n")
+                                       f"check = /usr/bin/test -e {n.dir}/primary || exit 76\n")
         n.start_vipd(services_dir=n.dir)
     cluster.wait_backends(f"tcp {FAR}:80", {f"{old.address}:7000"}, [old, new])
     cluster.wait_members([old, new])

@@ -99,6 +99,7 @@ def test_a_host_that_has_died_stays_out(cluster):
     with Hosts(cluster) as h:
         first, second = h.nodes
         file = second.dir / "all.conf"
+        time.sleep(3.5)  # three failures of this check show a standby
         with h.paused(first):
             file.write_text(file.read_text().replace("/bin/false", f"/usr/bin/test ! -e {second.dir}/stop"))
             h.wait("primary", [second])

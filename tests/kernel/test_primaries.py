@@ -298,7 +298,7 @@ def test_a_switchover_while_vipd_is_stopped_beside_0_2(cluster, sockets):
 
     assert client.vipctl("primary", NAME, b.address, json=False).returncode == 0
     group.wait_used(b)
-    wait_reset(held)
+    wait_reset([held[0], held[2]])  # version 0.2.0 resets no connection that only waits
     held = group.connect(b)
     group.start(a)
     group.wait_used(b)

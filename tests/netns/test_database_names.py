@@ -63,7 +63,8 @@ def test_a_check_asks_another_port_of_the_backends_host(overlay, services):
 
 
 def names(node):
-    return (f"[write]\nvip = write:80\nport = 8080\nprimary = yes\ncheck = /usr/bin/test -e {node.dir}/primary\n"
+    return ("[write]\nvip = write:80\nport = 8080\nprimary = yes\n"
+            f"check = /usr/bin/test -e {node.dir}/primary || exit 76\n"
             "[read]\nvip = read:80\nport = 8080\nbackup = if primary\n")
 
 
@@ -154,7 +155,7 @@ def test_a_family_in_which_only_a_standby_listens_is_unused(overlay, services):
     one, two = overlay.nodes
     for n in overlay.nodes:
         n.run(f"ip address add fd00:9::{n.number + 1}/64 dev eth0 nodad")
-        services.write(n, f"[db]\nvip = db:8080\nprimary = yes\ncheck = /usr/bin/test -e {n.dir}/primary\n")
+        services.write(n, f"[db]\nvip = db:8080\nprimary = yes\ncheck = /usr/bin/test -e {n.dir}/primary || exit 76\n")
 
     def wait(verdict_of_six):
         def agrees(node):

@@ -136,7 +136,7 @@ def test_a_former_primary_loses_only_the_connections_of_that_vip(site):
     flags = {n: site.cluster.dir / f"primary-{n.name}" for n in (a, b)}
     flags[a].touch()
     for node, flag in flags.items():
-        site.offer(node, "db:5432", "--primary", f"--check=/usr/bin/test -e {flag}")
+        site.offer(node, "db:5432", "--primary", f"--check=/usr/bin/test -e {flag} || exit 76")
     site.offer(a, "read:5432")
     create(site, "db", [{"bindPort": port, "protocol": "TCP", "linkBackend": {"defaultBackend": name}}
                         for port, name in ((82, "db"), (83, "read"))],
