@@ -48,7 +48,7 @@ class Site:
         self.cluster, self.client, (self.a, self.b) = cluster, cluster.master, cluster.nodes
         self.key, self.authority = cluster.new_key(), Authority(cluster, VALIDITY)
         for node, name in zip(cluster.nodes, "ab"):
-            node.spawn(f"web-{name}", ["/usr/bin/python3", "-c", SERVER, name, node.address])
+            node.spawn(f"web-{name}", ["/usr/bin/python3", "-c", SERVER, name, node.address, 8080])
             (node.dir / "web.conf").write_text(
                 f"[web]\nvip = {name}:80\nport = 8080\n[db]\nvip = {name}:90\nport = 8080\n")
 
