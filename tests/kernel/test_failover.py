@@ -340,4 +340,6 @@ def test_postgres_without_a_free_slot(own_cluster, own_check):
         wait_used(client, "postgres")
         pg.promote(b)
         wait_used(client, "postgres", b)
-        wait_used(client, "postgres-read", a)
+        # pg_isready needs no slot. The built-in check has not seen this server work since its restart.
+        wait_used(client, "postgres-read", a if own_check else b)
+    wait_used(client, "postgres-read", a)
