@@ -8,17 +8,19 @@
  * firewall accepts the answer. The client's entry is that of a closed connection from the client to the VIP. The one
  * that the tickle would make has the other direction, and would make the client's next SYN from that port invalid.
  *
- * A client may have a new connection from the same port: it repeats a SYN, which IPVS gives to another backend. It gets no
- * tickle then. NAT would change the tickle's port, the client would answer with a reset, and IPVS would take that for the
- * end of the new connection.
+ * A client may have a new connection from the same port: it repeats a SYN, which IPVS gives to another backend. It would answer
+ * a tickle with a reset while it is still connecting, or if NAT changes the tickle's port. IPVS would take that for the end of
+ * the new connection, so it gets no tickle then.
  */
 #include "tickle.h"
 
 #include <errno.h>
 #include <libmnl/libmnl.h>
+#include <linux/inet_diag.h>
 #include <linux/netfilter/nf_conntrack_tcp.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/nfnetlink_conntrack.h>
+#include <linux/sock_diag.h>
 #include <netinet/ip.h>
 #include <netinet/ip6.h>
 #include <netinet/tcp.h>
@@ -46,10 +48,11 @@ static int open_raw(int family)
 
 int tickle_open(struct tickle *t, bool tracked)
 {
-	*t = (struct tickle){.raw4 = open_raw(AF_INET), .raw6 = -1, .conntrack = -1};
+	*t = (struct tickle){.raw4 = open_raw(AF_INET), .raw6 = -1, .conntrack = -1, .diag = -1};
 	if (t->raw4 < 0)
 		return -errno;
 	t->raw6 = open_raw(AF_INET6);
+	t->diag = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
 	if (tracked)
 		t->conntrack = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER);
 	return 0;
@@ -67,6 +70,7 @@ void tickle_close(struct tickle *t)
 	close_one(&t->raw4);
 	close_one(&t->raw6);
 	close_one(&t->conntrack);
+	close_one(&t->diag);
 }
 
 /* --- packets ---------------------------------------------------------------- */
@@ -237,9 +241,31 @@ static bool has_other_backend(const struct tickle *t, const struct vip_connectio
 	       tcp_end_cmp(&now.backend, &c->vip) && tcp_end_cmp(&now.backend, &c->backend);
 }
 
+/* Known only of a socket in this namespace. */
+static bool is_connecting(const struct tickle *t, const struct vip_connection *c)
+{
+	struct {
+		struct nlmsghdr head;
+		struct inet_diag_req_v2 body;
+	} m = {{sizeof(m), SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST},
+		{(uint8_t)c->vip.address.family, IPPROTO_TCP,
+			.id = {htons(c->client.port), htons(c->vip.port),
+				.idiag_cookie = {INET_DIAG_NOCOOKIE, INET_DIAG_NOCOOKIE}}}};
+	struct nlmsghdr answer[ANSWER_MAX / sizeof(struct nlmsghdr)];
+	ssize_t n;
+
+	memcpy(m.body.id.idiag_src, c->client.address.bytes, sizeof(m.body.id.idiag_src));
+	memcpy(m.body.id.idiag_dst, c->vip.address.bytes, sizeof(m.body.id.idiag_dst));
+	if (t->diag < 0 || send(t->diag, &m, sizeof(m), MSG_DONTWAIT) < 0)
+		return false;
+	n = recv(t->diag, answer, sizeof(answer), MSG_DONTWAIT);
+	return mnl_nlmsg_ok(answer, (int)n) && answer->nlmsg_type == SOCK_DIAG_BY_FAMILY &&
+	       ((struct inet_diag_msg *)mnl_nlmsg_get_payload(answer))->idiag_state == TCP_SYN_SENT;
+}
+
 int tickle_client(const struct tickle *t, const struct vip_connection *c, uint32_t number)
 {
-	if (has_other_backend(t, c))
+	if ((c->handshake && is_connecting(t, c)) || has_other_backend(t, c))
 		return 0;
 	track(t, &c->client, &c->vip, TCP_CONNTRACK_CLOSE);
 	return send_packet(t, &c->vip, &c->client, TH_ACK, number);

@@ -11,6 +11,7 @@
 struct tickle {
 	int raw4, raw6; /* -1: the kernel lacks this family */
 	int conntrack;  /* -1: connections are not tracked */
+	int diag;       /* -1: the kernel does not tell of sockets */
 };
 
 /* 0 or a negative errno: -EPERM without CAP_NET_RAW. */

@@ -94,6 +94,37 @@ def test_a_handshake_that_the_listing_sees_unfinished(cluster, containers, socke
         wait_until(lambda: is_reset(client), "the client is reset")
 
 
+def senders(tap):
+    """Of the segments that a raw socket has got."""
+    found = set()
+    while select.select([tap], [], [], 0)[0]:
+        found.add(tap.recvfrom(100)[1][0])
+    return found
+
+
+def test_a_client_that_is_still_connecting_gets_no_tickle(cluster, sockets):
+    """It would answer with a reset. If it has just repeated its SYN, IPVS takes that for the end of the new connection."""
+    node, far = cluster.nodes
+    paper = Paper(node.dir / "tasks.json")
+    offer(paper, node, far, 7000)
+    node.start_vipd(**paper.options, masquerade="no", drain_timeout="0s")
+    wait_programmed(paper, node)
+    listener = sockets.listen(far, 8000)
+    sockets.connect(node, far.address, 7000, sockets.listen(far, 7000))  # ARP needs no packet later
+    with inside(node.netns), socket.socket() as client, socket.socket(type=socket.SOCK_RAW, proto=6) as tap:
+        client.setblocking(False)
+        far.run(MUTE)
+        client.connect_ex((FAR, 80))
+        wait_until(lambda: far.run("ss -Htn state syn-recv").stdout, "the server has the SYN")
+        offer(paper, node, far, 8000)
+        wait_until(lambda: "cut: resetting" in node.vipd.output(), "the cut has begun")
+        for _ in range(15):
+            time.sleep(0.1)
+            assert FAR not in senders(tap)
+        far.run(UNMUTE)
+        wait_until(lambda: select.select([listener], [], [], 0)[0], "the client reaches the next backend")
+
+
 def test_a_former_primary_of_sticky_clients(cluster, sockets):
     old, new = cluster.nodes
     cluster.vipd_options.update(key_file=cluster.new_key(), contacts=old.address, masters=None, ipv6="no",
