@@ -22,6 +22,7 @@
 #include "agent/ingress/pool/candidates.h"
 #include "agent/ingress/tasks.h"
 #include "agent/ingress/vips.h"
+#include "agent/ingress/watchdog.h"
 #include "agent/readiness/maintainer.h"
 
 /* Changes that come together are taken together. */
@@ -59,6 +60,7 @@ struct balancer {
 	struct acme *acme;             /* NULL: no authority gives certificates */
 	struct haproxy_memory *memory; /* the job's, while one runs */
 	struct addresses *addresses;
+	struct watchdog *watchdog;
 	const struct vip_table *table; /* in force; NULL: none yet */
 	struct pool_leftovers *leftovers; /* NULL: none */
 	size_t n;
@@ -497,6 +499,7 @@ static void start_job(struct balancer *b)
 	j->serves_address = serves_address(b);
 	j->memory = b->memory;
 	j->tasks = find_tasks(b);
+	watchdog_set_short(b->watchdog, slots_have_primary(j->tasks));
 	if (b->acme)
 		j->news = acme_take(b->acme);
 	copy_instances(b, j);
@@ -865,6 +868,7 @@ int balancer_new(sd_event *loop, const struct config *config, const struct node 
 	b->memory = haproxy_memory_new();
 	set_paths(b);
 	b->addresses = addresses_new(loop, on_address, b);
+	b->watchdog = watchdog_new(loop);
 	load_instances(b);
 	b->done = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	r = sd_event_add_io(loop, &b->done_source, b->done, EPOLLIN, on_done, b);
@@ -899,6 +903,7 @@ struct balancer *balancer_free(struct balancer *b)
 	free(b->instances);
 	pool_leftovers_free(b->leftovers);
 	addresses_free(b->addresses);
+	watchdog_free(b->watchdog);
 	report_done(&b->report);
 	haproxy_memory_free(b->memory);
 	sd_event_source_disable_unref(b->done_source);

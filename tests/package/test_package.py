@@ -428,6 +428,25 @@ def test_a_unit_offers_its_service_as_the_guide_says(machine):
     wait_until(lambda: "redis" not in machine.run("vipctl vips", check=False).stdout, "it is withdrawn")
 
 
+def hang_beside_a_primary(machine):
+    """The pool has no address that could move, and must not stay with a former primary for long."""
+    def wait_watchdog(limit):
+        wait_until(lambda: machine.show("vipd", "WatchdogUSec") == limit, f"the watchdog has {limit}", PATIENCE, 0.5)
+
+    wait_watchdog("30s")
+    machine.run("vipctl offer db:5432 --port=80 --primary --check=/bin/true; vipctl expose db:5432 --on 0.0.0.0:5433",
+                check=False)
+    wait_watchdog("6s")
+    before = pid(machine)
+    time.sleep(7)
+    assert pid(machine) == before, "the watchdog is fed"
+    machine.run(f"kill -STOP {before}")
+    wait_restarted(machine, before)
+    wait_watchdog("6s")
+    machine.run("vipctl unexpose db:5432 && vipctl withdraw db:5432")
+    wait_watchdog("30s")
+
+
 def test_a_pool_in_the_sandboxes(cluster, machine):
     """vipd-ingress with all that needs rights: ports below 1024, an address of the pool, regular expressions, a secret, a
     certificate by ACME, and HAProxy's restart."""
@@ -454,6 +473,7 @@ def test_a_pool_in_the_sandboxes(cluster, machine):
         wait_until(serves, "the pool serves with the authority's certificate", 4 * PATIENCE, 1)
         machine.run("systemctl kill -s KILL vipd-ingress")
         wait_until(serves, "HAProxy is back", PATIENCE, 0.5)
+        hang_beside_a_primary(machine)
     finally:
         print(machine.run("vipctl pool status lb; journalctl -n 40 -u vipd -u vipd-ingress", check=False).stdout)
         authority.pebble.kill()

@@ -921,10 +921,7 @@ static struct haproxy_report prepare(
 
 static bool may_cut(const struct slots *tasks)
 {
-	for (size_t i = 0; i < tasks->n; i++)
-		if (tasks->groups[i].primary)
-			return true;
-	return tasks->dead.n > 0;
+	return slots_have_primary(tasks) || tasks->dead.n > 0;
 }
 
 /* The current process need not have a slot for the server that a primary has replaced. */

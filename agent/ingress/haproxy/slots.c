@@ -87,6 +87,14 @@ void slots_copy_group(struct slots *to, const struct slot_group *g)
 	slot_group_append(slots_add_group(to, g->name), g);
 }
 
+bool slots_have_primary(const struct slots *s)
+{
+	for (size_t i = 0; i < s->n; i++)
+		if (s->groups[i].primary)
+			return true;
+	return false;
+}
+
 struct slot *slot_group_primary(const struct slot_group *g)
 {
 	for (size_t i = 0; g->primary && i < g->n; i++)

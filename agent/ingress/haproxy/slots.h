@@ -69,6 +69,8 @@ void slots_copy_group(struct slots *to, const struct slot_group *g);
 void slot_group_append(struct slot_group *to, const struct slot_group *g);
 /* The task that a group of a wish has as its primary; NULL: none. */
 struct slot *slot_group_primary(const struct slot_group *g);
+/* Whether a group has the option `primary`. */
+bool slots_have_primary(const struct slots *s);
 /* The first one with this address and port; NULL: none. */
 struct slot *slot_group_find(const struct slot_group *g, const struct slot *like);
 
