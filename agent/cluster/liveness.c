@@ -278,6 +278,15 @@ const struct overlay_node *liveness_find(const struct liveness *l, const struct 
 	return found;
 }
 
+bool liveness_is_one_host(const struct liveness *l, const struct node *self,
+	const struct ip_addr *a, const struct ip_addr *b)
+{
+	const struct overlay_node *n = liveness_find(l, a);
+
+	return ip_addr_equal(a, b) || (n && n == liveness_find(l, b)) ||
+	       (node_owns(self, a) && node_owns(self, b));
+}
+
 const struct overlay_node *liveness_get(const struct liveness *l, uint64_t id)
 {
 	struct known *k = find_known(l, id);

@@ -5,6 +5,7 @@
  * address is down if a node that names it is down, and no node that names it is up, stalled or agentless. (Several
  * nodes may name the same one: that of a bridge, or a machine with an old id.) Pure.
  */
+#include "agent/base/node.h"
 #include "agent/cluster/health.h"
 #include "agent/cluster/overlay/overlay.h"
 
@@ -44,6 +45,9 @@ const struct node_health *liveness_healths(const struct liveness *l, size_t *ret
 const struct node_health *liveness_health(const struct liveness *l, const struct ip_addr *address);
 /* The overlay's node with this address, preferring one that is up, or else was up last; NULL: none names it. */
 const struct overlay_node *liveness_find(const struct liveness *l, const struct ip_addr *address);
+/* Whether both addresses belong to one node of the overlay, or to this host. */
+bool liveness_is_one_host(const struct liveness *l, const struct node *self,
+	const struct ip_addr *a, const struct ip_addr *b);
 /* The overlay's node with this id; NULL: not known. */
 const struct overlay_node *liveness_get(const struct liveness *l, uint64_t id);
 /* The node after `n`, in any order. NULL as an argument: before the first; as the result: after the last. */

@@ -129,6 +129,7 @@ static struct primary_server describe(
 
 	return (struct primary_server){.id = server_of(b),
 		.passes = b->weight && !b->failing && e->port != PORT_UNHEALTHY && !closed,
+		.closed = port_state_refuses(e->port),
 		.shaky = notes->primary.shaky,
 		.down = health == HEALTH_DOWN || health == HEALTH_CONFIRMED,
 		.unknown = b->remembered,
@@ -155,7 +156,7 @@ static struct primary_report report_new(const struct keeper *k, const struct nam
 				   GOSSIP_SELF_WELL}};
 }
 
-/* A server passes if it does in one address family. */
+/* A server passes, or listens, if it does in one address family. */
 static void report_add(const struct keeper *k, struct primary_report *r, const struct vip *vip,
 	const struct evidence *evidence)
 {
@@ -174,7 +175,8 @@ static void report_add(const struct keeper *k, struct primary_report *r, const s
 		if (!v->servers || at == v->n || !service_key_equal(&v->servers[at].id, &s.id)) {
 			*ARRAY_INSERT(v->servers, v->n, at) = s;
 			*ARRAY_INSERT(r->backends, n, at) = b;
-		} else if (s.passes && !v->servers[at].passes) {
+		} else if ((s.passes && !v->servers[at].passes) ||
+			   (v->servers[at].closed && !s.closed && !v->servers[at].passes)) {
 			v->servers[at] = s;
 			r->backends[at] = b;
 		}
@@ -318,13 +320,21 @@ static struct own *get_own(struct keeper *k, const struct name *n, const struct 
 		if (k->own[i].name == n->id && service_key_equal(&k->own[i].server, server))
 			return &k->own[i];
 	own = ARRAY_ADD(k->own, k->n_own);
-	*own = (struct own){n->id, *server, .watch.standby_socket = o->standby_socket};
+	*own = (struct own){n->id, *server,
+		.watch = {.standby_socket = o->standby_socket, .behind = o->words.behind}};
 	return own;
+}
+
+static void forget_own(struct keeper *k, const struct name *n)
+{
+	for (size_t i = k->n_own; i-- > 0;)
+		if (k->own[i].name == n->id)
+			ARRAY_REMOVE(k->own, k->n_own, i);
 }
 
 /* A socket that this host does not show is in a container or on another machine. Then only a closed port tells of a restart. */
 static void take_attempt(const struct keeper *k, struct own *own, const struct primary_report *r,
-	const struct primary_server *s, const struct vip_backend *b, const struct offered *o)
+	const struct primary_server *s, const struct offered *o)
 {
 	const struct check_attempt *a = services_last_attempt(k->services, o);
 	struct primary_attempt attempt;
@@ -334,12 +344,10 @@ static void take_attempt(const struct keeper *k, struct own *own, const struct p
 	attempt = (struct primary_attempt){.answer = a->answer,
 		.socket = a->socket,
 		.built_in = attempt_knows_standby(o->check),
-		.passed_before = o->state == OFFERED_PASSES || o->state == OFFERED_FAILS};
+		.passed_before = o->state == OFFERED_PASSES || o->state == OFFERED_FAILS,
+		.elected = attempt_asks_arbiter(o->check)};
 	if (!a->socket)
-		attempt.socket =
-			a->answer != ANSWER_BROKEN ||
-			!port_state_refuses(
-				readiness_find(checker_readiness(k->checker), r->vip, b).state);
+		attempt.socket = a->answer != ANSWER_BROKEN || !s->closed;
 	own->serial = a->serial;
 	if (own->watch.standby_socket == OFFERED_SOME_SOCKET)
 		own->watch.standby_socket = attempt.socket;
@@ -369,11 +377,12 @@ static void step_own(struct keeper *k, struct name *n, size_t i)
 	const struct vip_backend *b;
 	bool wrote;
 	enum primary_standing standing;
+	struct primary_words words;
 
 	if (!s || !r.backends)
 		return;
 	b = r.backends[s - r.view.servers];
-	take_attempt(k, own, &r, s, b, o);
+	take_attempt(k, own, &r, s, o);
 	wrote = k->heard && take_over_words(n, &id, o);
 	if (node_owns(k->node, &b->agent))
 		wrote |= primary_step(&own->watch, &n->record, &r.view, s, (uint64_t)time(NULL));
@@ -382,11 +391,11 @@ static void step_own(struct keeper *k, struct name *n, size_t i)
 		(void)write_record(k, n);
 	}
 	standing = primary_standing(&n->record, &r.view, &id);
+	words = (struct primary_words){.behind = own->watch.behind,
+		.reign = standing == STANDING_HOLDS ? primary_reign(&n->record) : 0,
+		.replaced = standing >= STANDING_LOST};
 	if (k->heard)
-		services_set_primary(k->services, i,
-			standing == STANDING_HOLDS ? primary_reign(&n->record) : 0,
-			standing == STANDING_LOST || standing == STANDING_RESTARTED,
-			own->watch.standby_socket);
+		services_set_primary(k->services, i, &words, own->watch.standby_socket);
 }
 
 /* ---- time ---- */
@@ -478,6 +487,7 @@ static int on_timer(sd_event_source *source, uint64_t usec, void *userdata)
 		else if (n->write_at && n->write_at <= now_ns())
 			(void)write_record(k, n);
 		if (!n->record.n && !n->vips[0]) {
+			forget_own(k, n);
 			name_done(n);
 			ARRAY_REMOVE(k->names, k->n_names, i);
 		}

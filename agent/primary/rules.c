@@ -153,17 +153,24 @@ void primary_watch_take(struct primary_watch *w, const struct primary_record *r,
 	const struct primary_attempt *attempt)
 {
 	bool failed = attempt->answer == ANSWER_BROKEN && attempt->socket;
+	bool beside = works(v, find_holder(r, v, own));
 
 	if (!failed || attempt->socket != w->last.socket)
 		w->n_failed = w->n_beside = 0;
 	w->last = *attempt;
 	w->n_failed += failed;
-	w->n_beside = failed && works(v, find_holder(r, v, own)) ? w->n_beside + 1 : 0;
+	w->n_beside = failed && beside ? w->n_beside + 1 : 0;
 	if (attempt->socket != w->standby_socket)
 		w->standby_socket = 0;
-	if (attempt->answer == ANSWER_STANDBY ||
+	if (answer_is_standby(attempt->answer) ||
 		(!has_the_word(w, r, own) && w->n_failed >= PRIMARY_FAILURES))
 		w->standby_socket = attempt->socket;
+	w->n_detached = attempt->answer == ANSWER_DETACHED && beside ? w->n_detached + 1 : 0;
+	if (attempt->answer == ANSWER_DETACHED)
+		w->behind |= w->n_detached >= PRIMARY_FAILURES ||
+			     primary_standing(r, v, &own->id) >= STANDING_LOST;
+	if (attempt->answer == ANSWER_STANDBY || attempt->answer == ANSWER_PASSES)
+		w->behind = false;
 }
 
 /* The greater, the better its claim to the next term. 0: it has none. */
@@ -214,6 +221,13 @@ static bool note_standby(struct primary_watch *w, struct primary_record *r,
 	return lifts || speaks;
 }
 
+/* For a server that passes after a restart: its check would have shown a standby first. */
+static bool was_not_promoted(const struct primary_watch *w, const struct primary_record *r,
+	const struct primary_server *own, const struct primary_server *holder)
+{
+	return has_the_word(w, r, own) && !w->last.elected && !holder->forced;
+}
+
 bool primary_step(struct primary_watch *w, struct primary_record *r, const struct primary_view *v,
 	const struct primary_server *own, uint64_t wall)
 {
@@ -228,7 +242,7 @@ bool primary_step(struct primary_watch *w, struct primary_record *r, const struc
 		return note_standby(w, r, v, own);
 	if (w->last.answer != ANSWER_PASSES || (standing == STANDING_HOLDS && !has_conflict(r, v)))
 		return false;
-	if (restarted && works(v, holder)) {
+	if (restarted && holder && (works(v, holder) || was_not_promoted(w, r, own, holder))) {
 		primary_record_state(r, &own->id, true);
 		return true;
 	}

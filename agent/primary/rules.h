@@ -25,6 +25,7 @@
 struct primary_server {
 	struct service_key id;
 	bool passes;    /* its check does, and its port is open, as far as is known */
+	bool closed;    /* its port is */
 	bool shaky;     /* it passes, but its check has failed last */
 	bool down;      /* its host has been silent for HEALTH_PAUSE */
 	bool unknown;   /* only a memory tells of it */
@@ -86,20 +87,23 @@ enum primary_standing primary_standing(
 /* One run of its check. */
 struct primary_attempt {
 	enum answer answer;
-	uint64_t
-		socket; /* that listens, as in struct diag_query; 1: one that is not known; 0: none */
+	/* The one that listens, as in struct diag_query; 1: one that is not known; 0: none. */
+	uint64_t socket;
 	bool built_in;      /* the check comes with vipd, so it has the word "standby" */
 	bool passed_before; /* since its host booted */
+	bool elected;       /* a pass means that a failover tool has chosen this server */
 };
 
-/* All zero at a start, but for `standby_socket`, which lasts until a reboot. */
+/* All zero at a start, but for `standby_socket`, which lasts until a reboot, and `behind`. */
 struct primary_watch {
 	struct primary_attempt last;
-	unsigned int n_failed; /* attempts in a row, while the same socket listened */
-	unsigned int n_beside; /* the last of these, while another server passed as the holder */
-	uint64_t
-		standby_socket; /* with which it was a standby. If it passes with that one, it was promoted */
+	unsigned int n_failed;   /* attempts in a row, while the same socket listened */
+	unsigned int n_beside;   /* the last of these, while another server passed as the holder */
+	unsigned int n_detached; /* answers in a row, while another server passed as the holder */
+	/* With this one it was a standby. If it passes with the same, it was promoted. */
+	uint64_t standby_socket;
 	bool saw_holder; /* one has passed */
+	bool behind;     /* it has missed the holder's writes, and has not followed since */
 };
 
 /* Call it once for each attempt, before primary_step(). */

@@ -16,6 +16,7 @@ bool container_port_equal(const struct container_port *a, const struct container
 struct primary_words {
 	bool shaky;   /* its check has failed last, but not often enough yet */
 	bool standby; /* its check has given that answer last */
+	bool behind;  /* as in struct primary_watch */
 	/* Nodes of earlier releases know no record, and choose by the next two. */
 	uint32_t reign; /* 0: it does not have the name */
 	bool replaced;  /* it must not get it */

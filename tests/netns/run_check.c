@@ -15,6 +15,7 @@ static void on_done(void *userdata, enum answer answer, const char *problem)
 	static const char *const words[] = {[ANSWER_BROKEN] = "broken",
 		[ANSWER_PASSES] = "passes",
 		[ANSWER_STANDBY] = "standby",
+		[ANSWER_DETACHED] = "detached",
 		[ANSWER_UNSURE] = "unsure"};
 
 	printf("%s: %s\n", words[answer], str_or(problem, ""));

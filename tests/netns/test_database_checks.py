@@ -83,7 +83,8 @@ def test_postgres(hosts):
     pg.sql(a, f"create role app login; create role other login password $x${PASSWORD}$x$")
     pg.start(b, a)
     assert a.answer(*check) == "passes:"
-    assert b.answer(*check) == b.answer(*check, "reads") == "standby: PostgreSQL is a standby"
+    b.expect("standby: PostgreSQL is a standby", *check)
+    assert b.answer(*check, "reads") == "standby: PostgreSQL is a standby"
     assert b.answer(*check, at=a) == "passes:"
 
     def restart(host, *more, **other):
@@ -129,6 +130,36 @@ def test_postgres(hosts):
     a.expect(f"broken: {a.address} port 5432: server closed the connection", *check)
 
 
+@needs(Postgres)
+def test_a_postgres_standby_that_cannot_follow(hosts):
+    a, b = hosts
+    pg, check = Postgres(), ("postgres", 5432)
+    pg.start(a)
+    pg.start(b, a)
+    b.expect("standby", *check)
+    pg.processes[a].stop(signal.SIGINT)
+    b.expect("detached: PostgreSQL is a standby, but receives nothing", *check)
+
+    # The former primary has a write that the new one lacks, and becomes its standby without a rewind.
+    pg.promote(b)
+    pg.launch(a)
+    a.expect("passes", *check)
+    pg.sql(a, "insert into t values (1)")
+    pg.processes[a].stop(signal.SIGINT)
+    (pg.data(a) / "standby.signal").touch()
+    pg.launch(a, "-c", f"primary_conninfo=host={b.address}", "-c", "wal_retrieve_retry_interval=200ms")
+    a.expect("detached", *check)
+    assert {a.answer(*check).split(":")[0] for _ in range(20)} == {"detached"}
+    pg.follow(a, b)
+    a.expect("standby", *check)
+
+    # One that replays an archive has no connection to its primary.
+    pg.processes[a].stop(signal.SIGINT)
+    (pg.data(a) / "postgresql.auto.conf").write_text("restore_command = 'false'")
+    pg.launch(a)
+    a.expect("standby", *check)
+
+
 def test_the_file_and_the_client(hosts):
     a, _ = hosts
     path = a.dir / "a b.conf"
@@ -163,7 +194,8 @@ def test_redis(hosts):
     redis, check = Redis(), ("redis", 6379)
     assert a.answer(*check) == f"broken: Could not connect to Redis at {a.address}:6379: Connection refused"
     redis.start(b, a)
-    assert b.answer(*check) == "broken: Redis is a replica, but has no data from its master yet"
+    assert b.answer(*check) == "detached: Redis is a replica, but has no data from its master yet"
+    assert b.answer(*check, "reads") == "broken: Redis is a replica, but has no data from its master yet"
     redis.start(a, more=["--maxclients", "8"])
     assert a.answer(*check) == "passes:"
     b.expect("standby: Redis is a replica", *check, "reads")
@@ -187,10 +219,10 @@ def test_redis(hosts):
         assert a.answer(*check).startswith(answer)
 
     redis.processes[a].stop()
-    b.expect("standby: Redis is a replica; its link to the master is down", *check, "reads")
+    b.expect("detached: Redis is a replica; its link to the master is down", *check, "reads")
     b.run("redis-cli config set replica-serve-stale-data no")
     assert b.answer(*check, "reads").startswith("broken: Redis is a replica without a link")
-    assert b.answer(*check).startswith("standby")
+    assert b.answer(*check).startswith("detached")
 
     redis.promote(b)
     b.run("redis-cli config set busy-reply-threshold 10; redis-cli eval \"for i = 1, 999 do redis.call('set', i, "
@@ -259,7 +291,8 @@ def test_mariadb(hosts):
     db.start(a, more=["--max-connections=10", "--skip-name-resolve=0", "--max-connect-errors=2"])
     db.start(b, a)
     assert a.answer(*check) == a.answer("mysql", 3306) == "passes:"
-    assert b.answer(*check) == b.answer(*check, "reads") == "standby: it is a read-only replica"
+    b.expect("standby: it is a read-only replica", *check)
+    assert b.answer(*check, "reads") == "standby: it is a read-only replica"
     assert a.answer("galera", 3306) == "broken: it is not in the primary component of a Galera cluster"
     a.listen(3307)
     assert a.answer("mariadb", 3307).startswith("broken: ERROR 20"), "the socket is another server's"
@@ -281,10 +314,11 @@ def test_mariadb(hosts):
     assert a.answer(*check).startswith("broken: it is read-only, but replicates from nobody")
     db.processes[a].kill()
     wait_until(lambda: "Connecting" in db.sql(b, "show replica status"), "the replica has lost its primary")
-    assert b.answer(*check, "reads").startswith("standby")
+    assert b.answer(*check, "reads").startswith("detached: it is a read-only replica, but cannot connect")
     for thread in "io_thread", "sql_thread":
         db.sql(b, f"start replica; stop replica {thread}")
-        assert b.answer(*check).startswith("broken: it is read-only, and its replication has stopped")
+        assert b.answer(*check).startswith("detached: it is read-only, and its replication has stopped")
+        assert b.answer(*check, "reads").startswith("broken: it is read-only, and its replication has stopped")
     db.promote(b)
     assert b.answer(*check) == "passes:"
 

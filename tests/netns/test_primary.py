@@ -25,7 +25,8 @@ def offer(services, *servers):
     """The first one is the primary."""
     (servers[0].dir / "primary").touch()
     for n in servers:
-        services.write(n, f"[db]\nvip = db:8080\nprimary = yes\ncheck = /bin/test -e {n.dir}/primary || exit 76\n")
+        services.write(n, f"[db]\nvip = db:8080\nprimary = yes\n"
+                          f"check = /bin/test -e {n.dir}/detached && exit 176; test -e {n.dir}/primary || exit 76\n")
 
 
 def wait_used(nodes, server):
@@ -172,3 +173,67 @@ def test_the_name_for_reads_avoids_a_barred_primary(overlay, services):
     services.wait([new], "read.vip.internal:8080", idle=[old])
     (old.dir / "primary").unlink()
     services.wait([old], "read.vip.internal:8080", idle=[new])
+
+
+def wait_check(node, server, word):
+    def says():
+        (found,) = [s for s in node.ask("/v1/primaries")[0]["servers"] if s["address"] == server.address]
+        assert found["check"] == word
+        return True
+    wait_until(says, f"the check of {server} says {word}")
+
+
+@pytest.mark.overlay(nodes=3)
+def test_a_standby_that_restarts_as_a_primary_takes_nothing_while_the_holder_is_away(overlay, services):
+    holder, standby, client = overlay.nodes
+    offer(services, holder, standby)
+    services.start()
+    wait_used(overlay.nodes, holder)
+    wait_check(client, standby, "standby")
+    overlay.close_ports(holder, standby)
+    (standby.dir / "primary").touch()
+    wait_check(client, standby, "port closed")
+    overlay.open_ports(standby)
+    assert f"vipctl primary {NAME} {standby.address}" in wait_problem(client, "primary-replaced")["fix"]
+    overlay.open_ports(holder)
+    wait_used(overlay.nodes, holder)
+
+
+@pytest.mark.overlay(nodes=2)
+def test_a_standby_that_does_not_follow_the_primary_serves_no_reads(overlay, services):
+    one, two = overlay.nodes
+    read = "read.vip.internal:8080"
+    offer(services, one, two)
+    for n in overlay.nodes:
+        services.write(n, "[read]\nvip = read:8080\nbackup = if primary\n", "read")
+    services.start()
+    services.wait([two], read, idle=[one])
+
+    # It has nobody to follow, so it lacks nothing.
+    overlay.close_ports(one)
+    (two.dir / "detached").touch()
+    time.sleep(5)
+    services.wait([two], read, idle=[one])
+
+    overlay.open_ports(one)
+    services.wait([one], read, idle=[two])
+    assert f"{two.address}:8080" in wait_problem(one, "primary-not-followed")["text"]
+    overlay.close_ports(one)
+    two.stop()
+    new_boot(two)
+    services.start(two)
+    wait_check(one, two, "does not follow")
+    overlay.open_ports(one)
+    (two.dir / "detached").unlink()
+    services.wait([two], read, idle=[one])
+
+    # A former primary stays barred until it follows.
+    (two.dir / "primary").touch()
+    wait_check(one, two, "passes")
+    (one.dir / "detached").touch()
+    wait_used(overlay.nodes, two)
+    wait_check(two, one, "does not follow")
+    assert f"{one.address} is barred" in vipctl(two, "primary", "db")[1]
+    (one.dir / "primary").unlink()
+    (one.dir / "detached").unlink()
+    wait_until(lambda: "barred" not in vipctl(two, "primary", "db")[1], "the bar is lifted")

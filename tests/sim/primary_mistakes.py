@@ -17,6 +17,8 @@ MISTAKES = [
      "1: a server that has lost the name takes it back"),
     ("rules.c", "restarted && holder && holder->passes", "false && holder->passes",
      "1: a server that restarted as a primary beside the holder takes the name"),
+    ("rules.c", "!w->last.elected &&", "false &&",
+     "1: a server takes the name although nobody promoted it"),
     ("rules.c", "return waited || (compared &&", "return true || (compared &&",
      "before it has heard the others"),
     ("rules.c", "(v->any || !s->shaky)", "true",

@@ -17,8 +17,8 @@ const char *const promises_limits[N_LIMITS] = {
 	[LIMIT_NOT_STORED] = "a power cut undoes what a node has neither stored nor told",
 	[LIMIT_BETWEEN_CHECKS] =
 		"a node learns of a restart, a promotion or a demotion only at its next check",
-	[LIMIT_NOT_SEEN_BESIDE] =
-		"a restarted primary is barred only if its node sees it pass beside the holder",
+	[LIMIT_NOT_SEEN_BESIDE] = "with an arbiter or without the word, a restarted primary is "
+				  "barred only beside the holder",
 	[LIMIT_LOOKS_LIKE_STANDBY] =
 		"without the word, a server that listens and fails looks like a standby",
 	[LIMIT_NOT_SEEN_AS_STANDBY] =
@@ -221,7 +221,7 @@ static void count_standby(struct world *w, int server, enum answer answer)
 
 	own->n_standby = shows ? own->n_standby + 1 : 0;
 	own->n_counted = counts ? own->n_counted + 1 : 0;
-	if (own->n_standby >= (plain ? FAILURES : 1))
+	if (own->n_standby >= (plain ? FAILURES : 1) || answer == ANSWER_DETACHED)
 		own->seen_socket = h->db.socket;
 	if (own->n_counted > (!plain ? 1 : h->passed_before ? FAILURES : FAILURES_AFTER_BOOT))
 		own->doubted = false;
@@ -249,7 +249,10 @@ void promises_before_step(struct world *w, int server)
 		note_standby(w->promises, server);
 	if (w->mode == MODE_ANY || h->watch.last.answer != ANSWER_PASSES)
 		return;
-	if (own->seen_socket != own->socket && sees_a_holder(w, server, false))
+	if (own->seen_socket != own->socket &&
+		(sees_a_holder(w, server, false) ||
+			(w->mode == MODE_BUILT_IN && last_turn(&h->news) &&
+				!holds(&h->news, server))))
 		own->doubted = true;
 	if (own->seen_socket != own->socket && sees_a_pass(w, server))
 		own->due_at = w->now + FOLLOWS_WITHIN; /* counts from the holder's third failure */
@@ -342,6 +345,9 @@ static void check_never_back(struct world *w, int server)
 				    last_turn(news) < own->lost_to ||
 					    news->turn[server] < w->promises->all.turn[server]))
 		promises_break(w, server, "1: a server that has lost the name takes it back");
+	if (w->mode == MODE_BUILT_IN && own->seen_socket != own->socket && last_turn(news) &&
+		!news->turn[server])
+		promises_break(w, server, "1: a server takes the name although nobody promoted it");
 	if (must_wait(w, server))
 		promises_break(
 			w, server, "1: a node that has started does not wait for the holder");

@@ -212,7 +212,12 @@ static enum answer ask_database(const struct world *w, int server)
 		return ANSWER_BROKEN;
 	if (db->full)
 		return ANSWER_UNSURE;
-	return db->primary ? ANSWER_PASSES : w->mode == MODE_PLAIN ? ANSWER_BROKEN : ANSWER_STANDBY;
+	if (db->primary || w->mode == MODE_PLAIN)
+		return db->primary ? ANSWER_PASSES : ANSWER_BROKEN;
+	EACH_SERVER (s)
+		if (world_is_primary(w, s) && reaches(w, server, s))
+			return ANSWER_STANDBY;
+	return w->mode == MODE_BUILT_IN ? ANSWER_DETACHED : ANSWER_STANDBY;
 }
 
 static struct primary_attempt run_check(struct world *w, int server)
@@ -227,7 +232,7 @@ static struct primary_attempt run_check(struct world *w, int server)
 	h->db.fails_once = false;
 	h->passed_with = ok ? h->db.socket : 0;
 	h->passed_before |= ok;
-	h->n_failed = ok ? 0 : answer == ANSWER_STANDBY ? CHECK_FAILURES : h->n_failed + 1;
+	h->n_failed = ok ? 0 : answer_is_standby(answer) ? CHECK_FAILURES : h->n_failed + 1;
 	shaky = !ok && h->n_failed < CHECK_FAILURES && h->result.passes;
 	if (h->result.run != h->run || h->result.passes != (ok || shaky) ||
 		h->result.shaky != shaky) {
@@ -235,8 +240,8 @@ static struct primary_attempt run_check(struct world *w, int server)
 		h->peers[server].result = h->result;
 		send_to_all(w, server);
 	}
-	return (struct primary_attempt){
-		answer, h->db.socket, w->mode != MODE_PLAIN, h->passed_before};
+	return (struct primary_attempt){answer, h->db.socket, w->mode != MODE_PLAIN,
+		h->passed_before, w->mode == MODE_ELECTED};
 }
 
 static void step_own(struct world *w, int server)

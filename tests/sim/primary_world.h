@@ -27,6 +27,7 @@
 
 enum mode {
 	MODE_BUILT_IN, /* the check says "standby" */
+	MODE_ELECTED,  /* likewise, and it asks a failover tool */
 	MODE_PLAIN,    /* it fails on a standby */
 	MODE_ANY,      /* primary = any */
 	N_MODES,

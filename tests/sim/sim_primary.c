@@ -236,8 +236,8 @@ static void shorten(struct sequence *q, const char *broken)
 
 static void try(struct sequence q, bool exhaustive)
 {
-	static const char *const modes[N_MODES] = {
-		"built-in checks", "checks without the word", "primary = any"};
+	static const char *const modes[N_MODES] = {"built-in checks", "checks with an arbiter",
+		"checks without the word", "primary = any"};
 	const char *broken = play(&q, exhaustive, false);
 
 	if (!broken)

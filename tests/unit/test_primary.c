@@ -205,6 +205,7 @@ static void test_one_failed_check_gives_a_restarted_server_nothing(void **state)
 {
 	struct group *g = *state;
 
+	g->attempts[1].elected = true;
 	run(g, "pss");
 	g->servers[0].shaky = true;
 	expect(g, "pPs", PRIMARY_DOUBLED, "1xx");
@@ -217,6 +218,15 @@ static void test_one_failed_check_gives_a_restarted_server_nothing(void **state)
 	g->servers[0].shaky = true;
 	expect(g, "pPs", PRIMARY_DOUBLED, "1xx");
 	expect(g, "-ps", PRIMARY_SERVED, "x1x");
+}
+
+static void test_a_restart_is_no_promotion(void **state)
+{
+	struct group *g = *state;
+
+	repeat(g, "pss", 2);
+	expect(g, ".Ps", PRIMARY_BARRED, "0xx");
+	expect(g, "Pps", PRIMARY_DOUBLED, "1xx");
 }
 
 static void test_a_stale_server_hides_no_promotion(void **state)
@@ -330,6 +340,7 @@ int main(void)
 		TEST(test_a_check_without_the_word_counts_failures),
 		TEST(test_the_word_of_another_server_counts),
 		TEST(test_one_failed_check_gives_a_restarted_server_nothing),
+		TEST(test_a_restart_is_no_promotion),
 		TEST(test_a_stale_server_hides_no_promotion),
 		TEST(test_drains_choose_and_lift_no_bar),
 		TEST(test_a_conflict_waits_for_a_demotion),

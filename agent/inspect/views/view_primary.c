@@ -10,7 +10,7 @@
 
 #define AUTO_REPORT CLEANUP(primary_report_done) struct primary_report
 
-static const char *check_word(const struct daemon *d, const struct primary_report *r, size_t i)
+static const char *check_word(const struct primary_report *r, size_t i)
 {
 	const struct primary_server *s = &r->view.servers[i];
 	const struct vip_backend *b = r->backends[i];
@@ -20,8 +20,8 @@ static const char *check_word(const struct daemon *d, const struct primary_repor
 	if (s->passes)
 		return s->shaky ? "failed once" : "passes";
 	if (notes_or_none(b->notes)->primary.standby)
-		return "standby";
-	if (port_state_refuses(readiness_find(checker_readiness(d->checker), r->vip, b).state))
+		return b->notes->primary.behind ? "does not follow" : "standby";
+	if (s->closed)
 		return "port closed";
 	return b->weight_reason == WEIGHT_NO_RESULT ? "no result" : "fails";
 }
@@ -37,7 +37,7 @@ static json_object *server_view(const struct daemon *d, const struct primary_rep
 	put_int(o, "port", s->id.port);
 	put_bool(o, "holds", standing == STANDING_HOLDS);
 	put_string(o, "barred", s->old ? NULL : why_primary_bar(standing));
-	put_string(o, "check", check_word(d, r, i));
+	put_string(o, "check", check_word(r, i));
 	put_string(o, "output", said);
 	put_bool(o, "drained", s->drained);
 	put_bool(o, "vipd_answers", !s->unwatched);
@@ -138,13 +138,9 @@ static const struct vip *find_name(const struct daemon *d, const char *text, cha
 /* By any address of its host. */
 static bool is_server(const struct daemon *d, const struct query *q, const struct primary_server *s)
 {
-	const struct liveness *l = cluster_liveness(d->cluster);
-	const struct overlay_node *n = liveness_find(l, &q->address);
-
 	return (!q->port || q->port == s->id.port) &&
-	       (ip_addr_equal(&q->address, &s->id.address) ||
-		       (n && n == liveness_find(l, &s->id.address)) ||
-		       (node_owns(&d->node, &q->address) && node_owns(&d->node, &s->id.address)));
+	       liveness_is_one_host(
+		       cluster_liveness(d->cluster), &d->node, &q->address, &s->id.address);
 }
 
 /* As find_name(). */
@@ -180,8 +176,8 @@ static char *find_objection(
 
 	endpoint_format(&s->id.address, s->id.port, text);
 	if (!s->passes || s->shaky || s->down)
-		return xasprintf("%s does not pass its check (%s%s%s); %s", text,
-			check_word(d, r, i), said ? ": " : "", str_or(said, ""),
+		return xasprintf("%s does not pass its check (%s%s%s); %s", text, check_word(r, i),
+			said ? ": " : "", str_or(said, ""),
 			s->unwatched  ? "start its host and its vipd first"
 			: r->view.any ? "start it first"
 				      : "promote it first: vipd only moves the name");

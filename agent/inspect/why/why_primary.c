@@ -111,8 +111,7 @@ static struct primary_trouble tell_missing(const struct telling *t)
 		trouble.fix = xasprintf(
 			"vipctl undrain %s; or stop it, and promote a standby", t->holder);
 	} else if (b && b->failing && !b->notes->primary.standby && !holder->down &&
-		   !holder->unwatched &&
-		   !port_state_refuses(readiness_find(t->in->readiness, t->r->vip, b).state)) {
+		   !holder->unwatched && !holder->closed) {
 		trouble.text =
 			xasprintf("has no primary, so new connections are refused: %s listens and "
 				  "has passed its check before, but fails it now%s%s",
@@ -148,6 +147,26 @@ static struct primary_trouble tell_barred(const struct telling *t)
 	return trouble;
 }
 
+static struct primary_trouble tell_behind(const struct telling *t)
+{
+	const struct primary_view *v = &t->r->view;
+	char server[ENDPOINT_STRLEN];
+
+	for (const struct primary_server *s = v->servers; s < v->servers + v->n; s++)
+		if (notes_or_none(backend_of(t->r, s)->notes)->primary.behind && !s->down &&
+			!s->closed && !s->drained)
+			return (struct primary_trouble){"primary-not-followed",
+				xasprintf("has a standby that does not follow its primary: %s "
+					  "misses the writes of %s, and gets no reads",
+					endpoint_format(&s->id.address, s->id.port, server),
+					t->holder),
+				xasprintf("let it replicate from %s; its log says why it does not. "
+					  "A former primary needs a rewind or a new copy first",
+					t->holder),
+				.is_warning = true};
+	return (struct primary_trouble){0};
+}
+
 static struct primary_trouble tell(const struct telling *t)
 {
 	const struct primary_outcome *o = &t->r->outcome;
@@ -163,7 +182,7 @@ static struct primary_trouble tell(const struct telling *t)
 				 : xstrdup("bring its host back. " PROMOTE)};
 	switch (o->state) {
 	case PRIMARY_SERVED:
-		break;
+		return tell_behind(t);
 	case PRIMARY_DOUBLED:
 		return tell_doubled(t);
 	case PRIMARY_STARTING:
@@ -267,9 +286,10 @@ void why_check_primary(struct trace *t)
 	if (!keeper_report(t->in->primaries, t->object->vip, &r))
 		return;
 	trouble = why_primary_trouble(t->in, &r);
-	check_unwatched(t, &r, trouble.id);
+	check_unwatched(t, &r, trouble.id && !trouble.is_warning);
 	if (trouble.id)
-		why_step(t, SEVERITY_ERROR, trouble.fix, "it %s", trouble.text);
+		why_step(t, trouble.is_warning ? SEVERITY_WARNING : SEVERITY_ERROR, trouble.fix,
+			"it %s", trouble.text);
 	else
 		why_step(t, SEVERITY_OK, NULL, "the primary is %s",
 			endpoint_format(

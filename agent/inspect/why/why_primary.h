@@ -5,13 +5,14 @@
 #include "agent/primary/keeper.h"
 
 struct primary_trouble {
-	const char *id; /* of its kind of problem; NULL: there is none */
-	char *text;     /* it follows the name: "has several primaries: ..." */
-	char *fix;      /* the command that ends it */
+	const char *id;  /* of its kind of problem; NULL: there is none */
+	char *text;      /* it follows the name: "has several primaries: ..." */
+	char *fix;       /* the command that ends it */
+	bool is_warning; /* the name works */
 };
 void primary_trouble_done(struct primary_trouble *t);
 
-/* Of `in` it needs `readiness`. With `services`, the text may have the output of a check. */
+/* With `services` in `in`, the text may have the output of a check. */
 struct primary_trouble why_primary_trouble(
 	const struct why_input *in, const struct primary_report *r);
 /* Why a server must not take the name; NULL: it may. */

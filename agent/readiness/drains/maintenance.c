@@ -271,21 +271,14 @@ bool maintenance_is_for(
 }
 
 /* A host's server is the same in both address families. */
-static bool is_same_host(const struct maintenance *m, const struct ip_addr *a, const struct ip_addr *b)
-{
-	const struct overlay_node *n = liveness_find(m->liveness, a);
-
-	return a->family != b->family && (n ? n == liveness_find(m->liveness, b)
-					    : node_owns(m->node, a) && node_owns(m->node, b));
-}
-
 static bool fits(const struct maintenance *m, const struct drained *d,
 	const struct ip_addr *address, uint16_t port, const char *task)
 {
 	return !d->address.family ||
 	       (d->port == port &&
 		       (ip_addr_equal(&d->address, address) ||
-			       (d->all_services && is_same_host(m, &d->address, address))) &&
+			       (d->all_services && d->address.family != address->family &&
+				       liveness_is_one_host(m->liveness, m->node, &d->address, address))) &&
 		       (d->task == listener_task(task) ||
 			       (d->all_services && task_id_is_service(task))));
 }

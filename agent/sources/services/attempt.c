@@ -275,6 +275,8 @@ static void on_ended(void *userdata, const struct process_result *result)
 		a->failure = ANSWER_UNSURE;
 	if (result->status == ATTEMPT_STATUS_STANDBY)
 		a->failure = ANSWER_STANDBY;
+	if (result->status == ATTEMPT_STATUS_DETACHED)
+		a->failure = ANSWER_DETACHED;
 	finish(a, result->status == 0 ? NULL : text);
 }
 
@@ -310,6 +312,14 @@ bool attempt_knows_standby(const char *check)
 	const char *file;
 
 	return database_of(check, &file) != NULL;
+}
+
+bool attempt_asks_arbiter(const char *check)
+{
+	const char *file;
+	const struct database *d = database_of(check, &file);
+
+	return d && d->is_arbiter;
 }
 
 struct attempt *attempt_start(sd_event *loop, const char *check,

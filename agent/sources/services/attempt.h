@@ -22,19 +22,26 @@ struct attempt_target {
 	uint16_t port;
 	bool names_port; /* problems say which port was asked */
 	bool elsewhere;  /* the backend is not on this host */
-	bool primary;    /* else a database says ANSWER_STANDBY only if it can serve reads */
+	bool primary;    /* else a database calls itself a standby only if it can serve reads */
 };
 
-/* Exit statuses of a command. curl and the clients of databases end with neither. */
+/* Exit statuses of a command. curl and the clients of databases end with none of them. */
 #define ATTEMPT_STATUS_UNSURE 75
 #define ATTEMPT_STATUS_STANDBY 76
+#define ATTEMPT_STATUS_DETACHED 176
 
 enum answer {
 	ANSWER_BROKEN,
 	ANSWER_PASSES,
-	ANSWER_STANDBY, /* it works, and follows another server */
-	ANSWER_UNSURE,  /* it cannot tell, as when PostgreSQL has no slot for it */
+	ANSWER_STANDBY,  /* it works, and follows another server */
+	ANSWER_DETACHED, /* it is a standby, but receives nothing */
+	ANSWER_UNSURE,   /* it cannot tell, as when PostgreSQL has no slot for it */
 };
+
+static inline bool answer_is_standby(enum answer a)
+{
+	return a == ANSWER_STANDBY || a == ANSWER_DETACHED;
+}
 
 /* `problem`: one printable line; NULL exactly with ANSWER_PASSES. */
 typedef void attempt_done(void *userdata, enum answer answer, const char *problem);
@@ -48,3 +55,5 @@ struct attempt *attempt_cancel(struct attempt *a); /* takes NULL; returns NULL *
 
 /* Whether a check (may be NULL) is sure to give ANSWER_STANDBY for a standby: those of database.h are. */
 bool attempt_knows_standby(const char *check);
+/* Whether it passes only on the server that a failover tool has chosen. */
+bool attempt_asks_arbiter(const char *check);

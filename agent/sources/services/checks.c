@@ -33,7 +33,6 @@ struct check {
 	unsigned int n_failed; /* in a row */
 	uint64_t listener;     /* when the attempt began */
 	bool unsure;           /* the last attempt could not tell, and counted as a success */
-	bool primary;          /* then a single failure is news */
 	bool tried;
 	bool hung; /* the last attempt ran out of time, which says nothing about the role */
 	struct ip_addr at[2]; /* where a primary of this host may listen */
@@ -108,7 +107,7 @@ static void take_attempt(struct check *k, const char *problem, bool standby)
 	k->result.shaky = problem && k->n_failed < FAILURES && k->result.state == CHECK_HEALTHY;
 	if (!k->result.shaky)
 		set_result(k, problem ? CHECK_UNHEALTHY : CHECK_HEALTHY, problem);
-	if (k->result.listener != listener || ((news || k->result.shaky != was_shaky) && k->primary))
+	if (k->result.listener != listener || ((news || k->result.shaky != was_shaky) && k->target.primary))
 		k->all->changed(k->all->userdata);
 }
 
@@ -135,7 +134,7 @@ static void forget(struct check *k)
 static nsec_t pause_after(const struct check *k, nsec_t took)
 {
 	nsec_t pause = PAUSE + k->all->n * PAUSE_PER_CHECK;
-	nsec_t rest = took * (k->primary ? PAUSE_FACTOR_PRIMARY : PAUSE_FACTOR);
+	nsec_t rest = took * (k->target.primary ? PAUSE_FACTOR_PRIMARY : PAUSE_FACTOR);
 
 	return rest > pause ? rest : pause;
 }
@@ -143,7 +142,7 @@ static nsec_t pause_after(const struct check *k, nsec_t took)
 /* The socket at the port of a primary or a database; 0: this host has none. */
 static uint64_t find_listener(const struct check *k)
 {
-	bool matters = k->primary || attempt_knows_standby(k->check);
+	bool matters = k->target.primary || attempt_knows_standby(k->check);
 	AUTO_CLOSE int fd = matters && !k->target.elsewhere ? diag_open() : -1;
 
 	for (size_t i = 0; fd >= 0 && i < ARRAY_SIZE(k->at); i++) {
@@ -172,6 +171,7 @@ static void on_done(void *userdata, enum answer answer, const char *problem)
 {
 	struct check *k = userdata;
 	nsec_t now = now_ns();
+	bool standby = answer_is_standby(answer);
 
 	k->attempt = NULL;
 	if (k->gone) {
@@ -179,16 +179,15 @@ static void on_done(void *userdata, enum answer answer, const char *problem)
 		return;
 	}
 	/* One that has failed by its time limit is not slow, but hangs. */
-	k->due = now + pause_after(k, problem && answer != ANSWER_STANDBY ? 0 : now - k->began);
+	k->due = now + pause_after(k, problem && !standby ? 0 : now - k->began);
 	k->last = (struct check_attempt){++k->all->n_attempts, answer, find_listener(k)};
 	k->hung = answer == ANSWER_BROKEN && now - k->began >= ATTEMPT_LIMIT;
 	/* With another socket, nobody knows which server has answered. */
 	if (k->hung || k->last.socket != k->listener)
 		k->last.answer = ANSWER_UNSURE;
-	if (answer == ANSWER_STANDBY && !k->primary)
+	if (standby && !k->target.primary)
 		problem = NULL;
-	take_attempt(k, judge_attempt(k, problem, answer == ANSWER_UNSURE),
-		answer == ANSWER_STANDBY && k->primary);
+	take_attempt(k, judge_attempt(k, problem, answer == ANSWER_UNSURE), standby && k->target.primary);
 	set_clock(k->all, 0);
 }
 
@@ -257,7 +256,7 @@ static bool is_same_target(const struct attempt_target *a, const struct attempt_
 static bool is_same(const struct check *k, const struct offered *o, const struct attempt_target *t)
 {
 	return strcmp(k->result.name, o->name) == 0 && strcmp(k->check, o->check) == 0 &&
-	       k->primary == (o->options.primary != PRIMARY_NO) && k->result.port == o->port &&
+	       k->target.primary == t->primary && k->result.port == o->port &&
 	       k->result.protocol == o->protocol && is_same_target(&k->target, t);
 }
 
@@ -268,7 +267,6 @@ static struct check *make(struct checks *c, const struct offered *o, const struc
 	*k = (struct check){.all = c,
 		.check = xstrdup(o->check),
 		.target = *t,
-		.primary = o->options.primary,
 		.result = {.protocol = o->protocol, .port = o->port, .listener = o->listener}};
 	strcpy(k->result.name, o->name);
 	k->result.standby = o->words.standby;
@@ -330,7 +328,7 @@ void checks_set(struct checks *c, const struct offered_list *own)
 bool checks_await_primary(const struct checks *c)
 {
 	for (size_t i = 0; i < c->n; i++)
-		if (c->list[i]->primary && !c->list[i]->gone && !c->list[i]->tried)
+		if (c->list[i]->target.primary && !c->list[i]->gone && !c->list[i]->tried)
 			return true;
 	return false;
 }
@@ -340,7 +338,7 @@ const struct check_attempt *checks_last_attempt(const struct checks *c, const st
 	for (size_t i = 0; i < c->n; i++) {
 		const struct check *k = c->list[i];
 
-		if (k->primary && !k->gone && k->last.serial && k->result.port == o->port &&
+		if (k->target.primary && !k->gone && k->last.serial && k->result.port == o->port &&
 			k->result.protocol == o->protocol && strcmp(k->result.name, o->name) == 0 &&
 			(!o->address.family || ip_addr_equal(&k->target.addresses[k->target.n_addresses - 1], &o->address)))
 			return &k->last;

@@ -12,9 +12,9 @@
 
 static const struct database databases[] = {
 	{"postgres", LOGIN "database "},
-	{"patroni", " host port " TLS},
+	{"patroni", " host port " TLS, true},
 	{"redis", LOGIN TLS},
-	{"sentinel", LOGIN TLS "sentinels master sentinel_user sentinel_password "},
+	{"sentinel", LOGIN TLS "sentinels master sentinel_user sentinel_password ", true},
 	{"mariadb", LOGIN},
 	{"mysql", LOGIN},
 	{"galera", LOGIN},

@@ -16,6 +16,7 @@
 struct database {
 	const char *name;
 	const char *keys; /* of its file; each has a space before and after it */
+	bool is_arbiter;  /* it chooses the primary itself */
 };
 
 /* Whether the value of the key `check` begins with the name of such a check. */

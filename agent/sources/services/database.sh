@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 #
 # The checks of databases that come with vipd. The script is built into vipd, which feeds it to sh once a second. It ends
-# with one of the four answers, and prints one line of up to 119 bytes unless it passes. database_input.c sets:
+# with one of the answers of attempt.h, and prints one line of up to 119 bytes unless it passes. database_input.c sets:
 #
 #   check, file   the check's name and its file
 #   set_KEY       each line of that file
@@ -21,6 +21,9 @@ passes() { exit 0; }
 broken() { say "$@"; exit 1; }
 unsure() { say "$@"; exit 75; }
 standby() { say "$@"; exit 76; }
+detached() { say "$@"; exit 176; }
+# A standby that must serve no reads, even while there is no primary.
+unreadable() { if [ -n "$primary" ]; then detached "$@"; else broken "$@"; fi; }
 
 newline='
 '
@@ -62,6 +65,16 @@ postgres_refused() {
 	broken "$why; set the login in $file"
 }
 
+# A role without rights sees only whether a WAL receiver is connected. One that the primary turns away is so for a moment at
+# each try. One that waits on a timeline which has forked off has received less than the server already had.
+postgres_role="select case
+	when not pg_is_in_recovery() then 'primary'
+	when pg_last_wal_receive_lsn() is null and current_setting('restore_command', true) <> '' then 'standby'
+	when not exists (select from pg_stat_wal_receiver) then 'detached'
+	when pg_sleep(0.05) is null then null
+	when exists (select from pg_stat_wal_receiver) and pg_last_wal_replay_lsn() <= pg_last_wal_receive_lsn() then 'standby'
+	else 'detached' end"
+
 check_postgres() {
 	# Debian's /usr/bin/psql is a Perl script that takes ten times as long.
 	set +f
@@ -73,10 +86,11 @@ check_postgres() {
 		PGHOST=${socket%/*} PGUSER=root
 	fi
 	# A server in crash recovery accepts no connections.
-	said=$("$client" -XAtwc 'select pg_is_in_recovery()' 2>&1)
+	said=$("$client" -XAtwc "$postgres_role" 2>&1)
 	case $newline$said in
-	*"$newline"f) passes ;;
-	*"$newline"t) standby 'PostgreSQL is a standby' ;;
+	*"$newline"primary) passes ;;
+	*"$newline"standby) standby 'PostgreSQL is a standby' ;;
+	*"$newline"detached) detached 'PostgreSQL is a standby, but receives nothing; its log says why' ;;
 	esac
 	postgres_refused "$said"
 }
@@ -150,12 +164,12 @@ redis_replica() {
 	[ "$value" != up ] || standby 'Redis is a replica'
 	field master_link_down_since_seconds
 	case $value in
-	-1 | ??????????*) broken 'Redis is a replica, but has no data from its master yet' ;; # earlier versions count from 1970
+	-1 | ??????????*) unreadable 'Redis is a replica, but has no data from its master yet' ;; # earlier versions count from 1970
 	esac
 	[ -n "$primary" ] || case $(redis_cli "$set_user" "$set_password" '' -h "$host" -p "$port" ping) in
 	*MASTERDOWN*) broken 'Redis is a replica without a link to its master, and serves no stale data' ;;
 	esac
-	standby 'Redis is a replica; its link to the master is down'
+	detached 'Redis is a replica; its link to the master is down'
 }
 
 # Returns if it is a master, or with $busy set if it does not tell.
@@ -291,7 +305,8 @@ check_mysql() {
 	?*) broken "$error" ;;
 	esac
 	case $said in
-	*'_IO_Running: No '* | *'_SQL_Running: No '*) broken 'it is read-only, and its replication has stopped; see show replica status' ;;
+	*'_IO_Running: No '* | *'_SQL_Running: No '*) unreadable 'it is read-only, and its replication has stopped; see show replica status' ;;
+	*'_IO_Running: Connecting '*) detached 'it is a read-only replica, but cannot connect to its primary' ;;
 	*'_SQL_Running: Yes '*) standby 'it is a read-only replica' ;;
 	*) broken 'it is read-only, but replicates from nobody; on the primary: set global read_only = off' ;;
 	esac

@@ -85,7 +85,8 @@ static void restore(struct own_services *o, struct offered service, bool reboote
 	if (rebooted && (service.check || service.state == OFFERED_PASSES)) {
 		service.state = OFFERED_UNTRIED;
 		service.listener = service.standby_socket = 0;
-		service.words = (struct primary_words){.replaced = service.words.replaced,
+		service.words = (struct primary_words){.behind = service.words.behind,
+			.replaced = service.words.replaced,
 			.old = service.words.old && service.words.replaced};
 	}
 	(void)offered_add_copy(service.owner ? &o->tagged : &o->list, &service);
@@ -212,15 +213,15 @@ static void on_checked(void *userdata)
 }
 
 void own_services_set_primary(
-	struct own_services *o, size_t i, uint32_t reign, bool barred, uint64_t standby_socket)
+	struct own_services *o, size_t i, const struct primary_words *now, uint64_t standby_socket)
 {
 	struct offered *service = &o->list.list[i];
 	struct primary_words *w = &service->words;
 
-	if (!w->old && w->reign == reign && w->replaced == barred &&
-		service->standby_socket == standby_socket)
+	if (!w->old && w->reign == now->reign && w->replaced == now->replaced &&
+		w->behind == now->behind && service->standby_socket == standby_socket)
 		return;
-	*w = (struct primary_words){.reign = reign, .replaced = barred};
+	*w = *now;
 	service->standby_socket = standby_socket;
 	on_checked(o);
 }

@@ -30,7 +30,7 @@ void own_services_set_tagged(
 
 /* What the record says of the i-th service of the list. It is kept over a restart, but not over a reboot. */
 void own_services_set_primary(
-	struct own_services *o, size_t i, uint32_t reign, bool barred, uint64_t standby_socket);
+	struct own_services *o, size_t i, const struct primary_words *now, uint64_t standby_socket);
 
 struct target_finder {
 	/* Where a DNAT rule leads from a port of this node; all zero: nowhere. False: that is not known yet. */

@@ -173,11 +173,11 @@ void offered_set_backups(struct offered_list *l)
 			continue;
 		o->options.backup = offered_lacks_primary(l, o);
 		for (const struct offered *p = l->list; p < l->list + l->n; p++) {
-			if (!is_primary_for(p, o) || !may_be_primary(p))
+			if (!is_primary_for(p, o))
 				continue;
-			o->options.backup = true;
-			/* Its data is old, and it would accept writes. This state has weight 0 in all releases. */
-			if (p->words.replaced)
+			o->options.backup |= may_be_primary(p);
+			/* Its data is old. This state has weight 0 in all releases. */
+			if (p->words.behind || (p->words.replaced && may_be_primary(p)))
 				o->state = OFFERED_NEVER_PASSED;
 		}
 	}

@@ -287,9 +287,9 @@ const struct offered_list *services_own(const struct services *s)
 }
 
 void services_set_primary(
-	struct services *s, size_t i, uint32_t reign, bool barred, uint64_t standby_socket)
+	struct services *s, size_t i, const struct primary_words *now, uint64_t standby_socket)
 {
-	own_services_set_primary(s->own, i, reign, barred, standby_socket);
+	own_services_set_primary(s->own, i, now, standby_socket);
 }
 
 const struct check_attempt *services_last_attempt(const struct services *s, const struct offered *o)

@@ -44,7 +44,7 @@ void services_find_targets(struct services *s, const struct target_finder *finde
 const struct offered_list *services_own(const struct services *s);
 /* As own_services_set_primary() and checks_last_attempt(). */
 void services_set_primary(
-	struct services *s, size_t i, uint32_t reign, bool barred, uint64_t standby_socket);
+	struct services *s, size_t i, const struct primary_words *now, uint64_t standby_socket);
 const struct check_attempt *services_last_attempt(const struct services *s, const struct offered *o);
 
 /* How many services are offered, by this node and by all. */

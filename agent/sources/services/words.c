@@ -18,6 +18,8 @@ void words_write(FILE *f, const struct backend_options *options, const struct pr
 		fputs(" replaced=yes", f);
 	if (!w->old)
 		fprintf(f, " says=%s", w->standby ? "standby" : w->shaky ? "shaky" : "ok");
+	if (w->behind)
+		fputs(" behind=yes", f);
 	fputc('\n', f);
 }
 
@@ -26,6 +28,7 @@ struct primary_words words_read(const char *line)
 	const char *reign = strstr(line, " reign=");
 	struct primary_words w = {.old = !strstr(line, " says="),
 		.standby = strstr(line, " says=standby"),
+		.behind = strstr(line, " behind=yes"),
 		.replaced = strstr(line, " replaced=yes")};
 
 	w.shaky = strstr(line, w.old ? " shaky=yes" : " says=shaky");
