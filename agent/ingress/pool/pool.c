@@ -494,6 +494,7 @@ static const struct field document_fields[] = {
 	{"count", FIELD_NUMBER, POOL_AT(count), .min = 0, .max = POOL_COUNT_ALL, .fallback = "1"},
 	{"haproxy", FIELD_OBJECT, POOL_AT(haproxy), .shape = &haproxy_shape, .required = true},
 	{"address", FIELD_TEXT, POOL_AT(address_text), .check = check_own_address},
+	{"address6", FIELD_TEXT, POOL_AT(address6_text), .check = check_own_address},
 	{"haproxyGroups", FIELD_LIST, POOL_AT(groups),
 		.count = offsetof(struct pool_document, pool.n_groups), .check = check_group},
 	{"haproxyPorts", FIELD_TEXT, POOL_AT(ports), .check = check_ports, .restricts = "ports"},
@@ -760,9 +761,9 @@ static char *check_backend(const struct pool_haproxy *h, size_t i)
 }
 
 /* Every node of the pool opens its frontends, but only one has the address. */
-static char *check_listening(const struct pool *p)
+static char *check_listening(const struct pool *p, const struct ip_addr *address, const char *key)
 {
-	const char *any = p->address.family == AF_INET6 ? "::" : "0.0.0.0";
+	const char *any = address->family == AF_INET6 ? "::" : "0.0.0.0";
 	const struct pool_haproxy *h = p->haproxy;
 	bool found = !h->n_frontends;
 
@@ -770,22 +771,33 @@ static char *check_listening(const struct pool *p)
 		struct ip_addr own = {0};
 
 		(void)ip_addr_parse(h->frontends[i].address, &own);
-		if (ip_addr_equal(&own, &p->address) &&
+		if (ip_addr_equal(&own, address) &&
 			strstr(str_or(h->frontends[i].bind_options, ""), "transparent"))
 			found = true;
-		else if (ip_addr_equal(&own, &p->address))
+		else if (ip_addr_equal(&own, address))
 			return wrong(
 				"haproxy.frontends[%zu].bindAddress: is the pool's own address, "
 				"which only one node has; use %s",
 				i, any);
 		found |= strcmp(h->frontends[i].address, any) == 0;
 	}
-	return found ? NULL : wrong("address: no frontend has the bindAddress %s", any);
+	return found ? NULL : wrong("%s: no frontend has the bindAddress %s", key, any);
+}
+
+static char *check_addresses(const struct pool *p)
+{
+	char *error = p->address.family ? check_listening(p, &p->address, "address") : NULL;
+
+	if (error || !p->address6.family)
+		return error;
+	if (p->address.family != AF_INET || p->address6.family != AF_INET6)
+		return wrong("address6: is for an address of IPv6 beside an `address` of IPv4");
+	return check_listening(p, &p->address6, "address6");
 }
 
 static char *check_pool(const struct pool *p)
 {
-	char *error = p->address.family ? check_listening(p) : NULL;
+	char *error = check_addresses(p);
 
 	if (!error && p->haproxy->n_backends > POOL_BACKENDS_MAX)
 		return wrong("haproxy.backends: a pool can have at most %d; make several pools",
@@ -860,6 +872,13 @@ static void set_router_policy(struct pool *p, struct arena *arena)
 	p->routers.has_https |= p->routers.is_behind_tls;
 }
 
+static struct ip_addr own_address(const char *text)
+{
+	struct prefix own;
+
+	return text && prefix_parse(text, &own) == 0 ? own.address : (struct ip_addr){0};
+}
+
 static struct pool *parse(const char *text, size_t n, bool is_new, char **ret_error)
 {
 	struct json_document *d = xcalloc(1, sizeof(*d));
@@ -876,13 +895,9 @@ static struct pool *parse(const char *text, size_t n, bool is_new, char **ret_er
 		d->error = STEAL(d->objection);
 		read = NULL;
 	}
-	if (read && read->pool.address_text) {
-		struct prefix own;
-
-		if (prefix_parse(read->pool.address_text, &own) == 0)
-			read->pool.address = own.address;
-	}
 	if (read) {
+		read->pool.address = own_address(read->pool.address_text);
+		read->pool.address6 = own_address(read->pool.address6_text);
 		read->pool.document = d;
 		d->error = check_pool(&read->pool);
 	}

@@ -216,6 +216,9 @@ struct pool {
 	/* An addition to Edge-LB's format: an address of the pool's own, which one of its nodes has at a time. */
 	const char *address_text;
 	struct ip_addr address; /* AF_UNSPEC: none */
+	/* One of IPv6 beside an `address` of IPv4. The same node has both. */
+	const char *address6_text;
+	struct ip_addr address6;
 	/* Additions to Edge-LB's format: applications with a label for one of these groups publish themselves by this pool
 	 * (labels.h), and may open these ports. */
 	size_t n_groups;
