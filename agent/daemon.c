@@ -528,6 +528,25 @@ static void open_cluster(struct daemon *d, sd_event *loop)
 		loop, d->config->state_dir, d->cluster, d->facts, &d->node, d->checker);
 }
 
+static void renew_sessions(void *sessions)
+{
+	sessions_renew(sessions);
+}
+
+static uint32_t take_sessions(void *sessions, const struct ip_addr *address, uint16_t port)
+{
+	return sessions_take(sessions, address, port);
+}
+
+static void open_remaining(struct daemon *d, sd_event *loop)
+{
+	AUTO_FREE char *master = xasprintf("%s/master.sock", d->config->ingress_dir);
+
+	d->sessions = sessions_new(master);
+	d->remaining = remaining_new(loop, d->facts, &d->forwarding,
+		(struct direct_connections){renew_sessions, take_sessions, d->sessions});
+}
+
 static int open_kernel(struct daemon *d, sd_event *loop)
 {
 	const struct forwarding_handler handler = {.reserved = get_reserved,
@@ -540,7 +559,7 @@ static int open_kernel(struct daemon *d, sd_event *loop)
 		&d->forwarding, loop, d->config, &d->node, d->cluster, d->checker, &handler);
 
 	d->meter = meter_new(d->forwarding.auditor, d->config->device);
-	d->remaining = remaining_new(loop, d->facts, &d->forwarding);
+	open_remaining(d, loop);
 	return r;
 }
 
@@ -724,6 +743,7 @@ static void stop(struct life *l)
 	dns_free(d->dns);
 	wanted_unref(d->dns_wanted);
 	remaining_free(d->remaining);
+	sessions_free(d->sessions);
 	forwarding_done(&d->forwarding);
 	meter_free(d->meter);
 	checker_free(d->checker);

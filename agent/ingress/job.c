@@ -4,6 +4,7 @@
 #include "agent/ingress/acme/hosts.h"
 #include "agent/ingress/haproxy/faults.h"
 #include "agent/ingress/haproxy/folder.h"
+#include "agent/ingress/haproxy/own_certificates.h"
 #include "agent/ingress/haproxy/runtime.h"
 #include "agent/ingress/haproxy/served.h"
 
@@ -250,9 +251,11 @@ static void find_faults(struct job *j)
 		AUTO_FREE char *error = NULL;
 		struct pool *p = i->text ? pool_parse(i->text, strlen(i->text), &error) : NULL;
 
-		if (p)
+		if (p) {
 			i->faults = faults_find(
 				j->settings.folder, p, fresh ? fresh : j->report.had, j->tasks);
+			own_certificates_report(&j->settings, p, i->faults);
+		}
 		pool_free(p);
 	}
 	slots_free(fresh);

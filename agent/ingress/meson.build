@@ -4,10 +4,11 @@ dep_pcre2 = dependency('libpcre2-8')
 dep_zlib = dependency('zlib')
 lib_ingress = static_library('ingress',
   'acme/certificate.c', 'acme/certificates.c', 'acme/hosts.c',
-  'haproxy/cuts.c', 'haproxy/folder.c', 'haproxy/haproxy.c', 'haproxy/haproxy_config.c', 'haproxy/map.c', 'haproxy/reloads.c',
-  'haproxy/returns.c', 'haproxy/runtime.c', 'haproxy/served.c', 'haproxy/slots.c', 'haproxy/spares.c',
+  'haproxy/cuts.c', 'haproxy/dispatch.c', 'haproxy/folder.c', 'haproxy/haproxy.c', 'haproxy/haproxy_config.c', 'haproxy/map.c', 'haproxy/own_certificates.c',
+  'haproxy/reloads.c',
+  'haproxy/returns.c', 'haproxy/runtime.c', 'haproxy/served.c', 'haproxy/slots.c', 'haproxy/spares.c', 'haproxy/syntax.c',
   'labels/wish.c',
-  'pool/document.c', 'pool/packed.c', 'pool/pattern.c', 'pool/pool.c', 'pool/report.c', 'pool/route.c', 'pool/select.c',
+  'pool/document.c', 'pool/packed.c', 'pool/pattern.c', 'pool/pool.c', 'pool/raw.c', 'pool/report.c', 'pool/route.c', 'pool/select.c',
   dependencies: [dep_table, dep_base, dep_json, dep_pcre2, dep_sodium, dep_gnutls, dep_zlib],
   include_directories: root_inc,
   implicit_include_directories: false)
@@ -20,7 +21,7 @@ order_script = custom_target('order_script', input: [embed, 'acme/order.py'], ou
 lib_balancer = static_library('balancer',
   'acme/acme.c', 'acme/retry_after.c', 'acme/order.c', 'acme/renewals.c', order_script,
   'address.c', 'balancer.c', 'census.c', 'instance.c', 'job.c', 'leftovers.c', 'tasks.c', 'vips.c', 'watchdog.c',
-  'haproxy/faults.c', 'haproxy/statistics.c',
+  'haproxy/faults.c', 'haproxy/sessions.c', 'haproxy/statistics.c',
   'labels/deployment.c', 'labels/grant.c', 'labels/expiry.c', 'labels/labels.c', 'labels/routing.c', 'labels/templates.c',
   'pool/candidates.c', 'pool/placement.c', 'pool/pools.c', 'pool/selection.c', 'pool/updates.c',
   dependencies: [dep_readiness, dep_ingress],

@@ -9,6 +9,7 @@
 #include "agent/dns/resolved.h"
 #include "agent/ingress/balancer.h"
 #include "agent/ingress/census.h"
+#include "agent/ingress/haproxy/sessions.h"
 #include "agent/ingress/haproxy/statistics.h"
 #include "agent/ingress/labels/expiry.h"
 #include "agent/ingress/pool/selection.h"
@@ -37,6 +38,7 @@ struct daemon {
 	struct maintainer *maintainer;
 	struct keeper *primaries;
 	struct remaining *remaining;
+	struct sessions *sessions;
 	struct intake intake;         /* where the table comes from */
 	struct forwarding forwarding; /* the kernel */
 	struct dns *dns;

@@ -34,6 +34,7 @@ struct report {
 struct remaining {
 	struct facts *facts;
 	const struct forwarding *forwarding;
+	struct direct_connections direct;
 	sd_event_source *timer;
 	struct uses own;
 	size_t n_seen; /* services of this round that have been asked about */
@@ -80,6 +81,9 @@ static void count(void *userdata, const struct vip *vip, const struct vip_backen
 		svc ? service_find_destination(svc, &b->address, b->port) : NULL;
 	uint32_t n = (d ? d->n_active : 0) + (old && old != d ? old->n_active : 0);
 
+	if (vip->key.protocol == IPPROTO_TCP)
+		n += r->direct.take(r->direct.userdata, &b->address, b->port) +
+		     (local ? r->direct.take(r->direct.userdata, &b->local_address, b->local_port) : 0);
 	if (n > 0)
 		add_use(&r->own, &(struct use){vip->key, b->address, b->port, n});
 }
@@ -125,6 +129,8 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 		timer_at(r->timer, now_ns() + NEXT_SERVICES);
 	} else {
 		r->n_seen = r->own.n = 0;
+		if (keys.n > 0)
+			r->direct.renew(r->direct.userdata);
 		readiness_each_drained(readiness, count, r);
 		tell_others(r);
 		if (keys.n > 0)
@@ -230,13 +236,14 @@ uint64_t remaining_count(
 
 /* --- life ------------------------------------------------------------------ */
 
-struct remaining *remaining_new(
-	sd_event *loop, struct facts *facts, const struct forwarding *forwarding)
+struct remaining *remaining_new(sd_event *loop, struct facts *facts,
+	const struct forwarding *forwarding, struct direct_connections direct)
 {
 	struct remaining *r = xcalloc(1, sizeof(*r));
 
 	r->facts = facts;
 	r->forwarding = forwarding;
+	r->direct = direct;
 	r->timer = loop_timer(loop, on_time, r);
 	facts_listen(facts, on_fact, r);
 	return r;

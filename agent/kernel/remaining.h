@@ -14,9 +14,16 @@
 
 struct remaining;
 
+/* This node's connections to backends that pass no VIP: those of its pools. */
+struct direct_connections {
+	void (*renew)(void *userdata); /* before each count */
+	uint32_t (*take)(void *userdata, const struct ip_addr *address, uint16_t port);
+	void *userdata;
+};
+
 /* All must outlive it. */
-struct remaining *remaining_new(
-	sd_event *loop, struct facts *facts, const struct forwarding *forwarding);
+struct remaining *remaining_new(sd_event *loop, struct facts *facts,
+	const struct forwarding *forwarding, struct direct_connections direct);
 struct remaining *remaining_free(struct remaining *r); /* takes NULL; returns NULL */
 /* Something may have been drained: counts now. */
 void remaining_look(struct remaining *r);

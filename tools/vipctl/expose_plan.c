@@ -7,6 +7,7 @@
 #include "agent/base/util.h"
 #include "agent/ingress/pool/pool.h"
 #include "answer.h"
+#include "exposure_options.h"
 
 /* A pool of the cluster, or one that is about to be made. */
 struct known {
@@ -55,7 +56,8 @@ static const char *with_length(const char *old, const char *typed)
 static struct known *find_by_address(const struct planner *p, const char *address)
 {
 	for (size_t i = 0; i < p->n; i++)
-		if (is_same_address(p->list[i].x.address, address))
+		if (is_same_address(p->list[i].x.address, address) ||
+			is_same_address(p->list[i].x.address6, address))
 			return &p->list[i];
 	return NULL;
 }
@@ -89,7 +91,7 @@ static struct known *find_web_pool(struct planner *p)
 			return &p->list[i];
 	if (at_address && at_address->is_own)
 		return at_address;
-	return find_or_make(p, p->request->marathon_lb ? EXPOSURE_MARATHON_POOL : EXPOSURE_POOL);
+	return find_or_make(p, p->request->marathon_lb ? POOL_OF_MARATHON_LB : POOL_OF_SITES);
 }
 
 /* ---- what is in the way ---- */
@@ -128,7 +130,7 @@ static char *say_taken(const struct known *k, const char *bound, int port)
 		return say_foreign(k, what);
 	if (e)
 		return xasprintf("pool %s %s: it leads to %s.\nTo free it: vipctl unexpose %s",
-			k->x.name, what, e->vip, text);
+			k->x.name, what, entrance_target(e), text);
 	return xasprintf(
 		"pool %s %s, for host names.\nUse --https NAME, or another port.", k->x.name, what);
 }
@@ -151,7 +153,7 @@ static bool check_port(
 static bool check_web(struct planner *p, const struct known *k)
 {
 	const struct known *but = k->is_own && exposure_has_web(&k->x) ? k : NULL;
-	bool six = strchr(str_or(p->request->address, ""), ':');
+	bool six = p->request->address6 || strchr(str_or(p->request->address, ""), ':');
 
 	if (!check_port(p, "0.0.0.0", 80, 1, but) || !check_port(p, "0.0.0.0", 443, 1, but) ||
 		(six && (!check_port(p, "::", 80, 1, but) || !check_port(p, "::", 443, 1, but))))
@@ -191,6 +193,8 @@ static bool take_address(struct planner *p, struct known *k)
 
 	if (!address)
 		return true;
+	if (other == k && is_same_address(k->x.address6, address))
+		return true;
 	if (other == k) {
 		k->x.address = with_length(k->x.address, address);
 		return true;
@@ -204,10 +208,32 @@ static bool take_address(struct planner *p, struct known *k)
 	if (k->x.address && !may_move(p, k))
 		return refuse(
 			p, xasprintf("all host names share one address, and clients use %s now.\n"
-				     "Leave out --address. To move all of them, change \"address\" "
+				     "Leave out --address, or give both to add one of the other "
+				     "family.\n"
+				     "To move all of them, change \"address\" "
 				     "(vipctl pool show %s, vipctl pool update).",
 				   k->x.address, k->x.name));
 	k->x.address = address;
+	k->x.address6 = strchr(address, ':') ? NULL : k->x.address6;
+	return true;
+}
+
+static bool take_address6(struct planner *p, struct known *k)
+{
+	const char *address = p->request->address6;
+	const struct known *other = find_by_address(p, address);
+
+	if (!address)
+		return true;
+	if (other && other != k)
+		return refuse(p, xasprintf("pool %s has the address %s", other->x.name, address));
+	if (!other && k->x.address6 && !may_move(p, k))
+		return refuse(p, xasprintf("all host names share one address of IPv6, and clients "
+					   "use %s now",
+					 k->x.address6));
+	if (is_same_address(k->x.address, address)) /* it was the only one */
+		k->x.address = NULL;
+	k->x.address6 = address;
 	return true;
 }
 
@@ -233,7 +259,37 @@ static void settle_own(struct planner *p, const struct known *k)
 static void note_old(struct planner *p, const struct entrance *e)
 {
 	p->plan.entrance = entrance_text(e);
-	p->plan.old_vip = xstrdup(e->vip);
+	p->plan.old_vip = xstrdup(entrance_target(e));
+}
+
+/* Takes the line over. */
+static void remark(struct planner *p, char *line)
+{
+	AUTO_FREE char *before = p->plan.remarks, *added = line;
+
+	p->plan.remarks = xasprintf("%s%s\n", str_or(before, ""), added);
+}
+
+/* The command says all about an entrance. But a forgotten option must not open it to everybody. */
+static void put_entrance(struct planner *p, struct known *k)
+{
+	struct entrance e = p->request->entrance;
+	const struct entrance *old = exposure_find(&k->x, &e);
+	const struct entrance *host = exposure_find(&k->x, &(struct entrance){.host = e.host});
+	AUTO_FREE char *text = entrance_text(&e), *before = NULL, *now = NULL;
+
+	if (old && old->options.allow && !e.options.allow && !p->request->opens) {
+		e.options.allow = old->options.allow;
+		remark(p, xasprintf("%s stays open only to %s; --allow=all ends that.", text,
+				  e.options.allow));
+	}
+	if (e.path && host && host->options.allow && !e.options.allow)
+		remark(p, xasprintf("%s is open to all, although %s is not.", text, e.host));
+	before = entrance_options_text(old ? &old->options : &e.options);
+	now = entrance_options_text(&e.options);
+	if (*before && strcmp(before, now) != 0)
+		remark(p, xasprintf("Its options were: %s", before));
+	exposure_put(&k->x, &e);
 }
 
 static void plan_name(struct planner *p)
@@ -241,13 +297,23 @@ static void plan_name(struct planner *p)
 	const struct entrance *e = &p->request->entrance, *old;
 	struct known *k = find_web_pool(p);
 
-	if (!check_web(p, k) || !take_address(p, k))
+	if (!check_web(p, k) || !take_address6(p, k) || !take_address(p, k))
 		return;
+	if (p->request->proxies)
+		k->x.proxies = *p->request->proxies ? p->request->proxies : NULL;
 	old = exposure_find(&k->x, e);
-	if (old && strcmp(old->vip, e->vip) != 0)
+	if (old && strcmp(entrance_target(old), entrance_target(e)) != 0)
 		note_old(p, old);
-	exposure_put(&k->x, e);
+	put_entrance(p, k);
 	settle_own(p, k);
+}
+
+/* Where none are wanted, any will do. */
+static bool has_options(const struct entrance *e, const struct entrance_options *wanted)
+{
+	AUTO_FREE char *a = entrance_options_text(&e->options), *b = entrance_options_text(wanted);
+
+	return !*b || strcmp(a, b) == 0;
 }
 
 /* A pool with fewer nodes leaves the port free on the others. */
@@ -265,13 +331,15 @@ static void plan_port(struct planner *p)
 	same = old && (strcmp(old->vip, e->vip) == 0 || strcmp(old->vip, r->typed_vip) == 0);
 	if (!same && !check_port(p, e->host, e->port, POOL_COUNT_ALL, NULL))
 		return;
-	if (same && !k->is_own) {
+	if (same && !k->is_own && !has_options(old, &e->options)) {
+		refuse(p, say_foreign(k, "has that port with other options"));
+	} else if (same && !k->is_own) {
 		settle(p, k, NULL);
 	} else if (!same && k->pool && !is_same_address(k->x.address, r->address)) {
 		refuse(p, xasprintf("pool %s exists already", name));
 	} else if (k->is_own) {
 		k->x.address = with_length(k->x.address, r->address);
-		exposure_put(&k->x, e);
+		put_entrance(p, k);
 		settle_own(p, k);
 	} else { /* what a person has changed in it stays */
 		json_object *copy = json_tokener_parse(json_object_to_json_string(document_of(k)));
@@ -287,9 +355,9 @@ static void plan_labels(struct planner *p)
 	const struct expose_request *r = p->request;
 	struct known *k = find_web_pool(p);
 
-	if (r->marathon_lb && find_by_name(p, EXPOSURE_MARATHON_POOL)) {
+	if (r->marathon_lb && find_by_name(p, POOL_OF_MARATHON_LB)) {
 		p->plan.is_done = true;
-		refuse(p, xstrdup("pool " EXPOSURE_MARATHON_POOL " exists already"));
+		refuse(p, xstrdup("pool " POOL_OF_MARATHON_LB " exists already"));
 		return;
 	}
 	if (!r->marathon_lb && !check_web(p, k))
@@ -327,9 +395,10 @@ static char *list_entrances(const struct planner *p, const char *vip)
 	for (const struct known *k = p->list; k < p->list + p->n; k++)
 		for (size_t i = 0; k->is_own && i < k->x.n; i++) {
 			AUTO_FREE char *text = entrance_text(&k->x.list[i]);
+			const char *target = entrance_target(&k->x.list[i]);
 
-			if (!vip || strcmp(k->x.list[i].vip, vip) == 0)
-				fprintf(out, "\n  %s leads to %s", text, k->x.list[i].vip);
+			if (!vip || strcmp(str_or(k->x.list[i].vip, ""), vip) == 0)
+				fprintf(out, "\n  %s leads to %s", text, target);
 		}
 	fclose(out);
 	return lines;
@@ -390,5 +459,6 @@ void expose_plan_done(struct expose_plan *p)
 	free(p->document);
 	free(p->entrance);
 	free(p->old_vip);
+	free(p->remarks);
 	*p = (struct expose_plan){0};
 }

@@ -8,7 +8,10 @@ struct expose_request {
 	struct entrance entrance;
 	const char *typed_vip; /* entrance.vip may be its whole name */
 	const char *address;   /* valid; NULL: the pool keeps what it has */
-	const char *ports;     /* of labels; NULL: likewise */
+	const char *address6;  /* likewise; only beside an `address` of IPv4 */
+	const char *proxies;   /* likewise; "": none any more */
+	bool opens; /* without entrance.options.allow, it does not keep the networks that it had */
+	const char *ports; /* of labels; NULL: likewise */
 	bool shared_hosts;
 	bool marathon_lb; /* the old spelling of --labels */
 };
@@ -21,6 +24,7 @@ struct expose_plan {
 	char *document;  /* for PLAN_WRITE */
 	char *entrance;  /* the one that is replaced or removed, as text; NULL: none */
 	char *old_vip;   /* where that has led */
+	char *remarks;   /* lines about options that were kept or dropped; NULL: none */
 	bool is_done;    /* the refusal is what a second run of the command meets */
 };
 

@@ -9,10 +9,11 @@
 
 #include "agent/base/prefix.h"
 #include "agent/base/util.h"
+#include "agent/ingress/pool/pool.h"
 #include "answer.h"
 #include "client.h"
-#include "exposure.h"
 #include "pool_state.h"
+#include "trial_request.h"
 
 /* A node says after 1.3 s that another machine has the address. */
 #define ADDRESS_PATIENCE (5 * NSEC_PER_SEC)
@@ -20,6 +21,8 @@
 #define CERTIFICATE_PATIENCE (90 * NSEC_PER_SEC)
 /* So long a node may leave handshakes without an answer. */
 #define SILENCE (10 * NSEC_PER_SEC)
+/* HAProxy checks a new backend within 2 s. */
+#define ANSWER_PATIENCE (3 * NSEC_PER_SEC)
 #define HANDSHAKE_MS 2000L
 #define INTERVAL_US 200000
 
@@ -61,20 +64,27 @@ char *expose_nodes(json_object *pool, bool outside)
 }
 
 /* The pool's own, as nodes write it; "": it has none. */
-static const char *address_of(json_object *pool, char buf[static IP_ADDR_STRLEN])
+static const char *address_at(json_object *pool, const char *key, char buf[static IP_ADDR_STRLEN])
 {
 	struct prefix p;
 
-	if (prefix_parse(get_text(get(pool, "document"), "address", ""), &p) < 0)
+	if (prefix_parse(get_text(get(pool, "document"), key, ""), &p) < 0)
 		return "";
 	return ip_addr_format(&p.address, buf);
 }
 
+static const char *address_of(json_object *pool, char buf[static IP_ADDR_STRLEN])
+{
+	return address_at(pool, "address", buf);
+}
+
 char *expose_destination(json_object *pool)
 {
-	char buf[IP_ADDR_STRLEN];
-	const char *address = address_of(pool, buf);
+	char buf[IP_ADDR_STRLEN], buf6[IP_ADDR_STRLEN];
+	const char *address = address_of(pool, buf), *address6 = address_at(pool, "address6", buf6);
 
+	if (*address6)
+		return xasprintf("%s and %s", address, address6);
 	return *address ? xstrdup(address) : expose_nodes(pool, true);
 }
 
@@ -141,6 +151,7 @@ enum certificate_state {
 	CERTIFICATE_NO_ANSWER,
 	CERTIFICATE_AWAITED,
 	CERTIFICATE_REFUSED,
+	CERTIFICATE_UNFIT,
 	CERTIFICATE_NO_TERMS,
 };
 
@@ -164,7 +175,7 @@ static bool is_self_signed(CURL *easy)
 }
 
 /* This machine need not trust the authority, so only the name is verified. Nothing is sent after the handshake. */
-static enum certificate_state shake_hands(const char *node, const char *host)
+static enum certificate_state shake_hands(const char *node, const char *host, bool is_own)
 {
 	AUTO_FREE char *url = xasprintf("https://%s/", host), *endpoint = join_endpoint(node, 443);
 	AUTO_FREE char *route = xasprintf("::%s", endpoint);
@@ -183,7 +194,7 @@ static enum certificate_state shake_hands(const char *node, const char *host)
 	curl_easy_setopt(easy, CURLOPT_CERTINFO, 1L);
 	curl_easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS, HANDSHAKE_MS);
 	code = curl_easy_perform(easy);
-	if (code == CURLE_OK && !is_self_signed(easy))
+	if (code == CURLE_OK && (is_own || !is_self_signed(easy)))
 		state = CERTIFICATE_SERVED;
 	else if (code == CURLE_OK || code == CURLE_PEER_FAILED_VERIFICATION)
 		state = CERTIFICATE_AWAITED;
@@ -203,15 +214,54 @@ static const char *refusal_of(json_object *instance, const char *host)
 	return get_text(get(instance, "certificate_errors"), host, NULL);
 }
 
-static enum certificate_state state_of(json_object *instance, const char *host)
+/* "$SECRETS/FILE"; NULL: an authority gives it. Caller frees. */
+static char *own_certificate_of(json_object *pool, const char *host)
+{
+	const char *text = json_object_to_json_string(get(pool, "document"));
+	AUTO_FREE char *error = NULL;
+	struct pool *p = pool_parse(text, strlen(text), &error);
+	const char *name = p ? pool_site_certificate(p, host) : NULL;
+	char *copy = name ? xstrdup(name) : NULL;
+
+	pool_free(p);
+	return copy;
+}
+
+/* "PATH: why", if the node says that something is wrong with this file. Caller frees. */
+static char *flaw_of(json_object *instance, const char *own)
+{
+	json_object *unfit = get(instance, "unfit");
+
+	if (!json_object_is_type(unfit, json_type_object))
+		return NULL;
+	json_object_object_foreach(unfit, path, why)
+	{
+		if (str_ends_with(path, strchr(own, '/')))
+			return xasprintf("%s: %s", path, json_object_get_string(why));
+	}
+	return NULL;
+}
+
+/* It may be self-signed. */
+static enum certificate_state state_of_own(json_object *instance, const char *host, const char *own)
+{
+	AUTO_FREE char *flaw = flaw_of(instance, own);
+
+	return flaw ? CERTIFICATE_UNFIT
+		    : shake_hands(get_text(instance, "address", "?"), host, true);
+}
+
+static enum certificate_state state_of(json_object *instance, const char *host, const char *own)
 {
 	enum certificate_state state;
 
 	if (!does_run(instance))
 		return CERTIFICATE_SERVED;
+	if (own)
+		return state_of_own(instance, host, own);
 	if (get(instance, "no_authority"))
 		return CERTIFICATE_NO_TERMS;
-	state = shake_hands(get_text(instance, "address", "?"), host);
+	state = shake_hands(get_text(instance, "address", "?"), host, false);
 	return state != CERTIFICATE_SERVED && refusal_of(instance, host) ? CERTIFICATE_REFUSED
 									 : state;
 }
@@ -220,7 +270,9 @@ static void tell_certificate(
 	json_object *pool, json_object *instance, const char *host, enum certificate_state state)
 {
 	const char *node = get_text(instance, "address", "?");
-	AUTO_FREE char *destination = expose_destination(pool);
+	AUTO_FREE char *destination = expose_destination(pool),
+		       *own = own_certificate_of(pool, host);
+	AUTO_FREE char *flaw = own ? flaw_of(instance, own) : NULL;
 
 	switch (state) {
 	case CERTIFICATE_SERVED:
@@ -242,6 +294,11 @@ static void tell_certificate(
 			"once: vipctl pool renew %s",
 			node, host, refusal_of(instance, host), destination, host);
 		break;
+	case CERTIFICATE_UNFIT:
+		tell_lines("on %s, %s\nPut a certificate for %s and its key there; vipd then loads "
+			   "it.",
+			node, str_or(flaw, "?"), host);
+		break;
 	case CERTIFICATE_NO_TERMS:
 		tell_lines("%s serves %s with a self-signed certificate, which browsers "
 			   "refuse.\nAccept the terms of the certificate authority on that node: "
@@ -258,10 +315,11 @@ static enum certificate_state look(
 	json_object *instances = get(pool, "instances");
 	size_t n = get_length(instances);
 	AUTO_FREE enum certificate_state *states = xcalloc(n + 1, sizeof(*states));
+	AUTO_FREE char *own = own_certificate_of(pool, host);
 	enum certificate_state worst = CERTIFICATE_SERVED;
 
 	for (size_t i = 0; i < n; i++) {
-		states[i] = state_of(json_object_array_get_idx(instances, i), host);
+		states[i] = state_of(json_object_array_get_idx(instances, i), host, own);
 		worst = states[i] > worst ? states[i] : worst;
 	}
 	for (size_t i = 0; i < n && worst >= hopeless; i++)
@@ -289,4 +347,64 @@ bool expose_wait_certificate(const struct options *o, const char *name, const ch
 		usleep(INTERVAL_US);
 	}
 	return false;
+}
+
+/* ---- the backend ---- */
+
+/* For a site that keeps this node out. */
+static enum trial_outcome ask_backends(
+	const struct options *o, const struct entrance *e, char **ret_text)
+{
+	AUTO_FREE char *escaped = client_escape(e->vip);
+	AUTO_FREE char *question = xasprintf("/v1/pool/vip?q=%s", escaped);
+	AUTO_FREE char *url = xasprintf(
+		"http%s://%s%s", e->options.backend_tls ? "s" : "", e->host, str_or(e->path, "/"));
+	enum trial_outcome outcome = TRIAL_FAILED;
+	json_object *vip = NULL, *list;
+
+	(void)client_try(o->socket, "GET", question, &vip);
+	list = get(vip, "backends");
+	for (size_t i = 0; i < get_length(list) && outcome != TRIAL_ANSWERED; i++) {
+		const char *backend = json_object_get_string(json_object_array_get_idx(list, i));
+
+		free(*ret_text);
+		outcome = trial_request_send(
+			&(struct trial_request){url, backend, e->options.grpc}, ret_text);
+	}
+	json_object_put(vip);
+	return outcome;
+}
+
+/* *ret_text: what has happened; caller frees. */
+static enum trial_outcome ask_site(const struct options *o, json_object *pool,
+	const struct entrance *e, const char *url, char **ret_text)
+{
+	AUTO_FREE char *nodes = expose_nodes(pool, false);
+	AUTO_FREE char *node = xstrndup(nodes, strcspn(nodes, ",")),
+		       *port = join_endpoint(node, 443);
+	enum trial_outcome outcome =
+		trial_request_send(&(struct trial_request){url, port, e->options.grpc}, ret_text);
+
+	return outcome == TRIAL_REFUSED ? ask_backends(o, e, ret_text) : outcome;
+}
+
+bool expose_wait_answer(
+	const struct options *o, json_object *pool, const struct entrance *e, const char *url)
+{
+	nsec_t deadline = now_ns() + ANSWER_PATIENCE;
+
+	for (;; usleep(INTERVAL_US)) {
+		AUTO_FREE char *text = NULL;
+
+		if (ask_site(o, pool, e, url, &text) == TRIAL_ANSWERED)
+			return true;
+		if (now_ns() < deadline)
+			continue;
+		tell_lines(
+			"%s is set up, but %s has not answered a request (%s).\n"
+			"A backend that speaks HTTPS needs --backend-tls=NAME, and one that speaks "
+			"gRPC needs --grpc.\nvipctl why %s follows the request.",
+			url, e->vip, text, url);
+		return false;
+	}
 }

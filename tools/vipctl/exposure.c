@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "exposure.h"
 
+#include <stdio.h>
+#include <sys/param.h>
+
 #include "agent/base/arena.h"
 #include "agent/base/array.h"
 #include "agent/base/util.h"
 #include "agent/ingress/pool/pool.h"
 #include "answer.h"
+#include "exposure_options.h"
 
 /* ---- entrances ---- */
 
@@ -34,7 +38,13 @@ char *join_endpoint(const char *host, int port)
 
 char *entrance_text(const struct entrance *e)
 {
-	return e->port ? join_endpoint(e->host, e->port) : xstrdup(e->host);
+	return e->port ? join_endpoint(e->host, e->port)
+		       : xasprintf("%s%s", e->host, str_or(e->path, ""));
+}
+
+const char *entrance_target(const struct entrance *e)
+{
+	return str_or(e->redirect, e->vip);
 }
 
 /* All ports of an address are in one pool, because one node has it. */
@@ -43,13 +53,13 @@ char *entrance_pool_name(const struct entrance *e)
 	char *name;
 
 	if (e->kind == ENTRANCE_NAME)
-		return xstrdup(EXPOSURE_POOL);
+		return xstrdup(POOL_OF_SITES);
 	if (e->kind == ENTRANCE_ADDRESS)
-		name = xasprintf("expose-%s", e->host);
+		name = xasprintf(POOL_OF_PORTS "%s", e->host);
 	else if (strcmp(e->host, "0.0.0.0") == 0)
-		name = xasprintf("expose-%d", e->port);
+		name = xasprintf(POOL_OF_PORTS "%d", e->port);
 	else
-		name = xasprintf("expose-%s-%d", e->host, e->port);
+		name = xasprintf(POOL_OF_PORTS "%s-%d", e->host, e->port);
 	for (char *c = name; *c; c++)
 		if (*c == '.' || *c == ':')
 			*c = c[1] ? '-' : '0';
@@ -59,7 +69,8 @@ char *entrance_pool_name(const struct entrance *e)
 struct entrance *exposure_find(const struct exposure *x, const struct entrance *like)
 {
 	for (size_t i = 0; i < x->n; i++)
-		if (x->list[i].port == like->port && strcmp(x->list[i].host, like->host) == 0)
+		if (x->list[i].port == like->port && strcmp(x->list[i].host, like->host) == 0 &&
+			strcmp(str_or(x->list[i].path, ""), str_or(like->path, "")) == 0)
 			return &x->list[i];
 	return NULL;
 }
@@ -131,19 +142,58 @@ static json_object *add_frontend(
 	return f;
 }
 
+/* "shop.example.com:api:v2": HAProxy allows no slash in a name. Caller frees. */
+static char *backend_name(const struct entrance *e)
+{
+	char *name = entrance_text(e);
+
+	for (char *c = name; (c = strchr(c, '/'));)
+		*c = ':';
+	return name;
+}
+
+/* "/api" is also "/API" and "/api/x", but not "/apis". A path has no special character but the dot. */
+static void add_route(json_object *map, const struct entrance *e)
+{
+	AUTO_FREE char *name = backend_name(e), *pattern = NULL;
+	size_t n;
+	FILE *out = open_memstream(&pattern, &n);
+
+	fputs("(?i)^", out);
+	for (const char *c = str_or(e->path, ""); *c; c++)
+		fprintf(out, "%s%c", *c == '.' ? "\\" : "", *c);
+	fputs("([/;\\\\]|$)", out);
+	fclose(out);
+	json_object_array_add(map, json_object_new_object());
+	put_text(last_of(map), "hostEq", e->host);
+	put_text(last_of(map), "pathReg", e->path ? pattern : NULL);
+	put_text(last_of(map), "backend", name);
+}
+
+static size_t depth_of(const struct entrance *e)
+{
+	size_t n = 0;
+
+	for (const char *c = str_or(e->path, ""); *c; c++)
+		n += *c == '/';
+	return n;
+}
+
+/* The first rule that matches wins, so the deepest paths come first. */
 static void add_web_frontend(
 	json_object *document, const struct exposure *x, const char *address, int port)
 {
 	json_object *f = add_frontend(document, address, port, port == 443 ? "HTTPS" : "HTTP");
 	json_object *map = json_object_new_array();
+	size_t depth = 0;
 
-	for (const struct entrance *e = x->list; e && e < x->list + x->n; e++) {
-		if (e->kind != ENTRANCE_NAME)
-			continue;
-		json_object_array_add(map, json_object_new_object());
-		put_text(last_of(map), "hostEq", e->host);
-		put_text(last_of(map), "backend", e->host);
-	}
+	for (size_t i = 0; i < x->n; i++)
+		depth = MAX(depth, depth_of(&x->list[i]));
+	do
+		for (size_t i = 0; i < x->n; i++)
+			if (x->list[i].kind == ENTRANCE_NAME && depth_of(&x->list[i]) == depth)
+				add_route(map, &x->list[i]);
+	while (depth-- > 0);
 	if (get_length(map))
 		json_object_object_add(get(f, "linkBackend"), "map", map);
 	else
@@ -153,11 +203,15 @@ static void add_web_frontend(
 /* The backend redirects, and not the frontend: names of labels decide that for themselves. */
 static void add_name(json_object *document, const struct entrance *e)
 {
-	json_object *b =
-		add_part(document, "backends", "{\"redirectToHttps\": true, \"services\": [{}]}");
+	json_object *b = add_part(document, "backends",
+		e->redirect ? "{}" : "{\"redirectToHttps\": true, \"services\": [{}]}");
+	AUTO_FREE char *name = backend_name(e);
 
-	put_text(b, "name", e->host);
-	put_text(last_of(get(b, "services")), "vip", e->vip);
+	put_text(b, "name", name);
+	put_text(b, "movedTo", e->redirect);
+	if (!e->redirect)
+		put_text(last_of(get(b, "services")), "vip", e->vip);
+	entrance_options_write(&e->options, b);
 }
 
 /* With "transparent" HAProxy listens at the address before its node has it, and leaves the port at other addresses alone. */
@@ -172,6 +226,7 @@ void exposure_append(json_object *document, const struct entrance *e)
 	put_text(get(f, "linkBackend"), "defaultBackend", name);
 	put_text(b, "name", name);
 	put_text(last_of(get(b, "services")), "vip", e->vip);
+	entrance_options_write(&e->options, b);
 }
 
 /* HAProxy connects to the VIP itself, which nodes of all releases can do. */
@@ -189,6 +244,7 @@ static void add_on(json_object *document, const struct entrance *e)
 	(void)split_endpoint(e->vip, &host, &port);
 	put_text(endpoint, "address", host);
 	json_object_object_add(endpoint, "port", json_object_new_int(port));
+	entrance_options_write(&e->options, b);
 }
 
 static void add_labels(json_object *document, const struct exposure *x)
@@ -206,10 +262,13 @@ json_object *exposure_write(const struct exposure *x)
 {
 	static const char *const everywhere[] = {"0.0.0.0", "::"};
 	json_object *d = json_tokener_parse("{\"haproxy\": {\"frontends\": [], \"backends\": []}}");
-	size_t n_families = x->address && strchr(x->address, ':') ? 2 : 1;
+	const char *address6 = exposure_has_web(x) ? x->address6 : NULL;
+	size_t n_families = address6 || (x->address && strchr(x->address, ':')) ? 2 : 1;
 
 	put_text(d, "name", x->name);
 	put_text(d, "address", x->address);
+	put_text(d, "address6", address6);
+	networks_write(d, "trustedProxies", x->proxies);
 	json_object_object_add(d, "count", json_object_new_int(POOL_COUNT_ALL));
 	add_labels(d, x);
 	for (size_t i = 0; i < n_families && exposure_has_web(x); i++) {
@@ -257,6 +316,18 @@ static json_object *frontend_of(json_object *document, const char *backend)
 	return NULL;
 }
 
+static void read_site(struct arena *arena, json_object *b, struct entrance *e)
+{
+	const char *name = e->host, *colon = strchr(name, ':');
+	char *path = colon ? arena_strdup(arena, colon) : NULL;
+
+	for (char *c = path; c && (c = strchr(c, ':'));)
+		*c = '/';
+	e->host = arena_strndup(arena, name, strcspn(name, ":"));
+	e->path = path;
+	e->redirect = get_text(b, "movedTo", NULL);
+}
+
 static void read_backend(struct exposure *x, json_object *document, json_object *b)
 {
 	const char *name = get_text(b, "name", "");
@@ -273,14 +344,11 @@ static void read_backend(struct exposure *x, json_object *document, json_object 
 		e.kind = ENTRANCE_ON;
 		e.vip = arena_strdup(x->arena, vip);
 	}
-	if (e.vip)
+	if (!f)
+		read_site(x->arena, b, &e);
+	e.options = entrance_options_read(x->arena, b);
+	if (e.vip || e.redirect)
 		*ARRAY_ADD(x->list, x->n) = e;
-}
-
-static bool is_own_name(const char *name)
-{
-	return strcmp(name, EXPOSURE_POOL) == 0 || strcmp(name, EXPOSURE_MARATHON_POOL) == 0 ||
-	       strncmp(name, "expose-", strlen("expose-")) == 0;
 }
 
 bool exposure_read(json_object *document, struct exposure *ret)
@@ -290,10 +358,12 @@ bool exposure_read(json_object *document, struct exposure *ret)
 	*ret = (struct exposure){.arena = arena_new(),
 		.name = get_text(document, "name", ""),
 		.address = get_text(document, "address", NULL),
+		.address6 = get_text(document, "address6", NULL),
 		.labels = get_length(get(document, "haproxyGroups")) > 0,
 		.ports = get_text(document, "haproxyPorts", NULL),
 		.shared_hosts = get_bool(document, "haproxySharedHosts")};
+	ret->proxies = networks_read(ret->arena, document, "trustedProxies");
 	for (size_t i = 0; i < get_length(backends); i++)
 		read_backend(ret, document, json_object_array_get_idx(backends, i));
-	return is_own_name(ret->name) && exposure_is_in(ret, document);
+	return pool_is_name_of_vipctl(ret->name) && exposure_is_in(ret, document);
 }

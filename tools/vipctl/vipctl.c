@@ -216,24 +216,41 @@ static const struct command commands[] = {
 			{"--shared-hosts",
 				"with it: different owners can have paths of one host name"},
 			{"--marathon-lb", "as --labels; a new pool gets the name of this option"}}},
-	{"expose", "VIP:PORT", "let clients outside the cluster reach a VIP, by the public nodes",
+	{"expose", "[VIP:PORT]", "let clients outside the cluster reach a VIP, by the public nodes",
 		"vipctl expose web:8080 --https shop.example.com [--address 10.0.0.100/24]\n"
 		"  HTTPS with a certificate, and a redirect from port 80. Names share both ports.\n"
-		"  Exit status 1, with the cause, if public nodes do not serve the name yet. A VIP\n"
-		"  that does not exist is a warning.\n"
+		"  Exit status 1, with the cause, until the backend has answered a request. Run it\n"
+		"  again with all its options to change a site.\n"
+		"vipctl expose api:8080 --https shop.example.com/api\n"
+		"  The same for one path.\n"
+		"vipctl expose --https www.example.com --redirect example.com\n"
+		"  A name that only sends clients to another.\n"
 		"vipctl expose db:5432 --address 10.0.0.100/24\n"
 		"  TCP at the VIP's port of that address.\n"
 		"vipctl expose db:5432 --on 0.0.0.0:5432\n"
 		"  TCP at a port of every public node.\n"
+		"vipctl expose\n"
+		"  Lists what is exposed.\n"
 		"vipctl join --public --accept-terms makes a node public, and accepts the terms of\n"
-		"the certificate authority. The node needs the package vipd-ingress.\n",
-		1, 1, run_expose,
-		{{"--https=NAME", "the host name that clients use"},
+		"the certificate authority. The node needs the package vipd-ingress.\n"
+		"A FILE lies in /etc/vipd/secrets on each public node. NETS has commas between\n"
+		"networks.\n",
+		0, 1, run_expose,
+		{{"--https=NAME[/PATH]", "the host name that clients use"},
 			{"--address=IP/LENGTH",
-				"a free address that one public node has at a time"},
-			{"--on=ADDRESS:PORT", "where clients connect: 0.0.0.0:80, for example"}}},
+				"an address that moves; twice for IPv4 and IPv6"},
+			{"--on=ADDRESS:PORT", "where clients connect: 0.0.0.0:80, for example"},
+			{"--redirect=NAME", "send clients to this name, in place of a VIP"},
+			{"--allow=NETS", "only clients of these networks; all opens it again"},
+			{"--certificate=FILE", "your own, with its key there or in FILE.key"},
+			{"--access-log", "log each request of the site"},
+			{"--grpc", "the backend speaks gRPC, or HTTP/2 alone"},
+			{"--backend-tls=NAME", "it speaks HTTPS, with a certificate for this name"},
+			{"--backend-ca=FILE", "who has signed that; else the system's authorities"},
+			{"--trusted-proxies=NETS", "load balancers in front of all sites, or none"},
+			{"--proxy-protocol", "tell the backend of a TCP port who the client is"}}},
 	{"unexpose", "NAME", "undo vipctl expose",
-		"NAME is the host name, or ADDRESS:PORT as clients use it. Ports that nothing needs\n"
+		"NAME is the host name with its path, or ADDRESS:PORT. Ports that nothing needs\n"
 		"any more close after 12 s. Exit status 1 if NAME is not exposed.\n",
 		1, 1, run_unexpose},
 	{"version", "", "print the version of vipctl", NULL, 0, 0, run_version},

@@ -5,19 +5,18 @@
  * Of two changes that are made at the same time on two nodes, the cluster keeps one. So the command plans again until its nodes
  * run the pool, and makes its change once more if it was lost.
  */
-#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
 #include <sys/param.h>
 
-#include "agent/base/prefix.h"
+#include "agent/base/arena.h"
 #include "agent/base/util.h"
-#include "agent/ingress/acme/certificate.h"
 #include "agent/ingress/pool/report.h"
 #include "answer.h"
 #include "client.h"
 #include "disarm.h"
-#include "expose_plan.h"
+#include "expose_arguments.h"
+#include "expose_list.h"
 #include "expose_wait.h"
 #include "pool_state.h"
 #include "vipctl.h"
@@ -164,6 +163,7 @@ static void tell_change(const struct change *c)
 		get_int(now, "version"));
 	if (p->entrance)
 		printf("%s no longer leads to %s.\n", p->entrance, disarm(p->old_vip));
+	fputs(str_or(p->remarks, ""), stdout);
 	fflush(stdout);
 }
 
@@ -230,8 +230,9 @@ static int run_request(const struct options *o, const struct expose_request *r)
 	if (status || (r->address && !expose_wait_address(o, get_text(c.pool, "name", "?"))))
 		fprintf(stderr, "vipd keeps trying. To undo it: vipctl unexpose %s\n", entrance);
 	else if (r->address)
-		fprintf(stderr, "%s leads to %s, which sees a public node as its client.\n",
-			entrance, r->entrance.vip);
+		fprintf(stderr, "%s leads to %s, which %s.\n", entrance, r->entrance.vip,
+			r->entrance.options.proxy_protocol ? "must read the PROXY protocol"
+							   : "sees a public node as its client");
 	return status;
 }
 
@@ -260,7 +261,8 @@ static bool wait_for_name(const struct change *c)
 static int run_https(const struct options *o, const struct expose_request *r, bool vip_exists)
 {
 	CLEANUP(change_done) struct change c = {o, r};
-	AUTO_FREE char *url = xasprintf("https://%s", r->entrance.host);
+	const struct entrance *e = &r->entrance;
+	AUTO_FREE char *url = xasprintf("https://%s%s", e->host, str_or(e->path, ""));
 	AUTO_FREE char *nodes = NULL, *destination = NULL;
 	int status = make_change(&c);
 	bool ready;
@@ -268,22 +270,25 @@ static int run_https(const struct options *o, const struct expose_request *r, bo
 	if (status)
 		return status;
 	ready = wait_for_name(&c);
+	if (ready && !vip_exists)
+		tell_lines("%s will work as soon as that VIP exists", url);
+	ready = ready && vip_exists && (e->redirect || expose_wait_answer(o, c.pool, e, url));
 	nodes = expose_nodes(c.pool, false);
 	destination = expose_destination(c.pool);
 	if (o->json) {
 		json_object *result = result_of(&c);
 
 		json_object_object_add(result, "url", json_object_new_string(url));
-		json_object_object_add(
-			result, "ready", json_object_new_boolean(ready && vip_exists));
+		json_object_object_add(result, "ready", json_object_new_boolean(ready));
 		print_json(result);
 		json_object_put(result);
 	} else if (ready) {
-		printf("%s leads to %s%s, and http:// redirects to it.\n"
-		       "Public nodes with its certificate: %s\n"
-		       "DNS must point %s to %s\n",
-			url, r->entrance.vip, vip_exists ? "" : " as soon as that VIP exists",
-			nodes, r->entrance.host, destination);
+		if (e->redirect)
+			printf("%s redirects to https://%s.\n", url, e->redirect);
+		else
+			printf("%s leads to %s, and http:// redirects to it.\n", url, e->vip);
+		printf("Public nodes with its certificate: %s\nDNS must point %s to %s\n", nodes,
+			e->host, destination);
 	}
 	return ready ? 0 : STATUS_FAILED;
 }
@@ -294,33 +299,6 @@ static int run_https(const struct options *o, const struct expose_request *r, bo
 static const char *value_or(const char *word, const char *option, const char *before)
 {
 	return strncmp(word, option, strlen(option)) == 0 ? word + strlen(option) : before;
-}
-
-/* The host name in "Shop.example.com." or "https://shop.example.com/". NULL: told. Caller frees. */
-static char *parse_host(const char *text)
-{
-	AUTO_FREE char *host = xstrdup(text), *why = NULL;
-	const char *name;
-	size_t n;
-
-	for (char *c = host; *c; c++)
-		*c = (char)tolower((unsigned char)*c);
-	name = value_or(host, "https://", value_or(host, "http://", host));
-	n = strlen(name) - str_ends_with(name, "/");
-	n -= n && name[n - 1] == '.';
-	memmove(host, name, n);
-	host[n] = '\0';
-	if (certificate_is_host(host))
-		return STEAL(host);
-	if (strchr(host, '*'))
-		why = xasprintf(
-			"%s: vipd gets no certificates for wildcards; expose each name", text);
-	else if (strpbrk(host, "/:"))
-		why = xasprintf("%s: give only the host name, without a port or a path", text);
-	else
-		why = xasprintf("\"%s\" is no host name such as shop.example.com", text);
-	(void)fail(why);
-	return NULL;
 }
 
 /* The VIP's whole name. NULL: it is not known; if there is no such VIP, that is told. Caller frees. */
@@ -348,100 +326,41 @@ static char *look_up_vip(const struct options *o, const char *vip)
 	return whole;
 }
 
-struct arguments {
-	const char *vip, *https, *on, *address;
-};
-
-/* False: they do not fit together. */
-static bool parse_arguments(struct arguments *a, int argc, char **argv)
+static int expose(const struct options *o, struct expose_request *r)
 {
-	for (int i = 0; i < argc; i++) {
-		const char *https = value_or(argv[i], "--https=", NULL);
+	struct entrance *e = &r->entrance;
+	AUTO_FREE char *whole = e->vip ? look_up_vip(o, e->vip) : NULL;
 
-		if ((https && a->https) || (argv[i][0] == '-' && !strchr(argv[i], '=')))
-			return false;
-		a->https = str_or(https, a->https);
-		a->on = value_or(argv[i], "--on=", a->on);
-		a->address = value_or(argv[i], "--address=", a->address);
-		if (argv[i][0] != '-')
-			a->vip = argv[i];
-	}
-	return a->vip && !a->on == (a->https || a->address);
-}
-
-static int tell_usage(void)
-{
-	fputs("Usage: vipctl expose VIP:PORT --https=NAME [--address=ADDRESS/LENGTH]\n"
-	      "       vipctl expose VIP:PORT --address=ADDRESS/LENGTH\n"
-	      "       vipctl expose VIP:PORT --on=ADDRESS:PORT\n",
-		stderr);
-	return STATUS_USAGE;
-}
-
-/* An IP address as vipd writes it, in place of the text. */
-static void normalise(char **host)
-{
-	char text[IP_ADDR_STRLEN];
-	struct prefix p;
-
-	if (prefix_parse(*host, &p) < 0)
-		return;
-	free(*host);
-	*host = xstrdup(ip_addr_format(&p.address, text));
+	if (e->kind == ENTRANCE_NAME)
+		return run_https(o, r, whole || !e->vip);
+	/* With --on, HAProxy asks DNS, which knows only whole names. */
+	if (e->kind == ENTRANCE_ON && whole)
+		e->vip = whole;
+	else if (e->kind == ENTRANCE_ON && strpbrk(e->vip, ".:") == strrchr(e->vip, ':'))
+		tell_lines("warning: with --on, run this command again when the VIP exists");
+	return run_request(o, r);
 }
 
 int run_expose(const struct options *o, int argc, char **argv)
 {
-	AUTO_FREE char *vip_host = NULL, *host = NULL, *whole = NULL;
-	struct expose_request r = {REQUEST_EXPOSE};
-	struct entrance *e = &r.entrance;
-	struct arguments a = {0};
-	struct prefix own;
+	struct arena *arena = arena_new();
+	struct expose_request r;
+	int status = !argc                                          ? expose_list(o)
+		     : expose_read_arguments(arena, argc, argv, &r) ? expose(o, &r)
+								    : STATUS_USAGE;
 
-	if (!parse_arguments(&a, argc, argv) || !split_endpoint(a.vip, &vip_host, &e->port) ||
-		(a.on && !split_endpoint(a.on, &host, &e->port)))
-		return tell_usage();
-	if (a.address && prefix_parse(a.address, &own) < 0) {
-		(void)fail("--address: is no IP address such as 10.0.0.100/24");
-		return STATUS_USAGE;
-	}
-	if (!a.on)
-		host = a.https ? parse_host(a.https) : xstrdup(a.address);
-	if (!host)
-		return STATUS_USAGE;
-	normalise(&host);
-	whole = look_up_vip(o, a.vip);
-	r.typed_vip = a.vip;
-	r.address = a.address;
-	if (a.https) {
-		*e = (struct entrance){ENTRANCE_NAME, host, 0, a.vip};
-		return run_https(o, &r, whole != NULL);
-	}
-	/* With --on, HAProxy asks DNS, which knows only whole names. */
-	if (a.on && !whole && !strpbrk(vip_host, ".:"))
-		tell_lines("warning: with --on, run this command again when the VIP exists");
-	*e = (struct entrance){a.on ? ENTRANCE_ON : ENTRANCE_ADDRESS, host, e->port,
-		a.on ? str_or(whole, a.vip) : a.vip};
-	return run_request(o, &r);
+	arena_free(arena);
+	return status;
 }
 
 int run_unexpose(const struct options *o, int argc, char **argv)
 {
-	struct expose_request r = {REQUEST_UNEXPOSE};
-	AUTO_FREE char *host = NULL;
-	struct prefix address;
+	struct arena *arena = arena_new();
+	struct expose_request r;
+	int status = unexpose_read_argument(arena, argv[0], &r) ? run_request(o, &r) : STATUS_USAGE;
 
-	if (prefix_parse(argv[0], &address) == 0) {
-		(void)fail("give the address with its port, as in 10.0.0.100:5432");
-		return STATUS_USAGE;
-	}
-	if (strchr(argv[0], '/') || !split_endpoint(argv[0], &host, &r.entrance.port))
-		host = parse_host(argv[0]);
-	if (!host)
-		return STATUS_USAGE;
-	normalise(&host);
-	r.entrance.host = host;
-	return run_request(o, &r);
+	arena_free(arena);
+	return status;
 }
 
 int run_labels(const struct options *o, int argc, char **argv)

@@ -4,12 +4,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/base/util.h"
 #include "agent/inspect/old_keys.h"
 #include "answer.h"
 #include "client.h"
+#include "exposure.h"
 #include "show.h"
 #include "style.h"
 #include "tools/vipctl/doctor/firewall.h"
+#include "trial_request.h"
 #include "vipctl.h"
 
 static void show_object(json_object *o)
@@ -107,28 +110,63 @@ static bool is_known(json_object *list)
 	return strcmp(get_text(json_object_array_get_idx(list, 0), "kind", ""), "unknown") != 0;
 }
 
-static void add_firewall_steps(
-	json_object *o, const struct host_firewall *firewall, const char *named_range)
+/* Ends the findings. */
+static void add_steps(json_object *o, struct findings *found)
 {
-	struct findings found;
 	json_object *error;
 
-	findings_init(&found);
-	found.check = "firewall";
-	host_firewall_check(firewall, o, named_range, &found);
-	for (size_t i = 0; i < get_length(found.list); i++) {
-		json_object *step = json_object_array_get_idx(found.list, i);
+	for (size_t i = 0; i < get_length(found->list); i++) {
+		json_object *step = json_object_array_get_idx(found->list, i);
 
 		old_keys_add(step, OLD_KEYS_WHY_STEP, step);
 		json_object_array_add(get(o, "steps"), json_object_get(step));
 	}
-	if (findings_count(&found, SEVERITY_ERROR, &error) && get_bool(o, "ok")) {
+	if (findings_count(found, SEVERITY_ERROR, &error) && get_bool(o, "ok")) {
 		json_object_object_add(o, "ok", json_object_new_boolean(false));
 		json_object_object_add(o, "problem", json_object_get(get(error, "text")));
 		json_object_object_add(o, "fix", json_object_get(get(error, "fix")));
 		old_keys_add(o, OLD_KEYS_WHY, o);
 	}
-	findings_done(&found);
+	findings_done(found);
+}
+
+static void add_firewall_steps(
+	json_object *o, const struct host_firewall *firewall, const char *named_range)
+{
+	struct findings found;
+
+	findings_init(&found);
+	found.check = "firewall";
+	host_firewall_check(firewall, o, named_range, &found);
+	add_steps(o, &found);
+}
+
+/* If all else is well, only a request shows whether the application answers. */
+static void add_answer(json_object *o)
+{
+	json_object *r = get(o, "request");
+	AUTO_FREE char *port = join_endpoint(get_text(r, "address", ""), (int)get_int(r, "port"));
+	const struct trial_request request = {get_text(r, "url", NULL), port, get_bool(r, "grpc")};
+	AUTO_FREE char *text = NULL;
+	enum trial_outcome outcome;
+	struct findings found;
+
+	if (!request.url || !get_bool(o, "ok"))
+		return;
+	outcome = trial_request_send(&request, &text);
+	findings_init(&found);
+	found.check = "answer";
+	if (outcome == TRIAL_ANSWERED)
+		findings_add(&found, SEVERITY_OK, NULL, NULL, "a request by %s gets %s", port, text);
+	else if (outcome == TRIAL_REFUSED)
+		findings_add(&found, SEVERITY_WARNING, NULL, "try it from a client that may use it",
+			"it is not known whether the backend answers (%s)", text);
+	else
+		findings_add(&found, SEVERITY_ERROR, NULL,
+			"see whether the backend hangs, or speaks HTTPS or gRPC; HAProxy's log has the "
+			"request: journalctl -u vipd-ingress",
+			"the backend does not answer a request by %s (%s)", port, text);
+	add_steps(o, &found);
 }
 
 /* The daemon does not read the host's firewall. */
@@ -179,6 +217,8 @@ int run_why(const struct options *o, int argc, char **argv)
 	if (status)
 		return status;
 	add_firewall(o, list);
+	for (size_t i = 0; i < get_length(list) && i < LINES_MAX; i++)
+		add_answer(json_object_array_get_idx(list, i));
 	for (size_t i = 0; i < get_length(list); i++)
 		status |= !get_bool(json_object_array_get_idx(list, i), "ok");
 	if (o->json) {

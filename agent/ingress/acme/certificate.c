@@ -121,7 +121,7 @@ static const char *check(gnutls_x509_crt_t certificate, const gnutls_datum_t *te
 		error = "it has no private key";
 	else if (!belong_together(certificate, key))
 		error = "it belongs to another private key";
-	else if (!gnutls_x509_crt_check_hostname(certificate, host))
+	else if (host && !gnutls_x509_crt_check_hostname(certificate, host))
 		error = "it is for another host";
 	gnutls_x509_privkey_deinit(key);
 	*ret = (struct validity){gnutls_x509_crt_get_activation_time(certificate),
@@ -131,13 +131,17 @@ static const char *check(gnutls_x509_crt_t certificate, const gnutls_datum_t *te
 
 const char *certificate_read(const char *text, const char *host, struct validity *ret)
 {
+	return strlen(text) > CERTIFICATE_BYTES_MAX ? "it is too large"
+						    : certificate_examine(text, host, ret);
+}
+
+const char *certificate_examine(const char *text, const char *host, struct validity *ret)
+{
 	const gnutls_datum_t datum = {(uint8_t *)text, (unsigned int)strlen(text)};
 	gnutls_x509_crt_t *list;
 	const char *error;
 	unsigned int n;
 
-	if (datum.size > CERTIFICATE_BYTES_MAX)
-		return "it is too large";
 	if (gnutls_x509_crt_list_import2(&list, &n, &datum, GNUTLS_X509_FMT_PEM, 0) < 0)
 		return "it is no certificate";
 	error = check(list[0], &datum, host, ret);

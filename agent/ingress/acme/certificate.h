@@ -23,6 +23,8 @@ bool certificate_is_host(const char *host);
 char *certificate_join(const char *key, const char *chain);
 /* Reads such a text. NULL, or what is wrong with it: static text. */
 const char *certificate_read(const char *text, const char *host, struct validity *ret);
+/* The same for one of any size. `host` NULL: its names do not count. */
+const char *certificate_examine(const char *text, const char *host, struct validity *ret);
 
 #define AUTHORITY_STRLEN 9
 

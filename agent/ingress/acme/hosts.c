@@ -8,7 +8,7 @@ char *hosts_of_pool(const struct pool *p, const struct slots *tasks)
 	char *text;
 	size_t n;
 	FILE *out = open_memstream(&text, &n);
-	bool https = false;
+	bool https = false, has_own = pool_has_site_certificates(p);
 
 	for (size_t i = 0; i < p->haproxy->n_frontends; i++) {
 		const struct pool_frontend *f = &p->haproxy->frontends[i];
@@ -17,7 +17,8 @@ char *hosts_of_pool(const struct pool *p, const struct slots *tasks)
 			continue;
 		https |= f->protocol == POOL_HTTPS;
 		for (size_t k = 0; k < f->link->n_routes; k++)
-			if (f->link->routes[k].host_eq)
+			if (f->link->routes[k].host_eq &&
+				!(has_own && pool_site_certificate(p, f->link->routes[k].host_eq)))
 				fprintf(out, "%s\n", f->link->routes[k].host_eq);
 	}
 	if (https)

@@ -113,7 +113,7 @@ static void look_at_backend(json_object *faults, const struct pool *p, const str
 			count_tasks(faults, slots_find(have, group), &t);
 	}
 	/* Without services it answers by its own lines, or they name its servers. */
-	t.n_working += !b->n_services && b->n_lines;
+	t.n_working += !b->n_services && (b->n_lines || b->moved_to);
 	t.n_working += !t.n_working && !is_used(p->haproxy, b);
 	conclude(faults, b->name, &t);
 }

@@ -50,8 +50,11 @@ int folder_write_lists(
 	const struct haproxy_settings *settings, const struct pool *pool, const char *map)
 {
 	AUTO_FREE char *map_name = xasprintf("%s.map", pool->name);
+	AUTO_FREE char *sites = haproxy_site_certificates(settings, pool);
 	int r = pool->n_groups ? write_list(settings, map_name, map) : 0;
 
+	if (r == 0 && pool_has_site_certificates(pool) && mkdir(sites, 0700) < 0 && errno != EEXIST)
+		r = -errno;
 	for (size_t i = 0; i < pool->haproxy->n_frontends && r == 0; i++) {
 		AUTO_FREE char *name = NULL;
 		AUTO_FREE char *list =
@@ -139,7 +142,7 @@ static int write_alone(const struct haproxy_settings *settings, const struct poo
 
 char *folder_check_pool(const struct haproxy_settings *settings, const struct pool *pool)
 {
-	AUTO_FREE char *folder = xstrdup("/tmp/vipd-pool-XXXXXX"), *maps = NULL;
+	AUTO_FREE char *folder = xstrdup("/tmp/vipd-pool-XXXXXX"), *maps = NULL, *sites = NULL;
 	struct haproxy_settings own = *settings;
 	char *error;
 	int r;
@@ -150,7 +153,9 @@ char *folder_check_pool(const struct haproxy_settings *settings, const struct po
 	r = write_alone(&own, pool);
 	error = r < 0 ? xasprintf("%s: %s", folder, strerror(-r)) : folder_check(&own, folder);
 	maps = xasprintf("%s/maps", folder);
+	sites = haproxy_site_certificates(&own, pool);
 	folder_remove(maps);
+	folder_remove(sites);
 	folder_remove(folder);
 	return error;
 }

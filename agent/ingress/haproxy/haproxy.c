@@ -26,6 +26,7 @@
 #include "agent/ingress/haproxy/cuts.h"
 #include "agent/ingress/haproxy/folder.h"
 #include "agent/ingress/haproxy/map.h"
+#include "agent/ingress/haproxy/own_certificates.h"
 #include "agent/ingress/haproxy/reloads.h"
 #include "agent/ingress/haproxy/returns.h"
 #include "agent/ingress/haproxy/runtime.h"
@@ -74,7 +75,9 @@ static char *structure_of(const struct haproxy_settings *settings, const struct 
 	crypto_generichash_update(&state, (const uint8_t *)stats, strlen(stats));
 	for (size_t i = 0; i < wish->n_pools; i++) {
 		AUTO_FREE char *pool = haproxy_config_pool(settings, wish->pools[i], empty);
+		uint64_t certificates = own_certificates_checksum(settings, wish->pools[i]);
 
+		crypto_generichash_update(&state, (const uint8_t *)&certificates, sizeof(certificates));
 		crypto_generichash_update(&state, (const uint8_t *)pool, strlen(pool));
 	}
 	crypto_generichash_final(&state, digest, sizeof(digest));
@@ -989,6 +992,7 @@ struct haproxy_report haproxy_apply(
 		expanded_free(e);
 		return report;
 	}
+	own_certificates_take(settings, wish->pools, wish->n_pools);
 	have = runtime_read_slots(settings->socket, "");
 	if (have) {
 		AUTO_FREE char *weights = slots_plan_weights(have, e->wish.tasks);

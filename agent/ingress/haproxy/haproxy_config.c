@@ -7,8 +7,8 @@
 #include "agent/base/prefix.h"
 #include "agent/base/util.h"
 #include "agent/config.h"
-#include "agent/ingress/labels/wish.h"
-#include "agent/ingress/pool/pattern.h"
+#include "agent/ingress/haproxy/dispatch.h"
+#include "agent/ingress/haproxy/syntax.h"
 
 const struct haproxy_settings haproxy_settings_default = {
 	.program = "haproxy",
@@ -37,7 +37,9 @@ const struct haproxy_settings haproxy_settings_default = {
  * some milliseconds. To try a dead host takes a second, which is less than haproxy.c waits before it ends all connections to
  * that host.
  *
- * After a reload an idle connection is closed with its next answer: otherwise a request could be on its way. */
+ * After a reload an idle connection is closed with its next answer: otherwise a request could be on its way.
+ *
+ * Sites wait for an hour, so they have to end a request whose client has left. */
 static const char defaults_text[] = "\n"
 				    "defaults http\n"
 				    "	mode http\n"
@@ -59,6 +61,11 @@ static const char defaults_text[] = "\n"
 				    "	timeout tunnel 1h\n"
 				    "	default-server inter 2s fall 2 rise 1\n"
 				    "\n"
+				    "defaults site from http\n"
+				    "	option abortonclose\n"
+				    "	timeout client 1h\n"
+				    "	timeout server 1h\n"
+				    "\n"
 				    "defaults tcp\n"
 				    "	mode tcp\n"
 				    "	log global\n"
@@ -74,12 +81,18 @@ static const char defaults_text[] = "\n"
 				    "	timeout check 3s\n"
 				    "	timeout client 1h\n"
 				    "	timeout server 1h\n"
-				    "	default-server inter 2s fall 2 rise 1\n";
+				    "	default-server inter 2s fall 2 rise 1\n"
+				    "\n"
+				    "backend " DISPATCH_NO_SITE " from http\n"
+				    "	http-request return status 404 content-type text/plain"
+				    " string \"" HAPROXY_NO_SITE "\\n\"\n";
 
 /* A worker stays for as long as it has connections, however often HAProxy reloads (see reloads.h). With SO_REUSEPORT any
  * program of root could share HAProxy's ports, also one in a container; a reload does not need it. Nothing here uses
  * HAProxy's own HTTP client. With verification it reads all the system's authorities, in each check and
- * reload. That takes longer than all the rest of a small configuration. */
+ * reload. That takes longer than all the rest of a small configuration.
+ *
+ * A buffer holds 32 kB of headers, and what HAProxy adds. With the usual window of 64 kB, an upload by HTTP/2 crawls from afar. */
 char *haproxy_config_global(const struct haproxy_settings *settings, const char *structure)
 {
 	return xasprintf("global\n"
@@ -87,6 +100,9 @@ char *haproxy_config_global(const struct haproxy_settings *settings, const char 
 			 "	log stderr format short daemon\n"
 			 "	stats socket '%s' mode 600 level admin\n"
 			 "	noreuseport\n"
+			 "	tune.bufsize 36864\n"
+			 "	tune.http.maxhdr 256\n"
+			 "	tune.h2.initial-window-size 1048576\n"
 			 ".if version_atleast(2.6)\n"
 			 "	httpclient.ssl.verify none # not used; faster to load\n"
 			 ".endif\n"
@@ -109,18 +125,6 @@ char *haproxy_config_global(const struct haproxy_settings *settings, const char 
 
 /* ---- words ---- */
 
-/* One word, whatever is in it. */
-static void put_quoted(FILE *out, const char *text)
-{
-	fputc('\'', out);
-	for (; *text; text++)
-		if (*text == '\'')
-			fputs("'\\''", out);
-		else
-			fputc(*text, out);
-	fputc('\'', out);
-}
-
 /* " 'word'" for each word of a text. */
 static void put_words(FILE *out, const char *text)
 {
@@ -129,7 +133,7 @@ static void put_words(FILE *out, const char *text)
 		AUTO_FREE char *word = xstrndup(text, n);
 
 		fputc(' ', out);
-		put_quoted(out, word);
+		syntax_put_quoted(out, word);
 		text += n;
 	}
 }
@@ -147,6 +151,7 @@ static void put_lines(FILE *out, const char *const *lines, size_t n)
 		fprintf(out, "\t%s\n", lines[i]);
 }
 
+/* `acl` is its name and its fetch. */
 static void put_networks(FILE *out, const char *acl, const char *const *networks, size_t n)
 {
 	char text[PREFIX_STRLEN];
@@ -154,13 +159,13 @@ static void put_networks(FILE *out, const char *acl, const char *const *networks
 
 	for (size_t i = 0; i < n; i++)
 		if (prefix_parse(networks[i], &p) == 0)
-			fprintf(out, "\tacl %s src %s\n", acl, prefix_format(&p, text));
+			fprintf(out, "\tacl %s %s\n", acl, prefix_format(&p, text));
 }
 
 /* Refuses clients of other networks by this action. */
 static void put_allowed(FILE *out, const char *action, const char *const *networks, size_t n)
 {
-	put_networks(out, "vipd_allowed", networks, n);
+	put_networks(out, "vipd_allowed src", networks, n);
 	if (n)
 		fprintf(out, "\t%s unless vipd_allowed\n", action);
 }
@@ -197,7 +202,7 @@ static void put_certificate(FILE *out, const struct haproxy_settings *settings, 
 	AUTO_FREE char *path = xasprintf("%s%s%s", folder, *name ? "/" : "", name);
 
 	fputs(" crt ", out);
-	put_quoted(out, path);
+	syntax_put_quoted(out, path);
 }
 
 /* Those of an authority are in a folder. HAProxy takes the first certificate for hosts that have none. */
@@ -206,7 +211,7 @@ static void put_own_certificate(FILE *out, const struct haproxy_settings *settin
 	put_certificate(out, settings, "$AUTOCERT");
 	if (settings->certificates) {
 		fputs(" crt ", out);
-		put_quoted(out, settings->certificates);
+		syntax_put_quoted(out, settings->certificates);
 	}
 }
 
@@ -254,15 +259,24 @@ static void put_certificates(
 		fprintf(out, " crt-list '%s/maps/%s'", settings->folder, name);
 }
 
-static void put_bind(
-	FILE *out, const struct haproxy_settings *settings, const struct pool_frontend *f)
+char *haproxy_site_certificates(const struct haproxy_settings *settings, const struct pool *p)
 {
+	return xasprintf("%s/sites-%s", settings->folder, p->name);
+}
+
+static void put_bind(FILE *out, const struct haproxy_settings *settings, const struct pool *p,
+	const struct pool_frontend *f)
+{
+	AUTO_FREE char *sites = haproxy_site_certificates(settings, p);
+
 	put_listener(out, f->address, f->port);
 	if (pool_ends_tls(f) && settings->offline) {
 		fputs(" ssl strict-sni", out);
 	} else if (pool_ends_tls(f)) {
 		fputs(" ssl", out);
 		put_certificates(out, settings, f);
+		if (!f->of_application && pool_has_site_certificates(p))
+			fprintf(out, " crt '%s'", sites);
 	}
 	if (f->protocol == POOL_HTTPS)
 		fputs(" alpn h2,http/1.1", out);
@@ -270,50 +284,12 @@ static void put_bind(
 	fputc('\n', out);
 }
 
-/* " { FETCH MATCH -- 'pattern' }", if there is a pattern. */
-static void put_condition(FILE *out, const char *fetch, const char *match, const char *pattern)
+/* 307 and 308 keep the method and the body. */
+static int redirect_code(const struct pool *p, int of_edge_lb)
 {
-	if (!pattern)
-		return;
-	fprintf(out, " { %s -m %s -- ", fetch, match);
-	put_quoted(out, pattern);
-	fputs(" }", out);
+	return p->has_site_defaults ? 308 : of_edge_lb;
 }
 
-/* In brackets, so that it is neither an option nor the end of the condition. */
-static void put_pattern_condition(FILE *out, const char *fetch, const struct pattern *pattern)
-{
-	AUTO_FREE char *group = pattern ? xasprintf("(?:%s)", pattern_text(pattern)) : NULL;
-
-	put_condition(out, fetch, "reg", group);
-}
-
-/* The name that a client asks for. Only HTTP has it with a port, which hostReg sees. */
-static const char *host_of(const struct pool_frontend *f)
-{
-	if (pool_is_http((enum pool_protocol)f->protocol))
-		return "req.hdr(host),host_only,lower";
-	return pool_ends_tls(f) ? "ssl_fc_sni,lower" : "req.ssl_sni,lower";
-}
-
-static const char *host_and_port_of(const struct pool_frontend *f)
-{
-	return pool_is_http((enum pool_protocol)f->protocol) ? "req.hdr(host),lower" : host_of(f);
-}
-
-static void put_route(
-	FILE *out, const struct pool *p, const struct pool_frontend *f, const struct pool_route *r)
-{
-	fprintf(out, "\tuse_backend '%s.%s' if", p->name, r->backend);
-	put_condition(out, host_of(f), "str", r->host_eq);
-	put_pattern_condition(out, host_and_port_of(f), r->host_reg);
-	put_condition(out, "path", "beg", r->path_beg);
-	put_condition(out, "path", "end", r->path_end);
-	put_pattern_condition(out, "path", r->path_reg);
-	fputc('\n', out);
-}
-
-/* 307 keeps the method and the body. */
 static void put_redirect(FILE *out, const struct pool *p, const struct pool_frontend *f)
 {
 	const struct pool_redirect *r = f->redirect;
@@ -326,11 +302,11 @@ static void put_redirect(FILE *out, const struct pool *p, const struct pool_fron
 		e++) {
 		fputs("\thttp-request set-var(txn.vipd_excepted) bool(true)", out);
 		fputs(e->host || e->path_beg ? " if" : "", out);
-		put_condition(out, host_of(f), "str", e->host);
-		put_condition(out, "path", "beg", e->path_beg);
+		syntax_put_condition(out, dispatch_host(f), "str", e->host);
+		syntax_put_condition(out, "path", "beg", e->path_beg);
 		fputc('\n', out);
 	}
-	fputs("\thttp-request redirect code 307 location " HTTPS_URL, out);
+	fprintf(out, "\thttp-request redirect code %d location %s", redirect_code(p, 307), HTTPS_URL);
 	fprintf(out, "%s%s%s\n", r->n_exceptions || p->n_proxies ? " if" : "",
 		r->n_exceptions ? " !{ var(txn.vipd_excepted) -m found }" : "",
 		p->n_proxies ? NOT_PROXIED : "");
@@ -339,66 +315,6 @@ static void put_redirect(FILE *out, const struct pool *p, const struct pool_fron
 char *haproxy_map_path(const struct haproxy_settings *settings, const struct pool *p)
 {
 	return xasprintf("%s/maps/%s.map", settings->folder, p->name);
-}
-
-/* A name with a dot at its end is the same name. */
-#define HOST "req.hdr(host),host_only,lower,rtrim(.)"
-/* In the Host header these would pass for a part of a route. */
-#define ODD_HOST "{ req.hdr(host),host_only -m sub / : }"
-#define HAS_ROUTERS " if { var(txn.routers) -m found }"
-
-static void put_router_key(FILE *out, const char *scheme, const char *condition)
-{
-	fprintf(out,
-		"\thttp-request set-var-fmt(txn.route) "
-		"%%[" HOST "]:%s%%[path,url_dec,regsub(/+,/,g)]" HAS_ROUTERS "%s\n",
-		scheme, condition);
-}
-
-/* Hosts with marked routes (wish.h). The backend would take "//a", "/%61" and "/b/../a" for "/a", which may be closed. */
-static void put_routers(
-	FILE *out, const char *map, const struct pool *p, const struct pool_frontend *f)
-{
-	fprintf(out,
-		"\thttp-request set-var(txn.routers) "
-		HOST ",concat(:HTTP/),map_beg(%s) unless " ODD_HOST "\n",
-		map);
-	put_router_key(out, pool_ends_tls(f) ? "HTTPS" : "HTTP", "");
-	if (p->n_proxies && !pool_ends_tls(f))
-		put_router_key(out, "HTTPS", " { var(txn.vipd_proxied) -m found }");
-	fprintf(out,
-		"\thttp-request set-var(txn.app) var(txn.route),map_beg(%s,-)" HAS_ROUTERS "\n"
-		"\thttp-request set-var(txn.app) str(-)" HAS_ROUTERS
-		" { path,url_dec -m reg '[/\\\\][.][.]?([/\\\\;]|$)' }\n",
-		map);
-}
-
-/* Applications that publish themselves: the longest host and path in the map wins. */
-static void put_published(FILE *out, const struct haproxy_settings *settings, const struct pool *p,
-	const struct pool_frontend *f)
-{
-	AUTO_FREE char *path = haproxy_map_path(settings, p);
-
-	if (!p->n_groups || f->of_application || !pool_is_http((enum pool_protocol)f->protocol))
-		return;
-	fprintf(out,
-		"\thttp-request set-var-fmt(txn.route) %%[" HOST "]%%[path]"
-		" unless " ODD_HOST "\n"
-		"\thttp-request set-var(txn.app) var(txn.route),map_beg(%s,-)\n",
-		path);
-	/* Routes in any case (wish.h), for a path with capitals that no route but the host's own matches. */
-	fprintf(out,
-		"\thttp-request set-var(txn.root) "
-		HOST ",concat(/),map_beg(%s,-)"
-		" if { path -m reg [A-Z] }\n"
-		"\thttp-request set-var-fmt(txn.route) "
-		"%%[" HOST "]" WISH_ANY_CASE "%%[path,lower]"
-		" if { var(txn.root),strcmp(txn.app) eq 0 }\n"
-		"\thttp-request set-var(txn.app) var(txn.route),map_beg(%s)"
-		" if { var(txn.root),strcmp(txn.app) eq 0 }\n",
-		path, path);
-	put_routers(out, path, p, f);
-	fputs("\tuse_backend %[var(txn.app)]\n", out);
 }
 
 /* HAProxy has to wait for the first bytes of TLS to see the name in them. */
@@ -431,12 +347,28 @@ static void put_challenges(FILE *out, const struct haproxy_settings *settings)
 /* A load balancer in front that ends TLS says so in X-Forwarded-Proto. Nobody else may. */
 static void put_proxies(FILE *out, const struct pool *p)
 {
-	put_networks(out, "vipd_proxy", p->proxies, p->n_proxies);
+	put_networks(out, "vipd_proxy src", p->proxies, p->n_proxies);
 	if (p->n_proxies)
 		fputs("\thttp-request del-header X-Forwarded-Proto unless vipd_proxy\n"
 		      "\thttp-request set-var(txn.vipd_proxied) bool(true)"
 		      " if { req.hdr(x-forwarded-proto) -m str -i https }\n",
 			out);
+}
+
+/* Headers in which applications look for the client's address, host or scheme. Many of them read "_" as "-". */
+#define CLIENT_HEADERS                                                                           \
+	"'^(x[-_])?(original[-_])?forwarded|client[-_]?ip$|(real|connecting|originating|remote|" \
+	"user)[-_](ip|ipv6|addr|address)$|^x[-_]((original[-_]|real[-_])?host|(url[-_])?scheme|" \
+	"envoy[-_]external[-_]address|arr[-_]ssl)$|^front[-_]end[-_]https$|^cf[-_]visitor$|"      \
+	"^cloudfront[-_](forwarded[-_]proto|viewer[-_]address)$|^proxy$'"
+
+/* The backend adds X-Forwarded-For and -Port, and sets -Proto for TLS. */
+static void put_client_headers(FILE *out, const struct pool *p)
+{
+	fprintf(out, "\thttp-request del-header " CLIENT_HEADERS " -m reg%s\n",
+		p->n_proxies ? " unless vipd_proxy" : "");
+	fprintf(out, "\thttp-request add-header X-Forwarded-Host %%[req.hdr(host)]%s\n",
+		p->n_proxies ? " unless { req.hdr(x-forwarded-host) -m found }" : "");
 }
 
 /* In Edge-LB's configuration a backend's name does not begin with the pool's. */
@@ -454,17 +386,42 @@ static void put_frontend_line(FILE *out, const struct pool *p, const char *line)
 		put_lines(out, &line, 1);
 }
 
+static const char *defaults_of(const struct pool *p, int protocol)
+{
+	if (!pool_is_http((enum pool_protocol)protocol))
+		return "tcp";
+	return p->has_site_defaults ? "site" : "http";
+}
+
+/* With older versions the name stays, because people's monitoring has it. */
+static void put_frontend_head(FILE *out, const struct pool *p, const struct pool_frontend *f)
+{
+	AUTO_FREE char *name = pool_frontend_name(f);
+	const char *defaults = defaults_of(p, f->protocol);
+	bool clashes = f->of_application || pool_find_backend(p->haproxy, name) ||
+		       strcmp(name, HAPROXY_HEALTH) == 0;
+
+	fputc('\n', out);
+	if (clashes)
+		fprintf(out,
+			".if version_atleast(3.3-dev0)\n"
+			"frontend '%s.%s" HAPROXY_FRONTEND_MARK "' from %s\n.else\n",
+			p->name, name, defaults);
+	fprintf(out, "frontend '%s.%s' from %s\n%s", p->name, name, defaults,
+		clashes ? ".endif\n" : "");
+}
+
 static void put_frontend(FILE *out, const struct haproxy_settings *settings, const struct pool *p,
 	const struct pool_frontend *f)
 {
-	AUTO_FREE char *name = pool_frontend_name(f);
-
-	fprintf(out, "\nfrontend '%s.%s' from %s\n", p->name, name,
-		pool_is_http((enum pool_protocol)f->protocol) ? "http" : "tcp");
-	put_bind(out, settings, f);
+	put_frontend_head(out, p, f);
+	put_bind(out, settings, p, f);
 	if (pool_is_http((enum pool_protocol)f->protocol)) {
+		dispatch_put_logging(out, p);
 		put_challenges(out, settings);
 		put_proxies(out, p);
+		if (p->has_site_defaults)
+			put_client_headers(out, p);
 		put_allowed(out, "http-request deny", f->allowed, f->n_allowed);
 	} else {
 		put_allowed(out, "tcp-request session reject", f->allowed, f->n_allowed);
@@ -473,11 +430,7 @@ static void put_frontend(FILE *out, const struct haproxy_settings *settings, con
 	for (size_t i = 0; i < f->n_lines; i++)
 		put_frontend_line(out, p, f->lines[i]);
 	put_redirect(out, p, f);
-	for (size_t i = 0; i < f->link->n_routes; i++)
-		put_route(out, p, f, &f->link->routes[i]);
-	put_published(out, settings, p, f);
-	if (f->link->default_backend)
-		fprintf(out, "\tdefault_backend '%s.%s'\n", p->name, f->link->default_backend);
+	dispatch_put_frontend(out, settings, p, f);
 }
 
 /* ---- backends: what is done to requests ---- */
@@ -550,10 +503,14 @@ static void put_rewrite(FILE *out, const struct pool *p, const struct pool_rewri
 		fprintf(out, "\thttp-request set-header X-Forwarded-Port %%[dst_port]%s\n",
 			p->n_proxies ? " if" NOT_PROXIED : "");
 	if (r->request->forwarded_proto)
-		fputs("\thttp-request set-header X-Forwarded-Proto https if { ssl_fc }\n", out);
+		fputs("\thttp-request set-header X-Forwarded-Proto https if vipd_tls\n", out);
+	if (r->request->forwarded_proto && p->has_site_defaults)
+		fputs("\thttp-request set-header X-Forwarded-Proto http"
+		      " unless vipd_tls or { var(txn.vipd_proxied) -m found }\n",
+			out);
 	if (host) {
 		fputs("\thttp-request set-header Host ", out);
-		put_quoted(out, host);
+		syntax_put_quoted(out, host);
 		fputc('\n', out);
 	}
 	if (path)
@@ -562,24 +519,43 @@ static void put_rewrite(FILE *out, const struct pool *p, const struct pool_rewri
 		put_locations(out, r->path);
 }
 
+/* At a site, only a trusted proxy can have left X-Forwarded-For in the request. Its last entry is the proxy's own. */
+static void put_allowed_clients(FILE *out, const struct pool *p, const struct pool_backend *b)
+{
+	if (!p->has_site_defaults || !p->n_proxies || !b->n_allowed) {
+		put_allowed(out, "http-request deny", b->allowed, b->n_allowed);
+		return;
+	}
+	put_networks(out, "vipd_allowed var(txn.vipd_client) -m ip", b->allowed, b->n_allowed);
+	fputs("\thttp-request set-var(txn.vipd_client) src"
+	      " unless { req.hdr(x-forwarded-for) -m found }\n"
+	      "\thttp-request set-var(txn.vipd_client) req.hdr_ip(x-forwarded-for,-1)\n"
+	      "\thttp-request deny unless vipd_allowed\n",
+		out);
+}
+
 /* Whom requests may come from, and by which way. */
 static void put_access(FILE *out, const struct pool *p, const struct pool_backend *b)
 {
-	put_allowed(out, "http-request deny", b->allowed, b->n_allowed);
+	put_allowed_clients(out, p, b);
+	if (b->moved_to)
+		fprintf(out, "\thttp-request redirect code 308 location 'https://%s%%[pathq]'\n",
+			b->moved_to);
 	if (b->redirect_to_https)
-		fputs("\thttp-request redirect code 301 location " HTTPS_URL
-		      " if !{ ssl_fc }" NOT_PROXIED " !{ var(txn.vipd_own_port) -m found }\n",
-			out);
+		fprintf(out,
+			"\thttp-request redirect code %d location %s"
+			" if !vipd_tls" NOT_PROXIED " !{ var(txn.vipd_own_port) -m found }\n",
+			redirect_code(p, 301), HTTPS_URL);
 	if (b->auth) {
 		fputs("\thttp-request auth realm ", out);
-		put_quoted(out, b->auth->realm);
+		syntax_put_quoted(out, b->auth->realm);
 		fprintf(out, " unless { http_auth(%s.%s) }\n", p->name, b->name);
 	}
 	if (b->redirect_root) {
 		AUTO_FREE char *location = escape_path(b->redirect_root, true);
 
 		fputs("\thttp-request redirect code 301 location ", out);
-		put_quoted(out, location);
+		syntax_put_quoted(out, location);
 		fputs(" if { path / }\n", out);
 	}
 	if (b->hsts)
@@ -590,9 +566,9 @@ static void put_access(FILE *out, const struct pool *p, const struct pool_backen
 static void put_users(FILE *out, const struct pool *p, const struct pool_backend *b)
 {
 	fprintf(out, "\nuserlist '%s.%s'\n\tuser ", p->name, b->name);
-	put_quoted(out, b->auth->user);
+	syntax_put_quoted(out, b->auth->user);
 	fputs(" password ", out);
-	put_quoted(out, b->auth->password);
+	syntax_put_quoted(out, b->auth->password);
 	fputc('\n', out);
 }
 
@@ -698,20 +674,23 @@ static void put_static_server(
 	put_server_options(out, starts_tls(p, b), e);
 }
 
-static void put_backend(
-	FILE *out, const struct pool *p, const struct pool_backend *b, const struct slots *slots)
+static void put_backend(FILE *out, const struct pool *p, const struct pool_backend *b,
+	const struct slots *slots, bool logs_all)
 {
 	bool http = pool_is_http((enum pool_protocol)b->protocol);
 
 	if (b->auth)
 		put_users(out, p, b);
 	fprintf(out, "\nbackend '%s.%s' from %s\n\tbalance", p->name, b->name,
-		http ? "http" : "tcp");
+		defaults_of(p, b->protocol));
 	put_words(out, b->balance);
 	fputc('\n', out);
 	put_custom_check(out, b->check);
 	if (http) {
-		fputs("\thttp-request disable-l7-retry unless METH_GET or METH_HEAD\n", out);
+		fputs(DISPATCH_TLS_ACL "\thttp-request disable-l7-retry unless METH_GET or METH_HEAD\n",
+			out);
+		if (logs_all && !b->access_log)
+			fputs("\thttp-response set-log-level silent if { status lt 500 }\n", out);
 		put_access(out, p, b);
 		put_rewrite(out, p, b->rewrite);
 		put_sticky(out, p, b->rewrite->sticky);
@@ -739,6 +718,7 @@ char *haproxy_config_pool(
 	const struct haproxy_settings *settings, const struct pool *pool, const struct slots *slots)
 {
 	const struct pool_haproxy *h = pool->haproxy;
+	bool logs_all = dispatch_logs_all(pool);
 	char *text;
 	size_t n;
 	FILE *out = open_memstream(&text, &n);
@@ -747,12 +727,13 @@ char *haproxy_config_pool(
 	if (pool->n_groups)
 		fprintf(out,
 			"\nbackend '%s." HAPROXY_TO_HTTPS "' from http\n"
-			"\thttp-request redirect code 307 location %s\n",
-			pool->name, HTTPS_URL);
+			"\thttp-request redirect code %d location %s\n",
+			pool->name, redirect_code(pool, 307), HTTPS_URL);
 	for (size_t i = 0; i < h->n_frontends; i++)
 		put_frontend(out, settings, pool, &h->frontends[i]);
+	dispatch_put_hop(out, settings, pool);
 	for (size_t i = 0; i < h->n_backends; i++)
-		put_backend(out, pool, &h->backends[i], slots);
+		put_backend(out, pool, &h->backends[i], slots, logs_all);
 	fclose(out);
 	return text;
 }

@@ -37,6 +37,11 @@ extern const struct haproxy_settings haproxy_settings_default;
 /* The backend of a pool that sends clients to HTTPS. */
 #define HAPROXY_TO_HTTPS "to:https"
 
+/* Since HAProxy 3.3, at the end of a frontend's name that is a backend's, too. */
+#define HAPROXY_FRONTEND_MARK ":port"
+/* What a pool of sites answers, with 404, for a name that it does not have. */
+#define HAPROXY_NO_SITE "No such site here."
+
 /* Caller frees these texts. HAProxy tells `structure` to who asks for its variable VIPD_STRUCTURE; NULL: it has none. */
 #define HAPROXY_STRUCTURE "VIPD_STRUCTURE"
 char *haproxy_config_global(const struct haproxy_settings *settings, const char *structure);
@@ -49,6 +54,9 @@ char *haproxy_config_pool(const struct haproxy_settings *settings, const struct 
 
 /* The file in which HAProxy finds the applications that publish themselves; caller frees. */
 char *haproxy_map_path(const struct haproxy_settings *settings, const struct pool *pool);
+
+/* The folder with the files of the pool's `ownCertificate`s (own_certificates.h); caller frees. */
+char *haproxy_site_certificates(const struct haproxy_settings *settings, const struct pool *pool);
 
 /* The certificates of a frontend that have no room in its line, as the content of FOLDER/maps/NAME; NULL: there are none. Another
  * content has another name. Caller frees both. */

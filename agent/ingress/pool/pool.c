@@ -14,6 +14,7 @@
 #include "agent/base/node.h"
 #include "agent/base/util.h"
 #include "agent/ingress/pool/document.h"
+#include "agent/ingress/pool/raw.h"
 #include "agent/table/names.h"
 #include "agent/table/vip_label.h"
 
@@ -130,6 +131,12 @@ static const char *check_certificate(const char *text)
 		return "is a variable, which HAProxy does not get: write its value to "
 		       "/etc/vipd/secrets/FILE on the pool's nodes, and say $SECRETS/FILE";
 	return "is neither $AUTOCERT nor $SECRETS/FILE";
+}
+
+static const char *check_secret(const char *text)
+{
+	return strncmp(text, "$SECRETS/", 9) == 0 && !check_certificate(text) ? NULL
+									      : "is no $SECRETS/FILE";
 }
 
 static const char *check_group(const char *text)
@@ -452,6 +459,9 @@ static const struct field backend_fields[] = {
 	{"allow", FIELD_LIST, AT(backend, allowed),
 		.count = offsetof(struct pool_backend, n_allowed), .check = check_network},
 	{"auth", FIELD_OBJECT, AT(backend, auth), .shape = &auth_shape},
+	{"accessLog", FIELD_FLAG, AT(backend, access_log)},
+	{"movedTo", FIELD_TEXT, AT(backend, moved_to), .check = check_lower_host},
+	{"ownCertificate", FIELD_TEXT, AT(backend, own_certificate), .check = check_secret},
 	{"servers", FIELD_REFUSED, .why = old_format},
 	{0},
 };
@@ -476,6 +486,7 @@ static const struct field haproxy_fields[] = {
 SHAPE(haproxy);
 
 static const char *const versions[] = {"V2", NULL};
+static const char *const defaults[] = {"AUTO", "SITE", "EDGE_LB", NULL};
 static const char limits[] = "HAProxy runs as a service of the node, with that unit's limits";
 static const char no_account[] = "a pool does not talk to Mesos";
 static const char supervised[] = "systemd watches HAProxy";
@@ -507,6 +518,7 @@ static const struct field document_fields[] = {
 		.check = check_traefik_name},
 	{"trustedProxies", FIELD_LIST, POOL_AT(proxies),
 		.count = offsetof(struct pool_document, pool.n_proxies), .check = check_network},
+	{"defaults", FIELD_WORD, POOL_AT(defaults), .words = defaults},
 	{"autoCertificate", FIELD_IGNORED}, /* $AUTOCERT always works */
 	{"namespace", FIELD_IGNORED, .why = "a pool is no service of Marathon"},
 	{"packageName", FIELD_IGNORED, .why = "there is no package to install"},
@@ -573,6 +585,37 @@ const char *pool_find_certificate(const struct pool *p, const char *name)
 	}
 	/* Where Marathon-LB has the certificate of its port 443. */
 	return strcmp(name, "/etc/ssl/cert.pem") == 0 ? first : NULL;
+}
+
+bool pool_has_site_certificates(const struct pool *p)
+{
+	for (size_t i = 0; i < p->haproxy->n_backends; i++)
+		if (p->haproxy->backends[i].own_certificate)
+			return true;
+	return false;
+}
+
+const char *pool_site_certificate(const struct pool *p, const char *host)
+{
+	const struct pool_haproxy *h = p->haproxy;
+
+	for (const struct pool_frontend *f = h->frontends; f < h->frontends + h->n_frontends; f++)
+		for (size_t i = 0; pool_ends_tls(f) && i < f->link->n_routes; i++) {
+			const struct pool_route *r = &f->link->routes[i];
+			const char *file = strcmp(str_or(r->host_eq, ""), host) == 0
+						   ? pool_find_backend(h, r->backend)->own_certificate
+						   : NULL;
+
+			if (file)
+				return file;
+		}
+	return NULL;
+}
+
+bool pool_is_name_of_vipctl(const char *name)
+{
+	return strcmp(name, POOL_OF_SITES) == 0 || strcmp(name, POOL_OF_MARATHON_LB) == 0 ||
+	       strncmp(name, POOL_OF_PORTS, strlen(POOL_OF_PORTS)) == 0;
 }
 
 bool pool_leads_to(const struct pool_frontend *f, const char *backend)
@@ -751,6 +794,8 @@ static char *check_backend(const struct pool_haproxy *h, size_t i)
 			i);
 	if (b->auth && !pool_is_http((enum pool_protocol)b->protocol))
 		return wrong("haproxy.backends[%zu].auth: only for protocols HTTP and HTTPS", i);
+	if (b->moved_to && (b->n_services || !pool_is_http((enum pool_protocol)b->protocol)))
+		return wrong("haproxy.backends[%zu].movedTo: only for HTTP without services", i);
 	if (pool_find_backend(h, b->name) != b)
 		return wrong("haproxy.backends[%zu].name: another backend is called \"%s\", too", i,
 			b->name);
@@ -849,6 +894,29 @@ static void warn_of_hidden_servers(struct pool *p, size_t backend)
 	}
 }
 
+/* Earlier releases left no mark in vipctl's pools. An edit does not take the defaults away. */
+static void choose_defaults(struct pool *p)
+{
+	p->has_site_defaults = p->defaults == POOL_DEFAULTS_AUTO
+				       ? pool_is_name_of_vipctl(p->name) && p->count == POOL_COUNT_ALL
+				       : p->defaults == POOL_DEFAULTS_SITE;
+	for (size_t i = 0; i < p->haproxy->n_frontends; i++)
+		p->haproxy->frontends[i].of_sites = p->has_site_defaults;
+}
+
+static void warn_of_repeats(struct pool *p)
+{
+	for (size_t i = 0; i < p->haproxy->n_frontends; i++) {
+		const char *word = raw_needs_client(p->haproxy, &p->haproxy->frontends[i]);
+
+		if (word)
+			document_warn(p->document,
+				xasprintf("haproxy.frontends[%zu]: because a raw line has \"%s\", a "
+					  "client may repeat a POST whose server has died",
+					i, word));
+	}
+}
+
 static const char *join(struct arena *arena, const char *const *names, size_t n)
 {
 	size_t size = 1;
@@ -910,6 +978,8 @@ static struct pool *parse(const char *text, size_t n, bool is_new, char **ret_er
 	p = &read->pool;
 	p->ports = str_or(p->ports, "10000-20000"); /* as Marathon gives them */
 	drop_idle_certificates(p);
+	choose_defaults(p);
+	warn_of_repeats(p);
 	for (size_t i = 0; i < p->haproxy->n_backends; i++)
 		warn_of_hidden_servers(p, i);
 	set_router_policy(p, d->arena);

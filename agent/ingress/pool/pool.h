@@ -78,6 +78,7 @@ struct pool_frontend {
 	size_t n_allowed;
 	const char **allowed; /* networks of clients; none: all */
 	bool of_application; /* the port of one application that publishes itself; in no document */
+	bool of_sites;       /* as its pool's `has_site_defaults` */
 };
 /* A TLS frontend without certificates passes connections on as they are. */
 static inline bool pool_ends_tls(const struct pool_frontend *f)
@@ -189,6 +190,10 @@ struct pool_backend {
 	size_t n_allowed;
 	const char **allowed;   /* networks of clients; none: all */
 	struct pool_auth *auth; /* NULL: no */
+	bool access_log;
+	const char *moved_to; /* the host to which it redirects all requests; NULL: none */
+	/* "$SECRETS/file", for the host names that lead here; NULL: the frontend's certificates serve them. */
+	const char *own_certificate;
 	size_t n_services;
 	struct pool_service *services;
 };
@@ -206,6 +211,18 @@ struct pool_haproxy {
 	struct pool_frontend *frontends;
 	size_t n_backends;
 	struct pool_backend *backends;
+};
+
+/* The pool with the ports 80 and 443 that vipctl writes, its name if it was made with --marathon-lb, and how the names of its
+ * other pools begin. */
+#define POOL_OF_SITES "public"
+#define POOL_OF_MARATHON_LB "marathon-lb"
+#define POOL_OF_PORTS "expose-"
+
+enum pool_defaults {
+	POOL_DEFAULTS_AUTO, /* those of sites if vipctl has made the pool */
+	POOL_DEFAULTS_SITE,
+	POOL_DEFAULTS_EDGE_LB,
 };
 
 struct pool {
@@ -232,6 +249,8 @@ struct pool {
 	/* An addition, too: networks of load balancers in front, whose X-Forwarded-Proto counts. */
 	size_t n_proxies;
 	const char **proxies;
+	int defaults;           /* enum pool_defaults: for time-outs, redirects and headers */
+	bool has_site_defaults; /* what follows from that */
 	size_t n_warnings;
 	const char **warnings; /* sentences about keys that have no effect */
 	struct json_document *document;
@@ -254,6 +273,12 @@ bool pool_selects_tasks(const struct pool *p);
 bool pool_selects_vips(const struct pool *p);
 /* Whether applications may open this port. */
 bool pool_allows_port(const struct pool *p, int port);
+/* Whether vipctl gives this name to the pools that it writes. */
+bool pool_is_name_of_vipctl(const char *name);
+/* Whether any of its backends has an `own_certificate`. */
+bool pool_has_site_certificates(const struct pool *p);
+/* That of a host name, if a backend to which it leads has one; NULL: none has. */
+const char *pool_site_certificate(const struct pool *p, const char *host);
 /* NULL: there is none. */
 const struct pool_backend *pool_find_backend(const struct pool_haproxy *h, const char *name);
 /* The certificate of a frontend that has the same name as this file, in whatever folder: "$SECRETS/shop.pem" for

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/ingress/pool/route.h"
 
+#include <ctype.h>
+
 #include "agent/base/util.h"
 #include "agent/ingress/pool/pattern.h"
 
@@ -17,14 +19,34 @@ static bool path_matches(const struct pool_route *e, const char *path)
 				(!e->path_reg || pattern_matches(e->path_reg, path)));
 }
 
+/* Decoded, and with single slashes. Caller frees. */
+static char *plain_path(const char *path)
+{
+	char *plain = xstrdup(path), *end = plain;
+
+	for (; *path; path++) {
+		bool encoded = *path == '%' && isxdigit((unsigned char)path[1]) &&
+			       isxdigit((unsigned char)path[2]);
+
+		*end = encoded ? (char)strtoul((char[]){path[1], path[2], '\0'}, NULL, 16) : *path;
+		path += encoded ? 2 : 0;
+		end += *end != '/' || end == plain || end[-1] != '/';
+	}
+	*end = '\0';
+	return plain;
+}
+
 const struct pool_route *route_find(const struct pool_frontend *f, const struct route_request *r)
 {
+	AUTO_FREE char *plain = f->of_sites && r->path ? plain_path(r->path) : NULL;
+	AUTO_FREE char *host = xstrndup(r->host, strlen(r->host) - str_ends_with(r->host, "."));
+
 	for (size_t i = 0; i < f->link->n_routes; i++) {
 		const struct pool_route *e = &f->link->routes[i];
 
-		if ((!e->host_eq || strcmp(r->host, e->host_eq) == 0) &&
+		if ((!e->host_eq || strcmp(host, e->host_eq) == 0) &&
 			(!e->host_reg || pattern_matches(e->host_reg, r->host_and_port)) &&
-			path_matches(e, r->path))
+			path_matches(e, plain ? plain : r->path))
 			return e;
 	}
 	return NULL;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* Where HAProxy sends a request, by the rules of its frontend (haproxy_config.c writes them). Pure. */
+/* Where HAProxy sends a request, by the rules of its frontend (haproxy/dispatch.c writes them). Pure. */
 #include "agent/ingress/pool/pool.h"
 
 /* What the frontend sees of a request. */

@@ -88,6 +88,43 @@ static void find_certificates(const struct daemon *d, struct problems *to)
 	}
 }
 
+static void add_own_certificates(
+	struct problems *to, const char *pool, json_object *said, const char *kind)
+{
+	json_object *all = json_object_object_get(said, kind);
+
+	if (!all)
+		return;
+	json_object_object_foreach(all, object, why)
+	{
+		problem_add(to, problem_copy(to, object), "pool %s: %s: %s", pool, object,
+			json_object_get_string(why));
+	}
+}
+
+static void find_own_certificates(const struct daemon *d, struct problems *to, const char *kind)
+{
+	const struct node_report *report = balancer_report(d->balancer);
+	json_object *pools = report ? json_object_object_get(report->json, "pools") : NULL;
+
+	if (!pools)
+		return;
+	json_object_object_foreach(pools, name, said)
+	{
+		add_own_certificates(to, name, said, kind);
+	}
+}
+
+static void find_unfit(const struct daemon *d, struct problems *to)
+{
+	find_own_certificates(d, to, "unfit");
+}
+
+static void find_expiring(const struct daemon *d, struct problems *to)
+{
+	find_own_certificates(d, to, "expiring");
+}
+
 static void find_hosts_without_pool(const struct daemon *d, struct problems *to)
 {
 	size_t n;
@@ -110,6 +147,8 @@ static void find_hosts_without_pool(const struct daemon *d, struct problems *to)
 		"host names have no pool that serves them");
 }
 
+#define RENEW "put a valid one with its key into /etc/vipd/secrets on that node; vipd then loads it"
+
 const struct problem_kind kinds_of_pools[] = {
 	{"pool-not-running", "pools", SEVERITY_ERROR, PROBLEM_FAILS, find_not_running,
 		"no node runs a pool", "vipctl pool status"},
@@ -127,6 +166,10 @@ const struct problem_kind kinds_of_pools[] = {
 		"pool. Else check that the pool's "
 		"nodes reach acme_directory, and that the host name leads to their port 80; then: "
 		"vipctl pool renew HOST"},
+	{"certificate-unfit", "pools", SEVERITY_ERROR, PROBLEM_TOLD, find_unfit,
+		"a certificate of your own is missing, expired or wrong", RENEW},
+	{"certificate-expiring", "pools", SEVERITY_WARNING, PROBLEM_TOLD, find_expiring,
+		"a certificate of your own expires soon", RENEW},
 	{"host-without-pool", "pools", SEVERITY_WARNING, 0, find_hosts_without_pool,
 		"no pool serves a host name",
 		"vipctl pool create --labels, or give a pool \"haproxyGroups\": [\"external\"]"},

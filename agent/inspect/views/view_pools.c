@@ -151,15 +151,25 @@ void view_pools(
 	reply->body = put_to_text(view_pools_list(d));
 }
 
+/* Enough for vipctl to find one that answers. */
+#define BACKENDS_NAMED 5
+
 void view_pool_vip(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply)
 {
 	const struct vip *vip = vips_find(d->intake.table, d->config->services_zone,
 		str_or(control_argument(request, "q"), ""));
 	AUTO_FREE char *text = vip ? view_vip_text(vip) : NULL;
-	json_object *o = json_object_new_object();
+	json_object *o = json_object_new_object(), *backends = json_object_new_array();
+	char endpoint[ENDPOINT_STRLEN];
 
+	for (size_t i = 0; vip && i < vip->n_backends; i++)
+		if (vip->backends[i].weight && json_object_array_length(backends) < BACKENDS_NAMED)
+			json_object_array_add(backends,
+				json_object_new_string(endpoint_format(
+					&vip->backends[i].address, vip->backends[i].port, endpoint)));
 	put_string(o, "vip", text);
+	json_object_object_add(o, "backends", backends);
 	reply->body = put_to_text(o);
 }
 

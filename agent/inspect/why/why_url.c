@@ -177,6 +177,7 @@ struct walk {
 	json_object *instances; /* of the pool that is followed */
 	struct ip_addr node;    /* in the URL; AF_UNSPEC: it has a name */
 	struct findings steps;
+	json_object *request; /* the one that vipctl should try; NULL: none */
 };
 
 /* Scripts know the checks by their names; people see the title. */
@@ -700,7 +701,33 @@ static bool check_frontend(struct walk *w, const struct place *p, const struct r
 	return false;
 }
 
-/* Nothing is known of the names in a certificate of the operator's. */
+/* Of a frontend's list it is not known here which one the client gets. */
+static void check_own_certificates(struct walk *w, const struct place *p, const struct request *r)
+{
+	const char *own = pool_site_certificate(p->pool, r->host);
+
+	if (!own && !frontend_of(p)->n_certificates)
+		return;
+	for (size_t i = 0; i < json_object_array_length(instances_of(p)); i++) {
+		json_object *instance = json_object_array_get_idx(instances_of(p), i);
+		json_object *unfit = json_object_object_get(instance, "unfit");
+
+		if (!json_object_is_type(unfit, json_type_object))
+			continue;
+		json_object_object_foreach(unfit, object, why)
+		{
+			bool is_meant = own ? str_ends_with(object, strchr(own, '/'))
+					    : strcmp(object, r->host) == 0;
+
+			if (is_meant || (!own && *object == '/'))
+				step(w, is_meant ? SEVERITY_ERROR : SEVERITY_WARNING,
+					"put a valid certificate with its key there", "on %s, %s: %s",
+					str_or(text_of(instance, "address"), "a node"), object,
+					json_object_get_string(why));
+		}
+	}
+}
+
 static void check_certificate(struct walk *w, const struct place *p, const struct request *r)
 {
 	const struct pool_frontend *f = frontend_of(p);
@@ -715,7 +742,9 @@ static void check_certificate(struct walk *w, const struct place *p, const struc
 		error = strncmp(said, of_host, strlen(of_host)) == 0 ? said : error;
 	}
 	begin_check(w, "https");
-	if (f->n_certificates > 1 || !pool_has_own_certificate(f))
+	check_own_certificates(w, p, r);
+	if (f->n_certificates > 1 || !pool_has_own_certificate(f) ||
+		pool_site_certificate(p->pool, r->host))
 		return;
 	if (self_signed)
 		step(w, SEVERITY_WARNING,
@@ -773,6 +802,38 @@ static bool check_routers(
 			instead.vip && instead.action == WISH_SERVES});
 }
 
+static bool speaks_http2(const struct pool_backend *b)
+{
+	const char *options = b && b->n_services ? b->services[0].endpoint->options : NULL;
+
+	return options && (strstr(options, "proto h2") || strstr(options, "check-alpn h2"));
+}
+
+/* The daemon does not wait for applications. `b` may be NULL. */
+static void propose_request(struct walk *w, const struct place *p, const struct request *r,
+	const struct pool_backend *b)
+{
+	const struct pool_frontend *f = frontend_of(p);
+	bool anywhere = strcmp(f->address, "0.0.0.0") == 0 || strcmp(f->address, "::") == 0;
+	json_object *instance = NULL;
+
+	for (size_t i = json_object_array_length(instances_of(p)); i-- > 0;) {
+		json_object *one = json_object_array_get_idx(instances_of(p), i);
+
+		if (serves(one) && !(instance && is_at(instance, "address", &r->address)))
+			instance = one;
+	}
+	/* With raw options the port may expect a client's certificate, or the PROXY protocol. */
+	if (!instance || !pool_is_http((enum pool_protocol)f->protocol) || f->bind_options)
+		return;
+	w->request = json_object_new_object();
+	put_string(w->request, "url",
+		arena_printf(w->arena, "http%s://%s%s", r->tls ? "s" : "", r->host_and_port, r->path));
+	put_string(w->request, "address", anywhere ? text_of(instance, "address") : f->address);
+	put_int(w->request, "port", r->port);
+	put_bool(w->request, "grpc", speaks_http2(b));
+}
+
 static void follow(struct walk *w, const struct place *p, const struct request *r)
 {
 	const struct pool_frontend *f = frontend_of(p);
@@ -792,12 +853,15 @@ static void follow(struct walk *w, const struct place *p, const struct request *
 		return;
 	}
 	if (published) {
-		if (!published->wish)
-			check_hosted(w, published);
-		else if (!r->tls && wants_https(published))
+		if (published->wish && !r->tls && wants_https(published)) {
 			follow_redirect(w, r);
-		else
+			return;
+		}
+		if (published->wish)
 			check_published(w, published, false);
+		else
+			check_hosted(w, published);
+		propose_request(w, p, r, NULL);
 		return;
 	}
 	begin_check(w, "rule");
@@ -805,10 +869,14 @@ static void follow(struct walk *w, const struct place *p, const struct request *
 		return;
 	name = check_rules(w, p, r);
 	b = name ? pool_find_backend(p->pool->haproxy, name) : NULL;
-	if (b && b->redirect_to_https && !r->tls && f->protocol == POOL_HTTP)
+	if (b && b->moved_to) {
+		step(w, SEVERITY_OK, NULL, "the client is sent to https://%s%s", b->moved_to, r->path);
+	} else if (b && b->redirect_to_https && !r->tls && f->protocol == POOL_HTTP) {
 		follow_redirect(w, r);
-	else if (b)
+	} else if (b) {
 		check_servers(w, p, b);
+		propose_request(w, p, r, b);
+	}
 }
 
 /* `p` is NULL if there is no such place, and `r` if the URL is malformed. */
@@ -833,6 +901,8 @@ static json_object *trace(struct walk *w, const struct place *p, const struct re
 	put_string(o, "object", w->in->query);
 	put_string(o, "kind", "url");
 	put_string(o, "pool", p ? p->pool->name : NULL);
+	if (w->request)
+		json_object_object_add(o, "request", STEAL(w->request));
 	why_put_steps(o, &w->steps);
 	return o;
 }

@@ -1,0 +1,272 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/ingress/haproxy/dispatch.h"
+
+#include <inttypes.h>
+
+#include "agent/base/checksum.h"
+#include "agent/base/util.h"
+#include "agent/ingress/haproxy/syntax.h"
+#include "agent/ingress/labels/wish.h"
+#include "agent/ingress/pool/pattern.h"
+#include "agent/ingress/pool/raw.h"
+
+/* A name with a dot at its end is the same name. */
+#define HOST "req.hdr(host),host_only,lower,rtrim(.)"
+/* As an application reads it: "//a" and "/%61" are "/a". */
+#define PLAIN_PATH "path,url_dec,regsub(/+,/,g)"
+#define DOT_SEGMENT "'[/\\\\][.][.]?([/\\\\;]|$)'"
+/* In the Host header these would pass for a part of a route. */
+#define ODD_HOST "{ req.hdr(host),host_only -m sub / : }"
+#define HAS_ROUTERS " if { var(txn.routers) -m found }"
+/* What the inner frontend cannot see: FRONTEND/TLS/PROXIED/OWN_PORT, with 1 for yes. */
+#define HOP_HEADER "vipd-hop"
+/* The longest time that HAProxy takes. The real backend's time-outs decide. */
+#define NO_LIMIT "24d"
+
+static bool is_http(const struct pool_frontend *f)
+{
+	return pool_is_http((enum pool_protocol)f->protocol);
+}
+
+/* ---- the rules of a document ---- */
+
+const char *dispatch_host(const struct pool_frontend *f)
+{
+	if (is_http(f))
+		return HOST;
+	return pool_ends_tls(f) ? "ssl_fc_sni,lower" : "req.ssl_sni,lower";
+}
+
+/* In brackets, so that it is neither an option nor the end of the condition. */
+static void put_pattern(FILE *out, const char *fetch, const struct pattern *pattern)
+{
+	AUTO_FREE char *group = pattern ? xasprintf("(?:%s)", pattern_text(pattern)) : NULL;
+
+	syntax_put_condition(out, fetch, "reg", group);
+}
+
+/* `also`: further conditions. Only HTTP has a host with a port, which hostReg sees. */
+static void put_routes(
+	FILE *out, const struct pool *p, const struct pool_frontend *f, const char *also)
+{
+	const char *path = f->of_sites ? PLAIN_PATH : "path";
+
+	for (size_t i = 0; i < f->link->n_routes; i++) {
+		const struct pool_route *r = &f->link->routes[i];
+
+		fprintf(out, "\tuse_backend '%s.%s' if%s", p->name, r->backend, also);
+		syntax_put_condition(out, dispatch_host(f), "str", r->host_eq);
+		put_pattern(
+			out, is_http(f) ? "req.hdr(host),lower" : dispatch_host(f), r->host_reg);
+		syntax_put_condition(out, path, "beg", r->path_beg);
+		syntax_put_condition(out, path, "end", r->path_end);
+		put_pattern(out, path, r->path_reg);
+		fputc('\n', out);
+	}
+}
+
+/* A path may be closed to the client. Applications differ in what they make of "/b/../a", "/\a", "/;/a" and "/a/%". */
+static void put_odd_paths(FILE *out, const struct pool_frontend *f)
+{
+	bool any = false;
+
+	for (size_t i = 0; f->of_sites && i < f->link->n_routes; i++) {
+		const struct pool_route *r = &f->link->routes[i];
+
+		if (!r->path_beg && !r->path_end && !r->path_reg)
+			continue;
+		if (!any)
+			fputs("\tacl vipd_odd path,url_dec -m reg " DOT_SEGMENT " '^/*\\\\' '/;'\n"
+			      "\tacl vipd_odd path -m reg '%(00|(?![0-9A-Fa-f]{2}))'\n",
+				out);
+		any = true;
+		fputs("\thttp-request deny deny_status 400 if", out);
+		syntax_put_condition(out, HOST, "str", r->host_eq);
+		fputs(" vipd_odd\n", out);
+	}
+}
+
+/* ---- applications that publish themselves ---- */
+
+static void put_router_key(FILE *out, const char *scheme, const char *condition)
+{
+	fprintf(out,
+		"\thttp-request set-var-fmt(txn.route) "
+		"%%[" HOST "]:%s%%[" PLAIN_PATH "]" HAS_ROUTERS "%s\n",
+		scheme, condition);
+}
+
+/* Hosts with marked routes (wish.h). The backend would take "/b/../a" for "/a", which may be closed. */
+static void put_routers(FILE *out, const char *map, const struct pool *p)
+{
+	fprintf(out,
+		"\thttp-request set-var(txn.routers) " HOST
+		",concat(:HTTP/),map_beg(%s) unless " ODD_HOST "\n",
+		map);
+	put_router_key(out, "HTTP", "");
+	put_router_key(out, "HTTPS", " vipd_tls");
+	if (p->n_proxies)
+		put_router_key(out, "HTTPS", " { var(txn.vipd_proxied) -m found }");
+	fprintf(out,
+		"\thttp-request set-var(txn.app) var(txn.route),map_beg(%s,-)" HAS_ROUTERS "\n"
+		"\thttp-request set-var(txn.app) str(-)" HAS_ROUTERS
+		" { path,url_dec -m reg " DOT_SEGMENT " }\n",
+		map);
+}
+
+/* Sets txn.app. The longest host and path in the map wins. */
+static void put_published(FILE *out, const struct haproxy_settings *settings, const struct pool *p)
+{
+	AUTO_FREE char *map = haproxy_map_path(settings, p);
+
+	fprintf(out,
+		DISPATCH_TLS_ACL "\thttp-request set-var-fmt(txn.route) %%[" HOST "]%%[path]"
+				 " unless " ODD_HOST "\n"
+				 "\thttp-request set-var(txn.app) var(txn.route),map_beg(%s,-)\n",
+		map);
+	/* Routes in any case (wish.h), for a path with capitals that no route but the host's own matches. */
+	fprintf(out,
+		"\thttp-request set-var(txn.root) " HOST ",concat(/),map_beg(%s,-)"
+		" if { path -m reg [A-Z] }\n"
+		"\thttp-request set-var-fmt(txn.route) "
+		"%%[" HOST "]" WISH_ANY_CASE "%%[path,lower]"
+		" if { var(txn.root),strcmp(txn.app) eq 0 }\n"
+		"\thttp-request set-var(txn.app) var(txn.route),map_beg(%s)"
+		" if { var(txn.root),strcmp(txn.app) eq 0 }\n",
+		map, map);
+	put_routers(out, map, p);
+}
+
+/* ---- frontends ---- */
+
+static bool takes_hop(const struct pool *p, const struct pool_frontend *f)
+{
+	return is_http(f) && !raw_needs_client(p->haproxy, f);
+}
+
+void dispatch_put_frontend(FILE *out, const struct haproxy_settings *settings, const struct pool *p,
+	const struct pool_frontend *f)
+{
+	bool publishes = p->n_groups && !f->of_application && is_http(f);
+
+	put_odd_paths(out, f);
+	if (publishes)
+		put_published(out, settings, p);
+	if (takes_hop(p, f))
+		fprintf(out, "\tuse_backend '%s:hop' unless METH_GET\n", p->name);
+	put_routes(out, p, f, "");
+	if (publishes)
+		fputs("\tuse_backend %[var(txn.app)]\n", out);
+	if (f->link->default_backend)
+		fprintf(out, "\tdefault_backend '%s.%s'\n", p->name, f->link->default_backend);
+	else if (f->of_sites && is_http(f))
+		fputs("\tdefault_backend " DISPATCH_NO_SITE "\n", out);
+}
+
+bool dispatch_logs_all(const struct pool *p)
+{
+	for (size_t i = 0; i < p->haproxy->n_backends; i++)
+		if (p->haproxy->backends[i].access_log)
+			return true;
+	return false;
+}
+
+void dispatch_put_logging(FILE *out, const struct pool *p)
+{
+	if (dispatch_logs_all(p))
+		fputs("\tno option dontlog-normal\n", out);
+}
+
+/* ---- the inner hop ---- */
+
+/* The condition that a request has come by this frontend. The port of an application stays, but its number may not. */
+static char *came_by(const struct pool *p, const struct pool_frontend *f)
+{
+	AUTO_FREE char *name = pool_frontend_name(f);
+
+	if (f->of_application)
+		return xasprintf(" { var(txn.vipd_own_port) -m found } { dst_port %d }", f->port);
+	return xasprintf(" { var(txn.vipd_from) -m str '%s.%s' '%s.%s" HAPROXY_FRONTEND_MARK "' }",
+		p->name, name, p->name, name);
+}
+
+static void put_inner_routes(FILE *out, const struct pool *p)
+{
+	const struct pool_frontend *first = p->haproxy->frontends;
+	const struct pool_frontend *end = first + p->haproxy->n_frontends;
+
+	for (const struct pool_frontend *f = first; f < end; f++) {
+		AUTO_FREE char *condition = came_by(p, f);
+
+		if (is_http(f))
+			put_routes(out, p, f, condition);
+	}
+	if (p->n_groups)
+		fputs("\tuse_backend %[var(txn.app)] if { var(txn.app) -m found }"
+		      " !{ var(txn.app) -m str -- - } !{ var(txn.vipd_own_port) -m found }\n",
+			out);
+	for (const struct pool_frontend *f = first; f < end; f++) {
+		AUTO_FREE char *condition = came_by(p, f);
+
+		if (is_http(f) && f->link->default_backend)
+			fprintf(out, "\tuse_backend '%s.%s' if%s\n", p->name,
+				f->link->default_backend, condition);
+	}
+	if (p->has_site_defaults)
+		fputs("\tdefault_backend " DISPATCH_NO_SITE "\n", out);
+}
+
+/* The server's connection is a new one, too, so that it cannot be one that the server is just closing. Nobody would use it
+ * again. */
+static void put_inner_frontend(FILE *out, const struct haproxy_settings *settings,
+	const struct pool *p, const char *socket)
+{
+	static const char *const flags[] = {"tls", "proxied", "own_port"};
+
+	fprintf(out,
+		"\nfrontend '%s:inner' from http\n"
+		"\tbind %s accept-proxy\n"
+		"\ttimeout client " NO_LIMIT "\n"
+		"\toption http-server-close\n"
+		"\thttp-request set-var(txn.vipd_from) req.hdr(" HOP_HEADER "),field(1,/)\n",
+		p->name, socket);
+	for (size_t i = 0; i < ARRAY_SIZE(flags); i++)
+		fprintf(out,
+			"\thttp-request set-var(txn.vipd_%s) bool(true)"
+			" if { req.hdr(" HOP_HEADER "),field(%zu,/) -m str 1 }\n",
+			flags[i], i + 2);
+	fputs("\thttp-request del-header " HOP_HEADER "\n", out);
+	dispatch_put_logging(out, p);
+	if (p->n_groups)
+		put_published(out, settings, p);
+	put_inner_routes(out, p);
+}
+
+void dispatch_put_hop(FILE *out, const struct haproxy_settings *settings, const struct pool *p)
+{
+	uint64_t haproxy = checksum_add(CHECKSUM_START, settings->folder, strlen(settings->folder));
+	AUTO_FREE char *socket =
+		xasprintf("abns@vipd-%08" PRIx32 "-%s", (uint32_t)haproxy, p->name);
+	bool needed = false, has_lines = false;
+
+	for (size_t i = 0; i < p->haproxy->n_frontends; i++) {
+		needed |= takes_hop(p, &p->haproxy->frontends[i]);
+		has_lines |= p->haproxy->frontends[i].n_lines > 0;
+	}
+	if (!needed)
+		return;
+	put_inner_frontend(out, settings, p, socket);
+	/* The inner frontend logs the request, with its server. But raw lines may say what the outer one is to log. */
+	fprintf(out,
+		"\nbackend '%s:hop' from http\n"
+		"\ttimeout server " NO_LIMIT "\n"
+		"\tretry-on conn-failure\n"
+		"\thttp-reuse never\n"
+		"\toption http-server-close\n"
+		"%s%s"
+		"\thttp-request set-header " HOP_HEADER
+		" %%[fe_name]/%%[ssl_fc]/%%[var(txn.vipd_proxied)]/%%[var(txn.vipd_own_port)]\n"
+		"\tserver inner %s send-proxy-v2\n",
+		p->name, p->has_site_defaults ? "\toption abortonclose\n" : "",
+		has_lines ? "" : "\thttp-request set-log-level silent\n", socket);
+}

@@ -1,0 +1,350 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/ingress/haproxy/own_certificates.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <glob.h>
+#include <sys/stat.h>
+#include <time.h>
+
+#include "agent/base/array.h"
+#include "agent/base/checksum.h"
+#include "agent/base/state_file.h"
+#include "agent/base/text.h"
+#include "agent/base/util.h"
+#include "agent/ingress/acme/certificate.h"
+#include "agent/ingress/haproxy/folder.h"
+
+#define SECRET "$SECRETS/"
+#define FILE_MAX 100000 /* bytes */
+/* One that has less than this part of its life left is about to expire. */
+#define LAST_PART 10
+/* Of each kind, in a report. */
+#define REPORTED_MAX 10
+
+/* A file that a pool names. */
+struct own {
+	const char *name; /* with SECRET */
+	bool of_site;     /* a backend's; else a frontend's, which HAProxy reads in place */
+};
+
+static void add_own(struct own **list, size_t *n, struct own own)
+{
+	if (!own.name || strncmp(own.name, SECRET, strlen(SECRET)) != 0)
+		return;
+	for (size_t i = 0; i < *n; i++)
+		if ((*list)[i].of_site == own.of_site && strcmp((*list)[i].name, own.name) == 0)
+			return;
+	*ARRAY_ADD(*list, *n) = own;
+}
+
+/* Caller frees. */
+static struct own *list_own(const struct pool *p, size_t *ret_n)
+{
+	const struct pool_haproxy *h = p->haproxy;
+	struct own *list = NULL;
+
+	*ret_n = 0;
+	for (size_t i = 0; i < h->n_backends; i++)
+		add_own(&list, ret_n, (struct own){h->backends[i].own_certificate, true});
+	for (const struct pool_frontend *f = h->frontends; f < h->frontends + h->n_frontends; f++)
+		for (size_t i = 0; i < f->n_certificates && !f->of_application; i++)
+			add_own(&list, ret_n, (struct own){f->certificates[i], false});
+	return list;
+}
+
+/* ---- one file ---- */
+
+static char *path_of(const struct haproxy_settings *settings, const struct own *own)
+{
+	return xasprintf("%s/%s", settings->secrets, own->name + strlen(SECRET));
+}
+
+/* HAProxy reads only the folder of the sites. */
+static char *folder_of(const struct haproxy_settings *settings, const struct pool *p, bool of_site)
+{
+	return of_site ? haproxy_site_certificates(settings, p)
+		       : xasprintf("%s/listed-%s", settings->folder, p->name);
+}
+
+static char *copy_of(
+	const struct haproxy_settings *settings, const struct pool *p, const struct own *own)
+{
+	AUTO_FREE char *folder = folder_of(settings, p, own->of_site);
+
+	return xasprintf("%s/%s.pem", folder, own->name + strlen(SECRET));
+}
+
+static char *read_text(const char *path, char **ret_error)
+{
+	AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
+
+	if (fd >= 0)
+		return text_read(fd, FILE_MAX, ret_error);
+	*ret_error = xstrdup(strerror(errno));
+	return NULL;
+}
+
+/* As in HAProxy, the key may be in a second file. NULL: see *ret_error. Caller frees both. */
+static char *read_with_key(const char *path, char **ret_error)
+{
+	AUTO_FREE char *chain = read_text(path, ret_error), *key = NULL, *ignored = NULL;
+	AUTO_FREE char *key_path = xasprintf("%s.key", path);
+
+	if (chain && !strstr(chain, "PRIVATE KEY"))
+		key = read_text(key_path, &ignored);
+	return chain ? certificate_join(str_or(key, ""), chain) : NULL;
+}
+
+static char *say_date(const char *words, int64_t when)
+{
+	const time_t t = (time_t)when;
+	char date[32] = "?";
+	struct tm tm;
+
+	if (gmtime_r(&t, &tm))
+		(void)strftime(date, sizeof(date), "%F %H:%M UTC", &tm);
+	return xasprintf("%s %s", words, date);
+}
+
+/* The first host name that should have this certificate, and is not in it; NULL: none. */
+static const char *find_stranger(const struct pool *p, const struct own *own, const char *text)
+{
+	const struct pool_haproxy *h = p->haproxy;
+	struct validity v;
+
+	for (const struct pool_frontend *f = h->frontends; f < h->frontends + h->n_frontends; f++)
+		for (size_t i = 0; own->of_site && pool_ends_tls(f) && i < f->link->n_routes; i++) {
+			const struct pool_route *r = &f->link->routes[i];
+			const char *name = pool_find_backend(h, r->backend)->own_certificate;
+
+			if (r->host_eq && name && strcmp(name, own->name) == 0 &&
+				certificate_examine(text, r->host_eq, &v))
+				return r->host_eq;
+		}
+	return NULL;
+}
+
+/* Why a client would refuse it; NULL: it would not. Caller frees. */
+static char *find_flaw(
+	const struct pool *p, const struct own *own, const char *text, struct validity *ret)
+{
+	const char *error = certificate_examine(text, NULL, ret), *host;
+
+	if (error)
+		return xstrdup(error);
+	if (ret->until <= time(NULL))
+		return say_date("it has expired at", ret->until);
+	if (ret->from > time(NULL))
+		return say_date("it is not valid before", ret->from);
+	host = find_stranger(p, own, text);
+	return host ? xasprintf("it is not for %s", host) : NULL;
+}
+
+/* A certificate with a flaw is better than none, but replaces no good one. */
+static bool is_better(const struct pool *p, const struct own *own, const char *new, const char *old)
+{
+	struct validity v;
+	AUTO_FREE char *flaw = find_flaw(p, own, new, &v);
+	AUTO_FREE char *old_flaw = old ? find_flaw(p, own, old, &v) : NULL;
+
+	return !flaw || ((!old || old_flaw) && !certificate_examine(new, NULL, &v));
+}
+
+static void take_one(
+	const struct haproxy_settings *settings, const struct pool *p, const struct own *own)
+{
+	AUTO_FREE char *path = path_of(settings, own), *copy = copy_of(settings, p, own);
+	AUTO_FREE char *error = NULL, *new = read_with_key(path, &error), *old = file_content(copy);
+	AUTO_FREE char *folder = folder_of(settings, p, own->of_site);
+	AUTO_FREE char *temporary = xasprintf("%s/certificate.new", settings->folder);
+
+	if (new &&strcmp(new, str_or(old, "")) != 0 && is_better(p, own, new, old) &&
+		state_make_folder(folder, 0700) == 0)
+		(void)state_write(copy, temporary, new);
+}
+
+/* ---- the folders ---- */
+
+static glob_t find_files(const char *folder, const char *pattern, int flags)
+{
+	AUTO_FREE char *both = xasprintf("%s/%s", folder, pattern);
+	glob_t found = {0};
+
+	(void)glob(both, flags, NULL, &found);
+	return found;
+}
+
+static bool is_named(const struct haproxy_settings *settings, const struct pool *const *pools,
+	size_t n, const char *copy)
+{
+	bool found = false;
+
+	for (size_t i = 0; i < n && !found; i++) {
+		size_t n_own;
+		AUTO_FREE struct own *list = list_own(pools[i], &n_own);
+
+		for (size_t k = 0; k < n_own && !found; k++) {
+			AUTO_FREE char *path = copy_of(settings, pools[i], &list[k]);
+
+			found = strcmp(path, copy) == 0;
+		}
+	}
+	return found;
+}
+
+static void remove_others(
+	const struct haproxy_settings *settings, const struct pool *const *pools, size_t n)
+{
+	glob_t copies = find_files(settings->folder, "{sites,listed}-*/*.pem", GLOB_BRACE);
+
+	for (size_t i = 0; i < copies.gl_pathc; i++)
+		if (!is_named(settings, pools, n, copies.gl_pathv[i]))
+			(void)unlink(copies.gl_pathv[i]);
+	globfree(&copies);
+}
+
+static bool has_own(const struct haproxy_settings *settings, const struct pool *const *pools,
+	size_t n, const char *file)
+{
+	AUTO_FREE char *host = xstrndup(file, strcspn(file, "_"));
+
+	for (size_t i = 0; i < n; i++) {
+		const struct own own = {pool_site_certificate(pools[i], host), true};
+		AUTO_FREE char *copy = own.name ? copy_of(settings, pools[i], &own) : NULL;
+		AUTO_FREE char *text = copy ? file_content(copy) : NULL;
+		struct validity v;
+
+		if (text && !certificate_examine(text, host, &v))
+			return true;
+	}
+	return false;
+}
+
+/* Moves the authority's certificates whose hosts have their own, or those whose hosts have not. */
+static void move_ordered(const struct haproxy_settings *settings, const struct pool *const *pools,
+	size_t n, bool away)
+{
+	AUTO_FREE char *aside = xasprintf("%s/unused", settings->folder);
+	const char *to = away ? aside : settings->certificates;
+	glob_t files = find_files(away ? settings->certificates : aside, "*.pem", 0);
+
+	for (size_t i = 0; i < files.gl_pathc; i++) {
+		const char *file = strrchr(files.gl_pathv[i], '/') + 1;
+		AUTO_FREE char *target = xasprintf("%s/%s", to, file);
+
+		if (has_own(settings, pools, n, file) == away && state_make_folder(to, 0700) == 0)
+			(void)rename(files.gl_pathv[i], target);
+	}
+	globfree(&files);
+}
+
+/* HAProxy would prefer the authority's certificate for a name to a wildcard. */
+void own_certificates_take(
+	const struct haproxy_settings *settings, const struct pool *const *pools, size_t n)
+{
+	bool of_sites = false;
+
+	for (size_t i = 0; i < n; i++) {
+		size_t n_own;
+		AUTO_FREE struct own *list = list_own(pools[i], &n_own);
+
+		for (size_t k = 0; k < n_own; k++) {
+			take_one(settings, pools[i], &list[k]);
+			of_sites |= list[k].of_site;
+		}
+	}
+	remove_others(settings, pools, n);
+	if (settings->certificates)
+		move_ordered(settings, pools, n, false);
+	if (settings->certificates && of_sites)
+		move_ordered(settings, pools, n, true);
+}
+
+uint64_t own_certificates_checksum(const struct haproxy_settings *settings, const struct pool *p)
+{
+	size_t n;
+	AUTO_FREE struct own *list = list_own(p, &n);
+	uint64_t sum = CHECKSUM_START;
+
+	for (size_t i = 0; i < n; i++) {
+		AUTO_FREE char *copy = copy_of(settings, p, &list[i]), *text = file_content(copy);
+
+		sum = checksum_add(sum, str_or(text, ""), strlen(str_or(text, "")));
+	}
+	return sum;
+}
+
+/* ---- the report ---- */
+
+/* Takes the text over. */
+static void add_fault(json_object *faults, const char *kind, const char *object, char *text)
+{
+	json_object *all = json_object_object_get(faults, kind);
+
+	if (!all) {
+		all = json_object_new_object();
+		json_object_object_add(faults, kind, all);
+	}
+	if (json_object_object_length(all) < REPORTED_MAX)
+		json_object_object_add(all, object, json_object_new_string(text));
+	free(text);
+}
+
+/* HAProxy also takes a folder of certificates, which vipd does not look into. */
+static void report_file(const struct haproxy_settings *settings, const struct pool *p,
+	const struct own *own, json_object *faults)
+{
+	AUTO_FREE char *path = path_of(settings, own);
+	char *flaw = NULL;
+	AUTO_FREE char *text = read_with_key(path, &flaw);
+	struct validity v = {0};
+	struct stat st;
+
+	if (text)
+		flaw = find_flaw(p, own, text, &v);
+	if (flaw && !own->of_site && stat(path, &st) == 0 && S_ISDIR(st.st_mode))
+		free(flaw);
+	else if (flaw)
+		add_fault(faults, "unfit", path, flaw);
+	else if (v.until - time(NULL) < (v.until - v.from) / LAST_PART)
+		add_fault(faults, "expiring", path, say_date("it expires at", v.until));
+}
+
+/* In doubt it is. */
+static bool is_covered(const struct haproxy_settings *settings, const struct pool *p,
+	const struct pool_frontend *f, const char *host)
+{
+	bool found = pool_site_certificate(p, host);
+
+	for (size_t i = 0; i < f->n_certificates && !found; i++) {
+		AUTO_FREE char *copy = copy_of(settings, p, &(struct own){f->certificates[i]});
+		AUTO_FREE char *text = file_content(copy);
+		struct validity v;
+
+		found = !text || !certificate_examine(text, host, &v);
+	}
+	return found;
+}
+
+void own_certificates_report(
+	const struct haproxy_settings *settings, const struct pool *p, json_object *faults)
+{
+	const struct pool_haproxy *h = p->haproxy;
+	size_t n;
+	AUTO_FREE struct own *list = list_own(p, &n);
+
+	for (size_t i = 0; i < n; i++)
+		report_file(settings, p, &list[i], faults);
+	for (const struct pool_frontend *f = h->frontends; f < h->frontends + h->n_frontends; f++) {
+		bool only_listed = pool_ends_tls(f) && !pool_has_own_certificate(f);
+
+		for (size_t i = 0; only_listed && i < f->link->n_routes; i++) {
+			const char *host = f->link->routes[i].host_eq;
+
+			if (host && !is_covered(settings, p, f, host))
+				add_fault(faults, "unfit", host,
+					xstrdup("no certificate of its frontend is for this name"));
+		}
+	}
+}

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/*
+ * The certificates that an operator puts into /etc/vipd/secrets, and renews there. HAProxy reads them only in a reload.
+ *
+ * vipd keeps a copy of the last good version of each, and the copies are part of HAProxy's structure. So a renewal causes a
+ * reload, and half a file does not. HAProxy serves a backend's `ownCertificate` from its copy: a file that one node lacks costs
+ * only that site its certificate.
+ */
+#include <json-c/json.h>
+
+#include "agent/ingress/haproxy/haproxy_config.h"
+
+/* Brings the copies up to date, and removes those of other pools. Also moves an authority's certificates out of HAProxy's sight
+ * while their hosts have their own, and back. */
+void own_certificates_take(
+	const struct haproxy_settings *settings, const struct pool *const *pools, size_t n);
+/* A checksum of the pool's copies. */
+uint64_t own_certificates_checksum(const struct haproxy_settings *settings, const struct pool *p);
+/* Adds "unfit" and "expiring" to the pool's report (pool/report.h): what is wrong, by file or host name. */
+void own_certificates_report(
+	const struct haproxy_settings *settings, const struct pool *p, json_object *faults);

@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/ingress/pool/raw.h"
+
+#include "agent/base/util.h"
+
+static const char *const of_frontends[] = {"use_backend", "default_backend", NULL};
+/* Parts of HAProxy's fetches and options. To find one too many only leaves a pool without the hop. */
+static const char *const of_backends[] = {"ssl_", "v2-ssl", "var(", "fc_", "fe_", "so_", "sc_",
+	"sc0_", "sc1_", "sc2_", "capture", "unique-id", "req.ver", NULL};
+
+/* `text` may be NULL. */
+static const char *find_word(const char *text, const char *const *words)
+{
+	for (; text && *words; words++)
+		if (strstr(text, *words))
+			return *words;
+	return NULL;
+}
+
+static const char *find_in_backend(const struct pool_backend *b)
+{
+	const struct pool_sticky *sticky = b->rewrite->sticky;
+	const char *word = sticky ? find_word(sticky->options, of_backends) : NULL;
+
+	for (size_t i = 0; !word && i < b->n_lines; i++)
+		word = find_word(b->lines[i], of_backends);
+	for (size_t i = 0; !word && i < b->n_services; i++)
+		word = find_word(b->services[i].endpoint->options, of_backends);
+	return word;
+}
+
+const char *raw_needs_client(const struct pool_haproxy *h, const struct pool_frontend *f)
+{
+	const char *word = NULL;
+
+	if (!pool_is_http((enum pool_protocol)f->protocol) || f->of_application)
+		return NULL;
+	for (size_t i = 0; !word && i < f->n_lines; i++)
+		word = find_word(f->lines[i], of_frontends);
+	for (size_t i = 0; !word && i < h->n_backends; i++) {
+		word = find_in_backend(&h->backends[i]);
+		word = word && pool_leads_to(f, h->backends[i].name) ? word : NULL;
+	}
+	return word;
+}

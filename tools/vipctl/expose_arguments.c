@@ -1,0 +1,265 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "expose_arguments.h"
+
+#include <ctype.h>
+#include <stdio.h>
+
+#include "agent/base/arena.h"
+#include "agent/base/prefix.h"
+#include "agent/base/util.h"
+#include "agent/ingress/acme/certificate.h"
+#include "agent/ingress/haproxy/haproxy_config.h"
+#include "pool_state.h"
+
+#define WORD "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."
+/* It becomes a part of a name in HAProxy's log. */
+#define PATH_LENGTH_MAX 200
+
+#define refuse(...) (tell_lines(__VA_ARGS__), false)
+
+struct words {
+	const char *vip, *https, *on, *redirect, *proxies;
+	const char *addresses[2];
+	struct entrance_options options;
+};
+
+/* ---- single values ---- */
+
+static const char *after(const char *text, const char *start)
+{
+	return strncmp(text, start, strlen(start)) == 0 ? text + strlen(start) : NULL;
+}
+
+static bool is_path(const char *path)
+{
+	return !path[strspn(path, WORD "/")] && !strstr(path, "//") && !strstr(path, "/./") &&
+	       !strstr(path, "/../") && !str_ends_with(path, ".") &&
+	       strlen(path) <= PATH_LENGTH_MAX;
+}
+
+/* "Shop.example.com.", or "https://shop.example.com/api/". `ret_path` NULL: it may have no path. */
+static bool read_site(
+	struct arena *arena, const char *text, const char **ret_host, const char **ret_path)
+{
+	char *site = arena_strdup(arena, text);
+	const char *name, *path;
+	size_t n;
+
+	for (char *c = site; *c; c++)
+		*c = (char)tolower((unsigned char)*c);
+	name = str_or(after(site, "https://"), str_or(after(site, "http://"), site));
+	n = strcspn(name, "/");
+	*ret_host = arena_strndup(arena, name, n - (n && name[n - 1] == '.'));
+	path = arena_strndup(arena, name + n, strlen(name + n) - str_ends_with(name + n, "/"));
+	if (strchr(*ret_host, '*'))
+		return refuse(
+			"%s: a name has no wildcards; expose each one. With --certificate they "
+			"can share a wildcard certificate",
+			text);
+	if (strchr(*ret_host, ':'))
+		return refuse("%s: give the host name without a port", text);
+	if (!certificate_is_host(*ret_host))
+		return refuse("\"%s\" is no host name such as shop.example.com", text);
+	if (*path && !ret_path)
+		return refuse("%s: give only the host name, without a path", text);
+	if (!is_path(path))
+		return refuse("%s: the parts of a path have only letters, digits and -_.", text);
+	if (ret_path)
+		*ret_path = *path ? path : NULL;
+	return true;
+}
+
+/* Takes NULL. The word `none` gives "". */
+static bool read_networks(
+	struct arena *arena, const char *option, const char *none, const char **networks)
+{
+	char *rest = *networks ? arena_strdup(arena, *networks) : NULL, *one;
+	const char *list = "";
+	struct prefix p;
+
+	if (!rest || strcmp(rest, none) == 0) {
+		*networks = rest ? "" : NULL;
+		return true;
+	}
+	while ((one = strsep(&rest, ", ")))
+		if (*one && prefix_parse(one, &p) < 0)
+			return refuse("%s: \"%s\" is no network such as 10.0.0.0/8", option, one);
+		else if (*one)
+			list = arena_printf(arena, "%s%s%s", list, *list ? "," : "", one);
+	*networks = list;
+	return *list || refuse("%s: give networks such as 10.0.0.0/8, or \"%s\"", option, none);
+}
+
+/* Takes NULL. A pool reads nothing of a node but its secrets. */
+static bool read_secret(const char *option, const char **file)
+{
+	const char *folder = haproxy_settings_default.secrets;
+	const char *below = *file ? after(*file, folder) : NULL;
+
+	if (below && *below == '/')
+		*file = below + 1;
+	if (!*file || (**file && **file != '.' && !(*file)[strspn(*file, WORD)]))
+		return true;
+	return refuse("%s: put the file or a link to it into %s on each public node, and give its "
+		      "name there",
+		option, folder);
+}
+
+/* The host of an entrance, with an IP address as vipd writes it. */
+static const char *normalise(struct arena *arena, const char *host)
+{
+	char text[IP_ADDR_STRLEN];
+	struct prefix p;
+
+	return arena_strdup(
+		arena, prefix_parse(host, &p) == 0 ? ip_addr_format(&p.address, text) : host);
+}
+
+static bool read_endpoint(struct arena *arena, const char *text, struct entrance *e)
+{
+	AUTO_FREE char *host = NULL;
+
+	if (!split_endpoint(text, &host, &e->port))
+		return false;
+	e->host = normalise(arena, host);
+	return true;
+}
+
+/* ---- the words together ---- */
+
+static bool tell_usage(void)
+{
+	fputs("Usage: vipctl expose VIP:PORT --https=NAME[/PATH] [OPTION]...\n"
+	      "       vipctl expose --https=NAME --redirect=NAME\n"
+	      "       vipctl expose VIP:PORT --address=ADDRESS/LENGTH\n"
+	      "       vipctl expose VIP:PORT --on=ADDRESS:PORT\n",
+		stderr);
+	return false;
+}
+
+/* False: it is given too often, or without its value. */
+static bool take_word(struct words *w, const char *word)
+{
+	const struct {
+		const char *start, **value;
+	} values[] = {{"--https=", &w->https}, {"--on=", &w->on}, {"--redirect=", &w->redirect},
+		{"--trusted-proxies=", &w->proxies}, {"--allow=", &w->options.allow},
+		{"--certificate=", &w->options.certificate},
+		{"--backend-tls=", &w->options.backend_tls},
+		{"--backend-ca=", &w->options.backend_ca}, {"--address=", &w->addresses[0]},
+		{"--address=", &w->addresses[1]}};
+	bool *flag = strcmp(word, "--grpc") == 0             ? &w->options.grpc
+		     : strcmp(word, "--access-log") == 0     ? &w->options.access_log
+		     : strcmp(word, "--proxy-protocol") == 0 ? &w->options.proxy_protocol
+							     : NULL;
+
+	for (size_t i = 0; i < ARRAY_SIZE(values); i++)
+		if (after(word, values[i].start) && !*values[i].value) {
+			*values[i].value = after(word, values[i].start);
+			return true;
+		}
+	if (flag)
+		*flag = true;
+	else if (*word != '-')
+		w->vip = word;
+	return flag || *word != '-';
+}
+
+static bool check_fit(const struct words *w)
+{
+	const struct entrance_options *o = &w->options;
+	bool of_backend = o->grpc || o->backend_tls || o->backend_ca;
+
+	if (!w->vip == !w->redirect || !w->on == !(w->https || w->addresses[0]))
+		return tell_usage();
+	if (!w->https && (of_backend || w->redirect || w->proxies || w->addresses[1] ||
+				 o->certificate || o->access_log))
+		return refuse("a TCP port has one address, and only the options --allow and "
+			      "--proxy-protocol");
+	if (w->https && o->proxy_protocol)
+		return refuse("--proxy-protocol is for a TCP port; a site finds its client in "
+			      "X-Forwarded-For");
+	if (w->redirect && of_backend)
+		return refuse("a name with --redirect has no backend");
+	return !o->backend_ca || o->backend_tls || refuse("--backend-ca needs --backend-tls=NAME");
+}
+
+static bool read_addresses(const struct words *w, struct expose_request *r)
+{
+	struct prefix own[2] = {0};
+	bool swapped;
+
+	for (size_t i = 0; i < 2; i++)
+		if (w->addresses[i] && prefix_parse(w->addresses[i], &own[i]) < 0)
+			return refuse("--address: is no IP address such as 10.0.0.100/24");
+	if (w->addresses[1] && own[0].address.family == own[1].address.family)
+		return refuse("--address: of two, one is for IPv4 and one for IPv6");
+	swapped = own[1].address.family == AF_INET;
+	r->address = w->addresses[swapped];
+	r->address6 = w->addresses[!swapped];
+	return true;
+}
+
+static bool read_options(struct arena *arena, struct words *w, struct expose_request *r)
+{
+	struct entrance_options *o = &w->options;
+	const char *name = o->backend_tls;
+
+	if (!read_networks(arena, "--allow", "all", &o->allow) ||
+		!read_networks(arena, "--trusted-proxies", "none", &w->proxies) ||
+		!read_secret("--certificate", &o->certificate) ||
+		!read_secret("--backend-ca", &o->backend_ca))
+		return false;
+	if (name && (!*name || name[strspn(name, WORD)]))
+		return refuse("--backend-tls: \"%s\" is no name of a certificate", name);
+	r->proxies = w->proxies;
+	r->opens = o->allow && !*o->allow;
+	o->allow = r->opens ? NULL : o->allow;
+	r->entrance.options = *o;
+	return true;
+}
+
+static bool read_name(struct arena *arena, const struct words *w, struct entrance *e)
+{
+	e->kind = ENTRANCE_NAME;
+	e->port = 0;
+	if (!read_site(arena, w->https, &e->host, &e->path) ||
+		(w->redirect && !read_site(arena, w->redirect, &e->redirect, NULL)))
+		return false;
+	return !e->redirect || strcmp(e->redirect, e->host) != 0 ||
+	       refuse("%s would redirect to itself", e->host);
+}
+
+bool expose_read_arguments(struct arena *arena, int argc, char **argv, struct expose_request *ret)
+{
+	struct entrance *e = &ret->entrance;
+	struct words w = {0};
+
+	*ret = (struct expose_request){REQUEST_EXPOSE};
+	for (int i = 0; i < argc; i++)
+		if (!take_word(&w, argv[i]))
+			return tell_usage();
+	if (!check_fit(&w) || !read_addresses(&w, ret) || !read_options(arena, &w, ret))
+		return false;
+	if ((w.vip && !read_endpoint(arena, w.vip, e)) || (w.on && !read_endpoint(arena, w.on, e)))
+		return tell_usage();
+	ret->typed_vip = e->vip = w.vip;
+	if (w.https)
+		return read_name(arena, &w, e);
+	e->kind = w.on ? ENTRANCE_ON : ENTRANCE_ADDRESS;
+	if (ret->address)
+		e->host = normalise(arena, ret->address);
+	return true;
+}
+
+bool unexpose_read_argument(struct arena *arena, const char *word, struct expose_request *ret)
+{
+	struct entrance *e = &ret->entrance;
+	struct prefix address;
+
+	*ret = (struct expose_request){REQUEST_UNEXPOSE};
+	if (prefix_parse(word, &address) == 0)
+		return refuse("give the address with its port, as in 10.0.0.100:5432");
+	return (!strchr(word, '/') && read_endpoint(arena, word, e)) ||
+	       read_site(arena, word, &e->host, &e->path);
+}

@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "expose_list.h"
+
+#include "agent/base/util.h"
+#include "agent/ingress/pool/pool.h"
+#include "answer.h"
+#include "client.h"
+#include "exposure_options.h"
+
+static void put_text(json_object *o, const char *key, const char *text)
+{
+	json_object_object_add(o, key, text ? json_object_new_string(text) : NULL);
+}
+
+/* With those of its pool, so that the command with these options makes the same entrance. Caller frees. */
+static char *all_options(const struct exposure *x, const struct entrance *e)
+{
+	AUTO_FREE char *own = entrance_options_text(&e->options), *text = NULL;
+	bool is_site = e->kind == ENTRANCE_NAME;
+	size_t n;
+	FILE *out = open_memstream(&text, &n);
+
+	if (x->address)
+		fprintf(out, " --address=%s", x->address);
+	if (is_site && x->address6)
+		fprintf(out, " --address=%s", x->address6);
+	if (is_site && x->proxies)
+		fprintf(out, " --trusted-proxies=%s", x->proxies);
+	fprintf(out, "%s%s", *own ? " " : "", own);
+	fclose(out);
+	return xstrdup(text + (n > 0));
+}
+
+static void add_pool(json_object *list, json_object *pool)
+{
+	CLEANUP(exposure_done) struct exposure x = {0};
+	bool is_own = exposure_read(get(pool, "document"), &x);
+
+	for (size_t i = 0; pool_is_name_of_vipctl(x.name) && i < x.n; i++) {
+		AUTO_FREE char *name = entrance_text(&x.list[i]);
+		AUTO_FREE char *options = all_options(&x, &x.list[i]);
+		json_object *o = json_object_new_object();
+
+		put_text(o, "name", name);
+		put_text(o, "vip", x.list[i].vip);
+		put_text(o, "redirect", x.list[i].redirect);
+		put_text(o, "options", options);
+		put_text(o, "pool", x.name);
+		json_object_object_add(o, "edited", json_object_new_boolean(!is_own));
+		json_object_array_add(list, o);
+	}
+}
+
+static void show(json_object *list)
+{
+	static const char *const headings[] = {"NAME", "LEADS TO", "OPTIONS"};
+	struct columns *c = columns_new(ARRAY_SIZE(headings), headings);
+
+	for (size_t i = 0; i < get_length(list); i++) {
+		json_object *o = json_object_array_get_idx(list, i);
+		const char *redirect = get_text(o, "redirect", NULL);
+
+		columns_add(c, "%s", get_text(o, "name", "?"));
+		columns_add(c, "%s%s", redirect ? "https://" : "", get_text(o, "vip", redirect));
+		if (get_bool(o, "edited"))
+			columns_add(c, "edited: vipctl pool show %s", get_text(o, "pool", "?"));
+		else
+			columns_add(c, "%s", get_text(o, "options", ""));
+	}
+	columns_print(c, stdout, 0);
+}
+
+int expose_list(const struct options *o)
+{
+	json_object *pools = NULL, *list;
+	int status = client_ask(o->socket, "GET", "/v1/pools", &pools);
+
+	if (status)
+		return status;
+	list = json_object_new_array();
+	for (size_t i = 0; i < get_length(pools); i++)
+		add_pool(list, json_object_array_get_idx(pools, i));
+	if (!o->json)
+		disarm_answer(list);
+	if (o->json)
+		print_json(list);
+	else if (get_length(list))
+		show(list);
+	else
+		puts("Nothing is exposed. vipctl expose --help says how.");
+	json_object_put(list);
+	json_object_put(pools);
+	return 0;
+}

@@ -1,0 +1,156 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "exposure_options.h"
+
+#include <stdio.h>
+
+#include "agent/base/arena.h"
+#include "agent/base/util.h"
+#include "agent/ingress/haproxy/haproxy_config.h"
+#include "answer.h"
+
+#define SECRET "$SECRETS/"
+/* Options of HAProxy's servers. */
+#define PLAIN_HTTP2 "proto h2"
+#define HTTP2_IN_TLS "alpn h2"
+#define PROXY "send-proxy-v2"
+#define NAME "verifyhost "
+#define AUTHORITY "ca-file "
+#define SYSTEM_AUTHORITIES "@system-ca"
+
+void networks_write(json_object *o, const char *key, const char *networks)
+{
+	json_object *list = networks ? json_object_new_array() : NULL;
+
+	for (size_t n; networks && *networks; networks += n + (networks[n] == ',')) {
+		n = strcspn(networks, ",");
+		json_object_array_add(list, json_object_new_string_len(networks, (int)n));
+	}
+	if (list)
+		json_object_object_add(o, key, list);
+}
+
+const char *networks_read(struct arena *arena, json_object *o, const char *key)
+{
+	json_object *list = get(o, key);
+	AUTO_FREE char *text = NULL;
+	size_t n;
+	FILE *out = open_memstream(&text, &n);
+
+	for (size_t i = 0; i < get_length(list); i++)
+		fprintf(out, "%s%s", i ? "," : "",
+			str_or(json_object_get_string(json_object_array_get_idx(list, i)), ""));
+	fclose(out);
+	return n ? arena_strdup(arena, text) : NULL;
+}
+
+/* NULL: the backend has no service. */
+static json_object *service_of(json_object *backend)
+{
+	json_object *services = get(backend, "services");
+
+	return get_length(services) ? json_object_array_get_idx(services, 0) : NULL;
+}
+
+/* Each begins with a space. Caller frees. */
+static char *server_options(const struct entrance_options *o)
+{
+	const char *name = o->backend_tls;
+	char *text;
+	size_t n;
+	FILE *out = open_memstream(&text, &n);
+
+	if (name)
+		fprintf(out, " verify required " NAME "%s sni str(%s) check-sni %s", name, name,
+			name);
+	if (name && o->backend_ca)
+		fprintf(out, " " AUTHORITY "%s/%s", haproxy_settings_default.secrets,
+			o->backend_ca);
+	else if (name)
+		fputs(" " AUTHORITY SYSTEM_AUTHORITIES, out);
+	if (o->grpc)
+		fputs(name ? " " HTTP2_IN_TLS " check-alpn h2" : " " PLAIN_HTTP2, out);
+	if (o->proxy_protocol)
+		fputs(" " PROXY, out);
+	fclose(out);
+	return text;
+}
+
+static void write_server(const struct entrance_options *o, json_object *service)
+{
+	AUTO_FREE char *options = server_options(o);
+
+	if (!*options)
+		return;
+	if (!get(service, "endpoint"))
+		json_object_object_add(service, "endpoint", json_object_new_object());
+	json_object_object_add(
+		get(service, "endpoint"), "miscStr", json_object_new_string(options + 1));
+}
+
+void entrance_options_write(const struct entrance_options *o, json_object *backend)
+{
+	AUTO_FREE char *certificate = xasprintf(SECRET "%s", str_or(o->certificate, ""));
+
+	networks_write(backend, "allow", o->allow);
+	if (o->certificate)
+		json_object_object_add(
+			backend, "ownCertificate", json_object_new_string(certificate));
+	if (o->access_log)
+		json_object_object_add(backend, "accessLog", json_object_new_boolean(true));
+	if (o->backend_tls)
+		json_object_object_add(backend, "protocol", json_object_new_string("HTTPS"));
+	/* Each call is a POST, and would otherwise get a connection of its own. */
+	if (o->grpc)
+		json_object_object_add(
+			backend, "miscStrs", json_tokener_parse("[\"http-reuse always\"]"));
+	write_server(o, service_of(backend));
+}
+
+/* NULL: the text lacks that keyword. */
+static const char *word_after(struct arena *arena, const char *text, const char *keyword)
+{
+	const char *at = strstr(text, keyword);
+
+	if (!at)
+		return NULL;
+	at += strlen(keyword);
+	return arena_strndup(arena, at, strcspn(at, " "));
+}
+
+/* Takes NULL. */
+static const char *file_of(const char *path)
+{
+	return path && strchr(path, '/') ? strrchr(path, '/') + 1 : NULL;
+}
+
+struct entrance_options entrance_options_read(struct arena *arena, json_object *backend)
+{
+	const char *server = get_text(get(service_of(backend), "endpoint"), "miscStr", "");
+
+	return (struct entrance_options){.allow = networks_read(arena, backend, "allow"),
+		.certificate = file_of(get_text(backend, "ownCertificate", NULL)),
+		.backend_tls = word_after(arena, server, NAME),
+		.backend_ca = file_of(word_after(arena, server, AUTHORITY)),
+		.access_log = get_bool(backend, "accessLog"),
+		.grpc = strstr(server, PLAIN_HTTP2) || strstr(server, HTTP2_IN_TLS),
+		.proxy_protocol = str_ends_with(server, PROXY)};
+}
+
+char *entrance_options_text(const struct entrance_options *o)
+{
+	const struct {
+		const char *option, *value;
+	} all[] = {{"--allow=", o->allow}, {"--certificate=", o->certificate},
+		{"--backend-tls=", o->backend_tls}, {"--backend-ca=", o->backend_ca},
+		{"--grpc", o->grpc ? "" : NULL}, {"--access-log", o->access_log ? "" : NULL},
+		{"--proxy-protocol", o->proxy_protocol ? "" : NULL}};
+	char *text;
+	size_t n;
+	FILE *out = open_memstream(&text, &n);
+
+	for (size_t i = 0; i < ARRAY_SIZE(all); i++)
+		if (all[i].value)
+			fprintf(out, "%s%s%s", ftell(out) ? " " : "", all[i].option, all[i].value);
+	fclose(out);
+	return text;
+}

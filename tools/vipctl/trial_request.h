@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/* One request as a client would send it, to see whether the application answers. A port that accepts connections proves little. */
+#include <stdbool.h>
+
+struct trial_request {
+	const char *url;
+	const char *endpoint; /* where it is sent, whatever DNS says: "10.0.0.11:443" */
+	bool grpc; /* it calls gRPC's health service; a server without one answers, too */
+};
+
+enum trial_outcome {
+	TRIAL_ANSWERED, /* by the application, with any status */
+	TRIAL_REFUSED,  /* HAProxy does not let this node in, so nothing is known */
+	TRIAL_FAILED,
+};
+
+/* Takes up to 5 s. *ret_text says what has happened: "status 200"; caller frees. */
+enum trial_outcome trial_request_send(const struct trial_request *r, char **ret_text);
