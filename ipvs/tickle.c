@@ -35,6 +35,8 @@
 /* Bytes; the kernel's answer about an entry has some 300. */
 #define ANSWER_MAX 4096
 #define HOP_LIMIT 64
+/* Seconds for which IPVS and connection tracking keep a half-closed connection. */
+#define CLOSE_WAIT_TIMEOUT 60
 
 static int open_raw(int family)
 {
@@ -139,13 +141,11 @@ size_t tickle_packet(const struct tcp_end *from, const struct tcp_end *to, uint8
 	return n + sizeof(tcp);
 }
 
-static int send_packet(const struct tickle *t, const struct tcp_end *from, const struct tcp_end *to,
-	uint8_t flags, uint32_t number)
+static int send_bytes(
+	const struct tickle *t, const struct tcp_end *to, const uint8_t *packet, size_t n)
 {
 	struct sockaddr_in v4 = {.sin_family = AF_INET};
 	struct sockaddr_in6 v6 = {.sin6_family = AF_INET6};
-	uint8_t packet[TICKLE_MAX];
-	size_t n = tickle_packet(from, to, flags, number, packet);
 	ssize_t sent;
 
 	memcpy(&v4.sin_addr, to->address.bytes, sizeof(v4.sin_addr));
@@ -155,6 +155,14 @@ static int send_packet(const struct tickle *t, const struct tcp_end *from, const
 	else
 		sent = sendto(t->raw6, packet, n, 0, (struct sockaddr *)&v6, sizeof(v6));
 	return sent < 0 ? -errno : 0;
+}
+
+static int send_packet(const struct tickle *t, const struct tcp_end *from, const struct tcp_end *to,
+	uint8_t flags, uint32_t number)
+{
+	uint8_t packet[TICKLE_MAX];
+
+	return send_bytes(t, to, packet, tickle_packet(from, to, flags, number, packet));
 }
 
 /* --- connection tracking ---------------------------------------------------- */
@@ -275,4 +283,20 @@ int tickle_backend(const struct tickle *t, const struct vip_connection *c, uint3
 {
 	track(t, &c->source, &c->backend, TCP_CONNTRACK_SYN_SENT);
 	return send_packet(t, &c->source, &c->backend, TH_SYN, number);
+}
+
+/* IPVS renews its entry before it finds that the packet has no hop left. Connection tracking ignores a wrong sequence number. */
+int tickle_keep(const struct tickle *t, const struct vip_connection *c)
+{
+	_Alignas(struct nlmsghdr) char bytes[ENTRY_MAX] = {0};
+	struct nlmsghdr *m = put_request(bytes, IPCTNL_MSG_CT_NEW, &c->client, &c->vip);
+	uint8_t packet[TICKLE_MAX];
+	size_t n = tickle_packet(&c->client, &c->vip, TH_ACK, 0, packet);
+
+	mnl_attr_put_u32(m, CTA_TIMEOUT, htonl(CLOSE_WAIT_TIMEOUT));
+	if (t->conntrack >= 0)
+		(void)send(t->conntrack, m, m->nlmsg_len, MSG_DONTWAIT);
+	packet[c->vip.address.family == AF_INET ? offsetof(struct iphdr, ttl)
+						: offsetof(struct ip6_hdr, ip6_hlim)] = 1;
+	return send_bytes(t, &c->vip, packet, n);
 }

@@ -23,6 +23,10 @@ void tickle_close(struct tickle *t);
 int tickle_client(const struct tickle *t, const struct vip_connection *c, uint32_t number);
 int tickle_backend(const struct tickle *t, const struct vip_connection *c, uint32_t number);
 
+/* The opposite: lets IPVS and connection tracking keep a half-closed connection for another minute. Neither end notices. Only
+ * `client` and `vip` count. 0 or a negative errno. */
+int tickle_keep(const struct tickle *t, const struct vip_connection *c);
+
 /* Bytes of an IPv6 and a TCP header. */
 #define TICKLE_MAX 60
 /* The pure part: writes an IP packet with these TCP flags (TH_*), and returns its length. The kernel fills in the

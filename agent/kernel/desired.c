@@ -98,18 +98,19 @@ static void note_bypassed(
 		*ARRAY_ADD(b->bypassed, b->n_bypassed) = published;
 }
 
-/* Weight 0 does not move the flows of UDP. They stay only with a task that is alive and listens. */
+/* Weight 0 does not move the flows of UDP. They stay only with a task that listens, on a host that is alive or may only pause. */
 static void add_backend(struct builder *b, const struct vip *vip, struct service *svc,
 	const struct vip_backend *backend, const struct ruling *r)
 {
 	struct destination d = destination_of(b->in, backend, r->weight);
 	bool udp = vip->key.protocol == IPPROTO_UDP;
+	uint32_t reasons = r->reasons & ~(r->weak & REASON_HOST_DOWN);
 
 	if (d.port != backend->port || !ip_addr_equal(&d.address, &backend->address))
 		note_bypassed(b, vip, backend, r->reasons & REASONS_CUT);
-	if (r->reasons & (REASONS_CUT | (udp ? REASONS_HOST : 0)))
+	if (reasons & (REASONS_CUT | (udp ? REASONS_HOST : 0)))
 		*ARRAY_ADD(b->gone, b->n_gone) = (struct drain_key){vip->key, d.address, d.port};
-	else if (!udp || !(r->reasons & ~REASON_TASK))
+	else if (!udp || !(reasons & ~REASON_TASK))
 		must(service_append_destination(svc, &d));
 }
 

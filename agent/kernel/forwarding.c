@@ -9,6 +9,7 @@
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 #include "agent/base/state_file.h"
+#include "agent/kernel/half_closed.h"
 #include "agent/kernel/containers/registry.h"
 #include "agent/kernel/cut/cutter.h"
 #include "agent/kernel/leftovers.h"
@@ -621,6 +622,7 @@ void forwarding_start(struct forwarding *f)
 			open_firewall(f);
 		f->protection = protection_new(
 			c, f->node, f->reconcile, f->ruleset, f->auditor, on_protection, f);
+		f->half_closed = half_closed_new(f->loop, f->auditor, f->reconcile);
 		open_namespaces(f);
 		f->counters = counters_new(f->loop, f->auditor, c->device, on_counted, f);
 	}
@@ -634,6 +636,7 @@ void forwarding_done(struct forwarding *f)
 	reconcile_free(f->reconcile);
 	auditor_free(f->auditor);
 	protection_free(f->protection);
+	half_closed_free(f->half_closed);
 	counters_free(f->counters);
 	desired_free(f->desired);
 	families_done(&f->families);

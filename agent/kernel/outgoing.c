@@ -66,18 +66,19 @@ int outgoing_read(struct outgoing *o, const struct node *node)
 }
 
 struct visitor {
-	established_fn fn;
+	int state;
+	socket_fn fn;
 	void *userdata;
 };
 
-static int on_established(void *userdata, const struct nlmsghdr *message)
+static int on_one(void *userdata, const struct nlmsghdr *message)
 {
 	const struct visitor *v = userdata;
 	const struct inet_diag_msg *m = NLMSG_DATA(message);
 
 	if (message->nlmsg_len < NLMSG_LENGTH(sizeof(*m)))
 		return -EBADMSG;
-	if (m->idiag_state == TCP_ESTABLISHED)
+	if (m->idiag_state == v->state && (v->state == TCP_ESTABLISHED || m->idiag_inode))
 		v->fn(v->userdata,
 			&(struct tcp_end){address_of(m->idiag_family, m->id.idiag_src),
 				ntohs(m->id.idiag_sport)},
@@ -86,9 +87,16 @@ static int on_established(void *userdata, const struct nlmsghdr *message)
 	return 0;
 }
 
-int outgoing_each_established(established_fn fn, void *userdata)
+int outgoing_each_established(socket_fn fn, void *userdata)
 {
-	return diag_dump(IPPROTO_TCP, STATES, 0, on_established, &(struct visitor){fn, userdata});
+	return diag_dump(
+		IPPROTO_TCP, STATES, 0, on_one, &(struct visitor){TCP_ESTABLISHED, fn, userdata});
+}
+
+int outgoing_each_half_closed(socket_fn fn, void *userdata)
+{
+	return diag_dump(IPPROTO_TCP, 1U << TCP_FIN_WAIT2, 0, on_one,
+		&(struct visitor){TCP_FIN_WAIT2, fn, userdata});
 }
 
 void outgoing_done(struct outgoing *o)

@@ -17,7 +17,8 @@ struct outgoing {
 int outgoing_read(struct outgoing *o, const struct node *node);
 void outgoing_done(struct outgoing *o);
 
-typedef void (*established_fn)(
-	void *userdata, const struct tcp_end *own, const struct tcp_end *peer);
+typedef void (*socket_fn)(void *userdata, const struct tcp_end *own, const struct tcp_end *peer);
 /* Calls `fn` for each established TCP socket in the calling thread's network namespace. 0 or a negative errno. */
-int outgoing_each_established(established_fn fn, void *userdata);
+int outgoing_each_established(socket_fn fn, void *userdata);
+/* The same for those whose program has finished sending, and has not closed them. */
+int outgoing_each_half_closed(socket_fn fn, void *userdata);

@@ -64,6 +64,20 @@ def test_a_failing_backend_leaves_and_returns(cluster):
         load.stop()
 
 
+def test_open_connections_show_that_a_backend_is_out_of_reach(cluster):
+    """No new connection goes to it, as when one that hangs makes it the busiest."""
+    _, vips = start(cluster, {"pooled": "answers"})
+    client, host, (vip, four) = cluster.master, cluster.nodes[0], vips["pooled"]
+    load = client.load(vip, connections=8, rate=40, timeout=60, may_lose=True)
+    wait_until(lambda: all(active for _, active, _ in client.destinations()[f"tcp {vip}"].values()), "all are in use")
+    time.sleep(3)  # the counters have seen these connections begin
+    host.run(f"ip route add blackhole {client.address}")
+    cluster.wait_backends(f"tcp {vip}", {b for b in four if not b.startswith(f"{host.address}:")}, [client])
+    assert "cannot be reached from this node" in client.vipctl("why", vip, json=False).stdout
+    host.run(f"ip route del blackhole {client.address}")
+    load.stop()
+
+
 @pytest.mark.parametrize("seconds", [5, pytest.param(60, marks=pytest.mark.long)])
 def test_no_backend_leaves(cluster, seconds):
     backends, vips = start(cluster, {"swallows": "swallows", "greets": "greets", "polls": "polls", "slams": "slams",

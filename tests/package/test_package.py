@@ -410,8 +410,10 @@ def test_a_unit_offers_its_service_as_the_guide_says(machine):
     [lines] = re.findall(r"^```ini\n(\[Unit\].*?)^```", (REPO / "docs" / "sources/files.md").read_text(), re.M | re.S)
     shutil.copy(HELLOWORLD, machine.path("/root/helloworld"))
     machine.path("/run/systemd/system/redis.service").write_text(
-        f"[Service]\nExecStart=/root/helloworld -listen {machine.node.address}:6379\n{lines}")
-    machine.run("systemctl daemon-reload && systemctl start redis")
+        f"[Service]\nExecStart=/root/helloworld -listen {machine.node.address}:6379\nRestart=always\n"
+        "ExecStop=/bin/sh -c 'systemctl is-active redis-offer >/run/offer-at-stop; true'\n")
+    machine.path("/run/systemd/system/redis-offer.service").write_text(lines)
+    machine.run("systemctl enable --runtime redis-offer && systemctl daemon-reload && systemctl start redis")
 
     def works():
         vip = machine.run("resolvectl query -4 redis.vip.internal").stdout.split()[1] + ":6379"
@@ -423,7 +425,12 @@ def test_a_unit_offers_its_service_as_the_guide_says(machine):
         machine.run("systemctl restart redis", timeout=25)
         wait_until(works, "it is back", PATIENCE, 0.5)
     load.stop()
-    assert not look_ups.failures and "without a drain" not in machine.journal("redis")
+    assert not look_ups.failures and "without a drain" not in machine.journal("redis-offer")
+    assert machine.run("cat /run/offer-at-stop").stdout == "inactive\n", "the drain comes before the unit's own stop"
+    before = machine.show("redis", "MainPID")
+    machine.run("systemctl kill -s KILL redis")
+    wait_until(lambda: machine.show("redis", "MainPID") not in (before, "0") and
+               machine.show("redis-offer", "ActiveState") == "active" and works(), "it is back", PATIENCE, 0.5)
     machine.run("systemctl stop redis; systemctl reset-failed")
     wait_until(lambda: "redis" not in machine.run("vipctl vips", check=False).stdout, "it is withdrawn")
 

@@ -262,7 +262,15 @@ static void test_dead_nodes(void **state)
 	assert_int_equal(d->n_all_down, 1);
 	desired_free(d);
 
-	/* UDP: removed at once, since weight 0 moves no flow */
+	/* UDP: a flow outlasts a pause, and the hold after it */
+	for (int held = 0; held <= 1; held++) {
+		d = with_health(IPPROTO_UDP, held ? HEALTH_HELD : HEALTH_SILENT, HEALTH_UP, NULL);
+		assert_int_equal(d->want->services[0]->n_destinations, 2);
+		assert_int_equal(d->want->services[0]->destinations[0].weight, 0);
+		desired_free(d);
+	}
+
+	/* then it is removed, since weight 0 moves no flow */
 	d = with_health(IPPROTO_UDP, HEALTH_DOWN, HEALTH_UP, NULL);
 	assert_int_equal(d->want->services[0]->n_destinations, 1);
 	desired_free(d);

@@ -194,6 +194,29 @@ static void test_opened_and_closed(void **state)
 	close(fd);
 }
 
+/* As nginx does when it checks its configuration. */
+static void test_opened_for_a_moment(void **state)
+{
+	struct world *w = *state;
+	int fd = listening(&loopback4, 0, 10);
+	struct own_backend b = at(IPPROTO_TCP, &loopback4, port_of(fd));
+
+	close(fd);
+	watch(w, &b);
+	wait_for(w, &b, LISTENING_NO);
+	for (int i = 0; i < 5; i++) {
+		nsec_t opened = now_ns();
+
+		fd = listening(&loopback4, b.port, 10);
+		run_for(w, 45 * NSEC_PER_MSEC);
+		if (now_ns() < opened + 90 * NSEC_PER_MSEC) /* the machine has not stalled */
+			assert_int_equal(state_of(w, &b), LISTENING_NO);
+		close(fd);
+		run_for(w, 60 * NSEC_PER_MSEC);
+		wait_for(w, &b, LISTENING_NO);
+	}
+}
+
 /* Whoever looks for clients finds none: the application never sees that it was asked. */
 static void test_undisturbed(void **state)
 {
@@ -517,6 +540,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_opened_and_closed, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_opened_for_a_moment, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_undisturbed, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_wildcards, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_udp, setup, teardown),

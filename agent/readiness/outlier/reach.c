@@ -66,7 +66,10 @@ static bool sends_nothing_back(
 	const struct destination_traffic *then = service_traffic_find(before, &d->address, d->port);
 	const struct traffic old = then ? then->total : (struct traffic){0};
 
-	return d->total.connections > old.connections && d->total.packets_out == old.packets_out;
+	/* A handshake that hangs keeps new connections away, but repeats its SYN. */
+	return (d->total.connections > old.connections ||
+		       (d->n_active && d->total.packets_in > old.packets_in)) &&
+	       d->total.packets_out == old.packets_out;
 }
 
 void reach_counted(struct reach *r, const struct traffic_table *before,

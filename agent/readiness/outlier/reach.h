@@ -2,7 +2,7 @@
 #pragma once
 /*
  * Which backends cannot be reached from this node, whatever their own node says. IPVS gives the suspicion: it counts
- * connections to a destination, and no packets back. Handshakes (probe.h) confirm it and find the end, so no client
+ * packets to a destination, and none back. Handshakes (probe.h) confirm it and find the end, so no client
  * has to try. TCP only: many protocols over UDP have no answers.
  */
 #include "agent/readiness/ports/listeners.h"

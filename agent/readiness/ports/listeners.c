@@ -37,6 +37,8 @@
 #define AWAIT_SHARE 64
 #define AWAIT_SHORTEST (20 * NSEC_PER_MSEC)
 #define AWAIT_LONGEST (200 * NSEC_PER_MSEC)
+/* A port that was closed counts as open after so long. `nginx -t`, which runs before each start, listens for a moment. */
+#define OPEN_AFTER (100 * NSEC_PER_MSEC)
 /* Between two checks of one that listens: for its accept queue, and in case the kernel did not report its end. */
 #define CALM_PAUSE (500 * NSEC_PER_MSEC)
 /* Between two checks of a full accept queue, and until it counts as full. */
@@ -79,6 +81,7 @@ struct backend {
 	nsec_t try_at;      /* no handshake before */
 	nsec_t hurry_at;    /* a closed socket causes no earlier handshake */
 	nsec_t state_since; /* or when the backend came */
+	nsec_t open_since;  /* while it still counts as closed; 0: it is */
 	nsec_t full_since;  /* 0: its accept queue has room */
 	struct holder {     /* the socket at its port, if that is not the backend */
 		uint32_t queue;
@@ -122,6 +125,12 @@ static void set_state(struct backend *b, enum listening state, nsec_t now)
  * backend at its limit does not go on and off. */
 static void set_queue(struct backend *b, bool busy, bool roomy, nsec_t now)
 {
+	bool was_closed = b->entry.known && b->entry.shown.state == LISTENING_NO;
+
+	if (was_closed && !b->open_since)
+		b->open_since = now;
+	if (was_closed && now + SLACK < b->open_since + OPEN_AFTER)
+		return;
 	if (busy && !b->full_since)
 		b->full_since = now;
 	if (!busy && (roomy || b->entry.shown.state != LISTENING_FULL))
@@ -154,7 +163,7 @@ static void set_closed(struct backend *b, bool hidden, nsec_t now)
 {
 	set_mapping(b, hidden, hidden, &b->entry.shown.target);
 	b->holder = (struct holder){0};
-	b->full_since = 0;
+	b->open_since = b->full_since = 0;
 	b->way = b->interface && !b->proxied ? WAY_UNSURE : WAY_HANDSHAKE;
 	set_state(b, LISTENING_NO, now);
 }
@@ -171,7 +180,7 @@ static nsec_t pause_after(const struct backend *b, nsec_t now, bool handshake)
 	nsec_t pause = b->full_since ? FULL_PAUSE : CALM_PAUSE, least = handshake_pause(b);
 
 	if (!b->entry.known || b->entry.shown.state == LISTENING_NO) {
-		pause = (now - b->state_since) / AWAIT_SHARE;
+		pause = b->open_since ? 0 : (now - b->state_since) / AWAIT_SHARE;
 		pause = pause < AWAIT_SHORTEST ? AWAIT_SHORTEST : pause;
 		pause = pause > AWAIT_LONGEST ? AWAIT_LONGEST : pause;
 	}
@@ -480,6 +489,7 @@ static void look_again(struct backend *b, nsec_t now)
 
 			set_mapping(b, mapped, mapped, &target);
 			set_state(b, mapped ? LISTENING_UNKNOWN : LISTENING_NO, now);
+			b->open_since = 0;
 		}
 		if (udp || try_handshake(b, now))
 			b->try_at = now + pause_after(b, now, true);

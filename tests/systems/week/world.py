@@ -32,9 +32,10 @@ def options(service, number):
 
 
 def recipe(port):
-    """The lines by which the manual lets a unit offer its service."""
+    """The unit by which the manual offers a service while it runs."""
     page = (REPO / "docs/sources/files.md").read_text()
     text = re.search(r"```ini\n(\[Unit\].*?)```", page, re.S)[1]
+    text = text.replace("redis.service", "single.service")
     return (text.replace("offer redis:6379", f"offer redis:6379 --port={port}")
             .replace("redis:6379", f"single:{VIP_PORT['single']}").replace(":6379", f":{port}"))
 
@@ -92,7 +93,9 @@ class World:
             vm.write("/etc/primary", "")
         for service in services:
             port = self.port(service, vm.number)
-            self.add_server(vm, service, service, port, recipe(port) if service == "single" else "")
+            self.add_server(vm, service, service, port, "[Unit]\nWants=single-offer.service\n" * (service == "single"))
+            if service == "single":
+                vm.write("/etc/systemd/system/single-offer.service", recipe(port))
         # Some unit always takes its time.
         vm.add_unit("slow", "[Unit]\nAfter=network.target\n[Service]\nExecStart=/bin/sleep infinity\n"
                             "ExecStop=/bin/sleep 5\n")

@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/kernel/half_closed.h"
+
+#include <errno.h>
+
+#include "agent/base/array.h"
+#include "agent/base/loop.h"
+#include "agent/kernel/outgoing.h"
+#include "agent/kernel/sysctl.h"
+#include "ipvs/tickle.h"
+
+/* An entry outlives one look that is missed. The first comes soon, because the last vipd may have missed one. */
+#define LOOK_EVERY (20 * NSEC_PER_SEC)
+#define FIRST_LOOK (2 * NSEC_PER_SEC)
+/* Each takes the loop some 5 us. */
+#define SOCKETS_MAX 4096
+
+static const struct sysctl n_tracked = {.name = "net.netfilter.nf_conntrack_count"};
+
+struct half_closed {
+	struct auditor *auditor;
+	const struct reconcile *reconcile;
+	sd_event_source *timer;
+	struct audit audit;
+	size_t n; /* these two are the auditor's until it is done */
+	struct vip_connection *list;
+};
+
+static void on_socket(void *userdata, const struct tcp_end *own, const struct tcp_end *peer)
+{
+	struct half_closed *h = userdata;
+
+	if (h->n < SOCKETS_MAX)
+		*ARRAY_ADD(h->list, h->n) = (struct vip_connection){.client = *own, .vip = *peer};
+}
+
+static int look(struct audit *a, struct kernel *kernel)
+{
+	return outgoing_each_half_closed(on_socket, a->userdata);
+}
+
+static void keep_all(const struct half_closed *h)
+{
+	const struct kernel_state *have = reconcile_have(h->reconcile);
+	struct tickle sockets;
+
+	if (!have || tickle_open(&sockets, sysctl_read(&n_tracked) > 0) < 0)
+		return;
+	for (size_t i = 0; i < h->n; i++) {
+		const struct tcp_end *vip = &h->list[i].vip;
+
+		if (kernel_state_has_port(
+			    have, &(struct service_key){vip->address, vip->port, IPPROTO_TCP}))
+			(void)tickle_keep(&sockets, &h->list[i]);
+	}
+	tickle_close(&sockets);
+}
+
+static void on_looked(struct audit *a)
+{
+	struct half_closed *h = a->userdata;
+
+	if (h->n && a->error != -ECANCELED)
+		keep_all(h);
+	free(STEAL(h->list));
+	h->n = 0;
+	timer_at(h->timer, now_ns() + LOOK_EVERY);
+}
+
+static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
+{
+	struct half_closed *h = userdata;
+
+	h->audit = (struct audit){.open.dry = true, .look = look, .done = on_looked, .userdata = h};
+	auditor_submit(h->auditor, &h->audit);
+	return 0;
+}
+
+struct half_closed *half_closed_new(
+	sd_event *loop, struct auditor *auditor, const struct reconcile *reconcile)
+{
+	struct half_closed *h = xcalloc(1, sizeof(*h));
+
+	*h = (struct half_closed){auditor, reconcile, loop_timer(loop, on_time, h)};
+	timer_at(h->timer, now_ns() + FIRST_LOOK);
+	return h;
+}
+
+struct half_closed *half_closed_free(struct half_closed *h)
+{
+	if (!h)
+		return NULL;
+	sd_event_source_disable_unref(h->timer);
+	free(h->list);
+	free(h);
+	return NULL;
+}
