@@ -392,6 +392,9 @@ static void step_own(struct keeper *k, struct name *n, size_t i)
 	}
 	standing = primary_standing(&n->record, &r.view, &id);
 	words = (struct primary_words){.behind = own->watch.behind,
+		.astray = primary_is_served(r.outcome.state) && !r.outcome.holder->down &&
+			  primary_may_follow_another(
+				  &own->watch, &n->record, &r.view, s, (uint64_t)time(NULL)),
 		.reign = standing == STANDING_HOLDS ? primary_reign(&n->record) : 0,
 		.replaced = standing >= STANDING_LOST};
 	if (k->heard)

@@ -38,7 +38,7 @@ enum primary_standing {
 	STANDING_FREE,  /* it may take the name */
 	STANDING_HOLDS, /* it has the last term. Two that have it are a conflict */
 	STANDING_LOST,  /* barred: it has lost the name, and has not been a standby since */
-	STANDING_RESTARTED, /* barred: it came back from a restart as a primary, and was not the holder */
+	STANDING_RESTARTED, /* barred: it came back from a restart as a primary, or has long been one beside the holder */
 };
 
 /* 0: nobody has had the name. */

@@ -153,7 +153,8 @@ void primary_watch_take(struct primary_watch *w, const struct primary_record *r,
 	const struct primary_attempt *attempt)
 {
 	bool failed = attempt->answer == ANSWER_BROKEN && attempt->socket;
-	bool beside = works(v, find_holder(r, v, own));
+	const struct primary_server *holder = find_holder(r, v, own);
+	bool beside = works(v, holder);
 
 	if (!failed || attempt->socket != w->last.socket)
 		w->n_failed = w->n_beside = 0;
@@ -165,6 +166,11 @@ void primary_watch_take(struct primary_watch *w, const struct primary_record *r,
 	if (answer_is_standby(attempt->answer) ||
 		(!has_the_word(w, r, own) && w->n_failed >= PRIMARY_FAILURES))
 		w->standby_socket = attempt->socket;
+	if (attempt->answer != ANSWER_PASSES)
+		w->n_doubled = 0;
+	else if (beside && !holder->unwatched && !attempt->elected &&
+		 ++w->n_doubled >= PRIMARY_PASSES_BESIDE)
+		w->standby_socket = 0;
 	w->n_detached = attempt->answer == ANSWER_DETACHED && beside ? w->n_detached + 1 : 0;
 	if (attempt->answer == ANSWER_DETACHED)
 		w->behind |= w->n_detached >= PRIMARY_FAILURES ||
@@ -205,12 +211,30 @@ static bool is_next(const struct primary_record *r, const struct primary_view *v
 	return rank > 0 && works(v, own);
 }
 
+/* A failover tool points the standbys to the new primary. Else a barred server may have followers, also if it has just died. */
+bool primary_may_follow_another(const struct primary_watch *w, const struct primary_record *r,
+	const struct primary_view *v, const struct primary_server *own, uint64_t wall)
+{
+	const struct primary_entry *holder = next_holder(r, NULL);
+	bool is_new = holder && wall < holder->since + PRIMARY_NOTICED_AFTER;
+
+	if (w->last.answer != ANSWER_STANDBY || w->last.elected)
+		return false;
+	EACH_SERVER (s, v)
+		if (s != own && s->passes && (!s->down || is_new) &&
+			primary_standing(r, v, &s->id) >= STANDING_LOST)
+			return true;
+	return false;
+}
+
 static bool note_standby(struct primary_watch *w, struct primary_record *r,
-	const struct primary_view *v, const struct primary_server *own)
+	const struct primary_view *v, const struct primary_server *own, uint64_t wall)
 {
 	enum primary_standing standing = primary_standing(r, v, &own->id);
-	bool lifts =
-		standing != STANDING_FREE && (standing != STANDING_HOLDS || has_conflict(r, v));
+	bool lifts = standing == STANDING_HOLDS
+			     ? has_conflict(r, v)
+			     : standing != STANDING_FREE &&
+				       !primary_may_follow_another(w, r, v, own, wall);
 	bool speaks = w->last.answer == ANSWER_STANDBY && !w->last.built_in &&
 		      r->spoken < primary_record_term(r);
 
@@ -239,7 +263,7 @@ bool primary_step(struct primary_watch *w, struct primary_record *r, const struc
 		return false;
 	w->saw_holder |= works(v, holder);
 	if (!v->any && is_standby(w, r, own))
-		return note_standby(w, r, v, own);
+		return note_standby(w, r, v, own, wall);
 	if (w->last.answer != ANSWER_PASSES || (standing == STANDING_HOLDS && !has_conflict(r, v)))
 		return false;
 	if (restarted && holder && (works(v, holder) || was_not_promoted(w, r, own, holder))) {

@@ -20,6 +20,10 @@
  * its host booted, as a crash recovery looks the same. */
 #define PRIMARY_FAILURES 3
 #define PRIMARY_FAILURES_AFTER_BOOT 60
+/* After so many passes beside the holder, a promotion was no first step of a switchover, and the server lacks many writes. */
+#define PRIMARY_PASSES_BESIDE 60
+/* PostgreSQL, Redis and MariaDB need 60 s to notice that their primary's host is dead; s. */
+#define PRIMARY_NOTICED_AFTER 70
 
 /* A server, as this node knows it now. */
 struct primary_server {
@@ -100,6 +104,7 @@ struct primary_watch {
 	unsigned int n_failed;   /* attempts in a row, while the same socket listened */
 	unsigned int n_beside;   /* the last of these, while another server passed as the holder */
 	unsigned int n_detached; /* answers in a row, while another server passed as the holder */
+	unsigned int n_doubled;  /* likewise, passes */
 	/* With this one it was a standby. If it passes with the same, it was promoted. */
 	uint64_t standby_socket;
 	bool saw_holder; /* one has passed */
@@ -113,6 +118,10 @@ void primary_watch_take(struct primary_watch *w, const struct primary_record *r,
 /* Writes into the record what is due. Call it whenever an argument may have changed. `wall`: s since 1970. True: it has written. */
 bool primary_step(struct primary_watch *w, struct primary_record *r, const struct primary_view *v,
 	const struct primary_server *own, uint64_t wall);
+
+/* Whether this standby may follow another server than the holder. No check tells whom it follows. */
+bool primary_may_follow_another(const struct primary_watch *w, const struct primary_record *r,
+	const struct primary_view *v, const struct primary_server *own, uint64_t wall);
 
 /* ---- beside earlier releases ---- */
 

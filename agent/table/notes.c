@@ -20,7 +20,8 @@ const struct backend_notes *notes_or_none(const struct backend_notes *n)
 static bool words_equal(const struct primary_words *a, const struct primary_words *b)
 {
 	return a->shaky == b->shaky && a->standby == b->standby && a->reign == b->reign &&
-	       a->behind == b->behind && a->replaced == b->replaced && a->old == b->old;
+	       a->behind == b->behind && a->astray == b->astray && a->replaced == b->replaced &&
+	       a->old == b->old;
 }
 
 bool notes_equal(const struct backend_notes *a, const struct backend_notes *b)

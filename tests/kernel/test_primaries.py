@@ -129,7 +129,7 @@ def test_a_server_that_restarts_empty_is_barred(cluster, sockets):
     group.restart_server(b)
     group.says(b, True)
     group.start(b)
-    wait_until(lambda: "came back from a restart" in (group.server(b)["barred"] or ""), "it is barred")
+    wait_until(lambda: "by a restart" in (group.server(b)["barred"] or ""), "it is barred")
     group.says(a, False)
     group.wait_why(f"vipctl primary {NAME} {b.address}")
     group.wait_used(None)

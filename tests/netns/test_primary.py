@@ -157,22 +157,26 @@ def test_both_families_follow_one_record_and_one_drain(overlay, services):
     wait_used(overlay.nodes, two)
 
 
-@pytest.mark.overlay(nodes=2)
-def test_the_name_for_reads_avoids_a_barred_primary(overlay, services):
-    old, new = overlay.nodes
-    offer(services, old, new)
+@pytest.mark.overlay(nodes=3)
+def test_the_name_for_reads_avoids_a_barred_primary_and_who_may_follow_it(overlay, services):
+    old, new, third = overlay.nodes
+    offer(services, old, new, third)
     for n in overlay.nodes:
         services.write(n, "[read]\nvip = read:8080\nbackup = if primary\n", "read")
     services.start()
     wait_used(overlay.nodes, old)
     (new.dir / "primary").touch()
     assert vipctl(old, "primary", "db", new.address)[0] == 0
-    services.wait([new], "read.vip.internal:8080", idle=[old])
+    services.wait([new], "read.vip.internal:8080", idle=[old, third])
+    said = vipctl(new, "why", "read:8080")[1]
+    assert "it is a barred primary" in said and "may still follow a former primary" in said, said
+    assert new.address in vipctl(new, "events", "db:8080")[1]
+    assert vipctl(new, "events", "db:80")[1] == "Nothing happened."
     old.stop()
     services.start(old)
-    services.wait([new], "read.vip.internal:8080", idle=[old])
+    services.wait([new], "read.vip.internal:8080", idle=[old, third])
     (old.dir / "primary").unlink()
-    services.wait([old], "read.vip.internal:8080", idle=[new])
+    services.wait([old, third], "read.vip.internal:8080", idle=[new])
 
 
 def wait_check(node, server, word):

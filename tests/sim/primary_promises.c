@@ -9,6 +9,8 @@
 /* The manual's numbers for a check without the word "standby". */
 #define FAILURES 3
 #define FAILURES_AFTER_BOOT 60
+/* And for a promoted standby beside the holder. */
+#define PASSES_BESIDE 60
 
 const char *const promises_limits[N_LIMITS] = {
 	[LIMIT_NOT_HEARD] = "a node that has not heard of a move acts on the record that it has",
@@ -23,6 +25,8 @@ const char *const promises_limits[N_LIMITS] = {
 		"without the word, a server that listens and fails looks like a standby",
 	[LIMIT_NOT_SEEN_AS_STANDBY] =
 		"a server that its node has not seen as a standby may need the operator",
+	[LIMIT_LONG_BESIDE] =
+		"a server that has passed beside the holder for a minute needs the operator",
 	[LIMIT_NO_VIPD] =
 		"a server without vipd takes no name, and its last result holds while it listens",
 	[LIMIT_LAPSED] = "a pass without vipd ends when either host has been down",
@@ -102,6 +106,18 @@ static bool sees_a_pass(const struct world *w, int server)
 	EACH_SERVER (s)
 		if (s != server && holds(&h->news, s) && h->servers[s].passes &&
 			!h->servers[s].down)
+			return true;
+	return false;
+}
+
+/* Whether a standby may follow another server than the holder, for all that its node knows. */
+static bool sees_a_rival(const struct world *w, int server)
+{
+	const struct host *h = &w->hosts[server];
+
+	EACH_SERVER (s)
+		if (w->mode == MODE_BUILT_IN && s != server && !holds(&h->news, s) &&
+			h->servers[s].passes)
 			return true;
 	return false;
 }
@@ -217,7 +233,7 @@ static void count_standby(struct world *w, int server, enum answer answer)
 	bool shows =
 		world_is_standby(w, server) && answer == (plain ? ANSWER_BROKEN : ANSWER_STANDBY);
 	bool counts = shows && promises_is_calm(w) && w->promises->nodes[server].informed &&
-		      (!plain || sees_a_holder(w, server, true));
+		      (plain ? sees_a_holder(w, server, true) : !sees_a_rival(w, server));
 
 	own->n_standby = shows ? own->n_standby + 1 : 0;
 	own->n_counted = counts ? own->n_counted + 1 : 0;
@@ -254,6 +270,8 @@ void promises_before_step(struct world *w, int server)
 			(w->mode == MODE_BUILT_IN && last_turn(&h->news) &&
 				!holds(&h->news, server))))
 		own->doubted = true;
+	if (h->watch.n_doubled >= PASSES_BESIDE)
+		own->doubted = excuse(w, LIMIT_LONG_BESIDE, true);
 	if (own->seen_socket != own->socket && sees_a_pass(w, server))
 		own->due_at = w->now + FOLLOWS_WITHIN; /* counts from the holder's third failure */
 	if (own->beside && !own->noticed_at && own->socket == h->db.socket &&
@@ -524,6 +542,11 @@ static bool is_in_the_way(const struct world *w, int other, int server)
 		return true;
 	if (!host_is_alive(h) || !h->db.socket || is_surely_barred(w, other))
 		return false;
+	/* The next in the order still sees it pass, and so does not take its turn. */
+	if (w->mode == MODE_ANY && holds(&own->news, other) && has_lapsed(w, server, other))
+		EACH_SERVER (s)
+			if (s < server && s != other && w->hosts[s].servers[other].passes)
+				return true;
 	return excuse(w, LIMIT_NO_VIPD,
 		       h->stopped && own->servers[other].passes &&
 			       (w->mode != MODE_ANY || holds(&own->news, other))) ||

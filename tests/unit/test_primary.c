@@ -229,6 +229,46 @@ static void test_a_restart_is_no_promotion(void **state)
 	expect(g, "Pps", PRIMARY_DOUBLED, "1xx");
 }
 
+static void test_a_promotion_beside_the_holder_counts_for_a_minute(void **state)
+{
+	struct group *g = *state;
+
+	run(g, "pss");
+	repeat(g, "pps", PRIMARY_PASSES_BESIDE - 1);
+	expect(g, "sps", PRIMARY_SERVED, "x1x");
+	run(g, "sps");
+	repeat(g, "spp", PRIMARY_PASSES_BESIDE);
+	expect(g, "s.p", PRIMARY_BARRED, "x0x");
+}
+
+static bool is_astray(const struct group *g, size_t i, uint64_t wall)
+{
+	return primary_may_follow_another(
+		&g->watches[i], &g->record, &g->view, &g->servers[i], wall);
+}
+
+static void test_a_standby_may_follow_a_barred_server(void **state)
+{
+	struct group *g = *state;
+
+	run(g, "pss");
+	assert_false(is_astray(g, 2, 1));
+	g->servers[0].down = true;
+	expect(g, "pps", PRIMARY_SERVED, "x1x");
+	assert_true(is_astray(g, 2, PRIMARY_NOTICED_AFTER));
+	assert_false(is_astray(g, 2, 1 + PRIMARY_NOTICED_AFTER));
+	g->servers[0].down = false;
+	assert_true(is_astray(g, 2, 1000));
+
+	/* So that lifts no bar. */
+	run(g, "ppP");
+	run(g, "pps");
+	assert_int_equal(
+		primary_record_standing(&g->record, &g->servers[2].id), STANDING_RESTARTED);
+	run(g, ".ps");
+	assert_int_equal(primary_record_standing(&g->record, &g->servers[2].id), STANDING_FREE);
+}
+
 static void test_a_stale_server_hides_no_promotion(void **state)
 {
 	struct group *g = *state;
@@ -341,6 +381,8 @@ int main(void)
 		TEST(test_the_word_of_another_server_counts),
 		TEST(test_one_failed_check_gives_a_restarted_server_nothing),
 		TEST(test_a_restart_is_no_promotion),
+		TEST(test_a_promotion_beside_the_holder_counts_for_a_minute),
+		TEST(test_a_standby_may_follow_a_barred_server),
 		TEST(test_a_stale_server_hides_no_promotion),
 		TEST(test_drains_choose_and_lift_no_bar),
 		TEST(test_a_conflict_waits_for_a_demotion),

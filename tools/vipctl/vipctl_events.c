@@ -32,11 +32,24 @@ static bool has_word(const char *text, const char *word)
 	return false;
 }
 
+/* "db:5432", or the VIP's address with its port. */
+static bool is_vip(json_object *e, const char *text)
+{
+	const char *port = strrchr(text, ':');
+	bool bracketed = *text == '[' && port && port[-1] == ']';
+	AUTO_FREE char *host =
+		port ? xstrndup(text + bracketed, (size_t)(port - text) - 2 * bracketed) : NULL;
+	const char *vip = get_text(e, "vip", "");
+
+	return host && *host && str_ends_with(vip, port) &&
+	       (has_word(vip, host) || has_word(get_text(e, "address", ""), host));
+}
+
 static bool is_about(json_object *e, const char *text)
 {
 	static const char *const keys[] = {"vip", "address", "backend", "task", "detail"};
 
-	if (!*text)
+	if (!*text || is_vip(e, text))
 		return true;
 	for (size_t i = 0; i < sizeof(keys) / sizeof(*keys); i++)
 		if (has_word(get_text(e, keys[i], ""), text))

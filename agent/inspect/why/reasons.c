@@ -2,6 +2,7 @@
 #include "agent/inspect/why/reasons.h"
 
 #include "agent/base/array.h"
+#include "agent/inspect/why/why_primary.h"
 #include "agent/readiness/outlier/outlier.h"
 #include "agent/table/task_id.h"
 
@@ -90,8 +91,13 @@ const char *why_refusal_fix(const struct why_input *in, enum refusal reason)
 	return NULL;
 }
 
-static struct words task_words(const struct vip_backend *b)
+static struct words task_words(const struct why_input *in, const struct vip_backend *b)
 {
+	const char *stale =
+		options_or_none(b->options)->primary ? NULL : why_primary_withholds(in, b);
+
+	if (stale)
+		return (struct words){stale, "vipctl primary shows the servers of its database"};
 	if (b->weight_reason == WEIGHT_NO_RESULT)
 		return (struct words){"its health check has no result yet",
 			"wait for the first result of its health check"};
@@ -125,7 +131,7 @@ static struct words words_of(
 		return (struct words){why_refusal_text(in, (enum refusal)b->refused),
 			why_refusal_fix(in, (enum refusal)b->refused)};
 	case REASON_TASK:
-		return task_words(b);
+		return task_words(in, b);
 	case REASON_HOST_DOWN:
 	case REASON_HOST_DEAD:
 		return host_words(in, b, reason == REASON_HOST_DEAD);

@@ -4,6 +4,7 @@
 #include "agent/inspect/why/why_steps.h"
 #include "agent/kernel/sysctl.h"
 #include "agent/table/task_id.h"
+#include "agent/readiness/roles.h"
 
 /* Backends that are shown one by one for a VIP. */
 #define BACKENDS_SHOWN 20
@@ -167,6 +168,8 @@ void why_check_destinations(struct trace *t)
 			add_destination(t, &k, dest, b);
 	}
 	add_excused(t);
+	if (last_fix && vip_options_of(vip).primary)
+		last_fix = "vipctl primary shows what each server says, and what to do";
 	if (may_work)
 		why_step(t, SEVERITY_OK, NULL,
 			"%zu of %zu backends take new connections; %llu active connections, %llu "

@@ -29,9 +29,9 @@ const char *why_primary_bar(enum primary_standing standing)
 {
 	if (standing == STANDING_LOST)
 		return "has lost the name, and has not been a standby since";
-	return standing == STANDING_RESTARTED
-		       ? "came back from a restart as a primary, while another server had the name"
-		       : NULL;
+	return standing == STANDING_RESTARTED ? "became a primary while another server had the "
+						"name, by a restart or for more than a minute"
+					      : NULL;
 }
 
 static const struct vip_backend *backend_of(
@@ -68,8 +68,11 @@ static struct primary_trouble tell_doubled(const struct telling *t)
 		xasprintf("has several primaries: %s keeps the name, and %s passes its check, "
 			  "too%s%s",
 			t->holder, t->other, bar ? ". That one " : "", str_or(bar, "")),
-		xasprintf(
-			"make %s a standby. If it is the right one, run %s", t->other, t->command)};
+		xasprintf("%s %s a standby. If it is the right one, run %s",
+			bar ? "make"
+			    : "it takes the name as soon as the holder fails a check. If that is "
+			      "wrong, make",
+			t->other, t->command)};
 }
 
 static struct primary_trouble tell_untaken(const struct telling *t)
@@ -93,7 +96,7 @@ static struct primary_trouble tell_untaken(const struct telling *t)
 			t->other,
 			unwatched         ? ", because its vipd does not answer"
 			: r->view.cut_off ? ", because too few nodes reach each other"
-					  : " yet"),
+					  : " yet. After a boot that can take 30 s"),
 		xasprintf("if no other server is a primary, run %s", t->command)};
 }
 
@@ -141,9 +144,11 @@ static struct primary_trouble tell_barred(const struct telling *t)
 					"its writes, run %s; otherwise promote it again",
 			t->holder, t->other, t->command);
 	else
-		trouble.fix = xasprintf("start the primary%s%s, and make %s a standby. To go on "
-					"with it without the primary's writes, run %s",
-			holder ? " " : "", t->holder, t->other, t->command);
+		trouble.fix =
+			xasprintf("bring the primary%s%s back, or stop it and promote a standby; "
+				  "then make %s a standby. To go on with that server's own "
+				  "data instead, run %s",
+				holder ? " " : "", t->holder, t->other, t->command);
 	return trouble;
 }
 
@@ -295,4 +300,29 @@ void why_check_primary(struct trace *t)
 			endpoint_format(
 				&r.outcome.holder->id.address, r.outcome.holder->id.port, holder));
 	check_own_standbys(t, &r);
+}
+
+/* ---- names for reads ---- */
+
+const char *why_primary_withholds(const struct why_input *in, const struct vip_backend *b)
+{
+	const struct vip *vip;
+
+	for (size_t at = 0; in->primaries && (vip = keeper_next(in->primaries, &at));)
+		for (const struct vip_backend *s = vip->backends;
+			s < vip->backends + vip->n_backends; s++) {
+			const struct primary_words *w = &notes_or_none(s->notes)->primary;
+
+			if (s->port != b->port || !ip_addr_equal(&s->agent, &b->agent) ||
+				options_or_none(s->options)->elsewhere !=
+					options_or_none(b->options)->elsewhere)
+				continue;
+			if (w->behind)
+				return "it is a standby that does not follow the primary";
+			if (w->astray)
+				return "it is a standby that may still follow a former primary";
+			if (w->replaced && s->weight)
+				return "it is a barred primary";
+		}
+	return NULL;
 }

@@ -18,5 +18,8 @@ struct primary_trouble why_primary_trouble(
 /* Why a server must not take the name; NULL: it may. */
 const char *why_primary_bar(enum primary_standing standing);
 
+/* Why this backend of a name for reads gets none, although its own check may pass; NULL: nothing is against it. */
+const char *why_primary_withholds(const struct why_input *in, const struct vip_backend *b);
+
 /* Adds the steps for the traced VIP. */
 void why_check_primary(struct trace *t);

@@ -219,7 +219,8 @@ void own_services_set_primary(
 	struct primary_words *w = &service->words;
 
 	if (!w->old && w->reign == now->reign && w->replaced == now->replaced &&
-		w->behind == now->behind && service->standby_socket == standby_socket)
+		w->behind == now->behind && w->astray == now->astray &&
+		service->standby_socket == standby_socket)
 		return;
 	*w = *now;
 	service->standby_socket = standby_socket;

@@ -176,8 +176,8 @@ void offered_set_backups(struct offered_list *l)
 			if (!is_primary_for(p, o))
 				continue;
 			o->options.backup |= may_be_primary(p);
-			/* Its data is old. This state has weight 0 in all releases. */
-			if (p->words.behind || (p->words.replaced && may_be_primary(p)))
+			/* Its data may be old. This state has weight 0 in all releases. */
+			if (p->words.behind || p->words.astray || (p->words.replaced && may_be_primary(p)))
 				o->state = OFFERED_NEVER_PASSED;
 		}
 	}

@@ -175,7 +175,7 @@ bool offered_has_addresses(const struct offered_list *l);
 /* Whether a service has `backup = if primary`, and the list has no primary at its port. */
 bool offered_lacks_primary(const struct offered_list *l, const struct offered *o);
 /* Turns each `backup = if primary` into yes or no, by the states of the checks. Without a result it is yes.
- * A barred primary fails there, and so does a standby that is behind. */
+ * A barred primary fails there, and so does a standby that is behind or astray. */
 void offered_set_backups(struct offered_list *l);
 
 /* The id that a service has as a task, such as "redis@10.0.0.5"; the caller frees. */

@@ -20,6 +20,8 @@ void words_write(FILE *f, const struct backend_options *options, const struct pr
 		fprintf(f, " says=%s", w->standby ? "standby" : w->shaky ? "shaky" : "ok");
 	if (w->behind)
 		fputs(" behind=yes", f);
+	if (w->astray)
+		fputs(" astray=yes", f);
 	fputc('\n', f);
 }
 
@@ -29,6 +31,7 @@ struct primary_words words_read(const char *line)
 	struct primary_words w = {.old = !strstr(line, " says="),
 		.standby = strstr(line, " says=standby"),
 		.behind = strstr(line, " behind=yes"),
+		.astray = strstr(line, " astray=yes"),
 		.replaced = strstr(line, " replaced=yes")};
 
 	w.shaky = strstr(line, w.old ? " shaky=yes" : " says=shaky");
