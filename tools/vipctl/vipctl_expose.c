@@ -142,6 +142,8 @@ static int advance(struct change *c, json_object *pools, bool *ret_over)
 		return fail(plan.refusal);
 	if (plan.step != PLAN_KEEP)
 		return write_plan(c, &plan);
+	if (!c->written && !c->first.remarks)
+		c->first.remarks = STEAL(plan.remarks);
 	json_object_put(c->pool);
 	c->pool = json_object_get(find_pool(pools, str_or(plan.pool, c->first.pool)));
 	*ret_over = is_settled(c);

@@ -224,18 +224,22 @@ static void put_inner_frontend(FILE *out, const struct haproxy_settings *setting
 	static const char *const flags[] = {"tls", "proxied", "own_port"};
 
 	fprintf(out,
-		"\nfrontend '%s:inner' from http\n"
+		"\nfrontend '%s:inner' from %s\n"
 		"\tbind %s accept-proxy\n"
 		"\ttimeout client " NO_LIMIT "\n"
 		"\toption http-server-close\n"
 		"\thttp-request set-var(txn.vipd_from) req.hdr(" HOP_HEADER "),field(1,/)\n",
-		p->name, socket);
+		p->name, p->has_site_defaults ? "site" : "http", socket);
 	for (size_t i = 0; i < ARRAY_SIZE(flags); i++)
 		fprintf(out,
 			"\thttp-request set-var(txn.vipd_%s) bool(true)"
 			" if { req.hdr(" HOP_HEADER "),field(%zu,/) -m str 1 }\n",
 			flags[i], i + 2);
 	fputs("\thttp-request del-header " HOP_HEADER "\n", out);
+	/* An error of gRPC is only headers. With an empty body behind them, its client would not understand it. */
+	fputs("\thttp-response set-header Content-Length 0"
+	      " if { res.ver 2.0 } { res.hdr(grpc-status) -m found }\n",
+		out);
 	dispatch_put_logging(out, p);
 	if (p->n_groups)
 		put_published(out, settings, p);

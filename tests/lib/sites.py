@@ -1,0 +1,136 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""A public node with sites of `vipctl expose`, a private node with their applications, and a client without vipd."""
+import collections
+import contextlib
+import datetime
+import json
+import socket
+import ssl
+
+from cluster import REPO, VIPCTL, Cluster, listening_ports, wait_until
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+from namespace import inside
+from public import make_autocert
+
+SHOP = "shop.example.com"
+DAY = datetime.timedelta(days=1)
+OWN_ETC = """set -e; mount --rbind /etc "$0/etc"; mount -t tmpfs -o mode=755 none /etc; ln -s "$0"/etc/* /etc
+rm -f /etc/vipd; mkdir /etc/vipd; ln -s "$0/secrets" /etc/vipd/secrets; exec "$@" """
+
+Answer = collections.namedtuple("Answer", "status headers body error")
+
+
+class Signer:
+    """An authority of the operator's own."""
+
+    def __init__(self):
+        self.key = ec.generate_private_key(ec.SECP256R1())
+        self.root = self._sign("root", self.key, x509.BasicConstraints(True, None), -DAY, DAY)
+
+    def _sign(self, name, key, extension, since, until):
+        def named(text):
+            return x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, text)])
+        now = datetime.datetime.now(datetime.timezone.utc)
+        made = x509.CertificateBuilder(named("root"), named(name), key.public_key(), x509.random_serial_number(),
+                                       now + since, now + until).add_extension(extension, True)
+        return made.sign(self.key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM).decode()
+
+    def issue(self, name, since=-DAY, until=DAY):
+        """The certificate, and its key."""
+        key = ec.generate_private_key(ec.SECP256R1())
+        return (self._sign(name, key, x509.SubjectAlternativeName([x509.DNSName(name)]), since, until),
+                key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8,
+                                  serialization.NoEncryption()).decode())
+
+
+class Sites:
+    """/etc/vipd/secrets of the public node is `secrets`. It has `wild.pem`, for *.example.com, and `root.pem`."""
+
+    def __init__(self, cluster):
+        self.cluster, self.client, (self.public, self.private) = cluster, cluster.master, cluster.nodes
+        self.folder, self.secrets = self.public.dir / "ingress", self.public.dir / "secrets"
+        self.signer, self.key, self.apps = Signer(), cluster.new_key(), {}
+        for folder in self.folder, self.secrets, self.public.dir / "etc":
+            folder.mkdir()
+        self.root = self.secrets / "root.pem"
+        self.root.write_text(self.signer.root)
+        (self.secrets / "wild.pem").write_text("".join(self.signer.issue("*.example.com")))
+        make_autocert(self.public, self.folder)
+
+    def _options(self, node):
+        return dict(kernel="none", masters=None, key_file=self.key, contacts=self.public.address, ipv6="no",
+                    offers_dir=node.dir / "offers")
+
+    def _spawn_public(self, name, command):
+        return self.public.spawn(name, ["unshare", "--mount", "sh", "-c", OWN_ETC, self.public.dir, *command])
+
+    def start(self, **options):
+        node = self.public
+        node.vipd = self._spawn_public("vipd-public", node.vipd_command(
+            ingress_dir=self.folder, ingress_public="yes", **self._options(node), **options))
+        self.private.start_vipd(**self._options(self.private))
+        wait_until((self.folder / "config" / "global.cfg").exists, "vipd has written HAProxy's configuration")
+        self.haproxy = self._spawn_public("haproxy", [
+            "haproxy", "-W", "-S", f"{self.folder}/master.sock,mode,600", "-f", self.folder / "config"])
+        self.haproxy.wait_listening(self.folder / "haproxy.sock")
+        self.cluster.wait_members(self.cluster.nodes)
+        return self
+
+    def run_app(self, name, port, *more):
+        """tests/standin/site_server.py as the VIP NAME:PORT."""
+        app = self.apps[name] = self.private.spawn(f"app-{name}", [
+            "/usr/bin/python3", REPO / "tests/standin/site_server.py", name, self.private.address, port, *more])
+        wait_until(lambda: port in listening_ports(app.pid), f"{name} listens")
+        self.vipctl("offer", f"{name}:{port}", f"--dir={self.private.dir}/offers")
+        return app
+
+    def vipctl(self, *args, status=0, node=None):
+        node = node or self.private
+        done = node.run([VIPCTL, f"--socket={node.socket}", *args], check=False, timeout=150)
+        said = " ".join((done.stdout + done.stderr).split())
+        assert status is None or done.returncode == status, said
+        return said
+
+    def expose(self, vip, site, *options, status=0):
+        return self.vipctl("expose", *[vip] * bool(vip), "--https", site, "--certificate=wild.pem", *options,
+                           status=status)
+
+    def curl(self, url, *options, at=None, node=None, seconds=20, input=None):
+        """A path is one of SHOP. `headers` are the lines of all answers and trailers, in lower case."""
+        url, heads = f"https://{SHOP}{url}" if url.startswith("/") else url, self.cluster.dir / "heads"
+        heads.write_text("")
+        done = (node or self.client).run(
+            ["curl", "-s", "--path-as-is", "--noproxy", "*", "-m", seconds, "--cacert", self.root, "--connect-to",
+             f"::{(at or self.public).address}:", "-D", heads, "-w", "\n%{http_code}", *options, url],
+            check=False, timeout=seconds + 10, input=input)
+        body, _, status = done.stdout.rpartition("\n")
+        return Answer(int(status), [line.strip().lower() for line in heads.read_text().splitlines() if ":" in line],
+                      body, done.returncode)
+
+    def seen(self, url, *options, **more):
+        """What the application has got."""
+        answer = self.curl(url, *options, **more)
+        assert answer.status == 200, answer
+        return json.loads(answer.body)
+
+    def connect(self, port=443, host=SHOP, at=None):
+        with inside(self.client.netns):
+            s = socket.create_connection(((at or self.public).address, port), 20)
+        return ssl.create_default_context(cafile=self.root).wrap_socket(s, server_hostname=host) if port == 443 else s
+
+    def call(self, host, method, at=None):
+        """What a client of gRPC prints for a method of site_server.py."""
+        return self.client.run(["/usr/bin/python3", REPO / "tests/standin/grpc_client.py",
+                                (at or self.public).address, host, self.root, method]).stdout.strip()
+
+
+@contextlib.contextmanager
+def started():
+    """With the application web:8080 at SHOP."""
+    with Cluster(nodes=2) as cluster:
+        sites = Sites(cluster).start()
+        sites.run_app("web", 8080)
+        sites.expose("web:8080", SHOP)
+        yield sites
