@@ -22,11 +22,22 @@
 
 /* Room for any message that is built here, bytes. */
 #define MESSAGE_SIZE 256
+/* The same for what the kernel says of an address, and how many such messages are read at a time. */
+#define NEWS_SIZE 4096
+#define NEWS_MAX 256
 
 struct lease_socket {
-	struct mnl_socket *socket;
+	struct mnl_socket *socket, *news;
 	struct batch batch;
 };
+
+static int open_news(struct lease_socket *s)
+{
+	const unsigned int groups = RTMGRP_IPV4_IFADDR | RTMGRP_IPV6_IFADDR;
+
+	s->news = mnl_socket_open2(NETLINK_ROUTE, SOCK_CLOEXEC | SOCK_NONBLOCK);
+	return s->news && mnl_socket_bind(s->news, groups, MNL_SOCKET_AUTOPID) == 0 ? 0 : -errno;
+}
 
 int lease_socket_open(struct lease_socket **ret)
 {
@@ -40,6 +51,8 @@ int lease_socket_open(struct lease_socket **ret)
 		r = -errno;
 	else
 		r = batch_init(&s->batch, mnl_socket_get_fd(s->socket), 1);
+	if (r >= 0)
+		r = open_news(s);
 	if (r < 0) {
 		lease_socket_free(s);
 		return r;
@@ -55,6 +68,8 @@ struct lease_socket *lease_socket_free(struct lease_socket *s)
 	batch_done(&s->batch);
 	if (s->socket)
 		mnl_socket_close(s->socket);
+	if (s->news)
+		mnl_socket_close(s->news);
 	free(s);
 	return NULL;
 }
@@ -160,6 +175,37 @@ int lease_set(struct lease_socket *s, int link, const struct ip_addr *address, u
 	}
 	r = batch_request(&s->batch, h, NULL, NULL);
 	return !seconds && r == -EADDRNOTAVAIL ? 0 : r;
+}
+
+int lease_news_fd(const struct lease_socket *s)
+{
+	return mnl_socket_get_fd(s->news);
+}
+
+/* An address has gone, or a link has got a network. Each lease that is prolonged is a message, too. */
+static bool is_news(const struct nlmsghdr *message)
+{
+	const struct ifaddrmsg *info = mnl_nlmsg_get_payload(message);
+
+	return message->nlmsg_type == RTM_DELADDR ||
+	       (message->nlmsg_type == RTM_NEWADDR &&
+		       info->ifa_prefixlen < 8 * ip_addr_len(info->ifa_family));
+}
+
+bool lease_take_news(struct lease_socket *s)
+{
+	char buf[NEWS_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
+	bool found = false;
+
+	for (int i = 0; i < NEWS_MAX; i++) {
+		ssize_t n = recv(lease_news_fd(s), buf, sizeof(buf), 0);
+
+		if (n < 0)
+			return found || errno == ENOBUFS; /* some were lost */
+		found |= (size_t)n >= NLMSG_LENGTH(sizeof(struct ifaddrmsg)) &&
+			 is_news((const struct nlmsghdr *)buf);
+	}
+	return found;
 }
 
 /* ---- neighbours ---- */

@@ -15,6 +15,11 @@ struct lease_socket;
 int lease_socket_open(struct lease_socket **ret);
 struct lease_socket *lease_socket_free(struct lease_socket *s); /* takes NULL; returns NULL */
 
+/* Readable when addresses of this host have changed. */
+int lease_news_fd(const struct lease_socket *s);
+/* Reads from it, without waiting. True: lease_find() may say something else now. */
+bool lease_take_news(struct lease_socket *s);
+
 struct lease_place {
 	int link;   /* index of the link that has the address, or is in its network; 0: none */
 	bool held;  /* the link has it, by a lease */

@@ -4,13 +4,18 @@
  *
  *	ASKING --(nobody answers)--> HELD
  *	ASKING --(a machine answers)--> WAITING --(after a moment)--> ASKING
- *	HELD --(the kernel has removed it)--> ASKING
+ *	HELD --(it is no longer on its link)--> ASKING
  *
  * The kernel removes a held address by itself, unless vipd prolongs it (ipvs/lease.h).
+ *
+ * To have an address harms nobody, but to announce it takes the clients away from any other node. A node that was away cannot
+ * know whether another one has taken over. So it announces nothing until it has heard the others, and the node that keeps the
+ * address announces it again afterwards.
  */
 #include "agent/ingress/address.h"
 
 #include <stdio.h>
+#include <time.h>
 
 #include "agent/base/array.h"
 #include "agent/base/log.h"
@@ -37,6 +42,8 @@
 #define ANNOUNCE_LATER (10 * NSEC_PER_SEC)
 /* This node's network is not as it should be; it may change. */
 #define RETRY (2 * NSEC_PER_SEC)
+/* A program that configures a link changes several addresses. They are taken together. */
+#define GATHER (100 * NSEC_PER_MSEC)
 
 enum state {
 	ASKING,
@@ -50,17 +57,20 @@ struct claim {
 	int link;
 	bool wanted;
 	bool adopted;   /* it is kept, but not taken */
-	bool contested; /* another node says that it has it, too */
+	bool has;       /* HELD, or it is being put back: the address does not move for that */
+	struct address_rivals rivals;
+	uint64_t since; /* addresses_since() */
 	unsigned int n_asked, n_needed, n_answers;
-	unsigned int n_announced;
+	unsigned int n_to_send; /* announcements */
 	nsec_t announce_at;
+	nsec_t held_at; /* when it was prolonged last */
 	nsec_t next; /* when there is something to do */
 	char *problem;
 };
 
 struct addresses {
 	struct lease_socket *socket; /* NULL: not needed yet */
-	sd_event_source *timer;
+	sd_event_source *timer, *watch;
 	void (*changed)(void *userdata);
 	void *userdata;
 	size_t n;
@@ -83,46 +93,105 @@ static void say(struct addresses *a, struct claim *c, char *problem)
 	a->changed(a->userdata);
 }
 
-static void fail(struct addresses *a, struct claim *c, const char *what, int error)
+static void lose(struct addresses *a, struct claim *c)
+{
+	char text[IP_ADDR_STRLEN];
+
+	if (!c->has)
+		return;
+	log_warning("ingress: this node no longer has the address %s",
+		ip_addr_format(&c->address, text));
+	c->has = false;
+	c->since = 0;
+	a->changed(a->userdata);
+}
+
+/* A link that is being configured gets one more try before the address counts as lost. */
+static void put_off(struct addresses *a, struct claim *c, char *problem)
 {
 	c->state = WAITING;
 	c->next = now_ns() + RETRY;
-	say(a, c, xasprintf("%s: %s", what, strerror(-error)));
+	if (c->has && now_ns() < c->held_at + PROLONG + RETRY / 2) {
+		free(problem);
+		return;
+	}
+	lose(a, c);
+	say(a, c, problem);
 }
 
-static void announce(struct claim *c)
+static void fail(struct addresses *a, struct claim *c, const char *what, int error)
+{
+	put_off(a, c, xasprintf("%s: %s", what, strerror(-error)));
+}
+
+static void send_announcement(struct claim *c)
 {
 	char text[IP_ADDR_STRLEN];
 	int r = lease_announce(c->link, &c->address);
 
-	if (r < 0 && c->n_announced == 0)
+	if (r < 0 && c->n_to_send == ANNOUNCEMENTS)
 		log_warning("ingress: address %s: cannot announce it: %s",
 			ip_addr_format(&c->address, text), strerror(-r));
-	c->n_announced++;
+	c->n_to_send--;
+}
+
+/* Clients come to this node from now on. */
+static void note_announced(struct addresses *a, struct claim *c)
+{
+	struct timespec now;
+
+	if (c->since)
+		return;
+	clock_gettime(CLOCK_REALTIME, &now);
+	c->since = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / NSEC_PER_MSEC;
+	a->changed(a->userdata);
+}
+
+/* When the next announcement may be made; UINT64_MAX: not as things are. */
+static nsec_t announcement_due(const struct claim *c)
+{
+	if (c->rivals.contested)
+		return UINT64_MAX;
+	return c->announce_at > c->rivals.known_at ? c->announce_at : c->rivals.known_at;
+}
+
+static void announce(struct addresses *a, struct claim *c)
+{
 	c->announce_at = now_ns() + ANNOUNCE_LATER;
+	c->n_to_send += !c->n_to_send;
+	note_announced(a, c);
 }
 
 /* Takes the address, or goes on with it. */
 static void hold(struct addresses *a, struct claim *c)
 {
 	char text[IP_ADDR_STRLEN];
-	bool fresh = c->state != HELD;
+	nsec_t now = now_ns();
 	int r = lease_set(a->socket, c->link, &c->address, LEASE);
 
 	if (r < 0) {
 		fail(a, c, "cannot take it", r);
 		return;
 	}
+	/* vipd or its host has stood still, so what it knows of the others is old. */
+	if (c->has && now > c->held_at + 2 * PROLONG && c->announce_at < now + ADDRESS_HEARD)
+		c->announce_at = now + ADDRESS_HEARD;
 	c->state = HELD;
-	c->n_announced = fresh ? 0 : c->n_announced;
-	if (c->n_announced < ANNOUNCEMENTS || c->announce_at <= now_ns())
-		announce(c);
-	c->next = now_ns() + (c->n_announced < ANNOUNCEMENTS ? ANNOUNCE_AGAIN : PROLONG);
-	if (!fresh)
-		return;
-	log_notice("ingress: this node has the address %s", ip_addr_format(&c->address, text));
-	free(STEAL(c->problem));
-	a->changed(a->userdata);
+	c->held_at = now;
+	if (!c->has) {
+		log_notice("ingress: this node has the address %s",
+			ip_addr_format(&c->address, text));
+		c->has = true;
+		free(STEAL(c->problem));
+		a->changed(a->userdata);
+	}
+	if (announcement_due(c) <= now)
+		announce(a, c);
+	if (c->n_to_send)
+		send_announcement(c);
+	c->next = now + (c->n_to_send ? ANNOUNCE_AGAIN : PROLONG);
+	if (announcement_due(c) < c->next)
+		c->next = announcement_due(c);
 }
 
 static void ask(struct addresses *a, struct claim *c)
@@ -153,9 +222,9 @@ static void begin(struct addresses *a, struct claim *c)
 	if (place.held)
 		hold(a, c);
 	else if (place.fixed)
-		say(a, c, xstrdup("this node has it as an address of its own"));
+		put_off(a, c, xstrdup("this node has it as an address of its own"));
 	else if (!place.link)
-		say(a, c, xstrdup("no link of this node is in its network"));
+		put_off(a, c, xstrdup("no link of this node is in its network"));
 	else if (!c->adopted)
 		ask(a, c);
 }
@@ -171,6 +240,7 @@ static void hear(struct addresses *a, struct claim *c)
 		c->state = WAITING;
 		c->next = now_ns() + WAIT;
 		c->n_needed = QUESTIONS_AGAIN;
+		lose(a, c);
 		if (++c->n_answers >= ANSWERS)
 			say(a, c,
 				xasprintf("another machine has it: %02x:%02x:%02x:%02x:%02x:%02x",
@@ -178,7 +248,11 @@ static void hear(struct addresses *a, struct claim *c)
 	} else if (c->n_asked < c->n_needed) {
 		ask(a, c);
 	} else {
+		/* Nobody else has it, so nobody can lose clients. */
+		c->n_to_send = ANNOUNCEMENTS;
 		hold(a, c);
+		if (c->state == HELD)
+			note_announced(a, c);
 	}
 }
 
@@ -199,17 +273,50 @@ static void prolong(struct addresses *a, struct claim *c)
 		hold(a, c);
 		return;
 	}
-	log_warning("ingress: this node no longer has the address %s: vipd has stood still, or "
+	log_warning("ingress: the address %s is gone from its link: vipd has stood still, or "
 		    "another program has removed it",
 		ip_addr_format(&c->address, text));
 	c->adopted = false;
+	c->n_needed = QUESTIONS;
 	begin(a, c);
-	a->changed(a->userdata);
+}
+
+static void arm(struct addresses *a)
+{
+	nsec_t next = UINT64_MAX;
+
+	for (size_t i = 0; i < a->n; i++)
+		next = a->list[i].next < next ? a->list[i].next : next;
+	timer_at(a->timer, next);
+}
+
+static int on_links(sd_event_source *s, int fd, uint32_t events, void *userdata)
+{
+	struct addresses *a = userdata;
+	nsec_t soon = now_ns() + GATHER;
+
+	if (!lease_take_news(a->socket))
+		return 0;
+	for (size_t i = 0; i < a->n; i++)
+		if (a->list[i].next > soon)
+			a->list[i].next = soon;
+	arm(a);
+	return 0;
+}
+
+static int open_socket(struct addresses *a)
+{
+	int r = lease_socket_open(&a->socket);
+
+	if (r == 0)
+		a->watch = loop_watch(
+			sd_event_source_get_event(a->timer), lease_news_fd(a->socket), on_links, a);
+	return r;
 }
 
 static void step(struct addresses *a, struct claim *c)
 {
-	int r = a->socket ? 0 : lease_socket_open(&a->socket);
+	int r = a->socket ? 0 : open_socket(a);
 
 	if (r < 0)
 		fail(a, c, "netlink", r);
@@ -231,15 +338,6 @@ static struct claim *find(const struct addresses *a, const struct ip_addr *addre
 	return NULL;
 }
 
-static void arm(struct addresses *a)
-{
-	nsec_t next = UINT64_MAX;
-
-	for (size_t i = 0; i < a->n; i++)
-		next = a->list[i].next < next ? a->list[i].next : next;
-	timer_at(a->timer, next);
-}
-
 static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct addresses *a = userdata;
@@ -255,7 +353,8 @@ static struct claim *add(struct addresses *a, const struct ip_addr *address)
 {
 	struct claim *c = ARRAY_ADD(a->list, a->n);
 
-	*c = (struct claim){.address = *address, .n_needed = QUESTIONS};
+	*c = (struct claim){
+		.address = *address, .n_needed = QUESTIONS, .rivals.known_at = UINT64_MAX};
 	return c;
 }
 
@@ -276,16 +375,30 @@ void addresses_begin(struct addresses *a)
 		a->list[i].wanted = false;
 }
 
-void addresses_want(struct addresses *a, const struct ip_addr *address, bool contested)
+/* Clients may have gone to a node that had the address meanwhile. It can give it up before this one has heard of it. */
+static void announce_again(struct claim *c, const struct address_rivals *now)
+{
+	if (c->rivals.contested && !now->contested) {
+		c->announce_at = 0;
+		c->n_to_send = now->known_at <= now_ns() ? ANNOUNCEMENTS : 0;
+	} else if (c->rivals.known_at != now->known_at || c->rivals.back_at < now->back_at) {
+		c->announce_at = now->back_at + ADDRESS_HEARD;
+	} else {
+		return;
+	}
+	c->next = c->state == HELD ? 0 : c->next;
+}
+
+void addresses_want(
+	struct addresses *a, const struct ip_addr *address, const struct address_rivals *rivals)
 {
 	struct claim *c = find(a, address);
 
 	if (!c)
 		c = add(a, address);
-	/* Clients may still send to the machine that has just given it up. */
-	if (c->contested && !contested)
-		c->next = c->announce_at = 0;
-	c->contested = contested;
+	if (c->has)
+		announce_again(c, rivals);
+	c->rivals = *rivals;
 	c->wanted = true;
 	c->adopted = false;
 }
@@ -314,9 +427,9 @@ void addresses_end(struct addresses *a)
 			a->list[n++] = *c;
 			continue;
 		}
-		if (c->state == HELD)
+		if (c->has)
 			give_up(a, c);
-		changed |= c->state == HELD || c->problem;
+		changed |= c->has || c->problem;
 		free(c->problem);
 	}
 	a->n = n;
@@ -336,7 +449,14 @@ bool addresses_has(const struct addresses *a, const struct ip_addr *address)
 {
 	const struct claim *c = find(a, address);
 
-	return c && c->state == HELD;
+	return c && c->has;
+}
+
+uint64_t addresses_since(const struct addresses *a, const struct ip_addr *address)
+{
+	const struct claim *c = find(a, address);
+
+	return c ? c->since : 0;
 }
 
 const char *addresses_problem(const struct addresses *a, const struct ip_addr *address)
@@ -374,6 +494,7 @@ struct addresses *addresses_free(struct addresses *a)
 	for (size_t i = 0; i < a->n; i++)
 		free(a->list[i].problem);
 	free(a->list);
+	sd_event_source_disable_unref(a->watch);
 	lease_socket_free(a->socket);
 	sd_event_source_disable_unref(a->timer);
 	free(a);

@@ -6,11 +6,22 @@
  */
 #include <systemd/sd-event.h>
 
+#include "agent/base/util.h"
 #include "ipvs/model.h"
+
+/* Nodes that can reach each other again have each other's reports after this time. */
+#define ADDRESS_HEARD (2 * NSEC_PER_SEC)
 
 struct addresses;
 
-/* `changed`: this node has got an address or lost one, or addresses_problem() says something else. */
+/* What this node knows of the others that can have an address. */
+struct address_rivals {
+	bool contested;  /* one says that it has it, too */
+	nsec_t known_at; /* this node can rely on what it knows from then on; UINT64_MAX: it cannot judge */
+	nsec_t back_at;  /* when the last one came up */
+};
+
+/* `changed`: this node has got an address or lost one, or addresses_since() or addresses_problem() says something else. */
 struct addresses *addresses_new(sd_event *loop, void (*changed)(void *userdata), void *userdata);
 /* What this node has stays for some seconds, so that a restart changes nothing. Takes NULL; returns NULL. */
 struct addresses *addresses_free(struct addresses *a);
@@ -23,12 +34,14 @@ void addresses_adopt(struct addresses *a, const struct ip_addr *address);
 /* Between these two addresses_want() names all that this node should have. It gives the others up. */
 void addresses_begin(struct addresses *a);
 void addresses_end(struct addresses *a);
-/* `contested`: another node says that it has it, too. */
-void addresses_want(struct addresses *a, const struct ip_addr *address, bool contested);
+void addresses_want(
+	struct addresses *a, const struct ip_addr *address, const struct address_rivals *rivals);
 
 /* Gives one up, and leaves the others as they are. */
 void addresses_drop(struct addresses *a, const struct ip_addr *address);
 
 bool addresses_has(const struct addresses *a, const struct ip_addr *address);
+/* When this node first announced the address that it has, ms since 1970; 0: it has not yet, or not since vipd started. */
+uint64_t addresses_since(const struct addresses *a, const struct ip_addr *address);
 /* Why this node does not have an address that it should have; NULL: it has it, or should not. */
 const char *addresses_problem(const struct addresses *a, const struct ip_addr *address);

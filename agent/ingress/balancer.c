@@ -68,6 +68,8 @@ struct balancer {
 	struct node_report report; /* without JSON: none yet */
 	nsec_t started;
 	nsec_t settled;   /* it has heard which pools others run */
+	nsec_t doubts_since; /* it is cut off, or in a small partition; 0: it is not */
+	nsec_t caught_up;    /* after that, it has heard the others again */
 	nsec_t reload_at; /* the next one that is not early */
 	nsec_t watch_at;  /* the next thorough comparison */
 	struct job *job;  /* NULL: none runs */
@@ -133,9 +135,12 @@ static json_object *report_of(const struct balancer *b, const struct instance *i
 		json_object_object_add(o, "certificates", json_object_new_string(certificates));
 		json_object_object_add(o, "certificate_errors", acme_errors(b->acme, i->name));
 	}
-	if (addresses_has(b->addresses, &i->address))
+	if (addresses_has(b->addresses, &i->address)) {
 		json_object_object_add(
 			o, "holds", json_object_new_string(ip_addr_format(&i->address, address)));
+		json_object_object_add(o, "holds_since",
+			json_object_new_uint64(addresses_since(b->addresses, &i->address)));
+	}
 	if (problem)
 		json_object_object_add(o, "address_error", json_object_new_string(problem));
 	return o;
@@ -237,6 +242,7 @@ static struct place find_place(
 	struct candidate self = {.node = cluster_id(b->cluster),
 		.remote = p->address.family && !node_is_connected(b->node, &p->address),
 		.holds = holds && !failed,
+		.since = addresses_since(b->addresses, &p->address),
 		.runs = i && runs(b, i),
 		.failed = failed,
 		.lingers = failed && p->address.family && i->text && !i->leave_at,
@@ -262,6 +268,17 @@ struct round {
 	struct reports reports;
 };
 
+static void want_address(
+	struct balancer *b, const struct instance *i, const struct pool *p, const struct place *place)
+{
+	const struct address_rivals rivals = {.contested = place->contested,
+		.known_at = can_judge(b) ? b->caught_up : UINT64_MAX,
+		.back_at = place->back_at};
+
+	if (ip_addr_equal(&i->served, &p->address))
+		addresses_want(b->addresses, &p->address, &rivals);
+}
+
 static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 {
 	const struct round *round = userdata;
@@ -270,8 +287,8 @@ static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 	const char *text = pool_to_json(p);
 	struct place place = find_place(b, &round->reports, p, version);
 
-	if (place.address && i && ip_addr_equal(&i->served, &p->address))
-		addresses_want(b->addresses, &p->address, place.contested);
+	if (place.address && i)
+		want_address(b, i, p, &place);
 	/* The job has copies of the instances, and brings them back. */
 	if (!place.here || b->job)
 		return;
@@ -766,11 +783,19 @@ static void on_address(void *userdata)
 	arm(b, now_ns() + GATHER);
 }
 
+/* A node often doubts for a moment when another one dies. It has missed nothing then, and must not be slow to take over. */
 static void on_self(void *userdata, enum gossip_self self, const char *text)
 {
 	struct balancer *b = userdata;
+	nsec_t now = now_ns(), doubted = now - b->doubts_since;
 
-	arm(b, now_ns() + GATHER);
+	if (self != GOSSIP_SELF_WELL && !b->doubts_since) {
+		b->doubts_since = now;
+	} else if (self == GOSSIP_SELF_WELL && b->doubts_since) {
+		b->caught_up = now + (doubted < ADDRESS_HEARD ? doubted : ADDRESS_HEARD);
+		b->doubts_since = 0;
+	}
+	arm(b, now + GATHER);
 }
 
 /* ---- life ---- */

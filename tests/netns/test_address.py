@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A pool's own address, which moves between the nodes that run the pool. Clients are in the same network and follow ARP."""
+import contextlib
 import signal
 import time
 
 import pytest
 from cluster import HELLOWORLD, VIPCTL, Cluster, says, wait_until
 from public import make_autocert, reloads, start_haproxy
-from releases import VIPD_0_2
+from releases import LAST_VIPD, VIPD_0_2
 from test_pools import pool, pools  # noqa: F401 (a fixture)
 from timing import in_time, unless_stalled
 
@@ -114,9 +115,9 @@ class Hosts:
     """Public nodes that also have the servers of a VIP. The first has the primary. Clients are on a machine without vipd."""
     POOL = "expose-10-0-0-50"
 
-    def __init__(self, cluster, old=()):
+    def __init__(self, cluster, old=(), release=VIPD_0_2):
         self.cluster, self.client, self.key, self.old = cluster, cluster.master, cluster.new_key(), old
-        self.servers, self.haproxies = {}, {}
+        self.servers, self.haproxies, self.release = {}, {}, release
         for node in cluster.nodes:
             (node.dir / "ingress").mkdir()
             make_autocert(node, node.dir / "ingress")
@@ -129,7 +130,7 @@ class Hosts:
         options = {"kernel": "none", "masters": None, "key_file": self.key, "contacts": self.cluster.nodes[0].address,
                    "services_dir": node.dir, "ingress_role": "slave_public", "ingress_dir": node.dir / "ingress"}
         program, *arguments = node.vipd_command(**options)
-        node.vipd = node.spawn(f"vipd-{node.name}", [*wrapper, VIPD_0_2 if node in self.old else program, *arguments])
+        node.vipd = node.spawn(f"vipd-{node.name}", [*wrapper, self.release if node in self.old else program, *arguments])
         node.vipd.wait_listening(node.socket)
 
     def start_haproxy(self, node):
@@ -173,6 +174,85 @@ class Hosts:
 
     def logged(self, words):
         return sum(n.vipd.output().count(words) for n in self.cluster.nodes)
+
+
+def serving(cluster, **options):
+    """All nodes run a pool with the address."""
+    hosts = Hosts(cluster, **options)
+    for node in cluster.nodes:
+        hosts.listen(node, node.address)
+    for node in cluster.nodes:
+        hosts.start_haproxy(node)
+    hosts.expose()
+    hosts.wait_states(*["runs"] * len(cluster.nodes))
+    return hosts
+
+
+def has_announced(node):
+    return any(i.get("holds_since", "holds" in i) for p in node.api("/v1/pools") for i in p["instances"] if i["address"] == node.address)
+
+
+@contextlib.contextmanager
+def away(pools, node, how):
+    cluster = pools.cluster
+    if how == "split":  # It has company, so it goes on judging the others.
+        cluster.part([node, pools.private])
+    elif how == "alone":
+        cluster.part([node])
+    else:
+        cluster.cut(node)
+    if how == "pause":
+        node.vipd.send(signal.SIGSTOP)
+    elif how == "reboot":
+        node.kill_vipd()
+        node.run(f"ip address del {ADDRESS}/32 dev eth0")
+    try:
+        yield
+    finally:
+        cluster.merge() if how in ("split", "alone") else cluster.mend(node)
+        if how == "pause":
+            node.vipd.send(signal.SIGCONT)
+        elif how == "reboot":
+            pools.start_vipd(node)
+
+
+@pytest.mark.parametrize("how, times, seconds", [("cable", 2, 1), *(
+    pytest.param(how, 3, 11, marks=pytest.mark.long) for how in ("cable", "alone", "split", "pause", "reboot"))])
+def test_the_node_that_took_over_keeps_the_address(pools, how, times, seconds):
+    """Of two times, one is that of the node with the better rank. In 11 s each node would announce what it has."""
+    cluster = pools.cluster
+    cluster.deploy("/web")
+    pools.change("create", pool(cluster, count=2, address=ADDRESS))
+    pools.wait_serving(2)
+    for _ in range(times):
+        first = wait_holder(pools)
+        wait_until(lambda: has_announced(first), "the holder has announced the address")
+        with away(pools, first, how):
+            wait_answer(pools)
+            [second] = set(holders(pools)) - {first}
+            load = pools.client.load(f"{ADDRESS}:9090", connections=4, rate=200, new=20, path="/_haproxy_health_check")
+            time.sleep(seconds // 4)
+        cluster.wait_members()
+        assert wait_holder(pools) == second
+        time.sleep(seconds)
+        report = load.stop()
+        assert report["failures"]["total"] == 0 and holders(pools) == [second], report
+
+
+def test_a_removed_address_is_put_back():
+    with Cluster(nodes=2) as cluster:
+        hosts = serving(cluster)
+        node = wait_holder(hosts)
+        own = f"address replace {node.address}/24 dev eth0\n"
+        for change in (f"address del {ADDRESS}/32 dev eth0\n", f"address flush dev eth0\n{own}",
+                       "link set eth0 down\nlink set eth0 up\n", f"address del {ADDRESS}/32 dev eth0\n"):
+            node.run("ip -4 -batch -", input=change)
+            began = time.monotonic()
+            wait_until(lambda: holders(hosts), "a node has the address", interval=0.01)
+            in_time(time.monotonic() - began, 1, "the address is back")
+            hosts.wait_served_by(wait_holder(hosts))
+            with unless_stalled():  # a node that is silent for long loses it
+                assert holders(hosts) == [node] and hosts.logged("no longer has the address") == 0
 
 
 def test_no_node_takes_an_address_that_it_cannot_serve():
@@ -298,3 +378,17 @@ def test_one_holder_beside_0_2():
                 assert holders(hosts) == [other]
                 hosts.haproxies.pop(other).kill()
             hosts.wait_served_by(serving)
+
+
+@pytest.mark.long
+@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
+def test_one_holder_after_a_split_from_the_last_release():
+    """0.3.0 does not know who took over, so both go by rank."""
+    with Cluster(nodes=2) as cluster:
+        hosts = serving(cluster, old=cluster.nodes[:1], release=LAST_VIPD)
+        for _ in range(3):
+            cluster.part([wait_holder(hosts)])
+            wait_until(lambda: len(holders(hosts)) == 2, "both have the address")
+            cluster.merge()
+            cluster.wait_members(cluster.nodes)
+            hosts.wait_served_by(wait_holder(hosts))

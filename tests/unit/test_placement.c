@@ -80,6 +80,10 @@ static void test_address(void **state)
 	/* Two that have it agree on one. */
 	nodes[first - 1000].holds = true;
 	assert_int_equal(first_of(nodes, N), first);
+	/* The one that has taken over keeps it, whatever its rank. */
+	nodes[first - 1000].since = 1;
+	nodes[other - 1000].since = 2;
+	assert_int_equal(first_of(nodes, N), other);
 	/* Whoever is not in its network cannot have it, nor run the pool while others can. */
 	nodes[first - 1000].remote = nodes[other - 1000].remote = true;
 	nodes[0].failed = true;

@@ -13,6 +13,7 @@ struct search {
 	const struct pool *pool;
 	uint64_t version;
 	bool selects_vips;
+	bool by_rank; /* a node of 0.3.0 or earlier has the address, and knows no other rule for two that have it */
 	struct place place;
 	size_t n;
 	struct candidate *list;
@@ -25,18 +26,24 @@ static void look_again(struct search *s, nsec_t when)
 }
 
 /* A node whose vipd does not come back loses the address soon. The next one runs the pool by then, and waits until nobody
- * answers for the address. It does not give the address up for an old report. */
+ * answers for the address. It does not give the address up for a report that may be old, unless that node took it later. */
 static void judge_address(struct search *s, struct candidate *c, const struct overlay_node *node,
 	const struct node_report *report)
 {
 	nsec_t gone = node->status == GOSSIP_STATUS_UP ? UINT64_MAX : node->told + VIPD_GONE;
 	nsec_t renewed = node->told + REPORT_RENEWED;
 	const struct pool_report own = report_pool(report, s->pool->name);
+	const struct candidate *self = &s->in->self;
 
 	c->remote = gone <= now_ns() || !report_is_near(report, &s->pool->address);
 	c->holds = !c->remote && !c->failed && ip_addr_equal(&own.holds, &s->pool->address);
+	c->since = own.holds_since;
 	s->place.contested |= c->holds;
-	if (c->holds && s->in->self.holds && now_ns() < renewed) {
+	s->by_rank |= c->holds && !json_object_object_get(own.json, "holds_since");
+	if (!c->remote && gone == UINT64_MAX && node->told > s->place.back_at)
+		s->place.back_at = node->told;
+	if (c->holds && self->holds && now_ns() < renewed &&
+		!(self->since && c->since > self->since)) {
 		c->holds = false;
 		look_again(s, renewed);
 	}
@@ -106,6 +113,8 @@ static struct search search(
 	*ARRAY_ADD(s.list, s.n) = in->self;
 	for (size_t i = 0; i < in->reports->n; i++)
 		take_report(&s, &in->reports->list[i]);
+	for (size_t i = 0; i < s.n && s.by_rank; i++)
+		s.list[i].since = 0;
 	relieved = p->count > 0 && remove_drained(&s) && in->self.drained;
 	s.place.here = placement_has(p->name, s.list, s.n, (size_t)p->count, in->self.node);
 	s.place.address = s.place.here && p->address.family && s.list[0].node == in->self.node;

@@ -18,6 +18,7 @@ struct place {
 	bool contested; /* another node says that it has that, too */
 	bool proven;    /* HAProxy has accepted the pool on another node */
 	bool awaits;    /* another one of its nodes has neither started it yet nor failed */
+	nsec_t back_at; /* when the last other node that can have the address came up */
 	nsec_t again;   /* when to decide again, although nothing changes; 0: never */
 };
 

@@ -25,6 +25,8 @@ static int compare(const void *a, const void *b, void *pool)
 		return x->remote ? 1 : -1;
 	if (x->holds != y->holds)
 		return x->holds ? -1 : 1;
+	if (x->holds && x->since != y->since)
+		return x->since > y->since ? -1 : 1;
 	if (x->runs != y->runs)
 		return x->runs ? -1 : 1;
 	if (x->failed != y->failed)

@@ -22,6 +22,7 @@
  * "drained": true, in the same place, says that an operator has drained the whole node.
  *
  * "holds" is the pool's own address, if this node has it; "address_error" says why not, if it should.
+ * "holds_since" is when it first announced it, in ms since 1970; 0: not yet. Releases up to 0.3.0 do not say it.
  */
 #include <json-c/json.h>
 
@@ -48,6 +49,7 @@ struct pool_report {
 	const char *error, *certificates;
 	json_object *down;    /* NULL: none is */
 	struct ip_addr holds; /* AF_UNSPEC: nothing */
+	uint64_t holds_since;
 };
 /* `json` may be NULL, and must outlive the result. */
 struct pool_report pool_report_read(json_object *json);
