@@ -122,12 +122,26 @@ static bool is_drained(const struct balancer *b)
 
 /* ---- the report ---- */
 
+static void report_address(const struct balancer *b, const struct ip_addr *address,
+	const struct address_keys *keys, json_object *to)
+{
+	const char *problem = addresses_problem(b->addresses, address);
+	char text[IP_ADDR_STRLEN];
+
+	if (addresses_has(b->addresses, address)) {
+		json_object_object_add(
+			to, keys->holds, json_object_new_string(ip_addr_format(address, text)));
+		json_object_object_add(to, keys->since,
+			json_object_new_uint64(addresses_since(b->addresses, address)));
+	}
+	if (problem)
+		json_object_object_add(to, keys->error, json_object_new_string(problem));
+}
+
 static json_object *report_of(const struct balancer *b, const struct instance *i)
 {
 	json_object *o = instance_report(i, runs(b, i));
 	AUTO_FREE char *certificates = b->acme ? acme_error(b->acme, i->name) : NULL;
-	const char *problem = addresses_problem(b->addresses, &i->address);
-	char address[IP_ADDR_STRLEN];
 
 	if (!b->acme)
 		json_object_object_add(o, "no_authority", json_object_new_boolean(true));
@@ -135,14 +149,8 @@ static json_object *report_of(const struct balancer *b, const struct instance *i
 		json_object_object_add(o, "certificates", json_object_new_string(certificates));
 		json_object_object_add(o, "certificate_errors", acme_errors(b->acme, i->name));
 	}
-	if (addresses_has(b->addresses, &i->address)) {
-		json_object_object_add(
-			o, "holds", json_object_new_string(ip_addr_format(&i->address, address)));
-		json_object_object_add(o, "holds_since",
-			json_object_new_uint64(addresses_since(b->addresses, &i->address)));
-	}
-	if (problem)
-		json_object_object_add(o, "address_error", json_object_new_string(problem));
+	report_address(b, &i->address, &report_address_keys[0], o);
+	report_address(b, &i->address6, &report_address_keys[1], o);
 	return o;
 }
 
@@ -275,8 +283,13 @@ static void want_address(
 		.known_at = can_judge(b) ? b->caught_up : UINT64_MAX,
 		.back_at = place->back_at};
 
-	if (ip_addr_equal(&i->served, &p->address))
-		addresses_want(b->addresses, &p->address, &rivals);
+	if (!ip_addr_equal(&i->served, &p->address))
+		return;
+	addresses_want(b->addresses, &p->address, &rivals);
+	/* The second one follows the first, and has no say in where that is. */
+	if (p->address6.family && ip_addr_equal(&i->served6, &p->address6) &&
+		addresses_has(b->addresses, &p->address))
+		addresses_want(b->addresses, &p->address6, &rivals);
 }
 
 static void take_pool(void *userdata, const struct pool *p, uint64_t version)
@@ -298,6 +311,7 @@ static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 	i->proven = place.proven;
 	i->awaits = place.awaits;
 	i->address = p->address;
+	i->address6 = p->address6;
 	instance_take_vips(i, p);
 	pool_leftovers_update(b->leftovers, p);
 	i->leave_at = 0;
@@ -612,7 +626,8 @@ static void take_results(struct balancer *b, struct job *j)
 		if (!j->report.thorough)
 			result->faults = STEAL(b->instances[i].faults);
 		log_result(&b->instances[i], result);
-		b->again |= !ip_addr_equal(&b->instances[i].served, &result->served);
+		b->again |= !ip_addr_equal(&b->instances[i].served, &result->served) ||
+			    !ip_addr_equal(&b->instances[i].served6, &result->served6);
 		instance_done(&b->instances[i]);
 		b->instances[i] = *result;
 		*result = (struct instance){0};
@@ -623,9 +638,12 @@ static void take_results(struct balancer *b, struct job *j)
 /* At once: the next look at the pools may have to wait for a source. */
 static void drop_unserved(struct balancer *b)
 {
-	for (size_t i = 0; i < b->n; i++)
-		if (b->instances[i].address.family && !b->instances[i].served.family)
-			addresses_drop(b->addresses, &b->instances[i].address);
+	for (size_t i = 0; i < b->n; i++) {
+		if (!b->instances[i].address.family || b->instances[i].served.family)
+			continue;
+		addresses_drop(b->addresses, &b->instances[i].address6);
+		addresses_drop(b->addresses, &b->instances[i].address);
+	}
 }
 
 /* Of start_asking(). HAProxy goes on with what it has until other nodes have said which tasks listen. */
@@ -800,6 +818,14 @@ static void on_self(void *userdata, enum gossip_self self, const char *text)
 
 /* ---- life ---- */
 
+/* Returns the address if this node still has it. It counts as served until HAProxy has been asked. */
+static struct ip_addr adopt(struct balancer *b, const struct ip_addr *address)
+{
+	if (address->family)
+		addresses_adopt(b->addresses, address);
+	return addresses_has(b->addresses, address) ? *address : (struct ip_addr){0};
+}
+
 /* What HAProxy has run until now. */
 static void load_instances(struct balancer *b)
 {
@@ -818,12 +844,11 @@ static void load_instances(struct balancer *b)
 
 			i->text = xstrdup(pool_to_json(p));
 			i->address = p->address;
+			i->address6 = p->address6;
 			instance_take_vips(i, p);
 			b->first_change = UINT64_MAX;
-			if (p->address.family)
-				addresses_adopt(b->addresses, &p->address);
-			if (addresses_has(b->addresses, &p->address))
-				i->served = p->address; /* until HAProxy has been asked */
+			i->served = adopt(b, &p->address);
+			i->served6 = adopt(b, &p->address6);
 		}
 		pool_free(p);
 	}

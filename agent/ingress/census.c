@@ -19,7 +19,8 @@ static void add_pool(void *userdata, const struct pool *p, uint64_t version)
 	*ARRAY_ADD(c->list, c->n) = (struct pool_count){.name = xstrdup(p->name),
 		.count = p->count,
 		.role = xstrdup(p->role),
-		.address = p->address};
+		.address = p->address,
+		.address6 = p->address6};
 }
 
 static char *failure_of(const struct pool_report *said, const char *node)

@@ -12,7 +12,7 @@ struct pool_count {
 	char *outage;       /* the same for a backend that is down */
 	char *failure;      /* the same for a node that cannot run it */
 	char *role;
-	struct ip_addr address; /* its own; AF_UNSPEC: none */
+	struct ip_addr address, address6; /* its own; AF_UNSPEC: none */
 };
 
 struct census;

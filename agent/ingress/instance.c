@@ -59,6 +59,7 @@ struct instance instance_copy(const struct instance *i)
 		.refused_at = i->refused_at,
 		.failed_at = i->failed_at,
 		.address = i->address,
+		.address6 = i->address6,
 		.leave_at = i->leave_at};
 }
 

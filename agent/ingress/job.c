@@ -258,15 +258,15 @@ static void find_faults(struct job *j)
 	slots_free(fresh);
 }
 
-/* Whether another program would answer at the pool's address, at a port that only the next version has. */
-static bool is_shadowed(const struct pool *in_force, const char *text)
+/* Whether another program would answer at an address of the pool, at a port that only the next version has. */
+static bool is_shadowed(const struct pool *in_force, const struct ip_addr *own, const char *text)
 {
 	AUTO_FREE char *error = NULL;
 	struct pool *next = pool_parse(text, strlen(text), &error);
 	char address[IP_ADDR_STRLEN];
 	bool found = false;
 
-	ip_addr_format(&in_force->address, address);
+	ip_addr_format(own, address);
 	for (size_t i = 0; next && i < next->haproxy->n_frontends && !found; i++) {
 		const struct pool_frontend *f = &next->haproxy->frontends[i];
 
@@ -278,19 +278,24 @@ static bool is_shadowed(const struct pool *in_force, const char *text)
 	return found;
 }
 
-/* As instance.served. */
-static struct ip_addr find_served(const struct job *j, const struct instance *i)
+static struct ip_addr if_served(
+	const struct instance *i, const struct pool *in_force, const struct ip_addr *own)
+{
+	bool shadowed = own->family && i->next && i->error && is_shadowed(in_force, own, i->next);
+
+	return shadowed ? (struct ip_addr){0} : *own;
+}
+
+static void find_served(const struct job *j, struct instance *i)
 {
 	AUTO_FREE char *error = NULL;
 	struct pool *p = j->report.runs && i->text && i->address.family
 				 ? pool_parse(i->text, strlen(i->text), &error)
 				 : NULL;
-	struct ip_addr served = {0};
 
-	if (p && p->address.family && !(i->next && i->error && is_shadowed(p, i->next)))
-		served = p->address;
+	i->served = p ? if_served(i, p, &p->address) : (struct ip_addr){0};
+	i->served6 = p ? if_served(i, p, &p->address6) : (struct ip_addr){0};
 	pool_free(p);
-	return served;
 }
 
 /* Somebody else may be reloading HAProxy. Its ports would then seem to be another program's. */
@@ -322,7 +327,7 @@ static void change_haproxy(struct job *j)
 			instance_set(&instance->text, STEAL(instance->next));
 			instance->version = instance->next_version;
 		}
-		instance->served = find_served(j, instance);
+		find_served(j, instance);
 	}
 	if (j->report.thorough && j->report.had)
 		find_faults(j);

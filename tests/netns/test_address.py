@@ -11,7 +11,7 @@ from releases import LAST_VIPD, VIPD_0_2
 from test_pools import pool, pools  # noqa: F401 (a fixture)
 from timing import in_time, unless_stalled
 
-ADDRESS = "10.0.0.50"
+ADDRESS, ADDRESS6 = "10.0.0.50", "fd00:aa::50"
 
 
 def holders(pools, address=ADDRESS):
@@ -109,6 +109,56 @@ def test_vipd_restarts(pools):
     first.stop_vipd()
     wait_holder(pools, first)
     wait_answer(pools)
+
+
+def both_families(cluster, address=ADDRESS, address6=ADDRESS6):
+    document = pool(cluster, count=2, address=address, address6=address6)
+    frontends = document["haproxy"]["frontends"]
+    frontends.append({**frontends[0], "bindAddress": "::"})
+    return document
+
+
+def wait_said(pools, words, *command):
+    def says_it():
+        said = " ".join(pools.client.vipctl(*command, json=False).stdout.split())
+        assert words in said, said
+        return True
+    wait_until(says_it, f"vipctl {command} says: {words}")
+
+
+def problems(node):
+    return {p["id"] for p in node.status()["problems"]["list"]}
+
+
+def test_two_families(pools):
+    """One node has both addresses. Trouble with the second one does not cost the first."""
+    cluster = pools.cluster
+    cluster.deploy("/web")
+    pools.change("create", both_families(cluster, address6=pools.private.address6), "is the address of a node")
+    pools.client.run(f"ip address add {ADDRESS6}/64 dev eth0 nodad")
+    pools.change("create", both_families(cluster))
+    first = wait_holder(pools)
+    wait_said(pools, f"No node has the address {ADDRESS6}. {first.address} cannot take it: another machine", "pool", "status", "lb")
+    assert "pool-address" in problems(first) and holders(pools) == [first] and answers(pools)
+    pools.client.run(f"ip address del {ADDRESS6}/64 dev eth0")
+    for command in ("pool", "status", "lb"), ("pool", "endpoints", "lb"), ("why", f"[{ADDRESS6}]:80"), ("why", "http://a.example"):
+        wait_said(pools, f"{first.address} has the address {ADDRESS6}", *command)
+    assert "pool-address" not in problems(first)
+    pools.change("create", {"name": "other", "address": ADDRESS6, "haproxy": {}}, "pool lb has")
+
+    # A link that goes down loses all its addresses of IPv6. The host's own comes back a moment later.
+    first.run("ip -batch -", input="link set eth0 down\nlink set eth0 up\n")
+    time.sleep(0.3)
+    first.run(f"ip address add {first.address6}/64 dev eth0 nodad")
+    began = time.monotonic()
+    first = wait_holder(pools, address=ADDRESS6)
+    in_time(time.monotonic() - began, 1, "the address is back")
+
+    pools.wait_serving(2)
+    cluster.cut(first)
+    wait_until(lambda: pools.client.connect_error(f"[{ADDRESS6}]:80") is None, "another node has the address of IPv6")
+    cluster.mend(first)
+    assert wait_holder(pools, first) == wait_holder(pools, first, address=ADDRESS6)
 
 
 class Hosts:

@@ -22,6 +22,8 @@ static void test_tidy(void **state)
 			NULL},
 		{"{\"networks\":7,\"pools\":{\"a\":{\"holds\":[],\"address_error\":1}}}",
 			"{\"pools\":{\"a\":{}}}"},
+		{"{\"pools\":{\"a\":{\"holds6\":[],\"holds_since\":\"x\",\"address6_error\":1}}}",
+			"{\"pools\":{\"a\":{}}}"},
 		{"{\"role\":{},\"address\":7,\"external\":null,\"pools\":[1]}",
 			"{\"external\":null}"},
 		{"{\"pools\":{\"a\":1,\"b\":null,\"c\":[],\"d\":{}}}", "{\"pools\":{\"d\":{}}}"},

@@ -4,6 +4,7 @@
 #include "agent/base/util.h"
 #include "agent/ingress/haproxy/folder.h"
 #include "agent/ingress/pool/packed.h"
+#include "agent/ingress/pool/report.h"
 #include "answer.h"
 #include "client.h"
 #include "columns.h"
@@ -320,10 +321,10 @@ static int run_list(const struct options *o)
 	return 0;
 }
 
-/* Which node has the pool's own address. False: none has it. */
-static bool show_address(json_object *pool)
+/* Which node has an address of the pool. False: none has it. */
+static bool show_address(json_object *pool, const struct address_keys *keys)
 {
-	AUTO_FREE char *address = xstrdup(get_text(get(pool, "document"), "address", ""));
+	AUTO_FREE char *address = xstrdup(get_text(get(pool, "document"), keys->document, ""));
 	json_object *instances = get(pool, "instances");
 	bool found = false;
 
@@ -334,7 +335,7 @@ static bool show_address(json_object *pool)
 	for (size_t i = 0; i < get_length(instances); i++) {
 		json_object *instance = json_object_array_get_idx(instances, i);
 
-		if (!get(instance, "holds"))
+		if (!get(instance, keys->holds))
 			continue;
 		printf("%s has the address %s.\n", get_text(instance, "address", "?"), address);
 		found = true;
@@ -344,11 +345,20 @@ static bool show_address(json_object *pool)
 	for (size_t i = 0; i < get_length(instances); i++) {
 		json_object *instance = json_object_array_get_idx(instances, i);
 
-		if (get(instance, "address_error"))
+		if (get(instance, keys->error))
 			printf("%s cannot take it: %s\n", get_text(instance, "address", "?"),
-				get_text(instance, "address_error", ""));
+				get_text(instance, keys->error, ""));
 	}
 	return found;
+}
+
+static bool show_addresses(json_object *pool)
+{
+	bool well = true;
+
+	for (size_t i = 0; i < ARRAY_SIZE(report_address_keys); i++)
+		well &= show_address(pool, &report_address_keys[i]);
+	return well;
 }
 
 /* Applications that wait for their port on this node. */
@@ -424,7 +434,7 @@ static int show_status(const struct options *o, json_object *pool)
 		       "you still want it.\n",
 			json_object_get_string(json_object_array_get_idx(lost, i)),
 			get_int(pool, "version"));
-	return !show_address(pool) || running < wanted || fails;
+	return !show_addresses(pool) || running < wanted || fails;
 }
 
 /* One row for each node that has this frontend. */
@@ -469,6 +479,7 @@ static int show_endpoints(const struct options *o, json_object *pool)
 	}
 	columns_print(c, stdout, 0);
 	json_object_put(seen);
+	(void)show_addresses(pool);
 	return 0;
 }
 

@@ -10,6 +10,10 @@ static const char *const state_names[] = {[POOL_STATE_UNKNOWN] = "unknown",
 	[POOL_STATE_LEAVES] = "leaves",
 	[POOL_STATE_FAILED] = "failed"};
 
+const struct address_keys report_address_keys[2] = {
+	{"address", "holds", "holds_since", "address_error"},
+	{"address6", "holds6", "holds6_since", "address6_error"}};
+
 const char *pool_state_name(enum pool_state state)
 {
 	return state_names[state];
@@ -53,9 +57,11 @@ static void tidy_instance(json_object *instance)
 	keep_all_of_type(json_object_object_get(instance, "down"), json_type_string);
 	keep_type(instance, "unchecked", json_type_object);
 	keep_all_of_type(json_object_object_get(instance, "unchecked"), json_type_string);
-	keep_type(instance, "holds", json_type_string);
-	keep_type(instance, "holds_since", json_type_int);
-	keep_type(instance, "address_error", json_type_string);
+	for (size_t i = 0; i < ARRAY_SIZE(report_address_keys); i++) {
+		keep_type(instance, report_address_keys[i].holds, json_type_string);
+		keep_type(instance, report_address_keys[i].since, json_type_int);
+		keep_type(instance, report_address_keys[i].error, json_type_string);
+	}
 }
 
 static void tidy(json_object *report)

@@ -23,6 +23,7 @@
  *
  * "holds" is the pool's own address, if this node has it; "address_error" says why not, if it should.
  * "holds_since" is when it first announced it, in ms since 1970; 0: not yet. Releases up to 0.3.0 do not say it.
+ * "holds6", "holds6_since" and "address6_error" are the same for the pool's `address6`.
  */
 #include <json-c/json.h>
 
@@ -30,6 +31,13 @@
 
 /* In an "error", between a port and the pool that has it. */
 #define POOL_PORT_TAKEN " is that of pool "
+
+/* The members about one address of a pool: in its document, and in a report. */
+struct address_keys {
+	const char *document, *holds, *since, *error;
+};
+/* For `address`, and for `address6`. */
+extern const struct address_keys report_address_keys[2];
 
 enum pool_state {
 	POOL_STATE_UNKNOWN, /* a word of a later version */

@@ -71,6 +71,28 @@ static void find_failing_here(const struct daemon *d, struct problems *to)
 	}
 }
 
+static void find_addresses(const struct daemon *d, struct problems *to)
+{
+	const struct node_report *report = balancer_report(d->balancer);
+	json_object *pools = report ? json_object_object_get(report->json, "pools") : NULL;
+
+	if (!pools)
+		return;
+	json_object_object_foreach(pools, name, said)
+	{
+		for (size_t i = 0; i < ARRAY_SIZE(report_address_keys); i++) {
+			const struct address_keys *keys = &report_address_keys[i];
+			json_object *error = json_object_object_get(said, keys->error);
+
+			if (!error)
+				continue;
+			problem_add(to, name, "the %s of pool %s does not lead to this node: %s",
+				keys->document, name, json_object_get_string(error));
+			break; /* one problem for each pool */
+		}
+	}
+}
+
 static void find_certificates(const struct daemon *d, struct problems *to)
 {
 	size_t n;
@@ -121,6 +143,8 @@ const struct problem_kind kinds_of_pools[] = {
 	{"pool-failing", "pools", SEVERITY_WARNING, PROBLEM_TOLD, find_failing_here,
 		"it does not run a pool as it should",
 		"vipctl pool status; systemctl status vipd-ingress; journalctl -u vipd-ingress"},
+	{"pool-address", "pools", SEVERITY_WARNING, PROBLEM_TOLD, find_addresses,
+		"it cannot get an address of a pool", "vipctl pool status"},
 	{"certificate-failing", "pools", SEVERITY_WARNING, 0, find_certificates,
 		"a pool gets no new certificate",
 		"if the authority names a time, wait, or name a certificate of your own in the "

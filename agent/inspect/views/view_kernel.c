@@ -135,17 +135,24 @@ static char *answer_why(struct daemon *d, const struct kernel_state *have, int e
 	return text;
 }
 
+static bool is_endpoint(const char *text, const struct ip_addr *address, uint16_t port)
+{
+	char endpoint[ENDPOINT_STRLEN];
+
+	return address->family && strcasecmp(text, endpoint_format(address, port, endpoint)) == 0;
+}
+
 /* "10.0.0.100:5432" as a URL, if that is a pool's own address; else NULL. Caller frees. */
 static char *url_at_pool(struct daemon *d, const char *query)
 {
 	size_t n;
 	const struct pool_count *pools = census_get(d->census, &n);
-	char *url = xasprintf("http://%s", query), endpoint[ENDPOINT_STRLEN];
+	char *url = xasprintf("http://%s", query);
 	uint16_t port = (uint16_t)why_url_port(url);
 
 	for (size_t i = 0; i < n; i++)
-		if (pools[i].address.family &&
-			strcasecmp(query, endpoint_format(&pools[i].address, port, endpoint)) == 0)
+		if (is_endpoint(query, &pools[i].address, port) ||
+			is_endpoint(query, &pools[i].address6, port))
 			return url;
 	free(url);
 	return NULL;

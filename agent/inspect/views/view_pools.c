@@ -174,6 +174,7 @@ static void refuse(struct control_reply *reply, unsigned int status, char *why)
 
 struct address_check {
 	const struct pool *pool;
+	const struct ip_addr *address;
 	char *other;              /* pool with the same address; caller frees */
 	size_t n_nodes, n_inside; /* that may run it, and of these in the network of its address */
 };
@@ -183,7 +184,7 @@ static void look_at_pool(void *userdata, const struct pool *p, uint64_t version)
 	struct address_check *c = userdata;
 
 	if (!c->other && strcmp(p->name, c->pool->name) != 0 &&
-		ip_addr_equal(&p->address, &c->pool->address))
+		(ip_addr_equal(&p->address, c->address) || ip_addr_equal(&p->address6, c->address)))
 		c->other = xstrdup(p->name);
 }
 
@@ -192,7 +193,7 @@ static void look_at_report(struct address_check *c, const struct node_report *re
 	if (strcmp(report->role, c->pool->role) != 0)
 		return;
 	c->n_nodes++;
-	c->n_inside += report_is_near(report, &c->pool->address);
+	c->n_inside += report_is_near(report, c->address);
 }
 
 /* Whether it is the address by which others know this node. Among the rest may be addresses of pools. */
@@ -204,26 +205,27 @@ static bool is_main_address(const struct overlay_node *n, const struct ip_addr *
 	return false;
 }
 
-/* What is against the pool's own address; NULL: nothing. Caller frees. */
-static char *check_address(struct daemon *d, const struct pool *p)
+/* What is against an address of the pool; NULL: nothing. Caller frees. */
+static char *check_address(struct daemon *d, const struct pool *p, const char *key,
+	const struct ip_addr *address, const char *text)
 {
 	const struct liveness *nodes = cluster_liveness(d->cluster);
-	struct address_check c = {.pool = p};
+	struct address_check c = {.pool = p, .address = address};
 	AUTO_FREE char *other = NULL;
 	struct reports reports;
 
-	if (!p->address.family)
+	if (!address->family)
 		return NULL;
 	for (const struct overlay_node *n = NULL; (n = liveness_next(nodes, n));)
-		if (is_main_address(n, &p->address))
-			return xasprintf("address: %s is the address of a node", p->address_text);
-	if (ip_addr_equal(&d->node.address, &p->address) ||
-		ip_addr_equal(&d->node.address6, &p->address))
-		return xasprintf("address: %s is the address of this node", p->address_text);
+		if (is_main_address(n, address))
+			return xasprintf("%s: %s is the address of a node", key, text);
+	if (ip_addr_equal(&d->node.address, address) ||
+		ip_addr_equal(&d->node.address6, address))
+		return xasprintf("%s: %s is the address of this node", key, text);
 	pools_each(d->facts, look_at_pool, &c);
 	other = c.other;
 	if (other)
-		return xasprintf("address: pool %s has %s already", other, p->address_text);
+		return xasprintf("%s: pool %s has %s already", key, other, text);
 	if (balancer_report(d->balancer))
 		look_at_report(&c, balancer_report(d->balancer));
 	reports = pools_reports(d->facts);
@@ -232,10 +234,10 @@ static char *check_address(struct daemon *d, const struct pool *p)
 	reports_done(&reports);
 	if (c.n_nodes && !c.n_inside && strcmp(p->role, POOL_PUBLIC) == 0)
 		return xasprintf(
-			"address: %s is not in a network of any public node", p->address_text);
+			"%s: %s is not in a network of any public node", key, text);
 	if (c.n_nodes && !c.n_inside)
-		return xasprintf("address: %s is not in a network of any node with the role %s",
-			p->address_text, p->role);
+		return xasprintf("%s: %s is not in a network of any node with the role %s",
+			key, text, p->role);
 	return NULL;
 }
 
@@ -277,7 +279,9 @@ void view_pool_put(
 	if (!error)
 		error = packed_check(request->body);
 	if (!error)
-		error = check_address(d, p);
+		error = check_address(d, p, "address", &p->address, p->address_text);
+	if (!error)
+		error = check_address(d, p, "address6", &p->address6, p->address6_text);
 	if (error) {
 		refuse(reply, 400, error);
 		pool_free(p);

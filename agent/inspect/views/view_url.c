@@ -100,10 +100,12 @@ static bool find_listener(json_object *pool, json_object *instance, int port, st
 		if (!read_address(f, "bindAddress", &bound) || ip_addr_equal(&bound, ret) ||
 			memcmp(bound.bytes, any, ip_addr_len(bound.family)) == 0)
 			return true;
-		if (read_address(instance, "holds", &held) && ip_addr_equal(&held, &bound)) {
-			*ret = held;
-			return true;
-		}
+		for (size_t k = 0; k < ARRAY_SIZE(report_address_keys); k++)
+			if (read_address(instance, report_address_keys[k].holds, &held) &&
+				ip_addr_equal(&held, &bound)) {
+				*ret = held;
+				return true;
+			}
 		elsewhere = true;
 	}
 	return !elsewhere;

@@ -16,7 +16,7 @@ static const char *fault_of(json_object *instance, const char *kind, const struc
 
 static bool is_meant(json_object *instance, const struct ip_addr *node)
 {
-	static const char *const keys[] = {"address", "external", "holds"};
+	static const char *const keys[] = {"address", "external", "holds", "holds6"};
 	struct ip_addr a;
 
 	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)

@@ -269,13 +269,18 @@ static struct published publisher_of(const struct walk *w, const struct place *p
 	return loose.vip ? loose : exact;
 }
 
+static bool is_own(const struct pool *p, const struct ip_addr *address)
+{
+	return address->family &&
+	       (ip_addr_equal(address, &p->address) || ip_addr_equal(address, &p->address6));
+}
+
 static void judge(const struct walk *w, struct place *p, const struct request *r)
 {
 	const struct pool_frontend *f = frontend_of(p);
 	const struct route_request seen = seen_by(f, r);
 
-	if (any_is_at(p, &r->address) ||
-		(r->address.family && ip_addr_equal(&r->address, &p->pool->address)))
+	if (any_is_at(p, &r->address) || is_own(p->pool, &r->address))
 		p->fit = FIT_ADDRESS;
 	else if (route_find(f, &seen) || publisher_of(w, p, r).vip)
 		p->fit = FIT_RULE;
@@ -341,38 +346,42 @@ static void check_node(struct walk *w, json_object *instance, enum severity othe
 			pool_report_read(instance).state == POOL_STATE_STARTS ? "start" : "end");
 }
 
-/* The URL has the pool's own address: some node must have that. */
-static void check_own_address(struct walk *w, const struct place *p)
+/* Some node must have an address of the pool. `otherwise`: how bad it is if none has. */
+static void check_own_address(struct walk *w, const struct place *p, const char *address,
+	const struct address_keys *keys, enum severity otherwise)
 {
 	json_object *list = instances_of(p);
 	size_t n = json_object_array_length(list), n_holders = 0;
 
 	for (size_t i = 0; i < n; i++)
-		n_holders += text_of(json_object_array_get_idx(list, i), "holds") != NULL;
+		n_holders += text_of(json_object_array_get_idx(list, i), keys->holds) != NULL;
 	for (size_t i = 0; i < n; i++) {
 		json_object *instance = json_object_array_get_idx(list, i);
 		const char *node = str_or(text_of(instance, "address"), "a node"),
-			   *error = text_of(instance, "address_error");
+			   *error = text_of(instance, keys->error);
 
-		if (text_of(instance, "holds"))
-			step(w, SEVERITY_OK, NULL, "%s has the address %s", node,
-				p->pool->address_text);
+		if (text_of(instance, keys->holds))
+			step(w, SEVERITY_OK, NULL, "%s has the address %s", node, address);
 		else if (error)
-			step(w, n_holders ? SEVERITY_NOTE : SEVERITY_ERROR, NULL,
-				"%s cannot take the address %s: %s", node, p->pool->address_text,
-				error);
+			step(w, n_holders ? SEVERITY_NOTE : otherwise, NULL,
+				"%s cannot take the address %s: %s", node, address, error);
 	}
 	if (!n_holders)
-		step(w, SEVERITY_ERROR, NULL, "no node has the address %s", p->pool->address_text);
+		step(w, otherwise, NULL, "no node has the address %s", address);
 }
 
-/* The URL names a node, and that node does not run it. */
+/* The URL has an address of the pool, or a name that may lead to any, or a node that must run the pool. */
 static void check_address(struct walk *w, const struct place *p, const struct request *r)
 {
-	if (r->address.family && ip_addr_equal(&r->address, &p->pool->address)) {
-		check_own_address(w, p);
+	const struct ip_addr *own[] = {&p->pool->address, &p->pool->address6};
+	const char *texts[] = {p->pool->address_text, p->pool->address6_text};
+
+	for (size_t i = 0; i < ARRAY_SIZE(own); i++)
+		if (own[i]->family && (!r->address.family || ip_addr_equal(&r->address, own[i])))
+			check_own_address(w, p, texts[i], &report_address_keys[i],
+				r->address.family ? SEVERITY_ERROR : SEVERITY_WARNING);
+	if (is_own(p->pool, &r->address))
 		return;
-	}
 	if (r->address.family == AF_UNSPEC || any_is_at(p, &r->address) || !w->in->liveness ||
 		!liveness_find(w->in->liveness, &r->address))
 		return;
