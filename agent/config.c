@@ -134,6 +134,9 @@ static const struct key keys[] = {
 		"NETWORK,...", "who may read the statistics of pools; default: private networks"},
 	{"external_address", KEY_NAME, AT(external_address), "-", "ADDRESS",
 		"address of this node for clients outside, for vipctl pool endpoints"},
+	{"address_command", KEY_DIR, AT(address_command), "", "PATH",
+		"program that asks your provider to send a pool's floating address to this node; "
+		"empty: addresses move by ARP"},
 	{"acme_accept_terms", KEY_BOOL, AT(acme_accept_terms), "no", "yes|no",
 		"accept the terms of the certificate authority, and get certificates from it for "
 		"the HTTPS host names of pools"},
@@ -1214,6 +1217,8 @@ int config_read_file(struct config *c, const char *path, FILE *errors)
 	AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
 	AUTO_FREE char *error = NULL;
 	AUTO_FREE char *text = fd < 0 ? NULL : text_read(fd, TEXT_FILE_MAX, &error);
+	struct stat st;
+	int r;
 
 	if (!text) {
 		int cause = errno;
@@ -1221,7 +1226,13 @@ int config_read_file(struct config *c, const char *path, FILE *errors)
 		fprintf(errors, "%s: %s\n", path, str_or(error, strerror(cause)));
 		return -cause;
 	}
-	return config_read_text(c, text, path, errors, NULL);
+	r = config_read_text(c, text, path, errors, NULL);
+	if (*c->address_command && (fstat(fd, &st) < 0 || !only_root_writes(&st))) {
+		fprintf(errors, "%s: address_command runs as root, so only root may write this file\n",
+			path);
+		return -EINVAL;
+	}
+	return r;
 }
 
 int config_check(struct config *c, FILE *errors)

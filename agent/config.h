@@ -109,6 +109,7 @@ struct config {
 	char *node_zone; /* "": none */
 	struct prefixes ingress_readers;
 	bool ingress_public;
+	char *address_command; /* "": addresses move by ARP */
 	char *ingress_dir, *ingress_role, *external_address; /* "auto"; "-": not known */
 	char **marathon;                                     /* base URLs, as `masters` */
 	char *marathon_token_file, *marathon_basic_file;     /* "": none */

@@ -126,10 +126,9 @@ static int on_address(void *userdata, const struct nlmsghdr *message)
 		s->place.fixed =
 			info->ifa_flags & IFA_F_PERMANENT || info->ifa_prefixlen < 8 * size;
 		s->place.held = !s->place.fixed;
-	} else if (!s->place.held && !s->place.fixed && info->ifa_prefixlen > s->length &&
-		   info->ifa_prefixlen < 8 * size &&
+	} else if (info->ifa_prefixlen > s->length && info->ifa_prefixlen < 8 * size &&
 		   is_covered(&s->address, own, info->ifa_prefixlen)) {
-		s->place.link = (int)info->ifa_index;
+		s->place.near = (int)info->ifa_index;
 		s->length = info->ifa_prefixlen;
 	}
 	return 0;
@@ -145,6 +144,8 @@ int lease_find(struct lease_socket *s, const struct ip_addr *address, struct lea
 
 	info->ifa_family = address->family;
 	r = batch_request(&s->batch, h, on_address, &search);
+	if (!search.place.link)
+		search.place.link = search.place.near;
 	if (r == 0)
 		*ret = search.place;
 	return r;

@@ -9,6 +9,9 @@
  */
 #include "model.h"
 
+/* The index of the loopback link, in every network namespace. */
+#define LEASE_LOOPBACK 1
+
 struct lease_socket;
 
 /* In the calling thread's network namespace. 0 or a negative errno. */
@@ -22,6 +25,7 @@ bool lease_take_news(struct lease_socket *s);
 
 struct lease_place {
 	int link;   /* index of the link that has the address, or is in its network; 0: none */
+	int near;   /* the same, but only by its network */
 	bool held;  /* the link has it, by a lease */
 	bool fixed; /* it is one of the host's own addresses */
 };

@@ -105,6 +105,11 @@ char *file_content(const char *path)
 	return text;
 }
 
+bool only_root_writes(const struct stat *st)
+{
+	return (st->st_uid == 0 || st->st_uid == geteuid()) && !(st->st_mode & (S_IWGRP | S_IWOTH));
+}
+
 const char *boot_id(void)
 {
 	static __thread char text[SD_ID128_STRING_MAX];

@@ -5,6 +5,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 /* Nanoseconds of the monotonic clock: the daemon's one time type. */
@@ -32,6 +33,9 @@ __attribute__((format(printf, 1, 2))) char *xasprintf(const char *format, ...);
 
 /* The content of a file, as text. NULL: see errno. Caller frees. */
 char *file_content(const char *path);
+
+/* Commands in files run as root, so nobody else may write the file or its directory. */
+bool only_root_writes(const struct stat *st);
 
 /* Names this boot of the machine; the same text for each call. */
 const char *boot_id(void);

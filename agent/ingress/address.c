@@ -11,6 +11,9 @@
  * To have an address harms nobody, but to announce it takes the clients away from any other node. A node that was away cannot
  * know whether another one has taken over. So it announces nothing until it has heard the others, and the node that keeps the
  * address announces it again afterwards.
+ *
+ * With an `address_command` the addresses float: a provider sends them to one node. Then there is nobody to ask, and to announce
+ * means to run that command. The host may have such an address for good; if it is in none of its networks, the loopback link gets it.
  */
 #include "agent/ingress/address.h"
 
@@ -20,6 +23,7 @@
 #include "agent/base/array.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
+#include "agent/ingress/provider.h"
 #include "ipvs/lease.h"
 
 /* How long a node keeps an address without a vipd, s; the kernel may take a second more. So long its pool can lead to a former
@@ -40,6 +44,13 @@
 #define ANNOUNCEMENTS 4
 #define ANNOUNCE_AGAIN (250 * NSEC_PER_MSEC)
 #define ANNOUNCE_LATER (10 * NSEC_PER_SEC)
+/* Nodes that start a new pool together all take its address. By then they know of each other, and only one calls the provider. */
+#define CALL_FIRST (300 * NSEC_PER_MSEC)
+/* A command that has failed runs again after the first time, then after twice as long, up to the second. Providers limit requests. */
+#define CALL_AGAIN NSEC_PER_SEC
+#define CALL_AGAIN_MAX (32 * NSEC_PER_SEC)
+/* After a success. A node that this one never hears of again may have called the provider. */
+#define CALL_LATER (300 * NSEC_PER_SEC)
 /* This node's network is not as it should be; it may change. */
 #define RETRY (2 * NSEC_PER_SEC)
 /* A program that configures a link changes several addresses. They are taken together. */
@@ -58,6 +69,9 @@ struct claim {
 	bool wanted;
 	bool adopted;   /* it is kept, but not taken */
 	bool has;       /* HELD, or it is being put back: the address does not move for that */
+	bool fixed;     /* it floats, and is one of the host's own */
+	struct provider_call *call; /* NULL: none runs */
+	nsec_t call_gap;            /* after the last failure; 0: the last call has succeeded */
 	struct address_rivals rivals;
 	uint64_t since; /* addresses_since() */
 	unsigned int n_asked, n_needed, n_answers;
@@ -69,6 +83,7 @@ struct claim {
 };
 
 struct addresses {
+	const char *command;         /* NULL: no address floats */
 	struct lease_socket *socket; /* NULL: not needed yet */
 	sd_event_source *timer, *watch;
 	void (*changed)(void *userdata);
@@ -76,6 +91,8 @@ struct addresses {
 	size_t n;
 	struct claim *list;
 };
+
+static void look_at(struct addresses *a, nsec_t when);
 
 /* ---- steps ---- */
 
@@ -103,6 +120,7 @@ static void lose(struct addresses *a, struct claim *c)
 		ip_addr_format(&c->address, text));
 	c->has = false;
 	c->since = 0;
+	c->call = provider_call_free(c->call);
 	a->changed(a->userdata);
 }
 
@@ -127,7 +145,7 @@ static void fail(struct addresses *a, struct claim *c, const char *what, int err
 static void send_announcement(struct claim *c)
 {
 	char text[IP_ADDR_STRLEN];
-	int r = lease_announce(c->link, &c->address);
+	int r = c->fixed || c->link == LEASE_LOOPBACK ? 0 : lease_announce(c->link, &c->address);
 
 	if (r < 0 && c->n_to_send == ANNOUNCEMENTS)
 		log_warning("ingress: address %s: cannot announce it: %s",
@@ -150,13 +168,50 @@ static void note_announced(struct addresses *a, struct claim *c)
 /* When the next announcement may be made; UINT64_MAX: not as things are. */
 static nsec_t announcement_due(const struct claim *c)
 {
-	if (c->rivals.contested)
+	if (c->rivals.contested || c->call)
 		return UINT64_MAX;
 	return c->announce_at > c->rivals.known_at ? c->announce_at : c->rivals.known_at;
 }
 
+static void on_call(void *userdata)
+{
+	look_at(userdata, now_ns());
+}
+
+static void take_call(struct addresses *a, struct claim *c)
+{
+	char text[IP_ADDR_STRLEN];
+	const char *error;
+	nsec_t again;
+
+	if (!c->call || !provider_call_has_ended(c->call))
+		return;
+	error = provider_call_error(c->call);
+	if (!error) {
+		if (!c->since || c->problem)
+			log_notice("ingress: address %s: address_command has succeeded",
+				ip_addr_format(&c->address, text));
+		c->call_gap = 0;
+		c->n_to_send = ANNOUNCEMENTS;
+		note_announced(a, c);
+	} else if (c->call_gap < CALL_AGAIN_MAX) {
+		c->call_gap = c->call_gap ? 2 * c->call_gap : CALL_AGAIN;
+	}
+	again = now_ns() + (error ? c->call_gap : CALL_LATER);
+	c->announce_at = again < c->announce_at ? again : c->announce_at;
+	say(a, c, error ? xstrdup(error) : NULL);
+	c->call = provider_call_free(c->call);
+}
+
 static void announce(struct addresses *a, struct claim *c)
 {
+	if (a->command) {
+		c->announce_at = UINT64_MAX;
+		c->call = provider_call_new(
+			sd_event_source_get_event(a->timer), a->command, &c->address, on_call, a);
+		take_call(a, c);
+		return;
+	}
 	c->announce_at = now_ns() + ANNOUNCE_LATER;
 	c->n_to_send += !c->n_to_send;
 	note_announced(a, c);
@@ -167,12 +222,13 @@ static void hold(struct addresses *a, struct claim *c)
 {
 	char text[IP_ADDR_STRLEN];
 	nsec_t now = now_ns();
-	int r = lease_set(a->socket, c->link, &c->address, LEASE);
+	int r = c->fixed ? 0 : lease_set(a->socket, c->link, &c->address, LEASE);
 
 	if (r < 0) {
 		fail(a, c, "cannot take it", r);
 		return;
 	}
+	take_call(a, c);
 	/* vipd or its host has stood still, so what it knows of the others is old. */
 	if (c->has && now > c->held_at + 2 * PROLONG && c->announce_at < now + ADDRESS_HEARD)
 		c->announce_at = now + ADDRESS_HEARD;
@@ -182,6 +238,7 @@ static void hold(struct addresses *a, struct claim *c)
 		log_notice("ingress: this node has the address %s",
 			ip_addr_format(&c->address, text));
 		c->has = true;
+		c->announce_at = a->command ? now + CALL_FIRST : 0;
 		free(STEAL(c->problem));
 		a->changed(a->userdata);
 	}
@@ -217,13 +274,14 @@ static void begin(struct addresses *a, struct claim *c)
 	}
 	c->state = ASKING;
 	c->n_asked = 0;
-	c->link = place.link;
+	c->link = a->command && !place.link ? LEASE_LOOPBACK : place.link;
+	c->fixed = a->command && place.fixed;
 	c->next = now_ns() + RETRY;
-	if (place.held)
+	if (place.held || c->fixed || (a->command && !c->adopted))
 		hold(a, c);
 	else if (place.fixed)
 		put_off(a, c, xstrdup("this node has it as an address of its own"));
-	else if (!place.link)
+	else if (!c->link)
 		put_off(a, c, xstrdup("no link of this node is in its network"));
 	else if (!c->adopted)
 		ask(a, c);
@@ -257,19 +315,25 @@ static void hear(struct addresses *a, struct claim *c)
 }
 
 /* In doubt it is not. */
-static bool is_lost(struct addresses *a, const struct claim *c)
+static bool is_lost(struct addresses *a, const struct claim *c, struct lease_place *place)
 {
-	struct lease_place place;
-
-	return lease_find(a->socket, &c->address, &place) == 0 && !place.held;
+	*place = (struct lease_place){0};
+	return lease_find(a->socket, &c->address, place) == 0 &&
+	       !(c->fixed ? place->fixed : place->held);
 }
 
 /* While vipd or its host stood still, another node may have taken the address. */
 static void prolong(struct addresses *a, struct claim *c)
 {
 	char text[IP_ADDR_STRLEN];
+	struct lease_place place;
 
-	if (!is_lost(a, c)) {
+	if (!is_lost(a, c, &place)) {
+		/* Its network was missing for a moment. IPv6 answers neighbours only on the link that has the address. */
+		if (c->link == LEASE_LOOPBACK && place.held && place.near > LEASE_LOOPBACK) {
+			(void)lease_set(a->socket, c->link, &c->address, 0);
+			c->link = place.near;
+		}
 		hold(a, c);
 		return;
 	}
@@ -290,17 +354,21 @@ static void arm(struct addresses *a)
 	timer_at(a->timer, next);
 }
 
+/* At all addresses, then at the latest. A question keeps its time for an answer. */
+static void look_at(struct addresses *a, nsec_t when)
+{
+	for (size_t i = 0; i < a->n; i++)
+		if (a->list[i].next > when && !(a->list[i].state == ASKING && a->list[i].n_asked))
+			a->list[i].next = when;
+	arm(a);
+}
+
 static int on_links(sd_event_source *s, int fd, uint32_t events, void *userdata)
 {
 	struct addresses *a = userdata;
-	nsec_t soon = now_ns() + GATHER;
 
-	if (!lease_take_news(a->socket))
-		return 0;
-	for (size_t i = 0; i < a->n; i++)
-		if (a->list[i].next > soon)
-			a->list[i].next = soon;
-	arm(a);
+	if (lease_take_news(a->socket))
+		look_at(a, now_ns() + GATHER);
 	return 0;
 }
 
@@ -403,10 +471,12 @@ void addresses_want(
 	c->adopted = false;
 }
 
+/* On the loopback link the lease runs out: clients come here until the provider has moved the address. */
 static void give_up(struct addresses *a, const struct claim *c)
 {
 	char text[IP_ADDR_STRLEN];
-	int r = lease_set(a->socket, c->link, &c->address, 0);
+	bool stays = c->fixed || (a->command && c->link == LEASE_LOOPBACK);
+	int r = stays || !c->link ? 0 : lease_set(a->socket, c->link, &c->address, 0);
 
 	ip_addr_format(&c->address, text);
 	if (r < 0)
@@ -430,6 +500,7 @@ void addresses_end(struct addresses *a)
 		if (c->has)
 			give_up(a, c);
 		changed |= c->has || c->problem;
+		provider_call_free(c->call);
 		free(c->problem);
 	}
 	a->n = n;
@@ -468,10 +539,12 @@ const char *addresses_problem(const struct addresses *a, const struct ip_addr *a
 
 /* ---- life ---- */
 
-struct addresses *addresses_new(sd_event *loop, void (*changed)(void *userdata), void *userdata)
+struct addresses *addresses_new(
+	sd_event *loop, const char *command, void (*changed)(void *userdata), void *userdata)
 {
 	struct addresses *a = xcalloc(1, sizeof(*a));
 
+	a->command = *command ? command : NULL;
 	a->changed = changed;
 	a->userdata = userdata;
 	a->timer = loop_timer(loop, on_time, a);
@@ -480,8 +553,11 @@ struct addresses *addresses_new(sd_event *loop, void (*changed)(void *userdata),
 
 void addresses_keep(struct addresses *a)
 {
+	struct lease_place place;
+
 	for (size_t i = 0; i < a->n; i++)
-		if (a->list[i].state == HELD && !is_lost(a, &a->list[i]))
+		if (a->list[i].state == HELD && !a->list[i].fixed &&
+			!is_lost(a, &a->list[i], &place))
 			(void)lease_set(
 				a->socket, a->list[i].link, &a->list[i].address, LEASE_STOPPED);
 }
@@ -491,8 +567,10 @@ struct addresses *addresses_free(struct addresses *a)
 	if (!a)
 		return NULL;
 	addresses_keep(a);
-	for (size_t i = 0; i < a->n; i++)
+	for (size_t i = 0; i < a->n; i++) {
+		provider_call_free(a->list[i].call);
 		free(a->list[i].problem);
+	}
 	free(a->list);
 	sd_event_source_disable_unref(a->watch);
 	lease_socket_free(a->socket);

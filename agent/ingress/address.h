@@ -3,6 +3,7 @@
 /*
  * The addresses of pools that this node has, or should have. placement.h decides which node should. This one takes an
  * address only if no other machine answers for it: so two nodes that cannot talk to each other do not both take it.
+ * A provider's floating address cannot be asked for. Two nodes can have that, and the provider sends it to one.
  */
 #include <systemd/sd-event.h>
 
@@ -21,8 +22,10 @@ struct address_rivals {
 	nsec_t back_at;  /* when the last one came up */
 };
 
-/* `changed`: this node has got an address or lost one, or addresses_since() or addresses_problem() says something else. */
-struct addresses *addresses_new(sd_event *loop, void (*changed)(void *userdata), void *userdata);
+/* `command`: the setting address_command, which must outlive it.
+ * `changed`: this node has got an address or lost one, or addresses_since() or addresses_problem() says something else. */
+struct addresses *addresses_new(
+	sd_event *loop, const char *command, void (*changed)(void *userdata), void *userdata);
 /* What this node has stays for some seconds, so that a restart changes nothing. Takes NULL; returns NULL. */
 struct addresses *addresses_free(struct addresses *a);
 /* For a vipd that is ending, and whose loop no longer runs: these seconds begin anew. */
@@ -43,5 +46,5 @@ void addresses_drop(struct addresses *a, const struct ip_addr *address);
 bool addresses_has(const struct addresses *a, const struct ip_addr *address);
 /* When this node first announced the address that it has, ms since 1970; 0: it has not yet, or not since vipd started. */
 uint64_t addresses_since(const struct addresses *a, const struct ip_addr *address);
-/* Why this node does not have an address that it should have; NULL: it has it, or should not. */
+/* Why this node does not have an address that it should have, or why its command fails; NULL: no problem. */
 const char *addresses_problem(const struct addresses *a, const struct ip_addr *address);

@@ -163,15 +163,21 @@ static const char *role_of(const struct config *c)
 	return "*";
 }
 
-/* A pool's own address can be only on a node of its network. */
-static json_object *networks_of(const struct node *n)
+/* A pool's own address can be only on a node of its network. A provider can send any address here; nodes of all releases
+ * understand that as a network that covers everything. */
+static json_object *networks_of(const struct balancer *b)
 {
+	const struct node *n = b->node;
 	json_object *list = json_object_new_array();
 	char text[PREFIX_STRLEN];
 
 	for (size_t i = 0; i < n->n_subnets; i++)
 		json_object_array_add(
 			list, json_object_new_string(prefix_format(&n->subnets[i], text)));
+	if (*b->config->address_command) {
+		json_object_array_add(list, json_object_new_string("0.0.0.0/0"));
+		json_object_array_add(list, json_object_new_string("::/0"));
+	}
 	return list;
 }
 
@@ -188,7 +194,7 @@ static void tell(struct balancer *b)
 	json_object_object_add(o, "selects_vips", json_object_new_boolean(true));
 	if (is_drained(b))
 		json_object_object_add(o, "drained", json_object_new_boolean(true));
-	json_object_object_add(o, "networks", networks_of(b->node));
+	json_object_object_add(o, "networks", networks_of(b));
 	for (size_t i = 0; i < b->n; i++)
 		json_object_object_add(pools, b->instances[i].name, report_of(b, &b->instances[i]));
 	json_object_object_add(o, "pools", pools);
@@ -248,7 +254,8 @@ static struct place find_place(
 	bool holds = addresses_has(b->addresses, &p->address);
 	bool failed = i && !runs(b, i) && i->error;
 	struct candidate self = {.node = cluster_id(b->cluster),
-		.remote = p->address.family && !node_is_connected(b->node, &p->address),
+		.remote = p->address.family && !*b->config->address_command &&
+			  !node_is_connected(b->node, &p->address),
 		.holds = holds && !failed,
 		.since = addresses_since(b->addresses, &p->address),
 		.runs = i && runs(b, i),
@@ -917,7 +924,7 @@ int balancer_new(sd_event *loop, const struct config *config, const struct node 
 	*ret = b;
 	b->memory = haproxy_memory_new();
 	set_paths(b);
-	b->addresses = addresses_new(loop, on_address, b);
+	b->addresses = addresses_new(loop, config->address_command, on_address, b);
 	b->watchdog = watchdog_new(loop);
 	load_instances(b);
 	b->done = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);

@@ -130,7 +130,8 @@ def problems(node):
     return {p["id"] for p in node.status()["problems"]["list"]}
 
 
-def test_two_families(pools):
+@pytest.mark.parametrize("moves", [False, pytest.param(True, marks=pytest.mark.long)])
+def test_two_families(pools, moves):
     """One node has both addresses. Trouble with the second one does not cost the first."""
     cluster = pools.cluster
     cluster.deploy("/web")
@@ -145,6 +146,8 @@ def test_two_families(pools):
         wait_said(pools, f"{first.address} has the address {ADDRESS6}", *command)
     assert "pool-address" not in problems(first)
     pools.change("create", {"name": "other", "address": ADDRESS6, "haproxy": {}}, "pool lb has")
+    if not moves:
+        return
 
     # A link that goes down loses all its addresses of IPv6. The host's own comes back a moment later.
     first.run("ip -batch -", input="link set eth0 down\nlink set eth0 up\n")
@@ -266,7 +269,7 @@ def away(pools, node, how):
             pools.start_vipd(node)
 
 
-@pytest.mark.parametrize("how, times, seconds", [("cable", 2, 1), *(
+@pytest.mark.parametrize("how, times, seconds", [("cable", 2, 0.3), *(
     pytest.param(how, 3, 11, marks=pytest.mark.long) for how in ("cable", "alone", "split", "pause", "reboot"))])
 def test_the_node_that_took_over_keeps_the_address(pools, how, times, seconds):
     """Of two times, one is that of the node with the better rank. In 11 s each node would announce what it has."""

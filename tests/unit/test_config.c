@@ -387,6 +387,22 @@ static void test_reload(void **state)
 	config_free(b);
 }
 
+static void test_command_needs_a_file_of_root(void **state)
+{
+	char path[] = "/tmp/vipd-config-XXXXXX";
+	AUTO_CLOSE int fd = mkstemp(path);
+	FILE *errors = tmpfile();
+	struct config *c = config_new();
+
+	assert_true(dprintf(fd, "[vipd]\naddress_command = /usr/bin/true\n") > 0);
+	assert_int_equal(config_read_file(c, path, errors), 0);
+	assert_int_equal(fchmod(fd, 0664), 0);
+	assert_int_equal(config_read_file(c, path, errors), -EINVAL);
+	unlink(path);
+	fclose(errors);
+	config_free(c);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -405,6 +421,7 @@ int main(void)
 		cmocka_unit_test(test_print_round_trip),
 		cmocka_unit_test(test_example),
 		cmocka_unit_test(test_reload),
+		cmocka_unit_test(test_command_needs_a_file_of_root),
 	};
 
 	return cmocka_run_group_tests_name("config", tests, NULL, NULL);

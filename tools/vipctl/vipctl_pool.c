@@ -321,12 +321,12 @@ static int run_list(const struct options *o)
 	return 0;
 }
 
-/* Which node has an address of the pool. False: none has it. */
+/* Which node has an address of the pool. False: none has it, or its provider refuses. */
 static bool show_address(json_object *pool, const struct address_keys *keys)
 {
 	AUTO_FREE char *address = xstrdup(get_text(get(pool, "document"), keys->document, ""));
 	json_object *instances = get(pool, "instances");
-	bool found = false;
+	bool found = false, refused = false;
 
 	address[strcspn(address, "/")] = '\0';
 	if (!*address)
@@ -334,10 +334,13 @@ static bool show_address(json_object *pool, const struct address_keys *keys)
 	putchar('\n');
 	for (size_t i = 0; i < get_length(instances); i++) {
 		json_object *instance = json_object_array_get_idx(instances, i);
+		const char *error = get_text(instance, keys->error, NULL);
 
 		if (!get(instance, keys->holds))
 			continue;
-		printf("%s has the address %s.\n", get_text(instance, "address", "?"), address);
+		printf("%s has the address %s%s%s\n", get_text(instance, "address", "?"), address,
+			error ? ", but " : ".", str_or(error, ""));
+		refused |= error != NULL;
 		found = true;
 	}
 	if (!found)
@@ -345,11 +348,11 @@ static bool show_address(json_object *pool, const struct address_keys *keys)
 	for (size_t i = 0; i < get_length(instances); i++) {
 		json_object *instance = json_object_array_get_idx(instances, i);
 
-		if (get(instance, keys->error))
+		if (get(instance, keys->error) && !get(instance, keys->holds))
 			printf("%s cannot take it: %s\n", get_text(instance, "address", "?"),
 				get_text(instance, keys->error, ""));
 	}
-	return found;
+	return found && !refused;
 }
 
 static bool show_addresses(json_object *pool)

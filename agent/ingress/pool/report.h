@@ -21,7 +21,8 @@
  * "selects_vips": true, beside "role", says that the node can run a pool whose services name VIPs.
  * "drained": true, in the same place, says that an operator has drained the whole node.
  *
- * "holds" is the pool's own address, if this node has it; "address_error" says why not, if it should.
+ * "holds" is the pool's own address, if this node has it; "address_error" says why not, if it should, or why its
+ * address_command fails. A node with that command has "0.0.0.0/0" and "::/0" among its "networks".
  * "holds_since" is when it first announced it, in ms since 1970; 0: not yet. Releases up to 0.3.0 do not say it.
  * "holds6", "holds6_since" and "address6_error" are the same for the pool's `address6`.
  */

@@ -86,7 +86,7 @@ static void find_addresses(const struct daemon *d, struct problems *to)
 
 			if (!error)
 				continue;
-			problem_add(to, name, "the %s of pool %s does not lead to this node: %s",
+			problem_add(to, name, "this node cannot get the %s of pool %s: %s",
 				keys->document, name, json_object_get_string(error));
 			break; /* one problem for each pool */
 		}

@@ -234,7 +234,8 @@ static char *check_address(struct daemon *d, const struct pool *p, const char *k
 	reports_done(&reports);
 	if (c.n_nodes && !c.n_inside && strcmp(p->role, POOL_PUBLIC) == 0)
 		return xasprintf(
-			"%s: %s is not in a network of any public node", key, text);
+			"%s: %s is not in a network of any public node; for a floating address, set "
+			"address_command in their vipd.conf", key, text);
 	if (c.n_nodes && !c.n_inside)
 		return xasprintf("%s: %s is not in a network of any node with the role %s",
 			key, text, p->role);

@@ -360,7 +360,10 @@ static void check_own_address(struct walk *w, const struct place *p, const char 
 		const char *node = str_or(text_of(instance, "address"), "a node"),
 			   *error = text_of(instance, keys->error);
 
-		if (text_of(instance, keys->holds))
+		if (text_of(instance, keys->holds) && error)
+			step(w, otherwise, "run that node's address_command by hand",
+				"%s has the address %s, but %s", node, address, error);
+		else if (text_of(instance, keys->holds))
 			step(w, SEVERITY_OK, NULL, "%s has the address %s", node, address);
 		else if (error)
 			step(w, n_holders ? SEVERITY_NOTE : otherwise, NULL,

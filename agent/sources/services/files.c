@@ -83,11 +83,6 @@ static int is_service_file(const struct dirent *e)
 	return *e->d_name != '.' && str_ends_with(e->d_name, ".conf");
 }
 
-bool only_root_writes(const struct stat *st)
-{
-	return (st->st_uid == 0 || st->st_uid == geteuid()) && !(st->st_mode & (S_IWGRP | S_IWOTH));
-}
-
 static void read_text(struct reading *r, struct offered_file *file)
 {
 	AUTO_FREE char *complaints = NULL, *remarks = NULL;

@@ -28,6 +28,3 @@ void service_files_read(const struct config *config, const struct offered_file *
 
 /* Changes when a link among the files comes or goes, or when what it leads to changes. inotify tells neither. */
 uint64_t service_files_links(const struct config *config);
-
-/* Commands in files run as root, so nobody else may write the file or its directory. */
-bool only_root_writes(const struct stat *st);
