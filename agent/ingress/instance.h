@@ -16,9 +16,9 @@ struct instance {
 	struct ip_addr address; /* the pool's own; AF_UNSPEC: none */
 	struct ip_addr served;  /* the one that this node may have: HAProxy answers there */
 	struct ip_addr address6, served6; /* the same for its second address */
-	nsec_t leave_at;        /* it ends then; 0: it stays */
-	nsec_t failed_at;       /* when it could not start last; 0: it did */
-	char *refusal;          /* why HAProxy did not start with `next`; NULL: it may be tried */
+	nsec_t leave_at;                  /* it ends then; 0: it stays */
+	nsec_t failed_at;                 /* when it could not start last; 0: it did */
+	char *refusal; /* why HAProxy did not start with `next`; NULL: it may be tried */
 	nsec_t refused_at;
 	bool held_back;         /* by the job at hand, which tries another pool's `next` alone */
 	bool wanted;            /* by the update at hand */

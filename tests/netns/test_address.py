@@ -130,8 +130,8 @@ def problems(node):
     return {p["id"] for p in node.status()["problems"]["list"]}
 
 
-@pytest.mark.parametrize("moves", [False, pytest.param(True, marks=pytest.mark.long)])
-def test_two_families(pools, moves):
+@pytest.mark.long
+def test_two_families(pools):
     """One node has both addresses. Trouble with the second one does not cost the first."""
     cluster = pools.cluster
     cluster.deploy("/web")
@@ -146,8 +146,6 @@ def test_two_families(pools, moves):
         wait_said(pools, f"{first.address} has the address {ADDRESS6}", *command)
     assert "pool-address" not in problems(first)
     pools.change("create", {"name": "other", "address": ADDRESS6, "haproxy": {}}, "pool lb has")
-    if not moves:
-        return
 
     # A link that goes down loses all its addresses of IPv6. The host's own comes back a moment later.
     first.run("ip -batch -", input="link set eth0 down\nlink set eth0 up\n")

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A provider's floating address. The master's node is the provider's router, and has the clients. The nodes' address_command
-changes its route."""
+"""A provider's floating address. The master's node is the provider's router, and has the clients. The nodes'
+address_command changes its route."""
 import signal
 import time
 
