@@ -22,11 +22,22 @@
 
 /* Room for any message that is built here, bytes. */
 #define MESSAGE_SIZE 256
+/* The same for what the kernel says of an address, and how many such messages are read at a time. */
+#define NEWS_SIZE 4096
+#define NEWS_MAX 256
 
 struct lease_socket {
-	struct mnl_socket *socket;
+	struct mnl_socket *socket, *news;
 	struct batch batch;
 };
+
+static int open_news(struct lease_socket *s)
+{
+	const unsigned int groups = RTMGRP_IPV4_IFADDR | RTMGRP_IPV6_IFADDR;
+
+	s->news = mnl_socket_open2(NETLINK_ROUTE, SOCK_CLOEXEC | SOCK_NONBLOCK);
+	return s->news && mnl_socket_bind(s->news, groups, MNL_SOCKET_AUTOPID) == 0 ? 0 : -errno;
+}
 
 int lease_socket_open(struct lease_socket **ret)
 {
@@ -40,6 +51,8 @@ int lease_socket_open(struct lease_socket **ret)
 		r = -errno;
 	else
 		r = batch_init(&s->batch, mnl_socket_get_fd(s->socket), 1);
+	if (r >= 0)
+		r = open_news(s);
 	if (r < 0) {
 		lease_socket_free(s);
 		return r;
@@ -55,6 +68,8 @@ struct lease_socket *lease_socket_free(struct lease_socket *s)
 	batch_done(&s->batch);
 	if (s->socket)
 		mnl_socket_close(s->socket);
+	if (s->news)
+		mnl_socket_close(s->news);
 	free(s);
 	return NULL;
 }
@@ -111,10 +126,9 @@ static int on_address(void *userdata, const struct nlmsghdr *message)
 		s->place.fixed =
 			info->ifa_flags & IFA_F_PERMANENT || info->ifa_prefixlen < 8 * size;
 		s->place.held = !s->place.fixed;
-	} else if (!s->place.held && !s->place.fixed && info->ifa_prefixlen > s->length &&
-		   info->ifa_prefixlen < 8 * size &&
+	} else if (info->ifa_prefixlen > s->length && info->ifa_prefixlen < 8 * size &&
 		   is_covered(&s->address, own, info->ifa_prefixlen)) {
-		s->place.link = (int)info->ifa_index;
+		s->place.near = (int)info->ifa_index;
 		s->length = info->ifa_prefixlen;
 	}
 	return 0;
@@ -130,6 +144,8 @@ int lease_find(struct lease_socket *s, const struct ip_addr *address, struct lea
 
 	info->ifa_family = address->family;
 	r = batch_request(&s->batch, h, on_address, &search);
+	if (!search.place.link)
+		search.place.link = search.place.near;
 	if (r == 0)
 		*ret = search.place;
 	return r;
@@ -160,6 +176,37 @@ int lease_set(struct lease_socket *s, int link, const struct ip_addr *address, u
 	}
 	r = batch_request(&s->batch, h, NULL, NULL);
 	return !seconds && r == -EADDRNOTAVAIL ? 0 : r;
+}
+
+int lease_news_fd(const struct lease_socket *s)
+{
+	return mnl_socket_get_fd(s->news);
+}
+
+/* An address has gone, or a link has got a network. Each lease that is prolonged is a message, too. */
+static bool is_news(const struct nlmsghdr *message)
+{
+	const struct ifaddrmsg *info = mnl_nlmsg_get_payload(message);
+
+	return message->nlmsg_type == RTM_DELADDR ||
+	       (message->nlmsg_type == RTM_NEWADDR &&
+		       info->ifa_prefixlen < 8 * ip_addr_len(info->ifa_family));
+}
+
+bool lease_take_news(struct lease_socket *s)
+{
+	char buf[NEWS_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
+	bool found = false;
+
+	for (int i = 0; i < NEWS_MAX; i++) {
+		ssize_t n = recv(lease_news_fd(s), buf, sizeof(buf), 0);
+
+		if (n < 0)
+			return found || errno == ENOBUFS; /* some were lost */
+		found |= (size_t)n >= NLMSG_LENGTH(sizeof(struct ifaddrmsg)) &&
+			 is_news((const struct nlmsghdr *)buf);
+	}
+	return found;
 }
 
 /* ---- neighbours ---- */

@@ -4,17 +4,26 @@
  *
  *	ASKING --(nobody answers)--> HELD
  *	ASKING --(a machine answers)--> WAITING --(after a moment)--> ASKING
- *	HELD --(the kernel has removed it)--> ASKING
+ *	HELD --(it is no longer on its link)--> ASKING
  *
  * The kernel removes a held address by itself, unless vipd prolongs it (ipvs/lease.h).
+ *
+ * To have an address harms nobody, but to announce it takes the clients away from any other node. A node that was away cannot
+ * know whether another one has taken over. So it announces nothing until it has heard the others, and the node that keeps the
+ * address announces it again afterwards.
+ *
+ * With an `address_command` the addresses float: a provider sends them to one node. Then there is nobody to ask, and to announce
+ * means to run that command. The host may have such an address for good; if it is in none of its networks, the loopback link gets it.
  */
 #include "agent/ingress/address.h"
 
 #include <stdio.h>
+#include <time.h>
 
 #include "agent/base/array.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
+#include "agent/ingress/provider.h"
 #include "ipvs/lease.h"
 
 /* How long a node keeps an address without a vipd, s; the kernel may take a second more. So long its pool can lead to a former
@@ -35,8 +44,17 @@
 #define ANNOUNCEMENTS 4
 #define ANNOUNCE_AGAIN (250 * NSEC_PER_MSEC)
 #define ANNOUNCE_LATER (10 * NSEC_PER_SEC)
+/* Nodes that start a new pool together all take its address. By then they know of each other, and only one calls the provider. */
+#define CALL_FIRST (300 * NSEC_PER_MSEC)
+/* A command that has failed runs again after the first time, then after twice as long, up to the second. Providers limit requests. */
+#define CALL_AGAIN NSEC_PER_SEC
+#define CALL_AGAIN_MAX (32 * NSEC_PER_SEC)
+/* After a success. A node that this one never hears of again may have called the provider. */
+#define CALL_LATER (300 * NSEC_PER_SEC)
 /* This node's network is not as it should be; it may change. */
 #define RETRY (2 * NSEC_PER_SEC)
+/* A program that configures a link changes several addresses. They are taken together. */
+#define GATHER (100 * NSEC_PER_MSEC)
 
 enum state {
 	ASKING,
@@ -50,22 +68,31 @@ struct claim {
 	int link;
 	bool wanted;
 	bool adopted;   /* it is kept, but not taken */
-	bool contested; /* another node says that it has it, too */
+	bool has;       /* HELD, or it is being put back: the address does not move for that */
+	bool fixed;     /* it floats, and is one of the host's own */
+	struct provider_call *call; /* NULL: none runs */
+	nsec_t call_gap;            /* after the last failure; 0: the last call has succeeded */
+	struct address_rivals rivals;
+	uint64_t since; /* addresses_since() */
 	unsigned int n_asked, n_needed, n_answers;
-	unsigned int n_announced;
+	unsigned int n_to_send; /* announcements */
 	nsec_t announce_at;
+	nsec_t held_at; /* when it was prolonged last */
 	nsec_t next; /* when there is something to do */
 	char *problem;
 };
 
 struct addresses {
+	const char *command;         /* NULL: no address floats */
 	struct lease_socket *socket; /* NULL: not needed yet */
-	sd_event_source *timer;
+	sd_event_source *timer, *watch;
 	void (*changed)(void *userdata);
 	void *userdata;
 	size_t n;
 	struct claim *list;
 };
+
+static void look_at(struct addresses *a, nsec_t when);
 
 /* ---- steps ---- */
 
@@ -83,46 +110,145 @@ static void say(struct addresses *a, struct claim *c, char *problem)
 	a->changed(a->userdata);
 }
 
-static void fail(struct addresses *a, struct claim *c, const char *what, int error)
+static void lose(struct addresses *a, struct claim *c)
+{
+	char text[IP_ADDR_STRLEN];
+
+	if (!c->has)
+		return;
+	log_warning("ingress: this node no longer has the address %s",
+		ip_addr_format(&c->address, text));
+	c->has = false;
+	c->since = 0;
+	c->call = provider_call_free(c->call);
+	a->changed(a->userdata);
+}
+
+/* A link that is being configured gets one more try before the address counts as lost. */
+static void put_off(struct addresses *a, struct claim *c, char *problem)
 {
 	c->state = WAITING;
 	c->next = now_ns() + RETRY;
-	say(a, c, xasprintf("%s: %s", what, strerror(-error)));
+	if (c->has && now_ns() < c->held_at + PROLONG + RETRY / 2) {
+		free(problem);
+		return;
+	}
+	lose(a, c);
+	say(a, c, problem);
 }
 
-static void announce(struct claim *c)
+static void fail(struct addresses *a, struct claim *c, const char *what, int error)
+{
+	put_off(a, c, xasprintf("%s: %s", what, strerror(-error)));
+}
+
+static void send_announcement(struct claim *c)
 {
 	char text[IP_ADDR_STRLEN];
-	int r = lease_announce(c->link, &c->address);
+	int r = c->fixed || c->link == LEASE_LOOPBACK ? 0 : lease_announce(c->link, &c->address);
 
-	if (r < 0 && c->n_announced == 0)
+	if (r < 0 && c->n_to_send == ANNOUNCEMENTS)
 		log_warning("ingress: address %s: cannot announce it: %s",
 			ip_addr_format(&c->address, text), strerror(-r));
-	c->n_announced++;
+	c->n_to_send--;
+}
+
+/* Clients come to this node from now on. */
+static void note_announced(struct addresses *a, struct claim *c)
+{
+	struct timespec now;
+
+	if (c->since)
+		return;
+	clock_gettime(CLOCK_REALTIME, &now);
+	c->since = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / NSEC_PER_MSEC;
+	a->changed(a->userdata);
+}
+
+/* When the next announcement may be made; UINT64_MAX: not as things are. */
+static nsec_t announcement_due(const struct claim *c)
+{
+	if (c->rivals.contested || c->call)
+		return UINT64_MAX;
+	return c->announce_at > c->rivals.known_at ? c->announce_at : c->rivals.known_at;
+}
+
+static void on_call(void *userdata)
+{
+	look_at(userdata, now_ns());
+}
+
+static void take_call(struct addresses *a, struct claim *c)
+{
+	char text[IP_ADDR_STRLEN];
+	const char *error;
+	nsec_t again;
+
+	if (!c->call || !provider_call_has_ended(c->call))
+		return;
+	error = provider_call_error(c->call);
+	if (!error) {
+		if (!c->since || c->problem)
+			log_notice("ingress: address %s: address_command has succeeded",
+				ip_addr_format(&c->address, text));
+		c->call_gap = 0;
+		c->n_to_send = ANNOUNCEMENTS;
+		note_announced(a, c);
+	} else if (c->call_gap < CALL_AGAIN_MAX) {
+		c->call_gap = c->call_gap ? 2 * c->call_gap : CALL_AGAIN;
+	}
+	again = now_ns() + (error ? c->call_gap : CALL_LATER);
+	c->announce_at = again < c->announce_at ? again : c->announce_at;
+	say(a, c, error ? xstrdup(error) : NULL);
+	c->call = provider_call_free(c->call);
+}
+
+static void announce(struct addresses *a, struct claim *c)
+{
+	if (a->command) {
+		c->announce_at = UINT64_MAX;
+		c->call = provider_call_new(
+			sd_event_source_get_event(a->timer), a->command, &c->address, on_call, a);
+		take_call(a, c);
+		return;
+	}
 	c->announce_at = now_ns() + ANNOUNCE_LATER;
+	c->n_to_send += !c->n_to_send;
+	note_announced(a, c);
 }
 
 /* Takes the address, or goes on with it. */
 static void hold(struct addresses *a, struct claim *c)
 {
 	char text[IP_ADDR_STRLEN];
-	bool fresh = c->state != HELD;
-	int r = lease_set(a->socket, c->link, &c->address, LEASE);
+	nsec_t now = now_ns();
+	int r = c->fixed ? 0 : lease_set(a->socket, c->link, &c->address, LEASE);
 
 	if (r < 0) {
 		fail(a, c, "cannot take it", r);
 		return;
 	}
+	take_call(a, c);
+	/* vipd or its host has stood still, so what it knows of the others is old. */
+	if (c->has && now > c->held_at + 2 * PROLONG && c->announce_at < now + ADDRESS_HEARD)
+		c->announce_at = now + ADDRESS_HEARD;
 	c->state = HELD;
-	c->n_announced = fresh ? 0 : c->n_announced;
-	if (c->n_announced < ANNOUNCEMENTS || c->announce_at <= now_ns())
-		announce(c);
-	c->next = now_ns() + (c->n_announced < ANNOUNCEMENTS ? ANNOUNCE_AGAIN : PROLONG);
-	if (!fresh)
-		return;
-	log_notice("ingress: this node has the address %s", ip_addr_format(&c->address, text));
-	free(STEAL(c->problem));
-	a->changed(a->userdata);
+	c->held_at = now;
+	if (!c->has) {
+		log_notice("ingress: this node has the address %s",
+			ip_addr_format(&c->address, text));
+		c->has = true;
+		c->announce_at = a->command ? now + CALL_FIRST : 0;
+		free(STEAL(c->problem));
+		a->changed(a->userdata);
+	}
+	if (announcement_due(c) <= now)
+		announce(a, c);
+	if (c->n_to_send)
+		send_announcement(c);
+	c->next = now + (c->n_to_send ? ANNOUNCE_AGAIN : PROLONG);
+	if (announcement_due(c) < c->next)
+		c->next = announcement_due(c);
 }
 
 static void ask(struct addresses *a, struct claim *c)
@@ -148,14 +274,15 @@ static void begin(struct addresses *a, struct claim *c)
 	}
 	c->state = ASKING;
 	c->n_asked = 0;
-	c->link = place.link;
+	c->link = a->command && !place.link ? LEASE_LOOPBACK : place.link;
+	c->fixed = a->command && place.fixed;
 	c->next = now_ns() + RETRY;
-	if (place.held)
+	if (place.held || c->fixed || (a->command && !c->adopted))
 		hold(a, c);
 	else if (place.fixed)
-		say(a, c, xstrdup("this node has it as an address of its own"));
-	else if (!place.link)
-		say(a, c, xstrdup("no link of this node is in its network"));
+		put_off(a, c, xstrdup("this node has it as an address of its own"));
+	else if (!c->link)
+		put_off(a, c, xstrdup("no link of this node is in its network"));
 	else if (!c->adopted)
 		ask(a, c);
 }
@@ -171,6 +298,7 @@ static void hear(struct addresses *a, struct claim *c)
 		c->state = WAITING;
 		c->next = now_ns() + WAIT;
 		c->n_needed = QUESTIONS_AGAIN;
+		lose(a, c);
 		if (++c->n_answers >= ANSWERS)
 			say(a, c,
 				xasprintf("another machine has it: %02x:%02x:%02x:%02x:%02x:%02x",
@@ -178,38 +306,85 @@ static void hear(struct addresses *a, struct claim *c)
 	} else if (c->n_asked < c->n_needed) {
 		ask(a, c);
 	} else {
+		/* Nobody else has it, so nobody can lose clients. */
+		c->n_to_send = ANNOUNCEMENTS;
 		hold(a, c);
+		if (c->state == HELD)
+			note_announced(a, c);
 	}
 }
 
 /* In doubt it is not. */
-static bool is_lost(struct addresses *a, const struct claim *c)
+static bool is_lost(struct addresses *a, const struct claim *c, struct lease_place *place)
 {
-	struct lease_place place;
-
-	return lease_find(a->socket, &c->address, &place) == 0 && !place.held;
+	*place = (struct lease_place){0};
+	return lease_find(a->socket, &c->address, place) == 0 &&
+	       !(c->fixed ? place->fixed : place->held);
 }
 
 /* While vipd or its host stood still, another node may have taken the address. */
 static void prolong(struct addresses *a, struct claim *c)
 {
 	char text[IP_ADDR_STRLEN];
+	struct lease_place place;
 
-	if (!is_lost(a, c)) {
+	if (!is_lost(a, c, &place)) {
+		/* Its network was missing for a moment. IPv6 answers neighbours only on the link that has the address. */
+		if (c->link == LEASE_LOOPBACK && place.held && place.near > LEASE_LOOPBACK) {
+			(void)lease_set(a->socket, c->link, &c->address, 0);
+			c->link = place.near;
+		}
 		hold(a, c);
 		return;
 	}
-	log_warning("ingress: this node no longer has the address %s: vipd has stood still, or "
+	log_warning("ingress: the address %s is gone from its link: vipd has stood still, or "
 		    "another program has removed it",
 		ip_addr_format(&c->address, text));
 	c->adopted = false;
+	c->n_needed = QUESTIONS;
 	begin(a, c);
-	a->changed(a->userdata);
+}
+
+static void arm(struct addresses *a)
+{
+	nsec_t next = UINT64_MAX;
+
+	for (size_t i = 0; i < a->n; i++)
+		next = a->list[i].next < next ? a->list[i].next : next;
+	timer_at(a->timer, next);
+}
+
+/* At all addresses, then at the latest. A question keeps its time for an answer. */
+static void look_at(struct addresses *a, nsec_t when)
+{
+	for (size_t i = 0; i < a->n; i++)
+		if (a->list[i].next > when && !(a->list[i].state == ASKING && a->list[i].n_asked))
+			a->list[i].next = when;
+	arm(a);
+}
+
+static int on_links(sd_event_source *s, int fd, uint32_t events, void *userdata)
+{
+	struct addresses *a = userdata;
+
+	if (lease_take_news(a->socket))
+		look_at(a, now_ns() + GATHER);
+	return 0;
+}
+
+static int open_socket(struct addresses *a)
+{
+	int r = lease_socket_open(&a->socket);
+
+	if (r == 0)
+		a->watch = loop_watch(
+			sd_event_source_get_event(a->timer), lease_news_fd(a->socket), on_links, a);
+	return r;
 }
 
 static void step(struct addresses *a, struct claim *c)
 {
-	int r = a->socket ? 0 : lease_socket_open(&a->socket);
+	int r = a->socket ? 0 : open_socket(a);
 
 	if (r < 0)
 		fail(a, c, "netlink", r);
@@ -231,15 +406,6 @@ static struct claim *find(const struct addresses *a, const struct ip_addr *addre
 	return NULL;
 }
 
-static void arm(struct addresses *a)
-{
-	nsec_t next = UINT64_MAX;
-
-	for (size_t i = 0; i < a->n; i++)
-		next = a->list[i].next < next ? a->list[i].next : next;
-	timer_at(a->timer, next);
-}
-
 static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct addresses *a = userdata;
@@ -255,7 +421,8 @@ static struct claim *add(struct addresses *a, const struct ip_addr *address)
 {
 	struct claim *c = ARRAY_ADD(a->list, a->n);
 
-	*c = (struct claim){.address = *address, .n_needed = QUESTIONS};
+	*c = (struct claim){
+		.address = *address, .n_needed = QUESTIONS, .rivals.known_at = UINT64_MAX};
 	return c;
 }
 
@@ -276,24 +443,40 @@ void addresses_begin(struct addresses *a)
 		a->list[i].wanted = false;
 }
 
-void addresses_want(struct addresses *a, const struct ip_addr *address, bool contested)
+/* Clients may have gone to a node that had the address meanwhile. It can give it up before this one has heard of it. */
+static void announce_again(struct claim *c, const struct address_rivals *now)
+{
+	if (c->rivals.contested && !now->contested) {
+		c->announce_at = 0;
+		c->n_to_send = now->known_at <= now_ns() ? ANNOUNCEMENTS : 0;
+	} else if (c->rivals.known_at != now->known_at || c->rivals.back_at < now->back_at) {
+		c->announce_at = now->back_at + ADDRESS_HEARD;
+	} else {
+		return;
+	}
+	c->next = c->state == HELD ? 0 : c->next;
+}
+
+void addresses_want(
+	struct addresses *a, const struct ip_addr *address, const struct address_rivals *rivals)
 {
 	struct claim *c = find(a, address);
 
 	if (!c)
 		c = add(a, address);
-	/* Clients may still send to the machine that has just given it up. */
-	if (c->contested && !contested)
-		c->next = c->announce_at = 0;
-	c->contested = contested;
+	if (c->has)
+		announce_again(c, rivals);
+	c->rivals = *rivals;
 	c->wanted = true;
 	c->adopted = false;
 }
 
+/* On the loopback link the lease runs out: clients come here until the provider has moved the address. */
 static void give_up(struct addresses *a, const struct claim *c)
 {
 	char text[IP_ADDR_STRLEN];
-	int r = lease_set(a->socket, c->link, &c->address, 0);
+	bool stays = c->fixed || (a->command && c->link == LEASE_LOOPBACK);
+	int r = stays || !c->link ? 0 : lease_set(a->socket, c->link, &c->address, 0);
 
 	ip_addr_format(&c->address, text);
 	if (r < 0)
@@ -314,9 +497,10 @@ void addresses_end(struct addresses *a)
 			a->list[n++] = *c;
 			continue;
 		}
-		if (c->state == HELD)
+		if (c->has)
 			give_up(a, c);
-		changed |= c->state == HELD || c->problem;
+		changed |= c->has || c->problem;
+		provider_call_free(c->call);
 		free(c->problem);
 	}
 	a->n = n;
@@ -336,7 +520,14 @@ bool addresses_has(const struct addresses *a, const struct ip_addr *address)
 {
 	const struct claim *c = find(a, address);
 
-	return c && c->state == HELD;
+	return c && c->has;
+}
+
+uint64_t addresses_since(const struct addresses *a, const struct ip_addr *address)
+{
+	const struct claim *c = find(a, address);
+
+	return c ? c->since : 0;
 }
 
 const char *addresses_problem(const struct addresses *a, const struct ip_addr *address)
@@ -348,10 +539,12 @@ const char *addresses_problem(const struct addresses *a, const struct ip_addr *a
 
 /* ---- life ---- */
 
-struct addresses *addresses_new(sd_event *loop, void (*changed)(void *userdata), void *userdata)
+struct addresses *addresses_new(
+	sd_event *loop, const char *command, void (*changed)(void *userdata), void *userdata)
 {
 	struct addresses *a = xcalloc(1, sizeof(*a));
 
+	a->command = *command ? command : NULL;
 	a->changed = changed;
 	a->userdata = userdata;
 	a->timer = loop_timer(loop, on_time, a);
@@ -360,8 +553,11 @@ struct addresses *addresses_new(sd_event *loop, void (*changed)(void *userdata),
 
 void addresses_keep(struct addresses *a)
 {
+	struct lease_place place;
+
 	for (size_t i = 0; i < a->n; i++)
-		if (a->list[i].state == HELD && !is_lost(a, &a->list[i]))
+		if (a->list[i].state == HELD && !a->list[i].fixed &&
+			!is_lost(a, &a->list[i], &place))
 			(void)lease_set(
 				a->socket, a->list[i].link, &a->list[i].address, LEASE_STOPPED);
 }
@@ -371,9 +567,12 @@ struct addresses *addresses_free(struct addresses *a)
 	if (!a)
 		return NULL;
 	addresses_keep(a);
-	for (size_t i = 0; i < a->n; i++)
+	for (size_t i = 0; i < a->n; i++) {
+		provider_call_free(a->list[i].call);
 		free(a->list[i].problem);
+	}
 	free(a->list);
+	sd_event_source_disable_unref(a->watch);
 	lease_socket_free(a->socket);
 	sd_event_source_disable_unref(a->timer);
 	free(a);

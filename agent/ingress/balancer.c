@@ -68,6 +68,8 @@ struct balancer {
 	struct node_report report; /* without JSON: none yet */
 	nsec_t started;
 	nsec_t settled;   /* it has heard which pools others run */
+	nsec_t doubts_since; /* it is cut off, or in a small partition; 0: it is not */
+	nsec_t caught_up;    /* after that, it has heard the others again */
 	nsec_t reload_at; /* the next one that is not early */
 	nsec_t watch_at;  /* the next thorough comparison */
 	struct job *job;  /* NULL: none runs */
@@ -120,12 +122,26 @@ static bool is_drained(const struct balancer *b)
 
 /* ---- the report ---- */
 
+static void report_address(const struct balancer *b, const struct ip_addr *address,
+	const struct address_keys *keys, json_object *to)
+{
+	const char *problem = addresses_problem(b->addresses, address);
+	char text[IP_ADDR_STRLEN];
+
+	if (addresses_has(b->addresses, address)) {
+		json_object_object_add(
+			to, keys->holds, json_object_new_string(ip_addr_format(address, text)));
+		json_object_object_add(to, keys->since,
+			json_object_new_uint64(addresses_since(b->addresses, address)));
+	}
+	if (problem)
+		json_object_object_add(to, keys->error, json_object_new_string(problem));
+}
+
 static json_object *report_of(const struct balancer *b, const struct instance *i)
 {
 	json_object *o = instance_report(i, runs(b, i));
 	AUTO_FREE char *certificates = b->acme ? acme_error(b->acme, i->name) : NULL;
-	const char *problem = addresses_problem(b->addresses, &i->address);
-	char address[IP_ADDR_STRLEN];
 
 	if (!b->acme)
 		json_object_object_add(o, "no_authority", json_object_new_boolean(true));
@@ -133,11 +149,8 @@ static json_object *report_of(const struct balancer *b, const struct instance *i
 		json_object_object_add(o, "certificates", json_object_new_string(certificates));
 		json_object_object_add(o, "certificate_errors", acme_errors(b->acme, i->name));
 	}
-	if (addresses_has(b->addresses, &i->address))
-		json_object_object_add(
-			o, "holds", json_object_new_string(ip_addr_format(&i->address, address)));
-	if (problem)
-		json_object_object_add(o, "address_error", json_object_new_string(problem));
+	report_address(b, &i->address, &report_address_keys[0], o);
+	report_address(b, &i->address6, &report_address_keys[1], o);
 	return o;
 }
 
@@ -150,15 +163,21 @@ static const char *role_of(const struct config *c)
 	return "*";
 }
 
-/* A pool's own address can be only on a node of its network. */
-static json_object *networks_of(const struct node *n)
+/* A pool's own address can be only on a node of its network. A provider can send any address here; nodes of all releases
+ * understand that as a network that covers everything. */
+static json_object *networks_of(const struct balancer *b)
 {
+	const struct node *n = b->node;
 	json_object *list = json_object_new_array();
 	char text[PREFIX_STRLEN];
 
 	for (size_t i = 0; i < n->n_subnets; i++)
 		json_object_array_add(
 			list, json_object_new_string(prefix_format(&n->subnets[i], text)));
+	if (*b->config->address_command) {
+		json_object_array_add(list, json_object_new_string("0.0.0.0/0"));
+		json_object_array_add(list, json_object_new_string("::/0"));
+	}
 	return list;
 }
 
@@ -175,7 +194,7 @@ static void tell(struct balancer *b)
 	json_object_object_add(o, "selects_vips", json_object_new_boolean(true));
 	if (is_drained(b))
 		json_object_object_add(o, "drained", json_object_new_boolean(true));
-	json_object_object_add(o, "networks", networks_of(b->node));
+	json_object_object_add(o, "networks", networks_of(b));
 	for (size_t i = 0; i < b->n; i++)
 		json_object_object_add(pools, b->instances[i].name, report_of(b, &b->instances[i]));
 	json_object_object_add(o, "pools", pools);
@@ -235,8 +254,10 @@ static struct place find_place(
 	bool holds = addresses_has(b->addresses, &p->address);
 	bool failed = i && !runs(b, i) && i->error;
 	struct candidate self = {.node = cluster_id(b->cluster),
-		.remote = p->address.family && !node_is_connected(b->node, &p->address),
+		.remote = p->address.family && !*b->config->address_command &&
+			  !node_is_connected(b->node, &p->address),
 		.holds = holds && !failed,
+		.since = addresses_since(b->addresses, &p->address),
 		.runs = i && runs(b, i),
 		.failed = failed,
 		.lingers = failed && p->address.family && i->text && !i->leave_at,
@@ -262,6 +283,22 @@ struct round {
 	struct reports reports;
 };
 
+static void want_address(
+	struct balancer *b, const struct instance *i, const struct pool *p, const struct place *place)
+{
+	const struct address_rivals rivals = {.contested = place->contested,
+		.known_at = can_judge(b) ? b->caught_up : UINT64_MAX,
+		.back_at = place->back_at};
+
+	if (!ip_addr_equal(&i->served, &p->address))
+		return;
+	addresses_want(b->addresses, &p->address, &rivals);
+	/* The second one follows the first, and has no say in where that is. */
+	if (p->address6.family && ip_addr_equal(&i->served6, &p->address6) &&
+		addresses_has(b->addresses, &p->address))
+		addresses_want(b->addresses, &p->address6, &rivals);
+}
+
 static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 {
 	const struct round *round = userdata;
@@ -270,8 +307,8 @@ static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 	const char *text = pool_to_json(p);
 	struct place place = find_place(b, &round->reports, p, version);
 
-	if (place.address && i && ip_addr_equal(&i->served, &p->address))
-		addresses_want(b->addresses, &p->address, place.contested);
+	if (place.address && i)
+		want_address(b, i, p, &place);
 	/* The job has copies of the instances, and brings them back. */
 	if (!place.here || b->job)
 		return;
@@ -281,6 +318,7 @@ static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 	i->proven = place.proven;
 	i->awaits = place.awaits;
 	i->address = p->address;
+	i->address6 = p->address6;
 	instance_take_vips(i, p);
 	pool_leftovers_update(b->leftovers, p);
 	i->leave_at = 0;
@@ -595,7 +633,8 @@ static void take_results(struct balancer *b, struct job *j)
 		if (!j->report.thorough)
 			result->faults = STEAL(b->instances[i].faults);
 		log_result(&b->instances[i], result);
-		b->again |= !ip_addr_equal(&b->instances[i].served, &result->served);
+		b->again |= !ip_addr_equal(&b->instances[i].served, &result->served) ||
+			    !ip_addr_equal(&b->instances[i].served6, &result->served6);
 		instance_done(&b->instances[i]);
 		b->instances[i] = *result;
 		*result = (struct instance){0};
@@ -606,9 +645,12 @@ static void take_results(struct balancer *b, struct job *j)
 /* At once: the next look at the pools may have to wait for a source. */
 static void drop_unserved(struct balancer *b)
 {
-	for (size_t i = 0; i < b->n; i++)
-		if (b->instances[i].address.family && !b->instances[i].served.family)
-			addresses_drop(b->addresses, &b->instances[i].address);
+	for (size_t i = 0; i < b->n; i++) {
+		if (!b->instances[i].address.family || b->instances[i].served.family)
+			continue;
+		addresses_drop(b->addresses, &b->instances[i].address6);
+		addresses_drop(b->addresses, &b->instances[i].address);
+	}
 }
 
 /* Of start_asking(). HAProxy goes on with what it has until other nodes have said which tasks listen. */
@@ -766,14 +808,30 @@ static void on_address(void *userdata)
 	arm(b, now_ns() + GATHER);
 }
 
+/* A node often doubts for a moment when another one dies. It has missed nothing then, and must not be slow to take over. */
 static void on_self(void *userdata, enum gossip_self self, const char *text)
 {
 	struct balancer *b = userdata;
+	nsec_t now = now_ns(), doubted = now - b->doubts_since;
 
-	arm(b, now_ns() + GATHER);
+	if (self != GOSSIP_SELF_WELL && !b->doubts_since) {
+		b->doubts_since = now;
+	} else if (self == GOSSIP_SELF_WELL && b->doubts_since) {
+		b->caught_up = now + (doubted < ADDRESS_HEARD ? doubted : ADDRESS_HEARD);
+		b->doubts_since = 0;
+	}
+	arm(b, now + GATHER);
 }
 
 /* ---- life ---- */
+
+/* Returns the address if this node still has it. It counts as served until HAProxy has been asked. */
+static struct ip_addr adopt(struct balancer *b, const struct ip_addr *address)
+{
+	if (address->family)
+		addresses_adopt(b->addresses, address);
+	return addresses_has(b->addresses, address) ? *address : (struct ip_addr){0};
+}
 
 /* What HAProxy has run until now. */
 static void load_instances(struct balancer *b)
@@ -793,12 +851,11 @@ static void load_instances(struct balancer *b)
 
 			i->text = xstrdup(pool_to_json(p));
 			i->address = p->address;
+			i->address6 = p->address6;
 			instance_take_vips(i, p);
 			b->first_change = UINT64_MAX;
-			if (p->address.family)
-				addresses_adopt(b->addresses, &p->address);
-			if (addresses_has(b->addresses, &p->address))
-				i->served = p->address; /* until HAProxy has been asked */
+			i->served = adopt(b, &p->address);
+			i->served6 = adopt(b, &p->address6);
 		}
 		pool_free(p);
 	}
@@ -867,7 +924,7 @@ int balancer_new(sd_event *loop, const struct config *config, const struct node 
 	*ret = b;
 	b->memory = haproxy_memory_new();
 	set_paths(b);
-	b->addresses = addresses_new(loop, on_address, b);
+	b->addresses = addresses_new(loop, config->address_command, on_address, b);
 	b->watchdog = watchdog_new(loop);
 	load_instances(b);
 	b->done = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);

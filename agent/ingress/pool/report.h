@@ -21,7 +21,10 @@
  * "selects_vips": true, beside "role", says that the node can run a pool whose services name VIPs.
  * "drained": true, in the same place, says that an operator has drained the whole node.
  *
- * "holds" is the pool's own address, if this node has it; "address_error" says why not, if it should.
+ * "holds" is the pool's own address, if this node has it; "address_error" says why not, if it should, or why its
+ * address_command fails. A node with that command has "0.0.0.0/0" and "::/0" among its "networks".
+ * "holds_since" is when it first announced it, in ms since 1970; 0: not yet. Releases up to 0.3.0 do not say it.
+ * "holds6", "holds6_since" and "address6_error" are the same for the pool's `address6`.
  */
 #include <json-c/json.h>
 
@@ -29,6 +32,13 @@
 
 /* In an "error", between a port and the pool that has it. */
 #define POOL_PORT_TAKEN " is that of pool "
+
+/* The members about one address of a pool: in its document, and in a report. */
+struct address_keys {
+	const char *document, *holds, *since, *error;
+};
+/* For `address`, and for `address6`. */
+extern const struct address_keys report_address_keys[2];
 
 enum pool_state {
 	POOL_STATE_UNKNOWN, /* a word of a later version */
@@ -48,6 +58,7 @@ struct pool_report {
 	const char *error, *certificates;
 	json_object *down;    /* NULL: none is */
 	struct ip_addr holds; /* AF_UNSPEC: nothing */
+	uint64_t holds_since;
 };
 /* `json` may be NULL, and must outlive the result. */
 struct pool_report pool_report_read(json_object *json);
