@@ -59,6 +59,9 @@ benchmark('failing', python, args: [files('bench_failing.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 900)
 benchmark('failing-cost', python, args: [files('bench_failing.py'), '--cost'],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 120)
+# A site beside Caddy; two minutes.
+benchmark('https', python, args: [files('bench_https.py')],
+  env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 600)
 # Clients outside the cluster; a minute.
 benchmark('ingress', python, args: [files('bench_ingress.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 300)

@@ -4,6 +4,7 @@ import collections
 import contextlib
 import datetime
 import json
+import os
 import socket
 import ssl
 
@@ -15,6 +16,7 @@ from namespace import inside
 from public import make_autocert
 
 SHOP = "shop.example.com"
+CADDY = os.environ.get("VIPD_CADDY")
 DAY = datetime.timedelta(days=1)
 OWN_ETC = """set -e; mount --rbind /etc "$0/etc"; mount -t tmpfs -o mode=755 none /etc; ln -s "$0"/etc/* /etc
 rm -f /etc/vipd; mkdir /etc/vipd; ln -s "$0/secrets" /etc/vipd/secrets; exec "$@" """
@@ -49,7 +51,7 @@ class Sites:
     """/etc/vipd/secrets of the public node is `secrets`. It has `wild.pem`, for *.example.com, and `root.pem`."""
 
     def __init__(self, cluster):
-        self.cluster, self.client, (self.public, self.private) = cluster, cluster.master, cluster.nodes
+        self.cluster, self.client, (self.public, self.private) = cluster, cluster.master, cluster.nodes[:2]
         self.folder, self.secrets = self.public.dir / "ingress", self.public.dir / "secrets"
         self.signer, self.key, self.apps = Signer(), cluster.new_key(), {}
         for folder in self.folder, self.secrets, self.public.dir / "etc":
@@ -75,7 +77,7 @@ class Sites:
         self.haproxy = self._spawn_public("haproxy", [
             "haproxy", "-W", "-S", f"{self.folder}/master.sock,mode,600", "-f", self.folder / "config"])
         self.haproxy.wait_listening(self.folder / "haproxy.sock")
-        self.cluster.wait_members(self.cluster.nodes)
+        self.cluster.wait_members([self.public, self.private])
         return self
 
     def run_app(self, name, port, *more):
@@ -114,6 +116,14 @@ class Sites:
         answer = self.curl(url, *options, **more)
         assert answer.status == 200, answer
         return json.loads(answer.body)
+
+    def start_caddy(self, node, sites):
+        """With its defaults, but for the certificate. `sites` is {host: what follows `reverse_proxy`}."""
+        file, wild = node.dir / "Caddyfile", self.secrets / "wild.pem"
+        file.write_text("{\nadmin off\n}\n" + "".join(
+            f"{host} {{\ntls {wild} {wild}\nreverse_proxy {target}\n}}\n" for host, target in sites.items()))
+        caddy = node.spawn("caddy", ["env", f"HOME={node.dir}", CADDY, "run", "--config", file])
+        wait_until(lambda: {80, 443} <= set(listening_ports(caddy.pid)), "Caddy listens")
 
     def connect(self, port=443, host=SHOP, at=None):
         with inside(self.client.netns):

@@ -4,6 +4,7 @@ import concurrent.futures
 import json
 import ssl
 import time
+import types
 
 import pytest
 import sites as world
@@ -317,3 +318,19 @@ def test_a_site_changes_between_an_authority_and_a_wildcard():
         sites.seen("/")
         sites.vipctl("expose", "web:8080", "--https", SHOP)
         wait_until(lambda: authority.serial(sites.public, SHOP) == ordered, "it has the authority's again")
+
+
+@pytest.mark.long
+def test_an_address_of_each_family():
+    with world.started() as sites:
+        four, six = "10.0.0.100", "fd00:aa::100"
+        sites.expose("web:8080", SHOP, f"--address={six}/64")
+        assert f"to {four} and {six}" in sites.expose("web:8080", "blog.example.com", f"--address={six}/64",
+                                                      f"--address={four}/24")
+        assert sites.expose("web:8080", SHOP, f"--address={six}").startswith("unchanged")
+        assert "clients use fd00:aa::100" in sites.expose("web:8080", SHOP, "--address=fd00:aa::101",
+                                                          f"--address={four}", status=1)
+        for at, client in (four, sites.client.address), (f"[{six}]", sites.client.address6):
+            for method in BOTH:
+                seen = sites.seen("/", *method, at=types.SimpleNamespace(address=at))
+                assert f"x-forwarded-for: {client}" in forwarded(seen)

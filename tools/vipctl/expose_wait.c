@@ -10,13 +10,14 @@
 #include "agent/base/prefix.h"
 #include "agent/base/util.h"
 #include "agent/ingress/pool/pool.h"
+#include "agent/ingress/pool/report.h"
 #include "answer.h"
 #include "client.h"
 #include "pool_state.h"
 #include "trial_request.h"
 
-/* A node says after 1.3 s that another machine has the address. */
-#define ADDRESS_PATIENCE (5 * NSEC_PER_SEC)
+/* A node says after 1.3 s that another machine has the address. A provider may take some seconds to move it. */
+#define ADDRESS_PATIENCE (15 * NSEC_PER_SEC)
 /* An order takes some seconds, and another one may be under way. */
 #define CERTIFICATE_PATIENCE (90 * NSEC_PER_SEC)
 /* So long a node may leave handshakes without an answer. */
@@ -73,15 +74,11 @@ static const char *address_at(json_object *pool, const char *key, char buf[stati
 	return ip_addr_format(&p.address, buf);
 }
 
-static const char *address_of(json_object *pool, char buf[static IP_ADDR_STRLEN])
-{
-	return address_at(pool, "address", buf);
-}
-
 char *expose_destination(json_object *pool)
 {
 	char buf[IP_ADDR_STRLEN], buf6[IP_ADDR_STRLEN];
-	const char *address = address_of(pool, buf), *address6 = address_at(pool, "address6", buf6);
+	const char *address = address_at(pool, "address", buf);
+	const char *address6 = address_at(pool, "address6", buf6);
 
 	if (*address6)
 		return xasprintf("%s and %s", address, address6);
@@ -90,32 +87,38 @@ char *expose_destination(json_object *pool)
 
 /* ---- the address ---- */
 
-/* Whether a node has it, or none should. Else *ret_error says why not; NULL: nobody says. */
-static bool has_address(json_object *pool, const char **ret_error)
+/* Whether clients can use it, or no node should have it. Else *ret_error says why not; NULL: nobody says. Earlier releases do not
+ * say since when they have it. */
+static bool has_address(json_object *pool, const struct address_keys *keys, const char **ret_error)
 {
 	json_object *instances = get(pool, "instances");
 	char buf[IP_ADDR_STRLEN];
-	const char *address = address_of(pool, buf);
+	const char *address = address_at(pool, keys->document, buf);
 
 	*ret_error = NULL;
 	for (size_t i = 0; i < get_length(instances); i++) {
 		json_object *instance = json_object_array_get_idx(instances, i);
 
-		if (strcmp(get_text(instance, "holds", "-"), address) == 0)
-			return true;
-		*ret_error = get_text(instance, "address_error", *ret_error);
+		if (strcmp(get_text(instance, keys->holds, "-"), address) == 0) {
+			*ret_error = get_text(instance, keys->error, NULL);
+			return !*ret_error &&
+			       (!get(instance, keys->since) || get_int(instance, keys->since));
+		}
+		*ret_error = get_text(instance, keys->error, *ret_error);
 	}
 	return !*address || !count_running(pool, 0);
 }
 
-static void tell_address(json_object *pool, const char *error)
+static void tell_address(json_object *pool, const struct address_keys *keys, const char *error)
 {
 	char buf[IP_ADDR_STRLEN];
-	const char *address = address_of(pool, buf);
+	const char *address = address_at(pool, keys->document, buf);
 
 	if (error)
-		tell_lines("warning: no public node has the address %s: %s\n"
-			   "Choose a free address. A node takes this one when it can.",
+		tell_lines(
+			"warning: no public node has the address %s: %s\n"
+			"Choose a free address, or remove that cause. A node takes this one when "
+			"it can.",
 			address, error);
 	else
 		tell_lines(
@@ -123,7 +126,7 @@ static void tell_address(json_object *pool, const char *error)
 			address, get_text(pool, "name", "?"));
 }
 
-bool expose_wait_address(const struct options *o, const char *name)
+static bool wait_address(const struct options *o, const char *name, const struct address_keys *keys)
 {
 	nsec_t deadline = now_ns() + ADDRESS_PATIENCE;
 	bool has = false, over = false;
@@ -132,15 +135,21 @@ bool expose_wait_address(const struct options *o, const char *name)
 	while (!over && (pool = ask_pool(o, name))) {
 		const char *error;
 
-		has = has_address(pool, &error);
+		has = has_address(pool, keys, &error);
 		over = has || error || now_ns() > deadline;
 		if (!over)
 			usleep(INTERVAL_US);
 		else if (!has)
-			tell_address(pool, error);
+			tell_address(pool, keys, error);
 		json_object_put(pool);
 	}
 	return has;
+}
+
+bool expose_wait_address(const struct options *o, const char *name)
+{
+	return wait_address(o, name, &report_address_keys[0]) &&
+	       wait_address(o, name, &report_address_keys[1]);
 }
 
 /* ---- the certificate ---- */

@@ -14,9 +14,9 @@ _vipctl_down() { # SOCKET
 	timeout 1 vipctl ${1:+"$1"} --color=never members 2>/dev/null | sed -En 's/^([^ ]+) +(down|agentless|stalled) .*/\1/p'
 }
 
-# The host names in the maps of pools.
+# What vipctl expose lists.
 _vipctl_exposed() { # SOCKET
-	timeout 1 vipctl ${1:+"$1"} --json pool list 2>/dev/null | sed -En 's/^ *"hostEq": *"([^"]+)".*/\1/p' | sort -u
+	timeout 1 vipctl ${1:+"$1"} --color=never expose 2>/dev/null | sed -En '2,$s/^([^ ]+) .*/\1/p'
 }
 
 _vipctl_commands() {

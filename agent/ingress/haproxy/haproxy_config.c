@@ -367,6 +367,9 @@ static void put_client_headers(FILE *out, const struct pool *p)
 {
 	fprintf(out, "\thttp-request del-header " CLIENT_HEADERS " -m reg%s\n",
 		p->n_proxies ? " unless vipd_proxy" : "");
+	/* A further proxy would remove the headers that this one names. */
+	fputs("\thttp-request del-header Connection if { req.hdr(connection) -m sub -i forwarded }\n",
+		out);
 	fprintf(out, "\thttp-request add-header X-Forwarded-Host %%[req.hdr(host)]%s\n",
 		p->n_proxies ? " unless { req.hdr(x-forwarded-host) -m found }" : "");
 }

@@ -55,6 +55,8 @@ static void tidy_instance(json_object *instance)
 	keep_all_of_type(json_object_object_get(instance, "closed"), json_type_string);
 	keep_type(instance, "down", json_type_object);
 	keep_all_of_type(json_object_object_get(instance, "down"), json_type_string);
+	keep_type(instance, "unfit", json_type_object);
+	keep_all_of_type(json_object_object_get(instance, "unfit"), json_type_string);
 	keep_type(instance, "unchecked", json_type_object);
 	keep_all_of_type(json_object_object_get(instance, "unchecked"), json_type_string);
 	for (size_t i = 0; i < ARRAY_SIZE(report_address_keys); i++) {

@@ -16,6 +16,8 @@
  *	"closed"        applications whose port HAProxy cannot open: {"/my/app:0": "port 10000 (user root has it)"}
  *	"certificates"  which host has no new certificate, and why
  *	"certificate_errors"  the same for up to 10 hosts: {"example.com": "WHY"}
+ *	"unfit"         certificates of the operator's that clients would refuse: {"/etc/vipd/secrets/shop.pem": "WHY"}
+ *	"expiring"      the same for those that they will soon refuse
  *	"no_authority"  true: the node orders no certificates, so $AUTOCERT is self-signed
  *
  * "selects_vips": true, beside "role", says that the node can run a pool whose services name VIPs.
