@@ -99,12 +99,13 @@ static uint16_t checksum(const struct ip_addr *a, const struct ip_addr *b, const
 	return htons((uint16_t)~sum);
 }
 
-static size_t put_ip_header(const struct ip_addr *from, const struct ip_addr *to, uint8_t *packet)
+static size_t put_ip_header(
+	const struct ip_addr *from, const struct ip_addr *to, uint16_t n_payload, uint8_t *packet)
 {
 	struct ip6_hdr v6 = {0};
 	struct iphdr v4 = {.version = IPVERSION,
 		.ihl = sizeof(v4) / 4,
-		.tot_len = htons(sizeof(v4) + sizeof(struct tcphdr)),
+		.tot_len = htons((uint16_t)(sizeof(v4) + n_payload)),
 		.ttl = HOP_LIMIT,
 		.protocol = IPPROTO_TCP};
 
@@ -115,7 +116,7 @@ static size_t put_ip_header(const struct ip_addr *from, const struct ip_addr *to
 		return sizeof(v4);
 	}
 	v6.ip6_flow = htonl(6U << 28); /* the version */
-	v6.ip6_plen = htons(sizeof(struct tcphdr));
+	v6.ip6_plen = htons(n_payload);
 	v6.ip6_nxt = IPPROTO_TCP;
 	v6.ip6_hlim = HOP_LIMIT;
 	memcpy(&v6.ip6_src, from->bytes, sizeof(v6.ip6_src));
@@ -127,7 +128,7 @@ static size_t put_ip_header(const struct ip_addr *from, const struct ip_addr *to
 size_t tickle_packet(const struct tcp_end *from, const struct tcp_end *to, uint8_t flags,
 	uint32_t number, uint8_t packet[static TICKLE_MAX])
 {
-	size_t n = put_ip_header(&from->address, &to->address, packet);
+	size_t n = put_ip_header(&from->address, &to->address, sizeof(struct tcphdr), packet);
 	struct tcphdr tcp = {.th_sport = htons(from->port),
 		.th_dport = htons(to->port),
 		.th_seq = htonl(number),
@@ -285,18 +286,19 @@ int tickle_backend(const struct tickle *t, const struct vip_connection *c, uint3
 	return send_packet(t, &c->source, &c->backend, TH_SYN, number);
 }
 
-/* IPVS renews its entry before it finds that the packet has no hop left. Connection tracking ignores a wrong sequence number. */
+/* A segment that ends after its ports. IPVS renews its entry, and then drops what it cannot rewrite: a whole segment could reach
+ * a backend on this host without NAT, and be answered with a reset. Connection tracking ignores it. */
 int tickle_keep(const struct tickle *t, const struct vip_connection *c)
 {
 	_Alignas(struct nlmsghdr) char bytes[ENTRY_MAX] = {0};
 	struct nlmsghdr *m = put_request(bytes, IPCTNL_MSG_CT_NEW, &c->client, &c->vip);
 	uint8_t packet[TICKLE_MAX];
-	size_t n = tickle_packet(&c->client, &c->vip, TH_ACK, 0, packet);
+	const uint16_t ports[] = {htons(c->client.port), htons(c->vip.port)};
+	size_t n = put_ip_header(&c->client.address, &c->vip.address, sizeof(ports), packet);
 
 	mnl_attr_put_u32(m, CTA_TIMEOUT, htonl(CLOSE_WAIT_TIMEOUT));
 	if (t->conntrack >= 0)
 		(void)send(t->conntrack, m, m->nlmsg_len, MSG_DONTWAIT);
-	packet[c->vip.address.family == AF_INET ? offsetof(struct iphdr, ttl)
-						: offsetof(struct ip6_hdr, ip6_hlim)] = 1;
-	return send_bytes(t, &c->vip, packet, n);
+	memcpy(packet + n, ports, sizeof(ports));
+	return send_bytes(t, &c->vip, packet, n + sizeof(ports));
 }

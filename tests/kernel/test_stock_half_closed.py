@@ -34,7 +34,7 @@ def test_the_answer_comes_after_a_quiet_minute(cluster, quiet):
         node.stop_vipd()
         before = max(seconds_left(node))
         node.start_vipd(**options)
-        wait_until(lambda: min(seconds_left(node)) > before, "all are renewed")
+        wait_until(lambda: sum(left > before for left in seconds_left(node)) == 3, "all are renewed")
         time.sleep(quiet)
         for c in waiting:
             c.server.sendall(b"!")

@@ -23,7 +23,7 @@ def test_host_name(public):
     before = public.reloads()
     public.cluster.deploy("/shop/web", app_labels=publish("shop.example.com"))
     wait_until(lambda: "shop-web" in public.get("shop.example.com"), "the host name leads to the application")
-    assert public.get("other.example.com") == "503"
+    assert public.get("other.example.com") == "404"
     for query in "/shop/web", "http://shop.example.com/cart":
         def explains(query=query):
             [found] = public.client.vipctl("why", query)
@@ -31,7 +31,7 @@ def test_host_name(public):
             return True
         wait_until(explains, "vipctl why knows the application")
     public.cluster.scale("/shop/web", 0)
-    wait_until(lambda: public.get("shop.example.com") == "503", "nobody serves the host name")
+    wait_until(lambda: public.get("shop.example.com") == "404", "nobody serves the host name")
     assert public.reloads() == before
 
 
@@ -120,7 +120,7 @@ def test_restrictions_hold(public):
     wait_until(lambda: "own" in public.get("any", port=12001) and "part" in public.get("part.org", "/public") and
                public.node.ask(f"{public.node.address}:12000"), "all are served")
     assert (public.get("any", port=12000), public.get("part.org/public", "/admin"),
-            "own" in public.get("part.org", "/public", port=12001)) == ("000", "503", True)
+            "own" in public.get("part.org", "/public", port=12001)) == ("000", "404", True)
 
 
 def test_port_is_taken(public):

@@ -257,7 +257,7 @@ def test_two_people_at_the_same_time(private_cluster, node):
 
 def test_what_is_no_host_name(node):
     for text, why in (("*.example.com", "wildcards"), ("shop", "no host name"), ("10.0.0.1", "no host name"),
-                      ("", "no host name"), ("https://a.example.com/shop", "path"), ("a.example.com:8443", "port"),
+                      ("", "no host name"), ("https://a.example.com/shop?x", "path"), ("a.example.com:8443", "port"),
                       ('a"b.example.com', "no host name")):
         assert why in vipctl(node, "expose", "web:80", f"--https={text}", status=2)
     for options in ([], ["--https"], ["--https", SHOP, "--on=0.0.0.0:80"], ["--https", SHOP, "--https", BLOG]):
@@ -321,12 +321,12 @@ def test_pools_of_people_are_left_alone(node):
     expose_name(node, SHOP)
     vipctl(node, "expose", "db:90", f"--address={ADDRESS}/24")
     for document in documents(node).values():
-        write_pool(node, "update", {**document, "trustedProxies": ["10.0.8.0/24"]})
+        write_pool(node, "update", {**document, "count": 1})
     for command in expose, ("unexpose", SHOP), ("unexpose", f"{ADDRESS}:90"):
         refuses("Somebody wrote or edited it", *command)
     # As in earlier releases, a port is added to an edited pool.
     vipctl(node, "expose", "db:91", f"--address={ADDRESS}/24")
-    assert documents(node)["expose-10-0-0-100"]["trustedProxies"] == ["10.0.8.0/24"]
+    assert documents(node)["expose-10-0-0-100"]["count"] == 1
     assert names(node, "expose-10-0-0-100") == {"port-90": "db:90", "port-91": "db:91"}
 
 

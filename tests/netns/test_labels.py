@@ -74,7 +74,7 @@ def test_protections(public):
     ask = ["curl", "-sk", f"https://{public.node.address}:10200"]
     wait_until(lambda: "secure" in public.client.run(ask, check=False).stdout, "the port speaks TLS")
     assert public.get("any", port=10200) == public.get("any", port=10201) == "000"
-    assert public.get("guarded.example") == "503"
+    assert public.get("guarded.example") == "404"
     assert explains(public, f"http://{public.node.address}:10200/", "speaks only TLS", status=1)
     assert explains(public, "/guarded", "restricts access", status=1)
     assert explains(public, "/unlisted", "port 10201 stays closed", status=1)
@@ -127,10 +127,10 @@ def test_paths_and_redirects(public):
     cluster.deploy("/files", command=False, cmd=f"/usr/bin/python3 -m http.server -d {public.folder} $PORT0",
                    app_labels=labels(VHOST="files.example", HTTP_BACKEND_REVPROXY_PATH="/outer"))
     wait_until(lambda: "strict" in public.get("strict.example", port=10500), "its own port does not redirect")
-    assert public.get("strict.example") == "301"
+    assert public.get("strict.example") == "308"
     assert [public.get(host, path).split()[-1] for host, path in [
         ("mall.example", "/CART/1"), ("mall.example", "/cart"), ("mall.example", "/Other"), ("cart.example", "/cART"),
-        ("cart.example", "/Other")]] == ["mall-cart", "mall-cart", "mall-home", "mall-cart", "503"]
+        ("cart.example", "/Other")]] == ["mall-cart", "mall-cart", "mall-home", "mall-cart", "404"]
     for query in "http://mall.example/CART", "/mall/cart":
         assert explains(public, query, "HAPROXY_0_BACKEND_WEIGHT = 1 has no effect")
     ask = ["curl", "-si", "-H", "Host: files.example", f"http://{public.node.address}/config"]
