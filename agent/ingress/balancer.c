@@ -323,8 +323,10 @@ static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 	pool_leftovers_update(b->leftovers, p);
 	i->leave_at = 0;
 	if (!i->text || strcmp(i->text, text) != 0) {
-		if (i->next_version != version)
+		if (i->next_version != version) {
 			instance_set(&i->refusal, NULL);
+			instance_set(&i->error, i->text ? NULL : STEAL(i->error));
+		}
 		instance_set(&i->next, xstrdup(text));
 		i->next_version = version;
 	} else {
@@ -626,6 +628,8 @@ static void take_results(struct balancer *b, struct job *j)
 			result->error = xstrdup(ABSENT);
 		else if (!result->error && j->report.outcome == HAPROXY_FAILED)
 			result->error = xstrdup(j->report.error);
+		else if (!result->error && j->report.outcome == HAPROXY_WAITS && result->next)
+			result->error = STEAL(b->instances[i].error); /* it was not tried again */
 		if (result->text || (result->next && result->error))
 			result->failed_at = result->text ? 0 : now_ns();
 		if (result->text && !b->instances[i].text)

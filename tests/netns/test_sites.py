@@ -17,6 +17,7 @@ FORGED = ["X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Forward
           "Forwarded", "X-Real-IP", "X_Forwarded_For", "True-Client-IP", "CF-Connecting-IP", "X-Client-IP", "X-Host",
           "X-Scheme", "X-Original-Forwarded-For", "X-Cluster-Client-IP"]
 BOTH = [[], ["-d", "order"]]  # the second takes the inner hop
+WHOLE = ["--http1.1"]  # by HTTP/2, HAProxy may reset a POST that it refuses
 
 
 @pytest.fixture(scope="module")
@@ -103,14 +104,18 @@ def test_a_path_leads_to_another_vip_and_may_be_closed(sites):
             seen = sites.seen(path, *method)
             assert (seen["app"], seen["target"]) == (app, path)
         for path in "/admin", "/ADMIN/x", "//admin", "/%61dmin", "/admin;x", "/admin%2Fx", "/admin\\x":
-            assert sites.curl(path, *method).status == 403, path
+            assert sites.curl(path, *method, *WHOLE).status == 403, path
         for path in "/x/../admin", "/x/%2e%2e/admin", "/./admin", "/admin/%zz", "/admin%00", "/\\admin", "/;/admin":
-            assert sites.curl(path, *method).status == 400, path
+            assert sites.curl(path, *method, *WHOLE).status == 400, path
     assert "it is not known whether the backend answers" in sites.vipctl("why", f"https://{SHOP}//%61dmin")
 
     # It stays closed unless the command says otherwise.
     assert "stays open only to 192.0.2.0/24,fd00::/8" in sites.expose("web:8080", f"{SHOP}/admin")
-    assert "Its options were: --allow=" in sites.expose("web:8080", f"{SHOP}/admin", "--allow=all")
+    assert "stays open only to" in sites.expose("api:8081", f"{SHOP}/admin/v2")
+    assert sites.curl("/admin/v2").status == 403
+    sites.vipctl("unexpose", f"{SHOP}/admin/v2")
+    assert f"would be open to all, as a part of {SHOP}" in sites.vipctl("unexpose", f"{SHOP}/admin", status=1)
+    assert "no longer has --allow=" in sites.expose("web:8080", f"{SHOP}/admin", "--allow=all")
     wait_until(lambda: sites.curl("/admin").status == 200, "it is open")
     for path in "/admin", "/api/v1.0", "/api":
         assert f"{SHOP}{path} no longer leads" in sites.vipctl("unexpose", SHOP + path)
@@ -144,7 +149,7 @@ def test_a_trusted_proxy_names_the_client(sites):
     for method in BOTH:
         def ask(node, client, scheme="https"):
             return sites.curl(f"{scheme}://office.example.com/", "-H", f"X-Forwarded-For: {client}", "-H",
-                              "X-Forwarded-Proto: https", *method, node=node)
+                              "X-Forwarded-Proto: https", *method, *WHOLE, node=node)
         assert forwarded(json.loads(ask(proxy, "192.0.2.7", "http").body)) == [
             f"x-forwarded-for: {proxy.address}", "x-forwarded-for: 192.0.2.7", "x-forwarded-host: office.example.com",
             "x-forwarded-proto: https"]
@@ -162,6 +167,8 @@ def test_a_backend_with_tls_is_verified(sites):
     sites.run_app("tls", 8443, "http", file)
     site = "tls:8443", "tls.example.com"
     assert "needs --backend-tls=NAME" in sites.expose(*site, status=1)
+    assert "typo.pem: No such file" in sites.expose(*site, "--backend-tls=tls.internal", "--backend-ca=typo.pem", status=1)
+    sites.expose("web:8080", "later.example.com")
     assert "the backend does not answer a request" in sites.vipctl("why", "https://tls.example.com", status=1)
     sites.expose(*site, "--backend-tls=other.internal", "--backend-ca=root.pem", status=1)
     assert "GET" not in sites.apps["tls"].output()
@@ -254,6 +261,44 @@ def test_an_own_certificate_is_watched(sites):
     wait_until(lambda: not list(sites.folder.glob("*/own.pem*")), "the copy of its key is gone")
 
 
+def test_a_slip_leaves_a_site_as_it_is(sites):
+    host = "slip.example.com"
+    (sites.secrets / "slip.pem").write_text("".join(sites.signer.issue(host)))
+    expose = "expose", "web:8080", "--https", host
+    sites.vipctl(*expose, "--certificate=slip.pem")
+    good = served(sites, host)
+    assert "nothing was changed" in sites.vipctl("expose", "wbe:8080", "--https", host, status=1)
+    assert "keeps --certificate=slip.pem" in sites.vipctl(*expose)
+    sites.vipctl(*expose, "--certificate=silp.pem", status=1)
+    assert served(sites, host) == good
+    sites.vipctl(*expose, "--certificate=slip.pem")
+
+    sites.vipctl("expose", "api:8081", "--https", f"{host}/api")
+    assert f"{host}/api stays" in sites.vipctl("unexpose", host)
+    assert f"{host}/api api:8081 --certificate=slip.pem" in sites.vipctl("expose")
+    sites.vipctl("unexpose", f"{host}/api")
+    wait_until(lambda: not list(sites.folder.glob("*/slip.pem*")), "the copy of its key is gone")
+
+    sites.expose(None, host, f"--redirect={SHOP}")
+    assert "in a circle" in sites.expose(None, SHOP, f"--redirect={host}", status=1)
+    weak = sites.curl("/", "--tls-max", "1.2", "--ciphers", "ECDHE-ECDSA-AES128-SHA")
+    assert (weak.status, sites.curl("/", "--tls-max", "1.2").status) == (0, 200)
+
+
+@pytest.mark.long
+def test_a_version_that_haproxy_refuses_stays_a_problem(sites):
+    own_pool(sites, "wrong", 7099)
+    document = sites.cluster.dir / "wrong.json"
+    for nonsense in "one", "two":
+        document.write_text(json.dumps({"name": "wrong", "haproxy": {"frontends": [
+            {"bindPort": 7099, "protocol": "HTTP", "miscStrs": [f"timeout {nonsense}"]}]}}))
+        sites.vipctl("pool", "update", document, status=1)
+    for _ in range(40):
+        assert "timeout" in sites.vipctl("pool", "status", "wrong", status=None)
+        time.sleep(0.2)
+    sites.vipctl("pool", "delete", "wrong")
+
+
 def test_mistakes_in_the_options(sites):
     before = sites.private.vipctl("expose")
     site = "web:8080", f"--https={SHOP}"
@@ -264,6 +309,7 @@ def test_mistakes_in_the_options(sites):
             ("for a TCP port", *site, "--proxy-protocol"), ("only the options", "web:8080", "--on=0.0.0.0:84", "--grpc"),
             ("to itself", f"--https={SHOP}", f"--redirect={SHOP}."), ("Usage", *site, "--redirect=a.example.com"),
             ("parts of a path", "web:8080", f"--https={SHOP}/a/../b"),
+            ("more than its network", *site, "--allow=10.9.9.9/3"), ("commas", *site, "--allow=::1", "--allow=::2"),
             ("one is for IPv4", *site, "--address=10.0.0.5/24", "--address=10.0.0.6/24")]:
         assert words in sites.vipctl("expose", *command, status=2)
     assert sites.private.vipctl("expose") == before
@@ -316,7 +362,7 @@ def test_a_site_changes_between_an_authority_and_a_wildcard():
         ordered = authority.certificate(sites.public, SHOP)
         sites.expose("web:8080", SHOP)
         sites.seen("/")
-        sites.vipctl("expose", "web:8080", "--https", SHOP)
+        sites.vipctl("expose", "web:8080", "--https", SHOP, "--certificate=auto")
         wait_until(lambda: authority.serial(sites.public, SHOP) == ordered, "it has the authority's again")
 
 

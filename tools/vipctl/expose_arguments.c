@@ -69,6 +69,14 @@ static bool read_site(
 	return true;
 }
 
+static bool has_host_bits(const struct prefix *p)
+{
+	for (size_t bit = p->length; bit < 8 * ip_addr_len(p->address.family); bit++)
+		if (p->address.bytes[bit / 8] & 0x80 >> bit % 8)
+			return true;
+	return false;
+}
+
 /* Takes NULL. The word `none` gives "". */
 static bool read_networks(
 	struct arena *arena, const char *option, const char *none, const char **networks)
@@ -84,6 +92,10 @@ static bool read_networks(
 	while ((one = strsep(&rest, ", ")))
 		if (*one && prefix_parse(one, &p) < 0)
 			return refuse("%s: \"%s\" is no network such as 10.0.0.0/8", option, one);
+		else if (*one && has_host_bits(&p))
+			return refuse("%s: %s names more than its network. For one address, leave "
+				      "out the length",
+				option, one);
 		else if (*one)
 			list = arena_printf(arena, "%s%s%s", list, *list ? "," : "", one);
 	*networks = list;
@@ -215,6 +227,8 @@ static bool read_options(struct arena *arena, struct words *w, struct expose_req
 	r->proxies = w->proxies;
 	r->opens = o->allow && !*o->allow;
 	o->allow = r->opens ? NULL : o->allow;
+	r->orders = o->certificate && strcmp(o->certificate, "auto") == 0;
+	o->certificate = r->orders ? NULL : o->certificate;
 	r->entrance.options = *o;
 	return true;
 }
@@ -237,7 +251,9 @@ bool expose_read_arguments(struct arena *arena, int argc, char **argv, struct ex
 
 	*ret = (struct expose_request){REQUEST_EXPOSE};
 	for (int i = 0; i < argc; i++)
-		if (!take_word(&w, argv[i]))
+		if (w.options.allow && after(argv[i], "--allow="))
+			return refuse("give --allow once, with commas between the networks");
+		else if (!take_word(&w, argv[i]))
 			return tell_usage();
 	if (!check_fit(&w) || !read_addresses(&w, ret) || !read_options(arena, &w, ret))
 		return false;

@@ -270,26 +270,76 @@ static void remark(struct planner *p, char *line)
 	p->plan.remarks = xasprintf("%s%s\n", str_or(before, ""), added);
 }
 
-/* The command says all about an entrance. But a forgotten option must not open it to everybody. */
+static bool is_below(const struct entrance *e, const struct entrance *above)
+{
+	const char *start = str_or(above->path, "");
+
+	return e->path && above->kind == ENTRANCE_NAME && strcmp(e->host, above->host) == 0 &&
+	       strncmp(e->path, start, strlen(start)) == 0 && e->path[strlen(start)] == '/';
+}
+
+/* The site that gets a path's requests without it; NULL: none. */
+static const struct entrance *find_above(const struct exposure *x, const struct entrance *e)
+{
+	const struct entrance *found = NULL;
+
+	for (const struct entrance *a = x->list; a < x->list + x->n; a++)
+		if (is_below(e, a) && (!found || is_below(a, found)))
+			found = a;
+	return found;
+}
+
+static void remark_dropped(struct planner *p, const struct entrance *old, const struct entrance *e)
+{
+	AUTO_FREE char *before = entrance_options_text(&old->options),
+		       *now = entrance_options_text(&e->options);
+	AUTO_FREE char *words = xasprintf("%s ", now);
+
+	for (char *rest = before, *word; *before && (word = strsep(&rest, " "));) {
+		AUTO_FREE char *whole = xasprintf("%s ", word);
+
+		if (!strstr(words, whole))
+			remark(p, xasprintf("It no longer has %s.", word));
+	}
+}
+
+/* The command says all about an entrance. But a forgotten option must not open it to everybody, nor take its certificate. */
 static void put_entrance(struct planner *p, struct known *k)
 {
 	struct entrance e = p->request->entrance;
 	const struct entrance *old = exposure_find(&k->x, &e);
-	const struct entrance *host = exposure_find(&k->x, &(struct entrance){.host = e.host});
-	AUTO_FREE char *text = entrance_text(&e), *before = NULL, *now = NULL;
+	const struct entrance *so_far = old ? old : find_above(&k->x, &e);
+	AUTO_FREE char *text = entrance_text(&e);
 
-	if (old && old->options.allow && !e.options.allow && !p->request->opens) {
-		e.options.allow = old->options.allow;
+	if (so_far && so_far->options.allow && !e.options.allow && !p->request->opens) {
+		e.options.allow = so_far->options.allow;
 		remark(p, xasprintf("%s stays open only to %s; --allow=all ends that.", text,
 				  e.options.allow));
 	}
-	if (e.path && host && host->options.allow && !e.options.allow)
-		remark(p, xasprintf("%s is open to all, although %s is not.", text, e.host));
-	before = entrance_options_text(old ? &old->options : &e.options);
-	now = entrance_options_text(&e.options);
-	if (*before && strcmp(before, now) != 0)
-		remark(p, xasprintf("Its options were: %s", before));
+	if (old && old->options.certificate && !e.options.certificate && !p->request->orders) {
+		e.options.certificate = old->options.certificate;
+		remark(p, xasprintf("It keeps --certificate=%s; --certificate=auto ends that.",
+				  e.options.certificate));
+	}
+	for (const struct entrance *b = k->x.list; b < k->x.list + k->x.n; b++)
+		if (e.options.allow && !b->options.allow && is_below(b, &e))
+			remark(p, xasprintf("%s%s is open to all, although %s is not.", b->host,
+					  b->path, text));
+	if (old)
+		remark_dropped(p, old, &e);
 	exposure_put(&k->x, &e);
+}
+
+static bool leads_back(const struct exposure *x, const struct entrance *e)
+{
+	const struct entrance *at = e;
+
+	for (size_t i = 0; i <= x->n && at && at->redirect; i++) {
+		if (strcmp(at->redirect, e->host) == 0)
+			return true;
+		at = exposure_find(x, &(struct entrance){.host = at->redirect});
+	}
+	return false;
 }
 
 static void plan_name(struct planner *p)
@@ -299,6 +349,11 @@ static void plan_name(struct planner *p)
 
 	if (!check_web(p, k) || !take_address6(p, k) || !take_address(p, k))
 		return;
+	if (leads_back(&k->x, e)) {
+		refuse(p, xasprintf("%s redirects to %s, so clients would go in a circle",
+				  e->redirect, e->host));
+		return;
+	}
 	if (p->request->proxies)
 		k->x.proxies = *p->request->proxies ? p->request->proxies : NULL;
 	old = exposure_find(&k->x, e);
@@ -370,14 +425,40 @@ static void plan_labels(struct planner *p)
 
 /* ---- unexpose ---- */
 
+/* A certificate is for the whole name. */
+static void leave_others(struct planner *p, struct known *k, const struct entrance *e)
+{
+	for (struct entrance *other = k->x.list; other < k->x.list + k->x.n; other++) {
+		if (other == e || e->port || other->port || strcmp(other->host, e->host) != 0)
+			continue;
+		other->options.certificate =
+			str_or(other->options.certificate, e->options.certificate);
+		if (is_below(other, e))
+			remark(p, xasprintf("%s%s stays.", other->host, other->path));
+	}
+}
+
 static void plan_removal(struct planner *p, struct known *k, const struct entrance *e)
 {
 	AUTO_FREE char *text = entrance_text(e), *what = xasprintf("has %s", text);
+	const struct entrance *above = find_above(&k->x, e);
+	AUTO_FREE char *heir = above ? entrance_text(above) : NULL;
 
 	if (!k->is_own) {
 		refuse(p, say_foreign(k, what));
 		return;
 	}
+	if (above && e->options.allow && !above->options.allow &&
+		strcmp(entrance_target(above), entrance_target(e)) == 0) {
+		refuse(p, xasprintf("%s would be open to all, as a part of %s.\nIf you want that, "
+				    "expose it with --allow=all first.",
+				  text, heir));
+		return;
+	}
+	if (above)
+		remark(p, xasprintf("It is now a part of %s, which leads to %s.", heir,
+				  entrance_target(above)));
+	leave_others(p, k, e);
 	note_old(p, e);
 	exposure_remove(&k->x, e);
 	settle_own(p, k);

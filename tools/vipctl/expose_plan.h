@@ -10,7 +10,8 @@ struct expose_request {
 	const char *address;   /* valid; NULL: the pool keeps what it has */
 	const char *address6;  /* likewise; only beside an `address` of IPv4 */
 	const char *proxies;   /* likewise; "": none any more */
-	bool opens; /* without entrance.options.allow, it does not keep the networks that it had */
+	bool opens;  /* without entrance.options.allow, it does not keep the networks that it had */
+	bool orders; /* likewise its certificate */
 	const char *ports; /* of labels; NULL: likewise */
 	bool shared_hosts;
 	bool marathon_lb; /* the old spelling of --labels */

@@ -305,7 +305,7 @@ static void tell_certificate(
 		break;
 	case CERTIFICATE_UNFIT:
 		tell_lines("on %s, %s\nPut a certificate for %s and its key there; vipd then loads "
-			   "it.",
+			   "it. A certificate that the name had stays until then.",
 			node, str_or(flaw, "?"), host);
 		break;
 	case CERTIFICATE_NO_TERMS:
@@ -397,6 +397,29 @@ static enum trial_outcome ask_site(const struct options *o, json_object *pool,
 	return outcome == TRIAL_REFUSED ? ask_backends(o, e, ret_text) : outcome;
 }
 
+static void tell_authority(const struct options *o, const char *name, const char *file)
+{
+	json_object *pool = ask_pool(o, name), *instances = get(pool, "instances");
+	AUTO_FREE char *end = xasprintf("/%s", file);
+
+	for (size_t i = 0; i < get_length(instances); i++) {
+		json_object *instance = json_object_array_get_idx(instances, i);
+		AUTO_FREE char *flaw = flaw_of(instance, end);
+
+		if (flaw)
+			tell_lines("on %s, %s", get_text(instance, "address", "?"), flaw);
+	}
+	json_object_put(pool);
+}
+
+static const char *hint_of(const struct entrance_options *o)
+{
+	return o->backend_tls ? "Its certificate must have the name of --backend-tls, and a "
+				"signature of --backend-ca or of the system's authorities."
+			      : "A backend that speaks HTTPS needs --backend-tls=NAME, and one "
+				"that speaks gRPC needs --grpc.";
+}
+
 bool expose_wait_answer(
 	const struct options *o, json_object *pool, const struct entrance *e, const char *url)
 {
@@ -409,11 +432,11 @@ bool expose_wait_answer(
 			return true;
 		if (now_ns() < deadline)
 			continue;
-		tell_lines(
-			"%s is set up, but %s has not answered a request (%s).\n"
-			"A backend that speaks HTTPS needs --backend-tls=NAME, and one that speaks "
-			"gRPC needs --grpc.\nvipctl why %s follows the request.",
-			url, e->vip, text, url);
+		tell_lines("%s is set up, but %s has not answered a request (%s).\n%s\nvipctl why "
+			   "%s follows the request.",
+			url, e->vip, text, hint_of(&e->options), url);
+		if (e->options.backend_ca)
+			tell_authority(o, get_text(pool, "name", "?"), e->options.backend_ca);
 		return false;
 	}
 }

@@ -5,7 +5,6 @@
 
 #include "agent/base/arena.h"
 #include "agent/base/util.h"
-#include "agent/ingress/haproxy/haproxy_config.h"
 #include "answer.h"
 
 #define SECRET "$SECRETS/"
@@ -14,8 +13,7 @@
 #define HTTP2_IN_TLS "alpn h2"
 #define PROXY "send-proxy-v2"
 #define NAME "verifyhost "
-#define AUTHORITY "ca-file "
-#define SYSTEM_AUTHORITIES "@system-ca"
+#define SYSTEM_AUTHORITIES "ca-file @system-ca"
 
 void networks_write(json_object *o, const char *key, const char *networks)
 {
@@ -62,11 +60,8 @@ static char *server_options(const struct entrance_options *o)
 	if (name)
 		fprintf(out, " verify required " NAME "%s sni str(%s) check-sni %s", name, name,
 			name);
-	if (name && o->backend_ca)
-		fprintf(out, " " AUTHORITY "%s/%s", haproxy_settings_default.secrets,
-			o->backend_ca);
-	else if (name)
-		fputs(" " AUTHORITY SYSTEM_AUTHORITIES, out);
+	if (name && !o->backend_ca)
+		fputs(" " SYSTEM_AUTHORITIES, out);
 	if (o->grpc)
 		fputs(name ? " " HTTP2_IN_TLS " check-alpn h2" : " " PLAIN_HTTP2, out);
 	if (o->proxy_protocol)
@@ -87,14 +82,19 @@ static void write_server(const struct entrance_options *o, json_object *service)
 		get(service, "endpoint"), "miscStr", json_object_new_string(options + 1));
 }
 
+static void write_secret(json_object *backend, const char *key, const char *file)
+{
+	AUTO_FREE char *name = file ? xasprintf(SECRET "%s", file) : NULL;
+
+	if (name)
+		json_object_object_add(backend, key, json_object_new_string(name));
+}
+
 void entrance_options_write(const struct entrance_options *o, json_object *backend)
 {
-	AUTO_FREE char *certificate = xasprintf(SECRET "%s", str_or(o->certificate, ""));
-
 	networks_write(backend, "allow", o->allow);
-	if (o->certificate)
-		json_object_object_add(
-			backend, "ownCertificate", json_object_new_string(certificate));
+	write_secret(backend, "ownCertificate", o->certificate);
+	write_secret(backend, "authority", o->backend_ca);
 	if (o->access_log)
 		json_object_object_add(backend, "accessLog", json_object_new_boolean(true));
 	if (o->backend_tls)
@@ -130,7 +130,7 @@ struct entrance_options entrance_options_read(struct arena *arena, json_object *
 	return (struct entrance_options){.allow = networks_read(arena, backend, "allow"),
 		.certificate = file_of(get_text(backend, "ownCertificate", NULL)),
 		.backend_tls = word_after(arena, server, NAME),
-		.backend_ca = file_of(word_after(arena, server, AUTHORITY)),
+		.backend_ca = file_of(get_text(backend, "authority", NULL)),
 		.access_log = get_bool(backend, "accessLog"),
 		.grpc = strstr(server, PLAIN_HTTP2) || strstr(server, HTTP2_IN_TLS),
 		.proxy_protocol = str_ends_with(server, PROXY)};

@@ -242,7 +242,7 @@ static const struct command commands[] = {
 			{"--on=ADDRESS:PORT", "where clients connect: 0.0.0.0:80, for example"},
 			{"--redirect=NAME", "send clients to this name, in place of a VIP"},
 			{"--allow=NETS", "only clients of these networks; all opens it again"},
-			{"--certificate=FILE", "your own, with its key there or in FILE.key"},
+			{"--certificate=FILE", "your own, with its key there or in FILE.key; or auto"},
 			{"--access-log", "log each request of the site"},
 			{"--grpc", "the backend speaks gRPC, or HTTP/2 alone"},
 			{"--backend-tls=NAME", "it speaks HTTPS, with a certificate for this name"},

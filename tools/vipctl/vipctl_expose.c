@@ -37,6 +37,7 @@
 struct change {
 	const struct options *options;
 	const struct expose_request *request;
+	bool lacks_vip;
 	struct expose_plan first; /* its step is PLAN_KEEP if nothing was written */
 	json_object *written;     /* vipd's last answer; NULL: none */
 	json_object *pool;        /* as it is in the end; NULL: it is gone */
@@ -70,6 +71,29 @@ static bool is_overtaken(const struct change *c, const struct expose_plan *plan)
 	       strcmp(plan->old_vip, str_or(c->first.old_vip, "")) != 0;
 }
 
+/* The VIP's whole name; NULL: there is none. *ret_known: vipd has answered. Caller frees. */
+static char *ask_vip(const struct options *o, const char *vip, bool *ret_known)
+{
+	AUTO_FREE char *escaped = client_escape(vip);
+	AUTO_FREE char *url = xasprintf("/v1/pool/vip?q=%s", escaped);
+	json_object *answer = NULL;
+	char *whole;
+
+	*ret_known = client_try(o->socket, "GET", url, &answer) == 0;
+	whole = *ret_known && get(answer, "vip") ? xstrdup(get_text(answer, "vip", "")) : NULL;
+	json_object_put(answer);
+	return whole;
+}
+
+static bool would_break(const struct change *c, const struct expose_plan *plan)
+{
+	bool known;
+	AUTO_FREE char *old =
+		c->lacks_vip && plan->old_vip ? ask_vip(c->options, plan->old_vip, &known) : NULL;
+
+	return old != NULL;
+}
+
 /* Takes the plan if it is the first one that is written. Returns the exit status. */
 static int write_plan(struct change *c, struct expose_plan *plan)
 {
@@ -85,6 +109,12 @@ static int write_plan(struct change *c, struct expose_plan *plan)
 			plan->entrance, plan->old_vip);
 
 		return fail(text);
+	}
+	if (would_break(c, plan)) {
+		tell_lines("%s leads to %s, which exists, so nothing was changed.\nTo change it "
+			   "all the same, unexpose it first.",
+			plan->entrance, disarm(plan->old_vip));
+		return STATUS_FAILED;
 	}
 	if (++c->n_writes > WRITES_MAX)
 		return fail("others keep changing the pool; run the command again");
@@ -262,7 +292,7 @@ static bool wait_for_name(const struct change *c)
 
 static int run_https(const struct options *o, const struct expose_request *r, bool vip_exists)
 {
-	CLEANUP(change_done) struct change c = {o, r};
+	CLEANUP(change_done) struct change c = {o, r, .lacks_vip = !vip_exists};
 	const struct entrance *e = &r->entrance;
 	AUTO_FREE char *url = xasprintf("https://%s%s", e->host, str_or(e->path, ""));
 	AUTO_FREE char *nodes = NULL, *destination = NULL;
@@ -289,6 +319,8 @@ static int run_https(const struct options *o, const struct expose_request *r, bo
 			printf("%s redirects to https://%s.\n", url, e->redirect);
 		else
 			printf("%s leads to %s, and http:// redirects to it.\n", url, e->vip);
+		if (e->options.allow)
+			printf("It is open only to %s.\n", e->options.allow);
 		printf("Public nodes with its certificate: %s\nDNS must point %s to %s\n", nodes,
 			e->host, destination);
 	}
@@ -306,22 +338,14 @@ static const char *value_or(const char *word, const char *option, const char *be
 /* The VIP's whole name. NULL: it is not known; if there is no such VIP, that is told. Caller frees. */
 static char *look_up_vip(const struct options *o, const char *vip)
 {
-	AUTO_FREE char *escaped = client_escape(vip);
-	AUTO_FREE char *url = xasprintf("/v1/pool/vip?q=%s", escaped);
 	nsec_t deadline = now_ns() + SPREAD;
-	char *whole = NULL;
+	bool known;
+	char *whole;
 
-	do {
-		json_object *answer = NULL;
-
-		/* Whatever is wrong with vipd, the next request tells it. */
-		if (client_try(o->socket, "GET", url, &answer) != 0)
-			return NULL;
-		if (get(answer, "vip"))
-			whole = xstrdup(get_text(answer, "vip", ""));
-		json_object_put(answer);
-	} while (!whole && now_ns() < deadline && usleep(INTERVAL_US) == 0);
-	if (!whole)
+	while (!(whole = ask_vip(o, vip, &known)) && known && now_ns() < deadline)
+		usleep(INTERVAL_US);
+	/* Whatever is wrong with vipd, the next request tells it. */
+	if (!whole && known)
 		tell_lines("warning: there is no TCP VIP %s now.\nvipctl vips lists the VIPs, "
 			   "and vipctl offer makes one.",
 			vip);

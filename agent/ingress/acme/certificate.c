@@ -151,6 +151,20 @@ const char *certificate_examine(const char *text, const char *host, struct valid
 	return error;
 }
 
+bool certificate_is_list(const char *text)
+{
+	const gnutls_datum_t datum = {(uint8_t *)text, (unsigned int)strlen(text)};
+	gnutls_x509_crt_t *list;
+	unsigned int n;
+
+	if (gnutls_x509_crt_list_import2(&list, &n, &datum, GNUTLS_X509_FMT_PEM, 0) < 0)
+		return false;
+	for (unsigned int i = 0; i < n; i++)
+		gnutls_x509_crt_deinit(list[i]);
+	gnutls_free(list);
+	return true;
+}
+
 /* ---- accounts ---- */
 
 char *certificate_new_account(void)

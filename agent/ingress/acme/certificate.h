@@ -25,6 +25,8 @@ char *certificate_join(const char *key, const char *chain);
 const char *certificate_read(const char *text, const char *host, struct validity *ret);
 /* The same for one of any size. `host` NULL: its names do not count. */
 const char *certificate_examine(const char *text, const char *host, struct validity *ret);
+/* Whether the text has certificates, with or without a key. */
+bool certificate_is_list(const char *text);
 
 #define AUTHORITY_STRLEN 9
 

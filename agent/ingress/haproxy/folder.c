@@ -150,6 +150,7 @@ char *folder_check_pool(const struct haproxy_settings *settings, const struct po
 	if (!mkdtemp(folder))
 		return xasprintf("%s: %s", folder, strerror(errno));
 	own.folder = folder;
+	own.without_copies = true;
 	r = write_alone(&own, pool);
 	error = r < 0 ? xasprintf("%s: %s", folder, strerror(-r)) : folder_check(&own, folder);
 	maps = xasprintf("%s/maps", folder);

@@ -264,6 +264,12 @@ char *haproxy_site_certificates(const struct haproxy_settings *settings, const s
 	return xasprintf("%s/sites-%s", settings->folder, p->name);
 }
 
+char *haproxy_authority_path(
+	const struct haproxy_settings *settings, const struct pool *p, const char *name)
+{
+	return xasprintf("%s/trusted-%s%s.pem", settings->folder, p->name, strchr(name, '/'));
+}
+
 static void put_bind(FILE *out, const struct haproxy_settings *settings, const struct pool *p,
 	const struct pool_frontend *f)
 {
@@ -280,6 +286,8 @@ static void put_bind(FILE *out, const struct haproxy_settings *settings, const s
 	}
 	if (f->protocol == POOL_HTTPS)
 		fputs(" alpn h2,http/1.1", out);
+	if (f->protocol == POOL_HTTPS && p->has_site_defaults) /* for TLS 1.2 */
+		fputs(" ciphers ECDHE+AESGCM:ECDHE+CHACHA20", out);
 	put_raw(out, f->bind_options);
 	fputc('\n', out);
 }
@@ -542,7 +550,8 @@ static void put_access(FILE *out, const struct pool *p, const struct pool_backen
 {
 	put_allowed_clients(out, p, b);
 	if (b->moved_to)
-		fprintf(out, "\thttp-request redirect code 308 location 'https://%s%%[pathq]'\n",
+		fprintf(out, "\thttp-request wait-for-body time 1s\n" /* else HTTP/2 resets the stream */
+			"\thttp-request redirect code 308 location 'https://%s%%[pathq]'\n",
 			b->moved_to);
 	if (b->redirect_to_https)
 		fprintf(out,
@@ -626,10 +635,23 @@ static bool starts_tls(const struct pool *p, const struct pool_backend *b)
 	return b->protocol == POOL_HTTPS;
 }
 
-static void put_server_options(FILE *out, bool tls, const struct pool_endpoint *e)
+/* Caller frees. */
+static char *tls_options(
+	const struct haproxy_settings *settings, const struct pool *p, const struct pool_backend *b)
 {
-	if (tls)
-		fputs(" ssl verify none", out);
+	AUTO_FREE char *path = NULL;
+
+	if (!starts_tls(p, b))
+		return xstrdup("");
+	if (!b->authority || settings->offline || settings->without_copies)
+		return xstrdup(b->authority ? " ssl ca-file @system-ca" : " ssl verify none");
+	path = haproxy_authority_path(settings, p, b->authority);
+	return xasprintf(" ssl verify required ca-file '%s'", path);
+}
+
+static void put_server_options(FILE *out, const char *tls, const struct pool_endpoint *e)
+{
+	fputs(tls, out);
 	if (e->check->enabled) {
 		fputs(" check", out);
 		put_raw(out, e->check->options);
@@ -650,12 +672,11 @@ static void put_slot(FILE *out, size_t service, size_t number, const struct slot
 }
 
 static void put_service(FILE *out, const struct pool *p, const struct pool_backend *b, size_t i,
-	const struct slots *slots)
+	const struct slots *slots, const char *tls)
 {
 	const struct pool_endpoint *e = b->services[i].endpoint;
 	AUTO_FREE char *name = haproxy_group_name(p, b, i);
 	const struct slot_group *g = slots ? slots_find(slots, name) : NULL;
-	bool tls = starts_tls(p, b);
 
 	for (size_t k = 0; k < (g ? g->n : SLOTS_MIN); k++) {
 		put_slot(out, i, k, g ? &g->slots[k] : NULL);
@@ -665,7 +686,7 @@ static void put_service(FILE *out, const struct pool *p, const struct pool_backe
 
 /* A server that is no task: an address, or a name that HAProxy asks for again and again. */
 static void put_static_server(
-	FILE *out, const struct pool *p, const struct pool_backend *b, size_t i)
+	FILE *out, const struct pool_backend *b, size_t i, const char *tls)
 {
 	const struct pool_endpoint *e = b->services[i].endpoint;
 	struct ip_addr address;
@@ -674,12 +695,13 @@ static void put_static_server(
 	put_endpoint(out, e->address, e->port);
 	if (ip_addr_parse(e->address, &address) < 0)
 		fputs(" resolvers vipd init-addr last,none", out);
-	put_server_options(out, starts_tls(p, b), e);
+	put_server_options(out, tls, e);
 }
 
-static void put_backend(FILE *out, const struct pool *p, const struct pool_backend *b,
-	const struct slots *slots, bool logs_all)
+static void put_backend(FILE *out, const struct haproxy_settings *settings, const struct pool *p,
+	const struct pool_backend *b, const struct slots *slots, bool logs_all)
 {
+	AUTO_FREE char *tls = tls_options(settings, p, b);
 	bool http = pool_is_http((enum pool_protocol)b->protocol);
 
 	if (b->auth)
@@ -703,9 +725,9 @@ static void put_backend(FILE *out, const struct pool *p, const struct pool_backe
 	put_lines(out, b->lines, b->n_lines);
 	for (size_t i = 0; i < b->n_services; i++)
 		if (b->services[i].endpoint->type == POOL_ADDRESS)
-			put_static_server(out, p, b, i);
+			put_static_server(out, b, i, tls);
 		else
-			put_service(out, p, b, i, slots);
+			put_service(out, p, b, i, slots, tls);
 }
 
 /* ---- pools ---- */
@@ -736,7 +758,7 @@ char *haproxy_config_pool(
 		put_frontend(out, settings, pool, &h->frontends[i]);
 	dispatch_put_hop(out, settings, pool);
 	for (size_t i = 0; i < h->n_backends; i++)
-		put_backend(out, pool, &h->backends[i], slots, logs_all);
+		put_backend(out, settings, pool, &h->backends[i], slots, logs_all);
 	fclose(out);
 	return text;
 }

@@ -27,6 +27,7 @@ struct haproxy_settings {
 	/* For the authority HAProxy opens port 80 of all addresses of IPv4 and IPv6 where no pool has it. False: it cannot. */
 	bool can_have_80, can_have_80_of_6;
 	bool offline; /* for a check on a machine without the node's certificates and HAProxy's user */
+	bool without_copies; /* likewise in a folder that lacks those of own_certificates.h */
 };
 /* As the package has them. */
 extern const struct haproxy_settings haproxy_settings_default;
@@ -57,6 +58,10 @@ char *haproxy_map_path(const struct haproxy_settings *settings, const struct poo
 
 /* The folder with the files of the pool's `ownCertificate`s (own_certificates.h); caller frees. */
 char *haproxy_site_certificates(const struct haproxy_settings *settings, const struct pool *pool);
+
+/* The copy of a backend's `authority`; caller frees. */
+char *haproxy_authority_path(
+	const struct haproxy_settings *settings, const struct pool *pool, const char *name);
 
 /* The certificates of a frontend that have no room in its line, as the content of FOLDER/maps/NAME; NULL: there are none. Another
  * content has another name. Caller frees both. */

@@ -16,7 +16,7 @@
 #include "agent/ingress/haproxy/folder.h"
 
 #define SECRET "$SECRETS/"
-#define FILE_MAX 100000 /* bytes */
+#define FILE_MAX 1000000 /* bytes */
 /* One that has less than this part of its life left is about to expire. */
 #define LAST_PART 10
 /* Of each kind, in a report. */
@@ -25,7 +25,11 @@
 /* A file that a pool names. */
 struct own {
 	const char *name; /* with SECRET */
-	bool of_site;     /* a backend's; else a frontend's, which HAProxy reads in place */
+	enum {
+		OWN_LISTED, /* a frontend's, which HAProxy reads in place */
+		OWN_SITE,
+		OWN_AUTHORITY,
+	} kind;
 };
 
 static void add_own(struct own **list, size_t *n, struct own own)
@@ -33,7 +37,7 @@ static void add_own(struct own **list, size_t *n, struct own own)
 	if (!own.name || strncmp(own.name, SECRET, strlen(SECRET)) != 0)
 		return;
 	for (size_t i = 0; i < *n; i++)
-		if ((*list)[i].of_site == own.of_site && strcmp((*list)[i].name, own.name) == 0)
+		if ((*list)[i].kind == own.kind && strcmp((*list)[i].name, own.name) == 0)
 			return;
 	*ARRAY_ADD(*list, *n) = own;
 }
@@ -45,11 +49,13 @@ static struct own *list_own(const struct pool *p, size_t *ret_n)
 	struct own *list = NULL;
 
 	*ret_n = 0;
-	for (size_t i = 0; i < h->n_backends; i++)
-		add_own(&list, ret_n, (struct own){h->backends[i].own_certificate, true});
+	for (size_t i = 0; i < h->n_backends; i++) {
+		add_own(&list, ret_n, (struct own){h->backends[i].own_certificate, OWN_SITE});
+		add_own(&list, ret_n, (struct own){h->backends[i].authority, OWN_AUTHORITY});
+	}
 	for (const struct pool_frontend *f = h->frontends; f < h->frontends + h->n_frontends; f++)
 		for (size_t i = 0; i < f->n_certificates && !f->of_application; i++)
-			add_own(&list, ret_n, (struct own){f->certificates[i], false});
+			add_own(&list, ret_n, (struct own){f->certificates[i], OWN_LISTED});
 	return list;
 }
 
@@ -60,19 +66,17 @@ static char *path_of(const struct haproxy_settings *settings, const struct own *
 	return xasprintf("%s/%s", settings->secrets, own->name + strlen(SECRET));
 }
 
-/* HAProxy reads only the folder of the sites. */
-static char *folder_of(const struct haproxy_settings *settings, const struct pool *p, bool of_site)
-{
-	return of_site ? haproxy_site_certificates(settings, p)
-		       : xasprintf("%s/listed-%s", settings->folder, p->name);
-}
-
 static char *copy_of(
 	const struct haproxy_settings *settings, const struct pool *p, const struct own *own)
 {
-	AUTO_FREE char *folder = folder_of(settings, p, own->of_site);
+	const char *file = own->name + strlen(SECRET);
+	AUTO_FREE char *sites = haproxy_site_certificates(settings, p);
 
-	return xasprintf("%s/%s.pem", folder, own->name + strlen(SECRET));
+	if (own->kind == OWN_AUTHORITY)
+		return haproxy_authority_path(settings, p, own->name);
+	return own->kind == OWN_SITE
+		       ? xasprintf("%s/%s.pem", sites, file)
+		       : xasprintf("%s/listed-%s/%s.pem", settings->folder, p->name, file);
 }
 
 static char *read_text(const char *path, char **ret_error)
@@ -114,7 +118,8 @@ static const char *find_stranger(const struct pool *p, const struct own *own, co
 	struct validity v;
 
 	for (const struct pool_frontend *f = h->frontends; f < h->frontends + h->n_frontends; f++)
-		for (size_t i = 0; own->of_site && pool_ends_tls(f) && i < f->link->n_routes; i++) {
+		for (size_t i = 0;
+			own->kind == OWN_SITE && pool_ends_tls(f) && i < f->link->n_routes; i++) {
 			const struct pool_route *r = &f->link->routes[i];
 			const char *name = pool_find_backend(h, r->backend)->own_certificate;
 
@@ -151,15 +156,29 @@ static bool is_better(const struct pool *p, const struct own *own, const char *n
 	return !flaw || ((!old || old_flaw) && !certificate_examine(new, NULL, &v));
 }
 
+/* HAProxy refuses the whole pool if the copy is missing. The node's own certificate can stand in: it has signed nothing. */
+static char *read_authority(
+	const struct haproxy_settings *settings, const char *path, const char *old)
+{
+	AUTO_FREE char *error = NULL, *new = read_text(path, &error);
+
+	if (new && (strcmp(new, str_or(old, "")) == 0 ? *new != 0 : certificate_is_list(new)))
+		return STEAL(new);
+	return old ? NULL : file_content(settings->certificate);
+}
+
 static void take_one(
 	const struct haproxy_settings *settings, const struct pool *p, const struct own *own)
 {
 	AUTO_FREE char *path = path_of(settings, own), *copy = copy_of(settings, p, own);
-	AUTO_FREE char *error = NULL, *new = read_with_key(path, &error), *old = file_content(copy);
-	AUTO_FREE char *folder = folder_of(settings, p, own->of_site);
+	AUTO_FREE char *error = NULL, *old = file_content(copy);
+	AUTO_FREE char *new = own->kind == OWN_AUTHORITY ? read_authority(settings, path, old)
+							 : read_with_key(path, &error);
+	AUTO_FREE char *folder = xstrndup(copy, (size_t)(strrchr(copy, '/') - copy));
 	AUTO_FREE char *temporary = xasprintf("%s/certificate.new", settings->folder);
 
-	if (new &&strcmp(new, str_or(old, "")) != 0 && is_better(p, own, new, old) &&
+	if (new &&strcmp(new, str_or(old, "")) != 0 &&
+		(own->kind == OWN_AUTHORITY || is_better(p, own, new, old)) &&
 		state_make_folder(folder, 0700) == 0)
 		(void)state_write(copy, temporary, new);
 }
@@ -193,24 +212,13 @@ static bool is_named(const struct haproxy_settings *settings, const struct pool 
 	return found;
 }
 
-static void remove_others(
-	const struct haproxy_settings *settings, const struct pool *const *pools, size_t n)
-{
-	glob_t copies = find_files(settings->folder, "{sites,listed}-*/*.pem", GLOB_BRACE);
-
-	for (size_t i = 0; i < copies.gl_pathc; i++)
-		if (!is_named(settings, pools, n, copies.gl_pathv[i]))
-			(void)unlink(copies.gl_pathv[i]);
-	globfree(&copies);
-}
-
 static bool has_own(const struct haproxy_settings *settings, const struct pool *const *pools,
 	size_t n, const char *file)
 {
 	AUTO_FREE char *host = xstrndup(file, strcspn(file, "_"));
 
 	for (size_t i = 0; i < n; i++) {
-		const struct own own = {pool_site_certificate(pools[i], host), true};
+		const struct own own = {pool_site_certificate(pools[i], host), OWN_SITE};
 		AUTO_FREE char *copy = own.name ? copy_of(settings, pools[i], &own) : NULL;
 		AUTO_FREE char *text = copy ? file_content(copy) : NULL;
 		struct validity v;
@@ -219,6 +227,63 @@ static bool has_own(const struct haproxy_settings *settings, const struct pool *
 			return true;
 	}
 	return false;
+}
+
+static bool has_ordered(const struct haproxy_settings *settings, const char *host)
+{
+	AUTO_FREE char *pattern = xasprintf("%s_*.pem", host);
+	glob_t files = settings->certificates ? find_files(settings->certificates, pattern, 0)
+					      : (glob_t){0};
+	bool found = false;
+
+	for (size_t i = 0; i < files.gl_pathc; i++) {
+		struct validity v;
+		struct origin origin;
+		AUTO_FREE char *name =
+			certificate_file_read(strrchr(files.gl_pathv[i], '/') + 1, &v, &origin);
+
+		found |= name && v.until > time(NULL);
+	}
+	globfree(&files);
+	return found;
+}
+
+/* Whether a host of the pool has no other certificate than this copy, which the pool has named earlier. */
+static bool is_needed(
+	const struct haproxy_settings *settings, const struct pool *p, const char *copy)
+{
+	const struct pool_haproxy *h = p->haproxy;
+	AUTO_FREE char *sites = haproxy_site_certificates(settings, p), *text = file_content(copy);
+	AUTO_FREE char *here = xasprintf("%s%s", sites, strrchr(copy, '/'));
+	struct validity v;
+
+	if (!text || strcmp(here, copy) != 0)
+		return false;
+	for (const struct pool_frontend *f = h->frontends; f < h->frontends + h->n_frontends; f++)
+		for (size_t i = 0; pool_ends_tls(f) && i < f->link->n_routes; i++) {
+			const char *host = f->link->routes[i].host_eq;
+
+			if (host && !certificate_examine(text, host, &v) && v.until > time(NULL) &&
+				!has_own(settings, &p, 1, host) && !has_ordered(settings, host))
+				return true;
+		}
+	return false;
+}
+
+static void remove_others(
+	const struct haproxy_settings *settings, const struct pool *const *pools, size_t n)
+{
+	glob_t copies = find_files(settings->folder, "{sites,listed,trusted}-*/*.pem", GLOB_BRACE);
+
+	for (size_t i = 0; i < copies.gl_pathc; i++) {
+		bool stays = is_named(settings, pools, n, copies.gl_pathv[i]);
+
+		for (size_t k = 0; k < n && !stays; k++)
+			stays = is_needed(settings, pools[k], copies.gl_pathv[i]);
+		if (!stays)
+			(void)unlink(copies.gl_pathv[i]);
+	}
+	globfree(&copies);
 }
 
 /* Moves the authority's certificates whose hosts have their own, or those whose hosts have not. */
@@ -251,27 +316,28 @@ void own_certificates_take(
 
 		for (size_t k = 0; k < n_own; k++) {
 			take_one(settings, pools[i], &list[k]);
-			of_sites |= list[k].of_site;
+			of_sites |= list[k].kind == OWN_SITE;
 		}
 	}
-	remove_others(settings, pools, n);
 	if (settings->certificates)
 		move_ordered(settings, pools, n, false);
+	remove_others(settings, pools, n);
 	if (settings->certificates && of_sites)
 		move_ordered(settings, pools, n, true);
 }
 
 uint64_t own_certificates_checksum(const struct haproxy_settings *settings, const struct pool *p)
 {
-	size_t n;
-	AUTO_FREE struct own *list = list_own(p, &n);
+	AUTO_FREE char *pattern = xasprintf("{sites,listed,trusted}-%s/*.pem", p->name);
+	glob_t copies = find_files(settings->folder, pattern, GLOB_BRACE);
 	uint64_t sum = CHECKSUM_START;
 
-	for (size_t i = 0; i < n; i++) {
-		AUTO_FREE char *copy = copy_of(settings, p, &list[i]), *text = file_content(copy);
+	for (size_t i = 0; i < copies.gl_pathc; i++) {
+		AUTO_FREE char *text = file_content(copies.gl_pathv[i]);
 
 		sum = checksum_add(sum, str_or(text, ""), strlen(str_or(text, "")));
 	}
+	globfree(&copies);
 	return sum;
 }
 
@@ -303,12 +369,25 @@ static void report_file(const struct haproxy_settings *settings, const struct po
 
 	if (text)
 		flaw = find_flaw(p, own, text, &v);
-	if (flaw && !own->of_site && stat(path, &st) == 0 && S_ISDIR(st.st_mode))
+	if (flaw && own->kind == OWN_LISTED && stat(path, &st) == 0 && S_ISDIR(st.st_mode))
 		free(flaw);
 	else if (flaw)
 		add_fault(faults, "unfit", path, flaw);
 	else if (v.until - time(NULL) < (v.until - v.from) / LAST_PART)
 		add_fault(faults, "expiring", path, say_date("it expires at", v.until));
+}
+
+static void report_authority(const struct haproxy_settings *settings, const struct pool *p,
+	const struct own *own, json_object *faults)
+{
+	AUTO_FREE char *path = path_of(settings, own), *copy = copy_of(settings, p, own);
+	char *flaw = NULL;
+	AUTO_FREE char *text = read_text(path, &flaw), *taken = file_content(copy);
+
+	if (text && strcmp(text, str_or(taken, "-")) != 0 && !certificate_is_list(text))
+		flaw = xstrdup("it is no certificate");
+	if (flaw)
+		add_fault(faults, "unfit", path, flaw);
 }
 
 /* In doubt it is. */
@@ -335,7 +414,8 @@ void own_certificates_report(
 	AUTO_FREE struct own *list = list_own(p, &n);
 
 	for (size_t i = 0; i < n; i++)
-		report_file(settings, p, &list[i], faults);
+		(list[i].kind == OWN_AUTHORITY ? report_authority : report_file)(
+			settings, p, &list[i], faults);
 	for (const struct pool_frontend *f = h->frontends; f < h->frontends + h->n_frontends; f++) {
 		bool only_listed = pool_ends_tls(f) && !pool_has_own_certificate(f);
 

@@ -5,13 +5,13 @@
  *
  * vipd keeps a copy of the last good version of each, and the copies are part of HAProxy's structure. So a renewal causes a
  * reload, and half a file does not. HAProxy serves a backend's `ownCertificate` from its copy: a file that one node lacks costs
- * only that site its certificate.
+ * only that site its certificate. The same holds for a backend's `authority`.
  */
 #include <json-c/json.h>
 
 #include "agent/ingress/haproxy/haproxy_config.h"
 
-/* Brings the copies up to date, and removes those of other pools. Also moves an authority's certificates out of HAProxy's sight
+/* Brings the copies up to date, and removes those that no pool names, unless a host has no other certificate. Also moves an authority's certificates out of HAProxy's sight
  * while their hosts have their own, and back. */
 void own_certificates_take(
 	const struct haproxy_settings *settings, const struct pool *const *pools, size_t n);

@@ -462,6 +462,7 @@ static const struct field backend_fields[] = {
 	{"accessLog", FIELD_FLAG, AT(backend, access_log)},
 	{"movedTo", FIELD_TEXT, AT(backend, moved_to), .check = check_lower_host},
 	{"ownCertificate", FIELD_TEXT, AT(backend, own_certificate), .check = check_secret},
+	{"authority", FIELD_TEXT, AT(backend, authority), .check = check_secret},
 	{"servers", FIELD_REFUSED, .why = old_format},
 	{0},
 };
@@ -592,7 +593,7 @@ bool pool_has_site_certificates(const struct pool *p)
 	for (size_t i = 0; i < p->haproxy->n_backends; i++)
 		if (p->haproxy->backends[i].own_certificate)
 			return true;
-	return false;
+	return p->has_site_defaults;
 }
 
 const char *pool_site_certificate(const struct pool *p, const char *host)

@@ -194,6 +194,7 @@ struct pool_backend {
 	const char *moved_to; /* the host to which it redirects all requests; NULL: none */
 	/* "$SECRETS/file", for the host names that lead here; NULL: the frontend's certificates serve them. */
 	const char *own_certificate;
+	const char *authority; /* likewise: who must have signed the servers' certificates; NULL: nobody */
 	size_t n_services;
 	struct pool_service *services;
 };
@@ -275,7 +276,7 @@ bool pool_selects_vips(const struct pool *p);
 bool pool_allows_port(const struct pool *p, int port);
 /* Whether vipctl gives this name to the pools that it writes. */
 bool pool_is_name_of_vipctl(const char *name);
-/* Whether any of its backends has an `own_certificate`. */
+/* Whether any of its backends has an `own_certificate`, or may have had one. */
 bool pool_has_site_certificates(const struct pool *p);
 /* That of a host name, if a backend to which it leads has one; NULL: none has. */
 const char *pool_site_certificate(const struct pool *p, const char *host);
