@@ -206,6 +206,7 @@ class Survey:
     def run(self, **options):
         """Returns the lines. `options` are for the publisher. Two vipds still run afterwards."""
         self.start(options)
+        self.look_at_standby()
         self.change_things()
         self.look()
         self.look_at_http_port()
@@ -349,6 +350,13 @@ class Survey:
         wait_until(in_kernel, "the task has begun")
         self.set_tasks()
         wait_until(lambda: not in_kernel(), "the task has ended", interval=0.01)
+
+    def look_at_standby(self):
+        """Before HAProxy's checks are stuck in its accept queue."""
+        if self.backends(self.publisher, "primary"):
+            wait_until(lambda: any(b["resting"] for b in self.backends(self.publisher, "primary")), "one rests")
+            for command in "backends 10.0.0.11", "vip primary.vip.internal":
+                self.vipctl(self.publisher, command)
 
     def look_at_drains(self):
         def shown():

@@ -21,6 +21,8 @@ LATER = [release for release in RELEASES if release.name != FIRST]
 WITH_MEMORIES = [release for release in RELEASES if "services" in shown(release)]
 # Counters of things that no longer exist.
 MAY_BE_NULL = (".gossip.severed_by_peer number",)
+# Texts of the program that only look like metrics: names in HAProxy's configuration.
+NO_METRICS = {"metric vipd_allowed", "metric vipd_proxy"}
 # The exceptions that docs/reference/compatibility.md names.
 NEW_DEFAULTS = {"masquerade": "auto", "dead_confirm": "15s"}
 
@@ -32,7 +34,7 @@ def each(releases):
 def promised(release):
     return {line.removesuffix(" number") if line.endswith(MAY_BE_NULL) else line
             for line in (release / "offers.txt").read_text().splitlines()
-            if release in LATER or not line.startswith("exit ")}
+            if release in LATER or not line.startswith("exit ")} - NO_METRICS
 
 
 def test_nothing_is_gone(own_cluster):

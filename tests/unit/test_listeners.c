@@ -208,8 +208,8 @@ static void test_opened_for_a_moment(void **state)
 		nsec_t opened = now_ns();
 
 		fd = listening(&loopback4, b.port, 10);
-		run_for(w, 45 * NSEC_PER_MSEC);
-		if (now_ns() < opened + 90 * NSEC_PER_MSEC) /* the machine has not stalled */
+		run_for(w, 30 * NSEC_PER_MSEC);
+		if (now_ns() < opened + 50 * NSEC_PER_MSEC) /* the machine has not stalled */
 			assert_int_equal(state_of(w, &b), LISTENING_NO);
 		close(fd);
 		run_for(w, 60 * NSEC_PER_MSEC);

@@ -38,7 +38,7 @@
 #define AWAIT_SHORTEST (20 * NSEC_PER_MSEC)
 #define AWAIT_LONGEST (200 * NSEC_PER_MSEC)
 /* A port that was closed counts as open after so long. `nginx -t`, which runs before each start, listens for a moment. */
-#define OPEN_AFTER (100 * NSEC_PER_MSEC)
+#define OPEN_AFTER (60 * NSEC_PER_MSEC)
 /* Between two checks of one that listens: for its accept queue, and in case the kernel did not report its end. */
 #define CALM_PAUSE (500 * NSEC_PER_MSEC)
 /* Between two checks of a full accept queue, and until it counts as full. */
