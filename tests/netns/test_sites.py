@@ -86,6 +86,11 @@ def test_redirects_names_and_sizes(sites):
     assert len([line for line in sites.curl("/cookies?n=31").headers if "cookie" in line]) == 31
 
 
+def test_an_upload_by_http2_does_not_wait_for_each_64_kb(sites):
+    said = sites.client.run(["nghttp", "-nv", "-H", f":authority: {SHOP}", f"https://{sites.public.address}/"]).stdout
+    assert "SETTINGS_INITIAL_WINDOW_SIZE(0x04):4194304" in said
+
+
 @pytest.mark.parametrize("method", BOTH)
 def test_the_application_learns_that_its_client_has_left(sites, method):
     for version in "--http1.1", "--http2":

@@ -102,7 +102,7 @@ char *haproxy_config_global(const struct haproxy_settings *settings, const char 
 			 "	noreuseport\n"
 			 "	tune.bufsize 36864\n"
 			 "	tune.http.maxhdr 256\n"
-			 "	tune.h2.initial-window-size 1048576\n"
+			 "	tune.h2.initial-window-size 4194304\n"
 			 ".if version_atleast(2.6)\n"
 			 "	httpclient.ssl.verify none # not used; faster to load\n"
 			 ".endif\n"

@@ -1,0 +1,39 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Pools with the newest HAProxy of Debian. Since 3.3 a frontend must not have the name of a backend."""
+import os
+import re
+import subprocess
+
+import pytest
+import sites as world
+from cluster import Cluster, wait_until
+from public import Public, ask_haproxy
+
+HAPROXY = os.environ.get("VIPD_HAPROXY")
+pytestmark = [pytest.mark.long, pytest.mark.skipif(not HAPROXY, reason="tests/lib/get_program haproxy finds none")]
+
+
+@pytest.fixture(autouse=True)
+def newest(monkeypatch):
+    monkeypatch.setenv("PATH", os.path.dirname(HAPROXY), prepend=os.pathsep)
+    version = re.search(r"version (\d+)\.(\d+)", subprocess.check_output(["haproxy", "-v"], text=True))
+    assert tuple(map(int, version.groups())) >= (3, 3)
+
+
+@pytest.mark.parametrize("mode", ["tcp", "http"])
+def test_an_application_has_its_own_port(mode):
+    with Cluster(nodes=2) as cluster:
+        public = Public(cluster, kernel="none")
+        public.start()
+        cluster.deploy("/own", app_labels={"HAPROXY_GROUP": "external", "HAPROXY_0_PORT": "11000",
+                                           "HAPROXY_0_MODE": mode})
+        wait_until(lambda: "own" in public.get("any", port=11000), "its port is served")
+        assert ":port,FRONTEND" in ask_haproxy(public.folder / "haproxy.sock", "show stat")
+
+
+def test_a_site():
+    with world.started() as sites:
+        assert sites.seen("/", "-d", "order")["app"] == "web"
+        assert sites.curl("/die", "-d", "order").status == 502
+        assert sites.apps["web"].output().count("/die") == 1
+        assert sites.curl("https://other.example.com/").status == 404
