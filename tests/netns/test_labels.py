@@ -73,6 +73,7 @@ def test_protections(public):
     cluster.deploy("/secure", app_labels=labels(PORT=10200, MODE="http", SSL_CERT="/etc/ssl/cert.pem"))
     ask = ["curl", "-sk", f"https://{public.node.address}:10200"]
     wait_until(lambda: "secure" in public.client.run(ask, check=False).stdout, "the port speaks TLS")
+    assert "secure" in public.client.run([*ask, "-X", "OPTIONS", "-i"]).stdout, "it takes the inner hop"
     assert public.get("any", port=10200) == public.get("any", port=10201) == "000"
     assert public.get("guarded.example") == "404"
     assert explains(public, f"http://{public.node.address}:10200/", "speaks only TLS", status=1)

@@ -105,7 +105,7 @@ def test_a_path_leads_to_another_vip_and_may_be_closed(sites):
     sites.expose("web:8080", f"{SHOP}/admin", "--allow=192.0.2.0/24,fd00::/8")
     for method in BOTH:
         for path, app in ("/api", "api"), ("/Api/x?y", "api"), ("/apis", "web"), ("/api/v1.0/x", "web"), (
-                "/api/v1x0", "api"):
+                "/api/v1x0", "api"), ("/api;x/v1.0", "web"), ("/api\\v1.0", "web"):
             seen = sites.seen(path, *method)
             assert (seen["app"], seen["target"]) == (app, path)
         for path in "/admin", "/ADMIN/x", "//admin", "/%61dmin", "/admin;x", "/admin%2Fx", "/admin\\x":
@@ -119,7 +119,7 @@ def test_a_path_leads_to_another_vip_and_may_be_closed(sites):
     assert "stays open only to" in sites.expose("api:8081", f"{SHOP}/admin/v2")
     assert sites.curl("/admin/v2").status == 403
     sites.vipctl("unexpose", f"{SHOP}/admin/v2")
-    assert f"would be open to all, as a part of {SHOP}" in sites.vipctl("unexpose", f"{SHOP}/admin", status=1)
+    assert f"would be open to other clients, as a part of {SHOP}" in sites.vipctl("unexpose", f"{SHOP}/admin", status=1)
     assert "no longer has --allow=" in sites.expose("web:8080", f"{SHOP}/admin", "--allow=all")
     wait_until(lambda: sites.curl("/admin").status == 200, "it is open")
     for path in "/admin", "/api/v1.0", "/api":
@@ -168,19 +168,20 @@ def test_a_trusted_proxy_names_the_client(sites):
 
 def test_a_backend_with_tls_is_verified(sites):
     file = sites.private.dir / "backend.pem"
-    file.write_text("".join(sites.signer.issue("tls.internal")))
+    file.write_text("".join(sites.signer.issue("capture.internal")))
     sites.run_app("tls", 8443, "http", file)
     site = "tls:8443", "tls.example.com"
     assert "needs --backend-tls=NAME" in sites.expose(*site, status=1)
-    assert "typo.pem: No such file" in sites.expose(*site, "--backend-tls=tls.internal", "--backend-ca=typo.pem", status=1)
+    assert "typo.pem: No such file" in sites.expose(*site, "--backend-tls=capture.internal", "--backend-ca=typo.pem", status=1)
     sites.expose("web:8080", "later.example.com")
     assert "the backend does not answer a request" in sites.vipctl("why", "https://tls.example.com", status=1)
     sites.expose(*site, "--backend-tls=other.internal", "--backend-ca=root.pem", status=1)
     assert "GET" not in sites.apps["tls"].output()
-    sites.expose(*site, "--backend-tls=tls.internal", "--backend-ca=/etc/vipd/secrets/root.pem")
+    sites.expose(*site, "--backend-tls=capture.internal", "--backend-ca=/etc/vipd/secrets/root.pem")
     for method in BOTH:
         assert sites.seen("https://tls.example.com/", *method)["app"] == "tls"
     assert "gets status 200" in sites.vipctl("why", "http://tls.example.com")
+    assert ":hop' unless" in (sites.folder / "config/pool-public.cfg").read_text().partition("_443' from")[2]
 
 
 @pytest.mark.parametrize("tls", [False, pytest.param(True, marks=pytest.mark.long)])
@@ -259,6 +260,10 @@ def test_an_own_certificate_is_watched(sites):
     put(host, -2 * DAY, -DAY)
     wait_problem(sites, "certificate-unfit", "it has expired at")
     assert served(sites, host) == good
+    sites.private.run(["openssl", "req", "-x509", "-newkey", "rsa:512", "-nodes", "-subj", f"/CN={host}", "-addext",
+                       f"subjectAltName=DNS:{host}", "-keyout", key_file, "-out", file])
+    wait_problem(sites, "certificate-unfit", "HAProxy refuses it")
+    assert served(sites, host) == good
     renewed = put(host)
     wait_until(lambda: served(sites, host) == renewed, "the new one is served")
     wait_problem(sites, None, "")
@@ -274,8 +279,11 @@ def test_a_slip_leaves_a_site_as_it_is(sites):
     good = served(sites, host)
     assert "nothing was changed" in sites.vipctl("expose", "wbe:8080", "--https", host, status=1)
     assert "keeps --certificate=slip.pem" in sites.vipctl(*expose)
-    sites.vipctl(*expose, "--certificate=silp.pem", status=1)
-    assert served(sites, host) == good
+    assert "nothing was changed" in sites.vipctl("expose", "apii:8081", "--https", f"{host}/api", status=1)
+    (sites.secrets / "old.pem").write_text("".join(sites.signer.issue(host, -2 * DAY, -DAY)))
+    for file in "silp.pem", "old.pem":
+        sites.vipctl(*expose, f"--certificate={file}", status=1)
+        assert served(sites, host) == good
     sites.vipctl(*expose, "--certificate=slip.pem")
 
     sites.vipctl("expose", "api:8081", "--https", f"{host}/api")

@@ -359,6 +359,8 @@ static void plan_name(struct planner *p)
 	old = exposure_find(&k->x, e);
 	if (old && strcmp(entrance_target(old), entrance_target(e)) != 0)
 		note_old(p, old);
+	old = old ? old : find_above(&k->x, e);
+	p->plan.vip_so_far = old && old->vip ? xstrdup(old->vip) : NULL;
 	put_entrance(p, k);
 	settle_own(p, k);
 }
@@ -448,11 +450,12 @@ static void plan_removal(struct planner *p, struct known *k, const struct entran
 		refuse(p, say_foreign(k, what));
 		return;
 	}
-	if (above && e->options.allow && !above->options.allow &&
-		strcmp(entrance_target(above), entrance_target(e)) == 0) {
-		refuse(p, xasprintf("%s would be open to all, as a part of %s.\nIf you want that, "
-				    "expose it with --allow=all first.",
-				  text, heir));
+	if (above && e->options.allow &&
+		strcmp(e->options.allow, str_or(above->options.allow, "")) != 0) {
+		refuse(p, xasprintf("%s would be open to other clients, as a part of %s.\nIf you "
+				    "want that, first expose it with %s and --allow=%s.",
+				  text, heir, entrance_target(above),
+				  str_or(above->options.allow, "all")));
 		return;
 	}
 	if (above)
@@ -540,6 +543,7 @@ void expose_plan_done(struct expose_plan *p)
 	free(p->document);
 	free(p->entrance);
 	free(p->old_vip);
+	free(p->vip_so_far);
 	free(p->remarks);
 	*p = (struct expose_plan){0};
 }

@@ -21,12 +21,13 @@ struct expose_plan {
 	char *refusal; /* not NULL: nothing else counts */
 	enum { PLAN_KEEP, PLAN_WRITE, PLAN_DELETE } step;
 	char *pool;
-	int64_t version; /* that the pool has; 0: it is new */
-	char *document;  /* for PLAN_WRITE */
-	char *entrance;  /* the one that is replaced or removed, as text; NULL: none */
-	char *old_vip;   /* where that has led */
-	char *remarks;   /* lines about options that were kept or dropped; NULL: none */
-	bool is_done;    /* the refusal is what a second run of the command meets */
+	int64_t version;  /* that the pool has; 0: it is new */
+	char *document;   /* for PLAN_WRITE */
+	char *entrance;   /* the one that is replaced or removed, as text; NULL: none */
+	char *old_vip;    /* where that has led */
+	char *vip_so_far; /* where the requests for a name go now; NULL: nowhere */
+	char *remarks;    /* lines about options that were kept or dropped; NULL: none */
+	bool is_done;     /* the refusal is what a second run of the command meets */
 };
 
 /* `pools` is what GET /v1/pools answers. */

@@ -161,7 +161,10 @@ static void add_route(json_object *map, const struct entrance *e)
 
 	fputs("(?i)^", out);
 	for (const char *c = str_or(e->path, ""); *c; c++)
-		fprintf(out, "%s%c", *c == '.' ? "\\" : "", *c);
+		if (*c == '/' && c != e->path) /* as Tomcat or IIS may read it */
+			fputs("(;[^/]*)?[/\\\\]+", out);
+		else
+			fprintf(out, "%s%c", *c == '.' ? "\\" : "", *c);
 	fputs("([/;\\\\]|$)", out);
 	fclose(out);
 	json_object_array_add(map, json_object_new_object());

@@ -99,10 +99,6 @@ void entrance_options_write(const struct entrance_options *o, json_object *backe
 		json_object_object_add(backend, "accessLog", json_object_new_boolean(true));
 	if (o->backend_tls)
 		json_object_object_add(backend, "protocol", json_object_new_string("HTTPS"));
-	/* Each call is a POST, and would otherwise get a connection of its own. */
-	if (o->grpc)
-		json_object_object_add(
-			backend, "miscStrs", json_tokener_parse("[\"http-reuse always\"]"));
 	write_server(o, service_of(backend));
 }
 

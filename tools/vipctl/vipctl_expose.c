@@ -88,8 +88,9 @@ static char *ask_vip(const struct options *o, const char *vip, bool *ret_known)
 static bool would_break(const struct change *c, const struct expose_plan *plan)
 {
 	bool known;
-	AUTO_FREE char *old =
-		c->lacks_vip && plan->old_vip ? ask_vip(c->options, plan->old_vip, &known) : NULL;
+	AUTO_FREE char *old = c->lacks_vip && plan->vip_so_far
+				      ? ask_vip(c->options, plan->vip_so_far, &known)
+				      : NULL;
 
 	return old != NULL;
 }
@@ -111,9 +112,8 @@ static int write_plan(struct change *c, struct expose_plan *plan)
 		return fail(text);
 	}
 	if (would_break(c, plan)) {
-		tell_lines("%s leads to %s, which exists, so nothing was changed.\nTo change it "
-			   "all the same, unexpose it first.",
-			plan->entrance, disarm(plan->old_vip));
+		tell_lines("its requests now go to %s, which exists, so nothing was changed",
+			disarm(plan->vip_so_far));
 		return STATUS_FAILED;
 	}
 	if (++c->n_writes > WRITES_MAX)

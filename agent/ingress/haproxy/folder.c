@@ -160,3 +160,18 @@ char *folder_check_pool(const struct haproxy_settings *settings, const struct po
 	folder_remove(folder);
 	return error;
 }
+
+bool folder_takes_certificate(const struct haproxy_settings *settings, const char *text)
+{
+	AUTO_FREE char *folder = xstrdup("/tmp/vipd-certificate-XXXXXX"), *config = NULL,
+		       *error = NULL;
+
+	if (!mkdtemp(folder))
+		return true;
+	config = xasprintf("listen trial\n\tbind abns@vipd-trial ssl crt %s/trial.pem\n", folder);
+	if (folder_write(folder, "trial.pem", text) == 0 &&
+		folder_write(folder, "trial.cfg", config) == 0)
+		error = folder_check(settings, folder);
+	folder_remove(folder);
+	return !error || !strstr(error, "/trial.");
+}

@@ -14,3 +14,5 @@ void folder_remove(const char *folder);
 /* What HAProxy says against the configuration in this folder, or against this pool alone; NULL: nothing. Caller frees. */
 char *folder_check(const struct haproxy_settings *settings, const char *folder);
 char *folder_check_pool(const struct haproxy_settings *settings, const struct pool *pool);
+/* Whether HAProxy has nothing against this certificate with its key. */
+bool folder_takes_certificate(const struct haproxy_settings *settings, const char *text);

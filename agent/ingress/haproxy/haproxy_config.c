@@ -302,7 +302,7 @@ static void put_redirect(FILE *out, const struct pool *p, const struct pool_fron
 {
 	const struct pool_redirect *r = f->redirect;
 
-	if (f->of_application && f->protocol == POOL_HTTP)
+	if (f->of_application && pool_is_http((enum pool_protocol)f->protocol))
 		fputs("\thttp-request set-var(txn.vipd_own_port) bool(true)\n", out);
 	if (!r)
 		return;

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
+#include <inttypes.h>
 #include <sys/stat.h>
 #include <time.h>
 
@@ -146,14 +147,21 @@ static char *find_flaw(
 	return host ? xasprintf("it is not for %s", host) : NULL;
 }
 
-/* A certificate with a flaw is better than none, but replaces no good one. */
+static bool is_valid_now(const char *text, const char *host)
+{
+	struct validity v;
+
+	return !certificate_examine(text, host, &v) && v.from <= time(NULL) && time(NULL) < v.until;
+}
+
+/* One that lacks a name is better than none for the other names, but replaces no good one. */
 static bool is_better(const struct pool *p, const struct own *own, const char *new, const char *old)
 {
 	struct validity v;
 	AUTO_FREE char *flaw = find_flaw(p, own, new, &v);
 	AUTO_FREE char *old_flaw = old ? find_flaw(p, own, old, &v) : NULL;
 
-	return !flaw || ((!old || old_flaw) && !certificate_examine(new, NULL, &v));
+	return !flaw || ((!old || old_flaw) && is_valid_now(new, NULL));
 }
 
 /* HAProxy refuses the whole pool if the copy is missing. The node's own certificate can stand in: it has signed nothing. */
@@ -167,6 +175,40 @@ static char *read_authority(
 	return old ? NULL : file_content(settings->certificate);
 }
 
+/* It has a checksum of the last version of this file that HAProxy has refused, so that it is asked once. */
+static char *refused_path(const struct haproxy_settings *settings, const struct own *own)
+{
+	return xasprintf("%s/refused-%s", settings->folder, own->name + strlen(SECRET));
+}
+
+static char *checksum_text(const char *text)
+{
+	return xasprintf("%016" PRIx64 "\n", checksum_add(CHECKSUM_START, text, strlen(text)));
+}
+
+static bool was_refused(
+	const struct haproxy_settings *settings, const struct own *own, const char *text)
+{
+	AUTO_FREE char *path = refused_path(settings, own), *noted = file_content(path),
+		       *sum = checksum_text(text);
+
+	return noted && strcmp(noted, sum) == 0;
+}
+
+/* A certificate that HAProxy refuses in a reload would end the whole pool. */
+static bool is_accepted(const struct haproxy_settings *settings, const struct own *own,
+	const char *text, const char *temporary)
+{
+	AUTO_FREE char *path = refused_path(settings, own), *sum = checksum_text(text);
+
+	if (was_refused(settings, own, text))
+		return false;
+	if (folder_takes_certificate(settings, text))
+		return true;
+	(void)state_write(path, temporary, sum);
+	return false;
+}
+
 static void take_one(
 	const struct haproxy_settings *settings, const struct pool *p, const struct own *own)
 {
@@ -178,7 +220,9 @@ static void take_one(
 	AUTO_FREE char *temporary = xasprintf("%s/certificate.new", settings->folder);
 
 	if (new &&strcmp(new, str_or(old, "")) != 0 &&
-		(own->kind == OWN_AUTHORITY || is_better(p, own, new, old)) &&
+		(own->kind == OWN_AUTHORITY ||
+			(is_better(p, own, new, old) &&
+				is_accepted(settings, own, new, temporary))) &&
 		state_make_folder(folder, 0700) == 0)
 		(void)state_write(copy, temporary, new);
 }
@@ -221,9 +265,8 @@ static bool has_own(const struct haproxy_settings *settings, const struct pool *
 		const struct own own = {pool_site_certificate(pools[i], host), OWN_SITE};
 		AUTO_FREE char *copy = own.name ? copy_of(settings, pools[i], &own) : NULL;
 		AUTO_FREE char *text = copy ? file_content(copy) : NULL;
-		struct validity v;
 
-		if (text && !certificate_examine(text, host, &v))
+		if (text && is_valid_now(text, host))
 			return true;
 	}
 	return false;
@@ -255,7 +298,6 @@ static bool is_needed(
 	const struct pool_haproxy *h = p->haproxy;
 	AUTO_FREE char *sites = haproxy_site_certificates(settings, p), *text = file_content(copy);
 	AUTO_FREE char *here = xasprintf("%s%s", sites, strrchr(copy, '/'));
-	struct validity v;
 
 	if (!text || strcmp(here, copy) != 0)
 		return false;
@@ -263,8 +305,8 @@ static bool is_needed(
 		for (size_t i = 0; pool_ends_tls(f) && i < f->link->n_routes; i++) {
 			const char *host = f->link->routes[i].host_eq;
 
-			if (host && !certificate_examine(text, host, &v) && v.until > time(NULL) &&
-				!has_own(settings, &p, 1, host) && !has_ordered(settings, host))
+			if (host && is_valid_now(text, host) && !has_own(settings, &p, 1, host) &&
+				!has_ordered(settings, host))
 				return true;
 		}
 	return false;
@@ -369,6 +411,8 @@ static void report_file(const struct haproxy_settings *settings, const struct po
 
 	if (text)
 		flaw = find_flaw(p, own, text, &v);
+	if (text && !flaw && was_refused(settings, own, text))
+		flaw = xstrdup("HAProxy refuses it; its key or a signature may be too weak");
 	if (flaw && own->kind == OWN_LISTED && stat(path, &st) == 0 && S_ISDIR(st.st_mode))
 		free(flaw);
 	else if (flaw)

@@ -17,6 +17,19 @@ static const char *find_word(const char *text, const char *const *words)
 	return NULL;
 }
 
+/* The names of a server's certificate do not count. `options` may be NULL. */
+static const char *find_in_server(const char *options)
+{
+	AUTO_FREE char *copy = xstrdup(str_or(options, ""));
+	const char *found = NULL, *last = "";
+
+	for (char *rest = copy, *word; !found && (word = strsep(&rest, " ")); last = word)
+		if (strcmp(last, "verifyhost") != 0 && strcmp(last, "check-sni") != 0 &&
+			strncmp(word, "str(", 4) != 0)
+			found = find_word(word, of_backends);
+	return found;
+}
+
 static const char *find_in_backend(const struct pool_backend *b)
 {
 	const struct pool_sticky *sticky = b->rewrite->sticky;
@@ -25,7 +38,7 @@ static const char *find_in_backend(const struct pool_backend *b)
 	for (size_t i = 0; !word && i < b->n_lines; i++)
 		word = find_word(b->lines[i], of_backends);
 	for (size_t i = 0; !word && i < b->n_services; i++)
-		word = find_word(b->services[i].endpoint->options, of_backends);
+		word = find_in_server(b->services[i].endpoint->options);
 	return word;
 }
 
