@@ -633,6 +633,7 @@ void forwarding_done(struct forwarding *f)
 {
 	f->stopping = true;
 	namespaces_free(f->namespaces);
+	half_closed_stop(f->half_closed);
 	reconcile_free(f->reconcile);
 	auditor_free(f->auditor);
 	protection_free(f->protection);

@@ -60,7 +60,7 @@ static void on_looked(struct audit *a)
 {
 	struct half_closed *h = a->userdata;
 
-	if (h->n && a->error != -ECANCELED)
+	if (h->n && h->reconcile)
 		keep_all(h);
 	free(STEAL(h->list));
 	h->n = 0;
@@ -84,6 +84,12 @@ struct half_closed *half_closed_new(
 	*h = (struct half_closed){auditor, reconcile, loop_timer(loop, on_time, h)};
 	timer_at(h->timer, now_ns() + FIRST_LOOK);
 	return h;
+}
+
+void half_closed_stop(struct half_closed *h)
+{
+	if (h)
+		h->reconcile = NULL;
 }
 
 struct half_closed *half_closed_free(struct half_closed *h)

@@ -10,7 +10,8 @@
 
 struct half_closed;
 
-/* Free it after the auditor. */
+/* Stop it before `reconcile` is freed, and free it after the auditor. */
 struct half_closed *half_closed_new(
 	sd_event *loop, struct auditor *auditor, const struct reconcile *reconcile);
+void half_closed_stop(struct half_closed *h);                /* takes NULL */
 struct half_closed *half_closed_free(struct half_closed *h); /* takes NULL; returns NULL */

@@ -375,7 +375,7 @@ static void step_own(struct keeper *k, struct name *n, size_t i)
 	const struct primary_server *s = find_server(&r.view, &id);
 	struct own *own = get_own(k, n, &id, o);
 	const struct vip_backend *b;
-	bool wrote;
+	bool wrote, in_doubt;
 	enum primary_standing standing;
 	struct primary_words words;
 
@@ -391,10 +391,14 @@ static void step_own(struct keeper *k, struct name *n, size_t i)
 		(void)write_record(k, n);
 	}
 	standing = primary_standing(&n->record, &r.view, &id);
+	/* Until it is known to follow, or to be behind. */
+	in_doubt = o->words.astray && !own->watch.behind &&
+		   (own->watch.last.answer == ANSWER_DETACHED ||
+			   own->watch.last.answer == ANSWER_UNSURE);
 	words = (struct primary_words){.behind = own->watch.behind,
 		.astray = primary_is_served(r.outcome.state) && !r.outcome.holder->down &&
-			  primary_may_follow_another(
-				  &own->watch, &n->record, &r.view, s, (uint64_t)time(NULL)),
+			  (in_doubt || primary_may_follow_another(&own->watch, &n->record, &r.view,
+					       s, (uint64_t)time(NULL))),
 		.reign = standing == STANDING_HOLDS ? primary_reign(&n->record) : 0,
 		.replaced = standing >= STANDING_LOST};
 	if (k->heard)

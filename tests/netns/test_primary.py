@@ -175,6 +175,15 @@ def test_the_name_for_reads_avoids_a_barred_primary_and_who_may_follow_it(overla
     old.stop()
     services.start(old)
     services.wait([new], "read.vip.internal:8080", idle=[old, third])
+    (third.dir / "detached").touch()
+    weights = set()
+
+    def is_behind():
+        weights.add(services.backends(new, "read.vip.internal:8080")[third.address])
+        return "does not follow the primary" in vipctl(new, "why", "read:8080")[1]
+    wait_until(is_behind, "the third is known to receive nothing")
+    assert weights == {0}
+    (third.dir / "detached").unlink()
     (old.dir / "primary").unlink()
     services.wait([old, third], "read.vip.internal:8080", idle=[new])
 
