@@ -527,6 +527,16 @@ static void start_asking(struct balancer *b)
 	job_start(b->job);
 }
 
+/* A pool can lead to it by its servers, or through the VIP. */
+static bool has_primary(const struct vip_table *t)
+{
+	for (size_t i = 0; t && i < t->n_vips; i++)
+		for (size_t k = 0; k < t->vips[i].n_backends; k++)
+			if (options_or_none(t->vips[i].backends[k].options)->primary)
+				return true;
+	return false;
+}
+
 static void start_job(struct balancer *b)
 {
 	struct job *j = xcalloc(1, sizeof(*j));
@@ -539,7 +549,7 @@ static void start_job(struct balancer *b)
 	j->serves_address = serves_address(b);
 	j->memory = b->memory;
 	j->tasks = find_tasks(b);
-	watchdog_set_short(b->watchdog, slots_have_primary(j->tasks));
+	watchdog_set_short(b->watchdog, b->n && has_primary(b->table));
 	if (b->acme)
 		j->news = acme_take(b->acme);
 	copy_instances(b, j);

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Requests per second by HTTPS through a site of `vipctl expose`, beside Caddy and a plain HAProxy with the same certificate and
-backend. The three are taken in turns, and a ratio is the median of the rounds' own ratios. Then the memory of both HAProxys,
-with many clients that wait."""
+"""Requests per second by HTTPS through a site of `vipctl expose`, beside Caddy and a plain HAProxy with the same
+certificate and backend. The three are taken in turns, and a ratio is the median of the rounds' own ratios. Then the
+memory of both HAProxys, with many clients that wait."""
 import contextlib
 import os
 import pathlib

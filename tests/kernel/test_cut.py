@@ -103,7 +103,7 @@ def senders(tap):
 
 
 def test_a_client_that_is_still_connecting_gets_no_tickle(cluster, sockets):
-    """It would answer with a reset. If it has just repeated its SYN, IPVS takes that for the end of the new connection."""
+    """It would answer with a reset. If it has just repeated its SYN, IPVS takes that for the new connection's end."""
     node, far = cluster.nodes
     paper = Paper(node.dir / "tasks.json")
     offer(paper, node, far, 7000)

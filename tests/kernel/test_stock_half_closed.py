@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A client that has finished sending waits for a late answer. Where the kernel has NAT, the VIPs are protected by it."""
+"""A client that has finished sending waits for a late answer. Where the kernel has NAT, it protects the VIPs."""
 import re
 import socket
 import time

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A site of `vipctl expose` and the real Caddy stand in front of the same application, and get the same requests. No answer is
-expected here: Caddy gives it. Each kind of request for which they differ has a row in docs/outside/sites.md."""
+"""A site of `vipctl expose` and the real Caddy stand in front of the same application, and get the same requests.
+No answer is expected here: Caddy gives it. Each kind of request for which they differ has a row in
+docs/outside/sites.md."""
 import contextlib
 import json
 import re

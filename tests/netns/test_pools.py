@@ -526,6 +526,7 @@ listen http
 """
 
 
+@pytest.mark.long
 def test_behind_a_load_balancer(pools):
     """One with a TCP check, and one with the pool's health URL. With the latter no request fails when the pool moves from one node to
     another, or needs fewer nodes."""

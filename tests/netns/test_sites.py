@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What a site of `vipctl expose` does with requests, and its options. test_caddy_compared.py has more kinds of request."""
+"""What a site of `vipctl expose` does with requests, and its options. test_caddy_compared.py has more requests."""
 import concurrent.futures
 import json
 import ssl
@@ -20,8 +20,8 @@ BOTH = [[], ["-d", "order"]]  # the second takes the inner hop
 WHOLE = ["--http1.1"]  # by HTTP/2, HAProxy may reset a POST that it refuses
 
 
-@pytest.fixture(scope="module")
-def sites():
+@pytest.fixture(scope="module", name="sites")
+def shop():
     with world.started() as s:
         s.run_app("api", 8081)
         yield s
@@ -166,13 +166,15 @@ def test_a_trusted_proxy_names_the_client(sites):
     assert "--trusted-proxies" not in sites.vipctl("expose")
 
 
+@pytest.mark.long
 def test_a_backend_with_tls_is_verified(sites):
     file = sites.private.dir / "backend.pem"
     file.write_text("".join(sites.signer.issue("capture.internal")))
     sites.run_app("tls", 8443, "http", file)
     site = "tls:8443", "tls.example.com"
     assert "needs --backend-tls=NAME" in sites.expose(*site, status=1)
-    assert "typo.pem: No such file" in sites.expose(*site, "--backend-tls=capture.internal", "--backend-ca=typo.pem", status=1)
+    said = sites.expose(*site, "--backend-tls=capture.internal", "--backend-ca=typo.pem", status=1)
+    assert "typo.pem: No such file" in said
     sites.expose("web:8080", "later.example.com")
     assert "the backend does not answer a request" in sites.vipctl("why", "https://tls.example.com", status=1)
     sites.expose(*site, "--backend-tls=other.internal", "--backend-ca=root.pem", status=1)
@@ -237,6 +239,7 @@ def wait_problem(sites, kind, words):
     wait_until(has, f"the problem is {kind}")
 
 
+@pytest.mark.long
 def test_an_own_certificate_is_watched(sites):
     host, file, key_file = "own.example.org", sites.secrets / "own.pem", sites.secrets / "own.pem.key"
 
@@ -271,6 +274,7 @@ def test_an_own_certificate_is_watched(sites):
     wait_until(lambda: not list(sites.folder.glob("*/own.pem*")), "the copy of its key is gone")
 
 
+@pytest.mark.long
 def test_a_slip_leaves_a_site_as_it_is(sites):
     host = "slip.example.com"
     (sites.secrets / "slip.pem").write_text("".join(sites.signer.issue(host)))
@@ -319,7 +323,8 @@ def test_mistakes_in_the_options(sites):
             ("is no network", *site, "--allow=10.0.0.0/8,office"), ("give networks", *site, "--allow="),
             ("/etc/vipd/secrets on each", *site, "--certificate=/etc/shadow"),
             ("is no name", *site, "--backend-tls=a verify none"), ("needs --backend-tls", *site, "--backend-ca=x"),
-            ("for a TCP port", *site, "--proxy-protocol"), ("only the options", "web:8080", "--on=0.0.0.0:84", "--grpc"),
+            ("for a TCP port", *site, "--proxy-protocol"),
+            ("only the options", "web:8080", "--on=0.0.0.0:84", "--grpc"),
             ("to itself", f"--https={SHOP}", f"--redirect={SHOP}."), ("Usage", *site, "--redirect=a.example.com"),
             ("parts of a path", "web:8080", f"--https={SHOP}/a/../b"),
             ("more than its network", *site, "--allow=10.9.9.9/3"), ("commas", *site, "--allow=::1", "--allow=::2"),

@@ -450,7 +450,7 @@ def hang_beside_a_primary(machine):
     machine.run(f"kill -STOP {before}")
     wait_restarted(machine, before)
     wait_watchdog("6s")
-    machine.run("vipctl unexpose db:5432 && vipctl withdraw db:5432")
+    machine.run("vipctl unexpose 0.0.0.0:5433 && vipctl withdraw db:5432")
     wait_watchdog("30s")
 
 

@@ -19,8 +19,8 @@ const char *const promises_limits[N_LIMITS] = {
 	[LIMIT_NOT_STORED] = "a power cut undoes what a node has neither stored nor told",
 	[LIMIT_BETWEEN_CHECKS] =
 		"a node learns of a restart, a promotion or a demotion only at its next check",
-	[LIMIT_NOT_SEEN_BESIDE] = ("with an arbiter or without the word, a restarted primary is "
-				   "barred only beside the holder"),
+	[LIMIT_NOT_SEEN_BESIDE] =
+		"with an arbiter or no word, a restart is barred only beside the holder",
 	[LIMIT_LOOKS_LIKE_STANDBY] =
 		"without the word, a server that listens and fails looks like a standby",
 	[LIMIT_NOT_SEEN_AS_STANDBY] =

@@ -14,7 +14,8 @@
     /ws          a WebSocket that returns short messages
     all others   tell what has arrived, as JSON
 
-grpc: the service t.Echo, with the methods One, Many, Fail and Die. proxy: a TCP server that tells the client of the PROXY protocol.
+grpc: the service t.Echo, with the methods One, Many, Fail and Die.
+proxy: a TCP server that tells the client of the PROXY protocol.
 """
 import base64
 import hashlib

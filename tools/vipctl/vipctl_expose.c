@@ -355,10 +355,13 @@ static char *look_up_vip(const struct options *o, const char *vip)
 static int expose(const struct options *o, struct expose_request *r)
 {
 	struct entrance *e = &r->entrance;
-	AUTO_FREE char *whole = e->vip ? look_up_vip(o, e->vip) : NULL;
+	AUTO_FREE char *whole = NULL;
 
+	if (!e->vip)
+		return run_https(o, r, true);
+	whole = look_up_vip(o, e->vip);
 	if (e->kind == ENTRANCE_NAME)
-		return run_https(o, r, whole || !e->vip);
+		return run_https(o, r, whole != NULL);
 	/* With --on, HAProxy asks DNS, which knows only whole names. */
 	if (e->kind == ENTRANCE_ON && whole)
 		e->vip = whole;
