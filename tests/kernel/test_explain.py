@@ -176,6 +176,7 @@ def test_a_large_change_is_summed_up(cluster, node):
     assert added()[1] > 0
 
 
+@pytest.mark.long
 def test_many_watchers_and_silent_ones_harm_nobody(cluster, node):
     """Those beyond the bound are refused; one that never reads is dropped; vipctl still gets its answer."""
     def follow():
