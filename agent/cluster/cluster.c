@@ -868,6 +868,7 @@ struct cluster *cluster_new(sd_event *loop, const struct config *config, const s
 	c->config = config;
 	c->node = node;
 	c->liveness = liveness_new(&health);
+	liveness_set_own(c->liveness, node);
 	c->members = members_file_new(path);
 	c->identity_file = state_file_new(&identity_format, identity);
 	c->tick = loop_timer(loop, on_tick, c);

@@ -2,6 +2,7 @@
 #include "agent/cluster/liveness.h"
 
 #include "agent/base/array.h"
+#include "agent/base/node.h"
 
 #define HASH_FUNCTION HASH_FNV
 #include <uthash.h>
@@ -26,6 +27,7 @@ struct liveness {
 	struct known *nodes;
 	struct claim *claims;
 	enum gossip_self self;
+	const struct node *own; /* may be NULL */
 };
 
 struct liveness *liveness_new(const struct health_options *options)
@@ -56,7 +58,12 @@ static void clear(struct liveness *l)
 void liveness_reset(struct liveness *l, const struct health_options *options)
 {
 	clear(l);
-	*l = (struct liveness){.healths = healths_new(options), .self = GOSSIP_SELF_WELL};
+	*l = (struct liveness){.healths = healths_new(options), .self = GOSSIP_SELF_WELL, .own = l->own};
+}
+
+void liveness_set_own(struct liveness *l, const struct node *node)
+{
+	l->own = node;
 }
 
 struct liveness *liveness_free(struct liveness *l)
@@ -134,9 +141,9 @@ static bool judge(
 	for (size_t i = 0; i < node->n_addresses; i++) {
 		const struct ip_addr *address = &node->addresses[i];
 		const struct claim *c = find_claim(l, address);
+		bool is_out = c && is_down(c) && !(l->own && node_owns(l->own, address));
 
-		changed |= healths_report(
-			l->healths, address, c && is_down(c) ? down : HEALTH_REPORT_UP, now);
+		changed |= healths_report(l->healths, address, is_out ? down : HEALTH_REPORT_UP, now);
 	}
 	return changed;
 }

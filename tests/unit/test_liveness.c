@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "agent/base/node.h"
 #include "agent/cluster/liveness.h"
 
 #define S NSEC_PER_SEC
@@ -42,6 +43,22 @@ static enum health health(const struct liveness *l, const struct ip_addr *addres
 		if (ip_addr_cmp(&list[i].agent, address) == 0)
 			return list[i].health;
 	return HEALTH_UP;
+}
+
+/* The others find the former host down whenever this one pauses. */
+static void test_a_former_host_at_the_own_address_takes_nothing_out(void **state)
+{
+	struct ip_addr own = a;
+	const struct node self = {.address = a, .n_own = 1, .own = &own};
+	struct liveness *l = liveness_new(&options);
+
+	liveness_set_own(l, &self);
+	liveness_reset(l, &options);
+	report(l, 1, GOSSIP_STATUS_STALLED, &a, S);
+	report(l, 1, GOSSIP_STATUS_DOWN, &a, 2 * S);
+	assert_int_equal(health(l, &a), HEALTH_UP);
+	assert_int_equal(health(l, &bridge), HEALTH_SILENT);
+	liveness_free(l);
 }
 
 static void test_down_and_back(void **state)
@@ -177,6 +194,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_down_and_back),
+		cmocka_unit_test(test_a_former_host_at_the_own_address_takes_nothing_out),
 		cmocka_unit_test(test_a_retired_node_stays_down_while_its_address_is_used),
 		cmocka_unit_test(test_reset),
 		cmocka_unit_test(test_only_down_counts),
