@@ -34,7 +34,7 @@ __attribute__((format(printf, 1, 2))) char *xasprintf(const char *format, ...);
 /* The content of a file, as text. NULL: see errno. Caller frees. */
 char *file_content(const char *path);
 
-/* Commands in files run as root, so nobody else may write the file or its directory. */
+/* Commands in files run as root, so only root may write the file and its directory. */
 bool only_root_writes(const struct stat *st);
 
 /* Names this boot of the machine; the same text for each call. */

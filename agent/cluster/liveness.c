@@ -2,7 +2,6 @@
 #include "agent/cluster/liveness.h"
 
 #include "agent/base/array.h"
-#include "agent/base/node.h"
 
 #define HASH_FUNCTION HASH_FNV
 #include <uthash.h>

@@ -20,7 +20,6 @@ static inline bool liveness_only_host_answers(enum gossip_status s)
 struct liveness *liveness_new(const struct health_options *options);
 struct liveness *liveness_free(struct liveness *l); /* takes NULL; returns NULL */
 /* This node's addresses are up, whatever becomes of a former host that had them. `node` must outlive `l`. */
-struct node;
 void liveness_set_own(struct liveness *l, const struct node *node);
 /* Forgets everything else, as after liveness_new(). */
 void liveness_reset(struct liveness *l, const struct health_options *options);

@@ -306,7 +306,7 @@ static void hear(struct addresses *a, struct claim *c)
 	} else if (c->n_asked < c->n_needed) {
 		ask(a, c);
 	} else {
-		/* Nobody else has it, so nobody can lose clients. */
+		/* No other machine has it, so an announcement takes no clients away. */
 		c->n_to_send = ANNOUNCEMENTS;
 		hold(a, c);
 		if (c->state == HELD)

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/kernel/half_closed.h"
 
-#include <errno.h>
-
 #include "agent/base/array.h"
 #include "agent/base/loop.h"
 #include "agent/kernel/outgoing.h"

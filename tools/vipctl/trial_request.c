@@ -77,7 +77,7 @@ static enum trial_outcome judge(CURLcode code, long status, const char *body, ch
 	return TRIAL_ANSWERED;
 }
 
-/* By HTTP/1.1 HAProxy answers the first request with 502 where it would let the client try again. The certificate is judged
+/* By HTTP/1.1 HAProxy answers the first request with 502 where it would let the client try again. The certificate is checked
  * elsewhere. */
 enum trial_outcome trial_request_send(const struct trial_request *r, char **ret_text)
 {

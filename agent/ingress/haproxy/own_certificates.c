@@ -164,17 +164,6 @@ static bool is_better(const struct pool *p, const struct own *own, const char *n
 	return !flaw || ((!old || old_flaw) && is_valid_now(new, NULL));
 }
 
-/* HAProxy refuses the whole pool if the copy is missing. The node's own certificate can stand in: it has signed nothing. */
-static char *read_authority(
-	const struct haproxy_settings *settings, const char *path, const char *old)
-{
-	AUTO_FREE char *error = NULL, *new = read_text(path, &error);
-
-	if (new && (strcmp(new, str_or(old, "")) == 0 ? *new != 0 : certificate_is_list(new)))
-		return STEAL(new);
-	return old ? NULL : file_content(settings->certificate);
-}
-
 /* It has a checksum of the last version of this file that HAProxy has refused, so that it is asked once. */
 static char *refused_path(const struct haproxy_settings *settings, const struct own *own)
 {
@@ -209,22 +198,42 @@ static bool is_accepted(const struct haproxy_settings *settings, const struct ow
 	return false;
 }
 
+/* These two give the text that is to replace the copy `old`; NULL: it stays. Caller frees. */
+static char *next_certificate(const struct haproxy_settings *settings, const struct pool *p,
+	const struct own *own, const char *old, const char *temporary)
+{
+	AUTO_FREE char *path = path_of(settings, own), *error = NULL;
+	AUTO_FREE char *text = read_with_key(path, &error);
+
+	if (!text || strcmp(text, str_or(old, "")) == 0 || !is_better(p, own, text, old))
+		return NULL;
+	return is_accepted(settings, own, text, temporary) ? STEAL(text) : NULL;
+}
+
+/* HAProxy refuses the whole pool if the copy is missing. The node's own certificate can stand in: it has signed nothing. */
+static char *next_authority(
+	const struct haproxy_settings *settings, const struct own *own, const char *old)
+{
+	AUTO_FREE char *path = path_of(settings, own), *error = NULL;
+	AUTO_FREE char *text = read_text(path, &error);
+
+	if (text && strcmp(text, str_or(old, "")) != 0 && certificate_is_list(text))
+		return STEAL(text);
+	return old ? NULL : file_content(settings->certificate);
+}
+
 static void take_one(
 	const struct haproxy_settings *settings, const struct pool *p, const struct own *own)
 {
-	AUTO_FREE char *path = path_of(settings, own), *copy = copy_of(settings, p, own);
-	AUTO_FREE char *error = NULL, *old = file_content(copy);
-	AUTO_FREE char *new = own->kind == OWN_AUTHORITY ? read_authority(settings, path, old)
-							 : read_with_key(path, &error);
+	AUTO_FREE char *copy = copy_of(settings, p, own), *old = file_content(copy);
 	AUTO_FREE char *folder = xstrndup(copy, (size_t)(strrchr(copy, '/') - copy));
 	AUTO_FREE char *temporary = xasprintf("%s/certificate.new", settings->folder);
+	AUTO_FREE char *text = own->kind == OWN_AUTHORITY
+				       ? next_authority(settings, own, old)
+				       : next_certificate(settings, p, own, old, temporary);
 
-	if (new &&strcmp(new, str_or(old, "")) != 0 &&
-		(own->kind == OWN_AUTHORITY ||
-			(is_better(p, own, new, old) &&
-				is_accepted(settings, own, new, temporary))) &&
-		state_make_folder(folder, 0700) == 0)
-		(void)state_write(copy, temporary, new);
+	if (text && *text && state_make_folder(folder, 0700) == 0)
+		(void)state_write(copy, temporary, text);
 }
 
 /* ---- the folders ---- */
@@ -257,10 +266,8 @@ static bool is_named(const struct haproxy_settings *settings, const struct pool 
 }
 
 static bool has_own(const struct haproxy_settings *settings, const struct pool *const *pools,
-	size_t n, const char *file)
+	size_t n, const char *host)
 {
-	AUTO_FREE char *host = xstrndup(file, strcspn(file, "_"));
-
 	for (size_t i = 0; i < n; i++) {
 		const struct own own = {pool_site_certificate(pools[i], host), OWN_SITE};
 		AUTO_FREE char *copy = own.name ? copy_of(settings, pools[i], &own) : NULL;
@@ -338,9 +345,10 @@ static void move_ordered(const struct haproxy_settings *settings, const struct p
 
 	for (size_t i = 0; i < files.gl_pathc; i++) {
 		const char *file = strrchr(files.gl_pathv[i], '/') + 1;
+		AUTO_FREE char *host = xstrndup(file, strcspn(file, "_"));
 		AUTO_FREE char *target = xasprintf("%s/%s", to, file);
 
-		if (has_own(settings, pools, n, file) == away && state_make_folder(to, 0700) == 0)
+		if (has_own(settings, pools, n, host) == away && state_make_folder(to, 0700) == 0)
 			(void)rename(files.gl_pathv[i], target);
 	}
 	globfree(&files);
