@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What it takes to move a name with `primary`, and to end its connections. A check passes while its node has a file."""
+import itertools
 import threading
 import time
 
 import pytest
 from cluster import wait_until
 from releases import LAST_VIPD, VIPD_0_2
+from timing import in_time
 from waiting import Sockets, is_reset, wait_reset
 
 VIP, PORT = "1.2.3.1", 7000
@@ -189,15 +191,16 @@ def test_with_any_a_move_ends_the_connections_and_a_return_does_not(cluster, soc
 
 
 class Sampler(threading.Thread):
-    """Reads all kernels round and round. While the name moves, one round may see both servers. Two in a row must not,
-    and no kernel may ever use both."""
+    """Reads all kernels round and round. None may ever use two servers, and all use the same ones in the same order.
+    They may differ only while the news of a move is on its way."""
 
     def __init__(self, group):
         super().__init__(daemon=True)
-        self.group, self.rounds, self.ended = group, [], threading.Event()
+        self.group, self.rounds, self.times, self.ended = group, [], [], threading.Event()
 
     def run(self):
-        while not self.ended.wait(0.05):
+        while not self.ended.wait(0.01):
+            self.times.append(time.monotonic())
             self.rounds.append([self.group.used(n) for n in self.group.cluster.every_node])
 
     def __enter__(self):
@@ -211,10 +214,15 @@ class Sampler(threading.Thread):
             self.assert_one_primary()
 
     def assert_one_primary(self):
-        doubled = [len(set().union(*kernels)) > 1 for kernels in self.rounds]
         assert len(self.rounds) > 20 and all(len(used) <= 1 for kernels in self.rounds for used in kernels)
-        assert not any(map(all, zip(doubled, doubled[1:]))), self.rounds
-        print(f"{len(self.rounds)} rounds, {sum(doubled)} in the middle of a move")
+        orders = [[used for used, _ in itertools.groupby(filter(None, kernel))] for kernel in zip(*self.rounds)]
+        assert all(order == orders[0] for order in orders), orders
+        runs = itertools.groupby(zip(self.times, self.rounds), lambda r: len(set().union(*r[1])) > 1)
+        moves = [list(run) for doubled, run in runs if doubled]
+        assert len(moves) < len(orders[0]), moves
+        for move in moves:
+            took = move[-1][0] - move[0][0]
+            in_time(took, 0.5, f"the kernels differed: {move[0][1]}")
 
 
 @pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
