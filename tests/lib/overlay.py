@@ -37,6 +37,7 @@ PORT = 61420
 BACKEND_PORT = 8080
 OBSERVED = re.compile(r"observed at (\d+\.\d+): (.*)")
 NEIGHBOURS_MIN = 8192
+CRASHES = signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL
 
 # Holds listening sockets in namespaces, and answers with the time just before it opened or closed them.
 # They accept connections and say nothing; those opened by "hang" accept none.
@@ -198,9 +199,20 @@ class OverlayNode:
         return json.loads(body) if status == 200 else None
 
     def ask(self, path):
-        """The same, or None while it does not answer."""
-        with contextlib.suppress(OSError, http.client.HTTPException, ValueError):
+        """The same, or None while it does not answer. A crash or a hang is a failure at once."""
+        try:
             return self.get(path)
+        except TimeoutError:
+            where = pathlib.Path(f"/proc/{self.process.pid}/wchan").read_text()
+            raise Failure(f"vipd on {self} does not answer {path}, and waits in {where}") from None
+        except (OSError, http.client.HTTPException, ValueError):
+            if self.process and -(self.process.poll() or 0) in CRASHES:
+                raise Failure(self.last_words()) from None
+        return None
+
+    def last_words(self):
+        lines = self.log.read_text(errors="replace").splitlines()
+        return f"vipd on {self} has ended with {self.process.returncode}: {' | '.join(lines[-3:])}"
 
     def events(self):
         """All that is kept of what happened there, oldest first."""
@@ -367,6 +379,8 @@ class Overlay:
             n.start(hosts, wait=False, **options)
         for n in nodes or self.nodes:
             n.wait_started()
+            if not n.running:
+                raise Failure(n.last_words())
 
     def up(self, nodes=None, **options):
         """Starts them, and waits until all see all."""
