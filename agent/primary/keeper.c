@@ -18,6 +18,8 @@
 #define INTERVAL (250 * NSEC_PER_MSEC)
 /* While this node offers no primary, all that can be due may take this long. */
 #define IDLE_INTERVAL NSEC_PER_SEC
+/* Three failed checks take less, unless they run out of time. */
+#define SLOW_AFTER (8 * NSEC_PER_SEC)
 /* A record ends when nobody has offered its name for so long. */
 #define RECORD_LIFE (86400 * NSEC_PER_SEC)
 /* Many nodes may have the same news. Each waits up to this for each member, so that mostly one writes it. */
@@ -29,9 +31,10 @@ struct name {
 	struct primary_record record;
 	const struct vip *vips[2]; /* in the table; NULL: it has no more */
 	nsec_t offered_at;
-	nsec_t write_at; /* 0: the document has all that the record has */
-	uint32_t logged; /* the last term that the log has told */
-	bool is_author;  /* this node has changed the record itself */
+	nsec_t shaky_since; /* of the holder; 0: it is not */
+	nsec_t write_at;    /* 0: the document has all that the record has */
+	uint32_t logged;    /* the last term that the log has told */
+	bool is_author;     /* this node has changed the record itself */
 };
 
 /* A server that this node checks. */
@@ -149,6 +152,7 @@ static struct primary_report report_new(const struct keeper *k, const struct nam
 
 	return (struct primary_report){.vip = n ? n->vips[0] : NULL,
 		.record = n ? &n->record : &none,
+		.slow = n && n->shaky_since && now_ns() > n->shaky_since + SLOW_AFTER,
 		.view = {.any = true,
 			.heard = k->heard,
 			.waited = now_ns() >= k->started + PRIMARY_WAIT,
@@ -424,8 +428,13 @@ static void log_holder(struct name *n)
 static void step_name(struct keeper *k, struct name *n)
 {
 	CLEANUP(primary_report_done) struct primary_report r = report_of(k, n);
+	const struct primary_server *holder = r.outcome.holder;
 
 	n->offered_at = now_ns();
+	if (!holder || !holder->shaky || holder->unwatched)
+		n->shaky_since = 0;
+	else if (!n->shaky_since)
+		n->shaky_since = now_ns();
 	if (primary_follow_old(&n->record, &r.view)) {
 		k->changed = true;
 		write_soon(k, n);

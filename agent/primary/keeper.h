@@ -32,6 +32,7 @@ struct primary_report {
 	struct primary_view view;
 	const struct vip_backend **backends; /* one for each server of the view */
 	struct primary_outcome outcome;
+	bool slow; /* the holder's check has been running out of time for a while */
 };
 void primary_report_done(struct primary_report *r);
 

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What it takes to move a name with `primary`, and to end its connections. A check passes while its node has a file."""
 import itertools
+import os
 import threading
 import time
 
@@ -120,6 +121,22 @@ def test_connections_end_only_for_a_successor_or_by_force(cluster, sockets):
     held = group.connect(b)
     cluster.master.vipctl("drain", group.backend(b), "--force")
     wait_reset(held)
+
+
+@pytest.mark.long
+def test_a_slow_primary_keeps_the_name_until_another_is_promoted(cluster, sockets):
+    group = Group(cluster, sockets)
+    a, b = group.a, group.b
+    group.wait_standby(b)
+    os.mkfifo(a.dir / "nobody-writes")
+    (a.dir / "nobody-writes").rename(a.dir / "primary")
+    group.wait_why(f"the check of {group.backend(a)} runs out of time")
+    time.sleep(3)  # more than three checks by now
+    assert "overloaded or hangs" in cluster.master.status()["summary"]
+    held = group.connect(a)
+    group.says(b, True)
+    wait_reset(held)
+    group.wait_used(b)
 
 
 def test_a_server_that_restarts_empty_is_barred(cluster, sockets):

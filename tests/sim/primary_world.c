@@ -224,16 +224,17 @@ static struct primary_attempt run_check(struct world *w, int server)
 {
 	struct host *h = &w->hosts[server];
 	enum answer answer = ask_database(w, server);
-	bool ok = answer == ANSWER_PASSES ||
-		  (answer == ANSWER_UNSURE && h->passed_with == h->db.socket);
+	bool holds = answer == ANSWER_UNSURE && h->passed_with == h->db.socket;
+	bool ok = answer == ANSWER_PASSES || (holds && !h->db.slow);
+	bool slow = holds && h->db.slow && w->mode != MODE_ANY;
 	bool shaky;
 
 	h->check_at = w->now + SECOND;
 	h->db.fails_once = false;
-	h->passed_with = ok ? h->db.socket : 0;
+	h->passed_with = ok || holds ? h->db.socket : 0;
 	h->passed_before |= ok;
-	h->n_failed = ok ? 0 : answer_is_standby(answer) ? CHECK_FAILURES : h->n_failed + 1;
-	shaky = !ok && h->n_failed < CHECK_FAILURES && h->result.passes;
+	h->n_failed = ok ? 0 : answer_is_standby(answer) ? CHECK_FAILURES : h->n_failed + !slow;
+	shaky = slow || (!ok && h->n_failed < CHECK_FAILURES && h->result.passes);
 	if (h->result.run != h->run || h->result.passes != (ok || shaky) ||
 		h->result.shaky != shaky) {
 		h->result = (struct result){h->result.serial + 1, h->run, ok || shaky, shaky};
@@ -410,6 +411,7 @@ static bool apply(struct world *w, const struct event *e)
 		break;
 	case EVENT_FULL:
 		h->db.full = !h->db.full;
+		h->db.slow = e->arg;
 		break;
 	case EVENT_COMMAND:
 		return command(w, e->who, e->arg);

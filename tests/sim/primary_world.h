@@ -42,8 +42,8 @@ enum event_kind {
 	EVENT_RESTART_EMPTY, /* it comes back as a primary, whatever it was */
 	EVENT_RECOVER,       /* it crashes, and listens for a while before it answers */
 	EVENT_FAIL,          /* its check does, once */
-	EVENT_FULL,          /* begins or ends: its check cannot tell */
-	EVENT_COMMAND,       /* an operator names it, on node `arg` */
+	EVENT_FULL,    /* begins or ends: its check cannot tell, or with `arg` runs out of time */
+	EVENT_COMMAND, /* an operator names it, on node `arg` */
 	/* `who` is a node. Each begins or ends. */
 	EVENT_POWER,
 	EVENT_PAUSE,
@@ -83,7 +83,7 @@ struct result {
 
 struct database {
 	bool primary; /* or it will be, when it has started */
-	bool full, fails_once;
+	bool full, slow, fails_once;
 	uint64_t socket; /* 0: its port is closed */
 	int listens_at, answers_at;
 };

@@ -300,8 +300,8 @@ static struct event random_event(unsigned int *seed)
 
 	e.who = rand_r(seed) % (e.kind >= EVENT_POWER && rand_r(seed) % 2 ? N_NODES : N_SERVERS);
 	e.then = rand_r(seed) % (gap + 1);
-	if (e.kind == EVENT_COMMAND)
-		e.arg = rand_r(seed) % N_NODES;
+	if (e.kind == EVENT_COMMAND || e.kind == EVENT_FULL)
+		e.arg = rand_r(seed) % (e.kind == EVENT_FULL ? 2 : N_NODES);
 	if (e.kind == EVENT_SPLIT && rand_r(seed) % 3)
 		e.arg = rand_r(seed) % (1 << (N_NODES - 1));
 	return e;

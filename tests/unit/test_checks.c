@@ -24,7 +24,7 @@ struct world {
 	sd_event_source *io, *client;
 	uint16_t port;
 	const char *answer;
-	bool primary;
+	enum primary primary;
 	uint64_t listener; /* as stored by an earlier vipd */
 	char request[200];
 };
@@ -255,7 +255,7 @@ static void test_a_primary_that_cannot_tell(void **state)
 {
 	struct world *w = *state;
 
-	w->primary = true;
+	w->primary = PRIMARY_ANY;
 	assert_true(passes_after(w, 0));
 	assert_false(passes_after(w, 75)); /* no socket shows that it is the same server */
 	listen(w->server, 5);
@@ -271,10 +271,26 @@ static void test_a_primary_that_cannot_tell(void **state)
 	assert_false(passes_after(w, 75));
 	assert_true(passes_after(w, 0));
 	assert_false(passes_after(w, 76));
-	w->primary = false;
+	w->primary = PRIMARY_NO;
 	assert_true(passes_after(w, 0));
 	assert_int_equal(w->listener, 0);
 	assert_true(passes_after(w, 76)); /* a standby serves reads */
+}
+
+static void test_a_slow_primary_is_only_shaky(void **state)
+{
+	struct world *w = *state;
+
+	w->primary = PRIMARY_YES;
+	listen(w->server, 5);
+	assert_true(passes_after(w, 0));
+	passes_after(w, -1);
+	assert_true(result_of(w).shaky);
+	assert_int_not_equal(result_of(w).state, CHECK_UNHEALTHY);
+	listen_anew(w);
+	passes_after(w, -1);
+	assert_false(result_of(w).shaky);
+	assert_true(is_now(w, CHECK_UNHEALTHY, "timed out"));
 }
 
 /* Also one that has started others. Meanwhile the loop goes on. */
@@ -302,6 +318,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			test_a_new_service_is_unhealthy_at_first, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_primary_that_cannot_tell, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_slow_primary_is_only_shaky, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_an_answer_is_read_to_its_end, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(

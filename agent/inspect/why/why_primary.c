@@ -172,6 +172,15 @@ static struct primary_trouble tell_behind(const struct telling *t)
 	return (struct primary_trouble){0};
 }
 
+static struct primary_trouble tell_slow(const struct telling *t)
+{
+	return (struct primary_trouble){"primary-slow",
+		xasprintf("has a primary that is overloaded or hangs: the check of %s runs out of "
+			  "time. It keeps the name until another server is promoted",
+			t->holder),
+		xstrdup("look at that server and at the load of its host. " PROMOTE)};
+}
+
 static struct primary_trouble tell(const struct telling *t)
 {
 	const struct primary_outcome *o = &t->r->outcome;
@@ -187,7 +196,7 @@ static struct primary_trouble tell(const struct telling *t)
 				 : xstrdup("bring its host back. " PROMOTE)};
 	switch (o->state) {
 	case PRIMARY_SERVED:
-		return tell_behind(t);
+		return t->r->slow ? tell_slow(t) : tell_behind(t);
 	case PRIMARY_DOUBLED:
 		return tell_doubled(t);
 	case PRIMARY_STARTING:

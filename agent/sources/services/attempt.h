@@ -4,6 +4,7 @@
 #include <systemd/sd-event.h>
 
 #include "agent/base/util.h"
+#include "agent/table/options.h"
 #include "ipvs/model.h"
 
 /* An answer that takes longer is none. */
@@ -22,7 +23,8 @@ struct attempt_target {
 	uint16_t port;
 	bool names_port; /* problems say which port was asked */
 	bool elsewhere;  /* the backend is not on this host */
-	bool primary;    /* else a database calls itself a standby only if it can serve reads */
+	/* Without it, a database calls itself a standby only if it can serve reads. */
+	enum primary primary;
 };
 
 /* Exit statuses of a command. curl and the clients of databases end with none of them. */

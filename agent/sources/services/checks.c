@@ -96,6 +96,8 @@ static void take_attempt(struct check *k, const char *problem, bool standby)
 {
 	bool was_shaky = k->result.shaky, news = !k->tried || standby != k->result.standby;
 	uint64_t listener = k->result.listener;
+	bool slow = k->hung && k->target.primary == PRIMARY_YES && listener &&
+		    listener == k->last.socket;
 
 	k->tried = true;
 	if (!problem || !k->hung)
@@ -103,8 +105,9 @@ static void take_attempt(struct check *k, const char *problem, bool standby)
 	if (standby != k->result.standby)
 		k->told = 0; /* the old text would contradict the new answer */
 	k->result.standby = standby;
-	k->n_failed = standby ? FAILURES : problem ? k->n_failed + 1 : 0;
-	k->result.shaky = problem && k->n_failed < FAILURES && k->result.state == CHECK_HEALTHY;
+	k->n_failed = standby ? FAILURES : problem ? k->n_failed + !slow : 0;
+	k->result.shaky =
+		slow || (problem && k->n_failed < FAILURES && k->result.state == CHECK_HEALTHY);
 	if (!k->result.shaky)
 		set_result(k, problem ? CHECK_UNHEALTHY : CHECK_HEALTHY, problem);
 	if (k->result.listener != listener || ((news || k->result.shaky != was_shaky) && k->target.primary))

@@ -8,6 +8,9 @@
  * A primary's command may say that it cannot tell, as when PostgreSQL has no slot for it. That counts as a success if the
  * last attempt that ended in time was one, and the same socket has listened ever since; else as a failure. A server that has been
  * restarted may be a standby now, or empty.
+ *
+ * With `primary = yes` and under the same condition, an attempt that runs out of time makes the service shaky, but never unhealthy:
+ * a promoted server can take over, and until then a slow primary is better than none.
  */
 #include <systemd/sd-event.h>
 
