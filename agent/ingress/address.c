@@ -18,11 +18,11 @@
 #include "agent/ingress/address.h"
 
 #include <stdio.h>
-#include <time.h>
 
 #include "agent/base/array.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
+#include "agent/ingress/first_client.h"
 #include "agent/ingress/provider.h"
 #include "ipvs/lease.h"
 
@@ -73,7 +73,8 @@ struct claim {
 	struct provider_call *call; /* NULL: none runs */
 	nsec_t call_gap;            /* after the last failure; 0: the last call has succeeded */
 	struct address_rivals rivals;
-	uint64_t since; /* addresses_since() */
+	uint64_t since, clients_since; /* addresses_since(), addresses_clients_since() */
+	struct first_client *first; /* NULL: it awaits none */
 	unsigned int n_asked, n_needed, n_answers;
 	unsigned int n_to_send; /* announcements */
 	nsec_t announce_at;
@@ -119,7 +120,8 @@ static void lose(struct addresses *a, struct claim *c)
 	log_warning("ingress: this node no longer has the address %s",
 		ip_addr_format(&c->address, text));
 	c->has = false;
-	c->since = 0;
+	c->since = c->clients_since = 0;
+	c->first = first_client_free(c->first);
 	c->call = provider_call_free(c->call);
 	a->changed(a->userdata);
 }
@@ -153,16 +155,38 @@ static void send_announcement(struct claim *c)
 	c->n_to_send--;
 }
 
-/* Clients come to this node from now on. */
+static void on_news(void *userdata)
+{
+	look_at(userdata, now_ns());
+}
+
+static void note_time(struct addresses *a, uint64_t *time)
+{
+	if (*time)
+		return;
+	*time = wall_us() / 1000;
+	a->changed(a->userdata);
+}
+
+/* A node that is split off announces to nobody. Only the provider's answer, or a client, shows that clients come here now. */
 static void note_announced(struct addresses *a, struct claim *c)
 {
-	struct timespec now;
+	if (!a->command && !c->clients_since && !c->first)
+		c->first = first_client_new(
+			sd_event_source_get_event(a->timer), &c->address, on_news, a);
+	if (!c->first)
+		note_time(a, &c->clients_since);
+	note_time(a, &c->since);
+}
 
-	if (c->since)
+/* While two nodes have the address, a client can stray. */
+static void take_client(struct addresses *a, struct claim *c)
+{
+	if (!c->first || !first_client_has_come(c->first))
 		return;
-	clock_gettime(CLOCK_REALTIME, &now);
-	c->since = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / NSEC_PER_MSEC;
-	a->changed(a->userdata);
+	c->first = first_client_free(c->first);
+	if (!c->rivals.contested)
+		note_time(a, &c->clients_since);
 }
 
 /* When the next announcement may be made; UINT64_MAX: not as things are. */
@@ -171,11 +195,6 @@ static nsec_t announcement_due(const struct claim *c)
 	if (c->rivals.contested || c->call)
 		return UINT64_MAX;
 	return c->announce_at > c->rivals.known_at ? c->announce_at : c->rivals.known_at;
-}
-
-static void on_call(void *userdata)
-{
-	look_at(userdata, now_ns());
 }
 
 static void take_call(struct addresses *a, struct claim *c)
@@ -208,7 +227,7 @@ static void announce(struct addresses *a, struct claim *c)
 	if (a->command) {
 		c->announce_at = UINT64_MAX;
 		c->call = provider_call_new(
-			sd_event_source_get_event(a->timer), a->command, &c->address, on_call, a);
+			sd_event_source_get_event(a->timer), a->command, &c->address, on_news, a);
 		take_call(a, c);
 		return;
 	}
@@ -229,6 +248,7 @@ static void hold(struct addresses *a, struct claim *c)
 		return;
 	}
 	take_call(a, c);
+	take_client(a, c);
 	/* vipd or its host has stood still, so what it knows of the others is old. */
 	if (c->has && now > c->held_at + 2 * PROLONG && c->announce_at < now + ADDRESS_HEARD)
 		c->announce_at = now + ADDRESS_HEARD;
@@ -501,6 +521,7 @@ void addresses_end(struct addresses *a)
 			give_up(a, c);
 		changed |= c->has || c->problem;
 		provider_call_free(c->call);
+		first_client_free(c->first);
 		free(c->problem);
 	}
 	a->n = n;
@@ -528,6 +549,13 @@ uint64_t addresses_since(const struct addresses *a, const struct ip_addr *addres
 	const struct claim *c = find(a, address);
 
 	return c ? c->since : 0;
+}
+
+uint64_t addresses_clients_since(const struct addresses *a, const struct ip_addr *address)
+{
+	const struct claim *c = find(a, address);
+
+	return c ? c->clients_since : 0;
 }
 
 const char *addresses_problem(const struct addresses *a, const struct ip_addr *address)
@@ -569,6 +597,7 @@ struct addresses *addresses_free(struct addresses *a)
 	addresses_keep(a);
 	for (size_t i = 0; i < a->n; i++) {
 		provider_call_free(a->list[i].call);
+		first_client_free(a->list[i].first);
 		free(a->list[i].problem);
 	}
 	free(a->list);

@@ -23,7 +23,7 @@ struct address_rivals {
 };
 
 /* `command`: the setting address_command, which must outlive it.
- * `changed`: this node has got an address or lost one, or addresses_since() or addresses_problem() says something else. */
+ * `changed`: this node has got an address or lost one, or a time or a problem of one has changed. */
 struct addresses *addresses_new(
 	sd_event *loop, const char *command, void (*changed)(void *userdata), void *userdata);
 /* What this node has stays for some seconds, so that a restart changes nothing. Takes NULL; returns NULL. */
@@ -46,5 +46,7 @@ void addresses_drop(struct addresses *a, const struct ip_addr *address);
 bool addresses_has(const struct addresses *a, const struct ip_addr *address);
 /* When this node first announced the address that it has, ms since 1970; 0: it has not yet, or not since vipd started. */
 uint64_t addresses_since(const struct addresses *a, const struct ip_addr *address);
+/* The same for when its first client came there, or the provider sent the address here. */
+uint64_t addresses_clients_since(const struct addresses *a, const struct ip_addr *address);
 /* Why this node does not have an address that it should have, or why its command fails; NULL: no problem. */
 const char *addresses_problem(const struct addresses *a, const struct ip_addr *address);

@@ -138,6 +138,14 @@ static void report_address(const struct balancer *b, const struct ip_addr *addre
 		json_object_object_add(to, keys->error, json_object_new_string(problem));
 }
 
+static uint64_t clients_since(const struct balancer *b, const struct instance *i)
+{
+	uint64_t first = addresses_clients_since(b->addresses, &i->address);
+	uint64_t second = addresses_clients_since(b->addresses, &i->address6);
+
+	return !first || (second && second < first) ? second : first;
+}
+
 static json_object *report_of(const struct balancer *b, const struct instance *i)
 {
 	json_object *o = instance_report(i, runs(b, i));
@@ -151,6 +159,8 @@ static json_object *report_of(const struct balancer *b, const struct instance *i
 	}
 	report_address(b, &i->address, &report_address_keys[0], o);
 	report_address(b, &i->address6, &report_address_keys[1], o);
+	if (addresses_has(b->addresses, &i->address))
+		json_object_object_add(o, "clients_since", json_object_new_uint64(clients_since(b, i)));
 	return o;
 }
 
@@ -257,7 +267,7 @@ static struct place find_place(
 		.remote = p->address.family && !*b->config->address_command &&
 			  !node_is_connected(b->node, &p->address),
 		.holds = holds && !failed,
-		.since = addresses_since(b->addresses, &p->address),
+		.since = i ? clients_since(b, i) : 0,
 		.runs = i && runs(b, i),
 		.failed = failed,
 		.lingers = failed && p->address.family && i->text && !i->leave_at,
@@ -904,6 +914,8 @@ static void set_paths(struct balancer *b)
 	b->settings.master = xasprintf("%s/master.sock", folder);
 	b->settings.certificate = xasprintf("%s/autocert.pem", folder);
 	b->settings.readers = readers_of(b->config);
+	b->settings.max_files =
+		haproxy_max_files((uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE));
 }
 
 /* A node without HAProxy needs none. */

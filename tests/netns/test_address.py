@@ -239,8 +239,12 @@ def serving(cluster, **options):
     return hosts
 
 
-def has_announced(node):
-    return any(i.get("holds_since", "holds" in i) for p in node.api("/v1/pools") for i in p["instances"] if i["address"] == node.address)
+def has_clients(node):
+    return any(i.get("clients_since") for p in node.api("/v1/pools") for i in p["instances"] if i["address"] == node.address)
+
+
+def health_load(pools):
+    return pools.client.load(f"{ADDRESS}:9090", connections=4, rate=200, new=20, path="/_haproxy_health_check")
 
 
 @contextlib.contextmanager
@@ -277,17 +281,39 @@ def test_the_node_that_took_over_keeps_the_address(pools, how, times, seconds):
     pools.wait_serving(2)
     for _ in range(times):
         first = wait_holder(pools)
-        wait_until(lambda: has_announced(first), "the holder has announced the address")
+        load = health_load(pools)
+        wait_until(lambda: has_clients(first), "the holder has seen a client")
+        load.stop()
         with away(pools, first, how):
             wait_answer(pools)
             [second] = set(holders(pools)) - {first}
-            load = pools.client.load(f"{ADDRESS}:9090", connections=4, rate=200, new=20, path="/_haproxy_health_check")
+            load = health_load(pools)
+            wait_until(lambda: has_clients(second), "the next holder has seen a client")
             time.sleep(seconds // 4)
         cluster.wait_members()
         assert wait_holder(pools) == second
         time.sleep(seconds)
         report = load.stop()
         assert report["failures"]["total"] == 0 and holders(pools) == [second], report
+
+
+@pytest.mark.parametrize("seconds", [0, pytest.param(9, marks=pytest.mark.long)])
+def test_a_standby_that_was_split_off_leaves_the_clients_alone(pools, seconds):
+    """It takes the address, because nobody answers for it there. After 10 s it would announce that again."""
+    cluster = pools.cluster
+    cluster.deploy("/web")
+    pools.change("create", pool(cluster, count=2, address=ADDRESS))
+    [standby] = set(pools.wait_serving(2)) - {first := wait_holder(pools)}
+    wait_answer(pools)
+    load = health_load(pools)
+    wait_until(lambda: has_clients(first), "the holder has seen a client")
+    with away(pools, standby, "split"):
+        wait_until(lambda: standby in holders(pools), "the standby takes the address")
+        time.sleep(1 + seconds)
+    cluster.wait_members()
+    assert wait_holder(pools) == first
+    report = load.stop()
+    assert report["failures"]["total"] == 0, report
 
 
 def test_a_removed_address_is_put_back():

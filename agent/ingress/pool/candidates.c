@@ -26,7 +26,7 @@ static void look_again(struct search *s, nsec_t when)
 }
 
 /* A node whose vipd does not come back loses the address soon. The next one runs the pool by then, and waits until nobody
- * answers for the address. It does not give the address up for a report that may be old, unless that node took it later. */
+ * answers for the address. It does not give the address up for a report that may be old, unless that node got clients later. */
 static void judge_address(struct search *s, struct candidate *c, const struct overlay_node *node,
 	const struct node_report *report)
 {
@@ -37,9 +37,9 @@ static void judge_address(struct search *s, struct candidate *c, const struct ov
 
 	c->remote = gone <= now_ns() || !report_is_near(report, &s->pool->address);
 	c->holds = !c->remote && !c->failed && ip_addr_equal(&own.holds, &s->pool->address);
-	c->since = own.holds_since;
+	c->since = own.clients_since;
 	s->place.contested |= c->holds;
-	s->by_rank |= c->holds && !json_object_object_get(own.json, "holds_since");
+	s->by_rank |= c->holds && !json_object_object_get(own.json, "clients_since");
 	if (!c->remote && gone == UINT64_MAX && node->told > s->place.back_at)
 		s->place.back_at = node->told;
 	if (c->holds && self->holds && now_ns() < renewed &&

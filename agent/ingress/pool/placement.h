@@ -11,7 +11,7 @@ struct candidate {
 	uint64_t node;
 	bool remote; /* the pool has an address of its own, and the node is not in its network */
 	bool holds;  /* that address: it keeps it when others join */
-	uint64_t since; /* it holds it, ms since 1970. Of two, the later one has taken over, and has the clients */
+	uint64_t since; /* it has had clients there, ms since 1970. Of two, the later one has taken over */
 	bool runs;   /* the pool already: it keeps it, too */
 	bool failed; /* it tried and could not: a port is taken, for example */
 	bool lingers; /* it has failed, but has an earlier version; candidates.h looks at it */

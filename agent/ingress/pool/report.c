@@ -55,6 +55,7 @@ static void tidy_instance(json_object *instance)
 	keep_all_of_type(json_object_object_get(instance, "closed"), json_type_string);
 	keep_type(instance, "down", json_type_object);
 	keep_all_of_type(json_object_object_get(instance, "down"), json_type_string);
+	keep_type(instance, "clients_since", json_type_int);
 	keep_type(instance, "unfit", json_type_object);
 	keep_all_of_type(json_object_object_get(instance, "unfit"), json_type_string);
 	keep_type(instance, "unchecked", json_type_object);
@@ -109,7 +110,8 @@ struct pool_report pool_report_read(json_object *json)
 {
 	struct pool_report p = {.json = json,
 		.version = (uint64_t)json_object_get_int64(json_object_object_get(json, "version")),
-		.holds_since = json_object_get_uint64(json_object_object_get(json, "holds_since")),
+		.clients_since =
+			json_object_get_uint64(json_object_object_get(json, "clients_since")),
 		.down = json_object_object_get(json, "down"),
 		.error = get_text(json, "error"),
 		.certificates = get_text(json, "certificates")};

@@ -25,8 +25,9 @@
  *
  * "holds" is the pool's own address, if this node has it; "address_error" says why not, if it should, or why its
  * address_command fails. A node with that command has "0.0.0.0/0" and "::/0" among its "networks".
- * "holds_since" is when it first announced it, in ms since 1970; 0: not yet. Releases up to 0.3.0 do not say it.
+ * "holds_since" is when it first announced it, in ms since 1970; 0: not yet.
  * "holds6", "holds6_since" and "address6_error" are the same for the pool's `address6`.
+ * "clients_since" is when the first client came to either address. Releases up to 0.3.0 say none of these times.
  */
 #include <json-c/json.h>
 
@@ -60,7 +61,7 @@ struct pool_report {
 	const char *error, *certificates;
 	json_object *down;    /* NULL: none is */
 	struct ip_addr holds; /* AF_UNSPEC: nothing */
-	uint64_t holds_since;
+	uint64_t clients_since;
 };
 /* `json` may be NULL, and must outlive the result. */
 struct pool_report pool_report_read(json_object *json);

@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/* Notices that another machine sends TCP to an address of this host. After the first packet it costs nothing. */
+#include <systemd/sd-event.h>
+
+#include "ipvs/model.h"
+
+struct first_client;
+
+/* The host must have the address. NULL: the kernel refuses. */
+struct first_client *first_client_new(sd_event *loop, const struct ip_addr *address,
+	void (*seen)(void *userdata), void *userdata);
+bool first_client_has_come(const struct first_client *f);
+struct first_client *first_client_free(struct first_client *f); /* takes NULL; returns NULL */
