@@ -315,11 +315,24 @@ static void test_each_source_speaks_for_its_own(void **state)
 	slots_free(tasks);
 }
 
+static void test_a_small_host_gets_a_small_table_of_files(void **state)
+{
+	struct haproxy_settings settings = haproxy_settings_default;
+	AUTO_FREE char *text = NULL;
+
+	assert_int_equal(haproxy_max_files(UINT64_C(1) << 29), 65536);
+	assert_int_equal(haproxy_max_files(UINT64_C(5) << 30), 0);
+	settings.max_files = haproxy_max_files(UINT64_C(2) << 30);
+	text = haproxy_config_global(&settings, NULL);
+	assert_non_null(strstr(text, "\tfd-hard-limit 131072\n"));
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_a_small_host_gets_a_small_table_of_files),
 		TEST(test_a_memory_adds_and_never_removes),
 		TEST(test_the_table_decides_once_it_has_spoken),
 		TEST(test_a_server_follows_its_host),

@@ -21,6 +21,15 @@ const struct haproxy_settings haproxy_settings_default = {
 	.readers = CONFIG_PRIVATE_NETWORKS(" "),
 };
 
+/* A connection has two files, and with TLS it takes more than 32 kB. systemd allows 2^19 files. */
+unsigned int haproxy_max_files(uint64_t memory)
+{
+	for (unsigned int n = 1 << 16; n < 1 << 19; n *= 2)
+		if (memory / 16384 <= n)
+			return n;
+	return 0;
+}
+
 /* For load balancers in front. */
 #define HEALTH_URL "/_haproxy_health_check"
 
@@ -95,6 +104,9 @@ static const char defaults_text[] = "\n"
  * A buffer holds 32 kB of headers, and what HAProxy adds. With the usual window of 64 kB, an upload by HTTP/2 crawls from afar. */
 char *haproxy_config_global(const struct haproxy_settings *settings, const char *structure)
 {
+	AUTO_FREE char *files =
+		settings->max_files ? xasprintf("\tfd-hard-limit %u\n", settings->max_files) : NULL;
+
 	return xasprintf("global\n"
 			 "%s"
 			 "	log stderr format short daemon\n"
@@ -105,6 +117,7 @@ char *haproxy_config_global(const struct haproxy_settings *settings, const char 
 			 "	tune.h2.initial-window-size 4194304\n"
 			 ".if version_atleast(2.6)\n"
 			 "	httpclient.ssl.verify none # not used; faster to load\n"
+			 "%s"
 			 ".endif\n"
 			 "%s%s%s"
 			 "\n"
@@ -119,7 +132,7 @@ char *haproxy_config_global(const struct haproxy_settings *settings, const char 
 			 "	hold valid 10s\n"
 			 "%s",
 		settings->offline ? "" : "\tuser haproxy\n\tgroup haproxy\n", settings->socket,
-		structure ? "	setenv " HAPROXY_STRUCTURE " " : "", str_or(structure, ""),
+		str_or(files, ""), structure ? "	setenv " HAPROXY_STRUCTURE " " : "", str_or(structure, ""),
 		structure ? "\n" : "", settings->nameserver, settings->nameserver, defaults_text);
 }
 

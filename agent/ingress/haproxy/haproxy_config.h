@@ -26,11 +26,16 @@ struct haproxy_settings {
 	const char *certificates, *challenges;
 	/* For the authority HAProxy opens port 80 of all addresses of IPv4 and IPv6 where no pool has it. False: it cannot. */
 	bool can_have_80, can_have_80_of_6;
+	unsigned int max_files; /* of one process; 0: as many as its unit allows */
 	bool offline; /* for a check on a machine without the node's certificates and HAProxy's user */
 	bool without_copies; /* likewise in a folder that lacks those of own_certificates.h */
 };
 /* As the package has them. */
 extern const struct haproxy_settings haproxy_settings_default;
+
+/* For a host with so many bytes of memory. HAProxy fills a table for all files that it may open, in each process, and takes no
+ * connection while a new one reads that. */
+unsigned int haproxy_max_files(uint64_t memory);
 
 /* A backend of each pool whose only server, "here", is on as long as a load balancer in front should send requests: the
  * health URL looks at it. */
