@@ -117,6 +117,15 @@ class Sites:
         assert answer.status == 200, answer
         return json.loads(answer.body)
 
+    def beside_upload(self, at=None):
+        """The seconds that a GET takes, on a connection of HTTP/2 whose upload the application is not reading yet."""
+        each = ["-s", "--noproxy", "*", "--cacert", self.root, "--connect-to", f"::{(at or self.public).address}:",
+                "-w", "\n%{url} %{time_total}\n"]
+        said = self.client.run(["curl", "--parallel", "--parallel-max", "2", *each, "--data-binary", "@-",
+                                f"https://{SHOP}/busy", "--next", *each, f"https://{SHOP}/slow?n=1",
+                                f"https://{SHOP}/bytes"], input="y" * 20_000_000).stdout
+        return float(said.split(f"{SHOP}/bytes ")[1].split()[0])
+
     def start_caddy(self, node, sites):
         """With its defaults, but for the certificate. `sites` is {host: what follows `reverse_proxy`}."""
         file, wild = node.dir / "Caddyfile", self.secrets / "wild.pem"

@@ -112,9 +112,15 @@ KINDS = {
     "an empty POST": curl("/", "-X", "POST"),
     "a GET with a body": curl("/", "-X", "GET", *POST),
     **{f"a large upload by {v[2:]}": curl("/", v, "--data-binary", "@-", "-H", "Expect:", input=BIG) for v in (H1, H2)},
+    **{f"an upload that the application refuses, by {v[2:]}":
+       lambda p, v=v: p.curl("/refuse", v, "--data-binary", "@-", "-H", "Expect:", input=BIG)[0] for v in (H1, H2)},
+    "an upload that is redirected or refused unread": lambda p: any(
+        p.curl(f"http://{SHOP}/", "--data-binary", "@-", "-H", "Expect:", input=BIG)[0] != 308 for _ in range(30)),
+    "a request beside an upload that waits": lambda p: p.sites.beside_upload(p.node) < 1,
     "a chunked upload": curl("/", H1, "-T", "-", "-H", "Expect:", input=BIG),
-    "an upload after 100 Continue": raw(f"PUT /bytes HTTP/1.1\r\nHOST{CLOSE}Expect: 100-continue\r\n"
-                                        "Content-Length: 1\r\n\r\n", "x", pause=0.3),
+    "an upload after 100 Continue": lambda p: min(  # Caddy's second 100 is a race
+        p.raw(f"PUT /bytes HTTP/1.1\r\nHOST{CLOSE}Expect: 100-continue\r\nContent-Length: 1\r\n\r\n", "x", pause=0.3)
+        for _ in range(5)),
     "a slow upload": raw(f"POST /bytes HTTP/1.1\r\nHOST{CLOSE}Content-Length: 2\r\n\r\na", "b", pause=1),
     **{f"a large download by {v[2:]}": curl("/bytes?n=20000000", v, "-o", "/dev/null") for v in (H1, H2)},
     **{f"status {n} for {'POST' if post else 'GET'}": curl(f"/status?n={n}", *post)

@@ -11,6 +11,8 @@
     /status?n=   with this status
     /cookies?n=  with so many cookies of 1,000 bytes
     /until-close, /trailer, /early, /moved: without a length; with a trailer; after 103; with a redirect
+    /refuse      answers 413 before it reads the body, as nginx does
+    /busy        waits 3 s before it reads the body
     /ws          a WebSocket that returns short messages
     all others   tell what has arrived, as JSON
 
@@ -28,6 +30,7 @@ import socket
 import socketserver
 import ssl
 import sys
+import time
 import urllib.parse
 
 NAME, ADDRESS, PORT, KIND, CERTIFICATE = (sys.argv[1:] + [None] * 2)[:5]
@@ -79,6 +82,14 @@ class Site(http.server.BaseHTTPRequestHandler):
 
     def serve(self):
         url = urllib.parse.urlsplit(self.path)
+        if url.path == "/refuse":
+            self.answer(b"too large", "Connection: close", status=413)
+            self.connection.shutdown(socket.SHUT_WR)
+            self.close_connection = True
+            while self.rfile.read(65536):
+                pass
+            return
+        time.sleep(3 * (url.path == "/busy"))
         body = self.read_body()
         log(f"{self.command} {self.path[:100]}")
         way = getattr(self, "on_" + url.path.strip("/").replace("-", "_"), None)
