@@ -3,6 +3,10 @@
 /*
  * The DNS server: UDP and TCP sockets around dns_message.h. It has its own thread, so that no client waits while the
  * main loop takes a large table. The main loop tells it which names exist, and which addresses are forwarded.
+ *
+ * systemd holds the ports over a restart, so only what the old vipd has taken from them can be lost. A restart closes idle TCP
+ * connections, and loses a look-up by TCP that needs more than another 0.5 s. A crash loses the queries being answered (some
+ * 0.1 ms) and all TCP connections. In the first 4 s, both also lose the look-ups that wait for a name.
  */
 #include "agent/config.h"
 #include "agent/dns/dns_message.h"

@@ -8,6 +8,9 @@
  * dclb.thisdcos.directory, l4lb.thisdcos.global, dclb.thisdcos.global; and for that of services that nodes offer. Each name has at most one A
  * and one AAAA record, and an SRV record for each backend (dns_srv.h); the zone itself SOA and NS, and its server, ns.ZONE,
  * an address.
+ *
+ * ANY gets one record (RFC 8482). SERVFAIL has the reason "Not Ready" (14) for clients with EDNS. An answer by UDP to a public
+ * address is at most 100 bytes longer than the query.
  */
 #include "agent/dns/dns_zone.h"
 

@@ -5,6 +5,9 @@
  * state that the kernel should hold. That has the judge's result already, so a change costs nothing here. Pure.
  *
  * Names are in DNS' form and in lower case.
+ *
+ * A target is the backend's address in hexadecimal; a VIP cannot use such a name. Slow start does not change the weight. If not
+ * all backends fit, each vipd chooses others, and keeps its choice while the backends stay the same.
  */
 #include "ipvs/model.h"
 

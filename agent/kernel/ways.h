@@ -4,6 +4,8 @@
  * Second ways to the backends of a VIP. Linux may give two connections one source port if their destinations differ.
  * If both end at one backend and port, IPVS takes the answers to one for those to the other. This file finds such cases
  * and keeps a list of them; protection.h acts on it. Pure.
+ *
+ * vipd's own checks are no second way: they come from ports below 1024 and odd ones above 63000, which clients do not get.
  */
 #include <stdio.h>
 

@@ -10,7 +10,7 @@ from releases import VIPD_0_1
 
 OPTIONS = ("weight", "backup", "affinity", "host", "zone", "address", "primary")
 VIP = {name: f"1.2.3.{i + 1}:80" for i, name in enumerate(OPTIONS)}
-# Connections through two VIPs to one port of a backend can collide (docs/reference/limits.md).
+# Connections through two VIPs to one port of a backend can collide (docs/ideas/packets.md).
 PORT = {name: 8080 + i for i, name in enumerate(OPTIONS)}
 
 

@@ -241,7 +241,7 @@ def test_a_reload_of_the_firewall_loses_nothing(world, name):
 @pytest.mark.parametrize("case, words", [
     ("protected", None), ("ipv6", "IPv6 cannot"), ("container", "a container"), ("bound", None), ("port", "two ports")])
 def test_what_a_pool_of_200_loses(world, case, words):
-    """The figures of docs/reference/limits.md (pytest -s prints them): 200 open connections, then 200 by a second
+    """The figures of docs/dev/benchmarks.md (pytest -s prints them): 200 open connections, then 200 by a second
     way, with 1,200 source ports. A kernel that stops colliding fails this, and the docs can change."""
     node, port = world.node, world.port
     first, second = (V6, W6) if case == "ipv6" else (V, V if case == "port" else W)

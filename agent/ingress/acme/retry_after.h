@@ -5,6 +5,9 @@
  *
  * A hold has a scope: "*" for all hosts, "a.example.com" for one, or ".example.com" for the first certificates of that
  * domain and the hosts below it; Let's Encrypt does not count renewals for a domain.
+ *
+ * The text of the refusal decides the scope: a domain's certificates, the host name or "this exact set" of names, or else all
+ * hosts.
  */
 #include <stdbool.h>
 #include <stddef.h>

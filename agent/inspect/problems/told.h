@@ -7,6 +7,9 @@
  *	service-file warning 0 1767225600 /etc/vipd/services.d/web.conf
  *
  * SINCE is in s since 1970. OBJECT is the rest of the line, and may be empty. Readers make the sentences. Pure.
+ *
+ * A node tells up to three objects of each kind. They arrive after about 3 s, those about kernel settings and links after 13 s,
+ * and up to 5 s later for each 1,000 nodes.
  */
 #include "agent/inspect/problems/problems.h"
 

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* The steps of doomed.h for callers that may block: visits to containers, and a flush. */
+/*
+ * The steps of doomed.h for callers that may block: visits to containers, and a flush.
+ *
+ * Containers with their own IPVS are changed one after the other, so each waits for the cuts in those before it.
+ */
 #include "agent/kernel/cut/tickler.h"
 #include "ipvs/kernel.h"
 

@@ -1,6 +1,12 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* Finds the connections of destinations that are about to be deleted. */
+/*
+ * Finds the connections of destinations that are about to be deleted.
+ *
+ * A client that is still connecting is not reset: it repeats its SYN, which goes to another backend. For a client in a
+ * container, only connection tracking tells that. The listing misses a half-closed connection if its destination is removed at
+ * once and has no other connection from this node.
+ */
 #include "agent/kernel/cut/doomed.h"
 
 struct listing {

@@ -1,6 +1,11 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* Asks the kernel's connection tracking where a DNAT rule has sent one of vipd's own connections. */
+/*
+ * Asks the kernel's connection tracking where a DNAT rule has sent one of vipd's own connections.
+ *
+ * If the check ends at another address than the runtime has named, vipd believes the check. So it follows a container that has
+ * several networks, or that has restarted while its runtime does not answer.
+ */
 #include "ipvs/model.h"
 
 /* A socket for the questions, or -1. Keep it: closing it waits for whatever other programs do in nftables. */

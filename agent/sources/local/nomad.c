@@ -2,6 +2,10 @@
 /*
  * Nomad has no call for the registrations of one node. So this reads the node's allocations, and then the registrations
  * and check results of each. No query is `stale`: a server that restarts would show its history.
+ *
+ * Nomad reports a check under the service's name without filling in the task's variables. vipd fills in ${NOMAD_TASK_NAME}, and
+ * lets any other variable stand for any text. A check without a result of its own takes the results of the checks with the same
+ * name.
  */
 #include <fnmatch.h>
 #include <inttypes.h>
