@@ -233,6 +233,8 @@ static int flush(const struct config *config)
 		r = reconcile_start_cutting(reconcile, loop);
 	if (r >= 0)
 		r = flush_kernel(reconcile, NULL);
+	if (r >= 0)
+		r = former_flush();
 	if (r >= 0) {
 		what = config->cni_dir;
 		r = flush_namespaces(loop, config, reconcile_tickler(reconcile));

@@ -4,6 +4,8 @@
  * behind the default route. vipd asks the routes for it: a connected socket would need a port, and any user can occupy
  * all of them. If the route is missing, the last address stays as long as a link has it. A node that never had such a
  * route uses its first global address.
+ *
+ * Backends are offered at both addresses. So that of IPv6 comes from the link of IPv4, which may be the only private one.
  */
 #include "agent/base/node.h"
 
@@ -22,6 +24,7 @@
 #include "agent/base/array.h"
 #include "agent/base/log.h"
 #include "agent/base/sockaddr.h"
+#include "ipvs/fib.h"
 
 /* TEST-NET-1 (RFC 5737) and the documentation prefix (RFC 3849): never on a link of ours. */
 static const struct ip_addr far4 = {AF_INET, {192, 0, 2, 1}};
@@ -30,12 +33,20 @@ static const struct ip_addr far6 = {AF_INET6, {0x20, 0x01, 0x0d, 0xb8, [15] = 1}
 bool node_is_usable(const struct ip_addr *a)
 {
 	if (a->family == AF_INET)
-		return a->bytes[0] != 0 && a->bytes[0] != 127 &&
+		return a->bytes[0] != 0 && a->bytes[0] != 127 && a->bytes[0] >> 4 != 14 &&
 		       !(a->bytes[0] == 169 && a->bytes[1] == 254);
-	if (a->family == AF_INET6) /* not ::, ::1, link-local */
-		return (a->bytes[0] || a->bytes[1]) &&
+	if (a->family == AF_INET6) /* not ::, ::1, multicast, link-local */
+		return (a->bytes[0] || a->bytes[1]) && a->bytes[0] != 0xff &&
 		       !(a->bytes[0] == 0xfe && (a->bytes[1] & 0xc0) == 0x80);
 	return false;
+}
+
+bool node_is_private(const struct ip_addr *a)
+{
+	static const struct prefix ranges[] = {{{AF_INET, {10}}, 8}, {{AF_INET, {172, 16}}, 12},
+		{{AF_INET, {192, 168}}, 16}, {{AF_INET, {100, 64}}, 10}, {{AF_INET6, {0xfc}}, 7}};
+
+	return prefixes_cover(ranges, ARRAY_SIZE(ranges), a);
 }
 
 /* The longest answer about one route takes some 200 bytes. */
@@ -148,15 +159,14 @@ static uint16_t read_mtu(const char name[static IF_NAMESIZE])
 static void read_links(struct node *n, const struct ifaddrs *list)
 {
 	struct hardware_address hardware;
-	char name[IF_NAMESIZE] = "";
 
-	find_link(list, node_main_address(n), name);
-	n->mtu = read_mtu(name);
+	find_link(list, node_main_address(n), n->link);
+	n->mtu = read_mtu(n->link);
 	for (const struct ifaddrs *i = list; i; i = i->ifa_next) {
 		if (!read_hardware(i, &hardware))
 			continue;
 		*ARRAY_ADD(n->links, n->n_links) = hardware;
-		if (strcmp(i->ifa_name, name) == 0)
+		if (strcmp(i->ifa_name, n->link) == 0)
 			n->hardware = hardware;
 	}
 }
@@ -257,6 +267,40 @@ static struct ip_addr choose(const struct node *n, const struct ip_addr *fixed,
 	return a.family ? a : first_own(n, far->family);
 }
 
+/* The first of these that the link has: `wanted`; `before`; one with a network, which a pool's address lacks; any. */
+static struct ip_addr choose_on_link(const struct node *n, const struct ifaddrs *list,
+	const struct ip_addr *wanted, const struct ip_addr *before)
+{
+	struct ip_addr best = {0};
+	int best_rank = 0;
+
+	for (const struct ifaddrs *i = list; i; i = i->ifa_next) {
+		struct ip_addr a = i->ifa_addr ? sockaddr_address(i->ifa_addr) : (struct ip_addr){0};
+		int rank = ip_addr_equal(&a, wanted)   ? 4
+			   : ip_addr_equal(&a, before) ? 3
+						       : 1 + node_is_connected(n, &a);
+
+		if (a.family == AF_INET6 && node_is_usable(&a) && rank > best_rank &&
+			strcmp(i->ifa_name, n->link) == 0) {
+			best = a;
+			best_rank = rank;
+		}
+	}
+	return best;
+}
+
+static void note_route(void *userdata, const struct fib_route *route)
+{
+	struct node *n = userdata;
+	const struct prefix p = {route->network, route->length};
+
+	/* A VPN takes all traffic by two routes of one bit. */
+	if (p.length >= 8 &&
+		(prefix_covers(&p, node_main_address(n)) ||
+			(route->direct && route->link == (int)if_nametoindex(n->link))))
+		*ARRAY_ADD(n->routed, n->n_routed) = p;
+}
+
 static bool is_hint(const struct node_hints *hints, const struct ip_addr *a)
 {
 	for (size_t i = 0; i < hints->n_toward; i++)
@@ -269,6 +313,11 @@ static bool is_hint(const struct node_hints *hints, const struct ip_addr *a)
 static enum node_choice weaken(enum node_choice choice, bool same_cluster)
 {
 	return choice == NODE_CLUSTER_ROUTE && !same_cluster ? NODE_DEFAULT_ROUTE : choice;
+}
+
+static bool are_same(const struct prefix *a, size_t n_a, const struct prefix *b, size_t n_b)
+{
+	return n_a == n_b && (!n_a || memcmp(a, b, n_a * sizeof(*a)) == 0);
 }
 
 int node_update(struct node *n, const struct node_hints *hints)
@@ -286,6 +335,10 @@ int node_update(struct node *n, const struct node_hints *hints)
 	fresh.address = choose(&fresh, &hints->fixed, &far4, &n->address, &fresh.choice);
 	fresh.address6 = choose(&fresh, &hints->fixed6, &far6, &n->address6, &fresh.choice6);
 	read_links(&fresh, list);
+	if (fresh.address.family && !hints->fixed6.family && fresh.toward.family != AF_INET6)
+		fresh.address6 = choose_on_link(&fresh, list, &fresh.address6, &n->address6);
+	if (*fresh.link && !node_is_connected(&fresh, node_main_address(&fresh)))
+		(void)fib_each_network(node_main_address(&fresh)->family, note_route, &fresh);
 	freeifaddrs(list);
 	if (hints->mtu)
 		fresh.mtu = hints->mtu;
@@ -293,8 +346,8 @@ int node_update(struct node *n, const struct node_hints *hints)
 	    ip_addr_cmp(&fresh.address, &n->address) ||
 	    ip_addr_cmp(&fresh.address6, &n->address6) ||
 	    (n->n_own && memcmp(fresh.own, n->own, n->n_own * sizeof(*n->own))) ||
-	    fresh.n_subnets != n->n_subnets ||
-	    (n->n_subnets && memcmp(fresh.subnets, n->subnets, n->n_subnets * sizeof(*n->subnets)));
+	    !are_same(fresh.subnets, fresh.n_subnets, n->subnets, n->n_subnets) ||
+	    !are_same(fresh.routed, fresh.n_routed, n->routed, n->n_routed);
 	node_done(n);
 	*n = fresh;
 	return r;
@@ -322,10 +375,12 @@ bool node_owns(const struct node *n, const struct ip_addr *address)
 
 bool node_is_connected(const struct node *n, const struct ip_addr *address)
 {
-	for (size_t i = 0; i < n->n_subnets; i++)
-		if (prefix_covers(&n->subnets[i], address))
-			return true;
-	return false;
+	return prefixes_cover(n->subnets, n->n_subnets, address);
+}
+
+bool node_is_neighbour(const struct node *n, const struct ip_addr *address)
+{
+	return node_is_connected(n, address) || prefixes_cover(n->routed, n->n_routed, address);
 }
 
 bool node_has_link(const struct node *n, const struct hardware_address *hardware)
@@ -341,5 +396,6 @@ void node_done(struct node *n)
 	free(n->links);
 	free(n->own);
 	free(n->subnets);
+	free(n->routed);
 	*n = (struct node){0};
 }

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /* This node's own addresses, and the source of its connections to VIPs. */
+#include <net/if.h>
+
 #include "agent/base/prefix.h"
 
 /* The kernel cuts a route's MTU down to this. */
@@ -23,6 +25,7 @@ struct node {
 	enum node_choice choice, choice6;
 	/* The first host of the cluster that a route leads to, and that route's source; AF_UNSPEC: none. */
 	struct ip_addr toward, toward_source;
+	char link[IF_NAMESIZE];           /* that has the main address; "": none */
 	struct hardware_address hardware; /* of the main address's link; zeros: it has none */
 	uint16_t
 		mtu; /* for connections to VIPs: configured, or that of the same link; 0: there is none */
@@ -32,6 +35,8 @@ struct node {
 	struct ip_addr *own; /* all addresses of all links; sorted */
 	size_t n_subnets;
 	struct prefix *subnets; /* networks that links are connected to; no loopback */
+	size_t n_routed;
+	struct prefix *routed; /* where the main address has no network: what the routes say of its link's */
 };
 
 /* The one by which people know the node: IPv4 if it has any. */
@@ -54,6 +59,10 @@ int node_update(struct node *n, const struct node_hints *hints);
 int node_refresh(struct node *n, const struct node_hints *hints);
 /* True if a link is connected to a network that this address is in. */
 bool node_is_connected(const struct node *n, const struct ip_addr *address);
+/* The same, or the node has a /32 in that network, and reaches it by a route. */
+bool node_is_neighbour(const struct node *n, const struct ip_addr *address);
+/* Whether the internet cannot route it: RFC 1918, 6598 and 4193. */
+bool node_is_private(const struct ip_addr *address);
 /* Whether other nodes can use this address: not loopback, link-local or unspecified. */
 bool node_is_usable(const struct ip_addr *address);
 

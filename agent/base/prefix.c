@@ -53,3 +53,11 @@ bool prefix_covers(const struct prefix *p, const struct ip_addr *a)
 	return whole == ip_addr_len(a->family) ||
 	       ((a->bytes[whole] ^ p->address.bytes[whole]) & mask) == 0;
 }
+
+bool prefixes_cover(const struct prefix *list, size_t n, const struct ip_addr *a)
+{
+	for (size_t i = 0; i < n; i++)
+		if (prefix_covers(&list[i], a))
+			return true;
+	return false;
+}

@@ -13,3 +13,4 @@ int prefix_parse(const char *text, struct prefix *ret);
 #define PREFIX_STRLEN (IP_ADDR_STRLEN + 4)
 const char *prefix_format(const struct prefix *p, char buf[static PREFIX_STRLEN]);
 bool prefix_covers(const struct prefix *p, const struct ip_addr *a);
+bool prefixes_cover(const struct prefix *list, size_t n, const struct ip_addr *a);

@@ -695,10 +695,7 @@ static bool is_private(const struct ip_addr *a)
 		{{AF_INET6, {0xfe, 0x80}}, 10},
 	};
 
-	for (size_t i = 0; i < ARRAY_SIZE(ranges); i++)
-		if (prefix_covers(&ranges[i], a))
-			return true;
-	return false;
+	return prefixes_cover(ranges, ARRAY_SIZE(ranges), a);
 }
 
 size_t dns_answer(const struct dns_source *source, const uint8_t *query, size_t n_query,

@@ -31,14 +31,6 @@ static void must(int r)
 		abort(); /* out of memory, as everywhere in agent/ */
 }
 
-static bool is_allowed(const struct desired_input *in, const struct ip_addr *a)
-{
-	for (size_t i = 0; i < in->n_allowed; i++)
-		if (prefix_covers(&in->allowed[i], a))
-			return true;
-	return false;
-}
-
 /* The reason if all backends are refused. */
 static enum refusal refused_to_all(const struct vip *vip)
 {
@@ -57,7 +49,7 @@ static enum refusal admit(const struct desired_input *in, const struct vip *vip)
 	if (node_owns(in->node, a) || addresses_have(in->masters, in->n_masters, a) ||
 		addresses_have(in->table->agents, in->table->n_agents, a))
 		return REFUSAL_OWN_ADDRESS;
-	if (node_is_connected(in->node, a) && !is_allowed(in, a))
+	if (node_is_neighbour(in->node, a) && !prefixes_cover(in->allowed, in->n_allowed, a))
 		return REFUSAL_SUBNET;
 	return refused_to_all(vip);
 }
@@ -254,6 +246,7 @@ static void note_circumstances(struct desired *d, const struct desired_input *in
 	note(d, &in->node->address6, sizeof(in->node->address6));
 	note_list(d, in->node->own, in->node->n_own, sizeof(*in->node->own));
 	note_list(d, in->node->subnets, in->node->n_subnets, sizeof(*in->node->subnets));
+	note_list(d, in->node->routed, in->node->n_routed, sizeof(*in->node->routed));
 	note_list(d, in->masters, in->n_masters, sizeof(*in->masters));
 	note_agents(d, in->table);
 	note_near(d, &in->table->zones, in->node);

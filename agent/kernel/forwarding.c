@@ -387,12 +387,25 @@ static void on_protection(void *userdata)
 		forwarding_update(f, CAUSE_AUDIT, now_ns());
 }
 
+static bool is_real(void *userdata, const struct ip_addr *address)
+{
+	const struct forwarding *f = userdata;
+	size_t n;
+	AUTO_FREE struct ip_addr *masters = f->handler.reserved(f->handler.userdata, &n);
+
+	return node_owns(f->node, address) || node_is_neighbour(f->node, address) ||
+	       addresses_have(masters, n, address) ||
+	       (f->table && addresses_have(f->table->agents, f->table->n_agents, address));
+}
+
 static void before_steps(void *userdata, const struct step *steps, size_t n_steps)
 {
 	struct forwarding *f = userdata;
 
 	if (f->ruleset)
 		ruleset_prepare(f->ruleset, steps, n_steps);
+	if (!f->config->observe && !f->paused)
+		former_note(&f->former, steps, n_steps);
 }
 
 static void on_step(void *userdata, const struct step *step, int error, bool repair)
@@ -436,6 +449,8 @@ void forwarding_audit(struct forwarding *f)
 		protection_audit(f->protection, f->table);
 	if (f->namespaces)
 		namespaces_rescan(f->namespaces);
+	if (!f->config->observe)
+		former_sweep(&f->former);
 }
 
 void forwarding_resume(struct forwarding *f)
@@ -473,12 +488,15 @@ int flush_kernel(struct reconcile *reconcile, struct ruleset *ruleset)
 
 int forwarding_flush(struct forwarding *f)
 {
+	int r;
+
 	log_notice("flush: removing everything that vipd made from the kernel");
 	f->paused = true;
 	f->inherited = kernel_state_free(f->inherited);
 	if (f->namespaces)
 		namespaces_flush(f->namespaces);
-	return flush_kernel(f->reconcile, f->ruleset);
+	r = flush_kernel(f->reconcile, f->ruleset);
+	return r < 0 || f->config->observe ? r : former_flush();
 }
 
 bool forwarding_evict(struct forwarding *f, const struct ip_addr *address)
@@ -568,6 +586,7 @@ int forwarding_init(struct forwarding *f, sd_event *loop, const struct config *c
 		.cluster = cluster,
 		.checker = checker,
 		.handler = *handler,
+		.former = {is_real, f},
 		.drains = drains_new(),
 		.drains_file = state_file_new(&drains_format, path),
 		.ramps = ramps_new()};

@@ -8,6 +8,7 @@
 #include "agent/kernel/cause.h"
 #include "agent/kernel/containers/namespaces.h"
 #include "agent/kernel/desired.h"
+#include "agent/kernel/former.h"
 #include "agent/kernel/lingering.h"
 #include "agent/kernel/protection.h"
 #include "agent/kernel/reconcile.h"
@@ -39,6 +40,7 @@ struct forwarding {
 	struct kernel_state *inherited; /* leftovers.h; NULL: nothing */
 	struct lingering *lingering;
 	struct state_file *names_file;
+	struct former former;
 	uint64_t n_expiries; /* how often VIPs have stopped lingering without a new table */
 	struct desired *desired;
 	struct families families;

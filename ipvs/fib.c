@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "fib.h"
+
+#include "batch.h"
+#include "route.h"
+
+#include <errno.h>
+#include <libmnl/libmnl.h>
+#include <linux/rtnetlink.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+/* Commands in one send. */
+#define BATCH 512
+
+/* What is asked for, or changed. */
+struct kind {
+	uint8_t table, type, protocol; /* protocol 0: any */
+};
+static const struct kind networks = {RT_TABLE_MAIN, RTN_UNICAST};
+static const struct kind barriers = {RT_TABLE_LOCAL, RTN_UNREACHABLE, RTPROT_VIPD};
+
+static int open_batch(struct batch *b)
+{
+	int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE), on = 1, r;
+
+	if (fd < 0)
+		return -errno;
+	/* Since Linux 4.20 the kernel then filters a dump itself. */
+	(void)setsockopt(fd, SOL_NETLINK, NETLINK_GET_STRICT_CHK, &on, sizeof(on));
+	r = batch_init(b, fd, BATCH);
+	if (r < 0)
+		close(fd);
+	return r;
+}
+
+static void close_batch(struct batch *b)
+{
+	close(b->fd);
+	batch_done(b);
+}
+
+static struct nlmsghdr *begin(void *buf, uint16_t type, const struct kind *kind, uint8_t family)
+{
+	struct nlmsghdr *h = mnl_nlmsg_put_header(memset(buf, 0, ROUTE_MESSAGE_SIZE));
+
+	h->nlmsg_type = type;
+	h->nlmsg_flags = NLM_F_REQUEST;
+	*(struct rtmsg *)mnl_nlmsg_put_extra_header(h, sizeof(struct rtmsg)) =
+		(struct rtmsg){.rtm_family = family,
+			.rtm_table = kind->table,
+			.rtm_type = kind->type,
+			.rtm_protocol = kind->protocol};
+	return h;
+}
+
+/* ---- reading ---- */
+
+struct reader {
+	const struct kind *kind;
+	uint8_t family;
+	fib_fn fn;
+	void *userdata;
+};
+
+static int on_attribute(const struct nlattr *a, void *userdata)
+{
+	struct fib_route *route = userdata;
+	uint16_t type = mnl_attr_get_type(a), size = mnl_attr_get_payload_len(a);
+
+	if (type == RTA_DST && size == ip_addr_len(route->network.family))
+		memcpy(route->network.bytes, mnl_attr_get_payload(a), size);
+	else if (type == RTA_OIF && size == sizeof(uint32_t))
+		route->link = (int)mnl_attr_get_u32(a);
+	else if (type == RTA_PRIORITY && size == sizeof(uint32_t))
+		route->metric = mnl_attr_get_u32(a);
+	else if (type == RTA_GATEWAY || type == RTA_VIA || type == RTA_MULTIPATH)
+		route->direct = false;
+	return MNL_CB_OK;
+}
+
+static int on_route(void *userdata, const struct nlmsghdr *message)
+{
+	const struct reader *r = userdata;
+	const struct rtmsg *rt = mnl_nlmsg_get_payload(message);
+	struct fib_route route = {.network.family = r->family, .direct = true};
+
+	if (mnl_nlmsg_get_payload_len(message) < sizeof(*rt))
+		return -EBADMSG;
+	route.length = rt->rtm_dst_len;
+	if (rt->rtm_family != r->family || rt->rtm_table != r->kind->table ||
+		rt->rtm_type != r->kind->type || !route.length || rt->rtm_flags & RTM_F_CLONED ||
+		(r->kind->protocol && rt->rtm_protocol != r->kind->protocol))
+		return 0;
+	if (mnl_attr_parse(message, sizeof(*rt), on_attribute, &route) == MNL_CB_ERROR)
+		return -EBADMSG;
+	r->fn(r->userdata, &route);
+	return 0;
+}
+
+static int each(struct reader reader)
+{
+	char buf[ROUTE_MESSAGE_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
+	struct nlmsghdr *h = begin(buf, RTM_GETROUTE, reader.kind, reader.family);
+	struct batch b;
+	int r = open_batch(&b);
+
+	if (r < 0)
+		return r;
+	h->nlmsg_flags |= NLM_F_DUMP;
+	r = batch_request(&b, h, on_route, &reader);
+	close_batch(&b);
+	/* A kernel without this family, or without any route of it. */
+	return r == -EAFNOSUPPORT || r == -EOPNOTSUPP || r == -ENOENT ? 0 : r;
+}
+
+int fib_each_network(uint8_t family, fib_fn fn, void *userdata)
+{
+	return each((struct reader){&networks, family, fn, userdata});
+}
+
+int fib_each_barrier(uint8_t family, fib_fn fn, void *userdata)
+{
+	return each((struct reader){&barriers, family, fn, userdata});
+}
+
+/* ---- changing ---- */
+
+static void on_error(void *userdata, size_t tag, int error)
+{
+	if (error != -EEXIST && error != -ESRCH)
+		*(int *)userdata = error;
+}
+
+static int change(uint16_t type, const struct fib_route *routes, size_t n)
+{
+	char buf[ROUTE_MESSAGE_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
+	struct batch b;
+	int refused = 0, r = n ? open_batch(&b) : 0;
+
+	if (r < 0 || !n)
+		return r;
+	for (size_t i = 0; i < n && r == 0; i++) {
+		const struct ip_addr *a = &routes[i].network;
+		struct nlmsghdr *h = begin(buf, type, &barriers, a->family);
+		struct rtmsg *rt = mnl_nlmsg_get_payload(h);
+
+		h->nlmsg_flags |= type == RTM_NEWROUTE ? NLM_F_CREATE | NLM_F_EXCL : 0;
+		rt->rtm_dst_len = (uint8_t)(8 * ip_addr_len(a->family));
+		mnl_attr_put(h, RTA_DST, ip_addr_len(a->family), a->bytes);
+		mnl_attr_put_u32(h, RTA_PRIORITY, routes[i].metric);
+		r = batch_add(&b, h, i);
+		if (r == 0 && (batch_full(&b) || i + 1 == n))
+			r = batch_flush(&b, on_error, &refused);
+	}
+	close_batch(&b);
+	return r ? r : refused;
+}
+
+int fib_add_barriers(const struct fib_route *routes, size_t n)
+{
+	return change(RTM_NEWROUTE, routes, n);
+}
+
+int fib_remove_barriers(const struct fib_route *routes, size_t n)
+{
+	return change(RTM_DELROUTE, routes, n);
+}

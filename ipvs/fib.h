@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/* Routes other than those of VIPs (route.h), in the calling thread's network namespace. Each function returns 0 or a negative errno. */
+#include "model.h"
+
+struct fib_route {
+	struct ip_addr network;
+	uint8_t length; /* bits */
+	int link;       /* index; 0: it has several ways */
+	bool direct;    /* without a gateway */
+	uint32_t metric;
+};
+typedef void (*fib_fn)(void *userdata, const struct fib_route *route);
+
+/* The networks that the host has a way to: the unicast routes of the main table, except default routes. */
+int fib_each_network(uint8_t family, fib_fn fn, void *userdata);
+
+/* A barrier is an `unreachable` route of vipd's to one address. It lies in the local table, where neither rules of policy nor
+ * routing daemons see it. With a metric above 1024, a VIP's own route goes first. */
+int fib_each_barrier(uint8_t family, fib_fn fn, void *userdata);
+/* Of a route they take `network` and `metric`. What is already so is no error. */
+int fib_add_barriers(const struct fib_route *routes, size_t n);
+int fib_remove_barriers(const struct fib_route *routes, size_t n);

@@ -1,0 +1,46 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""What becomes of the address of a VIP that is gone."""
+import pytest
+from cluster import VIPD, wait_until
+
+VIPS = {"1.2.3.4": "1.2.3.4:80", "fd77::4": "[fd77::4]:80", "10.0.0.99": "10.0.0.99:80"}
+pytestmark = pytest.mark.cluster(nodes=1)
+
+
+def barriers(node):
+    return {line.split()[1] for line in node.run("ip route show table all proto 61").stdout.splitlines()
+            if line.startswith("unreachable")}
+
+
+def offer(node, *vips):
+    (node.dir / "new").write_text("".join(f"[s{i}]\nvip = {vip}\n" for i, vip in enumerate(vips)))
+    (node.dir / "new").rename(node.dir / "all.conf")
+    wait_until(lambda: set(node.services()) == {f"tcp {vip}" for vip in vips}, "the kernel follows")
+
+
+def test_it_stays_unreachable_unless_a_host_may_have_it(cluster):
+    [node] = cluster.nodes
+    node.run("ip route replace default dev eth0; ip route replace ::/0 dev eth0")
+    options = {"masters": None, "services_dir": node.dir, "allow_vips": "10.0.0.99", "audit_interval": "1s",
+               "drain_timeout": "0s"}
+    node.start_vipd(**options)
+    offer(node, *VIPS.values())
+    offer(node)
+    assert barriers(node) == {"1.2.3.4", "fd77::4"}
+    for address in barriers(node):
+        assert "No route to host" in node.run(f"ip route get {address}", check=False).stderr
+
+    # One has ended at the boot. A restart keeps the others.
+    node.run("ip route add unreachable 1.2.3.5 table local proto 61 metric 1000000")
+    node.restart_vipd(**options)
+    wait_until(lambda: barriers(node) == {"1.2.3.4", "fd77::4"}, "only the old one goes")
+
+    offer(node, *VIPS.values())
+    wait_until(lambda: all(node.run(f"ip route get {a}").stdout.startswith("local") for a in VIPS), "the VIPs are back")
+    offer(node)
+    node.run("ip address add 1.2.3.1/24 dev eth0")
+    wait_until(lambda: barriers(node) == {"fd77::4"}, "a neighbour may have the address now")
+
+    node.stop_vipd()
+    node.run([VIPD, "--config=/dev/null", f"--socket={node.socket}", f"--state-dir={node.dir}", "--flush"])
+    assert not barriers(node)
