@@ -325,11 +325,13 @@ int route_link_add_address(struct route_socket *s, const struct ip_addr *address
 
 	if (r < 0 || !link.index)
 		return r < 0 ? r : -ENODEV;
-	*a = (struct ifaddrmsg){.ifa_family = AF_INET,
-		.ifa_prefixlen = 32,
+	*a = (struct ifaddrmsg){.ifa_family = address->family,
+		.ifa_prefixlen = (uint8_t)(8 * ip_addr_len(address->family)),
 		.ifa_scope = RT_SCOPE_SITE,
 		.ifa_index = (uint32_t)link.index};
-	mnl_attr_put(h, IFA_LOCAL, ip_addr_len(AF_INET), address->bytes);
+	mnl_attr_put(h, IFA_LOCAL, ip_addr_len(address->family), address->bytes);
+	if (address->family == AF_INET6) /* it takes a multicast address only with the first */
+		mnl_attr_put_u32(h, IFA_FLAGS, IFA_F_MCAUTOJOIN | IFA_F_NODAD | IFA_F_NOPREFIXROUTE);
 	r = batch_request(&s->batch, h, NULL, NULL);
 	return r == -EEXIST ? 0 : r;
 }

@@ -28,8 +28,10 @@
 /* It listens here from its start on (since version 247). */
 #define OWN_SOCKET "/run/systemd/resolve/io.systemd.Resolve"
 
-/* systemd-resolved ignores a link that has no address. This one is link-local (RFC 3927), so it hides no host. */
-static const struct ip_addr link_address = {AF_INET, {169, 254, 61, 61}};
+/* systemd-resolved ignores a link that has no address, or only one of the scope `link`. These are multicast, so they hide no host,
+ * and programs do not take them for the host's own. Many take the first one of IPv4 unseen, so that is for hosts without IPv6. */
+static const struct ip_addr link_address6 = {AF_INET6, {0xff, 0x15, [15] = 0x61}};
+static const struct ip_addr link_address4 = {AF_INET, {239, 255, 61, 61}};
 
 struct resolved {
 	sd_event *loop;
@@ -163,7 +165,9 @@ static int give_link_address(const char *device)
 
 	if (x < 0)
 		return x;
-	x = route_link_add_address(s, &link_address);
+	x = route_link_add_address(s, &link_address6);
+	if (x < 0)
+		x = route_link_add_address(s, &link_address4);
 	route_socket_free(s);
 	return x;
 }
