@@ -7,11 +7,16 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/capability.h>
+#include <pthread.h>
 #include <signal.h>
 #include <spawn.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 
+#include "agent/base/log.h"
 #include "agent/base/loop.h"
 
 /* iptables-save of a node with thousands of Docker rules is about a megabyte. */
@@ -120,6 +125,44 @@ static int spawn(pid_t *pid, const struct process_options *o, int in, int out, i
 	return -r;
 }
 
+struct unprivileged {
+	struct process *process;
+	const struct process_options *options;
+	int in, not_dropped, result;
+};
+
+/* Capabilities belong to a thread. Root would get them back at exec(), unless it may gain no privileges. */
+static void *drop_and_spawn(void *userdata)
+{
+	struct unprivileged *u = userdata;
+	struct __user_cap_header_struct head = {.version = _LINUX_CAPABILITY_VERSION_3};
+	struct __user_cap_data_struct none[_LINUX_CAPABILITY_U32S_3] = {0};
+
+	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0 || syscall(SYS_capset, &head, none) < 0)
+		u->not_dropped = errno;
+	u->result = spawn(&u->process->pid, u->options, u->in, u->process->out, u->process->err);
+	return NULL;
+}
+
+/* An operator's copy of an older unit forbids capset(). That is no reason to fail all checks. */
+static int spawn_unprivileged(struct process *p, const struct process_options *o, int in)
+{
+	static bool told;
+	struct unprivileged u = {p, o, in};
+	pthread_t thread;
+	int r = pthread_create(&thread, NULL, drop_and_spawn, &u);
+
+	if (r != 0)
+		return -r;
+	pthread_join(thread, NULL);
+	if (u.not_dropped && !told)
+		log_warning("checks keep vipd's capabilities: capset: %s; add SystemCallFilter=capset "
+			    "to vipd.service",
+			strerror(u.not_dropped));
+	told |= u.not_dropped != 0;
+	return u.result;
+}
+
 static int start(struct process *p, sd_event *loop, const struct process_options *o)
 {
 	AUTO_CLOSE int in = input_file(o->input);
@@ -131,7 +174,7 @@ static int start(struct process *p, sd_event *loop, const struct process_options
 	if (r >= 0)
 		r = p->err = output_file();
 	if (r >= 0)
-		r = spawn(&p->pid, o, in, p->out, p->err);
+		r = o->unprivileged ? spawn_unprivileged(p, o, in) : spawn(&p->pid, o, in, p->out, p->err);
 	if (r >= 0)
 		r = sd_event_add_child(loop, &p->child, p->pid, WEXITED, on_child, p);
 	if (r >= 0)

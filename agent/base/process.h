@@ -20,6 +20,7 @@ struct process_options {
 	const char *input;              /* copied; NULL: none */
 	const char *const *environment; /* NULL: vipd's */
 	nsec_t time_limit;              /* then it is killed, with all that it has started */
+	bool unprivileged;              /* it gets no capabilities */
 };
 
 /* Calls `done` exactly once, later, from the loop, unless freed before. 0 or a negative errno. */

@@ -68,7 +68,7 @@ def test_a_kept_service_works(overlay, services, host):
     wait_until(lambda: one.address in services.backends(two, WEB), "the first offer has arrived")
 
     assert "This host" not in host.says(f"{WEB}, 2 of 3 backends usable", "web:8080")
-    assert host.files() == ["services/web-8080-tcp.conf"] and host.kept.stat().st_mode & 0o777 == 0o644
+    assert host.files() == ["services/web-8080-tcp.conf"] and host.kept.stat().st_mode & 0o777 == 0o600
     before = host.kept.stat().st_ino
     report = json.loads(host.vipctl("--json", "offer", "web:8080", "--keep"))
     assert (report["changed"], report["usable"], report["problem"]) == (False, 2, None)
@@ -167,3 +167,27 @@ def test_a_check_needs_its_program(host):
     assert "warning: --check: cannot run" in host.vipctl("offer", "web:8080", check) and host.files()
     for check in "/bin/true|cat", "/bin/tru[e]", '/bin/"true"', "tcp":
         assert host.vipctl("offer", "web:8080", f"--check={check}") == ""
+
+
+@pytest.mark.overlay(nodes=1)
+def test_only_root_may_change_the_program_of_a_check(host, services):
+    folder = host.node.dir / "app"
+    folder.mkdir()
+    script, link = folder / "ok", host.node.dir / "link"
+    script.write_text("#!/bin/sh\n! grep -E '^Cap(Prm|Eff|Amb):.*[1-9a-f]' /proc/self/status\n")
+    script.chmod(0o755)
+    link.symlink_to(script)
+    for part in script, folder:
+        os.chown(part, 1234, 1234)
+        for check in script, f"/bin/sh -e {script}":
+            assert f"can write {part};" in host.vipctl("offer", "web:8080", f"--check={check}", status=2)
+        assert "can write" in host.vipctl("offer", "web:8080", f"--check={link}", status=2)
+        os.chown(part, 0, 0)
+    assert host.files() == []
+
+    services.start()
+    host.says("1 of 1", "web:8080", "--port=61420", f"--check={script}")  # so it has no capabilities
+    assert host.kept.stat().st_mode & 0o777 == 0o600
+    script.chmod(0o757)
+    wait_until(lambda: "check-writable" in [p["id"] for p in host.node.get("/v1/status")["problems"]["list"]],
+               "it is a problem")

@@ -239,8 +239,9 @@ static int sync_folder(const char *folder)
 
 static int write_text(int fd, const char *text, bool sync)
 {
-	/* vipd runs no command from a file that others can write, whatever the umask is. */
-	if (fchmod(fd, 0644) < 0 || dprintf(fd, "%s", text) < 0 || (sync && fsync(fd) < 0))
+	/* A command may have a password. Other users can have no commands, and vipd could not read their files. */
+	if (fchmod(fd, geteuid() == 0 ? 0600 : 0644) < 0 || dprintf(fd, "%s", text) < 0 ||
+		(sync && fsync(fd) < 0))
 		return -errno;
 	return 0;
 }

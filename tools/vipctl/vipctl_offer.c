@@ -285,7 +285,7 @@ static int keep(const struct options *o, const struct service_options *s, const 
 int run_offer(const struct options *o, int argc, char **argv)
 {
 	struct service_options s;
-	AUTO_FREE char *name = NULL, *text = NULL, *path = NULL, *problem = NULL;
+	AUTO_FREE char *name = NULL, *text = NULL, *path = NULL, *problem = NULL, *risk = NULL;
 	int r = parse(&s, argc, argv);
 
 	if (r)
@@ -294,6 +294,11 @@ int run_offer(const struct options *o, int argc, char **argv)
 	text = write_service(&s, name);
 	if (!text)
 		return 2;
+	risk = command_risk(s.check);
+	if (risk) {
+		fprintf(stderr, "vipctl: --check %s; " COMMAND_RISK_FIX "\n", risk);
+		return 2;
+	}
 	problem = command_problem(s.check);
 	if (problem) /* a unit must not fail for it */
 		fprintf(stderr, "vipctl: %s--check: %s\n", s.keep ? "" : "warning: ", problem);

@@ -81,17 +81,28 @@ static void find_mistakes(const struct daemon *d, struct problems *to)
 				: "correct the file; until then this section is left out";
 }
 
-static void find_missing_programs(const struct daemon *d, struct problems *to)
+static void add_checks(
+	const struct daemon *d, struct problems *to, char *(*judge)(const char *check))
 {
 	const struct offered_list *own = services_own(d->intake.services);
 
 	for (size_t i = 0; i < own->n; i++) {
 		const struct offered *o = &own->list[i];
-		AUTO_FREE char *problem = command_problem(o->check);
+		AUTO_FREE char *problem = judge(o->check);
 
 		if (problem)
 			problem_add(to, o->name, "the check of service %s %s", o->name, problem);
 	}
+}
+
+static void find_missing_programs(const struct daemon *d, struct problems *to)
+{
+	add_checks(d, to, command_problem);
+}
+
+static void find_open_programs(const struct daemon *d, struct problems *to)
+{
+	add_checks(d, to, command_risk);
 }
 
 static void find_marathon(const struct daemon *d, struct problems *to)
@@ -124,6 +135,8 @@ const struct problem_kind kinds_of_sources[] = {
 		"the program of a check cannot run",
 		"correct its path, or install it; it must be executable, and not below /root, "
 		"/home or /tmp"},
+	{"check-writable", "source", SEVERITY_WARNING, PROBLEM_TOLD, find_open_programs,
+		"a user other than root can change the program of a check", COMMAND_RISK_FIX},
 	{"marathon-lost", "marathon", SEVERITY_WARNING, PROBLEM_TOLD, find_marathon,
 		"no Marathon answers",
 		"check `marathon` in the configuration, and that one of them leads"},

@@ -285,7 +285,7 @@ static int run(struct attempt *a, sd_event *loop, const char *command)
 	const char *const argv[] = {"/bin/sh", "-c", COMMAND, command, NULL};
 	const char *const environment[] = {"PATH=" ATTEMPT_PATH, "LANG=C.UTF-8", NULL};
 	const struct process_options options = {
-		.argv = argv, .environment = environment, .time_limit = ATTEMPT_LIMIT};
+		.argv = argv, .environment = environment, .time_limit = ATTEMPT_LIMIT, .unprivileged = true};
 
 	return process_new(loop, &options, on_ended, a, &a->process);
 }
@@ -298,7 +298,8 @@ static int ask_database(struct attempt *a, sd_event *loop, const char *check)
 	const struct process_options options = {.argv = argv,
 		.input = database_script,
 		.environment = (const char *const *)in.environment,
-		.time_limit = ATTEMPT_LIMIT};
+		.time_limit = ATTEMPT_LIMIT,
+		.unprivileged = true};
 
 	if (!problem)
 		return process_new(loop, &options, on_ended, a, &a->process);

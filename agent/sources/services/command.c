@@ -23,12 +23,87 @@ static int why_not(const char *path)
 	return st.st_mode & (S_IXUSR | S_IXGRP | S_IXOTH) ? 0 : EACCES;
 }
 
-char *command_problem(const char *check)
+/* The path with which the text begins, or NULL. Caller frees. */
+static char *first_path(const char *text)
+{
+	AUTO_FREE char *path = *text == '/' ? xstrndup(text, strcspn(text, WORD_ENDS)) : NULL;
+
+	return path && !strpbrk(path, EXPANDED) ? STEAL(path) : NULL;
+}
+
+static char *program_of(const char *check)
 {
 	const char *file;
-	bool is_command = check && *check == '/' && !database_of(check, &file);
-	AUTO_FREE char *path = is_command ? xstrndup(check, strcspn(check, WORD_ENDS)) : NULL;
-	int error = path && !strpbrk(path, EXPANDED) ? why_not(path) : 0;
+
+	return check && !database_of(check, &file) ? first_path(check) : NULL;
+}
+
+char *command_problem(const char *check)
+{
+	AUTO_FREE char *path = program_of(check);
+	int error = path ? why_not(path) : 0;
 
 	return error ? xasprintf("cannot run %s: %s", path, strerror(error)) : NULL;
+}
+
+/* Cuts the path down to the last of its parts that another user can replace. False: there is none. */
+static bool cut_to_open_part(char *path)
+{
+	struct stat st;
+
+	for (; *path; *strrchr(path, '/') = '\0') {
+		if (stat(path, &st) < 0)
+			continue;
+		if (S_ISDIR(st.st_mode) && st.st_mode & S_ISVTX)
+			st.st_mode &= ~(mode_t)(S_IWGRP | S_IWOTH);
+		if (st.st_gid == 0)
+			st.st_mode &= ~(mode_t)S_IWGRP;
+		if (!only_root_writes(&st))
+			return true;
+	}
+	return false;
+}
+
+static char *risk_of(const char *path)
+{
+	AUTO_FREE char *written = xstrdup(path), *real = realpath(path, NULL);
+	const char *open = cut_to_open_part(written)        ? written
+			   : real && cut_to_open_part(real) ? real
+							    : NULL;
+
+	return open ? xasprintf("runs %s as root, and a user other than root can write %s", path,
+			      open)
+		    : NULL;
+}
+
+/* Also with a version, as python3.11. */
+static bool is_interpreter(const char *path)
+{
+	static const char *const names[] = {
+		"sh", "bash", "dash", "python", "perl", "ruby", "node", "php"};
+	const char *name = strrchr(path, '/') + 1;
+	size_t n = strcspn(name, "0123456789");
+
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+		if (strlen(names[i]) == n && strncmp(name, names[i], n) == 0)
+			return true;
+	return false;
+}
+
+/* The first word that is no option, if it is a path. Caller frees. */
+static char *script_in(const char *arguments)
+{
+	while (*(arguments += strspn(arguments, " \t")) == '-')
+		arguments += strcspn(arguments, " \t");
+	return first_path(arguments);
+}
+
+char *command_risk(const char *check)
+{
+	AUTO_FREE char *program = program_of(check);
+	AUTO_FREE char *script =
+		program && is_interpreter(program) ? script_in(check + strlen(program)) : NULL;
+	char *risk = program ? risk_of(program) : NULL;
+
+	return !risk && script ? risk_of(script) : risk;
 }
