@@ -1151,9 +1151,8 @@ static void take_entry(struct reader *r)
 {
 	const struct key *k = key_find(r->ini.name);
 
-	if (strcasecmp(str_or(r->section, ""), "vipd") != 0) {
-		reader_error(r, "unknown section [%.80s]: all keys belong in [vipd]",
-			str_or(r->section, ""));
+	if (r->section && strcasecmp(r->section, "vipd") != 0) {
+		reader_error(r, "unknown section [%.80s]: all keys belong in [vipd]", r->section);
 	} else if (!k) {
 		reader_error(r, "unknown key \"%.80s\"", r->ini.name);
 	} else if (r->seen[k - keys] && !is_list(k)) {

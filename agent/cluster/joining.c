@@ -37,8 +37,10 @@ static const struct {
 	[FAILURE_OTHER_CLUSTER] = {"other-cluster", "another cluster name",
 		"set the same `cluster` on both nodes, and restart vipd"},
 	[FAILURE_OTHER_KEY] = {"other-key", "another key",
-		"run vipctl join --force TOKEN on the node that is wrong, or give both nodes the "
-		"same key file, then: systemctl reload vipd"},
+		"if a node has missed a change of the key, copy the key file to it, then: "
+		"systemctl "
+		"reload vipd. If one was rebuilt, run vipctl join --force TOKEN there, and only "
+		"there"},
 };
 
 enum join_state joining_state(const struct joining *j, nsec_t now)

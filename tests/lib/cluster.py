@@ -316,9 +316,12 @@ class Node:
         if not json:
             return done
         try:
-            return json_module.loads(done.stdout)
+            answer = json_module.loads(done.stdout)
         except ValueError:
             raise Failure(f"{self.name}: vipctl {' '.join(args)}: no JSON: {done.stdout!r} {done.stderr}") from None
+        if isinstance(answer, dict) and set(answer) == {"ok", "error"}:
+            raise Failure(f"{self.name}: vipctl {' '.join(args)}: {answer['error']}")
+        return answer
 
     def diff(self):
         """What table and kernel differ in: empty if they agree."""

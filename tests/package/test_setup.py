@@ -154,3 +154,31 @@ def test_a_host_changes_its_cluster_only_by_force_and_takes_no_pool_along(world,
     assert "drained" in old.run("vipctl vip web", check=False).stdout
     wait_until(lambda: old.run("vipctl forget 10.0.0.12"), "the old cluster lets it go", PATIENCE, 0.5)
     assert says(mover, f"join {token} --force").startswith("Nothing to change.")
+
+
+def test_the_link_and_the_range_of_a_new_cluster(hosts):
+    first, second, _ = hosts
+    first.run("ip link add pub0 type dummy; ip link set pub0 up; ip address add 198.51.100.1/24 dev pub0; "
+              "ip route replace default dev pub0; ip route add 10.50.0.0/16 dev eth0")
+    second.run("ip route add 10.70.0.0/16 dev eth0")
+    try:
+        assert "no such link" in says(first, "init --interface=eth7", 2)
+        assert "vipd uses pub0, whose address 198.51.100.1 is public" in says(first, "init")
+        said = says(first, "init --interface eth0")
+        assert "vipd uses eth0, whose address 10.0.0.11 is private" in said
+        assert first.path("/etc/vipd/vipd.conf").read_text().count("named_range = 10.64.0.0-10.79.255.255\n") == 1
+        assert "lies in the range of named VIPs" in says(second, f"join {said.split()[-1]}", 1)
+    finally:
+        first.run("ip link del pub0; ip route del 10.50.0.0/16")
+        second.run("ip route del 10.70.0.0/16")
+
+
+def test_a_rebuilt_first_host_is_brought_back(hosts):
+    first, second, _ = hosts
+    says(second, f"join {init(first)}")
+    first.run("systemctl stop vipd; rm -r /etc/vipd/key /var/lib/vipd/*; cat >/etc/vipd/vipd.conf", input=CONFIG)
+    token = init(first)
+    wait_until(lambda: not ask(second, "status")["overlay"]["up"], "it misses the first host", PATIENCE)
+    error = ask(second, f"join {token}")["error"]
+    assert error.index("bring that host back") < error.index("copy /etc/vipd/key") < error.index("add --force")
+    assert "is a member" in says(first, "join --force -", input=second.run("vipctl token").stdout)

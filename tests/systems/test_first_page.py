@@ -10,4 +10,5 @@ def test_first_page():
     packages = REPO / "build" / "first-page"
     output(f"tests/lib/build_package {packages}")
     root = output(f"tests/lib/make_root {packages}/first.deb {packages}/ingress.deb curl postgresql-client")
-    run_in_guest("tests/systems/first_page_scenario.py", VIPD_PACKAGES=str(packages), VIPD_ROOT=root)
+    run_in_guest("tests/systems/first_page_scenario.py", VIPD_PACKAGES=str(packages), VIPD_ROOT=root,
+                 **{f"VIPD_{name.upper()}": output(f"tests/lib/get_program {name}") for name in ("consul", "nomad")})

@@ -107,6 +107,7 @@ static void test_errors_name_line(void **state)
 	assert_error("[vipd]\nipv6 = maybe\n", "2: ipv6: \"maybe\" must be yes or no\n");
 	assert_error(
 		"[vpid]\nipv6 = yes\n", "2: unknown section [vpid]: all keys belong in [vipd]\n");
+	assert_error("cluster = a\n[vipd]\ncluster = b\n", "3: cluster: given twice\n");
 	assert_error("[vipd]\nipv6 = yes\nipv6 = no\n", "3: ipv6: given twice\n");
 	assert_error("[vipd]\nmasters = 10.0.0.1:5050\n", "2: masters: \"10.0.0.1:5050\" each is "
 							  "a URL such as http://10.0.0.1:5050\n");
@@ -236,6 +237,7 @@ static void test_what_worked_keeps_its_meaning(void **state)
 	assert_int_equal(rmdir(dir), 0);
 	assert_listen("[vipd]\ncluster = \"shop\"\n", "\ncluster = \"shop\"\n");
 	assert_listen("[vipd]\ncluster = shop # ours ; really\n", "\ncluster = shop # ours\n");
+	assert_listen("cluster = a\n", "\ncluster = a\n");
 	assert_listen("[vipd] and more\ncluster=;a\n", "\ncluster = ;a\n");
 	assert_listen("[vipd]\nallow = framework a #1: x\n  framework b=c: y\n",
 		"\nallow = framework a #1: x | framework b=c: y\n");

@@ -15,7 +15,7 @@
 
 static const char status[] =
 	"{\"version\": \"1\", \"pid\": 7, \"uptime\": 60,"
-	" \"node\": {\"address\": \"10.0.0.1\", \"address6\": \"fd00:aa::1\"},"
+	" \"node\": {\"address\": \"10.0.0.1\", \"address6\": \"fd00:aa::1\", \"link\": \"eth0\"},"
 	" \"problems\": {\"vips\": 2, \"list\": []},"
 	" \"source\": {\"ok\": true, \"url\": \"http://10.0.0.9:5050/state\", \"age\": 1},"
 	" \"table\": {\"known\": true, \"left_out_known\": true, \"rejected\": 0},"
@@ -397,7 +397,7 @@ static void test_ports_run_out(void **state)
 	strcat(lines, "   8: 0100000A:9C48 05030201:0050 01 00000000:00000000\n"
 		      "   9: 0100000A:0050 04030201:9C41 01 00000000:00000000\n");
 	set_text(w, FACT_TCP, lines);
-	expect(w, "ports", SEVERITY_WARNING, "1.2.3.4:80", "ip_local_port_range");
+	expect(w, "ports", SEVERITY_WARNING, "1.2.3.4:80", "tcp_tw_reuse");
 	assert_non_null(strstr(json_object_to_json_string(w->out.list),
 		"8 of 10 local ports are taken toward 1.2.3.4:80, 8 of them in TIME_WAIT"));
 }
@@ -675,6 +675,56 @@ static void test_containers_have_no_name_to_ask_for(void **state)
 	expect(w, "names", SEVERITY_NOTE, "no name to test with", "again");
 }
 
+static void test_the_resolver_has_only_vipd(void **state)
+{
+	struct world *w = *state;
+
+	set_text(w, FACT_RESOLVED, "Link 3 (vipd0): 127.0.0.61\n");
+	set_text(w, FACT_UPLINKS, "# No DNS servers known.\nsearch .\n");
+	expect(w, "names", SEVERITY_WARNING, "no other names resolve", "DNS=ADDRESS");
+}
+
+static void test_resolv_conf_has_only_vipd(void **state)
+{
+	set_text(*state, FACT_RESOLV_CONF, "#nameserver 10.0.0.1\nnameserver 127.0.0.61\n");
+	expect(*state, "names", SEVERITY_WARNING, "no other names resolve", "servers back");
+}
+
+static void test_ipvs_does_not_count(void **state)
+{
+	set_text(*state, FACT_ESTIMATION, "0\n");
+	expect(*state, "tuning", SEVERITY_WARNING, "counts no traffic", "run_estimation=1");
+}
+
+static void test_clients_can_take_the_port_of_a_backend(void **state)
+{
+	struct world *w = *state;
+
+	set_text(w, FACT_PORT_RANGE, "1024\t65535\n");
+	set_text(w, FACT_RESERVED_PORTS, "5000,5400-5499\n");
+	set_part(json_object_array_get_idx(w->f.table, 0), "backends",
+		"[{\"address\": \"10.0.0.1\", \"port\": 5432}, {\"address\": \"10.0.0.2\", \"port\": 81},"
+		" {\"address\": \"10.0.0.1\", \"port\": 8080}]");
+	expect(w, "tuning", SEVERITY_WARNING, "the port 8080", "32768 60999");
+}
+
+static void test_few_ends_are_told_of_a_cut(void **state)
+{
+	set_text(*state, FACT_CHALLENGE_ACKS, "1000\n");
+	expect(*state, "tuning", SEVERITY_NOTE, "about 1000", "tcp_challenge_ack_limit");
+}
+
+static void test_an_unprivileged_container(void **state)
+{
+	struct world *w = *state;
+
+	json_object_put(STEAL(w->f.status));
+	set_text(w, FACT_UID_MAP, "         0     100000      65536\n");
+	w->out.check = "modules";
+	check_modules(&w->f, &w->out);
+	assert_non_null(strstr(json_object_to_json_string(w->out.list), "in a virtual machine"));
+}
+
 static void test_names_are_not_served(void **state)
 {
 	struct world *w = *state;
@@ -730,6 +780,12 @@ int main(void)
 		T(test_names_are_not_delegated),
 		T(test_names_are_not_delegated_by_dnsmasq),
 		T(test_vipd_is_asked_for_all_names),
+		T(test_the_resolver_has_only_vipd),
+		T(test_resolv_conf_has_only_vipd),
+		T(test_ipvs_does_not_count),
+		T(test_clients_can_take_the_port_of_a_backend),
+		T(test_few_ends_are_told_of_a_cut),
+		T(test_an_unprivileged_container),
 		T(test_names_are_not_served),
 		T(test_containers_are_hidden),
 		T(test_containers_have_no_name_to_ask_for),

@@ -11,6 +11,7 @@
 #include "agent/base/util.h"
 #include "agent/base/version.h"
 #include "agent/table/options.h"
+#include "json_errors.h"
 #include "style.h"
 #include "suggest.h"
 
@@ -24,7 +25,8 @@ static int run_version(const struct options *o, int argc, char **argv)
 
 /* Of init and join. */
 #define SETUP_OPTIONS                                                                       \
-	{"--docker[=SOCKET]", "take services from Docker or Podman on this host"},          \
+	{"--interface=NAME", "the link between the hosts, such as a private one or wg0"},   \
+		{"--docker[=SOCKET]", "take services from Docker or Podman on this host"},          \
 		{"--nomad[=URL]", "from Nomad [http://127.0.0.1:4646]"},                    \
 		{"--consul[=URL]", "from Consul [http://127.0.0.1:8500]"},                  \
 		{"--masters=URL,...", "from these Mesos masters"},                          \
@@ -256,6 +258,17 @@ static const struct command commands[] = {
 	{"version", "", "print the version of vipctl", NULL, 0, 0, run_version},
 };
 
+/* For the help. */
+static const struct {
+	const char *title, *names;
+} groups[] = {
+	{"Set up", "init join token keygen"},
+	{"Offer", "offer withdraw expose unexpose pool"},
+	{"Look", "status vips vip backends members top watch events dashboard version"},
+	{"Maintain", "drain undrain primary forget goodbye flush resume"},
+	{"Debug", "doctor why diff links graph tasks table namespaces"},
+};
+
 /* For all commands; parsed by common_option(). */
 static const struct own_option common[] = {
 	{"--json", "print JSON, for scripts"},
@@ -282,15 +295,34 @@ static void show_option(FILE *out, struct own_option o)
 	fprintf(out, "  %-22s %s\n", o.form, o.help);
 }
 
+static const struct command *find_command(const char *name)
+{
+	for (size_t i = 0; i < N(commands); i++)
+		if (strcmp(name, commands[i].name) == 0)
+			return &commands[i];
+	return NULL;
+}
+
+static void show_group(FILE *out, const char *title, const char *names)
+{
+	AUTO_FREE char *copy = xstrdup(names);
+
+	fprintf(out, "%s:\n", title);
+	for (char *rest = copy, *name; (name = strsep(&rest, " "));) {
+		const struct command *c = find_command(name);
+
+		fprintf(out, "  %-10s %-12s ", c->name, c->arguments);
+		text_wrap(out, c->summary, 26);
+	}
+	fputc('\n', out);
+}
+
 static void usage(FILE *out)
 {
 	fprintf(out, "Usage: vipctl [OPTION]... COMMAND [ARGUMENT]...\n"
 		     "Shows what vipd does on this node, and explains problems.\n\n");
-	for (size_t i = 0; i < N(commands); i++) {
-		fprintf(out, "  %-10s %-12s ", commands[i].name, commands[i].arguments);
-		text_wrap(out, commands[i].summary, 26);
-	}
-	fputc('\n', out);
+	for (size_t i = 0; i < N(groups); i++)
+		show_group(out, groups[i].title, groups[i].names);
 	for (size_t i = 0; i < N(common); i++)
 		show_option(out, common[i]);
 	fputs("\nNAME is what you know of a VIP, a backend or a node: a DNS name or a part of\n"
@@ -311,14 +343,6 @@ static int command_help(const struct command *c)
 	for (size_t i = 0; option_at(c, i).form; i++)
 		show_option(stdout, option_at(c, i));
 	return 0;
-}
-
-static const struct command *find_command(const char *name)
-{
-	for (size_t i = 0; i < N(commands); i++)
-		if (strcmp(name, commands[i].name) == 0)
-			return &commands[i];
-	return NULL;
 }
 
 /* The value of --NAME=VALUE or --NAME VALUE at *i; NULL: it is another option. *ret_missing: it is
@@ -487,8 +511,12 @@ int main(int argc, char **argv)
 		else if (!taken)
 			words[n++] = argv[i];
 	}
+	if (o.json)
+		json_errors_begin();
 	if (status == 0)
 		status = run_words(&o, n, words);
+	if (o.json)
+		json_errors_end(status);
 	free(words);
 	if (fflush(stdout) != 0 && errno != EPIPE) {
 		perror("vipctl: standard output");

@@ -732,7 +732,7 @@ static void start_order(struct acme *a)
 
 	if (r < 0) {
 		fail(a, a->order,
-			xasprintf("cannot run the ACME client: %s; apt-get install python3-acme",
+			xasprintf("cannot run the ACME client: %s; install python3-acme",
 				strerror(-r)));
 		end_order(a);
 	}

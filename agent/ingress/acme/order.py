@@ -23,7 +23,7 @@ try:
     from josepy.jwa import ES256
     from josepy.jwk import JWKEC
 except ImportError:
-    sys.exit("the ACME client is missing: apt-get install python3-acme")
+    sys.exit("the ACME client is missing: install python3-acme")
 
 # Seconds for the authority to check the host and sign. order.c ends the program after 300.
 PATIENCE = 240

@@ -152,6 +152,7 @@ static json_object *node_view(const struct daemon *d)
 
 	put_address(o, "address", &d->node.address);
 	put_address(o, "address6", &d->node.address6);
+	put_string(o, "link", *d->node.link ? d->node.link : NULL);
 	put_int(o, "mtu", d->node.mtu);
 	put_address(o, "toward", &d->node.toward);
 	put_address(o, "toward_source", &d->node.toward_source);

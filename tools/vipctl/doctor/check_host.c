@@ -70,6 +70,12 @@ void check_modules(const struct facts *f, struct findings *out)
 
 	if (strcmp(facts_config(f, "kernel", "ipvs"), "none") == 0)
 		return;
+	if (!f->status && f->texts[FACT_UID_MAP] && !strstr(f->texts[FACT_UID_MAP], " 4294967295")) {
+		findings_add(out, SEVERITY_ERROR, "/proc/self/uid_map shows a user namespace",
+			"run vipd in a virtual machine, or on the container's host",
+			"this is an unprivileged container, in which the kernel refuses IPVS");
+		return;
+	}
 	for (size_t i = 0; i < sizeof(modules) / sizeof(*modules); i++) {
 		bool is_ipvs = i == 0;
 		bool have =
@@ -322,7 +328,7 @@ static void add_exhausted(
 	findings_add(out, t->n * 100 >= n_ports * FULL_PERCENT ? SEVERITY_ERROR : SEVERITY_WARNING,
 		evidence,
 		"have the client keep its connections open; until then: sysctl -w "
-		"net.ipv4.ip_local_port_range=\"1024 65535\" net.ipv4.tcp_tw_reuse=1",
+		"net.ipv4.tcp_tw_reuse=1",
 		"this node is running out of ports for new connections to %s", vip ? vip : where);
 }
 

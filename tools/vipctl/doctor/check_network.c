@@ -434,11 +434,14 @@ static char *delegation(const struct facts *f)
 		return xstrdup(
 			"programs do not ask systemd-resolved, because /etc/resolv.conf names "
 			"other "
-			"servers: apt-get install libnss-resolve (docs/start/dns.md has another way)");
+			"servers: install its module for nsswitch.conf, on Debian libnss-resolve "
+			"(docs/start/dns.md has another way)");
+	if (strstr(conf, "NetworkManager"))
+		return xstrdup("set dns=dnsmasq in NetworkManager.conf, and let that dnsmasq ask vipd "
+			       "(docs/start/dns.md, NetworkManager)");
 	return xasprintf(
 		"have the name servers of /etc/resolv.conf forward %s to %s, or run dnsmasq "
-		"or systemd-resolved on this node, which does so: on Debian, apt-get install "
-		"systemd-resolved (docs/start/dns.md has the other ways)",
+		"or systemd-resolved on this node, which does so (docs/start/dns.md)",
 		zone, server);
 }
 
@@ -479,6 +482,36 @@ static void judge_system(const struct facts *f, struct findings *out)
 			"them to vipd");
 }
 
+/* Whether a resolv.conf names a server other than `but`. */
+static bool has_server(const char *conf, const char *but)
+{
+	char address[IP_ADDR_STRLEN];
+
+	for (const char *line = conf; line && *line; line = strchr(line, '\n')) {
+		line += *line == '\n';
+		if (sscanf(line, "nameserver %45s", address) == 1 && strcmp(address, but) != 0)
+			return true;
+	}
+	return false;
+}
+
+/* Debian's systemd-resolved replaces a static /etc/resolv.conf when it is installed, and has no servers of its own. */
+static void judge_servers(const struct facts *f, struct findings *out)
+{
+	const char *conf = f->texts[FACT_RESOLV_CONF], *uplinks = f->texts[FACT_UPLINKS];
+
+	if (f->texts[FACT_RESOLVED] && uplinks && !has_server(uplinks, "") &&
+		!has_server(conf, "127.0.0.53"))
+		findings_add(out, SEVERITY_WARNING, "resolvectl dns shows no other server",
+			"name this host's servers in /etc/systemd/resolved.conf, as DNS=ADDRESS; "
+			"systemctl restart systemd-resolved",
+			"no other names resolve: systemd-resolved has only vipd to ask");
+	else if (f->name.server && has_server(conf, "") && !has_server(conf, f->name.server))
+		findings_add(out, SEVERITY_WARNING, "vipd forwards nothing",
+			"put this host's servers back, and let a resolver ask vipd (docs/start/dns.md)",
+			"no other names resolve: /etc/resolv.conf names only vipd");
+}
+
 /* vipd refuses other names, so nobody should ask it for all. `resolvectl dns` cannot tell: it lists a link's server
  * at a loopback address as a global one, too. */
 static void judge_other_names(const struct facts *f, struct findings *out)
@@ -513,6 +546,7 @@ static void judge_node(const struct facts *f, struct findings *out)
 	const struct name_facts *n = &f->name;
 	AUTO_FREE char *evidence = NULL;
 
+	judge_servers(f, out);
 	judge_other_names(f, out);
 	if ((f->status && !listed_is_well(f, out)) || !n->server) /* it serves no names: others are to */
 		return;

@@ -22,6 +22,7 @@ const struct check checks[] = {
 	{"files", check_files},
 	{"state", check_state},
 	{"addresses", check_addresses},
+	{"link", check_link},
 	{"mtu", check_mtu},
 	{"firewall", check_firewall},
 	{"ways", check_ways},
@@ -34,6 +35,7 @@ const struct check checks[] = {
 	{"pools", check_pools},
 	{"conntrack", check_conntrack},
 	{"ports", check_ports},
+	{"tuning", check_tuning},
 	{"clock", check_clock},
 };
 const size_t n_checks = sizeof(checks) / sizeof(*checks);

@@ -32,6 +32,10 @@ enum fact {
 	FACT_CONNTRACK_COUNT, /* net.netfilter.nf_conntrack_count */
 	FACT_CONNTRACK_MAX,
 	FACT_CONN_REUSE,  /* net.ipv4.vs.conn_reuse_mode */
+	FACT_ESTIMATION,  /* net.ipv4.vs.run_estimation */
+	FACT_RESERVED_PORTS, /* net.ipv4.ip_local_reserved_ports */
+	FACT_CHALLENGE_ACKS, /* net.ipv4.tcp_challenge_ack_limit */
+	FACT_UID_MAP,        /* /proc/self/uid_map */
 	FACT_RESOLV_CONF, /* /etc/resolv.conf */
 	FACT_RESOLVED,    /* what `resolvectl dns` prints, if systemd-resolved runs */
 	FACT_UPLINKS,     /* the resolv.conf of the servers that systemd-resolved asks for all names */
@@ -155,6 +159,10 @@ void check_settings(const struct facts *f, struct findings *out);
 void check_key(const struct facts *f, struct findings *out);
 void check_overlay(const struct facts *f, struct findings *out);
 void check_peers(const struct facts *f, struct findings *out);
+/* check_link.c */
+void check_link(const struct facts *f, struct findings *out);
+/* check_tuning.c */
+void check_tuning(const struct facts *f, struct findings *out);
 /* check_network.c */
 void check_addresses(const struct facts *f, struct findings *out);
 void check_mtu(const struct facts *f, struct findings *out);

@@ -67,7 +67,7 @@ static bool ends_in_our_section(const char *text)
 {
 	AUTO_FREE char *clean = cleaned(text);
 	struct ini ini = {.rest = clean};
-	bool ours = false;
+	bool ours = true;
 
 	/* An indented "[fd00::1]" is an item of a list. */
 	while (ini_next(&ini))
@@ -162,6 +162,18 @@ static bool change(
 bool settings_set(struct settings *s, const char *key, const char *value)
 {
 	return change(s, key, value, value, false);
+}
+
+bool settings_names(const struct settings *s, const char *key)
+{
+	size_t n_lines = strlen(s->text) + 2;
+	AUTO_FREE const char **keys = xcalloc(n_lines, sizeof(*keys));
+
+	config_free(parse(s, s->text, keys));
+	for (size_t i = 1; i < n_lines; i++)
+		if (keys[i] && strcmp(keys[i], key) == 0)
+			return true;
+	return false;
 }
 
 bool settings_has_item(const char *list, const char *item)

@@ -25,6 +25,8 @@ void settings_done(struct settings *s);
 bool settings_set(struct settings *s, const char *key, const char *value);
 /* Adds those of the items, which commas separate, that the list does not have. */
 bool settings_add(struct settings *s, const char *key, const char *items);
+/* Whether a line of the file gives this key, also with its default. */
+bool settings_names(const struct settings *s, const char *key);
 bool settings_has_item(const char *list, const char *item);
 
 /* Replaces the file, or what it links to, in one step; owner and mode stay. A missing file is written without changes, too. */

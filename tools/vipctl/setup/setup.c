@@ -11,6 +11,7 @@
 #include "tools/vipctl/client.h"
 #include "tools/vipctl/doctor/probe.h"
 #include "tools/vipctl/setup/neighbours.h"
+#include "tools/vipctl/setup/network.h"
 #include "tools/vipctl/suggest.h"
 
 void setup_done(struct setup *s)
@@ -171,6 +172,15 @@ static bool has_contact(const struct setup *s, bool self)
 	return found;
 }
 
+/* Mostly one host is wrong, and it may be the token's. */
+#define BRING_BACK                                                                                \
+	"If the token's host was rebuilt and has run `vipctl init` again, bring that host back: " \
+	"run `vipctl token` here, and `vipctl join --force TOKEN` there.\n"                       \
+	"If this host has missed a change of the key, copy /etc/vipd/key from a member, with "    \
+	"mode 600, and restart vipd.\n"                                                           \
+	"Only to leave this cluster for the token's, with its pools and certificates, add "       \
+	"--force."
+
 static bool may_leave(const struct setup *s)
 {
 	const struct membership *m = &s->membership;
@@ -182,12 +192,12 @@ static bool may_leave(const struct setup *s)
 		return setup_refuse(s,
 			"the token names a node of this host's own cluster, but has another key. "
 			"If the key was replaced, `vipctl token` prints a new token%s",
-			s->status ? "" : ". If that node has left, start vipd and try again");
+			s->status ? ""
+				  : ". If that node was rebuilt or has left, start vipd and try "
+				    "again");
 	if (!s->force)
-		return setup_refuse(s,
-			"this host is in another cluster, or the token has a key that was "
-			"replaced. Nothing was changed. To leave its cluster for the token's, add "
-			"--force");
+		return setup_refuse(s, "this host is in a cluster with another key. Nothing was "
+				       "changed.\n" BRING_BACK);
 	return true;
 }
 
@@ -265,6 +275,7 @@ static bool take_pair(struct setup *s, const char *pair)
 	AUTO_FREE char *key = xstrndup(pair, strcspn(pair, "="));
 	struct suggestion near;
 
+	s->has_range |= config_has(key) && strcmp(config_key(key), "named_range") == 0;
 	if (strchr(pair, '=') && config_has(key))
 		return settings_set(&s->settings, key, pair + strlen(key) + 1);
 	suggest_begin(&near, key);
@@ -272,6 +283,32 @@ static bool take_pair(struct setup *s, const char *pair)
 	return setup_refuse(s,
 		"--set=%s: write a key of vipd.conf(5) and its value, as in %s=VALUE", pair,
 		str_or(near.best, "KEY"));
+}
+
+static bool take_interface(struct setup *s, const char *link)
+{
+	char text[IP_ADDR_STRLEN];
+	struct ip_addr a;
+	const char *error = network_address_of(link, &a);
+
+	if (error)
+		return setup_refuse(
+			s, "--interface=%s: %s; `ip -brief address` lists all", link, error);
+	return settings_set(&s->settings, a.family == AF_INET ? "node_address" : "node_address6",
+		ip_addr_format(&a, text));
+}
+
+/* The default range is that of dcos-l4lb, and public. Names that are in use keep their addresses. */
+static bool choose_range(struct setup *s)
+{
+	bool is_new = s->company == COMPANY_NOT_YET &&
+		      (s->leaves || !get_int(get(s->status, "problems"), "vips"));
+	AUTO_FREE char *range = NULL;
+
+	if (is_new && s->settings.config->source_kind == SOURCE_NONE && !s->has_range &&
+		!settings_names(&s->settings, "named_range"))
+		range = network_free_range();
+	return !range || settings_set(&s->settings, "named_range", range);
 }
 
 static bool take_option(struct setup *s, const char *word)
@@ -291,6 +328,8 @@ static bool take_option(struct setup *s, const char *word)
 
 	if (value)
 		return take_pair(s, value);
+	if ((value = option_value(word, "--interface", "")))
+		return take_interface(s, value);
 	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
 		bool is_bare = strcmp(word, options[i].option) == 0;
 		AUTO_FREE char *own = config_get(s->settings.config, options[i].key);
@@ -318,5 +357,5 @@ bool setup_take_options(struct setup *s, int argc, char **argv)
 		return setup_refuse(s,
 			"--set cannot change key_file, state_dir, socket or insecure: "
 			"write them into " CONFIG_DEFAULT_PATH " first");
-	return config_check(s->settings.config, stderr) == 0;
+	return config_check(s->settings.config, stderr) == 0 && choose_range(s);
 }

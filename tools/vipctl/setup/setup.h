@@ -17,6 +17,7 @@ struct setup {
 	const char *socket;
 	json_object *status; /* of the vipd that ran before; NULL: none */
 	bool leaves, gets_key;
+	bool has_range; /* an option gives named_range */
 	enum company company;
 	char *left; /* the folder with the files of the cluster that it has left */
 	bool restarted;

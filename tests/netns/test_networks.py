@@ -1,0 +1,89 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Hosts as at a provider: with a second link that is public, with a /32, or behind NAT."""
+import json
+import time
+
+from cluster import VIPCTL, Cluster, ip, wait_until
+
+AUTO = {"kernel": "none", "masters": None, "node_address": None, "node_address6": None}
+
+
+def add_public_link(one, two):
+    """It has the default routes."""
+    ip([f"link add pub0 netns {one.netns} type veth peer name pub0 netns {two.netns}"])
+    for own, other, node in (1, 2, one), (2, 1, two):
+        node.run("ip -batch -", input=f"link set pub0 up\naddress add 2001:db8:1::{own}/64 dev pub0 nodad\n"
+                 f"route replace ::/0 dev pub0\naddress add 198.51.100.{own}/24 dev pub0\n"
+                 f"route replace default via 198.51.100.{other}\n")
+
+
+def finding(node, check):
+    [found] = [f for f in node.vipctl("doctor")["findings"] if f["check"] == check]
+    return found
+
+
+def test_ipv6_comes_from_the_link_of_ipv4():
+    with Cluster(nodes=2) as cluster:
+        one, two = cluster.nodes
+        add_public_link(one, two)
+        options = {**AUTO, "key_file": cluster.new_key(), "contacts": one.address}
+        two.run("ip -6 address flush dev eth0 scope global")
+        for node, address6 in (one, one.address6), (two, None):
+            node.start_vipd(**options)
+            assert node.status()["node"].items() >= {"address": node.address, "address6": address6}.items()
+        assert finding(two, "link")["text"] == f"vipd uses eth0, whose address {two.address} is private"
+        two.restart_vipd(**{**options, "node_address6": "2001:db8:1::2"})
+        assert two.status()["node"]["address6"] == "2001:db8:1::2"
+        two.restart_vipd(**{**options, "contacts": "2001:db8:1::1"})
+        assert two.status()["node"]["address6"] == "2001:db8:1::2"
+        assert finding(two, "link")["text"] == "vipd uses pub0, whose address 198.51.100.2 is public"
+
+
+def test_a_vip_does_not_take_the_neighbour_of_a_host_with_one_address():
+    with Cluster(nodes=1) as cluster:
+        [node] = cluster.nodes
+        node.run("ip -batch -", input=f"address del {node.address}/24 dev eth0\naddress add {node.address}/32 dev eth0\n"
+                 "route add 172.31.1.1 dev eth0\nroute add 10.0.0.0/16 via 172.31.1.1\n"
+                 "route add 0.0.0.0/1 via 172.31.1.1\nroute add 10.9.0.0/16 via 172.31.1.1\n")
+        refused = {"10.0.7.7": True, "172.31.1.1": True, "10.9.0.1": False, "1.2.3.4": False, "10.0.8.8": False}
+        (node.dir / "all.conf").write_text("".join(f"[s{i}]\nvip = {a}:80\n" for i, a in enumerate(refused)))
+        node.start_vipd(kernel="none", masters=None, services_dir=node.dir, allow_vips="10.0.8.0/24")
+        wait_until(lambda: len(node.api("/v1/table")) == len(refused), "vipd has the VIPs")
+        assert {v["address"]: v["state"] == "refused" for v in node.api("/v1/table")} == refused
+
+
+def test_nat_is_named():
+    """The second node is the router between the first, which is public, and the third."""
+    with Cluster(nodes=3) as cluster:
+        public, router, private = cluster.nodes
+        add_public_link(public, router)
+        public.run("ip link set eth0 down")
+        private.run(f"ip route replace default via {router.address}")
+        router.run("echo 1 >/proc/sys/net/ipv4/ip_forward")
+        options = {**AUTO, "key_file": cluster.new_key(), "contacts": "198.51.100.1"}
+        for node in public, private:
+            node.start_vipd(**options)
+        wait_until(lambda: private.status()["overlay"]["up"], "it joins")
+        time.sleep(1)  # as `join` does
+        assert finding(private, "link")["severity"] == "ok", "a router is no NAT"
+
+        private.stop_vipd()
+        router.run("nft -f -", input=f"""table ip nat {{
+            chain in {{ type nat hook prerouting priority -100; ip daddr 198.51.100.2 dnat to {private.address}; }}
+            chain out {{ type nat hook postrouting priority 100; oifname pub0 snat to 198.51.100.2; }}
+        }}""")
+        public.run(f"ip route add blackhole {private.address}")
+        private.start_vipd(**options)
+        wait_until(lambda: private.status()["overlay"]["up"], "it joins all the same")
+        time.sleep(1)
+        said = finding(private, "link")
+        assert said["severity"] == "error" and "behind NAT" in said["text"] and "networks.md" in said["fix"]
+
+
+def test_errors_are_json_too():
+    with Cluster(nodes=1) as cluster:
+        for words, status, text in ("join nonsense", 2, "no token"), ("vips", 2, "does not answer"), ("x", 2, "unknown"):
+            socket = [f"--socket={cluster.dir}/none"] * (words == "vips")
+            done = cluster.nodes[0].run([VIPCTL, "--json", *socket, *words.split()], check=False)
+            assert json.loads(done.stdout) == {"ok": False, "error": done.stderr.strip()}
+            assert done.returncode == status and text in done.stderr

@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/* Which network carries the cluster's traffic. Only the overlay is encrypted, not the connections to backends. */
+#include "agent/base/node.h"
+#include "tools/vipctl/answer.h"
+#include "tools/vipctl/doctor/facts.h"
+
+#define NETWORKS "docs/start/networks.md"
+
+static bool is_public(const char *text)
+{
+	struct ip_addr a;
+
+	return ip_addr_parse(text, &a) == 0 && !node_is_private(&a);
+}
+
+/* Behind NAT no datagram gets through, because each is sealed for the address that it was sent to. */
+static const char *find_beyond_nat(const struct facts *f)
+{
+	json_object *links = get(f->links, "links");
+	const char *found = NULL;
+
+	for (size_t i = 0; i < get_length(links); i++) {
+		json_object *link = json_object_array_get_idx(links, i);
+		const char *address = get_text(link, "address", "");
+
+		if (!is_public(address))
+			continue;
+		if (get_seconds(link, "rtt_max") > 0)
+			return NULL;
+		found = address;
+	}
+	return found;
+}
+
+void check_link(const struct facts *f, struct findings *out)
+{
+	json_object *node = get(f->status, "node");
+	const char *address = get_text(node, "address", get_text(node, "address6", NULL));
+	const char *link = get_text(node, "link", NULL), *beyond = find_beyond_nat(f);
+
+	if (!address || !link)
+		return;
+	if (is_public(address))
+		findings_add(out, SEVERITY_NOTE, "connections to backends cross it unencrypted",
+			"if the hosts have a private link, run vipctl join --interface=NAME on "
+			"each; "
+			"else connect them by WireGuard (" NETWORKS ")",
+			"vipd uses %s, whose address %s is public", link, address);
+	else if (beyond)
+		findings_add(out, SEVERITY_ERROR, "no UDP of the overlay passes between them",
+			"connect the hosts by WireGuard (" NETWORKS
+			"). Without NAT, open the overlay's "
+			"port for UDP",
+			"this host seems to be behind NAT: it has the private address %s, and %s "
+			"is "
+			"public. Other hosts cannot reach its backends",
+			address, beyond);
+	else
+		findings_add(out, SEVERITY_OK, NULL, NULL,
+			"vipd uses %s, whose address %s is private", link, address);
+}

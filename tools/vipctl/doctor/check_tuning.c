@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/* Settings of the kernel that people change for speed, and that harm VIPs. */
+#include <stdlib.h>
+
+#include "tools/vipctl/answer.h"
+#include "tools/vipctl/doctor/facts.h"
+
+/* Linux gives clients no lower port unless it is told to. Above it, backends have random ports, as Docker's. */
+#define USUAL_LOWEST_PORT 32768
+/* Until Linux 6.0 the default is 1,000; since then there is no limit. */
+#define FEW_CHALLENGE_ACKS 10000
+
+/* "8080,9000-9100" */
+static bool is_reserved(const char *list, long port)
+{
+	for (char *end; list && *list >= '0' && *list <= '9'; list = end + (*end == ',')) {
+		long first = strtol(list, &end, 10);
+		long last = *end == '-' ? strtol(end + 1, &end, 10) : first;
+
+		if (first <= port && port <= last)
+			return true;
+	}
+	return false;
+}
+
+/* One of this node's backends that a client can get as its source port; 0: none. */
+static long find_covered_port(const struct facts *f, long lowest)
+{
+	const char *own = get_text(get(f->status, "node"), "address", "?");
+
+	for (size_t i = 0; i < get_length(f->table); i++) {
+		json_object *list = get(json_object_array_get_idx(f->table, i), "backends");
+
+		for (size_t k = 0; k < get_length(list); k++) {
+			json_object *b = json_object_array_get_idx(list, k);
+			long port = (long)get_int(b, "port");
+
+			if (port >= lowest && port < USUAL_LOWEST_PORT &&
+				strcmp(get_text(b, "address", ""), own) == 0 &&
+				!is_reserved(f->texts[FACT_RESERVED_PORTS], port))
+				return port;
+		}
+	}
+	return 0;
+}
+
+static long number_of(const struct facts *f, enum fact fact, long fallback)
+{
+	return f->texts[fact] ? strtol(f->texts[fact], NULL, 10) : fallback;
+}
+
+void check_tuning(const struct facts *f, struct findings *out)
+{
+	long port = find_covered_port(f, number_of(f, FACT_PORT_RANGE, USUAL_LOWEST_PORT));
+	long n_acks = number_of(f, FACT_CHALLENGE_ACKS, FEW_CHALLENGE_ACKS);
+	size_t before = get_length(out->list);
+
+	if (number_of(f, FACT_ESTIMATION, 1) == 0)
+		findings_add(out, SEVERITY_WARNING, "net.ipv4.vs.run_estimation is 0",
+			"sysctl -w net.ipv4.vs.run_estimation=1, and remove it from /etc/sysctl.d/",
+			"IPVS counts no traffic, so vipd shows no rates and does not notice "
+			"unreachable backends");
+	if (port)
+		findings_add(out, SEVERITY_WARNING, "net.ipv4.ip_local_port_range covers it",
+			"sysctl -w net.ipv4.ip_local_port_range=\"32768 60999\", or add the port "
+			"to "
+			"net.ipv4.ip_local_reserved_ports",
+			"a client of this node can get the port %ld, and keep its backend from "
+			"starting again",
+			port);
+	if (n_acks < FEW_CHALLENGE_ACKS)
+		findings_add(out, SEVERITY_NOTE, NULL,
+			"sysctl -w net.ipv4.tcp_challenge_ack_limit=2147483647, as since Linux 6.0",
+			"if vipd cuts more than about %ld connections to this node at once, its "
+			"servers "
+			"are not told of all",
+			n_acks);
+	if (get_length(out->list) == before)
+		findings_add(out, SEVERITY_OK, NULL, NULL,
+			"no setting of the kernel is known to harm VIPs");
+}

@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "tools/vipctl/setup/network.h"
+
+#include <ifaddrs.h>
+
+#include "agent/base/node.h"
+#include "agent/base/sockaddr.h"
+#include "agent/base/util.h"
+#include "ipvs/fib.h"
+
+#define RANGE_BITS 12
+
+/* The first two bytes, in the order of preference. The first ones are not defaults of Docker, Podman, Kubernetes or large
+ * providers. The last ones are for hosts that route all of 10.0.0.0/8. */
+static const uint8_t ranges[][2] = {
+	{10, 48}, {10, 64}, {10, 16}, {10, 224}, {10, 176}, {172, 16}, {100, 80}, {100, 112}};
+
+const char *network_address_of(const char *link, struct ip_addr *ret)
+{
+	struct ifaddrs *list;
+
+	*ret = (struct ip_addr){0};
+	if (!if_nametoindex(link) || getifaddrs(&list) < 0)
+		return "this host has no such link";
+	for (const struct ifaddrs *i = list; i && ret->family != AF_INET; i = i->ifa_next) {
+		struct ip_addr a =
+			i->ifa_addr ? sockaddr_address(i->ifa_addr) : (struct ip_addr){0};
+
+		if (strcmp(i->ifa_name, link) == 0 && node_is_usable(&a) && a.family != ret->family)
+			*ret = a;
+	}
+	freeifaddrs(list);
+	return ret->family ? NULL : "this link has no address that other hosts can use";
+}
+
+static struct prefix range_at(size_t i)
+{
+	return (struct prefix){{AF_INET, {ranges[i][0], ranges[i][1]}}, RANGE_BITS};
+}
+
+static void mark_used(void *userdata, const struct fib_route *route)
+{
+	const struct prefix network = {route->network, route->length};
+	bool *used = userdata;
+
+	for (size_t i = 0; i < ARRAY_SIZE(ranges); i++) {
+		const struct prefix range = range_at(i);
+
+		used[i] |= prefix_covers(&range, &network.address) ||
+			   prefix_covers(&network, &range.address);
+	}
+}
+
+char *network_free_range(void)
+{
+	bool used[ARRAY_SIZE(ranges)] = {0};
+	struct node node = {0};
+
+	(void)fib_each_network(AF_INET, mark_used, used);
+	(void)node_update(&node, &(struct node_hints){0});
+	for (size_t i = 0; i < node.n_own; i++) /* a /32 has no route */
+		if (node.own[i].family == AF_INET)
+			mark_used(used, &(struct fib_route){node.own[i], 32});
+	node_done(&node);
+	for (size_t i = 0; i < ARRAY_SIZE(ranges); i++)
+		if (!used[i])
+			return xasprintf("%u.%u.0.0-%u.%u.255.255", ranges[i][0], ranges[i][1],
+				ranges[i][0], ranges[i][1] + (1U << (16 - RANGE_BITS)) - 1);
+	return NULL;
+}

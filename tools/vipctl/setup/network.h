@@ -1,0 +1,10 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/* What init and join choose by this host's links and routes. */
+#include "ipvs/model.h"
+
+/* The link's first address that other hosts can use, of IPv4 if it has one. NULL, or what is wrong. */
+const char *network_address_of(const char *link, struct ip_addr *ret);
+
+/* A private /12 that none of this host's routes touches, as "MIN-MAX"; NULL: there is none. Caller frees. */
+char *network_free_range(void);
