@@ -25,6 +25,7 @@ static int open_batch(struct batch *b)
 {
 	int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE), on = 1, r;
 
+	*b = (struct batch){.fd = fd};
 	if (fd < 0)
 		return -errno;
 	/* Since Linux 4.20 the kernel then filters a dump itself. */

@@ -267,38 +267,73 @@ static struct ip_addr choose(const struct node *n, const struct ip_addr *fixed,
 	return a.family ? a : first_own(n, far->family);
 }
 
-/* The first of these that the link has: `wanted`; `before`; one with a network, which a pool's address lacks; any. */
+/* Of the addresses of IPv6 on the main link. A pool's address has no network of its own. */
+static int rank_on_link(const struct node *n, const struct ifaddrs *i, const struct ip_addr *before)
+{
+	struct ip_addr a = sockaddr_address(i->ifa_addr);
+	enum source_state state = node_source_state(n, &a);
+	bool has_network = i->ifa_netmask && sockaddr_address(i->ifa_netmask).bytes[15] != 0xff;
+
+	if (!node_is_usable(&a) || state == SOURCE_DUPLICATE)
+		return 0;
+	return 1 + 4 * has_network + 2 * (state == SOURCE_USABLE) + ip_addr_equal(&a, before);
+}
+
+/* `wanted`, if the main link has it; else the best one there. */
 static struct ip_addr choose_on_link(const struct node *n, const struct ifaddrs *list,
 	const struct ip_addr *wanted, const struct ip_addr *before)
 {
+	char link[IF_NAMESIZE];
 	struct ip_addr best = {0};
 	int best_rank = 0;
 
+	find_link(list, wanted, link);
+	if (strcmp(link, n->link) == 0)
+		return *wanted;
 	for (const struct ifaddrs *i = list; i; i = i->ifa_next) {
-		struct ip_addr a = i->ifa_addr ? sockaddr_address(i->ifa_addr) : (struct ip_addr){0};
-		int rank = ip_addr_equal(&a, wanted)   ? 4
-			   : ip_addr_equal(&a, before) ? 3
-						       : 1 + node_is_connected(n, &a);
+		bool is_there = i->ifa_addr && i->ifa_addr->sa_family == AF_INET6 &&
+				strcmp(i->ifa_name, n->link) == 0;
+		int rank = is_there ? rank_on_link(n, i, before) : 0;
 
-		if (a.family == AF_INET6 && node_is_usable(&a) && rank > best_rank &&
-			strcmp(i->ifa_name, n->link) == 0) {
-			best = a;
+		if (rank > best_rank) {
+			best = sockaddr_address(i->ifa_addr);
 			best_rank = rank;
 		}
 	}
 	return best;
 }
 
+/* Also while no route leads there. */
+static bool is_cluster_of_ipv6(const struct node *n, const struct node_hints *hints)
+{
+	return n->toward.family == AF_INET6 || (hints->n_toward && hints->toward[0].family == AF_INET6);
+}
+
+struct route_search {
+	struct node *node;
+	int link;
+};
+
 static void note_route(void *userdata, const struct fib_route *route)
 {
-	struct node *n = userdata;
+	const struct route_search *s = userdata;
 	const struct prefix p = {route->network, route->length};
 
 	/* A VPN takes all traffic by two routes of one bit. */
-	if (p.length >= 8 &&
-		(prefix_covers(&p, node_main_address(n)) ||
-			(route->direct && route->link == (int)if_nametoindex(n->link))))
-		*ARRAY_ADD(n->routed, n->n_routed) = p;
+	if (p.length >= 8 && (prefix_covers(&p, node_main_address(s->node)) ||
+				     (route->direct && route->link == s->link)))
+		*ARRAY_ADD(s->node->routed, s->node->n_routed) = p;
+}
+
+/* An address on loopback has no neighbours, and its host may be a router with a million routes. */
+static int find_routed(struct node *n)
+{
+	const struct ip_addr *own = node_main_address(n);
+	struct route_search s = {n, (int)if_nametoindex(n->link)};
+
+	if (!s.link || strcmp(n->link, "lo") == 0 || node_is_connected(n, own))
+		return 0;
+	return fib_each_network(own->family, note_route, &s);
 }
 
 static bool is_hint(const struct node_hints *hints, const struct ip_addr *a)
@@ -335,11 +370,15 @@ int node_update(struct node *n, const struct node_hints *hints)
 	fresh.address = choose(&fresh, &hints->fixed, &far4, &n->address, &fresh.choice);
 	fresh.address6 = choose(&fresh, &hints->fixed6, &far6, &n->address6, &fresh.choice6);
 	read_links(&fresh, list);
-	if (fresh.address.family && !hints->fixed6.family && fresh.toward.family != AF_INET6)
+	if (hints->is_member && fresh.address.family && !hints->fixed6.family &&
+		!is_cluster_of_ipv6(&fresh, hints))
 		fresh.address6 = choose_on_link(&fresh, list, &fresh.address6, &n->address6);
-	if (*fresh.link && !node_is_connected(&fresh, node_main_address(&fresh)))
-		(void)fib_each_network(node_main_address(&fresh)->family, note_route, &fresh);
 	freeifaddrs(list);
+	r = hints->is_member ? find_routed(&fresh) : 0;
+	if (r < 0 && n->n_own) { /* what is known stays */
+		node_done(&fresh);
+		return r;
+	}
 	if (hints->mtu)
 		fresh.mtu = hints->mtu;
 	r = fresh.mtu != n->mtu || fresh.n_own != n->n_own ||

@@ -51,6 +51,7 @@ struct node_hints {
 	size_t n_toward;
 	const struct ip_addr *toward; /* hosts of the cluster, the surest first; may be this one */
 	size_t n_masters; /* the first of them. Their address may move between hosts, so only routes count */
+	bool is_member; /* not a container's namespace: it keeps to one link, and has neighbours there */
 };
 
 /* Updates all of it. 1 if something has changed; 0; or a negative errno. */

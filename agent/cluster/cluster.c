@@ -902,6 +902,7 @@ static int find_node(const struct cluster *c, struct node *node)
 	for (size_t i = 0; i < n_members; i++)
 		*ARRAY_ADD(list, hints.n_toward) = overlay_ip(&members[i]);
 	hints.toward = list;
+	hints.is_member = true;
 	hints.n_masters = given->n_masters;
 	return node_refresh(node, &hints);
 }

@@ -30,6 +30,7 @@ static uint32_t metric_now(void)
 void former_note(struct former *f, const struct step *steps, size_t n_steps)
 {
 	AUTO_FREE struct fib_route *list = NULL;
+	char text[IP_ADDR_STRLEN];
 	size_t n = 0;
 	int r;
 
@@ -39,6 +40,9 @@ void former_note(struct former *f, const struct step *steps, size_t n_steps)
 				.network = s->route.address, .metric = metric_now() + HOURS + 1};
 	f->none &= !n;
 	r = fib_add_barriers(list, n);
+	if (r == 0 && n)
+		log_info("kernel: %s%s no VIP any more, and unreachable for a day",
+			ip_addr_format(&list->network, text), n > 1 ? " and others are" : " is");
 	if (r < 0)
 		log_warning("kernel: cannot make the address of a former VIP unreachable: %s",
 			strerror(-r));

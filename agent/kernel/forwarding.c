@@ -155,13 +155,15 @@ static void update(struct forwarding *f, enum event_cause cause, const struct vi
 		.drain_timeout = f->config->drain_timeout,
 		.slow_start = f->config->slow_start,
 	};
-	AUTO_FREE struct ip_addr *masters = f->handler.reserved(f->handler.userdata, &in.n_masters);
 	AUTO_FREE struct service_key *changed = NULL;
 
+	free(f->reserved);
+	f->reserved = f->handler.reserved(f->handler.userdata, &f->n_reserved);
 	f->stale |= !f->table || f->paused || !f->surrounded;
 	if (!f->table || !f->surrounded)
 		return;
-	in.masters = masters;
+	in.masters = f->reserved;
+	in.n_masters = f->n_reserved;
 	in.lingering = lingering_vips(f->lingering, &in.n_lingering);
 	in.healths = liveness_healths(cluster_liveness(f->cluster), &in.n_healths);
 	tell_cutter(f);
@@ -390,11 +392,9 @@ static void on_protection(void *userdata)
 static bool is_real(void *userdata, const struct ip_addr *address)
 {
 	const struct forwarding *f = userdata;
-	size_t n;
-	AUTO_FREE struct ip_addr *masters = f->handler.reserved(f->handler.userdata, &n);
 
 	return node_owns(f->node, address) || node_is_neighbour(f->node, address) ||
-	       addresses_have(masters, n, address) ||
+	       addresses_have(f->reserved, f->n_reserved, address) ||
 	       (f->table && addresses_have(f->table->agents, f->table->n_agents, address));
 }
 
@@ -514,6 +514,7 @@ bool forwarding_evict(struct forwarding *f, const struct ip_addr *address)
 	log_warning(
 		"%s: the address of a Mesos master was a VIP on this node, which is removed", text);
 	forwarding_update(f, CAUSE_NODE, now_ns());
+	former_sweep(&f->former);
 	return true;
 }
 
@@ -661,6 +662,7 @@ void forwarding_done(struct forwarding *f)
 	desired_free(f->desired);
 	families_done(&f->families);
 	free(f->hidden);
+	free(f->reserved);
 	kernel_state_free(f->inherited);
 	state_file_free(f->names_file);
 	lingering_free(f->lingering);

@@ -41,6 +41,8 @@ struct forwarding {
 	struct lingering *lingering;
 	struct state_file *names_file;
 	struct former former;
+	size_t n_reserved;
+	struct ip_addr *reserved; /* as the handler has said last */
 	uint64_t n_expiries; /* how often VIPs have stopped lingering without a new table */
 	struct desired *desired;
 	struct families families;

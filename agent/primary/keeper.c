@@ -400,7 +400,8 @@ static void step_own(struct keeper *k, struct name *n, size_t i)
 		   (own->watch.last.answer == ANSWER_DETACHED ||
 			   own->watch.last.answer == ANSWER_UNSURE);
 	words = (struct primary_words){.behind = own->watch.behind,
-		.astray = primary_is_served(r.outcome.state) && !r.outcome.holder->down &&
+		.astray = primary_is_served(r.outcome.state) && r.outcome.holder &&
+			  !r.outcome.holder->down &&
 			  (in_doubt || primary_may_follow_another(&own->watch, &n->record, &r.view,
 					       s, (uint64_t)time(NULL))),
 		.reign = standing == STANDING_HOLDS ? primary_reign(&n->record) : 0,

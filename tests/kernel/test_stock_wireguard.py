@@ -24,7 +24,8 @@ def test_nothing_crosses_the_public_link_unencrypted(cluster):
     keys = {node: node.run(block("sh", node)).stdout.strip() for node in cluster.nodes}
     for node, own, peer, other in (one, 1, two, 2), (two, 2, one, 1):
         text = block("ini", node).replace("0.1/24", f"0.{own}/24").replace("0.2/32", f"0.{other}/32")
-        (node.dir / "wg0.conf").write_text(text.replace("KEY-OF-HOST2", keys[peer]).replace("203.0.113.2", peer.address))
+        text = text.replace("KEY-OF-HOST2", keys[peer]).replace("203.0.113.2", peer.address)
+        (node.dir / "wg0.conf").write_text(text)
         node.run(f"wg-quick up {node.dir}/wg0.conf; ip route replace ::/0 dev eth0")
     with inside(one.netns), socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(ETH_P_ALL)) as tap:
         tap.bind(("eth0", 0))
@@ -36,7 +37,7 @@ def test_nothing_crosses_the_public_link_unencrypted(cluster):
         for node in cluster.nodes:
             node.start_vipd(masters=None, key_file=key, contacts="10.99.0.1", node_address=None, node_address6=None,
                             services_dir=node.dir / "services")
-        [vip] = wait_until(lambda: [v for v, backends in one.services().items() if any(backends.values())], "it is used")
+        [vip] = wait_until(lambda: [v for v, backends in one.services().items() if any(backends.values())], "in use")
         assert list(one.services()) == [vip] and list(one.services()[vip]) == ["10.99.0.2:8080"]
         assert {says(line)["says"] for line in one.ask(vip.split()[1], 5)} == {"a-secret"}
         assert one.status()["node"].items() >= {"link": "wg0", "mtu": 1420}.items()

@@ -32,17 +32,24 @@ def test_ipv6_comes_from_the_link_of_ipv4():
             node.start_vipd(**options)
             assert node.status()["node"].items() >= {"address": node.address, "address6": address6}.items()
         assert finding(two, "link")["text"] == f"vipd uses eth0, whose address {two.address} is private"
+        one.run("ip address add fd00:aa::1/128 dev eth0 nodad")  # as that of a pool
+        one.restart_vipd(**options)
+        assert one.status()["node"]["address6"] == one.address6
         two.restart_vipd(**{**options, "node_address6": "2001:db8:1::2"})
         assert two.status()["node"]["address6"] == "2001:db8:1::2"
         two.restart_vipd(**{**options, "contacts": "2001:db8:1::1"})
         assert two.status()["node"]["address6"] == "2001:db8:1::2"
         assert finding(two, "link")["text"] == "vipd uses pub0, whose address 198.51.100.2 is public"
+        two.run("ip route del ::/0; ip -4 address flush dev pub0")
+        two.restart_vipd(**{**options, "contacts": "2001:db8:2::1"})  # no route leads there now
+        assert two.status()["node"].items() >= {"address": two.address, "address6": "2001:db8:1::2"}.items()
 
 
 def test_a_vip_does_not_take_the_neighbour_of_a_host_with_one_address():
     with Cluster(nodes=1) as cluster:
         [node] = cluster.nodes
-        node.run("ip -batch -", input=f"address del {node.address}/24 dev eth0\naddress add {node.address}/32 dev eth0\n"
+        node.run("ip -batch -",
+                 input=f"address del {node.address}/24 dev eth0\naddress add {node.address}/32 dev eth0\n"
                  "route add 172.31.1.1 dev eth0\nroute add 10.0.0.0/16 via 172.31.1.1\n"
                  "route add 0.0.0.0/1 via 172.31.1.1\nroute add 10.9.0.0/16 via 172.31.1.1\n")
         refused = {"10.0.7.7": True, "172.31.1.1": True, "10.9.0.1": False, "1.2.3.4": False, "10.0.8.8": False}
@@ -77,12 +84,12 @@ def test_nat_is_named():
         wait_until(lambda: private.status()["overlay"]["up"], "it joins all the same")
         time.sleep(1)
         said = finding(private, "link")
-        assert said["severity"] == "error" and "behind NAT" in said["text"] and "networks.md" in said["fix"]
+        assert said["severity"] == "warning" and "behind NAT" in said["text"] and "networks.md" in said["fix"]
 
 
 def test_errors_are_json_too():
     with Cluster(nodes=1) as cluster:
-        for words, status, text in ("join nonsense", 2, "no token"), ("vips", 2, "does not answer"), ("x", 2, "unknown"):
+        for words, status, text in ("join x", 2, "no token"), ("vips", 2, "does not answer"), ("x", 2, "unknown"):
             socket = [f"--socket={cluster.dir}/none"] * (words == "vips")
             done = cluster.nodes[0].run([VIPCTL, "--json", *socket, *words.split()], check=False)
             assert json.loads(done.stdout) == {"ok": False, "error": done.stderr.strip()}

@@ -70,9 +70,10 @@ def rent(hosts, provider):
     for i, host in enumerate(hosts, 1):
         ip([f"link add pub0 netns {host.node.netns} type veth peer name pub{i} netns {provider.netns}"])
         provider.run(f"ip link set pub{i} master public up")
-        host.run(f"set -e; ip -6 address flush dev eth0 scope global; ip link set pub0 up; ip address add 100.0.0.{i}/24 "
-                 f"dev pub0; ip address add 2001:db8::{i}/64 dev pub0 nodad; ip route replace default via 100.0.0.254; "
-                 "ip route replace ::/0 dev pub0; systemctl stop systemd-resolved; rm /etc/resolv.conf; "
+        host.run(f"set -e; ip -6 address flush dev eth0 scope global; ip link set pub0 up; "
+                 f"ip address add 100.0.0.{i}/24 dev pub0; ip address add 2001:db8::{i}/64 dev pub0 nodad; "
+                 "ip route replace default via 100.0.0.254; ip route replace ::/0 dev pub0; "
+                 "systemctl stop systemd-resolved; rm /etc/resolv.conf; "
                  "printf 'search example.net\\nnameserver 100.0.0.254\\n' >/etc/resolv.conf")
     provider.spawn("dns", ["dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts",
                            "--bind-interfaces", "--listen-address=100.0.0.254", "--local=/#/",

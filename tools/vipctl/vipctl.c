@@ -498,11 +498,15 @@ int main(int argc, char **argv)
 	struct options o = {.socket = DEFAULT_SOCKET};
 	char **words = calloc((size_t)argc + 1, sizeof(*words));
 	int n = 0, status = 0;
+	bool json = false;
 
 	if (!words)
 		abort();
 	setlocale(LC_CTYPE, "");
 	(void)style_init(NULL);
+	for (int i = 1; i < argc && !json; i++)
+		if ((json = strcmp(argv[i], "--json") == 0))
+			json_errors_begin();
 	for (int i = 1; i < argc && status == 0; i++) {
 		bool taken;
 
@@ -511,11 +515,9 @@ int main(int argc, char **argv)
 		else if (!taken)
 			words[n++] = argv[i];
 	}
-	if (o.json)
-		json_errors_begin();
 	if (status == 0)
 		status = run_words(&o, n, words);
-	if (o.json)
+	if (json)
 		json_errors_end(status);
 	free(words);
 	if (fflush(stdout) != 0 && errno != EPIPE) {

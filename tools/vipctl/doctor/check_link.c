@@ -47,13 +47,13 @@ void check_link(const struct facts *f, struct findings *out)
 			"else connect them by WireGuard (" NETWORKS ")",
 			"vipd uses %s, whose address %s is public", link, address);
 	else if (beyond)
-		findings_add(out, SEVERITY_ERROR, "no UDP of the overlay passes between them",
+		findings_add(out, SEVERITY_WARNING, "no UDP of the overlay passes between them",
 			"connect the hosts by WireGuard (" NETWORKS
 			"). Without NAT, open the overlay's "
 			"port for UDP",
 			"this host seems to be behind NAT: it has the private address %s, and %s "
 			"is "
-			"public. Other hosts cannot reach its backends",
+			"public. Then other hosts cannot reach its backends",
 			address, beyond);
 	else
 		findings_add(out, SEVERITY_OK, NULL, NULL,

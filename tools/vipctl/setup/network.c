@@ -11,13 +11,13 @@
 #define RANGE_BITS 12
 
 /* The first two bytes, in the order of preference. The first ones are not defaults of Docker, Podman, Kubernetes or large
- * providers. The last ones are for hosts that route all of 10.0.0.0/8. */
-static const uint8_t ranges[][2] = {
-	{10, 48}, {10, 64}, {10, 16}, {10, 224}, {10, 176}, {172, 16}, {100, 80}, {100, 112}};
+ * providers. The last one is for hosts that route all of 10.0.0.0/8. */
+static const uint8_t ranges[][2] = {{10, 48}, {10, 64}, {10, 16}, {10, 224}, {10, 176}, {100, 80}};
 
 const char *network_address_of(const char *link, struct ip_addr *ret)
 {
 	struct ifaddrs *list;
+	bool has_ipv4 = false;
 
 	*ret = (struct ip_addr){0};
 	if (!if_nametoindex(link) || getifaddrs(&list) < 0)
@@ -26,10 +26,14 @@ const char *network_address_of(const char *link, struct ip_addr *ret)
 		struct ip_addr a =
 			i->ifa_addr ? sockaddr_address(i->ifa_addr) : (struct ip_addr){0};
 
+		has_ipv4 |= a.family == AF_INET && node_is_usable(&a);
 		if (strcmp(i->ifa_name, link) == 0 && node_is_usable(&a) && a.family != ret->family)
 			*ret = a;
 	}
 	freeifaddrs(list);
+	if (ret->family == AF_INET6 && has_ipv4)
+		return "this link needs an IPv4 address, or backends are offered at that of "
+		       "another link";
 	return ret->family ? NULL : "this link has no address that other hosts can use";
 }
 
@@ -58,9 +62,10 @@ char *network_free_range(void)
 
 	(void)fib_each_network(AF_INET, mark_used, used);
 	(void)node_update(&node, &(struct node_hints){0});
-	for (size_t i = 0; i < node.n_own; i++) /* a /32 has no route */
-		if (node.own[i].family == AF_INET)
-			mark_used(used, &(struct fib_route){node.own[i], 32});
+	for (size_t i = 0; i < node.n_own; i++)    /* a /32 has no route */
+		if (node.own[i].family == AF_INET) /* Tailscale claims all of 100.64.0.0/10 */
+			mark_used(used, &(struct fib_route){node.own[i],
+						node.own[i].bytes[0] == 100 ? 10 : 32});
 	node_done(&node);
 	for (size_t i = 0; i < ARRAY_SIZE(ranges); i++)
 		if (!used[i])

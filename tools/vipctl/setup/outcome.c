@@ -178,7 +178,6 @@ bool outcome_find(
 	works = f.status && add_membership(&f, company, out);
 	out->check = "link";
 	check_link(&f, out);
-	works &= out->worst < SEVERITY_ERROR;
 	out->check = "names";
 	if (f.name.by_system == NAME_RIGHT)
 		findings_add(out, SEVERITY_OK, NULL, NULL, "names that end with .%s resolve",

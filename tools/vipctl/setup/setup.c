@@ -294,8 +294,9 @@ static bool take_interface(struct setup *s, const char *link)
 	if (error)
 		return setup_refuse(
 			s, "--interface=%s: %s; `ip -brief address` lists all", link, error);
-	return settings_set(&s->settings, a.family == AF_INET ? "node_address" : "node_address6",
-		ip_addr_format(&a, text));
+	ip_addr_format(&a, text);
+	return settings_set(&s->settings, "node_address", a.family == AF_INET ? text : "auto") &&
+	       settings_set(&s->settings, "node_address6", a.family == AF_INET ? "auto" : text);
 }
 
 /* The default range is that of dcos-l4lb, and public. Names that are in use keep their addresses. */
