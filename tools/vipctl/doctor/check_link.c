@@ -25,7 +25,7 @@ static const char *find_beyond_nat(const struct facts *f)
 
 		if (!is_public(address))
 			continue;
-		if (get_seconds(link, "rtt_max") > 0)
+		if (!get_bool(link, "udp_unproven"))
 			return NULL;
 		found = address;
 	}
