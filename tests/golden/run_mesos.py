@@ -44,7 +44,8 @@ def check_table(vipctl, path, write):
 
 def check_refused(vipctl, path):
     result = run(vipctl, path)
-    if result.returncode == 1 and not result.stdout and f"{path}: byte ".encode() in result.stderr:
+    said = {"ok": False, "error": result.stderr.decode().strip()}
+    if result.returncode == 1 and json.loads(result.stdout) == said and f"{path}: byte " in said["error"]:
         return None
     return f"status {result.returncode}, stdout {result.stdout}, stderr {result.stderr}"
 

@@ -214,9 +214,12 @@ def test_kill_9_between_two_netlink_messages(cluster, rng):
         for which in (1, 0):
             # Once each way without a crash: what it takes.
             crashes.set_table(which)
-            n_commands.append(crashes.missing(kernel_lines(node)))
+            before = kernel_lines(node)
+            n_commands.append(crashes.missing(before))
             crashes.run_until_killed(None)
-            n_messages.append(int(crashes.count.read_text()))
+            after = kernel_lines(node)
+            n_barriers = sum(len(set(before[what]) - set(after[what])) for what in ("route", "route6"))
+            n_messages.append(int(crashes.count.read_text()) - n_barriers)
             assert crashes.converge() == 0, "a start with everything in place writes nothing"
         # However the clock cuts the portions. At the end, a destination may take three more to reach the front.
         assert all(m - c in range(0, 40, 3) for m, c in zip(n_messages, n_commands)), "each command is one message"

@@ -61,7 +61,7 @@ def test_host_and_container_resolve_and_reach_a_vip(cluster, containers):  # noq
 
 
 def routed(node, address):
-    return bool(node.run(f"ip route show table local {address}").stdout)
+    return bool(node.run(f"ip route show table local type local {address}").stdout)
 
 
 def test_a_name_comes_after_the_last_step_of_its_vip(cluster):

@@ -61,7 +61,7 @@ def test_what_changed_while_it_was_down_is_caught_up(cluster):
     for node in cluster.every_node:
         cluster.wait_in_step([node])
         node.wait_no_diff()
-        assert "1.2.3.5" not in str(node.kernel_state())
+        assert node.traces_of("1.2.3.5") == ["unreachable"]
 
 
 def test_a_start_without_a_master_changes_nothing(cluster):

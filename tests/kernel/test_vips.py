@@ -59,7 +59,7 @@ def test_backends_come_and_go(cluster):
     cluster.control("remove", app="/web")
     cluster.wait_backends(VIP, None)
     for node in cluster.every_node:
-        assert "1.2.3.4" not in str(node.kernel_state())
+        assert node.traces_of("1.2.3.4") == ["unreachable"]
         assert node.connect_error("1.2.3.4:5000") is not None
 
 
@@ -134,7 +134,7 @@ def test_no_ipv6_if_told(cluster):
     cluster.deploy("/six", {"VIP_0": "[fd01:d::1]:80", "VIP_1": "1.2.3.4:80"}, network="container", families=[4, 6])
     cluster.wait_backends("tcp 1.2.3.4:80", cluster.backends("/six"))
     cluster.wait_in_step()
-    assert "fd01:d::1" not in str(cluster.master.kernel_state())
+    assert not cluster.master.traces_of("fd01:d::1")
 
 
 def test_a_bad_label_loses_only_itself(cluster):

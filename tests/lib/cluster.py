@@ -55,7 +55,9 @@ ip -o link show type dummy | while IFS=': ' read -r _ name _; do ip link del $na
 ip -batch - <<END
 route flush table local proto static
 route flush table local 7.7.8.0/24
+route flush table local type unreachable
 END
+ip -6 route flush table local type unreachable
 ipset destroy || exit
 ! grep -q ESTABLISHED /proc/net/ip_vs_conn
 """
@@ -389,6 +391,10 @@ class Node:
         return {what: sorted(re.sub(r" expires \d+sec", "", line).strip() for line in part.splitlines()
                              if not re.match(r"(local|anycast) fe80::\S* dev eth0", line))
                 for what, part in zip(KERNEL_STATE, parts, strict=True)}
+
+    def traces_of(self, address):
+        """The first word of each line of that state that has the address."""
+        return [line.split()[0] for lines in self.kernel_state().values() for line in lines if address in line]
 
     # Traffic
 

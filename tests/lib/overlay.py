@@ -14,6 +14,7 @@ the one monotonic clock of this machine. Nothing here knows pytest.
 import collections
 import concurrent.futures
 import contextlib
+import hashlib
 import http.client
 import itertools
 import json
@@ -260,6 +261,7 @@ class Overlay:
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="vipd-overlay-"))
         self.document = self.dir / "state.json"
         self.key_file = self.dir / "key"
+        self.key_ids = set()
         self.nodes = []
         self.vip = "9.9.9.9:80"
         self.hand = self.listener = None
@@ -286,9 +288,14 @@ class Overlay:
 
     # What it is made of
 
-    @staticmethod
-    def new_key():
-        return subprocess.run([VIPCTL, "keygen"], text=True, check=True, capture_output=True).stdout.strip()
+    def new_key(self):
+        """One whose id no earlier one has: an id is one byte."""
+        while True:
+            key = subprocess.run([VIPCTL, "keygen"], text=True, check=True, capture_output=True).stdout.strip()
+            key_id = hashlib.blake2b(b"vipd key id\0", digest_size=16, key=bytes.fromhex(key)).digest()[0]
+            if key_id not in self.key_ids:
+                self.key_ids.add(key_id)
+                return key
 
     def write_keys(self, keys, path=None):
         path = pathlib.Path(path or self.key_file)

@@ -320,7 +320,7 @@ def test_local_ports_run_out(overlay):
     try:
         assert client.stdout.readline() == b"connected\n"
         f = finds(node, "ports", "running out of ports", "9.9.9.9:80", severity="warning")
-        assert "17 of 20" in f["evidence"] and "ip_local_port_range" in f["fix"]
+        assert "17 of 20" in f["evidence"] and "tcp_tw_reuse" in f["fix"]
     finally:
         client.kill()
         client.wait()

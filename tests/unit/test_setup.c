@@ -124,7 +124,7 @@ static void test_a_change_keeps_every_line(void **state)
 		{"\xef\xbb\xbf[vipd]\r\nmtu = 1400\r\n", "node-zone", "a",
 			"\xef\xbb\xbf[vipd]\r\nmtu = 1400\r\nnode_zone = a\r\n"},
 		{"[vipd]\rmtu = 1400\r", "mtu", "1300", "[vipd]\r#mtu = 1400\rmtu = 1300\r"},
-		{"# nothing yet\n", "ipv6", "no", "# nothing yet\n[vipd]\nipv6 = no\n"},
+		{"# nothing yet\n", "ipv6", "no", "# nothing yet\nipv6 = no\n"},
 		{"[vipd]\n[later]\n", "ipv6", "no", "[vipd]\n[later]\n[vipd]\nipv6 = no\n"},
 		{"[vipd]\ncontacts = a,\n # b is gone\n [fd00::1]:7\nipv6 = no\n", "contacts", "",
 			"[vipd]\n#contacts = a,\n # b is gone\n# [fd00::1]:7\ncontacts =\nipv6 = "
