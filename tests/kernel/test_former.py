@@ -18,9 +18,16 @@ def offer(node, *vips):
     wait_until(lambda: set(node.services()) == {f"tcp {vip}" for vip in vips}, "the kernel follows")
 
 
-def test_it_stays_unreachable_unless_a_host_may_have_it(cluster):
+@pytest.fixture
+def node(cluster):
+    """With a way out, which the next test must not find."""
     [node] = cluster.nodes
-    node.run("ip route replace default dev eth0; ip route replace ::/0 dev eth0")
+    node.run("ip route add default dev eth0 metric 7; ip route add ::/0 dev eth0 metric 7")
+    yield node
+    node.run("ip route del default metric 7; ip route del ::/0 metric 7; ip address flush dev eth0 to 1.2.3.0/24")
+
+
+def test_it_stays_unreachable_unless_a_host_may_have_it(node):
     options = {"masters": None, "services_dir": node.dir, "allow_vips": "10.0.0.99", "audit_interval": "1s",
                "drain_timeout": "0s"}
     node.start_vipd(**options)

@@ -211,7 +211,9 @@ def test_its_exposure_is_what_the_guide_says(machine):
 
 def test_systemd_resolved_asks_it_and_resolves_other_names_as_before(machine):
     def resolves():
-        return " 11." in machine.run("resolvectl query --cache=no -4 web.marathon.l4lb.thisdcos.directory").stdout
+        name = "web.marathon.l4lb.thisdcos.directory"
+        address = machine.run(f"resolvectl query --cache=no -4 {name}").stdout.split()[1]
+        return f"tcp {address}:80" in machine.node.services()
     wait_until(resolves, "a VIP's name resolves", PATIENCE)
     assert resolves_others(machine)
     assert "127.0.0.61" not in machine.run("cat /run/systemd/resolve/resolv.conf").stdout

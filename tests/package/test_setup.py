@@ -53,7 +53,10 @@ def state_of(host):
 
 def test_a_command_on_each_host_and_the_same_again(hosts):
     first, second, third = hosts
-    token = init(first, "--set 'cluster=our shop' --set services_zone=shop.internal")
+    said = says(first, "init --set 'cluster=our shop' --set services_zone=shop.internal")
+    token = said.split()[-1]
+    assert "no other names resolve" in said, "these machines have no name server"
+    second.run("echo DNS=10.0.0.1 >>/etc/systemd/resolved.conf; systemctl restart systemd-resolved")
     said = says(second, f"join {token}")
     assert "10.0.0.12 is a member, with 1 other host" in said and "other names" not in said
     third.path("/etc/vipd/vipd.conf").write_text(CONFIG + "cluster = other\n")
