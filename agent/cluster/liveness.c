@@ -117,16 +117,18 @@ static void claim_remove(struct liveness *l, const struct ip_addr *address, cons
 	}
 }
 
-static bool is_down(const struct claim *c)
+static bool is_down(const struct liveness *l, const struct claim *c)
 {
 	bool down = false;
 
 	for (size_t i = 0; i < c->n; i++) {
-		enum gossip_status s = c->by[i]->node.status;
+		const struct overlay_node *n = &c->by[i]->node;
 
-		if (s == GOSSIP_STATUS_UP || liveness_only_host_answers(s))
+		if (n->status == GOSSIP_STATUS_UP ||
+			(liveness_only_host_answers(n->status) &&
+				!liveness_successor(l, n->id, n->incarnation, &n->addresses[0])))
 			return false;
-		down |= s == GOSSIP_STATUS_DOWN;
+		down |= n->status == GOSSIP_STATUS_DOWN;
 	}
 	return down;
 }
@@ -140,7 +142,7 @@ static bool judge(
 	for (size_t i = 0; i < node->n_addresses; i++) {
 		const struct ip_addr *address = &node->addresses[i];
 		const struct claim *c = find_claim(l, address);
-		bool is_out = c && is_down(c) && !(l->own && node_owns(l->own, address));
+		bool is_out = c && is_down(l, c) && !(l->own && node_owns(l->own, address));
 
 		changed |= healths_report(l->healths, address, is_out ? down : HEALTH_REPORT_UP, now);
 	}

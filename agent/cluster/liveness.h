@@ -2,8 +2,8 @@
 #pragma once
 /*
  * Turns what the overlay says about nodes into the health of their addresses. A node names its addresses itself. An
- * address is down if a node that names it is down, and no node that names it is up, stalled or agentless. (Several
- * nodes may name the same one: that of a bridge, or a machine with an old id.) Pure.
+ * address is down if a node that names it is down, and no node that names it is up, stalled or agentless. Several
+ * nodes may name the same one: that of a bridge, or a machine with an old id. An old id keeps nothing up. Pure.
  */
 #include "agent/base/node.h"
 #include "agent/cluster/health.h"

@@ -125,6 +125,23 @@ static void test_former_self(void **state)
 	liveness_free(l);
 }
 
+/* The new host's kernel answers for the old id, too. That must not hide that the new one falls silent. */
+static void test_a_former_self_does_not_keep_its_successor_up(void **state)
+{
+	struct liveness *l = liveness_new(&options);
+	struct overlay_node former = node(1, GOSSIP_STATUS_STALLED, &a, false),
+			    next = node(9, GOSSIP_STATUS_DOWN, &a, false);
+
+	former.incarnation = 200;
+	next.incarnation = 100;
+	liveness_node(l, &former, S);
+	assert_false(liveness_node(l, &next, 2 * S));
+	next.incarnation = 300;
+	assert_true(liveness_node(l, &next, 3 * S));
+	assert_int_not_equal(health(l, &a), HEALTH_UP);
+	liveness_free(l);
+}
+
 /* Addresses that a node does not name any more are not judged by it, and one that it does is. */
 static void test_addresses_change(void **state)
 {
@@ -199,6 +216,7 @@ int main(void)
 		cmocka_unit_test(test_reset),
 		cmocka_unit_test(test_only_down_counts),
 		cmocka_unit_test(test_former_self),
+		cmocka_unit_test(test_a_former_self_does_not_keep_its_successor_up),
 		cmocka_unit_test(test_addresses_change),
 		cmocka_unit_test(test_self_doubt),
 	};
