@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A new backend of a busy VIP gets a small share of the new connections at first, instead of every one until it
 has caught up (test_facts.py shows that)."""
+import time
+
 from cluster import wait_until
 from timing import unless_stalled
 
@@ -21,6 +23,7 @@ def test_a_newcomer_is_eased_in(cluster):
     counts = lambda: {b: active + inactive for b, (_, active, inactive) in node.destinations()[VIP].items()}
     wait_until(lambda: min(counts().values()) >= 20 * RATE, "the old backends have had many connections")
     load.stop()
+    time.sleep(3)  # until IPVS has summed it up: vipd takes the last rate for the next
     cluster.scale("/web", 3)
     cluster.wait_listening()
     [new] = wait_until(lambda: set(node.services()[VIP]) - old, "the third backend is in the kernel")
