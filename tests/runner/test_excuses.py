@@ -36,6 +36,8 @@ AWAY = [*of_a("shutdown", 30), Outage("pause", ("c",), 100, ended=104)]
     (of_a("power cut", 30), record("new", "web", 100.5, 132, error="ETIMEDOUT"), excuses.SILENT),
     (of_a("power cut", 30), record("new", "web", 102, 134, error="ETIMEDOUT"), None),
     (of_a("shutdown", 30), record("new", "web", 100.5, error="ECONNREFUSED"), None),
+    ([], record("new", "web", 100, error="ECONNRESET", tracked=["TCP C 1 V 2 A", "TCP C 1 V 2 B"]), excuses.TWO_ENTRIES),
+    ([], record("new", "web", 100, error="ECONNRESET", tracked=["TCP C 1 V 2 A", "TCP C 1 W 2 B"]), None),
     (of_a("shutdown", 30), record("new", "single", 105, error="ECONNREFUSED"), excuses.NO_BACKEND),
     (of_a("restart", 3), record("new", "web", 100.5, error="ECONNREFUSED"), excuses.STOPPED),
     (of_a("restart", 3), record("new", "web", 102, error="ECONNREFUSED"), None),

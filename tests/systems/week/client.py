@@ -41,13 +41,13 @@ def name_of(error):
 
 
 def tracked(service, port):
-    """The line of IPVS for the connection from this port. The table is costly to read, so only the first failure of a
-    series gets it."""
+    """The lines of IPVS for the connection from this port. The table is costly to read, so only the first failure of a
+    series gets them."""
     last, failed_at[service] = failed_at.get(service, 0), time.monotonic()
     if time.monotonic() - last < SERIES:
         return None
     with open("/proc/net/ip_vs_conn") as table:
-        return next((line.strip() for line in table if line.split()[2] == f"{port:04X}"), None)
+        return [line.strip() for line in table if line.split()[2] == f"{port:04X}"]
 
 
 def look_up(service, host):

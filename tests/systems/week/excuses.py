@@ -24,7 +24,8 @@ LONG_SILENCE = "long silence"
 PRIMARY = "new primary"
 ADDRESS = "address moved"
 CUT_OFF = "client cut off"
-EXCUSES = DIRECT, STOPPED, SILENT, NO_BACKEND, LONG_SILENCE, PRIMARY, ADDRESS, CUT_OFF
+TWO_ENTRIES = "two entries in IPVS"
+EXCUSES = DIRECT, STOPPED, SILENT, NO_BACKEND, LONG_SILENCE, PRIMARY, ADDRESS, CUT_OFF, TWO_ENTRIES
 
 # The kinds of outages. In the first ones a program is gone; in the others it does not answer.
 GONE = "restart", "shutdown", "power cut"
@@ -119,6 +120,10 @@ class Week:
         return PRIMARY if self.switched(r) else ADDRESS if self.moved(r) else None
 
     def excuse_new(self, r):
+        # The first five words of a line are the protocol, the client and the VIP.
+        entries = [tuple(line.split()[:5]) for line in r.get("tracked") or ()]
+        if len(set(entries)) < len(entries):
+            return TWO_ENTRIES
         hosts = self.primaries(r) if r["service"] == "db" else self.backends[r["service"]]
         if all(self.cannot_serve(r, host) for host in hosts):
             return NO_BACKEND
