@@ -40,7 +40,7 @@
 /* Between an answer and the next question, and how many answers are no accident: a node that starts says late what it has. */
 #define WAIT (200 * NSEC_PER_MSEC)
 #define ANSWERS 5
-/* An announcement can be lost, too: this many come soon after one another, and later ones seldom. */
+/* An announcement can be lost, too: this many come soon after one another, and for IPv4 later ones seldom. */
 #define ANNOUNCEMENTS 4
 #define ANNOUNCE_AGAIN (250 * NSEC_PER_MSEC)
 #define ANNOUNCE_LATER (10 * NSEC_PER_SEC)
@@ -75,6 +75,7 @@ struct claim {
 	struct address_rivals rivals;
 	uint64_t since, clients_since; /* addresses_since(), addresses_clients_since() */
 	struct first_client *first; /* NULL: it awaits none */
+	bool has_asked;             /* in may_take_clients() */
 	unsigned int n_asked, n_needed, n_answers;
 	unsigned int n_to_send; /* announcements */
 	nsec_t announce_at;
@@ -222,6 +223,21 @@ static void take_call(struct addresses *a, struct claim *c)
 	c->call = provider_call_free(c->call);
 }
 
+/* A node that has had no client may be split off, and the network heals before the overlay does. So it asks before it announces
+ * again. Sets the time for the next look. */
+static bool may_take_clients(struct addresses *a, struct claim *c)
+{
+	uint8_t mac[6];
+
+	if (!c->first)
+		return true;
+	c->has_asked = !c->has_asked;
+	c->announce_at = now_ns() + (c->has_asked ? QUESTIONS_AGAIN * QUESTION : PROLONG);
+	if (c->has_asked)
+		(void)lease_ask(a->socket, c->link, &c->address);
+	return !c->has_asked && lease_answer(a->socket, c->link, &c->address, mac) <= 0;
+}
+
 static void announce(struct addresses *a, struct claim *c)
 {
 	if (a->command) {
@@ -231,7 +247,10 @@ static void announce(struct addresses *a, struct claim *c)
 		take_call(a, c);
 		return;
 	}
-	c->announce_at = now_ns() + ANNOUNCE_LATER;
+	if (!c->n_to_send && !may_take_clients(a, c))
+		return;
+	/* IPv6 hears no answer for an address that it has itself. But its neighbours notice a wrong entry within a minute. */
+	c->announce_at = c->address.family == AF_INET6 ? UINT64_MAX : now_ns() + ANNOUNCE_LATER;
 	c->n_to_send += !c->n_to_send;
 	note_announced(a, c);
 }

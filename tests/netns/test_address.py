@@ -316,6 +316,36 @@ def test_a_standby_that_was_split_off_leaves_the_clients_alone(pools, seconds):
     assert report["failures"]["total"] == 0, report
 
 
+@pytest.mark.long
+def test_it_also_leaves_them_alone_before_it_has_heard_the_others(pools):
+    """The network heals before the overlay does. Here that takes as long as from one announcement to the next."""
+    cluster = pools.cluster
+    cluster.deploy("/web")
+    pools.change("create", pool(cluster, count=2, address=ADDRESS))
+    [standby] = set(pools.wait_serving(2)) - {first := wait_holder(pools)}
+    wait_answer(pools)
+    load = health_load(pools)
+    wait_until(lambda: has_clients(first), "the holder has seen a client")
+    with away(pools, standby, "split"):
+        wait_until(lambda: standby in holders(pools), "the standby takes the address")
+        # Between the two parts only: within each the nodes go on judging.
+        others = ", ".join(n.address for n in cluster.every_node if n not in (standby, pools.private))
+        for node in standby, pools.private:
+            node.run("nft -f -", input=f"""table ip apart {{ chain in {{
+                type filter hook input priority 0; ip saddr {{ {others} }} th dport 61420 drop
+                ip saddr {{ {others} }} th sport 61420 drop; }}; }}""")
+        time.sleep(2)
+    try:
+        time.sleep(12)
+    finally:
+        for node in standby, pools.private:
+            node.run("nft delete table ip apart")
+    cluster.wait_members()
+    assert wait_holder(pools) == first
+    report = load.stop()
+    assert report["failures"]["total"] == 0, report
+
+
 def test_a_removed_address_is_put_back():
     with Cluster(nodes=2) as cluster:
         hosts = serving(cluster)
