@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * Turns what the overlay says about nodes into the health of their addresses. A node names its addresses itself. An
- * address is down if a node that names it is down, and no node that names it is up, stalled or agentless. Several
- * nodes may name the same one: that of a bridge, or a machine with an old id. An old id keeps nothing up. Pure.
+ * Turns what the overlay says about nodes into the health of their addresses. Each node reports its own addresses.
+ * Several nodes may report the same one, such as a bridge's. An address is down if one of its nodes is down, and none is
+ * up, stalled or agentless. A replaced host's old id can look stalled or agentless, because the new host answers at its
+ * address. That does not count. Pure.
  */
 #include "agent/base/node.h"
 #include "agent/cluster/health.h"

@@ -223,19 +223,23 @@ static void take_call(struct addresses *a, struct claim *c)
 	c->call = provider_call_free(c->call);
 }
 
-/* A node that has had no client may be split off, and the network heals before the overlay does. So it asks before it announces
- * again. Sets the time for the next look. */
+/* A node that has had no client may have been split off, and the network heals before the overlay does. So it first asks whether
+ * another machine has the address, and reads the answer in the next call. Sets announce_at for that call. */
 static bool may_take_clients(struct addresses *a, struct claim *c)
 {
 	uint8_t mac[6];
 
 	if (!c->first)
 		return true;
-	c->has_asked = !c->has_asked;
-	c->announce_at = now_ns() + (c->has_asked ? QUESTIONS_AGAIN * QUESTION : PROLONG);
-	if (c->has_asked)
+	if (!c->has_asked) {
+		c->has_asked = true;
+		c->announce_at = now_ns() + QUESTIONS_AGAIN * QUESTION;
 		(void)lease_ask(a->socket, c->link, &c->address);
-	return !c->has_asked && lease_answer(a->socket, c->link, &c->address, mac) <= 0;
+		return false;
+	}
+	c->has_asked = false;
+	c->announce_at = now_ns() + PROLONG;
+	return lease_answer(a->socket, c->link, &c->address, mac) <= 0;
 }
 
 static void announce(struct addresses *a, struct claim *c)
@@ -249,7 +253,7 @@ static void announce(struct addresses *a, struct claim *c)
 	}
 	if (!c->n_to_send && !may_take_clients(a, c))
 		return;
-	/* IPv6 hears no answer for an address that it has itself. But its neighbours notice a wrong entry within a minute. */
+	/* IPv6 cannot ask for an address that this node has, so it does not repeat. Neighbours correct a wrong entry within a minute. */
 	c->announce_at = c->address.family == AF_INET6 ? UINT64_MAX : now_ns() + ANNOUNCE_LATER;
 	c->n_to_send += !c->n_to_send;
 	note_announced(a, c);

@@ -297,9 +297,9 @@ def test_the_node_that_took_over_keeps_the_address(pools, how, times, seconds):
         assert report["failures"]["total"] == 0 and holders(pools) == [second], report
 
 
-@pytest.mark.parametrize("seconds", [0, pytest.param(9, marks=pytest.mark.long)])
-def test_a_standby_that_was_split_off_leaves_the_clients_alone(pools, seconds):
-    """It takes the address, because nobody answers for it there. After 10 s it would announce that again."""
+@contextlib.contextmanager
+def undisturbed_clients(pools):
+    """Gives the standby of a busy pool. Afterwards the holder must be the same, and no request may have failed."""
     cluster = pools.cluster
     cluster.deploy("/web")
     pools.change("create", pool(cluster, count=2, address=ADDRESS))
@@ -307,43 +307,40 @@ def test_a_standby_that_was_split_off_leaves_the_clients_alone(pools, seconds):
     wait_answer(pools)
     load = health_load(pools)
     wait_until(lambda: has_clients(first), "the holder has seen a client")
-    with away(pools, standby, "split"):
-        wait_until(lambda: standby in holders(pools), "the standby takes the address")
-        time.sleep(1 + seconds)
+    yield standby
     cluster.wait_members()
     assert wait_holder(pools) == first
     report = load.stop()
     assert report["failures"]["total"] == 0, report
+
+
+@pytest.mark.parametrize("seconds", [0, pytest.param(9, marks=pytest.mark.long)])
+def test_a_standby_that_was_split_off_leaves_the_clients_alone(pools, seconds):
+    """It takes the address, because nobody answers for it there. After 10 s it would announce that again."""
+    with undisturbed_clients(pools) as standby, away(pools, standby, "split"):
+        wait_until(lambda: standby in holders(pools), "the standby takes the address")
+        time.sleep(1 + seconds)
 
 
 @pytest.mark.long
 def test_it_also_leaves_them_alone_before_it_has_heard_the_others(pools):
     """The network heals before the overlay does. Here that takes as long as from one announcement to the next."""
-    cluster = pools.cluster
-    cluster.deploy("/web")
-    pools.change("create", pool(cluster, count=2, address=ADDRESS))
-    [standby] = set(pools.wait_serving(2)) - {first := wait_holder(pools)}
-    wait_answer(pools)
-    load = health_load(pools)
-    wait_until(lambda: has_clients(first), "the holder has seen a client")
-    with away(pools, standby, "split"):
-        wait_until(lambda: standby in holders(pools), "the standby takes the address")
-        # Between the two parts only: within each the nodes go on judging.
-        others = ", ".join(n.address for n in cluster.every_node if n not in (standby, pools.private))
-        for node in standby, pools.private:
-            node.run("nft -f -", input=f"""table ip apart {{ chain in {{
-                type filter hook input priority 0; ip saddr {{ {others} }} th dport 61420 drop
-                ip saddr {{ {others} }} th sport 61420 drop; }}; }}""")
-        time.sleep(2)
-    try:
-        time.sleep(12)
-    finally:
-        for node in standby, pools.private:
-            node.run("nft delete table ip apart")
-    cluster.wait_members()
-    assert wait_holder(pools) == first
-    report = load.stop()
-    assert report["failures"]["total"] == 0, report
+    with undisturbed_clients(pools) as standby:
+        part = standby, pools.private
+        with away(pools, standby, "split"):
+            wait_until(lambda: standby in holders(pools), "the standby takes the address")
+            # Not close_port(): the nodes within each part must still hear each other.
+            others = ", ".join(n.address for n in pools.cluster.every_node if n not in part)
+            for node in part:
+                node.run("nft -f -", input=f"""table ip apart {{ chain in {{
+                    type filter hook input priority 0; ip saddr {{ {others} }} th dport 61420 drop
+                    ip saddr {{ {others} }} th sport 61420 drop; }}; }}""")
+            time.sleep(2)
+        try:
+            time.sleep(12)
+        finally:
+            for node in part:
+                node.run("nft delete table ip apart")
 
 
 def test_a_removed_address_is_put_back():
