@@ -4,6 +4,7 @@ embed = files('embed.py')
 
 subdir('base')
 subdir('table')
+subdir('traefik')
 lib_config = static_library('config', 'config.c', dependencies: dep_table,
   include_directories: root_inc, implicit_include_directories: false)
 dep_config = declare_dependency(link_with: lib_config, dependencies: dep_table)

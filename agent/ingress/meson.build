@@ -9,11 +9,11 @@ lib_ingress = static_library('ingress',
   'haproxy/returns.c', 'haproxy/runtime.c', 'haproxy/served.c', 'haproxy/slots.c', 'haproxy/spares.c', 'haproxy/syntax.c',
   'labels/wish.c',
   'pool/document.c', 'pool/packed.c', 'pool/pattern.c', 'pool/pool.c', 'pool/raw.c', 'pool/report.c', 'pool/route.c', 'pool/select.c',
-  dependencies: [dep_table, dep_base, dep_json, dep_pcre2, dep_sodium, dep_gnutls, dep_zlib],
+  dependencies: [dep_traefik, dep_base, dep_json, dep_pcre2, dep_sodium, dep_gnutls, dep_zlib],
   include_directories: root_inc,
   implicit_include_directories: false)
 dep_ingress = declare_dependency(link_with: lib_ingress,
-  dependencies: [dep_table, dep_base, dep_json, dep_pcre2, dep_sodium, dep_gnutls, dep_zlib], include_directories: root_inc)
+  dependencies: [dep_traefik, dep_base, dep_json, dep_pcre2, dep_sodium, dep_gnutls, dep_zlib], include_directories: root_inc)
 
 # The daemon's side: pools that all nodes keep, and those that run on this one.
 order_script = custom_target('order_script', input: [embed, 'acme/order.py'], output: 'order_script.c',

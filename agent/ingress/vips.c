@@ -11,8 +11,8 @@
 #include "agent/ingress/labels/routing.h"
 #include "agent/ingress/labels/wish.h"
 #include "agent/table/names.h"
-#include "agent/table/traefik.h"
 #include "agent/table/vip_label.h"
+#include "agent/traefik/traefik.h"
 
 /* `suffix` NULL: the name is whole. */
 static const struct vip *find_named(

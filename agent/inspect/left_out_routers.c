@@ -7,7 +7,7 @@
 #include "agent/base/loop.h"
 #include "agent/ingress/vips.h"
 #include "agent/inspect/daemon.h"
-#include "agent/table/traefik.h"
+#include "agent/traefik/traefik.h"
 
 /* Tables change often, and the log is in no hurry. */
 #define LOOK_AFTER (200 * NSEC_PER_MSEC)

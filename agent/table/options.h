@@ -29,7 +29,7 @@ struct backend_options {
 	bool elsewhere; /* "address": it is not at the address of the node that offers it */
 	/* Of a service: its name for clients outside; NULL: none. Not in options_format(). A task has a label instead. */
 	const char *host;
-	/* The group of pools, and what they serve: "external a.com/ b.com/", or "traefik" and routers (router.h). */
+	/* The group of pools, and what they serve: "external a.com/ b.com/", or "traefik" and routers (traefik/router.h). */
 	const char *routes;
 };
 

@@ -19,7 +19,7 @@ enum reject_reason {
 	REJECT_MALFORMED,    /* task: not of the expected types */
 	REJECT_BUDGET,       /* VIP: its framework, or all together, have too many (owners.h) */
 	REJECT_UNPUBLISHED, /* label: it would publish the task by a pool (agent/ingress/labels/grant.h) */
-	REJECT_ROUTER,      /* of Traefik: the key is the cause, the value has its routes (router.h) */
+	REJECT_ROUTER,      /* of Traefik: the key is the cause, the value has its routes (traefik/router.h) */
 	_REJECT_N,
 };
 /* A short fixed phrase: "no such framework". */

@@ -10,7 +10,7 @@
 #include "agent/base/array.h"
 #include "agent/ingress/labels/routing.h"
 #include "agent/ingress/labels/wish.h"
-#include "agent/table/traefik.h"
+#include "agent/traefik/traefik.h"
 #include "tests/lib/seed.h"
 
 #define R "traefik.http.routers."

@@ -12,7 +12,7 @@
 
 #include "agent/table/options.h"
 #include "agent/table/selector.h"
-#include "agent/table/traefik.h"
+#include "agent/traefik/traefik.h"
 
 struct arena;
 

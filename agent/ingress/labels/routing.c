@@ -6,7 +6,7 @@
 #include "agent/base/strset.h"
 #include "agent/base/util.h"
 #include "agent/ingress/labels/wish.h"
-#include "agent/table/traefik_rule.h"
+#include "agent/traefik/traefik_rule.h"
 
 /* Routes for many hosts, of a pool. Each is held against each host; the others close only the hosts of their own labels. */
 #define PATTERNS_MAX 200

@@ -9,7 +9,7 @@
  */
 #include <stddef.h>
 
-#include "agent/table/router.h"
+#include "agent/traefik/router.h"
 
 struct routing_claim {
 	const char *route;           /* "example.com/api" */

@@ -10,7 +10,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "agent/table/router.h"
+#include "agent/traefik/router.h"
 #include "ipvs/model.h"
 
 struct pattern;

@@ -4,9 +4,9 @@
 #include "agent/base/arena.h"
 #include "agent/base/util.h"
 #include "agent/ingress/labels/wish.h"
-#include "agent/table/router.h"
 #include "agent/table/task_id.h"
-#include "agent/table/traefik_rule.h"
+#include "agent/traefik/router.h"
+#include "agent/traefik/traefik_rule.h"
 
 /* Of a service with many replicas, each has its own. */
 #define SHOWN_MAX 10

@@ -7,7 +7,7 @@
 #include "agent/base/arena.h"
 #include "agent/base/checksum.h"
 #include "agent/sources/local/instance_ports.h"
-#include "agent/table/traefik.h"
+#include "agent/traefik/traefik.h"
 
 #define HTTP_PORT 80
 

@@ -11,8 +11,8 @@
 #include "agent/sources/local/instance_routers.h"
 #include "agent/sources/services/spelling.h"
 #include "agent/table/names.h"
-#include "agent/table/traefik.h"
 #include "agent/table/vip_label.h"
+#include "agent/traefik/traefik.h"
 
 #define PREFIX "vipd."
 /* Mistakes that other nodes hear of: of one instance, and of all. They must leave room for services. */

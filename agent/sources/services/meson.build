@@ -7,6 +7,6 @@ database_script = custom_target('database_script', input: [embed, 'database.sh']
 lib_services = static_library('services', 'attempt.c', 'checks.c', 'claims.c', 'files.c', 'hosts.c', 'offering.c', 'own.c',
   'services.c',
   'database_input.c', database_script,
-  dependencies: [dep_service, dep_readiness],
+  dependencies: [dep_service, dep_traefik, dep_readiness],
   include_directories: root_inc, implicit_include_directories: false)
-dep_services = declare_dependency(link_with: lib_services, dependencies: [dep_service, dep_readiness], include_directories: root_inc)
+dep_services = declare_dependency(link_with: lib_services, dependencies: [dep_service, dep_traefik, dep_readiness], include_directories: root_inc)

@@ -5,8 +5,8 @@
 #include "agent/base/array.h"
 #include "agent/sources/services/claims.h"
 #include "agent/table/names.h"
-#include "agent/table/traefik.h"
 #include "agent/table/vip_label.h"
+#include "agent/traefik/traefik.h"
 
 struct offering {
 	const char *zone;

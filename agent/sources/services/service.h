@@ -38,7 +38,7 @@
  *	routers router=shop priority=46 tls shop.example.com/api
  *	claim nomad/default web 1767225600 0
  *
- * `routers` (table/router.h) replaces `routes`, which has only what a pool of version 0.2.0 may serve. A mistake has those
+ * `routers` (traefik/router.h) replaces `routes`, which has only what a pool of version 0.2.0 may serve. A mistake has those
  * routers that lead to no backend.
  *
  * agent/base/ini.h has the syntax of the files. Pure.

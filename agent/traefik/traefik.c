@@ -3,7 +3,7 @@
  * Traefik reads keys in any letter case but for their first word, also the names in them; a value that refers to a name must have its case. It
  * drops all routers of a container for one key that it does not know, and so does vipd.
  */
-#include "agent/table/traefik.h"
+#include "agent/traefik/traefik.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -13,7 +13,7 @@
 #include "agent/base/arena.h"
 #include "agent/base/strset.h"
 #include "agent/base/util.h"
-#include "agent/table/traefik_rule.h"
+#include "agent/traefik/traefik_rule.h"
 
 /* Of one instance. Each router looks at each label several times. */
 #define LABELS_MAX 500

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-#include "agent/table/traefik_rule.h"
+#include "agent/traefik/traefik_rule.h"
 
 #include <ctype.h>
 #include <strings.h>

@@ -5,8 +5,8 @@
  * a fault unless vipd understands all that it says, or knows that the rest cannot restrict access or change where a
  * request goes (docs/reference/pool-keys.md). Pure.
  */
-#include "agent/table/router.h"
 #include "agent/table/selector.h"
+#include "agent/traefik/router.h"
 
 /* The group of the pools that serve such applications. */
 #define TRAEFIK_GROUP "traefik"

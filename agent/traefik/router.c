@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-#include "agent/table/router.h"
+#include "agent/traefik/router.h"
 
 #include <inttypes.h>
 
