@@ -65,3 +65,8 @@ benchmark('https', python, args: [files('bench_https.py')],
 # Clients outside the cluster; a minute.
 benchmark('ingress', python, args: [files('bench_ingress.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 300)
+# One vipd among thousands of simulated hosts, as root. The linker takes crowd/hosts.c in place of the overlay's thread.
+crowd_vipd = executable('crowd-vipd', 'crowd/hosts.c', 'crowd/machine.c', objects: vipd.extract_all_objects(recursive: false),
+  dependencies: [dep_agent, cc.find_library('dl', required: false)], include_directories: root_inc)
+benchmark('crowd', python, args: [files('bench_crowd.py'), crowd_vipd],
+  env: ['VIPD_BUILD=' + meson.project_build_root()], depends: vipctl, timeout: 3600)

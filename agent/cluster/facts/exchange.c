@@ -192,8 +192,7 @@ static struct own *add_own(struct exchange *e, const char *key, nsec_t due)
 	return own;
 }
 
-/* Writes the bytes that differ between two contents. False if there is no room. */
-static bool put_change(struct writer *w, const struct document *old, const struct document *d)
+bool put_change(struct writer *w, const struct document *old, const struct document *d)
 {
 	static const uint8_t nothing[DOCUMENT_DIGEST];
 	size_t same = 0, same_end = 0, n_old = old && d->n > WHOLE_MAX ? old->n : 0, least;

@@ -98,6 +98,8 @@ struct writer exchange_begin(uint8_t bytes[static PEER_MESSAGE_MAX], enum messag
 void exchange_send(struct exchange *e, enum peer_kind kind, uint64_t peer, uint32_t tag,
 	const struct writer *w);
 void put_head(struct writer *w, const struct document_head *head);
+/* Writes the bytes that differ between two contents. False if there is no room. */
+bool put_change(struct writer *w, const struct document *old, const struct document *d);
 /* False if the bytes end (then r->bad), or if this version of vipd does not accept such a document. */
 bool get_head(struct reader *r, struct document_head *ret);
 /* Takes over a document. 0: it is newer than the one that was there; -ESTALE: it is not; -ENOSPC: refused. */
