@@ -71,9 +71,9 @@ void gone_note(struct gone *g, const struct vip_table *old, const struct vip_tab
 		if (before)
 			note_vip(g, before, vip_table_find(fresh, &diff->keys[i]), now);
 	}
-	for (size_t i = 0; diff->n_removed > 0 && i < old->n_vips; i++)
-		if (!vip_table_find(fresh, &old->vips[i].key))
-			note_vip(g, &old->vips[i], NULL, now);
+	for (size_t i = 0; i < diff->n_changes; i++)
+		if (!diff->changes[i].fresh)
+			note_vip(g, diff->changes[i].old, NULL, now);
 }
 
 size_t gone_count(const struct gone *g)

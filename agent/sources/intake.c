@@ -114,9 +114,9 @@ static void log_change(const struct table_change *change)
 	for (size_t i = 0; i < diff->n_added + diff->n_changed && n_lines > 0; i++, n_lines--)
 		log_vip(vip_table_find(new, &diff->keys[i]),
 			old && vip_table_find(old, &diff->keys[i]) ? "changed" : "added");
-	for (size_t i = 0; diff->n_removed > 0 && i < old->n_vips && n_lines > 0; i++)
-		if (!vip_table_find(new, &old->vips[i].key)) {
-			log_vip(&old->vips[i], "removed");
+	for (size_t i = 0; i < diff->n_changes && n_lines > 0; i++)
+		if (!diff->changes[i].fresh) {
+			log_vip(diff->changes[i].old, "removed");
 			n_lines--;
 		}
 	log_notice("table: %zu VIPs, %zu backends (%zu VIPs added, %zu removed, %zu changed)",

@@ -2,6 +2,7 @@
 lib_table = static_library('table',
   'allow.c',
   'choose.c',
+  'compare.c',
   'merge.c',
   'names.c',
   'notes.c',

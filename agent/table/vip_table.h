@@ -67,6 +67,14 @@ enum table_part {
 	TABLE_SERVICES = 2, /* with the names in the services' zone */
 };
 
+/* How a table has come from the one before it. All zero: that is not known. */
+struct table_step {
+	uint64_t number, follows; /* of these two tables; no other one in this process has them */
+	size_t n_keys;
+	struct service_key *keys; /* of the VIPs that have come, gone or changed; sorted */
+	size_t n_backends;        /* of all VIPs */
+};
+
 struct vip_table {
 	atomic_uint n_shares; /* holders beside the first */
 	size_t n_vips;
@@ -113,6 +121,7 @@ struct vip_table {
 		unchecked; /* they come from this node's disk, and neighbours may know better */
 	struct vip_table *tasks; /* the table that its tasks come from; a reference, or NULL */
 	uint64_t serial; /* of such a table of tasks: its number among those of its source */
+	struct table_step step;
 };
 
 /* An inclusive range of addresses of one family, min < max. */
@@ -160,11 +169,32 @@ static inline bool vip_is_unchanged(const struct vip *a, const struct vip *b)
 	return a->revision && a->revision == b->revision;
 }
 
+/* A VIP in two tables. It is NULL for one that lacks it. */
+struct vip_change {
+	const struct vip *old, *fresh;
+};
+static inline const struct service_key *vip_change_key(const struct vip_change *c)
+{
+	return c->fresh ? &c->fresh->key : &c->old->key;
+}
+/* As vip_table_set_revisions(), if all VIPs but these are copies of those of `before`. */
+void vip_table_follow(struct vip_table *t, const struct vip_table *before,
+	const struct vip_change *changes, size_t n);
+/* The VIPs that may differ in some field, sorted; the caller frees. `old` may be NULL. If one table follows the other,
+ * this visits no other VIP. */
+struct vip_change *vip_table_changes(
+	const struct vip_table *old, const struct vip_table *fresh, size_t *ret_n);
+
 /* How two tables differ in what they mean to kernels and names (task ids may differ). */
 struct vip_table_diff {
 	size_t n_added, n_removed, n_changed;
 	bool same_agents;         /* and masters, and how much the sources know */
 	struct service_key *keys; /* of the n_added + n_changed VIPs, sorted; owned */
+	/* Some VIP has come or gone, has another name, or has begun or ceased to be refused to all. Otherwise each VIP has
+	 * the same index in both tables. */
+	bool other_names;
+	size_t n_changes;
+	struct vip_change *changes; /* vip_table_changes(); owned */
 };
 static inline bool vip_table_diff_is_empty(const struct vip_table_diff *d)
 {
@@ -172,7 +202,7 @@ static inline bool vip_table_diff_is_empty(const struct vip_table_diff *d)
 }
 /* `old` may be NULL: no VIPs. */
 void vip_table_diff(
-	const struct vip_table *old, const struct vip_table *new, struct vip_table_diff *ret);
+	const struct vip_table *old, const struct vip_table *fresh, struct vip_table_diff *ret);
 void vip_table_diff_done(struct vip_table_diff *diff);
 /* True if both tables mean the same. */
 bool vip_table_equal(const struct vip_table *a, const struct vip_table *b);
