@@ -116,27 +116,29 @@ static void tell_dns_backends(struct daemon *d)
 	d->dns_wanted = wanted_ref(wanted);
 }
 
-static void tell_dns_names(struct daemon *d, const struct vip_table *table)
+static void tell_dns_names(
+	struct daemon *d, const struct vip_table *table, const struct vip_table_diff *diff)
 {
-	struct dns_zone *zone = dns_zone_new(table, (uint32_t)time(NULL));
-	size_t n;
-	const struct vip *lingering = lingering_vips(d->forwarding.lingering, &n);
+	const struct lingering *l = d->forwarding.lingering;
+	struct dns_names names = {.table = table,
+		.diff = d->dns_follows ? diff : NULL,
+		.serial = (uint32_t)time(NULL),
+		.other_lingering = d->dns_lingering != lingering_version(l)};
 
-	dns_zone_add_missing(zone, lingering, n);
-	dns_set_zone(d->dns, zone);
-	d->dns_expiries = d->forwarding.n_expiries;
+	names.lingering = lingering_vips(l, &names.n_lingering);
+	dns_set_names(d->dns, &names);
+	d->dns_lingering = lingering_version(l);
+	d->dns_follows = diff != NULL;
 }
 
 /* A name resolves only while its VIP works. So DNS learns of a change before the kernel takes its next step. */
-static void tell_dns(struct daemon *d)
+static void tell_dns_kernel(struct daemon *d)
 {
 	uint64_t version = forwarding_version(&d->forwarding);
 	struct ip_addr *reachable;
 	size_t n = 0;
 
 	tell_dns_backends(d);
-	if (d->dns_expiries != d->forwarding.n_expiries)
-		tell_dns_names(d, d->intake.table);
 	if (version == d->dns_version)
 		return;
 	d->dns_version = version;
@@ -144,9 +146,18 @@ static void tell_dns(struct daemon *d)
 	dns_set_reachable(d->dns, reachable, n);
 }
 
+static void tell_dns(struct daemon *d)
+{
+	static const struct vip_table_diff none;
+
+	if (d->dns_lingering != lingering_version(d->forwarding.lingering))
+		tell_dns_names(d, d->intake.table, &none);
+	tell_dns_kernel(d);
+}
+
 static void take_in_primaries(void *self, const struct table_change *change)
 {
-	keeper_set_table(self, change->table);
+	keeper_set_table(self, change->table, change->diff);
 }
 
 static void take_in_dns(void *self, const struct table_change *change)
@@ -155,8 +166,8 @@ static void take_in_dns(void *self, const struct table_change *change)
 
 	if (vip_table_diff_is_empty(change->diff) && change->before)
 		return;
-	tell_dns(d); /* before the zone, or names would briefly get NXDOMAIN after a restart */
-	tell_dns_names(d, change->table);
+	tell_dns_kernel(d); /* first, or names would briefly get NXDOMAIN after a restart */
+	tell_dns_names(d, change->table, change->diff);
 }
 
 static void reload_dns(void *self)
@@ -211,7 +222,7 @@ static void on_preview(void *userdata, const struct vip_table *table)
 	struct daemon *d = userdata;
 
 	if (reconcile_have(d->forwarding.reconcile)->n_routes)
-		tell_dns_names(d, table);
+		tell_dns_names(d, table, NULL);
 }
 
 static void on_node_changed(void *userdata)

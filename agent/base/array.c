@@ -29,6 +29,44 @@ void *array_find(const void *list, size_t n, size_t size, const void *key,
 	return cmp(found, key) == 0 ? (void *)found : NULL;
 }
 
+void *array_assign(void *to, const void *from, size_t n, size_t size)
+{
+	size_t room = 1;
+
+	while (room < n)
+		room *= 2;
+	to = xrealloc(to, room, size);
+	return n ? memcpy(to, from, n * size) : to;
+}
+
+/* Returns the first of the elements that it skips. */
+static const void *skip(const void **list, size_t *n_left, size_t n, size_t size)
+{
+	const char *first = *list;
+
+	*list = first + n * size;
+	*n_left -= n;
+	return first;
+}
+
+const void *array_next_unpaired(struct array_pair *p, int (*cmp)(const void *a, const void *b))
+{
+	const size_t run = 32;
+
+	while (p->n_a || p->n_b) {
+		bool same = p->n_a >= run && p->n_b >= run && memcmp(p->a, p->b, run * p->size) == 0;
+		int c = same ? 0 : !p->n_a ? 1 : !p->n_b ? -1 : cmp(p->a, p->b);
+
+		if (c < 0)
+			return skip(&p->a, &p->n_a, 1, p->size);
+		if (c > 0)
+			return skip(&p->b, &p->n_b, 1, p->size);
+		skip(&p->a, &p->n_a, same ? run : 1, p->size);
+		skip(&p->b, &p->n_b, same ? run : 1, p->size);
+	}
+	return NULL;
+}
+
 int array_cmp_address(const void *a, const void *b)
 {
 	return ip_addr_cmp(a, b);

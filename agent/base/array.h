@@ -31,6 +31,16 @@ size_t array_lower_bound(const void *list, size_t n, size_t size, const void *ke
 /* As bsearch(), but the list may be NULL if it is empty. */
 void *array_find(const void *list, size_t n, size_t size, const void *key,
 	int (*cmp)(const void *element, const void *key));
+/* Gives `to`, which may be NULL, these elements instead of its own. Returns its new place, where it may grow. */
+void *array_assign(void *to, const void *from, size_t n, size_t size);
+
+/* What is left of two sorted lists. */
+struct array_pair {
+	const void *a, *b;
+	size_t n_a, n_b, size;
+};
+/* The next element that only one of them has; NULL: none. Fast where they have the same bytes. */
+const void *array_next_unpaired(struct array_pair *p, int (*cmp)(const void *a, const void *b));
 
 /* For qsort() and the functions above: elements that are, or begin with, a struct ip_addr or a struct service_key. */
 int array_cmp_address(const void *a, const void *b);

@@ -647,10 +647,18 @@ void dns_set_started(struct dns *d)
 	eventfd_write(d->wake_fd, 1);
 }
 
-void dns_set_zone(struct dns *d, struct dns_zone *zone)
+void dns_set_names(struct dns *d, const struct dns_names *names)
 {
-	struct dns_zone *old = d->zone;
+	struct dns_zone *old = d->zone, *zone;
 
+	if (dns_zone_should_follow(old, names)) {
+		pthread_rwlock_wrlock(&d->lock);
+		dns_zone_follow(old, names);
+		unlock_and_wake(d);
+		return;
+	}
+	zone = dns_zone_new(names->table, names->serial);
+	dns_zone_set_lingering(zone, names->lingering, names->n_lingering);
 	pthread_rwlock_wrlock(&d->lock);
 	d->zone = zone;
 	unlock_and_wake(d);

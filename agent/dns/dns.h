@@ -39,8 +39,8 @@ struct dns *dns_free(struct dns *d); /* takes NULL; returns NULL */
 void dns_listen(struct dns *d, const struct endpoints *listen);
 /* Until this is called, a query waits for its answer if that would be SERVFAIL or NXDOMAIN (startup.h). */
 void dns_set_started(struct dns *d);
-/* Answers from this zone from now on; takes it over. NULL: nothing is known, SERVFAIL. */
-void dns_set_zone(struct dns *d, struct dns_zone *zone);
+/* Answers with these names from now on. Before the first call nothing is known: SERVFAIL. */
+void dns_set_names(struct dns *d, const struct dns_names *names);
 /* Only these addresses are given out from now on; takes the sorted list over. NULL: VIPs are not programmed at all.
  * Then every answer is SERVFAIL, so that resolvers ask others. */
 void dns_set_reachable(struct dns *d, struct ip_addr *list, size_t n);

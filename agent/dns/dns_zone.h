@@ -2,7 +2,7 @@
 #pragma once
 /*
  * The names of a VIP table, found by what a DNS query asks for. A value of its own: it borrows
- * nothing from the table, and nobody changes it once it is made.
+ * nothing from the table.
  */
 #include "agent/table/vip_table.h"
 
@@ -21,9 +21,24 @@ size_t dns_zone_name(const char *text, uint8_t ret[static DNS_ZONE_NAME_MAX]);
 
 /* `serial` is the zone's version, in its SOA record. O(names). */
 struct dns_zone *dns_zone_new(const struct vip_table *table, uint32_t serial);
-/* Before the zone is used: adds the names of these VIPs, except those that it has already. */
-void dns_zone_add_missing(struct dns_zone *z, const struct vip *vips, size_t n);
+/* The zone also has the names of these VIPs, unless the table has them. They replace those of the last call. */
+void dns_zone_set_lingering(struct dns_zone *z, const struct vip *vips, size_t n);
 struct dns_zone *dns_zone_free(struct dns_zone *z); /* takes NULL; returns NULL */
+
+/* What a zone is made of. */
+struct dns_names {
+	const struct vip_table *table;
+	const struct vip_table_diff *diff; /* from the zone's last table; NULL: not known */
+	uint32_t serial;
+	bool other_lingering; /* than the last time */
+	size_t n_lingering;
+	const struct vip *lingering;
+};
+
+/* False if a new zone is better: much has changed, or most names of this one have gone. Takes NULL for `z`. */
+bool dns_zone_should_follow(const struct dns_zone *z, const struct dns_names *names);
+/* Changes the zone, which nobody may read meanwhile. Needs `diff`. */
+void dns_zone_follow(struct dns_zone *z, const struct dns_names *names);
 
 /* What there is under this name, given without the zone's own part, in DNS' form (each label
  * after its length, "\5redis\10marathon") and lower case. NULL: nothing. O(1). */

@@ -83,6 +83,7 @@ struct balancer {
 	bool puts_off;       /* reloads, and the log says so */
 	nsec_t first_change; /* of HAProxy: not before; UINT64_MAX: the leftovers are not known yet */
 	bool follows_vips;   /* the last job has looked at some */
+	size_t n_routed;     /* vips_count_routed() */
 };
 
 /* ---- instances ---- */
@@ -442,7 +443,7 @@ static bool has_hosts(const struct balancer *b)
 {
 	for (size_t i = 0; i < b->n; i++)
 		if (b->instances[i].publishes)
-			return vips_have_routes(b->table);
+			return b->n_routed > 0;
 	return false;
 }
 
@@ -483,6 +484,7 @@ void balancer_take(void *balancer, const struct table_change *change)
 	const struct vip_table *new = change->table->pools;
 
 	b->table = change->table;
+	b->n_routed = vips_count_routed(b->n_routed, change->diff);
 	balancer_look(b);
 	if (!change->before || b->leftovers || change->before->lacks != change->table->lacks ||
 		change->before->incomplete != change->table->incomplete ||

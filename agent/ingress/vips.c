@@ -255,12 +255,15 @@ void vips_routes_done(struct host_routes *r)
 	free(r->list);
 }
 
-bool vips_have_routes(const struct vip_table *table)
+size_t vips_count_routed(size_t n, const struct vip_table_diff *diff)
 {
-	for (size_t i = 0; table && i < table->n_vips; i++)
-		if (has_routes(&table->vips[i]))
-			return true;
-	return false;
+	for (size_t i = 0; i < diff->n_changes; i++) {
+		const struct vip_change *c = &diff->changes[i];
+
+		n += c->fresh && has_routes(c->fresh);
+		n -= c->old && has_routes(c->old);
+	}
+	return n;
 }
 
 bool vips_have_same_idle(const struct vip_table *a, const struct vip_table *b)

@@ -38,8 +38,8 @@ void vips_routes_done(struct host_routes *r);
 /* A service whose routers are all left out gets no requests, even if it shares a VIP with one that is published. Fits
  * struct tasks_input. */
 bool vips_withholds(const void *routes, const struct vip_backend *b);
-/* Whether the table has any host names for pools, granted or not. Takes NULL. */
-bool vips_have_routes(const struct vip_table *table);
+/* How many VIPs have host names for pools, granted or not, if they were `n` before this change. */
+size_t vips_count_routed(size_t n, const struct vip_table_diff *diff);
 /* Whether the routers that lead nowhere are the same. */
 bool vips_have_same_idle(const struct vip_table *a, const struct vip_table *b);
 /* "/web.vip.internal:80": what the VIP is called among the applications of a pool. Caller frees. */

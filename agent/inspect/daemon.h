@@ -44,7 +44,8 @@ struct daemon {
 	struct dns *dns;
 	struct resolved *resolved;   /* NULL: systemd-resolved is not told */
 	uint64_t dns_version;        /* the forwarding_version() that it knows */
-	uint64_t dns_expiries;       /* forwarding.n_expiries when its zone was made */
+	uint64_t dns_lingering;      /* the lingering_version() that its zone has */
+	bool dns_follows;            /* its zone is that of the table in force, and no preview */
 	struct wanted *dns_wanted;   /* whose state it has borrowed; a reference */
 	struct selection *selection; /* the tasks that pools want */
 	struct balancer *balancer;   /* the pools that run here */

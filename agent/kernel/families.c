@@ -2,57 +2,170 @@
 #include "agent/kernel/families.h"
 
 #include "agent/base/array.h"
+#include "agent/base/strset.h"
 #include "agent/kernel/desired.h"
 #include "agent/readiness/roles.h"
 
-static int cmp_name(const void *pa, const void *pb)
-{
-	const struct vip *a = *(const struct vip *const *)pa, *b = *(const struct vip *const *)pb;
+#define NO_TWIN UINT32_MAX
+/* Names are paired anew in groups, by their hash. */
+#define GROUPS 8192
+/* With more addresses in doubt, it is about as fast to look at all VIPs. */
+#define DOUBTS_MAX 1000
 
-	if (a->key.port != b->key.port)
-		return COMPARE(a->key.port, b->key.port);
-	if (a->key.protocol != b->key.protocol)
-		return COMPARE(a->key.protocol, b->key.protocol);
-	return strcmp(a->name, b->name);
-}
+struct pairing {
+	uint32_t hash; /* of the VIP's name and port */
+	uint32_t twin; /* an index in the table */
+};
 
 void families_done(struct families *f)
 {
-	free(f->twins);
+	free(f->pairs);
+	free(f->hidden);
+	free(f->doubts);
+	free(f->silent);
 	*f = (struct families){0};
-}
-
-void families_set_table(struct families *f, const struct vip_table *table)
-{
-	const size_t size = sizeof(const struct vip *);
-	AUTO_FREE const struct vip **six = xcalloc(table->n_vips + 1, size);
-	size_t n_six = 0;
-
-	families_done(f);
-	f->table = table;
-	for (size_t i = 0; i < table->n_vips; i++)
-		if (table->vips[i].name && table->vips[i].key.address.family == AF_INET6)
-			six[n_six++] = &table->vips[i];
-	if (!n_six)
-		return;
-	qsort(six, n_six, size, cmp_name);
-	f->twins = xcalloc(table->n_vips, size);
-	for (size_t i = 0; i < table->n_vips; i++) {
-		const struct vip *four = &table->vips[i], **found = NULL;
-
-		if (four->name && four->key.address.family == AF_INET)
-			found = bsearch(&four, six, n_six, size, cmp_name);
-		if (!found)
-			continue;
-		f->twins[i] = *found;
-		f->twins[*found - table->vips] = four;
-	}
 }
 
 const struct vip *families_twin(const struct families *f, const struct vip *vip)
 {
-	return f && f->twins ? f->twins[vip - f->table->vips] : NULL;
+	uint32_t i = f && f->pairs ? f->pairs[vip - f->table->vips].twin : NO_TWIN;
+
+	return i == NO_TWIN ? NULL : &f->table->vips[i];
 }
+
+/* Has families_hide() look at the addresses of this VIP and its twin. Takes NULL. */
+static void doubt(struct families *f, const struct vip *vip)
+{
+	const struct vip *twin = vip ? families_twin(f, vip) : NULL;
+
+	if (!twin || f->n_doubts >= DOUBTS_MAX)
+		return;
+	*ARRAY_ADD(f->doubts, f->n_doubts) = vip->key.address;
+	*ARRAY_ADD(f->doubts, f->n_doubts) = twin->key.address;
+}
+
+/* ---- twins ---- */
+
+static int cmp_name(const struct families *f, uint32_t i, uint32_t k)
+{
+	const struct vip *a = &f->table->vips[i], *b = &f->table->vips[k];
+
+	if (f->pairs[i].hash != f->pairs[k].hash)
+		return COMPARE(f->pairs[i].hash, f->pairs[k].hash);
+	if (a->key.port != b->key.port)
+		return COMPARE(a->key.port, b->key.port);
+	return COMPARE(a->key.protocol, b->key.protocol) ?: strcmp(a->name, b->name);
+}
+
+static int cmp_index(const void *pa, const void *pb, void *families)
+{
+	uint32_t a = *(const uint32_t *)pa, b = *(const uint32_t *)pb;
+
+	return cmp_name(families, a, b) ?: COMPARE(a, b);
+}
+
+/* Also marks the group of its name. */
+static struct pairing unpaired(const struct vip *vip, bool groups[static GROUPS])
+{
+	const char *name = str_or(vip->name, "");
+	uint32_t hash = strset_hash_here(name, strlen(name)) + vip->key.port;
+
+	groups[hash % GROUPS] |= vip->name != NULL;
+	return (struct pairing){hash, NO_TWIN};
+}
+
+static void pair_groups(struct families *f, const bool groups[static GROUPS])
+{
+	const struct vip *vips = f->table->vips;
+	AUTO_FREE uint32_t *list = NULL;
+	size_t n = 0;
+
+	for (uint32_t i = 0; i < f->table->n_vips; i++)
+		if (groups[f->pairs[i].hash % GROUPS] && vips[i].name) {
+			doubt(f, &vips[i]);
+			f->pairs[i].twin = NO_TWIN;
+			*ARRAY_ADD(list, n) = i;
+		}
+	if (n)
+		qsort_r(list, n, sizeof(*list), cmp_index, f);
+	for (size_t i = 1; i < n; i++) {
+		uint32_t a = list[i - 1], b = list[i];
+
+		if (cmp_name(f, a, b) || vips[a].key.address.family == vips[b].key.address.family)
+			continue;
+		f->pairs[a].twin = b;
+		f->pairs[b].twin = a;
+		doubt(f, &vips[a]);
+	}
+}
+
+/* The pairs by the indices of the next table, without those of VIPs whose names have changed. */
+static struct pairing *move_pairs(struct families *f, const struct vip_table *table,
+	const struct vip_table_diff *diff, bool groups[static GROUPS])
+{
+	struct pairing *pairs = xcalloc(table->n_vips + 1, sizeof(*pairs));
+	AUTO_FREE uint32_t *moved = xcalloc(f->table->n_vips + 1, sizeof(*moved));
+	uint32_t from = 0, to = 0;
+
+	for (size_t i = 0; i < diff->n_changes; i++) {
+		const struct vip_change *c = &diff->changes[i];
+
+		if (!vip_change_has_other_name(c))
+			continue;
+		while (c->old ? from < c->old - f->table->vips : to < c->fresh - table->vips)
+			moved[from++] = to++;
+		doubt(f, c->old);
+		if (c->old)
+			moved[from++] = unpaired(c->old, groups).twin;
+		if (c->fresh)
+			pairs[to++] = unpaired(c->fresh, groups);
+	}
+	while (to < table->n_vips)
+		moved[from++] = to++;
+	for (uint32_t i = 0; i < from; i++) {
+		struct pairing p = f->pairs[i];
+
+		if (p.twin != NO_TWIN)
+			p.twin = moved[p.twin];
+		if (moved[i] != NO_TWIN)
+			pairs[moved[i]] = p;
+	}
+	return pairs;
+}
+
+static bool brings_ipv6(const struct vip_table_diff *diff)
+{
+	for (size_t i = 0; i < diff->n_changes; i++) {
+		const struct vip *vip = diff->changes[i].fresh;
+
+		if (vip && vip->name && vip->key.address.family == AF_INET6)
+			return true;
+	}
+	return false;
+}
+
+void families_set_table(
+	struct families *f, const struct vip_table *table, const struct vip_table_diff *diff)
+{
+	bool groups[GROUPS] = {0};
+	struct pairing *pairs = NULL;
+
+	if (diff->other_names && f->pairs) {
+		pairs = move_pairs(f, table, diff, groups);
+	} else if (diff->other_names && brings_ipv6(diff)) {
+		pairs = xcalloc(table->n_vips, sizeof(*pairs));
+		for (size_t i = 0; i < table->n_vips; i++)
+			pairs[i] = unpaired(&table->vips[i], groups);
+	}
+	f->table = table;
+	if (!pairs)
+		return;
+	free(f->pairs);
+	f->pairs = pairs;
+	pair_groups(f, groups);
+}
+
+/* ---- unused VIPs ---- */
 
 static bool has_family(const struct node *node, const struct vip *vip)
 {
@@ -97,16 +210,16 @@ struct ip_addr *families_hidden(const struct families *f, const struct node *nod
 	struct ip_addr *list = NULL;
 	size_t n = 0, n_needed = 0;
 
-	for (size_t i = 0; f->twins && i < f->table->n_vips; i++) {
+	for (size_t i = 0; f->pairs && i < f->table->n_vips; i++) {
 		if (!families_unused(f, node, desired, &f->table->vips[i]))
 			continue;
 		*ARRAY_ADD(list, n) = f->table->vips[i].key.address;
-		*ARRAY_ADD(needed, n_needed) = f->twins[i]->key.address;
+		*ARRAY_ADD(needed, n_needed) = families_twin(f, &f->table->vips[i])->key.address;
 	}
 	*ret_n = 0;
 	if (!n)
 		return NULL;
-	qsort(list, n, sizeof(*list), array_cmp_address);
+	n = addresses_sort(list, n);
 	qsort(needed, n_needed, sizeof(*needed), array_cmp_address);
 	for (size_t i = 0; i < n; i++)
 		if (!addresses_have(needed, n_needed, &list[i]))
@@ -114,13 +227,87 @@ struct ip_addr *families_hidden(const struct families *f, const struct node *nod
 	return list;
 }
 
+static bool hide_all(struct families *f, const struct node *node, const struct desired *desired)
+{
+	size_t n_before = f->n_hidden, n;
+	AUTO_FREE struct ip_addr *before = f->hidden;
+
+	f->hidden = families_hidden(f, node, desired, &n);
+	f->n_hidden = n;
+	return n != n_before || (n && memcmp(before, f->hidden, n * sizeof(*before)) != 0);
+}
+
+static bool hide_address(struct families *f, const struct node *node, const struct desired *desired,
+	const struct ip_addr *a)
+{
+	size_t at = array_lower_bound(f->hidden, f->n_hidden, sizeof(*a), a, array_cmp_address);
+	bool was = at < f->n_hidden && ip_addr_equal(&f->hidden[at], a);
+	bool unused = false, needed = false;
+
+	for (const struct vip *vip = NULL; (vip = vip_table_next_at(f->table, a, vip));) {
+		const struct vip *twin = families_twin(f, vip);
+
+		unused |= twin && families_unused(f, node, desired, vip);
+		needed |= twin && families_unused(f, node, desired, twin);
+	}
+	if (was == (unused && !needed))
+		return false;
+	if (was)
+		ARRAY_REMOVE(f->hidden, f->n_hidden, at);
+	else
+		*ARRAY_INSERT(f->hidden, f->n_hidden, at) = *a;
+	return true;
+}
+
+static void doubt_silent(struct families *f, const struct desired *d)
+{
+	struct array_pair both = {
+		f->silent, d->silent, f->n_silent, d->n_silent, sizeof(*d->silent)};
+	const struct service_key *key = array_next_unpaired(&both, array_cmp_service);
+
+	if (!key)
+		return;
+	for (; key && f->n_doubts < DOUBTS_MAX; key = array_next_unpaired(&both, array_cmp_service))
+		doubt(f, vip_table_find(f->table, key));
+	f->silent = array_assign(f->silent, d->silent, d->n_silent, sizeof(*d->silent));
+	f->n_silent = d->n_silent;
+}
+
+static void doubt_refused(struct families *f, const struct desired *d)
+{
+	for (size_t i = 0; i < d->n_refused; i++)
+		doubt(f, d->refused[i].vip);
+}
+
+bool families_hide(struct families *f, const struct node *node, const struct desired *desired)
+{
+	int of_node = node->address.family + node->address6.family;
+	bool changed = false;
+
+	if (!f->pairs)
+		return false;
+	doubt_silent(f, desired);
+	doubt_refused(f, desired);
+	if (f->n_doubts >= DOUBTS_MAX || of_node != f->of_node)
+		changed = hide_all(f, node, desired);
+	else
+		for (size_t i = addresses_sort(f->doubts, f->n_doubts); i-- > 0;)
+			changed |= hide_address(f, node, desired, &f->doubts[i]);
+	f->of_node = of_node;
+	f->n_doubts = 0;
+	doubt_refused(f, desired); /* the next wanted state may not refuse them */
+	return changed;
+}
+
 size_t families_count_silent(
 	const struct families *f, const struct node *node, const struct desired *desired)
 {
 	size_t n = 0;
 
-	for (size_t i = 0; f->twins && i < f->table->n_vips; i++)
-		n += is_silent(desired, &f->table->vips[i]) &&
-		     families_unused(f, node, desired, &f->table->vips[i]);
+	for (size_t i = 0; f->pairs && i < desired->n_silent; i++) {
+		const struct vip *vip = vip_table_find(f->table, &desired->silent[i]);
+
+		n += vip && families_unused(f, node, desired, vip);
+	}
 	return n;
 }

@@ -12,11 +12,19 @@ struct desired;
 
 struct families {
 	const struct vip_table *table;
-	const struct vip **twins; /* beside each VIP, or NULL; NULL: no VIP has one */
+	struct pairing *pairs; /* beside each VIP; NULL: no name has had an IPv6 address */
+	size_t n_hidden;
+	struct ip_addr *hidden; /* families_hidden(), as of the last families_hide() */
+	/* What that call has seen, and the addresses that the next one must look at. */
+	int of_node;
+	size_t n_silent, n_doubts;
+	struct service_key *silent;
+	struct ip_addr *doubts;
 };
 
-/* The table must live until the next one is set. */
-void families_set_table(struct families *f, const struct vip_table *table);
+/* Call this for each table. It must live until the next one is set. */
+void families_set_table(
+	struct families *f, const struct vip_table *table, const struct vip_table_diff *diff);
 void families_done(struct families *f);
 
 /* These take VIPs of that table, and NULL for `f`. */
@@ -31,6 +39,8 @@ const char *families_unused(const struct families *f, const struct node *node,
  * Sorted. Caller frees. */
 struct ip_addr *families_hidden(const struct families *f, const struct node *node,
 	const struct desired *desired, size_t *ret_n);
+/* Brings `hidden` up to date, by what has changed since the last call. True if it is another list now. */
+bool families_hide(struct families *f, const struct node *node, const struct desired *desired);
 /* How many of the silent VIPs are unused. */
 size_t families_count_silent(
 	const struct families *f, const struct node *node, const struct desired *desired);

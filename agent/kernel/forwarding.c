@@ -50,9 +50,21 @@ static void load_drains(struct forwarding *f)
 	}
 }
 
+static void put_names(FILE *f, const void *lingering)
+{
+	lingering_save(lingering, f);
+}
+
+static void drop_names(void *lingering)
+{
+	lingering_free(lingering);
+}
+
 static const struct state_format names_format = {.head = LINGERING_FORMAT,
 	.has_checksum = true,
 	.delay = 100 * NSEC_PER_MSEC, /* the kernel comes first */
+	.put = put_names,
+	.drop = drop_names,
 	.loss = "after a restart, a name resolves only while a node offers it"};
 
 static void load_names(struct forwarding *f)
@@ -68,10 +80,8 @@ static void load_names(struct forwarding *f)
 
 static void save_names(struct forwarding *f)
 {
-	char *text = lingering_take_text(f->lingering);
-
-	if (text)
-		state_file_save(f->names_file, text);
+	if (lingering_count_unsaved(f->lingering))
+		state_file_save(f->names_file, lingering_take_copy(f->lingering));
 }
 
 /* Ticks while something drains. */
@@ -111,15 +121,10 @@ static struct counted reading_for_ramps(const struct forwarding *f)
 
 static void hide_unused(struct forwarding *f)
 {
-	size_t n;
-	struct ip_addr *fresh = families_hidden(&f->families, f->node, f->desired, &n);
-
-	f->n_hidings +=
-		n != f->n_hidden || (n && memcmp(fresh, f->hidden, n * sizeof(*fresh)) != 0);
-	free(f->hidden);
-	f->hidden = fresh;
-	f->n_hidden = n;
-	lingering_set_hidden(f->lingering, fresh, n);
+	if (!families_hide(&f->families, f->node, f->desired))
+		return;
+	f->n_hidings++;
+	lingering_set_hidden(f->lingering, f->families.hidden, f->families.n_hidden);
 }
 
 /* A node that is cut off itself does not know which hosts are back. */
@@ -204,18 +209,12 @@ void forwarding_update(struct forwarding *f, enum event_cause cause, nsec_t sinc
 	update(f, cause, &none, since);
 }
 
-static void linger(struct forwarding *f)
-{
-	lingering_set_table(f->lingering, f->table, now_ns());
-	timer_at(f->linger_tick, lingering_deadline(f->lingering));
-}
-
 static int on_linger_tick(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct forwarding *f = userdata;
 
-	linger(f);
-	f->n_expiries++;
+	lingering_expire(f->lingering, now_ns());
+	timer_at(f->linger_tick, lingering_deadline(f->lingering));
 	forwarding_update(f, CAUSE_DRAIN, now_ns());
 	return 0;
 }
@@ -236,9 +235,9 @@ void forwarding_take(void *forwarding, const struct table_change *change)
 	f->inherited =
 		leftovers_settle(f->inherited, change->table, f->node, f->config->services_zone);
 	f->table = change->table;
-	if (!change->before || !vip_table_diff_is_empty(change->diff))
-		linger(f);
-	families_set_table(&f->families, f->table);
+	lingering_set_table(f->lingering, f->table, change->diff, now_ns());
+	timer_at(f->linger_tick, lingering_deadline(f->lingering));
+	families_set_table(&f->families, f->table, change->diff);
 	if (f->ruleset)
 		ruleset_add_containers(f->ruleset, checker_container_families(f->checker));
 	if (f->protection)
@@ -248,12 +247,24 @@ void forwarding_take(void *forwarding, const struct table_change *change)
 		update(f, CAUSE_DOCUMENT, change->diff, change->since);
 }
 
+/* For addresses in ascending order. `at` begins with 0. */
+static bool is_hidden(const struct families *f, const struct ip_addr *address, size_t *at)
+{
+	int c = 1;
+
+	while (*at < f->n_hidden && (c = ip_addr_cmp(&f->hidden[*at], address)) < 0)
+		++*at;
+	*at += c == 0;
+	return c == 0;
+}
+
 /* The route is the last that a VIP gets and the first that it loses. */
 struct ip_addr *forwarding_reachable(const struct forwarding *f, size_t *ret_n)
 {
 	const struct wanted *wanted = reconcile_wanted(f->reconcile);
 	const struct kernel_state *have = reconcile_have(f->reconcile);
 	struct ip_addr *list = xcalloc(have->n_routes + 1, sizeof(*list));
+	size_t at = 0;
 
 	*ret_n = 0;
 	for (size_t i = 0; !wanted && i < have->n_routes; i++) /* as the last vipd has left them */
@@ -261,7 +272,7 @@ struct ip_addr *forwarding_reachable(const struct forwarding *f, size_t *ret_n)
 	for (size_t i = 0, k = 0; wanted && i < have->n_routes && k < wanted->state->n_routes;) {
 		int c = vip_route_cmp(&have->routes[i], &wanted->state->routes[k]);
 
-		if (c == 0 && !addresses_have(f->hidden, f->n_hidden, &have->routes[i].address))
+		if (c == 0 && !is_hidden(&f->families, &have->routes[i].address, &at))
 			list[(*ret_n)++] = have->routes[i].address;
 		i += c <= 0;
 		k += c >= 0;
@@ -661,7 +672,6 @@ void forwarding_done(struct forwarding *f)
 	counters_free(f->counters);
 	desired_free(f->desired);
 	families_done(&f->families);
-	free(f->hidden);
 	free(f->reserved);
 	kernel_state_free(f->inherited);
 	state_file_free(f->names_file);

@@ -43,12 +43,9 @@ struct forwarding {
 	struct former former;
 	size_t n_reserved;
 	struct ip_addr *reserved; /* as the handler has said last */
-	uint64_t n_expiries; /* how often VIPs have stopped lingering without a new table */
 	struct desired *desired;
 	struct families families;
-	size_t n_hidden;
-	struct ip_addr *hidden; /* families_hidden() */
-	uint64_t n_hidings;     /* how often that has changed */
+	uint64_t n_hidings; /* how often its hidden addresses have changed */
 	bool stale; /* `desired` lacks some change */
 	bool moved; /* this node's addresses have changed: program the next table in any case */
 	struct drains *drains;

@@ -13,16 +13,17 @@
 struct entry {
 	struct service_key key;
 	char *name;
-	bool hidden;
-	nsec_t until; /* 0: it is in the table. UINT64_MAX: its source is not complete */
+	nsec_t until; /* UINT64_MAX: its source is not complete */
 };
 
 struct lingering {
-	size_t n;
-	struct entry *list; /* sorted */
-	size_t n_vips;
-	struct vip *vips; /* of the entries that linger, with their names */
-	bool unsaved;
+	struct vip_table *table; /* a reference; NULL: none yet */
+	size_t n, n_hidden, n_unsaved;
+	struct entry *list; /* those that linger; sorted */
+	struct vip *vips;   /* the same */
+	struct ip_addr *hidden;
+	struct service_key *unsaved; /* their lines in the file may have changed */
+	uint64_t version;
 };
 
 struct lingering *lingering_new(void)
@@ -30,130 +31,195 @@ struct lingering *lingering_new(void)
 	return xcalloc(1, sizeof(struct lingering));
 }
 
-static void free_lists(struct lingering *l)
-{
-	for (size_t i = 0; i < l->n; i++)
-		free(l->list[i].name);
-	free(l->list);
-	free(l->vips);
-}
-
 struct lingering *lingering_free(struct lingering *l)
 {
-	if (l)
-		free_lists(l);
+	if (!l)
+		return NULL;
+	for (size_t i = 0; i < l->n; i++)
+		free(l->list[i].name);
+	vip_table_free(l->table);
+	free(l->list);
+	free(l->vips);
+	free(l->hidden);
+	free(l->unsaved);
 	free(l);
 	return NULL;
 }
 
-/* Takes the name over. Call this in the order of the keys. */
-static void append(struct lingering *l, struct entry e)
+/* The name that would linger if this VIP went; NULL: none. Takes NULL. */
+static const char *name_of(const struct lingering *l, const struct vip *vip)
 {
-	*ARRAY_ADD(l->list, l->n) = e;
-	if (e.until)
-		*ARRAY_ADD(l->vips, l->n_vips) = (struct vip){.key = e.key, .name = e.name};
+	if (!vip || !vip_is_in_zone(vip) || !owners_first_granted(vip))
+		return NULL;
+	return addresses_have(l->hidden, l->n_hidden, &vip->key.address) ? NULL : vip->name;
 }
 
-/* For an entry whose key is not among the table's names. */
-static void keep_missing(
-	struct lingering *to, struct entry *e, const struct vip_table *table, nsec_t now)
+static const char *find_lingering(const struct lingering *l, const struct service_key *key)
 {
-	nsec_t until = table->incomplete & TABLE_SERVICES ? UINT64_MAX : now + LINGERING_TIME;
+	const struct entry *e = array_find(l->list, l->n, sizeof(*e), key, array_cmp_service);
 
-	if (e->until)
-		until = MIN(until, e->until);
-	if (e->hidden || until <= now || to->n_vips >= LINGERING_MAX ||
-		vip_table_has_address(table, &e->key.address, IPPROTO_TCP) ||
-		vip_table_has_address(table, &e->key.address, IPPROTO_UDP))
-		to->unsaved = true;
-	else
-		append(to, (struct entry){.key = e->key, .name = STEAL(e->name), .until = until});
+	return e ? e->name : NULL;
 }
 
-/* `old` had the same key; it may be NULL. */
-static void keep_present(struct lingering *to, const struct vip *vip, struct entry *old)
+/* Either name may be NULL. */
+static void note_line(
+	struct lingering *l, const struct service_key *key, const char *old, const char *fresh)
 {
-	struct entry e = {.key = vip->key, .hidden = old && old->hidden};
-
-	if (old && strcmp(old->name, vip->name) == 0) {
-		e.name = STEAL(old->name);
-	} else {
-		e.name = xstrdup(vip->name);
-		to->unsaved = true;
-	}
-	append(to, e);
+	if (strcmp(str_or(old, ""), str_or(fresh, "")) != 0)
+		*ARRAY_ADD(l->unsaved, l->n_unsaved) = *key;
 }
 
-void lingering_set_table(struct lingering *l, const struct vip_table *table, nsec_t now)
+static void list_vips(struct lingering *l)
 {
-	struct lingering fresh = {.unsaved = l->unsaved};
-	size_t at = 0;
+	l->vips = xrealloc(l->vips, l->n + 1, sizeof(*l->vips));
+	for (size_t i = 0; i < l->n; i++)
+		l->vips[i] = (struct vip){.key = l->list[i].key, .name = l->list[i].name};
+}
 
-	for (size_t i = 0; i < table->n_vips; i++) {
-		const struct vip *vip = &table->vips[i];
-		bool known;
+void lingering_expire(struct lingering *l, nsec_t now)
+{
+	const struct vip_table *t = l->table;
+	size_t n = 0;
 
-		if (!vip_is_in_zone(vip) || !owners_first_granted(vip))
+	for (size_t i = 0; i < l->n; i++) {
+		struct entry e = l->list[i];
+
+		if (!(t->incomplete & TABLE_SERVICES))
+			e.until = MIN(e.until, now + LINGERING_TIME);
+		if (e.until > now && n < LINGERING_MAX &&
+			!vip_table_has_address(t, &e.key.address, IPPROTO_TCP) &&
+			!vip_table_has_address(t, &e.key.address, IPPROTO_UDP)) {
+			l->list[n++] = e;
 			continue;
-		while (at < l->n && service_key_cmp(&l->list[at].key, &vip->key) < 0)
-			keep_missing(&fresh, &l->list[at++], table, now);
-		known = at < l->n && service_key_equal(&l->list[at].key, &vip->key);
-		keep_present(&fresh, vip, known ? &l->list[at++] : NULL);
+		}
+		note_line(l, &e.key, e.name, name_of(l, vip_table_find(t, &e.key)));
+		free(e.name);
+		l->version++;
 	}
-	while (at < l->n)
-		keep_missing(&fresh, &l->list[at++], table, now);
-	free_lists(l);
-	*l = fresh;
+	l->n = n;
+	list_vips(l);
+}
+
+static void take_names(struct lingering *l, const struct vip_table_diff *diff)
+{
+	size_t n = l->n;
+
+	for (size_t i = 0; i < diff->n_changes; i++) {
+		const struct vip_change *c = &diff->changes[i];
+		const struct service_key *key = vip_change_key(c);
+		const char *old = name_of(l, c->old);
+
+		if (c->fresh)
+			note_line(l, key, old ?: find_lingering(l, key), name_of(l, c->fresh));
+		else if (old)
+			*ARRAY_ADD(l->list, n) = (struct entry){*key, xstrdup(old), UINT64_MAX};
+	}
+	if (n == l->n)
+		return;
+	qsort(l->list, n, sizeof(*l->list), array_cmp_service);
+	l->n = n;
+	l->version++;
+}
+
+void lingering_set_table(struct lingering *l, const struct vip_table *table,
+	const struct vip_table_diff *diff, nsec_t now)
+{
+	struct vip_table *before = l->table;
+
+	l->table = vip_table_share((struct vip_table *)table);
+	if (diff->other_names)
+		take_names(l, diff);
+	if (diff->other_names || !before || before->incomplete != table->incomplete)
+		lingering_expire(l, now);
+	vip_table_free(before);
+}
+
+static void note_address(struct lingering *l, const struct ip_addr *a)
+{
+	for (const struct vip *vip = NULL; (vip = vip_table_next_at(l->table, a, vip));)
+		if (vip_is_in_zone(vip))
+			*ARRAY_ADD(l->unsaved, l->n_unsaved) = vip->key;
 }
 
 void lingering_set_hidden(struct lingering *l, const struct ip_addr *hidden, size_t n)
 {
-	for (size_t i = 0; i < l->n; i++) {
-		struct entry *e = &l->list[i];
-		bool is_hidden = addresses_have(hidden, n, &e->key.address);
+	struct array_pair both = {l->hidden, hidden, l->n_hidden, n, sizeof(*hidden)};
 
-		l->unsaved |= e->hidden != is_hidden;
-		e->hidden = is_hidden;
-	}
+	for (const struct ip_addr *a; (a = array_next_unpaired(&both, array_cmp_address));)
+		note_address(l, a);
+	l->hidden = array_assign(l->hidden, hidden, n, sizeof(*hidden));
+	l->n_hidden = n;
 }
 
 nsec_t lingering_deadline(const struct lingering *l)
 {
 	nsec_t first = UINT64_MAX;
 
-	for (size_t i = 0; l->n_vips && i < l->n; i++)
-		if (l->list[i].until)
-			first = MIN(first, l->list[i].until);
+	for (size_t i = 0; i < l->n; i++)
+		first = MIN(first, l->list[i].until);
 	return first;
 }
 
 const struct vip *lingering_vips(const struct lingering *l, size_t *ret_n)
 {
-	*ret_n = l->n_vips;
+	*ret_n = l->n;
 	return l->vips;
 }
 
-char *lingering_take_text(struct lingering *l)
+uint64_t lingering_version(const struct lingering *l)
 {
-	char address[IP_ADDR_STRLEN], *text = NULL;
-	size_t n;
-	FILE *f;
+	return l->version;
+}
 
-	if (!l->unsaved)
-		return NULL;
-	l->unsaved = false;
-	f = open_memstream(&text, &n);
-	if (!f)
-		abort(); /* out of memory */
-	for (size_t i = 0; i < l->n; i++) {
-		const struct entry *e = &l->list[i];
+/* ---- the file ---- */
 
-		if (!e->hidden)
-			fprintf(f, "%s %s %u %s\n", e->key.protocol == IPPROTO_TCP ? "tcp" : "udp",
-				ip_addr_format(&e->key.address, address), e->key.port, e->name);
+size_t lingering_count_unsaved(const struct lingering *l)
+{
+	return l->n_unsaved;
+}
+
+static void set_saved(struct lingering *l)
+{
+	free(STEAL(l->unsaved));
+	l->n_unsaved = 0;
+}
+
+struct lingering *lingering_take_copy(struct lingering *l)
+{
+	struct lingering *copy = lingering_new();
+
+	copy->table = vip_table_share(l->table);
+	copy->hidden = array_assign(NULL, l->hidden, l->n_hidden, sizeof(*l->hidden));
+	copy->n_hidden = l->n_hidden;
+	for (size_t i = 0; i < l->n; i++)
+		*ARRAY_ADD(copy->list, copy->n) =
+			(struct entry){l->list[i].key, xstrdup(l->list[i].name)};
+	set_saved(l);
+	return copy;
+}
+
+static void put_line(FILE *f, const struct service_key *key, const char *name)
+{
+	char address[IP_ADDR_STRLEN];
+
+	if (name)
+		fprintf(f, "%s %s %u %s\n", key->protocol == IPPROTO_TCP ? "tcp" : "udp",
+			ip_addr_format(&key->address, address), key->port, name);
+}
+
+void lingering_save(const struct lingering *l, FILE *f)
+{
+	size_t at = 0;
+
+	for (size_t i = 0; l->table && i < l->table->n_vips; i++) {
+		const struct vip *vip = &l->table->vips[i];
+
+		for (; at < l->n && service_key_cmp(&l->list[at].key, &vip->key) < 0; at++)
+			put_line(f, &l->list[at].key, l->list[at].name);
+		put_line(f, &vip->key, name_of(l, vip));
 	}
-	fclose(f);
-	return text;
+	for (; at < l->n; at++)
+		put_line(f, &l->list[at].key, l->list[at].name);
 }
 
 static bool parse_line(char *line, struct entry *ret)
@@ -183,8 +249,9 @@ void lingering_load(struct lingering *l, FILE *f)
 
 		if (parse_line(line, &e) &&
 			(l->n == 0 || service_key_cmp(&l->list[l->n - 1].key, &e.key) < 0))
-			append(l, e);
+			*ARRAY_ADD(l->list, l->n) = e;
 		else
 			free(e.name);
 	}
+	list_vips(l);
 }

@@ -34,6 +34,7 @@ struct protection {
 	void *userdata;
 	struct protection_state state;
 	struct state_file *file;
+	struct way_filter filter;
 	size_t n_addresses;
 	struct ip_addr *addresses; /* that protection would help; sorted */
 	size_t n_protected;        /* in the last wanted state */
@@ -115,7 +116,8 @@ void protection_take(struct protection *p, const struct table_change *change)
 {
 	struct ways found = {0};
 
-	ways_find_new(&found, change, p->node);
+	if (way_filter_take(&p->filter, change))
+		ways_find_new(&found, change, p->node);
 	p->outdated |= found.n > 0;
 	if (found.n > 0)
 		(void)learn(p, &found, false);
@@ -301,6 +303,7 @@ struct protection *protection_free(struct protection *p)
 		return NULL;
 	state_file_free(p->file);
 	ways_done(&p->state.ways);
+	free(p->filter.counters);
 	free(p->addresses);
 	free(p);
 	return NULL;

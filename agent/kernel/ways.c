@@ -19,6 +19,8 @@
 /* Counters for each backend that is looked for, and the least number of them. */
 #define COUNTERS_EACH 8
 #define COUNTERS_MIN 4096
+/* The filter counts each backend in so many places. Then it errs for one backend in 40 at most. */
+#define FILTER_HASHES 4
 
 static const char *const kind_names[_WAY_KIND_N] = {
 	[WAY_VIP] = "vip", [WAY_DIRECT] = "direct", [WAY_PORT] = "port"};
@@ -256,6 +258,88 @@ void ways_find_direct(struct ways *w, const struct vip_table *table,
 		}
 	}
 	sort(w);
+}
+
+/* --- the filter ------------------------------------------------------------ */
+
+/* `more` is 1 or -1. True if there may be several of it now. A counter that is full stays so. */
+static bool count_endpoint(struct way_filter *f, struct service_key k, int more)
+{
+	uint64_t words[2], state;
+	bool several = true;
+
+	memcpy(words, k.address.bytes, sizeof(words));
+	state = random_next(&words[1]) ^ words[0];
+	state = random_next(&state) ^ (uint64_t)k.protocol << 16 ^ k.port;
+	for (int i = 0; i < FILTER_HASHES; i++) {
+		uint8_t *counter = &f->counters[random_next(&state) & (f->n - 1)];
+
+		if (*counter < UINT8_MAX)
+			*counter = (uint8_t)(*counter + more);
+		several &= *counter > 1;
+	}
+	return several;
+}
+
+/* In both forms, so that the filter does not depend on this node's addresses. */
+static bool count_backend(struct way_filter *f, const struct vip *vip, size_t i, int more)
+{
+	const struct vip_backend *b = &vip->backends[i];
+	const struct service_key far = {b->address, b->port, vip->key.protocol};
+	const struct service_key near = {b->local_address, b->local_port, vip->key.protocol};
+	bool several = !service_key_equal(&far, &near) && count_endpoint(f, near, more);
+
+	return count_endpoint(f, far, more) || several;
+}
+
+static bool is_same_backend(const struct vip_backend *a, const struct vip_backend *b)
+{
+	return a->port == b->port && a->local_port == b->local_port && a->refused == b->refused &&
+	       memcmp(&a->address, &b->address, sizeof(a->address)) == 0 &&
+	       memcmp(&a->local_address, &b->local_address, sizeof(a->address)) == 0 &&
+	       memcmp(&a->agent, &b->agent, sizeof(a->address)) == 0;
+}
+
+/* Either VIP may be NULL. */
+static bool count_change(struct way_filter *f, const struct vip *old, const struct vip *fresh)
+{
+	size_t n_old = old ? old->n_backends : 0, n_fresh = fresh ? fresh->n_backends : 0;
+	bool several = false;
+
+	for (size_t i = 0, k = 0; i < n_old || k < n_fresh;) {
+		const struct vip_backend *a = i < n_old ? &old->backends[i] : NULL;
+		const struct vip_backend *b = k < n_fresh ? &fresh->backends[k] : NULL;
+
+		if (a && b && is_same_backend(a, b)) {
+			i++;
+			k++;
+		} else if (a && (!b || vip_backend_cmp(a, b) <= 0)) {
+			(void)count_backend(f, old, i++, -1);
+		} else {
+			several |= count_backend(f, fresh, k++, 1);
+		}
+	}
+	return several;
+}
+
+bool way_filter_take(struct way_filter *f, const struct table_change *change)
+{
+	const struct vip_table_diff *diff = change->diff;
+	size_t needed = COUNTERS_EACH * vip_table_count_backends(change->table);
+	bool several = false;
+
+	if (needed < f->n) {
+		for (size_t i = 0; i < diff->n_changes; i++)
+			several |= count_change(f, diff->changes[i].old, diff->changes[i].fresh);
+		return several;
+	}
+	for (f->n = COUNTERS_MIN; f->n <= needed;)
+		f->n *= 2;
+	free(f->counters);
+	f->counters = xcalloc(f->n, 1);
+	for (size_t i = 0; i < change->table->n_vips; i++)
+		several |= count_change(f, NULL, &change->table->vips[i]);
+	return several;
 }
 
 /* --- the list -------------------------------------------------------------- */

@@ -44,6 +44,15 @@ const struct way *ways_get(const struct ways *w, const struct service_key *vip, 
 void ways_find_shared(struct ways *w, const struct vip_table *table, const struct node *node);
 /* The same, but faster: it may leave out those in which no new backend has a part. */
 void ways_find_new(struct ways *w, const struct table_change *change, const struct node *node);
+
+/* The backends of a table, as a counting Bloom filter. All zero before the first table. */
+struct way_filter {
+	size_t n;
+	uint8_t *counters; /* the owner frees them */
+};
+/* Call this for each table. False if no new backend has a second VIP, so that ways_find_new() need not read the table. */
+bool way_filter_take(struct way_filter *f, const struct table_change *change);
+
 /* Adds the direct ways. */
 void ways_find_direct(struct ways *w, const struct vip_table *table,
 	const struct outgoing *outgoing, uint64_t now);

@@ -53,8 +53,9 @@ struct keeper {
 	struct checker *checker;
 	struct services *services;
 	const struct vip_table *table;
-	size_t n_names, n_own;
-	struct name *names; /* sorted by id */
+	size_t n_keys, n_names, n_own;
+	struct service_key *keys; /* of the table's VIPs that have a primary; sorted */
+	struct name *names;       /* sorted by id */
 	struct own *own;
 	nsec_t started;
 	bool heard;
@@ -515,17 +516,32 @@ static int on_timer(sd_event_source *source, uint64_t usec, void *userdata)
 	return 0;
 }
 
-void keeper_set_table(struct keeper *k, const struct vip_table *table)
+static void note_change(struct keeper *k, const struct vip_change *c)
+{
+	const struct service_key *key = vip_change_key(c);
+	size_t at = array_lower_bound(k->keys, k->n_keys, sizeof(*key), key, array_cmp_service);
+	bool had = at < k->n_keys && service_key_equal(&k->keys[at], key);
+	bool has = c->fresh && vip_options_of(c->fresh).primary;
+
+	if (has && !had)
+		*ARRAY_INSERT(k->keys, k->n_keys, at) = *key;
+	else if (had && !has)
+		ARRAY_REMOVE(k->keys, k->n_keys, at);
+}
+
+void keeper_set_table(
+	struct keeper *k, const struct vip_table *table, const struct vip_table_diff *diff)
 {
 	k->table = table;
+	for (size_t i = 0; i < diff->n_changes; i++)
+		note_change(k, &diff->changes[i]);
 	for (size_t i = 0; i < k->n_names; i++)
 		memset(k->names[i].vips, 0, sizeof(k->names[i].vips));
-	for (const struct vip *vip = table->vips; vip && vip < table->vips + table->n_vips; vip++) {
-		char *text = vip_options_of(vip).primary ? name_of_vip(vip) : NULL;
-		struct name *n = text ? get_name(k, id_of(text)) : NULL;
+	for (size_t i = 0; i < k->n_keys; i++) {
+		const struct vip *vip = vip_table_find(table, &k->keys[i]);
+		char *text = name_of_vip(vip);
+		struct name *n = get_name(k, id_of(text));
 
-		if (!n)
-			continue;
 		free(n->text);
 		n->text = text;
 		n->vips[n->vips[0] != NULL] = vip;
@@ -597,6 +613,7 @@ struct keeper *keeper_free(struct keeper *k)
 	readiness_set_roles(checker_readiness(k->checker), &(struct role_finder){0});
 	for (size_t i = 0; i < k->n_names; i++)
 		name_done(&k->names[i]);
+	free(k->keys);
 	free(k->names);
 	free(k->own);
 	sd_event_source_disable_unref(k->timer);

@@ -20,7 +20,8 @@ struct keeper *keeper_new(sd_event *loop, const struct config *config, const str
 struct keeper *keeper_free(struct keeper *k); /* takes NULL; returns NULL */
 
 /* The table that the checker has just got; it must live until the next one is set. */
-void keeper_set_table(struct keeper *k, const struct vip_table *table);
+void keeper_set_table(
+	struct keeper *k, const struct vip_table *table, const struct vip_table_diff *diff);
 
 /* Whether names refuse only because this node has met a neighbour, and not yet most of the others. */
 bool keeper_awaits_members(const struct keeper *k);

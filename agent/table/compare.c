@@ -168,7 +168,7 @@ void vip_table_set_revisions(struct vip_table *t, const struct vip_table *before
 	vip_table_follow(t, before, changes, n);
 }
 
-static bool has_other_name(const struct vip_change *c)
+bool vip_change_has_other_name(const struct vip_change *c)
 {
 	return !c->old || !c->fresh || !same_text(c->old->name, c->fresh->name) ||
 	       !owners_first_granted(c->old) != !owners_first_granted(c->fresh);
@@ -191,7 +191,7 @@ void vip_table_diff(
 		ret->n_removed += !c->fresh;
 		ret->n_added += !c->old;
 		ret->n_changed += changed;
-		ret->other_names |= has_other_name(c);
+		ret->other_names |= vip_change_has_other_name(c);
 	}
 }
 

@@ -699,12 +699,28 @@ bool vip_table_has_unreachable(const struct vip_table *t)
 	return t && (t->n_kept[KEPT_UNREACHABLE] > 0 || vip_table_has_unreachable(t->pools));
 }
 
-bool vip_table_has_address(const struct vip_table *t, const struct ip_addr *a, uint8_t protocol)
+static const struct vip *first_at(
+	const struct vip_table *t, const struct ip_addr *a, uint8_t protocol)
 {
 	const struct service_key key = {*a, 0, protocol};
 	size_t i = array_lower_bound(t->vips, t->n_vips, sizeof(*t->vips), &key, array_cmp_service);
 
-	return i < t->n_vips && ip_addr_equal(&t->vips[i].key.address, a);
+	return i < t->n_vips && ip_addr_equal(&t->vips[i].key.address, a) ? &t->vips[i] : NULL;
+}
+
+bool vip_table_has_address(const struct vip_table *t, const struct ip_addr *a, uint8_t protocol)
+{
+	return first_at(t, a, protocol);
+}
+
+const struct vip *vip_table_next_at(
+	const struct vip_table *t, const struct ip_addr *a, const struct vip *last)
+{
+	if (!last)
+		return first_at(t, a, IPPROTO_TCP) ?: first_at(t, a, IPPROTO_UDP);
+	if (last + 1 < t->vips + t->n_vips && ip_addr_equal(&last[1].key.address, a))
+		return last + 1;
+	return last->key.protocol == IPPROTO_TCP ? first_at(t, a, IPPROTO_UDP) : NULL;
 }
 
 const struct vip *vip_table_find(const struct vip_table *t, const struct service_key *key)

@@ -177,6 +177,8 @@ static inline const struct service_key *vip_change_key(const struct vip_change *
 {
 	return c->fresh ? &c->fresh->key : &c->old->key;
 }
+/* Whether it counts for vip_table_diff.other_names. */
+bool vip_change_has_other_name(const struct vip_change *c);
 /* As vip_table_set_revisions(), if all VIPs but these are copies of those of `before`. */
 void vip_table_follow(struct vip_table *t, const struct vip_table *before,
 	const struct vip_change *changes, size_t n);
@@ -216,6 +218,9 @@ bool vip_table_has_unreachable(const struct vip_table *t); /* takes NULL */
 const struct vip *vip_table_find(const struct vip_table *t, const struct service_key *key);
 /* Whether a VIP has this address and protocol, at any port. */
 bool vip_table_has_address(const struct vip_table *t, const struct ip_addr *a, uint8_t protocol);
+/* The VIPs with this address, one after the other. `last` is NULL for the first, and the result is at the end. */
+const struct vip *vip_table_next_at(
+	const struct vip_table *t, const struct ip_addr *a, const struct vip *last);
 
 /* Whether a node offers it itself; `zone` as in the options. */
 bool vip_backend_is_service(const struct vip_backend *b, const char *zone);

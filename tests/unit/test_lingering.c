@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "agent/base/arena.h"
 #include "agent/table/names.h"
 
 /* The VIPs that a table can have; a bit each. */
@@ -35,26 +36,56 @@ static unsigned int lingering(const struct lingering *l)
 	return found;
 }
 
+/* The table that the list of the running test has. */
+static const struct vip_table *last;
+
+static struct lingering *start(void)
+{
+	last = NULL;
+	return lingering_new();
+}
+
 /* Returns those that linger then. */
 static unsigned int take(struct lingering *l, unsigned int has, bool complete, nsec_t seconds)
 {
-	struct vip_backend backend = {0};
-	struct vip vips[ARRAY_SIZE(all)];
-	struct vip_table table = {.vips = vips, .incomplete = complete ? 0 : TABLE_SERVICES};
+	static struct vip_backend backend = {.framework = "", .framework_id = ""};
+	CLEANUP(vip_table_diff_done) struct vip_table_diff diff = {0};
+	struct vip_table *t = xcalloc(1, sizeof(*t));
 
+	t->arena = arena_new();
+	t->vips = arena_alloc(t->arena, sizeof(all));
+	t->incomplete = complete ? 0 : TABLE_SERVICES;
 	for (size_t i = 0; i < ARRAY_SIZE(all); i++)
 		if (has >> i & 1)
-			vips[table.n_vips++] = (struct vip){.key = all[i].key,
+			t->vips[t->n_vips++] = (struct vip){.key = all[i].key,
 				.name = all[i].name,
 				.n_backends = 1,
 				.backends = &backend};
-	lingering_set_table(l, &table, seconds * NSEC_PER_SEC);
+	vip_table_diff(last, t, &diff);
+	lingering_set_table(l, t, &diff, seconds * NSEC_PER_SEC);
+	if (lingering_deadline(l) <= seconds * NSEC_PER_SEC)
+		lingering_expire(l, seconds * NSEC_PER_SEC);
+	last = t;
+	vip_table_free(t);
 	return lingering(l);
+}
+
+static char *take_text(struct lingering *l)
+{
+	struct lingering *copy = lingering_take_copy(l);
+	char *text;
+	size_t n;
+	FILE *f = open_memstream(&text, &n);
+
+	lingering_save(copy, f);
+	fclose(f);
+	lingering_free(copy);
+	return text;
 }
 
 static struct lingering *load(char *text)
 {
-	struct lingering *l = lingering_new();
+	struct lingering *l = start();
 	FILE *f = fmemopen(text, strlen(text), "r");
 
 	lingering_load(l, f);
@@ -64,7 +95,7 @@ static struct lingering *load(char *text)
 
 static void test_a_withdrawn_name_lingers_for_a_minute(void **state)
 {
-	struct lingering *l = lingering_new();
+	struct lingering *l = start();
 
 	assert_int_equal(take(l, WEB | DB | TASK, true, 1), 0);
 	assert_int_equal(take(l, DB, true, 10), WEB);
@@ -80,7 +111,7 @@ static void test_a_withdrawn_name_lingers_for_a_minute(void **state)
 
 static void test_it_gives_way_to_a_new_owner_of_its_address(void **state)
 {
-	struct lingering *l = lingering_new();
+	struct lingering *l = start();
 
 	take(l, DB, true, 1);
 	assert_int_equal(take(l, 0, true, 2), DB);
@@ -90,7 +121,7 @@ static void test_it_gives_way_to_a_new_owner_of_its_address(void **state)
 
 static void test_an_address_that_nobody_was_told_does_not_linger(void **state)
 {
-	struct lingering *l = lingering_new();
+	struct lingering *l = start();
 
 	take(l, WEB | WEB6, true, 1);
 	lingering_set_hidden(l, &all[4].key.address, 1);
@@ -100,14 +131,14 @@ static void test_an_address_that_nobody_was_told_does_not_linger(void **state)
 
 static void test_after_a_start_the_minute_waits_for_the_source(void **state)
 {
-	struct lingering *l = lingering_new();
+	struct lingering *l = start();
 	AUTO_FREE char *text = NULL;
 
 	take(l, WEB | DB | WEB6, true, 1);
 	take(l, WEB | WEB6, true, 2);
-	text = lingering_take_text(l);
+	text = take_text(l);
 	take(l, WEB, true, 3);
-	assert_null(lingering_take_text(l));
+	assert_int_equal(lingering_count_unsaved(l), 0);
 	lingering_free(l);
 
 	l = load(text);

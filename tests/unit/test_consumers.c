@@ -1,0 +1,222 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/* Consumers that follow random changes of a table must agree with a look at the whole table. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "agent/base/arena.h"
+#include "agent/base/array.h"
+#include "agent/dns/dns_zone.h"
+#include "agent/kernel/desired.h"
+#include "agent/kernel/families.h"
+#include "agent/kernel/lingering.h"
+#include "agent/kernel/ways.h"
+#include "agent/table/names.h"
+#include "tests/lib/seed.h"
+
+#define STEPS 3000
+/* Two protocols, two families, eight addresses, two ports. */
+#define SLOTS 64
+
+static const char *const names[] = {"a.vip.internal", "b.vip.internal", "x.a.vip.internal",
+	"x.y.vip.internal", "1.2.3.4.5.6.vip.internal", "3.4.5.6.vip.internal",
+	("task.marathon." NAMES_SUFFIX), NULL};
+
+struct slot {
+	bool present;
+	const char *name;
+	struct vip_backend backends[2];
+};
+
+static uint64_t seed;
+static struct slot slots[SLOTS];
+static struct vip_table *before, *table;
+static struct vip_table_diff diff;
+
+static size_t pick(size_t n)
+{
+	return random_next(&seed) % n;
+}
+
+static struct service_key key_of(size_t i)
+{
+	return (struct service_key){{i & 16 ? AF_INET6 : AF_INET, {11, 0, 0, i / 2 % 8}},
+		(uint16_t)(80 + i % 2), i & 32 ? IPPROTO_UDP : IPPROTO_TCP};
+}
+
+static void change_slot(size_t i)
+{
+	struct slot *s = &slots[i];
+	bool refused = !pick(8);
+
+	s->present = pick(5) < 2;
+	s->name = names[pick(8) ? i / 2 % 8 : pick(8)];
+	for (size_t k = 0; k < ARRAY_SIZE(s->backends); k++) {
+		struct vip_backend *b = &s->backends[k];
+
+		if (!b->port || pick(2))
+			b->port = b->local_port = (uint16_t)(1 + pick(100));
+		b->address = b->local_address = (struct ip_addr){AF_INET, {10, 0, 0, (uint8_t)k}};
+		b->framework = b->framework_id = "";
+		b->refused = refused;
+	}
+}
+
+static void step(void)
+{
+	for (size_t n = pick(50) ? pick(4) : SLOTS; n > 0; n--)
+		change_slot(pick(SLOTS));
+	vip_table_diff_done(&diff);
+	vip_table_free(before);
+	before = table;
+	table = xcalloc(1, sizeof(*table));
+	table->arena = arena_new();
+	table->vips = arena_alloc(table->arena, SLOTS * sizeof(*table->vips));
+	table->incomplete = pick(5) ? 0 : TABLE_SERVICES;
+	for (size_t i = 0; i < SLOTS; i++)
+		if (slots[i].present)
+			table->vips[table->n_vips++] = (struct vip){.key = key_of(i),
+				.name = slots[i].name,
+				.n_backends = ARRAY_SIZE(slots[i].backends),
+				.backends = arena_copy(table->arena, slots[i].backends,
+					sizeof(slots[i].backends))};
+	vip_table_set_revisions(table, before);
+	vip_table_diff(before, table, &diff);
+}
+
+static int forget_tables(void **state)
+{
+	vip_table_diff_done(&diff);
+	before = vip_table_free(before);
+	table = vip_table_free(table);
+	return 0;
+}
+
+static void assert_same_zone(const struct dns_zone *a, const struct dns_zone *b)
+{
+	assert_int_equal(dns_zone_n_names(a), dns_zone_n_names(b));
+	assert_int_equal(dns_zone_serial(a), dns_zone_serial(b));
+	assert_int_equal(dns_zone_is_incomplete(a, TABLE_SERVICES), !!table->incomplete);
+	for (size_t i = 0; names[i]; i++) {
+		uint8_t name[DNS_ZONE_NAME_MAX];
+		size_t n = dns_zone_name(names[i], name) - 1;
+
+		for (size_t at = 0; at < n; at += 1U + name[at]) {
+			const struct dns_name *x = dns_zone_find(a, name + at, n - at);
+			const struct dns_name *y = dns_zone_find(b, name + at, n - at);
+
+			assert_int_equal(!x, !y);
+			if (x)
+				assert_memory_equal(x, y, sizeof(*x));
+		}
+	}
+}
+
+static void test_the_zone(void **state)
+{
+	struct dns_zone *zone = dns_zone_new(&(struct vip_table){0}, 0);
+	struct lingering *l = lingering_new();
+
+	for (uint32_t i = 0; i < STEPS; i++) {
+		uint64_t version = lingering_version(l);
+		struct dns_names now;
+		struct dns_zone *whole;
+
+		step();
+		lingering_set_table(l, table, &diff, i * LINGERING_TIME / 10);
+		now = (struct dns_names){table, &diff, i, version != lingering_version(l)};
+		now.lingering = lingering_vips(l, &now.n_lingering);
+		dns_zone_follow(zone, &now);
+		whole = dns_zone_new(table, i);
+		dns_zone_set_lingering(whole, now.lingering, now.n_lingering);
+		assert_same_zone(zone, whole);
+		dns_zone_free(whole);
+	}
+	lingering_free(l);
+	dns_zone_free(zone);
+}
+
+static void assert_families(
+	const struct families *f, const struct node *node, const struct desired *d)
+{
+	CLEANUP(vip_table_diff_done) struct vip_table_diff all = {0};
+	CLEANUP(families_done) struct families whole = {0};
+	AUTO_FREE struct ip_addr *hidden = NULL;
+	size_t n;
+
+	vip_table_diff(NULL, table, &all);
+	families_set_table(&whole, table, &all);
+	for (const struct vip *vip = table->vips; vip < table->vips + table->n_vips; vip++)
+		assert_ptr_equal(families_twin(f, vip), families_twin(&whole, vip));
+	hidden = families_hidden(&whole, node, d, &n);
+	assert_int_equal(f->n_hidden, n);
+	assert_memory_equal(f->hidden, hidden, n * sizeof(*hidden));
+}
+
+static void test_twins_and_hidden_addresses(void **state)
+{
+	CLEANUP(families_done) struct families f = {0};
+	struct node node = {.address.family = AF_INET};
+	uint64_t is_silent = 0;
+	size_t n_changes = 0;
+
+	for (int i = 0; i < STEPS; i++) {
+		struct service_key silent[SLOTS];
+		struct refused refused = {0};
+		struct desired d = {.silent = silent, .refused = &refused};
+
+		do {
+			step();
+			families_set_table(&f, table, &diff);
+		} while (!pick(4));
+		node.address6.family = i / 100 % 3 ? AF_INET6 : AF_UNSPEC;
+		is_silent ^= UINT64_C(1) << pick(SLOTS);
+		for (size_t k = 0; k < SLOTS; k++)
+			if (is_silent >> k & 1)
+				silent[d.n_silent++] = key_of(k);
+		d.n_refused = table->n_vips && pick(2);
+		if (d.n_refused)
+			refused.vip = &table->vips[pick(table->n_vips)];
+		n_changes += families_hide(&f, &node, &d);
+		assert_families(&f, &node, &d);
+	}
+	assert_in_range(n_changes, STEPS / 20, STEPS - STEPS / 20);
+}
+
+static void test_the_filter_hides_no_new_way(void **state)
+{
+	struct way_filter filter = {0};
+	struct ways known = {0};
+	size_t n_searches = 0;
+
+	for (int i = 0; i < STEPS; i++) {
+		struct ways all = {0};
+		bool searches;
+
+		step();
+		searches = way_filter_take(&filter, &(struct table_change){before, table, &diff});
+		n_searches += searches;
+		ways_find_shared(&all, table, &(struct node){0});
+		for (size_t k = 0; !searches && k < all.n; k++)
+			assert_non_null(ways_get(&known, &all.list[k].vip, all.list[k].kind));
+		ways_done(&known);
+		known = all;
+	}
+	assert_in_range(n_searches, 1, STEPS / 4);
+	ways_done(&known);
+	free(filter.counters);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(test_the_zone, forget_tables),
+		cmocka_unit_test_teardown(test_twins_and_hidden_addresses, forget_tables),
+		cmocka_unit_test_teardown(test_the_filter_hides_no_new_way, forget_tables),
+	};
+
+	seed = test_seed(1);
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
