@@ -18,6 +18,7 @@
 #include "agent/base/version.h"
 #include "agent/dns/startup.h"
 #include "agent/inspect/left_out_routers.h"
+#include "agent/inspect/problems/survey.h"
 #include "agent/inspect/problems/teller.h"
 #include "agent/inspect/views/views.h"
 #include "agent/kernel/wanted.h"
@@ -569,6 +570,7 @@ static int open_kernel(struct daemon *d, sd_event *loop)
 	int r = forwarding_init(
 		&d->forwarding, loop, d->config, &d->node, d->cluster, d->checker, &handler);
 
+	d->survey = survey_new(d);
 	d->meter = meter_new(d->forwarding.auditor, d->config->device);
 	open_remaining(d, loop);
 	return r;
@@ -756,6 +758,7 @@ static void stop(struct life *l)
 	remaining_free(d->remaining);
 	sessions_free(d->sessions);
 	forwarding_done(&d->forwarding);
+	survey_free(d->survey);
 	meter_free(d->meter);
 	checker_free(d->checker);
 	totals_teller_free(d->totals);

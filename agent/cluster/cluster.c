@@ -119,9 +119,14 @@ bool cluster_is_replaced(const struct cluster *c, const struct overlay_node *n)
 		       liveness_successor(c->liveness, n->id, UINT64_MAX, address));
 }
 
+struct overlay_snapshot *cluster_ask(struct cluster *c, const struct overlay_question *question)
+{
+	return c->overlay ? overlay_snapshot(c->overlay, question) : NULL;
+}
+
 struct overlay_snapshot *cluster_snapshot(struct cluster *c)
 {
-	return c->overlay ? overlay_snapshot(c->overlay) : NULL;
+	return cluster_ask(c, &(struct overlay_question){0});
 }
 
 static char *state_path(const struct cluster *c, const char *name)
@@ -657,10 +662,10 @@ static int on_join_over(sd_event_source *s, uint64_t usec, void *userdata)
 
 static void save_remembered(struct cluster *c)
 {
-	struct overlay_snapshot *s = cluster_snapshot(c);
+	struct overlay_snapshot *s = cluster_ask(c, &(struct overlay_question){.list_all = true});
 
 	/* An isolated node does not forget where it came from, unless an operator says so. */
-	if (s && (s->n_members >= 2 || c->has_forgotten))
+	if (s && (s->n_roster >= 2 || c->has_forgotten))
 		members_file_save(c->members, s);
 	if (c->overlay && !s) /* the thread was busy */
 		remember_soon(c);

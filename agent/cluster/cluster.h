@@ -81,6 +81,8 @@ bool cluster_has_conflict(const struct cluster *c);
 bool cluster_is_replaced(const struct cluster *c, const struct overlay_node *n);
 struct liveness *cluster_liveness(struct cluster *c); /* the same until cluster_free() */
 /* What the overlay knows now; NULL if it is off or does not answer. Caller frees. */
+struct overlay_snapshot *cluster_ask(struct cluster *c, const struct overlay_question *question);
+/* The same with only the counters and the neighbours. */
 struct overlay_snapshot *cluster_snapshot(struct cluster *c);
 
 /* This node's id in the overlay; 0 while it is off. */

@@ -7,9 +7,9 @@
 #include <uthash.h>
 
 struct known {
+	struct overlay_node node; /* first, for liveness_next() */
 	UT_hash_handle hh;
 	uint64_t id;
-	struct overlay_node node;
 	bool retired;
 };
 
@@ -25,6 +25,7 @@ struct liveness {
 	struct healths *healths;
 	struct known *nodes;
 	struct claim *claims;
+	size_t n_by_status[GOSSIP_STATUS_DOWN + 1];
 	enum gossip_self self;
 	const struct node *own; /* may be NULL */
 };
@@ -181,11 +182,13 @@ bool liveness_node(struct liveness *l, const struct overlay_node *node, nsec_t n
 
 	if (k) {
 		old = k->node;
+		l->n_by_status[old.status]--;
 	} else {
 		k = xcalloc(1, sizeof(*k));
 		k->id = node->id;
 		HASH_ADD(hh, l->nodes, id, sizeof(k->id), k);
 	}
+	l->n_by_status[node->status]++;
 	set_node(l, k, node);
 	k->retired &= node->status != GOSSIP_STATUS_UP;
 	changed = judge(l, node, report_of(node, old.status), now);
@@ -201,6 +204,7 @@ bool liveness_forgotten(struct liveness *l, uint64_t id, nsec_t now)
 	if (!k)
 		return false;
 	old = k->retired ? none : k->node;
+	l->n_by_status[k->node.status]--;
 	set_node(l, k, &none);
 	HASH_DEL(l->nodes, k);
 	free(k);
@@ -268,10 +272,7 @@ const struct node_health *liveness_health(const struct liveness *l, const struct
 	size_t n;
 	const struct node_health *list = liveness_healths(l, &n);
 
-	for (size_t i = 0; i < n; i++)
-		if (ip_addr_cmp(&list[i].agent, address) == 0)
-			return &list[i];
-	return NULL;
+	return array_find(list, n, sizeof(*list), address, array_cmp_address);
 }
 
 const struct overlay_node *liveness_find(const struct liveness *l, const struct ip_addr *address)
@@ -304,7 +305,7 @@ const struct overlay_node *liveness_get(const struct liveness *l, uint64_t id)
 
 const struct overlay_node *liveness_next(const struct liveness *l, const struct overlay_node *n)
 {
-	const struct known *k = n ? find_known(l, n->id)->hh.next : l->nodes;
+	const struct known *k = n ? ((const struct known *)n)->hh.next : l->nodes;
 
 	return k ? &k->node : NULL;
 }
@@ -316,12 +317,7 @@ size_t liveness_count_all(const struct liveness *l)
 
 size_t liveness_count(const struct liveness *l, enum gossip_status status)
 {
-	const struct known *k;
-	size_t n = 0;
-
-	for (k = l->nodes; k; k = k->hh.next)
-		n += k->node.status == status;
-	return n;
+	return l->n_by_status[status];
 }
 
 static bool shows_more_life(const struct overlay_node *a, const struct overlay_node *b)
@@ -367,7 +363,7 @@ size_t liveness_count_hosts(const struct liveness *l, enum gossip_status status)
 {
 	size_t n = 0;
 
-	for (const struct known *k = l->nodes; k; k = k->hh.next)
+	for (const struct known *k = l->nodes; k && n < l->n_by_status[status]; k = k->hh.next)
 		n += k->node.status == status && liveness_stands_for_host(l, &k->node);
 	return n;
 }

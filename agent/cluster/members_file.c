@@ -87,8 +87,8 @@ void members_file_save(struct members_file *m, const struct overlay_snapshot *s)
 {
 	struct member_list *members = xcalloc(1, sizeof(*members));
 
-	for (size_t i = 0; i < s->n_members && members->n < MEMBERS_MAX; i++)
-		if (s->members[i].id != s->id && s->members[i].address.family)
-			members->list[members->n++] = s->members[i].address;
+	for (size_t i = 0; i < s->n_roster && members->n < MEMBERS_MAX; i++)
+		if (s->roster[i].id != s->id && s->roster[i].address.family)
+			members->list[members->n++] = s->roster[i].address;
 	state_file_save(m->file, members);
 }

@@ -57,6 +57,7 @@
 struct control_promise {
 	struct control *control;
 	struct MHD_Connection *connection;
+	nsec_t since;
 	unsigned int status;
 	char *body;
 	char *received; /* the request's body so far; NULL: none */
@@ -642,7 +643,7 @@ static enum MHD_Result answer(struct control *c, struct MHD_Connection *conn, co
 	/* libmicrohttpd leaves the body of the answer to HEAD out. */
 	bool head = strcmp(method, MHD_HTTP_METHOD_HEAD) == 0;
 	struct control_request request = {
-		head ? "GET" : method, url, c->port, str_or(p->received, ""), conn, p};
+		head ? "GET" : method, url, c->port, str_or(p->received, ""), conn, p, p->since};
 	struct control_reply reply = {.status = MHD_HTTP_OK};
 	enum MHD_Result ret;
 
@@ -709,6 +710,7 @@ static enum MHD_Result on_request(void *userdata, struct MHD_Connection *conn, c
 		}
 		p = xcalloc(1, sizeof(*p));
 		p->control = c;
+		p->since = now_ns();
 		p->connection = conn;
 		*state = p;
 		return MHD_YES;

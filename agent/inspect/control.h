@@ -27,6 +27,7 @@ struct control_request {
 	const char *body;   /* of PUT, at the control socket; "": none */
 	struct MHD_Connection *connection;
 	struct control_promise *promise; /* the control's own */
+	nsec_t since;                    /* when it came */
 };
 
 /* The value of ?NAME=VALUE, decoded; NULL if it is not there. Lives as long as the request. */

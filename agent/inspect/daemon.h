@@ -57,6 +57,7 @@ struct daemon {
 	struct marathon *marathon;   /* service ports */
 	struct watch *watch;
 	struct teller *teller; /* of this node's problems */
+	struct survey *survey;
 	struct meter *meter;
 	struct totals_teller *totals;
 	struct control *control;

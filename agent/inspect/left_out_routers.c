@@ -146,10 +146,13 @@ static int on_look(sd_event_source *s, uint64_t usec, void *userdata)
 	return 0;
 }
 
+/* A look visits all VIPs, so it waits longer where there are many. */
 void router_log_look(struct router_log *l)
 {
+	size_t n_vips = l && l->d->intake.table ? l->d->intake.table->n_vips : 0;
+
 	if (l && !timer_is_on(l->timer))
-		timer_at(l->timer, now_ns() + LOOK_AFTER);
+		timer_at(l->timer, now_ns() + LOOK_AFTER + n_vips * NSEC_PER_MSEC);
 }
 
 struct router_log *router_log_new(const struct daemon *d)

@@ -96,10 +96,12 @@ void put_address(json_object *o, const char *key, const struct ip_addr *a)
 
 char *put_to_text(json_object *o)
 {
-	char *text =
-		xasprintf("%s\n", json_object_to_json_string_ext(o,
-					  JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE));
+	size_t n;
+	const char *json = json_object_to_json_string_length(
+		o, JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE, &n);
+	char *text = xrealloc(NULL, n + 2, 1);
 
+	memcpy(mempcpy(text, json, n), "\n", 2);
 	json_object_put(o);
 	return text;
 }

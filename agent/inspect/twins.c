@@ -16,12 +16,30 @@ static int cmp_identity(const void *pa, const void *pb)
 	return r ? r : COMPARE(a->port, b->port);
 }
 
+static bool have_same_order(const struct vip *vip, const struct vip *twin)
+{
+	if (vip->n_backends != twin->n_backends)
+		return false;
+	for (size_t i = 0; i < vip->n_backends; i++) {
+		const struct vip_backend *a = &vip->backends[i], *b = &twin->backends[i];
+
+		if (cmp_identity(&a, &b) != 0)
+			return false;
+	}
+	return true;
+}
+
 size_t *twins_match(const struct vip *vip, const struct vip *twin)
 {
 	const size_t size = sizeof(const struct vip_backend *);
 	AUTO_FREE const struct vip_backend **sorted = xcalloc(twin->n_backends + 1, size);
 	size_t *match = xcalloc(vip->n_backends + 1, sizeof(*match));
 
+	if (have_same_order(vip, twin)) {
+		for (size_t i = 0; i < vip->n_backends; i++)
+			match[i] = i;
+		return match;
+	}
 	for (size_t i = 0; i < twin->n_backends; i++)
 		sorted[i] = &twin->backends[i];
 	qsort(sorted, twin->n_backends, size, cmp_identity);
@@ -40,46 +58,41 @@ static bool is_closed(enum port_state s)
 	return s == PORT_NOT_YET || s == PORT_STOPPED;
 }
 
-/* `count` has the states of both families so far. */
-static void count_six(const struct readiness *r, const struct vip *six, const struct vip *four,
-	struct twins_count *count)
+static enum port_state state_of(const struct readiness *r, const struct vip *vip, size_t i)
 {
-	AUTO_FREE size_t *match = twins_match(six, four);
-
-	for (size_t i = 0; i < six->n_backends; i++) {
-		enum port_state a, b;
-
-		if (match[i] == TWINS_NONE) {
-			count->n_backends++;
-			continue;
-		}
-		a = readiness_find(r, six, &six->backends[i]).state;
-		b = readiness_find(r, four, &four->backends[match[i]]).state;
-		count->n_not_listening -= is_closed(a) || is_closed(b);
-		count->n_queue_full -= a == PORT_FULL && b == PORT_FULL;
-	}
+	return r ? readiness_find(r, vip, &vip->backends[i]).state : PORT_LISTENING;
 }
 
-struct twins_count twins_count(const struct daemon *d)
+/* A backend that has only one family gives its state twice. */
+static void add_backend(struct twins_count *count, enum port_state a, enum port_state b)
 {
-	const struct vip_table *t = d->intake.table;
-	const struct readiness *r = checker_readiness(d->checker);
-	struct twins_count count = {0};
-	size_t ports[_PORT_STATE_N];
+	count->n_backends++;
+	count->n_not_listening += is_closed(a) && is_closed(b);
+	count->n_queue_full += a == PORT_FULL || b == PORT_FULL;
+}
 
-	readiness_count(r, ports);
-	count.n_not_listening = ports[PORT_NOT_YET] + ports[PORT_STOPPED];
-	count.n_queue_full = ports[PORT_FULL];
-	for (size_t i = 0; t && i < t->n_vips; i++) {
-		const struct vip *vip = &t->vips[i];
-		const struct vip *twin = families_twin(&d->forwarding.families, vip);
+void twins_add(struct twins_count *count, const struct readiness *r, const struct vip *first,
+	const struct vip *six)
+{
+	AUTO_FREE size_t *match = six ? twins_match(six, first) : NULL;
+	AUTO_FREE bool *counted = six ? xcalloc(first->n_backends + 1, sizeof(*counted)) : NULL;
 
-		if (twin && vip->key.address.family == AF_INET6) {
-			count_six(r, vip, twin, &count);
-		} else {
-			count.n_vips++;
-			count.n_backends += vip->n_backends;
+	count->n_vips++;
+	for (size_t i = 0; six && i < six->n_backends; i++) {
+		enum port_state state = state_of(r, six, i), other = state;
+
+		if (match[i] != TWINS_NONE) {
+			if (counted[match[i]])
+				continue;
+			counted[match[i]] = true;
+			other = state_of(r, first, match[i]);
 		}
+		add_backend(count, state, other);
 	}
-	return count;
+	for (size_t i = 0; i < first->n_backends; i++)
+		if (!counted || !counted[i]) {
+			enum port_state state = state_of(r, first, i);
+
+			add_backend(count, state, state);
+		}
 }

@@ -14,5 +14,6 @@ struct twins_count {
 	size_t n_queue_full;
 };
 
-/* Of the table in force; what has both families counts once. */
-struct twins_count twins_count(const struct daemon *d);
+/* Adds a VIP and its twin of IPv6, which may be NULL. What has both families counts once. `r` NULL: all listen. */
+void twins_add(struct twins_count *count, const struct readiness *r, const struct vip *first,
+	const struct vip *six);

@@ -216,7 +216,7 @@ def views(v):
     def ask(path):
         v.play([], 2.1)
         return v.get(path)[1]
-    paths = ["/v1/status", "/v1/nodes", "/metrics", "/v1/top?offset=0&limit=500&backends=0", "/v1/nodes?limit=200",
+    paths = ["/v1/status", "/v1/nodes", "/metrics", "/v1/top?sort=verdict&limit=500", "/v1/nodes?limit=200",
              "/v1/links", "/v1/events?last=60"]
     return {"views": max(v.show(path, median([ask(path) for _ in range(3)]))["turn"] for path in paths) * 1e3}
 

@@ -9,6 +9,7 @@
 struct bucket {
 	size_t n;
 	struct document **list; /* sorted */
+	uint64_t *nodes;        /* of each: a search need not touch the documents of other nodes */
 	bool digested;
 	uint8_t digest[DOCUMENT_DIGEST];
 };
@@ -95,6 +96,7 @@ struct documents *documents_free(struct documents *s)
 		for (size_t k = 0; k < s->buckets[i].n; k++)
 			free(s->buckets[i].list[k]);
 		free(s->buckets[i].list);
+		free(s->buckets[i].nodes);
 	}
 	free(s);
 	return NULL;
@@ -120,17 +122,21 @@ unsigned int documents_bucket_of(const struct document_head *head)
 	return (unsigned int)(h >> 56) % DOCUMENTS_BUCKETS;
 }
 
-static int cmp_place(const void *element, const void *head)
+static int cmp_node(const void *a, const void *b)
 {
-	return document_cmp(&(*(struct document *const *)element)->head, head);
+	return COMPARE(*(const uint64_t *)a, *(const uint64_t *)b);
 }
 
 /* Where a document is, or would be. */
 static size_t find(const struct bucket *b, const struct document_head *head, bool *ret_found)
 {
-	size_t at = array_lower_bound(b->list, b->n, sizeof(*b->list), head, cmp_place);
+	size_t at = array_lower_bound(b->nodes, b->n, sizeof(*b->nodes), &head->node, cmp_node);
+	int order = -1;
 
-	*ret_found = at < b->n && document_cmp(&b->list[at]->head, head) == 0;
+	while (at < b->n && b->nodes[at] == head->node &&
+		(order = strcmp(b->list[at]->head.key, head->key)) < 0)
+		at++;
+	*ret_found = order == 0;
 	return at;
 }
 
@@ -154,7 +160,7 @@ static size_t count_of_node(const struct bucket *b, uint64_t node)
 	size_t n = 0;
 
 	for (size_t i = 0; i < b->n; i++)
-		n += b->list[i]->head.node == node;
+		n += b->nodes[i] == node;
 	return n;
 }
 
@@ -176,6 +182,9 @@ static void changed(struct documents *s, struct bucket *b)
 
 static void insert(struct documents *s, struct bucket *b, size_t at, struct document *d)
 {
+	size_t n = b->n;
+
+	*ARRAY_INSERT(b->nodes, n, at) = d->head.node;
 	*ARRAY_INSERT(b->list, b->n, at) = d;
 	s->n_documents++;
 	s->n_bytes += d->n;
@@ -185,7 +194,9 @@ static void insert(struct documents *s, struct bucket *b, size_t at, struct docu
 static struct document *removed(struct documents *s, struct bucket *b, size_t at)
 {
 	struct document *d = b->list[at];
+	size_t n = b->n;
 
+	ARRAY_REMOVE(b->nodes, n, at);
 	ARRAY_REMOVE(b->list, b->n, at);
 	s->n_documents--;
 	s->n_bytes -= d->n;

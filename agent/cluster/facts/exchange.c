@@ -377,7 +377,7 @@ static void hear_of_self(struct exchange *e, const struct document_head *head)
 
 static bool is_forgotten(const struct exchange *e, const struct document_head *head)
 {
-	for (size_t i = 0; i < FORGOTTEN_MAX; i++)
+	for (size_t i = 0; i < FORGOTTEN_MAX && i < e->next_forgotten; i++)
 		if (e->forgotten[i].node == head->node && e->now < e->forgotten[i].until &&
 			head->incarnation <= e->forgotten[i].incarnation)
 			return true;
@@ -554,7 +554,7 @@ void exchange_set_neighbours(struct exchange *e, nsec_t now, const uint64_t *ids
 
 void exchange_returned(struct exchange *e, uint64_t node)
 {
-	for (size_t i = 0; i < FORGOTTEN_MAX; i++)
+	for (size_t i = 0; i < FORGOTTEN_MAX && i < e->next_forgotten; i++)
 		if (e->forgotten[i].node == node)
 			e->forgotten[i].until = 0;
 }

@@ -48,6 +48,7 @@ struct overlay_snapshot *overlay_snapshot_free(struct overlay_snapshot *s)
 {
 	if (!s)
 		return NULL;
+	free(s->roster);
 	free(s->members);
 	free(s->nodes);
 	free(s);
@@ -65,7 +66,7 @@ static bool send_message(struct overlay *o, struct overlay_message *m)
 {
 	if (queue_push(o->queues.to_thread, m))
 		return true;
-	free(m);
+	overlay_message_free(m);
 	return false;
 }
 
@@ -77,10 +78,16 @@ struct overlay_message *overlay_message_new(enum overlay_message_kind kind)
 	return m;
 }
 
-static void message_free(void *item)
+void overlay_message_free(void *message)
 {
-	sodium_memzero(item, sizeof(struct overlay_message)); /* it may hold keys */
-	free(item);
+	struct overlay_message *m = message;
+
+	if (m->kind == MESSAGE_VIEW)
+		free(m->view);
+	else if (m->kind == MESSAGE_SNAPSHOT)
+		overlay_snapshot_free(m->snapshot);
+	sodium_memzero(m, sizeof(*m)); /* it may hold keys */
+	free(m);
 }
 
 void overlay_set_keys(struct overlay *o, const struct keys *keys)
@@ -95,7 +102,8 @@ void overlay_set_view(struct overlay *o, const struct overlay_view *view)
 {
 	struct overlay_message *m = overlay_message_new(MESSAGE_VIEW);
 
-	m->view = *view;
+	m->view = xcalloc(1, sizeof(*view));
+	*m->view = *view;
 	send_message(o, m);
 }
 
@@ -124,13 +132,15 @@ void overlay_send(struct overlay *o, const struct peer_message *message)
 		free(copy);
 }
 
-struct overlay_snapshot *overlay_snapshot(struct overlay *o)
+struct overlay_snapshot *overlay_snapshot(struct overlay *o, const struct overlay_question *question)
 {
 	struct overlay_message *m = overlay_message_new(MESSAGE_SNAPSHOT);
 	nsec_t until = now_ns() + SNAPSHOT_TIMEOUT;
 	struct overlay_snapshot *s;
 
-	m->id = ++o->n_snapshots;
+	m->snapshot = xcalloc(1, sizeof(*m->snapshot));
+	m->snapshot->question = *question;
+	m->snapshot->number = ++o->n_snapshots;
 	if (!send_message(o, m))
 		return NULL;
 	/* An earlier call may have given up before its answer came. */
@@ -179,7 +189,7 @@ static int on_messages(sd_event_source *s, int fd, uint32_t events, void *userda
 
 	while ((m = queue_pop(o->queues.from_thread))) {
 		take_message(o, m);
-		message_free(m);
+		overlay_message_free(m);
 	}
 	return 0;
 }
@@ -254,8 +264,8 @@ struct overlay *overlay_free(struct overlay *o)
 	engine_free(o->engine);
 	sd_event_source_disable_unref(o->io);
 	sd_event_source_disable_unref(o->bulk_io);
-	queue_free(o->queues.to_thread, message_free);
-	queue_free(o->queues.from_thread, message_free);
+	queue_free(o->queues.to_thread, overlay_message_free);
+	queue_free(o->queues.from_thread, overlay_message_free);
 	queue_free(o->queues.bulk_to_thread, free);
 	queue_free(o->queues.bulk_from_thread, free);
 	queue_free(o->queues.snapshots, free_snapshot);

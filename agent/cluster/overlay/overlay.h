@@ -108,12 +108,31 @@ struct overlay_transport_stats {
 	nsec_t longest_turn;             /* of the thread's loop */
 };
 
+#define OVERLAY_DESCRIBED_MAX 200
+
+/* Which members a snapshot has. A description takes a kilobyte, an entry of the roster 32 bytes. */
+struct overlay_question {
+	bool list_all; /* otherwise the roster has only the neighbours */
+	bool describe_all;
+	size_t n_ids; /* to be described otherwise */
+	uint64_t ids[OVERLAY_DESCRIBED_MAX];
+};
+
+struct roster_entry {
+	uint64_t id;
+	struct gossip_addr address;
+	enum gossip_status status;
+};
+
 struct overlay_snapshot {
+	struct overlay_question question;
 	uint64_t number; /* of the request */
 	struct gossip_stats stats;
 	struct overlay_transport_stats transport;
 	struct failures failures;
-	size_t n_members;
+	size_t n_roster;
+	struct roster_entry *roster;
+	size_t n_members;              /* that are described */
 	struct gossip_member *members; /* `metadata` is not valid */
 	struct overlay_node *nodes;    /* beside each member */
 	size_t n_neighbours;
@@ -129,7 +148,7 @@ struct overlay_snapshot {
 void overlay_send(struct overlay *o, const struct peer_message *message);
 
 /* What the thread knows now. Waits some milliseconds for it; NULL if it does not answer. */
-struct overlay_snapshot *overlay_snapshot(struct overlay *o);
+struct overlay_snapshot *overlay_snapshot(struct overlay *o, const struct overlay_question *question);
 struct overlay_snapshot *overlay_snapshot_free(struct overlay_snapshot *s);
 
 struct gossip_addr overlay_address(const struct ip_addr *a, uint16_t port);

@@ -273,10 +273,39 @@ static int on_post(sd_event_source *s, void *userdata)
 
 /* --- from the daemon ------------------------------------------------------- */
 
+static void list_members(struct engine *e, struct overlay_snapshot *s)
+{
+	bool all = s->question.list_all;
+	size_t n = all ? s->stats.n_members + 1 : s->n_neighbours, cursor = 0;
+	struct gossip_member m;
+
+	s->roster = xcalloc(n + 1, sizeof(*s->roster));
+	for (size_t i = 0; i < n; i++)
+		if (all ? gossip_member_next(e->gossip, &cursor, &m)
+			: gossip_member_get(e->gossip, s->neighbours[i].id, &m))
+			s->roster[s->n_roster++] = (struct roster_entry){m.id, m.address, m.status};
+}
+
+static void describe_members(struct engine *e, struct overlay_snapshot *s)
+{
+	bool all = s->question.describe_all;
+	size_t n = all ? s->stats.n_members + 1 : s->question.n_ids, cursor = 0;
+	struct gossip_member m;
+
+	s->members = xcalloc(n + 1, sizeof(*s->members));
+	s->nodes = xcalloc(n + 1, sizeof(*s->nodes));
+	for (size_t i = 0; i < n; i++)
+		if (all ? gossip_member_next(e->gossip, &cursor, &m)
+			: gossip_member_get(e->gossip, s->question.ids[i], &m)) {
+			metadata_describe(&m, &s->nodes[s->n_members]);
+			m.metadata = NULL;
+			s->members[s->n_members++] = m;
+		}
+}
+
 static void fill_snapshot(struct engine *e, struct overlay_snapshot *s)
 {
 	const struct seal_stats *seal = seal_stats(e->seal);
-	struct gossip_member m;
 	size_t cursor = 0;
 
 	gossip_stats(e->gossip, &s->stats);
@@ -289,17 +318,11 @@ static void fill_snapshot(struct engine *e, struct overlay_snapshot *s)
 	s->transport.malformed = seal->malformed;
 	s->transport.unknown_key = seal->unknown_key;
 	s->transport.challenges = seal->challenges;
-	s->members = xcalloc(s->stats.n_members + 1, sizeof(*s->members));
-	s->nodes = xcalloc(s->stats.n_members + 1, sizeof(*s->nodes));
-	while (s->n_members <= s->stats.n_members && gossip_member_next(e->gossip, &cursor, &m)) {
-		metadata_describe(&m, &s->nodes[s->n_members]);
-		m.metadata = NULL;
-		s->members[s->n_members++] = m;
-	}
-	cursor = 0;
 	while (s->n_neighbours < ARRAY_SIZE(s->neighbours) &&
 		gossip_neighbour_next(e->gossip, &cursor, &s->neighbours[s->n_neighbours]))
 		s->n_neighbours++;
+	list_members(e, s);
+	describe_members(e, s);
 	links_find_stuck(e, s);
 }
 
@@ -316,8 +339,6 @@ static void set_view(struct engine *e, const struct overlay_view *v)
 
 static void take_command(struct engine *e, struct overlay_message *m)
 {
-	struct overlay_snapshot *s;
-
 	switch (m->kind) {
 	case MESSAGE_KEYS:
 		seal_set_keys(e->seal, &m->keys);
@@ -325,7 +346,7 @@ static void take_command(struct engine *e, struct overlay_message *m)
 		links_end_stale(e);
 		break;
 	case MESSAGE_VIEW:
-		set_view(e, &m->view);
+		set_view(e, m->view);
 		break;
 	case MESSAGE_FORGET:
 		forgotten_add(e, m->node.id, m->node.incarnation);
@@ -334,10 +355,8 @@ static void take_command(struct engine *e, struct overlay_message *m)
 		forgotten_remove(e, m->id);
 		break;
 	case MESSAGE_SNAPSHOT:
-		s = xcalloc(1, sizeof(*s));
-		s->number = m->id;
-		fill_snapshot(e, s);
-		queue_push(e->queues.snapshots, s);
+		fill_snapshot(e, m->snapshot);
+		queue_push(e->queues.snapshots, STEAL(m->snapshot));
 		break;
 	case MESSAGE_STOP:
 		e->stop = true;
@@ -360,7 +379,7 @@ static int on_commands(sd_event_source *s, int fd, uint32_t events, void *userda
 
 	while ((m = queue_pop(e->queues.to_thread))) {
 		take_command(e, m);
-		free(m);
+		overlay_message_free(m);
 	}
 	return 0;
 }

@@ -28,14 +28,15 @@ struct overlay_message {
 	enum overlay_message_kind kind;
 	union {
 		struct keys keys;
-		struct overlay_view view;
+		struct overlay_view *view;
+		struct overlay_snapshot *snapshot; /* with its question, to be filled */
 		struct {
 			size_t n;
 			uint64_t ids[GOSSIP_NEIGHBOURS_MAX];
 		} neighbours;
 		struct overlay_node
 			node; /* FORGET: id and incarnation; CONFLICT: incarnation and an address */
-		uint64_t id; /* FORGOTTEN, READMIT: the node; SNAPSHOT: the number of the request */
+		uint64_t id; /* FORGOTTEN, READMIT: the node */
 		enum gossip_self self;
 		struct {
 			int level;
@@ -45,6 +46,7 @@ struct overlay_message {
 };
 
 struct overlay_message *overlay_message_new(enum overlay_message_kind kind);
+void overlay_message_free(void *message); /* with what it points to */
 
 struct overlay_queues {
 	struct queue *to_thread, *from_thread;           /* struct overlay_message */

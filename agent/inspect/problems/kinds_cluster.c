@@ -97,6 +97,9 @@ static struct problem find_nodes(
 	char address[IP_ADDR_STRLEN];
 	struct problem group = {0};
 
+	if (replaced ? liveness_count(l, GOSSIP_STATUS_UP) == liveness_count_all(l)
+		     : !liveness_count(l, status))
+		return group;
 	for (const struct overlay_node *n = liveness_next(l, NULL); n; n = liveness_next(l, n))
 		if (liveness_get_self(l) == GOSSIP_SELF_WELL && n->n_addresses &&
 			(replaced || (n->status == status && liveness_stands_for_host(l, n))) &&

@@ -7,9 +7,10 @@
 static const struct problem_kind *const all_kinds[] = {kinds_of_primaries, kinds_of_vips,
 	kinds_of_kernel, kinds_of_sources, kinds_of_cluster, kinds_of_pools, kinds_of_node};
 
-static struct problems find(const struct daemon *d, unsigned int mask, unsigned int flags)
+static struct problems find(
+	const struct daemon *d, const struct vip_tally *vips, unsigned int mask, unsigned int flags)
 {
-	struct problems p = {.arena = arena_new()};
+	struct problems p = {.arena = arena_new(), .vips = vips};
 
 	for (size_t i = 0; i < ARRAY_SIZE(all_kinds); i++)
 		for (p.kind = all_kinds[i]; p.kind->id; p.kind++)
@@ -20,12 +21,17 @@ static struct problems find(const struct daemon *d, unsigned int mask, unsigned 
 
 struct problems problems_find(const struct daemon *d)
 {
-	return find(d, 0, 0);
+	return find(d, NULL, 0, 0);
+}
+
+struct problems problems_find_with(const struct daemon *d, const struct vip_tally *vips)
+{
+	return find(d, vips, 0, 0);
 }
 
 struct problems problems_find_told(const struct daemon *d, bool slow)
 {
-	return find(d, PROBLEM_TOLD | PROBLEM_SLOW, PROBLEM_TOLD | (slow ? PROBLEM_SLOW : 0));
+	return find(d, NULL, PROBLEM_TOLD | PROBLEM_SLOW, PROBLEM_TOLD | (slow ? PROBLEM_SLOW : 0));
 }
 
 void problems_done(struct problems *p)

@@ -10,6 +10,7 @@
 
 #include "agent/inspect/daemon.h"
 #include "agent/inspect/findings.h"
+#include "agent/inspect/twins.h"
 #include "agent/inspect/why/verdict.h"
 
 /* Of one kind, so many objects are named. The others are counted. */
@@ -48,9 +49,14 @@ struct problem {
 struct vip_tally {
 	size_t n, by_verdict[_VERDICT_N];
 	struct problem down, degraded, stuck; /* their objects */
-	const struct vip *first_down;
-	unsigned int options; /* options_used() of all backends */
+	const char *why_down;                 /* of the first one */
+	struct problem silent; /* this node's backends that cannot take connections */
+	unsigned int options;  /* options_used() of all backends */
 	bool has_tags, has_hosts;
+	struct twins_count distinct;
+	/* Here each address family counts. */
+	size_t each_by_verdict[_VERDICT_N];
+	size_t n_stuck, n_unanswered, n_resetting, n_unreachable; /* backends */
 };
 
 struct problems {
@@ -59,12 +65,14 @@ struct problems {
 	struct problem *list; /* in the order of the kinds */
 	/* For the kinds. */
 	const struct problem_kind *kind;  /* whose function runs */
-	struct vip_tally *vips;           /* NULL: not counted yet */
+	const struct vip_tally *vips;     /* NULL: not counted yet */
 	struct overlay_snapshot *overlay; /* NULL: not asked yet, or it does not answer */
 	bool asked_overlay;
 };
 
 struct problems problems_find(const struct daemon *d);
+/* The same with VIPs that are counted already (survey.h). */
+struct problems problems_find_with(const struct daemon *d, const struct vip_tally *vips);
 /* Only of the kinds that are told: the slow ones, or the others. */
 struct problems problems_find_told(const struct daemon *d, bool slow);
 void problems_done(struct problems *p);

@@ -5,20 +5,9 @@
 #include <sys/param.h>
 
 #include "agent/inspect/put.h"
-#include "agent/inspect/why/why_input.h"
 
 /* VIPs that the summary names, and problems of one kind; the others are counted. */
 #define NAMES_SHOWN 5
-
-void summary_count_vips(const struct daemon *d, size_t counts[static _VERDICT_N])
-{
-	const struct vip_table *t = d->intake.table;
-	const struct why_input in = view_node(d, NULL);
-
-	memset(counts, 0, _VERDICT_N * sizeof(*counts));
-	for (size_t i = 0; t && i < t->n_vips; i++)
-		counts[verdict_brief(&in, &t->vips[i])]++;
-}
 
 static bool is_kind(const struct problem *p, const char *id)
 {

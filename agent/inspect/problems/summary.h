@@ -13,5 +13,3 @@
 
 /* Puts "verdict" ("ok", "warning" or "problem"), "summary" (the line) and "problems" (its parts, and the list). */
 void summary_put(json_object *o, const struct daemon *d, struct problems *p);
-/* How many VIPs have each verdict; each address family counts. */
-void summary_count_vips(const struct daemon *d, size_t counts[static _VERDICT_N]);

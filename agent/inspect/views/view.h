@@ -10,6 +10,7 @@
 
 #include "agent/base/state_file.h"
 #include "agent/inspect/daemon.h"
+#include "agent/inspect/problems/survey.h"
 #include "agent/inspect/why/verdict.h"
 #include "agent/inspect/why/why_input.h"
 
@@ -118,7 +119,7 @@ void view_stream_kernel(struct daemon *d, const struct control_request *request,
 	view_stream_of_kernel_t stream);
 
 /* view_problems.c */
-void view_problem_metrics(FILE *f, const struct daemon *d);
+void view_problem_metrics(FILE *f, const struct daemon *d, const struct vip_tally *vips);
 
 /* Parts that several views show (view_table.c). */
 /* `svc` is what the kernel has, NULL for nothing; `fresh`: with its connections. */

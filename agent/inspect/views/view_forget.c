@@ -303,7 +303,8 @@ static unsigned int forget(struct daemon *d, const struct overlay_snapshot *s, c
 void view_forget(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply)
 {
-	struct overlay_snapshot *s = cluster_snapshot(d->cluster);
+	struct overlay_snapshot *s =
+		cluster_ask(d->cluster, &(struct overlay_question){.describe_all = true});
 	bool force = strcmp(str_or(control_argument(request, "force"), ""), "1") == 0;
 	AUTO_FREE char *text = NULL;
 

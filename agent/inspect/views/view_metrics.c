@@ -10,7 +10,6 @@
 #include "agent/base/version.h"
 #include "agent/inspect/views/figures.h"
 #include "agent/inspect/metrics.h"
-#include "agent/inspect/problems/summary.h"
 #include "agent/inspect/views/view.h"
 #include "agent/inspect/views/view_sources.h"
 
@@ -115,37 +114,23 @@ static void listening_metrics(FILE *f, const struct daemon *d)
 			port_state_text((enum port_state)i), NULL);
 }
 
-static void failing_metrics(FILE *f, const struct daemon *d)
+static void failing_metrics(FILE *f, const struct vip_tally *vips)
 {
 	static const char name[] = "vipd_table_backends_failing";
-	static const struct {
-		uint32_t reason;
-		const char *word;
-	} kinds[] = {{REASON_QUEUE_STUCK | REASON_QUEUE_HALTED, "stuck"},
-		{REASON_UNANSWERED, "unanswered"},
-		{REASON_RESETS, "resets"}, {REASON_UNREACHABLE, "unreachable"}};
-	const struct why_input in = view_node(d, NULL);
-	size_t counts[ARRAY_SIZE(kinds)] = {0};
 
-	for (size_t v = 0; in.table && v < in.table->n_vips; v++) {
-		AUTO_FREE struct judgement *j = why_judge(&in, &in.table->vips[v]);
-
-		for (size_t i = 0; i < in.table->vips[v].n_backends; i++)
-			for (size_t k = 0; k < ARRAY_SIZE(kinds); k++)
-				counts[k] += (why_problems(&j->backends[i]) & kinds[k].reason) != 0;
-	}
 	metrics_head(f, name, "gauge",
 		"Backends that listen and fail, by reason; vipctl vips shows which.");
-	for (size_t k = 0; k < ARRAY_SIZE(kinds); k++)
-		metrics_sample(f, name, (double)counts[k], "reason", kinds[k].word, NULL);
+	metrics_sample(f, name, (double)vips->n_stuck, "reason", "stuck", NULL);
+	metrics_sample(f, name, (double)vips->n_unanswered, "reason", "unanswered", NULL);
+	metrics_sample(f, name, (double)vips->n_resetting, "reason", "resets", NULL);
+	metrics_sample(f, name, (double)vips->n_unreachable, "reason", "unreachable", NULL);
 }
 
-static void table_metrics(FILE *f, const struct daemon *d)
+static void table_metrics(FILE *f, const struct daemon *d, const struct vip_tally *vips)
 {
 	static const char name[] = "vipd_vips";
-	size_t counts[_VERDICT_N];
+	const size_t *counts = vips->each_by_verdict;
 
-	summary_count_vips(d, counts);
 	metrics_head(f, name, "gauge",
 		"VIPs by verdict: ok, degraded (some backends cannot be used), down, or unused "
 		"(its name leads to the other address family).");
@@ -153,7 +138,7 @@ static void table_metrics(FILE *f, const struct daemon *d)
 		metrics_sample(
 			f, name, (double)counts[i], "verdict", verdict_text((enum verdict)i), NULL);
 	listening_metrics(f, d);
-	failing_metrics(f, d);
+	failing_metrics(f, vips);
 	rejected_metrics(f, d->intake.table);
 	refused_metrics(f, d);
 }
@@ -556,10 +541,8 @@ static void (*const parts[])(const struct daemon *d, struct figures to) = {
 /* Those with labels. */
 static void (*const families[])(FILE *f, const struct daemon *d) = {
 	process_metrics,
-	view_problem_metrics,
 	view_source_metrics,
 	publisher_metrics,
-	table_metrics,
 	event_metrics,
 	overlay_metrics,
 	pool_metrics,
@@ -569,7 +552,8 @@ static void (*const families[])(FILE *f, const struct daemon *d) = {
 	dns_metrics,
 };
 
-static char *metrics_text(const struct daemon *d, const struct meter_view *m)
+static char *metrics_text(
+	const struct daemon *d, const struct vip_tally *vips, const struct meter_view *m)
 {
 	char *text = NULL;
 	size_t n = 0;
@@ -581,6 +565,8 @@ static char *metrics_text(const struct daemon *d, const struct meter_view *m)
 		parts[i](d, (struct figures){.metrics = f});
 	for (size_t i = 0; i < ARRAY_SIZE(families); i++)
 		families[i](f, d);
+	view_problem_metrics(f, d, vips);
+	table_metrics(f, d, vips);
 	meter_metrics(f, d, m);
 	vip_metrics(f, d, m);
 	fclose(f);
@@ -590,12 +576,16 @@ static char *metrics_text(const struct daemon *d, const struct meter_view *m)
 void view_metrics(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply)
 {
+	const struct vip_tally *vips;
 	struct meter_view m;
 
 	if (!meter_look(d->meter, &m)) {
 		view_wait_for_meter(d, request, reply);
 		return;
 	}
+	vips = survey_get(d->survey, request, reply);
+	if (!vips)
+		return;
 	reply->type = METRICS_TYPE;
-	reply->body = metrics_text(d, &m);
+	reply->body = metrics_text(d, vips, &m);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /* GET /v1/nodes and /v1/links: the overlay, as this node knows it. */
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "agent/inspect/views/figures.h"
 #include "agent/inspect/old_keys.h"
@@ -10,9 +11,9 @@
 
 struct ip_addr view_member_address(const struct overlay_snapshot *s, uint64_t id)
 {
-	for (size_t i = 0; i < s->n_members; i++)
-		if (s->members[i].id == id)
-			return overlay_ip(&s->members[i].address);
+	for (size_t i = 0; i < s->n_roster; i++)
+		if (s->roster[i].id == id)
+			return overlay_ip(&s->roster[i].address);
 	return (struct ip_addr){0};
 }
 
@@ -60,14 +61,12 @@ static void put_problems(const struct daemon *d, json_object *o, uint64_t id)
 	json_object_object_add(o, "problems", ids);
 }
 
-static json_object *member_view(const struct daemon *d, const struct overlay_snapshot *s, size_t i)
+static json_object *member_view(const struct daemon *d, const struct overlay_snapshot *s,
+	const struct gossip_member *m, const struct overlay_node *node)
 {
-	const struct gossip_member *m = &s->members[i];
-	const struct overlay_node *node = &s->nodes[i];
 	json_object *o = json_object_new_object(), *list = json_object_new_array();
 	struct ip_addr a = overlay_ip(&m->address);
-	size_t n;
-	const struct node_health *healths = liveness_healths(cluster_liveness(d->cluster), &n);
+	const struct node_health *health = liveness_health(cluster_liveness(d->cluster), &a);
 	char buf[IP_ADDR_STRLEN];
 
 	put_id(o, "id", m->id);
@@ -92,24 +91,22 @@ static json_object *member_view(const struct daemon *d, const struct overlay_sna
 		json_object_array_add(list, json_object_new_string(buf));
 	}
 	json_object_object_add(o, "neighbours", list);
-	for (size_t k = 0; k < n; k++)
-		if (ip_addr_cmp(&healths[k].agent, &a) == 0) {
-			put_bool(o, "held", healths[k].until != 0);
-			put_duration(o, "held_for",
-				healths[k].until > now_ns() ? healths[k].until - now_ns() : 0);
-			put_int(o, "flaps", healths[k].n_flaps);
-			put_bool(o, "backends_removed", healths[k].health == HEALTH_CONFIRMED);
-		}
+	if (health) {
+		put_bool(o, "held", health->until != 0);
+		put_duration(o, "held_for", health->until > now_ns() ? health->until - now_ns() : 0);
+		put_int(o, "flaps", health->n_flaps);
+		put_bool(o, "backends_removed", health->health == HEALTH_CONFIRMED);
+	}
 	return o;
 }
 
 /* True with an answer if there is nothing to tell. */
-static bool no_overlay(struct daemon *d, struct overlay_snapshot *s, struct control_reply *reply)
+static bool no_overlay(struct daemon *d, bool has_answered, struct control_reply *reply)
 {
 	const char *off = cluster_off(d->cluster);
 	AUTO_FREE char *text = off ? xasprintf("the overlay is off: %s", off) : NULL;
 
-	if (s)
+	if (has_answered)
 		return false;
 	reply->status = 503;
 	reply->body = put_error(text ? text : "the overlay's thread does not answer");
@@ -121,23 +118,84 @@ static bool comes_first(const struct daemon *d, const struct overlay_snapshot *s
 {
 	size_t n;
 
-	return s->members[i].id == s->id || s->members[i].status != GOSSIP_STATUS_UP ||
-	       facts_get(d->facts, s->members[i].id, TOLD_DOCUMENT, &n);
+	return s->roster[i].id == s->id || s->roster[i].status != GOSSIP_STATUS_UP ||
+	       facts_get(d->facts, s->roster[i].id, TOLD_DOCUMENT, &n);
 }
 
-static json_object *members_view(
-	const struct daemon *d, const struct overlay_snapshot *s, uint64_t limit)
-{
-	json_object *list = json_object_new_array();
-	uint64_t n = 0;
+/* The members of one answer. The overlay describes them piece by piece. */
+struct listing {
+	const struct daemon *d;
+	struct overlay_snapshot *all;
+	size_t n, at;
+	uint64_t *ids;
+	bool begun; /* the answer has a member */
+};
 
-	for (int first = 1; first >= 0; first--)
-		for (size_t i = 0; i < s->n_members && n < limit; i++)
-			if (comes_first(d, s, i) == first) {
-				json_object_array_add(list, member_view(d, s, i));
-				n++;
-			}
+/* Takes `all` over. */
+static struct listing *listing_new(const struct daemon *d, struct overlay_snapshot *all, uint64_t limit)
+{
+	struct listing *l = xcalloc(1, sizeof(*l));
+	AUTO_FREE uint64_t *rest = xcalloc(all->n_roster + 1, sizeof(*rest));
+	size_t n_first = 0, n_rest = 0;
+
+	*l = (struct listing){d, all, MIN(all->n_roster, limit)};
+	l->ids = xcalloc(all->n_roster + 1, sizeof(*l->ids));
+	for (size_t i = 0; i < all->n_roster; i++)
+		if (comes_first(d, all, i))
+			l->ids[n_first++] = all->roster[i].id;
+		else
+			rest[n_rest++] = all->roster[i].id;
+	memcpy(l->ids + n_first, rest, n_rest * sizeof(*rest));
+	return l;
+}
+
+static void listing_free(void *userdata)
+{
+	struct listing *l = userdata;
+
+	overlay_snapshot_free(l->all);
+	free(l->ids);
+	free(l);
+}
+
+/* The next members, as an array; NULL: the overlay does not answer. */
+static json_object *listing_next(struct listing *l)
+{
+	struct overlay_question q = {.n_ids = MIN(l->n - l->at, OVERLAY_DESCRIBED_MAX)};
+	struct overlay_snapshot *s;
+	json_object *list;
+
+	memcpy(q.ids, l->ids + l->at, q.n_ids * sizeof(*q.ids));
+	l->at += q.n_ids;
+	s = cluster_ask(l->d->cluster, &q);
+	if (!s)
+		return NULL;
+	list = json_object_new_array();
+	for (size_t i = 0; i < s->n_members; i++)
+		json_object_array_add(list, member_view(l->d, l->all, &s->members[i], &s->nodes[i]));
+	overlay_snapshot_free(s);
 	return list;
+}
+
+/* If the overlay stops answering, the array gets no end, so that no client takes it for whole. */
+static char *listing_piece(void *userdata, bool *ret_end)
+{
+	struct listing *l = userdata;
+	bool is_first = l->at == 0, has_members;
+	json_object *list = listing_next(l);
+	char *text;
+
+	*ret_end = !list || l->at == l->n;
+	if (!list)
+		return NULL;
+	has_members = json_object_array_length(list) > 0;
+	text = put_to_text(list);
+	if (!is_first)
+		text[0] = l->begun && has_members ? ',' : ' ';
+	if (!*ret_end)
+		*strrchr(text, ']') = '\0';
+	l->begun |= has_members;
+	return text;
 }
 
 /* Of all but what changes by itself as time passes. Takes `list`. */
@@ -159,6 +217,7 @@ void view_nodes(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply)
 {
 	struct overlay_snapshot *s;
+	struct listing *l;
 	json_object *list;
 	uint64_t limit;
 
@@ -167,13 +226,20 @@ void view_nodes(
 		reply->body = put_error("limit is a number");
 		return;
 	}
-	s = cluster_snapshot(d->cluster);
+	s = cluster_ask(d->cluster, &(struct overlay_question){.list_all = true});
 	if (no_overlay(d, s, reply))
 		return;
-	list = members_view(d, s, limit);
+	l = listing_new(d, s, limit);
+	if (l->n > OVERLAY_DESCRIBED_MAX) {
+		reply->stream = (struct control_stream){listing_piece, listing_free, l};
+		return;
+	}
+	list = listing_next(l);
+	listing_free(l);
+	if (no_overlay(d, list, reply))
+		return;
 	reply->body = put_to_text(json_object_get(list));
 	reply->etag = ageless_etag(list);
-	overlay_snapshot_free(s);
 }
 
 static json_object *link_view(const struct overlay_snapshot *s, const struct gossip_neighbour *n)
@@ -231,12 +297,14 @@ static json_object *gossip_view(const struct gossip_stats *g)
 /* Of all nodes that are up; null: none has told any. */
 static json_object *traffic_view(const struct daemon *d, const struct overlay_snapshot *s)
 {
+	const struct liveness *l = cluster_liveness(d->cluster);
 	struct totals sum = {0};
 	json_object *o;
 
-	for (size_t i = 0; i < s->n_members; i++)
-		if (s->members[i].id == s->id || s->members[i].status == GOSSIP_STATUS_UP)
-			totals_add(&sum, d->facts, s->members[i].id);
+	totals_add(&sum, d->facts, s->id);
+	for (const struct overlay_node *n = NULL; (n = liveness_next(l, n));)
+		if (n->id != s->id && n->status == GOSSIP_STATUS_UP)
+			totals_add(&sum, d->facts, n->id);
 	if (!sum.n_nodes)
 		return NULL;
 	o = json_object_new_object();

@@ -14,10 +14,10 @@ static bool is_new(struct strset *seen, const char *id, const char *object)
 	return seen->n > before;
 }
 
-static void own_metrics(FILE *f, const struct daemon *d)
+static void own_metrics(FILE *f, const struct daemon *d, const struct vip_tally *vips)
 {
 	static const char name[] = "vipd_problem";
-	AUTO_PROBLEMS struct problems all = problems_find(d);
+	AUTO_PROBLEMS struct problems all = problems_find_with(d, vips);
 	struct strset seen;
 
 	strset_init(&seen, all.arena);
@@ -36,12 +36,12 @@ static void own_metrics(FILE *f, const struct daemon *d)
 	strset_done(&seen);
 }
 
-void view_problem_metrics(FILE *f, const struct daemon *d)
+void view_problem_metrics(FILE *f, const struct daemon *d, const struct vip_tally *vips)
 {
 	static const char nodes[] = "vipd_other_nodes", shared[] = "vipd_other_nodes_with_problem";
 	CLEANUP(others_done) struct others o = others_find(d);
 
-	own_metrics(f, d);
+	own_metrics(f, d, vips);
 	metrics_head(f, nodes, "gauge", "The other nodes, by the problems that they have told.");
 	for (enum node_state s = 0; s < _NODE_STATE_N; s++)
 		metrics_sample(f, nodes, (double)o.by_state[s], "state", node_state_text(s), NULL);

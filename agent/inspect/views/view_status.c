@@ -106,12 +106,12 @@ static json_object *by_reason(const struct left_out *l)
 	return o;
 }
 
-static json_object *table_summary(const struct daemon *d)
+static json_object *table_summary(const struct daemon *d, const struct vip_tally *vips)
 {
 	struct left_out l = left_out_get(d);
 	json_object *o = json_object_new_object();
 	json_object *distinct = json_object_new_object();
-	struct twins_count once = twins_count(d);
+	struct twins_count once = vips->distinct;
 	size_t ports[_PORT_STATE_N];
 
 	figures_table(d, (struct figures){.json = o});
@@ -133,17 +133,25 @@ static json_object *table_summary(const struct daemon *d)
 	return o;
 }
 
-void view_tasks(
-	struct daemon *d, const struct control_request *request, struct control_reply *reply)
+static char *tasks_text(struct daemon *d, const struct vip_tally *vips)
 {
-	json_object *o = table_summary(d), *status = json_object_new_object();
+	json_object *o = table_summary(d, vips), *status = json_object_new_object();
 
 	json_object_object_add(status, "source", view_source(d));
 	json_object_object_add(status, "publisher", view_publisher(d));
 	json_object_object_add(status, "table", json_object_get(o));
 	old_keys_add(o, OLD_KEYS_TASKS, status);
 	json_object_put(status);
-	reply->body = put_to_text(o);
+	return put_to_text(o);
+}
+
+void view_tasks(
+	struct daemon *d, const struct control_request *request, struct control_reply *reply)
+{
+	const struct vip_tally *vips = survey_get(d->survey, request, reply);
+
+	if (vips)
+		reply->body = tasks_text(d, vips);
 }
 
 static json_object *node_view(const struct daemon *d)
@@ -419,11 +427,10 @@ static json_object *pools_view(const struct daemon *d)
 	return array;
 }
 
-void view_status(
-	struct daemon *d, const struct control_request *request, struct control_reply *reply)
+static char *status_text(struct daemon *d, const struct vip_tally *vips)
 {
 	json_object *o = json_object_new_object();
-	AUTO_PROBLEMS struct problems problems = problems_find(d);
+	AUTO_PROBLEMS struct problems problems = problems_find_with(d, vips);
 	CLEANUP(others_done) struct others others = others_find(d);
 
 	summary_put(o, d, &problems);
@@ -436,7 +443,7 @@ void view_status(
 	json_object_object_add(o, "publisher", view_publisher(d));
 	view_put_sources(o, d, &problems);
 	json_object_object_add(o, "marathon", marathon_view(d));
-	json_object_object_add(o, "table", table_summary(d));
+	json_object_object_add(o, "table", table_summary(d, vips));
 	json_object_object_add(o, "kernel", kernel_view(d));
 	json_object_object_add(o, "firewall", firewall_view(d));
 	json_object_object_add(o, "overlay", overlay_view(d));
@@ -446,5 +453,14 @@ void view_status(
 	json_object_object_add(o, "dns", dns_view(d));
 	json_object_object_add(o, "document_to_kernel", latency_view(d));
 	old_keys_add(o, OLD_KEYS_STATUS, o);
-	reply->body = put_to_text(o);
+	return put_to_text(o);
+}
+
+void view_status(
+	struct daemon *d, const struct control_request *request, struct control_reply *reply)
+{
+	const struct vip_tally *vips = survey_get(d->survey, request, reply);
+
+	if (vips)
+		reply->body = status_text(d, vips);
 }

@@ -203,7 +203,6 @@ static void choose_rows(const struct top_request *r, const struct meter_view *m,
 	struct sums *sums)
 {
 	const struct vip_table *t = r->daemon->intake.table;
-	const struct why_input in = view_node(r->daemon, NULL);
 	size_t at_now = 0, at_before = 0;
 
 	for (size_t i = 0; t && i < t->n_vips; i++) {
@@ -217,7 +216,7 @@ static void choose_rows(const struct top_request *r, const struct meter_view *m,
 			continue;
 		row = make_row(vip, now, before, m->interval);
 		if (r->order == by_verdict)
-			row.verdict = verdict_brief(&in, vip);
+			row.verdict = survey_verdict(r->daemon->survey, vip);
 		add_to_sums(sums, &row, m->interval);
 		choose(c, &row);
 	}
@@ -416,8 +415,8 @@ void view_top(struct daemon *d, const struct control_request *request, struct co
 		query_parse(filter, &r.query);
 	if (r.limit > SHOWN_MAX)
 		r.limit = SHOWN_MAX;
-	if (meter_look(d->meter, &m))
-		reply->body = top_text(&r, &m);
-	else
+	if (!meter_look(d->meter, &m))
 		view_wait_for_meter(d, request, reply);
+	else if (r.order != by_verdict || survey_get(d->survey, request, reply))
+		reply->body = top_text(&r, &m);
 }

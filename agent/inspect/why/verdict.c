@@ -84,10 +84,10 @@ static bool listens_at_twin(
 }
 
 /* A task that listens in the other address family only does not fail. */
-static struct tally count(const struct why_input *in, const struct vip *vip)
+static struct tally count(const struct why_input *in, const struct vip *vip, const struct judgement *j)
 {
 	const struct vip *twin = families_twin(in->families, vip);
-	AUTO_FREE struct judgement *j = why_judge(in, vip), *of_twin = NULL;
+	AUTO_FREE struct judgement *of_twin = NULL;
 	struct tally t = {0};
 	size_t at = 0;
 
@@ -119,20 +119,21 @@ static enum verdict decide(const struct tally *t, bool is_missing)
 	return t->n_failing ? VERDICT_DEGRADED : VERDICT_OK;
 }
 
-enum verdict verdict_brief(const struct why_input *in, const struct vip *vip)
+enum verdict verdict_brief(const struct why_input *in, const struct vip *vip, const struct judgement *j)
 {
 	const char *state;
 	struct tally t;
 
 	if (families_unused(in->families, in->node, in->desired, vip))
 		return VERDICT_UNUSED;
-	t = count(in, vip);
+	t = count(in, vip, j);
 	return decide(&t, missing(in, vip, &state));
 }
 
 struct vip_verdict verdict_of(const struct why_input *in, const struct vip *vip)
 {
-	struct tally t = count(in, vip);
+	AUTO_FREE struct judgement *j = why_judge(in, vip);
+	struct tally t = count(in, vip, j);
 	struct vip_verdict v = {.n_usable = t.n_usable, .n_resting = t.n_resting};
 	const char *unused = families_unused(in->families, in->node, in->desired, vip);
 	const char *reason = missing(in, vip, &v.state), *fix;

@@ -24,7 +24,7 @@ struct vip_verdict {
 /* Of `in` it needs `desired`, `node`, `families`, `healths`, `readiness`, `options`, `conflicts`, `paused` and `have`. */
 struct vip_verdict verdict_of(const struct why_input *in, const struct vip *vip);
 /* Only the verdict, and several times faster. */
-enum verdict verdict_brief(const struct why_input *in, const struct vip *vip);
+enum verdict verdict_brief(const struct why_input *in, const struct vip *vip, const struct judgement *j);
 
 /* True if IPVS has a service at the VIP's place that vipd did not make. */
 bool why_in_conflict(const struct why_input *in, const struct service_key *key);

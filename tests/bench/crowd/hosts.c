@@ -54,11 +54,12 @@ static uint64_t self, n_dropped, own_memory;
 static bool live;
 static nsec_t begun, ask_at = CROWD_NEVER;
 
+/* Random, but for the host's number in the last 16 bits. */
 static uint64_t id_of(unsigned int host)
 {
 	uint64_t state = host + 1;
 
-	return random_next(&state);
+	return random_next(&state) << 16 | host;
 }
 
 static struct ip_addr address_of(unsigned int host, bool six)
@@ -229,39 +230,51 @@ static void say(struct overlay_message m)
 		abort(); /* the real thread would tell all again later */
 }
 
-static void add_members(struct overlay_snapshot *s)
+static void list_members(struct overlay_snapshot *s)
 {
-	s->members = xcalloc(n_hosts + SPARE_HOSTS, sizeof(*s->members));
-	s->nodes = xcalloc(n_hosts + SPARE_HOSTS, sizeof(*s->nodes));
+	s->roster = xcalloc(n_hosts + SPARE_HOSTS, sizeof(*s->roster));
 	for (unsigned int i = 0; i < n_hosts + SPARE_HOSTS; i++) {
-		struct gossip_member *m = &s->members[s->n_members];
-		struct overlay_node *n = &s->nodes[s->n_members];
+		struct ip_addr a = address_of(i, false);
 
-		if (!hosts[i].status)
-			continue;
-		*n = describe(i);
-		*m = (struct gossip_member){n->id, n->incarnation, 1,
+		if (hosts[i].status)
+			s->roster[s->n_roster++] = (struct roster_entry){
+				id_of(i), overlay_address(&a, OVERLAY_PORT), hosts[i].status};
+	}
+}
+
+static void describe_members(struct overlay_snapshot *s)
+{
+	s->n_members = s->question.describe_all ? n_hosts : s->question.n_ids;
+	s->members = xcalloc(s->n_members + 1, sizeof(*s->members));
+	s->nodes = xcalloc(s->n_members + 1, sizeof(*s->nodes));
+	for (unsigned int i = 0; i < s->n_members; i++) {
+		unsigned int host = s->question.describe_all ? i : (uint16_t)s->question.ids[i];
+		struct overlay_node *n = &s->nodes[i];
+
+		*n = describe(host);
+		s->members[i] = (struct gossip_member){n->id, n->incarnation, 1,
 			overlay_address(&n->addresses[0], OVERLAY_PORT), n->status, true,
 			NEIGHBOURS};
 		for (unsigned int k = 0; k < NEIGHBOURS; k++)
-			m->neighbours[k] = id_of((i + k + 1) % n_hosts);
-		s->n_members++;
+			s->members[i].neighbours[k] = id_of((host + k + 1) % n_hosts);
 	}
 }
 
 void crowd_answer(void)
 {
 	while (queue_count(queues.to_thread)) {
-		AUTO_FREE struct overlay_message *m = queue_pop(queues.to_thread);
-		struct overlay_snapshot *s;
+		struct overlay_message *m = queue_pop(queues.to_thread);
+		struct overlay_snapshot *s =
+			m->kind == MESSAGE_SNAPSHOT ? STEAL(m->snapshot) : NULL;
 
-		if (m->kind != MESSAGE_SNAPSHOT)
+		overlay_message_free(m);
+		if (!s)
 			continue;
-		s = xcalloc(1, sizeof(*s));
-		s->number = m->id;
 		s->id = self;
 		s->stats.n_members = s->stats.n_reachable = n_hosts;
-		add_members(s);
+		if (s->question.list_all)
+			list_members(s);
+		describe_members(s);
 		queue_push(queues.snapshots, s);
 	}
 }
