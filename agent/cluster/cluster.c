@@ -12,9 +12,10 @@
 #include "agent/cluster/contacts.h"
 #include "agent/cluster/members_file.h"
 
-/* The least and the most time between two writes of the members. */
-#define REMEMBER_GAP NSEC_PER_SEC
-#define REMEMBER (300 * NSEC_PER_SEC)
+/* The members are written again after so many gaps (members_file.h) without a change. */
+#define REMEMBER_GAPS 300
+/* So many of them are tried to find this node's address. */
+#define MEMBER_HINTS_MAX 256
 /* How long a node that returns for the second time in a row is still treated as down: longer than a rebooting switch
  * takes. It doubles with each return up to HOLD_MAX. One return is forgiven per HOLD_MAX. */
 #define HOLD (5 * NSEC_PER_SEC)
@@ -44,6 +45,8 @@ struct cluster {
 	struct members_file *members;
 	struct state_file *identity_file;
 	nsec_t remembered_at;
+	bool counted;              /* these two are up to date */
+	size_t n_others, n_missed; /* as cluster_count_remembered() says */
 	bool has_forgotten; /* a member, for an operator */
 	size_t n_agents;
 	struct gossip_addr *agents;
@@ -298,9 +301,25 @@ void cluster_send(struct cluster *c, const struct peer_message *message)
 		overlay_send(c->overlay, message);
 }
 
+static nsec_t remember_gap(const struct cluster *c)
+{
+	return members_file_gap(c->members, liveness_count_all(c->liveness));
+}
+
+/* Before liveness takes the node. While thousands arrive after a start, each must not cause a new count. */
+static void count_arrival(struct cluster *c, const struct overlay_node *node)
+{
+	struct overlay_node n = *node;
+
+	n.n_addresses = addresses_sort(n.addresses, n.n_addresses);
+	for (const struct ip_addr *a = n.addresses; a < n.addresses + n.n_addresses; a++)
+		if (c->counted && !node_owns(c->node, a) && !liveness_find(c->liveness, a))
+			c->n_missed -= members_file_count(c->members, a);
+}
+
 static void remember_soon(struct cluster *c)
 {
-	timer_at(c->remember, c->remembered_at + REMEMBER_GAP);
+	timer_at(c->remember, c->remembered_at + remember_gap(c));
 }
 
 static void on_node(void *userdata, const struct overlay_node *node)
@@ -310,13 +329,17 @@ static void on_node(void *userdata, const struct overlay_node *node)
 	enum gossip_status before = known ? known->status : GOSSIP_STATUS_UNKNOWN;
 	nsec_t silent = known ? known->silent : 0;
 	bool is_new = !known || !ip_addr_equal(&known->addresses[0], &node->addresses[0]);
-	bool moved = known && (known->incarnation != node->incarnation ||
-				      known->leaving != node->leaving ||
-				      known->n_addresses != node->n_addresses ||
-				      memcmp(known->addresses, node->addresses,
-					      node->n_addresses * sizeof(*node->addresses)) != 0);
-	bool changed = liveness_node(c->liveness, node, now_ns());
+	bool readdressed = known && (known->n_addresses != node->n_addresses ||
+					    memcmp(known->addresses, node->addresses,
+						    node->n_addresses * sizeof(*node->addresses)) != 0);
+	bool moved = readdressed || (known && (known->incarnation != node->incarnation ||
+						      known->leaving != node->leaving));
+	bool changed;
 
+	c->counted &= !readdressed;
+	if (!known)
+		count_arrival(c, node);
+	changed = liveness_node(c->liveness, node, now_ns());
 	c->joining.joined |= node->status == GOSSIP_STATUS_UP;
 	if (is_new)
 		remember_soon(c);
@@ -335,6 +358,7 @@ static void on_forgotten(void *userdata, uint64_t id)
 	struct cluster *c = userdata;
 	nsec_t now = now_ns();
 
+	c->counted = false;
 	judged(c, liveness_forgotten(c->liveness, id, now), now);
 	TELL(c, forgotten, id);
 	remember_soon(c);
@@ -590,6 +614,7 @@ static void update_peers(struct cluster *c)
 {
 	bool before = c->joining.has_peers;
 
+	c->counted = false;
 	c->joining.has_peers = has_peers(c);
 	if (c->joining.has_peers && !before)
 		begin_joining(c);
@@ -613,21 +638,29 @@ bool cluster_next_missed(const struct cluster *c, size_t *at, struct ip_addr *re
 	return false;
 }
 
-size_t cluster_count_remembered(const struct cluster *c, size_t *ret_n_missed)
+static void count_remembered(struct cluster *c)
 {
-	size_t n, n_others = 0;
+	size_t n;
 	const struct gossip_addr *remembered = members_file_list(c->members, &n);
 
-	*ret_n_missed = 0;
+	c->counted = true;
+	c->n_others = c->n_missed = 0;
 	for (size_t i = 0; i < n; i++) {
 		struct ip_addr a = overlay_ip(&remembered[i]);
 
 		if (node_owns(c->node, &a))
 			continue;
-		n_others++;
-		*ret_n_missed += !liveness_find(c->liveness, &a);
+		c->n_others++;
+		c->n_missed += !liveness_find(c->liveness, &a);
 	}
-	return n_others;
+}
+
+size_t cluster_count_remembered(struct cluster *c, size_t *ret_n_missed)
+{
+	if (!c->counted)
+		count_remembered(c);
+	*ret_n_missed = c->n_missed;
+	return c->n_others;
 }
 
 struct join_cause cluster_join_cause(struct cluster *c)
@@ -677,7 +710,7 @@ static int on_remember(sd_event_source *s, uint64_t usec, void *userdata)
 	struct cluster *c = userdata;
 
 	c->remembered_at = now_ns();
-	timer_at(s, c->remembered_at + REMEMBER);
+	timer_at(s, c->remembered_at + REMEMBER_GAPS * remember_gap(c));
 	save_remembered(c);
 	return 0;
 }
@@ -841,6 +874,7 @@ static void rejoin(struct cluster *c)
 	save_remembered(c);
 	c->overlay = overlay_free(c->overlay);
 	/* As after a restart, no node is down until the overlay says so. */
+	c->counted = false;
 	liveness_reset(c->liveness, &health);
 	judged(c, true, now_ns());
 	try_open(c);
@@ -904,7 +938,7 @@ static int find_node(const struct cluster *c, struct node *node)
 		for (size_t i = 0; i < given->n; i++)
 			if (node_owns(node, &given->list[i].address) == own)
 				*ARRAY_ADD(list, hints.n_toward) = given->list[i].address;
-	for (size_t i = 0; i < n_members; i++)
+	for (size_t i = 0; i < n_members && i < MEMBER_HINTS_MAX; i++)
 		*ARRAY_ADD(list, hints.n_toward) = overlay_ip(&members[i]);
 	hints.toward = list;
 	hints.is_member = true;

@@ -64,7 +64,7 @@ const char *cluster_off(const struct cluster *c);
 enum overlay_off cluster_why_off(const struct cluster *c);
 enum join_state cluster_join_state(const struct cluster *c);
 /* How many other members this node knew before its start; and how many of these the overlay does not know now. */
-size_t cluster_count_remembered(const struct cluster *c, size_t *ret_n_missed);
+size_t cluster_count_remembered(struct cluster *c, size_t *ret_n_missed);
 /* Their addresses, one by one: *at is 0 at first. False at the end. */
 bool cluster_next_missed(const struct cluster *c, size_t *at, struct ip_addr *ret);
 /* Why this node has not joined. Asks the overlay's thread, as cluster_snapshot() does. */

@@ -1,20 +1,26 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/cluster/members_file.h"
 
+#include "agent/base/array.h"
 #include "agent/base/state_file.h"
 
-/* Members in the file: enough to join again. */
-#define MEMBERS_MAX 256
+#define MEMBERS_MAX GOSSIP_MEMBERS_MAX
 /* Lines of the file that are read. */
-#define LINES_MAX (4 * MEMBERS_MAX)
+#define LINES_MAX (2 * MEMBERS_MAX)
+/* Between two writes. Beyond a few members it grows with each, so that 10,000 cost the disk at most 50 MB a day. */
+#define GAP NSEC_PER_SEC
+#define FEW 256
+#define GAP_PER_MEMBER (30 * NSEC_PER_MSEC)
 
 struct member_list {
 	size_t n;
-	struct gossip_addr list[MEMBERS_MAX];
+	struct gossip_addr *list;
 };
 
 struct members_file {
 	struct member_list loaded;
+	struct ip_addr *sorted; /* their addresses */
+	size_t n_saved;
 	struct state_file *file;
 };
 
@@ -30,7 +36,7 @@ static bool load(struct member_list *to, FILE *f)
 
 		if (strchr(line, '\n') && sscanf(line, "%45s %u", text, &port) == 2 &&
 			ip_addr_parse(text, &a) == 0 && port >= 1 && port <= 65535)
-			to->list[to->n++] = overlay_address(&a, (uint16_t)port);
+			*ARRAY_ADD(to->list, to->n) = overlay_address(&a, (uint16_t)port);
 		else if (*line != '#' && line[strspn(line, " \t\r")] != '\n')
 			whole = false;
 	}
@@ -49,30 +55,49 @@ static void put(FILE *f, const void *content)
 	}
 }
 
+static void drop(void *content)
+{
+	free(((struct member_list *)content)->list);
+	free(content);
+}
+
+static void keep_readable_lines(struct members_file *m)
+{
+	struct member_list *rest = xcalloc(1, sizeof(*rest));
+
+	state_file_set_aside(m->file);
+	for (size_t i = 0; i < m->loaded.n; i++)
+		*ARRAY_ADD(rest->list, rest->n) = m->loaded.list[i];
+	state_file_save(m->file, rest);
+}
+
 struct members_file *members_file_new(const char *path)
 {
 	static const struct state_format format = {.may_be_empty = true,
 		.put = put,
+		.drop = drop,
 		.loss = "after a restart this node can join only through those that its "
 			"settings lead to"};
 	struct members_file *m = xcalloc(1, sizeof(*m));
 	AUTO_CONTENT struct state_content c = {0};
-	struct member_list *rest;
 
 	m->file = state_file_new(&format, path);
-	if (!state_file_read(m->file, &c) || load(&m->loaded, c.stream))
-		return m;
-	state_file_set_aside(m->file);
-	rest = xcalloc(1, sizeof(*rest));
-	*rest = m->loaded;
-	state_file_save(m->file, rest);
+	if (state_file_read(m->file, &c) && !load(&m->loaded, c.stream))
+		keep_readable_lines(m);
+	m->sorted = xcalloc(m->loaded.n + 1, sizeof(*m->sorted));
+	for (size_t i = 0; i < m->loaded.n; i++)
+		m->sorted[i] = overlay_ip(&m->loaded.list[i]);
+	qsort(m->sorted, m->loaded.n, sizeof(*m->sorted), array_cmp_address);
 	return m;
 }
 
 struct members_file *members_file_free(struct members_file *m)
 {
-	if (m)
-		state_file_free(m->file);
+	if (!m)
+		return NULL;
+	state_file_free(m->file);
+	free(m->loaded.list);
+	free(m->sorted);
 	free(m);
 	return NULL;
 }
@@ -83,12 +108,31 @@ const struct gossip_addr *members_file_list(const struct members_file *m, size_t
 	return m->loaded.list;
 }
 
+size_t members_file_count(const struct members_file *m, const struct ip_addr *address)
+{
+	size_t first = array_lower_bound(
+		m->sorted, m->loaded.n, sizeof(*m->sorted), address, array_cmp_address);
+	size_t end = first;
+
+	while (end < m->loaded.n && ip_addr_equal(&m->sorted[end], address))
+		end++;
+	return end - first;
+}
+
+nsec_t members_file_gap(const struct members_file *m, size_t n_members)
+{
+	bool lacks_many = n_members > m->n_saved + m->n_saved / 8;
+
+	return GAP + (n_members <= FEW || lacks_many ? 0 : (n_members - FEW) * GAP_PER_MEMBER);
+}
+
 void members_file_save(struct members_file *m, const struct overlay_snapshot *s)
 {
 	struct member_list *members = xcalloc(1, sizeof(*members));
 
-	for (size_t i = 0; i < s->n_roster && members->n < MEMBERS_MAX; i++)
+	for (size_t i = 0; i < s->n_roster; i++)
 		if (s->roster[i].id != s->id && s->roster[i].address.family)
-			members->list[members->n++] = s->roster[i].address;
+			*ARRAY_ADD(members->list, members->n) = s->roster[i].address;
+	m->n_saved = members->n;
 	state_file_save(m->file, members);
 }

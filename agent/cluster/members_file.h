@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * The file `members`: some other nodes, through which this one can join after a restart. A line is "10.0.0.1 61420";
+ * The file `members`: the other nodes, through which this one can join after a restart. A line is "10.0.0.1 61420";
  * more words may follow.
  */
 #include "agent/cluster/overlay/overlay.h"
@@ -15,5 +15,9 @@ struct members_file *members_file_free(struct members_file *m);
 
 /* The members that it had at the start. */
 const struct gossip_addr *members_file_list(const struct members_file *m, size_t *ret_n);
+/* How many of those had this address. */
+size_t members_file_count(const struct members_file *m, const struct ip_addr *address);
+/* How long after the last write the next one may be, now that there are so many members. */
+nsec_t members_file_gap(const struct members_file *m, size_t n_members);
 /* A thread writes these members, and waits for the disk. */
 void members_file_save(struct members_file *m, const struct overlay_snapshot *s);

@@ -28,6 +28,11 @@ WIDE, WIDE_CHECKED, NARROW, NARROW_CHECKED = 0, 1, 4, 5
 CALM = 140  # seconds until slow starts and drains are over
 DAY = 86400
 SAMPLE = (3, 9, 15, 21, 27)  # hosts
+NETWORK = """ip link add eth0 type veth peer name eth1
+for link in lo eth0 eth1; do ip link set $link up; done
+ip addr add 10.0.0.1/24 dev eth0
+"""
+SIX = "ip addr add fd01::1/64 dev eth0 nodad\n"
 
 # What is measured, its unit, and its target at 10,000 hosts.
 ROWS = {
@@ -54,12 +59,19 @@ class Vipd:
                    f"socket={folder}/sock", f"state-dir={folder}", f"key-file={folder}/key",
                    f"services-dir={folder}/services", f"offers-dir={folder}/offers",
                    *(["ipv6=yes", "node-address6=fd01::1"] if args.six else ["ipv6=no"]), *args.set]
+        command = ["unshare", "--net", "sh", "-ec", NETWORK + SIX * args.six + 'exec "$@"', "sh", args.program,
+                   *(f"--{o}" for o in options)]
         with open(folder / "log", "w") as log:
-            self.process = subprocess.Popen([args.program, *(f"--{o}" for o in options)], text=True, stderr=log,
+            self.process = subprocess.Popen(command, text=True, stderr=log,
                                             stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                                             env=dict(os.environ, CROWD_HOSTS=str(n_hosts)))
         self.lines = queue.Queue()
         threading.Thread(target=self.listen, daemon=True).start()
+
+    def close(self):
+        """As at a power cut."""
+        self.process.stdin.close()
+        self.process.wait()
 
     def listen(self):
         for line in self.process.stdout:
@@ -243,8 +255,7 @@ def measure(args, n_hosts):
                 figures |= case(v) or {}
             figures["memory"] = max(figures["memory"], v.memory())
         print(f"{n_hosts:6} the peak of memory was {v.memory('VmHWM'):.0f} MB")
-        v.process.stdin.close()
-        v.process.wait()
+        v.close()
     return figures
 
 
@@ -276,9 +287,6 @@ def main():
     parser.add_argument("--stacks", action="store_true", help="the profiles have call stacks")
     args = parser.parse_args()
     guest.enter("native", 3600, ["--share", args.perf] if args.perf else [])
-    commands = ["link set lo up", "link add eth0 type veth peer name eth1", "link set eth0 up", "link set eth1 up",
-                "addr add 10.0.0.1/24 dev eth0", *["addr add fd01::1/64 dev eth0 nodad"] * args.six]
-    subprocess.run(["ip", "-batch", "-"], input="\n".join(commands), text=True, check=True)
     print_table({n: measure(args, n) for n in sorted(args.hosts)})
 
 
