@@ -793,7 +793,7 @@ static size_t memory_of(const struct gossip *g)
 	n += g->n_absent_allocated * sizeof(*g->absent);
 	n += g->n_rumours_allocated * sizeof(*g->rumours);
 	n += (g->tombstones ? TOMBSTONES_MAX : 0) * sizeof(*g->tombstones);
-	n += (g->casts ? CASTS_MAX : 0) * sizeof(*g->casts) + g->n_cast_bytes;
+	n += (g->cast_index ? sizeof(*g->cast_index) : 0) + g->n_cast_bytes;
 	n += (g->missing ? MISSING_MAX : 0) * sizeof(*g->missing);
 	n += g->n_origins_allocated * sizeof(*g->origins);
 	n += g->effects.n_allocated + g->events.n_allocated;
@@ -812,7 +812,7 @@ size_t gossip_memory_max(size_t n)
 	bytes += slots * (sizeof(uint8_t *) + 2 + GOSSIP_METADATA_MAX + 16);
 	bytes += GOSSIP_LOST_MAX * more * sizeof(struct lost) + more * sizeof(struct absent);
 	bytes += RUMOURS_MAX * sizeof(struct rumour) + TOMBSTONES_MAX * sizeof(struct tombstone);
-	bytes += CASTS_MAX * sizeof(struct cast) + CAST_BYTES_MAX;
+	bytes += sizeof(struct cast_index) + CAST_BYTES_MAX;
 	bytes += MISSING_MAX * sizeof(struct missing) + ORIGINS_MAX * sizeof(struct origin);
 	bytes += (size_t)GOSSIP_LINKS_MAX * GOSSIP_FRAME_MAX;
 	return bytes + GOSSIP_QUEUE_BYTES_MAX + EVENT_BYTES_MAX;

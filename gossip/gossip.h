@@ -164,7 +164,7 @@ int gossip_forget(struct gossip *g, nsec_t now, uint64_t id, uint64_t incarnatio
 void gossip_readmit(struct gossip *g, uint64_t id);
 
 /* Tells every member that is linked now or within a minute, each exactly once, over the
- * multicast tree. -E2BIG; -ENOBUFS: too many unacknowledged by time, try later. */
+ * multicast tree. -E2BIG; -ENOBUFS: all members together have sent 4 MB within a second, try later. */
 int gossip_multicast(struct gossip *g, nsec_t now, const void *bytes, size_t n);
 /* To one neighbour. Requests are answered by gossip_respond() with the tag of the event.
  * -ENOTCONN: not a neighbour. -E2BIG. -ENOBUFS: backlog. */

@@ -38,8 +38,8 @@
 enum {
 	RUMOURS_MAX = 1024, /* half a minute of a rolling restart of 1,000 nodes */
 	TOMBSTONES_MAX = 4096,
-	CASTS_MAX = 256,
-	CAST_BYTES_MAX = 1 << 20,
+	CAST_BYTES_MAX = 4 << 20, /* with their heads: some 20,000 changes of documents */
+	CAST_BUCKETS = 1024,
 	MISSING_MAX = 256,
 	ORIGINS_MAX = GOSSIP_MEMBERS_MAX,
 	ORIGIN_WINDOW = 256, /* numbers of multicasts that are remembered for each origin */
@@ -214,13 +214,14 @@ struct suspect {
 };
 
 struct cast {
+	struct cast *newer;
+	struct cast *next, **place; /* in its bucket; what points to it there */
 	struct wire_cast_id id;
 	uint32_t known; /* bit per link: has it, was sent it, or announced it */
-	uint32_t announced;
 	uint32_t n;
 	bool alone; /* nothing else came shortly before it */
 	nsec_t born;
-	uint8_t *bytes;
+	uint8_t bytes[];
 };
 
 /* A multicast that was announced and is not here yet. */
@@ -234,6 +235,13 @@ struct missing {
 struct origin {
 	uint64_t id, incarnation, last;
 	uint64_t bits[ORIGIN_WINDOW / 64];
+	uint16_t next; /* in its bucket: an index plus one; 0: none */
+};
+
+/* Hash tables, from the first multicast on. */
+struct cast_index {
+	struct cast *casts[CAST_BUCKETS];
+	uint16_t origins[CAST_BUCKETS]; /* as origin.next */
 };
 
 /* Ids that something was done with lately. The oldest gives way. */
@@ -352,7 +360,10 @@ struct gossip {
 	struct recent pulled; /* records that were requested */
 
 	/* multicast.c */
-	struct cast *casts;
+	struct cast *oldest_cast, *newest_cast;
+	struct cast *untold[GOSSIP_LINKS_MAX]; /* for each link: the first that it may not know of */
+	uint32_t behind;                       /* bit per link: a backlog has held messages back */
+	struct cast_index *cast_index;
 	size_t n_casts;
 	size_t n_cast_bytes;
 	struct missing *missing;

@@ -8,9 +8,9 @@
  * there, and that link becomes part of the tree (GRAFT). So each message crosses each link about
  * once, and a hole in the tree is closed with the next message.
  *
- * One tree serves all senders. Messages are kept for a minute and announced to every new link: a
- * node that was cut off for less gets them all. Each is delivered once, because the numbers of the
- * last messages are remembered for each sender.
+ * One tree serves all senders. The last messages are kept for a minute and announced to every new
+ * link: a node that was cut off for less gets them. Each is delivered once, because the numbers of
+ * the last messages are remembered for each sender.
  */
 #include "internal.h"
 
@@ -18,8 +18,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Messages are kept for so long, as far as CASTS_MAX and CAST_BYTES_MAX allow. */
+/* The newest messages are kept for so long: as many as a new neighbour requests at once. */
 #define CASTS_LIFE (60 * SEC)
+#define LASTING_MAX MISSING_MAX
+#define LASTING_BYTES_MAX (1 << 20)
+/* The others only until the tree has been repaired, as far as CAST_BYTES_MAX allows. */
+#define BURST_LIFE (2 * SEC)
+/* Requested messages may go beyond the usual backlog, but not so far that the link is given up. */
+#define GRAFT_BACKLOG_MAX (3 * GOSSIP_BACKLOG_MAX)
 /* Announcements wait so long: several go together, and the tree makes most of them needless. */
 #define IHAVE_DELAY (50 * MSEC)
 /* An announced message is requested after so long, and then from the next neighbour that has it. */
@@ -34,16 +40,31 @@ static bool id_equal(const struct wire_cast_id *a, const struct wire_cast_id *b)
 	return a->origin == b->origin && a->incarnation == b->incarnation && a->seq == b->seq;
 }
 
+static bool index_make(struct gossip *g)
+{
+	if (!g->cast_index)
+		g->cast_index = calloc(1, sizeof(*g->cast_index));
+	if (!g->cast_index)
+		g->fault = -ENOMEM;
+	return g->cast_index != NULL;
+}
+
 static struct origin *origin_get(struct gossip *g, uint64_t id)
 {
-	for (size_t i = 0; i < g->n_origins; i++) {
-		if (g->origins[i].id == id)
-			return &g->origins[i];
+	uint16_t *first;
+
+	if (!index_make(g))
+		return NULL;
+	first = &g->cast_index->origins[mix64(id) % CAST_BUCKETS];
+	for (uint16_t i = *first; i != 0; i = g->origins[i - 1].next) {
+		if (g->origins[i - 1].id == id)
+			return &g->origins[i - 1];
 	}
 	if (!grow(g, &g->origins, &g->n_origins_allocated, g->n_origins + 1, sizeof(*g->origins),
 		    ORIGINS_MAX))
 		return NULL;
-	g->origins[g->n_origins] = (struct origin){.id = id};
+	g->origins[g->n_origins] = (struct origin){.id = id, .next = *first};
+	*first = (uint16_t)(g->n_origins + 1);
 	return &g->origins[g->n_origins++];
 }
 
@@ -72,53 +93,86 @@ static void deliver(struct origin *o, const struct wire_cast_id *id)
 	o->bits[id->seq % ORIGIN_WINDOW / 64] |= UINT64_C(1) << id->seq % 64;
 }
 
+static struct cast **cast_bucket(struct gossip *g, const struct wire_cast_id *id)
+{
+	return &g->cast_index->casts[(mix64(id->origin) + id->seq) % CAST_BUCKETS];
+}
+
 static struct cast *cast_find(struct gossip *g, const struct wire_cast_id *id)
 {
-	for (size_t i = 0; i < g->n_casts; i++) {
-		if (id_equal(&g->casts[i].id, id))
-			return &g->casts[i];
-	}
-	return NULL;
+	struct cast *c = g->cast_index ? *cast_bucket(g, id) : NULL;
+
+	while (c && !id_equal(&c->id, id))
+		c = c->next;
+	return c;
 }
 
 static void cast_drop_first(struct gossip *g)
 {
-	g->n_cast_bytes -= g->casts[0].n;
-	free(g->casts[0].bytes);
-	memmove(g->casts, g->casts + 1, --g->n_casts * sizeof(*g->casts));
-	if (g->n_casts == 0) {
-		free(g->casts);
-		g->casts = NULL;
+	struct cast *c = g->oldest_cast;
+
+	for (size_t i = 0; i < GOSSIP_LINKS_MAX; i++) {
+		if (g->untold[i] == c)
+			g->untold[i] = c->newer;
 	}
+	*c->place = NULL; /* the oldest is the last of its bucket */
+	g->oldest_cast = c->newer;
+	if (--g->n_casts == 0)
+		g->newest_cast = NULL;
+	g->n_cast_bytes -= sizeof(*c) + c->n;
+	free(c);
+}
+
+static void cast_append(struct gossip *g, struct cast *c)
+{
+	c->place = cast_bucket(g, &c->id);
+	c->next = *c->place;
+	if (c->next)
+		c->next->place = &c->next;
+	*c->place = c;
+	*(g->newest_cast ? &g->newest_cast->newer : &g->oldest_cast) = c;
+	g->newest_cast = c;
+	for (size_t i = 0; i < GOSSIP_LINKS_MAX; i++) {
+		if (!g->untold[i])
+			g->untold[i] = c;
+	}
+	g->n_casts++;
+	g->n_cast_bytes += sizeof(*c) + c->n;
+}
+
+static bool has_room(const struct gossip *g, size_t n)
+{
+	return g->n_cast_bytes + sizeof(struct cast) + n <= CAST_BYTES_MAX;
+}
+
+/* When the oldest message goes. */
+static nsec_t cast_expiry(const struct gossip *g)
+{
+	if (!g->oldest_cast)
+		return NSEC_NEVER;
+	if (g->n_casts > LASTING_MAX || g->n_cast_bytes > LASTING_BYTES_MAX)
+		return g->oldest_cast->born + BURST_LIFE;
+	return g->oldest_cast->born + CASTS_LIFE;
 }
 
 static struct cast *cast_keep(
 	struct gossip *g, const struct wire_cast_id *id, const void *bytes, size_t n)
 {
-	struct cast *c;
+	struct cast *c = index_make(g) ? malloc(sizeof(*c) + n) : NULL;
 
-	while (g->n_casts > 0 && (g->n_casts == CASTS_MAX || g->n_cast_bytes + n > CAST_BYTES_MAX))
-		cast_drop_first(g);
-	if (!g->casts)
-		g->casts = calloc(CASTS_MAX, sizeof(*g->casts));
-	if (!g->casts) {
+	if (!c) {
 		g->fault = -ENOMEM;
 		return NULL;
 	}
-	c = &g->casts[g->n_casts];
+	while (!has_room(g, n))
+		cast_drop_first(g);
 	*c = (struct cast){.id = *id,
 		.n = n,
-		.alone = g->n_casts == 0 || g->now - g->casts[g->n_casts - 1].born > ALONE_AFTER,
-		.born = g->now,
-		.bytes = malloc(n + 1)};
-	if (!c->bytes) {
-		g->fault = -ENOMEM;
-		return NULL;
-	}
+		.alone = !g->newest_cast || g->now - g->newest_cast->born > ALONE_AFTER,
+		.born = g->now};
 	if (n > 0)
 		memcpy(c->bytes, bytes, n);
-	g->n_casts++;
-	g->n_cast_bytes += n;
+	cast_append(g, c);
 	timer_by(g, TIMER_CASTS, g->now + IHAVE_DELAY);
 	return c;
 }
@@ -138,8 +192,11 @@ static void cast_send(struct gossip *g, struct link *l, struct cast *c)
 static void cast_push(struct gossip *g, struct cast *c)
 {
 	for_each_neighbour (g, l) {
-		if (l->eager && !l->stalled && !(c->known & link_bit(g, l)) &&
-			l->backlog <= GOSSIP_BACKLOG_MAX)
+		if (!l->eager || l->stalled || c->known & link_bit(g, l))
+			continue;
+		if (l->backlog > GOSSIP_BACKLOG_MAX)
+			g->behind |= link_bit(g, l);
+		if (!(g->behind & link_bit(g, l)))
 			cast_send(g, l, c);
 	}
 }
@@ -152,7 +209,7 @@ int gossip_multicast(struct gossip *g, nsec_t now, const void *bytes, size_t n)
 	if (n > GOSSIP_CAST_MAX)
 		return -E2BIG;
 	call_begin(g, now);
-	if (g->n_casts == CASTS_MAX && g->now - g->casts[0].born < SEC)
+	if (!has_room(g, n) && g->now - g->oldest_cast->born < SEC)
 		return -ENOBUFS;
 	id.seq = ++g->cast_seq;
 	c = cast_keep(g, &id, bytes, n);
@@ -253,7 +310,7 @@ void multicast_graft(struct gossip *g, const struct source *from, struct reader 
 	while (reader_left(r) > 0 && wire_cast_id_read(r, &id)) {
 		struct cast *c = cast_find(g, &id);
 
-		if (c)
+		if (c && from->link->backlog <= GRAFT_BACKLOG_MAX)
 			cast_send(g, from->link, c);
 	}
 }
@@ -266,10 +323,10 @@ void multicast_prune(struct gossip *g, const struct source *from, struct reader 
 void multicast_link_up(struct gossip *g, struct link *l)
 {
 	l->eager = true;
-	for (size_t i = 0; i < g->n_casts; i++) {
-		g->casts[i].known &= ~link_bit(g, l);
-		g->casts[i].announced &= ~link_bit(g, l);
-	}
+	g->behind &= ~link_bit(g, l);
+	g->untold[l - g->links] = g->oldest_cast;
+	for (struct cast *c = g->oldest_cast; c; c = c->newer)
+		c->known &= ~link_bit(g, l);
 	if (g->n_casts > 0)
 		timer_by(g, TIMER_CASTS, g->now + IHAVE_DELAY);
 }
@@ -280,22 +337,32 @@ void multicast_link_down(struct gossip *g, const struct link *l)
 		g->missing[i].sources &= ~link_bit(g, l);
 }
 
-/* Announces to this link all that it is not known to have. */
+/* Announces to this link all that it is not known to have, or sends it if a backlog has held it
+ * back. */
 static void announce(struct gossip *g, struct link *l)
 {
-	struct wire_cast_id ids[CASTS_MAX];
+	struct cast **c = &g->untold[l - g->links];
+	struct wire_cast_id ids[MISSING_MAX];
 	size_t n = 0;
 
-	for (size_t i = 0; i < g->n_casts; i++) {
-		struct cast *c = &g->casts[i];
-
-		if ((c->known | c->announced) & link_bit(g, l))
+	for (; *c && l->backlog <= GOSSIP_BACKLOG_MAX; *c = (*c)->newer) {
+		if ((*c)->known & link_bit(g, l))
 			continue;
-		c->announced |= link_bit(g, l);
-		ids[n++] = c->id;
+		if (l->eager && g->behind & link_bit(g, l))
+			cast_send(g, l, *c);
+		else
+			ids[n++] = (*c)->id;
+		if (n == MISSING_MAX) {
+			ids_send(g, l, WIRE_IHAVE, ids, n);
+			n = 0;
+		}
 	}
 	if (n > 0)
 		ids_send(g, l, WIRE_IHAVE, ids, n);
+	if (*c)
+		timer_by(g, TIMER_CASTS, g->now + IHAVE_DELAY);
+	else
+		g->behind &= ~link_bit(g, l);
 }
 
 /* Requests a missing message from the next neighbour that has announced it. False if there is
@@ -317,7 +384,7 @@ static bool graft(struct gossip *g, struct missing *m)
 void multicast_tick(struct gossip *g)
 {
 	g->timers[TIMER_CASTS] = NSEC_NEVER;
-	while (g->n_casts > 0 && g->now - g->casts[0].born > CASTS_LIFE)
+	while (g->now > cast_expiry(g))
 		cast_drop_first(g);
 	for_each_neighbour (g, l) {
 		if (!l->stalled)
@@ -336,14 +403,14 @@ void multicast_tick(struct gossip *g)
 		g->missing = NULL;
 	}
 	if (g->n_casts > 0)
-		timer_by(g, TIMER_CASTS, g->casts[0].born + CASTS_LIFE + MSEC);
+		timer_by(g, TIMER_CASTS, cast_expiry(g) + IHAVE_DELAY);
 }
 
 void multicast_done(struct gossip *g)
 {
-	for (size_t i = 0; i < g->n_casts; i++)
-		free(g->casts[i].bytes);
-	free(g->casts);
+	while (g->oldest_cast)
+		cast_drop_first(g);
+	free(g->cast_index);
 	free(g->missing);
 	free(g->origins);
 }

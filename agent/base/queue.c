@@ -9,11 +9,12 @@
 struct link {
 	struct link *next;
 	void *item;
+	size_t size;
 };
 
 struct queue {
 	pthread_mutex_t lock;
-	size_t max, n;
+	size_t max, used, n;
 	struct link *first, **end;
 	int fd;
 };
@@ -40,17 +41,24 @@ static void wake(struct queue *q)
 
 bool queue_push(struct queue *q, void *item)
 {
+	return queue_push_sized(q, item, 1);
+}
+
+bool queue_push_sized(struct queue *q, void *item, size_t size)
+{
 	struct link *l = xcalloc(1, sizeof(*l));
 	bool full, first;
 
 	l->item = item;
+	l->size = size;
 	pthread_mutex_lock(&q->lock);
-	full = q->n == q->max;
+	full = size > q->max - q->used;
 	first = q->n == 0;
 	if (!full) {
 		*q->end = l;
 		q->end = &l->next;
 		q->n++;
+		q->used += size;
 	}
 	pthread_mutex_unlock(&q->lock);
 	if (full)
@@ -70,6 +78,7 @@ static void *take_first(struct queue *q)
 		q->first = l->next;
 		q->end = q->first ? q->end : &q->first;
 		q->n--;
+		q->used -= l->size;
 	}
 	pthread_mutex_unlock(&q->lock);
 	return l ? l->item : NULL;

@@ -13,6 +13,8 @@ struct queue *queue_new(size_t max); /* NULL: no descriptor left */
 struct queue *queue_free(struct queue *q, void (*free_item)(void *item));
 /* False if the queue is full; the item is still the caller's then. */
 bool queue_push(struct queue *q, void *item);
+/* The same for an item that takes so many places, such as its bytes. */
+bool queue_push_sized(struct queue *q, void *item, size_t size);
 /* The oldest item, now the caller's; NULL if there is none. */
 void *queue_pop(struct queue *q);
 /* The same, but waits for an item until this time; UINT64_MAX: for ever. */

@@ -310,6 +310,45 @@ static void test_multicast_once_each(void **state)
 	ends_quiet(s, 10 * SEC);
 }
 
+/* As when a check fails on 500 hosts at once. What they keep of it is soon given back. */
+static void test_a_storm_of_multicasts_reaches_all(void **state)
+{
+	struct sim *s = cluster(20, 10);
+	struct gossip_stats before, after;
+
+	assert_int_equal(sim_multicast(s, 0, 100), 0);
+	sim_run(s, SEC);
+	gossip_stats(sim_gossip(s, 0), &before);
+	for (unsigned i = 1; i < 1500; i++) {
+		assert_int_equal(sim_multicast(s, i % 20, 100), 0);
+		sim_run(s, MSEC / 10);
+	}
+	sim_run(s, 100 * MSEC);
+	assert_int_equal(sim_counts(s).multicasts, 1500 * 19);
+	sim_run(s, 3 * SEC);
+	gossip_stats(sim_gossip(s, 0), &after);
+	assert_true(after.n_memory < before.n_memory + 100000);
+	ends_quiet(s, 10 * SEC);
+}
+
+static void test_multicasts_follow_when_a_backlog_ends(void **state)
+{
+	struct sim *s = cluster(2, 10);
+
+	for (uint32_t link = 1; link < 100; link++)
+		gossip_link_backlog(sim_gossip(s, 0), link, GOSSIP_BACKLOG_MAX + 1);
+	for (unsigned i = 0; i < 1000; i++)
+		assert_int_equal(sim_multicast(s, 0, 100), 0);
+	sim_run(s, 200 * MSEC);
+	assert_int_equal(sim_counts(s).multicasts, 0);
+	for (uint32_t link = 1; link < 100; link++)
+		gossip_link_backlog(sim_gossip(s, 0), link, 0);
+	assert_int_equal(sim_multicast(s, 0, 100), 0);
+	sim_run(s, 200 * MSEC);
+	assert_int_equal(sim_counts(s).multicasts, 1001);
+	sim_free(s);
+}
+
 /* Several at once over new links, each first by another way: whoever takes one link for needless because of one
  * message, and the other because of the next, is left without any. */
 static void test_multicasts_at_once_leave_a_whole_tree(void **state)
@@ -1365,6 +1404,8 @@ int main(void)
 		cmocka_unit_test(test_udp_blocked),
 		cmocka_unit_test(test_two_with_a_witness),
 		cmocka_unit_test(test_multicast_once_each),
+		cmocka_unit_test(test_a_storm_of_multicasts_reaches_all),
+		cmocka_unit_test(test_multicasts_follow_when_a_backlog_ends),
 		cmocka_unit_test(test_multicasts_at_once_leave_a_whole_tree),
 		cmocka_unit_test(test_last_witness_leaves),
 		cmocka_unit_test(test_former_life),

@@ -41,6 +41,7 @@ unit_tests = {
   'metadata': dep_agent,
   'options': [dep_feed, dep_services],
   'output': dep_vipctl,
+  'overlay': dep_cluster,
   'owners': dep_agent,
   'queue': dep_base,
   'ports': dep_agent,

@@ -36,6 +36,10 @@ struct engine {
 	sd_event *loop;
 	sd_event_source *post, *timer, *commands, *bulk;
 	struct gossip *gossip;
+	struct peer_message *refused; /* a multicast for which gossip had no room; NULL: none */
+	struct queue *delayed;        /* those that wait behind it */
+	nsec_t turned_at;             /* the end of the last turn */
+	unsigned int n_since_turn;    /* events of the loop */
 	struct seal *seal;
 	/* IPv4 and IPv6 */
 	struct gossip_addr self[2]; /* family 0: not by that family */
@@ -87,6 +91,8 @@ void links_open(struct engine *e, const struct gossip_effect *effect);
 void links_send(struct engine *e, const struct gossip_effect *effect);
 void links_close(struct engine *e, const struct gossip_effect *effect);
 void links_abort(struct engine *e, const struct gossip_effect *effect);
+/* Writes what links_send() has collected. False if there was nothing. */
+bool links_flush(struct engine *e);
 /* Ends the links of keys that were removed from the key file. */
 void links_end_stale(struct engine *e);
 void links_find_stuck(const struct engine *e, struct overlay_snapshot *s);

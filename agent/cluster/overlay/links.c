@@ -26,6 +26,8 @@
 #define CONNECT_TIME (2 * NSEC_PER_SEC)
 #define LINK_BACKLOG (1024 * 1024)
 #define READ_CHUNK 65536
+/* Small messages of one turn are written together: a system call for each would not keep up with a burst. */
+#define WRITE_CHUNK 16384
 /* Without a free descriptor, accept nothing for this long. */
 #define ACCEPT_PAUSE (100 * NSEC_PER_MSEC)
 /* Links of a key that was removed end at random times within this one. */
@@ -38,6 +40,7 @@ struct link {
 	uint32_t handle; /* 0: accepted, and the other side has not proved the key yet */
 	int fd;
 	bool connecting, told_open, closing;
+	size_t n_collected; /* bytes since the last attempt to write */
 	struct gossip_addr from;
 	struct seal_link *seal;
 	sd_event_source *io, *timer;
@@ -139,6 +142,7 @@ static bool link_flush(struct link *l)
 	const uint8_t *bytes;
 	size_t n, left;
 
+	l->n_collected = 0;
 	for (;;) {
 		ssize_t w;
 
@@ -324,7 +328,22 @@ void links_send(struct engine *e, const struct gossip_effect *effect)
 	if (!l || !l->told_open)
 		return;
 	seal_link_send(l->seal, effect->bytes, effect->n_bytes);
-	link_flush(l);
+	l->n_collected += effect->n_bytes;
+	if (l->n_collected >= WRITE_CHUNK)
+		link_flush(l);
+}
+
+bool links_flush(struct engine *e)
+{
+	bool any = false;
+
+	for (struct link *l = e->links, *next; l; l = next) {
+		next = l->next;
+		any |= l->n_collected > 0;
+		if (l->n_collected)
+			link_flush(l);
+	}
+	return any;
 }
 
 void links_close(struct engine *e, const struct gossip_effect *effect)

@@ -12,8 +12,8 @@
 /* Messages in each direction. From the thread there is at worst one for each of some thousand nodes that go down at
  * once. If the queue is full, the thread drops messages, and later tells the state of all nodes again. */
 #define QUEUE_MAX 16384
-/* The same for messages between daemons, of up to 32 kB each. */
-#define BULK_MAX 256
+/* For messages between daemons in one turn of the loop. */
+#define BULK_TIME (2 * NSEC_PER_MSEC)
 /* A snapshot of 10,000 members takes a few milliseconds. */
 #define SNAPSHOT_TIMEOUT (250 * NSEC_PER_MSEC)
 
@@ -26,6 +26,7 @@ struct overlay {
 	struct overlay_handler handler;
 	sd_event_source *io, *bulk_io;
 	uint64_t n_snapshots; /* asked for */
+	uint64_t n_dropped;   /* messages to other nodes */
 };
 
 struct gossip_addr overlay_address(const struct ip_addr *a, uint16_t port)
@@ -124,12 +125,20 @@ void overlay_readmit(struct overlay *o, uint64_t id)
 	send_message(o, m);
 }
 
+bool overlay_push_bulk(struct queue *q, const struct peer_message *m)
+{
+	const size_t overhead = 48; /* of the queue and of malloc() */
+	struct peer_message *copy = peer_message_copy(m);
+
+	if (queue_push_sized(q, copy, overhead + sizeof(*m) + m->n))
+		return true;
+	free(copy);
+	return false;
+}
+
 void overlay_send(struct overlay *o, const struct peer_message *message)
 {
-	struct peer_message *copy = peer_message_copy(message);
-
-	if (!queue_push(o->queues.bulk_to_thread, copy))
-		free(copy);
+	o->n_dropped += !overlay_push_bulk(o->queues.bulk_to_thread, message);
 }
 
 struct overlay_snapshot *overlay_snapshot(struct overlay *o, const struct overlay_question *question)
@@ -146,6 +155,8 @@ struct overlay_snapshot *overlay_snapshot(struct overlay *o, const struct overla
 	/* An earlier call may have given up before its answer came. */
 	while ((s = queue_wait(o->queues.snapshots, until)) && s->number != o->n_snapshots)
 		overlay_snapshot_free(s);
+	if (s)
+		s->transport.bulk_dropped += o->n_dropped;
 	return s;
 }
 
@@ -194,14 +205,19 @@ static int on_messages(sd_event_source *s, int fd, uint32_t events, void *userda
 	return 0;
 }
 
-/* One at a time: each may take a millisecond or two, and other events wait for the loop, too. */
+/* Several at a time, so that the work which follows from them is done once for all. */
 static int on_bulk(sd_event_source *s, int fd, uint32_t events, void *userdata)
 {
 	struct overlay *o = userdata;
-	AUTO_FREE struct peer_message *m = queue_pop(o->queues.bulk_from_thread);
+	nsec_t until = now_ns() + BULK_TIME;
 
-	if (m)
+	do {
+		AUTO_FREE struct peer_message *m = queue_pop(o->queues.bulk_from_thread);
+
+		if (!m)
+			break;
 		o->handler.message(o->handler.userdata, m);
+	} while (now_ns() < until && queue_count(o->queues.from_thread) == 0);
 	return 0;
 }
 
@@ -214,8 +230,8 @@ static int open_queues(struct overlay *o)
 
 	q->to_thread = queue_new(QUEUE_MAX);
 	q->from_thread = queue_new(QUEUE_MAX);
-	q->bulk_to_thread = queue_new(BULK_MAX);
-	q->bulk_from_thread = queue_new(BULK_MAX);
+	q->bulk_to_thread = queue_new(OVERLAY_BULK_BYTES_MAX);
+	q->bulk_from_thread = queue_new(OVERLAY_BULK_BYTES_MAX);
 	q->snapshots = queue_new(SIZE_MAX);
 	if (!q->to_thread || !q->from_thread || !q->bulk_to_thread || !q->bulk_from_thread ||
 		!q->snapshots)

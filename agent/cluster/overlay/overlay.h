@@ -101,6 +101,7 @@ struct overlay_transport_stats {
 	uint64_t forged, replayed, malformed, unknown_key, challenges;
 	uint64_t events_dropped;         /* and told again later */
 	uint64_t bulk_dropped;           /* messages between daemons */
+	uint64_t multicasts_delayed;     /* gossip had no room for them at first */
 	uint64_t floods;                 /* seconds with more datagrams than a cluster sends */
 	uint64_t probes_not_asked;       /* no descriptor or port was left */
 	uint64_t accepts_paused;         /* no descriptor was left for a link */

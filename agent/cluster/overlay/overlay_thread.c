@@ -26,6 +26,14 @@
 #include "agent/cluster/overlay/engine.h"
 #include "agent/cluster/overlay/metadata.h"
 
+/* Delayed multicasts are tried so often, and so many at a time. */
+#define RETRY_EVERY (10 * NSEC_PER_MSEC)
+#define RETRY_MAX 256
+/* Links that never fall silent must not keep heartbeats and answers from going out. A turn comes after so many events
+ * at the latest, and does the timer's work if that is so late. */
+#define EVENTS_PER_TURN 64
+#define TIMER_LATE (5 * NSEC_PER_MSEC)
+
 void engine_say(struct engine *e, int level, const char *format, ...)
 {
 	struct overlay_message *m = overlay_message_new(MESSAGE_LOG);
@@ -144,16 +152,11 @@ static void tell_bulk(struct engine *e, enum peer_kind kind, const struct gossip
 	const struct peer_message m = {
 		kind, event->id, event->tag, (const uint8_t *)event->bytes, event->n_bytes};
 	struct gossip_member member;
-	struct peer_message *copy;
 
 	if (kind == PEER_MULTICAST && gossip_member_get(e->gossip, event->id, &member) &&
 		member.incarnation != event->incarnation)
 		return;
-	copy = peer_message_copy(&m);
-	if (!queue_push(e->queues.bulk_from_thread, copy)) {
-		e->stats.bulk_dropped++;
-		free(copy);
-	}
+	e->stats.bulk_dropped += !overlay_push_bulk(e->queues.bulk_from_thread, &m);
 }
 
 static void say_degraded(struct engine *e, uint64_t id)
@@ -216,6 +219,8 @@ static void take_event(struct engine *e, const struct gossip_event *event)
 
 static void take_effect(struct engine *e, const struct gossip_effect *effect)
 {
+	if (effect->kind == GOSSIP_EFFECT_LINK_ABORT)
+		links_flush(e);
 	switch (effect->kind) {
 	case GOSSIP_EFFECT_PACKET:
 		datagrams_send(e, effect);
@@ -238,22 +243,48 @@ static void take_effect(struct engine *e, const struct gossip_effect *effect)
 	}
 }
 
+/* False: gossip has no room for it now. */
+static bool try_multicast(struct engine *e, const struct peer_message *m)
+{
+	int r = gossip_multicast(e->gossip, now_ns(), m->bytes, m->n);
+
+	engine_must(r);
+	return r != -ENOBUFS;
+}
+
+static void retry_multicasts(struct engine *e)
+{
+	for (int i = 0; i < RETRY_MAX && e->refused && try_multicast(e, e->refused); i++) {
+		free(e->refused);
+		e->refused = queue_pop(e->delayed);
+	}
+}
+
 /* Takes out effects and events, and sets the timer to gossip's deadline. Each effect is done before the next one is
  * taken out, because its bytes are valid only until then. */
 static void turn(struct engine *e)
 {
 	struct gossip_effect effect;
 	struct gossip_event event;
+	nsec_t deadline;
 
 	forgotten_check(e);
-	while (gossip_pop_effect(e->gossip, &effect))
-		take_effect(e, &effect);
+	retry_multicasts(e);
+	do {
+		while (gossip_pop_effect(e->gossip, &effect))
+			take_effect(e, &effect);
+	} while (links_flush(e)); /* a link may break, which has effects */
 	while (gossip_pop_event(e->gossip, &event))
 		take_event(e, &event);
 	if (e->retell && queue_count(e->queues.from_thread) == 0)
 		tell_all(e);
 	tell_neighbours(e);
-	sd_event_source_set_time(e->timer, gossip_deadline(e->gossip) / NSEC_PER_USEC);
+	e->n_since_turn = 0;
+	e->turned_at = now_ns();
+	deadline = gossip_deadline(e->gossip);
+	if (e->refused && deadline > e->turned_at + RETRY_EVERY)
+		deadline = e->turned_at + RETRY_EVERY;
+	sd_event_source_set_time(e->timer, deadline / NSEC_PER_USEC);
 	sd_event_source_set_enabled(e->timer, SD_EVENT_ONESHOT);
 }
 
@@ -265,9 +296,14 @@ static int on_deadline(sd_event_source *s, uint64_t usec, void *userdata)
 	return 0;
 }
 
+/* All sockets have been read since the last turn, so the timer need not wait any longer if it was late by then. */
 static int on_post(sd_event_source *s, void *userdata)
 {
-	turn(userdata);
+	struct engine *e = userdata;
+
+	if (gossip_deadline(e->gossip) < e->turned_at - TIMER_LATE)
+		engine_must(gossip_tick(e->gossip, now_ns()));
+	turn(e);
 	return 0;
 }
 
@@ -384,18 +420,32 @@ static int on_commands(sd_event_source *s, int fd, uint32_t events, void *userda
 	return 0;
 }
 
-/* If gossip refuses one (the neighbour is gone, or overloaded), it is lost, as its sender expects. */
+static void multicast(struct engine *e, const struct peer_message *m)
+{
+	if (!e->refused && try_multicast(e, m))
+		return;
+	e->stats.multicasts_delayed++;
+	if (e->refused)
+		e->stats.bulk_dropped += !overlay_push_bulk(e->delayed, m);
+	else
+		e->refused = peer_message_copy(m);
+}
+
+/* One to a neighbour that is gone or overloaded is lost, as its sender expects. */
 static void send_bulk(struct engine *e, const struct peer_message *m)
 {
 	nsec_t now = now_ns();
 	uint32_t tag;
+	int r = 0;
 
 	if (m->kind == PEER_MULTICAST)
-		engine_must(gossip_multicast(e->gossip, now, m->bytes, m->n));
+		multicast(e, m);
 	else if (m->kind == PEER_REQUEST)
-		engine_must(gossip_request(e->gossip, now, m->peer, m->bytes, m->n, &tag));
+		r = gossip_request(e->gossip, now, m->peer, m->bytes, m->n, &tag);
 	else
-		engine_must(gossip_respond(e->gossip, now, m->peer, m->tag, m->bytes, m->n));
+		r = gossip_respond(e->gossip, now, m->peer, m->tag, m->bytes, m->n);
+	engine_must(r);
+	e->stats.bulk_dropped += r == -ENOBUFS;
 }
 
 /* One at a time, so that a ping waits for one message at most. */
@@ -478,7 +528,8 @@ int engine_new(const struct overlay_options *o, const struct overlay_queues *que
 	if (o->address6.family)
 		e->self[1] = overlay_address(&o->address6, o->port);
 	*ret_what = "event loop";
-	r = sd_event_new(&e->loop);
+	e->delayed = queue_new(OVERLAY_BULK_BYTES_MAX);
+	r = e->delayed ? sd_event_new(&e->loop) : -EMFILE;
 	e->seal = seal_new(&o->keys, o->cluster, o->identity.id);
 	for (int i = 0; i < 2 && r >= 0; i++) {
 		*ret_what = i ? "IPv6 port" : "IPv4 port";
@@ -519,6 +570,8 @@ struct engine *engine_free(struct engine *e)
 	sd_event_source_disable_unref(e->post);
 	gossip_free(e->gossip);
 	free(e->forgotten);
+	free(e->refused);
+	queue_free(e->delayed, free);
 	seal_free(e->seal);
 	sd_event_unref(e->loop);
 	free(e);
@@ -542,6 +595,8 @@ void *engine_run(void *engine)
 			engine_say(e, LOG_ERR, "overlay: the event loop failed");
 			break;
 		}
+		if (++e->n_since_turn > EVENTS_PER_TURN)
+			turn(e);
 		if (now_ns() - woke > e->stats.longest_turn)
 			e->stats.longest_turn = now_ns() - woke;
 	}

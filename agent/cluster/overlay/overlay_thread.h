@@ -48,6 +48,11 @@ struct overlay_message {
 struct overlay_message *overlay_message_new(enum overlay_message_kind kind);
 void overlay_message_free(void *message); /* with what it points to */
 
+/* Of a queue of messages between daemons: four documents of each of 10,000 nodes. */
+#define OVERLAY_BULK_BYTES_MAX (8 << 20)
+/* Adds a copy to such a queue. False if it is full. */
+bool overlay_push_bulk(struct queue *q, const struct peer_message *m);
+
 struct overlay_queues {
 	struct queue *to_thread, *from_thread;           /* struct overlay_message */
 	struct queue *bulk_to_thread, *bulk_from_thread; /* struct peer_message */

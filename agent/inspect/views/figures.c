@@ -419,6 +419,10 @@ void figures_transport(const struct overlay_transport_stats *t, struct figures t
 			"Probes of hosts' kernels for which no descriptor or port was left."},
 		{"floods", "vipd_overlay_floods_total", t->floods,
 			"Seconds with more datagrams than a cluster sends."},
+		{"messages_dropped", "vipd_overlay_dropped_messages_total", t->bulk_dropped,
+			"Messages from or to other nodes for which a queue had no room."},
+		{"multicasts_delayed", "vipd_overlay_delayed_multicasts_total", t->multicasts_delayed,
+			"Messages to all nodes that had to wait, because the cluster sent too many."},
 		{"longest_turn", "vipd_overlay_longest_turn_seconds", t->longest_turn,
 			"Longest turn of the overlay's thread.", FIGURE_DURATION},
 		{"forged", NULL, t->forged},
@@ -466,7 +470,8 @@ void figures_gossip(const struct gossip_stats *g, struct figures to)
 		{"severed_stalled", NULL, g->severed_stalled},
 		{"severed_agentless", NULL, g->severed_agentless},
 		{"malformed", NULL, g->malformed},
-		{"refused", NULL, g->refused},
+		{"refused", "vipd_overlay_refused_messages_total", g->refused,
+			"Messages of the overlay itself that were dropped at one of its bounds."},
 	};
 
 	figures_put(to, list, ARRAY_SIZE(list));

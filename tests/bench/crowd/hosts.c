@@ -74,12 +74,7 @@ static struct ip_addr address_of(unsigned int host, bool six)
 
 static void deliver(const struct peer_message *m)
 {
-	struct peer_message *copy = peer_message_copy(m);
-
-	if (queue_push(queues.bulk_from_thread, copy))
-		return;
-	n_dropped++;
-	free(copy);
+	n_dropped += !overlay_push_bulk(queues.bulk_from_thread, m);
 }
 
 /* Before the first command only the neighbour gets it. */
