@@ -21,9 +21,12 @@
 #include "agent/base/checksum.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
+#include "agent/base/state_changes.h"
 
 /* Between two writes: a file that changes all the time costs the disk 400 kB/s, whatever its size. */
 #define PAUSE_PER_BYTE (5 * NSEC_PER_USEC / 2)
+/* A paced file that has been quiet is written so many times without that pause. */
+#define PACE_BURST 100
 /* After a write that has failed. */
 #define RETRY_AFTER NSEC_PER_SEC
 /* A write that has not ended by then is a trouble. */
@@ -39,7 +42,8 @@
 
 struct state_file {
 	const struct state_format *format;
-	char *path;
+	char *path, *changes_path;
+	size_t n_added; /* bytes since the last content */
 	bool has_thread;
 	pthread_t thread;
 
@@ -50,14 +54,23 @@ struct state_file {
 	/* The thread's. */
 	void *content; /* until it is written; one with a time stays, in case the file vanishes */
 	uint64_t time_on_disk;
+	struct state_bytes changes; /* until they are written */
+	struct {
+		struct stat file; /* as this thread has left it; size 0: it has not */
+		off_t n_changes;  /* bytes of PATH.changes */
+		uint64_t sum;     /* of both */
+	} disk;
+	nsec_t paced_until; /* when all writes so far would have had their STATE_PACE */
 
 	/* Under the lock. */
 	pthread_cond_t changed;
 	void *next;
-	uint64_t time; /* 0: that of the write */
+	struct state_bytes next_changes; /* they follow `next`, if there is one */
+	size_t size;                     /* of the file that changes can follow; 0: there is none */
+	uint64_t time;                   /* 0: that of the write */
 	uint64_t n_saved, n_tried, n_written;
 	char *failure; /* of the last try */
-	nsec_t due;    /* of `next` */
+	nsec_t due;    /* of `next` and `next_changes` */
 	nsec_t rest_until;
 	nsec_t busy_since; /* 0: the thread does not use the disk */
 	bool hurry, stop;
@@ -407,6 +420,19 @@ static void leave_unread(struct state_file *f, const char *why)
 	set_trouble((struct state_trouble){STATE_UNWRITABLE, f->path, NULL, f->unread, true});
 }
 
+static void read_changes(struct state_file *f, struct state_content *c)
+{
+	AUTO_CONTENT struct state_content blocks = {0};
+	int r = read_whole(f->changes_path, &blocks);
+	size_t n_before = c->n;
+
+	if (r == 0)
+		state_changes_apply(c, blocks.bytes, blocks.n);
+	else if (r != -ENOENT)
+		(void)state_set_aside(f->changes_path, f->path);
+	f->n_added = c->n - n_before;
+}
+
 bool state_file_read(struct state_file *f, struct state_content *ret)
 {
 	const struct state_format *format = f->format;
@@ -428,6 +454,8 @@ bool state_file_read(struct state_file *f, struct state_content *ret)
 		state_file_set_aside(f);
 		return false;
 	}
+	if (format->has_changes)
+		read_changes(f, &c);
 	c.stream = fmemopen(c.bytes, c.n, "r");
 	if (!c.stream)
 		abort(); /* out of memory */
@@ -449,6 +477,21 @@ void state_bytes_free(void *content)
 {
 	free(((struct state_bytes *)content)->bytes);
 	free(content);
+}
+
+static void add_bytes(struct state_bytes *to, const char *bytes, size_t n)
+{
+	if (!n)
+		return;
+	to->bytes = xrealloc(to->bytes, to->n + n, 1);
+	memcpy(to->bytes + to->n, bytes, n);
+	to->n += n;
+}
+
+static void clear_bytes(struct state_bytes *b)
+{
+	free(b->bytes);
+	*b = (struct state_bytes){0};
 }
 
 static void drop(const struct state_file *f, void *content)
@@ -482,6 +525,64 @@ static void make_bytes(
 	c->n += n_line;
 }
 
+/* After the file was written whole. Old changes must go for good, because it may have the same content again. */
+static int restart_changes(struct state_file *f, const struct state_content *c)
+{
+	f->disk.n_changes = 0;
+	f->disk.sum = strtoull(c->bytes + strlen(f->format->head), NULL, 16);
+	if (stat(f->path, &f->disk.file) < 0)
+		f->disk.file.st_size = 0;
+	if (is_gone(f->changes_path))
+		return 0;
+	return unlink(f->changes_path) < 0 ? -errno : sync_folder_of(f->path);
+}
+
+/* False if somebody has removed or replaced one of the two files. */
+static bool is_as_left(const struct state_file *f)
+{
+	const struct stat *left = &f->disk.file;
+	struct stat st;
+
+	if (stat(f->path, &st) < 0 || st.st_ino != left->st_ino || st.st_size != left->st_size ||
+		st.st_mtime != left->st_mtime)
+		return false;
+	return (stat(f->changes_path, &st) < 0 ? 0 : st.st_size) >= f->disk.n_changes;
+}
+
+/* Overwrites what a failed try has left. */
+static int write_block(const struct state_file *f, const struct state_bytes *block)
+{
+	AUTO_CLOSE int fd = open(f->changes_path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NONBLOCK,
+		f->format->is_secret ? 0600 : 0666);
+	int r;
+
+	if (fd < 0 || lseek(fd, f->disk.n_changes, SEEK_SET) < 0)
+		return -errno;
+	r = write_all(fd, block->bytes, block->n);
+	if (r == 0 && fsync(fd) < 0)
+		r = -errno;
+	return r == 0 && f->disk.n_changes == 0 ? sync_folder_of(f->path) : r;
+}
+
+/* NULL, or why it has failed. */
+static char *write_changes(struct state_file *f)
+{
+	uint64_t sum = f->disk.sum;
+	CLEANUP(clear_bytes) struct state_bytes block = state_changes_block(&f->changes, &sum);
+	int r = 0;
+
+	if (is_as_left(f))
+		r = write_block(f, &block);
+	else /* nobody could read them; the next change brings the whole content */
+		f->disk.file.st_size = 0;
+	if (r < 0)
+		return xstrdup(strerror(-r));
+	f->disk.sum = sum;
+	f->disk.n_changes += (off_t)block.n;
+	clear_bytes(&f->changes);
+	return NULL;
+}
+
 /* NULL, or why it has failed. *ret_n: the bytes for which the disk gets a pause. */
 static char *write_content(struct state_file *f, uint64_t time, size_t *ret_n)
 {
@@ -510,6 +611,8 @@ static char *write_content(struct state_file *f, uint64_t time, size_t *ret_n)
 		r = append(f->path, &c, f->format->log_max);
 	else
 		r = is_gone(f->path) || unlink(f->path) == 0 ? sync_folder_of(f->path) : -errno;
+	if (r == 0 && f->format->has_changes)
+		r = restart_changes(f, &c);
 	return r < 0 ? xstrdup(strerror(-r)) : NULL;
 }
 
@@ -524,16 +627,31 @@ static void tell(const struct state_file *f, char *failure)
 		log_notice("%s is written again", f->path);
 }
 
+/* Counts a write. Returns when the next one may begin. */
+static nsec_t pace(struct state_file *f, nsec_t now)
+{
+	const nsec_t credit = PACE_BURST * STATE_PACE;
+
+	if (!f->format->is_paced)
+		return 0;
+	f->paced_until = MIN(MAX(f->paced_until, now), now + credit) + STATE_PACE;
+	return f->paced_until - MIN(f->paced_until, credit);
+}
+
 /* Called with the lock, which it gives up meanwhile. */
 static void work(struct state_file *f)
 {
 	bool only_time = f->n_written == f->n_saved && !f->failure;
 	void *next = STEAL(f->next);
 	uint64_t number = f->n_saved, time = f->time;
-	nsec_t begun = now_ns();
+	nsec_t begun = now_ns(), earliest;
 	char *failure = NULL;
 	size_t n = 0;
 
+	if (next)
+		clear_bytes(&f->changes);
+	add_bytes(&f->changes, f->next_changes.bytes, f->next_changes.n);
+	clear_bytes(&f->next_changes);
 	f->hurry = false;
 	f->busy_since = begun;
 	pthread_mutex_unlock(&lock);
@@ -547,9 +665,15 @@ static void work(struct state_file *f)
 	}
 	if (!failure && !time)
 		drop(f, STEAL(f->content));
+	if (!failure && f->changes.n) {
+		failure = write_changes(f);
+		tell(f, failure);
+	}
 	f->time_on_disk = time;
+	earliest = failure ? now_ns() + RETRY_AFTER : pace(f, begun);
 	pthread_mutex_lock(&lock);
-	f->rest_until = MAX(begun + n * PAUSE_PER_BYTE, failure ? now_ns() + RETRY_AFTER : 0);
+	f->rest_until = MAX(begun + n * PAUSE_PER_BYTE, earliest);
+	f->size = failure ? 0 : (size_t)f->disk.file.st_size;
 	f->busy_since = 0;
 	f->n_tried = number;
 	if (!failure)
@@ -559,12 +683,17 @@ static void work(struct state_file *f)
 	pthread_cond_broadcast(&f->changed);
 }
 
+static bool has_next(const struct state_file *f)
+{
+	return f->next || f->next_changes.n;
+}
+
 /* UINT64_MAX: there is nothing to do. */
 static nsec_t next_work(const struct state_file *f)
 {
 	if (f->hurry)
 		return 0;
-	if (f->next)
+	if (has_next(f))
 		return MAX(f->due, f->rest_until);
 	if (f->failure)
 		return f->rest_until;
@@ -613,13 +742,44 @@ void state_file_save(struct state_file *f, void *content)
 
 	pthread_mutex_lock(&lock);
 	old = f->next;
-	if (!old)
+	if (!has_next(f))
 		f->due = now_ns() + f->format->delay;
 	f->next = content;
+	clear_bytes(&f->next_changes);
+	f->n_added = 0;
 	f->n_saved++;
 	wake(f);
 	pthread_mutex_unlock(&lock);
 	drop(f, old);
+}
+
+bool state_file_takes_changes(struct state_file *f)
+{
+	size_t size;
+
+	pthread_mutex_lock(&lock);
+	size = f->size;
+	pthread_mutex_unlock(&lock);
+	return size >= STATE_LARGE && f->n_added < size;
+}
+
+void state_file_add(struct state_file *f, const char *bytes, size_t n)
+{
+	if (!n)
+		return;
+	pthread_mutex_lock(&lock);
+	if (!has_next(f))
+		f->due = now_ns() + f->format->delay;
+	add_bytes(&f->next_changes, bytes, n);
+	f->n_added += n;
+	f->n_saved++;
+	wake(f);
+	pthread_mutex_unlock(&lock);
+}
+
+bool state_file_has_changes(const struct state_file *f)
+{
+	return f->n_added > 0;
 }
 
 void state_file_set_time(struct state_file *f, uint64_t time)
@@ -637,7 +797,7 @@ static uint64_t hurry(struct state_file *f)
 
 	pthread_mutex_lock(&lock);
 	number = f->n_saved;
-	if (f->next) {
+	if (has_next(f)) {
 		f->hurry = true;
 		wake(f);
 	}
@@ -751,6 +911,7 @@ struct state_file *state_file_new(const struct state_format *format, const char 
 	f->format = format;
 	/* In the form in which state_find_asides() makes it, even if state_dir ends with a slash. */
 	f->path = xasprintf("%s/%s", folder, slash ? slash + 1 : path);
+	f->changes_path = xasprintf("%s" STATE_CHANGES_SUFFIX, f->path);
 	pthread_condattr_init(&monotonic);
 	pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
 	pthread_cond_init(&f->changed, &monotonic);
@@ -786,6 +947,8 @@ struct state_file *state_file_free(struct state_file *f)
 	pthread_cond_destroy(&f->changed);
 	free(f->failure);
 	free(f->unread);
+	free(f->changes.bytes);
+	free(f->changes_path);
 	free(f->path);
 	free(f);
 	return NULL;

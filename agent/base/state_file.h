@@ -6,6 +6,10 @@
  * Each file has a thread that writes PATH.new, syncs it, renames it to PATH and syncs the folder. So PATH has the old
  * content or the new one, and the event loop never waits for the disk. A write that fails is repeated until it works.
  *
+ * A large file need not be written whole each time. Its owner can add bytes to the content that override earlier ones.
+ * These go to PATH.changes (state_changes.h), until they are as many as PATH has. Releases that know only PATH read an
+ * older content.
+ *
  * Nothing that vipd could not read is destroyed. A damaged file is renamed to PATH.damaged-N. One that cannot be read
  * now, or that a later version has written, stays, and is not replaced for as long as it is there.
  *
@@ -16,12 +20,19 @@
 
 #include "agent/base/util.h"
 
+/* Between two writes of a busy file. Even a small write costs the disk 8 kB, so this makes 35 MB a day. */
+#define STATE_PACE (20 * NSEC_PER_SEC)
+/* Bytes. A smaller file is always written whole. */
+#define STATE_LARGE 65536
+
 struct state_format {
 	/* How the file begins, such as "vipd ways 1". A greater number there is a later format. NULL: it has no head. */
 	const char *head;
 	/* This module adds and checks a first line: the head, and the checksum of the rest in 16 hexadecimal digits. */
 	bool has_checksum;
-	bool is_secret;    /* only the owner can read the file */
+	bool has_changes; /* state_file_add() is used; needs a checksum */
+	bool is_paced;    /* if it changes all the time, it is written only every STATE_PACE */
+	bool is_secret;   /* only the owner can read the file */
 	bool may_be_empty; /* otherwise empty content removes the file, and an empty file is damaged */
 	nsec_t delay;      /* from a change until it is written, with those that follow it */
 	/* Not 0: a log, which is neither synced nor read here. Contents are added to its end, so save one only when the last one
@@ -74,6 +85,12 @@ void state_find_asides(const char *folder);
 
 /* Takes the content over. It replaces one that still waits for its turn. */
 void state_file_save(struct state_file *f, void *content);
+/* Whether state_file_add() may follow. Otherwise the next change needs state_file_save(). */
+bool state_file_takes_changes(struct state_file *f);
+/* Adds a copy of these bytes to the end of the last content. A reader gets all of them or none. */
+void state_file_add(struct state_file *f, const char *bytes, size_t n);
+/* Whether bytes were read from PATH.changes or added, since the last state_file_save(). */
+bool state_file_has_changes(const struct state_file *f);
 /* Gives the last content this time, in seconds since 1970. A file with an older content keeps its time. */
 void state_file_set_time(struct state_file *f, uint64_t time);
 

@@ -24,6 +24,8 @@
 #define DRAIN_DESTINATIONS 10000
 /* How often the connections of resting destinations are counted (sticky.h). They rest for minutes. */
 #define REST_TICK (10 * NSEC_PER_SEC)
+/* Lines of the file `names` that the main loop formats at once: a few microseconds each. */
+#define NAME_CHANGES_MAX 2000
 
 static void put_drains(FILE *f, const void *drains)
 {
@@ -36,6 +38,7 @@ static void drop_drains(void *drains)
 }
 
 static const struct state_format drains_format = {.head = DRAINS_FORMAT,
+	.is_paced = true,
 	.put = put_drains,
 	.drop = drop_drains,
 	.loss = "after a restart, draining backends get their full time again"};
@@ -62,6 +65,8 @@ static void drop_names(void *lingering)
 
 static const struct state_format names_format = {.head = LINGERING_FORMAT,
 	.has_checksum = true,
+	.has_changes = true,
+	.is_paced = true,
 	.delay = 100 * NSEC_PER_MSEC, /* the kernel comes first */
 	.put = put_names,
 	.drop = drop_names,
@@ -80,8 +85,15 @@ static void load_names(struct forwarding *f)
 
 static void save_names(struct forwarding *f)
 {
-	if (lingering_count_unsaved(f->lingering))
+	size_t n = lingering_count_unsaved(f->lingering);
+
+	if (n > 0 && n <= NAME_CHANGES_MAX && state_file_takes_changes(f->names_file)) {
+		AUTO_FREE char *lines = lingering_take_changes(f->lingering);
+
+		state_file_add(f->names_file, lines, strlen(lines));
+	} else if (n > 0) {
 		state_file_save(f->names_file, lingering_take_copy(f->lingering));
+	}
 }
 
 /* Ticks while something drains. */
@@ -674,6 +686,8 @@ void forwarding_done(struct forwarding *f)
 	families_done(&f->families);
 	free(f->reserved);
 	kernel_state_free(f->inherited);
+	if (f->names_file && state_file_has_changes(f->names_file)) /* an older release may follow */
+		state_file_save(f->names_file, lingering_take_copy(f->lingering));
 	state_file_free(f->names_file);
 	lingering_free(f->lingering);
 	sd_event_source_disable_unref(f->linger_tick);

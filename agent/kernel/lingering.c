@@ -10,6 +10,9 @@
 /* For a source that never becomes complete, and for services that get a new name all the time. */
 #define LINGERING_MAX 10000
 
+#define CHANGE "= "
+#define GONE "-"
+
 struct entry {
 	struct service_key key;
 	char *name;
@@ -222,6 +225,27 @@ void lingering_save(const struct lingering *l, FILE *f)
 		put_line(f, &l->list[at].key, l->list[at].name);
 }
 
+char *lingering_take_changes(struct lingering *l)
+{
+	char *text = NULL;
+	size_t n;
+	FILE *f = open_memstream(&text, &n);
+
+	if (!f)
+		abort(); /* out of memory */
+	for (size_t i = 0; i < l->n_unsaved; i++) {
+		const struct service_key *key = &l->unsaved[i];
+		const char *name =
+			find_lingering(l, key) ?: name_of(l, vip_table_find(l->table, key));
+
+		fputs(CHANGE, f);
+		put_line(f, key, str_or(name, GONE));
+	}
+	fclose(f);
+	set_saved(l);
+	return text;
+}
+
 static bool parse_line(char *line, struct entry *ret)
 {
 	char *save = NULL, *end = NULL;
@@ -239,19 +263,48 @@ static bool parse_line(char *line, struct entry *ret)
 	return true;
 }
 
+static int cmp_line(const void *pa, const void *pb)
+{
+	const struct entry *a = pa, *b = pb;
+
+	return service_key_cmp(&a->key, &b->key) ?: COMPARE(a->until, b->until);
+}
+
+/* Of the entries with one key, that with the greatest `until` counts. */
+static void keep_last_lines(struct lingering *l)
+{
+	size_t n = 0;
+
+	if (l->n)
+		qsort(l->list, l->n, sizeof(*l->list), cmp_line);
+	for (size_t i = 0; i < l->n; i++) {
+		const struct entry e = l->list[i];
+
+		if (strcmp(e.name, GONE) == 0 ||
+			(i + 1 < l->n && service_key_equal(&e.key, &l->list[i + 1].key)))
+			free(e.name);
+		else
+			l->list[n++] = (struct entry){e.key, e.name, UINT64_MAX};
+	}
+	l->n = n;
+}
+
 void lingering_load(struct lingering *l, FILE *f)
 {
 	AUTO_FREE char *line = NULL;
 	size_t size = 0;
 
 	while (getline(&line, &size, f) > 0) {
-		struct entry e = {.until = UINT64_MAX};
+		bool is_change = strncmp(line, CHANGE, strlen(CHANGE)) == 0;
+		struct entry e = {.until = l->n};
 
-		if (parse_line(line, &e) &&
-			(l->n == 0 || service_key_cmp(&l->list[l->n - 1].key, &e.key) < 0))
+		if (parse_line(is_change ? line + strlen(CHANGE) : line, &e) &&
+			(is_change || l->n == 0 ||
+				service_key_cmp(&l->list[l->n - 1].key, &e.key) < 0))
 			*ARRAY_ADD(l->list, l->n) = e;
 		else
 			free(e.name);
 	}
+	keep_last_lines(l);
 	list_vips(l);
 }

@@ -37,11 +37,14 @@ const struct vip *lingering_vips(const struct lingering *l, size_t *ret_n);
 /* Grows when they change; 0 until the first table. */
 uint64_t lingering_version(const struct lingering *l);
 
-/* The file has a line "PROTOCOL ADDRESS PORT NAME" for each VIP, sorted. */
+/* The file has a line "PROTOCOL ADDRESS PORT NAME" for each VIP, sorted. Changes follow as the same lines after "= ",
+ * in any order, and with the name "-" for a VIP that has gone. */
 #define LINGERING_FORMAT "vipd names 1"
 
 /* How many lines may have changed since they were last taken. */
 size_t lingering_count_unsaved(const struct lingering *l);
+/* These lines, as changes. Caller frees. */
+char *lingering_take_changes(struct lingering *l);
 /* For lingering_save() in another thread. */
 struct lingering *lingering_take_copy(struct lingering *l);
 void lingering_save(const struct lingering *l, FILE *f);

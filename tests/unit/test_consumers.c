@@ -138,6 +138,47 @@ static void test_the_zone(void **state)
 	dns_zone_free(zone);
 }
 
+/* Frees the list. */
+static char *text_of(struct lingering *l)
+{
+	char *text;
+	size_t n;
+	FILE *f = open_memstream(&text, &n);
+
+	lingering_save(l, f);
+	fclose(f);
+	lingering_free(l);
+	return text;
+}
+
+static void test_the_file_of_names(void **state)
+{
+	struct lingering *l = lingering_new();
+	AUTO_FREE char *file = xstrdup("");
+
+	for (nsec_t i = 0; i < STEPS; i++) {
+		AUTO_FREE char *changes = NULL, *both = NULL, *whole = NULL, *read = NULL;
+		struct lingering *loaded = lingering_new();
+		FILE *f;
+
+		step();
+		lingering_set_table(l, table, &diff, i * LINGERING_TIME / 10);
+		if (table->n_vips && pick(2))
+			lingering_set_hidden(l, &table->vips[pick(table->n_vips)].key.address, 1);
+		changes = lingering_take_changes(l);
+		both = xasprintf("%s\n%s", file, changes);
+		f = fmemopen(both, strlen(both), "r");
+		lingering_load(loaded, f);
+		fclose(f);
+		read = text_of(loaded);
+		whole = text_of(lingering_take_copy(l));
+		assert_string_equal(read, whole);
+		free(file);
+		file = xstrdup(pick(10) ? both : whole);
+	}
+	lingering_free(l);
+}
+
 static void assert_families(
 	const struct families *f, const struct node *node, const struct desired *d)
 {
@@ -213,6 +254,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(test_the_zone, forget_tables),
+		cmocka_unit_test_teardown(test_the_file_of_names, forget_tables),
 		cmocka_unit_test_teardown(test_twins_and_hidden_addresses, forget_tables),
 		cmocka_unit_test_teardown(test_the_filter_hides_no_new_way, forget_tables),
 	};

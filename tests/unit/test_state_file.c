@@ -268,6 +268,143 @@ static void test_a_wait_cuts_the_delay_and_ends_with_its_file(void **state)
 	sd_event_unref(loop);
 }
 
+/* ---- changes ---- */
+
+static const struct state_format changing = {.head = "vipd test 1",
+	.has_checksum = true,
+	.has_changes = true,
+	.is_secret = true,
+	.loss = "it is lost"};
+
+static char *large(const char *end)
+{
+	return xasprintf("%*s%s", STATE_LARGE, "", end);
+}
+
+static bool add(struct state_file *f, const char *text)
+{
+	assert_true(state_file_takes_changes(f));
+	state_file_add(f, text, strlen(text));
+	return state_file_flush(f);
+}
+
+static struct state_file *store_large(const struct state_format *format, const char *end)
+{
+	struct state_file *f = state_file_new(format, path);
+
+	state_file_save(f, large(end));
+	assert_true(state_file_flush(f));
+	return f;
+}
+
+/* As the next start reads it. */
+static void assert_end(const struct state_format *format, const char *end)
+{
+	struct state_file *f = state_file_new(format, path);
+	AUTO_CONTENT struct state_content c = {0};
+
+	assert_true(state_file_read(f, &c));
+	assert_int_equal(c.n, STATE_LARGE + strlen(end));
+	assert_string_equal(c.bytes + STATE_LARGE, end);
+	state_file_free(f);
+	assert_troubles("");
+}
+
+static void test_changes_follow_a_large_file_until_they_outgrow_it(void **state)
+{
+	struct state_file *f = store_large(&changing, "a");
+	AUTO_FREE char *much = large("and more than the first line has");
+	struct stat st;
+
+	assert_true(add(f, "b") && add(f, "c"));
+	assert_true(stat("file.changes", &st) == 0 && (st.st_mode & 0777) == 0600);
+	assert_end(&changing, "abc");
+	assert_end(&checked, "a"); /* an older release */
+	assert_true(add(f, much));
+	assert_false(state_file_takes_changes(f));
+	assert_true(store(f, "small"));
+	assert_false(state_file_takes_changes(f));
+	assert_text("file.changes", "(missing)");
+	state_file_free(f);
+}
+
+static void test_a_content_replaces_only_the_changes_before_it(void **state)
+{
+	struct state_file *f = store_large(&changing, "a");
+
+	assert_true(add(f, "b"));
+	state_file_add(f, "c", 1);
+	state_file_save(f, large("a"));
+	state_file_add(f, "d", 1);
+	state_file_free(f);
+	assert_end(&changing, "ad");
+}
+
+/* The file may end there, or have its full length with zeros, or with other bytes. */
+static void test_a_power_cut_at_each_byte_of_the_changes(void **state)
+{
+	static const char *const ends[] = {"a", "aone", "aonetwo"};
+	struct state_file *f = store_large(&changing, "a");
+	AUTO_FREE char *all = NULL;
+
+	assert_true(add(f, "one") && add(f, "two") && add(f, "six"));
+	state_file_free(f);
+	all = file_content("file.changes");
+	for (size_t at = 0, n = strlen(all); at < n; at++) {
+		const char *end = ends[at * ARRAY_SIZE(ends) / n];
+
+		all[at] ^= 1;
+		write_text("file.changes", all);
+		all[at] ^= 1;
+		assert_end(&changing, end);
+		assert_int_equal(truncate("file.changes", (off_t)at), 0);
+		assert_end(&changing, end);
+		assert_int_equal(truncate("file.changes", (off_t)n), 0);
+		assert_end(&changing, end);
+	}
+	f = state_file_new(&changing, path);
+	assert_true(can_read(f));
+	assert_false(state_file_takes_changes(f)); /* nothing follows a torn block */
+	state_file_free(f);
+}
+
+/* An older release leaves them there, and so does a power cut right after the file was replaced. */
+static void test_changes_of_another_content_do_not_count(void **state)
+{
+	struct state_file *f = store_large(&changing, "a");
+
+	assert_true(add(f, "b"));
+	state_file_free(store_large(&checked, "x"));
+	assert_end(&changing, "x");
+	assert_int_equal(unlink("file"), 0);
+	assert_false(can_read(f));
+	assert_troubles("");
+	state_file_free(f);
+}
+
+static void test_no_changes_follow_a_file_that_was_removed(void **state)
+{
+	for (int i = 0; i < 2; i++) {
+		struct state_file *f = store_large(&changing, "a");
+
+		assert_true(add(f, "b") && unlink(i ? "file" : "file.changes") == 0 && add(f, "c"));
+		assert_false(state_file_takes_changes(f));
+		state_file_free(f);
+	}
+}
+
+static void test_changes_are_repeated_until_they_are_written(void **state)
+{
+	struct state_file *f = store_large(&changing, "a");
+
+	assert_int_equal(mkdir("file.changes", 0700), 0);
+	assert_false(add(f, "b"));
+	assert_troubles("u");
+	assert_int_equal(rmdir("file.changes"), 0);
+	state_file_free(f);
+	assert_end(&changing, "ab");
+}
+
 #define T(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 
 int main(void)
@@ -284,6 +421,12 @@ int main(void)
 		T(test_a_file_with_a_time_comes_back),
 		T(test_a_slow_disk_holds_nobody_and_gets_the_last_content),
 		T(test_a_wait_cuts_the_delay_and_ends_with_its_file),
+		T(test_changes_follow_a_large_file_until_they_outgrow_it),
+		T(test_a_content_replaces_only_the_changes_before_it),
+		T(test_a_power_cut_at_each_byte_of_the_changes),
+		T(test_changes_of_another_content_do_not_count),
+		T(test_no_changes_follow_a_file_that_was_removed),
+		T(test_changes_are_repeated_until_they_are_written),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
