@@ -234,7 +234,7 @@ static int flush(const struct config *config)
 	if (r >= 0)
 		r = flush_kernel(reconcile, NULL);
 	if (r >= 0)
-		r = former_flush();
+		r = former_flush(&(struct former){0}, config->state_dir);
 	if (r >= 0) {
 		what = config->cni_dir;
 		r = flush_namespaces(loop, config, reconcile_tickler(reconcile));

@@ -1,51 +1,138 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/kernel/former.h"
 
+#include <inttypes.h>
 #include <time.h>
 
 #include "agent/base/array.h"
 #include "agent/base/log.h"
 #include "agent/base/util.h"
-#include "ipvs/fib.h"
 
-#define HOURS 24
+#define HEAD "vipd former 1"
+/* In seconds. */
+#define HOUR INT64_C(3600)
+#define DAY (24 * HOUR)
 /* The metric of a barrier that ends at the boot. It grows by one for each hour. */
 #define METRIC_AT_BOOT 1000000
 /* For services that get a new name all the time. The oldest go first. */
 #define BARRIERS_MAX 50000
 
-struct barriers {
-	size_t n;
-	struct fib_route *list;
-};
-
-static uint32_t metric_now(void)
+static int64_t seconds_since_boot(void)
 {
 	struct timespec now;
 
 	clock_gettime(CLOCK_BOOTTIME, &now);
-	return METRIC_AT_BOOT + (uint32_t)(now.tv_sec / 3600);
+	return now.tv_sec;
+}
+
+static uint32_t metric_in(int64_t seconds)
+{
+	return METRIC_AT_BOOT + (uint32_t)((seconds_since_boot() + seconds) / HOUR);
+}
+
+/* ---- the file ---- */
+
+/* A present VIP has the metric 0. */
+static void put_lines(FILE *file, const void *content)
+{
+	const struct barriers *b = content;
+	const int64_t boot = (int64_t)time(NULL) - seconds_since_boot();
+	char text[IP_ADDR_STRLEN];
+
+	if (b->n)
+		fputs(HEAD "\n", file);
+	for (const struct fib_route *r = b->list; r < b->list + b->n; r++)
+		fprintf(file, "%s %" PRId64 "\n", ip_addr_format(&r->network, text),
+			r->metric ? boot + ((int64_t)r->metric - METRIC_AT_BOOT) * HOUR : 0);
+}
+
+static void drop_lines(void *content)
+{
+	struct barriers *b = content;
+
+	free(b->list);
+	free(b);
+}
+
+static const struct state_format format = {.head = HEAD,
+	.delay = NSEC_PER_SEC,
+	.put = put_lines,
+	.drop = drop_lines,
+	.loss = "after a reboot, packets to former VIPs go to the default gateway"};
+
+static void save(struct former *f)
+{
+	struct barriers *b = xcalloc(1, sizeof(*b));
+
+	b->list = xcalloc(f->known.n + f->n_present + 1, sizeof(*b->list));
+	for (size_t i = 0; i < f->known.n; i++)
+		b->list[b->n++] = f->known.list[i];
+	for (size_t i = 0; i < f->n_present; i++)
+		if (!f->is_real(f->userdata, &f->present[i]))
+			b->list[b->n++].network = f->present[i];
+	state_file_save(f->file, b);
+	f->is_unsaved = false;
+}
+
+/* ---- barriers ---- */
+
+/* It lasts at least so many seconds, and less than an hour more. */
+static void plan_barrier(struct former *f, const struct ip_addr *address, int64_t seconds)
+{
+	if (!f->is_real(f->userdata, address))
+		*ARRAY_ADD(f->known.list, f->known.n) =
+			(struct fib_route){.network = *address, .metric = metric_in(seconds) + 1};
+}
+
+/* Those that were planned behind the first `n_before`. */
+static void add_barriers(struct former *f, size_t n_before)
+{
+	const size_t n = f->known.n - n_before;
+	char text[IP_ADDR_STRLEN];
+	int r;
+
+	if (!n)
+		return;
+	f->none = false;
+	f->is_unsaved = true;
+	r = fib_add_barriers(f->known.list + n_before, n);
+	if (r == 0)
+		log_info("kernel: %s%s no VIP any more, and unreachable for a day",
+			ip_addr_format(&f->known.list[n_before].network, text),
+			n > 1 ? " and others are" : " is");
+	else
+		log_warning("kernel: cannot make the address of a former VIP unreachable: %s",
+			strerror(-r));
 }
 
 void former_note(struct former *f, const struct step *steps, size_t n_steps)
 {
-	AUTO_FREE struct fib_route *list = NULL;
-	char text[IP_ADDR_STRLEN];
-	size_t n = 0;
-	int r;
+	const size_t n_before = f->known.n;
 
 	for (const struct step *s = steps; s < steps + n_steps; s++)
-		if (s->kind == STEP_ROUTE_DEL && !f->is_real(f->userdata, &s->route.address))
-			*ARRAY_ADD(list, n) = (struct fib_route){
-				.network = s->route.address, .metric = metric_now() + HOURS + 1};
-	f->none &= !n;
-	r = fib_add_barriers(list, n);
-	if (r == 0 && n)
-		log_info("kernel: %s%s no VIP any more, and unreachable for a day",
-			ip_addr_format(&list->network, text), n > 1 ? " and others are" : " is");
-	if (r < 0)
-		log_warning("kernel: cannot make the address of a former VIP unreachable: %s",
-			strerror(-r));
+		if (s->kind == STEP_ROUTE_DEL)
+			plan_barrier(f, &s->route.address, DAY);
+	add_barriers(f, n_before);
+}
+
+void former_follow(struct former *f, const struct kernel_state *have)
+{
+	const size_t n_before = f->known.n, n = have->n_routes;
+	struct ip_addr *now = xcalloc(n + 1, sizeof(*now));
+
+	for (size_t i = 0; i < n; i++)
+		now[i] = have->routes[i].address;
+	for (size_t i = 0; !f->has_followed && i < f->n_present; i++)
+		if (!addresses_have(now, n, &f->present[i]))
+			plan_barrier(f, &f->present[i], DAY);
+	add_barriers(f, n_before);
+	f->is_unsaved |= n != f->n_present || (n && memcmp(now, f->present, n * sizeof(*now)) != 0);
+	free(f->present);
+	f->present = now;
+	f->n_present = n;
+	f->has_followed = true;
+	if (f->is_unsaved)
+		save(f);
 }
 
 static void collect(void *userdata, const struct fib_route *route)
@@ -71,26 +158,89 @@ static int compare_ends(const void *a, const void *b)
 void former_sweep(struct former *f)
 {
 	struct barriers all = {0};
-	uint32_t now = metric_now();
-	size_t n_over = 0;
+	uint32_t now = metric_in(0);
+	size_t n_over = 0, n_before = f->known.n;
 
 	if (!f->none && read_all(&all) == 0) {
+		free(f->known.list);
+		f->known = (struct barriers){0};
 		if (all.n > BARRIERS_MAX)
 			qsort(all.list, all.n, sizeof(*all.list), compare_ends);
 		for (size_t i = 0; i < all.n; i++)
 			if (all.n - i > BARRIERS_MAX || all.list[i].metric <= now ||
 				f->is_real(f->userdata, &all.list[i].network))
 				all.list[n_over++] = all.list[i];
+			else
+				*ARRAY_ADD(f->known.list, f->known.n) = all.list[i];
 		f->none = fib_remove_barriers(all.list, n_over) == 0 && n_over == all.n;
+		if (f->known.n != n_before)
+			save(f);
 	}
 	free(all.list);
 }
 
-int former_flush(void)
+/* ---- life ---- */
+
+/* False: the line is damaged. A clock that is wrong cannot make a barrier last longer than a new one. */
+static bool take_line(struct former *f, char *line, bool restores)
 {
+	const int64_t now = time(NULL);
+	struct ip_addr address;
+	int64_t end;
+
+	if (ip_addr_parse(strsep(&line, " "), &address) < 0 || !line)
+		return false;
+	end = strtoll(line, &line, 10);
+	if (*line)
+		return false;
+	if (!end)
+		*ARRAY_ADD(f->present, f->n_present) = address;
+	else if (restores && end > now)
+		plan_barrier(f, &address, end - now < DAY ? end - now : DAY);
+	return true;
+}
+
+void former_open(struct former *f, const char *state_dir)
+{
+	AUTO_FREE char *path = xasprintf("%s/former", state_dir);
+	AUTO_CONTENT struct state_content c = {0};
+	bool is_whole, restores;
+	char *rest;
+
+	f->file = state_file_new(&format, path);
+	/* A kernel that has any knows better than the file. */
+	restores = read_all(&f->known) == 0 && !f->known.n;
+	if (!state_file_read(f->file, &c))
+		return;
+	rest = c.bytes;
+	is_whole = strcmp(strsep(&rest, "\n"), HEAD) == 0;
+	while (rest && *rest)
+		is_whole &= take_line(f, strsep(&rest, "\n"), restores);
+	if (restores)
+		add_barriers(f, 0);
+	f->is_unsaved = !is_whole;
+	if (!is_whole)
+		state_file_set_aside(f->file);
+}
+
+void former_done(struct former *f)
+{
+	state_file_free(f->file);
+	free(f->known.list);
+	free(f->present);
+}
+
+int former_flush(struct former *f, const char *state_dir)
+{
+	AUTO_FREE char *path = xasprintf("%s/former", state_dir);
 	struct barriers all = {0};
 	int r = read_all(&all);
 
+	f->known.n = f->n_present = 0;
+	if (f->file)
+		save(f);
+	else
+		(void)unlink(path);
 	if (r == 0)
 		r = fib_remove_barriers(all.list, all.n);
 	free(all.list);

@@ -445,6 +445,8 @@ static void on_settled(void *userdata)
 
 	if (f->ruleset)
 		ruleset_follow(f->ruleset);
+	if (!f->config->observe && !f->paused && reconcile_wanted(f->reconcile))
+		former_follow(&f->former, reconcile_have(f->reconcile));
 	f->handler.settled(f->handler.userdata);
 }
 
@@ -519,7 +521,7 @@ int forwarding_flush(struct forwarding *f)
 	if (f->namespaces)
 		namespaces_flush(f->namespaces);
 	r = flush_kernel(f->reconcile, f->ruleset);
-	return r < 0 || f->config->observe ? r : former_flush();
+	return r < 0 || f->config->observe ? r : former_flush(&f->former, f->config->state_dir);
 }
 
 bool forwarding_evict(struct forwarding *f, const struct ip_addr *address)
@@ -616,6 +618,8 @@ int forwarding_init(struct forwarding *f, sd_event *loop, const struct config *c
 		.ramps = ramps_new()};
 	load_drains(f);
 	load_names(f);
+	if (!config->observe)
+		former_open(&f->former, config->state_dir);
 	f->linger_tick = loop_timer(loop, on_linger_tick, f);
 	f->drain_tick = loop_timer(loop, on_drain_tick, f);
 	f->ramp_tick = loop_timer(loop, on_ramp_tick, f);
@@ -684,6 +688,7 @@ void forwarding_done(struct forwarding *f)
 	counters_free(f->counters);
 	desired_free(f->desired);
 	families_done(&f->families);
+	former_done(&f->former);
 	free(f->reserved);
 	kernel_state_free(f->inherited);
 	if (f->names_file && state_file_has_changes(f->names_file)) /* an older release may follow */

@@ -51,3 +51,26 @@ def test_it_stays_unreachable_unless_a_host_may_have_it(node):
     node.stop_vipd()
     node.run([VIPD, "--config=/dev/null", f"--socket={node.socket}", f"--state-dir={node.dir}", "--flush"])
     assert not barriers(node)
+    node.start_vipd(**options)
+    assert not barriers(node)
+
+
+def test_it_stays_unreachable_after_a_reboot(node):
+    options = {"masters": None, "services_dir": node.dir, "drain_timeout": "0s"}
+    node.start_vipd(**options)
+    offer(node, "1.2.3.4:80", "[fd77::4]:80", "1.2.3.5:80", "1.2.3.6:80")
+    offer(node, "1.2.3.5:80", "1.2.3.6:80")
+    wait_until(lambda: barriers(node) == {"1.2.3.4", "fd77::4"}, "two are gone")
+    node.stop_vipd()
+    node.run([VIPD, "--config=/dev/null", f"--socket={node.socket}", f"--state-dir={node.dir}/none", "--flush"])
+    assert not barriers(node)
+
+    # While the host is off, another VIP goes, and the day of an old one ends.
+    (node.dir / "all.conf").write_text("[s]\nvip = 1.2.3.6:80\n")
+    with open(node.dir / "former", "a") as file:
+        file.write("1.2.3.7 1\n")
+    node.start_vipd(**options)
+    wait_until(lambda: barriers(node) == {"1.2.3.4", "fd77::4", "1.2.3.5"}, "the barriers are back")
+    before = node.run("ip route show table all type unreachable").stdout
+    node.restart_vipd(**options)
+    assert node.run("ip route show table all type unreachable").stdout == before
