@@ -76,8 +76,7 @@ static struct ip_addr preferred_source(const struct nlmsghdr *head, size_t n, ui
 	return source;
 }
 
-/* The source address that a packet to `far` would have; AF_UNSPEC if there is no way. */
-static struct ip_addr source_toward(const struct ip_addr *far)
+struct ip_addr node_source_toward(const struct ip_addr *far)
 {
 	const size_t length = ip_addr_len(far->family);
 	struct route_request request = {
@@ -163,6 +162,8 @@ static void read_links(struct node *n, const struct ifaddrs *list)
 	find_link(list, node_main_address(n), n->link);
 	n->mtu = read_mtu(n->link);
 	for (const struct ifaddrs *i = list; i; i = i->ifa_next) {
+		if (strcmp(i->ifa_name, n->link) == 0)
+			n->is_link_down = !(i->ifa_flags & IFF_RUNNING);
 		if (!read_hardware(i, &hardware))
 			continue;
 		*ARRAY_ADD(n->links, n->n_links) = hardware;
@@ -242,7 +243,7 @@ static void find_toward(struct node *n, const struct node_hints *hints)
 		n->toward_source =
 			i >= hints->n_masters && node_is_usable(host) && node_owns(n, host)
 				? *host
-				: source_toward(host);
+				: node_source_toward(host);
 		if (n->toward_source.family)
 			n->toward = *host;
 	}
@@ -252,7 +253,7 @@ static void find_toward(struct node *n, const struct node_hints *hints)
 static struct ip_addr choose(const struct node *n, const struct ip_addr *fixed,
 	const struct ip_addr *far, const struct ip_addr *before, enum node_choice *choice)
 {
-	struct ip_addr a = fixed->family ? *fixed : source_toward(far);
+	struct ip_addr a = fixed->family ? *fixed : node_source_toward(far);
 	enum node_choice now = a.family ? NODE_DEFAULT_ROUTE : NODE_FIRST;
 
 	if (fixed->family) {
@@ -350,6 +351,55 @@ static enum node_choice weaken(enum node_choice choice, bool same_cluster)
 	return choice == NODE_CLUSTER_ROUTE && !same_cluster ? NODE_DEFAULT_ROUTE : choice;
 }
 
+/* Whether the cluster is in the network of this own address. */
+static bool is_beside_cluster(const struct node *n, const struct ip_addr *a)
+{
+	for (size_t i = 0; i < n->n_subnets; i++)
+		if (ip_addr_equal(&n->subnets[i].address, a) &&
+			prefix_covers(&n->subnets[i], &n->toward))
+			return true;
+	return ip_addr_equal(a, &n->toward);
+}
+
+/* Whether the routes lead to `next` only because the home's link is away. Its name alone cannot tell: links get other names. */
+static bool is_detour(
+	const struct node *n, const struct node_hints *hints, const struct node_home *next)
+{
+	const struct node_home *home = &n->home;
+
+	if (!hints->n_toward || !node_main_address(n)->family ||
+		ip_addr_equal(&next->address, &home->address) ||
+		(next->address.family && is_beside_cluster(n, &next->address)))
+		return false;
+	if (node_is_private(&home->address) && node_is_private(&hints->toward[0]) &&
+		!node_is_private(&next->address))
+		return true;
+	return home->toward.family && is_hint(hints, &home->toward) && !next->toward.family &&
+	       strcmp(next->link, home->link) != 0;
+}
+
+/* Either the home follows the chosen address, or the address goes back home. */
+static void keep_home(struct node *n, const struct node_hints *hints, const struct ifaddrs *list)
+{
+	bool six = is_cluster_of_ipv6(n, hints);
+	struct ip_addr *address = six ? &n->address6 : &n->address;
+	enum node_choice *choice = six ? &n->choice6 : &n->choice;
+	struct node_home next = {.address = *address};
+
+	find_link(list, address, next.link);
+	if (*choice == NODE_CLUSTER_ROUTE)
+		next.toward = n->toward.family ? n->toward : n->home.toward;
+	if (*choice == NODE_FIXED) {
+		n->home = (struct node_home){0};
+	} else if (n->home.address.family == (six ? AF_INET6 : AF_INET) &&
+		   is_detour(n, hints, &next)) {
+		*address = n->home.address;
+		*choice = n->home.toward.family ? NODE_CLUSTER_ROUTE : NODE_DEFAULT_ROUTE;
+	} else if (*choice != NODE_FIRST && (hints->n_toward || !n->home.address.family)) {
+		n->home = next;
+	}
+}
+
 static bool are_same(const struct prefix *a, size_t n_a, const struct prefix *b, size_t n_b)
 {
 	return n_a == n_b && (!n_a || memcmp(a, b, n_a * sizeof(*a)) == 0);
@@ -359,7 +409,8 @@ int node_update(struct node *n, const struct node_hints *hints)
 {
 	bool same_cluster = !n->toward.family || is_hint(hints, &n->toward);
 	struct node fresh = {.choice = weaken(n->choice, same_cluster),
-		.choice6 = weaken(n->choice6, same_cluster)};
+		.choice6 = weaken(n->choice6, same_cluster),
+		.home = n->home};
 	struct ifaddrs *list;
 	int r;
 
@@ -369,6 +420,8 @@ int node_update(struct node *n, const struct node_hints *hints)
 	find_toward(&fresh, hints);
 	fresh.address = choose(&fresh, &hints->fixed, &far4, &n->address, &fresh.choice);
 	fresh.address6 = choose(&fresh, &hints->fixed6, &far6, &n->address6, &fresh.choice6);
+	if (hints->is_member)
+		keep_home(&fresh, hints, list);
 	read_links(&fresh, list);
 	if (hints->is_member && fresh.address.family && !hints->fixed6.family &&
 		!is_cluster_of_ipv6(&fresh, hints))
@@ -405,6 +458,20 @@ int node_refresh(struct node *n, const struct node_hints *hints)
 			n->address.family ? ip_addr_format(&n->address, text) : "without IPv4",
 			n->address6.family ? ip_addr_format(&n->address6, text6) : "without IPv6");
 	return r;
+}
+
+char *node_link_trouble(const struct node *n)
+{
+	const struct ip_addr *own = n->home.address.family == AF_INET6 ? &n->address6 : node_main_address(n);
+	char text[IP_ADDR_STRLEN];
+
+	if (node_is_usable(own) && !node_owns(n, own))
+		return xasprintf("no link has this node's address %s", ip_addr_format(own, text));
+	if (n->is_link_down)
+		return xasprintf("this node's link %s is down", n->link);
+	if (node_is_private(&n->toward) && !node_is_private(&n->toward_source))
+		return xasprintf("no private link leads to %s", ip_addr_format(&n->toward, text));
+	return NULL;
 }
 
 bool node_owns(const struct node *n, const struct ip_addr *address)

@@ -20,12 +20,21 @@ enum node_choice {
 	NODE_FIXED,
 };
 
+/* Where the routes have last led a member. It waits for that link rather than take another one, which may be public. */
+struct node_home {
+	struct ip_addr address; /* AF_UNSPEC: none */
+	struct ip_addr toward;  /* a host of the cluster there, unless the default route is there too */
+	char link[IF_NAMESIZE];
+};
+
 struct node {
 	struct ip_addr address, address6; /* preferred sources; AF_UNSPEC if there is none */
 	enum node_choice choice, choice6;
 	/* The first host of the cluster that a route leads to, and that route's source; AF_UNSPEC: none. */
 	struct ip_addr toward, toward_source;
 	char link[IF_NAMESIZE];           /* that has the main address; "": none */
+	bool is_link_down;
+	struct node_home home;
 	struct hardware_address hardware; /* of the main address's link; zeros: it has none */
 	uint16_t
 		mtu; /* for connections to VIPs: configured, or that of the same link; 0: there is none */
@@ -58,6 +67,12 @@ struct node_hints {
 int node_update(struct node *n, const struct node_hints *hints);
 /* The same, and logs changes and errors. */
 int node_refresh(struct node *n, const struct node_hints *hints);
+/* The source address that a packet to `far` would have; AF_UNSPEC if there is no way. */
+struct ip_addr node_source_toward(const struct ip_addr *far);
+/* For a node that reaches no other one: what seems wrong with its link, or NULL. Caller frees. */
+char *node_link_trouble(const struct node *n);
+#define NODE_LINK_FIX \
+	"bring the link to the cluster up, or choose another by vipctl join --interface=NAME"
 /* True if a link is connected to a network that this address is in. */
 bool node_is_connected(const struct node *n, const struct ip_addr *address);
 /* The same, or the node has a /32 in that network, and reaches it by a route. */

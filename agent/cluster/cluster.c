@@ -10,6 +10,7 @@
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 #include "agent/cluster/contacts.h"
+#include "agent/cluster/home_file.h"
 #include "agent/cluster/members_file.h"
 
 /* The members are written again after so many gaps (members_file.h) without a change. */
@@ -43,7 +44,7 @@ struct cluster {
 	struct joining joining;
 	struct contacts contacts;
 	struct members_file *members;
-	struct state_file *identity_file;
+	struct state_file *identity_file, *home_file;
 	nsec_t remembered_at;
 	bool counted;              /* these two are up to date */
 	size_t n_others, n_missed; /* as cluster_count_remembered() says */
@@ -668,8 +669,18 @@ struct join_cause cluster_join_cause(struct cluster *c)
 	struct overlay_snapshot *s = cluster_snapshot(c);
 	struct join_cause cause = joining_cause(c->joining.off, c->off, s ? &s->failures : NULL,
 		(unsigned int)c->config->overlay_port);
+	AUTO_FREE char *trouble = node_link_trouble(c->node);
 
 	overlay_snapshot_free(s);
+	if (trouble && cause.may_be_link && !c->contacts.unresolved) {
+		AUTO_FREE char *other = cause.text;
+
+		/* Some networks do route between public and private addresses. */
+		cause.text = *c->node->link && !c->node->is_link_down
+				     ? xasprintf("%s; " NODE_LINK_FIX ". If the link is right: %s", trouble, other)
+				     : xasprintf("%s; " NODE_LINK_FIX, trouble);
+		return cause;
+	}
 	if (strcmp(cause.name, "unknown") == 0 && c->contacts.unresolved) {
 		free(cause.text);
 		cause = (struct join_cause){
@@ -910,6 +921,7 @@ struct cluster *cluster_new(sd_event *loop, const struct config *config, const s
 	liveness_set_own(c->liveness, node);
 	c->members = members_file_new(path);
 	c->identity_file = state_file_new(&identity_format, identity);
+	c->home_file = home_file_new(config->state_dir);
 	c->tick = loop_timer(loop, on_tick, c);
 	c->retry = loop_timer(loop, on_retry, c);
 	c->remember = loop_timer(loop, on_remember, c);
@@ -931,6 +943,8 @@ static int find_node(const struct cluster *c, struct node *node)
 	size_t n_members;
 	const struct gossip_addr *members = members_file_list(c->members, &n_members);
 	AUTO_FREE struct ip_addr *list = NULL;
+	const struct node_home home = node->home;
+	int r;
 
 	for (size_t i = 0; i < given->n_masters; i++)
 		*ARRAY_ADD(list, hints.n_toward) = given->masters[i];
@@ -943,7 +957,9 @@ static int find_node(const struct cluster *c, struct node *node)
 	hints.toward = list;
 	hints.is_member = true;
 	hints.n_masters = given->n_masters;
-	return node_refresh(node, &hints);
+	r = node_refresh(node, &hints);
+	home_file_update(c->home_file, &home, &node->home);
+	return r;
 }
 
 void cluster_start(struct cluster *c, struct node *node)
@@ -951,6 +967,7 @@ void cluster_start(struct cluster *c, struct node *node)
 	contacts_update(&c->contacts, c->config);
 	node_update(node, &(struct node_hints){0}); /* only for node_owns() */
 	node->address = node->address6 = (struct ip_addr){0};
+	node->home = home_file_read(c->home_file);
 	find_node(c, node);
 	update_peers(c);
 	try_open(c);
@@ -1052,6 +1069,7 @@ struct cluster *cluster_free(struct cluster *c)
 	free(c->off);
 	members_file_free(c->members);
 	state_file_free(c->identity_file);
+	state_file_free(c->home_file);
 	contacts_done(&c->contacts);
 	free(c->agents);
 	free(c);

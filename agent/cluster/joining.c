@@ -90,14 +90,16 @@ struct join_cause joining_cause(enum overlay_off off, const char *off_text,
 	AUTO_FREE char *names = NULL, *where = NULL;
 
 	if (off != OVERLAY_ON)
-		return (struct join_cause){
-			off_causes[off].name, xasprintf("%s%s", off_text, off_causes[off].advice)};
+		return (struct join_cause){off_causes[off].name,
+			xasprintf("%s%s", off_text, off_causes[off].advice),
+			off == OVERLAY_OFF_ERROR};
 	if (failure == FAILURE_NONE)
 		return (struct join_cause){
-			"unknown", xstrdup("no other node has answered; run vipctl doctor")};
+			"unknown", xstrdup("no other node has answered; run vipctl doctor"), true};
 	names = name_addresses(failures, failure);
 	where = failure_causes[failure].names_port ? xasprintf(" on port %u", port) : xstrdup("");
 	return (struct join_cause){failure_causes[failure].name,
 		xasprintf("%s: %s%s; %s", names, failure_causes[failure].what, where,
-			failure_causes[failure].advice)};
+			failure_causes[failure].advice),
+		failure == FAILURE_SILENT || failure == FAILURE_UNREACHABLE};
 }

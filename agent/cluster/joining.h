@@ -43,6 +43,7 @@ const char *join_state_text(enum join_state state);
 struct join_cause {
 	const char *name; /* "no-key" */
 	char *text;       /* what is wrong, and what to do; caller frees */
+	bool may_be_link; /* nothing has answered, so this node's own link may be the cause */
 };
 
 /* The likely cause. `off_text` belongs to `off`; `failures` is NULL if they are not known. */

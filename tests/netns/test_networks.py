@@ -3,6 +3,7 @@
 import json
 import time
 
+import pytest
 from cluster import VIPCTL, Cluster, ip, wait_until
 
 AUTO = {"kernel": "none", "masters": None, "node_address": None, "node_address6": None}
@@ -43,6 +44,54 @@ def test_ipv6_comes_from_the_link_of_ipv4():
         two.run("ip route del ::/0; ip -4 address flush dev pub0")
         two.restart_vipd(**{**options, "contacts": "2001:db8:2::1"})  # no route leads there now
         assert two.status()["node"].items() >= {"address": two.address, "address6": "2001:db8:1::2"}.items()
+
+
+def add_uplink(node, network):
+    node.run("ip -batch -", input="link add up0 type veth peer name up1\nlink set up0 up\nlink set up1 up\n"
+             f"address add {network}.2/24 dev up0\naddress add 2001:db8:1::2/64 dev up0 nodad\n"
+             f"route replace default via {network}.1\nroute replace ::/0 dev up0\n")
+
+
+def uses(node, **wanted):
+    wait_until(lambda: node.status()["node"].items() >= wanted.items(), f"it uses {wanted}", 20)
+
+
+@pytest.mark.parametrize("uplink, is_spare", [("198.51.100", False), ("192.168.7", False), ("198.51.100", True)])
+def test_a_node_waits_for_its_link(uplink, is_spare):
+    """The other link is public, or behind NAT, or gets the default route only when the private one fails."""
+    with Cluster(nodes=1) as cluster:
+        [node] = cluster.nodes
+        add_uplink(node, uplink)
+        if is_spare:
+            node.run("ip route prepend default via 10.0.0.1")
+        options = {**AUTO, "key_file": cluster.new_key(), "contacts": "10.0.0.99"}
+        node.start_vipd(**options)
+        node.run("ip link set eth0 down")
+        node.restart_vipd(**options)
+        uses(node, address=node.address, address6=None)
+        assert "eth0 is down" in finding(node, "link")["text"]
+
+        node.run("ip address flush dev eth0")
+        uses(node, address=node.address, address6=None, link=None)
+        node.restart_vipd(**options)
+        uses(node, address=node.address, address6=None, link=None)
+        assert f"no link has this node's address {node.address}" in finding(node, "link")["text"]
+
+        node.run("ip link set eth0 name lan0 up; ip address add 10.0.0.77/24 dev lan0")
+        uses(node, address="10.0.0.77", link="lan0")
+        node.restart_vipd(**{**options, "contacts": "203.0.113.9"})
+        uses(node, address=f"{uplink}.2")
+
+
+def test_a_missing_link_is_not_taken_for_a_closed_port():
+    with Cluster(nodes=1) as cluster:
+        [node] = cluster.nodes
+        add_uplink(node, "198.51.100")
+        node.run("ip address flush dev eth0")
+        node.start_vipd(**AUTO, key_file=cluster.new_key(), contacts="10.0.0.99")
+        wait_until(lambda: node.status()["overlay"]["join"]["state"] == "not-joined", "it has tried", 20)
+        assert node.status()["overlay"]["join"]["text"].startswith("no private link leads to 10.0.0.99")
+        assert finding(node, "peers")["fix"].startswith("bring the link to the cluster up")
 
 
 def test_a_vip_does_not_take_the_neighbour_of_a_host_with_one_address():

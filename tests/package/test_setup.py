@@ -176,6 +176,23 @@ def test_the_link_and_the_range_of_a_new_cluster(hosts):
         second.run("ip route del 10.70.0.0/16")
 
 
+def test_a_cluster_moves_to_the_private_link_and_stays_there(hosts):
+    first, second, _ = hosts
+    for i, host in (1, first), (2, second):
+        host.run(f"ip address add 198.51.100.{i}/24 dev eth0")
+    try:
+        token = init(first, "--set node_address=198.51.100.1")
+        assert "198.51.100.2 is public" in says(second, f"join {token}")
+        says(first, "join --interface=eth0")
+        wait_until(lambda: "10.0.0.11" in second.run("vipctl members").stdout, "it knows the new address", PATIENCE)
+        assert "10.0.0.12 is a member" in says(second, "join --interface=eth0")
+        assert "\ncontacts = 10.0.0.11\n" in second.path("/etc/vipd/vipd.conf").read_text()
+        assert says(second, f"join {token} --interface=eth0").startswith("Nothing to change.")
+    finally:
+        for host in first, second:
+            host.run("ip address flush dev eth0 to 198.51.100.0/24")
+
+
 def test_a_rebuilt_first_host_is_brought_back(hosts):
     first, second, _ = hosts
     says(second, f"join {init(first)}")

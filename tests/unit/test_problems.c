@@ -169,6 +169,8 @@ static void test_this_node(void **state)
 	report(2, GOSSIP_STATUS_DOWN); /* which it cannot judge */
 	(void)liveness_self(w.liveness, GOSSIP_SELF_MINORITY);
 	expect("cut-off", "only a minority", "blocks UDP");
+	w.daemon.node.is_link_down = true;
+	expect("cut-off", "only a minority", "bring the link");
 }
 
 static void test_nodes_are_down(void **state)

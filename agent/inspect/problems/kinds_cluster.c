@@ -66,11 +66,14 @@ static void find_insecure(const struct daemon *d, struct problems *to)
 static void find_cut_off(const struct daemon *d, struct problems *to)
 {
 	enum gossip_self self = liveness_get_self(cluster_liveness(d->cluster));
+	struct problem *p;
 
-	if (self != GOSSIP_SELF_WELL)
-		problem_add(to, NULL, "this node reaches %s, so failure detection is off",
-			self == GOSSIP_SELF_MINORITY ? "only a minority of the nodes"
-						     : "no other node");
+	if (self == GOSSIP_SELF_WELL)
+		return;
+	p = problem_add(to, NULL, "this node reaches %s, so failure detection is off",
+		self == GOSSIP_SELF_MINORITY ? "only a minority of the nodes" : "no other node");
+	if (d->node.is_link_down || (node_is_usable(node_main_address(&d->node)) && !*d->node.link))
+		p->fix = NODE_LINK_FIX;
 }
 
 static void find_same_id(const struct daemon *d, struct problems *to)

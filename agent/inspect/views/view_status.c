@@ -157,10 +157,12 @@ void view_tasks(
 static json_object *node_view(const struct daemon *d)
 {
 	json_object *o = json_object_new_object();
+	AUTO_FREE char *trouble = node_link_trouble(&d->node);
 
 	put_address(o, "address", &d->node.address);
 	put_address(o, "address6", &d->node.address6);
 	put_string(o, "link", *d->node.link ? d->node.link : NULL);
+	put_string(o, "link_trouble", trouble);
 	put_int(o, "mtu", d->node.mtu);
 	put_address(o, "toward", &d->node.toward);
 	put_address(o, "toward_source", &d->node.toward_source);

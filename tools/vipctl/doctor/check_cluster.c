@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/base/node.h"
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/doctor/facts.h"
 #include "tools/vipctl/doctor/listed.h"
@@ -226,11 +227,14 @@ static char *opening(unsigned int port)
 		port, port, port);
 }
 
-static void add_blocked(
-	const struct names *list, unsigned int port, bool are_down, struct findings *out)
+static void add_blocked(const struct facts *f, const struct names *list, unsigned int port,
+	bool are_down, struct findings *out)
 {
+	const char *first = facts_link_trouble(f) ? NODE_LINK_FIX ". If the link is right: "
+			    : are_down            ? "ping it; if it answers: "
+						  : "";
 	char *open = opening(port);
-	AUTO_FREE char *fix = xasprintf("%s%s%s", are_down ? "ping it; if it answers: " : "", open,
+	AUTO_FREE char *fix = xasprintf("%s%s%s", first, open,
 		are_down ? "" : ". If the host is gone for good, remove it from `contacts`");
 	AUTO_FREE char *evidence =
 		xasprintf("no answer to a TCP connection on port %u within a second", port);
@@ -283,9 +287,9 @@ static void judge_peers(const struct facts *f, unsigned int port, struct finding
 	for (int i = 0; i < _FATE_N; i++)
 		names_end(&fates[i]);
 	if (fates[FATE_BLOCKED].n)
-		add_blocked(&fates[FATE_BLOCKED], port, false, out);
+		add_blocked(f, &fates[FATE_BLOCKED], port, false, out);
 	if (fates[FATE_DOWN].n)
-		add_blocked(&fates[FATE_DOWN], port, true, out);
+		add_blocked(f, &fates[FATE_DOWN], port, true, out);
 	if (fates[FATE_WITHOUT_VIPD].n)
 		add_without_vipd(&fates[FATE_WITHOUT_VIPD], out);
 	if (fates[FATE_STRANGER].n)

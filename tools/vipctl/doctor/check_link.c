@@ -32,13 +32,27 @@ static const char *find_beyond_nat(const struct facts *f)
 	return found;
 }
 
+const char *facts_link_trouble(const struct facts *f)
+{
+	bool is_cut_off = f->n_peers > 0;
+
+	for (size_t i = 0; i < f->n_peers; i++)
+		is_cut_off &= f->peers[i].dial != DIAL_OPEN && f->peers[i].dial != DIAL_REFUSED;
+	if (!is_cut_off && get_text(get(f->status, "node"), "link", NULL))
+		return NULL;
+	return get_text(get(f->status, "node"), "link_trouble", NULL);
+}
+
 void check_link(const struct facts *f, struct findings *out)
 {
 	json_object *node = get(f->status, "node");
 	const char *address = get_text(node, "address", get_text(node, "address6", NULL));
 	const char *link = get_text(node, "link", NULL), *beyond = find_beyond_nat(f);
+	const char *trouble = facts_link_trouble(f);
 
-	if (!address || !link)
+	if (trouble)
+		findings_add(out, SEVERITY_WARNING, NULL, NODE_LINK_FIX, "%s", trouble);
+	if (trouble || !address || !link)
 		return;
 	if (is_public(address))
 		findings_add(out, SEVERITY_NOTE, "connections to backends cross it unencrypted",

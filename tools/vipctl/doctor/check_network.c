@@ -108,7 +108,7 @@ static void judge_network(const struct facts *f, struct findings *out)
 		get_text(node, source && strchr(source, ':') ? "address6" : "address", NULL);
 	size_t n_usable = 0;
 
-	if (!used || !get_bool(overlay, "on") || get_int(overlay, "up"))
+	if (!used || !get_bool(overlay, "on") || get_int(overlay, "up") || facts_link_trouble(f))
 		return;
 	for (size_t i = 0; i < f->n_addresses; i++)
 		n_usable += f->addresses[i].family == AF_INET && node_is_usable(&f->addresses[i]);

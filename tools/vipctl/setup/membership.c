@@ -19,7 +19,7 @@
  * command that was cut short that there is more to move. */
 static const char *const cluster_files[] = {"documents", "acme", "known-services",
 	"known-services.changes", "table", "names", "names.changes", "owners", "term",
-	"maintenance", "drains", "node", FIRST_HOST, "members"};
+	"maintenance", "drains", "node", "link", FIRST_HOST, "members"};
 
 void membership_read(struct membership *m, const struct config *config)
 {

@@ -37,6 +37,16 @@ const char *network_address_of(const char *link, struct ip_addr *ret)
 	return ret->family ? NULL : "this link has no address that other hosts can use";
 }
 
+bool network_is_elsewhere(const struct ip_addr *own, const struct ip_addr *host)
+{
+	struct ip_addr source;
+
+	if (host->family != own->family)
+		return false;
+	source = node_source_toward(host);
+	return !ip_addr_equal(&source, own) || (node_is_private(own) && !node_is_private(host));
+}
+
 static struct prefix range_at(size_t i)
 {
 	return (struct prefix){{AF_INET, {ranges[i][0], ranges[i][1]}}, RANGE_BITS};

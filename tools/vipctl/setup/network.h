@@ -6,5 +6,8 @@
 /* The link's first address that other hosts can use, of IPv4 if it has one. NULL, or what is wrong. */
 const char *network_address_of(const char *link, struct ip_addr *ret);
 
+/* Whether a node with the address `own` has to leave its network to reach `host`. False for another family. */
+bool network_is_elsewhere(const struct ip_addr *own, const struct ip_addr *host);
+
 /* A private /12 that none of this host's routes touches, as "MIN-MAX"; NULL: there is none. Caller frees. */
 char *network_free_range(void);

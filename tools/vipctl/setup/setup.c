@@ -120,8 +120,8 @@ static bool contact_answers(const struct setup *s)
 		if (peers[i].dial == DIAL_OPEN)
 			return true;
 	return setup_refuse(s,
-		"%s: no answer on port %u, so this host stays in its cluster. Open the port for "
-		"TCP and UDP, or get a new token",
+		"%s: no answer on port %u, so this host stays in its cluster. Bring up the link "
+		"that leads there, open the port for TCP and UDP, or get a new token",
 		s->token.contacts, port);
 }
 
@@ -285,6 +285,62 @@ static bool take_pair(struct setup *s, const char *pair)
 		str_or(near.best, "KEY"));
 }
 
+static void append(char **list, const char *item)
+{
+	AUTO_FREE char *before = *list;
+
+	*list = xasprintf("%s%s%s", str_or(before, ""), before ? "," : "", item);
+}
+
+/* Some other members in the network of `own`; NULL: none. Caller frees. */
+static char *find_members_beside(const struct setup *s, const struct ip_addr *own)
+{
+	json_object *nodes = NULL;
+	char *list = NULL;
+
+	if (!s->leaves)
+		(void)client_try(s->socket, "GET", "/v1/nodes", &nodes);
+	for (size_t i = 0, n = 0; i < get_length(nodes) && n < TOKEN_CONTACTS; i++) {
+		json_object *node = json_object_array_get_idx(nodes, i);
+		const char *text = get_text(node, "address", "");
+		struct ip_addr a;
+
+		if (get_bool(node, "self") || get_bool(node, "replaced") ||
+			get_int(node, "port") != (int64_t)s->settings.config->overlay_port ||
+			ip_addr_parse(text, &a) < 0 || network_is_elsewhere(own, &a))
+			continue;
+		append(&list, text);
+		n++;
+	}
+	json_object_put(nodes);
+	return list;
+}
+
+/* Contacts in another network give way to hosts in that of `own`. While there is none, they are the only way to the cluster. */
+static bool move_contacts(struct setup *s, const struct ip_addr *own)
+{
+	const struct contact_list *contacts = &s->settings.config->contacts;
+	AUTO_FREE char *old = config_get(s->settings.config, "contacts"), *kept = NULL;
+	AUTO_FREE char *members = NULL;
+	char *rest = old;
+	bool drops = false, has_other = false;
+
+	for (size_t i = 0; i < contacts->n && rest; i++) {
+		const struct ip_addr *a = &contacts->list[i].at.address;
+		const char *word = strsep(&rest, ",");
+
+		if (network_is_elsewhere(own, a)) {
+			drops = true;
+		} else {
+			append(&kept, word + strspn(word, " "));
+			has_other |= !ip_addr_equal(a, own);
+		}
+	}
+	if (drops && !has_other && (members = find_members_beside(s, own)))
+		append(&kept, members);
+	return !drops || !(has_other || members) || settings_set(&s->settings, "contacts", kept);
+}
+
 static bool take_interface(struct setup *s, const char *link)
 {
 	char text[IP_ADDR_STRLEN];
@@ -296,7 +352,8 @@ static bool take_interface(struct setup *s, const char *link)
 			s, "--interface=%s: %s; `ip -brief address` lists all", link, error);
 	ip_addr_format(&a, text);
 	return settings_set(&s->settings, "node_address", a.family == AF_INET ? text : "auto") &&
-	       settings_set(&s->settings, "node_address6", a.family == AF_INET ? "auto" : text);
+	       settings_set(&s->settings, "node_address6", a.family == AF_INET ? "auto" : text) &&
+	       move_contacts(s, &a);
 }
 
 /* The default range is that of dcos-l4lb, and public. Names that are in use keep their addresses. */
