@@ -159,6 +159,12 @@ def test_a_mistake_names_no_line(host):
 
 
 @pytest.mark.overlay(nodes=1)
+def test_a_password_in_a_command_gets_a_warning(host):
+    assert "curl -K" in host.vipctl("offer", "web:80", "--check=/usr/bin/curl -fsS -u al:s3cret localhost")
+    assert not host.vipctl("offer", "web:80", "--check=/usr/bin/curl -fsS -K /etc/vipd/web localhost")
+
+
+@pytest.mark.overlay(nodes=1)
 def test_a_check_needs_its_program(host):
     for program in "/usr/bin/pqsl", "/usr/bin", str(host.config):
         check = f"--check={program} -c x | grep -qx f"
@@ -191,3 +197,50 @@ def test_only_root_may_change_the_program_of_a_check(host, services):
     script.chmod(0o757)
     wait_until(lambda: "check-writable" in [p["id"] for p in host.node.get("/v1/status")["problems"]["list"]],
                "it is a problem")
+
+
+GUARDED = """
+import http.server
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        known = self.headers["Authorization"] in ("Basic YWw6czNjcmV0", "Bearer s3cret")
+        self.send_response(200 if known and self.path == "/health" else 401)
+        self.end_headers()
+http.server.HTTPServer(("", 8008), Handler).serve_forever()
+"""
+
+
+@pytest.mark.overlay(nodes=2)
+def test_an_http_check_has_a_password_that_nobody_sees(overlay, services):
+    node, other = overlay.nodes
+    login = node.dir / "login"
+    login.touch(0o600)
+    checks = ["http://al:s3cret@localhost/", "http://al:s3cret/x@localhost/", "http://s3cret@web/", "http:/ al:s3cret",
+              "curl -u al:s3cret localhost", "http://far.example/?key=s3cret", "htp://al:s3cret@localhost/",
+              "PASSWORD=s3cret /bin/true"]
+    services.write(node, "".join(f"[s{i}]\nvip = s{i}:80\ncheck = {c}\n" for i, c in enumerate(checks)), "wrong")
+    services.write(node, f"[open]\nvip = open:80\ncheck = http:/ {login}\n", "open")
+    (node.dir / "services" / "open.conf").chmod(0o666)
+    server = Process("web", [sys.executable, "-c", GUARDED], node.dir / "web.log", node.netns)
+    try:
+        services.start()
+        for name, text, lines, said in (
+                ("a", "password = s3cret", "port = 8008\ncheck = http:/health", "401"),
+                ("b", "s3cret", "port = 8008\ncheck = http:/health", "write key = value"),
+                ("c", "user = al\npassword = s3cret", "port = 8008\ncheck = http:/health", None),
+                ("d", "token = s3cret", "check = http://localhost:8008/health", None)):
+            login.write_text(text)
+            services.write(node, f"[{name}]\nvip = {name}:8080\n{lines}  {login}\n")
+            if said:
+                wait_until(lambda: said in node.log.read_text(), f"the check fails with {said}")
+            else:
+                services.wait([node], f"{name}.vip.internal:8080")
+        assert "a check with a password may only be in a file" in node.log.read_text()
+        login.chmod(0o644)
+        wait_until(lambda: "chmod 600" in node.log.read_text(), "a readable file is refused", 20)
+    finally:
+        server.stop()
+    for n in node, other:
+        views = [json.dumps(n.get(f"/v1/{view}")) for view in ("status", "table", "doctor")]
+        files = [f.read_text(errors="replace") for f in (n.log, n.dir / "own-services") if f.exists()]
+        assert not [text for text in views + files if "s3cret" in text or "YWw6czNjcmV0" in text]

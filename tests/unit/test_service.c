@@ -268,7 +268,7 @@ static void test_what_is_ambiguous_is_told(void **state)
 	check_line("check = tcp://10.0.0.7:8008", NULL, "another host");
 	check_line("check = tcp:db:8008", NULL, "another host");
 	check_line("check = http://10.0.0.7:8008/", NULL, "another host");
-	check_line("check = http://localhost:8008@10.0.0.7:8008/", NULL, "another host");
+	check_line("check = http://localhost:8008@10.0.0.7:8008/", NULL, "a file, with user and password");
 	check_line("check = http://10.0.0.5:8008/\naddress = 10.0.0.7", NULL, "another host");
 	check_line("check = http://[fd00::5]:8008/\naddress = 10.0.0.7", NULL, "another host");
 	check_line("check = http://db.example.com:8080/", NULL, "another host");

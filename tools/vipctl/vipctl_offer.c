@@ -5,6 +5,7 @@
  */
 #include <ctype.h>
 #include <errno.h>
+#include <fnmatch.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -282,6 +283,18 @@ static int keep(const struct options *o, const struct service_options *s, const 
 		o, &(struct kept_offer){e.path, vip, &e.service, e.settings.address, changed});
 }
 
+/* The ways to give curl or wget a login. */
+static bool shows_login(const char *check)
+{
+	static const char *const patterns[] = {"/*curl* -u*", "/*curl* --user *", "/*-password[ =]*",
+		"/*[Aa]uthorization:*", "/*://*:*@*"};
+
+	for (size_t i = 0; check && i < ARRAY_SIZE(patterns); i++)
+		if (fnmatch(patterns[i], check, 0) == 0)
+			return true;
+	return false;
+}
+
 int run_offer(const struct options *o, int argc, char **argv)
 {
 	struct service_options s;
@@ -299,6 +312,10 @@ int run_offer(const struct options *o, int argc, char **argv)
 		fprintf(stderr, "vipctl: --check %s; " COMMAND_RISK_FIX "\n", risk);
 		return 2;
 	}
+	if (shows_login(s.check))
+		fputs("vipctl: warning: --check: all users of this host can read a command's "
+		      "arguments. Put the password into a file: --check='http:/PATH FILE', or curl -K FILE\n",
+			stderr);
 	problem = command_problem(s.check);
 	if (problem) /* a unit must not fail for it */
 		fprintf(stderr, "vipctl: %s--check: %s\n", s.keep ? "" : "warning: ", problem);

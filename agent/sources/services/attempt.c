@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * A command runs as a child of vipd: as root, but with the capabilities and in the sandbox of vipd's unit, and in its
+ * A command runs as a child of vipd: as root, but without capabilities, in the sandbox of vipd's unit, and in its
  * cgroup, so it ends with vipd at the latest. It must not be spared when memory is short, as vipd is.
  */
 #include "agent/sources/services/attempt.h"
@@ -41,6 +41,7 @@ struct attempt {
 	struct attempt_target target;
 	size_t n_tried;           /* of its addresses */
 	char *path;               /* of HTTP; NULL: a handshake is enough */
+	char *login;              /* a header of HTTP; NULL: none */
 	char answer[PROBLEM_MAX]; /* the beginning of it */
 	size_t n_answer;
 	bool answered; /* `answer` has all that counts */
@@ -60,6 +61,7 @@ struct attempt *attempt_cancel(struct attempt *a)
 	cleanup_close(&a->fd);
 	process_free(a->process);
 	free(a->path);
+	free(a->login);
 	free(a);
 	return NULL;
 }
@@ -165,9 +167,10 @@ static int send_request(const struct attempt *a)
 {
 	char host[ENDPOINT_STRLEN];
 	AUTO_FREE char *request = xasprintf(
-		"GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: vipd\r\nConnection: close\r\n\r\n",
+		"GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: vipd\r\nConnection: close\r\n%s\r\n",
 		a->path,
-		endpoint_format(&a->target.addresses[a->n_tried - 1], a->target.port, host));
+		endpoint_format(&a->target.addresses[a->n_tried - 1], a->target.port, host),
+		str_or(a->login, ""));
 
 	return send(a->fd, request, strlen(request), MSG_NOSIGNAL) < 0 ? errno : 0;
 }
@@ -237,6 +240,22 @@ static int connect_next(struct attempt *a, int r)
 		r = open_connection(a, sd_event_source_get_event(a->timer),
 			&a->target.addresses[a->n_tried++], a->target.port);
 	return r;
+}
+
+static int ask_port(struct attempt *a, const char *check)
+{
+	const char *space = strchr(check, ' ');
+	AUTO_FREE char *problem = space ? database_input_http_login(space + 1, &a->login) : NULL;
+
+	if (problem) {
+		a->failed = first_line(problem, a->answer);
+		timer_at(a->timer, 0);
+		return 0;
+	}
+	if (strncmp(check, "http:", 5) == 0)
+		a->path = xstrndup(check + 5, strcspn(check + 5, " "));
+	timer_at(a->timer, now_ns() + ATTEMPT_LIMIT);
+	return connect_next(a, -EDESTADDRREQ);
 }
 
 /* ---- commands ---- */
@@ -336,10 +355,7 @@ struct attempt *attempt_start(sd_event *loop, const char *check,
 	} else if (*check == '/') {
 		r = run(a, loop, check); /* which has its own time limit */
 	} else {
-		if (strncmp(check, "http:", 5) == 0)
-			a->path = xstrdup(check + 5);
-		timer_at(a->timer, now_ns() + ATTEMPT_LIMIT);
-		r = connect_next(a, -EDESTADDRREQ);
+		r = ask_port(a, check);
 	}
 	if (r < 0)
 		fail(a, -r);

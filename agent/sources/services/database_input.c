@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <sodium.h>
 #include <strings.h>
 #include <sys/stat.h>
 
@@ -103,6 +104,33 @@ static char *take_file(
 		return xasprintf("only root may read the check's file: chmod 600 %s", path);
 	text = text_read(fd, FILE_MAX, &error);
 	return text ? take_text(in, d, path, text) : xasprintf("%s: %s", path, error);
+}
+
+static char *basic_header(const char *user, const char *password)
+{
+	AUTO_FREE char *login = xasprintf("%s:%s", user, password);
+	size_t size = sodium_base64_encoded_len(strlen(login), sodium_base64_VARIANT_ORIGINAL);
+	AUTO_FREE char *encoded = xcalloc(size, 1);
+
+	sodium_bin2base64(encoded, size, (const uint8_t *)login, strlen(login),
+		sodium_base64_VARIANT_ORIGINAL);
+	return xasprintf("Authorization: Basic %s\r\n", encoded);
+}
+
+char *database_input_http_login(const char *path, char **ret_header)
+{
+	static const struct database http = {"http", " user password token "};
+	CLEANUP(database_input_done) struct database_input in = {0};
+	char *problem = take_file(&in, &http, path, true);
+	const char *password = get(&in, "set_password"), *token = get(&in, "set_token");
+
+	if (problem)
+		return problem;
+	if (!password == !token)
+		return xasprintf("write either a password or a token into %s", path);
+	*ret_header = token ? xasprintf("Authorization: Bearer %s\r\n", token)
+			    : basic_header(str_or(get(&in, "set_user"), "vipd"), password);
+	return NULL;
 }
 
 /* ---- where the server is ---- */

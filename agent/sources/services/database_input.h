@@ -18,3 +18,6 @@ struct database_input {
 char *database_input_make(
 	struct database_input *ret, const char *check, const struct attempt_target *target);
 void database_input_done(struct database_input *in);
+
+/* The file of a check by HTTP has the same form. *ret_header is its line for the request, with the line's end. Returns as above. */
+char *database_input_http_login(const char *path, char **ret_header);

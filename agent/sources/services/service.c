@@ -264,18 +264,26 @@ __attribute__((format(printf, 3, 4))) static void complain(
 	r->broken = true;
 }
 
+/* Mistakes go to the log and to other nodes. So they quote a check only up to where a password could begin. Caller frees. */
+static char *quote_check(const char *check)
+{
+	size_t n = strcspn(check, strchr(check, '@') ? " \t?=:@" : " \t?=");
+
+	return xasprintf("%.*s%s", (int)n, check, check[n] ? "..." : "");
+}
+
 /* A URL can only be judged when the section's port is known. */
 static void resolve_check_url(struct reader *r)
 {
-	AUTO_FREE char *url = STEAL(r->o.check);
+	AUTO_FREE char *url = STEAL(r->o.check), *quoted = quote_check(url);
 	const char *why = NULL;
 
 	r->o.check = spelling_check_url(url, &r->o, r->to, &r->o.check_port, &why);
 	if (!r->o.check)
-		complain(r, r->check_line, "check: \"%.80s\": %s", url, why);
+		complain(r, r->check_line, "check: \"%.80s\": %s", quoted, why);
 	else if (why && r->file->remarks)
 		fprintf(r->file->remarks, "%s:%u: check: \"%.80s\": %s\n", r->file->path,
-			r->check_line, url, why);
+			r->check_line, quoted, why);
 }
 
 /* What the lines of a section mean together. */
@@ -419,6 +427,9 @@ static void set_protocol(struct reader *r, const char *value)
 		complain(r, r->line, "protocol: \"%.80s\" is neither tcp nor udp", value);
 }
 
+#define NOT_TRUSTED \
+	"check: %s may only be in a file and a directory that belong to root and that nobody else can write"
+
 static void set_database_check(struct reader *r, const char *value)
 {
 	r->o.check = database_check(value);
@@ -428,11 +439,30 @@ static void set_database_check(struct reader *r, const char *value)
 			(int)strcspn(value, " \t"), value);
 }
 
+/* "http:/PATH" or a URL, and perhaps a file. */
+static void set_http_check(struct reader *r, const char *value)
+{
+	const char *url = strchrnul(value, ':');
+	size_t n = strcspn(url, " \t");
+	const char *file = url + n + strspn(url + n, " \t");
+	bool has_login = strncmp(url, "://", 3) == 0 && url[3 + strcspn(url + 3, "@/? ")] == '@';
+
+	if (has_login || (*file && *file != '/'))
+		complain(r, r->line,
+			"check: write http:/PATH; only the full path of a file, with user and "
+			"password, may follow");
+	else if (*file && !r->file->trusted)
+		complain(r, r->line, NOT_TRUSTED, "a check with a password");
+	else
+		r->o.check = xasprintf("http%.*s%s%s", (int)n, url, *file ? " " : "", file);
+}
+
 static void set_check(struct reader *r, const char *value)
 {
-	bool http = strncasecmp(value, "http:/", 6) == 0 && !strpbrk(value, " \t");
+	bool http = strncasecmp(value, "http:/", 6) == 0;
 	bool tcp = strcasecmp(value, "tcp") == 0 || strncasecmp(value, "tcp:", 4) == 0;
 	bool database = database_is_named(value);
+	AUTO_FREE char *quoted = quote_check(value);
 
 	if (strlen(value) > SERVICE_CHECK_MAX)
 		complain(r, r->line, "check: longer than %d bytes", SERVICE_CHECK_MAX);
@@ -444,18 +474,18 @@ static void set_check(struct reader *r, const char *value)
 			"check: \"%.80s\" is neither tcp nor http:/PATH nor the path of a command; "
 			"write a program with its full path, which \"which NAME\" shows, or "
 			"one of " DATABASE_NAMES,
-			value);
+			quoted);
 	else if ((*value == '/' || database) && !r->file->trusted)
-		complain(r, r->line,
-			"check: %s may only be in a file and a directory that belong to "
-			"root and that nobody else can write",
+		complain(r, r->line, NOT_TRUSTED,
 			database ? "the check of a database" : "a command");
 	else if (database)
 		set_database_check(r, value);
 	else if (*value == '/')
 		r->o.check = xstrdup(value);
+	else if (http)
+		set_http_check(r, value);
 	else
-		r->o.check = xasprintf("%s%s", http ? "http" : "tcp", strchrnul(value, ':'));
+		r->o.check = xasprintf("tcp%s", strchrnul(value, ':'));
 	r->check_line = r->line;
 	r->o.state = OFFERED_UNTRIED;
 }

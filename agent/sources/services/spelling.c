@@ -105,7 +105,7 @@ char *spelling_check_url(const char *url, const struct offered *service,
 	bool http = *url == 'h';
 	const char *rest = strchr(url, ':') + 1;
 	const char *start = rest + (strncmp(rest, "//", 2) == 0 ? 2 : 0);
-	const char *path = start + strcspn(start, "/?"), *why = NULL;
+	const char *path = start + strcspn(start, http ? "/? " : "/?"), *why = NULL;
 	AUTO_FREE char *authority = xstrndup(start, (size_t)(path - start));
 	struct check_port at = {.number = http ? HTTP_PORT : 0};
 	bool known;
