@@ -176,7 +176,7 @@ def test_the_others_keep_a_drain_until_its_node_has_stored_it(overlay, disks):
 
 def test_every_damaged_file_is_set_aside(disks):
     disk = disks[0]
-    names = "documents maintenance node members term owners table drains own-services known-services names".split()
+    names = "documents maintenance node members term owners table drains own-services known-services names link".split()
     damages = {1: b"", 2: b"\0" * 4096, 3: b"vipd \xff\n"}
     for number, damage in damages.items():
         for name in names:
