@@ -13,6 +13,7 @@
 
 #include "agent/base/util.h"
 
+#define BLOCK_SMALL ((size_t)128)
 #define BLOCK_MIN ((size_t)4096)
 #define BLOCK_MAX ((size_t)256 * 1024)
 
@@ -32,6 +33,14 @@ struct arena *arena_new(void)
 	struct arena *a = xcalloc(1, sizeof *a);
 
 	a->block_size = BLOCK_MIN;
+	return a;
+}
+
+struct arena *arena_new_small(void)
+{
+	struct arena *a = arena_new();
+
+	a->block_size = BLOCK_SMALL;
 	return a;
 }
 
@@ -95,7 +104,7 @@ static void *take(struct arena *a, size_t n)
 	return p;
 }
 
-void *arena_alloc(struct arena *a, size_t n)
+void *arena_reserve(struct arena *a, size_t n)
 {
 	const size_t align = _Alignof(max_align_t);
 	struct block *b = a->blocks;
@@ -104,12 +113,17 @@ void *arena_alloc(struct arena *a, size_t n)
 		size_t pad = -b->used & (align - 1);
 		b->used = b->size - b->used < pad ? b->size : b->used + pad;
 	}
-	return memset(take(a, n), 0, n);
+	return take(a, n);
+}
+
+void *arena_alloc(struct arena *a, size_t n)
+{
+	return memset(arena_reserve(a, n), 0, n);
 }
 
 void *arena_copy(struct arena *a, const void *bytes, size_t n)
 {
-	void *copy = arena_alloc(a, n);
+	void *copy = arena_reserve(a, n);
 
 	return n ? memcpy(copy, bytes, n) : copy;
 }

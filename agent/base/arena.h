@@ -6,9 +6,13 @@
 struct arena;
 
 struct arena *arena_new(void);
+/* For a few bytes, where there are thousands of arenas. */
+struct arena *arena_new_small(void);
 struct arena *arena_free(struct arena *a); /* takes NULL; returns NULL */
 /* n zeroed bytes, aligned for any type. */
 void *arena_alloc(struct arena *a, size_t n);
+/* The same, but not zeroed. */
+void *arena_reserve(struct arena *a, size_t n);
 void *arena_copy(struct arena *a, const void *bytes, size_t n);
 char *arena_strndup(struct arena *a, const char *s, size_t n);
 char *arena_strdup(struct arena *a, const char *s);

@@ -67,6 +67,20 @@ const void *array_next_unpaired(struct array_pair *p, int (*cmp)(const void *a, 
 	return NULL;
 }
 
+size_t array_sort_unique(void *list, size_t n, size_t size, int (*cmp)(const void *a, const void *b))
+{
+	char *bytes = list;
+	size_t n_kept = 1;
+
+	if (n < 2)
+		return n;
+	qsort(list, n, size, cmp);
+	for (size_t i = 1; i < n; i++)
+		if (cmp(bytes + (n_kept - 1) * size, bytes + i * size) != 0)
+			memmove(bytes + n_kept++ * size, bytes + i * size, size);
+	return n_kept;
+}
+
 int array_cmp_address(const void *a, const void *b)
 {
 	return ip_addr_cmp(a, b);

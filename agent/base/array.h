@@ -42,6 +42,9 @@ struct array_pair {
 /* The next element that only one of them has; NULL: none. Fast where they have the same bytes. */
 const void *array_next_unpaired(struct array_pair *p, int (*cmp)(const void *a, const void *b));
 
+/* As qsort(), but it keeps one of equal elements, and the list may be NULL if it is empty. Returns how many are left. */
+size_t array_sort_unique(void *list, size_t n, size_t size, int (*cmp)(const void *a, const void *b));
+
 /* For qsort() and the functions above: elements that are, or begin with, a struct ip_addr or a struct service_key. */
 int array_cmp_address(const void *a, const void *b);
 int array_cmp_service(const void *a, const void *b);

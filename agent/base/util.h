@@ -49,6 +49,12 @@ static inline const char *str_or(const char *s, const char *fallback)
 	return s ? s : fallback;
 }
 
+/* Both may be NULL. */
+static inline bool str_equal(const char *a, const char *b)
+{
+	return a == b || (a && b && strcmp(a, b) == 0);
+}
+
 static inline bool str_ends_with(const char *s, const char *end)
 {
 	size_t n = strlen(s), n_end = strlen(end);

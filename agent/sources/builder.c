@@ -11,8 +11,6 @@
 
 #include "agent/base/loop.h"
 #include "agent/base/queue.h"
-#include "agent/table/merge.h"
-#include "agent/table/owners.h"
 
 struct job {
 	bool is_last; /* ends the thread */
@@ -28,10 +26,10 @@ struct builder {
 	struct builder_handler handler;
 	size_t n_sources;
 	struct source *sources[BUILDER_SOURCES_MAX];
-	nsec_t since;           /* of the first change that is in no job yet; 0: there is none */
-	bool busy;              /* the thread has a job */
-	bool begun;             /* a table was handed on */
-	struct vip_table *last; /* the thread's: a reference to the table that it made last */
+	nsec_t since;            /* of the first change that is in no job yet; 0: there is none */
+	bool busy;               /* the thread has a job */
+	bool begun;              /* a table was handed on */
+	struct catalog *catalog; /* the thread's */
 	struct queue *jobs, *results;
 	sd_event_source *begin, *io;
 	bool has_thread;
@@ -53,22 +51,21 @@ static void job_free(void *item)
 
 /* --- in the thread ---------------------------------------------------------- */
 
-static void build(struct job *job, const struct vip_table_options *options)
+static void build(struct builder *b, struct job *job)
 {
 	uint64_t now;
-	struct owners_basis *basis = options->basis(options->basis_userdata, &now);
+	struct owners_basis *basis = b->options.basis(b->options.basis_userdata, &now);
 	struct vip_table *tasks = NULL;
-	struct offers *offers;
 
-	for (size_t i = 0; i < job->n && !tasks; i++)
-		tasks = STEAL(job->contents[i].table);
-	if (tasks)
-		basis = owners_basis_with(basis, tasks);
-	offers = offers_new(basis, now);
-	for (size_t i = 0; i < job->n; i++)
-		if (job->contents[i].offers)
-			job->contents[i].add(job->contents[i].offers, offers);
-	job->table = vip_table_merge(tasks, offers, options);
+	for (size_t i = 0; i < job->n; i++) {
+		const struct source_content *content = &job->contents[i];
+
+		tasks = tasks ?: content->table;
+		if (content->offers)
+			content->add(content->offers, b->catalog, basis, now);
+	}
+	job->table = catalog_build(b->catalog, tasks, basis, now);
+	owners_basis_unref(basis);
 	job->table->lacks = job->lacks;
 	job->table->incomplete = job->incomplete;
 	job->table->unchecked = job->unchecked;
@@ -87,10 +84,7 @@ static void *thread_main(void *userdata)
 			free(job);
 			return NULL;
 		}
-		build(job, &b->options);
-		vip_table_set_revisions(job->table, b->last);
-		vip_table_free(b->last);
-		b->last = vip_table_share(job->table);
+		build(b, job);
 		queue_push(b->results, job);
 	}
 }
@@ -182,7 +176,7 @@ int builder_new(sd_event *loop, const struct vip_table_options *options,
 	int r;
 
 	b->options = *options;
-	b->options.of_services = true;
+	b->catalog = catalog_new(options);
 	b->handler = *handler;
 	b->jobs = queue_new(SIZE_MAX);
 	b->results = queue_new(SIZE_MAX);
@@ -217,7 +211,7 @@ struct builder *builder_free(struct builder *b)
 	sd_event_source_disable_unref(b->io);
 	queue_free(b->jobs, job_free);
 	queue_free(b->results, job_free);
-	vip_table_free(b->last);
+	catalog_free(b->catalog);
 	free(b);
 	return NULL;
 }

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 #include <time.h>
 
+#include "agent/base/checksum.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 #include "agent/base/state_file.h"
@@ -23,6 +24,9 @@
 #define WAIT_FOR_NETWORK (120 * NSEC_PER_SEC)
 /* Changed VIPs of one table that are logged by name; the rest is summed up. */
 #define CHANGES_LOGGED 20
+/* What a framework of Mesos can have if max_framework_vips or max_framework_backends is `auto`. */
+#define TENANT_VIPS 30000
+#define TENANT_BACKENDS 300000
 
 /* --- owners of addresses ---------------------------------------------------- */
 
@@ -72,6 +76,7 @@ static void rebase(void *userdata)
 	cluster_derive_key(in->cluster, "owners", basis->key);
 	if (*c->allow) {
 		basis->allow = allow_new();
+		basis->rules = checksum_add(CHECKSUM_START, c->allow, strlen(c->allow));
 		(void)allow_parse(
 			basis->allow, c->allow, &error); /* was checked when it was read */
 	}
@@ -79,7 +84,9 @@ static void rebase(void *userdata)
 		.backends = c->max_backends,
 		.framework_vips = c->max_framework_vips,
 		.framework_backends = c->max_framework_backends,
-		.vip_backends = c->max_vip_backends};
+		.vip_backends = c->max_vip_backends,
+		.tenant_vips = TENANT_VIPS,
+		.tenant_backends = TENANT_BACKENDS};
 	ownership_set(in->ownership, basis);
 }
 

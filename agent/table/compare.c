@@ -8,11 +8,6 @@
 /* The last revision of a VIP, or number of a table. */
 static atomic_uint_least64_t last_number;
 
-static bool same_text(const char *a, const char *b)
-{
-	return a == b || (a && b && strcmp(a, b) == 0);
-}
-
 static bool backend_equal(const struct vip_backend *a, const struct vip_backend *b)
 {
 	return ip_addr_equal(&a->address, &b->address) && a->port == b->port &&
@@ -83,8 +78,8 @@ static int which_first(
 /* Also in what vip_equal() ignores. */
 static bool vip_identical(const struct vip *a, const struct vip *b)
 {
-	if (a->n_backends != b->n_backends || !same_text(a->name, b->name) ||
-		!same_text(a->wish, b->wish))
+	if (a->n_backends != b->n_backends || !str_equal(a->name, b->name) ||
+		!str_equal(a->wish, b->wish))
 		return false;
 	for (size_t i = 0; a->backends != b->backends && i < a->n_backends; i++) {
 		const struct vip_backend *x = &a->backends[i], *y = &b->backends[i];
@@ -92,7 +87,7 @@ static bool vip_identical(const struct vip *a, const struct vip *b)
 		if (!backend_equal(x, y) || x->weight_reason != y->weight_reason ||
 			x->kept != y->kept || x->failing != y->failing ||
 			x->remembered != y->remembered || !x->options != !y->options ||
-			!same_text(x->task, y->task) ||
+			!str_equal(x->task, y->task) ||
 			(!framework_repeats(a->backends, b->backends, i) && !framework_equal(x, y)))
 			return false;
 	}
@@ -170,7 +165,7 @@ void vip_table_set_revisions(struct vip_table *t, const struct vip_table *before
 
 bool vip_change_has_other_name(const struct vip_change *c)
 {
-	return !c->old || !c->fresh || !same_text(c->old->name, c->fresh->name) ||
+	return !c->old || !c->fresh || !str_equal(c->old->name, c->fresh->name) ||
 	       !owners_first_granted(c->old) != !owners_first_granted(c->fresh);
 }
 

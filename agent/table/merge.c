@@ -11,7 +11,7 @@ struct merger {
 	struct vip_table *table; /* of the services, until it has all */
 	const char *zone;
 	const char *last_other; /* a framework id that is not the zone; many in a row share it */
-	struct strset names;    /* of the services' VIPs */
+	struct strset names;    /* of the services' VIPs; empty until it is needed */
 };
 
 /* ---- before the services get their addresses ---- */
@@ -37,6 +37,13 @@ static void note_backends(struct offers *o, const struct vip_table *tasks)
 		}
 }
 
+void vip_table_prepare_merge(const struct vip_table *tasks, struct offers *offers)
+{
+	for (size_t i = 0; i < tasks->n_agents; i++)
+		offers_add_agent(offers, &tasks->agents[i]);
+	note_backends(offers, tasks);
+}
+
 /* ---- VIPs ---- */
 
 static bool is_service(struct merger *m, const struct vip_backend *b)
@@ -50,11 +57,15 @@ static bool is_service(struct merger *m, const struct vip_backend *b)
 }
 
 /* A framework can make up a name in the services' zone. Then it gives way to a service of that name or address. */
-static bool gives_way(const struct merger *m, const struct vip *vip)
+static bool gives_way(struct merger *m, const struct vip *vip)
 {
-	return m->table->n_vips && vip_is_in_zone(vip) &&
-	       (strset_find(&m->names, vip->name, strlen(vip->name)) != STRSET_NONE ||
-		       vip_table_find(m->table, &vip->key));
+	if (!m->table->n_vips || !vip_is_in_zone(vip))
+		return false;
+	if (!m->names.n)
+		for (size_t i = 0; i < m->table->n_vips; i++)
+			strset_number(&m->names, str_or(m->table->vips[i].name, ""));
+	return strset_find(&m->names, vip->name, strlen(vip->name)) != STRSET_NONE ||
+	       vip_table_find(m->table, &vip->key);
 }
 
 /* A VIP of the tasks' table without its services; it may have no backends left. */
@@ -148,19 +159,30 @@ static void merge_left(struct merger *m, uint64_t now)
 	t->n_left = owners_sort(left, n);
 }
 
-static void merge_rejections(struct merger *m)
+void vip_table_add_rejections(struct vip_table *t, const struct vip_table *from)
 {
-	struct vip_table *t = m->table;
-	size_t n = m->tasks->n_rejections + t->n_rejections;
+	size_t n = from->n_rejections + t->n_rejections;
 	struct rejection *list = arena_alloc(t->arena, n * sizeof(*list));
 
 	for (size_t i = 0; i < n; i++)
 		list[i] = i < t->n_rejections ? t->rejections[i]
-					      : m->tasks->rejections[i - t->n_rejections];
+					      : from->rejections[i - t->n_rejections];
 	t->rejections = list;
 	t->n_rejections = n;
 	for (size_t i = 0; i < _REJECT_N; i++)
-		t->n_rejected[i] += m->tasks->n_rejected[i];
+		t->n_rejected[i] += from->n_rejected[i];
+}
+
+/* What a node has as a setting comes first. */
+static struct zones merge_zones(struct arena *arena, const struct zones *a, const struct zones *b)
+{
+	AUTO_FREE struct node_zone *both = NULL;
+
+	if (!a->n || !b->n)
+		return a->n ? *a : *b;
+	both = xcalloc(a->n + b->n, sizeof(*both));
+	memcpy(mempcpy(both, a->list, a->n * sizeof(*both)), b->list, b->n * sizeof(*both));
+	return zones_new(arena, both, a->n + b->n);
 }
 
 /* What only a table of tasks has. */
@@ -177,30 +199,33 @@ static void take_rest(struct vip_table *t, struct vip_table *tasks)
 	t->n_tasks_seen += tasks->n_tasks_seen;
 	t->n_tasks += tasks->n_tasks;
 	t->pools = vip_table_share(tasks->pools);
-	t->tasks = tasks;
+	t->tasks = vip_table_share(tasks);
 }
 
 struct vip_table *vip_table_merge(
-	struct vip_table *tasks, struct offers *offers, const struct vip_table_options *options)
+	struct vip_table *tasks, struct vip_table *services, const char *zone, uint64_t now)
 {
-	struct merger m = {.tasks = tasks, .zone = options->zone};
-	uint64_t now = offers->now;
+	struct vip_table *t = xcalloc(1, sizeof(*t));
+	struct merger m = {.tasks = tasks, .table = t, .zone = zone};
 
-	if (!tasks)
-		return vip_table_build(offers, options);
-	for (size_t i = 0; offers->n && i < tasks->n_agents; i++)
-		offers_add_agent(offers, &tasks->agents[i]);
-	for (size_t i = 0; i < tasks->zones.n; i++) /* after those that nodes have as a setting */
-		offers_add_zone(offers, &tasks->zones.list[i].address, tasks->zones.list[i].name);
-	note_backends(offers, tasks);
-	m.table = vip_table_build(offers, options);
-	strset_init(&m.names, m.table->arena);
-	for (size_t i = 0; i < m.table->n_vips; i++)
-		strset_number(&m.names, m.table->vips[i].name);
+	*t = (struct vip_table){.arena = arena_new(),
+		.lender = vip_table_share(services),
+		.master = "",
+		.n_vips = services->n_vips,
+		.vips = services->vips,
+		.n_left = services->n_left,
+		.left = services->left,
+		.n_idle = services->n_idle,
+		.idle = services->idle,
+		.n_tasks = services->n_tasks,
+		.n_tasks_seen = services->n_tasks_seen};
+	strset_init(&m.names, t->arena);
 	merge_vips(&m);
 	strset_done(&m.names);
 	merge_left(&m, now);
-	merge_rejections(&m);
-	take_rest(m.table, tasks);
-	return m.table;
+	vip_table_add_rejections(t, services);
+	vip_table_add_rejections(t, tasks);
+	t->zones = merge_zones(t->arena, &services->zones, &tasks->zones);
+	take_rest(t, tasks);
+	return t;
 }

@@ -9,7 +9,11 @@
  */
 #include "agent/table/vip_table.h"
 
-/* Takes `tasks` (may be NULL) and `offers` over. The offers' basis must have `tasks` as its previous table, if there is
- * one. options->zone is the framework of the services. The result shares the memory of `tasks`. */
+/* Tells the offers of services which addresses the agents and tasks have. Their basis must have `tasks` as its previous
+ * table. */
+void vip_table_prepare_merge(const struct vip_table *tasks, struct offers *offers);
+/* `services` was built of such offers, and `zone` is their framework. The result holds references to both tables. */
 struct vip_table *vip_table_merge(
-	struct vip_table *tasks, struct offers *offers, const struct vip_table_options *options);
+	struct vip_table *tasks, struct vip_table *services, const char *zone, uint64_t now);
+/* Adds the rejections of another table, whose texts must live as long as `t`. */
+void vip_table_add_rejections(struct vip_table *t, const struct vip_table *from);

@@ -1,6 +1,9 @@
 # The table of virtual addresses: made of what the sources say, compared, encoded. Pure, but for ownership.c.
 lib_table = static_library('table',
   'allow.c',
+  'catalog/build.c',
+  'catalog/catalog.c',
+  'catalog/remarks.c',
   'choose.c',
   'compare.c',
   'merge.c',

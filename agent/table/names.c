@@ -297,6 +297,21 @@ static struct slot *slot_of(const struct occupied *o, u128 offset)
 	return &o->slots[i];
 }
 
+/* Keeps the slots at most half full. */
+static void make_room(struct occupied *o)
+{
+	struct occupied old = *o;
+
+	if (2 * o->n < o->n_slots)
+		return;
+	occupied_init(o, old.size, old.n_slots);
+	o->n = old.n;
+	for (size_t i = 0; i < old.n_slots; i++)
+		if (old.slots[i].used)
+			*slot_of(o, old.slots[i].offset) = old.slots[i];
+	free(old.slots);
+}
+
 /* True if the offset was free. */
 static bool occupy(struct occupied *o, u128 offset)
 {
@@ -306,6 +321,7 @@ static bool occupy(struct occupied *o, u128 offset)
 		return false;
 	*s = (struct slot){true, offset, offset + 1 == o->size ? 0 : offset + 1};
 	o->n++;
+	make_room(o);
 	return true;
 }
 
@@ -337,8 +353,32 @@ static void occupy_taken(struct occupied *o, const struct ip_addr *taken, size_t
 	}
 }
 
+/* Takes the first free address from this offset on. AF_UNSPEC: there is none. */
+static struct ip_addr occupy_next(struct occupied *o, u128 offset,
+	const struct address_range *range, const struct address_set *others)
+{
+	while (o->n < o->size) {
+		struct ip_addr address;
+
+		offset = next_free(o, offset);
+		occupy(o, offset);
+		address = at_offset(range, offset);
+		if (!others->has || !others->has(others->userdata, &address))
+			return address;
+	}
+	return (struct ip_addr){0};
+}
+
 int names_allocate(struct names_entry *entries, size_t n_entries, const struct ip_addr *taken,
 	size_t n_taken, const struct address_range *range)
+{
+	return names_allocate_beside(
+		entries, n_entries, taken, n_taken, range, &(struct address_set){0});
+}
+
+int names_allocate_beside(struct names_entry *entries, size_t n_entries,
+	const struct ip_addr *taken, size_t n_taken, const struct address_range *range,
+	const struct address_set *others)
 {
 	struct occupied o;
 	int n_moved = 0, result = 0;
@@ -352,17 +392,14 @@ int names_allocate(struct names_entry *entries, size_t n_entries, const struct i
 			occupy(&o, home) ? at_offset(range, home) : (struct ip_addr){0};
 	}
 	for (size_t i = 0; i < n_entries; i++) {
-		u128 offset;
-
 		if (entries[i].address.family != AF_UNSPEC)
 			continue;
-		if (o.n >= o.size) {
+		entries[i].address =
+			occupy_next(&o, home_offset(entries[i].name, range), range, others);
+		if (entries[i].address.family == AF_UNSPEC) {
 			result = -ENOSPC;
 			break;
 		}
-		offset = next_free(&o, home_offset(entries[i].name, range));
-		occupy(&o, offset);
-		entries[i].address = at_offset(range, offset);
 		n_moved++;
 	}
 	free(o.slots);

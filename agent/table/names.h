@@ -63,3 +63,7 @@ struct names_entry {
  */
 int names_allocate(struct names_entry *entries, size_t n_entries, const struct ip_addr *taken,
 	size_t n_taken, const struct address_range *range);
+/* The same, if `others` are taken, too. They must not be the home of an entry. */
+int names_allocate_beside(struct names_entry *entries, size_t n_entries,
+	const struct ip_addr *taken, size_t n_taken, const struct address_range *range,
+	const struct address_set *others);

@@ -411,7 +411,7 @@ static void place_names(struct decision *d, uint8_t family)
 	entries = arena_alloc(d->scratch, n * sizeof(*entries));
 	for (size_t i = 0; i < n; i++)
 		entries[i] = news[i].entry;
-	names_allocate(entries, n, taken, n_taken, range_of(in, family));
+	names_allocate_beside(entries, n, taken, n_taken, range_of(in, family), &in->others);
 	for (size_t i = 0; i < n; i++)
 		in->claims[entries[i].number].address = entries[i].address;
 }
@@ -430,15 +430,23 @@ static bool may_keep(
 	return true;
 }
 
-static struct vip_owner copy_owner(const struct owners_input *in, const struct vip_owner *o)
+struct vip_owner owners_copy(struct arena *arena, const struct vip_owner *o)
 {
 	return (struct vip_owner){
 		.address = o->address,
-		.name = o->name ? arena_strdup(in->arena, o->name) : NULL,
-		.framework = arena_strdup(in->arena, o->framework),
-		.framework_id = arena_strdup(in->arena, o->framework_id),
-		.left = o->left && o->left < in->now ? o->left : in->now,
+		.name = o->name ? arena_strdup(arena, o->name) : NULL,
+		.framework = arena_strdup(arena, o->framework),
+		.framework_id = arena_strdup(arena, o->framework_id),
+		.left = o->left,
 	};
+}
+
+static struct vip_owner copy_owner(const struct owners_input *in, const struct vip_owner *o)
+{
+	struct vip_owner copy = owners_copy(in->arena, o);
+
+	copy.left = o->left && o->left < in->now ? o->left : in->now;
+	return copy;
 }
 
 static struct vip_owner *without_claims(const struct decision *d, size_t *ret_n)
@@ -579,6 +587,17 @@ bool owners_have_expired(const struct vip_table *t, uint64_t now)
 
 /* ---- the basis ---- */
 
+static bool fits(size_t n, uint64_t budget)
+{
+	return !budget || n <= budget;
+}
+
+bool owners_budget_has_room(const struct owners_budget *max, size_t n_vips, size_t n_backends)
+{
+	return fits(n_vips, max->vips) && fits(n_vips, max->framework_vips) &&
+	       fits(n_backends, max->backends) && fits(n_backends, max->framework_backends);
+}
+
 struct owners_basis *owners_basis_new(
 	struct vip_table *previous, struct ip_addr *nodes, size_t n_nodes)
 {
@@ -593,14 +612,18 @@ struct owners_basis *owners_basis_new(
 	return b;
 }
 
-struct owners_basis *owners_basis_with(struct owners_basis *b, struct vip_table *tasks)
+struct owners_basis *owners_basis_with(
+	struct owners_basis *b, struct vip_table *tasks, struct vip_table *in_force)
 {
-	struct owners_basis *with = owners_basis_new(vip_table_share(tasks), b->nodes, b->n_nodes);
+	struct vip_table *previous = b->previous == b->in_force ? in_force : b->previous;
+	struct owners_basis *with =
+		owners_basis_new(vip_table_share(tasks ?: previous), b->nodes, b->n_nodes);
 
-	with->previous_is_merged = true;
-	with->in_force = vip_table_share(b->in_force);
-	with->whose = b;
+	with->previous_is_merged = tasks;
+	with->in_force = vip_table_share(in_force);
+	with->whose = owners_basis_ref(b);
 	with->allow = b->allow;
+	with->rules = b->rules;
 	with->budget = b->budget;
 	memcpy(with->key, b->key, sizeof(with->key));
 	return with;

@@ -60,6 +60,7 @@ struct owners_input {
 	const struct ip_addr *nodes, *backends; /* sorted */
 	size_t n_held;
 	const struct ip_addr *held; /* by owners whose claims are not among these; sorted */
+	struct address_set others;  /* as in struct vip_table_options */
 	struct address_range range4, range6;
 	uint8_t key[16];
 	uint64_t now;        /* s since 1970 */
@@ -78,6 +79,8 @@ struct vip_owner *owners_of(const struct vip_table *t, struct arena *arena, size
  * may be NULL; without a zone `tasks` has all. */
 struct vip_owner *owners_of_both(const struct vip_table *tasks, const struct vip_table *services,
 	const char *zone, struct arena *arena, size_t *ret_n);
+/* With its texts, but without a wish. */
+struct vip_owner owners_copy(struct arena *arena, const struct vip_owner *o);
 /* Sorts by address, and keeps one owner of each. Returns how many are left. */
 size_t owners_sort(struct vip_owner *list, size_t n);
 /* A backend of the VIP's owner; NULL: all are refused. */
@@ -90,7 +93,12 @@ bool owners_have_expired(const struct vip_table *t, uint64_t now);
 struct owners_budget {
 	uint64_t vips, backends, framework_vips, framework_backends;
 	uint64_t vip_backends; /* of one framework behind one VIP */
+	/* For a framework of Mesos, where its budget is 0. The services of all hosts are not one tenant. */
+	uint64_t tenant_vips, tenant_backends;
 };
+
+/* Whether so many fit into a table, even if one framework has them all. */
+bool owners_budget_has_room(const struct owners_budget *max, size_t n_vips, size_t n_backends);
 
 /* What decisions are based on beside the claims. Never changed once it is shared; any thread may hold it. */
 struct owners_basis {
@@ -103,13 +111,16 @@ struct owners_basis {
 	struct ip_addr *nodes; /* masters and members; sorted */
 	uint8_t key[16];
 	struct allow *allow; /* NULL: no rules; freed with it */
+	uint64_t rules;      /* a checksum of their text */
 	struct owners_budget budget;
 };
 
 /* Takes over a reference to `previous` (may be NULL), and `nodes`. */
 struct owners_basis *owners_basis_new(
 	struct vip_table *previous, struct ip_addr *nodes, size_t n_nodes);
-/* The same basis for offers that will be merged with `tasks`. Takes over the reference to `b`. */
-struct owners_basis *owners_basis_with(struct owners_basis *b, struct vip_table *tasks);
+/* The same basis for offers that will be merged with `tasks`, after the table `in_force`. Both may be NULL. It takes
+ * references of its own. */
+struct owners_basis *owners_basis_with(
+	struct owners_basis *b, struct vip_table *tasks, struct vip_table *in_force);
 struct owners_basis *owners_basis_ref(struct owners_basis *b);   /* takes NULL; returns b */
 struct owners_basis *owners_basis_unref(struct owners_basis *b); /* takes NULL; returns NULL */

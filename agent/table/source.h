@@ -5,7 +5,7 @@
  * much it knows. Its knowledge only grows: a source that fails later keeps what it had.
  */
 #include "agent/base/util.h"
-#include "agent/table/vip_table.h"
+#include "agent/table/catalog/catalog.h"
 
 enum knowledge {
 	KNOWLEDGE_NONE,       /* it is not complete, and has no memory */
@@ -14,14 +14,16 @@ enum knowledge {
 	KNOWLEDGE_COMPLETE,
 };
 
-/* What a source has at one moment. Nobody changes it, so any thread may read it. */
+/* What a source has at one moment. */
 struct source_content {
 	/* VIPs whose addresses are decided already, for the whole cluster. A reference; NULL: none. At most one source
 	 * has such a table. */
 	struct vip_table *table;
-	/* Offers that every node turns into VIPs by itself; NULL: none. drop() runs in the main loop. */
+	/* What has changed, since the last content, in the offers that every node turns into VIPs by itself; NULL: it has no
+	 * offers. add() runs once, in the builder's thread, and sets parts whose ids no other source uses. drop() runs in
+	 * the main loop. */
 	void *offers;
-	void (*add)(const void *offers, struct offers *to);
+	void (*add)(void *offers, struct catalog *to, struct owners_basis *basis, uint64_t now);
 	void (*drop)(void *offers);
 };
 

@@ -7,6 +7,7 @@
 
 #include "agent/base/arena.h"
 #include "agent/base/array.h"
+#include "agent/base/epoch.h"
 #include "agent/base/strset.h"
 #include "agent/base/util.h"
 #include "agent/table/names.h"
@@ -211,12 +212,22 @@ static void note_held(struct builder *b, const struct vip_table *t, struct owner
 	in->n_held = addresses_sort(held, n);
 }
 
+/* Also former ones, whose addresses may be kept. */
+static bool has_services(const struct builder *b)
+{
+	size_t n = b->n_claims;
+
+	if (n == 0)
+		(void)owners_of_both(NULL, b->basis->in_force, b->options.zone, b->scratch, &n);
+	return n > 0;
+}
+
 static void find_previous(struct builder *b, struct owners_input *in)
 {
 	const struct owners_basis *basis = b->basis;
 	/* Without services there is nothing to decide, and a table of tasks knows its own owners. */
 	const struct vip_table *tasks =
-		basis->previous_is_merged && !b->n_claims ? NULL : basis->previous;
+		basis->previous_is_merged && !has_services(b) ? NULL : basis->previous;
 	const struct vip_table *other = b->options.of_services ? tasks : basis->in_force;
 
 	in->previous = owners_of_both(tasks, basis->in_force,
@@ -229,6 +240,7 @@ static void decide(struct builder *b, struct owning *o)
 {
 	struct owners_input in = {.n_claims = o->keys.n,
 		.claims = o->claims,
+		.others = b->options.others,
 		.range4 = b->options.range4,
 		.range6 = b->options.range6,
 		.now = b->offers->now,
@@ -236,7 +248,9 @@ static void decide(struct builder *b, struct owning *o)
 
 	find_previous(b, &in);
 	in.nodes = nodes_addresses(b, &in.n_nodes);
-	in.backends = backends_addresses(b, &in.n_backends);
+	for (size_t i = 0; i < in.n_claims && !in.backends; i++)
+		if (!in.claims[i].name) /* they matter only to IP VIPs */
+			in.backends = backends_addresses(b, &in.n_backends);
 	memcpy(in.key, b->basis->key, sizeof in.key);
 	b->left = owners(&in, &b->n_left);
 }
@@ -381,7 +395,7 @@ static size_t run_length(const struct builder *b, size_t i)
 static void add_vip(struct builder *b, const struct offer *claims, size_t n, struct vip *vip)
 {
 	*vip = (struct vip){
-		.key = claims->key, .backends = arena_alloc(b->arena, n * sizeof *vip->backends)};
+		.key = claims->key, .backends = arena_reserve(b->arena, n * sizeof *vip->backends)};
 	for (size_t i = 0; i < n; i++) {
 		if (claims[i].name != OFFER_NO_NAME) { /* others with this address are refused */
 			vip->name = b->dns[claims[i].name];
@@ -451,9 +465,13 @@ static uint64_t order_of(const struct service_key *key)
 
 static void sort_claims(struct builder *b)
 {
-	for (size_t i = 0; i < b->n_claims; i++)
+	bool sorted = true;
+
+	for (size_t i = 0; i < b->n_claims; i++) {
 		b->claims[i].order = order_of(&b->claims[i].key);
-	if (b->n_claims)
+		sorted = sorted && (i == 0 || claim_cmp(&b->claims[i - 1], &b->claims[i], b) <= 0);
+	}
+	if (!sorted)
 		qsort_r(b->claims, b->n_claims, sizeof *b->claims, claim_cmp, b);
 }
 
@@ -468,6 +486,7 @@ struct spent {
 enum fate { FATE_OLD, FATE_NEW, FATE_KEPT, FATE_OUT };
 
 struct spending {
+	struct owners_budget max;
 	struct spent all, *by_framework;
 	uint8_t *fates; /* enum fate, by claim */
 };
@@ -536,7 +555,7 @@ static void spend(struct builder *b, struct spending *s, size_t first, size_t n,
 
 		if (s->fates[i] != fate)
 			continue;
-		budget = budget_over(&b->basis->budget, own, &s->all, first + 1);
+		budget = budget_over(&s->max, own, &s->all, first + 1);
 		s->fates[i] = budget ? FATE_OUT : FATE_KEPT;
 		if (budget && !over)
 			reject_excess(b, &b->claims[i], over = budget);
@@ -577,9 +596,17 @@ static void keep_budgets(struct builder *b)
 {
 	struct spending s = {.by_framework = arena_alloc(b->scratch,
 				     b->offers->framework_ids.n * sizeof *s.by_framework),
-		.fates = arena_alloc(b->scratch, b->n_claims)};
+		.fates = arena_alloc(b->scratch, b->n_claims),
+		.max = b->basis->budget};
 	size_t n, n_kept = 0;
 
+	if (!b->options.of_services) {
+		s.max.framework_vips = s.max.framework_vips ?: s.max.tenant_vips;
+		s.max.framework_backends = s.max.framework_backends ?: s.max.tenant_backends;
+	}
+	if (!exceeds(b->n_claims, s.max.vip_backends) &&
+		owners_budget_has_room(&s.max, b->n_claims, b->n_claims))
+		return;
 	for (size_t i = 0; i < b->n_claims; i += n) {
 		n = run_length(b, i);
 		find_old(b, &s, i, n);
@@ -676,6 +703,8 @@ struct vip_table *vip_table_free(struct vip_table *t)
 		return NULL;
 	vip_table_free(t->pools);
 	vip_table_free(t->tasks);
+	vip_table_free(t->lender);
+	epoch_free(t->epoch);
 	arena_free(t->arena);
 	free(t);
 	return NULL;

@@ -122,6 +122,9 @@ struct vip_table {
 	struct vip_table *tasks; /* the table that its tasks come from; a reference, or NULL */
 	uint64_t serial; /* of such a table of tasks: its number among those of its source */
 	struct table_step step;
+	/* Memory that it shares with other tables; each may be NULL. */
+	struct vip_table *lender; /* a reference */
+	struct epoch *epoch;
 };
 
 /* An inclusive range of addresses of one family, min < max. */
@@ -132,6 +135,12 @@ struct address_range {
  * *ret_error (static text) saying why; *ret untouched. */
 int address_range_parse(
 	const char *text, uint8_t family, struct address_range *ret, const char **ret_error);
+
+/* Addresses that are too many to be listed. All zero: none. */
+struct address_set {
+	bool (*has)(const void *userdata, const struct ip_addr *address);
+	const void *userdata;
+};
 
 struct vip_table_options {
 	bool no_ipv6;                /* leave IPv6 VIPs out */
@@ -151,6 +160,7 @@ struct vip_table_options {
 	const char *zone;
 	bool of_services; /* the offers are those of that framework; otherwise none of them is */
 	const struct selector *selector; /* for vip_table.pools; NULL: none */
+	struct address_set others; /* of VIPs whose offers are not among these; no name moves there */
 };
 
 /* Takes the offers over. Never fails: what cannot become part of the table is in its rejections. `options` may be NULL. */

@@ -62,7 +62,7 @@ bool zones_equal(const struct zones *a, const struct zones *b)
 {
 	if (a->n != b->n)
 		return false;
-	for (size_t i = 0; i < a->n; i++)
+	for (size_t i = 0; a->list != b->list && i < a->n; i++)
 		if (!ip_addr_equal(&a->list[i].address, &b->list[i].address) ||
 			strcmp(a->list[i].name, b->list[i].name) != 0)
 			return false;

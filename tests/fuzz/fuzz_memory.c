@@ -2,6 +2,7 @@
 /* Any bytes as each of the sources' memories, and as a neighbour's message about one. */
 #include "agent/sources/mesos/memory_sync.h"
 #include "agent/sources/services/hosts.h"
+#include "tests/lib/tables.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -16,16 +17,11 @@ static void as_services(const char *text, size_t size)
 	struct liveness *liveness = liveness_new(&(struct health_options){0});
 	struct hosts *hosts = hosts_new(liveness);
 	struct offering *g = offering_new("vip.internal", true);
-	struct offers *offers = offers_new(NULL, 0);
-	struct source_content content;
 	struct offered_list own;
 
 	hosts_load(hosts, text, size, &(struct hosts_loader){"boot", 0, 0, restore, hosts});
 	hosts_offer(hosts, g);
-	content = offering_content(g);
-	content.add(content.offers, offers);
-	content.drop(content.offers);
-	vip_table_free(vip_table_build(offers, NULL));
+	vip_table_free(only_table(g, NULL, 0));
 	hosts_free(hosts);
 	liveness_free(liveness);
 	offered_from_state(&own, text);

@@ -2,6 +2,7 @@
 unit_tests = {
   'order': dep_kernel,
   'builder': [dep_sources, dep_kernel],
+  'catalog': [dep_services, dep_kernel],
   'checker': dep_readiness,
   'checks': dep_agent,
   'choose': dep_table,
@@ -105,7 +106,7 @@ unit_tests += {'publish': dep_paper}
 # Those that start threads. `tests/run tsan` builds only these, and what they link.
 threaded = ['builder', 'checker', 'queue', 'reconcile', 'state_file', 'stream']
 # Those that call test_seed(). `tests/run long` runs them with a new seed.
-seeded = ['primary', 'order', 'ways', 'builder', 'desired', 'facts', 'json', 'local', 'model', 'names', 'owners', 'plan', 'publish', 'reconcile',
+seeded = ['primary', 'order', 'ways', 'builder', 'catalog', 'desired', 'facts', 'json', 'local', 'model', 'names', 'owners', 'plan', 'publish', 'reconcile',
   'revisions', 'slots', 'consumers', 'tombstones', 'traefik', 'truncation', 'vip_keep']
 foreach name, deps : unit_tests
   test(name, executable('test-' + name, 'test_' + name + '.c', dependencies: [deps, dep_cmocka],

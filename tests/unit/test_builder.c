@@ -15,7 +15,6 @@
 #include "agent/base/arena.h"
 #include "agent/kernel/desired.h"
 #include "agent/kernel/leftovers.h"
-#include "agent/table/merge.h"
 #include "agent/table/names.h"
 #include "agent/table/ownership.h"
 #include "tests/lib/seed.h"
@@ -84,6 +83,14 @@ static void add_backends(const void *fake, struct offers *to)
 				address_of(f->number, i));
 }
 
+static void set_part(void *fake, struct catalog *to, struct owners_basis *basis, uint64_t now)
+{
+	struct offers *o = offers_new(NULL, now);
+
+	add_backends(fake, o);
+	catalog_set(to, ((struct fake *)fake)->number, o);
+}
+
 static struct source_content get_content(void *self)
 {
 	struct fake *f = self, *copy;
@@ -92,7 +99,7 @@ static struct source_content get_content(void *self)
 	if (f->number) {
 		copy = xcalloc(1, sizeof(*copy));
 		*copy = *f;
-		return (struct source_content){.offers = copy, .add = add_backends, .drop = free};
+		return (struct source_content){.offers = copy, .add = set_part, .drop = free};
 	}
 	if (f->source.knowledge == KNOWLEDGE_NONE)
 		return (struct source_content){0};
@@ -368,18 +375,20 @@ static struct offers *offers_of(
 /* One table of tasks and then one of all, as the daemon makes them. Either claim may be NULL. */
 static void build(struct world *w, const struct claim *task, const struct claim *service)
 {
-	struct vip_table_options options = w->options;
+	struct catalog *catalog = catalog_new(&w->options);
+	struct owners_basis *basis;
 	struct vip_table *tasks, *whole;
 	uint64_t now;
 
 	rebase(w, w->table ? w->table->tasks : NULL);
+	basis = ownership_get(w->ownership, &now);
 	tasks = vip_table_build(
-		offers_of(ownership_get(w->ownership, &now), "marathon", task, 0), &options);
-	options.of_services = true;
-	whole = vip_table_merge(tasks,
-		offers_of(owners_basis_with(ownership_get(w->ownership, &now), tasks), ZONE,
-			service, 1),
-		&options);
+		offers_of(owners_basis_ref(basis), "marathon", task, 0), &w->options);
+	catalog_set(catalog, 1, offers_of(NULL, ZONE, service, 1));
+	whole = catalog_build(catalog, tasks, basis, now);
+	catalog_free(catalog);
+	owners_basis_unref(basis);
+	vip_table_free(tasks);
 	vip_table_free(w->table);
 	w->table = whole;
 }

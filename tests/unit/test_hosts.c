@@ -7,6 +7,8 @@
 
 #include <cmocka.h>
 
+#include "tests/lib/tables.h"
+
 #define ID 7
 #define WALL 1000000
 #define DAY 86400
@@ -15,6 +17,8 @@
 struct world {
 	struct liveness *liveness;
 	struct hosts *hosts;
+	struct offering *offering;
+	struct catalog *catalog;
 	uint64_t wall;
 };
 
@@ -22,10 +26,14 @@ static void start(struct world *w)
 {
 	w->liveness = liveness_new(&(struct health_options){0});
 	w->hosts = hosts_new(w->liveness);
+	w->offering = offering_new("vip.internal", false);
+	w->catalog = catalog_new(&(struct vip_table_options){.zone = "vip.internal"});
 }
 
 static void stop(struct world *w)
 {
+	catalog_free(w->catalog);
+	offering_free(w->offering);
 	hosts_free(w->hosts);
 	liveness_free(w->liveness);
 }
@@ -94,15 +102,8 @@ static uint64_t restart(struct world *w, const char *boot, uint64_t after)
 
 static struct vip_table *table_of(const struct world *w)
 {
-	struct offering *g = offering_new("vip.internal", false);
-	struct offers *o = offers_new(NULL, 0);
-	struct source_content c;
-
-	hosts_offer(w->hosts, g);
-	c = offering_content(g);
-	c.add(c.offers, o);
-	c.drop(c.offers);
-	return vip_table_build(o, NULL);
+	hosts_offer(w->hosts, w->offering);
+	return next_table(w->offering, w->catalog, NULL, NULL, 0);
 }
 
 /* "-": no backend; else its weight, with "f" if its check fails and "r" if it is only remembered. */
@@ -279,9 +280,26 @@ static void test_an_old_memory_is_not_used(void **state)
 	assert_int_equal(restart(w, "first", DAY + 1), 0);
 }
 
+static void test_the_same_document_is_no_news(void **state)
+{
+	static const char text[] = "address 10.0.0.5\nservice tcp 80 web:80 web 1 ok\n";
+	struct world *w = *state;
+
+	hear(w, GOSSIP_STATUS_UP, 1);
+	tell(w, 1, text);
+	assert_true(hosts_have_news(w->hosts));
+	expect(w, "1");
+	hear(w, GOSSIP_STATUS_AGENTLESS, 1);
+	hear(w, GOSSIP_STATUS_UP, 2);
+	tell(w, 2, text);
+	assert_false(hosts_have_news(w->hosts));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(
+			test_the_same_document_is_no_news, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_services_end_when_another_id_has_their_address, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(

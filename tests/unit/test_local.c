@@ -22,6 +22,7 @@
 #include "agent/sources/services/offering.h"
 #include "agent/table/owners.h"
 #include "tests/lib/seed.h"
+#include "tests/lib/tables.h"
 
 #define ZONE "vip.internal"
 #define NOW 1800000000
@@ -919,8 +920,6 @@ static void build(struct world *w)
 	const struct host *hosts[] = {&w->c, &w->b, &w->a};
 	struct offering *g = offering_new(ZONE, false);
 	struct owners_basis *basis = owners_basis_new(NULL, NULL, 0);
-	struct offers *offers = offers_new(basis, w->now);
-	struct source_content content;
 	const char *error;
 
 	basis->in_force = w->table;
@@ -929,16 +928,10 @@ static void build(struct world *w)
 	assert_int_equal(allow_parse(basis->allow, str_or(w->allow, ""), &error), 0);
 	for (size_t i = 0; i < ARRAY_SIZE(hosts); i++) {
 		AUTO_FREE char *text = offered_to_text(&hosts[i]->list);
-		struct shared_list *list = shared_list_new(text, strlen(text));
 
-		offering_add(g, &(struct offering_node){.services = list});
-		shared_list_unref(list);
+		offering_set(g, &(struct offering_node){1 + i, text, strlen(text)});
 	}
-	content = offering_content(g);
-	content.add(content.offers, offers);
-	content.drop(content.offers);
-	w->table = vip_table_build(
-		offers, &(struct vip_table_options){.zone = ZONE, .of_services = true});
+	w->table = only_table(g, basis, w->now);
 }
 
 /* The last digits of the hosts that get the VIP's connections. */

@@ -16,6 +16,7 @@
 #include "agent/sources/local/tags.h"
 #include "agent/sources/services/claims.h"
 #include "agent/sources/services/offering.h"
+#include "tests/lib/tables.h"
 
 #define END (option_table + n_option_table)
 #define NODE                        \
@@ -74,20 +75,12 @@ static void expect_option(struct vip_table *t, const struct backend_option *k)
 /* As another node makes it of the document. Frees the list. */
 static struct vip_table *table_of_list(struct offered_list *l)
 {
-	const struct vip_table_options options = {.zone = "vip.internal", .of_services = true};
 	AUTO_FREE char *document = offered_to_text(l);
-	struct shared_list *shared = shared_list_new(document, strlen(document));
-	struct offering *g = offering_new(options.zone, false);
-	struct offers *offers = offers_new(NULL, 0);
-	struct source_content content;
+	struct offering *g = offering_new("vip.internal", false);
 
-	offering_add(g, &(struct offering_node){.services = shared});
-	shared_list_unref(shared);
+	offering_set(g, &(struct offering_node){1, document, strlen(document)});
 	offered_done(l);
-	content = offering_content(g);
-	content.add(content.offers, offers);
-	content.drop(content.offers);
-	return vip_table_build(offers, &options);
+	return only_table(g, NULL, 0);
 }
 
 static void expect_in_file(const char *text, const struct backend_option *k)

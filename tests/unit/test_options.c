@@ -10,6 +10,7 @@
 #include "agent/sources/mesos/stream.h"
 #include "agent/sources/services/offering.h"
 #include "agent/table/store.h"
+#include "tests/lib/tables.h"
 
 /* The document of a node with this file, or its mistakes. The caller frees. */
 static char *document_of(const char *text)
@@ -89,21 +90,12 @@ static void test_a_document_keeps_its_meaning(void **state)
 /* The table of these documents. The nodes with a bit in `down` are down. */
 static struct vip_table *table_of_nodes(const char *const *documents, unsigned int down)
 {
-	const struct vip_table_options options = {.zone = "vip.internal", .of_services = true};
-	struct offering *g = offering_new(options.zone, false);
-	struct offers *offers = offers_new(NULL, 0);
-	struct source_content content;
+	struct offering *g = offering_new("vip.internal", false);
 
-	for (size_t i = 0; documents[i]; i++) {
-		struct shared_list *l = shared_list_new(documents[i], strlen(documents[i]));
-
-		offering_add(g, &(struct offering_node){.services = l, .down = down & 1U << i});
-		shared_list_unref(l);
-	}
-	content = offering_content(g);
-	content.add(content.offers, offers);
-	content.drop(content.offers);
-	return vip_table_build(offers, &options);
+	for (size_t i = 0; documents[i]; i++)
+		offering_set(g, &(struct offering_node){1 + i, documents[i], strlen(documents[i]),
+					.down = down & 1U << i});
+	return only_table(g, NULL, 0);
 }
 
 static void check_offerer(const char *one, const char *two, unsigned int down, const char *task)

@@ -4,7 +4,6 @@
 #include <sys/param.h>
 
 #include "agent/base/arena.h"
-#include "agent/base/array.h"
 #include "agent/table/names.h"
 #include "agent/table/owners.h"
 #include "agent/table/vip_label.h"
@@ -32,9 +31,14 @@ const char *claims_name_host(const char *route, struct arena *arena)
 	return arena_printf(arena, "//%.*s", (int)strcspn(route, "/ "), route);
 }
 
+uint64_t claims_end(const struct claim *c)
+{
+	return c->ended ? c->ended + OWNERS_KEPT : UINT64_MAX;
+}
+
 static bool counts(const struct claim *c, uint64_t now)
 {
-	return !c->ended || c->ended + OWNERS_KEPT > now;
+	return claims_end(c) > now;
 }
 
 /* ---- this node's claims ---- */
@@ -117,56 +121,4 @@ uint64_t claims_update(struct offered_list *fresh, const struct offered_list *be
 	}
 	arena_free(arena);
 	return next;
-}
-
-/* ---- all claims ---- */
-
-void holders_init(struct holders *h, struct arena *arena)
-{
-	*h = (struct holders){.arena = arena};
-	strset_init(&h->names, arena);
-}
-
-void holders_done(struct holders *h)
-{
-	strset_done(&h->names);
-	free(h->list);
-}
-
-static bool comes_before(const struct holder *a, const struct holder *b)
-{
-	if (!a->owner || !b->owner)
-		return !a->owner;
-	return a->since != b->since ? a->since < b->since : strcmp(a->owner, b->owner) < 0;
-}
-
-static void hold(struct holders *h, const char *what, struct holder by)
-{
-	size_t n = h->names.n;
-	uint32_t i = strset_number(&h->names, what);
-
-	if (i == n)
-		*ARRAY_ADD(h->list, n) = by;
-	else if (comes_before(&by, &h->list[i]))
-		h->list[i] = by;
-}
-
-void holders_add(struct holders *h, const struct offered_list *node, uint64_t now)
-{
-	for (const struct offered *o = node->list; o && o < node->list + node->n; o++) {
-		if (!o->owner)
-			hold(h, claims_name_vip(o, h->arena), (struct holder){0});
-		if (!o->owner && *o->host)
-			hold(h, claims_name_host(o->host, h->arena), (struct holder){0});
-	}
-	for (const struct claim *c = node->claims; c && c < node->claims + node->n_claims; c++)
-		if (counts(c, now))
-			hold(h, c->what, (struct holder){c->owner, c->since});
-}
-
-const struct holder *holders_find(const struct holders *h, const char *what)
-{
-	uint32_t i = strset_find(&h->names, what, strlen(what));
-
-	return i == STRSET_NONE ? NULL : &h->list[i];
 }

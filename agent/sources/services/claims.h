@@ -7,14 +7,16 @@
  * There is no server that could remember that. So each node's document has a claim for all that its tagged services want,
  * with the time since when their owner does. A new claim takes that time from the owner's claims on other nodes, so it
  * outlives every instance. It stays for OWNERS_KEPT after its last service, which covers a replacement that stops first.
- * All nodes have the same claims, and so decide alike. Pure; times are in s since 1970.
+ * All nodes have the same claims, and so decide alike (holders.h). Pure; times are in s since 1970.
  */
-#include "agent/base/strset.h"
 #include "agent/sources/services/service.h"
 
 /* What a service wants, as claims name it: "web", "10.200.0.1", "//shop.example.com". Texts are in the arena. */
 const char *claims_name_vip(const struct offered *o, struct arena *arena);
 const char *claims_name_host(const char *route, struct arena *arena);
+
+/* When it stops counting; UINT64_MAX: it has a service. */
+uint64_t claims_end(const struct claim *c);
 
 struct claims_others {
 	size_t n;
@@ -25,21 +27,3 @@ struct claims_others {
  * next one ends; 0: none will. */
 uint64_t claims_update(struct offered_list *fresh, const struct offered_list *before,
 	const struct claims_others *others, uint64_t now);
-
-struct holder {
-	const char *owner; /* NULL: the files */
-	uint64_t since;
-};
-
-struct holders {
-	struct arena *arena;
-	struct strset names;
-	struct holder *list; /* by number of name */
-};
-
-void holders_init(struct holders *h, struct arena *arena);
-void holders_done(struct holders *h);
-/* Takes in the claims and the files of a node, which must outlive `h`. */
-void holders_add(struct holders *h, const struct offered_list *node, uint64_t now);
-/* NULL: nobody has claimed it. */
-const struct holder *holders_find(const struct holders *h, const char *what);

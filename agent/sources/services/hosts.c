@@ -12,7 +12,10 @@
 struct host {
 	uint64_t id;
 	struct document *document; /* a copy */
-	struct shared_list *services;
+	struct offered_list *told; /* the same, read; without the services */
+	uint16_t n_services;
+	bool has_checks, has_addresses, has_primaries; /* some service does */
+	uint8_t standing;                              /* as note_standing() has seen it last */
 	bool trusted;
 	bool replaced;             /* another id has its address */
 	enum gossip_status status; /* UNKNOWN: the overlay has nothing to say about it */
@@ -28,6 +31,8 @@ struct hosts {
 	const struct liveness *liveness;
 	size_t n;
 	struct host *list; /* sorted by id */
+	size_t n_news;
+	uint64_t *news; /* ids for hosts_offer(); some may come twice */
 };
 
 static int cmp_id(const void *host, const void *id)
@@ -43,7 +48,9 @@ static struct host *find(const struct hosts *h, uint64_t id)
 static void host_done(struct host *host)
 {
 	free(host->document);
-	shared_list_unref(host->services);
+	if (host->told)
+		offered_done(host->told);
+	free(host->told);
 }
 
 static bool has_address(const struct overlay_node *node, const struct ip_addr *a)
@@ -66,11 +73,40 @@ static bool has_lapsed(const struct host *host)
 				       host->status != GOSSIP_STATUS_DOWN);
 }
 
+static bool counts(const struct host *host)
+{
+	return host->trusted && !host->replaced;
+}
+
+static struct offering_node offer_of(const struct host *host)
+{
+	if (!counts(host))
+		return (struct offering_node){host->id};
+	return (struct offering_node){host->id, (const char *)host->document->bytes,
+		host->document->n, .remembered = host->status == GOSSIP_STATUS_UNKNOWN,
+		.down = host->has_addresses && host->status == GOSSIP_STATUS_DOWN,
+		.stale = host->has_primaries && host->stale,
+		.lapsed = host->has_checks && has_lapsed(host)};
+}
+
+/* Call this after each change of a host. True if the same document makes other offers now. */
+static bool note_standing(struct hosts *h, struct host *host)
+{
+	const struct offering_node n = offer_of(host);
+	uint8_t before = host->standing;
+
+	host->standing = (uint8_t)(counts(host) | n.remembered << 1 | n.down << 2 | n.stale << 3 |
+				   n.lapsed << 4);
+	if (host->standing != before)
+		*ARRAY_ADD(h->news, h->n_news) = host->id;
+	return host->standing != before;
+}
+
 /* Takes in what the overlay says now. */
 static void look_at(const struct hosts *h, struct host *host, uint64_t wall)
 {
 	const struct overlay_node *node = liveness_get(h->liveness, host->id);
-	const struct offered_list *l = &host->services->list;
+	const struct offered_list *l = host->told;
 	enum gossip_status before = host->status;
 
 	host->status = node ? node->status : GOSSIP_STATUS_UNKNOWN;
@@ -108,6 +144,7 @@ static void remove_host(struct hosts *h, struct host *host)
 {
 	size_t at = (size_t)(host - h->list);
 
+	*ARRAY_ADD(h->news, h->n_news) = host->id;
 	host_done(host);
 	ARRAY_REMOVE(h->list, h->n, at);
 }
@@ -117,10 +154,29 @@ static bool same_addresses(const struct offered_list *a, const struct offered_li
 	return ip_addr_equal(&a->address, &b->address) && ip_addr_equal(&a->address6, &b->address6);
 }
 
+static void read_document(struct host *host, const struct document *d)
+{
+	struct offered_list *l = xcalloc(1, sizeof(*l));
+
+	offered_from_text(l, d->bytes, d->n);
+	host->n_services = (uint16_t)(l->n - l->n_mistaken);
+	host->has_checks = offered_has_checks(l);
+	host->has_addresses = offered_has_addresses(l);
+	host->has_primaries = false;
+	for (size_t i = 0; i < l->n; i++)
+		host->has_primaries |= l->list[i].options.primary != PRIMARY_NO;
+	offered_drop_services(l);
+	if (host->told && !same_addresses(host->told, l))
+		host->trusted = false;
+	host_done(host);
+	host->told = l;
+	host->document = document_new(&d->head, d->n);
+	memcpy(host->document->bytes, d->bytes, d->n);
+}
+
 bool hosts_set_document(struct hosts *h, uint64_t node, const struct document *d, uint64_t wall)
 {
 	struct host *host = find(h, node);
-	struct shared_list *services;
 
 	if (!d) {
 		if (host)
@@ -129,25 +185,15 @@ bool hosts_set_document(struct hosts *h, uint64_t node, const struct document *d
 	}
 	if (!host)
 		host = insert(h, node, wall);
-	services = shared_list_new(d->bytes, d->n);
-	if (host->services && !same_addresses(&host->services->list, &services->list))
-		host->trusted = false;
-	host_done(host);
-	host->services = services;
-	host->document = document_new(&d->head, d->n);
-	memcpy(host->document->bytes, d->bytes, d->n);
+	if (!host->document || host->document->n != d->n ||
+		memcmp(host->document->bytes, d->bytes, d->n) != 0) {
+		read_document(host, d);
+		*ARRAY_ADD(h->news, h->n_news) = node;
+	}
+	host->document->head = d->head;
 	look_at(h, host, wall);
+	note_standing(h, host);
 	return true;
-}
-
-static bool has_primaries(const struct host *host)
-{
-	const struct offered_list *l = &host->services->list;
-
-	for (size_t i = 0; i < l->n; i++)
-		if (l->list[i].options.primary)
-			return true;
-	return false;
 }
 
 bool hosts_node_changed(struct hosts *h, uint64_t node, uint64_t wall)
@@ -158,14 +204,8 @@ bool hosts_node_changed(struct hosts *h, uint64_t node, uint64_t wall)
 		return false;
 	before = *host;
 	look_at(h, host, wall);
-	return host->trusted != before.trusted ||
-	       (host->renews != before.renews && has_primaries(host)) ||
-	       (host->status == GOSSIP_STATUS_UNKNOWN) !=
-		       (before.status == GOSSIP_STATUS_UNKNOWN) ||
-	       ((host->status == GOSSIP_STATUS_DOWN) != (before.status == GOSSIP_STATUS_DOWN) &&
-		       offered_has_addresses(&host->services->list)) ||
-	       (offered_has_checks(&host->services->list) &&
-		       (host->fell != before.fell || has_lapsed(host) != has_lapsed(&before)));
+	return note_standing(h, host) || (host->has_primaries && host->renews != before.renews) ||
+	       (host->has_checks && host->fell != before.fell);
 }
 
 bool hosts_age(struct hosts *h, nsec_t now, nsec_t *ret_next)
@@ -174,12 +214,13 @@ bool hosts_age(struct hosts *h, nsec_t now, nsec_t *ret_next)
 
 	*ret_next = UINT64_MAX;
 	for (struct host *host = h->list; host < h->list + h->n; host++) {
-		if (host->renews || host->stale || !has_primaries(host))
+		if (host->renews || host->stale || !host->has_primaries)
 			continue;
 		if (!host->silent)
 			host->silent = now;
 		host->stale = host->silent + HOSTS_STALE_AFTER <= now;
 		changed |= host->stale;
+		note_standing(h, host);
 		if (!host->stale)
 			*ret_next = MIN(*ret_next, host->silent + HOSTS_STALE_AFTER);
 	}
@@ -201,14 +242,14 @@ bool hosts_find_replaced(struct hosts *h, const struct ip_addr *own, uint64_t wa
 
 	*ret_again = false;
 	for (struct host *host = h->list; host < h->list + h->n; host++) {
-		const struct offered_list *l = &host->services->list;
+		const struct offered_list *l = host->told;
 		const struct overlay_node *next;
 		const struct ip_addr *address;
 		bool waits;
 
-		if (host->status == GOSSIP_STATUS_UP) {
-			changed |= host->replaced;
+		if (host->status == GOSSIP_STATUS_UP && host->replaced) {
 			host->replaced = false;
+			changed |= note_standing(h, host);
 		}
 		if (host->status == GOSSIP_STATUS_UP || host->replaced)
 			continue;
@@ -217,7 +258,7 @@ bool hosts_find_replaced(struct hosts *h, const struct ip_addr *own, uint64_t wa
 			h->liveness, host->id, host->document->head.incarnation, address);
 		waits = next && !host->fell && is_about_to_tell(h, next, wall);
 		host->replaced = (next && !waits) || (own && ip_addr_equal(own, address));
-		changed |= host->replaced;
+		changed |= note_standing(h, host);
 		*ret_again |= waits;
 	}
 	return changed;
@@ -225,24 +266,28 @@ bool hosts_find_replaced(struct hosts *h, const struct ip_addr *own, uint64_t wa
 
 /* ---- to look at ---- */
 
-static bool counts(const struct host *host)
+bool hosts_have_news(const struct hosts *h)
 {
-	return host->trusted && !host->replaced;
+	return h->n_news > 0;
 }
 
-void hosts_offer(const struct hosts *h, struct offering *to)
+static int cmp_number(const void *a, const void *b)
 {
-	for (size_t i = 0; i < h->n; i++) {
-		const struct host *host = &h->list[i];
+	return COMPARE(*(const uint64_t *)a, *(const uint64_t *)b);
+}
 
-		if (counts(host))
-			offering_add(
-				to, &(struct offering_node){.services = host->services,
-					    .remembered = host->status == GOSSIP_STATUS_UNKNOWN,
-					    .down = host->status == GOSSIP_STATUS_DOWN,
-					    .stale = host->stale,
-					    .lapsed = has_lapsed(host)});
+void hosts_offer(struct hosts *h, struct offering *to)
+{
+	size_t n = array_sort_unique(h->news, h->n_news, sizeof(*h->news), cmp_number);
+
+	for (size_t i = 0; i < n; i++) {
+		const struct host *host = find(h, h->news[i]);
+		const struct offering_node node =
+			host ? offer_of(host) : (struct offering_node){h->news[i]};
+
+		offering_set(to, &node);
 	}
+	h->n_news = 0;
 }
 
 const struct offered_list **hosts_lists(const struct hosts *h, size_t *ret_n)
@@ -252,7 +297,7 @@ const struct offered_list **hosts_lists(const struct hosts *h, size_t *ret_n)
 	*ret_n = 0;
 	for (size_t i = 0; i < h->n; i++)
 		if (counts(&h->list[i]))
-			lists[(*ret_n)++] = &h->list[i].services->list;
+			lists[(*ret_n)++] = h->list[i].told;
 	return lists;
 }
 
@@ -262,7 +307,7 @@ size_t hosts_count_services(const struct hosts *h)
 
 	for (size_t i = 0; i < h->n; i++)
 		if (counts(&h->list[i]))
-			n += h->list[i].services->list.n - h->list[i].services->list.n_mistaken;
+			n += h->list[i].n_services;
 	return n;
 }
 
@@ -297,7 +342,7 @@ const struct document_head *hosts_find_remembered(
 {
 	for (size_t i = 0; i < h->n; i++) {
 		const struct host *host = &h->list[i];
-		const struct offered_list *l = &host->services->list;
+		const struct offered_list *l = host->told;
 
 		if (host->trusted && host->status == GOSSIP_STATUS_UNKNOWN &&
 			(ip_addr_equal(&l->address, address) ||
@@ -379,6 +424,7 @@ static bool load_host(
 		host->fell = fell;
 		host->stale = stale;
 		host->unsure = unsure || rebooted;
+		note_standing(h, host);
 	}
 	return true;
 }
@@ -415,6 +461,7 @@ struct hosts *hosts_free(struct hosts *h)
 	for (size_t i = 0; i < h->n; i++)
 		host_done(&h->list[i]);
 	free(h->list);
+	free(h->news);
 	free(h);
 	return NULL;
 }

@@ -41,9 +41,11 @@ bool hosts_age(struct hosts *h, nsec_t now, nsec_t *ret_next);
 bool hosts_find_replaced(
 	struct hosts *h, const struct ip_addr *own, uint64_t wall, bool *ret_again);
 
-/* Adds the services of all nodes that are trusted. */
-void hosts_offer(const struct hosts *h, struct offering *to);
-/* The same as lists, which are valid until the next change. The caller frees the array. */
+/* Whether some node's offers have changed since the last hosts_offer(). */
+bool hosts_have_news(const struct hosts *h);
+/* Sets these nodes. One that is not trusted offers nothing. */
+void hosts_offer(struct hosts *h, struct offering *to);
+/* The claims of the trusted nodes, as lists without services. Valid until the next change. The caller frees the array. */
 const struct offered_list **hosts_lists(const struct hosts *h, size_t *ret_n);
 size_t hosts_count_services(const struct hosts *h);
 /* Whether all nodes that offer something are trusted. A document may come before the overlay knows its node. */

@@ -4,7 +4,7 @@ lib_service = static_library('service', 'command.c', 'database.c', 'service.c', 
 dep_service = declare_dependency(link_with: lib_service, dependencies: dep_table, include_directories: root_inc)
 database_script = custom_target('database_script', input: [embed, 'database.sh'], output: 'database_script.c',
   command: [find_program('python3'), '@INPUT0@', '@INPUT1@', '@OUTPUT@'])
-lib_services = static_library('services', 'attempt.c', 'checks.c', 'claims.c', 'files.c', 'hosts.c', 'offering.c', 'own.c',
+lib_services = static_library('services', 'attempt.c', 'checks.c', 'claims.c', 'files.c', 'holders.c', 'hosts.c', 'offering.c', 'own.c',
   'services.c',
   'database_input.c', database_script,
   dependencies: [dep_service, dep_traefik, dep_readiness],

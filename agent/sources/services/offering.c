@@ -3,43 +3,37 @@
 
 #include "agent/base/arena.h"
 #include "agent/base/array.h"
-#include "agent/sources/services/claims.h"
+#include "agent/sources/services/holders.h"
 #include "agent/table/names.h"
 #include "agent/table/vip_label.h"
 #include "agent/traefik/traefik.h"
 
+#define HASH_FUNCTION STRSET_UTHASH
+#include <uthash.h>
+
+/* A document takes a twentieth of the memory of its services, so it is read again when it is needed. */
+struct known {
+	UT_hash_handle hh;
+	struct offering_node node; /* owns its text */
+	struct stakes *stakes;
+	bool outdated;
+};
+
 struct offering {
 	const char *zone;
 	bool ipv6;
-	size_t n;
-	struct offering_node *nodes;
+	struct news {
+		struct offering *offering;
+		size_t n;
+		struct offering_node *list; /* they own their texts */
+	} news;
+	/* The rest belongs to the builder's thread. */
+	struct known *nodes;
+	struct holders *holders;
+	uint64_t rules; /* of the last basis */
+	size_t n_outdated;
+	struct known **outdated; /* their offers are to be made anew */
 };
-
-struct shared_list *shared_list_new(const void *document, size_t n)
-{
-	struct shared_list *l = xcalloc(1, sizeof(*l));
-
-	l->n_refs = 1;
-	offered_from_text(&l->list, document, n);
-	return l;
-}
-
-struct shared_list *shared_list_new_own(const char *state)
-{
-	struct shared_list *l = shared_list_new(NULL, 0);
-
-	offered_from_state(&l->list, state);
-	return l;
-}
-
-struct shared_list *shared_list_unref(struct shared_list *l)
-{
-	if (!l || --l->n_refs > 0)
-		return NULL;
-	offered_done(&l->list);
-	free(l);
-	return NULL;
-}
 
 /* ---- offers ---- */
 
@@ -47,8 +41,9 @@ struct maker {
 	struct offers *to;
 	bool ipv6;
 	const char *zone;
-	uint32_t framework;     /* of the files */
-	struct holders holders; /* empty if there are no tags */
+	uint32_t framework; /* of the files */
+	const struct holders *holders;
+	const struct offered_list *list;
 };
 
 static void reject(struct maker *g, const char *task, const struct offered *o, const char *why,
@@ -143,7 +138,7 @@ static bool may_have_host(
 	struct maker *g, const struct offerer *by, const struct offered *o, const char *route)
 {
 	const char *what = claims_name_host(route, g->to->scratch), *host = what + 2;
-	const struct holder *h = holders_find(&g->holders, what);
+	const struct holder *h = holders_find(g->holders, what);
 	enum allow_verdict verdict = offers_ask(g->to, by, host, NULL);
 
 	if (verdict == ALLOW_YES || (verdict == ALLOW_OPEN && holds(h, o)))
@@ -191,7 +186,7 @@ static bool admit(struct maker *g, const struct offered *o, const char *name,
 {
 	struct arena *scratch = g->to->scratch;
 	const char *what = claims_name_vip(o, scratch);
-	const struct holder *h = holders_find(&g->holders, what);
+	const struct holder *h = holders_find(g->holders, what);
 	enum allow_verdict verdict;
 
 	by->framework = offers_add_framework(
@@ -217,7 +212,7 @@ static bool admit(struct maker *g, const struct offered *o, const char *name,
 
 static void add_service(struct maker *g, const struct offering_node *from, const struct offered *o)
 {
-	const struct offered_list *node = &from->services->list;
+	const struct offered_list *node = g->list;
 	AUTO_FREE char *id = offered_task(node, o->name);
 	const char *task = arena_strdup(g->to->arena, id), *error;
 	char name[NAMES_MAX + 1];
@@ -272,66 +267,154 @@ static void add_service(struct maker *g, const struct offering_node *from, const
 	g->to->n_tasks_seen++;
 }
 
-static void add_offers(const void *offering, struct offers *to)
+/* ---- nodes ---- */
+
+static void read_node(const struct offering_node *node, struct offered_list *ret)
 {
-	const struct offering *all = offering;
+	if (node->id == OFFERING_SELF)
+		offered_from_state(ret, node->text);
+	else
+		offered_from_text(ret, node->text, node->n);
+	if (!ret->address.family && !ret->address6.family)
+		offered_done(ret);
+}
+
+static void add_node(
+	const struct offering *all, const struct offering_node *node, struct offers *to)
+{
 	const struct offering_framework framework = {all->zone, all->zone, "", true};
+	struct offered_list l;
 	struct maker g = {.to = to,
 		.ipv6 = all->ipv6,
 		.zone = all->zone,
-		.framework = offers_add_framework(to, &framework)};
-	bool has_claims = false;
+		.framework = offers_add_framework(to, &framework),
+		.holders = all->holders,
+		.list = &l};
 
-	holders_init(&g.holders, to->scratch);
-	for (size_t i = 0; i < all->n; i++)
-		has_claims |= all->nodes[i].services->list.n_claims > 0;
-	for (size_t i = 0; has_claims && i < all->n; i++)
-		holders_add(&g.holders, &all->nodes[i].services->list, to->now);
-	for (size_t i = 0; i < all->n; i++) {
-		const struct offered_list *l = &all->nodes[i].services->list;
-
-		if (*l->zone) {
-			offers_add_zone(to, &l->address, l->zone);
-			offers_add_zone(to, &l->address6, l->zone);
-		}
-		for (size_t k = 0; k < l->n; k++)
-			add_service(&g, &all->nodes[i], &l->list[k]);
+	read_node(node, &l);
+	if (*l.zone) {
+		offers_add_zone(to, &l.address, l.zone);
+		offers_add_zone(to, &l.address6, l.zone);
 	}
-	holders_done(&g.holders);
+	for (size_t i = 0; i < l.n; i++)
+		add_service(&g, node, &l.list[i]);
+	offered_done(&l);
 }
 
-/* ---- the content ---- */
+static void outdate(void *offering, void *known)
+{
+	struct offering *g = offering;
+	struct known *k = known;
+
+	if (!k->outdated)
+		*ARRAY_ADD(g->outdated, g->n_outdated) = k;
+	k->outdated = true;
+}
+
+/* Takes its text over. */
+static void take_node(struct offering *g, struct offering_node *node)
+{
+	struct offered_list l;
+	struct known *k;
+
+	HASH_FIND(hh, g->nodes, &node->id, sizeof(node->id), k);
+	if (!k) {
+		k = xcalloc(1, sizeof(*k));
+		k->node.id = node->id;
+		HASH_ADD(hh, g->nodes, node.id, sizeof(node->id), k);
+	}
+	free((char *)k->node.text);
+	k->node = *node;
+	node->text = NULL;
+	read_node(&k->node, &l);
+	holders_set(g->holders, &k->stakes, &l, k);
+	offered_done(&l);
+	outdate(g, k);
+}
+
+static void forget_node(struct offering *g, struct known *k)
+{
+	holders_set(g->holders, &k->stakes, &(struct offered_list){0}, k);
+	/* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): it is in the hash table */
+	HASH_DEL(g->nodes, k);
+	free((char *)k->node.text);
+	free(k);
+}
+
+static void add_news(void *content, struct catalog *to, struct owners_basis *basis, uint64_t now)
+{
+	struct news *news = content;
+	struct offering *g = news->offering;
+
+	for (size_t i = 0; i < news->n; i++)
+		take_node(g, &news->list[i]);
+	holders_decide(g->holders, now, outdate, g);
+	for (struct known *k = g->nodes; k && g->rules != basis->rules; k = k->hh.next)
+		outdate(g, k);
+	g->rules = basis->rules;
+	for (size_t i = 0; i < g->n_outdated; i++) {
+		struct offers *offers = offers_new(owners_basis_ref(basis), now);
+		struct known *k = g->outdated[i];
+
+		add_node(g, &k->node, offers);
+		catalog_set(to, k->node.id, offers);
+		k->outdated = false;
+		if (k->node.n == 0)
+			forget_node(g, k);
+	}
+	g->n_outdated = 0;
+}
+
+/* ---- in the main loop ---- */
+
+void offering_set(struct offering *g, const struct offering_node *node)
+{
+	struct offering_node *copy = ARRAY_ADD(g->news.list, g->news.n);
+
+	*copy = *node;
+	copy->text = xstrndup(str_or(node->text, ""), node->n);
+	copy->n = strlen(copy->text);
+}
+
+static void news_done(struct news *news)
+{
+	for (size_t i = 0; i < news->n; i++)
+		free((char *)news->list[i].text);
+	free(news->list);
+}
+
+static void drop_news(void *content)
+{
+	news_done(content);
+	free(content);
+}
+
+struct source_content offering_content(struct offering *g)
+{
+	struct news *news = xcalloc(1, sizeof(*news));
+
+	*news = g->news;
+	g->news = (struct news){g};
+	return (struct source_content){.offers = news, .add = add_news, .drop = drop_news};
+}
 
 struct offering *offering_new(const char *zone, bool ipv6)
 {
 	struct offering *g = xcalloc(1, sizeof(*g));
 
-	g->zone = zone;
-	g->ipv6 = ipv6;
+	*g = (struct offering){.zone = zone, .ipv6 = ipv6, .news = {g}, .holders = holders_new()};
 	return g;
 }
 
-void offering_add(struct offering *g, const struct offering_node *node)
+struct offering *offering_free(struct offering *g)
 {
-	const struct offered_list *l = &node->services->list;
-
-	if (offered_is_empty(l) || (!l->address.family && !l->address6.family))
-		return;
-	node->services->n_refs++;
-	*ARRAY_ADD(g->nodes, g->n) = *node;
-}
-
-static void drop(void *offering)
-{
-	struct offering *g = offering;
-
-	for (size_t i = 0; i < g->n; i++)
-		shared_list_unref(g->nodes[i].services);
-	free(g->nodes);
+	if (!g)
+		return NULL;
+	while (g->nodes)
+		forget_node(g, g->nodes);
+	holders_free(g->holders);
+	news_done(&g->news);
+	free(g->outdated);
 	free(g);
-}
-
-struct source_content offering_content(struct offering *g)
-{
-	return (struct source_content){.offers = g, .add = add_offers, .drop = drop};
+	return NULL;
 }

@@ -1,25 +1,20 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* The services of all nodes at one moment, as the content of a source, and the offers that they make. Pure. */
+/* Turns the documents of all nodes into offers: of those that have changed, and of those whose names have another
+ * holder. Pure. */
 #include "agent/sources/services/service.h"
 #include "agent/table/source.h"
 
-/* A node's document, read. Nobody changes it; only the main loop counts the references. */
-struct shared_list {
-	unsigned int n_refs;
-	struct offered_list list;
-};
-
-struct shared_list *shared_list_new(const void *document, size_t n);
-/* This node's own, of offered_to_state(). */
-struct shared_list *shared_list_new_own(const char *state);
-struct shared_list *shared_list_unref(struct shared_list *l); /* takes NULL; returns NULL */
+/* In place of this node's id. Its text is from offered_to_state(). */
+#define OFFERING_SELF 0
 
 struct offering_node {
-	struct shared_list *services;
-	bool remembered; /* as in struct vip_backend */
-	bool lapsed;     /* the successes of its checks have ended */
-	bool stale;      /* nobody has renewed their results for long */
+	uint64_t id;
+	const char *text; /* its document */
+	size_t n;         /* 0: it offers nothing */
+	bool remembered;  /* as in struct vip_backend */
+	bool lapsed;      /* the successes of its checks have ended */
+	bool stale;       /* nobody has renewed their results for long */
 	bool down;
 };
 
@@ -27,7 +22,9 @@ struct offering;
 
 /* `zone` must outlive it. With `ipv6`, IPv6 VIPs are wanted. */
 struct offering *offering_new(const char *zone, bool ipv6);
-/* Takes a reference of its own. */
-void offering_add(struct offering *g, const struct offering_node *node);
-/* Takes `g` over. */
+/* After its contents. Takes NULL; returns NULL. */
+struct offering *offering_free(struct offering *g);
+/* Copies the text. */
+void offering_set(struct offering *g, const struct offering_node *node);
+/* What was set since the last call. All contents must be added to one catalog, in their order. */
 struct source_content offering_content(struct offering *g);

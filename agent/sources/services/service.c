@@ -35,15 +35,21 @@ static void free_texts(struct offered *o)
 	free(o->problem);
 }
 
-void offered_done(struct offered_list *l)
+void offered_drop_services(struct offered_list *l)
 {
 	for (size_t i = 0; i < l->n; i++)
 		free_texts(&l->list[i]);
+	free(STEAL(l->list));
+	l->n = l->n_mistaken = 0;
+}
+
+void offered_done(struct offered_list *l)
+{
+	offered_drop_services(l);
 	for (size_t i = 0; i < l->n_claims; i++) {
 		free(l->claims[i].owner);
 		free(l->claims[i].what);
 	}
-	free(l->list);
 	free(l->claims);
 	*l = (struct offered_list){0};
 }

@@ -143,6 +143,8 @@ struct offered_list {
 	struct claim *claims;
 };
 void offered_done(struct offered_list *l);
+/* Leaves what it says about the node, and its claims. */
+void offered_drop_services(struct offered_list *l);
 /* Adds one, and takes over its texts. False: the list is full. */
 bool offered_add(struct offered_list *l, const struct offered *o);
 /* The same, but it copies the texts. */

@@ -39,10 +39,10 @@ struct services {
 
 	struct own_services *own;
 	char *state;              /* of this node's services; NULL until they are known */
-	struct shared_list *told; /* the same, read */
 	bool has_spoken;          /* the other nodes have got them from this start of vipd */
 	char *problems;           /* of this node; NULL: none yet */
 
+	struct offering *offering;
 	struct hosts *hosts;
 	enum knowledge of_others;
 	nsec_t opened;
@@ -167,7 +167,7 @@ static nsec_t complete_at(struct services *s)
 
 static void changed(struct services *s)
 {
-	source_changed(&s->source, s->told ? s->of_others : KNOWLEDGE_NONE, now_ns());
+	source_changed(&s->source, s->state ? s->of_others : KNOWLEDGE_NONE, now_ns());
 }
 
 static void check_complete(struct services *s)
@@ -199,17 +199,6 @@ static void on_compared(void *userdata)
 
 	s->compared = now_ns();
 	check_complete(s);
-}
-
-static struct source_content get_content(void *self)
-{
-	struct services *s = self;
-	struct offering *g = offering_new(s->config->services_zone, s->config->ipv6);
-
-	if (s->told)
-		offering_add(g, &(struct offering_node){.services = s->told});
-	hosts_offer(s->hosts, g);
-	return offering_content(g);
 }
 
 /* ---- this node ---- */
@@ -247,8 +236,7 @@ static void tell_services(struct services *s)
 		return;
 	free(s->state);
 	s->state = STEAL(state);
-	shared_list_unref(s->told);
-	s->told = shared_list_new_own(s->state);
+	offering_set(s->offering, &(struct offering_node){OFFERING_SELF, s->state, strlen(s->state)});
 	timer_at(s->replace, 0);
 	changed(s);
 }
@@ -358,18 +346,28 @@ char *services_problem(const struct services *s, const struct vip_backend *b)
 static bool find_replaced(struct services *s)
 {
 	bool again, any = hosts_find_replaced(
-			    s->hosts, s->told ? node_main_address(s->node) : NULL, wall(), &again);
+			    s->hosts, s->state ? node_main_address(s->node) : NULL, wall(), &again);
 
 	if (again)
 		timer_at(s->replace, now_ns() + NSEC_PER_SEC);
 	return any;
 }
 
+static struct source_content get_content(void *self)
+{
+	struct services *s = self;
+
+	if (find_replaced(s))
+		write_soon(s);
+	hosts_offer(s->hosts, s->offering);
+	return offering_content(s->offering);
+}
+
 static void others_changed(struct services *s)
 {
-	find_replaced(s);
 	write_soon(s);
-	changed(s);
+	if (hosts_have_news(s->hosts))
+		changed(s);
 	timer_at(s->age, 0);
 }
 
@@ -395,8 +393,9 @@ static void on_node(void *userdata, const struct overlay_node *node)
 {
 	struct services *s = userdata;
 
-	if (hosts_node_changed(s->hosts, node->id, wall()) || find_replaced(s))
+	if (hosts_node_changed(s->hosts, node->id, wall()))
 		others_changed(s);
+	timer_at(s->replace, 0); /* once for all nodes of this turn */
 	check_complete(s);
 }
 
@@ -481,6 +480,7 @@ int services_new(sd_event *loop, const struct config *config, const struct node 
 		free(s);
 		return r;
 	}
+	s->offering = offering_new(config->services_zone, config->ipv6);
 	s->file = state_file_new(&memory_format, path);
 	s->tick = loop_timer(loop, on_tick, s);
 	s->age = loop_timer(loop, on_age, s);
@@ -508,7 +508,7 @@ struct services *services_free(struct services *s)
 	sd_event_source_disable_unref(s->replace);
 	own_services_free(s->own);
 	hosts_free(s->hosts);
-	shared_list_unref(s->told);
+	offering_free(s->offering);
 	free(s->state);
 	free(s->problems);
 	free(s);
