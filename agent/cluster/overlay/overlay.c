@@ -12,8 +12,10 @@
 /* Messages in each direction. From the thread there is at worst one for each of some thousand nodes that go down at
  * once. If the queue is full, the thread drops messages, and later tells the state of all nodes again. */
 #define QUEUE_MAX 16384
-/* For messages between daemons in one turn of the loop. */
+/* For messages between daemons in one turn of the loop; and while so many wait. */
 #define BULK_TIME (2 * NSEC_PER_MSEC)
+#define BURST_TIME (10 * NSEC_PER_MSEC)
+#define BURST 1000
 /* A snapshot of 10,000 members takes a few milliseconds. */
 #define SNAPSHOT_TIMEOUT (250 * NSEC_PER_MSEC)
 
@@ -209,7 +211,8 @@ static int on_messages(sd_event_source *s, int fd, uint32_t events, void *userda
 static int on_bulk(sd_event_source *s, int fd, uint32_t events, void *userdata)
 {
 	struct overlay *o = userdata;
-	nsec_t until = now_ns() + BULK_TIME;
+	bool is_burst = queue_count(o->queues.bulk_from_thread) >= BURST;
+	nsec_t until = now_ns() + (is_burst ? BURST_TIME : BULK_TIME);
 
 	do {
 		AUTO_FREE struct peer_message *m = queue_pop(o->queues.bulk_from_thread);
