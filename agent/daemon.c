@@ -686,7 +686,7 @@ static int start(struct life *l)
 	events = xasprintf("%s/events", d->config->state_dir);
 	watch_keep(d->watch, l->loop, events);
 	forwarding_start(&d->forwarding);
-	d->resolved = resolved_new(l->loop, d->config);
+	d->resolved = resolved_new(l->loop, d->config, &d->node);
 	open_http(d, l->loop);
 	d->teller = teller_new(d);
 	kept_drop_rest();

@@ -166,6 +166,8 @@ int lease_set(struct lease_socket *s, int link, const struct ip_addr *address, u
 	info->ifa_family = address->family;
 	info->ifa_prefixlen = (uint8_t)(8 * size);
 	info->ifa_index = (uint32_t)link;
+	if (address->family == AF_INET && address->bytes[0] == IN_LOOPBACKNET)
+		info->ifa_scope = RT_SCOPE_HOST;
 	mnl_attr_put(h, IFA_LOCAL, size, address->bytes);
 	mnl_attr_put(h, IFA_ADDRESS, size, address->bytes);
 	if (seconds) {

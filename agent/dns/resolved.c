@@ -15,6 +15,7 @@
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 #include "agent/table/names.h"
+#include "ipvs/lease.h"
 #include "ipvs/route.h"
 
 #define SERVICE "org.freedesktop.resolve1"
@@ -32,10 +33,15 @@
  * and programs do not take them for the host's own. Many take the first one of IPv4 unseen, so that is for hosts without IPv6. */
 static const struct ip_addr link_address6 = {AF_INET6, {0xff, 0x15, [15] = 0x61}};
 static const struct ip_addr link_address4 = {AF_INET, {239, 255, 61, 61}};
+/* With AI_ADDRCONFIG, glibc returns only IPv6 on a host that has such an address and none of IPv4 but 127.0.0.1. So a host without a
+ * network gets this one on loopback. It ends by itself, after so many seconds: some rounds, or a restart. */
+static const struct ip_addr loopback_address = {AF_INET, {127, 61, 61, 61}};
+#define LOOPBACK_LEASE 15
 
 struct resolved {
 	sd_event *loop;
 	const struct config *config;
+	const struct node *node;
 	sd_event_source *timer;
 	sd_bus *bus;
 	sd_bus_slot *call; /* under way */
@@ -172,6 +178,22 @@ static int give_link_address(const char *device)
 	return x;
 }
 
+static int give_loopback_address(const struct node *node)
+{
+	struct lease_socket *s;
+	int x;
+
+	for (size_t i = 0; i < node->n_own; i++)
+		if (ip_addr_is_usable(&node->own[i]))
+			return 0;
+	x = lease_socket_open(&s);
+	if (x < 0)
+		return x;
+	x = lease_set(s, LEASE_LOOPBACK, &loopback_address, LOOPBACK_LEASE);
+	lease_socket_free(s);
+	return x;
+}
+
 static bool is_on_its_way(const struct resolved *r)
 {
 	const struct sockaddr_un address = {AF_UNIX, OWN_SOCKET};
@@ -200,7 +222,9 @@ static int on_pong(sd_bus_message *answer, void *userdata, sd_bus_error *unused)
 		end_round(r);
 		return 0;
 	}
-	x = give_link_address(r->config->device);
+	x = give_loopback_address(r->node);
+	if (x >= 0)
+		x = give_link_address(r->config->device);
 	if (x < 0) {
 		fail(r, strerror(-x));
 		return 0;
@@ -256,7 +280,7 @@ bool resolved_is_pending(const struct resolved *r)
 	return r && r->pending;
 }
 
-struct resolved *resolved_new(sd_event *loop, const struct config *config)
+struct resolved *resolved_new(sd_event *loop, const struct config *config, const struct node *node)
 {
 	AUTO_FREE char *unit = NULL;
 	struct resolved *r;
@@ -267,6 +291,7 @@ struct resolved *resolved_new(sd_event *loop, const struct config *config)
 	r = xcalloc(1, sizeof(*r));
 	r->loop = loop;
 	r->config = config;
+	r->node = node;
 	r->begun = now_ns();
 	r->pending = true;
 	r->timer = loop_timer(loop, on_timer, r);

@@ -39,6 +39,11 @@ def assert_nginx_runs(vm):
     assert vm.show("nginx", "ActiveState") == "active", vm.run("journalctl -b -o short-monotonic -n 60").stdout
 
 
+def wait_for_source(vm, address):
+    vip = vm.run("getent ahostsv4 web.vip.internal").stdout.split()[0]
+    wait_until(lambda: f"src {address} " in vm.run(f"ip route show table local {vip}").stdout, "VIPs use the address")
+
+
 def test_a_plain_reboot(hosts):
     _, front = hosts
     reboot(front)
@@ -61,8 +66,8 @@ def test_the_network_comes_after_the_boot(hosts):
     assert_nginx_runs(front)
     front.write("/etc/systemd/network/eth0.network", f"[Match]\nName=eth0\n[Network]\nAddress={front.address}/24\n")
     front.run(f"ip link set eth0 up && ip address add {front.address}/24 dev eth0")
-    wait_until(lambda: f"src {front.address}" in front.run("ip route show table local dev vipd0 root 11/8").stdout,
-               "VIPs use the new address")
+    wait_for_source(front, front.address)
+    wait_until(lambda: front.run("ip -4 -o address show dev lo").stdout.count("inet") == 1, "loopback is as before", 60)
 
 
 def test_without_a_memory_the_boot_goes_on(hosts):
