@@ -704,7 +704,8 @@ static void look_at_startup(struct life *l)
 	const struct reconcile_stats *kernel = reconcile_stats(d->forwarding.reconcile);
 	const struct startup_progress progress = {.table = d->intake.table,
 		.programmed = reconcile_wanted(d->forwarding.reconcile) && !kernel->busy &&
-			      !kernel->n_failing && builder_is_idle(d->intake.builder) &&
+			      (!kernel->n_failing || d->forwarding.n_waiting) &&
+			      builder_is_idle(d->intake.builder) &&
 			      !keeper_awaits_members(d->primaries),
 		.names_resolve = dns_get_zone(d->dns),
 		.resolver_waits = resolved_is_pending(d->resolved)};

@@ -275,19 +275,21 @@ struct ip_addr *forwarding_reachable(const struct forwarding *f, size_t *ret_n)
 {
 	const struct wanted *wanted = reconcile_wanted(f->reconcile);
 	const struct kernel_state *have = reconcile_have(f->reconcile);
-	struct ip_addr *list = xcalloc(have->n_routes + 1, sizeof(*list));
-	size_t at = 0;
+	/* Until something is wanted, they are as the last vipd has left them. */
+	const struct kernel_state *all = wanted ? wanted->state : have;
+	struct ip_addr *list = xcalloc(all->n_routes + 1, sizeof(*list));
 
 	*ret_n = 0;
-	for (size_t i = 0; !wanted && i < have->n_routes; i++) /* as the last vipd has left them */
-		list[(*ret_n)++] = have->routes[i].address;
-	for (size_t i = 0, k = 0; wanted && i < have->n_routes && k < wanted->state->n_routes;) {
-		int c = vip_route_cmp(&have->routes[i], &wanted->state->routes[k]);
+	for (size_t i = 0, k = 0, at = 0; i < all->n_routes; i++) {
+		const struct vip_route *r = &all->routes[i];
+		bool is_there;
 
-		if (c == 0 && !is_hidden(&f->families, &have->routes[i].address, &at))
-			list[(*ret_n)++] = have->routes[i].address;
-		i += c <= 0;
-		k += c >= 0;
+		while (k < have->n_routes && vip_route_cmp(&have->routes[k], r) < 0)
+			k++;
+		is_there = k < have->n_routes && vip_route_cmp(&have->routes[k], r) == 0;
+		if ((is_there || addresses_have(f->waiting, f->n_waiting, &r->address)) &&
+			!is_hidden(&f->families, &r->address, &at))
+			list[(*ret_n)++] = r->address;
 	}
 	return list;
 }
@@ -439,6 +441,27 @@ static void on_step(void *userdata, const struct step *step, int error, bool rep
 		f->handler.step(f->handler.userdata, step, error, repair);
 }
 
+static void find_waiting(struct forwarding *f)
+{
+	const struct ip_addr *own = node_main_address(f->node);
+	const struct barriers *b = &f->former.known;
+	enum source_state state;
+
+	f->n_hidings += f->n_waiting > 0;
+	f->n_waiting = 0;
+	if (!reconcile_stats(f->reconcile)->n_failing)
+		return;
+	state = node_source_state(f->node, own);
+	if (state != SOURCE_ABSENT && state != SOURCE_TENTATIVE)
+		return;
+	for (size_t i = 0; i < b->n; i++)
+		if (b->list[i].network.family == own->family)
+			*ARRAY_ADD(f->waiting, f->n_waiting) = b->list[i].network;
+	if (f->n_waiting)
+		f->n_waiting = addresses_sort(f->waiting, f->n_waiting);
+	f->n_hidings++;
+}
+
 static void on_settled(void *userdata)
 {
 	struct forwarding *f = userdata;
@@ -447,6 +470,7 @@ static void on_settled(void *userdata)
 		ruleset_follow(f->ruleset);
 	if (!f->config->observe && !f->paused && reconcile_wanted(f->reconcile))
 		former_follow(&f->former, reconcile_have(f->reconcile));
+	find_waiting(f);
 	f->handler.settled(f->handler.userdata);
 }
 
@@ -689,6 +713,7 @@ void forwarding_done(struct forwarding *f)
 	desired_free(f->desired);
 	families_done(&f->families);
 	former_done(&f->former);
+	free(f->waiting);
 	free(f->reserved);
 	kernel_state_free(f->inherited);
 	if (f->names_file && state_file_has_changes(f->names_file)) /* an older release may follow */

@@ -45,7 +45,11 @@ struct forwarding {
 	struct ip_addr *reserved; /* as the handler has said last */
 	struct desired *desired;
 	struct families families;
-	uint64_t n_hidings; /* how often its hidden addresses have changed */
+	/* While the kernel refuses routes because the node lacks its address: those with a barrier (former.h); sorted. Their names
+	 * resolve, because at a boot the link may itself wait for names, as with wg-quick. */
+	size_t n_waiting;
+	struct ip_addr *waiting;
+	uint64_t n_hidings; /* how often those, or the hidden addresses, have changed */
 	bool stale; /* `desired` lacks some change */
 	bool moved; /* this node's addresses have changed: program the next table in any case */
 	struct drains *drains;
@@ -88,7 +92,7 @@ int forwarding_flush(struct forwarding *f);
 void forwarding_resume(struct forwarding *f);
 /* Removes a VIP with this address. False if that is not possible. */
 bool forwarding_evict(struct forwarding *f, const struct ip_addr *address);
-/* The addresses of VIPs that are wanted, complete in the kernel, and not hidden; sorted. Caller frees. */
+/* The addresses of VIPs that are wanted, complete in the kernel or waiting, and not hidden; sorted. Caller frees. */
 struct ip_addr *forwarding_reachable(const struct forwarding *f, size_t *ret_n);
 /* Changes whenever those may have changed. 0: VIPs are not programmed at all. */
 uint64_t forwarding_version(const struct forwarding *f);

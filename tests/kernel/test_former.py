@@ -2,6 +2,7 @@
 """What becomes of the address of a VIP that is gone."""
 import pytest
 from cluster import VIPD, wait_until
+from test_names import dig, shell
 
 VIPS = {"1.2.3.4": "1.2.3.4:80", "fd77::4": "[fd77::4]:80", "10.0.0.99": "10.0.0.99:80"}
 pytestmark = pytest.mark.cluster(nodes=1)
@@ -74,3 +75,21 @@ def test_it_stays_unreachable_after_a_reboot(node):
     before = node.run("ip route show table all type unreachable").stdout
     node.restart_vipd(**options)
     assert node.run("ip route show table all type unreachable").stdout == before
+
+
+def test_after_a_reboot_its_name_does_not_wait_for_the_address_of_the_node(node):
+    """nginx would not start, and nothing would start it later."""
+    options, name = {"masters": None, "services_dir": node.dir}, "web.vip.internal"
+    (node.dir / "all.conf").write_text("[web]\nvip = web:80\n")
+    node.start_vipd(**options)
+    [address] = wait_until(lambda: dig(shell(node), name)[1], "the name resolves")
+    node.stop_vipd()
+    node.run([VIPD, "--config=/dev/null", f"--socket={node.socket}", f"--state-dir={node.dir}/none", "--flush"])
+
+    node.start_vipd(**options, node_address="1.2.3.9")
+    wait_until(lambda: node.status()["kernel"]["failing_steps"], "the route is refused")
+    assert dig(shell(node), name) == ("NOERROR", [address]) and address in barriers(node)
+    node.run("ip address add 1.2.3.9/24 dev eth0")
+    wait_until(lambda: node.status()["kernel"]["in_sync"], "the route is made")
+    assert "src 1.2.3.9" in node.run(f"ip route get {address}").stdout
+    assert dig(shell(node), name) == ("NOERROR", [address])

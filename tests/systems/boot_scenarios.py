@@ -70,6 +70,18 @@ def test_the_network_comes_after_the_boot(hosts):
     wait_until(lambda: front.run("ip -4 -o address show dev lo").stdout.count("inet") == 1, "loopback is as before", 60)
 
 
+def test_the_link_of_the_cluster_waits_for_names(hosts):
+    """As wg-quick@.service does, after `vipctl join --interface`."""
+    _, front = hosts
+    front.add_unit("tunnel", "[Unit]\nAfter=nss-lookup.target nginx.service\n[Service]\nType=oneshot\n"
+                   "ExecStart=ip address add 10.9.0.2/24 dev eth0\n")
+    front.run("sed -i /^node_address/d /etc/vipd/vipd.conf && echo node_address = 10.9.0.2 >>/etc/vipd/vipd.conf")
+    reboot(front)
+    assert_nginx_runs(front)
+    assert "the boot waits no longer" not in front.run("journalctl -b -u vipd").stdout
+    wait_for_source(front, "10.9.0.2")
+
+
 def test_without_a_memory_the_boot_goes_on(hosts):
     _, front = hosts
     front.run("systemctl stop vipd && rm /var/lib/vipd/known-services /var/lib/vipd/names")
