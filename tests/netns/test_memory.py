@@ -88,6 +88,33 @@ def test_services_are_remembered_while_no_other_vipd_answers(overlay, services):
     services.wait([one], nodes=[client])
 
 
+@pytest.mark.overlay(nodes=4)
+def test_a_large_memory_keeps_its_changes_over_a_crash_and_a_downgrade(overlay, services):
+    *servers, client = overlay.nodes
+    files = "known-services", "names"
+    for k, n in enumerate(servers):
+        services.write(n, "".join(f"[s{i}]\nvip = {'n' * 50}-{k}-{i}:80\nport = 8080\n" for i in range(300)), "many")
+    services.start()
+    for file in files:
+        for k in range(len(servers)):
+            wait_saved(client, file, f"-{k}-299".encode())
+    services.write(servers[0], REDIS)
+    services.wait(servers[:1])
+    services.write(servers[0], "[late]\nvip = late:80\nport = 8080\n", "late")
+    for file in files:
+        wait_saved(client, f"{file}.changes", b" late")
+    for n in overlay.nodes:
+        n.stop(signal.SIGKILL)
+    for file in files:
+        with (client.dir / f"{file}.changes").open("a") as f:
+            f.write("0123456789abcdef 00000100\ntorn")
+    for program in VIPD, LAST_VIPD or VIPD:
+        services.start(client, program=program)
+        services.wait(servers[:1], "late.vip.internal:80", nodes=[client])
+        client.stop()
+        assert not [*client.dir.glob("*.changes"), *client.dir.glob("*.damaged-*")]
+
+
 @pytest.mark.overlay(nodes=2)
 def test_a_damaged_memory_is_ignored_and_no_name_is_denied(overlay, services):
     one, client = overlay.nodes

@@ -107,7 +107,7 @@ unit_tests += {'publish': dep_paper}
 threaded = ['builder', 'checker', 'queue', 'reconcile', 'state_file', 'stream']
 # Those that call test_seed(). `tests/run long` runs them with a new seed.
 seeded = ['primary', 'order', 'ways', 'builder', 'catalog', 'desired', 'facts', 'json', 'local', 'model', 'names', 'owners', 'plan', 'publish', 'reconcile',
-  'revisions', 'slots', 'consumers', 'tombstones', 'traefik', 'truncation', 'vip_keep']
+  'revisions', 'slots', 'consumers', 'hosts', 'tombstones', 'traefik', 'truncation', 'vip_keep']
 foreach name, deps : unit_tests
   test(name, executable('test-' + name, 'test_' + name + '.c', dependencies: [deps, dep_cmocka],
       include_directories: root_inc), protocol: 'tap', env: test_env,

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "tests/lib/seed.h"
 #include "tests/lib/tables.h"
 
 #define ID 7
@@ -92,7 +93,7 @@ static uint64_t restart(struct world *w, const char *boot, uint64_t after)
 	size_t n;
 	FILE *f = open_memstream(&text, &n);
 
-	hosts_save(w->hosts, f, "first", w->wall, w->wall);
+	hosts_save(w->hosts, f, "first", w->wall, false);
 	fclose(f);
 	stop(w);
 	start(w);
@@ -295,6 +296,83 @@ static void test_the_same_document_is_no_news(void **state)
 	assert_false(hosts_have_news(w->hosts));
 }
 
+static char *save(const struct world *w, bool only_changes)
+{
+	char *text;
+	size_t n;
+	FILE *f = open_memstream(&text, &n);
+
+	hosts_save(w->hosts, f, "first", w->wall, only_changes);
+	fclose(f);
+	return text;
+}
+
+/* All that a new vipd knows from this memory. */
+static char *reload(const char *text, uint64_t wall)
+{
+	struct world w = {.wall = wall};
+	const struct hosts_loader loader = {"first", wall, DAY, restore, &w};
+	char *known;
+
+	start(&w);
+	assert_int_equal(hosts_load(w.hosts, text, strlen(text), &loader), wall);
+	known = save(&w, false);
+	stop(&w);
+	return known;
+}
+
+static void change_at_random(struct world *w, uint64_t *seed)
+{
+	static const char *const texts[] = {PASSES, "", "address 10.0.0.6\n"};
+	static const enum gossip_status statuses[] = {
+		GOSSIP_STATUS_UP, GOSSIP_STATUS_DOWN, GOSSIP_STATUS_AGENTLESS};
+	uint64_t what = random_next(seed) % 8, incarnation = 1 + random_next(seed) % 3;
+
+	if (what < 3)
+		tell(w, incarnation, texts[what]);
+	else if (what < 6)
+		hear(w, statuses[what - 3], incarnation);
+	else if (what == 6)
+		hosts_set_document(w->hosts, ID, NULL, w->wall);
+	w->wall += random_next(seed) % DAY;
+}
+
+static void test_a_memory_with_changes_equals_a_whole_one(void **state)
+{
+	struct world *w = *state;
+	uint64_t seed = test_seed(1);
+	AUTO_FREE char *file = save(w, false);
+
+	for (int i = 0; i < 3000; i++) {
+		AUTO_FREE char *changes = NULL, *got = NULL, *wanted = NULL, *old = file;
+
+		while (random_next(&seed) % 3)
+			change_at_random(w, &seed);
+		changes = save(w, true);
+		file = xasprintf("%s%s", old, changes);
+		if (random_next(&seed) % 3)
+			continue;
+		got = reload(file, w->wall);
+		free(file);
+		file = save(w, false);
+		wanted = reload(file, w->wall);
+		assert_string_equal(got, wanted);
+	}
+}
+
+static void test_time_alone_changes_one_line(void **state)
+{
+	struct world *w = *state;
+	AUTO_FREE char *changes = NULL;
+
+	hear(w, GOSSIP_STATUS_UP, 1);
+	tell(w, 1, PASSES);
+	free(save(w, false));
+	w->wall += 300;
+	changes = save(w, true);
+	assert_string_equal(changes, "boot first 1000300\n");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -313,6 +391,10 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			test_a_pass_goes_stale_when_nobody_renews_it, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_an_old_memory_is_not_used, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_memory_with_changes_equals_a_whole_one, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_time_alone_changes_one_line, set_up, tear_down),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -9,6 +9,12 @@
 /* Seconds after its start by which a node has told its services. */
 #define TELLS_WITHIN 5
 
+/* What the memory has about a node, beside its document. */
+struct remark {
+	uint64_t seen, fell;
+	unsigned int unsure, stale, lives;
+};
+
 struct host {
 	uint64_t id;
 	struct document *document; /* a copy */
@@ -25,6 +31,9 @@ struct host {
 	bool renews;               /* its vipd is up, and has written the document */
 	bool stale;
 	nsec_t silent; /* since when it does not renew; 0: it does, or hosts_age() has not seen it yet */
+	bool in_memory;
+	bool unsaved; /* its document is newer than that there */
+	struct remark saved;
 };
 
 struct hosts {
@@ -33,6 +42,8 @@ struct hosts {
 	struct host *list; /* sorted by id */
 	size_t n_news;
 	uint64_t *news; /* ids for hosts_offer(); some may come twice */
+	size_t n_gone;
+	uint64_t *gone; /* ids that only the memory still has */
 };
 
 static int cmp_id(const void *host, const void *id)
@@ -145,6 +156,8 @@ static void remove_host(struct hosts *h, struct host *host)
 	size_t at = (size_t)(host - h->list);
 
 	*ARRAY_ADD(h->news, h->n_news) = host->id;
+	if (host->in_memory)
+		*ARRAY_ADD(h->gone, h->n_gone) = host->id;
 	host_done(host);
 	ARRAY_REMOVE(h->list, h->n, at);
 }
@@ -191,6 +204,7 @@ bool hosts_set_document(struct hosts *h, uint64_t node, const struct document *d
 		*ARRAY_ADD(h->news, h->n_news) = node;
 	}
 	host->document->head = d->head;
+	host->unsaved = true;
 	look_at(h, host, wall);
 	note_standing(h, host);
 	return true;
@@ -354,23 +368,55 @@ const struct document_head *hosts_find_remembered(
 
 /* ---- the memory ---- */
 
-void hosts_save(struct hosts *h, FILE *f, const char *boot, uint64_t confirmed, uint64_t wall)
+static bool is_saved(const struct host *host, const struct remark *now)
 {
-	fprintf(f, "boot %s %" PRIu64 "\n", boot, confirmed);
-	for (size_t i = 0; i < h->n; i++) {
-		struct host *host = &h->list[i];
-		const struct document *d = host->document;
+	const struct remark *r = &host->saved;
 
-		if (lives(host->status))
-			host->seen = wall;
-		if (!is_worth_keeping(host))
-			continue;
+	return host->in_memory && !host->unsaved && r->lives == now->lives &&
+	       (r->lives || r->seen == now->seen) && r->fell == now->fell &&
+	       r->unsure == now->unsure && r->stale == now->stale;
+}
+
+static void save_gone(FILE *f, uint64_t id)
+{
+	fprintf(f, "gone %016" PRIx64 "\n", id);
+}
+
+static void save_host(struct host *host, FILE *f)
+{
+	const struct remark r = {
+		host->seen, host->fell, host->unsure, host->stale, lives(host->status)};
+	const struct document *d = host->document;
+	bool keeps = is_worth_keeping(host);
+
+	if (keeps && !is_saved(host, &r)) {
 		fprintf(f,
 			"node %016" PRIx64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
-			" %d %u %d\n",
-			host->id, d->head.incarnation, d->head.counter, host->seen, host->fell,
-			host->unsure, d->n, host->stale);
+			" %u %u %u %u\n",
+			host->id, d->head.incarnation, d->head.counter, r.seen, r.fell, r.unsure,
+			d->n, r.stale, r.lives);
 		fwrite(d->bytes, 1, d->n, f);
+	} else if (!keeps && host->in_memory) {
+		save_gone(f, host->id);
+	}
+	host->in_memory = keeps;
+	host->unsaved = false;
+	host->saved = r;
+}
+
+void hosts_save(struct hosts *h, FILE *f, const char *boot, uint64_t confirmed, bool only_changes)
+{
+	fprintf(f, "boot %s %" PRIu64 "\n", boot, confirmed);
+	for (size_t i = 0; only_changes && i < h->n_gone; i++)
+		save_gone(f, h->gone[i]);
+	h->n_gone = 0;
+	for (size_t i = 0; i < h->n; i++) {
+		struct host *host = &h->list[i];
+
+		if (lives(host->status))
+			host->seen = confirmed;
+		host->in_memory &= only_changes;
+		save_host(host, f);
 	}
 }
 
@@ -391,57 +437,102 @@ static bool next_line(struct cursor *c, char *line, size_t size)
 	return true;
 }
 
-static bool load_host(
-	struct hosts *h, struct cursor *c, bool rebooted, const struct hosts_loader *loader)
+/* A line "node" or "gone". */
+struct entry {
+	uint64_t id, incarnation, counter;
+	struct remark remark;
+	bool is_gone;
+	unsigned int n;
+	const char *bytes; /* behind the line */
+};
+
+struct memory {
+	char boot[40];
+	uint64_t confirmed;
+	size_t n;
+	struct entry *entries;
+};
+
+static bool parse_node(const char *line, struct entry *e)
 {
-	struct document_head head = {.key = SERVICES_DOCUMENT};
-	uint64_t seen, fell;
-	unsigned int unsure, n, stale = 0;
-	struct document *d;
-	struct host *host;
+	struct remark *r = &e->remark;
+
+	return sscanf(line,
+		       "node %" SCNx64 " %" SCNu64 " %" SCNu64 " %" SCNu64 " %" SCNu64
+		       " %u %u %u %u",
+		       &e->id, &e->incarnation, &e->counter, &r->seen, &r->fell, &r->unsure, &e->n,
+		       &r->stale, &r->lives) >= 7 &&
+	       e->n <= DOCUMENT_BYTES_MAX && e->id != DOCUMENT_OF_CLUSTER &&
+	       document_is_version(e->incarnation, e->counter);
+}
+
+static bool read_line(struct memory *m, struct cursor *c)
+{
+	struct entry e = {0};
 	char line[160];
 
-	if (!next_line(c, line, sizeof(line)) ||
-		sscanf(line,
-			"node %" SCNx64 " %" SCNu64 " %" SCNu64 " %" SCNu64 " %" SCNu64 " %u %u %u",
-			&head.node, &head.incarnation, &head.counter, &seen, &fell, &unsure, &n,
-			&stale) < 7 ||
-		n > DOCUMENT_BYTES_MAX || n > (size_t)(c->end - c->at) ||
-		head.node == DOCUMENT_OF_CLUSTER ||
-		!document_is_version(head.incarnation, head.counter))
+	if (!next_line(c, line, sizeof(line)))
 		return false;
-	c->at += n;
-	if (!is_recent(seen, loader->wall, loader->max_age))
+	if (sscanf(line, "boot %39s %" SCNu64, m->boot, &m->confirmed) == 2)
 		return true;
-	d = document_new(&head, n);
-	memcpy(d->bytes, c->at - n, n);
-	document_digest(d->bytes, n, d->head.digest);
+	e.is_gone = sscanf(line, "gone %" SCNx64, &e.id) == 1;
+	if (!*m->boot || !(e.is_gone || parse_node(line, &e)) || e.n > (size_t)(c->end - c->at))
+		return false;
+	e.bytes = c->at;
+	c->at += e.n;
+	*ARRAY_ADD(m->entries, m->n) = e;
+	return true;
+}
+
+static int cmp_entry(const void *pa, const void *pb)
+{
+	const struct entry *a = pa, *b = pb;
+
+	return COMPARE(a->id, b->id) ?: COMPARE(a->bytes, b->bytes);
+}
+
+static void load_host(struct hosts *h, const struct memory *m, const struct entry *e,
+	const struct hosts_loader *loader)
+{
+	const struct document_head head = {
+		e->id, e->incarnation, e->counter, .key = SERVICES_DOCUMENT};
+	uint64_t seen = e->remark.lives ? m->confirmed : e->remark.seen;
+	struct document *d;
+	struct host *host;
+
+	if (e->is_gone || !is_recent(seen, loader->wall, loader->max_age))
+		return;
+	d = document_new(&head, e->n);
+	memcpy(d->bytes, e->bytes, e->n);
+	document_digest(d->bytes, e->n, d->head.digest);
 	loader->restore(loader->userdata, d);
-	host = find(h, head.node);
+	host = find(h, e->id);
 	if (host) {
 		host->trusted = true;
 		host->seen = seen;
-		host->fell = fell;
-		host->stale = stale;
-		host->unsure = unsure || rebooted;
+		host->fell = e->remark.fell;
+		host->stale = e->remark.stale;
+		host->unsure = e->remark.unsure || strcmp(m->boot, loader->boot) != 0;
 		note_standing(h, host);
 	}
-	return true;
 }
 
 uint64_t hosts_load(struct hosts *h, const char *text, size_t n, const struct hosts_loader *loader)
 {
 	struct cursor c = {text, text + n};
-	char line[80], boot[40];
-	uint64_t confirmed;
+	struct memory m = {0};
 
-	if (!next_line(&c, line, sizeof(line)) ||
-		sscanf(line, "boot %39s %" SCNu64, boot, &confirmed) != 2 ||
-		!is_recent(confirmed, loader->wall, loader->max_age))
-		return 0;
-	while (load_host(h, &c, strcmp(boot, loader->boot) != 0, loader))
+	while (read_line(&m, &c))
 		;
-	return confirmed;
+	if (!is_recent(m.confirmed, loader->wall, loader->max_age))
+		m.confirmed = m.n = 0;
+	if (m.n)
+		qsort(m.entries, m.n, sizeof(*m.entries), cmp_entry);
+	for (size_t i = 0; i < m.n; i++)
+		if (i + 1 == m.n || m.entries[i + 1].id != m.entries[i].id)
+			load_host(h, &m, &m.entries[i], loader);
+	free(m.entries);
+	return m.confirmed;
 }
 
 /* ---- life ---- */
@@ -460,6 +551,7 @@ struct hosts *hosts_free(struct hosts *h)
 		return NULL;
 	for (size_t i = 0; i < h->n; i++)
 		host_done(&h->list[i]);
+	free(h->gone);
 	free(h->list);
 	free(h->news);
 	free(h);

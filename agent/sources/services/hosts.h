@@ -60,12 +60,15 @@ const struct document_head *hosts_find_remembered(
  * The memory, as text. Nodes that offer nothing any more are in it too, so that an older document does not return.
  *
  *	boot ID CONFIRMED
- *	node ID INCARNATION COUNTER SEEN FELL UNSURE BYTES STALE	and so many bytes of the document; for each node
+ *	node ID INCARNATION COUNTER SEEN FELL UNSURE BYTES STALE LIVES	and so many bytes of the document; for each node
  *
- * `confirmed` is when the source was last complete, and `seen` when that node was last known to live. Version
- * 0.2.0 neither writes nor reads `stale`.
+ * `confirmed` is when the source was last complete, and `seen` when that node was last known to live. With `lives`, that is
+ * the last `confirmed`. Older releases neither write nor read `lives`, and 0.2.0 not even `stale`.
+ *
+ * With `only_changes`, it writes what must follow the text of the last call: the first line, the nodes that have changed,
+ * and "gone ID" for those to forget. Later lines override earlier ones.
  */
-void hosts_save(struct hosts *h, FILE *f, const char *boot, uint64_t confirmed, uint64_t wall);
+void hosts_save(struct hosts *h, FILE *f, const char *boot, uint64_t confirmed, bool only_changes);
 
 struct hosts_loader {
 	const char *boot;

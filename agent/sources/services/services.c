@@ -53,6 +53,7 @@ struct services {
 	struct state_file *file;
 	sd_event_source *write;
 	nsec_t write_at, rest_until;
+	nsec_t pause; /* after the whole memory was last written */
 };
 
 static uint64_t wall(void)
@@ -64,6 +65,7 @@ static uint64_t wall(void)
 
 static const struct state_format memory_format = {.head = FORMAT,
 	.has_checksum = true,
+	.has_changes = true,
 	.is_secret = true,
 	.put = state_bytes_put,
 	.drop = state_bytes_free,
@@ -84,7 +86,7 @@ static void write_soon(struct services *s)
 		write_at(s, MAX(now_ns() + WRITE_AFTER, s->rest_until));
 }
 
-static void write_memory(struct services *s)
+static void write_memory(struct services *s, bool only_changes)
 {
 	struct state_bytes *file = xcalloc(1, sizeof(*file));
 	FILE *f = open_memstream(&file->bytes, &file->n);
@@ -94,9 +96,16 @@ static void write_memory(struct services *s)
 	if (s->of_others == KNOWLEDGE_COMPLETE &&
 		liveness_get_self(cluster_liveness(s->cluster)) == GOSSIP_SELF_WELL)
 		s->source.confirmed = wall();
-	hosts_save(s->hosts, f, boot_id(), s->source.confirmed, s->source.confirmed);
+	hosts_save(s->hosts, f, boot_id(), s->source.confirmed, only_changes);
 	fclose(f);
-	s->rest_until = now_ns() + file->n * PAUSE_PER_BYTE;
+	if (only_changes) {
+		s->rest_until = now_ns() + MIN(s->pause, STATE_PACE);
+		state_file_add(s->file, file->bytes, file->n);
+		state_bytes_free(file);
+		return;
+	}
+	s->pause = file->n * PAUSE_PER_BYTE;
+	s->rest_until = now_ns() + s->pause;
 	state_file_save(s->file, file);
 }
 
@@ -104,7 +113,7 @@ static int on_write(sd_event_source *source, uint64_t usec, void *userdata)
 {
 	struct services *s = userdata;
 
-	write_memory(s);
+	write_memory(s, state_file_takes_changes(s->file));
 	write_at(s, now_ns() + MIN(WRITE_EVERY, s->config->forget_after / 3));
 	return 0;
 }
@@ -499,8 +508,8 @@ struct services *services_free(struct services *s)
 {
 	if (!s)
 		return NULL;
-	if (timer_is_on(s->write))
-		write_memory(s);
+	if (timer_is_on(s->write) || (s->of_others != KNOWLEDGE_NONE && state_file_has_changes(s->file)))
+		write_memory(s, false); /* an older release may follow */
 	state_file_free(s->file);
 	sd_event_source_disable_unref(s->write);
 	sd_event_source_disable_unref(s->tick);
