@@ -19,8 +19,9 @@
 /* Counters for each backend that is looked for, and the least number of them. */
 #define COUNTERS_EACH 8
 #define COUNTERS_MIN 4096
-/* The filter counts each backend in so many places. Then it errs for one backend in 40 at most. */
+/* The filter counts each backend in so many places of one cache line. It errs for a few in 100 at most. */
 #define FILTER_HASHES 4
+#define FILTER_LINE 64
 
 static const char *const kind_names[_WAY_KIND_N] = {
 	[WAY_VIP] = "vip", [WAY_DIRECT] = "direct", [WAY_PORT] = "port"};
@@ -265,14 +266,17 @@ void ways_find_direct(struct ways *w, const struct vip_table *table,
 /* `more` is 1 or -1. True if there may be several of it now. A counter that is full stays so. */
 static bool count_endpoint(struct way_filter *f, struct service_key k, int more)
 {
-	uint64_t words[2], state;
+	uint64_t words[2], state, hash;
+	uint8_t *line;
 	bool several = true;
 
 	memcpy(words, k.address.bytes, sizeof(words));
 	state = random_next(&words[1]) ^ words[0];
 	state = random_next(&state) ^ (uint64_t)k.protocol << 16 ^ k.port;
+	hash = random_next(&state);
+	line = &f->counters[hash & (f->n - FILTER_LINE)];
 	for (int i = 0; i < FILTER_HASHES; i++) {
-		uint8_t *counter = &f->counters[random_next(&state) & (f->n - 1)];
+		uint8_t *counter = &line[(hash >> (32 + 8 * i)) % FILTER_LINE];
 
 		if (*counter < UINT8_MAX)
 			*counter = (uint8_t)(*counter + more);
