@@ -85,20 +85,29 @@ static void hear(struct world *w, enum gossip_status status, uint64_t incarnatio
 	hosts_node_changed(w->hosts, ID, w->wall);
 }
 
+static char *save(const struct world *w, bool only_changes)
+{
+	struct hosts_memory *m = hosts_save(w->hosts, "first", w->wall, only_changes);
+	char *text;
+	size_t n;
+	FILE *f = open_memstream(&text, &n);
+
+	hosts_memory_put(f, m);
+	fclose(f);
+	hosts_memory_free(m);
+	return text;
+}
+
 /* This node's vipd stops, and starts after so many seconds. It had started in the boot "first". */
 static uint64_t restart(struct world *w, const char *boot, uint64_t after)
 {
 	const struct hosts_loader loader = {boot, w->wall + after, DAY, restore, w};
-	AUTO_FREE char *text = NULL;
-	size_t n;
-	FILE *f = open_memstream(&text, &n);
+	AUTO_FREE char *text = save(w, false);
 
-	hosts_save(w->hosts, f, "first", w->wall, false);
-	fclose(f);
 	stop(w);
 	start(w);
 	w->wall += after;
-	return hosts_load(w->hosts, text, n, &loader);
+	return hosts_load(w->hosts, text, strlen(text), &loader);
 }
 
 static struct vip_table *table_of(const struct world *w)
@@ -294,17 +303,6 @@ static void test_the_same_document_is_no_news(void **state)
 	hear(w, GOSSIP_STATUS_UP, 2);
 	tell(w, 2, text);
 	assert_false(hosts_have_news(w->hosts));
-}
-
-static char *save(const struct world *w, bool only_changes)
-{
-	char *text;
-	size_t n;
-	FILE *f = open_memstream(&text, &n);
-
-	hosts_save(w->hosts, f, "first", w->wall, only_changes);
-	fclose(f);
-	return text;
 }
 
 /* All that a new vipd knows from this memory. */

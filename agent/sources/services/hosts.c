@@ -2,12 +2,15 @@
 #include "agent/sources/services/hosts.h"
 
 #include <inttypes.h>
+#include <stdatomic.h>
 #include <sys/param.h>
 
 #include "agent/base/array.h"
 
 /* Seconds after its start by which a node has told its services. */
 #define TELLS_WITHIN 5
+/* Bytes of a line in the memory. */
+#define LINE_TYPICAL 64
 
 /* What the memory has about a node, beside its document. */
 struct remark {
@@ -15,9 +18,16 @@ struct remark {
 	unsigned int unsure, stale, lives;
 };
 
+/* The thread that writes the memory reads the bytes of documents, which do not change. */
+struct holders {
+	atomic_uint n_others;
+	struct document *document;
+};
+
 struct host {
 	uint64_t id;
 	struct document *document; /* a copy */
+	struct holders *holders;   /* of that copy */
 	struct offered_list *told; /* the same, read; without the services */
 	uint16_t n_services;
 	bool has_checks, has_addresses, has_primaries; /* some service does */
@@ -56,9 +66,18 @@ static struct host *find(const struct hosts *h, uint64_t id)
 	return array_find(h->list, h->n, sizeof(*h->list), &id, cmp_id);
 }
 
+/* Takes NULL. */
+static void let_go(struct holders *holders)
+{
+	if (!holders || atomic_fetch_sub(&holders->n_others, 1) > 0)
+		return;
+	free(holders->document);
+	free(holders);
+}
+
 static void host_done(struct host *host)
 {
-	free(host->document);
+	let_go(host->holders);
 	if (host->told)
 		offered_done(host->told);
 	free(host->told);
@@ -185,6 +204,8 @@ static void read_document(struct host *host, const struct document *d)
 	host->told = l;
 	host->document = document_new(&d->head, d->n);
 	memcpy(host->document->bytes, d->bytes, d->n);
+	host->holders = xcalloc(1, sizeof(*host->holders));
+	host->holders->document = host->document;
 }
 
 bool hosts_set_document(struct hosts *h, uint64_t node, const struct document *d, uint64_t wall)
@@ -368,6 +389,23 @@ const struct document_head *hosts_find_remembered(
 
 /* ---- the memory ---- */
 
+/* A line "node" or "gone". */
+struct entry {
+	uint64_t id, incarnation, counter;
+	struct remark remark;
+	bool is_gone;
+	unsigned int n;
+	const char *bytes;       /* behind the line */
+	struct holders *holders; /* of these; NULL: they are in a text that is being read */
+};
+
+struct hosts_memory {
+	char boot[40];
+	uint64_t confirmed;
+	size_t n;
+	struct entry *entries;
+};
+
 static bool is_saved(const struct host *host, const struct remark *now)
 {
 	const struct remark *r = &host->saved;
@@ -377,12 +415,12 @@ static bool is_saved(const struct host *host, const struct remark *now)
 	       r->unsure == now->unsure && r->stale == now->stale;
 }
 
-static void save_gone(FILE *f, uint64_t id)
+static void save_gone(struct hosts_memory *m, uint64_t id)
 {
-	fprintf(f, "gone %016" PRIx64 "\n", id);
+	m->entries[m->n++] = (struct entry){id, .is_gone = true};
 }
 
-static void save_host(struct host *host, FILE *f)
+static void save_host(struct host *host, struct hosts_memory *m)
 {
 	const struct remark r = {
 		host->seen, host->fell, host->unsure, host->stale, lives(host->status)};
@@ -390,25 +428,27 @@ static void save_host(struct host *host, FILE *f)
 	bool keeps = is_worth_keeping(host);
 
 	if (keeps && !is_saved(host, &r)) {
-		fprintf(f,
-			"node %016" PRIx64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
-			" %u %u %u %u\n",
-			host->id, d->head.incarnation, d->head.counter, r.seen, r.fell, r.unsure,
-			d->n, r.stale, r.lives);
-		fwrite(d->bytes, 1, d->n, f);
+		atomic_fetch_add(&host->holders->n_others, 1);
+		m->entries[m->n++] = (struct entry){host->id, d->head.incarnation, d->head.counter,
+			r, .n = d->n, .bytes = (const char *)d->bytes, .holders = host->holders};
 	} else if (!keeps && host->in_memory) {
-		save_gone(f, host->id);
+		save_gone(m, host->id);
 	}
 	host->in_memory = keeps;
 	host->unsaved = false;
 	host->saved = r;
 }
 
-void hosts_save(struct hosts *h, FILE *f, const char *boot, uint64_t confirmed, bool only_changes)
+struct hosts_memory *hosts_save(
+	struct hosts *h, const char *boot, uint64_t confirmed, bool only_changes)
 {
-	fprintf(f, "boot %s %" PRIu64 "\n", boot, confirmed);
+	struct hosts_memory *m = xcalloc(1, sizeof(*m));
+
+	(void)snprintf(m->boot, sizeof(m->boot), "%s", boot);
+	m->confirmed = confirmed;
+	m->entries = xrealloc(NULL, h->n_gone + h->n + 1, sizeof(*m->entries));
 	for (size_t i = 0; only_changes && i < h->n_gone; i++)
-		save_gone(f, h->gone[i]);
+		save_gone(m, h->gone[i]);
 	h->n_gone = 0;
 	for (size_t i = 0; i < h->n; i++) {
 		struct host *host = &h->list[i];
@@ -416,8 +456,49 @@ void hosts_save(struct hosts *h, FILE *f, const char *boot, uint64_t confirmed, 
 		if (lives(host->status))
 			host->seen = confirmed;
 		host->in_memory &= only_changes;
-		save_host(host, f);
+		save_host(host, m);
 	}
+	return m;
+}
+
+size_t hosts_memory_size(const struct hosts_memory *m)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < m->n; i++)
+		n += LINE_TYPICAL + m->entries[i].n;
+	return n;
+}
+
+void hosts_memory_put(FILE *f, const void *memory)
+{
+	const struct hosts_memory *m = memory;
+
+	fprintf(f, "boot %s %" PRIu64 "\n", m->boot, m->confirmed);
+	for (const struct entry *e = m->entries; e < m->entries + m->n; e++) {
+		const struct remark *r = &e->remark;
+
+		if (e->is_gone) {
+			fprintf(f, "gone %016" PRIx64 "\n", e->id);
+			continue;
+		}
+		fprintf(f,
+			"node %016" PRIx64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
+			" %u %u %u %u\n",
+			e->id, e->incarnation, e->counter, r->seen, r->fell, r->unsure, e->n,
+			r->stale, r->lives);
+		fwrite(e->bytes, 1, e->n, f);
+	}
+}
+
+void hosts_memory_free(void *memory)
+{
+	struct hosts_memory *m = memory;
+
+	for (size_t i = 0; i < m->n; i++)
+		let_go(m->entries[i].holders);
+	free(m->entries);
+	free(m);
 }
 
 struct cursor {
@@ -437,22 +518,6 @@ static bool next_line(struct cursor *c, char *line, size_t size)
 	return true;
 }
 
-/* A line "node" or "gone". */
-struct entry {
-	uint64_t id, incarnation, counter;
-	struct remark remark;
-	bool is_gone;
-	unsigned int n;
-	const char *bytes; /* behind the line */
-};
-
-struct memory {
-	char boot[40];
-	uint64_t confirmed;
-	size_t n;
-	struct entry *entries;
-};
-
 static bool parse_node(const char *line, struct entry *e)
 {
 	struct remark *r = &e->remark;
@@ -466,7 +531,7 @@ static bool parse_node(const char *line, struct entry *e)
 	       document_is_version(e->incarnation, e->counter);
 }
 
-static bool read_line(struct memory *m, struct cursor *c)
+static bool read_line(struct hosts_memory *m, struct cursor *c)
 {
 	struct entry e = {0};
 	char line[160];
@@ -491,7 +556,7 @@ static int cmp_entry(const void *pa, const void *pb)
 	return COMPARE(a->id, b->id) ?: COMPARE(a->bytes, b->bytes);
 }
 
-static void load_host(struct hosts *h, const struct memory *m, const struct entry *e,
+static void load_host(struct hosts *h, const struct hosts_memory *m, const struct entry *e,
 	const struct hosts_loader *loader)
 {
 	const struct document_head head = {
@@ -520,7 +585,7 @@ static void load_host(struct hosts *h, const struct memory *m, const struct entr
 uint64_t hosts_load(struct hosts *h, const char *text, size_t n, const struct hosts_loader *loader)
 {
 	struct cursor c = {text, text + n};
-	struct memory m = {0};
+	struct hosts_memory m = {0};
 
 	while (read_line(&m, &c))
 		;

@@ -65,10 +65,16 @@ const struct document_head *hosts_find_remembered(
  * `confirmed` is when the source was last complete, and `seen` when that node was last known to live. With `lives`, that is
  * the last `confirmed`. Older releases neither write nor read `lives`, and 0.2.0 not even `stale`.
  *
- * With `only_changes`, it writes what must follow the text of the last call: the first line, the nodes that have changed,
+ * With `only_changes`, it has what must follow the text of the last call: the first line, the nodes that have changed,
  * and "gone ID" for those to forget. Later lines override earlier ones.
  */
-void hosts_save(struct hosts *h, FILE *f, const char *boot, uint64_t confirmed, bool only_changes);
+struct hosts_memory *hosts_save(
+	struct hosts *h, const char *boot, uint64_t confirmed, bool only_changes);
+/* About how many bytes its text has. */
+size_t hosts_memory_size(const struct hosts_memory *m);
+/* These two are for any thread. */
+void hosts_memory_put(FILE *f, const void *memory);
+void hosts_memory_free(void *memory);
 
 struct hosts_loader {
 	const char *boot;

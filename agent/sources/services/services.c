@@ -18,6 +18,8 @@
 #define WRITE_AFTER (100 * NSEC_PER_MSEC)
 /* Between two writes. Services that change all the time cost the disk 400 kB/s at most. */
 #define PAUSE_PER_BYTE (5 * NSEC_PER_USEC / 2)
+/* Bytes of changes that the main loop formats at once, in a few milliseconds. */
+#define CHANGES_MAX (1 << 20)
 /* Without a change it is written so often, for the times in it; more often with a short `forget_after`. */
 #define WRITE_EVERY (300 * NSEC_PER_SEC)
 
@@ -67,8 +69,8 @@ static const struct state_format memory_format = {.head = FORMAT,
 	.has_checksum = true,
 	.has_changes = true,
 	.is_secret = true,
-	.put = state_bytes_put,
-	.drop = state_bytes_free,
+	.put = hosts_memory_put,
+	.drop = hosts_memory_free,
 	.loss = "after a restart only other nodes know the services"};
 
 static void write_at(struct services *s, nsec_t when)
@@ -86,27 +88,40 @@ static void write_soon(struct services *s)
 		write_at(s, MAX(now_ns() + WRITE_AFTER, s->rest_until));
 }
 
-static void write_memory(struct services *s, bool only_changes)
+/* False if they are too many. Then the whole memory must be written. */
+static bool write_changes(struct services *s)
 {
-	struct state_bytes *file = xcalloc(1, sizeof(*file));
-	FILE *f = open_memstream(&file->bytes, &file->n);
+	struct hosts_memory *m = hosts_save(s->hosts, boot_id(), s->source.confirmed, true);
+	bool are_few = hosts_memory_size(m) <= CHANGES_MAX;
+	AUTO_FREE char *text = NULL;
+	size_t n;
+	FILE *f = open_memstream(&text, &n);
 
 	if (!f)
 		abort(); /* out of memory */
+	if (are_few)
+		hosts_memory_put(f, m);
+	fclose(f);
+	hosts_memory_free(m);
+	state_file_add(s->file, text, n);
+	return are_few;
+}
+
+static void write_memory(struct services *s, bool only_changes)
+{
+	struct hosts_memory *m;
+
 	if (s->of_others == KNOWLEDGE_COMPLETE &&
 		liveness_get_self(cluster_liveness(s->cluster)) == GOSSIP_SELF_WELL)
 		s->source.confirmed = wall();
-	hosts_save(s->hosts, f, boot_id(), s->source.confirmed, only_changes);
-	fclose(f);
-	if (only_changes) {
+	if (only_changes && write_changes(s)) {
 		s->rest_until = now_ns() + MIN(s->pause, STATE_PACE);
-		state_file_add(s->file, file->bytes, file->n);
-		state_bytes_free(file);
 		return;
 	}
-	s->pause = file->n * PAUSE_PER_BYTE;
+	m = hosts_save(s->hosts, boot_id(), s->source.confirmed, false);
+	s->pause = hosts_memory_size(m) * PAUSE_PER_BYTE;
 	s->rest_until = now_ns() + s->pause;
-	state_file_save(s->file, file);
+	state_file_save(s->file, m);
 }
 
 static int on_write(sd_event_source *source, uint64_t usec, void *userdata)
