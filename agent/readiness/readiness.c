@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * The answers are in `places`, one per backend, in the order of the table. When vipd learns something about a node,
+ * Each VIP has a row, with a place for the answer of each backend. When vipd learns something about a node,
  * judge_host() updates only the backends of its addresses. So the cost does not depend on the size of the table, and
  * reading an answer is an array access.
  *
- * With a new table, backends with the same task keep their answers, and the others are judged.
- *
- * The services of pools have their places after those of the VIPs.
+ * With a new table, only the rows of VIPs that have changed are made anew. There, backends with the same task keep their
+ * places, and the others are judged.
  */
 #include "agent/readiness/readiness.h"
 
@@ -21,8 +20,8 @@
 
 #define HASH_FUNCTION STRSET_UTHASH
 #include <uthash.h>
+#include <utlist.h>
 
-#define NO_PLACE UINT32_MAX
 /* A report "stuck" that lasts so long was renewed at the end of a pause. */
 #define STUCK_RENEWED (OUTLIER_PAUSE_LONGEST + OUTLIER_PAUSE_FIRST)
 
@@ -30,18 +29,22 @@
 struct host {
 	UT_hash_handle hh;
 	struct ip_addr agent;
-	uint32_t first;  /* place; the others follow by `next` */
+	struct place *places;
 	nsec_t deadline; /* when to judge it again; UINT64_MAX: never */
-	bool dirty;      /* judge it at the end of readiness_set_table() */
+	bool dirty;      /* it waits for judge_dirty() */
 	uint64_t dead;   /* the node that had the address, while it is down; else 0 */
 	nsec_t new_until; /* another node has followed that one: its report is awaited so long */
 	bool untold;     /* another node's, without a valid report */
+	struct host *prev, *next; /* among those */
+	bool has_drained, has_unreachable;
 };
 
 /* A backend of the table, and the answer. */
 struct place {
 	struct host *host;
-	uint32_t next, vip; /* vip_at() */
+	struct place *prev, *next; /* of that host */
+	struct row *row;
+	uint32_t at;        /* in the row */
 	uint32_t task;      /* listener_task() */
 	uint8_t state;      /* enum port_state */
 	uint8_t conduct, loopback, queue;    /* as in struct port_word */
@@ -58,6 +61,18 @@ struct place {
 	nsec_t until;     /* without a report the answer stays until then */
 	/* If its state goes on until then, it is halted, or lost. 0: it is not in that state. */
 	nsec_t full_due, stuck_due, lost_due;
+};
+
+struct row {
+	uint32_t vip; /* its index in the table */
+	bool of_pool;
+	struct place **places;
+};
+
+/* The rows of the VIPs, or of the services of pools. */
+struct rows {
+	size_t n;
+	struct row **list;
 };
 
 /* Another node of the overlay, and its report. */
@@ -79,10 +94,11 @@ struct readiness {
 	const struct maintenance *maintenance;
 	struct role_finder roles;
 	const struct vip_table *table;
-	size_t n_places, n_vip_places; /* those of pools follow */
-	struct place *places;
-	uint32_t *first; /* the place of each VIP's first backend */
-	struct host *hosts;
+	struct rows vips, pools;
+	struct host *hosts, *untold;
+	size_t n_dirty, n_timed;
+	struct host **dirty;
+	struct host **timed; /* those with a deadline, the next one last */
 	struct speaker *speakers;
 	bool own_known;
 	struct ports own, probed;
@@ -109,10 +125,60 @@ static void speaker_free(struct readiness *r, struct speaker *s)
 	free(s);
 }
 
+static int cmp_timed(const void *element, const void *host)
+{
+	const struct host *a = *(struct host *const *)element, *b = host;
+
+	return COMPARE(b->deadline, a->deadline) ?: ip_addr_cmp(&b->agent, &a->agent);
+}
+
+static size_t find_timed(const struct readiness *r, const struct host *h)
+{
+	return array_lower_bound(r->timed, r->n_timed, sizeof(h), h, cmp_timed);
+}
+
+static void clear_deadline(struct readiness *r, struct host *h)
+{
+	size_t at;
+
+	if (h->deadline == UINT64_MAX)
+		return;
+	at = find_timed(r, h);
+	ARRAY_REMOVE(r->timed, r->n_timed, at);
+	h->deadline = UINT64_MAX;
+}
+
+static void set_untold(struct readiness *r, struct host *h, bool untold)
+{
+	if (h->untold == untold)
+		return;
+	if (untold)
+		DL_APPEND(r->untold, h);
+	else
+		DL_DELETE(r->untold, h);
+	r->untold_changed = true;
+	h->untold = untold;
+}
+
 static void host_free(struct readiness *r, struct host *h)
 {
+	struct place *p, *next;
+
+	DL_FOREACH_SAFE (h->places, p, next)
+		free(p);
+	clear_deadline(r, h);
+	set_untold(r, h, false);
 	HASH_DEL(r->hosts, h);
 	free(h);
+}
+
+static void rows_done(struct rows *rows)
+{
+	for (size_t i = 0; i < rows->n; i++) {
+		free(rows->list[i]->places);
+		free(rows->list[i]);
+	}
+	free(rows->list);
 }
 
 struct readiness *readiness_free(struct readiness *r)
@@ -129,8 +195,10 @@ struct readiness *readiness_free(struct readiness *r)
 	ports_done(&r->own);
 	ports_done(&r->probed);
 	free(r->unreachable);
-	free(r->places);
-	free(r->first);
+	rows_done(&r->vips);
+	rows_done(&r->pools);
+	free(r->dirty);
+	free(r->timed);
 	free(r->changed);
 	free(r);
 	return NULL;
@@ -138,41 +206,38 @@ struct readiness *readiness_free(struct readiness *r)
 
 /* --- the answers ----------------------------------------------------------- */
 
-static size_t count_vips(const struct vip_table *t)
-{
-	return t->n_vips + (t->pools ? t->pools->n_vips : 0);
-}
-
 /* No node sees its port. All that is known about it is the result of its check, and the table has that. */
 static bool is_elsewhere(const struct vip_backend *b)
 {
 	return b->options && b->options->elsewhere;
 }
 
-/* The services of pools follow the VIPs. */
-static const struct vip *vip_at(const struct vip_table *t, size_t i)
+static const struct vip *vip_of(const struct readiness *r, const struct place *p)
 {
-	return i < t->n_vips ? &t->vips[i] : &t->pools->vips[i - t->n_vips];
+	return &(p->row->of_pool ? r->table->pools : r->table)->vips[p->row->vip];
 }
 
-static size_t index_of(const struct vip_table *t, const struct vip *vip)
+static struct place *const *places_of(const struct readiness *r, const struct vip *vip)
 {
-	const struct vip_table *pools = t->pools;
+	const struct vip_table *pools = r->table->pools;
 	uintptr_t at = (uintptr_t)vip;
 
 	if (pools && at >= (uintptr_t)pools->vips && at < (uintptr_t)(pools->vips + pools->n_vips))
-		return t->n_vips + (size_t)(vip - pools->vips);
-	return (size_t)(vip - t->vips);
+		return r->pools.list[vip - pools->vips]->places;
+	return r->vips.list[vip - r->table->vips]->places;
 }
 
-static void note_changed(struct readiness *r, const struct vip_table *t, size_t vip)
+static void note_row(struct readiness *r, const struct row *row, const struct service_key *key)
 {
-	const struct service_key *key = &vip_at(t, vip)->key;
-
-	if (vip >= t->n_vips)
+	if (row->of_pool)
 		r->pools_changed = true;
 	else if (!r->n_changed || !service_key_equal(&r->changed[r->n_changed - 1], key))
 		*ARRAY_ADD(r->changed, r->n_changed) = *key;
+}
+
+static void note_changed(struct readiness *r, const struct place *p)
+{
+	note_row(r, p->row, &vip_of(r, p)->key);
 }
 
 /* Some states have the rank of a refusal and are none. Only refusals make a VIP silent (desired.h). */
@@ -180,7 +245,7 @@ static void answer(struct readiness *r, struct place *p, enum port_state state, 
 {
 	if (port_state_rank(p->state) != port_state_rank(state) ||
 		port_state_refuses(p->state) != port_state_refuses(state))
-		note_changed(r, r->table, p->vip);
+		note_changed(r, p);
 	p->state = state;
 	p->since = since;
 }
@@ -211,7 +276,7 @@ static void judge_drained(struct readiness *r, struct place *p, const struct vip
 	bool leaving = n && n->leaving;
 
 	if (p->drained != since || p->forced != forced || p->cut != cut || p->leaving != leaving)
-		note_changed(r, r->table, p->vip);
+		note_changed(r, p);
 	p->drained = since;
 	p->forced = forced;
 	p->cut = cut;
@@ -275,7 +340,7 @@ static struct speech listen_to(const struct readiness *r, const struct host *h)
 
 static const struct vip_backend *backend_of(const struct readiness *r, const struct place *p)
 {
-	return &vip_at(r->table, p->vip)->backends[(size_t)(p - r->places) - r->first[p->vip]];
+	return &vip_of(r, p)->backends[p->at];
 }
 
 /* There is no valid report about this backend: the answer stays for a while, and then is PORT_UNKNOWN. */
@@ -296,20 +361,27 @@ static void judge_untold(
 	answer(r, p, p->doubted ? PORT_AWAITED : PORT_UNKNOWN, 0);
 }
 
+static bool is_unreachable(
+	const struct readiness *r, const struct vip *vip, const struct vip_backend *b)
+{
+	bool local = r->n_unreachable && node_owns(r->node, &b->agent);
+	const struct service_key destination = {local ? b->local_address : b->address,
+		local ? b->local_port : b->port, vip->key.protocol};
+
+	return array_find(r->unreachable, r->n_unreachable, sizeof(destination), &destination,
+		array_cmp_service);
+}
+
 /* `word` is its node's valid report, or NULL. */
 static void note_failures(struct readiness *r, struct place *p, const struct vip_backend *b,
 	const struct port_word *word)
 {
-	bool local = r->n_unreachable && node_owns(r->node, &b->agent);
-	const struct service_key destination = {local ? b->local_address : b->address,
-		local ? b->local_port : b->port, vip_at(r->table, p->vip)->key.protocol};
-	bool unreachable = array_find(r->unreachable, r->n_unreachable, sizeof(destination),
-		&destination, array_cmp_service);
+	bool unreachable = is_unreachable(r, vip_of(r, p), b);
 	uint8_t conduct = word ? word->conduct : CONDUCT_UNKNOWN;
 	bool strangers = word && word->strangers;
 
 	if (p->conduct != conduct || p->unreachable != unreachable || p->strangers != strangers)
-		note_changed(r, r->table, p->vip);
+		note_changed(r, p);
 	p->conduct = conduct;
 	p->strangers = strangers;
 	p->queue = word ? word->queue : QUEUE_UNTIMED;
@@ -330,7 +402,7 @@ static bool lasts(const struct place *p, nsec_t *due, bool state, nsec_t time, n
 /* Whether this node may reach another backend of the VIP. Otherwise the fault is rather its own. */
 static bool has_other_way(const struct readiness *r, const struct place *p)
 {
-	const struct vip *vip = vip_at(r->table, p->vip);
+	const struct vip *vip = vip_of(r, p);
 	bool cut_off = liveness_get_self(r->liveness) == GOSSIP_SELF_CUT_OFF;
 
 	for (const struct vip_backend *b = vip->backends; b < vip->backends + vip->n_backends;
@@ -355,7 +427,7 @@ static void judge_times(struct readiness *r, struct place *p, nsec_t now)
 	lost = lasts(p, &p->lost_due, p->unreachable && !p->told_full && has_other_way(r, p),
 		READINESS_LOST, now);
 	if (p->halted != halted || p->lost != lost)
-		note_changed(r, r->table, p->vip);
+		note_changed(r, p);
 	p->halted = halted;
 	p->lost = lost;
 }
@@ -366,17 +438,17 @@ static void judge(struct readiness *r, struct place *p, const struct speech *spe
 	const struct port_word key = {
 		.address = b->address,
 		.port = b->port,
-		.protocol = vip_at(r->table, p->vip)->key.protocol,
+		.protocol = vip_of(r, p)->key.protocol,
 		.task = p->task,
 	};
 	const struct port_word *word = speech->ports ? ports_find(speech->ports, &key) : NULL;
 	const struct port_word *last =
 		speech->last && !word ? ports_find(speech->last, &key) : NULL;
 	bool mapped =
-		word && word->mapped && p->vip < r->table->n_vips; /* HAProxy passes the rule */
+		word && word->mapped && !p->row->of_pool; /* HAProxy passes the rule */
 
 	if (p->mapped != mapped)
-		note_changed(r, r->table, p->vip);
+		note_changed(r, p);
 	p->mapped = mapped;
 	judge_drained(r, p, b);
 	note_failures(r, p, b, word);
@@ -409,12 +481,6 @@ static void judge(struct readiness *r, struct place *p, const struct speech *spe
 		judge_untold(r, p, speech, now);
 }
 
-static void set_untold(struct readiness *r, struct host *h, bool untold)
-{
-	r->untold_changed |= h->untold != untold;
-	h->untold = untold;
-}
-
 /* A new machine at a dead one's address has none of its backends. The table takes a moment to follow. */
 static void note_successor(const struct readiness *r, struct host *h, nsec_t now)
 {
@@ -431,21 +497,40 @@ static void judge_host(struct readiness *r, struct host *h, nsec_t now)
 
 	note_successor(r, h, now);
 	speech.wait = MAX(speech.wait, h->new_until);
-	h->dirty = false;
-	h->deadline = UINT64_MAX;
+	h->dirty = h->has_drained = h->has_unreachable = false;
+	clear_deadline(r, h);
 	if (speech.ports && speech.until <= now)
 		speech.ports = NULL;
 	else if (speech.ports)
 		h->deadline = speech.until;
 	set_untold(r, h, !is_current(&speech) && !node_owns(r->node, &h->agent));
-	for (uint32_t i = h->first; i != NO_PLACE; i = r->places[i].next) {
-		struct place *p = &r->places[i];
-
+	for (struct place *p = h->places; p; p = p->next) {
 		judge(r, p, &speech, now);
 		judge_times(r, p, now);
 		if (p->until > now && p->until < h->deadline)
 			h->deadline = p->until;
+		h->has_drained |= p->drained != 0;
+		h->has_unreachable |= p->unreachable;
 	}
+	if (h->deadline != UINT64_MAX)
+		*ARRAY_INSERT(r->timed, r->n_timed, find_timed(r, h)) = h;
+}
+
+static void mark_dirty(struct readiness *r, struct host *h)
+{
+	if (!h->dirty)
+		*ARRAY_ADD(r->dirty, r->n_dirty) = h;
+	h->dirty = true;
+}
+
+static void judge_dirty(struct readiness *r, nsec_t now)
+{
+	for (size_t i = 0; i < r->n_dirty; i++)
+		if (r->dirty[i]->places)
+			judge_host(r, r->dirty[i], now);
+		else
+			host_free(r, r->dirty[i]);
+	r->n_dirty = 0;
 }
 
 static struct host *find_host(const struct readiness *r, const struct ip_addr *agent)
@@ -477,7 +562,6 @@ static struct host *get_host(struct readiness *r, const struct ip_addr *agent)
 		return h;
 	h = xcalloc(1, sizeof(*h));
 	h->agent = *agent;
-	h->first = NO_PLACE;
 	h->deadline = UINT64_MAX;
 	HASH_ADD(hh, r->hosts, agent, sizeof(h->agent), h);
 	return h;
@@ -515,7 +599,8 @@ static void begin_place(struct readiness *r, const struct readiness_table *t, co
 
 	p->task = listener_task(b->task);
 	p->host = get_host(r, &b->agent);
-	p->host->dirty = true;
+	DL_PREPEND(p->host->places, p);
+	mark_dirty(r, p->host);
 	p->doubted = b->remembered && !in_use;
 	p->in_kernel = in_use;
 	/* An earlier vipd may have left it without new connections, although it should get some. */
@@ -527,135 +612,138 @@ static void begin_place(struct readiness *r, const struct readiness_table *t, co
 		p->state = PORT_AWAITED;
 }
 
-/* Walks through the last table in step with the new one. */
-struct old_walk {
-	const struct vip_table *table;
-	const struct place *places;
-	const uint32_t *first;
-	size_t vip, backend;
-};
-
 static bool same_task(const struct vip_backend *a, const struct vip_backend *b)
 {
 	return (a->task == b->task || strcmp(a->task, b->task) == 0) &&
 	       ip_addr_equal(&a->agent, &b->agent);
 }
 
-static const struct vip *walk_to_vip(struct old_walk *w, const struct service_key *key)
+static void end_place(struct readiness *r, struct place *p)
 {
-	const struct vip_table *t = w->table;
-
-	while (t && w->vip < t->n_vips && !service_key_equal(&t->vips[w->vip].key, key) &&
-		service_key_cmp(&t->vips[w->vip].key, key) < 0)
-		w->vip++;
-	w->backend = 0;
-	return t && w->vip < t->n_vips && service_key_equal(&t->vips[w->vip].key, key)
-		       ? &t->vips[w->vip]
-		       : NULL;
+	DL_DELETE(p->host->places, p);
+	if (!p->host->places)
+		mark_dirty(r, p->host);
+	free(p);
 }
 
-/* The place that this backend had, and whether its task is still the same; NULL: none. */
-static const struct place *walk_to_backend(
-	struct old_walk *w, const struct vip *old, const struct vip_backend *b, bool *ret_same)
-{
-	int c = 1;
+struct renewal {
+	struct readiness *r;
+	const struct readiness_table *table;
+	nsec_t now;
+	struct row *row;
+	const struct vip *vip; /* in the new table */
+};
 
-	while (old && w->backend < old->n_backends &&
-		(c = vip_backend_cmp(&old->backends[w->backend], b)) < 0)
-		w->backend++;
-	if (c != 0 || !old || w->backend == old->n_backends)
-		return NULL;
-	*ret_same = same_task(&old->backends[w->backend], b);
-	return &w->places[w->first[w->vip] + w->backend];
+static struct place *keep_place(const struct renewal *w, struct place *p,
+	const struct vip_backend *old, const struct vip_backend *b)
+{
+	if (old->failing != b->failing || is_elsewhere(old) != is_elsewhere(b) ||
+		(p->doubted && !b->remembered))
+		mark_dirty(w->r, p->host);
+	/* The judge asks the table, too, whether a primary passes. */
+	if (old->failing != b->failing && options_or_none(b->options)->primary)
+		note_row(w->r, w->row, &w->vip->key);
+	return p;
 }
 
-/* Adds a place to those of its host. */
-static void link_place(struct place *places, uint32_t at, size_t vip)
+/* `before` had the same address and port, and another task; it may be NULL. */
+static struct place *new_place(
+	const struct renewal *w, struct place *before, const struct vip_backend *b)
 {
-	struct place *p = &places[at];
+	struct place *p = xcalloc(1, sizeof(*p));
 
-	p->vip = (uint32_t)vip;
-	p->next = p->host->first;
-	p->host->first = at;
+	p->row = w->row;
+	begin_place(w->r, w->table, w->vip, b, p, w->now);
+	if (!before)
+		return p;
+	if (port_state_rank(before->state) != port_state_rank(p->state) || before->drained ||
+		before->conduct || before->unreachable || before->mapped)
+		note_row(w->r, w->row, &w->vip->key);
+	end_place(w->r, before);
+	return p;
 }
 
-static void take_vip(struct readiness *r, const struct readiness_table *t, struct old_walk *w,
-	struct place *places, size_t i, uint32_t first, nsec_t now)
+static void renew_row(const struct renewal *w, const struct vip *old)
 {
-	const struct vip *vip = vip_at(t->table, i), *old = walk_to_vip(w, &vip->key);
+	AUTO_FREE struct place **had = w->row->places;
+	size_t n_old = old ? old->n_backends : 0, n = w->vip ? w->vip->n_backends : 0, k = 0;
+	struct place **places = w->row->places = n ? xrealloc(NULL, n, sizeof(*places)) : NULL;
 
-	if (old && vip_is_unchanged(old, vip)) {
-		for (uint32_t k = 0; k < vip->n_backends; k++) {
-			places[first + k] = w->places[w->first[w->vip] + k];
-			link_place(places, first + k, i);
-		}
-		return;
-	}
-	for (size_t k = 0; k < vip->n_backends; k++) {
-		const struct vip_backend *b = &vip->backends[k];
-		struct place *p = &places[first + k];
-		bool same = false;
-		const struct place *before = walk_to_backend(w, old, b, &same);
+	for (uint32_t i = 0; i < n; i++) {
+		const struct vip_backend *b = &w->vip->backends[i];
+		int c = 1;
 
-		if (same)
-			*p = *before;
+		while (k < n_old && (c = vip_backend_cmp(&old->backends[k], b)) < 0)
+			end_place(w->r, had[k++]);
+		if (c == 0 && same_task(&old->backends[k], b))
+			places[i] = keep_place(w, had[k], &old->backends[k], b);
 		else
-			begin_place(r, t, vip, b, p, now);
-		if (same && (old->backends[w->backend].failing != b->failing ||
-				    is_elsewhere(&old->backends[w->backend]) != is_elsewhere(b) ||
-				    (p->doubted && !b->remembered)))
-			p->host->dirty = true;
-		/* The judge asks the table, too, whether a primary passes. */
-		if (same && options_or_none(b->options)->primary &&
-			old->backends[w->backend].failing != b->failing)
-			note_changed(r, t->table, i);
-		if (before && !same &&
-			(port_state_rank(before->state) != port_state_rank(p->state) ||
-				before->drained || before->conduct || before->unreachable ||
-				before->mapped))
-			note_changed(r, t->table, i);
-		link_place(places, first + (uint32_t)k, i);
+			places[i] = new_place(w, c == 0 ? had[k] : NULL, b);
+		places[i]->at = i;
+		k += c == 0;
 	}
+	while (k < n_old)
+		end_place(w->r, had[k++]);
 }
 
-static void judge_dirty(struct readiness *r, nsec_t now)
+/* Gives the VIPs that have come their rows, and takes away those of the VIPs that have gone. */
+static void move_rows(struct rows *rows, const struct vip_table *old, const struct vip_table *fresh,
+	const struct vip_change *changes, size_t n)
 {
-	struct host *h, *next;
+	struct row **list = xcalloc(fresh->n_vips, sizeof(*list));
+	size_t from = 0;
 
-	HASH_ITER (hh, r->hosts, h, next) {
-		if (h->first == NO_PLACE)
-			host_free(r, h);
-		else if (h->dirty)
-			judge_host(r, h, now);
+	for (size_t i = 0; i < n; i++)
+		if (!changes[i].old)
+			list[changes[i].fresh - fresh->vips] = xcalloc(1, sizeof(**list));
+		else if (!changes[i].fresh)
+			free(STEAL(rows->list[changes[i].old - old->vips]));
+	for (uint32_t i = 0; i < fresh->n_vips; i++) {
+		while (!list[i])
+			list[i] = rows->list[from++];
+		list[i]->vip = i;
+	}
+	free(rows->list);
+	*rows = (struct rows){fresh->n_vips, list};
+}
+
+/* Both tables may be NULL. */
+static void renew_rows(struct renewal *w, struct rows *rows, const struct vip_table *old,
+	const struct vip_table *fresh)
+{
+	static const struct vip_table empty;
+	size_t n;
+	AUTO_FREE struct vip_change *changes = vip_table_changes(old, fresh ?: &empty, &n);
+	bool moves = false;
+
+	for (size_t i = 0; i < n; i++) {
+		moves |= !changes[i].old || !changes[i].fresh;
+		if (changes[i].fresh)
+			continue;
+		w->vip = NULL;
+		w->row = rows->list[changes[i].old - old->vips];
+		renew_row(w, changes[i].old);
+	}
+	if (moves)
+		move_rows(rows, old, fresh ?: &empty, changes, n);
+	for (size_t i = 0; i < n; i++) {
+		if (!changes[i].fresh)
+			continue;
+		w->vip = changes[i].fresh;
+		w->row = rows->list[w->vip - fresh->vips];
+		w->row->of_pool = rows == &w->r->pools;
+		renew_row(w, changes[i].old);
 	}
 }
 
 void readiness_set_table(struct readiness *r, const struct readiness_table *t, nsec_t now)
 {
-	struct old_walk walk = {.table = r->table, .places = r->places, .first = r->first};
-	struct old_walk pools = {.table = r->table ? r->table->pools : NULL,
-		.places = r->places,
-		.first = r->table ? r->first + r->table->n_vips : NULL};
-	size_t n_vips = t->table->n_vips, n_all = count_vips(t->table);
-	uint32_t *first = xcalloc(n_all, sizeof(*first)), n = 0;
-	struct place *places;
-	struct host *h;
+	const struct vip_table *pools = r->table ? r->table->pools : NULL;
+	struct renewal w = {r, t, now};
 
-	for (size_t i = 0; i < n_all; i++) {
-		first[i] = n;
-		n += (uint32_t)vip_at(t->table, i)->n_backends;
-	}
-	places = xcalloc(n, sizeof(*places));
-	for (h = r->hosts; h; h = h->hh.next)
-		h->first = NO_PLACE;
-	for (size_t i = 0; i < n_all; i++)
-		take_vip(r, t, i < n_vips ? &walk : &pools, places, i, first[i], now);
-	free(r->places);
-	free(r->first);
-	r->places = places;
-	r->first = first;
-	r->n_places = n;
-	r->n_vip_places = n_all > n_vips ? first[n_vips] : n;
+	renew_rows(&w, &r->vips, r->table, t->table);
+	if (pools != t->table->pools)
+		renew_rows(&w, &r->pools, pools, t->table->pools);
 	r->table = t->table;
 	r->untold_changed = true;
 	judge_dirty(r, now);
@@ -689,7 +777,9 @@ void readiness_set_own_peers(struct readiness *r, const struct failed_peer *peer
 void readiness_set_probed(struct readiness *r, const struct port_word *words, size_t n, nsec_t now)
 {
 	copy_words(&r->probed, words, n);
-	readiness_refresh(r, now);
+	for (struct host *h = r->untold; h; h = h->next)
+		mark_dirty(r, h);
+	judge_dirty(r, now);
 }
 
 void readiness_refresh(struct readiness *r, nsec_t now)
@@ -701,7 +791,9 @@ void readiness_refresh(struct readiness *r, nsec_t now)
 void readiness_set_maintenance(struct readiness *r, const struct maintenance *m, nsec_t now)
 {
 	r->maintenance = m;
-	readiness_refresh(r, now);
+	for (struct host *h = r->hosts; h; h = h->hh.next)
+		if (h->has_drained || maintenance_concerns(m, &h->agent))
+			judge_host(r, h, now);
 }
 
 void readiness_set_roles(struct readiness *r, const struct role_finder *finder)
@@ -713,7 +805,7 @@ void readiness_roles_changed(struct readiness *r)
 {
 	for (size_t i = 0; r->table && i < r->table->n_vips; i++)
 		if (vip_options_of(&r->table->vips[i]).primary)
-			note_changed(r, r->table, i);
+			note_row(r, r->vips.list[i], &r->table->vips[i].key);
 }
 
 static struct speaker *get_speaker(struct readiness *r, uint64_t id, nsec_t now)
@@ -736,7 +828,15 @@ void readiness_set_unreachable(
 	if (n)
 		memcpy(r->unreachable, list, n * sizeof(*list));
 	r->n_unreachable = n;
-	readiness_refresh(r, now);
+	for (struct host *h = r->hosts; h; h = h->hh.next)
+		if (h->has_unreachable)
+			mark_dirty(r, h);
+	for (const struct vip_table *t = r->table; n && t; t = t->pools)
+		for (size_t i = 0; i < t->n_vips; i++)
+			for (size_t k = 0; k < t->vips[i].n_backends; k++)
+				if (is_unreachable(r, &t->vips[i], &t->vips[i].backends[k]))
+					mark_dirty(r, places_of(r, &t->vips[i])[k]->host);
+	judge_dirty(r, now);
 }
 
 int readiness_set_document(
@@ -785,19 +885,14 @@ void readiness_node_changed(struct readiness *r, const struct overlay_node *node
 
 void readiness_tick(struct readiness *r, nsec_t now)
 {
-	for (struct host *h = r->hosts; h; h = h->hh.next)
-		if (h->deadline <= now)
-			judge_host(r, h, now);
+	for (size_t i = r->n_timed; i-- > 0 && r->timed[i]->deadline <= now;)
+		mark_dirty(r, r->timed[i]);
+	judge_dirty(r, now);
 }
 
 nsec_t readiness_deadline(const struct readiness *r)
 {
-	nsec_t first = UINT64_MAX;
-
-	for (const struct host *h = r->hosts; h; h = h->hh.next)
-		if (h->deadline < first)
-			first = h->deadline;
-	return first;
+	return r->n_timed ? r->timed[r->n_timed - 1]->deadline : UINT64_MAX;
 }
 
 /* --- asked ----------------------------------------------------------------- */
@@ -818,15 +913,9 @@ bool readiness_take_pools_changed(struct readiness *r)
 struct service_key *readiness_take_changed(struct readiness *r, size_t *ret_n)
 {
 	struct service_key *keys = STEAL(r->changed);
-	size_t n = 0;
 
-	if (r->n_changed)
-		qsort(keys, r->n_changed, sizeof(*keys), array_cmp_service);
-	for (size_t i = 0; i < r->n_changed; i++)
-		if (n == 0 || !service_key_equal(&keys[n - 1], &keys[i]))
-			keys[n++] = keys[i];
+	*ret_n = array_sort_unique(keys, r->n_changed, sizeof(*keys), array_cmp_service);
 	r->n_changed = 0;
-	*ret_n = n;
 	return keys;
 }
 
@@ -837,7 +926,7 @@ struct backend_readiness readiness_get(
 
 	if (!r || !r->table)
 		return (struct backend_readiness){0};
-	p = &r->places[r->first[index_of(r->table, vip)] + (size_t)(backend - vip->backends)];
+	p = places_of(r, vip)[backend - vip->backends];
 	return answer_of(p);
 }
 
@@ -868,8 +957,7 @@ static enum prefer nearness_of(const struct readiness *r, const struct vip_backe
 struct evidence *readiness_evidence(const struct readiness *r, const struct vip *vip,
 	const struct node_health *healths, size_t n_healths)
 {
-	const struct place *places =
-		r && r->table ? &r->places[r->first[index_of(r->table, vip)]] : NULL;
+	struct place *const *places = r && r->table ? places_of(r, vip) : NULL;
 	struct evidence *evidence = xcalloc(vip->n_backends + 1, sizeof(*evidence));
 
 	for (size_t i = 0; i < vip->n_backends; i++) {
@@ -877,18 +965,18 @@ struct evidence *readiness_evidence(const struct readiness *r, const struct vip 
 			&vip->backends[i].agent, array_cmp_address);
 
 		if (places)
-			evidence[i] = (struct evidence){.port = (enum port_state)places[i].state,
-				.mapped = places[i].mapped,
-				.drained = places[i].drained,
-				.forced = places[i].forced,
-				.cut = places[i].cut,
-				.leaving = places[i].leaving,
-				.in_kernel = places[i].in_kernel,
-				.conduct = (enum conduct)places[i].conduct,
-				.strangers = places[i].strangers,
-				.halted = places[i].halted,
-				.unreachable = places[i].unreachable,
-				.unsure = places[i].unreachable && !places[i].lost};
+			evidence[i] = (struct evidence){.port = (enum port_state)places[i]->state,
+				.mapped = places[i]->mapped,
+				.drained = places[i]->drained,
+				.forced = places[i]->forced,
+				.cut = places[i]->cut,
+				.leaving = places[i]->leaving,
+				.in_kernel = places[i]->in_kernel,
+				.conduct = (enum conduct)places[i]->conduct,
+				.strangers = places[i]->strangers,
+				.halted = places[i]->halted,
+				.unreachable = places[i]->unreachable,
+				.unsure = places[i]->unreachable && !places[i]->lost};
 		evidence[i].health = h ? h->health : HEALTH_UP;
 		if (places && options_or_none(vip->backends[i].options)->prefer)
 			evidence[i].nearness = nearness_of(r, &vip->backends[i]);
@@ -915,7 +1003,7 @@ struct failed_peers readiness_peers(
 
 	if (!r || !r->table)
 		return peers;
-	p = &r->places[r->first[index_of(r->table, vip)] + (size_t)(backend - vip->backends)];
+	p = places_of(r, vip)[backend - vip->backends];
 	ports = p->told && vip->key.protocol == IPPROTO_TCP ? listen_to(r, p->host).ports : NULL;
 	peers.excused = p->conduct != CONDUCT_UNANSWERED && p->conduct != CONDUCT_MUTE &&
 			p->conduct != CONDUCT_RESETS;
@@ -938,19 +1026,18 @@ void readiness_each_untold(const struct readiness *r,
 	void (*visit)(void *userdata, const struct vip *vip, const struct vip_backend *b),
 	void *userdata)
 {
-	for (size_t i = 0; i < r->n_places; i++) {
-		const struct place *p = &r->places[i];
-
-		if (p->host->untold && !is_elsewhere(backend_of(r, p)))
-			visit(userdata, vip_at(r->table, p->vip), backend_of(r, p));
-	}
+	for (const struct host *h = r->untold; h; h = h->next)
+		for (const struct place *p = h->places; p; p = p->next)
+			if (!is_elsewhere(backend_of(r, p)))
+				visit(userdata, vip_of(r, p), backend_of(r, p));
 }
 
 void readiness_count(const struct readiness *r, size_t ret_counts[_PORT_STATE_N])
 {
 	memset(ret_counts, 0, _PORT_STATE_N * sizeof(*ret_counts));
-	for (size_t i = 0; i < r->n_vip_places; i++)
-		ret_counts[answer_of(&r->places[i]).state]++;
+	for (size_t i = 0; i < r->vips.n; i++)
+		for (size_t k = 0; k < r->table->vips[i].n_backends; k++)
+			ret_counts[answer_of(r->vips.list[i]->places[k]).state]++;
 }
 
 void readiness_each_backend(const struct readiness *r, const struct ip_addr *agent,
@@ -959,21 +1046,42 @@ void readiness_each_backend(const struct readiness *r, const struct ip_addr *age
 {
 	const struct host *h = find_host(r, agent);
 
-	for (uint32_t i = h ? h->first : NO_PLACE; i != NO_PLACE; i = r->places[i].next)
-		visit(userdata, vip_at(r->table, r->places[i].vip)->key.protocol,
-			backend_of(r, &r->places[i]));
+	for (const struct place *p = h ? h->places : NULL; p; p = p->next)
+		visit(userdata, vip_of(r, p)->key.protocol, backend_of(r, p));
+}
+
+void readiness_add_vips_of(const struct readiness *r, const struct ip_addr *agent,
+	struct service_key **list, size_t *n)
+{
+	const struct host *h = find_host(r, agent);
+
+	for (const struct place *p = h ? h->places : NULL; p; p = p->next)
+		if (!p->row->of_pool)
+			*ARRAY_ADD(*list, *n) = vip_of(r, p)->key;
+}
+
+static int cmp_place(const void *pa, const void *pb)
+{
+	const struct place *a = *(struct place *const *)pa, *b = *(struct place *const *)pb;
+
+	return COMPARE(a->row->vip, b->row->vip) ?: COMPARE(a->at, b->at);
 }
 
 void readiness_each_drained(const struct readiness *r,
 	void (*visit)(void *userdata, const struct vip *vip, const struct vip_backend *b),
 	void *userdata)
 {
+	AUTO_FREE const struct place **list = NULL;
 	uint64_t node;
+	size_t n = 0;
 
 	if (!r->maintenance || !maintenance_node(r->maintenance, 0, &node))
 		return;
-	for (size_t i = 0; i < r->n_vip_places; i++)
-		if (r->places[i].drained)
-			visit(userdata, &r->table->vips[r->places[i].vip],
-				backend_of(r, &r->places[i]));
+	for (const struct host *h = r->hosts; h; h = h->hh.next)
+		for (const struct place *p = h->places; h->has_drained && p; p = p->next)
+			if (p->drained && !p->row->of_pool)
+				*ARRAY_ADD(list, n) = p;
+	array_sort_unique(list, n, sizeof(*list), cmp_place);
+	for (size_t i = 0; i < n; i++)
+		visit(userdata, vip_of(r, list[i]), backend_of(r, list[i]));
 }

@@ -146,3 +146,6 @@ void readiness_each_drained(const struct readiness *r,
 void readiness_each_backend(const struct readiness *r, const struct ip_addr *agent,
 	void (*visit)(void *userdata, uint8_t protocol, const struct vip_backend *b),
 	void *userdata);
+/* Adds the keys of the VIPs that have a backend with this agent to a list, as ARRAY_ADD() does. */
+void readiness_add_vips_of(const struct readiness *r, const struct ip_addr *agent,
+	struct service_key **list, size_t *n);

@@ -304,6 +304,19 @@ static const struct drained *find_best(const struct maintenance *m, const struct
 	return found;
 }
 
+bool maintenance_concerns(const struct maintenance *m, const struct ip_addr *agent)
+{
+	struct drained_list orders;
+
+	if (!m || m->n == 0)
+		return false;
+	orders = maintenance_get(m, MAINTENANCE_ORDERS);
+	for (size_t i = 0; i < orders.n; i++)
+		if (maintenance_is_for(m, &orders.list[i], agent))
+			return true;
+	return list_of(m, agent).n > 0;
+}
+
 const struct drained *maintenance_find(const struct maintenance *m, const struct ip_addr *agent,
 	const struct ip_addr *address, uint16_t port, const char *task)
 {

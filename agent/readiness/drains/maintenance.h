@@ -87,6 +87,8 @@ uint64_t maintenance_deadline(const struct maintenance *m);
 /* Whether a drain by proxy is for the node with this address. It is not for a later node there. */
 bool maintenance_is_for(
 	const struct maintenance *m, const struct drained *order, const struct ip_addr *agent);
+/* Whether anything of this agent may be drained. `m` may be NULL. */
+bool maintenance_concerns(const struct maintenance *m, const struct ip_addr *agent);
 /* Why this backend of this agent is drained; NULL: it is not. `task` is its id. */
 const struct drained *maintenance_find(const struct maintenance *m, const struct ip_addr *agent,
 	const struct ip_addr *address, uint16_t port, const char *task);
