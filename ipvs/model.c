@@ -27,7 +27,7 @@ int ip_addr_cmp(const struct ip_addr *a, const struct ip_addr *b)
 	memcpy(&y, b->bytes, sizeof(y));
 	if (x != y)
 		return ntohl(x) < ntohl(y) ? -1 : 1;
-	return memcmp(a->bytes, b->bytes, sizeof(a->bytes));
+	return ip_addr_equal(a, b) ? 0 : memcmp(a->bytes, b->bytes, sizeof(a->bytes));
 }
 
 int ip_addr_parse(const char *text, struct ip_addr *ret)
@@ -228,16 +228,41 @@ static void service_free(struct service *svc)
 	free(svc);
 }
 
+size_t count_same(const void *a, const void *b, size_t n, size_t size)
+{
+	const char *x = a, *y = b;
+	size_t i = 0;
+
+	if (a == b)
+		return n;
+	for (size_t run = 256; run > 0; run /= 16)
+		while (run <= n - i && memcmp(x + i * size, y + i * size, run * size) == 0)
+			i += run;
+	return i;
+}
+
+/* The first service from this one on that the state has not borrowed. */
+static size_t next_owned(const struct kernel_state *s, size_t i)
+{
+	if (!s->lender)
+		return i;
+	return i + count_same(s->services + i, s->lender->services + i, s->n_services - i,
+			   sizeof(s->services[0]));
+}
+
 struct kernel_state *kernel_state_free(struct kernel_state *s)
 {
-	if (!s)
+	if (!s || __atomic_fetch_sub(&s->n_borrowers, 1, __ATOMIC_ACQ_REL) > 0)
 		return NULL;
-	for (size_t i = 0; i < s->n_services; i++)
+	for (size_t i = next_owned(s, 0); i < s->n_services; i = next_owned(s, i + 1))
 		service_free(s->services[i]);
 	free(s->services);
-	free(s->routes);
-	free(s->ports);
-	free(s->addresses);
+	if (!s->lender) {
+		free(s->routes);
+		free(s->ports);
+		free(s->addresses);
+	}
+	kernel_state_free(s->lender);
 	free(s);
 	return NULL;
 }
@@ -299,6 +324,72 @@ int kernel_state_share_service(struct kernel_state *s, struct service *svc)
 	return 0;
 }
 
+static void append_services(
+	struct kernel_state *s, const struct kernel_state *from, size_t begin, size_t end)
+{
+	if (end > begin)
+		memcpy(s->services + s->n_services, from->services + begin,
+			(end - begin) * sizeof(s->services[0]));
+	s->n_services += end - begin;
+}
+
+/* A lender keeps services alive that were replaced. So it serves until 1/BORROWED_UNTIL of them are. */
+#define BORROWED_UNTIL 16
+
+static void borrow(struct kernel_state *s, struct kernel_state *lender)
+{
+	const struct kernel_state with = {.has_link = true,
+		.has_sets = true,
+		.n_services = s->n_services,
+		.services = s->services,
+		.n_routes = lender->n_routes,
+		.routes = lender->routes,
+		.n_ports = lender->n_ports,
+		.ports = lender->ports,
+		.n_addresses = lender->n_addresses,
+		.addresses = lender->addresses,
+		.lender = lender};
+	size_t n = 0;
+
+	for (size_t i = next_owned(&with, 0); i < s->n_services; i = next_owned(&with, i + 1))
+		if (++n > BORROWED_UNTIL + s->n_services / BORROWED_UNTIL)
+			return;
+	__atomic_fetch_add(&lender->n_borrowers, 1, __ATOMIC_RELAXED);
+	*s = with;
+}
+
+struct kernel_state *kernel_state_patch(const struct kernel_state *last,
+	const struct service_key *keys, size_t n_keys, const struct kernel_state *part,
+	bool may_borrow)
+{
+	struct kernel_state *s = kernel_state_new();
+	size_t at = 0;
+
+	if (!s)
+		return NULL;
+	s->services_allocated = last->n_services + part->n_services + 1;
+	s->services = reallocarray(NULL, s->services_allocated, sizeof(s->services[0]));
+	if (!s->services)
+		return kernel_state_free(s);
+	for (size_t i = 0; i < n_keys; i++) {
+		struct service *svc = kernel_state_find(part, &keys[i]);
+		bool found;
+		size_t next = find_service(last, &keys[i], &found);
+
+		append_services(s, last, at, next);
+		at = next + found;
+		if (svc)
+			s->services[s->n_services++] = svc;
+		may_borrow &= found ? svc && svc->flags == last->services[next]->flags : !svc;
+	}
+	append_services(s, last, at, last->n_services);
+	if (may_borrow && s->n_services)
+		borrow(s, last->lender ?: (struct kernel_state *)last);
+	for (size_t i = next_owned(s, 0); i < s->n_services; i = next_owned(s, i + 1))
+		__atomic_fetch_add(&s->services[i]->n_shares, 1, __ATOMIC_RELAXED);
+	return s;
+}
+
 struct service *kernel_state_find(const struct kernel_state *s, const struct service_key *key)
 {
 	bool found;
@@ -354,6 +445,47 @@ struct destination *service_find_destination(
 	size_t index = find_destination(svc, address, port, &found);
 
 	return found ? &svc->destinations[index] : NULL;
+}
+
+struct destination *service_walk_to(const struct service *svc, const struct destination *key, size_t *at)
+{
+	int r = 1;
+
+	while (*at < svc->n_destinations && (r = destination_cmp(&svc->destinations[*at], key)) < 0)
+		++*at;
+	return r == 0 ? &svc->destinations[(*at)++] : NULL;
+}
+
+int service_reserve(struct service *svc, size_t n)
+{
+	struct destination *grown;
+
+	if (n <= svc->destinations_allocated)
+		return 0;
+	grown = reallocarray(svc->destinations, n, sizeof(*grown));
+	if (!grown)
+		return -ENOMEM;
+	svc->destinations = grown;
+	svc->destinations_allocated = n;
+	return 0;
+}
+
+int service_merge_destinations(struct service *svc, const struct destination *list, size_t n)
+{
+	size_t old = svc->n_destinations;
+
+	if (service_reserve(svc, old + n) < 0)
+		return -ENOMEM;
+	svc->n_destinations += n;
+	while (n > 0) { /* from the end */
+		struct destination *to = &svc->destinations[old + n - 1];
+
+		if (old > 0 && destination_cmp(&svc->destinations[old - 1], &list[n - 1]) > 0)
+			*to = svc->destinations[--old];
+		else
+			*to = list[--n];
+	}
+	return 0;
 }
 
 int service_remove_destination(struct service *svc, const struct ip_addr *address, uint16_t port)

@@ -147,6 +147,10 @@ struct kernel_state {
 	struct service_key *ports; /* sets vipd, vipd6 (hash:ip,port); sorted */
 	size_t n_addresses, addresses_allocated;
 	struct ip_addr *addresses; /* sets vipd-ip, vipd-ip6 (hash:ip); sorted */
+	/* Not NULL: that state has the same keys, and owns the routes, the entries of the sets, and each service that both
+	 * have. See kernel_state_patch(). */
+	struct kernel_state *lender;
+	unsigned int n_borrowers; /* atomic */
 };
 
 struct kernel_state *kernel_state_new(void);                    /* NULL: out of memory */
@@ -166,6 +170,12 @@ int kernel_state_remove_service(struct kernel_state *s, const struct service_key
 int service_set_destination(struct service *svc, const struct destination *dest);
 struct destination *service_find_destination(
 	const struct service *svc, const struct ip_addr *address, uint16_t port);
+/* The same for a walk through sorted destinations. *at is 0 at first. */
+struct destination *service_walk_to(const struct service *svc, const struct destination *key, size_t *at);
+/* Makes room for so many destinations in all. 0 or -ENOMEM. */
+int service_reserve(struct service *svc, size_t n);
+/* Adds sorted destinations that it does not have. 0 or -ENOMEM. */
+int service_merge_destinations(struct service *svc, const struct destination *list, size_t n);
 /* 0 or -ENOENT, as the other removals below and above. */
 int service_remove_destination(struct service *svc, const struct ip_addr *address, uint16_t port);
 
@@ -173,10 +183,15 @@ int service_remove_destination(struct service *svc, const struct ip_addr *addres
  * successive wanted states, of which most is the same. From then on neither state's holder
  * may change it; the last one to be freed frees it, in whatever thread. 0 or -ENOMEM. */
 int kernel_state_share_service(struct kernel_state *s, struct service *svc);
-static inline bool service_is_shared(const struct service *svc)
-{
-	return __atomic_load_n(&svc->n_shares, __ATOMIC_RELAXED) > 0;
-}
+
+/* The next wanted state: the services of `last`, but for these keys (sorted) those of `part`, which has no others. It shares
+ * them all. With `may_borrow`, and if no service comes, goes or has other flags, the result may have a lender. Then it
+ * is complete, and its routes must not be changed. Otherwise call kernel_state_complete(). NULL: out of memory. */
+struct kernel_state *kernel_state_patch(const struct kernel_state *last,
+	const struct service_key *keys, size_t n_keys, const struct kernel_state *part,
+	bool may_borrow);
+/* How many elements at the beginning of two arrays have the same bytes; n at most. */
+size_t count_same(const void *a, const void *b, size_t n, size_t size);
 
 /* The other parts, one element at a time. Setting replaces an equal one: 0 or -ENOMEM. */
 int kernel_state_set_route(struct kernel_state *s, const struct vip_route *route);

@@ -175,12 +175,14 @@ struct planner {
 	const struct kernel_state *want;
 	struct plan_options options;
 	bool out_of_memory;
+	size_t n_pairs;
+	struct pair {
+		const struct service *have, *want;
+	} *pairs; /* the services that the states do not share */
 	size_t n_changes;
 	struct change *changes;
 	size_t n_others;  /* services that come or go, and their destinations */
 	size_t n_deleted; /* destinations so far */
-	/* Mostly these are the same, and need no walk. */
-	bool same_routes, same_ports, same_addresses;
 };
 
 /* A zeroed new step at the end of the plan, or NULL. */
@@ -357,6 +359,23 @@ static void raise_first(struct planner *pl, size_t first)
 	}
 }
 
+/* Moves two positions past the elements that have the same bytes in both arrays. False: both are at their ends. */
+static inline bool skip_same(
+	const void *a, size_t n_a, size_t *i, const void *b, size_t n_b, size_t *j, size_t size)
+{
+	size_t n = n_a - *i < n_b - *j ? n_a - *i : n_b - *j;
+
+	if (n && memcmp((const char *)a + *i * size, (const char *)b + *j * size, size) == 0) {
+		n = count_same((const char *)a + *i * size, (const char *)b + *j * size, n, size);
+		*i += n;
+		*j += n;
+	}
+	return *i < n_a || *j < n_b;
+}
+#define SKIP_SAME(have, want, part, i, j)                                              \
+	skip_same((have)->part, (have)->n_##part, &(i), (want)->part, (want)->n_##part, \
+		&(j), sizeof(*(have)->part))
+
 /* A walk over the differences between the destinations of two services. */
 struct difference {
 	const struct service *have, *want; /* `have` may be NULL */
@@ -369,7 +388,7 @@ static bool next_difference(struct difference *d)
 {
 	size_t n_have = d->have ? d->have->n_destinations : 0, n_want = d->want->n_destinations;
 
-	while (d->i < n_have || d->j < n_want) {
+	while (d->have ? SKIP_SAME(d->have, d->want, destinations, d->i, d->j) : d->j < n_want) {
 		const struct destination *h = d->i < n_have ? &d->have->destinations[d->i] : NULL;
 		const struct destination *w = d->j < n_want ? &d->want->destinations[d->j] : NULL;
 		int r = !h ? 1 : !w ? -1 : destination_cmp(h, w);
@@ -413,21 +432,25 @@ typedef void (*service_visitor)(
 
 static void each_service(struct planner *pl, service_visitor visit)
 {
+	for (size_t i = 0; i < pl->n_pairs; i++)
+		visit(pl, pl->pairs[i].have, pl->pairs[i].want);
+}
+
+static void find_pairs(struct planner *pl)
+{
 	const struct kernel_state *have = pl->have, *want = pl->want;
 	size_t i = 0, j = 0;
 
-	while (i < have->n_services || j < want->n_services) {
+	free(pl->pairs);
+	pl->n_pairs = 0;
+	pl->pairs = reallocarray(NULL, have->n_services + want->n_services + 1, sizeof(*pl->pairs));
+	pl->out_of_memory |= !pl->pairs;
+	while (pl->pairs && SKIP_SAME(have, want, services, i, j)) {
 		const struct service *h = i < have->n_services ? have->services[i] : NULL;
 		const struct service *w = j < want->n_services ? want->services[j] : NULL;
-		int r;
+		int r = !h ? 1 : !w ? -1 : service_key_cmp(&h->key, &w->key);
 
-		if (h == w) { /* shared */
-			i++;
-			j++;
-			continue;
-		}
-		r = !h ? 1 : !w ? -1 : service_key_cmp(&h->key, &w->key);
-		visit(pl, r <= 0 ? h : NULL, r >= 0 ? w : NULL);
+		pl->pairs[pl->n_pairs++] = (struct pair){r <= 0 ? h : NULL, r >= 0 ? w : NULL};
 		i += r <= 0;
 		j += r >= 0;
 	}
@@ -486,7 +509,7 @@ static void plan_deletions(struct planner *pl, struct change *c)
 /* The cheapest come first, so that a dead backend does not wait for somebody else's large change. */
 static void find_changes(struct planner *pl)
 {
-	pl->changes = reallocarray(NULL, pl->have->n_services + 1, sizeof(*pl->changes));
+	pl->changes = reallocarray(NULL, pl->n_pairs + 1, sizeof(*pl->changes));
 	if (!pl->changes) {
 		pl->out_of_memory = true;
 		return;
@@ -603,14 +626,23 @@ static void emit_route_add(struct planner *pl, const struct vip_route *want)
 	emit_route(pl, STEP_ROUTE_ADD, &route);
 }
 
+static bool same_sources(const struct plan_options *o)
+{
+	if (!o->have_sources || !o->want_sources)
+		return o->have_sources == o->want_sources;
+	return ip_addr_cmp(&o->have_sources->v4, &o->want_sources->v4) == 0 &&
+	       ip_addr_cmp(&o->have_sources->v6, &o->want_sources->v6) == 0 &&
+	       o->have_sources->mtu == o->want_sources->mtu;
+}
+
 static void plan_routes(struct planner *pl, enum step_kind kind)
 {
 	const struct kernel_state *have = pl->have, *want = pl->want;
 	size_t i = 0, j = 0;
+	bool as_they_are = same_sources(&pl->options);
 
-	if (pl->same_routes)
-		return;
-	while (i < have->n_routes || j < want->n_routes) {
+	while (as_they_are ? SKIP_SAME(have, want, routes, i, j)
+			   : i < have->n_routes || j < want->n_routes) {
 		const struct vip_route *h = i < have->n_routes ? &have->routes[i] : NULL;
 		const struct vip_route *w = j < want->n_routes ? &want->routes[j] : NULL;
 		int r = !h ? 1 : !w ? -1 : vip_route_cmp(h, w);
@@ -629,9 +661,7 @@ static void plan_addresses(struct planner *pl, enum step_kind kind)
 	const struct kernel_state *have = pl->have, *want = pl->want;
 	size_t i = 0, j = 0;
 
-	if (pl->same_addresses)
-		return;
-	while (i < have->n_addresses || j < want->n_addresses) {
+	while (SKIP_SAME(have, want, addresses, i, j)) {
 		const struct ip_addr *h = i < have->n_addresses ? &have->addresses[i] : NULL;
 		const struct ip_addr *w = j < want->n_addresses ? &want->addresses[j] : NULL;
 		int r = !h ? 1 : !w ? -1 : ip_addr_cmp(h, w);
@@ -676,9 +706,7 @@ static void plan_ports(struct planner *pl, enum port_phase phase)
 	const struct kernel_state *have = pl->have, *want = pl->want;
 	size_t i = 0, j = 0;
 
-	if (pl->same_ports)
-		return;
-	while (i < have->n_ports || j < want->n_ports) {
+	while (SKIP_SAME(have, want, ports, i, j)) {
 		const struct service_key *h = i < have->n_ports ? &have->ports[i] : NULL;
 		const struct service_key *w = j < want->n_ports ? &want->ports[j] : NULL;
 		int r = !h ? 1 : !w ? -1 : service_key_cmp(h, w);
@@ -764,38 +792,8 @@ static int reduce_into(
 	return r;
 }
 
-static bool same_bytes(const void *a, size_t n_a, const void *b, size_t n_b, size_t size)
-{
-	return n_a == n_b && (!n_a || memcmp(a, b, n_a * size) == 0);
-}
-
-static bool same_sources(const struct plan_options *o)
-{
-	if (!o->have_sources || !o->want_sources)
-		return o->have_sources == o->want_sources;
-	return ip_addr_cmp(&o->have_sources->v4, &o->want_sources->v4) == 0 &&
-	       ip_addr_cmp(&o->have_sources->v6, &o->want_sources->v6) == 0 &&
-	       o->have_sources->mtu == o->want_sources->mtu;
-}
-
-/* Finds the parts that are the same to the byte. Two equal elements may differ in a byte of
- * padding; then the walks find what memcmp() did not. */
-static void compare_parts(struct planner *pl)
-{
-	const struct kernel_state *h = pl->have, *w = pl->want;
-
-	pl->same_routes =
-		same_sources(&pl->options) &&
-		same_bytes(h->routes, h->n_routes, w->routes, w->n_routes, sizeof(h->routes[0]));
-	pl->same_ports =
-		same_bytes(h->ports, h->n_ports, w->ports, w->n_ports, sizeof(h->ports[0]));
-	pl->same_addresses = same_bytes(h->addresses, h->n_addresses, w->addresses, w->n_addresses,
-		sizeof(h->addresses[0]));
-}
-
 static void plan_all(struct planner *pl)
 {
-	compare_parts(pl);
 	plan_frame(pl);
 	each_service(pl, visit_unsigned);
 	find_changes(pl);
@@ -826,15 +824,19 @@ int plan_make(struct plan *p, const struct kernel_state *have, const struct kern
 	p->n_steps = p->n_conflicts = 0;
 	if (options)
 		pl.options = *options;
+	find_pairs(&pl);
 	each_service(&pl, visit_conflict);
 	if (p->n_conflicts && !pl.out_of_memory) {
 		reduced = kernel_state_new();
 		pl.out_of_memory = !reduced || reduce_into(reduced, want, p) < 0;
 		pl.want = reduced;
+		if (!pl.out_of_memory)
+			find_pairs(&pl);
 	}
 	if (!pl.out_of_memory)
 		plan_all(&pl);
 	reduced_free(reduced);
+	free(pl.pairs);
 	free(pl.changes);
 	if (pl.out_of_memory) {
 		plan_done(p);

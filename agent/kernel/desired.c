@@ -10,13 +10,7 @@
 struct builder {
 	const struct desired_input *in;
 	struct desired *out;
-	struct service_key
-		*anew; /* VIPs whose services cannot be shared; sorted; NULL: all of them */
-	size_t n_anew;
-	struct ip_addr *moved; /* hosts whose health or nearness has changed; sorted */
-	size_t n_moved;
-	/* positions in `wanted`, `anew` and in->previous->silent */
-	size_t at_service, at_anew, at_silent;
+	struct scope scope; /* out->want has only these services, until it is patched */
 	struct drain_key *gone; /* on dead nodes: do not drain */
 	size_t n_gone;
 	struct drain_key *bypassed; /* see struct drains_input */
@@ -62,6 +56,7 @@ static void refuse(
 	if (framework_id && desired_refusal(d, vip, framework_id))
 		return;
 	*ARRAY_ADD(d->refused, d->n_refused) = (struct refused){vip, reason, framework_id};
+	*ARRAY_ADD(d->special, d->n_special) = vip->key;
 }
 
 /* On its own node a backend may have another address and port. */
@@ -176,11 +171,11 @@ static void add_vip(struct builder *b, const struct vip *vip)
 	struct service *svc = kernel_state_service(b->out->want, &vip->key);
 	AUTO_FREE struct judgement *j = readiness_judge(
 		b->in->readiness, vip, b->in->healths, b->in->n_healths, &b->in->options);
-	size_t n_refused = b->out->n_refused;
 
-	must(svc ? 0 : -1);
+	must(svc ? service_reserve(svc, vip->n_backends) : -1);
 	svc->flags = j->sticky ? SERVICE_STICKY : 0;
-	b->out->n_all_down += j->all_down;
+	if (j->all_down)
+		*ARRAY_ADD(b->out->all_down, b->out->n_all_down) = vip->key;
 	for (size_t i = 0; i < vip->n_backends; i++) {
 		const struct vip_backend *backend = &vip->backends[i];
 
@@ -196,7 +191,7 @@ static void add_vip(struct builder *b, const struct vip *vip)
 		*ARRAY_ADD(b->young, b->n_young) = vip->key;
 	if (j->silent)
 		*ARRAY_ADD(b->out->silent, b->out->n_silent) = vip->key;
-	if (let_rest(b, svc) || j->all_down || b->out->n_refused > n_refused)
+	if (let_rest(b, svc))
 		*ARRAY_ADD(b->out->special, b->out->n_special) = vip->key;
 }
 
@@ -216,18 +211,11 @@ static void note_list(struct desired *d, const void *list, size_t n, size_t size
 	note(d, list, n * size);
 }
 
-/* An agent matters only if a VIP wants its address. So one that comes or goes leaves the services as they are. */
 static void note_agents(struct desired *d, const struct vip_table *t)
 {
-	size_t n = 0;
-
 	for (size_t i = 0; i < t->n_agents; i++)
-		if (vip_table_has_address(t, &t->agents[i], IPPROTO_TCP) ||
-			vip_table_has_address(t, &t->agents[i], IPPROTO_UDP)) {
-			note(d, &t->agents[i], sizeof(*t->agents));
-			n++;
-		}
-	note(d, &n, sizeof(n));
+		if (vip_table_next_at(t, &t->agents[i], NULL))
+			*ARRAY_ADD(d->agents, d->n_agents) = t->agents[i];
 }
 
 static void note_near(struct desired *d, const struct zones *zones, const struct node *node)
@@ -248,8 +236,8 @@ static void note_circumstances(struct desired *d, const struct desired_input *in
 	note_list(d, in->node->subnets, in->node->n_subnets, sizeof(*in->node->subnets));
 	note_list(d, in->node->routed, in->node->n_routed, sizeof(*in->node->routed));
 	note_list(d, in->masters, in->n_masters, sizeof(*in->masters));
-	note_agents(d, in->table);
-	note_near(d, &in->table->zones, in->node);
+	note(d, &in->node->mtu, sizeof(in->node->mtu));
+	note(d, &in->drain_timeout, sizeof(in->drain_timeout));
 	note_list(d, in->allowed, in->n_allowed, sizeof(*in->allowed));
 	for (size_t i = 0; i < in->n_healths; i++)
 		if (in->healths[i].health != HEALTH_UP)
@@ -266,80 +254,139 @@ static bool same_circumstances(const struct desired *a, const struct desired *b)
 	       memcmp(a->circumstances, b->circumstances, a->n_circumstances) == 0;
 }
 
-/* Adds the hosts that are near or not up in `from`, and different in `to`. */
-static void add_moved(struct builder *b, const struct desired *from, const struct desired *to)
+/* False: a service that has not changed may have to be another one. */
+static bool note_surroundings(struct desired *d, const struct desired_input *in)
 {
-	for (size_t i = 0; i < from->n_unwell; i++) {
-		const struct node_health *h = array_find(to->unwell, to->n_unwell,
-			sizeof(*to->unwell), &from->unwell[i].agent, array_cmp_address);
+	const struct desired *p = in->previous;
+	bool same;
 
-		if (!h || h->health != from->unwell[i].health)
-			*ARRAY_ADD(b->moved, b->n_moved) = from->unwell[i].agent;
+	note_circumstances(d, in);
+	same = !in->inherited && same_circumstances(p, d);
+	if (same && in->same_names) {
+		d->agents = array_assign(NULL, p->agents, d->n_agents = p->n_agents, sizeof(*p->agents));
+		d->near = array_assign(NULL, p->near, d->n_near = p->n_near, sizeof(*p->near));
+		return true;
 	}
-	for (size_t i = 0; i < from->n_near; i++)
-		if (!addresses_have(to->near, to->n_near, &from->near[i]))
-			*ARRAY_ADD(b->moved, b->n_moved) = from->near[i];
+	note_agents(d, in->table);
+	note_near(d, &in->table->zones, in->node);
+	return same && d->n_agents == p->n_agents &&
+	       count_same(d->agents, p->agents, d->n_agents, sizeof(*d->agents)) == d->n_agents;
 }
 
-static void collect_moved(struct builder *b)
+static void include(struct builder *b, const struct service_key *key)
 {
-	add_moved(b, b->in->previous, b->out);
-	add_moved(b, b->out, b->in->previous);
-	if (b->n_moved)
-		qsort(b->moved, b->n_moved, sizeof(*b->moved), array_cmp_address);
+	struct scope *s = &b->scope;
+
+	if (s->n == 0 || !service_key_equal(&s->keys[s->n - 1], key))
+		*ARRAY_ADD(s->keys, s->n) = *key;
 }
 
-static bool has_moved(const struct builder *b, const struct vip *vip)
+/* For the hosts that only one of two lists has. The elements begin with the address. */
+static void include_hosts(
+	struct builder *b, struct array_pair both, int (*cmp)(const void *a, const void *b))
 {
-	for (size_t i = 0; b->n_moved && i < vip->n_backends; i++)
-		if (addresses_have(b->moved, b->n_moved, &vip->backends[i].agent))
-			return true;
-	return false;
+	const struct ip_addr *host;
+
+	while ((host = array_next_unpaired(&both, cmp)))
+		if (b->in->readiness)
+			readiness_add_vips_of(b->in->readiness, host, &b->scope.keys, &b->scope.n);
+		else
+			b->scope.is_part = false;
 }
 
-/* The VIPs that have changed, and those that drain, ramp or were special. */
-static void collect_anew(struct builder *b)
+static int cmp_health(const void *pa, const void *pb)
+{
+	const struct node_health *a = pa, *b = pb;
+
+	return ip_addr_cmp(&a->agent, &b->agent) ?: COMPARE(a->health, b->health);
+}
+
+/* VIPs without a service, and services without a VIP. The ports of a wanted state are the keys of its services. */
+static void include_unpaired(struct builder *b)
 {
 	const struct desired_input *in = b->in;
-	size_t n_drains = drains_count(in->drains), n_ramps = ramps_count_services(in->ramps);
-	struct service_key *k;
+	const struct service_key *had = in->wanted->ports;
+	size_t at = 0, n = in->wanted->n_ports;
 
-	b->anew = k = xcalloc(
-		in->n_changed + n_drains + n_ramps + in->previous->n_special, sizeof(*b->anew));
+	for (size_t i = 0; i < in->table->n_vips; i++) {
+		const struct vip *vip = &in->table->vips[i];
+
+		if (families_node_lacks(in->families, in->node, vip))
+			continue;
+		while (at < n && !service_key_equal(&had[at], &vip->key) &&
+			service_key_cmp(&had[at], &vip->key) < 0)
+			include(b, &had[at++]);
+		if (at < n && service_key_equal(&had[at], &vip->key))
+			at++;
+		else
+			include(b, &vip->key);
+	}
+	while (at < n)
+		include(b, &had[at++]);
+	for (size_t i = 0; i < in->n_lingering; i++)
+		include(b, &in->lingering[i].key);
+}
+
+static void find_scope(struct builder *b)
+{
+	const struct desired_input *in = b->in;
+	const struct desired *p = in->previous, *d = b->out;
+	struct scope *s = &b->scope;
+
+	s->is_part = true;
 	for (size_t i = 0; i < in->n_changed; i++)
-		*k++ = in->changed[i];
-	for (size_t i = 0; i < n_drains; i++)
-		if (i == 0 || !service_key_equal(k - 1, &drains_get(in->drains, i)->key.service))
-			*k++ = drains_get(in->drains, i)->key.service;
-	for (size_t i = 0; i < n_ramps; i++)
-		*k++ = *ramps_get_service(in->ramps, i);
-	for (size_t i = 0; i < in->previous->n_special; i++)
-		*k++ = in->previous->special[i];
-	b->n_anew = (size_t)(k - b->anew);
-	qsort(b->anew, b->n_anew, sizeof(*b->anew), array_cmp_service);
+		include(b, &in->changed[i]);
+	for (size_t i = 0; i < p->n_special; i++)
+		include(b, &p->special[i]);
+	for (size_t i = 0; i < drains_count(in->drains); i++)
+		if (!in->same_names || drain_is_over(drains_get(in->drains, i), in->now))
+			include(b, &drains_get(in->drains, i)->key.service);
+	for (size_t i = 0; !in->ramps_rest && i < ramps_count_services(in->ramps); i++)
+		include(b, ramps_get_service(in->ramps, i));
+	include_hosts(b,
+		(struct array_pair){p->unwell, d->unwell, p->n_unwell, d->n_unwell, sizeof(*d->unwell)},
+		cmp_health);
+	include_hosts(b, (struct array_pair){p->near, d->near, p->n_near, d->n_near, sizeof(*d->near)},
+		array_cmp_address);
+	if (!in->same_names)
+		include_unpaired(b);
+	s->n = array_sort_unique(s->keys, s->n, sizeof(*s->keys), array_cmp_service);
 }
 
-/* Skips smaller keys. True if the next one is this key. */
-static bool walk_to(
-	const struct service_key *list, size_t n, size_t *at, const struct service_key *key)
+/* Adds the keys of the last result that are outside the scope to a sorted list. */
+static void carry_keys(const struct scope *s, const struct service_key *old, size_t n_old,
+	struct service_key **list, size_t *n)
 {
-	while (*at < n && !service_key_equal(&list[*at], key) &&
-		service_key_cmp(&list[*at], key) < 0)
-		++*at;
-	return *at < n && service_key_equal(&list[*at], key);
+	AUTO_FREE struct service_key *fresh = *list;
+	struct service_key *all = *list = xrealloc(NULL, n_old + *n, sizeof(*all));
+	size_t n_fresh = *n, at = 0, next = 0;
+
+	for (size_t i = 0; i <= s->n; i++) {
+		size_t end = i == s->n ? n_old
+				       : array_lower_bound(old, n_old, sizeof(*old), &s->keys[i],
+						 array_cmp_service);
+
+		if (end > at)
+			all = mempcpy(all, old + at, (end - at) * sizeof(*old));
+		at = end + (end < n_old && service_key_equal(&old[end], &s->keys[i]));
+		if (next < n_fresh && service_key_equal(&fresh[next], &s->keys[i]))
+			*all++ = fresh[next++];
+	}
+	*n = (size_t)(all - *list);
 }
 
-/* The old service of a VIP if it can be shared; otherwise NULL. Call this in the order of the VIPs. */
-static struct service *service_to_share(struct builder *b, const struct vip *vip)
+static void add_unchanged(struct builder *b)
 {
-	const struct kernel_state *wanted = b->in->wanted;
+	const struct desired *p = b->in->previous;
+	struct desired *d = b->out;
+	struct kernel_state *part = d->want;
 
-	if (!b->anew || walk_to(b->anew, b->n_anew, &b->at_anew, &vip->key) || has_moved(b, vip))
-		return NULL;
-	/* The ports of a wanted state are the keys of its services, and faster to read. */
-	if (!walk_to(wanted->ports, wanted->n_ports, &b->at_service, &vip->key))
-		return NULL; /* refused */
-	return wanted->services[b->at_service];
+	d->want = kernel_state_patch(
+		b->in->wanted, b->scope.keys, b->scope.n, part, b->in->same_routes);
+	must(d->want ? 0 : -1);
+	kernel_state_free(part);
+	carry_keys(&b->scope, p->silent, p->n_silent, &d->silent, &d->n_silent);
+	carry_keys(&b->scope, p->all_down, p->n_all_down, &d->all_down, &d->n_all_down);
 }
 
 /* Old destinations drain, and new ones ramp. */
@@ -347,6 +394,7 @@ static void add_transitions(struct builder *b)
 {
 	const struct desired_input *in = b->in;
 	struct drains_input drains = {
+		.scope = b->scope,
 		.have = in->have,
 		.now = in->now,
 		.timeout = in->drain_timeout,
@@ -356,6 +404,7 @@ static void add_transitions(struct builder *b)
 		.n_bypassed = b->n_bypassed,
 	};
 	const struct ramps_input ramps = {
+		.scope = b->scope,
 		.have = in->have,
 		.now = in->now,
 		.time = in->slow_start,
@@ -374,17 +423,10 @@ static void add_transitions(struct builder *b)
 
 static void take_vip(struct builder *b, const struct vip *vip)
 {
-	struct service *same = service_to_share(b, vip);
 	enum refusal why;
 
-	if (same) {
-		const struct desired *p = b->in->previous;
-
-		must(kernel_state_share_service(b->out->want, same));
-		if (walk_to(p->silent, p->n_silent, &b->at_silent, &vip->key))
-			*ARRAY_ADD(b->out->silent, b->out->n_silent) = vip->key;
+	if (!vip || families_node_lacks(b->in->families, b->in->node, vip))
 		return;
-	}
 	why = admit(b->in, vip);
 	if (why == REFUSAL_NONE)
 		add_vip(b, vip);
@@ -408,34 +450,40 @@ static void add_inherited(struct builder *b)
 	}
 }
 
+static void add_routes(struct kernel_state *want, const struct node *node)
+{
+	must(kernel_state_complete(want, &node->address, &node->address6));
+	for (size_t i = 0; i < want->n_routes; i++)
+		want->routes[i].mtu = node->mtu;
+}
+
 struct desired *desired_new(const struct desired_input *in)
 {
 	struct builder b = {.in = in, .out = xcalloc(1, sizeof(struct desired))};
 
 	b.out->want = kernel_state_new();
 	must(b.out->want ? 0 : -1);
-	note_circumstances(b.out, in);
-	if (!in->inherited && same_circumstances(in->previous, b.out)) {
-		collect_anew(&b);
-		collect_moved(&b);
-	}
-	for (size_t i = 0; i < in->table->n_vips; i++)
-		if (!families_node_lacks(in->families, in->node, &in->table->vips[i]))
-			take_vip(&b, &in->table->vips[i]);
+	if (note_surroundings(b.out, in))
+		find_scope(&b);
+	for (size_t i = 0; b.scope.is_part && i < b.scope.n; i++)
+		take_vip(&b, vip_table_find(in->table, &b.scope.keys[i]));
+	for (size_t i = 0; !b.scope.is_part && i < in->table->n_vips; i++)
+		take_vip(&b, &in->table->vips[i]);
 	if (in->inherited)
 		add_inherited(&b);
 	for (size_t i = 0; i < in->n_lingering; i++)
-		if (admit(in, &in->lingering[i]) == REFUSAL_NONE)
+		if (scope_has(&b.scope, &in->lingering[i].key) &&
+			admit(in, &in->lingering[i]) == REFUSAL_NONE)
 			must(kernel_state_service(b.out->want, &in->lingering[i].key) ? 0 : -1);
 	add_transitions(&b);
-	must(kernel_state_complete(b.out->want, &in->node->address, &in->node->address6));
-	for (size_t i = 0; i < b.out->want->n_routes; i++)
-		b.out->want->routes[i].mtu = in->node->mtu;
+	if (b.scope.is_part)
+		add_unchanged(&b);
+	if (!b.out->want->lender)
+		add_routes(b.out->want, in->node);
 	free(b.gone);
 	free(b.bypassed);
 	free(b.young);
-	free(b.anew);
-	free(b.moved);
+	free(b.scope.keys);
 	return b.out;
 }
 
@@ -451,6 +499,8 @@ struct desired *desired_free(struct desired *d)
 	free(d->circumstances);
 	free(d->unwell);
 	free(d->near);
+	free(d->agents);
+	free(d->all_down);
 	free(d);
 	return NULL;
 }

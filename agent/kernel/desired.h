@@ -24,6 +24,7 @@ struct desired {
 	size_t n_refused;
 	struct refused *refused;
 	size_t n_all_down;   /* VIPs whose backends are all on down nodes, and stay */
+	struct service_key *all_down; /* sorted */
 	bool drains_changed; /* a drain was begun or forgotten */
 	/* VIPs of which no backend can take connections; sorted. */
 	size_t n_silent;
@@ -39,6 +40,9 @@ struct desired {
 	size_t n_unwell, n_near;
 	struct node_health *unwell;
 	struct ip_addr *near;
+	/* An agent matters only if a VIP wants its address. So one that comes or goes leaves the services as they are. */
+	size_t n_agents;
+	struct ip_addr *agents;
 };
 
 struct desired_input {
@@ -72,6 +76,10 @@ struct desired_input {
 	const struct kernel_state *wanted;
 	const struct service_key *changed;
 	size_t n_changed;
+	/* What else is known to be as it was then, and needs no look: */
+	bool same_names;  /* which VIPs there are and linger, their names, the agents and the zones */
+	bool same_routes; /* what the caller has made of the routes: they may be shared, too */
+	bool ramps_rest;  /* no weight of a ramp is due */
 };
 
 /*

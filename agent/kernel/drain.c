@@ -79,6 +79,11 @@ int array_cmp_drain_key(const void *element, const void *key)
 	return drain_key_cmp(element, key);
 }
 
+bool scope_has(const struct scope *s, const struct service_key *key)
+{
+	return !s->is_part || array_find(s->keys, s->n, sizeof(*key), key, array_cmp_service);
+}
+
 static size_t lower_bound(const struct drains *d, const struct drain_key *key)
 {
 	return array_lower_bound(d->list, d->n, sizeof(*d->list), key, array_cmp_drain_key);
@@ -94,7 +99,7 @@ const struct drain *drains_find(const struct drains *d, const struct drain_key *
 	return find(d, key);
 }
 
-static bool over(const struct drain *drain, nsec_t now)
+bool drain_is_over(const struct drain *drain, nsec_t now)
 {
 	return drain->n_idle >= IDLE_READINGS || (now >= drain->deadline && !drain->bypassed);
 }
@@ -124,13 +129,21 @@ struct extension {
 	bool any_begins;
 };
 
+static void skip_old(struct extension *x)
+{
+	const struct drain *old = &x->drains->list[x->at++];
+
+	if (!scope_has(&x->in->scope, &old->key.service))
+		*ARRAY_ADD(x->list, x->n) = *old;
+}
+
 /* Call this in the order of the keys. NULL: it did not drain. */
 static struct drain *pass_old(struct extension *x, const struct drain_key *key)
 {
 	int c = -1;
 
 	while (x->at < x->drains->n && (c = drain_key_cmp(&x->drains->list[x->at].key, key)) < 0)
-		x->at++;
+		skip_old(x);
 	return c == 0 ? &x->drains->list[x->at++] : NULL;
 }
 
@@ -156,7 +169,7 @@ static bool extend_destination(struct extension *x, const struct service *svc,
 		drain->deadline = in->now + in->timeout;
 	drain->bypassed = bypassed;
 	drain->urgent = vip_ends || svc->n_destinations > WAITING_SERVICE_MAX || d->n > WAITING_MAX;
-	if (!over(drain, in->now))
+	if (!drain_is_over(drain, in->now))
 		return true;
 	drain->waiting = !drain->urgent && !may_remove(d, in->now);
 	d->n_removed[1] += !drain->waiting; /* twice if asked again before the kernel has done it */
@@ -168,14 +181,14 @@ static void extend_service(struct extension *x, struct kernel_state *want,
 	const struct service *svc, struct service *wanted)
 {
 	AUTO_FREE struct destination *stay = NULL;
-	size_t n = 0;
+	size_t n = 0, at = 0;
 
 	if (svc->key.protocol != IPPROTO_TCP || !kernel_state_owns(x->in->have, svc))
 		return;
 	for (size_t k = 0; k < svc->n_destinations; k++) {
 		const struct destination *dest = &svc->destinations[k];
 
-		if (wanted && service_find_destination(wanted, &dest->address, dest->port))
+		if (wanted && service_walk_to(wanted, dest, &at))
 			continue;
 		if (extend_destination(x, svc, dest, !wanted))
 			*ARRAY_ADD(stay, n) = (struct destination){dest->address, dest->port};
@@ -183,28 +196,26 @@ static void extend_service(struct extension *x, struct kernel_state *want,
 	if (n == 0)
 		return;
 	wanted = kernel_state_service(want, &svc->key);
-	for (size_t k = 0; k < n; k++)
-		if (!wanted || service_append_destination(wanted, &stay[k]) < 0)
-			abort(); /* out of memory, as everywhere in agent/ */
-	service_sort(wanted);
+	if (!wanted || service_merge_destinations(wanted, stay, n) < 0)
+		abort(); /* out of memory, as everywhere in agent/ */
 }
 
 bool drains_extend(struct drains *d, struct kernel_state *want, const struct drains_input *in)
 {
 	struct extension x = {d, in};
-	size_t w = 0, n_before = d->n;
+	const struct scope *scope = &in->scope;
+	size_t n_before = d->n, n = scope->is_part ? scope->n : in->have->n_services;
 
-	for (size_t i = 0; (in->timeout > 0 || in->n_bypassed) && i < in->have->n_services; i++) {
-		const struct service *svc = in->have->services[i];
+	for (size_t i = 0; (in->timeout > 0 || in->n_bypassed) && i < n; i++) {
+		const struct service *svc = scope->is_part
+						    ? kernel_state_find(in->have, &scope->keys[i])
+						    : in->have->services[i];
 
-		while (w < want->n_services && want->services[w] != svc &&
-			service_key_cmp(&want->services[w]->key, &svc->key) < 0)
-			w++;
-		if (w == want->n_services || !service_key_equal(&want->services[w]->key, &svc->key))
-			extend_service(&x, want, svc, NULL);
-		else if (!service_is_shared(want->services[w]))
-			extend_service(&x, want, svc, want->services[w]);
+		if (svc)
+			extend_service(&x, want, svc, kernel_state_find(want, &svc->key));
 	}
+	while (x.at < d->n)
+		skip_old(&x);
 	free(d->list);
 	d->list = x.list;
 	d->n = x.n;
@@ -218,7 +229,7 @@ size_t drains_next(struct drains *d, nsec_t now, struct service_key *keys, size_
 	for (size_t visited = 0; visited < d->n && n < max; visited++) {
 		const struct drain *drain = &d->list[d->cursor++ % d->n];
 
-		if (over(drain, now))
+		if (drain_is_over(drain, now))
 			continue;
 		if (n == 0 || (!service_key_equal(&drain->key.service, &keys[n - 1]) &&
 				      !service_key_equal(&drain->key.service, &keys[0])))
@@ -253,7 +264,7 @@ bool drains_observe(struct drains *d, const struct kernel_state *have,
 	for (size_t i = 0; i < n_keys; i++)
 		observe_service(d, have, &keys[i]);
 	for (size_t i = 0; i < d->n; i++)
-		if (over(&d->list[i], now) && (d->list[i].urgent || may_remove(d, now)))
+		if (drain_is_over(&d->list[i], now) && (d->list[i].urgent || may_remove(d, now)))
 			return true;
 	return false;
 }

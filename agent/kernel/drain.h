@@ -39,7 +39,16 @@ struct drains *drains_new(void);
 struct drains *drains_copy(const struct drains *d);
 struct drains *drains_free(struct drains *d); /* takes NULL; returns NULL */
 
+/* The services that are made anew; the others stay as they are. All zero: all are made anew. */
+struct scope {
+	bool is_part;
+	size_t n;
+	struct service_key *keys; /* sorted */
+};
+bool scope_has(const struct scope *s, const struct service_key *key);
+
 struct drains_input {
+	struct scope scope;
 	const struct kernel_state *have;
 	nsec_t now;
 	nsec_t timeout;               /* of a new drain; 0: nothing drains */
@@ -53,8 +62,10 @@ struct drains_input {
 /* Adds to `want`, with weight 0, all TCP destinations that drain: those in vipd's services in `have` that are neither
  * wanted nor gone. A drain that is over is not added, and so the plan removes it. A service in which all destinations
  * drain stays with its route until it is empty. Call kernel_state_complete() after this. True if a drain has begun or
- * was forgotten. Leaves services alone that `want` shares with an earlier state. */
+ * was forgotten. `want` has only services of the scope. */
 bool drains_extend(struct drains *d, struct kernel_state *want, const struct drains_input *in);
+/* Whether drains_extend() has to look at its service. */
+bool drain_is_over(const struct drain *drain, nsec_t now);
 /* Writes the next services with drains to `keys`, whose connections should be counted now; at most `max`, in turn.
  * Returns how many. */
 size_t drains_next(struct drains *d, nsec_t now, struct service_key *keys, size_t max);

@@ -190,23 +190,30 @@ static void update(struct forwarding *f, enum event_cause cause, const struct vi
 	if (!f->stale && reconcile_wanted(f->reconcile)) {
 		in.previous = before;
 		in.changed = changed;
+		in.same_names = diff->same_agents && !diff->other_names &&
+				f->lingered == lingering_version(f->lingering);
+		in.same_routes = protection_is_applied(f->protection);
+		in.ramps_rest = cause != CAUSE_RAMP && in.now < f->ramps_due;
 		in.wanted = reconcile_wanted(f->reconcile)->state;
 		if (reconcile_in_step(f->reconcile))
 			in.have = in.wanted;
 	}
 	f->desired = desired_new(&in);
 	f->stale = f->paused;
+	f->lingered = lingering_version(f->lingering);
 	desired_free(before);
 	hide_unused(f);
 	save_names(f);
-	timer_at(f->ramp_tick, MIN(ramps_deadline(f->ramps, in.now, in.slow_start),
-				       f->desired->resting.n ? in.now + REST_TICK : UINT64_MAX));
+	f->ramps_due = MIN(ramps_deadline(f->ramps, in.now, in.slow_start),
+		in.ramps_rest ? f->ramps_due : UINT64_MAX);
+	timer_at(f->ramp_tick,
+		MIN(f->ramps_due, f->desired->resting.n ? in.now + REST_TICK : UINT64_MAX));
 	if (f->desired->drains_changed)
 		state_file_save(f->drains_file, drains_copy(f->drains));
 	keep_ticking(f);
 	if (f->paused) /* this only says which VIPs are refused */
 		return;
-	if (f->protection)
+	if (f->protection && !f->desired->want->lender)
 		protection_apply(f->protection, f->desired->want);
 	f->handler.decided(f->handler.userdata, cause, since, in.now);
 	reconcile_want(f->reconcile, STEAL(f->desired->want), since);
@@ -216,7 +223,7 @@ static void update(struct forwarding *f, enum event_cause cause, const struct vi
 
 void forwarding_update(struct forwarding *f, enum event_cause cause, nsec_t since)
 {
-	static const struct vip_table_diff none = {0};
+	static const struct vip_table_diff none = {.same_agents = true};
 
 	update(f, cause, &none, since);
 }

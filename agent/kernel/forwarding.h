@@ -44,6 +44,7 @@ struct forwarding {
 	size_t n_reserved;
 	struct ip_addr *reserved; /* as the handler has said last */
 	struct desired *desired;
+	uint64_t lingered; /* the lingering_version() that it has */
 	struct families families;
 	/* While the kernel refuses routes because the node lacks its address: those with a barrier (former.h); sorted. Their names
 	 * resolve, because at a boot the link may itself wait for names, as with wg-quick. */
@@ -55,6 +56,7 @@ struct forwarding {
 	struct drains *drains;
 	struct state_file *drains_file;
 	struct ramps *ramps;
+	nsec_t ramps_due;
 	struct auditor *auditor;
 	struct counters *counters; /* NULL: there is no kernel */
 	struct reconcile *reconcile;

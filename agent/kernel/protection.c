@@ -42,6 +42,7 @@ struct protection {
 	bool needs_nat;            /* a socket may have a VIP's address */
 	bool unused;               /* no route has been protected since the survey began */
 	bool outdated;             /* VIPs have changed since then */
+	bool is_applied;           /* see protection_is_applied() */
 	struct survey survey;
 };
 
@@ -109,6 +110,7 @@ static bool learn(struct protection *p, const struct ways *found, bool is_whole)
 	if (!ways_merge(&p->state.ways, found, is_whole, now))
 		return false;
 	save_ways(p, now);
+	p->is_applied = false;
 	return list_addresses(p);
 }
 
@@ -189,6 +191,7 @@ void protection_apply(struct protection *p, struct kernel_state *want)
 	p->unused &= n == 0;
 	if (p->ruleset)
 		ruleset_set_protect(p->ruleset, p->needs_nat);
+	p->is_applied = n == 0 || ruleset_protects(p->ruleset);
 	n = n > 0 && ruleset_protects(p->ruleset) ? choose_routes(p, want, true) : 0;
 	p->state.hindrance = find_hindrance(p);
 	if (n != p->n_protected)
@@ -197,12 +200,19 @@ void protection_apply(struct protection *p, struct kernel_state *want)
 	p->n_protected = n;
 }
 
+bool protection_is_applied(const struct protection *p)
+{
+	return !p || (p->is_applied && find_hindrance(p) == p->state.hindrance &&
+			     (!p->ruleset || ruleset_protects(p->ruleset) == p->needs_nat));
+}
+
 void protection_review(struct protection *p)
 {
 	p->tracks = sysctl_tracks_connections();
 	if (find_hindrance(p) == p->state.hindrance)
 		return;
 	p->state.hindrance = find_hindrance(p);
+	p->is_applied = false;
 	p->changed(p->userdata);
 }
 
@@ -239,7 +249,7 @@ static void on_surveyed(struct audit *audit)
 
 	changed = ok && learn(p, &s->found, !s->table->incomplete && !p->outdated);
 	if (ok && p->needs_nat && p->unused && !s->from_vip) {
-		p->needs_nat = false;
+		p->needs_nat = p->is_applied = false;
 		changed = true;
 	}
 	ways_done(&s->found);

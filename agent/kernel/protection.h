@@ -43,6 +43,8 @@ void protection_take(struct protection *p, const struct table_change *change);
 /* Takes the preferred source from the routes of protected VIPs in a complete wanted state, after it has put the source NAT in
  * place. */
 void protection_apply(struct protection *p, struct kernel_state *want);
+/* Whether it would do nothing new for the same routes and flags as last time. Takes NULL. */
+bool protection_is_applied(const struct protection *p);
 /* Has the auditor look for direct connections, and for ways that have ended. */
 void protection_audit(struct protection *p, const struct vip_table *table);
 /* The rules were checked: protection ends if they fail, and returns with them. */

@@ -122,7 +122,7 @@ static nsec_t worth_of(const struct ramp *ramp, nsec_t now, nsec_t time)
 struct walk {
 	const struct ramps_input *in;
 	struct ramps *old, new;
-	size_t at_ramp, at_lapse; /* in the old lists */
+	size_t at_ramp, at_lapse, at_uneven; /* in the old lists */
 	nsec_t now, time;
 };
 
@@ -133,6 +133,31 @@ static void add_lapse(struct walk *w, const struct ramp *lapse)
 	if (r->n_lapses >= MAX_RAMPS || w->now - lapse->since >= MEMORY)
 		return;
 	*ARRAY_ADD(r->lapses, r->n_lapses) = *lapse;
+}
+
+/* Goes on to this service, or with NULL to the end, and keeps what is outside the scope. */
+static void pass_services(struct walk *w, const struct service_key *key)
+{
+	struct ramps *r = w->old;
+
+	for (; w->at_ramp < r->n; w->at_ramp++) {
+		const struct ramp *ramp = &r->list[w->at_ramp];
+
+		if (key && service_key_cmp(&ramp->key.service, key) >= 0)
+			break;
+		if (!scope_has(&w->in->scope, &ramp->key.service))
+			*ARRAY_ADD(w->new.list, w->new.n) = *ramp;
+	}
+	for (; w->at_uneven < r->n_uneven; w->at_uneven++) {
+		struct uneven *u = &r->uneven[w->at_uneven];
+
+		if (key && service_key_cmp(&u->key, key) >= 0)
+			break;
+		if (scope_has(&w->in->scope, &u->key))
+			continue;
+		*ARRAY_ADD(w->new.uneven, w->new.n_uneven) = *u;
+		u->shares = (struct shares){0};
+	}
 }
 
 /* The ramp of this destination, if it has one. */
@@ -291,24 +316,34 @@ static double greatest_weight(const struct service *svc)
 	return most;
 }
 
+/* Keeps the first four bits of a weight that rises. */
+static uint32_t coarse(uint32_t weight)
+{
+	unsigned int shift = 0;
+
+	while (weight < RAMP_FULL && weight >> shift >= 16)
+		shift++;
+	return weight >> shift << shift;
+}
+
 static void apply_service(struct walk *w, struct service *svc, const struct service *old)
 {
 	struct uneven *u = (struct uneven *)array_find(
 		w->old->uneven, w->old->n_uneven, sizeof(*u), &svc->key, array_cmp_service);
 	bool young = array_find(
 		w->in->young, w->in->n_young, sizeof(svc->key), &svc->key, array_cmp_service);
-	bool others = has_weight(old), ramping = !u && is_ramping(old), grown = ramping;
+	bool wide = svc->n_destinations > RAMP_WIDE;
+	bool others = has_weight(old), ramping = !u && !wide && is_ramping(old), grown = ramping;
 	AUTO_FREE double *parts = xcalloc(svc->n_destinations + 1, sizeof(*parts));
 	double most = greatest_weight(svc);
-	size_t n_ramps = w->new.n;
+	size_t n_ramps = w->new.n, at = 0;
 
 	for (size_t i = 0; i < svc->n_destinations; i++) {
 		struct destination *d = &svc->destinations[i];
 		struct drain_key key = {svc->key, d->address, d->port};
 		const struct ramp *ramp = pass_ramp(w, &key);
 		const struct ramp *before = pass_lapse(w, &key);
-		const struct destination *there =
-			service_find_destination(old, &d->address, d->port);
+		const struct destination *there = service_walk_to(old, d, &at);
 		bool had_weight = there && there->weight > 0;
 		uint32_t unscaled =
 			had_weight && d->weight ? (uint32_t)(there->weight * most / d->weight) : 0;
@@ -322,22 +357,29 @@ static void apply_service(struct walk *w, struct service *svc, const struct serv
 		else
 			d->weight = weigh(w, &key, ramp, before, others && !had_weight,
 				ramping && unscaled < RAMP_FULL ? unscaled : 0);
+		if (wide)
+			d->weight = coarse(d->weight);
 	}
 	settle_if_all_ramp(w, svc, n_ramps);
-	scale(svc, parts, most, w->new.n > n_ramps);
+	scale(svc, parts, most, wide || w->new.n > n_ramps);
 	u = keep_uneven(w, &svc->key, u, grown, w->new.n > n_ramps);
-	if (u)
+	if (u && !wide)
 		weigh_by_counts(w, u, svc, parts, n_ramps);
 }
 
 /* In a new service all backends with a weight have the full one at once. */
-static void end_lapses(struct walk *w, const struct service *svc)
+static void begin_service(struct walk *w, struct service *svc)
 {
-	for (size_t i = 0; i < svc->n_destinations; i++) {
-		const struct destination *d = &svc->destinations[i];
+	double most = greatest_weight(svc);
 
-		if (d->weight > 0)
-			(void)pass_lapse(w, &(struct drain_key){svc->key, d->address, d->port});
+	for (size_t i = 0; i < svc->n_destinations; i++) {
+		struct destination *d = &svc->destinations[i];
+
+		if (d->weight == 0)
+			continue;
+		(void)pass_lapse(w, &(struct drain_key){svc->key, d->address, d->port});
+		if (svc->n_destinations > RAMP_WIDE)
+			d->weight = (uint32_t)(RAMP_FULL * d->weight / most);
 	}
 }
 
@@ -346,23 +388,18 @@ void ramps_apply(struct ramps *r, struct kernel_state *want, const struct ramps_
 	const struct kernel_state *have = in->have;
 	nsec_t time = in->time;
 	struct walk w = {.in = in, .old = r, .now = in->now, .time = time};
-	size_t h = 0;
 
 	for (size_t i = 0; time > 0 && i < want->n_services; i++) {
-		struct service *svc = want->services[i], *old;
+		struct service *svc = want->services[i];
+		const struct service *old = kernel_state_find(have, &svc->key);
 
-		while (h < have->n_services && have->services[h] != svc &&
-			service_key_cmp(&have->services[h]->key, &svc->key) < 0)
-			h++;
-		old = h < have->n_services ? have->services[h] : NULL;
-		if (service_is_shared(svc))
-			continue;
-		if (old && service_key_cmp(&old->key, &svc->key) == 0 &&
-			kernel_state_find_route(have, &svc->key.address))
+		pass_services(&w, &svc->key);
+		if (old && kernel_state_find_route(have, &svc->key.address))
 			apply_service(&w, svc, old);
 		else
-			end_lapses(&w, svc);
+			begin_service(&w, svc);
 	}
+	pass_services(&w, NULL);
 	while (time > 0 && w.at_lapse < r->n_lapses)
 		add_lapse(&w, &r->lapses[w.at_lapse++]);
 	clear(r);

@@ -17,13 +17,17 @@
  * For a backend that had no weight for a
  * while IPVS still counts some connections, and its first weight is in proportion to them.
  *
+ * In a service with more than RAMP_WIDE destinations, a new one changes the weight of no other, because each would be a
+ * command to the kernel. They have RAMP_FULL for good, and the new one follows the estimate in some 60 steps.
+ *
  * Pure. A backend is new if the kernel does not have it. After a restart, one that the kernel has with a weight below
- * RAMP_FULL goes on from there.
+ * RAMP_FULL goes on from there, unless its service is wide.
  */
 #include "agent/kernel/drain.h"
 #include "agent/kernel/shares.h"
 
 #define RAMP_FULL SHARES_FULL
+#define RAMP_WIDE 250
 
 struct ramps;
 
@@ -37,11 +41,12 @@ struct ramps_input {
 	/* Services whose backends have all just begun to listen; sorted. These are equals: none starts slowly. */
 	const struct service_key *young;
 	size_t n_young;
+	struct scope scope;
 };
 
 /* Sets the weights in `want` of services with a new destination: `have` has the service with other destinations of
- * weight > 0, but not this one. Nothing ramps in a service without a route, which has no clients yet, and in services
- * that are shared with an earlier state. */
+ * weight > 0, but not this one. Nothing ramps in a service without a route, which has no clients yet. `want` has
+ * only services of the scope. */
 void ramps_apply(struct ramps *r, struct kernel_state *want, const struct ramps_input *in);
 /* Whether this reading changes weights. */
 bool ramps_need(const struct ramps *r, const struct counted *reading);

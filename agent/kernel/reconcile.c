@@ -80,7 +80,7 @@ struct reconcile {
 		generation; /* grows with every plan and wanted state: an older audit is outdated */
 	struct audit_job *job;     /* the audit under way */
 	struct audit_job *reading; /* nothing is applied until it has ended */
-	uint64_t n_route_steps;    /* that the kernel has taken */
+	uint64_t routes_version;   /* grows when `have` or `want` may have other routes */
 	struct plan plan;
 	struct order_queue unordered;
 	size_t cursor;        /* next step of the plan */
@@ -123,7 +123,7 @@ struct kernel *reconcile_kernel(const struct reconcile *r)
 
 uint64_t reconcile_routes_version(const struct reconcile *r)
 {
-	return 1 + r->generation + r->n_route_steps + r->stats.n_reads + r->stats.n_audits;
+	return 1 + r->routes_version;
 }
 
 size_t reconcile_count_owned(struct reconcile *r, size_t *ret_n_destinations)
@@ -164,6 +164,7 @@ static void take_reading(struct reconcile *r, struct kernel_state *fresh)
 {
 	kernel_state_free(r->have);
 	r->have = fresh;
+	r->routes_version++;
 	r->last_read = now_ns();
 }
 
@@ -528,7 +529,7 @@ static void take_over(
 		}
 		tell_step(r, step, 0);
 		r->stats.n_repairs += is_repair(r, step);
-		r->n_route_steps += step->kind == STEP_ROUTE_ADD || step->kind == STEP_ROUTE_DEL;
+		r->routes_version += step->kind == STEP_ROUTE_ADD || step->kind == STEP_ROUTE_DEL;
 		if (kernel_state_apply(r->have, step) == -ENOMEM)
 			abort();
 		else if (r->kernel_options.dry)
@@ -646,6 +647,7 @@ void reconcile_want(struct reconcile *r, struct kernel_state *want, nsec_t since
 	bool in_step = r->in_step;
 
 	r->want = wanted_new(want);
+	r->routes_version += !before || before->state->routes != want->routes;
 	r->generation++;
 	r->auditing = false;
 	begin(r, since);
@@ -666,6 +668,7 @@ static void repair(struct reconcile *r, struct audit *a)
 	kernel_state_free(r->lost);
 	r->lost = r->have;
 	r->have = STEAL(a->have);
+	r->routes_version++;
 	if (a->plan.n_steps + r->unordered.n == 0) {
 		r->lost = kernel_state_free(r->lost);
 		return;
@@ -808,6 +811,7 @@ static int apply_now(void *reconcile, const struct plan *p)
 	size_t n_errors = 0;
 	int n = kernel_apply(r->kernel, p->steps, p->n_steps, &error, 1, &n_errors);
 
+	r->routes_version++;
 	r->stats.n_steps += p->n_steps;
 	r->stats.n_failed += n_errors;
 	if (n >= 0 && n_errors > 0)

@@ -337,6 +337,8 @@ static void take(struct world *w, struct side *s, struct vip_table *table)
 		in.previous = before;
 		in.wanted = before->want;
 		in.changed = changed;
+		in.same_names = diff.same_agents && !diff.other_names;
+		in.same_routes = true;
 	}
 	s->desired = desired_new(&in);
 	desired_free(before);

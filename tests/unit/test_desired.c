@@ -620,10 +620,13 @@ static void one_round(struct two_ways *w, int round)
 		in.wanted = in.previous ? in.previous->want : NULL;
 		in.have = in.wanted && !w->lags ? in.wanted : w->have;
 		in.changed = changed;
+		in.same_names = diff.same_agents && !diff.other_names;
+		in.same_routes = true;
 		d[i] = desired_new(&in);
 	}
 	for (size_t i = 0; i < d[0]->want->n_services; i++) {
-		bool shared = d[0]->want->services[i]->n_shares > 0;
+		const struct service *svc = d[0]->want->services[i];
+		bool shared = round > 0 && kernel_state_find(w->before->want, &svc->key) == svc;
 
 		w->n_shared[w->health_changed] += shared;
 		w->n_beside_zone += shared && w->zone_changed;

@@ -239,9 +239,58 @@ static void test_half_made_services_do_not_ramp(void **state)
 	ramps_free(r);
 }
 
+/* Each weight that changes is a command to the kernel. */
+static void test_a_wide_service_changes_only_the_new_weight(void **state)
+{
+	struct kernel_state *have = kernel_state_new();
+	struct ramps *r = ramps_new();
+	char weights[RAMP_WIDE + 2] = "";
+	uint32_t last = 0, n_steps = 0;
+
+	memset(weights, '1', RAMP_WIDE + 1);
+	weights[1] = '3';
+	for (nsec_t now = S; now < 200 * S; now += S / 4) {
+		struct kernel_state *want;
+		const struct destination *d;
+
+		weights[0] = now < 2 * S ? '0' : '3';
+		want = state_of(weights);
+		ramps_apply(r, want, &(struct ramps_input){.have = have, .now = now, .time = TIME});
+		d = want->services[0]->destinations;
+		for (size_t i = 1; i <= RAMP_WIDE; i++)
+			assert_int_equal(d[i].weight, i == 1 ? RAMP_FULL : RAMP_FULL / 3);
+		assert_in_range(d[0].weight, last, last + last / 8 + 4);
+		n_steps += d[0].weight != last;
+		last = d[0].weight;
+		kernel_state_free(have);
+		have = want;
+	}
+	assert_int_equal(last, RAMP_FULL);
+	assert_in_range(n_steps, 30, 70);
+	assert_int_equal(ramps_count_services(r), 0);
+	kernel_state_free(have);
+	ramps_free(r);
+}
+
+static void test_a_ramp_outside_the_scope_goes_on(void **state)
+{
+	struct kernel_state *none = kernel_state_new();
+	struct ramps *r = ramps_new();
+
+	assert_string_equal(ramped(r, "111", "11", S, TIME), "1000 1000 1");
+	ramps_apply(r, none,
+		&(struct ramps_input){.have = none, .now = 2 * S, .time = TIME, .scope.is_part = true});
+	assert_int_equal(ramps_count_services(r), 1);
+	assert_string_equal(ramped(r, "111", "111", S + TIME / 2, TIME), "1000 1000 13");
+	kernel_state_free(none);
+	ramps_free(r);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_a_wide_service_changes_only_the_new_weight),
+		cmocka_unit_test(test_a_ramp_outside_the_scope_goes_on),
 		cmocka_unit_test(test_grows_to_full_share),
 		cmocka_unit_test(test_the_option_weight_holds_before_during_and_after),
 		cmocka_unit_test(test_off_and_idle_services_do_not_ramp),
