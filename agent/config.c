@@ -38,7 +38,7 @@ enum key_type {
 	KEY_PERMILLE, /* "1/3", "0.25": kept in thousandths */
 	KEY_PORT,
 	KEY_NUMBER,
-	KEY_AUTO,     /* a number, or "auto": 0 */
+	KEY_MTU,      /* a number, or "auto": 0 */
 	KEY_NAME,     /* of a cluster: 1 to 64 characters */
 	KEY_PLACE,    /* a zone of nodes: "rack-1"; or empty */
 	KEY_ZONE,     /* of DNS: "vip.internal" */
@@ -174,7 +174,7 @@ static const struct key keys[] = {
 		"this node's IPv6 address"},
 	{"node_zone", KEY_PLACE, AT(node_zone), "", "NAME",
 		"this node's zone, such as a rack, for services with prefer = zone", true},
-	{"mtu", KEY_AUTO, AT(mtu), "auto", "auto|BYTES",
+	{"mtu", KEY_MTU, AT(mtu), "auto", "auto|BYTES",
 		"largest packet of this node's connections to VIPs; auto: the MTU of the link with "
 		"its address",
 		true, 1280, NODE_MTU_MAX},
@@ -208,7 +208,7 @@ static const struct key keys[] = {
 	{"allow", KEY_ALLOW, AT(allow), "", "RULE|...",
 		"reserve addresses and names, such as \"owner nomad/prod: 1.2.3.0/24, db.*\"",
 		true},
-	{"max_vips", KEY_NUMBER, AT(max_vips), "100000", "N",
+	{"max_vips", KEY_NUMBER, AT(max_vips), "50000", "N",
 		"maximum number of VIPs; vipd leaves out the newest beyond it", true, 1, 1000000},
 	{"max_backends", KEY_NUMBER, AT(max_backends), "500000", "N",
 		"maximum number of backends of all VIPs", true, 1, 1000000},
@@ -273,9 +273,9 @@ static const struct key keys[] = {
 	{"cni_dir", KEY_DIR, AT(cni_dir), "/var/run/dcos/cni/l4lb", "PATH",
 		"directory where containers with their own network namespace register; empty: "
 		"none"},
-	{"max_framework_vips", KEY_AUTO, AT(max_framework_vips), "auto", "auto|N",
+	{"max_framework_vips", KEY_NUMBER, AT(max_framework_vips), "30000", "N",
 		"maximum number of VIPs of one owner", true, 1, 1000000},
-	{"max_framework_backends", KEY_AUTO, AT(max_framework_backends), "auto", "auto|N",
+	{"max_framework_backends", KEY_NUMBER, AT(max_framework_backends), "300000", "N",
 		"maximum number of backends of one owner", true, 1, 1000000},
 	{"max_vip_backends", KEY_NUMBER, AT(max_vip_backends), "20000", "N",
 		"maximum number of backends of one owner behind one VIP", true, 1, 1000000},
@@ -834,7 +834,7 @@ static const char *key_set(struct config *c, const struct key *k, const char *va
 		return set_port(at, value);
 	case KEY_NUMBER:
 		return set_number(k, at, value);
-	case KEY_AUTO:
+	case KEY_MTU:
 		if (strcmp(value, "auto") != 0)
 			return set_number(k, at, value);
 		*(uint64_t *)at = 0;
@@ -960,8 +960,10 @@ static char *key_text(const struct config *c, const struct key *k)
 		return xasprintf("%g", (double)*(const uint64_t *)at / 1000);
 	case KEY_PORT:
 	case KEY_NUMBER:
+		if (*(const uint64_t *)at < k->min) /* not given */
+			return xstrdup(k->value);
 		return xasprintf("%llu", (unsigned long long)*(const uint64_t *)at);
-	case KEY_AUTO:
+	case KEY_MTU:
 		return *(const uint64_t *)at
 			       ? xasprintf("%llu", (unsigned long long)*(const uint64_t *)at)
 			       : xstrdup("auto");
@@ -987,6 +989,7 @@ struct config *config_new(void)
 			abort();
 		}
 	}
+	c->max_framework_vips = c->max_framework_backends = 0; /* their defaults are only for tasks */
 	return c;
 }
 
@@ -1028,7 +1031,7 @@ static void key_clear(struct config *c, const struct key *k)
 	case KEY_PERMILLE:
 	case KEY_PORT:
 	case KEY_NUMBER:
-	case KEY_AUTO:
+	case KEY_MTU:
 		break;
 	case KEY_PREFIXES:
 		free(((struct prefixes *)at)->list);

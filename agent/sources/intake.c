@@ -24,7 +24,7 @@
 #define WAIT_FOR_NETWORK (120 * NSEC_PER_SEC)
 /* Changed VIPs of one table that are logged by name; the rest is summed up. */
 #define CHANGES_LOGGED 20
-/* What a framework of Mesos can have if max_framework_vips or max_framework_backends is `auto`. */
+/* What a framework of Mesos can have if max_framework_vips or max_framework_backends is not given. */
 #define TENANT_VIPS 30000
 #define TENANT_BACKENDS 300000
 
