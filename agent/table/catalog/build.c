@@ -104,6 +104,7 @@ static struct vip_table *select_vips(const struct build *b, struct vip_table *fr
 	for (size_t i = 0; i < b->n_addresses; i++)
 		for (const struct vip *vip = NULL;
 			(vip = vip_table_next_at(from, &b->addresses[i], vip));)
+			/* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): the list grows from 0 */
 			*ARRAY_ADD(vips, t->n_vips) = *vip;
 	array_sort_unique(vips, t->n_vips, sizeof(*vips), array_cmp_service);
 	t->arena = arena_new();
