@@ -1278,9 +1278,11 @@ int config_reload(struct config *c, struct config *fresh, FILE *out)
 		AUTO_FREE char *old = key_text(c, &keys[i]);
 		AUTO_FREE char *new = key_text(fresh, &keys[i]);
 
-		if (strcmp(old, new) == 0)
+		if (keys[i].reloadable && keys[i].type == KEY_NUMBER) { /* also 0: it is not given */
+			memcpy((char *)c + keys[i].offset, (char *)fresh + keys[i].offset, sizeof(uint64_t));
+		} else if (strcmp(old, new) == 0) {
 			continue;
-		if (keys[i].reloadable) {
+		} else if (keys[i].reloadable) {
 			key_clear(c, &keys[i]);
 			key_set(c, &keys[i], new);
 		} else {

@@ -389,6 +389,21 @@ static void test_reload(void **state)
 	config_free(b);
 }
 
+static void test_a_reload_tells_a_given_limit_from_its_default(void **state)
+{
+	struct config *c = config_new(), *given = config_new(), *plain = config_new();
+
+	config_set(given, "max_framework_vips", "30000", stderr);
+	config_set(given, "max_framework_backends", "7", stderr);
+	config_reload(c, given, stderr);
+	assert_int_equal(c->max_framework_vips, 30000);
+	config_reload(c, plain, stderr);
+	assert_int_equal(c->max_framework_vips + c->max_framework_backends, 0);
+	config_free(c);
+	config_free(given);
+	config_free(plain);
+}
+
 static void test_command_needs_a_file_of_root(void **state)
 {
 	char path[] = "/tmp/vipd-config-XXXXXX";
@@ -423,6 +438,7 @@ int main(void)
 		cmocka_unit_test(test_print_round_trip),
 		cmocka_unit_test(test_example),
 		cmocka_unit_test(test_reload),
+		cmocka_unit_test(test_a_reload_tells_a_given_limit_from_its_default),
 		cmocka_unit_test(test_command_needs_a_file_of_root),
 	};
 
