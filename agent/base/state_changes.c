@@ -23,12 +23,24 @@ struct state_bytes state_changes_block(const struct state_bytes *changes, uint64
 	return (struct state_bytes){block, LINE_BYTES + changes->n};
 }
 
-void state_changes_apply(struct state_content *c, const char *blocks, size_t n)
+static bool has_line(const char *bytes, size_t n)
+{
+	static const char digits[] = "0123456789abcdef";
+
+	for (const char *at = bytes; at + LINE_BYTES <= bytes + n; at++)
+		if (at[LINE_BYTES - 1] == '\n' && at[LENGTH_AT - 1] == ' ' &&
+			strspn(at, digits) + strspn(at + LENGTH_AT, digits) == LINE_BYTES - 2)
+			return true;
+	return false;
+}
+
+bool state_changes_apply(struct state_content *c, const char *blocks, size_t n)
 {
 	uint64_t sum = checksum_add(CHECKSUM_START, c->bytes, c->n);
+	size_t at = 0;
 
 	c->bytes = xrealloc(c->bytes, c->n + n + 1, 1);
-	for (size_t at = 0, length; n - at >= LINE_BYTES; at += LINE_BYTES + length) {
+	for (size_t length; n - at >= LINE_BYTES; at += LINE_BYTES + length) {
 		const char *bytes = blocks + at + LINE_BYTES;
 		char line[LINE_BYTES + 1] = "";
 
@@ -43,4 +55,5 @@ void state_changes_apply(struct state_content *c, const char *blocks, size_t n)
 		c->n += length;
 	}
 	c->bytes[c->n] = '\0';
+	return at == 0 || at == n || !has_line(blocks + at + 1, n - at - 1);
 }

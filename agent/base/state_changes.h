@@ -14,5 +14,6 @@
 
 /* The block for these changes; the caller frees its bytes. Moves `sum` from what is before them to behind them. */
 struct state_bytes state_changes_block(const struct state_bytes *changes, uint64_t *sum);
-/* Adds the bytes of the blocks that continue this content to it. Survives any bytes. */
-void state_changes_apply(struct state_content *c, const char *blocks, size_t n);
+/* Adds the bytes of the blocks that continue this content to it. Survives any bytes. False: a block between
+ * others is bad, which no power cut explains. */
+bool state_changes_apply(struct state_content *c, const char *blocks, size_t n);

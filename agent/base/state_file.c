@@ -426,9 +426,7 @@ static void read_changes(struct state_file *f, struct state_content *c)
 	int r = read_whole(f->changes_path, &blocks);
 	size_t n_before = c->n;
 
-	if (r == 0)
-		state_changes_apply(c, blocks.bytes, blocks.n);
-	else if (r != -ENOENT)
+	if (r == 0 ? !state_changes_apply(c, blocks.bytes, blocks.n) : r != -ENOENT)
 		(void)state_set_aside(f->changes_path, f->path);
 	f->n_added = c->n - n_before;
 }

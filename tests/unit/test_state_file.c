@@ -352,10 +352,10 @@ static void test_a_power_cut_at_each_byte_of_the_changes(void **state)
 	all = file_content("file.changes");
 	for (size_t at = 0, n = strlen(all); at < n; at++) {
 		const char *end = ends[at * ARRAY_SIZE(ends) / n];
+		AUTO_FREE char *torn = xstrndup(all, (at / (n / 3) + 1) * (n / 3));
 
-		all[at] ^= 1;
-		write_text("file.changes", all);
-		all[at] ^= 1;
+		torn[at] ^= 1;
+		write_text("file.changes", torn);
 		assert_end(&changing, end);
 		assert_int_equal(truncate("file.changes", (off_t)at), 0);
 		assert_end(&changing, end);
@@ -365,6 +365,28 @@ static void test_a_power_cut_at_each_byte_of_the_changes(void **state)
 	f = state_file_new(&changing, path);
 	assert_true(can_read(f));
 	assert_false(state_file_takes_changes(f)); /* nothing follows a torn block */
+	state_file_free(f);
+}
+
+static void test_changes_that_are_damaged_in_the_middle_are_set_aside(void **state)
+{
+	struct state_file *f = store_large(&changing, "a");
+	AUTO_FREE char *all = NULL;
+
+	assert_true(add(f, "one") && add(f, "two") && add(f, "six"));
+	all = file_content("file.changes");
+	for (size_t n = strlen(all) / 3, at = n; at < 2 * n; at++) {
+		AUTO_CONTENT struct state_content c = {0};
+
+		all[at] ^= 1;
+		write_text("file.changes", all);
+		assert_true(state_file_read(f, &c));
+		assert_string_equal(c.bytes + STATE_LARGE, "aone");
+		assert_troubles("a");
+		assert_text("file.damaged-1", all);
+		assert_int_equal(unlink("file.damaged-1"), 0);
+		all[at] ^= 1;
+	}
 	state_file_free(f);
 }
 
@@ -424,6 +446,7 @@ int main(void)
 		T(test_changes_follow_a_large_file_until_they_outgrow_it),
 		T(test_a_content_replaces_only_the_changes_before_it),
 		T(test_a_power_cut_at_each_byte_of_the_changes),
+		T(test_changes_that_are_damaged_in_the_middle_are_set_aside),
 		T(test_changes_of_another_content_do_not_count),
 		T(test_no_changes_follow_a_file_that_was_removed),
 		T(test_changes_are_repeated_until_they_are_written),
