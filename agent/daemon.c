@@ -11,6 +11,7 @@
 #include <systemd/sd-daemon.h>
 #include <time.h>
 
+#include "agent/base/heap.h"
 #include "agent/base/kept.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
@@ -421,6 +422,7 @@ static int on_audit(sd_event_source *s, uint64_t usec, void *userdata)
 	checker_set_kernel(d->checker, reconcile_have(d->forwarding.reconcile));
 	open_http(d, l->loop);
 	left_out_tell(d); /* it may be the publisher since, or no longer */
+	heap_trim();
 	forwarding_audit(&d->forwarding);
 	sd_event_source_set_time_relative(s, d->config->audit_interval / NSEC_PER_USEC);
 	return sd_event_source_set_enabled(s, SD_EVENT_ONESHOT);
@@ -779,6 +781,7 @@ int daemon_run(const struct daemon_options *options)
 	struct life l = {.options = options, .d.config = options->config};
 	int r;
 
+	heap_init();
 	kept_begin();
 	block_signals();
 	r = sd_event_default(&l.loop);
