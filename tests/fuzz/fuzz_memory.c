@@ -9,7 +9,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static void restore(void *hosts, struct document *d)
 {
 	hosts_set_document(hosts, d->head.node, d, 0);
-	free(d);
+	document_free(d);
 }
 
 static void as_services(const char *text, size_t size)

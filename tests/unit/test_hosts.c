@@ -61,7 +61,7 @@ static void restore(void *userdata, struct document *d)
 	struct world *w = userdata;
 
 	hosts_set_document(w->hosts, d->head.node, d, w->wall);
-	free(d);
+	document_free(d);
 }
 
 static void tell(struct world *w, uint64_t incarnation, const char *text)

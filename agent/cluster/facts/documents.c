@@ -65,6 +65,20 @@ struct document *document_new(const struct document_head *head, size_t n)
 	return d;
 }
 
+const struct document *document_share(const struct document *d)
+{
+	atomic_fetch_add(&((struct document *)d)->n_shares, 1);
+	return d;
+}
+
+void document_free(const struct document *d)
+{
+	struct document *held = (struct document *)d;
+
+	if (held && atomic_fetch_sub(&held->n_shares, 1) == 0)
+		free(held);
+}
+
 int document_cmp(const struct document_head *a, const struct document_head *b)
 {
 	int r = COMPARE(a->node, b->node);
@@ -94,7 +108,7 @@ struct documents *documents_free(struct documents *s)
 		return NULL;
 	for (size_t i = 0; i < DOCUMENTS_BUCKETS; i++) {
 		for (size_t k = 0; k < s->buckets[i].n; k++)
-			free(s->buckets[i].list[k]);
+			document_free(s->buckets[i].list[k]);
 		free(s->buckets[i].list);
 		free(s->buckets[i].nodes);
 	}
@@ -216,11 +230,11 @@ int documents_put(struct documents *s, struct document *d)
 	else if (!has_room(s, b, d, found))
 		r = -ENOSPC;
 	if (r < 0) {
-		free(d);
+		document_free(d);
 		return r;
 	}
 	if (found)
-		free(removed(s, b, at));
+		document_free(removed(s, b, at));
 	insert(s, b, at, d);
 	return 0;
 }

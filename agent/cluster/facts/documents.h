@@ -13,6 +13,7 @@
  *
  * A removed document stays as an empty one, so that an older version does not return.
  */
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -43,6 +44,7 @@ struct document_head {
 struct document {
 	struct document_head head;
 	uint64_t since; /* for the owner of the set */
+	atomic_uint n_shares; /* holders beside the first */
 	uint16_t n;
 	uint8_t bytes[];
 };
@@ -54,6 +56,9 @@ void document_digest(const uint8_t *bytes, size_t n, uint8_t ret[static DOCUMENT
 bool document_is_version(uint64_t incarnation, uint64_t counter);
 /* The caller fills the content, which is zero. */
 struct document *document_new(const struct document_head *head, size_t n);
+/* Another holder, in any thread. From then on nobody changes its head or content. */
+const struct document *document_share(const struct document *d);
+void document_free(const struct document *d); /* takes NULL */
 /* By node and key. */
 int document_cmp(const struct document_head *a, const struct document_head *b);
 /* By version. */

@@ -399,7 +399,7 @@ int exchange_accept(struct exchange *e, struct document *d)
 	int r;
 
 	if (is_forgotten(e, &head) || is_refused(e, &head)) {
-		free(d);
+		document_free(d);
 		return -ENOSPC;
 	}
 	d->since = e->now;
@@ -440,7 +440,7 @@ static struct document *apply(const struct document *old, const struct document_
 		memcpy(d->bytes + at + n, old->bytes + at + removed, n_old - at - removed);
 	document_digest(d->bytes, d->n, digest);
 	if (memcmp(digest, head->digest, DOCUMENT_DIGEST) != 0)
-		free(STEAL(d));
+		document_free(STEAL(d));
 	return d;
 }
 
@@ -570,7 +570,7 @@ void exchange_forget(struct exchange *e, nsec_t now, uint64_t node)
 		if (d->head.incarnation > f.incarnation)
 			f.incarnation = d->head.incarnation;
 		tell_changed(e, &d->head);
-		free(d);
+		document_free(d);
 		any = true;
 	}
 	if (any)
@@ -590,7 +590,7 @@ static void drop_refused(struct exchange *e, uint64_t node)
 			continue;
 		}
 		tell_changed(e, &list[i]->head);
-		free(list[i]);
+		document_free(list[i]);
 	}
 }
 

@@ -270,7 +270,7 @@ void pull_done(struct exchange *e)
 {
 	e->pull.state = PULL_IDLE;
 	e->pull.news = e->pull.refused = false;
-	free(STEAL(e->pull.partial));
+	document_free(STEAL(e->pull.partial));
 }
 
 /* Asks the neighbour later, and each time later than before. */
@@ -366,7 +366,7 @@ static bool take_part(struct pull *p, const struct document_head *head, size_t n
 	const uint8_t *bytes, size_t n)
 {
 	if (from == 0) {
-		free(p->partial);
+		document_free(p->partial);
 		p->partial = document_new(head, n_whole);
 		p->have = 0;
 	}

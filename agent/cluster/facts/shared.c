@@ -85,7 +85,7 @@ static struct document *get_document(FILE *f, bool has_checksums, int *ret_error
 		return NULL;
 	d = document_new(&head, n);
 	if (fread(d->bytes, 1, n, f) != n || getc(f) != '\n') {
-		free(d);
+		document_free(d);
 		return NULL;
 	}
 	document_digest(d->bytes, n, d->head.digest);
@@ -124,6 +124,6 @@ int shared_load(struct exchange *e, nsec_t now, FILE *f)
 		if (!has_checksums || may_be_whole(f, list[i], &r))
 			exchange_restore(e, now, list[i]);
 		else
-			free(list[i]);
+			document_free(list[i]);
 	return getc(f) == EOF ? r : -EBADMSG;
 }

@@ -2,7 +2,6 @@
 #include "agent/sources/services/hosts.h"
 
 #include <inttypes.h>
-#include <stdatomic.h>
 #include <sys/param.h>
 
 #include "agent/base/array.h"
@@ -18,17 +17,10 @@ struct remark {
 	unsigned int unsure, stale, lives;
 };
 
-/* The thread that writes the memory reads the bytes of documents, which do not change. */
-struct holders {
-	atomic_uint n_others;
-	struct document *document;
-};
-
 struct host {
 	uint64_t id;
-	struct document *document; /* a copy */
-	struct holders *holders;   /* of that copy */
-	struct offered_list *told; /* the same, read; without the services */
+	const struct document *document; /* a share */
+	struct offered_list *told;       /* the same, read; without the services */
 	uint16_t n_services;
 	bool has_checks, has_addresses, has_primaries; /* some service does */
 	uint8_t standing;                              /* as note_standing() has seen it last */
@@ -66,18 +58,9 @@ static struct host *find(const struct hosts *h, uint64_t id)
 	return array_find(h->list, h->n, sizeof(*h->list), &id, cmp_id);
 }
 
-/* Takes NULL. */
-static void let_go(struct holders *holders)
-{
-	if (!holders || atomic_fetch_sub(&holders->n_others, 1) > 0)
-		return;
-	free(holders->document);
-	free(holders);
-}
-
 static void host_done(struct host *host)
 {
-	let_go(host->holders);
+	document_free(host->document);
 	if (host->told)
 		offered_done(host->told);
 	free(host->told);
@@ -116,7 +99,7 @@ static struct offering_node offer_of(const struct host *host)
 		host->document->n, .remembered = host->status == GOSSIP_STATUS_UNKNOWN,
 		.down = host->has_addresses && host->status == GOSSIP_STATUS_DOWN,
 		.stale = host->has_primaries && host->stale,
-		.lapsed = host->has_checks && has_lapsed(host)};
+		.lapsed = host->has_checks && has_lapsed(host), .document = host->document};
 }
 
 /* Call this after each change of a host. True if the same document makes other offers now. */
@@ -200,12 +183,10 @@ static void read_document(struct host *host, const struct document *d)
 	offered_drop_services(l);
 	if (host->told && !same_addresses(host->told, l))
 		host->trusted = false;
-	host_done(host);
+	if (host->told)
+		offered_done(host->told);
+	free(host->told);
 	host->told = l;
-	host->document = document_new(&d->head, d->n);
-	memcpy(host->document->bytes, d->bytes, d->n);
-	host->holders = xcalloc(1, sizeof(*host->holders));
-	host->holders->document = host->document;
 }
 
 bool hosts_set_document(struct hosts *h, uint64_t node, const struct document *d, uint64_t wall)
@@ -224,7 +205,8 @@ bool hosts_set_document(struct hosts *h, uint64_t node, const struct document *d
 		read_document(host, d);
 		*ARRAY_ADD(h->news, h->n_news) = node;
 	}
-	host->document->head = d->head;
+	document_free(host->document);
+	host->document = document_share(d);
 	host->unsaved = true;
 	look_at(h, host, wall);
 	note_standing(h, host);
@@ -395,8 +377,9 @@ struct entry {
 	struct remark remark;
 	bool is_gone;
 	unsigned int n;
-	const char *bytes;       /* behind the line */
-	struct holders *holders; /* of these; NULL: they are in a text that is being read */
+	const char *bytes; /* behind the line */
+	const struct document
+		*document; /* a share, with these; NULL: they are in a text that is being read */
 };
 
 struct hosts_memory {
@@ -428,9 +411,9 @@ static void save_host(struct host *host, struct hosts_memory *m)
 	bool keeps = is_worth_keeping(host);
 
 	if (keeps && !is_saved(host, &r)) {
-		atomic_fetch_add(&host->holders->n_others, 1);
-		m->entries[m->n++] = (struct entry){host->id, d->head.incarnation, d->head.counter,
-			r, .n = d->n, .bytes = (const char *)d->bytes, .holders = host->holders};
+		m->entries[m->n++] =
+			(struct entry){host->id, d->head.incarnation, d->head.counter, r, .n = d->n,
+				.bytes = (const char *)d->bytes, .document = document_share(d)};
 	} else if (!keeps && host->in_memory) {
 		save_gone(m, host->id);
 	}
@@ -496,7 +479,7 @@ void hosts_memory_free(void *memory)
 	struct hosts_memory *m = memory;
 
 	for (size_t i = 0; i < m->n; i++)
-		let_go(m->entries[i].holders);
+		document_free(m->entries[i].document);
 	free(m->entries);
 	free(m);
 }

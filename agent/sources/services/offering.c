@@ -311,6 +311,14 @@ static void outdate(void *offering, void *known)
 	k->outdated = true;
 }
 
+static void drop_text(const struct offering_node *node)
+{
+	if (node->document)
+		document_free(node->document);
+	else
+		free((char *)node->text);
+}
+
 /* Takes its text over. */
 static void take_node(struct offering *g, struct offering_node *node)
 {
@@ -323,9 +331,9 @@ static void take_node(struct offering *g, struct offering_node *node)
 		k->node.id = node->id;
 		HASH_ADD(hh, g->nodes, node.id, sizeof(node->id), k);
 	}
-	free((char *)k->node.text);
+	drop_text(&k->node);
 	k->node = *node;
-	node->text = NULL;
+	*node = (struct offering_node){0};
 	read_node(&k->node, &l);
 	holders_set(g->holders, &k->stakes, &l, k);
 	offered_done(&l);
@@ -337,7 +345,7 @@ static void forget_node(struct offering *g, struct known *k)
 	holders_set(g->holders, &k->stakes, &(struct offered_list){0}, k);
 	/* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): it is in the hash table */
 	HASH_DEL(g->nodes, k);
-	free((char *)k->node.text);
+	drop_text(&k->node);
 	free(k);
 }
 
@@ -372,6 +380,10 @@ void offering_set(struct offering *g, const struct offering_node *node)
 	struct offering_node *copy = ARRAY_ADD(g->news.list, g->news.n);
 
 	*copy = *node;
+	if (node->document) {
+		document_share(node->document);
+		return;
+	}
 	copy->text = xstrndup(str_or(node->text, ""), node->n);
 	copy->n = strlen(copy->text);
 }
@@ -379,7 +391,7 @@ void offering_set(struct offering *g, const struct offering_node *node)
 static void news_done(struct news *news)
 {
 	for (size_t i = 0; i < news->n; i++)
-		free((char *)news->list[i].text);
+		drop_text(&news->list[i]);
 	free(news->list);
 }
 

@@ -2,6 +2,7 @@
 #pragma once
 /* Turns the documents of all nodes into offers: of those that have changed, and of those whose names have another
  * holder. Pure. */
+#include "agent/cluster/facts/documents.h"
 #include "agent/sources/services/service.h"
 #include "agent/table/source.h"
 
@@ -16,6 +17,7 @@ struct offering_node {
 	bool lapsed;      /* the successes of its checks have ended */
 	bool stale;       /* nobody has renewed their results for long */
 	bool down;
+	const struct document *document; /* that has the text; may be NULL */
 };
 
 struct offering;
@@ -24,7 +26,7 @@ struct offering;
 struct offering *offering_new(const char *zone, bool ipv6);
 /* After its contents. Takes NULL; returns NULL. */
 struct offering *offering_free(struct offering *g);
-/* Copies the text. */
+/* Shares the document, or else copies the text. */
 void offering_set(struct offering *g, const struct offering_node *node);
 /* What was set since the last call. All contents must be added to one catalog, in their order. */
 struct source_content offering_content(struct offering *g);
