@@ -36,18 +36,6 @@ static void add(struct list *l, const struct ip_addr *a)
 		*ARRAY_ADD(l->addresses, l->n) = *a;
 }
 
-static void sort(struct list *l)
-{
-	size_t n = 0;
-
-	if (l->n)
-		qsort(l->addresses, l->n, sizeof(*l->addresses), array_cmp_address);
-	for (size_t i = 0; i < l->n; i++)
-		if (i == 0 || !ip_addr_equal(&l->addresses[i], &l->addresses[n - 1]))
-			l->addresses[n++] = l->addresses[i];
-	l->n = n;
-}
-
 static struct ip_addr configured(const struct masters_sources *s, const char *url)
 {
 	struct ip_addr a = config_master_address(url);
@@ -78,10 +66,10 @@ struct ip_addr *masters_addresses(const struct masters_sources *s, size_t *ret_n
 		add(&l, &s->masters->met[i]);
 	for (size_t i = 0; t && i < t->n_masters; i++)
 		add(&l, &t->masters[i]);
-	for (size_t i = 0; t && s->members && i < t->n_vips; i++)
-		if (!t->vips[i].name && liveness_find(s->members, &t->vips[i].key.address))
-			add(&l, &t->vips[i].key.address);
-	sort(&l);
+	for (size_t i = 0; s->members && i < s->n_ip_vips; i++)
+		if (liveness_find(s->members, &s->ip_vips[i]))
+			add(&l, &s->ip_vips[i]);
+	l.n = addresses_sort(l.addresses, l.n);
 	*ret_n = l.n;
 	return l.addresses;
 }
@@ -94,7 +82,7 @@ void masters_publish(const struct masters *m, const struct node *node, struct vi
 		add(&l, &m->met[i]);
 	add(&l, &node->address);
 	add(&l, &node->address6);
-	sort(&l);
+	l.n = addresses_sort(l.addresses, l.n);
 	table->masters = arena_alloc(table->arena, l.n * sizeof(*table->masters));
 	for (size_t i = 0; i < l.n; i++)
 		table->masters[i] = l.addresses[i];

@@ -31,9 +31,11 @@ struct masters_sources {
 	struct resolver *resolver;      /* of the masters' names; NULL: names are not resolved */
 	const struct vip_table *table;  /* may be NULL */
 	const struct liveness *members; /* may be NULL */
+	size_t n_ip_vips;
+	const struct ip_addr *ip_vips;
 };
 
-/* All known masters, and the members whose address a VIP of the table has; sorted and unique. Caller frees. */
+/* All known masters, and the members whose address an IP VIP has; sorted and unique. Caller frees. */
 struct ip_addr *masters_addresses(const struct masters_sources *s, size_t *ret_n);
 
 /* Adds the masters to a table that is about to be published: those that this node has connected to, and its own. */

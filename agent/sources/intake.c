@@ -6,6 +6,7 @@
 #include <sys/param.h>
 #include <time.h>
 
+#include "agent/base/array.h"
 #include "agent/base/checksum.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
@@ -38,9 +39,19 @@ struct ip_addr *intake_reserved(const struct intake *in, size_t *ret_n)
 		.resolver = in->mesos.resolver,
 		.table = in->table ? in->table : in->mesos.choice.table,
 		.members = cluster_liveness(in->cluster),
+		.n_ip_vips = in->n_ip_vips,
+		.ip_vips = in->ip_vips,
 	};
 
 	return masters_addresses(&sources, ret_n);
+}
+
+static void find_ip_vips(struct intake *in, const struct vip_table *t)
+{
+	in->n_ip_vips = 0;
+	for (size_t i = 0; t && i < t->n_vips; i++)
+		if (!t->vips[i].name)
+			*ARRAY_ADD(in->ip_vips, in->n_ip_vips) = t->vips[i].key.address;
 }
 
 static void put_owners(FILE *f, const void *table)
@@ -68,9 +79,12 @@ static void rebase(void *userdata)
 	struct vip_table *tasks = in->mesos.choice.table;
 	const char *error;
 	size_t n;
-	struct ip_addr *nodes = intake_reserved(in, &n);
+	struct ip_addr *nodes;
 	struct owners_basis *basis;
 
+	if (!in->table)
+		find_ip_vips(in, tasks);
+	nodes = intake_reserved(in, &n);
 	basis = owners_basis_new(vip_table_share(tasks ? tasks : in_force), nodes, n);
 	basis->in_force = vip_table_share(in_force);
 	cluster_derive_key(in->cluster, "owners", basis->key);
@@ -180,6 +194,8 @@ static void take(struct intake *in, struct vip_table *fresh, nsec_t since)
 		in->changed_at = now_ns();
 		in->n_changes++;
 	}
+	if (!before || diff.other_names)
+		find_ip_vips(in, fresh);
 	rebase(in);
 	if (diff.n_added + diff.n_removed > 0 || !state_file_is_saved(in->owners_file, NULL))
 		state_file_save(in->owners_file, vip_table_share(in->table));
@@ -395,6 +411,7 @@ void intake_done(struct intake *in)
 	vip_table_free(in->table);
 	vip_table_free(in->waiting);
 	vip_table_free(in->saved_owners);
+	free(in->ip_vips);
 	sd_event_source_disable_unref(in->wait_over);
 	sd_event_source_disable_unref(in->look);
 }

@@ -44,6 +44,8 @@ struct intake {
 	struct vip_table *waiting; /* see preview(); NULL: none */
 	nsec_t changed_at;         /* when the meaning of the table in force last changed */
 	uint64_t n_changes;
+	size_t n_ip_vips;
+	struct ip_addr *ip_vips; /* of the table in force, or until then of that of the tasks */
 	struct ownership *ownership;
 	struct vip_table *saved_owners; /* from the disk, until a table is in force; NULL: none */
 	struct state_file *owners_file;
