@@ -16,20 +16,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-int ip_addr_cmp(const struct ip_addr *a, const struct ip_addr *b)
-{
-	uint32_t x, y;
-
-	if (a->family != b->family)
-		return a->family < b->family ? -1 : 1;
-	/* Every search in a table ends up here, and mostly the first word decides. */
-	memcpy(&x, a->bytes, sizeof(x));
-	memcpy(&y, b->bytes, sizeof(y));
-	if (x != y)
-		return ntohl(x) < ntohl(y) ? -1 : 1;
-	return ip_addr_equal(a, b) ? 0 : memcmp(a->bytes, b->bytes, sizeof(a->bytes));
-}
-
 int ip_addr_parse(const char *text, struct ip_addr *ret)
 {
 	struct ip_addr addr = {};
@@ -101,13 +87,6 @@ const char *service_key_format(const struct service_key *key, char buf[static SE
 	snprintf(buf, SERVICE_KEY_STRLEN, "%s %s", key->protocol == IPPROTO_UDP ? "udp" : "tcp",
 		endpoint_format(&key->address, key->port, endpoint));
 	return buf;
-}
-
-int destination_cmp(const struct destination *a, const struct destination *b)
-{
-	int r = ip_addr_cmp(&a->address, &b->address);
-
-	return r ? r : (int)a->port - (int)b->port;
 }
 
 int vip_route_cmp(const struct vip_route *a, const struct vip_route *b)

@@ -28,9 +28,7 @@ struct ip_addr {
 #define IP_ADDR_STRLEN INET6_ADDRSTRLEN
 #define ENDPOINT_STRLEN (INET6_ADDRSTRLEN + 8)
 
-/* Orders by family (IPv4 first), then numerically. Returns <0, 0, >0. */
-int ip_addr_cmp(const struct ip_addr *a, const struct ip_addr *b);
-/* The same question without an order: a few instructions, for walks over all backends. */
+/* A few instructions, for walks over all backends. */
 static inline bool ip_addr_equal(const struct ip_addr *a, const struct ip_addr *b)
 {
 	uint64_t x[2], y[2];
@@ -38,6 +36,20 @@ static inline bool ip_addr_equal(const struct ip_addr *a, const struct ip_addr *
 	memcpy(x, a->bytes, sizeof(x)); /* gcc 12 calls memcmp() for 17 bytes */
 	memcpy(y, b->bytes, sizeof(y));
 	return a->family == b->family && !((x[0] ^ y[0]) | (x[1] ^ y[1]));
+}
+/* Orders by family (IPv4 first), then numerically. Returns <0, 0, >0. */
+static inline int ip_addr_cmp(const struct ip_addr *a, const struct ip_addr *b)
+{
+	uint32_t x, y;
+
+	if (a->family != b->family)
+		return a->family < b->family ? -1 : 1;
+	/* Every search in a table ends up here, and mostly the first word decides. */
+	memcpy(&x, a->bytes, sizeof(x));
+	memcpy(&y, b->bytes, sizeof(y));
+	if (x != y)
+		return ntohl(x) < ntohl(y) ? -1 : 1;
+	return ip_addr_equal(a, b) ? 0 : memcmp(a->bytes, b->bytes, sizeof(a->bytes));
 }
 /* Parses a literal: strict dotted quad or IPv6, no brackets, no zone, no white space.
  * 0, or -EINVAL with *ret untouched. */
@@ -85,7 +97,12 @@ struct destination {
 	bool has_sticky_clients; /* as the kernel last told; also idle ones */
 };
 
-int destination_cmp(const struct destination *a, const struct destination *b);
+static inline int destination_cmp(const struct destination *a, const struct destination *b)
+{
+	int r = ip_addr_cmp(&a->address, &b->address);
+
+	return r ? r : (int)a->port - (int)b->port;
+}
 
 /* IPVS' IP_VS_SCHEDNAME_MAXLEN. */
 #define SCHEDULER_MAX 16

@@ -13,7 +13,8 @@ struct hearing {
 	const struct judge_options *options;
 	struct judgement *out;
 	struct vip_options all;
-	bool relieved; /* a backup that works has taken over */
+	uint32_t doubts; /* the weak reasons and the failures of all backends */
+	bool relieved;   /* a backup that works has taken over */
 };
 
 /* Several nodes may offer a backend that is elsewhere, and the table has a living one if there is any. Whether the backend
@@ -93,7 +94,7 @@ static void judge_hosts(struct hearing *h)
 {
 	bool heard = false, way = false, fresh = false;
 
-	for (size_t i = 0; i < h->vip->n_backends; i++) {
+	for (size_t i = 0; i < h->vip->n_backends && !(heard && way); i++) {
 		uint32_t reasons = h->out->backends[i].reasons;
 		bool is_up = !(reasons & (REASON_REFUSED | REASONS_HOST));
 
@@ -299,6 +300,7 @@ static void hear(struct hearing *h, size_t i)
 	if (health == HEALTH_SILENT || health == HEALTH_HELD)
 		r->weak |= REASON_HOST_DOWN;
 	r->reasons = reasons & ~r->weak;
+	h->doubts |= r->weak | (reasons & REASONS_FAILING);
 	if (h->options->eject == EJECT_REPORT)
 		waive(r, REASONS_FAILING);
 	if (h->options->ports_ignored)
@@ -317,18 +319,20 @@ struct judgement *judge_vip(
 	judge_hosts(&h);
 	judge_ports(&h);
 	h.relieved = !h.all.primary && roles_rest_backups(vip, options, j);
-	judge_pauses(&h);
-	drop_habits(&h);
-	admit_weak(&h);
-	judge_failures(&h);
+	if (h.doubts) {
+		judge_pauses(&h);
+		drop_habits(&h);
+		admit_weak(&h);
+		judge_failures(&h);
+	}
 	if (h.all.primary)
 		roles_follow_primary(vip, evidence, options, j);
 	else if (h.all.prefer)
 		roles_rest_far(vip, evidence, options, h.all.prefer, j);
-	for (size_t i = 0; i < vip->n_backends; i++)
-		if (evidence[i].cut && j->backends[i].reasons & REASON_DRAINED)
+	for (size_t i = 0; i < vip->n_backends; i++) {
+		if (j->backends[i].reasons & REASON_DRAINED && evidence[i].cut)
 			j->backends[i].reasons |= REASON_FORCED_OUT;
-	for (size_t i = 0; i < vip->n_backends; i++)
 		j->backends[i].weight = j->backends[i].reasons ? 0 : weight_of(&vip->backends[i]);
+	}
 	return j;
 }

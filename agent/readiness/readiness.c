@@ -24,6 +24,8 @@
 
 /* A report "stuck" that lasts so long was renewed at the end of a pause. */
 #define STUCK_RENEWED (OUTLIER_PAUSE_LONGEST + OUTLIER_PAUSE_FIRST)
+/* The places of a row lie all over the memory, so a walk asks for them early. */
+#define PLACES_AHEAD 16
 
 /* All backends of one agent address. */
 struct host {
@@ -56,8 +58,8 @@ struct place {
 	bool leaving, in_kernel; /* as in struct evidence */
 	bool mapped;        /* as in struct evidence */
 	bool doubted;       /* it comes from a memory, and nothing has shown yet that it is there */
-	uint64_t since;
 	uint64_t drained; /* since when; 0: it is not */
+	uint64_t since;
 	nsec_t until;     /* without a report the answer stays until then */
 	/* If its state goes on until then, it is halted, or lost. 0: it is not in that state. */
 	nsec_t full_due, stuck_due, lost_due;
@@ -930,6 +932,15 @@ struct backend_readiness readiness_get(
 	return answer_of(p);
 }
 
+bool readiness_may_fail(
+	const struct readiness *r, const struct vip *vip, const struct vip_backend *backend)
+{
+	const struct place *p = r->table ? places_of(r, vip)[backend - vip->backends] : NULL;
+
+	return p && (p->unreachable || p->halted ||
+			    (p->conduct != CONDUCT_UNKNOWN && p->conduct != CONDUCT_ANSWERS));
+}
+
 struct backend_readiness readiness_find(
 	const struct readiness *r, const struct vip *vip, const struct vip_backend *backend)
 {
@@ -964,6 +975,8 @@ struct evidence *readiness_evidence(const struct readiness *r, const struct vip 
 		const struct node_health *h = array_find(healths, n_healths, sizeof(*healths),
 			&vip->backends[i].agent, array_cmp_address);
 
+		if (places && i + PLACES_AHEAD < vip->n_backends)
+			__builtin_prefetch(&places[i + PLACES_AHEAD]->state);
 		if (places)
 			evidence[i] = (struct evidence){.port = (enum port_state)places[i]->state,
 				.mapped = places[i]->mapped,

@@ -106,7 +106,10 @@ bool readiness_take_pools_changed(struct readiness *r);
 /* The VIP must be one of the table, or a service of its pools. */
 struct backend_readiness readiness_get(
 	const struct readiness *r, const struct vip *vip, const struct vip_backend *backend);
-/* The same for a backend of another table, such as the one that this table was made of. All zero if this one lacks it. */
+/* Whether anything is known that could be one of REASONS_FAILING. Cheaper than to judge its VIP. */
+bool readiness_may_fail(
+	const struct readiness *r, const struct vip *vip, const struct vip_backend *backend);
+/* As readiness_get(), for a backend of another table, such as the one that this table was made of. All zero if this one lacks it. */
 struct backend_readiness readiness_find(
 	const struct readiness *r, const struct vip *vip, const struct vip_backend *backend);
 

@@ -44,12 +44,7 @@ static bool is_plain(const struct backend_option *option)
 	return option->type != OPTION_ADDRESS && option->type != OPTION_HOST;
 }
 
-const struct backend_options *options_or_none(const struct backend_options *o)
-{
-	static const struct backend_options none;
-
-	return o ? o : &none;
-}
+const struct backend_options options_none = {0};
 
 bool options_equal(const struct backend_options *a, const struct backend_options *b)
 {

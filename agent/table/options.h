@@ -33,8 +33,12 @@ struct backend_options {
 	const char *routes;
 };
 
+extern const struct backend_options options_none;
 /* The options of a backend that has `o`, which may be NULL. */
-const struct backend_options *options_or_none(const struct backend_options *o);
+static inline const struct backend_options *options_or_none(const struct backend_options *o)
+{
+	return o ? o : &options_none;
+}
 /* Both may be NULL. */
 bool options_equal(const struct backend_options *a, const struct backend_options *b);
 static inline bool options_are_set(const struct backend_options *o)

@@ -475,6 +475,8 @@ static const char *failure_of(
 	const struct why_input in = view_node(w->daemon, NULL);
 	const char *fix;
 
+	if (!readiness_may_fail(checker_readiness(w->daemon->checker), vip, b))
+		return NULL;
 	return why_reason_words(&in, b, why_ruling(&in, vip, b).reasons & REASONS_FAILING, &fix);
 }
 
