@@ -65,14 +65,7 @@ void order_queue_done(struct order_queue *q)
 
 static void sort_queue(struct order_queue *q)
 {
-	size_t n = 0;
-
-	if (q->n > 0)
-		qsort(q->keys, q->n, sizeof(*q->keys), array_cmp_service);
-	for (size_t i = 0; i < q->n; i++)
-		if (n == 0 || !service_key_equal(&q->keys[n - 1], &q->keys[i]))
-			q->keys[n++] = q->keys[i];
-	q->n = n;
+	q->n = array_sort_unique(q->keys, q->n, sizeof(*q->keys), array_cmp_service);
 }
 
 void order_queue_add_planned(
@@ -182,6 +175,8 @@ int order_next(struct order_queue *q, struct kernel *kernel, const struct kernel
 	size_t n;
 	int r;
 
+	if (q->n == 0)
+		order_queue_done(q);
 	if (!svc || svc->n_destinations < 2 || svc->n_destinations > ORDER_SIZE_MAX)
 		return 0;
 	have = read_service(kernel, &svc->key);
