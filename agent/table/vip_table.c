@@ -135,19 +135,30 @@ struct owning {
 	uint32_t *owner;            /* by claim: number of its key */
 };
 
-static void note_owner(struct builder *b, struct owning *o, size_t i)
+static uint32_t find_owner(const struct builder *b, struct owning *o, size_t i)
 {
 	const struct offer *c = &b->claims[i];
 	const struct offering_framework *f = framework_of(b, c);
 	struct owner_key key = {.address = c->key.address, .name = c->name};
-	uint64_t since = offerer_of(b, c)->since;
-	size_t n = o->keys.n;
 
+	if (i && !c[-1].refused && c[-1].name == c->name && framework_of(b, c - 1) == f &&
+		ip_addr_equal(&c[-1].key.address, &c->key.address))
+		return o->owner[i - 1];
 	if (c->name == OFFER_NO_NAME)
 		key.framework_id = offerer_of(b, c)->framework;
 	else
 		key.framework = strset_add(&o->texts, f->name, strlen(f->name));
-	o->owner[i] = strset_add(&o->keys, &key, sizeof key);
+	return strset_add(&o->keys, &key, sizeof key);
+}
+
+static void note_owner(struct builder *b, struct owning *o, size_t i)
+{
+	const struct offer *c = &b->claims[i];
+	const struct offering_framework *f = framework_of(b, c);
+	uint64_t since = offerer_of(b, c)->since;
+	size_t n = o->keys.n;
+
+	o->owner[i] = find_owner(b, o, i);
 	if (o->owner[i] < n) {
 		struct owner_claim *claim = &o->claims[o->owner[i]];
 

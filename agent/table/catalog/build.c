@@ -12,6 +12,9 @@
 #include "agent/table/catalog/internal.h"
 #include "agent/table/merge.h"
 
+/* Entries lie all over the memory, so a walk asks for them early. */
+#define ENTRIES_AHEAD 8
+
 struct build {
 	struct catalog *catalog;
 	struct vip_table *tasks;
@@ -121,6 +124,7 @@ static struct vip_table *select_vips(const struct build *b, struct vip_table *fr
 static void add_offers(const struct catalog *c, const struct home *home, struct offers *to)
 {
 	uint32_t framework = UINT32_MAX, number = 0, name = strset_number(&to->names, home->name);
+	struct ip_addr *agents = arena_reserve(to->scratch, home->n * sizeof(*agents));
 
 	if (home->n_backends)
 		*ARRAY_ADD(to->backends, to->n_backends) = home->address;
@@ -129,6 +133,11 @@ static void add_offers(const struct catalog *c, const struct home *home, struct 
 		struct offerer *by = &to->by[to->n_by];
 		struct offer *offer = &to->list[to->n++];
 
+		if (i + ENTRIES_AHEAD < home->n) {
+			__builtin_prefetch(&home->entries[i + ENTRIES_AHEAD]->offer);
+			__builtin_prefetch(&home->entries[i + ENTRIES_AHEAD]->by);
+			__builtin_prefetch(&home->entries[i + ENTRIES_AHEAD]->name);
+		}
 		if (e->by.framework != framework) {
 			framework = e->by.framework;
 			number = offers_add_framework(to, &c->frameworks[framework]);
@@ -136,6 +145,8 @@ static void add_offers(const struct catalog *c, const struct home *home, struct 
 		}
 		*by = e->by;
 		by->framework = number;
+		agents[i] = e->agent;
+		by->agent = &agents[i];
 		*offer = e->offer;
 		offer->by = (uint32_t)to->n_by++;
 		if (e->name)
