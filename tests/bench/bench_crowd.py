@@ -58,7 +58,8 @@ class Vipd:
         options = ["config=/dev/null", "kernel=none", "node-address=10.0.0.1", "contacts=10.1.0.1", "log-level=notice",
                    f"socket={folder}/sock", f"state-dir={folder}", f"key-file={folder}/key",
                    f"services-dir={folder}/services", f"offers-dir={folder}/offers",
-                   *(["ipv6=yes", "node-address6=fd01::1"] if args.six else ["ipv6=no"]), *args.set]
+                   *(["ipv6=yes", "node-address6=fd01::1", "max-vips=100000"] if args.six else ["ipv6=no"]),
+                   *args.set]
         command = ["unshare", "--net", "sh", "-ec", NETWORK + SIX * args.six + 'exec "$@"', "sh", args.program,
                    *(f"--{o}" for o in options)]
         with open(folder / "log", "w") as log:
@@ -233,6 +234,15 @@ def views(v):
     return {"views": max(v.show(path, median([ask(path) for _ in range(3)]))["turn"] for path in paths) * 1e3}
 
 
+def questions(v):
+    """What an operator asks when something is wrong."""
+    v.play([(0, f"set {i} {WIDE} 1 0 1 p") for i in range(0, v.n_hosts, 2)], CALM)
+    for path in ("why?q=service0-0", "why?q=service4-1", "why?q=10.1.0.7", "doctor", "vips", "tasks", "table",
+                 "drains", "primaries", "diff", "prometheus"):
+        v.show(f"/v1/{path}", v.get(f"/v1/{path}")[1])
+    v.play([(0, f"set {i} {WIDE} 1 1 1 p") for i in range(0, v.n_hosts, 2)], 1)
+
+
 def hosts(v):
     single(v, "a vipd stops", f"node {{}} {AGENTLESS} 0")
     single(v, "and starts", f"node {{}} {UP} 1", "set {} 0 1 1 1 sp")
@@ -241,7 +251,8 @@ def hosts(v):
     single(v, "a host joins", f"node {{}} {UP} 1", "set {} 0 1 1 1 sp", hosts=[v.n_hosts + i for i in SAMPLE])
 
 
-CASES = {f.__name__: f for f in (idle, views, change, port, wide, day, deploy, upgrade, outage, hosts)}
+CASES = {f.__name__: f for f in (idle, views, change, port, wide, day, deploy, upgrade, outage, hosts,
+                                  questions)}
 
 
 def measure(args, n_hosts):
