@@ -40,6 +40,7 @@ struct cluster {
 	struct liveness *liveness;
 	char *off;
 	struct ip_addr address, address6; /* of the overlay */
+	struct overlay_route route;
 	sd_event_source *tick, *remember, *retry, *join_over, *renew;
 	struct joining joining;
 	struct contacts contacts;
@@ -514,7 +515,7 @@ static void add_own(const struct node *n, struct overlay_view *v)
 
 static struct overlay_view make_view(const struct cluster *c)
 {
-	struct overlay_view v = {.master = c->master, .leaving = c->leaving};
+	struct overlay_view v = {.master = c->master, .leaving = c->leaving, .route = c->route};
 	size_t n_remembered;
 	const struct gossip_addr *remembered = members_file_list(c->members, &n_remembered);
 
@@ -962,6 +963,21 @@ static int find_node(const struct cluster *c, struct node *node)
 	return r;
 }
 
+/* A first start before the private link is up finds the public address. The cluster must not learn that one, in the seconds between the
+ * link's arrival and the next look at the routes. True: the overlay needs a new view. */
+static bool note_route(struct cluster *c)
+{
+	const struct node *n = c->node;
+	const struct overlay_route before = c->route;
+
+	c->route = (struct overlay_route){0};
+	if (!c->joining.joined && !node_owns(n, &n->toward) &&
+		(n->toward.family == AF_INET ? n->choice : n->choice6) != NODE_FIXED)
+		c->route = (struct overlay_route){n->toward, n->toward_source};
+	return !ip_addr_equal(&before.to, &c->route.to) ||
+	       !ip_addr_equal(&before.source, &c->route.source);
+}
+
 void cluster_start(struct cluster *c, struct node *node)
 {
 	contacts_update(&c->contacts, c->config);
@@ -969,6 +985,7 @@ void cluster_start(struct cluster *c, struct node *node)
 	node->address = node->address6 = (struct ip_addr){0};
 	node->home = home_file_read(c->home_file);
 	find_node(c, node);
+	note_route(c);
 	update_peers(c);
 	try_open(c);
 }
@@ -997,6 +1014,8 @@ static void node_changed(struct cluster *c)
 		return;
 	}
 	log_notice("overlay: this node's address has changed: joining again");
+	if (!c->joining.joined)
+		TELL(c, readdressed);
 	rejoin(c);
 }
 
@@ -1004,11 +1023,12 @@ bool cluster_refresh_node(struct cluster *c, struct node *node)
 {
 	bool other_contacts = contacts_update(&c->contacts, c->config);
 	bool changed = find_node(c, node) > 0;
+	bool other_route = note_route(c);
 
 	update_peers(c);
 	if (changed)
 		node_changed(c);
-	else if (other_contacts)
+	else if (other_contacts || other_route)
 		update_view(c);
 	return changed;
 }

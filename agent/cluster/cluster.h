@@ -24,6 +24,8 @@ struct cluster_listener {
 		nsec_t since);
 	/* The node has other addresses, has restarted or says goodbye, and has the same status. */
 	void (*moved)(void *userdata, const struct overlay_node *node);
+	/* This node has met nobody, and is about to try with another address. */
+	void (*readdressed)(void *userdata);
 	/* The look-up of a host name has ended: cluster_refresh_node() takes it in. */
 	void (*resolved)(void *userdata);
 	/* The overlay has forgotten a node that was down for `forget_after`, or by cluster_forget(). */

@@ -83,6 +83,24 @@ def test_a_node_waits_for_its_link(uplink, is_spare):
         uses(node, address=f"{uplink}.2")
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("down, up", [("link set eth0 down", "link set eth0 up"),
+                                      ("address flush dev eth0", "address add {}/24 dev eth0")])
+def test_a_first_start_without_its_link_tells_no_public_address(down, up):
+    with Cluster(nodes=2) as cluster:
+        one, two = cluster.nodes
+        add_public_link(one, two)
+        two.run(f"ip route replace default via 198.51.100.254; ip {down}")
+        (two.dir / "web.conf").write_text("[web]\nvip = web:80\n")
+        options = {**AUTO, "key_file": cluster.new_key(), "contacts": one.address, "poll_interval": "5s"}
+        one.start_vipd(**options)
+        two.start_vipd(**options, services_dir=two.dir)
+        wait_until(lambda: two.status()["overlay"]["join"]["state"] == "not-joined", "it has tried", 20)
+        two.run(f"ip {up.format(two.address)}")
+        wait_until(lambda: two.address in json.dumps(one.api("/v1/table")), "its backend is known", 30)
+        assert "198.51.100.2" not in one.vipd.output() + one.run([VIPCTL, f"--socket={one.socket}", "events"]).stdout
+
+
 def test_a_missing_link_is_not_taken_for_a_closed_port():
     with Cluster(nodes=1) as cluster:
         [node] = cluster.nodes

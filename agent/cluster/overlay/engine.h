@@ -43,6 +43,7 @@ struct engine {
 	struct seal *seal;
 	/* IPv4 and IPv6 */
 	struct gossip_addr self[2]; /* family 0: not by that family */
+	struct overlay_route route;
 	int udp[2], tcp[2];         /* -1: none */
 	sd_event_source *udp_io[2], *tcp_io[2];
 	struct link *links; /* the oldest first */

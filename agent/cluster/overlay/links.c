@@ -18,6 +18,7 @@
 
 #include <utlist.h>
 
+#include "agent/base/node.h"
 #include "agent/base/sockaddr.h"
 
 #define GREETINGS_MAX 64
@@ -238,10 +239,22 @@ static void link_read(struct link *l)
 	link_flush(l);
 }
 
+static bool has_changed(const struct overlay_route *route)
+{
+	struct ip_addr source;
+
+	if (!route->to.family)
+		return false;
+	source = node_source_toward(&route->to);
+	return source.family && !ip_addr_equal(&source, &route->source);
+}
+
 static void link_connected(struct link *l)
 {
 	int error = socket_error(l->fd);
 
+	if (!error && has_changed(&l->engine->route))
+		error = EADDRNOTAVAIL;
 	if (error) {
 		note_failure(l, connect_failure(error));
 		link_broke(l, close_reason(error));

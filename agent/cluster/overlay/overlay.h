@@ -21,6 +21,11 @@
 
 struct overlay;
 
+/* The route by which a node has chosen its address. */
+struct overlay_route {
+	struct ip_addr to, source;
+};
+
 /* What the overlay has to know of the world, and may change. */
 struct overlay_view {
 	/* Other nodes can read these in this node's metadata. */
@@ -35,6 +40,8 @@ struct overlay_view {
 	/* Hosts whose answer proves that this node's own path works. */
 	size_t n_witnesses;
 	struct gossip_addr witnesses[GOSSIP_WITNESSES_MAX];
+	/* While the kernel has another source for it, the node is about to move, and greets nobody. May be all zeros. */
+	struct overlay_route route;
 };
 
 struct overlay_options {

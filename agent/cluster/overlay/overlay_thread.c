@@ -367,6 +367,7 @@ static void set_view(struct engine *e, const struct overlay_view *v)
 	uint8_t metadata[GOSSIP_METADATA_MAX];
 	nsec_t now = now_ns();
 
+	e->route = v->route;
 	engine_must(gossip_set_metadata(
 		e->gossip, now, metadata, metadata_encode(v, version_text, metadata)));
 	engine_must(gossip_set_contacts(e->gossip, now, v->contacts, v->n_contacts));

@@ -293,6 +293,14 @@ static void on_own(void *userdata)
 	tell_problems(s);
 }
 
+/* Or the first document that the others get would have the old address. */
+static void on_readdressed(void *userdata)
+{
+	struct services *s = userdata;
+
+	own_services_update(s->own);
+}
+
 const struct offered_list *services_own(const struct services *s)
 {
 	return own_services_list(s->own);
@@ -480,7 +488,7 @@ int services_new(sd_event *loop, const struct config *config, const struct node 
 {
 	struct services *s = xcalloc(1, sizeof(*s));
 	const struct cluster_listener listener = {
-		.status = on_status, .moved = on_node, .userdata = s};
+		.status = on_status, .moved = on_node, .readdressed = on_readdressed, .userdata = s};
 	const struct facts_keeper keeper = {keeps, on_compared, s};
 	AUTO_FREE char *path = xasprintf("%s/known-services", config->state_dir);
 	int r;
