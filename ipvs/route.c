@@ -330,8 +330,11 @@ int route_link_add_address(struct route_socket *s, const struct ip_addr *address
 		.ifa_scope = RT_SCOPE_SITE,
 		.ifa_index = (uint32_t)link.index};
 	mnl_attr_put(h, IFA_LOCAL, ip_addr_len(address->family), address->bytes);
-	if (address->family == AF_INET6) /* it takes a multicast address only with the first */
+	if (address->family == AF_INET6) { /* it takes a multicast address only with the first */
 		mnl_attr_put_u32(h, IFA_FLAGS, IFA_F_MCAUTOJOIN | IFA_F_NODAD | IFA_F_NOPREFIXROUTE);
+		/* glibc judges by the peer whether the host has IPv6 (AI_ADDRCONFIG). */
+		mnl_attr_put(h, IFA_ADDRESS, sizeof(in6addr_loopback), &in6addr_loopback);
+	}
 	r = batch_request(&s->batch, h, NULL, NULL);
 	return r == -EEXIST ? 0 : r;
 }

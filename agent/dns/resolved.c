@@ -33,8 +33,8 @@
  * and programs do not take them for the host's own. Many take the first one of IPv4 unseen, so that is for hosts without IPv6. */
 static const struct ip_addr link_address6 = {AF_INET6, {0xff, 0x15, [15] = 0x61}};
 static const struct ip_addr link_address4 = {AF_INET, {239, 255, 61, 61}};
-/* With AI_ADDRCONFIG, glibc returns only IPv6 on a host that has such an address and none of IPv4 but 127.0.0.1. So a host without a
- * network gets this one on loopback. It ends by itself, after so many seconds: some rounds, or a restart. */
+/* With AI_ADDRCONFIG, glibc returns only IPv6 on a host that has a link-local address and none of IPv4 but 127.0.0.1. So a host
+ * without a network gets this one on loopback. It ends by itself, after so many seconds: some rounds, or a restart. */
 static const struct ip_addr loopback_address = {AF_INET, {127, 61, 61, 61}};
 #define LOOPBACK_LEASE 15
 

@@ -51,6 +51,15 @@ def test_a_plain_reboot(hosts):
     front.run("curl -f localhost:81 && vipctl offer own:8080")
 
 
+def test_a_host_without_ipv6_gets_no_addresses_of_ipv6(hosts):
+    server, _ = hosts
+    server.run("ip -6 address flush dev eth0")
+    assert "ff15::61" in server.run("ip address show dev vipd0").stdout
+    ask = "from socket import *; print(*(a[4][0] for a in getaddrinfo(None, 1, 0, SOCK_STREAM, 0, AI_ADDRCONFIG)))"
+    assert server.run(f"python3 -c '{ask}'").stdout.split() == ["127.0.0.1"]
+    assert server.run("ip route get ::1").stdout.startswith("local")
+
+
 def test_all_other_hosts_are_off(hosts):
     server, front = hosts
     server.power_off()
