@@ -13,7 +13,7 @@
 #include "agent/kernel/forwarding.h"
 #include "agent/sources/services/files.h"
 
-enum mode { MODE_RUN, MODE_CHECK, MODE_FLUSH, MODE_KEEP_SOCKETS };
+enum mode { MODE_RUN, MODE_CHECK, MODE_EARLY, MODE_FLUSH, MODE_KEEP_SOCKETS };
 
 struct command_line {
 	int argc;
@@ -36,6 +36,8 @@ static void usage(FILE *out)
 		"      --check-config                 check the configuration and the service "
 		"files, "
 		"print all settings, and exit\n"
+		"      --early                        for the boot: make known VIPs unreachable "
+		"until vipd runs, and exit\n"
 		"      --example-config               print an example configuration and exit\n"
 		"      --flush                        remove everything that vipd made from the "
 		"kernel, and exit\n"
@@ -99,6 +101,8 @@ static bool program_option(struct command_line *cl, int *i, int *ret_exit)
 		*ret_exit = 0;
 	} else if (strcmp(arg, "--check-config") == 0) {
 		cl->mode = MODE_CHECK;
+	} else if (strcmp(arg, "--early") == 0) {
+		cl->mode = MODE_EARLY;
 	} else if (strcmp(arg, "--flush") == 0) {
 		cl->mode = MODE_FLUSH;
 	} else if (strncmp(arg, "--keep-sockets=", 15) == 0) {
@@ -246,6 +250,17 @@ static int flush(const struct config *config)
 	return r < 0;
 }
 
+static int bar_vips(const struct config *config)
+{
+	int r = config->observe ? 0 : former_bar_all(config->state_dir);
+
+	if (r < 0)
+		log_error("cannot make the known VIPs unreachable: %s; until vipd runs, their "
+			  "packets go to the default gateway",
+			strerror(-r));
+	return r < 0;
+}
+
 static int keep_sockets(const struct config *config, pid_t pid)
 {
 	int r;
@@ -275,6 +290,9 @@ int main(int argc, char **argv)
 	case MODE_CHECK:
 		config_print(config, stdout);
 		status = check_service_files(config);
+		break;
+	case MODE_EARLY:
+		status = bar_vips(config);
 		break;
 	case MODE_FLUSH:
 		status = flush(config);

@@ -17,9 +17,12 @@
 /* What is asked for, or changed. */
 struct kind {
 	uint8_t table, type, protocol; /* protocol 0: any */
+	uint32_t metric_min, metric_max;
 };
-static const struct kind networks = {RT_TABLE_MAIN, RTN_UNICAST};
-static const struct kind barriers = {RT_TABLE_LOCAL, RTN_UNREACHABLE, RTPROT_VIPD};
+static const struct kind networks = {RT_TABLE_MAIN, RTN_UNICAST, .metric_max = UINT32_MAX};
+/* When systemd-networkd sets up a new link, it removes the unreachable routes of every other protocol. So the metric marks vipd's. */
+static const struct kind barriers = {
+	RT_TABLE_LOCAL, RTN_UNREACHABLE, RTPROT_KERNEL, FIB_BARRIER_METRIC, 2 * FIB_BARRIER_METRIC};
 
 static int open_batch(struct batch *b)
 {
@@ -96,7 +99,8 @@ static int on_route(void *userdata, const struct nlmsghdr *message)
 		return 0;
 	if (mnl_attr_parse(message, sizeof(*rt), on_attribute, &route) == MNL_CB_ERROR)
 		return -EBADMSG;
-	r->fn(r->userdata, &route);
+	if (route.metric >= r->kind->metric_min && route.metric <= r->kind->metric_max)
+		r->fn(r->userdata, &route);
 	return 0;
 }
 

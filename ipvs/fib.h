@@ -16,7 +16,8 @@ typedef void (*fib_fn)(void *userdata, const struct fib_route *route);
 int fib_each_network(uint8_t family, fib_fn fn, void *userdata);
 
 /* A barrier is an `unreachable` route of vipd's to one address. It lies in the local table, where neither rules of policy nor
- * routing daemons see it. With a metric above 1024, a VIP's own route goes first. */
+ * routing daemons see it. Its metric lies between this one and twice as much, so a VIP's own route goes first. */
+#define FIB_BARRIER_METRIC 1000000
 int fib_each_barrier(uint8_t family, fib_fn fn, void *userdata);
 /* Of a route they take `network` and `metric`. What is already so is no error. */
 int fib_add_barriers(const struct fib_route *routes, size_t n);

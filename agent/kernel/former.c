@@ -13,7 +13,7 @@
 #define HOUR INT64_C(3600)
 #define DAY (24 * HOUR)
 /* The metric of a barrier that ends at the boot. It grows by one for each hour. */
-#define METRIC_AT_BOOT 1000000
+#define METRIC_AT_BOOT FIB_BARRIER_METRIC
 /* For services that get a new name all the time. The oldest go first. */
 #define BARRIERS_MAX 50000
 
@@ -158,7 +158,7 @@ static int compare_ends(const void *a, const void *b)
 void former_sweep(struct former *f)
 {
 	struct barriers all = {0};
-	uint32_t now = metric_in(0);
+	uint32_t now = f->has_followed ? metric_in(0) : 0; /* see former_bar_all() */
 	size_t n_over = 0, n_before = f->known.n;
 
 	if (!f->none && read_all(&all) == 0) {
@@ -200,7 +200,8 @@ static bool take_line(struct former *f, char *line, bool restores)
 	return true;
 }
 
-void former_open(struct former *f, const char *state_dir)
+/* False: the file is damaged. */
+static bool restore(struct former *f, const char *state_dir)
 {
 	AUTO_FREE char *path = xasprintf("%s/former", state_dir);
 	AUTO_CONTENT struct state_content c = {0};
@@ -211,16 +212,40 @@ void former_open(struct former *f, const char *state_dir)
 	/* A kernel that has any knows better than the file. */
 	restores = read_all(&f->known) == 0 && !f->known.n;
 	if (!state_file_read(f->file, &c))
-		return;
+		return true;
 	rest = c.bytes;
 	is_whole = strcmp(strsep(&rest, "\n"), HEAD) == 0;
 	while (rest && *rest)
 		is_whole &= take_line(f, strsep(&rest, "\n"), restores);
 	if (restores)
 		add_barriers(f, 0);
-	f->is_unsaved = !is_whole;
-	if (!is_whole)
+	return is_whole;
+}
+
+void former_open(struct former *f, const char *state_dir)
+{
+	f->is_unsaved = !restore(f, state_dir);
+	if (f->is_unsaved)
 		state_file_set_aside(f->file);
+}
+
+/* The file has no address of a real host. */
+static bool is_never_real(void *userdata, const struct ip_addr *address)
+{
+	return false;
+}
+
+/* The barriers of present VIPs are over already, so they go with the first sweep after vipd has made its routes. */
+int former_bar_all(const char *state_dir)
+{
+	CLEANUP(former_done) struct former f = {is_never_real};
+	AUTO_FREE struct fib_route *routes = NULL;
+
+	(void)restore(&f, state_dir);
+	routes = xcalloc(f.n_present + 1, sizeof(*routes));
+	for (size_t i = 0; i < f.n_present; i++)
+		routes[i] = (struct fib_route){.network = f.present[i], .metric = METRIC_AT_BOOT};
+	return fib_add_barriers(routes, f.n_present);
 }
 
 void former_done(struct former *f)

@@ -31,6 +31,8 @@ struct former {
 /* Reads the file, and puts back the barriers that the kernel has lost. Set `is_real` first. */
 void former_open(struct former *f, const char *state_dir);
 void former_done(struct former *f);
+/* For the boot, before vipd runs: makes all addresses of the file unreachable. 0 or a negative errno. */
+int former_bar_all(const char *state_dir);
 
 /* Call this before the steps are applied, so that no packet slips through. */
 void former_note(struct former *f, const struct step *steps, size_t n_steps);

@@ -9,6 +9,8 @@ vipd_service = configure_file(input: 'vipd.service.in', output: 'vipd.service',
     'docdir': prefix / docdir,
   },
   install: true, install_dir: unitdir)
+configure_file(input: 'vipd-early.service.in', output: 'vipd-early.service',
+  configuration: {'sbindir': prefix / get_option('sbindir')}, install: true, install_dir: unitdir)
 configure_file(input: 'vipd-goodbye.service.in', output: 'vipd-goodbye.service',
   configuration: {'bindir': prefix / get_option('bindir')}, install: true, install_dir: unitdir)
 install_data('modules-load.conf', install_dir: 'lib/modules-load.d', rename: 'vipd.conf')

@@ -1,16 +1,18 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What becomes of the address of a VIP that is gone."""
+import os
+
 import pytest
 from cluster import VIPD, wait_until
 from test_names import dig, shell
 
 VIPS = {"1.2.3.4": "1.2.3.4:80", "fd77::4": "[fd77::4]:80", "10.0.0.99": "10.0.0.99:80"}
+NETWORKD = "/lib/systemd/systemd-networkd"
 pytestmark = pytest.mark.cluster(nodes=1)
 
 
 def barriers(node):
-    return {line.split()[1] for line in node.run("ip route show table all proto 61").stdout.splitlines()
-            if line.startswith("unreachable")}
+    return {line.split()[1] for line in node.run("ip route show table all type unreachable").stdout.splitlines()}
 
 
 def offer(node, *vips):
@@ -39,7 +41,7 @@ def test_it_stays_unreachable_unless_a_host_may_have_it(node):
         assert "No route to host" in node.run(f"ip route get {address}", check=False).stderr
 
     # One has ended at the boot. A restart keeps the others.
-    node.run("ip route add unreachable 1.2.3.5 table local proto 61 metric 1000000")
+    node.run("ip route add unreachable 1.2.3.5 table local proto kernel metric 1000000")
     node.restart_vipd(**options)
     wait_until(lambda: barriers(node) == {"1.2.3.4", "fd77::4"}, "only the old one goes")
 
@@ -54,6 +56,28 @@ def test_it_stays_unreachable_unless_a_host_may_have_it(node):
     assert not barriers(node)
     node.start_vipd(**options)
     assert not barriers(node)
+
+
+@pytest.mark.long
+@pytest.mark.skipif(not os.path.exists(NETWORKD), reason="systemd-networkd is not installed")
+def test_it_stays_unreachable_when_systemd_networkd_sets_up_a_link(node):
+    node.start_vipd(masters=None, services_dir=node.dir, drain_timeout="0s")
+    offer(node, "1.2.3.4:80", "[fd77::4]:80")
+    offer(node)
+    node.run("ip route add unreachable 1.2.3.9 table local proto 61")
+    # With a read-only /sys it does not wait for udev.
+    networkd = node.spawn("networkd", ["unshare", "--mount", "sh", "-ec", f"""
+        mount -t tmpfs none /run; mount -t tmpfs none /etc/systemd; mount -o remount,bind,ro /sys
+        mkdir /run/systemd /etc/systemd/network; printf '[Match]\\nName=new0' >/etc/systemd/network/new.network
+        SYSTEMD_LOG_TARGET=console exec {NETWORKD}"""])
+    wait_until(lambda: "Enumeration completed" in networkd.output(), "it runs")
+    node.run("ip link add new0 type dummy")
+    try:
+        wait_until(lambda: "1.2.3.9" not in barriers(node), "it removes what it does not know")
+    finally:
+        networkd.kill()
+        node.run("ip link del new0")
+    assert barriers(node) == {"1.2.3.4", "fd77::4"}
 
 
 def test_it_stays_unreachable_after_a_reboot(node):
@@ -93,3 +117,23 @@ def test_after_a_reboot_its_name_does_not_wait_for_the_address_of_the_node(node)
     wait_until(lambda: node.status()["kernel"]["in_sync"], "the route is made")
     assert "src 1.2.3.9" in node.run(f"ip route get {address}").stdout
     assert dig(shell(node), name) == ("NOERROR", [address])
+
+
+def test_before_vipd_starts_no_vip_leads_to_the_gateway(node):
+    options = {"masters": None, "services_dir": node.dir, "drain_timeout": "0s", "audit_interval": "1s"}
+    vipd = [VIPD, "--config=/dev/null", f"--socket={node.socket}"]
+    node.start_vipd(**options)
+    offer(node, "1.2.3.4:80", "[fd77::4]:80", "1.2.3.5:80")
+    offer(node, "[fd77::4]:80", "1.2.3.5:80")
+    node.stop_vipd()
+    node.run([*vipd, f"--state-dir={node.dir}/none", "--flush"])
+    node.run([*vipd, f"--state-dir={node.dir}", "--early", "--kernel=none"])
+    assert not barriers(node)
+    node.run([*vipd, f"--state-dir={node.dir}", "--early"])
+    assert barriers(node) == {"1.2.3.4", "fd77::4", "1.2.3.5"}
+
+    node.run("ip route add unreachable 1.2.3.9 table local proto kernel")  # not vipd's
+    (node.dir / "all.conf").write_text("[s]\nvip = 1.2.3.5:80\n")
+    node.start_vipd(**options)
+    wait_until(lambda: barriers(node) == {"1.2.3.4", "fd77::4", "1.2.3.9"}, "only that of the present VIP goes")
+    assert node.run("ip route get 1.2.3.5").stdout.startswith("local")

@@ -46,7 +46,11 @@ def wait_for_source(vm, address):
 
 def test_a_plain_reboot(hosts):
     _, front = hosts
+    vip = front.run("getent ahostsv4 web.vip.internal").stdout.split()[0]
+    front.add_unit("hasty", "[Unit]\nAfter=network.target\nBefore=vipd.service\n[Service]\nType=oneshot\n"
+                   f"ExecStart=-sh -c 'ip route get {vip} >/run/hasty 2>&1'\n")
     reboot(front)
+    assert "No route to host" in front.run("cat /run/hasty").stdout
     assert_nginx_runs(front)
     front.run("curl -f localhost:81 && vipctl offer own:8080")
 
