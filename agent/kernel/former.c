@@ -135,6 +135,18 @@ void former_follow(struct former *f, const struct kernel_state *have)
 		save(f);
 }
 
+struct ip_addr *former_addresses(const struct former *f, size_t *ret_n)
+{
+	struct ip_addr *list = xcalloc(f->known.n + f->n_present + 1, sizeof(*list));
+
+	for (size_t i = 0; i < f->known.n; i++)
+		list[i] = f->known.list[i].network;
+	for (size_t i = 0; i < f->n_present; i++)
+		list[f->known.n + i] = f->present[i];
+	*ret_n = addresses_sort(list, f->known.n + f->n_present);
+	return list;
+}
+
 static void collect(void *userdata, const struct fib_route *route)
 {
 	struct barriers *b = userdata;

@@ -38,6 +38,8 @@ int former_bar_all(const char *state_dir);
 void former_note(struct former *f, const struct step *steps, size_t n_steps);
 /* Call this when all steps are applied. */
 void former_follow(struct former *f, const struct kernel_state *have);
+/* Those that have a barrier, or get one when their route goes; sorted. Caller frees. */
+struct ip_addr *former_addresses(const struct former *f, size_t *ret_n);
 /* Removes the barriers that are over, and those of real hosts. */
 void former_sweep(struct former *f);
 /* Removes all, and the file. `f` may be all zeros. 0 or a negative errno. */

@@ -181,7 +181,8 @@ static void update(struct forwarding *f, enum event_cause cause, const struct vi
 		return;
 	in.masters = f->reserved;
 	in.n_masters = f->n_reserved;
-	in.lingering = lingering_vips(f->lingering, &in.n_lingering);
+	if (in.drain_timeout)
+		in.lingering = lingering_vips(f->lingering, &in.n_lingering);
 	in.healths = liveness_healths(cluster_liveness(f->cluster), &in.n_healths);
 	tell_cutter(f);
 	in.readiness = checker_readiness(f->checker);
@@ -277,6 +278,26 @@ static bool is_hidden(const struct families *f, const struct ip_addr *address, s
 	return c == 0;
 }
 
+/* Without draining, a name lingers at a barrier. It also resolves while its route comes back. Returns the new length of the list. */
+static size_t add_barred(const struct forwarding *f, const struct kernel_state *wanted,
+	struct ip_addr **list, size_t n)
+{
+	size_t n_barred, n_vips;
+	AUTO_FREE struct ip_addr *barred = former_addresses(&f->former, &n_barred);
+	const struct vip *vips = lingering_vips(f->lingering, &n_vips);
+
+	*list = xrealloc(*list, n + n_vips + wanted->n_routes + 1, sizeof(**list));
+	for (size_t i = 0; i < n_vips + wanted->n_routes; i++) {
+		const struct ip_addr *a =
+			i < n_vips ? &vips[i].key.address : &wanted->routes[i - n_vips].address;
+
+		if (addresses_have(barred, n_barred, a) &&
+			!addresses_have(f->families.hidden, f->families.n_hidden, a))
+			(*list)[n++] = *a;
+	}
+	return addresses_sort(*list, n);
+}
+
 /* The route is the last that a VIP gets and the first that it loses. */
 struct ip_addr *forwarding_reachable(const struct forwarding *f, size_t *ret_n)
 {
@@ -298,6 +319,8 @@ struct ip_addr *forwarding_reachable(const struct forwarding *f, size_t *ret_n)
 			!is_hidden(&f->families, &r->address, &at))
 			list[(*ret_n)++] = r->address;
 	}
+	if (!f->config->drain_timeout)
+		*ret_n = add_barred(f, all, &list, *ret_n);
 	return list;
 }
 

@@ -4,6 +4,7 @@
  * The names of services outlast their last backend. A restart of the only instance withdraws its name for a moment, and
  * a client may remember "no such name" for much longer. So the VIP lingers: its name resolves, and its service stays in
  * the kernel without destinations, where it refuses connections at once, as the stopped server does.
+ * With a `drain_timeout` of 0 the service goes, and a barrier (former.h) makes connections fail.
  *
  * A state file has these names, and those that are in the table. So a name lingers if it goes while
  * vipd is stopped, and after a reboot it resolves before its service is offered again. Pure.

@@ -137,3 +137,17 @@ def test_before_vipd_starts_no_vip_leads_to_the_gateway(node):
     node.start_vipd(**options)
     wait_until(lambda: barriers(node) == {"1.2.3.4", "fd77::4", "1.2.3.9"}, "only that of the present VIP goes")
     assert node.run("ip route get 1.2.3.5").stdout.startswith("local")
+
+
+def test_without_draining_a_withdrawn_name_stays_and_its_vip_goes(node):
+    options, name = {"masters": None, "services_dir": node.dir, "drain_timeout": "0s"}, "web.vip.internal"
+    (node.dir / "all.conf").write_text("[web]\nvip = web:80\n")
+    node.start_vipd(**options)
+    [address] = wait_until(lambda: dig(shell(node), name)[1], "the name resolves")
+    offer(node)
+    assert dig(shell(node), name) == ("NOERROR", [address]) and address in barriers(node)
+    node.restart_vipd(**options)
+    assert dig(shell(node), name) == ("NOERROR", [address]) and not node.services()
+    (node.dir / "all.conf").write_text("[web]\nvip = web:80\n")
+    wait_until(lambda: node.run(f"ip route get {address}").stdout.startswith("local"), "the VIP is back")
+    assert dig(shell(node), name) == ("NOERROR", [address])
