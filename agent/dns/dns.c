@@ -4,7 +4,7 @@
  * (IP_FREEBIND): a container bridge often comes later than vipd. A port that someone else has is tried
  * again every RETRY_INTERVAL.
  *
- * UDP goes in batches: one recvmmsg(), one sendmmsg(), and then the loop has its turn, so that a
+ * UDP goes in batches: one is read, answered and released (inbox.h), and then the loop has its turn, so that a
  * flood holds up nothing else by more than a batch. While the thread has no processor, queries wait in
  * the socket's buffer, which is made large enough for that.
  *
@@ -33,6 +33,7 @@
 #include "agent/base/sockaddr.h"
 #include "agent/base/strset.h"
 #include "agent/dns/dns_stream.h"
+#include "agent/dns/inbox.h"
 
 #define DNS_PORT 53
 /* Datagrams of one turn of the loop: some 100 microseconds. */
@@ -71,6 +72,7 @@ struct listener {
 	struct endpoint endpoint;
 	sd_event_source *udp, *tcp; /* each with its socket; NULL: not listened on */
 	int error;                  /* errno why not, logged already; 0: none */
+	struct inbox inbox;         /* of `udp` */
 	struct deferred *deferred;
 	struct listener *next;
 };
@@ -190,6 +192,13 @@ static void drop_deferred(struct dns *d, struct deferred **at)
 	d->n_deferred--;
 }
 
+/* A socket gives its datagrams up only in their order, so one that is put off holds the later ones. */
+static void release_answered(struct listener *l)
+{
+	if (!l->deferred || inbox_is_crowded(&l->inbox))
+		inbox_release(&l->inbox);
+}
+
 static void answer_deferred(struct listener *l)
 {
 	struct dns *d = l->dns;
@@ -211,6 +220,7 @@ static void answer_deferred(struct listener *l)
 					     MSG_DONTWAIT, from, q->n_from) < 0;
 		drop_deferred(d, at);
 	}
+	release_answered(l);
 }
 
 static int on_datagrams(sd_event_source *s, int fd, uint32_t events, void *userdata)
@@ -224,7 +234,7 @@ static int on_datagrams(sd_event_source *s, int fd, uint32_t events, void *userd
 
 	for (size_t i = 0; i < BATCH; i++)
 		b->in[i].msg_hdr.msg_namelen = sizeof(b->from[i]);
-	n = recvmmsg(fd, b->in, BATCH, MSG_DONTWAIT, NULL);
+	n = inbox_read(&l->inbox, b->in, BATCH);
 	for (int i = 0; i < n; i++) {
 		size_t size;
 
@@ -244,6 +254,9 @@ static int on_datagrams(sd_event_source *s, int fd, uint32_t events, void *userd
 		n_out++;
 	}
 	send_batch(d, fd, n_out);
+	release_answered(l);
+	if (n == BATCH) /* more may wait: this makes a new edge */
+		sd_event_source_set_io_events(s, EPOLLIN | EPOLLET);
 	return 0; /* an error of the socket is an earlier answer's: nothing is to be done */
 }
 
@@ -264,8 +277,17 @@ static void client_append(struct client *c)
 	c->deadline = now_ns() + IDLE_TIMEOUT;
 }
 
+/* glibc asks again at once after a reset, but its look-up fails after an orderly end without an answer. */
+static void set_reset_at_close(int fd, bool reset)
+{
+	const struct linger linger = {.l_onoff = reset};
+
+	(void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &linger, sizeof(linger));
+}
+
 static void client_free(struct client *c)
 {
+	set_reset_at_close(sd_event_source_get_io_fd(c->io), c->stream.deferred);
 	client_unlink(c);
 	c->dns->stats.n_clients--;
 	sd_event_source_disable_unref(c->io); /* closes the socket */
@@ -370,6 +392,7 @@ static void client_new(struct dns *d, const struct ip_addr *self, int fd)
 		return;
 	}
 	sd_event_source_set_io_fd_own(c->io, true);
+	set_reset_at_close(fd, true); /* for a crash */
 	client_append(c);
 	d->stats.n_clients++;
 	d->stats.n_accepted++;
@@ -447,7 +470,8 @@ static int open_source(
 		fd = open_socket(&l->endpoint, type);
 	if (fd < 0)
 		return fd;
-	r = sd_event_add_io(l->dns->loop, ret, fd, EPOLLIN, handler, l);
+	r = sd_event_add_io(
+		l->dns->loop, ret, fd, EPOLLIN | (type == SOCK_DGRAM ? EPOLLET : 0), handler, l);
 	if (r < 0)
 		kept_close(fd);
 	return r;
@@ -479,7 +503,8 @@ static uint64_t listener_lost(const struct listener *l)
 static void listener_close(struct listener *l)
 {
 	l->dns->stats.n_lost += listener_lost(l);
-	while (l->deferred) /* their clients ask again */
+	inbox_done(&l->inbox);
+	while (l->deferred)
 		drop_deferred(l->dns, &l->deferred);
 	l->udp = close_source(l->udp);
 	l->tcp = close_source(l->tcp);
@@ -490,8 +515,10 @@ static void listener_open(struct listener *l)
 	char buf[ENDPOINT_STRLEN];
 	int r = open_source(l, SOCK_DGRAM, on_datagrams, &l->udp);
 
-	if (r >= 0)
+	if (r >= 0) {
+		l->inbox.fd = sd_event_source_get_io_fd(l->udp);
 		r = open_source(l, SOCK_STREAM, on_connections, &l->tcp);
+	}
 	if (r >= 0)
 		r = sd_event_source_set_ratelimit(l->tcp, ACCEPT_INTERVAL, ACCEPT_TURNS);
 	endpoint_format(&l->endpoint.address, l->endpoint.port, buf);

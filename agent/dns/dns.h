@@ -4,9 +4,8 @@
  * The DNS server: UDP and TCP sockets around dns_message.h. It has its own thread, so that no client waits while the
  * main loop takes a large table. The main loop tells it which names exist, and which addresses are forwarded.
  *
- * systemd holds the ports over a restart, so only what the old vipd has taken from them can be lost. A restart closes idle TCP
- * connections, and loses a look-up by TCP that needs more than another 0.5 s. A crash loses the queries being answered (some
- * 0.1 ms) and all TCP connections. In the first 4 s, both also lose the look-ups that wait for a name.
+ * systemd holds the ports over a restart or a crash, and a query by UDP stays there until it is answered. TCP connections end
+ * with the process. A stop gives their look-ups another 0.5 s; one that waits for a name is reset, as are all at a crash.
  */
 #include "agent/config.h"
 #include "agent/dns/dns_message.h"

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Names while vipd starts and restarts, with a stand-in for systemd. tests/package/ and tests/systems/test_boot.py have
 the real one. These vipds have no kernel, so each start finds it empty, as after a reboot."""
+import contextlib
 import signal
 import socket
 import subprocess
@@ -27,12 +28,13 @@ class Unit:
         self.store = Store(node.dir / "notify")
         self.environment = ["env", f"NOTIFY_SOCKET={node.dir}/notify"]
 
-    def start(self):
-        """Returns when vipd says that it is ready."""
+    def start(self, until="READY=1"):
+        """Returns when vipd has told systemd that."""
         fds = tuple(self.store.fds.values())
         self.services.start(self.node, pass_fds=fds, before=[
             *self.environment, sys.executable, "-c", ACTIVATE, str(len(fds)), *map(str, fds)])
-        self.store.read_until("READY=1")
+        if until:
+            self.store.read_until(until)
 
 
 @pytest.mark.overlay(nodes=1)
@@ -50,8 +52,76 @@ def test_no_look_up_fails_over_a_restart(overlay):
     with LookUps(node.netns, NAME) as look_ups:
         node.stop(signal.SIGKILL)
         unit.start()
-    assert len(look_ups.failures) <= 2, "only those that vipd had in its hands"
-    assert all("RCODE" not in f["error"] and "Refused" not in f["error"] for f in look_ups.failures)
+    assert len(look_ups.failures) <= 1, "only a connection that vipd had accepted"
+    assert all(f["by"] == "SOCK_STREAM" and "Reset" in f["error"] for f in look_ups.failures)
+
+
+def start_too_early(overlay):
+    """Returns the unit of a vipd that puts queries for NAME off. The next one will know that name."""
+    unit = Unit(Services(overlay), overlay.nodes[1])
+    unit.start(until="FDNAME=tcp 127.0.0.1 62080")
+    return unit
+
+
+def restart_with_name(unit, how):
+    unit.node.stop(how)
+    unit.services.write(unit.node, REDIS)
+    unit.start()
+
+
+def udp_client(node):
+    with inside(node.netns):
+        client = socket.socket(type=socket.SOCK_DGRAM)
+    client.settimeout(10)
+    client.connect(("127.0.0.61", 53))
+    return client
+
+
+def wait_until_read(node):
+    """A query for a foreign name gets its answer at once, although earlier ones wait."""
+    with udp_client(node) as client:
+        client.send(query("example.org"))
+        client.recv(4096)
+
+
+@pytest.mark.overlay(nodes=2)
+@pytest.mark.parametrize("how", [signal.SIGTERM, signal.SIGKILL], ids=["stop", "kill"])
+def test_the_next_vipd_answers_the_queries_that_this_one_has_read(overlay, how):
+    """They are more than a batch, with empty and oversized datagrams among them. glibc asks by TCP."""
+    unit = start_too_early(overlay)
+    node, conf = unit.node, unit.node.dir / "resolv.conf"
+    conf.write_text("nameserver 127.0.0.61\noptions use-vc\n")
+    script = f"mount --bind {conf} /etc/resolv.conf && exec timeout 20 getent -A -s dns ahostsv4 {NAME}."
+    with udp_client(node) as client, udp_client(node) as odd:
+        for number in range(100):
+            odd.send(bytes(3000 * (number % 2)))
+            client.send(query(NAME, number))
+        with inside(node.netns):
+            glibc = subprocess.Popen(["unshare", "--mount", "sh", "-c", script])
+        wait_until(lambda: node.get("/v1/status")["dns"]["accepted"], "vipd has glibc's connection")
+        wait_until_read(node)
+        restart_with_name(unit, how)
+        status, answers = glibc.wait(), [client.recv(4096) for _ in range(100)]
+    assert sorted(a[1] for a in answers) == list(range(100))
+    with unless_stalled():
+        assert all(a[7] for a in answers) and status == 0
+    assert resolve(node, NAME)
+
+
+@pytest.mark.overlay(nodes=2)
+def test_no_query_outlives_two_crashes(overlay):
+    """It may be their cause."""
+    unit = start_too_early(overlay)
+    with udp_client(unit.node) as client:
+        client.send(query(NAME, 1))
+        wait_until_read(unit.node)
+        unit.node.stop(signal.SIGKILL)
+        unit.start(until=None)
+        wait_until_read(unit.node)
+        unit.node.stop(signal.SIGKILL)
+    with socket.fromfd(unit.store.fds["udp 127.0.0.61 53"], socket.AF_INET, socket.SOCK_DGRAM) as kept:
+        with contextlib.suppress(BlockingIOError):
+            assert kept.recv(4096) != query(NAME, 1)
 
 
 def connect(node):
