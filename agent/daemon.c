@@ -536,7 +536,7 @@ static void open_cluster(struct daemon *d, sd_event *loop)
 	d->facts = facts_new(loop, d->cluster);
 	if (totals_teller_new(loop, d->facts, &d->totals) < 0)
 		log_warning("the other nodes do not learn the traffic of this node");
-	d->checker = checker_new(loop, d->cluster, d->facts, &d->node, &ready);
+	d->checker = checker_new(loop, d->cluster, d->facts, &d->node, d->config->state_dir, &ready);
 	reload_readiness(d);
 	d->maintainer = maintainer_new(
 		loop, d->config->state_dir, d->cluster, d->facts, &d->node, d->checker);

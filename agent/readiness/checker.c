@@ -720,7 +720,7 @@ static void on_fact(void *userdata, uint64_t node, const char *key)
 /* --- life ------------------------------------------------------------------ */
 
 struct checker *checker_new(sd_event *loop, struct cluster *cluster, struct facts *facts,
-	const struct node *node, const struct checker_handler *handler)
+	const struct node *node, const char *state_dir, const struct checker_handler *handler)
 {
 	struct checker *c = xcalloc(1, sizeof(*c));
 	const struct cluster_listener listener = {.opened = on_opened,
@@ -740,7 +740,7 @@ struct checker *checker_new(sd_event *loop, struct cluster *cluster, struct fact
 	c->tell = loop_timer(loop, on_tell, c);
 	c->follower.soon = loop_timer(loop, on_own_changed, c);
 	c->listeners = listeners_new(loop, on_listeners, c);
-	c->observer = observer_new(loop, node, on_listeners, c);
+	c->observer = observer_new(loop, node, state_dir, on_listeners, c);
 	c->reach = reach_new(loop, on_reach, c);
 	c->probes = probes_new(loop, on_probes, c);
 	cluster_listen(cluster, &listener);

@@ -36,7 +36,7 @@ struct checker_handler {
 
 /* All but the handler must outlive it. */
 struct checker *checker_new(sd_event *loop, struct cluster *cluster, struct facts *facts,
-	const struct node *node, const struct checker_handler *handler);
+	const struct node *node, const char *state_dir, const struct checker_handler *handler);
 struct checker *checker_free(struct checker *c); /* takes NULL; returns NULL */
 
 /* As reach_list(). */

@@ -374,21 +374,27 @@ static bool is_unreachable(
 		array_cmp_service);
 }
 
-/* `word` is its node's valid report, or NULL. */
-static void note_failures(struct readiness *r, struct place *p, const struct vip_backend *b,
-	const struct port_word *word)
+static void note_reach(struct readiness *r, struct place *p, const struct vip_backend *b)
 {
 	bool unreachable = is_unreachable(r, vip_of(r, p), b);
+
+	if (p->unreachable != unreachable)
+		note_changed(r, p);
+	p->unreachable = unreachable;
+}
+
+/* `word` is its node's valid report, or NULL. */
+static void note_failures(struct readiness *r, struct place *p, const struct port_word *word)
+{
 	uint8_t conduct = word ? word->conduct : CONDUCT_UNKNOWN;
 	bool strangers = word && word->strangers;
 
-	if (p->conduct != conduct || p->unreachable != unreachable || p->strangers != strangers)
+	if (p->conduct != conduct || p->strangers != strangers)
 		note_changed(r, p);
 	p->conduct = conduct;
 	p->strangers = strangers;
 	p->queue = word ? word->queue : QUEUE_UNTIMED;
 	p->told_full = word && word->state == PORT_FULL;
-	p->unreachable = unreachable;
 	p->loopback = word ? word->loopback : 0;
 }
 
@@ -453,7 +459,10 @@ static void judge(struct readiness *r, struct place *p, const struct speech *spe
 		note_changed(r, p);
 	p->mapped = mapped;
 	judge_drained(r, p, b);
-	note_failures(r, p, b, word);
+	/* A vipd that has just started leaves out what it has not checked yet. The failures stay with the answer. */
+	if (word || !speech->ports || !(p->told || p->until > now))
+		note_failures(r, p, word);
+	note_reach(r, p, b);
 	p->doubted &= b->remembered;
 	if (is_elsewhere(b)) {
 		p->until = 0;

@@ -2,6 +2,7 @@
 """The more an action can destroy, the more evidence it needs. tests/unit/test_judge.c has the rules."""
 import concurrent.futures
 import contextlib
+import itertools
 import json
 import signal
 import socket
@@ -140,6 +141,30 @@ def check_unanswered(hosts, name):
     wait_until(is_reported, f"vipd reports what it saw of {name}", interval=0.2)
     assert ask(client, name) == home.name
     assert hosts.taken_out(name) == []
+
+
+@pytest.mark.long
+def test_a_hung_server_stays_out_over_a_restart_of_vipd(cluster):
+    hosts, names = Hosts(cluster), ["backup", "affinity", "backup-full"]
+    client, one, two = hosts.client, hosts.one, hosts.two
+    with hosts.stopped(one, names):
+        for name in names:
+            hosts.wait(name, [two], timeout=60)
+        time.sleep(1)  # for the disk
+        for node, how in (one, signal.SIGKILL), (one, signal.SIGTERM), (client, signal.SIGTERM):
+            node.stop_vipd(how)
+            node.start_vipd(services_dir=node.dir)
+            end = time.monotonic() + 6
+            while time.monotonic() < end:
+                for n, name in itertools.product((client, one), names):
+                    assert hosts.used(name, n) == [two], f"{name} on {n.name}, after {how.name} on {node.name}"
+                time.sleep(0.05)
+        one.stop_vipd()
+    one.start_vipd(services_dir=one.dir)
+    hosts.wait("backup", [one])
+    wait_until(lambda: one.address not in (one.dir / "queues").read_text(), "the file has no queue")
+    one.restart_vipd(services_dir=one.dir)
+    assert hosts.used("backup") == [one] and not list(one.dir.glob("queues.damaged*"))
 
 
 def test_weak_evidence_moves_nobody(cluster):

@@ -531,6 +531,18 @@ static void test_its_node_times_a_queue(void **state)
 	assert_false(backup_is_awake(f, 501 * S));
 }
 
+static void test_a_queue_stays_halted_while_a_report_leaves_it_out(void **state)
+{
+	struct fixture *f = *state;
+
+	settle_with_backup(f);
+	say_of_b(f, PORT_FULL, CONDUCT_STUCK, QUEUE_HALTED, 100 * S);
+	say(f, 2, 20, NULL, PORT_UNKNOWN, 101 * S);
+	say(f, 2, 20, NULL, PORT_UNKNOWN, 102 * S);
+	assert_true(backup_is_awake(f, 102 * S));
+	assert_false(backup_is_awake(f, 101 * S + READINESS_LAST_WORD));
+}
+
 /* Its node is of an earlier release, or the queue is in a container. */
 static void test_this_node_times_a_queue(void **state)
 {
@@ -584,6 +596,7 @@ int main(void)
 		TEST(test_who_is_to_be_probed),
 		TEST(test_restart_here),
 		TEST(test_its_node_times_a_queue),
+		TEST(test_a_queue_stays_halted_while_a_report_leaves_it_out),
 		TEST(test_this_node_times_a_queue),
 		TEST(test_a_full_queue_is_no_firewall),
 	};

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/readiness/outlier/observer.h"
 
+#include <inttypes.h>
 #include <sys/param.h>
 
 #include "agent/base/array.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 #include "agent/base/node.h"
+#include "agent/base/state_file.h"
 #include "agent/readiness/outlier/closed_sockets.h"
 #include "agent/readiness/ports/diag.h"
 
@@ -20,6 +22,8 @@
 #define WALK_IDLE 100
 /* Between two changes of a backend's excused peers, at least. Each one goes to all nodes. */
 #define PEERS_PAUSE (10 * NSEC_PER_SEC)
+/* A stored queue counts for so long after the last look at it. Later the program may have emptied and filled it unseen. */
+#define STORED_LASTS (3 * STATE_PACE)
 
 struct observed {
 	uint16_t port; /* as this node reaches it */
@@ -42,6 +46,10 @@ struct observer {
 	nsec_t walked;              /* the time that past walks have used up; see WALK_IDLE */
 	size_t n;
 	struct observed *list; /* sorted by cmp_observed() */
+	struct state_file *file;
+	struct state_content stored; /* by the last vipd */
+	size_t n_saved;              /* queues in the file that count */
+	nsec_t saved_at;
 };
 
 static int cmp_port(const void *a, const void *b)
@@ -59,6 +67,69 @@ static int cmp_observed(const void *pa, const void *pb)
 static struct observed key_of(const struct own_backend *b)
 {
 	return (struct observed){b->local_port, b->local_address, listener_task(b->task)};
+}
+
+/* --- over a restart ------------------------------------------------------------ */
+
+static const struct state_format queues_format = {.head = "vipd queues 1",
+	.has_checksum = true,
+	.loss = "after a restart of vipd, a backend that hangs gets clients again for 30 s"};
+
+/* How its line begins. The caller frees it. */
+static char *stored_key(const struct observed *b)
+{
+	char address[IP_ADDR_STRLEN];
+
+	return xasprintf("%s %s %u %" PRIu32 " ", boot_id(), ip_addr_format(&b->address, address),
+		b->port, b->task);
+}
+
+static bool is_halted(const struct observed *b)
+{
+	return outlier_queue_time(&b->record) == QUEUE_HALTED;
+}
+
+static void save_queues(struct observer *o, nsec_t now)
+{
+	size_t n = 0;
+	char *text;
+
+	for (size_t i = 0; i < o->n; i++)
+		n += is_halted(&o->list[i]);
+	if (n == o->n_saved && (n == 0 || now < o->saved_at + STATE_PACE))
+		return;
+	text = xstrdup("");
+	for (const struct observed *b = o->list; b < o->list + o->n; b++)
+		if (is_halted(b)) {
+			AUTO_FREE char *key = stored_key(b);
+			AUTO_FREE char *before = text;
+
+			text = xasprintf("%s%s%" PRIu32 " %" PRIu64 " %" PRIu64 "\n", before, key,
+				b->record.queue, b->record.queue_since, b->record.queue_seen);
+		}
+	state_file_save(o->file, text);
+	o->n_saved = n;
+	o->saved_at = now;
+}
+
+/* Each line serves once. The next look at the queue shows whether it has moved meanwhile. */
+static bool recall_queue(struct observer *o, struct observed *b, nsec_t now)
+{
+	AUTO_FREE char *key = stored_key(b);
+	char *line = o->stored.bytes ? strstr(o->stored.bytes, key) : NULL, *at;
+	struct outlier_record r = {0};
+
+	if (!line)
+		return false;
+	*line = '#';
+	r.queue = (uint32_t)strtoul(line + strlen(key), &at, 10);
+	r.queue_since = strtoull(at, &at, 10);
+	r.queue_seen = strtoull(at, NULL, 10);
+	if (now - r.queue_seen > STORED_LASTS)
+		return false;
+	b->record = r;
+	o->n_saved++;
+	return true;
 }
 
 /* --- decisions ---------------------------------------------------------------- */
@@ -219,6 +290,7 @@ static int on_time(sd_event_source *source, uint64_t usec, void *userdata)
 		o->queues_at = now + QUEUES_PAUSE;
 	if (all || now >= o->queue_at)
 		look_at_queues(o, all, now);
+	save_queues(o, now);
 	decide(o, now);
 	return 0;
 }
@@ -229,6 +301,8 @@ void observer_watch(struct observer *o, const struct own_backend *list, size_t n
 {
 	struct observed *fresh = xcalloc(n_list + 1, sizeof(*fresh));
 	AUTO_FREE uint16_t *ports = xcalloc(n_list + 1, sizeof(*ports));
+	nsec_t now = now_ns();
+	bool recalled = false;
 	size_t n = 0;
 
 	for (size_t i = 0; i < n_list; i++) {
@@ -240,16 +314,22 @@ void observer_watch(struct observer *o, const struct own_backend *list, size_t n
 			continue;
 		ports[n] = key.port;
 		fresh[n] = old ? *old : key;
+		recalled |= !old && recall_queue(o, &fresh[n], now);
 		fresh[n++].here = node_owns(o->node, &key.address);
 	}
 	qsort(fresh, n, sizeof(*fresh), cmp_observed);
 	free(o->list);
 	o->list = fresh;
 	o->n = n;
+	if (recalled) { /* the first report must have it */
+		look_at_queues(o, false, now);
+		for (size_t i = 0; i < n; i++)
+			(void)observe(&fresh[i], now);
+	}
 	if (o->reports >= 0)
 		(void)closed_sockets_watch(o->reports, ports, n);
 	if (n > 0 && !timer_is_on(o->timer))
-		timer_at(o->timer, now_ns() + QUEUES_PAUSE);
+		timer_at(o->timer, now + QUEUES_PAUSE);
 }
 
 struct observation observer_get(const struct observer *o, const struct own_backend *b)
@@ -260,18 +340,21 @@ struct observation observer_get(const struct observer *o, const struct own_backe
 	return found && b->protocol == IPPROTO_TCP ? found->told : (struct observation){0};
 }
 
-struct observer *observer_new(
-	sd_event *loop, const struct node *node, void (*changed)(void *userdata), void *userdata)
+struct observer *observer_new(sd_event *loop, const struct node *node, const char *state_dir,
+	void (*changed)(void *userdata), void *userdata)
 {
 	struct observer *o = xcalloc(1, sizeof(*o));
+	AUTO_FREE char *path = xasprintf("%s/queues", state_dir);
 
 	*o = (struct observer){.node = node,
 		.changed = changed,
 		.userdata = userdata,
+		.file = state_file_new(&queues_format, path),
 		.diag = diag_open(),
 		.reports = closed_sockets_open(),
 		.rest = loop_timer(loop, on_rested, o),
 		.timer = loop_timer(loop, on_time, o)};
+	(void)state_file_read(o->file, &o->stored);
 	if (o->reports >= 0)
 		o->io = loop_watch(loop, o->reports, on_reports, o);
 	else
@@ -288,6 +371,8 @@ struct observer *observer_free(struct observer *o)
 	sd_event_source_disable_unref(o->io);
 	sd_event_source_disable_unref(o->rest);
 	sd_event_source_disable_unref(o->timer);
+	state_file_free(o->file);
+	state_content_done(&o->stored);
 	cleanup_close(&o->diag);
 	cleanup_close(&o->reports);
 	free(o->list);

@@ -4,6 +4,9 @@
  * Keeps the conduct (outlier.h) of this node's own TCP backends up to date, from what its kernel says.
  *
  * Of a container it sees only the connections that end, and only if the table has the container's address.
+ *
+ * The state file `queues` has the accept queues that stand still, so that a restart of vipd sends no client back to a program
+ * that hangs. A line is "BOOT ADDRESS PORT TASK LENGTH SINCE SEEN", with monotonic times in ns.
  */
 #include "agent/readiness/outlier/clients.h"
 #include "agent/readiness/ports/listeners.h"
@@ -22,8 +25,8 @@ struct observation {
 };
 
 /* `node` must outlive it. changed() is called from the loop after some backend's observation has changed. */
-struct observer *observer_new(
-	sd_event *loop, const struct node *node, void (*changed)(void *userdata), void *userdata);
+struct observer *observer_new(sd_event *loop, const struct node *node, const char *state_dir,
+	void (*changed)(void *userdata), void *userdata);
 struct observer *observer_free(struct observer *o); /* takes NULL; returns NULL */
 
 /* Sets the backends. What is known of one stays if its task is the same. */
