@@ -293,6 +293,25 @@ static void test_a_slow_primary_is_only_shaky(void **state)
 	assert_true(is_now(w, CHECK_UNHEALTHY, "timed out"));
 }
 
+/* On a host that is overloaded or has paused, a killed command takes its time. */
+static void test_a_primary_whose_check_ends_late_is_only_shaky(void **state)
+{
+	struct world *w = *state;
+
+	w->primary = PRIMARY_YES;
+	listen(w->server, 5);
+	assert_true(passes_after(w, 0));
+	checks_free(w->checks);
+	w->checks = checks_new(w->loop, on_changed, w);
+	set(w, "/bin/sleep 9");
+	assert_true(sd_event_run(w->loop, PATIENCE / NSEC_PER_USEC) > 0);
+	poll(NULL, 0, 3100);
+	for (unsigned int n_changes = w->n_changes; w->n_changes == n_changes;)
+		assert_true(sd_event_run(w->loop, PATIENCE / NSEC_PER_USEC) > 0);
+	assert_true(result_of(w).shaky);
+	assert_int_equal(result_of(w).listener, w->listener);
+}
+
 /* Also one that has started others. Meanwhile the loop goes on. */
 static void test_a_command_that_hangs(void **state)
 {
@@ -320,6 +339,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_primary_that_cannot_tell, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_a_slow_primary_is_only_shaky, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_primary_whose_check_ends_late_is_only_shaky, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_an_answer_is_read_to_its_end, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(

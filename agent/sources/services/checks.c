@@ -91,13 +91,15 @@ static void set_result(struct check *k, enum check_state state, const char *prob
 	k->all->changed(k->all->userdata);
 }
 
+static uint64_t find_listener(const struct check *k);
+
 /* `problem`: NULL for a success. */
 static void take_attempt(struct check *k, const char *problem, bool standby)
 {
 	bool was_shaky = k->result.shaky, news = !k->tried || standby != k->result.standby;
 	uint64_t listener = k->result.listener;
 	bool slow = k->hung && k->target.primary == PRIMARY_YES && listener &&
-		    listener == k->last.socket;
+		    listener == find_listener(k);
 
 	k->tried = true;
 	if (!problem || !k->hung)
@@ -215,6 +217,7 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 	if (k && k->due <= now) {
 		k->due = now + STUCK_AFTER;
 		if (k->attempt) {
+			k->hung = true;
 			take_attempt(k, "the command hangs, and cannot be killed", false);
 		} else {
 			k->began = now;
