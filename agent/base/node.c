@@ -400,6 +400,25 @@ static void keep_home(struct node *n, const struct node_hints *hints, const stru
 	}
 }
 
+/* While the network restarts, the main address stays, unless a new one comes or another may lead to the cluster. The routes
+ * of VIPs then keep their source, and work in the moment in which it is back. */
+static void await_address(struct node *fresh, const struct node *n, const struct node_hints *hints)
+{
+	const struct ip_addr *before = node_main_address(n);
+	bool six = before->family == AF_INET6;
+	struct ip_addr *address = six ? &fresh->address6 : &fresh->address;
+
+	fresh->lost_at = n->lost_at;
+	if (!before->family || node_owns(fresh, before))
+		return;
+	if (node_owns(n, before))
+		fresh->lost_at = now_ns();
+	if (fresh->lost_at && now_ns() - fresh->lost_at < NODE_NETWORK_WAIT &&
+		(six ? fresh->choice6 : fresh->choice) == NODE_FIRST &&
+		(!address->family || (hints->n_toward && node_owns(n, address))))
+		*address = *before;
+}
+
 static bool are_same(const struct prefix *a, size_t n_a, const struct prefix *b, size_t n_b)
 {
 	return n_a == n_b && (!n_a || memcmp(a, b, n_a * sizeof(*a)) == 0);
@@ -420,8 +439,10 @@ int node_update(struct node *n, const struct node_hints *hints)
 	find_toward(&fresh, hints);
 	fresh.address = choose(&fresh, &hints->fixed, &far4, &n->address, &fresh.choice);
 	fresh.address6 = choose(&fresh, &hints->fixed6, &far6, &n->address6, &fresh.choice6);
-	if (hints->is_member)
+	if (hints->is_member) {
 		keep_home(&fresh, hints, list);
+		await_address(&fresh, n, hints);
+	}
 	read_links(&fresh, list);
 	if (hints->is_member && fresh.address.family && !hints->fixed6.family &&
 		!is_cluster_of_ipv6(&fresh, hints))
@@ -434,6 +455,8 @@ int node_update(struct node *n, const struct node_hints *hints)
 	}
 	if (hints->mtu)
 		fresh.mtu = hints->mtu;
+	else if (fresh.lost_at && !*fresh.link)
+		fresh.mtu = n->mtu;
 	r = fresh.mtu != n->mtu || fresh.n_own != n->n_own ||
 	    ip_addr_cmp(&fresh.address, &n->address) ||
 	    ip_addr_cmp(&fresh.address6, &n->address6) ||

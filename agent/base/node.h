@@ -4,9 +4,13 @@
 #include <net/if.h>
 
 #include "agent/base/prefix.h"
+#include "agent/base/util.h"
 
 /* The kernel cuts a route's MTU down to this. */
 #define NODE_MTU_MAX 65520
+
+/* How long the network may take to come, or to come back: the default of network-online.target. */
+#define NODE_NETWORK_WAIT (120 * NSEC_PER_SEC)
 
 struct hardware_address {
 	uint8_t bytes[6];
@@ -35,6 +39,7 @@ struct node {
 	char link[IF_NAMESIZE];           /* that has the main address; "": none */
 	bool is_link_down;
 	struct node_home home;
+	nsec_t lost_at; /* when its main address last left the links; 0: never */
 	struct hardware_address hardware; /* of the main address's link; zeros: it has none */
 	uint16_t
 		mtu; /* for connections to VIPs: configured, or that of the same link; 0: there is none */

@@ -242,6 +242,7 @@ static int on_linger_tick(sd_event_source *s, uint64_t usec, void *userdata)
 void forwarding_node_changed(struct forwarding *f)
 {
 	f->moved = true;
+	reconcile_forget_failures(f->reconcile); /* a route may have lacked its source */
 }
 
 void forwarding_take(void *forwarding, const struct table_change *change)

@@ -211,6 +211,11 @@ static void set_aside(struct reconcile *r, const struct step *step)
 	*ARRAY_ADD(r->aside, r->n_aside) = *a;
 }
 
+void reconcile_forget_failures(struct reconcile *r)
+{
+	r->n_aside = 0;
+}
+
 /* Removes the steps for addresses that are set aside. */
 static void skip_aside(struct reconcile *r)
 {

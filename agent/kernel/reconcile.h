@@ -65,6 +65,8 @@ struct cutter *reconcile_cutter(const struct reconcile *r); /* likewise */
 
 /* Wants this; takes ownership. `since` is when its cause came in (for latencies). */
 void reconcile_want(struct reconcile *r, struct kernel_state *want, nsec_t since);
+/* The next plan also tries the steps that have failed. */
+void reconcile_forget_failures(struct reconcile *r);
 /* Has the auditor compare the kernel with what is wanted, and repairs what others changed. Does
  * nothing while one is under way, or nothing is wanted. During a plan, it begins when the plan has ended. */
 void reconcile_audit(struct reconcile *r);

@@ -20,9 +20,8 @@
 #define WAIT_FOR_NEWER (2 * NSEC_PER_SEC)
 /* This node's addresses are looked at every poll_interval, and at least so often. */
 #define LOOK_EVERY (5 * NSEC_PER_SEC)
-/* And so often while the network is late at a boot, for as long as network-online.target waits by default. */
+/* And so often while the network is late at a boot, or restarts. */
 #define LOOK_FOR_NETWORK_EVERY (200 * NSEC_PER_MSEC)
-#define WAIT_FOR_NETWORK (120 * NSEC_PER_SEC)
 /* Changed VIPs of one table that are logged by name; the rest is summed up. */
 #define CHANGES_LOGGED 20
 /* What a framework of Mesos can have if max_framework_vips or max_framework_backends is not given. */
@@ -162,11 +161,23 @@ static void log_doubts(const struct intake *in)
 	}
 }
 
+static void look_later(struct intake *in)
+{
+	const struct node *n = in->node;
+	bool is_late = node_owns(n, node_main_address(n))
+			       ? n->lost_at && now_ns() - n->lost_at < NODE_NETWORK_WAIT
+			       : n->lost_at || now_ns() - in->opened < NODE_NETWORK_WAIT;
+
+	timer_at(in->look, now_ns() + MIN(in->config->poll_interval,
+					      is_late ? LOOK_FOR_NETWORK_EVERY : LOOK_EVERY));
+}
+
 /* The node's addresses may have changed. */
 static bool node_changed(struct intake *in)
 {
 	if (!cluster_refresh_node(in->cluster, in->node))
 		return false;
+	look_later(in);
 	mesos_source_node_changed(&in->mesos);
 	services_update(in->services);
 	locals_update(in->locals);
@@ -224,15 +235,6 @@ static int on_wait_over(sd_event_source *s, uint64_t usec, void *userdata)
 	if (in->waiting)
 		take(in, STEAL(in->waiting), now_ns());
 	return 0;
-}
-
-static void look_later(struct intake *in)
-{
-	bool is_late = !node_owns(in->node, node_main_address(in->node)) &&
-		       now_ns() - in->opened < WAIT_FOR_NETWORK;
-
-	timer_at(in->look, now_ns() + MIN(in->config->poll_interval,
-					      is_late ? LOOK_FOR_NETWORK_EVERY : LOOK_EVERY));
 }
 
 static void look_now(void *userdata)
