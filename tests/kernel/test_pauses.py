@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A host that stands still, shuts down or is replaced. tests/unit/test_roles.c has the rules."""
+import concurrent.futures
 import contextlib
 import re
 import signal
@@ -179,3 +180,41 @@ def test_a_new_machine_does_not_answer_for_the_dead_one(cluster):
                        and node.api("/v1/table"), f"{node.name} has dropped the service")
         h.wait("backup", h.nodes[1:])
         h.wait("equal", h.nodes)
+
+
+@pytest.mark.long
+def test_a_drain_waits_for_the_clients_of_a_host_that_pauses(cluster):
+    with Hosts(cluster) as h, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        server, client = h.nodes
+        wait_until(lambda: client.services() and not client.unchecked(), "the client's host has the VIPs")
+        c = h.connect(client, ADDRESS, PORT["backup"], h.listeners[server, "backup"])
+        with h.paused(client):
+            drain = pool.submit(server.vipctl, "drain", "--force", "--wait", f":{PORT['backup']}", json=False)
+            time.sleep(5)
+        time.sleep(4)
+        waits = not drain.done()
+        c.client.close()
+        c.server.close()
+        assert waits and drain.result().returncode == 0
+
+
+@pytest.mark.parametrize("bridge", [pytest.param(False, marks=pytest.mark.long), True])
+def test_vips_work_as_soon_as_the_network_has_restarted(cluster, bridge):
+    """vipd stands still when the address returns, so only what it has left in the kernel counts."""
+    cluster.vipd_options.update(poll_interval="200ms", node_address=None, node_address6=None)
+    with Hosts(cluster) as h:
+        node = h.nodes[1]
+        if bridge:
+            node.run("ip link add docker0 up type bridge && ip address add 172.17.0.1/16 dev docker0")
+            time.sleep(0.5)
+        node.run("ip address flush dev eth0")
+        time.sleep(1)
+        node.vipd.send(signal.SIGSTOP)
+        try:
+            node.run(f"ip address add {node.address}/24 dev eth0")
+            assert f"src {node.address} " in node.run(f"ip route get {ADDRESS}").stdout
+            h.connect(node, ADDRESS, PORT["only"], h.listeners[h.nodes[0], "only"]).assert_works()
+        finally:
+            node.vipd.send(signal.SIGCONT)
+        cluster.wait_members()
+        h.session("equal")[0].assert_works()

@@ -293,7 +293,23 @@ static void show_end(json_object *silent)
 		       "counted.\n",
 			json_object_get_string(json_object_array_get_idx(silent, 0)),
 			n > 1 ? " and other nodes" : "");
-	puts("No connections are left.");
+	puts(n > 0 ? "The other nodes have no connections left." : "No connections are left.");
+}
+
+/* Whether a host is silent, or has had no time to count since. *until is 0 at first. */
+static bool awaits_count(const struct options *o, json_object *drain, nsec_t *until)
+{
+	json_object *silent = get(drain, "silent");
+
+	if (get_length(silent) == 0)
+		return now_ns() < *until;
+	if (!o->json && now_ns() >= *until) {
+		printf("Waiting for %s, which is silent and may have connections.\n",
+			json_object_get_string(json_object_array_get_idx(silent, 0)));
+		fflush(stdout);
+	}
+	*until = now_ns() + (nsec_t)(COUNTED_AFTER * NSEC_PER_SEC);
+	return true;
 }
 
 /* Until no connection is left, and no pool that leaves. Replaces *drain. 0 or the exit status (told). */
@@ -301,10 +317,11 @@ static int wait_until_idle(const struct options *o, json_object *what, json_obje
 {
 	int64_t shown = -1;
 	bool pools_shown = o->json;
+	nsec_t counted = 0;
 	int status = 0;
 
-	while (get_int(*drain, "connections") > 0 || is_used(*drain) ||
-		get_length(get(*drain, "leaving_pools")) > 0 ||
+	while (awaits_count(o, *drain, &counted) || get_int(*drain, "connections") > 0 ||
+		is_used(*drain) || get_length(get(*drain, "leaving_pools")) > 0 ||
 		get_seconds(get(*drain, "drained"), "since") < COUNTED_AFTER) {
 		if (!o->json && get_int(*drain, "connections") != shown &&
 			get_int(*drain, "connections") > 0)

@@ -122,6 +122,22 @@ static json_object *nodes_that(
 	return list;
 }
 
+/* Hosts that may only pause. They keep their connections, and cannot count them. */
+static json_object *silent_hosts(const struct daemon *d)
+{
+	size_t n;
+	const struct node_health *h = liveness_healths(cluster_liveness(d->cluster), &n);
+	json_object *list = json_object_new_array();
+	char buf[IP_ADDR_STRLEN];
+
+	for (size_t i = 0; i < n; i++)
+		if (!h[i].reported_up && h[i].health != HEALTH_CONFIRMED &&
+			now_ns() < h[i].since + d->config->dead_confirm)
+			json_object_array_add(
+				list, json_object_new_string(ip_addr_format(&h[i].agent, buf)));
+	return list;
+}
+
 static json_object *drained_view(
 	const struct daemon *d, const struct ip_addr *node, const struct drained *drained)
 {
@@ -138,6 +154,7 @@ static json_object *drained_view(
 	put_int(o, "connections", c.n_connections);
 	json_object_object_add(o, "backends", c.list);
 	json_object_object_add(o, "not_answering", nodes_that(d, does_not_answer));
+	json_object_object_add(o, "silent", silent_hosts(d));
 	return o;
 }
 
