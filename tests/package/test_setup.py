@@ -193,6 +193,24 @@ def test_a_cluster_moves_to_the_private_link_and_stays_there(hosts):
             host.run("ip address flush dev eth0 to 198.51.100.0/24")
 
 
+@pytest.mark.long
+def test_a_cluster_moves_to_a_link_that_takes_no_packets_of_the_old_one(hosts):
+    """As WireGuard's AllowedIPs have it."""
+    first, second, _ = hosts
+    for i, host in (1, first), (2, second):
+        host.run(f"ip address add 198.51.100.{i}/24 dev eth0")
+    try:
+        says(second, f"join {init(first, '--set node_address=198.51.100.1')}")
+        first.run("ip route add blackhole 198.51.100.2")
+        first.run("vipctl join --interface=eth0", check=False)
+        assert "10.0.0.12 is a member" in says(second, "join --interface=eth0")
+        assert "\ncontacts = 10.0.0.11\n" in second.path("/etc/vipd/vipd.conf").read_text()
+    finally:
+        first.run("ip route flush type blackhole")
+        for host in first, second:
+            host.run("ip address flush dev eth0 to 198.51.100.0/24")
+
+
 def test_a_rebuilt_first_host_is_brought_back(hosts):
     first, second, _ = hosts
     says(second, f"join {init(first)}")

@@ -114,6 +114,7 @@ static void judge_network(const struct facts *f, struct findings *out)
 		n_usable += f->addresses[i].family == AF_INET && node_is_usable(&f->addresses[i]);
 	if (source && strcmp(source, used) != 0)
 		findings_add(out, SEVERITY_WARNING, NULL,
+			"if the cluster is moving to this link, go on with the other hosts. Else "
 			"remove node_address and node_address6 from vipd.conf, or correct them; "
 			"restart vipd",
 			"this node uses %s, but reaches %s from %s: other nodes may not find it",

@@ -292,6 +292,31 @@ static void append(char **list, const char *item)
 	*list = xasprintf("%s%s%s", str_or(before, ""), before ? "," : "", item);
 }
 
+/* The address of a member in the network of `own`; NULL: none. Over WireGuard no news comes from a host that has moved first. So a
+ * member that is one of these contacts counts with all its addresses. */
+static const char *find_address_beside(
+	json_object *node, const struct ip_addr *own, const struct contact_list *contacts)
+{
+	json_object *all = get(node, "addresses");
+	const char *text = get_text(node, "address", "");
+	bool is_contact = false;
+	struct ip_addr a;
+
+	if (ip_addr_parse(text, &a) < 0)
+		return NULL;
+	if (!network_is_elsewhere(own, &a))
+		return text;
+	for (size_t i = 0; i < contacts->n; i++)
+		is_contact |= ip_addr_equal(&contacts->list[i].at.address, &a);
+	for (size_t i = 0; is_contact && i < get_length(all); i++) {
+		text = str_or(json_object_get_string(json_object_array_get_idx(all, i)), "");
+		if (ip_addr_parse(text, &a) == 0 && a.family == own->family &&
+			!network_is_elsewhere(own, &a))
+			return text;
+	}
+	return NULL;
+}
+
 /* Some other members in the network of `own`; NULL: none. Caller frees. */
 static char *find_members_beside(const struct setup *s, const struct ip_addr *own)
 {
@@ -302,12 +327,10 @@ static char *find_members_beside(const struct setup *s, const struct ip_addr *ow
 		(void)client_try(s->socket, "GET", "/v1/nodes", &nodes);
 	for (size_t i = 0, n = 0; i < get_length(nodes) && n < TOKEN_CONTACTS; i++) {
 		json_object *node = json_object_array_get_idx(nodes, i);
-		const char *text = get_text(node, "address", "");
-		struct ip_addr a;
+		const char *text = find_address_beside(node, own, &s->settings.config->contacts);
 
-		if (get_bool(node, "self") || get_bool(node, "replaced") ||
-			get_int(node, "port") != (int64_t)s->settings.config->overlay_port ||
-			ip_addr_parse(text, &a) < 0 || network_is_elsewhere(own, &a))
+		if (!text || get_bool(node, "self") || get_bool(node, "replaced") ||
+			get_int(node, "port") != (int64_t)s->settings.config->overlay_port)
 			continue;
 		append(&list, text);
 		n++;
