@@ -88,12 +88,15 @@ uint32_t idle_timeout_seconds(nsec_t timeout)
 	return (uint32_t)((timeout + NSEC_PER_SEC - 1) / NSEC_PER_SEC);
 }
 
+/* In seconds, as in config.c. Nobody has chosen it, so it does not shorten what other services of IPVS may need. */
+#define IDLE_TIMEOUT_DEFAULT (135 * 60)
+
 int idle_timeout_set(nsec_t timeout, uint32_t *ret_before)
 {
 	uint32_t seconds = idle_timeout_seconds(timeout), now = 0;
 	int r = seconds ? kernel_read_idle_timeout(&now) : 0;
 
-	if (r == 0 && now != seconds) {
+	if (r == 0 && (seconds == IDLE_TIMEOUT_DEFAULT ? now < seconds : now != seconds)) {
 		r = kernel_set_idle_timeout(seconds);
 		r = r < 0 ? r : 1;
 	}

@@ -401,6 +401,9 @@ def test_idle_connections_live_and_whoever_prevents_it_is_noticed(cluster):
     assert "ipvsadm --set 8100 0 0" in doctor(node, "idle", "idle for 900 s are reset", severity="warning")["fix"]
     node.restart_vipd(idle_timeout="0s")
     assert "900 77 88" in node.run("ipvsadm -L --timeout").stdout, "left alone"
+    node.run("ipvsadm --set 20000 0 0")
+    node.restart_vipd()
+    assert "20000 77 88" in node.run("ipvsadm -L --timeout").stdout, "other services may need the longer one"
     node.run("ipvsadm --set 900 120 300")
 
 
