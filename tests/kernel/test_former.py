@@ -80,6 +80,18 @@ def test_it_stays_unreachable_when_systemd_networkd_sets_up_a_link(node):
     assert barriers(node) == {"1.2.3.4", "fd77::4"}
 
 
+def test_a_name_server_becomes_reachable_again(node):
+    (node.dir / "resolv").write_text("search example.net\nnameserver 1.2.3.4\n")
+    node.vipd = node.spawn("vipd", [
+        "unshare", "--mount", "sh", "-c", f'mount --bind {node.dir}/resolv /etc/resolv.conf && exec "$@"', "sh",
+        *node.vipd_command(masters=None, services_dir=node.dir, drain_timeout="0s", audit_interval="1s")])
+    offer(node, "1.2.3.4:80", "1.2.3.5:80")
+    offer(node)
+    wait_until(lambda: barriers(node) == {"1.2.3.5"}, "only the other barrier stays", 10)
+    said = node.vipctl("why", "1.2.3.5", json=False, check=False).stdout
+    assert "ip route flush 1.2.3.5 type unreachable table local" in said and "VIP  " not in said
+
+
 def test_it_stays_unreachable_after_a_reboot(node):
     options = {"masters": None, "services_dir": node.dir, "drain_timeout": "0s"}
     node.start_vipd(**options)

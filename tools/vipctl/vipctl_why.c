@@ -4,11 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/base/node.h"
 #include "agent/base/util.h"
 #include "agent/inspect/old_keys.h"
 #include "answer.h"
 #include "client.h"
 #include "exposure.h"
+#include "ipvs/fib.h"
 #include "show.h"
 #include "style.h"
 #include "tools/vipctl/doctor/firewall.h"
@@ -209,6 +211,27 @@ static void rename_tasks(const struct options *o, json_object *list)
 	}
 }
 
+static void show_if_at(void *userdata, const struct fib_route *barrier)
+{
+	struct ip_addr *a = userdata;
+	char text[IP_ADDR_STRLEN];
+
+	if (!ip_addr_equal(a, &barrier->network))
+		return;
+	printf("\nThis address was a VIP, and stays unreachable for a day. To end that, run on each "
+	       "node:\n  ip%s route flush %s type unreachable table local\n",
+		a->family == AF_INET6 ? " -6" : "", ip_addr_format(a, text));
+	*a = (struct ip_addr){0}; /* it may have several */
+}
+
+static void show_barrier(const char *query)
+{
+	struct ip_addr a;
+
+	if (ip_addr_parse(query, &a) == 0 && !node_source_toward(&a).family)
+		(void)fib_each_barrier(a.family, show_if_at, &a);
+}
+
 int run_why(const struct options *o, int argc, char **argv)
 {
 	json_object *list;
@@ -230,6 +253,7 @@ int run_why(const struct options *o, int argc, char **argv)
 		show_all(list, argv[0]);
 		if (!is_known(list))
 			suggest_vip(o, argv[0]);
+		show_barrier(argv[0]);
 	}
 	json_object_put(list);
 	return status;

@@ -204,6 +204,9 @@ static size_t add_left_out(struct trace *t, enum severity s, const struct gone_i
 
 static void add_gone(struct trace *t, const struct gone_item *g)
 {
+	char text[ENDPOINT_STRLEN];
+	const char *name = g->name ?: endpoint_format(&g->service.address, g->service.port, text);
+
 	if (add_left_out(t, SEVERITY_ERROR, g))
 		return;
 	if (!t->in->source || task_id_is_service(g->task)) {
@@ -211,14 +214,14 @@ static void add_gone(struct trace *t, const struct gone_item *g)
 			"if it should exist, check the service files, jobs or containers of its "
 			"host, and vipctl members",
 			"%s %s was removed %.1f s ago: it was withdrawn, or its host is gone",
-			g->task ? "service" : "the VIP", str_or(g->task, str_or(g->name, "")),
+			g->task ? "service" : "the VIP", str_or(g->task, name),
 			why_seconds_since(t, g->when));
 		return;
 	}
 	why_step(t, SEVERITY_ERROR,
 		"if it should exist, check in the framework why its task ended or lost its label",
 		"%s%s was removed %.1f s ago: its task%s ended, or lost %s label",
-		g->task ? "task " : "the VIP ", g->task ? g->task : str_or(g->name, ""),
+		g->task ? "task " : "the VIP ", str_or(g->task, name),
 		why_seconds_since(t, g->when), g->task ? "" : "s", g->task ? "its" : "their");
 }
 
