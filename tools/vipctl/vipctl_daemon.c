@@ -396,7 +396,7 @@ static int show_status(json_object *status)
 	printf("vipd      %s, pid %" PRId64 ", up %s\n", get_text(status, "version", "?"),
 		get_int(status, "pid"), time_text(get_seconds(status, "uptime"), uptime));
 	printf("Node      %s%s%s on %s\n", get_text(node, "address", "no IPv4 address"),
-		a6 ? ", " : "", a6 ? a6 : "", get_text(node, "device", "?"));
+		a6 ? ", " : "", a6 ? a6 : "", get_text(node, "link", "no link"));
 	show_source(source, get(status, "publisher"), get(status, "local_sources"), table);
 	show_marathon(get(status, "marathon"));
 	show_rejections(status);

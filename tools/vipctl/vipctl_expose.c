@@ -321,6 +321,9 @@ static int run_https(const struct options *o, const struct expose_request *r, bo
 			printf("%s leads to %s, and http:// redirects to it.\n", url, e->vip);
 		if (e->options.allow)
 			printf("It is open only to %s.\n", e->options.allow);
+		else if (!e->redirect)
+			puts("It is served at every address of the public nodes; --allow limits "
+			     "the clients.");
 		printf("Public nodes with its certificate: %s\nDNS must point %s to %s\n", nodes,
 			e->host, destination);
 	}

@@ -17,19 +17,22 @@ static bool is_public(const char *text)
 static const char *find_beyond_nat(const struct facts *f)
 {
 	json_object *links = get(f->links, "links");
-	const char *found = NULL;
+	const char *found = NULL, *contact = get_text(get(f->status, "node"), "toward", "");
+	bool all_unproven = get_length(links) > 0;
 
 	for (size_t i = 0; i < get_length(links); i++) {
 		json_object *link = json_object_array_get_idx(links, i);
 		const char *address = get_text(link, "address", "");
 
+		all_unproven &= get_bool(link, "udp_unproven");
 		if (!is_public(address))
 			continue;
 		if (!get_bool(link, "udp_unproven"))
 			return NULL;
 		found = address;
 	}
-	return found;
+	/* A host that is behind NAT, too, tells its private address. */
+	return !found && all_unproven && is_public(contact) ? contact : found;
 }
 
 const char *facts_link_trouble(const struct facts *f)
