@@ -87,7 +87,7 @@ struct config {
 	/* the kernel */
 	char *kernel; /* "ipvs", or "none": watch only */
 	bool observe; /* derived from it */
-	bool rules, sysctls;
+	bool rules, close_public, sysctls;
 	enum masquerade masquerade;
 	uint64_t masquerade_mark;
 	/* the overlay */

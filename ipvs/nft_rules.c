@@ -39,6 +39,7 @@
 /* Hooks run in the order of their priority. IPVS takes incoming packets at 99, and other programs' NAT is at -100 for
  * the destination and at 100 for the source. */
 #define AFTER_IPVS 110
+#define BEFORE_TRACKING (-250)
 #define BEFORE_OTHERS_DNAT (-150)
 #define BEFORE_OTHERS_SNAT 50
 #define AFTER_DNAT (-90)
@@ -335,6 +336,13 @@ static void then_accept(struct rule *r)
 	put_rule(r);
 }
 
+static void then_drop(struct rule *r)
+{
+	EXPRESSION(r, "immediate", U32(NFTNL_EXPR_IMM_DREG, NFT_REG_VERDICT),
+		U32(NFTNL_EXPR_IMM_VERDICT, NF_DROP));
+	put_rule(r);
+}
+
 static void then_reject(struct rule *r, uint32_t how, uint8_t code)
 {
 	EXPRESSION(r, "reject", U32(NFTNL_EXPR_REJECT_TYPE, how), U8(NFTNL_EXPR_REJECT_CODE, code));
@@ -408,6 +416,20 @@ static void put_input(struct nft_writer *w, const struct nft_rules *rules)
 	EXPRESSION(&r, "immediate", U32(NFTNL_EXPR_IMM_DREG, NFT_REG_VERDICT),
 		U32(NFTNL_EXPR_IMM_VERDICT, NFT_GOTO), TEXT(NFTNL_EXPR_IMM_CHAIN, REFUSE));
 	put_rule(&r);
+}
+
+static void put_public(struct nft_writer *w, const char link[static IF_NAMESIZE])
+{
+	struct rule r;
+
+	put_chain(w, NFT_MSG_NEWCHAIN, "public",
+		&(struct hook){"filter", NF_INET_PRE_ROUTING, BEFORE_TRACKING});
+	r = rule_in(w, "public");
+	load_meta(&r, NFT_META_IIFNAME);
+	if_equal(&r, link, IF_NAMESIZE);
+	load_address(&r, true);
+	if_vip(&r, true);
+	then_drop(&r);
 }
 
 static void put_guard(struct nft_writer *w, const char *chain, uint32_t hook, uint32_t mark)
@@ -487,9 +509,7 @@ static void put_answers(struct nft_writer *w)
 	if_equal(&r, &elsewhere, sizeof(elsewhere));
 	load_address(&r, true);
 	EXPRESSION(&r, "dup", U32(NFTNL_EXPR_DUP_SREG_ADDR, NFT_REG_1));
-	EXPRESSION(&r, "immediate", U32(NFTNL_EXPR_IMM_DREG, NFT_REG_VERDICT),
-		U32(NFTNL_EXPR_IMM_VERDICT, NF_DROP));
-	put_rule(&r);
+	then_drop(&r);
 }
 
 void nft_put_table(struct nft_writer *w, const struct nft_rules *rules)
@@ -499,6 +519,8 @@ void nft_put_table(struct nft_writer *w, const struct nft_rules *rules)
 	if (!is_held(w)) {
 		put_refuse(w);
 		put_input(w, rules);
+		if (*rules->public_link)
+			put_public(w, rules->public_link);
 	}
 	if (nft_rules_have_nat(rules)) {
 		put_guard(w, "prerouting", NF_INET_PRE_ROUTING, rules->mark);

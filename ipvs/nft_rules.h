@@ -4,6 +4,7 @@
  * vipd's table in nftables, as netlink messages. Pure. Each family has its own, which `nft list` shows like this:
  *
  *   set vips             the addresses that have a route on vipd's link
+ *   chain public         drops what comes for a VIP by the public link. It is before NAT, which gives some answers a VIP's address
  *   chain input          after IPVS has taken its packets: what is left for a VIP's address goes to `refuse`
  *   chain refuse         rejects new connections, so that the host's own ports are not open at a VIP
  *   chain prerouting     translates a VIP to itself. The kernel applies only the first translation, so no port mapping
@@ -25,12 +26,13 @@
 #define NFT_CHAIN_ANSWERS "answers"
 
 struct nft_rules {
-	uint8_t family;      /* AF_INET or AF_INET6 */
-	bool guard;          /* prerouting and output; the next two imply it */
-	uint32_t mark;       /* masquerade, with these bits of the packet mark; 0: no */
-	bool answers;        /* only with `mark` */
-	bool protect;        /* only with `node` */
-	struct ip_addr node; /* its address; AF_UNSPEC: it has none */
+	uint8_t family;       /* AF_INET or AF_INET6 */
+	bool guard;           /* prerouting and output; the next two imply it */
+	uint32_t mark;        /* masquerade, with these bits of the packet mark; 0: no */
+	bool answers;         /* only with `mark` */
+	bool protect;         /* only with `node` */
+	struct ip_addr node;  /* its address; AF_UNSPEC: it has none */
+	char public_link[16]; /* a name, filled up with zeros; "": none */
 };
 
 static inline bool nft_rules_have_nat(const struct nft_rules *r)

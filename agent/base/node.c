@@ -59,24 +59,35 @@ struct route_request {
 	uint8_t address[16];
 };
 
-/* The preferred source in an answer of the kernel's; AF_UNSPEC: none. */
-static struct ip_addr preferred_source(const struct nlmsghdr *head, size_t n, uint8_t family)
+/* What a route lacks is all zeros. */
+struct way {
+	struct ip_addr source, gateway;
+	uint32_t link;
+};
+
+static struct way parse_way(const struct nlmsghdr *head, size_t n, uint8_t family)
 {
 	const struct rtattr *a = RTM_RTA(NLMSG_DATA(head));
-	struct ip_addr source = {0};
+	struct way way = {0};
 	size_t left;
 
 	if (!NLMSG_OK(head, n) || head->nlmsg_type != RTM_NEWROUTE)
-		return source;
-	for (left = RTM_PAYLOAD(head); RTA_OK(a, left); a = RTA_NEXT(a, left))
-		if (a->rta_type == RTA_PREFSRC && RTA_PAYLOAD(a) == ip_addr_len(family)) {
-			source.family = family;
-			memcpy(source.bytes, RTA_DATA(a), RTA_PAYLOAD(a));
+		return way;
+	for (left = RTM_PAYLOAD(head); RTA_OK(a, left); a = RTA_NEXT(a, left)) {
+		struct ip_addr *to = a->rta_type == RTA_PREFSRC ? &way.source : &way.gateway;
+
+		if (a->rta_type == RTA_OIF && RTA_PAYLOAD(a) == sizeof(way.link))
+			memcpy(&way.link, RTA_DATA(a), sizeof(way.link));
+		if ((a->rta_type == RTA_PREFSRC || a->rta_type == RTA_GATEWAY) &&
+			RTA_PAYLOAD(a) == ip_addr_len(family)) {
+			to->family = family;
+			memcpy(to->bytes, RTA_DATA(a), RTA_PAYLOAD(a));
 		}
-	return source;
+	}
+	return way;
 }
 
-struct ip_addr node_source_toward(const struct ip_addr *far)
+static struct way find_way(const struct ip_addr *far)
 {
 	const size_t length = ip_addr_len(far->family);
 	struct route_request request = {
@@ -87,7 +98,7 @@ struct ip_addr node_source_toward(const struct ip_addr *far)
 		.attribute = {.rta_len = (uint16_t)RTA_LENGTH(length), .rta_type = RTA_DST},
 	};
 	struct nlmsghdr answer[ANSWER_SIZE / sizeof(struct nlmsghdr)];
-	struct ip_addr none = {0}, a;
+	const struct way none = {0};
 	AUTO_CLOSE int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE);
 	ssize_t n;
 
@@ -95,10 +106,14 @@ struct ip_addr node_source_toward(const struct ip_addr *far)
 	if (fd < 0 || send(fd, &request, request.head.nlmsg_len, 0) < 0)
 		return none;
 	n = recv(fd, answer, sizeof(answer), 0); /* it was written before send() returned */
-	if (n < 0)
-		return none;
-	a = preferred_source(answer, (size_t)n, far->family);
-	return node_is_usable(&a) ? a : none;
+	return n < 0 ? none : parse_way(answer, (size_t)n, far->family);
+}
+
+struct ip_addr node_source_toward(const struct ip_addr *far)
+{
+	const struct ip_addr a = find_way(far).source;
+
+	return node_is_usable(&a) ? a : (struct ip_addr){0};
 }
 
 /* The network behind an address, unless it is only the address itself, or loopback. */
@@ -337,6 +352,22 @@ static int find_routed(struct node *n)
 	return fib_each_network(own->family, note_route, &s);
 }
 
+/* The gateway of a link with a /32 lies in none of the host's networks. */
+static void note_default_route(struct node *n, const struct ip_addr *far)
+{
+	const struct way way = find_way(far);
+	char link[IF_NAMESIZE] = "";
+
+	if (node_is_usable(&way.gateway) && !node_is_neighbour(n, &way.gateway))
+		*ARRAY_ADD(n->routed, n->n_routed) =
+			(struct prefix){way.gateway, (uint8_t)(8 * ip_addr_len(far->family))};
+	if (!*n->public_link && node_is_private(node_main_address(n)) &&
+		node_is_usable(&way.source) && !node_is_private(&way.source) &&
+		if_indextoname(way.link, link) && strcmp(link, n->link) != 0 &&
+		strcmp(link, "lo") != 0)
+		memcpy(n->public_link, link, sizeof(link));
+}
+
 static bool is_hint(const struct node_hints *hints, const struct ip_addr *a)
 {
 	for (size_t i = 0; i < hints->n_toward; i++)
@@ -453,11 +484,16 @@ int node_update(struct node *n, const struct node_hints *hints)
 		node_done(&fresh);
 		return r;
 	}
+	if (hints->is_member) {
+		note_default_route(&fresh, &far4);
+		note_default_route(&fresh, &far6);
+	}
 	if (hints->mtu)
 		fresh.mtu = hints->mtu;
 	else if (fresh.lost_at && !*fresh.link)
 		fresh.mtu = n->mtu;
 	r = fresh.mtu != n->mtu || fresh.n_own != n->n_own ||
+	    strcmp(fresh.public_link, n->public_link) != 0 ||
 	    ip_addr_cmp(&fresh.address, &n->address) ||
 	    ip_addr_cmp(&fresh.address6, &n->address6) ||
 	    (n->n_own && memcmp(fresh.own, n->own, n->n_own * sizeof(*n->own))) ||

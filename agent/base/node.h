@@ -38,6 +38,8 @@ struct node {
 	struct ip_addr toward, toward_source;
 	char link[IF_NAMESIZE];           /* that has the main address; "": none */
 	bool is_link_down;
+	/* Of a node with a private address: another link, whose default route has a public source; "": none. */
+	char public_link[IF_NAMESIZE];
 	struct node_home home;
 	nsec_t lost_at; /* when its main address last left the links; 0: never */
 	struct hardware_address hardware; /* of the main address's link; zeros: it has none */
@@ -50,7 +52,7 @@ struct node {
 	size_t n_subnets;
 	struct prefix *subnets; /* networks that links are connected to; no loopback */
 	size_t n_routed;
-	struct prefix *routed; /* where the main address has no network: what the routes say of its link's */
+	struct prefix *routed; /* outside `subnets`: the default gateways, and the main link's networks */
 };
 
 /* The one by which people know the node: IPv4 if it has any. */

@@ -15,6 +15,7 @@ struct firewall;
 struct firewall_options {
 	bool ipv6;
 	uint32_t mark;
+	bool close_public; /* only with nftables */
 };
 
 /* `n_checks` and `error` change only when a check ends. The rules are in place if there was one, without an error. */

@@ -239,12 +239,6 @@ static int on_linger_tick(sd_event_source *s, uint64_t usec, void *userdata)
 	return 0;
 }
 
-void forwarding_node_changed(struct forwarding *f)
-{
-	f->moved = true;
-	reconcile_forget_failures(f->reconcile); /* a route may have lacked its source */
-}
-
 void forwarding_take(void *forwarding, const struct table_change *change)
 {
 	struct forwarding *f = forwarding;
@@ -407,6 +401,14 @@ static void catch_up_rules(struct forwarding *f)
 {
 	if (f->ruleset && !f->paused && ruleset_is_behind(f->ruleset))
 		ruleset_check(f->ruleset);
+}
+
+void forwarding_node_changed(struct forwarding *f)
+{
+	f->moved = true;
+	reconcile_forget_failures(f->reconcile); /* a route may have lacked its source */
+	if (f->surrounded)
+		catch_up_rules(f);
 }
 
 static int on_netconf(sd_event_source *s, int fd, uint32_t events, void *userdata)
@@ -702,6 +704,7 @@ static void open_firewall(struct forwarding *f)
 		.ipv6 = c->ipv6 &&
 			access("/proc/net/if_inet6", F_OK) == 0, /* the kernel has IPv6 */
 		.mark = (uint32_t)c->masquerade_mark,
+		.close_public = c->close_public,
 	};
 
 	f->ruleset = ruleset_new(f->loop, &options, f->node, f->reconcile, on_firewall, f);

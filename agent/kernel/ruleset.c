@@ -66,6 +66,8 @@ static struct nft_rules wanted_rules(const struct ruleset *r, uint8_t family)
 	rules.answers = rules.mark && (r->containers & netconf_bit(family)) && !r->lacks_answers;
 	rules.protect = r->protect && rules.node.family == AF_INET;
 	rules.guard = nft_rules_have_nat(&rules) || (foreign_dnat & netconf_bit(family));
+	if (r->options.close_public)
+		memcpy(rules.public_link, r->node->public_link, sizeof(rules.public_link));
 	return rules;
 }
 
@@ -73,7 +75,7 @@ static bool same_rules(const struct nft_rules *a, const struct nft_rules *b)
 {
 	return a->family == b->family && a->guard == b->guard && a->mark == b->mark &&
 	       a->answers == b->answers && a->protect == b->protect &&
-	       ip_addr_equal(&a->node, &b->node);
+	       ip_addr_equal(&a->node, &b->node) && strcmp(a->public_link, b->public_link) == 0;
 }
 
 static void log_switches(const struct nft_rules *before, const struct nft_rules *now)
@@ -400,10 +402,14 @@ bool ruleset_is_behind(const struct ruleset *r)
 {
 	if (!r->nft)
 		return firewall_is_behind(r->iptables);
-	for (size_t i = 0; i < n_families(r); i++)
-		if (!r->tables[i].error &&
-			r->tables[i].rules.mark != wanted_rules(r, families[i]).mark)
+	for (size_t i = 0; i < n_families(r); i++) {
+		const struct nft_rules wanted = wanted_rules(r, families[i]);
+		const struct table *t = &r->tables[i];
+
+		if (!t->error && (t->rules.mark != wanted.mark ||
+					 strcmp(t->rules.public_link, wanted.public_link) != 0))
 			return true;
+	}
 	return false;
 }
 

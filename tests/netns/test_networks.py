@@ -126,6 +126,31 @@ def test_a_vip_does_not_take_the_neighbour_of_a_host_with_one_address():
         assert {v["address"]: v["state"] == "refused" for v in node.api("/v1/table")} == refused
 
 
+def test_a_vip_does_not_take_the_gateway_of_another_link():
+    with Cluster(nodes=1) as cluster:
+        [node] = cluster.nodes
+        add_uplink(node, "198.51.100")
+        node.run("ip route replace default via 172.31.1.1 dev up0 onlink")
+        (node.dir / "all.conf").write_text("[s]\nvip = 172.31.1.1:80\n")
+        node.start_vipd(kernel="none", masters=None, services_dir=node.dir)
+        assert wait_until(lambda: node.api("/v1/table"), "vipd has the VIP")[0]["state"] == "refused"
+
+
+def test_nat_is_named_if_all_hosts_are_behind_it():
+    with Cluster(nodes=2) as cluster:
+        one, two = cluster.nodes
+        two.run(f"ip route add 198.51.100.1 via {one.address}")
+        one.run("nft -f -", input=f"""table ip nat {{
+            chain direct {{ type filter hook prerouting priority -300; iif eth0 ip daddr {one.address} drop; }}
+            chain in {{ type nat hook prerouting priority -100; ip daddr 198.51.100.1 dnat to {one.address}; }}
+            chain out {{ type filter hook output priority 0; meta l4proto udp drop; }}
+        }}""")
+        options = {**AUTO, "key_file": cluster.new_key()}
+        one.start_vipd(**options)
+        two.start_vipd(**options, contacts="198.51.100.1")
+        wait_until(lambda: "behind NAT" in finding(two, "link")["text"], "NAT is named")
+
+
 def test_nat_is_named():
     """The second node is the router between the first, which is public, and the third."""
     with Cluster(nodes=3) as cluster:

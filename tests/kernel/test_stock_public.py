@@ -1,0 +1,59 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""A machine on a node's public link sends to a VIP. It needs Debian's kernel."""
+import os
+import socket
+
+import pytest
+from cluster import has_iptables, ip, wait_until
+from namespace import inside
+
+pytestmark = pytest.mark.skipif(not has_iptables(), reason="this kernel has no nftables")
+
+
+def udp_in(node):
+    with inside(node.netns):
+        return socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
+
+
+@pytest.mark.long
+@pytest.mark.cluster(nodes=2)
+def test_vips_are_closed_at_the_public_link(cluster):
+    node, other = cluster.nodes
+    vips = "::ffff:1.2.3.4", "fd77::4"
+    (node.dir / "log.conf").write_text("[a]\nvip = 1.2.3.4:514\nprotocol = udp\n"
+                                       "[b]\nvip = [fd77::4]:514\nprotocol = udp\n")
+
+    def arrives(sender, vip):
+        text = os.urandom(8)
+        with udp_in(sender) as client:
+            client.sendto(text, (vip, 514))
+        try:
+            while server.recv(8) != text:
+                pass
+        except TimeoutError:
+            return False
+        return True
+
+    def route_by(address, address6):
+        other.run(f"ip route replace 1.2.3.4 via {address} && ip route replace fd77::4 via {address6}")
+
+    ip([f"link add pub0 netns {node.netns} type veth peer name pub0 netns {other.netns}"])
+    with udp_in(node) as server:
+        try:
+            server.bind(("::", 514))
+            server.settimeout(2)
+            for i, n in enumerate(cluster.nodes, 1):
+                ip(["link set pub0 up", f"address add 198.51.100.{i}/24 dev pub0",
+                    f"address add 2001:db8:1::{i}/64 dev pub0 nodad"], n.netns)
+            node.run("ip route prepend default via 198.51.100.2")
+            for options, is_open in ({}, False), ({"close_public": "no"}, True):
+                node.start_vipd(masters=None, services_dir=node.dir, **options)
+                route_by(node.address, node.address6)
+                wait_until(lambda: all(arrives(n, v) for n in cluster.nodes for v in vips), "they work inside")
+                route_by("198.51.100.1", "2001:db8:1::1")
+                arrived = [arrives(other, vip) for vip in vips]
+                assert arrived == [is_open, is_open], node.run("nft list ruleset").stdout
+                node.stop_vipd()
+        finally:
+            node.run("ip link del pub0")
+            other.run("ip route flush 1.2.3.4; ip -6 route flush fd77::4")
