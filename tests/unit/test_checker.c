@@ -38,7 +38,8 @@ static int open_world(struct world *w)
 	w->cluster = cluster_new(w->loop, w->config, &w->node);
 	cluster_start(w->cluster, &w->node);
 	w->facts = facts_new(w->loop, w->cluster);
-	w->checker = checker_new(w->loop, w->cluster, w->facts, &w->node, &handler);
+	w->checker = checker_new(
+		w->loop, w->cluster, w->facts, &w->node, w->config->state_dir, &handler);
 	return 0;
 }
 
