@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <sys/socket.h>
 
+#include "agent/base/checksum.h"
 #include "agent/base/loop.h"
 #include "agent/base/process.h"
 #include "agent/base/sockaddr.h"
@@ -46,6 +47,7 @@ struct attempt {
 	size_t n_answer;
 	bool answered; /* `answer` has all that counts */
 	struct process *process;
+	uint64_t run;
 	enum answer failure; /* what a problem means */
 	const char *failed; /* before anything could be waited for */
 	attempt_done *done;
@@ -76,7 +78,8 @@ static void finish(struct attempt *a, const char *problem)
 	a->io = sd_event_source_disable_unref(a->io);
 	cleanup_close(&a->fd);
 	a->fd = -1;
-	a->done(a->userdata, problem ? a->failure : ANSWER_PASSES, with_port ? with_port : problem);
+	a->done(a->userdata, problem ? a->failure : ANSWER_PASSES, with_port ? with_port : problem,
+		a->run);
 	attempt_cancel(a);
 }
 
@@ -309,6 +312,19 @@ static int run(struct attempt *a, sd_event *loop, const char *command)
 	return process_new(loop, &options, on_ended, a, &a->process);
 }
 
+static void on_database_ended(void *userdata, const struct process_result *result)
+{
+	struct attempt *a = userdata;
+	struct process_result rest = *result;
+	size_t n = strcspn(result->output, "\n");
+
+	if (strncmp(result->output, "run=", 4) == 0) {
+		a->run = checksum_add(CHECKSUM_START, result->output, n);
+		rest.output += n;
+	}
+	on_ended(a, &rest);
+}
+
 static int ask_database(struct attempt *a, sd_event *loop, const char *check)
 {
 	const char *const argv[] = {"/bin/sh", "-s", NULL};
@@ -321,7 +337,7 @@ static int ask_database(struct attempt *a, sd_event *loop, const char *check)
 		.unprivileged = true};
 
 	if (!problem)
-		return process_new(loop, &options, on_ended, a, &a->process);
+		return process_new(loop, &options, on_database_ended, a, &a->process);
 	a->failed = first_line(problem, a->answer);
 	timer_at(a->timer, 0);
 	return 0;

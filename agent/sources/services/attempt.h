@@ -45,8 +45,9 @@ static inline bool answer_is_standby(enum answer a)
 	return a == ANSWER_STANDBY || a == ANSWER_DETACHED;
 }
 
-/* `problem`: one printable line; NULL exactly with ANSWER_PASSES. */
-typedef void attempt_done(void *userdata, enum answer answer, const char *problem);
+/* `problem`: one printable line; NULL exactly with ANSWER_PASSES. `run` changes with each start of the database; 0: it has
+ * not told. */
+typedef void attempt_done(void *userdata, enum answer answer, const char *problem, uint64_t run);
 
 /* `check` is "tcp": the port answers a handshake, which is never completed; "http:/PATH": it answers with a status from
  * 200 to 399, and a space and the file with a login may follow;

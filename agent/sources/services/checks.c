@@ -172,7 +172,7 @@ static const char *judge_attempt(struct check *k, const char *problem, bool unsu
 	return holds ? NULL : problem;
 }
 
-static void on_done(void *userdata, enum answer answer, const char *problem)
+static void on_done(void *userdata, enum answer answer, const char *problem, uint64_t run)
 {
 	struct check *k = userdata;
 	nsec_t now = now_ns();
@@ -185,7 +185,7 @@ static void on_done(void *userdata, enum answer answer, const char *problem)
 	}
 	/* One that has failed by its time limit is not slow, but hangs. */
 	k->due = now + pause_after(k, problem && !standby ? 0 : now - k->began);
-	k->last = (struct check_attempt){++k->all->n_attempts, answer, find_listener(k)};
+	k->last = (struct check_attempt){++k->all->n_attempts, answer, find_listener(k), run};
 	k->hung = answer == ANSWER_BROKEN && now - k->began >= ATTEMPT_LIMIT;
 	/* With another socket, nobody knows which server has answered. */
 	if (k->hung || k->last.socket != k->listener)

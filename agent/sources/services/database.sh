@@ -24,6 +24,8 @@ standby() { say "$@"; exit 76; }
 detached() { say "$@"; exit 176; }
 # A standby that must serve no reads, even while there is no primary.
 unreadable() { if [ -n "$primary" ]; then detached "$@"; else broken "$@"; fi; }
+# Comes before the answer, with a text that changes with each start of the server, and only then.
+tell_run() { [ -z "$1" ] || say "run=$1"; }
 
 newline='
 '
@@ -67,7 +69,7 @@ postgres_refused() {
 
 # A role without rights sees only whether a WAL receiver is connected. One that the primary turns away is so for a moment at
 # each try. One that waits on a timeline which has forked off has received less than the server already had.
-postgres_role="select case
+postgres_role="select extract(epoch from pg_postmaster_start_time()), case
 	when not pg_is_in_recovery() then 'primary'
 	when pg_last_wal_receive_lsn() is null and current_setting('restore_command', true) <> '' then 'standby'
 	when not exists (select from pg_stat_wal_receiver) then 'detached'
@@ -87,10 +89,12 @@ check_postgres() {
 	fi
 	# A server in crash recovery accepts no connections.
 	said=$("$client" -XAtwc "$postgres_role" 2>&1)
-	case $newline$said in
-	*"$newline"primary) passes ;;
-	*"$newline"standby) standby 'PostgreSQL is a standby' ;;
-	*"$newline"detached) detached 'PostgreSQL is a standby, but receives nothing; its log says why' ;;
+	row=${said##*"$newline"}
+	case $row in [0-9]*\|*) tell_run "${row%|*}" ;; esac
+	case ${row#*|} in
+	primary) passes ;;
+	standby) standby 'PostgreSQL is a standby' ;;
+	detached) detached 'PostgreSQL is a standby, but receives nothing; its log says why' ;;
 	esac
 	postgres_refused "$said"
 }
@@ -146,7 +150,7 @@ redis_cli() (
 	set -- "$client" ${user:+--user "$user"} "$@"
 	[ -z "$limit" ] || set -- timeout --foreground "$limit" "$@"
 	"$@" 2>&1 | sed -E -e 's/.*(max number of clients).*/\1/' -e '/AUTH failed/d' -e 's/\r$//' \
-		-e '/^(loading|role|master_link_[a-z_]*):/b' -e '/^[a-z0-9_.-]+:/d' -e '/^(#|$)/d'
+		-e '/^(run_id|loading|role|master_link_[a-z_]*):/b' -e '/^[a-z0-9_.-]+:/d' -e '/^(#|$)/d'
 )
 
 # field NAME: sets $value to that line of INFO.
@@ -176,6 +180,8 @@ redis_replica() {
 ask_redis() {
 	find_client redis-tools valkey-cli redis-cli
 	said=$(redis_cli "$set_user" "$set_password" '' -h "$host" -p "$port" info)
+	field run_id
+	tell_run "$value"
 	field loading
 	[ "$value" != 1 ] || broken 'Redis is loading its data'
 	field role
@@ -297,8 +303,11 @@ ask_mysql() {
 }
 
 check_mysql() {
-	# The first is only for MariaDB, whose connections can have names, and the second only for MySQL.
-	ask_mysql '/*M! show all slaves status */ /*!80022 show replica status */'
+	# /*M! is only for MariaDB, whose connections can have names, and /*!80022 only for MySQL. Both times are those of the
+	# statement's start, so their difference is exact.
+	ask_mysql "select 1 /*M! , unix_timestamp() - variable_value as started from information_schema.global_status where variable_name = 'UPTIME' */;
+		/*M! show all slaves status */ /*!80022 show replica status */"
+	case $said in *' started: '*) value=${said#* started: } && tell_run "${value%% *}" ;; esac
 	has read_only OFF && passes
 	case $error in
 	'ERROR 1227 '*) broken "$user lacks a right: grant replica monitor (MySQL: replication client) on *.* to it" ;;
