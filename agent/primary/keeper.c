@@ -24,6 +24,8 @@
 #define RECORD_LIFE (86400 * NSEC_PER_SEC)
 /* Many nodes may have the same news. Each waits up to this for each member, so that mostly one writes it. */
 #define SPREAD_PER_NODE (50 * NSEC_PER_MSEC)
+/* No socket has this bit: the kernel counts them from 1. */
+#define TOLD_BY_SERVER (UINT64_C(1) << 63)
 
 struct name {
 	uint64_t id; /* a checksum of `text` */
@@ -35,6 +37,7 @@ struct name {
 	nsec_t write_at;    /* 0: the document has all that the record has */
 	uint32_t logged;    /* the last term that the log has told */
 	bool is_author;     /* this node has changed the record itself */
+	bool was_served;    /* by a holder that this vipd has heard */
 };
 
 /* A server that this node checks. */
@@ -326,7 +329,9 @@ static struct own *get_own(struct keeper *k, const struct name *n, const struct 
 			return &k->own[i];
 	own = ARRAY_ADD(k->own, k->n_own);
 	*own = (struct own){n->id, *server,
-		.watch = {.standby_socket = o->standby_socket, .behind = o->words.behind}};
+		.watch = {.standby_socket = o->standby_socket,
+			.saw_holder = n->was_served,
+			.behind = o->words.behind}};
 	return own;
 }
 
@@ -337,7 +342,17 @@ static void forget_own(struct keeper *k, const struct name *n)
 			ARRAY_REMOVE(k->own, k->n_own, i);
 }
 
-/* A socket that this host does not show is in a container or on another machine. Then only a closed port tells of a restart. */
+/* What tells of a restart: best the server's own word, else its socket. If that is in a container or on another machine, only
+ * a closed port does. */
+static uint64_t socket_of(const struct check_attempt *a, uint64_t known, bool built_in, bool closed)
+{
+	if (a->run)
+		return a->run | TOLD_BY_SERVER;
+	if (built_in && (known & TOLD_BY_SERVER))
+		return known;
+	return a->socket ?: a->answer != ANSWER_BROKEN || !closed;
+}
+
 static void take_attempt(const struct keeper *k, struct own *own, const struct primary_report *r,
 	const struct primary_server *s, const struct offered *o)
 {
@@ -347,12 +362,10 @@ static void take_attempt(const struct keeper *k, struct own *own, const struct p
 	if (!a || a->serial == own->serial)
 		return;
 	attempt = (struct primary_attempt){.answer = a->answer,
-		.socket = a->socket,
 		.built_in = attempt_knows_standby(o->check),
 		.passed_before = o->state == OFFERED_PASSES || o->state == OFFERED_FAILS,
 		.elected = attempt_asks_arbiter(o->check)};
-	if (!a->socket)
-		attempt.socket = a->answer != ANSWER_BROKEN || !s->closed;
+	attempt.socket = socket_of(a, own->watch.standby_socket, attempt.built_in, s->closed);
 	own->serial = a->serial;
 	if (own->watch.standby_socket == OFFERED_SOME_SOCKET)
 		own->watch.standby_socket = attempt.socket;
@@ -433,6 +446,7 @@ static void step_name(struct keeper *k, struct name *n)
 	const struct primary_server *holder = r.outcome.holder;
 
 	n->offered_at = now_ns();
+	n->was_served |= k->heard && holder && holder->passes && !holder->unwatched;
 	if (!holder || !holder->shaky || holder->unwatched)
 		n->shaky_since = 0;
 	else if (!n->shaky_since)

@@ -36,6 +36,12 @@ static bool has_conflict(const struct primary_record *r, const struct primary_vi
 	return !v->any && first && next_holder(r, first);
 }
 
+const struct primary_entry *primary_holder(
+	const struct primary_record *r, const struct primary_view *v)
+{
+	return has_conflict(r, v) ? NULL : next_holder(r, NULL);
+}
+
 enum primary_standing primary_standing(
 	const struct primary_record *r, const struct primary_view *v, const struct service_key *id)
 {
@@ -168,8 +174,8 @@ void primary_watch_take(struct primary_watch *w, const struct primary_record *r,
 		w->standby_socket = attempt->socket;
 	if (attempt->answer != ANSWER_PASSES)
 		w->n_doubled = 0;
-	else if (beside && !holder->unwatched && !attempt->elected &&
-		 ++w->n_doubled >= PRIMARY_PASSES_BESIDE)
+	else if (beside && !holder->unwatched && ++w->n_doubled >= PRIMARY_PASSES_BESIDE &&
+		 !attempt->elected)
 		w->standby_socket = 0;
 	w->n_detached = attempt->answer == ANSWER_DETACHED && beside ? w->n_detached + 1 : 0;
 	if (attempt->answer == ANSWER_DETACHED)
@@ -196,16 +202,16 @@ static unsigned int rank_of(const struct primary_record *r, const struct primary
 	return s->drained ? 1 : 2;
 }
 
-/* With `any`, the first of equals is. With `yes`, none of them. */
+/* With `any`, the first of equals is. With `yes`, none of them. `ignored` may be NULL. */
 static bool is_next(const struct primary_record *r, const struct primary_view *v,
-	const struct primary_server *own)
+	const struct primary_server *own, const struct primary_server *ignored)
 {
 	unsigned int rank = rank_of(r, v, own);
 
 	EACH_SERVER (s, v) {
 		bool gives_way = v->any && s > own && s != find_holder(r, v, NULL);
 
-		if (s != own && rank_of(r, v, s) >= rank + gives_way)
+		if (s != own && s != ignored && rank_of(r, v, s) >= rank + gives_way)
 			return false;
 	}
 	return rank > 0 && works(v, own);
@@ -245,28 +251,30 @@ static bool note_standby(struct primary_watch *w, struct primary_record *r,
 	return lifts || speaks;
 }
 
-/* For a server that passes after a restart: its check would have shown a standby first. */
-static bool was_not_promoted(const struct primary_watch *w, const struct primary_record *r,
-	const struct primary_server *own, const struct primary_server *holder)
-{
-	return has_the_word(w, r, own) && !w->last.elected && !holder->forced;
-}
-
 bool primary_step(struct primary_watch *w, struct primary_record *r, const struct primary_view *v,
 	const struct primary_server *own, uint64_t wall)
 {
 	const struct primary_server *holder = find_holder(r, v, own);
 	enum primary_standing standing = primary_standing(r, v, &own->id);
-	bool restarted = !v->any && standing == STANDING_FREE && !w->standby_socket;
+	/* The name has been another's, offered now or not, and no promotion was seen. */
+	bool restarted = !v->any && standing == STANDING_FREE && primary_record_term(r) &&
+			 !w->standby_socket;
+	/* A failover tool has chosen this server since the holder was last checked. */
+	bool overrules = w->last.elected && !w->n_doubled && !own->drained && holder &&
+			 holder->unwatched && !has_conflict(r, v);
 
 	if (!v->heard)
 		return false;
 	w->saw_holder |= works(v, holder);
 	if (!v->any && is_standby(w, r, own))
 		return note_standby(w, r, v, own, wall);
-	if (w->last.answer != ANSWER_PASSES || (standing == STANDING_HOLDS && !has_conflict(r, v)))
+	if (w->last.answer != ANSWER_PASSES)
 		return false;
-	if (restarted && holder && (works(v, holder) || was_not_promoted(w, r, own, holder))) {
+	if (standing == STANDING_HOLDS && !has_conflict(r, v)) {
+		w->standby_socket = w->last.socket; /* its host's address may change */
+		return false;
+	}
+	if (restarted && (works(v, holder) || (has_the_word(w, r, own) && !w->last.elected))) {
 		primary_record_state(r, &own->id, true);
 		return true;
 	}
@@ -274,9 +282,9 @@ bool primary_step(struct primary_watch *w, struct primary_record *r, const struc
 	if (restarted && holder && holder->passes && !holder->down && !holder->forced)
 		return false;
 	/* After a power cut of all hosts, the holder may only be the slower one. */
-	if (holder && !v->waited && (holder->unknown || (restarted && !w->saw_holder)))
+	if (!v->waited && ((holder && holder->unknown) || (restarted && !w->saw_holder)))
 		return false;
-	if (v->cut_off || !is_next(r, v, own))
+	if (v->cut_off || !is_next(r, v, own, overrules ? holder : NULL))
 		return false;
 	primary_record_give(r, &own->id, wall, "");
 	return true;

@@ -82,6 +82,9 @@ struct primary_outcome primary_decide(const struct primary_record *r, const stru
 /* What follows from that for one of the view's servers. */
 enum role primary_role(const struct primary_record *r, const struct primary_view *v,
 	const struct primary_outcome *outcome, const struct primary_server *s);
+/* Whether or not it is offered. NULL: there is none, or a conflict. */
+const struct primary_entry *primary_holder(
+	const struct primary_record *r, const struct primary_view *v);
 /* The record's, but with `any` nobody is barred, and of two holders the first counts. */
 enum primary_standing primary_standing(
 	const struct primary_record *r, const struct primary_view *v, const struct service_key *id);
@@ -91,7 +94,7 @@ enum primary_standing primary_standing(
 /* One run of its check. */
 struct primary_attempt {
 	enum answer answer;
-	/* The one that listens, as in struct diag_query; 1: one that is not known; 0: none. */
+	/* The one that listens, or what else changes with a restart; 1: not known; 0: nothing listens. */
 	uint64_t socket;
 	bool built_in;      /* the check comes with vipd, so it has the word "standby" */
 	bool passed_before; /* since its host booted */
@@ -105,7 +108,7 @@ struct primary_watch {
 	unsigned int n_beside;   /* the last of these, while another server passed as the holder */
 	unsigned int n_detached; /* answers in a row, while another server passed as the holder */
 	unsigned int n_doubled;  /* likewise, passes */
-	/* With this one it was a standby. If it passes with the same, it was promoted. */
+	/* With this one it was a standby or the holder. If it passes with the same, it has not restarted. */
 	uint64_t standby_socket;
 	bool saw_holder; /* one has passed */
 	bool behind;     /* it has missed the holder's writes, and has not followed since */

@@ -5,6 +5,7 @@ import json
 import shutil
 import signal
 import sys
+import time
 
 import pytest
 from cluster import BUILD, VIPCTL, Cluster, Node, wait_until
@@ -393,3 +394,72 @@ def test_vipd_runs_the_check_that_vipctl_offers(hosts):
     assert "s3 " not in a.vipd.output()
     a.stop_vipd()
     assert not [f for f in a.dir.rglob("*") if f.is_file() and b"s3 " in f.read_bytes()]
+
+
+class Name:
+    """One vipd offers the servers of both hosts. So it sees no socket of the other host's."""
+
+    def __init__(self, host, db):
+        self.host, self.db = host, db
+
+    def offer(self, *servers):
+        (self.host.dir / "new").write_text("".join(
+            f"[{s.name}]\nvip = db:{self.db.port}\nprimary = yes\ncheck = {self.db.name}\n"
+            + f"address = {s.address}\n" * (s is not self.host) for s in servers))
+        (self.host.dir / "new").rename(self.host.dir / "db.conf")
+
+    def start(self):
+        self.host.start_vipd(masters=None, kernel="none", ipv6="no", services_dir=self.host.dir, offers_dir="")
+
+    def wait(self, holder, problem=None):
+        def agrees():
+            name = self.host.api("/v1/primaries")[0]
+            assert (name["holder"], name["problem"]) == (f"{holder.address}:{self.db.port}", problem)
+            return name
+        return wait_until(agrees, f"{holder.name} has the name")
+
+
+@needs(Redis)
+def test_a_database_moves_to_a_new_host_by_the_command(hosts):
+    a, b = hosts
+    name = Name(a, Redis())
+    for h in hosts:
+        name.db.start(h)
+    name.offer(a)
+    name.start()
+    name.wait(a)
+    name.offer(b)
+    fix = name.wait(a, "primary-replaced")["fix"]
+    assert f"{a.address}:6379 had the name last, and is not offered" in fix
+    assert a.vipctl(*fix.split("run vipctl ")[1].split(), json=False).returncode == 0
+    name.wait(b)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("restarts", [False, True], ids=["promoted", "restarted"])
+@pytest.mark.parametrize("kind", [pytest.param(kind, marks=needs(kind)) for kind in (Redis, Postgres, MariaDB)])
+def test_a_restart_at_another_address_is_no_promotion(hosts, kind, restarts):
+    a, b = hosts
+    db = kind()
+    name = Name(a, db)
+    db.start(a)
+    if kind is MariaDB:
+        db.sql(a, f"grant replica monitor on *.* to vipd@'{a.address}' identified via mysql_native_password")
+    db.start(b, a)
+    name.offer(a, b)
+    name.start()
+    name.wait(a)
+    wait_until(lambda: a.api("/v1/primaries")[0]["servers"][1]["check"] == "standby", "the other is a standby")
+    time.sleep(1)  # until vipd has noted that; and MariaDB tells its start in seconds
+    a.stop_vipd()
+    db.processes[a].stop()
+    db.promote(b)
+    if restarts:
+        db.processes[b].stop()
+        (db.start if kind is Redis else db.launch)(b)
+    a.expect("passes", db.name, db.port, at=b)
+    name.start()
+    if restarts:
+        name.wait(a, "primary-replaced")
+    else:
+        name.wait(b)

@@ -270,7 +270,7 @@ void promises_before_step(struct world *w, int server)
 			(w->mode == MODE_BUILT_IN && last_turn(&h->news) &&
 				!holds(&h->news, server))))
 		own->doubted = true;
-	if (h->watch.n_doubled >= PASSES_BESIDE)
+	if (w->mode != MODE_ELECTED && h->watch.n_doubled >= PASSES_BESIDE)
 		own->doubted = excuse(w, LIMIT_LONG_BESIDE, true);
 	if (own->seen_socket != own->socket && sees_a_pass(w, server))
 		own->due_at = w->now + FOLLOWS_WITHIN; /* counts from the holder's third failure */
@@ -385,6 +385,9 @@ static bool knows_holder_is_well(const struct world *w, int server, int holder)
 	const struct host *own = &w->hosts[server], *h = &w->hosts[holder];
 	const struct result *told = &own->peers[holder].result;
 
+	/* The failover tool's word is newer than the holder's last check. */
+	if (w->mode == MODE_ELECTED && h->stopped)
+		return false;
 	return promises_is_calm(w) && holds(&own->news, holder) &&
 	       w->now > w->promises->servers[holder].unwell_at + CALM_AFTER &&
 	       !has_lapsed(w, server, holder) &&

@@ -161,7 +161,7 @@ static struct primary_server describe(struct host *h, int server, bool cut_off)
 		.passes = p->result.passes && !p->closed && !p->lapsed,
 		.shaky = p->result.shaky,
 		.down = down,
-		.unknown = !p->known,
+		.unknown = !p->known && !p->result.withdrawn,
 		.unwatched = !p->known || p->n_unwatched >= SECOND,
 		.stale = p->n_unwatched >= STALE_AFTER,
 		.in_kernel = !h->heard && h->uses == server};
@@ -174,11 +174,20 @@ static bool is_same(const struct primary_server *a, const struct primary_server 
 	       a->in_kernel == b->in_kernel;
 }
 
+/* NULL: it is not offered. */
+static const struct primary_server *in_view(const struct host *h, int server)
+{
+	for (size_t i = 0; i < h->view.n; i++)
+		if (service_key_equal(&h->offered[i].id, &h->servers[server].id))
+			return &h->offered[i];
+	return NULL;
+}
+
 static void look(struct world *w, int node)
 {
 	struct host *h = &w->hosts[node];
 	bool waited = w->now >= h->started_at + START_WAIT, cut_off;
-	size_t n_hosts = 0, n_up = 0;
+	size_t n_hosts = 0, n_up = 0, n_offered = h->view.n;
 
 	EACH_NODE (i)
 		if (i != node && reaches(w, node, i)) {
@@ -190,7 +199,7 @@ static void look(struct world *w, int node)
 	h->changed |=
 		h->view.heard != h->heard || h->view.waited != waited || h->view.cut_off != cut_off;
 	h->view = (struct primary_view){
-		N_SERVERS, h->servers, w->mode == MODE_ANY, h->heard, waited, cut_off};
+		0, h->offered, w->mode == MODE_ANY, h->heard, waited, cut_off};
 	EACH_SERVER (s) {
 		struct primary_server seen;
 
@@ -198,7 +207,10 @@ static void look(struct world *w, int node)
 		seen = describe(h, s, cut_off);
 		h->changed |= !is_same(&seen, &h->servers[s]);
 		h->servers[s] = seen;
+		if (!h->peers[s].result.withdrawn)
+			h->offered[h->view.n++] = seen;
 	}
+	h->changed |= h->view.n != n_offered;
 	promises_looked(w, node, n_up);
 }
 
@@ -235,9 +247,11 @@ static struct primary_attempt run_check(struct world *w, int server)
 	h->passed_before |= ok;
 	h->n_failed = ok ? 0 : answer_is_standby(answer) ? CHECK_FAILURES : h->n_failed + !slow;
 	shaky = slow || (!ok && h->n_failed < CHECK_FAILURES && h->result.passes);
+	shaky &= !h->withdrawn;
 	if (h->result.run != h->run || h->result.passes != (ok || shaky) ||
-		h->result.shaky != shaky) {
-		h->result = (struct result){h->result.serial + 1, h->run, ok || shaky, shaky};
+		h->result.shaky != shaky || h->result.withdrawn != h->withdrawn) {
+		h->result = (struct result){
+			h->result.serial + 1, h->run, ok || shaky, shaky, h->withdrawn};
 		h->peers[server].result = h->result;
 		send_to_all(w, server);
 	}
@@ -251,8 +265,8 @@ static void step_own(struct world *w, int server)
 	uint32_t term = primary_record_term(&h->record);
 
 	promises_before_step(w, server);
-	if (!primary_step(&h->watch, &h->record, &h->view, &h->servers[server],
-		    (uint64_t)w->now / SECOND))
+	if (!primary_step(
+		    &h->watch, &h->record, &h->view, in_view(h, server), (uint64_t)w->now / SECOND))
 		return;
 	if (primary_record_term(&h->record) != term)
 		promises_taken(w, server);
@@ -266,7 +280,8 @@ static void decide(struct world *w, int node)
 	enum role roles[N_SERVERS];
 
 	EACH_SERVER (s)
-		roles[s] = primary_role(&h->record, &h->view, &outcome, &h->servers[s]);
+		roles[s] = primary_role(
+			&h->record, &h->view, &outcome, in_view(h, s) ?: &h->servers[s]);
 	promises_decided(w, node, roles);
 	h->changed = false;
 	h->state = outcome.state;
@@ -285,11 +300,13 @@ static void run_vipd(struct world *w, int node)
 
 		look(w, node);
 		promises_checked(w, node, attempt.answer);
-		primary_watch_take(&h->watch, &h->record, &h->view, &h->servers[node], &attempt);
+		if (in_view(h, node))
+			primary_watch_take(
+				&h->watch, &h->record, &h->view, in_view(h, node), &attempt);
 	} else {
 		look(w, node);
 	}
-	if (node < N_SERVERS)
+	if (node < N_SERVERS && in_view(h, node))
 		step_own(w, node);
 	if (w->now >= h->write_at)
 		write_record(w, node);
@@ -396,6 +413,8 @@ static bool apply(struct world *w, const struct event *e)
 		h->db.primary = !h->db.primary;
 		break;
 	case EVENT_STOP:
+	case EVENT_WITHDRAW:
+		h->withdrawn |= e->kind == EVENT_WITHDRAW;
 		h->db = (struct database){h->db.primary, .listens_at = NEVER};
 		break;
 	case EVENT_RESTART_EMPTY:
@@ -465,6 +484,7 @@ void world_tick(struct world *w)
 			boot(w, i);
 		if (host_is_alive(h) && !h->db.socket && w->now >= h->db.listens_at)
 			h->db.socket = ++w->n_sockets;
+		h->withdrawn &= !h->db.socket;
 	}
 	deliver(w);
 	EACH_NODE (i)

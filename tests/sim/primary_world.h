@@ -38,6 +38,7 @@ enum event_kind {
 	EVENT_PROMOTE,
 	EVENT_DEMOTE,
 	EVENT_STOP,
+	EVENT_WITHDRAW, /* it stops, and is not offered until it listens again */
 	EVENT_RESTART,
 	EVENT_RESTART_EMPTY, /* it comes back as a primary, whatever it was */
 	EVENT_RECOVER,       /* it crashes, and listens for a while before it answers */
@@ -78,7 +79,7 @@ struct version {
 /* What a node tells of its check. */
 struct result {
 	int serial, run; /* `run` counts the starts of its vipd */
-	bool passes, shaky;
+	bool passes, shaky, withdrawn;
 };
 
 struct database {
@@ -111,11 +112,11 @@ struct host {
 	struct primary_watch watch;
 	int check_at, n_failed;
 	uint64_t passed_with; /* the socket */
-	bool passed_before;
+	bool passed_before, withdrawn;
 
-	struct primary_server servers[N_SERVERS];
-	struct primary_view view;
-	bool changed; /* the record or the view, since the last decision */
+	struct primary_server servers[N_SERVERS], offered[N_SERVERS];
+	struct primary_view view; /* has the offered ones */
+	bool changed;             /* the record or the view, since the last decision */
 	enum primary_state state;
 	int uses; /* the server that its kernel gives new connections */
 };

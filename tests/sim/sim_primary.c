@@ -71,10 +71,10 @@ static void pass_time(struct run *r, int ticks)
 
 static bool happen(struct run *r, struct event e)
 {
-	static const char *const names[N_EVENT_KINDS] = {"promote", "demote", "stop", "restart",
-		"restart empty", "crash recovery", "failed check", "full or not", "command",
-		"power off or on", "pause or go on", "stop or start vipd", "power cut of all",
-		"split", "rough network or not"};
+	static const char *const names[N_EVENT_KINDS] = {"promote", "demote", "stop", "withdraw",
+		"restart", "restart empty", "crash recovery", "failed check", "full or not",
+		"command", "power off or on", "pause or go on", "stop or start vipd",
+		"power cut of all", "split", "rough network or not"};
 
 	if (r->promises.broken || !world_apply(&r->world, &e))
 		return false;

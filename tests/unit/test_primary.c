@@ -229,6 +229,42 @@ static void test_a_restart_is_no_promotion(void **state)
 	expect(g, "Pps", PRIMARY_DOUBLED, "1xx");
 }
 
+static void test_a_forced_drain_promotes_nobody(void **state)
+{
+	struct group *g = *state;
+
+	repeat(g, "pss", 2);
+	g->servers[0].drained = g->servers[0].forced = true;
+	expect(g, "pPs", PRIMARY_BARRED, "0xx");
+	expect(g, "ppp", PRIMARY_DOUBLED, "xx1");
+}
+
+static void test_a_holder_at_a_new_address_is_known_until_it_restarts(void **state)
+{
+	struct group *g = *state;
+
+	repeat(g, "ssp", 3);
+	g->servers[2].id = id_of(3);
+	expect(g, "ssp", PRIMARY_SERVED, "xx1");
+	g->servers[2].id = id_of(4);
+	expect(g, "ssP", PRIMARY_BARRED, "xxx");
+}
+
+static void test_a_failover_tool_knows_more_than_an_unchecked_pass(void **state)
+{
+	struct group *g = *state;
+
+	g->attempts[1].elected = g->attempts[2].elected = true;
+	run(g, "pss");
+	g->servers[0].unwatched = true;
+	expect(g, "pps", PRIMARY_DOUBLED, "x1x");
+
+	/* Both have passed while both were checked: a restart of vipd does not choose. */
+	run(g, "ppp");
+	g->servers[1].unwatched = true;
+	expect(g, "ppp", PRIMARY_DOUBLED, "x1x");
+}
+
 static void test_a_promotion_beside_the_holder_counts_for_a_minute(void **state)
 {
 	struct group *g = *state;
@@ -381,6 +417,9 @@ int main(void)
 		TEST(test_the_word_of_another_server_counts),
 		TEST(test_one_failed_check_gives_a_restarted_server_nothing),
 		TEST(test_a_restart_is_no_promotion),
+		TEST(test_a_forced_drain_promotes_nobody),
+		TEST(test_a_holder_at_a_new_address_is_known_until_it_restarts),
+		TEST(test_a_failover_tool_knows_more_than_an_unchecked_pass),
 		TEST(test_a_promotion_beside_the_holder_counts_for_a_minute),
 		TEST(test_a_standby_may_follow_a_barred_server),
 		TEST(test_a_stale_server_hides_no_promotion),

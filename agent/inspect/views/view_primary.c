@@ -49,13 +49,9 @@ static json_object *server_view(const struct daemon *d, const struct primary_rep
 
 static void put_holder(json_object *o, const struct primary_report *r)
 {
-	const struct primary_entry *holder = NULL;
+	const struct primary_entry *holder = primary_holder(r->record, &r->view);
 	char text[ENDPOINT_STRLEN];
 
-	for (size_t i = 0; i < r->record->n && r->outcome.state != PRIMARY_CONFLICT; i++)
-		if (primary_standing(r->record, &r->view, &r->record->entries[i].server) ==
-			STANDING_HOLDS)
-			holder = &r->record->entries[i];
 	put_int(o, "term", primary_record_term(r->record));
 	put_string(o, "holder",
 		holder ? endpoint_format(&holder->server.address, holder->server.port, text)

@@ -111,8 +111,9 @@ static struct primary_trouble tell_missing(const struct telling *t)
 	if (holder && holder->forced) {
 		trouble.text =
 			xasprintf("refuses connections: its primary %s is drained", t->holder);
-		trouble.fix = xasprintf(
-			"vipctl undrain %s; or stop it, and promote a standby", t->holder);
+		trouble.fix = xasprintf("vipctl undrain %s; or stop it, and promote a standby%s%s",
+			t->holder, *t->other ? "; or go on with a barred server's data: " : "",
+			*t->other ? t->command : "");
 	} else if (b && b->failing && !b->notes->primary.standby && !holder->down &&
 		   !holder->unwatched && !holder->closed) {
 		trouble.text =
@@ -127,7 +128,7 @@ static struct primary_trouble tell_missing(const struct telling *t)
 				       "listens on a living host and passes its check");
 		trouble.fix = xasprintf("start the primary%s%s, or correct its check; vipctl "
 					"primary %s shows what each check says. " PROMOTE,
-			holder ? " " : "", t->holder, t->name);
+			*t->holder ? " " : "", t->holder, t->name);
 	}
 	return trouble;
 }
@@ -143,6 +144,11 @@ static struct primary_trouble tell_barred(const struct telling *t)
 		trouble.fix = xasprintf("%s had the name last, and is a standby now. If %s has all "
 					"its writes, run %s; otherwise promote it again",
 			t->holder, t->other, t->command);
+	else if (!holder && *t->holder)
+		trouble.fix =
+			xasprintf("%s had the name last, and is not offered now: bring it back. "
+				  "If you have moved its data to %s, run %s",
+				t->holder, t->other, t->command);
 	else
 		trouble.fix =
 			xasprintf("bring the primary%s%s back, or stop it and promote a standby; "
@@ -236,11 +242,12 @@ struct primary_trouble why_primary_trouble(
 	const struct why_input *in, const struct primary_report *r)
 {
 	const struct primary_server *holder = r->outcome.holder, *other = r->outcome.other;
+	const struct primary_entry *last = primary_holder(r->record, &r->view);
 	AUTO_FREE char *name = view_vip_short_text(r->vip), *command = NULL;
 	struct telling t = {.in = in, .r = r, .name = name};
 
-	if (holder)
-		endpoint_format(&holder->id.address, holder->id.port, t.holder);
+	if (last)
+		endpoint_format(&last->server.address, last->server.port, t.holder);
 	if (other)
 		endpoint_format(&other->id.address, other->id.port, t.other);
 	command = format_command(&t, other ? other : holder);
