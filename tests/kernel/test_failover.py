@@ -160,18 +160,16 @@ class Trial:
             self.switch_over(may_lose, "switchover with own checks")
             assert_stays(self.client, self.group.name, self.primary)
 
-    def switch_over_without_vipd(self, may_lose=0, closes_port=False):
-        """If other nodes see that the old primary's port closes, the name moves without an operator."""
+    def switch_over_without_vipd(self, may_lose=0, by_hand=False):
+        """With a failover tool, the name moves without an operator."""
         old, name = self.primary, self.group.name
         with self.event("switchover, old one's vipd stopped", may_lose):
             old.stop_vipd()
             self.group.switch_over(old)
             wait_until(lambda: old.address not in used(self.client, name), "the old pass ends", PATIENCE, 0.2)
-            if not closes_port:
+            if by_hand:
                 assert not used(self.client, name)
-            new = self.group.primary()
-            if not used(self.client, name):
-                done = self.client.vipctl("primary", name, new.address, json=False)
+                done = self.client.vipctl("primary", name, self.group.primary().address, json=False)
                 assert done.returncode == 0, done
             self.wait_moved()
             start_vipd(old)
@@ -190,7 +188,7 @@ def test_patroni(own_cluster):
     trial.switch_over()
     trial.lose_a_host()
     trial.stop_each_vipd()
-    trial.switch_over_without_vipd(closes_port=True)
+    trial.switch_over_without_vipd()
     trial.use_own_checks()
 
 
@@ -205,6 +203,10 @@ def test_sentinel(own_cluster):
     for n in sentinel.servers:
         sentinel.cli(n, "config", "set", "min-replicas-to-write", "0")
     trial.switch_over(may_lose=5, name="the same without min-replicas-to-write")
+    with trial.event("the same after a pause"):
+        sentinel.pause(trial.primary)
+        sentinel.switch_over(trial.primary)
+        trial.wait_moved()
     for n in sentinel.servers:
         sentinel.cli(n, "config", "set", "min-replicas-to-write", "1")
 
@@ -226,13 +228,16 @@ def test_sentinel(own_cluster):
             sentinel.start_sentinel(n)
     trial.assert_undisturbed(since)
 
-    old = trial.primary
-    with trial.event("switchover, old one's Sentinel stopped", may_lose=5):
-        sentinel.sentinels[old].stop()
-        assert_stays(trial.client, "redis", old)
-        sentinel.switch_over(old)
-        trial.wait_moved()
-        sentinel.start_sentinel(old)
+    for name, pauses in ("switchover, old one's Sentinel stopped", False), ("the same after a pause", True):
+        old = trial.primary
+        with trial.event(name, may_lose=0 if pauses else 5):
+            sentinel.sentinels[old].stop()
+            assert_stays(trial.client, "redis", old)
+            if pauses:
+                sentinel.pause(old)
+            sentinel.switch_over(old)
+            trial.wait_moved()
+            sentinel.start_sentinel(old)
 
     trial.stop_each_vipd()
     trial.switch_over_without_vipd(may_lose=5)
@@ -254,7 +259,7 @@ def test_mariadb(own_cluster):
         assert_stays(trial.client, "mariadb", trial.primary)
         mariadb.follow(writable, trial.primary)
     trial.assert_undisturbed(since)
-    trial.switch_over_without_vipd()
+    trial.switch_over_without_vipd(by_hand=True)
 
 
 @pytest.mark.skipif(not Galera.installed, reason="tools/deps database installs the server")

@@ -193,6 +193,10 @@ class Sentinel(Group):
             return primary
         return wait_until(agreed, "the Sentinels agree", PATIENCE, 0.5)
 
+    def pause(self, primary):
+        """The page's first step of a switchover."""
+        assert self.cli(primary, *re.search(r"`(CLIENT PAUSE .*?)`", PAGE.read_text())[1].split()) == "OK\n"
+
     def switch_over(self, primary):
         node = next(n for n in self.servers if n is not primary)
         wait_until(lambda: self.ask_sentinel(node, "failover")[0] == "OK", "Sentinel fails over", PATIENCE, 1)
