@@ -631,6 +631,7 @@ static bool same_task(const struct vip_backend *a, const struct vip_backend *b)
 
 static void end_place(struct readiness *r, struct place *p)
 {
+	r->untold_changed |= p->host->untold;
 	DL_DELETE(p->host->places, p);
 	if (!p->host->places)
 		mark_dirty(r, p->host);
@@ -691,6 +692,8 @@ static void renew_row(const struct renewal *w, const struct vip *old)
 		else
 			places[i] = new_place(w, c == 0 ? had[k] : NULL, b);
 		places[i]->at = i;
+		if (w->r->untold && places[i]->host->untold)
+			w->r->untold_changed = true;
 		k += c == 0;
 	}
 	while (k < n_old)
@@ -756,7 +759,6 @@ void readiness_set_table(struct readiness *r, const struct readiness_table *t, n
 	if (pools != t->table->pools)
 		renew_rows(&w, &r->pools, pools, t->table->pools);
 	r->table = t->table;
-	r->untold_changed = true;
 	judge_dirty(r, now);
 }
 

@@ -448,6 +448,12 @@ static void test_who_is_to_be_probed(void **state)
 	assert_int_equal(n_untold(f), 1);
 	readiness_tick(f->r, 13 * S);
 	assert_false(readiness_take_untold_changed(f->r));
+	set_table(f, "a", "b", "d", 14 * S);
+	assert_true(readiness_take_untold_changed(f->r));
+	set_table(f, "a", "b", NULL, 15 * S);
+	assert_true(readiness_take_untold_changed(f->r));
+	set_table(f, "a", "e", NULL, 16 * S);
+	assert_false(readiness_take_untold_changed(f->r));
 }
 
 /* What the kernel holds at the start counts until words have come. */
