@@ -428,6 +428,8 @@ static void read_changes(struct state_file *f, struct state_content *c)
 
 	if (r == 0 ? !state_changes_apply(c, blocks.bytes, blocks.n) : r != -ENOENT)
 		(void)state_set_aside(f->changes_path, f->path);
+	else if (f->format->put_step && c->n > n_before)
+		c->time = blocks.time;
 	f->n_added = c->n - n_before;
 }
 
@@ -452,7 +454,7 @@ bool state_file_read(struct state_file *f, struct state_content *ret)
 		state_file_set_aside(f);
 		return false;
 	}
-	if (format->has_changes)
+	if (format->has_changes || format->put_step)
 		read_changes(f, &c);
 	c.stream = fmemopen(c.bytes, c.n, "r");
 	if (!c.stream)
@@ -527,7 +529,9 @@ static void make_bytes(
 static int restart_changes(struct state_file *f, const struct state_content *c)
 {
 	f->disk.n_changes = 0;
-	f->disk.sum = strtoull(c->bytes + strlen(f->format->head), NULL, 16);
+	f->disk.sum = f->format->has_checksum
+			      ? strtoull(c->bytes + strlen(f->format->head), NULL, 16)
+			      : checksum_add(CHECKSUM_START, c->bytes, c->n);
 	if (stat(f->path, &f->disk.file) < 0)
 		f->disk.file.st_size = 0;
 	if (is_gone(f->changes_path))
@@ -581,6 +585,40 @@ static char *write_changes(struct state_file *f)
 	return NULL;
 }
 
+/* Gives the time to the file that has the end of the content. False: the content must be written whole. */
+static bool write_time(struct state_file *f, uint64_t time)
+{
+	if (f->disk.n_changes)
+		return is_as_left(f) && set_time(f->changes_path, time) == 0;
+	f->disk.file.st_mtime = (time_t)time;
+	return set_time(f->path, time) == 0;
+}
+
+/* Adds what leads from the content on the disk to the next one. False as above. */
+static bool write_step(struct state_file *f, const void *next)
+{
+	AUTO_FREE char *failure = NULL;
+	FILE *out;
+
+	if (!f->format->put_step || !f->content || f->size < STATE_LARGE ||
+		(size_t)f->disk.n_changes >= f->size)
+		return false;
+	out = open_memstream(&f->changes.bytes, &f->changes.n);
+	if (!out)
+		abort(); /* out of memory */
+	f->format->put_step(out, f->content, next);
+	if (ferror(out) || fclose(out) != 0)
+		abort();
+	failure = write_changes(f);
+	clear_bytes(&f->changes);
+	return !failure;
+}
+
+static bool must_merge(const struct state_file *f)
+{
+	return f->stop && f->format->put_step && (f->next || f->disk.n_changes);
+}
+
 /* NULL, or why it has failed. *ret_n: the bytes for which the disk gets a pause. */
 static char *write_content(struct state_file *f, uint64_t time, size_t *ret_n)
 {
@@ -609,7 +647,7 @@ static char *write_content(struct state_file *f, uint64_t time, size_t *ret_n)
 		r = append(f->path, &c, f->format->log_max);
 	else
 		r = is_gone(f->path) || unlink(f->path) == 0 ? sync_folder_of(f->path) : -errno;
-	if (r == 0 && f->format->has_changes)
+	if (r == 0 && (f->format->has_changes || f->format->put_step))
 		r = restart_changes(f, &c);
 	return r < 0 ? xstrdup(strerror(-r)) : NULL;
 }
@@ -630,8 +668,6 @@ static nsec_t pace(struct state_file *f, nsec_t now)
 {
 	const nsec_t credit = PACE_BURST * STATE_PACE;
 
-	if (!f->format->is_paced)
-		return 0;
 	f->paced_until = MIN(MAX(f->paced_until, now), now + credit) + STATE_PACE;
 	return f->paced_until - MIN(f->paced_until, credit);
 }
@@ -639,10 +675,11 @@ static nsec_t pace(struct state_file *f, nsec_t now)
 /* Called with the lock, which it gives up meanwhile. */
 static void work(struct state_file *f)
 {
-	bool only_time = f->n_written == f->n_saved && !f->failure;
+	bool merges = must_merge(f), stepped = false;
+	bool only_time = f->n_written == f->n_saved && !f->failure && !merges;
 	void *next = STEAL(f->next);
 	uint64_t number = f->n_saved, time = f->time;
-	nsec_t begun = now_ns(), earliest;
+	nsec_t begun = now_ns(), earliest = 0;
 	char *failure = NULL;
 	size_t n = 0;
 
@@ -654,10 +691,11 @@ static void work(struct state_file *f)
 	f->busy_since = begun;
 	pthread_mutex_unlock(&lock);
 	if (next) {
+		stepped = !merges && write_step(f, next);
 		drop(f, f->content);
 		f->content = next;
 	}
-	if (f->content && (!only_time || set_time(f->path, time) < 0)) {
+	if (f->content && !((only_time || stepped) && write_time(f, time))) {
 		failure = write_content(f, time, &n);
 		tell(f, failure);
 	}
@@ -668,7 +706,10 @@ static void work(struct state_file *f)
 		tell(f, failure);
 	}
 	f->time_on_disk = time;
-	earliest = failure ? now_ns() + RETRY_AFTER : pace(f, begun);
+	if (failure)
+		earliest = now_ns() + RETRY_AFTER;
+	else if (f->format->is_paced || stepped)
+		earliest = pace(f, begun);
 	pthread_mutex_lock(&lock);
 	f->rest_until = MAX(begun + n * PAUSE_PER_BYTE, earliest);
 	f->size = failure ? 0 : (size_t)f->disk.file.st_size;
@@ -715,7 +756,7 @@ static void *thread_main(void *userdata)
 		else
 			pthread_cond_timedwait(&f->changed, &lock, &until);
 	}
-	if (next_work(f) != UINT64_MAX)
+	if (next_work(f) != UINT64_MAX || must_merge(f))
 		work(f);
 	pthread_mutex_unlock(&lock);
 	return NULL;

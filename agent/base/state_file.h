@@ -40,6 +40,9 @@ struct state_format {
 	size_t log_max;
 	/* Writes a content as bytes, in the thread. NULL: a content is a string from malloc(). */
 	void (*put)(FILE *f, const void *content);
+	/* Instead of has_changes, for contents with a time: writes the bytes to add to one content to get the next. These
+	 * writes are paced. PATH keeps the time of its own content, and is written whole at the end. May be NULL. */
+	void (*put_step)(FILE *f, const void *before, const void *content);
 	void (*drop)(void *content); /* NULL: free() */
 	const char *loss;            /* for people: what it means if the file cannot be written */
 };

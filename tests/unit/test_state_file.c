@@ -427,6 +427,66 @@ static void test_changes_are_repeated_until_they_are_written(void **state)
 	assert_end(&changing, "ab");
 }
 
+/* Each content begins with the one before. */
+static void put_rest(FILE *f, const void *before, const void *content)
+{
+	fputs((const char *)content + strlen(before), f);
+}
+
+static const struct state_format stepping = {
+	.delay = 3600 * NSEC_PER_SEC, .put_step = put_rest, .loss = "it is lost"};
+
+static void store_at(struct state_file *f, const char *end, uint64_t time)
+{
+	state_file_save(f, large(end));
+	state_file_set_time(f, time);
+	assert_true(state_file_flush(f));
+}
+
+static void assert_end_at(const struct state_format *format, const char *end, uint64_t time)
+{
+	struct state_file *f = state_file_new(format, path);
+	AUTO_CONTENT struct state_content c = {0};
+
+	assert_true(state_file_read(f, &c));
+	assert_int_equal(c.time, time);
+	state_file_free(f);
+	assert_end(format, end);
+}
+
+static void test_steps_have_their_own_time_and_are_merged_at_the_end(void **state)
+{
+	struct state_file *f = state_file_new(&stepping, path);
+
+	store_at(f, "a", 1000);
+	store_at(f, "ab", 2000);
+	store_at(f, "abc", 3000);
+	assert_end_at(&stepping, "abc", 3000);
+	assert_end_at(&plain, "a", 1000); /* an older release */
+	state_file_free(f);
+	assert_end_at(&plain, "abc", 3000);
+	assert_text("file.changes", "(missing)");
+}
+
+static void test_no_step_follows_a_removed_file_or_too_many_steps(void **state)
+{
+	struct state_file *f = state_file_new(&stepping, path);
+	AUTO_FREE char *much = xasprintf("abcd%*s", STATE_LARGE, "");
+
+	store_at(f, "a", 1000);
+	assert_int_equal(unlink(path), 0);
+	store_at(f, "ab", 2000);
+	assert_end_at(&plain, "ab", 2000);
+	store_at(f, "abc", 3000);
+	assert_int_equal(unlink("file.changes"), 0);
+	store_at(f, "abcd", 4000);
+	store_at(f, much, 5000);
+	assert_end_at(&plain, "abcd", 4000);
+	store_at(f, much, 6000);
+	assert_end_at(&plain, much, 6000);
+	state_file_free(f);
+}
+
 #define T(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 
 int main(void)
@@ -450,6 +510,8 @@ int main(void)
 		T(test_changes_of_another_content_do_not_count),
 		T(test_no_changes_follow_a_file_that_was_removed),
 		T(test_changes_are_repeated_until_they_are_written),
+		T(test_steps_have_their_own_time_and_are_merged_at_the_end),
+		T(test_no_step_follows_a_removed_file_or_too_many_steps),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
