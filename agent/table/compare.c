@@ -78,6 +78,8 @@ static int which_first(
 /* Also in what vip_equal() ignores. */
 static bool vip_identical(const struct vip *a, const struct vip *b)
 {
+	if (vip_is_shared(a, b))
+		return true;
 	if (a->n_backends != b->n_backends || !str_equal(a->name, b->name) ||
 		!str_equal(a->wish, b->wish))
 		return false;

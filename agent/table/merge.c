@@ -7,7 +7,8 @@
 #include "agent/table/owners.h"
 
 struct merger {
-	const struct vip_table *tasks;
+	const struct vip_table *tasks, *last;
+	size_t n_passed;         /* VIPs of `last` */
 	struct vip_table *table; /* of the services, until it has all */
 	const char *zone;
 	const char *last_other; /* a framework id that is not the zone; many in a row share it */
@@ -68,14 +69,33 @@ static bool gives_way(struct merger *m, const struct vip *vip)
 	       vip_table_find(m->table, &vip->key);
 }
 
+/* Whether the last table took this VIP as it is, which shows that it has no services. Ask in the order of keys. */
+static bool was_taken(struct merger *m, const struct vip *vip)
+{
+	while (m->last && m->n_passed < m->last->n_vips) {
+		const struct vip *old = &m->last->vips[m->n_passed];
+		bool shared = vip_is_shared(old, vip);
+
+		if (!shared && service_key_cmp(&old->key, &vip->key) > 0)
+			break;
+		m->n_passed++;
+		if (shared)
+			return true;
+	}
+	return false;
+}
+
 /* A VIP of the tasks' table without its services; it may have no backends left. */
 static struct vip only_tasks(struct merger *m, const struct vip *from)
 {
 	struct vip vip = *from;
 	size_t n_tasks = 0;
 
-	for (size_t i = 0; i < from->n_backends; i++)
-		n_tasks += !is_service(m, &from->backends[i]);
+	if (was_taken(m, from))
+		n_tasks = from->n_backends;
+	else
+		for (size_t i = 0; i < from->n_backends; i++)
+			n_tasks += !is_service(m, &from->backends[i]);
 	if (n_tasks == 0 || gives_way(m, from))
 		return (struct vip){0};
 	if (n_tasks == from->n_backends)
@@ -116,7 +136,7 @@ static struct vip join(struct arena *arena, const struct vip *a, const struct vi
 static void merge_vips(struct merger *m)
 {
 	struct vip_table *t = m->table;
-	struct vip *vips = arena_alloc(t->arena, (t->n_vips + m->tasks->n_vips) * sizeof(*vips));
+	struct vip *vips = arena_reserve(t->arena, (t->n_vips + m->tasks->n_vips) * sizeof(*vips));
 	size_t n = 0, at = 0;
 
 	for (size_t i = 0; i < m->tasks->n_vips; i++) {
@@ -202,11 +222,11 @@ static void take_rest(struct vip_table *t, struct vip_table *tasks)
 	t->tasks = vip_table_share(tasks);
 }
 
-struct vip_table *vip_table_merge(
-	struct vip_table *tasks, struct vip_table *services, const char *zone, uint64_t now)
+struct vip_table *vip_table_merge(struct vip_table *tasks, struct vip_table *services,
+	const struct vip_table *last, const char *zone, uint64_t now)
 {
 	struct vip_table *t = xcalloc(1, sizeof(*t));
-	struct merger m = {.tasks = tasks, .table = t, .zone = zone};
+	struct merger m = {.tasks = tasks, .last = last, .table = t, .zone = zone};
 
 	*t = (struct vip_table){.arena = arena_new(),
 		.lender = vip_table_share(services),

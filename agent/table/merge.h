@@ -12,8 +12,9 @@
 /* Tells the offers of services which addresses the agents and tasks have. Their basis must have `tasks` as its previous
  * table. */
 void vip_table_prepare_merge(const struct vip_table *tasks, struct offers *offers);
-/* `services` was built of such offers, and `zone` is their framework. The result holds references to both tables. */
-struct vip_table *vip_table_merge(
-	struct vip_table *tasks, struct vip_table *services, const char *zone, uint64_t now);
+/* `services` was built of such offers, and `zone` is their framework. The result holds references to both tables.
+ * `last` is an earlier result that saves time, or NULL. */
+struct vip_table *vip_table_merge(struct vip_table *tasks, struct vip_table *services,
+	const struct vip_table *last, const char *zone, uint64_t now);
 /* Adds the rejections of another table, whose texts must live as long as `t`. */
 void vip_table_add_rejections(struct vip_table *t, const struct vip_table *from);

@@ -4,6 +4,7 @@
 #include "agent/base/arena.h"
 #include "agent/base/array.h"
 #include "agent/base/bytes.h"
+#include "agent/base/epoch.h"
 #include "agent/base/util.h"
 
 enum { CLASS_AGENT = 1, CLASS_VIP = 2, CLASS_MASTER = 3, CLASS_OWNER = 4, CLASS_POOL = 5 };
@@ -378,54 +379,51 @@ int record_cmp(const uint8_t *a, const uint8_t *b)
 
 /* ---- making a table ---- */
 
+struct records {
+	const struct record *const *list;
+	size_t n;
+	size_t at, vips_end; /* those between are of VIPs, and not yet compared */
+};
+
+/* Each VIP of a table is a block of an epoch, which begins with its backends. */
 struct table_maker {
-	const struct record *const *records;
-	size_t n_records, n_read;
-	struct vip_table *table;
-	struct arena *arena;
-	struct vip *vips;             /* the table's, until it has all */
-	struct vip_backend *backends; /* room for all */
-	size_t n_backends;
 	bool no_ipv6;
+	struct epoch *epoch; /* of the next table */
+	struct vip_table *last, *table;
+	struct records old, fresh; /* of these two */
+	size_t n_read, end;        /* the fresh ones between are read next */
+	struct arena *arena;       /* the table's */
+	size_t n_changed;
+	struct vip *changed;   /* sorted; one without backends has gone */
+	struct vip vip;        /* that is being read; port 0: none */
+	struct arena *scratch; /* for that one */
 	/* The last of them, as many in a row are the same. */
 	const char *framework, *framework_id, *zone;
-	const char *name, *wish; /* of `named`, whose backends are to come */
-	struct service_key named;
 };
 
 /* The text, or `last` if that says the same. */
-static const char *keep_text(struct table_maker *m, const struct text *t, const char *last)
+static const char *keep_text(struct arena *arena, const struct text *t, const char *last)
 {
 	if (last && strlen(last) == t->n && memcmp(last, t->bytes, t->n) == 0)
 		return last;
-	return arena_strndup(m->arena, (const char *)t->bytes, t->n);
+	return arena_strndup(arena, (const char *)t->bytes, t->n);
 }
 
 static void add_backend(struct table_maker *m, const struct parsed *p)
 {
-	struct vip_table *t = m->table;
-	struct vip *vip = t->n_vips ? &m->vips[t->n_vips - 1] : NULL;
-	struct vip_backend *b = &m->backends[m->n_backends++];
+	struct vip_backend *b = &m->vip.backends[m->vip.n_backends++];
+	const struct vip_backend *before = b > m->vip.backends ? b - 1 : &p->backend;
 
-	if (!vip || !service_key_equal(&vip->key, &p->key)) {
-		vip = ARRAY_ADD(m->vips, t->n_vips);
-		*vip = (struct vip){.key = p->key, .backends = b};
-		if (m->name && service_key_equal(&m->named, &p->key)) {
-			vip->name = m->name;
-			vip->wish = m->wish;
-		}
-	}
-	vip->n_backends++;
 	*b = p->backend;
-	t->n_kept[KEPT_UNREACHABLE] += b->kept != KEPT_NOT;
-	b->task = arena_strndup(m->arena, (const char *)p->task.bytes, p->task.n);
-	b->framework = m->framework = keep_text(m, &p->framework, m->framework);
-	b->framework_id = m->framework_id = keep_text(m, &p->framework_id, m->framework_id);
+	m->table->n_kept[KEPT_UNREACHABLE] += b->kept != KEPT_NOT;
+	b->task = keep_text(m->scratch, &p->task, NULL);
+	b->framework = keep_text(m->scratch, &p->framework, before->framework);
+	b->framework_id = keep_text(m->scratch, &p->framework_id, before->framework_id);
 	if (p->options.n) {
 		struct backend_options o =
 			options_parse((const char *)p->options.bytes, p->options.n);
 
-		b->options = options_keep(m->arena, &o);
+		b->options = options_keep(m->scratch, &o);
 	}
 }
 
@@ -435,15 +433,15 @@ static void add_agent(struct table_maker *m, const struct parsed *p)
 
 	t->agents[t->n_agents++] = p->node;
 	if (p->zone.n) {
-		m->zone = keep_text(m, &p->zone, m->zone);
+		m->zone = keep_text(m->arena, &p->zone, m->zone);
 		t->zones.list[t->zones.n++] = (struct node_zone){p->node, m->zone};
 	}
 }
 
 /* NULL if there is none. */
-static const char *keep_wish(struct table_maker *m, const struct parsed *p)
+static const char *keep_wish(struct arena *arena, const struct parsed *p)
 {
-	return p->wish.n ? arena_strndup(m->arena, (const char *)p->wish.bytes, p->wish.n) : NULL;
+	return p->wish.n ? arena_strndup(arena, (const char *)p->wish.bytes, p->wish.n) : NULL;
 }
 
 static void add_owner(struct table_maker *m, const struct parsed *p)
@@ -454,10 +452,11 @@ static void add_owner(struct table_maker *m, const struct parsed *p)
 	t->left[t->n_left++] = (struct vip_owner){
 		.address = p->node,
 		.name = *name ? name : NULL,
-		.framework = m->framework = keep_text(m, &p->framework, m->framework),
-		.framework_id = m->framework_id = keep_text(m, &p->framework_id, m->framework_id),
+		.framework = m->framework = keep_text(m->arena, &p->framework, m->framework),
+		.framework_id = m->framework_id =
+			keep_text(m->arena, &p->framework_id, m->framework_id),
 		.left = p->left,
-		.wish = keep_wish(m, p),
+		.wish = keep_wish(m->arena, p),
 	};
 }
 
@@ -485,9 +484,157 @@ static void add_record(struct table_maker *m, const struct record *record)
 		add_backend(m, &p);
 		return;
 	}
-	m->name = arena_strndup(m->arena, (const char *)p.name.bytes, p.name.n);
-	m->wish = keep_wish(m, &p);
-	m->named = p.key;
+	m->vip.name = keep_text(m->scratch, &p.name, NULL);
+	m->vip.wish = keep_wish(m->scratch, &p);
+}
+
+/* Without a block it only counts the bytes. */
+struct packer {
+	char *block;
+	size_t n;
+};
+
+static void *pack(struct packer *p, const void *bytes, size_t n)
+{
+	if (!bytes)
+		return NULL;
+	p->n += n;
+	return p->block ? memcpy(p->block + p->n - n, bytes, n) : NULL;
+}
+
+static const char *pack_text(struct packer *p, const char *text)
+{
+	return text ? pack(p, text, strlen(text) + 1) : NULL;
+}
+
+/* Texts come last, because the rest must be aligned. The options of a record have none. */
+static struct vip pack_vip(struct packer *p, struct vip vip)
+{
+	const struct vip_backend *from = vip.backends;
+	const char *framework = NULL, *framework_id = NULL;
+	struct vip_backend unused;
+
+	vip.backends = pack(p, from, vip.n_backends * sizeof(*from));
+	for (size_t i = 0; i < vip.n_backends; i++) {
+		struct vip_backend *to = vip.backends ? &vip.backends[i] : &unused;
+
+		to->options = pack(p, from[i].options, sizeof(*to->options));
+	}
+	for (size_t i = 0; i < vip.n_backends; i++) {
+		struct vip_backend *to = vip.backends ? &vip.backends[i] : &unused;
+
+		if (i == 0 || from[i].framework != from[i - 1].framework)
+			framework = pack_text(p, from[i].framework);
+		if (i == 0 || from[i].framework_id != from[i - 1].framework_id)
+			framework_id = pack_text(p, from[i].framework_id);
+		to->framework = framework;
+		to->framework_id = framework_id;
+		to->task = pack_text(p, from[i].task);
+	}
+	vip.name = pack_text(p, vip.name);
+	vip.wish = pack_text(p, vip.wish);
+	return vip;
+}
+
+static void end_vip(struct table_maker *m)
+{
+	struct packer size = {0};
+
+	if (m->vip.n_backends) {
+		(void)pack_vip(&size, m->vip);
+		m->vip = pack_vip(&(struct packer){epoch_alloc(m->epoch, size.n)}, m->vip);
+	}
+	*ARRAY_ADD(m->changed, m->n_changed) = m->vip;
+	m->vip = (struct vip){0};
+	arena_reset(m->scratch);
+}
+
+static int cmp_key(const void *record, const void *key)
+{
+	return record_cmp((*(const struct record *const *)record)->bytes, key);
+}
+
+/* Where the records of this part of a VIP begin. */
+static size_t find_part(const struct records *r, const struct vip *vip, uint8_t part)
+{
+	uint8_t key[RECORD_KEY_MAX];
+	struct writer w = writer_init(key, sizeof(key));
+
+	put_u8(&w, 0);
+	put_vip(&w, vip, part);
+	end_key(&w);
+	return array_lower_bound(r->list, r->n, sizeof(const struct record *), key, cmp_key);
+}
+
+static void begin_vip(struct table_maker *m, const struct service_key *key)
+{
+	m->vip.key = *key;
+	m->n_read = find_part(&m->fresh, &m->vip, PART_NAME);
+	m->end = m->fresh.at = find_part(&m->fresh, &m->vip, PART_BACKEND + 1);
+	m->old.at = find_part(&m->old, &m->vip, PART_BACKEND + 1);
+	m->vip.backends =
+		arena_reserve(m->scratch, (m->end - m->n_read) * sizeof(*m->vip.backends));
+}
+
+/* The next record of a VIP that the two sets do not share; NULL: none. */
+static const struct record *next_unshared(struct records *a, struct records *b)
+{
+	size_t i = a->at, k = b->at;
+
+	for (; i < a->vips_end && k < b->vips_end && a->list[i] == b->list[k]; i++)
+		k++;
+	a->at = i;
+	b->at = k;
+	if (i < a->vips_end && (k == b->vips_end || cmp_key(&a->list[i], b->list[k]->bytes) < 0))
+		return a->list[a->at++];
+	return k < b->vips_end ? b->list[b->at++] : NULL;
+}
+
+/* Chooses what is read next: a VIP that has changed, or at last all that follows the VIPs. False: all is read. */
+static bool choose_records(struct table_maker *m)
+{
+	const struct record *r = next_unshared(&m->old, &m->fresh);
+	struct parsed p = {0};
+
+	if (m->vip.key.port)
+		end_vip(m);
+	if (r && parse(r->bytes, r->n, &p))
+		begin_vip(m, &p.key);
+	if (!r && m->end < m->fresh.n) {
+		m->n_read = m->fresh.vips_end;
+		m->end = m->fresh.n;
+	}
+	return r || m->n_read < m->end;
+}
+
+/* The table gets the changed VIPs, and all others of the last one. */
+static void replace_vips(struct table_maker *m)
+{
+	const struct vip_table *last = m->last;
+	struct vip_table *t = m->table;
+	size_t at = 0;
+
+	t->vips = arena_reserve(t->arena, (last->n_vips + m->n_changed) * sizeof(*t->vips));
+	for (size_t i = 0; i < m->n_changed; i++) {
+		const struct vip *vip = &m->changed[i];
+		size_t next = array_lower_bound(
+			last->vips, last->n_vips, sizeof(*vip), &vip->key, array_cmp_service);
+
+		while (at < next)
+			t->vips[t->n_vips++] = last->vips[at++];
+		if (at < last->n_vips && service_key_equal(&last->vips[at].key, &vip->key)) {
+			const struct vip *old = &last->vips[at++];
+
+			for (size_t k = 0; k < old->n_backends; k++)
+				t->n_kept[KEPT_UNREACHABLE] -= old->backends[k].kept != KEPT_NOT;
+			epoch_retire(m->epoch, old->backends);
+		}
+		if (vip->n_backends)
+			t->vips[t->n_vips++] = *vip;
+	}
+	while (at < last->n_vips)
+		t->vips[t->n_vips++] = last->vips[at++];
+	m->n_changed = 0;
 }
 
 static int cmp_class(const void *record, const void *class)
@@ -533,57 +680,86 @@ static struct vip_table *read_pools(const struct record *const *records, size_t 
 	return t;
 }
 
-struct table_maker *table_maker_new(const struct record *const *records, size_t n, bool no_ipv6)
+struct table_maker *table_maker_new(bool no_ipv6)
 {
 	struct table_maker *m = xcalloc(1, sizeof(*m));
+
+	m->no_ipv6 = no_ipv6;
+	m->epoch = epoch_new(NULL);
+	m->last = xcalloc(1, sizeof(*m->last));
+	m->scratch = arena_new();
+	return m;
+}
+
+void table_maker_begin(struct table_maker *m, const struct record *const *records, size_t n)
+{
 	struct vip_table *t = xcalloc(1, sizeof(*t));
 	size_t n_agents = count_class(records, n, CLASS_AGENT);
 	size_t n_masters = count_class(records, n, CLASS_MASTER);
-	size_t n_backends = count_class(records, n, CLASS_VIP); /* and names */
 	size_t n_owners = count_class(records, n, CLASS_OWNER);
 
-	*m = (struct table_maker){.records = records,
-		.n_records = n,
-		.table = t,
-		.arena = arena_new(),
-		.no_ipv6 = no_ipv6};
-	t->arena = m->arena;
+	m->old = m->fresh;
+	m->old.at = find_class(m->old.list, m->old.n, CLASS_VIP);
+	m->n_read = 0;
+	m->end = find_class(records, n, CLASS_VIP);
+	m->fresh = (struct records){records, n, m->end, find_class(records, n, CLASS_VIP + 1)};
+	m->framework = m->framework_id = m->zone = NULL;
+	m->table = t;
+	t->arena = m->arena = arena_new();
+	t->n_kept[KEPT_UNREACHABLE] = m->last->n_kept[KEPT_UNREACHABLE];
 	t->agents = arena_alloc(m->arena, n_agents * sizeof(*t->agents));
 	t->zones.list = arena_alloc(m->arena, n_agents * sizeof(*t->zones.list));
 	t->masters = arena_alloc(m->arena, n_masters * sizeof(*t->masters));
 	t->left = arena_alloc(m->arena, n_owners * sizeof(*t->left));
-	m->backends = arena_alloc(m->arena, n_backends * sizeof(*m->backends));
-	return m;
+}
+
+static struct vip_table *end_table(struct table_maker *m)
+{
+	replace_vips(m);
+	m->table->pools = read_pools(m->fresh.list, m->fresh.n, m->no_ipv6);
+	m->table->epoch = m->epoch;
+	m->epoch = epoch_new(m->epoch);
+	vip_table_free(m->last);
+	m->last = STEAL(m->table);
+	return vip_table_share(m->last);
 }
 
 struct vip_table *table_maker_read(struct table_maker *m, size_t max)
 {
-	struct vip_table *t = m->table;
-
-	for (size_t i = 0; i < max && m->n_read < m->n_records; i++)
-		add_record(m, m->records[m->n_read++]);
-	if (m->n_read < m->n_records)
-		return NULL;
-	t->vips = arena_copy(m->arena, m->vips, t->n_vips * sizeof(*t->vips));
-	t->pools = read_pools(m->records, m->n_records, m->no_ipv6);
-	return STEAL(m->table);
+	for (size_t i = 0; i < max; i++) {
+		if (m->n_read == m->end && !choose_records(m))
+			return end_table(m);
+		if (m->n_read < m->end)
+			add_record(m, m->fresh.list[m->n_read++]);
+	}
+	return NULL;
 }
 
 struct table_maker *table_maker_free(struct table_maker *m)
 {
 	if (!m)
 		return NULL;
+	for (size_t i = 0; i < m->n_changed; i++)
+		if (m->changed[i].n_backends)
+			epoch_retire(m->epoch, m->changed[i].backends);
+	for (size_t i = 0; i < m->last->n_vips; i++)
+		epoch_retire(m->epoch, m->last->vips[i].backends);
+	epoch_free(m->epoch);
+	vip_table_free(m->last);
 	vip_table_free(m->table);
-	free(m->vips);
+	arena_free(m->scratch);
+	free(m->changed);
 	free(m);
 	return NULL;
 }
 
 struct vip_table *records_to_table(const struct record *const *records, size_t n, bool no_ipv6)
 {
-	struct table_maker *m = table_maker_new(records, n, no_ipv6);
-	struct vip_table *t = table_maker_read(m, n);
+	struct table_maker *m = table_maker_new(no_ipv6);
+	struct vip_table *t;
 
+	table_maker_begin(m, records, n);
+	t = table_maker_read(m, SIZE_MAX);
 	table_maker_free(m);
 	return t;
 }

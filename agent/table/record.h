@@ -74,9 +74,12 @@ bool record_walk_next(struct record_walk *w);
  * is not published (rejections, counts) is empty in it. A VIP without backends is none. */
 struct vip_table *records_to_table(const struct record *const *records, size_t n, bool no_ipv6);
 
-/* The same in portions. The records must outlive the maker. */
+/* The same in portions, for one set after the other. A VIP whose records are the very same as in the last set is not read
+ * again: both tables share its memory. */
 struct table_maker;
-struct table_maker *table_maker_new(const struct record *const *records, size_t n, bool no_ipv6);
-/* Reads up to `max` records. NULL while some are left; then the table, and the maker can only be freed. */
+struct table_maker *table_maker_new(bool no_ipv6);
+/* The last table must be finished. The records and their list must stay until the table after this one is. */
+void table_maker_begin(struct table_maker *m, const struct record *const *records, size_t n);
+/* Reads up to `max` records. NULL while some are left; then the table, whose VIPs nobody may change. */
 struct vip_table *table_maker_read(struct table_maker *m, size_t max);
 struct table_maker *table_maker_free(struct table_maker *m); /* takes NULL; returns NULL */

@@ -3,7 +3,7 @@
  * A bucket is an array of pointers to records, sorted by key; both count their users. A set's
  * buckets are changed in place while they have no other user, else copied first. `sorted` is a
  * second view of the same pointers, made when it is asked for and then kept up to date through
- * small changes, since on a node each small change is followed by making the whole table.
+ * small changes, since on a node each small change is followed by making a table.
  */
 #include "agent/table/store.h"
 
@@ -422,7 +422,8 @@ static void skip_same_vips(
 		int c = i == a->n_vips   ? 1
 			: k == b->n_vips ? -1
 					 : service_key_cmp(&a->vips[i].key, &b->vips[k].key);
-		bool same = c == 0 && vip_is_unchanged(&a->vips[i], &b->vips[k]);
+		bool same = c == 0 && (vip_is_unchanged(&a->vips[i], &b->vips[k]) ||
+					      vip_is_shared(&a->vips[i], &b->vips[k]));
 
 		if (c <= 0 && !same)
 			*ARRAY_ADD(*ret_a, n_a) = a->vips[i];

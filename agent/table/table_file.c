@@ -11,6 +11,7 @@
 #define FILE_HEAD TABLE_FILE_FORMAT "\n"
 
 enum { FIRST_KEY = 0xff, FIRST_BYTES = 2 + 8 + TABLE_LABEL };
+enum { STEP_BEGIN = 0xff, STEP_END = 0 };
 
 static void put_record(FILE *f, const uint8_t *bytes, size_t n)
 {
@@ -39,6 +40,38 @@ void table_file_put(FILE *f, const struct vip_table *t, const uint8_t *label)
 		put_record(f, walk.bytes, walk.n);
 }
 
+void table_file_put_step(FILE *f, const struct vip_table *before, const struct vip_table *t,
+	const uint8_t label[static TABLE_LABEL])
+{
+	size_t n;
+	AUTO_FREE uint8_t *changes = store_diff_tables(before, t, &n);
+
+	putc(STEP_BEGIN, f);
+	fwrite(label, 1, TABLE_LABEL, f);
+	if (n)
+		fwrite(changes, 1, n, f);
+	putc(STEP_END, f);
+}
+
+static bool read_step(FILE *f, struct store *s, uint8_t label[static TABLE_LABEL])
+{
+	uint8_t change[3 + RECORD_MAX];
+
+	if (fread(label, 1, TABLE_LABEL, f) != TABLE_LABEL)
+		return false;
+	while ((change[0] = (uint8_t)getc(f)) != STEP_END) {
+		size_t n;
+
+		if (fread(change + 1, 1, 2, f) != 2)
+			return false;
+		n = (size_t)change[1] << 8 | change[2];
+		if (n > RECORD_MAX || fread(change + 3, 1, n, f) != n ||
+			store_apply(s, change, 3 + n) < 0)
+			return false;
+	}
+	return true;
+}
+
 static int read_records(FILE *f, struct store *s, uint8_t label[static TABLE_LABEL])
 {
 	char head[sizeof(FILE_HEAD)] = "";
@@ -49,7 +82,7 @@ static int read_records(FILE *f, struct store *s, uint8_t label[static TABLE_LAB
 
 	if (!fgets(head, sizeof(head), f) || strcmp(head, FILE_HEAD) != 0)
 		return -EBADMSG;
-	while ((high = getc(f)) != EOF) {
+	while ((high = getc(f)) != EOF && high != STEP_BEGIN) {
 		size_t n = (size_t)high << 8 | (size_t)(getc(f) & 0xff);
 
 		if (n > sizeof(bytes) || fread(bytes, 1, n, f) != n)
@@ -67,6 +100,9 @@ static int read_records(FILE *f, struct store *s, uint8_t label[static TABLE_LAB
 			return -EBADMSG;
 		sum = checksum_add(sum, bytes, n);
 	}
+	for (; high != EOF; high = getc(f))
+		if (!has_sum || high != STEP_BEGIN || !read_step(f, s, label))
+			return -EBADMSG;
 	if (ferror(f))
 		return -EIO;
 	return has_sum && sum != expected ? -EBADMSG : 0;

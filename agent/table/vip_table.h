@@ -170,13 +170,19 @@ struct vip_table *vip_table_free(struct vip_table *t); /* takes NULL; returns NU
 struct vip_table *vip_table_share(struct vip_table *t); /* takes NULL */
 
 /* Gives each VIP of `t` the revision that it has in `before` if it is the same there in every field, and otherwise
- * one that this process has never used. `before` may be NULL. This reads all backends of both tables, so that later
+ * one that this process has never used. `before` may be NULL. This reads all backends that they do not share, so that later
  * passes over them need not. */
 void vip_table_set_revisions(struct vip_table *t, const struct vip_table *before);
 /* True if both have one revision, and so are the same in every field. False says nothing. */
 static inline bool vip_is_unchanged(const struct vip *a, const struct vip *b)
 {
 	return a->revision && a->revision == b->revision;
+}
+/* The same if they have one memory. */
+static inline bool vip_is_shared(const struct vip *a, const struct vip *b)
+{
+	return a->backends == b->backends && a->n_backends == b->n_backends && a->name == b->name &&
+	       a->wish == b->wish;
 }
 
 /* A VIP in two tables. It is NULL for one that lacks it. */

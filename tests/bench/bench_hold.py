@@ -3,10 +3,13 @@
 """How long the main loop is held when one backend of 100,000 changes, on the node that publishes the table and on one
 that follows. Meanwhile the node cannot remove a dead host.
 
-    bench_hold.py HOLDSHIM [--times 3] [--vips 10000] [--beside VIPD]
+    bench_hold.py HOLDSHIM [--times 3] [--vips 10000] [--beside VIPD] [--only-cost]
 
 As root; the vipds have no kernel. The figures are processor time of the loop's thread (holdshim.c): the median, over
-all changes of a kind, of the longest turn. --beside adds a follower of another build."""
+all changes of a kind, of the longest turn. --beside adds a follower of another build.
+
+Before that it prints the whole cost of a change: the processor time of all threads beyond that of an idle node, and
+the bytes that go to the disk."""
 import argparse
 import pathlib
 import statistics
@@ -20,6 +23,8 @@ from overlay import Overlay, wait_until  # noqa: E402
 TARGET = 0.020  # seconds
 BACKENDS, AGENTS = 10, 1000  # of each VIP; beside the nodes of the overlay
 HELD_DOWN = 15  # seconds until a host that has come back is used again, at most
+SAMPLE, AROUND = 0.1, (10, 3)  # seconds; samples before and after a table that count: publisher, others
+DISK_PAUSE = 25  # seconds for which a file with the whole table is not written again
 AFTERMATH = 3  # seconds after a change in which its turns come: the choice of backends to probe is the last
 
 
@@ -57,6 +62,12 @@ class Bench:
     def add_backend(self):
         self.tasks.append(self.new_task(self.n_vips // 2))
 
+    def add_on_node(self):
+        """The other agents have no vipd, so each change there makes all nodes choose anew which backends to probe."""
+        self.tasks.append(self.new_task(-1))
+        self.tasks[-1]["slave_id"] = f"s{len(self.o.nodes) - 1}"
+        self.tasks[-1]["discovery"]["ports"]["ports"][0]["number"] = 10000 + self.n_made % 10000
+
     def add_vip(self):
         self.tasks.append(self.new_task(self.n_made))
 
@@ -91,6 +102,40 @@ class Bench:
         wait_until(lambda: all(a > b for a, b in zip(self.count_tables(), before)), "all have the table", 120, 0.5)
         time.sleep(AFTERMATH)
 
+    def usage(self) -> list[tuple[float, int]]:
+        """Of each node so far: seconds of processor time, and bytes written to the disk."""
+        folders = [pathlib.Path(f"/proc/{n.process.pid}") for n in self.o.nodes]
+        return [(sum(int(t.read_text().split()[0]) for t in f.glob("task/*/schedstat")) / 1e9,
+                 int((f / "io").read_text().split("write_bytes:")[1].split()[0])) for f in folders]
+
+    def cost(self) -> list[float]:
+        """Processor time around the moment at which each node logs the table, less that of as long a time after it."""
+        samples, before = [], self.count_tables()
+
+        def sample():
+            samples.append((self.count_tables(), self.usage()))
+            return len(samples) > 3 * AROUND[0] and all(a > b for a, b in zip(samples[-3 * AROUND[0] - 1][0], before))
+
+        self.add_on_node()
+        sample()
+        self.m.lead(self.m.nodes[0])
+        wait_until(sample, "all have the table", 120, SAMPLE)
+        costs = []
+        for k, count in enumerate(before):
+            at = next(i for i, (counts, _) in enumerate(samples) if counts[k] > count)
+            a, b, c = (samples[max(at + i * AROUND[k > 0], 0)][1][k][0] for i in (-1, 1, 3))
+            costs.append((b - a) - (c - b))
+        return costs
+
+    def print_costs(self, roles: list[str], times: int):
+        self.longest_turns(self.add_on_node)
+        time.sleep(DISK_PAUSE)
+        first = self.usage()
+        runs = [self.cost() for _ in range(times)]
+        for role, took, a, b in zip(roles, zip(*runs), first, self.usage()):
+            print(f"a task costs the {role} {1e3 * statistics.median(took):.1f} ms ({1e3 * min(took):.1f} to "
+                  f"{1e3 * max(took):.1f}) and {(b[1] - a[1]) / times / 1e3:.0f} kB", flush=True)
+
     def longest_turns(self, change):
         since = time.monotonic()
         change()
@@ -108,6 +153,7 @@ def main():
     parser.add_argument("--times", type=int, default=3)
     parser.add_argument("--vips", type=int, default=10000)
     parser.add_argument("--beside", type=pathlib.Path)
+    parser.add_argument("--only-cost", action="store_true")
     args = parser.parse_args()
     roles = ["publisher", "follower"] + ["beside"] * bool(args.beside)
     with Overlay(len(roles) + 1, log_level="notice", dns_listen="127.0.0.61") as o, Masters(o, 1) as m:
@@ -121,6 +167,9 @@ def main():
         for n in o.nodes:
             wait_until(lambda n=n: n.get("/v1/status")["kernel"]["in_sync"], f"{n} is in step", 120, 0.5)
         b.longest_turns(b.fall_ill)
+        b.print_costs(roles, args.times)
+        if args.only_cost:
+            return
         print(f"{'longest turn in ms':26}" + "".join(f"{role:>11}" for role in roles), flush=True)
         for what, change in (("a backend turns unhealthy", b.fall_ill), ("a backend comes", b.add_backend),
                              ("a backend goes", b.remove_backend), ("a VIP comes", b.add_vip),

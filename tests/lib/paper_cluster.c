@@ -126,6 +126,7 @@ struct vip_table *paper_held(struct publish *p)
 	delivery_add(&d, publish_copy(p), &version);
 	while (!t)
 		t = delivery_step(&d, false, &version);
+	delivery_clear(&d);
 	return t;
 }
 

@@ -321,6 +321,32 @@ def test_tasks_are_remembered_while_no_master_answers(overlay, services, publish
     assert not [text for text in steps if " add " in text]
 
 
+@pytest.mark.long
+@pytest.mark.overlay(nodes=2)
+def test_a_large_table_keeps_its_changes_over_a_crash_and_a_downgrade(overlay, services):
+    with Masters(overlay, 1) as m:
+        many = [m.task(f"{i:0200}", 0, f"1.2.3.6:{2000 + i}") for i in range(400)]
+        for number, file in (1, "table"), (2, "table.changes"):
+            m.document = m.make_document(number)
+            m.document["frameworks"][0]["tasks"] += many
+            m.lead(overlay.nodes[0])
+            if number == 1:
+                services.start(**m.options)
+                m.wait_modes(overlay.nodes[0])
+            for n in overlay.nodes:
+                wait_saved(n, file, f"\2n{number}".encode())
+        for n in overlay.nodes:
+            n.stop(signal.SIGKILL)
+    for n in overlay.nodes:
+        with (n.dir / "table.changes").open("a") as f:
+            f.write("0123456789abcdef 00000100\ntorn")
+        for program in VIPD, LAST_VIPD or VIPD:
+            services.start(n, program=program, **m.options)
+            m.wait_all_hold(2, [n])
+            n.stop()
+            assert not [*n.dir.glob("*.changes"), *n.dir.glob("*.damaged-*")]
+
+
 @pytest.mark.overlay(nodes=2)
 def test_a_table_that_is_too_old_or_damaged_is_not_used(overlay, services):
     master, node = overlay.nodes

@@ -419,6 +419,7 @@ static void test_a_begun_table_is_finished_and_then_the_last_one(void **state)
 	assert_int_equal(next_portion(&d), 2);
 	assert_false(delivery_is_busy(&d));
 	assert_int_equal(next_portion(&d), 0);
+	delivery_clear(&d);
 }
 
 static void test_a_cleared_delivery_gives_no_table(void **state)

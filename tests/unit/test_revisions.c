@@ -13,7 +13,9 @@
 #include "agent/base/arena.h"
 #include "agent/readiness/ports/listeners.h"
 #include "agent/readiness/readiness.h"
+#include "agent/table/merge.h"
 #include "agent/table/store.h"
+#include "agent/table/table_file.h"
 #include "tests/lib/seed.h"
 
 enum { VIPS = 6, BACKENDS = 3, STEPS = 4000 };
@@ -234,9 +236,140 @@ static void test_skipping_changes_no_result(void **state)
 	liveness_free(liveness);
 }
 
+/* ---- a node that follows the publisher ---- */
+
+enum { STEPS_IN_FILE = 20 };
+
+struct follower {
+	struct table_maker *maker;
+	struct store *store;
+	struct vip_table *table, *merged;
+	FILE *file;
+	char *bytes;
+	size_t n_bytes;
+};
+
+/* Frees `b`. */
+static void assert_same_table(const struct vip_table *a, struct vip_table *b)
+{
+	size_t n;
+	AUTO_FREE uint8_t *changes = store_diff_tables(a, b, &n);
+
+	assert_int_equal(n, 0);
+	assert_true(vip_table_equal(a, b));
+	assert_int_equal(a->n_kept[KEPT_UNREACHABLE], b->n_kept[KEPT_UNREACHABLE]);
+	vip_table_free(b);
+}
+
+/* Adds a record of a later version, too, somewhere among those of the VIPs. */
+static void publish(struct world *w)
+{
+	const uint8_t unknown[] = {11, 2, IPPROTO_TCP, 4, 10, 0, 9, (uint8_t)below(w, VIPS), 0, 80,
+		(uint8_t)below(w, 3), 0};
+	struct vip_table *t = make_table(w);
+	struct ip_addr node = address_of(0, below(w, 2));
+	AUTO_FREE uint8_t *changes = NULL;
+	size_t n;
+
+	t->agents = t->masters = &node;
+	t->n_agents = below(w, 2);
+	t->n_masters = below(w, 2);
+	changes = store_diff(w->store, t, &n);
+	assert_int_equal(store_apply(w->store, changes, n), 0);
+	assert_int_equal(store_set(w->store, unknown, sizeof(unknown)), 0);
+	vip_table_free(t);
+}
+
+static void check_merged(struct follower *f)
+{
+	struct vip_table *services = xcalloc(1, sizeof(*services));
+	struct vip_table *last = f->merged;
+
+	f->merged = vip_table_merge(f->table, services, last, "id1", 0);
+	assert_same_table(f->merged, vip_table_merge(f->table, services, NULL, "id1", 0));
+	vip_table_free(services);
+	vip_table_free(last);
+}
+
+static void check_file(struct follower *f, const struct vip_table *before, unsigned int number)
+{
+	uint8_t label[TABLE_LABEL] = {(uint8_t)number}, label_read[TABLE_LABEL];
+	struct vip_table *t;
+	FILE *in;
+
+	if (number % STEPS_IN_FILE == 0) {
+		rewind(f->file);
+		table_file_put(f->file, f->table, label);
+	} else {
+		table_file_put_step(f->file, before, f->table, label);
+	}
+	fflush(f->file);
+	in = fmemopen(f->bytes, f->n_bytes, "r");
+	assert_int_equal(table_file_get(in, false, &t, label_read), 0);
+	fclose(in);
+	assert_memory_equal(label, label_read, TABLE_LABEL);
+	assert_same_table(f->table, t);
+	in = fmemopen(f->bytes, f->n_bytes - 1 - number % TABLE_LABEL, "r");
+	assert_true(table_file_get(in, false, &t, NULL) < 0);
+	fclose(in);
+}
+
+static void follow(struct follower *f, struct world *w)
+{
+	struct store *s = store_copy(w->store);
+	size_t n;
+	const struct record *const *records = store_sorted(s, &n);
+
+	table_maker_begin(f->maker, records, n);
+	do
+		f->table = table_maker_read(f->maker, 1 + below(w, 5));
+	while (!f->table);
+	store_free(f->store);
+	f->store = s;
+	assert_same_table(f->table, records_to_table(records, n, false));
+}
+
+static void test_step_by_step_equals_at_once(void **state)
+{
+	struct world w = {.random = test_seed(8), .store = store_new()};
+	struct follower f = {.maker = table_maker_new(false)};
+
+	f.file = open_memstream(&f.bytes, &f.n_bytes);
+	for (unsigned int i = 0; i < STEPS; i++) {
+		struct vip_table *before = f.table;
+		bool touched[VIPS] = {0};
+
+		for (unsigned int n = below(&w, 6); n > 0; n--) {
+			unsigned int v = below(&w, VIPS);
+
+			w.traits[v][below(&w, BACKENDS)][below(&w, TRAITS)] = (uint8_t)below(&w, 3);
+			touched[v] = true;
+			publish(&w);
+		}
+		follow(&f, &w);
+		for (size_t k = 0; before && k < before->n_vips; k++) {
+			const struct vip *old = &before->vips[k];
+
+			if (!touched[old->key.address.bytes[3]])
+				assert_true(vip_is_shared(old, vip_table_find(f.table, &old->key)));
+		}
+		check_merged(&f);
+		check_file(&f, before, i);
+		vip_table_free(before);
+	}
+	table_maker_free(f.maker);
+	vip_table_free(f.table);
+	vip_table_free(f.merged);
+	store_free(f.store);
+	store_free(w.store);
+	fclose(f.file);
+	free(f.bytes);
+}
+
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(test_skipping_changes_no_result)};
+	const struct CMUnitTest tests[] = {cmocka_unit_test(test_skipping_changes_no_result),
+		cmocka_unit_test(test_step_by_step_equals_at_once)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -16,7 +16,9 @@ struct delivery {
 		struct store *store; /* NULL: none */
 		struct version version;
 	} begun, waiting;
-	struct table_maker *maker; /* of `begun` */
+	struct table_maker *maker;
+	bool no_ipv6;       /* the maker's */
+	struct store *last; /* of its last table */
 };
 
 /* Takes the store over. */
@@ -24,5 +26,5 @@ void delivery_add(struct delivery *d, struct store *store, const struct version 
 bool delivery_is_busy(const struct delivery *d);
 /* Does one portion. If that finishes a table, returns it with its version; otherwise NULL. */
 struct vip_table *delivery_step(struct delivery *d, bool no_ipv6, struct version *ret_version);
-/* Forgets all versions. */
+/* Forgets all versions, and frees the memory. */
 void delivery_clear(struct delivery *d);

@@ -84,7 +84,7 @@ int memory_get(FILE *f, bool no_ipv6, struct memory *ret)
 
 /* --- the file ---------------------------------------------------------------- */
 
-struct memory memory_file_load(const struct memory_file *f)
+struct memory memory_file_load(struct memory_file *f)
 {
 	AUTO_CONTENT struct state_content c = {0};
 	struct memory m = {0};
@@ -98,12 +98,24 @@ struct memory memory_file_load(const struct memory_file *f)
 		state_file_set_aside(f->file);
 	else
 		m.confirmed = c.time;
+	if (m.table && state_file_has_changes(f->file))
+		memory_file_save(f, &m); /* an older release may follow */
 	return m;
 }
 
 static void put_memory(FILE *f, const void *memory)
 {
 	memory_put(f, memory);
+}
+
+static void put_step(FILE *f, const void *before, const void *memory)
+{
+	const struct memory *old = before, *m = memory;
+	uint8_t label[TABLE_LABEL];
+	struct writer w = writer_init(label, sizeof(label));
+
+	stamp_put(&w, &m->stamp);
+	table_file_put_step(f, old->table, m->table, label);
 }
 
 static void drop_memory(void *memory)
@@ -115,6 +127,7 @@ static void drop_memory(void *memory)
 static const struct state_format table_format = {.head = TABLE_FILE_FORMAT,
 	.delay = WRITE_AFTER,
 	.put = put_memory,
+	.put_step = put_step,
 	.drop = drop_memory,
 	.loss = "after a restart only masters and neighbours know the tasks"};
 

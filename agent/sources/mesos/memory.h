@@ -42,6 +42,6 @@ struct memory_file *memory_file_new(const struct config *config);
 struct memory_file *memory_file_free(struct memory_file *f);
 
 /* Without a table if the file is missing, damaged, or was not confirmed for `forget_after`. */
-struct memory memory_file_load(const struct memory_file *f);
+struct memory memory_file_load(struct memory_file *f);
 /* Writes it soon if its table or stamp is new; otherwise only notes when it was confirmed. */
 void memory_file_save(struct memory_file *f, const struct memory *m);

@@ -347,7 +347,7 @@ struct vip_table *catalog_build(
 		build_chosen(&b);
 	}
 	services = next_table(&b);
-	table = tasks ? vip_table_merge(tasks, services, c->options.zone, now)
+	table = tasks ? vip_table_merge(tasks, services, c->last, c->options.zone, now)
 		      : vip_table_share(services);
 	if (tasks)
 		vip_table_set_revisions(table, c->last);

@@ -18,8 +18,8 @@
 /* In state_dir. What is not named here is about the host, or is not vipd's. "members" is the last, because it shows a
  * command that was cut short that there is more to move. */
 static const char *const cluster_files[] = {"documents", "acme", "known-services",
-	"known-services.changes", "table", "names", "names.changes", "owners", "term",
-	"maintenance", "drains", "node", "link", FIRST_HOST, "members"};
+	"known-services.changes", "table", "table.changes", "names", "names.changes", "owners",
+	"term", "maintenance", "drains", "node", "link", FIRST_HOST, "members"};
 
 void membership_read(struct membership *m, const struct config *config)
 {
