@@ -330,6 +330,28 @@ static void test_a_command_that_hangs(void **state)
 	wait_until(w, CHECK_UNHEALTHY, "Connection refused");
 }
 
+static void test_a_primary_does_not_wait_for_many_other_checks(void **state)
+{
+	struct world *w = *state;
+	struct offered_list l = {.address = {AF_INET, {127, 0, 0, 1}}};
+	uint64_t serial = 0;
+
+	while (l.n < 300)
+		offered_add(&l, &(struct offered){.name = "a", .port = w->port, .protocol = IPPROTO_TCP, .check = xstrdup("tcp")});
+	l.list->options.primary = PRIMARY_ANY;
+	checks_set(w->checks, &l);
+	for (int n_attempts = 0; n_attempts < 3;) {
+		const struct check_attempt *last;
+
+		assert_true(sd_event_run(w->loop, PATIENCE / NSEC_PER_USEC) > 0);
+		last = checks_last_attempt(w->checks, l.list);
+		n_attempts += last && last->serial != serial;
+		serial = last ? last->serial : 0;
+	}
+	assert_in_range(serial, 3, 2 * l.n - 5); /* some others have not had their second one */
+	offered_done(&l);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -347,6 +369,8 @@ int main(void)
 			test_the_server_does_not_see_a_check_by_tcp, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_commands, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_command_that_hangs, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_primary_does_not_wait_for_many_other_checks, set_up, tear_down),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -8,8 +8,8 @@
 
 /* From the end of an attempt to the next one: at least this long, ... */
 #define PAUSE NSEC_PER_SEC
-/* ... this much for each service with a check, so that 500 commands start 50 processes per second, ... */
-#define PAUSE_PER_CHECK (20 * NSEC_PER_MSEC)
+/* ... this much for each command, so that 500 start 50 processes per second, and BETWEEN_STARTS for each other check, ... */
+#define PAUSE_PER_COMMAND (20 * NSEC_PER_MSEC)
 /* ... and so many times what the attempt took. */
 #define PAUSE_FACTOR 10
 /* The same for a primary: until its next attempt, writes may go to the wrong server. */
@@ -47,6 +47,7 @@ struct checks {
 	sd_event_source *timer;
 	bool started; /* checks_set() was called */
 	uint64_t n_attempts;
+	nsec_t round; /* what the number of checks adds to a pause */
 	size_t n;
 	struct check **list;
 };
@@ -136,12 +137,15 @@ static void forget(struct check *k)
 	check_free(k);
 }
 
-static nsec_t pause_after(const struct check *k, nsec_t took)
+/* A primary, and a service whose next failures decide, do not wait for the others. */
+static nsec_t pause_after(const struct check *k, nsec_t took, bool failed)
 {
-	nsec_t pause = PAUSE + k->all->n * PAUSE_PER_CHECK;
+	bool urgent = k->target.primary || (failed && k->result.state == CHECK_HEALTHY);
+	nsec_t pause = PAUSE + (urgent ? 0 : k->all->round);
 	nsec_t rest = took * (k->target.primary ? PAUSE_FACTOR_PRIMARY : PAUSE_FACTOR);
 
-	return rest > pause ? rest : pause;
+	/* One that has failed by its time limit is not slow, but hangs. */
+	return !failed && rest > pause ? rest : pause;
 }
 
 /* The socket at the port of a primary or a database; 0: this host has none. */
@@ -176,15 +180,14 @@ static void on_done(void *userdata, enum answer answer, const char *problem, uin
 {
 	struct check *k = userdata;
 	nsec_t now = now_ns();
-	bool standby = answer_is_standby(answer);
+	bool standby = answer_is_standby(answer), failed = problem && !standby;
 
 	k->attempt = NULL;
 	if (k->gone) {
 		forget(k);
 		return;
 	}
-	/* One that has failed by its time limit is not slow, but hangs. */
-	k->due = now + pause_after(k, problem && !standby ? 0 : now - k->began);
+	k->due = now + pause_after(k, now - k->began, failed);
 	k->last = (struct check_attempt){++k->all->n_attempts, answer, find_listener(k), run};
 	k->hung = answer == ANSWER_BROKEN && now - k->began >= ATTEMPT_LIMIT;
 	/* With another socket, nobody knows which server has answered. */
@@ -327,6 +330,9 @@ void checks_set(struct checks *c, const struct offered_list *own)
 	free(c->list);
 	c->list = list;
 	c->n = n;
+	c->round = 0;
+	for (size_t i = 0; i < n; i++)
+		c->round += *list[i]->check == '/' || attempt_knows_standby(list[i]->check) ? PAUSE_PER_COMMAND : BETWEEN_STARTS;
 	c->started = true;
 	set_clock(c, 0);
 }
