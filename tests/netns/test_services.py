@@ -189,3 +189,15 @@ def test_scripts_offer_and_withdraw(overlay, services):
         done = subprocess.run([VIPCTL, "offer", "redis:6379", f"--check={check}", f"--dir={one.dir}/offers"], text=True,
                               capture_output=True)
         assert done.returncode == 2 and problem in done.stderr, done
+
+
+@pytest.mark.overlay(nodes=2)
+def test_one_service_too_many_pushes_no_other_out(overlay, services):
+    node = overlay.nodes[0]
+    services.write(node, "".join(f"[s{i}]\nvip = s{i}:80\nport = 8080\n" for i in range(499)) + REDIS, "many")
+    services.start()
+    services.wait([node])
+    services.write(node, "[first]\nvip = first:80\nport = 8080\n", "first")
+    wait_until(lambda: "a node can offer" in node.log.read_text(), "vipd names the limit")
+    assert "first.conf:1: [first] is left out" in node.log.read_text()
+    services.wait([node])

@@ -197,7 +197,8 @@ static void read_folders(const struct config *config, const struct offered_file 
 	mention_skipped(mistakes, config->services_dir);
 }
 
-/* A section may refer to a primary in a later file. So only a second reading can tell that there is none. */
+/* A section may refer to a primary in a later file. So only a second reading can tell that there is none. The same
+ * goes for a new section that takes the room of a later one. */
 void service_files_read(const struct config *config, const struct offered_file *how,
 	struct offered_list *to, struct mistakes *mistakes)
 {
@@ -209,11 +210,12 @@ void service_files_read(const struct config *config, const struct offered_file *
 	read_folders(config, how, to, mistakes);
 	for (size_t i = 0; i < to->n; i++)
 		lacks |= offered_lacks_primary(to, &to->list[i]);
-	if (!lacks)
+	if (!lacks && !to->pushes_out)
 		return;
 	first = *to;
 	*to = empty;
-	again.all = &first;
+	again.nothing_new = first.pushes_out;
+	again.all = first.pushes_out ? how->before : &first;
 	mistakes_done(mistakes);
 	read_folders(config, &again, to, mistakes);
 	offered_done(&first);

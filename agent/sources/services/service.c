@@ -343,10 +343,17 @@ static void offer(struct reader *r)
 		resolve_check_url(r);
 	if (r->broken)
 		return;
+	if (r->file->nothing_new && !has_section(r->file->before, &r->o, false)) {
+		complain(r, r->o.line,
+			"[%s] is left out, as all new ones: a node can offer %d services, or fewer with long names",
+			r->o.name, SERVICES_MAX);
+		return;
+	}
 	if (offered_add(r->to, &r->o)) {
 		r->o.check = NULL;
 		return;
 	}
+	r->to->pushes_out |= r->file->before && has_section(r->file->before, &r->o, false);
 	if (!r->full)
 		complain(r, r->o.line,
 			"[%s] and all after it are left out: a node can offer %zu services%s",

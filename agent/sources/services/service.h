@@ -141,6 +141,7 @@ struct offered_list {
 	size_t n_mistaken;    /* of `n` */
 	size_t n_claims;
 	struct claim *claims;
+	bool pushes_out; /* a service of the last reading has found no room */
 };
 void offered_done(struct offered_list *l);
 /* Leaves what it says about the node, and its claims. */
@@ -194,6 +195,7 @@ struct offered_file {
 	void *userdata;
 	const struct offered_list *before; /* the services of the last reading; NULL: none */
 	const struct offered_list *all; /* those of all files, to find primaries; NULL: not known */
+	bool nothing_new; /* only the sections of `before` are taken */
 	FILE *remarks; /* gets lines "FILE:LINE: what" about what is taken, but is in doubt; or NULL */
 };
 /* Adds the services of a file. Every problem is written to `errors` as "FILE:LINE: what", and concerns only its own
