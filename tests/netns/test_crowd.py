@@ -55,6 +55,8 @@ def test_any_host_is_missed_after_a_power_cut(tmp_path):
         pass
     with among(HOSTS - 1, tmp_path) as v:
         assert [u["nodes"] for u in ask(v, "/v1/status")["cluster"]["unknown"]] == [["10.1.3.150"]]
+        v.play([], 60)
+        assert "1 node offers services, but no node has news of it: 10.1.3.150" in ask(v, "/v1/status")["summary"]
 
 
 def test_hosts_that_join_are_written_together(tmp_path):

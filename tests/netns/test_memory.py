@@ -88,6 +88,22 @@ def test_services_are_remembered_while_no_other_vipd_answers(overlay, services):
     services.wait([one], nodes=[client])
 
 
+@pytest.mark.overlay(nodes=3)
+def test_a_new_node_takes_over_what_its_neighbour_remembers(overlay, services):
+    old, new, away = overlay.nodes
+    services.write(away, REDIS)
+    services.start()
+    services.wait([away])
+    wait_saved(old, "known-services", away.address.encode())
+    for n in overlay.nodes:
+        n.stop()
+    for file in "known-services", "members":
+        (new.dir / file).unlink(missing_ok=True)
+    services.start(new)
+    services.start(old)
+    services.wait([away], nodes=[old, new])
+
+
 @pytest.mark.overlay(nodes=4)
 def test_a_large_memory_keeps_its_changes_over_a_crash_and_a_downgrade(overlay, services):
     *servers, client = overlay.nodes

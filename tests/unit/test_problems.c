@@ -57,6 +57,12 @@ struct join_cause cluster_join_cause(struct cluster *c)
 {
 	return (struct join_cause){0};
 }
+struct ip_addr *services_list_remembered(const struct services *s, size_t *ret_n)
+{
+	*ret_n = 0;
+	return NULL;
+}
+
 bool cluster_has_conflict(const struct cluster *c)
 {
 	return w.conflict;

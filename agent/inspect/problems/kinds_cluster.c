@@ -131,6 +131,19 @@ static void find_agentless(const struct daemon *d, struct problems *to)
 	problem_add_group(to, &group, "node runs no vipd", "nodes run no vipd");
 }
 
+static void find_remembered(const struct daemon *d, struct problems *to)
+{
+	size_t n;
+	AUTO_FREE struct ip_addr *list = services_list_remembered(d->intake.services, &n);
+	char address[IP_ADDR_STRLEN];
+	struct problem group = {0};
+
+	for (size_t i = 0; i < n; i++)
+		problem_note(to, &group, ip_addr_format(&list[i], address));
+	problem_add_group(to, &group, "node offers services, but no node has news of it",
+		"nodes offer services, but no node has news of them");
+}
+
 /* A node with another key looks stalled. */
 static void find_stalled(const struct daemon *d, struct problems *to)
 {
@@ -313,6 +326,8 @@ const struct problem_kind kinds_of_cluster[] = {
 		"vipctl forget NODE"},
 	{"node-without-vipd", "overlay", SEVERITY_WARNING, 0, find_agentless, "a node runs no vipd",
 		"on each of them: systemctl restart vipd; journalctl -u vipd -e" LEFT_FIX},
+	{"node-remembered", "overlay", SEVERITY_WARNING, 0, find_remembered,
+		"a node is known only from memory", "start these hosts, or vipd there" LEFT_FIX},
 	{"node-stalled", "overlay", SEVERITY_WARNING, 0, find_stalled,
 		"a node's vipd does not answer",
 		"run vipctl doctor there, which finds another key; else find out what takes the "

@@ -74,6 +74,11 @@ static bool has_address(const struct overlay_node *node, const struct ip_addr *a
 	return !a->family;
 }
 
+static const struct ip_addr *address_of(const struct host *host)
+{
+	return host->told->address.family ? &host->told->address : &host->told->address6;
+}
+
 static bool lives(enum gossip_status status)
 {
 	return status != GOSSIP_STATUS_UNKNOWN && status != GOSSIP_STATUS_DOWN;
@@ -259,7 +264,6 @@ bool hosts_find_replaced(struct hosts *h, const struct ip_addr *own, uint64_t wa
 
 	*ret_again = false;
 	for (struct host *host = h->list; host < h->list + h->n; host++) {
-		const struct offered_list *l = host->told;
 		const struct overlay_node *next;
 		const struct ip_addr *address;
 		bool waits;
@@ -270,7 +274,7 @@ bool hosts_find_replaced(struct hosts *h, const struct ip_addr *own, uint64_t wa
 		}
 		if (host->status == GOSSIP_STATUS_UP || host->replaced)
 			continue;
-		address = l->address.family ? &l->address : &l->address6;
+		address = address_of(host);
 		next = liveness_successor(
 			h->liveness, host->id, host->document->head.incarnation, address);
 		waits = next && !host->fell && is_about_to_tell(h, next, wall);
@@ -279,6 +283,15 @@ bool hosts_find_replaced(struct hosts *h, const struct ip_addr *own, uint64_t wa
 		*ret_again |= waits;
 	}
 	return changed;
+}
+
+void hosts_adopt(struct hosts *h)
+{
+	for (struct host *host = h->list; host < h->list + h->n; host++)
+		if (host->status == GOSSIP_STATUS_UNKNOWN && !host->trusted) {
+			host->trusted = host->unsure = true;
+			note_standing(h, host);
+		}
 }
 
 /* ---- to look at ---- */
@@ -352,6 +365,17 @@ bool hosts_is_recent(const struct hosts *h, uint64_t node, uint64_t wall, uint64
 	const struct host *host = find(h, node);
 
 	return host && is_worth_keeping(host) && is_recent(host->seen, wall, max_age);
+}
+
+struct ip_addr *hosts_list_remembered(const struct hosts *h, size_t *ret_n)
+{
+	struct ip_addr *list = NULL;
+
+	*ret_n = 0;
+	for (const struct host *host = h->list; host < h->list + h->n; host++)
+		if (host->status == GOSSIP_STATUS_UNKNOWN && counts(host) && host->n_services)
+			*ARRAY_ADD(list, *ret_n) = *address_of(host);
+	return list;
 }
 
 const struct document_head *hosts_find_remembered(

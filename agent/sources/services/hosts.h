@@ -4,7 +4,7 @@
  * What other nodes offer, and how far that can be trusted. Pure: `wall` is the time in s since 1970.
  *
  * - A node speaks for its own addresses only. While the overlay does not know the node, a memory of these addresses
- *   counts in place of that.
+ *   counts in place of that: this node's, or a neighbour's if it has none.
  * - A node that is not up has lost its address when another id has it. Its services are then left out.
  * - The successes of a node's checks end when its host was down, because it may have rebooted. They count again when the
  *   same vipd is back, or a new one has told new ones. After a reboot of this node the same holds for all nodes that
@@ -41,6 +41,9 @@ bool hosts_age(struct hosts *h, nsec_t now, nsec_t *ret_next);
 bool hosts_find_replaced(
 	struct hosts *h, const struct ip_addr *own, uint64_t wall, bool *ret_again);
 
+/* Takes the documents of nodes that the overlay does not know as if they were remembered from before a reboot. */
+void hosts_adopt(struct hosts *h);
+
 /* Whether some node's offers have changed since the last hosts_offer(). */
 bool hosts_have_news(const struct hosts *h);
 /* Sets these nodes. One that is not trusted offers nothing. */
@@ -52,6 +55,8 @@ size_t hosts_count_services(const struct hosts *h);
 bool hosts_are_all_known(const struct hosts *h);
 /* Whether this node is trusted, and was known to live within the last `max_age` seconds. */
 bool hosts_is_recent(const struct hosts *h, uint64_t node, uint64_t wall, uint64_t max_age);
+/* The nodes whose services count, and that only the memory knows. Caller frees. */
+struct ip_addr *hosts_list_remembered(const struct hosts *h, size_t *ret_n);
 /* The document of a node with this address that only the memory knows; NULL: there is none. */
 const struct document_head *hosts_find_remembered(
 	const struct hosts *h, const struct ip_addr *address);

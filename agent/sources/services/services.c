@@ -30,6 +30,8 @@
 #define WAIT_FOR_DOCUMENTS NSEC_PER_SEC
 /* A node that has only masters to join through is alone if it has met nobody by then. */
 #define WAIT_FOR_MASTERS (2 * NSEC_PER_SEC)
+/* When all hosts boot, some take so much longer. */
+#define WAIT_FOR_LATE (60 * NSEC_PER_SEC)
 
 struct services {
 	struct source source;
@@ -205,6 +207,8 @@ static void check_complete(struct services *s)
 		timer_at(s->tick, when);
 		return;
 	}
+	if (s->of_others == KNOWLEDGE_NONE)
+		hosts_adopt(s->hosts);
 	s->of_others = KNOWLEDGE_COMPLETE;
 	s->source.confirmed = wall();
 	write_soon(s);
@@ -474,6 +478,14 @@ size_t services_count_kept(const struct services *s)
 	for (size_t i = 0; i < own->n; i++)
 		n += own->list[i].kept;
 	return n;
+}
+
+struct ip_addr *services_list_remembered(const struct services *s, size_t *ret_n)
+{
+	*ret_n = 0;
+	if (!s || !s->compared || now_ns() < s->compared + WAIT_FOR_LATE)
+		return NULL;
+	return hosts_list_remembered(s->hosts, ret_n);
 }
 
 const struct document_head *services_find_remembered(

@@ -52,6 +52,8 @@ size_t services_count(const struct services *s, size_t *ret_own);
 /* What is wrong in this node's files; and how many services stay in their last good version because of it. */
 const struct mistakes *services_mistakes(const struct services *s);
 size_t services_count_kept(const struct services *s);
+/* As hosts_list_remembered(), once these nodes have had time to start. */
+struct ip_addr *services_list_remembered(const struct services *s, size_t *ret_n);
 /* See hosts_find_remembered(). */
 const struct document_head *services_find_remembered(
 	const struct services *s, const struct ip_addr *address);
