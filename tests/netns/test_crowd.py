@@ -66,3 +66,10 @@ def test_hosts_that_join_are_written_together(tmp_path):
             v.play([(0, f"node {HOSTS + i} {crowd.UP} 1")] * (i < 10), 1.5)
             lengths.add((tmp_path / "members").read_text().count("\n"))
         assert len(lengths) <= 3 and max(lengths) == HOSTS + 10
+
+
+def test_vips_that_come_and_go_do_not_wear_the_disk_out(tmp_path):
+    events = [(10 * n, f"set {host} {crowd.NARROW} {n % 2} 1 1 sp") for n in range(200) for host in range(3)]
+    with among(HOSTS, tmp_path) as v:
+        used = v.play(events, 2000, begin=1000)
+        assert used["disk"] / used["time"] * crowd.DAY < 0.5e9
