@@ -27,6 +27,8 @@
 #define PAUSE_PER_BYTE (5 * NSEC_PER_USEC / 2)
 /* A paced file that has been quiet is written so many times without that pause. */
 #define PACE_BURST 100
+/* Such a file that is large, and always written whole, pauses longer: it costs 86 MB a day. */
+#define PACE_PER_BYTE NSEC_PER_MSEC
 /* After a write that has failed. */
 #define RETRY_AFTER NSEC_PER_SEC
 /* A write that has not ended by then is a trouble. */
@@ -663,12 +665,14 @@ static void tell(const struct state_file *f, char *failure)
 		log_notice("%s is written again", f->path);
 }
 
-/* Counts a write. Returns when the next one may begin. */
-static nsec_t pace(struct state_file *f, nsec_t now)
+/* Counts a write of so many bytes. Returns when the next one may begin. */
+static nsec_t pace(struct state_file *f, size_t n, nsec_t now)
 {
 	const nsec_t credit = PACE_BURST * STATE_PACE;
+	bool is_whole = !f->format->has_changes && !f->format->put_step;
+	nsec_t pause = MAX(STATE_PACE, is_whole ? n * PACE_PER_BYTE : 0);
 
-	f->paced_until = MIN(MAX(f->paced_until, now), now + credit) + STATE_PACE;
+	f->paced_until = MIN(MAX(f->paced_until, now), now + credit) + pause;
 	return f->paced_until - MIN(f->paced_until, credit);
 }
 
@@ -709,7 +713,7 @@ static void work(struct state_file *f)
 	if (failure)
 		earliest = now_ns() + RETRY_AFTER;
 	else if (f->format->is_paced || stepped)
-		earliest = pace(f, begun);
+		earliest = pace(f, n, begun);
 	pthread_mutex_lock(&lock);
 	f->rest_until = MAX(begun + n * PAUSE_PER_BYTE, earliest);
 	f->size = failure ? 0 : (size_t)f->disk.file.st_size;

@@ -31,7 +31,7 @@ struct state_format {
 	/* This module adds and checks a first line: the head, and the checksum of the rest in 16 hexadecimal digits. */
 	bool has_checksum;
 	bool has_changes; /* state_file_add() is used; needs a checksum */
-	bool is_paced;    /* if it changes all the time, it is written only every STATE_PACE */
+	bool is_paced;    /* if it changes all the time, it is written every STATE_PACE at most */
 	bool is_secret;   /* only the owner can read the file */
 	bool may_be_empty; /* otherwise empty content removes the file, and an empty file is damaged */
 	nsec_t delay;      /* from a change until it is written, with those that follow it */

@@ -55,6 +55,7 @@ static void drop_lines(void *content)
 }
 
 static const struct state_format format = {.head = HEAD,
+	.is_paced = true,
 	.delay = NSEC_PER_SEC,
 	.put = put_lines,
 	.drop = drop_lines,

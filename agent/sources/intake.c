@@ -64,6 +64,7 @@ static void drop_table(void *table)
 }
 
 static const struct state_format owners_format = {.head = TABLE_FILE_FORMAT,
+	.is_paced = true,
 	.delay = OWNERS_DELAY,
 	.put = put_owners,
 	.drop = drop_table,
