@@ -251,8 +251,7 @@ def hosts(v):
     single(v, "a host joins", f"node {{}} {UP} 1", "set {} 0 1 1 1 sp", hosts=[v.n_hosts + i for i in SAMPLE])
 
 
-CASES = {f.__name__: f for f in (idle, views, change, port, wide, day, deploy, upgrade, outage, hosts,
-                                  questions)}
+CASES = {f.__name__: f for f in (idle, views, change, port, wide, day, deploy, upgrade, outage, hosts, questions)}
 
 
 def measure(args, n_hosts):
