@@ -212,7 +212,7 @@ static const struct key keys[] = {
 		"maximum number of VIPs; vipd leaves out the newest beyond it", true, 1, 1000000},
 	{"max_backends", KEY_NUMBER, AT(max_backends), "500000", "N",
 		"maximum number of backends of all VIPs", true, 1, 1000000},
-	{"close_public", KEY_BOOL, AT(close_public), "yes", "yes|no",
+	{"close_public", KEY_BOOL, AT(close_public), "no", "yes|no",
 		"drop packets to VIPs that arrive by the public link of a node in a private network"},
 	{"rules", KEY_BOOL, AT(rules), "yes", "yes|no",
 		"maintain the firewall rules that VIPs need"},

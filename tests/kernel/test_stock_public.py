@@ -46,7 +46,7 @@ def test_vips_are_closed_at_the_public_link(cluster):
                 ip(["link set pub0 up", f"address add 198.51.100.{i}/24 dev pub0",
                     f"address add 2001:db8:1::{i}/64 dev pub0 nodad"], n.netns)
             node.run("ip route prepend default via 198.51.100.2")
-            for options, is_open in ({}, False), ({"close_public": "no"}, True):
+            for options, is_open in ({"close_public": "yes"}, False), ({}, True):
                 node.start_vipd(masters=None, services_dir=node.dir, **options)
                 route_by(node.address, node.address6)
                 wait_until(lambda: all(arrives(n, v) for n in cluster.nodes for v in vips), "they work inside")

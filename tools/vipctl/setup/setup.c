@@ -379,11 +379,22 @@ static bool take_interface(struct setup *s, const char *link)
 	       move_contacts(s, &a);
 }
 
+static bool keeps_vips(const struct setup *s)
+{
+	return !s->leaves && get_int(get(s->status, "problems"), "vips");
+}
+
+/* It is not the default, because clients of an existing node may come by that link. */
+static bool close_public_link(struct setup *s)
+{
+	return !s->gets_key || keeps_vips(s) || settings_names(&s->settings, "close_public") ||
+	       settings_set(&s->settings, "close_public", "yes");
+}
+
 /* The default range is that of dcos-l4lb, and public. Names that are in use keep their addresses. */
 static bool choose_range(struct setup *s)
 {
-	bool is_new = s->company == COMPANY_NOT_YET &&
-		      (s->leaves || !get_int(get(s->status, "problems"), "vips"));
+	bool is_new = s->company == COMPANY_NOT_YET && !keeps_vips(s);
 	AUTO_FREE char *range = NULL;
 
 	if (is_new && s->settings.config->source_kind == SOURCE_NONE && !s->has_range &&
@@ -428,6 +439,8 @@ static bool take_option(struct setup *s, const char *word)
 
 bool setup_take_options(struct setup *s, int argc, char **argv)
 {
+	if (!close_public_link(s))
+		return false;
 	for (int i = 0; i < argc; i++)
 		if (!take_option(s, argv[i]))
 			return false;
