@@ -387,7 +387,9 @@ static bool keeps_vips(const struct setup *s)
 /* It is not the default, because clients of an existing node may come by that link. */
 static bool close_public_link(struct setup *s)
 {
-	return !s->gets_key || keeps_vips(s) || settings_names(&s->settings, "close_public") ||
+	bool is_new = s->leaves || (s->gets_key && !*s->membership.members && !keeps_vips(s));
+
+	return !is_new || settings_names(&s->settings, "close_public") ||
 	       settings_set(&s->settings, "close_public", "yes");
 }
 
