@@ -201,3 +201,7 @@ def test_one_service_too_many_pushes_no_other_out(overlay, services):
     wait_until(lambda: "a node can offer" in node.log.read_text(), "vipd names the limit")
     assert "first.conf:1: [first] is left out" in node.log.read_text()
     services.wait([node])
+    services.write(node, "[first]\nvip = first:80\nport = 8080\n[second]\nvip = second:80\nport = 8080\n", "first")
+    services.write(node, "".join(f"[s{i}]\nvip = s{i}:80\nport = 8080\n" for i in range(498)) + REDIS, "many")
+    services.wait([node], "first.vip.internal:80")
+    services.wait([node])

@@ -214,7 +214,7 @@ void service_files_read(const struct config *config, const struct offered_file *
 		return;
 	first = *to;
 	*to = empty;
-	again.nothing_new = first.pushes_out;
+	again.reserved = first.old;
 	again.all = first.pushes_out ? how->before : &first;
 	mistakes_done(mistakes);
 	read_folders(config, &again, to, mistakes);

@@ -81,12 +81,17 @@ static size_t count_tagged_bytes(const struct offered *o)
 	       count_line("fix", o->fix);
 }
 
-bool offered_add(struct offered_list *l, const struct offered *o)
+static size_t count_bytes(const struct offered *o)
 {
-	l->n_text += strlen(o->name) + strlen(o->vip) + (o->address.family ? AT_LINE_MAX : 0) +
+	return strlen(o->name) + strlen(o->vip) + (o->address.family ? AT_LINE_MAX : 0) +
 		     (options_are_set(&o->options) ? WITH_LINE_MAX : 0) +
 		     (*o->host ? sizeof("host ") + strlen(o->host) : 0) +
 		     (o->owner ? count_tagged_bytes(o) : 0);
+}
+
+bool offered_add(struct offered_list *l, const struct offered *o)
+{
+	l->n_text += count_bytes(o);
 	if (l->n == SERVICES_MAX || l->n_text > SERVICES_TEXT_MAX)
 		return false;
 	*ARRAY_ADD(l->list, l->n) = *o;
@@ -326,8 +331,18 @@ static void resolve_options(struct reader *r, const struct ip_addr *vip)
 	}
 }
 
+static bool takes_reserved_room(const struct reader *r)
+{
+	const struct offered_room *all = &r->file->reserved, *read = &r->to->old;
+
+	return all->n > read->n &&
+	       (r->to->n + all->n >= SERVICES_MAX + read->n ||
+		       r->to->n_text + count_bytes(&r->o) + all->n_text > SERVICES_TEXT_MAX + read->n_text);
+}
+
 static void offer(struct reader *r)
 {
+	bool is_old = r->file->before && has_section(r->file->before, &r->o, false);
 	struct vip_label label = {0};
 	const char *error;
 
@@ -343,9 +358,12 @@ static void offer(struct reader *r)
 		resolve_check_url(r);
 	if (r->broken)
 		return;
-	if (r->file->nothing_new && !has_section(r->file->before, &r->o, false)) {
+	if (is_old) {
+		r->to->old.n++;
+		r->to->old.n_text += count_bytes(&r->o);
+	} else if (takes_reserved_room(r)) {
 		complain(r, r->o.line,
-			"[%s] is left out, as all new ones: a node can offer %d services, or fewer with long names",
+			"[%s] is left out: a node can offer %d services, or fewer with long names",
 			r->o.name, SERVICES_MAX);
 		return;
 	}
@@ -353,7 +371,7 @@ static void offer(struct reader *r)
 		r->o.check = NULL;
 		return;
 	}
-	r->to->pushes_out |= r->file->before && has_section(r->file->before, &r->o, false);
+	r->to->pushes_out |= is_old;
 	if (!r->full)
 		complain(r, r->o.line,
 			"[%s] and all after it are left out: a node can offer %zu services%s",

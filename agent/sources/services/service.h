@@ -133,6 +133,10 @@ struct claim {
 };
 
 /* What one node offers. */
+struct offered_room {
+	size_t n, n_text;
+};
+
 struct offered_list {
 	struct ip_addr address, address6; /* AF_UNSPEC: none */
 	char zone[ZONE_NAME_MAX + 1];     /* the node's; "": none */
@@ -141,7 +145,8 @@ struct offered_list {
 	size_t n_mistaken;    /* of `n` */
 	size_t n_claims;
 	struct claim *claims;
-	bool pushes_out; /* a service of the last reading has found no room */
+	struct offered_room old; /* what the sections need that the last reading had, too */
+	bool pushes_out; /* one of them has found no room */
 };
 void offered_done(struct offered_list *l);
 /* Leaves what it says about the node, and its claims. */
@@ -195,7 +200,7 @@ struct offered_file {
 	void *userdata;
 	const struct offered_list *before; /* the services of the last reading; NULL: none */
 	const struct offered_list *all; /* those of all files, to find primaries; NULL: not known */
-	bool nothing_new; /* only the sections of `before` are taken */
+	struct offered_room reserved; /* for the sections that `before` has */
 	FILE *remarks; /* gets lines "FILE:LINE: what" about what is taken, but is in doubt; or NULL */
 };
 /* Adds the services of a file. Every problem is written to `errors` as "FILE:LINE: what", and concerns only its own
