@@ -52,10 +52,6 @@ struct checker {
 	bool crowded; /* this node has more than WATCHED_MAX */
 	struct probes *probes;
 	struct ports probed;
-	struct untold {
-		size_t n;
-		struct listener *list;
-	} all, needed;     /* backends without a report; those that visit_untold() picks */
 	size_t n_backends; /* of the table */
 	size_t n_nodes;    /* agents of the table */
 	size_t n_in_use;
@@ -493,24 +489,19 @@ static void watch_own(struct checker *c)
 
 /* --- others', where nobody speaks for them ---------------------------------- */
 
-static void add_untold(struct untold *u, const struct vip *vip, const struct vip_backend *b)
+struct untold {
+	size_t n;
+	struct listener *list;
+};
+
+static void add_untold(void *untold, const struct vip *vip, const struct vip_backend *b)
 {
+	struct untold *u = untold;
+
 	*ARRAY_ADD(u->list, u->n) = (struct listener){.protocol = vip->key.protocol,
 		.address = b->address,
 		.port = b->port,
 		.task = listener_task(b->task)};
-}
-
-/* On an unreachable agent only a probe shows that a task has ended. */
-static void visit_untold(void *userdata, const struct vip *vip, const struct vip_backend *b)
-{
-	struct checker *c = userdata;
-
-	if (c->all.n <= PROBED_ALWAYS)
-		add_untold(&c->all, vip, b);
-	if (b->kept >= KEPT_UNREACHABLE || array_find(c->in_use, c->n_in_use, sizeof(*c->in_use),
-						   &vip->key, array_cmp_service))
-		add_untold(&c->needed, vip, b);
 }
 
 static void take_probed(struct checker *c)
@@ -540,14 +531,18 @@ static void on_probes(void *userdata)
 		timer_at(c->results, now_ns() + c->n_backends * PROBES_PAUSE);
 }
 
+/* On an unreachable agent only a probe shows that a task has ended. */
 static void choose_probed(struct checker *c)
 {
-	const struct untold *chosen;
+	struct untold u = {0};
 
-	c->all.n = c->needed.n = 0;
-	readiness_each_untold(c->readiness, visit_untold, c);
-	chosen = c->all.n <= PROBED_ALWAYS ? &c->all : &c->needed;
-	probes_watch(c->probes, chosen->list, chosen->n, c->n_nodes);
+	readiness_each_untold(c->readiness, PROBED_ALWAYS + 1, add_untold, &u);
+	if (u.n > PROBED_ALWAYS) {
+		u.n = 0;
+		readiness_each_untold_of(c->readiness, c->in_use, c->n_in_use, add_untold, &u);
+	}
+	probes_watch(c->probes, u.list, u.n, c->n_nodes);
+	free(u.list);
 	if (c->probed.n > 0)
 		take_probed(c); /* old results are not valid any more */
 }
@@ -764,8 +759,6 @@ struct checker *checker_free(struct checker *c)
 	sd_event_source_disable_unref(c->results);
 	ports_done(&c->own);
 	ports_done(&c->probed);
-	free(c->all.list);
-	free(c->needed.list);
 	free(c->in_use);
 	free(c->watched);
 	free(c->checks);

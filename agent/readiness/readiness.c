@@ -1046,14 +1046,33 @@ bool readiness_take_untold_changed(struct readiness *r)
 	return changed;
 }
 
-void readiness_each_untold(const struct readiness *r,
-	void (*visit)(void *userdata, const struct vip *vip, const struct vip_backend *b),
-	void *userdata)
+void readiness_each_untold(
+	const struct readiness *r, size_t max, untold_visitor *visit, void *userdata)
 {
-	for (const struct host *h = r->untold; h; h = h->next)
-		for (const struct place *p = h->places; p; p = p->next)
-			if (!is_elsewhere(backend_of(r, p)))
+	for (const struct host *h = r->untold; h && max; h = h->next)
+		for (const struct place *p = h->places; p && max; p = p->next)
+			if (!is_elsewhere(backend_of(r, p))) {
 				visit(userdata, vip_of(r, p), backend_of(r, p));
+				max--;
+			}
+}
+
+void readiness_each_untold_of(const struct readiness *r, const struct service_key *keys, size_t n,
+	untold_visitor *visit, void *userdata)
+{
+	for (const struct vip_table *t = r->table; t; t = t->pools)
+		for (size_t i = 0; i < t->n_vips; i++) {
+			const struct vip *vip = &t->vips[i];
+			bool asked = array_find(keys, n, sizeof(*keys), &vip->key, array_cmp_service);
+
+			for (size_t k = 0; (asked || t->n_kept[KEPT_UNREACHABLE]) && k < vip->n_backends; k++) {
+				const struct vip_backend *b = &vip->backends[k];
+
+				if ((asked || b->kept >= KEPT_UNREACHABLE) && !is_elsewhere(b) &&
+					places_of(r, vip)[k]->host->untold)
+					visit(userdata, vip, b);
+			}
+		}
 }
 
 void readiness_count(const struct readiness *r, size_t ret_counts[_PORT_STATE_N])

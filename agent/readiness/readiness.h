@@ -131,9 +131,13 @@ struct failed_peers readiness_peers(
 	const struct readiness *r, const struct vip *vip, const struct vip_backend *backend);
 
 /* Visits the backends on other nodes about which no report is current, once for each of their VIPs and services of pools. */
-void readiness_each_untold(const struct readiness *r,
-	void (*visit)(void *userdata, const struct vip *vip, const struct vip_backend *b),
-	void *userdata);
+typedef void untold_visitor(void *userdata, const struct vip *vip, const struct vip_backend *b);
+/* The first `max` of them. */
+void readiness_each_untold(
+	const struct readiness *r, size_t max, untold_visitor *visit, void *userdata);
+/* Those of these VIPs (sorted), and those on unreachable agents. */
+void readiness_each_untold_of(const struct readiness *r, const struct service_key *keys, size_t n,
+	untold_visitor *visit, void *userdata);
 /* True if they may have changed since the last call. */
 bool readiness_take_untold_changed(struct readiness *r);
 

@@ -426,9 +426,15 @@ static void count_untold(void *userdata, const struct vip *vip, const struct vip
 
 static size_t n_untold(const struct fixture *f)
 {
-	size_t n = 0;
+	const struct service_key key = {address_of(99), 80, IPPROTO_TCP};
+	size_t n = 0, n_first = 0, n_of_vip = 0;
 
-	readiness_each_untold(f->r, count_untold, &n);
+	readiness_each_untold(f->r, SIZE_MAX, count_untold, &n);
+	readiness_each_untold(f->r, 1, count_untold, &n_first);
+	readiness_each_untold_of(f->r, NULL, 0, count_untold, &n_of_vip);
+	readiness_each_untold_of(f->r, &key, 1, count_untold, &n_of_vip);
+	assert_int_equal(n_first, n > 0);
+	assert_int_equal(n_of_vip, n);
 	return n;
 }
 
