@@ -6,7 +6,7 @@ An event draws from a generator of its own, so a seed gives the same events howe
 import time
 
 from excuses import Outage
-from world import BACKENDS, PUBLIC, VISITOR, names
+from world import BACKENDS, PUBLIC, VIP_PORT, VISITOR, names
 
 
 def pause(w, vm, rng):
@@ -148,6 +148,13 @@ def welcome(w, vm):
     w.start_clients(vm)
 
 
+def name_primary(w, vm):
+    """A new machine may be empty, so the manual has the operator give it the name."""
+    command = f"vipctl primary db:{VIP_PORT['db']} {vm.address}:{w.port('db', vm.number)}"
+    with w.outage("switchover", [vm.number]):
+        vm.run(f"for try in $(seq 10); do {command} && exit; sleep 0.5; done; false")
+
+
 def replace(w, vm, rng):
     """Nobody forgets the dead host. Its successor has another program at the old ports."""
     old_ports = [w.port(service, vm.number) for service in w.services(vm.number)]
@@ -156,6 +163,8 @@ def replace(w, vm, rng):
             vm.power_off()
             w.shift[vm.number] += 1
             vm = set_up(w, vm.number)
+        if vm.number == w.primary:
+            name_primary(w, vm)
         for port in old_ports:
             w.add_server(vm, f"stranger{port}", "stranger", port)
         vm.run("systemctl daemon-reload && systemctl start " + " ".join(f"stranger{port}" for port in old_ports))
