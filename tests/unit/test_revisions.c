@@ -253,7 +253,8 @@ struct follower {
 static void assert_same_table(const struct vip_table *a, struct vip_table *b)
 {
 	size_t n;
-	AUTO_FREE uint8_t *changes = store_diff_tables(a, b, &n);
+
+	free(store_diff_tables(a, b, &n));
 
 	assert_int_equal(n, 0);
 	assert_true(vip_table_equal(a, b));
