@@ -32,6 +32,7 @@ def prometheus(overlay, tmp_path):
 
 
 @pytest.mark.overlay(nodes=4)
+@pytest.mark.long
 def test_alerts_of_a_cluster(overlay, prometheus):
     prometheus.wait_calm()
     check_vips(overlay, prometheus)

@@ -93,6 +93,7 @@ def test_no_port_is_lost(bench):
     bench.wait_ports(a=10002, b=10001)
 
 
+@pytest.mark.long
 def test_a_service_port_reaches_the_load_balancer():
     """Only Marathon knows it. A second one comes although the events stall, and both stay when Marathon is gone."""
     with Cluster(nodes=2) as c:

@@ -190,6 +190,7 @@ def test_one_that_flaps_is_held_down_and_shown(overlay):
     assert not shown().get("held")
 
 
+@pytest.mark.long
 def test_the_only_primary_is_not_held():
     with Cluster(nodes=3) as c:
         primary, client, _ = c.nodes
