@@ -199,8 +199,9 @@ def test_a_drain_waits_for_the_clients_of_a_host_that_pauses(cluster):
 
 
 @pytest.mark.parametrize("bridge", [pytest.param(False, marks=pytest.mark.long), True])
-def test_vips_work_as_soon_as_the_network_has_restarted(cluster, bridge):
+def test_vips_work_as_soon_as_the_network_has_restarted(own_cluster, bridge):
     """vipd stands still when the address returns, so only what it has left in the kernel counts."""
+    cluster = own_cluster  # the node loses its routes and its address of IPv6
     cluster.vipd_options.update(poll_interval="200ms", node_address=None, node_address6=None)
     with Hosts(cluster) as h:
         node = h.nodes[1]
