@@ -781,7 +781,9 @@ int daemon_run(const struct daemon_options *options)
 	struct life l = {.options = options, .d.config = options->config};
 	int r;
 
-	heap_init();
+	/* Each document of Mesos needs larger arrays, and new pages would double its time. */
+	if (options->config->source_kind == SOURCE_NONE)
+		heap_init();
 	kept_begin();
 	block_signals();
 	r = sd_event_default(&l.loop);
