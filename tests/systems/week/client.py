@@ -50,6 +50,14 @@ def tracked(service, port):
         return [line.strip() for line in table if line.split()[2] == f"{port:04X}"]
 
 
+def dns_queues():
+    """The bytes that wait at each name server of the host. They tell whether vipd or the resolver is behind."""
+    with open("/proc/net/udp") as table:
+        rows = [line.split() for line in table]
+    return [f"{socket.inet_ntoa(int(row[1][:8], 16).to_bytes(4, sys.byteorder))} {int(row[4][9:], 16)}"
+            for row in rows if row[1].endswith(":0035")]
+
+
 def look_up(service, host):
     if host[0].isdigit():
         return host
@@ -57,7 +65,7 @@ def look_up(service, host):
     try:
         address = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)[0][4][0]
     except socket.gaierror as error:
-        return note("lookup", service, began, error=name_of(error))
+        return note("lookup", service, began, error=name_of(error), queues=dns_queues())
     note("lookup", service, began)
     return address
 

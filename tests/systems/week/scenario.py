@@ -57,7 +57,8 @@ def live(w, rng, seconds):
 
 
 def describe(w, r):
-    known = ", ".join(f"{key} {r[key]}" for key in ("backend", "former", "port", "tracked", "summary") if r.get(key))
+    keys = "backend", "former", "port", "tracked", "queues", "summary"
+    known = ", ".join(f"{key} {r[key]}" for key in keys if r.get(key))
     return (f"{r['began'] - w.began:.2f} to {r['ended'] - w.began:.2f} s, {r['client']}, {r['kind']} {r['service']}: "
             f"{r['error']}; {known}")
 
