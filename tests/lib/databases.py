@@ -3,6 +3,7 @@
 docs/sources/databases.md, and a client that writes to them all the time."""
 import collections
 import contextlib
+import os
 import pathlib
 import re
 import shutil
@@ -139,7 +140,7 @@ class MariaDB(Database):
     SMALL = ["--no-defaults", "--user=root", "--innodb-buffer-pool-size=16M", "--innodb-log-file-size=8M",
              "--innodb-use-native-aio=0", "--innodb-flush-method=fsync", "--key-buffer-size=1M", "--debug-no-sync",
              "--aria-pagecache-buffer-size=4M", "--innodb-flush-log-at-trx-commit=2"]
-    options = ()
+    server, client, options = "mariadbd", "mariadb", ()
     socket = "{}/mysqld.sock"  # "{}" stands for the node's folder
 
     def data(self, node):
@@ -155,7 +156,7 @@ class MariaDB(Database):
     def launch(self, node, *more):
         self.processes[node] = node.spawn(f"mariadb-{node.name}", [
             "env", f"PATH=/usr/sbin:/usr/bin:{pathlib.Path(__file__).parent}",  # for wsrep_sst_position
-            "mariadbd", *self.SMALL, f"--datadir={self.data(node)}", f"--socket={self.socket.format(node.dir)}",
+            self.server, *self.SMALL, f"--datadir={self.data(node)}", f"--socket={self.socket.format(node.dir)}",
             f"--server-id={node.address.split('.')[-1]}", "--log-bin=log", "--relay-log=relay", "--log-slave-updates",
             "--skip-name-resolve", *self.options, *more])
         wait_until(lambda: self.sql(node, "select 1", check=False) == "1", f"MariaDB runs on {node.name}", 120, 0.1)
@@ -174,7 +175,7 @@ class MariaDB(Database):
             self.create_users(node)
 
     def sql(self, node, text, check=True):
-        command = ["mariadb", "--no-defaults", "-S", self.socket.format(node.dir), "-NBe", text]
+        command = [self.client, "--no-defaults", "-S", self.socket.format(node.dir), "-NBe", text]
         return node.run(command, check=check).stdout.strip()
 
     def follow(self, node, primary):
@@ -199,6 +200,28 @@ class MariaDB(Database):
     def step_down(self, node, successor):
         position = self.sql(node, "set global read_only = on; select @@gtid_binlog_pos")
         assert self.sql(successor, f"select master_gtid_wait('{position}', 50)") == "0"
+
+
+class MySQL(MariaDB):
+    """With its defaults for logins and TLS, and with GTIDs."""
+    server = pathlib.Path(os.environ.get("VIPD_MYSQLD") or "/nonexistent")
+    name, installed, client = "mysql", server.exists(), server.with_name("mysql")
+    SMALL = ["--no-defaults", "--user=root", "--innodb-buffer-pool-size=16M", "--innodb-redo-log-capacity=8M",
+             "--innodb-use-native-aio=0", "--mysqlx=off", "--performance-schema=off", "--secure-file-priv=NULL"]
+    options = ("--gtid-mode=on", "--enforce-gtid-consistency")
+
+    def install(self, node):
+        node.run([self.server, *self.SMALL, f"--datadir={self.data(node)}", "--initialize-insecure"], timeout=300)
+
+    def create_users(self, node):
+        self.sql(node, "create user app, vipd, copier; grant replication slave on *.* to copier;"
+                       "grant replication client on *.* to vipd")
+
+    def follow(self, node, primary):
+        self.sql(node, f"set global read_only = on; change replication source to source_host = '{primary.address}',"
+                       "source_user = 'copier', source_auto_position = 1, source_ssl = 1; start replica")
+        position = self.sql(primary, "select @@gtid_executed")
+        assert self.sql(node, f"select wait_for_executed_gtid_set('{position}', 50)") == "0"
 
 
 class Galera(MariaDB):

@@ -9,7 +9,7 @@ import time
 
 import pytest
 from cluster import BUILD, VIPCTL, Cluster, Node, wait_until
-from databases import PG, Galera, MariaDB, Postgres, Redis, full_slots, write_secret
+from databases import PG, Galera, MariaDB, MySQL, Postgres, Redis, from_page, full_slots, write_secret
 
 PASSWORD = "s3 'c$(r)`e\\t;#*"
 OWN_FOLDERS = """set -e
@@ -19,7 +19,8 @@ mkdir /etc/vipd; echo ready; exec sleep infinity"""
 
 
 def needs(database):
-    return pytest.mark.skipif(not database.installed, reason="tools/deps database installs the server")
+    way = "tests/run long" if database is MySQL else "tools/deps database"
+    return pytest.mark.skipif(not database.installed, reason=f"{way} installs the server")
 
 
 class Host(Node):
@@ -324,6 +325,41 @@ def test_mariadb(hosts):
     assert b.answer(*check) == "passes:"
 
 
+@pytest.mark.long
+@needs(MySQL)
+@pytest.mark.parametrize("client", ["mysql", pytest.param("mariadb", marks=needs(MariaDB))])
+def test_mysql(hosts, client):
+    a, b = hosts
+    db, check = MySQL(), ("mysql", 3306)
+    db.socket = "/run/mysqld/mysqld.sock"
+    for host in hosts if client == "mysql" else ():
+        host.run("mkdir /run/bin /run/work; mount -t overlay -o lowerdir=/usr/bin,upperdir=/run/bin,workdir=/run/work "
+                 f"none /usr/bin && rm -f /usr/bin/mariadb && ln -sf {db.client} /usr/bin/mysql")
+    assert a.answer(*check).startswith("broken: ERROR 200")
+    db.start(a)
+    db.sql(a, f"set sql_mode = no_backslash_escapes; create user other identified by \"{PASSWORD}\"")
+    db.start(b, a)
+    assert a.answer(*check) == "passes:"
+    b.expect("standby: it is a read-only replica", *check)
+
+    b.configure("mysql", "user = other\npassword = wrong")
+    assert b.answer(*check, at=a).startswith("broken: other cannot log in")
+    b.configure("mysql", f'user = other\npassword = "{PASSWORD}"')
+    assert b.answer(*check, at=a) == "passes:"
+    assert b.answer(*check).startswith("broken: other lacks a right")
+    db.sql(a, "set global max_connections = 1")
+    a.spawn("session", [db.client, "--no-defaults", "-S", db.socket, "-e", "select sleep(100)"])
+    b.expect("unsure: the server has no free connection slot", *check, at=a)
+
+    b.configure("mysql", "user = vipd")
+    db.processes[a].kill()
+    b.expect("detached: it is a read-only replica, but cannot connect", *check)
+    db.sql(b, "stop replica")
+    assert b.answer(*check).startswith("detached: it is read-only, and its replication has stopped")
+    db.promote(b)
+    assert b.answer(*check) == "passes:"
+
+
 @needs(Galera)
 def test_galera(hosts):
     a, _ = hosts
@@ -400,11 +436,11 @@ class Name:
     """One vipd offers the servers of both hosts. So it sees no socket of the other host's."""
 
     def __init__(self, host, db):
-        self.host, self.db = host, db
+        self.host, self.db, self.check = host, db, db.name
 
     def offer(self, *servers):
         (self.host.dir / "new").write_text("".join(
-            f"[{s.name}]\nvip = db:{self.db.port}\nprimary = yes\ncheck = {self.db.name}\n"
+            f"[{s.name}]\nvip = db:{self.db.port}\nprimary = yes\ncheck = {self.check.format(s.address)}\n"
             + f"address = {s.address}\n" * (s is not self.host) for s in servers))
         (self.host.dir / "new").rename(self.host.dir / "db.conf")
 
@@ -437,11 +473,15 @@ def test_a_database_moves_to_a_new_host_by_the_command(hosts):
 
 @pytest.mark.long
 @pytest.mark.parametrize("restarts", [False, True], ids=["promoted", "restarted"])
-@pytest.mark.parametrize("kind", [pytest.param(kind, marks=needs(kind)) for kind in (Redis, Postgres, MariaDB)])
-def test_a_restart_at_another_address_is_no_promotion(hosts, kind, restarts):
+@pytest.mark.parametrize("kind, own_check", [pytest.param(kind, own, marks=needs(kind)) for kind, own in [
+    (Redis, False), (Postgres, False), (MariaDB, False), (MySQL, False), (Redis, True)]])
+def test_a_restart_at_another_address_is_no_promotion(hosts, kind, own_check, restarts):
     a, b = hosts
     db = kind()
     name = Name(a, db)
+    if own_check:
+        (a.dir / "check").write_text(from_page("run="))
+        name.check = f"/bin/sh {a.dir}/check {{}}"
     db.start(a)
     if kind is MariaDB:
         db.sql(a, f"grant replica monitor on *.* to vipd@'{a.address}' identified via mysql_native_password")

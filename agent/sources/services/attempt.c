@@ -288,10 +288,13 @@ static const char *summarize(const char *text, char ret[PROBLEM_MAX])
 static void on_ended(void *userdata, const struct process_result *result)
 {
 	struct attempt *a = userdata;
+	size_t n_run = strncmp(result->output, "run=", 4) == 0 ? strcspn(result->output, "\n") : 0;
 	char text[PROBLEM_MAX];
 
+	if (n_run > 4)
+		a->run = checksum_add(CHECKSUM_START, result->output, n_run);
 	if (result->status != 0 && !*summarize(result->errors, text) &&
-		!*summarize(result->output, text))
+		!*summarize(result->output + n_run, text))
 		snprintf(text, sizeof(text), "the command ended with status %d", result->status);
 	if (result->status == ATTEMPT_STATUS_UNSURE)
 		a->failure = ANSWER_UNSURE;
@@ -312,19 +315,6 @@ static int run(struct attempt *a, sd_event *loop, const char *command)
 	return process_new(loop, &options, on_ended, a, &a->process);
 }
 
-static void on_database_ended(void *userdata, const struct process_result *result)
-{
-	struct attempt *a = userdata;
-	struct process_result rest = *result;
-	size_t n = strcspn(result->output, "\n");
-
-	if (strncmp(result->output, "run=", 4) == 0) {
-		a->run = checksum_add(CHECKSUM_START, result->output, n);
-		rest.output += n;
-	}
-	on_ended(a, &rest);
-}
-
 static int ask_database(struct attempt *a, sd_event *loop, const char *check)
 {
 	const char *const argv[] = {"/bin/sh", "-s", NULL};
@@ -337,7 +327,7 @@ static int ask_database(struct attempt *a, sd_event *loop, const char *check)
 		.unprivileged = true};
 
 	if (!problem)
-		return process_new(loop, &options, on_database_ended, a, &a->process);
+		return process_new(loop, &options, on_ended, a, &a->process);
 	a->failed = first_line(problem, a->answer);
 	timer_at(a->timer, 0);
 	return 0;
@@ -348,6 +338,11 @@ bool attempt_knows_standby(const char *check)
 	const char *file;
 
 	return database_of(check, &file) != NULL;
+}
+
+bool attempt_is_process(const char *check)
+{
+	return *check == '/' || attempt_knows_standby(check);
 }
 
 bool attempt_asks_arbiter(const char *check)
@@ -366,13 +361,10 @@ struct attempt *attempt_start(sd_event *loop, const char *check,
 
 	*a = (struct attempt){.fd = -1, .target = *target, .done = done, .userdata = userdata};
 	a->timer = loop_timer(loop, on_time, a);
-	if (attempt_knows_standby(check)) {
-		r = ask_database(a, loop, check);
-	} else if (*check == '/') {
-		r = run(a, loop, check); /* which has its own time limit */
-	} else {
+	if (!attempt_is_process(check))
 		r = ask_port(a, check);
-	}
+	else /* a process has its own time limit */
+		r = attempt_knows_standby(check) ? ask_database(a, loop, check) : run(a, loop, check);
 	if (r < 0)
 		fail(a, -r);
 	return a;

@@ -59,5 +59,7 @@ struct attempt *attempt_cancel(struct attempt *a); /* takes NULL; returns NULL *
 
 /* Whether a check (may be NULL) is sure to give ANSWER_STANDBY for a standby: those of database.h are. */
 bool attempt_knows_standby(const char *check);
+/* Whether it starts a process. */
+bool attempt_is_process(const char *check);
 /* Whether it passes only on the server that a failover tool has chosen. */
 bool attempt_asks_arbiter(const char *check);

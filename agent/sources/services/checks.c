@@ -332,7 +332,7 @@ void checks_set(struct checks *c, const struct offered_list *own)
 	c->n = n;
 	c->round = 0;
 	for (size_t i = 0; i < n; i++)
-		c->round += *list[i]->check == '/' || attempt_knows_standby(list[i]->check) ? PAUSE_PER_COMMAND : BETWEEN_STARTS;
+		c->round += attempt_is_process(list[i]->check) ? PAUSE_PER_COMMAND : BETWEEN_STARTS;
 	c->started = true;
 	set_clock(c, 0);
 }

@@ -305,7 +305,8 @@ ask_mysql() {
 check_mysql() {
 	# /*M! is only for MariaDB, whose connections can have names, and /*!80022 only for MySQL. Both times are those of the
 	# statement's start, so their difference is exact.
-	ask_mysql "select 1 /*M! , unix_timestamp() - variable_value as started from information_schema.global_status where variable_name = 'UPTIME' */;
+	ask_mysql "select unix_timestamp() - variable_value as started
+		from /*M! information_schema.global_status */ /*!80022 performance_schema.global_status */ where variable_name = 'Uptime';
 		/*M! show all slaves status */ /*!80022 show replica status */"
 	case $said in *' started: '*) value=${said#* started: } && tell_run "${value%% *}" ;; esac
 	has read_only OFF && passes
