@@ -20,7 +20,7 @@ struct survey {
 	struct audit audit;
 	struct vip_table *table; /* a reference; NULL: no survey is under way */
 	struct node node;        /* only the addresses */
-	struct ways found;
+	struct ways found, used;
 	bool from_vip;
 };
 
@@ -237,6 +237,7 @@ static int look(struct audit *audit, struct kernel *kernel)
 	s->from_vip = outgoing_read(&outgoing, &s->node) < 0 || outgoing.from_vip;
 	ways_find_direct(&s->found, s->table, &outgoing, wall_us() / 1000000);
 	ways_find_shared(&s->found, s->table, &s->node);
+	ways_find_used(&s->used, &s->found, &outgoing);
 	outgoing_done(&outgoing);
 	return 0;
 }
@@ -253,6 +254,8 @@ static void on_surveyed(struct audit *audit)
 		changed = true;
 	}
 	ways_done(&s->found);
+	ways_done(&p->state.used);
+	p->state.used = s->used;
 	free(s->node.own);
 	s->table = vip_table_free(s->table);
 	if (changed)
@@ -313,6 +316,7 @@ struct protection *protection_free(struct protection *p)
 		return NULL;
 	state_file_free(p->file);
 	ways_done(&p->state.ways);
+	ways_done(&p->state.used);
 	free(p->filter.counters);
 	free(p->addresses);
 	free(p);

@@ -25,6 +25,7 @@ enum hindrance {
 /* What people are shown. */
 struct protection_state {
 	struct ways ways;
+	struct ways used; /* at the last audit, by sockets that are not protected */
 	enum hindrance hindrance;
 	bool all; /* masquerade = yes */
 };

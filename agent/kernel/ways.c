@@ -240,6 +240,11 @@ void ways_find_new(struct ways *w, const struct table_change *change, const stru
 	finish_search(w, &s, change->table);
 }
 
+static bool has_peer(const struct outgoing *o, const struct service_key *peer)
+{
+	return array_find(o->peers, o->n_peers, sizeof(*peer), peer, array_cmp_service) != NULL;
+}
+
 void ways_find_direct(struct ways *w, const struct vip_table *table,
 	const struct outgoing *outgoing, uint64_t now)
 {
@@ -250,8 +255,7 @@ void ways_find_direct(struct ways *w, const struct vip_table *table,
 			const struct vip_backend *b = &vip->backends[k];
 			const struct service_key peer = {b->address, b->port, vip->key.protocol};
 
-			if (b->refused || !array_find(outgoing->peers, outgoing->n_peers,
-						  sizeof(peer), &peer, array_cmp_service))
+			if (b->refused || !has_peer(outgoing, &peer))
 				continue;
 			*ARRAY_ADD(w->list, w->n) = (struct way){
 				.vip = vip->key, .kind = WAY_DIRECT, .backend = peer, .seen = now};
@@ -259,6 +263,17 @@ void ways_find_direct(struct ways *w, const struct vip_table *table,
 		}
 	}
 	sort(w);
+}
+
+void ways_find_used(struct ways *w, const struct ways *found, const struct outgoing *outgoing)
+{
+	for (size_t i = 0; i < found->n; i++) {
+		const struct way *way = &found->list[i];
+
+		if (has_peer(outgoing, &way->vip) &&
+			(way->kind == WAY_DIRECT || has_peer(outgoing, &way->other)))
+			*ARRAY_ADD(w->list, w->n) = *way;
+	}
 }
 
 /* --- the filter ------------------------------------------------------------ */

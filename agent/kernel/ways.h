@@ -57,6 +57,9 @@ bool way_filter_take(struct way_filter *f, const struct table_change *change);
 void ways_find_direct(struct ways *w, const struct vip_table *table,
 	const struct outgoing *outgoing, uint64_t now);
 
+/* Adds those of `found` for which this host has sockets both ways. */
+void ways_find_used(struct ways *w, const struct ways *found, const struct outgoing *outgoing);
+
 /* Adds what was found to what is known, and forgets direct ways that are too old. With `is_whole` it also forgets the
  * ways by VIPs that were not found. True if `known` has changed. */
 bool ways_merge(struct ways *known, const struct ways *found, bool is_whole, uint64_t now);

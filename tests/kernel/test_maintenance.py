@@ -52,5 +52,6 @@ def test_wait_until_the_last_connection_has_ended(cluster):
     out, err = drain.communicate(timeout=60)
     assert drain.returncode == 0 and out.endswith("No connections are left.\n"), (out, err)
     assert f"{leaving} is drained by " in out and f"{n} connection" in out, out
+    assert [n.address for n in cluster.nodes if "; this node is drained by " in n.status()["summary"]] == [leaving]
     assert cluster.master.vipctl("undrain", leaving, json=False).returncode == 0
     cluster.wait_backends(VIP, backends)

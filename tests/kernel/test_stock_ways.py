@@ -221,6 +221,29 @@ def test_where_vipd_cannot_protect_it_says_so_and_the_vip_works(world):
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("first, second, masquerade, warned", [
+    (V, W, "no", [V, W]), (V, None, "no", [V]), (V6, W6, "auto", [V6, W6]), (V, W, "auto", []), (V, None, "auto", [])])
+def test_status_warns_while_two_unprotected_ways_are_in_use(world, first, second, masquerade, warned):
+    node = world.node
+
+    def colliding():
+        audits = node.status()["kernel"]["audits"]
+        wait_until(lambda: node.status()["kernel"]["audits"] >= audits + 3, "audits have seen the connections")
+        return [name.rsplit(":", 1)[0].strip("[]") for p in node.status()["problems"]["list"]
+                if p["id"] == "vip-collides" for name in p["objects"]]
+
+    world.paper.apps.clear()
+    for vip in filter(None, (first, second)):
+        world.offer(vip)
+    world.start(audit_interval="1s", masquerade=masquerade)
+    with world.pool(first, 1):
+        assert not colliding()
+        with world.pool(second or world.host.address, 1):
+            assert colliding() == warned
+            assert ("in two ways" in node.status()["summary"]) == bool(warned)
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["ufw", "firewalld"])
 def test_a_reload_of_the_firewall_loses_nothing(world, name):
     if not os.environ.get(f"VIPD_{name.upper()}"):

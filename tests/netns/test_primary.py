@@ -78,6 +78,7 @@ def test_the_name_never_goes_back(overlay, services):
         assert f"vipctl primary {NAME} {old.address}" in wait_problem(n, "primary-replaced")["fix"]
     assert not [text for n in overlay.nodes for t, text in n.steps()
                 if t >= since and f"{old.address}:8080" in text and "weight 0" not in text and " del " not in text]
+    assert client.get("/v1/status")["problems"]["others"] == [wait_problem(client, "primary-replaced")["text"]]
     status, text = vipctl(client, "primary", "db")
     assert status == 1 and f"{new.address}:8080 has the name" in text and f"{old.address} is barred: it has" in text
 

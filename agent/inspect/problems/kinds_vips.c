@@ -74,6 +74,23 @@ static void find_stuck(const struct daemon *d, struct problems *to)
 		"VIPs send connections to backends that do not accept them");
 }
 
+static void find_colliding(const struct daemon *d, struct problems *to)
+{
+	problem_add_group(to, &problems_tally(d, to)->colliding,
+		"VIP can lose connections, because this host reaches its backend in two ways",
+		"VIPs can lose connections, because this host reaches their backends in two ways");
+}
+
+static void find_drained(const struct daemon *d, struct problems *to)
+{
+	struct drained_list own =
+		maintenance_get(maintainer_maintenance(d->maintainer), MAINTENANCE_SELF);
+	const struct drained *whole = drained_list_find(own, &(struct drained){0});
+
+	if (whole)
+		problem_add(to, NULL, "this node is drained by %s", whole->by);
+}
+
 static void find_withdrawn(const struct daemon *d, struct problems *to)
 {
 	size_t n = 0;
@@ -118,9 +135,14 @@ const struct problem_kind kinds_of_vips[] = {
 	{"vip-stuck", "vips", SEVERITY_WARNING, 0, find_stuck,
 		"a backend that is in use does not accept connections",
 		"vipctl why NAME names the backend; restart it, or drain it"},
+	{"vip-collides", "vips", SEVERITY_WARNING, 0, find_colliding,
+		"connections to a VIP can collide with others",
+		"vipctl why NAME names the second way, and what to do"},
 	{"vip-withdrawn", "vips", SEVERITY_WARNING, 0, find_withdrawn,
 		"no node offers a name any more",
 		"offer it again, or wait: the name ends within a minute"},
+	{"node-drained", "backends", SEVERITY_NOTE, 0, find_drained, "the node is drained",
+		"when the work on this host is done: vipctl undrain"},
 	{"vip-degraded", "vips", SEVERITY_NOTE, 0, find_degraded,
 		"some backends of a VIP have a problem",
 		"vipctl vips shows which backends have a problem, and why"},

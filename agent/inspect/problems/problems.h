@@ -48,8 +48,8 @@ struct problem {
 /* The VIPs as people count them: twins are one, with the worse verdict. */
 struct vip_tally {
 	size_t n, by_verdict[_VERDICT_N];
-	struct problem down, degraded, stuck; /* their objects */
-	const char *why_down;                 /* of the first one */
+	struct problem down, degraded, stuck, colliding; /* their objects */
+	const char *why_down;                            /* of the first one */
 	struct problem silent; /* this node's backends that cannot take connections */
 	unsigned int options;  /* options_used() of all backends */
 	bool has_tags, has_hosts;

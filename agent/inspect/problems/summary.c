@@ -14,8 +14,8 @@ static bool is_kind(const struct problem *p, const char *id)
 	return strcmp(p->kind->id, id) == 0;
 }
 
-/* The sentences of those where connections fail, or else of the warnings. */
-static json_object *list_sentences(const struct problems *p, bool failing)
+/* The sentences of those where connections fail, or else of the warnings; without the kind `but`. */
+static json_object *list_sentences(const struct problems *p, bool failing, const char *but)
 {
 	json_object *list = json_object_new_array();
 	size_t n_of_kind = 0;
@@ -23,6 +23,8 @@ static json_object *list_sentences(const struct problems *p, bool failing)
 	for (size_t i = 0; i < p->n; i++) {
 		const struct problem_kind *kind = p->list[i].kind;
 
+		if (is_kind(&p->list[i], but))
+			continue;
 		n_of_kind = i && kind == p->list[i - 1].kind ? n_of_kind + 1 : 0;
 		if (!!(kind->flags & PROBLEM_FAILS) == failing && kind->severity >= SEVERITY_WARNING && n_of_kind <= NAMES_SHOWN)
 			put_append(list, n_of_kind < NAMES_SHOWN ? p->list[i].text : "vipctl doctor lists more");
@@ -53,7 +55,7 @@ static char *write_line(const struct problems *p, json_object *failing, json_obj
 	join(f, failing, &between);
 	join(f, warnings, &between);
 	for (size_t i = 0; i < p->n && !problem; i++)
-		if (is_kind(&p->list[i], "vip-degraded"))
+		if (is_kind(&p->list[i], "node-drained") || is_kind(&p->list[i], "vip-degraded"))
 			fprintf(f, "; %s", p->list[i].text);
 	fclose(f);
 	return text;
@@ -62,7 +64,7 @@ static char *write_line(const struct problems *p, json_object *failing, json_obj
 void summary_put(json_object *o, const struct daemon *d, struct problems *p)
 {
 	const struct vip_tally *t = problems_tally(d, p);
-	json_object *failing = list_sentences(p, true), *warnings = list_sentences(p, false);
+	json_object *failing = list_sentences(p, true, ""), *warnings = list_sentences(p, false, "");
 	json_object *problems = json_object_new_object();
 	AUTO_FREE char *text = write_line(p, failing, warnings);
 
@@ -74,9 +76,8 @@ void summary_put(json_object *o, const struct daemon *d, struct problems *p)
 	put_int(problems, "degraded", t->by_verdict[VERDICT_DEGRADED]);
 	put_strings(problems, "down_names", t->down.objects, MIN(t->down.n_objects, NAMES_SHOWN));
 	put_strings(problems, "degraded_names", t->degraded.objects, MIN(t->degraded.n_objects, NAMES_SHOWN));
-	if (p->n && is_kind(p->list, "vip-down")) /* "others" are those beside it */
-		json_object_array_del_idx(failing, 0, 1);
-	json_object_object_add(problems, "others", failing);
+	json_object_put(failing);
+	json_object_object_add(problems, "others", list_sentences(p, true, "vip-down"));
 	json_object_object_add(problems, "warnings", warnings);
 	json_object_object_add(problems, "list", problems_to_json(p));
 	json_object_object_add(o, "problems", problems);

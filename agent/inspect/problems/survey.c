@@ -5,6 +5,7 @@
 #include "agent/base/array.h"
 #include "agent/base/loop.h"
 #include "agent/inspect/why/why_input.h"
+#include "agent/inspect/why/why_ways.h"
 #include "agent/table/task_id.h"
 
 /* VIPs and backends in one turn of the loop: about 2 ms. */
@@ -149,6 +150,8 @@ static void count_vip(
 		o = other;
 	t->n++;
 	t->by_verdict[o.verdict]++;
+	if (why_ways_collide(in, &vip->key) || (six && why_ways_collide(in, &six->key)))
+		survey_note_vip(&to->texts, &t->colliding, vip);
 	if (o.verdict == VERDICT_DEGRADED && o.uses_stuck)
 		survey_note_vip(&to->texts, &t->stuck, o.vip);
 	if (o.verdict == VERDICT_DEGRADED)

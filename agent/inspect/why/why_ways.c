@@ -125,6 +125,37 @@ static struct words find_words(const struct why_input *in, const struct vip *vip
 	return w;
 }
 
+/* A database's names for writes and reads have the same backends, but mostly use different ones. */
+static bool use_one_backend(const struct kernel_state *have, const struct way *way)
+{
+	const struct service *one = kernel_state_find(have, &way->vip),
+			     *other = kernel_state_find(have, &way->other);
+
+	for (size_t i = 0; one && other && i < one->n_destinations; i++) {
+		const struct destination *d = &one->destinations[i];
+		const struct destination *same =
+			service_find_destination(other, &d->address, d->port);
+
+		if (d->weight && same && same->weight)
+			return true;
+	}
+	return false;
+}
+
+bool why_ways_collide(const struct why_input *in, const struct service_key *vip)
+{
+	if (!in->protection || !in->have || is_protected(in, vip))
+		return false;
+	for (enum way_kind kind = 0; kind < _WAY_KIND_N; kind++) {
+		const struct way *way = ways_get(&in->protection->used, vip, kind);
+
+		if (way && (kind == WAY_DIRECT || (!is_protected(in, &way->other) &&
+							  use_one_backend(in->have, way))))
+			return true;
+	}
+	return false;
+}
+
 void why_put_ways(json_object *o, const struct why_input *in, const struct vip *vip)
 {
 	CLEANUP(words_done)
@@ -148,5 +179,8 @@ void why_check_ways(struct trace *t)
 			"backends see the node's",
 			w.because);
 	if (w.collisions)
-		why_step(t, SEVERITY_NOTE, w.fix, "%s", w.collisions);
+		why_step(t,
+			why_ways_collide(t->in, &t->object->vip->key) ? SEVERITY_WARNING
+								      : SEVERITY_NOTE,
+			w.fix, "%s", w.collisions);
 }
