@@ -316,6 +316,7 @@ def test_killed_it_comes_back(machine):
 
 def test_hanging_it_is_replaced(machine):
     assert machine.show("vipd", "WatchdogUSec") == "30s"
+    assert machine.run(f"cut -d ' ' -f 19 /proc/{pid(machine)}/stat").stdout == "-10\n", "it runs ahead of a load"
     machine.run("mkdir -p /run/systemd/system/vipd.service.d && cd /run/systemd/system/vipd.service.d && "
                 "printf '[Service]\\nWatchdogSec=4s\\nTimeoutAbortSec=2s\\n' >quick.conf && systemctl daemon-reload && "
                 "systemctl restart vipd")
