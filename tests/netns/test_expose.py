@@ -83,6 +83,10 @@ class Site:
         return self.client.run(["curl", "-sfL", "-m", "5", "--cacert", self.authority.dir / "root.pem", "--connect-to",
                                 f"::{address}:", "-w", "%{url_effective}", url], check=False).stdout.split()
 
+    def status(self, address, *request):
+        return int(self.client.run(["curl", "-skm5", "-o/dev/null", "--connect-to", f"::{address}:", "-w%{http_code}",
+                                    *request], check=False).stdout)
+
     def wait(self, url, address, *answer):
         wait_until(lambda: self.get(url, address)[:len(answer)] == list(answer), f"{url} at {address} answers {answer}")
 
@@ -112,13 +116,18 @@ def test_names_with_certificates_and_an_address(site):
     assert f"DNS must point {SHOP} to {ADDRESS}\n" in said and "warning" not in said, said
     # The command has waited for the certificate.
     assert len({site.authority.serial(node, SHOP) for node in (a, b)}) == 1
-    for address in ADDRESS, a.address, b.address:
-        site.wait(f"http://{SHOP}/x?y", address, "a", f"https://{SHOP}/x?y")
+    site.wait(f"http://{SHOP}/x?y", ADDRESS, "a", f"https://{SHOP}/x?y")
     assert vipctl(a, "expose", "a:80", "--https", SHOP).startswith(f"unchanged {pool}, version 2\n")
 
     assert f"DNS must point {BLOG} to {ADDRESS}\n" in vipctl(b, "expose", "a:80", "--https", BLOG)
     assert f"{BLOG} no longer leads to a:80" in vipctl(b, "expose", "b:80", "--https", BLOG)
-    site.wait(f"https://{BLOG}/", ADDRESS, "b")
+    for address in ADDRESS, a.address, b.address:
+        site.wait(f"https://{BLOG}/", address, "b")
+    for request in ([f"https://{SHOP}/"], [f"http://{SHOP}/"], [f"https://{SHOP}/", "-dx"],
+                    [f"https://{BLOG}/", f"-HHost: {SHOP}"]):
+        assert site.status(a.address, *request) == site.status(b.address, *request) == 403
+        assert site.status(ADDRESS, *request) not in (0, 403)
+    assert f"a request by {ADDRESS}:443 gets status 200" in vipctl(a, "why", f"https://{SHOP}/", status=None)
 
     vipctl(b, "pool", "create", "--labels")
     vipctl(b, "offer", "box:80", "--port=8080", "--host=box.example.com", f"--dir={b.dir}/offers")
@@ -212,6 +221,8 @@ def test_a_public_node_of_0_2(site):
     vipctl(site.b, "pool", "create", "--labels")
     site.wait_public(2)
     vipctl(site.b, "expose", "b:80", "--https", SHOP, f"--address={ADDRESS}/24")
+    assert [site.status(at, f"https://{SHOP}/") for at in (ADDRESS, site.a.address, site.b.address)] == [200, 403, 403]
+    vipctl(site.b, "expose", "b:80", "--https", SHOP, "--address=all")
     for address in ADDRESS, site.a.address, site.b.address:
         site.wait(f"http://{SHOP}/", address, "b", f"https://{SHOP}/")
 
@@ -291,6 +302,20 @@ def test_names_share_one_address(node):
     for host in SHOP, BLOG:
         vipctl(node, "unexpose", host)
     assert [f["bindPort"] for f in documents(node)["public"]["haproxy"]["frontends"]] == [90]
+
+
+def test_a_site_keeps_its_address(node):
+    def listed():
+        return {site["name"]: site["options"] for site in node.vipctl("expose") if not site["edited"]}
+    option, admin = f"--address={ADDRESS}/24", f"{SHOP}/admin"
+    expose_name(node, SHOP)
+    write_pool(node, "update", {**documents(node)["public"], "address": f"{ADDRESS}/24"})  # as 0.3.0 wrote it
+    assert listed() == {SHOP: ""}
+    expose_name(node, SHOP, option)
+    expose_name(node, admin)
+    expose_name(node, SHOP, "--address=all")
+    assert listed() == {SHOP: "", admin: option}
+    assert "--address=all" in vipctl(node, "unexpose", admin, status=1)
 
 
 @pytest.mark.parametrize("option, pool", [("--labels", "public"), ("--marathon-lb", "marathon-lb")])

@@ -394,6 +394,7 @@ def test_an_address_of_each_family():
         assert sites.expose("web:8080", SHOP, f"--address={six}").startswith("unchanged")
         assert "clients use fd00:aa::100" in sites.expose("web:8080", SHOP, "--address=fd00:aa::101",
                                                           f"--address={four}", status=1)
+        sites.expose("web:8080", SHOP, f"--address={six}/64", f"--address={four}")
         for at, client in (four, sites.client.address), (f"[{six}]", sites.client.address6):
             for method in BOTH:
                 seen = sites.seen("/", *method, at=types.SimpleNamespace(address=at))

@@ -196,11 +196,15 @@ static bool check_fit(const struct words *w)
 	return !o->backend_ca || o->backend_tls || refuse("--backend-ca needs --backend-tls=NAME");
 }
 
-static bool read_addresses(const struct words *w, struct expose_request *r)
+static bool read_addresses(struct arena *arena, struct words *w, struct expose_request *r)
 {
 	struct prefix own[2] = {0};
 	bool swapped;
 
+	r->everywhere =
+		w->https && !w->addresses[1] && strcmp(str_or(w->addresses[0], ""), "all") == 0;
+	if (r->everywhere)
+		return true;
 	for (size_t i = 0; i < 2; i++)
 		if (w->addresses[i] && prefix_parse(w->addresses[i], &own[i]) < 0)
 			return refuse("--address: is no IP address such as 10.0.0.100/24");
@@ -209,6 +213,10 @@ static bool read_addresses(const struct words *w, struct expose_request *r)
 	swapped = own[1].address.family == AF_INET;
 	r->address = w->addresses[swapped];
 	r->address6 = w->addresses[!swapped];
+	if (w->https && r->address)
+		w->options.at[0] = normalise(arena, r->address);
+	if (r->address6)
+		w->options.at[1] = normalise(arena, r->address6);
 	return true;
 }
 
@@ -255,7 +263,7 @@ bool expose_read_arguments(struct arena *arena, int argc, char **argv, struct ex
 			return refuse("give --allow once, with commas between the networks");
 		else if (!take_word(&w, argv[i]))
 			return tell_usage();
-	if (!check_fit(&w) || !read_addresses(&w, ret) || !read_options(arena, &w, ret))
+	if (!check_fit(&w) || !read_addresses(arena, &w, ret) || !read_options(arena, &w, ret))
 		return false;
 	if ((w.vip && !read_endpoint(arena, w.vip, e)) || (w.on && !read_endpoint(arena, w.on, e)))
 		return tell_usage();

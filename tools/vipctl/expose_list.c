@@ -20,10 +20,11 @@ static char *all_options(const struct exposure *x, const struct entrance *e)
 	size_t n;
 	FILE *out = open_memstream(&text, &n);
 
-	if (x->address)
+	if (!is_site && x->address)
 		fprintf(out, " --address=%s", x->address);
-	if (is_site && x->address6)
-		fprintf(out, " --address=%s", x->address6);
+	for (size_t i = 0; i < ARRAY_SIZE(e->options.at) && e->options.at[i]; i++)
+		fprintf(out, " --address=%s",
+			str_or(exposure_address(x, e->options.at[i]), e->options.at[i]));
 	if (is_site && x->proxies)
 		fprintf(out, " --trusted-proxies=%s", x->proxies);
 	fprintf(out, "%s%s", *own ? " " : "", own);

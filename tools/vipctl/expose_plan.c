@@ -3,7 +3,6 @@
 
 #include <stdio.h>
 
-#include "agent/base/prefix.h"
 #include "agent/base/util.h"
 #include "agent/ingress/pool/pool.h"
 #include "answer.h"
@@ -38,15 +37,6 @@ static json_object *document_of(const struct known *k)
 
 /* ---- finding the pool ---- */
 
-/* Both can have a length, which does not count, and can be NULL. */
-static bool is_same_address(const char *a, const char *b)
-{
-	struct prefix x, y;
-
-	return a && b && prefix_parse(a, &x) == 0 && prefix_parse(b, &y) == 0 &&
-	       ip_addr_equal(&x.address, &y.address);
-}
-
 /* Of the same address, the one with the length that is to hold. */
 static const char *with_length(const char *old, const char *typed)
 {
@@ -56,8 +46,7 @@ static const char *with_length(const char *old, const char *typed)
 static struct known *find_by_address(const struct planner *p, const char *address)
 {
 	for (size_t i = 0; i < p->n; i++)
-		if (is_same_address(p->list[i].x.address, address) ||
-			is_same_address(p->list[i].x.address6, address))
+		if (exposure_address(&p->list[i].x, address))
 			return &p->list[i];
 	return NULL;
 }
@@ -208,9 +197,9 @@ static bool take_address(struct planner *p, struct known *k)
 	if (k->x.address && !may_move(p, k))
 		return refuse(
 			p, xasprintf("all host names share one address, and clients use %s now.\n"
-				     "Leave out --address, or give both to add one of the other "
-				     "family.\n"
-				     "To move all of them, change \"address\" "
+				     "Without --address, a site is served at all addresses. Give "
+				     "both to add one of the other family.\n"
+				     "To move all of them, replace it everywhere in the pool "
 				     "(vipctl pool show %s, vipctl pool update).",
 				   k->x.address, k->x.name));
 	k->x.address = address;
@@ -303,6 +292,20 @@ static void remark_dropped(struct planner *p, const struct entrance *old, const 
 	}
 }
 
+static void remark_addresses(struct planner *p, const struct exposure *x, const struct entrance *e)
+{
+	for (const struct entrance *b = x->list; b < x->list + x->n; b++) {
+		AUTO_FREE char *text = entrance_text(b);
+
+		if (e->options.at[0] && !b->options.at[0] && is_below(b, e))
+			remark(p, xasprintf("%s is still served at all addresses.", text));
+		for (size_t i = 0; i < ARRAY_SIZE(b->options.at) && b->options.at[i]; i++)
+			if (!exposure_address(x, b->options.at[i]))
+				remark(p, xasprintf("%s has lost its address %s; expose it again.",
+						  text, b->options.at[i]));
+	}
+}
+
 /* The command says all about an entrance. But a forgotten option must not open it to everybody, nor take its certificate. */
 static void put_entrance(struct planner *p, struct known *k)
 {
@@ -316,6 +319,8 @@ static void put_entrance(struct planner *p, struct known *k)
 		remark(p, xasprintf("%s stays open only to %s; --allow=all ends that.", text,
 				  e.options.allow));
 	}
+	if (so_far && !e.options.at[0] && !p->request->everywhere)
+		memcpy(e.options.at, so_far->options.at, sizeof(e.options.at));
 	if (old && old->options.certificate && !e.options.certificate && !p->request->orders) {
 		e.options.certificate = old->options.certificate;
 		remark(p, xasprintf("It keeps --certificate=%s; --certificate=auto ends that.",
@@ -328,6 +333,7 @@ static void put_entrance(struct planner *p, struct known *k)
 	if (old)
 		remark_dropped(p, old, &e);
 	exposure_put(&k->x, &e);
+	remark_addresses(p, &k->x, &e);
 }
 
 static bool leads_back(const struct exposure *x, const struct entrance *e)
@@ -440,22 +446,32 @@ static void leave_others(struct planner *p, struct known *k, const struct entran
 	}
 }
 
+/* The option of the site above that would let other clients in; NULL: none. Caller frees. */
+static char *find_wider(const struct entrance_options *own, const struct entrance_options *above)
+{
+	AUTO_FREE char *at = entrance_addresses(own, " --address=");
+	AUTO_FREE char *at_above = entrance_addresses(above, " --address=");
+
+	if (own->allow && strcmp(own->allow, str_or(above->allow, "")) != 0)
+		return xasprintf("--allow=%s", str_or(above->allow, "all"));
+	return own->at[0] && strcmp(at, at_above) != 0 ? xasprintf("--address=%s", at_above) : NULL;
+}
+
 static void plan_removal(struct planner *p, struct known *k, const struct entrance *e)
 {
 	AUTO_FREE char *text = entrance_text(e), *what = xasprintf("has %s", text);
 	const struct entrance *above = find_above(&k->x, e);
 	AUTO_FREE char *heir = above ? entrance_text(above) : NULL;
+	AUTO_FREE char *wider = above ? find_wider(&e->options, &above->options) : NULL;
 
 	if (!k->is_own) {
 		refuse(p, say_foreign(k, what));
 		return;
 	}
-	if (above && e->options.allow &&
-		strcmp(e->options.allow, str_or(above->options.allow, "")) != 0) {
+	if (wider) {
 		refuse(p, xasprintf("%s would be open to other clients, as a part of %s.\nIf you "
-				    "want that, first expose it with %s and --allow=%s.",
-				  text, heir, entrance_target(above),
-				  str_or(above->options.allow, "all")));
+				    "want that, first expose it with %s and %s.",
+				  text, heir, entrance_target(above), wider));
 		return;
 	}
 	if (above)

@@ -12,6 +12,7 @@ struct expose_request {
 	const char *proxies;   /* likewise; "": none any more */
 	bool opens;  /* without entrance.options.allow, it does not keep the networks that it had */
 	bool orders; /* likewise its certificate */
+	bool everywhere;   /* likewise its addresses */
 	const char *ports; /* of labels; NULL: likewise */
 	bool shared_hosts;
 	bool marathon_lb; /* the old spelling of --labels */

@@ -390,11 +390,13 @@ static enum trial_outcome ask_site(const struct options *o, json_object *pool,
 {
 	AUTO_FREE char *nodes = expose_nodes(pool, false);
 	AUTO_FREE char *node = xstrndup(nodes, strcspn(nodes, ",")),
-		       *port = join_endpoint(node, 443);
+		       *port = join_endpoint(str_or(e->options.at[0], node), 443);
 	enum trial_outcome outcome =
 		trial_request_send(&(struct trial_request){url, port, e->options.grpc}, ret_text);
+	/* The site's address may be in a network that this node is not in. */
+	bool is_out = outcome == TRIAL_REFUSED || (outcome == TRIAL_UNREACHED && e->options.at[0]);
 
-	return outcome == TRIAL_REFUSED ? ask_backends(o, e, ret_text) : outcome;
+	return is_out ? ask_backends(o, e, ret_text) : outcome;
 }
 
 static void tell_authority(const struct options *o, const char *name, const char *file)

@@ -6,6 +6,7 @@
 
 #include "agent/base/arena.h"
 #include "agent/base/array.h"
+#include "agent/base/prefix.h"
 #include "agent/base/util.h"
 #include "agent/ingress/pool/pool.h"
 #include "answer.h"
@@ -34,6 +35,14 @@ bool split_endpoint(const char *text, char **ret_host, int *ret_port)
 char *join_endpoint(const char *host, int port)
 {
 	return xasprintf(strchr(host, ':') ? "[%s]:%d" : "%s:%d", host, port);
+}
+
+bool is_same_address(const char *a, const char *b)
+{
+	struct prefix x, y;
+
+	return a && b && prefix_parse(a, &x) == 0 && prefix_parse(b, &y) == 0 &&
+	       ip_addr_equal(&x.address, &y.address);
 }
 
 char *entrance_text(const struct entrance *e)
@@ -91,6 +100,13 @@ void exposure_remove(struct exposure *x, const struct entrance *e)
 
 	if (place)
 		ARRAY_REMOVE(x->list, x->n, at);
+}
+
+const char *exposure_address(const struct exposure *x, const char *like)
+{
+	if (is_same_address(x->address, like))
+		return x->address;
+	return is_same_address(x->address6, like) ? x->address6 : NULL;
 }
 
 bool exposure_has_web(const struct exposure *x)

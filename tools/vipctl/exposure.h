@@ -19,6 +19,7 @@ enum entrance_kind {
 
 /* The options of `vipctl expose` that belong to one entrance. NULL: not given. */
 struct entrance_options {
+	const char *at[2];       /* the only addresses at which a site is served; IPv4 first */
 	const char *allow;       /* networks, with commas between them */
 	const char *certificate; /* a file of the public nodes' secrets */
 	const char *backend_tls; /* the name in the backends' certificates */
@@ -67,6 +68,8 @@ struct entrance *exposure_find(const struct exposure *x, const struct entrance *
 /* Adds it, or puts it in place of the one that exposure_find() finds. */
 void exposure_put(struct exposure *x, const struct entrance *e);
 void exposure_remove(struct exposure *x, const struct entrance *e);
+/* This address of the pool, with its length; NULL: the pool does not have it. */
+const char *exposure_address(const struct exposure *x, const char *like);
 /* Whether it needs the ports 80 and 443. */
 bool exposure_has_web(const struct exposure *x);
 
@@ -80,3 +83,5 @@ char *entrance_pool_name(const struct entrance *e);
 bool split_endpoint(const char *text, char **ret_host, int *ret_port);
 /* The opposite. Caller frees. */
 char *join_endpoint(const char *host, int port);
+/* Both can have a length, which does not count, and can be NULL. */
+bool is_same_address(const char *a, const char *b);

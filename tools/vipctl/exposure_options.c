@@ -5,6 +5,7 @@
 
 #include "agent/base/arena.h"
 #include "agent/base/util.h"
+#include "agent/ingress/pool/raw.h"
 #include "answer.h"
 
 #define SECRET "$SECRETS/"
@@ -90,8 +91,26 @@ static void write_secret(json_object *backend, const char *key, const char *file
 		json_object_object_add(backend, key, json_object_new_string(name));
 }
 
+char *entrance_addresses(const struct entrance_options *o, const char *between)
+{
+	return o->at[1] ? xasprintf("%s%s%s", o->at[0], between, o->at[1])
+			: xstrdup(str_or(o->at[0], "all"));
+}
+
+static void write_addresses(const struct entrance_options *o, json_object *backend)
+{
+	AUTO_FREE char *list = entrance_addresses(o, " ");
+	AUTO_FREE char *line = xasprintf(RAW_ONLY_AT "%s }", list);
+	json_object *lines = json_object_new_array();
+
+	json_object_array_add(lines, json_object_new_string(line));
+	json_object_object_add(backend, "miscStrs", lines);
+}
+
 void entrance_options_write(const struct entrance_options *o, json_object *backend)
 {
+	if (o->at[0])
+		write_addresses(o, backend);
 	networks_write(backend, "allow", o->allow);
 	write_secret(backend, "ownCertificate", o->certificate);
 	write_secret(backend, "authority", o->backend_ca);
@@ -122,8 +141,12 @@ static const char *file_of(const char *path)
 struct entrance_options entrance_options_read(struct arena *arena, json_object *backend)
 {
 	const char *server = get_text(get(service_of(backend), "endpoint"), "miscStr", "");
+	char at[2][IP_ADDR_STRLEN];
+	size_t n_at = raw_only_at(networks_read(arena, backend, "miscStrs"), at);
 
 	return (struct entrance_options){.allow = networks_read(arena, backend, "allow"),
+		.at[0] = n_at > 0 ? arena_strdup(arena, at[0]) : NULL,
+		.at[1] = n_at > 1 ? arena_strdup(arena, at[1]) : NULL,
 		.certificate = file_of(get_text(backend, "ownCertificate", NULL)),
 		.backend_tls = word_after(arena, server, NAME),
 		.backend_ca = file_of(get_text(backend, "authority", NULL)),

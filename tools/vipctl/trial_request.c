@@ -85,6 +85,8 @@ enum trial_outcome trial_request_send(const struct trial_request *r, char **ret_
 	struct curl_slist *routes = curl_slist_append(NULL, route), *headers = NULL;
 	CURL *easy = curl_easy_init();
 	struct beginning body = {0};
+	enum trial_outcome outcome;
+	curl_off_t connected = 0;
 	long status = 0;
 	CURLcode code;
 
@@ -104,8 +106,10 @@ enum trial_outcome trial_request_send(const struct trial_request *r, char **ret_
 		headers = make_call(easy, r->url);
 	code = curl_easy_perform(easy);
 	curl_easy_getinfo(easy, CURLINFO_RESPONSE_CODE, &status);
+	curl_easy_getinfo(easy, CURLINFO_CONNECT_TIME_T, &connected);
 	curl_easy_cleanup(easy);
 	curl_slist_free_all(routes);
 	curl_slist_free_all(headers);
-	return judge(code, status, body.text, ret_text);
+	outcome = judge(code, status, body.text, ret_text);
+	return status || connected ? outcome : TRIAL_UNREACHED;
 }

@@ -10,8 +10,9 @@ struct trial_request {
 };
 
 enum trial_outcome {
-	TRIAL_ANSWERED, /* by the application, with any status */
-	TRIAL_REFUSED,  /* HAProxy does not let this node in, so nothing is known */
+	TRIAL_ANSWERED,  /* by the application, with any status */
+	TRIAL_REFUSED,   /* HAProxy does not let this node in, so nothing is known */
+	TRIAL_UNREACHED, /* there was no connection */
 	TRIAL_FAILED,
 };
 

@@ -45,7 +45,8 @@ static const struct command commands[] = {
 		"TOKEN is what vipctl init or vipctl token has printed; -: read it from standard\n"
 		"input. A member needs none. Exit status 1 if the host reaches no other one, or\n"
 		"VIPs cannot work on it.\n",
-		0, 1, run_join, {{"--token-file=PATH", "read the token from a file"}, SETUP_OPTIONS}},
+		0, 1, run_join,
+		{{"--token-file=PATH", "read the token from a file"}, SETUP_OPTIONS}},
 	{"token", "", "print the token with which another host joins this cluster",
 		"It has the cluster's key: keep it secret.\n", 0, 0, run_token},
 	{"status", "", "overview: sources, VIPs, kernel, overlay",
@@ -103,7 +104,8 @@ static const struct command commands[] = {
 	{"doctor", "", "find problems on this node and suggest fixes; works without vipd, too",
 		"Run it as root, on the node that has the problem. It changes nothing. Exit\n"
 		"status 1 if it finds errors or warnings.\n",
-		0, 0, run_doctor, {{"--quiet", "show only problems"},
+		0, 0, run_doctor,
+		{{"--quiet", "show only problems"},
 			{"--all", "also list the problems that the other nodes have told"}}},
 	{"drain", "[NODE|BACKEND]", "send no new connections to a node or to one backend",
 		"NODE is an address or a host name; without it, this node. BACKEND is "
@@ -121,7 +123,8 @@ static const struct command commands[] = {
 	{"undrain", "[NODE|BACKEND]", "send new connections there again",
 		"A backend that was drained by itself stays drained when you undrain its node.\n",
 		0, 1, run_undrain},
-	{"primary", "[VIP [SERVER]]", "show who is the primary of a VIP, or make a server the primary",
+	{"primary", "[VIP [SERVER]]",
+		"show who is the primary of a VIP, or make a server the primary",
 		"vipctl primary db:5432\n"
 		"  Who has the name, since when, and who is barred. Exit status 1 on a problem.\n"
 		"vipctl primary db:5432 10.0.0.3\n"
@@ -147,17 +150,21 @@ static const struct command commands[] = {
 	{"graph", "", "print the overlay as a Graphviz graph",
 		"vipctl graph | dot -Tsvg > overlay.svg\n", 0, 0, run_graph},
 	{"keygen", "", "print a new key for the cluster's key file",
-		"vipctl init and vipctl join make and spread the key for you. To do it by hand, run\n"
+		"vipctl init and vipctl join make and spread the key for you. To do it by hand, "
+		"run\n"
 		"(umask 077; vipctl keygen >/etc/vipd/key) on one node, and copy the file to all\n"
 		"other nodes with mode 600.\n",
 		0, 0, run_keygen},
 	{"offer", "VIP:PORT", "offer a service of this node to the cluster",
 		"vipctl offer web:8080 makes this node a backend of web.vip.internal:8080 on all\n"
-		"nodes, while the port listens, until the next reboot. With --keep it stays: vipctl\n"
-		"writes a file into /etc/vipd/services.d, and says whether the service works. Run it\n"
+		"nodes, while the port listens, until the next reboot. With --keep it stays: "
+		"vipctl\n"
+		"writes a file into /etc/vipd/services.d, and says whether the service works. Run "
+		"it\n"
 		"again to change the options.\n"
 		"\n"
-		"A check can also be tcp:PORT or a URL. Those for databases are postgres, patroni,\n"
+		"A check can also be tcp:PORT or a URL. Those for databases are postgres, "
+		"patroni,\n"
 		"redis, sentinel, mariadb, mysql and galera.\n",
 		1, 1, run_offer,
 		{{"--keep", "also after a reboot, until vipctl withdraw"},
@@ -168,13 +175,14 @@ static const struct command commands[] = {
 			{"--dir=PATH", "the daemon's offers_dir [/run/vipd-services]"}},
 		.backend_options_at = 4},
 	{"withdraw", "VIP:PORT", "stop offering a service that 'vipctl offer' has offered",
-		"New connections avoid this node at once; open ones can finish. If the service was\n"
+		"New connections avoid this node at once; open ones can finish. If the service "
+		"was\n"
 		"offered with --keep and then without it, the first withdraw ends only the second\n"
 		"offer. A file that was written or edited by hand stays.\n",
-		1, 1,
-		run_withdraw,
+		1, 1, run_withdraw,
 		{{"--protocol=NAME", "tcp or udp [tcp]"}, {"--address=IP", "as it was offered"},
-			{"--drain=TIME", "wait this long for open connections, unless it is the last backend"},
+			{"--drain=TIME", "wait this long for open connections, unless it is the "
+					 "last backend"},
 			{"--dir=PATH", "the daemon's offers_dir [/run/vipd-services]"}}},
 	{"namespaces", "", "list the containers in whose network namespaces vipd programs VIPs",
 		"Exit status 1 if vipd fails in one of them.\n", 0, 0, run_namespaces},
@@ -187,8 +195,8 @@ static const struct command commands[] = {
 		"restart vipd.\n",
 		0, 0, run_flush, {{"--yes", "do not ask"}}},
 	{"resume", "", "program the VIPs again after vipctl flush", NULL, 0, 0, run_resume},
-	{"table", "--state=FILE", "with Mesos: print the VIPs of a saved document; works offline", NULL,
-		0, 0, run_table,
+	{"table", "--state=FILE", "with Mesos: print the VIPs of a saved document; works offline",
+		NULL, 0, 0, run_table,
 		{{"--state=FILE", "file with the document; -: standard input"},
 			{"--no-ipv6", "leave out IPv6 VIPs"},
 			{"--named-range=MIN-MAX", "IPv4 addresses for named VIPs"},
@@ -221,7 +229,8 @@ static const struct command commands[] = {
 	{"expose", "[VIP:PORT]", "let clients outside the cluster reach a VIP, by the public nodes",
 		"vipctl expose web:8080 --https shop.example.com [--address 10.0.0.100/24]\n"
 		"  HTTPS with a certificate, and a redirect from port 80. Names share both ports.\n"
-		"  Exit status 1, with the cause, until the backend has answered a request. Run it\n"
+		"  Exit status 1, with the cause, until the backend has answered a request. Run "
+		"it\n"
 		"  again with all its options to change a site.\n"
 		"vipctl expose api:8080 --https shop.example.com/api\n"
 		"  The same for one path.\n"
@@ -233,18 +242,20 @@ static const struct command commands[] = {
 		"  TCP at a port of every public node.\n"
 		"vipctl expose\n"
 		"  Lists what is exposed.\n"
-		"vipctl join --public --accept-terms makes a node public, and accepts the terms of\n"
+		"vipctl join --public --accept-terms makes a node public, and accepts the terms "
+		"of\n"
 		"the certificate authority. The node needs the package vipd-ingress.\n"
 		"A FILE lies in /etc/vipd/secrets on each public node. NETS has commas between\n"
 		"networks.\n",
 		0, 1, run_expose,
 		{{"--https=NAME[/PATH]", "the host name that clients use"},
 			{"--address=IP/LENGTH",
-				"an address that moves; twice for IPv4 and IPv6"},
+				"only at this address, which moves; twice for IPv6"},
 			{"--on=ADDRESS:PORT", "where clients connect: 0.0.0.0:80, for example"},
 			{"--redirect=NAME", "send clients to this name, in place of a VIP"},
 			{"--allow=NETS", "only clients of these networks; all opens it again"},
-			{"--certificate=FILE", "your own, with its key there or in FILE.key; or auto"},
+			{"--certificate=FILE",
+				"your own, with its key there or in FILE.key; or auto"},
 			{"--access-log", "log each request of the site"},
 			{"--grpc", "the backend speaks gRPC, or HTTP/2 alone"},
 			{"--backend-tls=NAME", "it speaks HTTPS, with a certificate for this name"},

@@ -18,6 +18,7 @@
 #include "expose_arguments.h"
 #include "expose_list.h"
 #include "expose_wait.h"
+#include "exposure_options.h"
 #include "pool_state.h"
 #include "vipctl.h"
 
@@ -293,6 +294,7 @@ static bool wait_for_name(const struct change *c)
 static int run_https(const struct options *o, const struct expose_request *r, bool vip_exists)
 {
 	CLEANUP(change_done) struct change c = {o, r, .lacks_vip = !vip_exists};
+	CLEANUP(exposure_done) struct exposure stored = {0};
 	const struct entrance *e = &r->entrance;
 	AUTO_FREE char *url = xasprintf("https://%s%s", e->host, str_or(e->path, ""));
 	AUTO_FREE char *nodes = NULL, *destination = NULL;
@@ -301,12 +303,16 @@ static int run_https(const struct options *o, const struct expose_request *r, bo
 
 	if (status)
 		return status;
+	(void)exposure_read(get(c.pool, "document"), &stored);
+	if (exposure_find(&stored, e)) /* with the options that it has kept */
+		e = exposure_find(&stored, e);
 	ready = wait_for_name(&c);
 	if (ready && !vip_exists)
 		tell_lines("%s will work as soon as that VIP exists", url);
 	ready = ready && vip_exists && (e->redirect || expose_wait_answer(o, c.pool, e, url));
 	nodes = expose_nodes(c.pool, false);
-	destination = expose_destination(c.pool);
+	destination = e->options.at[0] ? entrance_addresses(&e->options, " and ")
+				       : expose_destination(c.pool);
 	if (o->json) {
 		json_object *result = result_of(&c);
 
@@ -321,7 +327,9 @@ static int run_https(const struct options *o, const struct expose_request *r, bo
 			printf("%s leads to %s, and http:// redirects to it.\n", url, e->vip);
 		if (e->options.allow)
 			printf("It is open only to %s.\n", e->options.allow);
-		else if (!e->redirect)
+		if (e->options.at[0])
+			printf("It is served only at %s; --address=all ends that.\n", destination);
+		else if (!e->redirect && !e->options.allow)
 			puts("It is served at every address of the public nodes; --allow limits "
 			     "the clients.");
 		printf("Public nodes with its certificate: %s\nDNS must point %s to %s\n", nodes,

@@ -9,6 +9,7 @@
 #include "agent/config.h"
 #include "agent/ingress/haproxy/dispatch.h"
 #include "agent/ingress/haproxy/syntax.h"
+#include "agent/ingress/pool/raw.h"
 
 const struct haproxy_settings haproxy_settings_default = {
 	.program = "haproxy",
@@ -716,6 +717,9 @@ static void put_backend(FILE *out, const struct haproxy_settings *settings, cons
 {
 	AUTO_FREE char *tls = tls_options(settings, p, b);
 	bool http = pool_is_http((enum pool_protocol)b->protocol);
+	char at[2][IP_ADDR_STRLEN];
+	/* At another address, a site does not even redirect. */
+	bool is_confined = p->has_site_defaults && b->n_lines == 1 && raw_only_at(b->lines[0], at);
 
 	if (b->auth)
 		put_users(out, p, b);
@@ -724,6 +728,8 @@ static void put_backend(FILE *out, const struct haproxy_settings *settings, cons
 	put_words(out, b->balance);
 	fputc('\n', out);
 	put_custom_check(out, b->check);
+	if (is_confined)
+		put_lines(out, b->lines, b->n_lines);
 	if (http) {
 		fputs(DISPATCH_TLS_ACL "\thttp-request disable-l7-retry unless METH_GET or METH_HEAD\n",
 			out);
@@ -735,7 +741,8 @@ static void put_backend(FILE *out, const struct haproxy_settings *settings, cons
 	} else {
 		put_allowed(out, "tcp-request content reject", b->allowed, b->n_allowed);
 	}
-	put_lines(out, b->lines, b->n_lines);
+	if (!is_confined)
+		put_lines(out, b->lines, b->n_lines);
 	for (size_t i = 0; i < b->n_services; i++)
 		if (b->services[i].endpoint->type == POOL_ADDRESS)
 			put_static_server(out, b, i, tls);

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/ingress/pool/raw.h"
 
+#include <stdio.h>
+
 #include "agent/base/util.h"
 
 static const char *const of_frontends[] = {"use_backend", "default_backend", NULL};
@@ -55,4 +57,12 @@ const char *raw_needs_client(const struct pool_haproxy *h, const struct pool_fro
 		word = word && pool_leads_to(f, h->backends[i].name) ? word : NULL;
 	}
 	return word;
+}
+
+size_t raw_only_at(const char *line, char ret[static 2][IP_ADDR_STRLEN])
+{
+	int n = sscanf(str_or(line, ""), RAW_ONLY_AT "%45[^ }] %45[^ }]", ret[0], ret[1]);
+	struct ip_addr first;
+
+	return n > 0 && ip_addr_parse(ret[0], &first) == 0 ? (size_t)n : 0;
 }

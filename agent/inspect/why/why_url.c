@@ -13,6 +13,7 @@
 #include "agent/ingress/labels/grant.h"
 #include "agent/ingress/labels/wish.h"
 #include "agent/ingress/pool/pattern.h"
+#include "agent/ingress/pool/raw.h"
 #include "agent/ingress/pool/report.h"
 #include "agent/ingress/pool/route.h"
 #include "agent/ingress/vips.h"
@@ -828,6 +829,7 @@ static void propose_request(struct walk *w, const struct place *p, const struct 
 	const struct pool_frontend *f = frontend_of(p);
 	bool anywhere = strcmp(f->address, "0.0.0.0") == 0 || strcmp(f->address, "::") == 0;
 	json_object *instance = NULL;
+	char at[2][IP_ADDR_STRLEN];
 
 	for (size_t i = json_object_array_length(instances_of(p)); i-- > 0;) {
 		json_object *one = json_object_array_get_idx(instances_of(p), i);
@@ -841,7 +843,11 @@ static void propose_request(struct walk *w, const struct place *p, const struct 
 	w->request = json_object_new_object();
 	put_string(w->request, "url",
 		arena_printf(w->arena, "http%s://%s%s", r->tls ? "s" : "", r->host_and_port, r->path));
-	put_string(w->request, "address", anywhere ? text_of(instance, "address") : f->address);
+	if (b && b->n_lines && raw_only_at(b->lines[0], at))
+		put_string(w->request, "address", at[0]);
+	else
+		put_string(w->request, "address",
+			anywhere ? text_of(instance, "address") : f->address);
 	put_int(w->request, "port", r->port);
 	put_bool(w->request, "grpc", speaks_http2(b));
 }
