@@ -2,6 +2,7 @@
 """vipctl offer --keep, and what withdraw does with the files that it finds."""
 import json
 import os
+import signal
 import subprocess
 import sys
 
@@ -99,6 +100,17 @@ def test_it_names_the_cause(overlay, services, host):
         process.kill()
     assert "allow rule" in host.says("is refused", "theirs:8080", status=1)
     assert "belongs to a host" in host.says("is refused", f"{host.node.address}:8080", status=1)
+
+
+@pytest.mark.overlay(nodes=1)
+def test_a_plain_offer_warns_of_a_refusal(services, host):
+    services.start(allow="principal ops: theirs.*")
+    for vip, why in ("theirs:80", "allow rule"), (f"{host.node.address}:80", "belongs to a host"), ("%:80", "DNS"):
+        wait_until(lambda: why in host.vipctl("offer", vip), f"it warns of {vip}", 10)
+    assert host.vipctl("offer", "closed:81") == ""
+    host.node.send(signal.SIGSTOP)
+    assert host.vipctl("offer", "web:8080") == ""
+    host.node.send(signal.SIGCONT)
 
 
 @pytest.mark.overlay(nodes=1)

@@ -18,6 +18,13 @@
 /* The daemon sends a sign of life every 5 s. */
 #define SILENCE_S 20L
 
+static long limit_ms; /* 0: the time-outs above */
+
+void client_limit_wait(long ms)
+{
+	limit_ms = ms;
+}
+
 struct answer {
 	struct json_tokener *tokener;
 	json_object *object;
@@ -123,6 +130,8 @@ static int ask(const char *socket, const char *method, const char *path, const c
 	curl_easy_setopt(easy, CURLOPT_WRITEDATA, &a);
 	curl_easy_setopt(easy, CURLOPT_TIMEOUT,
 		strcmp(path, "/v1/status") == 0 ? STATUS_TIMEOUT_S : TIMEOUT_S);
+	if (limit_ms)
+		curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, limit_ms);
 	code = curl_easy_perform(easy);
 	curl_easy_getinfo(easy, CURLINFO_RESPONSE_CODE, &status);
 	curl_easy_cleanup(easy);

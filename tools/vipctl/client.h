@@ -20,6 +20,9 @@ int client_send(const char *socket, const char *method, const char *path, const 
 int client_change(const char *socket, const char *method, const char *path, const char *body,
 	json_object **ret);
 
+/* From now on, each request gives up after so long. */
+void client_limit_wait(long ms);
+
 /* Writes the sentence for a daemon that does not run, and returns the exit status. */
 int client_tell_absent(const char *socket);
 

@@ -227,3 +227,23 @@ int offer_report(const struct options *o, const struct kept_offer *k)
 	json_object_put(report);
 	return outcome == OUTCOME_REFUSED || outcome == OUTCOME_UNREAD;
 }
+
+void offer_warn(const struct options *o, const struct kept_offer *k)
+{
+	CLEANUP(put_answer) json_object *report = json_object_new_object();
+	nsec_t deadline = now_ns() + OFFER_WAIT_MS * NSEC_PER_MSEC;
+	enum outcome outcome = OUTCOME_UNREAD;
+
+	/* A refusal may be that of an older file. */
+	for (useconds_t pause = PAUSE_US / 4;
+		(outcome == OUTCOME_UNREAD || outcome == OUTCOME_REFUSED) && now_ns() < deadline;
+		pause = PAUSE_US) {
+		usleep(pause);
+		outcome = look(o, k, report);
+	}
+	if (outcome != OUTCOME_REFUSED)
+		return;
+	disarm_answer(report);
+	fprintf(stderr, "vipctl: warning: %s is refused: %s\nFix: %s\n", k->vip,
+		get_text(report, "problem", "?"), get_text(report, "fix", "see vipctl why"));
+}

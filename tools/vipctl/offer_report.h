@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* The end of `vipctl offer --keep`: waits until vipd uses the service, and says that it works, or why not. */
+/* The end of `vipctl offer`: waits until vipd uses the service, and says that it works, or why not. */
 #include "agent/sources/services/service.h"
 #include "vipctl.h"
 
@@ -11,5 +11,10 @@ struct kept_offer {
 	bool changed;        /* the file was written just now */
 };
 
-/* Returns the exit status: 1 only if vipd refuses the service, or does not read its file. */
+/* For --keep. Returns the exit status: 1 only if vipd refuses the service, or does not read its file. */
 int offer_report(const struct options *o, const struct kept_offer *k);
+
+/* How long a unit may have to wait for vipd. */
+#define OFFER_WAIT_MS 1000
+/* Without --keep: it only warns if vipd refuses the service within that time. */
+void offer_warn(const struct options *o, const struct kept_offer *k);

@@ -15,6 +15,7 @@
 #include "agent/base/util.h"
 #include "agent/sources/services/command.h"
 #include "agent/sources/services/service.h"
+#include "client.h"
 #include "offer_drain.h"
 #include "offer_files.h"
 #include "offer_report.h"
@@ -283,6 +284,26 @@ static int keep(const struct options *o, const struct service_options *s, const 
 		o, &(struct kept_offer){e.path, vip, &e.service, e.settings.address, changed});
 }
 
+/* A unit must neither fail for it, nor wait for a vipd that hangs. */
+static void warn_if_refused(
+	const struct options *o, const char *dir, const char *path, const char *section)
+{
+	CLEANUP(offer_settings_done) struct offer_settings settings = {0};
+	AUTO_FREE char *vip = NULL;
+	struct offered service;
+	const char *error = NULL;
+
+	client_limit_wait(OFFER_WAIT_MS);
+	if (access(o->socket, W_OK) < 0 || !offer_settings_read(&settings, o->socket) ||
+		strcmp(settings.offers_dir, dir) != 0 || !offer_parse(&settings, section, &service))
+		return;
+	vip = offer_vip(&settings, &service, &error);
+	if (vip)
+		offer_warn(o, &(struct kept_offer){path, vip, &service, settings.address});
+	else
+		fprintf(stderr, "vipctl: warning: %s: %s\n", service.vip, error);
+}
+
 /* The ways to give curl or wget a login. */
 static bool shows_login(const char *check)
 {
@@ -322,7 +343,10 @@ int run_offer(const struct options *o, int argc, char **argv)
 	if (s.keep)
 		return problem ? 2 : keep(o, &s, name, text);
 	path = xasprintf("%s/%s.conf", s.dir, name);
-	return tell(path, offer_file_write(path, text, false));
+	r = tell(path, offer_file_write(path, text, false));
+	if (r == 0)
+		warn_if_refused(o, s.dir, path, text);
+	return r;
 }
 
 /* systemd sets this only for ExecStop= and ExecStopPost=. */
