@@ -533,6 +533,11 @@ char *node_link_trouble(const struct node *n)
 	return NULL;
 }
 
+const char *node_link_for_rules(const char *link)
+{
+	return *link && strcmp(link, "lo") != 0 ? link : "CLUSTER_LINK";
+}
+
 bool node_owns(const struct node *n, const struct ip_addr *address)
 {
 	return addresses_have(n->own, n->n_own, address);

@@ -80,6 +80,8 @@ struct ip_addr node_source_toward(const struct ip_addr *far);
 char *node_link_trouble(const struct node *n);
 #define NODE_LINK_FIX \
 	"bring the link to the cluster up, or choose another by vipctl join --interface=NAME"
+/* What a suggested firewall rule calls the link: a placeholder, unless other hosts' packets arrive by it. */
+const char *node_link_for_rules(const char *link);
 /* True if a link is connected to a network that this address is in. */
 bool node_is_connected(const struct node *n, const struct ip_addr *address);
 /* The same, or the node has a /32 in that network, and reaches it by a route. */

@@ -157,6 +157,7 @@ def test_a_blocked_port(overlay):
     overlay.wait_all_up([a, b])
     f = finds(a, "peers", f"{c.address} does not answer on port {PORT}")
     assert f"--dport {PORT}" in f["fix"] and "tcp" in f["fix"] and "udp" in f["fix"]
+    assert f["fix"].count("-i eth0 -j ACCEPT") == 2
     finds(c, "peers", a.address, b.address, "do not answer")
     overlay.heal()
     overlay.wait_all_up()
@@ -172,7 +173,7 @@ def test_a_blocked_udp_port(overlay):
     a, b = wait_until(lambda: next(((x, y) for x, y in ((a, b), (b, a))
                                     if any(l["tcp_only"] for l in x.ask("/v1/links")["links"])), None), "one notices")
     f = finds(a, "peers", f"no UDP from {b.address}", severity="warning")
-    assert "udp" in f["fix"]
+    assert f"-p udp --dport {PORT} -i eth0 " in f["fix"]
     assert "udp" in finds(b, "peers", "no UDP from", a.address, severity="warning")["fix"]
     assert b.address not in [x["text"] for x in doctor(a) if x["severity"] == "error"]
 

@@ -149,6 +149,8 @@ def test_nat_is_named_if_all_hosts_are_behind_it():
         one.start_vipd(**options)
         two.start_vipd(**options, contacts="198.51.100.1")
         wait_until(lambda: "behind NAT" in finding(two, "link")["text"], "NAT is named")
+        wait_until(lambda: two.status()["uptime"] > 3, "doctor expects it to be a member")
+        assert "another key" not in str(two.vipctl("doctor"))
 
 
 def test_nat_is_named():

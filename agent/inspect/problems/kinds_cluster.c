@@ -268,12 +268,12 @@ static void describe_udp(const struct daemon *d, struct problems *to, bool inbou
 				    "is detected later",
 				    port, problem_names(to, p), here);
 	p->fix = arena_printf(to->arena,
-		"let UDP port %u %s, too: iptables -I INPUT -p udp --dport %u -j ACCEPT; iptables "
-		"-I OUTPUT -p udp --dport %u -j ACCEPT",
+		"let UDP port %u %s, too: iptables -I INPUT -p udp --dport %u -i %s -j ACCEPT; "
+		"iptables -I OUTPUT -p udp --dport %u -j ACCEPT",
 		port,
 		own ? (inbound ? "in on this node" : "out on this node")
 		    : (inbound ? "out there and in here" : "out here and in there"),
-		port, port);
+		port, node_link_for_rules(d->node.link), port);
 }
 
 static void find_udp(const struct daemon *d, struct problems *to)

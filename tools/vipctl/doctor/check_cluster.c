@@ -209,6 +209,8 @@ static enum fate fate_of(const struct facts *f, const struct peer *p)
 		return FATE_FORGOTTEN;
 	switch (p->dial) {
 	case DIAL_OPEN:
+		if (strcmp(str_or(facts_beyond_nat(f), ""), address) == 0)
+			return FATE_WELL; /* check_link() tells it */
 		return joined && (!m || is_down) ? FATE_STRANGER : FATE_WELL;
 	case DIAL_REFUSED:
 		return m && !is_down ? FATE_WELL : FATE_WITHOUT_VIPD; /* check_overlay() tells it */
@@ -219,12 +221,14 @@ static enum fate fate_of(const struct facts *f, const struct peer *p)
 	return is_down ? FATE_DOWN : m && is_lossy(f, address) ? FATE_WELL : FATE_BLOCKED;
 }
 
-static char *opening(unsigned int port)
+static char *opening(const struct facts *f, unsigned int port)
 {
+	const char *link = node_link_for_rules(get_text(get(f->status, "node"), "link", ""));
+
 	return xasprintf("let UDP and TCP port %u through between all nodes, in both directions: "
-			 "iptables -I INPUT -p tcp --dport %u -j ACCEPT; iptables -I INPUT -p udp "
-			 "--dport %u -j ACCEPT",
-		port, port, port);
+			 "iptables -I INPUT -p tcp --dport %u -i %s -j ACCEPT; "
+			 "iptables -I INPUT -p udp --dport %u -i %s -j ACCEPT",
+		port, port, link, port, link);
 }
 
 static void add_blocked(const struct facts *f, const struct names *list, unsigned int port,
@@ -233,7 +237,7 @@ static void add_blocked(const struct facts *f, const struct names *list, unsigne
 	const char *first = facts_link_trouble(f) ? NODE_LINK_FIX ". If the link is right: "
 			    : are_down            ? "ping it; if it answers: "
 						  : "";
-	char *open = opening(port);
+	char *open = opening(f, port);
 	AUTO_FREE char *fix = xasprintf("%s%s%s", first, open,
 		are_down ? "" : ". If the host is gone for good, remove it from `contacts`");
 	AUTO_FREE char *evidence =

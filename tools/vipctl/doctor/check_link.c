@@ -14,7 +14,7 @@ static bool is_public(const char *text)
 }
 
 /* Behind NAT no datagram gets through, because each is sealed for the address that it was sent to. */
-static const char *find_beyond_nat(const struct facts *f)
+const char *facts_beyond_nat(const struct facts *f)
 {
 	json_object *links = get(f->links, "links");
 	const char *found = NULL, *contact = get_text(get(f->status, "node"), "toward", "");
@@ -50,7 +50,7 @@ void check_link(const struct facts *f, struct findings *out)
 {
 	json_object *node = get(f->status, "node");
 	const char *address = get_text(node, "address", get_text(node, "address6", NULL));
-	const char *link = get_text(node, "link", NULL), *beyond = find_beyond_nat(f);
+	const char *link = get_text(node, "link", NULL), *beyond = facts_beyond_nat(f);
 	const char *trouble = facts_link_trouble(f);
 
 	if (trouble)

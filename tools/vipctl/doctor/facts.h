@@ -160,6 +160,8 @@ void check_key(const struct facts *f, struct findings *out);
 void check_overlay(const struct facts *f, struct findings *out);
 void check_peers(const struct facts *f, struct findings *out);
 /* check_link.c */
+/* The public address of a host that this one seems to reach through NAT, or NULL. */
+const char *facts_beyond_nat(const struct facts *f);
 /* What is wrong with this node's link, unless another host answers all the same; else NULL. */
 const char *facts_link_trouble(const struct facts *f);
 void check_link(const struct facts *f, struct findings *out);
