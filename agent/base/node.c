@@ -177,8 +177,10 @@ static void read_links(struct node *n, const struct ifaddrs *list)
 	find_link(list, node_main_address(n), n->link);
 	n->mtu = read_mtu(n->link);
 	for (const struct ifaddrs *i = list; i; i = i->ifa_next) {
-		if (strcmp(i->ifa_name, n->link) == 0)
+		if (strcmp(i->ifa_name, n->link) == 0) {
 			n->is_link_down = !(i->ifa_flags & IFF_RUNNING);
+			n->is_link_off = !(i->ifa_flags & IFF_UP);
+		}
 		if (!read_hardware(i, &hardware))
 			continue;
 		*ARRAY_ADD(n->links, n->n_links) = hardware;
@@ -531,6 +533,13 @@ char *node_link_trouble(const struct node *n)
 	if (node_is_private(&n->toward) && !node_is_private(&n->toward_source))
 		return xasprintf("no private link leads to %s", ip_addr_format(&n->toward, text));
 	return NULL;
+}
+
+bool node_awaits_network(const struct node *n, nsec_t started, nsec_t now)
+{
+	if (n->lost_at)
+		return now - n->lost_at < NODE_NETWORK_WAIT;
+	return !node_owns(n, node_main_address(n)) && now - started < NODE_NETWORK_WAIT;
 }
 
 const char *node_link_for_rules(const char *link)

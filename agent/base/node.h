@@ -37,7 +37,7 @@ struct node {
 	/* The first host of the cluster that a route leads to, and that route's source; AF_UNSPEC: none. */
 	struct ip_addr toward, toward_source;
 	char link[IF_NAMESIZE];           /* that has the main address; "": none */
-	bool is_link_down;
+	bool is_link_down, is_link_off;   /* it carries nothing; somebody has set it down */
 	/* Of a node with a private address: another link, whose default route has a public source; "": none. */
 	char public_link[IF_NAMESIZE];
 	struct node_home home;
@@ -80,6 +80,8 @@ struct ip_addr node_source_toward(const struct ip_addr *far);
 char *node_link_trouble(const struct node *n);
 #define NODE_LINK_FIX \
 	"bring the link to the cluster up, or choose another by vipctl join --interface=NAME"
+/* Whether its address may come in a moment: soon after vipd has `started` without it, or has lost it. */
+bool node_awaits_network(const struct node *n, nsec_t started, nsec_t now);
 /* What a suggested firewall rule calls the link: a placeholder, unless other hosts' packets arrive by it. */
 const char *node_link_for_rules(const char *link);
 /* True if a link is connected to a network that this address is in. */

@@ -164,10 +164,7 @@ static void log_doubts(const struct intake *in)
 
 static void look_later(struct intake *in)
 {
-	const struct node *n = in->node;
-	bool is_late = node_owns(n, node_main_address(n))
-			       ? n->lost_at && now_ns() - n->lost_at < NODE_NETWORK_WAIT
-			       : n->lost_at || now_ns() - in->opened < NODE_NETWORK_WAIT;
+	bool is_late = node_awaits_network(in->node, in->opened, now_ns());
 
 	timer_at(in->look, now_ns() + MIN(in->config->poll_interval,
 					      is_late ? LOOK_FOR_NETWORK_EVERY : LOOK_EVERY));

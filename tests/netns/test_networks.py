@@ -70,12 +70,14 @@ def test_a_node_waits_for_its_link(uplink, is_spare):
         node.restart_vipd(**options)
         uses(node, address=node.address, address6=None)
         assert "eth0 is down" in finding(node, "link")["text"]
+        assert node.status()["summary"].startswith("PROBLEM: this node's link eth0 is down")
 
         node.run("ip address flush dev eth0")
         uses(node, address=node.address, address6=None, link=None)
         node.restart_vipd(**options)
         uses(node, address=node.address, address6=None, link=None)
         assert f"no link has this node's address {node.address}" in finding(node, "link")["text"]
+        assert node.status()["summary"].startswith("PROBLEM: no link has this node's address")
 
         node.run("ip link set eth0 name lan0 up; ip address add 10.0.0.77/24 dev lan0")
         uses(node, address="10.0.0.77", link="lan0")

@@ -207,6 +207,16 @@ static void test_a_retired_node_stays_down_while_its_address_is_used(void **stat
 	liveness_free(l);
 }
 
+static void test_the_wait_for_the_network_ends(void **state)
+{
+	const nsec_t lost = 1000 * S;
+
+	assert_true(node_awaits_network(&(struct node){0}, S, 2 * S));
+	assert_false(node_awaits_network(&(struct node){0}, S, lost));
+	assert_true(node_awaits_network(&(struct node){.lost_at = lost}, S, lost + S));
+	assert_false(node_awaits_network(&(struct node){.lost_at = lost}, S, 2 * lost));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -219,6 +229,7 @@ int main(void)
 		cmocka_unit_test(test_a_former_self_does_not_keep_its_successor_up),
 		cmocka_unit_test(test_addresses_change),
 		cmocka_unit_test(test_self_doubt),
+		cmocka_unit_test(test_the_wait_for_the_network_ends),
 	};
 
 	return cmocka_run_group_tests_name("liveness", tests, NULL, NULL);

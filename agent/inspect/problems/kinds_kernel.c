@@ -133,3 +133,18 @@ const struct problem_kind kinds_of_kernel[] = {
 		"a container's namespace cannot be programmed", "vipctl namespaces lists them all"},
 	{0},
 };
+
+static void find_lost_link(const struct daemon *d, struct problems *to)
+{
+	AUTO_FREE char *trouble = node_link_trouble(&d->node);
+
+	if (trouble && (!*d->node.link || d->node.is_link_off))
+		problem_add(to, NULL, "%s", trouble);
+}
+
+/* It comes first, because it causes many of the others. */
+const struct problem_kind kinds_of_link[] = {
+	{"link-lost", "link", SEVERITY_ERROR, PROBLEM_FAILS, find_lost_link,
+		"the link to the cluster is down", NODE_LINK_FIX},
+	{0},
+};

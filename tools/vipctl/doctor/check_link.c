@@ -3,6 +3,7 @@
 #include "agent/base/node.h"
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/doctor/facts.h"
+#include "tools/vipctl/doctor/listed.h"
 
 #define NETWORKS "docs/start/networks.md"
 
@@ -53,6 +54,8 @@ void check_link(const struct facts *f, struct findings *out)
 	const char *link = get_text(node, "link", NULL), *beyond = facts_beyond_nat(f);
 	const char *trouble = facts_link_trouble(f);
 
+	if (listed_has(f, "link-lost"))
+		return;
 	if (trouble)
 		findings_add(out, SEVERITY_WARNING, NULL, NODE_LINK_FIX, "%s", trouble);
 	if (trouble || !address || !link)
