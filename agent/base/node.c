@@ -370,6 +370,18 @@ static void note_default_route(struct node *n, const struct ip_addr *far)
 		memcpy(n->public_link, link, sizeof(link));
 }
 
+static void read_name_servers(struct node *n, const char *path)
+{
+	AUTO_FREE char *text = file_content(path);
+	struct prefix server;
+	char word[64];
+
+	for (char *rest = text; rest;)
+		if (sscanf(strsep(&rest, "\n"), "nameserver %63s", word) == 1 &&
+			prefix_parse(word, &server) == 0)
+			*ARRAY_ADD(n->name_servers, n->n_name_servers) = server;
+}
+
 static bool is_hint(const struct node_hints *hints, const struct ip_addr *a)
 {
 	for (size_t i = 0; i < hints->n_toward; i++)
@@ -489,6 +501,8 @@ int node_update(struct node *n, const struct node_hints *hints)
 	if (hints->is_member) {
 		note_default_route(&fresh, &far4);
 		note_default_route(&fresh, &far6);
+		read_name_servers(&fresh, "/etc/resolv.conf");
+		read_name_servers(&fresh, "/run/systemd/resolve/resolv.conf");
 	}
 	if (hints->mtu)
 		fresh.mtu = hints->mtu;
@@ -500,6 +514,8 @@ int node_update(struct node *n, const struct node_hints *hints)
 	    ip_addr_cmp(&fresh.address6, &n->address6) ||
 	    (n->n_own && memcmp(fresh.own, n->own, n->n_own * sizeof(*n->own))) ||
 	    !are_same(fresh.subnets, fresh.n_subnets, n->subnets, n->n_subnets) ||
+	    !are_same(
+		    fresh.name_servers, fresh.n_name_servers, n->name_servers, n->n_name_servers) ||
 	    !are_same(fresh.routed, fresh.n_routed, n->routed, n->n_routed);
 	node_done(n);
 	*n = fresh;
@@ -576,5 +592,6 @@ void node_done(struct node *n)
 	free(n->own);
 	free(n->subnets);
 	free(n->routed);
+	free(n->name_servers);
 	*n = (struct node){0};
 }

@@ -53,6 +53,8 @@ struct node {
 	struct prefix *subnets; /* networks that links are connected to; no loopback */
 	size_t n_routed;
 	struct prefix *routed; /* outside `subnets`: the default gateways, and the main link's networks */
+	size_t n_name_servers;
+	struct prefix *name_servers; /* of the host, each with all its bits */
 };
 
 /* The one by which people know the node: IPv4 if it has any. */

@@ -34,6 +34,14 @@ static enum refusal refused_to_all(const struct vip *vip)
 	return vip->n_backends ? (enum refusal)vip->backends[0].refused : REFUSAL_NONE;
 }
 
+/* With a VIP at the port of DNS, the address is the name server on purpose. */
+static bool hides_name_server(const struct desired_input *in, const struct ip_addr *a)
+{
+	return prefixes_cover(in->node->name_servers, in->node->n_name_servers, a) &&
+	       !prefixes_cover(in->allowed, in->n_allowed, a) &&
+	       !vip_table_find(in->table, &(struct service_key){*a, 53, IPPROTO_UDP});
+}
+
 static enum refusal admit(const struct desired_input *in, const struct vip *vip)
 {
 	const struct ip_addr *a = &vip->key.address;
@@ -45,6 +53,8 @@ static enum refusal admit(const struct desired_input *in, const struct vip *vip)
 		return REFUSAL_OWN_ADDRESS;
 	if (node_is_neighbour(in->node, a) && !prefixes_cover(in->allowed, in->n_allowed, a))
 		return REFUSAL_SUBNET;
+	if (hides_name_server(in, a))
+		return REFUSAL_NAME_SERVER;
 	return refused_to_all(vip);
 }
 
@@ -235,6 +245,9 @@ static void note_circumstances(struct desired *d, const struct desired_input *in
 	note_list(d, in->node->own, in->node->n_own, sizeof(*in->node->own));
 	note_list(d, in->node->subnets, in->node->n_subnets, sizeof(*in->node->subnets));
 	note_list(d, in->node->routed, in->node->n_routed, sizeof(*in->node->routed));
+	for (size_t i = 0; i < in->node->n_name_servers; i++)
+		if (hides_name_server(in, &in->node->name_servers[i].address))
+			note(d, &in->node->name_servers[i], sizeof(struct prefix));
 	note_list(d, in->masters, in->n_masters, sizeof(*in->masters));
 	note(d, &in->node->mtu, sizeof(in->node->mtu));
 	note(d, &in->drain_timeout, sizeof(in->drain_timeout));

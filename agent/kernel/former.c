@@ -168,26 +168,6 @@ static int compare_ends(const void *a, const void *b)
 		((const struct fib_route *)a)->metric, ((const struct fib_route *)b)->metric);
 }
 
-/* Sorted. A VIP may be the host's name server on purpose. But if it has hidden one by mistake, its end must undo that. */
-static struct ip_addr *read_name_servers(size_t *ret_n)
-{
-	static const char *const paths[] = {"/etc/resolv.conf", "/run/systemd/resolve/resolv.conf"};
-	struct ip_addr *list = NULL, a;
-	char word[64];
-	size_t n = 0;
-
-	for (size_t i = 0; i < ARRAY_SIZE(paths); i++) {
-		AUTO_FREE char *text = file_content(paths[i]);
-
-		for (char *rest = text; rest;)
-			if (sscanf(strsep(&rest, "\n"), "nameserver %63s", word) == 1 &&
-				ip_addr_parse(word, &a) == 0)
-				*ARRAY_ADD(list, n) = a;
-	}
-	*ret_n = n ? addresses_sort(list, n) : 0;
-	return list;
-}
-
 void former_sweep(struct former *f)
 {
 	struct barriers all = {0};
@@ -195,16 +175,12 @@ void former_sweep(struct former *f)
 	size_t n_over = 0, n_before = f->known.n;
 
 	if (!f->none && read_all(&all) == 0) {
-		size_t n_servers;
-		AUTO_FREE struct ip_addr *servers = read_name_servers(&n_servers);
-
 		free(f->known.list);
 		f->known = (struct barriers){0};
 		if (all.n > BARRIERS_MAX)
 			qsort(all.list, all.n, sizeof(*all.list), compare_ends);
 		for (size_t i = 0; i < all.n; i++)
 			if (all.n - i > BARRIERS_MAX || all.list[i].metric <= now ||
-				addresses_have(servers, n_servers, &all.list[i].network) ||
 				f->is_real(f->userdata, &all.list[i].network))
 				all.list[n_over++] = all.list[i];
 			else

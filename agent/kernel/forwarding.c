@@ -452,6 +452,7 @@ static bool is_real(void *userdata, const struct ip_addr *address)
 	const struct forwarding *f = userdata;
 
 	return node_owns(f->node, address) || node_is_neighbour(f->node, address) ||
+	       prefixes_cover(f->node->name_servers, f->node->n_name_servers, address) ||
 	       addresses_have(f->reserved, f->n_reserved, address) ||
 	       (f->table && addresses_have(f->table->agents, f->table->n_agents, address));
 }

@@ -15,6 +15,7 @@ const char *refusal_text(enum refusal r)
 		[REFUSAL_NONE] = "not refused",
 		[REFUSAL_UNUSABLE] = "not a usable unicast address",
 		[REFUSAL_OWN_ADDRESS] = "is the address of a node or master of the cluster",
+		[REFUSAL_NAME_SERVER] = "would hide a name server of this node",
 		[REFUSAL_SUBNET] = "lies in a network that this node is connected to",
 		[REFUSAL_OTHER_FRAMEWORK] = "the address belongs to another framework",
 		[REFUSAL_RESERVED] =

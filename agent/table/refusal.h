@@ -14,6 +14,8 @@ enum refusal {
 	REFUSAL_NAMED_RANGE,     /* it lies in the range of named VIPs */
 	REFUSAL_BACKEND,         /* it is the address of a backend */
 	REFUSAL_NOT_ALLOWED,     /* an `allow` rule keeps it for others */
+	/* Decided by each node, too. Records have the numbers above. */
+	REFUSAL_NAME_SERVER, /* it would hide a name server of this node */
 	_REFUSAL_N,
 };
 /* "belongs to another framework" */

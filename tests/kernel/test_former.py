@@ -80,12 +80,17 @@ def test_it_stays_unreachable_when_systemd_networkd_sets_up_a_link(node):
     assert barriers(node) == {"1.2.3.4", "fd77::4"}
 
 
-def test_a_name_server_becomes_reachable_again(node):
+def test_a_name_server_stays_reachable(node):
     (node.dir / "resolv").write_text("search example.net\nnameserver 1.2.3.4\n")
     node.vipd = node.spawn("vipd", [
         "unshare", "--mount", "sh", "-c", f'mount --bind {node.dir}/resolv /etc/resolv.conf && exec "$@"', "sh",
         *node.vipd_command(masters=None, services_dir=node.dir, drain_timeout="0s", audit_interval="1s")])
-    offer(node, "1.2.3.4:80", "1.2.3.5:80")
+    (node.dir / "all.conf").write_text("[a]\nvip = 1.2.3.4:80\n[dns]\nvip = 1.2.3.4:53\nprotocol = udp\n")
+    wait_until(lambda: len(node.services()) == 2, "it is the name server on purpose")
+    (node.dir / "all.conf").write_text("[a]\nvip = 1.2.3.4:80\n")
+    wait_until(lambda: not node.services(), "the other port alone is refused", 10)
+    assert "would hide a name server" in str(node.api("/v1/table"))
+    offer(node, "1.2.3.5:80")
     offer(node)
     wait_until(lambda: barriers(node) == {"1.2.3.5"}, "only the other barrier stays", 10)
     said = node.vipctl("why", "1.2.3.5", json=False, check=False).stdout

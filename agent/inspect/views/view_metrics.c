@@ -92,6 +92,7 @@ static void refused_metrics(FILE *f, const struct daemon *d)
 		[REFUSAL_NAMED_RANGE] = "in the range of named VIPs",
 		[REFUSAL_BACKEND] = "address of a backend",
 		[REFUSAL_NOT_ALLOWED] = "kept for others by a rule",
+		[REFUSAL_NAME_SERVER] = "address of a name server",
 	};
 	size_t counts[_REFUSAL_N] = {0};
 

@@ -65,6 +65,8 @@ const char *why_refusal_fix(const struct why_input *in, enum refusal reason)
 	case REFUSAL_UNUSABLE:
 	case REFUSAL_OWN_ADDRESS:
 		return "give the VIP an address that no host uses, or a name";
+	case REFUSAL_NAME_SERVER:
+		return "give the VIP another address, or list this one in allow_vips";
 	case REFUSAL_SUBNET:
 		return "give the VIP a name; for clients without vipd, then run vipctl expose "
 		       "NAME:PORT --address=ADDRESS/LENGTH with this address";
