@@ -677,6 +677,9 @@ static int start(struct life *l)
 	r = open_control(d, l->loop);
 	if (r < 0)
 		return r;
+	if (!d->config->observe)
+		fallbacks_open(
+			&d->forwarding.fallbacks, d->config->state_dir, d->config->close_public);
 	open_cluster(d, l->loop);
 	if ((r = open_kernel(d, l->loop)) < 0 || (r = open_dns(d)) < 0 ||
 		(r = open_ingress(d, l->loop)) < 0)

@@ -238,6 +238,8 @@ static int flush(const struct config *config)
 	if (r >= 0)
 		r = flush_kernel(reconcile, NULL);
 	if (r >= 0)
+		r = fallbacks_flush();
+	if (r >= 0)
 		r = former_flush(&(struct former){0}, config->state_dir);
 	if (r >= 0) {
 		what = config->cni_dir;

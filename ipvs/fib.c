@@ -23,6 +23,8 @@ static const struct kind networks = {RT_TABLE_MAIN, RTN_UNICAST, .metric_max = U
 /* When systemd-networkd sets up a new link, it removes the unreachable routes of every other protocol. So the metric marks vipd's. */
 static const struct kind barriers = {
 	RT_TABLE_LOCAL, RTN_UNREACHABLE, RTPROT_KERNEL, FIB_BARRIER_METRIC, 2 * FIB_BARRIER_METRIC};
+static const struct kind fallbacks = {
+	RT_TABLE_MAIN, RTN_UNREACHABLE, RTPROT_KERNEL, FIB_FALLBACK_METRIC, FIB_FALLBACK_METRIC};
 
 static int open_batch(struct batch *b)
 {
@@ -66,6 +68,7 @@ struct reader {
 	uint8_t family;
 	fib_fn fn;
 	void *userdata;
+	int link; /* 0: any */
 };
 
 static int on_attribute(const struct nlattr *a, void *userdata)
@@ -99,7 +102,8 @@ static int on_route(void *userdata, const struct nlmsghdr *message)
 		return 0;
 	if (mnl_attr_parse(message, sizeof(*rt), on_attribute, &route) == MNL_CB_ERROR)
 		return -EBADMSG;
-	if (route.metric >= r->kind->metric_min && route.metric <= r->kind->metric_max)
+	if (route.metric >= r->kind->metric_min && route.metric <= r->kind->metric_max &&
+		(!r->link || route.link == r->link))
 		r->fn(r->userdata, &route);
 	return 0;
 }
@@ -114,6 +118,8 @@ static int each(struct reader reader)
 	if (r < 0)
 		return r;
 	h->nlmsg_flags |= NLM_F_DUMP;
+	if (reader.link)
+		mnl_attr_put_u32(h, RTA_OIF, (uint32_t)reader.link);
 	r = batch_request(&b, h, on_route, &reader);
 	close_batch(&b);
 	/* A kernel without this family, or without any route of it. */
@@ -123,6 +129,16 @@ static int each(struct reader reader)
 int fib_each_network(uint8_t family, fib_fn fn, void *userdata)
 {
 	return each((struct reader){&networks, family, fn, userdata});
+}
+
+int fib_each_network_of(int link, uint8_t family, fib_fn fn, void *userdata)
+{
+	return each((struct reader){&networks, family, fn, userdata, link});
+}
+
+int fib_each_fallback(uint8_t family, fib_fn fn, void *userdata)
+{
+	return each((struct reader){&fallbacks, family, fn, userdata});
 }
 
 int fib_each_barrier(uint8_t family, fib_fn fn, void *userdata)
@@ -138,7 +154,7 @@ static void on_error(void *userdata, size_t tag, int error)
 		*(int *)userdata = error;
 }
 
-static int change(uint16_t type, const struct fib_route *routes, size_t n)
+static int change(uint16_t type, const struct kind *kind, const struct fib_route *routes, size_t n)
 {
 	char buf[ROUTE_MESSAGE_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
 	struct batch b;
@@ -148,11 +164,12 @@ static int change(uint16_t type, const struct fib_route *routes, size_t n)
 		return r;
 	for (size_t i = 0; i < n && r == 0; i++) {
 		const struct ip_addr *a = &routes[i].network;
-		struct nlmsghdr *h = begin(buf, type, &barriers, a->family);
+		struct nlmsghdr *h = begin(buf, type, kind, a->family);
 		struct rtmsg *rt = mnl_nlmsg_get_payload(h);
 
 		h->nlmsg_flags |= type == RTM_NEWROUTE ? NLM_F_CREATE | NLM_F_EXCL : 0;
-		rt->rtm_dst_len = (uint8_t)(8 * ip_addr_len(a->family));
+		rt->rtm_dst_len =
+			routes[i].length ? routes[i].length : (uint8_t)(8 * ip_addr_len(a->family));
 		mnl_attr_put(h, RTA_DST, ip_addr_len(a->family), a->bytes);
 		mnl_attr_put_u32(h, RTA_PRIORITY, routes[i].metric);
 		r = batch_add(&b, h, i);
@@ -165,10 +182,17 @@ static int change(uint16_t type, const struct fib_route *routes, size_t n)
 
 int fib_add_barriers(const struct fib_route *routes, size_t n)
 {
-	return change(RTM_NEWROUTE, routes, n);
+	return change(RTM_NEWROUTE, &barriers, routes, n);
 }
 
 int fib_remove_barriers(const struct fib_route *routes, size_t n)
 {
-	return change(RTM_DELROUTE, routes, n);
+	return change(RTM_DELROUTE, &barriers, routes, n);
+}
+
+int fib_set_fallback(const struct ip_addr *network, uint8_t length, bool is_there)
+{
+	const struct fib_route route = {*network, length, .metric = FIB_FALLBACK_METRIC};
+
+	return change(is_there ? RTM_NEWROUTE : RTM_DELROUTE, &fallbacks, &route, 1);
 }

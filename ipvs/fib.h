@@ -14,6 +14,8 @@ typedef void (*fib_fn)(void *userdata, const struct fib_route *route);
 
 /* The networks that the host has a way to: the unicast routes of the main table, except default routes. */
 int fib_each_network(uint8_t family, fib_fn fn, void *userdata);
+/* Only those of the link with this index. */
+int fib_each_network_of(int link, uint8_t family, fib_fn fn, void *userdata);
 
 /* A barrier is an `unreachable` route of vipd's to one address. It lies in the local table, where neither rules of policy nor
  * routing daemons see it. Its metric lies between this one and twice as much, so a VIP's own route goes first. */
@@ -22,3 +24,9 @@ int fib_each_barrier(uint8_t family, fib_fn fn, void *userdata);
 /* Of a route they take `network` and `metric`. What is already so is no error. */
 int fib_add_barriers(const struct fib_route *routes, size_t n);
 int fib_remove_barriers(const struct fib_route *routes, size_t n);
+
+/* A fallback is an `unreachable` route of vipd's to a network, in the main table. It counts only while the real route is missing. */
+#define FIB_FALLBACK_METRIC 6142000
+int fib_each_fallback(uint8_t family, fib_fn fn, void *userdata);
+/* Adds or removes one. What is already so is no error. */
+int fib_set_fallback(const struct ip_addr *network, uint8_t length, bool is_there);

@@ -283,10 +283,15 @@ static void mask_and_flip(struct rule *r, const void *mask, const void *flip, si
 		{NFTNL_EXPR_BITWISE_MASK, mask, n}, {NFTNL_EXPR_BITWISE_XOR, flip, n});
 }
 
+static void if_compares(struct rule *r, uint32_t how, const void *value, size_t n)
+{
+	EXPRESSION(r, "cmp", U32(NFTNL_EXPR_CMP_SREG, NFT_REG_1), U32(NFTNL_EXPR_CMP_OP, how),
+		{NFTNL_EXPR_CMP_DATA, value, n});
+}
+
 static void if_equal(struct rule *r, const void *value, size_t n)
 {
-	EXPRESSION(r, "cmp", U32(NFTNL_EXPR_CMP_SREG, NFT_REG_1),
-		U32(NFTNL_EXPR_CMP_OP, NFT_CMP_EQ), {NFTNL_EXPR_CMP_DATA, value, n});
+	if_compares(r, NFT_CMP_EQ, value, n);
 }
 
 static void if_vip(struct rule *r, bool is)
@@ -432,6 +437,21 @@ static void put_public(struct nft_writer *w, const char link[static IF_NAMESIZE]
 	then_drop(&r);
 }
 
+static void put_names(struct nft_writer *w, const struct nft_rules *rules)
+{
+	struct rule r;
+
+	put_chain(w, NFT_MSG_NEWCHAIN, "names", &(struct hook){"filter", NF_INET_POST_ROUTING, 0});
+	r = rule_in(w, "names");
+	load_meta(&r, NFT_META_OIFNAME);
+	if_equal(&r, rules->public_link, IF_NAMESIZE);
+	load_address(&r, true);
+	if_compares(&r, NFT_CMP_GTE, rules->names_min.bytes, ip_addr_len(w->family));
+	load_address(&r, true);
+	if_compares(&r, NFT_CMP_LTE, rules->names_max.bytes, ip_addr_len(w->family));
+	then_drop(&r);
+}
+
 static void put_guard(struct nft_writer *w, const char *chain, uint32_t hook, uint32_t mark)
 {
 	const uint32_t others = ~mark;
@@ -521,6 +541,8 @@ void nft_put_table(struct nft_writer *w, const struct nft_rules *rules)
 		put_input(w, rules);
 		if (*rules->public_link)
 			put_public(w, rules->public_link);
+		if (rules->names_min.family)
+			put_names(w, rules);
 	}
 	if (nft_rules_have_nat(rules)) {
 		put_guard(w, "prerouting", NF_INET_PRE_ROUTING, rules->mark);

@@ -5,6 +5,7 @@
  *
  *   set vips             the addresses that have a route on vipd's link
  *   chain public         drops what comes for a VIP by the public link. It is before NAT, which gives some answers a VIP's address
+ *   chain names          drops what would leave by that link for an unused address of the range of names
  *   chain input          after IPVS has taken its packets: what is left for a VIP's address goes to `refuse`
  *   chain refuse         rejects new connections, so that the host's own ports are not open at a VIP
  *   chain prerouting     translates a VIP to itself. The kernel applies only the first translation, so no port mapping
@@ -33,6 +34,7 @@ struct nft_rules {
 	bool protect;         /* only with `node` */
 	struct ip_addr node;  /* its address; AF_UNSPEC: it has none */
 	char public_link[16]; /* a name, filled up with zeros; "": none */
+	struct ip_addr names_min, names_max; /* only with `public_link`; AF_UNSPEC: no such chain */
 };
 
 static inline bool nft_rules_have_nat(const struct nft_rules *r)

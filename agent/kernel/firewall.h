@@ -8,6 +8,7 @@
 #include <systemd/sd-event.h>
 
 #include "agent/base/util.h"
+#include "agent/table/vip_table.h"
 #include "ipvs/netconf.h"
 
 struct firewall;
@@ -16,6 +17,7 @@ struct firewall_options {
 	bool ipv6;
 	uint32_t mark;
 	bool close_public; /* only with nftables */
+	struct address_range names[2]; /* of IPv4 and IPv6 */
 };
 
 /* `n_checks` and `error` change only when a check ends. The rules are in place if there was one, without an error. */

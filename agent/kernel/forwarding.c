@@ -407,6 +407,8 @@ void forwarding_node_changed(struct forwarding *f)
 {
 	f->moved = true;
 	reconcile_forget_failures(f->reconcile); /* a route may have lacked its source */
+	if (!f->paused)
+		fallbacks_follow(&f->fallbacks, f->node);
 	if (f->surrounded)
 		catch_up_rules(f);
 }
@@ -513,6 +515,7 @@ static void surround(struct forwarding *f)
 {
 	int r = reconcile_frame(f->reconcile);
 
+	fallbacks_follow(&f->fallbacks, f->node);
 	f->surrounded = false;
 	if (r < 0)
 		log_error("kernel: link and sets: %s", strerror(-r));
@@ -524,8 +527,10 @@ static void surround(struct forwarding *f)
 
 void forwarding_audit(struct forwarding *f)
 {
-	if (!f->paused)
+	if (!f->paused) {
 		reconcile_audit(f->reconcile);
+		fallbacks_follow(&f->fallbacks, f->node);
+	}
 	if (f->ruleset && !f->paused)
 		check_rules(f);
 	if (f->protection && !f->paused)
@@ -579,6 +584,8 @@ int forwarding_flush(struct forwarding *f)
 	if (f->namespaces)
 		namespaces_flush(f->namespaces);
 	r = flush_kernel(f->reconcile, f->ruleset);
+	if (r >= 0 && !f->config->observe)
+		r = fallbacks_flush();
 	return r < 0 || f->config->observe ? r : former_flush(&f->former, f->config->state_dir);
 }
 
@@ -671,6 +678,7 @@ int forwarding_init(struct forwarding *f, sd_event *loop, const struct config *c
 		.checker = checker,
 		.handler = *handler,
 		.former = {is_real, f},
+		.fallbacks = f->fallbacks,
 		.drains = drains_new(),
 		.drains_file = state_file_new(&drains_format, path),
 		.ramps = ramps_new()};
@@ -706,6 +714,7 @@ static void open_firewall(struct forwarding *f)
 			access("/proc/net/if_inet6", F_OK) == 0, /* the kernel has IPv6 */
 		.mark = (uint32_t)c->masquerade_mark,
 		.close_public = c->close_public,
+		.names = {c->named_range, c->named_range6},
 	};
 
 	f->ruleset = ruleset_new(f->loop, &options, f->node, f->reconcile, on_firewall, f);
@@ -748,6 +757,7 @@ void forwarding_done(struct forwarding *f)
 	desired_free(f->desired);
 	families_done(&f->families);
 	former_done(&f->former);
+	fallbacks_done(&f->fallbacks);
 	free(f->waiting);
 	free(f->reserved);
 	kernel_state_free(f->inherited);

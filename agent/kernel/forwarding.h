@@ -8,6 +8,7 @@
 #include "agent/kernel/cause.h"
 #include "agent/kernel/containers/namespaces.h"
 #include "agent/kernel/desired.h"
+#include "agent/kernel/fallback.h"
 #include "agent/kernel/former.h"
 #include "agent/kernel/lingering.h"
 #include "agent/kernel/protection.h"
@@ -41,6 +42,7 @@ struct forwarding {
 	struct lingering *lingering;
 	struct state_file *names_file;
 	struct former former;
+	struct fallbacks fallbacks; /* opened before forwarding_init() */
 	size_t n_reserved;
 	struct ip_addr *reserved; /* as the handler has said last */
 	struct desired *desired;

@@ -55,9 +55,28 @@ static size_t n_families(const struct ruleset *r)
 
 /* --- the tables ------------------------------------------------------------ */
 
+static bool overlaps(const struct address_range *range, const struct prefix *list, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		if (ip_addr_cmp(&list[i].address, &range->min) >= 0 &&
+			ip_addr_cmp(&list[i].address, &range->max) <= 0)
+			return true;
+	return prefixes_cover(list, n, &range->min) || prefixes_cover(list, n, &range->max);
+}
+
+/* Whether the public link may lead to real hosts in this range. */
+static bool may_be_real(const struct node *n, const struct address_range *range)
+{
+	return !node_is_private(&range->min) || !node_is_private(&range->max) ||
+	       overlaps(range, n->subnets, n->n_subnets) ||
+	       overlaps(range, n->routed, n->n_routed) ||
+	       overlaps(range, n->name_servers, n->n_name_servers);
+}
+
 static struct nft_rules wanted_rules(const struct ruleset *r, uint8_t family)
 {
 	unsigned int foreign_dnat = r->foreign_dnat | firewall_stats(r->iptables)->foreign_dnat;
+	const struct address_range *names = &r->options.names[family == AF_INET6];
 	struct nft_rules rules = {
 		.family = family, .node = family == AF_INET ? r->node->address : r->node->address6};
 
@@ -68,14 +87,24 @@ static struct nft_rules wanted_rules(const struct ruleset *r, uint8_t family)
 	rules.guard = nft_rules_have_nat(&rules) || (foreign_dnat & netconf_bit(family));
 	if (r->options.close_public)
 		memcpy(rules.public_link, r->node->public_link, sizeof(rules.public_link));
+	if (*rules.public_link && !may_be_real(r->node, names)) {
+		rules.names_min = names->min;
+		rules.names_max = names->max;
+	}
 	return rules;
+}
+
+static bool same_public(const struct nft_rules *a, const struct nft_rules *b)
+{
+	return strcmp(a->public_link, b->public_link) == 0 &&
+	       a->names_min.family == b->names_min.family;
 }
 
 static bool same_rules(const struct nft_rules *a, const struct nft_rules *b)
 {
 	return a->family == b->family && a->guard == b->guard && a->mark == b->mark &&
 	       a->answers == b->answers && a->protect == b->protect &&
-	       ip_addr_equal(&a->node, &b->node) && strcmp(a->public_link, b->public_link) == 0;
+	       ip_addr_equal(&a->node, &b->node) && same_public(a, b);
 }
 
 static void log_switches(const struct nft_rules *before, const struct nft_rules *now)
@@ -406,8 +435,7 @@ bool ruleset_is_behind(const struct ruleset *r)
 		const struct nft_rules wanted = wanted_rules(r, families[i]);
 		const struct table *t = &r->tables[i];
 
-		if (!t->error && (t->rules.mark != wanted.mark ||
-					 strcmp(t->rules.public_link, wanted.public_link) != 0))
+		if (!t->error && (t->rules.mark != wanted.mark || !same_public(&t->rules, &wanted)))
 			return true;
 	}
 	return false;

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A machine on a node's public link sends to a VIP. It needs Debian's kernel."""
+import contextlib
 import os
 import socket
 
@@ -34,6 +35,10 @@ def test_vips_are_closed_at_the_public_link(cluster):
             return False
         return True
 
+    def leaves(address):
+        with udp_in(node) as client, contextlib.suppress(PermissionError):
+            return client.sendto(b"x", (f"::ffff:{address}", 514))
+
     def route_by(address, address6):
         other.run(f"ip route replace 1.2.3.4 via {address} && ip route replace fd77::4 via {address6}")
 
@@ -53,7 +58,14 @@ def test_vips_are_closed_at_the_public_link(cluster):
                 route_by("198.51.100.1", "2001:db8:1::1")
                 arrived = [arrives(other, vip) for vip in vips]
                 assert arrived == [is_open, is_open], node.run("nft list ruleset").stdout
+                assert leaves("11.0.0.1"), "the default range of names is a real network"
                 node.stop_vipd()
+            node.start_vipd(masters=None, services_dir=node.dir, close_public="yes",
+                            named_range="10.48.0.0-10.63.255.255")
+            wait_until(lambda: not leaves("10.50.0.1"), "an unused address of names stays inside")
+            assert leaves("10.47.255.255") and leaves("10.64.0.0")
+            node.run("ip address add 10.50.0.2/16 dev pub0")
+            wait_until(lambda: leaves("10.50.0.1"), "a real network in the range is reached")
         finally:
             node.run("ip link del pub0")
             other.run("ip route flush 1.2.3.4; ip -6 route flush fd77::4")

@@ -1,0 +1,41 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Where the private network's packets go while its link is down."""
+from cluster import VIPD, Cluster, ip, wait_until
+
+PRIVATE = "10.0.0.99", "10.0.7.7", "fd00:aa::99"
+
+
+def test_they_do_not_take_the_public_link():
+    with Cluster(nodes=1) as cluster:
+        [node] = cluster.nodes
+
+        def public(*addresses):
+            return [a for a in addresses if "pub0" in node.run(f"ip route get {a}", check=False).stdout]
+
+        def fallbacks():
+            return node.run("ip route show type unreachable").stdout.split()[1::6]
+
+        ip(["link add pub0 up type dummy", "address add 198.51.100.2/24 dev pub0",
+            "address add 2001:db8:1::2/64 dev pub0 nodad", "route replace default via 198.51.100.1",
+            "route replace ::/0 dev pub0", "route add 10.0.0.0/16 via 10.0.0.1", "route add 10.9.0.0/16 via 10.0.0.1"],
+           node.netns)
+        options = {"masters": None, "services_dir": node.dir, "close_public": "yes", "audit_interval": "1s"}
+        node.start_vipd(**options)
+        node.status()
+        assert all("eth0" in node.run(f"ip route get {a}").stdout for a in PRIVATE)
+        node.run("ip link set eth0 down")
+        assert public(*PRIVATE, "10.9.0.1") == ["10.9.0.1"]
+
+        # A boot at which the link is late.
+        node.run("ip address flush dev eth0")
+        node.stop_vipd()
+        node.run([VIPD, "--config=/dev/null", f"--socket={node.socket}", f"--state-dir={node.dir}/none", "--flush"])
+        assert public(*PRIVATE) == list(PRIVATE)
+        node.start_vipd(**options)
+        node.status()
+        assert not public(*PRIVATE, node.address)
+
+        ip(["link set eth0 up", f"address add {node.address}/25 dev eth0"], node.netns)
+        wait_until(lambda: fallbacks() == ["10.0.0.0/25"], "they follow the link")
+        node.restart_vipd(**{**options, "close_public": "no"})
+        wait_until(lambda: not fallbacks(), "they go with the setting")
