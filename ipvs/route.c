@@ -296,6 +296,10 @@ int route_link_read(struct route_socket *s, bool *ret)
 	return 0;
 }
 
+/* Scripts take the first address of the host, so the link must be listed last, also behind younger ones. Linux sorts by the index,
+ * or in older versions by its last byte. */
+#define LINK_INDEX 0x7fff
+
 int route_link_add(struct route_socket *s)
 {
 	char buf[ROUTE_MESSAGE_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
@@ -305,7 +309,13 @@ int route_link_add(struct route_socket *s)
 	if (r < 0)
 		return r;
 	if (!link.index) {
-		r = batch_request(&s->batch, route_build_link_add(buf, s->device), NULL, NULL);
+		struct nlmsghdr *h = route_build_link_add(buf, s->device);
+
+		((struct ifinfomsg *)mnl_nlmsg_get_payload(h))->ifi_index = LINK_INDEX;
+		r = batch_request(&s->batch, h, NULL, NULL);
+		if (r < 0) /* another link may have that index */
+			r = batch_request(
+				&s->batch, route_build_link_add(buf, s->device), NULL, NULL);
 		if (r < 0)
 			return r;
 	}
@@ -315,10 +325,12 @@ int route_link_add(struct route_socket *s)
 	return batch_request(&s->batch, build_link_up(buf, s->device), NULL, NULL);
 }
 
-int route_link_add_address(struct route_socket *s, const struct ip_addr *address)
+int route_link_set_address(struct route_socket *s, const struct ip_addr *address, bool is_there)
 {
 	char buf[ROUTE_MESSAGE_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
-	struct nlmsghdr *h = header(buf, RTM_NEWADDR, NLM_F_CREATE | NLM_F_EXCL | NLM_F_ACK);
+	struct nlmsghdr *h =
+		is_there ? header(buf, RTM_NEWADDR, NLM_F_CREATE | NLM_F_EXCL | NLM_F_ACK)
+			 : header(buf, RTM_DELADDR, NLM_F_ACK);
 	struct ifaddrmsg *a = mnl_nlmsg_put_extra_header(h, sizeof(*a));
 	struct route_link link;
 	int r = find_link(s, &link);
@@ -336,7 +348,9 @@ int route_link_add_address(struct route_socket *s, const struct ip_addr *address
 		mnl_attr_put(h, IFA_ADDRESS, sizeof(in6addr_loopback), &in6addr_loopback);
 	}
 	r = batch_request(&s->batch, h, NULL, NULL);
-	return r == -EEXIST ? 0 : r;
+	if (r == (is_there ? -EEXIST : -EADDRNOTAVAIL))
+		return 0;
+	return r < 0 ? r : 1;
 }
 
 int route_link_del(struct route_socket *s)

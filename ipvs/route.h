@@ -25,9 +25,10 @@ struct route_socket *route_socket_free(struct route_socket *s); /* takes NULL; r
 int route_link_read(struct route_socket *s, bool *ret);
 /* Creates the link or brings it up. 0, -ENOTUNIQ, -EOPNOTSUPP (no dummy driver), ... */
 int route_link_add(struct route_socket *s);
-/* Gives the link a multicast address, unless it has it. Its scope is `site`, so that the kernel does not choose it as the
- * source for other networks. Removing a link's last address of IPv4 removes its routes, too. 0, -ENODEV, -ENOTUNIQ, ... */
-int route_link_add_address(struct route_socket *s, const struct ip_addr *address);
+/* Gives the link a multicast address, or takes it away. Its scope is `site`, so that the kernel does not choose it as the
+ * source for other networks. Removing a link's last address of IPv4 removes its routes, too.
+ * 1; 0: it was so already; -ENODEV, -ENOTUNIQ, ... */
+int route_link_set_address(struct route_socket *s, const struct ip_addr *address, bool is_there);
 /* Deletes the link, if it is there, and with it its routes. 0, -ENOTUNIQ, ... */
 int route_link_del(struct route_socket *s);
 

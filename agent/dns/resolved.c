@@ -22,6 +22,8 @@
 #define OBJECT "/org/freedesktop/resolve1"
 /* Between two rounds. */
 #define EVERY (3 * NSEC_PER_SEC)
+/* The link's address goes after so many rounds without systemd-resolved. A restart of that takes fewer. */
+#define IDLE_ROUNDS 4
 /* After a first failure: systemd-resolved may not have heard of a new link yet. */
 #define SOON (200 * NSEC_PER_MSEC)
 /* At a boot systemd-resolved runs before the bus does, and joins it a moment later. It has this long. */
@@ -51,7 +53,8 @@ struct resolved {
 	char *telling, *told;   /* who gets which settings; NULL: nobody has them */
 	char *error;
 	nsec_t begun;
-	bool pending; /* see resolved_is_pending() */
+	unsigned int n_idle; /* rounds in a row with nobody to tell */
+	bool pending;        /* see resolved_is_pending() */
 };
 
 /* ---- the calls ---- */
@@ -164,16 +167,17 @@ static int on_answer(sd_bus_message *answer, void *userdata, sd_bus_error *unuse
 	return 0;
 }
 
-static int give_link_address(const char *device)
+/* 1 if that is a change. The address of IPv4 is never removed, because the routes of VIPs would go with it. */
+static int set_link_address(const char *device, bool is_there)
 {
 	struct route_socket *s;
 	int x = route_socket_open(device, 1, &s);
 
 	if (x < 0)
 		return x;
-	x = route_link_add_address(s, &link_address6);
-	if (x < 0)
-		x = route_link_add_address(s, &link_address4);
+	x = route_link_set_address(s, &link_address6, is_there);
+	if (x < 0 && is_there)
+		x = route_link_set_address(s, &link_address4, true);
 	route_socket_free(s);
 	return x;
 }
@@ -219,12 +223,16 @@ static int on_pong(sd_bus_message *answer, void *userdata, sd_bus_error *unused)
 	r->link = (int)if_nametoindex(r->config->device);
 	r->server = listen->n ? listen->list[0] : (struct endpoint){0};
 	if (sd_bus_message_get_error(answer) || !r->link || (!listen->n && !r->told)) {
+		if (!sd_bus_message_is_method_error(answer, SD_BUS_ERROR_NO_REPLY) &&
+			++r->n_idle == IDLE_ROUNDS)
+			(void)set_link_address(r->config->device, false);
 		end_round(r);
 		return 0;
 	}
+	r->n_idle = 0;
 	x = give_loopback_address(r->node);
 	if (x >= 0)
-		x = give_link_address(r->config->device);
+		x = set_link_address(r->config->device, true);
 	if (x < 0) {
 		fail(r, strerror(-x));
 		return 0;
@@ -232,7 +240,8 @@ static int on_pong(sd_bus_message *answer, void *userdata, sd_bus_error *unused)
 	free(r->telling);
 	r->telling = xasprintf("%s %d %s", str_or(sd_bus_message_get_sender(answer), ""), r->link,
 		listen->n ? endpoint_format(&r->server.address, r->server.port, text) : "");
-	if (r->told && strcmp(r->told, r->telling) == 0) {
+	/* A link that has lacked the address may be a new one with the same index. */
+	if (x == 0 && r->told && strcmp(r->told, r->telling) == 0) {
 		end_round(r);
 		return 0;
 	}
@@ -285,9 +294,12 @@ struct resolved *resolved_new(sd_event *loop, const struct config *config, const
 	AUTO_FREE char *unit = NULL;
 	struct resolved *r;
 
-	if (!config->resolved || config->observe || sd_pid_get_unit(0, &unit) < 0 ||
-		strcmp(unit, "vipd.service") != 0)
+	if (config->observe || sd_pid_get_unit(0, &unit) < 0 || strcmp(unit, "vipd.service") != 0)
 		return NULL;
+	if (!config->resolved) {
+		(void)set_link_address(config->device, false);
+		return NULL;
+	}
 	r = xcalloc(1, sizeof(*r));
 	r->loop = loop;
 	r->config = config;

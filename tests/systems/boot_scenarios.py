@@ -64,6 +64,30 @@ def test_a_host_without_ipv6_gets_no_addresses_of_ipv6(hosts):
     assert server.run("ip route get ::1").stdout.startswith("local")
 
 
+def test_the_address_for_resolved_comes_last_and_goes_with_it(hosts):
+    server, _ = hosts
+
+    def last():
+        return server.run("hostname -I").stdout.split()[-1]
+
+    def wait_for_names():
+        wait_until(lambda: server.run("resolvectl flush-caches; curl -fm2 web.vip.internal:8080"), "the name works", 60)
+
+    server.run("ip link add young up type dummy && ip address add fd00:9::1/64 dev young nodad")
+    assert last() == "ff15::61"
+    server.run("vipctl flush --yes && vipctl resume")
+    wait_for_names()
+    server.run("systemctl mask --now systemd-resolved")
+    wait_until(lambda: last() == "fd00:9::1", "it goes with systemd-resolved", 60)
+    server.run("systemctl unmask systemd-resolved && systemctl start systemd-resolved")
+    wait_for_names()
+    routes = server.run("ip -6 route show table all type local").stdout.splitlines()
+    server.run("echo resolved = no >>/etc/vipd/vipd.conf && systemctl restart vipd")
+    wait_until(lambda: last() == "fd00:9::1", "it goes with the setting")
+    assert server.run("ip -6 route show table all type local").stdout.splitlines() == [
+        route for route in routes if "ff15::61" not in route]
+
+
 def test_all_other_hosts_are_off(hosts):
     server, front = hosts
     server.power_off()
