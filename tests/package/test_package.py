@@ -529,4 +529,5 @@ def test_removed_and_purged(machine):
     assert "thisdcos" not in machine.run("resolvectl domain").stdout and resolves_others(machine)
     machine.run("dpkg --purge vipd", timeout=120)
     assert everything(machine) - files == set()
+    assert not machine.path("/run/vipd-services").exists()
     assert machine.run("systemctl --failed --no-legend").stdout == ""
