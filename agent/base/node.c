@@ -354,6 +354,16 @@ static int find_routed(struct node *n)
 	return fib_each_network(own->family, note_route, &s);
 }
 
+static void note_public(
+	struct node *n, const char link[static IF_NAMESIZE], const struct ip_addr *source)
+{
+	if (*n->public_link || !node_is_private(node_main_address(n)) || !node_is_usable(source) ||
+		node_is_private(source) || strcmp(link, n->link) == 0 || strcmp(link, "lo") == 0)
+		return;
+	memcpy(n->public_link, link, IF_NAMESIZE);
+	n->public_source = *source;
+}
+
 /* The gateway of a link with a /32 lies in none of the host's networks. */
 static void note_default_route(struct node *n, const struct ip_addr *far)
 {
@@ -363,11 +373,8 @@ static void note_default_route(struct node *n, const struct ip_addr *far)
 	if (node_is_usable(&way.gateway) && !node_is_neighbour(n, &way.gateway))
 		*ARRAY_ADD(n->routed, n->n_routed) =
 			(struct prefix){way.gateway, (uint8_t)(8 * ip_addr_len(far->family))};
-	if (!*n->public_link && node_is_private(node_main_address(n)) &&
-		node_is_usable(&way.source) && !node_is_private(&way.source) &&
-		if_indextoname(way.link, link) && strcmp(link, n->link) != 0 &&
-		strcmp(link, "lo") != 0)
-		memcpy(n->public_link, link, sizeof(link));
+	if (if_indextoname(way.link, link))
+		note_public(n, link, &way.source);
 }
 
 static void read_name_servers(struct node *n, const char *path)
@@ -501,6 +508,8 @@ int node_update(struct node *n, const struct node_hints *hints)
 	if (hints->is_member) {
 		note_default_route(&fresh, &far4);
 		note_default_route(&fresh, &far6);
+		if (node_owns(&fresh, &n->public_source)) /* equal default routes take turns */
+			note_public(&fresh, n->public_link, &n->public_source);
 		read_name_servers(&fresh, "/etc/resolv.conf");
 		read_name_servers(&fresh, "/run/systemd/resolve/resolv.conf");
 	}

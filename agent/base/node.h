@@ -38,8 +38,9 @@ struct node {
 	struct ip_addr toward, toward_source;
 	char link[IF_NAMESIZE];           /* that has the main address; "": none */
 	bool is_link_down, is_link_off;   /* it carries nothing; somebody has set it down */
-	/* Of a node with a private address: another link, whose default route has a public source; "": none. */
+	/* Of a node with a private address: another link, whose default route has or had this public source; "": none. */
 	char public_link[IF_NAMESIZE];
+	struct ip_addr public_source;
 	struct node_home home;
 	nsec_t lost_at; /* when its main address last left the links; 0: never */
 	struct hardware_address hardware; /* of the main address's link; zeros: it has none */

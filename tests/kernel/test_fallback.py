@@ -35,7 +35,9 @@ def test_they_do_not_take_the_public_link():
         node.status()
         assert not public(*PRIVATE, node.address)
 
-        ip(["link set eth0 up", f"address add {node.address}/25 dev eth0"], node.netns)
+        # The public link stays known while no default route leads there.
+        ip(["route del default", "route del ::/0", "link set eth0 up", f"address add {node.address}/25 dev eth0"],
+           node.netns)
         wait_until(lambda: fallbacks() == ["10.0.0.0/25"], "they follow the link")
         node.restart_vipd(**{**options, "close_public": "no"})
         wait_until(lambda: not fallbacks(), "they go with the setting")
