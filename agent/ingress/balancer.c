@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <sys/eventfd.h>
 
+#include "agent/base/array.h"
 #include "agent/base/arena.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
@@ -539,14 +540,23 @@ static void start_asking(struct balancer *b)
 	job_start(b->job);
 }
 
-/* A pool can lead to it by its servers, or through the VIP. */
-static bool has_primary(const struct vip_table *t)
+/* Gives the job the ports of this host's. True if any host has one: a pool can lead to it by its servers, or through the VIP. */
+static bool find_primaries(const struct balancer *b, struct job *j)
 {
-	for (size_t i = 0; t && i < t->n_vips; i++)
-		for (size_t k = 0; k < t->vips[i].n_backends; k++)
-			if (options_or_none(t->vips[i].backends[k].options)->primary)
-				return true;
-	return false;
+	bool any = false;
+
+	for (size_t i = 0; b->table && i < b->table->n_vips; i++)
+		for (size_t k = 0; k < b->table->vips[i].n_backends; k++) {
+			const struct vip_backend *server = &b->table->vips[i].backends[k];
+
+			if (!options_or_none(server->options)->primary)
+				continue;
+			any = true;
+			if (b->table->vips[i].key.protocol == IPPROTO_TCP &&
+				node_owns(b->node, &server->address))
+				*ARRAY_ADD(j->ports, j->n_ports) = server->port;
+		}
+	return any;
 }
 
 static void start_job(struct balancer *b)
@@ -561,7 +571,7 @@ static void start_job(struct balancer *b)
 	j->serves_address = serves_address(b);
 	j->memory = b->memory;
 	j->tasks = find_tasks(b);
-	watchdog_set_short(b->watchdog, b->n && has_primary(b->table));
+	watchdog_set_short(b->watchdog, b->n && find_primaries(b, j));
 	if (b->acme)
 		j->news = acme_take(b->acme);
 	copy_instances(b, j);

@@ -75,6 +75,8 @@ static char *check_next(const struct job *j, const struct instance *own, const s
 		error = other ? check_neighbour(p, other) : NULL;
 		pool_free(other);
 	}
+	for (size_t i = 0; i < j->n_ports && !error; i++)
+		error = haproxy_spare_server(&j->settings, p, j->ports[i]);
 	if (!error && careful)
 		error = folder_check_pool(&j->settings, p);
 	return error ? error : haproxy_check_ports(&j->settings, p);
@@ -382,6 +384,7 @@ void job_free(struct job *j)
 	for (size_t i = 0; i < j->n; i++)
 		instance_done(&j->instances[i]);
 	free(j->instances);
+	free(j->ports);
 	slots_free(j->tasks);
 	pool_leftovers_free(j->leftovers);
 	acme_news_done(&j->news);

@@ -23,6 +23,8 @@ struct job {
 	size_t n;
 	struct instance *instances;
 	struct slots *tasks;
+	size_t n_ports;
+	uint16_t *ports; /* of this host's servers with the option `primary` */
 	struct acme_news news;
 	bool answers;    /* HAProxy does, as news.challenges say */
 	int not_written; /* the news: a negative errno */
@@ -32,5 +34,5 @@ struct job {
 /* Nobody may touch the job until job_wait() has returned. */
 void job_start(struct job *j);
 void job_wait(struct job *j);
-/* With its instances, tasks, news and report. */
+/* With its instances, tasks, ports, news and report. */
 void job_free(struct job *j);

@@ -359,3 +359,16 @@ def test_the_help_has_no_word_of_mesos():
     for command in "expose", "unexpose", "pool":
         said = subprocess.run([VIPCTL, command, "--help"], text=True, check=True, stdout=subprocess.PIPE).stdout
         assert not MESOS_WORDS.search(said.replace("--marathon-lb", "")), said
+
+
+@pytest.mark.long
+def test_a_pool_leaves_a_stopped_database_its_port(site):
+    node = site.a
+    (node.dir / "db.conf").write_text("[pg]\nvip = pg:5432\nprimary = yes\ncheck = /bin/true\n")
+    site.make_public(node, **PUBLIC)
+    site.start(site.b)
+    vipctl(node, "expose", "pg:5432", "--on=0.0.0.0:5432", status=None)
+    wait_until(lambda: "belongs to a server of this host" in vipctl(node, "status", status=None), "status says why")
+    assert not node.run("ss -Hltn sport = :5432").stdout
+    (node.dir / "db.conf").unlink()
+    wait_until(lambda: node.run("ss -Hltn sport = :5432").stdout, "the pool has the port")

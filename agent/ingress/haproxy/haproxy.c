@@ -292,6 +292,19 @@ char *haproxy_check_ports(const struct haproxy_settings *settings, const struct 
 	return error;
 }
 
+char *haproxy_spare_server(const struct haproxy_settings *settings, const struct pool *p, int port)
+{
+	AUTO_FREE char *bind = xasprintf(":%d'", port);
+
+	if (!pool_has_frontend_at(p->haproxy, port) || is_configured(settings, bind) ||
+		haproxy_port_is_taken("0.0.0.0", port) ||
+		haproxy_port_is_taken("::", port))
+		return NULL;
+	return xasprintf("pool %s: port %d belongs to a server of this host that is stopped; start or "
+			 "withdraw that server, or give the pool another port",
+		p->name, port);
+}
+
 /* HAProxy would stop for a moment, and go on as before, if it could not have a port. */
 static char *check_all_ports(
 	const struct haproxy_settings *settings, const struct haproxy_wish *wish)

@@ -77,3 +77,5 @@ bool haproxy_port_is_taken(const char *address, int port);
 bool haproxy_can_have(const struct haproxy_settings *settings, const char *address, int port);
 /* Which port of the pool somebody else has; NULL: none. Caller frees. */
 char *haproxy_check_ports(const struct haproxy_settings *settings, const struct pool *pool);
+/* An error if the pool would take the port of a server while that is stopped: it might not start again. Caller frees. */
+char *haproxy_spare_server(const struct haproxy_settings *settings, const struct pool *pool, int port);
