@@ -137,6 +137,8 @@ static struct primary_server describe(
 	return (struct primary_server){.id = server_of(b),
 		.passes = b->weight && !b->failing && e->port != PORT_UNHEALTHY && !closed,
 		.closed = port_state_refuses(e->port),
+		.adrift = k->config->check_listening && !closed && !notes->primary.old &&
+			  (!notes->primary.standby || notes->primary.behind),
 		.shaky = notes->primary.shaky,
 		.down = health == HEALTH_DOWN || health == HEALTH_CONFIRMED,
 		.unknown = b->remembered,
@@ -416,6 +418,7 @@ static void step_own(struct keeper *k, struct name *n, size_t i)
 		   (own->watch.last.answer == ANSWER_DETACHED ||
 			   own->watch.last.answer == ANSWER_UNSURE);
 	words = (struct primary_words){.behind = own->watch.behind,
+		.unclear = primary_is_unclear(&own->watch),
 		.astray = primary_is_served(r.outcome.state) && r.outcome.holder &&
 			  !r.outcome.holder->down &&
 			  (in_doubt || primary_may_follow_another(&own->watch, &n->record, &r.view,

@@ -167,6 +167,10 @@ void primary_watch_take(struct primary_watch *w, const struct primary_record *r,
 	w->last = *attempt;
 	w->n_failed += failed;
 	w->n_beside = failed && beside ? w->n_beside + 1 : 0;
+	if (failed ? has_the_word(w, r, own) : attempt->answer == ANSWER_UNSURE && !v->any)
+		w->n_unclear += !own->closed;
+	else
+		w->n_unclear = 0;
 	if (attempt->socket != w->standby_socket)
 		w->standby_socket = 0;
 	if (answer_is_standby(attempt->answer) ||
@@ -227,7 +231,7 @@ bool primary_may_follow_another(const struct primary_watch *w, const struct prim
 	if (w->last.answer != ANSWER_STANDBY || w->last.elected)
 		return false;
 	EACH_SERVER (s, v)
-		if (s != own && s->passes && (!s->down || is_new) &&
+		if (s != own && (s->passes || s->adrift) && (!s->down || is_new) &&
 			primary_standing(r, v, &s->id) >= STANDING_LOST)
 			return true;
 	return false;

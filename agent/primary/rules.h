@@ -30,6 +30,7 @@ struct primary_server {
 	struct service_key id;
 	bool passes;    /* its check does, and its port is open, as far as is known */
 	bool closed;    /* its port is */
+	bool adrift;    /* it listens, and is not known to follow another server */
 	bool shaky;     /* it passes, but its check has failed last */
 	bool down;      /* its host has been silent for HEALTH_PAUSE */
 	bool unknown;   /* only a memory tells of it */
@@ -108,6 +109,7 @@ struct primary_watch {
 	unsigned int n_beside;   /* the last of these, while another server passed as the holder */
 	unsigned int n_detached; /* answers in a row, while another server passed as the holder */
 	unsigned int n_doubled;  /* likewise, passes */
+	unsigned int n_unclear;  /* attempts in a row that told no role, although it listened */
 	/* With this one it was a standby or the holder. If it passes with the same, it has not restarted. */
 	uint64_t standby_socket;
 	bool saw_holder; /* one has passed */
@@ -121,6 +123,12 @@ void primary_watch_take(struct primary_watch *w, const struct primary_record *r,
 /* Writes into the record what is due. Call it whenever an argument may have changed. `wall`: s since 1970. True: it has written. */
 bool primary_step(struct primary_watch *w, struct primary_record *r, const struct primary_view *v,
 	const struct primary_server *own, uint64_t wall);
+
+/* Whether its check has told no role for a while, so that vipd would miss a promotion or a demotion. */
+static inline bool primary_is_unclear(const struct primary_watch *w)
+{
+	return w->n_unclear >= PRIMARY_FAILURES;
+}
 
 /* Whether this standby may follow another server than the holder. No check tells whom it follows. */
 bool primary_may_follow_another(const struct primary_watch *w, const struct primary_record *r,

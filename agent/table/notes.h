@@ -17,6 +17,7 @@ struct primary_words {
 	bool shaky;   /* its check has failed last, but not often enough yet */
 	bool standby; /* its check has given that answer last */
 	bool behind;  /* as in struct primary_watch */
+	bool unclear; /* primary_is_unclear() */
 	bool astray;  /* primary_may_follow_another(), beside a holder that works */
 	/* Nodes of earlier releases know no record, and choose by the next two. */
 	uint32_t reign; /* 0: it does not have the name */

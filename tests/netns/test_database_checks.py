@@ -275,6 +275,10 @@ def test_sentinel(hosts):
         b.expect("unsure: Redis has no free connection slot", *check, "reads")
         b.expect(f"broken: Sentinel says that {a.address} port 6379 is the master, and Redis has no free", *check)
 
+    b.configure("sentinel", f"sentinels = {a.address}\nmaster = none")
+    b.expect(f"broken: Sentinel {a.address} knows no master", *check)
+    assert b.answer(*check, "reads").startswith("standby")
+
     a.run(["redis-cli", "-p", "26379", "acl", "setuser", "default", f">{PASSWORD}"])
     a.configure("sentinel", "")
     assert a.answer(*check).startswith("unsure: Sentinel 127.0.0.1 refuses the login: set sentinel_password in")
@@ -453,6 +457,26 @@ class Name:
             assert (name["holder"], name["problem"]) == (f"{holder.address}:{self.db.port}", problem)
             return name
         return wait_until(agrees, f"{holder.name} has the name")
+
+
+@pytest.mark.long
+@needs(Redis)
+def test_offer_tells_that_the_check_of_a_standby_fails(hosts):
+    a, b = hosts
+    redis = Redis()
+    name = Name(a, redis)
+    redis.start(b)
+    redis.start(a, more=["--requirepass", PASSWORD, "--replicaof", b.address, "6379"])
+    name.offer(b)
+    name.start()
+    name.wait(b)
+    offer = ["offer", "db:6379", "--keep", "--primary", "--check=redis", f"--dir={a.dir}"]
+    said = a.vipctl(*offer, json=False).stdout
+    assert "Redis refuses the login" in said and "rests" not in said
+    name.wait(b, "primary-unclear")
+    a.configure("redis", f'password = "{PASSWORD}"')
+    name.wait(b)
+    assert "this host rests (standby)" in a.vipctl(*offer, json=False).stdout
 
 
 @needs(Redis)

@@ -26,7 +26,8 @@ def offer(services, *servers):
     (servers[0].dir / "primary").touch()
     for n in servers:
         services.write(n, f"[db]\nvip = db:8080\nprimary = yes\n"
-                          f"check = /bin/test -e {n.dir}/detached && exit 176; test -e {n.dir}/primary || exit 76\n")
+                          f"check = /bin/test -s {n.dir}/status && echo odd && exit $(cat {n.dir}/status); "
+                          f"test -e {n.dir}/detached && exit 176; test -e {n.dir}/primary || exit 76\n")
 
 
 def wait_used(nodes, server):
@@ -85,7 +86,7 @@ def test_the_name_never_goes_back(overlay, services):
     # It is a standby, and is promoted again.
     (old.dir / "primary").unlink()
     wait_until(lambda: "barred" not in vipctl(client, "primary", "db:8080")[1], "the bar is lifted")
-    assert "start the primary" in wait_problem(client, "primary-missing")["fix"]
+    assert "promote the server with the newest data" in wait_problem(client, "primary-missing")["fix"]
     (old.dir / "primary").touch()
     wait_used(overlay.nodes, old)
 
@@ -103,6 +104,7 @@ def test_a_node_that_declares_no_host_down_fails_over_by_the_command(overlay, se
         assert status == 1 and why in text
     (new.dir / "primary").touch()
     assert f"vipctl primary {NAME} {new.address}" in wait_problem(new, "several-primaries")["fix"]
+    wait_until(lambda: "cannot tell whether it still runs" in vipctl(new, "status")[1], "it says what it cannot know")
     wait_used([new], old)
     status, text = vipctl(new, "primary", "db:8080", new.address)
     assert status == 0 and "by order of root@" in text and "(term 2)" in text
@@ -251,3 +253,43 @@ def test_a_standby_that_does_not_follow_the_primary_serves_no_reads(overlay, ser
     (one.dir / "primary").unlink()
     (one.dir / "detached").unlink()
     wait_until(lambda: "barred" not in vipctl(two, "primary", "db")[1], "the bar is lifted")
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=3)
+def test_a_check_that_tells_no_role_is_a_warning(overlay, services):
+    old, new, third = overlay.nodes
+    read = "read.vip.internal:8080"
+    offer(services, old, new, third)
+    for n in overlay.nodes:
+        services.write(n, "[read]\nvip = read:8080\nbackup = if primary\n", "read")
+    services.start()
+    services.wait([new, third], read, idle=[old])
+    for server, status, words in (old, "75", "cannot tell: odd"), (new, "1", "fails: odd"):
+        (server.dir / "status").write_text(status)
+        assert f"{server.address}:8080 listens" in wait_problem(third, "primary-unclear")["text"]
+        assert words in vipctl(third, "primary")[1]
+        wait_used(overlay.nodes, old)
+        (server.dir / "status").unlink()
+        wait_until(lambda: third.get("/v1/status")["summary"] == "OK", "the warning ends")
+
+    # As a MariaDB that is only made read-only. The third may still follow it.
+    (old.dir / "status").write_text("1")
+    (new.dir / "primary").touch()
+    wait_used(overlay.nodes, new)
+    wait_until(lambda: services.backends(new, read)[third.address] == 0, "the third gets no reads")
+    (old.dir / "status").write_text("76")
+    services.wait([old, third], read, idle=[new])
+
+
+@pytest.mark.overlay(nodes=2)
+def test_the_advice_ends_the_drain_of_a_primarys_node(overlay, services):
+    one, two = overlay.nodes
+    offer(services, one)
+    services.start()
+    wait_used(overlay.nodes, one)
+    assert vipctl(one, "drain", "--force")[0] == 0
+    advice = wait_problem(two, "primary-missing")["fix"].split(";")[0]
+    assert f"{advice} ends that" in vipctl(two, "undrain", f"{one.address}:8080")[1]
+    assert vipctl(two, *advice.split()[1:])[0] == 0
+    wait_used(overlay.nodes, one)

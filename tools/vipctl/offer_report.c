@@ -124,6 +124,32 @@ static bool look_at_why(
 	return found;
 }
 
+/* Beside a holder, every server rests as a standby, whatever its check says. */
+static enum outcome look_at_role(
+	const struct options *o, const struct kept_offer *k, json_object *report)
+{
+	CLEANUP(put_answer) json_object *names = ask(o, "/v1/primaries?q=", k->vip);
+	json_object *servers =
+		get_length(names) ? get(json_object_array_get_idx(names, 0), "servers") : NULL;
+	char address[IP_ADDR_STRLEN];
+
+	ip_addr_format(k->service->address.family ? &k->service->address : &k->node, address);
+	for (size_t i = 0; i < get_length(servers); i++) {
+		json_object *s = json_object_array_get_idx(servers, i);
+		const char *check = get_text(s, "check", "");
+		bool fails = strcmp(check, "fails") == 0;
+
+		if (strcmp(get_text(s, "address", ""), address) != 0 ||
+			get_int(s, "port") != k->service->port ||
+			(!fails && strcmp(check, "no result") != 0))
+			continue;
+		put_text(report, "resting", NULL);
+		put_cause(report, get_text(s, "output", "its check has not passed"), NULL);
+		return fails ? OUTCOME_NOT_READY : OUTCOME_UNCHECKED;
+	}
+	return OUTCOME_WORKS;
+}
+
 static bool look_at_mistakes(json_object *status, const char *path, json_object *report)
 {
 	json_object *list = get(get(status, "service_files"), "mistakes");
@@ -167,6 +193,8 @@ static enum outcome look(const struct options *o, const struct kept_offer *k, js
 		return look_at_why(o, id, "rejected", report) ? OUTCOME_REFUSED : outcome;
 	if (outcome != OUTCOME_WORKS)
 		(void)look_at_why(o, id, "backend", report);
+	else if (get(report, "resting") && k->is_database)
+		outcome = look_at_role(o, k, report);
 	return outcome;
 }
 

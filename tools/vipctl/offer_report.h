@@ -9,6 +9,7 @@ struct kept_offer {
 	const struct offered *service;
 	struct ip_addr node; /* AF_UNSPEC: vipd does not answer */
 	bool changed;        /* the file was written just now */
+	bool is_database;    /* its check is one of database.h */
 };
 
 /* For --keep. Returns the exit status: 1 only if vipd refuses the service, or does not read its file. */

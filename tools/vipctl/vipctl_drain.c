@@ -394,6 +394,24 @@ int run_drain(const struct options *o, int argc, char **argv)
 	return status;
 }
 
+static void show_undrained(const struct options *o, json_object *what)
+{
+	json_object *drains = NULL, *node = json_object_new_object(), *found;
+
+	json_object_object_add(node, "node", json_object_get(get(what, "node")));
+	if (get(what, "backend"))
+		(void)client_try(o->socket, "GET", "/v1/drains", &drains);
+	found = find(drains, node);
+	if (found)
+		printf("%s stays drained with its node; vipctl undrain %s ends that.\n",
+			name_of(what), name_of(node));
+	else
+		printf("%s is not drained.\n", name_of(what));
+	json_object_put(found);
+	json_object_put(node);
+	json_object_put(drains);
+}
+
 int run_undrain(const struct options *o, int argc, char **argv)
 {
 	struct drain_options d = {0};
@@ -405,7 +423,7 @@ int run_undrain(const struct options *o, int argc, char **argv)
 	if (!status && o->json)
 		print_json(what);
 	else if (!status)
-		printf("%s is not drained.\n", name_of(what));
+		show_undrained(o, what);
 	json_object_put(what);
 	free(d.target);
 	return status;

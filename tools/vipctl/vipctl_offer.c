@@ -14,6 +14,7 @@
 
 #include "agent/base/util.h"
 #include "agent/sources/services/command.h"
+#include "agent/sources/services/database.h"
 #include "agent/sources/services/service.h"
 #include "client.h"
 #include "offer_drain.h"
@@ -280,8 +281,8 @@ static int keep(const struct options *o, const struct service_options *s, const 
 		existing_remove(&e, OFFER_BY_KEEP, e.path) ||
 		existing_remove(&e, OFFER_BY_OFFER, e.path))
 		return 1;
-	return offer_report(
-		o, &(struct kept_offer){e.path, vip, &e.service, e.settings.address, changed});
+	return offer_report(o, &(struct kept_offer){e.path, vip, &e.service, e.settings.address,
+				       changed, s->check && database_is_named(s->check)});
 }
 
 /* A unit must neither fail for it, nor wait for a vipd that hangs. */

@@ -43,5 +43,7 @@ const struct problem_kind kinds_of_primaries[] = {
 		"the check of a primary runs out of time", "vipctl primary NAME"},
 	{"primary-not-followed", "vips", SEVERITY_WARNING, 0, find_troubles,
 		"a standby does not follow its primary", "vipctl primary NAME"},
+	{"primary-unclear", "vips", SEVERITY_WARNING, 0, find_troubles,
+		"the check of a server does not tell its role", "vipctl primary NAME"},
 	{0},
 };

@@ -19,6 +19,8 @@ static const char *check_word(const struct primary_report *r, size_t i)
 		return "host down";
 	if (s == r->outcome.holder && s->shaky && r->slow)
 		return "out of time";
+	if (s->passes && !s->shaky && notes_or_none(b->notes)->primary.unclear)
+		return "cannot tell";
 	if (s->passes)
 		return s->shaky ? "failed once" : "passes";
 	if (notes_or_none(b->notes)->primary.standby)

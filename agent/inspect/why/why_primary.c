@@ -29,8 +29,8 @@ const char *why_primary_bar(enum primary_standing standing)
 {
 	if (standing == STANDING_LOST)
 		return "has lost the name, and has not been a standby since";
-	return standing == STANDING_RESTARTED ? "became a primary while another server had the "
-						"name, by a restart or for more than a minute"
+	return standing == STANDING_RESTARTED ? "became a primary without a promotion that vipd "
+						"saw, or was one beside the holder for a minute"
 					      : NULL;
 }
 
@@ -38,6 +38,12 @@ static const struct vip_backend *backend_of(
 	const struct primary_report *r, const struct primary_server *s)
 {
 	return r->backends[s - r->view.servers];
+}
+
+static const struct primary_words *words_of(
+	const struct primary_report *r, const struct primary_server *s)
+{
+	return &notes_or_none(backend_of(r, s)->notes)->primary;
 }
 
 /* Its address, and its port if another server has the same address. */
@@ -62,8 +68,17 @@ static const char *bar_of_other(const struct telling *t)
 
 static struct primary_trouble tell_doubled(const struct telling *t)
 {
+	const struct primary_server *holder = t->r->outcome.holder;
+	bool is_here = holder && node_owns(t->in->node, &backend_of(t->r, holder)->agent);
 	const char *bar = bar_of_other(t);
 
+	if (!bar && holder && (holder->unwatched || (t->r->view.cut_off && !is_here)))
+		return (struct primary_trouble){SEVERAL,
+			xasprintf("may have several primaries: %s passes its check, and %s keeps "
+				  "the name, because this node cannot tell whether it still runs",
+				t->other, t->holder),
+			xasprintf("if %s has stopped or is a standby, run %s", t->holder,
+				t->command)};
 	return (struct primary_trouble){SEVERAL,
 		xasprintf("has several primaries: %s keeps the name, and %s passes its check, "
 			  "too%s%s",
@@ -100,6 +115,15 @@ static struct primary_trouble tell_untaken(const struct telling *t)
 		xasprintf("if no other server is a primary, run %s", t->command)};
 }
 
+static const char *how_to_revive(const struct telling *t)
+{
+	const struct primary_server *holder = t->r->outcome.holder;
+
+	if (holder && words_of(t->r, holder)->standby)
+		return "promote the server with the newest data, perhaps";
+	return *t->holder && !holder ? "start and offer the primary" : "start the primary";
+}
+
 /* A holder that has passed before, and still listens, may be well: a promotion would make two. */
 static struct primary_trouble tell_missing(const struct telling *t)
 {
@@ -109,10 +133,15 @@ static struct primary_trouble tell_missing(const struct telling *t)
 	struct primary_trouble trouble = {"primary-missing"};
 
 	if (holder && holder->forced) {
+		const struct drained *drain = readiness_drained(t->in->readiness, b);
+		char node[IP_ADDR_STRLEN];
+
 		trouble.text =
 			xasprintf("refuses connections: its primary %s is drained", t->holder);
 		trouble.fix = xasprintf("vipctl undrain %s; or stop it, and promote a standby%s%s",
-			t->holder, *t->other ? "; or go on with a barred server's data: " : "",
+			drain && !drain->address.family ? ip_addr_format(&b->agent, node)
+							: t->holder,
+			*t->other ? "; or go on with a barred server's data: " : "",
 			*t->other ? t->command : "");
 	} else if (b && b->failing && !b->notes->primary.standby && !holder->down &&
 		   !holder->unwatched && !holder->closed) {
@@ -126,9 +155,9 @@ static struct primary_trouble tell_missing(const struct telling *t)
 	} else {
 		trouble.text = xstrdup("has no primary, so connections are refused: no server "
 				       "listens on a living host and passes its check");
-		trouble.fix = xasprintf("start the primary%s%s, or correct its check; vipctl "
+		trouble.fix = xasprintf("%s%s%s, or correct its check; vipctl "
 					"primary %s shows what each check says. " PROMOTE,
-			*t->holder ? " " : "", t->holder, t->name);
+			how_to_revive(t), *t->holder ? " " : "", t->holder, t->name);
 	}
 	return trouble;
 }
@@ -140,7 +169,7 @@ static struct primary_trouble tell_barred(const struct telling *t)
 		xasprintf("refuses connections: only %s passes its check, and that server %s",
 			t->other, bar_of_other(t))};
 
-	if (holder && notes_or_none(backend_of(t->r, holder)->notes)->primary.standby)
+	if (holder && words_of(t->r, holder)->standby)
 		trouble.fix = xasprintf("%s had the name last, and is a standby now. If %s has all "
 					"its writes, run %s; otherwise promote it again",
 			t->holder, t->other, t->command);
@@ -152,29 +181,50 @@ static struct primary_trouble tell_barred(const struct telling *t)
 	else
 		trouble.fix =
 			xasprintf("bring the primary%s%s back, or stop it and promote a standby; "
-				  "then make %s a standby. To go on with that server's own "
-				  "data instead, run %s",
+				  "then make %s a standby. If you have promoted it, or to go on "
+				  "with its own data, run %s",
 				holder ? " " : "", t->holder, t->other, t->command);
 	return trouble;
 }
 
-static struct primary_trouble tell_behind(const struct telling *t)
+static struct primary_trouble tell_behind(const struct telling *t, const char *server)
+{
+	return (struct primary_trouble){"primary-not-followed",
+		xasprintf("has a standby that does not follow its primary: %s misses the writes of "
+			  "%s, and gets no reads",
+			server, t->holder),
+		xasprintf("let it replicate from %s; its log says why it does not. A former "
+			  "primary needs a rewind or a new copy first",
+			t->holder),
+		.is_warning = true};
+}
+
+static struct primary_trouble tell_unclear(const struct telling *t, const char *server)
+{
+	return (struct primary_trouble){"primary-unclear",
+		xasprintf("could miss a failover: %s listens, but its check does not tell its role",
+			server),
+		xasprintf("vipctl primary %s shows what the check says; correct that before you "
+			  "change a role",
+			t->name),
+		.is_warning = true};
+}
+
+/* Of a name that is served. */
+static struct primary_trouble tell_warning(const struct telling *t)
 {
 	const struct primary_view *v = &t->r->view;
 	char server[ENDPOINT_STRLEN];
 
-	for (const struct primary_server *s = v->servers; s < v->servers + v->n; s++)
-		if (notes_or_none(backend_of(t->r, s)->notes)->primary.behind && !s->down &&
-			!s->closed && !s->drained)
-			return (struct primary_trouble){"primary-not-followed",
-				xasprintf("has a standby that does not follow its primary: %s "
-					  "misses the writes of %s, and gets no reads",
-					endpoint_format(&s->id.address, s->id.port, server),
-					t->holder),
-				xasprintf("let it replicate from %s; its log says why it does not. "
-					  "A former primary needs a rewind or a new copy first",
-					t->holder),
-				.is_warning = true};
+	for (const struct primary_server *s = v->servers; s < v->servers + v->n; s++) {
+		if (s->down || s->closed || s->drained)
+			continue;
+		endpoint_format(&s->id.address, s->id.port, server);
+		if (words_of(t->r, s)->unclear)
+			return tell_unclear(t, server);
+		if (words_of(t->r, s)->behind)
+			return tell_behind(t, server);
+	}
 	return (struct primary_trouble){0};
 }
 
@@ -202,7 +252,7 @@ static struct primary_trouble tell(const struct telling *t)
 				 : xstrdup("bring its host back. " PROMOTE)};
 	switch (o->state) {
 	case PRIMARY_SERVED:
-		return t->r->slow ? tell_slow(t) : tell_behind(t);
+		return t->r->slow ? tell_slow(t) : tell_warning(t);
 	case PRIMARY_DOUBLED:
 		return tell_doubled(t);
 	case PRIMARY_STARTING:
@@ -286,8 +336,10 @@ static void check_own_standbys(struct trace *t, const struct primary_report *r)
 
 	for (size_t i = 0; primary_is_served(r->outcome.state) && i < r->view.n; i++) {
 		const struct vip_backend *b = r->backends[i];
-		AUTO_FREE char *said = node_owns(t->in->node, &b->agent) &&
-						       !notes_or_none(b->notes)->primary.standby
+		const struct primary_server *s = &r->view.servers[i];
+		AUTO_FREE char *said = node_owns(t->in->node, &b->agent) && !s->passes &&
+						       !words_of(r, s)->standby &&
+						       !words_of(r, s)->unclear
 					       ? services_problem(t->in->services, b)
 					       : NULL;
 

@@ -32,7 +32,7 @@ struct check {
 	nsec_t began, due, told;
 	unsigned int n_failed; /* in a row */
 	uint64_t listener;     /* when the attempt began */
-	bool unsure;           /* the last attempt could not tell, and counted as a success */
+	char *doubt;           /* why attempts cannot tell, while they count as successes */
 	bool tried;
 	bool hung; /* the last attempt ran out of time, which says nothing about the role */
 	struct ip_addr at[2]; /* where a primary of this host may listen */
@@ -122,6 +122,7 @@ static void check_free(struct check *k)
 	attempt_cancel(k->attempt);
 	free(k->check);
 	free(k->problem);
+	free(k->doubt);
 	free(k);
 }
 
@@ -169,10 +170,14 @@ static const char *judge_attempt(struct check *k, const char *problem, bool unsu
 {
 	bool holds = unsure && k->result.listener && k->result.listener == k->last.socket;
 
-	if (holds && !k->unsure)
+	if (holds && !k->doubt)
 		log_warning("service %s: its check cannot tell, so its last success holds: %s",
 			k->result.name, problem);
-	k->unsure = holds;
+	if (holds != (k->doubt != NULL)) {
+		free(k->doubt);
+		k->doubt = holds ? xstrdup(problem) : NULL;
+		k->all->changed(k->all->userdata);
+	}
 	return holds ? NULL : problem;
 }
 
@@ -364,8 +369,10 @@ struct check_result *checks_list(const struct checks *c, size_t *ret_n)
 	size_t n = 0;
 
 	for (size_t i = 0; i < c->n; i++)
-		if (!c->list[i]->gone)
-			list[n++] = c->list[i]->result;
+		if (!c->list[i]->gone) {
+			list[n] = c->list[i]->result;
+			list[n++].problem = str_or(c->list[i]->problem, c->list[i]->doubt);
+		}
 	*ret_n = n;
 	return list;
 }

@@ -34,7 +34,7 @@ struct check_result {
 	bool standby;        /* that was its last answer */
 	uint64_t since;      /* us since 1970 */
 	uint64_t listener;   /* as in struct offered */
-	const char *problem; /* one printable line; NULL: none */
+	const char *problem; /* one printable line, also if it cannot tell; NULL: none */
 };
 
 /* One run of a primary's check. */

@@ -165,6 +165,8 @@ field() {
 # A replica whose master is away still has its data. One that has never reached it has none, or a former master's.
 redis_replica() {
 	field master_link_status
+	# A mistake in the file would show only after its promotion.
+	[ "$value $check $primary" != 'up sentinel yes' ] || ask_sentinels || [ -z "$mistake" ] || broken "$mistake"
 	[ "$value" != up ] || standby 'Redis is a replica'
 	field master_link_down_since_seconds
 	case $value in
@@ -214,7 +216,7 @@ is_this_server() {
 	return 1
 }
 
-# ask_sentinel HOST[:PORT]: ends the check if it names a master. Else it sets $why, or counts a silence.
+# ask_sentinel HOST[:PORT]: sets $master and $master_port, or $mistake, or counts a silence.
 ask_sentinel() {
 	case $1 in
 	\[*\]:*) at=${1%]:*} && set -- "$1" "${at#?}" "${1##*:}" ;;
@@ -228,29 +230,34 @@ ask_sentinel() {
 		--no-raw sentinel get-master-addr-by-name "$name")
 	case $said in
 	'1) "'*"\"${newline}2) \""*) ;;
-	*NOAUTH* | *NOPERM*) why="Sentinel $1 refuses the login: set sentinel_password in $file" && return ;;
-	'(nil)') why="Sentinel $1 knows no master \"$name\": set master in $file" && return ;;
+	*NOAUTH* | *NOPERM*) mistake="Sentinel $1 refuses the login: set sentinel_password in $file" && return ;;
+	'(nil)') mistake="Sentinel $1 knows no master \"$name\": set master in $file" && return ;;
 	'') n_silent=$((n_silent + 1)) && return ;;
 	*) return ;;
 	esac
 	master=${said#*\"} && master=${master%%\"*}
 	master_port=${said%\"} && master_port=${master_port##*\"}
-	is_this_server "$master" "$master_port" && passes
-	[ -n "$primary" ] || [ -z "$busy" ] || unsure "$busy"
-	broken "Sentinel says that $master port $master_port is the master${busy:+, and }${busy:-, but this server is no replica yet}"
 }
 
-# After a failover the old master says "master" for ten more seconds, and so does a server that has restarted empty.
-check_sentinel() {
-	ask_redis
-	why="no Sentinel answers; are they all in the line sentinels of $file?"
+# Succeeds if one names the master.
+ask_sentinels() {
 	n_silent=0
 	IFS="$IFS,"
 	for sentinel in ${set_sentinels:-$host}; do
 		# A fourth silence would use up the check's time.
 		[ -z "$sentinel" ] || [ $n_silent = 3 ] || ask_sentinel "$sentinel"
+		[ -z "$master" ] || return 0
 	done
-	unsure "$why"
+	return 1
+}
+
+# After a failover the old master says "master" for ten more seconds, and so does a server that has restarted empty.
+check_sentinel() {
+	ask_redis
+	ask_sentinels || unsure "${mistake:-no Sentinel answers; are they all in the line sentinels of $file?}"
+	is_this_server "$master" "$master_port" && passes
+	[ -n "$primary" ] || [ -z "$busy" ] || unsure "$busy"
+	broken "Sentinel says that $master port $master_port is the master${busy:+, and }${busy:-, but this server is no replica yet}"
 }
 
 # ---- MariaDB, MySQL and Galera ----
@@ -318,7 +325,7 @@ check_mysql() {
 	*'_IO_Running: No '* | *'_SQL_Running: No '*) unreadable 'it is read-only, and its replication has stopped; see show replica status' ;;
 	*'_IO_Running: Connecting '*) detached 'it is a read-only replica, but cannot connect to its primary' ;;
 	*'_SQL_Running: Yes '*) standby 'it is a read-only replica' ;;
-	*) broken 'it is read-only, but replicates from nobody; on the primary: set global read_only = off' ;;
+	*) broken 'it is read-only, but replicates from nobody; if it is the primary: set global read_only = off' ;;
 	esac
 }
 

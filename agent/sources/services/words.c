@@ -22,6 +22,8 @@ void words_write(FILE *f, const struct backend_options *options, const struct pr
 		fputs(" behind=yes", f);
 	if (w->astray)
 		fputs(" astray=yes", f);
+	if (w->unclear)
+		fputs(" unclear=yes", f);
 	fputc('\n', f);
 }
 
@@ -32,6 +34,7 @@ struct primary_words words_read(const char *line)
 		.standby = strstr(line, " says=standby"),
 		.behind = strstr(line, " behind=yes"),
 		.astray = strstr(line, " astray=yes"),
+		.unclear = strstr(line, " unclear=yes"),
 		.replaced = strstr(line, " replaced=yes")};
 
 	w.shaky = strstr(line, w.old ? " shaky=yes" : " says=shaky");

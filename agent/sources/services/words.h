@@ -3,9 +3,9 @@
 /*
  * What a node's document says about a server with `primary`, in the line "with" after its options. Pure.
  *
- *	with primary=yes primary=any shaky=yes reign=3000,1,0 replaced=yes says=ok|shaky|standby behind=yes astray=yes
+ *	with primary=yes primary=any shaky=yes reign=3000,1,0 replaced=yes says=ok|shaky|standby behind=yes astray=yes unclear=yes
  *
- * `says`, `behind` and `astray` are the truth about its check. The other words are for nodes of earlier releases. These skip "primary=any", never use a
+ * `says` and the words after it are the truth about its check. The other words are for nodes of earlier releases. These skip "primary=any", never use a
  * server that is shaky without a reign, and of two reigns that end with "1,0" they choose the higher. So they follow the record.
  */
 #include <stdio.h>
