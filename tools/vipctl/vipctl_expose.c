@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #include "agent/base/arena.h"
+#include "agent/base/node.h"
 #include "agent/base/util.h"
 #include "agent/ingress/pool/report.h"
 #include "answer.h"
@@ -291,6 +292,14 @@ static bool wait_for_name(const struct change *c)
 	       expose_wait_certificate(c->options, name, host);
 }
 
+static bool begins_private(const char *addresses)
+{
+	AUTO_FREE char *first = xstrndup(addresses, strcspn(addresses, ", "));
+	struct ip_addr a;
+
+	return ip_addr_parse(first, &a) == 0 && node_is_private(&a);
+}
+
 static int run_https(const struct options *o, const struct expose_request *r, bool vip_exists)
 {
 	CLEANUP(change_done) struct change c = {o, r, .lacks_vip = !vip_exists};
@@ -330,10 +339,16 @@ static int run_https(const struct options *o, const struct expose_request *r, bo
 		if (e->options.at[0])
 			printf("It is served only at %s; --address=all ends that.\n", destination);
 		else if (!e->redirect && !e->options.allow)
-			puts("It is served at every address of the public nodes; --allow limits "
-			     "the clients.");
+			printf("It is served at every %saddress of the public nodes; --allow "
+			       "limits the clients.\n",
+				strchr(str_or(stored.address6, str_or(stored.address, "")), ':')
+					? ""
+					: "IPv4 ");
 		printf("Public nodes with its certificate: %s\nDNS must point %s to %s\n", nodes,
 			e->host, destination);
+		if (!e->options.at[0] && begins_private(destination))
+			puts("That address is private. For clients outside, use these nodes' "
+			     "public ones.");
 	}
 	return ready ? 0 : STATUS_FAILED;
 }
