@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <libmnl/libmnl.h>
+#include <linux/fib_rules.h>
 #include <linux/rtnetlink.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -23,8 +24,11 @@ static const struct kind networks = {RT_TABLE_MAIN, RTN_UNICAST, .metric_max = U
 /* When systemd-networkd sets up a new link, it removes the unreachable routes of every other protocol. So the metric marks vipd's. */
 static const struct kind barriers = {
 	RT_TABLE_LOCAL, RTN_UNREACHABLE, RTPROT_KERNEL, FIB_BARRIER_METRIC, 2 * FIB_BARRIER_METRIC};
-static const struct kind fallbacks = {
-	RT_TABLE_MAIN, RTN_UNREACHABLE, RTPROT_KERNEL, FIB_FALLBACK_METRIC, FIB_FALLBACK_METRIC};
+/* A rule's message has the layout of a route's, with the action as its type. */
+static const struct kind any_rule = {0}, lookup_rule = {RT_TABLE_MAIN, FR_ACT_TO_TBL},
+			 fallback_rule = {.type = FR_ACT_UNREACHABLE};
+/* It marks vipd's rules, with the kernel's protocol. The rule that looks for a better route has the one before. */
+#define FALLBACK_PRIORITY 32761
 
 static int open_batch(struct batch *b)
 {
@@ -108,10 +112,36 @@ static int on_route(void *userdata, const struct nlmsghdr *message)
 	return 0;
 }
 
+static int on_rule(void *userdata, const struct nlmsghdr *message)
+{
+	const struct reader *r = userdata;
+	const struct fib_rule_hdr *rule = mnl_nlmsg_get_payload(message);
+	struct fib_route route = {.network.family = r->family};
+	const struct nlattr *a;
+	uint8_t protocol = 0;
+
+	if (mnl_nlmsg_get_payload_len(message) < sizeof(*rule))
+		return -EBADMSG;
+	route.length = rule->dst_len;
+	mnl_attr_for_each(a, message, sizeof(*rule))
+	{
+		if (mnl_attr_get_type(a) == FRA_PROTOCOL)
+			protocol = mnl_attr_get_u8(a);
+		else /* the destination and the priority have the numbers of a route's */
+			(void)on_attribute(a, &route);
+	}
+	if (rule->family == r->family && protocol == RTPROT_KERNEL &&
+		route.metric == FALLBACK_PRIORITY)
+		r->fn(r->userdata, &route);
+	return 0;
+}
+
 static int each(struct reader reader)
 {
+	bool rules = reader.kind == &any_rule;
 	char buf[ROUTE_MESSAGE_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
-	struct nlmsghdr *h = begin(buf, RTM_GETROUTE, reader.kind, reader.family);
+	struct nlmsghdr *h =
+		begin(buf, rules ? RTM_GETRULE : RTM_GETROUTE, reader.kind, reader.family);
 	struct batch b;
 	int r = open_batch(&b);
 
@@ -120,7 +150,7 @@ static int each(struct reader reader)
 	h->nlmsg_flags |= NLM_F_DUMP;
 	if (reader.link)
 		mnl_attr_put_u32(h, RTA_OIF, (uint32_t)reader.link);
-	r = batch_request(&b, h, on_route, &reader);
+	r = batch_request(&b, h, rules ? on_rule : on_route, &reader);
 	close_batch(&b);
 	/* A kernel without this family, or without any route of it. */
 	return r == -EAFNOSUPPORT || r == -EOPNOTSUPP || r == -ENOENT ? 0 : r;
@@ -138,7 +168,7 @@ int fib_each_network_of(int link, uint8_t family, fib_fn fn, void *userdata)
 
 int fib_each_fallback(uint8_t family, fib_fn fn, void *userdata)
 {
-	return each((struct reader){&fallbacks, family, fn, userdata});
+	return each((struct reader){&any_rule, family, fn, userdata});
 }
 
 int fib_each_barrier(uint8_t family, fib_fn fn, void *userdata)
@@ -154,7 +184,7 @@ static void on_error(void *userdata, size_t tag, int error)
 		*(int *)userdata = error;
 }
 
-static int change(uint16_t type, const struct kind *kind, const struct fib_route *routes, size_t n)
+static int change(uint16_t type, const struct fib_route *routes, size_t n)
 {
 	char buf[ROUTE_MESSAGE_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
 	struct batch b;
@@ -164,12 +194,11 @@ static int change(uint16_t type, const struct kind *kind, const struct fib_route
 		return r;
 	for (size_t i = 0; i < n && r == 0; i++) {
 		const struct ip_addr *a = &routes[i].network;
-		struct nlmsghdr *h = begin(buf, type, kind, a->family);
+		struct nlmsghdr *h = begin(buf, type, &barriers, a->family);
 		struct rtmsg *rt = mnl_nlmsg_get_payload(h);
 
 		h->nlmsg_flags |= type == RTM_NEWROUTE ? NLM_F_CREATE | NLM_F_EXCL : 0;
-		rt->rtm_dst_len =
-			routes[i].length ? routes[i].length : (uint8_t)(8 * ip_addr_len(a->family));
+		rt->rtm_dst_len = (uint8_t)(8 * ip_addr_len(a->family));
 		mnl_attr_put(h, RTA_DST, ip_addr_len(a->family), a->bytes);
 		mnl_attr_put_u32(h, RTA_PRIORITY, routes[i].metric);
 		r = batch_add(&b, h, i);
@@ -182,17 +211,44 @@ static int change(uint16_t type, const struct kind *kind, const struct fib_route
 
 int fib_add_barriers(const struct fib_route *routes, size_t n)
 {
-	return change(RTM_NEWROUTE, &barriers, routes, n);
+	return change(RTM_NEWROUTE, routes, n);
 }
 
 int fib_remove_barriers(const struct fib_route *routes, size_t n)
 {
-	return change(RTM_DELROUTE, &barriers, routes, n);
+	return change(RTM_DELROUTE, routes, n);
 }
 
+static int change_rule(struct batch *b, bool add, const struct kind *kind,
+	const struct ip_addr *network, uint8_t length)
+{
+	char buf[ROUTE_MESSAGE_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
+	struct nlmsghdr *h = begin(buf, add ? RTM_NEWRULE : RTM_DELRULE, kind, network->family);
+	int refused = 0, r;
+
+	h->nlmsg_flags |= add ? NLM_F_CREATE | NLM_F_EXCL : 0;
+	((struct fib_rule_hdr *)mnl_nlmsg_get_payload(h))->dst_len = length;
+	mnl_attr_put(h, FRA_DST, ip_addr_len(network->family), network->bytes);
+	mnl_attr_put_u32(h, FRA_PRIORITY, FALLBACK_PRIORITY - (kind == &lookup_rule));
+	mnl_attr_put_u8(h, FRA_PROTOCOL, RTPROT_KERNEL);
+	if (kind == &lookup_rule)
+		mnl_attr_put_u32(h, FRA_SUPPRESS_PREFIXLEN, 0);
+	r = batch_add(b, h, 0) ?: batch_flush(b, on_error, &refused);
+	return r ?: (!add && refused == -ENOENT ? 0 : refused);
+}
+
+/* The fallback must never stand alone. */
 int fib_set_fallback(const struct ip_addr *network, uint8_t length, bool is_there)
 {
-	const struct fib_route route = {*network, length, .metric = FIB_FALLBACK_METRIC};
+	const struct kind *const order[] = {&lookup_rule, &fallback_rule};
+	struct batch b;
+	int r = open_batch(&b);
 
-	return change(is_there ? RTM_NEWROUTE : RTM_DELROUTE, &fallbacks, &route, 1);
+	if (r < 0)
+		return r;
+	r = change_rule(&b, is_there, order[!is_there], network, length);
+	if (r == 0)
+		r = change_rule(&b, is_there, order[is_there], network, length);
+	close_batch(&b);
+	return r;
 }

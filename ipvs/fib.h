@@ -25,8 +25,8 @@ int fib_each_barrier(uint8_t family, fib_fn fn, void *userdata);
 int fib_add_barriers(const struct fib_route *routes, size_t n);
 int fib_remove_barriers(const struct fib_route *routes, size_t n);
 
-/* A fallback is an `unreachable` route of vipd's to a network, in the main table. It counts only while the real route is missing. */
-#define FIB_FALLBACK_METRIC 6142000
+/* A fallback makes a network unreachable while only a default route leads there. It is two rules of policy, just before that of
+ * the main table. An `unreachable` route would also hide the routes to wider networks. */
 int fib_each_fallback(uint8_t family, fib_fn fn, void *userdata);
 /* Adds or removes one. What is already so is no error. */
 int fib_set_fallback(const struct ip_addr *network, uint8_t length, bool is_there);

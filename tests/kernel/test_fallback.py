@@ -13,7 +13,7 @@ def test_they_do_not_take_the_public_link():
             return [a for a in addresses if "pub0" in node.run(f"ip route get {a}", check=False).stdout]
 
         def fallbacks():
-            return node.run("ip route show type unreachable").stdout.split()[1::6]
+            return [line.split()[4] for line in node.run("ip rule").stdout.splitlines() if " to " in line]
 
         ip(["link add pub0 up type dummy", "address add 198.51.100.2/24 dev pub0",
             "address add 2001:db8:1::2/64 dev pub0 nodad", "route replace default via 198.51.100.1",
@@ -25,6 +25,9 @@ def test_they_do_not_take_the_public_link():
         assert all("eth0" in node.run(f"ip route get {a}").stdout for a in PRIVATE)
         node.run("ip link set eth0 down")
         assert public(*PRIVATE, "10.9.0.1") == ["10.9.0.1"]
+        node.run("ip link add vpn0 up type dummy; ip route add 10.0.0.0/8 dev vpn0")
+        assert "vpn0" in node.run(f"ip route get {PRIVATE[0]}").stdout, "a wider route is not hidden"
+        node.run("ip link del vpn0")
 
         # A boot at which the link is late.
         node.run("ip address flush dev eth0")
@@ -38,6 +41,6 @@ def test_they_do_not_take_the_public_link():
         # The public link stays known while no default route leads there.
         ip(["route del default", "route del ::/0", "link set eth0 up", f"address add {node.address}/25 dev eth0"],
            node.netns)
-        wait_until(lambda: fallbacks() == ["10.0.0.0/25"], "they follow the link")
+        wait_until(lambda: fallbacks() == ["10.0.0.0/25"] * 2, "they follow the link")
         node.restart_vipd(**{**options, "close_public": "no"})
         wait_until(lambda: not fallbacks(), "they go with the setting")

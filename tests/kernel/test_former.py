@@ -61,7 +61,10 @@ def test_it_stays_unreachable_unless_a_host_may_have_it(node):
 @pytest.mark.long
 @pytest.mark.skipif(not os.path.exists(NETWORKD), reason="systemd-networkd is not installed")
 def test_it_stays_unreachable_when_systemd_networkd_sets_up_a_link(node):
-    node.start_vipd(masters=None, services_dir=node.dir, drain_timeout="0s")
+    """The rules of test_fallback.py stay, too."""
+    node.run("ip link add pub0 up type dummy; ip address add 198.51.100.2/24 dev pub0; "
+             "ip route prepend default dev pub0; ip rule add to 1.2.3.9 unreachable")
+    node.start_vipd(masters=None, services_dir=node.dir, drain_timeout="0s", close_public="yes", audit_interval="1h")
     offer(node, "1.2.3.4:80", "[fd77::4]:80")
     offer(node)
     node.run("ip route add unreachable 1.2.3.9 table local proto 61")
@@ -74,9 +77,11 @@ def test_it_stays_unreachable_when_systemd_networkd_sets_up_a_link(node):
     node.run("ip link add new0 type dummy")
     try:
         wait_until(lambda: "1.2.3.9" not in barriers(node), "it removes what it does not know")
+        wait_until(lambda: "1.2.3.9" not in node.run("ip rule").stdout, "also among the rules")
+        assert node.run("ip rule").stdout.count("to 10.0.0.0/24") == 2
     finally:
         networkd.kill()
-        node.run("ip link del new0")
+        node.run("ip link del new0; ip link del pub0")
     assert barriers(node) == {"1.2.3.4", "fd77::4"}
 
 
