@@ -119,7 +119,8 @@ def test_names_with_certificates_and_an_address(site):
     site.wait(f"http://{SHOP}/x?y", ADDRESS, "a", f"https://{SHOP}/x?y")
     assert vipctl(a, "expose", "a:80", "--https", SHOP).startswith(f"unchanged {pool}, version 2\n")
 
-    assert f"DNS must point {BLOG} to {ADDRESS}\nThat address is private" in vipctl(b, "expose", "a:80", "--https", BLOG)
+    assert f"DNS must point {BLOG} to {ADDRESS}\nThat address is private" in vipctl(
+        b, "expose", "a:80", "--https", BLOG)
     assert f"{BLOG} no longer leads to a:80" in vipctl(b, "expose", "b:80", "--https", BLOG)
     for address in ADDRESS, a.address, b.address:
         site.wait(f"https://{BLOG}/", address, "b")

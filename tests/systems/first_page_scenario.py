@@ -41,6 +41,7 @@ class Reader:
         if "systemd-resolved" in command:  # the machine has its files already
             host.run("/var/lib/dpkg/info/systemd-resolved.postinst configure; systemctl restart systemd-resolved")
             assert host.path("/etc/resolv.conf").is_symlink()
+            assert not host.run("ss -Hlntu sport = :5353 or sport = :5355").stdout
         if command.startswith("vipctl init"):
             self.token = done.stdout.split()[-1]
         text = re.sub(r"vipd1/\S+", "TOKEN", done.stdout)
