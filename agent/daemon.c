@@ -18,6 +18,7 @@
 #include "agent/base/state_file.h"
 #include "agent/base/version.h"
 #include "agent/dns/startup.h"
+#include "agent/ingress/pool/pools.h"
 #include "agent/inspect/left_out_routers.h"
 #include "agent/inspect/problems/survey.h"
 #include "agent/inspect/problems/teller.h"
@@ -607,6 +608,20 @@ static int open_ingress(struct daemon *d, sd_event *loop)
 	return r;
 }
 
+static void close_pools(struct daemon *d)
+{
+	size_t n = 0;
+	struct ip_addr *addresses = d->config->close_public ? pools_addresses(d->facts, &n) : NULL;
+
+	forwarding_set_pools(&d->forwarding, addresses, n);
+}
+
+static void on_document(void *userdata, uint64_t node, const char *key)
+{
+	if (node == DOCUMENT_OF_CLUSTER && pools_is_key(key))
+		close_pools(userdata);
+}
+
 /* The documents that all nodes keep: pools, also where none runs, and the nodes that operators have forgotten. */
 static void open_documents(struct daemon *d, sd_event *loop)
 {
@@ -691,6 +706,8 @@ static int start(struct life *l)
 	events = xasprintf("%s/events", d->config->state_dir);
 	watch_keep(d->watch, l->loop, events);
 	forwarding_start(&d->forwarding);
+	close_pools(d);
+	facts_listen(d->facts, on_document, d);
 	d->resolved = resolved_new(l->loop, d->config, &d->node);
 	open_http(d, l->loop);
 	d->teller = teller_new(d);

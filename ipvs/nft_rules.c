@@ -423,18 +423,31 @@ static void put_input(struct nft_writer *w, const struct nft_rules *rules)
 	put_rule(&r);
 }
 
-static void put_public(struct nft_writer *w, const char link[static IF_NAMESIZE])
+/* It leaves the destination in the register. */
+static struct rule rule_for_public(struct nft_writer *w, const struct nft_rules *rules)
+{
+	struct rule r = rule_in(w, "public");
+
+	load_meta(&r, NFT_META_IIFNAME);
+	if_equal(&r, rules->public_link, IF_NAMESIZE);
+	load_address(&r, true);
+	return r;
+}
+
+static void put_public(struct nft_writer *w, const struct nft_rules *rules)
 {
 	struct rule r;
 
 	put_chain(w, NFT_MSG_NEWCHAIN, "public",
 		&(struct hook){"filter", NF_INET_PRE_ROUTING, BEFORE_TRACKING});
-	r = rule_in(w, "public");
-	load_meta(&r, NFT_META_IIFNAME);
-	if_equal(&r, link, IF_NAMESIZE);
-	load_address(&r, true);
+	r = rule_for_public(w, rules);
 	if_vip(&r, true);
 	then_drop(&r);
+	for (size_t i = 0; i < NFT_CLOSED_MAX && rules->closed[i].family; i++) {
+		r = rule_for_public(w, rules);
+		if_equal(&r, rules->closed[i].bytes, ip_addr_len(w->family));
+		then_drop(&r);
+	}
 }
 
 static void put_names(struct nft_writer *w, const struct nft_rules *rules)
@@ -540,7 +553,7 @@ void nft_put_table(struct nft_writer *w, const struct nft_rules *rules)
 		put_refuse(w);
 		put_input(w, rules);
 		if (*rules->public_link)
-			put_public(w, rules->public_link);
+			put_public(w, rules);
 		if (rules->names_min.family)
 			put_names(w, rules);
 	}

@@ -4,7 +4,7 @@
  * vipd's table in nftables, as netlink messages. Pure. Each family has its own, which `nft list` shows like this:
  *
  *   set vips             the addresses that have a route on vipd's link
- *   chain public         drops what comes for a VIP by the public link. It is before NAT, which gives some answers a VIP's address
+ *   chain public         drops what comes for a VIP or `closed` by the public link. It is before NAT, which gives some answers a VIP's address
  *   chain names          drops what would leave by that link for an unused address of the range of names
  *   chain input          after IPVS has taken its packets: what is left for a VIP's address goes to `refuse`
  *   chain refuse         rejects new connections, so that the host's own ports are not open at a VIP
@@ -25,6 +25,7 @@
 #define NFT_TABLE_HELD "vipd-held"
 #define NFT_CHAIN_PROTECT "protect"
 #define NFT_CHAIN_ANSWERS "answers"
+#define NFT_CLOSED_MAX 32
 
 struct nft_rules {
 	uint8_t family;       /* AF_INET or AF_INET6 */
@@ -35,6 +36,7 @@ struct nft_rules {
 	struct ip_addr node;  /* its address; AF_UNSPEC: it has none */
 	char public_link[16]; /* a name, filled up with zeros; "": none */
 	struct ip_addr names_min, names_max; /* only with `public_link`; AF_UNSPEC: no such chain */
+	struct ip_addr closed[NFT_CLOSED_MAX]; /* there like VIPs; filled up with zeros */
 };
 
 static inline bool nft_rules_have_nat(const struct nft_rules *r)

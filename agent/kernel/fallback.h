@@ -8,6 +8,7 @@
  */
 #include "agent/base/node.h"
 #include "agent/base/state_file.h"
+#include "agent/table/vip_table.h"
 
 struct fallbacks {
 	struct state_file *file; /* NULL: none are wanted */
@@ -18,7 +19,8 @@ struct fallbacks {
 /* Puts back those of the file, or removes all if none are wanted. Call it before vipd sends anything. */
 void fallbacks_open(struct fallbacks *f, const char *state_dir, bool are_wanted);
 void fallbacks_done(struct fallbacks *f);
-/* Follows the routes of the node's link. While that has none, the fallbacks stay. `f` may be all zeros. */
-void fallbacks_follow(struct fallbacks *f, const struct node *node);
+/* Follows the routes of the node's link. While that has none, the fallbacks stay; so does one that has other hosts of the table.
+ * `table` may be NULL, and `f` may be all zeros. */
+void fallbacks_follow(struct fallbacks *f, const struct node *node, const struct vip_table *table);
 /* Removes all from the kernel. 0 or a negative errno. */
 int fallbacks_flush(void);

@@ -403,12 +403,22 @@ static void catch_up_rules(struct forwarding *f)
 		ruleset_check(f->ruleset);
 }
 
+void forwarding_set_pools(struct forwarding *f, struct ip_addr *addresses, size_t n)
+{
+	if (f->ruleset)
+		ruleset_set_pools(f->ruleset, addresses, n);
+	else
+		free(addresses);
+	if (f->surrounded)
+		catch_up_rules(f);
+}
+
 void forwarding_node_changed(struct forwarding *f)
 {
 	f->moved = true;
 	reconcile_forget_failures(f->reconcile); /* a route may have lacked its source */
 	if (!f->paused)
-		fallbacks_follow(&f->fallbacks, f->node);
+		fallbacks_follow(&f->fallbacks, f->node, f->table);
 	if (f->surrounded)
 		catch_up_rules(f);
 }
@@ -515,7 +525,7 @@ static void surround(struct forwarding *f)
 {
 	int r = reconcile_frame(f->reconcile);
 
-	fallbacks_follow(&f->fallbacks, f->node);
+	fallbacks_follow(&f->fallbacks, f->node, f->table);
 	f->surrounded = false;
 	if (r < 0)
 		log_error("kernel: link and sets: %s", strerror(-r));
@@ -529,7 +539,7 @@ void forwarding_audit(struct forwarding *f)
 {
 	if (!f->paused) {
 		reconcile_audit(f->reconcile);
-		fallbacks_follow(&f->fallbacks, f->node);
+		fallbacks_follow(&f->fallbacks, f->node, f->table);
 	}
 	if (f->ruleset && !f->paused)
 		check_rules(f);

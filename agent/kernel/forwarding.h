@@ -88,6 +88,8 @@ void forwarding_reload(void *forwarding);
 /* Something other than the table has changed that the wanted state depends on. */
 void forwarding_update(struct forwarding *f, enum event_cause cause, nsec_t since);
 void forwarding_node_changed(struct forwarding *f);
+/* As ruleset_set_pools(), but at once. */
+void forwarding_set_pools(struct forwarding *f, struct ip_addr *addresses, size_t n);
 /* Repairs what others have changed. */
 void forwarding_audit(struct forwarding *f);
 /* Removes everything that vipd has made from the kernel, and programs nothing until the next forwarding_resume() or

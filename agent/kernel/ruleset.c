@@ -45,6 +45,8 @@ struct ruleset {
 	} tables[ARRAY_SIZE(families)];
 	size_t n_vips;
 	struct ip_addr *vips; /* in the tables; sorted */
+	size_t n_pools;
+	struct ip_addr *pools;
 	char error[128];
 };
 
@@ -73,6 +75,21 @@ static bool may_be_real(const struct node *n, const struct address_range *range)
 	       overlaps(range, n->name_servers, n->n_name_servers);
 }
 
+static bool is_beside(const struct node *n, const struct ip_addr *own, const struct ip_addr *a)
+{
+	for (size_t i = 0; i < n->n_subnets; i++)
+		if (prefix_covers(&n->subnets[i], own) && prefix_covers(&n->subnets[i], a))
+			return node_is_private(a);
+	return false;
+}
+
+void ruleset_set_pools(struct ruleset *r, struct ip_addr *addresses, size_t n)
+{
+	free(r->pools);
+	r->pools = addresses;
+	r->n_pools = n;
+}
+
 static struct nft_rules wanted_rules(const struct ruleset *r, uint8_t family)
 {
 	unsigned int foreign_dnat = r->foreign_dnat | firewall_stats(r->iptables)->foreign_dnat;
@@ -91,13 +108,17 @@ static struct nft_rules wanted_rules(const struct ruleset *r, uint8_t family)
 		rules.names_min = names->min;
 		rules.names_max = names->max;
 	}
+	for (size_t i = 0, n = 0; *rules.public_link && i < r->n_pools && n < NFT_CLOSED_MAX; i++)
+		if (is_beside(r->node, &rules.node, &r->pools[i]))
+			rules.closed[n++] = r->pools[i];
 	return rules;
 }
 
 static bool same_public(const struct nft_rules *a, const struct nft_rules *b)
 {
 	return strcmp(a->public_link, b->public_link) == 0 &&
-	       a->names_min.family == b->names_min.family;
+	       a->names_min.family == b->names_min.family &&
+	       memcmp(a->closed, b->closed, sizeof(a->closed)) == 0;
 }
 
 static bool same_rules(const struct nft_rules *a, const struct nft_rules *b)
@@ -528,6 +549,7 @@ struct ruleset *ruleset_free(struct ruleset *r)
 	firewall_free(r->iptables);
 	nft_free(r->nft);
 	free(r->vips);
+	free(r->pools);
 	free(r);
 	return NULL;
 }

@@ -17,6 +17,9 @@ struct ruleset *ruleset_new(sd_event *loop, const struct firewall_options *optio
 	void *userdata);
 struct ruleset *ruleset_free(struct ruleset *r); /* takes NULL; returns NULL */
 
+/* The addresses of all pools; it takes the list. Those in the node's own network are closed at the public link, from the next check on. */
+void ruleset_set_pools(struct ruleset *r, struct ip_addr *addresses, size_t n);
+
 /* As those of firewall.h. A check may end before it returns. */
 void ruleset_set_masquerade(struct ruleset *r, unsigned int families);
 bool ruleset_is_behind(const struct ruleset *r);

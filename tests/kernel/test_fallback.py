@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Where the private network's packets go while its link is down."""
+import pytest
 from cluster import VIPD, Cluster, ip, wait_until
+from paper import Backend, Paper
 
 PRIVATE = "10.0.0.99", "10.0.7.7", "fd00:aa::99"
 
@@ -44,3 +46,20 @@ def test_they_do_not_take_the_public_link():
         wait_until(lambda: fallbacks() == ["10.0.0.0/25"] * 2, "they follow the link")
         node.restart_vipd(**{**options, "close_public": "no"})
         wait_until(lambda: not fallbacks(), "they go with the setting")
+
+
+@pytest.mark.long
+def test_nor_do_those_for_a_host_behind_a_router():
+    with Cluster(nodes=1) as cluster:
+        [node] = cluster.nodes
+        paper = Paper(node.dir / "tasks.json")
+        paper.set_app("/web", {"VIP_0": "1.2.3.4:80"}, [Backend("10.9.0.5", 80)])
+        paper.write()
+        ip(["link add pub0 up type dummy", "address add 198.51.100.2/24 dev pub0",
+            "route replace default via 198.51.100.1", "route add 10.9.0.0/16 via 10.0.0.1"], node.netns)
+        node.start_vipd(**paper.options, close_public="yes", audit_interval="1s")
+        for step in "true", "ip link set eth0 down", "ip link set eth0 up":
+            node.run(step)
+            enough = node.status()["kernel"]["audits"] + 2
+            wait_until(lambda n=enough: node.status()["kernel"]["audits"] >= n, "vipd has looked")
+            assert "pub0" not in node.run("ip route get 10.9.0.5", check=False).stdout

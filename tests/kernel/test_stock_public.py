@@ -66,6 +66,15 @@ def test_vips_are_closed_at_the_public_link(cluster):
             assert leaves("10.47.255.255") and leaves("10.64.0.0")
             node.run("ip address add 10.50.0.2/16 dev pub0")
             wait_until(lambda: leaves("10.50.0.1"), "a real network in the range is reached")
+
+            pool = "10.0.0.100"
+            other.run(f"ip route add {pool} via 198.51.100.1")
+            node.run(f"ip route add local {pool} dev pub0")  # as if it had the address
+            assert arrives(other, f"::ffff:{pool}")
+            node.vipctl("expose", "web:80", f"--address={pool}/24", json=False)
+            wait_until(lambda: not arrives(other, f"::ffff:{pool}"), "a pool's private address is closed")
+            other.run(f"ip route replace {pool} via {node.address}")
+            assert arrives(other, f"::ffff:{pool}")
         finally:
             node.run("ip link del pub0")
-            other.run("ip route flush 1.2.3.4; ip -6 route flush fd77::4")
+            other.run("ip route flush 10.0.0.100; ip route flush 1.2.3.4; ip -6 route flush fd77::4")

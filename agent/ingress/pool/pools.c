@@ -22,6 +22,30 @@ static void key_of(const char *name, char ret[static DOCUMENT_KEY_MAX + 1])
 	sodium_bin2hex(ret + strlen(PREFIX), 2 * DIGEST_BYTES + 1, digest, DIGEST_BYTES);
 }
 
+struct addresses {
+	size_t n;
+	struct ip_addr *list;
+};
+
+static void note_addresses(void *userdata, const struct pool *p, uint64_t version)
+{
+	struct addresses *all = userdata;
+
+	if (p->address.family)
+		*ARRAY_ADD(all->list, all->n) = p->address;
+	if (p->address6.family)
+		*ARRAY_ADD(all->list, all->n) = p->address6;
+}
+
+struct ip_addr *pools_addresses(const struct facts *f, size_t *ret_n)
+{
+	struct addresses all = {0};
+
+	pools_each(f, note_addresses, &all);
+	*ret_n = all.n;
+	return all.list;
+}
+
 bool pools_is_key(const char *key)
 {
 	return strcmp(key, POOLS_REPORT) == 0 || strncmp(key, PREFIX, strlen(PREFIX)) == 0;
