@@ -348,13 +348,13 @@ static void forget_own(struct keeper *k, const struct name *n)
  * a closed port does. */
 static uint64_t socket_of(const struct check_attempt *a, uint64_t known, bool built_in, bool closed)
 {
-	bool has_role = a->answer == ANSWER_PASSES || answer_is_standby(a->answer);
+	bool listens = a->answer != ANSWER_BROKEN || !closed;
 
-	if (a->run)
+	if (a->run && listens)
 		return a->run | TOLD_BY_SERVER;
-	if ((built_in || !has_role) && (known & TOLD_BY_SERVER))
+	if (built_in && (known & TOLD_BY_SERVER))
 		return known;
-	return a->socket ?: a->answer != ANSWER_BROKEN || !closed;
+	return a->socket ?: listens;
 }
 
 static void take_attempt(const struct keeper *k, struct own *own, const struct primary_report *r,

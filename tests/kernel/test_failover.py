@@ -334,7 +334,7 @@ def test_postgres_without_a_free_slot(own_cluster, own_check):
         a.restart_vipd(services_dir=a.dir)
         assert_stays(client, "postgres", a)
         assert used(client, "postgres-read") == {b.address}
-        assert client.status()["summary"] == "OK"
+        wait_until(lambda: [p["id"] for p in client.status()["problems"]["list"]] == ["primary-unclear"], "it warns")
 
     # It comes back as a standby, and is full again, before any check has seen that.
     a.stop_vipd()

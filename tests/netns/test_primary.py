@@ -293,3 +293,30 @@ def test_the_advice_ends_the_drain_of_a_primarys_node(overlay, services):
     assert f"{advice} ends that" in vipctl(two, "undrain", f"{one.address}:8080")[1]
     assert vipctl(two, *advice.split()[1:])[0] == 0
     wait_used(overlay.nodes, one)
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=2)
+@pytest.mark.parametrize("then", ["fails for a while", "is replaced"])
+def test_a_promotion_counts_after_a_check_that_told_its_run(overlay, services, then):
+    old, new = overlay.nodes
+
+    def write(node, before=""):
+        services.write(node, f"[db]\nvip = db:8080\nprimary = yes\ncheck = {before}/bin/test -e {node.dir}/primary\n")
+
+    (old.dir / "primary").touch()
+    write(old)
+    write(new, f"/bin/test -e {new.dir}/broken && exit 1; echo run=1; ")
+    services.start()
+    wait_used(overlay.nodes, old)
+    time.sleep(5)  # three failures make it a standby
+    if then == "is replaced":
+        write(new)
+    (new.dir / "broken").touch()
+    time.sleep(6)
+    (new.dir / "primary").touch()
+    (new.dir / "broken").unlink()
+    wait_problem(new, "several-primaries")
+    time.sleep(1)  # in which it would be barred
+    (old.dir / "primary").unlink()
+    wait_used(overlay.nodes, new)

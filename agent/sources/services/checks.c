@@ -193,6 +193,8 @@ static void on_done(void *userdata, enum answer answer, const char *problem, uin
 		return;
 	}
 	k->due = now + pause_after(k, now - k->began, failed);
+	if (failed && !run)
+		run = k->last.run;
 	k->last = (struct check_attempt){++k->all->n_attempts, answer, find_listener(k), run};
 	k->hung = answer == ANSWER_BROKEN && now - k->began >= ATTEMPT_LIMIT;
 	/* With another socket, nobody knows which server has answered. */

@@ -42,7 +42,7 @@ struct check_attempt {
 	uint64_t serial; /* no other has it */
 	enum answer answer;
 	uint64_t socket; /* that listens at its port; 0: this host has none */
-	uint64_t run;    /* as attempt_done() gets it */
+	uint64_t run;    /* as attempt_done() gets it; a failure without one keeps the last */
 };
 
 struct checks;
