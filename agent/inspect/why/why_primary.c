@@ -29,8 +29,8 @@ const char *why_primary_bar(enum primary_standing standing)
 {
 	if (standing == STANDING_LOST)
 		return "has lost the name, and has not been a standby since";
-	return standing == STANDING_RESTARTED ? "became a primary without a promotion that vipd "
-						"saw, or was one beside the holder for a minute"
+	return standing == STANDING_RESTARTED ? "became a primary by a restart or while its check "
+						"failed, or was one beside the holder for a minute"
 					      : NULL;
 }
 
