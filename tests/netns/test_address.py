@@ -380,6 +380,7 @@ def test_a_node_without_haproxy_does_not_take_the_address():
         hosts, [node] = Hosts(cluster), cluster.nodes
         node.stop_vipd()
         hosts.start_vipd(node, "env", "PATH=/nonexistent")
+        hosts.listen(node, node.address)
         hosts.expose()
         hosts.wait_told("HAProxy is not installed; install the package vipd-ingress")
         assert holders(hosts) == []
