@@ -166,6 +166,7 @@ bool connection_parse_tracked(const struct nlmsghdr *message, struct vip_connect
 
 struct dump {
 	connection_fn fn;
+	flow_fn flow;
 	void *userdata;
 };
 
@@ -176,6 +177,20 @@ static int on_entry(const struct nlmsghdr *message, void *userdata)
 
 	return d->fn(d->userdata, connection_parse_tracked(message, &c) ? &c : NULL) ? MNL_CB_OK
 										     : MNL_CB_STOP;
+}
+
+static int on_flow(const struct nlmsghdr *message, void *userdata)
+{
+	const struct nlattr *l4 = child(attribute(message, CTA_TUPLE_ORIG), CTA_TUPLE_PROTO);
+	const struct dump *d = userdata;
+	struct vip_connection c = {0};
+	bool is_open = connection_parse_tracked(message, &c);
+	uint8_t protocol;
+
+	if (!copy_value(child(l4, CTA_PROTO_NUM), &protocol, sizeof(protocol)) ||
+		(!is_open && !connection_parse_tuples(message, &c)))
+		return MNL_CB_OK;
+	return d->flow(d->userdata, protocol, &c, is_open) ? MNL_CB_OK : MNL_CB_STOP;
 }
 
 /* The backend is the source of its tuple. Returns the flags for what it has put. IPv6 addresses are left out, because
@@ -228,12 +243,11 @@ static const struct nlmsghdr *put_dump_request(void *bytes, const struct vip_con
 }
 
 /* Not by batch_request(), which reads every dump to its end. */
-int connections_read_tracked(const struct vip_connection *like, connection_fn fn, void *userdata)
+static int dump_tracked(const struct vip_connection *like, mnl_cb_t fn, struct dump *d)
 {
 	_Alignas(struct nlmsghdr) char bytes[REQUEST_MAX] = {0};
 	const struct nlmsghdr *request = put_dump_request(bytes, like);
 	_Alignas(struct nlmsghdr) char part[DUMP_PART];
-	struct dump d = {fn, userdata};
 	int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER), r;
 
 	if (fd < 0)
@@ -242,9 +256,20 @@ int connections_read_tracked(const struct vip_connection *like, connection_fn fn
 	while (r == MNL_CB_OK) {
 		ssize_t n = recv(fd, part, sizeof(part), MSG_DONTWAIT);
 
-		r = n < 0 ? MNL_CB_ERROR : mnl_cb_run(part, (size_t)n, 0, 0, on_entry, &d);
+		r = n < 0 ? MNL_CB_ERROR : mnl_cb_run(part, (size_t)n, 0, 0, fn, d);
 	}
 	r = r == MNL_CB_ERROR ? -errno : 0;
 	close(fd);
 	return r;
+}
+
+int connections_read_tracked(const struct vip_connection *like, connection_fn fn, void *userdata)
+{
+	return dump_tracked(like, on_entry, &(struct dump){.fn = fn, .userdata = userdata});
+}
+
+int connections_read_flows(flow_fn fn, void *userdata)
+{
+	return dump_tracked(&(struct vip_connection){0}, on_flow,
+		&(struct dump){.flow = fn, .userdata = userdata});
 }

@@ -33,6 +33,10 @@ int connections_read(connection_fn fn, void *userdata);
  * the kernel skips most that differ from the VIP and the backend of `like`, which is ten times faster. An address or a port
  * of zeros matches all; so does a VIP without a family. 0 or a negative errno. */
 int connections_read_tracked(const struct vip_connection *like, connection_fn fn, void *userdata);
+/* The same table, with all protocols that have ports, and in all states. `is_open` is true only for TCP. */
+typedef bool (*flow_fn)(
+	void *userdata, uint8_t protocol, const struct vip_connection *c, bool is_open);
+int connections_read_flows(flow_fn fn, void *userdata);
 
 /* The pure parts: a line of /proc/net/ip_vs_conn, and a message of ctnetlink. False: no open TCP connection. */
 bool connection_parse_line(const char *line, struct vip_connection *ret);

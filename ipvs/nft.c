@@ -208,6 +208,7 @@ static bool is_to_be_opened(struct survey *s, const struct nftnl_chain *c)
 		return false;
 	if (is_own_table(table_of(c))) {
 		s->found.protects |= strcmp(name_of(c), NFT_CHAIN_PROTECT) == 0;
+		s->found.corrects |= strcmp(name_of(c), NFT_CHAIN_CORRECT) == 0;
 		s->found.answers |= strcmp(name_of(c), NFT_CHAIN_ANSWERS) == 0;
 		return false;
 	}

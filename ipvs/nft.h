@@ -28,6 +28,7 @@ int nft_remove(struct nft *n, uint8_t family);
 struct nft_survey {
 	bool protects;     /* vipd's table has the chain NFT_CHAIN_PROTECT */
 	bool answers;      /* and NFT_CHAIN_ANSWERS */
+	bool corrects;     /* and NFT_CHAIN_CORRECT */
 	bool foreign_dnat; /* another table has rules in a chain that can translate destinations */
 	bool notrack;      /* another table can keep the host's own packets from being tracked */
 	bool old_rules;    /* iptables has put the rules of rules.h into nftables */

@@ -26,6 +26,7 @@
 
 #define SET "vips"
 #define REFUSE "refuse"
+#define TWICE "twice"
 /* NFT_TABLE_F_OWNER of Linux 5.12; older headers lack it. */
 #define TABLE_OWNER 0x2
 /* The numbers by which the program nft knows how to print a set's elements. */
@@ -43,6 +44,7 @@
 #define BEFORE_OTHERS_DNAT (-150)
 #define BEFORE_OTHERS_SNAT 50
 #define AFTER_DNAT (-90)
+#define BEFORE_OTHERS_MANGLE (-160)
 
 /* --- messages -------------------------------------------------------------- */
 
@@ -236,10 +238,6 @@ struct attribute {
 	{                                                  \
 		type, &(uint32_t){value}, sizeof(uint32_t) \
 	}
-#define TEXT(type, literal)                    \
-	{                                      \
-		type, literal, sizeof(literal) \
-	}
 #define EXPRESSION(r, name, ...) \
 	add_expression(r, name, (const struct attribute[]){__VA_ARGS__, {0}})
 
@@ -262,13 +260,49 @@ static void load_bytes(struct rule *r, uint32_t header, size_t offset, size_t n)
 }
 
 /* In both families the destination follows the source. */
-static void load_address(struct rule *r, bool destination)
+static size_t address_at(const struct rule *r, bool destination)
 {
-	size_t n = ip_addr_len(r->writer->family);
 	size_t source = r->writer->family == AF_INET ? offsetof(struct iphdr, saddr)
 						     : offsetof(struct ip6_hdr, ip6_src);
 
-	load_bytes(r, NFT_PAYLOAD_NETWORK_HEADER, destination ? source + n : source, n);
+	return destination ? source + ip_addr_len(r->writer->family) : source;
+}
+
+static void load_address(struct rule *r, bool destination)
+{
+	load_bytes(r, NFT_PAYLOAD_NETWORK_HEADER, address_at(r, destination),
+		ip_addr_len(r->writer->family));
+}
+
+/* Also mends the checksums of IPv4, TCP and UDP. */
+static void store_bytes(struct rule *r, uint32_t header, size_t offset, size_t n)
+{
+	bool in_ipv4 = header == NFT_PAYLOAD_NETWORK_HEADER && r->writer->family == AF_INET;
+
+	EXPRESSION(r, "payload", U32(NFTNL_EXPR_PAYLOAD_SREG, NFT_REG_1),
+		U32(NFTNL_EXPR_PAYLOAD_BASE, header), U32(NFTNL_EXPR_PAYLOAD_OFFSET, offset),
+		U32(NFTNL_EXPR_PAYLOAD_LEN, n),
+		U32(NFTNL_EXPR_PAYLOAD_CSUM_TYPE,
+			in_ipv4 ? NFT_PAYLOAD_CSUM_INET : NFT_PAYLOAD_CSUM_NONE),
+		U32(NFTNL_EXPR_PAYLOAD_CSUM_OFFSET, in_ipv4 ? offsetof(struct iphdr, check) : 0),
+		U32(NFTNL_EXPR_PAYLOAD_FLAGS, NFT_PAYLOAD_L4CSUM_PSEUDOHDR));
+}
+
+static void load_tracked(struct rule *r, uint32_t key)
+{
+	EXPRESSION(r, "ct", U32(NFTNL_EXPR_CT_KEY, key), U32(NFTNL_EXPR_CT_DREG, NFT_REG_1));
+}
+
+/* From the connection's first packet. */
+static void load_original(struct rule *r, uint32_t key)
+{
+	EXPRESSION(r, "ct", U32(NFTNL_EXPR_CT_KEY, key), U32(NFTNL_EXPR_CT_DREG, NFT_REG_1),
+		U8(NFTNL_EXPR_CT_DIR, IP_CT_DIR_ORIGINAL));
+}
+
+static void load_asked_address(struct rule *r)
+{
+	load_original(r, r->writer->family == AF_INET ? NFT_CT_DST_IP : NFT_CT_DST_IP6);
 }
 
 static void load_meta(struct rule *r, uint32_t key)
@@ -294,10 +328,16 @@ static void if_equal(struct rule *r, const void *value, size_t n)
 	if_compares(r, NFT_CMP_EQ, value, n);
 }
 
+static void if_bits(struct rule *r, uint32_t bits)
+{
+	mask_and_flip(r, &bits, &(uint32_t){0}, sizeof(bits));
+	if_equal(r, &bits, sizeof(bits));
+}
+
 static void if_vip(struct rule *r, bool is)
 {
 	EXPRESSION(r, "lookup", U32(NFTNL_EXPR_LOOKUP_SREG, NFT_REG_1),
-		TEXT(NFTNL_EXPR_LOOKUP_SET, SET),
+		{NFTNL_EXPR_LOOKUP_SET, SET, sizeof(SET)},
 		U32(NFTNL_EXPR_LOOKUP_FLAGS, is ? 0 : NFT_LOOKUP_F_INV));
 }
 
@@ -307,22 +347,36 @@ static void if_protocol(struct rule *r, uint8_t protocol)
 	if_equal(r, &protocol, sizeof(protocol));
 }
 
+static void if_icmp(struct rule *r)
+{
+	if_protocol(r, r->writer->family == AF_INET ? IPPROTO_ICMP : IPPROTO_ICMPV6);
+}
+
 static void if_reply(struct rule *r)
 {
-	const uint8_t reply = IP_CT_DIR_REPLY;
-
-	EXPRESSION(r, "ct", U32(NFTNL_EXPR_CT_KEY, NFT_CT_DIRECTION),
-		U32(NFTNL_EXPR_CT_DREG, NFT_REG_1));
-	if_equal(r, &reply, sizeof(reply));
+	load_tracked(r, NFT_CT_DIRECTION);
+	if_equal(r, &(uint8_t){IP_CT_DIR_REPLY}, sizeof(uint8_t));
 }
 
 static void if_connection_to_vip(struct rule *r)
 {
-	EXPRESSION(r, "ct",
-		U32(NFTNL_EXPR_CT_KEY,
-			r->writer->family == AF_INET ? NFT_CT_DST_IP : NFT_CT_DST_IP6),
-		U32(NFTNL_EXPR_CT_DREG, NFT_REG_1), U8(NFTNL_EXPR_CT_DIR, IP_CT_DIR_ORIGINAL));
+	load_asked_address(r);
 	if_vip(r, true);
+}
+
+static void set_mark(struct rule *r, uint32_t bits, bool on)
+{
+	load_meta(r, NFT_META_MARK);
+	mask_and_flip(r, &(uint32_t){~bits}, &(uint32_t){on ? bits : 0}, sizeof(bits));
+	EXPRESSION(r, "meta", U32(NFTNL_EXPR_META_KEY, NFT_META_MARK),
+		U32(NFTNL_EXPR_META_SREG, NFT_REG_1));
+}
+
+/* From the node to the packet's destination. The copy is not tracked. */
+static void send_copy(struct rule *r)
+{
+	load_address(r, true);
+	EXPRESSION(r, "dup", U32(NFTNL_EXPR_DUP_SREG_ADDR, NFT_REG_1));
 }
 
 static struct rule rule_for_vips(struct nft_writer *w, const char *chain)
@@ -345,6 +399,15 @@ static void then_drop(struct rule *r)
 {
 	EXPRESSION(r, "immediate", U32(NFTNL_EXPR_IMM_DREG, NFT_REG_VERDICT),
 		U32(NFTNL_EXPR_IMM_VERDICT, NF_DROP));
+	put_rule(r);
+}
+
+/* `how` is NFT_JUMP, which comes back, or NFT_GOTO. */
+static void then_enter(struct rule *r, int how, const char *chain)
+{
+	EXPRESSION(r, "immediate", U32(NFTNL_EXPR_IMM_DREG, NFT_REG_VERDICT),
+		U32(NFTNL_EXPR_IMM_VERDICT, (uint32_t)how),
+		{NFTNL_EXPR_IMM_CHAIN, chain, strlen(chain) + 1});
 	put_rule(r);
 }
 
@@ -389,11 +452,45 @@ static void put_refuse(struct nft_writer *w)
 	then_accept(&r);
 
 	r = rule_in(w, REFUSE);
-	if_protocol(&r, v4 ? IPPROTO_ICMP : IPPROTO_ICMPV6); /* ping and path MTU */
+	if_icmp(&r); /* ping and path MTU */
 	then_accept(&r);
 
 	r = rule_in(w, REFUSE);
 	then_reject(&r, NFT_REJECT_ICMP_UNREACH, v4 ? ICMP_PORT_UNREACH : ICMP6_DST_UNREACH_NOPORT);
+}
+
+static void put_jump_to_correct(struct nft_writer *w, const char *chain)
+{
+	struct rule r = rule_in(w, chain);
+
+	if_reply(&r);
+	load_address(&r, false);
+	if_vip(&r, true);
+	if_connection_to_vip(&r);
+	then_enter(&r, NFT_JUMP, NFT_CHAIN_CORRECT);
+}
+
+/* IPVS finds an answer's entry by the backend's and the client's address and port, which two connections can have in common.
+ * Connection tracking tells them apart, because NAT has given the second one another port. */
+static void put_correct(struct nft_writer *w)
+{
+	static const uint8_t protocols[] = {IPPROTO_TCP, IPPROTO_UDP};
+
+	put_chain(w, NFT_MSG_NEWCHAIN, NFT_CHAIN_CORRECT, NULL);
+	for (size_t i = 0; i < sizeof(protocols); i++) {
+		struct rule r = rule_in(w, NFT_CHAIN_CORRECT);
+
+		if_protocol(&r, protocols[i]);
+		load_asked_address(&r);
+		store_bytes(&r, NFT_PAYLOAD_NETWORK_HEADER, address_at(&r, false),
+			ip_addr_len(w->family));
+		load_original(&r, NFT_CT_PROTO_DST);
+		store_bytes(&r, NFT_PAYLOAD_TRANSPORT_HEADER, 0, sizeof(uint16_t));
+		put_rule(&r);
+	}
+	put_chain(w, NFT_MSG_NEWCHAIN, "postrouting",
+		&(struct hook){"filter", NF_INET_POST_ROUTING, BEFORE_OTHERS_MANGLE});
+	put_jump_to_correct(w, "postrouting");
 }
 
 /* Each packet for this host passes here. A client that connects from a VIP's address gets its answers at that address.
@@ -404,11 +501,11 @@ static void put_input(struct nft_writer *w, const struct nft_rules *rules)
 
 	put_chain(w, NFT_MSG_NEWCHAIN, "input",
 		&(struct hook){"filter", NF_INET_LOCAL_IN, AFTER_IPVS});
+	if (rules->correct)
+		put_jump_to_correct(w, "input");
 	if (rules->protect) {
 		r = rule_in(w, "input");
-		EXPRESSION(&r, "ct", U32(NFTNL_EXPR_CT_KEY, NFT_CT_DIRECTION),
-			U32(NFTNL_EXPR_CT_DREG, NFT_REG_1));
-		if_equal(&r, &(uint8_t){IP_CT_DIR_REPLY}, 1);
+		if_reply(&r);
 		then_accept(&r);
 	}
 	if (rules->node.family) { /* most packets need no search in the set */
@@ -418,9 +515,7 @@ static void put_input(struct nft_writer *w, const struct nft_rules *rules)
 		then_accept(&r);
 	}
 	r = rule_for_vips(w, "input");
-	EXPRESSION(&r, "immediate", U32(NFTNL_EXPR_IMM_DREG, NFT_REG_VERDICT),
-		U32(NFTNL_EXPR_IMM_VERDICT, NFT_GOTO), TEXT(NFTNL_EXPR_IMM_CHAIN, REFUSE));
-	put_rule(&r);
+	then_enter(&r, NFT_GOTO, REFUSE);
 }
 
 /* It leaves the destination in the register. */
@@ -467,17 +562,12 @@ static void put_names(struct nft_writer *w, const struct nft_rules *rules)
 
 static void put_guard(struct nft_writer *w, const char *chain, uint32_t hook, uint32_t mark)
 {
-	const uint32_t others = ~mark;
 	struct rule r;
 
 	put_chain(w, NFT_MSG_NEWCHAIN, chain, &(struct hook){"nat", hook, BEFORE_OTHERS_DNAT});
 	r = rule_for_vips(w, chain);
-	if (mark) {
-		load_meta(&r, NFT_META_MARK);
-		mask_and_flip(&r, &others, &mark, sizeof(mark));
-		EXPRESSION(&r, "meta", U32(NFTNL_EXPR_META_KEY, NFT_META_MARK),
-			U32(NFTNL_EXPR_META_SREG, NFT_REG_1));
-	}
+	if (mark)
+		set_mark(&r, mark, true);
 	load_address(&r, true);
 	then_translate(&r, NFT_NAT_DNAT);
 }
@@ -492,11 +582,9 @@ static struct rule source_nat_in(struct nft_writer *w, const char *chain)
 static void put_masquerade(struct nft_writer *w, uint32_t mark)
 {
 	struct rule r = source_nat_in(w, "containers");
-	const uint32_t none = 0;
 
 	load_meta(&r, NFT_META_MARK);
-	mask_and_flip(&r, &mark, &none, sizeof(mark));
-	if_equal(&r, &mark, sizeof(mark));
+	if_bits(&r, mark);
 	EXPRESSION(&r, "masq", {0});
 	put_rule(&r);
 }
@@ -516,22 +604,54 @@ static void put_protect(struct nft_writer *w, const struct ip_addr *source)
 	then_translate(&r, NFT_NAT_SNAT);
 }
 
+/* A copy cannot be corrected, since it is not tracked. So IPVS gets one with the mark, only for its states and counters, and
+ * the client gets another, which is corrected beforehand. */
+static void put_twice(struct nft_writer *w, uint32_t mark)
+{
+	struct rule r;
+
+	put_chain(w, NFT_MSG_NEWCHAIN, TWICE, NULL);
+	r = rule_in(w, TWICE);
+	if_icmp(&r);
+	send_copy(&r);
+	then_drop(&r);
+
+	r = rule_in(w, TWICE);
+	set_mark(&r, mark, true);
+	send_copy(&r);
+	set_mark(&r, mark, false);
+	then_enter(&r, NFT_JUMP, NFT_CHAIN_CORRECT);
+
+	r = rule_in(w, TWICE);
+	send_copy(&r);
+	then_drop(&r);
+
+	r = rule_in(w, "postrouting");
+	load_meta(&r, NFT_META_MARK);
+	if_bits(&r, mark);
+	load_tracked(&r, NFT_CT_STATE);
+	if_bits(&r, NF_CT_STATE_UNTRACKED_BIT);
+	load_address(&r, false);
+	if_vip(&r, true);
+	then_drop(&r);
+}
+
 /* A container's request enters the node and leaves it, because IPVS takes it. The answer would be forwarded instead. But
  * Docker forwards nothing from one of its bridges to another, and with br_netfilter a bridge sends nothing back to the
  * port that it came from. So the answer takes the same way as the request: `dup` sends a copy from the node. */
-static void put_answers(struct nft_writer *w)
+static void put_answers(struct nft_writer *w, const struct nft_rules *rules)
 {
-	const uint32_t masqueraded = IPS_SRC_NAT, none = 0, elsewhere = RTN_UNICAST;
+	const uint32_t elsewhere = RTN_UNICAST;
 	const char bridge[IF_NAMESIZE] = "bridge";
 	struct rule r;
 
+	if (rules->correct)
+		put_twice(w, rules->mark);
 	put_chain(w, NFT_MSG_NEWCHAIN, NFT_CHAIN_ANSWERS,
 		&(struct hook){"filter", NF_INET_PRE_ROUTING, AFTER_DNAT});
 	r = rule_in(w, NFT_CHAIN_ANSWERS);
-	EXPRESSION(&r, "ct", U32(NFTNL_EXPR_CT_KEY, NFT_CT_STATUS),
-		U32(NFTNL_EXPR_CT_DREG, NFT_REG_1));
-	mask_and_flip(&r, &masqueraded, &none, sizeof(none));
-	if_equal(&r, &masqueraded, sizeof(masqueraded));
+	load_tracked(&r, NFT_CT_STATUS);
+	if_bits(&r, IPS_SRC_NAT);
 	if_reply(&r);
 	load_meta(&r, NFT_META_IIFKIND);
 	if_equal(&r, bridge, sizeof(bridge));
@@ -540,9 +660,12 @@ static void put_answers(struct nft_writer *w)
 		U32(NFTNL_EXPR_FIB_RESULT, NFT_FIB_RESULT_ADDRTYPE),
 		U32(NFTNL_EXPR_FIB_FLAGS, NFTA_FIB_F_DADDR));
 	if_equal(&r, &elsewhere, sizeof(elsewhere));
-	load_address(&r, true);
-	EXPRESSION(&r, "dup", U32(NFTNL_EXPR_DUP_SREG_ADDR, NFT_REG_1));
-	then_drop(&r);
+	if (rules->correct) {
+		then_enter(&r, NFT_GOTO, TWICE);
+	} else {
+		send_copy(&r);
+		then_drop(&r);
+	}
 }
 
 void nft_put_table(struct nft_writer *w, const struct nft_rules *rules)
@@ -551,6 +674,8 @@ void nft_put_table(struct nft_writer *w, const struct nft_rules *rules)
 	put_set(w);
 	if (!is_held(w)) {
 		put_refuse(w);
+		if (rules->correct)
+			put_correct(w);
 		put_input(w, rules);
 		if (*rules->public_link)
 			put_public(w, rules);
@@ -564,7 +689,7 @@ void nft_put_table(struct nft_writer *w, const struct nft_rules *rules)
 	if (rules->mark)
 		put_masquerade(w, rules->mark);
 	if (rules->answers && !is_held(w))
-		put_answers(w);
+		put_answers(w, rules);
 	if (rules->protect)
 		put_protect(w, &rules->node);
 }

@@ -13,6 +13,9 @@
  *   chain containers     what has the mark leaves with the node's address
  *   chain protect        so does what a client sends from a VIP's address to a backend
  *   chain answers        takes what a container answers to a container, and sends it again from the node itself
+ *   chain correct        gives an answer the VIP that its client has asked. If two VIPs have one backend, IPVS can take the other one
+ *   chain postrouting    leads there after IPVS, as `input` does
+ *   chain twice          does so for `answers`
  *
  * The chains of NAT make the kernel track all connections of the family, so each exists only where it is needed.
  */
@@ -25,14 +28,16 @@
 #define NFT_TABLE_HELD "vipd-held"
 #define NFT_CHAIN_PROTECT "protect"
 #define NFT_CHAIN_ANSWERS "answers"
+#define NFT_CHAIN_CORRECT "correct"
 #define NFT_CLOSED_MAX 32
 
 struct nft_rules {
 	uint8_t family;       /* AF_INET or AF_INET6 */
-	bool guard;           /* prerouting and output; the next two imply it */
+	bool guard;           /* prerouting and output; the next four imply it */
 	uint32_t mark;        /* masquerade, with these bits of the packet mark; 0: no */
 	bool answers;         /* only with `mark` */
 	bool protect;         /* only with `node` */
+	bool correct;         /* NAT keeps the ports of two VIPs' connections apart */
 	struct ip_addr node;  /* its address; AF_UNSPEC: it has none */
 	char public_link[16]; /* a name, filled up with zeros; "": none */
 	struct ip_addr names_min, names_max; /* only with `public_link`; AF_UNSPEC: no such chain */
@@ -41,7 +46,7 @@ struct nft_rules {
 
 static inline bool nft_rules_have_nat(const struct nft_rules *r)
 {
-	return r->guard || r->mark || r->protect;
+	return r->guard || r->mark || r->protect || r->correct;
 }
 
 /* Room for any message that is built here, bytes. */

@@ -4,7 +4,7 @@
  * and not while a source of the table is incomplete.
  *
  * A connection keeps the source address that it began with. So the source NAT comes before the first route changes, and
- * stays until an audit finds no socket with a VIP's address.
+ * stays until an audit finds no socket with a VIP's address. Likewise the correction stays while a connection has its port from NAT.
  */
 #include "agent/kernel/protection.h"
 
@@ -20,7 +20,9 @@ struct survey {
 	struct audit audit;
 	struct vip_table *table; /* a reference; NULL: no survey is under way */
 	struct node node;        /* only the addresses */
-	struct ways found, used;
+	bool reads_flows;
+	struct ways found, used, in_containers;
+	unsigned int moved; /* as in flows.h */
 	bool from_vip;
 };
 
@@ -38,6 +40,8 @@ struct protection {
 	size_t n_addresses;
 	struct ip_addr *addresses; /* that protection would help; sorted */
 	size_t n_protected;        /* in the last wanted state */
+	unsigned int shared;       /* the families in which two VIPs have one backend */
+	unsigned int correct;      /* those whose answers are to be corrected */
 	bool tracks;               /* IPVS keeps connections tracked */
 	bool needs_nat;            /* a socket may have a VIP's address */
 	bool unused;               /* no route has been protected since the survey began */
@@ -94,6 +98,10 @@ static bool list_addresses(struct protection *p)
 	AUTO_FREE struct ip_addr *before = p->addresses;
 	size_t n_before = p->n_addresses, n = 0;
 
+	p->shared = 0;
+	for (size_t i = 0; i < w->n; i++)
+		if (w->list[i].kind != WAY_DIRECT)
+			p->shared |= netconf_bit(w->list[i].vip.address.family);
 	p->addresses = xcalloc(w->n + 1, sizeof(*p->addresses));
 	for (size_t i = 0; i < w->n; i++)
 		if (w->list[i].kind != WAY_PORT && w->list[i].vip.address.family == AF_INET)
@@ -145,6 +153,16 @@ static enum hindrance find_hindrance(const struct protection *p)
 	return p->tracks ? HINDRANCE_NONE : HINDRANCE_SYSCTL;
 }
 
+static unsigned int families_to_correct(const struct protection *p)
+{
+	return find_hindrance(p) == HINDRANCE_NONE ? p->shared : 0;
+}
+
+static unsigned int families_corrected(const struct protection *p)
+{
+	return p->ruleset ? ruleset_stats(p->ruleset)->corrected : 0;
+}
+
 /* IPVS keeps a client with its backend by the client's address, which must not change. Sorted; caller frees. */
 static struct ip_addr *sticky_addresses(const struct kernel_state *want, size_t *ret_n)
 {
@@ -189,8 +207,9 @@ void protection_apply(struct protection *p, struct kernel_state *want)
 		n = choose_routes(p, want, false);
 	p->needs_nat |= n > 0;
 	p->unused &= n == 0;
+	p->correct |= families_to_correct(p);
 	if (p->ruleset)
-		ruleset_set_protect(p->ruleset, p->needs_nat);
+		ruleset_set_protect(p->ruleset, p->needs_nat, p->correct);
 	p->is_applied = n == 0 || ruleset_protects(p->ruleset);
 	n = n > 0 && ruleset_protects(p->ruleset) ? choose_routes(p, want, true) : 0;
 	p->state.hindrance = find_hindrance(p);
@@ -239,6 +258,13 @@ static int look(struct audit *audit, struct kernel *kernel)
 	ways_find_shared(&s->found, s->table, &s->node);
 	ways_find_used(&s->used, &s->found, &outgoing);
 	outgoing_done(&outgoing);
+	if (s->reads_flows) {
+		struct flows flows = flows_read(&s->node);
+
+		ways_find_in_containers(&s->in_containers, s->table, &s->node, &flows);
+		s->moved = flows.moved;
+		free(flows.list);
+	}
 	return 0;
 }
 
@@ -247,13 +273,22 @@ static void on_surveyed(struct audit *audit)
 	struct protection *p = audit->userdata;
 	struct survey *s = &p->survey;
 	bool ok = audit->error == 0, changed;
+	unsigned int correct;
 
 	changed = ok && learn(p, &s->found, !s->table->incomplete && !p->outdated);
 	if (ok && p->needs_nat && p->unused && !s->from_vip) {
 		p->needs_nat = p->is_applied = false;
 		changed = true;
 	}
+	correct = families_to_correct(p) | (families_corrected(p) & s->moved);
+	if (ok && correct != p->correct) {
+		p->correct = correct;
+		p->is_applied = false;
+		changed = true;
+	}
 	ways_done(&s->found);
+	ways_done(&p->state.in_containers);
+	p->state.in_containers = s->in_containers;
 	ways_done(&p->state.used);
 	p->state.used = s->used;
 	free(s->node.own);
@@ -273,6 +308,9 @@ void protection_audit(struct protection *p, const struct vip_table *table)
 		.audit = {.open.dry = true, .look = look, .done = on_surveyed, .userdata = p},
 		.table = vip_table_share((struct vip_table *)table),
 		.node = {.address = n->address, .address6 = n->address6, .n_own = n->n_own},
+		.reads_flows = p->ruleset && (ruleset_stats(p->ruleset)->masqueraded ||
+						     (p->correct & ~families_to_correct(p))),
+		.moved = NETCONF_IPV4 | NETCONF_IPV6,
 	};
 	s->node.own = xcalloc(n->n_own + 1, sizeof(*n->own));
 	for (size_t i = 0; i < n->n_own; i++)
@@ -305,8 +343,9 @@ struct protection *protection_new(const struct config *config, const struct node
 	(void)list_addresses(p);
 	p->state.hindrance = find_hindrance(p);
 	p->needs_nat = ruleset && (ruleset_protects(ruleset) || has_protected_route(p));
+	p->correct = families_corrected(p);
 	if (ruleset)
-		ruleset_set_protect(ruleset, p->needs_nat);
+		ruleset_set_protect(ruleset, p->needs_nat, p->correct);
 	return p;
 }
 
@@ -317,6 +356,7 @@ struct protection *protection_free(struct protection *p)
 	state_file_free(p->file);
 	ways_done(&p->state.ways);
 	ways_done(&p->state.used);
+	ways_done(&p->state.in_containers);
 	free(p->filter.counters);
 	free(p->addresses);
 	free(p);

@@ -5,6 +5,9 @@
  * this host connects from the VIP's address, and source NAT gives it the node's. IPVS can then tell its connections from
  * all others, and NAT keeps their ports apart. That needs connection tracking, so `masquerade = auto` does it only
  * where vipd knows of a second way.
+ *
+ * That helps only the host's own IPv4 clients, and not between two ports of one address. So while two VIPs have one backend,
+ * the rules also correct the answers that IPVS has taken for the other VIP's (NFT_CHAIN_CORRECT).
  */
 #include "agent/config.h"
 #include "agent/kernel/ruleset.h"
@@ -25,7 +28,8 @@ enum hindrance {
 /* What people are shown. */
 struct protection_state {
 	struct ways ways;
-	struct ways used; /* at the last audit, by sockets that are not protected */
+	struct ways used;          /* at the last audit, by sockets that are not protected */
+	struct ways in_containers; /* at the last audit */
 	enum hindrance hindrance;
 	bool all; /* masquerade = yes */
 };

@@ -37,8 +37,8 @@ struct ruleset {
 	bool was_written;     /* nftables has worked once */
 	bool survey_again;    /* at the next check, because something failed */
 	bool protect, notrack, has_old_rules;
-	bool lacks_answers;                                /* the kernel cannot have that chain */
-	unsigned int masquerade, foreign_dnat, containers; /* families */
+	bool lacks_answers; /* the kernel cannot have that chain */
+	unsigned int masquerade, foreign_dnat, containers, correct; /* families */
 	struct table {
 		struct nft_rules rules; /* in the kernel; family AF_UNSPEC: not known */
 		int error;              /* of the last write */
@@ -101,6 +101,7 @@ static struct nft_rules wanted_rules(const struct ruleset *r, uint8_t family)
 		rules.mark = r->options.mark;
 	rules.answers = rules.mark && (r->containers & netconf_bit(family)) && !r->lacks_answers;
 	rules.protect = r->protect && rules.node.family == AF_INET;
+	rules.correct = r->correct & netconf_bit(family);
 	rules.guard = nft_rules_have_nat(&rules) || (foreign_dnat & netconf_bit(family));
 	if (r->options.close_public)
 		memcpy(rules.public_link, r->node->public_link, sizeof(rules.public_link));
@@ -124,7 +125,7 @@ static bool same_public(const struct nft_rules *a, const struct nft_rules *b)
 static bool same_rules(const struct nft_rules *a, const struct nft_rules *b)
 {
 	return a->family == b->family && a->guard == b->guard && a->mark == b->mark &&
-	       a->answers == b->answers && a->protect == b->protect &&
+	       a->answers == b->answers && a->protect == b->protect && a->correct == b->correct &&
 	       ip_addr_equal(&a->node, &b->node) && same_public(a, b);
 }
 
@@ -185,10 +186,11 @@ static void update_stats(struct ruleset *r)
 	int error = 0;
 
 	r->stats.notrack = r->notrack || firewall_stats(r->iptables)->notrack;
-	r->stats.masqueraded = r->stats.answered = 0;
+	r->stats.masqueraded = r->stats.answered = r->stats.corrected = 0;
 	for (size_t i = 0; i < n_families(r); i++) {
 		error = error ? error : r->tables[i].error;
 		r->stats.masqueraded |= r->tables[i].rules.mark ? netconf_bit(families[i]) : 0;
+		r->stats.corrected |= r->tables[i].rules.correct ? netconf_bit(families[i]) : 0;
 		r->stats.answered |= r->tables[i].rules.answers ? netconf_bit(families[i]) : 0;
 	}
 	snprintf(r->error, sizeof(r->error), "nftables refuses vipd's table: %s", strerror(-error));
@@ -462,11 +464,12 @@ bool ruleset_is_behind(const struct ruleset *r)
 	return false;
 }
 
-void ruleset_set_protect(struct ruleset *r, bool on)
+void ruleset_set_protect(struct ruleset *r, bool on, unsigned int correct)
 {
-	bool is_news = on != r->protect;
+	bool is_news = on != r->protect || correct != r->correct;
 
 	r->protect = on;
+	r->correct = correct;
 	if (keeps_tables(r) && (is_news || !r->tables[0].error))
 		write_tables(r);
 }
@@ -514,7 +517,6 @@ struct ruleset *ruleset_new(sd_event *loop, const struct firewall_options *optio
 	void *userdata)
 {
 	struct ruleset *r = xcalloc(1, sizeof(*r));
-	struct nft_survey found = {0};
 	int error;
 
 	*r = (struct ruleset){.options = *options,
@@ -532,11 +534,14 @@ struct ruleset *ruleset_new(sd_event *loop, const struct firewall_options *optio
 	}
 	firewall_set_removing(r->iptables, true);
 	r->io = loop_watch(loop, nft_news_fd(r->nft), on_news, r);
-	(void)nft_survey(r->nft, AF_INET, &found);
-	r->protect = found.protects;
-	r->containers = found.answers ? NETCONF_IPV4 : 0;
-	if (nft_survey(r->nft, AF_INET6, &found) == 0 && found.answers)
-		r->containers |= NETCONF_IPV6;
+	for (size_t i = 0; i < ARRAY_SIZE(families); i++) {
+		struct nft_survey found = {0};
+
+		(void)nft_survey(r->nft, families[i], &found);
+		r->protect |= found.protects;
+		r->containers |= found.answers ? netconf_bit(families[i]) : 0;
+		r->stats.corrected |= found.corrects ? netconf_bit(families[i]) : 0;
+	}
 	return r;
 }
 

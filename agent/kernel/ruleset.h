@@ -27,9 +27,9 @@ void ruleset_check(struct ruleset *r);
 const struct firewall_stats *ruleset_stats(const struct ruleset *r);
 bool ruleset_uses_nftables(const struct ruleset *r);
 
-/* Switches the source NAT for IPv4 clients that connect from a VIP's address, before it returns. At first it is as the
- * last vipd has left it. */
-void ruleset_set_protect(struct ruleset *r, bool on);
+/* Switches the source NAT for IPv4 clients that connect from a VIP's address, and NFT_CHAIN_CORRECT for these families, before it
+ * returns. Until the first check, ruleset_protects() and the stats say how the last vipd has left them. */
+void ruleset_set_protect(struct ruleset *r, bool on, unsigned int correct);
 /* Whether rules of iptables may be left beside the tables. They would reject the answers to such clients. */
 bool ruleset_has_old_rules(const struct ruleset *r);
 /* Whether that source NAT is in the kernel. */

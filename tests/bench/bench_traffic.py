@@ -176,7 +176,7 @@ def publish(node, container, program):
 def prepare(cluster, arguments):
     """The server, and the ways to it: {name: (the client's node, its target)}."""
     server, direct, bare, vip, haproxy, vip_host, vip_container, nft_host, nft_container, *more = cluster.nodes
-    protected, kube, docker_host, docker_container = more
+    protected, kube, docker_host, docker_container, shared_host, shared_container = more
     ip([f"addr add {b}/24 dev eth0" for b in BACKENDS + [OTHER]], server.netns)
     server.spawn("server", [arguments.program, "serve", PORT])
     for node in cluster.nodes:
@@ -198,6 +198,9 @@ def prepare(cluster, arguments):
         start_vipd(protected, masquerade="yes")
         start_ipvs(kube, KUBE_PROXY)
         ways |= {"protected VIP": (protected, VIP), "IPVS as kube-proxy": (kube, VIP)}
+        put_behind(shared_host, shared_container)
+        start_vipd(shared_host, vips=2)
+        ways |= {"corrected VIP": (shared_host, VIP), "container, corrected VIP": (shared_container, VIP)}
     if has_iptables() and os.environ.get("VIPD_DOCKER"):
         own, by_proxy = publish(docker_host, docker_container, arguments.program)
         ways |= {"own container": (docker_host, own), "own container, by proxy": (docker_host, by_proxy)}
@@ -279,7 +282,7 @@ def main():
     guest.enter("stock" if arguments.stock else None, timeout=1800, options=["--count-instructions"])
     if os.environ["VIPD_KERNEL"] == "stock":
         load_ipvs(arguments.table_bits)
-    with Cluster(nodes=13) as cluster:
+    with Cluster(nodes=15) as cluster:
         ways = prepare(cluster, arguments)
         print(f"kernel {os.uname().release}; {pathlib.Path('/proc/net/ip_vs').read_text().splitlines()[0]}", flush=True)
         (profile if arguments.profile else report)(ways, arguments)

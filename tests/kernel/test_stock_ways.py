@@ -222,7 +222,8 @@ def test_where_vipd_cannot_protect_it_says_so_and_the_vip_works(world):
 
 @pytest.mark.long
 @pytest.mark.parametrize("first, second, masquerade, warned", [
-    (V, W, "no", [V, W]), (V, None, "no", [V]), (V6, W6, "auto", [V6, W6]), (V, W, "auto", []), (V, None, "auto", [])])
+    (V, W, "no", [V, W]), (V, None, "no", [V]), (V6, W6, "no", [V6, W6]), (V6, W6, "auto", []),
+    (V, W, "auto", []), (V, None, "auto", [])])
 def test_status_warns_while_two_unprotected_ways_are_in_use(world, first, second, masquerade, warned):
     node = world.node
 
@@ -261,11 +262,10 @@ def test_a_reload_of_the_firewall_loses_nothing(world, name):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("case, words", [
-    ("protected", None), ("ipv6", "IPv6 cannot"), ("container", "a container"), ("bound", None), ("port", "two ports")])
-def test_what_a_pool_of_200_loses(world, case, words):
-    """The figures of docs/dev/benchmarks.md (pytest -s prints them): 200 open connections, then 200 by a second
-    way, with 1,200 source ports. A kernel that stops colliding fails this, and the docs can change."""
+@pytest.mark.parametrize("case", ["protected", "ipv6", "container", "bound", "port", "no NAT"])
+def test_what_a_pool_of_200_loses(world, case):
+    """The figures of docs/dev/benchmarks.md (pytest -s prints them): 200 open connections, then 400 by a second
+    VIP, with 1,200 source ports. A kernel that stops colliding fails this, and the docs can change."""
     node, port = world.node, world.port
     first, second = (V6, W6) if case == "ipv6" else (V, V if case == "port" else W)
     world.paper.apps.clear()
@@ -274,10 +274,10 @@ def test_what_a_pool_of_200_loses(world, case, words):
     with contextlib.ExitStack() as stack:
         client = stack.enter_context(Container(node)) if case == "container" else node
         node.run(f"sysctl -qw net.ipv4.ip_forward={int(case == 'container')}")
-        world.start()
+        world.start(masquerade="no" if case == "no NAT" else "auto")
         with inside(client.netns):
             pathlib.Path("/proc/sys/net/ipv4/ip_local_port_range").write_text("40000 41199")
-        assert words in world.shown(first)["collisions"] if words else world.shown(first)["collisions"] is None
+        assert (world.shown(first)["collisions"] is None) == (case != "no NAT")
         source = node.address if case == "bound" else None
         pool = stack.enter_context(Pool(client, first, port, 200, source=source))
         assert pool.dead() == 0 and (case != "container" or pool.sources() == {BOX})
@@ -288,4 +288,4 @@ def test_what_a_pool_of_200_loses(world, case, words):
             lost += more.dead(3)
         dead = pool.dead()
         print(f"{case}: {dead} of 200 pooled connections are dead, and {lost} of 400 new ones")
-        assert (dead + lost == 0) == (case in ("protected", "bound"))
+        assert (dead + lost == 0) == (case != "no NAT")

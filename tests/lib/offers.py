@@ -162,7 +162,8 @@ def ways(cluster, shared=True):
 
 def second_ways(node):
     """{VIP: the endpoints that vipd names as its second way}, whether this kernel can protect it or not."""
-    texts = {v["vip"]: v["protected_because"] or v["collisions"] for v in node.api("/v1/table")}
+    texts = {v["vip"]: v["protected_because"] or v.get("corrected_because") or v["collisions"]
+             for v in node.api("/v1/table")}
     return {vip: re.findall(r"[\d.]+:\d+", text) for vip, text in texts.items() if text}
 
 

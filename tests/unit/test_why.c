@@ -745,22 +745,28 @@ static void test_second_ways(void **state)
 	struct protection_state protection = {.ways = {1, &way}};
 
 	w->in.protection = &protection;
-	expect_step(w, NAME, "note", "1.2.3.4:80 has the backend 10.0.0.5:31000 too");
-	expect_step(w, NAME, "note", "not protected: its address has affinity");
 	protection.hindrance = HINDRANCE_MASQUERADE;
+	expect_step(w, NAME, "note", "1.2.3.4:80 has the backend 10.0.0.5:31000 too");
 	expect_step(w, NAME, "note", "not protected: masquerade = no");
 	protection.hindrance = HINDRANCE_NONE;
-	w->have->routes[0].source = (struct ip_addr){0};
-	expect_step(w, NAME, "ok", "protected, because 1.2.3.4:80 has");
-	w->firewall.masqueraded = NETCONF_IPV4;
-	expect_step(w, NAME, "note", "a container that uses both");
+	w->firewall.corrected = NETCONF_IPV4;
+	expect_step(w, NAME, "ok", "corrects its answers, because 1.2.3.4:80 has");
 	way.kind = WAY_DIRECT;
+	expect_step(w, NAME, "note", "not protected: its address has affinity");
+	w->have->routes[0].source = (struct ip_addr){0};
 	expect_step(w, NAME, "ok", "protected, because this host has connected");
+	way.kind = WAY_VIP;
+	expect_step(w, NAME, "ok", "protected, because 1.2.3.4:80 has");
 	way.kind = WAY_PORT;
 	protection.all = true;
 	expect_step(w, NAME, "ok", "protected, because masquerade = yes");
-	expect_step(w, NAME, "note", "two ports of one address");
+	expect_step(w, NAME, "ok", "corrects its answers, because 1.2.3.4:80 has");
 	expect_well(w, NAME);
+	way.container = addr("172.17.0.2");
+	protection.in_containers = protection.ways;
+	expect_well(w, NAME);
+	way.kind = WAY_DIRECT;
+	expect_step(w, NAME, "warning", "the container 172.17.0.2 also connects");
 }
 
 #define T(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)

@@ -596,6 +596,8 @@ static void show_vip(json_object *vip)
 		reason ? ": " : "", reason ? reason : "");
 	if (get_bool(vip, "protected"))
 		printf("  ways     protected, because %s\n", get_text(vip, "protected_because", "?"));
+	if (get(vip, "corrected_because") && !get_bool(vip, "protected"))
+		printf("  ways     answers are corrected, because %s\n", get_text(vip, "corrected_because", ""));
 	if (get(vip, "collisions"))
 		printf("  ways     %s\n", get_text(vip, "collisions", ""));
 	show_backends(get(vip, "backends"), get(vip, "draining"));

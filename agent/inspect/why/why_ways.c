@@ -10,6 +10,7 @@
 struct words {
 	bool is_protected;
 	char *because;    /* it is protected */
+	char *corrected;  /* why its answers are; NULL: they need not, or cannot be */
 	char *collisions; /* NULL: none are known */
 	const char *fix;
 };
@@ -17,12 +18,35 @@ struct words {
 static void words_done(struct words *w)
 {
 	free(w->because);
+	free(w->corrected);
 	free(w->collisions);
 }
 
 static bool is_protected(const struct why_input *in, const struct service_key *key)
 {
 	return in->have && route_is_protected(kernel_state_find_route(in->have, &key->address));
+}
+
+static bool is_corrected(const struct why_input *in, const struct service_key *key)
+{
+	return in->protection->hindrance == HINDRANCE_NONE && in->firewall &&
+	       (in->firewall->corrected & netconf_bit(key->address.family));
+}
+
+static const struct way *shared_way(const struct ways *ways, const struct service_key *vip)
+{
+	return ways_get(ways, vip, WAY_VIP) ?: ways_get(ways, vip, WAY_PORT);
+}
+
+/* The first of a VIP's ways that nothing makes safe; NULL: none. */
+static const struct way *open_way(
+	const struct why_input *in, const struct ways *ways, const struct service_key *vip)
+{
+	const struct way *direct = ways_get(ways, vip, WAY_DIRECT);
+
+	if (direct && (direct->container.family || !is_protected(in, vip)))
+		return direct;
+	return is_corrected(in, vip) ? NULL : shared_way(ways, vip);
 }
 
 /* Caller frees. */
@@ -32,6 +56,9 @@ static char *way_text(const struct why_input *in, const struct way *way)
 	char backend[ENDPOINT_STRLEN], address[ENDPOINT_STRLEN];
 
 	endpoint_format(&way->backend.address, way->backend.port, backend);
+	if (way->kind == WAY_DIRECT && way->container.family)
+		return xasprintf("the container %s also connects to the backend %s directly",
+			ip_addr_format(&way->container, address), backend);
 	if (way->kind == WAY_DIRECT)
 		return xasprintf("this host has connected to the backend %s directly", backend);
 	if (other && other->name)
@@ -58,8 +85,8 @@ static const struct way *protecting_way(const struct ways *ways, const struct se
 	return NULL;
 }
 
-/* Why the host's own clients are not protected, and what to do. */
-static const char *obstacle(const struct why_input *in, const struct vip *vip, const char **ret_fix)
+/* Why nothing makes this way safe, and what to do. */
+static const char *obstacle(const struct why_input *in, const struct way *way, const char **ret_fix)
 {
 	static const struct {
 		const char *text, *fix;
@@ -79,7 +106,12 @@ static const char *obstacle(const struct why_input *in, const struct vip *vip, c
 			"or " ONE_WAY},
 	};
 
-	if (vip->key.address.family == AF_INET6) {
+	if (way->kind == WAY_DIRECT && way->container.family) {
+		*ret_fix = "let the container use a second VIP instead of the backend's address, "
+			   "or " ONE_WAY;
+		return "vipd cannot do that for containers";
+	}
+	if (way->kind == WAY_DIRECT && way->vip.address.family == AF_INET6) {
 		*ret_fix = "connect by IPv4, or " ONE_WAY;
 		return "IPv6 cannot be protected";
 	}
@@ -87,40 +119,26 @@ static const char *obstacle(const struct why_input *in, const struct vip *vip, c
 	return hindrances[in->protection->hindrance].text;
 }
 
-static void say_collisions(
-	struct words *w, const struct why_input *in, const struct way *way, const char *why)
-{
-	AUTO_FREE char *text = way_text(in, way);
-
-	w->collisions = xasprintf("connections can collide and hang, because %s; %s", text, why);
-}
-
 static struct words find_words(const struct why_input *in, const struct vip *vip)
 {
 	const struct ways *ways = &in->protection->ways;
-	const struct way *shared = ways_get(ways, &vip->key, WAY_VIP),
-			 *direct = ways_get(ways, &vip->key, WAY_DIRECT),
-			 *port = ways_get(ways, &vip->key, WAY_PORT);
-	const struct way *cause = shared ?: direct ?: protecting_way(ways, &vip->key);
-	struct words w = {.is_protected = is_protected(in, &vip->key), .fix = ONE_WAY};
-	/* One protected end is enough. */
-	const struct way *open = shared && !is_protected(in, &shared->other) ? shared : direct;
+	const struct way *cause = ways_get(ways, &vip->key, WAY_VIP) ?: ways_get(ways, &vip->key, WAY_DIRECT) ?: protecting_way(ways, &vip->key);
+	const struct way *open = open_way(in, &in->protection->in_containers, &vip->key)
+					 ?: open_way(in, ways, &vip->key);
+	struct words w = {.is_protected = is_protected(in, &vip->key)};
 
 	if (w.is_protected)
 		w.because = cause ? way_text(in, cause)
 				  : xstrdup(in->protection->all ? "masquerade = yes"
 								: "it was before vipd started");
-	if (!in->have || !kernel_state_find_route(in->have, &vip->key.address))
-		return w;
-	if (!w.is_protected && open) {
-		AUTO_FREE char *why = xasprintf("not protected: %s", obstacle(in, vip, &w.fix));
+	if (shared_way(ways, &vip->key) && is_corrected(in, &vip->key))
+		w.corrected = way_text(in, shared_way(ways, &vip->key));
+	if (open && in->have && kernel_state_find_route(in->have, &vip->key.address)) {
+		AUTO_FREE char *text = way_text(in, open);
 
-		say_collisions(&w, in, open, why);
-	} else if (port) {
-		say_collisions(&w, in, port, "two ports of one address cannot be protected");
-	} else if (shared && in->firewall &&
-		   (in->firewall->masqueraded & netconf_bit(vip->key.address.family))) {
-		say_collisions(&w, in, shared, "a container that uses both VIPs is not protected");
+		w.collisions =
+			xasprintf("connections can collide and hang, because %s; not protected: %s",
+				text, obstacle(in, open, &w.fix));
 	}
 	return w;
 }
@@ -144,16 +162,13 @@ static bool use_one_backend(const struct kernel_state *have, const struct way *w
 
 bool why_ways_collide(const struct why_input *in, const struct service_key *vip)
 {
-	if (!in->protection || !in->have || is_protected(in, vip))
-		return false;
-	for (enum way_kind kind = 0; kind < _WAY_KIND_N; kind++) {
-		const struct way *way = ways_get(&in->protection->used, vip, kind);
+	const struct way *own;
 
-		if (way && (kind == WAY_DIRECT || (!is_protected(in, &way->other) &&
-							  use_one_backend(in->have, way))))
-			return true;
-	}
-	return false;
+	if (!in->protection || !in->have)
+		return false;
+	own = open_way(in, &in->protection->used, vip);
+	return (own && (own->kind == WAY_DIRECT || use_one_backend(in->have, own))) ||
+	       open_way(in, &in->protection->in_containers, vip);
 }
 
 void why_put_ways(json_object *o, const struct why_input *in, const struct vip *vip)
@@ -163,6 +178,7 @@ void why_put_ways(json_object *o, const struct why_input *in, const struct vip *
 
 	put_bool(o, "protected", w.is_protected);
 	put_string(o, "protected_because", w.because);
+	put_string(o, "corrected_because", w.corrected);
 	put_string(o, "collisions", w.collisions);
 	put_string(o, "collisions_fix", w.collisions ? w.fix : NULL);
 }
@@ -178,6 +194,9 @@ void why_check_ways(struct trace *t)
 			"address, and "
 			"backends see the node's",
 			w.because);
+	if (w.corrected)
+		why_step(t, SEVERITY_OK, NULL,
+			"connection tracking corrects its answers, because %s", w.corrected);
 	if (w.collisions)
 		why_step(t,
 			why_ways_collide(t->in, &t->object->vip->key) ? SEVERITY_WARNING
