@@ -15,26 +15,31 @@ static const struct state_format format = {.head = HEAD,
 struct search {
 	const struct node *node; /* NULL: all routes count */
 	const struct vip_table *table;
-	size_t n;
-	struct prefix *list;
+	struct networks found;
 };
 
 static bool has_other_hosts(const struct search *s, const struct prefix *p)
 {
-	for (size_t i = 0; s->table && s->n < NETWORKS_MAX && i < s->table->n_agents; i++)
+	for (size_t i = 0; s->table && s->found.n < NETWORKS_MAX && i < s->table->n_agents; i++)
 		if (prefix_covers(p, &s->table->agents[i]) &&
 			!node_owns(s->node, &s->table->agents[i]))
 			return true;
 	return false;
 }
 
-static void add_network(struct search *s, const struct prefix *p)
+static bool has_network(const struct networks *all, const struct prefix *p)
 {
-	for (size_t i = 0; i < s->n; i++)
-		if (s->list[i].length == p->length &&
-			ip_addr_equal(&s->list[i].address, &p->address))
-			return;
-	*ARRAY_ADD(s->list, s->n) = *p;
+	for (size_t i = 0; i < all->n; i++)
+		if (all->list[i].length == p->length &&
+			ip_addr_equal(&all->list[i].address, &p->address))
+			return true;
+	return false;
+}
+
+static void add_network(struct networks *all, const struct prefix *p)
+{
+	if (!has_network(all, p))
+		*ARRAY_ADD(all->list, all->n) = *p;
 }
 
 /* Other networks behind a gateway are not the cluster's, and may have a second way. */
@@ -45,70 +50,77 @@ static void take_route(void *userdata, const struct fib_route *route)
 
 	if (!s->node ||
 		(node_is_private(&p.address) &&
-			((route->direct && s->n < NETWORKS_MAX) ||
+			((route->direct && s->found.n < NETWORKS_MAX) ||
 				prefix_covers(&p, &s->node->address) ||
 				prefix_covers(&p, &s->node->address6) || has_other_hosts(s, &p))))
-		add_network(s, &p);
+		add_network(&s->found, &p);
 }
 
-/* A link can come back without its routes to other hosts. */
-static void keep_networks(struct search *s, const char *before)
-{
-	AUTO_FREE char *copy = xstrdup(before);
-	struct prefix p;
-
-	for (char *rest = copy; rest;)
-		if (prefix_parse(strsep(&rest, "\n"), &p) == 0 &&
-			(!s->table || has_other_hosts(s, &p)))
-			add_network(s, &p);
-}
-
-/* A line for each network of the node's link; without a node, for each fallback in the kernel. Caller frees. */
-static char *read_networks(struct search s, const char *before)
+/* The networks of the node's link; without a node, those with a fallback in the kernel. */
+static void read_networks(struct search *s)
 {
 	static const uint8_t families[] = {AF_INET, AF_INET6};
-	int link = s.node ? (int)if_nametoindex(s.node->link) : 0;
-	char *text, line[PREFIX_STRLEN];
-	size_t n;
-	FILE *out = open_memstream(&text, &n);
+	int link = s->node ? (int)if_nametoindex(s->node->link) : 0;
 
 	for (size_t i = 0; i < ARRAY_SIZE(families); i++)
-		if (!s.node)
-			(void)fib_each_fallback(families[i], take_route, &s);
+		if (!s->node)
+			(void)fib_each_fallback(families[i], take_route, s);
 		else if (link)
-			(void)fib_each_network_of(link, families[i], take_route, &s);
-	if (s.n)
-		keep_networks(&s, before);
-	for (size_t i = 0; i < s.n; i++)
-		fprintf(out, "%s\n", prefix_format(&s.list[i], line));
-	fclose(out);
-	free(s.list);
-	return text;
+			(void)fib_each_network_of(link, families[i], take_route, s);
 }
 
-/* Skips lines that are no network. */
-static int set_all(const char *networks, bool are_there)
+/* Gives the kernel these fallbacks, and no others. */
+static int set_all(const struct networks *wanted)
 {
-	AUTO_FREE char *copy = xstrdup(networks);
-	struct prefix p;
+	struct search old = {0};
 	int r = 0;
 
-	for (char *rest = copy; rest && r == 0;)
-		if (prefix_parse(strsep(&rest, "\n"), &p) == 0)
-			r = fib_set_fallback(&p.address, p.length, are_there);
+	read_networks(&old);
+	for (size_t i = 0; i < wanted->n && r == 0; i++)
+		r = fib_set_fallback(&wanted->list[i].address, wanted->list[i].length, true);
+	for (size_t i = 0; i < old.found.n; i++) {
+		const struct prefix *p = &old.found.list[i];
+
+		if (!has_network(wanted, p))
+			r = fib_set_fallback(&p->address, p->length, false) ?: r;
+	}
+	free(old.found.list);
 	return r;
 }
 
 int fallbacks_flush(void)
 {
-	AUTO_FREE char *networks = read_networks((struct search){0}, "");
+	return set_all(&(struct networks){0});
+}
 
-	return set_all(networks, false);
+/* Caller frees. */
+static char *file_text(const struct networks *all)
+{
+	char *text, line[PREFIX_STRLEN];
+	size_t n;
+	FILE *out = open_memstream(&text, &n);
+
+	fputs(HEAD "\n", out);
+	for (size_t i = 0; i < all->n; i++)
+		fprintf(out, "%s\n", prefix_format(&all->list[i], line));
+	fclose(out);
+	return text;
+}
+
+/* Takes the list. */
+static void replace(struct fallbacks *f, struct networks now)
+{
+	AUTO_FREE char *before = file_text(&f->networks), *text = file_text(&now);
+
+	if (strcmp(text, before) != 0)
+		state_file_save(f->file, STEAL(text));
+	free(f->networks.list);
+	f->networks = now;
 }
 
 static void apply(struct fallbacks *f)
 {
-	int r = set_all(f->networks, true);
+	int r = set_all(&f->networks);
 
 	if (r < 0 && r != f->error)
 		log_warning("kernel: cannot keep the cluster's networks off the public link: %s",
@@ -118,22 +130,18 @@ static void apply(struct fallbacks *f)
 
 void fallbacks_follow(struct fallbacks *f, const struct node *node, const struct vip_table *table)
 {
-	AUTO_FREE char *now =
-		f->file ? read_networks((struct search){node, table}, f->networks) : NULL;
 	bool has_moved = !node_is_private(node_main_address(node)) && *node->link;
+	struct search s = {node, table};
 
-	if (!now)
+	if (!f->file)
 		return;
-	if (*now || has_moved) {
-		const char *wanted = *node->public_link ? now : "";
-
-		if (strcmp(wanted, f->networks) != 0) {
-			(void)fallbacks_flush();
-			free(f->networks);
-			f->networks = xstrdup(wanted);
-			state_file_save(f->file, xasprintf(HEAD "\n%s", wanted));
-		}
-	}
+	read_networks(&s);
+	/* A link can come back without its routes to other hosts. */
+	for (size_t i = 0; s.found.n && i < f->networks.n; i++)
+		if (!table || has_other_hosts(&s, &f->networks.list[i]))
+			add_network(&s.found, &f->networks.list[i]);
+	if (s.found.n || has_moved)
+		replace(f, (struct networks){*node->public_link ? s.found.n : 0, s.found.list});
 	apply(f);
 }
 
@@ -141,21 +149,27 @@ void fallbacks_open(struct fallbacks *f, const char *state_dir, bool are_wanted)
 {
 	AUTO_FREE char *path = xasprintf("%s/networks", state_dir);
 	AUTO_CONTENT struct state_content c = {0};
-	const char *end_of_head;
+	struct search s = {0};
+	struct prefix p;
+	char *rest;
 
 	if (!are_wanted) {
 		(void)fallbacks_flush();
 		return;
 	}
 	f->file = state_file_new(&format, path);
-	end_of_head = state_file_read(f->file, &c) ? strchr(c.bytes, '\n') : NULL;
-	f->networks =
-		end_of_head ? xstrdup(end_of_head + 1) : read_networks((struct search){0}, "");
+	rest = state_file_read(f->file, &c) ? strchr(c.bytes, '\n') : NULL;
+	if (!rest)
+		read_networks(&s);
+	while (rest)
+		if (prefix_parse(strsep(&rest, "\n"), &p) == 0)
+			add_network(&s.found, &p);
+	f->networks = s.found;
 	apply(f);
 }
 
 void fallbacks_done(struct fallbacks *f)
 {
 	state_file_free(f->file);
-	free(f->networks);
+	free(f->networks.list);
 }

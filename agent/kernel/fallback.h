@@ -10,10 +10,15 @@
 #include "agent/base/state_file.h"
 #include "agent/table/vip_table.h"
 
+struct networks {
+	size_t n;
+	struct prefix *list;
+};
+
 struct fallbacks {
-	struct state_file *file; /* NULL: none are wanted */
-	char *networks;          /* the lines of the file */
-	int error;               /* the last one */
+	struct state_file *file;  /* NULL: none are wanted */
+	struct networks networks; /* of the file */
+	int error;                /* the last one */
 };
 
 /* Puts back those of the file, or removes all if none are wanted. Call it before vipd sends anything. */

@@ -63,3 +63,8 @@ def test_nor_do_those_for_a_host_behind_a_router():
             enough = node.status()["kernel"]["audits"] + 2
             wait_until(lambda n=enough: node.status()["kernel"]["audits"] >= n, "vipd has looked")
             assert "pub0" not in node.run("ip route get 10.9.0.5", check=False).stdout
+        heard = node.spawn("monitor", ["ip", "monitor", "rule"]).log
+        wait_until(lambda: node.run("ip rule add fwmark 1") and heard.read_text(), "the monitor listens")
+        node.run("ip route add 10.8.0.0/16 dev eth0")
+        wait_until(lambda: "10.8.0.0/16" in heard.read_text(), "a new network has its fallback")
+        assert "Deleted" not in heard.read_text(), "the others were never without theirs"
