@@ -75,12 +75,20 @@ static bool may_be_real(const struct node *n, const struct address_range *range)
 	       overlaps(range, n->name_servers, n->n_name_servers);
 }
 
+static bool one_covers_both(
+	const struct prefix *list, size_t n, const struct ip_addr *a, const struct ip_addr *b)
+{
+	for (size_t i = 0; i < n; i++)
+		if (prefix_covers(&list[i], a) && prefix_covers(&list[i], b))
+			return true;
+	return false;
+}
+
+/* A host whose address is a /32 has only a route to its network. */
 static bool is_beside(const struct node *n, const struct ip_addr *own, const struct ip_addr *a)
 {
-	for (size_t i = 0; i < n->n_subnets; i++)
-		if (prefix_covers(&n->subnets[i], own) && prefix_covers(&n->subnets[i], a))
-			return node_is_private(a);
-	return false;
+	return node_is_private(a) && (one_covers_both(n->subnets, n->n_subnets, own, a) ||
+					     one_covers_both(n->routed, n->n_routed, own, a));
 }
 
 void ruleset_set_pools(struct ruleset *r, struct ip_addr *addresses, size_t n)

@@ -18,7 +18,8 @@ def udp_in(node):
 
 @pytest.mark.long
 @pytest.mark.cluster(nodes=2)
-def test_vips_are_closed_at_the_public_link(cluster):
+def test_vips_are_closed_at_the_public_link(own_cluster):
+    cluster = own_cluster
     node, other = cluster.nodes
     vips = "::ffff:1.2.3.4", "fd77::4"
     (node.dir / "log.conf").write_text("[a]\nvip = 1.2.3.4:514\nprotocol = udp\n"
@@ -75,6 +76,14 @@ def test_vips_are_closed_at_the_public_link(cluster):
             wait_until(lambda: not arrives(other, f"::ffff:{pool}"), "a pool's private address is closed")
             other.run(f"ip route replace {pool} via {node.address}")
             assert arrives(other, f"::ffff:{pool}")
+
+            ip([f"address add {node.address}/32 dev eth0", f"address del {node.address}/24 dev eth0",
+                f"route add 10.0.0.0/16 via {other.address} dev eth0 onlink", "route add local 10.0.7.7 dev pub0"],
+               node.netns)
+            other.run("ip route add 10.0.7.7 via 198.51.100.1")
+            assert arrives(other, "::ffff:10.0.7.7")
+            node.vipctl("expose", "web:80", "--address=10.0.7.7/32", json=False)
+            wait_until(lambda: not arrives(other, "::ffff:10.0.7.7"), "also on a host with a /32")
         finally:
             node.run("ip link del pub0")
             other.run("ip route flush 10.0.0.100; ip route flush 1.2.3.4; ip -6 route flush fd77::4")
