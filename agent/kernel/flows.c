@@ -27,8 +27,9 @@ static bool on_flow(void *userdata, uint8_t protocol, const struct vip_connectio
 static int cmp_flow(const void *pa, const void *pb)
 {
 	const struct flow *a = pa, *b = pb;
+	int c = ip_addr_cmp(&a->client, &b->client) ?: service_key_cmp(&a->backend, &b->backend);
 
-	return ip_addr_cmp(&a->client, &b->client) ?: service_key_cmp(&a->backend, &b->backend) ?: service_key_cmp(&a->asked, &b->asked);
+	return c ?: service_key_cmp(&a->asked, &b->asked);
 }
 
 struct flows flows_read(const struct node *node)

@@ -4,7 +4,7 @@
 #include "agent/base/node.h"
 #include "ipvs/connections.h"
 
-/* Entries that are read, in some 0.1 s. They come in the order of a hash, so they are a fair sample of a larger table. */
+/* So many entries are read. They come in the order of a hash, so they are a fair sample of a larger table. */
 #define FLOWS_MAX 32768
 
 struct flow {

@@ -46,7 +46,7 @@ static const struct way *open_way(
 
 	if (direct && (direct->container.family || !is_protected(in, vip)))
 		return direct;
-	return is_corrected(in, vip) ? NULL : shared_way(ways, vip);
+	return in->protection->hindrance == HINDRANCE_NONE ? NULL : shared_way(ways, vip);
 }
 
 /* Caller frees. */
@@ -122,7 +122,9 @@ static const char *obstacle(const struct why_input *in, const struct way *way, c
 static struct words find_words(const struct why_input *in, const struct vip *vip)
 {
 	const struct ways *ways = &in->protection->ways;
-	const struct way *cause = ways_get(ways, &vip->key, WAY_VIP) ?: ways_get(ways, &vip->key, WAY_DIRECT) ?: protecting_way(ways, &vip->key);
+	const struct way *own =
+		ways_get(ways, &vip->key, WAY_VIP) ?: ways_get(ways, &vip->key, WAY_DIRECT);
+	const struct way *cause = own ?: protecting_way(ways, &vip->key);
 	const struct way *open = open_way(in, &in->protection->in_containers, &vip->key)
 					 ?: open_way(in, ways, &vip->key);
 	struct words w = {.is_protected = is_protected(in, &vip->key)};
