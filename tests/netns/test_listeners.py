@@ -274,6 +274,34 @@ def test_udp_to_a_container_is_unknown(node, container, watch, backend):
     server.close()
 
 
+def test_a_udp_port_that_a_container_has_closed(node, container, watch):
+    """By its own addresses, by a rule, and behind a proxy. A port that was never open there may be served otherwise."""
+    def bind(where, port):
+        s = where.call(lambda: socket.socket(socket.AF_INET6, socket.SOCK_DGRAM))
+        s.bind(("::", port))
+        return s
+
+    map_port(node, 31000, "udp")
+    never, proxied = f"udp/{CONTAINER}:81", f"udp/{NODE}:31001"
+    backends = [f"udp/{CONTAINER}:80", f"udp/[{CONTAINER6}]:80", f"udp/{NODE}:31000"]
+    with subprocess.Popen(["nsenter", f"--net=/run/netns/{container.name}", "sh", "-c", "echo; cat"],
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as init, bind(node, 31001):
+        init.stdout.readline()
+        w = None
+        for _ in range(2):
+            with bind(container, 80) as server:
+                w = w or watch(*backends, never, f"{proxied}/{NODE}:31001/{CONTAINER}:80")
+                for backend in backends:
+                    w.wait(backend, "unknown")
+                w.wait(proxied, "yes")
+                with pytest.raises(BlockingIOError):
+                    server.recv(1, socket.MSG_DONTWAIT)
+            for backend in *backends, proxied:
+                w.wait(backend, "no")
+        w.wait(never, "unknown", 0)
+    w.wait(backends[0], "unknown")
+
+
 def test_without_rights(node, container, watch):
     """The kernel tells only of the node's own sockets then; the rest is noticed by looking."""
     own, contained = f"tcp/{NODE}:31000", f"tcp/{NODE}:31001"

@@ -83,7 +83,9 @@ static struct own_backend read_backend(char *text)
 	b.local_address = b.address;
 	b.local_port = b.port;
 	if (*text)
-		read_endpoint(text, &b.local_address, &b.local_port);
+		text = read_endpoint(text, &b.local_address, &b.local_port);
+	if (*text) /* what a runtime has told */
+		read_endpoint(text, &b.container, &b.container_port);
 	return b;
 }
 

@@ -14,7 +14,7 @@
  * listener is the backend, unless a runtime has told of a container behind it: then it is a proxy, as Docker's for IPv6,
  * and further handshakes go to the container. If the connection is elsewhere, connection tracking tells where (nat.h).
  *
- * UDP has no handshake. So nothing is known about a UDP port that is mapped or belongs to a container.
+ * UDP has no handshake. Of a UDP port that is mapped or belongs to a container, vipd learns only that it was closed (contained.h).
  */
 #include "agent/readiness/ports/listeners.h"
 
@@ -27,6 +27,7 @@
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 #include "agent/base/sockaddr.h"
+#include "agent/readiness/ports/contained.h"
 #include "agent/readiness/ports/diag.h"
 #include "agent/readiness/ports/handshake.h"
 #include "agent/readiness/ports/nat.h"
@@ -89,6 +90,7 @@ struct backend {
 		bool accepts;
 	} holder;
 	struct handshake *handshake;
+	struct contained_port inside; /* UDP */
 };
 
 struct listeners {
@@ -100,6 +102,7 @@ struct listeners {
 	bool follows_tcp, follows_udp; /* their closed sockets are told */
 	sd_event_source *io, *timer;
 	struct roster roster;
+	struct contained contained;
 	/* The client's port in queries. If processes share a port, the answer depends on it, so a new one each time
 	 * finds all of them. */
 	uint16_t turn;
@@ -410,6 +413,13 @@ static bool is_udp_mapped(const struct backend *b, struct service_key *ret_targe
 	return mapped;
 }
 
+static bool has_closed_inside(struct backend *b, struct ip_addr address, uint16_t port, nsec_t now)
+{
+	const struct service_key at = {address, port, IPPROTO_UDP};
+
+	return address.family && contained_has_closed(&b->all->contained, &b->inside, &at, now);
+}
+
 /* --- looking ------------------------------------------------------------------ */
 
 /* Whether the kernel's answer about its address and port means something. */
@@ -430,6 +440,11 @@ static void take_answer(struct backend *b, const struct diag_query *q, nsec_t no
 	if (b->found && q->protocol == IPPROTO_UDP) {
 		b->way = WAY_SOCKET;
 		set_mapping(b, false, false, NULL);
+		if (has_closed_inside(b, b->container, b->container_port, now)) { /* behind a proxy */
+			b->open_since = 0;
+			set_state(b, LISTENING_NO, now);
+			return;
+		}
 	}
 	if (b->way == WAY_SOCKET && b->found)
 		set_queue(b, b->queue_full, q->queue <= q->queue_max / 2, now);
@@ -478,17 +493,20 @@ static void look_again(struct backend *b, nsec_t now)
 
 	look_at_loopback(b, now);
 	if (udp && !can_ask(b)) {
-		set_state(b, LISTENING_UNKNOWN, now);
-		b->look_at = UINT64_MAX;
+		bool closed = !b->interface && has_closed_inside(b, b->address, b->port, now);
+
+		set_state(b, closed ? LISTENING_NO : LISTENING_UNKNOWN, now);
+		b->look_at = b->interface ? UINT64_MAX : now + pause_after(b, now, true);
 		return;
 	}
 	if (b->way != WAY_SOCKET && b->try_at <= now + SLACK) {
 		if (udp) {
 			struct service_key target;
 			bool mapped = is_udp_mapped(b, &target);
+			bool closed = !mapped || has_closed_inside(b, target.address, target.port, now);
 
 			set_mapping(b, mapped, mapped, &target);
-			set_state(b, mapped ? LISTENING_UNKNOWN : LISTENING_NO, now);
+			set_state(b, closed ? LISTENING_NO : LISTENING_UNKNOWN, now);
 			b->open_since = 0;
 		}
 		if (udp || try_handshake(b, now))
@@ -646,6 +664,7 @@ static struct entry *make_entry(struct listeners *l, const struct own_backend *o
 		.container = o->container,
 		.container_port = o->container_port,
 		.interface = interface,
+		.inside.since = now_ns(),
 		.state_since = now_ns()};
 	b->way = b->interface ? WAY_UNSURE : WAY_HANDSHAKE;
 	return &b->entry;
@@ -792,6 +811,7 @@ struct listeners *listeners_free(struct listeners *l)
 	sd_event_source_disable_unref(l->io);
 	sd_event_source_disable_unref(l->timer);
 	roster_done(&l->roster);
+	contained_done(&l->contained);
 	cleanup_close(&l->diag);
 	cleanup_close(&l->nat);
 	cleanup_close(&l->events);
