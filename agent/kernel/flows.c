@@ -2,7 +2,6 @@
 #include "agent/kernel/flows.h"
 
 #include "agent/base/array.h"
-#include "ipvs/netconf.h"
 
 struct reader {
 	const struct node *node;
@@ -15,8 +14,9 @@ static bool on_flow(void *userdata, uint8_t protocol, const struct vip_connectio
 	struct reader *r = userdata;
 	bool is_protected = ip_addr_equal(&c->client.address, &c->vip.address);
 
-	if (is_open && c->source.port != c->client.port && tcp_end_cmp(&c->vip, &c->backend) != 0)
-		r->out.moved |= netconf_bit(c->client.address.family);
+	if (is_open && c->source.port != c->client.port && tcp_end_cmp(&c->vip, &c->backend) != 0 &&
+		!node_owns(r->node, &c->vip.address))
+		*ARRAY_ADD(r->out.moved, r->out.n_moved) = *c;
 	if (!is_protected && !node_owns(r->node, &c->client.address))
 		*ARRAY_ADD(r->out.list, r->out.n) = (struct flow){.client = c->client.address,
 			.backend = {c->backend.address, c->backend.port, protocol},
@@ -36,8 +36,7 @@ struct flows flows_read(const struct node *node)
 {
 	struct reader r = {.node = node};
 
-	if (connections_read_flows(on_flow, &r) < 0 || r.n_read == FLOWS_MAX)
-		r.out.moved = NETCONF_IPV4 | NETCONF_IPV6;
+	r.out.is_whole = connections_read_flows(on_flow, &r) == 0 && r.n_read < FLOWS_MAX;
 	if (r.out.n)
 		qsort(r.out.list, r.out.n, sizeof(*r.out.list), cmp_flow);
 	return r.out;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* Where containers are connected to, by connection tracking: outgoing.h does not see their sockets. */
+/* What connection tracking tells of second ways. Unlike outgoing.h, it sees containers, and what NAT has done. */
 #include "agent/base/node.h"
 #include "ipvs/connections.h"
 
@@ -16,10 +16,12 @@ struct flow {
 struct flows {
 	/* Of all clients but the node itself, also if they have just ended. Sorted by client, backend and `asked`. */
 	size_t n;
-	struct flow *list; /* the owner frees it */
-	/* The families (NETCONF_*) in which NAT may have changed the port of an open connection through a VIP. */
-	unsigned int moved;
+	struct flow *list;
+	/* The open connections through a VIP whose port NAT has changed, because an older one to that backend had it. */
+	size_t n_moved;
+	struct vip_connection *moved;
+	bool is_whole; /* all entries were read */
 };
 
-/* Of `node` it needs the addresses. */
+/* Of `node` it needs the addresses. Caller frees both lists. */
 struct flows flows_read(const struct node *node);

@@ -747,7 +747,8 @@ void forwarding_start(struct forwarding *f)
 			open_firewall(f);
 		f->protection = protection_new(
 			c, f->node, f->reconcile, f->ruleset, f->auditor, on_protection, f);
-		f->half_closed = half_closed_new(f->loop, f->auditor, f->reconcile);
+		f->half_closed = half_closed_new(
+			f->loop, f->auditor, f->reconcile, protection_state(f->protection));
 		open_namespaces(f);
 		f->counters = counters_new(f->loop, f->auditor, c->device, on_counted, f);
 	}

@@ -10,6 +10,8 @@
 /* An entry outlives one look that is missed. The first comes soon, because the last vipd may have missed one. */
 #define LOOK_EVERY (20 * NSEC_PER_SEC)
 #define FIRST_LOOK (2 * NSEC_PER_SEC)
+/* After a reset an entry lasts for 10 s. */
+#define MOVED_EVERY (4 * NSEC_PER_SEC)
 /* Each takes the loop some 5 us. */
 #define SOCKETS_MAX 4096
 
@@ -18,7 +20,8 @@ static const struct sysctl n_tracked = {.name = "net.netfilter.nf_conntrack_coun
 struct half_closed {
 	struct auditor *auditor;
 	const struct reconcile *reconcile;
-	sd_event_source *timer;
+	const struct protection_state *protection;
+	sd_event_source *timer, *moved_timer;
 	struct audit audit;
 	size_t n; /* these two are the auditor's until it is done */
 	struct vip_connection *list;
@@ -37,19 +40,21 @@ static int look(struct audit *a, struct kernel *kernel)
 	return outgoing_each_half_closed(on_socket, a->userdata);
 }
 
-static void keep_all(const struct half_closed *h)
+/* With `tracked`, connection tracking keeps them for a minute. */
+static void keep_all(
+	const struct half_closed *h, const struct vip_connection *list, size_t n, bool tracked)
 {
 	const struct kernel_state *have = reconcile_have(h->reconcile);
 	struct tickle sockets;
 
-	if (!have || tickle_open(&sockets, sysctl_read(&n_tracked) > 0) < 0)
+	if (!have || tickle_open(&sockets, tracked) < 0)
 		return;
-	for (size_t i = 0; i < h->n; i++) {
-		const struct tcp_end *vip = &h->list[i].vip;
+	for (size_t i = 0; i < n && i < SOCKETS_MAX; i++) {
+		const struct tcp_end *vip = &list[i].vip;
 
 		if (kernel_state_has_port(
 			    have, &(struct service_key){vip->address, vip->port, IPPROTO_TCP}))
-			(void)tickle_keep(&sockets, &h->list[i]);
+			(void)tickle_keep(&sockets, &list[i]);
 	}
 	tickle_close(&sockets);
 }
@@ -59,7 +64,7 @@ static void on_looked(struct audit *a)
 	struct half_closed *h = a->userdata;
 
 	if (h->n && h->reconcile)
-		keep_all(h);
+		keep_all(h, h->list, h->n, sysctl_read(&n_tracked) > 0);
 	free(STEAL(h->list));
 	h->n = 0;
 	timer_at(h->timer, now_ns() + LOOK_EVERY);
@@ -74,12 +79,24 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 	return 0;
 }
 
-struct half_closed *half_closed_new(
-	sd_event *loop, struct auditor *auditor, const struct reconcile *reconcile)
+static int on_moved_time(sd_event_source *s, uint64_t usec, void *userdata)
+{
+	const struct half_closed *h = userdata;
+
+	if (h->reconcile && h->protection->n_moved)
+		keep_all(h, h->protection->moved, h->protection->n_moved, false);
+	timer_at(h->moved_timer, now_ns() + MOVED_EVERY);
+	return 0;
+}
+
+struct half_closed *half_closed_new(sd_event *loop, struct auditor *auditor,
+	const struct reconcile *reconcile, const struct protection_state *protection)
 {
 	struct half_closed *h = xcalloc(1, sizeof(*h));
 
-	*h = (struct half_closed){auditor, reconcile, loop_timer(loop, on_time, h)};
+	*h = (struct half_closed){auditor, reconcile, protection, loop_timer(loop, on_time, h),
+		loop_timer(loop, on_moved_time, h)};
+	timer_at(h->moved_timer, now_ns() + MOVED_EVERY);
 	timer_at(h->timer, now_ns() + FIRST_LOOK);
 	return h;
 }
@@ -95,6 +112,7 @@ struct half_closed *half_closed_free(struct half_closed *h)
 	if (!h)
 		return NULL;
 	sd_event_source_disable_unref(h->timer);
+	sd_event_source_disable_unref(h->moved_timer);
 	free(h->list);
 	free(h);
 	return NULL;

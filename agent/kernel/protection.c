@@ -22,7 +22,7 @@ struct survey {
 	struct node node;        /* only the addresses */
 	bool reads_flows;
 	struct ways found, used, in_containers;
-	unsigned int moved; /* as in flows.h */
+	struct flows flows;
 	bool from_vip;
 };
 
@@ -258,14 +258,30 @@ static int look(struct audit *audit, struct kernel *kernel)
 	ways_find_shared(&s->found, s->table, &s->node);
 	ways_find_used(&s->used, &s->found, &outgoing);
 	outgoing_done(&outgoing);
-	if (s->reads_flows) {
-		struct flows flows = flows_read(&s->node);
-
-		ways_find_in_containers(&s->in_containers, s->table, &s->node, &flows);
-		s->moved = flows.moved;
-		free(flows.list);
-	}
+	if (s->reads_flows)
+		s->flows = flows_read(&s->node);
+	ways_find_in_containers(&s->in_containers, s->table, &s->node, &s->flows);
+	free(STEAL(s->flows.list));
 	return 0;
+}
+
+/* Returns the corrected families that may have such a connection. */
+static unsigned int take_moved(struct protection *p, struct flows *flows)
+{
+	unsigned int corrected = families_corrected(p), found = 0;
+	struct protection_state *s = &p->state;
+
+	free(s->moved);
+	s->moved = STEAL(flows->moved);
+	s->n_moved = 0;
+	for (size_t i = 0; i < flows->n_moved; i++) {
+		unsigned int family = corrected & netconf_bit(s->moved[i].vip.address.family);
+
+		found |= family;
+		if (family)
+			s->moved[s->n_moved++] = s->moved[i];
+	}
+	return flows->is_whole ? found : corrected;
 }
 
 static void on_surveyed(struct audit *audit)
@@ -280,7 +296,7 @@ static void on_surveyed(struct audit *audit)
 		p->needs_nat = p->is_applied = false;
 		changed = true;
 	}
-	correct = families_to_correct(p) | (families_corrected(p) & s->moved);
+	correct = families_to_correct(p) | take_moved(p, &s->flows);
 	if (ok && correct != p->correct) {
 		p->correct = correct;
 		p->is_applied = false;
@@ -308,9 +324,7 @@ void protection_audit(struct protection *p, const struct vip_table *table)
 		.audit = {.open.dry = true, .look = look, .done = on_surveyed, .userdata = p},
 		.table = vip_table_share((struct vip_table *)table),
 		.node = {.address = n->address, .address6 = n->address6, .n_own = n->n_own},
-		.reads_flows = p->ruleset && (ruleset_stats(p->ruleset)->masqueraded ||
-						     (p->correct & ~families_to_correct(p))),
-		.moved = NETCONF_IPV4 | NETCONF_IPV6,
+		.reads_flows = p->correct || (p->ruleset && ruleset_stats(p->ruleset)->masqueraded),
 	};
 	s->node.own = xcalloc(n->n_own + 1, sizeof(*n->own));
 	for (size_t i = 0; i < n->n_own; i++)
@@ -357,6 +371,7 @@ struct protection *protection_free(struct protection *p)
 	ways_done(&p->state.ways);
 	ways_done(&p->state.used);
 	ways_done(&p->state.in_containers);
+	free(p->state.moved);
 	free(p->filter.counters);
 	free(p->addresses);
 	free(p);

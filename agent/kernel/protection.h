@@ -25,11 +25,12 @@ enum hindrance {
 	HINDRANCE_NOTRACK, /* NAT would miss the connections that other rules keep from being tracked */
 };
 
-/* What people are shown. */
 struct protection_state {
 	struct ways ways;
 	struct ways used;          /* at the last audit, by sockets that are not protected */
 	struct ways in_containers; /* at the last audit */
+	size_t n_moved;
+	struct vip_connection *moved; /* then, in corrected families; see flows.h */
 	enum hindrance hindrance;
 	bool all; /* masquerade = yes */
 };

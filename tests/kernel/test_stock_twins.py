@@ -5,6 +5,8 @@ import concurrent.futures
 import itertools
 import signal
 import socket
+import struct
+import time
 
 import pytest
 from cluster import PATIENCE, endpoint, has_iptables, wait_until
@@ -55,13 +57,13 @@ class World:
                    self.node.status()["kernel"]["in_sync"], "the VIPs are there")
         wait_until(lambda: self.node.status()["firewall"]["ok"], "the rules are in place")
 
-    def start_with_all(self, protocol="tcp"):
+    def start_with_all(self, protocol="tcp", **options):
         """Returns each client with each backend and pair of VIPs."""
         for place in self.places:
             self.offer(place, sorted({vip for pair in self.pairs(place).values() for vip in pair}), protocol)
         # Tasks of paper map no ports of IPv6, but vipd keeps this chain if it finds it.
         self.node.run("nft add table ip6 vipd; nft add chain ip6 vipd answers")
-        self.start()
+        self.start(**options)
         assert all("dup to" in own_tables(self.node)[f"{family} vipd"] for family in ("ip", "ip6"))
         return [(client, place, pair) for client in (self.box, self.node) for place in self.places
                 for pair in self.pairs(place).values()]
@@ -121,6 +123,22 @@ def test_twins_through_two_vips_both_work(world, offload):
         assert_a_last_answer_arrives(older)
     assert "ESTABLISHED" not in world.node.run("cat /proc/net/ip_vs_conn").stdout
     assert all(v["corrected_because"] and not v["collisions"] for v in world.node.api("/v1/table"))
+
+
+@pytest.mark.long
+def test_an_idle_twin_outlives_the_older_one(world):
+    cases = world.start_with_all(audit_interval="1s")
+    world.node.run("ipvsadm --set 0 10 0")  # as short after a FIN as after a reset
+    closed, reset = ([world.twins(*case) for case in cases] for _ in range(2))
+    for older, _ in closed:
+        assert_a_last_answer_arrives(older)
+    for older, _ in reset:
+        older.server.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        older.server.close()
+    wait_reset([older for older, _ in reset], ["client"])
+    time.sleep(15)
+    for _, newer in closed + reset:
+        newer.assert_works()
 
 
 @pytest.mark.long

@@ -10,6 +10,7 @@
 
 #include "agent/inspect/why/query.h"
 #include "agent/inspect/why/verdict.h"
+#include "agent/inspect/why/why_ways.h"
 #include "agent/kernel/sysctl.h"
 #include "agent/readiness/ports/listeners.h"
 
@@ -764,7 +765,9 @@ static void test_second_ways(void **state)
 	expect_well(w, NAME);
 	way.container = addr("172.17.0.2");
 	protection.in_containers = protection.ways;
-	expect_well(w, NAME);
+	/* A backend has gone from one VIP to another. */
+	protection.ways.n = w->firewall.corrected = 0;
+	assert_false(why_ways_collide(&w->in, &w->vip.key));
 	way.kind = WAY_DIRECT;
 	expect_step(w, NAME, "warning", "the container 172.17.0.2 also connects");
 }
