@@ -159,6 +159,48 @@ int nft_remove(struct nft *n, uint8_t family)
 	return r < 0 ? r : replace(n, family, NFT_TABLE, NULL, NULL, 0);
 }
 
+/* --- counters -------------------------------------------------------------- */
+
+static int on_counter(struct nftnl_expr *e, void *packets)
+{
+	if (strcmp(nftnl_expr_get_str(e, NFTNL_EXPR_NAME), "counter") == 0)
+		*(int64_t *)packets = (int64_t)nftnl_expr_get_u64(e, NFTNL_EXPR_CTR_PACKETS);
+	return 0;
+}
+
+static int on_counting_rule(void *packets, const struct nlmsghdr *message)
+{
+	struct nftnl_rule *rule = nftnl_rule_alloc();
+
+	if (!rule)
+		return -ENOMEM;
+	if (nftnl_rule_nlmsg_parse(message, rule) == 0)
+		nftnl_expr_foreach(rule, on_counter, packets);
+	nftnl_rule_free(rule);
+	return 0;
+}
+
+/* -1: not known. */
+static int64_t read_counter(struct nft *n, uint8_t family, const char *chain)
+{
+	struct nlmsghdr *h =
+		nftnl_nlmsg_build_hdr(n->buffer, NFT_MSG_GETRULE, family, NLM_F_DUMP, 0);
+	int64_t packets = -1;
+
+	mnl_attr_put_strz(h, NFTA_RULE_TABLE, NFT_TABLE);
+	mnl_attr_put_strz(h, NFTA_RULE_CHAIN, chain);
+	return batch_request(&n->questions, h, on_counting_rule, &packets) < 0 ? -1 : packets;
+}
+
+/* In this order, so that a packet that comes in between does not look dropped. */
+uint64_t nft_count_blocked(struct nft *n, uint8_t family)
+{
+	int64_t arrived = read_counter(n, family, NFT_CHAIN_ARRIVED);
+	int64_t admitted = read_counter(n, family, NFT_CHAIN_ADMITTED);
+
+	return admitted >= 0 && arrived > admitted ? (uint64_t)(arrived - admitted) : 0;
+}
+
 /* --- other tables ---------------------------------------------------------- */
 
 static bool is_own_table(const char *name)

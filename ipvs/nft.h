@@ -2,7 +2,7 @@
 #pragma once
 /*
  * The socket to nftables: writes vipd's tables (nft_rules.h), and hears what other programs change. Each write is one
- * transaction for each table, so there is no moment without rules. Nothing is read back: whoever has heard that a
+ * transaction for each table, so there is no moment without rules. No rule is read back: whoever has heard that a
  * table was touched writes it again.
  */
 #include "nft_rules.h"
@@ -23,6 +23,9 @@ int nft_write(
 /* Adds addresses to the tables that nft_write() has made, or deletes some that they have. */
 int nft_change(struct nft *n, uint8_t family, bool add, const struct ip_addr *vips, size_t n_vips);
 int nft_remove(struct nft *n, uint8_t family);
+
+/* How many first packets from containers to VIPs the host's firewall has dropped since nft_write(); it may count too few. */
+uint64_t nft_count_blocked(struct nft *n, uint8_t family);
 
 /* What the kernel holds for one family. */
 struct nft_survey {

@@ -36,9 +36,12 @@
 #define ADDRESSES_AT_ONCE 2000
 /* The byte of a TCP header that has the flags. */
 #define TCP_FLAGS_AT 13
+/* In every network namespace. */
+#define LOOPBACK_INDEX 1
 
 /* Hooks run in the order of their priority. IPVS takes incoming packets at 99, and other programs' NAT is at -100 for
  * the destination and at 100 for the source. */
+#define BEFORE_IPVS 97
 #define AFTER_IPVS 110
 #define BEFORE_TRACKING (-250)
 #define BEFORE_OTHERS_DNAT (-150)
@@ -518,6 +521,22 @@ static void put_input(struct nft_writer *w, const struct nft_rules *rules)
 	then_enter(&r, NFT_GOTO, REFUSE);
 }
 
+static void put_count(struct nft_writer *w, const char *chain, int32_t priority)
+{
+	struct rule r;
+
+	put_chain(w, NFT_MSG_NEWCHAIN, chain, &(struct hook){"filter", NF_INET_LOCAL_IN, priority});
+	r = rule_in(w, chain);
+	load_tracked(&r, NFT_CT_STATE);
+	if_bits(&r, NF_CT_STATE_BIT(IP_CT_NEW));
+	load_address(&r, true);
+	if_vip(&r, true);
+	load_meta(&r, NFT_META_IIF);
+	if_compares(&r, NFT_CMP_NEQ, &(uint32_t){LOOPBACK_INDEX}, sizeof(uint32_t));
+	EXPRESSION(&r, "counter", {0});
+	put_rule(&r);
+}
+
 /* It leaves the destination in the register. */
 static struct rule rule_for_public(struct nft_writer *w, const struct nft_rules *rules)
 {
@@ -688,6 +707,10 @@ void nft_put_table(struct nft_writer *w, const struct nft_rules *rules)
 	}
 	if (rules->mark)
 		put_masquerade(w, rules->mark);
+	if (rules->mark && !is_held(w)) {
+		put_count(w, NFT_CHAIN_ARRIVED, BEFORE_OTHERS_MANGLE);
+		put_count(w, NFT_CHAIN_ADMITTED, BEFORE_IPVS);
+	}
 	if (rules->answers && !is_held(w))
 		put_answers(w, rules);
 	if (rules->protect)

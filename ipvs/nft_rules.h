@@ -13,6 +13,8 @@
  *   chain containers     what has the mark leaves with the node's address
  *   chain protect        so does what a client sends from a VIP's address to a backend
  *   chain answers        takes what a container answers to a container, and sends it again from the node itself
+ *   chain arrived        counts containers' new connections before the host's firewall
+ *   chain admitted         and after it
  *   chain correct        gives an answer the VIP that its client has asked. If two VIPs have one backend, IPVS can take the other one
  *   chain postrouting    leads there after IPVS, as `input` does
  *   chain twice          does so for `answers`
@@ -29,6 +31,8 @@
 #define NFT_CHAIN_PROTECT "protect"
 #define NFT_CHAIN_ANSWERS "answers"
 #define NFT_CHAIN_CORRECT "correct"
+#define NFT_CHAIN_ARRIVED "arrived"
+#define NFT_CHAIN_ADMITTED "admitted"
 #define NFT_CLOSED_MAX 32
 
 struct nft_rules {

@@ -18,6 +18,10 @@
 #define REPAIR_PAUSE (200 * NSEC_PER_MSEC)
 /* A host can have very many chains. The pause after a look at them is so many times as long as the look. */
 #define SURVEY_IDLE 20
+/* Between two looks at what the host's firewall has dropped, and how long a drop is remembered: longer than most pauses between
+ * a client's tries. */
+#define COUNT_PAUSE (2 * NSEC_PER_SEC)
+#define BLOCKED_LASTS (20 * NSEC_PER_SEC)
 
 static const uint8_t families[] = {AF_INET, AF_INET6};
 
@@ -30,7 +34,7 @@ struct ruleset {
 	struct nft *nft;           /* NULL: `iptables` keeps the rules */
 	struct firewall *iptables; /* with `nft` it removes them */
 	struct firewall_stats stats;
-	sd_event_source *io, *timer;
+	sd_event_source *io, *timer, *count_timer;
 	nsec_t next_repair, next_survey;
 	struct nft_news news; /* that has not been dealt with */
 	bool active;          /* from a check until the rules are removed */
@@ -42,6 +46,8 @@ struct ruleset {
 	struct table {
 		struct nft_rules rules; /* in the kernel; family AF_UNSPEC: not known */
 		int error;              /* of the last write */
+		uint64_t n_blocked;     /* since then */
+		nsec_t blocked_until;
 	} tables[ARRAY_SIZE(families)];
 	size_t n_vips;
 	struct ip_addr *vips; /* in the tables; sorted */
@@ -185,6 +191,9 @@ static void write_table(struct ruleset *r, struct table *t, uint8_t family)
 	if (t->rules.family)
 		log_switches(&t->rules, &wanted);
 	t->rules = wanted;
+	t->n_blocked = 0;
+	if (wanted.mark)
+		timer_at(r->count_timer, now_ns());
 	r->stats.n_writes++;
 	r->stats.n_repairs += touched;
 }
@@ -386,6 +395,31 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 	return 0;
 }
 
+/* One look proves too little: some firewalls drop everything while they load their rules. */
+static int on_count_time(sd_event_source *s, uint64_t usec, void *userdata)
+{
+	struct ruleset *r = userdata;
+	const unsigned int before = r->stats.blocked;
+	const nsec_t now = now_ns();
+
+	r->stats.blocked = 0;
+	for (size_t i = 0; keeps_tables(r) && i < n_families(r); i++) {
+		struct table *t = &r->tables[i];
+		uint64_t n = t->rules.mark ? nft_count_blocked(r->nft, families[i]) : 0;
+
+		if (t->rules.mark && now < t->blocked_until &&
+			(n > t->n_blocked || (before & netconf_bit(families[i]))))
+			r->stats.blocked |= netconf_bit(families[i]);
+		if (n > t->n_blocked) {
+			t->n_blocked = n;
+			t->blocked_until = now + BLOCKED_LASTS;
+		}
+		if (t->rules.mark)
+			timer_at(r->count_timer, now + COUNT_PAUSE);
+	}
+	return 0;
+}
+
 static int on_news(sd_event_source *s, int fd, uint32_t events, void *userdata)
 {
 	take_news(userdata);
@@ -534,6 +568,7 @@ struct ruleset *ruleset_new(sd_event *loop, const struct firewall_options *optio
 		.userdata = userdata,
 		.iptables = firewall_new(loop, options, on_iptables, r),
 		.timer = loop_timer(loop, on_time, r),
+		.count_timer = loop_timer(loop, on_count_time, r),
 		.news.rules = true};
 	error = nft_open(&r->nft);
 	if (error < 0) {
@@ -559,6 +594,7 @@ struct ruleset *ruleset_free(struct ruleset *r)
 		return NULL;
 	sd_event_source_disable_unref(r->io);
 	sd_event_source_disable_unref(r->timer);
+	sd_event_source_disable_unref(r->count_timer);
 	firewall_free(r->iptables);
 	nft_free(r->nft);
 	free(r->vips);

@@ -42,6 +42,19 @@ static void find_rules(const struct daemon *d, struct problems *to)
 		problem_add(to, NULL, "vipd's rules are missing: %s", ruleset_stats(rules)->error);
 }
 
+static void find_blocked(const struct daemon *d, struct problems *to)
+{
+	unsigned int blocked =
+		d->forwarding.ruleset ? ruleset_stats(d->forwarding.ruleset)->blocked : 0;
+
+	if (blocked)
+		problem_add(to, NULL,
+			"this host's firewall drops connections from containers to VIPs of %s",
+			blocked == NETCONF_IPV4   ? "IPv4"
+			: blocked == NETCONF_IPV6 ? "IPv6"
+						  : "IPv4 and IPv6");
+}
+
 static void find_sysctls(const struct daemon *d, struct problems *to)
 {
 	for (size_t i = 0; d->config->sysctls && !d->config->observe && i < n_sysctls; i++) {
@@ -125,6 +138,9 @@ const struct problem_kind kinds_of_kernel[] = {
 		"vipd's rules are missing",
 		"check that nftables or iptables works (nft list ruleset), or set rules = no if "
 		"there are no containers"},
+	{"containers-blocked", "rules", SEVERITY_WARNING, PROBLEM_TOLD, find_blocked,
+		"the host's firewall drops connections from containers to VIPs",
+		"accept them as incoming connections (docs/operate/hosts.md, Firewalls)"},
 	{"sysctl", "sysctls", SEVERITY_WARNING, PROBLEM_TOLD | PROBLEM_SLOW, find_sysctls,
 		"a setting of the kernel was changed", "vipctl doctor has the command"},
 	{"idle-timeout", "idle", SEVERITY_WARNING, PROBLEM_TOLD | PROBLEM_SLOW, find_idle_timeout,
