@@ -73,7 +73,8 @@ static bool report_down(struct node_health *n, enum health_report report, nsec_t
 	n->until = 0;
 	if (report == HEALTH_REPORT_OFF)
 		return enter(n, HEALTH_CONFIRMED);
-	return enter(n, report == HEALTH_REPORT_ABSENT ? HEALTH_DOWN : HEALTH_SILENT);
+	n->unseen = report == HEALTH_REPORT_ABSENT;
+	return enter(n, HEALTH_SILENT);
 }
 
 static bool report_up(const struct healths *h, struct node_health *n, nsec_t now)

@@ -37,6 +37,7 @@ struct node_health {
 	enum health health;
 	bool reported_up;     /* the last report */
 	bool return_counts;   /* the majority has seen this absence */
+	bool unseen;          /* HEALTH_SILENT: by HEALTH_REPORT_ABSENT */
 	nsec_t since;         /* of the last report */
 	nsec_t not_before;    /* of its next step down */
 	nsec_t until;         /* held until; 0: not held */

@@ -1002,6 +1002,9 @@ struct evidence *readiness_evidence(const struct readiness *r, const struct vip 
 				.unreachable = places[i]->unreachable,
 				.unsure = places[i]->unreachable && !places[i]->lost};
 		evidence[i].health = h ? h->health : HEALTH_UP;
+		/* Only the last vipd knew whether the host may just pause. If so, it has left the backend in use. */
+		if (h && h->health == HEALTH_SILENT && h->unseen && !evidence[i].in_kernel)
+			evidence[i].health = HEALTH_DOWN;
 		if (places && options_or_none(vip->backends[i].options)->prefer)
 			evidence[i].nearness = nearness_of(r, &vip->backends[i]);
 	}

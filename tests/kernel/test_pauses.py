@@ -95,6 +95,17 @@ def test_short_pauses_wake_no_backup_and_move_no_client(cluster):
 
 
 @pytest.mark.long
+def test_a_vipd_that_starts_during_a_pause_waits_like_the_others(cluster):
+    with Hosts(cluster) as h:
+        first, second = h.nodes
+        began = time.monotonic()
+        with h.paused(first):
+            h.client.restart_vipd(services_dir=h.client.dir)
+            h.wait("backup", [second])
+            assert time.monotonic() - began >= 3
+
+
+@pytest.mark.long
 def test_a_host_that_has_died_stays_out(cluster):
     """Also when the new primary fails, and when the client's vipd starts and hears of the death anew."""
     with Hosts(cluster) as h:

@@ -148,7 +148,8 @@ static void test_addresses_change(void **state)
 	struct liveness *l = liveness_new(&options);
 
 	report(l, 1, GOSSIP_STATUS_DOWN, &a, S);
-	assert_int_equal(health(l, &a), HEALTH_DOWN); /* it was never seen up, so it does not pause */
+	assert_int_equal(health(l, &a), HEALTH_SILENT);
+	assert_true(liveness_health(l, &a)->unseen);
 	assert_true(report(l, 1, GOSSIP_STATUS_DOWN, &b, 2 * S));
 	assert_int_equal(health(l, &a), HEALTH_UP);
 	assert_int_equal(health(l, &b), HEALTH_SILENT);
@@ -193,12 +194,12 @@ static void test_a_retired_node_stays_down_while_its_address_is_used(void **stat
 	assert_false(liveness_forgotten(l, 1, S));
 	liveness_release(l, is_same, &a);
 	assert_false(liveness_tick(l, S));
-	assert_int_equal(health(l, &a), HEALTH_DOWN);
+	assert_int_equal(health(l, &a), HEALTH_SILENT);
 	liveness_release(l, is_same, &bridge);
 	assert_true(liveness_deadline(l) <= S);
 	assert_true(liveness_tick(l, S));
 	assert_int_equal(health(l, &a), HEALTH_UP);
-	assert_int_equal(health(l, &b), HEALTH_DOWN);
+	assert_int_equal(health(l, &b), HEALTH_SILENT);
 	/* A new node with the address is up at once. */
 	liveness_retire(l, 2);
 	liveness_forgotten(l, 2, S);
