@@ -277,7 +277,7 @@ static void load_address(struct rule *r, bool destination)
 		ip_addr_len(r->writer->family));
 }
 
-/* Also mends the checksums of IPv4, TCP and UDP. */
+/* Also updates the checksums of IPv4, TCP and UDP. */
 static void store_bytes(struct rule *r, uint32_t header, size_t offset, size_t n)
 {
 	bool in_ipv4 = header == NFT_PAYLOAD_NETWORK_HEADER && r->writer->family == AF_INET;
