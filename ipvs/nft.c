@@ -180,15 +180,25 @@ static int on_counting_rule(void *packets, const struct nlmsghdr *message)
 	return 0;
 }
 
-/* -1: not known. */
-static int64_t read_counter(struct nft *n, uint8_t family, const char *chain)
+/* `chain`: NULL for all of the table. */
+static struct nlmsghdr *put_rules_request(
+	struct nft *n, uint16_t family, const char *table, const char *chain)
 {
 	struct nlmsghdr *h =
 		nftnl_nlmsg_build_hdr(n->buffer, NFT_MSG_GETRULE, family, NLM_F_DUMP, 0);
+
+	mnl_attr_put_strz(h, NFTA_RULE_TABLE, table);
+	if (chain)
+		mnl_attr_put_strz(h, NFTA_RULE_CHAIN, chain);
+	return h;
+}
+
+/* -1: not known. */
+static int64_t read_counter(struct nft *n, uint8_t family, const char *chain)
+{
+	struct nlmsghdr *h = put_rules_request(n, family, NFT_TABLE, chain);
 	int64_t packets = -1;
 
-	mnl_attr_put_strz(h, NFTA_RULE_TABLE, NFT_TABLE);
-	mnl_attr_put_strz(h, NFTA_RULE_CHAIN, chain);
 	return batch_request(&n->questions, h, on_counting_rule, &packets) < 0 ? -1 : packets;
 }
 
@@ -337,12 +347,9 @@ static int on_rule(void *userdata, const struct nlmsghdr *message)
 static int list_rules(
 	struct nft *n, const struct nftnl_chain *c, const char *chain, struct listing *l)
 {
-	struct nlmsghdr *h = nftnl_nlmsg_build_hdr(n->buffer, NFT_MSG_GETRULE,
-		(uint16_t)nftnl_chain_get_u32(c, NFTNL_CHAIN_FAMILY), NLM_F_DUMP, 0);
+	struct nlmsghdr *h = put_rules_request(
+		n, (uint16_t)nftnl_chain_get_u32(c, NFTNL_CHAIN_FAMILY), table_of(c), chain);
 
-	mnl_attr_put_strz(h, NFTA_RULE_TABLE, table_of(c));
-	if (chain)
-		mnl_attr_put_strz(h, NFTA_RULE_CHAIN, chain);
 	l->any_foreign = l->any_untracks = false;
 	l->n_jumps = 0;
 	l->table = table_of(c);
