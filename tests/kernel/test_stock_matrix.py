@@ -192,6 +192,7 @@ def assert_a_service_file_works(site):
     vip = wait_until(follows, "its host sends to the container", PATIENCE, 0.5)
     near = [netns for client, netns in site.clients.items() if client != "another host"]
     assert [try_cell(netns, vip) for netns in near] == ["web"] * len(near)
+    return vip
 
 
 def assert_connections_through_the_proxy_stay(site):
@@ -282,6 +283,29 @@ def assert_a_flush_of_its_rules_is_noticed(site, podman):
     podman.docker("network", "reload", "web")
     wait_until(lambda: listening() == "listening", "it is back", PATIENCE, 0.5)
     assert try_cell(site.clients["another host"], vip) == "web"
+
+
+def test_podman_with_only_a_service_file(site):
+    def wait_problem(words):
+        def has_it():
+            [b] = next(v["backends"] for v in site.other.api("/v1/table") if v["address"] == vip["address"])
+            assert (words in (b["problem"] or "")) if words else not b["problem"], b
+            return True
+        wait_until(has_it, f"the other host knows: {words or 'it is back'}", 60, 0.5)
+
+    with running(Podman, site.host, nftables=True) as podman:
+        podman.docker("network", "create", "near")
+        run_container(podman, "web", "near", *publish(8080))
+        site.start_both()
+        vip = assert_a_service_file_works(site)
+        wait_until(site.other.services, "the other host has the VIP", PATIENCE)
+        site.host.run("nft flush ruleset")
+        with connect(site.clients["another host"], vip):
+            wait_problem("accept")
+        podman.docker("network", "reload", "web")
+        wait_problem(None)
+        assert_a_service_file_works(site)
+        assert try_cell(site.clients["another host"], vip) == "web"
 
 
 @pytest.mark.parametrize("nftables", [False, True], ids=["iptables", "nftables"])

@@ -172,6 +172,79 @@ def test_docker_mapping(node, container, watch, proxy):
         listener.close()
 
 
+PUBLISHED = f"tcp/{NODE}:31000"
+
+
+def wait_target(w, has_rule):
+    w.wait(f"{PUBLISHED}/target", f"{CONTAINER}:80" if has_rule else "none", 10)
+
+
+@pytest.mark.parametrize("order", [1, -1])
+def test_two_services_at_a_port_share_what_a_runtime_told(node, container, watch, order):
+    with node.listen(31000):
+        w = watch(*[PUBLISHED, f"{PUBLISHED}/{NODE}:31000/{CONTAINER}:80"][::order])
+        with container.listen(80):
+            w.wait(PUBLISHED, "yes")
+        w.wait(PUBLISHED, "no", 10)
+
+
+def test_a_rule_that_comes_after_the_socket(node, container, watch):
+    """Podman 5 starts a container in this order. Its socket never accepts."""
+    w = watch(PUBLISHED)
+    w.wait(PUBLISHED, "no")
+    with node.listen(31000), container.listen(80):
+        w.wait(PUBLISHED, "yes")
+        map_port(node, 31000)
+        wait_target(w, True)
+
+
+@pytest.mark.parametrize("rule_returns", [True, False])
+def test_a_port_that_had_a_rule_waits_for_it(node, container, watch, rule_returns):
+    map_port(node, 31000)
+    with container.listen(80):
+        w = watch(PUBLISHED)
+        wait_target(w, True)
+    w.wait(PUBLISHED, "no")
+    node.run(["nft", "flush ruleset"])
+    with node.listen(31000), container.listen(80):
+        time.sleep(0.7)
+        w.wait(PUBLISHED, "no", 0)
+        if rule_returns:
+            map_port(node, 31000)
+        w.wait(PUBLISHED, "yes")
+        wait_target(w, rule_returns)
+
+
+def test_a_rule_that_outlasts_its_container(node, container, watch):
+    map_port(node, 31000)
+    with container.listen(80):
+        w = watch(PUBLISHED)
+        wait_target(w, True)
+    w.wait(PUBLISHED, "no")
+    container.run(["ip", "addr", "flush", "eth0"])
+    time.sleep(1)
+    w.wait(PUBLISHED, "no", 0)
+
+
+def test_a_rule_that_is_flushed_and_comes_back(node, container, watch):
+    map_port(node, 31000)
+    with node.listen(31000), container.listen(80):
+        w = watch(PUBLISHED)
+        wait_target(w, True)
+        node.run(["nft", "flush ruleset"])
+        wait_target(w, False)
+        map_port(node, 31000)
+        wait_target(w, True)
+
+
+def test_a_rule_that_was_missing_when_vipd_started(node, container, watch):
+    with node.listen(31000), container.listen(80), node.call(lambda: socket.create_connection((NODE, 31000))):
+        w = watch(PUBLISHED)
+        w.wait(PUBLISHED, "yes")
+        map_port(node, 31000)
+        wait_target(w, True)
+
+
 def test_own_listener_is_believed(node, watch):
     """A port that is not mapped, beside rules that map others."""
     map_port(node, 31001)
@@ -259,7 +332,7 @@ def test_restless_container(node, container, watch):
 
 @pytest.mark.parametrize("backend", [f"udp/{NODE}:31000/{CONTAINER}:80", f"udp/{NODE}:31000"])
 def test_udp_to_a_container_is_unknown(node, container, watch, backend):
-    """Nobody can tell from outside, so it counts as listening; and the container gets nothing that is no client's."""
+    """It counts as listening, and the container gets nothing that is no client's."""
     map_port(node, 31000, "udp")
     server = container.call(lambda: socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
     server.bind((CONTAINER, 80))

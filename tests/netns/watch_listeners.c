@@ -5,7 +5,8 @@
  *     watch-listeners tcp/10.0.0.5:31000/172.17.0.2:80 udp/10.0.0.5:53...
  *
  * Each has the address that others use, and, where it differs, the node's own. Prints a line for each state
- * when it begins: "tcp/10.0.0.5:31000 yes"; "... no, but 127.0.0.1" if its port is open there.
+ * when it begins: "tcp/10.0.0.5:31000 yes"; "... no, but 127.0.0.1" if its port is open there. Where a rule leads is
+ * in lines like "tcp/10.0.0.5:31000/target 172.17.0.2:80"; "none" without a rule.
  */
 #include <arpa/inet.h>
 #include <stdio.h>
@@ -42,6 +43,9 @@ static void tell(void *userdata)
 		struct ip_addr a = listeners_find_loopback(
 			*(struct listeners **)userdata, l->protocol, &l->address, l->port);
 
+		printf("%s/%s/target ", l->protocol == IPPROTO_TCP ? "tcp" : "udp",
+			endpoint_format(&l->address, l->port, endpoint));
+		puts(l->target.port ? endpoint_format(&l->target.address, l->target.port, endpoint) : "none");
 		if (!was_told(l))
 			printf("%s/%s %s%s%s\n", l->protocol == IPPROTO_TCP ? "tcp" : "udp",
 				endpoint_format(&l->address, l->port, endpoint), states[l->state],

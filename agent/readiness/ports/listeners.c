@@ -13,6 +13,7 @@
  * not. So vipd first tries a handshake with a new listener. If the half-open connection is in this namespace, the
  * listener is the backend, unless a runtime has told of a container behind it: then it is a proxy, as Docker's for IPv6,
  * and further handshakes go to the container. If the connection is elsewhere, connection tracking tells where (nat.h).
+ * A rule can come later than its socket, or be flushed. So a socket gets more handshakes while it is in doubt.
  *
  * UDP has no handshake. Of a UDP port that is mapped or belongs to a container, vipd learns only that it was closed (contained.h).
  */
@@ -40,6 +41,8 @@
 #define AWAIT_LONGEST (200 * NSEC_PER_MSEC)
 /* A port that was closed counts as open after so long. `nginx -t`, which runs before each start, listens for a moment. */
 #define OPEN_AFTER (60 * NSEC_PER_MSEC)
+/* Podman opens its socket first, and writes the rule that leads past it within this time. */
+#define RULE_PATIENCE (3 * NSEC_PER_SEC)
 /* Between two checks of one that listens: for its accept queue, and in case the kernel did not report its end. */
 #define CALM_PAUSE (500 * NSEC_PER_MSEC)
 /* Between two checks of a full accept queue, and until it counts as full. */
@@ -77,17 +80,19 @@ struct backend {
 	enum way way;
 	bool found;      /* there is a socket at the port in this namespace */
 	bool queue_full; /* of that */
+	bool doubted;    /* is_in_doubt() at the last look */
 	nsec_t look_at;
 	nsec_t loopback_at; /* the next look at the loopback addresses */
 	nsec_t try_at;      /* no handshake before */
 	nsec_t hurry_at;    /* a closed socket causes no earlier handshake */
 	nsec_t state_since; /* or when the backend came */
-	nsec_t open_since;  /* while it still counts as closed; 0: it is */
+	nsec_t open_since;  /* 0: it is closed, or was never seen so */
 	nsec_t full_since;  /* 0: its accept queue has room */
-	struct holder {     /* the socket at its port, if that is not the backend */
+	struct holder {     /* the socket at its port, which may not be the backend */
 		uint32_t queue;
 		nsec_t waiting_since;
 		bool accepts;
+		bool had_rule;
 	} holder;
 	struct handshake *handshake;
 	struct contained_port inside; /* UDP */
@@ -294,6 +299,7 @@ static void take_published(struct backend *b, int fd, nsec_t now)
 		return;
 	}
 	target = find_target(b, fd);
+	b->holder.had_rule = true;
 	set_mapping(b, b->all->tcp_works || target.port, is_dead_end, &target);
 	set_queue(b, false, true, now);
 }
@@ -310,14 +316,33 @@ static void start_handshake(struct backend *b)
 		b->handshake = h;
 }
 
+/* Its port has led to a container, and is closed since. */
+static bool awaits_container(const struct backend *b)
+{
+	return b->entry.shown.state == LISTENING_NO && b->entry.shown.target.port;
+}
+
+static bool has_rule_changed(const struct backend *b, int fd)
+{
+	if (b->way == WAY_SOCKET)
+		return find_target(b, fd).port;
+	return is_mapped(b) && !b->proxied && is_here(b, fd);
+}
+
 static void take_success(struct backend *b, int fd, nsec_t now)
 {
-	/* Somebody has flushed the runtime's rules, and other nodes now come to its socket. */
-	if (is_mapped(b) && !b->proxied && b->container.family && is_here(b, fd))
+	if (has_rule_changed(b, fd))
 		b->way = WAY_UNSURE;
+	if (b->way == WAY_SOCKET)
+		return;
 	if (b->way == WAY_UNSURE) {
 		bool here = is_here(b, fd);
 
+		if (here && awaits_container(b)) {
+			b->open_since = b->open_since ? b->open_since : now;
+			if (now < b->open_since + RULE_PATIENCE)
+				return;
+		}
 		b->proxied = here && b->container.family;
 		b->way = here && !b->proxied ? WAY_SOCKET : WAY_HANDSHAKE;
 		set_mapping(b, false, false, NULL);
@@ -336,12 +361,14 @@ static void take_success(struct backend *b, int fd, nsec_t now)
 
 static void take_silence(struct backend *b, nsec_t now)
 {
+	if (b->way == WAY_SOCKET)
+		return;
 	if (b->way == WAY_UNSURE && b->found && b->queue_full && !b->container.family)
 		b->way = WAY_SOCKET;
 	if (b->entry.known &&
 		(b->entry.shown.state == LISTENING_YES || b->entry.shown.state == LISTENING_FULL))
 		set_queue(b, true, false, now);
-	else
+	else if (!awaits_container(b))
 		set_state(b, LISTENING_UNKNOWN, now); /* a firewall, perhaps */
 }
 
@@ -431,11 +458,19 @@ static bool can_ask(const struct backend *b)
 	       (b->entry.shown.protocol == IPPROTO_TCP ? l->tcp_works : l->udp_works);
 }
 
+/* Whether a rule may lead past the socket by now. */
+static bool is_in_doubt(struct backend *b, uint32_t queue, nsec_t now)
+{
+	return never_accepts(b, queue, now) || b->holder.had_rule ||
+	       (b->open_since && now < b->open_since + RULE_PATIENCE);
+}
+
 static void take_answer(struct backend *b, const struct diag_query *q, nsec_t now)
 {
 	bool was_found = b->found;
 
 	b->found = q->found != DIAG_NOTHING;
+	b->doubted = b->way == WAY_SOCKET && q->protocol == IPPROTO_TCP && is_in_doubt(b, q->queue, now);
 	b->queue_full = q->queue > q->queue_max; /* sk_acceptq_is_full() */
 	if (b->found && q->protocol == IPPROTO_UDP) {
 		b->way = WAY_SOCKET;
@@ -513,6 +548,10 @@ static void look_again(struct backend *b, nsec_t now)
 			b->try_at = now + pause_after(b, now, true);
 		else
 			b->try_at = now + (nsec_t)(HANDSHAKE_SPACE / b->share);
+	} else if (b->doubted && b->try_at <= now + SLACK &&
+		   b->all->handshakes_until < now + HANDSHAKE_BURST / 2) { /* the others come first */
+		(void)try_handshake(b, now);
+		b->try_at = now + CALM_PAUSE;
 	}
 	b->look_at = can_ask(b) ? now + pause_after(b, now, false) : b->try_at;
 }
@@ -659,6 +698,7 @@ static struct entry *make_entry(struct listeners *l, const struct own_backend *o
 			.address = o->address,
 			.port = o->port,
 			.task = listener_task(o->task)},
+		.entry.preferred = o->container.family != AF_UNSPEC,
 		.address = *checked_address(o),
 		.port = o->follows ? o->port : o->local_port,
 		.container = o->container,

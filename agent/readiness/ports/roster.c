@@ -40,11 +40,19 @@ static int compare(const void *a, const void *b)
 		&(*(struct entry *const *)a)->shown, &(*(struct entry *const *)b)->shown);
 }
 
+static int compare_preferred_first(const void *a, const void *b)
+{
+	const struct entry *const *x = a, *const *y = b;
+	int c = compare(a, b);
+
+	return c ? c : COMPARE((*y)->preferred, (*x)->preferred);
+}
+
 void roster_replace(struct roster *r, struct entry **new, size_t n_new)
 {
 	size_t n = 0, at = 0;
 
-	qsort(new, n_new, sizeof(*new), compare);
+	qsort(new, n_new, sizeof(*new), compare_preferred_first);
 	for (size_t i = 0; i < n_new; i++) {
 		if (n > 0 && compare(&new[n - 1], &new[i]) == 0) {
 			r->free_entry(new[i]);

@@ -7,6 +7,7 @@
 struct entry {
 	struct listener shown;
 	bool known; /* shown.state is valid */
+	bool preferred; /* to another new entry with the same key */
 };
 
 struct roster {
