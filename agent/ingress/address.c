@@ -44,6 +44,9 @@
 #define ANNOUNCEMENTS 4
 #define ANNOUNCE_AGAIN (250 * NSEC_PER_MSEC)
 #define ANNOUNCE_LATER (10 * NSEC_PER_SEC)
+/* The time after each question of may_take_clients() halves, from the first to below the second. */
+#define ASK_GAP_FIRST (QUESTIONS_AGAIN * QUESTION / 2)
+#define ASK_GAP_LAST (3 * NSEC_PER_MSEC)
 /* Nodes that start a new pool together all take its address. By then they know of each other, and only one calls the provider. */
 #define CALL_FIRST (300 * NSEC_PER_MSEC)
 /* A command that has failed runs again after the first time, then after twice as long, up to the second. Providers limit requests. */
@@ -75,7 +78,7 @@ struct claim {
 	struct address_rivals rivals;
 	uint64_t since, clients_since; /* addresses_since(), addresses_clients_since() */
 	struct first_client *first; /* NULL: it awaits none */
-	bool has_asked;             /* in may_take_clients() */
+	nsec_t asked_at, ask_gap;   /* of may_take_clients(); no gap: it is not asking */
 	unsigned int n_asked, n_needed, n_answers;
 	unsigned int n_to_send; /* announcements */
 	nsec_t announce_at;
@@ -154,6 +157,7 @@ static void send_announcement(struct claim *c)
 		log_warning("ingress: address %s: cannot announce it: %s",
 			ip_addr_format(&c->address, text), strerror(-r));
 	c->n_to_send--;
+	c->ask_gap = 0;
 }
 
 static void on_news(void *userdata)
@@ -223,23 +227,27 @@ static void take_call(struct addresses *a, struct claim *c)
 	c->call = provider_call_free(c->call);
 }
 
-/* A node that has had no client may have been split off, and the network heals before the overlay does. So it first asks whether
- * another machine has the address, and reads the answer in the next call. Sets announce_at for that call. */
-static bool may_take_clients(struct addresses *a, struct claim *c)
+/* A node that has had no client may be split off, and the network heals before the overlay does. So before it repeats an
+ * announcement, it asks whether another machine has the address. The split can end at any moment, so it asks until the last one. */
+static bool may_take_clients(struct addresses *a, struct claim *c, nsec_t now)
 {
 	uint8_t mac[6];
 
-	if (!c->first)
+	if (!c->first || c->n_to_send == ANNOUNCEMENTS)
 		return true;
-	if (!c->has_asked) {
-		c->has_asked = true;
-		c->announce_at = now_ns() + QUESTIONS_AGAIN * QUESTION;
-		(void)lease_ask(a->socket, c->link, &c->address);
+	if (now < c->asked_at + c->ask_gap)
+		return false;
+	if (c->ask_gap && lease_answer(a->socket, c->link, &c->address, mac) > 0) {
+		c->ask_gap = c->n_to_send = 0;
+		c->announce_at = now + PROLONG;
 		return false;
 	}
-	c->has_asked = false;
-	c->announce_at = now_ns() + PROLONG;
-	return lease_answer(a->socket, c->link, &c->address, mac) <= 0;
+	if (c->ask_gap && c->ask_gap < ASK_GAP_LAST)
+		return true;
+	c->ask_gap = c->ask_gap ? c->ask_gap / 2 : ASK_GAP_FIRST;
+	(void)lease_ask(a->socket, c->link, &c->address);
+	c->asked_at = now_ns();
+	return false;
 }
 
 static void announce(struct addresses *a, struct claim *c)
@@ -251,8 +259,6 @@ static void announce(struct addresses *a, struct claim *c)
 		take_call(a, c);
 		return;
 	}
-	if (!c->n_to_send && !may_take_clients(a, c))
-		return;
 	/* IPv6 cannot ask for an address that this node has, so it does not repeat. Neighbours correct a wrong entry within a minute. */
 	c->announce_at = c->address.family == AF_INET6 ? UINT64_MAX : now_ns() + ANNOUNCE_LATER;
 	c->n_to_send += !c->n_to_send;
@@ -287,9 +293,12 @@ static void hold(struct addresses *a, struct claim *c)
 	}
 	if (announcement_due(c) <= now)
 		announce(a, c);
-	if (c->n_to_send)
+	if (c->n_to_send && may_take_clients(a, c, now))
 		send_announcement(c);
-	c->next = now + (c->n_to_send ? ANNOUNCE_AGAIN : PROLONG);
+	if (c->ask_gap)
+		c->next = c->asked_at + c->ask_gap;
+	else
+		c->next = now + (c->n_to_send ? ANNOUNCE_AGAIN : PROLONG);
 	if (announcement_due(c) < c->next)
 		c->next = announcement_due(c);
 }
@@ -492,6 +501,7 @@ static void announce_again(struct claim *c, const struct address_rivals *now)
 	if (c->rivals.contested && !now->contested) {
 		c->announce_at = 0;
 		c->n_to_send = now->known_at <= now_ns() ? ANNOUNCEMENTS : 0;
+		c->ask_gap = 0;
 	} else if (c->rivals.known_at != now->known_at || c->rivals.back_at < now->back_at) {
 		c->announce_at = now->back_at + ADDRESS_HEARD;
 	} else {

@@ -2,10 +2,12 @@
 """A pool's own address, which moves between the nodes that run the pool. Clients are in the same network and follow ARP."""
 import contextlib
 import signal
+import socket
 import time
 
 import pytest
 from cluster import HELLOWORLD, VIPCTL, Cluster, says, wait_until
+from namespace import inside
 from public import make_autocert, reloads, start_haproxy
 from releases import LAST_VIPD, VIPD_0_2
 from test_pools import pool, pools  # noqa: F401 (a fixture)
@@ -322,25 +324,53 @@ def test_a_standby_that_was_split_off_leaves_the_clients_alone(pools, seconds):
         time.sleep(1 + seconds)
 
 
+def wait_arp(node, sender):
+    """Until the node sends a request for the address. From the address itself, that is an announcement."""
+    with inside(node.netns), socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM, socket.htons(3)) as s:
+        s.settimeout(30)
+
+        def is_it():
+            packet, (_, protocol, kind, *_) = s.recvfrom(28)
+            return (protocol, kind, packet[14:18], packet[24:]) == (
+                0x806, socket.PACKET_OUTGOING, socket.inet_aton(sender), socket.inet_aton(ADDRESS))
+        wait_until(is_it, f"a request from {sender}", 30, 0)
+
+
+@contextlib.contextmanager
+def overlay_apart(pools, part):
+    """Not close_port(): the nodes within each part must still hear each other."""
+    others = ", ".join(n.address for n in pools.cluster.every_node if n not in part)
+    for node in part:
+        node.run("nft -f -", input=f"""table ip apart {{ chain in {{
+            type filter hook input priority 0; ip saddr {{ {others} }} th dport 61420 drop
+            ip saddr {{ {others} }} th sport 61420 drop; }}; }}""")
+    try:
+        yield
+    finally:
+        for node in part:
+            node.run("nft delete table ip apart")
+
+
 @pytest.mark.long
-def test_it_also_leaves_them_alone_before_it_has_heard_the_others(pools):
-    """The network heals before the overlay does. Here that takes as long as from one announcement to the next."""
+def test_it_leaves_them_alone_if_the_split_ends_after_its_first_announcement(pools):
     with undisturbed_clients(pools) as standby:
-        part = standby, pools.private
+        with away(pools, standby, "split"):
+            wait_arp(standby, ADDRESS)
+        time.sleep(1)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("while_it_asks", [False, True])
+def test_it_also_leaves_them_alone_before_it_has_heard_the_others(pools, while_it_asks):
+    """The network heals before the overlay does. Here that takes as long as from one announcement to the next."""
+    with undisturbed_clients(pools) as standby, contextlib.ExitStack() as stack:
         with away(pools, standby, "split"):
             wait_until(lambda: standby in holders(pools), "the standby takes the address")
-            # Not close_port(): the nodes within each part must still hear each other.
-            others = ", ".join(n.address for n in pools.cluster.every_node if n not in part)
-            for node in part:
-                node.run("nft -f -", input=f"""table ip apart {{ chain in {{
-                    type filter hook input priority 0; ip saddr {{ {others} }} th dport 61420 drop
-                    ip saddr {{ {others} }} th sport 61420 drop; }}; }}""")
-            time.sleep(2)
-        try:
-            time.sleep(12)
-        finally:
-            for node in part:
-                node.run("nft delete table ip apart")
+            stack.enter_context(overlay_apart(pools, (standby, pools.private)))
+            time.sleep(6 if while_it_asks else 2)
+            if while_it_asks:
+                wait_arp(standby, standby.address)
+        time.sleep(12)
 
 
 def test_a_removed_address_is_put_back():
