@@ -145,5 +145,5 @@ def test_hold_ends_in_a_quiet_cluster(public):
     wait_until(lambda: "first" in public.get("held.example"), "the first one has it")
     public.cluster.deploy("/second", app_labels=labels(VHOST="held.example"))
     public.cluster.control("remove", app="/first")
-    wait_until(lambda: public.get("held.example") == "503", "the host name is held")
+    wait_until(lambda: public.get("held.example") == "404", "the host name is held")
     wait_until(lambda: "second" in public.get("held.example"), "the second one has it", timeout=930, interval=2)

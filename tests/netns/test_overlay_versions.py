@@ -82,9 +82,12 @@ def test_both_take_the_same_steps(overlay, rng, release):
                     for _ in range(rng.randrange(1, 5))]
         paper.set_app(app, rng.choice(labels), backends, rng.choice(["tcp", "tcp", "udp"]))
 
-    def agree(what):
+    def agree(what, before_cut=None):
         def same():
             old, new = (kinds(n.steps()) for n in observers)
+            if before_cut:  # UDP flows stay with a silent host at first. It gets no new ones if there are other hosts.
+                new -= collections.Counter(step.replace(" del ", " edit ") + " weight 0"
+                                           for step in old - before_cut if step.startswith("destination del udp"))
             assert old == new, f"only the old one: {dict(old - new)}; only the new one: {dict(new - old)}"
             return True
         wait_until(same, f"both have taken the same steps {what}", 30, 0.3)
@@ -102,14 +105,14 @@ def test_both_take_the_same_steps(overlay, rng, release):
         paper.write()
         time.sleep(0.5)
         agree(f"after change {number}")
-    victim = hosts[0]
+    victim, before_cut = hosts[0], kinds(observers[0].steps())
     overlay.cut(victim)
     for n in observers:
         wait_until(lambda n=n: n.members().get(victim.address) == "down", f"{victim} is down for {n}", 20)
     time.sleep(2)
-    agree("about a dead node")
+    agree("about a dead node", before_cut)
     overlay.mend(victim)
     for n in observers:
         wait_until(lambda n=n: n.members().get(victim.address) == "up", f"{victim} is up for {n}", 40)
-    agree("about its return")
+    agree("about its return", before_cut)
     assert sum(kinds(observers[0].steps()).values()) > 40
