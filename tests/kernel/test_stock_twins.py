@@ -126,6 +126,23 @@ def test_twins_through_two_vips_both_work(world, offload):
 
 
 @pytest.mark.long
+def test_twins_through_two_sticky_vips_both_work(world):
+    node, pair = world.node, world.pairs("far")["addresses"]
+    services = node.dir / "services"
+    services.mkdir()
+    (services / "web.conf").write_text("".join(
+        f"[web{i}]\nvip = {endpoint(*vip)}\naddress = {world.far.address}\nport = {world.port('far')}\n"
+        "affinity = client\n" for i, vip in enumerate(pair)))
+    node.start_vipd(masters=None, poll_interval=None, services_dir=services, offers_dir=node.dir / "offers")
+    wait_until(lambda: [any(s.values()) for s in node.services().values()] == [True] * 2, "the VIPs are there")
+    wait_until(lambda: node.status()["firewall"]["ok"], "the rules are in place")
+    assert not any(v["protected"] for v in node.api("/v1/table"))
+    for client in world.box, node:
+        for c in world.twins(client, "far", pair):
+            c.assert_works()
+
+
+@pytest.mark.long
 def test_an_idle_twin_outlives_the_older_one(world):
     cases = world.start_with_all(audit_interval="1s")
     world.node.run("ipvsadm --set 0 10 0")  # as short after a FIN as after a reset
