@@ -347,19 +347,25 @@ def test_udp_to_a_container_is_unknown(node, container, watch, backend):
     server.close()
 
 
+def bind(where, port):
+    s = where.call(lambda: socket.socket(socket.AF_INET6, socket.SOCK_DGRAM))
+    s.bind(("::", port))
+    return s
+
+
+def process_in(container):
+    init = subprocess.Popen(["nsenter", f"--net=/run/netns/{container.name}", "sh", "-c", "echo; cat"],
+                            stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    init.stdout.readline()
+    return init
+
+
 def test_a_udp_port_that_a_container_has_closed(node, container, watch):
     """By its own addresses, by a rule, and behind a proxy. A port that was never open there may be served otherwise."""
-    def bind(where, port):
-        s = where.call(lambda: socket.socket(socket.AF_INET6, socket.SOCK_DGRAM))
-        s.bind(("::", port))
-        return s
-
     map_port(node, 31000, "udp")
     never, proxied = f"udp/{CONTAINER}:81", f"udp/{NODE}:31001"
     backends = [f"udp/{CONTAINER}:80", f"udp/[{CONTAINER6}]:80", f"udp/{NODE}:31000"]
-    with subprocess.Popen(["nsenter", f"--net=/run/netns/{container.name}", "sh", "-c", "echo; cat"],
-                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as init, bind(node, 31001):
-        init.stdout.readline()
+    with process_in(container), bind(node, 31001):
         w = None
         for _ in range(2):
             with bind(container, 80) as server:
@@ -372,7 +378,17 @@ def test_a_udp_port_that_a_container_has_closed(node, container, watch):
             for backend in *backends, proxied:
                 w.wait(backend, "no")
         w.wait(never, "unknown", 0)
-    w.wait(backends[0], "unknown")
+
+
+def test_a_udp_port_of_a_container_that_has_ended(node, container, watch):
+    """Its runtime removes the rule later."""
+    map_port(node, 31000, "udp")
+    backend, w = f"udp/{NODE}:31000", None
+    for _ in range(2):
+        with bind(container, 80), process_in(container):
+            w = w or watch(backend)
+            w.wait(backend, "unknown")
+        w.wait(backend, "no")
 
 
 def test_without_rights(node, container, watch):

@@ -99,6 +99,7 @@ static void scan(struct contained *c, nsec_t now)
 	DIR *dir = opendir("/proc");
 
 	contained_done(c);
+	c->is_whole = dir != NULL;
 	for (const struct dirent *e; dir && (e = readdir(dir));) {
 		int pid = (int)strtol(e->d_name, NULL, 10);
 		ino_t id = pid > 0 ? namespace_of(pid) : 0;
@@ -158,6 +159,15 @@ static bool has_port(struct container_view *v, uint16_t port, nsec_t now)
 	return false;
 }
 
+static bool has_ended(const struct contained *c, ino_t id, const struct ip_addr *address)
+{
+	for (size_t i = 0; i < c->n; i++)
+		if (c->list[i].id == id ||
+			addresses_have(c->list[i].addresses, c->list[i].n_addresses, address))
+			return false;
+	return c->is_whole;
+}
+
 bool contained_has_closed(
 	struct contained *c, struct contained_port *p, const struct service_key *at, nsec_t now)
 {
@@ -172,5 +182,15 @@ bool contained_has_closed(
 		*p = (struct contained_port){.since = now, .open_in = v->id, .number = at->port};
 		return false;
 	}
-	return v && v->is_whole && v->id == p->open_in && at->port == p->number;
+	if (at->port != p->number)
+		return false;
+	if (v && namespace_of(v->pid) == v->id) {
+		p->closed = v->is_whole && v->id == p->open_in;
+		return p->closed;
+	}
+	if (!v)
+		p->closed = has_ended(c, p->open_in, &at->address);
+	if (p->closed) /* only a scan finds the next container */
+		p->since = now;
+	return p->closed;
 }

@@ -5,7 +5,7 @@
  * addresses and sockets of each process's network namespace.
  *
  * A missing socket alone proves nothing: a virtual machine or NAT may be behind the address. So a port counts as closed only in a
- * container in which it was open.
+ * container in which it was open, or if that container has ended and no other one has its address.
  */
 #include "agent/base/util.h"
 #include "ipvs/model.h"
@@ -14,6 +14,7 @@
 struct contained {
 	size_t n;
 	struct container_view *list;
+	bool is_whole; /* the last scan has worked */
 	nsec_t scanned_at, scan_took;
 };
 
@@ -22,6 +23,7 @@ struct contained_port {
 	nsec_t since;
 	ino_t open_in; /* the container that had it open */
 	uint16_t number;
+	bool closed; /* the last answer */
 };
 
 void contained_done(struct contained *c);
