@@ -1,13 +1,17 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Whether a node's backends listen, where that is behind a port mapping or in a container: real namespaces, real sockets.
 What needs neither is in tests/unit/test_listeners.c."""
+import contextlib
 import ctypes
 import os
+import pathlib
 import re
 import socket
 import subprocess
+import sys
 import threading
 import time
+import uuid
 
 import pytest
 from cluster import BUILD, REPO, ip, wait_until
@@ -189,7 +193,6 @@ def test_two_services_at_a_port_share_what_a_runtime_told(node, container, watch
 
 
 def test_a_rule_that_comes_after_the_socket(node, container, watch):
-    """Podman 5 starts a container in this order. Its socket never accepts."""
     w = watch(PUBLISHED)
     w.wait(PUBLISHED, "no")
     with node.listen(31000), container.listen(80):
@@ -198,21 +201,45 @@ def test_a_rule_that_comes_after_the_socket(node, container, watch):
         wait_target(w, True)
 
 
-@pytest.mark.parametrize("rule_returns", [True, False])
-def test_a_port_that_had_a_rule_waits_for_it(node, container, watch, rule_returns):
-    map_port(node, 31000)
-    with container.listen(80):
-        w = watch(PUBLISHED)
-        wait_target(w, True)
+@pytest.fixture
+def group():
+    """A control group. The guest's /sys has none."""
+    root = pathlib.Path("/sys/fs/cgroup")
+    with contextlib.ExitStack() as stack:
+        if not (root / "cgroup.procs").exists():
+            subprocess.run(["mount", "-t", "cgroup2", "cgroup", root], check=True)
+            stack.callback(subprocess.run, ["umount", "-l", root], check=True)
+        folder = root / f"vipd-{uuid.uuid4()}"
+        folder.mkdir()
+        yield folder
+        folder.rmdir()
+
+
+@contextlib.contextmanager
+def socket_of_podman(node, tmp_path, group):
+    """A program of that name listens."""
+    (tmp_path / "podman").symlink_to(sys.executable)
+    os.makedirs("/run/libpod", exist_ok=True)
+    script = (f"import pathlib, socket, sys; pathlib.Path('{group}/cgroup.procs').write_text('0');"
+              "s = socket.create_server(('', 31000)); print(flush=True); sys.stdin.read()")
+    with subprocess.Popen(["nsenter", f"--net=/run/netns/{node.name}", tmp_path / "podman", "-c", script],
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as podman:
+        assert podman.stdout.readline()
+        yield
+
+
+@pytest.mark.parametrize("rule_comes", [True, pytest.param(False, marks=pytest.mark.long)])
+def test_podmans_socket_waits_for_its_rule(node, container, watch, tmp_path, group, rule_comes):
+    w = watch(PUBLISHED, f"tcp/{NODE}:31001")
     w.wait(PUBLISHED, "no")
-    node.run(["nft", "flush ruleset"])
-    with node.listen(31000), container.listen(80):
-        time.sleep(0.7)
+    with socket_of_podman(node, tmp_path, group), container.listen(80), node.listen(31001):
+        w.wait(f"tcp/{NODE}:31001", "yes")
+        time.sleep(0.5)
         w.wait(PUBLISHED, "no", 0)
-        if rule_returns:
+        if rule_comes:
             map_port(node, 31000)
         w.wait(PUBLISHED, "yes")
-        wait_target(w, rule_returns)
+        wait_target(w, rule_comes)
 
 
 def test_a_rule_that_outlasts_its_container(node, container, watch):

@@ -32,6 +32,7 @@
 #include "agent/readiness/ports/diag.h"
 #include "agent/readiness/ports/handshake.h"
 #include "agent/readiness/ports/nat.h"
+#include "agent/readiness/ports/port_owner.h"
 #include "agent/readiness/ports/roster.h"
 
 /* Between two checks of a backend that does not listen: 1/64 of the time since it stopped, within these bounds. A
@@ -42,7 +43,9 @@
 /* A port that was closed counts as open after so long. `nginx -t`, which runs before each start, listens for a moment. */
 #define OPEN_AFTER (60 * NSEC_PER_MSEC)
 /* Podman opens its socket first, and writes the rule that leads past it within this time. */
-#define RULE_PATIENCE (3 * NSEC_PER_SEC)
+#define RULE_PATIENCE (10 * NSEC_PER_SEC)
+/* Any other new socket is in doubt for so long. */
+#define NEW_DOUBT (3 * NSEC_PER_SEC)
 /* Between two checks of one that listens: for its accept queue, and in case the kernel did not report its end. */
 #define CALM_PAUSE (500 * NSEC_PER_MSEC)
 /* Between two checks of a full accept queue, and until it counts as full. */
@@ -92,7 +95,7 @@ struct backend {
 		uint32_t queue;
 		nsec_t waiting_since;
 		bool accepts;
-		bool had_rule;
+		bool expects_rule; /* it had one, or is Podman's */
 	} holder;
 	struct handshake *handshake;
 	struct contained_port inside; /* UDP */
@@ -299,7 +302,7 @@ static void take_published(struct backend *b, int fd, nsec_t now)
 		return;
 	}
 	target = find_target(b, fd);
-	b->holder.had_rule = true;
+	b->holder.expects_rule = true;
 	set_mapping(b, b->all->tcp_works || target.port, is_dead_end, &target);
 	set_queue(b, false, true, now);
 }
@@ -316,10 +319,16 @@ static void start_handshake(struct backend *b)
 		b->handshake = h;
 }
 
-/* Its port has led to a container, and is closed since. */
-static bool awaits_container(const struct backend *b)
+/* A handshake has reached the socket itself. If Podman has just opened that, a client would hang there. */
+static bool awaits_rule(struct backend *b, nsec_t now)
 {
-	return b->entry.shown.state == LISTENING_NO && b->entry.shown.target.port;
+	if (b->entry.shown.state != LISTENING_NO)
+		return false;
+	if (!b->open_since) {
+		b->open_since = now;
+		b->holder.expects_rule = port_owner_is_podman(b->port);
+	}
+	return b->holder.expects_rule && now < b->open_since + RULE_PATIENCE;
 }
 
 static bool has_rule_changed(const struct backend *b, int fd)
@@ -338,11 +347,8 @@ static void take_success(struct backend *b, int fd, nsec_t now)
 	if (b->way == WAY_UNSURE) {
 		bool here = is_here(b, fd);
 
-		if (here && awaits_container(b)) {
-			b->open_since = b->open_since ? b->open_since : now;
-			if (now < b->open_since + RULE_PATIENCE)
-				return;
-		}
+		if (here && awaits_rule(b, now))
+			return;
 		b->proxied = here && b->container.family;
 		b->way = here && !b->proxied ? WAY_SOCKET : WAY_HANDSHAKE;
 		set_mapping(b, false, false, NULL);
@@ -359,6 +365,7 @@ static void take_success(struct backend *b, int fd, nsec_t now)
 		set_queue(b, false, true, now);
 }
 
+/* A closed port that leads to a container stays closed: its rule can be there without the container. */
 static void take_silence(struct backend *b, nsec_t now)
 {
 	if (b->way == WAY_SOCKET)
@@ -368,7 +375,7 @@ static void take_silence(struct backend *b, nsec_t now)
 	if (b->entry.known &&
 		(b->entry.shown.state == LISTENING_YES || b->entry.shown.state == LISTENING_FULL))
 		set_queue(b, true, false, now);
-	else if (!awaits_container(b))
+	else if (!b->entry.shown.target.port && !b->holder.expects_rule)
 		set_state(b, LISTENING_UNKNOWN, now); /* a firewall, perhaps */
 }
 
@@ -461,8 +468,8 @@ static bool can_ask(const struct backend *b)
 /* Whether a rule may lead past the socket by now. */
 static bool is_in_doubt(struct backend *b, uint32_t queue, nsec_t now)
 {
-	return never_accepts(b, queue, now) || b->holder.had_rule ||
-	       (b->open_since && now < b->open_since + RULE_PATIENCE);
+	return never_accepts(b, queue, now) || b->holder.expects_rule ||
+	       (b->open_since && now < b->open_since + NEW_DOUBT);
 }
 
 static void take_answer(struct backend *b, const struct diag_query *q, nsec_t now)

@@ -5,6 +5,7 @@
  */
 #include "agent/readiness/ports/port_owner.h"
 
+#include <fcntl.h>
 #include <fts.h>
 #include <linux/inet_diag.h>
 #include <linux/magic.h>
@@ -22,6 +23,8 @@
 
 /* Where version 2 of control groups is, beside version 1 or alone. */
 static const char *const cgroup_paths[] = {"/sys/fs/cgroup/unified", "/sys/fs/cgroup"};
+/* It exists once root has run Podman. */
+#define PODMAN_STATE "/run/libpod"
 /* include/net/tcp_states.h */
 enum { STATE_LISTEN = 10 };
 
@@ -49,8 +52,8 @@ static int take_socket(void *userdata, const struct nlmsghdr *h)
 	return 0;
 }
 
-/* "nginx.service"; NULL: it is not there, or it is the root. Caller frees. */
-static char *find_cgroup(const char *path, uint64_t id)
+/* Its folder; NULL: it is not there, or it is the root. Caller frees. */
+static char *find_cgroup_in(const char *path, uint64_t id)
 {
 	char *const paths[] = {(char *)(uintptr_t)path, NULL};
 	FTS *walk = NULL;
@@ -62,10 +65,54 @@ static char *find_cgroup(const char *path, uint64_t id)
 		walk = fts_open(paths, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
 	while (walk && !name && (e = fts_read(walk)))
 		if (e->fts_info == FTS_D && e->fts_level > 0 && e->fts_statp->st_ino == id)
-			name = xstrdup(e->fts_name);
+			name = xstrdup(e->fts_path);
 	if (walk)
 		fts_close(walk);
 	return name;
+}
+
+static char *find_cgroup(uint64_t id)
+{
+	char *folder = NULL;
+
+	for (size_t i = 0; i < ARRAY_SIZE(cgroup_paths) && !folder; i++)
+		folder = find_cgroup_in(cgroup_paths[i], id);
+	return folder;
+}
+
+static bool is_podman(long pid)
+{
+	AUTO_FREE char *path = xasprintf("/proc/%ld/comm", pid);
+	AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC);
+	char name[32] = "";
+
+	return fd >= 0 && read(fd, name, sizeof(name) - 1) > 0 && strcmp(name, "podman\n") == 0;
+}
+
+static bool has_podman(const char *cgroup)
+{
+	AUTO_FREE char *path = xasprintf("%s/cgroup.procs", cgroup);
+	FILE *f = fopen(path, "re");
+	bool found = false;
+
+	if (!f)
+		return false;
+	for (char line[32]; !found && fgets(line, sizeof(line), f);)
+		found = is_podman(strtol(line, NULL, 10));
+	fclose(f);
+	return found;
+}
+
+bool port_owner_is_podman(uint16_t port)
+{
+	struct owner o = {0};
+	AUTO_FREE char *cgroup = NULL;
+
+	if (access(PODMAN_STATE, F_OK) == 0)
+		(void)diag_dump(IPPROTO_TCP, 1 << STATE_LISTEN, port, take_socket, &o);
+	if (o.found && o.uid == 0)
+		cgroup = find_cgroup(o.cgroup);
+	return cgroup && has_podman(cgroup);
 }
 
 char *port_owner(uint16_t port)
@@ -78,12 +125,11 @@ char *port_owner(uint16_t port)
 	(void)diag_dump(IPPROTO_TCP, 1 << STATE_LISTEN, port, take_socket, &o);
 	if (!o.found)
 		return NULL;
-	for (size_t i = 0; i < ARRAY_SIZE(cgroup_paths) && !cgroup; i++)
-		cgroup = find_cgroup(cgroup_paths[i], o.cgroup);
+	cgroup = find_cgroup(o.cgroup);
 	(void)getpwuid_r(o.uid, &entry, buffer, sizeof(buffer), &user);
 	who = user ? xasprintf("user %s", user->pw_name) : xasprintf("user %u", o.uid);
 	if (cgroup) {
-		char *both = xasprintf("%s, %s", who, cgroup);
+		char *both = xasprintf("%s, %s", who, strrchr(cgroup, '/') + 1);
 
 		free(who);
 		return both;
