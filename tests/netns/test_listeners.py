@@ -253,6 +253,29 @@ def test_a_rule_that_outlasts_its_container(node, container, watch):
     w.wait(PUBLISHED, "no", 0)
 
 
+def test_a_rule_that_comes_before_its_container(node, container, watch):
+    """Docker starts one in this order."""
+    container.run(["ip", "addr", "flush", "eth0"])
+    w = watch(PUBLISHED)
+    w.wait(PUBLISHED, "no")
+    map_port(node, 31000)
+    with node.listen(31000), container.listen(80):
+        time.sleep(1)
+        w.wait(PUBLISHED, "no", 0)
+        container.run(["ip", "addr", "add", f"{CONTAINER}/24", "dev", "eth0"])
+        container.run(["ip", "route", "add", "default", "via", "172.16.7.1"])
+        w.wait(PUBLISHED, "yes")
+
+
+@pytest.mark.long
+def test_a_new_firewall_does_not_keep_a_port_closed(node, watch):
+    w = watch(PUBLISHED)
+    w.wait(PUBLISHED, "no")
+    node.run(["nft", "table ip wall { chain in { type filter hook input priority 0; policy drop; }; }"])
+    with node.listen(31000):
+        w.wait(PUBLISHED, "unknown")
+
+
 def test_a_rule_that_is_flushed_and_comes_back(node, container, watch):
     map_port(node, 31000)
     with node.listen(31000), container.listen(80):

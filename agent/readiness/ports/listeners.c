@@ -42,7 +42,7 @@
 #define AWAIT_LONGEST (200 * NSEC_PER_MSEC)
 /* A port that was closed counts as open after so long. `nginx -t`, which runs before each start, listens for a moment. */
 #define OPEN_AFTER (60 * NSEC_PER_MSEC)
-/* Podman opens its socket first, and writes the rule that leads past it within this time. */
+/* A runtime sets up a port's socket, rule and container within this time, in any order. */
 #define RULE_PATIENCE (10 * NSEC_PER_SEC)
 /* Any other new socket is in doubt for so long. */
 #define NEW_DOUBT (3 * NSEC_PER_SEC)
@@ -91,6 +91,7 @@ struct backend {
 	nsec_t state_since; /* or when the backend came */
 	nsec_t open_since;  /* 0: it is closed, or was never seen so */
 	nsec_t full_since;  /* 0: its accept queue has room */
+	nsec_t silent_since; /* of a closed port; 0: its last handshake was refused */
 	struct holder {     /* the socket at its port, which may not be the backend */
 		uint32_t queue;
 		nsec_t waiting_since;
@@ -174,7 +175,7 @@ static void set_closed(struct backend *b, bool hidden, nsec_t now)
 {
 	set_mapping(b, hidden, hidden, &b->entry.shown.target);
 	b->holder = (struct holder){0};
-	b->open_since = b->full_since = 0;
+	b->open_since = b->full_since = b->silent_since = 0;
 	b->way = b->interface && !b->proxied ? WAY_UNSURE : WAY_HANDSHAKE;
 	set_state(b, LISTENING_NO, now);
 }
@@ -365,7 +366,8 @@ static void take_success(struct backend *b, int fd, nsec_t now)
 		set_queue(b, false, true, now);
 }
 
-/* A closed port that leads to a container stays closed: its rule can be there without the container. */
+/* A rule can be there before its container, or after it, also in connection tracking. So a closed port stays closed, unless the
+ * silence lasts and no rule is known. */
 static void take_silence(struct backend *b, nsec_t now)
 {
 	if (b->way == WAY_SOCKET)
@@ -375,7 +377,10 @@ static void take_silence(struct backend *b, nsec_t now)
 	if (b->entry.known &&
 		(b->entry.shown.state == LISTENING_YES || b->entry.shown.state == LISTENING_FULL))
 		set_queue(b, true, false, now);
-	else if (!b->entry.shown.target.port && !b->holder.expects_rule)
+	else if (b->entry.known && !b->silent_since)
+		b->silent_since = now;
+	else if (!b->entry.known ||
+		 (!b->entry.shown.target.port && now >= b->silent_since + RULE_PATIENCE))
 		set_state(b, LISTENING_UNKNOWN, now); /* a firewall, perhaps */
 }
 
