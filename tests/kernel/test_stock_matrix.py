@@ -141,7 +141,8 @@ def site(own_cluster):
         subprocess.run([modprobe, "br_netfilter"], check=True)
     yield Site(own_cluster)
     if in_guest:
-        subprocess.run([modprobe, "-r", "br_netfilter"], check=True)
+        # modprobe -r would also remove the module bridge, and with it the switches of other tests' clusters.
+        subprocess.run(["rmmod", "br_netfilter"], check=True)
 
 
 def offer(site, name, port, protocols=("tcp", "udp")):
