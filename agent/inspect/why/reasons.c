@@ -14,6 +14,9 @@ struct words {
 };
 
 _Static_assert(OUTLIER_FAILURES == 5 && OUTLIER_HALT / NSEC_PER_SEC == 30, "the words name these");
+static const char queue_fix[] =
+	"find out why it accepts no connections: it may hang or be overloaded. "
+	"With Podman, run podman network reload --all after a flush of the firewall";
 static const char failing_fix[] = "read its log; it gets another trial within a minute";
 
 struct judgement *why_judge(const struct why_input *in, const struct vip *vip)
@@ -168,16 +171,11 @@ static struct words words_of(
 				  "can follow the rule"
 				: "other nodes use it; turn on Docker's userland-proxy"};
 	case REASON_QUEUE_HALTED:
-		return (struct words){"its accept queue has not moved for 30 s",
-			"find out why it accepts no connections: it hangs, or is stopped"};
+		return (struct words){"its accept queue has not moved for 30 s", queue_fix};
 	case REASON_QUEUE_FULL:
-		return (struct words){"its accept queue is full",
-			"find out why it accepts no connections: "
-			"it may hang or be overloaded"};
+		return (struct words){"its accept queue is full", queue_fix};
 	case REASON_QUEUE_STUCK:
-		return (struct words){"its accept queue has not moved for a second",
-			"find out why it accepts no connections: it may hang or be "
-			"overloaded"};
+		return (struct words){"its accept queue has not moved for a second", queue_fix};
 	case REASON_UNANSWERED:
 		return (struct words){"it answered none of its last 5 requests", failing_fix};
 	case REASON_RESETS:
