@@ -238,7 +238,7 @@ def test_podmans_socket_waits_for_its_rule(node, container, watch, tmp_path, gro
         w.wait(PUBLISHED, "no", 0)
         if rule_comes:
             map_port(node, 31000)
-        w.wait(PUBLISHED, "yes")
+        w.wait(PUBLISHED, "yes", 20 if rule_comes else 90)
         wait_target(w, rule_comes)
 
 
@@ -273,7 +273,7 @@ def test_a_new_firewall_does_not_keep_a_port_closed(node, watch):
     w.wait(PUBLISHED, "no")
     node.run(["nft", "table ip wall { chain in { type filter hook input priority 0; policy drop; }; }"])
     with node.listen(31000):
-        w.wait(PUBLISHED, "unknown")
+        w.wait(PUBLISHED, "unknown", 90)
 
 
 def test_a_rule_that_is_flushed_and_comes_back(node, container, watch):

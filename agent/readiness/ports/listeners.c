@@ -43,7 +43,7 @@
 /* A port that was closed counts as open after so long. `nginx -t`, which runs before each start, listens for a moment. */
 #define OPEN_AFTER (60 * NSEC_PER_MSEC)
 /* A runtime sets up a port's socket, rule and container within this time, in any order. */
-#define RULE_PATIENCE (10 * NSEC_PER_SEC)
+#define RULE_PATIENCE (30 * NSEC_PER_SEC)
 /* Any other new socket is in doubt for so long. */
 #define NEW_DOUBT (3 * NSEC_PER_SEC)
 /* Between two checks of one that listens: for its accept queue, and in case the kernel did not report its end. */
