@@ -122,9 +122,11 @@ def test_nodes_that_were_away_do_not_call(provider, how):
 @pytest.mark.long
 def test_the_provider_ends_at_the_node_that_keeps_the_address(provider):
     cluster, first = provider.cluster, provider.create()
+    # Both sides may call, but the clients reach only one. The test makes the other side's call, as the last one.
+    (provider.home / first.name).chmod(0o644)
     cluster.part([first, provider.private])
     second = provider.wait_target(first)
-    # As if a call of the other side had taken long.
+    (provider.home / first.name).chmod(0o755)
     provider.client.run(f"ip route replace {FLOATING} via {first.address}")
     cluster.merge()
     cluster.wait_members()
