@@ -250,6 +250,13 @@ static void test_the_filter_hides_no_new_way(void **state)
 	free(filter.counters);
 }
 
+/* Not in main(): TAP's version must be the first line of the output. */
+static int take_seed(void **state)
+{
+	seed = test_seed(1);
+	return 0;
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -259,6 +266,5 @@ int main(void)
 		cmocka_unit_test_teardown(test_the_filter_hides_no_new_way, forget_tables),
 	};
 
-	seed = test_seed(1);
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return cmocka_run_group_tests(tests, take_seed, NULL);
 }
