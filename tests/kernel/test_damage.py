@@ -177,7 +177,9 @@ def test_after_a_flush_nothing_is_repaired(cluster):
 def test_a_set_of_its_name_but_another_kind_is_told_and_waited_for(cluster):
     """It cannot be used, and is not ours to remove."""
     node, paper = start(cluster)
+    node.vipd.send(signal.SIGSTOP)  # or it can make its own set in between
     node.run("ipset destroy vipd && ipset create vipd hash:ip && ipset add vipd 9.9.9.9")
+    node.vipd.send(signal.SIGCONT)
     wait_until(lambda: node.status()["kernel"]["failing_steps"], "it fails")
     assert "9.9.9.9" in node.run("ipset list vipd").stdout
     assert {line for line in paper.differs(node) if "vipd 9.9.9.9" not in line} == {
