@@ -160,7 +160,7 @@ def test_a_taken_port_is_told_and_waited_for(overlay):
         overlay.wait_all_up([a, b])
         said = wait_until(lambda: c.ask("/v1/status"), "vipd runs all the same")["overlay"]
         assert not said["on"] and f"{PORT} is taken by another program" in said["off_because"]
-        assert c.weights() == {n.address: 1 for n in overlay.nodes}
+        wait_until(lambda: c.weights() == {n.address: 1 for n in overlay.nodes}, "it uses all backends")
     finally:
         taker.kill()
         taker.wait()
