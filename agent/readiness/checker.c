@@ -734,7 +734,7 @@ struct checker *checker_new(sd_event *loop, struct cluster *cluster, struct fact
 	c->results = loop_timer(loop, on_results, c);
 	c->tell = loop_timer(loop, on_tell, c);
 	c->follower.soon = loop_timer(loop, on_own_changed, c);
-	c->listeners = listeners_new(loop, on_listeners, c);
+	c->listeners = listeners_new(loop, state_dir, on_listeners, c);
 	c->observer = observer_new(loop, node, state_dir, on_listeners, c);
 	c->reach = reach_new(loop, on_reach, c);
 	c->probes = probes_new(loop, on_probes, c);

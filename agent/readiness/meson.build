@@ -21,6 +21,7 @@ lib_readiness = static_library('readiness',
   'readiness.c',
   'roles.c',
   'ports/roster.c',
+  'ports/udp_memory.c',
   'drains/takeover.c',
   dependencies: [dep_cluster],
   include_directories: root_inc, implicit_include_directories: false)

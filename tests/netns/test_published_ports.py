@@ -2,6 +2,7 @@
 """Where a node sends to a container of its own. tests/kernel/test_stock_matrix.py has the same with connections."""
 import contextlib
 import subprocess
+import sys
 import time
 
 import pytest
@@ -13,6 +14,15 @@ from services import REDIS, Services, new_boot
 from tagged import PATIENCE, backends, nothing_leaves, running, vipctl, wait_used
 
 OTHER_ADDRESS = "172.17.0.3"
+# Closes its port at the first line of input, and ends with the input.
+UDP_SERVER = """
+import socket, sys
+with socket.socket(type=socket.SOCK_DGRAM) as s:
+    s.bind(("", 53))
+    print(flush=True)
+    sys.stdin.readline()
+sys.stdin.read()
+"""
 
 
 def destinations(node, vip):
@@ -98,6 +108,47 @@ def test_udp_follows_its_rule_until_a_reboot(overlay):
         services.start()
         wait_destinations(host, "redis:6379", f"{OTHER_ADDRESS}:53")
         assert not [text for t, text in host.steps() if t >= since and ADDRESS in text]
+
+
+@contextlib.contextmanager
+def udp_container(services, host):
+    """Yields the container's only process, once vipd uses it."""
+    services.write(host, REDIS + "protocol = udp\n")
+    with Container(host) as container, subprocess.Popen(
+            ["nsenter", f"--net=/run/netns/{container.netns}", sys.executable, "-c", UDP_SERVER],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as server:
+        server.stdout.readline()
+        publish(host, f"{ADDRESS}:53", "udp")
+        services.start()
+        wait_destinations(host, "redis:6379", f"{ADDRESS}:53")
+        yield server
+
+
+@pytest.mark.overlay(nodes=1)
+def test_a_closed_udp_port_is_remembered_until_a_reboot(overlay):
+    [host] = overlay.nodes
+    services = Services(overlay)
+    with udp_container(services, host) as server:
+        server.stdin.write(b"\n")
+        for _ in range(2):
+            host.stop()
+            services.start()
+            wait_listening(host, "redis:6379", "not listening yet")
+        host.stop()
+        new_boot(host)
+        services.start()
+        wait_listening(host, "redis:6379", "not known")
+
+
+@pytest.mark.overlay(nodes=1)
+def test_an_ended_container_says_nothing_of_another_address(overlay):
+    """A virtual machine may be there."""
+    [host] = overlay.nodes
+    with udp_container(Services(overlay), host) as server:
+        server.kill()
+        wait_listening(host, "redis:6379", "not listening yet")
+        publish(host, f"{OTHER_ADDRESS}:53", "udp")
+        wait_listening(host, "redis:6379", "not known")
 
 
 @pytest.mark.overlay(nodes=2)

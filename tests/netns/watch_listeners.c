@@ -103,7 +103,7 @@ int main(int argc, char **argv)
 		list[i - 1] = read_backend(argv[i]);
 	if (sd_event_new(&loop) < 0)
 		return 1;
-	listeners = listeners_new(loop, tell, &listeners);
+	listeners = listeners_new(loop, NULL, tell, &listeners);
 	listeners_watch(listeners, list, (size_t)argc - 1);
 	tell(&listeners);
 	return sd_event_loop(loop);

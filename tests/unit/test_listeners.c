@@ -44,7 +44,7 @@ static int setup(void **state)
 	*state = w;
 	if (sd_event_new(&w->loop) < 0)
 		return -1;
-	w->listeners = listeners_new(w->loop, on_changed, w);
+	w->listeners = listeners_new(w->loop, NULL, on_changed, w);
 	return 0;
 }
 

@@ -179,10 +179,10 @@ bool contained_has_closed(
 		v = find(c, &at->address);
 	}
 	if (v && has_port(v, at->port, now)) {
-		*p = (struct contained_port){.since = now, .open_in = v->id, .number = at->port};
+		*p = (struct contained_port){.since = now, .open_in = v->id, .open_at = *at};
 		return false;
 	}
-	if (at->port != p->number)
+	if (!service_key_equal(at, &p->open_at))
 		return false;
 	if (v && namespace_of(v->pid) == v->id) {
 		p->closed = v->is_whole && v->id == p->open_in;

@@ -22,7 +22,7 @@ struct contained {
 struct contained_port {
 	nsec_t since;
 	ino_t open_in; /* the container that had it open */
-	uint16_t number;
+	struct service_key open_at;
 	bool closed; /* the last answer */
 };
 

@@ -34,6 +34,7 @@
 #include "agent/readiness/ports/nat.h"
 #include "agent/readiness/ports/port_owner.h"
 #include "agent/readiness/ports/roster.h"
+#include "agent/readiness/ports/udp_memory.h"
 
 /* Between two checks of a backend that does not listen: 1/64 of the time since it stopped, within these bounds. A
  * task that needs 10 s to start is noticed after 80 ms on average. */
@@ -112,6 +113,8 @@ struct listeners {
 	sd_event_source *io, *timer;
 	struct roster roster;
 	struct contained contained;
+	struct udp_memory *memory; /* NULL: none */
+	bool memory_is_behind;
 	/* The client's port in queries. If processes share a port, the answer depends on it, so a new one each time
 	 * finds all of them. */
 	uint16_t turn;
@@ -455,8 +458,30 @@ static bool is_udp_mapped(const struct backend *b, struct service_key *ret_targe
 static bool has_closed_inside(struct backend *b, struct ip_addr address, uint16_t port, nsec_t now)
 {
 	const struct service_key at = {address, port, IPPROTO_UDP};
+	const struct contained_port before = b->inside;
+	struct listeners *l = b->all;
+	bool closed;
 
-	return address.family && contained_has_closed(&b->all->contained, &b->inside, &at, now);
+	if (!address.family)
+		return false;
+	if (l->memory)
+		udp_memory_recall(l->memory, &b->inside, &at);
+	closed = contained_has_closed(&l->contained, &b->inside, &at, now);
+	l->memory_is_behind |= before.open_in != b->inside.open_in ||
+			       !service_key_equal(&before.open_at, &b->inside.open_at);
+	return closed;
+}
+
+static void save_memory(struct listeners *l)
+{
+	AUTO_FREE struct contained_port *ports = NULL;
+	size_t n = 0;
+
+	for (size_t i = 0; i < l->roster.n; i++)
+		if (backend_at(l, i)->inside.open_in)
+			*ARRAY_ADD(ports, n) = backend_at(l, i)->inside;
+	udp_memory_save(l->memory, ports, n);
+	l->memory_is_behind = false;
 }
 
 /* --- looking ------------------------------------------------------------------ */
@@ -615,6 +640,8 @@ static void look(struct listeners *l)
 		if (backend_at(l, i)->look_at < next)
 			next = backend_at(l, i)->look_at;
 	}
+	if (l->memory && l->memory_is_behind)
+		save_memory(l);
 	l->working = false;
 	timer_at(l->timer, next);
 }
@@ -759,6 +786,7 @@ void listeners_watch(struct listeners *l, const struct own_backend *list, size_t
 	}
 	freeifaddrs(interfaces);
 	roster_replace(&l->roster, new, n);
+	l->memory_is_behind = true;
 	set_shares(l);
 	follow(l, IPPROTO_TCP, &l->follows_tcp);
 	follow(l, IPPROTO_UDP, &l->follows_udp);
@@ -839,7 +867,8 @@ static void open_events(struct listeners *l)
 	l->io = loop_watch(l->loop, l->events, on_closed, l);
 }
 
-struct listeners *listeners_new(sd_event *loop, void (*changed)(void *userdata), void *userdata)
+struct listeners *listeners_new(
+	sd_event *loop, const char *state_dir, void (*changed)(void *userdata), void *userdata)
 {
 	struct listeners *l = xcalloc(1, sizeof(*l));
 
@@ -847,6 +876,7 @@ struct listeners *listeners_new(sd_event *loop, void (*changed)(void *userdata),
 		.changed = changed,
 		.userdata = userdata,
 		.roster = {.free_entry = backend_free, .is_same = is_same},
+		.memory = state_dir ? udp_memory_new(state_dir) : NULL,
 		.nat = nat_open(),
 		.diag = -1,
 		.events = -1};
@@ -864,6 +894,7 @@ struct listeners *listeners_free(struct listeners *l)
 	sd_event_source_disable_unref(l->timer);
 	roster_done(&l->roster);
 	contained_done(&l->contained);
+	udp_memory_free(l->memory);
 	cleanup_close(&l->diag);
 	cleanup_close(&l->nat);
 	cleanup_close(&l->events);

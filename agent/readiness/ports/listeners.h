@@ -53,8 +53,9 @@ uint32_t listener_task(const char *id);
 int listener_cmp(const struct listener *a, const struct listener *b);
 
 /* changed() is called from the loop after something in the list has changed; never from within the
- * functions below. If the kernel cannot be asked, the log says so once. */
-struct listeners *listeners_new(sd_event *loop, void (*changed)(void *userdata), void *userdata);
+ * functions below. If the kernel cannot be asked, the log says so once. `state_dir`: NULL to store nothing. */
+struct listeners *listeners_new(
+	sd_event *loop, const char *state_dir, void (*changed)(void *userdata), void *userdata);
 struct listeners *listeners_free(struct listeners *l); /* takes NULL; returns NULL */
 
 /* Sets this node's backends. The list may contain one several times. What is known of a backend stays if its task is
