@@ -212,9 +212,13 @@ static struct test *test_start(struct gossip *g, uint16_t m)
 {
 	struct test *t = test_find(g, m);
 
-	if (t || g->n_tests == TESTS_MAX || m == g->self || g->members[m].incarnation == 0)
+	if (t && !t->hail) /* a hail reports no silence, so the test takes its place */
 		return t;
-	t = &g->tests[g->n_tests++];
+	if (!t) {
+		if (g->n_tests == TESTS_MAX || m == g->self || g->members[m].incarnation == 0)
+			return NULL;
+		t = &g->tests[g->n_tests++];
+	}
 	*t = (struct test){.peer = m,
 		.initiator = NONE,
 		.max_tries = tries(g, link_of(g, m)),
@@ -901,7 +905,6 @@ void detector_link_closed(struct gossip *g, struct link *l)
 		return;
 	}
 	t->closed = true;
-	t->hail = false;
 	t->next = g->now;
 	timer_by(g, TIMER_DETECTOR, g->now);
 }

@@ -46,7 +46,7 @@
 
 /* Longer than partitions that operators notice; shorter than a day's shrinking. */
 #define SETTLED_AFTER (600 * SEC)
-/* No verdict for so long after doubt, or after a pause of our own: two syncs. */
+/* Our table may be old for so long after doubt, or after a pause of our own: two syncs. */
 #define AFTER_DOUBT (2 * SEC)
 /* Doubt that lasts no longer than a test: the last link is gone, and the witness has not answered
  * yet. Our own path worked before and after. */
@@ -324,7 +324,6 @@ void verdict_caught_up(struct gossip *g)
 void verdict_paused(struct gossip *g)
 {
 	g->catching_up = false; /* what comes now may be from before */
-	g->verdict_not_before = g->now + AFTER_DOUBT;
 	g->unproven = g->verdict_dirty = true;
 	g->paused = g->now;
 	sync_all(g); /* what came meanwhile may have been more than the socket holds */
@@ -685,12 +684,30 @@ static void judge_heard(struct gossip *g, struct absent *a)
 	announce(g, a, a->agentless ? GOSSIP_STATUS_AGENTLESS : GOSSIP_STATUS_STALLED);
 }
 
+/* Just after a pause of our own, the votes may be from before the member's return. They count when
+ * our own test has confirmed them since. Starts that test. */
+static bool votes_confirmed(struct gossip *g, struct absent *a)
+{
+	const struct lost *said = own_lost(g, a->member);
+
+	if (g->paused == 0 || g->now >= g->paused + AFTER_DOUBT)
+		return true;
+	timer_by(g, TIMER_VERDICT, g->paused + AFTER_DOUBT);
+	if (alone(g) || g->members[a->member].status == GOSSIP_STATUS_DOWN)
+		return false;
+	if (said && lost_valid(g, said))
+		return said->since > g->paused;
+	if (a->answered <= g->paused)
+		detector_test(g, a->member, NONE);
+	return false;
+}
+
 static void judge_silent(struct gossip *g, struct absent *a)
 {
 	nsec_t due = verdict_due(g, a);
 
 	a->starting = 0;
-	if (due <= g->now && may_judge(g)) {
+	if (due <= g->now && may_judge(g) && votes_confirmed(g, a)) {
 		announce(g, a, GOSSIP_STATUS_DOWN);
 	} else if (due <= g->now) {
 		g->withheld = true;

@@ -1188,6 +1188,41 @@ static void test_judges_again_after_a_pause(void **state)
 	}
 }
 
+/* How long after its pause, or a split, a node goes on using a host that has died meanwhile. */
+static nsec_t time_to_catch_up(unsigned n, bool paused, uint64_t seed)
+{
+	struct sim *s = cluster(n, seed);
+	nsec_t away = 1500 * MSEC + sim_random(s, 8 * SEC), took = 0;
+	unsigned cut = 0;
+
+	if (paused)
+		sim_pause_for(s, 0, away);
+	else
+		cut = sim_cut(s, 0, 1, 1, n - 1, false);
+	sim_run(s, 300 * MSEC);
+	sim_crash(s, 1);
+	sim_run(s, away - 300 * MSEC);
+	if (!paused)
+		sim_heal(s, cut);
+	for (; took < 10 * SEC && sim_status(s, 0, 1) != GOSSIP_STATUS_DOWN; took += 10 * MSEC)
+		sim_run(s, 10 * MSEC);
+	never_false(s);
+	sim_free(s);
+	return took;
+}
+
+static void test_death_while_away(void **state)
+{
+	static const unsigned sizes[] = {3, 5, 16, 30};
+
+	for (unsigned i = 0; i < sizeof(sizes) / sizeof(*sizes); i++) {
+		for (unsigned seed = 1; seed <= SEEDS(20); seed++) {
+			assert_in_range(time_to_catch_up(sizes[i], true, seed), 0, 600 * MSEC);
+			assert_in_range(time_to_catch_up(sizes[i], false, seed), 0, 3 * SEC);
+		}
+	}
+}
+
 static bool first_back(struct sim *s, void *arg)
 {
 	return sim_status(s, 1, 0) == GOSSIP_STATUS_UP;
@@ -1441,6 +1476,7 @@ int main(void)
 		cmocka_unit_test(test_forgotten),
 		cmocka_unit_test(test_heartbeats_in_a_bunch),
 		cmocka_unit_test(test_judges_again_after_a_pause),
+		cmocka_unit_test(test_death_while_away),
 		cmocka_unit_test(test_lost_again_when_just_back),
 		cmocka_unit_test(test_back_once),
 		cmocka_unit_test(test_steps_are_of_this_silence),
