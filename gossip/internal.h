@@ -101,6 +101,7 @@ struct absent {
 	bool reborn;             /* this life of it has had no path yet */
 	bool noted;              /* judged at least once without a path */
 	bool settled;            /* missing for so long that self-doubt has stopped counting it */
+	bool replaced;           /* another member has been up at its address since */
 	uint16_t accuser;        /* one of the voters */
 	nsec_t since;
 	nsec_t heard;     /* when we last learned that somebody hears it or its kernel; 0: never */
@@ -321,6 +322,7 @@ struct gossip {
 	struct tombstone *tombstones;
 	size_t n_tombstones;
 	struct suspect suspects[SUSPECTS_MAX];
+	unsigned at_absent;  /* see replaced_find() */
 	unsigned at_suspect; /* to be replaced next */
 
 	/* membership.c */
@@ -592,6 +594,7 @@ void membership_shuffle(struct gossip *g, const struct source *from, struct read
 void membership_shuffled(struct gossip *g, const struct source *from, struct reader *r);
 void membership_part(struct gossip *g, const struct source *from, struct reader *r);
 void membership_record_changed(struct gossip *g, uint16_t m);
+bool address_reachable(const struct gossip *g, const struct gossip_addr *a);
 void membership_answered(struct gossip *g, uint16_t m); /* a member without a link answers */
 void membership_lost_neighbour(struct gossip *g);
 void membership_open_failed(struct gossip *g, struct link *l);

@@ -984,7 +984,7 @@ void membership_answered(struct gossip *g, uint16_t m)
 		link_request(g, m, NULL, PURPOSE_HIGH);
 }
 
-static bool address_reachable(const struct gossip *g, const struct gossip_addr *a)
+bool address_reachable(const struct gossip *g, const struct gossip_addr *a)
 {
 	for (size_t m = 0; m < g->n_members; m++) {
 		struct gossip_addr other;

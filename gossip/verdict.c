@@ -25,8 +25,8 @@
  *
  * Doubt. A part of the cluster gives verdicts if it is at least `minority` (a third) of what was
  * there. A smaller one leaves everything as it was, and says so. What was there: members that were
- * up, without those that have said goodbye or been missing for SETTLED_AFTER. Else a cluster that has
- * shrunk could never judge again. Both sides of a partition may thus judge each other. A verdict says
+ * up, without those that have said goodbye, been replaced, or been missing for SETTLED_AFTER. Else a cluster
+ * that has shrunk could never judge again. Both sides of a partition may thus judge each other. A verdict says
  * whether its side is the majority: the other side has learned more about itself than about the member.
  *
  * A node without any link is more likely cut off than right. It gives no verdict until a witness
@@ -144,6 +144,7 @@ void absent_learned(struct gossip *g, uint16_t m, bool reborn, uint64_t age)
 	if (reborn) { /* nobody can have missed this life for longer */
 		a->since = g->now;
 		a->reborn = true;
+		a->replaced = false;
 	}
 	if (age > 0 && g->now - ago < a->since)
 		a->since = g->now - ago;
@@ -379,6 +380,22 @@ static bool has_left(const struct gossip *g, uint16_t m)
 	return said && g->config.has_left && g->config.has_left(said->bytes, said->n);
 }
 
+/* The kernel that answers for a replaced member is its successor's, so that host would count twice.
+ * Checks one absent member in each call, because that reads all addresses. */
+static void replaced_find(struct gossip *g)
+{
+	for (size_t i = 0; i < g->n_absent; i++) {
+		struct absent *a = &g->absent[g->at_absent++ % g->n_absent];
+		struct gossip_addr address;
+
+		if (a->replaced || member_reachable(g, a->member))
+			continue;
+		member_address(g, a->member, &address);
+		a->replaced = address_reachable(g, &address);
+		return;
+	}
+}
+
 static void doubt_update(struct gossip *g)
 {
 	size_t n_missing = 0, n_heard = 0, n_new = 0; /* new: not seen up since we started */
@@ -387,7 +404,7 @@ static void doubt_update(struct gossip *g)
 	for (size_t i = 0; i < g->n_absent; i++) {
 		const struct absent *a = &g->absent[i];
 
-		if (member_reachable(g, a->member))
+		if (a->replaced || member_reachable(g, a->member))
 			continue;
 		if (a->stalled || a->agentless)
 			n_heard++;
@@ -921,6 +938,7 @@ void verdict_tick(struct gossip *g)
 	g->timers[TIMER_VERDICT] = NSEC_NEVER;
 	witness_ask(g);
 	votes_count(g);
+	replaced_find(g);
 	doubt_update(g);
 	for (size_t i = 0; i < g->n_absent; i++) {
 		struct absent a = g->absent[i];

@@ -330,6 +330,22 @@ def test_most_hosts_leave(overlay, goodbye):
     forget(a, c.address)
 
 
+@pytest.mark.overlay(nodes=3)
+def test_earlier_ids_of_an_address_make_no_minority(overlay):
+    a, b, c = overlay.nodes
+    start(a, b, c)
+    wait_cluster(overlay.nodes)
+    for earlier in range(1, 6):
+        c.stop()
+        (c.dir / "node").unlink()
+        start(c)
+        wait_until(lambda n=earlier: sum(bool(m.get("replaced")) for m in a.get("/v1/nodes")) == n, "it is up anew", 30)
+    switch_off(overlay, c)
+    wait_until(lambda: [m["status"] for m in a.get("/v1/nodes") if m["address"] == c.address] == ["down"] * 6,
+               "all its ids are down", 30)
+    wait_self(a, "well")
+
+
 @pytest.mark.overlay(nodes=2)
 def test_the_last_node_misses_nobody(overlay):
     last, gone = overlay.nodes
