@@ -245,6 +245,17 @@ void conn_send(struct sim *s, uint32_t k, unsigned end, const uint8_t *bytes, si
 	}
 }
 
+nsec_t sim_streams_delay(const struct sim *s)
+{
+	nsec_t last = s->now;
+
+	for (size_t k = 0; k < s->n_conns; k++)
+		for (unsigned end = 0; end < 2; end++)
+			if (s->conns[k].open[end] && s->conns[k].clear[end] > last)
+				last = s->conns[k].clear[end];
+	return last - s->now;
+}
+
 void conn_close(struct sim *s, uint32_t k, unsigned end, enum gossip_close reason, bool quiet)
 {
 	struct conn *c = &s->conns[k];

@@ -125,6 +125,8 @@ struct sim_traffic sim_traffic(struct sim *s, unsigned i);
  * streams had to say again, and without the application's multicasts, requests and responses. */
 uint64_t sim_rate_max(const struct sim *s, unsigned i);
 void sim_traffic_reset(struct sim *s);
+/* How long it takes until the streams have delivered what was sent so far. */
+nsec_t sim_streams_delay(const struct sim *s);
 
 /* The neighbours, by id, of each of n nodes whose overlay is at rest: the overlay's own rings, and each
  * other for those who lack links because two rings agree. */

@@ -271,7 +271,8 @@ static const char *rest(struct run *r, const struct scenario *c)
 		if (!sim_cast_everywhere(s, cast))
 			return "a multicast is missing";
 	}
-	sim_run(s, IDLE_AFTER);
+	/* Answers to what a stream has held up are no idle traffic. */
+	sim_run(s, sim_streams_delay(s) + IDLE_AFTER);
 	sim_traffic_reset(s);
 	sim_run(s, IDLE_TIME);
 	for (unsigned i = 0; i < c->n; i++)
