@@ -17,6 +17,7 @@
  */
 #include "agent/ingress/address.h"
 
+#include <errno.h>
 #include <stdio.h>
 
 #include "agent/base/array.h"
@@ -32,21 +33,18 @@
 #define LEASE_STOPPED 5
 #define PROLONG NSEC_PER_SEC
 
-/* One question, and how many without an answer mean that nobody has the address. Of a machine that has answered before, some
- * answers may be late: it is there, but busy. */
-#define QUESTION (50 * NSEC_PER_MSEC)
-#define QUESTIONS 2
-#define QUESTIONS_AGAIN 6
-/* Between an answer and the next question, and how many answers are no accident: a node that starts says late what it has. */
-#define WAIT (200 * NSEC_PER_MSEC)
+/* No answer for so long means that nobody has the address. A machine that has answered before gets more time: it may be busy. */
+#define PATIENCE (100 * NSEC_PER_MSEC)
+#define PATIENCE_AGAIN (300 * NSEC_PER_MSEC)
+/* The last question comes less than this before the end of that time. */
+#define ASK_GAP_LAST (3 * NSEC_PER_MSEC)
+/* From a question that was answered to the next, and how many answers are no accident: a node that starts says late what it has. */
+#define WAIT (250 * NSEC_PER_MSEC)
 #define ANSWERS 5
 /* An announcement can be lost, too: this many come soon after one another, and for IPv4 later ones seldom. */
 #define ANNOUNCEMENTS 4
 #define ANNOUNCE_AGAIN (250 * NSEC_PER_MSEC)
 #define ANNOUNCE_LATER (10 * NSEC_PER_SEC)
-/* The time after each question of may_take_clients() halves, from the first to below the second. */
-#define ASK_GAP_FIRST (QUESTIONS_AGAIN * QUESTION / 2)
-#define ASK_GAP_LAST (3 * NSEC_PER_MSEC)
 /* Nodes that start a new pool together all take its address. By then they know of each other, and only one calls the provider. */
 #define CALL_FIRST (300 * NSEC_PER_MSEC)
 /* A command that has failed runs again after the first time, then after twice as long, up to the second. Providers limit requests. */
@@ -78,8 +76,9 @@ struct claim {
 	struct address_rivals rivals;
 	uint64_t since, clients_since; /* addresses_since(), addresses_clients_since() */
 	struct first_client *first; /* NULL: it awaits none */
-	nsec_t asked_at, ask_gap;   /* of may_take_clients(); no gap: it is not asking */
-	unsigned int n_asked, n_needed, n_answers;
+	nsec_t asked_at, ask_gap;   /* of inquire(); no gap: it is not asking */
+	nsec_t patience;            /* while ASKING */
+	unsigned int n_answers;
 	unsigned int n_to_send; /* announcements */
 	nsec_t announce_at;
 	nsec_t held_at; /* when it was prolonged last */
@@ -227,27 +226,40 @@ static void take_call(struct addresses *a, struct claim *c)
 	c->call = provider_call_free(c->call);
 }
 
+/* Whether another machine has the address: as lease_answer(), or -EINPROGRESS until the next call, which is due after ask_gap.
+ * A split can end at any moment, so the gaps between the questions halve. A late answer to any of them counts. */
+static int inquire(struct addresses *a, struct claim *c, nsec_t patience, uint8_t ret_mac[static 6])
+{
+	nsec_t gap = c->ask_gap;
+	int r;
+
+	if (now_ns() < c->asked_at + gap)
+		return -EINPROGRESS;
+	c->ask_gap = 0;
+	r = gap ? lease_answer(a->socket, c->link, &c->address, ret_mac) : 0;
+	if (r != 0 || (gap && gap < ASK_GAP_LAST))
+		return r;
+	r = lease_ask(a->socket, c->link, &c->address);
+	if (r < 0)
+		return r;
+	c->asked_at = now_ns();
+	c->ask_gap = (gap ? gap : patience) / 2;
+	return -EINPROGRESS;
+}
+
 /* A node that has had no client may be split off, and the network heals before the overlay does. So before it repeats an
- * announcement, it asks whether another machine has the address. The split can end at any moment, so it asks until the last one. */
+ * announcement, it asks again. */
 static bool may_take_clients(struct addresses *a, struct claim *c, nsec_t now)
 {
 	uint8_t mac[6];
+	int r = c->first && c->n_to_send < ANNOUNCEMENTS ? inquire(a, c, PATIENCE_AGAIN, mac) : 0;
 
-	if (!c->first || c->n_to_send == ANNOUNCEMENTS)
-		return true;
-	if (now < c->asked_at + c->ask_gap)
-		return false;
-	if (c->ask_gap && lease_answer(a->socket, c->link, &c->address, mac) > 0) {
-		c->ask_gap = c->n_to_send = 0;
+	if (r > 0) {
+		c->n_to_send = 0;
 		c->announce_at = now + PROLONG;
 		return false;
 	}
-	if (c->ask_gap && c->ask_gap < ASK_GAP_LAST)
-		return true;
-	c->ask_gap = c->ask_gap ? c->ask_gap / 2 : ASK_GAP_FIRST;
-	(void)lease_ask(a->socket, c->link, &c->address);
-	c->asked_at = now_ns();
-	return false;
+	return r != -EINPROGRESS;
 }
 
 static void announce(struct addresses *a, struct claim *c)
@@ -305,14 +317,29 @@ static void hold(struct addresses *a, struct claim *c)
 
 static void ask(struct addresses *a, struct claim *c)
 {
-	int r = lease_ask(a->socket, c->link, &c->address);
+	uint8_t mac[6];
+	int r = inquire(a, c, c->patience, mac);
 
-	if (r < 0) {
+	if (r == -EINPROGRESS) {
+		c->next = c->asked_at + c->ask_gap;
+	} else if (r < 0) {
 		fail(a, c, "cannot ask who has it", r);
-		return;
+	} else if (r > 0) {
+		c->state = WAITING;
+		c->next = c->asked_at + WAIT;
+		c->patience = PATIENCE_AGAIN;
+		lose(a, c);
+		if (++c->n_answers >= ANSWERS)
+			say(a, c,
+				xasprintf("another machine has it: %02x:%02x:%02x:%02x:%02x:%02x",
+					mac[0], mac[1], mac[2], mac[3], mac[4], mac[5]));
+	} else {
+		/* No other machine has it, so an announcement takes no clients away. */
+		c->n_to_send = ANNOUNCEMENTS;
+		hold(a, c);
+		if (c->state == HELD)
+			note_announced(a, c);
 	}
-	c->n_asked++;
-	c->next = now_ns() + QUESTION;
 }
 
 static void begin(struct addresses *a, struct claim *c)
@@ -325,7 +352,7 @@ static void begin(struct addresses *a, struct claim *c)
 		return;
 	}
 	c->state = ASKING;
-	c->n_asked = 0;
+	c->ask_gap = 0;
 	c->link = a->command && !place.link ? LEASE_LOOPBACK : place.link;
 	c->fixed = a->command && place.fixed;
 	c->next = now_ns() + RETRY;
@@ -337,33 +364,6 @@ static void begin(struct addresses *a, struct claim *c)
 		put_off(a, c, xstrdup("no link of this node is in its network"));
 	else if (!c->adopted)
 		ask(a, c);
-}
-
-static void hear(struct addresses *a, struct claim *c)
-{
-	uint8_t mac[6];
-	int r = lease_answer(a->socket, c->link, &c->address, mac);
-
-	if (r < 0) {
-		fail(a, c, "cannot ask who has it", r);
-	} else if (r > 0) {
-		c->state = WAITING;
-		c->next = now_ns() + WAIT;
-		c->n_needed = QUESTIONS_AGAIN;
-		lose(a, c);
-		if (++c->n_answers >= ANSWERS)
-			say(a, c,
-				xasprintf("another machine has it: %02x:%02x:%02x:%02x:%02x:%02x",
-					mac[0], mac[1], mac[2], mac[3], mac[4], mac[5]));
-	} else if (c->n_asked < c->n_needed) {
-		ask(a, c);
-	} else {
-		/* No other machine has it, so an announcement takes no clients away. */
-		c->n_to_send = ANNOUNCEMENTS;
-		hold(a, c);
-		if (c->state == HELD)
-			note_announced(a, c);
-	}
 }
 
 /* In doubt it is not. */
@@ -393,7 +393,7 @@ static void prolong(struct addresses *a, struct claim *c)
 		    "another program has removed it",
 		ip_addr_format(&c->address, text));
 	c->adopted = false;
-	c->n_needed = QUESTIONS;
+	c->patience = PATIENCE;
 	begin(a, c);
 }
 
@@ -406,11 +406,11 @@ static void arm(struct addresses *a)
 	timer_at(a->timer, next);
 }
 
-/* At all addresses, then at the latest. A question keeps its time for an answer. */
+/* At all addresses, then at the latest. */
 static void look_at(struct addresses *a, nsec_t when)
 {
 	for (size_t i = 0; i < a->n; i++)
-		if (a->list[i].next > when && !(a->list[i].state == ASKING && a->list[i].n_asked))
+		if (a->list[i].next > when)
 			a->list[i].next = when;
 	arm(a);
 }
@@ -442,8 +442,8 @@ static void step(struct addresses *a, struct claim *c)
 		fail(a, c, "netlink", r);
 	else if (c->state == HELD)
 		prolong(a, c);
-	else if (c->state == ASKING && c->n_asked)
-		hear(a, c);
+	else if (c->state == ASKING && c->ask_gap)
+		ask(a, c);
 	else
 		begin(a, c);
 }
@@ -474,7 +474,7 @@ static struct claim *add(struct addresses *a, const struct ip_addr *address)
 	struct claim *c = ARRAY_ADD(a->list, a->n);
 
 	*c = (struct claim){
-		.address = *address, .n_needed = QUESTIONS, .rivals.known_at = UINT64_MAX};
+		.address = *address, .patience = PATIENCE, .rivals.known_at = UINT64_MAX};
 	return c;
 }
 

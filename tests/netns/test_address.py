@@ -360,6 +360,22 @@ def test_it_leaves_them_alone_if_the_split_ends_after_its_first_announcement(poo
 
 
 @pytest.mark.long
+def test_it_asks_until_just_before_its_first_announcement(pools):
+    """For ARP, the split ends after the standby's third question."""
+    with undisturbed_clients(pools) as standby:
+        [holder] = holders(pools)
+        holder.run("nft -f -", input=f"""table arp late {{ chain in {{ type filter hook input priority 0
+            arp saddr ip {standby.address} arp daddr ip {ADDRESS} numgen inc mod 1000000 < 3 drop; }}; }}""")
+        try:
+            with overlay_apart(pools, (standby, pools.private)):
+                wait_until(lambda: standby in holders(pools) or "another machine has it" in standby.vipd.output(),
+                           "the standby has asked")
+                assert holders(pools) == [holder]
+        finally:
+            holder.run("nft delete table arp late")
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("while_it_asks", [False, True])
 def test_it_also_leaves_them_alone_before_it_has_heard_the_others(pools, while_it_asks):
     """The network heals before the overlay does. Here that takes as long as from one announcement to the next."""
