@@ -73,7 +73,7 @@ static bool report_down(struct node_health *n, enum health_report report, nsec_t
 	n->until = 0;
 	if (report == HEALTH_REPORT_OFF)
 		return enter(n, HEALTH_CONFIRMED);
-	n->unseen = report == HEALTH_REPORT_ABSENT;
+	n->pause_ends = now + HEALTH_PAUSE;
 	return enter(n, HEALTH_SILENT);
 }
 
@@ -107,6 +107,16 @@ bool healths_report(
 	return up ? report_up(h, n, now) : report_down(n, report, now);
 }
 
+bool healths_backdate(struct healths *h, const struct ip_addr *agent, nsec_t silent, nsec_t now)
+{
+	struct node_health *n = find(h, agent);
+
+	if (!n || (n->health != HEALTH_SILENT && n->health != HEALTH_DOWN))
+		return false;
+	n->pause_ends = silent + HEALTH_PAUSE;
+	return enter(n, now < n->pause_ends ? HEALTH_SILENT : HEALTH_DOWN);
+}
+
 void healths_drop(struct healths *h, const struct ip_addr *agent)
 {
 	struct node_health *n = find(h, agent);
@@ -124,13 +134,13 @@ void healths_postpone(struct healths *h, nsec_t now)
 /* When a silent or down node gets the next worse health; UINT64_MAX: it is neither. */
 static nsec_t worsens_at(const struct healths *h, const struct node_health *n)
 {
-	nsec_t after = h->options.confirm;
+	nsec_t at = n->since + h->options.confirm;
 
 	if (n->health == HEALTH_SILENT)
-		after = MIN(after, HEALTH_PAUSE);
+		at = MIN(at, n->pause_ends);
 	else if (n->health != HEALTH_DOWN)
 		return UINT64_MAX;
-	return MAX(n->since + after, n->not_before);
+	return MAX(at, n->not_before);
 }
 
 static bool tick_node(const struct healths *h, struct node_health *n, nsec_t now)

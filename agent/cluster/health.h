@@ -28,7 +28,6 @@ enum health_report {
 	HEALTH_REPORT_UP,
 	HEALTH_REPORT_DOWN,        /* for the majority of the nodes */
 	HEALTH_REPORT_UNREACHABLE, /* down as far as this node can tell; others may well use it */
-	HEALTH_REPORT_ABSENT,      /* down, and never seen to live: it may have been for long */
 	HEALTH_REPORT_OFF,         /* down after a goodbye, so it is no pause */
 };
 
@@ -37,8 +36,8 @@ struct node_health {
 	enum health health;
 	bool reported_up;     /* the last report */
 	bool return_counts;   /* the majority has seen this absence */
-	bool unseen;          /* HEALTH_SILENT: by HEALTH_REPORT_ABSENT */
 	nsec_t since;         /* of the last report */
+	nsec_t pause_ends;    /* HEALTH_SILENT lasts until then */
 	nsec_t not_before;    /* of its next step down */
 	nsec_t until;         /* held until; 0: not held */
 	nsec_t hold_ends;     /* the same for the last return that counted; it may be past */
@@ -61,6 +60,9 @@ struct healths *healths_free(struct healths *h); /* takes NULL; returns NULL */
 /* A node went up or down. True if this changed its health. */
 bool healths_report(
 	struct healths *h, const struct ip_addr *agent, enum health_report report, nsec_t now);
+/* For a node that was reported down: HEALTH_PAUSE counts from `silent`. `confirm` still counts from the report, because it
+ * ends connections. True if this changed its health. */
+bool healths_backdate(struct healths *h, const struct ip_addr *agent, nsec_t silent, nsec_t now);
 /* The next tick forgets this node, unless it is reported before. */
 void healths_drop(struct healths *h, const struct ip_addr *agent);
 /* This node has heard nobody for a while. No health gets worse before its node has had time to be heard again. */

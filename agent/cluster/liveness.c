@@ -154,9 +154,21 @@ static enum health_report report_of(const struct overlay_node *node, enum gossip
 {
 	if (node->leaving)
 		return HEALTH_REPORT_OFF;
-	if (before == GOSSIP_STATUS_UNKNOWN)
-		return HEALTH_REPORT_ABSENT;
-	return node->by_majority ? HEALTH_REPORT_DOWN : HEALTH_REPORT_UNREACHABLE;
+	return node->by_majority && before != GOSSIP_STATUS_UNKNOWN ? HEALTH_REPORT_DOWN
+								    : HEALTH_REPORT_UNREACHABLE;
+}
+
+/* A node that is down when this vipd first hears of it may be pausing, or long dead. The others know since when it is silent. */
+static bool backdate(struct liveness *l, const struct overlay_node *node, nsec_t now)
+{
+	bool changed = false;
+
+	for (size_t i = 0; i < node->n_addresses; i++) {
+		const struct ip_addr *address = &node->addresses[i];
+
+		changed |= healths_backdate(l->healths, address, liveness_find(l, address)->silent, now);
+	}
+	return changed;
 }
 
 static void set_node(struct liveness *l, struct known *k, const struct overlay_node *node)
@@ -192,6 +204,8 @@ bool liveness_node(struct liveness *l, const struct overlay_node *node, nsec_t n
 	set_node(l, k, node);
 	k->retired &= node->status != GOSSIP_STATUS_UP;
 	changed = judge(l, node, report_of(node, old.status), now);
+	if (old.status == GOSSIP_STATUS_UNKNOWN && node->status == GOSSIP_STATUS_DOWN)
+		changed |= backdate(l, node, now);
 	changed |= judge(l, &old, HEALTH_REPORT_UNREACHABLE, now);
 	return visible(l, changed);
 }

@@ -31,7 +31,7 @@ enum health judge_health(const struct vip_backend *b, const struct evidence *e)
 
 static uint32_t weight_of(const struct vip_backend *b)
 {
-	return b->options && b->options->weight ? b->options->weight : b->weight;
+	return b->options && b->options->weight ? b->options->weight : 1;
 }
 
 static uint32_t reasons_of(const struct vip_backend *b, const struct evidence *e)
@@ -318,7 +318,7 @@ struct judgement *judge_vip(
 		hear(&h, i);
 	judge_hosts(&h);
 	judge_ports(&h);
-	h.relieved = !h.all.primary && roles_rest_backups(vip, options, j);
+	h.relieved = !h.all.primary && roles_rest_backups(vip, evidence, options, j);
 	if (h.doubts) {
 		judge_pauses(&h);
 		drop_habits(&h);

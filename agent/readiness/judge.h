@@ -14,6 +14,7 @@
  *     its accept queue is full or stands still   yes               no        no              no
  *     this node cannot reach it                  yes               no        no              no
  *     its host is silent, or held                yes               no        no              no
+ *     it is unheard, as after a boot here        yes               no        yes             no
  *   strong:
  *     that queue has stood still for 30 s        yes               yes       yes             no
  *     this node has not reached it for 3 s       yes               yes       yes             no
@@ -102,6 +103,7 @@ struct evidence {
 	bool forced;          /* that drain holds even if the VIP has no other backend */
 	bool cut;             /* the time of `drain --cut-after` is up */
 	bool in_kernel;       /* it got connections when this vipd started */
+	bool unheard;         /* awaited or remembered, and its VIP came to this node less than HEALTH_PAUSE ago */
 	enum role role;       /* only with the option `primary` */
 	bool leaving;         /* it is drained, and its host is shutting down */
 	enum conduct conduct; /* as its node reports it */

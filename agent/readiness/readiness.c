@@ -55,14 +55,14 @@ struct place {
 	bool told_full;                      /* PORT_FULL, by its node's word */
 	bool told;          /* its node has reported it */
 	bool forced, cut; /* of its drain */
-	bool leaving, in_kernel; /* as in struct evidence */
+	bool leaving, in_kernel, unheard; /* as in struct evidence */
 	bool mapped;        /* as in struct evidence */
 	bool doubted;       /* it comes from a memory, and nothing has shown yet that it is there */
 	uint64_t drained; /* since when; 0: it is not */
 	uint64_t since;
 	nsec_t until;     /* without a report the answer stays until then */
-	/* If its state goes on until then, it is halted, or lost. 0: it is not in that state. */
-	nsec_t full_due, stuck_due, lost_due;
+	/* If its state goes on until then, it is halted, lost, or no longer unheard. 0: it is not in that state. */
+	nsec_t full_due, stuck_due, lost_due, unheard_due;
 };
 
 struct row {
@@ -429,15 +429,18 @@ static void judge_times(struct readiness *r, struct place *p, nsec_t now)
 {
 	bool full = p->state == PORT_FULL, stuck = p->conduct == CONDUCT_STUCK;
 	bool untimed = p->queue == QUEUE_UNTIMED, halted = p->queue == QUEUE_HALTED, lost;
+	bool unheard = p->unheard && (p->state == PORT_AWAITED || backend_of(r, p)->remembered);
 
 	halted |= lasts(p, &p->full_due, full && untimed, OUTLIER_HALT, now);
 	halted |= lasts(p, &p->stuck_due, stuck && untimed, STUCK_RENEWED, now);
 	lost = lasts(p, &p->lost_due, p->unreachable && !p->told_full && has_other_way(r, p),
 		READINESS_LOST, now);
-	if (p->halted != halted || p->lost != lost)
+	unheard &= !lasts(p, &p->unheard_due, unheard, HEALTH_PAUSE, now);
+	if (p->halted != halted || p->lost != lost || p->unheard != unheard)
 		note_changed(r, p);
 	p->halted = halted;
 	p->lost = lost;
+	p->unheard = unheard;
 }
 
 static void judge(struct readiness *r, struct place *p, const struct speech *speech, nsec_t now)
@@ -600,7 +603,7 @@ static nsec_t patience(const struct readiness *r, const struct host *h, nsec_t l
 
 /* Sets up the place of a new backend or task. */
 static void begin_place(struct readiness *r, const struct readiness_table *t, const struct vip *vip,
-	const struct vip_backend *b, struct place *p, nsec_t now)
+	bool vip_is_new, const struct vip_backend *b, struct place *p, nsec_t now)
 {
 	bool starting = !r->table || r->table->incomplete;
 	const struct service *svc = t->have && (starting || b->remembered)
@@ -621,6 +624,7 @@ static void begin_place(struct readiness *r, const struct readiness_table *t, co
 		p->until = now + patience(r, p->host, t->lag);
 	if (p->until)
 		p->state = PORT_AWAITED;
+	p->unheard = vip_is_new && !svc && (p->until || b->remembered);
 }
 
 static bool same_task(const struct vip_backend *a, const struct vip_backend *b)
@@ -644,6 +648,7 @@ struct renewal {
 	nsec_t now;
 	struct row *row;
 	const struct vip *vip; /* in the new table */
+	bool is_new;           /* the old one did not have it */
 };
 
 static struct place *keep_place(const struct renewal *w, struct place *p,
@@ -665,7 +670,7 @@ static struct place *new_place(
 	struct place *p = xcalloc(1, sizeof(*p));
 
 	p->row = w->row;
-	begin_place(w->r, w->table, w->vip, b, p, w->now);
+	begin_place(w->r, w->table, w->vip, w->is_new, b, p, w->now);
 	if (!before)
 		return p;
 	if (port_state_rank(before->state) != port_state_rank(p->state) || before->drained ||
@@ -746,6 +751,7 @@ static void renew_rows(struct renewal *w, struct rows *rows, const struct vip_ta
 		w->vip = changes[i].fresh;
 		w->row = rows->list[w->vip - fresh->vips];
 		w->row->of_pool = rows == &w->r->pools;
+		w->is_new = !changes[i].old;
 		renew_row(w, changes[i].old);
 	}
 }
@@ -996,15 +1002,13 @@ struct evidence *readiness_evidence(const struct readiness *r, const struct vip 
 				.cut = places[i]->cut,
 				.leaving = places[i]->leaving,
 				.in_kernel = places[i]->in_kernel,
+				.unheard = places[i]->unheard,
 				.conduct = (enum conduct)places[i]->conduct,
 				.strangers = places[i]->strangers,
 				.halted = places[i]->halted,
 				.unreachable = places[i]->unreachable,
 				.unsure = places[i]->unreachable && !places[i]->lost};
 		evidence[i].health = h ? h->health : HEALTH_UP;
-		/* Only the last vipd knew whether the host may just pause. If so, it has left the backend in use. */
-		if (h && h->health == HEALTH_SILENT && h->unseen && !evidence[i].in_kernel)
-			evidence[i].health = HEALTH_DOWN;
 		if (places && options_or_none(vip->backends[i].options)->prefer)
 			evidence[i].nearness = nearness_of(r, &vip->backends[i]);
 	}

@@ -45,17 +45,41 @@ static bool works(const struct judge_options *options, const struct judgement *j
 	return !r->reasons && !(r->waived & ~harmless);
 }
 
-bool roles_rest_backups(
-	const struct vip *vip, const struct judge_options *options, struct judgement *j)
+/* A report that has not come yet is no reason to wake a backup. True if such a backend gets the connections. */
+static bool trust_unheard(const struct vip *vip, const struct evidence *evidence, struct judgement *j)
 {
-	bool needed = true, ready = false;
+	bool found = false;
+
+	for (size_t i = 0; i < vip->n_backends; i++) {
+		const struct vip_backend *b = &vip->backends[i];
+		struct ruling *r = &j->backends[i];
+		bool unchecked = b->remembered && b->weight_reason == WEIGHT_NO_RESULT;
+		uint32_t unknowns = REASON_AWAITED | (unchecked ? REASON_TASK : 0);
+
+		if (!evidence[i].unheard || options_of(vip, i)->backup ||
+			(r->reasons | r->waived) & ~unknowns)
+			continue;
+		r->waived |= r->reasons;
+		r->reasons = 0;
+		found = true;
+	}
+	return found;
+}
+
+bool roles_rest_backups(const struct vip *vip, const struct evidence *evidence,
+	const struct judge_options *options, struct judgement *j)
+{
+	bool needed = true, ready = false, wakes = false;
 
 	for (size_t i = 0; i < vip->n_backends && needed; i++) {
 		bool backup = options_of(vip, i)->backup;
 
 		needed = backup || !works(options, j, i);
 		ready |= backup && works(options, j, i);
+		wakes |= backup && !j->backends[i].reasons;
 	}
+	if (needed && wakes)
+		needed = !trust_unheard(vip, evidence, j);
 	for (size_t i = 0; i < vip->n_backends && !needed; i++)
 		if (options_of(vip, i)->backup)
 			j->backends[i].reasons |= REASON_BACKUP;

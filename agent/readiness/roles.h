@@ -15,8 +15,8 @@ struct vip_options {
 struct vip_options vip_options_of(const struct vip *vip);
 
 /* A step of judge_vip(), before weak reasons count. True if no other backend works, and a backup does. */
-bool roles_rest_backups(
-	const struct vip *vip, const struct judge_options *options, struct judgement *j);
+bool roles_rest_backups(const struct vip *vip, const struct evidence *evidence,
+	const struct judge_options *options, struct judgement *j);
 /* The last step of judge_vip() before the weights. */
 void roles_rest_far(const struct vip *vip, const struct evidence *evidence,
 	const struct judge_options *options, enum prefer prefer, struct judgement *j);

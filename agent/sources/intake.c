@@ -213,11 +213,22 @@ static void take(struct intake *in, struct vip_table *fresh, nsec_t since)
 	vip_table_free(before);
 }
 
+/* A node without a memory knows its own services first. A backup among them would seem to be the only backend. */
+static bool would_wake_backup(const struct intake *in, const struct vip_table *t)
+{
+	const struct offered_list *own = services_own(in->services);
+
+	for (size_t i = 0; t->lacks & TABLE_SERVICES && i < own->n; i++)
+		if (own->list[i].options.backup)
+			return true;
+	return false;
+}
+
 static void on_built(void *userdata, struct vip_table *fresh, nsec_t since)
 {
 	struct intake *in = userdata;
 
-	if (!fresh->unchecked || !timer_is_on(in->wait_over)) {
+	if (!timer_is_on(in->wait_over) || !(fresh->unchecked || would_wake_backup(in, fresh))) {
 		take(in, fresh, since);
 		return;
 	}

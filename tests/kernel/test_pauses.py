@@ -3,11 +3,15 @@
 import concurrent.futures
 import contextlib
 import re
+import select
 import signal
+import socket
 import time
 
 import pytest
-from cluster import wait_until
+from cluster import CLEAN_KERNEL, CLEAN_RULES, has_iptables, wait_until
+from namespace import inside
+from services import in_this_boot, new_boot
 from timing import wait_in_time
 from waiting import Sockets, is_reset
 
@@ -18,7 +22,7 @@ PORT = {name: 7100 + i for i, name in enumerate(("equal", "only", "backup", "sti
 class Hosts(Sockets):
     """The first node has all VIPs. The second has an equal backend, a backup or a standby."""
 
-    def __init__(self, cluster):
+    def __init__(self, cluster, check=""):
         super().__init__()
         self.cluster, self.client, self.nodes = cluster, cluster.master, cluster.nodes[:2]
         cluster.vipd_options.update(key_file=cluster.new_key(), contacts=self.client.address, masters=None, ipv6="no",
@@ -26,7 +30,7 @@ class Hosts(Sockets):
         self.listeners = {(n, name): self.listen(n, port) for n in self.nodes for name, port in PORT.items()}
         for n in self.nodes:
             first = n is self.nodes[0]
-            lines = {"backup": f"backup = {not first}", "sticky": "affinity = client",
+            lines = {"backup": f"backup = {not first}\n{check}", "sticky": "affinity = client",
                      "primary": f"primary = yes\ncheck = /bin/{str(first).lower()}"}
             (n.dir / "all.conf").write_text("".join(f"[{name}]\nvip = {ADDRESS}:{port}\n{lines.get(name, '')}\n"
                                                     for name, port in PORT.items() if first or name != "only"))
@@ -103,6 +107,44 @@ def test_a_vipd_that_starts_during_a_pause_waits_like_the_others(cluster):
             h.client.restart_vipd(services_dir=h.client.dir)
             h.wait("backup", [second])
             assert time.monotonic() - began >= 3
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("silence", [0, 1.5, 20])
+@pytest.mark.parametrize("check", ["", "check = /bin/true"], ids=["unchecked", "checked"])
+@pytest.mark.parametrize("who", ["client", "backup", "backup-without-memory"])
+def test_a_boot_wakes_a_backup_only_after_three_seconds_of_silence(cluster, who, check, silence):
+    with Hosts(cluster, check) as h:
+        first, second = h.nodes
+        node = h.client if who == "client" else second
+
+        def backup_is_reached(until):
+            while time.monotonic() < until:
+                with inside(node.netns), socket.socket() as s:
+                    s.setblocking(False)
+                    s.connect_ex((ADDRESS, PORT["backup"]))
+                    ready = select.select([h.listeners[n, "backup"] for n in h.nodes], [], [], 0.005)[0]
+                    if h.listeners[second, "backup"] in ready:
+                        return True
+                    for listener in ready:
+                        listener.accept()[0].close()
+                        time.sleep(0.002)
+            return False
+
+        began = time.monotonic()
+        with h.paused(first) if silence else contextlib.nullcontext():
+            node.stop_vipd()
+            node.run(CLEAN_RULES * has_iptables() + CLEAN_KERNEL)
+            if who == "backup-without-memory":
+                for name in "known-services", "members", "documents":
+                    (node.dir / name).unlink(missing_ok=True)
+            new_boot(node)
+            node.vipd = node.spawn(f"vipd-{node.name}", in_this_boot(node) + node.vipd_command(services_dir=node.dir))
+            assert backup_is_reached(began + silence) == (silence > 3)
+            assert time.monotonic() - began >= min(silence, 3)
+        if silence < 3:
+            assert not backup_is_reached(began + 5)
+            h.connect(node, ADDRESS, PORT["backup"], h.listeners[first, "backup"])
 
 
 @pytest.mark.long

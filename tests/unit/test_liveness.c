@@ -149,7 +149,6 @@ static void test_addresses_change(void **state)
 
 	report(l, 1, GOSSIP_STATUS_DOWN, &a, S);
 	assert_int_equal(health(l, &a), HEALTH_SILENT);
-	assert_true(liveness_health(l, &a)->unseen);
 	assert_true(report(l, 1, GOSSIP_STATUS_DOWN, &b, 2 * S));
 	assert_int_equal(health(l, &a), HEALTH_UP);
 	assert_int_equal(health(l, &b), HEALTH_SILENT);
@@ -158,6 +157,30 @@ static void test_addresses_change(void **state)
 	assert_int_equal(health(l, &b), HEALTH_UP);
 	assert_false(liveness_forgotten(l, 1, 3 * S));
 	liveness_free(l);
+}
+
+/* The host at `a` has replaced one that is long dead, and pauses. The one at `b` is dead. */
+static void test_after_a_start_a_pause_counts_from_its_beginning(void **state)
+{
+	const struct health_options patient = {.confirm = 15 * S, .hold = S, .hold_max = S};
+	struct overlay_node nodes[] = {node(1, GOSSIP_STATUS_DOWN, &a, false),
+		node(2, GOSSIP_STATUS_DOWN, &a, false), node(3, GOSSIP_STATUS_DOWN, &b, false)};
+
+	nodes[1].silent = 99 * S;
+	nodes[2].silent = 97 * S;
+	for (size_t first = 0; first < 3; first++) {
+		struct liveness *l = liveness_new(&patient);
+
+		for (size_t i = 0; i < 3; i++)
+			liveness_node(l, &nodes[(first + i) % 3], 100 * S);
+		assert_int_equal(health(l, &a), HEALTH_SILENT);
+		assert_int_equal(health(l, &b), HEALTH_DOWN);
+		assert_int_equal(liveness_deadline(l), 102 * S);
+		assert_true(liveness_tick(l, 102 * S));
+		assert_int_equal(health(l, &a), HEALTH_DOWN);
+		assert_int_equal(liveness_deadline(l), 115 * S);
+		liveness_free(l);
+	}
 }
 
 /* Cut off, it judges nobody, and when it is back it judges by what is true then. */
@@ -229,6 +252,7 @@ int main(void)
 		cmocka_unit_test(test_former_self),
 		cmocka_unit_test(test_a_former_self_does_not_keep_its_successor_up),
 		cmocka_unit_test(test_addresses_change),
+		cmocka_unit_test(test_after_a_start_a_pause_counts_from_its_beginning),
 		cmocka_unit_test(test_self_doubt),
 		cmocka_unit_test(test_the_wait_for_the_network_ends),
 	};

@@ -26,6 +26,7 @@ struct fixture {
 	struct vip vips[2];
 	struct vip_table tables[2];
 	unsigned int turn;
+	bool b_remembered;
 	struct readiness *r;
 };
 
@@ -87,6 +88,7 @@ static void set_table_with(struct fixture *f, const char *a, const char *b, cons
 				.local_port = PORT,
 				.weight = 1,
 				.task = tasks[i],
+				.remembered = i == 1 && f->b_remembered,
 			};
 	f->tables[t] = (struct vip_table){.n_vips = 1, .vips = &f->vips[t]};
 	in.table = &f->tables[t];
@@ -528,6 +530,29 @@ static void expect_backup_wakes_at(struct fixture *f, nsec_t time)
 	assert_int_equal(n_changed(f), 1);
 }
 
+static void test_a_backup_waits_for_news_after_a_boot(void **state)
+{
+	static const struct backend_options backup = {.backup = true};
+	struct fixture *f = *state;
+
+	f->b_remembered = true;
+	set_table(f, NULL, "b", "c", 10 * S);
+	f->backends[0][1].options = &backup;
+	assert_int_equal(get(f, 2), PORT_AWAITED);
+	expect_backup_wakes_at(f, 10 * S + HEALTH_PAUSE);
+}
+
+static void test_a_backup_stays_until_a_new_backend_is_reported(void **state)
+{
+	static const struct backend_options backup = {.backup = true};
+	struct fixture *f = *state;
+
+	set_table(f, NULL, NULL, "c", 10 * S);
+	set_table(f, NULL, "b", "c", 11 * S);
+	f->backends[1][1].options = &backup;
+	assert_true(backup_is_awake(f, 11 * S));
+}
+
 static void test_its_node_times_a_queue(void **state)
 {
 	struct fixture *f = *state;
@@ -607,6 +632,8 @@ int main(void)
 		TEST(test_probed_while_awaited),
 		TEST(test_who_is_to_be_probed),
 		TEST(test_restart_here),
+		TEST(test_a_backup_waits_for_news_after_a_boot),
+		TEST(test_a_backup_stays_until_a_new_backend_is_reported),
 		TEST(test_its_node_times_a_queue),
 		TEST(test_a_queue_stays_halted_while_a_report_leaves_it_out),
 		TEST(test_this_node_times_a_queue),

@@ -97,6 +97,28 @@ static void test_a_backup_rests_while_another_backend_works(void **state)
 	expect(c, "011");
 }
 
+static void test_no_news_wakes_no_backup(void **state)
+{
+	struct court *c = *state;
+
+	c->options[2].backup = true;
+	c->evidence[0] = (struct evidence){.port = PORT_AWAITED, .unheard = true};
+	expect(c, "010");
+	c->evidence[1].port = PORT_STOPPED;
+	expect(c, "100");
+	c->evidence[0].health = HEALTH_DOWN;
+	expect(c, "001");
+	c->evidence[0].health = HEALTH_SILENT;
+	expect(c, "100");
+	c->backends[0].weight = 0;
+	c->backends[0].weight_reason = WEIGHT_NO_RESULT;
+	expect(c, "001");
+	c->backends[0].remembered = true;
+	expect(c, "100");
+	c->backends[0].weight_reason = WEIGHT_UNHEALTHY;
+	expect(c, "001");
+}
+
 static void test_near_backends_are_preferred(void **state)
 {
 	struct court *c = *state;
@@ -296,6 +318,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(test_weights),
 		TEST(test_a_backup_rests_while_another_backend_works),
+		TEST(test_no_news_wakes_no_backup),
 		TEST(test_near_backends_are_preferred),
 		TEST(test_a_refused_backend_has_no_say),
 		TEST(test_clients_wait_for_a_primary_on_a_silent_host),
