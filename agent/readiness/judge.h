@@ -103,7 +103,7 @@ struct evidence {
 	bool forced;          /* that drain holds even if the VIP has no other backend */
 	bool cut;             /* the time of `drain --cut-after` is up */
 	bool in_kernel;       /* it got connections when this vipd started */
-	bool unheard;         /* awaited or remembered, and its VIP came to this node less than HEALTH_PAUSE ago */
+	bool unheard;         /* no news of it yet, in a VIP that is new on this node */
 	enum role role;       /* only with the option `primary` */
 	bool leaving;         /* it is drained, and its host is shutting down */
 	enum conduct conduct; /* as its node reports it */

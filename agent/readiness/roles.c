@@ -46,7 +46,8 @@ static bool works(const struct judge_options *options, const struct judgement *j
 }
 
 /* A report that has not come yet is no reason to wake a backup. True if such a backend gets the connections. */
-static bool trust_unheard(const struct vip *vip, const struct evidence *evidence, struct judgement *j)
+static bool trust_unheard(
+	const struct vip *vip, const struct evidence *evidence, struct judgement *j)
 {
 	bool found = false;
 
