@@ -24,6 +24,7 @@
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 #include "agent/ingress/first_client.h"
+#include "agent/ingress/gateway.h"
 #include "agent/ingress/provider.h"
 #include "ipvs/lease.h"
 
@@ -76,6 +77,7 @@ struct claim {
 	struct address_rivals rivals;
 	uint64_t since, clients_since; /* addresses_since(), addresses_clients_since() */
 	struct first_client *first; /* NULL: it awaits none */
+	struct gateway *gateway;    /* of is_connected(); may be NULL */
 	nsec_t asked_at, ask_gap;   /* of inquire(); no gap: it is not asking */
 	nsec_t patience;            /* while ASKING */
 	unsigned int n_answers;
@@ -294,6 +296,7 @@ static void hold(struct addresses *a, struct claim *c)
 	if (c->has && now > c->held_at + 2 * PROLONG && c->announce_at < now + ADDRESS_HEARD)
 		c->announce_at = now + ADDRESS_HEARD;
 	c->state = HELD;
+	c->gateway = gateway_free(c->gateway);
 	c->held_at = now;
 	if (!c->has) {
 		log_notice("ingress: this node has the address %s",
@@ -342,6 +345,17 @@ static void ask(struct addresses *a, struct claim *c)
 	}
 }
 
+/* A node that reaches no other one may be the last that lives. If its own cable is cut instead, silence proves nothing. */
+static bool is_connected(struct claim *c)
+{
+	if (!c->rivals.alone)
+		return true;
+	if (!c->gateway)
+		c->gateway = gateway_new(c->link);
+	c->next = now_ns() + WAIT;
+	return c->gateway && gateway_answers(c->gateway);
+}
+
 static void begin(struct addresses *a, struct claim *c)
 {
 	struct lease_place place;
@@ -362,7 +376,7 @@ static void begin(struct addresses *a, struct claim *c)
 		put_off(a, c, xstrdup("this node has it as an address of its own"));
 	else if (!c->link)
 		put_off(a, c, xstrdup("no link of this node is in its network"));
-	else if (!c->adopted)
+	else if (!c->adopted && (c->has || is_connected(c)))
 		ask(a, c);
 }
 
@@ -555,6 +569,7 @@ void addresses_end(struct addresses *a)
 		changed |= c->has || c->problem;
 		provider_call_free(c->call);
 		first_client_free(c->first);
+		gateway_free(c->gateway);
 		free(c->problem);
 	}
 	a->n = n;
@@ -631,6 +646,7 @@ struct addresses *addresses_free(struct addresses *a)
 	for (size_t i = 0; i < a->n; i++) {
 		provider_call_free(a->list[i].call);
 		first_client_free(a->list[i].first);
+		gateway_free(a->list[i].gateway);
 		free(a->list[i].problem);
 	}
 	free(a->list);

@@ -18,6 +18,7 @@ struct addresses;
 /* What this node knows of the others that can have an address. */
 struct address_rivals {
 	bool contested;  /* one says that it has it, too */
+	bool alone;      /* this node reaches none: it takes an address only if its gateway answers */
 	nsec_t known_at; /* this node can rely on what it knows from then on; UINT64_MAX: it cannot judge */
 	nsec_t back_at;  /* when the last one came up */
 };

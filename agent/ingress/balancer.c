@@ -250,13 +250,27 @@ static void arm(struct balancer *b, nsec_t when)
 	sd_event_source_set_enabled(b->timer, SD_EVENT_ONESHOT);
 }
 
-/* Whoever cannot judge the others leaves everything as it is. */
+/* Whoever cannot judge the others leaves everything as it is, but see may_be_last(). */
 static bool can_judge(const struct balancer *b)
 {
 	if (cluster_off(b->cluster))
 		return true;
 	return now_ns() > b->settled &&
 	       liveness_get_self(cluster_liveness(b->cluster)) == GOSSIP_SELF_WELL;
+}
+
+/* A node that stays cut off may be the last one alive. ARP can tell that, unless a provider moves the address. */
+static bool may_be_last(struct balancer *b)
+{
+	nsec_t from = b->doubts_since + ADDRESS_HEARD;
+
+	if (*b->config->address_command ||
+		liveness_get_self(cluster_liveness(b->cluster)) != GOSSIP_SELF_CUT_OFF)
+		return false;
+	if (now_ns() >= from)
+		return true;
+	arm(b, from);
+	return false;
 }
 
 static struct place find_place(
@@ -280,7 +294,9 @@ static struct place find_place(
 	if (strcmp(p->role, role_of(b->config)) != 0)
 		return place;
 	if (!can_judge(b))
-		return (struct place){.here = i && i->text && !i->leave_at, .address = holds};
+		return (struct place){.here = i && i->text && !i->leave_at,
+			.address = holds || (p->address.family && self.runs && !self.remote &&
+						    may_be_last(b))};
 	place = candidates_place(&in, p, version);
 	if (place.again)
 		arm(b, place.again);
@@ -299,6 +315,7 @@ static void want_address(
 	struct balancer *b, const struct instance *i, const struct pool *p, const struct place *place)
 {
 	const struct address_rivals rivals = {.contested = place->contested,
+		.alone = may_be_last(b),
 		.known_at = can_judge(b) ? b->caught_up : UINT64_MAX,
 		.back_at = place->back_at};
 

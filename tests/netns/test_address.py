@@ -389,6 +389,36 @@ def test_it_also_leaves_them_alone_before_it_has_heard_the_others(pools, while_i
         time.sleep(12)
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("gateway_answers", [False, True])
+def test_the_last_node_takes_the_address_if_its_gateway_answers(pools, gateway_answers):
+    cluster = pools.cluster
+    cluster.deploy("/web")
+    pools.change("create", pool(cluster, count=2, address=ADDRESS))
+    [last] = set(pools.wait_serving(2)) - {first := wait_holder(pools)}
+    wait_answer(pools)
+    last.run(f"ip route replace default via {pools.client.address if gateway_answers else '10.0.0.253'}")
+    try:
+        with overlay_apart(pools, [last]):
+            wait_until(lambda: "this node is cut off" in last.vipd.output(), "it has lost all others")
+            time.sleep(4)
+            assert holders(pools) == [first]
+            for node in set(pools.public) - {last}:
+                cluster.cut(node)
+            if gateway_answers:
+                wait_answer(pools)
+            else:
+                time.sleep(3)
+            assert (last in holders(pools)) == gateway_answers
+    finally:
+        last.run("ip route replace default via 10.0.0.254")
+        for node in pools.public:
+            cluster.mend(node)
+    cluster.wait_members()
+    wait_holder(pools)
+    wait_answer(pools)
+
+
 def test_a_removed_address_is_put_back():
     with Cluster(nodes=2) as cluster:
         hosts = serving(cluster)

@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/* Whether a link's IPv4 gateway answers ARP. Then this host is still in its network, even if no other node answers. */
+#include <stdbool.h>
+
+struct gateway;
+
+/* NULL: no route of the main table has a gateway on that link, or the kernel refuses. */
+struct gateway *gateway_new(int link);
+/* True if it has answered since the last call. Asks again. */
+bool gateway_answers(struct gateway *g);
+struct gateway *gateway_free(struct gateway *g); /* takes NULL; returns NULL */
