@@ -208,6 +208,7 @@ enum gossip_event_kind {
 	GOSSIP_EVENT_FORGOTTEN, /* `id` is no member any more */
 	GOSSIP_EVENT_SELF,      /* `self` has changed */
 	GOSSIP_EVENT_METADATA,  /* `id` has new metadata, another address, or has restarted while UP */
+	GOSSIP_EVENT_MISSED,    /* `id` is new here, and the others have only just lost it */
 	GOSSIP_EVENT_DEGRADED,  /* the link to `id` carries pings by TCP only */
 	GOSSIP_EVENT_CONFLICT,  /* a later start of this node is known, at `address`: stop */
 	GOSSIP_EVENT_MULTICAST, /* `bytes` from `id` */

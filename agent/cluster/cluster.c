@@ -349,7 +349,7 @@ static void on_node(void *userdata, const struct overlay_node *node)
 		if (may_log(c))
 			log_status(c, node, silent);
 		TELL(c, status, node, before, silent);
-	} else if (moved) {
+	} else if (moved || !known) {
 		TELL(c, moved, node);
 	}
 	judged(c, changed, node->told);

@@ -22,7 +22,7 @@ struct cluster_listener {
 	/* The node's status has changed. `since` is when the links to it were lost; 0: they were not. */
 	void (*status)(void *userdata, const struct overlay_node *node, enum gossip_status before,
 		nsec_t since);
-	/* The node has other addresses, has restarted or says goodbye, and has the same status. */
+	/* The node has other addresses, has restarted or says goodbye, and has the same status. Or it is new, and has none yet. */
 	void (*moved)(void *userdata, const struct overlay_node *node);
 	/* This node has met nobody, and is about to try with another address. */
 	void (*readdressed)(void *userdata);

@@ -675,6 +675,12 @@ static void on_status(
 	learned(c, now);
 }
 
+static void on_moved(void *userdata, const struct overlay_node *node)
+{
+	if (node->status == GOSSIP_STATUS_UNKNOWN)
+		on_status(userdata, node, node->status, 0);
+}
+
 /* It depends on the other hosts what an unreachable backend proves. */
 static void on_healths(void *userdata, nsec_t since)
 {
@@ -686,14 +692,9 @@ static void on_healths(void *userdata, nsec_t since)
 		on_reach(c);
 }
 
-/* What a node could not reach while it was cut off says nothing when it is back. */
 static void on_self(void *userdata, enum gossip_self self, const char *text)
 {
-	struct checker *c = userdata;
-
-	if (self == GOSSIP_SELF_WELL)
-		reach_counted(c->reach, NULL, NULL, NULL);
-	on_healths(c, 0);
+	on_healths(userdata, 0);
 }
 
 static void on_fact(void *userdata, uint64_t node, const char *key)
@@ -721,6 +722,7 @@ struct checker *checker_new(sd_event *loop, struct cluster *cluster, struct fact
 	const struct cluster_listener listener = {.opened = on_opened,
 		.changed = on_healths,
 		.status = on_status,
+		.moved = on_moved,
 		.self = on_self,
 		.userdata = c};
 

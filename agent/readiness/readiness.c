@@ -61,8 +61,9 @@ struct place {
 	uint64_t drained; /* since when; 0: it is not */
 	uint64_t since;
 	nsec_t until;     /* without a report the answer stays until then */
-	/* If its state goes on until then, it is halted, lost, or no longer unheard. 0: it is not in that state. */
-	nsec_t full_due, stuck_due, lost_due, unheard_due;
+	/* If its state goes on until then, it is halted, or lost. 0: it is not in that state. */
+	nsec_t full_due, stuck_due, lost_due;
+	nsec_t unheard_until; /* at the latest; 0: that is over */
 };
 
 struct row {
@@ -429,17 +430,31 @@ static void judge_times(struct readiness *r, struct place *p, nsec_t now)
 {
 	bool full = p->state == PORT_FULL, stuck = p->conduct == CONDUCT_STUCK;
 	bool untimed = p->queue == QUEUE_UNTIMED, halted = p->queue == QUEUE_HALTED, lost;
-	bool unheard = p->unheard && (p->state == PORT_AWAITED || backend_of(r, p)->remembered);
 
 	halted |= lasts(p, &p->full_due, full && untimed, OUTLIER_HALT, now);
 	halted |= lasts(p, &p->stuck_due, stuck && untimed, STUCK_RENEWED, now);
 	lost = lasts(p, &p->lost_due, p->unreachable && !p->told_full && has_other_way(r, p),
 		READINESS_LOST, now);
-	unheard &= !lasts(p, &p->unheard_due, unheard, HEALTH_PAUSE, now);
-	if (p->halted != halted || p->lost != lost || p->unheard != unheard)
+	if (p->halted != halted || p->lost != lost)
 		note_changed(r, p);
 	p->halted = halted;
 	p->lost = lost;
+}
+
+/* A host that the overlay does not know has been gone for longer than a pause. */
+static void judge_unheard(struct readiness *r, struct place *p, nsec_t now)
+{
+	const struct vip_backend *b = backend_of(r, p);
+	bool unheard;
+
+	if (now >= p->unheard_until || !(p->state == PORT_AWAITED || b->remembered))
+		p->unheard_until = 0;
+	unheard = p->unheard_until &&
+		  (node_owns(r->node, &b->agent) || liveness_find(r->liveness, &b->agent));
+	if (unheard)
+		p->host->deadline = MIN(p->host->deadline, p->unheard_until);
+	if (p->unheard != unheard)
+		note_changed(r, p);
 	p->unheard = unheard;
 }
 
@@ -521,6 +536,7 @@ static void judge_host(struct readiness *r, struct host *h, nsec_t now)
 	for (struct place *p = h->places; p; p = p->next) {
 		judge(r, p, &speech, now);
 		judge_times(r, p, now);
+		judge_unheard(r, p, now);
 		if (p->until > now && p->until < h->deadline)
 			h->deadline = p->until;
 		h->has_drained |= p->drained != 0;
@@ -624,7 +640,8 @@ static void begin_place(struct readiness *r, const struct readiness_table *t, co
 		p->until = now + patience(r, p->host, t->lag);
 	if (p->until)
 		p->state = PORT_AWAITED;
-	p->unheard = vip_is_new && !svc && (p->until || b->remembered);
+	if (vip_is_new && !svc)
+		p->unheard_until = now + HEALTH_PAUSE;
 }
 
 static bool same_task(const struct vip_backend *a, const struct vip_backend *b)

@@ -109,6 +109,53 @@ def test_a_vipd_that_starts_during_a_pause_waits_like_the_others(cluster):
             assert time.monotonic() - began >= 3
 
 
+def reboot(node, lost_files=()):
+    node.stop_vipd()
+    node.run(CLEAN_RULES * has_iptables() + CLEAN_KERNEL)
+    for name in lost_files:
+        (node.dir / name).unlink(missing_ok=True)
+    new_boot(node)
+    node.vipd = node.spawn(f"vipd-{node.name}", in_this_boot(node) + node.vipd_command(services_dir=node.dir))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("all_restart", [False, True])
+def test_after_a_boot_no_client_waits_for_a_long_dead_host(cluster, all_restart):
+    """If all nodes restart together, only their memories of services know that host."""
+    with Hosts(cluster) as h:
+        first, second = h.nodes
+        with h.paused(first):
+            time.sleep(4)
+            if all_restart:
+                h.client.stop_vipd()
+                second.restart_vipd(services_dir=second.dir)
+                h.client.start_vipd(services_dir=h.client.dir)
+            reboot(h.client)
+            assert wait_until(lambda: h.used("backup"), "the VIP is there", interval=0.005) == [second]
+
+
+@pytest.mark.long
+def test_the_last_host_keeps_its_backup_while_the_others_boot(cluster):
+    with Hosts(cluster) as h:
+        first, last = h.nodes
+        backup = h.listeners[last, "backup"]
+
+        def reaches_backup():
+            with contextlib.suppress(OSError):
+                return h.connect(last, ADDRESS, PORT["backup"], backup, timeout=0.3)
+
+        cluster.part([last])
+        for node in first, h.client:
+            node.kill_vipd()
+        h.listeners[first, "backup"].close()
+        wait_until(reaches_backup, "the backup takes over")
+        cluster.merge()
+        for _ in range(80):
+            h.connect(last, ADDRESS, PORT["backup"], backup)
+            time.sleep(0.1)
+        assert f"node {first.address} is agentless" in last.vipd.output()
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("silence", [0, 1.5, 20])
 @pytest.mark.parametrize("check", ["", "check = /bin/true"], ids=["unchecked", "checked"])
@@ -133,13 +180,7 @@ def test_a_boot_wakes_a_backup_only_after_three_seconds_of_silence(cluster, who,
 
         began = time.monotonic()
         with h.paused(first) if silence else contextlib.nullcontext():
-            node.stop_vipd()
-            node.run(CLEAN_RULES * has_iptables() + CLEAN_KERNEL)
-            if who == "backup-without-memory":
-                for name in "known-services", "members", "documents":
-                    (node.dir / name).unlink(missing_ok=True)
-            new_boot(node)
-            node.vipd = node.spawn(f"vipd-{node.name}", in_this_boot(node) + node.vipd_command(services_dir=node.dir))
+            reboot(node, ["known-services", "members", "documents"] * (who == "backup-without-memory"))
             assert backup_is_reached(began + silence) == (silence > 3)
             assert time.monotonic() - began >= min(silence, 3)
         if silence < 3:

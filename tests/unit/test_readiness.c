@@ -539,6 +539,8 @@ static void test_a_backup_waits_for_news_after_a_boot(void **state)
 	set_table(f, NULL, "b", "c", 10 * S);
 	f->backends[0][1].options = &backup;
 	assert_int_equal(get(f, 2), PORT_AWAITED);
+	assert_true(backup_is_awake(f, 10 * S));
+	set_status(f, 2, GOSSIP_STATUS_UNKNOWN, 20, 10 * S);
 	expect_backup_wakes_at(f, 10 * S + HEALTH_PAUSE);
 }
 

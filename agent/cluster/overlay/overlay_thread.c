@@ -186,6 +186,11 @@ static void take_event(struct engine *e, const struct gossip_event *event)
 		if (gossip_member_get(e->gossip, event->id, &member))
 			tell_member(e, &member, event);
 		break;
+	case GOSSIP_EVENT_MISSED:
+		if (gossip_member_get(e->gossip, event->id, &member) &&
+			member.status == GOSSIP_STATUS_UNKNOWN)
+			tell_member(e, &member, event);
+		break;
 	case GOSSIP_EVENT_FORGOTTEN:
 		m = overlay_message_new(MESSAGE_FORGOTTEN);
 		m->id = event->id;
