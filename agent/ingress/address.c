@@ -249,12 +249,13 @@ static int inquire(struct addresses *a, struct claim *c, nsec_t patience, uint8_
 	return -EINPROGRESS;
 }
 
-/* A node that has had no client may be split off, and the network heals before the overlay does. So before it repeats an
- * announcement, it asks again. */
+/* This node may have been cut off without knowing it yet, and the network heals before the overlay does. So before it repeats an
+ * announcement, it asks again where it can. */
 static bool may_take_clients(struct addresses *a, struct claim *c, nsec_t now)
 {
 	uint8_t mac[6];
-	int r = c->first && c->n_to_send < ANNOUNCEMENTS ? inquire(a, c, PATIENCE_AGAIN, mac) : 0;
+	bool can_ask = !a->command && c->address.family == AF_INET;
+	int r = can_ask && c->n_to_send < ANNOUNCEMENTS ? inquire(a, c, PATIENCE_AGAIN, mac) : 0;
 
 	if (r > 0) {
 		c->n_to_send = 0;

@@ -390,6 +390,23 @@ def test_it_also_leaves_them_alone_before_it_has_heard_the_others(pools, while_i
 
 
 @pytest.mark.long
+def test_a_former_holder_does_not_announce_before_it_has_heard_the_others(pools):
+    with undisturbed_clients(pools):
+        first = wait_holder(pools)
+    with contextlib.ExitStack() as stack:
+        with away(pools, first, "split"):
+            wait_answer(pools)
+            stack.enter_context(overlay_apart(pools, (first, pools.private)))
+            load = health_load(pools)
+            time.sleep(1)
+        time.sleep(12)
+    pools.cluster.wait_members()
+    wait_holder(pools, first)
+    report = load.stop()
+    assert report["failures"]["total"] == 0, report
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("gateway_answers", [False, True])
 def test_the_last_node_takes_the_address_if_its_gateway_answers(pools, gateway_answers):
     cluster = pools.cluster
