@@ -11,6 +11,7 @@
 #include <libmnl/libmnl.h>
 #include <linux/if_addr.h>
 #include <linux/if_packet.h>
+#include <linux/ip.h>
 #include <linux/neighbour.h>
 #include <linux/rtnetlink.h>
 #include <net/if_arp.h>
@@ -212,6 +213,23 @@ bool lease_take_news(struct lease_socket *s)
 }
 
 /* ---- neighbours ---- */
+
+int lease_limit_arp(struct lease_socket *s, int link)
+{
+	char buf[MESSAGE_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
+	struct nlmsghdr *h = header(buf, RTM_SETLINK, NLM_F_ACK);
+	struct ifinfomsg *info = mnl_nlmsg_put_extra_header(h, sizeof(*info));
+	struct nlattr *families = mnl_attr_nest_start(h, IFLA_AF_SPEC);
+	struct nlattr *family = mnl_attr_nest_start(h, AF_INET);
+	struct nlattr *settings = mnl_attr_nest_start(h, IFLA_INET_CONF);
+
+	info->ifi_index = link;
+	mnl_attr_put_u32(h, IPV4_DEVCONF_ARP_ANNOUNCE, 2);
+	mnl_attr_nest_end(h, settings);
+	mnl_attr_nest_end(h, family);
+	mnl_attr_nest_end(h, families);
+	return batch_request(&s->batch, h, NULL, NULL);
+}
 
 static int change_neighbour(struct lease_socket *s, uint16_t type, uint16_t flags, int link,
 	const struct ip_addr *address)

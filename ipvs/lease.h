@@ -34,6 +34,9 @@ int lease_find(struct lease_socket *s, const struct ip_addr *address, struct lea
 /* Gives the link the address for so many seconds from now; 0 takes it away. 0 or a negative errno. */
 int lease_set(struct lease_socket *s, int link, const struct ip_addr *address, uint32_t seconds);
 
+/* Sets the link's arp_announce to 2. Otherwise the kernel's ARP requests name a leased address as their sender, and so announce it. */
+int lease_limit_arp(struct lease_socket *s, int link);
+
 /* Asks the link's network who has the address (ARP, neighbour solicitation). */
 int lease_ask(struct lease_socket *s, int link, const struct ip_addr *address);
 /* 1: another machine has answered, and *ret_mac is its link-layer address; 0: nobody has; or a negative errno. */

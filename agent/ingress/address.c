@@ -91,6 +91,7 @@ struct claim {
 struct addresses {
 	const char *command;         /* NULL: no address floats */
 	struct lease_socket *socket; /* NULL: not needed yet */
+	bool sysctls;
 	sd_event_source *timer, *watch;
 	void (*changed)(void *userdata);
 	void *userdata;
@@ -249,13 +250,18 @@ static int inquire(struct addresses *a, struct claim *c, nsec_t patience, uint8_
 	return -EINPROGRESS;
 }
 
+static bool moves_by_arp(const struct addresses *a, const struct claim *c)
+{
+	return !a->command && c->address.family == AF_INET;
+}
+
 /* This node may have been cut off without knowing it yet, and the network heals before the overlay does. So before it repeats an
  * announcement, it asks again where it can. */
 static bool may_take_clients(struct addresses *a, struct claim *c, nsec_t now)
 {
 	uint8_t mac[6];
-	bool can_ask = !a->command && c->address.family == AF_INET;
-	int r = can_ask && c->n_to_send < ANNOUNCEMENTS ? inquire(a, c, PATIENCE_AGAIN, mac) : 0;
+	bool asks = moves_by_arp(a, c) && c->n_to_send < ANNOUNCEMENTS;
+	int r = asks ? inquire(a, c, PATIENCE_AGAIN, mac) : 0;
 
 	if (r > 0) {
 		c->n_to_send = 0;
@@ -291,6 +297,11 @@ static void hold(struct addresses *a, struct claim *c)
 		fail(a, c, "cannot take it", r);
 		return;
 	}
+	if (c->state != HELD && a->sysctls && moves_by_arp(a, c))
+		r = lease_limit_arp(a->socket, c->link);
+	if (r < 0)
+		log_warning("ingress: address %s: cannot set arp_announce of its link to 2: %s",
+			ip_addr_format(&c->address, text), strerror(-r));
 	take_call(a, c);
 	take_client(a, c);
 	/* vipd or its host has stood still, so what it knows of the others is old. */
@@ -616,12 +627,13 @@ const char *addresses_problem(const struct addresses *a, const struct ip_addr *a
 
 /* ---- life ---- */
 
-struct addresses *addresses_new(
-	sd_event *loop, const char *command, void (*changed)(void *userdata), void *userdata)
+struct addresses *addresses_new(sd_event *loop, const char *command, bool sysctls,
+	void (*changed)(void *userdata), void *userdata)
 {
 	struct addresses *a = xcalloc(1, sizeof(*a));
 
 	a->command = *command ? command : NULL;
+	a->sysctls = sysctls;
 	a->changed = changed;
 	a->userdata = userdata;
 	a->timer = loop_timer(loop, on_time, a);

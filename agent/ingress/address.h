@@ -23,10 +23,10 @@ struct address_rivals {
 	nsec_t back_at;  /* when the last one came up */
 };
 
-/* `command`: the setting address_command, which must outlive it.
+/* `command`: the setting address_command, which must outlive it. `sysctls`: that setting.
  * `changed`: this node has got an address or lost one, or a time or a problem of one has changed. */
-struct addresses *addresses_new(
-	sd_event *loop, const char *command, void (*changed)(void *userdata), void *userdata);
+struct addresses *addresses_new(sd_event *loop, const char *command, bool sysctls,
+	void (*changed)(void *userdata), void *userdata);
 /* What this node has stays for some seconds, so that a restart changes nothing. Takes NULL; returns NULL. */
 struct addresses *addresses_free(struct addresses *a);
 /* For a vipd that is ending, and whose loop no longer runs: these seconds begin anew. */

@@ -979,7 +979,7 @@ int balancer_new(sd_event *loop, const struct config *config, const struct node 
 	*ret = b;
 	b->memory = haproxy_memory_new();
 	set_paths(b);
-	b->addresses = addresses_new(loop, config->address_command, on_address, b);
+	b->addresses = addresses_new(loop, config->address_command, config->sysctls, on_address, b);
 	b->watchdog = watchdog_new(loop);
 	load_instances(b);
 	b->done = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);

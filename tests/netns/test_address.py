@@ -390,7 +390,9 @@ def test_it_also_leaves_them_alone_before_it_has_heard_the_others(pools, while_i
 
 
 @pytest.mark.long
-def test_a_former_holder_does_not_announce_before_it_has_heard_the_others(pools):
+@pytest.mark.parametrize("sends", [False, True])
+def test_a_former_holder_takes_no_clients_before_it_has_heard_the_others(pools, sends):
+    """It may still send to its old clients. Its kernel's ARP requests for them must not name the address."""
     with undisturbed_clients(pools):
         first = wait_holder(pools)
     with contextlib.ExitStack() as stack:
@@ -399,7 +401,13 @@ def test_a_former_holder_does_not_announce_before_it_has_heard_the_others(pools)
             stack.enter_context(overlay_apart(pools, (first, pools.private)))
             load = health_load(pools)
             time.sleep(1)
-        time.sleep(12)
+        with inside(first.netns), socket.socket(type=socket.SOCK_DGRAM) as s:
+            s.bind((ADDRESS, 0))
+            for _ in range(5 * sends):
+                first.run("ip neighbour flush all")
+                s.sendto(b"late", (pools.client.address, 9))
+                time.sleep(0.3)
+        time.sleep(1 if sends else 12)
     pools.cluster.wait_members()
     wait_holder(pools, first)
     report = load.stop()
