@@ -303,6 +303,26 @@ int lease_answer(
 	return 1;
 }
 
+int lease_listen6(void)
+{
+	int fd = socket(AF_INET6, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, IPPROTO_ICMPV6);
+
+	return fd < 0 ? -errno : fd;
+}
+
+bool lease_heard6(int fd, const struct ip_addr *address)
+{
+	struct nd_neighbor_advert advert;
+	ssize_t n;
+
+	for (int i = 0; i < NEWS_MAX && (n = recv(fd, &advert, sizeof(advert), 0)) >= 0; i++)
+		if (n == sizeof(advert) && advert.nd_na_type == ND_NEIGHBOR_ADVERT &&
+			advert.nd_na_flags_reserved & ND_NA_FLAG_SOLICITED &&
+			memcmp(&advert.nd_na_target, address->bytes, 16) == 0)
+			return true;
+	return false;
+}
+
 /* ---- announcements ---- */
 
 static int announce4(int fd, const struct sockaddr_ll *own, const struct ip_addr *address)

@@ -42,5 +42,9 @@ int lease_ask(struct lease_socket *s, int link, const struct ip_addr *address);
 /* 1: another machine has answered, and *ret_mac is its link-layer address; 0: nobody has; or a negative errno. */
 int lease_answer(
 	struct lease_socket *s, int link, const struct ip_addr *address, uint8_t ret_mac[static 6]);
+/* The kernel ignores answers for an IPv6 address that this host has. This socket gets them. Its descriptor, or a negative errno. */
+int lease_listen6(void);
+/* Whether it has got one since the last call. */
+bool lease_heard6(int fd, const struct ip_addr *address);
 /* Tells the network that this machine has the address now (gratuitous ARP, unsolicited neighbour advertisement). */
 int lease_announce(int link, const struct ip_addr *address);

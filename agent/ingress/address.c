@@ -79,6 +79,7 @@ struct claim {
 	struct first_client *first; /* NULL: it awaits none */
 	struct gateway *gateway;    /* of is_connected(); may be NULL */
 	nsec_t asked_at, ask_gap;   /* of inquire(); no gap: it is not asking */
+	int answers6;               /* lease_listen6(), while it asks; negative: none */
 	nsec_t patience;            /* while ASKING */
 	unsigned int n_answers;
 	unsigned int n_to_send; /* announcements */
@@ -229,19 +230,34 @@ static void take_call(struct addresses *a, struct claim *c)
 	c->call = provider_call_free(c->call);
 }
 
+static void stop_listening(struct claim *c)
+{
+	if (c->answers6 >= 0)
+		close(c->answers6);
+	c->answers6 = -1;
+}
+
 /* Whether another machine has the address: as lease_answer(), or -EINPROGRESS until the next call, which is due after ask_gap.
  * A split can end at any moment, so the gaps between the questions halve. A late answer to any of them counts. */
 static int inquire(struct addresses *a, struct claim *c, nsec_t patience, uint8_t ret_mac[static 6])
 {
 	nsec_t gap = c->ask_gap;
+	bool done;
 	int r;
 
 	if (now_ns() < c->asked_at + gap)
 		return -EINPROGRESS;
 	c->ask_gap = 0;
 	r = gap ? lease_answer(a->socket, c->link, &c->address, ret_mac) : 0;
-	if (r != 0 || (gap && gap < ASK_GAP_LAST))
+	if (r == 0 && gap && c->answers6 >= 0)
+		r = lease_heard6(c->answers6, &c->address);
+	done = r != 0 || (gap && gap < ASK_GAP_LAST);
+	if (done || !gap)
+		stop_listening(c);
+	if (done)
 		return r;
+	if (!gap && c->state == HELD && c->address.family == AF_INET6)
+		c->answers6 = lease_listen6();
 	r = lease_ask(a->socket, c->link, &c->address);
 	if (r < 0)
 		return r;
@@ -250,17 +266,12 @@ static int inquire(struct addresses *a, struct claim *c, nsec_t patience, uint8_
 	return -EINPROGRESS;
 }
 
-static bool moves_by_arp(const struct addresses *a, const struct claim *c)
-{
-	return !a->command && c->address.family == AF_INET;
-}
-
 /* This node may have been cut off without knowing it yet, and the network heals before the overlay does. So before it repeats an
- * announcement, it asks again where it can. */
+ * announcement, it asks again. */
 static bool may_take_clients(struct addresses *a, struct claim *c, nsec_t now)
 {
 	uint8_t mac[6];
-	bool asks = moves_by_arp(a, c) && c->n_to_send < ANNOUNCEMENTS;
+	bool asks = !a->command && c->n_to_send < ANNOUNCEMENTS;
 	int r = asks ? inquire(a, c, PATIENCE_AGAIN, mac) : 0;
 
 	if (r > 0) {
@@ -280,7 +291,7 @@ static void announce(struct addresses *a, struct claim *c)
 		take_call(a, c);
 		return;
 	}
-	/* IPv6 cannot ask for an address that this node has, so it does not repeat. Neighbours correct a wrong entry within a minute. */
+	/* IPv6 needs no later ones: neighbours correct a wrong entry within a minute. */
 	c->announce_at = c->address.family == AF_INET6 ? UINT64_MAX : now_ns() + ANNOUNCE_LATER;
 	c->n_to_send += !c->n_to_send;
 	note_announced(a, c);
@@ -297,7 +308,7 @@ static void hold(struct addresses *a, struct claim *c)
 		fail(a, c, "cannot take it", r);
 		return;
 	}
-	if (c->state != HELD && a->sysctls && moves_by_arp(a, c))
+	if (c->state != HELD && a->sysctls && !a->command && c->address.family == AF_INET)
 		r = lease_limit_arp(a->socket, c->link);
 	if (r < 0)
 		log_warning("ingress: address %s: cannot set arp_announce of its link to 2: %s",
@@ -332,7 +343,7 @@ static void hold(struct addresses *a, struct claim *c)
 
 static void ask(struct addresses *a, struct claim *c)
 {
-	uint8_t mac[6];
+	uint8_t mac[6] = {0};
 	int r = inquire(a, c, c->patience, mac);
 
 	if (r == -EINPROGRESS) {
@@ -500,7 +511,7 @@ static struct claim *add(struct addresses *a, const struct ip_addr *address)
 	struct claim *c = ARRAY_ADD(a->list, a->n);
 
 	*c = (struct claim){
-		.address = *address, .patience = PATIENCE, .rivals.known_at = UINT64_MAX};
+		.address = *address, .answers6 = -1, .patience = PATIENCE, .rivals.known_at = UINT64_MAX};
 	return c;
 }
 
@@ -582,6 +593,7 @@ void addresses_end(struct addresses *a)
 		provider_call_free(c->call);
 		first_client_free(c->first);
 		gateway_free(c->gateway);
+		stop_listening(c);
 		free(c->problem);
 	}
 	a->n = n;
@@ -660,6 +672,7 @@ struct addresses *addresses_free(struct addresses *a)
 		provider_call_free(a->list[i].call);
 		first_client_free(a->list[i].first);
 		gateway_free(a->list[i].gateway);
+		stop_listening(&a->list[i]);
 		free(a->list[i].problem);
 	}
 	free(a->list);

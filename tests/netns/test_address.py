@@ -360,6 +360,30 @@ def test_it_leaves_them_alone_if_the_split_ends_after_its_first_announcement(poo
 
 
 @pytest.mark.long
+def test_a_standby_also_leaves_the_clients_of_an_ipv6_address_alone(pools):
+    pools.cluster.deploy("/web")
+    description = pool(pools.cluster, count=2, address=ADDRESS6)
+    frontends = description["haproxy"]["frontends"]
+    frontends.append({**frontends[0], "bindAddress": "::", "bindPort": 81})
+    pools.change("create", description)
+    [standby] = set(pools.wait_serving(2)) - {wait_holder(pools, address=ADDRESS6)}
+    time.sleep(4)  # until the holder has made its own announcements
+    with inside(pools.client.netns):
+        socket.create_connection((ADDRESS6, 81), 5).close()
+
+    def neighbour():
+        return pools.client.run(f"ip neighbour show {ADDRESS6}").stdout.split()[4]
+
+    before = neighbour()
+    with overlay_apart(pools, (standby, pools.private)):
+        with away(pools, standby, "split"):
+            wait_until(lambda: f"has the address {ADDRESS6}" in standby.vipd.output(), "it takes it", interval=0.01)
+            time.sleep(0.05)
+        time.sleep(2)
+        assert neighbour() == before
+
+
+@pytest.mark.long
 def test_it_asks_until_just_before_its_first_announcement(pools):
     """For ARP, the split ends after the standby's third question."""
     with undisturbed_clients(pools) as standby:
