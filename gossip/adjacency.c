@@ -432,7 +432,7 @@ static void op_apply(struct gossip *g, uint16_t owner, const struct wire_lost *o
 static void record_changed(struct gossip *g, uint16_t m)
 {
 	g->changed = g->now;
-	if (g->members[m].parent == NONE)
+	if (g->members[m].parent == NONE || (g->members[m].flags & MEMBER_ABSENT))
 		absent_add(g, m);
 	membership_record_changed(g, m);
 }

@@ -6,7 +6,7 @@
  * its host serves on, all its neighbours may be among the dead, or we may be the ones that are cut
  * off. So:
  *
- *	there is a path again                                   up
+ *	there is a path again, and no mere old link             up
  *	a reachable member hears its kernel                     stalled, agentless: no backend moves
  *	at least two reachable members have tested it, and      down
  *	heard neither process nor kernel; nobody hears it;
@@ -68,6 +68,8 @@
  * replace their links to it within milliseconds, so the first path may end before the next one
  * begins. No backend waits for this. */
 #define BACK_AFTER (100 * MSEC)
+/* A member that returns from a pause has tested its old links by then. */
+#define OLD_LINK_TIME (1 * SEC)
 /* Votes that are this much older than the loss of the last path do not count as fresh: some
  * neighbour has heard it since. */
 #define VOTE_FRESH (1 * SEC)
@@ -683,6 +685,11 @@ static bool judge_reachable(struct gossip *g, struct absent *a)
 		     member->status == GOSSIP_STATUS_AGENTLESS;
 
 	if (heard && !lasts(g, &a->linked, BACK_AFTER))
+		return false;
+	/* While the votes stand, the path may be an old link of another member that has just returned. */
+	if (member->status == GOSSIP_STATUS_DOWN && !link_of(g, a->member) &&
+		(unsigned)a->votes + a->void_votes >= votes_needed(g) &&
+		!lasts(g, &a->linked, OLD_LINK_TIME))
 		return false;
 	member->flags &= ~MEMBER_ABSENT;
 	member->flags |= MEMBER_SEEN_UP;

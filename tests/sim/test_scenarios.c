@@ -1223,6 +1223,29 @@ static void test_death_while_away(void **state)
 	}
 }
 
+/* The node that returns still lists its link to the dead one. */
+static void test_a_return_revives_no_dead_host(void **state)
+{
+	for (unsigned seed = 1; seed <= SEEDS(60); seed++) {
+		unsigned n = 4 + seed % 8;
+		struct sim *s = cluster(n, seed);
+		nsec_t away = 1500 * MSEC + sim_random(s, 3 * SEC);
+		struct sim_watch dead;
+
+		sim_watch(s, &dead, 1);
+		sim_pause_for(s, 0, away);
+		sim_crash(s, 1);
+		sim_run(s, away + 600 * MSEC);
+		for (unsigned i = 2; i < n; i++)
+			assert_int_equal(sim_status(s, i, 0), GOSSIP_STATUS_UP);
+		sim_run(s, 3 * SEC);
+		assert_int_equal(dead.n_up, 0);
+		assert_int_equal(dead.n_down, n - 1);
+		sim_unwatch(s, &dead);
+		sim_free(s);
+	}
+}
+
 static bool first_back(struct sim *s, void *arg)
 {
 	return sim_status(s, 1, 0) == GOSSIP_STATUS_UP;
@@ -1477,6 +1500,7 @@ int main(void)
 		cmocka_unit_test(test_heartbeats_in_a_bunch),
 		cmocka_unit_test(test_judges_again_after_a_pause),
 		cmocka_unit_test(test_death_while_away),
+		cmocka_unit_test(test_a_return_revives_no_dead_host),
 		cmocka_unit_test(test_lost_again_when_just_back),
 		cmocka_unit_test(test_back_once),
 		cmocka_unit_test(test_steps_are_of_this_silence),
