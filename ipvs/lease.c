@@ -5,16 +5,15 @@
  */
 #include "lease.h"
 
+#include "arp.h"
 #include "batch.h"
 
 #include <errno.h>
 #include <libmnl/libmnl.h>
 #include <linux/if_addr.h>
-#include <linux/if_packet.h>
 #include <linux/ip.h>
 #include <linux/neighbour.h>
 #include <linux/rtnetlink.h>
-#include <net/if_arp.h>
 #include <netinet/icmp6.h>
 #include <netinet/if_ether.h>
 #include <stdlib.h>
@@ -325,25 +324,6 @@ bool lease_heard6(int fd, const struct ip_addr *address)
 
 /* ---- announcements ---- */
 
-static int announce4(int fd, const struct sockaddr_ll *own, const struct ip_addr *address)
-{
-	struct ether_arp arp = {
-		.ea_hdr = {.ar_hrd = htons(ARPHRD_ETHER),
-			.ar_pro = htons(ETH_P_IP),
-			.ar_hln = ETH_ALEN,
-			.ar_pln = 4,
-			.ar_op = htons(ARPOP_REQUEST)}, /* RFC 5227, 2.3 */
-	};
-	struct sockaddr_ll all = *own;
-
-	memcpy(arp.arp_sha, own->sll_addr, ETH_ALEN);
-	memcpy(arp.arp_spa, address->bytes, 4);
-	memcpy(arp.arp_tpa, address->bytes, 4);
-	memset(all.sll_addr, 0xff, ETH_ALEN);
-	return sendto(fd, &arp, sizeof(arp), 0, (struct sockaddr *)&all, sizeof(all)) < 0 ? -errno
-											  : 0;
-}
-
 static int announce6(const struct sockaddr_ll *own, const struct ip_addr *address)
 {
 	struct {
@@ -374,20 +354,15 @@ static int announce6(const struct sockaddr_ll *own, const struct ip_addr *addres
 
 int lease_announce(int link, const struct ip_addr *address)
 {
-	struct sockaddr_ll own = {
-		.sll_family = AF_PACKET, .sll_protocol = htons(ETH_P_ARP), .sll_ifindex = link};
-	socklen_t size = sizeof(own);
-	int fd = socket(AF_PACKET, SOCK_DGRAM | SOCK_CLOEXEC, 0), r = 0;
+	struct sockaddr_ll own;
+	int fd = arp_open(link, &own), r = 0;
 
 	if (fd < 0)
-		return -errno;
-	/* Once it is bound, its name has the link's own address. */
-	if (bind(fd, (struct sockaddr *)&own, sizeof(own)) < 0 ||
-		getsockname(fd, (struct sockaddr *)&own, &size) < 0)
-		r = -errno;
+		return fd;
+	if (own.sll_halen == ETH_ALEN && address->family == AF_INET)
+		r = arp_request(fd, &own, address->bytes, address->bytes); /* RFC 5227, 2.3 */
 	else if (own.sll_halen == ETH_ALEN)
-		r = address->family == AF_INET ? announce4(fd, &own, address)
-					       : announce6(&own, address);
+		r = announce6(&own, address);
 	close(fd);
 	return r;
 }

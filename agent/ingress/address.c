@@ -24,8 +24,8 @@
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 #include "agent/ingress/first_client.h"
-#include "agent/ingress/gateway.h"
 #include "agent/ingress/provider.h"
+#include "ipvs/gateway.h"
 #include "ipvs/lease.h"
 
 /* How long a node keeps an address without a vipd, s; the kernel may take a second more. So long its pool can lead to a former
@@ -237,33 +237,45 @@ static void stop_listening(struct claim *c)
 	c->answers6 = -1;
 }
 
+/* -EINPROGRESS: the answer is due after `gap`. */
+static int send_question(struct addresses *a, struct claim *c, nsec_t gap)
+{
+	int r;
+
+	if (c->answers6 < 0 && c->state == HELD && c->address.family == AF_INET6) {
+		c->answers6 = lease_listen6();
+		if (c->answers6 < 0)
+			return c->answers6;
+	}
+	r = lease_ask(a->socket, c->link, &c->address);
+	if (r < 0)
+		return r;
+	c->asked_at = now_ns();
+	c->ask_gap = gap;
+	return -EINPROGRESS;
+}
+
 /* Whether another machine has the address: as lease_answer(), or -EINPROGRESS until the next call, which is due after ask_gap.
  * A split can end at any moment, so the gaps between the questions halve. A late answer to any of them counts. */
 static int inquire(struct addresses *a, struct claim *c, nsec_t patience, uint8_t ret_mac[static 6])
 {
 	nsec_t gap = c->ask_gap;
-	bool done;
 	int r;
 
 	if (now_ns() < c->asked_at + gap)
 		return -EINPROGRESS;
 	c->ask_gap = 0;
-	r = gap ? lease_answer(a->socket, c->link, &c->address, ret_mac) : 0;
-	if (r == 0 && gap && c->answers6 >= 0)
-		r = lease_heard6(c->answers6, &c->address);
-	done = r != 0 || (gap && gap < ASK_GAP_LAST);
-	if (done || !gap)
+	if (!gap) {
 		stop_listening(c);
-	if (done)
-		return r;
-	if (!gap && c->state == HELD && c->address.family == AF_INET6)
-		c->answers6 = lease_listen6();
-	r = lease_ask(a->socket, c->link, &c->address);
-	if (r < 0)
-		return r;
-	c->asked_at = now_ns();
-	c->ask_gap = (gap ? gap : patience) / 2;
-	return -EINPROGRESS;
+		return send_question(a, c, patience / 2);
+	}
+	r = lease_answer(a->socket, c->link, &c->address, ret_mac);
+	if (r == 0 && c->answers6 >= 0)
+		r = lease_heard6(c->answers6, &c->address);
+	if (r == 0 && gap >= ASK_GAP_LAST)
+		return send_question(a, c, gap / 2);
+	stop_listening(c);
+	return r;
 }
 
 /* This node may have been cut off without knowing it yet, and the network heals before the overlay does. So before it repeats an
@@ -274,12 +286,11 @@ static bool may_take_clients(struct addresses *a, struct claim *c, nsec_t now)
 	bool asks = !a->command && c->n_to_send < ANNOUNCEMENTS;
 	int r = asks ? inquire(a, c, PATIENCE_AGAIN, mac) : 0;
 
-	if (r > 0) {
+	if (r != 0 && r != -EINPROGRESS) {
 		c->n_to_send = 0;
 		c->announce_at = now + PROLONG;
-		return false;
 	}
-	return r != -EINPROGRESS;
+	return r == 0;
 }
 
 static void announce(struct addresses *a, struct claim *c)
@@ -515,6 +526,15 @@ static struct claim *add(struct addresses *a, const struct ip_addr *address)
 	return c;
 }
 
+static void claim_clear(struct claim *c)
+{
+	provider_call_free(c->call);
+	first_client_free(c->first);
+	gateway_free(c->gateway);
+	stop_listening(c);
+	free(c->problem);
+}
+
 void addresses_adopt(struct addresses *a, const struct ip_addr *address)
 {
 	struct claim *c = find(a, address) ? NULL : add(a, address);
@@ -590,11 +610,7 @@ void addresses_end(struct addresses *a)
 		if (c->has)
 			give_up(a, c);
 		changed |= c->has || c->problem;
-		provider_call_free(c->call);
-		first_client_free(c->first);
-		gateway_free(c->gateway);
-		stop_listening(c);
-		free(c->problem);
+		claim_clear(c);
 	}
 	a->n = n;
 	arm(a);
@@ -668,13 +684,8 @@ struct addresses *addresses_free(struct addresses *a)
 	if (!a)
 		return NULL;
 	addresses_keep(a);
-	for (size_t i = 0; i < a->n; i++) {
-		provider_call_free(a->list[i].call);
-		first_client_free(a->list[i].first);
-		gateway_free(a->list[i].gateway);
-		stop_listening(&a->list[i]);
-		free(a->list[i].problem);
-	}
+	for (size_t i = 0; i < a->n; i++)
+		claim_clear(&a->list[i]);
 	free(a->list);
 	sd_event_source_disable_unref(a->watch);
 	lease_socket_free(a->socket);

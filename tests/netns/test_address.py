@@ -468,6 +468,16 @@ def test_the_last_node_takes_the_address_if_its_gateway_answers(pools, gateway_a
     wait_answer(pools)
 
 
+@pytest.mark.parametrize("sysctls, value", [("yes", "2"), ("no", "0")])
+def test_arp_announce_follows_the_setting(sysctls, value):
+    with Cluster(nodes=1) as cluster:
+        cluster.vipd_options["sysctls"] = sysctls
+        cluster.nodes[0].run("echo 0 >/proc/sys/net/ipv4/conf/eth0/arp_announce")
+        hosts = serving(cluster)
+        hosts.wait_served_by(cluster.nodes[0])
+        assert cluster.nodes[0].run("cat /proc/sys/net/ipv4/conf/eth0/arp_announce").stdout.strip() == value
+
+
 def test_a_removed_address_is_put_back():
     with Cluster(nodes=2) as cluster:
         hosts = serving(cluster)

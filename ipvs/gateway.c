@@ -1,24 +1,26 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /* lease_ask() would delete the kernel's entry for the gateway, which other programs need. So this has a socket of its own. */
-#include "agent/ingress/gateway.h"
+#include "gateway.h"
 
-#include <linux/if_packet.h>
+#include "arp.h"
+
 #include <net/if.h>
 #include <netinet/if_ether.h>
 #include <netinet/in.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
-
-#include "agent/base/util.h"
 
 /* More than a socket holds. */
 #define PACKETS_MAX 1024
 
 struct gateway {
 	int fd;
-	struct sockaddr_ll all;
-	struct ether_arp question;
+	uint32_t address;
+	struct sockaddr_ll link;
+	struct sockaddr_in own;
 };
 
 /* In network byte order; 0: none. */
@@ -40,30 +42,19 @@ static uint32_t find_gateway(const char *link)
 struct gateway *gateway_new(int link)
 {
 	struct ifreq request = {0};
-	struct sockaddr_in own;
 	struct gateway *g;
-	socklen_t size = sizeof(g->all);
 	uint32_t address = 0;
 
 	if (if_indextoname((unsigned int)link, request.ifr_name))
 		address = find_gateway(request.ifr_name);
-	if (!address)
+	g = address ? calloc(1, sizeof(*g)) : NULL;
+	if (!g)
 		return NULL;
-	g = xcalloc(1, sizeof(*g));
-	g->all = (struct sockaddr_ll){
-		.sll_family = AF_PACKET, .sll_protocol = htons(ETH_P_ARP), .sll_ifindex = link};
-	g->fd = socket(AF_PACKET, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	if (g->fd < 0 || bind(g->fd, (struct sockaddr *)&g->all, size) < 0 ||
-		getsockname(g->fd, (struct sockaddr *)&g->all, &size) < 0 ||
-		g->all.sll_halen != ETH_ALEN || ioctl(g->fd, SIOCGIFADDR, &request) < 0)
+	g->address = address;
+	g->fd = arp_open(link, &g->link);
+	if (g->fd < 0 || g->link.sll_halen != ETH_ALEN || ioctl(g->fd, SIOCGIFADDR, &request) < 0)
 		return gateway_free(g);
-	memcpy(&own, &request.ifr_addr, sizeof(own));
-	g->question.ea_hdr = (struct arphdr){htons(ARPHRD_ETHER), htons(ETH_P_IP), ETH_ALEN,
-		sizeof(address), htons(ARPOP_REQUEST)};
-	memcpy(g->question.arp_sha, g->all.sll_addr, ETH_ALEN);
-	memcpy(g->question.arp_spa, &own.sin_addr, sizeof(address));
-	memcpy(g->question.arp_tpa, &address, sizeof(address));
-	memset(g->all.sll_addr, 0xff, ETH_ALEN);
+	memcpy(&g->own, &request.ifr_addr, sizeof(g->own));
 	return g;
 }
 
@@ -73,9 +64,8 @@ bool gateway_answers(struct gateway *g)
 	bool heard = false;
 
 	for (int i = 0; i < PACKETS_MAX && recv(g->fd, &arp, sizeof(arp), 0) == sizeof(arp); i++)
-		heard |= memcmp(arp.arp_spa, g->question.arp_tpa, sizeof(arp.arp_spa)) == 0;
-	(void)sendto(
-		g->fd, &g->question, sizeof(arp), 0, (struct sockaddr *)&g->all, sizeof(g->all));
+		heard |= memcmp(arp.arp_spa, &g->address, sizeof(arp.arp_spa)) == 0;
+	(void)arp_request(g->fd, &g->link, &g->own.sin_addr, &g->address);
 	return heard;
 }
 
