@@ -29,6 +29,7 @@ def of_a(kind, seconds):
 
 
 AWAY = [*of_a("shutdown", 30), Outage("pause", ("c",), 100, ended=104)]
+HANG = Outage("hang", ("a",), 100, "web", 111, noticed=103)
 
 
 @pytest.mark.parametrize("outages, failure, excuse", [
@@ -53,6 +54,9 @@ AWAY = [*of_a("shutdown", 30), Outage("pause", ("c",), 100, ended=104)]
     (of_a("pause", 4), answer("standby", 103.5, "b"), excuses.STOPPED),
     (of_a("power cut", 30), answer("web", 120, "a", answered_as="stranger"), None),
     (AWAY, record("new", "web", 104.5, error="ECONNREFUSED"), excuses.CUT_OFF),
+    ([HANG, AWAY[1]], record("new", "web", 103.97, 105, error="ECONNRESET"), excuses.CUT_OFF),
+    ([HANG, AWAY[1]], record("new", "web", 105.5, error="ECONNRESET"), None),
+    ([HANG], record("new", "web", 103.97, 105, error="ECONNRESET"), None),
     (AWAY, record("new", "web", 105.5, error="ECONNREFUSED"), None),
     (of_a("split", 20), record("new", "single", 120.5, error="closed", client=excuses.OUTSIDE), excuses.NO_BACKEND),
     (of_a("split", 20), record("new", "single", 122, error="closed", client=excuses.OUTSIDE), None),

@@ -15,6 +15,7 @@ DEAD = 15  # dead_confirm
 CHECKED = 4  # until all nodes follow a check
 SLOW = 5  # a new connection that takes longer has failed
 KEEPS_FAILING = 5
+RECORDED = 0.1  # from the end of an outage until the test has read the clock
 
 DIRECT = "direct connection lost, too"
 STOPPED = "backend stopped"
@@ -95,8 +96,9 @@ class Week:
 
     def missed_the_news(self, r, host):
         """The backend went while the client could not hear of it, and the client has only just come back."""
-        return any(gone.began <= away.ended <= r["began"] <= away.ended + NOTICED and away.began <= gone.began + PAUSE
-                   for away in self.out(r, host, ("pause", "split"), NOTICED) for gone in self.out(r, host, GONE))
+        return any(away.began - PAUSE <= gone.began <= away.ended and -RECORDED <= r["began"] - away.ended <= NOTICED
+                   for away in self.out(r, host, ("pause", "split"), NOTICED)
+                   for gone in self.out(r, host, (*GONE, "hang")))
 
     def switched(self, r):
         return r["service"] == "db" and any(
