@@ -229,7 +229,7 @@ struct gossip_event {
 	uint64_t id, incarnation;
 	struct gossip_addr address; /* CONFLICT */
 	uint64_t accuser; /* NODE, not UP: one of those whose test failed; else 0 */
-	nsec_t silent;    /* NODE, not UP: since when no path has led there */
+	nsec_t silent;    /* MISSED, and NODE if not UP: since when no path has led there */
 	bool by_majority; /* NODE, DOWN: most members are on this node's side, and see the same */
 	/* NODE, DOWN: how it came to be known at this node. 0: not here, but at others. */
 	nsec_t missed;  /* the first heartbeat or ping that was missed */

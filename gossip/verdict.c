@@ -151,8 +151,9 @@ void absent_learned(struct gossip *g, uint16_t m, bool reborn, uint64_t age)
 	if (age > 0 && g->now - ago < a->since)
 		a->since = g->now - ago;
 	if (age > 0 && age <= NEW_TIME / SEC && g->members[m].status == GOSSIP_STATUS_UNKNOWN)
-		event_push(g,
-			&(struct gossip_event){.kind = GOSSIP_EVENT_MISSED, .id = g->members[m].id});
+		event_push(g, &(struct gossip_event){.kind = GOSSIP_EVENT_MISSED,
+				      .id = g->members[m].id,
+				      .silent = a->since});
 }
 
 /* ---- How a verdict came about ---- */

@@ -204,7 +204,8 @@ bool liveness_node(struct liveness *l, const struct overlay_node *node, nsec_t n
 	set_node(l, k, node);
 	k->retired &= node->status != GOSSIP_STATUS_UP;
 	changed = judge(l, node, report_of(node, old.status), now);
-	if (old.status == GOSSIP_STATUS_UNKNOWN && node->status == GOSSIP_STATUS_DOWN)
+	if (old.status == GOSSIP_STATUS_UNKNOWN &&
+		(node->status == GOSSIP_STATUS_DOWN || node->silent))
 		changed |= backdate(l, node, now);
 	changed |= judge(l, &old, HEALTH_REPORT_UNREACHABLE, now);
 	return visible(l, changed);

@@ -70,7 +70,8 @@ class Hosts(Sockets):
         finally:
             node.vipd.send(signal.SIGCONT)
             self.cluster.mend(node)
-        wait_until(lambda: all(m["status"] == "up" for m in self.client.api("/v1/nodes")), "it is back")
+        wait_until(lambda: sum(m["status"] == "up" for m in self.client.api("/v1/nodes")) == len(self.cluster.every_node),
+                   "it is back")
 
 
 @pytest.mark.parametrize("seconds", [4, pytest.param(10, marks=pytest.mark.long)])
@@ -159,11 +160,16 @@ def test_the_last_host_keeps_its_backup_while_the_others_boot(cluster):
 @pytest.mark.long
 @pytest.mark.parametrize("silence", [0, 1.5, 20])
 @pytest.mark.parametrize("check", ["", "check = /bin/true"], ids=["unchecked", "checked"])
-@pytest.mark.parametrize("who", ["client", "backup", "backup-without-memory"])
+@pytest.mark.parametrize("who", ["client", "backup", "backup-without-memory", "client-after-a-replacement"])
 def test_a_boot_wakes_a_backup_only_after_three_seconds_of_silence(cluster, who, check, silence):
     with Hosts(cluster, check) as h:
         first, second = h.nodes
-        node = h.client if who == "client" else second
+        node = h.client if who.startswith("client") else second
+        if who == "client-after-a-replacement":
+            first.kill_vipd()
+            first.start_vipd(services_dir=first.dir, state_dir=first.dir / "new")
+            time.sleep(8)  # the former id is silent for longer than a pause
+            h.wait("backup", [first])
 
         def backup_is_reached(until):
             while time.monotonic() < until:

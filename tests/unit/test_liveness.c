@@ -183,6 +183,22 @@ static void test_after_a_start_a_pause_counts_from_its_beginning(void **state)
 	}
 }
 
+static void test_a_former_self_does_not_end_a_pause_that_has_no_verdict_yet(void **state)
+{
+	struct overlay_node nodes[] = {
+		node(1, GOSSIP_STATUS_DOWN, &a, false), node(2, GOSSIP_STATUS_UNKNOWN, &a, false)};
+
+	nodes[1].silent = 99 * S;
+	for (size_t first = 0; first < 2; first++) {
+		struct liveness *l = liveness_new(&options);
+
+		liveness_node(l, &nodes[first], 100 * S);
+		liveness_node(l, &nodes[!first], 100 * S);
+		assert_int_equal(health(l, &a), HEALTH_SILENT);
+		liveness_free(l);
+	}
+}
+
 /* Cut off, it judges nobody, and when it is back it judges by what is true then. */
 static void test_self_doubt(void **state)
 {
@@ -253,6 +269,7 @@ int main(void)
 		cmocka_unit_test(test_a_former_self_does_not_keep_its_successor_up),
 		cmocka_unit_test(test_addresses_change),
 		cmocka_unit_test(test_after_a_start_a_pause_counts_from_its_beginning),
+		cmocka_unit_test(test_a_former_self_does_not_end_a_pause_that_has_no_verdict_yet),
 		cmocka_unit_test(test_self_doubt),
 		cmocka_unit_test(test_the_wait_for_the_network_ends),
 	};

@@ -81,10 +81,10 @@ static void tell_member(
 	struct overlay_message *m = overlay_message_new(MESSAGE_NODE);
 
 	metadata_describe(member, &m->node);
+	m->node.silent = event ? event->silent : 0;
 	if (event && event->kind == GOSSIP_EVENT_NODE) {
 		m->node.status = event->status;
 		m->node.accuser = event->accuser;
-		m->node.silent = event->silent;
 		m->node.by_majority = event->by_majority;
 		m->node.missed = event->missed;
 		m->node.probed = event->probed;
