@@ -593,8 +593,8 @@ static int open_dns(struct daemon *d)
 static int open_ingress(struct daemon *d, sd_event *loop)
 {
 	AUTO_FREE char *socket = xasprintf("%s/haproxy.sock", d->config->ingress_dir);
-	int r = balancer_new(
-		loop, d->config, &d->node, d->cluster, d->facts, d->checker, &d->balancer);
+	int r = balancer_new(loop, d->config, &d->node, d->cluster, d->facts, d->checker,
+		forwarding_set_servers, &d->forwarding, &d->balancer);
 
 	d->selection = selection_new(d->facts, on_selection_changed, d);
 	d->router_log = router_log_new(d);

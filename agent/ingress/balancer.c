@@ -57,6 +57,8 @@ struct balancer {
 	struct cluster *cluster;
 	struct facts *facts;
 	struct checker *checker;
+	balancer_servers_fn on_servers;
+	void *userdata;
 	struct haproxy_settings settings;
 	struct acme *acme;             /* NULL: no authority gives certificates */
 	struct haproxy_memory *memory; /* the job's, while one runs */
@@ -576,6 +578,21 @@ static bool find_primaries(const struct balancer *b, struct job *j)
 	return any;
 }
 
+static void tell_servers(const struct balancer *b, const struct slots *tasks)
+{
+	struct service_key *list = NULL;
+	size_t n = 0;
+
+	for (size_t i = 0; i < tasks->n; i++)
+		for (size_t k = 0; k < tasks->groups[i].n; k++) {
+			const struct slot *s = &tasks->groups[i].slots[k];
+
+			*ARRAY_ADD(list, n) = (struct service_key){s->address, s->port, IPPROTO_TCP};
+		}
+	n = array_sort_unique(list, n, sizeof(*list), array_cmp_service);
+	b->on_servers(b->userdata, list, n);
+}
+
 static void start_job(struct balancer *b)
 {
 	struct job *j = xcalloc(1, sizeof(*j));
@@ -588,6 +605,7 @@ static void start_job(struct balancer *b)
 	j->serves_address = serves_address(b);
 	j->memory = b->memory;
 	j->tasks = find_tasks(b);
+	tell_servers(b, j->tasks);
 	watchdog_set_short(b->watchdog, b->n && find_primaries(b, j));
 	if (b->acme)
 		j->news = acme_take(b->acme);
@@ -962,7 +980,7 @@ static void open_acme(struct balancer *b, sd_event *loop)
 
 int balancer_new(sd_event *loop, const struct config *config, const struct node *node,
 	struct cluster *cluster, struct facts *facts, struct checker *checker,
-	struct balancer **ret)
+	balancer_servers_fn on_servers, void *userdata, struct balancer **ret)
 {
 	struct balancer *b = xcalloc(1, sizeof(*b));
 	const struct cluster_listener listener = {
@@ -974,6 +992,8 @@ int balancer_new(sd_event *loop, const struct config *config, const struct node 
 		.cluster = cluster,
 		.facts = facts,
 		.checker = checker,
+		.on_servers = on_servers,
+		.userdata = userdata,
 		.started = now_ns(),
 		.settled = now_ns() + SETTLE};
 	*ret = b;

@@ -15,10 +15,13 @@
 struct acme;
 struct balancer;
 
+/* Called before HAProxy connects to these servers. They are sorted, and the callee frees them. */
+typedef void (*balancer_servers_fn)(void *userdata, struct service_key *servers, size_t n);
+
 /* All that it is handed must outlive it. 0 or a negative errno. */
 int balancer_new(sd_event *loop, const struct config *config, const struct node *node,
 	struct cluster *cluster, struct facts *facts, struct checker *checker,
-	struct balancer **ret);
+	balancer_servers_fn on_servers, void *userdata, struct balancer **ret);
 /* HAProxy goes on. Takes NULL; returns NULL. */
 struct balancer *balancer_free(struct balancer *b);
 

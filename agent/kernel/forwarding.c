@@ -403,6 +403,16 @@ static void catch_up_rules(struct forwarding *f)
 		ruleset_check(f->ruleset);
 }
 
+void forwarding_set_servers(void *forwarding, struct service_key *servers, size_t n)
+{
+	struct forwarding *f = forwarding;
+
+	if (f->protection && f->table)
+		protection_set_servers(f->protection, f->table, servers, n);
+	else
+		free(servers);
+}
+
 void forwarding_set_pools(struct forwarding *f, struct ip_addr *addresses, size_t n)
 {
 	if (f->ruleset)

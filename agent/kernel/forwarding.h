@@ -90,6 +90,8 @@ void forwarding_update(struct forwarding *f, enum event_cause cause, nsec_t sinc
 void forwarding_node_changed(struct forwarding *f);
 /* As ruleset_set_pools(), but at once. */
 void forwarding_set_pools(struct forwarding *f, struct ip_addr *addresses, size_t n);
+/* As protection_set_servers(). */
+void forwarding_set_servers(void *forwarding, struct service_key *servers, size_t n);
 /* Repairs what others have changed. */
 void forwarding_audit(struct forwarding *f);
 /* Removes everything that vipd has made from the kernel, and programs nothing until the next forwarding_resume() or

@@ -20,6 +20,7 @@ struct survey {
 	struct audit audit;
 	struct vip_table *table; /* a reference; NULL: no survey is under way */
 	struct node node;        /* only the addresses */
+	struct outgoing servers; /* a copy */
 	bool reads_flows;
 	struct ways found, used, in_containers;
 	struct flows flows;
@@ -37,6 +38,7 @@ struct protection {
 	struct protection_state state;
 	struct state_file *file;
 	struct way_filter filter;
+	struct outgoing servers; /* of HAProxy */
 	size_t n_addresses;
 	struct ip_addr *addresses; /* that protection would help; sorted */
 	size_t n_protected;        /* in the last wanted state */
@@ -131,6 +133,24 @@ void protection_take(struct protection *p, const struct table_change *change)
 	p->outdated |= found.n > 0;
 	if (found.n > 0)
 		(void)learn(p, &found, false);
+	ways_done(&found);
+}
+
+void protection_set_servers(
+	struct protection *p, const struct vip_table *table, struct service_key *servers, size_t n)
+{
+	bool same = n == p->servers.n_peers;
+	struct ways found = {0};
+
+	for (size_t i = 0; same && i < n; i++)
+		same = service_key_equal(&servers[i], &p->servers.peers[i]);
+	outgoing_done(&p->servers);
+	p->servers = (struct outgoing){.n_peers = n, .peers = servers};
+	if (same)
+		return;
+	ways_find_direct(&found, table, &p->servers, wall_us() / 1000000);
+	if (learn(p, &found, false))
+		p->changed(p->userdata);
 	ways_done(&found);
 }
 
@@ -258,6 +278,7 @@ static int look(struct audit *audit, struct kernel *kernel)
 	ways_find_shared(&s->found, s->table, &s->node);
 	ways_find_used(&s->used, &s->found, &outgoing);
 	outgoing_done(&outgoing);
+	ways_find_direct(&s->found, s->table, &s->servers, wall_us() / 1000000);
 	if (s->reads_flows)
 		s->flows = flows_read(&s->node);
 	ways_find_in_containers(&s->in_containers, s->table, &s->node, &s->flows);
@@ -308,6 +329,7 @@ static void on_surveyed(struct audit *audit)
 	ways_done(&p->state.used);
 	p->state.used = s->used;
 	free(s->node.own);
+	outgoing_done(&s->servers);
 	s->table = vip_table_free(s->table);
 	if (changed)
 		p->changed(p->userdata);
@@ -329,6 +351,9 @@ void protection_audit(struct protection *p, const struct vip_table *table)
 	s->node.own = xcalloc(n->n_own + 1, sizeof(*n->own));
 	for (size_t i = 0; i < n->n_own; i++)
 		s->node.own[i] = n->own[i];
+	s->servers.n_peers = p->servers.n_peers;
+	s->servers.peers =
+		array_assign(NULL, p->servers.peers, p->servers.n_peers, sizeof(*p->servers.peers));
 	p->unused = p->n_protected == 0 && !has_protected_route(p);
 	p->outdated = false;
 	auditor_submit(p->auditor, &s->audit);
@@ -373,6 +398,7 @@ struct protection *protection_free(struct protection *p)
 	ways_done(&p->state.in_containers);
 	free(p->state.moved);
 	free(p->filter.counters);
+	outgoing_done(&p->servers);
 	free(p->addresses);
 	free(p);
 	return NULL;

@@ -46,6 +46,9 @@ struct protection *protection_free(struct protection *p); /* takes NULL; returns
 
 /* Looks for ways among the VIPs that have come or changed. */
 void protection_take(struct protection *p, const struct table_change *change);
+/* The servers of this node's HAProxy, sorted; it takes them over. They are direct ways, which an audit would see late or never. */
+void protection_set_servers(
+	struct protection *p, const struct vip_table *table, struct service_key *servers, size_t n);
 /* Takes the preferred source from the routes of protected VIPs in a complete wanted state, after it has put the source NAT in
  * place. */
 void protection_apply(struct protection *p, struct kernel_state *want);

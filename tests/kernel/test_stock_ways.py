@@ -2,6 +2,7 @@
 """Two ways from one host to one backend port. The host has few source ports, so that every run meets the collisions
 that the default range gives only now and then."""
 import contextlib
+import json
 import os
 import pathlib
 import signal
@@ -13,6 +14,7 @@ from container import ADDRESS as BOX, Container
 from firewalls import firewall
 from namespace import inside
 from paper import Backend, Paper
+from public import make_autocert, start_haproxy
 from stock import Pool, own_tables, start_with_iptables
 
 V, W, V6, W6 = "10.200.0.1", "10.200.0.2", "fd01:d::1", "fd01:d::2"
@@ -94,6 +96,22 @@ def test_two_vips_are_protected_over_a_restart_and_a_flush(world):
         wait_until(lambda: node.status()["firewall"]["repairs"] == 2, "both families are repaired, without an audit")
         assert own_tables(node) == tables
         assert first.dead() == second.dead() == 0
+
+
+def test_the_nodes_haproxy_is_a_second_way_before_its_first_client(world):
+    node, folder = world.node, world.node.dir / "ingress"
+    folder.mkdir()
+    make_autocert(node, folder)
+    world.start(audit_interval="1h", ingress_role="slave_public", ingress_dir=folder, key_file=world.cluster.new_key())
+    start_haproxy(node, folder)
+    (node.dir / "pool.json").write_text(json.dumps({"name": "lb", "haproxy": {
+        "frontends": [{"bindPort": world.port, "protocol": "TCP", "linkBackend": {"defaultBackend": "web"}}],
+        "backends": [{"name": "web", "protocol": "TCP", "services": [{"vip": f"{V}:{world.port}"}]}]}}))
+    node.vipctl("pool", "create", f"{node.dir}/pool.json", json=False)
+    wait_until(lambda: f":{world.port} " in node.run("ss -Hltn").stdout, "HAProxy listens")
+    node.run(FEW)
+    with world.pool(V) as own, Pool(world.far, node.address, world.port, POOL) as outside:
+        assert (outside.dead(), own.dead()) == (0, 0), node.run("ss -tn; cat /proc/net/ip_vs_conn").stdout
 
 
 @pytest.mark.long
