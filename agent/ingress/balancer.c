@@ -578,6 +578,19 @@ static bool find_primaries(const struct balancer *b, struct job *j)
 	return any;
 }
 
+static bool answers_names_at(const struct config *config, const char *nameserver)
+{
+	char text[ENDPOINT_STRLEN];
+
+	for (size_t i = 0; !config->observe && i < config->dns_listen.n; i++) {
+		const struct endpoint *e = &config->dns_listen.list[i];
+
+		if (strcmp(endpoint_format(&e->address, e->port ?: 53, text), nameserver) == 0)
+			return true;
+	}
+	return false;
+}
+
 static void tell_servers(const struct balancer *b, const struct slots *tasks)
 {
 	struct service_key *list = NULL;
@@ -599,6 +612,8 @@ static void start_job(struct balancer *b)
 
 	j->done = b->done;
 	j->settings = b->settings;
+	if (answers_names_at(b->config, b->settings.nameserver))
+		j->settings.zone = b->config->services_zone;
 	j->may_reload = now_ns() + RELOADS_EARLY * RELOAD_GAP >= b->reload_at;
 	j->failing = b->outcome == HAPROXY_FAILED;
 	j->thorough = now_ns() >= b->watch_at;

@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Clients outside reach a VIP: by docs/outside/haproxy.cfg, and by one command."""
 import shutil
+import time
 
 import pytest
-from cluster import REPO, Cluster, says, wait_until
+from cluster import HELLOWORLD, REPO, Cluster, says, wait_until
 from public import Public
 
 CONFIG = REPO / "docs" / "outside/haproxy.cfg"
@@ -52,3 +53,29 @@ def test_expose():
         wait_until(lambda: {says(a)["says"] for a in public.client.ask(target, 4)} == {"version2"}, "one version is left")
         report = load.stop()
         assert report["failures"]["total"] == 0, report
+
+
+@pytest.mark.parametrize("stopped", [0, pytest.param(45, marks=pytest.mark.long)])
+def test_a_port_for_a_name_outlives_reloads_and_vipd(stopped):
+    """HAProxy itself looks the name up. By default it gives up on an address after 30 s without an answer."""
+    with Cluster(nodes=1) as cluster:
+        public = Public(cluster)
+        node = public.node
+        (node.dir / "web.conf").write_text("[web]\nvip = web:8080\n")
+        public.options["services_dir"] = node.dir
+        for host in cluster.every_node:
+            host.spawn(f"web-{host.name}", [HELLOWORLD, "-listen", ":8080", "-host", "x", "-say-string", "x"])
+        public.start_nodes()
+        wait_until(node.services, "the VIP is there")
+        node.vipctl("expose", "web:8080", "--on=0.0.0.0:83", json=False)
+        wait_until(lambda: public.client.ask(f"{node.address}:83"), "the port answers")
+        load = public.client.load(f"{node.address}:83", connections=0, new=40)
+        for port in 81, 84, 82:
+            node.vipctl("expose", "web:8080", f"--on=0.0.0.0:{port}", json=False)
+        before = public.reloads()
+        node.stop_vipd()
+        time.sleep(stopped)
+        node.start_vipd(key_file=public.key, ingress_dir=public.folder, ingress_role="slave_public", **public.options)
+        time.sleep(4)
+        report = load.stop()
+        assert (report["failures"]["total"], public.reloads()) == (0, before), report

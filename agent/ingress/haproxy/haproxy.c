@@ -21,6 +21,7 @@
 #include <sys/stat.h>
 
 #include "agent/base/arena.h"
+#include "agent/base/array.h"
 #include "agent/base/strset.h"
 #include "agent/base/util.h"
 #include "agent/ingress/haproxy/cuts.h"
@@ -59,13 +60,28 @@ static struct slots *emptied(const struct slots *s)
 	return e;
 }
 
+static int compare_pools(const void *a, const void *b)
+{
+	return strcmp((*(const struct pool *const *)a)->name, (*(const struct pool *const *)b)->name);
+}
+
+/* The next vipd finds the pools in another order, which is no reason for a reload. Caller frees. */
+static const struct pool **sorted_pools(const struct haproxy_wish *wish)
+{
+	const struct pool **pools = array_assign(NULL, wish->pools, wish->n_pools, sizeof(*pools));
+
+	qsort(pools, wish->n_pools, sizeof(*pools), compare_pools);
+	return pools;
+}
+
 /* A digest of all that only a reload changes. */
 static char *structure_of(const struct haproxy_settings *settings, const struct haproxy_wish *wish,
 	const struct slots *slots)
 {
 	struct slots *empty = emptied(slots);
 	AUTO_FREE char *global = haproxy_config_global(settings, NULL);
-	AUTO_FREE char *stats = haproxy_config_shared(settings, wish->pools, wish->n_pools);
+	AUTO_FREE const struct pool **pools = sorted_pools(wish);
+	AUTO_FREE char *stats = haproxy_config_shared(settings, pools, wish->n_pools);
 	uint8_t digest[crypto_generichash_BYTES_MIN];
 	char *text = xcalloc(2 * sizeof(digest) + 1, 1);
 	crypto_generichash_state state;
@@ -74,8 +90,8 @@ static char *structure_of(const struct haproxy_settings *settings, const struct 
 	crypto_generichash_update(&state, (const uint8_t *)global, strlen(global));
 	crypto_generichash_update(&state, (const uint8_t *)stats, strlen(stats));
 	for (size_t i = 0; i < wish->n_pools; i++) {
-		AUTO_FREE char *pool = haproxy_config_pool(settings, wish->pools[i], empty);
-		uint64_t certificates = own_certificates_checksum(settings, wish->pools[i]);
+		AUTO_FREE char *pool = haproxy_config_pool(settings, pools[i], empty);
+		uint64_t certificates = own_certificates_checksum(settings, pools[i]);
 
 		crypto_generichash_update(&state, (const uint8_t *)&certificates, sizeof(certificates));
 		crypto_generichash_update(&state, (const uint8_t *)pool, strlen(pool));

@@ -10,6 +10,7 @@
 #include "agent/ingress/haproxy/dispatch.h"
 #include "agent/ingress/haproxy/syntax.h"
 #include "agent/ingress/pool/raw.h"
+#include "agent/table/names.h"
 
 const struct haproxy_settings haproxy_settings_default = {
 	.program = "haproxy",
@@ -107,6 +108,12 @@ char *haproxy_config_global(const struct haproxy_settings *settings, const char 
 {
 	AUTO_FREE char *files =
 		settings->max_files ? xasprintf("\tfd-hard-limit %u\n", settings->max_files) : NULL;
+	/* VIPs work while vipd is stopped, but any other server would say that their names do not exist. */
+	AUTO_FREE char *own = xasprintf("\nresolvers vipd_alone\n"
+					"	nameserver vipd '%s'\n"
+					"	hold timeout 7d\n"
+					"	hold other 7d\n",
+		settings->nameserver);
 
 	return xasprintf("global\n"
 			 "%s"
@@ -131,10 +138,11 @@ char *haproxy_config_global(const struct haproxy_settings *settings, const char 
 			 "	nameserver vipd '%s'\n"
 			 "	parse-resolv-conf\n"
 			 "	hold valid 10s\n"
-			 "%s",
+			 "%s%s",
 		settings->offline ? "" : "\tuser haproxy\n\tgroup haproxy\n", settings->socket,
 		str_or(files, ""), structure ? "	setenv " HAPROXY_STRUCTURE " " : "", str_or(structure, ""),
-		structure ? "\n" : "", settings->nameserver, settings->nameserver, defaults_text);
+		structure ? "\n" : "", settings->nameserver, settings->nameserver,
+		settings->zone ? own : "", defaults_text);
 }
 
 /* ---- words ---- */
@@ -698,9 +706,22 @@ static void put_service(FILE *out, const struct pool *p, const struct pool_backe
 	}
 }
 
+/* A new process refuses clients until it has an address, so it begins with that of the old one. */
+static void put_resolution(FILE *out, const struct haproxy_settings *settings, const char *name,
+	const struct slots *slots)
+{
+	AUTO_FREE char *zone = xasprintf(".%s", str_or(settings->zone, ""));
+	bool is_vip = str_ends_with(name, zone) || str_ends_with(name, "." NAMES_SUFFIX);
+	const struct ip_addr *last = slots_resolve(slots, name);
+	char text[IP_ADDR_STRLEN];
+
+	fprintf(out, " resolvers %s init-addr last,%s", settings->zone && is_vip ? "vipd_alone" : "vipd",
+		last ? ip_addr_format(last, text) : "none");
+}
+
 /* A server that is no task: an address, or a name that HAProxy asks for again and again. */
-static void put_static_server(
-	FILE *out, const struct pool_backend *b, size_t i, const char *tls)
+static void put_static_server(FILE *out, const struct haproxy_settings *settings,
+	const struct pool_backend *b, size_t i, const struct slots *slots, const char *tls)
 {
 	const struct pool_endpoint *e = b->services[i].endpoint;
 	struct ip_addr address;
@@ -708,7 +729,9 @@ static void put_static_server(
 	fprintf(out, "\tserver address%zu ", i + 1);
 	put_endpoint(out, e->address, e->port);
 	if (ip_addr_parse(e->address, &address) < 0)
-		fputs(" resolvers vipd init-addr last,none", out);
+		put_resolution(out, settings, e->address, slots);
+	if (e->check->enabled && !e->check->options && !b->check && !*tls)
+		fputs(" downinter 500ms", out); /* nobody tells HAProxy that it is back */
 	put_server_options(out, tls, e);
 }
 
@@ -745,7 +768,7 @@ static void put_backend(FILE *out, const struct haproxy_settings *settings, cons
 		put_lines(out, b->lines, b->n_lines);
 	for (size_t i = 0; i < b->n_services; i++)
 		if (b->services[i].endpoint->type == POOL_ADDRESS)
-			put_static_server(out, b, i, tls);
+			put_static_server(out, settings, b, i, slots, tls);
 		else
 			put_service(out, p, b, i, slots, tls);
 }

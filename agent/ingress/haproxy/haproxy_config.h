@@ -18,6 +18,7 @@ struct haproxy_settings {
 	const char *socket;      /* path of the runtime socket */
 	const char *master;      /* path of the socket of the master process, which reloads */
 	const char *nameserver;  /* vipd's, for names of VIPs: "127.0.0.61:53" */
+	const char *zone;        /* of services; NULL: vipd does not answer at `nameserver` */
 	const char *secrets;     /* folder of $SECRETS */
 	const char *certificate; /* file of $AUTOCERT */
 	const char *readers;     /* networks that may read the statistics: "10.0.0.0/8 ::1" */

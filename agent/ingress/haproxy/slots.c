@@ -13,6 +13,25 @@ struct slots *slots_new(void)
 	return xcalloc(1, sizeof(struct slots));
 }
 
+static void add_resolved(struct slots *s, const char *name, const struct ip_addr *address)
+{
+	*ARRAY_ADD(s->resolved, s->n_resolved) = (struct resolved){xstrdup(name), *address};
+}
+
+static void copy_resolved(struct slots *to, const struct slots *from)
+{
+	for (size_t i = 0; from && i < from->n_resolved; i++)
+		add_resolved(to, from->resolved[i].name, &from->resolved[i].address);
+}
+
+const struct ip_addr *slots_resolve(const struct slots *s, const char *name)
+{
+	for (size_t i = 0; s && i < s->n_resolved; i++)
+		if (strcasecmp(s->resolved[i].name, name) == 0)
+			return &s->resolved[i].address;
+	return NULL;
+}
+
 struct slots *slots_free(struct slots *s)
 {
 	if (!s)
@@ -25,6 +44,9 @@ struct slots *slots_free(struct slots *s)
 	for (size_t i = 0; i < s->n_doubtful; i++)
 		free(s->doubtful[i].name);
 	free(s->doubtful);
+	for (size_t i = 0; i < s->n_resolved; i++)
+		free(s->resolved[i].name);
+	free(s->resolved);
 	free(s->groups);
 	free(s->dead.slots);
 	free(s);
@@ -155,6 +177,7 @@ enum {
 	STATE_CONFIGURED_WEIGHT = 8,
 	STATE_CHECK_STATUS = 10, /* below 2: no check has ended yet */
 	STATE_CHECK_FLAGS = 13,
+	STATE_NAME = 17,
 	STATE_PORT = 18,
 	STATE_N
 };
@@ -162,15 +185,18 @@ enum { ADMIN_MAINTENANCE = 0x01 | 0x02 | 0x20 | 0x40, ADMIN_DRAINS = 0x08 | 0x10
 
 enum { ADMIN_UNRESOLVED = 0x20, CHECK_CONFIGURED = 0x02 };
 
-static void note_doubt(struct slots *s, char *const *words)
+static void note_address(struct slots *s, char *const *words)
 {
 	bool checked = strtoul(words[STATE_CHECK_STATUS], NULL, 10) >= 2 ||
 		       !(strtoul(words[STATE_CHECK_FLAGS], NULL, 10) & CHECK_CONFIGURED);
 	struct doubtful d = {.doubt = DOUBT_UNCHECKED};
 	struct ip_addr address;
+	bool resolved = !(strtoul(words[STATE_ADMIN], NULL, 10) & ADMIN_UNRESOLVED) &&
+			ip_addr_parse(words[STATE_ADDRESS], &address) >= 0;
 
-	if ((strtoul(words[STATE_ADMIN], NULL, 10) & ADMIN_UNRESOLVED) ||
-		ip_addr_parse(words[STATE_ADDRESS], &address) < 0)
+	if (resolved)
+		add_resolved(s, words[STATE_NAME], &address);
+	if (!resolved)
 		d.doubt = DOUBT_UNRESOLVED;
 	else if (strcmp(words[STATE_OPERATION], "0") == 0)
 		d.doubt = DOUBT_FAILS;
@@ -189,7 +215,7 @@ static bool parse_state_line(struct slots *s, char *line)
 	if (split(line, words, STATE_N) < STATE_N)
 		return false;
 	if (strncmp(words[STATE_SERVER], "address", 7) == 0)
-		note_doubt(s, words);
+		note_address(s, words);
 	slot = slot_of(s, words[STATE_BACKEND], words[STATE_SERVER], true);
 	if (!slot)
 		return true;
@@ -273,6 +299,7 @@ struct slots *slots_lay_out(const struct slots *wanted, const struct slots *have
 		while (g->n < have->groups[i].n)
 			slot_group_add(g, &(struct slot){0});
 	}
+	copy_resolved(s, have);
 	return s;
 }
 
@@ -373,6 +400,7 @@ static struct slots *copy(const struct slots *s)
 
 	for (size_t i = 0; i < s->n; i++)
 		slots_copy_group(c, &s->groups[i]);
+	copy_resolved(c, s);
 	return c;
 }
 

@@ -48,6 +48,12 @@ struct doubtful {
 	enum doubt { DOUBT_UNCHECKED, DOUBT_FAILS, DOUBT_UNRESOLVED } doubt;
 };
 
+/* The address that HAProxy has found for a server's name. */
+struct resolved {
+	char *name;
+	struct ip_addr address;
+};
+
 /* All of one HAProxy. As a wish, groups have a slot for each task, in any order. */
 struct slots {
 	size_t n;
@@ -55,6 +61,8 @@ struct slots {
 	struct slot_group dead; /* of a wish: the tasks that are cut, of all groups */
 	size_t n_doubtful;      /* of what HAProxy has */
 	struct doubtful *doubtful;
+	size_t n_resolved;
+	struct resolved *resolved;
 };
 
 struct slots *slots_new(void);
@@ -73,6 +81,9 @@ struct slot *slot_group_primary(const struct slot_group *g);
 bool slots_have_primary(const struct slots *s);
 /* The first one with this address and port; NULL: none. */
 struct slot *slot_group_find(const struct slot_group *g, const struct slot *like);
+
+/* NULL: HAProxy has no address for this name. `s` may be NULL. */
+const struct ip_addr *slots_resolve(const struct slots *s, const char *name);
 
 /* Reads HAProxy's answers to "show servers state" and "show servers conn". Other servers are left
  * out, unless they are doubtful. NULL: one of the answers is not as expected. */
