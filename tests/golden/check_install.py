@@ -19,7 +19,7 @@ options = {o["name"]: o["value"] for o in json.loads(subprocess.run(
 prefix = pathlib.Path(options["prefix"])
 names = {str(prefix / line) for line in wanted.read_text().splitlines() if line and not line.startswith("#")}
 if options["unitdir"]:
-    for unit in "vipd.service", "vipd-early.service", "vipd-goodbye.service":
+    for unit in "vipd.service", "vipd-early.service", "vipd-goodbye.service", "vipd-late.service":
         names.remove(str(prefix / "lib/systemd/system" / unit))
         names.add(str(prefix / options["unitdir"] / unit))
 

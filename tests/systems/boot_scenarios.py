@@ -55,6 +55,15 @@ def test_a_plain_reboot(hosts):
     front.run("curl -f localhost:81 && vipctl offer own:8080")
 
 
+def test_names_resolve_until_the_last_service_has_stopped(hosts):
+    _, front = hosts
+    for name, after in ("first", "last.service"), ("last", "network.target"):
+        front.run(f"systemd-run -u {name} -p After={after} -p 'ExecStop=sh -c \"sleep 3; "
+                  f"curl -sfo /root/{name} web.vip.internal:8080\"' sleep infinity")
+    reboot(front)
+    front.run("test -s /root/first && test -s /root/last && vipctl offer own:8080")
+
+
 def test_a_host_without_ipv6_gets_no_addresses_of_ipv6(hosts):
     server, _ = hosts
     server.run("ip -6 address flush dev eth0")
