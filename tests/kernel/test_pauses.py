@@ -70,8 +70,8 @@ class Hosts(Sockets):
         finally:
             node.vipd.send(signal.SIGCONT)
             self.cluster.mend(node)
-        wait_until(lambda: sum(m["status"] == "up" for m in self.client.api("/v1/nodes")) == len(self.cluster.every_node),
-                   "it is back")
+        n_hosts = len(self.cluster.every_node)
+        wait_until(lambda: sum(m["status"] == "up" for m in self.client.api("/v1/nodes")) == n_hosts, "it is back")
 
 
 @pytest.mark.parametrize("seconds", [4, pytest.param(10, marks=pytest.mark.long)])
