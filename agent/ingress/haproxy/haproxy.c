@@ -607,6 +607,22 @@ static int write_owners(const struct haproxy_wish *wish, const char *folder)
 	return r;
 }
 
+/* As slots_plan(), before a reload. A group that this removes keeps its servers: clients come until then, and the old process
+ * still answers them afterwards. */
+static size_t plan_remaining(const struct slots *have, const struct slots *wanted,
+	struct slots **ret_after, char **ret_commands)
+{
+	struct slots *remaining = slots_new();
+	size_t n_missing;
+
+	for (size_t i = 0; i < have->n; i++)
+		if (slots_find(wanted, have->groups[i].name))
+			slots_copy_group(remaining, &have->groups[i]);
+	n_missing = slots_plan(remaining, wanted, ret_after, ret_commands);
+	slots_free(remaining);
+	return n_missing;
+}
+
 /* Changes what can be changed without a reload. `known` is what HAProxy has, or NULL. Returns how many tasks that leaves
  * without a slot, or a negative errno. Only if it leaves none, `ret` is what HAProxy has then. */
 static int follow(const struct haproxy_settings *settings, const struct haproxy_wish *wish,
@@ -624,7 +640,8 @@ static int follow(const struct haproxy_settings *settings, const struct haproxy_
 
 		if (!have)
 			return -errno;
-		n_missing = (int)slots_plan(have, wish->tasks, &after, &commands);
+		n_missing = (int)(same_structure ? slots_plan : plan_remaining)(
+			have, wish->tasks, &after, &commands);
 		r = same_structure ? write_config(settings, wish, after, config)
 				   : write_owners(wish, config);
 		slots_free(read);
