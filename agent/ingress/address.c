@@ -25,6 +25,7 @@
 #include "agent/base/loop.h"
 #include "agent/ingress/first_client.h"
 #include "agent/ingress/provider.h"
+#include "agent/readiness/ports/diag.h"
 #include "ipvs/gateway.h"
 #include "ipvs/lease.h"
 
@@ -365,6 +366,7 @@ static void ask(struct addresses *a, struct claim *c)
 		c->state = WAITING;
 		c->next = c->asked_at + WAIT;
 		c->patience = PATIENCE_AGAIN;
+		addresses_reset(a, &c->address);
 		lose(a, c);
 		if (++c->n_answers >= ANSWERS)
 			say(a, c,
@@ -616,6 +618,17 @@ void addresses_end(struct addresses *a)
 	arm(a);
 	if (changed)
 		a->changed(a->userdata);
+}
+
+/* Clients of a floating address come here until the provider has moved it. */
+void addresses_reset(const struct addresses *a, const struct ip_addr *address)
+{
+	char text[IP_ADDR_STRLEN];
+	int r = !a->command && addresses_has(a, address) ? diag_reset(address) : 0;
+
+	if (r < 0)
+		log_warning("ingress: address %s: cannot reset its connections: %s",
+			ip_addr_format(address, text), strerror(-r));
 }
 
 void addresses_drop(struct addresses *a, const struct ip_addr *address)

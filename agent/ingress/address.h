@@ -41,6 +41,8 @@ void addresses_end(struct addresses *a);
 void addresses_want(
 	struct addresses *a, const struct ip_addr *address, const struct address_rivals *rivals);
 
+/* It goes to another node: resets the connections at it, before it is given up. HAProxy then closes those to its servers. */
+void addresses_reset(const struct addresses *a, const struct ip_addr *address);
 /* Gives one up, and leaves the others as they are. */
 void addresses_drop(struct addresses *a, const struct ip_addr *address);
 

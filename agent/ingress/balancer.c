@@ -340,6 +340,10 @@ static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 
 	if (place.address && i)
 		want_address(b, i, p, &place);
+	if (!place.address && (place.contested || is_drained(b))) {
+		addresses_reset(b->addresses, &p->address);
+		addresses_reset(b->addresses, &p->address6);
+	}
 	/* The job has copies of the instances, and brings them back. */
 	if (!place.here || b->job)
 		return;

@@ -19,16 +19,6 @@ struct reader {
 	uint8_t protocol;
 };
 
-/* An IPv6 socket can have an IPv4 connection. */
-static struct ip_addr address_of(uint8_t family, const uint32_t words[static 4])
-{
-	bool mapped = family == AF_INET6 && !words[0] && !words[1] && words[2] == htonl(0xffff);
-	struct ip_addr a = {.family = mapped ? AF_INET : family};
-
-	memcpy(a.bytes, mapped ? &words[3] : words, ip_addr_len(a.family));
-	return a;
-}
-
 static int on_socket(void *userdata, const struct nlmsghdr *message)
 {
 	const struct reader *r = userdata;
@@ -39,8 +29,8 @@ static int on_socket(void *userdata, const struct nlmsghdr *message)
 
 	if (message->nlmsg_len < NLMSG_LENGTH(sizeof(*m)))
 		return -EBADMSG;
-	own = address_of(m->idiag_family, m->id.idiag_src);
-	peer = (struct service_key){address_of(m->idiag_family, m->id.idiag_dst),
+	own = diag_address(m->idiag_family, m->id.idiag_src);
+	peer = (struct service_key){diag_address(m->idiag_family, m->id.idiag_dst),
 		ntohs(m->id.idiag_dport), r->protocol};
 	if (!ip_addr_equal(&own, &r->node->address) && !ip_addr_equal(&own, &r->node->address6))
 		o->from_vip |= own.family == AF_INET && ip_addr_equal(&own, &peer.address) &&
@@ -80,9 +70,9 @@ static int on_one(void *userdata, const struct nlmsghdr *message)
 		return -EBADMSG;
 	if (m->idiag_state == v->state && (v->state == TCP_ESTABLISHED || m->idiag_inode))
 		v->fn(v->userdata,
-			&(struct tcp_end){address_of(m->idiag_family, m->id.idiag_src),
+			&(struct tcp_end){diag_address(m->idiag_family, m->id.idiag_src),
 				ntohs(m->id.idiag_sport)},
-			&(struct tcp_end){address_of(m->idiag_family, m->id.idiag_dst),
+			&(struct tcp_end){diag_address(m->idiag_family, m->id.idiag_dst),
 				ntohs(m->id.idiag_dport)});
 	return 0;
 }

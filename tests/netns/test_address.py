@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A pool's own address, which moves between the nodes that run the pool. Clients are in the same network and follow ARP."""
 import contextlib
+import http.client
+import json
 import signal
 import socket
+import subprocess
 import time
 
 import pytest
@@ -478,6 +481,38 @@ def test_arp_announce_follows_the_setting(sysctls, value):
         assert cluster.nodes[0].run("cat /proc/sys/net/ipv4/conf/eth0/arp_announce").stdout.strip() == value
 
 
+@pytest.mark.parametrize("how", ["drain", "split"])
+def test_a_former_holder_ends_its_connections(how):
+    """Else a server keeps their locks, or hands a job to a client that is gone."""
+    if subprocess.run(["zgrep", "-q", "^# CONFIG_INET_DIAG_DESTROY", "/proc/config.gz"]).returncode == 0:
+        pytest.skip("this kernel cannot end the sockets of another program")
+    with Cluster(nodes=3) as cluster:
+        hosts, (server, *public) = Hosts(cluster), cluster.nodes
+        for node in cluster.nodes:
+            hosts.listen(node, node.address)
+        for node in public:
+            hosts.start_haproxy(node)
+        hosts.expose()
+        hosts.wait_states("failed", "runs", "runs")
+        first = wait_holder(hosts)
+        hosts.wait_served_by(first)
+        with inside(hosts.client.netns):
+            client = socket.create_connection((ADDRESS, 8080), 10)
+        with client:
+            client.sendall(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n")
+            assert b" host " in client.recv(999)
+            if how == "drain":
+                first.vipctl("drain", json=False)
+                with pytest.raises(ConnectionResetError):
+                    client.recv(1)
+            else:
+                cluster.cut(first)
+                wait_answer(hosts)
+                cluster.mend(first)
+            wait_holder(hosts, first)
+            wait_until(lambda: not server.run("ss -Htn state established sport = :8080").stdout, "the server is rid of it")
+
+
 def test_a_removed_address_is_put_back():
     with Cluster(nodes=2) as cluster:
         hosts = serving(cluster)
@@ -632,3 +667,33 @@ def test_one_holder_after_a_split_from_the_last_release():
             cluster.merge()
             cluster.wait_members(cluster.nodes)
             hosts.wait_served_by(wait_holder(hosts))
+
+
+def test_a_backend_that_a_reload_removes_serves_until_then():
+    """The old process answers the next request of an open connection. The same holds for a pool that leaves a drained node."""
+    with Cluster(nodes=1) as cluster:
+        hosts, [node] = Hosts(cluster), cluster.nodes
+        hosts.listen(node, node.address)
+        hosts.start_haproxy(node)
+
+        def put(verb, backend):
+            before = reloads(node.dir / "ingress")
+            (node.dir / "pool.json").write_text(json.dumps({"name": "lb", "haproxy": {
+                "frontends": [{"bindPort": 80, "linkBackend": {"defaultBackend": backend}}],
+                "backends": [{"name": backend, "services": [{"vip": "db:8080"}]}]}}))
+            node.vipctl("pool", verb, f"{node.dir}/pool.json", json=False)
+            wait_until(lambda: reloads(node.dir / "ingress") > before, "HAProxy reloads")
+            wait_until(lambda: hosts.client.run(f"curl -sf {node.address}"), "the pool answers")
+
+        def status(connection):
+            connection.request("GET", "/")
+            with connection.getresponse() as answer:
+                answer.read()
+                return answer.status
+
+        put("create", "old")
+        with contextlib.closing(http.client.HTTPConnection(node.address, timeout=10)) as connection:
+            with inside(hosts.client.netns):
+                assert status(connection) == 200
+            put("update", "new")
+            assert status(connection) == 200

@@ -17,6 +17,7 @@
 #include <stddef.h>
 #include <sys/socket.h>
 
+#include "agent/base/array.h"
 #include "agent/base/util.h"
 
 /* Queries in one datagram. Each answer takes some 1,300 bytes of the socket's receive buffer, which has 212,992 by
@@ -70,6 +71,62 @@ int diag_dump(uint8_t protocol, uint32_t states, uint16_t port, batch_answer_fn 
 	r6 = batch_request(&b, &request.header, fn, userdata);
 	batch_done(&b);
 	return r < 0 ? r : r6;
+}
+
+struct ip_addr diag_address(uint8_t family, const uint32_t words[static 4])
+{
+	bool mapped = family == AF_INET6 && !words[0] && !words[1] && words[2] == htonl(0xffff);
+	struct ip_addr a = {.family = mapped ? AF_INET : family};
+
+	memcpy(a.bytes, mapped ? &words[3] : words, ip_addr_len(a.family));
+	return a;
+}
+
+struct resets {
+	const struct ip_addr *address;
+	size_t n;
+	struct request *list;
+};
+
+static int plan_reset(void *userdata, const struct nlmsghdr *message)
+{
+	struct resets *plan = userdata;
+	const struct inet_diag_msg *m = NLMSG_DATA(message);
+	struct ip_addr own;
+
+	if (message->nlmsg_len < NLMSG_LENGTH(sizeof(*m)))
+		return -EBADMSG;
+	own = diag_address(m->idiag_family, m->id.idiag_src);
+	if (ip_addr_equal(&own, plan->address))
+		*ARRAY_ADD(plan->list, plan->n) = (struct request){
+			{sizeof(struct request), SOCK_DESTROY, NLM_F_REQUEST},
+			{.sdiag_family = m->idiag_family, .sdiag_protocol = IPPROTO_TCP, .id = m->id},
+		};
+	return 0;
+}
+
+/* The kernel answers only a failure. */
+static int send_reset(int fd, const struct request *request)
+{
+	struct answer a = {0};
+
+	if (send(fd, request, sizeof(*request), 0) < 0)
+		return -errno;
+	(void)recv(fd, &a, sizeof(a), 0);
+	return a.error.error == -ENOENT || a.error.error == -ESTALE ? 0 : a.error.error;
+}
+
+int diag_reset(const struct ip_addr *address)
+{
+	const uint32_t states = 1 << TCP_ESTABLISHED | 1 << TCP_CLOSE_WAIT;
+	struct resets plan = {address};
+	AUTO_CLOSE int fd = diag_open();
+	int r = 0, listed = fd < 0 ? fd : diag_dump(IPPROTO_TCP, states, 0, plan_reset, &plan);
+
+	for (size_t i = 0; i < plan.n && r == 0; i++)
+		r = send_reset(fd, &plan.list[i]);
+	free(plan.list);
+	return r < 0 ? r : listed;
 }
 
 /* For UDP the kernel swaps source and destination: udp_dump_one(). */
