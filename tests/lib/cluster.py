@@ -353,11 +353,13 @@ class Node:
                 {endpoint(b["address"], b["port"]): b["weight"] for b in v["backends"]} for v in self.api("/v1/table")}
 
     def unchecked(self):
-        """The new backends, as "ADDRESS:PORT", whose first check vipd waits for."""
+        """The new backends, as "ADDRESS:PORT", whose first check vipd waits for, or whose last one came before their task
+        listened."""
         with contextlib.suppress(OSError, http.client.HTTPException):  # none runs
             table = self.api("/v1/table")
             return {endpoint(b["address"], b["port"]) for v in table if isinstance(table, list) for b in v["backends"]
-                    if b.get("listening") == "new, not checked yet"}
+                    if b.get("listening") == "new, not checked yet"
+                    or (b.get("listening") == "not listening yet" and b["task"] in self.cluster.have_listened)}
         return set()
 
     # The kernel
@@ -446,6 +448,7 @@ class Cluster:
         self._own_dir = directory is None
         self.processes = []
         self.loads = 0
+        self.have_listened = set()  # ids of tasks
         self.nodes = []
         self.master = None
         self.control_socket = f"unix:{self.dir}/master.sock"
@@ -558,6 +561,7 @@ class Cluster:
         # A test that failed may have left a node cut off.
         ip([f"link set port{i} up" for i in range(len(self.every_node))], self.switch)
         self._reset_options()
+        self.have_listened.clear()
         self.control("reset")
         self._register_agents()
         for node in self.every_node:
@@ -611,7 +615,10 @@ class Cluster:
         forked. Looks into the kernel's tables, so that no probe reaches them."""
         for task in self.tasks(app):
             def listens(task=task):
-                return set(task["ports"]) <= listening_ports(task["pid"]) or not os.path.exists(f"/proc/{task['pid']}")
+                if set(task["ports"]) <= listening_ports(task["pid"]):
+                    self.have_listened.add(task["id"])
+                    return True
+                return not os.path.exists(f"/proc/{task['pid']}")
             if task["pid"]:
                 wait_until(listens, f"{task['id']} listens on {task['ports']}", timeout, 0.02)
 
@@ -636,8 +643,8 @@ class Cluster:
     def wait_backends(self, vip, backends, nodes=None, timeout=PATIENCE):
         """Waits until every node's kernel sends `vip` ("tcp 1.2.3.4:80") to just these backends: a set
         of "ADDRESS:PORT", beside which others may drain with weight 0, or a dict of all with their
-        weights. None: until it is gone. New backends must have had their first check, for until then their
-        weight can come and go."""
+        weights. None: until it is gone. New backends must have been checked since they began to listen, for until
+        then their weight can come and go."""
         for node in nodes or self.every_node:
             def agrees(node=node):
                 unchecked = node.unchecked() & set(backends) if backends else None
