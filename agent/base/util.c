@@ -10,12 +10,22 @@
 /* More of a file is not read: /proc/net/tcp of a busy node has some ten MB. */
 #define FILE_MAX ((size_t)64 << 20)
 
-nsec_t now_ns(void)
+static nsec_t read_clock(clockid_t clock)
 {
 	struct timespec ts;
 
-	clock_gettime(CLOCK_MONOTONIC, &ts);
+	clock_gettime(clock, &ts);
 	return (nsec_t)ts.tv_sec * NSEC_PER_SEC + (nsec_t)ts.tv_nsec;
+}
+
+nsec_t now_ns(void)
+{
+	return read_clock(CLOCK_MONOTONIC);
+}
+
+nsec_t thread_time_ns(void)
+{
+	return read_clock(CLOCK_THREAD_CPUTIME_ID);
 }
 
 uint64_t wall_us(void)

@@ -14,6 +14,8 @@ typedef uint64_t nsec_t;
 #define NSEC_PER_MSEC ((nsec_t)1000000)
 #define NSEC_PER_SEC ((nsec_t)1000000000)
 nsec_t now_ns(void);
+/* The processor time of this thread. It does not count waiting for locks or for a free processor. */
+nsec_t thread_time_ns(void);
 /* Microseconds since 1970. */
 uint64_t wall_us(void);
 /* Microseconds since a time of wall_us(); 0 if it is in the future, because another node's clock is ahead. */

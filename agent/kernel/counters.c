@@ -22,22 +22,14 @@ struct counters {
 	nsec_t at, cost;
 };
 
-static nsec_t thread_time(void)
-{
-	struct timespec t = {0};
-
-	clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
-	return (nsec_t)t.tv_sec * NSEC_PER_SEC + (nsec_t)t.tv_nsec;
-}
-
 /* In the auditor's thread. The loop does not change `last` meanwhile. */
 static int look(struct audit *audit, struct kernel *kernel)
 {
 	struct counters *c = audit->userdata;
-	nsec_t begun = thread_time();
+	nsec_t begun = thread_time_ns();
 	int r = kernel_read_traffic(kernel, c->last, &c->fresh);
 
-	c->cost = thread_time() - begun;
+	c->cost = thread_time_ns() - begun;
 	return r;
 }
 

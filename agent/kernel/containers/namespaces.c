@@ -502,20 +502,11 @@ static void remove_from(struct namespaces *n, struct namespace *s)
 	pthread_mutex_unlock(&n->lock);
 }
 
-/* The processor time of this thread. It does not count waiting for locks or for a free processor. */
-static nsec_t processor_time(void)
-{
-	struct timespec ts;
-
-	clock_gettime(CLOCK_THREAD_CPUTIME_ID, &ts);
-	return (nsec_t)ts.tv_sec * NSEC_PER_SEC + (nsec_t)ts.tv_nsec;
-}
-
 /* Call this with the lock held. It is released during the visit. */
 static void visit_one(struct namespaces *n, const struct choice *c)
 {
 	struct namespace *s = c->namespace;
-	nsec_t begun = now_ns(), used = processor_time(), took;
+	nsec_t begun = now_ns(), used = thread_time_ns(), took;
 
 	n->stats.busy_since = begun;
 	pthread_mutex_unlock(&n->lock);
@@ -528,7 +519,7 @@ static void visit_one(struct namespaces *n, const struct choice *c)
 	n->stats.busy += took;
 	n->stats.busy_since = 0;
 	if (c->task == TASK_AUDIT)
-		n->audit_gate = now_ns() + AUDIT_PAUSE * (processor_time() - used);
+		n->audit_gate = now_ns() + AUDIT_PAUSE * (thread_time_ns() - used);
 	if (c->task != TASK_REMOVE) {
 		s->view.last_visit = begun;
 		s->view.last_duration = took;
