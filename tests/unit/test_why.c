@@ -574,7 +574,7 @@ static void test_node_health(void **state)
 	down[0].until = 0;
 	down[0].health = HEALTH_CONFIRMED;
 	service_remove_destination(w->have->services[0], &w->backends[0].address, 31000);
-	expect_blame(w, "redis.one", "this backend was removed");
+	expect_blame(w, "redis.one", "has been down for longer than dead_confirm");
 	expect_well(w, NAME);
 	down[1].health = HEALTH_CONFIRMED;
 	w->in.n_healths = 2; /* all are down: all stay */
@@ -610,8 +610,7 @@ static void test_member(void **state)
 	n.status = GOSSIP_STATUS_DOWN;
 	liveness_node(l, &n, NOW);
 	w->in.healths = liveness_healths(l, &w->in.n_healths);
-	expect_blame(w, "redis.one",
-		"its node is down, so it gets no new connections; it has been silent for 7 s");
+	expect_blame(w, "redis.one", "its node is down; it has been silent for 7 s");
 	liveness_self(l, GOSSIP_SELF_CUT_OFF);
 	w->in.healths = liveness_healths(l, &w->in.n_healths);
 	expect_step(w, "redis.one", "note", "does not know whether that node is down");

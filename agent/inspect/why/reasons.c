@@ -123,8 +123,8 @@ static struct words host_words(const struct why_input *in, const struct vip_back
 			"none needed if the node stays up; vipctl members shows how long it has to "
 			"wait"};
 	return (struct words){dead ? "its node has shut down, or has been down for longer than "
-				     "dead_confirm, so this backend was removed"
-				   : "its node is down, so it gets no new connections",
+				     "dead_confirm"
+				   : "its node is down",
 		"check the node; vipctl members shows its state"};
 }
 
