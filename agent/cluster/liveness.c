@@ -11,6 +11,10 @@ struct known {
 	UT_hash_handle hh;
 	uint64_t id;
 	bool retired;
+	uint64_t fell;      /* as liveness_fell() */
+	uint64_t down_life; /* the incarnation that went down last */
+	bool lacked_vipd;   /* only its host answered before that */
+	bool paused;        /* as liveness_has_paused() */
 };
 
 /* The nodes that name an address: mostly one. */
@@ -180,6 +184,40 @@ static void set_node(struct liveness *l, struct known *k, const struct overlay_n
 		claim_add(l, &k->node.addresses[i], k);
 }
 
+/* Call it before the health follows. */
+static void note_silence(const struct liveness *l, struct known *k, enum gossip_status before)
+{
+	const struct overlay_node *n = &k->node;
+
+	if (n->status == GOSSIP_STATUS_DOWN && before != GOSSIP_STATUS_DOWN) {
+		k->down_life = n->incarnation;
+		k->lacked_vipd = liveness_only_host_answers(before);
+	}
+	if (n->status != GOSSIP_STATUS_DOWN && before == GOSSIP_STATUS_DOWN) {
+		enum health reached = healths_get(l->healths, &n->addresses[0]);
+
+		k->paused = k->lacked_vipd && (reached == HEALTH_SILENT || reached == HEALTH_DOWN);
+		if (!k->paused || reached != HEALTH_SILENT)
+			k->fell = k->down_life;
+	}
+	if (n->status == GOSSIP_STATUS_UP && n->incarnation == k->fell)
+		k->fell = 0;
+}
+
+bool liveness_has_paused(const struct liveness *l, uint64_t id)
+{
+	const struct known *k = find_known(l, id);
+
+	return k && k->paused;
+}
+
+uint64_t liveness_fell(const struct liveness *l, uint64_t id)
+{
+	const struct known *k = find_known(l, id);
+
+	return k ? k->fell : 0;
+}
+
 /* While this node does not trust its own view, no health changes for others. */
 static bool visible(const struct liveness *l, bool changed)
 {
@@ -202,6 +240,7 @@ bool liveness_node(struct liveness *l, const struct overlay_node *node, nsec_t n
 	}
 	l->n_by_status[node->status]++;
 	set_node(l, k, node);
+	note_silence(l, k, old.status);
 	k->retired &= node->status != GOSSIP_STATUS_UP;
 	changed = judge(l, node, report_of(node, old.status), now);
 	if (old.status == GOSSIP_STATUS_UNKNOWN &&

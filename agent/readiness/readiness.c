@@ -87,8 +87,6 @@ struct speaker {
 	enum gossip_status status;
 	nsec_t since;         /* of the status */
 	nsec_t renewed;       /* when it was restarted after this report; 0: it was not */
-	bool fallen;          /* its host was down after this report */
-	uint64_t fallen_life; /* the incarnation that was down */
 };
 
 struct readiness {
@@ -291,6 +289,7 @@ struct speech {
 	const struct ports *ports; /* NULL: no valid report */
 	nsec_t until;              /* how long it is valid */
 	nsec_t wait;               /* how long to wait for the next report; 0: do not wait */
+	bool paused;               /* as liveness_has_paused() */
 	const struct ports *last;  /* the last report, valid or not; NULL: none */
 };
 
@@ -308,12 +307,12 @@ static struct speaker *find_speaker(const struct readiness *r, uint64_t id)
 	return s;
 }
 
-static struct speech speech_of(const struct speaker *s, const struct overlay_node *n)
+static struct speech speech_of(const struct speaker *s, const struct overlay_node *n, uint64_t fell)
 {
 	bool linked = n->status == GOSSIP_STATUS_UP;
 
 	/* It may have rebooted. Then its tasks are gone, and the report is wrong. */
-	if (s->fallen && n->status != GOSSIP_STATUS_DOWN)
+	if (fell && s->ports.life <= fell && n->status != GOSSIP_STATUS_DOWN)
 		return (struct speech){
 			.wait = s->since + (linked ? READINESS_FIRST_WORD : READINESS_LAST_WORD)};
 	if (!s->speaks || n->status == GOSSIP_STATUS_UNKNOWN)
@@ -336,8 +335,9 @@ static struct speech listen_to(const struct readiness *r, const struct host *h)
 	s = n ? find_speaker(r, n->id) : NULL;
 	if (!s)
 		return (struct speech){0};
-	speech = speech_of(s, n);
+	speech = speech_of(s, n, liveness_fell(r->liveness, n->id));
 	speech.last = &s->ports;
+	speech.paused = liveness_has_paused(r->liveness, n->id);
 	return speech;
 }
 
@@ -354,7 +354,9 @@ static void judge_untold(
 	if (p->told)
 		p->until = speech->ports ? now + READINESS_LAST_WORD : 0;
 	p->told = false;
-	if (speech->wait > now) {
+	/* A probable pause is a reason to prefer other backends, but not to refuse the clients of a primary. */
+	if (speech->wait > now &&
+		!(speech->paused && options_or_none(backend_of(r, p)->options)->primary)) {
 		p->until = speech->wait;
 		answer(r, p, PORT_AWAITED, 0);
 	}
@@ -892,8 +894,6 @@ int readiness_set_document(
 		s->renewed = 0;
 	else if (!s->renewed)
 		s->renewed = now;
-	if (ports.life > s->fallen_life)
-		s->fallen = false;
 	if (known)
 		judge_addresses(r, known->addresses, known->n_addresses, now);
 	return 0;
@@ -906,12 +906,6 @@ void readiness_node_changed(struct readiness *r, const struct overlay_node *node
 	if (s->status != node->status)
 		s->since = now;
 	s->status = node->status;
-	if (node->status == GOSSIP_STATUS_DOWN) {
-		s->fallen = true;
-		s->fallen_life = node->incarnation;
-	} else if (node->status == GOSSIP_STATUS_UP && node->incarnation == s->fallen_life) {
-		s->fallen = false; /* its host was running all the time */
-	}
 	if (s->speaks && !s->renewed && node->incarnation > s->ports.life)
 		s->renewed = now;
 	judge_addresses(r, node->addresses, node->n_addresses, now);

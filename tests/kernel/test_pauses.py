@@ -12,7 +12,7 @@ import pytest
 from cluster import CLEAN_KERNEL, CLEAN_RULES, has_iptables, wait_until
 from namespace import inside
 from services import in_this_boot, new_boot
-from timing import wait_in_time
+from timing import unless_stalled, wait_in_time
 from waiting import Sockets, is_reset
 
 ADDRESS = "1.2.6.1"
@@ -97,6 +97,31 @@ def test_short_pauses_wake_no_backup_and_move_no_client(cluster):
         for name in "backup", "primary":
             assert [line for line in h.events()[before:] if f"{ADDRESS}:{PORT[name]}" in line] == []
         assert (h.session("sticky")[1], h.session("backup")[1]) == (home, h.nodes[0])
+
+
+@pytest.mark.parametrize("how, seconds", [(signal.SIGTERM, 0), pytest.param(signal.SIGSTOP, 0, marks=pytest.mark.long),
+                                          pytest.param(signal.SIGTERM, 10, marks=pytest.mark.long)])
+def test_a_pause_without_a_vipd_is_no_reboot(cluster, how, seconds):
+    with Hosts(cluster, check="check = /bin/true") as h:
+        first = h.nodes[0]
+
+        def wait_status(*wanted):
+            wait_until(lambda: {m["address"]: m["status"] for m in h.client.api("/v1/nodes")}[first.address] in wanted,
+                       f"{first.name} is {wanted}")
+        first.vipd.send(how)
+        wait_status("agentless", "stalled")
+        before = len(h.events())
+        cluster.cut(first)
+        wait_status("down")
+        time.sleep(seconds)
+        cluster.mend(first)
+        wait_status("agentless", "stalled")
+        time.sleep(1)
+        with unless_stalled():
+            for name in ["only", "primary"] + ["backup", "sticky"] * (not seconds):
+                assert [line for line in h.events()[before:] if f"{ADDRESS}:{PORT[name]}" in line] == []
+        h.wait("backup", [first])
+        assert (h.session("primary")[1], h.session("backup")[1]) == (first, first)
 
 
 @pytest.mark.long

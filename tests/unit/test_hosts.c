@@ -15,17 +15,20 @@
 #define DAY 86400
 #define PASSES "address 10.0.0.5\nservice tcp 1 a:1 a 9 ok\n"
 
+#define DEAD (15 * NSEC_PER_SEC)
+
 struct world {
 	struct liveness *liveness;
 	struct hosts *hosts;
 	struct offering *offering;
 	struct catalog *catalog;
 	uint64_t wall;
+	nsec_t now;
 };
 
 static void start(struct world *w)
 {
-	w->liveness = liveness_new(&(struct health_options){0});
+	w->liveness = liveness_new(&(struct health_options){.confirm = DEAD});
 	w->hosts = hosts_new(w->liveness);
 	w->offering = offering_new("vip.internal", false);
 	w->catalog = catalog_new(&(struct vip_table_options){.zone = "vip.internal"});
@@ -44,6 +47,7 @@ static int set_up(void **state)
 	struct world *w = xcalloc(1, sizeof(*w));
 
 	w->wall = WALL;
+	w->now = 1;
 	start(w);
 	*state = w;
 	return 0;
@@ -81,7 +85,7 @@ static void hear(struct world *w, enum gossip_status status, uint64_t incarnatio
 		.n_addresses = 1,
 		.addresses = {{AF_INET, {10, 0, 0, 5}}}};
 
-	liveness_node(w->liveness, &node, 1);
+	liveness_node(w->liveness, &node, w->now);
 	hosts_node_changed(w->hosts, ID, w->wall);
 }
 
@@ -221,6 +225,44 @@ static void test_a_success_ends_when_its_host_was_down(void **state)
 	expect(w, "0");
 	tell(w, 2, PASSES);
 	expect(w, "1");
+}
+
+static void pause_without_vipd(struct world *w, nsec_t silence)
+{
+	hear(w, GOSSIP_STATUS_DOWN, 1);
+	w->now += silence;
+	liveness_tick(w->liveness, w->now);
+	hear(w, GOSSIP_STATUS_AGENTLESS, 1);
+}
+
+static void test_a_success_outlives_a_pause_without_a_vipd(void **state)
+{
+	struct world *w = *state;
+
+	hear(w, GOSSIP_STATUS_UP, 1);
+	tell(w, 1, PASSES);
+	hear(w, GOSSIP_STATUS_AGENTLESS, 1);
+	pause_without_vipd(w, DEAD - 1);
+	expect(w, "1");
+	pause_without_vipd(w, DEAD);
+	expect(w, "0");
+}
+
+static void test_a_further_pause_revives_no_success(void **state)
+{
+	struct world *w = *state;
+
+	hear(w, GOSSIP_STATUS_UP, 1);
+	tell(w, 1, PASSES);
+	pause_without_vipd(w, 1);
+	for (int restarts = 0; restarts < 2; restarts++) {
+		hear(w, GOSSIP_STATUS_DOWN, 1);
+		expect(w, "0");
+		hear(w, GOSSIP_STATUS_AGENTLESS, 1);
+		expect(w, "0");
+		restart(w, "first", 1);
+		hear(w, GOSSIP_STATUS_AGENTLESS, 1);
+	}
 }
 
 static void test_after_a_reboot_a_success_needs_a_witness(void **state)
@@ -384,6 +426,10 @@ int main(void)
 			test_no_connection_before_the_first_success, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_a_success_ends_when_its_host_was_down, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_success_outlives_a_pause_without_a_vipd, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_further_pause_revives_no_success, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_after_a_reboot_a_success_needs_a_witness, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(

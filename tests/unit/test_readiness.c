@@ -363,6 +363,21 @@ static void test_host_reboots(void **state)
 	assert_int_equal(readiness_deadline(f->r), UINT64_MAX);
 }
 
+static void test_host_pauses_without_a_vipd(void **state)
+{
+	struct fixture *f = *state;
+
+	settle(f);
+	set_status(f, 3, GOSSIP_STATUS_AGENTLESS, 30, 2 * S);
+	set_status(f, 3, GOSSIP_STATUS_DOWN, 30, 3 * S);
+	set_status(f, 3, GOSSIP_STATUS_AGENTLESS, 30, 4 * S);
+	assert_int_equal(get(f, 3), PORT_LISTENING);
+	set_status(f, 3, GOSSIP_STATUS_DOWN, 30, 5 * S);
+	liveness_tick(f->liveness, 5 * S + HEALTH_PAUSE);
+	set_status(f, 3, GOSSIP_STATUS_AGENTLESS, 30, 5 * S + HEALTH_PAUSE);
+	assert_int_equal(get(f, 3), PORT_AWAITED);
+}
+
 /* The document may overtake the news that the node is up. */
 static void test_host_reboots_document_first(void **state)
 {
@@ -628,6 +643,7 @@ int main(void)
 		TEST(test_vipd_gone),
 		TEST(test_vipd_older),
 		TEST(test_host_reboots),
+		TEST(test_host_pauses_without_a_vipd),
 		TEST(test_host_reboots_document_first),
 		TEST(test_host_was_cut_off),
 		TEST(test_probes_where_nobody_speaks),

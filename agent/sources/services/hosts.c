@@ -29,6 +29,7 @@ struct host {
 	enum gossip_status status; /* UNKNOWN: the overlay has nothing to say about it */
 	uint64_t seen;             /* when it was last known to live */
 	uint64_t fell;             /* the incarnation that was down; 0: none */
+	bool lapsed;               /* by `fell`, when it last lived */
 	bool unsure;               /* this node has rebooted, and not heard of that one since */
 	bool renews;               /* its vipd is up, and has written the document */
 	bool stale;
@@ -84,11 +85,16 @@ static bool lives(enum gossip_status status)
 	return status != GOSSIP_STATUS_UNKNOWN && status != GOSSIP_STATUS_DOWN;
 }
 
-/* While a host is down, the rules for dead nodes decide. */
+static bool predates_fall(const struct host *host)
+{
+	return host->fell && host->document->head.incarnation <= host->fell;
+}
+
+/* While a host is down, its results stay as they were, and the rules for dead nodes decide. */
 static bool has_lapsed(const struct host *host)
 {
-	return host->unsure || (host->fell && host->document->head.incarnation <= host->fell &&
-				       host->status != GOSSIP_STATUS_DOWN);
+	return host->unsure ||
+	       (predates_fall(host) && (host->status != GOSSIP_STATUS_DOWN || host->lapsed));
 }
 
 static bool counts(const struct host *host)
@@ -145,8 +151,12 @@ static void look_at(const struct hosts *h, struct host *host, uint64_t wall)
 	host->unsure = false;
 	if (host->status == GOSSIP_STATUS_DOWN)
 		host->fell = node->incarnation;
-	else if (host->status == GOSSIP_STATUS_UP && node->incarnation == host->fell)
+	else if ((host->status == GOSSIP_STATUS_UP && node->incarnation == host->fell) ||
+		 (before == GOSSIP_STATUS_DOWN && !host->lapsed &&
+			 liveness_has_paused(h->liveness, host->id)))
 		host->fell = 0; /* its host was running all the time */
+	if (lives(host->status))
+		host->lapsed = predates_fall(host);
 }
 
 static struct host *insert(struct hosts *h, uint64_t id, uint64_t wall)
