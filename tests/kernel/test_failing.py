@@ -15,6 +15,16 @@ for _ in range(1000):
     time.sleep(0.1)"""
 
 
+# As `nc -N` does, it says at once that no more follows, and waits for the answer.
+HALF_CLOSES = """import socket, sys, time
+waiting = []
+for _ in range(2000):
+    waiting = waiting[-200:] + [socket.create_connection((sys.argv[1], 80))]
+    waiting[-1].send(b"GET / HTTP/1.0")
+    waiting[-1].shutdown(socket.SHUT_WR)
+    time.sleep(0.03)"""
+
+
 def start(cluster, ways):
     """A VIP for each of {name: way}. Returns the backends' processes, and {name: (VIP, its backends)}."""
     backends, vips = Backends(cluster, cluster.nodes), {}
@@ -39,7 +49,8 @@ def taken_out(node, after):
 
 def test_a_failing_backend_leaves_and_returns(cluster):
     words = {"closes": "answered none of its last 5 requests", "resets": "reset the connections",
-             "hangs": "accept queue has not moved", "drops": "cannot be reached from this node"}
+             "hangs": "accept queue has not moved", "drops": "cannot be reached from this node",
+             "deadlocks": "answered none of its last 5 requests"}
     backends, vips = start(cluster, dict.fromkeys(words, "answers"))
     client, other, begun = cluster.master, cluster.nodes[1], events(cluster.master)[-1]["seq"]
     loads = [client.load(vip, connections=0, new=20, timeout=2) for vip, _ in vips.values()]
@@ -76,6 +87,19 @@ def test_open_connections_show_that_a_backend_is_out_of_reach(cluster):
     assert "cannot be reached from this node" in client.vipctl("why", vip, json=False).stdout
     host.run(f"ip route del blackhole {client.address}")
     load.stop()
+
+
+def test_clients_that_close_their_half_and_wait_have_not_given_up(cluster):
+    backends, vips = start(cluster, {"slow": "answers"})
+    client, (vip, four) = cluster.master, vips["slow"]
+    clients = client.spawn("half", ["/usr/bin/python3", "-c", HALF_CLOSES, vip.split(":")[0]])
+    time.sleep(1)
+    begun = events(client)[-1]["seq"]
+    backends.change({four[0]: "thinks"})
+    time.sleep(4)
+    assert clients.running
+    with unless_stalled():
+        assert taken_out(client, begun) == []
 
 
 @pytest.mark.parametrize("seconds", [5, pytest.param(60, marks=pytest.mark.long)])

@@ -6,7 +6,9 @@ FILE says: {"ADDRESS:PORT": way}. It reads the file again on SIGHUP. The ways:
     closes     takes the request and closes
     resets     takes the request and resets
     hangs      accepts nothing
+    deadlocks  takes the request, and neither answers nor closes
     drops      drops packets from other hosts, as a firewall does
+    thinks     answers after four seconds
     swallows   never answers
     greets     speaks first
     polls      answers after up to three seconds
@@ -89,6 +91,10 @@ class Server:
             if self.way == "greets":
                 client.send(answer)
             while (request := client.recv(4096)) and self.way != "closes" and b"/garbage" not in request:
+                while self.way == "deadlocks":
+                    time.sleep(1)
+                if self.way == "thinks":
+                    time.sleep(4)
                 if self.way == "polls" and select.select([client], [], [], self.chance.uniform(0, 3))[0]:
                     return
                 if self.way not in ("resets", "swallows", "greets"):

@@ -8,12 +8,15 @@
 #include <sys/param.h>
 #include <sys/socket.h>
 
+#include "agent/base/array.h"
 #include "agent/readiness/ports/diag.h"
 
 /* The kernel doubles it, and a report takes some 1,300 bytes. */
 #define BUFFER_BYTES 40000
 /* include/net/tcp_states.h */
-enum { STATE_ESTABLISHED = 1 };
+enum { STATE_ESTABLISHED = 1, STATE_CLOSE_WAIT = 8 };
+/* A client that closes its half sooner after its request may only say that the request is complete. */
+#define HAS_WAITED (200 * NSEC_PER_MSEC)
 /* The times in struct tcp_info count ticks of the kernel, which are at most this long. */
 #define TICK (10 * NSEC_PER_MSEC)
 
@@ -54,17 +57,11 @@ static const struct inet_diag_msg *parse(const struct nlmsghdr *h, struct tcp_in
 	return NULL;
 }
 
-static struct ip_addr address_of(const struct inet_diag_msg *m, const void *field)
+static struct ip_addr address_of(const struct inet_diag_msg *m, const uint32_t words[static 4])
 {
-	static const uint8_t zero[16], mapped[12] = {[10] = 0xff, [11] = 0xff};
-	const uint8_t *bytes = field;
-	struct ip_addr a = {.family = m->idiag_family};
+	static const uint8_t zero[16];
+	struct ip_addr a = diag_address(m->idiag_family, words);
 
-	if (a.family == AF_INET6 && memcmp(bytes, mapped, sizeof(mapped)) == 0) {
-		a.family = AF_INET;
-		bytes += sizeof(mapped);
-	}
-	memcpy(a.bytes, bytes, ip_addr_len(a.family));
 	return memcmp(a.bytes, zero, sizeof(zero)) == 0 ? (struct ip_addr){0} : a;
 }
 
@@ -85,6 +82,14 @@ static bool close_of(
 	return i->tcpi_data_segs_out || i->tcpi_data_segs_in;
 }
 
+static void describe(const struct inet_diag_msg *m, const struct tcp_info *i, struct closed_socket *ret)
+{
+	ret->port = close_of(m, i, &ret->close) ? ntohs(m->id.idiag_sport) : 0;
+	ret->address = address_of(m, m->id.idiag_src);
+	ret->close.peer = address_of(m, m->id.idiag_dst);
+	memcpy(&ret->cookie, m->id.idiag_cookie, sizeof(ret->cookie));
+}
+
 int closed_sockets_next(int fd, struct closed_socket *ret)
 {
 	union {
@@ -98,15 +103,17 @@ int closed_sockets_next(int fd, struct closed_socket *ret)
 	if (n <= 0)
 		return 0;
 	m = NLMSG_OK(&buffer.header, n) ? parse(&buffer.header, &info) : NULL;
-	ret->port = m && close_of(m, &info, &ret->close) ? ntohs(m->id.idiag_sport) : 0;
-	if (m) {
-		ret->address = address_of(m, m->id.idiag_src);
-		ret->close.peer = address_of(m, m->id.idiag_dst);
-	}
+	ret->port = 0;
+	if (m)
+		describe(m, &info, ret);
 	return 1;
 }
 
-static bool any_sends(uint8_t family, uint16_t port, nsec_t within)
+/* Returns true to end the walk. */
+typedef bool visitor(void *userdata, const struct inet_diag_msg *m, const struct tcp_info *info);
+
+/* Whether visit() has ended it. Port 0: all. */
+static bool walk_family(uint8_t family, int state, uint16_t port, visitor *visit, void *userdata)
 {
 	const struct {
 		struct nlmsghdr header;
@@ -116,7 +123,7 @@ static bool any_sends(uint8_t family, uint16_t port, nsec_t within)
 		{.sdiag_family = family,
 			.sdiag_protocol = IPPROTO_TCP,
 			.idiag_ext = 1 << (INET_DIAG_INFO - 1),
-			.idiag_states = 1 << STATE_ESTABLISHED,
+			.idiag_states = 1U << state,
 			.id.idiag_sport = htons(port)},
 	};
 	union {
@@ -132,14 +139,55 @@ static bool any_sends(uint8_t family, uint16_t port, nsec_t within)
 	/* The kernel makes the next part within recv(), so the socket is empty only at the end. */
 	while ((n = recv(fd, &buffer, sizeof(buffer), 0)) > 0)
 		for (const struct nlmsghdr *h = &buffer.header; NLMSG_OK(h, n);
-			h = NLMSG_NEXT(h, n))
-			if (parse(h, &info) && info.tcpi_data_segs_out &&
-				info.tcpi_last_data_sent * NSEC_PER_MSEC <= within + TICK)
+			h = NLMSG_NEXT(h, n)) {
+			const struct inet_diag_msg *m = parse(h, &info);
+
+			if (m && visit(userdata, m, &info))
 				return true;
+		}
 	return false;
+}
+
+static bool walk(int state, uint16_t port, visitor *visit, void *userdata)
+{
+	return walk_family(AF_INET, state, port, visit, userdata) ||
+	       walk_family(AF_INET6, state, port, visit, userdata);
+}
+
+static bool sends(void *within, const struct inet_diag_msg *m, const struct tcp_info *info)
+{
+	return info->tcpi_data_segs_out &&
+	       info->tcpi_last_data_sent * NSEC_PER_MSEC <= *(nsec_t *)within + TICK;
 }
 
 bool closed_sockets_any_sends(uint16_t port, nsec_t within)
 {
-	return any_sends(AF_INET, port, within) || any_sends(AF_INET6, port, within);
+	return walk(STATE_ESTABLISHED, port, sends, &within);
+}
+
+struct abandoned {
+	size_t n;
+	struct closed_socket *list;
+};
+
+/* The last acknowledgement came with the client's FIN. A socket in the accept queue has no inode. */
+static bool add_abandoned(void *userdata, const struct inet_diag_msg *m, const struct tcp_info *info)
+{
+	struct abandoned *a = userdata;
+	struct closed_socket s = {0};
+
+	describe(m, info, &s);
+	if (m->idiag_inode && s.port && s.close.kind == CLOSE_UNANSWERED &&
+		s.close.ago >= info->tcpi_last_ack_recv * NSEC_PER_MSEC + HAS_WAITED)
+		*ARRAY_ADD(a->list, a->n) = s;
+	return false;
+}
+
+struct closed_socket *closed_sockets_abandoned(size_t *ret_n)
+{
+	struct abandoned a = {0};
+
+	walk(STATE_CLOSE_WAIT, 0, add_abandoned, &a);
+	*ret_n = a.n;
+	return a.list;
 }

@@ -7,6 +7,7 @@ struct closed_socket {
 	struct ip_addr
 		address; /* its own; AF_UNSPEC: the kernel has forgotten it, as after a reset */
 	uint16_t port;
+	uint64_t cookie; /* names the socket */
 	bool elsewhere; /* in another network namespace */
 	struct socket_close close;
 };
@@ -18,5 +19,8 @@ int closed_sockets_watch(int fd, const uint16_t *ports, size_t n);
 /* 1 and the next report, whose port is 0 if it says nothing about requests; 0: none now. */
 int closed_sockets_next(int fd, struct closed_socket *ret);
 
+/* The connections of this namespace that a program has accepted and keeps open without a word, although their client has waited
+ * for an answer and then closed. It walks all sockets. The caller frees. */
+struct closed_socket *closed_sockets_abandoned(size_t *ret_n);
 /* Whether an open connection at this port of this namespace has sent data within this time. It walks all sockets. */
 bool closed_sockets_any_sends(uint16_t port, nsec_t within);

@@ -20,6 +20,9 @@
 #define QUEUE_PAUSE (100 * NSEC_PER_MSEC)
 /* A look at open connections may take milliseconds. All of them get one part in so many of the time. */
 #define WALK_IDLE 100
+/* Between two looks for abandoned connections, at least. They get one part in so many of the time. */
+#define ABANDONED_PAUSE NSEC_PER_SEC
+#define ABANDONED_IDLE 200
 /* Between two changes of a backend's excused peers, at least. Each one goes to all nodes. */
 #define PEERS_PAUSE (10 * NSEC_PER_SEC)
 /* A stored queue counts for so long after the last look at it. Later the program may have emptied and filled it unseen. */
@@ -44,6 +47,9 @@ struct observer {
 	sd_event_source *io, *rest, *timer;
 	nsec_t queues_at, queue_at; /* the next looks */
 	nsec_t walked;              /* the time that past walks have used up; see WALK_IDLE */
+	nsec_t abandoned_at;        /* the next look; 0: there was none yet */
+	size_t n_abandoned;
+	struct closed_socket *abandoned; /* at the last look; sorted by cookie */
 	size_t n;
 	struct observed *list; /* sorted by cmp_observed() */
 	struct state_file *file;
@@ -220,6 +226,35 @@ static void take_report(struct observer *o, const struct closed_socket *s, nsec_
 			outlier_ended(&b->record, &s->close, now);
 }
 
+static int cmp_cookie(const void *a, const void *b)
+{
+	return COMPARE(
+		((const struct closed_socket *)a)->cookie, ((const struct closed_socket *)b)->cookie);
+}
+
+static bool has_counted(const struct observer *o, const struct closed_socket *s)
+{
+	return s->close.kind != CLOSE_ANSWERED &&
+	       array_find(o->abandoned, o->n_abandoned, sizeof(*s), s, cmp_cookie);
+}
+
+/* A program in a deadlock closes nothing, so the kernel reports nothing. What the first look finds may be long over. */
+static void look_for_abandoned(struct observer *o, nsec_t now)
+{
+	nsec_t begun = thread_time_ns();
+	size_t n;
+	struct closed_socket *list = closed_sockets_abandoned(&n);
+
+	n = array_sort_unique(list, n, sizeof(*list), cmp_cookie);
+	for (size_t i = 0; i < n && o->abandoned_at; i++)
+		if (!has_counted(o, &list[i]))
+			take_report(o, &list[i], now);
+	free(o->abandoned);
+	o->abandoned = list;
+	o->n_abandoned = n;
+	o->abandoned_at = now + MAX(ABANDONED_PAUSE, ABANDONED_IDLE * (thread_time_ns() - begun));
+}
+
 static int on_reports(sd_event_source *source, int fd, uint32_t revents, void *userdata)
 {
 	struct observer *o = userdata;
@@ -227,7 +262,7 @@ static int on_reports(sd_event_source *source, int fd, uint32_t revents, void *u
 	nsec_t now = now_ns();
 
 	for (int i = 0; i < REPORTS_MAX && closed_sockets_next(fd, &s); i++)
-		if (s.port && o->n)
+		if (s.port && o->n && !has_counted(o, &s))
 			take_report(o, &s, now);
 	(void)sd_event_source_set_enabled(o->io, SD_EVENT_OFF);
 	timer_at(o->rest, now + REST);
@@ -290,6 +325,8 @@ static int on_time(sd_event_source *source, uint64_t usec, void *userdata)
 		o->queues_at = now + QUEUES_PAUSE;
 	if (all || now >= o->queue_at)
 		look_at_queues(o, all, now);
+	if (o->n && now >= o->abandoned_at)
+		look_for_abandoned(o, now);
 	save_queues(o, now);
 	decide(o, now);
 	return 0;
@@ -375,6 +412,7 @@ struct observer *observer_free(struct observer *o)
 	state_content_done(&o->stored);
 	cleanup_close(&o->diag);
 	cleanup_close(&o->reports);
+	free(o->abandoned);
 	free(o->list);
 	free(o);
 	return NULL;
