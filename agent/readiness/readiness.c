@@ -63,6 +63,7 @@ struct place {
 	nsec_t until;     /* without a report the answer stays until then */
 	/* If its state goes on until then, it is halted, or lost. 0: it is not in that state. */
 	nsec_t full_due, stuck_due, lost_due;
+	nsec_t trial_until; /* after CONDUCT_UNANSWERED, its doubt counts as that so long */
 	nsec_t unheard_until; /* at the latest; 0: that is over */
 };
 
@@ -387,13 +388,16 @@ static void note_reach(struct readiness *r, struct place *p, const struct vip_ba
 }
 
 /* `word` is its node's valid report, or NULL. */
-static void note_failures(struct readiness *r, struct place *p, const struct port_word *word)
+static void note_failures(
+	struct readiness *r, struct place *p, const struct port_word *word, nsec_t now)
 {
 	uint8_t conduct = word ? word->conduct : CONDUCT_UNKNOWN;
 	bool strangers = word && word->strangers;
 
 	if (p->conduct != conduct || p->strangers != strangers)
 		note_changed(r, p);
+	if (p->conduct == CONDUCT_UNANSWERED)
+		p->trial_until = now + OUTLIER_HALT;
 	p->conduct = conduct;
 	p->strangers = strangers;
 	p->queue = word ? word->queue : QUEUE_UNTIMED;
@@ -481,7 +485,7 @@ static void judge(struct readiness *r, struct place *p, const struct speech *spe
 	judge_drained(r, p, b);
 	/* A vipd that has just started leaves out what it has not checked yet. The failures stay with the answer. */
 	if (word || !speech->ports || !(p->told || p->until > now))
-		note_failures(r, p, word);
+		note_failures(r, p, word, now);
 	note_reach(r, p, b);
 	p->doubted &= b->remembered;
 	if (is_elsewhere(b)) {
@@ -967,6 +971,15 @@ bool readiness_may_fail(
 
 	return p && (p->unreachable || p->halted ||
 			    (p->conduct != CONDUCT_UNKNOWN && p->conduct != CONDUCT_ANSWERS));
+}
+
+bool readiness_is_unanswered(const struct readiness *r, const struct vip *vip,
+	const struct vip_backend *backend, nsec_t now)
+{
+	const struct place *p = r && r->table ? places_of(r, vip)[backend - vip->backends] : NULL;
+
+	return p && (p->conduct == CONDUCT_UNANSWERED ||
+			    (p->conduct == CONDUCT_DOUBTFUL && now < p->trial_until));
 }
 
 struct backend_readiness readiness_find(

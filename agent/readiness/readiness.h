@@ -109,6 +109,10 @@ struct backend_readiness readiness_get(
 /* Whether anything is known that could be one of REASONS_FAILING. Cheaper than to judge its VIP. */
 bool readiness_may_fail(
 	const struct readiness *r, const struct vip *vip, const struct vip_backend *backend);
+/* Whether it used to answer, and now leaves its requests unanswered. That holds during its trial, too, for as long as a client may
+ * wait. */
+bool readiness_is_unanswered(const struct readiness *r, const struct vip *vip,
+	const struct vip_backend *backend, nsec_t now);
 /* As readiness_get(), for a backend of another table, such as the one that this table was made of. All zero if this one lacks it. */
 struct backend_readiness readiness_find(
 	const struct readiness *r, const struct vip *vip, const struct vip_backend *backend);

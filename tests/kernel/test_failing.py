@@ -89,6 +89,25 @@ def test_open_connections_show_that_a_backend_is_out_of_reach(cluster):
     load.stop()
 
 
+def test_status_warns_while_no_backend_answers(cluster):
+    backends, vips = start(cluster, {"web": "answers", "sink": "swallows"})
+    client, (vip, four) = cluster.master, vips["web"]
+
+    def warned():
+        return [p["objects"] for p in client.status()["problems"]["list"] if p["id"] == "vip-unanswered"]
+    loads = [client.load(address, connections=0, new=40, timeout=0.5, may_lose=True) for address, _ in vips.values()]
+    time.sleep(1)
+    backends.change(dict.fromkeys(four, "deadlocks"))
+    wait_until(warned, "status warns")
+    for _ in range(14):  # longer than the first pause
+        assert warned() == [[vip]] and client.status()["verdict"] != "ok"
+        time.sleep(0.5)
+    backends.change(dict.fromkeys(four, "answers"))
+    wait_until(lambda: not warned(), "the warning ends", 70)
+    for load in loads:
+        load.stop()
+
+
 def test_clients_that_close_their_half_and_wait_have_not_given_up(cluster):
     backends, vips = start(cluster, {"slow": "answers"})
     client, (vip, four) = cluster.master, vips["slow"]

@@ -74,6 +74,13 @@ static void find_stuck(const struct daemon *d, struct problems *to)
 		"VIPs send connections to backends that do not accept them");
 }
 
+static void find_unanswered(const struct daemon *d, struct problems *to)
+{
+	problem_add_group(to, &problems_tally(d, to)->unanswered,
+		"VIP has only backends in use that have stopped answering",
+		"VIPs have only backends in use that have stopped answering");
+}
+
 static void find_colliding(const struct daemon *d, struct problems *to)
 {
 	problem_add_group(to, &problems_tally(d, to)->colliding,
@@ -135,6 +142,9 @@ const struct problem_kind kinds_of_vips[] = {
 	{"vip-stuck", "vips", SEVERITY_WARNING, 0, find_stuck,
 		"a backend that is in use does not accept connections",
 		"vipctl why NAME names the backend; restart it, or drain it"},
+	{"vip-unanswered", "vips", SEVERITY_WARNING, 0, find_unanswered,
+		"the backends that are in use have stopped answering",
+		"vipctl why NAME names them; restart them, or drain them"},
 	{"vip-collides", "vips", SEVERITY_WARNING, 0, find_colliding,
 		"connections to a VIP can collide with others",
 		"vipctl why NAME names the second way, and what to do"},

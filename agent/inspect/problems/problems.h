@@ -48,7 +48,7 @@ struct problem {
 /* The VIPs as people count them: twins are one, with the worse verdict. */
 struct vip_tally {
 	size_t n, by_verdict[_VERDICT_N];
-	struct problem down, degraded, stuck, colliding; /* their objects */
+	struct problem down, degraded, stuck, unanswered, colliding; /* their objects */
 	const char *why_down;                            /* of the first one */
 	struct problem silent; /* this node's backends that cannot take connections */
 	unsigned int options;  /* options_used() of all backends */

@@ -109,8 +109,25 @@ struct outcome {
 	enum verdict verdict;
 	/* New connections go to a backend that does not accept them, because nothing may take its place yet. */
 	bool uses_stuck;
+	bool unanswered;
 	bool has_reasons; /* the judge has found something about a backend */
 };
+
+/* Whether no backend that gets new connections answers. */
+static bool is_unanswered(
+	const struct why_input *in, const struct vip *vip, const struct judgement *j)
+{
+	bool any = false;
+
+	for (size_t i = 0; i < vip->n_backends; i++) {
+		if (!j->backends[i].weight)
+			continue;
+		if (!readiness_is_unanswered(in->readiness, vip, &vip->backends[i], in->now))
+			return false;
+		any = true;
+	}
+	return any && in->options.eject != EJECT_NO;
+}
 
 static struct outcome count_family(
 	struct round *to, const struct why_input *in, const struct vip *vip)
@@ -129,6 +146,7 @@ static struct outcome count_family(
 		t->n_resetting += !!(problems & REASON_RESETS);
 		t->n_unreachable += !!(problems & REASON_UNREACHABLE);
 	}
+	o.unanswered = o.verdict != VERDICT_DOWN && is_unanswered(in, vip, j);
 	t->each_by_verdict[o.verdict]++;
 	if (o.verdict != VERDICT_OK)
 		*ARRAY_ADD(to->not_ok, to->n_not_ok) = (struct finding_of_vip){vip->key, o.verdict};
@@ -146,6 +164,8 @@ static void count_vip(
 
 	twins_add(
 		&t->distinct, o.has_reasons || other.has_reasons ? in->readiness : NULL, vip, six);
+	if (o.unanswered || other.unanswered)
+		survey_note_vip(&to->texts, &t->unanswered, vip);
 	if (other.verdict > o.verdict)
 		o = other;
 	t->n++;
