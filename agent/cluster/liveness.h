@@ -53,11 +53,11 @@ bool liveness_is_one_host(const struct liveness *l, const struct node *self,
 	const struct ip_addr *a, const struct ip_addr *b);
 /* The overlay's node with this id; NULL: not known. */
 const struct overlay_node *liveness_get(const struct liveness *l, uint64_t id);
-/* A host that returns without the same vipd has probably rebooted, unless it had none before its silence either. Whether the last
- * silence of this node was of that kind, and ended before the host counted as dead or shut down. */
+/* A vipd that vanishes while its host is silent is the sign of a reboot. This is true if the node's last silence lacks that sign:
+ * its vipd did not answer before either, and the host returned before it counted as dead or shut down. */
 bool liveness_has_paused(const struct liveness *l, uint64_t id);
-/* The last incarnation of this node after which its host may have rebooted; 0: none. Such a pause is ruled out only if it was too
- * short for a boot: HEALTH_PAUSE. */
+/* The last incarnation of this node after which its host may have rebooted; 0: none. Every silence counts, unless the same vipd
+ * is up again, or the host has paused (see above) for less than HEALTH_PAUSE, which is too short for a boot. */
 uint64_t liveness_fell(const struct liveness *l, uint64_t id);
 /* The node after `n`, in any order. NULL as an argument: before the first; as the result: after the last. */
 const struct overlay_node *liveness_next(const struct liveness *l, const struct overlay_node *n);
