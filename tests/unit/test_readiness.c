@@ -585,6 +585,30 @@ static void test_its_node_times_a_queue(void **state)
 	assert_false(backup_is_awake(f, 501 * S));
 }
 
+static bool b_is_unanswered(const struct fixture *f, nsec_t now)
+{
+	const struct vip *vip = &f->vips[(f->turn - 1) % 2];
+	struct ip_addr a = address_of(2);
+
+	return readiness_is_unanswered(f->r, vip, vip_find_backend(vip, &a, PORT), now);
+}
+
+/* A few slow requests can keep a healthy backend in doubt for ever. */
+static void test_a_doubt_counts_as_unanswered_only_during_a_trial(void **state)
+{
+	struct fixture *f = *state;
+
+	settle(f);
+	say_of_b(f, PORT_LISTENING, CONDUCT_DOUBTFUL, QUEUE_UNTIMED, 99 * S);
+	assert_false(b_is_unanswered(f, 99 * S));
+	say_of_b(f, PORT_LISTENING, CONDUCT_UNANSWERED, QUEUE_UNTIMED, 100 * S);
+	assert_true(b_is_unanswered(f, 159 * S));
+	say_of_b(f, PORT_LISTENING, CONDUCT_DOUBTFUL, QUEUE_UNTIMED, 160 * S);
+	say_of_b(f, PORT_LISTENING, CONDUCT_DOUBTFUL, QUEUE_UNTIMED, 170 * S);
+	assert_true(b_is_unanswered(f, 189 * S));
+	assert_false(b_is_unanswered(f, 190 * S));
+}
+
 static void test_a_queue_stays_halted_while_a_report_leaves_it_out(void **state)
 {
 	struct fixture *f = *state;
@@ -653,6 +677,7 @@ int main(void)
 		TEST(test_a_backup_waits_for_news_after_a_boot),
 		TEST(test_a_backup_stays_until_a_new_backend_is_reported),
 		TEST(test_its_node_times_a_queue),
+		TEST(test_a_doubt_counts_as_unanswered_only_during_a_trial),
 		TEST(test_a_queue_stays_halted_while_a_report_leaves_it_out),
 		TEST(test_this_node_times_a_queue),
 		TEST(test_a_full_queue_is_no_firewall),

@@ -111,7 +111,6 @@ static char *answer_why(struct daemon *d, const struct kernel_state *have, int e
 	in.surrounded = d->forwarding.surrounded;
 	in.kernel = reconcile_stats(d->forwarding.reconcile);
 	in.audit_interval = d->config->audit_interval;
-	in.now = now_ns();
 	in.followed = publisher_mode(d->intake.mesos.publisher) == PUBLISH_FOLLOWING &&
 		      publisher_status(d->intake.mesos.publisher, &published);
 	if (in.followed) {

@@ -38,6 +38,7 @@ struct why_input view_node(const struct daemon *d, const struct kernel_state *ha
 		.protection = protection_state(f->protection),
 		.have = have ? have : reconcile_have(f->reconcile),
 		.in_step = !have && !f->stale && reconcile_in_step(f->reconcile),
+		.now = now_ns(),
 	};
 
 	in.healths = liveness_healths(cluster_liveness(d->cluster), &in.n_healths);
