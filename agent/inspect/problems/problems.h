@@ -49,7 +49,7 @@ struct problem {
 struct vip_tally {
 	size_t n, by_verdict[_VERDICT_N];
 	struct problem down, degraded, stuck, unanswered, colliding; /* their objects */
-	const char *why_down;                            /* of the first one */
+	const char *why_down;                                        /* of the first one */
 	struct problem silent; /* this node's backends that cannot take connections */
 	unsigned int options;  /* options_used() of all backends */
 	bool has_tags, has_hosts;

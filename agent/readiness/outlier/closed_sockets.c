@@ -82,7 +82,8 @@ static bool close_of(
 	return i->tcpi_data_segs_out || i->tcpi_data_segs_in;
 }
 
-static void describe(const struct inet_diag_msg *m, const struct tcp_info *i, struct closed_socket *ret)
+static void describe(
+	const struct inet_diag_msg *m, const struct tcp_info *i, struct closed_socket *ret)
 {
 	ret->port = close_of(m, i, &ret->close) ? ntohs(m->id.idiag_sport) : 0;
 	ret->address = address_of(m, m->id.idiag_src);
@@ -171,7 +172,8 @@ struct abandoned {
 };
 
 /* The last acknowledgement came with the client's FIN. A socket in the accept queue has no inode. */
-static bool add_abandoned(void *userdata, const struct inet_diag_msg *m, const struct tcp_info *info)
+static bool add_abandoned(
+	void *userdata, const struct inet_diag_msg *m, const struct tcp_info *info)
 {
 	struct abandoned *a = userdata;
 	struct closed_socket s = {0};

@@ -8,7 +8,7 @@ struct closed_socket {
 		address; /* its own; AF_UNSPEC: the kernel has forgotten it, as after a reset */
 	uint16_t port;
 	uint64_t cookie; /* names the socket */
-	bool elsewhere; /* in another network namespace */
+	bool elsewhere;  /* in another network namespace */
 	struct socket_close close;
 };
 

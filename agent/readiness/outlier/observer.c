@@ -228,8 +228,8 @@ static void take_report(struct observer *o, const struct closed_socket *s, nsec_
 
 static int cmp_cookie(const void *a, const void *b)
 {
-	return COMPARE(
-		((const struct closed_socket *)a)->cookie, ((const struct closed_socket *)b)->cookie);
+	return COMPARE(((const struct closed_socket *)a)->cookie,
+		((const struct closed_socket *)b)->cookie);
 }
 
 static bool has_counted(const struct observer *o, const struct closed_socket *s)
