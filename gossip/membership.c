@@ -29,7 +29,7 @@
  *
  * Lost members are called for ever. One lost member costs the whole cluster one call a second at
  * first, and one a minute later. The reachable members share these calls, so an isolated node makes
- * five a second.
+ * five a second. A host that has fallen silent without a process costs eight for a while.
  */
 #include "internal.h"
 
@@ -90,6 +90,10 @@
 #define DIAL_MIN (1 * SEC)
 #define DIAL_MAX (60 * SEC)
 #define DIAL_SHARE 100
+/* A host that falls silent without a process cannot tell of its return. For as long as it may only
+ * be pausing, it is called so often. */
+#define DIAL_EAGER (125 * MSEC)
+#define DIAL_EAGER_FOR (15 * SEC)
 /* Contacts are tried after CONTACT_MIN to CONTACT_MAX while there is no neighbour, and else now and
  * then. A connection that takes longer than CONTACT_AGAIN is begun anew: the contact may just have
  * started, and the kernel repeats a lost SYN after a second only. */
@@ -950,6 +954,8 @@ static nsec_t dial_interval(const struct gossip *g, const struct absent *a)
 {
 	nsec_t interval = (g->now - a->since) / DIAL_SHARE;
 
+	if (a->unheard != 0 && !a->stalled && !a->agentless && g->now - a->unheard < DIAL_EAGER_FOR)
+		return DIAL_EAGER;
 	return interval < DIAL_MIN ? DIAL_MIN : interval > DIAL_MAX ? DIAL_MAX : interval;
 }
 

@@ -142,6 +142,28 @@ static void test_process_killed_is_agentless(void **state)
 	ends_quiet(s, 15 * SEC);
 }
 
+/* No process tells of the host's return, so the others must find it before they take the pause for more. */
+static void test_a_host_without_a_process_is_soon_found_back(void **state)
+{
+	static const unsigned sizes[] = {3, 5, 16};
+
+	for (unsigned i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+		struct sim *s = cluster(sizes[i], i + 1);
+
+		sim_kill(s, 1);
+		for (unsigned round = 0; round < 6; round++) {
+			sim_run(s, 5 * SEC);
+			sim_isolate(s, 1);
+			sim_run(s, round % 2 ? 10 * SEC : 3 * SEC);
+			assert_int_equal(sim_status(s, 0, 1), GOSSIP_STATUS_DOWN);
+			sim_join(s, 1);
+			sim_run(s, SEC);
+			assert_int_equal(sim_status(s, 0, 1), GOSSIP_STATUS_AGENTLESS);
+		}
+		sim_free(s);
+	}
+}
+
 static void test_process_stopped_is_stalled(void **state)
 {
 	struct sim *s = cluster(16, 4);
@@ -1453,6 +1475,7 @@ int main(void)
 		cmocka_unit_test(test_joins_at_any_size),
 		cmocka_unit_test(test_host_crash),
 		cmocka_unit_test(test_process_killed_is_agentless),
+		cmocka_unit_test(test_a_host_without_a_process_is_soon_found_back),
 		cmocka_unit_test(test_process_stopped_is_stalled),
 		cmocka_unit_test(test_host_pause_is_nothing),
 		cmocka_unit_test(test_isolated_judges_nobody),
