@@ -11,10 +11,9 @@ struct known {
 	UT_hash_handle hh;
 	uint64_t id;
 	bool retired;
-	uint64_t fell;      /* as liveness_fell() */
 	uint64_t down_life; /* the incarnation that went down last */
-	bool lacked_vipd;   /* only its host answered before that */
-	bool paused;        /* as liveness_has_paused() */
+	nsec_t dead_at; /* when the others take it for dead, if this vipd started during its silence */
+	struct silence silence;
 };
 
 /* The nodes that name an address: mostly one. */
@@ -27,6 +26,7 @@ struct claim {
 
 struct liveness {
 	struct healths *healths;
+	nsec_t confirm;
 	struct known *nodes;
 	struct claim *claims;
 	size_t n_by_status[GOSSIP_STATUS_DOWN + 1];
@@ -63,6 +63,7 @@ void liveness_reset(struct liveness *l, const struct health_options *options)
 {
 	clear(l);
 	*l = (struct liveness){.healths = healths_new(options), .self = GOSSIP_SELF_WELL, .own = l->own};
+	l->confirm = options->confirm;
 }
 
 void liveness_set_own(struct liveness *l, const struct node *node)
@@ -185,37 +186,31 @@ static void set_node(struct liveness *l, struct known *k, const struct overlay_n
 }
 
 /* Call it before the health follows. */
-static void note_silence(const struct liveness *l, struct known *k, enum gossip_status before)
+static void note_silence(
+	const struct liveness *l, struct known *k, enum gossip_status before, nsec_t now)
 {
 	const struct overlay_node *n = &k->node;
 
 	if (n->status == GOSSIP_STATUS_DOWN && before != GOSSIP_STATUS_DOWN) {
 		k->down_life = n->incarnation;
-		k->lacked_vipd = liveness_only_host_answers(before);
+		k->dead_at = before == GOSSIP_STATUS_UNKNOWN ? n->silent + l->confirm : UINT64_MAX;
 	}
 	if (n->status != GOSSIP_STATUS_DOWN && before == GOSSIP_STATUS_DOWN) {
 		enum health reached = healths_get(l->healths, &n->addresses[0]);
 
-		k->paused = k->lacked_vipd && (reached == HEALTH_SILENT || reached == HEALTH_DOWN);
-		if (!k->paused || reached != HEALTH_SILENT)
-			k->fell = k->down_life;
+		if (now >= k->dead_at || (reached != HEALTH_SILENT && reached != HEALTH_DOWN))
+			reached = HEALTH_CONFIRMED;
+		k->silence = (struct silence){k->down_life, reached, now};
 	}
-	if (n->status == GOSSIP_STATUS_UP && n->incarnation == k->fell)
-		k->fell = 0;
+	if (n->status == GOSSIP_STATUS_UP && n->incarnation == k->silence.life)
+		k->silence = (struct silence){0};
 }
 
-bool liveness_has_paused(const struct liveness *l, uint64_t id)
+struct silence liveness_last_silence(const struct liveness *l, uint64_t id)
 {
 	const struct known *k = find_known(l, id);
 
-	return k && k->paused;
-}
-
-uint64_t liveness_fell(const struct liveness *l, uint64_t id)
-{
-	const struct known *k = find_known(l, id);
-
-	return k ? k->fell : 0;
+	return k ? k->silence : (struct silence){0};
 }
 
 /* While this node does not trust its own view, no health changes for others. */
@@ -240,7 +235,7 @@ bool liveness_node(struct liveness *l, const struct overlay_node *node, nsec_t n
 	}
 	l->n_by_status[node->status]++;
 	set_node(l, k, node);
-	note_silence(l, k, old.status);
+	note_silence(l, k, old.status, now);
 	k->retired &= node->status != GOSSIP_STATUS_UP;
 	changed = judge(l, node, report_of(node, old.status), now);
 	if (old.status == GOSSIP_STATUS_UNKNOWN &&

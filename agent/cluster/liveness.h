@@ -12,6 +12,13 @@
 
 struct liveness;
 
+/* A time in which a host has paused or rebooted. The longer it was, the likelier is a reboot. */
+struct silence {
+	uint64_t life;       /* the incarnation of its vipd before */
+	enum health reached; /* HEALTH_SILENT, HEALTH_DOWN or HEALTH_CONFIRMED */
+	nsec_t ended;
+};
+
 /* The host answers, and its vipd does not: it is agentless or stalled. */
 static inline bool liveness_only_host_answers(enum gossip_status s)
 {
@@ -53,12 +60,8 @@ bool liveness_is_one_host(const struct liveness *l, const struct node *self,
 	const struct ip_addr *a, const struct ip_addr *b);
 /* The overlay's node with this id; NULL: not known. */
 const struct overlay_node *liveness_get(const struct liveness *l, uint64_t id);
-/* A vipd that vanishes while its host is silent is the sign of a reboot. This is true if the node's last silence lacks that sign:
- * its vipd did not answer before either, and the host returned before it counted as dead or shut down. */
-bool liveness_has_paused(const struct liveness *l, uint64_t id);
-/* The last incarnation of this node after which its host may have rebooted; 0: none. Every silence counts, unless the same vipd
- * is up again, or the host has paused (see above) for less than HEALTH_PAUSE, which is too short for a boot. */
-uint64_t liveness_fell(const struct liveness *l, uint64_t id);
+/* The last silence of a node that has returned. All zero if the same vipd is up again, because then its host has not rebooted. */
+struct silence liveness_last_silence(const struct liveness *l, uint64_t id);
 /* The node after `n`, in any order. NULL as an argument: before the first; as the result: after the last. */
 const struct overlay_node *liveness_next(const struct liveness *l, const struct overlay_node *n);
 size_t liveness_count(const struct liveness *l, enum gossip_status status);

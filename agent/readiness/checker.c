@@ -673,6 +673,9 @@ static void on_status(
 		reach_forget(c->reach, &node->addresses[i]);
 	readiness_node_changed(c->readiness, node, now);
 	learned(c, now);
+	/* If it has rebooted, its ports are closed. */
+	if (before == GOSSIP_STATUS_DOWN && liveness_only_host_answers(node->status))
+		timer_at(c->probe, now);
 }
 
 static void on_moved(void *userdata, const struct overlay_node *node)

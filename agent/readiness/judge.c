@@ -65,6 +65,7 @@ static uint32_t reasons_of(const struct vip_backend *b, const struct evidence *e
 static uint32_t weak_of(const struct evidence *e)
 {
 	return REASON_UNANSWERED | REASON_RESETS | (e->unsure ? REASON_UNREACHABLE : 0) |
+	       (e->paused ? REASON_AWAITED : 0) |
 	       (e->halted ? 0 : REASON_QUEUE_FULL | REASON_QUEUE_STUCK);
 }
 
@@ -108,7 +109,7 @@ static void judge_hosts(struct hearing *h)
 		waive_for_all(h, fresh ? REASON_HOST_DOWN : REASONS_HOST);
 }
 
-/* A host that may only pause, or is back and held, gives way to equal backends that work, and to no others. */
+/* A host that may only pause, or is back and held or awaited, gives way to equal backends that work, and to no others. */
 static void judge_pauses(struct hearing *h)
 {
 	bool relief = false;
@@ -116,15 +117,18 @@ static void judge_pauses(struct hearing *h)
 	for (size_t i = 0; i < h->vip->n_backends; i++) {
 		const struct ruling *r = &h->out->backends[i];
 
-		relief |= !r->reasons && !((r->weak | r->waived) & REASONS_HOST) &&
+		relief |= !r->reasons &&
+			  !((r->weak | r->waived) & (REASONS_HOST | REASON_AWAITED)) &&
 			  (!h->relieved || options_or_none(h->vip->backends[i].options)->backup);
 	}
 	relief &= !h->all.affinity && !h->all.primary;
 	for (size_t i = 0; i < h->vip->n_backends; i++) {
 		struct ruling *r = &h->out->backends[i];
 
+		if (!relief || h->options->ports_ignored)
+			r->weak &= ~REASON_AWAITED;
 		if (relief)
-			r->reasons |= r->weak & REASON_HOST_DOWN;
+			r->reasons |= r->weak & REASONS_PAUSE;
 		else if (h->evidence[i].health != HEALTH_HELD)
 			r->waived |= r->weak & REASON_HOST_DOWN;
 		else
@@ -209,7 +213,7 @@ static void admit_weak(struct hearing *h)
 	for (size_t i = 0; i < h->vip->n_backends; i++) {
 		struct ruling *r = &h->out->backends[i];
 
-		r->reasons |= r->weak & ~REASON_HOST_DOWN; /* judge_pauses() has dealt with that */
+		r->reasons |= r->weak & ~REASONS_PAUSE;
 		if (pinned)
 			waive(r, r->weak);
 		if (!room || h->options->ports_ignored)

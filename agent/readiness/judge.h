@@ -14,6 +14,7 @@
  *     its accept queue is full or stands still   yes               no        no              no
  *     this node cannot reach it                  yes               no        no              no
  *     its host is silent, or held                yes               no        no              no
+ *     it is awaited after a pause of its host    yes               no        no              no
  *     it is unheard, as after a boot here        yes               no        yes             no
  *   strong:
  *     that queue has stood still for 30 s        yes               yes       yes             no
@@ -75,6 +76,8 @@ enum reason {
 #define REASONS_CUT \
 	(REASON_HOST_DEAD | REASON_TIED | REASON_RIVAL | REASON_STANDBY | REASON_FORCED_OUT)
 #define REASONS_HOST (REASON_HOST_DOWN | REASON_HOST_DEAD)
+/* Where these are weak, its host may only pause, or have paused. */
+#define REASONS_PAUSE (REASON_HOST_DOWN | REASON_AWAITED)
 #define REASONS_CLOSED (REASON_NOT_YET | REASON_STOPPED)
 #define REASONS_PORT                                                                             \
 	(REASON_NOT_YET | REASON_STOPPED | REASON_CHECK_FAILS | REASON_AWAITED | REASON_MAPPED | \
@@ -104,6 +107,7 @@ struct evidence {
 	bool cut;             /* the time of `drain --cut-after` is up */
 	bool in_kernel;       /* it got connections when this vipd started */
 	bool unheard;         /* no news of it yet, in a VIP that is new on this node */
+	bool paused;          /* it is awaited only because its host has probably paused */
 	enum role role;       /* only with the option `primary` */
 	bool leaving;         /* it is drained, and its host is shutting down */
 	enum conduct conduct; /* as its node reports it */

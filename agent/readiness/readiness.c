@@ -57,6 +57,7 @@ struct place {
 	bool forced, cut; /* of its drain */
 	bool leaving, in_kernel, unheard; /* as in struct evidence */
 	bool mapped;        /* as in struct evidence */
+	bool paused;        /* as in struct evidence */
 	bool doubted;       /* it comes from a memory, and nothing has shown yet that it is there */
 	uint64_t drained; /* since when; 0: it is not */
 	uint64_t since;
@@ -246,8 +247,10 @@ static void note_changed(struct readiness *r, const struct place *p)
 static void answer(struct readiness *r, struct place *p, enum port_state state, uint64_t since)
 {
 	if (port_state_rank(p->state) != port_state_rank(state) ||
-		port_state_refuses(p->state) != port_state_refuses(state))
+		port_state_refuses(p->state) != port_state_refuses(state) ||
+		(p->paused && state != PORT_AWAITED))
 		note_changed(r, p);
+	p->paused &= state == PORT_AWAITED;
 	p->state = state;
 	p->since = since;
 }
@@ -290,7 +293,7 @@ struct speech {
 	const struct ports *ports; /* NULL: no valid report */
 	nsec_t until;              /* how long it is valid */
 	nsec_t wait;               /* how long to wait for the next report; 0: do not wait */
-	bool paused;               /* as liveness_has_paused() */
+	enum health silence;       /* what its host had reached before that wait; HEALTH_UP: no such cause */
 	const struct ports *last;  /* the last report, valid or not; NULL: none */
 };
 
@@ -308,14 +311,15 @@ static struct speaker *find_speaker(const struct readiness *r, uint64_t id)
 	return s;
 }
 
-static struct speech speech_of(const struct speaker *s, const struct overlay_node *n, uint64_t fell)
+static struct speech speech_of(
+	const struct speaker *s, const struct overlay_node *n, struct silence silence)
 {
 	bool linked = n->status == GOSSIP_STATUS_UP;
 
 	/* It may have rebooted. Then its tasks are gone, and the report is wrong. */
-	if (fell && s->ports.life <= fell && n->status != GOSSIP_STATUS_DOWN)
+	if (silence.life && s->ports.life <= silence.life)
 		return (struct speech){
-			.wait = s->since + (linked ? READINESS_FIRST_WORD : READINESS_LAST_WORD)};
+			.wait = silence.ended + READINESS_LAST_WORD, .silence = silence.reached};
 	if (!s->speaks || n->status == GOSSIP_STATUS_UNKNOWN)
 		return (struct speech){0};
 	if (n->status == GOSSIP_STATUS_DOWN || (linked && !s->renewed))
@@ -336,15 +340,33 @@ static struct speech listen_to(const struct readiness *r, const struct host *h)
 	s = n ? find_speaker(r, n->id) : NULL;
 	if (!s)
 		return (struct speech){0};
-	speech = speech_of(s, n, liveness_fell(r->liveness, n->id));
+	speech = speech_of(s, n, liveness_last_silence(r->liveness, n->id));
 	speech.last = &s->ports;
-	speech.paused = liveness_has_paused(r->liveness, n->id);
 	return speech;
 }
 
 static const struct vip_backend *backend_of(const struct readiness *r, const struct place *p)
 {
 	return &vip_of(r, p)->backends[p->at];
+}
+
+/* A primary keeps its clients for as long as its host is not dead. */
+static bool is_pause(enum health silence, const struct vip_backend *b)
+{
+	return silence == HEALTH_SILENT ||
+	       (silence == HEALTH_DOWN && options_or_none(b->options)->primary);
+}
+
+/* It does not make a backend better that is out already. */
+static void await(struct readiness *r, struct place *p, bool paused)
+{
+	if (port_state_refuses(p->state))
+		return;
+	paused &= p->paused || port_state_rank(p->state) > 0;
+	if (p->paused != paused)
+		note_changed(r, p);
+	answer(r, p, PORT_AWAITED, 0);
+	p->paused = paused;
 }
 
 /* There is no valid report about this backend: the answer stays for a while, and then is PORT_UNKNOWN. */
@@ -355,11 +377,9 @@ static void judge_untold(
 	if (p->told)
 		p->until = speech->ports ? now + READINESS_LAST_WORD : 0;
 	p->told = false;
-	/* A probable pause is a reason to prefer other backends, but not to refuse the clients of a primary. */
-	if (speech->wait > now &&
-		!(speech->paused && options_or_none(backend_of(r, p)->options)->primary)) {
+	if (speech->wait > now) {
 		p->until = speech->wait;
-		answer(r, p, PORT_AWAITED, 0);
+		await(r, p, is_pause(speech->silence, backend_of(r, p)));
 	}
 	if (p->until > now)
 		return;
@@ -464,6 +484,17 @@ static void judge_unheard(struct readiness *r, struct place *p, nsec_t now)
 	p->unheard = unheard;
 }
 
+/* Whether a probe's result may stand for a report. */
+static bool is_proof(const struct port_word *probed, const struct place *p,
+	const struct vip_backend *b, bool may_have_rebooted)
+{
+	if (port_state_refuses(probed->state))
+		return true;
+	if (may_have_rebooted)
+		return probed->state == PORT_LISTENING && !b->checked;
+	return !p->doubted || probed->state != PORT_UNKNOWN;
+}
+
 static void judge(struct readiness *r, struct place *p, const struct speech *speech, nsec_t now)
 {
 	const struct vip_backend *b = backend_of(r, p);
@@ -506,7 +537,7 @@ static void judge(struct readiness *r, struct place *p, const struct speech *spe
 		return;
 	} else if (!speech->ports) {
 		word = ports_find(&r->probed, &key);
-		if (word && p->doubted && word->state == PORT_UNKNOWN)
+		if (word && !is_proof(word, p, b, speech->silence && speech->wait > now))
 			word = NULL;
 	}
 	p->doubted &= !word;
@@ -697,7 +728,7 @@ static struct place *new_place(
 	if (!before)
 		return p;
 	if (port_state_rank(before->state) != port_state_rank(p->state) || before->drained ||
-		before->conduct || before->unreachable || before->mapped)
+		before->conduct || before->unreachable || before->mapped || before->paused)
 		note_row(w->r, w->row, &w->vip->key);
 	end_place(w->r, before);
 	return p;
@@ -1027,6 +1058,7 @@ struct evidence *readiness_evidence(const struct readiness *r, const struct vip 
 				.leaving = places[i]->leaving,
 				.in_kernel = places[i]->in_kernel,
 				.unheard = places[i]->unheard,
+				.paused = places[i]->paused,
 				.conduct = (enum conduct)places[i]->conduct,
 				.strangers = places[i]->strangers,
 				.halted = places[i]->halted,

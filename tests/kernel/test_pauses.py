@@ -49,6 +49,10 @@ class Hosts(Sockets):
     def wait(self, name, nodes, timeout=20):
         wait_until(lambda: self.used(name) == nodes, f"{name} uses {[n.name for n in nodes]}", timeout)
 
+    def wait_status(self, node, *wanted):
+        wait_until(lambda: {m["address"]: m["status"] for m in self.client.api("/v1/nodes")}[node.address] in wanted,
+                   f"{node.name} is {wanted}")
+
     def session(self, name):
         """The connection, and the node at which it ends."""
         c = self.connect(self.client, ADDRESS, PORT[name], *(self.listeners[n, name] for n in self.nodes))
@@ -99,29 +103,53 @@ def test_short_pauses_wake_no_backup_and_move_no_client(cluster):
         assert (h.session("sticky")[1], h.session("backup")[1]) == (home, h.nodes[0])
 
 
-@pytest.mark.parametrize("how, seconds", [(signal.SIGTERM, 0), pytest.param(signal.SIGSTOP, 0, marks=pytest.mark.long),
-                                          pytest.param(signal.SIGTERM, 10, marks=pytest.mark.long)])
+@pytest.mark.parametrize("how, seconds", [(signal.SIGKILL, 0), *(
+    pytest.param(*case, marks=pytest.mark.long)
+    for case in ((signal.SIGKILL, 8), (signal.SIGTERM, 0), (signal.SIGSTOP, 0), (signal.SIGTERM, 8)))])
 def test_a_pause_without_a_vipd_is_no_reboot(cluster, how, seconds):
+    """SIGKILL comes during the pause, as from a watchdog, and a new vipd follows. The others come before."""
     with Hosts(cluster, check="check = /bin/true") as h:
         first = h.nodes[0]
-
-        def wait_status(*wanted):
-            wait_until(lambda: {m["address"]: m["status"] for m in h.client.api("/v1/nodes")}[first.address] in wanted,
-                       f"{first.name} is {wanted}")
-        first.vipd.send(how)
-        wait_status("agentless", "stalled")
+        if how != signal.SIGKILL:
+            first.vipd.send(how)
+            h.wait_status(first, "agentless", "stalled")
         before = len(h.events())
         cluster.cut(first)
-        wait_status("down")
+        if how == signal.SIGKILL:
+            first.kill_vipd()
+        h.wait_status(first, "down")
         time.sleep(seconds)
         cluster.mend(first)
-        wait_status("agentless", "stalled")
+        h.wait_status(first, "agentless", "stalled")
         time.sleep(1)
+        if how == signal.SIGKILL:
+            first.start_vipd(services_dir=first.dir)
+            h.wait_status(first, "up")
+            time.sleep(1)
         with unless_stalled():
             for name in ["only", "primary"] + ["backup", "sticky"] * (not seconds):
                 assert [line for line in h.events()[before:] if f"{ADDRESS}:{PORT[name]}" in line] == []
         h.wait("backup", [first])
+        h.wait("equal", h.nodes)
         assert (h.session("primary")[1], h.session("backup")[1]) == (first, first)
+
+
+@pytest.mark.long
+def test_after_a_quick_reboot_an_open_port_is_no_passed_check(cluster):
+    with Hosts(cluster, check="check = /bin/true") as h:
+        first, second = h.nodes
+        cluster.cut(first)
+        first.kill_vipd()
+        h.listeners[first, "primary"].close()
+        h.wait("backup", [second])
+        before = len(h.events())
+        cluster.mend(first)
+        wait_in_time(lambda: h.used("equal") == h.nodes and not h.used("primary"), "its ports were tried", 2)
+        h.listen(first, PORT["primary"])
+        time.sleep(2)
+        with unless_stalled():
+            assert not h.used("primary")
+            assert [line for line in h.events()[before:] if f"{ADDRESS}:{PORT['backup']}" in line] == []
 
 
 @pytest.mark.long

@@ -14,6 +14,7 @@ import itertools
 import os
 import pathlib
 import shutil
+import signal
 import subprocess
 import tempfile
 
@@ -135,6 +136,13 @@ class Vm(Machine):
         finally:
             self.plug()
             (self._group() / "cgroup.freeze").write_text("0")
+
+    def kill(self, program):
+        """Also while the machine is paused."""
+        for pid in next(self._group().rglob(f"{program}.service/cgroup.procs")).read_text().split():
+            with contextlib.suppress(OSError):
+                if pathlib.Path(f"/proc/{pid}/comm").read_text() == f"{program}\n":
+                    os.kill(int(pid), signal.SIGKILL)
 
     def install(self, packages=None, ingress=False):
         names = ["first.deb", "ingress.deb"][:1 + ingress]

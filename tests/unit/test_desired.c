@@ -324,7 +324,8 @@ static void say(struct readiness *r, uint64_t node, uint64_t life, const struct 
 		0);
 }
 
-/* The weights of two backends on nodes 6 and 7, of which these states are told; -1: not there. */
+/* The weights of two backends on nodes 6 and 7, of which these states are told; -1: not there.
+ * PORT_AWAITED stands for a host that has returned from a pause without its vipd. */
 static void with_ports(
 	uint8_t protocol, enum port_state first, enum port_state second, int ret_weights[2])
 {
@@ -347,10 +348,18 @@ static void with_ports(
 	v.key.protocol = protocol;
 	for (uint8_t i = 0; i < 2; i++) {
 		struct overlay_node n = {.id = 6 + i, .status = GOSSIP_STATUS_UP, .n_addresses = 1};
+		enum port_state port = i ? second : first;
 
 		n.addresses[0] = b[i].agent;
 		liveness_node(liveness, &n, 0);
-		say(r, n.id, 1, &b[i], protocol, i ? second : first);
+		say(r, n.id, 1, &b[i], protocol, port == PORT_AWAITED ? PORT_LISTENING : port);
+		if (port != PORT_AWAITED)
+			continue;
+		n.incarnation = 1;
+		n.status = GOSSIP_STATUS_DOWN;
+		liveness_node(liveness, &n, 0);
+		n.status = GOSSIP_STATUS_AGENTLESS;
+		liveness_node(liveness, &n, 0);
 	}
 	readiness_set_table(r, &(struct readiness_table){.table = &table}, NSEC_PER_SEC);
 	d = desired_new(&in);
@@ -388,6 +397,8 @@ static void test_ports(void **state)
 		/* weight 0 moves no flow of UDP */
 		{IPPROTO_UDP, {PORT_LISTENING, PORT_STOPPED}, {1, -1}},
 		{IPPROTO_UDP, {PORT_STOPPED, PORT_STOPPED}, {1, 1}},
+		/* and a pause must not */
+		{IPPROTO_UDP, {PORT_AWAITED, PORT_LISTENING}, {0, 1}},
 	};
 
 	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {

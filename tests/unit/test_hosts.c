@@ -206,7 +206,15 @@ static void test_no_connection_before_the_first_success(void **state)
 	expect(w, "1fr");
 }
 
-static void test_a_success_ends_when_its_host_was_down(void **state)
+static void return_without_vipd(struct world *w, nsec_t silence)
+{
+	hear(w, GOSSIP_STATUS_DOWN, 1);
+	w->now += silence;
+	liveness_tick(w->liveness, w->now);
+	hear(w, GOSSIP_STATUS_AGENTLESS, 1);
+}
+
+static void test_a_success_ends_when_its_host_was_dead(void **state)
 {
 	struct world *w = *state;
 
@@ -217,8 +225,7 @@ static void test_a_success_ends_when_its_host_was_down(void **state)
 	hear(w, GOSSIP_STATUS_DOWN, 1);
 	hear(w, GOSSIP_STATUS_UP, 1); /* only the network had failed */
 	expect(w, "1");
-	hear(w, GOSSIP_STATUS_DOWN, 1);
-	hear(w, GOSSIP_STATUS_AGENTLESS, 1);
+	return_without_vipd(w, DEAD);
 	expect(w, "0");
 	restart(w, "first", 1);
 	hear(w, GOSSIP_STATUS_UP, 2);
@@ -227,24 +234,29 @@ static void test_a_success_ends_when_its_host_was_down(void **state)
 	expect(w, "1");
 }
 
-static void pause_without_vipd(struct world *w, nsec_t silence)
-{
-	hear(w, GOSSIP_STATUS_DOWN, 1);
-	w->now += silence;
-	liveness_tick(w->liveness, w->now);
-	hear(w, GOSSIP_STATUS_AGENTLESS, 1);
-}
-
 static void test_a_success_outlives_a_pause_without_a_vipd(void **state)
 {
 	struct world *w = *state;
 
 	hear(w, GOSSIP_STATUS_UP, 1);
 	tell(w, 1, PASSES);
-	hear(w, GOSSIP_STATUS_AGENTLESS, 1);
-	pause_without_vipd(w, DEAD - 1);
+	return_without_vipd(w, DEAD - 1);
 	expect(w, "1");
-	pause_without_vipd(w, DEAD);
+	return_without_vipd(w, DEAD - 1);
+	hear(w, GOSSIP_STATUS_UP, 2);
+	expect(w, "1");
+}
+
+static void test_a_restart_here_does_not_make_a_death_a_pause(void **state)
+{
+	struct world *w = *state;
+
+	hear(w, GOSSIP_STATUS_UP, 1);
+	tell(w, 1, PASSES);
+	hear(w, GOSSIP_STATUS_DOWN, 1);
+	w->now += DEAD;
+	restart(w, "first", 1);
+	return_without_vipd(w, 1);
 	expect(w, "0");
 }
 
@@ -254,7 +266,7 @@ static void test_a_further_pause_revives_no_success(void **state)
 
 	hear(w, GOSSIP_STATUS_UP, 1);
 	tell(w, 1, PASSES);
-	pause_without_vipd(w, 1);
+	return_without_vipd(w, DEAD);
 	for (int restarts = 0; restarts < 2; restarts++) {
 		hear(w, GOSSIP_STATUS_DOWN, 1);
 		expect(w, "0");
@@ -425,7 +437,9 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			test_no_connection_before_the_first_success, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
-			test_a_success_ends_when_its_host_was_down, set_up, tear_down),
+			test_a_success_ends_when_its_host_was_dead, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_restart_here_does_not_make_a_death_a_pause, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_a_success_outlives_a_pause_without_a_vipd, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(

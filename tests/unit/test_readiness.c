@@ -26,7 +26,7 @@ struct fixture {
 	struct vip vips[2];
 	struct vip_table tables[2];
 	unsigned int turn;
-	bool b_remembered;
+	bool b_remembered, checked;
 	struct readiness *r;
 };
 
@@ -88,6 +88,7 @@ static void set_table_with(struct fixture *f, const char *a, const char *b, cons
 				.local_port = PORT,
 				.weight = 1,
 				.task = tasks[i],
+				.checked = f->checked,
 				.remembered = i == 1 && f->b_remembered,
 			};
 	f->tables[t] = (struct vip_table){.n_vips = 1, .vips = &f->vips[t]};
@@ -357,10 +358,32 @@ static void test_host_reboots(void **state)
 	assert_int_equal(get(f, 3), PORT_AWAITED);
 	set_status(f, 3, GOSSIP_STATUS_UP, 31, 10 * S);
 	assert_int_equal(get(f, 3), PORT_AWAITED);
-	assert_int_equal(readiness_deadline(f->r), 11 * S);
+	assert_int_equal(readiness_deadline(f->r), 8 * S + READINESS_LAST_WORD);
 	say(f, 3, 31, "c", PORT_NOT_YET, 10 * S + S / 2);
 	assert_int_equal(get(f, 3), PORT_NOT_YET);
 	assert_int_equal(readiness_deadline(f->r), UINT64_MAX);
+}
+
+static void return_without_vipd(struct fixture *f, nsec_t from, nsec_t to)
+{
+	set_status(f, 3, GOSSIP_STATUS_DOWN, 30, from);
+	liveness_tick(f->liveness, to);
+	set_status(f, 3, GOSSIP_STATUS_AGENTLESS, 30, to);
+}
+
+/* How strong the doubt about "c" is. */
+static const char *doubt(const struct fixture *f)
+{
+	AUTO_FREE struct evidence *e = readiness_evidence(f->r, &f->vips[(f->turn - 1) % 2], NULL, 0);
+
+	return e[2].port != PORT_AWAITED ? "none" : e[2].paused ? "weak" : "strong";
+}
+
+static void probe(struct fixture *f, enum port_state state, nsec_t now)
+{
+	struct port_word probed = word(3, "c", state);
+
+	readiness_set_probed(f->r, &probed, 1, now);
 }
 
 static void test_host_pauses_without_a_vipd(void **state)
@@ -368,14 +391,35 @@ static void test_host_pauses_without_a_vipd(void **state)
 	struct fixture *f = *state;
 
 	settle(f);
-	set_status(f, 3, GOSSIP_STATUS_AGENTLESS, 30, 2 * S);
-	set_status(f, 3, GOSSIP_STATUS_DOWN, 30, 3 * S);
-	set_status(f, 3, GOSSIP_STATUS_AGENTLESS, 30, 4 * S);
+	return_without_vipd(f, 3 * S, 4 * S);
+	assert_string_equal(doubt(f), "weak");
+	n_changed(f);
+	return_without_vipd(f, 5 * S, 5 * S + HEALTH_PAUSE);
+	assert_string_equal(doubt(f), "strong");
+	assert_int_equal(n_changed(f), 1);
+	return_without_vipd(f, 9 * S, 10 * S);
+	probe(f, PORT_UNKNOWN, 10 * S); /* as for UDP */
+	assert_string_equal(doubt(f), "strong");
+	probe(f, PORT_LISTENING, 11 * S);
+	assert_string_equal(doubt(f), "none");
+}
+
+static void test_no_probe_stands_for_a_check(void **state)
+{
+	struct fixture *f = *state;
+
+	f->checked = true;
+	settle(f);
+	return_without_vipd(f, 3 * S, 4 * S);
+	probe(f, PORT_LISTENING, 4 * S);
+	assert_string_equal(doubt(f), "weak");
+	probe(f, PORT_NOT_YET, 5 * S);
+	probe(f, PORT_LISTENING, 6 * S);
+	assert_int_equal(get(f, 3), PORT_NOT_YET);
+	readiness_tick(f->r, 4 * S + READINESS_LAST_WORD);
 	assert_int_equal(get(f, 3), PORT_LISTENING);
-	set_status(f, 3, GOSSIP_STATUS_DOWN, 30, 5 * S);
-	liveness_tick(f->liveness, 5 * S + HEALTH_PAUSE);
-	set_status(f, 3, GOSSIP_STATUS_AGENTLESS, 30, 5 * S + HEALTH_PAUSE);
-	assert_int_equal(get(f, 3), PORT_AWAITED);
+	set_status(f, 3, GOSSIP_STATUS_UP, 31, 60 * S); /* the doubt does not come back */
+	assert_int_equal(get(f, 3), PORT_LISTENING);
 }
 
 /* The document may overtake the news that the node is up. */
@@ -667,6 +711,7 @@ int main(void)
 		TEST(test_vipd_gone),
 		TEST(test_vipd_older),
 		TEST(test_host_reboots),
+		TEST(test_no_probe_stands_for_a_check),
 		TEST(test_host_pauses_without_a_vipd),
 		TEST(test_host_reboots_document_first),
 		TEST(test_host_was_cut_off),

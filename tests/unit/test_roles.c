@@ -183,17 +183,18 @@ static void test_a_held_host_is_better_than_one_that_does_not_work(void **state)
 
 static void test_only_equals_take_over_from_a_host_that_pauses(void **state)
 {
-	static const enum health doubts[] = {HEALTH_SILENT, HEALTH_HELD};
+	static const struct evidence doubts[] = {
+		{HEALTH_SILENT}, {HEALTH_HELD}, {.port = PORT_AWAITED, .paused = true}};
 	struct court *c = *state;
 
 	c->options[2].backup = true;
 	for (size_t i = 0; i < ARRAY_SIZE(doubts); i++) {
-		c->evidence[0] = (struct evidence){doubts[i]};
+		c->evidence[0] = doubts[i];
 		c->evidence[1] = (struct evidence){0};
 		expect(c, "010");
 		c->evidence[1].drained = 5;
 		expect(c, "100");
-		c->evidence[1] = (struct evidence){doubts[i]};
+		c->evidence[1] = doubts[i];
 		expect(c, "110");
 		c->evidence[1] = (struct evidence){0};
 		c->options[0].affinity = true;

@@ -155,8 +155,8 @@ static struct words words_of(
 			return (struct words){
 				"it comes from memory, and nothing shows yet that it listens",
 				"check that its host and the vipd there run"};
-		return (struct words){
-			"it is new, and its node has not reported yet whether it listens",
+		return (struct words){"it is new or its host was silent, and its node has not "
+				      "reported yet whether it listens",
 			"ask again in a moment"};
 	case REASON_DRAINED:
 	case REASON_FORCED_OUT:

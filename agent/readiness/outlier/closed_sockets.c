@@ -113,7 +113,7 @@ int closed_sockets_next(int fd, struct closed_socket *ret)
 /* Returns true to end the walk. */
 typedef bool visitor(void *userdata, const struct inet_diag_msg *m, const struct tcp_info *info);
 
-/* Whether visit() has ended it. Port 0: all. */
+/* Whether visit() has ended it. Port 0: all. Unlike diag_dump(), it does not read the rest then. */
 static bool walk_family(uint8_t family, int state, uint16_t port, visitor *visit, void *userdata)
 {
 	const struct {

@@ -153,8 +153,8 @@ static void look_at(const struct hosts *h, struct host *host, uint64_t wall)
 		host->fell = node->incarnation;
 	else if ((host->status == GOSSIP_STATUS_UP && node->incarnation == host->fell) ||
 		 (before == GOSSIP_STATUS_DOWN && !host->lapsed &&
-			 liveness_has_paused(h->liveness, host->id)))
-		host->fell = 0; /* its host was running all the time */
+			 liveness_last_silence(h->liveness, host->id).reached != HEALTH_CONFIRMED))
+		host->fell = 0; /* it has not rebooted, or readiness.h deals with the doubt */
 	if (lives(host->status))
 		host->lapsed = predates_fall(host);
 }

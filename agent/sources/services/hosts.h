@@ -6,9 +6,9 @@
  * - A node speaks for its own addresses only. While the overlay does not know the node, a memory of these addresses
  *   counts in place of that: this node's, or a neighbour's if it has none.
  * - A node that is not up has lost its address when another id has it. Its services are then left out.
- * - The successes of a node's checks end when its host was down, because it may have rebooted, unless it has only paused
- *   (liveness_has_paused()). They count again when the same vipd is back, or a new one has told new ones. After a reboot
- *   of this node the same holds for all nodes that the overlay does not know: they may have lost power, too.
+ * - The successes of a node's checks end when its host returns after it was dead or shut down, because it has probably
+ *   rebooted. They count again when the same vipd is back, or a new one has told new ones. After a reboot of this node
+ *   the same holds for all nodes that the overlay does not know: they may have lost power, too.
  * - A node renews its results as long as its vipd is up and has told them itself. HOSTS_STALE_AFTER later they are stale.
  */
 #include "agent/cluster/facts/documents.h"

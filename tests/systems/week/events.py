@@ -15,6 +15,16 @@ def pause(w, vm, rng):
         time.sleep(seconds)
 
 
+def pause_ends_vipd(w, vm, rng):
+    """As systemd's watchdog can do."""
+    seconds = rng.choice((1.5, 8))
+    with w.event(f"{vm.name} stands still for {seconds} s, and loses its vipd"):
+        with w.outage("pause", [vm.number]), vm.paused():
+            vm.kill("vipd")
+            time.sleep(seconds)
+        time.sleep(3)
+
+
 def short_pauses(w, vm, rng):
     with w.event(f"{vm.name} stands still for 1.5 s, three times"):
         for _ in range(3):
@@ -189,7 +199,8 @@ def add_or_remove(w, vm, rng):
 
 
 # These need only their host, so two of them can happen at once, on two hosts.
-LOCAL = pause, short_pauses, reboot, power_cut, restart_vipd, kill_vipd, upgrade, drain, restart_service, hang
+LOCAL = (pause, pause_ends_vipd, short_pauses, reboot, power_cut, restart_vipd, kill_vipd, upgrade, drain,
+         restart_service, hang)
 # These need others, too.
 WIDE = split, switch_over, fail_over, replace, add_or_remove
 
