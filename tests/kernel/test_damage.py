@@ -99,6 +99,7 @@ def test_a_repair_during_another_change_is_counted(cluster):
     assert node.status()["kernel"]["repairs"] == 2, "the service and its old backend, not the new one"
 
 
+@pytest.mark.long
 def test_with_the_default_interval_within_30_seconds(cluster):
     node, paper = start(cluster, audit_interval=None)
     time.sleep(1)

@@ -3,6 +3,7 @@
 import json
 import re
 
+import pytest
 from cluster import wait_until
 from port import get
 
@@ -81,6 +82,7 @@ def test_many_vips_have_few_metrics(cluster):
     assert len(re.findall(r"^vipd_backend_connections_total{", text, re.M)) == 4
 
 
+@pytest.mark.long
 def test_every_node_knows_the_whole_clusters_traffic(cluster):
     cluster.start_vipds(key_file=cluster.new_key())
     cluster.deploy("/web", {"VIP_0": VIP}, instances=2)

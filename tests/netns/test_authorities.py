@@ -58,6 +58,7 @@ def renew(node, host=HOST):
     return done.returncode, done.stdout + done.stderr
 
 
+@pytest.mark.long
 def test_another_authority_and_a_renewal_by_hand():
     """The second authority wants an external account, and lists a challenge without a token first. The nodes change
     to it one by one, and only the first orders."""
@@ -94,6 +95,7 @@ def test_another_authority_and_a_renewal_by_hand():
         assert renew(one, "lb")[0] == 1
 
 
+@pytest.mark.long
 def test_the_authority_says_when_to_come_back():
     """A limit of the account holds for all hosts, and one of a domain for its first certificates, also after a restart.
     The node has no overlay."""

@@ -93,6 +93,7 @@ def test_life_of_a_certificate(pools, pause):
         assert authority.serial(node, HOSTS[0])
 
 
+@pytest.mark.long
 def test_host_names_of_labels(pools, tmp_path):
     """An application gets a certificate without a reload, although another one has 100 host names that the authority refuses.
     These keep the self-signed certificate, and every node says why."""
@@ -129,6 +130,7 @@ def test_host_names_of_labels(pools, tmp_path):
         assert "marathon-lb" in p.wait_alert("VipdCertificateFailing")["summary"]
 
 
+@pytest.mark.long
 def test_one_host_in_two_pools(pools):
     """The node that has ordered it for one pool gives it to the nodes of the other. One that cannot write it says so, and waits."""
     cluster, authority, host = pools.cluster, pools.authority, HOSTS[0]

@@ -338,7 +338,7 @@ def unreachable(overlay, n, api="state", listens=True):
 
 @pytest.mark.overlay(nodes=4)
 @pytest.mark.parametrize("api", ["state", "v1", "subscribe"])
-@pytest.mark.parametrize("n", [4, 40])
+@pytest.mark.parametrize("n", [4, pytest.param(40, marks=pytest.mark.long)])
 def test_an_unreachable_agent_stays_while_its_host_lives(overlay, api, n):
     *others, agent = overlay.nodes
     with unreachable(overlay, n, api):
