@@ -12,7 +12,7 @@ struct known {
 	uint64_t id;
 	bool retired;
 	uint64_t down_life; /* the incarnation that went down last */
-	nsec_t dead_at; /* when the others take it for dead, if this vipd started during its silence */
+	nsec_t dead_at; /* when that silence is a death, also if this node starts or pauses in it */
 	struct silence silence;
 };
 
@@ -193,7 +193,7 @@ static void note_silence(
 
 	if (n->status == GOSSIP_STATUS_DOWN && before != GOSSIP_STATUS_DOWN) {
 		k->down_life = n->incarnation;
-		k->dead_at = before == GOSSIP_STATUS_UNKNOWN ? n->silent + l->confirm : UINT64_MAX;
+		k->dead_at = (before == GOSSIP_STATUS_UNKNOWN ? n->silent : now) + l->confirm;
 	}
 	if (n->status != GOSSIP_STATUS_DOWN && before == GOSSIP_STATUS_DOWN) {
 		enum health reached = healths_get(l->healths, &n->addresses[0]);
@@ -211,6 +211,13 @@ struct silence liveness_last_silence(const struct liveness *l, uint64_t id)
 	const struct known *k = find_known(l, id);
 
 	return k ? k->silence : (struct silence){0};
+}
+
+enum health liveness_health_after(const struct liveness *l, uint64_t seconds)
+{
+	if (seconds >= l->confirm / NSEC_PER_SEC)
+		return HEALTH_CONFIRMED;
+	return seconds >= HEALTH_PAUSE / NSEC_PER_SEC ? HEALTH_DOWN : HEALTH_SILENT;
 }
 
 /* While this node does not trust its own view, no health changes for others. */

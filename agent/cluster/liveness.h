@@ -62,6 +62,8 @@ bool liveness_is_one_host(const struct liveness *l, const struct node *self,
 const struct overlay_node *liveness_get(const struct liveness *l, uint64_t id);
 /* The last silence of a node that has returned. All zero if the same vipd is up again, because then its host has not rebooted. */
 struct silence liveness_last_silence(const struct liveness *l, uint64_t id);
+/* What a host reaches that is silent for so many seconds. */
+enum health liveness_health_after(const struct liveness *l, uint64_t seconds);
 /* The node after `n`, in any order. NULL as an argument: before the first; as the result: after the last. */
 const struct overlay_node *liveness_next(const struct liveness *l, const struct overlay_node *n);
 size_t liveness_count(const struct liveness *l, enum gossip_status status);

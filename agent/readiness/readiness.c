@@ -62,6 +62,7 @@ struct place {
 	uint64_t drained; /* since when; 0: it is not */
 	uint64_t since;
 	nsec_t until;     /* without a report the answer stays until then */
+	nsec_t waited; /* the speech.wait that a probe has ended */
 	/* If its state goes on until then, it is halted, or lost. 0: it is not in that state. */
 	nsec_t full_due, stuck_due, lost_due;
 	nsec_t trial_until; /* after CONDUCT_UNANSWERED, its doubt counts as that so long */
@@ -360,13 +361,29 @@ static bool is_pause(enum health silence, const struct vip_backend *b)
 /* It does not make a backend better that is out already. */
 static void await(struct readiness *r, struct place *p, bool paused)
 {
-	if (port_state_refuses(p->state))
-		return;
 	paused &= p->paused || port_state_rank(p->state) > 0;
 	if (p->paused != paused)
 		note_changed(r, p);
 	answer(r, p, PORT_AWAITED, 0);
 	p->paused = paused;
+}
+
+/* No open port stands for a check. A primary keeps its clients, unless its port has been closed: it may be a replica now. */
+static void judge_unconfirmed(
+	struct readiness *r, struct place *p, const struct port_word *word, bool primary)
+{
+	p->until = 0;
+	if (word && port_state_rank(word->state) == 0)
+		answer(r, p, word->state, word->since);
+	else if (!primary)
+		await(r, p, false);
+	else if (!port_state_refuses(p->state))
+		answer(r, p, PORT_UNKNOWN, 0);
+}
+
+static bool waits(const struct place *p, const struct speech *speech, nsec_t now)
+{
+	return speech->wait > now && speech->wait != p->waited;
 }
 
 /* There is no valid report about this backend: the answer stays for a while, and then is PORT_UNKNOWN. */
@@ -377,7 +394,7 @@ static void judge_untold(
 	if (p->told)
 		p->until = speech->ports ? now + READINESS_LAST_WORD : 0;
 	p->told = false;
-	if (speech->wait > now) {
+	if (waits(p, speech, now)) {
 		p->until = speech->wait;
 		await(r, p, is_pause(speech->silence, backend_of(r, p)));
 	}
@@ -484,15 +501,12 @@ static void judge_unheard(struct readiness *r, struct place *p, nsec_t now)
 	p->unheard = unheard;
 }
 
-/* Whether a probe's result may stand for a report. */
-static bool is_proof(const struct port_word *probed, const struct place *p,
-	const struct vip_backend *b, bool may_have_rebooted)
+/* Whether this result of a probe may stand for a report. */
+static bool is_proof(const struct port_word *probed, const struct place *p, bool is_awaited)
 {
-	if (port_state_refuses(probed->state))
-		return true;
-	if (may_have_rebooted)
-		return probed->state == PORT_LISTENING && !b->checked;
-	return !p->doubted || probed->state != PORT_UNKNOWN;
+	if (probed->state == PORT_UNKNOWN)
+		return !is_awaited && !p->doubted;
+	return probed->state != PORT_FULL || !is_awaited; /* no answer looks the same */
 }
 
 static void judge(struct readiness *r, struct place *p, const struct speech *speech, nsec_t now)
@@ -521,7 +535,10 @@ static void judge(struct readiness *r, struct place *p, const struct speech *spe
 	p->doubted &= b->remembered;
 	if (is_elsewhere(b)) {
 		p->until = 0;
-		answer(r, p, b->failing ? PORT_UNHEALTHY : PORT_UNKNOWN, 0);
+		if (b->unconfirmed)
+			judge_unconfirmed(r, p, NULL, b->options->primary);
+		else
+			answer(r, p, b->failing ? PORT_UNHEALTHY : PORT_UNKNOWN, 0);
 		return;
 	}
 	if (word) {
@@ -537,11 +554,15 @@ static void judge(struct readiness *r, struct place *p, const struct speech *spe
 		return;
 	} else if (!speech->ports) {
 		word = ports_find(&r->probed, &key);
-		if (word && !is_proof(word, p, b, speech->silence && speech->wait > now))
+		if (word && !is_proof(word, p, waits(p, speech, now)))
 			word = NULL;
+		if (word)
+			p->waited = speech->wait;
 	}
 	p->doubted &= !word;
-	if (word)
+	if (b->unconfirmed)
+		judge_unconfirmed(r, p, word, options_or_none(b->options)->primary);
+	else if (word)
 		answer(r, p, word->state, word->since);
 	else
 		judge_untold(r, p, speech, now);
@@ -708,7 +729,8 @@ struct renewal {
 static struct place *keep_place(const struct renewal *w, struct place *p,
 	const struct vip_backend *old, const struct vip_backend *b)
 {
-	if (old->failing != b->failing || is_elsewhere(old) != is_elsewhere(b) ||
+	if (old->failing != b->failing || old->unconfirmed != b->unconfirmed ||
+		is_elsewhere(old) != is_elsewhere(b) ||
 		(p->doubted && !b->remembered))
 		mark_dirty(w->r, p->host);
 	/* The judge asks the table, too, whether a primary passes. */

@@ -10,8 +10,8 @@
  * - while its vipd is connected, and for READINESS_LAST_WORD after that, because a restart takes less. Meanwhile a probe
  *   that is refused counts for more;
  * - not after its host has returned from a silence without that vipd, because it may have rebooted. Its backends are then
- *   awaited for up to READINESS_LAST_WORD. A probe ends that only for one without a check. This doubt is no stronger than
- *   the silence was (evidence.paused).
+ *   awaited until a probe gets an answer, or for READINESS_LAST_WORD. One with an unconfirmed check waits for its vipd.
+ *   This doubt is no stronger than the silence was (evidence.paused).
  *
  * If no report is valid, the result of a probe counts. If there is none, a new backend waits, and any other counts as
  * listening. There are two exceptions. A failed health check holds until a report says something else. And a backend

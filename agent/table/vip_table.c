@@ -364,6 +364,8 @@ static int claim_cmp(const void *pa, const void *pb, void *builder)
 	if (!r && a->weight != b->weight)
 		r = a->weight > b->weight ? -1 : 1;
 	if (!r)
+		r = COMPARE(offerer_of(builder, a)->unconfirmed, offerer_of(builder, b)->unconfirmed);
+	if (!r)
 		r = COMPARE(offerer_of(builder, a)->failing, offerer_of(builder, b)->failing);
 	if (r)
 		return r;
@@ -383,7 +385,7 @@ static struct vip_backend make_backend(struct builder *b, const struct offer *cl
 		.weight = claim->weight,
 		.weight_reason = claim->weight_reason,
 		.refused = claim->refused,
-		.checked = t->checked,
+		.unconfirmed = t->unconfirmed,
 		.failing = t->failing,
 		.remembered = t->remembered,
 		.options = t->options,

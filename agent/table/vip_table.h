@@ -31,7 +31,7 @@ struct vip_backend {
 	uint8_t refused;       /* enum refusal: behind this VIP it gets no connections */
 	uint8_t kept;          /* enum vip_kept */
 	/* Only this node knows these three; records do not have them. */
-	bool checked;          /* a service with a check */
+	bool unconfirmed;      /* a service whose check has passed only before a pause or reboot of its host */
 	bool failing;          /* a service whose check had passed, and failed last */
 	bool remembered;       /* it comes from a memory, and nobody has confirmed it since */
 	const char *task;      /* id */

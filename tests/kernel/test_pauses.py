@@ -129,9 +129,10 @@ def test_a_pause_without_a_vipd_is_no_reboot(cluster, how, seconds):
         with unless_stalled():
             for name in ["only", "primary"] + ["backup", "sticky"] * (not seconds):
                 assert [line for line in h.events()[before:] if f"{ADDRESS}:{PORT[name]}" in line] == []
-        h.wait("backup", [first])
+        main = h.nodes[1] if seconds and how != signal.SIGKILL else first  # nobody has run the check since
+        h.wait("backup", [main])
         h.wait("equal", h.nodes)
-        assert (h.session("primary")[1], h.session("backup")[1]) == (first, first)
+        assert (h.session("primary")[1], h.session("backup")[1]) == (first, main)
 
 
 @pytest.mark.long
@@ -146,7 +147,7 @@ def test_after_a_quick_reboot_an_open_port_is_no_passed_check(cluster):
         cluster.mend(first)
         wait_in_time(lambda: h.used("equal") == h.nodes and not h.used("primary"), "its ports were tried", 2)
         h.listen(first, PORT["primary"])
-        time.sleep(2)
+        time.sleep(12)
         with unless_stalled():
             assert not h.used("primary")
             assert [line for line in h.events()[before:] if f"{ADDRESS}:{PORT['backup']}" in line] == []

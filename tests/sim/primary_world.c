@@ -147,7 +147,7 @@ static void watch_peer(struct world *w, int node, int server)
 	if (answers && (!w->rough || node == server || draw(w, SECOND) == 0))
 		p->closed = !other->db.socket;
 	if (up && p->result.run == other->run)
-		p->fell = p->lapsed = false;
+		p->fell = p->died = p->lapsed = false;
 }
 
 static struct primary_server describe(struct host *h, int server, bool cut_off)
@@ -156,7 +156,9 @@ static struct primary_server describe(struct host *h, int server, bool cut_off)
 	bool down = p->n_silent >= DOWN_AFTER && !cut_off;
 
 	p->fell |= down;
-	p->lapsed |= p->fell && !p->n_silent; /* a host that is back may have rebooted */
+	p->died |= down && p->n_silent >= DEAD_AFTER;
+	/* A host that is back has probably rebooted if it was dead, or its port is closed. */
+	p->lapsed |= !p->n_silent && (p->died || (p->fell && p->closed));
 	return (struct primary_server){.id = h->servers[server].id,
 		.passes = p->result.passes && !p->closed && !p->lapsed,
 		.shaky = p->result.shaky,

@@ -15,6 +15,7 @@
 #define SECOND 4
 #define NEVER INT_MAX
 #define DOWN_AFTER (3 * SECOND)   /* HEALTH_PAUSE */
+#define DEAD_AFTER (15 * SECOND)  /* dead_confirm */
 #define STALE_AFTER (30 * SECOND) /* HOSTS_STALE_AFTER */
 #define START_WAIT (30 * SECOND)  /* PRIMARY_WAIT */
 #define STORED_AFTER SECOND       /* a document is on the disk */
@@ -93,7 +94,7 @@ struct database {
 struct peer {
 	struct result result;
 	int n_silent, n_unwatched; /* ticks */
-	bool closed, known, fell, lapsed;
+	bool closed, known, fell, died, lapsed;
 };
 
 struct host {

@@ -127,6 +127,7 @@ static void change_host(struct world *w)
 	*n = (struct offering_node){i, xstrdup(text), below(w, 15) ? strlen(text) : 0};
 	n->remembered = !below(w, 15);
 	n->lapsed = !below(w, 15);
+	n->unconfirmed = !below(w, 15);
 	n->stale = !below(w, 15);
 	n->down = !below(w, 15);
 	offering_set(w->offering, n);

@@ -120,15 +120,16 @@ static struct vip_table *table_of(const struct world *w)
 	return next_table(w->offering, w->catalog, NULL, NULL, 0);
 }
 
-/* "-": no backend; else its weight, with "f" if its check fails and "r" if it is only remembered. */
+/* "-": no backend; else its weight, with "f" if its check fails, "u" if that is unconfirmed, and "r" if it is only remembered. */
 static void expect(const struct world *w, const char *wanted)
 {
 	struct vip_table *t = table_of(w);
 	char got[8] = "-";
 
 	if (t->n_vips)
-		snprintf(got, sizeof(got), "%u%s%s", t->vips->backends->weight,
+		snprintf(got, sizeof(got), "%u%s%s%s", t->vips->backends->weight,
 			t->vips->backends->failing ? "f" : "",
+			t->vips->backends->unconfirmed ? "u" : "",
 			t->vips->backends->remembered ? "r" : "");
 	vip_table_free(t);
 	assert_string_equal(got, wanted);
@@ -240,11 +241,65 @@ static void test_a_success_outlives_a_pause_without_a_vipd(void **state)
 
 	hear(w, GOSSIP_STATUS_UP, 1);
 	tell(w, 1, PASSES);
-	return_without_vipd(w, DEAD - 1);
+	return_without_vipd(w, HEALTH_PAUSE - 1);
 	expect(w, "1");
 	return_without_vipd(w, DEAD - 1);
+	expect(w, "1u");
+	return_without_vipd(w, 1);
+	expect(w, "1u");
+	restart(w, "first", 3600);
+	expect(w, "1ur");
 	hear(w, GOSSIP_STATUS_UP, 2);
+	expect(w, "1u");
+	tell(w, 2, PASSES);
 	expect(w, "1");
+}
+
+static void test_a_silence_ends_while_this_vipd_restarts(void **state)
+{
+	static const struct {
+		uint64_t seconds;
+		const char *wanted;
+	} cases[] = {{2, "1"}, {3, "1u"}, {15, "0"}};
+	struct world *w = *state;
+
+	for (uint64_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		hear(w, GOSSIP_STATUS_UP, i + 1);
+		tell(w, i + 1, PASSES);
+		hear(w, GOSSIP_STATUS_DOWN, i + 1);
+		restart(w, "first", cases[i].seconds);
+		hear(w, GOSSIP_STATUS_AGENTLESS, i + 1);
+		expect(w, cases[i].wanted);
+	}
+}
+
+static void test_a_death_counts_while_this_host_stands_still(void **state)
+{
+	struct world *w = *state;
+
+	hear(w, GOSSIP_STATUS_UP, 1);
+	tell(w, 1, PASSES);
+	hear(w, GOSSIP_STATUS_DOWN, 1);
+	w->now += DEAD;
+	hear(w, GOSSIP_STATUS_AGENTLESS, 1);
+	expect(w, "0");
+}
+
+static void test_a_fall_in_the_memory_of_an_earlier_release(void **state)
+{
+	static const char text[] = "boot first 1000000\n"
+				   "node 0000000000000007 1 1 1000000 1 0 42 0\n" PASSES;
+	struct world *w = *state;
+	const struct hosts_loader loader = {"first", WALL, DAY, restore, w};
+
+	_Static_assert(sizeof(PASSES) == 42 + 1, "the line has its length");
+	for (int silent = 0; silent <= 1; silent++) {
+		stop(w);
+		start(w);
+		hosts_load(w->hosts, text, strlen(text), &loader);
+		hear(w, silent ? GOSSIP_STATUS_DOWN : GOSSIP_STATUS_AGENTLESS, 1);
+		expect(w, silent ? "1" : "0");
+	}
 }
 
 static void test_a_restart_here_does_not_make_a_death_a_pause(void **state)
@@ -440,6 +495,12 @@ int main(void)
 			test_a_success_ends_when_its_host_was_dead, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_a_restart_here_does_not_make_a_death_a_pause, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_silence_ends_while_this_vipd_restarts, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_death_counts_while_this_host_stands_still, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_fall_in_the_memory_of_an_earlier_release, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_a_success_outlives_a_pause_without_a_vipd, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(

@@ -26,7 +26,8 @@ struct fixture {
 	struct vip vips[2];
 	struct vip_table tables[2];
 	unsigned int turn;
-	bool b_remembered, checked;
+	bool b_remembered, unconfirmed;
+	const struct backend_options *options;
 	struct readiness *r;
 };
 
@@ -88,7 +89,8 @@ static void set_table_with(struct fixture *f, const char *a, const char *b, cons
 				.local_port = PORT,
 				.weight = 1,
 				.task = tasks[i],
-				.checked = f->checked,
+				.unconfirmed = i == 2 && f->unconfirmed,
+				.options = f->options,
 				.remembered = i == 1 && f->b_remembered,
 			};
 	f->tables[t] = (struct vip_table){.n_vips = 1, .vips = &f->vips[t]};
@@ -402,24 +404,39 @@ static void test_host_pauses_without_a_vipd(void **state)
 	assert_string_equal(doubt(f), "strong");
 	probe(f, PORT_LISTENING, 11 * S);
 	assert_string_equal(doubt(f), "none");
+	probe(f, PORT_FULL, 12 * S); /* the next pause begins */
+	assert_string_equal(doubt(f), "none");
 }
 
 static void test_no_probe_stands_for_a_check(void **state)
 {
 	struct fixture *f = *state;
 
-	f->checked = true;
 	settle(f);
-	return_without_vipd(f, 3 * S, 4 * S);
-	probe(f, PORT_LISTENING, 4 * S);
-	assert_string_equal(doubt(f), "weak");
-	probe(f, PORT_NOT_YET, 5 * S);
-	probe(f, PORT_LISTENING, 6 * S);
+	return_without_vipd(f, 3 * S, 7 * S);
+	f->unconfirmed = true;
+	set_table(f, "a", "b", "c", 7 * S);
+	probe(f, PORT_NOT_YET, 7 * S);
 	assert_int_equal(get(f, 3), PORT_NOT_YET);
-	readiness_tick(f->r, 4 * S + READINESS_LAST_WORD);
+	probe(f, PORT_LISTENING, 8 * S);
+	readiness_tick(f->r, 60 * S);
+	assert_string_equal(doubt(f), "strong");
+	f->unconfirmed = false;
+	set_table(f, "a", "b", "c", 61 * S);
 	assert_int_equal(get(f, 3), PORT_LISTENING);
-	set_status(f, 3, GOSSIP_STATUS_UP, 31, 60 * S); /* the doubt does not come back */
-	assert_int_equal(get(f, 3), PORT_LISTENING);
+}
+
+static void test_an_unconfirmed_check_of_a_backend_elsewhere(void **state)
+{
+	static const struct backend_options elsewhere = {.elsewhere = true};
+	struct fixture *f = *state;
+
+	f->options = &elsewhere;
+	set_table(f, "a", "b", "c", S);
+	assert_string_equal(doubt(f), "none");
+	f->unconfirmed = true;
+	set_table(f, "a", "b", "c", 2 * S);
+	assert_string_equal(doubt(f), "strong");
 }
 
 /* The document may overtake the news that the node is up. */
@@ -711,6 +728,7 @@ int main(void)
 		TEST(test_vipd_gone),
 		TEST(test_vipd_older),
 		TEST(test_host_reboots),
+		TEST(test_an_unconfirmed_check_of_a_backend_elsewhere),
 		TEST(test_no_probe_stands_for_a_check),
 		TEST(test_host_pauses_without_a_vipd),
 		TEST(test_host_reboots_document_first),

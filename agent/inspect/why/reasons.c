@@ -151,6 +151,10 @@ static struct words words_of(
 		return (struct words){"its health check fails",
 			"find out on its node why the check in the service's file fails"};
 	case REASON_AWAITED:
+		if (b->unconfirmed)
+			return (struct words){
+				"its host was silent, and has not run its health check since",
+				"check that the vipd there runs"};
 		if (b->remembered)
 			return (struct words){
 				"it comes from memory, and nothing shows yet that it listens",

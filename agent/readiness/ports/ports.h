@@ -27,7 +27,7 @@ enum port_state {
 	PORT_NOT_YET,   /* a new task that has not listened so far */
 	PORT_STOPPED,   /* it has listened before, and does not now */
 	PORT_UNHEALTHY, /* it listens, but fails the check of its service */
-	PORT_AWAITED, /* new, and its node has not said anything about it yet; never in a document */
+	PORT_AWAITED, /* new or back from a silence, and its node has not reported it yet; never in a document */
 	PORT_DRAINED, /* an operator has drained it (maintenance.h); likewise */
 	_PORT_STATE_N,
 };

@@ -14,8 +14,11 @@
 /* What the memory has about a node, beside its document. */
 struct remark {
 	uint64_t seen, fell;
-	unsigned int unsure, stale, lives;
+	unsigned int unsure, stale, lives, doubt;
 };
+
+/* What the successes of a host's checks are worth after a silence. */
+enum doubt { DOUBT_NONE, DOUBT_UNCONFIRMED, DOUBT_LAPSED };
 
 struct host {
 	uint64_t id;
@@ -29,7 +32,7 @@ struct host {
 	enum gossip_status status; /* UNKNOWN: the overlay has nothing to say about it */
 	uint64_t seen;             /* when it was last known to live */
 	uint64_t fell;             /* the incarnation that was down; 0: none */
-	bool lapsed;               /* by `fell`, when it last lived */
+	uint8_t doubt;             /* by `fell`, when it last lived */
 	bool unsure;               /* this node has rebooted, and not heard of that one since */
 	bool renews;               /* its vipd is up, and has written the document */
 	bool stale;
@@ -93,8 +96,13 @@ static bool predates_fall(const struct host *host)
 /* While a host is down, its results stay as they were, and the rules for dead nodes decide. */
 static bool has_lapsed(const struct host *host)
 {
-	return host->unsure ||
-	       (predates_fall(host) && (host->status != GOSSIP_STATUS_DOWN || host->lapsed));
+	return host->unsure || (predates_fall(host) && host->doubt == DOUBT_LAPSED) ||
+	       (predates_fall(host) && !host->doubt && host->status == GOSSIP_STATUS_UNKNOWN);
+}
+
+static bool is_unconfirmed(const struct host *host)
+{
+	return predates_fall(host) && host->doubt == DOUBT_UNCONFIRMED;
 }
 
 static bool counts(const struct host *host)
@@ -110,7 +118,9 @@ static struct offering_node offer_of(const struct host *host)
 		host->document->n, .remembered = host->status == GOSSIP_STATUS_UNKNOWN,
 		.down = host->has_addresses && host->status == GOSSIP_STATUS_DOWN,
 		.stale = host->has_primaries && host->stale,
-		.lapsed = host->has_checks && has_lapsed(host), .document = host->document};
+		.lapsed = host->has_checks && has_lapsed(host),
+		.unconfirmed = host->has_checks && is_unconfirmed(host),
+		.document = host->document};
 }
 
 /* Call this after each change of a host. True if the same document makes other offers now. */
@@ -120,10 +130,26 @@ static bool note_standing(struct hosts *h, struct host *host)
 	uint8_t before = host->standing;
 
 	host->standing = (uint8_t)(counts(host) | n.remembered << 1 | n.down << 2 | n.stale << 3 |
-				   n.lapsed << 4);
+				   n.lapsed << 4 | n.unconfirmed << 5);
 	if (host->standing != before)
 		*ARRAY_ADD(h->news, h->n_news) = host->id;
 	return host->standing != before;
+}
+
+/* The host lives, and `before` it did not. If this vipd has not seen that silence end, it was no longer than since `seen`. */
+static void note_return(
+	const struct hosts *h, struct host *host, enum gossip_status before, uint64_t wall)
+{
+	enum health reached = before == GOSSIP_STATUS_DOWN
+				      ? liveness_last_silence(h->liveness, host->id).reached
+				      : liveness_health_after(h->liveness, wall - host->seen);
+
+	if (reached == HEALTH_CONFIRMED && (before == GOSSIP_STATUS_DOWN || !host->doubt))
+		host->doubt = DOUBT_LAPSED;
+	else if (reached == HEALTH_DOWN && !host->doubt)
+		host->doubt = DOUBT_UNCONFIRMED;
+	if (!host->doubt)
+		host->fell = 0;
 }
 
 /* Takes in what the overlay says now. */
@@ -142,6 +168,8 @@ static void look_at(const struct hosts *h, struct host *host, uint64_t wall)
 	} else if (node && !host->silent) {
 		host->silent = node->silent;
 	}
+	if (!lives(before) && lives(host->status) && predates_fall(host))
+		note_return(h, host, before, wall);
 	if (lives(before) || lives(host->status))
 		host->seen = wall;
 	if (node && node->n_addresses)
@@ -151,12 +179,12 @@ static void look_at(const struct hosts *h, struct host *host, uint64_t wall)
 	host->unsure = false;
 	if (host->status == GOSSIP_STATUS_DOWN)
 		host->fell = node->incarnation;
-	else if ((host->status == GOSSIP_STATUS_UP && node->incarnation == host->fell) ||
-		 (before == GOSSIP_STATUS_DOWN && !host->lapsed &&
-			 liveness_last_silence(h->liveness, host->id).reached != HEALTH_CONFIRMED))
-		host->fell = 0; /* it has not rebooted, or readiness.h deals with the doubt */
-	if (lives(host->status))
-		host->lapsed = predates_fall(host);
+	else if (host->status == GOSSIP_STATUS_UP && node->incarnation == host->fell)
+		host->fell = 0; /* its host was running all the time */
+	/* The memory of an earlier release calls every fall a lapse, also one that goes on. */
+	if (!predates_fall(host) || (before == GOSSIP_STATUS_UNKNOWN && !lives(host->status) &&
+					    host->doubt == DOUBT_LAPSED))
+		host->doubt = DOUBT_NONE;
 }
 
 static struct host *insert(struct hosts *h, uint64_t id, uint64_t wall)
@@ -429,7 +457,7 @@ static bool is_saved(const struct host *host, const struct remark *now)
 
 	return host->in_memory && !host->unsaved && r->lives == now->lives &&
 	       (r->lives || r->seen == now->seen) && r->fell == now->fell &&
-	       r->unsure == now->unsure && r->stale == now->stale;
+	       r->unsure == now->unsure && r->stale == now->stale && r->doubt == now->doubt;
 }
 
 static void save_gone(struct hosts_memory *m, uint64_t id)
@@ -439,8 +467,8 @@ static void save_gone(struct hosts_memory *m, uint64_t id)
 
 static void save_host(struct host *host, struct hosts_memory *m)
 {
-	const struct remark r = {
-		host->seen, host->fell, host->unsure, host->stale, lives(host->status)};
+	const struct remark r = {host->seen, host->fell, host->unsure, host->stale,
+		lives(host->status), host->doubt};
 	const struct document *d = host->document;
 	bool keeps = is_worth_keeping(host);
 
@@ -501,9 +529,9 @@ void hosts_memory_put(FILE *f, const void *memory)
 		}
 		fprintf(f,
 			"node %016" PRIx64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
-			" %u %u %u %u\n",
+			" %u %u %u %u %u\n",
 			e->id, e->incarnation, e->counter, r->seen, r->fell, r->unsure, e->n,
-			r->stale, r->lives);
+			r->stale, r->lives, r->doubt);
 		fwrite(e->bytes, 1, e->n, f);
 	}
 }
@@ -541,16 +569,16 @@ static bool parse_node(const char *line, struct entry *e)
 
 	return sscanf(line,
 		       "node %" SCNx64 " %" SCNu64 " %" SCNu64 " %" SCNu64 " %" SCNu64
-		       " %u %u %u %u",
+		       " %u %u %u %u %u",
 		       &e->id, &e->incarnation, &e->counter, &r->seen, &r->fell, &r->unsure, &e->n,
-		       &r->stale, &r->lives) >= 7 &&
+		       &r->stale, &r->lives, &r->doubt) >= 7 &&
 	       e->n <= DOCUMENT_BYTES_MAX && e->id != DOCUMENT_OF_CLUSTER &&
 	       document_is_version(e->incarnation, e->counter);
 }
 
 static bool read_line(struct hosts_memory *m, struct cursor *c)
 {
-	struct entry e = {0};
+	struct entry e = {.remark.doubt = DOUBT_LAPSED};
 	char line[160];
 
 	if (!next_line(c, line, sizeof(line)))
@@ -594,6 +622,8 @@ static void load_host(struct hosts *h, const struct hosts_memory *m, const struc
 		host->seen = seen;
 		host->fell = e->remark.fell;
 		host->stale = e->remark.stale;
+		host->doubt = predates_fall(host) ? (uint8_t)MIN(e->remark.doubt, DOUBT_LAPSED)
+						  : DOUBT_NONE;
 		host->unsure = e->remark.unsure || strcmp(m->boot, loader->boot) != 0;
 		note_standing(h, host);
 	}

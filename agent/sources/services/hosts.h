@@ -6,9 +6,9 @@
  * - A node speaks for its own addresses only. While the overlay does not know the node, a memory of these addresses
  *   counts in place of that: this node's, or a neighbour's if it has none.
  * - A node that is not up has lost its address when another id has it. Its services are then left out.
- * - The successes of a node's checks end when its host returns after it was dead or shut down, because it has probably
- *   rebooted. They count again when the same vipd is back, or a new one has told new ones. After a reboot of this node
- *   the same holds for all nodes that the overlay does not know: they may have lost power, too.
+ * - A host that returns from a silence may have rebooted. If it was dead or shut down, the successes of its checks end. If it
+ *   was down for HEALTH_PAUSE, they are unconfirmed. They count again when the same vipd is back, or a new one has told new
+ *   ones. After a reboot of this node they end for all nodes that the overlay does not know: those may have lost power, too.
  * - A node renews its results as long as its vipd is up and has told them itself. HOSTS_STALE_AFTER later they are stale.
  */
 #include "agent/cluster/facts/documents.h"
@@ -65,10 +65,10 @@ const struct document_head *hosts_find_remembered(
  * The memory, as text. Nodes that offer nothing any more are in it too, so that an older document does not return.
  *
  *	boot ID CONFIRMED
- *	node ID INCARNATION COUNTER SEEN FELL UNSURE BYTES STALE LIVES	and so many bytes of the document; for each node
+ *	node ID INCARNATION COUNTER SEEN FELL UNSURE BYTES STALE LIVES DOUBT	and so many bytes of the document; for each node
  *
  * `confirmed` is when the source was last complete, and `seen` when that node was last known to live. With `lives`, that is
- * the last `confirmed`. Older releases neither write nor read `lives`, and 0.2.0 not even `stale`.
+ * the last `confirmed`. Older releases neither write nor read `lives` and `doubt`, and 0.2.0 not even `stale`.
  *
  * With `only_changes`, it has what must follow the text of the last call: the first line, the nodes that have changed,
  * and "gone ID" for those to forget. Later lines override earlier ones.

@@ -15,6 +15,7 @@ struct offering_node {
 	size_t n;         /* 0: it offers nothing */
 	bool remembered;  /* as in struct vip_backend */
 	bool lapsed;      /* the successes of its checks have ended */
+	bool unconfirmed; /* as in struct vip_backend, for those that pass */
 	bool stale;       /* nobody has renewed their results for long */
 	bool down;
 	const struct document *document; /* that has the text; may be NULL */

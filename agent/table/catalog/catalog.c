@@ -101,7 +101,7 @@ static bool same_entry(const struct entry *a, const struct entry *b)
 	return same_offer(&a->offer, &b->offer) && str_equal(a->name, b->name) &&
 	       ip_addr_equal(&a->agent, &b->agent) && str_equal(a->by.task, b->by.task) &&
 	       a->by.framework == b->by.framework && a->by.since == b->by.since &&
-	       a->by.checked == b->by.checked && a->by.failing == b->by.failing &&
+	       a->by.unconfirmed == b->by.unconfirmed && a->by.failing == b->by.failing &&
 	       a->by.remembered == b->by.remembered &&
 	       options_equal(a->by.options, b->by.options) && notes_equal(a->by.notes, b->by.notes);
 }
