@@ -323,6 +323,7 @@ static void on_own_ports(void *userdata)
 	struct intake *in = userdata;
 
 	services_find_targets(in->services, &(struct target_finder){find_target, in->checker});
+	services_follow_ports(in->services, checker_listeners(in->checker));
 }
 
 /* --- life ------------------------------------------------------------------------ */

@@ -34,8 +34,9 @@ struct check {
 	uint64_t listener;     /* when the attempt began */
 	char *doubt;           /* why attempts cannot tell, while they count as successes */
 	bool tried;
+	bool closed; /* its port is */
 	bool hung; /* the last attempt ran out of time, which says nothing about the role */
-	struct ip_addr at[2]; /* where a primary of this host may listen */
+	struct ip_addr at[2]; /* where a service of this host may listen */
 	struct check_attempt last;
 	bool gone; /* not offered any more; freed when the attempt has ended, as waiting for a command could take long */
 };
@@ -341,6 +342,41 @@ void checks_set(struct checks *c, const struct offered_list *own)
 	for (size_t i = 0; i < n; i++)
 		c->round += attempt_is_process(list[i]->check) ? PAUSE_PER_COMMAND : BETWEEN_STARTS;
 	c->started = true;
+	set_clock(c, 0);
+}
+
+/* A service may listen in only one family. */
+static bool is_closed(const struct check *k, const struct listeners *ports)
+{
+	bool closed = false;
+
+	for (size_t i = 0; i < ARRAY_SIZE(k->at); i++) {
+		const struct listener *l = listeners_find(
+			ports, &(struct service_key){k->at[i], k->result.port, k->result.protocol});
+
+		if (l && l->state != LISTENING_NO)
+			return false;
+		closed |= l != NULL;
+	}
+	return closed;
+}
+
+void checks_follow_ports(struct checks *c, const struct listeners *ports)
+{
+	for (size_t i = 0; i < c->n; i++) {
+		struct check *k = c->list[i];
+
+		if (k->gone || k->target.primary || k->target.elsewhere ||
+			k->closed == is_closed(k, ports))
+			continue;
+		k->closed = !k->closed;
+		if (k->closed && k->result.state == CHECK_HEALTHY) {
+			k->result.shaky = false;
+			set_result(k, CHECK_UNHEALTHY, "its port has closed");
+		} else if (!k->closed && !k->attempt) {
+			k->due = 0;
+		}
+	}
 	set_clock(c, 0);
 }
 

@@ -3,7 +3,8 @@
 /*
  * The health checks of this node's services. Each runs once per second, or less often if it takes long, or if there
  * are many. A service is healthy after one success, and then unhealthy after three failures in a row. A server that
- * says "standby" is healthy, unless it has the option `primary`: then it fails at once.
+ * says "standby" is healthy, unless it has the option `primary`: then it fails at once. Without that option, a success also
+ * ends when the service closes its port: the next program there may open it before it is ready.
  *
  * A primary's command may say that it cannot tell, as when PostgreSQL has no slot for it. That counts as a success if the
  * last attempt that ended in time was one, and the same socket has listened ever since; else as a failure. A server that has been
@@ -15,6 +16,7 @@
 #include <systemd/sd-event.h>
 
 #include "agent/base/util.h"
+#include "agent/readiness/ports/listeners.h"
 #include "agent/sources/services/attempt.h"
 #include "agent/sources/services/service.h"
 
@@ -54,6 +56,8 @@ struct checks *checks_free(struct checks *c); /* takes NULL; returns NULL */
 /* Sets this node's services. Results stay for those that are still the same; the others begin with the `state` that
  * the list gives them. */
 void checks_set(struct checks *c, const struct offered_list *own);
+/* Call it when one of this host's ports may have opened or closed. */
+void checks_follow_ports(struct checks *c, const struct listeners *ports);
 /* Whether the check of a primary has not run yet. changed() is called when that ends. */
 bool checks_await_primary(const struct checks *c);
 /* Of one of the services; NULL: there was none yet. */

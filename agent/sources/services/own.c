@@ -261,6 +261,12 @@ void own_services_find_targets(struct own_services *o, const struct target_finde
 		on_checked(o);
 }
 
+void own_services_follow_ports(struct own_services *o, const struct listeners *ports)
+{
+	if (o->config->check_listening)
+		checks_follow_ports(o->checks, ports);
+}
+
 static int on_claim_ends(sd_event_source *source, uint64_t usec, void *userdata)
 {
 	on_checked(userdata);

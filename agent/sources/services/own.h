@@ -40,6 +40,9 @@ struct target_finder {
 /* Updates offered.targets. They are kept over a restart, but not over a reboot. */
 void own_services_find_targets(struct own_services *o, const struct target_finder *finder);
 
+/* As checks_follow_ports(). */
+void own_services_follow_ports(struct own_services *o, const struct listeners *ports);
+
 /* Those of files first, with the states of their checks. Valid until the next change. */
 const struct offered_list *own_services_list(const struct own_services *o);
 /* False after a start without the state file, until each check has run once and the tagged services are set: what

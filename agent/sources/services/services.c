@@ -331,6 +331,11 @@ void services_find_targets(struct services *s, const struct target_finder *finde
 	own_services_find_targets(s->own, finder);
 }
 
+void services_follow_ports(struct services *s, const struct listeners *ports)
+{
+	own_services_follow_ports(s->own, ports);
+}
+
 void services_check_complete(struct services *s)
 {
 	check_complete(s);
