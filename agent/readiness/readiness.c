@@ -532,7 +532,7 @@ static void judge(struct readiness *r, struct place *p, const struct speech *spe
 	if (word || !speech->ports || !(p->told || p->until > now))
 		note_failures(r, p, word, now);
 	note_reach(r, p, b);
-	p->doubted &= b->remembered;
+	p->doubted &= b->remembered || p->until > now;
 	if (is_elsewhere(b)) {
 		p->until = 0;
 		if (b->unconfirmed)
@@ -726,9 +726,19 @@ struct renewal {
 	bool is_new;           /* the old one did not have it */
 };
 
+/* A vipd that starts tells its services before it has looked at their ports. */
+static bool owes_report(const struct readiness *r, const struct host *h)
+{
+	const struct overlay_node *n = liveness_find(r->liveness, &h->agent);
+
+	return n && n->status == GOSSIP_STATUS_UP && !listen_to(r, h).ports;
+}
+
 static struct place *keep_place(const struct renewal *w, struct place *p,
 	const struct vip_backend *old, const struct vip_backend *b)
 {
+	if (p->doubted && old->remembered && !b->remembered && owes_report(w->r, p->host))
+		p->until = w->now + READINESS_LAST_WORD;
 	if (old->failing != b->failing || old->unconfirmed != b->unconfirmed ||
 		is_elsewhere(old) != is_elsewhere(b) ||
 		(p->doubted && !b->remembered))

@@ -313,6 +313,35 @@ def test_a_service_that_restarts_waits_for_its_check(cluster):
         h.wait("backup", [first])
 
 
+@pytest.mark.long
+def test_after_a_boot_a_host_that_returns_is_used_only_once_it_listens(cluster):
+    with Hosts(cluster) as h:
+        first, second = h.nodes
+        (first.dir / "udp.conf").write_text(f"[udp]\nvip = {ADDRESS}:7053\nprotocol = udp\n")
+        (second.dir / "udp.conf").write_text(f"[udp]\nvip = {ADDRESS}:7053\nprotocol = udp\nbackup = yes\n")
+        with inside(second.netns), socket.socket(type=socket.SOCK_DGRAM) as backup:
+            backup.bind(("", 7053))
+
+            def wait_backup():
+                wait_until(lambda: list(second.services().get(f"udp {ADDRESS}:7053", ())) == [f"{second.address}:7053"],
+                           "the backup has the VIP")
+            wait_backup()
+            for node in first, h.client:
+                cluster.cut(node)
+                node.stop_vipd()
+            reboot(second)
+            time.sleep(6)
+            wait_backup()
+            before = second.vipctl("watch", "--once", "--since=0", json=False).stdout
+            cluster.mend(first)
+            first.vipd = first.spawn("vipd-again", first.vipd_command(services_dir=first.dir))
+            wait_until(lambda: second.services()[f"tcp {ADDRESS}:{PORT['backup']}"].get(
+                f"{first.address}:{PORT['backup']}") and not second.unchecked(), "its backends are back")
+            time.sleep(2)
+            after = second.vipctl("watch", "--once", "--since=0", json=False).stdout
+            assert [line for line in after[len(before):].splitlines() if f"{ADDRESS}:7053" in line] == []
+
+
 def test_a_goodbye_leaves_an_operators_drain(cluster):
     with Hosts(cluster) as h:
         first = h.nodes[0]
