@@ -22,7 +22,9 @@ static const struct {
 		"firewall that rejects connections looks the same",
 		true},
 	[FAILURE_UNREACHABLE] = {"unreachable", "unreachable",
-		"check the routes, and open the port for TCP and UDP in the firewalls", true},
+		"start the host, or check the routes and open the port for TCP and UDP in the "
+		"firewalls",
+		true},
 	[FAILURE_SILENT] = {"no-answer", "no answer",
 		"open it for TCP and UDP in the firewalls, or start the host", true},
 	[FAILURE_STALLED] = {"stalled", "a program listens, but does not answer",

@@ -103,6 +103,9 @@ static struct words task_words(const struct why_input *in, const struct vip_back
 
 	if (stale)
 		return (struct words){stale, "vipctl primary shows the servers of its database"};
+	if (b->weight_reason == WEIGHT_NO_RESULT && b->remembered)
+		return (struct words){"it comes from memory, and its health check has no result",
+			"check that its host and the vipd there run"};
 	if (b->weight_reason == WEIGHT_NO_RESULT)
 		return (struct words){"its health check has no result yet",
 			"wait for the first result of its health check"};
