@@ -248,8 +248,8 @@ def test_a_failed_check_holds_whichever_vipd_stops(overlay, services):
     assert not used_since([replica], since, f"{replica.address}:8080")
 
 
-@pytest.mark.overlay(nodes=4)
-def test_a_success_ends_when_its_host_was_down(overlay, services):
+@pytest.mark.overlay(nodes=4, dead_confirm="1s")
+def test_a_success_ends_when_its_host_was_dead(overlay, services):
     one, two, *clients = overlay.nodes
     with_checks(services, one, two)
     for n in (one, two):
@@ -260,6 +260,7 @@ def test_a_success_ends_when_its_host_was_down(overlay, services):
     two.stop(signal.SIGKILL)
     for n in clients:
         wait_until(lambda n=n: n.members()[two.address] == "down", f"{two} is down for {n}")
+    time.sleep(1)
     overlay.mend(two)
     for n in clients:
         wait_until(lambda n=n: [b["weight"] for b in n.get("/v1/table")[0]["backends"]] == [1, 0], f"{n} distrusts it")
