@@ -215,10 +215,14 @@ class Sampler(threading.Thread):
         super().__init__(daemon=True)
         self.group, self.rounds, self.times, self.ended = group, [], [], threading.Event()
 
+    def sample(self):
+        self.times.append(time.monotonic())
+        self.rounds.append([self.group.used(n) for n in self.group.cluster.every_node])
+
     def run(self):
         while not self.ended.wait(0.01):
-            self.times.append(time.monotonic())
-            self.rounds.append([self.group.used(n) for n in self.group.cluster.every_node])
+            self.sample()
+        self.sample()  # the round before may have begun before the last move
 
     def __enter__(self):
         self.start()
