@@ -1041,6 +1041,11 @@ void cluster_set_master(struct cluster *c, bool master)
 	update_view(c);
 }
 
+bool cluster_is_leaving(const struct cluster *c)
+{
+	return c->leaving;
+}
+
 void cluster_set_leaving(struct cluster *c, bool leaving)
 {
 	if (c->leaving == leaving)

@@ -97,6 +97,7 @@ void cluster_send(struct cluster *c, const struct peer_message *message);
 void cluster_set_master(struct cluster *c, bool master);
 /* Tells them that this host is shutting down. They will not wait for it, nor miss it when they count a majority. */
 void cluster_set_leaving(struct cluster *c, bool leaving);
+bool cluster_is_leaving(const struct cluster *c);
 /* Whether this node may speak for a Mesos master: it says that it has one, and has the address of a configured master
  * (any address if one is configured by name). If `up`, it must also be up. This prevents mistakes, such as an agent
  * that is configured like a master; a node with the key could still lie. */

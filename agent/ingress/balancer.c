@@ -289,7 +289,8 @@ static struct place find_place(
 		.runs = i && runs(b, i),
 		.failed = failed,
 		.lingers = failed && p->address.family && i->text && !i->leave_at,
-		.drained = is_drained(b)};
+		.drained = is_drained(b),
+		.leaving = cluster_is_leaving(b->cluster)};
 	const struct candidates_input in = {cluster_liveness(b->cluster), reports, self};
 	struct place place = {0};
 
@@ -526,6 +527,7 @@ void balancer_look(struct balancer *b)
 
 	if ((readiness_take_pools_changed(r) && b->n) ||
 		(b->report.json && b->report.drained != is_drained(b)) ||
+		(b->n && cluster_is_leaving(b->cluster)) ||
 		(b->follows_vips && readiness_has_changed(r)))
 		arm(b, now_ns());
 }
@@ -878,6 +880,12 @@ static void on_status(
 	arm(b, now + GATHER);
 }
 
+static void on_moved(void *userdata, const struct overlay_node *node)
+{
+	if (node->leaving)
+		arm(userdata, now_ns() + GATHER);
+}
+
 /* Hosts of tasks. */
 static void on_healths(void *userdata, nsec_t since)
 {
@@ -1002,8 +1010,11 @@ int balancer_new(sd_event *loop, const struct config *config, const struct node 
 	balancer_servers_fn on_servers, void *userdata, struct balancer **ret)
 {
 	struct balancer *b = xcalloc(1, sizeof(*b));
-	const struct cluster_listener listener = {
-		.changed = on_healths, .status = on_status, .self = on_self, .userdata = b};
+	const struct cluster_listener listener = {.changed = on_healths,
+		.status = on_status,
+		.moved = on_moved,
+		.self = on_self,
+		.userdata = b};
 	int r;
 
 	*b = (struct balancer){.config = config,

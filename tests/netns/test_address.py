@@ -481,6 +481,29 @@ def test_arp_announce_follows_the_setting(sysctls, value):
         assert cluster.nodes[0].run("cat /proc/sys/net/ipv4/conf/eth0/arp_announce").stdout.strip() == value
 
 
+@pytest.mark.parametrize("holder_is_drained", [pytest.param(False, marks=pytest.mark.long), True])
+def test_a_drained_node_is_better_than_one_that_shuts_down(holder_is_drained):
+    with Cluster(nodes=3) as cluster:
+        hosts, public = Hosts(cluster), cluster.nodes[1:]
+        for node in cluster.nodes:
+            hosts.listen(node, node.address)
+        for node in public:
+            hosts.start_haproxy(node)
+        hosts.expose()
+        hosts.wait_states("failed", "runs", "runs")
+        first = wait_holder(hosts)
+        [other] = [n for n in public if n is not first]
+        for node in [other] + [first] * holder_is_drained:
+            node.vipctl("drain", json=False)
+        time.sleep(2)
+        first = wait_holder(hosts)  # after two drains at once, it can be either
+        said = first.vipctl("goodbye", json=False).stdout
+        other = wait_holder(hosts, first)
+        with unless_stalled():
+            assert "No other node" not in said
+        hosts.wait_served_by(other)
+
+
 @pytest.mark.parametrize("how", ["drain", "split"])
 def test_a_former_holder_ends_its_connections(how):
     """Else a server keeps their locks, or hands a job to a client that is gone."""

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/ingress/pool/candidates.h"
 
+#include <limits.h>
+#include <sys/param.h>
+
 #include "agent/base/array.h"
 
 /* A vipd that restarts is back by then. */
@@ -59,7 +62,8 @@ static void take_report(struct search *s, const struct node_report *report)
 	struct candidate c = {.node = report->node,
 		.runs = own.state == POOL_STATE_RUNS,
 		.failed = own.state == POOL_STATE_FAILED,
-		.drained = report->drained};
+		.drained = report->drained,
+		.leaving = node && node->leaving};
 
 	s->place.proven |= c.runs && !own.error && own.version == s->version;
 	if (c.node == s->in->self.node || !node || node->status == GOSSIP_STATUS_DOWN ||
@@ -73,21 +77,27 @@ static void take_report(struct search *s, const struct node_report *report)
 		*ARRAY_ADD(s->list, s->n) = c;
 }
 
-/* Drained nodes count only if no other one can run the pool. Returns whether they were removed. */
+/* The greater, the less it should have a pool. */
+static unsigned int reluctance_of(const struct candidate *c)
+{
+	return c->leaving ? 2 : c->drained;
+}
+
+/* Drained nodes count only if no other one can run the pool, and one that shuts down only if no drained one can either. Returns
+ * whether this node was removed. */
 static bool remove_drained(struct search *s)
 {
-	bool others = false;
+	unsigned int least = UINT_MAX;
 	size_t n = 0;
 
 	for (size_t i = 0; i < s->n; i++)
-		others |= !s->list[i].drained && !s->list[i].failed && !s->list[i].remote;
-	if (!others)
-		return false;
+		if (!s->list[i].failed && !s->list[i].remote)
+			least = MIN(least, reluctance_of(&s->list[i]));
 	for (size_t i = 0; i < s->n; i++)
-		if (!s->list[i].drained)
+		if (reluctance_of(&s->list[i]) <= least)
 			s->list[n++] = s->list[i];
 	s->n = n;
-	return true;
+	return reluctance_of(&s->in->self) > least;
 }
 
 /* A drained node keeps the pool and the address until their next nodes are ready. */
@@ -115,7 +125,7 @@ static struct search search(
 		take_report(&s, &in->reports->list[i]);
 	for (size_t i = 0; i < s.n && s.by_rank; i++)
 		s.list[i].since = 0;
-	relieved = p->count > 0 && remove_drained(&s) && in->self.drained;
+	relieved = p->count > 0 && remove_drained(&s);
 	s.place.here = placement_has(p->name, s.list, s.n, (size_t)p->count, in->self.node);
 	s.place.address = s.place.here && p->address.family && s.list[0].node == in->self.node;
 	for (size_t i = 0; i < s.n && i < (size_t)p->count; i++)

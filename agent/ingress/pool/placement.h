@@ -16,6 +16,7 @@ struct candidate {
 	bool failed; /* it tried and could not: a port is taken, for example */
 	bool lingers; /* it has failed, but has an earlier version; candidates.h looks at it */
 	bool drained; /* by an operator; candidates.h looks at it */
+	bool leaving; /* its host is shutting down; likewise */
 };
 
 /* Whether `node` is among the first `count` candidates. Sorts them: the pool's nodes come first, and the first one of all has the

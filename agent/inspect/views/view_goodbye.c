@@ -12,6 +12,7 @@ void view_goodbye(
 	json_object *o = json_object_new_object();
 
 	maintainer_say_goodbye(d->maintainer);
+	balancer_look(d->balancer);
 	put_bool(o, "holds_address", balancer_holds_address(d->balancer));
 	reply->body = put_to_text(o);
 }
