@@ -357,6 +357,8 @@ static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 	i->address6 = p->address6;
 	instance_take_vips(i, p);
 	pool_leftovers_update(b->leftovers, p);
+	/* It runs again, which gives this node another place among the candidates. */
+	b->again |= i->leave_at != 0;
 	i->leave_at = 0;
 	if (!i->text || strcmp(i->text, text) != 0) {
 		if (i->next_version != version) {
