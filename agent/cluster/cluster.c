@@ -15,6 +15,8 @@
 
 /* The members are written again after so many gaps (members_file.h) without a change. */
 #define REMEMBER_GAPS 300
+/* A node that has met nobody for so long has stopped waiting for them (PRIMARY_WAIT). */
+#define SETTLED_ALONE (30 * NSEC_PER_SEC)
 /* So many of them are tried to find this node's address. */
 #define MEMBER_HINTS_MAX 256
 /* How long a node that returns for the second time in a row is still treated as down: longer than a rebooting switch
@@ -334,8 +336,8 @@ static void on_node(void *userdata, const struct overlay_node *node)
 	bool readdressed = known && (known->n_addresses != node->n_addresses ||
 					    memcmp(known->addresses, node->addresses,
 						    node->n_addresses * sizeof(*node->addresses)) != 0);
-	bool moved = readdressed || (known && (known->incarnation != node->incarnation ||
-						      known->leaving != node->leaving));
+	bool leaves = known && known->leaving != node->leaving; /* or stays after all */
+	bool moved = readdressed || leaves || (known && known->incarnation != node->incarnation);
 	bool changed;
 
 	c->counted &= !readdressed;
@@ -343,7 +345,7 @@ static void on_node(void *userdata, const struct overlay_node *node)
 		count_arrival(c, node);
 	changed = liveness_node(c->liveness, node, now_ns());
 	c->joining.joined |= node->status == GOSSIP_STATUS_UP;
-	if (is_new)
+	if (is_new || leaves)
 		remember_soon(c);
 	if (before != node->status) {
 		if (may_log(c))
@@ -609,6 +611,8 @@ static void begin_joining(struct cluster *c)
 {
 	c->joining.since = now_ns();
 	timer_at(c->join_over, c->joining.since + JOIN_TIME);
+	if (!timer_is_on(c->remember))
+		timer_at(c->remember, c->joining.since + SETTLED_ALONE);
 }
 
 /* The contacts or this node's addresses may have changed. */
@@ -665,6 +669,23 @@ size_t cluster_count_remembered(struct cluster *c, size_t *ret_n_missed)
 	return c->n_others;
 }
 
+size_t cluster_count_departed(const struct cluster *c)
+{
+	size_t n, n_departed = 0;
+	const struct gossip_addr *remembered = members_file_list(c->members, &n);
+	bool has_called = c->overlay && now_ns() >= c->joining.since + HEALTH_PAUSE;
+
+	for (size_t i = 0; i < n; i++) {
+		struct ip_addr a = overlay_ip(&remembered[i]);
+		const struct overlay_node *node = liveness_find(c->liveness, &a);
+
+		if (!node_owns(c->node, &a))
+			n_departed += node ? node->leaving && node->status != GOSSIP_STATUS_UP
+					   : has_called && members_file_has_left(c->members, i);
+	}
+	return n_departed;
+}
+
 struct join_cause cluster_join_cause(struct cluster *c)
 {
 	struct overlay_snapshot *s = cluster_snapshot(c);
@@ -711,7 +732,9 @@ static void save_remembered(struct cluster *c)
 
 	/* An isolated node does not forget where it came from, unless an operator says so. */
 	if (s && (s->n_roster >= 2 || c->has_forgotten))
-		members_file_save(c->members, s);
+		members_file_save(c->members, s, c->liveness);
+	else if (!c->joining.joined && now_ns() >= c->joining.since + SETTLED_ALONE)
+		members_file_renew(c->members);
 	if (c->overlay && !s) /* the thread was busy */
 		remember_soon(c);
 	overlay_snapshot_free(s);

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/cluster/members_file.h"
 
+#include <inttypes.h>
+#include <time.h>
+
 #include "agent/base/array.h"
 #include "agent/base/state_file.h"
 
@@ -11,18 +14,30 @@
 #define GAP NSEC_PER_SEC
 #define FEW 256
 #define GAP_PER_MEMBER (30 * NSEC_PER_MSEC)
+/* Seconds. Longer than a reboot, and too short for another host to boot, take over a primary and go off again. */
+#define GOODBYE_HOLDS 600
 
 struct member_list {
 	size_t n;
 	struct gossip_addr *list;
+	uint64_t *goodbyes; /* of each: when it was last known to hold; 0: it has said none */
 };
 
 struct members_file {
 	struct member_list loaded;
 	struct ip_addr *sorted; /* their addresses */
+	uint64_t started;       /* s since 1970 */
 	size_t n_saved;
 	struct state_file *file;
 };
+
+static void add(struct member_list *to, struct gossip_addr address, uint64_t goodbye)
+{
+	size_t n = to->n;
+
+	*ARRAY_ADD(to->goodbyes, n) = goodbye;
+	*ARRAY_ADD(to->list, to->n) = address;
+}
 
 /* False if some line is damaged. One without an end may have lost digits of its port. */
 static bool load(struct member_list *to, FILE *f)
@@ -33,10 +48,12 @@ static bool load(struct member_list *to, FILE *f)
 	for (int i = 0; i < LINES_MAX && to->n < MEMBERS_MAX && fgets(line, sizeof(line), f); i++) {
 		struct ip_addr a;
 		unsigned int port;
+		uint64_t goodbye = 0;
 
-		if (strchr(line, '\n') && sscanf(line, "%45s %u", text, &port) == 2 &&
+		if (strchr(line, '\n') &&
+			sscanf(line, "%45s %u goodbye %" SCNu64, text, &port, &goodbye) >= 2 &&
 			ip_addr_parse(text, &a) == 0 && port >= 1 && port <= 65535)
-			*ARRAY_ADD(to->list, to->n) = overlay_address(&a, (uint16_t)port);
+			add(to, overlay_address(&a, (uint16_t)port), goodbye);
 		else if (*line != '#' && line[strspn(line, " \t\r")] != '\n')
 			whole = false;
 	}
@@ -51,24 +68,30 @@ static void put(FILE *f, const void *content)
 	for (size_t i = 0; i < members->n; i++) {
 		struct ip_addr a = overlay_ip(&members->list[i]);
 
-		fprintf(f, "%s %u\n", ip_addr_format(&a, text), members->list[i].port);
+		fprintf(f, "%s %u", ip_addr_format(&a, text), members->list[i].port);
+		if (members->goodbyes[i])
+			fprintf(f, " goodbye %" PRIu64, members->goodbyes[i]);
+		fputc('\n', f);
 	}
 }
 
 static void drop(void *content)
 {
-	free(((struct member_list *)content)->list);
-	free(content);
+	struct member_list *members = content;
+
+	free(members->list);
+	free(members->goodbyes);
+	free(members);
 }
 
-static void keep_readable_lines(struct members_file *m)
+/* `goodbye`: the time that goodbyes get; 0: they are left out. */
+static void save_loaded(struct members_file *m, uint64_t goodbye)
 {
-	struct member_list *rest = xcalloc(1, sizeof(*rest));
+	struct member_list *members = xcalloc(1, sizeof(*members));
 
-	state_file_set_aside(m->file);
 	for (size_t i = 0; i < m->loaded.n; i++)
-		*ARRAY_ADD(rest->list, rest->n) = m->loaded.list[i];
-	state_file_save(m->file, rest);
+		add(members, m->loaded.list[i], m->loaded.goodbyes[i] ? goodbye : 0);
+	state_file_save(m->file, members);
 }
 
 struct members_file *members_file_new(const char *path)
@@ -82,8 +105,11 @@ struct members_file *members_file_new(const char *path)
 	AUTO_CONTENT struct state_content c = {0};
 
 	m->file = state_file_new(&format, path);
-	if (state_file_read(m->file, &c) && !load(&m->loaded, c.stream))
-		keep_readable_lines(m);
+	m->started = (uint64_t)time(NULL);
+	if (state_file_read(m->file, &c) && !load(&m->loaded, c.stream)) {
+		state_file_set_aside(m->file);
+		save_loaded(m, 0);
+	}
 	m->sorted = xcalloc(m->loaded.n + 1, sizeof(*m->sorted));
 	for (size_t i = 0; i < m->loaded.n; i++)
 		m->sorted[i] = overlay_ip(&m->loaded.list[i]);
@@ -97,6 +123,7 @@ struct members_file *members_file_free(struct members_file *m)
 		return NULL;
 	state_file_free(m->file);
 	free(m->loaded.list);
+	free(m->loaded.goodbyes);
 	free(m->sorted);
 	free(m);
 	return NULL;
@@ -106,6 +133,13 @@ const struct gossip_addr *members_file_list(const struct members_file *m, size_t
 {
 	*ret_n = m->loaded.n;
 	return m->loaded.list;
+}
+
+bool members_file_has_left(const struct members_file *m, size_t i)
+{
+	uint64_t goodbye = m->loaded.goodbyes[i];
+
+	return goodbye && goodbye <= m->started && m->started - goodbye <= GOODBYE_HOLDS;
 }
 
 size_t members_file_count(const struct members_file *m, const struct ip_addr *address)
@@ -126,13 +160,28 @@ nsec_t members_file_gap(const struct members_file *m, size_t n_members)
 	return GAP + (n_members <= FEW || lacks_many ? 0 : (n_members - FEW) * GAP_PER_MEMBER);
 }
 
-void members_file_save(struct members_file *m, const struct overlay_snapshot *s)
+void members_file_save(
+	struct members_file *m, const struct overlay_snapshot *s, const struct liveness *liveness)
 {
 	struct member_list *members = xcalloc(1, sizeof(*members));
+	uint64_t now = (uint64_t)time(NULL);
 
-	for (size_t i = 0; i < s->n_roster; i++)
-		if (s->roster[i].id != s->id && s->roster[i].address.family)
-			*ARRAY_ADD(members->list, members->n) = s->roster[i].address;
+	for (const struct roster_entry *e = s->roster; e < s->roster + s->n_roster; e++) {
+		const struct overlay_node *n = liveness_get(liveness, e->id);
+
+		if (e->id != s->id && e->address.family)
+			add(members, e->address, n && n->leaving ? now : 0);
+	}
 	m->n_saved = members->n;
 	state_file_save(m->file, members);
+}
+
+void members_file_renew(struct members_file *m)
+{
+	bool any = false;
+
+	for (size_t i = 0; i < m->loaded.n; i++)
+		any |= m->loaded.goodbyes[i] != 0;
+	if (any)
+		save_loaded(m, (uint64_t)time(NULL));
 }

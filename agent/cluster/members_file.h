@@ -2,9 +2,9 @@
 #pragma once
 /*
  * The file `members`: the other nodes, through which this one can join after a restart. A line is "10.0.0.1 61420";
- * more words may follow.
+ * more words may follow. "goodbye 1798000000" does if that node had said goodbye, and was not back at that time (s since 1970).
  */
-#include "agent/cluster/overlay/overlay.h"
+#include "agent/cluster/liveness.h"
 
 struct members_file;
 
@@ -15,9 +15,14 @@ struct members_file *members_file_free(struct members_file *m);
 
 /* The members that it had at the start. */
 const struct gossip_addr *members_file_list(const struct members_file *m, size_t *ret_n);
-/* How many of those had this address. */
+/* Whether the i-th of them had said goodbye, and this node has been away too briefly to have missed much since. */
+bool members_file_has_left(const struct members_file *m, size_t i);
+/* How many of them had this address. */
 size_t members_file_count(const struct members_file *m, const struct ip_addr *address);
 /* How long after the last write the next one may be, now that there are so many members. */
 nsec_t members_file_gap(const struct members_file *m, size_t n_members);
 /* A thread writes these members, and waits for the disk. */
-void members_file_save(struct members_file *m, const struct overlay_snapshot *s);
+void members_file_save(
+	struct members_file *m, const struct overlay_snapshot *s, const struct liveness *liveness);
+/* For a node that has met nobody since its start: the members stay, and their goodbyes still hold. */
+void members_file_renew(struct members_file *m);

@@ -465,12 +465,13 @@ static void step_name(struct keeper *k, struct name *n)
 
 static void look_who_is_heard(struct keeper *k)
 {
-	size_t n_missed, n_members = cluster_off(k->cluster)
-					     ? 0
-					     : cluster_count_remembered(k->cluster, &n_missed);
+	size_t n_missed, n_members = cluster_count_remembered(k->cluster, &n_missed);
+	size_t n_up = liveness_count(cluster_liveness(k->cluster), GOSSIP_STATUS_UP);
+	size_t n_departed = cluster_count_departed(k->cluster);
+	bool is_last = n_departed && n_departed == n_members && !n_up;
 
-	k->heard = primary_has_heard(!(k->table->incomplete & TABLE_SERVICES),
-		liveness_count(cluster_liveness(k->cluster), GOSSIP_STATUS_UP), n_members,
+	k->heard = primary_has_heard(is_last || !(k->table->incomplete & TABLE_SERVICES), n_up,
+		cluster_off(k->cluster) ? 0 : n_members - n_departed,
 		now_ns() >= k->started + PRIMARY_WAIT);
 	k->changed |= k->heard;
 }

@@ -165,12 +165,44 @@ def test_a_vipd_that_starts_during_a_pause_waits_like_the_others(cluster):
 
 
 def reboot(node, lost_files=()):
-    node.stop_vipd()
+    if node.vipd:
+        node.stop_vipd()
     node.run(CLEAN_RULES * has_iptables() + CLEAN_KERNEL)
     for name in lost_files:
         (node.dir / name).unlink(missing_ok=True)
     new_boot(node)
     node.vipd = node.spawn(f"vipd-{node.name}", in_this_boot(node) + node.vipd_command(services_dir=node.dir))
+
+
+@pytest.mark.parametrize("case", ["goodbye", *(pytest.param(case, marks=pytest.mark.long)
+                                               for case in ("twice", "no goodbye", "away for long"))])
+def test_after_a_boot_a_primary_waits_for_no_host_that_has_said_goodbye(cluster, case):
+    """Otherwise the others may have moved the name, and only be slower to boot."""
+    with Hosts(cluster) as h:
+        first, second = h.nodes
+        members = first.dir / "members"
+
+        def serves():
+            return any(first.services().get(f"tcp {ADDRESS}:{PORT['primary']}", {}).values())
+
+        def age(seconds):
+            members.write_text(re.sub(r"(?<=goodbye )\d+", lambda m: str(int(m[0]) - seconds), members.read_text()))
+        for node in second, h.client:
+            if case != "no goodbye":
+                node.vipctl("goodbye")
+            node.stop_vipd()
+            cluster.cut(node)
+        for again in range(1 + (case == "twice")):
+            time.sleep(30 * again)  # it has gone on alone
+            first.stop_vipd()
+            age(700 if case == "away for long" else 400)
+            reboot(first)
+            if case in ("goodbye", "twice"):
+                wait_in_time(serves, "the primary has its name", 12)
+            else:
+                time.sleep(12)
+                assert not serves()
+                wait_until(serves, "the wait ends", 40)
 
 
 @pytest.mark.long
