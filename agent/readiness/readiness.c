@@ -58,6 +58,7 @@ struct place {
 	bool leaving, in_kernel, unheard; /* as in struct evidence */
 	bool mapped;        /* as in struct evidence */
 	bool paused;        /* as in struct evidence */
+	bool restarted;     /* a probe has found its port closed since its node last ran its check */
 	bool doubted;       /* it comes from a memory, and nothing has shown yet that it is there */
 	uint64_t drained; /* since when; 0: it is not */
 	uint64_t since;
@@ -296,6 +297,7 @@ struct speech {
 	nsec_t wait;               /* how long to wait for the next report; 0: do not wait */
 	enum health silence;       /* what its host had reached before that wait; HEALTH_UP: no such cause */
 	const struct ports *last;  /* the last report, valid or not; NULL: none */
+	bool down;                 /* its host is, so the report only waits for it */
 };
 
 /* Whether its node would say so if something changed. */
@@ -324,7 +326,7 @@ static struct speech speech_of(
 	if (!s->speaks || n->status == GOSSIP_STATUS_UNKNOWN)
 		return (struct speech){0};
 	if (n->status == GOSSIP_STATUS_DOWN || (linked && !s->renewed))
-		return (struct speech){.ports = &s->ports, .until = UINT64_MAX};
+		return (struct speech){.ports = &s->ports, .until = UINT64_MAX, .down = !linked};
 	return (struct speech){.ports = &s->ports,
 		.until = (linked ? s->renewed : s->since) + READINESS_LAST_WORD};
 }
@@ -369,13 +371,12 @@ static void await(struct readiness *r, struct place *p, bool paused)
 }
 
 /* No open port stands for a check. A primary keeps its clients, unless its port has been closed: it may be a replica now. */
-static void judge_unconfirmed(
-	struct readiness *r, struct place *p, const struct port_word *word, bool primary)
+static void judge_unconfirmed(struct readiness *r, struct place *p, const struct port_word *word)
 {
 	p->until = 0;
 	if (word && port_state_rank(word->state) == 0)
 		answer(r, p, word->state, word->since);
-	else if (!primary)
+	else if (!options_or_none(backend_of(r, p)->options)->primary)
 		await(r, p, false);
 	else if (!port_state_refuses(p->state))
 		answer(r, p, PORT_UNKNOWN, 0);
@@ -509,6 +510,17 @@ static bool is_proof(const struct port_word *probed, const struct place *p, bool
 	return probed->state != PORT_FULL || !is_awaited; /* no answer looks the same */
 }
 
+/* What checks_follow_ports() does on a backend's own node, while no vipd runs there. `word`: of a report or a probe, or NULL. */
+static void note_restart(struct place *p, const struct vip_backend *b, const struct port_word *word,
+	const struct speech *speech)
+{
+	if (!b->checked || options_or_none(b->options)->primary ||
+		(word && is_current(speech) && !speech->down))
+		p->restarted = false;
+	else if (word && port_state_refuses(word->state))
+		p->restarted = true;
+}
+
 static void judge(struct readiness *r, struct place *p, const struct speech *speech, nsec_t now)
 {
 	const struct vip_backend *b = backend_of(r, p);
@@ -521,6 +533,7 @@ static void judge(struct readiness *r, struct place *p, const struct speech *spe
 	const struct port_word *word = speech->ports ? ports_find(speech->ports, &key) : NULL;
 	const struct port_word *last =
 		speech->last && !word ? ports_find(speech->last, &key) : NULL;
+	struct port_word unseen = {0};
 	bool mapped =
 		word && word->mapped && !p->row->of_pool; /* HAProxy passes the rule */
 
@@ -535,13 +548,9 @@ static void judge(struct readiness *r, struct place *p, const struct speech *spe
 	p->doubted &= b->remembered || p->until > now;
 	if (is_elsewhere(b)) {
 		p->until = 0;
-		if (b->unconfirmed)
-			judge_unconfirmed(r, p, NULL, b->options->primary);
-		else
-			answer(r, p, b->failing ? PORT_UNHEALTHY : PORT_UNKNOWN, 0);
-		return;
-	}
-	if (word) {
+		unseen.state = b->failing ? PORT_UNHEALTHY : PORT_UNKNOWN;
+		word = &unseen;
+	} else if (word) {
 		const struct port_word *probed =
 			is_current(speech) ? NULL : ports_find(&r->probed, &key);
 
@@ -560,8 +569,9 @@ static void judge(struct readiness *r, struct place *p, const struct speech *spe
 			p->waited = speech->wait;
 	}
 	p->doubted &= !word;
-	if (b->unconfirmed)
-		judge_unconfirmed(r, p, word, options_or_none(b->options)->primary);
+	note_restart(p, b, word, speech);
+	if (b->unconfirmed || p->restarted)
+		judge_unconfirmed(r, p, word);
 	else if (word)
 		answer(r, p, word->state, word->since);
 	else

@@ -307,7 +307,7 @@ static void on_checked(void *userdata)
 			.port = results[i].port,
 			.protocol = results[i].protocol,
 			.known = results[i].state != CHECK_UNKNOWN,
-			.healthy = results[i].state == CHECK_HEALTHY,
+			.healthy = results[i].state == CHECK_HEALTHY && !results[i].closed,
 			.since = results[i].since};
 	}
 	checker_set_checks(in->checker, list, n);
@@ -322,8 +322,8 @@ static void on_own_ports(void *userdata)
 {
 	struct intake *in = userdata;
 
-	services_find_targets(in->services, &(struct target_finder){find_target, in->checker});
-	services_follow_ports(in->services, checker_listeners(in->checker));
+	services_follow_ports(in->services, checker_listeners(in->checker),
+		&(struct target_finder){find_target, in->checker});
 }
 
 /* --- life ------------------------------------------------------------------------ */

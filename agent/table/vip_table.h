@@ -30,7 +30,8 @@ struct vip_backend {
 	uint8_t weight_reason; /* enum weight_reason */
 	uint8_t refused;       /* enum refusal: behind this VIP it gets no connections */
 	uint8_t kept;          /* enum vip_kept */
-	/* Only this node knows these three; records do not have them. */
+	/* Only this node knows these four; records do not have them. */
+	bool checked;          /* a service that has a health check */
 	bool unconfirmed;      /* a service whose check has passed only before a pause or reboot of its host */
 	bool failing;          /* a service whose check had passed, and failed last */
 	bool remembered;       /* it comes from a memory, and nobody has confirmed it since */

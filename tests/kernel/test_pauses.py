@@ -327,24 +327,6 @@ def test_a_port_closes_while_its_vipd_is_stopped(cluster):
         assert h.used("backup") == [first]
 
 
-def test_a_service_that_restarts_waits_for_its_check(cluster):
-    with Hosts(cluster) as h:
-        first, second = h.nodes
-        file, ready = first.dir / "all.conf", first.dir / "ready"
-        ready.touch()
-        file.write_text(file.read_text().replace("backup = False", f"check = /bin/cat {ready}"))
-        time.sleep(0.5)
-        ready.unlink()
-        h.listeners[first, "backup"].close()
-        h.wait("backup", [second])
-        before = len(h.events())
-        h.listen(first, PORT["backup"])
-        time.sleep(1.5)
-        assert [line for line in h.events()[before:] if f"{ADDRESS}:{PORT['backup']}" in line] == []
-        ready.touch()
-        h.wait("backup", [first])
-
-
 @pytest.mark.long
 def test_after_a_boot_a_host_that_returns_is_used_only_once_it_listens(cluster):
     with Hosts(cluster) as h:

@@ -273,7 +273,7 @@ static void test_a_primary_that_cannot_tell(void **state)
 	assert_false(passes_after(w, 76));
 	w->primary = PRIMARY_NO;
 	assert_true(passes_after(w, 0));
-	assert_int_equal(w->listener, 0);
+	assert_false(passes_after(w, 75));
 	assert_true(passes_after(w, 76)); /* a standby serves reads */
 }
 

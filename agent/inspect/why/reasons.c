@@ -162,6 +162,11 @@ static struct words words_of(
 			return (struct words){
 				"it comes from memory, and nothing shows yet that it listens",
 				"check that its host and the vipd there run"};
+		if (b->checked)
+			return (struct words){
+				"it is new or may have restarted, and its node has not "
+				"reported the result of its health check yet",
+				"check that the vipd there runs"};
 		return (struct words){"it is new or its host was silent, and its node has not "
 				      "reported yet whether it listens",
 			"ask again in a moment"};

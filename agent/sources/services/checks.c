@@ -34,7 +34,7 @@ struct check {
 	uint64_t listener;     /* when the attempt began */
 	char *doubt;           /* why attempts cannot tell, while they count as successes */
 	bool tried;
-	bool closed; /* its port is */
+	bool outdated; /* its port has opened or closed since the attempt began */
 	bool hung; /* the last attempt ran out of time, which says nothing about the role */
 	struct ip_addr at[2]; /* where a service of this host may listen */
 	struct check_attempt last;
@@ -65,7 +65,8 @@ static void set_clock(struct checks *c, nsec_t earliest)
 	timer_at(c->timer, next < earliest ? earliest : next);
 }
 
-static void set_result(struct check *k, enum check_state state, const char *problem)
+/* True if it has called changed(). */
+static bool set_result(struct check *k, enum check_state state, const char *problem)
 {
 	bool passed = k->result.last == OFFERED_PASSES || k->result.last == OFFERED_FAILS;
 	enum offered_state last = !problem ? OFFERED_PASSES
@@ -74,9 +75,10 @@ static void set_result(struct check *k, enum check_state state, const char *prob
 	bool same = k->result.last == last;
 	nsec_t now = now_ns();
 
-	if (same && (!problem || (k->told && now < k->told + PROBLEM_KEPT) ||
-			    strcmp(k->problem, problem) == 0))
-		return;
+	if (same && state == k->result.state &&
+		(!problem || (k->told && now < k->told + PROBLEM_KEPT) ||
+			strcmp(k->problem, problem) == 0))
+		return false;
 	if (problem && k->result.standby)
 		log_notice("service %s: a standby: %s", k->result.name, problem);
 	else if (problem)
@@ -91,9 +93,16 @@ static void set_result(struct check *k, enum check_state state, const char *prob
 	k->result.last = last;
 	k->told = now;
 	k->all->changed(k->all->userdata);
+	return true;
 }
 
 static uint64_t find_listener(const struct check *k);
+
+/* Whether it asks for the role of a server. */
+static bool asks_role(const struct check *k)
+{
+	return k->target.primary || attempt_knows_standby(k->check);
+}
 
 /* `problem`: NULL for a success. */
 static void take_attempt(struct check *k, const char *problem, bool standby)
@@ -104,7 +113,7 @@ static void take_attempt(struct check *k, const char *problem, bool standby)
 		    listener == find_listener(k);
 
 	k->tried = true;
-	if (!problem || !k->hung)
+	if (!problem || (!k->hung && asks_role(k)))
 		k->result.listener = problem ? 0 : k->listener;
 	if (standby != k->result.standby)
 		k->told = 0; /* the old text would contradict the new answer */
@@ -112,8 +121,8 @@ static void take_attempt(struct check *k, const char *problem, bool standby)
 	k->n_failed = standby ? FAILURES : problem ? k->n_failed + !slow : 0;
 	k->result.shaky =
 		slow || (problem && k->n_failed < FAILURES && k->result.state == CHECK_HEALTHY);
-	if (!k->result.shaky)
-		set_result(k, problem ? CHECK_UNHEALTHY : CHECK_HEALTHY, problem);
+	if (!k->result.shaky && set_result(k, problem ? CHECK_UNHEALTHY : CHECK_HEALTHY, problem))
+		return;
 	if (k->result.listener != listener || ((news || k->result.shaky != was_shaky) && k->target.primary))
 		k->all->changed(k->all->userdata);
 }
@@ -150,11 +159,10 @@ static nsec_t pause_after(const struct check *k, nsec_t took, bool failed)
 	return !failed && rest > pause ? rest : pause;
 }
 
-/* The socket at the port of a primary or a database; 0: this host has none. */
+/* The socket at its port; 0: this host has none. */
 static uint64_t find_listener(const struct check *k)
 {
-	bool matters = k->target.primary || attempt_knows_standby(k->check);
-	AUTO_CLOSE int fd = matters && !k->target.elsewhere ? diag_open() : -1;
+	AUTO_CLOSE int fd = k->target.elsewhere ? -1 : diag_open();
 
 	for (size_t i = 0; fd >= 0 && i < ARRAY_SIZE(k->at); i++) {
 		struct diag_query q = {
@@ -169,7 +177,8 @@ static uint64_t find_listener(const struct check *k)
 /* The problem that counts. */
 static const char *judge_attempt(struct check *k, const char *problem, bool unsure)
 {
-	bool holds = unsure && k->result.listener && k->result.listener == k->last.socket;
+	bool holds = unsure && asks_role(k) && k->result.listener &&
+		     k->result.listener == k->last.socket;
 
 	if (holds && !k->doubt)
 		log_warning("service %s: its check cannot tell, so its last success holds: %s",
@@ -191,6 +200,11 @@ static void on_done(void *userdata, enum answer answer, const char *problem, uin
 	k->attempt = NULL;
 	if (k->gone) {
 		forget(k);
+		return;
+	}
+	if (k->outdated) {
+		k->due = 0;
+		set_clock(k->all, 0);
 		return;
 	}
 	k->due = now + pause_after(k, now - k->began, failed);
@@ -232,6 +246,7 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 			take_attempt(k, "the command hangs, and cannot be killed", false);
 		} else {
 			k->began = now;
+			k->outdated = false;
 			k->listener = find_listener(k);
 			k->attempt = attempt_start(c->loop, k->check, &k->target, on_done, k);
 		}
@@ -313,6 +328,10 @@ static struct check *take(struct checks *c, const struct offered_list *own, cons
 	k = k ? k : make(c, o, &t);
 	k->at[0] = own->address;
 	k->at[1] = own->address6;
+	/* The stored success may be of a program that has ended. */
+	if (!k->tried && k->result.state == CHECK_HEALTHY && !t.primary && k->result.listener &&
+		k->result.listener != find_listener(k))
+		k->result.state = CHECK_UNKNOWN;
 	return k;
 }
 
@@ -350,7 +369,7 @@ static bool is_closed(const struct check *k, const struct listeners *ports)
 {
 	bool closed = false;
 
-	for (size_t i = 0; i < ARRAY_SIZE(k->at); i++) {
+	for (size_t i = 0; ports && i < ARRAY_SIZE(k->at); i++) {
 		const struct listener *l = listeners_find(
 			ports, &(struct service_key){k->at[i], k->result.port, k->result.protocol});
 
@@ -367,14 +386,18 @@ void checks_follow_ports(struct checks *c, const struct listeners *ports)
 		struct check *k = c->list[i];
 
 		if (k->gone || k->target.primary || k->target.elsewhere ||
-			k->closed == is_closed(k, ports))
+			k->result.closed == is_closed(k, ports))
 			continue;
-		k->closed = !k->closed;
-		if (k->closed && k->result.state == CHECK_HEALTHY) {
-			k->result.shaky = false;
-			set_result(k, CHECK_UNHEALTHY, "its port has closed");
-		} else if (!k->closed && !k->attempt) {
+		k->result.closed = !k->result.closed;
+		/* This node tells no service until each check has a first result. */
+		k->outdated = k->result.last != OFFERED_UNTRIED;
+		if (!k->result.closed && !k->attempt)
 			k->due = 0;
+		if (k->result.last == OFFERED_PASSES) {
+			k->result.shaky = false;
+			set_result(k, CHECK_UNHEALTHY,
+				k->result.closed ? "its port has closed"
+						 : "no result since its port has opened");
 		}
 	}
 	set_clock(c, 0);

@@ -4,7 +4,8 @@
  * The health checks of this node's services. Each runs once per second, or less often if it takes long, or if there
  * are many. A service is healthy after one success, and then unhealthy after three failures in a row. A server that
  * says "standby" is healthy, unless it has the option `primary`: then it fails at once. Without that option, a success also
- * ends when the service closes its port: the next program there may open it before it is ready.
+ * ends when the service closes or opens its port: the next program there may open it before it is ready. If another socket
+ * listens when vipd starts, the first attempt decides.
  *
  * A primary's command may say that it cannot tell, as when PostgreSQL has no slot for it. That counts as a success if the
  * last attempt that ended in time was one, and the same socket has listened ever since; else as a failure. A server that has been
@@ -34,6 +35,7 @@ struct check_result {
 	enum offered_state last;
 	bool shaky;          /* it is healthy, but has failed last */
 	bool standby;        /* that was its last answer */
+	bool closed;         /* its port was, so a success ends as soon as that opens */
 	uint64_t since;      /* us since 1970 */
 	uint64_t listener;   /* as in struct offered */
 	const char *problem; /* one printable line, also if it cannot tell; NULL: none */
@@ -56,7 +58,7 @@ struct checks *checks_free(struct checks *c); /* takes NULL; returns NULL */
 /* Sets this node's services. Results stay for those that are still the same; the others begin with the `state` that
  * the list gives them. */
 void checks_set(struct checks *c, const struct offered_list *own);
-/* Call it when one of this host's ports may have opened or closed. */
+/* Call it when one of this host's ports may have opened or closed. NULL: they do not count. */
 void checks_follow_ports(struct checks *c, const struct listeners *ports);
 /* Whether the check of a primary has not run yet. changed() is called when that ends. */
 bool checks_await_primary(const struct checks *c);

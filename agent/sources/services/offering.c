@@ -230,6 +230,7 @@ static void add_service(struct maker *g, const struct offering_node *from, const
 	struct offerer by = {.task = task,
 		.since = o->since < UINT32_MAX ? o->since : UINT32_MAX,
 		.framework = g->framework,
+		.checked = o->state != OFFERED_UNCHECKED,
 		.unconfirmed = from->unconfirmed && o->state == OFFERED_PASSES,
 		.failing = o->state == OFFERED_FAILS,
 		.remembered = from->remembered,

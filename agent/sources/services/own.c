@@ -238,7 +238,8 @@ void own_services_set_tagged(
 	on_checked(o);
 }
 
-void own_services_find_targets(struct own_services *o, const struct target_finder *finder)
+void own_services_follow_ports(
+	struct own_services *o, const struct listeners *ports, const struct target_finder *finder)
 {
 	bool changed = false;
 
@@ -259,12 +260,7 @@ void own_services_find_targets(struct own_services *o, const struct target_finde
 	}
 	if (changed)
 		on_checked(o);
-}
-
-void own_services_follow_ports(struct own_services *o, const struct listeners *ports)
-{
-	if (o->config->check_listening)
-		checks_follow_ports(o->checks, ports);
+	checks_follow_ports(o->checks, o->config->check_listening ? ports : NULL);
 }
 
 static int on_claim_ends(sd_event_source *source, uint64_t usec, void *userdata)

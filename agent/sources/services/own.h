@@ -37,11 +37,10 @@ struct target_finder {
 	bool (*find)(void *userdata, const struct service_key *port, struct service_key *ret);
 	void *userdata;
 };
-/* Updates offered.targets. They are kept over a restart, but not over a reboot. */
-void own_services_find_targets(struct own_services *o, const struct target_finder *finder);
-
-/* As checks_follow_ports(). */
-void own_services_follow_ports(struct own_services *o, const struct listeners *ports);
+/* Call it when one of this host's ports may have changed. Tells the checks, and updates offered.targets. Those are kept over a
+ * restart, but not over a reboot. */
+void own_services_follow_ports(
+	struct own_services *o, const struct listeners *ports, const struct target_finder *finder);
 
 /* Those of files first, with the states of their checks. Valid until the next change. */
 const struct offered_list *own_services_list(const struct own_services *o);

@@ -118,7 +118,7 @@ struct offered {
 	bool kept;   /* its section has a mistake, and this is the last good version */
 	char *check; /* NULL: none. Owned by the list. */
 	struct check_port check_port;
-	/* Of a primary or a database: the socket with which its check has passed last; 0: none. */
+	/* The socket with which its check has passed last; 0: none. */
 	uint64_t listener;
 	uint64_t standby_socket; /* of a primary: as in struct primary_watch */
 	bool backup_if_primary; /* offered_set_backups() sets options.backup */

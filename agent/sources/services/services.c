@@ -326,14 +326,10 @@ void services_set_tagged(struct services *s, const struct offered_list *const *l
 	own_services_set_tagged(s->own, lists, n);
 }
 
-void services_find_targets(struct services *s, const struct target_finder *finder)
+void services_follow_ports(
+	struct services *s, const struct listeners *ports, const struct target_finder *finder)
 {
-	own_services_find_targets(s->own, finder);
-}
-
-void services_follow_ports(struct services *s, const struct listeners *ports)
-{
-	own_services_follow_ports(s->own, ports);
+	own_services_follow_ports(s->own, ports, finder);
 }
 
 void services_check_complete(struct services *s)

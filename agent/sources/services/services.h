@@ -37,10 +37,9 @@ void services_check_complete(struct services *s);
 
 /* Replaces this node's services that tags offer. */
 void services_set_tagged(struct services *s, const struct offered_list *const *lists, size_t n);
-/* As own_services_find_targets(). */
-void services_find_targets(struct services *s, const struct target_finder *finder);
-/* As checks_follow_ports(). */
-void services_follow_ports(struct services *s, const struct listeners *ports);
+/* As own_services_follow_ports(). */
+void services_follow_ports(
+	struct services *s, const struct listeners *ports, const struct target_finder *finder);
 
 /* Valid until the loop goes on, or one of them changes. */
 const struct offered_list *services_own(const struct services *s);

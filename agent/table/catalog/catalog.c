@@ -102,7 +102,7 @@ static bool same_entry(const struct entry *a, const struct entry *b)
 	       ip_addr_equal(&a->agent, &b->agent) && str_equal(a->by.task, b->by.task) &&
 	       a->by.framework == b->by.framework && a->by.since == b->by.since &&
 	       a->by.unconfirmed == b->by.unconfirmed && a->by.failing == b->by.failing &&
-	       a->by.remembered == b->by.remembered &&
+	       a->by.remembered == b->by.remembered && a->by.checked == b->by.checked &&
 	       options_equal(a->by.options, b->by.options) && notes_equal(a->by.notes, b->by.notes);
 }
 
