@@ -11,6 +11,9 @@
 
 /* So long the master needs for a reload of a usual configuration. */
 #define RELOAD_US 500000
+/* Of HAProxy's statistics, in all its versions. */
+#define COLUMN_SESSIONS 4
+#define COLUMN_ADDRESS 73
 
 struct server {
 	struct ip_addr address;
@@ -34,28 +37,58 @@ struct sessions {
 
 /* ---- the thread ---- */
 
-/* A server in maintenance keeps its address. The lines are "BACKEND/SERVER ID/ID ADDRESS PORT - PURGE_DELAY USED ...". */
+/* Takes a column from a line of CSV. Those with commas have quotes. */
+static char *next_column(char **line)
+{
+	char *start = *line;
+	bool quoted = false;
+
+	for (char *c = start; c && *c; c++) {
+		quoted ^= *c == '"';
+		if (*c == ',' && !quoted) {
+			*c = '\0';
+			*line = c + 1;
+			return start;
+		}
+	}
+	*line = NULL;
+	return start;
+}
+
+/* A server in maintenance keeps its address. */
+static void count_server(char *line, struct count *c)
+{
+	struct server s = {0};
+	char *address, *port;
+
+	for (int i = 0; i < COLUMN_ADDRESS && line; i++) {
+		const char *column = next_column(&line);
+
+		if (i == COLUMN_SESSIONS)
+			s.n = (uint32_t)strtoul(column, NULL, 10);
+	}
+	address = next_column(&line);
+	port = address ? strrchr(address, ':') : NULL;
+	if (!s.n || !port)
+		return;
+	s.port = (uint16_t)strtoul(port + 1, NULL, 10);
+	*port = '\0';
+	address += *address == '[';
+	address[strcspn(address, "]")] = '\0';
+	if (ip_addr_parse(address, &s.address) == 0)
+		*ARRAY_ADD(c->list, c->n) = s;
+}
+
+/* Of all proxies (-1) the servers (4). The shorter "show servers conn" leaves out the connections of TCP. */
 static bool count_process(const char *master, long pid, struct count *c)
 {
-	AUTO_FREE char *question = xasprintf("@!%ld show servers conn", pid);
+	AUTO_FREE char *question = xasprintf("@!%ld show stat -1 4 -1", pid);
 	AUTO_FREE char *answer = runtime_ask(master, question);
 	char *rest = answer, *line;
 
-	if (!answer)
-		return false;
-	while ((line = strsep(&rest, "\n"))) {
-		char address[IP_ADDR_STRLEN], port[6], used[11];
-		struct server s = {0};
-
-		if (sscanf(line, "%*s %*s %45s %5s - %*s %10s", address, port, used) != 3 ||
-			ip_addr_parse(address, &s.address) < 0)
-			continue;
-		s.port = (uint16_t)strtoul(port, NULL, 10);
-		s.n = (uint32_t)strtoul(used, NULL, 10);
-		if (s.n)
-			*ARRAY_ADD(c->list, c->n) = s;
-	}
-	return true;
+	while ((line = strsep(&rest, "\n")))
+		count_server(line, c);
+	return answer != NULL;
 }
 
 static void *count_all(void *userdata)
