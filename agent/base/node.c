@@ -26,6 +26,9 @@
 #include "agent/base/sockaddr.h"
 #include "ipvs/fib.h"
 
+/* Longer than duplicate address detection takes. If IPv6 is gone for good, its clients wait so long. */
+#define IPV6_WAIT (5 * NSEC_PER_SEC)
+
 /* TEST-NET-1 (RFC 5737) and the documentation prefix (RFC 3849): never on a link of ours. */
 static const struct ip_addr far4 = {AF_INET, {192, 0, 2, 1}};
 static const struct ip_addr far6 = {AF_INET6, {0x20, 0x01, 0x0d, 0xb8, [15] = 1}};
@@ -471,6 +474,19 @@ static void await_address(struct node *fresh, const struct node *n, const struct
 		*address = *before;
 }
 
+/* After a restart of the network, IPv6 comes back later than IPv4. Its VIPs stay meanwhile. */
+static void await_address6(struct node *fresh, const struct node *n)
+{
+	nsec_t now = now_ns();
+	nsec_t since = n->lost6_at && node_owns(fresh, &fresh->address) ? n->lost6_at : now;
+
+	if (!fresh->address.family || fresh->address6.family || !n->address6.family ||
+		node_owns(fresh, &n->address6) || now - since >= IPV6_WAIT)
+		return;
+	fresh->address6 = n->address6;
+	fresh->lost6_at = since;
+}
+
 static bool are_same(const struct prefix *a, size_t n_a, const struct prefix *b, size_t n_b)
 {
 	return n_a == n_b && (!n_a || memcmp(a, b, n_a * sizeof(*a)) == 0);
@@ -499,6 +515,8 @@ int node_update(struct node *n, const struct node_hints *hints)
 	if (hints->is_member && fresh.address.family && !hints->fixed6.family &&
 		!is_cluster_of_ipv6(&fresh, hints))
 		fresh.address6 = choose_on_link(&fresh, list, &fresh.address6, &n->address6);
+	if (hints->is_member)
+		await_address6(&fresh, n);
 	freeifaddrs(list);
 	r = hints->is_member ? find_routed(&fresh) : 0;
 	if (r < 0 && n->n_own) { /* what is known stays */

@@ -43,6 +43,7 @@ struct node {
 	struct ip_addr public_source;
 	struct node_home home;
 	nsec_t lost_at; /* when its main address last left the links; 0: never */
+	nsec_t lost6_at; /* since when `address6` is awaited beside the main address; 0: it is not */
 	struct hardware_address hardware; /* of the main address's link; zeros: it has none */
 	uint16_t
 		mtu; /* for connections to VIPs: configured, or that of the same link; 0: there is none */

@@ -164,7 +164,7 @@ static void log_doubts(const struct intake *in)
 
 static void look_later(struct intake *in)
 {
-	bool is_late = node_awaits_network(in->node, in->opened, now_ns());
+	bool is_late = in->node->lost6_at || node_awaits_network(in->node, in->opened, now_ns());
 
 	timer_at(in->look, now_ns() + MIN(in->config->poll_interval,
 					      is_late ? LOOK_FOR_NETWORK_EVERY : LOOK_EVERY));

@@ -5,6 +5,7 @@ import time
 
 import pytest
 from cluster import VIPCTL, Cluster, ip, wait_until
+from timing import unless_stalled
 
 AUTO = {"kernel": "none", "masters": None, "node_address": None, "node_address6": None}
 
@@ -21,6 +22,18 @@ def add_public_link(one, two):
 def finding(node, check):
     [found] = [f for f in node.vipctl("doctor")["findings"] if f["check"] == check]
     return found
+
+
+@pytest.mark.long
+def test_ipv6_may_come_back_later_than_ipv4():
+    with Cluster(nodes=1) as cluster:
+        [node] = cluster.nodes
+        node.start_vipd(**AUTO, key_file=cluster.new_key(), poll_interval="200ms")
+        node.run("ip -6 address flush dev eth0 scope global")
+        time.sleep(2)
+        with unless_stalled():
+            assert node.status()["node"]["address6"] == node.address6
+        wait_until(lambda: node.status()["node"]["address6"] is None, "vipd gives it up")
 
 
 def test_ipv6_comes_from_the_link_of_ipv4():
