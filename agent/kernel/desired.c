@@ -201,6 +201,8 @@ static void add_vip(struct builder *b, const struct vip *vip)
 		*ARRAY_ADD(b->young, b->n_young) = vip->key;
 	if (j->silent)
 		*ARRAY_ADD(b->out->silent, b->out->n_silent) = vip->key;
+	else if (vip->name && j->prospect != PROSPECT_GOOD)
+		*ARRAY_ADD(b->out->poor[j->prospect], b->out->n_poor[j->prospect]) = vip->key;
 	if (let_rest(b, svc))
 		*ARRAY_ADD(b->out->special, b->out->n_special) = vip->key;
 }
@@ -399,6 +401,8 @@ static void add_unchanged(struct builder *b)
 	must(d->want ? 0 : -1);
 	kernel_state_free(part);
 	carry_keys(&b->scope, p->silent, p->n_silent, &d->silent, &d->n_silent);
+	for (size_t i = 0; i < ARRAY_SIZE(d->poor); i++)
+		carry_keys(&b->scope, p->poor[i], p->n_poor[i], &d->poor[i], &d->n_poor[i]);
 	carry_keys(&b->scope, p->all_down, p->n_all_down, &d->all_down, &d->n_all_down);
 }
 
@@ -507,6 +511,8 @@ struct desired *desired_free(struct desired *d)
 	kernel_state_free(d->want);
 	free(d->refused);
 	free(d->silent);
+	for (size_t i = 0; i < ARRAY_SIZE(d->poor); i++)
+		free(d->poor[i]);
 	free(d->resting.list);
 	free(d->special);
 	free(d->circumstances);

@@ -29,6 +29,9 @@ struct desired {
 	/* VIPs of which no backend can take connections; sorted. */
 	size_t n_silent;
 	struct service_key *silent;
+	/* The other named VIPs whose prospect is not good, by that prospect; sorted. */
+	struct service_key *poor[PROSPECT_GOOD];
+	size_t n_poor[PROSPECT_GOOD];
 	struct resting resting; /* these have weight 0; call again until there are none */
 	/* For the next call: VIPs whose services it cannot share, sorted; and everything except the VIP itself that
 	 * decides about a VIP, as bytes. */

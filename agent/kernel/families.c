@@ -23,6 +23,8 @@ void families_done(struct families *f)
 	free(f->hidden);
 	free(f->doubts);
 	free(f->silent);
+	for (size_t i = 0; i < ARRAY_SIZE(f->poor); i++)
+		free(f->poor[i]);
 	*f = (struct families){0};
 }
 
@@ -179,9 +181,29 @@ bool families_node_lacks(const struct families *f, const struct node *node, cons
 	return twin && !has_family(node, vip) && has_family(node, twin);
 }
 
-static bool is_silent(const struct desired *d, const struct vip *vip)
+static bool is_among(const struct service_key *keys, size_t n, const struct vip *vip)
 {
-	return array_find(d->silent, d->n_silent, sizeof(*d->silent), &vip->key, array_cmp_service);
+	return array_find(keys, n, sizeof(*keys), &vip->key, array_cmp_service);
+}
+
+/* Its enum prospect; less if it is silent. */
+static int rank_of(const struct desired *d, const struct vip *vip)
+{
+	int rank = 0;
+
+	if (is_among(d->silent, d->n_silent, vip))
+		return -1;
+	while (rank < PROSPECT_GOOD && !is_among(d->poor[rank], d->n_poor[rank], vip))
+		rank++;
+	return rank;
+}
+
+/* Many clients have only IPv4. So a name keeps that unless it is silent, and a backend is known to listen on IPv6. */
+static bool does_better(const struct desired *d, const struct vip *twin, const struct vip *vip)
+{
+	if (vip->key.address.family == AF_INET6)
+		return rank_of(d, twin) > rank_of(d, vip);
+	return rank_of(d, vip) < 0 && rank_of(d, twin) > PROSPECT_AWAITED;
 }
 
 const char *families_unused(const struct families *f, const struct node *node,
@@ -193,9 +215,11 @@ const char *families_unused(const struct families *f, const struct node *node,
 	if (families_node_lacks(f, node, vip))
 		return six ? "this node has no IPv6 address; the name leads to IPv4"
 			   : "this node has no IPv4 address; the name leads to IPv6";
-	if (!twin || !desired || !is_silent(desired, vip) || is_silent(desired, twin) ||
+	if (!twin || !desired || !does_better(desired, twin, vip) ||
 		families_node_lacks(f, node, twin) || desired_refusal(desired, twin, NULL))
 		return NULL;
+	if (rank_of(desired, vip) >= 0)
+		return "a better backend listens only on IPv4; the name leads there";
 	if (vip_options_of(vip).primary)
 		return six ? "no primary listens on IPv6; the name leads to IPv4"
 			   : "no primary listens on IPv4; the name leads to IPv6";
@@ -259,18 +283,19 @@ static bool hide_address(struct families *f, const struct node *node, const stru
 	return true;
 }
 
-static void doubt_silent(struct families *f, const struct desired *d)
+/* Doubts the VIPs that are only in one of the lists, and makes `seen` the same as `keys`. */
+static void doubt_changed(struct families *f, struct service_key **seen, size_t *n_seen,
+	const struct service_key *keys, size_t n)
 {
-	struct array_pair both = {
-		f->silent, d->silent, f->n_silent, d->n_silent, sizeof(*d->silent)};
+	struct array_pair both = {*seen, keys, *n_seen, n, sizeof(*keys)};
 	const struct service_key *key = array_next_unpaired(&both, array_cmp_service);
 
 	if (!key)
 		return;
 	for (; key && f->n_doubts < DOUBTS_MAX; key = array_next_unpaired(&both, array_cmp_service))
 		doubt(f, vip_table_find(f->table, key));
-	f->silent = array_assign(f->silent, d->silent, d->n_silent, sizeof(*d->silent));
-	f->n_silent = d->n_silent;
+	*seen = array_assign(*seen, keys, n, sizeof(*keys));
+	*n_seen = n;
 }
 
 static void doubt_refused(struct families *f, const struct desired *d)
@@ -286,7 +311,9 @@ bool families_hide(struct families *f, const struct node *node, const struct des
 
 	if (!f->pairs)
 		return false;
-	doubt_silent(f, desired);
+	doubt_changed(f, &f->silent, &f->n_silent, desired->silent, desired->n_silent);
+	for (size_t i = 0; i < ARRAY_SIZE(f->poor); i++)
+		doubt_changed(f, &f->poor[i], &f->n_poor[i], desired->poor[i], desired->n_poor[i]);
 	doubt_refused(f, desired);
 	if (f->n_doubts >= DOUBTS_MAX || of_node != f->of_node)
 		changed = hide_all(f, node, desired);

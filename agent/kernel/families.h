@@ -2,10 +2,12 @@
 #pragma once
 /*
  * A name may have a VIP of each address family at a port: twins. One of them is unused if this node has an address only
- * of the other's family, or if only the other has a backend that listens. That is no problem: the name leads to the other.
+ * of the other's family, or if only the other has a backend that listens. That of IPv6 also is if the other has the better
+ * backend (enum prospect). That is no problem: the name leads to the other.
  * Pure.
  */
 #include "agent/base/node.h"
+#include "agent/readiness/judge.h"
 #include "agent/table/vip_table.h"
 
 struct desired;
@@ -17,8 +19,8 @@ struct families {
 	struct ip_addr *hidden; /* families_hidden(), as of the last families_hide() */
 	/* What that call has seen, and the addresses that the next one must look at. */
 	int of_node;
-	size_t n_silent, n_doubts;
-	struct service_key *silent;
+	size_t n_silent, n_poor[PROSPECT_GOOD], n_doubts;
+	struct service_key *silent, *poor[PROSPECT_GOOD];
 	struct ip_addr *doubts;
 };
 

@@ -311,6 +311,23 @@ static void hear(struct hearing *h, size_t i)
 		waive(r, REASONS_PORT);
 }
 
+/* A primary is the only way in all families. Weak evidence moves no sticky client. */
+static enum prospect prospect_of(const struct hearing *h)
+{
+	uint32_t flaws = REASONS_HOST | REASON_DRAINED |
+			 (h->options->ports_ignored ? 0 : REASONS_PORT & ~REASON_QUEUE_FULL);
+	enum prospect best = h->all.primary ? PROSPECT_GOOD : PROSPECT_AWAITED;
+
+	for (size_t i = 0; i < h->vip->n_backends && best != PROSPECT_GOOD; i++) {
+		const struct ruling *r = &h->out->backends[i];
+		uint32_t has = r->waived & flaws & ~(h->all.affinity ? r->weak : 0);
+
+		if (r->weight && !(has & REASON_AWAITED))
+			best = has ? PROSPECT_MAKESHIFT : PROSPECT_GOOD;
+	}
+	return best;
+}
+
 struct judgement *judge_vip(
 	const struct vip *vip, const struct evidence *evidence, const struct judge_options *options)
 {
@@ -338,5 +355,6 @@ struct judgement *judge_vip(
 			j->backends[i].reasons |= REASON_FORCED_OUT;
 		j->backends[i].weight = j->backends[i].reasons ? 0 : weight_of(&vip->backends[i]);
 	}
+	j->prospect = prospect_of(&h);
 	return j;
 }

@@ -134,10 +134,18 @@ struct ruling {
 	uint32_t weak;    /* those of both that are weak evidence */
 };
 
+/* What a VIP that is not silent has for a new connection. */
+enum prospect {
+	PROSPECT_AWAITED,   /* no backend is known to listen */
+	PROSPECT_MAKESHIFT, /* only one that is drained, fails its check, or whose host is silent */
+	PROSPECT_GOOD,
+};
+
 struct judgement {
 	bool all_down; /* no host is up, so all count as up: rather this node is cut off */
 	bool silent;   /* no backend can take connections, and some refuse them */
 	bool sticky;   /* a client stays with its backend */
+	enum prospect prospect;
 	const struct vip_backend *primary; /* the one that has the VIP; NULL: none */
 	struct ruling backends[];          /* in the order of the VIP's */
 };

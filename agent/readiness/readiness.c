@@ -250,7 +250,7 @@ static void answer(struct readiness *r, struct place *p, enum port_state state, 
 {
 	if (port_state_rank(p->state) != port_state_rank(state) ||
 		port_state_refuses(p->state) != port_state_refuses(state) ||
-		(p->paused && state != PORT_AWAITED))
+		(p->state == PORT_AWAITED) != (state == PORT_AWAITED))
 		note_changed(r, p);
 	p->paused &= state == PORT_AWAITED;
 	p->state = state;

@@ -7,6 +7,7 @@ import subprocess
 import pytest
 from cluster import HELLOWORLD, VIPCTL, wait_until
 from services import REDIS, Services, resolve
+from timing import wait_in_time
 
 NAT = "ip link add nat0 type veth; ip link set nat0 up; ip address add 10.0.2.15/24 dev nat0; " \
       "ip route add default via 10.0.2.2"
@@ -139,10 +140,13 @@ def test_a_name_has_the_families_that_work(overlay, services):
     services.remove(without)
     services.start(ipv6="yes")
 
+    def six_of(node):
+        return node.run("dig +short @127.0.0.61 AAAA redis.vip.internal").stdout
+
     def wait(node, has_six, verdict_of_six):
         def agrees():
             assert [v["verdict"] for v in node.ask("/v1/table") or []] == ["ok", verdict_of_six]
-            assert bool(node.run("dig +short @127.0.0.61 AAAA redis.vip.internal").stdout) == has_six
+            assert bool(six_of(node)) == has_six
             return node.get("/v1/status")["summary"] == "OK"
         wait_until(agrees, f"on {node} the VIP of IPv6 is {verdict_of_six}")
         assert resolve(node, "redis.vip.internal")
@@ -157,6 +161,13 @@ def test_a_name_has_the_families_that_work(overlay, services):
         try:
             wait(first, True, "ok")
             wait(without, False, "unused")
+            vipctl(second, "drain")
+            wait_until(lambda: not six_of(first), "the name avoids the drained host")
+            assert "No connections are left" in vipctl(second, "drain", "--wait")
+            vipctl(second, "undrain")
+            wait(first, True, "ok")
+            overlay.cut(second)
+            wait_in_time(lambda: not six_of(first), "the name avoids the silent host", 2)
         finally:
             p.kill()
     assert not [text for _, text in without.steps() if six in text]

@@ -200,23 +200,25 @@ static void test_twins_and_hidden_addresses(void **state)
 {
 	CLEANUP(families_done) struct families f = {0};
 	struct node node = {.address.family = AF_INET};
-	uint64_t is_silent = 0;
+	size_t ranks[SLOTS] = {0}; /* 0: good; 1: silent; then the poor ones */
 	size_t n_changes = 0;
 
 	for (int i = 0; i < STEPS; i++) {
-		struct service_key silent[SLOTS];
+		struct service_key keys[3][SLOTS];
 		struct refused refused = {0};
-		struct desired d = {.silent = silent, .refused = &refused};
+		struct desired d = {
+			.silent = keys[0], .poor = {keys[1], keys[2]}, .refused = &refused};
+		size_t *n[] = {&d.n_silent, &d.n_poor[0], &d.n_poor[1]};
 
 		do {
 			step();
 			families_set_table(&f, table, &diff);
 		} while (!pick(4));
 		node.address6.family = i / 100 % 3 ? AF_INET6 : AF_UNSPEC;
-		is_silent ^= UINT64_C(1) << pick(SLOTS);
+		ranks[pick(SLOTS)] = pick(4);
 		for (size_t k = 0; k < SLOTS; k++)
-			if (is_silent >> k & 1)
-				silent[d.n_silent++] = key_of(k);
+			if (ranks[k])
+				keys[ranks[k] - 1][(*n[ranks[k] - 1])++] = key_of(k);
 		d.n_refused = table->n_vips && pick(2);
 		if (d.n_refused)
 			refused.vip = &table->vips[pick(table->n_vips)];
@@ -224,6 +226,32 @@ static void test_twins_and_hidden_addresses(void **state)
 		assert_families(&f, &node, &d);
 	}
 	assert_in_range(n_changes, STEPS / 20, STEPS - STEPS / 20);
+}
+
+/* A row for each state of IPv4, a letter for each of IPv6: silent, awaited, makeshift, good. It names the hidden family. */
+static void test_which_family_a_name_hides(void **state)
+{
+	static const char *const hidden[] = {"--44", "6---", "66--", "666-"};
+	struct vip vips[] = {{key_of(0), .name = "a"}, {key_of(16), .name = "a"}};
+	const struct vip_table both = {.n_vips = 2, .vips = vips};
+	const struct node node = {.address.family = AF_INET, .address6.family = AF_INET6};
+	CLEANUP(vip_table_diff_done) struct vip_table_diff all = {0};
+	CLEANUP(families_done) struct families f = {0};
+
+	vip_table_diff(NULL, &both, &all);
+	families_set_table(&f, &both, &all);
+	for (size_t i = 0; i < 16; i++) {
+		const size_t states[] = {i / 4, i % 4};
+		struct service_key keys[4][2];
+		struct desired d = {.silent = keys[0], .poor = {keys[1], keys[2]}};
+		size_t n_good = 0, *n[] = {&d.n_silent, &d.n_poor[0], &d.n_poor[1], &n_good};
+
+		for (size_t k = 0; k < 2; k++)
+			keys[states[k]][(*n[states[k]])++] = vips[k].key;
+		for (size_t k = 0; k < 2; k++)
+			assert_int_equal(families_unused(&f, &node, &d, &vips[k]) != NULL,
+				hidden[i / 4][i % 4] == "46"[k]);
+	}
 }
 
 static void test_the_filter_hides_no_new_way(void **state)
@@ -263,6 +291,7 @@ int main(void)
 		cmocka_unit_test_teardown(test_the_zone, forget_tables),
 		cmocka_unit_test_teardown(test_the_file_of_names, forget_tables),
 		cmocka_unit_test_teardown(test_twins_and_hidden_addresses, forget_tables),
+		cmocka_unit_test(test_which_family_a_name_hides),
 		cmocka_unit_test_teardown(test_the_filter_hides_no_new_way, forget_tables),
 	};
 

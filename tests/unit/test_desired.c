@@ -649,6 +649,7 @@ static void one_round(struct two_ways *w, int round)
 	assert_int_equal(d[0]->n_silent, d[1]->n_silent);
 	for (size_t i = 0; i < d[0]->n_silent; i++)
 		assert_int_equal(service_key_cmp(&d[0]->silent[i], &d[1]->silent[i]), 0);
+	assert_memory_equal(d[0]->n_poor, d[1]->n_poor, sizeof(d[0]->n_poor));
 	assert_int_equal(d[0]->drains_changed, d[1]->drains_changed);
 	assert_int_equal(drains_count(w->drains[0]), drains_count(w->drains[1]));
 	assert_int_equal(ramps_count(w->ramps[0]), ramps_count(w->ramps[1]));

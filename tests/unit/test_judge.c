@@ -263,6 +263,27 @@ static void test_only_strong_evidence_moves_a_sticky_client(void **state)
 	expect_strong_evidence_only(*state, &sticky, "11");
 }
 
+static void test_the_prospect_is_that_of_the_best_backend(void **state)
+{
+	const struct evidence makeshift[] = {{.drained = 5}, {.port = PORT_UNHEALTHY},
+		{.health = HEALTH_DOWN}, {.health = HEALTH_SILENT}};
+	struct court *c = *state;
+
+	for (size_t i = 0; i < ARRAY_SIZE(makeshift); i++) {
+		c->evidence[0] = makeshift[i];
+		expect(c, "01");
+		assert_int_equal(c->j->prospect, PROSPECT_GOOD);
+		expect(c, "1");
+		assert_int_equal(c->j->prospect, PROSPECT_MAKESHIFT);
+	}
+	c->backends[0].options = &sticky; /* its clients wait for a silent host */
+	expect(c, "1");
+	assert_int_equal(c->j->prospect, PROSPECT_GOOD);
+	c->evidence[0] = (struct evidence){.port = PORT_AWAITED};
+	expect(c, "1");
+	assert_int_equal(c->j->prospect, PROSPECT_AWAITED);
+}
+
 static void test_a_backup_is_no_measure(void **state)
 {
 	struct court *c = *state;
@@ -326,6 +347,7 @@ int main(void)
 		TEST(test_at_most_half_leave),
 		TEST(test_only_strong_evidence_wakes_a_backup),
 		TEST(test_only_strong_evidence_moves_a_sticky_client),
+		TEST(test_the_prospect_is_that_of_the_best_backend),
 		TEST(test_a_backup_is_no_measure),
 		TEST(test_far_backends_are_equals),
 		TEST(test_strangers_count_only_if_another_backend_serves_them),
