@@ -119,11 +119,7 @@ bool cluster_has_conflict(const struct cluster *c)
 
 bool cluster_is_replaced(const struct cluster *c, const struct overlay_node *n)
 {
-	const struct ip_addr *address = &n->addresses[0];
-
-	return n->status != GOSSIP_STATUS_UP && n->n_addresses &&
-	       (node_owns(c->node, address) ||
-		       liveness_successor(c->liveness, n->id, UINT64_MAX, address));
+	return liveness_is_replaced(c->liveness, n);
 }
 
 struct overlay_snapshot *cluster_ask(struct cluster *c, const struct overlay_question *question)

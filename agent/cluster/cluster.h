@@ -81,7 +81,7 @@ void cluster_derive_key(const struct cluster *c, const char *purpose, uint8_t re
 nsec_t cluster_conflict(const struct cluster *c);
 /* Whether that was lately. */
 bool cluster_has_conflict(const struct cluster *c);
-/* Whether a node that is not up is an earlier id of one that is: its state_dir was lost. */
+/* As liveness_is_replaced(). */
 bool cluster_is_replaced(const struct cluster *c, const struct overlay_node *n);
 struct liveness *cluster_liveness(struct cluster *c); /* the same until cluster_free() */
 /* What the overlay knows now; NULL if it is off or does not answer. Caller frees. */

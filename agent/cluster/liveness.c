@@ -11,6 +11,7 @@ struct known {
 	UT_hash_handle hh;
 	uint64_t id;
 	bool retired;
+	bool was_up;        /* and has not been down since */
 	uint64_t down_life; /* the incarnation that went down last */
 	nsec_t dead_at; /* when that silence is a death, also if this node starts or pauses in it */
 	struct silence silence;
@@ -191,6 +192,7 @@ static void note_silence(
 {
 	const struct overlay_node *n = &k->node;
 
+	k->was_up = n->status == GOSSIP_STATUS_UP || (k->was_up && n->status != GOSSIP_STATUS_DOWN);
 	if (n->status == GOSSIP_STATUS_DOWN && before != GOSSIP_STATUS_DOWN) {
 		k->down_life = n->incarnation;
 		k->dead_at = (before == GOSSIP_STATUS_UNKNOWN ? n->silent : now) + l->confirm;
@@ -413,6 +415,25 @@ const struct overlay_node *liveness_successor(
 			return n;
 	}
 	return NULL;
+}
+
+bool liveness_is_replaced(const struct liveness *l, const struct overlay_node *n)
+{
+	const struct ip_addr *address = &n->addresses[0];
+
+	return n->status != GOSSIP_STATUS_UP && n->n_addresses &&
+	       ((l->own && node_owns(l->own, address)) ||
+		       liveness_successor(l, n->id, UINT64_MAX, address));
+}
+
+bool liveness_word_holds(const struct liveness *l, uint64_t id, uint64_t incarnation)
+{
+	const struct known *k = find_known(l, id);
+
+	if (!k || k->node.status == GOSSIP_STATUS_DOWN || liveness_is_replaced(l, &k->node))
+		return false;
+	return (k->was_up || !liveness_only_host_answers(k->node.status)) &&
+	       !(k->silence.life && incarnation <= k->silence.life);
 }
 
 size_t liveness_count_hosts(const struct liveness *l, enum gossip_status status)

@@ -74,6 +74,11 @@ bool liveness_stands_for_host(const struct liveness *l, const struct overlay_nod
  * none. With UINT64_MAX it must be up. */
 const struct overlay_node *liveness_successor(
 	const struct liveness *l, uint64_t id, uint64_t incarnation, const struct ip_addr *address);
+/* Whether a node that is not up is an earlier id of one that is: its state_dir was lost, or its host was replaced. */
+bool liveness_is_replaced(const struct liveness *l, const struct overlay_node *n);
+/* Whether what that start of a node's vipd has told of its host may still be so. It is not if the host may have rebooted: it has
+ * been silent since, or this node has never seen its vipd. */
+bool liveness_word_holds(const struct liveness *l, uint64_t id, uint64_t incarnation);
 /* As liveness_count(), but only those that stand for their hosts. */
 size_t liveness_count_hosts(const struct liveness *l, enum gossip_status status);
 size_t liveness_count_all(const struct liveness *l); /* at once */

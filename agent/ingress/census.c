@@ -33,9 +33,9 @@ static char *failure_of(const struct pool_report *said, const char *node)
 static void add_report(struct census *c, const struct node_report *report)
 {
 	uint64_t id = report->node;
-	const struct overlay_node *node = liveness_get(cluster_liveness(c->cluster), id);
 
-	if (id == cluster_id(c->cluster) || !node || node->status == GOSSIP_STATUS_DOWN)
+	if (id == cluster_id(c->cluster) ||
+		!liveness_word_holds(cluster_liveness(c->cluster), id, report->incarnation))
 		return;
 	for (size_t i = 0; i < c->n; i++) {
 		struct pool_count *p = &c->list[i];

@@ -226,9 +226,9 @@ uint64_t remaining_count(
 	uint64_t n = sum(&r->own, vip, b);
 
 	for (size_t i = 0; i < r->n_reports; i++) {
-		const struct overlay_node *node = liveness_get(l, r->reports[i].node);
+		uint64_t node = r->reports[i].node;
 
-		if (!node || node->status != GOSSIP_STATUS_DOWN)
+		if (!liveness_get(l, node) || liveness_word_holds(l, node, UINT64_MAX))
 			n += sum(&r->reports[i].uses, vip, b);
 	}
 	return n;

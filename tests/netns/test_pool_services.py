@@ -331,6 +331,48 @@ def test_the_cut_of_a_drain_ends_connections_through_a_pool(site):
                 site.vipctl("undrain", f"{a.address}:8080")
 
 
+def test_a_drain_counts_connections_through_a_pool_of_tcp(site):
+    a, b = site.a, site.b
+    site.offer(a, "held:80", port=8086)
+    site.serve(a, "held", 8086)
+    create(site, "held", ports("TCP", held=96), [{"name": "held", "protocol": "TCP", "services": [{"vip": "held:80"}]}])
+    site.wait(f"http://{b.address}:96/", held=1)
+    with connect_in(site.client.netns, (b.address, 96), 5):
+        site.vipctl("drain", f"{a.address}:8086", "--force")
+        try:
+            wait_until(lambda: [d["connections"] for d in a.api("/v1/drains")] == [1], "the drain counts it")
+        finally:
+            site.vipctl("undrain", f"{a.address}:8086")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("returns", ["without vipd", "replaced", "with a new id"])
+def test_a_pool_does_not_go_back_to_a_host_that_has_lost_it(returns):
+    """With ten pools, each node is the first choice of some."""
+    with Cluster(nodes=2) as cluster:
+        site, pools = Site(cluster), range(100, 110)
+        a, b = site.a, site.b
+
+        def served(node):
+            return {port for port in pools if f":{port} " in node.run("ss -ltn").stdout}
+        site.offer(a, "web:80")
+        for port in pools:
+            create(site, f"p{port}", ports(web=port), [{"name": "web", "services": [{"vip": "web:80"}]}], count=1)
+        wait_until(lambda: served(a) ^ served(b) == set(pools), "each pool runs once")
+        if returns != "with a new id":
+            cluster.cut(b)
+        b.kill_vipd()
+        if returns != "with a new id":
+            wait_until(lambda: served(a) == set(pools), "the other node has all pools")
+            cluster.mend(b)
+        if returns != "without vipd":
+            b.start_vipd(kernel="none", masters=None, key_file=site.key, contacts=a.address, state_dir=b.dir / "new")
+        wait_until(lambda: "down" not in [m["status"] for m in a.api("/v1/nodes")], "its address answers")
+        time.sleep(6)
+        assert served(a) == set(pools)
+        assert {i["address"] for p in a.vipctl("pool", "list") for i in p["instances"]} == {a.address}
+
+
 def test_an_address_for_machines_without_vipd(site):
     """The backend has the same port at its node's address."""
     site.offer(site.a, "one:8080")

@@ -142,6 +142,29 @@ static void test_a_former_self_does_not_keep_its_successor_up(void **state)
 	liveness_free(l);
 }
 
+static void test_a_word_holds_until_its_host_may_have_rebooted(void **state)
+{
+	const struct {
+		enum gossip_status status;
+		uint64_t incarnation;
+		bool holds;
+	} steps[] = {{GOSSIP_STATUS_AGENTLESS, 100, false}, {GOSSIP_STATUS_UP, 100, true},
+		{GOSSIP_STATUS_STALLED, 100, true}, {GOSSIP_STATUS_DOWN, 100, false},
+		{GOSSIP_STATUS_UP, 100, true}, {GOSSIP_STATUS_DOWN, 100, false},
+		{GOSSIP_STATUS_AGENTLESS, 100, false}, {GOSSIP_STATUS_UP, 200, false}};
+	struct liveness *l = liveness_new(&options);
+
+	for (size_t i = 0; i < ARRAY_SIZE(steps); i++) {
+		struct overlay_node n = node(1, steps[i].status, &a, false);
+
+		n.incarnation = steps[i].incarnation;
+		liveness_node(l, &n, (i + 1) * S);
+		assert_int_equal(liveness_word_holds(l, 1, 100), steps[i].holds);
+	}
+	assert_true(liveness_word_holds(l, 1, 200));
+	liveness_free(l);
+}
+
 /* Addresses that a node does not name any more are not judged by it, and one that it does is. */
 static void test_addresses_change(void **state)
 {
@@ -267,6 +290,7 @@ int main(void)
 		cmocka_unit_test(test_only_down_counts),
 		cmocka_unit_test(test_former_self),
 		cmocka_unit_test(test_a_former_self_does_not_keep_its_successor_up),
+		cmocka_unit_test(test_a_word_holds_until_its_host_may_have_rebooted),
 		cmocka_unit_test(test_addresses_change),
 		cmocka_unit_test(test_after_a_start_a_pause_counts_from_its_beginning),
 		cmocka_unit_test(test_a_former_self_does_not_end_a_pause_that_has_no_verdict_yet),

@@ -66,7 +66,8 @@ static void take_report(struct search *s, const struct node_report *report)
 		.leaving = node && node->leaving};
 
 	s->place.proven |= c.runs && !own.error && own.version == s->version;
-	if (c.node == s->in->self.node || !node || node->status == GOSSIP_STATUS_DOWN ||
+	if (c.node == s->in->self.node || !node ||
+		!liveness_word_holds(s->in->liveness, c.node, report->incarnation) ||
 		strcmp(report->role, s->pool->role) != 0)
 		return;
 	if (s->selects_vips && !json_object_object_get(report->json, "selects_vips"))

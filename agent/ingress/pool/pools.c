@@ -114,10 +114,12 @@ static void take_report(void *userdata, const struct document *d)
 		return;
 	text = xstrndup((const char *)d->bytes, d->n);
 	json = json_tokener_parse(text);
-	if (json_object_is_type(json, json_type_object))
-		*ARRAY_ADD(r->list, r->n) = report_read(d->head.node, json);
-	else
+	if (!json_object_is_type(json, json_type_object)) {
 		json_object_put(json);
+		return;
+	}
+	*ARRAY_ADD(r->list, r->n) = report_read(d->head.node, json);
+	r->list[r->n - 1].incarnation = d->head.incarnation;
 }
 
 struct reports pools_reports(const struct facts *f)

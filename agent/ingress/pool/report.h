@@ -73,6 +73,7 @@ struct node_report {
 	json_object *json;                     /* holds the texts */
 	const char *role, *address, *external; /* "": not said */
 	bool drained;
+	uint64_t incarnation; /* of the vipd that has told it; 0 for this node */
 };
 
 /* Takes the JSON object over. Another node may say anything: members of another type than above are removed. */

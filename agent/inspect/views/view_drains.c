@@ -37,7 +37,7 @@ struct collection {
 	uint64_t n_connections;
 };
 
-/* Whether the VIP has no backend that could take its place, so that new connections go there all the same. */
+/* Whether no backend could take its place, in either family, so that new connections go there all the same. */
 static bool is_used(const struct daemon *d, const struct vip *vip, const struct vip_backend *b)
 {
 	const struct wanted *wanted = reconcile_wanted(d->forwarding.reconcile);
@@ -48,7 +48,8 @@ static bool is_used(const struct daemon *d, const struct vip *vip, const struct 
 			      local ? b->local_port : b->port)
 		    : NULL;
 
-	return dest && dest->weight > 0;
+	return dest && dest->weight > 0 &&
+	       !families_unused(&d->forwarding.families, &d->node, d->forwarding.desired, vip);
 }
 
 static void collect(void *userdata, const struct vip *vip, const struct vip_backend *b)
@@ -116,7 +117,7 @@ static json_object *nodes_that(
 	char buf[IP_ADDR_STRLEN];
 
 	for (const struct overlay_node *n = NULL; (n = liveness_next(l, n));)
-		if (n->n_addresses && are_such(n))
+		if (n->n_addresses && are_such(n) && !liveness_is_replaced(l, n))
 			json_object_array_add(list,
 				json_object_new_string(ip_addr_format(&n->addresses[0], buf)));
 	return list;

@@ -62,11 +62,10 @@ static void take_report(const struct list *l, const struct node_report *report, 
 static void add_report(const struct list *l, const struct node_report *report)
 {
 	uint64_t id = report->node;
-	const struct overlay_node *node = liveness_get(cluster_liveness(l->daemon->cluster), id);
+	const struct liveness *nodes = cluster_liveness(l->daemon->cluster);
 
-	if (id == cluster_id(l->daemon->cluster) || !node || node->status == GOSSIP_STATUS_DOWN)
-		return;
-	take_report(l, report, node->status == GOSSIP_STATUS_UP);
+	if (id != cluster_id(l->daemon->cluster) && liveness_word_holds(nodes, id, report->incarnation))
+		take_report(l, report, liveness_get(nodes, id)->status == GOSSIP_STATUS_UP);
 }
 
 static void add_lost(void *userdata, const char *address, const char *name, uint64_t version)
