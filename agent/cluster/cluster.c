@@ -665,11 +665,10 @@ size_t cluster_count_remembered(struct cluster *c, size_t *ret_n_missed)
 	return c->n_others;
 }
 
-size_t cluster_count_departed(const struct cluster *c)
+size_t cluster_count_departed(const struct cluster *c, bool recalled)
 {
 	size_t n, n_departed = 0;
 	const struct gossip_addr *remembered = members_file_list(c->members, &n);
-	bool has_called = c->overlay && now_ns() >= c->joining.since + HEALTH_PAUSE;
 
 	for (size_t i = 0; i < n; i++) {
 		struct ip_addr a = overlay_ip(&remembered[i]);
@@ -677,7 +676,7 @@ size_t cluster_count_departed(const struct cluster *c)
 
 		if (!node_owns(c->node, &a))
 			n_departed += node ? node->leaving && node->status != GOSSIP_STATUS_UP
-					   : has_called && members_file_has_left(c->members, i);
+					   : recalled && members_file_has_left(c->members, i);
 	}
 	return n_departed;
 }

@@ -69,8 +69,8 @@ enum join_state cluster_join_state(const struct cluster *c);
 size_t cluster_count_remembered(struct cluster *c, size_t *ret_n_missed);
 /* Their addresses, one by one: *at is 0 at first. False at the end. */
 bool cluster_next_missed(const struct cluster *c, size_t *at, struct ip_addr *ret);
-/* How many of the members that it knew are off after a goodbye. Those of which nobody tells now have HEALTH_PAUSE to answer. */
-size_t cluster_count_departed(const struct cluster *c);
+/* How many of the members that it knew are off after a goodbye. With `recalled`, also those of which only its memory says so. */
+size_t cluster_count_departed(const struct cluster *c, bool recalled);
 /* Why this node has not joined. Asks the overlay's thread, as cluster_snapshot() does. */
 struct join_cause cluster_join_cause(struct cluster *c);
 /* The ids of the keys. The first one encrypts. */

@@ -2,6 +2,7 @@
 #include "agent/primary/keeper.h"
 
 #include <inttypes.h>
+#include <net/if.h>
 #include <sys/param.h>
 #include <time.h>
 
@@ -12,6 +13,7 @@
 #include "agent/readiness/roles.h"
 #include "agent/table/names.h"
 #include "agent/table/vip_label.h"
+#include "ipvs/gateway.h"
 
 #define KEY "primary/"
 /* Shorter than the pause between two attempts of a check, so that none is missed. */
@@ -61,6 +63,8 @@ struct keeper {
 	struct name *names;       /* sorted by id */
 	struct own *own;
 	nsec_t started;
+	struct gateway *gateway; /* while has_called() asks it */
+	nsec_t connected;        /* when its network was first seen to work; 0: not yet */
 	bool heard;
 	bool changed; /* the judge has to be told */
 	sd_event_source *timer;
@@ -463,11 +467,24 @@ static void step_name(struct keeper *k, struct name *n)
 	log_holder(n);
 }
 
+/* Whether a host that had said goodbye would have answered by now, if it was back. A switch may forward nothing for long after a
+ * boot, so the time counts from an answer of another node or of the gateway. */
+static bool has_called(struct keeper *k, size_t n_up)
+{
+	if (!k->n_names || cluster_off(k->cluster) || !cluster_count_departed(k->cluster, true))
+		return false;
+	if (!k->connected && !k->gateway)
+		k->gateway = gateway_new((int)if_nametoindex(k->node->link));
+	if (!k->connected && (n_up || (k->gateway && gateway_answers(k->gateway))))
+		k->connected = now_ns();
+	return k->connected && now_ns() >= k->connected + HEALTH_PAUSE;
+}
+
 static void look_who_is_heard(struct keeper *k)
 {
 	size_t n_missed, n_members = cluster_count_remembered(k->cluster, &n_missed);
 	size_t n_up = liveness_count(cluster_liveness(k->cluster), GOSSIP_STATUS_UP);
-	size_t n_departed = cluster_count_departed(k->cluster);
+	size_t n_departed = cluster_count_departed(k->cluster, has_called(k, n_up));
 	bool is_last = n_departed && n_departed == n_members && !n_up;
 
 	k->heard = primary_has_heard(is_last || !(k->table->incomplete & TABLE_SERVICES), n_up,
@@ -480,6 +497,8 @@ static void step_names(struct keeper *k)
 {
 	if (!k->heard)
 		look_who_is_heard(k);
+	if (k->heard)
+		k->gateway = gateway_free(k->gateway);
 	for (size_t i = 0; i < k->n_names; i++)
 		if (k->names[i].vips[0])
 			step_name(k, &k->names[i]);
@@ -633,6 +652,7 @@ struct keeper *keeper_free(struct keeper *k)
 	readiness_set_roles(checker_readiness(k->checker), &(struct role_finder){0});
 	for (size_t i = 0; i < k->n_names; i++)
 		name_done(&k->names[i]);
+	gateway_free(k->gateway);
 	free(k->keys);
 	free(k->names);
 	free(k->own);

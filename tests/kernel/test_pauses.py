@@ -9,7 +9,7 @@ import socket
 import time
 
 import pytest
-from cluster import CLEAN_KERNEL, CLEAN_RULES, has_iptables, wait_until
+from cluster import CLEAN_KERNEL, CLEAN_RULES, has_iptables, ip, wait_until
 from namespace import inside
 from services import in_this_boot, new_boot
 from timing import unless_stalled, wait_in_time
@@ -174,11 +174,49 @@ def reboot(node, lost_files=()):
     node.vipd = node.spawn(f"vipd-{node.name}", in_this_boot(node) + node.vipd_command(services_dir=node.dir))
 
 
+@contextlib.contextmanager
+def gateway(cluster):
+    """The nodes' default gateway answers."""
+    ip(["address add 10.0.0.254/24 dev br0"], cluster.switch)
+    try:
+        yield
+    finally:
+        ip(["address del 10.0.0.254/24 dev br0"], cluster.switch)
+
+
+@pytest.mark.long
+def test_a_slow_network_gives_no_name_back(cluster):
+    """The standby has said goodbye, come back and been promoted while the primary rebooted."""
+    with Hosts(cluster) as h:
+        first, second = h.nodes
+        for node in second, h.client:
+            node.vipctl("goodbye")
+        wait_until(lambda: (first.dir / "members").read_text().count("goodbye") == 2, "the primary has noted that")
+        first.stop_vipd()
+        cluster.part([first])
+        try:
+            (second.dir / "all.conf").write_text((second.dir / "all.conf").read_text().replace("false", "true"))
+            for node in second, h.client:
+                node.restart_vipd(services_dir=node.dir)
+            wait_until(lambda: second.vipctl("primary", f"{ADDRESS}:{PORT['primary']}", second.address,
+                                             check=False, json=False).returncode == 0, "the standby has the name")
+            reboot(first, ["events"])
+            time.sleep(8)
+        finally:
+            cluster.merge()
+        with gateway(cluster):
+            wait_until(lambda: first.services()[f"tcp {ADDRESS}:{PORT['primary']}"].get(
+                f"{second.address}:{PORT['primary']}"), "it follows the move")
+        told = first.vipctl("watch", "--once", "--since=0", json=False).stdout.splitlines()
+        assert [line for line in told if f"-> {first.address}:{PORT['primary']}" in line
+                and "weight 0" not in line.replace("weight 0 ->", "")] == []
+
+
 @pytest.mark.parametrize("case", ["goodbye", *(pytest.param(case, marks=pytest.mark.long)
-                                               for case in ("twice", "no goodbye", "away for long"))])
+                                               for case in ("twice", "no goodbye", "no gateway", "away for long"))])
 def test_after_a_boot_a_primary_waits_for_no_host_that_has_said_goodbye(cluster, case):
     """Otherwise the others may have moved the name, and only be slower to boot."""
-    with Hosts(cluster) as h:
+    with Hosts(cluster) as h, gateway(cluster) if case != "no gateway" else contextlib.nullcontext():
         first, second = h.nodes
         members = first.dir / "members"
 
