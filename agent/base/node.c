@@ -481,7 +481,7 @@ static void await_address6(struct node *fresh, const struct node *n)
 	nsec_t since = n->lost6_at && node_owns(fresh, &fresh->address) ? n->lost6_at : now;
 
 	if (!fresh->address.family || fresh->address6.family || !n->address6.family ||
-		node_owns(fresh, &n->address6) || now - since >= IPV6_WAIT)
+		node_source_state(fresh, &n->address6) == SOURCE_DUPLICATE || now - since >= IPV6_WAIT)
 		return;
 	fresh->address6 = n->address6;
 	fresh->lost6_at = since;
