@@ -227,6 +227,18 @@ const char *families_unused(const struct families *f, const struct node *node,
 		   : "no backend listens on IPv4; the name leads to IPv6";
 }
 
+/* Whether its clients would be worse off with the other family. */
+static bool is_needed(const struct families *f, const struct node *node,
+	const struct desired *desired, const struct vip *vip)
+{
+	const struct vip *twin = families_twin(f, vip);
+
+	return twin && (families_unused(f, node, desired, twin) ||
+			       (desired && !families_node_lacks(f, node, vip) &&
+				       rank_of(desired, vip) == PROSPECT_GOOD &&
+				       rank_of(desired, twin) < PROSPECT_GOOD));
+}
+
 struct ip_addr *families_hidden(const struct families *f, const struct node *node,
 	const struct desired *desired, size_t *ret_n)
 {
@@ -235,16 +247,18 @@ struct ip_addr *families_hidden(const struct families *f, const struct node *nod
 	size_t n = 0, n_needed = 0;
 
 	for (size_t i = 0; f->pairs && i < f->table->n_vips; i++) {
-		if (!families_unused(f, node, desired, &f->table->vips[i]))
-			continue;
-		*ARRAY_ADD(list, n) = f->table->vips[i].key.address;
-		*ARRAY_ADD(needed, n_needed) = families_twin(f, &f->table->vips[i])->key.address;
+		const struct vip *vip = &f->table->vips[i];
+
+		if (families_unused(f, node, desired, vip))
+			*ARRAY_ADD(list, n) = vip->key.address;
+		if (is_needed(f, node, desired, vip))
+			*ARRAY_ADD(needed, n_needed) = vip->key.address;
 	}
 	*ret_n = 0;
 	if (!n)
 		return NULL;
 	n = addresses_sort(list, n);
-	qsort(needed, n_needed, sizeof(*needed), array_cmp_address);
+	n_needed = addresses_sort(needed, n_needed);
 	for (size_t i = 0; i < n; i++)
 		if (!addresses_have(needed, n_needed, &list[i]))
 			list[(*ret_n)++] = list[i];
@@ -269,10 +283,8 @@ static bool hide_address(struct families *f, const struct node *node, const stru
 	bool unused = false, needed = false;
 
 	for (const struct vip *vip = NULL; (vip = vip_table_next_at(f->table, a, vip));) {
-		const struct vip *twin = families_twin(f, vip);
-
-		unused |= twin && families_unused(f, node, desired, vip);
-		needed |= twin && families_unused(f, node, desired, twin);
+		unused |= families_unused(f, node, desired, vip) != NULL;
+		needed |= is_needed(f, node, desired, vip);
 	}
 	if (was == (unused && !needed))
 		return false;

@@ -6,6 +6,7 @@
  */
 #include <stdio.h>
 
+#include "agent/base/array.h"
 #include "agent/inspect/put.h"
 #include "agent/inspect/views/view.h"
 #include "agent/table/task_id.h"
@@ -40,6 +41,7 @@ struct collection {
 /* Whether no backend could take its place, in either family, so that new connections go there all the same. */
 static bool is_used(const struct daemon *d, const struct vip *vip, const struct vip_backend *b)
 {
+	const struct families *families = &d->forwarding.families;
 	const struct wanted *wanted = reconcile_wanted(d->forwarding.reconcile);
 	const struct service *svc = wanted ? kernel_state_find(wanted->state, &vip->key) : NULL;
 	bool local = node_owns(&d->node, &b->agent);
@@ -49,7 +51,7 @@ static bool is_used(const struct daemon *d, const struct vip *vip, const struct 
 		    : NULL;
 
 	return dest && dest->weight > 0 &&
-	       !families_unused(&d->forwarding.families, &d->node, d->forwarding.desired, vip);
+	       !addresses_have(families->hidden, families->n_hidden, &vip->key.address);
 }
 
 static void collect(void *userdata, const struct vip *vip, const struct vip_backend *b)
