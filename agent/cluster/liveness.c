@@ -432,6 +432,10 @@ bool liveness_word_holds(const struct liveness *l, uint64_t id, uint64_t incarna
 
 	if (!k || k->node.status == GOSSIP_STATUS_DOWN || liveness_is_replaced(l, &k->node))
 		return false;
+	/* Also while the vipd of the next id is stopped. */
+	if (k->node.status != GOSSIP_STATUS_UP && k->node.n_addresses &&
+		liveness_successor(l, id, k->node.incarnation, &k->node.addresses[0]))
+		return false;
 	return (k->was_up || !liveness_only_host_answers(k->node.status)) &&
 	       !(k->silence.life && incarnation <= k->silence.life);
 }

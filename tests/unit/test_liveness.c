@@ -162,6 +162,13 @@ static void test_a_word_holds_until_its_host_may_have_rebooted(void **state)
 		assert_int_equal(liveness_word_holds(l, 1, 100), steps[i].holds);
 	}
 	assert_true(liveness_word_holds(l, 1, 200));
+	for (uint64_t id = 1; id <= 2; id++) {
+		struct overlay_node n = node(id, GOSSIP_STATUS_AGENTLESS, &a, false);
+
+		n.incarnation = 200 * id;
+		liveness_node(l, &n, 20 * S);
+		assert_int_equal(liveness_word_holds(l, 1, 200), id == 1);
+	}
 	liveness_free(l);
 }
 
