@@ -142,9 +142,9 @@ static uint64_t rank_of(const struct hearing *h, size_t i)
 	uint32_t reasons = h->out->backends[i].reasons;
 
 	if (reasons & REASONS_PORT & ~REASON_QUEUE_FULL)
-		return 0;
+		return (reasons & REASONS_PORT) == REASON_AWAITED && h->evidence[i].open;
 	if (h->evidence[i].leaving)
-		return 1;
+		return 2;
 	if (reasons & REASON_DRAINED)
 		return h->evidence[i].drained < INT64_MAX ? h->evidence[i].drained : INT64_MAX;
 	return reasons & REASON_QUEUE_FULL ? UINT64_MAX - 1 : UINT64_MAX;
@@ -322,7 +322,7 @@ static enum prospect prospect_of(const struct hearing *h)
 		const struct ruling *r = &h->out->backends[i];
 		uint32_t has = r->waived & flaws & ~(h->all.affinity ? r->weak : 0);
 
-		if (r->weight && !(has & REASON_AWAITED))
+		if (r->weight && (!(has & REASON_AWAITED) || h->evidence[i].open))
 			best = has ? PROSPECT_MAKESHIFT : PROSPECT_GOOD;
 	}
 	return best;

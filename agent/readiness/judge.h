@@ -108,6 +108,7 @@ struct evidence {
 	bool in_kernel;       /* it got connections when this vipd started */
 	bool unheard;         /* no news of it yet, in a VIP that is new on this node */
 	bool paused;          /* it is awaited only because its host has probably paused */
+	bool open;            /* it is awaited only for its check: its port is known to be open */
 	enum role role;       /* only with the option `primary` */
 	bool leaving;         /* it is drained, and its host is shutting down */
 	enum conduct conduct; /* as its node reports it */
@@ -152,7 +153,7 @@ struct judgement {
 
 /*
  * A backend gets new connections if the table gives it a weight, its host is up, and no other such backend is readier.
- * The order is: takes connections; has no room for them; is drained; fails its check; refuses them. So if no backend listens, all get
+ * The order is: takes connections; has no room for them; is drained; awaits its check; fails it; refuses them. So if no backend listens, all get
  * connections, except those with REASON_MAPPED: a socket that never accepts may have their port.
  *
  * Of drained backends the one that was drained last is the readiest: work on one node after the other never leaves a

@@ -58,6 +58,7 @@ struct place {
 	bool leaving, in_kernel, unheard; /* as in struct evidence */
 	bool mapped;        /* as in struct evidence */
 	bool paused;        /* as in struct evidence */
+	bool open;          /* as in struct evidence */
 	bool restarted;     /* a probe has found its port closed since its node last ran its check */
 	bool doubted;       /* it comes from a memory, and nothing has shown yet that it is there */
 	uint64_t drained; /* since when; 0: it is not */
@@ -534,6 +535,7 @@ static void judge(struct readiness *r, struct place *p, const struct speech *spe
 	const struct port_word *last =
 		speech->last && !word ? ports_find(speech->last, &key) : NULL;
 	struct port_word unseen = {0};
+	bool open;
 	bool mapped =
 		word && word->mapped && !p->row->of_pool; /* HAProxy passes the rule */
 
@@ -559,6 +561,7 @@ static void judge(struct readiness *r, struct place *p, const struct speech *spe
 		p->told = true;
 		p->until = 0;
 	} else if (b->failing || (last && last->state == PORT_UNHEALTHY)) {
+		p->open = false;
 		answer(r, p, PORT_UNHEALTHY, last ? last->since : 0);
 		return;
 	} else if (!speech->ports) {
@@ -570,6 +573,10 @@ static void judge(struct readiness *r, struct place *p, const struct speech *spe
 	}
 	p->doubted &= !word;
 	note_restart(p, b, word, speech);
+	open = (b->unconfirmed || p->restarted) && word && word->state == PORT_LISTENING;
+	if (p->open != open)
+		note_changed(r, p);
+	p->open = open;
 	if (b->unconfirmed || p->restarted)
 		judge_unconfirmed(r, p, word);
 	else if (word)
@@ -770,7 +777,8 @@ static struct place *new_place(
 	if (!before)
 		return p;
 	if (port_state_rank(before->state) != port_state_rank(p->state) || before->drained ||
-		before->conduct || before->unreachable || before->mapped || before->paused)
+		before->conduct || before->unreachable || before->mapped || before->paused ||
+		before->open)
 		note_row(w->r, w->row, &w->vip->key);
 	end_place(w->r, before);
 	return p;
@@ -1101,6 +1109,7 @@ struct evidence *readiness_evidence(const struct readiness *r, const struct vip 
 				.in_kernel = places[i]->in_kernel,
 				.unheard = places[i]->unheard,
 				.paused = places[i]->paused,
+				.open = places[i]->open,
 				.conduct = (enum conduct)places[i]->conduct,
 				.strangers = places[i]->strangers,
 				.halted = places[i]->halted,

@@ -9,9 +9,9 @@ from timing import wait_in_time
 
 
 class Checked(Hosts):
-    """On the first node, "backup" and "only" have a check that passes while a file is there, and does not ask the port."""
+    """On the first node, "backup" and `names` have a check that passes while a file is there, and does not ask the port."""
 
-    def __init__(self, cluster, seconds=0):
+    def __init__(self, cluster, seconds=0, names=()):
         super().__init__(cluster)
         self.first, self.second = self.nodes
         self.ready = self.first.dir / "ready"
@@ -19,7 +19,10 @@ class Checked(Hosts):
         self.ready.touch()
         script.write_text(f"test -e {self.ready} && exec /bin/sleep {seconds}\n")
         check = f"check = /bin/sh {script}"
-        file.write_text(file.read_text().replace("backup = False", check).replace("[only]", f"[only]\n{check}"))
+        text = file.read_text().replace("backup = False", check)
+        for name in names:
+            text = text.replace(f"[{name}]", f"[{name}]\n{check}")
+        file.write_text(text)
         time.sleep(0.5)
 
     def stop_program(self):
@@ -89,18 +92,22 @@ def test_a_slow_check_keeps_its_clients_while_others_restart(cluster):
 @pytest.mark.long
 def test_a_service_that_restarts_without_its_vipd_waits_for_its_check(cluster):
     """Unless clients have nowhere else to go."""
-    with Checked(cluster) as h:
+    with Checked(cluster, names=("only", "equal")) as h:
         def start_vipd():
             wait_until(lambda: h.used("only") == [h.first], "the only instance is back")
             h.session("only")[0].assert_works()
+            h.listeners[h.second, "equal"].close()
+            h.wait("equal", [h.first])
             h.first.start_vipd(services_dir=h.first.dir)
             h.wait_status(h.first, "up")
             time.sleep(3)
         h.first.stop_vipd()
-        h.listeners[h.first, "only"].close()
+        for name in "only", "equal":
+            h.listeners[h.first, name].close()
         h.stop_program()
         time.sleep(1)
-        h.start_program("only")
+        for name in "only", "equal":
+            h.start_program(name)
         h.start_unready(13, start_vipd)
 
 

@@ -316,6 +316,16 @@ static struct check *make(struct checks *c, const struct offered *o, const struc
 	return k;
 }
 
+/* Since its stored success. Behind a DNAT rule no socket tells. Earlier releases have stored none. */
+static bool may_have_restarted(const struct check *k)
+{
+	if (k->target.primary || k->target.elsewhere)
+		return false;
+	if (k->result.listener)
+		return k->result.listener != find_listener(k);
+	return !k->all->started && !find_listener(k);
+}
+
 /* The check of a service, from the old list if it is there. */
 static struct check *take(struct checks *c, const struct offered_list *own, const struct offered *o)
 {
@@ -328,9 +338,7 @@ static struct check *take(struct checks *c, const struct offered_list *own, cons
 	k = k ? k : make(c, o, &t);
 	k->at[0] = own->address;
 	k->at[1] = own->address6;
-	/* The stored success may be of a program that has ended. */
-	if (!k->tried && k->result.state == CHECK_HEALTHY && !t.primary && k->result.listener &&
-		k->result.listener != find_listener(k))
+	if (!k->tried && k->result.state == CHECK_HEALTHY && may_have_restarted(k))
 		k->result.state = CHECK_UNKNOWN;
 	return k;
 }

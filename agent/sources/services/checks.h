@@ -4,8 +4,8 @@
  * The health checks of this node's services. Each runs once per second, or less often if it takes long, or if there
  * are many. A service is healthy after one success, and then unhealthy after three failures in a row. A server that
  * says "standby" is healthy, unless it has the option `primary`: then it fails at once. Without that option, a success also
- * ends when the service closes or opens its port: the next program there may open it before it is ready. If another socket
- * listens when vipd starts, the first attempt decides.
+ * ends when the service closes or opens its port: the next program there may open it before it is ready. Unless the same
+ * socket listens when vipd starts, the first attempt decides.
  *
  * A primary's command may say that it cannot tell, as when PostgreSQL has no slot for it. That counts as a success if the
  * last attempt that ended in time was one, and the same socket has listened ever since; else as a failure. A server that has been
