@@ -208,8 +208,7 @@ def test_a_slow_network_gives_no_name_back(cluster):
             wait_until(lambda: first.services()[f"tcp {ADDRESS}:{PORT['primary']}"].get(
                 f"{second.address}:{PORT['primary']}"), "it follows the move")
         told = first.vipctl("watch", "--once", "--since=0", json=False).stdout.splitlines()
-        assert [line for line in told if f"-> {first.address}:{PORT['primary']}" in line
-                and "weight 0" not in line.replace("weight 0 ->", "")] == []
+        assert [line for line in told if f"{first.address}:{PORT['primary']} weight 0 -> 1" in line] == []
 
 
 @pytest.mark.parametrize("case", ["goodbye", *(pytest.param(case, marks=pytest.mark.long)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A program that restarts may open its port before it is ready. Its predecessor's health check says nothing about it."""
+"""A program that restarts may open its port before it is ready. The last one's check says nothing about it."""
 import time
 
 import pytest
@@ -9,7 +9,7 @@ from timing import wait_in_time
 
 
 class Checked(Hosts):
-    """On the first node, "backup" and `names` have a check that passes while a file is there, and does not ask the port."""
+    """On the first node, "backup" and `names` have a check that asks only whether a file is there."""
 
     def __init__(self, cluster, seconds=0, names=()):
         super().__init__(cluster)
