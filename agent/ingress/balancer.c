@@ -18,6 +18,7 @@
 #include "agent/base/loop.h"
 #include "agent/ingress/acme/acme.h"
 #include "agent/ingress/address.h"
+#include "agent/ingress/haproxy/faults.h"
 #include "agent/ingress/job.h"
 #include "agent/ingress/labels/grant.h"
 #include "agent/ingress/pool/candidates.h"
@@ -232,6 +233,14 @@ bool balancer_holds_address(const struct balancer *b)
 	return false;
 }
 
+bool balancer_hands_over(const struct balancer *b)
+{
+	for (const struct instance *i = b->instances; i && i < b->instances + b->n; i++)
+		if (i->text && !i->address.family && (i->leave_at || i->relieved))
+			return !b->absent_since;
+	return false;
+}
+
 uint64_t balancer_reloads(const struct balancer *b, enum reload_reason reason)
 {
 	return b->n_reloads[reason];
@@ -351,6 +360,7 @@ static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 	if (!i)
 		i = add(b, p->name);
 	i->wanted = true;
+	i->relieved = place.relieved;
 	i->proven = place.proven;
 	i->awaits = place.awaits;
 	i->address = p->address;
@@ -542,6 +552,34 @@ static bool serves_address(const struct balancer *b)
 	return false;
 }
 
+/* Whether the hosts that this node reaches are no majority of those that have not said goodbye. */
+static bool is_in_minority(const struct balancer *b)
+{
+	const struct liveness *l = cluster_liveness(b->cluster);
+	size_t n_reached = 1, n_lost = 0;
+
+	if (cluster_off(b->cluster) || cluster_join_state(b->cluster) == JOIN_ALONE)
+		return false;
+	for (const struct overlay_node *n = NULL; (n = liveness_next(l, n));)
+		if (!n->leaving && !liveness_is_replaced(l, n))
+			++*(n->status == GOSSIP_STATUS_DOWN ? &n_lost : &n_reached);
+	return liveness_get_self(l) != GOSSIP_SELF_WELL || n_lost >= n_reached;
+}
+
+/* A pool that reaches none of its servers from a minority may work on the other side of a split. True if that has changed. */
+static bool find_stranded(struct balancer *b)
+{
+	bool changed = false;
+
+	for (struct instance *i = b->instances; i && i < b->instances + b->n; i++) {
+		bool stranded = json_object_object_get(i->faults, FAULTS_ALL_DOWN) && is_in_minority(b);
+
+		changed |= stranded != i->stranded;
+		i->stranded = stranded;
+	}
+	return changed;
+}
+
 static void copy_instances(const struct balancer *b, struct job *j)
 {
 	j->n = b->n;
@@ -632,6 +670,7 @@ static void start_job(struct balancer *b)
 	watchdog_set_short(b->watchdog, b->n && find_primaries(b, j));
 	if (b->acme)
 		j->news = acme_take(b->acme);
+	(void)find_stranded(b);
 	copy_instances(b, j);
 	b->job = j;
 	job_start(j);
@@ -733,6 +772,7 @@ static void take_results(struct balancer *b, struct job *j)
 		b->instances[i] = *result;
 		*result = (struct instance){0};
 	}
+	b->again |= find_stranded(b);
 	log_outcome(b, &j->report);
 }
 

@@ -34,6 +34,8 @@ void balancer_look(struct balancer *b);
 const struct node_report *balancer_report(const struct balancer *b);
 /* Whether this node has the address of some pool. */
 bool balancer_holds_address(const struct balancer *b);
+/* Whether a pool without an address is on its way out, so that a load balancer in front may still send its clients here. */
+bool balancer_hands_over(const struct balancer *b);
 /* What gets the certificates of this node's pools (acme.h); NULL: nothing does. */
 const struct acme *balancer_acme(const struct balancer *b);
 /* How often vipd has reloaded HAProxy since its own start. */

@@ -49,6 +49,8 @@ struct instance instance_copy(const struct instance *i)
 		.vips = copy_of(i->vips),
 		.publishes = i->publishes,
 		.routers = copy_policy(&i->routers),
+		.relieved = i->relieved,
+		.stranded = i->stranded,
 		.proven = i->proven,
 		.awaits = i->awaits,
 		.await_until = i->await_until,

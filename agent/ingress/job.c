@@ -166,7 +166,7 @@ static void apply(struct job *j, bool careful)
 		json_object_put(j->instances[i].ports);
 		j->instances[i].ports = ports_of(p);
 		served[wish.n_pools] = &j->instances[i];
-		leaving[wish.n_pools] = j->instances[i].leave_at != 0;
+		leaving[wish.n_pools] = j->instances[i].leave_at || j->instances[i].stranded;
 		pools[wish.n_pools++] = p;
 	}
 	wish.pools = (const struct pool *const *)pools;

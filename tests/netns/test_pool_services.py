@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Pools in front of services that nodes offer themselves, without a Mesos master."""
 import collections
+import concurrent.futures
 import contextlib
 import json
 import signal
@@ -10,6 +11,7 @@ import pytest
 from cluster import VIPCTL, Cluster, wait_until
 from port import connect_in
 from public import ask_haproxy, make_autocert, start_haproxy
+from timing import unless_stalled
 
 # Answers with its name; a connection that sends nothing stays open.
 SERVER = """
@@ -371,6 +373,49 @@ def test_a_pool_does_not_go_back_to_a_host_that_has_lost_it(returns):
         time.sleep(6)
         assert served(a) == set(pools)
         assert {i["address"] for p in a.vipctl("pool", "list") for i in p["instances"]} == {a.address}
+
+
+def is_healthy(site, node, pool):
+    url = f"http://{node.address}:9090/_haproxy_health_check/{pool}"
+    return site.client.run(["curl", "-sf", "-m2", url], check=False).returncode == 0
+
+
+@pytest.mark.long
+def test_a_goodbye_waits_for_a_load_balancer(site):
+    site.offer(site.b, "front:80")
+    create(site, "front", ports(front=97), [{"name": "front", "services": [{"vip": "front:80"}]}])
+    for node in site.a, site.b:
+        site.wait(f"http://{node.address}:97/", b=1)
+    with concurrent.futures.ThreadPoolExecutor(1) as threads:
+        goodbye = threads.submit(site.vipctl, "goodbye")
+        try:
+            wait_until(lambda: not is_healthy(site, site.a, "front"), "the health URL fails")
+            with unless_stalled():
+                assert not concurrent.futures.wait([goodbye], 10).done
+                assert site.get(f"http://{site.a.address}:97/") == {"b": 1}
+            goodbye.result()
+        finally:
+            site.vipctl("undrain")
+
+
+@pytest.mark.long
+def test_a_node_that_is_cut_off_from_all_servers_says_so():
+    """A pool that also has a server on this side goes on."""
+    with Cluster(nodes=2) as cluster:
+        site = Site(cluster)
+        a, b = site.a, site.b
+        site.offer(a, "near:80")
+        site.offer(b, "far:80")
+        near, far = ({"name": name, "services": [{"vip": f"{name}:80"}]} for name in ("near", "far"))
+        create(site, "far", ports(far=81), [far])
+        create(site, "both", ports(near=82, far=83), [near, far])
+        for port in 81, 83:
+            site.wait(f"http://{a.address}:{port}/", b=1)
+        cluster.part([b])
+        wait_until(lambda: not is_healthy(site, a, "far"), "the health URL fails", 40)
+        assert is_healthy(site, a, "both")
+        cluster.merge()
+        wait_until(lambda: is_healthy(site, a, "far"), "it passes again")
 
 
 def test_an_address_for_machines_without_vipd(site):

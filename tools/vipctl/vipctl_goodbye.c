@@ -11,12 +11,14 @@
 /* By then all nodes have heard of it, and the connections that were under way have arrived. */
 #define WAIT_LEAST NSEC_PER_SEC
 /* By then another node has taken a pool's address over, if any can. */
-#define WAIT_MOST (5 * NSEC_PER_SEC)
+#define WAIT_FOR_ADDRESS (5 * NSEC_PER_SEC)
+/* By then another node runs a pool without an address, and a load balancer in front has had its 12 s to follow. */
+#define WAIT_FOR_POOLS (17 * NSEC_PER_SEC)
 #define ASK_EVERY_US 100000
 
 int run_goodbye(const struct options *o, int argc, char **argv)
 {
-	nsec_t began = now_ns();
+	nsec_t began = now_ns(), wait;
 	json_object *answer = NULL;
 	bool holds;
 
@@ -31,7 +33,10 @@ int run_goodbye(const struct options *o, int argc, char **argv)
 		if (status)
 			return status;
 		holds = get_bool(answer, "holds_address");
-	} while (now_ns() - began < (holds ? WAIT_MOST : WAIT_LEAST));
+		wait = holds ? WAIT_FOR_ADDRESS : WAIT_LEAST;
+		if (get_bool(answer, "hands_over"))
+			wait = WAIT_FOR_POOLS;
+	} while (now_ns() - began < wait);
 	if (o->json)
 		print_json(answer);
 	else

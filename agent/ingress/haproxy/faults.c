@@ -98,10 +98,12 @@ static bool is_used(const struct pool_haproxy *h, const struct pool_backend *b)
 	return false;
 }
 
-static void look_at_backend(json_object *faults, const struct pool *p, const struct pool_backend *b,
+/* Both return whether it has a server that works. */
+static bool look_at_backend(json_object *faults, const struct pool *p, const struct pool_backend *b,
 	const struct slots *have)
 {
 	struct tally t = {0};
+	bool works;
 
 	for (size_t i = 0; i < b->n_services; i++) {
 		AUTO_FREE char *group = haproxy_group_name(p, b, i);
@@ -114,8 +116,10 @@ static void look_at_backend(json_object *faults, const struct pool *p, const str
 	}
 	/* Without services it answers by its own lines, or they name its servers. */
 	t.n_working += !b->n_services && (b->n_lines || b->moved_to);
+	works = (t.n_working || t.n_unchecked) && !b->moved_to;
 	t.n_working += !t.n_working && !is_used(p->haproxy, b);
 	conclude(faults, b->name, &t);
+	return works;
 }
 
 static char *why_closed(const struct spare *s)
@@ -126,7 +130,7 @@ static char *why_closed(const struct spare *s)
 		     : xasprintf("port %d at %s", s->port, s->address);
 }
 
-static void look_at_application(json_object *faults, const struct pool *p,
+static bool look_at_application(json_object *faults, const struct pool *p,
 	const struct spare_place *a, const struct slots *have)
 {
 	const char *name = str_or(strchr(a->service, '/'), a->service);
@@ -141,6 +145,7 @@ static void look_at_application(json_object *faults, const struct pool *p,
 		add(faults, "closed", name, why_closed(a->spare));
 	count_tasks(faults, slots_find(have, group), &t);
 	conclude(faults, name, &t);
+	return t.n_working;
 }
 
 json_object *faults_find(const char *folder, const struct pool *pool, const struct slots *have,
@@ -150,12 +155,15 @@ json_object *faults_find(const char *folder, const struct pool *pool, const stru
 	struct spares *spares = haproxy_read_spares(folder, pool->name);
 	struct spares_wanted *wanted = spares_wanted_new(pool, tasks);
 	struct spare_place place;
+	bool works = false;
 
 	for (size_t i = 0; i < pool->haproxy->n_backends; i++)
-		look_at_backend(faults, pool, &pool->haproxy->backends[i], have);
+		works |= look_at_backend(faults, pool, &pool->haproxy->backends[i], have);
 	(void)spares_place(spares, wanted);
 	for (size_t i = 0; spares_get_place(spares, wanted, i, &place); i++)
-		look_at_application(faults, pool, &place, have);
+		works |= look_at_application(faults, pool, &place, have);
+	if (!works && json_object_object_get(faults, "down"))
+		json_object_object_add(faults, FAULTS_ALL_DOWN, json_object_new_boolean(true));
 	spares_wanted_free(wanted);
 	spares_free(spares);
 	return faults;

@@ -6,7 +6,9 @@
 #include "agent/ingress/haproxy/slots.h"
 #include "agent/ingress/pool/pool.h"
 
-/* The members "failing", "down", "unchecked", "closed" and "incomplete" of the pool's report (report.h), as an object. `have` is
+#define FAULTS_ALL_DOWN "all_down"
+
+/* The members "failing", "down", "all_down", "unchecked", "closed" and "incomplete" of the pool's report (report.h), as an object. `have` is
  * what HAProxy has, `tasks` what is wanted, and `folder` has HAProxy's files. */
 json_object *faults_find(const char *folder, const struct pool *pool, const struct slots *have,
 	const struct slots *tasks);

@@ -118,7 +118,6 @@ static struct search search(
 	const struct candidates_input *in, const struct pool *p, uint64_t version)
 {
 	struct search s = {.in = in, .pool = p, .version = version};
-	bool relieved;
 
 	s.selects_vips = p->haproxy && pool_selects_vips(p);
 	*ARRAY_ADD(s.list, s.n) = in->self;
@@ -126,7 +125,7 @@ static struct search search(
 		take_report(&s, &in->reports->list[i]);
 	for (size_t i = 0; i < s.n && s.by_rank; i++)
 		s.list[i].since = 0;
-	relieved = p->count > 0 && remove_drained(&s);
+	s.place.relieved = p->count > 0 && remove_drained(&s);
 	s.place.here = placement_has(p->name, s.list, s.n, (size_t)p->count, in->self.node);
 	s.place.address = s.place.here && p->address.family && s.list[0].node == in->self.node;
 	for (size_t i = 0; i < s.n && i < (size_t)p->count; i++)
@@ -134,7 +133,7 @@ static struct search search(
 			s.list[i].node != in->self.node && !s.list[i].runs && !s.list[i].failed;
 	/* Its place must not go to a node that cannot run the pool at all. */
 	s.place.here |= in->self.lingers && p->count > 0 && !s.list[0].runs;
-	if (relieved)
+	if (s.place.relieved)
 		hand_over(&s);
 	return s;
 }

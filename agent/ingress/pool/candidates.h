@@ -15,6 +15,7 @@ struct candidates_input {
 struct place {
 	bool here;      /* it runs the pool */
 	bool address;   /* it has the pool's own address, while it serves the pool there */
+	bool relieved;  /* it is drained, and another node is to run the pool instead */
 	bool contested; /* another node says that it has that, too */
 	bool proven;    /* HAProxy has accepted the pool on another node */
 	bool awaits;    /* another one of its nodes has neither started it yet nor failed */

@@ -17,6 +17,7 @@
  *	"certificates"  which host has no new certificate, and why
  *	"certificate_errors"  the same for up to 10 hosts: {"example.com": "WHY"}
  *	"unfit"         certificates of the operator's that clients would refuse: {"/etc/vipd/secrets/shop.pem": "WHY"}
+ *	"all_down"      true: some backend is "down", and no other has a server that works
  *	"expiring"      the same for those that they will soon refuse
  *	"no_authority"  true: the node orders no certificates, so $AUTOCERT is self-signed
  *

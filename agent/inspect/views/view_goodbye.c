@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
  * POST /v1/goodbye: this host is about to shut down. To ask again changes nothing. The answer has "holds_address": whether
- * this node still has the address of a pool.
+ * this node still has the address of a pool; and "hands_over": whether a pool without one is still leaving.
  */
 #include "agent/inspect/put.h"
 #include "agent/inspect/views/view.h"
@@ -14,5 +14,6 @@ void view_goodbye(
 	maintainer_say_goodbye(d->maintainer);
 	balancer_look(d->balancer);
 	put_bool(o, "holds_address", balancer_holds_address(d->balancer));
+	put_bool(o, "hands_over", balancer_hands_over(d->balancer));
 	reply->body = put_to_text(o);
 }
