@@ -227,40 +227,41 @@ const char *families_unused(const struct families *f, const struct node *node,
 		   : "no backend listens on IPv4; the name leads to IPv6";
 }
 
-/* Whether its clients would be worse off with the other family. */
-static bool is_needed(const struct families *f, const struct node *node,
-	const struct desired *desired, const struct vip *vip)
+/* A port that cannot work at this address counts for more than one that only works better at the other. */
+static bool should_hide(const struct families *f, const struct node *node,
+	const struct desired *desired, const struct ip_addr *a)
 {
-	const struct vip *twin = families_twin(f, vip);
+	bool dead = false, worse = false, better = false;
 
-	return twin && (families_unused(f, node, desired, twin) ||
-			       (desired && !families_node_lacks(f, node, vip) &&
-				       rank_of(desired, vip) == PROSPECT_GOOD &&
-				       rank_of(desired, twin) < PROSPECT_GOOD));
+	for (const struct vip *vip = NULL; (vip = vip_table_next_at(f->table, a, vip));) {
+		const struct vip *twin = families_twin(f, vip);
+
+		if (!twin)
+			continue;
+		if (families_unused(f, node, desired, twin))
+			return false;
+		if (families_unused(f, node, desired, vip)) {
+			worse = true;
+			dead |= families_node_lacks(f, node, vip) || rank_of(desired, vip) < 0;
+		}
+		better |= desired && rank_of(desired, vip) > rank_of(desired, twin);
+	}
+	return dead || (worse && !better);
 }
 
 struct ip_addr *families_hidden(const struct families *f, const struct node *node,
 	const struct desired *desired, size_t *ret_n)
 {
-	AUTO_FREE struct ip_addr *needed = NULL; /* in place of an unused one */
 	struct ip_addr *list = NULL;
-	size_t n = 0, n_needed = 0;
+	size_t n = 0;
 
-	for (size_t i = 0; f->pairs && i < f->table->n_vips; i++) {
-		const struct vip *vip = &f->table->vips[i];
-
-		if (families_unused(f, node, desired, vip))
-			*ARRAY_ADD(list, n) = vip->key.address;
-		if (is_needed(f, node, desired, vip))
-			*ARRAY_ADD(needed, n_needed) = vip->key.address;
-	}
-	*ret_n = 0;
-	if (!n)
-		return NULL;
+	for (size_t i = 0; f->pairs && i < f->table->n_vips; i++)
+		if (families_unused(f, node, desired, &f->table->vips[i]))
+			*ARRAY_ADD(list, n) = f->table->vips[i].key.address;
 	n = addresses_sort(list, n);
-	n_needed = addresses_sort(needed, n_needed);
+	*ret_n = 0;
 	for (size_t i = 0; i < n; i++)
-		if (!addresses_have(needed, n_needed, &list[i]))
+		if (should_hide(f, node, desired, &list[i]))
 			list[(*ret_n)++] = list[i];
 	return list;
 }
@@ -280,13 +281,8 @@ static bool hide_address(struct families *f, const struct node *node, const stru
 {
 	size_t at = array_lower_bound(f->hidden, f->n_hidden, sizeof(*a), a, array_cmp_address);
 	bool was = at < f->n_hidden && ip_addr_equal(&f->hidden[at], a);
-	bool unused = false, needed = false;
 
-	for (const struct vip *vip = NULL; (vip = vip_table_next_at(f->table, a, vip));) {
-		unused |= families_unused(f, node, desired, vip) != NULL;
-		needed |= is_needed(f, node, desired, vip);
-	}
-	if (was == (unused && !needed))
+	if (was == should_hide(f, node, desired, a))
 		return false;
 	if (was)
 		ARRAY_REMOVE(f->hidden, f->n_hidden, at);

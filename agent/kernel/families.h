@@ -37,7 +37,7 @@ bool families_node_lacks(const struct families *f, const struct node *node, cons
 const char *families_unused(const struct families *f, const struct node *node,
 	const struct desired *desired, const struct vip *vip);
 
-/* The addresses that names do not give out: those with an unused VIP, unless they are the better ones at another port.
+/* The addresses that names do not give out: those with an unused VIP, unless another port needs them more.
  * Sorted. Caller frees. */
 struct ip_addr *families_hidden(const struct families *f, const struct node *node,
 	const struct desired *desired, size_t *ret_n);
