@@ -141,10 +141,12 @@ static uint64_t rank_of(const struct hearing *h, size_t i)
 {
 	uint32_t reasons = h->out->backends[i].reasons;
 
+	if ((reasons & REASONS_PORT) == REASON_AWAITED && h->evidence[i].open)
+		return reasons & REASON_DRAINED ? 1 : 2;
 	if (reasons & REASONS_PORT & ~REASON_QUEUE_FULL)
-		return (reasons & REASONS_PORT) == REASON_AWAITED && h->evidence[i].open;
+		return 0;
 	if (h->evidence[i].leaving)
-		return 2;
+		return 3;
 	if (reasons & REASON_DRAINED)
 		return h->evidence[i].drained < INT64_MAX ? h->evidence[i].drained : INT64_MAX;
 	return reasons & REASON_QUEUE_FULL ? UINT64_MAX - 1 : UINT64_MAX;

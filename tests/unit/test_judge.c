@@ -106,6 +106,19 @@ static void test_only_the_readiest_get_connections(void **state)
 	assert_false(c->j->silent);
 }
 
+static void test_an_open_port_that_awaits_its_check_is_the_last_resort(void **state)
+{
+	struct court *c = *state;
+
+	c->evidence[0].port = PORT_STOPPED;
+	c->evidence[1] = (struct evidence){.port = PORT_AWAITED, .open = true, .drained = 5};
+	c->evidence[2] = (struct evidence){.port = PORT_AWAITED, .open = true};
+	c->evidence[3].drained = 5;
+	expect(c, "01");
+	expect(c, "001");
+	expect(c, "0001");
+}
+
 static void test_the_last_drain_gives_way_unless_it_is_forced(void **state)
 {
 	struct court *c = *state;
@@ -341,6 +354,7 @@ int main(void)
 		TEST(test_a_backend_has_all_its_reasons),
 		TEST(test_if_all_hosts_are_down_none_is),
 		TEST(test_only_the_readiest_get_connections),
+		TEST(test_an_open_port_that_awaits_its_check_is_the_last_resort),
 		TEST(test_the_last_drain_gives_way_unless_it_is_forced),
 		TEST(test_ports_can_be_ignored),
 		TEST(test_a_failing_backend_leaves_only_for_a_better_one),
