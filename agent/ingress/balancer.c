@@ -18,10 +18,10 @@
 #include "agent/base/loop.h"
 #include "agent/ingress/acme/acme.h"
 #include "agent/ingress/address.h"
-#include "agent/ingress/haproxy/faults.h"
 #include "agent/ingress/job.h"
 #include "agent/ingress/labels/grant.h"
 #include "agent/ingress/pool/candidates.h"
+#include "agent/ingress/stranded.h"
 #include "agent/ingress/tasks.h"
 #include "agent/ingress/vips.h"
 #include "agent/ingress/watchdog.h"
@@ -236,7 +236,7 @@ bool balancer_holds_address(const struct balancer *b)
 bool balancer_hands_over(const struct balancer *b)
 {
 	for (const struct instance *i = b->instances; i && i < b->instances + b->n; i++)
-		if (i->text && !i->address.family && (i->leave_at || i->relieved))
+		if (i->text && !i->address.family && (i->leave_at || i->relieved || (b->job && b->again)))
 			return !b->absent_since;
 	return false;
 }
@@ -552,27 +552,14 @@ static bool serves_address(const struct balancer *b)
 	return false;
 }
 
-/* Whether the hosts that this node reaches are no majority of those that have not said goodbye. */
-static bool is_in_minority(const struct balancer *b)
-{
-	const struct liveness *l = cluster_liveness(b->cluster);
-	size_t n_reached = 1, n_lost = 0;
-
-	if (cluster_off(b->cluster) || cluster_join_state(b->cluster) == JOIN_ALONE)
-		return false;
-	for (const struct overlay_node *n = NULL; (n = liveness_next(l, n));)
-		if (!n->leaving && !liveness_is_replaced(l, n))
-			++*(n->status == GOSSIP_STATUS_DOWN ? &n_lost : &n_reached);
-	return liveness_get_self(l) != GOSSIP_SELF_WELL || n_lost >= n_reached;
-}
-
-/* A pool that reaches none of its servers from a minority may work on the other side of a split. True if that has changed. */
+/* True if that has changed for some pool. */
 static bool find_stranded(struct balancer *b)
 {
+	const struct stranded_input in = {b->cluster, b->facts, b->node, role_of(b->config)};
 	bool changed = false;
 
 	for (struct instance *i = b->instances; i && i < b->instances + b->n; i++) {
-		bool stranded = json_object_object_get(i->faults, FAULTS_ALL_DOWN) && is_in_minority(b);
+		bool stranded = stranded_is(&in, i->faults);
 
 		changed |= stranded != i->stranded;
 		i->stranded = stranded;

@@ -23,7 +23,7 @@ struct instance {
 	bool held_back;         /* by the job at hand, which tries another pool's `next` alone */
 	bool wanted;            /* by the update at hand */
 	bool relieved;          /* as in struct place */
-	bool stranded;          /* it can serve nobody here, and other nodes may */
+	bool stranded;          /* stranded.h */
 	bool proven;            /* HAProxy has accepted `next` on another node */
 	bool awaits;            /* other nodes are about to start it */
 	nsec_t await_until;     /* so long its first certificates wait for them; 0: no more */

@@ -20,7 +20,7 @@ order_script = custom_target('order_script', input: [embed, 'acme/order.py'], ou
   command: [find_program('python3'), '@INPUT0@', '@INPUT1@', '@OUTPUT@'])
 lib_balancer = static_library('balancer',
   'acme/acme.c', 'acme/retry_after.c', 'acme/order.c', 'acme/renewals.c', order_script,
-  'address.c', 'balancer.c', 'census.c', 'first_client.c', 'instance.c', 'job.c', 'leftovers.c', 'provider.c', 'tasks.c', 'vips.c', 'watchdog.c',
+  'address.c', 'balancer.c', 'census.c', 'first_client.c', 'instance.c', 'job.c', 'leftovers.c', 'provider.c', 'stranded.c', 'tasks.c', 'vips.c', 'watchdog.c',
   'haproxy/faults.c', 'haproxy/sessions.c', 'haproxy/statistics.c',
   'labels/deployment.c', 'labels/grant.c', 'labels/expiry.c', 'labels/labels.c', 'labels/routing.c', 'labels/templates.c',
   'pool/candidates.c', 'pool/placement.c', 'pool/pools.c', 'pool/selection.c', 'pool/updates.c',

@@ -387,20 +387,20 @@ def test_a_goodbye_waits_for_a_load_balancer(site):
     for node in site.a, site.b:
         site.wait(f"http://{node.address}:97/", b=1)
     with concurrent.futures.ThreadPoolExecutor(1) as threads:
-        goodbye = threads.submit(site.vipctl, "goodbye")
+        goodbye = threads.submit(site.a.vipctl, "goodbye")
         try:
             wait_until(lambda: not is_healthy(site, site.a, "front"), "the health URL fails")
             with unless_stalled():
                 assert not concurrent.futures.wait([goodbye], 10).done
                 assert site.get(f"http://{site.a.address}:97/") == {"b": 1}
-            goodbye.result()
+                assert not goodbye.result()["hands_over"]
         finally:
             site.vipctl("undrain")
 
 
 @pytest.mark.long
 def test_a_node_that_is_cut_off_from_all_servers_says_so():
-    """A pool that also has a server on this side goes on."""
+    """Not for a pool that has a server on this side, or whose servers fail for all."""
     with Cluster(nodes=2) as cluster:
         site = Site(cluster)
         a, b = site.a, site.b
@@ -409,11 +409,15 @@ def test_a_node_that_is_cut_off_from_all_servers_says_so():
         near, far = ({"name": name, "services": [{"vip": f"{name}:80"}]} for name in ("near", "far"))
         create(site, "far", ports(far=81), [far])
         create(site, "both", ports(near=82, far=83), [near, far])
+        site.offer(a, "stopped:80", port=8081)
+        create(site, "stopped", ports(stopped=84), [{"name": "stopped", "services": [{"vip": "stopped:80"}]}])
         for port in 81, 83:
             site.wait(f"http://{a.address}:{port}/", b=1)
+        time.sleep(8)
+        assert is_healthy(site, b, "stopped")
         cluster.part([b])
         wait_until(lambda: not is_healthy(site, a, "far"), "the health URL fails", 40)
-        assert is_healthy(site, a, "both")
+        assert is_healthy(site, a, "both") and is_healthy(site, a, "stopped")
         cluster.merge()
         wait_until(lambda: is_healthy(site, a, "far"), "it passes again")
 

@@ -116,7 +116,7 @@ static bool look_at_backend(json_object *faults, const struct pool *p, const str
 	}
 	/* Without services it answers by its own lines, or they name its servers. */
 	t.n_working += !b->n_services && (b->n_lines || b->moved_to);
-	works = (t.n_working || t.n_unchecked) && !b->moved_to;
+	works = (t.n_working || t.n_unchecked) && !b->moved_to && is_used(p->haproxy, b);
 	t.n_working += !t.n_working && !is_used(p->haproxy, b);
 	conclude(faults, b->name, &t);
 	return works;

@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/ingress/stranded.h"
+
+#include <stdio.h>
+
+#include "agent/ingress/haproxy/faults.h"
+#include "agent/ingress/pool/pools.h"
+
+/* Whether the hosts that this node reaches are no majority of those that have not said goodbye. */
+static bool is_in_minority(const struct stranded_input *in)
+{
+	const struct liveness *l = cluster_liveness(in->cluster);
+	size_t n_reached = 1, n_lost = 0;
+
+	if (cluster_off(in->cluster) || cluster_join_state(in->cluster) == JOIN_ALONE)
+		return false;
+	for (const struct overlay_node *n = NULL; (n = liveness_next(l, n));)
+		if (!n->leaving && !liveness_is_replaced(l, n))
+			++*(n->status == GOSSIP_STATUS_DOWN ? &n_lost : &n_reached);
+	return liveness_get_self(l) != GOSSIP_SELF_WELL || n_lost >= n_reached;
+}
+
+/* Whether a node that this one does not reach could run its pools. */
+static bool has_lost_peer(const struct stranded_input *in)
+{
+	const struct liveness *l = cluster_liveness(in->cluster);
+	CLEANUP(reports_done) struct reports reports = pools_reports(in->facts);
+
+	for (const struct node_report *r = reports.list; r && r < reports.list + reports.n; r++) {
+		const struct overlay_node *n = liveness_get(l, r->node);
+
+		if (n && !n->leaving && strcmp(r->role, in->role) == 0 &&
+			(n->status == GOSSIP_STATUS_DOWN ||
+				liveness_get_self(l) != GOSSIP_SELF_WELL))
+			return true;
+	}
+	return false;
+}
+
+/* Whether a server on another host fails HAProxy's check. */
+static bool fails_afar(const struct stranded_input *in, json_object *faults)
+{
+	json_object *failing = json_object_object_get(faults, "failing");
+
+	for (size_t k = 0; failing && k < json_object_array_length(failing); k++) {
+		const char *text = json_object_get_string(json_object_array_get_idx(failing, k));
+		char host[IP_ADDR_STRLEN];
+		struct ip_addr address;
+
+		if ((sscanf(text, "[%45[^]]", host) != 1 && sscanf(text, "%45[^:]", host) != 1) ||
+			ip_addr_parse(host, &address) < 0 || !node_owns(in->node, &address))
+			return true;
+	}
+	return false;
+}
+
+bool stranded_is(const struct stranded_input *in, json_object *faults)
+{
+	return json_object_object_get(faults, FAULTS_ALL_DOWN) && fails_afar(in, faults) &&
+	       is_in_minority(in) && has_lost_peer(in);
+}
