@@ -242,7 +242,8 @@ static bool should_hide(const struct families *f, const struct node *node,
 			return false;
 		if (families_unused(f, node, desired, vip)) {
 			worse = true;
-			dead |= families_node_lacks(f, node, vip) || rank_of(desired, vip) < 0;
+			dead |= !desired || families_node_lacks(f, node, vip) ||
+				rank_of(desired, vip) < 0;
 		}
 		better |= desired && rank_of(desired, vip) > rank_of(desired, twin);
 	}
