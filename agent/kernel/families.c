@@ -259,8 +259,10 @@ struct ip_addr *families_hidden(const struct families *f, const struct node *nod
 	for (size_t i = 0; f->pairs && i < f->table->n_vips; i++)
 		if (families_unused(f, node, desired, &f->table->vips[i]))
 			*ARRAY_ADD(list, n) = f->table->vips[i].key.address;
-	n = addresses_sort(list, n);
 	*ret_n = 0;
+	if (!list)
+		return NULL;
+	n = addresses_sort(list, n);
 	for (size_t i = 0; i < n; i++)
 		if (should_hide(f, node, desired, &list[i]))
 			list[(*ret_n)++] = list[i];
