@@ -17,8 +17,8 @@
  *	"certificates"  which host has no new certificate, and why
  *	"certificate_errors"  the same for up to 10 hosts: {"example.com": "WHY"}
  *	"unfit"         certificates of the operator's that clients would refuse: {"/etc/vipd/secrets/shop.pem": "WHY"}
- *	"all_down"      true: some backend is "down", and no other has a server that works
  *	"expiring"      the same for those that they will soon refuse
+ *	"all_down"      true: some backend is "down", and no other has a server that works
  *	"no_authority"  true: the node orders no certificates, so $AUTOCERT is self-signed
  *
  * "selects_vips": true, beside "role", says that the node can run a pool whose services name VIPs.
