@@ -90,8 +90,8 @@
 #define DIAL_MIN (1 * SEC)
 #define DIAL_MAX (60 * SEC)
 #define DIAL_SHARE 100
-/* A host that falls silent without a process cannot tell of its return. For as long as it may only
- * be pausing, it is called so often. */
+/* A silent host may have lost its process, and then cannot tell of its return. For as long as it may
+ * only be pausing, it is called so often. */
 #define DIAL_EAGER (125 * MSEC)
 #define DIAL_EAGER_FOR (15 * SEC)
 /* Contacts are tried after CONTACT_MIN to CONTACT_MAX while there is no neighbour, and else now and
@@ -950,38 +950,35 @@ void membership_repair(struct gossip *g)
 
 /* ---- Lost members and contacts ---- */
 
-static nsec_t dial_interval(const struct gossip *g, const struct absent *a)
+/* Calls a second of the whole cluster, in 65536ths. */
+static uint64_t dial_rate(const struct gossip *g, const struct absent *a)
 {
 	nsec_t interval = (g->now - a->since) / DIAL_SHARE;
 
-	if (a->unheard != 0 && !a->stalled && !a->agentless && g->now - a->unheard < DIAL_EAGER_FOR)
-		return DIAL_EAGER;
-	return interval < DIAL_MIN ? DIAL_MIN : interval > DIAL_MAX ? DIAL_MAX : interval;
+	if (!a->stalled && !a->agentless && g->now - absent_silent(a) < DIAL_EAGER_FOR)
+		return (SEC << 16) / DIAL_EAGER;
+	return (SEC << 16) /
+	       (interval < DIAL_MIN ? DIAL_MIN : interval > DIAL_MAX ? DIAL_MAX : interval);
 }
 
 /* Calls a lost member now and then: as often as this node's share of all calls asks for. */
 void membership_dial(struct gossip *g)
 {
-	uint64_t rate = 0; /* calls a second of the whole cluster, in 65536ths */
+	const struct absent *a = g->absent;
+	uint64_t rate = 0, lot;
 
 	g->timers[TIMER_DIAL] = NSEC_NEVER; /* absent_add() starts it again */
 	if (g->n_absent == 0)
 		return;
 	g->timers[TIMER_DIAL] = g->now + DIAL_INTERVAL - random_below(g, DIAL_INTERVAL / 8);
 	for (size_t i = 0; i < g->n_absent; i++)
-		rate += (SEC << 16) / dial_interval(g, &g->absent[i]);
-	rate = rate * DIAL_INTERVAL / SEC / g->n_reachable;
-	if (random_below(g, 1 << 16) >= rate)
+		rate += dial_rate(g, &g->absent[i]);
+	if (random_below(g, 1 << 16) >= rate * DIAL_INTERVAL / SEC / g->n_reachable)
 		return;
-	for (unsigned i = 0; i < 8; i++) {
-		const struct absent *a = &g->absent[random_below(g, g->n_absent)];
-
-		if (random_below(g, dial_interval(g, a)) >= DIAL_MIN)
-			continue;
-		if (!member_reachable(g, a->member))
-			detector_hail(g, a->member);
-		return;
-	}
+	for (lot = random_below(g, rate); lot >= dial_rate(g, a); a++)
+		lot -= dial_rate(g, a);
+	if (!member_reachable(g, a->member))
+		detector_hail(g, a->member);
 }
 
 void membership_answered(struct gossip *g, uint16_t m)

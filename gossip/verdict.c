@@ -62,8 +62,10 @@
  * some votes are newer than the last sign of life: the others may know that too, and do not vote
  * again. */
 #define NEW_TIME (3 * SEC)
-/* A member that was down, and whose process runs, has a link so soon after its kernel was heard. */
+/* A member that was down, and whose process runs, has a link so soon after its kernel was heard. It
+ * stays down meanwhile, so a silence grows by a RETURN_SHARE of it at most. */
 #define RETURN_TIME (1 * SEC)
+#define RETURN_SHARE 10
 /* A stalled or agentless member is up again when it has had a path for so long. Its neighbours
  * replace their links to it within milliseconds, so the first path may end before the next one
  * begins. No backend waits for this. */
@@ -134,6 +136,11 @@ struct absent *absent_find(const struct gossip *g, uint16_t m)
 			return &g->absent[i];
 	}
 	return NULL;
+}
+
+nsec_t absent_silent(const struct absent *a)
+{
+	return a->unheard > a->since ? a->unheard : a->since;
 }
 
 void absent_learned(struct gossip *g, uint16_t m, bool reborn, uint64_t age)
@@ -645,7 +652,7 @@ static nsec_t verdict_due(struct gossip *g, const struct absent *a)
 {
 	bool seen = (g->members[a->member].flags & MEMBER_SEEN_UP) && !a->reborn;
 	nsec_t wait = seen ? LOOK_TIME : NEW_TIME;
-	nsec_t since = a->unheard > a->since ? a->unheard : a->since;
+	nsec_t since = absent_silent(a);
 	const struct lost *said = own_lost(g, a->member);
 	const struct test *test;
 
@@ -698,6 +705,14 @@ static bool judge_reachable(struct gossip *g, struct absent *a)
 	return true;
 }
 
+static nsec_t return_time(const struct gossip *g, const struct absent *a)
+{
+	nsec_t heard = a->starting != 0 ? a->starting : g->now;
+	nsec_t share = heard > absent_silent(a) ? (heard - absent_silent(a)) / RETURN_SHARE : 0;
+
+	return share < RETURN_TIME ? share : RETURN_TIME;
+}
+
 /* Its kernel answers. If a process listens now where none was heard, it is starting, or back from a
  * pause, and its links will tell which: it is stalled only if no path leads to it for long. */
 static void judge_heard(struct gossip *g, struct absent *a)
@@ -705,8 +720,9 @@ static void judge_heard(struct gossip *g, struct absent *a)
 	enum gossip_status was = g->members[a->member].status;
 	bool starts =
 		!a->agentless && (was == GOSSIP_STATUS_AGENTLESS || was == GOSSIP_STATUS_DOWN);
+	nsec_t wait = was == GOSSIP_STATUS_DOWN ? return_time(g, a) : NEW_TIME;
 
-	if (starts && !lasts(g, &a->starting, was == GOSSIP_STATUS_DOWN ? RETURN_TIME : NEW_TIME))
+	if (starts && !lasts(g, &a->starting, wait))
 		return;
 	a->starting = 0;
 	announce(g, a, a->agentless ? GOSSIP_STATUS_AGENTLESS : GOSSIP_STATUS_STALLED);

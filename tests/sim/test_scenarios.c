@@ -164,6 +164,29 @@ static void test_a_host_without_a_process_is_soon_found_back(void **state)
 	}
 }
 
+/* Nobody knows that the process has ended in the pause. Its port is closed, or held by systemd. */
+static void test_a_host_that_loses_its_process_in_a_pause_is_soon_found_back(void **state)
+{
+	static const unsigned sizes[] = {3, 5, 16};
+
+	for (unsigned i = 0; i < 24; i++) {
+		struct sim *s = cluster(sizes[i % 3], i + 1);
+
+		sim_isolate(s, 1);
+		if (i % 2)
+			sim_kill(s, 1);
+		else
+			sim_stop(s, 1);
+		sim_run(s, 2 * SEC);
+		assert_int_equal(sim_status(s, 0, 1), GOSSIP_STATUS_DOWN);
+		sim_join(s, 1);
+		sim_run(s, SEC);
+		assert_int_equal(sim_status(s, 0, 1),
+			i % 2 ? GOSSIP_STATUS_AGENTLESS : GOSSIP_STATUS_STALLED);
+		sim_free(s);
+	}
+}
+
 static void test_process_stopped_is_stalled(void **state)
 {
 	struct sim *s = cluster(16, 4);
@@ -1053,8 +1076,8 @@ static void test_nobody_asks_who_is_full(void **state)
 }
 
 /* One of 16 dies: each severance crosses each link once, and what rides on heartbeats afterwards is told by
- * few. A survivor sent 1,870 bytes for it when former neighbours passed on all severances but their own, and
- * records of new links crossed every link. Hardly anybody compares tables for it, and all are equal after ten
+ * few. A survivor sends 270 bytes more if former neighbours pass on all severances but their own, and
+ * records of new links cross every link. Hardly anybody compares tables for it, and all are equal after ten
  * seconds. */
 static void test_one_lost_costs_little(void **state)
 {
@@ -1086,7 +1109,7 @@ static void test_one_lost_costs_little(void **state)
 		}
 		ends_quiet(s, SEC);
 	}
-	assert_in_range(bytes, 1, 1700);
+	assert_in_range(bytes, 1, 2500); /* 750 are calls, in case it has only paused */
 	assert_in_range(syncs, 0, 8);
 }
 
@@ -1281,15 +1304,15 @@ static void test_lost_again_when_just_back(void **state)
 {
 	for (unsigned seed = 1; seed <= SEEDS(40); seed++) {
 		struct sim *s = cluster(4, seed);
-		struct sim_watch w;
 
 		sim_isolate(s, 0);
 		sim_run(s, 600 * MSEC);
 		sim_join(s, 0);
 		assert_true(sim_run_until(s, 30 * SEC, first_back, NULL));
-		sim_watch(s, &w, 0);
 		sim_isolate(s, 0);
-		gone_within(s, &w, 4, 2 * SEC, true);
+		sim_run(s, 2 * SEC);
+		for (unsigned i = 1; i < 4; i++)
+			assert_int_equal(sim_status(s, i, 0), GOSSIP_STATUS_DOWN);
 		sim_join(s, 0);
 		ends_quiet(s, 15 * SEC);
 	}
@@ -1476,6 +1499,7 @@ int main(void)
 		cmocka_unit_test(test_host_crash),
 		cmocka_unit_test(test_process_killed_is_agentless),
 		cmocka_unit_test(test_a_host_without_a_process_is_soon_found_back),
+		cmocka_unit_test(test_a_host_that_loses_its_process_in_a_pause_is_soon_found_back),
 		cmocka_unit_test(test_process_stopped_is_stalled),
 		cmocka_unit_test(test_host_pause_is_nothing),
 		cmocka_unit_test(test_isolated_judges_nobody),
