@@ -463,32 +463,9 @@ static const char *set_range(struct address_range *where, const char *value, uin
 /* "10.0.0.1", "10.0.0.1:61420", "fd00::1", "[fd00::1]:61420". 0 or -EINVAL. */
 static int parse_endpoint(const char *text, struct endpoint *ret)
 {
-	struct endpoint e = {0};
-	const char *port = NULL;
-	AUTO_FREE char *host = NULL;
-	unsigned long n;
-	char *end;
-
-	if (ip_addr_parse(text, &ret->address) == 0) {
-		ret->port = 0;
-		return 0;
-	}
-	if (*text == '[') {
-		host = xstrndup(text + 1, strcspn(text + 1, "]"));
-		port = strstr(text, "]:");
-		port = port ? port + 2 : NULL;
-	} else {
-		host = xstrndup(text, strcspn(text, ":"));
-		port = strchr(text, ':');
-		port = port ? port + 1 : NULL;
-	}
-	if (ip_addr_parse(host, &e.address) < 0 || !port || *port < '0' || *port > '9')
-		return -EINVAL;
-	n = strtoul(port, &end, 10);
-	if (*end || n < 1 || n > 65535)
-		return -EINVAL;
-	e.port = (uint16_t)n;
-	*ret = e;
+	if (ip_addr_parse(text, &ret->address) < 0)
+		return endpoint_parse(text, &ret->address, &ret->port);
+	ret->port = 0;
 	return 0;
 }
 

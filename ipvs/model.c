@@ -68,6 +68,24 @@ const char *endpoint_format(
 	return buf;
 }
 
+int endpoint_parse(const char *text, struct ip_addr *ret_addr, uint16_t *ret_port)
+{
+	bool brackets = *text == '[';
+	const char *end = brackets ? strstr(text, "]:") : strchr(text, ':');
+	const char *digits = end ? end + 1 + brackets : "";
+	unsigned long port = strtoul(digits, NULL, 10);
+	char host[IP_ADDR_STRLEN];
+
+	if (digits[strspn(digits, "0123456789")] || port < 1 || port > UINT16_MAX)
+		return -EINVAL;
+	text += brackets;
+	if (snprintf(host, sizeof(host), "%.*s", (int)(end - text), text) >= (int)sizeof(host) ||
+		ip_addr_parse(host, ret_addr) < 0)
+		return -EINVAL;
+	*ret_port = (uint16_t)port;
+	return 0;
+}
+
 int service_key_cmp(const struct service_key *a, const struct service_key *b)
 {
 	int r;

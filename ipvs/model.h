@@ -63,6 +63,8 @@ size_t ip_addr_len(uint8_t family);
 /* Writes "1.2.3.4:80" or "[fd01::1]:80"; returns buf. */
 const char *endpoint_format(
 	const struct ip_addr *addr, uint16_t port, char buf[static ENDPOINT_STRLEN]);
+/* Reads that, with a port from 1 to 65535. 0, or -EINVAL with the results untouched. */
+int endpoint_parse(const char *text, struct ip_addr *ret_addr, uint16_t *ret_port);
 
 /* What names a virtual service in IPVS. Order: protocol, address, port. */
 struct service_key {

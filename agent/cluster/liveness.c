@@ -417,24 +417,27 @@ const struct overlay_node *liveness_successor(
 	return NULL;
 }
 
-bool liveness_is_replaced(const struct liveness *l, const struct overlay_node *n)
+static bool is_succeeded(const struct liveness *l, const struct overlay_node *n, uint64_t after)
 {
 	const struct ip_addr *address = &n->addresses[0];
 
 	return n->status != GOSSIP_STATUS_UP && n->n_addresses &&
 	       ((l->own && node_owns(l->own, address)) ||
-		       liveness_successor(l, n->id, UINT64_MAX, address));
+		       liveness_successor(l, n->id, after, address));
+}
+
+bool liveness_is_replaced(const struct liveness *l, const struct overlay_node *n)
+{
+	return is_succeeded(l, n, UINT64_MAX);
 }
 
 bool liveness_word_holds(const struct liveness *l, uint64_t id, uint64_t incarnation)
 {
 	const struct known *k = find_known(l, id);
 
-	if (!k || k->node.status == GOSSIP_STATUS_DOWN || liveness_is_replaced(l, &k->node))
-		return false;
-	/* Also while the vipd of the next id is stopped. */
-	if (k->node.status != GOSSIP_STATUS_UP && k->node.n_addresses &&
-		liveness_successor(l, id, k->node.incarnation, &k->node.addresses[0]))
+	/* A successor counts also while its vipd is stopped. */
+	if (!k || k->node.status == GOSSIP_STATUS_DOWN ||
+		is_succeeded(l, &k->node, k->node.incarnation))
 		return false;
 	return (k->was_up || !liveness_only_host_answers(k->node.status)) &&
 	       !(k->silence.life && incarnation <= k->silence.life);

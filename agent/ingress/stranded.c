@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/ingress/stranded.h"
 
-#include <stdio.h>
-
 #include "agent/ingress/haproxy/faults.h"
 #include "agent/ingress/pool/pools.h"
 
@@ -44,11 +42,10 @@ static bool fails_afar(const struct stranded_input *in, json_object *faults)
 
 	for (size_t k = 0; failing && k < json_object_array_length(failing); k++) {
 		const char *text = json_object_get_string(json_object_array_get_idx(failing, k));
-		char host[IP_ADDR_STRLEN];
 		struct ip_addr address;
+		uint16_t port;
 
-		if ((sscanf(text, "[%45[^]]", host) != 1 && sscanf(text, "%45[^:]", host) != 1) ||
-			ip_addr_parse(host, &address) < 0 || !node_owns(in->node, &address))
+		if (endpoint_parse(text, &address, &port) < 0 || !node_owns(in->node, &address))
 			return true;
 	}
 	return false;

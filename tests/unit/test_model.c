@@ -63,6 +63,27 @@ static void test_text_is_canonical(void **state)
 	assert_string_equal(service_key_format(&k, text), "udp 1.2.3.4:53");
 }
 
+static void test_endpoints_are_read_as_written(void **state)
+{
+	static const char *const good[] = {"1.2.3.4:1", "[fd01::1]:65535"};
+	static const char *const bad[] = {"", "1.2.3.4", "1.2.3.4:", "1.2.3.4:0", "1.2.3.4:65536",
+		"1.2.3.4:+1", "1.2.3.4: 1", "1.2.3.4:1x", "1.2.3.4:18446744073709551617", ":80",
+		"[]:80", "[", "fd01::1:80", "[fd01::1]", "[fd01::1:80", "host:80",
+		"[0000:0000:0000:0000:0000:0000:255.255.255.2550]:80"};
+	char text[ENDPOINT_STRLEN];
+	struct ip_addr a;
+	uint16_t port;
+
+	for (size_t i = 0; i < sizeof(good) / sizeof(good[0]); i++) {
+		assert_int_equal(endpoint_parse(good[i], &a, &port), 0);
+		assert_string_equal(endpoint_format(&a, port, text), good[i]);
+	}
+	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+		assert_int_equal(endpoint_parse(bad[i], &a, &port), -EINVAL);
+		assert_string_equal(endpoint_format(&a, port, text), good[1]);
+	}
+}
+
 static void test_order(void **state)
 {
 	const struct service_key in_order[] = {
@@ -209,6 +230,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_parse_refuses),
 		cmocka_unit_test(test_text_is_canonical),
+		cmocka_unit_test(test_endpoints_are_read_as_written),
 		cmocka_unit_test(test_order),
 		cmocka_unit_test(test_random_states),
 		cmocka_unit_test(test_complete),

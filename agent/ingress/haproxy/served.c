@@ -13,19 +13,6 @@
 
 /* ---- servers ---- */
 
-/* "10.0.0.1:80", "[fd00::1]:80". */
-static bool read_endpoint(char *text, struct slot *ret)
-{
-	char *colon = strrchr(text, ':');
-
-	if (!colon)
-		return false;
-	ret->port = (uint16_t)strtoul(colon + 1, NULL, 10);
-	*colon = '\0';
-	text[strcspn(text, "]")] = '\0';
-	return ip_addr_parse(text + (*text == '['), &ret->address) == 0;
-}
-
 /* As put_backend() and put_slot() of haproxy_config.c write them. */
 static struct slots *read_file(const char *folder, const char *pool)
 {
@@ -44,7 +31,8 @@ static struct slots *read_file(const char *folder, const char *pool)
 		} else if (backend &&
 			   sscanf(line, " server service%15[0-9]-%*[0-9] %63s", service,
 				   endpoint) == 2 &&
-			   !strstr(line, " 0.0.0.0:1 disabled") && read_endpoint(endpoint, &slot)) {
+			   !strstr(line, " 0.0.0.0:1 disabled") &&
+			   endpoint_parse(endpoint, &slot.address, &slot.port) == 0) {
 			AUTO_FREE char *name = xasprintf("%s/service%s", backend, service);
 
 			slot_group_add(slots_add_group(s, name), &slot);

@@ -59,7 +59,7 @@ static char *next_column(char **line)
 static void count_server(char *line, struct count *c)
 {
 	struct server s = {0};
-	char *address, *port;
+	const char *address;
 
 	for (int i = 0; i < COLUMN_ADDRESS && line; i++) {
 		const char *column = next_column(&line);
@@ -68,18 +68,12 @@ static void count_server(char *line, struct count *c)
 			s.n = (uint32_t)strtoul(column, NULL, 10);
 	}
 	address = next_column(&line);
-	port = address ? strrchr(address, ':') : NULL;
-	if (!s.n || !port)
-		return;
-	s.port = (uint16_t)strtoul(port + 1, NULL, 10);
-	*port = '\0';
-	address += *address == '[';
-	address[strcspn(address, "]")] = '\0';
-	if (ip_addr_parse(address, &s.address) == 0)
+	if (s.n && address && endpoint_parse(address, &s.address, &s.port) == 0)
 		*ARRAY_ADD(c->list, c->n) = s;
 }
 
-/* Of all proxies (-1) the servers (4). The shorter "show servers conn" leaves out the connections of TCP. */
+/* Of all proxies (-1) the servers (4), which takes HAProxy 5 to 10 ms for 1,000. The shorter "show servers conn" leaves out the
+ * connections of TCP. */
 static bool count_process(const char *master, long pid, struct count *c)
 {
 	AUTO_FREE char *question = xasprintf("@!%ld show stat -1 4 -1", pid);

@@ -240,23 +240,6 @@ static void on_done(void *userdata, const char *error, const char *unsaved)
 	free(order);
 }
 
-/* "10.0.0.5:31000", "[fd01::5]:31000" */
-static bool parse_endpoint(const char *text, struct ip_addr *ret_address, uint16_t *ret_port)
-{
-	const char *colon = strrchr(text, ':');
-	bool brackets = *text == '[' && colon && colon > text && colon[-1] == ']';
-	AUTO_FREE char *address = NULL;
-	char *end;
-	unsigned long port;
-
-	if (!colon || (strchr(text, ':') != colon && !brackets))
-		return false;
-	address = xstrndup(text + brackets, (size_t)(colon - text) - 2 * brackets);
-	port = strtoul(colon + 1, &end, 10);
-	*ret_port = (uint16_t)port;
-	return !*end && port > 0 && port <= UINT16_MAX && ip_addr_parse(address, ret_address) == 0;
-}
-
 /* A backend with this address and port, behind whatever VIP or service of a pool. */
 static const struct vip_backend *find_backend(
 	const struct vip_table *t, const struct ip_addr *address, uint16_t port)
@@ -311,7 +294,7 @@ static char *find_target(const struct daemon *d, const char *q, struct maintaine
 			ip_addr_format(node_main_address(&d->node), address), q);
 	if (!*q || ip_addr_parse(q, &r->agent) == 0)
 		return NULL;
-	if (!parse_endpoint(q, &r->what.address, &r->what.port))
+	if (endpoint_parse(q, &r->what.address, &r->what.port) < 0)
 		return xasprintf(
 			"%s is neither the address of a node nor ADDRESS:PORT of a backend", q);
 	b = find_backend(d->intake.table, &r->what.address, r->what.port);
