@@ -52,6 +52,8 @@ HANG = Outage("hang", ("a",), 100, "web", 111, noticed=103)
     (of_a("drain", 5), record("idle", "web", 80, 120, error="ECONNRESET", backend="a"), None),
     (of_a("pause", 1.5), answer("standby", 101, "b"), None),
     (of_a("pause", 4), answer("standby", 103.5, "b"), excuses.STOPPED),
+    (of_a("split", 8), answer("standby", 104, "b"), excuses.STOPPED),
+    ([Outage("split", ("a", "b"), 100, ended=108)], answer("standby", 107, "b") | {"ended": 108}, None),
     (of_a("power cut", 30), answer("web", 120, "a", answered_as="stranger"), None),
     (AWAY, record("new", "web", 104.5, error="ECONNREFUSED"), excuses.CUT_OFF),
     ([HANG, AWAY[1]], record("new", "web", 103.97, 105, error="ECONNRESET"), excuses.CUT_OFF),

@@ -36,6 +36,8 @@ def short_pauses(w, vm, rng):
 def split(w, vm, rng):
     seconds, others = rng.choice((2, 8, 20)), [n for n in sorted(w.hosts) if n != vm.number]
     side = [vm.number, *rng.sample(others, rng.randint(0, 1))]
+    if rng.random() < 1 / 3:  # a backend vanishes together with its backup
+        side = list(BACKENDS["standby"])
     with w.event(f"{' and '.join(names(side))} split off for {seconds} s"):
         with w.outage("split", side, small=3 * len(side) < len(w.hosts)):
             for number in side:

@@ -90,9 +90,12 @@ class Week:
         return moves[-1].hosts if moves else self.backends["db"][:1]
 
     def was_taken_out(self, r, host, began=None):
-        """Whether vipd had the strong evidence that wakes a backup, and moves a sticky client."""
+        """Whether vipd had the strong evidence that wakes a backup, and moves a sticky client. A split is none if
+        the backend that has answered was beyond it, too."""
+        alone = dataclasses.replace(self, outages=[
+            o for o in self.outages if not (o.kind == "split" and o.parts(r["client"], r["backend"]))])
         return bool(self.out(r, host, (*GONE, "drain"), CHECKED, began)
-                    or self.silence(r, host, CHECKED, began) >= PAUSE - NOTICED / 2)
+                    or alone.silence(r, host, CHECKED, began) >= PAUSE - NOTICED / 2)
 
     def missed_the_news(self, r, host):
         """The backend went while the client could not hear of it, and the client has only just come back."""
