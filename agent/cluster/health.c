@@ -71,10 +71,8 @@ static bool report_down(struct node_health *n, enum health_report report, nsec_t
 {
 	n->since = now;
 	n->until = 0;
-	if (report == HEALTH_REPORT_OFF)
-		return enter(n, HEALTH_CONFIRMED);
-	n->pause_ends = now + HEALTH_PAUSE;
-	return enter(n, HEALTH_SILENT);
+	n->pause_ends = report == HEALTH_REPORT_OFF ? 0 : now + HEALTH_PAUSE;
+	return enter(n, n->pause_ends ? HEALTH_SILENT : HEALTH_CONFIRMED);
 }
 
 static bool report_up(const struct healths *h, struct node_health *n, nsec_t now)
@@ -143,6 +141,12 @@ static nsec_t worsens_at(const struct healths *h, const struct node_health *n)
 	return MAX(at, n->not_before);
 }
 
+/* When the hosts that fell silent with a node that is back have had time to return, too; UINT64_MAX: nothing waits for that. */
+static nsec_t settles_at(const struct node_health *n)
+{
+	return n->reported_up && n->pause_ends ? n->since + RELINK : UINT64_MAX;
+}
+
 static bool tick_node(const struct healths *h, struct node_health *n, nsec_t now)
 {
 	bool changed = false;
@@ -150,6 +154,10 @@ static bool tick_node(const struct healths *h, struct node_health *n, nsec_t now
 	if (n->until && now >= n->until) {
 		n->until = 0;
 		changed |= enter(n, HEALTH_UP);
+	}
+	if (now >= settles_at(n)) {
+		n->pause_ends = 0;
+		changed = true;
 	}
 	if (now >= worsens_at(h, n))
 		changed |= enter(
@@ -171,7 +179,7 @@ bool healths_tick(struct healths *h, nsec_t now)
 
 		changed |= tick_node(h, n, now);
 		changed |= n->dropped;
-		if (!n->dropped && (n->health != HEALTH_UP || n->n_flaps > 0))
+		if (!n->dropped && (n->health != HEALTH_UP || n->n_flaps > 0 || n->pause_ends))
 			h->list[kept++] = *n;
 	}
 	h->n = kept;
@@ -192,7 +200,7 @@ nsec_t healths_deadline(const struct healths *h)
 	nsec_t first = UINT64_MAX;
 
 	for (size_t i = 0; i < h->n; i++) {
-		nsec_t t = node_deadline(h, &h->list[i]);
+		nsec_t t = MIN(node_deadline(h, &h->list[i]), settles_at(&h->list[i]));
 
 		if (t < first)
 			first = t;

@@ -37,7 +37,7 @@ struct node_health {
 	bool reported_up;     /* the last report */
 	bool return_counts;   /* the majority has seen this absence */
 	nsec_t since;         /* of the last report */
-	nsec_t pause_ends;    /* HEALTH_SILENT lasts until then */
+	nsec_t pause_ends;    /* of HEALTH_SILENT; 0: it has shut down, or is back since a while */
 	nsec_t not_before;    /* of its next step down */
 	nsec_t until;         /* held until; 0: not held */
 	nsec_t hold_ends;     /* the same for the last return that counted; it may be past */

@@ -255,7 +255,7 @@ static void note_circumstances(struct desired *d, const struct desired_input *in
 	note(d, &in->drain_timeout, sizeof(in->drain_timeout));
 	note_list(d, in->allowed, in->n_allowed, sizeof(*in->allowed));
 	for (size_t i = 0; i < in->n_healths; i++)
-		if (in->healths[i].health != HEALTH_UP)
+		if (in->healths[i].health != HEALTH_UP || in->healths[i].pause_ends)
 			*ARRAY_ADD(d->unwell, d->n_unwell) = in->healths[i];
 	note(d, &in->inherited, sizeof(in->inherited));
 	note(d, &in->slow_start, sizeof(in->slow_start));
@@ -313,7 +313,7 @@ static int cmp_health(const void *pa, const void *pb)
 {
 	const struct node_health *a = pa, *b = pb;
 
-	return ip_addr_cmp(&a->agent, &b->agent) ?: COMPARE(a->health, b->health);
+	return ip_addr_cmp(&a->agent, &b->agent) ?: COMPARE(a->health, b->health) ?: COMPARE(a->pause_ends, b->pause_ends);
 }
 
 /* VIPs without a service, and services without a VIP. The ports of a wanted state are the keys of its services. */

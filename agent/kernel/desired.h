@@ -39,7 +39,7 @@ struct desired {
 	struct service_key *special;
 	size_t n_circumstances;
 	uint8_t *circumstances;
-	/* Hosts that are not up, and those in this node's zone, are kept apart: each matters to few VIPs. Sorted. */
+	/* Hosts that are not up or just back, and those in this node's zone, are kept apart: each matters to few VIPs. Sorted. */
 	size_t n_unwell, n_near;
 	struct node_health *unwell;
 	struct ip_addr *near;

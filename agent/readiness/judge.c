@@ -5,6 +5,8 @@
  */
 #include "agent/readiness/judge.h"
 
+#include <sys/param.h>
+
 #include "agent/readiness/roles.h"
 
 struct hearing {
@@ -75,12 +77,6 @@ static void waive(struct ruling *r, uint32_t reasons)
 	r->reasons &= ~reasons;
 }
 
-static void waive_for_all(struct hearing *h, uint32_t reasons)
-{
-	for (size_t i = 0; i < h->vip->n_backends; i++)
-		waive(&h->out->backends[i], reasons);
-}
-
 /* Whether it would refuse a connection, or get none, whatever becomes of its host. */
 static bool is_shut(const struct hearing *h, size_t i)
 {
@@ -89,24 +85,48 @@ static bool is_shut(const struct hearing *h, size_t i)
 		       (REASON_REFUSED | REASON_TASK | REASON_MAPPED | REASONS_CLOSED);
 }
 
-/* A connection that waits for a silent host may still succeed. One that is refused has failed. A host that has only just
- * fallen silent is the better hope. */
+/* Until when its host was heard, and HEALTH_PAUSE more. One that has just returned counts as it did before. */
+static nsec_t heard_until(const struct hearing *h, size_t i)
+{
+	nsec_t until = h->evidence[i].pause_ends;
+
+	if (h->out->backends[i].reasons & REASONS_HOST)
+		return until;
+	return until && !options_or_none(h->vip->backends[i].options)->elsewhere ? until
+										 : UINT64_MAX;
+}
+
+/* A connection that waits for a silent host may still succeed. One that is refused has failed. So a silence counts only as far as
+ * another way has outlasted it. */
 static void judge_hosts(struct hearing *h)
 {
-	bool heard = false, way = false, fresh = false;
+	bool heard = false, way = false;
+	nsec_t last = 0;
 
-	for (size_t i = 0; i < h->vip->n_backends && !(heard && way); i++) {
+	for (size_t i = 0; i < h->vip->n_backends && !(heard && last == UINT64_MAX); i++) {
 		uint32_t reasons = h->out->backends[i].reasons;
 		bool is_up = !(reasons & (REASON_REFUSED | REASONS_HOST));
 
 		heard |= is_up &&
 			 judge_health(&h->vip->backends[i], &h->evidence[i]) != HEALTH_SILENT;
-		way |= is_up && !is_shut(h, i);
-		fresh |= reasons & REASON_HOST_DOWN && !is_shut(h, i);
+		if (is_shut(h, i))
+			continue;
+		way |= is_up;
+		last = MAX(last, heard_until(h, i));
 	}
 	h->out->all_down = h->vip->n_backends > 0 && !heard;
-	if (!way)
-		waive_for_all(h, fresh ? REASON_HOST_DOWN : REASONS_HOST);
+	for (size_t i = 0; i < h->vip->n_backends && last != UINT64_MAX; i++) {
+		struct ruling *r = &h->out->backends[i];
+
+		if (!(r->reasons & REASONS_HOST) || heard_until(h, i) + HEALTH_PAUSE <= last)
+			continue;
+		if (way) {
+			r->reasons &= ~REASONS_HOST;
+			r->weak |= REASON_HOST_DOWN;
+			h->doubts |= r->weak;
+		}
+		waive(r, REASONS_HOST);
+	}
 }
 
 /* A host that may only pause, or is back and held or awaited, gives way to equal backends that work, and to no others. */

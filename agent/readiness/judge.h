@@ -25,7 +25,9 @@
  *
  * A backup is no equal of the others, and no measure for them. Backends that rest only by `prefer` are equals.
  *
- * Nothing is held against a host's silence while the VIP has nowhere else to go: its connections stay, and new ones wait.
+ * A host's silence is strong evidence only if the host of another backend was heard in its first 3 s, or is now and has not just
+ * returned. So while the VIP has nowhere else to go, connections stay and new ones wait, and hosts that vanish and return together,
+ * as in a split, keep their roles.
  *
  * A primary has no equal, and neither its closed sockets nor its queue nor its reach count. primary/rules.h says which server it is.
  */
@@ -116,6 +118,7 @@ struct evidence {
 	bool halted;          /* REASON_QUEUE_HALTED */
 	bool unreachable;     /* from this node; no other node knows it */
 	bool unsure;          /* that is new, or its full accept queue explains it */
+	nsec_t pause_ends;    /* as in struct node_health */
 };
 
 /* This node's settings. */

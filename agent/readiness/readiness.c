@@ -1116,6 +1116,7 @@ struct evidence *readiness_evidence(const struct readiness *r, const struct vip 
 				.unreachable = places[i]->unreachable,
 				.unsure = places[i]->unreachable && !places[i]->lost};
 		evidence[i].health = h ? h->health : HEALTH_UP;
+		evidence[i].pause_ends = h ? h->pause_ends : 0;
 		if (places && options_or_none(vip->backends[i].options)->prefer)
 			evidence[i].nearness = nearness_of(r, &vip->backends[i]);
 	}

@@ -35,11 +35,13 @@ struct vip_options vip_options_of(const struct vip *vip)
 	return all;
 }
 
-/* One that gets connections only for want of a better does not work. Where clients stay, weak reasons change nothing. */
+/* One that gets connections only for want of a better does not work, unless that is for a silence which the others share. Where
+ * clients stay, weak reasons change nothing. */
 static bool works(const struct judge_options *options, const struct judgement *j, size_t i)
 {
 	const struct ruling *r = &j->backends[i];
-	uint32_t harmless = REASON_DRAINED | (options->eject == EJECT_YES ? 0 : REASONS_FAILING) |
+	uint32_t harmless = REASON_DRAINED | REASONS_HOST |
+			    (options->eject == EJECT_YES ? 0 : REASONS_FAILING) |
 			    (j->sticky ? r->weak : 0);
 
 	return !r->reasons && !(r->waived & ~harmless);

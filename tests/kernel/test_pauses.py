@@ -103,6 +103,26 @@ def test_short_pauses_wake_no_backup_and_move_no_client(cluster):
         assert (h.session("sticky")[1], h.session("backup")[1]) == (home, h.nodes[0])
 
 
+@pytest.mark.cluster(nodes=3)
+@pytest.mark.parametrize("seconds", [4, pytest.param(17, marks=pytest.mark.long)])
+def test_hosts_that_vanish_together_keep_their_roles(cluster, seconds):
+    """As behind one switch. The backup's host is the last to go, and the first to return."""
+    with Hosts(cluster) as h:
+        (first, second), before = h.nodes, len(h.events())
+        session = h.session_at("backup", first)
+        with h.paused(first):
+            cluster.cut(second)
+            time.sleep(seconds)
+            cluster.mend(second)
+            h.wait_status(second, "up")
+            assert h.used("equal") == [second]
+        time.sleep(2)
+        with unless_stalled():
+            for name in "backup", "sticky":
+                assert [line for line in h.events()[before:] if f"{ADDRESS}:{PORT[name]}" in line] == []
+            session.assert_works()
+
+
 @pytest.mark.parametrize("how, seconds", [(signal.SIGKILL, 0), *(
     pytest.param(*case, marks=pytest.mark.long)
     for case in ((signal.SIGKILL, 8), (signal.SIGTERM, 0), (signal.SIGSTOP, 0), (signal.SIGTERM, 8)))])

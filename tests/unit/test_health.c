@@ -94,6 +94,12 @@ static void test_first_return_is_free(void **state)
 	healths_report(h, &a, DOWN, 10 * S);
 	assert_true(healths_report(h, &a, UP, 11 * S));
 	assert_int_equal(healths_get(h, &a), HEALTH_UP);
+	/* For a moment the judge sees when it fell silent. */
+	assert_false(healths_tick(h, 12 * S));
+	assert_int_equal(healths_list(h, &n)->pause_ends, 10 * S + HEALTH_PAUSE);
+	assert_int_equal(healths_deadline(h), 13 * S);
+	assert_true(healths_tick(h, 13 * S));
+	assert_int_equal(healths_list(h, &n)->pause_ends, 0);
 	/* Forgiven, it is forgotten. */
 	assert_int_equal(healths_deadline(h), 11 * S + HOLD_MAX);
 	healths_tick(h, 11 * S + HOLD_MAX);
@@ -115,6 +121,7 @@ static void test_flapping_is_held_longer(void **state)
 		healths_tick(h, now);
 		healths_report(h, &a, UP, now);
 		if (expected[i]) {
+			healths_tick(h, now + 2 * S);
 			assert_int_not_equal(healths_get(h, &a), HEALTH_UP);
 			assert_int_equal(healths_deadline(h), now + expected[i] * S);
 			now += expected[i] * S;
@@ -157,7 +164,7 @@ static void test_a_held_node_is_not_dead(void **state)
 
 	go_and_return(h, DOWN, 1 * S, 4 * S);
 	go_and_return(h, DOWN, 5 * S, 8 * S);
-	assert_false(healths_tick(h, 12 * S));
+	healths_tick(h, 12 * S);
 	assert_int_equal(healths_get(h, &a), HEALTH_HELD);
 	healths_free(h);
 }
@@ -176,9 +183,10 @@ static void test_only_what_the_majority_saw_counts(void **state)
 	healths_report(h, &a, UNREACHABLE, 42 * S);
 	healths_report(h, &a, DOWN, 42 * S);
 	go_and_return(h, UNREACHABLE, 42 * S, 43 * S);
+	healths_tick(h, 45 * S);
 	assert_int_equal(healths_deadline(h), 48 * S);
 	/* The hold ends when it ends for the others. */
-	go_and_return(h, UNREACHABLE, 44 * S, 47 * S);
+	go_and_return(h, UNREACHABLE, 45 * S, 47 * S);
 	assert_int_equal(healths_get(h, &a), HEALTH_HELD);
 	assert_int_equal(healths_deadline(h), 48 * S);
 	healths_free(h);

@@ -217,8 +217,49 @@ static void test_clients_wait_for_a_dead_host_while_the_others_refuse(void **sta
 	c->evidence[2] = (struct evidence){.port = PORT_STOPPED};
 	expect(c, "100");
 	assert_true(c->j->silent); /* so a name prefers its other address family */
-	c->evidence[2] = (struct evidence){HEALTH_DOWN};
+	c->evidence[2] = (struct evidence){HEALTH_DOWN, .pause_ends = 20 * NSEC_PER_SEC};
 	expect(c, "x01");
+}
+
+/* Each host reaches each health a moment before or after the others. HEALTH_UP: it has just returned. */
+static void test_hosts_that_vanish_together_keep_their_roles(void **state)
+{
+	static const enum health all[] = {
+		HEALTH_SILENT, HEALTH_DOWN, HEALTH_CONFIRMED, HEALTH_HELD, HEALTH_UP};
+	const size_t n = ARRAY_SIZE(all);
+	struct court *c = *state;
+
+	c->options[2].backup = true;
+	c->backends[1].weight = 0;
+	c->evidence[0].pause_ends = 20 * NSEC_PER_SEC;
+	c->evidence[2].pause_ends = 21 * NSEC_PER_SEC;
+	for (size_t i = 0; i < n * n * 2; i++) {
+		c->evidence[0].health = all[i % n];
+		c->evidence[0].unreachable = c->evidence[0].unsure = i >= n * n;
+		c->evidence[2].health = all[i / n % n];
+		expect(c, "100");
+	}
+	c->evidence[0].health = HEALTH_CONFIRMED;
+	c->options[2] = (struct backend_options){.affinity = true};
+	expect(c, "101");
+	c->options[2].affinity = false; /* an equal one takes over, and nothing is cut yet */
+	expect(c, "001");
+	c->evidence[2].pause_ends = 0;
+	expect(c, "x01");
+}
+
+static void test_a_backup_that_has_taken_over_may_pause(void **state)
+{
+	struct court *c = *state;
+
+	c->options[2].backup = true;
+	c->evidence[0] = (struct evidence){HEALTH_DOWN, .pause_ends = 20 * NSEC_PER_SEC};
+	c->evidence[1] = (struct evidence){HEALTH_CONFIRMED}; /* shut down */
+	c->evidence[2].pause_ends = 23 * NSEC_PER_SEC;
+	for (enum health h = HEALTH_UP; h <= HEALTH_SILENT; h++) {
+		c->evidence[2].health = h;
+		expect(c, "0x1");
+	}
 }
 
 static void test_a_host_that_shuts_down_is_the_last_choice(void **state)
@@ -326,6 +367,8 @@ int main(void)
 		TEST(test_a_held_host_is_better_than_one_that_does_not_work),
 		TEST(test_only_equals_take_over_from_a_host_that_pauses),
 		TEST(test_clients_wait_for_a_dead_host_while_the_others_refuse),
+		TEST(test_hosts_that_vanish_together_keep_their_roles),
+		TEST(test_a_backup_that_has_taken_over_may_pause),
 		TEST(test_a_host_that_shuts_down_is_the_last_choice),
 		TEST(test_a_failed_check_alone_cuts_nothing),
 		TEST(test_a_server_that_passes_waits_for_its_role),
