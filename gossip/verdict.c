@@ -63,9 +63,10 @@
  * again. */
 #define NEW_TIME (3 * SEC)
 /* A member that was down, and whose process runs, has a link so soon after its kernel was heard. It
- * stays down meanwhile, so a silence grows by a RETURN_SHARE of it at most. */
+ * stays down meanwhile, so after a SHORT_SILENCE it gets less time: that must not become a long one. */
 #define RETURN_TIME (1 * SEC)
-#define RETURN_SHARE 10
+#define RETURN_SOON (200 * MSEC)
+#define SHORT_SILENCE (3 * SEC)
 /* A stalled or agentless member is up again when it has had a path for so long. Its neighbours
  * replace their links to it within milliseconds, so the first path may end before the next one
  * begins. No backend waits for this. */
@@ -708,9 +709,8 @@ static bool judge_reachable(struct gossip *g, struct absent *a)
 static nsec_t return_time(const struct gossip *g, const struct absent *a)
 {
 	nsec_t heard = a->starting != 0 ? a->starting : g->now;
-	nsec_t share = heard > absent_silent(a) ? (heard - absent_silent(a)) / RETURN_SHARE : 0;
 
-	return share < RETURN_TIME ? share : RETURN_TIME;
+	return heard < absent_silent(a) + SHORT_SILENCE ? RETURN_SOON : RETURN_TIME;
 }
 
 /* Its kernel answers. If a process listens now where none was heard, it is starting, or back from a

@@ -7,8 +7,6 @@
 
 /* A node that was restarted once does not have to wait. */
 #define FREE_FLAPS 1
-/* After a pause or a cut, a node knows within this time who lives. */
-#define RELINK (2 * NSEC_PER_SEC)
 
 struct healths {
 	struct health_options options;
@@ -126,7 +124,7 @@ void healths_drop(struct healths *h, const struct ip_addr *agent)
 void healths_postpone(struct healths *h, nsec_t now)
 {
 	for (size_t i = 0; i < h->n; i++)
-		h->list[i].not_before = now + RELINK;
+		h->list[i].not_before = now + HEALTH_RELINK;
 }
 
 /* When a silent or down node gets the next worse health; UINT64_MAX: it is neither. */
@@ -144,7 +142,7 @@ static nsec_t worsens_at(const struct healths *h, const struct node_health *n)
 /* When the hosts that fell silent with a node that is back have had time to return, too; UINT64_MAX: nothing waits for that. */
 static nsec_t settles_at(const struct node_health *n)
 {
-	return n->reported_up && n->pause_ends ? n->since + RELINK : UINT64_MAX;
+	return n->reported_up && n->pause_ends ? n->since + HEALTH_RELINK : UINT64_MAX;
 }
 
 static bool tick_node(const struct healths *h, struct node_health *n, nsec_t now)
@@ -192,7 +190,7 @@ static nsec_t node_deadline(const struct healths *h, const struct node_health *n
 		return 0;
 	if (n->until)
 		return n->until;
-	return n->health == HEALTH_UP ? n->forgiven + h->options.hold_max : worsens_at(h, n);
+	return n->health == HEALTH_UP && n->n_flaps ? n->forgiven + h->options.hold_max : worsens_at(h, n);
 }
 
 nsec_t healths_deadline(const struct healths *h)

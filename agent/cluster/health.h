@@ -15,6 +15,8 @@
 
 /* A shorter silence is rather a pause than a death. */
 #define HEALTH_PAUSE (3 * NSEC_PER_SEC)
+/* After a pause, a cut or a split, a node knows within this time who lives. */
+#define HEALTH_RELINK (2 * NSEC_PER_SEC)
 
 enum health {
 	HEALTH_UP,
@@ -37,7 +39,7 @@ struct node_health {
 	bool reported_up;     /* the last report */
 	bool return_counts;   /* the majority has seen this absence */
 	nsec_t since;         /* of the last report */
-	nsec_t pause_ends;    /* of HEALTH_SILENT; 0: it has shut down, or is back since a while */
+	nsec_t pause_ends;    /* of HEALTH_SILENT; 0: it has shut down, or is back for HEALTH_RELINK */
 	nsec_t not_before;    /* of its next step down */
 	nsec_t until;         /* held until; 0: not held */
 	nsec_t hold_ends;     /* the same for the last return that counted; it may be past */

@@ -77,6 +77,12 @@ static void waive(struct ruling *r, uint32_t reasons)
 	r->reasons &= ~reasons;
 }
 
+static void waive_for_all(struct hearing *h, uint32_t reasons)
+{
+	for (size_t i = 0; i < h->vip->n_backends; i++)
+		waive(&h->out->backends[i], reasons);
+}
+
 /* Whether it would refuse a connection, or get none, whatever becomes of its host. */
 static bool is_shut(const struct hearing *h, size_t i)
 {
@@ -85,48 +91,73 @@ static bool is_shut(const struct hearing *h, size_t i)
 		       (REASON_REFUSED | REASON_TASK | REASON_MAPPED | REASONS_CLOSED);
 }
 
-/* Until when its host was heard, and HEALTH_PAUSE more. One that has just returned counts as it did before. */
-static nsec_t heard_until(const struct hearing *h, size_t i)
-{
-	nsec_t until = h->evidence[i].pause_ends;
+/* The hosts of the backends that could take over from a silent one. The times are those of `pause_ends`; 0: there is no such host. */
+struct heirs {
+	nsec_t up, down; /* the latest of those that are up or may only pause, and of the others */
+	bool equal;      /* one that is no backup is among the first */
+};
 
-	if (h->out->backends[i].reasons & REASONS_HOST)
-		return until;
-	return until && !options_or_none(h->vip->backends[i].options)->elsewhere ? until
-										 : UINT64_MAX;
+static struct heirs find_heirs(const struct hearing *h)
+{
+	struct heirs all = {0};
+
+	for (size_t i = 0; i < h->vip->n_backends && all.up != UINT64_MAX; i++) {
+		const struct evidence *e = &h->evidence[i];
+		uint32_t reasons = h->out->backends[i].reasons;
+
+		if (is_shut(h, i) || reasons & (REASON_DRAINED | REASON_CHECK_FAILS) ||
+			e->health == HEALTH_CONFIRMED)
+			continue;
+		if (reasons & REASONS_HOST) {
+			all.down = MAX(all.down, e->pause_ends);
+			continue;
+		}
+		all.up = MAX(all.up, e->pause_ends ?: UINT64_MAX);
+		all.equal |= !options_or_none(h->vip->backends[i].options)->backup;
+	}
+	return all;
 }
 
-/* A connection that waits for a silent host may still succeed. One that is refused has failed. So a silence counts only as far as
- * another way has outlasted it. */
+/* Hosts that fell silent together, as in a split, reach each step one after the other, and are seen back so. That order is no
+ * evidence: it cuts no connection, wakes no backup and moves no sticky client. */
+static void judge_company(struct hearing *h)
+{
+	const struct heirs heirs = find_heirs(h);
+	nsec_t last = heirs.up ?: heirs.down;
+
+	for (size_t i = 0; i < h->vip->n_backends && last && last != UINT64_MAX; i++) {
+		struct ruling *r = &h->out->backends[i];
+		nsec_t own = h->evidence[i].pause_ends;
+
+		if (!(r->reasons & REASONS_HOST) ||
+			MAX(own, last) - MIN(own, last) >= HEALTH_RELINK)
+			continue;
+		r->reasons &= ~REASONS_HOST;
+		if (heirs.up && (h->all.affinity || !heirs.equal))
+			h->doubts |= r->weak |= REASON_HOST_DOWN;
+		else
+			r->reasons |= REASON_HOST_DOWN;
+	}
+}
+
+/* A connection that waits for a silent host may still succeed. One that is refused has failed. A host that has only just
+ * fallen silent is the better hope. */
 static void judge_hosts(struct hearing *h)
 {
-	bool heard = false, way = false;
-	nsec_t last = 0;
+	bool heard = false, way = false, fresh = false;
 
-	for (size_t i = 0; i < h->vip->n_backends && !(heard && last == UINT64_MAX); i++) {
+	for (size_t i = 0; i < h->vip->n_backends && !(heard && way); i++) {
 		uint32_t reasons = h->out->backends[i].reasons;
+		enum health health = judge_health(&h->vip->backends[i], &h->evidence[i]);
 		bool is_up = !(reasons & (REASON_REFUSED | REASONS_HOST));
 
-		heard |= is_up &&
-			 judge_health(&h->vip->backends[i], &h->evidence[i]) != HEALTH_SILENT;
-		if (is_shut(h, i))
-			continue;
-		way |= is_up;
-		last = MAX(last, heard_until(h, i));
+		heard |= is_up && (health == HEALTH_UP || health == HEALTH_HELD);
+		way |= is_up && !is_shut(h, i);
+		fresh |= reasons & REASON_HOST_DOWN && !is_shut(h, i);
 	}
 	h->out->all_down = h->vip->n_backends > 0 && !heard;
-	for (size_t i = 0; i < h->vip->n_backends && last != UINT64_MAX; i++) {
-		struct ruling *r = &h->out->backends[i];
-
-		if (!(r->reasons & REASONS_HOST) || heard_until(h, i) + HEALTH_PAUSE <= last)
-			continue;
-		if (way) {
-			r->reasons &= ~REASONS_HOST;
-			r->weak |= REASON_HOST_DOWN;
-			h->doubts |= r->weak;
-		}
-		waive(r, REASONS_HOST);
-	}
+	if (!way)
+		waive_for_all(h, fresh ? REASON_HOST_DOWN : REASONS_HOST);
 }
 
 /* A host that may only pause, or is back and held or awaited, gives way to equal backends that work, and to no others. */
@@ -359,6 +390,7 @@ struct judgement *judge_vip(
 	j->sticky = h.all.affinity;
 	for (size_t i = 0; i < vip->n_backends; i++)
 		hear(&h, i);
+	judge_company(&h);
 	judge_hosts(&h);
 	judge_ports(&h);
 	h.relieved = !h.all.primary && roles_rest_backups(vip, evidence, options, j);

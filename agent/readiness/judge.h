@@ -25,9 +25,8 @@
  *
  * A backup is no equal of the others, and no measure for them. Backends that rest only by `prefer` are equals.
  *
- * A host's silence is strong evidence only if the host of another backend was heard in its first 3 s, or is now and has not just
- * returned. So while the VIP has nowhere else to go, connections stay and new ones wait, and hosts that vanish and return together,
- * as in a split, keep their roles.
+ * Nothing is held against a host's silence while the VIP has nowhere else to go: its connections stay, and new ones wait. Nor
+ * does a backup whose host is down get them instead. Hosts that fell silent together have HEALTH_RELINK to return together.
  *
  * A primary has no equal, and neither its closed sockets nor its queue nor its reach count. primary/rules.h says which server it is.
  */

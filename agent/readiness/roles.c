@@ -35,16 +35,20 @@ struct vip_options vip_options_of(const struct vip *vip)
 	return all;
 }
 
-/* One that gets connections only for want of a better does not work, unless that is for a silence which the others share. Where
- * clients stay, weak reasons change nothing. */
+/* One that gets connections only for want of a better does not work. Where clients stay, weak reasons change nothing. */
 static bool works(const struct judge_options *options, const struct judgement *j, size_t i)
 {
 	const struct ruling *r = &j->backends[i];
-	uint32_t harmless = REASON_DRAINED | REASONS_HOST |
-			    (options->eject == EJECT_YES ? 0 : REASONS_FAILING) |
+	uint32_t harmless = REASON_DRAINED | (options->eject == EJECT_YES ? 0 : REASONS_FAILING) |
 			    (j->sticky ? r->weak : 0);
 
 	return !r->reasons && !(r->waived & ~harmless);
+}
+
+/* Its host is down, and no host that is up has a backend to use instead. */
+static bool is_last_hope(const struct ruling *r)
+{
+	return !r->reasons && r->waived & REASONS_HOST && !(r->waived & REASONS_PORT);
 }
 
 /* A report that has not come yet is no reason to wake a backup. True if such a backend gets the connections. */
@@ -77,7 +81,7 @@ bool roles_rest_backups(const struct vip *vip, const struct evidence *evidence,
 	for (size_t i = 0; i < vip->n_backends && needed; i++) {
 		bool backup = options_of(vip, i)->backup;
 
-		needed = backup || !works(options, j, i);
+		needed = backup || !(works(options, j, i) || is_last_hope(&j->backends[i]));
 		ready |= backup && works(options, j, i);
 		wakes |= backup && !j->backends[i].reasons;
 	}

@@ -228,8 +228,6 @@ static struct desired *with_health(
 	struct desired_input more = {.healths = healths, .n_healths = 2, .have = have};
 	struct vip v = vip("1.2.3.4", 80, b, 2);
 
-	for (size_t i = 0; i < 2; i++)
-		healths[i].pause_ends = healths[i].health == HEALTH_DOWN ? 20 * NSEC_PER_SEC : 0;
 	v.key.protocol = protocol;
 	return one_with(v, "10.0.0.1", &more);
 }

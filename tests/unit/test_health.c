@@ -109,6 +109,17 @@ static void test_first_return_is_free(void **state)
 }
 
 /* Down and up every second: each time it is held longer, up to the bound. */
+static void test_a_late_return_leaves_no_deadline_in_the_past(void **state)
+{
+	struct healths *h = healths_new(&options);
+
+	healths_report(h, &a, UNREACHABLE, S);
+	healths_report(h, &a, UP, 2 * HOLD_MAX);
+	healths_tick(h, 2 * HOLD_MAX);
+	assert_int_equal(healths_deadline(h), 2 * HOLD_MAX + HEALTH_RELINK);
+	healths_free(h);
+}
+
 static void test_flapping_is_held_longer(void **state)
 {
 	static const unsigned int expected[] = {0, 5, 10, 20, 40, 80, 160, 300, 300};
@@ -200,6 +211,7 @@ int main(void)
 		cmocka_unit_test(test_a_node_that_stood_still_listens_before_it_cuts),
 		cmocka_unit_test(test_a_host_that_has_shut_down_is_neither_awaited_nor_held),
 		cmocka_unit_test(test_first_return_is_free),
+		cmocka_unit_test(test_a_late_return_leaves_no_deadline_in_the_past),
 		cmocka_unit_test(test_flapping_is_held_longer),
 		cmocka_unit_test(test_down_while_held),
 		cmocka_unit_test(test_a_held_node_is_not_dead),

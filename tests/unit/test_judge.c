@@ -76,7 +76,7 @@ static void test_if_all_hosts_are_down_none_is(void **state)
 {
 	struct court *c = *state;
 
-	c->evidence[0] = (struct evidence){.health = HEALTH_DOWN, .pause_ends = 20 * NSEC_PER_SEC};
+	c->evidence[0].health = HEALTH_DOWN;
 	c->evidence[1] = (struct evidence){.health = HEALTH_CONFIRMED, .port = PORT_STOPPED};
 	c->backends[2].refused = REFUSAL_OTHER_FRAMEWORK;
 	expect(c, "100");

@@ -240,6 +240,9 @@ static void test_hosts_that_vanish_together_keep_their_roles(void **state)
 		expect(c, "100");
 	}
 	c->evidence[0].health = HEALTH_CONFIRMED;
+	c->backends[1].weight = 1;
+	c->evidence[1].drained = 5; /* that its host was heard changes nothing */
+	expect(c, "100");
 	c->options[2] = (struct backend_options){.affinity = true};
 	expect(c, "101");
 	c->options[2].affinity = false; /* an equal one takes over, and nothing is cut yet */
@@ -255,10 +258,27 @@ static void test_a_backup_that_has_taken_over_may_pause(void **state)
 	c->options[2].backup = true;
 	c->evidence[0] = (struct evidence){HEALTH_DOWN, .pause_ends = 20 * NSEC_PER_SEC};
 	c->evidence[1] = (struct evidence){HEALTH_CONFIRMED}; /* shut down */
-	c->evidence[2].pause_ends = 23 * NSEC_PER_SEC;
-	for (enum health h = HEALTH_UP; h <= HEALTH_SILENT; h++) {
-		c->evidence[2].health = h;
-		expect(c, "0x1");
+	c->evidence[2] = (struct evidence){HEALTH_SILENT, .pause_ends = 23 * NSEC_PER_SEC};
+	expect(c, "0x1");
+	c->evidence[2].health = HEALTH_UP;
+	expect(c, "0x1");
+	c->evidence[2].pause_ends = 10 * NSEC_PER_SEC; /* it is back from an earlier death */
+	expect(c, "0x1");
+}
+
+static void test_no_client_waits_for_a_host_if_an_equal_one_is_back(void **state)
+{
+	static const struct evidence back[] = {
+		{HEALTH_UP}, {HEALTH_HELD}, {.port = PORT_AWAITED, .open = true}};
+	struct court *c = *state;
+
+	c->options[2].backup = true;
+	c->evidence[0] = (struct evidence){HEALTH_CONFIRMED, .pause_ends = 20 * NSEC_PER_SEC};
+	c->evidence[2] = c->evidence[0];
+	for (size_t i = 0; i < ARRAY_SIZE(back); i++) {
+		c->evidence[1] = back[i];
+		c->evidence[1].pause_ends = 20 * NSEC_PER_SEC;
+		expect(c, "010");
 	}
 }
 
@@ -369,6 +389,7 @@ int main(void)
 		TEST(test_clients_wait_for_a_dead_host_while_the_others_refuse),
 		TEST(test_hosts_that_vanish_together_keep_their_roles),
 		TEST(test_a_backup_that_has_taken_over_may_pause),
+		TEST(test_no_client_waits_for_a_host_if_an_equal_one_is_back),
 		TEST(test_a_host_that_shuts_down_is_the_last_choice),
 		TEST(test_a_failed_check_alone_cuts_nothing),
 		TEST(test_a_server_that_passes_waits_for_its_role),
