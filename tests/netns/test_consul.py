@@ -82,6 +82,34 @@ def test_restarts_remove_nothing(overlay):
 
 
 @pytest.mark.long
+@pytest.mark.overlay(nodes=2)
+def test_a_restart_is_no_failure_of_a_ttl(overlay):
+    """Both leave the check critical, and without output."""
+    host, client = overlay.nodes
+    with running(Consul, host) as consul:
+        start(overlay, consul)
+        consul.register("web", WEB, Check={"CheckID": "beat", "TTL": "1h"})
+        for unseen in False, True:
+            consul.api("/v1/agent/check/pass/beat", {})
+            wait_used(client, "web:80", 1)
+            with nothing_leaves(client):
+                host.send(signal.SIGSTOP if unseen else signal.SIGCONT)
+                consul.stop(signal.SIGKILL)
+                for state in consul.dir.glob("data/checks/state/*"):  # Consul stores none for a check from a file
+                    state.unlink()
+                consul.start()
+                consul.wait(lambda: consul.api("/v1/agent/checks")["beat"]["Status"] == "critical", "it is back")
+                host.send(signal.SIGCONT)
+                time.sleep(4)
+        for _ in range(5):
+            consul.api("/v1/agent/check/pass/beat", {})
+            wait_used(client, "web:80", 1)
+            time.sleep(1.2)
+            consul.api("/v1/agent/check/fail/beat", {})
+            wait_until(lambda: backends(client, "web:80")[0]["health"] == "unhealthy", "a failure is not held", 20)
+
+
+@pytest.mark.long
 @pytest.mark.overlay(nodes=3)
 def test_a_node_of_0_1_skips_tagged_services(overlay):
     if not VIPD_0_1:

@@ -34,7 +34,7 @@ struct host {
 	bool offer_all;
 	size_t n_left_out;
 	json_object *holds;
-	nsec_t now, again;
+	nsec_t now, again, broke;
 	const char *declared; /* the services in Nomad's job; NULL: one with a check */
 	struct node node;
 };
@@ -78,7 +78,7 @@ static bool read_at(struct host *h, const struct driver *d, const struct host *o
 	const struct offered_list *others = other ? &other->list : NULL;
 	struct offered_list fresh = {.address = h->list.address, .address6 = h->list.address6};
 	struct reading r = {ask, h, arena_new(), ZONE, h->offer_all, &h->list, &fresh,
-		.now = h->now, .holds_before = h->holds, .node = h->node};
+		.now = h->now, .broke = h->broke, .holds_before = h->holds, .node = h->node};
 	bool complete = d->read(&r);
 	struct offered_list unused = complete ? h->list : fresh;
 
@@ -434,6 +434,34 @@ static void test_consul_without_output_holds_a_result_for_a_while(void **state)
 		assert_true(read_at(&h, &driver_consul, NULL, NOW));
 		HAS(&h, "db 0 new");
 		assert_int_equal(h.again, 0);
+	}
+	host_done(&h);
+}
+
+static void test_consul_holds_a_silent_ttl_only_after_a_restart(void **state)
+{
+	static const struct {
+		const char *check;
+		unsigned int later_s;
+		bool restart;
+		const char *offer;
+	} steps[] = {{"'passing'", 1, false, "db 0 ok"}, {"'critical'", 1, false, "db 0 never"},
+		{"'critical'", 1, true, "db 0 never"}, {"'passing'", 1, false, "db 0 ok"},
+		{"'critical'", 1, true, "db 0 ok"}, {"'critical'", 39, false, "db 0 ok"},
+		{"'critical'", 1, false, "db 0 never"}, {"'passing'", 1, false, "db 0 ok"},
+		{"'critical', 'Output': 'TTL expired'", 1, true, "db 0 never"},
+		{"'passing'", 1, false, "db 0 ok"}, {"'critical'", 2, false, "db 0 never"}};
+	struct host h = host_new(1);
+
+	answer(&h, "/v1/agent/services",
+		"{'db': {'ID': 'db', 'Port': 5432, 'Tags': ['vipd.vip=db:1']}}");
+	for (size_t i = 0; i < ARRAY_SIZE(steps); i++) {
+		h.now += steps[i].later_s * NSEC_PER_SEC;
+		h.broke = steps[i].restart ? h.now : h.broke;
+		answer(&h, "/v1/agent/checks", "{'c': {'Type': 'ttl', 'Status': %s}}",
+			steps[i].check);
+		assert_true(read_at(&h, &driver_consul, NULL, NOW));
+		HAS(&h, steps[i].offer);
 	}
 	host_done(&h);
 }
@@ -1172,6 +1200,7 @@ int main(void)
 		cmocka_unit_test(test_docker_ports_versions_and_signals),
 		cmocka_unit_test(test_nomad_holds_a_result_while_a_new_check_is_pending),
 		cmocka_unit_test(test_consul_without_output_holds_a_result_for_a_while),
+		cmocka_unit_test(test_consul_holds_a_silent_ttl_only_after_a_restart),
 		cmocka_unit_test(test_docker_holds_health_over_its_restart),
 		cmocka_unit_test(test_docker_tells_the_address_that_its_node_reaches),
 		cmocka_unit_test(test_nomad_tells_the_address_only_in_bridge_mode),

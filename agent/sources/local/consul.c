@@ -13,6 +13,8 @@
 /* For a check whose times the agent does not tell: a usual long interval, and Consul's default time-out. */
 #define CHECK_INTERVAL (30 * NSEC_PER_SEC)
 #define CHECK_TIMEOUT (10 * NSEC_PER_SEC)
+/* After the agent's start, vipd has read its checks within this time. */
+#define RESTART_TIME (3 * NSEC_PER_SEC)
 /* s: a longer interval or time-out counts as not told. */
 #define DURATION_MAX_S 86400
 
@@ -75,12 +77,18 @@ static bool may_hold(struct reading *r, const char *origin, nsec_t limit)
 	return true;
 }
 
+/* Only the time tells that a script or TTL without output has not run. */
+static bool follows_restart(const struct reading *r, const char *origin)
+{
+	return (r->broke && r->now < r->broke + RESTART_TIME) || member(r->holds_before, origin);
+}
+
 /* Checks without a service are those of the node, and count for all. */
 static void take_checks(
 	struct reading *r, json_object *service, json_object *checks, struct instance *i)
 {
 	json_object *weights = member(service, "Weights");
-	bool warns = false;
+	bool warns = false, explained = false;
 	nsec_t hold = 0;
 
 	i->state = OFFERED_PASSES;
@@ -95,6 +103,7 @@ static void take_checks(
 		if (!text_is(check, "Status", "critical"))
 			continue;
 		hold = MAX(hold, time_to_run(check));
+		explained |= *text_at(check, "Output");
 		if (strcmp(id, "_node_maintenance") == 0 ||
 			strncmp(id, "_service_maintenance:", 21) == 0) {
 			i->state = OFFERED_STOPPING;
@@ -106,7 +115,10 @@ static void take_checks(
 			i->problem = arena_printf(r->arena, "its check fails: %s", id);
 		}
 	}
-	i->unsure = i->state == OFFERED_UNTRIED && may_hold(r, i->origin, hold);
+	i->unsure =
+		(i->state == OFFERED_UNTRIED || (i->state == OFFERED_NEVER_PASSED && !explained &&
+							follows_restart(r, i->origin))) &&
+		may_hold(r, i->origin, hold);
 	i->weight = json_object_get_int(member(weights, warns ? "Warning" : "Passing"));
 	if (warns && weights && i->weight == 0 && i->state == OFFERED_PASSES) {
 		i->state = OFFERED_NEVER_PASSED;

@@ -43,6 +43,7 @@ struct query {
 
 	CURL *easy; /* NULL: no request is under way */
 	bool outdated;
+	bool reuses; /* it would take the last connection, if that is still open */
 	struct curl_slist *headers;
 	struct http_field index_field, leader_field; /* of the answer */
 	char *bytes;
@@ -58,6 +59,8 @@ struct poller {
 	struct http_client http;
 	sd_event_source *begin, *tell;
 	size_t n, n_blocking;
+	bool has_spare; /* the last request has ended well, and no other has begun since */
+	nsec_t broke;   /* as in struct reading */
 	struct query **queries;
 };
 
@@ -89,6 +92,7 @@ static void set_trouble(struct query *q, enum trouble trouble, const char *detai
 	if (!trouble)
 		return;
 	q->index = 0;
+	q->poller->broke = now_ns();
 	q->due = now_ns() + RETRY_AFTER;
 }
 
@@ -232,6 +236,8 @@ static void begin_request(struct query *q)
 	if (!set_token(q))
 		return;
 	q->outdated = false;
+	q->reuses = q->poller->has_spare;
+	q->poller->has_spare = false;
 	q->easy = http_transfer_new(&tls, TIMEOUT, q->error);
 	curl_easy_setopt(q->easy, CURLOPT_URL, url);
 	curl_easy_setopt(q->easy, CURLOPT_PATH_AS_IS, 1L); /* an id can be ".." */
@@ -340,6 +346,16 @@ static void take_failure(struct query *q, CURLcode code)
 	}
 }
 
+static void note_connection(struct query *q, CURLcode code)
+{
+	long n_new = 0;
+
+	curl_easy_getinfo(q->easy, CURLINFO_NUM_CONNECTS, &n_new);
+	if (q->reuses && n_new > 0)
+		q->poller->broke = now_ns();
+	q->poller->has_spare = code == CURLE_OK;
+}
+
 static void on_ended(void *userdata, CURL *easy, CURLcode code)
 {
 	struct poller *p = userdata;
@@ -349,6 +365,7 @@ static void on_ended(void *userdata, CURL *easy, CURLcode code)
 
 		if (q->easy != easy)
 			continue;
+		note_connection(q, code);
 		if (code == CURLE_WRITE_ERROR)
 			set_trouble(q, TROUBLE_OTHER, "the answer has more than 32 MiB");
 		else if (code != CURLE_OK)
@@ -452,6 +469,7 @@ bool poller_read(struct poller *p, struct reading *r)
 
 	r->ask = ask;
 	r->userdata = p;
+	r->broke = p->broke;
 	complete = p->driver->read(r);
 	drop_unwanted(p);
 	timer_at(p->begin, 0);
@@ -493,6 +511,7 @@ struct poller *poller_new(sd_event *loop, const struct driver *driver,
 		.userdata = userdata,
 		.begin = loop_timer(loop, on_begin, p),
 		.tell = loop_timer(loop, on_tell, p)};
+	p->broke = now_ns();
 	http_client_init(&p->http, loop, &(struct http_handler){.done = on_ended, .userdata = p});
 	curl_multi_setopt(p->http.multi, CURLMOPT_MAXCONNECTS, (long)(BLOCKING_MAX + SHORT_MAX));
 	tell_soon(p);
