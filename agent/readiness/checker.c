@@ -603,7 +603,7 @@ static void on_reach(void *userdata)
 void checker_set_traffic(struct checker *c, const struct traffic_table *before,
 	const struct traffic_table *now, const struct kernel_state *ours)
 {
-	reach_counted(c->reach, before, c->blind ? NULL : now, ours);
+	reach_counted(c->reach, before, c->blind ? NULL : now, ours, c->readiness);
 }
 
 void checker_set_options(struct checker *c, struct judge_options options)

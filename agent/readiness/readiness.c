@@ -1077,6 +1077,15 @@ struct backend_readiness readiness_find(
 	return (struct backend_readiness){0};
 }
 
+bool readiness_is_closed(
+	const struct readiness *r, const struct service_key *vip, const struct ip_addr *address, uint16_t port)
+{
+	const struct vip *v = r->table ? vip_table_find(r->table, vip) : NULL;
+	const struct vip_backend *b = v ? vip_find_backend(v, address, port) : NULL;
+
+	return b && port_state_refuses(readiness_get(r, v, b).state);
+}
+
 static enum prefer nearness_of(const struct readiness *r, const struct vip_backend *b)
 {
 	const char *zone = zones_find(&r->table->zones, &b->agent);

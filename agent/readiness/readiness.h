@@ -119,6 +119,10 @@ bool readiness_is_unanswered(const struct readiness *r, const struct vip *vip,
 struct backend_readiness readiness_find(
 	const struct readiness *r, const struct vip *vip, const struct vip_backend *backend);
 
+/* Whether the port of that backend of the VIP is known to be closed. */
+bool readiness_is_closed(
+	const struct readiness *r, const struct service_key *vip, const struct ip_addr *address, uint16_t port);
+
 /* The evidence about each backend of a VIP, without roles. `r` may be NULL: all backends listen. `healths` are as
  * liveness_healths() has them. The caller frees the result. */
 struct evidence *readiness_evidence(const struct readiness *r, const struct vip *vip,

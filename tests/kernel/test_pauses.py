@@ -184,6 +184,22 @@ def test_a_vipd_that_starts_during_a_pause_waits_like_the_others(cluster):
             assert time.monotonic() - began >= 3
 
 
+@pytest.mark.long
+def test_a_closed_port_leaves_no_warning_after_a_silence(cluster):
+    def warned():
+        return any(p["id"] == "backend-unreachable" for p in h.client.status()["problems"]["list"])
+    with Hosts(cluster) as h:
+        first = h.nodes[0]
+        first.run(f"ip route add blackhole {h.client.address}")
+        try:
+            h.client.run(f"timeout 4 bash -c '</dev/tcp/{ADDRESS}/{PORT['only']}'; true")
+            wait_until(warned, "the backend is out of reach")
+            h.listeners[first, "only"].close()
+        finally:
+            first.run(f"ip route del blackhole {h.client.address}")
+        wait_until(lambda: not warned(), "the warning ends")
+
+
 def reboot(node, lost_files=()):
     if node.vipd:
         node.stop_vipd()

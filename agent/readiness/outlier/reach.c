@@ -3,6 +3,7 @@
 
 #include "agent/base/array.h"
 #include "agent/readiness/ports/probe.h"
+#include "agent/readiness/readiness.h"
 
 /* Each gets a handshake every 2 s then. */
 #define SUSPECTS_MAX 100
@@ -73,7 +74,8 @@ static bool sends_nothing_back(
 }
 
 void reach_counted(struct reach *r, const struct traffic_table *before,
-	const struct traffic_table *now, const struct kernel_state *ours)
+	const struct traffic_table *now, const struct kernel_state *ours,
+	const struct readiness *readiness)
 {
 	struct listener list[SUSPECTS_MAX];
 	size_t n = 0;
@@ -91,7 +93,8 @@ void reach_counted(struct reach *r, const struct traffic_table *before,
 				.protocol = IPPROTO_TCP, .address = d->address, .port = d->port};
 
 			if ((sends_nothing_back(then, d) || is_still_suspect(r, &l)) &&
-				!is_among(list, n, &l))
+				!is_among(list, n, &l) &&
+				!readiness_is_closed(readiness, &s->key, &d->address, d->port))
 				list[n++] = l;
 		}
 	}

@@ -9,14 +9,17 @@
 #include "ipvs/traffic.h"
 
 struct reach;
+struct readiness;
 
 /* changed() is called when the list has changed: from the loop, or from reach_counted(). */
 struct reach *reach_new(sd_event *loop, void (*changed)(void *userdata), void *userdata);
 struct reach *reach_free(struct reach *r); /* takes NULL; returns NULL */
 
-/* Two readings in a row; `before` may be NULL. Only services that `ours` has count. Without `now` it forgets all. */
+/* Two readings in a row; `before` may be NULL. Only services that `ours` has count. Without `now` it forgets all.
+ * A backend whose port `readiness` knows to be closed is no suspect: no handshake could clear it. */
 void reach_counted(struct reach *r, const struct traffic_table *before,
-	const struct traffic_table *now, const struct kernel_state *ours);
+	const struct traffic_table *now, const struct kernel_state *ours,
+	const struct readiness *readiness);
 /* A host is back: its backends were out of reach for that reason. */
 void reach_forget(struct reach *r, const struct ip_addr *address);
 /* Addresses and ports as IPVS has them; sorted. */
