@@ -91,9 +91,10 @@ class Week:
 
     def was_taken_out(self, r, host, began=None):
         """Whether vipd had the strong evidence that wakes a backup, and moves a sticky client. A split is none if
-        the backend that has answered was beyond it, too."""
+        all backends were beyond it."""
         alone = dataclasses.replace(self, outages=[
-            o for o in self.outages if not (o.kind == "split" and o.parts(r["client"], r["backend"]))])
+            o for o in self.outages
+            if o.kind != "split" or not all(o.parts(r["client"], h) for h in self.backends[r["service"]])])
         return bool(self.out(r, host, (*GONE, "drain"), CHECKED, began)
                     or alone.silence(r, host, CHECKED, began) >= PAUSE - NOTICED / 2)
 
