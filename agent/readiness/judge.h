@@ -25,8 +25,8 @@
  *
  * A backup is no equal of the others, and no measure for them. Backends that rest only by `prefer` are equals.
  *
- * Nothing is held against a host's silence while the VIP has nowhere else to go: its connections stay, and new ones wait. Nor
- * does a backup whose host is down get them instead. Hosts that fell silent together have HEALTH_RELINK to return together.
+ * Nothing is held against a host's silence while the VIP has nowhere else to go: its connections stay, and new ones wait. Hosts
+ * that fell silent together keep their roles, and have HEALTH_RELINK to return together.
  *
  * A primary has no equal, and neither its closed sockets nor its queue nor its reach count. primary/rules.h says which server it is.
  */

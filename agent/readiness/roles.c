@@ -45,10 +45,17 @@ static bool works(const struct judge_options *options, const struct judgement *j
 	return !r->reasons && !(r->waived & ~harmless);
 }
 
-/* Its host is down, and no host that is up has a backend to use instead. */
-static bool is_last_hope(const struct ruling *r)
+/* Its host is down, no host that is up has a backend to use instead, and no backup has outlasted it. */
+static bool is_last_hope(
+	const struct vip *vip, const struct evidence *evidence, const struct judgement *j, size_t i)
 {
-	return !r->reasons && r->waived & REASONS_HOST && !(r->waived & REASONS_PORT);
+	const struct ruling *r = &j->backends[i];
+	bool hope = !r->reasons && r->waived & REASONS_HOST && !(r->waived & REASONS_PORT);
+
+	for (size_t k = 0; k < vip->n_backends && hope; k++)
+		hope = !options_of(vip, k)->backup || j->backends[k].reasons ||
+		       evidence[k].pause_ends < evidence[i].pause_ends + HEALTH_RELINK;
+	return hope;
 }
 
 /* A report that has not come yet is no reason to wake a backup. True if such a backend gets the connections. */
@@ -81,7 +88,7 @@ bool roles_rest_backups(const struct vip *vip, const struct evidence *evidence,
 	for (size_t i = 0; i < vip->n_backends && needed; i++) {
 		bool backup = options_of(vip, i)->backup;
 
-		needed = backup || !(works(options, j, i) || is_last_hope(&j->backends[i]));
+		needed = backup || !(works(options, j, i) || is_last_hope(vip, evidence, j, i));
 		ready |= backup && works(options, j, i);
 		wakes |= backup && !j->backends[i].reasons;
 	}

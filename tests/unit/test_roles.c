@@ -260,6 +260,8 @@ static void test_a_backup_that_has_taken_over_may_pause(void **state)
 	c->evidence[1] = (struct evidence){HEALTH_CONFIRMED}; /* shut down */
 	c->evidence[2] = (struct evidence){HEALTH_SILENT, .pause_ends = 23 * NSEC_PER_SEC};
 	expect(c, "0x1");
+	c->evidence[2].health = HEALTH_DOWN;
+	expect(c, "1x1");
 	c->evidence[2].health = HEALTH_UP;
 	expect(c, "0x1");
 	c->evidence[2].pause_ends = 10 * NSEC_PER_SEC; /* it is back from an earlier death */
