@@ -59,8 +59,8 @@ struct poller {
 	struct http_client http;
 	sd_event_source *begin, *tell;
 	size_t n, n_blocking;
-	bool has_spare; /* the last request has ended well, and no other has begun since */
-	nsec_t broke;   /* as in struct reading */
+	bool has_spare; /* the last request has left its connection open, and no other has begun since */
+	nsec_t broke; /* as in struct reading */
 	struct query **queries;
 };
 
@@ -92,7 +92,6 @@ static void set_trouble(struct query *q, enum trouble trouble, const char *detai
 	if (!trouble)
 		return;
 	q->index = 0;
-	q->poller->broke = now_ns();
 	q->due = now_ns() + RETRY_AFTER;
 }
 
@@ -348,12 +347,14 @@ static void take_failure(struct query *q, CURLcode code)
 
 static void note_connection(struct query *q, CURLcode code)
 {
+	curl_socket_t kept = CURL_SOCKET_BAD;
 	long n_new = 0;
 
 	curl_easy_getinfo(q->easy, CURLINFO_NUM_CONNECTS, &n_new);
-	if (q->reuses && n_new > 0)
+	curl_easy_getinfo(q->easy, CURLINFO_ACTIVESOCKET, &kept);
+	if (code != CURLE_OK || (q->reuses && n_new > 0))
 		q->poller->broke = now_ns();
-	q->poller->has_spare = code == CURLE_OK;
+	q->poller->has_spare = kept != CURL_SOCKET_BAD;
 }
 
 static void on_ended(void *userdata, CURL *easy, CURLcode code)
