@@ -71,6 +71,13 @@ def test_excuse(outages, failure, excuse):
     assert verdicts(outages, failure) == [excuse]
 
 
+@pytest.mark.parametrize("off, excuse", [(("p",), None), (("p", "q"), excuses.ADDRESS)])
+def test_an_address_needs_one_host(off, excuse):
+    week = Week(BACKENDS, ("p", "q"), [Outage("power cut", (host,), 100, ended=120) for host in off])
+    slow = answer("web", 105, "a", client=excuses.OUTSIDE) | {"ended": 111}
+    assert [r["excuse"] for r in week.failures([slow])] == [excuse]
+
+
 def test_a_direct_connection_excuses_only_its_own_time_and_backend():
     lost = record("pooled", "web", 99, 103, error="ECONNRESET", backend="a")
     for began, backend, excuse in (100, "a", excuses.DIRECT), (104, "a", None), (100, "b", None):

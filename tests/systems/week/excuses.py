@@ -109,10 +109,14 @@ class Week:
             o.kind == "switchover" and o.overlaps(r["began"] - CHECKED, r["ended"]) for o in self.outages)
 
     def moved(self, r):
-        """Only a host's return may move the address again, and a new connection is lost only around a move."""
+        """Only a host's return may move the address again, and a new connection is lost only around a move, or while
+        the address has no host to go to."""
+        homeless = all(any(not o.service and o.overlaps(r["began"], r["began"]) for o in self.out(r, host, GONE))
+                       for host in self.public)
         moments = [moment for host in self.public for o in self.out(r, host, (*GONE, *MUTE, "drain"), CHECKED)
                    for moment in (o.began, o.ended) if not o.service]
-        return r["client"] == OUTSIDE and any(r["began"] - CHECKED <= m <= r["ended"] for m in moments)
+        return r["client"] == OUTSIDE and bool(moments) and (
+            homeless or any(r["began"] - CHECKED <= m <= r["ended"] for m in moments))
 
     def excuse_open(self, r, direct):
         host = r["backend"]
