@@ -108,7 +108,6 @@ static void test_first_return_is_free(void **state)
 	healths_free(h);
 }
 
-/* Down and up every second: each time it is held longer, up to the bound. */
 static void test_a_late_return_leaves_no_deadline_in_the_past(void **state)
 {
 	struct healths *h = healths_new(&options);
@@ -120,6 +119,7 @@ static void test_a_late_return_leaves_no_deadline_in_the_past(void **state)
 	healths_free(h);
 }
 
+/* Down and up every second: each time it is held longer, up to the bound. */
 static void test_flapping_is_held_longer(void **state)
 {
 	static const unsigned int expected[] = {0, 5, 10, 20, 40, 80, 160, 300, 300};
@@ -175,7 +175,8 @@ static void test_a_held_node_is_not_dead(void **state)
 
 	go_and_return(h, DOWN, 1 * S, 4 * S);
 	go_and_return(h, DOWN, 5 * S, 8 * S);
-	healths_tick(h, 12 * S);
+	healths_tick(h, 8 * S + HEALTH_RELINK);
+	assert_false(healths_tick(h, 12 * S));
 	assert_int_equal(healths_get(h, &a), HEALTH_HELD);
 	healths_free(h);
 }
