@@ -310,20 +310,30 @@ static struct measure take_measure(const struct hearing *h)
 	return m;
 }
 
-/* Lets so many equal backends stay out that have a strong reason, or only weak ones. Returns how many more may. */
-static size_t limit_out(struct hearing *h, bool strong, size_t n)
-{
-	for (size_t i = 0; i < h->vip->n_backends; i++) {
-		struct ruling *r = &h->out->backends[i];
+/* How much speaks against a backend that fails. One that is lost would take no load off the others. */
+enum fault { FAULT_LOST, FAULT_STRONG, FAULT_WEAK, _FAULT_N };
 
-		if (!is_equal(h, i) || !r->reasons || strong != !!(r->reasons & ~r->weak))
-			continue;
-		if (n > 0)
-			n--;
-		else
-			waive(r, REASONS_FAILING);
-	}
-	return n;
+static enum fault fault_of(const struct ruling *r)
+{
+	uint32_t strong = r->reasons & ~r->weak;
+
+	return strong & REASON_UNREACHABLE ? FAULT_LOST : strong ? FAULT_STRONG : FAULT_WEAK;
+}
+
+/* Lets so many equal backends stay out, the worst first, and all that are lost. */
+static void limit_out(struct hearing *h, size_t n)
+{
+	for (enum fault fault = FAULT_LOST; fault < _FAULT_N; fault++)
+		for (size_t i = 0; i < h->vip->n_backends; i++) {
+			struct ruling *r = &h->out->backends[i];
+
+			if (!is_equal(h, i) || !r->reasons || fault_of(r) != fault)
+				continue;
+			if (n > 0)
+				n--;
+			else if (fault != FAULT_LOST)
+				waive(r, REASONS_FAILING);
+		}
 }
 
 static void judge_failures(struct hearing *h)
@@ -342,7 +352,7 @@ static void judge_failures(struct hearing *h)
 		else if (is_equal(h, i))
 			waive(r, REASONS_FAILING & ~counting);
 	}
-	limit_out(h, false, limit_out(h, true, m.n / 2));
+	limit_out(h, m.n / 2);
 }
 
 static void hear(struct hearing *h, size_t i)

@@ -162,8 +162,8 @@ struct judgement {
  * VIP without a backend. One whose drain is forced takes part in this, and gets nothing. One whose host is shutting down is
  * the least ready, because its port may close when nobody is left to report it.
  *
- * Of these backends, one that fails gets nothing only while an equal one does better, and at most half of them do. When
- * a backup has taken over, none of the others gets connections.
+ * Of these backends, one that fails gets nothing only while an equal one does better, and at most half of them do, or else
+ * all that this node has not reached for 3 s. When a backup has taken over, none of the others gets connections.
  *
  * `evidence` has an element for each backend. The caller frees the result with free().
  */

@@ -406,13 +406,24 @@ static void judge_untold(
 	answer(r, p, p->doubted ? PORT_AWAITED : PORT_UNKNOWN, 0);
 }
 
+/* As IPVS has it on this node. */
+static struct service_key destination_of(
+	const struct readiness *r, const struct vip *vip, const struct vip_backend *b)
+{
+	bool local = node_owns(r->node, &b->agent);
+
+	return (struct service_key){local ? b->local_address : b->address,
+		local ? b->local_port : b->port, vip->key.protocol};
+}
+
 static bool is_unreachable(
 	const struct readiness *r, const struct vip *vip, const struct vip_backend *b)
 {
-	bool local = r->n_unreachable && node_owns(r->node, &b->agent);
-	const struct service_key destination = {local ? b->local_address : b->address,
-		local ? b->local_port : b->port, vip->key.protocol};
+	struct service_key destination;
 
+	if (!r->n_unreachable)
+		return false;
+	destination = destination_of(r, vip, b);
 	return array_find(r->unreachable, r->n_unreachable, sizeof(destination), &destination,
 		array_cmp_service);
 }
@@ -463,7 +474,7 @@ static bool has_other_way(const struct readiness *r, const struct place *p)
 		b++) {
 		const struct node_health *h = liveness_health(r->liveness, &b->agent);
 
-		if (b != backend_of(r, p) &&
+		if (!is_unreachable(r, vip, b) &&
 			(node_owns(r->node, &b->agent) || (!cut_off && (!h || h->reported_up))))
 			return true;
 	}
@@ -478,8 +489,9 @@ static void judge_times(struct readiness *r, struct place *p, nsec_t now)
 
 	halted |= lasts(p, &p->full_due, full && untimed, OUTLIER_HALT, now);
 	halted |= lasts(p, &p->stuck_due, stuck && untimed, STUCK_RENEWED, now);
-	lost = lasts(p, &p->lost_due, p->unreachable && !p->told_full && has_other_way(r, p),
-		READINESS_LOST, now);
+	lost = lasts(p, &p->lost_due,
+		p->unreachable && !p->told_full && (p->lost || has_other_way(r, p)), READINESS_LOST,
+		now);
 	if (p->halted != halted || p->lost != lost)
 		note_changed(r, p);
 	p->halted = halted;
@@ -672,14 +684,11 @@ static struct host *get_host(struct readiness *r, const struct ip_addr *agent)
 	return h;
 }
 
-static bool has_weight(
-	const struct readiness *r, const struct service *svc, const struct vip_backend *b)
+static bool has_weight(const struct readiness *r, const struct service *svc, const struct vip *vip,
+	const struct vip_backend *b)
 {
-	bool local = node_owns(r->node, &b->agent);
-	const struct destination *d =
-		svc ? service_find_destination(svc, local ? &b->local_address : &b->address,
-			      local ? b->local_port : b->port)
-		    : NULL;
+	const struct service_key to = destination_of(r, vip, b);
+	const struct destination *d = svc ? service_find_destination(svc, &to.address, to.port) : NULL;
 
 	return d && d->weight > 0;
 }
@@ -700,7 +709,7 @@ static void begin_place(struct readiness *r, const struct readiness_table *t, co
 	const struct service *svc = t->have && (starting || b->remembered)
 					    ? kernel_state_find(t->have, &vip->key)
 					    : NULL;
-	bool in_use = has_weight(r, svc, b);
+	bool in_use = has_weight(r, svc, vip, b);
 
 	p->task = listener_task(b->task);
 	p->host = get_host(r, &b->agent);
@@ -1083,7 +1092,19 @@ bool readiness_is_closed(
 	const struct vip *v = r->table ? vip_table_find(r->table, vip) : NULL;
 	const struct vip_backend *b = v ? vip_find_backend(v, address, port) : NULL;
 
+	/* A container of this host has another address here. */
+	for (size_t i = 0; v && !b && i < v->n_backends; i++) {
+		const struct service_key to = destination_of(r, v, &v->backends[i]);
+
+		if (to.port == port && ip_addr_equal(&to.address, address))
+			b = &v->backends[i];
+	}
 	return b && port_state_refuses(readiness_get(r, v, b).state);
+}
+
+bool readiness_knows_hosts(const struct readiness *r)
+{
+	return liveness_get_self(r->liveness) == GOSSIP_SELF_WELL;
 }
 
 static enum prefer nearness_of(const struct readiness *r, const struct vip_backend *b)

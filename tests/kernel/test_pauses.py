@@ -123,6 +123,47 @@ def test_hosts_that_vanish_together_keep_their_roles(cluster, seconds):
             session.assert_works()
 
 
+@pytest.mark.long
+@pytest.mark.cluster(nodes=3)
+def test_a_sticky_client_that_is_cut_off_moves_once_and_to_its_own_host(cluster):
+    own, vip = cluster.master, f"{ADDRESS}:7100"
+    cluster.vipd_options.update(key_file=cluster.new_key(), contacts=own.address, masters=None, ipv6="no", offers_dir="")
+    service = f"[web]\nvip = {vip}\naffinity = client\n"
+
+    def n_used():
+        return sum(weight > 0 for weight in own.services().get(f"tcp {vip}", {}).values())
+
+    def tries_until(n):
+        def holds():
+            own.run(f"timeout 0.2 bash -c '</dev/tcp/{ADDRESS}/7100'; true")
+            return n_used() <= n
+        wait_until(holds, f"at most {n} backends are in use", 25)
+        return time.monotonic()
+
+    with Sockets() as sockets:
+        local, *others = [sockets.listen(node, 7100) for node in (own, *cluster.nodes)]
+        for node in cluster.nodes:
+            (node.dir / "web.conf").write_text(service)
+        for node in cluster.every_node:
+            node.start_vipd(services_dir=node.dir)
+        cluster.wait_members()
+        wait_until(lambda: n_used() == 3, "the other hosts have backends")
+        sockets.connect(own, ADDRESS, 7100, *others)
+        (own.dir / "web.conf").write_text(service)
+        wait_until(lambda: n_used() == 4, "its own host has one")
+        cluster.part([own])
+        try:
+            first_out, last_out = tries_until(3), tries_until(1)
+        finally:
+            cluster.merge()
+        with unless_stalled():
+            assert last_out - first_out < 2
+        wait_until(lambda: n_used() > 1, "other hosts are back")
+        while select.select([local], [], [], 0)[0]:
+            local.accept()[0].close()
+        sockets.connect(own, ADDRESS, 7100, local).assert_works()
+
+
 @pytest.mark.parametrize("how, seconds", [(signal.SIGKILL, 0), *(
     pytest.param(*case, marks=pytest.mark.long)
     for case in ((signal.SIGKILL, 8), (signal.SIGTERM, 0), (signal.SIGSTOP, 0), (signal.SIGTERM, 8)))])

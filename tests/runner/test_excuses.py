@@ -89,6 +89,12 @@ def test_a_sticky_client_may_move_away_but_not_back():
     assert verdicts(of_a("pause", 10), *answers) == [excuses.STOPPED, None]
 
 
+@pytest.mark.parametrize("to, excuse", [("b", None), ("c", excuses.STOPPED)])
+def test_a_sticky_client_moves_only_to_its_side_of_a_split(to, excuse):
+    week = Week({"sticky": ("a", "b", "c")}, (), [Outage("split", ("c",), 100, ended=108)])
+    assert [r["excuse"] for r in week.failures([answer("sticky", 99, "a"), answer("sticky", 109, to)])] == [excuse]
+
+
 @pytest.mark.parametrize("verdict, at, found", [("ok", 107, 1), ("problem", 107, 0), ("ok", 102, 0), ("ok", 112, 0)])
 def test_status_must_not_say_ok(verdict, at, found):
     refused = [record("new", "single", began, error="ECONNREFUSED") for began in range(100, 110)]

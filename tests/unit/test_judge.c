@@ -193,6 +193,21 @@ static void test_at_most_half_leave(void **state)
 	expect(c, "1001");
 }
 
+static void test_all_leave_that_cannot_be_reached(void **state)
+{
+	struct court *c = *state;
+
+	c->evidence[0].conduct = CONDUCT_ANSWERS;
+	c->evidence[1].conduct = CONDUCT_STUCK;
+	c->evidence[1].halted = true;
+	c->evidence[2].unreachable = c->evidence[3].unreachable = true;
+	expect(c, "1100");
+	c->evidence[1].unreachable = true;
+	expect(c, "1000");
+	c->evidence[0].unreachable = true;
+	expect(c, "1111");
+}
+
 static void test_failures_can_be_reported_only_or_ignored(void **state)
 {
 	struct court *c = *state;
@@ -359,6 +374,7 @@ int main(void)
 		TEST(test_ports_can_be_ignored),
 		TEST(test_a_failing_backend_leaves_only_for_a_better_one),
 		TEST(test_at_most_half_leave),
+		TEST(test_all_leave_that_cannot_be_reached),
 		TEST(test_only_strong_evidence_wakes_a_backup),
 		TEST(test_only_strong_evidence_moves_a_sticky_client),
 		TEST(test_the_prospect_is_that_of_the_best_backend),

@@ -710,6 +710,50 @@ static void test_a_full_queue_is_no_firewall(void **state)
 	expect_backup_wakes_at(f, 123 * S);
 }
 
+static void test_no_backup_wakes_that_cannot_be_reached_either(void **state)
+{
+	struct fixture *f = *state;
+	const struct service_key both[] = {
+		{address_of(2), PORT, IPPROTO_TCP}, {address_of(3), PORT, IPPROTO_TCP}};
+
+	settle_with_backup(f);
+	liveness_self(f->liveness, GOSSIP_SELF_MINORITY);
+	readiness_set_unreachable(f->r, both, 1, 100 * S);
+	readiness_set_unreachable(f->r, both, 2, 101 * S);
+	assert_false(backup_is_awake(f, 120 * S));
+	readiness_set_unreachable(f->r, both, 1, 120 * S);
+	expect_backup_wakes_at(f, 123 * S);
+}
+
+static void test_a_backup_stays_while_the_other_cannot_be_reached(void **state)
+{
+	struct fixture *f = *state;
+	const struct service_key both[] = {
+		{address_of(2), PORT, IPPROTO_TCP}, {address_of(3), PORT, IPPROTO_TCP}};
+
+	settle_with_backup(f);
+	readiness_set_unreachable(f->r, both, 1, 100 * S);
+	expect_backup_wakes_at(f, 103 * S);
+	set_status(f, 3, GOSSIP_STATUS_DOWN, 30, 110 * S);
+	readiness_set_unreachable(f->r, both, 2, 111 * S);
+	assert_true(backup_is_awake(f, 111 * S));
+	readiness_set_unreachable(f->r, both + 1, 1, 112 * S);
+	assert_false(backup_is_awake(f, 112 * S));
+}
+
+static void test_a_closed_port_of_a_container_here(void **state)
+{
+	struct fixture *f = *state;
+	const struct port_word closed = word(1, "a", PORT_STOPPED);
+	const struct ip_addr container = address_of(200);
+
+	settle(f);
+	f->backends[0][0].local_address = container;
+	assert_false(readiness_is_closed(f->r, &f->vips[0].key, &container, PORT));
+	readiness_set_own(f->r, &closed, 1, 2 * S);
+	assert_true(readiness_is_closed(f->r, &f->vips[0].key, &container, PORT));
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(void)
@@ -744,6 +788,9 @@ int main(void)
 		TEST(test_a_queue_stays_halted_while_a_report_leaves_it_out),
 		TEST(test_this_node_times_a_queue),
 		TEST(test_a_full_queue_is_no_firewall),
+		TEST(test_a_closed_port_of_a_container_here),
+		TEST(test_no_backup_wakes_that_cannot_be_reached_either),
+		TEST(test_a_backup_stays_while_the_other_cannot_be_reached),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -73,6 +73,19 @@ static bool sends_nothing_back(
 	       d->total.packets_out == old.packets_out;
 }
 
+static struct listener listener_of(const struct destination_traffic *d)
+{
+	return (struct listener){.protocol = IPPROTO_TCP, .address = d->address, .port = d->port};
+}
+
+static bool is_suspect(const struct reach *r, const struct service_traffic *before,
+	const struct destination_traffic *d)
+{
+	const struct listener l = listener_of(d);
+
+	return sends_nothing_back(before, d) || is_still_suspect(r, &l);
+}
+
 void reach_counted(struct reach *r, const struct traffic_table *before,
 	const struct traffic_table *now, const struct kernel_state *ours,
 	const struct readiness *readiness)
@@ -82,18 +95,19 @@ void reach_counted(struct reach *r, const struct traffic_table *before,
 
 	for (size_t i = 0; now && i < now->n_services; i++) {
 		const struct service_traffic *s = &now->services[i], *then;
+		bool all = false;
 
 		if (s->key.protocol != IPPROTO_TCP || (!s->total.connections && !r->n_suspects) ||
 			!kernel_state_has_port(ours, &s->key))
 			continue;
 		then = traffic_table_find(before, &s->key);
+		for (size_t k = 0; k < s->n_destinations && !readiness_knows_hosts(readiness); k++)
+			all = all || is_suspect(r, then, &s->destinations[k]);
 		for (size_t k = 0; k < s->n_destinations && n < SUSPECTS_MAX; k++) {
 			const struct destination_traffic *d = &s->destinations[k];
-			const struct listener l = {
-				.protocol = IPPROTO_TCP, .address = d->address, .port = d->port};
+			const struct listener l = listener_of(d);
 
-			if ((sends_nothing_back(then, d) || is_still_suspect(r, &l)) &&
-				!is_among(list, n, &l) &&
+			if ((all || is_suspect(r, then, d)) && !is_among(list, n, &l) &&
 				!readiness_is_closed(readiness, &s->key, &d->address, d->port))
 				list[n++] = l;
 		}

@@ -91,10 +91,9 @@ class Week:
 
     def was_taken_out(self, r, host, began=None):
         """Whether vipd had the strong evidence that wakes a backup, and moves a sticky client. A split is none if
-        all backends were beyond it."""
+        the backend that took over was beyond it, too."""
         alone = dataclasses.replace(self, outages=[
-            o for o in self.outages
-            if o.kind != "split" or not all(o.parts(r["client"], h) for h in self.backends[r["service"]])])
+            o for o in self.outages if o.kind != "split" or not o.parts(r["client"], r["backend"])])
         return bool(self.out(r, host, (*GONE, "drain"), CHECKED, began)
                     or alone.silence(r, host, CHECKED, began) >= PAUSE - NOTICED / 2)
 
