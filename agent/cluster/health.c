@@ -67,9 +67,12 @@ static bool enter(struct node_health *n, enum health health)
 
 static bool report_down(struct node_health *n, enum health_report report, nsec_t now)
 {
+	nsec_t ends = report == HEALTH_REPORT_OFF ? 0 : now + HEALTH_PAUSE;
+
 	n->since = now;
 	n->until = 0;
-	n->pause_ends = report == HEALTH_REPORT_OFF ? 0 : now + HEALTH_PAUSE;
+	n->flapping = n->pause_ends && ends > n->pause_ends ? n->flapping + ends - n->pause_ends : 0;
+	n->pause_ends = ends;
 	return enter(n, n->pause_ends ? HEALTH_SILENT : HEALTH_CONFIRMED);
 }
 
@@ -110,6 +113,7 @@ bool healths_backdate(struct healths *h, const struct ip_addr *agent, nsec_t sil
 	if (!n || (n->health != HEALTH_SILENT && n->health != HEALTH_DOWN))
 		return false;
 	n->pause_ends = silent + HEALTH_PAUSE;
+	n->flapping = 0;
 	return enter(n, now < n->pause_ends ? HEALTH_SILENT : HEALTH_DOWN);
 }
 
@@ -154,7 +158,7 @@ static bool tick_node(const struct healths *h, struct node_health *n, nsec_t now
 		changed |= enter(n, HEALTH_UP);
 	}
 	if (now >= settles_at(n)) {
-		n->pause_ends = 0;
+		n->pause_ends = n->flapping = 0;
 		changed = true;
 	}
 	if (now >= worsens_at(h, n))

@@ -91,49 +91,59 @@ static bool is_shut(const struct hearing *h, size_t i)
 		       (REASON_REFUSED | REASON_TASK | REASON_MAPPED | REASONS_CLOSED);
 }
 
-/* The hosts of the backends that could take over from a silent one. The times are those of `pause_ends`; 0: there is no such host. */
-struct heirs {
-	nsec_t up, down; /* the latest of those that are up or may only pause, and of the others */
-	bool equal;      /* one that is no backup is among the first */
+/* The backends that could take over from one on a silent host. */
+struct fallbacks {
+	/* Of those whose hosts are up or may only pause, and of the others: one that has not been silent lately, or else the
+	 * last to fall silent. NULL: there is none. */
+	const struct evidence *up, *down;
+	bool equal;  /* one of the first kind is no backup */
+	bool backup; /* one of either kind is */
 };
 
-static struct heirs find_heirs(const struct hearing *h)
+static struct fallbacks find_fallbacks(const struct hearing *h)
 {
-	struct heirs all = {0};
+	struct fallbacks all = {0};
 
-	for (size_t i = 0; i < h->vip->n_backends && all.up != UINT64_MAX; i++) {
+	for (size_t i = 0; i < h->vip->n_backends && (!all.up || all.up->pause_ends); i++) {
 		const struct evidence *e = &h->evidence[i];
 		uint32_t reasons = h->out->backends[i].reasons;
+		bool down = reasons & REASONS_HOST;
+		bool backup = options_or_none(h->vip->backends[i].options)->backup;
+		const struct evidence **last = down ? &all.down : &all.up;
 
 		if (is_shut(h, i) || reasons & (REASON_DRAINED | REASON_CHECK_FAILS) ||
-			e->health == HEALTH_CONFIRMED)
+			e->health == HEALTH_CONFIRMED || (down && !e->pause_ends))
 			continue;
-		if (reasons & REASONS_HOST) {
-			all.down = MAX(all.down, e->pause_ends);
-			continue;
-		}
-		all.up = MAX(all.up, e->pause_ends ?: UINT64_MAX);
-		all.equal |= !options_or_none(h->vip->backends[i].options)->backup;
+		if (!*last || !e->pause_ends || evidence_first_pause(e) > evidence_first_pause(*last))
+			*last = e;
+		all.equal |= !down && !backup;
+		all.backup |= backup;
 	}
 	return all;
 }
 
-/* Hosts that fell silent together, as in a split, reach each step one after the other, and are seen back so. That order is no
- * evidence: it cuts no connection, wakes no backup and moves no sticky client. */
-static void judge_company(struct hearing *h)
+/* Hosts that fell silent together, as in a split, reach each step one after the other. They are seen back so, and so are their
+ * vipds. That order is no evidence: it cuts no connection, wakes no backup and moves no sticky client. */
+static void judge_joint_silence(struct hearing *h)
 {
-	const struct heirs heirs = find_heirs(h);
-	nsec_t last = heirs.up ?: heirs.down;
+	const struct fallbacks all = find_fallbacks(h);
+	const struct evidence *last = all.up ?: all.down;
+	bool has_roles = (all.backup || h->all.affinity) && !h->all.primary;
 
-	for (size_t i = 0; i < h->vip->n_backends && last && last != UINT64_MAX; i++) {
+	for (size_t i = 0; i < h->vip->n_backends && last && last->pause_ends; i++) {
+		const struct evidence *e = &h->evidence[i];
 		struct ruling *r = &h->out->backends[i];
-		nsec_t own = h->evidence[i].pause_ends;
 
-		if (!(r->reasons & REASONS_HOST) ||
-			MAX(own, last) - MIN(own, last) >= HEALTH_RELINK)
+		if (evidence_outlasts(last, e) || evidence_outlasts(e, last))
+			continue;
+		if (has_roles && e->was_ready) {
+			h->doubts |= r->weak |= r->reasons & REASON_AWAITED;
+			r->reasons &= ~REASON_AWAITED;
+		}
+		if (!(r->reasons & REASONS_HOST))
 			continue;
 		r->reasons &= ~REASONS_HOST;
-		if (heirs.up && (h->all.affinity || !heirs.equal))
+		if (all.up && (h->all.affinity || !all.equal))
 			h->doubts |= r->weak |= REASON_HOST_DOWN;
 		else
 			r->reasons |= REASON_HOST_DOWN;
@@ -400,7 +410,7 @@ struct judgement *judge_vip(
 	j->sticky = h.all.affinity;
 	for (size_t i = 0; i < vip->n_backends; i++)
 		hear(&h, i);
-	judge_company(&h);
+	judge_joint_silence(&h);
 	judge_hosts(&h);
 	judge_ports(&h);
 	h.relieved = !h.all.primary && roles_rest_backups(vip, evidence, options, j);

@@ -109,6 +109,7 @@ struct evidence {
 	bool in_kernel;       /* it got connections when this vipd started */
 	bool unheard;         /* no news of it yet, in a VIP that is new on this node */
 	bool paused;          /* it is awaited only because its host has probably paused */
+	bool was_ready;       /* it is awaited, and took connections until its host fell silent */
 	bool open;            /* it is awaited only for its check: its port is known to be open */
 	enum role role;       /* only with the option `primary` */
 	bool leaving;         /* it is drained, and its host is shutting down */
@@ -117,8 +118,20 @@ struct evidence {
 	bool halted;          /* REASON_QUEUE_HALTED */
 	bool unreachable;     /* from this node; no other node knows it */
 	bool unsure;          /* that is new, or its full accept queue explains it */
-	nsec_t pause_ends;    /* as in struct node_health */
+	nsec_t pause_ends, flapping; /* as in struct node_health */
 };
+
+/* As `pause_ends`, but of the first silence of a host that flaps. */
+static inline nsec_t evidence_first_pause(const struct evidence *e)
+{
+	return e->pause_ends - e->flapping;
+}
+
+/* Of two hosts that are silent or have just returned: whether the first was up for HEALTH_RELINK after the second had gone. */
+static inline bool evidence_outlasts(const struct evidence *a, const struct evidence *b)
+{
+	return evidence_first_pause(a) >= b->pause_ends + HEALTH_RELINK;
+}
 
 /* This node's settings. */
 struct judge_options {

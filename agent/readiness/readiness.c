@@ -64,6 +64,7 @@ struct place {
 	uint64_t drained; /* since when; 0: it is not */
 	uint64_t since;
 	nsec_t until;     /* without a report the answer stays until then */
+	nsec_t ready_until; /* it is awaited since then, and took connections before; else 0 */
 	nsec_t waited; /* the speech.wait that a probe has ended */
 	/* If its state goes on until then, it is halted, or lost. 0: it is not in that state. */
 	nsec_t full_due, stuck_due, lost_due;
@@ -621,7 +622,10 @@ static void judge_host(struct readiness *r, struct host *h, nsec_t now)
 		h->deadline = speech.until;
 	set_untold(r, h, !is_current(&speech) && !node_owns(r->node, &h->agent));
 	for (struct place *p = h->places; p; p = p->next) {
+		nsec_t ready = port_state_rank(p->state) > 0 ? now : p->ready_until;
+
 		judge(r, p, &speech, now);
+		p->ready_until = p->state == PORT_AWAITED ? ready : 0;
 		judge_times(r, p, now);
 		judge_unheard(r, p, now);
 		if (p->until > now && p->until < h->deadline)
@@ -786,7 +790,7 @@ static struct place *new_place(
 	if (!before)
 		return p;
 	if (port_state_rank(before->state) != port_state_rank(p->state) || before->drained ||
-		before->conduct || before->unreachable || before->mapped || before->paused ||
+		before->conduct || before->unreachable || before->mapped || before->ready_until ||
 		before->open)
 		note_row(w->r, w->row, &w->vip->key);
 	end_place(w->r, before);
@@ -1147,6 +1151,10 @@ struct evidence *readiness_evidence(const struct readiness *r, const struct vip 
 				.unsure = places[i]->unreachable && !places[i]->lost};
 		evidence[i].health = h ? h->health : HEALTH_UP;
 		evidence[i].pause_ends = h ? h->pause_ends : 0;
+		evidence[i].flapping = h ? h->flapping : 0;
+		if (h && places && places[i]->ready_until)
+			evidence[i].was_ready = places[i]->ready_until + HEALTH_PAUSE >=
+						evidence_first_pause(&evidence[i]);
 		if (places && options_or_none(vip->backends[i].options)->prefer)
 			evidence[i].nearness = nearness_of(r, &vip->backends[i]);
 	}

@@ -45,17 +45,25 @@ static bool works(const struct judge_options *options, const struct judgement *j
 	return !r->reasons && !(r->waived & ~harmless);
 }
 
-/* Its host is down, no host that is up has a backend to use instead, and no backup has outlasted it. */
-static bool is_last_hope(
-	const struct vip *vip, const struct evidence *evidence, const struct judgement *j, size_t i)
+/* Whether one that is no backup is used although its host is down, and no backup in use has outlasted it. */
+static bool waits_for_main(
+	const struct vip *vip, const struct evidence *evidence, const struct judgement *j)
 {
-	const struct ruling *r = &j->backends[i];
-	bool hope = !r->reasons && r->waived & REASONS_HOST && !(r->waived & REASONS_PORT);
+	const struct evidence *down = NULL;
 
-	for (size_t k = 0; k < vip->n_backends && hope; k++)
-		hope = !options_of(vip, k)->backup || j->backends[k].reasons ||
-		       evidence[k].pause_ends < evidence[i].pause_ends + HEALTH_RELINK;
-	return hope;
+	for (size_t i = 0; i < vip->n_backends; i++) {
+		const struct ruling *r = &j->backends[i];
+
+		if (!r->reasons && r->waived & REASONS_HOST && !(r->waived & REASONS_PORT) &&
+			!options_of(vip, i)->backup &&
+			(!down || evidence[i].pause_ends > down->pause_ends))
+			down = &evidence[i];
+	}
+	for (size_t i = 0; i < vip->n_backends && down; i++)
+		if (options_of(vip, i)->backup && !j->backends[i].reasons &&
+			evidence_outlasts(&evidence[i], down))
+			return false;
+	return down;
 }
 
 /* A report that has not come yet is no reason to wake a backup. True if such a backend gets the connections. */
@@ -88,10 +96,11 @@ bool roles_rest_backups(const struct vip *vip, const struct evidence *evidence,
 	for (size_t i = 0; i < vip->n_backends && needed; i++) {
 		bool backup = options_of(vip, i)->backup;
 
-		needed = backup || !(works(options, j, i) || is_last_hope(vip, evidence, j, i));
+		needed = backup || !works(options, j, i);
 		ready |= backup && works(options, j, i);
 		wakes |= backup && !j->backends[i].reasons;
 	}
+	needed = needed && !waits_for_main(vip, evidence, j);
 	if (needed && wakes)
 		needed = !trust_unheard(vip, evidence, j);
 	for (size_t i = 0; i < vip->n_backends && !needed; i++)

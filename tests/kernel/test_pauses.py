@@ -125,6 +125,36 @@ def test_hosts_that_vanish_together_keep_their_roles(cluster, seconds):
 
 @pytest.mark.long
 @pytest.mark.cluster(nodes=3)
+@pytest.mark.parametrize("case", ["one answers in between", "the other answers in between", "one vipd ends", "both end"])
+def test_hosts_that_vanish_together_keep_their_roles_on_a_rough_way_back(cluster, case):
+    with Hosts(cluster, check="check = /bin/true") as h:
+        (first, second), before = h.nodes, len(h.events())
+        ended = {"one vipd ends": [first], "both end": h.nodes}.get(case, [])
+        for node in h.nodes:
+            cluster.cut(node)
+        for node in ended:
+            node.kill_vipd()
+        time.sleep(4)
+        if not ended:
+            node = second if case == "one answers in between" else first
+            cluster.mend(node)
+            h.wait_status(node, "up")
+            cluster.cut(node)
+            time.sleep(4)
+        for node in second, first:
+            cluster.mend(node)
+        for node in reversed(ended):
+            h.wait_status(node, "agentless")
+            node.start_vipd(services_dir=node.dir)
+        cluster.wait_members()
+        time.sleep(2)
+        with unless_stalled():
+            for name in "backup", "sticky":
+                assert [line for line in h.events()[before:] if f"{ADDRESS}:{PORT[name]}" in line] == []
+
+
+@pytest.mark.long
+@pytest.mark.cluster(nodes=3)
 def test_a_sticky_client_that_is_cut_off_moves_once_and_to_its_own_host(cluster):
     own, vip = cluster.master, f"{ADDRESS}:7100"
     cluster.vipd_options.update(key_file=cluster.new_key(), contacts=own.address, masters=None, ipv6="no", offers_dir="")

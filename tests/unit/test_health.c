@@ -86,6 +86,24 @@ static void test_a_host_that_has_shut_down_is_neither_awaited_nor_held(void **st
 	healths_free(h);
 }
 
+static void test_a_silence_goes_on_over_a_short_return(void **state)
+{
+	struct healths *h = healths_new(&options);
+	size_t n;
+
+	for (nsec_t t = 10 * S; t <= 14 * S; t += 2 * S) {
+		healths_tick(h, t);
+		healths_report(h, &a, DOWN, t);
+		assert_int_equal(healths_list(h, &n)->flapping, t - 10 * S);
+		assert_int_equal(healths_list(h, &n)->pause_ends, t + HEALTH_PAUSE);
+		healths_report(h, &a, UP, t + S);
+	}
+	healths_tick(h, 15 * S + HEALTH_RELINK);
+	healths_report(h, &a, DOWN, 18 * S);
+	assert_int_equal(healths_list(h, &n)->flapping, 0);
+	healths_free(h);
+}
+
 static void test_first_return_is_free(void **state)
 {
 	struct healths *h = healths_new(&options);
@@ -211,6 +229,7 @@ int main(void)
 		cmocka_unit_test(test_silent_then_down_then_confirmed),
 		cmocka_unit_test(test_a_node_that_stood_still_listens_before_it_cuts),
 		cmocka_unit_test(test_a_host_that_has_shut_down_is_neither_awaited_nor_held),
+		cmocka_unit_test(test_a_silence_goes_on_over_a_short_return),
 		cmocka_unit_test(test_first_return_is_free),
 		cmocka_unit_test(test_a_late_return_leaves_no_deadline_in_the_past),
 		cmocka_unit_test(test_flapping_is_held_longer),

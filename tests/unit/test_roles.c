@@ -251,6 +251,43 @@ static void test_hosts_that_vanish_together_keep_their_roles(void **state)
 	expect(c, "x01");
 }
 
+static void test_a_short_return_ends_no_joint_silence(void **state)
+{
+	struct court *c = *state;
+
+	c->options[2].backup = true;
+	c->backends[1].weight = 0;
+	for (size_t flaps = 0; flaps <= 2; flaps += 2) {
+		c->evidence[0] = (struct evidence){HEALTH_DOWN, .pause_ends = 20 * NSEC_PER_SEC};
+		c->evidence[2] = c->evidence[0];
+		c->evidence[flaps].pause_ends += c->evidence[flaps].flapping = 9 * NSEC_PER_SEC;
+		expect(c, "100");
+		c->evidence[2].health = HEALTH_UP;
+		expect(c, "100");
+		c->evidence[flaps].flapping = 0;
+		expect(c, "001");
+	}
+}
+
+static void test_a_backup_waits_for_the_vipd_of_a_host_that_returns_with_it(void **state)
+{
+	struct court *c = *state;
+
+	c->options[2].backup = true;
+	c->backends[1].weight = 0;
+	c->evidence[0] = (struct evidence){.port = PORT_AWAITED, .pause_ends = 20 * NSEC_PER_SEC};
+	c->evidence[2].pause_ends = 20 * NSEC_PER_SEC;
+	expect(c, "001");
+	c->evidence[0].was_ready = true;
+	expect(c, "100");
+	c->backends[1].weight = 1; /* an equal one need not wait */
+	c->evidence[1].pause_ends = 20 * NSEC_PER_SEC;
+	expect(c, "010");
+	c->backends[1].weight = 0;
+	c->evidence[2].pause_ends = 0;
+	expect(c, "001");
+}
+
 static void test_a_backup_that_has_taken_over_may_pause(void **state)
 {
 	struct court *c = *state;
@@ -390,6 +427,8 @@ int main(void)
 		TEST(test_only_equals_take_over_from_a_host_that_pauses),
 		TEST(test_clients_wait_for_a_dead_host_while_the_others_refuse),
 		TEST(test_hosts_that_vanish_together_keep_their_roles),
+		TEST(test_a_short_return_ends_no_joint_silence),
+		TEST(test_a_backup_waits_for_the_vipd_of_a_host_that_returns_with_it),
 		TEST(test_a_backup_that_has_taken_over_may_pause),
 		TEST(test_no_client_waits_for_a_host_if_an_equal_one_is_back),
 		TEST(test_a_host_that_shuts_down_is_the_last_choice),
