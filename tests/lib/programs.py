@@ -113,9 +113,12 @@ class Program:
             raise Failure(f"{' '.join(map(str, command))}: exit {done.returncode}\n{done.stdout}{done.stderr}")
         return done.stdout
 
+    def send(self, number):
+        os.kill(int(subprocess.check_output(["pgrep", "--parent", str(self.process.pid)])), number)
+
     def stop(self, number=signal.SIGINT):
         """Ends the daemon, and leaves its tasks."""
-        os.kill(int(subprocess.check_output(["pgrep", "--parent", str(self.process.pid)])), number)
+        self.send(number)
         self.process.popen.wait(PATIENCE)
 
     def wait(self, condition, what):

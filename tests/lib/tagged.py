@@ -1,11 +1,15 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What the scenarios of Nomad, Consul and Docker share."""
 import contextlib
+import http.server
+import signal
 import subprocess
+import threading
 import time
 
 import pytest
 from cluster import VIPCTL, wait_until
+from namespace import inside
 from overlay import is_removal, is_weight_zero
 from programs import Unavailable
 from timing import unless_stalled
@@ -79,3 +83,44 @@ def nothing_leaves(node):
     yield
     with unless_stalled():
         assert not [text for t, text in node.steps() if t >= since and (is_removal(text) or is_weight_zero(text))]
+
+
+def pause(node, program, seconds):
+    """Its vipd and the program stand still, as if their host did."""
+    node.send(signal.SIGSTOP)
+    program.send(signal.SIGSTOP)
+    time.sleep(seconds)
+    program.process.send(signal.SIGCONT)  # nsenter has stopped with its child, and wakes it
+    node.send(signal.SIGCONT)
+
+
+class SlowServer(http.server.ThreadingHTTPServer):
+    """For a check to ask. It answers while `answers` is set."""
+    PORT = 8099
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            if not self.server.answers.is_set():
+                self.server.waits.set()
+                self.server.answers.wait()
+            with contextlib.suppress(OSError):
+                self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n")
+
+    def __init__(self, node):
+        with inside(node.netns):
+            super().__init__(("", self.PORT), self.Handler)
+        self.answers, self.waits = threading.Event(), threading.Event()
+        self.answers.set()
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def __exit__(self, *_):
+        self.answers.set()
+        self.shutdown()
+        self.server_close()
+
+    @contextlib.contextmanager
+    def holding_a_request(self):
+        self.answers.clear()
+        assert self.waits.wait(PATIENCE), "no check has asked"
+        yield
+        self.answers.set()

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Services from the real Consul."""
+import contextlib
 import signal
 import time
 
@@ -9,7 +10,19 @@ from programs import Consul
 from public import make_autocert, start_haproxy
 from releases import VIPD_0_1
 from services import Services, new_boot
-from tagged import backends, nothing_leaves, running, vipctl, wait_health, wait_state, wait_used, wait_why
+from tagged import (
+    SlowServer,
+    backends,
+    nothing_leaves,
+    pause,
+    running,
+    used,
+    vipctl,
+    wait_health,
+    wait_state,
+    wait_used,
+    wait_why,
+)
 
 WEB = ["vipd.vip=web:80"]
 
@@ -107,6 +120,53 @@ def test_a_restart_is_no_failure_of_a_ttl(overlay):
             time.sleep(1.2)
             consul.api("/v1/agent/check/fail/beat", {})
             wait_until(lambda: backends(client, "web:80")[0]["health"] == "unhealthy", "a failure is not held", 20)
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=2)
+@pytest.mark.parametrize("kind", ["TTL", "HTTP", "script"])
+def test_a_check_that_runs_out_of_time_in_a_pause_has_not_failed(overlay, kind):
+    host, client = overlay.nodes
+    with running(Consul, host, enable_script_checks=True) as consul, SlowServer(host) as server:
+        start(overlay, consul)
+        url, times = f"http://{host.address}:{server.PORT}/", {"Interval": "2s", "Timeout": "1s"}
+        consul.register("web", WEB, Check={"CheckID": "c", **{
+            "TTL": {"TTL": "2s"}, "HTTP": {"HTTP": url, **times}, "script": {"Args": ["curl", "-s", url], **times}}[kind]})
+
+        def passes():
+            if kind == "TTL":
+                consul.api("/v1/agent/check/pass/c", {})
+            return consul.api("/v1/agent/checks")["c"]["Status"] == "passing"
+        wait_until(lambda: passes() and used(client, "web:80"), "it is in use")
+        with nothing_leaves(client):
+            with server.holding_a_request() if kind != "TTL" else contextlib.nullcontext():
+                pause(host, consul, 2.5)
+                consul.wait(lambda: consul.api("/v1/agent/checks")["c"]["Status"] == "critical", "it has failed")
+            time.sleep(1.2)
+            wait_until(passes, "it passes again")
+            time.sleep(1)
+        server.answers.clear()
+        wait_used(client, "web:80", 0)
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=2)
+def test_a_restart_is_no_failure_of_a_script_from_a_file(overlay):
+    host, client = overlay.nodes
+    down = host.dir / "down"
+    service = {"name": "web", "port": 8080, "tags": WEB,
+               "check": {"args": ["sh", "-c", f"test ! -e {down} || exit 2"], "interval": "4s"}}
+    with running(Consul, host, enable_local_script_checks=True, service=service) as consul:
+        start(overlay, consul)
+        wait_used(client, "web:80", 1)
+        with nothing_leaves(client):
+            for _ in range(3):
+                consul.stop(signal.SIGKILL)
+                consul.start()
+                consul.wait(lambda: consul.api("/v1/agent/checks")["service:web"]["Status"] == "passing", "it has run")
+            time.sleep(4)
+        down.touch()
+        wait_until(lambda: not used(client, "web:80"), "a failure without output counts", 20)
 
 
 @pytest.mark.long

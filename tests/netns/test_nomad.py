@@ -8,7 +8,19 @@ import pytest
 from cluster import wait_until
 from programs import Nomad, check, job
 from services import Services, new_boot
-from tagged import backends, nothing_leaves, running, used, vipctl, wait_health, wait_state, wait_used, wait_why
+from tagged import (
+    SlowServer,
+    backends,
+    nothing_leaves,
+    pause,
+    running,
+    used,
+    vipctl,
+    wait_health,
+    wait_state,
+    wait_used,
+    wait_why,
+)
 
 WEB = ["vipd.vip=web:80"]
 
@@ -229,3 +241,27 @@ def test_a_check_counts_for_a_renamed_service_and_for_two_that_share_it(overlay)
             change(host, ports=[8081])
             wait_used(client, "web:80", n_used)
             wait_used(client, "twin:80", n_used)
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=2)
+def test_a_check_that_runs_out_of_time_in_a_pause_has_not_failed(overlay):
+    host, client = overlay.nodes
+    with running(Nomad, host) as nomad, SlowServer(host) as server:
+        start(overlay, nomad)
+        nomad.run_job(job("shop", WEB, service='check {\nname = "slow"\ntype = "http"\npath = "/"\nport = "probe"\n'
+                          'interval = "2s"\ntimeout = "1s"\n}').replace(
+            'port "http" {}', f'port "http" {{}}\nport "probe" {{ static = {server.PORT} }}'))
+        wait_used(client, "web:80", 1)
+        path = f"/v1/client/allocation/{nomad.allocations('shop')[0]['ID']}/checks"
+
+        def wait_result(status):
+            nomad.wait(lambda: [c["Status"] for c in nomad.api(path).values()] == [status], f"the check says {status}")
+        with nothing_leaves(client):
+            with server.holding_a_request():
+                pause(host, nomad, 2.5)
+                wait_result("failure")
+            wait_result("success")
+            time.sleep(1)
+        server.answers.clear()
+        wait_used(client, "web:80", 0)

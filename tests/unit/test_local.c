@@ -34,7 +34,7 @@ struct host {
 	bool offer_all;
 	size_t n_left_out;
 	json_object *holds;
-	nsec_t now, again, broke;
+	nsec_t now, again, broke, paused;
 	const char *declared; /* the services in Nomad's job; NULL: one with a check */
 	struct node node;
 };
@@ -78,7 +78,8 @@ static bool read_at(struct host *h, const struct driver *d, const struct host *o
 	const struct offered_list *others = other ? &other->list : NULL;
 	struct offered_list fresh = {.address = h->list.address, .address6 = h->list.address6};
 	struct reading r = {ask, h, arena_new(), ZONE, h->offer_all, &h->list, &fresh,
-		.now = h->now, .broke = h->broke, .holds_before = h->holds, .node = h->node};
+		.now = h->now, .broke = h->broke, .paused = h->paused,
+		.holds_before = h->holds, .node = h->node};
 	bool complete = d->read(&r);
 	struct offered_list unused = complete ? h->list : fresh;
 
@@ -464,6 +465,50 @@ static void test_consul_holds_a_silent_ttl_only_after_a_restart(void **state)
 		HAS(&h, steps[i].offer);
 	}
 	host_done(&h);
+}
+
+static void test_a_time_out_counts_unless_it_follows_a_pause(void **state)
+{
+#define PASSES NULL
+#define LATE "dial tcp 10.0.0.1:1: i/o timeout"
+	static const struct {
+		const char *failure;
+		unsigned int later_s;
+		bool pause;
+		const char *offer;
+	} steps[] = {{PASSES, 1, false, " 0 ok"}, {LATE, 1, false, " 0 never"},
+		{LATE, 1, true, " 0 never"}, {PASSES, 1, false, " 0 ok"}, {LATE, 1, true, " 0 ok"},
+		{LATE, 6, true, " 0 ok"}, {LATE, 1, true, " 0 never"}, {PASSES, 1, false, " 0 ok"},
+		{"503 standby", 1, true, " 0 never"}, {PASSES, 1, false, " 0 ok"},
+		{LATE, 1, true, " 0 ok"}, {"503 standby", 1, false, " 0 never"},
+		{PASSES, 1, false, " 0 ok"}, {LATE, 1, false, " 0 never"}};
+
+	for (int nomad = 0; nomad < 2; nomad++) {
+		struct host h = host_new(1);
+
+		h.declared = DECLARED("web", "${x}",
+			"{'Name': 'c', 'Interval': 5000000000, 'Timeout': 2000000000}");
+		set_allocation(&h, "prod", "");
+		answer(&h, SERVICES "prod",
+			"[{'ServiceName': 'web', 'ID': 'a-http', 'Port': 8080, 'Tags': ['vipd.vip=db:1']}]");
+		answer(&h, "/v1/agent/services",
+			"{'db': {'ID': 'db', 'Port': 5432, 'Tags': ['vipd.vip=db:1']}}");
+		for (size_t i = 0; i < ARRAY_SIZE(steps); i++) {
+			const char *failure = steps[i].failure;
+
+			h.now += steps[i].later_s * NSEC_PER_SEC;
+			h.paused = steps[i].pause ? h.now : h.paused;
+			answer(&h, CHECKS,
+				"{'c': {'Service': 'web', 'Check': 'c', 'Status': '%s', 'Output': '%s'}}",
+				failure ? "failure" : "success", str_or(failure, ""));
+			answer(&h, "/v1/agent/checks",
+				"{'c': {'Interval': '5s', 'Timeout': '2s', 'Status': '%s', 'Output': '%s'}}",
+				failure ? "critical" : "passing", str_or(failure, ""));
+			assert_true(read_at(&h, nomad ? &driver_nomad : &driver_consul, NULL, NOW));
+			HAS(&h, steps[i].offer);
+		}
+		host_done(&h);
+	}
 }
 
 static void test_consul_drops_a_service_with_a_very_long_id(void **state)
@@ -1206,6 +1251,7 @@ int main(void)
 		cmocka_unit_test(test_nomad_tells_the_address_only_in_bridge_mode),
 		cmocka_unit_test(test_nomad_finds_checks_whose_service_has_variables),
 		cmocka_unit_test(test_nomad_reports_a_check_under_another_service),
+		cmocka_unit_test(test_a_time_out_counts_unless_it_follows_a_pause),
 		cmocka_unit_test(test_consul_drops_a_service_with_a_very_long_id),
 		cmocka_unit_test(test_blocking_queries_leave_room_for_others),
 		cmocka_unit_test(test_nomad_needs_to_tell_its_id_only_once),

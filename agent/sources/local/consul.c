@@ -5,18 +5,12 @@
 
 #include "agent/base/arena.h"
 #include "agent/base/checksum.h"
+#include "agent/sources/local/holds.h"
 #include "agent/sources/local/tags.h"
 
 #define EVERY (500 * NSEC_PER_MSEC)
 /* For questions whose first answer is all that counts. */
 #define SELDOM (10 * NSEC_PER_SEC)
-/* For a check whose times the agent does not tell: a usual long interval, and Consul's default time-out. */
-#define CHECK_INTERVAL (30 * NSEC_PER_SEC)
-#define CHECK_TIMEOUT (10 * NSEC_PER_SEC)
-/* After the agent's start, vipd has read its checks within this time. */
-#define RESTART_TIME (3 * NSEC_PER_SEC)
-/* s: a longer interval or time-out counts as not told. */
-#define DURATION_MAX_S 86400
 
 /* An answer that is newer than `other`. */
 static json_object *ask_after(struct reading *r, const char *path, json_object *other, nsec_t every)
@@ -52,35 +46,33 @@ static nsec_t duration_or(const char *text, nsec_t otherwise)
 		s += is_ms ? n / 1000 : n * (*unit == 'h' ? 3600 : *unit == 'm' ? 60 : 1);
 		text = unit + 1 + is_ms;
 	}
-	return s > 0 && s <= DURATION_MAX_S ? (nsec_t)(s * NSEC_PER_SEC) : otherwise;
+	return s > 0 && s * NSEC_PER_SEC <= HOLDS_DURATION_MAX ? (nsec_t)(s * NSEC_PER_SEC) : otherwise;
 }
 
 /* By then it has run. With `discard_check_output` a failure never looks different from has_not_run(). */
 static nsec_t time_to_run(json_object *check)
 {
-	return duration_or(text_at(check, "Interval"), CHECK_INTERVAL) +
-	       duration_or(text_at(check, "Timeout"), CHECK_TIMEOUT);
+	return duration_or(text_at(check, "Interval"), HOLDS_INTERVAL) +
+	       duration_or(text_at(check, "Timeout"), HOLDS_TIMEOUT);
 }
 
-/* True for `limit` from the first of the readings in a row that ask this. */
-static bool may_hold(struct reading *r, const char *origin, nsec_t limit)
-{
-	json_object *known = member(r->holds_before, origin);
-	nsec_t end = known ? json_object_get_uint64(known) : r->now + limit;
+/* What the critical checks of a service have said. The times are how long it takes until they say more; 0: there is no such check. */
+struct failures {
+	nsec_t silent, late;
+	bool certain;
+};
 
-	if (!r->holds)
-		r->holds = json_object_new_object();
-	json_object_object_add(r->holds, origin, json_object_new_uint64(end));
-	if (end <= r->now)
-		return false;
-	r->again = r->again ? MIN(r->again, end) : end;
-	return true;
-}
-
-/* Only the time tells that a script or TTL without output has not run. */
-static bool follows_restart(const struct reading *r, const char *origin)
+static void note_failure(
+	const struct reading *r, json_object *check, const char *origin, struct failures *f)
 {
-	return (r->broke && r->now < r->broke + RESTART_TIME) || member(r->holds_before, origin);
+	const char *output = text_at(check, "Output");
+
+	if (holds_is_timeout(output)) /* a heartbeat that is overdue comes at once */
+		f->late = MAX(f->late, text_is(check, "Type", "ttl") ? HOLDS_BEGIN : time_to_run(check));
+	else if (has_not_run(check) || (!*output && holds_follows_restart(r, origin)))
+		f->silent = MAX(f->silent, time_to_run(check));
+	else
+		f->certain = true;
 }
 
 /* Checks without a service are those of the node, and count for all. */
@@ -88,8 +80,8 @@ static void take_checks(
 	struct reading *r, json_object *service, json_object *checks, struct instance *i)
 {
 	json_object *weights = member(service, "Weights");
-	bool warns = false, explained = false;
-	nsec_t hold = 0;
+	struct failures f = {0};
+	bool warns = false;
 
 	i->state = OFFERED_PASSES;
 	FOR_ENTRIES (entry, checks) {
@@ -102,8 +94,7 @@ static void take_checks(
 		warns |= text_is(check, "Status", "warning");
 		if (!text_is(check, "Status", "critical"))
 			continue;
-		hold = MAX(hold, time_to_run(check));
-		explained |= *text_at(check, "Output");
+		note_failure(r, check, i->origin, &f);
 		if (strcmp(id, "_node_maintenance") == 0 ||
 			strncmp(id, "_service_maintenance:", 21) == 0) {
 			i->state = OFFERED_STOPPING;
@@ -115,10 +106,9 @@ static void take_checks(
 			i->problem = arena_printf(r->arena, "its check fails: %s", id);
 		}
 	}
-	i->unsure =
-		(i->state == OFFERED_UNTRIED || (i->state == OFFERED_NEVER_PASSED && !explained &&
-							follows_restart(r, i->origin))) &&
-		may_hold(r, i->origin, hold);
+	i->unsure = (f.silent || f.late) && !f.certain && i->state != OFFERED_STOPPING &&
+		    (!f.silent || holds_keep(r, i->origin, f.silent)) &&
+		    (!f.late || holds_keep_after_pause(r, i->origin, f.late));
 	i->weight = json_object_get_int(member(weights, warns ? "Warning" : "Passing"));
 	if (warns && weights && i->weight == 0 && i->state == OFFERED_PASSES) {
 		i->state = OFFERED_NEVER_PASSED;

@@ -9,8 +9,10 @@
  */
 #include <fnmatch.h>
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "agent/base/arena.h"
+#include "agent/sources/local/holds.h"
 #include "agent/sources/local/tags.h"
 
 /* The one place that tells the node's id without a token. With a long `collection_interval` it does so only at times. */
@@ -198,9 +200,10 @@ static json_object *find_origin(struct reading *r, json_object *declared, json_o
 	return found;
 }
 
-/* `check` NULL: it has no result yet. */
+/* `check` NULL: it has no result yet. `unsure` stays while no check has said no. */
 static void take_result(struct reading *r, json_object *check, struct instance *i)
 {
+	i->unsure &= !text_is(check, "Status", "failure") || holds_is_timeout(text_at(check, "Output"));
 	if (i->state == OFFERED_NEVER_PASSED || text_is(check, "Status", "success"))
 		return;
 	i->state = text_is(check, "Status", "failure") ? OFFERED_NEVER_PASSED : OFFERED_UNTRIED;
@@ -231,6 +234,25 @@ static void take_shared(struct reading *r, const char *name, json_object *servic
 	*i = shared;
 }
 
+/* The job has them in nanoseconds. */
+static nsec_t duration_or(json_object *check, const char *key, nsec_t otherwise)
+{
+	nsec_t time = json_object_get_uint64(member(check, key));
+
+	return time && time <= HOLDS_DURATION_MAX ? time : otherwise;
+}
+
+/* By then all checks of the job's service have run again. `origin` may be NULL. */
+static nsec_t time_to_run(json_object *origin)
+{
+	nsec_t longest = 0;
+
+	FOR_ITEMS (check, member(origin, "Checks"))
+		longest = MAX(longest, duration_or(check, "Interval", HOLDS_INTERVAL) +
+					       duration_or(check, "Timeout", HOLDS_TIMEOUT));
+	return longest ?: HOLDS_INTERVAL + HOLDS_TIMEOUT;
+}
+
 /* A service with a failing check stays registered. */
 static void take_checks(struct reading *r, json_object *declared, json_object *service,
 	json_object *checks, struct instance *i)
@@ -238,6 +260,7 @@ static void take_checks(struct reading *r, json_object *declared, json_object *s
 	json_object *origin = find_origin(r, declared, service);
 
 	i->state = first_entry(checks) ? OFFERED_PASSES : OFFERED_UNTRIED;
+	i->unsure = true;
 	FOR_ENTRIES (entry, checks)
 		if (is_check_of(r, lh_entry_v(entry), service))
 			take_result(r, lh_entry_v(entry), i);
@@ -245,7 +268,9 @@ static void take_checks(struct reading *r, json_object *declared, json_object *s
 		if (!strstr(text_at(check, "Name"), "${"))
 			take_shared(r, text_at(check, "Name"), service, checks, i);
 	/* An edited check is a new one, in all allocations at once. Its first run ends this. */
-	i->unsure = i->state == OFFERED_UNTRIED;
+	i->unsure = i->state == OFFERED_UNTRIED ||
+		    (i->state == OFFERED_NEVER_PASSED && i->unsure &&
+			    holds_keep_after_pause(r, i->origin, time_to_run(origin)));
 }
 
 static bool is_to_stop(json_object *allocation)

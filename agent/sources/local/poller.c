@@ -25,6 +25,8 @@
 #define PAUSE (20 * NSEC_PER_MSEC)
 /* Answers that come together are read together. */
 #define GATHER (2 * NSEC_PER_MSEC)
+/* An answer that is so late shows that the program or vipd has stood still. */
+#define LATE (500 * NSEC_PER_MSEC)
 /* Of an answer or an event. A small allocation has 8 kB. */
 #define ANSWER_MAX ((size_t)32 << 20)
 
@@ -60,7 +62,7 @@ struct poller {
 	sd_event_source *begin, *tell;
 	size_t n, n_blocking;
 	bool has_spare; /* the last request has left its connection open, and no other has begun since */
-	nsec_t broke; /* as in struct reading */
+	nsec_t broke, paused; /* as in struct reading */
 	struct query **queries;
 };
 
@@ -357,6 +359,12 @@ static void note_connection(struct query *q, CURLcode code)
 	q->poller->has_spare = kept != CURL_SOCKET_BAD;
 }
 
+/* Also while it does not block: without a leader all such queries fail slowly, and checks must not wait for them. */
+static bool has_own_connection(const struct query *q)
+{
+	return q->question.stream || q->may_block;
+}
+
 static void on_ended(void *userdata, CURL *easy, CURLcode code)
 {
 	struct poller *p = userdata;
@@ -367,6 +375,8 @@ static void on_ended(void *userdata, CURL *easy, CURLcode code)
 		if (q->easy != easy)
 			continue;
 		note_connection(q, code);
+		if (!has_own_connection(q) && q->due && now_ns() > q->due + LATE)
+			p->paused = now_ns();
 		if (code == CURLE_WRITE_ERROR)
 			set_trouble(q, TROUBLE_OTHER, "the answer has more than 32 MiB");
 		else if (code != CURLE_OK)
@@ -385,12 +395,6 @@ static void on_ended(void *userdata, CURL *easy, CURLcode code)
 }
 
 /* ---- all questions ---- */
-
-/* Also while it does not block: without a leader all such queries fail slowly, and checks must not wait for them. */
-static bool has_own_connection(const struct query *q)
-{
-	return q->question.stream || q->may_block;
-}
 
 /* The one that has waited longest, and has room; NULL: there is none. */
 static struct query *find_next(const struct poller *p)
@@ -471,6 +475,7 @@ bool poller_read(struct poller *p, struct reading *r)
 	r->ask = ask;
 	r->userdata = p;
 	r->broke = p->broke;
+	r->paused = p->paused;
 	complete = p->driver->read(r);
 	drop_unwanted(p);
 	timer_at(p->begin, 0);

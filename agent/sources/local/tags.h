@@ -37,7 +37,7 @@ struct instance {
 	bool is_container;   /* it has more ports than it publishes */
 	enum offered_state state;
 	const char *problem; /* why it is in that state; may be NULL */
-	bool unsure;         /* its checks have started anew, so their last result holds */
+	bool unsure;         /* its checks have said nothing, so their last result holds */
 	int weight;          /* unless a tag says it; 0: not said */
 };
 

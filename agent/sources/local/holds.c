@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/sources/local/holds.h"
+
+#include <sys/param.h>
+
+#include "agent/base/arena.h"
+
+bool holds_keep(struct reading *r, const char *origin, nsec_t limit)
+{
+	json_object *known = member(r->holds_before, origin);
+	nsec_t end = known ? json_object_get_uint64(known) : r->now + limit;
+
+	if (!r->holds)
+		r->holds = json_object_new_object();
+	json_object_object_add(r->holds, origin, json_object_new_uint64(end));
+	if (end <= r->now)
+		return false;
+	r->again = r->again ? MIN(r->again, end) : end;
+	return true;
+}
+
+static bool follows(const struct reading *r, nsec_t event, const char *key)
+{
+	return (event && r->now < event + HOLDS_BEGIN) || member(r->holds_before, key);
+}
+
+bool holds_follows_restart(const struct reading *r, const char *origin)
+{
+	return follows(r, r->broke, origin);
+}
+
+/* The words are those of Consul, and of Go's libraries. */
+bool holds_is_timeout(const char *output)
+{
+	static const char *const words[] = {"TTL expired", "Timed out (", "i/o timeout",
+		"deadline exceeded", "Timeout exceeded"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(words); i++)
+		if (strstr(output, words[i]))
+			return true;
+	return false;
+}
+
+bool holds_keep_after_pause(struct reading *r, const char *origin, nsec_t limit)
+{
+	const char *key = arena_printf(r->arena, "pause of %s", origin);
+
+	return follows(r, r->paused, key) && holds_keep(r, key, limit);
+}
