@@ -57,6 +57,11 @@ static inline bool str_equal(const char *a, const char *b)
 	return a == b || (a && b && strcmp(a, b) == 0);
 }
 
+static inline bool str_starts_with(const char *s, const char *start)
+{
+	return strncmp(s, start, strlen(start)) == 0;
+}
+
 static inline bool str_ends_with(const char *s, const char *end)
 {
 	size_t n = strlen(s), n_end = strlen(end);

@@ -78,8 +78,8 @@ static bool read_at(struct host *h, const struct driver *d, const struct host *o
 	const struct offered_list *others = other ? &other->list : NULL;
 	struct offered_list fresh = {.address = h->list.address, .address6 = h->list.address6};
 	struct reading r = {ask, h, arena_new(), ZONE, h->offer_all, &h->list, &fresh,
-		.now = h->now, .broke = h->broke, .paused = h->paused,
-		.holds_before = h->holds, .node = h->node};
+		.now = h->now, .broke = h->broke, .paused = h->paused, .holds_before = h->holds,
+		.node = h->node};
 	bool complete = d->read(&r);
 	struct offered_list unused = complete ? h->list : fresh;
 
@@ -470,6 +470,7 @@ static void test_consul_holds_a_silent_ttl_only_after_a_restart(void **state)
 static void test_a_time_out_counts_unless_it_follows_a_pause(void **state)
 {
 #define PASSES NULL
+#define SAYS_NO "HTTP GET /: 503 Output: no lease: context deadline exceeded"
 #define LATE "dial tcp 10.0.0.1:1: i/o timeout"
 	static const struct {
 		const char *failure;
@@ -479,8 +480,8 @@ static void test_a_time_out_counts_unless_it_follows_a_pause(void **state)
 	} steps[] = {{PASSES, 1, false, " 0 ok"}, {LATE, 1, false, " 0 never"},
 		{LATE, 1, true, " 0 never"}, {PASSES, 1, false, " 0 ok"}, {LATE, 1, true, " 0 ok"},
 		{LATE, 6, true, " 0 ok"}, {LATE, 1, true, " 0 never"}, {PASSES, 1, false, " 0 ok"},
-		{"503 standby", 1, true, " 0 never"}, {PASSES, 1, false, " 0 ok"},
-		{LATE, 1, true, " 0 ok"}, {"503 standby", 1, false, " 0 never"},
+		{SAYS_NO, 1, true, " 0 never"}, {PASSES, 1, false, " 0 ok"},
+		{LATE, 1, true, " 0 ok"}, {SAYS_NO, 1, false, " 0 never"},
 		{PASSES, 1, false, " 0 ok"}, {LATE, 1, false, " 0 never"}};
 
 	for (int nomad = 0; nomad < 2; nomad++) {
@@ -490,7 +491,8 @@ static void test_a_time_out_counts_unless_it_follows_a_pause(void **state)
 			"{'Name': 'c', 'Interval': 5000000000, 'Timeout': 2000000000}");
 		set_allocation(&h, "prod", "");
 		answer(&h, SERVICES "prod",
-			"[{'ServiceName': 'web', 'ID': 'a-http', 'Port': 8080, 'Tags': ['vipd.vip=db:1']}]");
+			"[{'ServiceName': 'web', 'ID': 'a-http', 'Port': 8080, 'Tags': "
+			"['vipd.vip=db:1']}]");
 		answer(&h, "/v1/agent/services",
 			"{'db': {'ID': 'db', 'Port': 5432, 'Tags': ['vipd.vip=db:1']}}");
 		for (size_t i = 0; i < ARRAY_SIZE(steps); i++) {
@@ -499,10 +501,14 @@ static void test_a_time_out_counts_unless_it_follows_a_pause(void **state)
 			h.now += steps[i].later_s * NSEC_PER_SEC;
 			h.paused = steps[i].pause ? h.now : h.paused;
 			answer(&h, CHECKS,
-				"{'c': {'Service': 'web', 'Check': 'c', 'Status': '%s', 'Output': '%s'}}",
-				failure ? "failure" : "success", str_or(failure, ""));
+				"{'c': {'Service': 'web', 'Check': 'c', 'Status': '%s', 'Output': "
+				"'%s',"
+				"'StatusCode': %d}}",
+				failure ? "failure" : "success", str_or(failure, ""),
+				failure && *failure == 'H' ? 503 : 0);
 			answer(&h, "/v1/agent/checks",
-				"{'c': {'Interval': '5s', 'Timeout': '2s', 'Status': '%s', 'Output': '%s'}}",
+				"{'c': {'Interval': '5s', 'Timeout': '2s', 'Status': '%s', "
+				"'Output': '%s'}}",
 				failure ? "critical" : "passing", str_or(failure, ""));
 			assert_true(read_at(&h, nomad ? &driver_nomad : &driver_consul, NULL, NOW));
 			HAS(&h, steps[i].offer);

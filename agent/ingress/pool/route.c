@@ -6,15 +6,10 @@
 #include "agent/base/util.h"
 #include "agent/ingress/pool/pattern.h"
 
-static bool begins_with(const char *text, const char *with)
-{
-	return strncmp(text, with, strlen(with)) == 0;
-}
-
 /* Frontends that see no path have no conditions for it. */
 static bool path_matches(const struct pool_route *e, const char *path)
 {
-	return !path || ((!e->path_beg || begins_with(path, e->path_beg)) &&
+	return !path || ((!e->path_beg || str_starts_with(path, e->path_beg)) &&
 				(!e->path_end || str_ends_with(path, e->path_end)) &&
 				(!e->path_reg || pattern_matches(e->path_reg, path)));
 }
@@ -60,7 +55,7 @@ bool route_redirects(const struct pool_frontend *f, const struct route_request *
 		const struct pool_exception *e = &redirect->exceptions[i];
 
 		if ((!e->host || strcmp(r->host, e->host) == 0) &&
-			(!e->path_beg || begins_with(r->path, e->path_beg)))
+			(!e->path_beg || str_starts_with(r->path, e->path_beg)))
 			return false;
 	}
 	return redirect != NULL;

@@ -24,11 +24,27 @@ static json_object *ask_after(struct reading *r, const char *path, json_object *
 			.every = every});
 }
 
+/* Its output is not the agent's, but that of a script, or of whoever renews a TTL. */
+static bool is_run_by_others(json_object *check)
+{
+	return text_is(check, "Type", "ttl") || text_is(check, "Type", "script") ||
+	       text_is(check, "Type", "docker");
+}
+
 /* After the agent's start each check is critical until it has run. Scripts and TTLs can also fail without a word. */
 static bool has_not_run(json_object *check)
 {
-	return !*text_at(check, "Output") && !text_is(check, "Type", "ttl") &&
-	       !text_is(check, "Type", "script") && !text_is(check, "Type", "docker");
+	return !*text_at(check, "Output") && !is_run_by_others(check);
+}
+
+static bool has_timed_out(json_object *check)
+{
+	const char *output = text_at(check, "Output");
+
+	if (is_run_by_others(check))
+		return str_starts_with(output, "TTL expired") ||
+		       str_starts_with(output, "Timed out (");
+	return !str_starts_with(output, "HTTP ") && holds_is_timeout(output);
 }
 
 /* Go's spelling: "1m30s", "2.5s", "500ms". */
@@ -46,7 +62,8 @@ static nsec_t duration_or(const char *text, nsec_t otherwise)
 		s += is_ms ? n / 1000 : n * (*unit == 'h' ? 3600 : *unit == 'm' ? 60 : 1);
 		text = unit + 1 + is_ms;
 	}
-	return s > 0 && s * NSEC_PER_SEC <= HOLDS_DURATION_MAX ? (nsec_t)(s * NSEC_PER_SEC) : otherwise;
+	return s > 0 && s * NSEC_PER_SEC <= HOLDS_DURATION_MAX ? (nsec_t)(s * NSEC_PER_SEC)
+							       : otherwise;
 }
 
 /* By then it has run. With `discard_check_output` a failure never looks different from has_not_run(). */
@@ -67,8 +84,9 @@ static void note_failure(
 {
 	const char *output = text_at(check, "Output");
 
-	if (holds_is_timeout(output)) /* a heartbeat that is overdue comes at once */
-		f->late = MAX(f->late, text_is(check, "Type", "ttl") ? HOLDS_BEGIN : time_to_run(check));
+	if (has_timed_out(check)) /* a heartbeat that is overdue comes at once */
+		f->late = MAX(
+			f->late, text_is(check, "Type", "ttl") ? HOLDS_BEGIN : time_to_run(check));
 	else if (has_not_run(check) || (!*output && holds_follows_restart(r, origin)))
 		f->silent = MAX(f->silent, time_to_run(check));
 	else
@@ -96,7 +114,7 @@ static void take_checks(
 			continue;
 		note_failure(r, check, i->origin, &f);
 		if (strcmp(id, "_node_maintenance") == 0 ||
-			strncmp(id, "_service_maintenance:", 21) == 0) {
+			str_starts_with(id, "_service_maintenance:")) {
 			i->state = OFFERED_STOPPING;
 			i->problem = "it is in maintenance";
 		} else if (has_not_run(check) && i->state == OFFERED_PASSES) {

@@ -29,16 +29,11 @@ bool holds_follows_restart(const struct reading *r, const char *origin)
 	return follows(r, r->broke, origin);
 }
 
-/* The words are those of Consul, and of Go's libraries. */
-bool holds_is_timeout(const char *output)
+/* The words are those of Go's libraries. */
+bool holds_is_timeout(const char *error)
 {
-	static const char *const words[] = {"TTL expired", "Timed out (", "i/o timeout",
-		"deadline exceeded", "Timeout exceeded"};
-
-	for (size_t i = 0; i < ARRAY_SIZE(words); i++)
-		if (strstr(output, words[i]))
-			return true;
-	return false;
+	return strstr(error, "i/o timeout") || strstr(error, "deadline exceeded") ||
+	       strstr(error, "Timeout exceeded");
 }
 
 bool holds_keep_after_pause(struct reading *r, const char *origin, nsec_t limit)

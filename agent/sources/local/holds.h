@@ -18,7 +18,7 @@
 bool holds_keep(struct reading *r, const char *origin, nsec_t limit);
 /* Whether the agent may just have restarted, or holds_keep() has been asked since. */
 bool holds_follows_restart(const struct reading *r, const char *origin);
-/* Whether a check with this output has run out of time. */
-bool holds_is_timeout(const char *output);
+/* Whether a check has run out of time. `error` must be the agent's own text: a server may say no with the same words. */
+bool holds_is_timeout(const char *error);
 /* As holds_keep(), but it begins only right after a pause. */
 bool holds_keep_after_pause(struct reading *r, const char *origin, nsec_t limit);

@@ -203,7 +203,10 @@ static json_object *find_origin(struct reading *r, json_object *declared, json_o
 /* `check` NULL: it has no result yet. `unsure` stays while no check has said no. */
 static void take_result(struct reading *r, json_object *check, struct instance *i)
 {
-	i->unsure &= !text_is(check, "Status", "failure") || holds_is_timeout(text_at(check, "Output"));
+	bool is_late = !json_object_get_int(member(check, "StatusCode")) &&
+		       holds_is_timeout(text_at(check, "Output"));
+
+	i->unsure &= is_late || !text_is(check, "Status", "failure");
 	if (i->state == OFFERED_NEVER_PASSED || text_is(check, "Status", "success"))
 		return;
 	i->state = text_is(check, "Status", "failure") ? OFFERED_NEVER_PASSED : OFFERED_UNTRIED;

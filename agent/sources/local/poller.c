@@ -359,12 +359,6 @@ static void note_connection(struct query *q, CURLcode code)
 	q->poller->has_spare = kept != CURL_SOCKET_BAD;
 }
 
-/* Also while it does not block: without a leader all such queries fail slowly, and checks must not wait for them. */
-static bool has_own_connection(const struct query *q)
-{
-	return q->question.stream || q->may_block;
-}
-
 static void on_ended(void *userdata, CURL *easy, CURLcode code)
 {
 	struct poller *p = userdata;
@@ -375,7 +369,8 @@ static void on_ended(void *userdata, CURL *easy, CURLcode code)
 		if (q->easy != easy)
 			continue;
 		note_connection(q, code);
-		if (!has_own_connection(q) && q->due && now_ns() > q->due + LATE)
+		if (!q->question.blocking && !q->question.stream && q->due &&
+			now_ns() > q->due + LATE)
 			p->paused = now_ns();
 		if (code == CURLE_WRITE_ERROR)
 			set_trouble(q, TROUBLE_OTHER, "the answer has more than 32 MiB");
@@ -395,6 +390,12 @@ static void on_ended(void *userdata, CURL *easy, CURLcode code)
 }
 
 /* ---- all questions ---- */
+
+/* Also while it does not block: without a leader all such queries fail slowly, and checks must not wait for them. */
+static bool has_own_connection(const struct query *q)
+{
+	return q->question.stream || q->may_block;
+}
 
 /* The one that has waited longest, and has room; NULL: there is none. */
 static struct query *find_next(const struct poller *p)
