@@ -69,9 +69,13 @@ static bool report_down(struct node_health *n, enum health_report report, nsec_t
 {
 	nsec_t ends = report == HEALTH_REPORT_OFF ? 0 : now + HEALTH_PAUSE;
 
+	n->was_up += now - n->since;
+	if (n->pause_ends && ends > n->pause_ends && n->was_up < HEALTH_RELINK)
+		n->flapping += ends - n->pause_ends;
+	else
+		n->flapping = n->was_up = 0;
 	n->since = now;
 	n->until = 0;
-	n->flapping = n->pause_ends && ends > n->pause_ends ? n->flapping + ends - n->pause_ends : 0;
 	n->pause_ends = ends;
 	return enter(n, n->pause_ends ? HEALTH_SILENT : HEALTH_CONFIRMED);
 }

@@ -40,7 +40,8 @@ struct node_health {
 	bool return_counts;   /* the majority has seen this absence */
 	nsec_t since;         /* of the last report */
 	nsec_t pause_ends;    /* of HEALTH_SILENT; 0: it has shut down, or is back for HEALTH_RELINK */
-	nsec_t flapping;      /* how long before that it first fell silent, if it was never back for so long */
+	nsec_t flapping;      /* from its first silence to its last, if it was up for less than HEALTH_RELINK in all */
+	nsec_t was_up;        /* in that time */
 	nsec_t not_before;    /* of its next step down */
 	nsec_t until;         /* held until; 0: not held */
 	nsec_t hold_ends;     /* the same for the last return that counted; it may be past */

@@ -91,6 +91,19 @@ static bool is_shut(const struct hearing *h, size_t i)
 		       (REASON_REFUSED | REASON_TASK | REASON_MAPPED | REASONS_CLOSED);
 }
 
+static bool is_near(nsec_t a, nsec_t b)
+{
+	return MAX(a, b) - MIN(a, b) < HEALTH_RELINK;
+}
+
+bool judge_fell_together(const struct evidence *a, const struct evidence *b)
+{
+	nsec_t a_first = a->pause_ends - a->flapping, b_first = b->pause_ends - b->flapping;
+
+	return is_near(a->pause_ends, b->pause_ends) || is_near(a->pause_ends, b_first) ||
+	       is_near(a_first, b->pause_ends) || is_near(a_first, b_first);
+}
+
 /* The backends that could take over from one on a silent host. */
 struct fallbacks {
 	/* Of those whose hosts are up or may only pause, and of the others: one that has not been silent lately, or else the
@@ -114,7 +127,7 @@ static struct fallbacks find_fallbacks(const struct hearing *h)
 		if (is_shut(h, i) || reasons & (REASON_DRAINED | REASON_CHECK_FAILS) ||
 			e->health == HEALTH_CONFIRMED || (down && !e->pause_ends))
 			continue;
-		if (!*last || !e->pause_ends || evidence_first_pause(e) > evidence_first_pause(*last))
+		if (!*last || !e->pause_ends || e->pause_ends > (*last)->pause_ends)
 			*last = e;
 		all.equal |= !down && !backup;
 		all.backup |= backup;
@@ -134,7 +147,7 @@ static void judge_joint_silence(struct hearing *h)
 		const struct evidence *e = &h->evidence[i];
 		struct ruling *r = &h->out->backends[i];
 
-		if (evidence_outlasts(last, e) || evidence_outlasts(e, last))
+		if (!judge_fell_together(last, e))
 			continue;
 		if (has_roles && e->was_ready) {
 			h->doubts |= r->weak |= r->reasons & REASON_AWAITED;
@@ -320,30 +333,21 @@ static struct measure take_measure(const struct hearing *h)
 	return m;
 }
 
-/* How much speaks against a backend that fails. One that is lost would take no load off the others. */
-enum fault { FAULT_LOST, FAULT_STRONG, FAULT_WEAK, _FAULT_N };
-
-static enum fault fault_of(const struct ruling *r)
+/* Lets so many equal backends stay out that have a strong reason, or only weak ones. Returns how many more may. One beyond a
+ * split would take no load off the others, so it stays out in any case. */
+static size_t limit_out(struct hearing *h, bool strong, size_t n)
 {
-	uint32_t strong = r->reasons & ~r->weak;
+	for (size_t i = 0; i < h->vip->n_backends; i++) {
+		struct ruling *r = &h->out->backends[i];
 
-	return strong & REASON_UNREACHABLE ? FAULT_LOST : strong ? FAULT_STRONG : FAULT_WEAK;
-}
-
-/* Lets so many equal backends stay out, the worst first, and all that are lost. */
-static void limit_out(struct hearing *h, size_t n)
-{
-	for (enum fault fault = FAULT_LOST; fault < _FAULT_N; fault++)
-		for (size_t i = 0; i < h->vip->n_backends; i++) {
-			struct ruling *r = &h->out->backends[i];
-
-			if (!is_equal(h, i) || !r->reasons || fault_of(r) != fault)
-				continue;
-			if (n > 0)
-				n--;
-			else if (fault != FAULT_LOST)
-				waive(r, REASONS_FAILING);
-		}
+		if (!is_equal(h, i) || !r->reasons || strong != !!(r->reasons & ~r->weak))
+			continue;
+		if (n > 0)
+			n--;
+		else if (!h->evidence[i].split)
+			waive(r, REASONS_FAILING);
+	}
+	return n;
 }
 
 static void judge_failures(struct hearing *h)
@@ -362,7 +366,7 @@ static void judge_failures(struct hearing *h)
 		else if (is_equal(h, i))
 			waive(r, REASONS_FAILING & ~counting);
 	}
-	limit_out(h, m.n / 2);
+	limit_out(h, false, limit_out(h, true, m.n / 2));
 }
 
 static void hear(struct hearing *h, size_t i)

@@ -118,20 +118,9 @@ struct evidence {
 	bool halted;          /* REASON_QUEUE_HALTED */
 	bool unreachable;     /* from this node; no other node knows it */
 	bool unsure;          /* that is new, or its full accept queue explains it */
+	bool split;           /* it is sure, and this node is cut off or in a minority */
 	nsec_t pause_ends, flapping; /* as in struct node_health */
 };
-
-/* As `pause_ends`, but of the first silence of a host that flaps. */
-static inline nsec_t evidence_first_pause(const struct evidence *e)
-{
-	return e->pause_ends - e->flapping;
-}
-
-/* Of two hosts that are silent or have just returned: whether the first was up for HEALTH_RELINK after the second had gone. */
-static inline bool evidence_outlasts(const struct evidence *a, const struct evidence *b)
-{
-	return evidence_first_pause(a) >= b->pause_ends + HEALTH_RELINK;
-}
 
 /* This node's settings. */
 struct judge_options {
@@ -175,12 +164,15 @@ struct judgement {
  * VIP without a backend. One whose drain is forced takes part in this, and gets nothing. One whose host is shutting down is
  * the least ready, because its port may close when nobody is left to report it.
  *
- * Of these backends, one that fails gets nothing only while an equal one does better, and at most half of them do, or else
- * all that this node has not reached for 3 s. When a backup has taken over, none of the others gets connections.
+ * Of these backends, one that fails gets nothing only while an equal one does better, and at most half of them do, unless
+ * more lie beyond a split. When a backup has taken over, none of the others gets connections.
  *
  * `evidence` has an element for each backend. The caller frees the result with free().
  */
 struct judgement *judge_vip(const struct vip *vip, const struct evidence *evidence,
 	const struct judge_options *options);
+/* Of two hosts that are silent or have just returned: whether they fell silent within HEALTH_RELINK of each other. For one
+ * that flaps, the first time counts and the last. */
+bool judge_fell_together(const struct evidence *a, const struct evidence *b);
 /* The health of the backend's own host, which is not that of its node if it is elsewhere. */
 enum health judge_health(const struct vip_backend *b, const struct evidence *e);

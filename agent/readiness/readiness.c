@@ -50,7 +50,7 @@ struct place {
 	uint32_t task;      /* listener_task() */
 	uint8_t state;      /* enum port_state */
 	uint8_t conduct, loopback, queue;    /* as in struct port_word */
-	bool unreachable, halted, strangers; /* as in struct evidence */
+	bool unreachable, halted, strangers, split; /* as in struct evidence */
 	bool lost;                           /* unreachable, and not unsure */
 	bool told_full;                      /* PORT_FULL, by its node's word */
 	bool told;          /* its node has reported it */
@@ -465,7 +465,8 @@ static bool lasts(const struct place *p, nsec_t *due, bool state, nsec_t time, n
 	return state && *due <= now;
 }
 
-/* Whether this node may reach another backend of the VIP. Otherwise the fault is rather its own. */
+/* Whether this node may reach another backend of the VIP. Otherwise the fault is rather its own. Where the overlay
+ * cannot tell, reach.h has tried them all. */
 static bool has_other_way(const struct readiness *r, const struct place *p)
 {
 	const struct vip *vip = vip_of(r, p);
@@ -475,7 +476,7 @@ static bool has_other_way(const struct readiness *r, const struct place *p)
 		b++) {
 		const struct node_health *h = liveness_health(r->liveness, &b->agent);
 
-		if (!is_unreachable(r, vip, b) &&
+		if (b != backend_of(r, p) && (readiness_knows_hosts(r) || !is_unreachable(r, vip, b)) &&
 			(node_owns(r->node, &b->agent) || (!cut_off && (!h || h->reported_up))))
 			return true;
 	}
@@ -486,17 +487,18 @@ static bool has_other_way(const struct readiness *r, const struct place *p)
 static void judge_times(struct readiness *r, struct place *p, nsec_t now)
 {
 	bool full = p->state == PORT_FULL, stuck = p->conduct == CONDUCT_STUCK;
-	bool untimed = p->queue == QUEUE_UNTIMED, halted = p->queue == QUEUE_HALTED, lost;
+	bool untimed = p->queue == QUEUE_UNTIMED, halted = p->queue == QUEUE_HALTED, lost, split;
 
 	halted |= lasts(p, &p->full_due, full && untimed, OUTLIER_HALT, now);
 	halted |= lasts(p, &p->stuck_due, stuck && untimed, STUCK_RENEWED, now);
-	lost = lasts(p, &p->lost_due,
-		p->unreachable && !p->told_full && (p->lost || has_other_way(r, p)), READINESS_LOST,
-		now);
-	if (p->halted != halted || p->lost != lost)
+	lost = lasts(p, &p->lost_due, p->unreachable && !p->told_full && has_other_way(r, p),
+		READINESS_LOST, now);
+	split = lost && !readiness_knows_hosts(r);
+	if (p->halted != halted || p->lost != lost || p->split != split)
 		note_changed(r, p);
 	p->halted = halted;
 	p->lost = lost;
+	p->split = split;
 }
 
 /* A host that the overlay does not know has been gone for longer than a pause. */
@@ -1148,13 +1150,14 @@ struct evidence *readiness_evidence(const struct readiness *r, const struct vip 
 				.strangers = places[i]->strangers,
 				.halted = places[i]->halted,
 				.unreachable = places[i]->unreachable,
+				.split = places[i]->split,
 				.unsure = places[i]->unreachable && !places[i]->lost};
 		evidence[i].health = h ? h->health : HEALTH_UP;
 		evidence[i].pause_ends = h ? h->pause_ends : 0;
 		evidence[i].flapping = h ? h->flapping : 0;
 		if (h && places && places[i]->ready_until)
-			evidence[i].was_ready = places[i]->ready_until + HEALTH_PAUSE >=
-						evidence_first_pause(&evidence[i]);
+			evidence[i].was_ready =
+				places[i]->ready_until + HEALTH_PAUSE >= h->pause_ends - h->flapping;
 		if (places && options_or_none(vip->backends[i].options)->prefer)
 			evidence[i].nearness = nearness_of(r, &vip->backends[i]);
 	}

@@ -61,7 +61,8 @@ static bool waits_for_main(
 	}
 	for (size_t i = 0; i < vip->n_backends && down; i++)
 		if (options_of(vip, i)->backup && !j->backends[i].reasons &&
-			evidence_outlasts(&evidence[i], down))
+			evidence[i].pause_ends > down->pause_ends &&
+			!judge_fell_together(&evidence[i], down))
 			return false;
 	return down;
 }

@@ -91,10 +91,10 @@ static void test_a_silence_goes_on_over_a_short_return(void **state)
 	struct healths *h = healths_new(&options);
 	size_t n;
 
-	for (nsec_t t = 10 * S; t <= 14 * S; t += 2 * S) {
+	for (nsec_t t = 10 * S; t <= 14 * S; t += 2 * S) { /* up for 1 s in between */
 		healths_tick(h, t);
 		healths_report(h, &a, DOWN, t);
-		assert_int_equal(healths_list(h, &n)->flapping, t - 10 * S);
+		assert_int_equal(healths_list(h, &n)->flapping, t == 12 * S ? 2 * S : 0);
 		assert_int_equal(healths_list(h, &n)->pause_ends, t + HEALTH_PAUSE);
 		healths_report(h, &a, UP, t + S);
 	}

@@ -193,18 +193,17 @@ static void test_at_most_half_leave(void **state)
 	expect(c, "1001");
 }
 
-static void test_all_leave_that_cannot_be_reached(void **state)
+static void test_all_leave_that_lie_beyond_a_split(void **state)
 {
 	struct court *c = *state;
 
-	c->evidence[0].conduct = CONDUCT_ANSWERS;
-	c->evidence[1].conduct = CONDUCT_STUCK;
-	c->evidence[1].halted = true;
-	c->evidence[2].unreachable = c->evidence[3].unreachable = true;
-	expect(c, "1100");
-	c->evidence[1].unreachable = true;
+	for (size_t i = 1; i < 4; i++)
+		c->evidence[i].unreachable = true;
+	expect(c, "1001");
+	for (size_t i = 1; i < 4; i++)
+		c->evidence[i].split = true;
 	expect(c, "1000");
-	c->evidence[0].unreachable = true;
+	c->evidence[0] = c->evidence[1];
 	expect(c, "1111");
 }
 
@@ -374,7 +373,7 @@ int main(void)
 		TEST(test_ports_can_be_ignored),
 		TEST(test_a_failing_backend_leaves_only_for_a_better_one),
 		TEST(test_at_most_half_leave),
-		TEST(test_all_leave_that_cannot_be_reached),
+		TEST(test_all_leave_that_lie_beyond_a_split),
 		TEST(test_only_strong_evidence_wakes_a_backup),
 		TEST(test_only_strong_evidence_moves_a_sticky_client),
 		TEST(test_the_prospect_is_that_of_the_best_backend),

@@ -725,22 +725,6 @@ static void test_no_backup_wakes_that_cannot_be_reached_either(void **state)
 	expect_backup_wakes_at(f, 123 * S);
 }
 
-static void test_a_backup_stays_while_the_other_cannot_be_reached(void **state)
-{
-	struct fixture *f = *state;
-	const struct service_key both[] = {
-		{address_of(2), PORT, IPPROTO_TCP}, {address_of(3), PORT, IPPROTO_TCP}};
-
-	settle_with_backup(f);
-	readiness_set_unreachable(f->r, both, 1, 100 * S);
-	expect_backup_wakes_at(f, 103 * S);
-	set_status(f, 3, GOSSIP_STATUS_DOWN, 30, 110 * S);
-	readiness_set_unreachable(f->r, both, 2, 111 * S);
-	assert_true(backup_is_awake(f, 111 * S));
-	readiness_set_unreachable(f->r, both + 1, 1, 112 * S);
-	assert_false(backup_is_awake(f, 112 * S));
-}
-
 static void test_a_closed_port_of_a_container_here(void **state)
 {
 	struct fixture *f = *state;
@@ -790,7 +774,6 @@ int main(void)
 		TEST(test_a_full_queue_is_no_firewall),
 		TEST(test_a_closed_port_of_a_container_here),
 		TEST(test_no_backup_wakes_that_cannot_be_reached_either),
-		TEST(test_a_backup_stays_while_the_other_cannot_be_reached),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

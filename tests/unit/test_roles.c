@@ -269,6 +269,18 @@ static void test_a_short_return_ends_no_joint_silence(void **state)
 	}
 }
 
+static void test_a_host_that_flaps_shares_no_death_in_between(void **state)
+{
+	struct court *c = *state;
+
+	c->options[2].backup = true;
+	c->backends[1].weight = 0;
+	c->evidence[0] = (struct evidence){HEALTH_CONFIRMED, .pause_ends = 100 * NSEC_PER_SEC};
+	c->evidence[2] = (struct evidence){
+		HEALTH_SILENT, .pause_ends = 200 * NSEC_PER_SEC, .flapping = 190 * NSEC_PER_SEC};
+	expect(c, "x01");
+}
+
 static void test_a_backup_waits_for_the_vipd_of_a_host_that_returns_with_it(void **state)
 {
 	struct court *c = *state;
@@ -428,6 +440,7 @@ int main(void)
 		TEST(test_clients_wait_for_a_dead_host_while_the_others_refuse),
 		TEST(test_hosts_that_vanish_together_keep_their_roles),
 		TEST(test_a_short_return_ends_no_joint_silence),
+		TEST(test_a_host_that_flaps_shares_no_death_in_between),
 		TEST(test_a_backup_waits_for_the_vipd_of_a_host_that_returns_with_it),
 		TEST(test_a_backup_that_has_taken_over_may_pause),
 		TEST(test_no_client_waits_for_a_host_if_an_equal_one_is_back),

@@ -6,15 +6,21 @@
 #include "agent/readiness/readiness.h"
 
 /* Each gets a handshake every 2 s then. */
-#define SUSPECTS_MAX 100
+#define WATCHED_MAX 100
+
+/* What gets handshakes: first the suspects, then other backends of their VIPs. */
+struct watched {
+	size_t n, n_suspects;
+	struct listener list[WATCHED_MAX];
+};
 
 struct reach {
 	void (*changed)(void *userdata);
 	void *userdata;
 	struct probes *probes;
-	size_t n_suspects, n_lost;
-	struct listener suspects[SUSPECTS_MAX];
-	struct service_key lost[SUSPECTS_MAX];
+	struct watched watched;
+	size_t n_lost;
+	struct service_key lost[WATCHED_MAX];
 };
 
 static bool is_among(const struct listener *list, size_t n, const struct listener *l)
@@ -58,7 +64,8 @@ static bool is_still_suspect(const struct reach *r, const struct listener *l)
 	const struct listener *list = probes_list(r->probes, &n);
 	const struct listener *found = array_find(list, n, sizeof(*l), l, cmp_listener);
 
-	return found ? found->state != LISTENING_YES : is_among(r->suspects, r->n_suspects, l);
+	return !(found && found->state == LISTENING_YES) &&
+	       is_among(r->watched.list, r->watched.n_suspects, l);
 }
 
 static bool sends_nothing_back(
@@ -78,60 +85,92 @@ static struct listener listener_of(const struct destination_traffic *d)
 	return (struct listener){.protocol = IPPROTO_TCP, .address = d->address, .port = d->port};
 }
 
-static bool is_suspect(const struct reach *r, const struct service_traffic *before,
-	const struct destination_traffic *d)
-{
-	const struct listener l = listener_of(d);
+/* Two readings in a row, and what they are compared with. */
+struct count {
+	const struct traffic_table *before, *now;
+	const struct kernel_state *ours;
+	const struct readiness *readiness;
+};
 
-	return sends_nothing_back(before, d) || is_still_suspect(r, &l);
+static void watch(struct watched *w, const struct count *c, const struct service_traffic *s,
+	const struct listener *l)
+{
+	if (w->n < WATCHED_MAX && !is_among(w->list, w->n, l) &&
+		!readiness_is_closed(c->readiness, &s->key, &l->address, l->port))
+		w->list[w->n++] = *l;
+}
+
+/* True if the service has one. */
+static bool add_suspects(const struct reach *r, struct watched *w, const struct count *c,
+	const struct service_traffic *s)
+{
+	const struct service_traffic *then = traffic_table_find(c->before, &s->key);
+	bool found = false;
+
+	for (size_t k = 0; k < s->n_destinations && w->n < WATCHED_MAX; k++) {
+		const struct listener l = listener_of(&s->destinations[k]);
+
+		if (!sends_nothing_back(then, &s->destinations[k]) && !is_still_suspect(r, &l))
+			continue;
+		watch(w, c, s, &l);
+		found = true;
+	}
+	return found;
+}
+
+static struct watched choose(const struct reach *r, const struct count *c)
+{
+	AUTO_FREE const struct service_traffic **doubted = NULL;
+	size_t n_doubted = 0;
+	struct watched w = {0};
+
+	for (size_t i = 0; c->now && i < c->now->n_services; i++) {
+		const struct service_traffic *s = &c->now->services[i];
+
+		if (s->key.protocol == IPPROTO_TCP && (s->total.connections || r->watched.n) &&
+			kernel_state_has_port(c->ours, &s->key) && add_suspects(r, &w, c, s) &&
+			!readiness_knows_hosts(c->readiness))
+			*ARRAY_ADD(doubted, n_doubted) = s;
+	}
+	w.n_suspects = w.n;
+	for (size_t i = 0; i < n_doubted; i++)
+		for (size_t k = 0; k < doubted[i]->n_destinations; k++) {
+			const struct listener l = listener_of(&doubted[i]->destinations[k]);
+
+			watch(&w, c, doubted[i], &l);
+		}
+	return w;
+}
+
+static void set_watched(struct reach *r, const struct watched *w)
+{
+	r->watched = *w;
+	probes_watch(r->probes, w->list, w->n, 1);
+	on_probes(r);
 }
 
 void reach_counted(struct reach *r, const struct traffic_table *before,
 	const struct traffic_table *now, const struct kernel_state *ours,
 	const struct readiness *readiness)
 {
-	struct listener list[SUSPECTS_MAX];
-	size_t n = 0;
+	const struct watched w = choose(r, &(struct count){before, now, ours, readiness});
 
-	for (size_t i = 0; now && i < now->n_services; i++) {
-		const struct service_traffic *s = &now->services[i], *then;
-		bool all = false;
-
-		if (s->key.protocol != IPPROTO_TCP || (!s->total.connections && !r->n_suspects) ||
-			!kernel_state_has_port(ours, &s->key))
-			continue;
-		then = traffic_table_find(before, &s->key);
-		for (size_t k = 0; k < s->n_destinations && !readiness_knows_hosts(readiness); k++)
-			all = all || is_suspect(r, then, &s->destinations[k]);
-		for (size_t k = 0; k < s->n_destinations && n < SUSPECTS_MAX; k++) {
-			const struct destination_traffic *d = &s->destinations[k];
-			const struct listener l = listener_of(d);
-
-			if ((all || is_suspect(r, then, d)) && !is_among(list, n, &l) &&
-				!readiness_is_closed(readiness, &s->key, &d->address, d->port))
-				list[n++] = l;
-		}
-	}
-	if (n == 0 && r->n_suspects == 0)
-		return;
-	memcpy(r->suspects, list, n * sizeof(*list));
-	r->n_suspects = n;
-	probes_watch(r->probes, list, n, 1);
-	on_probes(r);
+	if (w.n || r->watched.n)
+		set_watched(r, &w);
 }
 
 void reach_forget(struct reach *r, const struct ip_addr *address)
 {
-	size_t n = 0;
+	struct watched w = {0};
 
-	for (size_t i = 0; i < r->n_suspects; i++)
-		if (!ip_addr_equal(&r->suspects[i].address, address))
-			r->suspects[n++] = r->suspects[i];
-	if (n == r->n_suspects)
-		return;
-	r->n_suspects = n;
-	probes_watch(r->probes, r->suspects, n, 1);
-	on_probes(r);
+	for (size_t i = 0; i < r->watched.n; i++) {
+		if (ip_addr_equal(&r->watched.list[i].address, address))
+			continue;
+		w.list[w.n++] = r->watched.list[i];
+		w.n_suspects += i < r->watched.n_suspects;
+	}
+	if (w.n < r->watched.n)
+		set_watched(r, &w);
 }
 
 const struct service_key *reach_list(const struct reach *r, size_t *ret_n)

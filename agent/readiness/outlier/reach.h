@@ -5,7 +5,7 @@
  * packets to a destination, and none back. Handshakes (probe.h) confirm it and find the end, so no client
  * has to try. TCP only: many protocols over UDP have no answers.
  *
- * While the overlay cannot tell which hosts are up, one suspect makes all backends of its VIP suspects. Otherwise a sticky
+ * While the overlay cannot tell which hosts are up, all backends of a suspect's VIP get handshakes. Otherwise a sticky
  * client would be moved from one to the next, and wait at each.
  */
 #include "agent/readiness/ports/listeners.h"
