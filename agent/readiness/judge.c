@@ -109,9 +109,16 @@ struct fallbacks {
 	/* Of those whose hosts are up or may only pause, and of the others: one that has not been silent lately, or else the
 	 * last to fall silent. NULL: there is none. */
 	const struct evidence *up, *down;
-	bool equal;  /* one of the first kind is no backup */
-	bool backup; /* one of either kind is */
+	const struct evidence *next_up; /* the same without `up` */
+	bool equal;                     /* one of the first kind is no backup */
+	bool backup;                    /* one of either kind is */
 };
+
+/* `b` may be NULL. */
+static const struct evidence *later(const struct evidence *a, const struct evidence *b)
+{
+	return !b || !a->pause_ends || a->pause_ends > b->pause_ends ? a : b;
+}
 
 static struct fallbacks find_fallbacks(const struct hearing *h)
 {
@@ -122,13 +129,16 @@ static struct fallbacks find_fallbacks(const struct hearing *h)
 		uint32_t reasons = h->out->backends[i].reasons;
 		bool down = reasons & REASONS_HOST;
 		bool backup = options_or_none(h->vip->backends[i].options)->backup;
-		const struct evidence **last = down ? &all.down : &all.up;
 
 		if (is_shut(h, i) || reasons & (REASON_DRAINED | REASON_CHECK_FAILS) ||
 			e->health == HEALTH_CONFIRMED || (down && !e->pause_ends))
 			continue;
-		if (!*last || !e->pause_ends || e->pause_ends > (*last)->pause_ends)
-			*last = e;
+		if (down) {
+			all.down = later(e, all.down);
+		} else {
+			all.next_up = later(e, all.up) == e ? all.up : later(e, all.next_up);
+			all.up = later(e, all.up);
+		}
 		all.equal |= !down && !backup;
 		all.backup |= backup;
 	}
@@ -145,15 +155,14 @@ static void judge_joint_silence(struct hearing *h)
 
 	for (size_t i = 0; i < h->vip->n_backends && last && last->pause_ends; i++) {
 		const struct evidence *e = &h->evidence[i];
+		const struct evidence *other = e == all.up ? all.next_up : all.up;
 		struct ruling *r = &h->out->backends[i];
 
-		if (!judge_fell_together(last, e))
-			continue;
-		if (has_roles && e->was_ready) {
+		if (has_roles && e->was_ready && other && judge_fell_together(other, e)) {
 			h->doubts |= r->weak |= r->reasons & REASON_AWAITED;
 			r->reasons &= ~REASON_AWAITED;
 		}
-		if (!(r->reasons & REASONS_HOST))
+		if (!(r->reasons & REASONS_HOST) || !judge_fell_together(last, e))
 			continue;
 		r->reasons &= ~REASONS_HOST;
 		if (all.up && (h->all.affinity || !all.equal))

@@ -465,18 +465,19 @@ static bool lasts(const struct place *p, nsec_t *due, bool state, nsec_t time, n
 	return state && *due <= now;
 }
 
-/* Whether this node may reach another backend of the VIP. Otherwise the fault is rather its own. Where the overlay
- * cannot tell, reach.h has tried them all. */
+/* Whether this node may reach another backend of the VIP. Otherwise the fault is rather its own. */
 static bool has_other_way(const struct readiness *r, const struct place *p)
 {
 	const struct vip *vip = vip_of(r, p);
 	bool cut_off = liveness_get_self(r->liveness) == GOSSIP_SELF_CUT_OFF;
+	/* Then reach.h tries them all. One that has taken over may stall, though. */
+	bool tried = !readiness_knows_hosts(r) && !p->lost;
 
 	for (const struct vip_backend *b = vip->backends; b < vip->backends + vip->n_backends;
 		b++) {
 		const struct node_health *h = liveness_health(r->liveness, &b->agent);
 
-		if (b != backend_of(r, p) && (readiness_knows_hosts(r) || !is_unreachable(r, vip, b)) &&
+		if (b != backend_of(r, p) && !(tried && is_unreachable(r, vip, b)) &&
 			(node_owns(r->node, &b->agent) || (!cut_off && (!h || h->reported_up))))
 			return true;
 	}

@@ -723,6 +723,8 @@ static void test_no_backup_wakes_that_cannot_be_reached_either(void **state)
 	assert_false(backup_is_awake(f, 120 * S));
 	readiness_set_unreachable(f->r, both, 1, 120 * S);
 	expect_backup_wakes_at(f, 123 * S);
+	readiness_set_unreachable(f->r, both, 2, 130 * S); /* now it may stall */
+	assert_true(backup_is_awake(f, 140 * S));
 }
 
 static void test_a_closed_port_of_a_container_here(void **state)

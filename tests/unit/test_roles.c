@@ -296,7 +296,14 @@ static void test_a_backup_waits_for_the_vipd_of_a_host_that_returns_with_it(void
 	c->evidence[1].pause_ends = 20 * NSEC_PER_SEC;
 	expect(c, "010");
 	c->backends[1].weight = 0;
+	c->evidence[2].pause_ends = 19 * NSEC_PER_SEC;
+	expect(c, "100");
+	c->evidence[2].pause_ends = 10 * NSEC_PER_SEC;
+	expect(c, "001");
 	c->evidence[2].pause_ends = 0;
+	expect(c, "001");
+	c->options[2] = (struct backend_options){.affinity = true};
+	c->evidence[2].drained = 5;
 	expect(c, "001");
 }
 
