@@ -23,6 +23,7 @@ from tagged import (
     wait_used,
     wait_why,
 )
+from timing import unless_stalled
 
 WEB = ["vipd.vip=web:80"]
 
@@ -147,6 +148,26 @@ def test_a_check_that_runs_out_of_time_in_a_pause_has_not_failed(overlay, kind):
             time.sleep(1)
         server.answers.clear()
         wait_used(client, "web:80", 0)
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=2)
+@pytest.mark.parametrize("alone", [True, False])
+def test_after_a_long_pause_an_expired_ttl_is_the_last_resort(overlay, alone):
+    host, client = overlay.nodes
+    with running(Consul, host) as consul:
+        start(overlay, consul)
+        if not alone:
+            consul.register("web", WEB, port=8081, ID="active")
+        consul.register("web", WEB, Check={"CheckID": "c", "TTL": "4s", "Status": "passing"})
+        wait_used(client, "web:80", 2 - alone)
+        with nothing_leaves(client) if alone else contextlib.nullcontext():
+            pause(host, consul, 5)
+            wait_until(lambda: "check fails" in vipctl(client, "vip", "web:80"), "the check has failed")
+            ports = [b["port"] for b in used(client, "web:80")]
+        wait_used(client, "web:80", 1 - alone)
+        with unless_stalled():
+            assert ports == [8080 if alone else 8081]
 
 
 @pytest.mark.long

@@ -34,7 +34,7 @@ struct host {
 	bool offer_all;
 	size_t n_left_out;
 	json_object *holds;
-	nsec_t now, again, broke, paused;
+	nsec_t now, again, broke, paused, paused_long;
 	const char *declared; /* the services in Nomad's job; NULL: one with a check */
 	struct node node;
 };
@@ -78,8 +78,8 @@ static bool read_at(struct host *h, const struct driver *d, const struct host *o
 	const struct offered_list *others = other ? &other->list : NULL;
 	struct offered_list fresh = {.address = h->list.address, .address6 = h->list.address6};
 	struct reading r = {ask, h, arena_new(), ZONE, h->offer_all, &h->list, &fresh,
-		.now = h->now, .broke = h->broke, .paused = h->paused, .holds_before = h->holds,
-		.node = h->node};
+		.now = h->now, .broke = h->broke, .paused = h->paused,
+		.paused_long = h->paused_long, .holds_before = h->holds, .node = h->node};
 	bool complete = d->read(&r);
 	struct offered_list unused = complete ? h->list : fresh;
 
@@ -475,14 +475,14 @@ static void test_a_time_out_counts_unless_it_follows_a_pause(void **state)
 	static const struct {
 		const char *failure;
 		unsigned int later_s;
-		bool pause;
+		unsigned int pause; /* 1: a short one; 2: a long one */
 		const char *offer;
-	} steps[] = {{PASSES, 1, false, " 0 ok"}, {LATE, 1, false, " 0 never"},
-		{LATE, 1, true, " 0 never"}, {PASSES, 1, false, " 0 ok"}, {LATE, 1, true, " 0 ok"},
-		{LATE, 6, true, " 0 ok"}, {LATE, 1, true, " 0 never"}, {PASSES, 1, false, " 0 ok"},
-		{SAYS_NO, 1, true, " 0 never"}, {PASSES, 1, false, " 0 ok"},
-		{LATE, 1, true, " 0 ok"}, {SAYS_NO, 1, false, " 0 never"},
-		{PASSES, 1, false, " 0 ok"}, {LATE, 1, false, " 0 never"}};
+	} steps[] = {{PASSES, 1, 0, " 0 ok"}, {LATE, 1, 0, " 0 never"}, {LATE, 1, 1, " 0 never"},
+		{PASSES, 1, 0, " 0 ok"}, {LATE, 1, 1, " 0 ok"}, {LATE, 6, 1, " 0 ok"},
+		{LATE, 1, 1, " 0 never"}, {PASSES, 1, 0, " 0 ok"}, {SAYS_NO, 1, 1, " 0 never"},
+		{PASSES, 1, 0, " 0 ok"}, {LATE, 1, 1, " 0 ok"}, {SAYS_NO, 1, 0, " 0 never"},
+		{PASSES, 1, 0, " 0 ok"}, {LATE, 1, 0, " 0 never"}, {PASSES, 1, 0, " 0 ok"},
+		{LATE, 1, 2, " 0 bad"}, {LATE, 6, 0, " 0 bad"}, {LATE, 1, 0, " 0 never"}};
 
 	for (int nomad = 0; nomad < 2; nomad++) {
 		struct host h = host_new(1);
@@ -500,6 +500,7 @@ static void test_a_time_out_counts_unless_it_follows_a_pause(void **state)
 
 			h.now += steps[i].later_s * NSEC_PER_SEC;
 			h.paused = steps[i].pause ? h.now : h.paused;
+			h.paused_long = steps[i].pause == 2 ? h.now : h.paused_long;
 			answer(&h, CHECKS,
 				"{'c': {'Service': 'web', 'Check': 'c', 'Status': '%s', 'Output': "
 				"'%s',"

@@ -152,7 +152,7 @@ static struct words words_of(
 			"read its log: it may have crashed"};
 	case REASON_CHECK_FAILS:
 		return (struct words){"its health check fails",
-			"find out on its node why the check in the service's file fails"};
+			"find out on its node why the service's check fails"};
 	case REASON_AWAITED:
 		if (b->unconfirmed)
 			return (struct words){

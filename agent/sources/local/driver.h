@@ -33,8 +33,9 @@ struct reading {
 	struct offered_list *to;           /* has this node's addresses */
 	size_t n_left_out;                 /* for lack of room in it */
 	nsec_t now;
-	nsec_t broke;  /* when a connection last failed or was lost, as at a restart of either */
-	nsec_t paused; /* when an answer last came late, as after a pause of the host; 0: never */
+	nsec_t broke; /* when a connection last failed or was lost, as at a restart of either */
+	/* When an answer last came late, as after a pause of the host, and when by HOLDS_LONG_PAUSE; 0: never. */
+	nsec_t paused, paused_long;
 	/* By origin: when a held result ends. NULL: none. The caller passes `holds` to the next reading, and frees it. */
 	json_object *holds_before, *holds;
 	nsec_t again;     /* when to read again although no answer has changed; 0: never */

@@ -19,14 +19,14 @@ bool holds_keep(struct reading *r, const char *origin, nsec_t limit)
 	return true;
 }
 
-static bool follows(const struct reading *r, nsec_t event, const char *key)
+static bool follows(const struct reading *r, nsec_t event)
 {
-	return (event && r->now < event + HOLDS_BEGIN) || member(r->holds_before, key);
+	return event && r->now < event + HOLDS_BEGIN;
 }
 
 bool holds_follows_restart(const struct reading *r, const char *origin)
 {
-	return follows(r, r->broke, origin);
+	return follows(r, r->broke) || member(r->holds_before, origin);
 }
 
 /* The words are those of Go's libraries. */
@@ -40,5 +40,10 @@ bool holds_keep_after_pause(struct reading *r, const char *origin, nsec_t limit)
 {
 	const char *key = arena_printf(r->arena, "pause of %s", origin);
 
-	return follows(r, r->paused, key) && holds_keep(r, key, limit);
+	return (follows(r, r->paused) || member(r->holds_before, key)) && holds_keep(r, key, limit);
+}
+
+bool holds_follows_long_pause(const struct reading *r)
+{
+	return follows(r, r->paused_long);
 }

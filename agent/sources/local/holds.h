@@ -8,6 +8,8 @@
 
 /* After such an event, vipd has read the checks within this time. */
 #define HOLDS_BEGIN (3 * NSEC_PER_SEC)
+/* In such a time another instance may have become the active one. */
+#define HOLDS_LONG_PAUSE (3 * NSEC_PER_SEC)
 /* For a check whose times are not known: a usual long interval, and Consul's default time-out. */
 #define HOLDS_INTERVAL (30 * NSEC_PER_SEC)
 #define HOLDS_TIMEOUT (10 * NSEC_PER_SEC)
@@ -22,3 +24,5 @@ bool holds_follows_restart(const struct reading *r, const char *origin);
 bool holds_is_timeout(const char *error);
 /* As holds_keep(), but it begins only right after a pause. */
 bool holds_keep_after_pause(struct reading *r, const char *origin, nsec_t limit);
+/* Then an instance whose result holds is only the last resort. */
+bool holds_follows_long_pause(const struct reading *r);

@@ -12,6 +12,7 @@
 #include "agent/base/credentials.h"
 #include "agent/base/http.h"
 #include "agent/base/loop.h"
+#include "agent/sources/local/holds.h"
 
 /* Nomad takes 100 connections from one address, and other programs on the host need some. */
 #define BLOCKING_MAX 40
@@ -62,7 +63,7 @@ struct poller {
 	sd_event_source *begin, *tell;
 	size_t n, n_blocking;
 	bool has_spare; /* the last request has left its connection open, and no other has begun since */
-	nsec_t broke, paused; /* as in struct reading */
+	nsec_t broke, paused, paused_long; /* as in struct reading */
 	struct query **queries;
 };
 
@@ -359,6 +360,18 @@ static void note_connection(struct query *q, CURLcode code)
 	q->poller->has_spare = kept != CURL_SOCKET_BAD;
 }
 
+static void note_delay(struct query *q)
+{
+	nsec_t now = now_ns();
+
+	if (q->question.blocking || q->question.stream || !q->due)
+		return;
+	if (now > q->due + LATE)
+		q->poller->paused = now;
+	if (now > q->due + HOLDS_LONG_PAUSE)
+		q->poller->paused_long = now;
+}
+
 static void on_ended(void *userdata, CURL *easy, CURLcode code)
 {
 	struct poller *p = userdata;
@@ -369,9 +382,7 @@ static void on_ended(void *userdata, CURL *easy, CURLcode code)
 		if (q->easy != easy)
 			continue;
 		note_connection(q, code);
-		if (!q->question.blocking && !q->question.stream && q->due &&
-			now_ns() > q->due + LATE)
-			p->paused = now_ns();
+		note_delay(q);
 		if (code == CURLE_WRITE_ERROR)
 			set_trouble(q, TROUBLE_OTHER, "the answer has more than 32 MiB");
 		else if (code != CURLE_OK)
@@ -477,6 +488,7 @@ bool poller_read(struct poller *p, struct reading *r)
 	r->userdata = p;
 	r->broke = p->broke;
 	r->paused = p->paused;
+	r->paused_long = p->paused_long;
 	complete = p->driver->read(r);
 	drop_unwanted(p);
 	timer_at(p->begin, 0);

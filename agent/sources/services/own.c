@@ -82,7 +82,8 @@ static void restore(struct own_services *o, struct offered service, bool reboote
 	if (service.words.old && !service.words.replaced &&
 		(service.state == OFFERED_FAILS || service.state == OFFERED_NEVER_PASSED))
 		service.standby_socket = OFFERED_SOME_SOCKET;
-	if (rebooted && (service.check || service.state == OFFERED_PASSES)) {
+	if (rebooted && (service.check || service.state == OFFERED_PASSES ||
+				service.state == OFFERED_FAILS)) {
 		service.state = OFFERED_UNTRIED;
 		service.listener = service.standby_socket = 0;
 		service.words = (struct primary_words){.behind = service.words.behind,
