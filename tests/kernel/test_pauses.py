@@ -125,7 +125,7 @@ def test_hosts_that_vanish_together_keep_their_roles(cluster, seconds):
 
 @pytest.mark.long
 @pytest.mark.cluster(nodes=3)
-@pytest.mark.parametrize("case", ["one answers in between", "the other answers in between", "one vipd ends", "both end"])
+@pytest.mark.parametrize("case", ["one answers in between", "the other does", "one vipd ends", "both end"])
 def test_hosts_that_vanish_together_keep_their_roles_on_a_rough_way_back(cluster, case):
     with Hosts(cluster, check="check = /bin/true") as h:
         (first, second), before = h.nodes, len(h.events())
@@ -157,7 +157,8 @@ def test_hosts_that_vanish_together_keep_their_roles_on_a_rough_way_back(cluster
 @pytest.mark.cluster(nodes=3)
 def test_a_sticky_client_that_is_cut_off_moves_once_and_to_its_own_host(cluster):
     own, vip = cluster.master, f"{ADDRESS}:7100"
-    cluster.vipd_options.update(key_file=cluster.new_key(), contacts=own.address, masters=None, ipv6="no", offers_dir="")
+    cluster.vipd_options.update(key_file=cluster.new_key(), contacts=own.address, masters=None, ipv6="no",
+                                offers_dir="")
     service = f"[web]\nvip = {vip}\naffinity = client\n"
 
     def n_used():

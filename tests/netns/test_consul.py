@@ -131,8 +131,9 @@ def test_a_check_that_runs_out_of_time_in_a_pause_has_not_failed(overlay, kind):
     with running(Consul, host, enable_script_checks=True) as consul, SlowServer(host) as server:
         start(overlay, consul)
         url, times = f"http://{host.address}:{server.PORT}/", {"Interval": "2s", "Timeout": "1s"}
-        consul.register("web", WEB, Check={"CheckID": "c", **{
-            "TTL": {"TTL": "2s"}, "HTTP": {"HTTP": url, **times}, "script": {"Args": ["curl", "-s", url], **times}}[kind]})
+        checks = {"TTL": {"TTL": "2s"}, "HTTP": {"HTTP": url, **times},
+                  "script": {"Args": ["curl", "-s", url], **times}}
+        consul.register("web", WEB, Check={"CheckID": "c", **checks[kind]})
 
         def passes():
             if kind == "TTL":
