@@ -261,6 +261,14 @@ static void test_verdict(void **state)
 	expect_verdict(w, VERDICT_DEGRADED, 1, "its health check fails (10.0.0.6:31000)");
 	w->backends[1].weight = 1;
 	w->backends[1].weight_reason = WEIGHT_HEALTHY;
+	/* The first may be a standby, so the fault of the second says more. */
+	w->backends[0].weight = 0;
+	w->backends[0].weight_reason = WEIGHT_UNHEALTHY;
+	w->in.healths = dead + 1;
+	w->in.n_healths = 1;
+	expect_verdict(w, VERDICT_DOWN, 0, "(10.0.0.6:31000, and 1 more backend)");
+	w->backends[0].weight = 1;
+	w->backends[0].weight_reason = WEIGHT_HEALTHY;
 	/* The kernel keeps them, since there is nothing better. That does not make them work. */
 	w->in.healths = dead;
 	w->in.n_healths = 1;

@@ -104,7 +104,8 @@ static struct tally count(const struct why_input *in, const struct vip *vip, con
 		if (!problems || (of_twin && problems & REASONS_CLOSED &&
 					 listens_at_twin(twin, of_twin, &vip->backends[i], &at)))
 			continue;
-		if (t.n_failing++ == 0) {
+		/* A standby may fail its check all the time. */
+		if (t.n_failing++ == 0 || (t.problems == REASON_TASK && problems != REASON_TASK)) {
 			t.first = &vip->backends[i];
 			t.problems = problems;
 		}
