@@ -109,16 +109,8 @@ struct fallbacks {
 	/* Of those whose hosts are up or may only pause, and of the others: one that has not been silent lately, or else the
 	 * last to fall silent. NULL: there is none. */
 	const struct evidence *up, *down;
-	const struct evidence *next_up; /* the same without `up` */
-	bool equal;                     /* one of the first kind is no backup */
-	bool backup;                    /* one of either kind is */
+	bool equal; /* one of the first kind is no backup */
 };
-
-/* `b` may be NULL. */
-static const struct evidence *later(const struct evidence *a, const struct evidence *b)
-{
-	return !b || !a->pause_ends || a->pause_ends > b->pause_ends ? a : b;
-}
 
 static struct fallbacks find_fallbacks(const struct hearing *h)
 {
@@ -128,21 +120,31 @@ static struct fallbacks find_fallbacks(const struct hearing *h)
 		const struct evidence *e = &h->evidence[i];
 		uint32_t reasons = h->out->backends[i].reasons;
 		bool down = reasons & REASONS_HOST;
-		bool backup = options_or_none(h->vip->backends[i].options)->backup;
+		const struct evidence **last = down ? &all.down : &all.up;
 
 		if (is_shut(h, i) || reasons & (REASON_DRAINED | REASON_CHECK_FAILS) ||
 			e->health == HEALTH_CONFIRMED || (down && !e->pause_ends))
 			continue;
-		if (down) {
-			all.down = later(e, all.down);
-		} else {
-			all.next_up = later(e, all.up) == e ? all.up : later(e, all.next_up);
-			all.up = later(e, all.up);
-		}
-		all.equal |= !down && !backup;
-		all.backup |= backup;
+		if (!*last || !e->pause_ends || e->pause_ends > (*last)->pause_ends)
+			*last = e;
+		all.equal |= !down && !options_or_none(h->vip->backends[i].options)->backup;
 	}
 	return all;
+}
+
+/* Whether several backends fell silent with this one, itself included, and it matters which of them a client gets. */
+static bool shares_roles(const struct hearing *h, const struct evidence *with)
+{
+	bool roles = h->all.affinity;
+	size_t n = 0;
+
+	for (size_t i = 0; i < h->vip->n_backends; i++) {
+		if (is_shut(h, i) || !judge_fell_together(with, &h->evidence[i]))
+			continue;
+		roles |= options_or_none(h->vip->backends[i].options)->backup;
+		n++;
+	}
+	return n > 1 && roles && !h->all.primary;
 }
 
 /* Hosts that fell silent together, as in a split, reach each step one after the other. They are seen back so, and so are their
@@ -151,18 +153,21 @@ static void judge_joint_silence(struct hearing *h)
 {
 	const struct fallbacks all = find_fallbacks(h);
 	const struct evidence *last = all.up ?: all.down;
-	bool has_roles = (all.backup || h->all.affinity) && !h->all.primary;
+	bool roles;
 
-	for (size_t i = 0; i < h->vip->n_backends && last && last->pause_ends; i++) {
-		const struct evidence *e = &h->evidence[i];
-		const struct evidence *other = e == all.up ? all.next_up : all.up;
+	if (!last || !last->pause_ends)
+		return;
+	roles = shares_roles(h, last);
+	for (size_t i = 0; i < h->vip->n_backends; i++) {
 		struct ruling *r = &h->out->backends[i];
 
-		if (has_roles && e->was_ready && other && judge_fell_together(other, e)) {
+		if (!judge_fell_together(last, &h->evidence[i]))
+			continue;
+		if (roles && h->evidence[i].was_ready) {
 			h->doubts |= r->weak |= r->reasons & REASON_AWAITED;
 			r->reasons &= ~REASON_AWAITED;
 		}
-		if (!(r->reasons & REASONS_HOST) || !judge_fell_together(last, e))
+		if (!(r->reasons & REASONS_HOST))
 			continue;
 		r->reasons &= ~REASONS_HOST;
 		if (all.up && (h->all.affinity || !all.equal))
@@ -192,30 +197,33 @@ static void judge_hosts(struct hearing *h)
 		waive_for_all(h, fresh ? REASON_HOST_DOWN : REASONS_HOST);
 }
 
-/* A host that may only pause, or is back and held or awaited, gives way to equal backends that work, and to no others. */
+/* A host that may only pause, or is back and held or awaited, gives way to equal backends that work, and to no others. For
+ * a silent host, those of a held one work. */
 static void judge_pauses(struct hearing *h)
 {
-	bool relief = false;
+	bool relief = false, held = false;
 
-	for (size_t i = 0; i < h->vip->n_backends; i++) {
+	for (size_t i = 0; i < h->vip->n_backends && !h->all.affinity && !h->all.primary; i++) {
 		const struct ruling *r = &h->out->backends[i];
+		uint32_t doubts = (r->weak | r->waived) & (REASONS_HOST | REASON_AWAITED);
 
-		relief |= !r->reasons &&
-			  !((r->weak | r->waived) & (REASONS_HOST | REASON_AWAITED)) &&
-			  (!h->relieved || options_or_none(h->vip->backends[i].options)->backup);
+		if (r->reasons ||
+			(h->relieved && !options_or_none(h->vip->backends[i].options)->backup))
+			continue;
+		relief |= !doubts;
+		held |= doubts == REASON_HOST_DOWN && h->evidence[i].health == HEALTH_HELD;
 	}
-	relief &= !h->all.affinity && !h->all.primary;
 	for (size_t i = 0; i < h->vip->n_backends; i++) {
 		struct ruling *r = &h->out->backends[i];
 
 		if (!relief || h->options->ports_ignored)
 			r->weak &= ~REASON_AWAITED;
-		if (relief)
-			r->reasons |= r->weak & REASONS_PAUSE;
-		else if (h->evidence[i].health != HEALTH_HELD)
-			r->waived |= r->weak & REASON_HOST_DOWN;
-		else
+		if (!relief && h->evidence[i].health == HEALTH_HELD)
 			r->weak &= ~REASON_HOST_DOWN;
+		if (relief || held)
+			r->reasons |= r->weak & REASONS_PAUSE;
+		else
+			r->waived |= r->weak & REASON_HOST_DOWN;
 	}
 }
 

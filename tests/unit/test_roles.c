@@ -174,6 +174,13 @@ static void test_a_held_host_is_better_than_one_that_does_not_work(void **state)
 
 	c->evidence[0].health = HEALTH_HELD;
 	expect(c, "011");
+	c->evidence[1].health = c->evidence[2].health = HEALTH_SILENT;
+	expect(c, "100");
+	c->options[0].affinity = true;
+	expect(c, "111");
+	c->options[0] = (struct backend_options){.backup = true};
+	expect(c, "011");
+	c->options[0].backup = false;
 	c->evidence[2].health = HEALTH_CONFIRMED;
 	for (size_t i = 0; i < ARRAY_SIZE(others); i++) {
 		c->evidence[1] = others[i];
@@ -249,6 +256,28 @@ static void test_hosts_that_vanish_together_keep_their_roles(void **state)
 	expect(c, "001");
 	c->evidence[2].pause_ends = 0;
 	expect(c, "x01");
+}
+
+static void test_no_order_of_hosts_and_their_vipds_changes_a_role(void **state)
+{
+	static const struct evidence all[] = {{HEALTH_SILENT}, {HEALTH_DOWN}, {HEALTH_CONFIRMED},
+		{HEALTH_HELD}, {HEALTH_UP}, {.port = PORT_AWAITED, .was_ready = true},
+		{.port = PORT_AWAITED, .was_ready = true, .open = true},
+		{HEALTH_HELD, PORT_AWAITED, .was_ready = true}};
+	const size_t n = ARRAY_SIZE(all);
+	struct court *c = *state;
+
+	c->backends[1].weight = 0;
+	for (size_t i = 0; i < n * n * 2; i++) {
+		c->evidence[0] = all[i % n];
+		c->evidence[2] = all[i / n % n];
+		c->evidence[0].pause_ends = 20 * NSEC_PER_SEC;
+		c->evidence[2].pause_ends = (i < n * n ? 19 : 21) * NSEC_PER_SEC;
+		c->options[2] = (struct backend_options){.backup = true};
+		expect(c, "100");
+		c->options[2] = (struct backend_options){.affinity = true};
+		expect(c, "101");
+	}
 }
 
 static void test_a_short_return_ends_no_joint_silence(void **state)
@@ -446,6 +475,7 @@ int main(void)
 		TEST(test_only_equals_take_over_from_a_host_that_pauses),
 		TEST(test_clients_wait_for_a_dead_host_while_the_others_refuse),
 		TEST(test_hosts_that_vanish_together_keep_their_roles),
+		TEST(test_no_order_of_hosts_and_their_vipds_changes_a_role),
 		TEST(test_a_short_return_ends_no_joint_silence),
 		TEST(test_a_host_that_flaps_shares_no_death_in_between),
 		TEST(test_a_backup_waits_for_the_vipd_of_a_host_that_returns_with_it),
