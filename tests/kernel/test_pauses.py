@@ -164,8 +164,11 @@ def test_a_sticky_client_that_is_cut_off_moves_once_and_to_its_own_host(cluster)
     def n_used():
         return sum(weight > 0 for weight in own.services().get(f"tcp {vip}", {}).values())
 
-    def when_used(n):
-        wait_until(lambda: n_used() <= n, f"at most {n} backends are in use", 25)
+    def tries_until(n):
+        def holds():
+            own.run(f"timeout 0.2 bash -c '</dev/tcp/{ADDRESS}/7100'; true")
+            return n_used() <= n
+        wait_until(holds, f"at most {n} backends are in use", 25)
         return time.monotonic()
 
     with Sockets() as sockets:
@@ -181,13 +184,14 @@ def test_a_sticky_client_that_is_cut_off_moves_once_and_to_its_own_host(cluster)
         wait_until(lambda: n_used() == 4, "its own host has one")
         cluster.part([own])
         try:
-            first_out, last_out = when_used(3), when_used(1)  # no client has had to try
-            sockets.connect(own, ADDRESS, 7100, local).assert_works()
+            first_out, last_out = tries_until(3), tries_until(1)
         finally:
             cluster.merge()
         with unless_stalled():
             assert last_out - first_out < 2
         wait_until(lambda: n_used() > 1, "other hosts are back")
+        while select.select([local], [], [], 0)[0]:
+            local.accept()[0].close()
         sockets.connect(own, ADDRESS, 7100, local).assert_works()
 
 

@@ -458,7 +458,7 @@ static void test_consul_holds_a_silent_ttl_only_after_a_restart(void **state)
 		"{'db': {'ID': 'db', 'Port': 5432, 'Tags': ['vipd.vip=db:1']}}");
 	for (size_t i = 0; i < ARRAY_SIZE(steps); i++) {
 		h.now += steps[i].later_s * NSEC_PER_SEC;
-		h.broke = steps[i].restart ? h.now : h.broke;
+		h.broke = h.paused_long = steps[i].restart ? h.now : h.broke; /* it hung before */
 		answer(&h, "/v1/agent/checks", "{'c': {'Type': 'ttl', 'Status': %s}}",
 			steps[i].check);
 		assert_true(read_at(&h, &driver_consul, NULL, NOW));

@@ -8,7 +8,7 @@
 /* Each gets a handshake every 2 s then. */
 #define WATCHED_MAX 100
 
-/* What gets handshakes: first the suspects, then other backends. */
+/* What gets handshakes: first the suspects, then other backends of their VIPs. */
 struct watched {
 	size_t n, n_suspects;
 	struct listener list[WATCHED_MAX];
@@ -80,6 +80,11 @@ static bool sends_nothing_back(
 	       d->total.packets_out == old.packets_out;
 }
 
+static struct listener listener_of(const struct destination_traffic *d)
+{
+	return (struct listener){.protocol = IPPROTO_TCP, .address = d->address, .port = d->port};
+}
+
 /* Two readings in a row, and what they are compared with. */
 struct count {
 	const struct traffic_table *before, *now;
@@ -87,28 +92,54 @@ struct count {
 	const struct readiness *readiness;
 };
 
-/* Adds the suspects, or with `all` each backend of the VIPs that clients have used. */
-static void add_watched(const struct reach *r, const struct count *c, bool all, struct watched *w)
+static void watch(struct watched *w, const struct count *c, const struct service_traffic *s,
+	const struct listener *l)
 {
-	for (size_t i = 0; c->now && i < c->now->n_services; i++) {
-		const struct service_traffic *s = &c->now->services[i], *then;
+	if (w->n < WATCHED_MAX && !is_among(w->list, w->n, l) &&
+		!readiness_is_closed(c->readiness, &s->key, &l->address, l->port))
+		w->list[w->n++] = *l;
+}
 
-		if (s->key.protocol != IPPROTO_TCP ||
-			(!s->total.connections && (all || !r->watched.n_suspects)) ||
-			!kernel_state_has_port(c->ours, &s->key))
+/* True if the service has one. */
+static bool add_suspects(const struct reach *r, struct watched *w, const struct count *c,
+	const struct service_traffic *s)
+{
+	const struct service_traffic *then = traffic_table_find(c->before, &s->key);
+	bool found = false;
+
+	for (size_t k = 0; k < s->n_destinations && w->n < WATCHED_MAX; k++) {
+		const struct listener l = listener_of(&s->destinations[k]);
+
+		if (!sends_nothing_back(then, &s->destinations[k]) && !is_still_suspect(r, &l))
 			continue;
-		then = traffic_table_find(c->before, &s->key);
-		for (size_t k = 0; k < s->n_destinations && w->n < WATCHED_MAX; k++) {
-			const struct destination_traffic *d = &s->destinations[k];
-			const struct listener l = {
-				.protocol = IPPROTO_TCP, .address = d->address, .port = d->port};
-
-			if ((all || sends_nothing_back(then, d) || is_still_suspect(r, &l)) &&
-				!is_among(w->list, w->n, &l) &&
-				!readiness_is_closed(c->readiness, &s->key, &d->address, d->port))
-				w->list[w->n++] = l;
-		}
+		watch(w, c, s, &l);
+		found = true;
 	}
+	return found;
+}
+
+static struct watched choose(const struct reach *r, const struct count *c)
+{
+	AUTO_FREE const struct service_traffic **doubted = NULL;
+	size_t n_doubted = 0;
+	struct watched w = {0};
+
+	for (size_t i = 0; c->now && i < c->now->n_services; i++) {
+		const struct service_traffic *s = &c->now->services[i];
+
+		if (s->key.protocol == IPPROTO_TCP && (s->total.connections || r->watched.n) &&
+			kernel_state_has_port(c->ours, &s->key) && add_suspects(r, &w, c, s) &&
+			!readiness_knows_hosts(c->readiness))
+			*ARRAY_ADD(doubted, n_doubted) = s;
+	}
+	w.n_suspects = w.n;
+	for (size_t i = 0; i < n_doubted; i++)
+		for (size_t k = 0; k < doubted[i]->n_destinations; k++) {
+			const struct listener l = listener_of(&doubted[i]->destinations[k]);
+
+			watch(&w, c, doubted[i], &l);
+		}
+	return w;
 }
 
 static void set_watched(struct reach *r, const struct watched *w)
@@ -122,13 +153,8 @@ void reach_counted(struct reach *r, const struct traffic_table *before,
 	const struct traffic_table *now, const struct kernel_state *ours,
 	const struct readiness *readiness)
 {
-	const struct count c = {before, now, ours, readiness};
-	struct watched w = {0};
+	const struct watched w = choose(r, &(struct count){before, now, ours, readiness});
 
-	add_watched(r, &c, false, &w);
-	w.n_suspects = w.n;
-	if (!readiness_knows_hosts(readiness))
-		add_watched(r, &c, true, &w);
 	if (w.n || r->watched.n)
 		set_watched(r, &w);
 }

@@ -5,8 +5,8 @@
  * packets to a destination, and none back. Handshakes (probe.h) confirm it and find the end, so no client
  * has to try. TCP only: many protocols over UDP have no answers.
  *
- * While the overlay cannot tell which hosts are up, handshakes do: all backends of the VIPs in use get them, without a
- * suspicion. Otherwise a sticky client would be moved from one to the next, and wait at each.
+ * While the overlay cannot tell which hosts are up, all backends of a suspect's VIP get handshakes. Otherwise a sticky
+ * client would be moved from one to the next, and wait at each.
  */
 #include "agent/readiness/ports/listeners.h"
 #include "ipvs/traffic.h"

@@ -270,6 +270,7 @@ static void take_checks(struct reading *r, json_object *declared, json_object *s
 	FOR_ITEMS (check, member(origin, "Checks"))
 		if (!strstr(text_at(check, "Name"), "${"))
 			take_shared(r, text_at(check, "Name"), service, checks, i);
+	i->doubted = i->state == OFFERED_NEVER_PASSED && holds_follows_long_pause(r);
 	/* An edited check is a new one, in all allocations at once. Its first run ends this. */
 	i->unsure = i->state == OFFERED_UNTRIED ||
 		    (i->state == OFFERED_NEVER_PASSED && i->unsure &&

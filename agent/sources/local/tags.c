@@ -7,7 +7,6 @@
 #include <sys/param.h>
 
 #include "agent/base/arena.h"
-#include "agent/sources/local/holds.h"
 #include "agent/sources/local/instance_ports.h"
 #include "agent/sources/local/instance_routers.h"
 #include "agent/sources/services/spelling.h"
@@ -278,8 +277,6 @@ static void take_tags(struct request *q)
 
 static void hold_last_result(const struct request *q, struct offered *o)
 {
-	bool doubted = o->state == OFFERED_NEVER_PASSED && holds_follows_long_pause(q->r);
-
 	for (size_t i = 0; q->i->unsure && i < q->r->before->n; i++) {
 		const struct offered *old = &q->r->before->list[i];
 
@@ -287,7 +284,7 @@ static void hold_last_result(const struct request *q, struct offered *o)
 		if ((old->state == OFFERED_PASSES || old->state == OFFERED_FAILS) &&
 			old->port == o->port && strcmp(old->origin, o->origin) == 0 &&
 			(strcmp(old->name, o->name) == 0 || strcmp(old->vip, o->vip) == 0)) {
-			o->state = doubted ? OFFERED_FAILS : old->state;
+			o->state = q->i->doubted ? OFFERED_FAILS : old->state;
 			o->problem = o->state == OFFERED_FAILS ? o->problem : NULL;
 			o->options.weight = old->options.weight;
 		}

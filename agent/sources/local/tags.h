@@ -38,6 +38,7 @@ struct instance {
 	enum offered_state state;
 	const char *problem; /* why it is in that state; may be NULL */
 	bool unsure;         /* its checks have said nothing, so their last result holds */
+	bool doubted;        /* but it is only the last resort */
 	int weight;          /* unless a tag says it; 0: not said */
 };
 
