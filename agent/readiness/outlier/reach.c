@@ -153,8 +153,12 @@ void reach_counted(struct reach *r, const struct traffic_table *before,
 	const struct traffic_table *now, const struct kernel_state *ours,
 	const struct readiness *readiness)
 {
-	const struct watched w = choose(r, &(struct count){before, now, ours, readiness});
+	struct watched w;
 
+	/* A node that has rejoined must not trust a backend again before it has answered. */
+	if (readiness_knows_hosts(readiness))
+		r->watched.n_suspects = r->watched.n;
+	w = choose(r, &(struct count){before, now, ours, readiness});
 	if (w.n || r->watched.n)
 		set_watched(r, &w);
 }
