@@ -217,6 +217,7 @@ static void apply_checks(const struct checker *c, struct ports *p)
 			w.state = PORT_UNHEALTHY;
 			w.since = k->since;
 		}
+		w.unclear = k && k->unclear;
 		p->words[n++] = w;
 	}
 	p->n = n;

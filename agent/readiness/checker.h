@@ -24,6 +24,7 @@ struct backend_check {
 	uint8_t protocol;
 	bool known; /* false: the last report stays valid for READINESS_LAST_WORD */
 	bool healthy;
+	bool unclear;   /* as in struct port_word */
 	uint64_t since; /* us since 1970 */
 };
 

@@ -367,7 +367,8 @@ static size_t limit_out(struct hearing *h, bool strong, size_t n)
 	return n;
 }
 
-static void judge_failures(struct hearing *h)
+/* Returns how many more backends may stay out. */
+static size_t judge_failures(struct hearing *h)
 {
 	const struct measure m = take_measure(h);
 
@@ -383,7 +384,36 @@ static void judge_failures(struct hearing *h)
 		else if (is_equal(h, i))
 			waive(r, REASONS_FAILING & ~counting);
 	}
-	limit_out(h, false, limit_out(h, true, m.n / 2));
+	return limit_out(h, false, limit_out(h, true, m.n / 2));
+}
+
+/* Most backends with an unclear check work. So this is judged last: it spares none that fails, and leads to none that is in doubt.
+ * `n` more may stay out. */
+static void judge_unclear(struct hearing *h, size_t n)
+{
+	bool better = false;
+
+	for (size_t i = 0; i < h->vip->n_backends; i++) {
+		const struct ruling *r = &h->out->backends[i];
+		const struct evidence *e = &h->evidence[i];
+
+		better |= is_equal(h, i) && !(r->reasons | r->waived | r->weak) && !e->unclear &&
+			  e->conduct != CONDUCT_DOUBTFUL;
+	}
+	if (!better || h->all.affinity || h->all.primary || h->options->eject != EJECT_YES)
+		n = 0;
+	for (size_t i = 0; i < h->vip->n_backends; i++) {
+		struct ruling *r = &h->out->backends[i];
+
+		if (!h->evidence[i].unclear || r->reasons)
+			continue;
+		r->weak |= REASON_CHECK_UNCLEAR;
+		r->reasons |= REASON_CHECK_UNCLEAR;
+		if (n > 0)
+			n--;
+		else
+			waive(r, REASON_CHECK_UNCLEAR);
+	}
 }
 
 static void hear(struct hearing *h, size_t i)
@@ -399,6 +429,8 @@ static void hear(struct hearing *h, size_t i)
 		r->weak |= REASON_HOST_DOWN;
 	r->reasons = reasons & ~r->weak;
 	h->doubts |= r->weak | (reasons & REASONS_FAILING);
+	if (h->evidence[i].unclear)
+		h->doubts |= REASON_CHECK_UNCLEAR;
 	if (h->options->eject == EJECT_REPORT)
 		waive(r, REASONS_FAILING);
 	if (h->options->ports_ignored)
@@ -439,7 +471,7 @@ struct judgement *judge_vip(
 		judge_pauses(&h);
 		drop_habits(&h);
 		admit_weak(&h);
-		judge_failures(&h);
+		judge_unclear(&h, judge_failures(&h));
 	}
 	if (h.all.primary)
 		roles_follow_primary(vip, evidence, options, j);

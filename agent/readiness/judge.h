@@ -13,6 +13,7 @@
  *     requests end unanswered, or with a reset   yes               no        no              no
  *     its accept queue is full or stands still   yes               no        no              no
  *     this node cannot reach it                  yes               no        no              no
+ *     its check has said nothing new             yes               no        no              no
  *     its host is silent, or held                yes               no        no              no
  *     it is awaited after a pause of its host    yes               no        no              no
  *     it is unheard, as after a boot here        yes               no        yes             no
@@ -58,6 +59,7 @@ enum reason {
 	REASON_UNREACHABLE = 1 << 14, /* from this node */
 	/* It is on this node behind a DNAT rule, which IPVS does not pass when it delivers to a local address. */
 	REASON_MAPPED = 1 << 15,
+	REASON_CHECK_UNCLEAR = 1 << 16, /* as port_word.unclear; the weakest of REASONS_FAILING */
 	/* The VIP's options give the connections to others (roles.h). */
 	REASON_UNMARKED = 1 << 20,   /* others have `primary`, and it has not */
 	REASON_NO_PRIMARY = 1 << 21, /* nor does any other get them */
@@ -85,7 +87,7 @@ enum reason {
 		REASON_QUEUE_FULL)
 #define REASONS_FAILING                                                                 \
 	(REASON_QUEUE_HALTED | REASON_QUEUE_STUCK | REASON_UNANSWERED | REASON_RESETS | \
-		REASON_UNREACHABLE)
+		REASON_UNREACHABLE | REASON_CHECK_UNCLEAR)
 
 /* What the rules for primaries say of a server. */
 enum role {
@@ -115,6 +117,7 @@ struct evidence {
 	bool leaving;         /* it is drained, and its host is shutting down */
 	enum conduct conduct; /* as its node reports it */
 	bool strangers;       /* as in struct port_word */
+	bool unclear;         /* likewise */
 	bool halted;          /* REASON_QUEUE_HALTED */
 	bool unreachable;     /* from this node; no other node knows it */
 	bool unsure;          /* that is new, or its full accept queue explains it */

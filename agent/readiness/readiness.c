@@ -50,7 +50,7 @@ struct place {
 	uint32_t task;      /* listener_task() */
 	uint8_t state;      /* enum port_state */
 	uint8_t conduct, loopback, queue;    /* as in struct port_word */
-	bool unreachable, halted, strangers, split; /* as in struct evidence */
+	bool unreachable, halted, strangers, split, unclear; /* as in struct evidence */
 	bool lost;                           /* unreachable, and not unsure */
 	bool told_full;                      /* PORT_FULL, by its node's word */
 	bool told;          /* its node has reported it */
@@ -443,14 +443,15 @@ static void note_failures(
 	struct readiness *r, struct place *p, const struct port_word *word, nsec_t now)
 {
 	uint8_t conduct = word ? word->conduct : CONDUCT_UNKNOWN;
-	bool strangers = word && word->strangers;
+	bool strangers = word && word->strangers, unclear = word && word->unclear;
 
-	if (p->conduct != conduct || p->strangers != strangers)
+	if (p->conduct != conduct || p->strangers != strangers || p->unclear != unclear)
 		note_changed(r, p);
 	if (p->conduct == CONDUCT_UNANSWERED)
 		p->trial_until = now + OUTLIER_HALT;
 	p->conduct = conduct;
 	p->strangers = strangers;
+	p->unclear = unclear;
 	p->queue = word ? word->queue : QUEUE_UNTIMED;
 	p->told_full = word && word->state == PORT_FULL;
 	p->loopback = word ? word->loopback : 0;
@@ -794,7 +795,7 @@ static struct place *new_place(
 		return p;
 	if (port_state_rank(before->state) != port_state_rank(p->state) || before->drained ||
 		before->conduct || before->unreachable || before->mapped || before->ready_until ||
-		before->open)
+		before->open || before->unclear)
 		note_row(w->r, w->row, &w->vip->key);
 	end_place(w->r, before);
 	return p;
@@ -1066,7 +1067,7 @@ bool readiness_may_fail(
 {
 	const struct place *p = r->table ? places_of(r, vip)[backend - vip->backends] : NULL;
 
-	return p && (p->unreachable || p->halted ||
+	return p && (p->unreachable || p->halted || p->unclear ||
 			    (p->conduct != CONDUCT_UNKNOWN && p->conduct != CONDUCT_ANSWERS));
 }
 
@@ -1149,6 +1150,7 @@ struct evidence *readiness_evidence(const struct readiness *r, const struct vip 
 				.open = places[i]->open,
 				.conduct = (enum conduct)places[i]->conduct,
 				.strangers = places[i]->strangers,
+				.unclear = places[i]->unclear,
 				.halted = places[i]->halted,
 				.unreachable = places[i]->unreachable,
 				.split = places[i]->split,

@@ -39,7 +39,8 @@ struct vip_options vip_options_of(const struct vip *vip)
 static bool works(const struct judge_options *options, const struct judgement *j, size_t i)
 {
 	const struct ruling *r = &j->backends[i];
-	uint32_t harmless = REASON_DRAINED | (options->eject == EJECT_YES ? 0 : REASONS_FAILING) |
+	uint32_t harmless = REASON_DRAINED | REASON_CHECK_UNCLEAR |
+			    (options->eject == EJECT_YES ? 0 : REASONS_FAILING) |
 			    (j->sticky ? r->weak : 0);
 
 	return !r->reasons && !(r->waived & ~harmless);

@@ -298,8 +298,7 @@ static void on_checked(void *userdata)
 		.address = in->node->address, .address6 = in->node->address6};
 	size_t n;
 	AUTO_FREE struct check_result *results = services_checks(in->services, &n);
-	const struct offered_list *own = services_own(in->services);
-	AUTO_FREE struct backend_check *list = xcalloc(n + own->n + 1, sizeof(*list));
+	AUTO_FREE struct backend_check *list = xcalloc(n + 1, sizeof(*list));
 
 	for (size_t i = 0; i < n; i++) {
 		AUTO_FREE char *task = offered_task(&node, results[i].name);
@@ -309,20 +308,8 @@ static void on_checked(void *userdata)
 			.protocol = results[i].protocol,
 			.known = results[i].state != CHECK_UNKNOWN,
 			.healthy = results[i].state == CHECK_HEALTHY && !results[i].closed,
+			.unclear = results[i].unclear,
 			.since = results[i].since};
-	}
-	/* Their agents run the checks of tagged services. */
-	for (size_t i = 0; i < own->n; i++) {
-		const struct offered *o = &own->list[i];
-		AUTO_FREE char *task = NULL;
-
-		if (!o->owner || o->state != OFFERED_FAILS)
-			continue;
-		task = offered_task(&node, o->name);
-		list[n++] = (struct backend_check){.task = listener_task(task),
-			.port = o->port,
-			.protocol = o->protocol,
-			.known = true};
 	}
 	checker_set_checks(in->checker, list, n);
 }

@@ -173,6 +173,39 @@ def test_after_a_long_pause_an_expired_ttl_is_the_last_resort(overlay, alone):
 
 @pytest.mark.long
 @pytest.mark.overlay(nodes=2)
+@pytest.mark.parametrize("other", ["equal", "backup"])
+@pytest.mark.parametrize("event", ["late answer", "start of vipd"])
+def test_a_failure_that_could_be_none_moves_clients_to_equals_only(overlay, event, other):
+    host, client = overlay.nodes
+    with running(Consul, host) as consul, SlowServer(host) as server:
+        services = start(overlay, consul)
+        consul.register("web", WEB + ["vipd.backup=yes"] * (other == "backup"), port=8081, ID="other")
+        consul.register("web", WEB, Check={"CheckID": "c", **(
+            {"HTTP": f"http://{host.address}:{server.PORT}/", "Interval": "2s", "Timeout": "1s"}
+            if event == "late answer" else {"TTL": "1h", "Status": "passing"})})
+
+        def wait_ports(*ports):
+            wait_until(lambda: [b["port"] for b in used(client, "web:80")] == list(ports), f"{ports} are used", 20)
+        at_rest = (8080, 8081) if other == "equal" else (8080,)
+        wait_ports(*at_rest)
+        with nothing_leaves(client) if other == "backup" else contextlib.nullcontext():
+            with server.holding_a_request() if event == "late answer" else contextlib.nullcontext():
+                if event == "late answer":
+                    pause(host, consul, 1.5)
+                else:
+                    host.stop()
+                    consul.api("/v1/agent/check/fail/c", {})
+                    services.start(host, **consul.options())
+                wait_why(client, "web:80", "its health check has given no clear result")
+                wait_ports(8081 if other == "equal" else 8080)
+            if event == "start of vipd":
+                consul.api("/v1/agent/check/pass/c", {})
+            wait_until(lambda: "no clear result" not in vipctl(client, "vip", "web:80"), "it has passed")
+            wait_ports(*at_rest)
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=2)
 def test_a_restart_is_no_failure_of_a_script_from_a_file(overlay):
     host, client = overlay.nodes
     down = host.dir / "down"

@@ -246,6 +246,7 @@ static const struct evidence weak[] = {
 	{.conduct = CONDUCT_RESETS},
 	{.conduct = CONDUCT_STUCK},
 	{.port = PORT_FULL},
+	{.unclear = true},
 	{.port = PORT_FULL, .conduct = CONDUCT_STUCK, .unreachable = true, .unsure = true},
 };
 
@@ -288,6 +289,40 @@ static void test_only_strong_evidence_wakes_a_backup(void **state)
 static void test_only_strong_evidence_moves_a_sticky_client(void **state)
 {
 	expect_strong_evidence_only(*state, &sticky, "11");
+}
+
+static void test_an_unclear_check_gives_way_only_to_a_backend_beyond_doubt(void **state)
+{
+	const struct evidence doubts[] = {{.unclear = true}, {.conduct = CONDUCT_DOUBTFUL},
+		{.conduct = CONDUCT_MUTE}, {.conduct = CONDUCT_STUCK}, {.port = PORT_FULL},
+		{.unreachable = true, .unsure = true}, {.health = HEALTH_SILENT}, {.drained = 5}};
+	struct court *c = *state;
+
+	c->evidence[0] = (struct evidence){.unclear = true, .conduct = CONDUCT_ANSWERS};
+	expect(c, "01");
+	c->evidence[1].conduct = CONDUCT_DOUBTFUL;
+	expect(c, "11");
+	for (size_t i = 0; i < ARRAY_SIZE(doubts); i++) {
+		c->evidence[1] = doubts[i];
+		expect(c, i < 2 ? "11" : "10");
+	}
+	/* One that fails comes first in the half that may leave. */
+	c->evidence[1] = (struct evidence){.conduct = CONDUCT_RESETS};
+	expect(c, "101");
+	expect(c, "0011");
+	c->evidence[1] = c->evidence[2] = c->evidence[0];
+	expect(c, "0011");
+}
+
+static void test_unclear_checks_everywhere_leave_a_preference_alone(void **state)
+{
+	struct court *c = *state;
+
+	c->backends[0].options = c->backends[1].options =
+		&(struct backend_options){.prefer = PREFER_HOST};
+	c->evidence[0] = c->evidence[1] = (struct evidence){.unclear = true};
+	c->evidence[0].nearness = PREFER_HOST;
+	expect(c, "10");
 }
 
 static void test_the_prospect_is_that_of_the_best_backend(void **state)
@@ -376,6 +411,8 @@ int main(void)
 		TEST(test_all_leave_that_lie_beyond_a_split),
 		TEST(test_only_strong_evidence_wakes_a_backup),
 		TEST(test_only_strong_evidence_moves_a_sticky_client),
+		TEST(test_an_unclear_check_gives_way_only_to_a_backend_beyond_doubt),
+		TEST(test_unclear_checks_everywhere_leave_a_preference_alone),
 		TEST(test_the_prospect_is_that_of_the_best_backend),
 		TEST(test_a_backup_is_no_measure),
 		TEST(test_far_backends_are_equals),

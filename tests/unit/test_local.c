@@ -513,6 +513,8 @@ static void test_a_time_out_counts_unless_it_follows_a_pause(void **state)
 				failure ? "critical" : "passing", str_or(failure, ""));
 			assert_true(read_at(&h, nomad ? &driver_nomad : &driver_consul, NULL, NOW));
 			HAS(&h, steps[i].offer);
+			assert_int_equal(
+				h.list.list[0].unclear, failure && strstr(steps[i].offer, "ok"));
 		}
 		host_done(&h);
 	}

@@ -20,6 +20,7 @@ static struct port_word word(const char *address, uint16_t port, uint8_t protoco
 		.conduct = task == 1 ? CONDUCT_STUCK : CONDUCT_UNKNOWN,
 		.queue = task == 1 ? QUEUE_HALTED : QUEUE_UNTIMED,
 		.strangers = task == 2,
+		.unclear = task % 2,
 		.loopback = task == 2   ? AF_INET
 			    : task == 3 ? AF_INET6
 					: 0,
@@ -40,6 +41,7 @@ static void assert_same(const struct ports *a, const struct ports *b)
 		assert_int_equal(a->words[i].loopback, b->words[i].loopback);
 		assert_int_equal(a->words[i].queue, b->words[i].queue);
 		assert_int_equal(a->words[i].strangers, b->words[i].strangers);
+		assert_int_equal(a->words[i].unclear, b->words[i].unclear);
 		assert_int_equal(a->words[i].since, b->words[i].since);
 	}
 }

@@ -22,6 +22,7 @@ static const char *state_of(const struct vip_backend *b, enum reason reason)
 		return "host-down";
 	case REASON_NOT_YET:
 	case REASON_AWAITED:
+	case REASON_CHECK_UNCLEAR:
 		return "starting";
 	case REASON_REFUSED: /* is not listed */
 	case REASON_STOPPED:

@@ -45,7 +45,8 @@ bool why_is_usable(const struct ruling *r)
 bool why_may_work(const struct ruling *r)
 {
 	return r->weight &&
-	       !(why_problems(r) & ~(REASON_QUEUE_STUCK | REASON_UNANSWERED | REASON_RESETS));
+	       !(why_problems(r) & ~(REASON_QUEUE_STUCK | REASON_UNANSWERED | REASON_RESETS |
+					   REASON_CHECK_UNCLEAR));
 }
 
 const char *why_resting(const struct ruling *r)
@@ -197,6 +198,10 @@ static struct words words_of(
 	case REASON_UNREACHABLE:
 		return (struct words){"it cannot be reached from this node",
 			"look for a firewall or a missing route between the two nodes"};
+	case REASON_CHECK_UNCLEAR:
+		return (struct words){
+			"its health check has given no clear result since a restart or a pause",
+			"none needed if the check's next run passes"};
 	case REASON_UNMARKED:
 		return (struct words){"other backends have primary = yes, and it has not",
 			"add primary = yes and a check to its file"};

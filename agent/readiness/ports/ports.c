@@ -19,6 +19,7 @@ enum {
 	FLAG_LOOPBACK = 0x80,
 	QUEUE_MASK = 3,
 	MORE_STRANGERS = 4,
+	MORE_UNCLEAR = 8,
 	GROUP_MAX = UINT16_MAX,
 };
 
@@ -102,7 +103,8 @@ static void put_entry(struct writer *w, const struct port_word *word)
 			    (word->loopback ? FLAG_LOOPBACK : 0)));
 	put_u32(w, word->task);
 	put_u64(w, word->since);
-	put_u8(w, (uint8_t)(word->queue | (word->strangers ? MORE_STRANGERS : 0)));
+	put_u8(w, (uint8_t)(word->queue | (word->strangers ? MORE_STRANGERS : 0) |
+			    (word->unclear ? MORE_UNCLEAR : 0)));
 }
 
 static void put_address(struct writer *w, const struct ip_addr *a)
@@ -194,6 +196,7 @@ static struct port_word get_entry(struct reader *r, size_t n_entry, const struct
 	more = reader_left(&entry) ? get_u8(&entry) : 0;
 	word.queue = (more & QUEUE_MASK) <= QUEUE_HALTED ? more & QUEUE_MASK : QUEUE_UNTIMED;
 	word.strangers = more & MORE_STRANGERS;
+	word.unclear = more & MORE_UNCLEAR;
 	return word;
 }
 

@@ -14,8 +14,8 @@
  * bits 1 to 3 are the state, and bits 4 to 6 the conduct. If bit 7 is set, the port is open on a loopback address only,
  * and bits 4 to 6 are 0 for that of IPv4 and 1 for that of IPv6. Groups and entries are sorted, so that a change of one port changes few bytes.
  *
- * In `more` (one byte), bits 0 and 1 are the queue's time, and bit 2 is `strangers`. Release 0.2 and earlier ones write
- * neither `more` nor `n_peers` (one byte); both are 0 then.
+ * In `more` (one byte), bits 0 and 1 are the queue's time, bit 2 is `strangers`, and bit 3 `unclear`. Release 0.2 and earlier
+ * ones write neither `more` nor `n_peers` (one byte); both are 0 then.
  */
 #include "ipvs/model.h"
 
@@ -72,6 +72,7 @@ struct port_word {
 	uint8_t queue;    /* enum queue_time */
 	/* If it fails: only peers that it has never answered. Else: it fails such peers, too, and is excused (clients.h). */
 	bool strangers;
+	bool unclear; /* its check has passed, and said nothing since a restart or a pause */
 	/* Never in a document: */
 	bool diverted; /* as in struct listener */
 	bool mapped;   /* as in struct evidence */

@@ -200,26 +200,31 @@ static json_object *find_origin(struct reading *r, json_object *declared, json_o
 	return found;
 }
 
-/* `check` NULL: it has no result yet. `unsure` stays while no check has said no. */
-static void take_result(struct reading *r, json_object *check, struct instance *i)
-{
-	bool is_late = !json_object_get_int(member(check, "StatusCode")) &&
-		       holds_is_timeout(text_at(check, "Output"));
+/* What the checks of a service have said. */
+struct results {
+	const char *failed; /* the name of the first that has; NULL: none */
+	bool said_no;       /* one has failed, and not by a time-out */
+	bool pending;       /* one has no result yet */
+};
 
-	i->unsure &= is_late || !text_is(check, "Status", "failure");
-	if (i->state == OFFERED_NEVER_PASSED || text_is(check, "Status", "success"))
+/* `check` NULL: it has no result yet. */
+static void take_result(json_object *check, struct results *to)
+{
+	if (!text_is(check, "Status", "failure")) {
+		to->pending |= !text_is(check, "Status", "success");
 		return;
-	i->state = text_is(check, "Status", "failure") ? OFFERED_NEVER_PASSED : OFFERED_UNTRIED;
-	if (i->state == OFFERED_NEVER_PASSED)
-		i->problem = arena_printf(r->arena, "its check fails: %s", text_at(check, "Check"));
+	}
+	to->failed = to->failed ?: text_at(check, "Check");
+	to->said_no |= json_object_get_int(member(check, "StatusCode")) ||
+		       !holds_is_timeout(text_at(check, "Output"));
 }
 
 /* Nomad runs equal checks of an allocation once, and reports that under the name that the first service had then. So a
  * check without a result of its service gets those that have its name. */
 static void take_shared(struct reading *r, const char *name, json_object *service,
-	json_object *checks, struct instance *i)
+	json_object *checks, struct results *to)
 {
-	struct instance shared = *i;
+	struct results shared = *to;
 	bool found = false;
 
 	FOR_ENTRIES (entry, checks) {
@@ -229,12 +234,12 @@ static void take_shared(struct reading *r, const char *name, json_object *servic
 			continue;
 		if (is_check_of(r, check, service))
 			return;
-		take_result(r, check, &shared);
+		take_result(check, &shared);
 		found = true;
 	}
 	if (!found)
-		take_result(r, NULL, &shared);
-	*i = shared;
+		take_result(NULL, &shared);
+	*to = shared;
 }
 
 /* The job has them in nanoseconds. */
@@ -261,20 +266,24 @@ static void take_checks(struct reading *r, json_object *declared, json_object *s
 	json_object *checks, struct instance *i)
 {
 	json_object *origin = find_origin(r, declared, service);
+	struct results all = {.pending = !first_entry(checks)};
 
-	i->state = first_entry(checks) ? OFFERED_PASSES : OFFERED_UNTRIED;
-	i->unsure = true;
 	FOR_ENTRIES (entry, checks)
 		if (is_check_of(r, lh_entry_v(entry), service))
-			take_result(r, lh_entry_v(entry), i);
+			take_result(lh_entry_v(entry), &all);
 	FOR_ITEMS (check, member(origin, "Checks"))
 		if (!strstr(text_at(check, "Name"), "${"))
-			take_shared(r, text_at(check, "Name"), service, checks, i);
-	i->doubted = i->state == OFFERED_NEVER_PASSED && holds_follows_long_pause(r);
-	/* An edited check is a new one, in all allocations at once. Its first run ends this. */
-	i->unsure = i->state == OFFERED_UNTRIED ||
-		    (i->state == OFFERED_NEVER_PASSED && i->unsure &&
-			    holds_keep_after_pause(r, i->origin, time_to_run(origin)));
+			take_shared(r, text_at(check, "Name"), service, checks, &all);
+	if (all.failed) {
+		i->state = OFFERED_NEVER_PASSED;
+		i->problem = arena_printf(r->arena, "its check fails: %s", all.failed);
+		i->unsure = !all.said_no && holds_keep_after_pause(r, i->origin, time_to_run(origin));
+		i->doubted = holds_follows_long_pause(r);
+	} else if (all.pending) {
+		/* An edited check is a new one, in all allocations at once. Its first run ends this. */
+		i->state = OFFERED_UNTRIED;
+		i->unsure = true;
+	}
 }
 
 static bool is_to_stop(json_object *allocation)

@@ -115,6 +115,7 @@ struct offered {
 	/* Only its own node knows the rest. */
 	uint64_t file; /* a hash of the path */
 	unsigned int line;
+	bool unclear; /* as in struct port_word */
 	bool kept;   /* its section has a mistake, and this is the last good version */
 	char *check; /* NULL: none. Owned by the list. */
 	struct check_port check_port;

@@ -233,7 +233,23 @@ static void on_compared(void *userdata)
 
 struct check_result *services_checks(const struct services *s, size_t *ret_n)
 {
-	return checks_list(own_services_checks(s->own), ret_n);
+	const struct offered_list *own = own_services_list(s->own);
+	struct check_result *list = checks_list(own_services_checks(s->own), ret_n);
+
+	list = xrealloc(list, *ret_n + own->n + 1, sizeof(*list));
+	for (size_t i = 0; i < own->n; i++) {
+		const struct offered *o = &own->list[i];
+
+		if (!o->owner || (o->state != OFFERED_FAILS && !o->unclear))
+			continue;
+		list[*ret_n] = (struct check_result){.protocol = o->protocol,
+			.port = o->port,
+			.state = o->unclear ? CHECK_HEALTHY : CHECK_UNHEALTHY,
+			.last = o->state,
+			.unclear = o->unclear};
+		memcpy(list[(*ret_n)++].name, o->name, sizeof(o->name));
+	}
+	return list;
 }
 
 /* The first document of a start renews all results in it. A primary may have been demoted while vipd was stopped. */
