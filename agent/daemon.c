@@ -277,6 +277,7 @@ static void on_self(void *userdata, enum gossip_self self, const char *text)
 	struct daemon *d = userdata;
 
 	watch_self(d->watch, self, text);
+	counters_hurry(d->forwarding.counters); /* reach.h chooses its backends at a reading */
 }
 
 static void on_forgotten(void *userdata, const char *text)

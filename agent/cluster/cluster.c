@@ -413,13 +413,15 @@ static void on_self(void *userdata, enum gossip_self self)
 {
 	struct cluster *c = userdata;
 	const char *text = self_text(c, self);
+	bool is_new = liveness_get_self(c->liveness) != self;
+	bool changed = liveness_self(c->liveness, self);
 
-	if (liveness_get_self(c->liveness) != self) {
+	if (is_new) {
 		log_notice("overlay: %s", text);
 		TELL(c, self, self, text);
 		liveness_postpone(c->liveness, now_ns());
 	}
-	judged(c, liveness_self(c->liveness, self), now_ns());
+	judged(c, changed, now_ns());
 }
 
 /* The overlay cannot be closed from its own handler: on_renew() does that. */

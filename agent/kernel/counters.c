@@ -82,6 +82,12 @@ struct counters *counters_free(struct counters *c)
 	return NULL;
 }
 
+void counters_hurry(struct counters *c)
+{
+	if (c && timer_is_on(c->timer))
+		timer_at(c->timer, 0);
+}
+
 struct counted counters_last(const struct counters *c)
 {
 	return c ? (struct counted){c->last, c->at} : (struct counted){0};

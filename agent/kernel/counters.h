@@ -19,5 +19,7 @@ struct counters *counters_new(sd_event *loop, struct auditor *auditor, const cha
 /* After auditor_free(). Takes NULL; returns NULL. */
 struct counters *counters_free(struct counters *c);
 
+/* The next reading begins at once. Takes NULL. */
+void counters_hurry(struct counters *c);
 /* Valid until the next turn of the loop. Takes NULL. */
 struct counted counters_last(const struct counters *c);

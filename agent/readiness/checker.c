@@ -585,7 +585,7 @@ void checker_set_kernel(struct checker *c, const struct kernel_state *have)
 
 /* --- backends that fail while they listen ------------------------------------ */
 
-const struct service_key *checker_unreachable(const struct checker *c, size_t *ret_n)
+const struct unreachable *checker_unreachable(const struct checker *c, size_t *ret_n)
 {
 	return reach_list(c->reach, ret_n);
 }
@@ -595,7 +595,7 @@ static void on_reach(void *userdata)
 	struct checker *c = userdata;
 	nsec_t now = now_ns();
 	size_t n;
-	const struct service_key *list = reach_list(c->reach, &n);
+	const struct unreachable *list = reach_list(c->reach, &n);
 
 	readiness_set_unreachable(c->readiness, list, n, now);
 	learned(c, now);

@@ -41,7 +41,7 @@ struct checker *checker_new(sd_event *loop, struct cluster *cluster, struct fact
 struct checker *checker_free(struct checker *c); /* takes NULL; returns NULL */
 
 /* As reach_list(). */
-const struct service_key *checker_unreachable(const struct checker *c, size_t *ret_n);
+const struct unreachable *checker_unreachable(const struct checker *c, size_t *ret_n);
 
 void checker_set_table(struct checker *c, const struct readiness_table *table);
 /* What the kernel holds, with its connections. If there are many backends to probe, only those of VIPs in use are. */

@@ -19,7 +19,7 @@
  *     it is unheard, as after a boot here        yes               no        yes             no
  *   strong:
  *     that queue has stood still for 30 s        yes               yes       yes             no
- *     this node has not reached it for 3 s       yes               yes       yes             no
+ *     its clients here have no way to it for 3 s yes               yes       yes             no
  *     its check fails, or its port is closed     yes               yes       yes             no
  *     its host is down for 3 s, or it is drained yes               yes       yes             no
  *     its host is dead                           yes               yes       yes             yes
@@ -120,8 +120,8 @@ struct evidence {
 	bool unclear;         /* likewise */
 	bool halted;          /* REASON_QUEUE_HALTED */
 	bool unreachable;     /* from this node; no other node knows it */
-	bool unsure;          /* that is new, or its full accept queue explains it */
-	bool split;           /* it is sure, and this node is cut off or in a minority */
+	bool unsure; /* that is new or only foreseen, or its full accept queue explains it */
+	bool split;  /* this node is cut off or in a minority, and may reach another backend */
 	nsec_t pause_ends, flapping; /* as in struct node_health */
 };
 

@@ -51,6 +51,7 @@ struct place {
 	uint8_t state;      /* enum port_state */
 	uint8_t conduct, loopback, queue;    /* as in struct port_word */
 	bool unreachable, halted, strangers, split, unclear; /* as in struct evidence */
+	bool foreseen;                       /* as in struct unreachable */
 	bool lost;                           /* unreachable, and not unsure */
 	bool told_full;                      /* PORT_FULL, by its node's word */
 	bool told;          /* its node has reported it */
@@ -110,7 +111,7 @@ struct readiness {
 	bool own_known;
 	struct ports own, probed;
 	size_t n_unreachable;
-	struct service_key *unreachable; /* sorted */
+	struct unreachable *unreachable; /* sorted */
 	bool untold_changed, pools_changed;
 	size_t n_changed;
 	struct service_key *changed;
@@ -417,25 +418,26 @@ static struct service_key destination_of(
 		local ? b->local_port : b->port, vip->key.protocol};
 }
 
-static bool is_unreachable(
+static const struct unreachable *find_unreachable(
 	const struct readiness *r, const struct vip *vip, const struct vip_backend *b)
 {
 	struct service_key destination;
 
 	if (!r->n_unreachable)
-		return false;
+		return NULL;
 	destination = destination_of(r, vip, b);
-	return array_find(r->unreachable, r->n_unreachable, sizeof(destination), &destination,
+	return array_find(r->unreachable, r->n_unreachable, sizeof(*r->unreachable), &destination,
 		array_cmp_service);
 }
 
 static void note_reach(struct readiness *r, struct place *p, const struct vip_backend *b)
 {
-	bool unreachable = is_unreachable(r, vip_of(r, p), b);
+	const struct unreachable *u = find_unreachable(r, vip_of(r, p), b);
 
-	if (p->unreachable != unreachable)
+	if (p->unreachable != (u != NULL))
 		note_changed(r, p);
-	p->unreachable = unreachable;
+	p->unreachable = u;
+	p->foreseen = u && u->foreseen;
 }
 
 /* `word` is its node's valid report, or NULL. */
@@ -466,22 +468,25 @@ static bool lasts(const struct place *p, nsec_t *due, bool state, nsec_t time, n
 	return state && *due <= now;
 }
 
+static bool hears_host(const struct readiness *r, const struct vip_backend *b)
+{
+	const struct node_health *h = liveness_health(r->liveness, &b->agent);
+
+	return node_owns(r->node, &b->agent) ||
+	       (liveness_get_self(r->liveness) != GOSSIP_SELF_CUT_OFF && (!h || h->reported_up));
+}
+
 /* Whether this node may reach another backend of the VIP. Otherwise the fault is rather its own. */
 static bool has_other_way(const struct readiness *r, const struct place *p)
 {
 	const struct vip *vip = vip_of(r, p);
-	bool cut_off = liveness_get_self(r->liveness) == GOSSIP_SELF_CUT_OFF;
 	/* Then reach.h tries them all. One that has taken over may stall, though. */
 	bool tried = !readiness_knows_hosts(r) && !p->lost;
 
-	for (const struct vip_backend *b = vip->backends; b < vip->backends + vip->n_backends;
-		b++) {
-		const struct node_health *h = liveness_health(r->liveness, &b->agent);
-
-		if (b != backend_of(r, p) && !(tried && is_unreachable(r, vip, b)) &&
-			(node_owns(r->node, &b->agent) || (!cut_off && (!h || h->reported_up))))
+	for (const struct vip_backend *b = vip->backends; b < vip->backends + vip->n_backends; b++)
+		if (b != backend_of(r, p) && !(tried && find_unreachable(r, vip, b)) &&
+			hears_host(r, b))
 			return true;
-	}
 	return false;
 }
 
@@ -490,12 +495,12 @@ static void judge_times(struct readiness *r, struct place *p, nsec_t now)
 {
 	bool full = p->state == PORT_FULL, stuck = p->conduct == CONDUCT_STUCK;
 	bool untimed = p->queue == QUEUE_UNTIMED, halted = p->queue == QUEUE_HALTED, lost, split;
+	bool avoidable = p->unreachable && !p->told_full && has_other_way(r, p);
 
 	halted |= lasts(p, &p->full_due, full && untimed, OUTLIER_HALT, now);
 	halted |= lasts(p, &p->stuck_due, stuck && untimed, STUCK_RENEWED, now);
-	lost = lasts(p, &p->lost_due, p->unreachable && !p->told_full && has_other_way(r, p),
-		READINESS_LOST, now);
-	split = lost && !readiness_knows_hosts(r);
+	lost = lasts(p, &p->lost_due, avoidable, READINESS_LOST, now) && !p->foreseen;
+	split = avoidable && !readiness_knows_hosts(r);
 	if (p->halted != halted || p->lost != lost || p->split != split)
 		note_changed(r, p);
 	p->halted = halted;
@@ -962,7 +967,7 @@ static struct speaker *get_speaker(struct readiness *r, uint64_t id, nsec_t now)
 }
 
 void readiness_set_unreachable(
-	struct readiness *r, const struct service_key *list, size_t n, nsec_t now)
+	struct readiness *r, const struct unreachable *list, size_t n, nsec_t now)
 {
 	r->unreachable = xrealloc(r->unreachable, n + 1, sizeof(*list));
 	if (n)
@@ -974,7 +979,7 @@ void readiness_set_unreachable(
 	for (const struct vip_table *t = r->table; n && t; t = t->pools)
 		for (size_t i = 0; i < t->n_vips; i++)
 			for (size_t k = 0; k < t->vips[i].n_backends; k++)
-				if (is_unreachable(r, &t->vips[i], &t->vips[i].backends[k]))
+				if (find_unreachable(r, &t->vips[i], &t->vips[i].backends[k]))
 					mark_dirty(r, places_of(r, &t->vips[i])[k]->host);
 	judge_dirty(r, now);
 }
@@ -1113,6 +1118,16 @@ bool readiness_is_closed(
 bool readiness_knows_hosts(const struct readiness *r)
 {
 	return liveness_get_self(r->liveness) == GOSSIP_SELF_WELL;
+}
+
+bool readiness_is_parted(const struct readiness *r, const struct service_key *vip)
+{
+	const struct vip *v = r->table ? vip_table_find(r->table, vip) : NULL;
+
+	for (size_t i = 1; v && i < v->n_backends; i++)
+		if (hears_host(r, &v->backends[i]) != hears_host(r, v->backends))
+			return true;
+	return false;
 }
 
 static enum prefer nearness_of(const struct readiness *r, const struct vip_backend *b)

@@ -83,9 +83,14 @@ void readiness_set_own(struct readiness *r, const struct port_word *words, size_
 void readiness_set_own_peers(struct readiness *r, const struct failed_peer *peers, size_t n);
 /* What probes have found out about backends on other nodes; sorted. Copied. */
 void readiness_set_probed(struct readiness *r, const struct port_word *words, size_t n, nsec_t now);
-/* The destinations that this node cannot reach, as reach_list() has them. Copied. */
+/* A destination that does not answer this node's handshakes. */
+struct unreachable {
+	struct service_key to; /* as IPVS has it */
+	bool foreseen;         /* no client has missed an answer, so it stays weak evidence */
+};
+/* Sorted. Copied. */
 void readiness_set_unreachable(
-	struct readiness *r, const struct service_key *list, size_t n, nsec_t now);
+	struct readiness *r, const struct unreachable *list, size_t n, nsec_t now);
 /* The document "ports" of another node; n = 0: it has none any more. 0; -EINVAL: it is not such a document, and the
  * last one stays. */
 int readiness_set_document(
@@ -124,6 +129,8 @@ bool readiness_is_closed(
 	const struct readiness *r, const struct service_key *vip, const struct ip_addr *address, uint16_t port);
 /* Whether the overlay tells which hosts are up. It does not while this node is cut off, or in a minority. */
 bool readiness_knows_hosts(const struct readiness *r);
+/* Whether this node hears the hosts of some of the VIP's backends, and not those of others. */
+bool readiness_is_parted(const struct readiness *r, const struct service_key *vip);
 
 /* The evidence about each backend of a VIP, without roles. `r` may be NULL: all backends listen. `healths` are as
  * liveness_healths() has them. The caller frees the result. */

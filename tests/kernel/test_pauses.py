@@ -185,6 +185,7 @@ def test_a_sticky_client_that_is_cut_off_moves_once_and_to_its_own_host(cluster)
         cluster.part([own])
         try:
             first_out, last_out = tries_until(3), tries_until(1)
+            sockets.connect(own, ADDRESS, 7100, local)  # only a connection moves it
         finally:
             cluster.merge()
         with unless_stalled():
@@ -193,6 +194,50 @@ def test_a_sticky_client_that_is_cut_off_moves_once_and_to_its_own_host(cluster)
         while select.select([local], [], [], 0)[0]:
             local.accept()[0].close()
         sockets.connect(own, ADDRESS, 7100, local).assert_works()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("fault", ["cable", "link", "split", "gossip"])
+def test_a_node_that_is_cut_off_turns_to_its_own_backends(own_cluster, fault):
+    cluster = own_cluster
+    own, ports = cluster.master, {name: PORT[name] for name in ("equal", "backup", "sticky")}
+    cluster.vipd_options.update(key_file=cluster.new_key(), contacts=own.address, masters=None, ipv6="no",
+                                offers_dir="")
+    begin, end = {"cable": (lambda: cluster.cut(own), lambda: cluster.mend(own)),
+                  "link": (lambda: own.run("ip link set eth0 down"), lambda: own.run("ip link set eth0 up")),
+                  "split": (lambda: cluster.part([own]), cluster.merge),
+                  "gossip": (lambda: cluster.close_port(61420, [own]), cluster.open_port)}[fault]
+
+    def n_used():
+        services = own.services()
+        return [sum(w > 0 for w in services.get(f"tcp {ADDRESS}:{port}", {}).values()) for port in ports.values()]
+
+    with Sockets() as sockets:
+        listeners = [sockets.listen(node, port) for node in cluster.every_node for port in ports.values()]
+        for node in cluster.every_node:
+            lines = {"equal": "", "backup": f"backup = {node is own}", "sticky": "affinity = client"}
+            (node.dir / "all.conf").write_text("".join(f"[{name}]\nvip = {ADDRESS}:{port}\n{lines[name]}\n"
+                                                       for name, port in ports.items()))
+            node.start_vipd(services_dir=node.dir)
+        cluster.wait_members()
+        wait_until(lambda: n_used() == [3, 2, 3] and not own.unchecked(), "all backends have been checked")
+        for port in ports.values():
+            sockets.connect(own, ADDRESS, port, *listeners)
+        time.sleep(3.5)  # IPVS has counted them
+        begin()
+        try:
+            wait_until(lambda: own.api("/v1/status")["overlay"]["self"] == "cut off", "it has noticed")
+            if fault != "gossip":
+                wait_in_time(lambda: n_used()[0] == 1, "its own backend takes over from its equals", 2)
+            time.sleep(5)
+            assert n_used() == [3 if fault == "gossip" else 1, 2, 3], "no client has missed a backend"
+            if fault != "gossip":
+                own.run(f"timeout 0.2 bash -c '</dev/tcp/{ADDRESS}/{ports['backup']}'; true")
+                wait_in_time(lambda: n_used()[1] == 1, "the backup takes over", 3.5)
+                assert n_used()[2] == 3
+        finally:
+            end()
+        wait_until(lambda: n_used() == [3, 2, 3], "all is as before")
 
 
 @pytest.mark.parametrize("how, seconds", [(signal.SIGKILL, 0), *(

@@ -699,7 +699,7 @@ static void test_this_node_times_a_queue(void **state)
 static void test_a_full_queue_is_no_firewall(void **state)
 {
 	struct fixture *f = *state;
-	const struct service_key b = {address_of(2), PORT, IPPROTO_TCP};
+	const struct unreachable b = {{address_of(2), PORT, IPPROTO_TCP}};
 
 	settle_with_backup(f);
 	readiness_set_unreachable(f->r, &b, 1, 100 * S);
@@ -710,11 +710,29 @@ static void test_a_full_queue_is_no_firewall(void **state)
 	expect_backup_wakes_at(f, 123 * S);
 }
 
+static void test_handshakes_alone_wake_no_backup_but_their_time_counts(void **state)
+{
+	struct fixture *f = *state;
+	const struct unreachable missed = {{address_of(2), PORT, IPPROTO_TCP}};
+	const struct unreachable foreseen = {missed.to, true};
+
+	settle_with_backup(f);
+	liveness_self(f->liveness, GOSSIP_SELF_MINORITY);
+	readiness_set_unreachable(f->r, &foreseen, 1, 100 * S);
+	assert_false(backup_is_awake(f, 120 * S));
+	readiness_set_unreachable(f->r, &missed, 1, 120 * S);
+	assert_true(backup_is_awake(f, 120 * S));
+	readiness_set_unreachable(f->r, NULL, 0, 130 * S);
+	readiness_set_unreachable(f->r, &foreseen, 1, 140 * S);
+	readiness_set_unreachable(f->r, &missed, 1, 141 * S);
+	expect_backup_wakes_at(f, 143 * S);
+}
+
 static void test_no_backup_wakes_that_cannot_be_reached_either(void **state)
 {
 	struct fixture *f = *state;
-	const struct service_key both[] = {
-		{address_of(2), PORT, IPPROTO_TCP}, {address_of(3), PORT, IPPROTO_TCP}};
+	const struct unreachable both[] = {
+		{{address_of(2), PORT, IPPROTO_TCP}}, {{address_of(3), PORT, IPPROTO_TCP}}};
 
 	settle_with_backup(f);
 	liveness_self(f->liveness, GOSSIP_SELF_MINORITY);
@@ -775,6 +793,7 @@ int main(void)
 		TEST(test_this_node_times_a_queue),
 		TEST(test_a_full_queue_is_no_firewall),
 		TEST(test_a_closed_port_of_a_container_here),
+		TEST(test_handshakes_alone_wake_no_backup_but_their_time_counts),
 		TEST(test_no_backup_wakes_that_cannot_be_reached_either),
 	};
 

@@ -51,17 +51,17 @@ static void find_silent(const struct daemon *d, struct problems *to)
 static void find_unreachable(const struct daemon *d, struct problems *to)
 {
 	size_t n;
-	const struct service_key *list = checker_unreachable(d->checker, &n);
+	const struct unreachable *list = checker_unreachable(d->checker, &n);
 	char text[ENDPOINT_STRLEN];
 	struct problem group = {0};
 
 	for (size_t i = 0; i < n; i++) {
+		const struct service_key *k = &list[i].to;
 		const struct overlay_node *host =
-			liveness_find(cluster_liveness(d->cluster), &list[i].address);
+			liveness_find(cluster_liveness(d->cluster), &k->address);
 
-		if (host && host->status == GOSSIP_STATUS_UP)
-			problem_note(
-				to, &group, endpoint_format(&list[i].address, list[i].port, text));
+		if (host && host->status == GOSSIP_STATUS_UP && !list[i].foreseen)
+			problem_note(to, &group, endpoint_format(&k->address, k->port, text));
 	}
 	problem_add_group(to, &group, "backend on a living host does not answer this node",
 		"backends on living hosts do not answer this node");

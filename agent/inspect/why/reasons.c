@@ -44,9 +44,8 @@ bool why_is_usable(const struct ruling *r)
 
 bool why_may_work(const struct ruling *r)
 {
-	return r->weight &&
-	       !(why_problems(r) & ~(REASON_QUEUE_STUCK | REASON_UNANSWERED | REASON_RESETS |
-					   REASON_CHECK_UNCLEAR));
+	return r->weight && !(why_problems(r) & ~(REASON_QUEUE_STUCK | REASON_UNANSWERED |
+							REASON_RESETS | REASON_CHECK_UNCLEAR));
 }
 
 const char *why_resting(const struct ruling *r)

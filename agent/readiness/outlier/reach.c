@@ -7,10 +7,15 @@
 
 /* Each gets a handshake every 2 s then. */
 #define WATCHED_MAX 100
+/* Those without a cause fill the list only so far, because they slow the handshakes of all. */
+#define FORESEEN_MAX 50
+/* Bytes of an error before the packet that it quotes. */
+#define ICMP_HEADERS (20 + 8)
+#define ICMP6_HEADERS (40 + 8)
 
-/* What gets handshakes: first the suspects, then other backends of their VIPs. */
+/* What gets handshakes: the suspects, then other backends of their VIPs, and from `n_doubted` on those without a cause. */
 struct watched {
-	size_t n, n_suspects;
+	size_t n, n_doubted, n_suspects;
 	struct listener list[WATCHED_MAX];
 };
 
@@ -20,7 +25,7 @@ struct reach {
 	struct probes *probes;
 	struct watched watched;
 	size_t n_lost;
-	struct service_key lost[WATCHED_MAX];
+	struct unreachable lost[WATCHED_MAX];
 };
 
 static bool is_among(const struct listener *list, size_t n, const struct listener *l)
@@ -39,12 +44,14 @@ static void on_probes(void *userdata)
 	bool same = true;
 
 	for (size_t i = 0; i < n; i++) {
-		const struct service_key key = {list[i].address, list[i].port, IPPROTO_TCP};
+		const struct unreachable u = {{list[i].address, list[i].port, IPPROTO_TCP},
+			.foreseen = !is_among(r->watched.list, r->watched.n_doubted, &list[i])};
 
 		if (list[i].state != LISTENING_NO && !list[i].silent)
 			continue;
-		same &= n_lost < r->n_lost && service_key_equal(&r->lost[n_lost], &key);
-		r->lost[n_lost++] = key;
+		same &= n_lost < r->n_lost && service_key_equal(&r->lost[n_lost].to, &u.to) &&
+			r->lost[n_lost].foreseen == u.foreseen;
+		r->lost[n_lost++] = u;
 	}
 	same &= n_lost == r->n_lost;
 	r->n_lost = n_lost;
@@ -68,16 +75,34 @@ static bool is_still_suspect(const struct reach *r, const struct listener *l)
 	       is_among(r->watched.list, r->watched.n_suspects, l);
 }
 
-static bool sends_nothing_back(
+/* What a destination has counted since the reading before. */
+static struct traffic growth_of(
 	const struct service_traffic *before, const struct destination_traffic *d)
 {
 	const struct destination_traffic *then = service_traffic_find(before, &d->address, d->port);
-	const struct traffic old = then ? then->total : (struct traffic){0};
+	const struct traffic *now = &d->total;
+
+	if (!then || then->total.packets_in > now->packets_in) /* it is new */
+		return *now;
+	return (struct traffic){now->connections - then->total.connections,
+		now->packets_in - then->total.packets_in,
+		now->packets_out - then->total.packets_out, now->bytes_in - then->total.bytes_in,
+		now->bytes_out - then->total.bytes_out};
+}
+
+/* IPVS counts a reset and an error of ICMP as packets from the backend. If they come at once, each client sends only its SYN.
+ * After a failed ARP the errors come late, and each quotes a packet behind its own headers. */
+static bool gives_no_answer(
+	const struct service_traffic *before, const struct destination_traffic *d)
+{
+	const struct traffic t = growth_of(before, d);
+	uint64_t headers = d->address.family == AF_INET6 ? ICMP6_HEADERS : ICMP_HEADERS;
 
 	/* A handshake that hangs keeps new connections away, but repeats its SYN. */
-	return (d->total.connections > old.connections ||
-		       (d->n_active && d->total.packets_in > old.packets_in)) &&
-	       d->total.packets_out == old.packets_out;
+	if (!t.connections && !(d->n_active && t.packets_in))
+		return false;
+	return !t.packets_out || t.packets_in <= t.connections ||
+	       t.bytes_out * t.packets_in == (t.bytes_in + headers * t.packets_in) * t.packets_out;
 }
 
 static struct listener listener_of(const struct destination_traffic *d)
@@ -100,6 +125,31 @@ static void watch(struct watched *w, const struct count *c, const struct service
 		w->list[w->n++] = *l;
 }
 
+static void watch_all(struct watched *w, const struct count *c, const struct service_traffic *s)
+{
+	for (size_t k = 0; k < s->n_destinations; k++) {
+		const struct listener l = listener_of(&s->destinations[k]);
+
+		watch(w, c, s, &l);
+	}
+}
+
+static bool is_ours(const struct count *c, const struct service_traffic *s)
+{
+	return s->key.protocol == IPPROTO_TCP && kernel_state_has_port(c->ours, &s->key);
+}
+
+static void foresee(struct watched *w, const struct count *c)
+{
+	for (size_t i = 0; c->now && i < c->now->n_services; i++) {
+		const struct service_traffic *s = &c->now->services[i];
+
+		if (s->total.connections && w->n + s->n_destinations <= FORESEEN_MAX &&
+			is_ours(c, s) && readiness_is_parted(c->readiness, &s->key))
+			watch_all(w, c, s);
+	}
+}
+
 /* True if the service has one. */
 static bool add_suspects(const struct reach *r, struct watched *w, const struct count *c,
 	const struct service_traffic *s)
@@ -110,7 +160,7 @@ static bool add_suspects(const struct reach *r, struct watched *w, const struct 
 	for (size_t k = 0; k < s->n_destinations && w->n < WATCHED_MAX; k++) {
 		const struct listener l = listener_of(&s->destinations[k]);
 
-		if (!sends_nothing_back(then, &s->destinations[k]) && !is_still_suspect(r, &l))
+		if (!gives_no_answer(then, &s->destinations[k]) && !is_still_suspect(r, &l))
 			continue;
 		watch(w, c, s, &l);
 		found = true;
@@ -127,18 +177,16 @@ static struct watched choose(const struct reach *r, const struct count *c)
 	for (size_t i = 0; c->now && i < c->now->n_services; i++) {
 		const struct service_traffic *s = &c->now->services[i];
 
-		if (s->key.protocol == IPPROTO_TCP && (s->total.connections || r->watched.n) &&
-			kernel_state_has_port(c->ours, &s->key) && add_suspects(r, &w, c, s) &&
-			!readiness_knows_hosts(c->readiness))
+		if ((s->total.connections || r->watched.n) && is_ours(c, s) &&
+			add_suspects(r, &w, c, s) && !readiness_knows_hosts(c->readiness))
 			*ARRAY_ADD(doubted, n_doubted) = s;
 	}
 	w.n_suspects = w.n;
 	for (size_t i = 0; i < n_doubted; i++)
-		for (size_t k = 0; k < doubted[i]->n_destinations; k++) {
-			const struct listener l = listener_of(&doubted[i]->destinations[k]);
-
-			watch(&w, c, doubted[i], &l);
-		}
+		watch_all(&w, c, doubted[i]);
+	w.n_doubted = w.n;
+	if (!readiness_knows_hosts(c->readiness))
+		foresee(&w, c);
 	return w;
 }
 
@@ -157,7 +205,7 @@ void reach_counted(struct reach *r, const struct traffic_table *before,
 
 	/* A node that has rejoined must not trust a backend again before it has answered. */
 	if (readiness_knows_hosts(readiness))
-		r->watched.n_suspects = r->watched.n;
+		r->watched.n_suspects = r->watched.n_doubted;
 	w = choose(r, &(struct count){before, now, ours, readiness});
 	if (w.n || r->watched.n)
 		set_watched(r, &w);
@@ -172,12 +220,13 @@ void reach_forget(struct reach *r, const struct ip_addr *address)
 			continue;
 		w.list[w.n++] = r->watched.list[i];
 		w.n_suspects += i < r->watched.n_suspects;
+		w.n_doubted += i < r->watched.n_doubted;
 	}
 	if (w.n < r->watched.n)
 		set_watched(r, &w);
 }
 
-const struct service_key *reach_list(const struct reach *r, size_t *ret_n)
+const struct unreachable *reach_list(const struct reach *r, size_t *ret_n)
 {
 	*ret_n = r->n_lost;
 	return r->lost;

@@ -2,17 +2,20 @@
 #pragma once
 /*
  * Which backends cannot be reached from this node, whatever their own node says. IPVS gives the suspicion: it counts
- * packets to a destination, and none back. Handshakes (probe.h) confirm it and find the end, so no client
+ * packets to a destination, and none back or only errors. Handshakes (probe.h) confirm it and find the end, so no client
  * has to try. TCP only: many protocols over UDP have no answers.
  *
- * While the overlay cannot tell which hosts are up, all backends of a suspect's VIP get handshakes. Otherwise a sticky
- * client would be moved from one to the next, and wait at each.
+ * While the overlay cannot tell which hosts are up, more backends get handshakes:
+ * - All of a suspect's VIP. Otherwise a sticky client would be moved from one to the next, and wait at each.
+ * - All of a VIP that has had clients here, if this node is parted from only some of them. The counters take up to 5 s.
+ *   Without a suspect such a result is only foreseen: nobody may miss that backend, and a firewall may treat clients better.
  */
 #include "agent/readiness/ports/listeners.h"
 #include "ipvs/traffic.h"
 
 struct reach;
 struct readiness;
+struct unreachable;
 
 /* changed() is called when the list has changed: from the loop, or from reach_counted(). */
 struct reach *reach_new(sd_event *loop, void (*changed)(void *userdata), void *userdata);
@@ -25,5 +28,5 @@ void reach_counted(struct reach *r, const struct traffic_table *before,
 	const struct readiness *readiness);
 /* A host is back: its backends were out of reach for that reason. */
 void reach_forget(struct reach *r, const struct ip_addr *address);
-/* Addresses and ports as IPVS has them; sorted. */
-const struct service_key *reach_list(const struct reach *r, size_t *ret_n);
+/* Sorted. */
+const struct unreachable *reach_list(const struct reach *r, size_t *ret_n);

@@ -76,6 +76,8 @@ static enum handshake_result read_result(int fd)
 {
 	int error = socket_error(fd);
 
+	if (error == EACCES) /* a firewall's rejection in IPv6 */
+		return HANDSHAKE_SILENT;
 	if (error)
 		return result_of(error);
 	return is_to_itself(fd) ? HANDSHAKE_REFUSED : HANDSHAKE_ANSWERED;
