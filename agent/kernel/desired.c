@@ -3,6 +3,7 @@
 
 #include "agent/base/array.h"
 #include "agent/kernel/leftovers.h"
+#include "agent/table/destination.h"
 
 /* Backends that begin to listen within this time arrive together; us. */
 #define TOGETHER_US 3000000
@@ -69,15 +70,14 @@ static void refuse(
 	*ARRAY_ADD(d->special, d->n_special) = vip->key;
 }
 
-/* On its own node a backend may have another address and port. */
 static struct destination destination_of(
 	const struct desired_input *in, const struct vip_backend *b, uint32_t weight)
 {
-	bool local = node_owns(in->node, &b->agent);
+	const struct service_key to = destination_at(in->node, b);
 
 	return (struct destination){
-		.address = local ? b->local_address : b->address,
-		.port = local ? b->local_port : b->port,
+		.address = to.address,
+		.port = to.port,
 		.weight = weight,
 		.share = weight ?: options_or_none(b->options)->weight,
 	};

@@ -3,6 +3,7 @@
 
 #include "agent/base/array.h"
 #include "agent/readiness/roles.h"
+#include "agent/table/destination.h"
 #include "agent/table/owners.h"
 #include "ipvs/plan.h"
 
@@ -42,13 +43,11 @@ static void take_out_backends(struct service *svc, const struct vip *vip, const 
 {
 	for (size_t i = 0; i < vip->n_backends; i++) {
 		const struct vip_backend *b = &vip->backends[i];
-		bool local = node_owns(node, &b->agent);
-		const struct ip_addr *address = local ? &b->local_address : &b->address;
-		uint16_t port = local ? b->local_port : b->port;
-		const struct destination *d = service_find_destination(svc, address, port);
+		const struct service_key to = destination_at(node, b);
+		const struct destination *d = service_find_destination(svc, &to.address, to.port);
 
 		if (d && !(d->weight > 0 && b->remembered && b->weight == 0))
-			(void)service_remove_destination(svc, address, port);
+			(void)service_remove_destination(svc, &to.address, to.port);
 	}
 }
 

@@ -6,6 +6,7 @@
 
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
+#include "agent/table/destination.h"
 
 #define LOOK_EVERY NSEC_PER_SEC
 /* The kernel is asked about so many services at once, a few microseconds each, and about the next ones so much later. */
@@ -72,10 +73,7 @@ static void count(void *userdata, const struct vip *vip, const struct vip_backen
 	const struct forwarding *f = r->forwarding;
 	const struct service *svc = kernel_state_find(reconcile_have(f->reconcile), &vip->key);
 	bool local = node_owns(f->node, &b->agent);
-	const struct destination *d =
-		svc ? service_find_destination(svc, local ? &b->local_address : &b->address,
-			      local ? b->local_port : b->port)
-		    : NULL;
+	const struct destination *d = destination_in(svc, f->node, b);
 	/* Older connections may pass a proxy at its published port. */
 	const struct destination *old =
 		svc ? service_find_destination(svc, &b->address, b->port) : NULL;

@@ -17,6 +17,7 @@
 #include "agent/readiness/outlier/outlier.h"
 #include "agent/readiness/ports/listeners.h"
 #include "agent/readiness/roles.h"
+#include "agent/table/destination.h"
 
 #define HASH_FUNCTION STRSET_UTHASH
 #include <uthash.h>
@@ -408,16 +409,6 @@ static void judge_untold(
 	answer(r, p, p->doubted ? PORT_AWAITED : PORT_UNKNOWN, 0);
 }
 
-/* As IPVS has it on this node. */
-static struct service_key destination_of(
-	const struct readiness *r, const struct vip *vip, const struct vip_backend *b)
-{
-	bool local = node_owns(r->node, &b->agent);
-
-	return (struct service_key){local ? b->local_address : b->address,
-		local ? b->local_port : b->port, vip->key.protocol};
-}
-
 static const struct unreachable *find_unreachable(
 	const struct readiness *r, const struct vip *vip, const struct vip_backend *b)
 {
@@ -425,7 +416,8 @@ static const struct unreachable *find_unreachable(
 
 	if (!r->n_unreachable)
 		return NULL;
-	destination = destination_of(r, vip, b);
+	destination = destination_at(r->node, b);
+	destination.protocol = vip->key.protocol;
 	return array_find(r->unreachable, r->n_unreachable, sizeof(*r->unreachable), &destination,
 		array_cmp_service);
 }
@@ -697,15 +689,6 @@ static struct host *get_host(struct readiness *r, const struct ip_addr *agent)
 	return h;
 }
 
-static bool has_weight(const struct readiness *r, const struct service *svc, const struct vip *vip,
-	const struct vip_backend *b)
-{
-	const struct service_key to = destination_of(r, vip, b);
-	const struct destination *d = svc ? service_find_destination(svc, &to.address, to.port) : NULL;
-
-	return d && d->weight > 0;
-}
-
 /* How long a new backend waits for a report. */
 static nsec_t patience(const struct readiness *r, const struct host *h, nsec_t lag)
 {
@@ -722,7 +705,8 @@ static void begin_place(struct readiness *r, const struct readiness_table *t, co
 	const struct service *svc = t->have && (starting || b->remembered)
 					    ? kernel_state_find(t->have, &vip->key)
 					    : NULL;
-	bool in_use = has_weight(r, svc, vip, b);
+	const struct destination *d = destination_in(svc, r->node, b);
+	bool in_use = d && d->weight > 0;
 
 	p->task = listener_task(b->task);
 	p->host = get_host(r, &b->agent);
@@ -1107,7 +1091,7 @@ bool readiness_is_closed(
 
 	/* A container of this host has another address here. */
 	for (size_t i = 0; v && !b && i < v->n_backends; i++) {
-		const struct service_key to = destination_of(r, v, &v->backends[i]);
+		const struct service_key to = destination_at(r->node, &v->backends[i]);
 
 		if (to.port == port && ip_addr_equal(&to.address, address))
 			b = &v->backends[i];

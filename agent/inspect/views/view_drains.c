@@ -9,6 +9,7 @@
 #include "agent/base/array.h"
 #include "agent/inspect/put.h"
 #include "agent/inspect/views/view.h"
+#include "agent/table/destination.h"
 #include "agent/table/task_id.h"
 
 #define FOR_MAX (10ULL * 365 * 86400) /* s */
@@ -44,11 +45,7 @@ static bool is_used(const struct daemon *d, const struct vip *vip, const struct 
 	const struct families *families = &d->forwarding.families;
 	const struct wanted *wanted = reconcile_wanted(d->forwarding.reconcile);
 	const struct service *svc = wanted ? kernel_state_find(wanted->state, &vip->key) : NULL;
-	bool local = node_owns(&d->node, &b->agent);
-	const struct destination *dest =
-		svc ? service_find_destination(svc, local ? &b->local_address : &b->address,
-			      local ? b->local_port : b->port)
-		    : NULL;
+	const struct destination *dest = destination_in(svc, &d->node, b);
 
 	return dest && dest->weight > 0 &&
 	       !addresses_have(families->hidden, families->n_hidden, &vip->key.address);
@@ -257,7 +254,8 @@ static const struct vip_backend *find_backend(
 static bool is_primary(const struct vip_table *t, const struct vip_backend *like)
 {
 	for (size_t i = 0; i < t->n_vips; i++) {
-		const struct vip_backend *b = vip_find_backend(&t->vips[i], &like->address, like->port);
+		const struct vip_backend *b =
+			vip_find_backend(&t->vips[i], &like->address, like->port);
 
 		if (b && options_or_none(b->options)->primary)
 			return true;
@@ -275,7 +273,8 @@ static bool find_lasting(const struct daemon *d, struct maintainer_request *r)
 		const struct drained *found = drained_list_find(maintenance_get(m, node), &r->what);
 
 		if (found && found->lasting) {
-			r->agent = node == MAINTENANCE_ORDERS ? found->proxy.agent : address_of(d, node);
+			r->agent = node == MAINTENANCE_ORDERS ? found->proxy.agent
+							      : address_of(d, node);
 			return true;
 		}
 	}
@@ -345,7 +344,8 @@ static void change(struct daemon *d, const struct control_request *request,
 	r.what.forced = force && strcmp(force, "1") == 0;
 	r.what.until = seconds ? r.what.since + seconds * 1000000 : 0;
 	r.what.lasting &= !seconds;
-	r.what.cut = control_argument(request, "cut_after") ? r.what.since + cut_after * 1000000 : 0;
+	r.what.cut =
+		control_argument(request, "cut_after") ? r.what.since + cut_after * 1000000 : 0;
 	order = xcalloc(1, sizeof(*order));
 	*order = (struct order){control_promise(request),
 		r.agent.family ? r.agent : address_of(d, MAINTENANCE_SELF), r.what, d};

@@ -7,8 +7,9 @@
 
 #include "agent/inspect/put.h"
 #include "agent/inspect/views/view.h"
-#include "agent/inspect/why/why_ways.h"
 #include "agent/inspect/why/query.h"
+#include "agent/inspect/why/why_ways.h"
+#include "agent/table/destination.h"
 #include "agent/table/names.h"
 
 /* "redis.marathon.l4lb.thisdcos.directory:6379", "1.2.3.4:5000" */
@@ -54,10 +55,9 @@ json_object *view_backend(const struct daemon *d, const struct why_input *in, co
 	const char *fix, *problem = why_reason_words(in, b, why_problems(r), &fix);
 	json_object *o = json_object_new_object();
 	bool local = node_owns(&d->node, &b->agent);
-	const struct ip_addr *address = local ? &b->local_address : &b->address;
-	uint16_t port = local ? b->local_port : b->port;
+	const struct service_key to = destination_at(&d->node, b);
 	AUTO_FREE char *options = why_options_text(b);
-	const struct destination *dest = svc ? service_find_destination(svc, address, port) : NULL;
+	const struct destination *dest = destination_in(svc, &d->node, b);
 
 	put_address(o, "address", &b->address);
 	put_int(o, "port", b->port);
@@ -72,7 +72,7 @@ json_object *view_backend(const struct daemon *d, const struct why_input *in, co
 	put_bool(o, "usable", why_is_usable(r));
 	put_string(o, "resting",
 		in->desired && sticky_rests(&in->desired->resting,
-				       &(struct drain_key){vip->key, *address, port})
+				       &(struct drain_key){vip->key, to.address, to.port})
 			? "its sticky clients have moved"
 			: why_resting(r));
 	put_string(o, "options", options);
@@ -80,8 +80,8 @@ json_object *view_backend(const struct daemon *d, const struct why_input *in, co
 	put_string(o, "problem", problem);
 	put_bool(o, "in_kernel", dest != NULL);
 	if (dest) {
-		put_address(o, "kernel_address", address);
-		put_int(o, "kernel_port", port);
+		put_address(o, "kernel_address", &to.address);
+		put_int(o, "kernel_port", to.port);
 		put_int(o, "kernel_weight", dest->weight);
 	}
 	if (dest && fresh) {
@@ -193,8 +193,8 @@ struct listing {
 	const struct daemon *daemon;
 	json_object *(*element)(const struct listing *l, const struct vip *vip);
 	view_parts_t parts; /* instead of `element` */
-	bool fresh; /* with connection counts, and with VIPs that have gone and drain */
-	char *text; /* of the query; NULL: all VIPs */
+	bool fresh;         /* with connection counts, and with VIPs that have gone and drain */
+	char *text;         /* of the query; NULL: all VIPs */
 	struct query query;
 	enum query_fit fit;        /* of the VIPs that are meant */
 	struct kernel_state *have; /* read for this; NULL: what the reconcile has */

@@ -9,6 +9,7 @@
 #include "agent/inspect/put.h"
 #include "agent/inspect/views/view.h"
 #include "agent/inspect/why/query.h"
+#include "agent/table/destination.h"
 
 #define SHOWN_DEFAULT 100
 #define SHOWN_MAX 500
@@ -257,11 +258,11 @@ static json_object *backend_row(const struct top_request *r, const struct row *r
 {
 	const struct why_input in = view_node(r->daemon, NULL);
 	json_object *o = view_backend(r->daemon, &in, row->vip, b, ruling, svc, false);
-	bool local = node_owns(&r->daemon->node, &b->agent);
-	const struct ip_addr *address = local ? &b->local_address : &b->address;
-	uint16_t port = local ? b->local_port : b->port;
-	const struct destination_traffic *now = service_traffic_find(row->now, address, port);
-	const struct destination_traffic *before = service_traffic_find(row->before, address, port);
+	const struct service_key to = destination_at(&r->daemon->node, b);
+	const struct destination_traffic *now =
+		service_traffic_find(row->now, &to.address, to.port);
+	const struct destination_traffic *before =
+		service_traffic_find(row->before, &to.address, to.port);
 
 	if (!now)
 		return o;
@@ -296,12 +297,8 @@ static void put_marks(json_object *o, const struct top_request *r, const struct 
 	char marks[MARKS_MAX + 1] = "";
 
 	for (size_t i = 0; i < n; i++) {
-		const struct vip_backend *b = &row->vip->backends[i];
-		bool local = node_owns(&r->daemon->node, &b->agent);
 		const struct destination *dest =
-			svc ? service_find_destination(svc, local ? &b->local_address : &b->address,
-				      local ? b->local_port : b->port)
-			    : NULL;
+			destination_in(svc, &r->daemon->node, &row->vip->backends[i]);
 
 		marks[i] = !dest ? '-' : dest->weight ? '+' : '0';
 	}

@@ -2,6 +2,8 @@
 /* What the checks of all files share. */
 #include "agent/inspect/why/why_steps.h"
 
+#include "agent/table/destination.h"
+
 double why_seconds_since(const struct trace *t, nsec_t when)
 {
 	return when && when < t->in->now ? (double)(t->in->now - when) / 1e9 : 0;
@@ -14,10 +16,9 @@ const struct service_key *why_key_of(const struct object *o)
 
 struct drain_key why_kernel_form(const struct trace *t, const struct vip_backend *b)
 {
-	bool local = node_owns(t->in->node, &b->agent);
+	const struct service_key to = destination_at(t->in->node, b);
 
-	return (struct drain_key){t->object->vip->key, local ? b->local_address : b->address,
-		local ? b->local_port : b->port};
+	return (struct drain_key){t->object->vip->key, to.address, to.port};
 }
 
 void why_absent(struct trace *t, const char *text)

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/* A backend as the IPVS of one node has it: on its own node it may have another address and port. */
+#include "agent/base/node.h"
+#include "agent/table/vip_table.h"
+
+/* Without a protocol. */
+static inline struct service_key destination_at(
+	const struct node *node, const struct vip_backend *b)
+{
+	if (node_owns(node, &b->agent))
+		return (struct service_key){b->local_address, b->local_port};
+	return (struct service_key){b->address, b->port};
+}
+
+/* `svc` may be NULL. NULL: it is not there. */
+static inline const struct destination *destination_in(
+	const struct service *svc, const struct node *node, const struct vip_backend *b)
+{
+	const struct service_key to = destination_at(node, b);
+
+	return svc ? service_find_destination(svc, &to.address, to.port) : NULL;
+}
