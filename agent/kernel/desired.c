@@ -101,7 +101,7 @@ static void add_backend(struct builder *b, const struct vip *vip, struct service
 {
 	struct destination d = destination_of(b->in, backend, r->weight);
 	bool udp = vip->key.protocol == IPPROTO_UDP;
-	uint32_t reasons = r->reasons & ~(r->weak & REASONS_PAUSE);
+	uint32_t reasons = r->reasons & ~(r->weak & (REASONS_PAUSE | REASON_CHECK_UNCLEAR));
 
 	if (d.port != backend->port || !ip_addr_equal(&d.address, &backend->address))
 		note_bypassed(b, vip, backend, r->reasons & REASONS_CUT);

@@ -429,7 +429,7 @@ static void hear(struct hearing *h, size_t i)
 		r->weak |= REASON_HOST_DOWN;
 	r->reasons = reasons & ~r->weak;
 	h->doubts |= r->weak | (reasons & REASONS_FAILING);
-	if (h->evidence[i].unclear)
+	if (h->evidence[i].unclear && h->options->eject != EJECT_NO)
 		h->doubts |= REASON_CHECK_UNCLEAR;
 	if (h->options->eject == EJECT_REPORT)
 		waive(r, REASONS_FAILING);
@@ -459,6 +459,7 @@ struct judgement *judge_vip(
 {
 	struct judgement *j = xcalloc(1, sizeof(*j) + vip->n_backends * sizeof(*j->backends));
 	struct hearing h = {vip, evidence, options, j, vip_options_of(vip)};
+	size_t n_spare = 0;
 
 	j->sticky = h.all.affinity;
 	for (size_t i = 0; i < vip->n_backends; i++)
@@ -471,8 +472,10 @@ struct judgement *judge_vip(
 		judge_pauses(&h);
 		drop_habits(&h);
 		admit_weak(&h);
-		judge_unclear(&h, judge_failures(&h));
+		n_spare = judge_failures(&h);
 	}
+	if (h.doubts & REASON_CHECK_UNCLEAR)
+		judge_unclear(&h, n_spare);
 	if (h.all.primary)
 		roles_follow_primary(vip, evidence, options, j);
 	else if (h.all.prefer)

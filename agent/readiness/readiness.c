@@ -1104,6 +1104,13 @@ bool readiness_knows_hosts(const struct readiness *r)
 	return liveness_get_self(r->liveness) == GOSSIP_SELF_WELL;
 }
 
+size_t readiness_count_side(const struct readiness *r)
+{
+	bool alone = liveness_get_self(r->liveness) == GOSSIP_SELF_CUT_OFF;
+
+	return 1 + (alone ? 0 : liveness_count(r->liveness, GOSSIP_STATUS_UP));
+}
+
 bool readiness_is_parted(const struct readiness *r, const struct service_key *vip)
 {
 	const struct vip *v = r->table ? vip_table_find(r->table, vip) : NULL;

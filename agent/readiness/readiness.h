@@ -129,6 +129,8 @@ bool readiness_is_closed(
 	const struct readiness *r, const struct service_key *vip, const struct ip_addr *address, uint16_t port);
 /* Whether the overlay tells which hosts are up. It does not while this node is cut off, or in a minority. */
 bool readiness_knows_hosts(const struct readiness *r);
+/* How many nodes may be parted from the others with this one, itself included. */
+size_t readiness_count_side(const struct readiness *r);
 /* Whether this node hears the hosts of some of the VIP's backends, and not those of others. */
 bool readiness_is_parted(const struct readiness *r, const struct service_key *vip);
 

@@ -311,6 +311,9 @@ static void test_a_withdrawn_primary_drains_until_another_takes_over(void **stat
 
 /* --- who listens ------------------------------------------------------------ */
 
+/* In place of a state: it listens, and its check is unclear. */
+#define UNCLEAR _PORT_STATE_N
+
 /* Says that the one port of the task "t" at this address and port is so. */
 static void say(struct readiness *r, uint64_t node, uint64_t life, const struct vip_backend *b,
 	uint8_t protocol, enum port_state port)
@@ -319,6 +322,8 @@ static void say(struct readiness *r, uint64_t node, uint64_t life, const struct 
 	struct ports p = {.life = life, .n = 1, .words = &w};
 	uint8_t bytes[100];
 
+	w.unclear = port == UNCLEAR;
+	w.state = w.unclear ? PORT_LISTENING : w.state;
 	assert_int_equal(readiness_set_document(r, node, bytes,
 				 ports_encode(&p, bytes, sizeof(bytes)), NSEC_PER_SEC),
 		0);
@@ -399,6 +404,7 @@ static void test_ports(void **state)
 		{IPPROTO_UDP, {PORT_STOPPED, PORT_STOPPED}, {1, 1}},
 		/* and a pause must not */
 		{IPPROTO_UDP, {PORT_AWAITED, PORT_LISTENING}, {0, 1}},
+		{IPPROTO_UDP, {UNCLEAR, PORT_LISTENING}, {0, 1}},
 	};
 
 	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {

@@ -300,8 +300,10 @@ static void test_an_unclear_check_gives_way_only_to_a_backend_beyond_doubt(void 
 
 	c->evidence[0] = (struct evidence){.unclear = true, .conduct = CONDUCT_ANSWERS};
 	expect(c, "01");
-	c->evidence[1].conduct = CONDUCT_DOUBTFUL;
+	c->options.eject = EJECT_NO;
 	expect(c, "11");
+	assert_int_equal(c->j->backends[0].waived, 0);
+	c->options.eject = EJECT_YES;
 	for (size_t i = 0; i < ARRAY_SIZE(doubts); i++) {
 		c->evidence[1] = doubts[i];
 		expect(c, i < 2 ? "11" : "10");

@@ -22,7 +22,6 @@ static const char *state_of(const struct vip_backend *b, enum reason reason)
 		return "host-down";
 	case REASON_NOT_YET:
 	case REASON_AWAITED:
-	case REASON_CHECK_UNCLEAR:
 		return "starting";
 	case REASON_REFUSED: /* is not listed */
 	case REASON_STOPPED:
@@ -46,6 +45,7 @@ static const char *state_of(const struct vip_backend *b, enum reason reason)
 	case REASON_BACKUP:
 	case REASON_FAR:
 		return "standby";
+	case REASON_CHECK_UNCLEAR:
 	case REASON_MAPPED: /* Prometheus passes the rule */
 		break;
 	}

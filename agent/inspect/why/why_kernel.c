@@ -102,6 +102,7 @@ void why_check_destination(struct trace *t)
 			endpoint_format(&k.address, k.port, buf),
 			dest ? "has weight 0" : "is left out",
 			reasons & REASON_DRAINED    ? "it is drained"
+			: reasons == REASON_CHECK_UNCLEAR ? "it may have failed"
 			: reasons & REASONS_FAILING ? "it fails"
 						    : "of its port",
 			dest ? dest->n_active : 0);

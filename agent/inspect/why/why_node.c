@@ -205,9 +205,10 @@ static void check_conduct(struct trace *t, const struct ruling *r)
 	const char *fix, *why = why_reason_words(t->in, b, problems, &fix);
 	AUTO_FREE char *details = why_details(t->in, t->object->vip, b, problems);
 	AUTO_FREE char *excused = NULL;
+	bool may_work = why_may_work(r) || problems == REASON_CHECK_UNCLEAR;
 
 	if (why)
-		why_step(t, why_may_work(r) ? SEVERITY_WARNING : SEVERITY_ERROR, fix, "%s%s%s", why,
+		why_step(t, may_work ? SEVERITY_WARNING : SEVERITY_ERROR, fix, "%s%s%s", why,
 			details, r->weight ? "; it gets connections all the same" : "");
 	excused = why_excused(t->in, t->object->vip, b, &fix);
 	if (excused)

@@ -16,6 +16,7 @@
 /* What gets handshakes: the suspects, then other backends of their VIPs, and from `n_doubted` on those without a cause. */
 struct watched {
 	size_t n, n_doubted, n_suspects;
+	size_t n_nodes; /* that send the same handshakes */
 	struct listener list[WATCHED_MAX];
 };
 
@@ -187,13 +188,14 @@ static struct watched choose(const struct reach *r, const struct count *c)
 	w.n_doubted = w.n;
 	if (!readiness_knows_hosts(c->readiness))
 		foresee(&w, c);
+	w.n_nodes = w.n > w.n_doubted ? readiness_count_side(c->readiness) : 1;
 	return w;
 }
 
 static void set_watched(struct reach *r, const struct watched *w)
 {
 	r->watched = *w;
-	probes_watch(r->probes, w->list, w->n, 1);
+	probes_watch(r->probes, w->list, w->n, w->n_nodes);
 	on_probes(r);
 }
 
@@ -213,7 +215,7 @@ void reach_counted(struct reach *r, const struct traffic_table *before,
 
 void reach_forget(struct reach *r, const struct ip_addr *address)
 {
-	struct watched w = {0};
+	struct watched w = {.n_nodes = r->watched.n_nodes};
 
 	for (size_t i = 0; i < r->watched.n; i++) {
 		if (ip_addr_equal(&r->watched.list[i].address, address))

@@ -2,7 +2,7 @@
 #pragma once
 /*
  * After a restart of the agent or a pause of the host, a check can look failed although it has said nothing. Its last result
- * then holds for a limited time (`unsure` in tags.h), and equal backends are preferred meanwhile. An instance is named by its origin. Pure.
+ * then holds for a limited time (`unsure` in tags.h). An instance is named by its origin. Pure.
  */
 #include "agent/sources/local/driver.h"
 

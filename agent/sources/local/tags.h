@@ -38,7 +38,8 @@ struct instance {
 	enum offered_state state;
 	const char *problem; /* why it is in that state; may be NULL */
 	bool unsure;         /* its checks have said nothing, so their last result holds */
-	bool doubted;        /* but it is only the last resort */
+	bool unclear;        /* but one may have failed, so equal backends are preferred */
+	bool doubted;        /* or it is only the last resort */
 	int weight;          /* unless a tag says it; 0: not said */
 };
 
