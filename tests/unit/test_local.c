@@ -389,7 +389,6 @@ static void test_consul_after_its_restart(void **state)
 	struct host h = host_new(1);
 
 	h.offer_all = true;
-	h.now = h.broke = NSEC_PER_SEC;
 	answer(&h, "/v1/agent/services",
 		"{'db': {'ID': 'db', 'Service': 'db', 'Port': 5432, 'Weights': {'Passing': 700}},"
 		"'p': {'ID': 'p', 'Service': 'proxy', 'Port': 1, 'Kind': 'connect-proxy'}}");
@@ -403,7 +402,7 @@ static void test_consul_after_its_restart(void **state)
 			"{'c': {'ServiceID': 'db', 'Type': 'tcp', 'Status': %s}}", checks[i][0]);
 		assert_true(read_at(&h, &driver_consul, NULL, NOW));
 		HAS(&h, checks[i][1]);
-		assert_false(h.list.list[0].unclear);
+		assert_int_equal(h.list.list[0].unclear, i == 2);
 	}
 	LACKS(&h, "proxy");
 	host_done(&h);
@@ -432,7 +431,6 @@ static void test_consul_without_output_holds_a_result_for_a_while(void **state)
 		h.now = end - 1;
 		assert_true(read_at(&h, &driver_consul, NULL, NOW));
 		HAS(&h, "db 0 ok");
-		assert_true(h.list.list[0].unclear); /* no restart was seen */
 		assert_int_equal(h.again, end);
 		h.now = end;
 		assert_true(read_at(&h, &driver_consul, NULL, NOW));

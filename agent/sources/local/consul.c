@@ -77,7 +77,6 @@ static nsec_t time_to_run(json_object *check)
 struct failures {
 	nsec_t silent, late;
 	bool certain;
-	bool unclear; /* a restart does not explain them all beyond doubt */
 };
 
 static void note_failure(
@@ -85,7 +84,6 @@ static void note_failure(
 {
 	const char *output = text_at(check, "Output");
 
-	f->unclear |= !has_not_run(check) || !holds_follows_restart(r, origin);
 	if (has_timed_out(check)) /* a heartbeat that is overdue comes at once */
 		f->late = MAX(
 			f->late, text_is(check, "Type", "ttl") ? HOLDS_BEGIN : time_to_run(check));
@@ -129,7 +127,7 @@ static void take_checks(
 	i->unsure = (f.silent || f.late) && !f.certain && i->state != OFFERED_STOPPING &&
 		    (!f.silent || holds_keep(r, i->origin, f.silent)) &&
 		    (!f.late || holds_keep_after_pause(r, i->origin, f.late));
-	i->unclear = f.unclear;
+	i->unclear = true; /* a check that has not run can look like a failure without output */
 	i->doubted = f.late && holds_follows_long_pause(r);
 	i->weight = json_object_get_int(member(weights, warns ? "Warning" : "Passing"));
 	if (warns && weights && i->weight == 0 && i->state == OFFERED_PASSES) {
