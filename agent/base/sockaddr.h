@@ -20,6 +20,8 @@ int socket_error(int fd);
  * and would take the answers to a check from the same port for its own. These ports are above Linux's default range; and
  * they are odd, which connect() takes last. The low ports of handshake.c would all stay in TIME_WAIT. */
 #define CHECK_PORT_FIRST 63001
+/* A prime, so that each of several services that take turns comes to all of them. */
+#define CHECK_PORTS 1259
 static inline bool is_check_port(uint16_t port)
 {
 	return port >= CHECK_PORT_FIRST && port % 2 == 1;

@@ -52,7 +52,7 @@ struct place {
 	uint8_t state;      /* enum port_state */
 	uint8_t conduct, loopback, queue;    /* as in struct port_word */
 	bool unreachable, halted, strangers, split, unclear; /* as in struct evidence */
-	bool foreseen;                       /* as in struct unreachable */
+	bool unproven;                       /* foreseen or brief, as in struct unreachable */
 	bool lost;                           /* unreachable, and not unsure */
 	bool told_full;                      /* PORT_FULL, by its node's word */
 	bool told;          /* its node has reported it */
@@ -429,7 +429,7 @@ static void note_reach(struct readiness *r, struct place *p, const struct vip_ba
 	if (p->unreachable != (u != NULL))
 		note_changed(r, p);
 	p->unreachable = u;
-	p->foreseen = u && u->foreseen;
+	p->unproven = u && (u->foreseen || u->brief);
 }
 
 /* `word` is its node's valid report, or NULL. */
@@ -460,7 +460,8 @@ static bool lasts(const struct place *p, nsec_t *due, bool state, nsec_t time, n
 	return state && *due <= now;
 }
 
-static bool hears_host(const struct readiness *r, const struct vip_backend *b)
+/* In a minority no host counts as down. A node that is cut off trusts only its own. */
+static bool may_be_up(const struct readiness *r, const struct vip_backend *b)
 {
 	const struct node_health *h = liveness_health(r->liveness, &b->agent);
 
@@ -477,7 +478,7 @@ static bool has_other_way(const struct readiness *r, const struct place *p)
 
 	for (const struct vip_backend *b = vip->backends; b < vip->backends + vip->n_backends; b++)
 		if (b != backend_of(r, p) && !(tried && find_unreachable(r, vip, b)) &&
-			hears_host(r, b))
+			may_be_up(r, b))
 			return true;
 	return false;
 }
@@ -491,7 +492,7 @@ static void judge_times(struct readiness *r, struct place *p, nsec_t now)
 
 	halted |= lasts(p, &p->full_due, full && untimed, OUTLIER_HALT, now);
 	halted |= lasts(p, &p->stuck_due, stuck && untimed, STUCK_RENEWED, now);
-	lost = lasts(p, &p->lost_due, avoidable, READINESS_LOST, now) && !p->foreseen;
+	lost = lasts(p, &p->lost_due, avoidable, READINESS_LOST, now) && !p->unproven;
 	split = avoidable && !readiness_knows_hosts(r);
 	if (p->halted != halted || p->lost != lost || p->split != split)
 		note_changed(r, p);
@@ -1104,19 +1105,20 @@ bool readiness_knows_hosts(const struct readiness *r)
 	return liveness_get_self(r->liveness) == GOSSIP_SELF_WELL;
 }
 
+/* A minority gives no verdict, so all nodes still count as up. By default it has less than a third of them. */
 size_t readiness_count_side(const struct readiness *r)
 {
 	bool alone = liveness_get_self(r->liveness) == GOSSIP_SELF_CUT_OFF;
 
-	return 1 + (alone ? 0 : liveness_count(r->liveness, GOSSIP_STATUS_UP));
+	return 1 + (alone ? 0 : liveness_count(r->liveness, GOSSIP_STATUS_UP) / 3);
 }
 
-bool readiness_is_parted(const struct readiness *r, const struct service_key *vip)
+bool readiness_has_choice(const struct readiness *r, const struct service_key *vip)
 {
 	const struct vip *v = r->table ? vip_table_find(r->table, vip) : NULL;
 
-	for (size_t i = 1; v && i < v->n_backends; i++)
-		if (hears_host(r, &v->backends[i]) != hears_host(r, v->backends))
+	for (size_t i = 0; v && v->n_backends > 1 && i < v->n_backends; i++)
+		if (may_be_up(r, &v->backends[i]))
 			return true;
 	return false;
 }

@@ -86,7 +86,9 @@ void readiness_set_probed(struct readiness *r, const struct port_word *words, si
 /* A destination that does not answer this node's handshakes. */
 struct unreachable {
 	struct service_key to; /* as IPVS has it */
-	bool foreseen;         /* no client has missed an answer, so it stays weak evidence */
+	/* With either it is weak evidence: */
+	bool foreseen; /* no client has missed an answer */
+	bool brief;    /* no handshake has shown yet that it lasts */
 };
 /* Sorted. Copied. */
 void readiness_set_unreachable(
@@ -131,8 +133,8 @@ bool readiness_is_closed(
 bool readiness_knows_hosts(const struct readiness *r);
 /* How many nodes may be parted from the others with this one, itself included. */
 size_t readiness_count_side(const struct readiness *r);
-/* Whether this node hears the hosts of some of the VIP's backends, and not those of others. */
-bool readiness_is_parted(const struct readiness *r, const struct service_key *vip);
+/* Whether the VIP has several backends, and one may be on this side. */
+bool readiness_has_choice(const struct readiness *r, const struct service_key *vip);
 
 /* The evidence about each backend of a VIP, without roles. `r` may be NULL: all backends listen. `healths` are as
  * liveness_healths() has them. The caller frees the result. */

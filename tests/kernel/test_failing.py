@@ -89,6 +89,24 @@ def test_open_connections_show_that_a_backend_is_out_of_reach(cluster):
     load.stop()
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("way", ["low ports are dropped", "far"])
+def test_a_backend_that_is_back_is_used_although_handshakes_are_hard(own_cluster, way):
+    cluster = own_cluster
+    _, vips = start(cluster, {"web": "answers"})
+    client, host, (vip, four) = cluster.master, cluster.nodes[0], vips["web"]
+    load = client.load(vip, connections=0, new=20, timeout=60, may_lose=True)
+    host.run(f"ip route add blackhole {client.address}")
+    cluster.wait_backends(f"tcp {vip}", {b for b in four if not b.startswith(f"{host.address}:")}, [client])
+    host.run(f"ip rule add to {client.address} ipproto tcp dport 1-1023 blackhole" if way != "far" else
+             "tc qdisc add dev eth0 root handle 1: prio && tc qdisc add dev eth0 parent 1:3 netem delay 400ms && "
+             + " && ".join(f"tc filter add dev eth0 parent 1: protocol ip u32 match ip sport {b.split(':')[1]} 0xffff "
+                           "flowid 1:3" for b in four))
+    host.run(f"ip route del blackhole {client.address}")
+    cluster.wait_backends(f"tcp {vip}", set(four), [client])
+    load.stop()
+
+
 def test_status_warns_while_no_backend_answers(cluster):
     backends, vips = start(cluster, {"web": "answers", "sink": "swallows"})
     client, (vip, four) = cluster.master, vips["web"]

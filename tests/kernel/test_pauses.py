@@ -240,6 +240,35 @@ def test_a_node_that_is_cut_off_turns_to_its_own_backends(own_cluster, fault):
         wait_until(lambda: n_used() == [3, 2, 3], "all is as before")
 
 
+@pytest.mark.long
+@pytest.mark.cluster(nodes=6)
+def test_a_minority_turns_to_the_backends_on_its_side(cluster):
+    own, vip, (near, *far) = cluster.master, f"{ADDRESS}:7100", cluster.nodes
+    cluster.vipd_options.update(key_file=cluster.new_key(), contacts=own.address, masters=None, ipv6="no",
+                                offers_dir="")
+
+    def used():
+        return [b for b, weight in own.services().get(f"tcp {vip}", {}).items() if weight]
+
+    with Sockets() as sockets:
+        listeners = [sockets.listen(node, 7100) for node in cluster.nodes]
+        for node in cluster.nodes:
+            (node.dir / "web.conf").write_text(f"[web]\nvip = {vip}\n")
+        for node in cluster.every_node:
+            node.start_vipd(services_dir=node.dir)
+        cluster.wait_members()
+        wait_until(lambda: len(used()) == 1 + len(far) and not own.unchecked(), "all backends have been checked")
+        sockets.connect(own, ADDRESS, 7100, *listeners)
+        time.sleep(3.5)  # IPVS has counted it
+        cluster.part([own, near])
+        try:
+            wait_until(lambda: own.api("/v1/status")["overlay"]["self"] == "minority", "it has noticed")
+            wait_in_time(lambda: used() == [f"{near.address}:7100"], "the near backend takes over", 2)
+        finally:
+            cluster.merge()
+        wait_until(lambda: len(used()) == 1 + len(far), "all is as before")
+
+
 @pytest.mark.parametrize("how, seconds", [(signal.SIGKILL, 0), *(
     pytest.param(*case, marks=pytest.mark.long)
     for case in ((signal.SIGKILL, 8), (signal.SIGTERM, 0), (signal.SIGSTOP, 0), (signal.SIGTERM, 8)))])

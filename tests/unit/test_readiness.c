@@ -714,11 +714,13 @@ static void test_handshakes_alone_wake_no_backup_but_their_time_counts(void **st
 {
 	struct fixture *f = *state;
 	const struct unreachable missed = {{address_of(2), PORT, IPPROTO_TCP}};
-	const struct unreachable foreseen = {missed.to, true};
+	const struct unreachable foreseen = {missed.to, true}, brief = {missed.to, .brief = true};
 
 	settle_with_backup(f);
 	liveness_self(f->liveness, GOSSIP_SELF_MINORITY);
 	readiness_set_unreachable(f->r, &foreseen, 1, 100 * S);
+	assert_false(backup_is_awake(f, 120 * S));
+	readiness_set_unreachable(f->r, &brief, 1, 120 * S);
 	assert_false(backup_is_awake(f, 120 * S));
 	readiness_set_unreachable(f->r, &missed, 1, 120 * S);
 	assert_true(backup_is_awake(f, 120 * S));

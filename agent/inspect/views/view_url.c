@@ -77,7 +77,8 @@ static bool has_port(json_object *instance, int port)
 
 static bool read_address(json_object *o, const char *key, struct ip_addr *ret)
 {
-	return ip_addr_parse(str_or(json_object_get_string(json_object_object_get(o, key)), ""), ret) == 0;
+	return ip_addr_parse(str_or(json_object_get_string(json_object_object_get(o, key)), ""),
+		       ret) == 0;
 }
 
 /* Where a node has this port. A frontend with an address of its own is only on the node that has that address. False: it
@@ -123,7 +124,8 @@ static void try_instance(struct question *q, json_object *pool, json_object *ins
 	*t = (struct trial){q, instance};
 	q->n_trials++;
 	q->n_waiting++;
-	handshake_start(q->daemon->loop, &address, (uint16_t)port, PATIENCE, on_result, t);
+	handshake_start(q->daemon->loop, &address, (uint16_t)port, HANDSHAKE_FROM_LOW, PATIENCE,
+		on_result, t);
 }
 
 void view_why_url(struct daemon *d, const struct control_request *request,

@@ -46,12 +46,13 @@ static void on_probes(void *userdata)
 
 	for (size_t i = 0; i < n; i++) {
 		const struct unreachable u = {{list[i].address, list[i].port, IPPROTO_TCP},
-			.foreseen = !is_among(r->watched.list, r->watched.n_doubted, &list[i])};
+			.foreseen = !is_among(r->watched.list, r->watched.n_doubted, &list[i]),
+			.brief = !list[i].lasting};
 
 		if (list[i].state != LISTENING_NO && !list[i].silent)
 			continue;
 		same &= n_lost < r->n_lost && service_key_equal(&r->lost[n_lost].to, &u.to) &&
-			r->lost[n_lost].foreseen == u.foreseen;
+			r->lost[n_lost].foreseen == u.foreseen && r->lost[n_lost].brief == u.brief;
 		r->lost[n_lost++] = u;
 	}
 	same &= n_lost == r->n_lost;
@@ -146,7 +147,7 @@ static void foresee(struct watched *w, const struct count *c)
 		const struct service_traffic *s = &c->now->services[i];
 
 		if (s->total.connections && w->n + s->n_destinations <= FORESEEN_MAX &&
-			is_ours(c, s) && readiness_is_parted(c->readiness, &s->key))
+			is_ours(c, s) && readiness_has_choice(c->readiness, &s->key))
 			watch_all(w, c, s);
 	}
 }

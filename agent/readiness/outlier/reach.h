@@ -7,7 +7,7 @@
  *
  * While the overlay cannot tell which hosts are up, more backends get handshakes:
  * - All of a suspect's VIP. Otherwise a sticky client would be moved from one to the next, and wait at each.
- * - All of a VIP that has had clients here, if this node is parted from only some of them. The counters take up to 5 s.
+ * - All of a VIP that has had clients here, if one of them may be on this side. The counters take up to 5 s.
  *   Without a suspect such a result is only foreseen: nobody may miss that backend, and a firewall may treat clients better.
  */
 #include "agent/readiness/ports/listeners.h"

@@ -98,11 +98,13 @@ static int on_silence(sd_event_source *s, uint64_t usec, void *userdata)
 /* Binds to a port that no client is given. Through IPVS a client's connection reaches the backend from the same address
  * and port as ours would, if the kernel has chosen the same port for both. The backend's answer to our SYN would then
  * make our socket reset that connection. Without the right to use such a port the kernel chooses one. */
-static void bind_low(int fd, sa_family_t family)
+static void bind_source(int fd, sa_family_t family, enum handshake_from from)
 {
 	for (int i = 0; i < BIND_TRIES; i++) {
-		uint16_t port = (uint16_t)(LOW_FIRST + randombytes_uniform(LOW_END - LOW_FIRST));
-		int r = socket_bind_port(fd, family, port);
+		uint32_t port = from == HANDSHAKE_FROM_LOW
+					? LOW_FIRST + randombytes_uniform(LOW_END - LOW_FIRST)
+					: CHECK_PORT_FIRST + 2 * randombytes_uniform(CHECK_PORTS);
+		int r = socket_bind_port(fd, family, (uint16_t)port);
 
 		if (r == 0 || r == -EACCES)
 			return;
@@ -126,7 +128,8 @@ int handshake_prepare(int fd)
 }
 
 /* 0 or a negative errno; without an answer yet. */
-static int send_syn(struct handshake *h, const struct ip_addr *address, uint16_t port)
+static int send_syn(
+	struct handshake *h, const struct ip_addr *address, uint16_t port, enum handshake_from from)
 {
 	struct sockaddr_storage ss;
 	socklen_t n = sockaddr_make(address, port, &ss);
@@ -134,19 +137,19 @@ static int send_syn(struct handshake *h, const struct ip_addr *address, uint16_t
 	h->fd = socket(ss.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	if (h->fd < 0 || handshake_prepare(h->fd) < 0)
 		return -errno;
-	bind_low(h->fd, ss.ss_family);
+	bind_source(h->fd, ss.ss_family, from);
 	return connect(h->fd, (struct sockaddr *)&ss, n) < 0 && errno != EINPROGRESS ? -errno : 0;
 }
 
 struct handshake *handshake_start(sd_event *loop, const struct ip_addr *address, uint16_t port,
-	nsec_t patience, handshake_done *done, void *userdata)
+	enum handshake_from from, nsec_t patience, handshake_done *done, void *userdata)
 {
 	struct handshake *h = xcalloc(1, sizeof(*h));
 	struct pollfd p = {.events = POLLOUT};
 	int r;
 
 	*h = (struct handshake){.fd = -1, .done = done, .userdata = userdata};
-	r = send_syn(h, address, port);
+	r = send_syn(h, address, port, from);
 	if (r < 0)
 		return finish(h, result_of(-r));
 	p.fd = h->fd;

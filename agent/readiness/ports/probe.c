@@ -19,14 +19,19 @@
 #define PAUSE_PER_BACKEND (20 * NSEC_PER_MSEC)
 /* A later answer does not count. */
 #define PATIENCE (300 * NSEC_PER_MSEC)
-/* Handshakes in a row without an answer, since a packet may be lost. */
+/* For a backend that is far away. It may be one if it stays silent, so one of some handshakes tries. */
+#define PATIENCE_FAR (900 * NSEC_PER_MSEC)
+#define FAR_EVERY 8
+/* Handshakes in a row without an answer, since a packet may be lost. Each comes from the other kind of port. */
 #define SILENCES 2
 
 struct target {
 	struct entry entry;
 	struct probes *all;
 	unsigned int n_silent; /* in a row */
-	nsec_t ask_at;
+	bool far;              /* its last answer was late */
+	nsec_t ask_at, asked_at;
+	nsec_t fails_since; /* when the first of the failed handshakes in a row began; 0: none has */
 	struct handshake *handshake;
 };
 
@@ -81,6 +86,18 @@ static void take_silence(struct target *t)
 		set_state(t, LISTENING_UNKNOWN); /* a firewall, perhaps */
 }
 
+static void note_time(struct target *t, bool answered)
+{
+	bool lasting;
+
+	t->fails_since = answered ? 0 : t->fails_since ?: t->asked_at;
+	lasting = !answered && t->asked_at >= t->fails_since + PROBE_LASTING;
+	if (!answered && !lasting && t->ask_at > t->fails_since + PROBE_LASTING)
+		t->ask_at = t->fails_since + PROBE_LASTING;
+	t->all->roster.dirty |= t->entry.shown.lasting != lasting;
+	t->entry.shown.lasting = lasting;
+}
+
 static void on_result(void *userdata, enum handshake_result result, int fd)
 {
 	struct target *t = userdata;
@@ -88,6 +105,10 @@ static void on_result(void *userdata, enum handshake_result result, int fd)
 	t->handshake = NULL;
 	if (result != HANDSHAKE_SILENT && result != HANDSHAKE_NO_ROUTE)
 		t->n_silent = 0;
+	if (result == HANDSHAKE_ANSWERED || result == HANDSHAKE_REFUSED)
+		t->far = now_ns() - t->asked_at > PATIENCE / 2;
+	if (result != HANDSHAKE_FAILED)
+		note_time(t, result == HANDSHAKE_ANSWERED);
 	switch (result) {
 	case HANDSHAKE_ANSWERED:
 		set_state(t, LISTENING_YES);
@@ -118,6 +139,16 @@ static nsec_t random_part(nsec_t whole)
 	return randombytes_uniform((uint32_t)(whole / NSEC_PER_MSEC)) * NSEC_PER_MSEC;
 }
 
+static void ask(struct target *t, nsec_t now)
+{
+	bool far = t->far || t->n_silent % FAR_EVERY == SILENCES + 1;
+
+	t->asked_at = now;
+	t->handshake = handshake_start(t->all->loop, &t->entry.shown.address, t->entry.shown.port,
+		t->n_silent % 2 ? HANDSHAKE_FROM_HIGH : HANDSHAKE_FROM_LOW,
+		far ? PATIENCE_FAR : PATIENCE, on_result, t);
+}
+
 static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct probes *p = userdata;
@@ -131,8 +162,7 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 			continue;
 		t->ask_at = now + p->pause / 2 + random_part(p->pause);
 		if (!t->handshake)
-			t->handshake = handshake_start(p->loop, &t->entry.shown.address,
-				t->entry.shown.port, PATIENCE, on_result, t);
+			ask(t, now);
 	}
 	p->working = false;
 	finish(p);

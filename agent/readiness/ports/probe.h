@@ -9,6 +9,9 @@
  */
 #include "agent/readiness/ports/listeners.h"
 
+/* See listener.lasting. */
+#define PROBE_LASTING (3 * NSEC_PER_SEC)
+
 struct probes;
 
 /* As listeners_new(). */

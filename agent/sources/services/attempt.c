@@ -21,8 +21,6 @@
 #define PROBLEM_MAX 120
 /* Of these, for the beginning of a command's text that does not fit. */
 #define PROBLEM_HEAD 30
-/* Source ports from CHECK_PORT_FIRST on; a prime, so that each service comes to all of them. */
-#define N_PORTS 1259
 /* From the status line until vipd closes, if the server does not. To close earlier would reset the connection, which
  * servers such as Patroni log as an error. */
 #define LINGER (50 * NSEC_PER_MSEC)
@@ -207,7 +205,7 @@ static void bind_next(int fd, sa_family_t family)
 {
 	static unsigned int turn;
 
-	(void)socket_bind_port(fd, family, (uint16_t)(CHECK_PORT_FIRST + 2 * (turn++ % N_PORTS)));
+	(void)socket_bind_port(fd, family, (uint16_t)(CHECK_PORT_FIRST + 2 * (turn++ % CHECK_PORTS)));
 }
 
 static int start_connect(
