@@ -13,7 +13,7 @@
  *     requests end unanswered, or with a reset   yes               no        no              no
  *     its accept queue is full or stands still   yes               no        no              no
  *     this node cannot reach it                  yes               no        no              no
- *     its check has failed unclearly             yes               no        no              no
+ *     its check has no clear result              yes               no        no              no
  *     its host is silent, or held                yes               no        no              no
  *     it is awaited after a pause of its host    yes               no        no              no
  *     it is unheard, as after a boot here        yes               no        yes             no

@@ -196,11 +196,11 @@ def test_a_failure_that_could_be_none_moves_clients_to_equals_only(overlay, even
                     host.stop()
                     consul.api("/v1/agent/check/fail/c", {})
                     services.start(host, **consul.options())
-                wait_why(client, "web:80", "its health check has failed, perhaps only because")
+                wait_why(client, "web:80", "its health check has no clear result")
                 wait_ports(8081 if other == "equal" else 8080)
             if event == "start of vipd":
                 consul.api("/v1/agent/check/pass/c", {})
-            wait_until(lambda: "perhaps only" not in vipctl(client, "vip", "web:80"), "it has passed")
+            wait_until(lambda: "no clear result" not in vipctl(client, "vip", "web:80"), "it has passed")
             wait_ports(*at_rest)
 
 

@@ -495,6 +495,11 @@ static void test_probe_shows_that_a_failure_lasts(void **state)
 		run_for(w, 50 * NSEC_PER_MSEC);
 	assert_true(probes_list(w->probes, &n)->lasting);
 	assert_true(now_ns() >= begun + PROBE_LASTING);
+	assert_int_equal(listen(fd, 1), 0);
+	probes_renew(w->probes, &l);
+	probes_watch(w->probes, &l, 1, 100000);
+	assert_false(probes_list(w->probes, &n)->lasting);
+	wait_for(w, &tcp, LISTENING_YES);
 	close(fd);
 }
 

@@ -199,7 +199,7 @@ static struct words words_of(
 			"look for a firewall or a missing route between the two nodes"};
 	case REASON_CHECK_UNCLEAR:
 		return (struct words){
-			"its health check has failed, perhaps only because of a restart or a pause",
+			"its health check has no clear result, as after a restart or a pause",
 			"none needed if the check's next run passes"};
 	case REASON_UNMARKED:
 		return (struct words){"other backends have primary = yes, and it has not",

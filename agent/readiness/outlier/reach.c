@@ -16,7 +16,6 @@
 /* What gets handshakes: the suspects, then other backends of their VIPs, and from `n_doubted` on those without a cause. */
 struct watched {
 	size_t n, n_doubted, n_suspects;
-	size_t n_nodes; /* that send the same handshakes */
 	struct listener list[WATCHED_MAX];
 };
 
@@ -189,14 +188,17 @@ static struct watched choose(const struct reach *r, const struct count *c)
 	w.n_doubted = w.n;
 	if (!readiness_knows_hosts(c->readiness))
 		foresee(&w, c);
-	w.n_nodes = w.n > w.n_doubted ? readiness_count_side(c->readiness) : 1;
 	return w;
 }
 
 static void set_watched(struct reach *r, const struct watched *w)
 {
+	/* The network may be back since a foreseen one was asked, and a client has tried before that. */
+	for (size_t i = r->watched.n_doubted; i < r->watched.n; i++)
+		if (is_among(w->list, w->n_doubted, &r->watched.list[i]))
+			probes_renew(r->probes, &r->watched.list[i]);
 	r->watched = *w;
-	probes_watch(r->probes, w->list, w->n, w->n_nodes);
+	probes_watch(r->probes, w->list, w->n, 1);
 	on_probes(r);
 }
 
@@ -210,13 +212,14 @@ void reach_counted(struct reach *r, const struct traffic_table *before,
 	if (readiness_knows_hosts(readiness))
 		r->watched.n_suspects = r->watched.n_doubted;
 	w = choose(r, &(struct count){before, now, ours, readiness});
+	probes_spare(r->probes, w.n > w.n_doubted ? readiness_count_side(readiness) : 0);
 	if (w.n || r->watched.n)
 		set_watched(r, &w);
 }
 
 void reach_forget(struct reach *r, const struct ip_addr *address)
 {
-	struct watched w = {.n_nodes = r->watched.n_nodes};
+	struct watched w = {0};
 
 	for (size_t i = 0; i < r->watched.n; i++) {
 		if (ip_addr_equal(&r->watched.list[i].address, address))

@@ -72,7 +72,7 @@ struct port_word {
 	uint8_t queue;    /* enum queue_time */
 	/* If it fails: only peers that it has never answered. Else: it fails such peers, too, and is excused (clients.h). */
 	bool strangers;
-	bool unclear; /* its check has passed, and a restart or a pause may explain its failure since */
+	bool unclear; /* its check has passed, and has no clear result now (sources/local/holds.h) */
 	/* Never in a document: */
 	bool diverted; /* as in struct listener */
 	bool mapped;   /* as in struct evidence */

@@ -6,6 +6,7 @@
 #include "agent/readiness/ports/probe.h"
 
 #include <sodium.h>
+#include <sys/param.h>
 
 #include "agent/base/loop.h"
 #include "agent/readiness/ports/handshake.h"
@@ -21,15 +22,16 @@
 #define PATIENCE (300 * NSEC_PER_MSEC)
 /* For a backend that is far away. It may be one if it stays silent, so one of some handshakes tries. */
 #define PATIENCE_FAR (900 * NSEC_PER_MSEC)
-#define FAR_EVERY 8
+#define FAR_EVERY 9 /* odd, so that it comes from both kinds of port */
 /* Handshakes in a row without an answer, since a packet may be lost. Each comes from the other kind of port. */
 #define SILENCES 2
 
 struct target {
 	struct entry entry;
 	struct probes *all;
-	unsigned int n_silent; /* in a row */
-	bool far;              /* its last answer was late */
+	unsigned int n_silent;    /* in a row */
+	bool far;                 /* its last answer was late */
+	enum handshake_from from; /* changes after each silence */
 	nsec_t ask_at, asked_at;
 	nsec_t fails_since; /* when the first of the failed handshakes in a row began; 0: none has */
 	struct handshake *handshake;
@@ -40,7 +42,7 @@ struct probes {
 	void (*changed)(void *userdata);
 	void *userdata;
 	sd_event_source *timer;
-	nsec_t pause;
+	nsec_t pause, spared;
 	struct roster roster;
 	bool working; /* tell changes at the end of on_time() */
 };
@@ -76,6 +78,7 @@ static void finish(struct probes *p)
 
 static void take_silence(struct target *t)
 {
+	t->from = t->from == HANDSHAKE_FROM_LOW ? HANDSHAKE_FROM_HIGH : HANDSHAKE_FROM_LOW;
 	if (++t->n_silent < SILENCES) {
 		t->ask_at = 0;
 		return;
@@ -92,8 +95,10 @@ static void note_time(struct target *t, bool answered)
 
 	t->fails_since = answered ? 0 : t->fails_since ?: t->asked_at;
 	lasting = !answered && t->asked_at >= t->fails_since + PROBE_LASTING;
-	if (!answered && !lasting && t->ask_at > t->fails_since + PROBE_LASTING)
-		t->ask_at = t->fails_since + PROBE_LASTING;
+	if (answered)
+		t->ask_at = MAX(t->ask_at, t->asked_at + t->all->spared);
+	else if (!lasting)
+		t->ask_at = MIN(t->ask_at, t->fails_since + PROBE_LASTING);
 	t->all->roster.dirty |= t->entry.shown.lasting != lasting;
 	t->entry.shown.lasting = lasting;
 }
@@ -145,8 +150,7 @@ static void ask(struct target *t, nsec_t now)
 
 	t->asked_at = now;
 	t->handshake = handshake_start(t->all->loop, &t->entry.shown.address, t->entry.shown.port,
-		t->n_silent % 2 ? HANDSHAKE_FROM_HIGH : HANDSHAKE_FROM_LOW,
-		far ? PATIENCE_FAR : PATIENCE, on_result, t);
+		t->from, far ? PATIENCE_FAR : PATIENCE, on_result, t);
 }
 
 static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
@@ -196,20 +200,37 @@ static struct entry *make_entry(struct probes *p, const struct listener *l)
 	return &t->entry;
 }
 
-static nsec_t longest(nsec_t a, nsec_t b)
+void probes_spare(struct probes *p, size_t n_nodes)
 {
-	return a > b ? a : b;
+	p->spared = n_nodes * PAUSE_PER_NODE;
+}
+
+void probes_renew(struct probes *p, const struct listener *l)
+{
+	for (size_t i = 0; i < p->roster.n; i++) {
+		struct target *t = target_at(p, i);
+
+		if (listener_cmp(&t->entry.shown, l) != 0)
+			continue;
+		t->handshake = handshake_cancel(t->handshake);
+		t->entry.shown.lasting = false;
+		t->ask_at = 0;
+	}
 }
 
 void probes_watch(struct probes *p, const struct listener *list, size_t n, size_t n_nodes)
 {
 	struct entry **new = xcalloc(n + 1, sizeof(struct entry *));
+	nsec_t latest;
 
-	p->pause =
-		longest(PAUSE_SHORTEST, longest(n_nodes * PAUSE_PER_NODE, n * PAUSE_PER_BACKEND));
+	p->pause = MAX(PAUSE_SHORTEST, MAX(n_nodes * PAUSE_PER_NODE, n * PAUSE_PER_BACKEND));
+	latest = now_ns() + p->pause * 3 / 2;
 	for (size_t i = 0; i < n; i++)
 		new[i] = make_entry(p, &list[i]);
 	roster_replace(&p->roster, new, n);
+	for (size_t i = 0; i < p->roster.n; i++) /* the pause may have been longer */
+		if (target_at(p, i)->fails_since)
+			target_at(p, i)->ask_at = MIN(target_at(p, i)->ask_at, latest);
 	roster_publish(&p->roster);
 	set_clock(p);
 }
