@@ -218,6 +218,7 @@ static void apply_checks(const struct checker *c, struct ports *p)
 			w.since = k->since;
 		}
 		w.unclear = k && k->unclear;
+		w.late = k && k->late;
 		p->words[n++] = w;
 	}
 	p->n = n;
@@ -255,6 +256,11 @@ static void apply_conduct(const struct checker *c, struct ports *p)
 		if (!w->diverted && (w->state == PORT_FULL || o.conduct == CONDUCT_STUCK ||
 					    o.queue == QUEUE_HALTED))
 			w->queue = (uint8_t)o.queue;
+		if (w->late && o.hangs) { /* so the time-out was real */
+			w->state = PORT_UNHEALTHY;
+			w->since = 0;
+			w->unclear = false;
+		}
 	}
 	add_peers(p, seen);
 }

@@ -75,6 +75,7 @@ class Hosts(Sockets):
             node.vipd.send(signal.SIGCONT)
             self.cluster.mend(node)
         n_hosts = len(self.cluster.every_node)
+        wait_until(self.client.socket.exists, "the client's vipd has started")
         wait_until(lambda: sum(m["status"] == "up" for m in self.client.api("/v1/nodes")) == n_hosts, "it is back")
 
 
@@ -235,6 +236,7 @@ def test_a_node_that_is_cut_off_turns_to_its_own_backends(own_cluster, fault):
                 own.run(f"timeout 0.2 bash -c '</dev/tcp/{ADDRESS}/{ports['backup']}'; true")
                 wait_in_time(lambda: n_used()[1] == 1, "the backup takes over", 3.5)
                 assert n_used()[2] == 3
+                assert "backend-unreachable" not in [p["id"] for p in own.status()["problems"]["list"]]
         finally:
             end()
         wait_until(lambda: n_used() == [3, 2, 3], "all is as before")

@@ -2,10 +2,12 @@
 """Services from the real Consul."""
 import contextlib
 import signal
+import socket
 import time
 
 import pytest
 from cluster import HELLOWORLD, wait_until
+from namespace import inside
 from programs import Consul
 from public import make_autocert, start_haproxy
 from releases import VIPD_0_1
@@ -23,7 +25,8 @@ from tagged import (
     wait_used,
     wait_why,
 )
-from timing import unless_stalled
+from timing import unless_stalled, wait_in_time
+from waiting import Sockets
 
 WEB = ["vipd.vip=web:80"]
 
@@ -202,6 +205,25 @@ def test_a_failure_that_could_be_none_moves_clients_to_equals_only(overlay, even
                 consul.api("/v1/agent/check/pass/c", {})
             wait_until(lambda: "no clear result" not in vipctl(client, "vip", "web:80"), "it has passed")
             wait_ports(*at_rest)
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=2)
+def test_a_stuck_accept_queue_confirms_a_time_out(overlay):
+    host, client = overlay.nodes
+    with running(Consul, host) as consul, SlowServer(host) as server, Sockets() as sockets:
+        start(overlay, consul)
+        sockets.listen(host, 8082)
+        consul.register("web", WEB + ["vipd.backup=yes"], ID="backup")
+        consul.register("web", WEB, port=8082, Check={
+            "HTTP": f"http://{host.address}:{server.PORT}/", "Interval": "10s", "Timeout": "1s"})
+        wait_until(lambda: [b["port"] for b in used(client, "web:80")] == [8082], "the main one is used")
+        with server.holding_a_request():
+            pause(host, consul, 1.5)
+            wait_why(client, "web:80", "its health check has no clear result")
+            with inside(client.netns), socket.create_connection((host.address, 8082)):
+                wait_in_time(lambda: [b["port"] for b in used(client, "web:80")] == [8080], "the backup is used", 6)
+            assert "its health check fails" in vipctl(client, "why", "web:80")
 
 
 @pytest.mark.long

@@ -402,7 +402,7 @@ static void test_consul_after_its_restart(void **state)
 			"{'c': {'ServiceID': 'db', 'Type': 'tcp', 'Status': %s}}", checks[i][0]);
 		assert_true(read_at(&h, &driver_consul, NULL, NOW));
 		HAS(&h, checks[i][1]);
-		assert_int_equal(h.list.list[0].unclear, i == 2);
+		assert_int_equal(h.list.list[0].unclear, i == 2 ? UNCLEAR_SILENT : UNCLEAR_NOT);
 	}
 	LACKS(&h, "proxy");
 	host_done(&h);
@@ -516,8 +516,9 @@ static void test_a_time_out_counts_unless_it_follows_a_pause(void **state)
 				failure ? "critical" : "passing", str_or(failure, ""));
 			assert_true(read_at(&h, nomad ? &driver_nomad : &driver_consul, NULL, NOW));
 			HAS(&h, steps[i].offer);
-			assert_int_equal(
-				h.list.list[0].unclear, failure && strstr(steps[i].offer, "ok"));
+			assert_int_equal(h.list.list[0].unclear,
+				failure && strstr(steps[i].offer, "ok") ? UNCLEAR_LATE
+									: UNCLEAR_NOT);
 		}
 		host_done(&h);
 	}

@@ -47,7 +47,7 @@ static void find_silent(const struct daemon *d, struct problems *to)
 		"backends on this node cannot take connections");
 }
 
-/* Of a host that is down every node knows. */
+/* Of a host that is down every node knows. One that is cut off or in a minority says that instead. */
 static void find_unreachable(const struct daemon *d, struct problems *to)
 {
 	size_t n;
@@ -55,6 +55,8 @@ static void find_unreachable(const struct daemon *d, struct problems *to)
 	char text[ENDPOINT_STRLEN];
 	struct problem group = {0};
 
+	if (!readiness_knows_hosts(checker_readiness(d->checker)))
+		return;
 	for (size_t i = 0; i < n; i++) {
 		const struct service_key *k = &list[i].to;
 		const struct overlay_node *host =

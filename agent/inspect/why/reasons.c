@@ -196,7 +196,9 @@ static struct words words_of(
 			failing_fix};
 	case REASON_UNREACHABLE:
 		return (struct words){"it cannot be reached from this node",
-			"look for a firewall or a missing route between the two nodes"};
+			in->readiness && !readiness_knows_hosts(in->readiness)
+				? "check this node's network: it reaches few other nodes, or none"
+				: "look for a firewall or a missing route between the two nodes"};
 	case REASON_CHECK_UNCLEAR:
 		return (struct words){
 			"its health check has no clear result, as after a restart or a pause",

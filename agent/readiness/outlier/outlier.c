@@ -160,6 +160,11 @@ enum queue_time outlier_queue_time(const struct outlier_record *r)
 	return r->queue || r->failure == CONDUCT_STUCK ? QUEUE_TIMED : QUEUE_UNTIMED;
 }
 
+bool outlier_hangs(const struct outlier_record *r)
+{
+	return stands_still(r, QUEUE_GAP + QUEUE_STUCK, r->queue_seen);
+}
+
 static bool fails_requests(const struct outlier_record *r)
 {
 	return r->failure && r->failure != CONDUCT_STUCK;

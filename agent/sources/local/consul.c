@@ -127,7 +127,8 @@ static void take_checks(
 	i->unsure = (f.silent || f.late) && !f.certain && i->state != OFFERED_STOPPING &&
 		    (!f.silent || holds_keep(r, i->origin, f.silent)) &&
 		    (!f.late || holds_keep_after_pause(r, i->origin, f.late));
-	i->unclear = true; /* a check that has not run can look like a failure without output */
+	/* A check that has not run can look like a failure without output. */
+	i->unclear = f.late ? UNCLEAR_LATE : UNCLEAR_SILENT;
 	i->doubted = f.late && holds_follows_long_pause(r);
 	i->weight = json_object_get_int(member(weights, warns ? "Warning" : "Passing"));
 	if (warns && weights && i->weight == 0 && i->state == OFFERED_PASSES) {

@@ -279,7 +279,7 @@ static void take_checks(struct reading *r, json_object *declared, json_object *s
 		i->problem = arena_printf(r->arena, "its check fails: %s", all.failed);
 		i->unsure =
 			!all.said_no && holds_keep_after_pause(r, i->origin, time_to_run(origin));
-		i->unclear = true;
+		i->unclear = UNCLEAR_LATE;
 		i->doubted = holds_follows_long_pause(r);
 	} else if (all.pending) {
 		/* An edited check is a new one, in all allocations at once. Its first run ends this. */

@@ -285,7 +285,7 @@ static void hold_last_result(const struct request *q, struct offered *o)
 			old->port == o->port && strcmp(old->origin, o->origin) == 0 &&
 			(strcmp(old->name, o->name) == 0 || strcmp(old->vip, o->vip) == 0)) {
 			o->state = q->i->doubted ? OFFERED_FAILS : old->state;
-			o->unclear = o->state == OFFERED_PASSES && q->i->unclear;
+			o->unclear = o->state == OFFERED_PASSES ? q->i->unclear : UNCLEAR_NOT;
 			o->problem = o->state == OFFERED_FAILS ? o->problem : NULL;
 			o->options.weight = old->options.weight;
 		}

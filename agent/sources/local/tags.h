@@ -36,11 +36,11 @@ struct instance {
 	bool shares_ports;   /* with other containers, whose they may be */
 	bool is_container;   /* it has more ports than it publishes */
 	enum offered_state state;
-	const char *problem; /* why it is in that state; may be NULL */
-	bool unsure;         /* its checks have said nothing, so their last result holds */
-	bool unclear;        /* but one may have failed, so equal backends are preferred */
-	bool doubted;        /* or it is only the last resort */
-	int weight;          /* unless a tag says it; 0: not said */
+	const char *problem;  /* why it is in that state; may be NULL */
+	bool unsure;          /* its checks have said nothing, so their last result holds */
+	enum unclear unclear; /* but one may have failed, so equal backends are preferred */
+	bool doubted;         /* or it is only the last resort */
+	int weight;           /* unless a tag says it; 0: not said */
 };
 
 /* Splits an array of "key=value". */

@@ -33,8 +33,8 @@ struct check_result {
 	uint16_t port;
 	enum check_state state;
 	enum offered_state last;
+	enum unclear unclear;
 	bool shaky;          /* it is healthy, but has failed last */
-	bool unclear;        /* as in struct offered */
 	bool standby;        /* that was its last answer */
 	bool closed;         /* its port was, so a success ends as soon as that opens */
 	uint64_t since;      /* us since 1970 */
