@@ -13,6 +13,7 @@ NOTICED = 1  # until all nodes avoid a backend that has stopped or fallen silent
 PAUSE = 3  # until a backup wakes, or a sticky client moves
 DEAD = 15  # dead_confirm
 CHECKED = 4  # until all nodes follow a check
+TURNED = 2  # until a host that is cut off turns to its own backend; PAUSE more for a backup or a sticky client
 SLOW = 5  # a new connection that takes longer has failed
 KEEPS_FAILING = 5
 RECORDED = 0.1  # from the end of an outage until the test has read the clock
@@ -103,6 +104,12 @@ class Week:
                    for away in self.out(r, host, ("pause", "split"), NOTICED)
                    for gone in self.out(r, host, (*GONE, "hang")))
 
+    def has_turned(self, r, split):
+        """Whether a client in a small part should have gone to the backend on its own host."""
+        client, wait = r["client"], TURNED + (PAUSE if r["service"] in ("standby", "sticky") else 0)
+        return (r["service"] != "db" and client in self.backends[r["service"]] and r["began"] > split.began + wait
+                and not self.out(r, client, (*GONE, "pause", "hang", "drain"), CHECKED + wait))
+
     def switched(self, r):
         return r["service"] == "db" and any(
             o.kind == "switchover" and o.overlaps(r["began"] - CHECKED, r["ended"]) for o in self.outages)
@@ -145,7 +152,8 @@ class Week:
                 return SILENT
             if self.missed_the_news(r, host):
                 return CUT_OFF
-        if any(o.small and r["client"] in o.hosts and o.overlaps(r["began"], r["ended"]) for o in self.outages):
+        if any(o.small and r["client"] in o.hosts and o.overlaps(r["began"], r["ended"]) and not self.has_turned(r, o)
+               for o in self.outages):
             return CUT_OFF if r["error"] in WAITED else None
         return PRIMARY if self.switched(r) else ADDRESS if self.moved(r) else None
 
