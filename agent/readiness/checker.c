@@ -234,6 +234,19 @@ static void add_peers(struct ports *p, const struct observation *seen)
 					p->words[i].task, p->words[i].port, seen[i].peers[k]};
 }
 
+/* A check's time-out was real if the program hangs, too. That holds until the check says more: without its clients an overloaded
+ * program catches up. */
+static void confirm_time_out(const struct checker *c, struct port_word *w, bool hangs)
+{
+	const struct port_word *old = w->late ? ports_find(&c->own, w) : NULL;
+
+	if (!w->late || !(hangs || (old && old->late && old->state == PORT_UNHEALTHY)))
+		return;
+	w->state = PORT_UNHEALTHY;
+	w->since = 0;
+	w->unclear = false;
+}
+
 static void apply_conduct(const struct checker *c, struct ports *p)
 {
 	AUTO_FREE struct observation *seen = xcalloc(p->n + 1, sizeof(*seen));
@@ -256,11 +269,7 @@ static void apply_conduct(const struct checker *c, struct ports *p)
 		if (!w->diverted && (w->state == PORT_FULL || o.conduct == CONDUCT_STUCK ||
 					    o.queue == QUEUE_HALTED))
 			w->queue = (uint8_t)o.queue;
-		if (w->late && o.hangs) { /* so the time-out was real */
-			w->state = PORT_UNHEALTHY;
-			w->since = 0;
-			w->unclear = false;
-		}
+		confirm_time_out(c, w, o.hangs);
 	}
 	add_peers(p, seen);
 }

@@ -234,7 +234,7 @@ def test_a_node_that_is_cut_off_turns_to_its_own_backends(own_cluster, fault):
             assert n_used() == [3 if fault == "gossip" else 1, 2, 3], "no client has missed a backend"
             if fault != "gossip":
                 own.run(f"timeout 0.2 bash -c '</dev/tcp/{ADDRESS}/{ports['backup']}'; true")
-                wait_in_time(lambda: n_used()[1] == 1, "the backup takes over", 3.5)
+                wait_in_time(lambda: n_used()[1] == 1, "the backup takes over", 4)
                 assert n_used()[2] == 3
                 assert "backend-unreachable" not in [p["id"] for p in own.status()["problems"]["list"]]
         finally:

@@ -213,7 +213,7 @@ def test_a_stuck_accept_queue_confirms_a_time_out(overlay):
     host, client = overlay.nodes
     with running(Consul, host) as consul, SlowServer(host) as server, Sockets() as sockets:
         start(overlay, consul)
-        sockets.listen(host, 8082)
+        listener = sockets.listen(host, 8082)
         consul.register("web", WEB + ["vipd.backup=yes"], ID="backup")
         consul.register("web", WEB, port=8082, Check={
             "HTTP": f"http://{host.address}:{server.PORT}/", "Interval": "10s", "Timeout": "1s"})
@@ -222,7 +222,10 @@ def test_a_stuck_accept_queue_confirms_a_time_out(overlay):
             pause(host, consul, 1.5)
             wait_why(client, "web:80", "its health check has no clear result")
             with inside(client.netns), socket.create_connection((host.address, 8082)):
-                wait_in_time(lambda: [b["port"] for b in used(client, "web:80")] == [8080], "the backup is used", 6)
+                wait_in_time(lambda: [b["port"] for b in used(client, "web:80")] == [8080], "the backup is used", 8)
+                listener.accept()[0].close()
+                time.sleep(1.5)
+            assert [b["port"] for b in used(client, "web:80")] == [8080], "no check has passed"
             assert "its health check fails" in vipctl(client, "why", "web:80")
 
 

@@ -22,6 +22,8 @@
 #define QUEUE_STUCK NSEC_PER_SEC
 /* A longer time between two looks at it does not count: vipd or the whole host stood still. */
 #define QUEUE_GAP (2 * NSEC_PER_SEC)
+/* One shorter gap leaves 3 s of it. */
+#define QUEUE_HANGS (5 * NSEC_PER_SEC)
 /* After this time all nodes know that a backend is out, and the requests that they had sent have arrived. */
 #define OUT_EVERYWHERE (1500 * NSEC_PER_MSEC)
 
@@ -162,7 +164,7 @@ enum queue_time outlier_queue_time(const struct outlier_record *r)
 
 bool outlier_hangs(const struct outlier_record *r)
 {
-	return stands_still(r, QUEUE_GAP + QUEUE_STUCK, r->queue_seen);
+	return stands_still(r, QUEUE_HANGS, r->queue_seen);
 }
 
 static bool fails_requests(const struct outlier_record *r)

@@ -65,15 +65,19 @@ static int cmp_listener(const void *a, const void *b)
 	return listener_cmp(a, b);
 }
 
-/* A suspect stays one until it answers a handshake. */
-static bool is_still_suspect(const struct reach *r, const struct listener *l)
+static bool has_answered(const struct reach *r, const struct listener *l)
 {
 	size_t n;
 	const struct listener *list = probes_list(r->probes, &n);
 	const struct listener *found = array_find(list, n, sizeof(*l), l, cmp_listener);
 
-	return !(found && found->state == LISTENING_YES) &&
-	       is_among(r->watched.list, r->watched.n_suspects, l);
+	return found && found->state == LISTENING_YES;
+}
+
+/* A suspect stays one until it answers a handshake. */
+static bool is_still_suspect(const struct reach *r, const struct listener *l)
+{
+	return !has_answered(r, l) && is_among(r->watched.list, r->watched.n_suspects, l);
 }
 
 /* What a destination has counted since the reading before. */
@@ -193,10 +197,15 @@ static struct watched choose(const struct reach *r, const struct count *c)
 
 static void set_watched(struct reach *r, const struct watched *w)
 {
-	/* The network may be back since a foreseen one was asked, and a client has tried before that. */
-	for (size_t i = r->watched.n_doubted; i < r->watched.n; i++)
-		if (is_among(w->list, w->n_doubted, &r->watched.list[i]))
-			probes_renew(r->probes, &r->watched.list[i]);
+	/* A new doubt needs a new result: a foreseen failure may be over, and an answer may be old. */
+	for (size_t i = r->watched.n_suspects; i < r->watched.n; i++) {
+		const struct listener *l = &r->watched.list[i];
+
+		if (i >= r->watched.n_doubted
+				? is_among(w->list, w->n_doubted, l)
+				: is_among(w->list, w->n_suspects, l) && has_answered(r, l))
+			probes_renew(r->probes, l);
+	}
 	r->watched = *w;
 	probes_watch(r->probes, w->list, w->n, 1);
 	on_probes(r);

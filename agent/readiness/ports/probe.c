@@ -215,6 +215,9 @@ void probes_renew(struct probes *p, const struct listener *l)
 		t->handshake = handshake_cancel(t->handshake);
 		t->entry.shown.lasting = false;
 		t->ask_at = 0;
+		if (t->fails_since) /* one lost packet is not enough */
+			t->fails_since = MAX(t->fails_since + PROBE_LASTING, now_ns() + PATIENCE) -
+					 PROBE_LASTING;
 	}
 }
 

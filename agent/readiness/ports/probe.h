@@ -21,7 +21,7 @@ struct probes *probes_free(struct probes *p); /* takes NULL; returns NULL */
 /* Sets the backends to check by protocol, address, port and task, in any order. All `n_nodes` of the cluster may
  * check the same backend: with up to 50 nodes, each does so every 250 ms. */
 void probes_watch(struct probes *p, const struct listener *list, size_t n, size_t n_nodes);
-/* A backend that has answered is spared, as if so many nodes asked it. */
+/* So many nodes ask the same backends. Those that answer get a longer pause for that; the others do not. */
 void probes_spare(struct probes *p, size_t n_nodes);
 /* Asks this one anew at once. Until then its failure does not count as lasting. Call it before probes_watch(). */
 void probes_renew(struct probes *p, const struct listener *l);
