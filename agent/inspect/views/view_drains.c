@@ -254,8 +254,7 @@ static const struct vip_backend *find_backend(
 static bool is_primary(const struct vip_table *t, const struct vip_backend *like)
 {
 	for (size_t i = 0; i < t->n_vips; i++) {
-		const struct vip_backend *b =
-			vip_find_backend(&t->vips[i], &like->address, like->port);
+		const struct vip_backend *b = vip_find_backend(&t->vips[i], &like->address, like->port);
 
 		if (b && options_or_none(b->options)->primary)
 			return true;
@@ -273,8 +272,7 @@ static bool find_lasting(const struct daemon *d, struct maintainer_request *r)
 		const struct drained *found = drained_list_find(maintenance_get(m, node), &r->what);
 
 		if (found && found->lasting) {
-			r->agent = node == MAINTENANCE_ORDERS ? found->proxy.agent
-							      : address_of(d, node);
+			r->agent = node == MAINTENANCE_ORDERS ? found->proxy.agent : address_of(d, node);
 			return true;
 		}
 	}
@@ -344,8 +342,7 @@ static void change(struct daemon *d, const struct control_request *request,
 	r.what.forced = force && strcmp(force, "1") == 0;
 	r.what.until = seconds ? r.what.since + seconds * 1000000 : 0;
 	r.what.lasting &= !seconds;
-	r.what.cut =
-		control_argument(request, "cut_after") ? r.what.since + cut_after * 1000000 : 0;
+	r.what.cut = control_argument(request, "cut_after") ? r.what.since + cut_after * 1000000 : 0;
 	order = xcalloc(1, sizeof(*order));
 	*order = (struct order){control_promise(request),
 		r.agent.family ? r.agent : address_of(d, MAINTENANCE_SELF), r.what, d};

@@ -7,8 +7,8 @@
 
 #include "agent/inspect/put.h"
 #include "agent/inspect/views/view.h"
-#include "agent/inspect/why/query.h"
 #include "agent/inspect/why/why_ways.h"
+#include "agent/inspect/why/query.h"
 #include "agent/table/destination.h"
 #include "agent/table/names.h"
 
@@ -193,8 +193,8 @@ struct listing {
 	const struct daemon *daemon;
 	json_object *(*element)(const struct listing *l, const struct vip *vip);
 	view_parts_t parts; /* instead of `element` */
-	bool fresh;         /* with connection counts, and with VIPs that have gone and drain */
-	char *text;         /* of the query; NULL: all VIPs */
+	bool fresh; /* with connection counts, and with VIPs that have gone and drain */
+	char *text; /* of the query; NULL: all VIPs */
 	struct query query;
 	enum query_fit fit;        /* of the VIPs that are meant */
 	struct kernel_state *have; /* read for this; NULL: what the reconcile has */

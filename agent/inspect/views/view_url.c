@@ -77,8 +77,7 @@ static bool has_port(json_object *instance, int port)
 
 static bool read_address(json_object *o, const char *key, struct ip_addr *ret)
 {
-	return ip_addr_parse(str_or(json_object_get_string(json_object_object_get(o, key)), ""),
-		       ret) == 0;
+	return ip_addr_parse(str_or(json_object_get_string(json_object_object_get(o, key)), ""), ret) == 0;
 }
 
 /* Where a node has this port. A frontend with an address of its own is only on the node that has that address. False: it

@@ -86,14 +86,14 @@ struct backend {
 	bool queue_full; /* of that */
 	bool doubted;    /* is_in_doubt() at the last look */
 	nsec_t look_at;
-	nsec_t loopback_at;  /* the next look at the loopback addresses */
-	nsec_t try_at;       /* no handshake before */
-	nsec_t hurry_at;     /* a closed socket causes no earlier handshake */
-	nsec_t state_since;  /* or when the backend came */
-	nsec_t open_since;   /* 0: it is closed, or was never seen so */
-	nsec_t full_since;   /* 0: its accept queue has room */
+	nsec_t loopback_at; /* the next look at the loopback addresses */
+	nsec_t try_at;      /* no handshake before */
+	nsec_t hurry_at;    /* a closed socket causes no earlier handshake */
+	nsec_t state_since; /* or when the backend came */
+	nsec_t open_since;  /* 0: it is closed, or was never seen so */
+	nsec_t full_since;  /* 0: its accept queue has room */
 	nsec_t silent_since; /* of a closed port; 0: its last handshake was refused */
-	struct holder {      /* the socket at its port, which may not be the backend */
+	struct holder {     /* the socket at its port, which may not be the backend */
 		uint32_t queue;
 		nsec_t waiting_since;
 		bool accepts;
@@ -507,14 +507,12 @@ static void take_answer(struct backend *b, const struct diag_query *q, nsec_t no
 	bool was_found = b->found;
 
 	b->found = q->found != DIAG_NOTHING;
-	b->doubted =
-		b->way == WAY_SOCKET && q->protocol == IPPROTO_TCP && is_in_doubt(b, q->queue, now);
+	b->doubted = b->way == WAY_SOCKET && q->protocol == IPPROTO_TCP && is_in_doubt(b, q->queue, now);
 	b->queue_full = q->queue > q->queue_max; /* sk_acceptq_is_full() */
 	if (b->found && q->protocol == IPPROTO_UDP) {
 		b->way = WAY_SOCKET;
 		set_mapping(b, false, false, NULL);
-		if (has_closed_inside(
-			    b, b->container, b->container_port, now)) { /* behind a proxy */
+		if (has_closed_inside(b, b->container, b->container_port, now)) { /* behind a proxy */
 			b->open_since = 0;
 			set_state(b, LISTENING_NO, now);
 			return;
@@ -577,8 +575,7 @@ static void look_again(struct backend *b, nsec_t now)
 		if (udp) {
 			struct service_key target;
 			bool mapped = is_udp_mapped(b, &target);
-			bool closed =
-				!mapped || has_closed_inside(b, target.address, target.port, now);
+			bool closed = !mapped || has_closed_inside(b, target.address, target.port, now);
 
 			set_mapping(b, mapped, mapped, &target);
 			set_state(b, closed ? LISTENING_NO : LISTENING_UNKNOWN, now);
@@ -589,8 +586,7 @@ static void look_again(struct backend *b, nsec_t now)
 		else
 			b->try_at = now + (nsec_t)(HANDSHAKE_SPACE / b->share);
 	} else if (b->doubted && b->try_at <= now + SLACK &&
-		   b->all->handshakes_until <
-			   now + HANDSHAKE_BURST / 2) { /* the others come first */
+		   b->all->handshakes_until < now + HANDSHAKE_BURST / 2) { /* the others come first */
 		(void)try_handshake(b, now);
 		b->try_at = now + CALM_PAUSE;
 	}

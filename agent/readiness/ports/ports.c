@@ -8,7 +8,7 @@
 
 enum {
 	FORMAT = 1,
-	HEAD_BYTES = 8 + 1,          /* without the peers */
+	HEAD_BYTES = 8 + 1,            /* without the peers */
 	ENTRY_LEAST = 2 + 1 + 4 + 8, /* without `more` */
 	ENTRY_BYTES = ENTRY_LEAST + 1,
 	FLAG_UDP = 1,
