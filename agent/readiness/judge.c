@@ -387,8 +387,8 @@ static size_t judge_failures(struct hearing *h)
 	return limit_out(h, false, limit_out(h, true, m.n / 2));
 }
 
-/* Most backends with an unclear check work. So this is judged last: it spares none that fails, and leads to none that is in doubt.
- * `n` more may stay out. */
+/* Takes out up to `n` backends whose check is unclear, if an equal backend has nothing against it. Most of them work, so this
+ * comes last: backends that really fail leave first. */
 static void judge_unclear(struct hearing *h, size_t n)
 {
 	bool better = false;

@@ -131,7 +131,7 @@ bool readiness_is_closed(
 	const struct readiness *r, const struct service_key *vip, const struct ip_addr *address, uint16_t port);
 /* Whether the overlay tells which hosts are up. It does not while this node is cut off, or in a minority. */
 bool readiness_knows_hosts(const struct readiness *r);
-/* How many nodes may be parted from the others with this one, itself included. */
+/* At most how many nodes are on this side of a split, this one included. */
 size_t readiness_count_side(const struct readiness *r);
 /* Whether the VIP has several backends, and one may be on this side. */
 bool readiness_has_choice(const struct readiness *r, const struct service_key *vip);

@@ -22,7 +22,7 @@
 #define QUEUE_STUCK NSEC_PER_SEC
 /* A longer time between two looks at it does not count: vipd or the whole host stood still. */
 #define QUEUE_GAP (2 * NSEC_PER_SEC)
-/* One shorter gap leaves 3 s of it. */
+/* For outlier_hangs(): 3 s, after a pause that is too short to count as a gap. */
 #define QUEUE_HANGS (5 * NSEC_PER_SEC)
 /* After this time all nodes know that a backend is out, and the requests that they had sent have arrived. */
 #define OUT_EVERYWHERE (1500 * NSEC_PER_MSEC)

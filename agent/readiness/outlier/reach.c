@@ -7,13 +7,13 @@
 
 /* Each gets a handshake every 2 s then. */
 #define WATCHED_MAX 100
-/* Those without a cause fill the list only so far, because they slow the handshakes of all. */
+/* Foreseen backends fill the list only so far, because they slow the handshakes of all. */
 #define FORESEEN_MAX 50
 /* Bytes of an error before the packet that it quotes. */
 #define ICMP_HEADERS (20 + 8)
 #define ICMP6_HEADERS (40 + 8)
 
-/* What gets handshakes: the suspects, then other backends of their VIPs, and from `n_doubted` on those without a cause. */
+/* What gets handshakes: the suspects, then other backends of their VIPs, and from `n_doubted` on the foreseen ones (reach.h). */
 struct watched {
 	size_t n, n_doubted, n_suspects;
 	struct listener list[WATCHED_MAX];

@@ -20,7 +20,7 @@
 #define PAUSE_PER_BACKEND (20 * NSEC_PER_MSEC)
 /* A later answer does not count. */
 #define PATIENCE (300 * NSEC_PER_MSEC)
-/* For a backend that is far away. It may be one if it stays silent, so one of some handshakes tries. */
+/* For a backend that is far away. A silent backend may be one, so every FAR_EVERY handshakes one waits this long. */
 #define PATIENCE_FAR (900 * NSEC_PER_MSEC)
 #define FAR_EVERY 9 /* odd, so that it comes from both kinds of port */
 /* Handshakes in a row without an answer, since a packet may be lost. Each comes from the other kind of port. */
@@ -33,7 +33,7 @@ struct target {
 	bool far;                 /* its last answer was late */
 	enum handshake_from from; /* changes after each silence */
 	nsec_t ask_at, asked_at;
-	nsec_t fails_since; /* when the first of the failed handshakes in a row began; 0: none has */
+	nsec_t lasting_at; /* a failed handshake that begins then shows a lasting failure; 0: none has failed */
 	struct handshake *handshake;
 };
 
@@ -93,12 +93,12 @@ static void note_time(struct target *t, bool answered)
 {
 	bool lasting;
 
-	t->fails_since = answered ? 0 : t->fails_since ?: t->asked_at;
-	lasting = !answered && t->asked_at >= t->fails_since + PROBE_LASTING;
+	t->lasting_at = answered ? 0 : t->lasting_at ?: t->asked_at + PROBE_LASTING;
+	lasting = !answered && t->asked_at >= t->lasting_at;
 	if (answered)
 		t->ask_at = MAX(t->ask_at, t->asked_at + t->all->spared);
 	else if (!lasting)
-		t->ask_at = MIN(t->ask_at, t->fails_since + PROBE_LASTING);
+		t->ask_at = MIN(t->ask_at, t->lasting_at);
 	t->all->roster.dirty |= t->entry.shown.lasting != lasting;
 	t->entry.shown.lasting = lasting;
 }
@@ -215,9 +215,8 @@ void probes_renew(struct probes *p, const struct listener *l)
 		t->handshake = handshake_cancel(t->handshake);
 		t->entry.shown.lasting = false;
 		t->ask_at = 0;
-		if (t->fails_since) /* one lost packet is not enough */
-			t->fails_since = MAX(t->fails_since + PROBE_LASTING, now_ns() + PATIENCE) -
-					 PROBE_LASTING;
+		if (t->lasting_at) /* one lost packet is not enough */
+			t->lasting_at = MAX(t->lasting_at, now_ns() + PATIENCE);
 	}
 }
 
@@ -232,7 +231,7 @@ void probes_watch(struct probes *p, const struct listener *list, size_t n, size_
 		new[i] = make_entry(p, &list[i]);
 	roster_replace(&p->roster, new, n);
 	for (size_t i = 0; i < p->roster.n; i++) /* the pause may have been longer */
-		if (target_at(p, i)->fails_since)
+		if (target_at(p, i)->lasting_at)
 			target_at(p, i)->ask_at = MIN(target_at(p, i)->ask_at, latest);
 	roster_publish(&p->roster);
 	set_clock(p);
