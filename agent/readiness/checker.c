@@ -218,7 +218,6 @@ static void apply_checks(const struct checker *c, struct ports *p)
 			w.since = k->since;
 		}
 		w.unclear = k && k->unclear;
-		w.late = k && k->late;
 		p->words[n++] = w;
 	}
 	p->n = n;
@@ -232,19 +231,6 @@ static void add_peers(struct ports *p, const struct observation *seen)
 			if (k < seen[i].n_peers)
 				*ARRAY_ADD(p->peers, p->n_peers) = (struct failed_peer){
 					p->words[i].task, p->words[i].port, seen[i].peers[k]};
-}
-
-/* A check's time-out was real if the program hangs, too. That holds until the check says more: without its clients an overloaded
- * program catches up. */
-static void confirm_time_out(const struct checker *c, struct port_word *w, bool hangs)
-{
-	const struct port_word *old = w->late ? ports_find(&c->own, w) : NULL;
-
-	if (!w->late || !(hangs || (old && old->late && old->state == PORT_UNHEALTHY)))
-		return;
-	w->state = PORT_UNHEALTHY;
-	w->since = 0;
-	w->unclear = false;
 }
 
 static void apply_conduct(const struct checker *c, struct ports *p)
@@ -269,7 +255,6 @@ static void apply_conduct(const struct checker *c, struct ports *p)
 		if (!w->diverted && (w->state == PORT_FULL || o.conduct == CONDUCT_STUCK ||
 					    o.queue == QUEUE_HALTED))
 			w->queue = (uint8_t)o.queue;
-		confirm_time_out(c, w, o.hangs);
 	}
 	add_peers(p, seen);
 }

@@ -25,7 +25,6 @@ struct backend_check {
 	bool known; /* false: the last report stays valid for READINESS_LAST_WORD */
 	bool healthy;
 	bool unclear;   /* as in struct port_word */
-	bool late;      /* that is because it has run out of time */
 	uint64_t since; /* us since 1970 */
 };
 

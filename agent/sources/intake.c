@@ -308,8 +308,7 @@ static void on_checked(void *userdata)
 			.protocol = results[i].protocol,
 			.known = results[i].state != CHECK_UNKNOWN,
 			.healthy = results[i].state == CHECK_HEALTHY && !results[i].closed,
-			.unclear = results[i].unclear != UNCLEAR_NOT,
-			.late = results[i].unclear == UNCLEAR_LATE,
+			.unclear = results[i].unclear,
 			.since = results[i].since};
 	}
 	checker_set_checks(in->checker, list, n);

@@ -2,12 +2,10 @@
 """Services from the real Consul."""
 import contextlib
 import signal
-import socket
 import time
 
 import pytest
 from cluster import HELLOWORLD, wait_until
-from namespace import inside
 from programs import Consul
 from public import make_autocert, start_haproxy
 from releases import VIPD_0_1
@@ -26,7 +24,6 @@ from tagged import (
     wait_why,
 )
 from timing import unless_stalled, wait_in_time
-from waiting import Sockets
 
 WEB = ["vipd.vip=web:80"]
 
@@ -209,24 +206,30 @@ def test_a_failure_that_could_be_none_moves_clients_to_equals_only(overlay, even
 
 @pytest.mark.long
 @pytest.mark.overlay(nodes=2)
-def test_a_stuck_accept_queue_confirms_a_time_out(overlay):
+@pytest.mark.parametrize("kind, hangs", [("HTTP", True), ("HTTP", False), ("script", True)])
+def test_a_backup_takes_over_after_a_pause_only_if_the_hang_lasts(overlay, kind, hangs):
+    """The server accepts connections all the time, and the check's next run is far away."""
     host, client = overlay.nodes
-    with running(Consul, host) as consul, SlowServer(host) as server, Sockets() as sockets:
+    with running(Consul, host, enable_script_checks=True) as consul, SlowServer(host) as server:
         start(overlay, consul)
-        listener = sockets.listen(host, 8082)
-        consul.register("web", WEB + ["vipd.backup=yes"], ID="backup")
-        consul.register("web", WEB, port=8082, Check={
-            "HTTP": f"http://{host.address}:{server.PORT}/", "Interval": "10s", "Timeout": "1s"})
-        wait_until(lambda: [b["port"] for b in used(client, "web:80")] == [8082], "the main one is used")
-        with server.holding_a_request():
-            pause(host, consul, 1.5)
-            wait_why(client, "web:80", "its health check has no clear result")
-            with inside(client.netns), socket.create_connection((host.address, 8082)):
-                wait_in_time(lambda: [b["port"] for b in used(client, "web:80")] == [8080], "the backup is used", 8)
-                listener.accept()[0].close()
-                time.sleep(1.5)
-            assert [b["port"] for b in used(client, "web:80")] == [8080], "no check has passed"
-            assert "its health check fails" in vipctl(client, "why", "web:80")
+        url = f"http://localhost:{server.PORT}/"
+        consul.register("web", WEB + ["vipd.backup=yes"], port=8081, ID="backup")
+        consul.register("web", WEB, Check={"Interval": "15s", "Timeout": "1s", "Status": "passing",
+                                           **({"HTTP": url} if kind == "HTTP" else {"Args": ["curl", "-s", url]})})
+
+        def ports():
+            return [b["port"] for b in used(client, "web:80")]
+        wait_until(lambda: ports() == [8080], "the main one is used")
+        with contextlib.nullcontext() if hangs else nothing_leaves(client):
+            with server.holding_a_request():
+                pause(host, consul, 1.5)
+                wait_why(client, "web:80", "its health check has no clear result")
+                if hangs:
+                    wait_in_time(lambda: ports() == [8081], "the backup is used", 6)
+            time.sleep(2 if hangs else 6)
+            assert ports() == [8081 if hangs else 8080], "no check of the agent has passed"
+            wait_until(lambda: "its health check" not in vipctl(client, "why", "web:80"), "one has")
+        wait_until(lambda: ports() == [8080], "the main one is used")
 
 
 @pytest.mark.long

@@ -18,6 +18,7 @@
 #include "agent/ingress/labels/wish.h"
 #include "agent/ingress/vips.h"
 #include "agent/sources/local/poller.h"
+#include "agent/sources/local/rechecks.h"
 #include "agent/sources/services/claims.h"
 #include "agent/sources/services/offering.h"
 #include "agent/table/owners.h"
@@ -73,13 +74,20 @@ static json_object *ask(void *userdata, const struct question *q)
 	return member(h->answers, q->stream ? "events" : path);
 }
 
+/* vipd's own check passes at the first port, and fails at the others. */
+static bool passes(struct rechecks *rechecks, const char *error)
+{
+	return strstr(error, ":1: ");
+}
+
 static bool read_at(struct host *h, const struct driver *d, const struct host *other, uint64_t now)
 {
 	const struct offered_list *others = other ? &other->list : NULL;
 	struct offered_list fresh = {.address = h->list.address, .address6 = h->list.address6};
 	struct reading r = {ask, h, arena_new(), ZONE, h->offer_all, &h->list, &fresh,
 		.now = h->now, .broke = h->broke, .paused = h->paused,
-		.paused_long = h->paused_long, .holds_before = h->holds, .node = h->node};
+		.paused_long = h->paused_long, .holds_before = h->holds, .passes = passes,
+		.node = h->node};
 	bool complete = d->read(&r);
 	struct offered_list unused = complete ? h->list : fresh;
 
@@ -402,7 +410,7 @@ static void test_consul_after_its_restart(void **state)
 			"{'c': {'ServiceID': 'db', 'Type': 'tcp', 'Status': %s}}", checks[i][0]);
 		assert_true(read_at(&h, &driver_consul, NULL, NOW));
 		HAS(&h, checks[i][1]);
-		assert_int_equal(h.list.list[0].unclear, i == 2 ? UNCLEAR_SILENT : UNCLEAR_NOT);
+		assert_int_equal(h.list.list[0].unclear, i == 2);
 	}
 	LACKS(&h, "proxy");
 	host_done(&h);
@@ -475,6 +483,7 @@ static void test_a_time_out_counts_unless_it_follows_a_pause(void **state)
 #define PASSES NULL
 #define SAYS_NO "HTTP GET /: 503 Output: no lease: context deadline exceeded"
 #define LATE "dial tcp 10.0.0.1:1: i/o timeout"
+#define HANGS "dial tcp 10.0.0.1:2: i/o timeout"
 	static const struct {
 		const char *failure;
 		unsigned int later_s;
@@ -485,7 +494,9 @@ static void test_a_time_out_counts_unless_it_follows_a_pause(void **state)
 		{LATE, 1, 1, " 0 never"}, {PASSES, 1, 0, " 0 ok"}, {SAYS_NO, 1, 1, " 0 never"},
 		{PASSES, 1, 0, " 0 ok"}, {LATE, 1, 1, " 0 ok"}, {SAYS_NO, 1, 0, " 0 never"},
 		{PASSES, 1, 0, " 0 ok"}, {LATE, 1, 0, " 0 never"}, {PASSES, 1, 0, " 0 ok"},
-		{LATE, 1, 2, " 0 bad"}, {LATE, 6, 0, " 0 bad"}, {LATE, 1, 0, " 0 never"}};
+		{LATE, 1, 2, " 0 bad"}, {LATE, 6, 0, " 0 bad"}, {LATE, 1, 0, " 0 never"},
+		{PASSES, 1, 0, " 0 ok"}, {HANGS, 1, 1, " 0 ok"}, {HANGS, 2, 0, " 0 ok"},
+		{HANGS, 1, 0, " 0 bad"}, {LATE, 1, 0, " 0 bad"}, {HANGS, 3, 0, " 0 never"}};
 
 	for (int nomad = 0; nomad < 2; nomad++) {
 		struct host h = host_new(1);
@@ -516,11 +527,50 @@ static void test_a_time_out_counts_unless_it_follows_a_pause(void **state)
 				failure ? "critical" : "passing", str_or(failure, ""));
 			assert_true(read_at(&h, nomad ? &driver_nomad : &driver_consul, NULL, NOW));
 			HAS(&h, steps[i].offer);
-			assert_int_equal(h.list.list[0].unclear,
-				failure && strstr(steps[i].offer, "ok") ? UNCLEAR_LATE
-									: UNCLEAR_NOT);
+			assert_int_equal(
+				h.list.list[0].unclear, failure && strstr(steps[i].offer, "ok"));
 		}
 		host_done(&h);
+	}
+}
+
+static void test_an_error_says_which_check_to_repeat(void **state)
+{
+	static const struct {
+		const char *error, *check, *at;
+	} cases[] = {
+		{"dial tcp 10.0.0.1:5432: i/o timeout", "tcp", "10.0.0.1:5432"},
+		{"dial tcp [fd00::1]:5432: i/o timeout", "tcp", "[fd00::1]:5432"},
+		{"Get http://10.0.0.1:81/a:b?c: net/http: request canceled", "http:/a:b?c",
+			"10.0.0.1:81"},
+		{"nomad: Get \"http://10.0.0.1:81/up\": context deadline exceeded", "http:/up",
+			"10.0.0.1:81"},
+		{"Head \"http://[fd00::1]\": context deadline exceeded", "http:/", "[fd00::1]:80"},
+		{"Get http://localhost:81?a: dial tcp [::1]:81: i/o timeout", "http:/?a",
+			"127.0.0.1:81"},
+		{"Get http://localhost: net/http: request canceled", "http:/", "127.0.0.1:80"},
+		{"Get http://localhost.example.org/: net/http: request canceled"},
+		{"Get \"http://db:81/\": context deadline exceeded"},
+		{"Get \"http://me:***@10.0.0.1/\": context deadline exceeded"},
+		{"Get \"https://10.0.0.1/\": context deadline exceeded"},
+		{"Get \"http://10.0.0.1/?a /etc/shadow\": context deadline exceeded"},
+		{"Get \"http://10.0.0.1/\r\nA: b\": context deadline exceeded"},
+		{"Post http://10.0.0.1/: dial tcp 10.0.0.1:80: i/o timeout"},
+		{"dial tcp 10.0.0.1"},
+		{"dial tcp: i/o timeout"},
+		{"Timed out (1s) running check"},
+		{""},
+	};
+	char text[ENDPOINT_STRLEN];
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		struct attempt_target t;
+		AUTO_FREE char *check = recheck_parse(cases[i].error, &t);
+
+		assert_string_equal(str_or(check, "none"), str_or(cases[i].check, "none"));
+		if (check)
+			assert_string_equal(
+				endpoint_format(&t.addresses[0], t.port, text), cases[i].at);
 	}
 }
 
@@ -1265,6 +1315,7 @@ int main(void)
 		cmocka_unit_test(test_nomad_finds_checks_whose_service_has_variables),
 		cmocka_unit_test(test_nomad_reports_a_check_under_another_service),
 		cmocka_unit_test(test_a_time_out_counts_unless_it_follows_a_pause),
+		cmocka_unit_test(test_an_error_says_which_check_to_repeat),
 		cmocka_unit_test(test_consul_drops_a_service_with_a_very_long_id),
 		cmocka_unit_test(test_blocking_queries_leave_room_for_others),
 		cmocka_unit_test(test_nomad_needs_to_tell_its_id_only_once),

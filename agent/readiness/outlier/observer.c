@@ -181,9 +181,7 @@ static bool observe(struct observed *b, nsec_t now)
 	enum conduct conduct = outlier_get(&b->record, now);
 	enum queue_time queue = outlier_queue_time(&b->record);
 	bool strangers = outlier_has_strangers(&b->record, now);
-	bool hangs = outlier_hangs(&b->record);
 	bool changed = conduct != b->told.conduct || strangers != b->told.strangers ||
-		       hangs != b->told.hangs ||
 		       (queue == QUEUE_HALTED) != (b->told.queue == QUEUE_HALTED);
 
 	if (conduct != b->told.conduct || (!b->record.failure && now >= b->peers_at))
@@ -191,7 +189,6 @@ static bool observe(struct observed *b, nsec_t now)
 	b->told.conduct = conduct;
 	b->told.queue = queue;
 	b->told.strangers = strangers;
-	b->told.hangs = hangs;
 	return changed;
 }
 

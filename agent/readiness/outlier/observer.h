@@ -20,7 +20,6 @@ struct observation {
 	enum conduct conduct;
 	enum queue_time queue;
 	bool strangers;
-	bool hangs; /* outlier_hangs() */
 	size_t n_peers;
 	struct ip_addr peers[CLIENTS_MAX]; /* outlier_peers() */
 };

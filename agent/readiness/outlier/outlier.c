@@ -22,8 +22,6 @@
 #define QUEUE_STUCK NSEC_PER_SEC
 /* A longer time between two looks at it does not count: vipd or the whole host stood still. */
 #define QUEUE_GAP (2 * NSEC_PER_SEC)
-/* For outlier_hangs(): 3 s, after a pause that is too short to count as a gap. */
-#define QUEUE_HANGS (5 * NSEC_PER_SEC)
 /* After this time all nodes know that a backend is out, and the requests that they had sent have arrived. */
 #define OUT_EVERYWHERE (1500 * NSEC_PER_MSEC)
 
@@ -160,11 +158,6 @@ enum queue_time outlier_queue_time(const struct outlier_record *r)
 	if (r->queue && r->queue_seen >= r->queue_since + OUTLIER_HALT)
 		return QUEUE_HALTED;
 	return r->queue || r->failure == CONDUCT_STUCK ? QUEUE_TIMED : QUEUE_UNTIMED;
-}
-
-bool outlier_hangs(const struct outlier_record *r)
-{
-	return stands_still(r, QUEUE_HANGS, r->queue_seen);
 }
 
 static bool fails_requests(const struct outlier_record *r)

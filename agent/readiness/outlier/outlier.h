@@ -60,8 +60,6 @@ nsec_t outlier_deadline(const struct outlier_record *r);
 enum conduct outlier_get(const struct outlier_record *r, nsec_t now);
 /* As in struct port_word. */
 enum queue_time outlier_queue_time(const struct outlier_record *r);
-/* Whether its accept queue has stood still for longer than one pause of the host explains. */
-bool outlier_hangs(const struct outlier_record *r);
 bool outlier_has_strangers(const struct outlier_record *r, nsec_t now);
 /* The peers to name: during a pause those whose requests have failed, else those that are excused. */
 size_t outlier_peers(const struct outlier_record *r, nsec_t now, struct ip_addr ret[CLIENTS_MAX]);

@@ -76,7 +76,6 @@ struct port_word {
 	/* Never in a document: */
 	bool diverted; /* as in struct listener */
 	bool mapped;   /* as in struct evidence */
-	bool late;     /* as in struct backend_check */
 };
 
 /* Orders by address, port, protocol, task. */

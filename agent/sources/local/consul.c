@@ -76,21 +76,34 @@ static nsec_t time_to_run(json_object *check)
 /* What the critical checks of a service have said. The times are how long it takes until they say more; 0: there is no such check. */
 struct failures {
 	nsec_t silent, late;
+	const struct time_outs *time_outs;
 	bool certain;
 };
 
 static void note_failure(
-	const struct reading *r, json_object *check, const char *origin, struct failures *f)
+	struct reading *r, json_object *check, const char *origin, struct failures *f)
 {
 	const char *output = text_at(check, "Output");
 
-	if (has_timed_out(check)) /* a heartbeat that is overdue comes at once */
+	if (has_timed_out(check)) { /* a heartbeat that is overdue comes at once */
 		f->late = MAX(
 			f->late, text_is(check, "Type", "ttl") ? HOLDS_BEGIN : time_to_run(check));
-	else if (has_not_run(check) || (!*output && holds_follows_restart(r, origin)))
+		f->time_outs = holds_add_time_out(r, f->time_outs, output);
+	} else if (has_not_run(check) || (!*output && holds_follows_restart(r, origin))) {
 		f->silent = MAX(f->silent, time_to_run(check));
-	else
+	} else {
 		f->certain = true;
+	}
+}
+
+/* A check that has not run can look like a failure without output, so that is unclear, too. */
+static enum hold hold_of(struct reading *r, const char *origin, const struct failures *f)
+{
+	if (f->certain || (f->silent && !holds_keep(r, origin, f->silent)))
+		return HOLD_NONE;
+	if (f->late)
+		return holds_after_pause(r, origin, f->time_outs, f->late);
+	return f->silent ? HOLD_UNCLEAR : HOLD_NONE;
 }
 
 /* Checks without a service are those of the node, and count for all. */
@@ -124,12 +137,8 @@ static void take_checks(
 			i->problem = arena_printf(r->arena, "its check fails: %s", id);
 		}
 	}
-	i->unsure = (f.silent || f.late) && !f.certain && i->state != OFFERED_STOPPING &&
-		    (!f.silent || holds_keep(r, i->origin, f.silent)) &&
-		    (!f.late || holds_keep_after_pause(r, i->origin, f.late));
-	/* A check that has not run can look like a failure without output. */
-	i->unclear = f.late ? UNCLEAR_LATE : UNCLEAR_SILENT;
-	i->doubted = f.late && holds_follows_long_pause(r);
+	if (i->state != OFFERED_STOPPING)
+		i->hold = hold_of(r, i->origin, &f);
 	i->weight = json_object_get_int(member(weights, warns ? "Warning" : "Passing"));
 	if (warns && weights && i->weight == 0 && i->state == OFFERED_PASSES) {
 		i->state = OFFERED_NEVER_PASSED;

@@ -258,7 +258,7 @@ static void take_state(
 	} else {
 		i->state = text_is(health, "Status", "starting") ? OFFERED_UNTRIED : OFFERED_PASSES;
 		/* With live-restore, a new dockerd can start the checks anew. Podman has no such restart. */
-		i->unsure = i->state == OFFERED_UNTRIED && !e->podman;
+		i->hold = i->state == OFFERED_UNTRIED && !e->podman ? HOLD_FULL : HOLD_NONE;
 	}
 }
 

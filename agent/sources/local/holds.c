@@ -36,14 +36,25 @@ bool holds_is_timeout(const char *error)
 	       strstr(error, "Timeout exceeded");
 }
 
-bool holds_keep_after_pause(struct reading *r, const char *origin, nsec_t limit)
+const struct time_outs *holds_add_time_out(
+	struct reading *r, const struct time_outs *list, const char *error)
 {
-	const char *key = arena_printf(r->arena, "pause of %s", origin);
+	struct time_outs *t = arena_alloc(r->arena, sizeof(*t));
 
-	return (follows(r, r->paused) || member(r->holds_before, key)) && holds_keep(r, key, limit);
+	*t = (struct time_outs){error, list};
+	return t;
 }
 
-bool holds_follows_long_pause(const struct reading *r)
+enum hold holds_after_pause(
+	struct reading *r, const char *origin, const struct time_outs *list, nsec_t limit)
 {
-	return follows(r, r->paused_long);
+	const char *key = arena_printf(r->arena, "pause of %s", origin);
+	bool passes = true, is_new;
+
+	if (!(follows(r, r->paused) || member(r->holds_before, key)) || !holds_keep(r, key, limit))
+		return HOLD_NONE;
+	is_new = holds_keep(r, arena_printf(r->arena, "start of %s", key), HOLDS_BEGIN);
+	for (const struct time_outs *t = list; t; t = t->more)
+		passes &= r->passes(r->rechecks, t->error);
+	return (is_new || passes) && !follows(r, r->paused_long) ? HOLD_UNCLEAR : HOLD_LAST_RESORT;
 }

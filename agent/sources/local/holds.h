@@ -2,11 +2,11 @@
 #pragma once
 /*
  * After a restart of the agent or a pause of the host, a check can look failed although it has said nothing. Its last result
- * then holds for a limited time (`unsure` in tags.h). An instance is named by its origin. Pure.
+ * then holds for a limited time (`enum hold`). An instance is named by its origin. Pure.
  */
-#include "agent/sources/local/driver.h"
+#include "agent/sources/local/tags.h"
 
-/* After such an event, vipd has read the checks within this time. */
+/* After such an event, vipd has read the checks within this time. Backups wait as long for a silent host. */
 #define HOLDS_BEGIN (3 * NSEC_PER_SEC)
 /* In such a time another instance may have become the active one. */
 #define HOLDS_LONG_PAUSE (3 * NSEC_PER_SEC)
@@ -22,7 +22,17 @@ bool holds_keep(struct reading *r, const char *origin, nsec_t limit);
 bool holds_follows_restart(const struct reading *r, const char *origin);
 /* Whether a check has run out of time. `error` must be the agent's own text: a server may say no with the same words. */
 bool holds_is_timeout(const char *error);
-/* As holds_keep(), but it begins only right after a pause. */
-bool holds_keep_after_pause(struct reading *r, const char *origin, nsec_t limit);
-/* Then an instance whose result holds is only the last resort. */
-bool holds_follows_long_pause(const struct reading *r);
+
+/* The checks of an instance that have run out of time. */
+struct time_outs {
+	const char *error; /* of one */
+	const struct time_outs *more;
+};
+
+/* Returns the list with one more. It lasts for this reading. */
+const struct time_outs *holds_add_time_out(
+	struct reading *r, const struct time_outs *list, const char *error);
+/* Right after a pause, time-outs leave the last result in place for `limit`. After HOLDS_BEGIN that needs vipd's own checks to
+ * pass (rechecks.h). Otherwise, and after a long pause, the instance is only the last resort. */
+enum hold holds_after_pause(
+	struct reading *r, const char *origin, const struct time_outs *list, nsec_t limit);

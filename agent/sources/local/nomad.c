@@ -205,18 +205,23 @@ struct results {
 	const char *failed; /* the name of the first that has; NULL: none */
 	bool said_no;       /* one has failed, and not by a time-out */
 	bool pending;       /* one has no result yet */
+	const struct time_outs *time_outs;
 };
 
 /* `check` NULL: it has no result yet. */
-static void take_result(json_object *check, struct results *to)
+static void take_result(struct reading *r, json_object *check, struct results *to)
 {
+	const char *output = text_at(check, "Output");
+
 	if (!text_is(check, "Status", "failure")) {
 		to->pending |= !text_is(check, "Status", "success");
 		return;
 	}
 	to->failed = to->failed ?: text_at(check, "Check");
-	to->said_no |= json_object_get_int(member(check, "StatusCode")) ||
-		       !holds_is_timeout(text_at(check, "Output"));
+	if (json_object_get_int(member(check, "StatusCode")) || !holds_is_timeout(output))
+		to->said_no = true;
+	else
+		to->time_outs = holds_add_time_out(r, to->time_outs, output);
 }
 
 /* Nomad runs equal checks of an allocation once, and reports that under the name that the first service had then. So a
@@ -234,11 +239,11 @@ static void take_shared(struct reading *r, const char *name, json_object *servic
 			continue;
 		if (is_check_of(r, check, service))
 			return;
-		take_result(check, &shared);
+		take_result(r, check, &shared);
 		found = true;
 	}
 	if (!found)
-		take_result(NULL, &shared);
+		take_result(r, NULL, &shared);
 	*to = shared;
 }
 
@@ -270,21 +275,20 @@ static void take_checks(struct reading *r, json_object *declared, json_object *s
 
 	FOR_ENTRIES (entry, checks)
 		if (is_check_of(r, lh_entry_v(entry), service))
-			take_result(lh_entry_v(entry), &all);
+			take_result(r, lh_entry_v(entry), &all);
 	FOR_ITEMS (check, member(origin, "Checks"))
 		if (!strstr(text_at(check, "Name"), "${"))
 			take_shared(r, text_at(check, "Name"), service, checks, &all);
 	if (all.failed) {
 		i->state = OFFERED_NEVER_PASSED;
 		i->problem = arena_printf(r->arena, "its check fails: %s", all.failed);
-		i->unsure =
-			!all.said_no && holds_keep_after_pause(r, i->origin, time_to_run(origin));
-		i->unclear = UNCLEAR_LATE;
-		i->doubted = holds_follows_long_pause(r);
+		if (!all.said_no)
+			i->hold =
+				holds_after_pause(r, i->origin, all.time_outs, time_to_run(origin));
 	} else if (all.pending) {
 		/* An edited check is a new one, in all allocations at once. Its first run ends this. */
 		i->state = OFFERED_UNTRIED;
-		i->unsure = true;
+		i->hold = HOLD_FULL;
 	}
 }
 

@@ -277,15 +277,15 @@ static void take_tags(struct request *q)
 
 static void hold_last_result(const struct request *q, struct offered *o)
 {
-	for (size_t i = 0; q->i->unsure && i < q->r->before->n; i++) {
+	for (size_t i = 0; q->i->hold && i < q->r->before->n; i++) {
 		const struct offered *old = &q->r->before->list[i];
 
 		/* An allocation can have several services at one port. */
 		if ((old->state == OFFERED_PASSES || old->state == OFFERED_FAILS) &&
 			old->port == o->port && strcmp(old->origin, o->origin) == 0 &&
 			(strcmp(old->name, o->name) == 0 || strcmp(old->vip, o->vip) == 0)) {
-			o->state = q->i->doubted ? OFFERED_FAILS : old->state;
-			o->unclear = o->state == OFFERED_PASSES ? q->i->unclear : UNCLEAR_NOT;
+			o->state = q->i->hold == HOLD_LAST_RESORT ? OFFERED_FAILS : old->state;
+			o->unclear = o->state == OFFERED_PASSES && q->i->hold == HOLD_UNCLEAR;
 			o->problem = o->state == OFFERED_FAILS ? o->problem : NULL;
 			o->options.weight = old->options.weight;
 		}

@@ -18,6 +18,14 @@ struct instance_port {
 	bool fixed;          /* `inner` is the same for all instances */
 };
 
+/* Whether the last result of an instance's checks holds, because they have said nothing since (holds.h). */
+enum hold {
+	HOLD_NONE,
+	HOLD_FULL,
+	HOLD_UNCLEAR,     /* one may have failed, so equal backends are preferred */
+	HOLD_LAST_RESORT, /* one has probably failed */
+};
+
 /* One running copy of a service. */
 struct instance {
 	const char *owner;   /* as in struct offered */
@@ -36,11 +44,9 @@ struct instance {
 	bool shares_ports;   /* with other containers, whose they may be */
 	bool is_container;   /* it has more ports than it publishes */
 	enum offered_state state;
-	const char *problem;  /* why it is in that state; may be NULL */
-	bool unsure;          /* its checks have said nothing, so their last result holds */
-	enum unclear unclear; /* but one may have failed, so equal backends are preferred */
-	bool doubted;         /* or it is only the last resort */
-	int weight;           /* unless a tag says it; 0: not said */
+	const char *problem; /* why it is in that state; may be NULL */
+	enum hold hold;
+	int weight; /* unless a tag says it; 0: not said */
 };
 
 /* Splits an array of "key=value". */

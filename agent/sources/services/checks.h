@@ -33,7 +33,7 @@ struct check_result {
 	uint16_t port;
 	enum check_state state;
 	enum offered_state last;
-	enum unclear unclear;
+	bool unclear;        /* as in struct offered */
 	bool shaky;          /* it is healthy, but has failed last */
 	bool standby;        /* that was its last answer */
 	bool closed;         /* its port was, so a success ends as soon as that opens */

@@ -77,9 +77,6 @@ enum offered_state {
 	OFFERED_MISTAKEN, /* it is no service; `vip` and `problem` tell of a tag */
 };
 
-/* Why the pass of a tagged service only holds (sources/local/holds.h), if it may have failed. */
-enum unclear { UNCLEAR_NOT, UNCLEAR_SILENT, UNCLEAR_LATE };
-
 /* Where a check asks a port that is not the service's. */
 enum check_host {
 	CHECK_HOST_BACKEND, /* at the backend's address */
@@ -118,7 +115,7 @@ struct offered {
 	/* Only its own node knows the rest. */
 	uint64_t file; /* a hash of the path */
 	unsigned int line;
-	enum unclear unclear;
+	bool unclear; /* its pass only holds (sources/local/holds.h), and its check may have failed */
 	bool kept;   /* its section has a mistake, and this is the last good version */
 	char *check; /* NULL: none. Owned by the list. */
 	struct check_port check_port;
