@@ -285,6 +285,11 @@ struct ip_addr cluster_master_address(const struct cluster *c, uint64_t id)
 	return n && n->master && n->n_addresses ? n->addresses[0] : (struct ip_addr){0};
 }
 
+uint16_t cluster_port(const struct cluster *c)
+{
+	return (uint16_t)c->config->overlay_port;
+}
+
 uint64_t cluster_id(const struct cluster *c)
 {
 	return c->overlay ? c->id : 0;

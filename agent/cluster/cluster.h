@@ -91,6 +91,7 @@ struct overlay_snapshot *cluster_snapshot(struct cluster *c);
 
 /* This node's id in the overlay; 0 while it is off. */
 uint64_t cluster_id(const struct cluster *c);
+uint16_t cluster_port(const struct cluster *c);
 /* Greater after every start. */
 uint64_t cluster_incarnation(const struct cluster *c);
 /* Sends a message to the vipd of other nodes; see overlay_send(). It is lost while the overlay is off. */

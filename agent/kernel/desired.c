@@ -95,13 +95,13 @@ static void note_bypassed(
 		*ARRAY_ADD(b->bypassed, b->n_bypassed) = published;
 }
 
-/* Weight 0 does not move the flows of UDP. They stay only with a task that listens, on a host that is alive or may only pause. */
+/* Weight 0 does not move the flows of UDP. They stay with a task that listens, unless there is strong evidence against it. */
 static void add_backend(struct builder *b, const struct vip *vip, struct service *svc,
 	const struct vip_backend *backend, const struct ruling *r)
 {
 	struct destination d = destination_of(b->in, backend, r->weight);
 	bool udp = vip->key.protocol == IPPROTO_UDP;
-	uint32_t reasons = r->reasons & ~(r->weak & (REASONS_PAUSE | REASON_CHECK_UNCLEAR));
+	uint32_t reasons = r->reasons & ~r->weak;
 
 	if (d.port != backend->port || !ip_addr_equal(&d.address, &backend->address))
 		note_bypassed(b, vip, backend, r->reasons & REASONS_CUT);

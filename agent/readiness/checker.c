@@ -742,7 +742,7 @@ struct checker *checker_new(sd_event *loop, struct cluster *cluster, struct fact
 	c->follower.soon = loop_timer(loop, on_own_changed, c);
 	c->listeners = listeners_new(loop, state_dir, on_listeners, c);
 	c->observer = observer_new(loop, node, state_dir, on_listeners, c);
-	c->reach = reach_new(loop, on_reach, c);
+	c->reach = reach_new(loop, cluster_port(cluster), on_reach, c);
 	c->probes = probes_new(loop, on_probes, c);
 	cluster_listen(cluster, &listener);
 	facts_listen(facts, on_fact, c);

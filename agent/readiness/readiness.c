@@ -1084,7 +1084,7 @@ struct backend_readiness readiness_find(
 	return (struct backend_readiness){0};
 }
 
-bool readiness_is_closed(
+bool readiness_may_ask(
 	const struct readiness *r, const struct service_key *vip, const struct ip_addr *address, uint16_t port)
 {
 	const struct vip *v = r->table ? vip_table_find(r->table, vip) : NULL;
@@ -1097,7 +1097,9 @@ bool readiness_is_closed(
 		if (to.port == port && ip_addr_equal(&to.address, address))
 			b = &v->backends[i];
 	}
-	return b && port_state_refuses(readiness_get(r, v, b).state);
+	if (vip->protocol == IPPROTO_UDP && (!b || is_elsewhere(b) || !liveness_find(r->liveness, &b->agent)))
+		return false;
+	return !b || !port_state_refuses(readiness_get(r, v, b).state);
 }
 
 bool readiness_knows_hosts(const struct readiness *r)

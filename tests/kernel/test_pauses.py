@@ -204,10 +204,6 @@ def test_a_node_that_is_cut_off_turns_to_its_own_backends(own_cluster, fault):
     own, ports = cluster.master, {name: PORT[name] for name in ("equal", "backup", "sticky")}
     cluster.vipd_options.update(key_file=cluster.new_key(), contacts=own.address, masters=None, ipv6="no",
                                 offers_dir="")
-    begin, end = {"cable": (lambda: cluster.cut(own), lambda: cluster.mend(own)),
-                  "link": (lambda: own.run("ip link set eth0 down"), lambda: own.run("ip link set eth0 up")),
-                  "split": (lambda: cluster.part([own]), cluster.merge),
-                  "gossip": (lambda: cluster.close_port(61420, [own]), cluster.open_port)}[fault]
 
     def n_used():
         services = own.services()
@@ -225,8 +221,7 @@ def test_a_node_that_is_cut_off_turns_to_its_own_backends(own_cluster, fault):
         for port in ports.values():
             sockets.connect(own, ADDRESS, port, *listeners)
         time.sleep(3.5)  # IPVS has counted them
-        begin()
-        try:
+        with cluster.isolating(own, fault):
             wait_until(lambda: own.api("/v1/status")["overlay"]["self"] == "cut off", "it has noticed")
             if fault != "gossip":
                 wait_in_time(lambda: n_used()[0] == 1, "its own backend takes over from its equals", 2)
@@ -237,8 +232,6 @@ def test_a_node_that_is_cut_off_turns_to_its_own_backends(own_cluster, fault):
                 wait_in_time(lambda: n_used()[1] == 1, "the backup takes over", 4)
                 assert n_used()[2] == 3
                 assert "backend-unreachable" not in [p["id"] for p in own.status()["problems"]["list"]]
-        finally:
-            end()
         wait_until(lambda: n_used() == [3, 2, 3], "all is as before")
 
 

@@ -517,15 +517,28 @@ class Cluster:
         """Undoes it."""
         ip([f"link set port{i} master br0" for i in range(len(self.every_node))] + ["link del br1"], self.switch)
 
-    def close_port(self, port, nodes):
+    def close_port(self, port, nodes, protocols=("tcp", "udp")):
         """The switch drops what these nodes and the others send to and from this port, until open_port()."""
         names = ", ".join(f"port{self.every_node.index(n)}" for n in nodes)
         self._nft("add table bridge closed\nadd chain bridge closed forward { type filter hook forward priority 0; }\n" + "".join(
             f"add rule bridge closed forward {way} {{ {names} }} {protocol} {end} {port} drop\n"
-            for way in ("iifname", "oifname") for protocol in ("tcp", "udp") for end in ("sport", "dport")))
+            for way in ("iifname", "oifname") for protocol in protocols for end in ("sport", "dport")))
 
     def open_port(self):
         self._nft("delete table bridge closed\n")
+
+    @contextlib.contextmanager
+    def isolating(self, node, fault):
+        """Meanwhile the node reaches no other; with "gossip" only its vipd does not."""
+        begin, end = {"cable": (lambda: self.cut(node), lambda: self.mend(node)),
+                      "link": (lambda: node.run("ip link set eth0 down"), lambda: node.run("ip link set eth0 up")),
+                      "split": (lambda: self.part([node]), self.merge),
+                      "gossip": (lambda: self.close_port(61420, [node]), self.open_port)}[fault]
+        begin()
+        try:
+            yield
+        finally:
+            end()
 
     def _nft(self, script):
         subprocess.run(["nsenter", f"--net=/run/netns/{self.switch}", "nft", "-f", "-"], input=script, text=True, check=True)

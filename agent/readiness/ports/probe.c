@@ -43,6 +43,7 @@ struct probes {
 	void *userdata;
 	sd_event_source *timer;
 	nsec_t pause, spared;
+	uint16_t open_port; /* see probes_ask_hosts(); 0: UDP backends are not asked */
 	struct roster roster;
 	bool working; /* tell changes at the end of on_time() */
 };
@@ -108,6 +109,8 @@ static void on_result(void *userdata, enum handshake_result result, int fd)
 	struct target *t = userdata;
 
 	t->handshake = NULL;
+	if (result == HANDSHAKE_REFUSED && t->entry.shown.protocol != IPPROTO_TCP)
+		result = HANDSHAKE_ANSWERED;
 	if (result != HANDSHAKE_SILENT && result != HANDSHAKE_NO_ROUTE)
 		t->n_silent = 0;
 	if (result == HANDSHAKE_ANSWERED || result == HANDSHAKE_REFUSED)
@@ -147,10 +150,14 @@ static nsec_t random_part(nsec_t whole)
 static void ask(struct target *t, nsec_t now)
 {
 	bool far = t->far || t->n_silent % FAR_EVERY == SILENCES + 1;
+	const struct listener *l = &t->entry.shown;
+	uint16_t port = l->protocol != IPPROTO_TCP && t->from == HANDSHAKE_FROM_HIGH
+				? t->all->open_port
+				: l->port;
 
 	t->asked_at = now;
-	t->handshake = handshake_start(t->all->loop, &t->entry.shown.address, t->entry.shown.port,
-		t->from, far ? PATIENCE_FAR : PATIENCE, on_result, t);
+	t->handshake = handshake_start(t->all->loop, &l->address, port, t->from,
+		far ? PATIENCE_FAR : PATIENCE, on_result, t);
 }
 
 static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
@@ -193,11 +200,16 @@ static struct entry *make_entry(struct probes *p, const struct listener *l)
 	t->all = p;
 	t->entry.shown = *l;
 	t->ask_at = now_ns() + random_part(p->pause);
-	if (l->protocol == IPPROTO_TCP)
+	if (l->protocol == IPPROTO_TCP || p->open_port)
 		return &t->entry;
 	t->ask_at = UINT64_MAX;
 	set_state(t, LISTENING_UNKNOWN);
 	return &t->entry;
+}
+
+void probes_ask_hosts(struct probes *p, uint16_t open_port)
+{
+	p->open_port = open_port;
 }
 
 void probes_spare(struct probes *p, size_t n_nodes)
