@@ -220,12 +220,14 @@ def test_a_backup_takes_over_after_a_pause_only_if_the_hang_lasts(overlay, kind,
         def ports():
             return [b["port"] for b in used(client, "web:80")]
         wait_until(lambda: ports() == [8080], "the main one is used")
+        # Consul since 1.11 tells when the script runs again.
+        patience = 6 + 16 * (kind == "script" and any("Interval" in c for c in consul.api("/v1/agent/checks").values()))
         with contextlib.nullcontext() if hangs else nothing_leaves(client):
             with server.holding_a_request():
                 pause(host, consul, 1.5)
                 wait_why(client, "web:80", "its health check has no clear result")
                 if hangs:
-                    wait_in_time(lambda: ports() == [8081], "the backup is used", 6)
+                    wait_in_time(lambda: ports() == [8081], "the backup is used", patience)
             time.sleep(2 if hangs else 6)
             assert ports() == [8081 if hangs else 8080], "no check of the agent has passed"
             wait_until(lambda: "its health check" not in vipctl(client, "why", "web:80"), "one has")

@@ -18,7 +18,6 @@
 #include "agent/ingress/labels/wish.h"
 #include "agent/ingress/vips.h"
 #include "agent/sources/local/poller.h"
-#include "agent/sources/local/rechecks.h"
 #include "agent/sources/services/claims.h"
 #include "agent/sources/services/offering.h"
 #include "agent/table/owners.h"
@@ -74,10 +73,12 @@ static json_object *ask(void *userdata, const struct question *q)
 	return member(h->answers, q->stream ? "events" : path);
 }
 
-/* vipd's own check passes at the first port, and fails at the others. */
-static bool passes(struct rechecks *rechecks, const char *error)
+/* vipd's own check passes at port 1, and hangs at port 2. */
+static enum recheck_result recheck(struct rechecks *rechecks, const char *error)
 {
-	return strstr(error, ":1: ");
+	if (strstr(error, ":1: "))
+		return RECHECK_PASSES;
+	return strstr(error, ":2: ") ? RECHECK_HANGS : RECHECK_UNKNOWN;
 }
 
 static bool read_at(struct host *h, const struct driver *d, const struct host *other, uint64_t now)
@@ -86,7 +87,7 @@ static bool read_at(struct host *h, const struct driver *d, const struct host *o
 	struct offered_list fresh = {.address = h->list.address, .address6 = h->list.address6};
 	struct reading r = {ask, h, arena_new(), ZONE, h->offer_all, &h->list, &fresh,
 		.now = h->now, .broke = h->broke, .paused = h->paused,
-		.paused_long = h->paused_long, .holds_before = h->holds, .passes = passes,
+		.paused_long = h->paused_long, .holds_before = h->holds, .recheck = recheck,
 		.node = h->node};
 	bool complete = d->read(&r);
 	struct offered_list unused = complete ? h->list : fresh;
@@ -483,6 +484,7 @@ static void test_a_time_out_counts_unless_it_follows_a_pause(void **state)
 #define PASSES NULL
 #define SAYS_NO "HTTP GET /: 503 Output: no lease: context deadline exceeded"
 #define LATE "dial tcp 10.0.0.1:1: i/o timeout"
+#define BY_TLS "Get https://10.0.0.1/: context deadline exceeded"
 #define HANGS "dial tcp 10.0.0.1:2: i/o timeout"
 	static const struct {
 		const char *failure;
@@ -496,7 +498,9 @@ static void test_a_time_out_counts_unless_it_follows_a_pause(void **state)
 		{PASSES, 1, 0, " 0 ok"}, {LATE, 1, 0, " 0 never"}, {PASSES, 1, 0, " 0 ok"},
 		{LATE, 1, 2, " 0 bad"}, {LATE, 6, 0, " 0 bad"}, {LATE, 1, 0, " 0 never"},
 		{PASSES, 1, 0, " 0 ok"}, {HANGS, 1, 1, " 0 ok"}, {HANGS, 2, 0, " 0 ok"},
-		{HANGS, 1, 0, " 0 bad"}, {LATE, 1, 0, " 0 bad"}, {HANGS, 3, 0, " 0 never"}};
+		{HANGS, 1, 0, " 0 bad"}, {LATE, 1, 0, " 0 bad"}, {HANGS, 3, 0, " 0 never"},
+		{PASSES, 1, 0, " 0 ok"}, {BY_TLS, 1, 1, " 0 ok"}, {BY_TLS, 6, 0, " 0 ok"},
+		{BY_TLS, 1, 0, " 0 never"}};
 
 	for (int nomad = 0; nomad < 2; nomad++) {
 		struct host h = host_new(1);

@@ -76,7 +76,7 @@ static nsec_t time_to_run(json_object *check)
 /* What the critical checks of a service have said. The times are how long it takes until they say more; 0: there is no such check. */
 struct failures {
 	nsec_t silent, late;
-	const struct time_outs *time_outs;
+	const struct time_out *time_outs;
 	bool certain;
 };
 
@@ -88,7 +88,8 @@ static void note_failure(
 	if (has_timed_out(check)) { /* a heartbeat that is overdue comes at once */
 		f->late = MAX(
 			f->late, text_is(check, "Type", "ttl") ? HOLDS_BEGIN : time_to_run(check));
-		f->time_outs = holds_add_time_out(r, f->time_outs, output);
+		f->time_outs = holds_copy(
+			r, (struct time_out){output, *text_at(check, "Interval"), f->time_outs});
 	} else if (has_not_run(check) || (!*output && holds_follows_restart(r, origin))) {
 		f->silent = MAX(f->silent, time_to_run(check));
 	} else {

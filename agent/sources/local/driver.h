@@ -10,9 +10,8 @@
 #include "agent/base/node.h"
 #include "agent/base/util.h"
 #include "agent/config.h"
+#include "agent/sources/local/rechecks.h"
 #include "agent/sources/services/service.h"
-
-struct rechecks;
 
 struct question {
 	const char *path; /* what follows a "#" is not sent: it only makes this another question */
@@ -40,8 +39,8 @@ struct reading {
 	nsec_t paused, paused_long;
 	/* By origin: when a held result ends. NULL: none. The caller passes `holds` to the next reading, and frees it. */
 	json_object *holds_before, *holds;
-	/* As rechecks_pass(). */
-	bool (*passes)(struct rechecks *rechecks, const char *error);
+	/* As rechecks_ask(). */
+	enum recheck_result (*recheck)(struct rechecks *rechecks, const char *error);
 	struct rechecks *rechecks;
 	nsec_t again;     /* when to read again although no answer has changed; 0: never */
 	struct node node; /* as it is at this moment; empty unless the driver has `needs_node` */

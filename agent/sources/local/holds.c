@@ -36,25 +36,25 @@ bool holds_is_timeout(const char *error)
 	       strstr(error, "Timeout exceeded");
 }
 
-const struct time_outs *holds_add_time_out(
-	struct reading *r, const struct time_outs *list, const char *error)
+const struct time_out *holds_copy(struct reading *r, struct time_out t)
 {
-	struct time_outs *t = arena_alloc(r->arena, sizeof(*t));
-
-	*t = (struct time_outs){error, list};
-	return t;
+	return memcpy(arena_alloc(r->arena, sizeof(t)), &t, sizeof(t));
 }
 
 enum hold holds_after_pause(
-	struct reading *r, const char *origin, const struct time_outs *list, nsec_t limit)
+	struct reading *r, const char *origin, const struct time_out *list, nsec_t limit)
 {
 	const char *key = arena_printf(r->arena, "pause of %s", origin);
-	bool passes = true, is_new;
+	bool may_wait = true, is_new;
 
 	if (!(follows(r, r->paused) || member(r->holds_before, key)) || !holds_keep(r, key, limit))
 		return HOLD_NONE;
 	is_new = holds_keep(r, arena_printf(r->arena, "start of %s", key), HOLDS_BEGIN);
-	for (const struct time_outs *t = list; t; t = t->more)
-		passes &= r->passes(r->rechecks, t->error);
-	return (is_new || passes) && !follows(r, r->paused_long) ? HOLD_UNCLEAR : HOLD_LAST_RESORT;
+	for (const struct time_out *t = list; t; t = t->next) {
+		enum recheck_result own = r->recheck(r->rechecks, t->error);
+
+		may_wait &= own == RECHECK_PASSES || (own == RECHECK_UNKNOWN && t->scheduled);
+	}
+	return (is_new || may_wait) && !follows(r, r->paused_long) ? HOLD_UNCLEAR
+								   : HOLD_LAST_RESORT;
 }

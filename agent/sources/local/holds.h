@@ -23,16 +23,17 @@ bool holds_follows_restart(const struct reading *r, const char *origin);
 /* Whether a check has run out of time. `error` must be the agent's own text: a server may say no with the same words. */
 bool holds_is_timeout(const char *error);
 
-/* The checks of an instance that have run out of time. */
-struct time_outs {
-	const char *error; /* of one */
-	const struct time_outs *more;
+/* A check that has run out of time, in a list of those of one instance. */
+struct time_out {
+	const char *error;
+	bool scheduled; /* the agent has told when it runs again */
+	const struct time_out *next;
 };
 
-/* Returns the list with one more. It lasts for this reading. */
-const struct time_outs *holds_add_time_out(
-	struct reading *r, const struct time_outs *list, const char *error);
-/* Right after a pause, time-outs leave the last result in place for `limit`. After HOLDS_BEGIN that needs vipd's own checks to
- * pass (rechecks.h). Otherwise, and after a long pause, the instance is only the last resort. */
+/* The copy lasts for this reading. */
+const struct time_out *holds_copy(struct reading *r, struct time_out t);
+/* Right after a pause, time-outs leave the last result in place for `limit`. After HOLDS_BEGIN the instance is only the last
+ * resort if vipd's own check hangs, or if that cannot tell and the agent's next run may be far away. After a long pause it is at
+ * once. */
 enum hold holds_after_pause(
-	struct reading *r, const char *origin, const struct time_outs *list, nsec_t limit);
+	struct reading *r, const char *origin, const struct time_out *list, nsec_t limit);

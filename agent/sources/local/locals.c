@@ -5,7 +5,6 @@
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 #include "agent/sources/local/poller.h"
-#include "agent/sources/local/rechecks.h"
 
 static const struct {
 	const char *state, *words, *fix;
@@ -105,7 +104,7 @@ static void read_local(void *userdata)
 		.to = &fresh,
 		.now = now_ns(),
 		.holds_before = l->holds,
-		.passes = rechecks_pass,
+		.recheck = rechecks_ask,
 		.rechecks = l->rechecks};
 
 	/* A container's network can be newer than vipd's last look at the links. */

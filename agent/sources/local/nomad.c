@@ -205,7 +205,7 @@ struct results {
 	const char *failed; /* the name of the first that has; NULL: none */
 	bool said_no;       /* one has failed, and not by a time-out */
 	bool pending;       /* one has no result yet */
-	const struct time_outs *time_outs;
+	const struct time_out *time_outs;
 };
 
 /* `check` NULL: it has no result yet. */
@@ -221,7 +221,7 @@ static void take_result(struct reading *r, json_object *check, struct results *t
 	if (json_object_get_int(member(check, "StatusCode")) || !holds_is_timeout(output))
 		to->said_no = true;
 	else
-		to->time_outs = holds_add_time_out(r, to->time_outs, output);
+		to->time_outs = holds_copy(r, (struct time_out){output, true, to->time_outs});
 }
 
 /* Nomad runs equal checks of an allocation once, and reports that under the name that the first service had then. So a

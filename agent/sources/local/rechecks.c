@@ -5,8 +5,9 @@
 #include "agent/base/loop.h"
 
 #define EVERY NSEC_PER_SEC
-/* In a row. The first may be due to another pause. */
-#define FAILURES 2
+/* So many in a row are a hang. The first may be due to another pause. */
+#define TIME_OUTS 2
+#define ATTEMPTS_MAX 40
 /* Each takes a socket. */
 #define RECHECKS_MAX 200
 
@@ -17,7 +18,8 @@ struct recheck {
 	struct attempt *attempt;
 	sd_event_source *timer;
 	nsec_t began;
-	unsigned int n_failures;
+	unsigned int n_attempts, n_time_outs;
+	enum recheck_result result;
 	bool wanted;
 };
 
@@ -89,10 +91,15 @@ char *recheck_parse(const char *error, struct attempt_target *ret)
 static void on_answer(void *userdata, enum answer answer, const char *problem, uint64_t run)
 {
 	struct recheck *c = userdata;
+	bool passes = answer == ANSWER_PASSES;
 
 	c->attempt = NULL;
-	c->n_failures = answer == ANSWER_PASSES ? 0 : c->n_failures + 1;
-	if (c->n_failures < FAILURES)
+	c->n_time_outs = !passes && now_ns() >= c->began + ATTEMPT_LIMIT ? c->n_time_outs + 1 : 0;
+	if (c->n_time_outs == TIME_OUTS)
+		c->result = RECHECK_HANGS;
+	else if ((!passes && !c->n_time_outs) || ++c->n_attempts == ATTEMPTS_MAX)
+		c->result = RECHECK_UNKNOWN;
+	if (c->result == RECHECK_PASSES)
 		timer_at(c->timer, c->began + EVERY);
 	else
 		c->all->changed(c->all->userdata); /* it may free `c` */
@@ -125,7 +132,7 @@ static struct recheck *add(struct rechecks *r, const char *error)
 	return c;
 }
 
-bool rechecks_pass(struct rechecks *r, const char *error)
+enum recheck_result rechecks_ask(struct rechecks *r, const char *error)
 {
 	struct recheck *c = NULL;
 
@@ -135,7 +142,7 @@ bool rechecks_pass(struct rechecks *r, const char *error)
 	c = c ?: add(r, error);
 	if (c)
 		c->wanted = true;
-	return c && c->n_failures < FAILURES;
+	return c ? c->result : RECHECK_UNKNOWN;
 }
 
 static void recheck_free(struct recheck *c)
