@@ -10,6 +10,7 @@
 #include "agent/readiness/outlier/observer.h"
 #include "agent/readiness/ports/probe.h"
 #include "agent/readiness/outlier/reach.h"
+#include "agent/readiness/outlier/udp_reach.h"
 #include "ipvs/netconf.h"
 
 /* Up to this many backends are probed even if no client of this node uses them. */
@@ -34,7 +35,8 @@ struct checker {
 	struct listeners *listeners;
 	struct observer *observer;
 	struct reach *reach;
-	bool blind; /* these two are turned off */
+	struct udp_reach *udp_reach;
+	bool blind; /* these three are turned off */
 	size_t n_watched;
 	struct own_backend *watched; /* texts are the table's */
 	size_t n_checks;
@@ -595,8 +597,10 @@ static void on_reach(void *userdata)
 	struct checker *c = userdata;
 	nsec_t now = now_ns();
 	size_t n;
-	const struct unreachable *list = reach_list(c->reach, &n);
+	const struct unreachable *tcp = reach_list(c->reach, &n);
+	AUTO_FREE struct unreachable *list = array_assign(NULL, tcp, n, sizeof(*tcp));
 
+	udp_reach_add(c->udp_reach, &list, &n);
 	readiness_set_unreachable(c->readiness, list, n, now);
 	learned(c, now);
 }
@@ -605,6 +609,7 @@ void checker_set_traffic(struct checker *c, const struct traffic_table *before,
 	const struct traffic_table *now, const struct kernel_state *ours)
 {
 	reach_counted(c->reach, before, c->blind ? NULL : now, ours, c->readiness);
+	udp_reach_counted(c->udp_reach, before, c->blind ? NULL : now);
 }
 
 void checker_set_options(struct checker *c, struct judge_options options)
@@ -742,7 +747,8 @@ struct checker *checker_new(sd_event *loop, struct cluster *cluster, struct fact
 	c->follower.soon = loop_timer(loop, on_own_changed, c);
 	c->listeners = listeners_new(loop, state_dir, on_listeners, c);
 	c->observer = observer_new(loop, node, state_dir, on_listeners, c);
-	c->reach = reach_new(loop, cluster_port(cluster), on_reach, c);
+	c->reach = reach_new(loop, on_reach, c);
+	c->udp_reach = udp_reach_new(loop, cluster, node, c->readiness, on_reach, c);
 	c->probes = probes_new(loop, on_probes, c);
 	cluster_listen(cluster, &listener);
 	facts_listen(facts, on_fact, c);
@@ -756,6 +762,7 @@ struct checker *checker_free(struct checker *c)
 	listeners_free(c->listeners);
 	observer_free(c->observer);
 	reach_free(c->reach);
+	udp_reach_free(c->udp_reach);
 	probes_free(c->probes);
 	readiness_free(c->readiness);
 	sd_event_source_disable_unref(c->timer);

@@ -1084,10 +1084,15 @@ struct backend_readiness readiness_find(
 	return (struct backend_readiness){0};
 }
 
-bool readiness_may_ask(
+const struct vip *readiness_find_vip(const struct readiness *r, const struct service_key *key)
+{
+	return r->table ? vip_table_find(r->table, key) : NULL;
+}
+
+bool readiness_is_closed(
 	const struct readiness *r, const struct service_key *vip, const struct ip_addr *address, uint16_t port)
 {
-	const struct vip *v = r->table ? vip_table_find(r->table, vip) : NULL;
+	const struct vip *v = readiness_find_vip(r, vip);
 	const struct vip_backend *b = v ? vip_find_backend(v, address, port) : NULL;
 
 	/* A container of this host has another address here. */
@@ -1097,9 +1102,7 @@ bool readiness_may_ask(
 		if (to.port == port && ip_addr_equal(&to.address, address))
 			b = &v->backends[i];
 	}
-	if (vip->protocol == IPPROTO_UDP && (!b || is_elsewhere(b) || !liveness_find(r->liveness, &b->agent)))
-		return false;
-	return !b || !port_state_refuses(readiness_get(r, v, b).state);
+	return b && port_state_refuses(readiness_get(r, v, b).state);
 }
 
 bool readiness_knows_hosts(const struct readiness *r)
@@ -1117,7 +1120,7 @@ size_t readiness_count_side(const struct readiness *r)
 
 bool readiness_has_choice(const struct readiness *r, const struct service_key *vip)
 {
-	const struct vip *v = r->table ? vip_table_find(r->table, vip) : NULL;
+	const struct vip *v = readiness_find_vip(r, vip);
 
 	for (size_t i = 0; v && v->n_backends > 1 && i < v->n_backends; i++)
 		if (may_be_up(r, &v->backends[i]))

@@ -126,9 +126,10 @@ bool readiness_is_unanswered(const struct readiness *r, const struct vip *vip,
 struct backend_readiness readiness_find(
 	const struct readiness *r, const struct vip *vip, const struct vip_backend *backend);
 
-/* Whether a backend of the VIP should answer a handshake (probe.h). It should not if its port is known to be closed. For UDP,
- * only a host of the overlay is known to answer TCP. The address and the port are as IPVS has them. */
-bool readiness_may_ask(
+/* In the last table; NULL: it has none. */
+const struct vip *readiness_find_vip(const struct readiness *r, const struct service_key *key);
+/* Whether the port of a backend of the VIP is known to be closed. The address and the port are as IPVS has them. */
+bool readiness_is_closed(
 	const struct readiness *r, const struct service_key *vip, const struct ip_addr *address, uint16_t port);
 /* Whether the overlay tells which hosts are up. It does not while this node is cut off, or in a minority. */
 bool readiness_knows_hosts(const struct readiness *r);

@@ -83,9 +83,10 @@ def test_udp_turns_to_the_backend_of_its_own_host(own_cluster, fault, backup):
         assert (s.send(flow) is own) != backup
 
 
-def test_a_flow_that_is_idle_meanwhile_stays(own_cluster):
+@pytest.mark.parametrize("answer", [True, False])
+def test_a_flow_that_is_idle_meanwhile_stays(own_cluster, answer):
     own, far = own_cluster.master, own_cluster.nodes[0]
-    with Servers(own_cluster, own_cluster.every_node) as s:
+    with Servers(own_cluster, own_cluster.every_node, answer=answer) as s:
         s.wait_used(3)
         flows = [s.flow_to(far) for _ in range(5)]
         time.sleep(3.5)
@@ -94,6 +95,18 @@ def test_a_flow_that_is_idle_meanwhile_stays(own_cluster):
             s.keeps_going_to(own, None, 6)
         s.wait_used(3)
         assert [s.send(flow) for flow in flows] == [far] * 5
+
+
+def test_a_backup_keeps_its_flows_if_the_main_host_has_died_meanwhile(own_cluster):
+    own, far = own_cluster.master, own_cluster.nodes[0]
+    with Servers(own_cluster, [own, far], lambda node: f"backup = {node is own}") as s:
+        wait_until(lambda: s.send() is far, "the main backend is in use")
+        flow = s.flow_to(far)
+        s.callback(own_cluster.mend, far)
+        with own_cluster.isolating(own, "split"):
+            wait_until(lambda: s.send(flow) is own, "the flow moves")
+            own_cluster.cut(far)
+        s.keeps_going_to(own, flow, 20)
 
 
 def test_udp_without_answers_stays_if_only_the_gossip_is_blocked(own_cluster):
@@ -123,3 +136,19 @@ def test_udp_without_answers_turns_to_its_side_of_a_split(cluster):
         finally:
             cluster.merge()
         s.wait_used(6)
+
+
+@pytest.mark.cluster(nodes=6)
+def test_a_backup_beyond_the_split_stays_at_rest(cluster):
+    near, main, backup, *_ = cluster.nodes
+    with Servers(cluster, [main, backup], lambda node: f"backup = {node is backup}") as s:
+        wait_until(lambda: s.send() is main and not s.own.unchecked(), "the main backend is in use")
+        flow = s.flow_to(main)
+        cluster.part([s.own, near])
+        try:
+            s.wait_noticed("minority")
+            for _ in range(30):
+                assert s.send(flow) is None
+                assert list(s.own.services()[f"udp {ADDRESS}:{PORT}"]) == [f"{main.address}:{PORT}"]
+        finally:
+            cluster.merge()

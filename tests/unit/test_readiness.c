@@ -755,9 +755,9 @@ static void test_a_closed_port_of_a_container_here(void **state)
 
 	settle(f);
 	f->backends[0][0].local_address = container;
-	assert_true(readiness_may_ask(f->r, &f->vips[0].key, &container, PORT));
+	assert_false(readiness_is_closed(f->r, &f->vips[0].key, &container, PORT));
 	readiness_set_own(f->r, &closed, 1, 2 * S);
-	assert_false(readiness_may_ask(f->r, &f->vips[0].key, &container, PORT));
+	assert_true(readiness_is_closed(f->r, &f->vips[0].key, &container, PORT));
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)

@@ -44,7 +44,7 @@ static void on_probes(void *userdata)
 	bool same = true;
 
 	for (size_t i = 0; i < n; i++) {
-		const struct unreachable u = {{list[i].address, list[i].port, list[i].protocol},
+		const struct unreachable u = {{list[i].address, list[i].port, IPPROTO_TCP},
 			.foreseen = !is_among(r->watched.list, r->watched.n_doubted, &list[i]),
 			.brief = !list[i].lasting};
 
@@ -97,25 +97,23 @@ static struct traffic growth_of(
 
 /* IPVS counts a reset and an error of ICMP as packets from the backend. If they come at once, each client sends only its SYN.
  * After a failed ARP the errors come late, and each quotes a packet behind its own headers. */
-static bool gives_no_answer(
-	const struct service_traffic *before, const struct destination_traffic *d, bool udp)
+bool reach_gives_no_answer(
+	const struct service_traffic *before, const struct destination_traffic *d, uint8_t protocol)
 {
+	bool tcp = protocol == IPPROTO_TCP;
 	const struct traffic t = growth_of(before, d);
 	uint64_t headers = d->address.family == AF_INET6 ? ICMP6_HEADERS : ICMP_HEADERS;
 
 	/* A handshake that hangs keeps new connections away, but repeats its SYN. */
-	if (!t.connections && !((udp || d->n_active) && t.packets_in))
+	if (!t.connections && !((d->n_active || !tcp) && t.packets_in))
 		return false;
-	return !t.packets_out || (!udp && t.packets_in <= t.connections) ||
+	return !t.packets_out || (tcp && t.packets_in <= t.connections) ||
 	       t.bytes_out * t.packets_in == (t.bytes_in + headers * t.packets_in) * t.packets_out;
 }
 
-static struct listener listener_of(const struct service_traffic *s, size_t i)
+static struct listener listener_of(const struct destination_traffic *d)
 {
-	const struct destination_traffic *d = &s->destinations[i];
-
-	return (struct listener){
-		.protocol = s->key.protocol, .address = d->address, .port = d->port};
+	return (struct listener){.protocol = IPPROTO_TCP, .address = d->address, .port = d->port};
 }
 
 /* Two readings in a row, and what they are compared with. */
@@ -129,14 +127,14 @@ static void watch(struct watched *w, const struct count *c, const struct service
 	const struct listener *l)
 {
 	if (w->n < WATCHED_MAX && !is_among(w->list, w->n, l) &&
-		readiness_may_ask(c->readiness, &s->key, &l->address, l->port))
+		!readiness_is_closed(c->readiness, &s->key, &l->address, l->port))
 		w->list[w->n++] = *l;
 }
 
 static void watch_all(struct watched *w, const struct count *c, const struct service_traffic *s)
 {
 	for (size_t k = 0; k < s->n_destinations; k++) {
-		const struct listener l = listener_of(s, k);
+		const struct listener l = listener_of(&s->destinations[k]);
 
 		watch(w, c, s, &l);
 	}
@@ -144,8 +142,7 @@ static void watch_all(struct watched *w, const struct count *c, const struct ser
 
 static bool is_ours(const struct count *c, const struct service_traffic *s)
 {
-	return (s->key.protocol == IPPROTO_TCP || !readiness_knows_hosts(c->readiness)) &&
-	       kernel_state_has_port(c->ours, &s->key);
+	return s->key.protocol == IPPROTO_TCP && kernel_state_has_port(c->ours, &s->key);
 }
 
 static void foresee(struct watched *w, const struct count *c)
@@ -167,9 +164,9 @@ static bool add_suspects(const struct reach *r, struct watched *w, const struct 
 	bool found = false;
 
 	for (size_t k = 0; k < s->n_destinations && w->n < WATCHED_MAX; k++) {
-		const struct listener l = listener_of(s, k);
+		const struct listener l = listener_of(&s->destinations[k]);
 
-		if (!gives_no_answer(then, &s->destinations[k], l.protocol == IPPROTO_UDP) &&
+		if (!reach_gives_no_answer(then, &s->destinations[k], IPPROTO_TCP) &&
 			!is_still_suspect(r, &l))
 			continue;
 		watch(w, c, s, &l);
@@ -178,25 +175,12 @@ static bool add_suspects(const struct reach *r, struct watched *w, const struct 
 	return found;
 }
 
-/* To move its flows, a UDP backend leaves the kernel. The counters no longer have it then. */
-static void keep_udp(const struct reach *r, struct watched *w)
-{
-	for (size_t i = 0; i < r->watched.n_doubted; i++) {
-		const struct listener *l = &r->watched.list[i];
-
-		if (l->protocol == IPPROTO_UDP && !has_answered(r, l))
-			w->list[w->n++] = *l;
-	}
-}
-
 static struct watched choose(const struct reach *r, const struct count *c)
 {
 	AUTO_FREE const struct service_traffic **doubted = NULL;
 	size_t n_doubted = 0;
 	struct watched w = {0};
 
-	if (c->now && !readiness_knows_hosts(c->readiness))
-		keep_udp(r, &w);
 	for (size_t i = 0; c->now && i < c->now->n_services; i++) {
 		const struct service_traffic *s = &c->now->services[i];
 
@@ -265,15 +249,13 @@ const struct unreachable *reach_list(const struct reach *r, size_t *ret_n)
 	return r->lost;
 }
 
-struct reach *reach_new(
-	sd_event *loop, uint16_t overlay_port, void (*changed)(void *userdata), void *userdata)
+struct reach *reach_new(sd_event *loop, void (*changed)(void *userdata), void *userdata)
 {
 	struct reach *r = xcalloc(1, sizeof(*r));
 
 	r->changed = changed;
 	r->userdata = userdata;
 	r->probes = probes_new(loop, on_probes, r);
-	probes_ask_hosts(r->probes, overlay_port);
 	return r;
 }
 

@@ -43,7 +43,7 @@ struct probes {
 	void *userdata;
 	sd_event_source *timer;
 	nsec_t pause, spared;
-	uint16_t open_port; /* see probes_ask_hosts(); 0: UDP backends are not asked */
+	uint16_t second_port; /* see probes_ask_hosts(); 0: it tests backends */
 	struct roster roster;
 	bool working; /* tell changes at the end of on_time() */
 };
@@ -109,7 +109,7 @@ static void on_result(void *userdata, enum handshake_result result, int fd)
 	struct target *t = userdata;
 
 	t->handshake = NULL;
-	if (result == HANDSHAKE_REFUSED && t->entry.shown.protocol != IPPROTO_TCP)
+	if (result == HANDSHAKE_REFUSED && t->all->second_port)
 		result = HANDSHAKE_ANSWERED;
 	if (result != HANDSHAKE_SILENT && result != HANDSHAKE_NO_ROUTE)
 		t->n_silent = 0;
@@ -150,14 +150,11 @@ static nsec_t random_part(nsec_t whole)
 static void ask(struct target *t, nsec_t now)
 {
 	bool far = t->far || t->n_silent % FAR_EVERY == SILENCES + 1;
-	const struct listener *l = &t->entry.shown;
-	uint16_t port = l->protocol != IPPROTO_TCP && t->from == HANDSHAKE_FROM_HIGH
-				? t->all->open_port
-				: l->port;
+	uint16_t port = t->from == HANDSHAKE_FROM_HIGH ? t->all->second_port : 0;
 
 	t->asked_at = now;
-	t->handshake = handshake_start(t->all->loop, &l->address, port, t->from,
-		far ? PATIENCE_FAR : PATIENCE, on_result, t);
+	t->handshake = handshake_start(t->all->loop, &t->entry.shown.address,
+		port ?: t->entry.shown.port, t->from, far ? PATIENCE_FAR : PATIENCE, on_result, t);
 }
 
 static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
@@ -200,16 +197,16 @@ static struct entry *make_entry(struct probes *p, const struct listener *l)
 	t->all = p;
 	t->entry.shown = *l;
 	t->ask_at = now_ns() + random_part(p->pause);
-	if (l->protocol == IPPROTO_TCP || p->open_port)
+	if (l->protocol == IPPROTO_TCP)
 		return &t->entry;
 	t->ask_at = UINT64_MAX;
 	set_state(t, LISTENING_UNKNOWN);
 	return &t->entry;
 }
 
-void probes_ask_hosts(struct probes *p, uint16_t open_port)
+void probes_ask_hosts(struct probes *p, uint16_t second_port)
 {
-	p->open_port = open_port;
+	p->second_port = second_port;
 }
 
 void probes_spare(struct probes *p, size_t n_nodes)

@@ -21,13 +21,13 @@ struct probes *probes_free(struct probes *p); /* takes NULL; returns NULL */
 /* Sets the backends to check by protocol, address, port and task, in any order. All `n_nodes` of the cluster may
  * check the same backend: with up to 50 nodes, each does so every 250 ms. */
 void probes_watch(struct probes *p, const struct listener *list, size_t n, size_t n_nodes);
-/* From now on a UDP backend counts as listening while its host answers, be it with a refusal. The handshakes go to its
- * port number or to this port, which firewalls leave open. Call it before probes_watch(). */
-void probes_ask_hosts(struct probes *p, uint16_t open_port);
+/* Makes it test hosts instead: a refusal is an answer, too. After a silence it changes between an entry's port and this one,
+ * since a firewall may drop either. */
+void probes_ask_hosts(struct probes *p, uint16_t second_port);
 /* So many nodes ask the same backends. Those that answer get a longer pause for that; the others do not. */
 void probes_spare(struct probes *p, size_t n_nodes);
 /* Asks this one anew at once. Until then its failure does not count as lasting. Call it before probes_watch(). */
 void probes_renew(struct probes *p, const struct listener *l);
-/* The backends with a result, sorted by listener_cmp(). For UDP it is LISTENING_UNKNOWN by default. For a host
- * that has stopped to answer it is LISTENING_FULL. Valid until the next call or turn of the loop. */
+/* The backends with a result, sorted by listener_cmp(). For UDP it is LISTENING_UNKNOWN. For a host that has stopped
+ * to answer it is LISTENING_FULL. Valid until the next call or turn of the loop. */
 const struct listener *probes_list(const struct probes *p, size_t *ret_n);
