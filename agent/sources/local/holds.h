@@ -32,8 +32,8 @@ struct time_out {
 
 /* The copy lasts for this reading. */
 const struct time_out *holds_copy(struct reading *r, struct time_out t);
-/* Right after a pause, time-outs leave the last result in place for `limit`. After HOLDS_BEGIN the instance is only the last
- * resort if vipd's own check hangs, or if that cannot tell and the agent's next run may be far away. After a long pause it is at
- * once. */
+/* Right after a pause, time-outs leave the last result in place for `limit`. The instance is only the last resort:
+ * - at once, if the pause was long;
+ * - after HOLDS_BEGIN, if vipd's own check hangs, or if that cannot tell and the agent's next run is not `scheduled`. */
 enum hold holds_after_pause(
 	struct reading *r, const char *origin, const struct time_out *list, nsec_t limit);
