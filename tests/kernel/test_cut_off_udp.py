@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """UDP on a node that is cut off or in a minority. test_pauses.py has the same for TCP."""
 import contextlib
+import itertools
 import select
 import socket
 import time
@@ -35,10 +36,10 @@ class Servers(contextlib.ExitStack):
         s.bind(("", port))
         return s
 
-    def send(self, flow=None):
+    def send(self, flow=None, size=1):
         """The host that gets a datagram, or None. Without `flow` it begins a new one."""
         with contextlib.suppress(OSError):
-            (flow or self.socket(self.own)).sendto(b"?", (ADDRESS, PORT))
+            (flow or self.socket(self.own)).sendto(b"?" * size, (ADDRESS, PORT))
         for server in select.select(list(self.hosts), [], [], 0.3)[0]:
             client = server.recvfrom(1)[1]
             if self.answer:
@@ -109,11 +110,40 @@ def test_a_backup_keeps_its_flows_if_the_main_host_has_died_meanwhile(own_cluste
         s.keeps_going_to(own, flow, 20)
 
 
-def test_udp_without_answers_stays_if_only_the_gossip_is_blocked(own_cluster):
+def test_errors_of_a_router_are_no_answers(own_cluster):
+    own, (far, router) = own_cluster.master, own_cluster.nodes
+    with Servers(own_cluster, [own, far], lambda node: f"backup = {node is own}") as s:
+        wait_until(lambda: s.send() is far, "the main backend is in use")
+        flow, sizes = s.flow_to(far), itertools.cycle(range(30, 1400, 130))
+        router.run(f"sysctl -qw net.ipv4.ip_forward=1; ip route add unreachable {far.address}")
+        own.run(f"ip route add {far.address} via {router.address}")
+        with own_cluster.isolating(own, "gossip"):
+            wait_in_time(lambda: s.send(flow, next(sizes)) is own, "the flow moves", 12)
+
+
+def test_a_backup_keeps_its_flows_when_another_vip_gets_a_client(own_cluster):
     own, far = own_cluster.master, own_cluster.nodes[0]
-    with Servers(own_cluster, [own, far], lambda node: f"backup = {node is own}", answer=False) as s:
+    other = f"[other]\nvip = {ADDRESS}:7001\nprotocol = udp"
+    with Servers(own_cluster, [own, far], lambda node: f"backup = {node is own}\n{other}") as s:
+        for node in own, far:
+            s.socket(node, 7001)
         wait_until(lambda: s.send() is far, "the main backend is in use")
         flow = s.flow_to(far)
+        with own_cluster.isolating(own, "split"):
+            wait_until(lambda: s.send(flow) is own, "the flow moves")
+            s.socket(own).sendto(b"?", (ADDRESS, 7001))
+            s.keeps_going_to(own, flow, 8)
+
+
+@pytest.mark.parametrize("answer", [True, False])
+def test_udp_stays_if_only_the_gossip_is_blocked(own_cluster, answer):
+    """A server that answers has a firewall that also drops TCP at its port."""
+    own, far = own_cluster.master, own_cluster.nodes[0]
+    with Servers(own_cluster, [own, far], lambda node: f"backup = {node is own}", answer=answer) as s:
+        wait_until(lambda: s.send() is far, "the main backend is in use")
+        flow = s.flow_to(far)
+        if answer:
+            own_cluster.close_port(PORT, [far], protocols=["tcp"])
         with own_cluster.isolating(own, "gossip"):
             s.wait_noticed("cut off")
             s.keeps_going_to(far, flow, 8)

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "agent/readiness/outlier/closed_sockets.h"
+#include "agent/readiness/outlier/reach.h"
 
 #define S NSEC_PER_SEC
 #define MS NSEC_PER_MSEC
@@ -365,6 +366,37 @@ static void test_what_the_kernel_reports(void **state)
 	assert_int_equal(next_kind(reports), -1);
 }
 
+static void test_errors_in_the_counters_are_no_answers(void **state)
+{
+	static const struct {
+		uint8_t protocol, family;
+		struct traffic counted; /* connections; packets in, out; bytes in, out */
+		bool no_answer;
+	} cases[] = {
+		{IPPROTO_TCP, AF_INET, {0}, false},
+		{IPPROTO_TCP, AF_INET, {2, 10, 8, 900, 4000}, false},
+		{IPPROTO_TCP, AF_INET, {2, 2, 2, 120, 80}, true},   /* resets */
+		{IPPROTO_TCP, AF_INET, {2, 6, 3, 360, 264}, true},  /* errors after a failed ARP */
+		{IPPROTO_TCP, AF_INET6, {2, 6, 3, 480, 384}, true}, /* the same */
+		{IPPROTO_UDP, AF_INET, {0}, false},
+		{IPPROTO_UDP, AF_INET, {5, 5, 5, 300, 700}, false},  /* DNS */
+		{IPPROTO_UDP, AF_INET, {0, 9, 8, 540, 1120}, false}, /* one answer is under way */
+		{IPPROTO_UDP, AF_INET, {0, 5, 0, 300, 0}, true},
+		{IPPROTO_UDP, AF_INET, {0, 5, 5, 300, 440}, true},   /* an error for each */
+		{IPPROTO_UDP, AF_INET, {0, 20, 2, 1900, 170}, true}, /* for a few, of any size */
+		{IPPROTO_UDP, AF_INET, {0, 2, 2, 2856, 1152}, true}, /* for large ones */
+		{IPPROTO_UDP, AF_INET6, {0, 2, 2, 2896, 2560}, true},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		const struct destination_traffic d = {
+			.address.family = cases[i].family, .total = cases[i].counted};
+
+		if (reach_gives_no_answer(NULL, &d, cases[i].protocol) != cases[i].no_answer)
+			fail_msg("case %zu", i);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -381,6 +413,7 @@ int main(void)
 		cmocka_unit_test(test_accept_queue),
 		cmocka_unit_test(test_a_queue_halts_after_30_s),
 		cmocka_unit_test(test_what_the_kernel_reports),
+		cmocka_unit_test(test_errors_in_the_counters_are_no_answers),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

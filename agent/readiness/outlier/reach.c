@@ -12,6 +12,9 @@
 /* Bytes of an error before the packet that it quotes. */
 #define ICMP_HEADERS (20 + 8)
 #define ICMP6_HEADERS (40 + 8)
+/* Bytes of a whole error, at most. */
+#define ICMP_LONGEST 576
+#define ICMP6_LONGEST 1280
 
 /* What gets handshakes: the suspects, then other backends of their VIPs, and from `n_doubted` on the foreseen ones (reach.h). */
 struct watched {
@@ -95,20 +98,25 @@ static struct traffic growth_of(
 		now->bytes_out - then->total.bytes_out};
 }
 
-/* IPVS counts a reset and an error of ICMP as packets from the backend. If they come at once, each client sends only its SYN.
- * After a failed ARP the errors come late, and each quotes a packet behind its own headers. */
+/* IPVS counts a reset and an error of ICMP as packets from the backend. If they come at once, each client of TCP sends only
+ * its SYN. After a failed ARP the errors come late, and each quotes a packet behind its own headers. Of a large datagram it
+ * quotes a part, and routers send only a few per second. */
 bool reach_gives_no_answer(
 	const struct service_traffic *before, const struct destination_traffic *d, uint8_t protocol)
 {
-	bool tcp = protocol == IPPROTO_TCP;
 	const struct traffic t = growth_of(before, d);
-	uint64_t headers = d->address.family == AF_INET6 ? ICMP6_HEADERS : ICMP_HEADERS;
+	bool six = d->address.family == AF_INET6;
+	uint64_t quoted = t.bytes_in + (six ? ICMP6_HEADERS : ICMP_HEADERS) * t.packets_in;
+	bool only_errors = t.bytes_out * t.packets_in == quoted * t.packets_out;
 
+	if (protocol == IPPROTO_UDP)
+		return t.packets_in &&
+		       (only_errors || 2 * t.packets_out < t.packets_in ||
+			       t.bytes_out == t.packets_out * (six ? ICMP6_LONGEST : ICMP_LONGEST));
 	/* A handshake that hangs keeps new connections away, but repeats its SYN. */
-	if (!t.connections && !((d->n_active || !tcp) && t.packets_in))
+	if (!t.connections && !(d->n_active && t.packets_in))
 		return false;
-	return !t.packets_out || (tcp && t.packets_in <= t.connections) ||
-	       t.bytes_out * t.packets_in == (t.bytes_in + headers * t.packets_in) * t.packets_out;
+	return !t.packets_out || t.packets_in <= t.connections || only_errors;
 }
 
 static struct listener listener_of(const struct destination_traffic *d)

@@ -26,7 +26,8 @@ struct reach *reach_free(struct reach *r); /* takes NULL; returns NULL */
 void reach_counted(struct reach *r, const struct traffic_table *before,
 	const struct traffic_table *now, const struct kernel_state *ours,
 	const struct readiness *readiness);
-/* Whether clients have sent to a destination since the reading before, and got nothing back or only errors. */
+/* Whether clients have sent to a destination since the reading before, and got nothing back or only errors. For UDP it is
+ * enough that most datagrams got nothing. */
 bool reach_gives_no_answer(const struct service_traffic *before,
 	const struct destination_traffic *d, uint8_t protocol);
 /* A host is back: its backends were out of reach for that reason. */

@@ -14,7 +14,7 @@
 struct remote {
 	struct service_key to;
 	struct ip_addr host;
-	bool missed; /* by a client, or another backend of its VIP was */
+	bool missed; /* a client of its VIP has got no answer from a silent host */
 };
 
 struct watched {
@@ -61,29 +61,40 @@ static bool add_hosts(const struct udp_reach *u, struct watched *w, const struct
 
 	for (const struct vip_backend *b = vip->backends; b < vip->backends + vip->n_backends;
 		b++) {
+		const struct listener *old =
+			find_host(u->watched.hosts, u->watched.n_hosts, &b->agent);
+
 		if (options_or_none(b->options)->elsewhere)
 			return false;
 		if (node_owns(u->node, &b->agent) || find_host(w->hosts, n, &b->agent))
 			continue;
 		if (n == HOSTS_MAX || !liveness_find(u->liveness, &b->agent))
 			return false;
-		w->hosts[n++] = (struct listener){
-			.protocol = IPPROTO_TCP, .address = b->agent, .port = b->port};
+		/* With another port it would lose its results. */
+		w->hosts[n++] = (struct listener){.protocol = IPPROTO_TCP,
+			.address = b->agent,
+			.port = old ? old->port : b->port};
 	}
 	w->n_hosts = n;
 	return true;
+}
+
+static bool was_missed(const struct udp_reach *u, const struct remote *b)
+{
+	const struct remote *old = array_find(
+		u->watched.backends, u->watched.n, sizeof(*old), &b->to, array_cmp_service);
+
+	return old && old->missed;
 }
 
 /* It stays missed when it has left the kernel, which is how its flows are moved. */
 static bool is_missed(const struct udp_reach *u, const struct service_traffic *before,
 	const struct service_traffic *now, const struct remote *b)
 {
-	const struct remote *old = array_find(
-		u->watched.backends, u->watched.n, sizeof(*old), &b->to, array_cmp_service);
 	const struct destination_traffic *d = service_traffic_find(now, &b->to.address, b->to.port);
 
 	return find_silent(u, &b->host) &&
-	       ((old && old->missed) || (d && reach_gives_no_answer(before, d, IPPROTO_UDP)));
+	       (was_missed(u, b) || (d && reach_gives_no_answer(before, d, IPPROTO_UDP)));
 }
 
 static void add_vip(const struct udp_reach *u, struct watched *w,
@@ -126,6 +137,14 @@ static void sort_backends(struct watched *w)
 			w->backends[w->n++] = w->backends[i];
 }
 
+static bool has_missed(const struct watched *w, const struct listener *host)
+{
+	for (size_t i = 0; i < w->n; i++)
+		if (w->backends[i].missed && ip_addr_equal(&w->backends[i].host, &host->address))
+			return true;
+	return false;
+}
+
 void udp_reach_counted(
 	struct udp_reach *u, const struct traffic_table *before, const struct traffic_table *now)
 {
@@ -144,6 +163,10 @@ void udp_reach_counted(
 	if (!w.n && !u->watched.n)
 		return;
 	sort_backends(&w);
+	/* A foreseen failure may be over, so flows move only after a new handshake. */
+	for (size_t i = 0; i < w.n_hosts; i++)
+		if (has_missed(&w, &w.hosts[i]) && !has_missed(&u->watched, &w.hosts[i]))
+			probes_renew(u->probes, &w.hosts[i]);
 	free(u->watched.backends);
 	u->watched = w;
 	probes_spare(u->probes, readiness_count_side(u->readiness));
