@@ -23,6 +23,14 @@ nsec_t now_ns(void)
 	return read_clock(CLOCK_MONOTONIC);
 }
 
+nsec_t usual_cost(nsec_t *last, nsec_t cost)
+{
+	nsec_t smaller = *last < cost ? *last : cost;
+
+	*last = cost;
+	return smaller;
+}
+
 nsec_t thread_time_ns(void)
 {
 	return read_clock(CLOCK_THREAD_CPUTIME_ID);

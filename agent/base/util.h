@@ -16,6 +16,9 @@ typedef uint64_t nsec_t;
 nsec_t now_ns(void);
 /* The processor time of this thread. It does not count waiting for locks or for a free processor. */
 nsec_t thread_time_ns(void);
+/* What repeated work costs: the smaller of this time and the last, which `last` keeps. One time is no measure, because a
+ * virtual machine may count a pause as processor time. */
+nsec_t usual_cost(nsec_t *last, nsec_t cost);
 /* Microseconds since 1970. */
 uint64_t wall_us(void);
 /* Microseconds since a time of wall_us(); 0 if it is in the future, because another node's clock is ahead. */

@@ -19,7 +19,7 @@ struct counters {
 	void (*read)(void *userdata, const struct traffic_table *before);
 	void *userdata;
 	struct traffic_table *last, *fresh;
-	nsec_t at, cost;
+	nsec_t at, cost, last_cost;
 };
 
 /* In the auditor's thread. The loop does not change `last` meanwhile. */
@@ -29,7 +29,7 @@ static int look(struct audit *audit, struct kernel *kernel)
 	nsec_t begun = thread_time_ns();
 	int r = kernel_read_traffic(kernel, c->last, &c->fresh);
 
-	c->cost = thread_time_ns() - begun;
+	c->cost = usual_cost(&c->last_cost, thread_time_ns() - begun);
 	return r;
 }
 

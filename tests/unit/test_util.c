@@ -17,10 +17,21 @@ static void test_wall_age(void **state)
 	assert_in_range(wall_age_us(wall_us() - hour), hour, 2 * hour);
 }
 
+static void test_one_long_time_is_not_the_usual_cost(void **state)
+{
+	nsec_t last = 2;
+
+	assert_int_equal(usual_cost(&last, 1500), 2);
+	assert_int_equal(usual_cost(&last, 3), 3);
+	assert_int_equal(usual_cost(&last, 900), 3);
+	assert_int_equal(usual_cost(&last, 800), 800);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_wall_age),
+		cmocka_unit_test(test_one_long_time_is_not_the_usual_cost),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

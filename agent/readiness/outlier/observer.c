@@ -48,6 +48,7 @@ struct observer {
 	nsec_t queues_at, queue_at; /* the next looks */
 	nsec_t walked;              /* the time that past walks have used up; see WALK_IDLE */
 	nsec_t abandoned_at;        /* the next look; 0: there was none yet */
+	nsec_t abandoned_cost;      /* of the last look */
 	size_t n_abandoned;
 	struct closed_socket *abandoned; /* at the last look; sorted by cookie */
 	size_t n;
@@ -241,7 +242,7 @@ static bool has_counted(const struct observer *o, const struct closed_socket *s)
 /* A program in a deadlock closes nothing, so the kernel reports nothing. What the first look finds may be long over. */
 static void look_for_abandoned(struct observer *o, nsec_t now)
 {
-	nsec_t begun = thread_time_ns();
+	nsec_t begun = thread_time_ns(), cost;
 	size_t n;
 	struct closed_socket *list = closed_sockets_abandoned(&n);
 
@@ -252,7 +253,8 @@ static void look_for_abandoned(struct observer *o, nsec_t now)
 	free(o->abandoned);
 	o->abandoned = list;
 	o->n_abandoned = n;
-	o->abandoned_at = now + MAX(ABANDONED_PAUSE, ABANDONED_IDLE * (thread_time_ns() - begun));
+	cost = usual_cost(&o->abandoned_cost, thread_time_ns() - begun);
+	o->abandoned_at = now + MAX(ABANDONED_PAUSE, ABANDONED_IDLE * cost);
 }
 
 static int on_reports(sd_event_source *source, int fd, uint32_t revents, void *userdata)
