@@ -79,7 +79,7 @@ static int set_up(void **state)
 
 	set_up_table(w);
 	w->own = addr("10.0.0.1");
-	w->node = (struct node){.address = w->own, .n_own = 1, .own = &w->own};
+	w->node = (struct node){.address = w->own, .n_own = 1, .own = &w->own, .link = "eth0"};
 	w->source = (struct feed_stats){
 		.n_documents = 3, .url = "http://m:5050/state", .last_success = NOW - NSEC_PER_SEC};
 	w->have = kernel_state_new();
@@ -307,7 +307,7 @@ static void test_failing_backends_count_as_in_the_kernel(void **state)
 	expect_verdict(w, VERDICT_DEGRADED, 2, "it answered none of its last 5 requests");
 	expect_well(w, NAME);
 	expect_step(w, NAME, "ok", "2 of 2 backends take new connections");
-	expect_step(w, NAME, "note", "gets connections all the same: its accept queue has not");
+	expect_step(w, NAME, "warning", "gets connections all the same: its accept queue has not");
 	expect_well(w, "redis.one");
 	expect_step(w, "redis.one", "warning", "the requests came from 10.0.0.8, 10.0.0.9");
 	words[0].conduct = CONDUCT_ANSWERS;
@@ -318,6 +318,15 @@ static void test_failing_backends_count_as_in_the_kernel(void **state)
 	readiness_set_own(w->readiness, words, 2, NOW);
 	expect_verdict(w, VERDICT_DOWN, 2, "has not moved for 30 s");
 	expect_blame(w, NAME, "2 of 2 backends get new connections, but none works");
+}
+
+static void test_no_vip_works_without_the_address_of_the_node(void **state)
+{
+	struct world *w = *state;
+
+	w->node.n_own = 0;
+	*w->node.link = '\0';
+	expect_verdict(w, VERDICT_DOWN, 2, "no link has this node's address");
 }
 
 static void test_nothing_of_that_name(void **state)
@@ -579,6 +588,9 @@ static void test_node_health(void **state)
 	expect_well(w, NAME);
 	down[0].until = 1; /* it is back, and held */
 	expect_blame(w, "redis.one", "has to wait before it gets connections");
+	assert_string_equal(why_reason_words(&w->in, &w->backends[0],
+				    REASON_HOST_DOWN | REASON_CHECK_FAILS, &(const char *){NULL}),
+		"its health check fails");
 	down[0].until = 0;
 	down[0].health = HEALTH_CONFIRMED;
 	service_remove_destination(w->have->services[0], &w->backends[0].address, 31000);
@@ -788,6 +800,7 @@ int main(void)
 		T(test_backend_does_not_listen),
 		T(test_verdict),
 		T(test_failing_backends_count_as_in_the_kernel),
+		T(test_no_vip_works_without_the_address_of_the_node),
 		T(test_nothing_of_that_name),
 		T(test_names_that_people_know),
 		T(test_source),

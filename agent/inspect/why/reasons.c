@@ -115,12 +115,17 @@ static struct words task_words(const struct why_input *in, const struct vip_back
 	return (struct words){"its health check fails", "find out why its health check fails"};
 }
 
-static struct words host_words(const struct why_input *in, const struct vip_backend *b, bool dead)
+static bool is_held(const struct why_input *in, const struct vip_backend *b)
 {
 	const struct node_health *n = array_find(
 		in->healths, in->n_healths, sizeof(*in->healths), &b->agent, array_cmp_address);
 
-	if (n && n->until)
+	return n && n->until;
+}
+
+static struct words host_words(const struct why_input *in, const struct vip_backend *b, bool dead)
+{
+	if (is_held(in, b))
 		return (struct words){"its node is up again, but has failed too often: it has to "
 				      "wait before it gets connections",
 			"none needed if the node stays up; vipctl members shows how long it has to "
@@ -279,8 +284,12 @@ char *why_details(const struct why_input *in, const struct vip *vip, const struc
 const char *why_reason_words(const struct why_input *in, const struct vip_backend *b,
 	uint32_t reasons, const char **ret_fix)
 {
-	struct words w = words_of(in, b, (enum reason)(reasons & -reasons));
+	struct words w;
 
+	/* A hold ends by itself, and must not hide these. */
+	if (reasons & (REASONS_CLOSED | REASON_CHECK_FAILS) && is_held(in, b))
+		reasons &= ~REASONS_HOST;
+	w = words_of(in, b, (enum reason)(reasons & -reasons));
 	*ret_fix = w.fix;
 	return w.problem;
 }

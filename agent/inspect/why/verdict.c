@@ -23,7 +23,14 @@ bool why_in_conflict(const struct why_input *in, const struct service_key *key)
 	return svc && svc->timeout != SERVICE_SIGNATURE && !kernel_state_owns(in->have, svc);
 }
 
-/* What keeps the whole VIP out of the kernel; NULL: nothing. */
+static bool has_lost_address(const struct node *n, uint8_t family)
+{
+	const struct ip_addr *own = node_main_address(n);
+
+	return !*n->link && own->family == family && node_is_usable(own) && !node_owns(n, own);
+}
+
+/* What keeps the whole VIP out of the kernel, or from working there; NULL: nothing. */
 static const char *missing(
 	const struct why_input *in, const struct vip *vip, const char **ret_state)
 {
@@ -38,6 +45,8 @@ static const char *missing(
 		return "vipctl flush has removed it from this node; vipctl resume brings it back";
 	}
 	*ret_state = "programmed";
+	if (has_lost_address(in->node, vip->key.address.family))
+		return "no link has this node's address, which its connections come from";
 	if (in->in_step)
 		return NULL;
 	if (why_in_conflict(in, &vip->key)) {

@@ -132,7 +132,7 @@ static void add_excused(struct trace *t)
 	}
 }
 
-/* A VIP answers if one backend takes connections; the problems of the others are notes. */
+/* A VIP answers if one backend takes connections; the problems of the others are notes. Those of one in use are warnings. */
 void why_check_destinations(struct trace *t)
 {
 	const struct vip *vip = t->object->vip;
@@ -161,7 +161,7 @@ void why_check_destinations(struct trace *t)
 			continue;
 		details = why_details(t->in, vip, b, why_problems(r));
 		if (problem)
-			why_step(t, SEVERITY_NOTE, fix, "backend %s (%s %s) %s: %s%s",
+			why_step(t, used ? SEVERITY_WARNING : SEVERITY_NOTE, fix, "backend %s (%s %s) %s: %s%s",
 				endpoint_format(&k.address, k.port, buf), task_id_noun(b->task),
 				b->task, used ? "gets connections all the same" : "cannot be used",
 				problem, details);
