@@ -341,7 +341,7 @@ class Chaos:
 
 
 @pytest.mark.cluster(nodes=1)
-@pytest.mark.parametrize("drain_timeout", ["0s", "300ms"])
+@pytest.mark.parametrize("drain_timeout", [pytest.param("0s", marks=pytest.mark.long), "300ms"])
 @pytest.mark.parametrize("steps", [STEPS, pytest.param(500, marks=pytest.mark.long)])
 def test_random_steps(cluster, rng, drain_timeout, steps):
     chaos = Chaos(cluster, rng, drain_timeout)

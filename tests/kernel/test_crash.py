@@ -201,6 +201,7 @@ def samples(n_messages, rng):
     return sorted(rng.sample(range(n_messages), 1 if has_iptables() else SAMPLES // 2))
 
 
+@pytest.mark.long
 @pytest.mark.cluster(nodes=3)
 def test_kill_9_between_two_netlink_messages(cluster, rng):
     crashes = Crashes(cluster)

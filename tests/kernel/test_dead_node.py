@@ -101,6 +101,7 @@ def test_halves_go_on_by_themselves_and_merge(cluster):
         assert report["failures"]["total"] == 0 and hosts & {n.address for n in other}, report["instances"]
 
 
+@pytest.mark.long
 def test_pings_keep_time_while_the_kernel_is_programmed(own_cluster):
     """A document of 55 MB, and some 110,000 commands to a real kernel, in the process that answers the
     others' pings."""

@@ -33,11 +33,11 @@ def settled(node, before):
 
 
 # Each in namespaces of its own: the other's list is not to be met.
-def own_cluster(protocol):
-    return pytest.param(protocol, marks=pytest.mark.cluster(nodes=1, prefix=f"mass-{protocol}-"))
+def own_cluster(protocol, *marks):
+    return pytest.param(protocol, marks=[pytest.mark.cluster(nodes=1, prefix=f"mass-{protocol}-"), *marks])
 
 
-@pytest.mark.parametrize("protocol", [own_cluster("tcp"), own_cluster("udp")])
+@pytest.mark.parametrize("protocol", [own_cluster("tcp", pytest.mark.long), own_cluster("udp")])
 def test_replacing_every_destination_and_back(cluster, protocol):
     node = cluster.nodes[0]
     paper = Paper(cluster.dir / "tasks.json")

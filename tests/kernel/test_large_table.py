@@ -6,6 +6,7 @@ import signal
 import time
 from statistics import median
 
+import pytest
 from cluster import REPO, wait_until
 from timing import in_time, unless_stalled
 
@@ -37,6 +38,7 @@ def text(times):
             f"slowest {1e3 * times[-1]:.1f} ms, {len(times)} in all")
 
 
+@pytest.mark.long
 def test_vipd_answers_while_it_programs(own_cluster):
     """On an idle machine a name takes 20 ms at most, the status 100 ms, and the end after SIGTERM a second. The
     bounds are wider, for a busy one: without turns, each would wait for the whole table."""

@@ -440,6 +440,7 @@ N_NAMESPACES = int(os.environ.get("VIPD_NAMESPACES", 10))
 N_VIPS = 1000 if N_NAMESPACES >= 100 else 200
 
 
+@pytest.mark.long
 @pytest.mark.cluster(nodes=1)
 def test_many_namespaces_are_cheap(cluster):
     """Many namespaces with 1,000 VIPs each: what one costs, and that the host's own changes do not wait."""

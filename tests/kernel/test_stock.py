@@ -135,7 +135,8 @@ def test_a_host_port_does_not_capture_the_vip(cluster, container, by, when):
     assert len([l for l in foreign_rules(node) if "DNAT" in l]) == 2
 
 
-@pytest.mark.parametrize("masquerade", ["auto", pytest.param("no", marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("masquerade", ["auto", "no"])
 def test_a_runtime_with_nftables_does_not_capture_the_vip(cluster, container, masquerade):
     """As Podman with netavark's driver for nftables publishes a port."""
     node = start(cluster, masquerade=masquerade, audit_interval="1h")
@@ -178,6 +179,7 @@ for family, address in ((socket.AF_INET, "1.2.3.4"), (socket.AF_INET6, "fd01:d::
     assert refused.stdout.split() == ["refused"] * 2
 
 
+@pytest.mark.long
 def test_a_table_that_others_touch_is_repaired_at_once(cluster):
     node = start(cluster, audit_interval="1h", masquerade="yes")
     whole = own_tables(node)
@@ -194,6 +196,7 @@ def test_a_table_that_others_touch_is_repaired_at_once(cluster):
     assert node.status()["firewall"]["repairs"] == 4
 
 
+@pytest.mark.long
 def test_the_rules_of_iptables_go_even_if_it_cannot_print_them(cluster):
     """Version 0.2.0 then added a jump at each audit. Saved rules can bring the chains back later."""
     node = cluster.nodes[0]

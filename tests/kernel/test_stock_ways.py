@@ -98,6 +98,7 @@ def test_two_vips_are_protected_over_a_restart_and_a_flush(world):
         assert first.dead() == second.dead() == 0
 
 
+@pytest.mark.long
 def test_the_nodes_haproxy_is_a_second_way_before_its_first_client(world):
     node, folder = world.node, world.node.dir / "ingress"
     folder.mkdir()

@@ -100,6 +100,7 @@ def site():
 PUBLIC = {"ingress_public": "yes", "acme_accept_terms": "yes"}
 
 
+@pytest.mark.long
 def test_names_with_certificates_and_an_address(site):
     a, b = site.a, site.b
     for node in a, b:

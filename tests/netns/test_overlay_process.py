@@ -88,6 +88,7 @@ def test_a_file_of_members_that_is_none(overlay):
     assert (a.dir / "members.damaged-1").is_fifo()
 
 
+@pytest.mark.long
 @pytest.mark.overlay(nodes=30)
 def test_thirty_restart_one_by_one_and_all_at_once(overlay):
     overlay.up()
