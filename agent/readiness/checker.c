@@ -592,15 +592,23 @@ const struct unreachable *checker_unreachable(const struct checker *c, size_t *r
 	return reach_list(c->reach, ret_n);
 }
 
+/* Of TCP and UDP. The caller frees. */
+static struct unreachable *list_unreachable(const struct checker *c, size_t *ret_n)
+{
+	const struct unreachable *tcp = reach_list(c->reach, ret_n);
+	struct unreachable *list = array_assign(NULL, tcp, *ret_n, sizeof(*tcp));
+
+	udp_reach_add(c->udp_reach, &list, ret_n);
+	return list;
+}
+
 static void on_reach(void *userdata)
 {
 	struct checker *c = userdata;
 	nsec_t now = now_ns();
 	size_t n;
-	const struct unreachable *tcp = reach_list(c->reach, &n);
-	AUTO_FREE struct unreachable *list = array_assign(NULL, tcp, n, sizeof(*tcp));
+	AUTO_FREE struct unreachable *list = list_unreachable(c, &n);
 
-	udp_reach_add(c->udp_reach, &list, &n);
 	readiness_set_unreachable(c->readiness, list, n, now);
 	learned(c, now);
 }
@@ -696,7 +704,7 @@ static void on_healths(void *userdata, nsec_t since)
 	struct checker *c = userdata;
 	size_t n;
 
-	reach_list(c->reach, &n);
+	free(list_unreachable(c, &n));
 	if (n > 0)
 		on_reach(c);
 }

@@ -6,7 +6,7 @@
 #include "agent/readiness/ports/probe.h"
 #include "agent/readiness/readiness.h"
 
-/* Each gets a handshake every 2 s then. */
+/* With so many, each gets a handshake only every 2 s. */
 #define HOSTS_MAX 100
 /* A node that has rejoined goes on for so long. By then the overlay has judged the hosts that died meanwhile. */
 #define AFTER_REJOIN (10 * NSEC_PER_SEC)
