@@ -327,6 +327,7 @@ static void test_no_vip_works_without_the_address_of_the_node(void **state)
 	w->node.n_own = 0;
 	*w->node.link = '\0';
 	expect_verdict(w, VERDICT_DOWN, 2, "no link has this node's address");
+	expect_blame(w, NAME, "no link has this node's address");
 }
 
 static void test_nothing_of_that_name(void **state)

@@ -115,7 +115,7 @@ static struct words task_words(const struct why_input *in, const struct vip_back
 	return (struct words){"its health check fails", "find out why its health check fails"};
 }
 
-static bool is_held(const struct why_input *in, const struct vip_backend *b)
+static bool node_is_held(const struct why_input *in, const struct vip_backend *b)
 {
 	const struct node_health *n = array_find(
 		in->healths, in->n_healths, sizeof(*in->healths), &b->agent, array_cmp_address);
@@ -125,7 +125,7 @@ static bool is_held(const struct why_input *in, const struct vip_backend *b)
 
 static struct words host_words(const struct why_input *in, const struct vip_backend *b, bool dead)
 {
-	if (is_held(in, b))
+	if (node_is_held(in, b))
 		return (struct words){"its node is up again, but has failed too often: it has to "
 				      "wait before it gets connections",
 			"none needed if the node stays up; vipctl members shows how long it has to "
@@ -286,8 +286,8 @@ const char *why_reason_words(const struct why_input *in, const struct vip_backen
 {
 	struct words w;
 
-	/* A hold ends by itself, and must not hide these. */
-	if (reasons & (REASONS_CLOSED | REASON_CHECK_FAILS) && is_held(in, b))
+	/* A node that is held returns by itself, so name a closed port or a failed check first. */
+	if (reasons & (REASONS_CLOSED | REASON_CHECK_FAILS) && node_is_held(in, b))
 		reasons &= ~REASONS_HOST;
 	w = words_of(in, b, (enum reason)(reasons & -reasons));
 	*ret_fix = w.fix;

@@ -23,11 +23,13 @@ bool why_in_conflict(const struct why_input *in, const struct service_key *key)
 	return svc && svc->timeout != SERVICE_SIGNATURE && !kernel_state_owns(in->have, svc);
 }
 
-static bool has_lost_address(const struct node *n, uint8_t family)
+const char *why_lost_address(const struct node *n, uint8_t family)
 {
-	const struct ip_addr *own = node_main_address(n);
+	const struct ip_addr *own = family == AF_INET6 ? &n->address6 : &n->address;
 
-	return !*n->link && own->family == family && node_is_usable(own) && !node_owns(n, own);
+	return !*n->link && node_is_usable(own) && !node_owns(n, own)
+		       ? "no link has this node's address, so connections from here fail"
+		       : NULL;
 }
 
 /* What keeps the whole VIP out of the kernel, or from working there; NULL: nothing. */
@@ -45,19 +47,15 @@ static const char *missing(
 		return "vipctl flush has removed it from this node; vipctl resume brings it back";
 	}
 	*ret_state = "programmed";
-	if (has_lost_address(in->node, vip->key.address.family))
-		return "no link has this node's address, which its connections come from";
-	if (in->in_step)
-		return NULL;
-	if (why_in_conflict(in, &vip->key)) {
+	if (!in->in_step && why_in_conflict(in, &vip->key)) {
 		*ret_state = "conflict";
 		return "another program has an IPVS service with this address and port";
 	}
-	if (!in->have || !kernel_state_find(in->have, &vip->key)) {
+	if (!in->in_step && (!in->have || !kernel_state_find(in->have, &vip->key))) {
 		*ret_state = "pending";
 		return "not in the kernel yet";
 	}
-	return NULL;
+	return why_lost_address(in->node, vip->key.address.family);
 }
 
 /* "its health check fails (10.0.0.5:31000, and 2 more backends)": the problem first, as narrow tables cut the end. */

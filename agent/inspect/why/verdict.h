@@ -28,3 +28,5 @@ enum verdict verdict_brief(const struct why_input *in, const struct vip *vip, co
 
 /* True if IPVS has a service at the VIP's place that vipd did not make. */
 bool why_in_conflict(const struct why_input *in, const struct service_key *key);
+/* The words for a node that has lost its address of this family, as by ifdown; NULL: it has not. */
+const char *why_lost_address(const struct node *n, uint8_t family);

@@ -136,7 +136,7 @@ static void add_excused(struct trace *t)
 void why_check_destinations(struct trace *t)
 {
 	const struct vip *vip = t->object->vip;
-	size_t n_usable = 0, n_shown = 0;
+	size_t n_usable = 0, n_shown[2] = {0}; /* of the unused ones, and of the used ones */
 	bool may_work = false;
 	const char *fix, *last_fix = NULL;
 	uint64_t n_active = 0, n_inactive = 0;
@@ -157,7 +157,7 @@ void why_check_destinations(struct trace *t)
 		n_usable += used;
 		may_work |= used && why_may_work(r);
 		last_fix = problem ? fix : last_fix;
-		if ((used && !problem) || why_resting(r) || n_shown++ >= BACKENDS_SHOWN)
+		if ((used && !problem) || why_resting(r) || n_shown[used]++ >= BACKENDS_SHOWN)
 			continue;
 		details = why_details(t->in, vip, b, why_problems(r));
 		if (problem)
@@ -232,11 +232,14 @@ void why_check_route(struct trace *t)
 {
 	const struct ip_addr *a = &why_key_of(t->object)->address;
 	const struct vip_route *route = kernel_state_find_route(t->in->have, a);
+	const char *lost = why_lost_address(t->in->node, a->family);
 	char address[IP_ADDR_STRLEN], source[IP_ADDR_STRLEN];
 	AUTO_FREE char *text = NULL;
 
 	ip_addr_format(a, address);
-	if (!t->in->have->has_link) {
+	if (lost) {
+		why_step(t, SEVERITY_ERROR, NODE_LINK_FIX, "%s", lost);
+	} else if (!t->in->have->has_link) {
 		why_absent(t, "vipd's link is missing, and all routes with it");
 	} else if (!route) {
 		text = xasprintf(
