@@ -35,7 +35,7 @@ struct host {
 	struct place *places;
 	nsec_t deadline; /* when to judge it again; UINT64_MAX: never */
 	bool dirty;      /* it waits for judge_dirty() */
-	uint64_t dead;   /* the node that had the address, while it is down; else 0 */
+	uint64_t dead;   /* the node that had the address, if it has not been up since it was down; else 0 */
 	nsec_t new_until; /* another node has followed that one: its report is awaited so long */
 	bool untold;     /* another node's, without a valid report */
 	struct host *prev, *next; /* among those */
@@ -600,14 +600,18 @@ static void judge(struct readiness *r, struct place *p, const struct speech *spe
 		judge_untold(r, p, speech, now);
 }
 
-/* A new machine at a dead one's address has none of its backends. The table takes a moment to follow. */
+/* A new machine at a dead one's address has none of its backends. The table takes a moment to follow. Until its vipd
+ * runs, it looks like the dead one without a vipd. */
 static void note_successor(const struct readiness *r, struct host *h, nsec_t now)
 {
 	const struct overlay_node *n = liveness_find(r->liveness, &h->agent);
 
 	if (n && h->dead && n->id != h->dead)
 		h->new_until = now + READINESS_FIRST_WORD;
-	h->dead = n && n->status == GOSSIP_STATUS_DOWN ? n->id : 0;
+	if (n && n->status == GOSSIP_STATUS_DOWN)
+		h->dead = n->id;
+	else if (!n || n->id != h->dead || n->status == GOSSIP_STATUS_UP)
+		h->dead = 0;
 }
 
 static void judge_host(struct readiness *r, struct host *h, nsec_t now)
