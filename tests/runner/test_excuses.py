@@ -30,6 +30,7 @@ def of_a(kind, seconds):
 
 AWAY = [*of_a("shutdown", 30), Outage("pause", ("c",), 100, ended=104)]
 ALONE = [Outage("split", ("b",), 100, ended=130, small=True)]
+KILLED = [*of_a("shutdown", 30), Outage("no vipd", ("c",), 100, ended=103)]
 HANG = Outage("hang", ("a",), 100, "web", 111, noticed=103)
 
 
@@ -57,6 +58,9 @@ HANG = Outage("hang", ("a",), 100, "web", 111, noticed=103)
     ([Outage("split", ("a", "b"), 100, ended=108)], answer("standby", 107, "b") | {"ended": 108}, None),
     (of_a("power cut", 30), answer("web", 120, "a", answered_as="stranger"), None),
     (AWAY, record("new", "web", 104.5, error="ECONNREFUSED"), excuses.CUT_OFF),
+    (KILLED, record("new", "web", 102, error="ECONNREFUSED"), excuses.CUT_OFF),
+    (KILLED, record("new", "web", 102, client="b", error="ECONNREFUSED"), None),
+    (KILLED, record("new", "web", 103.5, error="ECONNREFUSED"), None),
     (ALONE, record("new", "web", 101.5, 107, client="b", error="slow"), excuses.CUT_OFF),
     (ALONE, record("new", "web", 102.5, 108, client="b", error="slow"), None),
     (ALONE, record("new", "standby", 104.5, 110, client="b", error="slow"), excuses.CUT_OFF),

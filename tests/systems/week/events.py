@@ -18,7 +18,7 @@ def pause(w, vm, rng):
 def pause_ends_vipd(w, vm, rng):
     """As systemd's watchdog can do."""
     seconds = rng.choice((1.5, 8))
-    with w.event(f"{vm.name} stands still for {seconds} s, and loses its vipd"):
+    with w.event(f"{vm.name} stands still for {seconds} s, and loses its vipd"), w.outage("no vipd", [vm.number]):
         with w.outage("pause", [vm.number]), vm.paused():
             vm.kill("vipd")
             time.sleep(seconds)
@@ -73,7 +73,7 @@ def restart_vipd(w, vm, rng):
 
 def kill_vipd(w, vm, rng):
     """It had not written its memories since its machine's first minute."""
-    with w.event(f"vipd is killed on {vm.name}, and has an old memory"):
+    with w.event(f"vipd is killed on {vm.name}, and has an old memory"), w.outage("no vipd", [vm.number]):
         vm.run("systemctl kill --kill-whom=main -s KILL vipd; cp /root/memory/* /var/lib/vipd")
         time.sleep(3)
 

@@ -39,7 +39,7 @@ OUTSIDE = "outside"
 
 @dataclasses.dataclass
 class Outage:
-    """Of some hosts, or of one service there. Further kinds are "drain" and "switchover"."""
+    """Of some hosts, or of one service there. Further kinds are "drain", "switchover" and "no vipd"."""
     kind: str
     hosts: tuple
     began: float
@@ -104,6 +104,12 @@ class Week:
                    for away in self.out(r, host, ("pause", "split"), NOTICED)
                    for gone in self.out(r, host, (*GONE, "hang")))
 
+    def had_no_vipd(self, r, host):
+        """The backend went while the client's vipd was killed, and no new one runs yet."""
+        return any(away.began - NOTICED <= gone.began for away in self.outages
+                   if away.kind == "no vipd" and r["client"] in away.hosts and away.overlaps(r["began"], r["began"])
+                   for gone in self.out(r, host, GONE))
+
     def has_turned(self, r, split):
         """Whether a client in a small part should have gone to the backend on its own host."""
         client, wait = r["client"], TURNED + (PAUSE if r["service"] in ("standby", "sticky") else 0)
@@ -150,7 +156,7 @@ class Week:
                 return STOPPED
             if self.cannot_serve(r, host) and any(r["began"] <= o.began + notice for o in self.out(r, host, MUTE)):
                 return SILENT
-            if self.missed_the_news(r, host):
+            if self.missed_the_news(r, host) or self.had_no_vipd(r, host):
                 return CUT_OFF
         if any(o.small and r["client"] in o.hosts and o.overlaps(r["began"], r["ended"]) and not self.has_turned(r, o)
                for o in self.outages):
