@@ -582,9 +582,7 @@ def test_a_goodbye_leaves_an_operators_drain(cluster):
         wait_until(lambda: not any(m["leaving"] for m in h.client.api("/v1/nodes")), "undrain takes the goodbye back")
 
 
-@pytest.mark.parametrize("boots", [False, pytest.param(True, marks=pytest.mark.long)])
-def test_a_dead_hosts_backends_get_no_moment_on_its_successor(cluster, boots):
-    """While the successor boots, it looks like the dead host without its vipd."""
+def test_a_dead_hosts_backends_get_no_moment_on_its_successor(cluster):
     with Hosts(cluster) as h:
         first = h.nodes[0]
         cluster.cut(first)
@@ -592,12 +590,6 @@ def test_a_dead_hosts_backends_get_no_moment_on_its_successor(cluster, boots):
         h.wait("equal", h.nodes[1:])
         before = len(h.events())
         (first.dir / "all.conf").unlink()
-        if boots:
-            cluster.close_port(PORT["equal"], [first])  # handshakes tell nothing, as with a stale entry of ARP
-            h.callback(cluster.open_port)
-            time.sleep(4)
-            cluster.mend(first)
-            h.wait_status(first, "agentless")
         first.start_vipd(services_dir=first.dir, state_dir=first.dir / "successor")
         cluster.mend(first)
         wait_until(lambda: PORT["only"] not in [v["port"] for v in h.client.api("/v1/table")], "its services end")

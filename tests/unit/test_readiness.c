@@ -366,6 +366,24 @@ static void test_host_reboots(void **state)
 	assert_int_equal(readiness_deadline(f->r), UINT64_MAX);
 }
 
+/* A new machine has the address. Its kernel answers for the dead one before its own vipd runs, and handshakes get no
+ * answer yet. */
+static void test_a_successor_boots(void **state)
+{
+	struct fixture *f = *state;
+	struct overlay_node successor = node_of(3, GOSSIP_STATUS_UP, 1);
+	const struct port_word silent = word(3, "c", PORT_UNKNOWN);
+
+	settle(f);
+	set_status(f, 3, GOSSIP_STATUS_DOWN, 30, 2 * S);
+	set_status(f, 3, GOSSIP_STATUS_AGENTLESS, 30, 30 * S);
+	readiness_set_probed(f->r, &silent, 1, 31 * S);
+	successor.id = 4;
+	liveness_node(f->liveness, &successor, 32 * S);
+	readiness_node_changed(f->r, &successor, 32 * S);
+	assert_int_equal(get(f, 3), PORT_AWAITED);
+}
+
 static void return_without_vipd(struct fixture *f, nsec_t from, nsec_t to)
 {
 	set_status(f, 3, GOSSIP_STATUS_DOWN, 30, from);
@@ -778,6 +796,7 @@ int main(void)
 		TEST(test_vipd_gone),
 		TEST(test_vipd_older),
 		TEST(test_host_reboots),
+		TEST(test_a_successor_boots),
 		TEST(test_an_unconfirmed_check_of_a_backend_elsewhere),
 		TEST(test_no_probe_stands_for_a_check),
 		TEST(test_host_pauses_without_a_vipd),
