@@ -88,6 +88,13 @@ def test_an_address_needs_one_host(off, excuse):
     assert [r["excuse"] for r in week.failures([slow])] == [excuse]
 
 
+@pytest.mark.parametrize("ended, excuse", [(119.98, excuses.ADDRESS), (119.5, None)])
+def test_a_split_ends_just_before_the_test_reads_the_clock(ended, excuse):
+    week = Week(BACKENDS, ("p", "q"), [Outage("split", ("p", "q"), 100, ended=120)])
+    closed = record("new", "web", 115, ended, client=excuses.OUTSIDE, error="closed")
+    assert [r["excuse"] for r in week.failures([closed])] == [excuse]
+
+
 def test_a_direct_connection_excuses_only_its_own_time_and_backend():
     lost = record("pooled", "web", 99, 103, error="ECONNRESET", backend="a")
     for began, backend, excuse in (100, "a", excuses.DIRECT), (104, "a", None), (100, "b", None):

@@ -128,7 +128,7 @@ class Week:
         moments = [moment for host in self.public for o in self.out(r, host, (*GONE, *MUTE, "drain"), CHECKED)
                    for moment in (o.began, o.ended) if not o.service]
         return r["client"] == OUTSIDE and bool(moments) and (
-            homeless or any(r["began"] - CHECKED <= m <= r["ended"] for m in moments))
+            homeless or any(r["began"] - CHECKED <= m <= r["ended"] + RECORDED for m in moments))
 
     def excuse_open(self, r, direct):
         host = r["backend"]
