@@ -129,8 +129,11 @@ static int cmp_remote(const void *pa, const void *pb)
 /* Of a backend that several VIPs have, one that is missed stays. */
 static void sort_backends(struct watched *w)
 {
-	size_t n = array_sort_unique(w->backends, w->n, sizeof(*w->backends), cmp_remote);
+	size_t n;
 
+	if (!w->n)
+		return;
+	n = array_sort_unique(w->backends, w->n, sizeof(*w->backends), cmp_remote);
 	w->n = 0;
 	for (size_t i = 0; i < n; i++)
 		if (!w->n || !service_key_equal(&w->backends[w->n - 1].to, &w->backends[i].to))
