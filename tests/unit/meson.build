@@ -110,7 +110,7 @@ seeded = ['primary', 'order', 'ways', 'builder', 'catalog', 'desired', 'facts', 
   'revisions', 'slots', 'consumers', 'hosts', 'tombstones', 'traefik', 'truncation', 'vip_keep']
 foreach name, deps : unit_tests
   test(name, executable('test-' + name, 'test_' + name + '.c', dependencies: [deps, dep_cmocka],
-      include_directories: root_inc), protocol: 'tap', env: test_env,
+      include_directories: root_inc), protocol: 'tap', timeout: 120, env: test_env,
     suite: ['unit'] + (name in threaded ? ['threads'] : []) + (name in seeded ? ['random'] : []))
 endforeach
 test('option_table', executable('test-option_table', 'test_option_table.c', dependencies: [dep_agent, dep_cmocka],
