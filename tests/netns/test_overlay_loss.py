@@ -48,14 +48,16 @@ def test_all_see_all_from_nothing(overlay):
 @pytest.mark.overlay(nodes=16, dead_confirm="2s")
 def test_link_cut_and_back(overlay):
     overlay.up()
+    # Until then nodes close links in the ordinary way, also to one that was cut off a moment ago.
+    overlay.wait_settled(timeout=60)
     lost = overlay.nodes[5]
     was_neighbour = [n for n in overlay.others(lost) if lost.address in {x["address"] for x in n.links()["links"]}]
     when = overlay.cut(lost)
     check_loss(overlay, lost, when)
-    # Links to a dead node are reset. One may have been closed in the ordinary way before anybody knew.
+    # Links to a dead node are reset.
     left = [line for n in overlay.others(lost)
             for line in n.run(f"ss -Htan state fin-wait-1 state established dst {lost.address}").stdout.splitlines()]
-    assert len(left) <= 1, f"kernels go on sending to who is not there: {left}"
+    assert not left, f"kernels go on sending to who is not there: {left}"
     for n in overlay.others(lost):
         steps = steps_to_kernel(n)
         assert steps["severed"] <= steps["known"] <= steps["kernel"], steps
