@@ -18,7 +18,7 @@ from timing import TooSlow, stalls  # noqa: E402
 def pytest_configure(config):
     config.addinivalue_line("markers", "overlay(nodes, **options): how many vipds without a kernel, and their options")
     config.addinivalue_line("markers", "cluster(nodes=2, **more): what the test's cluster is like")
-    config.addinivalue_line("markers", "long: it takes minutes, so only the ring `long` runs it")
+    config.addinivalue_line("markers", "long: it is slow, so only the ring `long` runs it")
     config.addinivalue_line("markers", "random: it uses `rng`, so the ring `long` runs it with a new seed")
     config.addinivalue_line("filterwarnings", "error::pytest.PytestUnknownMarkWarning")
     os.environ["CURL_HOME"] = str(LIB)

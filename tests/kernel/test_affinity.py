@@ -21,6 +21,7 @@ def curl(vips):
     return "curl -gsS --max-time 20 --local-port 20000-30000 " + " ".join(f"'http://{vip}/'" for vip in vips)
 
 
+@pytest.mark.long
 @pytest.mark.cluster(nodes=3)
 def test_clients_spread_over_backends_that_come_one_by_one(cluster, containers):  # noqa: F811
     client, light, heavy = cluster.nodes

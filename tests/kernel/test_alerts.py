@@ -8,6 +8,7 @@ from prometheus import Prometheus
 VIP = "1.2.3.4:5000"
 
 
+@pytest.mark.long
 @pytest.mark.cluster(nodes=1)
 def test_alerts_of_the_kernel(cluster, tmp_path):
     node = cluster.nodes[0]

@@ -67,6 +67,7 @@ def test_a_killed_vipd_costs_no_backend(cluster):
     assert {m["address"]: m["status"] for m in others[0].api("/v1/nodes")}[killed.address] == "agentless"
 
 
+@pytest.mark.long
 @pytest.mark.cluster(nodes=4)
 def test_halves_go_on_by_themselves_and_merge(cluster):
     """Each side of a split serves from its own backends, and after it all serve all. VIPD_SPLIT: how long."""

@@ -7,6 +7,7 @@ import select
 import sys
 import time
 
+import pytest
 from cluster import REPO
 
 
@@ -27,6 +28,7 @@ class Terminal:
         os.write(self.fd, text.encode())
 
 
+@pytest.mark.long
 def test_shell_opens_during_the_story_and_takes_ctrl_c():
     t = Terminal(sys.executable, str(REPO / "tools" / "demo-story.py"), "--shell")
     try:

@@ -9,6 +9,7 @@ import os
 import signal
 import time
 
+import pytest
 from cluster import HELLOWORLD, PATIENCE, wait_until
 from timing import in_time
 
@@ -34,6 +35,7 @@ def leave(cluster, tasks):
     return took
 
 
+@pytest.mark.long
 def test_scaling_to_and_fro_under_load_fails_no_request(cluster):
     """5 backends to 1 and back, with keep-alive clients and new connections. VIPD_ROUNDS: how often."""
     cluster.start_vipds(drain_timeout="10s")

@@ -86,6 +86,7 @@ def test_an_ended_task_does_not_wait_for_new_vips(own_cluster):
     assert "10.0.0.99:15000" in weights and not weights.get("10.0.0.99:10000")
 
 
+@pytest.mark.long
 def test_many_vips_end_at_once(own_cluster):
     """Each is gone when its drain is over, and its address with it."""
     cluster = own_cluster

@@ -352,6 +352,7 @@ def test_another_namespace_of_the_same_name(cluster, containers):
     wait_until(lambda: len(again.services()) == 4, f"the new one is programmed: {again.services()}", timeout=30)
 
 
+@pytest.mark.long
 def test_containers_take_turns(own_cluster):
     """Thousands of new VIPs delay neither another VIP's change in the last container, nor the end of vipd."""
     node, document = own_cluster.nodes[0], own_cluster.dir / "tasks.json"

@@ -68,6 +68,7 @@ class Hosts:
         return collections.Counter(says(a)["host"] for a in self.client.ask(VIP[name], n))
 
 
+@pytest.mark.long
 @pytest.mark.cluster(nodes=3)
 def test_each_option_under_load_and_over_restarts(cluster, request):
     hosts = Hosts(cluster)

@@ -55,7 +55,8 @@ def test_expose():
         assert report["failures"]["total"] == 0, report
 
 
-@pytest.mark.parametrize("stopped", [0, pytest.param(45, marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("stopped", [0, 45])
 def test_a_port_for_a_name_outlives_reloads_and_vipd(stopped):
     """HAProxy itself looks the name up. By default it gives up on an address after 30 s without an answer."""
     with Cluster(nodes=1) as cluster:

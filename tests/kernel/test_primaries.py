@@ -246,9 +246,9 @@ class Sampler(threading.Thread):
             in_time(took, 0.5, f"the kernels differed: {move[0][1]}")
 
 
+@pytest.mark.long
 @pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
-@pytest.mark.parametrize("order", ["cab", pytest.param("bac", marks=pytest.mark.long),
-                                   pytest.param("abc", marks=pytest.mark.long)])
+@pytest.mark.parametrize("order", ["cab", "bac", "abc"])
 @pytest.mark.cluster(nodes=3)
 def test_an_upgrade_with_switchovers_in_the_middle(cluster, sockets, order):
     """After each node's upgrade the servers change roles. The master's node stays with the last release."""

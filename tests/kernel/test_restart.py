@@ -19,6 +19,7 @@ def deploy_mixture(cluster):
     cluster.wait_in_step()
 
 
+@pytest.mark.long
 def test_two_restarts_leave_the_kernel_as_it_is(cluster):
     cluster.start_vipds()
     deploy_mixture(cluster)
@@ -97,8 +98,9 @@ def test_restarts_under_load_lose_no_connection(cluster, how):
         assert report["requests"]["answered"] > 100
 
 
+@pytest.mark.long
 @pytest.mark.cluster(nodes=3)
-@pytest.mark.parametrize("n_changes", [80, pytest.param(200, marks=pytest.mark.long)])
+@pytest.mark.parametrize("n_changes", [80, 200])
 def test_kill_9_at_random_moments_of_many_changes(cluster, rng, n_changes):
     """Changes of the table while vipd is killed again and again under load: after the last start
     kernel and table agree, and no connection to a backend that lived through it was cut."""

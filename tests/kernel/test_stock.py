@@ -109,9 +109,9 @@ def test_a_container_behind_the_node_reaches_a_vip_on_another_node(cluster, cont
     assert {says(a)["says"] for a in container.ask("1.2.3.5:80", 2) + node.ask("1.2.3.5:80", 2)} == {"container"}
 
 
-@pytest.mark.parametrize("by, when", [
-    ("nftables", "after"), pytest.param("nftables", "before", marks=pytest.mark.long),
-    pytest.param("iptables", "before", marks=pytest.mark.long), pytest.param("iptables", "after", marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("when", ["before", "after"])
+@pytest.mark.parametrize("by", ["nftables", "iptables"])
 def test_a_host_port_does_not_capture_the_vip(cluster, container, by, when):
     """The port of a VIP is mapped to the container as CNI's portmap does: for all local addresses."""
     capture = [f"-t nat -{'I' if when == 'after' else 'A'} {chain} -m addrtype --dst-type LOCAL -p tcp --dport 5000 "
@@ -246,6 +246,7 @@ def test_rules_of_iptables_removed_by_hand_are_repaired(cluster):
     node.ask(VIP, 2)
 
 
+@pytest.mark.long
 @both_ways
 def test_flush_leaves_the_rules_of_others(cluster, by):
     node = cluster.nodes[0]
@@ -405,6 +406,7 @@ def test_containers_that_come_after_vipd(cluster, request):
     assert len(container.ask(VIP, 2) + container.ask(VIP6, 2)) == 4
 
 
+@pytest.mark.long
 def test_a_full_conntrack_table_is_named(cluster):
     """Here connections are tracked, for vipd's rules masquerade: those to the master are enough."""
     node = cluster.nodes[0]

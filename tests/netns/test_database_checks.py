@@ -132,6 +132,7 @@ def test_postgres(hosts):
     a.expect(f"broken: {a.address} port 5432: server closed the connection", *check)
 
 
+@pytest.mark.long
 @needs(Postgres)
 def test_a_postgres_standby_that_cannot_follow(hosts):
     a, b = hosts

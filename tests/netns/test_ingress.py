@@ -270,6 +270,7 @@ print(time.monotonic())
 """
 
 
+@pytest.mark.long
 def test_one_more_of_a_thousand(ingress):
     """An application with a host name comes to 1,000 others without a reload, and in much less time. Then nothing is left
     to be done."""
@@ -317,6 +318,7 @@ def test_lists_have_no_limit_of_words(ingress):
     ingress.set_pool(pool(redirectToHttps={"except": [{"host": f"h{i}.org", "pathBeg": "/a"} for i in range(40)] + [{}]}))
 
 
+@pytest.mark.long
 def test_one_owner_reloads_all_the_time(ingress):
     """It holds a connection to each of HAProxy's processes. Its reloads wait, others' do not, and no connection ends."""
     cluster, address = ingress.cluster, ingress.node.address

@@ -123,6 +123,7 @@ def test_busy_processors_are_no_death(overlay):
     assert overlay.wait_all_up() is None
 
 
+@pytest.mark.long
 @pytest.mark.overlay(nodes=4)
 def test_pings_keep_time_while_a_large_document_is_parsed(overlay):
     """50 MB to parse, and all its VIPs to be programmed, in the same process."""

@@ -174,6 +174,7 @@ def take_screenshots(b, results, state):
             return name.width > 40 && name.left >= 0 && name.right <= innerWidth; }})"""), f"names at {width} pixels"
 
 
+@pytest.mark.long
 @pytest.mark.overlay(nodes=12)
 def test_page_says_what_is_wrong(overlay, results, tmp_path):
     """In its first line, the same as that of `vipctl status`."""

@@ -169,6 +169,7 @@ def test_many_pools(public, n, first):
     assert public.get("any", "/_haproxy_health_check", port=9090) not in ("503", "000")
 
 
+@pytest.mark.long
 def test_thousand_backends(public):
     """With its defaults the document has more than a megabyte. `update` takes what `show` prints."""
     names = [f"team-{i * 7919 % 97}-service-{i}" for i in range(1000)]

@@ -474,6 +474,7 @@ def test_host_of_a_task_dies(pools):
     assert report["failures"]["total"] == report["failures"]["request"]["closed"] <= 16, report
 
 
+@pytest.mark.long
 def test_scale_and_blue_green(pools):
     """One task becomes 20, and three are left. Then another application takes over. Clients do not notice, and HAProxy reloads only
     where it has too few servers."""
@@ -572,6 +573,7 @@ def test_behind_a_load_balancer(pools):
     in_time(wait_in_service([other], "a dead one is out, and another one in service"), 20, "a dead node is replaced")
 
 
+@pytest.mark.long
 def test_a_task_on_an_unreachable_agent_stays_in_its_pool_until_it_ends(pools):
     cluster, node = pools.cluster, pools.public[0]
     deploy_named(cluster, "/web", "web", 4)

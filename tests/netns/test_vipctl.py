@@ -210,6 +210,7 @@ def test_completion_knows_what_is_there(overlay, node):
     assert complete(f"{vipctl} vip ") == []
 
 
+@pytest.mark.long
 @pytest.mark.overlay(nodes=1)
 def test_a_long_listing_lets_others_ask(overlay, node):
     """`vipctl vip` reads the whole table: 130 tasks with 1,000 labels each, which once held vipd until all was written."""

@@ -99,6 +99,7 @@ def test_a_command_on_each_host_and_the_same_again(hosts):
     assert "is a member" in says(second, f"join {token}")
 
 
+@pytest.mark.long
 def test_each_cause_has_its_fix(world, hosts):
     cluster, (first, second, _) = world[0], hosts
     assert "needs a token" in says(second, "join --public", 1)
@@ -130,6 +131,7 @@ def test_each_cause_has_its_fix(world, hosts):
         second.run("systemctl start systemd-resolved; ln -sf /run/systemd/resolve/stub-resolv.conf /etc/resolv.conf")
 
 
+@pytest.mark.long
 def test_a_host_changes_its_cluster_only_by_force_and_takes_no_pool_along(world, hosts):
     cluster, (old, mover, new) = world[0], hosts
     says(mover, f"join {init(old)}")
@@ -177,6 +179,7 @@ def test_the_link_and_the_range_of_a_new_cluster(hosts):
         second.run("ip route del 10.70.0.0/16")
 
 
+@pytest.mark.long
 def test_a_cluster_moves_to_the_private_link_and_stays_there(hosts):
     first, second, _ = hosts
     for i, host in (1, first), (2, second):
@@ -212,6 +215,7 @@ def test_a_cluster_moves_to_a_link_that_takes_no_packets_of_the_old_one(hosts):
             host.run("ip address flush dev eth0 to 198.51.100.0/24")
 
 
+@pytest.mark.long
 def test_a_rebuilt_first_host_is_brought_back(hosts):
     first, second, _ = hosts
     says(second, f"join {init(first)}")
