@@ -2,6 +2,8 @@
 dep_cmocka = dependency('cmocka')
 test_env = environment()
 test_env.set('CMOCKA_MESSAGE_OUTPUT', 'TAP')
+# The suites of a test that is slow under the sanitizers. `tests/run long` runs it with them.
+long_if_sanitized = get_option('b_sanitize') == 'none' ? [] : ['long']
 # Nodes of the overlay that know each other from the start.
 dep_gossip_preload = declare_dependency(
   link_with: static_library('gossip-preload', 'lib/gossip_preload.c', dependencies: dep_gossip,

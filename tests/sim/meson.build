@@ -7,7 +7,7 @@ dep_sim = declare_dependency(link_with: lib_sim, dependencies: [dep_gossip_prelo
 
 test('sim-scenarios', executable('test-scenarios', 'test_scenarios.c',
     c_args: get_option('b_sanitize') == 'none' ? [] : '-DSANITIZED',
-    dependencies: [dep_sim, dep_cmocka]), protocol: 'tap', env: test_env, suite: 'sim',
+    dependencies: [dep_sim, dep_cmocka]), protocol: 'tap', env: test_env, suite: ['sim'] + long_if_sanitized,
   timeout: 300, priority: 1) # the longest test starts first
 
 test('sim-invariants', executable('test-invariants', 'test_invariants.c',

@@ -111,7 +111,8 @@ seeded = ['primary', 'order', 'ways', 'builder', 'catalog', 'desired', 'facts', 
 foreach name, deps : unit_tests
   test(name, executable('test-' + name, 'test_' + name + '.c', dependencies: [deps, dep_cmocka],
       include_directories: root_inc), protocol: 'tap', timeout: 120, env: test_env,
-    suite: ['unit'] + (name in threaded ? ['threads'] : []) + (name in seeded ? ['random'] : []))
+    suite: ['unit'] + (name in threaded ? ['threads'] : []) + (name in seeded ? ['random'] : []) +
+      (name in ['catalog', 'facts', 'publish'] ? long_if_sanitized : []))
 endforeach
 test('option_table', executable('test-option_table', 'test_option_table.c', dependencies: [dep_agent, dep_cmocka],
     include_directories: root_inc),
