@@ -9,7 +9,7 @@ import time
 import offers
 import pytest
 from cluster import wait_until
-from releases import NO_BOOT, RELEASES, WITH_KERNEL, boot_id, restore, shown, substitute
+from releases import NO_BOOT, RELEASES, WITH_CRASH, WITH_KERNEL, boot_id, restore, shown, substitute
 
 CLIENT = """
 import signal, socket, sys
@@ -52,10 +52,11 @@ def test_drains(cluster, release):
 def start_with_kernel_record(cluster, release):
     """No VIP has a second way now, and no other node runs: only the stored files know."""
     node, record = cluster.master, release / "kernel"
-    for name in "ways", "documents":
-        shutil.copyfile(record / name, node.dir / name)
     passed = int(time.time()) - shown(record)["time"]
-    substitute(node.dir / "ways", r" (\d{10})$", lambda found: f" {int(found[1]) + passed}")
+    shutil.copyfile(record / "documents", node.dir / "documents")
+    for name in ["ways"] + ["former"] * (release in WITH_CRASH):
+        shutil.copyfile(record / name, node.dir / name)
+        substitute(node.dir / name, r" (\d{10})$", lambda found: f" {int(found[1]) + passed}")
     paper = offers.ways(cluster, shared=False)
     node.start_vipd(**paper.options, key_file=cluster.new_key(), audit_interval="1h")
     return node, shown(record)
@@ -78,3 +79,11 @@ def test_drains_of_silent_nodes(cluster, release):
     assert [d["by_proxy"] for d in said["drained"]] == [True, True]
     cluster.wait_backends(f"tcp {offers.DRAINED_VIP}", {f"{node.address}:{offers.PORT}"}, [node])
     assert offers.drains(node) == said["drained"]
+
+
+@pytest.mark.parametrize("release", WITH_CRASH, ids=lambda release: release.name)
+def test_former_vips(cluster, release):
+    assert not offers.barriers(cluster.master)
+    node, said = start_with_kernel_record(cluster, release)
+    assert said["former"] == [offers.FORMER_ADDRESS]
+    wait_until(lambda: offers.barriers(node) == said["former"], "the address is unreachable again")

@@ -27,8 +27,10 @@ OWNED_VIP = "1.2.3.9:80"
 SHARED_VIP = "1.2.3.4:80"
 # The task of this backend comes and goes.
 ENDING = Backend("10.0.0.11", 31000)
-# For tests/releases/record-kernel: the VIP of the silent nodes, and a backend that is also reached directly.
+# For tests/releases/record-kernel: the VIP of the silent nodes, one that goes, and a backend that is also reached
+# directly.
 DRAINED_VIP = "1.2.4.6:80"
+FORMER_ADDRESS = "1.2.4.7"
 DIRECT = Backend("10.0.0.1", 7005)
 POOL = {"name": "lb", "haproxy": {
     "frontends": [{"bindPort": 81, "linkBackend": {"defaultBackend": "web"}}],
@@ -50,12 +52,13 @@ ROUTES = ["/", "/metrics", "/v1/status", "/v1/table", "/v1/table?fresh=1", "/v1/
           "/v1/vips", "/v1/nodes", "/v1/links", "/v1/top?offset=0&limit=5&backends=5&filter=web&sort=name",
           "/v1/drains", "/v1/diff", "/v1/namespaces", "/v1/pools", "/v1/prometheus",
           "/v1/why?q=primary.vip.internal", "/v1/renewal?host=renewed.example.com",
-          "/v1/prometheus?vip=plain.vip.internal:80&once=1"]
+          "/v1/prometheus?vip=plain.vip.internal:80&once=1", "/v1/primaries",
+          "/v1/primaries?q=primary.vip.internal"]
 COMMANDS = ["status", "vips", "vip web.marathon", "backends", "backends 10.0.0.11", "tasks",
             "watch --once --last=1000", "events", "top --once", "dashboard", "why web.marathon", "why bad",
             "members", "links", "graph", "namespaces", "diff", "pool list", "pool show lb", "pool status lb",
             "pool endpoints lb", "vip options.vip.internal", "vip primary.vip.internal", "vip tagged.vip.internal",
-            "why never.vip.internal"]
+            "why never.vip.internal", "primary", "primary primary.vip.internal"]
 # Objects whose keys are data: the kinds of messages that happened to be sent.
 MAPS = (".gossip.sent",)
 TYPES = {dict: "object", list: "array", str: "string", bool: "boolean", int: "number", float: "number"}
@@ -173,6 +176,29 @@ def drains(node):
     return sorted(listed, key=lambda d: d["node"])
 
 
+def barriers(node):
+    """The addresses that this node's kernel keeps unreachable."""
+    routes = node.run("ip route show table all type unreachable").stdout
+    return sorted(line.split()[1] for line in routes.splitlines())
+
+
+def primaries(node):
+    """What the records say: {name: its term, its holder, who gave it the name, and the barred servers}."""
+    return {name["vip"]: {**{key: name[key] for key in ("term", "holder", "by")},
+                          "barred": [s["address"] for s in name["servers"] if s["barred"]]}
+            for name in node.api("/v1/primaries")}
+
+
+def backends_by_vip(node, word):
+    """Of the VIPs that have this word in their names."""
+    return {v["vip"]: sorted(f"{b['address']}:{b['port']}" for b in v["backends"])
+            for v in node.api("/v1/table") if word in v["vip"]}
+
+
+def resolve(node, name):
+    return node.run(["dig", "+short", "+time=1", "+tries=1", "@127.0.0.61", name]).stdout.split()
+
+
 def listen(node, port=PORT):
     node.spawn(f"listener-{node.name}", [sys.executable, "-S", "-c", LISTENER.replace(str(PORT), str(port))])
 
@@ -221,6 +247,8 @@ class Survey:
         if self.has("token"):
             self.drain_and_forget_silent_node()
             self.set_up_host()
+        if self.has("goodbye"):
+            self.say_goodbye()
         return self.lines
 
     # Asking
@@ -341,6 +369,10 @@ class Survey:
         if "/v1/renew" in texts_of_vipd("/v1/renew"):
             self.route(node, "POST", "/v1/renew?host=renewed.example.com")
             self.vipctl(node, "pool renew renewed.example.com")
+        if self.has("primary"):
+            wait_until(lambda: node.api("/v1/primaries")[0]["served"], "the name has a primary")
+            self.route(node, "POST", f"/v1/primary?q=primary.vip.internal&server={node.address}&by=operator")
+            self.vipctl(node, f"primary primary.vip.internal {node.address}")
 
     def end_task(self):
         """Afterwards its backend drains, but only for a moment: it has no connections."""
@@ -401,6 +433,13 @@ class Survey:
         self.route(node, "GET", "/v1/drains")
         self.vipctl(node, f"undrain {address}")
         self.route(node, "POST", f"/v1/forget?q={address}&force=1")
+
+    def say_goodbye(self):
+        """On the node that is cut off and forgotten, so that nothing changes for the others."""
+        self.victim.start_vipd(**self.options[self.victim])
+        self.route(self.victim, "POST", "/v1/goodbye")
+        self.vipctl(self.victim, "goodbye")
+        self.victim.kill_vipd()
 
     def set_up_host(self):
         """These commands take no --socket. They get an /etc of their own, and a /run without systemd."""

@@ -13,9 +13,11 @@ from cluster import REPO
 RELEASES = sorted(file.parent for file in (REPO / "tests" / "releases").glob("*/offers.txt"))
 # Those that tests/releases/record-kernel has run, too. They store format 4.
 WITH_KERNEL = [release for release in RELEASES if (release / "kernel").exists()]
-# The vipd of the last release, and earlier ones for tests of what only they lack. tests/run builds 0.2.0 only for the
-# ring `long`, so a test that needs it must have that mark.
-LAST_VIPD, VIPD_0_2, VIPD_0_1 = map(os.environ.get, ["VIPD_OLD", "VIPD_OLD_0_2", "VIPD_OLD_0_1"])
+# Those that store format 5. Their folder `crash` has the state of a vipd that was killed.
+WITH_CRASH = [release for release in RELEASES if (release / "crash").exists()]
+# The vipd of the last release, and earlier ones for tests of what only they lack. tests/run builds 0.3.0 and 0.2.0 only
+# for the ring `long`, so a test that needs one of them must have that mark.
+LAST_VIPD, VIPD_0_3, VIPD_0_2, VIPD_0_1 = (os.environ.get(f"VIPD_OLD{v}") for v in ("", "_0_3", "_0_2", "_0_1"))
 
 NO_BOOT = "0" * 32
 # The memories of services. They have a boot id, and a checksum in their first line.
@@ -43,14 +45,31 @@ def tombstones_checksum(text):
     return checksum(found[1] + text[found.end():found.end() + int(found[2])])
 
 
+def substitute_changes(file, before, after, pattern, replacement):
+    """In the blocks of a file of changes. Their checksums continue a content that was `before`, and is `after` now."""
+    rest, blocks = file.read_bytes().decode("latin-1"), ""
+    while rest:
+        head, _, rest = rest.partition("\n")
+        length = int(head.split()[1], 16)
+        block, rest = rest[:length], rest[length:]
+        before += block
+        assert head.startswith(checksum(before)), f"{file} is damaged"
+        block = re.sub(pattern, replacement, block, flags=re.M)
+        after += block
+        blocks += f"{checksum(after)} {len(block):08x}\n{block}"
+    file.write_bytes(blocks.encode("latin-1"))
+
+
 def substitute(file, pattern, replacement):
     """As re.sub() for each line. What has a checksum must have the right one before, and has it afterwards."""
     head, _, text = file.read_bytes().decode("latin-1").partition("\n")
     if file.name in MEMORIES:
         assert head.endswith(checksum(text)), f"{file} is damaged"
-        text = re.sub(pattern, replacement, text, flags=re.M)
+        before, text = text, re.sub(pattern, replacement, text, flags=re.M)
+        if (changes := file.with_suffix(".changes")).exists():
+            substitute_changes(changes, before, text, pattern, replacement)
         text = f"{head[:-16]}{checksum(text)}\n{text}"
-    elif file.name == "documents" and "\nchecksums\n" in text:
+    elif file.name == "documents" and "\nchecksums\n" in text and "\nforgotten " in text:
         before = tombstones_checksum(text)
         assert before in text, f"{file} is damaged"
         text = re.sub(pattern, replacement, text, flags=re.M)
@@ -79,8 +98,10 @@ def restore(release, cluster):
     shutil.copytree(release, copy, copy_function=shutil.copyfile, dirs_exist_ok=True)
     if "time" in shown(release):
         passed = int(time.time()) - shown(release)["time"]
-        for name, pattern in EXPIRING.items():
-            substitute(copy / "state" / name, pattern, lambda found: f"{found[1]}{int(found[2]) + passed}")
-        for name in MEMORIES:
-            substitute(copy / "state" / name, NO_BOOT, boot_id())
+        for file in list((copy / "state").rglob("*")):
+            name = str(file.relative_to(copy / "state"))
+            if name in EXPIRING:
+                substitute(file, EXPIRING[name], lambda found: f"{found[1]}{int(found[2]) + passed}")
+            if name in MEMORIES:
+                substitute(file, NO_BOOT, boot_id())
     return {"state_dir": copy / "state", "ingress_dir": copy / "ingress"}

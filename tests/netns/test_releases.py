@@ -12,7 +12,7 @@ import offers
 import pytest
 from cluster import REPO, VIPD, wait_until
 from public import make_autocert, start_haproxy
-from releases import RELEASES, restore, services, shown
+from releases import RELEASES, WITH_CRASH, restore, services, shown
 
 # Its defaults and exit statuses are not promised, and it stores only format 1.
 FIRST = "a9a2985"
@@ -191,6 +191,48 @@ def test_forgotten_nodes(cluster, alone, release):
     wait_until(lambda: offers.request(node, "POST", f"/v1/forget?q={gone.address}")[0] == 200, "it is forgotten")
     wait_until(lambda: len(forgotten()) == 2, "vipd stores both")
     assert before in forgotten()
+
+
+def start_after_crash(cluster, release, without=()):
+    """No master and no other vipd answers, so only the stored files know. Returns the node and what it once said."""
+    node, stored = cluster.master, restore(release / "crash", cluster)
+    for name in without:
+        (stored["state_dir"] / name).unlink()
+    node.start_vipd(**stored, kernel="none", key_file=cluster.new_key(), masters="http://10.0.0.1:1", ipv6="no",
+                    offers_dir="", services_dir=node.dir, check_listening="no", dns_listen="127.0.0.61")
+    return node, shown(release / "crash")
+
+
+@each(WITH_CRASH)
+def test_records_of_primaries(cluster, release):
+    """Both servers pass their checks. Only the record says which one an operator has chosen."""
+    node, said = start_after_crash(cluster, release)
+    assert said["primaries"] == {"db.vip.internal:80": {
+        "term": 2, "holder": f"10.0.0.12:{offers.PORT}", "by": "operator", "barred": ["10.0.0.11"]}}
+
+    def agrees():
+        assert offers.primaries(node) == said["primaries"]
+        return True
+    wait_until(agrees, "vipd has the record that the release had")
+
+
+@each(WITH_CRASH)
+def test_changes_of_services_and_tasks(cluster, release):
+    """A service is only in known-services.changes, and a task only in table.changes."""
+    node, said = start_after_crash(cluster, release)
+    assert len(said["late"]) == 2
+
+    def agrees():
+        assert offers.backends_by_vip(node, "late.") == said["late"]
+        return True
+    wait_until(agrees, "vipd has both")
+
+
+@each(WITH_CRASH)
+def test_changes_of_names(cluster, release):
+    """Without the memory of services, the name is only in names.changes."""
+    node, said = start_after_crash(cluster, release, without=["known-services", "known-services.changes"])
+    assert wait_until(lambda: offers.resolve(node, "late.vip.internal"), "the name resolves") == said["address"]
 
 
 def thumbprint(key_file):
