@@ -7,7 +7,7 @@ import struct
 
 import pytest
 from cluster import HELLOWORLD, says, wait_until
-from releases import LAST_VIPD
+from releases import LAST_VIPD, VIPD_0_3
 from test_namespaces import cni_dir, containers  # noqa: F401 (a fixture)
 from waiting import Sockets, wait_reset
 
@@ -79,7 +79,7 @@ class Sticky:
     """Two backends of one VIP. The first node has the clients, which choose their ports."""
     VIP = "1.2.3.1"
 
-    def __init__(self, cluster, sockets, old=False):
+    def __init__(self, cluster, sockets, old=None):
         self.sockets, self.node, servers = sockets, cluster.nodes[0], [cluster.master, cluster.nodes[1]]
         cluster.vipd_options.update(key_file=cluster.new_key(), contacts=cluster.master.address, masters=None,
                                     ipv6="no", offers_dir="", audit_interval="1s")
@@ -88,7 +88,7 @@ class Sticky:
             (n.dir / "web.conf").write_text(f"[web]\nvip = {self.VIP}:80\nport = 7000\naffinity = client\n")
             n.start_vipd(services_dir=n.dir, kernel="none")
         if old:
-            self.node.vipd = self.node.spawn("vipd-old", [LAST_VIPD] + self.node.vipd_command()[1:])
+            self.node.vipd = self.node.spawn("vipd-old", [old] + self.node.vipd_command()[1:])
             self.node.vipd.wait_listening(self.node.socket)
         else:
             self.start()
@@ -210,9 +210,10 @@ def test_the_rest_ends_when_ipvs_has_forgotten(cluster, sockets, containers, whe
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
-def test_an_upgrade_moves_no_client(cluster, sockets):
-    hosts = Sticky(cluster, sockets, old=True)
+@pytest.mark.skipif(not (LAST_VIPD and VIPD_0_3), reason="git does not have the earlier releases")
+@pytest.mark.parametrize("old", [LAST_VIPD, VIPD_0_3], ids=["last", "0.3"])
+def test_an_upgrade_moves_no_client(cluster, sockets, old):
+    hosts = Sticky(cluster, sockets, old=old)
     node = hosts.node
     former, other = hosts.move(node, 20000)
     held = sockets.connect(node, hosts.VIP, 80, *hosts.listeners)

@@ -10,7 +10,7 @@ from cluster import wait_until
 from namespace import inside
 from paper import Backend, Paper
 from test_namespaces import cni_dir, containers  # noqa: F401
-from releases import LAST_VIPD
+from releases import VIPD_0_3
 from waiting import Sockets, is_reset, wait_programmed, wait_reset
 
 FAR, NEAR, SIX, OTHER = "1.2.3.1", "1.2.3.2", "fd01:d::3", "1.2.3.4"
@@ -160,7 +160,7 @@ class TwoBackends:
 
     def start(self, n):
         if n is self.old:
-            n.vipd = n.spawn("vipd-old", [LAST_VIPD] + n.vipd_command(services_dir=n.dir)[1:])
+            n.vipd = n.spawn("vipd-old", [VIPD_0_3] + n.vipd_command(services_dir=n.dir)[1:])
             n.vipd.wait_listening(n.socket)
         else:
             n.start_vipd(services_dir=n.dir)
@@ -202,11 +202,9 @@ def test_a_drain_cuts_after_its_time(cluster, sockets):
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
+@pytest.mark.skipif(not VIPD_0_3, reason="git does not have version 0.3.0")
 def test_an_earlier_release_drains_and_cuts_nothing(cluster, sockets):
     (new, old), third = cluster.nodes, cluster.master
-    if "--cut-after" in third.run([LAST_VIPD.replace("agent/vipd", "tools/vipctl"), "drain", "--help"]).stdout:
-        pytest.skip("the last release cuts, too")
     hosts = TwoBackends(cluster, sockets, old)
     of_old, (to_new, to_old) = hosts.connect(old), hosts.connect(third)
 

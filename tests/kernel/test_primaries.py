@@ -7,7 +7,7 @@ import time
 
 import pytest
 from cluster import wait_until
-from releases import LAST_VIPD, VIPD_0_2
+from releases import LAST_VIPD, VIPD_0_2, VIPD_0_3
 from timing import in_time
 from waiting import Sockets, is_reset, wait_reset
 
@@ -247,19 +247,20 @@ class Sampler(threading.Thread):
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
+@pytest.mark.skipif(not (LAST_VIPD and VIPD_0_3), reason="git does not have the earlier releases")
+@pytest.mark.parametrize("old_vipd", [LAST_VIPD, VIPD_0_3], ids=["last", "0.3"])
 @pytest.mark.parametrize("order", ["cab", "bac", "abc"])
 @pytest.mark.cluster(nodes=3)
-def test_an_upgrade_with_switchovers_in_the_middle(cluster, sockets, order):
-    """After each node's upgrade the servers change roles. The master's node stays with the last release."""
-    group = Group(cluster, sockets, old=cluster.every_node, old_vipd=LAST_VIPD)
+def test_an_upgrade_with_switchovers_in_the_middle(cluster, sockets, order, old_vipd):
+    """After each node's upgrade the servers change roles. The master's node stays with the old release."""
+    group = Group(cluster, sockets, old=cluster.every_node, old_vipd=old_vipd)
     primary, standby = group.a, group.b
     with Sampler(group):
         for node in (dict(zip("abc", cluster.nodes))[letter] for letter in order):
             held = group.connect(primary)
             wait_until(lambda: " bad" in (standby.dir / "own-services").read_text()
                        or " never" in (standby.dir / "own-services").read_text(), "the standby is known as one")
-            time.sleep(1)  # until a node of the last release has stored its reign
+            time.sleep(1)  # until a node of 0.3.0 has stored its reign
             node.stop_vipd()
             group.old.remove(node)
             group.start(node)
@@ -276,8 +277,8 @@ def test_an_upgrade_with_switchovers_in_the_middle(cluster, sockets, order):
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not (LAST_VIPD and VIPD_0_2), reason="git does not have the earlier releases")
-@pytest.mark.parametrize("old_vipd", [LAST_VIPD, VIPD_0_2], ids=["0.3", "0.2"])
+@pytest.mark.skipif(not (VIPD_0_3 and VIPD_0_2), reason="git does not have the earlier releases")
+@pytest.mark.parametrize("old_vipd", [VIPD_0_3, VIPD_0_2], ids=["0.3", "0.2"])
 @pytest.mark.parametrize("primary", ["yes", "any"])
 @pytest.mark.cluster(nodes=3)
 def test_clients_on_older_nodes_follow_the_record(cluster, sockets, old_vipd, primary):

@@ -12,7 +12,7 @@ import pytest
 from cluster import HELLOWORLD, VIPCTL, Cluster, says, wait_until
 from namespace import inside
 from public import make_autocert, reloads, start_haproxy
-from releases import LAST_VIPD, VIPD_0_2
+from releases import VIPD_0_2, VIPD_0_3
 from test_pools import pool, pools  # noqa: F401 (a fixture)
 from timing import in_time, unless_stalled
 
@@ -679,11 +679,11 @@ def test_one_holder_beside_0_2():
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
-def test_one_holder_after_a_split_from_the_last_release():
+@pytest.mark.skipif(not VIPD_0_3, reason="git does not have version 0.3.0")
+def test_one_holder_after_a_split_from_0_3():
     """0.3.0 does not know who took over, so both go by rank."""
     with Cluster(nodes=2) as cluster:
-        hosts = serving(cluster, old=cluster.nodes[:1], release=LAST_VIPD)
+        hosts = serving(cluster, old=cluster.nodes[:1], release=VIPD_0_3)
         for _ in range(3):
             cluster.part([wait_holder(hosts)])
             wait_until(lambda: len(holders(hosts)) == 2, "both have the address")

@@ -11,9 +11,13 @@ import pytest
 from cluster import VIPCTL, VIPD, wait_until
 from masters import Masters
 from port import metrics
-from releases import LAST_VIPD, VIPD_0_1, VIPD_0_2
+from releases import LAST_VIPD, VIPD_0_1, VIPD_0_2, VIPD_0_3
 from services import NAME, REDIS, Services, new_boot, resolve
 from timing import in_time
+
+# 0.3.0 ignores the files of changes.
+downgrades = pytest.mark.parametrize("older", [LAST_VIPD, pytest.param(VIPD_0_3, marks=pytest.mark.long)],
+                                     ids=["last", "0.3"])
 
 
 @pytest.fixture
@@ -105,7 +109,8 @@ def test_a_new_node_takes_over_what_its_neighbour_remembers(overlay, services):
 
 
 @pytest.mark.overlay(nodes=4)
-def test_a_large_memory_keeps_its_changes_over_a_crash_and_a_downgrade(overlay, services):
+@downgrades
+def test_a_large_memory_keeps_its_changes_over_a_crash_and_a_downgrade(overlay, services, older):
     *servers, client = overlay.nodes
     files = "known-services", "names"
     for k, n in enumerate(servers):
@@ -124,7 +129,7 @@ def test_a_large_memory_keeps_its_changes_over_a_crash_and_a_downgrade(overlay, 
     for file in files:
         with (client.dir / f"{file}.changes").open("a") as f:
             f.write("0123456789abcdef 00000100\ntorn")
-    for program in VIPD, LAST_VIPD or VIPD:
+    for program in VIPD, older or VIPD:
         services.start(client, program=program)
         services.wait(servers[:1], "late.vip.internal:80", nodes=[client])
         client.stop()
@@ -340,7 +345,8 @@ def test_tasks_are_remembered_while_no_master_answers(overlay, services, publish
 
 @pytest.mark.long
 @pytest.mark.overlay(nodes=2)
-def test_a_large_table_keeps_its_changes_over_a_crash_and_a_downgrade(overlay, services):
+@downgrades
+def test_a_large_table_keeps_its_changes_over_a_crash_and_a_downgrade(overlay, services, older):
     with Masters(overlay, 1) as m:
         many = [m.task(f"{i:0200}", 0, f"1.2.3.6:{2000 + i}") for i in range(400)]
         for number, file in (1, "table"), (2, "table.changes"):
@@ -357,7 +363,7 @@ def test_a_large_table_keeps_its_changes_over_a_crash_and_a_downgrade(overlay, s
     for n in overlay.nodes:
         with (n.dir / "table.changes").open("a") as f:
             f.write("0123456789abcdef 00000100\ntorn")
-        for program in VIPD, LAST_VIPD or VIPD:
+        for program in VIPD, older or VIPD:
             services.start(n, program=program, **m.options)
             m.wait_all_hold(2, [n])
             n.stop()
@@ -389,8 +395,9 @@ def test_a_table_that_is_too_old_or_damaged_is_not_used(overlay, services):
 
 
 @pytest.mark.skipif(not (LAST_VIPD and VIPD_0_1), reason="git does not have the earlier releases")
-@pytest.mark.parametrize("release", [LAST_VIPD, pytest.param(VIPD_0_2, marks=pytest.mark.long), VIPD_0_1],
-                         ids=["last", "0.2", "0.1"])
+@pytest.mark.parametrize("release", [LAST_VIPD, pytest.param(VIPD_0_3, marks=pytest.mark.long),
+                                     pytest.param(VIPD_0_2, marks=pytest.mark.long), VIPD_0_1],
+                         ids=["last", "0.3", "0.2", "0.1"])
 @pytest.mark.parametrize("old_publishes", [True, False], ids=["old publishes", "new publishes"])
 @pytest.mark.overlay(nodes=3)
 def test_tasks_and_services_in_a_cluster_of_two_releases(overlay, services, old_publishes, release):

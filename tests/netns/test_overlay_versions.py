@@ -10,11 +10,12 @@ from cluster import VIPD
 from masters import Masters
 from overlay import wait_until
 from paper import Backend, Paper
-from releases import LAST_VIPD, VIPD_0_1, VIPD_0_2
+from releases import LAST_VIPD, VIPD_0_1, VIPD_0_2, VIPD_0_3
 
 pytestmark = [
     pytest.mark.skipif(not (LAST_VIPD and VIPD_0_1), reason="git does not have the earlier releases"),
     pytest.mark.parametrize("release", [pytest.param(LAST_VIPD, id="last"),
+                                        pytest.param(VIPD_0_3, id="0.3", marks=pytest.mark.long),
                                         pytest.param(VIPD_0_2, id="0.2", marks=pytest.mark.long),
                                         pytest.param(VIPD_0_1, id="0.1", marks=pytest.mark.long)])]
 
@@ -85,7 +86,8 @@ def test_both_take_the_same_steps(overlay, rng, release):
     def agree(what, before_cut=None):
         def same():
             old, new = (kinds(n.steps()) for n in observers)
-            if before_cut:  # UDP flows stay with a silent host at first. It gets no new ones if there are other hosts.
+            # Since 0.4.0, UDP flows stay with a silent host at first. It gets no new ones if there are other hosts.
+            if before_cut and release != LAST_VIPD:
                 new -= collections.Counter(step.replace(" del ", " edit ") + " weight 0"
                                            for step in old - before_cut if step.startswith("destination del udp"))
             assert old == new, f"only the old one: {dict(old - new)}; only the new one: {dict(new - old)}"

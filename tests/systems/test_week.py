@@ -2,7 +2,7 @@
 """An ordinary week in a quarter of an hour: each failure of a client needs an excuse (docs/operate/promises.md).
 
 VIPD_SEED chooses the events, and VIPD_WEEK_MINUTES says for how long. The hosts begin with the last release, and are
-upgraded to this tree, or to the release VIPD_WEEK_RELEASE.
+upgraded to this tree. With VIPD_WEEK_RELEASE they have that release before and after.
 """
 import os
 import pathlib
@@ -13,7 +13,7 @@ import vms
 from cluster import REPO
 from roots import output, run_in_guest
 
-LAST_RELEASE = "8940ef5"
+LAST_RELEASE = "c20a919"
 
 
 @pytest.mark.long
@@ -24,5 +24,5 @@ def test_week():
     folder.mkdir(parents=True)
     run_in_guest("tests/systems/week/scenario.py", "-s", guest=["--memory", "3G", "--share", folder],
                  **vms.environment(release and output(f"tests/lib/build_debs {release}")),
-                 VIPD_OLD_PACKAGES=output(f"tests/lib/build_debs {LAST_RELEASE}"), VIPD_SEED=seed,
+                 VIPD_OLD_PACKAGES=output(f"tests/lib/build_debs {release or LAST_RELEASE}"), VIPD_SEED=seed,
                  VIPD_WEEK_MINUTES=os.environ.get("VIPD_WEEK_MINUTES", "15"), VIPD_WEEK_RESULTS=str(folder))
