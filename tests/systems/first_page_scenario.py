@@ -122,7 +122,7 @@ def test_from_bare_hosts_to_https():
         authority.resolve("shop.example.com", "10.0.0.100")
         tap = rent(hosts, outside)
         for host in hosts:
-            for built, name in ("first", "vipd_0.4.0_amd64"), ("ingress", "vipd-ingress_0.4.0_all"):
+            for built, name in ("first", "vipd_0.5.0_amd64"), ("ingress", "vipd-ingress_0.5.0_all"):
                 shutil.copy(f"{os.environ['VIPD_PACKAGES']}/{built}.deb", host.path(f"/root/{name}.deb"))
             host.run("mkdir -p /run/systemd/system/vipd.service.d; cat >/run/systemd/system/vipd.service.d/test.conf",
                      input=f"[Service]\nExecStart=\nExecStart=/usr/sbin/vipd --acme-directory={authority.url}"
