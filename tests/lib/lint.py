@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The ring `lint`:  lint.py BUILD REPORT [PATTERN]
+"""The ring `lint`:  lint.py [--changed] BUILD REPORT [PATTERN]
 
 Runs the linters on the files below the current folder, tracked by git or not, except those in tests/lint-exempt.txt.
+Those that differ from main come first, and with --changed they are the only ones.
 BUILD has the compile_commands.json for clang-tidy. REPORT gets a JUnit case for each file and linter."""
 import concurrent.futures
 import os
@@ -20,6 +21,27 @@ def files():
     for folder, folders, names in os.walk("."):
         folders[:] = [f for f in folders if not NO_SOURCES.fullmatch(str(pathlib.Path(folder, f)))]
         yield from (path for name in names if (path := pathlib.Path(folder, name)).is_file())
+
+
+def git(*arguments):
+    """Its output, or None if it fails or is not installed."""
+    try:
+        return os.fsdecode(subprocess.check_output(["git", *arguments], stderr=subprocess.DEVNULL))
+    except (OSError, subprocess.CalledProcessError):
+        return None
+
+
+def changed_files():
+    """Those that differ from where this branch has left main, committed or not. None if git cannot tell."""
+    if not os.path.exists(".git"):  # git would find a repository above the tree
+        return None
+    # With origin/main, commits on main count until they are pushed. A clone of one branch or tag has no main.
+    for branch in "origin/main", "main", "HEAD":
+        if base := git("merge-base", branch, "HEAD"):
+            lists = (git("diff", "-z", "--name-only", base.strip(), "--"),
+                     git("ls-files", "-z", "--others", "--exclude-standard"))
+            return None if None in lists else {pathlib.Path(name) for name in "".join(lists).split("\0") if name}
+    return None
 
 
 def linters(path, build):
@@ -49,7 +71,7 @@ def check(name, path, command):
     return name, path, (said or f"status {done.returncode}") if done.returncode else ""
 
 
-def checks(build, pattern):
+def checks(build, pattern, changed, only_changed):
     """(linter, path, its complaint or "") of each check."""
     exempt = {pathlib.Path(line) for line in EXEMPT.read_text().splitlines() if line and not line.startswith("#")}
     present = set(files())
@@ -57,15 +79,19 @@ def checks(build, pattern):
     if pattern in str(EXEMPT):
         yield "list", EXEMPT, "".join(f"{path} is gone: change its line if it has moved, else remove the line\n"
                                       for path in sorted(exempt - present))
+    paths = sorted((present - exempt) & changed) + ([] if only_changed else sorted(present - exempt - changed))
     with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
-        started = [pool.submit(check, name, path, command) for path in sorted(present - exempt) if pattern in str(path)
+        started = [pool.submit(check, name, path, command) for path in paths if pattern in str(path)
                    for name, command in linters(path, build).items()]
         yield from (one.result() for one in started)
 
 
-def main(build, report, pattern=""):
-    suite = ElementTree.Element("testsuite", name="lint")
-    for linter, path, complaint in checks(build, pattern):
+def main(only_changed, build, report, pattern=""):
+    suite, changed = ElementTree.Element("testsuite", name="lint"), changed_files()
+    if only_changed and changed is None:
+        case = ElementTree.SubElement(suite, "testcase", classname="linters", name="changed files")
+        ElementTree.SubElement(case, "skipped", message="git cannot tell which they are; `tests/run lint` checks all")
+    for linter, path, complaint in checks(build, pattern, changed or set(), only_changed):
         case = ElementTree.SubElement(suite, "testcase", classname=linter, name=str(path))
         if complaint:
             ElementTree.SubElement(case, "failure", message=complaint)
@@ -77,4 +103,4 @@ def main(build, report, pattern=""):
 
 
 if __name__ == "__main__":
-    sys.exit(main(*sys.argv[1:]))
+    sys.exit(main("--changed" in sys.argv, *(word for word in sys.argv[1:] if word != "--changed")))

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Each linter finds a fault in a new file, and leaves exempt files alone. The tree has no git."""
+"""Each linter finds a fault in a new file, and leaves exempt files alone. Only some trees have git."""
 import json
+import os
 import pathlib
 import re
 import shutil
@@ -12,6 +13,7 @@ import pytest
 REPO = pathlib.Path(__file__).resolve().parents[2]
 UNTYPED = "def f(x):\n    return x\n"
 NULL_READ = "static inline int f(int *p)\n{\n\treturn p ? 0 : *p;\n}\n"
+UNQUOTED = "#!/bin/sh\nrm $1\n"
 CLEANUP = """#include "agent/base/util.h"
 
 char *f(int keep)
@@ -26,7 +28,7 @@ char *f(int keep)
 @pytest.fixture
 def lint(tmp_path):
     """Lints a tree of these files, and returns the failed checks as "LINTER PATH"."""
-    def run(files, exempt=""):
+    def run(files, exempt="", options=()):
         commands = [{"directory": str(tmp_path), "file": "a.c", "arguments": ["cc", f"-I{REPO}", "-c", "a.c"]}]
         files = {"tests/lint-exempt.txt": exempt, "build/compile_commands.json": json.dumps(commands), **files}
         for name, text in files.items():
@@ -34,8 +36,8 @@ def lint(tmp_path):
             (tmp_path / name).write_text(text)
         for name in ".clang-format", ".clang-tidy":
             shutil.copy(REPO / name, tmp_path)
-        done = subprocess.run([sys.executable, REPO / "tests/lib/lint.py", "build", "build/lint.xml"], cwd=tmp_path,
-                              text=True, stdout=subprocess.PIPE)
+        done = subprocess.run([sys.executable, REPO / "tests/lib/lint.py", *options, "build", "build/lint.xml"],
+                              cwd=tmp_path, text=True, stdout=subprocess.PIPE)
         failed = re.findall(r"(?m)^FAIL (.*)", done.stdout)
         assert done.returncode == bool(failed), done.stdout
         return failed
@@ -48,7 +50,7 @@ def lint(tmp_path):
     ("clang-tidy", "a.h", NULL_READ),
     ("flake8", "tests/a.py", "print(undefined)\n"),
     ("mypy", "tools/a", "#!/usr/bin/python3\n" + UNTYPED),
-    ("shellcheck", ".ci/a", "#!/bin/sh\nrm $1\n"),
+    ("shellcheck", ".ci/a", UNQUOTED),
 ], ids=["format", "c", "header", "flake8", "mypy", "shellcheck"])
 def test_a_fault_fails_unless_the_file_is_exempt(lint, linter, name, text):
     assert lint({name: text}) == [f"{linter} {name}"]
@@ -61,3 +63,65 @@ def test_what_is_no_fault(lint):
 
 def test_the_list_names_only_files_that_exist(lint):
     assert lint({}, exempt="moved.c") == ["list tests/lint-exempt.txt"]
+
+
+def git(folder, *commands):
+    own = {"PATH": os.environ["PATH"], "GIT_CONFIG_NOSYSTEM": "1"}
+    for command in commands:
+        subprocess.run(["git", "-c", "user.name=a", "-c", "user.email=a@example.com", *command.split()], cwd=folder,
+                       env=own, check=True, capture_output=True)
+
+
+def faults(*names):
+    return [f"shellcheck {name}" for name in names]
+
+
+@pytest.fixture
+def changed(lint, tmp_path):
+    """Adds faulty files of these names, and lints what differs from main. Main has two faulty files, too."""
+    lint({"old.sh": UNQUOTED, "other.sh": UNQUOTED})
+    git(tmp_path, "init -b main", "add .", "commit -m first")
+    return lambda *names: lint({name: UNQUOTED + "# new\n" for name in names}, options=["--changed"])
+
+
+def test_files_that_are_not_committed_differ(changed, tmp_path):
+    assert changed() == []
+    assert changed("old.sh", "a new one.sh") == faults("a new one.sh", "old.sh")
+    (tmp_path / "old.sh").unlink()
+    git(tmp_path, "add .")
+    assert changed() == faults("a new one.sh")
+
+
+@pytest.mark.parametrize("how", ["-b work", "--detach"])
+def test_what_main_has_changed_since_does_not_differ(changed, tmp_path, how):
+    git(tmp_path, "tag fork")
+    changed("other.sh")
+    git(tmp_path, "commit -am second", f"checkout {how} fork")
+    changed("old.sh")
+    git(tmp_path, "commit -am third")
+    assert changed() == faults("old.sh")
+
+
+def test_commits_on_main_differ_until_they_are_pushed(changed, tmp_path):
+    pushed = "update-ref refs/remotes/origin/main HEAD"
+    git(tmp_path, pushed)
+    changed("old.sh")
+    git(tmp_path, "commit -am second")
+    assert changed() == faults("old.sh")
+    git(tmp_path, pushed)
+    assert changed() == []
+
+
+def test_without_main_the_last_commit_counts(changed, tmp_path):
+    git(tmp_path, "branch -m work")
+    assert changed("new.sh") == faults("new.sh")
+
+
+def test_without_git_the_changed_files_are_skipped(lint, tmp_path):
+    assert lint({"a.sh": UNQUOTED}, options=["--changed"]) == []
+    assert '<skipped message="git cannot tell' in (tmp_path / "build" / "lint.xml").read_text()
+
+
+def test_a_whole_run_begins_with_the_changed_files(changed, lint):
+    changed("other.sh")
+    assert lint({}) == faults("other.sh", "old.sh")
