@@ -18,6 +18,7 @@ from timing import TooSlow, stalls  # noqa: E402
 def pytest_configure(config):
     config.addinivalue_line("markers", "overlay(nodes, **options): how many vipds without a kernel, and their options")
     config.addinivalue_line("markers", "cluster(nodes=2, **more): what the test's cluster is like")
+    config.addinivalue_line("markers", "quick: the main story of its file, so the quick run has it")
     config.addinivalue_line("markers", "long: it is slow, so only the ring `long` runs it")
     config.addinivalue_line("markers", "random: it uses `rng`, so the ring `long` runs it with a new seed")
     config.addinivalue_line("filterwarnings", "error::pytest.PytestUnknownMarkWarning")
@@ -33,7 +34,9 @@ def pytest_itemcollected(item):
 
 @pytest.hookimpl(trylast=True)  # after -k and -m have selected
 def pytest_collection_modifyitems(items):
-    """With VIPD_PART=2/3 only the second of every three scenarios runs. tests/run runs the parts side by side."""
+    """The quick scenarios come first. With VIPD_PART=2/3 only the second of every three scenarios runs. tests/run runs
+    the parts side by side."""
+    items.sort(key=lambda item: not item.get_closest_marker("quick"))
     part, parts = map(int, os.environ.get("VIPD_PART", "1/1").split("/"))
     items[:] = items[part - 1::parts]
 

@@ -150,6 +150,7 @@ def sockets():
         yield s
 
 
+@pytest.mark.quick
 def test_a_client_that_has_moved_does_not_go_back(cluster, sockets):
     hosts = Sticky(cluster, sockets)
     node = hosts.node

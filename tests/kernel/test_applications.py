@@ -13,6 +13,7 @@ def public():
         yield p
 
 
+@pytest.mark.quick
 def test_service_port(public):
     """Two instances answer in turn at port 10000, of the public node and of the VIP. Scaled to two and back to one, no
     request fails. A service port passes TCP on, so HAProxy cannot repeat a request: the task finishes those that it has."""

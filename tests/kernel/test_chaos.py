@@ -340,6 +340,7 @@ class Chaos:
         shutil.rmtree(self.cni)
 
 
+@pytest.mark.quick
 @pytest.mark.cluster(nodes=1)
 @pytest.mark.parametrize("drain_timeout", [pytest.param("0s", marks=pytest.mark.long), "300ms"])
 @pytest.mark.parametrize("steps", [STEPS, pytest.param(500, marks=pytest.mark.long)])

@@ -172,6 +172,7 @@ class TwoBackends:
         return sorted(both, key=lambda c: c.server.getsockname())
 
 
+@pytest.mark.quick
 def test_a_drain_cuts_after_its_time(cluster, sockets):
     (hung, other), third = cluster.nodes, cluster.master
     hosts, backend = TwoBackends(cluster, sockets), f"{hung.address}:7000"

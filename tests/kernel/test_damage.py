@@ -70,6 +70,7 @@ DAMAGES = [
 ]
 
 
+@pytest.mark.quick
 def test_whatever_is_damaged_is_repaired_counted_and_logged(cluster):
     node, paper = start(cluster)
     for damage in DAMAGES:

@@ -21,6 +21,7 @@ def weights(node, lost):
     return [w for b, w in node.services().get(KEY, {}).items() if b.startswith(f"{lost.address}:")]
 
 
+@pytest.mark.quick
 @pytest.mark.cluster(nodes=3)
 def test_a_dead_node_leaves_every_kernel_and_comes_back(cluster):
     cluster.start_vipds(key_file=cluster.new_key(), dead_confirm="2s")

@@ -4,6 +4,7 @@ that a task runs as soon as it is forked. tests/bench/bench_deploy.py measures t
 import os
 import signal
 
+import pytest
 from cluster import HELLOWORLD, says, wait_until
 
 IP_VIP = {"VIP_0": "1.2.3.4:5000"}
@@ -22,6 +23,7 @@ def start_one(cluster, app="/web"):
     return next(t for t in cluster.tasks(app) if t["id"] == new)
 
 
+@pytest.mark.quick
 def test_a_rolling_deployment_under_load(cluster):
     """A new instance that got connections before it listens would fail a third of them for 3 s. What fails is in flight
     as an old one is killed: next to nothing, unless the machine is busy."""

@@ -134,6 +134,7 @@ def test_a_deadline_that_passes_while_vipd_is_dead_is_over(cluster):
     load.stop()
 
 
+@pytest.mark.quick
 def test_a_drain_ends_with_its_last_connection(cluster):
     node, load, leaving = start_draining(cluster, drain_timeout="60s")
     time.sleep(2.5)

@@ -37,6 +37,7 @@ def own_cluster(protocol, *marks):
     return pytest.param(protocol, marks=[pytest.mark.cluster(nodes=1, prefix=f"mass-{protocol}-"), *marks])
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("protocol", [own_cluster("tcp", pytest.mark.long), own_cluster("udp")])
 def test_replacing_every_destination_and_back(cluster, protocol):
     node = cluster.nodes[0]

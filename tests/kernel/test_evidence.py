@@ -167,6 +167,7 @@ def test_a_hung_server_stays_out_over_a_restart_of_vipd(cluster):
     assert hosts.used("backup") == [one] and not list(one.dir.glob("queues.damaged*"))
 
 
+@pytest.mark.quick
 def test_weak_evidence_moves_nobody(cluster):
     hosts = Hosts(cluster)
     client, one, two = hosts.client, hosts.one, hosts.two

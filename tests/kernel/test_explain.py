@@ -98,6 +98,7 @@ def test_watch_shows_a_scale_up_within_its_latency(cluster, node):
     in_time(max(latency["max"], *(e["latency"]["kernel"] for e in added)), LATENCY, "a change is in the kernel")
 
 
+@pytest.mark.quick
 def test_watch_shows_weights_drains_and_removals(cluster, node):
     deploy(cluster, node, "/web", {"VIP_0": "/web:80"}, instances=2, agents=[node.address])
     watch = Watch(node, "--last=0")

@@ -59,6 +59,7 @@ def test_a_local_address_without_its_service_is_the_hosts(node):
     node.run("ip route del unreachable 1.2.3.4")
 
 
+@pytest.mark.quick
 @pytest.mark.cluster(nodes=3)
 def test_weight_0_keeps_connections_and_edits_cut_none(node):
     service(node, 1, 1)

@@ -47,6 +47,7 @@ def taken_out(node, after):
     return [e for e in events(node) if e["seq"] > after and e.get("weight") == 0]
 
 
+@pytest.mark.quick
 def test_a_failing_backend_leaves_and_returns(cluster):
     words = {"closes": "answered none of its last 5 requests", "resets": "reset the connections",
              "hangs": "accept queue has not moved", "drops": "cannot be reached from this node",

@@ -7,6 +7,7 @@ from paper import Backend, Paper
 PRIVATE = "10.0.0.99", "10.0.7.7", "fd00:aa::99"
 
 
+@pytest.mark.quick
 def test_they_do_not_take_the_public_link():
     with Cluster(nodes=1) as cluster:
         [node] = cluster.nodes

@@ -30,6 +30,7 @@ def node(cluster):
     node.run("ip route del default metric 7; ip route del ::/0 metric 7; ip address flush dev eth0 to 1.2.3.0/24")
 
 
+@pytest.mark.quick
 def test_it_stays_unreachable_unless_a_host_may_have_it(node):
     options = {"masters": None, "services_dir": node.dir, "allow_vips": "10.0.0.99", "audit_interval": "1s",
                "drain_timeout": "0s"}

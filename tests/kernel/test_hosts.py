@@ -2,6 +2,7 @@
 """Hosts whose networks differ, with real connections."""
 import signal
 
+import pytest
 from cluster import ip, wait_until
 
 VIP, VIP6 = "1.2.3.4:5000", "[fd01:d::1]:80"
@@ -19,6 +20,7 @@ def segments(node, target):
     return [int(n) for n in node.run(["/usr/bin/python3", "-c", SEGMENTS, target]).stdout.split()]
 
 
+@pytest.mark.quick
 def test_segments_fit_the_link_and_the_path(own_cluster):
     """The backend has jumbo frames, and the client has not."""
     c = own_cluster

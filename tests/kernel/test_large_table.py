@@ -72,6 +72,7 @@ def test_vipd_answers_while_it_programs(own_cluster):
     in_time(ended, 5, "the end of vipd")
 
 
+@pytest.mark.quick
 def test_an_ended_task_does_not_wait_for_new_vips(own_cluster):
     """Otherwise its clients would fail for as long as somebody else's VIPs take."""
     cluster = own_cluster

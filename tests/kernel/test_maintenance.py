@@ -3,11 +3,13 @@
 import subprocess
 import time
 
+import pytest
 from cluster import VIPCTL, wait_until
 
 VIP = "tcp 1.2.3.4:5000"
 
 
+@pytest.mark.quick
 def test_wait_until_the_last_connection_has_ended(cluster):
     cluster.start_vipds(key_file=cluster.new_key())
     cluster.wait_members()

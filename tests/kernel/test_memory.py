@@ -91,6 +91,7 @@ def test_the_client_restarts(cluster, n_restarts):
     assert_no_failure(load)
 
 
+@pytest.mark.quick
 @pytest.mark.cluster(nodes=3)
 def test_the_client_restarts_while_no_other_vipd_answers(cluster):
     one, two, client = cluster.nodes

@@ -46,6 +46,7 @@ def shell(node):
     return lambda command: node.run(command).stdout
 
 
+@pytest.mark.quick
 def test_host_and_container_resolve_and_reach_a_vip(cluster, containers):  # noqa: F811
     c, node = containers(1), cluster.nodes[0]
     node.start_vipd(dns_listen=f"{SERVER},172.16.1.1")

@@ -119,6 +119,7 @@ def wait_programmed(container, name=None):
     wait_until(lambda: container.view(name)["state"] == "programmed", f"{container.netns} is programmed: ")
 
 
+@pytest.mark.quick
 def test_a_container_reaches_a_vip_from_file_to_file(cluster, containers):
     """The directory is not there at first; the file comes, and goes; the namespace stays."""
     c, node = containers(1), cluster.nodes[0]

@@ -97,6 +97,7 @@ def test_each_option_under_load_and_over_restarts(cluster, request):
     assert load.stop()["failures"]["total"] == 0
 
 
+@pytest.mark.quick
 @pytest.mark.cluster(nodes=3)
 def test_shares_and_primaries(cluster):
     hosts = Hosts(cluster, slow_start="0s")

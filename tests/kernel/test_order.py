@@ -3,6 +3,7 @@
 tests/unit/test_order.c has the shares, and clients that connect during a reordering."""
 import collections
 
+import pytest
 from cluster import ip_vs_endpoint, wait_until
 from paper import Backend, Paper
 from test_namespaces import cni_dir, containers  # noqa: F401 (a fixture)
@@ -23,6 +24,7 @@ def orders(listing):
     return found
 
 
+@pytest.mark.quick
 def test_each_node_has_its_order_whenever_the_backends_came(cluster, containers):  # noqa: F811
     node, far = cluster.nodes
     box = containers(1)

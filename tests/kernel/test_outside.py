@@ -36,6 +36,7 @@ def test_haproxy_lets_the_outside_in(cluster, haproxy):
     assert report["failures"]["total"] == 0, report
 
 
+@pytest.mark.quick
 def test_expose():
     """Two versions of an application have the same VIP. Port 80 of the public node leads to both, and one version can go."""
     with Cluster(nodes=3) as cluster:

@@ -36,6 +36,7 @@ def make_foreign(node):
     return state
 
 
+@pytest.mark.quick
 def test_flush_removes_all_that_is_vipds_and_nothing_else(cluster):
     node = cluster.nodes[0]
     node.run("modprobe -a ip_vs ip_vs_rr || true")

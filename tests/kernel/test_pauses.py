@@ -79,6 +79,7 @@ class Hosts(Sockets):
         wait_until(lambda: sum(m["status"] == "up" for m in self.client.api("/v1/nodes")) == n_hosts, "it is back")
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("seconds", [4, pytest.param(10, marks=pytest.mark.long)])
 def test_sessions_outlive_a_pause(cluster, seconds):
     with Hosts(cluster) as h:

@@ -142,6 +142,7 @@ def test_a_dead_master_in_the_list_is_passed_over(cluster):
     wait_until(lambda: source(node)["ok"], "the source is well")
 
 
+@pytest.mark.quick
 def test_a_master_that_dies_and_comes_back(cluster, node):
     import os
     import signal

@@ -25,6 +25,7 @@ def lose_connections(node):
     node.ask(VIP6)
 
 
+@pytest.mark.quick
 def test_one_failure_is_enough(tmp_path, monkeypatch):
     monkeypatch.setenv("VIPD_RESULTS", str(tmp_path))
     with pytest.raises(Failure, match="refused"), Cluster(nodes=1) as cluster:

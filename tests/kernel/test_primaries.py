@@ -99,6 +99,7 @@ def sockets():
         yield s
 
 
+@pytest.mark.quick
 def test_connections_end_only_for_a_successor_or_by_force(cluster, sockets):
     group = Group(cluster, sockets)
     a, b = group.a, group.b

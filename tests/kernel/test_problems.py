@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What goes wrong in one node's kernel is on its list of problems, and another node knows it."""
+import pytest
 from cluster import wait_until
 from problems import ids, listed, wait_shown, wait_told
 
 SYSCTL = "net.ipv4.vs.expire_nodest_conn"
 
 
+@pytest.mark.quick
 def test_problems_of_the_kernel(cluster):
     observer, node = cluster.nodes
     (node.dir / "cni").mkdir(exist_ok=True)

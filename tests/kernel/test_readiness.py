@@ -31,6 +31,7 @@ def mixed(cluster):
     return cluster, weights
 
 
+@pytest.mark.quick
 def test_a_restart_moves_no_weight(mixed):
     cluster, weights = mixed
     for how in (signal.SIGTERM, signal.SIGKILL):

@@ -62,6 +62,7 @@ def start_with_kernel_record(cluster, release):
     return node, shown(record)
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("release", WITH_KERNEL, ids=lambda release: release.name)
 def test_protected_vips(cluster, release):
     node, said = start_with_kernel_record(cluster, release)

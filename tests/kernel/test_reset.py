@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Scenarios share their clusters, so none may depend on which one ran before it."""
+import pytest
 
 
+@pytest.mark.quick
 def test_a_reset_undoes_what_a_scenario_has_set(cluster):
     node = cluster.nodes[0]
     command = node.vipd_command()

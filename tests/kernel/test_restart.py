@@ -35,6 +35,7 @@ def test_two_restarts_leave_the_kernel_as_it_is(cluster):
             node.wait_no_diff()
 
 
+@pytest.mark.quick
 def test_a_clean_stop_leaves_everything_forwarding(cluster):
     cluster.start_vipds()
     cluster.deploy("/web", IP_VIP, instances=2)

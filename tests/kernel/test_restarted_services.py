@@ -47,6 +47,7 @@ class Checked(Hosts):
         wait_in_time(lambda: self.used("backup") == [self.first], "it is back", 8)
 
 
+@pytest.mark.quick
 def test_a_service_that_restarts_waits_for_its_check(cluster):
     with Checked(cluster) as h:
         h.ready.unlink()

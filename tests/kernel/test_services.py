@@ -22,6 +22,7 @@ def used(node):
     return {b.rsplit(":", 1)[0]: w for backends in node.services().values() for b, w in backends.items()}
 
 
+@pytest.mark.quick
 @pytest.mark.cluster(nodes=3)
 def test_one_host_of_three_dies(cluster):
     one, two, client = cluster.nodes

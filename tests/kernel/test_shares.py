@@ -6,6 +6,7 @@ import pytest
 from timing import unless_stalled
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("rates, slow_start, seconds", [
     ([40], 2, 5), pytest.param([2, 20, 500], 10, 40, marks=pytest.mark.long)])
 def test_equals_get_equal_shares(cluster, rates, slow_start, seconds):

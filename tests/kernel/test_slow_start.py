@@ -3,6 +3,7 @@
 has caught up (test_facts.py shows that)."""
 import time
 
+import pytest
 from cluster import wait_until
 from timing import unless_stalled
 
@@ -11,6 +12,7 @@ VIP = "tcp 1.2.3.4:5000"
 RATE = 100  # new connections a second
 
 
+@pytest.mark.quick
 def test_a_newcomer_is_eased_in(cluster):
     node = cluster.master
     cluster.deploy("/web", IP_VIP, instances=2)

@@ -24,6 +24,7 @@ def counted(node):
     return wait_until(all_counted, f"{N} connections are counted")
 
 
+@pytest.mark.quick
 def test_counters_are_the_kernels(own_cluster):
     cluster = own_cluster  # a destination that returns within 120 s brings its counters along
     cluster.start_vipds([cluster.master])

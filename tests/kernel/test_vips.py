@@ -16,6 +16,7 @@ def named_address(node, port):
     return vip.split()[1]
 
 
+@pytest.mark.quick
 def test_named_and_ip_vip_answer_on_every_node(cluster):
     cluster.start_vipds()
     cluster.deploy("/dcos-101/app2", {**NAMED, "VIP_1": "1.2.3.4:5000"}, instances=4)

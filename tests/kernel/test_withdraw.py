@@ -45,6 +45,7 @@ def hold_connection(node, vip):
     return load
 
 
+@pytest.mark.quick
 @pytest.mark.cluster(nodes=2)
 def test_the_only_instance_stops_at_once_and_its_name_stays(cluster):
     server, client = cluster.nodes

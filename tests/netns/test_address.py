@@ -56,6 +56,7 @@ def replace_holder(pools):
     wait_holder(pools)
 
 
+@pytest.mark.quick
 def test_dead_node(pools):
     """The next node has the address within a second, also if it did not run the pool yet."""
     cluster = pools.cluster

@@ -111,6 +111,7 @@ def pool(name, role):
         "backends": [{"name": "app", "protocol": "HTTP", "services": [{"marathon": {"serviceID": "/none"}}]}]}}
 
 
+@pytest.mark.quick
 def test_alerts_of_pools(pools, tmp_path):  # noqa: F811
     with Prometheus(tmp_path, pools.private.netns, [f"127.0.0.1:{PORT}"]) as p:
         p.wait_scraped(1)

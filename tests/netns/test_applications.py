@@ -18,6 +18,7 @@ def publish(host, **more):
     return {"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": host, **more}
 
 
+@pytest.mark.quick
 def test_host_name(public):
     """A new application with a host name is served without a reload, and gone with its last task."""
     before = public.reloads()

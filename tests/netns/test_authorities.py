@@ -150,6 +150,7 @@ def order():
     return runpy.run_path(REPO / "agent" / "ingress" / "acme" / "order.py")
 
 
+@pytest.mark.quick
 def test_the_file_of_an_external_account(order, tmp_path):
     file = tmp_path / "eab"
 

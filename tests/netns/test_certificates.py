@@ -53,6 +53,7 @@ def secure(cluster, hosts=HOSTS, **more):
 
 
 # Without a pause the clients take all processors for most of a minute.
+@pytest.mark.quick
 @pytest.mark.parametrize("pause", [0.1, pytest.param(0, marks=pytest.mark.long)])
 def test_life_of_a_certificate(pools, pause):
     """The first one comes soon, to all load balancers, whichever the authority asks. A late one gets it, too. It is renewed under

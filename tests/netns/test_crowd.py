@@ -42,6 +42,7 @@ def test_a_table_of_several_portions_is_counted_once(tmp_path, six):
         assert n_down >= 100 and first == ["down"] * n_down + ["degraded"]
 
 
+@pytest.mark.quick
 def test_a_long_list_of_members_is_whole(tmp_path):
     with among(HOSTS, tmp_path) as v:
         v.play([(0, f"node 700 {crowd.DOWN} 0")], 1)

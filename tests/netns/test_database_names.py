@@ -77,6 +77,7 @@ def wait_ok(overlay):
         wait_until(lambda n=n: [v["verdict"] for v in n.get("/v1/table")] == ["ok", "ok"], f"{n} finds both names ok")
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=3)
 def test_a_name_leads_to_the_replicas(overlay, services):
     one, two, three = overlay.nodes

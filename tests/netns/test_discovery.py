@@ -66,6 +66,7 @@ def haproxy_servers(path):
     return {r["addr"]: int(r["weight"]) for r in rows if r["addr"] and not r["status"].startswith("MAINT")}
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=2)
 def test_prometheus_and_haproxy_find_the_backends(overlay, run):
     one, two = overlay.nodes

@@ -105,6 +105,7 @@ def stored(file):
     return file.read_bytes() if file.exists() else b""
 
 
+@pytest.mark.quick
 def test_a_command_is_answered_when_its_change_is_on_the_disk(overlay, disks):
     here, there = start(disks)
     node, calls = here.node, overlay.dir / "calls"

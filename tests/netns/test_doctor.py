@@ -149,6 +149,7 @@ def test_no_ipvs(overlay):
     finds(node, "vipd", "vipd does not answer")
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=3)
 def test_a_blocked_port(overlay):
     a, b, c = overlay.nodes

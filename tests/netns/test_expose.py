@@ -278,6 +278,7 @@ def test_what_is_no_host_name(node):
     assert not documents(node)
 
 
+@pytest.mark.quick
 def test_every_form_warns_of_a_missing_vip_runs_twice_and_is_undone(node):
     assert "there is no TCP VIP wbe:80" in expose_name(node, SHOP, vip="wbe:80")
     for option, name in ("--on=0.0.0.0:81", "0.0.0.0:81"), ("--address=fd00:aa:0::100/64", "[fd00:aa::100]:90"):

@@ -84,6 +84,7 @@ def subscribe(bench, master, **options):
     wait_until(lambda: bench.source()["subscribed"], "vipd subscribes")
 
 
+@pytest.mark.quick
 def test_events_become_backends(bench):
     """The whole life of a task, without one poll after the first."""
     m = bench.master()

@@ -76,7 +76,7 @@ def host(overlay):
 @pytest.mark.parametrize("rules", [
     IPTABLES.format(policy="DROP", last="-p udp -j ACCEPT"),
     IPTABLES.format(policy="ACCEPT", last="-s 172.17.0.0/16 -j REJECT"),
-    NFTABLES.format(policy="drop", last="udp dport 8080 accept"),
+    pytest.param(NFTABLES.format(policy="drop", last="udp dport 8080 accept"), marks=pytest.mark.quick),
     NFTABLES.format(policy="accept", last="ip saddr 172.17.0.0/16 reject"),
 ], ids=["iptables-policy", "iptables-rule", "nftables-policy", "nftables-rule"])
 def test_the_advised_rule_lets_containers_in(host, rules):

@@ -67,6 +67,7 @@ def provider():
         yield p
 
 
+@pytest.mark.quick
 def test_the_provider_follows_the_address(provider):
     cluster = provider.cluster
     (provider.home / "refuses").touch()

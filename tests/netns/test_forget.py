@@ -75,6 +75,7 @@ def switch_off(overlay, node):
     node.stop(signal.SIGKILL)
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=6)
 def test_a_host_leaves_all_nodes_and_returns_as_a_new_one(overlay):
     a, b, c, off, isolated, gone = overlay.nodes

@@ -37,6 +37,7 @@ def agents(node, name):
     return {b["agent"] for b in ask(node, "backends", name)}
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=5)
 def test_the_names_that_members_shows(overlay):
     a, b, db, *twins = overlay.nodes

@@ -33,6 +33,7 @@ def services(overlay):
     return s
 
 
+@pytest.mark.quick
 def test_the_address_that_reaches_the_contacts_counts(overlay, services):
     """All have the same address on the link with the default route. One has the cluster's network only later."""
     first, by_name, late = overlay.nodes

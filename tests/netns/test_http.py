@@ -30,6 +30,7 @@ def ask_json(node, path, **more):
     return json.loads(body)
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=2)
 def test_views(node):
     status = ask_json(node, "/v1/status")

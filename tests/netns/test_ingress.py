@@ -107,6 +107,7 @@ def test_internal_lb(ingress):
     assert ingress.apply(port="web") == ("done", 0)
 
 
+@pytest.mark.quick
 def test_scale(ingress):
     """From 1 task to 20 and back to 3: no request fails, and a stream to a task that stays goes on."""
     cluster, target = ingress.cluster, f"{ingress.node.address}:80"

@@ -62,6 +62,7 @@ def lines(node, text):
     return [line for line in node.log.read_text().splitlines() if text in line]
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=13, **WITHOUT_MESOS)
 def test_each_cause_is_named(overlay):
     (first, keyless, bad_file, wrong_key, wrong_name, taken, blocked, refused, without_vipd, misled, other_program,

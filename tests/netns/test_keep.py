@@ -56,6 +56,7 @@ def host(overlay, services):
     return Host(overlay.nodes[0])
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=3)
 def test_a_kept_service_works(overlay, services, host):
     one, two, three = overlay.nodes

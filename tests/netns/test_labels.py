@@ -38,6 +38,7 @@ def explains(public, query, words, status=0):
     return wait_until(says, f"vipctl explains {query}")
 
 
+@pytest.mark.quick
 def test_blue_green(public):
     """Three changes in a row under load, at the host name and at the group's port. Blue's one task just ends. Green's
     three linger, as they have to: a request could meet all of them."""

@@ -130,6 +130,7 @@ def watch(node):
         w.close()
 
 
+@pytest.mark.quick
 def test_container(node, container, watch):
     """An address of the container's own, by IPv4 and IPv6. Whoever else has the same port on the node does not
     matter."""

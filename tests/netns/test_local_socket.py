@@ -24,6 +24,7 @@ def wait_told(node, words, fix, meanwhile=lambda: None):
     assert words in node.log.read_text() and "localhost" not in node.log.read_text()
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=1)
 def test_each_cause_has_its_words_and_its_fix(overlay):
     [node] = overlay.nodes

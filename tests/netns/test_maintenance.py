@@ -30,6 +30,7 @@ def backend_of(asked, node):
     return next(b for b in vip["backends"] if b["address"] == node.address)
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=4)
 def test_a_node_is_drained_from_any_node(overlay):
     overlay.up()

@@ -62,6 +62,7 @@ def bench():
             yield b
 
 
+@pytest.mark.quick
 def test_no_port_is_lost(bench):
     first, second = bench.marathons
     secret = bench.dir / "secret"

@@ -30,6 +30,7 @@ def assert_refused(nodes, *addresses):
         assert not [text for _, text in n.steps() for a in addresses if f"route add {a} " in f"{text} "], n
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("publish", [True, False], ids=["published", "polled"])
 @pytest.mark.overlay(nodes=5)
 def test_masters_given_by_name(overlay, publish):

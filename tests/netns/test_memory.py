@@ -56,6 +56,7 @@ def rcode(node, name):
 
 # Services
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=3)
 def test_services_are_remembered_while_no_other_vipd_answers(overlay, services):
     one, two, client = overlay.nodes

@@ -58,6 +58,7 @@ def deploy_and_lose(mesos, watchers, agent):
     watchers.wait(lambda b: b.table()["backends_unreachable"] == 2, "the agent is unreachable")
 
 
+@pytest.mark.quick
 def test_an_unreachable_agent_keeps_its_backends(mesos, watchers):
     """Its process is gone, and its containers run on."""
     other, lost = mesos.agents

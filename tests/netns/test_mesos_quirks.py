@@ -51,6 +51,7 @@ def scene(request, overlay):
 pytestmark = [pytest.mark.overlay(nodes=3), pytest.mark.parametrize("n", [4, 40])]
 
 
+@pytest.mark.quick
 def test_a_new_leader_without_its_registry_withdraws_nothing(scene, n):
     _, ports = scene.deploy(n, "1.2.3.4:80")
     wanted = {("1.2.3.4", AGENT, port, 1) for port in ports}

@@ -196,6 +196,7 @@ def test_containers_resolve_all_names_through_dnsmasq(overlay, node, processes, 
         container.assert_resolves(REDIS, "www.example.org")
 
 
+@pytest.mark.quick
 def test_names_follow_the_document(overlay, node):
     """Nothing is denied before there is a table, and a failed poll withdraws nothing."""
     overlay.write_document(TASKS[:1])

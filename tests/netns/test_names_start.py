@@ -37,6 +37,7 @@ class Unit:
             self.store.read_until(until)
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=1)
 def test_no_look_up_fails_over_a_restart(overlay):
     [node], services = overlay.nodes, Services(overlay)

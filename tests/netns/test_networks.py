@@ -38,6 +38,7 @@ def test_ipv6_may_come_back_later_than_ipv4():
         wait_until(lambda: node.status()["node"]["address6"] is None, "vipd gives it up")
 
 
+@pytest.mark.quick
 def test_ipv6_comes_from_the_link_of_ipv4():
     with Cluster(nodes=2) as cluster:
         one, two = cluster.nodes

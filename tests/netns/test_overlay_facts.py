@@ -20,6 +20,7 @@ def facts(overlay):
     return f
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=12)
 def test_changes_are_everywhere_at_once(facts):
     last = []

@@ -45,6 +45,7 @@ def test_all_see_all_from_nothing(overlay):
         assert 4 <= len(n.links()["links"]) <= 8
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=16, dead_confirm="2s")
 def test_link_cut_and_back(overlay):
     overlay.up()

@@ -29,6 +29,7 @@ def told(n, kind, node):
             if e.get("kind") == kind and e["detail"].startswith(f"{node.address}: ")]
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=12)
 def test_killed_and_started(overlay):
     overlay.up()

@@ -19,6 +19,7 @@ def wait_agreement(nodes, listening, timeout=90):
         wait_until(agrees, f"{n} has the weights of those that listen", timeout, 0.1)
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=10)
 def test_one_joins_while_backends_open_and_close(overlay):
     """What is said while a node joins comes twice or in another order: by multicast, and with all from a neighbour."""

@@ -35,6 +35,7 @@ def wait_status(node, other, status):
     wait_until(lambda: node.members()[other.address] == status, f"{other} is {status}")
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=5)
 def test_what_is_shown_of_a_host_that_dies_and_of_vipds_that_go_and_stall(overlay):
     overlay.up()

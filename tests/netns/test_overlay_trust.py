@@ -36,6 +36,7 @@ def test_a_key_file_that_others_may_read_keeps_only_the_overlay_off(overlay):
     overlay.wait_all_up()
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=6)
 def test_another_key_is_another_world(overlay):
     *members, alone = overlay.nodes

@@ -45,6 +45,7 @@ def wait_reached(overlay, m, number, want):
         wait_until(agrees, f"connections on {n} go where they should", 30, 0.1)
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=5)
 def test_owners_outlive_publishers_and_restarts(overlay):
     a, b = overlay.nodes[:2]

@@ -83,6 +83,7 @@ def test_keys_without_effect(public):
     wait_until(lambda: "shop" in public.get("any", port=7020), "it serves")
 
 
+@pytest.mark.quick
 def test_as_edge_lb(public):
     """Each pool has one thing that Edge-LB does in its own way."""
     cert = public.folder / "autocert.pem"

@@ -98,6 +98,7 @@ def ports(protocol="HTTP", **backends):
             for name, port in backends.items()]
 
 
+@pytest.mark.quick
 def test_a_pool_has_the_backends_of_a_vip_as_servers(site):
     a, b = site.a, site.b
     url = f"http://{a.address}:81/"

@@ -118,6 +118,7 @@ def selecting(pattern, port="web", **more):
             {"marathon": {"serviceIDPattern": pattern}, "endpoint": {"portName": port}}]}]}, **more}
 
 
+@pytest.mark.quick
 def test_life_of_a_pool(pools):
     """The guide's document for two nodes behind another load balancer. Created on one node, it is seen on all, and run by two
     public nodes; a dead one is replaced."""

@@ -49,6 +49,7 @@ def wait_problem(node, kind):
     return wait_until(has, f"{node} has {kind}")
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=3)
 def test_the_name_never_goes_back(overlay, services):
     old, new, client = overlay.nodes

@@ -117,6 +117,7 @@ def test_all_places_agree_about_many_kinds(cluster, tmp_path):
         cluster.mend(dead)
 
 
+@pytest.mark.quick
 @pytest.mark.cluster(nodes=3)
 def test_a_shared_problem_stands_once_and_goes_with_its_cause(cluster):
     prepare(cluster)

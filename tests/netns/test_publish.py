@@ -37,6 +37,7 @@ def numbers(node):
             if (m := re.search(r"^service add tcp 1\.2\.3\.5:(\d+)", text))]
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=8)
 def test_agents_do_not_poll_and_changes_are_there_at_once(overlay):
     with published(overlay) as m:

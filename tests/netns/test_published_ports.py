@@ -92,6 +92,7 @@ def test_a_service_file_follows_the_rule_of_its_port(overlay, holder):
         assert (backend["kernel_address"], backend["kernel_port"]) == (OTHER_ADDRESS, 80)
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=1)
 def test_udp_follows_its_rule_until_a_reboot(overlay):
     [host] = overlay.nodes

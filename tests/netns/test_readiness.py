@@ -39,6 +39,7 @@ def median_in_time(seconds, limit, what):
     in_time(median / 1e3, limit, what)
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=16)
 def test_every_kernel_knows_at_once(overlay):
     """The targets are a median of 100 ms and a p99 of 300 ms. Beside other work only the median is asserted."""

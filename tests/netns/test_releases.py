@@ -37,6 +37,7 @@ def promised(release):
             if release in LATER or not line.startswith("exit ")} - NO_METRICS
 
 
+@pytest.mark.quick
 def test_nothing_is_gone(own_cluster):
     assert LATER, "tests/releases/ lacks the records"
     offered = offers.Survey(own_cluster).run()

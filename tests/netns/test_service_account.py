@@ -64,6 +64,7 @@ def bench(tmp_path_factory):
         yield b
 
 
+@pytest.mark.quick
 def test_masters_and_marathon_get_the_token_and_nobody_sees_it(bench):
     marathon = Marathon(bench, 8080)
     bench.masters.append(marathon)

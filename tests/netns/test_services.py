@@ -15,6 +15,7 @@ def services(overlay):
     return Services(overlay)
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=5)
 def test_a_file_on_one_node_is_a_backend_on_all(overlay, services):
     one, two, three, *_, late = overlay.nodes

@@ -74,6 +74,7 @@ def test_pools_of_people_keep_their_defaults_unless_they_ask(sites):
         assert "192.0.2.66" not in str(sites.seen(f"http://{SHOP}:83/", *lie))
 
 
+@pytest.mark.quick
 def test_redirects_names_and_sizes(sites):
     moved = sites.curl(f"http://{SHOP}/a?b=c", "-d", "order")
     assert moved.status == 308 and f"location: https://{SHOP}/a?b=c" in moved.headers

@@ -30,6 +30,7 @@ def test_hello_says_who_it_is(cluster):
     assert says(a.ask(f"[{b.address6}]:7000")[0])["pid"] == process.pid
 
 
+@pytest.mark.quick
 def test_load_counts_instances_and_connections(cluster):
     a, b = cluster.nodes
     start_hello(b, 7000, "x")

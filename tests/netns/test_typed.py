@@ -19,6 +19,7 @@ def vips(node):
     return {v["vip"].removesuffix(".vip.internal:6379") for v in node.ask("/v1/table") or []}
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=1)
 def test_links_are_followed_and_skipped_files_are_mentioned_once(overlay):
     services, node = Services(overlay), overlay.nodes[0]

@@ -47,6 +47,7 @@ def words(command, overlay):
     return [command] + [a.format(document=overlay.document) for a in ARGUMENTS.get(command, [])]
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=2)
 def test_every_command_in_both_forms(overlay, node):
     overlay.wait_all_up()

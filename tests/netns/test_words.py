@@ -59,6 +59,7 @@ class Said(dict):
         assert not lines, "\n".join(sorted(lines))
 
 
+@pytest.mark.quick
 @pytest.mark.overlay(nodes=3)
 def test_no_word_of_mesos(overlay):
     services, said = Services(overlay), Said()
