@@ -154,7 +154,7 @@ def test_a_check_that_runs_out_of_time_in_a_pause_has_not_failed(overlay, kind):
 @pytest.mark.long
 @pytest.mark.overlay(nodes=2)
 @pytest.mark.parametrize("alone", [True, False])
-def test_after_a_long_pause_an_expired_ttl_is_the_last_resort(overlay, alone):
+def test_after_a_long_pause_an_expired_ttl_gives_way_to_an_equal(overlay, alone):
     host, client = overlay.nodes
     with running(Consul, host) as consul:
         start(overlay, consul)
@@ -164,7 +164,7 @@ def test_after_a_long_pause_an_expired_ttl_is_the_last_resort(overlay, alone):
         wait_used(client, "web:80", 2 - alone)
         with nothing_leaves(client) if alone else contextlib.nullcontext():
             pause(host, consul, 5)
-            wait_until(lambda: "check fails" in vipctl(client, "vip", "web:80"), "the check has failed")
+            wait_until(lambda: "no clear result" in vipctl(client, "vip", "web:80"), "the TTL has expired")
             ports = [b["port"] for b in used(client, "web:80")]
         wait_used(client, "web:80", 1 - alone)
         with unless_stalled():
@@ -206,22 +206,21 @@ def test_a_failure_that_could_be_none_moves_clients_to_equals_only(overlay, even
 
 @pytest.mark.long
 @pytest.mark.overlay(nodes=2)
-@pytest.mark.parametrize("kind, hangs", [("HTTP", True), ("HTTP", False), ("script", True)])
-def test_a_backup_takes_over_after_a_pause_only_if_the_hang_lasts(overlay, kind, hangs):
-    """The server accepts connections all the time, and the check's next run is far away."""
+@pytest.mark.parametrize("hangs", [True, False])
+def test_a_backup_takes_over_after_a_pause_only_if_the_hang_lasts(overlay, hangs):
+    """The server accepts connections all the time. The time-out counts when the check has had time to run again."""
     host, client = overlay.nodes
-    with running(Consul, host, enable_script_checks=True) as consul, SlowServer(host) as server:
+    with running(Consul, host) as consul, SlowServer(host) as server:
         start(overlay, consul)
         url = f"http://localhost:{server.PORT}/"
         consul.register("web", WEB + ["vipd.backup=yes"], port=8081, ID="backup")
-        consul.register("web", WEB, Check={"Interval": "15s", "Timeout": "1s", "Status": "passing",
-                                           **({"HTTP": url} if kind == "HTTP" else {"Args": ["curl", "-s", url]})})
+        consul.register("web", WEB, Check={"Interval": "15s", "Timeout": "1s", "Status": "passing", "HTTP": url})
 
         def ports():
             return [b["port"] for b in used(client, "web:80")]
         wait_until(lambda: ports() == [8080], "the main one is used")
-        # Consul since 1.11 tells when the script runs again.
-        patience = 6 + 16 * (kind == "script" and any("Interval" in c for c in consul.api("/v1/agent/checks").values()))
+        # Consul since 1.11 tells when the check runs again.
+        patience = 3 + (16 if any("Interval" in c for c in consul.api("/v1/agent/checks").values()) else 40)
         with contextlib.nullcontext() if hangs else nothing_leaves(client):
             with server.holding_a_request():
                 pause(host, consul, 1.5)

@@ -34,7 +34,7 @@ struct host {
 	bool offer_all;
 	size_t n_left_out;
 	json_object *holds;
-	nsec_t now, again, broke, paused, paused_long;
+	nsec_t now, again, broke, paused;
 	const char *declared; /* the services in Nomad's job; NULL: one with a check */
 	struct node node;
 };
@@ -73,21 +73,12 @@ static json_object *ask(void *userdata, const struct question *q)
 	return member(h->answers, q->stream ? "events" : path);
 }
 
-/* vipd's own check passes at port 1, and hangs at port 2. */
-static enum recheck_result recheck(struct rechecks *rechecks, const char *error)
-{
-	if (strstr(error, ":1: "))
-		return RECHECK_PASSES;
-	return strstr(error, ":2: ") ? RECHECK_HANGS : RECHECK_UNKNOWN;
-}
-
 static bool read_at(struct host *h, const struct driver *d, const struct host *other, uint64_t now)
 {
 	const struct offered_list *others = other ? &other->list : NULL;
 	struct offered_list fresh = {.address = h->list.address, .address6 = h->list.address6};
 	struct reading r = {ask, h, arena_new(), ZONE, h->offer_all, &h->list, &fresh,
-		.now = h->now, .broke = h->broke, .paused = h->paused,
-		.paused_long = h->paused_long, .holds_before = h->holds, .recheck = recheck,
+		.now = h->now, .broke = h->broke, .paused = h->paused, .holds_before = h->holds,
 		.node = h->node};
 	bool complete = d->read(&r);
 	struct offered_list unused = complete ? h->list : fresh;
@@ -468,7 +459,7 @@ static void test_consul_holds_a_silent_ttl_only_after_a_restart(void **state)
 		"{'db': {'ID': 'db', 'Port': 5432, 'Tags': ['vipd.vip=db:1']}}");
 	for (size_t i = 0; i < ARRAY_SIZE(steps); i++) {
 		h.now += steps[i].later_s * NSEC_PER_SEC;
-		h.broke = h.paused_long = steps[i].restart ? h.now : h.broke; /* it hung before */
+		h.broke = steps[i].restart ? h.now : h.broke;
 		answer(&h, "/v1/agent/checks", "{'c': {'Type': 'ttl', 'Status': %s}}",
 			steps[i].check);
 		assert_true(read_at(&h, &driver_consul, NULL, NOW));
@@ -485,22 +476,17 @@ static void test_a_time_out_counts_unless_it_follows_a_pause(void **state)
 #define SAYS_NO "HTTP GET /: 503 Output: no lease: context deadline exceeded"
 #define LATE "dial tcp 10.0.0.1:1: i/o timeout"
 #define BY_TLS "Get https://10.0.0.1/: context deadline exceeded"
-#define HANGS "dial tcp 10.0.0.1:2: i/o timeout"
 	static const struct {
 		const char *failure;
 		unsigned int later_s;
-		unsigned int pause; /* 1: a short one; 2: a long one */
+		bool pause;
 		const char *offer;
 	} steps[] = {{PASSES, 1, 0, " 0 ok"}, {LATE, 1, 0, " 0 never"}, {LATE, 1, 1, " 0 never"},
 		{PASSES, 1, 0, " 0 ok"}, {LATE, 1, 1, " 0 ok"}, {LATE, 6, 1, " 0 ok"},
 		{LATE, 1, 1, " 0 never"}, {PASSES, 1, 0, " 0 ok"}, {SAYS_NO, 1, 1, " 0 never"},
 		{PASSES, 1, 0, " 0 ok"}, {LATE, 1, 1, " 0 ok"}, {SAYS_NO, 1, 0, " 0 never"},
 		{PASSES, 1, 0, " 0 ok"}, {LATE, 1, 0, " 0 never"}, {PASSES, 1, 0, " 0 ok"},
-		{LATE, 1, 2, " 0 bad"}, {LATE, 6, 0, " 0 bad"}, {LATE, 1, 0, " 0 never"},
-		{PASSES, 1, 0, " 0 ok"}, {HANGS, 1, 1, " 0 ok"}, {HANGS, 2, 0, " 0 ok"},
-		{HANGS, 1, 0, " 0 bad"}, {LATE, 1, 0, " 0 bad"}, {HANGS, 3, 0, " 0 never"},
-		{PASSES, 1, 0, " 0 ok"}, {BY_TLS, 1, 1, " 0 ok"}, {BY_TLS, 6, 0, " 0 ok"},
-		{BY_TLS, 1, 0, " 0 never"}};
+		{BY_TLS, 1, 1, " 0 ok"}, {BY_TLS, 6, 0, " 0 ok"}, {BY_TLS, 1, 0, " 0 never"}};
 
 	for (int nomad = 0; nomad < 2; nomad++) {
 		struct host h = host_new(1);
@@ -518,7 +504,6 @@ static void test_a_time_out_counts_unless_it_follows_a_pause(void **state)
 
 			h.now += steps[i].later_s * NSEC_PER_SEC;
 			h.paused = steps[i].pause ? h.now : h.paused;
-			h.paused_long = steps[i].pause == 2 ? h.now : h.paused_long;
 			answer(&h, CHECKS,
 				"{'c': {'Service': 'web', 'Check': 'c', 'Status': '%s', 'Output': "
 				"'%s',"
@@ -535,46 +520,6 @@ static void test_a_time_out_counts_unless_it_follows_a_pause(void **state)
 				h.list.list[0].unclear, failure && strstr(steps[i].offer, "ok"));
 		}
 		host_done(&h);
-	}
-}
-
-static void test_an_error_says_which_check_to_repeat(void **state)
-{
-	static const struct {
-		const char *error, *check, *at;
-	} cases[] = {
-		{"dial tcp 10.0.0.1:5432: i/o timeout", "tcp", "10.0.0.1:5432"},
-		{"dial tcp [fd00::1]:5432: i/o timeout", "tcp", "[fd00::1]:5432"},
-		{"Get http://10.0.0.1:81/a:b?c: net/http: request canceled", "http:/a:b?c",
-			"10.0.0.1:81"},
-		{"nomad: Get \"http://10.0.0.1:81/up\": context deadline exceeded", "http:/up",
-			"10.0.0.1:81"},
-		{"Head \"http://[fd00::1]\": context deadline exceeded", "http:/", "[fd00::1]:80"},
-		{"Get http://localhost:81?a: dial tcp [::1]:81: i/o timeout", "http:/?a",
-			"127.0.0.1:81"},
-		{"Get http://localhost: net/http: request canceled", "http:/", "127.0.0.1:80"},
-		{"Get http://localhost.example.org/: net/http: request canceled"},
-		{"Get \"http://db:81/\": context deadline exceeded"},
-		{"Get \"http://me:***@10.0.0.1/\": context deadline exceeded"},
-		{"Get \"https://10.0.0.1/\": context deadline exceeded"},
-		{"Get \"http://10.0.0.1/?a /etc/shadow\": context deadline exceeded"},
-		{"Get \"http://10.0.0.1/\r\nA: b\": context deadline exceeded"},
-		{"Post http://10.0.0.1/: dial tcp 10.0.0.1:80: i/o timeout"},
-		{"dial tcp 10.0.0.1"},
-		{"dial tcp: i/o timeout"},
-		{"Timed out (1s) running check"},
-		{""},
-	};
-	char text[ENDPOINT_STRLEN];
-
-	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
-		struct attempt_target t;
-		AUTO_FREE char *check = recheck_parse(cases[i].error, &t);
-
-		assert_string_equal(str_or(check, "none"), str_or(cases[i].check, "none"));
-		if (check)
-			assert_string_equal(
-				endpoint_format(&t.addresses[0], t.port, text), cases[i].at);
 	}
 }
 
@@ -1319,7 +1264,6 @@ int main(void)
 		cmocka_unit_test(test_nomad_finds_checks_whose_service_has_variables),
 		cmocka_unit_test(test_nomad_reports_a_check_under_another_service),
 		cmocka_unit_test(test_a_time_out_counts_unless_it_follows_a_pause),
-		cmocka_unit_test(test_an_error_says_which_check_to_repeat),
 		cmocka_unit_test(test_consul_drops_a_service_with_a_very_long_id),
 		cmocka_unit_test(test_blocking_queries_leave_room_for_others),
 		cmocka_unit_test(test_nomad_needs_to_tell_its_id_only_once),

@@ -76,7 +76,6 @@ static nsec_t time_to_run(json_object *check)
 /* What the critical checks of a service have said. The times are how long it takes until they say more; 0: there is no such check. */
 struct failures {
 	nsec_t silent, late;
-	const struct time_out *time_outs;
 	bool certain;
 };
 
@@ -88,8 +87,6 @@ static void note_failure(
 	if (has_timed_out(check)) { /* a heartbeat that is overdue comes at once */
 		f->late = MAX(
 			f->late, text_is(check, "Type", "ttl") ? HOLDS_BEGIN : time_to_run(check));
-		f->time_outs = holds_copy(
-			r, (struct time_out){output, *text_at(check, "Interval"), f->time_outs});
 	} else if (has_not_run(check) || (!*output && holds_follows_restart(r, origin))) {
 		f->silent = MAX(f->silent, time_to_run(check));
 	} else {
@@ -103,7 +100,7 @@ static enum hold hold_of(struct reading *r, const char *origin, const struct fai
 	if (f->certain || (f->silent && !holds_keep(r, origin, f->silent)))
 		return HOLD_NONE;
 	if (f->late)
-		return holds_after_pause(r, origin, f->time_outs, f->late);
+		return holds_after_pause(r, origin, f->late);
 	return f->silent ? HOLD_UNCLEAR : HOLD_NONE;
 }
 

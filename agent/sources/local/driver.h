@@ -10,7 +10,6 @@
 #include "agent/base/node.h"
 #include "agent/base/util.h"
 #include "agent/config.h"
-#include "agent/sources/local/rechecks.h"
 #include "agent/sources/services/service.h"
 
 struct question {
@@ -34,14 +33,10 @@ struct reading {
 	struct offered_list *to;           /* has this node's addresses */
 	size_t n_left_out;                 /* for lack of room in it */
 	nsec_t now;
-	nsec_t broke; /* when a connection last failed or was lost, as at a restart of either */
-	/* When an answer last came late, as after a pause of the host, and when by HOLDS_LONG_PAUSE; 0: never. */
-	nsec_t paused, paused_long;
+	nsec_t broke;  /* when a connection last failed or was lost, as at a restart of either */
+	nsec_t paused; /* when an answer last came late, as after a pause of the host; 0: never */
 	/* By origin: when a held result ends. NULL: none. The caller passes `holds` to the next reading, and frees it. */
 	json_object *holds_before, *holds;
-	/* As rechecks_ask(). */
-	enum recheck_result (*recheck)(struct rechecks *rechecks, const char *error);
-	struct rechecks *rechecks;
 	nsec_t again;     /* when to read again although no answer has changed; 0: never */
 	struct node node; /* as it is at this moment; empty unless the driver has `needs_node` */
 };

@@ -36,35 +36,10 @@ bool holds_is_timeout(const char *error)
 	       strstr(error, "Timeout exceeded");
 }
 
-const struct time_out *holds_copy(struct reading *r, struct time_out t)
-{
-	return memcpy(arena_alloc(r->arena, sizeof(t)), &t, sizeof(t));
-}
-
-static bool has_result(const struct offered_list *list, const char *origin)
-{
-	for (const struct offered *o = list->list; o < list->list + list->n; o++)
-		if ((o->state == OFFERED_PASSES || o->state == OFFERED_FAILS) &&
-			strncmp(o->origin, origin, SERVICE_ORIGIN_MAX) == 0)
-			return true;
-	return false;
-}
-
-enum hold holds_after_pause(
-	struct reading *r, const char *origin, const struct time_out *list, nsec_t limit)
+enum hold holds_after_pause(struct reading *r, const char *origin, nsec_t limit)
 {
 	const char *key = arena_printf(r->arena, "pause of %s", origin);
-	bool may_wait = true, is_new;
+	bool paused = follows(r, r->paused) || member(r->holds_before, key);
 
-	if (!(follows(r, r->paused) || member(r->holds_before, key)) ||
-		!holds_keep(r, key, limit) || !has_result(r->before, origin))
-		return HOLD_NONE;
-	is_new = holds_keep(r, arena_printf(r->arena, "start of %s", key), HOLDS_BEGIN);
-	for (const struct time_out *t = list; t; t = t->next) {
-		enum recheck_result own = r->recheck(r->rechecks, t->error);
-
-		may_wait &= own == RECHECK_PASSES || (own == RECHECK_UNKNOWN && t->scheduled);
-	}
-	return (is_new || may_wait) && !follows(r, r->paused_long) ? HOLD_UNCLEAR
-								   : HOLD_LAST_RESORT;
+	return paused && holds_keep(r, key, limit) ? HOLD_UNCLEAR : HOLD_NONE;
 }

@@ -8,8 +8,6 @@
 
 /* After such an event, vipd has read the checks within this time. Backups wait as long for a silent host. */
 #define HOLDS_BEGIN (3 * NSEC_PER_SEC)
-/* In such a time another instance may have become the active one. */
-#define HOLDS_LONG_PAUSE (3 * NSEC_PER_SEC)
 /* For a check whose times are not known: a usual long interval, and Consul's default time-out. */
 #define HOLDS_INTERVAL (30 * NSEC_PER_SEC)
 #define HOLDS_TIMEOUT (10 * NSEC_PER_SEC)
@@ -22,18 +20,5 @@ bool holds_keep(struct reading *r, const char *origin, nsec_t limit);
 bool holds_follows_restart(const struct reading *r, const char *origin);
 /* Whether a check has run out of time. `error` must be the agent's own text: a server may say no with the same words. */
 bool holds_is_timeout(const char *error);
-
-/* A check that has run out of time, in a list of those of one instance. */
-struct time_out {
-	const char *error;
-	bool scheduled; /* the agent has told when it runs again */
-	const struct time_out *next;
-};
-
-/* The copy lasts for this reading. */
-const struct time_out *holds_copy(struct reading *r, struct time_out t);
-/* Right after a pause, time-outs leave the last result in place for `limit`. The instance is only the last resort:
- * - at once, if the pause was long;
- * - after HOLDS_BEGIN, if vipd's own check hangs, or if that cannot tell and the agent's next run is not `scheduled`. */
-enum hold holds_after_pause(
-	struct reading *r, const char *origin, const struct time_out *list, nsec_t limit);
+/* For an instance whose checks have run out of time. Right after a pause they are unclear until their next run, within `limit`. */
+enum hold holds_after_pause(struct reading *r, const char *origin, nsec_t limit);

@@ -45,7 +45,6 @@ struct local {
 	const struct driver *driver;
 	const struct local_config *config;
 	struct poller *poller;
-	struct rechecks *rechecks;
 	struct offered_list list;
 	json_object *holds; /* as in struct reading */
 	sd_event_source *again;
@@ -103,9 +102,7 @@ static void read_local(void *userdata)
 		.before = &l->list,
 		.to = &fresh,
 		.now = now_ns(),
-		.holds_before = l->holds,
-		.recheck = rechecks_ask,
-		.rechecks = l->rechecks};
+		.holds_before = l->holds};
 
 	/* A container's network can be newer than vipd's last look at the links. */
 	if (l->driver->needs_node)
@@ -117,7 +114,6 @@ static void read_local(void *userdata)
 		l->n_left_out = r.n_left_out;
 		json_object_put(l->holds);
 		l->holds = STEAL(r.holds);
-		rechecks_drop_unwanted(l->rechecks);
 		timer_at(l->again, r.again ? r.again : UINT64_MAX);
 	} else {
 		offered_done(&fresh);
@@ -207,7 +203,6 @@ static void open_local(struct locals *all, sd_event *loop, const struct driver *
 		if (offered_is_from(&own->list[i], driver->name))
 			(void)offered_add_copy(&l->list, &own->list[i]);
 	l->again = loop_timer(loop, on_again, l);
-	l->rechecks = rechecks_new(loop, read_local, l);
 	l->poller = poller_new(loop, driver, config, read_local, l);
 }
 
@@ -225,7 +220,6 @@ struct locals *locals_free(struct locals *l)
 {
 	for (size_t i = 0; l && i < l->n; i++) {
 		poller_free(l->list[i].poller);
-		rechecks_free(l->list[i].rechecks);
 		sd_event_source_disable_unref(l->list[i].again);
 		json_object_put(l->list[i].holds);
 		offered_done(&l->list[i].list);

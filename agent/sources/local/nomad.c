@@ -205,11 +205,10 @@ struct results {
 	const char *failed; /* the name of the first that has; NULL: none */
 	bool said_no;       /* one has failed, and not by a time-out */
 	bool pending;       /* one has no result yet */
-	const struct time_out *time_outs;
 };
 
 /* `check` NULL: it has no result yet. */
-static void take_result(struct reading *r, json_object *check, struct results *to)
+static void take_result(json_object *check, struct results *to)
 {
 	const char *output = text_at(check, "Output");
 
@@ -220,8 +219,6 @@ static void take_result(struct reading *r, json_object *check, struct results *t
 	to->failed = to->failed ?: text_at(check, "Check");
 	if (json_object_get_int(member(check, "StatusCode")) || !holds_is_timeout(output))
 		to->said_no = true;
-	else
-		to->time_outs = holds_copy(r, (struct time_out){output, true, to->time_outs});
 }
 
 /* Nomad runs equal checks of an allocation once, and reports that under the name that the first service had then. So a
@@ -239,11 +236,11 @@ static void take_shared(struct reading *r, const char *name, json_object *servic
 			continue;
 		if (is_check_of(r, check, service))
 			return;
-		take_result(r, check, &shared);
+		take_result(check, &shared);
 		found = true;
 	}
 	if (!found)
-		take_result(r, NULL, &shared);
+		take_result(NULL, &shared);
 	*to = shared;
 }
 
@@ -275,7 +272,7 @@ static void take_checks(struct reading *r, json_object *declared, json_object *s
 
 	FOR_ENTRIES (entry, checks)
 		if (is_check_of(r, lh_entry_v(entry), service))
-			take_result(r, lh_entry_v(entry), &all);
+			take_result(lh_entry_v(entry), &all);
 	FOR_ITEMS (check, member(origin, "Checks"))
 		if (!strstr(text_at(check, "Name"), "${"))
 			take_shared(r, text_at(check, "Name"), service, checks, &all);
@@ -283,8 +280,7 @@ static void take_checks(struct reading *r, json_object *declared, json_object *s
 		i->state = OFFERED_NEVER_PASSED;
 		i->problem = arena_printf(r->arena, "its check fails: %s", all.failed);
 		if (!all.said_no)
-			i->hold =
-				holds_after_pause(r, i->origin, all.time_outs, time_to_run(origin));
+			i->hold = holds_after_pause(r, i->origin, time_to_run(origin));
 	} else if (all.pending) {
 		/* An edited check is a new one, in all allocations at once. Its first run ends this. */
 		i->state = OFFERED_UNTRIED;

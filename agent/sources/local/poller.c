@@ -12,7 +12,6 @@
 #include "agent/base/credentials.h"
 #include "agent/base/http.h"
 #include "agent/base/loop.h"
-#include "agent/sources/local/holds.h"
 
 /* Nomad takes 100 connections from one address, and other programs on the host need some. */
 #define BLOCKING_MAX 40
@@ -63,7 +62,7 @@ struct poller {
 	sd_event_source *begin, *tell;
 	size_t n, n_blocking;
 	bool has_spare; /* the last request has left its connection open, and no other has begun since */
-	nsec_t broke, paused, paused_long; /* as in struct reading */
+	nsec_t broke, paused; /* as in struct reading */
 	struct query **queries;
 };
 
@@ -368,8 +367,6 @@ static void note_delay(struct query *q)
 		return;
 	if (now > q->due + LATE)
 		q->poller->paused = now;
-	if (now > q->due + HOLDS_LONG_PAUSE)
-		q->poller->paused_long = now;
 }
 
 static void on_ended(void *userdata, CURL *easy, CURLcode code)
@@ -488,7 +485,6 @@ bool poller_read(struct poller *p, struct reading *r)
 	r->userdata = p;
 	r->broke = p->broke;
 	r->paused = p->paused;
-	r->paused_long = p->paused_long;
 	complete = p->driver->read(r);
 	drop_unwanted(p);
 	timer_at(p->begin, 0);

@@ -22,8 +22,7 @@ struct instance_port {
 enum hold {
 	HOLD_NONE,
 	HOLD_FULL,
-	HOLD_UNCLEAR,     /* one may have failed, so equal backends are preferred */
-	HOLD_LAST_RESORT, /* one has probably failed */
+	HOLD_UNCLEAR, /* one may have failed, so equal backends are preferred */
 };
 
 /* One running copy of a service. */
