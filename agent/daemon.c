@@ -101,7 +101,8 @@ static void take_in_readiness(void *self, const struct table_change *change)
 		d->config->poll_interval > RETURN_TIME ? d->config->poll_interval : RETURN_TIME;
 	const struct readiness_table t = {.table = change->table,
 		.have = reconcile_have(d->forwarding.reconcile),
-		.lag = lag + READINESS_FIRST_WORD};
+		.lag = lag + NEWS_WAIT_FIRST,
+		.has_overlay = !cluster_off(d->cluster)};
 
 	checker_set_table(d->checker, &t);
 	maintainer_table_changed(d->maintainer);
@@ -290,10 +291,12 @@ static void on_forgotten(void *userdata, const char *text)
 static void on_ready_changed(void *userdata, nsec_t since)
 {
 	struct daemon *d = userdata;
+	const struct readiness *r = checker_readiness(d->checker);
 
 	balancer_look(d->balancer);
-	if (readiness_has_changed(checker_readiness(d->checker)))
-		forwarding_update(&d->forwarding, CAUSE_LISTENER, since);
+	if (readiness_has_changed(r)) /* otherwise an earlier update has applied it */
+		forwarding_update(&d->forwarding,
+			readiness_has_changed_by_silence(r) ? CAUSE_NODE : CAUSE_LISTENER, since);
 	remaining_look(d->remaining);
 }
 
@@ -534,11 +537,11 @@ static void open_cluster(struct daemon *d, sd_event *loop)
 
 	d->cluster = cluster_new(loop, d->config, &d->node);
 	cluster_start(d->cluster, &d->node);
-	cluster_listen(d->cluster, &listener);
 	d->facts = facts_new(loop, d->cluster);
 	if (totals_teller_new(loop, d->facts, &d->totals) < 0)
 		log_warning("the other nodes do not learn the traffic of this node");
 	d->checker = checker_new(loop, d->cluster, d->facts, &d->node, d->config->state_dir, &ready);
+	cluster_listen(d->cluster, &listener); /* after the checker, whose states it applies */
 	reload_readiness(d);
 	d->maintainer = maintainer_new(
 		loop, d->config->state_dir, d->cluster, d->facts, &d->node, d->checker);

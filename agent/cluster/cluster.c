@@ -19,16 +19,14 @@
 #define SETTLED_ALONE (30 * NSEC_PER_SEC)
 /* So many of them are tried to find this node's address. */
 #define MEMBER_HINTS_MAX 256
-/* How long a node that returns for the second time in a row is still treated as down: longer than a rebooting switch
+/* How long a node that returns for the second time in a row is held, which makes its backends weak: longer than a rebooting switch
  * takes. It doubles with each return up to HOLD_MAX. One return is forgiven per HOLD_MAX. */
 #define HOLD (5 * NSEC_PER_SEC)
-#define HOLD_MAX (300 * NSEC_PER_SEC)
+#define HOLD_MAX (60 * NSEC_PER_SEC)
 /* Between two tries to open the overlay. */
 #define RETRY (5 * NSEC_PER_SEC)
 /* A node that is refused again so soon after a new start under the same id has a twin. */
 #define TWIN_WITHIN (60 * NSEC_PER_SEC)
-/* A timer that is so late shows that this node has stood still. */
-#define STOOD_STILL (500 * NSEC_PER_MSEC)
 /* Changes of nodes that are logged by name per second. Of the others the log has only the number. */
 #define LOGGED_PER_SECOND 10
 
@@ -151,7 +149,7 @@ static int on_tick(sd_event_source *s, uint64_t usec, void *userdata)
 	struct cluster *c = userdata;
 	nsec_t now = now_ns();
 
-	if (usec && now > usec * NSEC_PER_USEC + STOOD_STILL)
+	if (usec && now > usec * NSEC_PER_USEC + HEALTH_STOOD_STILL)
 		liveness_postpone(c->liveness, now);
 	judged(c, liveness_tick(c->liveness, now), now);
 	return 0;

@@ -67,17 +67,10 @@ static bool enter(struct node_health *n, enum health health)
 
 static bool report_down(struct node_health *n, enum health_report report, nsec_t now)
 {
-	nsec_t ends = report == HEALTH_REPORT_OFF ? 0 : now + HEALTH_PAUSE;
-
-	n->was_up += now - n->since;
-	if (n->pause_ends && ends > n->pause_ends && n->was_up < HEALTH_RELINK)
-		n->flapping += ends - n->pause_ends;
-	else
-		n->flapping = n->was_up = 0;
-	n->since = now;
+	n->since = n->silent_since = now;
 	n->until = 0;
-	n->pause_ends = ends;
-	return enter(n, n->pause_ends ? HEALTH_SILENT : HEALTH_CONFIRMED);
+	n->off = report == HEALTH_REPORT_OFF;
+	return enter(n, n->off ? HEALTH_CONFIRMED : HEALTH_SILENT);
 }
 
 static bool report_up(const struct healths *h, struct node_health *n, nsec_t now)
@@ -116,9 +109,8 @@ bool healths_backdate(struct healths *h, const struct ip_addr *agent, nsec_t sil
 
 	if (!n || (n->health != HEALTH_SILENT && n->health != HEALTH_DOWN))
 		return false;
-	n->pause_ends = silent + HEALTH_PAUSE;
-	n->flapping = 0;
-	return enter(n, now < n->pause_ends ? HEALTH_SILENT : HEALTH_DOWN);
+	n->silent_since = silent;
+	return enter(n, now < silent + HEALTH_PAUSE ? HEALTH_SILENT : HEALTH_DOWN);
 }
 
 void healths_drop(struct healths *h, const struct ip_addr *agent)
@@ -141,16 +133,10 @@ static nsec_t worsens_at(const struct healths *h, const struct node_health *n)
 	nsec_t at = n->since + h->options.confirm;
 
 	if (n->health == HEALTH_SILENT)
-		at = MIN(at, n->pause_ends);
+		at = MIN(at, n->silent_since + HEALTH_PAUSE);
 	else if (n->health != HEALTH_DOWN)
 		return UINT64_MAX;
 	return MAX(at, n->not_before);
-}
-
-/* When the hosts that fell silent with a node that is back have had time to return, too; UINT64_MAX: nothing waits for that. */
-static nsec_t settles_at(const struct node_health *n)
-{
-	return n->reported_up && n->pause_ends ? n->since + HEALTH_RELINK : UINT64_MAX;
 }
 
 static bool tick_node(const struct healths *h, struct node_health *n, nsec_t now)
@@ -160,10 +146,6 @@ static bool tick_node(const struct healths *h, struct node_health *n, nsec_t now
 	if (n->until && now >= n->until) {
 		n->until = 0;
 		changed |= enter(n, HEALTH_UP);
-	}
-	if (now >= settles_at(n)) {
-		n->pause_ends = n->flapping = 0;
-		changed = true;
 	}
 	if (now >= worsens_at(h, n))
 		changed |= enter(
@@ -185,7 +167,7 @@ bool healths_tick(struct healths *h, nsec_t now)
 
 		changed |= tick_node(h, n, now);
 		changed |= n->dropped;
-		if (!n->dropped && (n->health != HEALTH_UP || n->n_flaps > 0 || n->pause_ends))
+		if (!n->dropped && (n->health != HEALTH_UP || n->n_flaps > 0))
 			h->list[kept++] = *n;
 	}
 	h->n = kept;
@@ -206,7 +188,7 @@ nsec_t healths_deadline(const struct healths *h)
 	nsec_t first = UINT64_MAX;
 
 	for (size_t i = 0; i < h->n; i++) {
-		nsec_t t = MIN(node_deadline(h, &h->list[i]), settles_at(&h->list[i]));
+		nsec_t t = node_deadline(h, &h->list[i]);
 
 		if (t < first)
 			first = t;

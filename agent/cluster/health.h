@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * The health of nodes, which decides about their backends. A healthy host may stand still for seconds, so each step that
- * costs its clients more waits longer (judge.h):
+ * The plain clock of each host's silence. A healthy host may stand still for seconds, so each step that costs its clients more
+ * waits longer. Primaries, pools and drains read it. For other backends it is news (readiness/rules.h).
  *
  * up -- down --> silent -- (HEALTH_PAUSE) --> down -- (confirm) --> confirmed -- up --> held or up -- (hold) --> up
  *
@@ -17,14 +17,27 @@
 #define HEALTH_PAUSE (3 * NSEC_PER_SEC)
 /* After a pause, a cut or a split, a node knows within this time who lives. */
 #define HEALTH_RELINK (2 * NSEC_PER_SEC)
+/* A timer that is so late shows that this node has stood still. */
+#define HEALTH_STOOD_STILL (500 * NSEC_PER_MSEC)
 
 enum health {
 	HEALTH_UP,
-	HEALTH_DOWN,      /* no new connections: weight 0; UDP backends are removed */
-	HEALTH_CONFIRMED, /* its connections end: its backends are removed */
-	HEALTH_HELD,      /* up again; as HEALTH_SILENT */
-	HEALTH_SILENT,    /* as HEALTH_DOWN while equal backends can do its work */
+	HEALTH_DOWN,      /* silent for HEALTH_PAUSE */
+	HEALTH_CONFIRMED, /* silent for `confirm`, or shut down */
+	HEALTH_HELD,      /* up again, but it flaps */
+	HEALTH_SILENT,    /* it may only be pausing */
 };
+
+static inline bool health_is_silent(enum health h)
+{
+	return h != HEALTH_UP && h != HEALTH_HELD;
+}
+
+/* For longer than a pause. */
+static inline bool health_is_down(enum health h)
+{
+	return h == HEALTH_DOWN || h == HEALTH_CONFIRMED;
+}
 
 enum health_report {
 	HEALTH_REPORT_UP,
@@ -39,9 +52,8 @@ struct node_health {
 	bool reported_up;     /* the last report */
 	bool return_counts;   /* the majority has seen this absence */
 	nsec_t since;         /* of the last report */
-	nsec_t pause_ends;    /* of HEALTH_SILENT; 0: it has shut down, or is back for HEALTH_RELINK */
-	nsec_t flapping;      /* from its first silence to its last, if it was up for less than HEALTH_RELINK in all */
-	nsec_t was_up;        /* in that time */
+	nsec_t silent_since;  /* of the last silence; before `since` if this vipd has started in it */
+	bool off;             /* that silence has followed a goodbye */
 	nsec_t not_before;    /* of its next step down */
 	nsec_t until;         /* held until; 0: not held */
 	nsec_t hold_ends;     /* the same for the last return that counted; it may be past */

@@ -202,7 +202,7 @@ static void note_silence(
 
 		if (now >= k->dead_at || (reached != HEALTH_SILENT && reached != HEALTH_DOWN))
 			reached = HEALTH_CONFIRMED;
-		k->silence = (struct silence){k->down_life, reached, now};
+		k->silence = (struct silence){k->down_life, reached};
 	}
 	if (n->status == GOSSIP_STATUS_UP && n->incarnation == k->silence.life)
 		k->silence = (struct silence){0};
@@ -317,6 +317,11 @@ nsec_t liveness_deadline(const struct liveness *l)
 enum gossip_self liveness_get_self(const struct liveness *l)
 {
 	return l->self;
+}
+
+nsec_t liveness_dead_confirm(const struct liveness *l)
+{
+	return l->confirm;
 }
 
 const struct node_health *liveness_healths(const struct liveness *l, size_t *ret_n)

@@ -16,7 +16,6 @@ struct liveness;
 struct silence {
 	uint64_t life;       /* the incarnation of its vipd before */
 	enum health reached; /* HEALTH_SILENT, HEALTH_DOWN or HEALTH_CONFIRMED */
-	nsec_t ended;
 };
 
 /* The host answers, and its vipd does not: it is agentless or stalled. */
@@ -49,6 +48,7 @@ void liveness_release(struct liveness *l,
 	bool (*is_used)(const void *userdata, const struct ip_addr *address), const void *userdata);
 
 enum gossip_self liveness_get_self(const struct liveness *l);
+nsec_t liveness_dead_confirm(const struct liveness *l);
 /* The addresses that are not up, or were not recently; sorted. */
 const struct node_health *liveness_healths(const struct liveness *l, size_t *ret_n);
 /* One of them; NULL: it is up. Valid until the next call. */

@@ -452,7 +452,7 @@ static bool add_hosts(const struct instance *i, const struct tasks_input *in,
 	CLEANUP(vips_routes_done) struct host_routes r = vips_routes(table, i->publishes, &i->routers);
 	AUTO_FREE char *prefix = xasprintf("%s" GRANT_MARK, i->name);
 	const struct tasks_input guarded = {
-		in->liveness, in->readiness, in->options, vips_withholds, &r};
+		in->liveness, in->readiness, vips_withholds, &r};
 
 	for (size_t k = 0; r.of_files.n && k < to->n; k++) {
 		struct slot_group *g = &to->groups[k];
@@ -489,8 +489,7 @@ static struct slots *find_tasks(struct balancer *b)
 {
 	const struct vip_table *t =
 		b->table && !(b->table->lacks & TABLE_TASKS) ? b->table->pools : NULL;
-	const struct tasks_input in = {cluster_liveness(b->cluster), checker_readiness(b->checker),
-		checker_judge_options(b->config)};
+	const struct tasks_input in = {cluster_liveness(b->cluster), checker_readiness(b->checker)};
 	const struct pool_leftovers_input known = {
 		b->table, b->config->services_zone, b->node, in.liveness, in.readiness};
 	struct slots *tasks = slots_new();
@@ -537,10 +536,9 @@ void balancer_look(struct balancer *b)
 {
 	struct readiness *r = checker_readiness(b->checker);
 
-	if ((readiness_take_pools_changed(r) && b->n) ||
+	if ((readiness_take_pools_changed(r, b->follows_vips) && b->n) ||
 		(b->report.json && b->report.drained != is_drained(b)) ||
-		(b->n && cluster_is_leaving(b->cluster)) ||
-		(b->follows_vips && readiness_has_changed(r)))
+		(b->n && cluster_is_leaving(b->cluster)))
 		arm(b, now_ns());
 }
 
@@ -779,7 +777,7 @@ static void take_answer(struct balancer *b, struct job *j)
 {
 	if (j->leftovers) {
 		b->leftovers = STEAL(j->leftovers);
-		b->first_change = cluster_off(b->cluster) ? 0 : b->started + READINESS_FIRST_WORD;
+		b->first_change = cluster_off(b->cluster) ? 0 : b->started + NEWS_WAIT_FIRST;
 		arm(b, b->first_change);
 	}
 	arm(b, now_ns() + (b->again ? 0 : WATCH));

@@ -5,7 +5,7 @@
 
 static enum slot_state state_of(const struct ruling *r)
 {
-	if (r->reasons & ~(REASON_TASK | r->weak))
+	if (r->out)
 		return SLOT_OFF;
 	return r->weight ? SLOT_READY : SLOT_DRAINS;
 }
@@ -29,15 +29,16 @@ static struct slot slot_of(const struct tasks_input *in, const struct vip *servi
 	const struct vip_backend *task, const struct ruling *r)
 {
 	bool withheld = in->withholds && in->withholds(in->userdata, task);
-	bool out = withheld || r->reasons & (REASONS_HOST | REASONS_CUT);
-	uint32_t faults = REASONS_HOST | REASON_DRAINED |
-			  (in->options.ports_ignored ? 0 : REASONS_CLOSED | REASON_CHECK_FAILS);
+	bool out = withheld || r->cut || r->reasons & REASONS_HOST;
+	const struct judge_options options = readiness_options(in->readiness);
+	uint32_t faults = (REASONS_HOST | REASON_DRAINED | REASONS_CLOSED | REASON_CHECK_FAILS) &
+			  ~judge_options_waive(&options);
 
 	return (struct slot){.address = task->address,
 		.port = task->port,
 		.state = out ? SLOT_OFF : state_of(r),
 		.share = options_or_none(task->options)->weight,
-		.cut = r->reasons & REASONS_CUT,
+		.cut = r->cut,
 		.away = !out && is_away(in, service, task),
 		.stopgap = r->waived & faults,
 		.remembered = task->remembered,
@@ -49,10 +50,8 @@ bool tasks_add_as(const struct tasks_input *in, const struct vip *service, const
 	struct slots *to)
 {
 	struct slot_group *g = slots_add_group(to, group);
-	size_t n_healths, i;
-	const struct node_health *healths = liveness_healths(in->liveness, &n_healths);
-	AUTO_FREE struct judgement *j =
-		readiness_judge(in->readiness, service, healths, n_healths, &in->options);
+	AUTO_FREE struct judgement *j = readiness_judge(in->readiness, service);
+	size_t i;
 
 	if (service->wish && !g->wish)
 		g->wish = xstrdup(service->wish);

@@ -13,7 +13,6 @@
 struct tasks_input {
 	const struct liveness *liveness;
 	const struct readiness *readiness; /* of the table with the service */
-	struct judge_options options;
 	/* Whether a backend must get no requests; NULL: all may. */
 	bool (*withholds)(const void *userdata, const struct vip_backend *b);
 	const void *userdata;
@@ -22,8 +21,8 @@ struct tasks_input {
 /*
  * Adds a group with the tasks of a service of vip_table.pools. Those that are cut, or on hosts that are down, are off but
  * keep their slots: HAProxy ends connections by the slot.
- * Drained ones, and those that do not listen, get nothing new (SLOT_OFF) while others can take connections. Weak evidence
- * (judge.h) leaves a task the requests with its cookie (SLOT_DRAINS). False: there are more than
+ * Drained ones, and those that do not listen, get nothing new (SLOT_OFF) while others can take connections. A task that
+ * is not out (judge.h) keeps the requests with its cookie (SLOT_DRAINS). False: there are more than
  * TASKS_MAX.
  */
 bool tasks_add(const struct tasks_input *in, const struct vip *service, struct slots *to);

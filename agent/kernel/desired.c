@@ -95,19 +95,18 @@ static void note_bypassed(
 		*ARRAY_ADD(b->bypassed, b->n_bypassed) = published;
 }
 
-/* Weight 0 does not move the flows of UDP. They stay with a task that listens, unless there is strong evidence against it. */
+/* Weight 0 does not move the flows of UDP. They stay with a backend until it is out. */
 static void add_backend(struct builder *b, const struct vip *vip, struct service *svc,
 	const struct vip_backend *backend, const struct ruling *r)
 {
 	struct destination d = destination_of(b->in, backend, r->weight);
 	bool udp = vip->key.protocol == IPPROTO_UDP;
-	uint32_t reasons = r->reasons & ~r->weak;
 
 	if (d.port != backend->port || !ip_addr_equal(&d.address, &backend->address))
-		note_bypassed(b, vip, backend, r->reasons & REASONS_CUT);
-	if (reasons & (REASONS_CUT | (udp ? REASONS_HOST : 0)))
+		note_bypassed(b, vip, backend, r->cut);
+	if (r->cut || (udp && r->out && r->reasons & REASONS_HOST))
 		*ARRAY_ADD(b->gone, b->n_gone) = (struct drain_key){vip->key, d.address, d.port};
-	else if (!udp || !(reasons & ~REASON_TASK))
+	else if (!udp || !r->out)
 		must(service_append_destination(svc, &d));
 }
 
@@ -179,8 +178,7 @@ static bool let_rest(struct builder *b, struct service *svc)
 static void add_vip(struct builder *b, const struct vip *vip)
 {
 	struct service *svc = kernel_state_service(b->out->want, &vip->key);
-	AUTO_FREE struct judgement *j = readiness_judge(
-		b->in->readiness, vip, b->in->healths, b->in->n_healths, &b->in->options);
+	AUTO_FREE struct judgement *j = readiness_judge(b->in->readiness, vip);
 
 	must(svc ? service_reserve(svc, vip->n_backends) : -1);
 	svc->flags = j->sticky ? SERVICE_STICKY : 0;
@@ -254,13 +252,9 @@ static void note_circumstances(struct desired *d, const struct desired_input *in
 	note(d, &in->node->mtu, sizeof(in->node->mtu));
 	note(d, &in->drain_timeout, sizeof(in->drain_timeout));
 	note_list(d, in->allowed, in->n_allowed, sizeof(*in->allowed));
-	for (size_t i = 0; i < in->n_healths; i++)
-		if (in->healths[i].health != HEALTH_UP || in->healths[i].pause_ends)
-			*ARRAY_ADD(d->unwell, d->n_unwell) = in->healths[i];
 	note(d, &in->inherited, sizeof(in->inherited));
 	note(d, &in->slow_start, sizeof(in->slow_start));
 	note(d, &in->readiness, sizeof(in->readiness));
-	note(d, &in->options, sizeof(in->options));
 }
 
 static bool same_circumstances(const struct desired *a, const struct desired *b)
@@ -296,24 +290,16 @@ static void include(struct builder *b, const struct service_key *key)
 		*ARRAY_ADD(s->keys, s->n) = *key;
 }
 
-/* For the hosts that only one of two lists has. The elements begin with the address. */
-static void include_hosts(
-	struct builder *b, struct array_pair both, int (*cmp)(const void *a, const void *b))
+/* For the addresses that only one of two lists has. */
+static void include_hosts(struct builder *b, struct array_pair both)
 {
 	const struct ip_addr *host;
 
-	while ((host = array_next_unpaired(&both, cmp)))
+	while ((host = array_next_unpaired(&both, array_cmp_address)))
 		if (b->in->readiness)
 			readiness_add_vips_of(b->in->readiness, host, &b->scope.keys, &b->scope.n);
 		else
 			b->scope.is_part = false;
-}
-
-static int cmp_health(const void *pa, const void *pb)
-{
-	const struct node_health *a = pa, *b = pb;
-
-	return ip_addr_cmp(&a->agent, &b->agent) ?: COMPARE(a->health, b->health) ?: COMPARE(a->pause_ends, b->pause_ends);
 }
 
 /* VIPs without a service, and services without a VIP. The ports of a wanted state are the keys of its services. */
@@ -358,11 +344,7 @@ static void find_scope(struct builder *b)
 			include(b, &drains_get(in->drains, i)->key.service);
 	for (size_t i = 0; !in->ramps_rest && i < ramps_count_services(in->ramps); i++)
 		include(b, ramps_get_service(in->ramps, i));
-	include_hosts(b,
-		(struct array_pair){p->unwell, d->unwell, p->n_unwell, d->n_unwell, sizeof(*d->unwell)},
-		cmp_health);
-	include_hosts(b, (struct array_pair){p->near, d->near, p->n_near, d->n_near, sizeof(*d->near)},
-		array_cmp_address);
+	include_hosts(b, (struct array_pair){p->near, d->near, p->n_near, d->n_near, sizeof(*d->near)});
 	if (!in->same_names)
 		include_unpaired(b);
 	s->n = array_sort_unique(s->keys, s->n, sizeof(*s->keys), array_cmp_service);
@@ -516,7 +498,6 @@ struct desired *desired_free(struct desired *d)
 	free(d->resting.list);
 	free(d->special);
 	free(d->circumstances);
-	free(d->unwell);
 	free(d->near);
 	free(d->agents);
 	free(d->all_down);

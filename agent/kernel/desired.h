@@ -39,9 +39,8 @@ struct desired {
 	struct service_key *special;
 	size_t n_circumstances;
 	uint8_t *circumstances;
-	/* Hosts that are not up or just back, and those in this node's zone, are kept apart: each matters to few VIPs. Sorted. */
-	size_t n_unwell, n_near;
-	struct node_health *unwell;
+	/* The hosts in this node's zone are kept apart: each matters to few VIPs. Sorted. */
+	size_t n_near;
 	struct ip_addr *near;
 	/* An agent matters only if a VIP wants its address. So one that comes or goes leaves the services as they are. */
 	size_t n_agents;
@@ -56,10 +55,9 @@ struct desired_input {
 	size_t n_masters;
 	const struct prefix *allowed; /* VIPs in these may lie in a connected network */
 	size_t n_allowed;
-	const struct node_health *healths; /* sorted by agent; others are up */
+	const struct node_health *healths; /* for `inherited`; sorted by agent; others are up */
 	size_t n_healths;
 	const struct readiness *readiness; /* of `table`; NULL: all backends take connections */
-	struct judge_options options;
 	const struct kernel_state
 		*have;         /* what the kernel holds: what leaves it may have to drain */
 	const struct kernel_state
@@ -90,8 +88,8 @@ struct desired_input {
  * this node is connected to and that is not in `allowed`. The table says which framework may have an IP VIP
  * (owners.h): the backends of others are refused, and the VIP as a whole if no backend is left.
  *
- * judge.h gives the backends their weights. Those on hosts that are confirmed to be down are left out. So are those of a
- * UDP VIP that must get nothing, because weight 0 does not move existing flows.
+ * judge.h gives the backends their weights. Those that are cut are left out. So are those of a
+ * UDP VIP that are out, because weight 0 does not move existing flows.
  */
 struct desired *desired_new(const struct desired_input *in);
 struct desired *desired_free(struct desired *d); /* takes NULL; returns NULL */

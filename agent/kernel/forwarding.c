@@ -186,7 +186,6 @@ static void update(struct forwarding *f, enum event_cause cause, const struct vi
 	in.healths = liveness_healths(cluster_liveness(f->cluster), &in.n_healths);
 	tell_cutter(f);
 	in.readiness = checker_readiness(f->checker);
-	in.options = checker_judge_options(f->config);
 	changed = take_changed(f, diff, &in.n_changed);
 	if (!f->stale && reconcile_wanted(f->reconcile)) {
 		in.previous = before;

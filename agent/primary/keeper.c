@@ -135,16 +135,16 @@ static struct primary_server describe(
 {
 	const struct backend_notes *notes = notes_or_none(b->notes);
 	const struct overlay_node *n = liveness_find(cluster_liveness(k->cluster), &b->agent);
-	enum health health = judge_health(b, e);
-	bool closed = port_state_refuses(e->port) && k->config->check_listening;
+	bool closed = e->findings & REASONS_CLOSED && k->config->check_listening;
 
 	return (struct primary_server){.id = server_of(b),
-		.passes = b->weight && !b->failing && e->port != PORT_UNHEALTHY && !closed,
-		.closed = port_state_refuses(e->port),
+		.passes =
+			b->weight && !b->failing && !(e->findings & REASON_CHECK_FAILS) && !closed,
+		.closed = e->findings & REASONS_CLOSED,
 		.adrift = k->config->check_listening && !closed && !notes->primary.old &&
 			  (!notes->primary.standby || notes->primary.behind),
 		.shaky = notes->primary.shaky,
-		.down = health == HEALTH_DOWN || health == HEALTH_CONFIRMED,
+		.down = health_is_down(e->health),
 		.unknown = b->remembered,
 		.unwatched =
 			!node_owns(k->node, &b->agent) && !(n && n->status == GOSSIP_STATUS_UP),
@@ -200,16 +200,10 @@ static void report_add(const struct keeper *k, struct primary_report *r, const s
 static struct primary_report report_of(const struct keeper *k, const struct name *n)
 {
 	struct primary_report r = report_new(k, n);
-	size_t n_healths;
-	const struct node_health *healths =
-		liveness_healths(cluster_liveness(k->cluster), &n_healths);
 
-	for (size_t i = 0; i < ARRAY_SIZE(n->vips) && n->vips[i]; i++) {
-		AUTO_FREE struct evidence *evidence = readiness_evidence(
-			checker_readiness(k->checker), n->vips[i], healths, n_healths);
-
-		report_add(k, &r, n->vips[i], evidence);
-	}
+	for (size_t i = 0; i < ARRAY_SIZE(n->vips) && n->vips[i]; i++)
+		report_add(k, &r, n->vips[i],
+			readiness_evidence(checker_readiness(k->checker), n->vips[i]));
 	r.outcome = primary_decide(r.record, &r.view);
 	return r;
 }

@@ -119,8 +119,7 @@ static int on_tell(sd_event_source *s, uint64_t usec, void *userdata)
 	nsec_t since = c->since, begun = now_ns();
 
 	c->since = 0;
-	if (readiness_has_changed(c->readiness)) /* otherwise a new table has applied it */
-		c->handler.changed(c->handler.userdata, since);
+	c->handler.changed(c->handler.userdata, since);
 	c->rest_until = now_ns() + MIN(now_ns() - begun, REST_MAX);
 	return 0;
 }
@@ -592,23 +591,15 @@ const struct unreachable *checker_unreachable(const struct checker *c, size_t *r
 	return reach_list(c->reach, ret_n);
 }
 
-/* Of TCP and UDP. The caller frees. */
-static struct unreachable *list_unreachable(const struct checker *c, size_t *ret_n)
-{
-	const struct unreachable *tcp = reach_list(c->reach, ret_n);
-	struct unreachable *list = array_assign(NULL, tcp, *ret_n, sizeof(*tcp));
-
-	udp_reach_add(c->udp_reach, &list, ret_n);
-	return list;
-}
-
 static void on_reach(void *userdata)
 {
 	struct checker *c = userdata;
 	nsec_t now = now_ns();
 	size_t n;
-	AUTO_FREE struct unreachable *list = list_unreachable(c, &n);
+	const struct unreachable *tcp = reach_list(c->reach, &n);
+	AUTO_FREE struct unreachable *list = array_assign(NULL, tcp, n, sizeof(*tcp));
 
+	udp_reach_add(c->udp_reach, &list, &n);
 	readiness_set_unreachable(c->readiness, list, n, now);
 	learned(c, now);
 }
@@ -622,12 +613,12 @@ void checker_set_traffic(struct checker *c, const struct traffic_table *before,
 
 void checker_set_options(struct checker *c, struct judge_options options)
 {
-	if (c->blind == (options.eject == EJECT_NO))
-		return;
-	c->blind = !c->blind;
-	if (!c->has_table)
-		return;
-	watch_own(c);
+	bool was_blind = c->blind;
+
+	readiness_set_options(c->readiness, options, now_ns());
+	c->blind = options.eject == EJECT_NO;
+	if (c->has_table && c->blind != was_blind)
+		watch_own(c);
 	learned(c, now_ns());
 }
 
@@ -694,24 +685,31 @@ static void on_status(
 
 static void on_moved(void *userdata, const struct overlay_node *node)
 {
-	if (node->status == GOSSIP_STATUS_UNKNOWN)
-		on_status(userdata, node, node->status, 0);
+	struct checker *c = userdata;
+	nsec_t now = now_ns();
+
+	readiness_node_changed(c->readiness, node, now);
+	learned(c, now);
 }
 
-/* It depends on the other hosts what an unreachable backend proves. */
 static void on_healths(void *userdata, nsec_t since)
 {
 	struct checker *c = userdata;
 	size_t n;
+	const struct node_health *list = liveness_healths(cluster_liveness(c->cluster), &n);
 
-	free(list_unreachable(c, &n));
-	if (n > 0)
-		on_reach(c);
+	readiness_set_healths(c->readiness, list, n, now_ns());
+	learned(c, since);
 }
 
 static void on_self(void *userdata, enum gossip_self self, const char *text)
 {
-	on_healths(userdata, 0);
+	struct checker *c = userdata;
+	nsec_t now = now_ns();
+
+	on_healths(c, now);
+	readiness_refresh(c->readiness, now);
+	learned(c, now);
 }
 
 static void on_fact(void *userdata, uint64_t node, const char *key)

@@ -22,7 +22,7 @@ struct backend_check {
 	uint32_t task; /* listener_task() */
 	uint16_t port;
 	uint8_t protocol;
-	bool known; /* false: the last report stays valid for READINESS_LAST_WORD */
+	bool known; /* false: the report leaves it out, so the backend keeps its state */
 	bool healthy;
 	bool unclear;   /* as in struct port_word */
 	uint64_t since; /* us since 1970 */

@@ -1,490 +1,211 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/*
- * First each backend gets all reasons that speak against it. Then each rule waives some, in view of the others. The weak
- * reasons are set aside until it is decided whether the backups rest.
- */
 #include "agent/readiness/judge.h"
 
 #include <sys/param.h>
 
+#include "agent/base/array.h"
+#include "agent/readiness/outlier/ejection.h"
 #include "agent/readiness/roles.h"
 
-struct hearing {
+/* A backend with one of these among its reasons is weak. */
+#define REASONS_WEAK (REASONS_FAILING | REASON_QUEUE_FULL | REASONS_HOST)
+
+struct judging {
 	const struct vip *vip;
 	const struct evidence *evidence;
 	const struct judge_options *options;
-	struct judgement *out;
 	struct vip_options all;
-	uint32_t doubts; /* the weak reasons and the failures of all backends */
-	bool relieved;   /* a backup that works has taken over */
+	struct judgement *result;
 };
 
-/* Several nodes may offer a backend that is elsewhere, and the table has a living one if there is any. Whether the backend
- * itself is dead, nobody knows. */
-enum health judge_health(const struct vip_backend *b, const struct evidence *e)
+/* ---- the reasons ---- */
+
+/* Some protocols have no answers, or end with a reset. That is no failure unless some backend shows that this one differs. */
+static void drop_habits(const struct judging *c)
 {
-	if (!b->options || !b->options->elsewhere)
-		return e->health;
-	if (!notes_or_none(b->notes)->orphaned)
-		return HEALTH_UP;
-	return e->health == HEALTH_DOWN || e->health == HEALTH_CONFIRMED ? HEALTH_DOWN
-									 : HEALTH_SILENT;
-}
-
-static uint32_t weight_of(const struct vip_backend *b)
-{
-	return b->options && b->options->weight ? b->options->weight : 1;
-}
-
-static uint32_t reasons_of(const struct vip_backend *b, const struct evidence *e)
-{
-	static const uint32_t of_host[] = {
-		[HEALTH_DOWN] = REASON_HOST_DOWN,
-		[HEALTH_CONFIRMED] = REASON_HOST_DEAD,
-		[HEALTH_HELD] = REASON_HOST_DOWN,
-		[HEALTH_SILENT] = REASON_HOST_DOWN,
-	};
-	static const uint32_t of_port[_PORT_STATE_N] = {
-		[PORT_FULL] = REASON_QUEUE_FULL,
-		[PORT_NOT_YET] = REASON_NOT_YET,
-		[PORT_STOPPED] = REASON_STOPPED,
-		[PORT_UNHEALTHY] = REASON_CHECK_FAILS,
-		[PORT_AWAITED] = REASON_AWAITED,
-	};
-	static const uint32_t of_conduct[_CONDUCT_N] = {
-		[CONDUCT_UNANSWERED] = REASON_UNANSWERED,
-		[CONDUCT_MUTE] = REASON_UNANSWERED,
-		[CONDUCT_RESETS] = REASON_RESETS,
-		[CONDUCT_STUCK] = REASON_QUEUE_STUCK,
-	};
-
-	return of_conduct[e->conduct] | (e->unreachable ? REASON_UNREACHABLE : 0) |
-	       (e->halted ? REASON_QUEUE_HALTED : 0) | (e->mapped ? REASON_MAPPED : 0) |
-	       (b->refused ? REASON_REFUSED : 0) | (b->weight ? 0 : REASON_TASK) |
-	       of_host[judge_health(b, e)] | of_port[e->port] | (e->drained ? REASON_DRAINED : 0);
-}
-
-static uint32_t weak_of(const struct evidence *e)
-{
-	return REASON_UNANSWERED | REASON_RESETS | (e->unsure ? REASON_UNREACHABLE : 0) |
-	       (e->paused ? REASON_AWAITED : 0) |
-	       (e->halted ? 0 : REASON_QUEUE_FULL | REASON_QUEUE_STUCK);
-}
-
-static void waive(struct ruling *r, uint32_t reasons)
-{
-	r->waived |= r->reasons & reasons;
-	r->reasons &= ~reasons;
-}
-
-static void waive_for_all(struct hearing *h, uint32_t reasons)
-{
-	for (size_t i = 0; i < h->vip->n_backends; i++)
-		waive(&h->out->backends[i], reasons);
-}
-
-/* Whether it would refuse a connection, or get none, whatever becomes of its host. */
-static bool is_shut(const struct hearing *h, size_t i)
-{
-	return h->evidence[i].forced ||
-	       h->out->backends[i].reasons &
-		       (REASON_REFUSED | REASON_TASK | REASON_MAPPED | REASONS_CLOSED);
-}
-
-static bool is_near(nsec_t a, nsec_t b)
-{
-	return MAX(a, b) - MIN(a, b) < HEALTH_RELINK;
-}
-
-bool judge_fell_together(const struct evidence *a, const struct evidence *b)
-{
-	nsec_t a_first = a->pause_ends - a->flapping, b_first = b->pause_ends - b->flapping;
-
-	return is_near(a->pause_ends, b->pause_ends) || is_near(a->pause_ends, b_first) ||
-	       is_near(a_first, b->pause_ends) || is_near(a_first, b_first);
-}
-
-/* The backends that could take over from one on a silent host. */
-struct fallbacks {
-	/* Of those whose hosts are up or may only pause, and of the others: one that has not been silent lately, or else the
-	 * last to fall silent. NULL: there is none. */
-	const struct evidence *up, *down;
-	bool equal; /* one of the first kind is no backup */
-};
-
-static struct fallbacks find_fallbacks(const struct hearing *h)
-{
-	struct fallbacks all = {0};
-
-	for (size_t i = 0; i < h->vip->n_backends && (!all.up || all.up->pause_ends); i++) {
-		const struct evidence *e = &h->evidence[i];
-		uint32_t reasons = h->out->backends[i].reasons;
-		bool down = reasons & REASONS_HOST;
-		const struct evidence **last = down ? &all.down : &all.up;
-
-		if (is_shut(h, i) || reasons & (REASON_DRAINED | REASON_CHECK_FAILS) ||
-			e->health == HEALTH_CONFIRMED || (down && !e->pause_ends))
-			continue;
-		if (!*last || !e->pause_ends || e->pause_ends > (*last)->pause_ends)
-			*last = e;
-		all.equal |= !down && !options_or_none(h->vip->backends[i].options)->backup;
-	}
-	return all;
-}
-
-/* Whether several backends fell silent with this one, itself included, and it matters which of them a client gets. */
-static bool shares_roles(const struct hearing *h, const struct evidence *with)
-{
-	bool roles = h->all.affinity;
-	size_t n = 0;
-
-	for (size_t i = 0; i < h->vip->n_backends; i++) {
-		if (is_shut(h, i) || !judge_fell_together(with, &h->evidence[i]))
-			continue;
-		roles |= options_or_none(h->vip->backends[i].options)->backup;
-		n++;
-	}
-	return n > 1 && roles && !h->all.primary;
-}
-
-/* Hosts that fell silent together, as in a split, reach each step one after the other. They are seen back so, and so are their
- * vipds. That order is no evidence: it cuts no connection, wakes no backup and moves no sticky client. */
-static void judge_joint_silence(struct hearing *h)
-{
-	const struct fallbacks all = find_fallbacks(h);
-	const struct evidence *last = all.up ?: all.down;
-	bool roles;
-
-	if (!last || !last->pause_ends)
-		return;
-	roles = shares_roles(h, last);
-	for (size_t i = 0; i < h->vip->n_backends; i++) {
-		struct ruling *r = &h->out->backends[i];
-
-		if (!judge_fell_together(last, &h->evidence[i]))
-			continue;
-		if (roles && h->evidence[i].was_ready) {
-			h->doubts |= r->weak |= r->reasons & REASON_AWAITED;
-			r->reasons &= ~REASON_AWAITED;
-		}
-		if (!(r->reasons & REASONS_HOST))
-			continue;
-		r->reasons &= ~REASONS_HOST;
-		if (all.up && (h->all.affinity || !all.equal))
-			h->doubts |= r->weak |= REASON_HOST_DOWN;
-		else
-			r->reasons |= REASON_HOST_DOWN;
-	}
-}
-
-/* A connection that waits for a silent host may still succeed. One that is refused has failed. A host that has only just
- * fallen silent is the better hope. */
-static void judge_hosts(struct hearing *h)
-{
-	bool heard = false, way = false, fresh = false;
-
-	for (size_t i = 0; i < h->vip->n_backends && !(heard && way); i++) {
-		uint32_t reasons = h->out->backends[i].reasons;
-		enum health health = judge_health(&h->vip->backends[i], &h->evidence[i]);
-		bool is_up = !(reasons & (REASON_REFUSED | REASONS_HOST));
-
-		heard |= is_up && (health == HEALTH_UP || health == HEALTH_HELD);
-		way |= is_up && !is_shut(h, i);
-		fresh |= reasons & REASON_HOST_DOWN && !is_shut(h, i);
-	}
-	h->out->all_down = h->vip->n_backends > 0 && !heard;
-	if (!way)
-		waive_for_all(h, fresh ? REASON_HOST_DOWN : REASONS_HOST);
-}
-
-/* A host that may only pause, or is back and held or awaited, gives way to equal backends that work, and to no others. For
- * a silent host, those of a held one work. */
-static void judge_pauses(struct hearing *h)
-{
-	bool relief = false, held = false;
-
-	for (size_t i = 0; i < h->vip->n_backends && !h->all.affinity && !h->all.primary; i++) {
-		const struct ruling *r = &h->out->backends[i];
-		uint32_t doubts = (r->weak | r->waived) & (REASONS_HOST | REASON_AWAITED);
-
-		if (r->reasons ||
-			(h->relieved && !options_or_none(h->vip->backends[i].options)->backup))
-			continue;
-		relief |= !doubts;
-		held |= doubts == REASON_HOST_DOWN && h->evidence[i].health == HEALTH_HELD;
-	}
-	for (size_t i = 0; i < h->vip->n_backends; i++) {
-		struct ruling *r = &h->out->backends[i];
-
-		if (!relief || h->options->ports_ignored)
-			r->weak &= ~REASON_AWAITED;
-		if (!relief && h->evidence[i].health == HEALTH_HELD)
-			r->weak &= ~REASON_HOST_DOWN;
-		if (relief || held)
-			r->reasons |= r->weak & REASONS_PAUSE;
-		else
-			r->waived |= r->weak & REASON_HOST_DOWN;
-	}
-}
-
-/* The greater, the readier. 0: it refuses connections. */
-static uint64_t rank_of(const struct hearing *h, size_t i)
-{
-	uint32_t reasons = h->out->backends[i].reasons;
-
-	if ((reasons & REASONS_PORT) == REASON_AWAITED && h->evidence[i].open)
-		return reasons & REASON_DRAINED ? 1 : 2;
-	if (reasons & REASONS_PORT & ~REASON_QUEUE_FULL)
-		return 0;
-	if (h->evidence[i].leaving)
-		return 3;
-	if (reasons & REASON_DRAINED)
-		return h->evidence[i].drained < INT64_MAX ? h->evidence[i].drained : INT64_MAX;
-	return reasons & REASON_QUEUE_FULL ? UINT64_MAX - 1 : UINT64_MAX;
-}
-
-static void judge_ports(struct hearing *h)
-{
-	uint64_t best = 0;
-	bool refusals = false, listens = false, takes = false;
-
-	for (size_t i = 0; i < h->vip->n_backends; i++) {
-		uint32_t reasons = h->out->backends[i].reasons;
-
-		if (reasons & (REASON_REFUSED | REASON_TASK))
-			continue;
-		refusals |= reasons & REASONS_CLOSED;
-		listens |= reasons == REASON_CHECK_FAILS;
-		if (!(reasons & REASONS_HOST) && rank_of(h, i) > best)
-			best = rank_of(h, i);
-		takes |= rank_of(h, i) > 0 && !(reasons & REASONS_HOST) &&
-			 (h->out->all_down || !(h->out->backends[i].waived & REASONS_HOST));
-	}
-	h->out->silent = !takes && refusals && !listens;
-	for (size_t i = 0; i < h->vip->n_backends; i++) {
-		uint64_t rank = rank_of(h, i);
-		bool may_return = rank > 0 && !h->evidence[i].forced;
-
-		if (rank >= best && !(h->out->backends[i].reasons &
-					    (REASON_MAPPED | (listens ? REASONS_CLOSED : 0))))
-			waive(&h->out->backends[i],
-				REASONS_PORT | (may_return ? REASON_DRAINED : 0));
-	}
-}
-
-/* --- backends that listen and fail --------------------------------------------- */
-
-/* Whether it is among those that share the new connections, unless it fails. */
-static bool is_equal(const struct hearing *h, size_t i)
-{
-	return !(h->out->backends[i].reasons & ~REASONS_FAILING) &&
-	       (!h->relieved || options_or_none(h->vip->backends[i].options)->backup);
-}
-
-/* Some protocols have no answers, or end with a reset. It is no failure unless some backend shows that this one differs. */
-static void drop_habits(struct hearing *h)
-{
-	for (size_t i = 0; i < h->vip->n_backends; i++)
-		if (h->evidence[i].conduct == CONDUCT_ANSWERS &&
-			!(h->out->backends[i].reasons & ~REASON_BACKUP))
+	for (size_t i = 0; i < c->vip->n_backends; i++)
+		if (c->evidence[i].conduct == CONDUCT_ANSWERS && !c->result->backends[i].reasons)
 			return;
-	for (size_t i = 0; i < h->vip->n_backends; i++)
-		if (h->evidence[i].conduct != CONDUCT_UNANSWERED)
-			h->out->backends[i].weak &= ~(REASON_UNANSWERED | REASON_RESETS);
+	for (size_t i = 0; i < c->vip->n_backends; i++)
+		if (c->evidence[i].conduct != CONDUCT_UNANSWERED)
+			c->result->backends[i].waived &= ~(REASON_UNANSWERED | REASON_RESETS);
 }
 
-/* Weak reasons count from here on, unless clients would move. A full queue counts if an equal one has room. */
-static void admit_weak(struct hearing *h)
+/* Also finds what holds for the VIP whichever backends are chosen. True if there may be outliers. */
+static bool list_reasons(const struct judging *c)
 {
-	bool pinned = h->all.affinity || h->all.primary, room = false;
+	const uint32_t waived = judge_options_waive(c->options) | REASONS_OUTLIER;
+	bool host_up = false, refused = false, taken = false, taken_if_up = false, fails = false;
 
-	for (size_t i = 0; i < h->vip->n_backends; i++) {
-		const struct ruling *r = &h->out->backends[i];
+	for (size_t i = 0; i < c->vip->n_backends; i++) {
+		const struct vip_backend *b = &c->vip->backends[i];
+		const struct evidence *e = &c->evidence[i];
+		struct ruling *r = &c->result->backends[i];
+		bool listens;
 
-		room |= is_equal(h, i) && !r->reasons && !((r->weak | r->waived) & REASONS_PORT);
-	}
-	for (size_t i = 0; i < h->vip->n_backends; i++) {
-		struct ruling *r = &h->out->backends[i];
-
-		r->reasons |= r->weak & ~REASONS_PAUSE;
-		if (pinned)
-			waive(r, r->weak);
-		if (!room || h->options->ports_ignored)
-			waive(r, r->weak & REASON_QUEUE_FULL);
-		if (h->options->eject != EJECT_YES)
-			waive(r, REASONS_FAILING);
-	}
-}
-
-/* What the equal backends show. */
-struct measure {
-	size_t n;
-	bool works;        /* one has no strong reason against it */
-	uint32_t counting; /* the weak reasons that count, because one does better */
-	bool welcoming;    /* one answers, and leaves no strangers unanswered */
-};
-
-static struct measure take_measure(const struct hearing *h)
-{
-	struct measure m = {0};
-
-	for (size_t i = 0; i < h->vip->n_backends; i++) {
-		const struct ruling *r = &h->out->backends[i];
-		const struct evidence *e = &h->evidence[i];
-
-		if (!is_equal(h, i))
+		r->reasons = e->findings | (b->refused ? REASON_REFUSED : 0) |
+			     (b->weight ? 0 : REASON_TASK) | (e->drained ? REASON_DRAINED : 0);
+		ruling_waive(r, waived);
+		fails |= r->waived & REASONS_OUTLIER;
+		host_up |= !b->refused && !health_is_silent(e->health);
+		if (r->reasons & (REASON_REFUSED | REASON_TASK))
 			continue;
-		m.n++;
-		if ((r->reasons | (r->waived & REASONS_PORT)) & ~r->weak)
-			continue;
-		m.works = true;
-		if (r->weak)
-			continue;
-		m.counting |= REASON_UNREACHABLE;
-		if (e->conduct != CONDUCT_DOUBTFUL)
-			m.counting |= REASON_QUEUE_STUCK;
-		if (e->conduct == CONDUCT_ANSWERS)
-			m.counting |= REASON_UNANSWERED | REASON_RESETS;
-		m.welcoming |= e->conduct == CONDUCT_ANSWERS && !e->strangers;
+		listens = e->record.state == BACKEND_UNCHECKED ||
+			  !(r->reasons & (REASONS_CLOSED | REASON_AWAITED | REASON_MAPPED));
+		refused |= r->reasons & REASONS_CLOSED;
+		taken |= listens && !health_is_down(e->health);
+		taken_if_up |= listens;
 	}
-	return m;
+	c->result->all_down = c->vip->n_backends > 0 && !host_up;
+	c->result->silent = refused && !(host_up ? taken : taken_if_up);
+	if (fails)
+		drop_habits(c);
+	return fails;
 }
 
-/* Lets so many equal backends stay out that have a strong reason, or only weak ones. Returns how many more may. One beyond a
- * split would take no load off the others, so it stays out in any case. */
-static size_t limit_out(struct hearing *h, bool strong, size_t n)
-{
-	for (size_t i = 0; i < h->vip->n_backends; i++) {
-		struct ruling *r = &h->out->backends[i];
+/* ---- rule 3 ---- */
 
-		if (!is_equal(h, i) || !r->reasons || strong != !!(r->reasons & ~r->weak))
-			continue;
-		if (n > 0)
-			n--;
-		else if (!h->evidence[i].split)
-			waive(r, REASONS_FAILING);
-	}
-	return n;
+static bool takes_part(const struct judging *c, size_t i)
+{
+	return evidence_takes_part(&c->evidence[i], &c->vip->backends[i], c->options);
 }
 
-/* Returns how many more backends may stay out. */
-static size_t judge_failures(struct hearing *h)
+static struct rank rank_of(const struct judging *c, size_t i)
 {
-	const struct measure m = take_measure(h);
+	const struct evidence *e = &c->evidence[i];
+	const struct traits traits = {.drained = e->drained,
+		.leaving = e->leaving,
+		.backup = options_or_none(c->vip->backends[i].options)->backup,
+		.weak = c->result->backends[i].reasons & REASONS_WEAK,
+		.far = e->nearness < c->all.prefer,
+		.sticky = c->all.affinity};
 
-	for (size_t i = 0; i < h->vip->n_backends; i++) {
-		struct ruling *r = &h->out->backends[i];
-		uint32_t counting = (m.counting & r->weak) | (m.works ? ~r->weak : 0);
-
-		/* A client that sends garbage is a stranger to all of them. */
-		if (h->evidence[i].strangers && !m.welcoming)
-			counting &= ~(REASON_UNANSWERED | REASON_RESETS);
-		if (r->reasons & ~REASONS_FAILING)
-			waive(r, REASONS_FAILING);
-		else if (is_equal(h, i))
-			waive(r, REASONS_FAILING & ~counting);
-	}
-	return limit_out(h, false, limit_out(h, true, m.n / 2));
+	return rules_rank(&e->record, traits);
 }
 
-/* Takes out up to `n` backends whose check is unclear, if an equal backend has nothing against it. Most of them work, so this
- * comes last: backends that really fail leave first. */
-static void judge_unclear(struct hearing *h, size_t n)
+/* If no backend takes part, it is worse than any. */
+static struct rank best_rank(const struct judging *c)
 {
-	bool better = false;
+	struct rank best = {.out = UINT8_MAX, .backup = true, .far = true};
 
-	for (size_t i = 0; i < h->vip->n_backends; i++) {
-		const struct ruling *r = &h->out->backends[i];
-		const struct evidence *e = &h->evidence[i];
+	for (size_t i = 0; i < c->vip->n_backends; i++) {
+		const struct rank rank = rank_of(c, i);
 
-		better |= is_equal(h, i) && !(r->reasons | r->waived | r->weak) && !e->unclear &&
-			  e->conduct != CONDUCT_DOUBTFUL;
-	}
-	if (!better || h->all.affinity || h->all.primary || h->options->eject != EJECT_YES)
-		n = 0;
-	for (size_t i = 0; i < h->vip->n_backends; i++) {
-		struct ruling *r = &h->out->backends[i];
-
-		if (!h->evidence[i].unclear || r->reasons)
-			continue;
-		r->weak |= REASON_CHECK_UNCLEAR;
-		r->reasons |= REASON_CHECK_UNCLEAR;
-		if (n > 0)
-			n--;
-		else
-			waive(r, REASON_CHECK_UNCLEAR);
-	}
-}
-
-static void hear(struct hearing *h, size_t i)
-{
-	struct ruling *r = &h->out->backends[i];
-	uint32_t reasons = reasons_of(&h->vip->backends[i], &h->evidence[i]);
-	enum health health = judge_health(&h->vip->backends[i], &h->evidence[i]);
-
-	if (h->options->eject == EJECT_NO)
-		reasons &= ~REASONS_FAILING;
-	r->weak = reasons & weak_of(&h->evidence[i]);
-	if (health == HEALTH_SILENT || health == HEALTH_HELD)
-		r->weak |= REASON_HOST_DOWN;
-	r->reasons = reasons & ~r->weak;
-	h->doubts |= r->weak | (reasons & REASONS_FAILING);
-	if (h->evidence[i].unclear && h->options->eject != EJECT_NO)
-		h->doubts |= REASON_CHECK_UNCLEAR;
-	if (h->options->eject == EJECT_REPORT)
-		waive(r, REASONS_FAILING);
-	if (h->options->ports_ignored)
-		waive(r, REASONS_PORT);
-}
-
-/* A primary is the only way in all families. Weak evidence moves no sticky client. */
-static enum prospect prospect_of(const struct hearing *h)
-{
-	uint32_t flaws = REASONS_HOST | REASON_DRAINED |
-			 (h->options->ports_ignored ? 0 : REASONS_PORT & ~REASON_QUEUE_FULL);
-	enum prospect best = h->all.primary ? PROSPECT_GOOD : PROSPECT_AWAITED;
-
-	for (size_t i = 0; i < h->vip->n_backends && best != PROSPECT_GOOD; i++) {
-		const struct ruling *r = &h->out->backends[i];
-		uint32_t has = r->waived & flaws & ~(h->all.affinity ? r->weak : 0);
-
-		if (r->weight && (!(has & REASON_AWAITED) || h->evidence[i].open))
-			best = has ? PROSPECT_MAKESHIFT : PROSPECT_GOOD;
+		if (rank_cmp(&rank, &best) < 0 && takes_part(c, i))
+			best = rank;
 	}
 	return best;
+}
+
+static bool are_equals(struct rank a, struct rank b)
+{
+	a.weak = b.weak;
+	a.far = b.far;
+	return rank_cmp(&a, &b) == 0;
+}
+
+static void weaken_outliers(const struct judging *c, struct rank best)
+{
+	AUTO_FREE struct equal_backend *equals = NULL;
+	size_t n = 0;
+
+	for (size_t i = 0; i < c->vip->n_backends; i++) {
+		const struct evidence *e = &c->evidence[i];
+		const struct ruling *r = &c->result->backends[i];
+		const struct rank rank = rank_of(c, i);
+
+		if (takes_part(c, i) && are_equals(rank, best))
+			*ARRAY_ADD(equals, n) =
+				(struct equal_backend){i, r->waived & REASONS_OUTLIER, e->conduct,
+					e->strangers, .weak = r->reasons & REASONS_WEAK};
+	}
+	ejection_pick(equals, n);
+	for (size_t i = 0; i < n; i++)
+		if (equals[i].is_outlier) {
+			c->result->backends[equals[i].index].reasons |= equals[i].failures;
+			c->result->backends[equals[i].index].waived &= ~equals[i].failures;
+		}
+}
+
+/* A near backend that fails is no outlier while the far ones have no clients to be compared by. So they must get some. */
+static bool has_sound_near_backend(const struct judging *c, struct rank best)
+{
+	for (size_t i = 0; i < c->vip->n_backends; i++) {
+		const struct ruling *r = &c->result->backends[i];
+		const struct rank rank = rank_of(c, i);
+
+		if (!rank.far && rank.backup == best.backup && !r->reasons &&
+			!(r->waived & REASONS_OUTLIER & ~REASON_CHECK_UNCLEAR))
+			return true;
+	}
+	return false;
+}
+
+static enum prospect prospect_of(const struct judging *c, const struct evidence *chosen)
+{
+	const struct backend_record *b = &chosen->record;
+
+	if (!b->silent && (b->state == BACKEND_DOUBTED || b->state == BACKEND_ABSENT))
+		return PROSPECT_AWAITED;
+	if (chosen->drained || b->state > BACKEND_DOUBTED || (b->silent && !c->all.affinity))
+		return PROSPECT_MAKESHIFT;
+	return PROSPECT_GOOD;
+}
+
+static void choose(const struct judging *c)
+{
+	const struct rank best = best_rank(c);
+
+	for (size_t i = 0; i < c->vip->n_backends; i++) {
+		const struct evidence *e = &c->evidence[i];
+		struct ruling *r = &c->result->backends[i];
+		const struct rank rank = rank_of(c, i);
+
+		if (rank_cmp(&rank, &best) == 0 && takes_part(c, i)) {
+			if (e->health == HEALTH_HELD)
+				r->reasons &= ~REASON_HOST_DOWN;
+			ruling_waive(r, UINT32_MAX);
+			c->result->prospect = MAX(c->result->prospect, prospect_of(c, e));
+			continue;
+		}
+		r->reasons |= (rank.backup > best.backup ? REASON_BACKUP : 0) |
+			      (rank.far > best.far ? REASON_FAR : 0);
+		r->out =
+			rank.out || r->reasons & (REASONS_RESTING | REASON_REFUSED | REASON_MAPPED);
+		r->cut = e->record.cut;
+		if (r->reasons & REASON_HOST_DEAD && !r->cut)
+			r->reasons ^= REASONS_HOST; /* its silence has not counted for so long */
+	}
 }
 
 struct judgement *judge_vip(
 	const struct vip *vip, const struct evidence *evidence, const struct judge_options *options)
 {
 	struct judgement *j = xcalloc(1, sizeof(*j) + vip->n_backends * sizeof(*j->backends));
-	struct hearing h = {vip, evidence, options, j, vip_options_of(vip)};
-	size_t n_spare = 0;
+	struct judging c = {vip, evidence, options, vip_options_of(vip), j};
+	bool fails = list_reasons(&c);
 
-	j->sticky = h.all.affinity;
-	for (size_t i = 0; i < vip->n_backends; i++)
-		hear(&h, i);
-	judge_joint_silence(&h);
-	judge_hosts(&h);
-	judge_ports(&h);
-	h.relieved = !h.all.primary && roles_rest_backups(vip, evidence, options, j);
-	if (h.doubts) {
-		judge_pauses(&h);
-		drop_habits(&h);
-		admit_weak(&h);
-		n_spare = judge_failures(&h);
-	}
-	if (h.doubts & REASON_CHECK_UNCLEAR)
-		judge_unclear(&h, n_spare);
-	if (h.all.primary)
+	j->sticky = c.all.affinity;
+	if (c.all.primary) {
 		roles_follow_primary(vip, evidence, options, j);
-	else if (h.all.prefer)
-		roles_rest_far(vip, evidence, options, h.all.prefer, j);
-	for (size_t i = 0; i < vip->n_backends; i++) {
-		if (j->backends[i].reasons & REASON_DRAINED && evidence[i].cut)
-			j->backends[i].reasons |= REASON_FORCED_OUT;
-		j->backends[i].weight = j->backends[i].reasons ? 0 : weight_of(&vip->backends[i]);
+	} else {
+		if (fails && !j->sticky && options->eject == EJECT_YES) {
+			const struct rank best = best_rank(&c);
+
+			weaken_outliers(&c, best);
+			if (!has_sound_near_backend(&c, best))
+				c.all.prefer = PREFER_NONE;
+		}
+		choose(&c);
 	}
-	j->prospect = prospect_of(&h);
+	for (size_t i = 0; i < vip->n_backends; i++) {
+		struct ruling *r = &j->backends[i];
+
+		if (r->reasons & REASON_DRAINED && evidence[i].drain_cuts) {
+			r->reasons |= REASON_FORCED_OUT;
+			r->cut = true;
+		}
+		r->weight = r->reasons ? 0 : options_or_none(vip->backends[i].options)->weight ?: 1;
+	}
 	return j;
 }

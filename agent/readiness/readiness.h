@@ -1,46 +1,20 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * Which backends can take new connections. Mesos says that a task runs as soon as its process is forked. Only the
- * kernel of its node knows whether it listens, and each node tells all others (ports.h). This module combines that
- * with the table, and has an answer for each backend. Pure: times are arguments, and monotonic unless a comment says
- * otherwise.
- *
- * A node reports only about the backends whose agent has one of its addresses. Its report is valid
- * - while its vipd is connected, and for READINESS_LAST_WORD after that, because a restart takes less. Meanwhile a probe
- *   that is refused counts for more;
- * - not after its host has returned from a silence without that vipd, because it may have rebooted. Its backends are then
- *   awaited until a probe gets an answer, or for READINESS_LAST_WORD. One with an unconfirmed check waits for its vipd.
- *   This doubt is no stronger than the silence was (evidence.paused).
- *
- * If no report is valid, the result of a probe counts. If there is none, a new backend waits, and any other counts as
- * listening. There are two exceptions. A failed health check holds until a report says something else. And a backend
- * that comes from a memory, and gets no connections from this kernel yet, waits until a report or a probe shows that it
- * listens: its host may not have come back.
- *
- * An accept queue is halted when its node says so. If that node cannot time it, this one does: the queue must have been
- * reported as full for OUTLIER_HALT, or as stuck for longer than any one pause lasts.
- *
- * The answers are evidence for judge.h. The tasks of pools (vip_table.pools) have answers like the backends of VIPs.
+ * Keeps the state of each backend of the table. It takes in what the detectors say, makes news of it (news.h), and applies the
+ * rules 1 and 2 (rules.h). States advance only in the functions that take a time, never when they are read. The tasks of pools
+ * (vip_table.pools) have states like the backends of VIPs. Pure: times are arguments, and monotonic unless a comment says otherwise.
  */
 #include "agent/base/node.h"
 #include "agent/cluster/liveness.h"
 #include "agent/readiness/outlier/clients.h"
 #include "agent/readiness/judge.h"
+#include "agent/readiness/news.h"
 #include "agent/readiness/drains/maintenance.h"
-
-/* How long a new backend waits for its node's first report: longer than any message takes. */
-#define READINESS_FIRST_WORD NSEC_PER_SEC
-/* How long the last report of a vipd is valid after it has gone. */
-#define READINESS_LAST_WORD (10 * NSEC_PER_SEC)
-
-/* A full accept queue drops handshakes as a firewall does. Within this time its node has reported it, and within this time
- * after that report ends, a handshake has got through. */
-#define READINESS_LOST (3 * NSEC_PER_SEC)
 
 struct readiness;
 
-/* An answer. */
+/* What views show of a backend's port. */
 struct backend_readiness {
 	enum port_state state;
 	uint64_t since; /* us since 1970; 0: not known */
@@ -50,6 +24,10 @@ struct backend_readiness {
 /* Both must outlive it. */
 struct readiness *readiness_new(const struct liveness *liveness, const struct node *node);
 struct readiness *readiness_free(struct readiness *r); /* takes NULL; returns NULL */
+
+/* This node's settings; at first all zero. */
+void readiness_set_options(struct readiness *r, struct judge_options options, nsec_t now);
+struct judge_options readiness_options(const struct readiness *r); /* takes NULL */
 
 /* What is drained, from now on; NULL: nothing. It must outlive this or be replaced. Call it after every change, too. */
 void readiness_set_maintenance(struct readiness *r, const struct maintenance *m, nsec_t now);
@@ -67,13 +45,12 @@ void readiness_roles_changed(struct readiness *r);
 
 struct readiness_table {
 	const struct vip_table *table; /* must live until the next one is set */
-	/* For the first tables after a start, up to one that is complete: what the kernel holds. A backend that has weight 0 there, and a UDP
-	 * backend that is missing, did not listen when vipd ended. It waits for a report for READINESS_LAST_WORD. All
-	 * others keep their weight. */
+	/* What the kernel holds. It gives backends their first states in the tables after a start, up to one that is complete. */
 	const struct kernel_state *have;
 	/* How long a new backend waits if its node reports, but may not know of the task yet because it has an older
-	 * table: more than the interval between two polls. 0: READINESS_FIRST_WORD. */
+	 * table: more than the interval between two polls. 0: NEWS_WAIT_FIRST. */
 	nsec_t lag;
+	bool has_overlay; /* it is on */
 };
 void readiness_set_table(struct readiness *r, const struct readiness_table *table, nsec_t now);
 
@@ -86,9 +63,7 @@ void readiness_set_probed(struct readiness *r, const struct port_word *words, si
 /* A destination that does not answer this node's handshakes. */
 struct unreachable {
 	struct service_key to; /* as IPVS has it */
-	/* With either it is weak evidence: */
-	bool foreseen; /* no client has missed an answer */
-	bool brief;    /* no handshake has shown yet that it lasts */
+	bool foreseen;         /* no client has missed an answer, so it is only weak */
 };
 /* Sorted. Copied. */
 void readiness_set_unreachable(
@@ -99,7 +74,9 @@ int readiness_set_document(
 	struct readiness *r, uint64_t node, const uint8_t *bytes, size_t n, nsec_t now);
 /* The node's status, incarnation or addresses have changed. Call this after liveness_node(). */
 void readiness_node_changed(struct readiness *r, const struct overlay_node *node, nsec_t now);
-/* This node's own addresses changed. */
+/* As liveness_healths() has them; call it when they have changed. Copied. */
+void readiness_set_healths(struct readiness *r, const struct node_health *list, size_t n, nsec_t now);
+/* This node has other addresses, or liveness_get_self() has changed. */
 void readiness_refresh(struct readiness *r, nsec_t now);
 
 void readiness_tick(struct readiness *r, nsec_t now);
@@ -107,10 +84,12 @@ void readiness_tick(struct readiness *r, nsec_t now);
 nsec_t readiness_deadline(const struct readiness *r);
 
 bool readiness_has_changed(const struct readiness *r);
-/* The VIPs with a backend whose answer has changed since the last call; sorted. Caller frees. */
+/* Whether rule 2 has acted on a silent host since the last readiness_take_changed(). */
+bool readiness_has_changed_by_silence(const struct readiness *r);
+/* The VIPs that may have another judgement than at the last call; sorted. Caller frees. */
 struct service_key *readiness_take_changed(struct readiness *r, size_t *ret_n);
-/* True if the answer of a pool's task has changed since the last call. */
-bool readiness_take_pools_changed(struct readiness *r);
+/* True if a service of a pool may have; `with_vips`: or any VIP. */
+bool readiness_take_pools_changed(struct readiness *r, bool with_vips);
 
 /* The VIP must be one of the table, or a service of its pools. */
 struct backend_readiness readiness_get(
@@ -138,13 +117,10 @@ size_t readiness_count_side(const struct readiness *r);
 /* Whether the VIP has several backends, and one may be on this side. */
 bool readiness_has_choice(const struct readiness *r, const struct service_key *vip);
 
-/* The evidence about each backend of a VIP, without roles. `r` may be NULL: all backends listen. `healths` are as
- * liveness_healths() has them. The caller frees the result. */
-struct evidence *readiness_evidence(const struct readiness *r, const struct vip *vip,
-	const struct node_health *healths, size_t n_healths);
-/* Calls judge_vip() with that evidence and the roles. The caller frees the result. */
-struct judgement *readiness_judge(const struct readiness *r, const struct vip *vip,
-	const struct node_health *healths, size_t n_healths, const struct judge_options *options);
+/* About each backend of a VIP of the table, without roles and nearness. Valid until the next table. */
+const struct evidence *readiness_evidence(const struct readiness *r, const struct vip *vip);
+/* Calls judge_vip() with all of it. `r` may be NULL: all backends work. The caller frees the result. */
+struct judgement *readiness_judge(const struct readiness *r, const struct vip *vip);
 
 /* The peers whose requests a backend has left unanswered, as its node names them. */
 struct failed_peers {
@@ -155,7 +131,7 @@ struct failed_peers {
 struct failed_peers readiness_peers(
 	const struct readiness *r, const struct vip *vip, const struct vip_backend *backend);
 
-/* Visits the backends on other nodes about which no report is current, once for each of their VIPs and services of pools. */
+/* Visits the backends on other nodes that are not down and have no current report, once for each of their VIPs and services of pools. */
 typedef void untold_visitor(void *userdata, const struct vip *vip, const struct vip_backend *b);
 /* The first `max` of them. */
 void readiness_each_untold(

@@ -3,6 +3,10 @@
 
 #include <sys/param.h>
 
+/* With one of these, a server's open connections end, too. */
+#define REASONS_CUT \
+	(REASON_HOST_DEAD | REASON_TIED | REASON_RIVAL | REASON_STANDBY | REASON_FORCED_OUT)
+
 static const struct backend_options *options_of(const struct vip *vip, size_t i)
 {
 	return options_or_none(vip->backends[i].options);
@@ -35,101 +39,21 @@ struct vip_options vip_options_of(const struct vip *vip)
 	return all;
 }
 
-/* One that gets connections only for want of a better does not work. Where clients stay, weak reasons change nothing. */
-static bool works(const struct judge_options *options, const struct judgement *j, size_t i)
+/* A primary has no equal that could take over while it is weak, so that is only shown. */
+static void waive_weak(struct ruling *r, const struct evidence *e)
 {
-	const struct ruling *r = &j->backends[i];
-	uint32_t harmless = REASON_DRAINED | REASON_CHECK_UNCLEAR |
-			    (options->eject == EJECT_YES ? 0 : REASONS_FAILING) |
-			    (j->sticky ? r->weak : 0);
-
-	return !r->reasons && !(r->waived & ~harmless);
+	if (e->health == HEALTH_HELD)
+		r->reasons &= ~REASON_HOST_DOWN;
+	ruling_waive(r, REASONS_FAILING | REASON_QUEUE_FULL |
+				(e->health == HEALTH_SILENT ? REASON_HOST_DOWN : 0));
 }
 
-/* Whether one that is no backup is used although its host is down, and no backup in use has outlasted it. */
-static bool waits_for_main(
-	const struct vip *vip, const struct evidence *evidence, const struct judgement *j)
+/* No other backend could do better, so clients wait even for a host that is down, and can report nothing. */
+static void crown(struct ruling *r, const struct vip_backend *b, const struct evidence *e)
 {
-	const struct evidence *down = NULL;
-
-	for (size_t i = 0; i < vip->n_backends; i++) {
-		const struct ruling *r = &j->backends[i];
-
-		if (!r->reasons && r->waived & REASONS_HOST && !(r->waived & REASONS_PORT) &&
-			!options_of(vip, i)->backup &&
-			(!down || evidence[i].pause_ends > down->pause_ends))
-			down = &evidence[i];
-	}
-	for (size_t i = 0; i < vip->n_backends && down; i++)
-		if (options_of(vip, i)->backup && !j->backends[i].reasons &&
-			evidence[i].pause_ends > down->pause_ends &&
-			!judge_fell_together(&evidence[i], down))
-			return false;
-	return down;
-}
-
-/* A report that has not come yet is no reason to wake a backup. True if such a backend gets the connections. */
-static bool trust_unheard(
-	const struct vip *vip, const struct evidence *evidence, struct judgement *j)
-{
-	bool found = false;
-
-	for (size_t i = 0; i < vip->n_backends; i++) {
-		const struct vip_backend *b = &vip->backends[i];
-		struct ruling *r = &j->backends[i];
-		bool unchecked = b->remembered && b->weight_reason == WEIGHT_NO_RESULT;
-		uint32_t unknowns = REASON_AWAITED | (unchecked ? REASON_TASK : 0);
-
-		if (!evidence[i].unheard || options_of(vip, i)->backup ||
-			(r->reasons | r->waived) & ~unknowns)
-			continue;
-		r->waived |= r->reasons;
-		r->reasons = 0;
-		found = true;
-	}
-	return found;
-}
-
-bool roles_rest_backups(const struct vip *vip, const struct evidence *evidence,
-	const struct judge_options *options, struct judgement *j)
-{
-	bool needed = true, ready = false, wakes = false;
-
-	for (size_t i = 0; i < vip->n_backends && needed; i++) {
-		bool backup = options_of(vip, i)->backup;
-
-		needed = backup || !works(options, j, i);
-		ready |= backup && works(options, j, i);
-		wakes |= backup && !j->backends[i].reasons;
-	}
-	needed = needed && !waits_for_main(vip, evidence, j);
-	if (needed && wakes)
-		needed = !trust_unheard(vip, evidence, j);
-	for (size_t i = 0; i < vip->n_backends && !needed; i++)
-		if (options_of(vip, i)->backup)
-			j->backends[i].reasons |= REASON_BACKUP;
-	return needed && ready;
-}
-
-void roles_rest_far(const struct vip *vip, const struct evidence *evidence,
-	const struct judge_options *options, enum prefer prefer, struct judgement *j)
-{
-	bool needed = true;
-
-	for (size_t i = 0; i < vip->n_backends && needed; i++)
-		needed = evidence[i].nearness < prefer || !works(options, j, i);
-	for (size_t i = 0; i < vip->n_backends && !needed; i++)
-		if (evidence[i].nearness < prefer)
-			j->backends[i].reasons |= REASON_FAR;
-}
-
-/* ---- primaries ---- */
-
-/* No other backend could do better, so clients wait even for a host that is down. */
-static void crown(struct ruling *r)
-{
-	r->waived |= r->reasons & ~REASON_AWAITED;
-	r->reasons &= REASON_AWAITED;
+	ruling_waive(r, ~REASON_AWAITED);
+	if (health_is_silent(e->health) && !b->remembered)
+		ruling_waive(r, REASON_AWAITED);
 }
 
 /* A failed check is what a standby should have. */
@@ -158,12 +82,12 @@ void roles_follow_primary(const struct vip *vip, const struct evidence *evidence
 	for (size_t i = 0; i < vip->n_backends; i++) {
 		const struct vip_backend *b = &vip->backends[i];
 		struct ruling *r = &j->backends[i];
-		/* Nothing is waived for want of a better backend: no connection is better than one to a replica. */
-		uint32_t firm = (REASONS_HOST & ~r->weak) | REASON_CHECK_FAILS | closed |
-				(closed ? REASON_AWAITED : 0);
 
-		r->reasons |= (r->waived & firm) | (b->failing ? REASON_CHECK_FAILS : 0);
-		r->waived &= ~firm;
+		waive_weak(r, &evidence[i]);
+		/* Whatever the settings say: no connection is better than one to a replica. */
+		r->reasons |=
+			(r->waived & REASON_CHECK_FAILS) | (b->failing ? REASON_CHECK_FAILS : 0);
+		r->waived &= ~REASON_CHECK_FAILS;
 		if (b->refused || !options_of(vip, i)->primary)
 			continue;
 		named |= evidence[i].role > ROLE_PRIMARY;
@@ -172,6 +96,7 @@ void roles_follow_primary(const struct vip *vip, const struct evidence *evidence
 			j->primary = b;
 	}
 	j->all_down = false;
+	j->prospect = PROSPECT_GOOD; /* a primary is the only way in all families */
 	j->silent = !j->primary && (j->silent || (named && !here));
 	for (size_t i = 0; i < vip->n_backends; i++) {
 		struct ruling *r = &j->backends[i];
@@ -179,12 +104,14 @@ void roles_follow_primary(const struct vip *vip, const struct evidence *evidence
 		if (vip->backends[i].refused)
 			continue;
 		if (&vip->backends[i] == j->primary)
-			crown(r);
+			crown(r, j->primary, &evidence[i]);
 		else if (options_of(vip, i)->primary)
 			depose(r, evidence[i].role, !j->primary, closed);
 		else
 			r->reasons |= REASON_UNMARKED | (j->primary ? REASON_STANDBY : 0);
 		if (evidence[i].forced)
 			r->reasons |= REASON_FORCED_OUT;
+		r->out = r->reasons & ~REASON_TASK;
+		r->cut = r->reasons & REASONS_CUT;
 	}
 }

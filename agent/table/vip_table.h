@@ -32,7 +32,7 @@ struct vip_backend {
 	uint8_t kept;          /* enum vip_kept */
 	/* Only this node knows these four; records do not have them. */
 	bool checked;          /* a service that has a health check */
-	bool unconfirmed;      /* a service whose check has passed only before a pause or reboot of its host */
+	bool unconfirmed;      /* with `primary` or `address`: it has passed only before a silence of its node */
 	bool failing;          /* a service whose check had passed, and failed last */
 	bool remembered;       /* it comes from a memory, and nobody has confirmed it since */
 	const char *task;      /* id */

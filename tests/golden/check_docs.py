@@ -33,7 +33,7 @@ def flags_of(mdoc):
     """Long options in macros of mdoc: `.It Fl -json`, `Op Fl -once`, `Fl c , Fl -config`."""
     return set(re.findall(r"\bFl -([a-z0-9-]+)", mdoc))
 
-# Links lead to a file and, after the '#', to a heading of it. Of docs/dev/ only the figures are installed, so the
+# Links lead to a file and, after the '#', to a heading of it. Of docs/dev/ only two pages are installed, so the
 # guide links to nothing else there.
 
 def anchors(text):
@@ -43,8 +43,9 @@ def anchors(text):
 
 documents = sorted(root.glob("*.md")) + sorted((root / "docs").rglob("*.md"))
 figures = root / "docs" / "dev" / "benchmarks.md"
+installed = figures, figures.with_name("failure-cases.md")
 for doc in documents:
-    in_guide = doc == figures or (doc.is_relative_to(root / "docs") and doc.parent != figures.parent)
+    in_guide = doc in installed or (doc.is_relative_to(root / "docs") and doc.parent != figures.parent)
     for link in re.findall(r"\]\(([^)\s]+)\)", doc.read_text()):
         if re.match(r"https?:", link):
             continue
@@ -54,7 +55,7 @@ for doc in documents:
             problems.append(f"{doc.relative_to(root)}: the link {link} leads nowhere")
         elif in_guide and not target.is_relative_to(root / "docs"):
             problems.append(f"{doc.relative_to(root)}: the link {link} leads out of the guide")
-        elif in_guide and target != figures and target.is_relative_to(root / "docs" / "dev"):
+        elif in_guide and target not in installed and target.is_relative_to(root / "docs" / "dev"):
             problems.append(f"{doc.relative_to(root)}: the link {link} leads to a page that is not installed")
 
 # The references have every key of a pool, and every label that vipd reads.

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The options of docs/reference/options.md in the kernel. tests/unit/test_roles.c has their rules."""
+"""The options of docs/reference/options.md in the kernel. tests/unit/test_judge.c has their rules."""
 import collections
 import signal
 import time

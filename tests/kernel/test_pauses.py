@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A host that stands still, shuts down or is replaced. tests/unit/test_roles.c has the rules."""
+"""A host that stands still, shuts down or is replaced. agent/readiness/rules.h has the rules."""
 import concurrent.futures
 import contextlib
 import re
@@ -230,7 +230,7 @@ def test_a_node_that_is_cut_off_turns_to_its_own_backends(own_cluster, fault):
             assert n_used() == [3 if fault == "gossip" else 1, 2, 3], "no client has missed a backend"
             if fault != "gossip":
                 own.run(f"timeout 0.2 bash -c '</dev/tcp/{ADDRESS}/{ports['backup']}'; true")
-                wait_in_time(lambda: n_used()[1] == 1, "the backup takes over", 4)
+                wait_in_time(lambda: n_used()[1] == 1, "the backup takes over", 7)
                 assert n_used()[2] == 3
                 assert "backend-unreachable" not in [p["id"] for p in own.status()["problems"]["list"]]
         wait_until(lambda: n_used() == [3, 2, 3], "all is as before")

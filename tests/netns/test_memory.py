@@ -245,7 +245,7 @@ def test_a_failed_check_holds_whichever_vipd_stops(overlay, services):
     replica.stop()
     restarted.stop(signal.SIGKILL)
     services.start(restarted, contacts=None, overlay_port=61421)  # it reaches nobody
-    time.sleep(12)  # the report of a vipd that has gone is valid for 10 s
+    time.sleep(12)  # after 10 s without news a port counts as open
     services.wait([primary], idle=[replica], nodes=[primary, client, restarted])
     assert client.get("/v1/table")[0]["verdict"] == "degraded"
     services.start(replica)
@@ -255,7 +255,7 @@ def test_a_failed_check_holds_whichever_vipd_stops(overlay, services):
 
 
 @pytest.mark.overlay(nodes=4, dead_confirm="1s")
-def test_a_success_ends_when_its_host_was_dead(overlay, services):
+def test_after_its_host_was_dead_a_backend_waits_for_its_check(overlay, services):
     one, two, *clients = overlay.nodes
     with_checks(services, one, two)
     for n in (one, two):
@@ -269,7 +269,9 @@ def test_a_success_ends_when_its_host_was_dead(overlay, services):
     time.sleep(1)
     overlay.mend(two)
     for n in clients:
-        wait_until(lambda n=n: [b["weight"] for b in n.get("/v1/table")[0]["backends"]] == [1, 0], f"{n} distrusts it")
+        wait_until(lambda n=n: n.members()[two.address] == "agentless", f"{two} is back for {n}")
+    time.sleep(1)  # it has answered handshakes
+    services.wait([one], idle=[two], nodes=clients)
     services.start(two)
     services.wait([one, two])
 

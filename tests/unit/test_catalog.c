@@ -329,7 +329,7 @@ static void take(struct world *w, struct side *s, struct vip_table *table)
 	vip_table_diff(s->table, table, &diff);
 	families_set_table(&s->families, table, &diff);
 	readiness_set_table(s->readiness, &(struct readiness_table){.table = table}, in.now);
-	readiness_tick(s->readiness, in.now);
+	readiness_set_healths(s->readiness, w->healths, HOSTS, in.now);
 	changed = readiness_take_changed(s->readiness, &in.n_changed);
 	changed = xrealloc(changed, in.n_changed + diff.n_changes, sizeof(*changed));
 	for (size_t i = 0; i < diff.n_added + diff.n_changed; i++)

@@ -12,6 +12,7 @@
 
 #include "agent/kernel/desired.h"
 #include "agent/readiness/ports/listeners.h"
+#include "tests/lib/pass_time.h"
 #include "ipvs/plan.h"
 
 static struct ip_addr addr(const char *text)
@@ -58,7 +59,7 @@ static struct desired *one_with(struct vip v, const char *own, const struct desi
 	struct kernel_state *have = kernel_state_new();
 	struct desired *d;
 
-	in.table = &table;
+	in.table = in.table ?: &table;
 	in.node = &node;
 	in.have = in.have ? in.have : have;
 	in.drains = drains_new();
@@ -218,18 +219,35 @@ static void test_backends_that_are_refused(void **state)
 	desired_free(d);
 }
 
+/* The hosts fall silent so that they reach these healths at the same time. */
 static struct desired *with_health(
 	uint8_t protocol, enum health first, enum health second, const struct kernel_state *have)
 {
+	static const nsec_t confirm = 15 * NSEC_PER_SEC, end = 2 * confirm;
+	static const nsec_t lasts[HEALTH_SILENT + 1] = {
+		[HEALTH_DOWN] = HEALTH_PAUSE, [HEALTH_CONFIRMED] = confirm};
 	struct vip_backend b[] = {
 		backend("10.0.0.6", 31000, "10.0.0.6"), backend("10.0.0.7", 31001, "10.0.0.7")};
-	struct node_health healths[] = {
+	const struct node_health healths[] = {
 		{.agent = b[0].agent, .health = first}, {.agent = b[1].agent, .health = second}};
-	struct desired_input more = {.healths = healths, .n_healths = 2, .have = have};
+	struct liveness *liveness = liveness_new(&(struct health_options){.confirm = confirm});
+	const struct node node = {0};
+	struct readiness *r = readiness_new(liveness, &node);
 	struct vip v = vip("1.2.3.4", 80, b, 2);
+	const struct vip_table table = {.n_vips = 1, .vips = &v};
+	struct desired *d;
 
 	v.key.protocol = protocol;
-	return one_with(v, "10.0.0.1", &more);
+	readiness_set_table(r, &(struct readiness_table){.table = &table}, NSEC_PER_SEC);
+	readiness_set_healths(r, healths, 1, end - lasts[first]);
+	pass_time_until(r, end - lasts[second]);
+	readiness_set_healths(r, healths, 2, end - lasts[second]);
+	pass_time_until(r, end);
+	d = one_with(v, "10.0.0.1",
+		&(struct desired_input){.table = &table, .readiness = r, .have = have});
+	readiness_free(r);
+	liveness_free(liveness);
+	return d;
 }
 
 static void test_dead_nodes(void **state)
@@ -249,7 +267,7 @@ static void test_dead_nodes(void **state)
 	desired_free(d);
 
 	/* the one that may only pause is the better hope */
-	d = with_health(IPPROTO_TCP, HEALTH_CONFIRMED, HEALTH_DOWN, before->want);
+	d = with_health(IPPROTO_TCP, HEALTH_CONFIRMED, HEALTH_SILENT, before->want);
 	assert_int_equal(d->want->services[0]->n_destinations, 1);
 	assert_int_equal(d->want->services[0]->destinations[0].weight, 1);
 	desired_free(d);
@@ -351,6 +369,7 @@ static void with_ports(
 	struct desired *d;
 
 	v.key.protocol = protocol;
+	readiness_set_table(r, &(struct readiness_table){.table = &table}, NSEC_PER_SEC);
 	for (uint8_t i = 0; i < 2; i++) {
 		struct overlay_node n = {.id = 6 + i, .status = GOSSIP_STATUS_UP, .n_addresses = 1};
 		enum port_state port = i ? second : first;
@@ -360,13 +379,11 @@ static void with_ports(
 		say(r, n.id, 1, &b[i], protocol, port == PORT_AWAITED ? PORT_LISTENING : port);
 		if (port != PORT_AWAITED)
 			continue;
-		n.incarnation = 1;
-		n.status = GOSSIP_STATUS_DOWN;
-		liveness_node(liveness, &n, 0);
 		n.status = GOSSIP_STATUS_AGENTLESS;
 		liveness_node(liveness, &n, 0);
+		readiness_set_healths(r, &(struct node_health){b[i].agent, HEALTH_SILENT}, 1, NSEC_PER_SEC);
+		readiness_set_healths(r, NULL, 0, NSEC_PER_SEC);
 	}
-	readiness_set_table(r, &(struct readiness_table){.table = &table}, NSEC_PER_SEC);
 	d = desired_new(&in);
 	for (int i = 0; i < 2; i++) {
 		const struct destination *dest =
@@ -628,6 +645,7 @@ static void one_round(struct two_ways *w, int round)
 	in.table = &new->table;
 	change_ports(w, round);
 	readiness_set_table(w->readiness, &(struct readiness_table){.table = in.table}, in.now);
+	readiness_set_healths(w->readiness, w->healths, ARRAY_SIZE(w->healths), in.now);
 	readiness_tick(w->readiness, in.now);
 	changed = all_changed(w, &diff, &in.n_changed);
 	for (int i = 0; i < 2; i++) {

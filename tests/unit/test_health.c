@@ -86,24 +86,6 @@ static void test_a_host_that_has_shut_down_is_neither_awaited_nor_held(void **st
 	healths_free(h);
 }
 
-static void test_a_silence_goes_on_over_a_short_return(void **state)
-{
-	struct healths *h = healths_new(&options);
-	size_t n;
-
-	for (nsec_t t = 10 * S; t <= 14 * S; t += 2 * S) { /* up for 1 s in between */
-		healths_tick(h, t);
-		healths_report(h, &a, DOWN, t);
-		assert_int_equal(healths_list(h, &n)->flapping, t == 12 * S ? 2 * S : 0);
-		assert_int_equal(healths_list(h, &n)->pause_ends, t + HEALTH_PAUSE);
-		healths_report(h, &a, UP, t + S);
-	}
-	healths_tick(h, 15 * S + HEALTH_RELINK);
-	healths_report(h, &a, DOWN, 18 * S);
-	assert_int_equal(healths_list(h, &n)->flapping, 0);
-	healths_free(h);
-}
-
 static void test_first_return_is_free(void **state)
 {
 	struct healths *h = healths_new(&options);
@@ -112,12 +94,6 @@ static void test_first_return_is_free(void **state)
 	healths_report(h, &a, DOWN, 10 * S);
 	assert_true(healths_report(h, &a, UP, 11 * S));
 	assert_int_equal(healths_get(h, &a), HEALTH_UP);
-	/* For a moment the judge sees when it fell silent. */
-	assert_false(healths_tick(h, 12 * S));
-	assert_int_equal(healths_list(h, &n)->pause_ends, 10 * S + HEALTH_PAUSE);
-	assert_int_equal(healths_deadline(h), 13 * S);
-	assert_true(healths_tick(h, 13 * S));
-	assert_int_equal(healths_list(h, &n)->pause_ends, 0);
 	/* Forgiven, it is forgotten. */
 	assert_int_equal(healths_deadline(h), 11 * S + HOLD_MAX);
 	healths_tick(h, 11 * S + HOLD_MAX);
@@ -133,7 +109,7 @@ static void test_a_late_return_leaves_no_deadline_in_the_past(void **state)
 	healths_report(h, &a, UNREACHABLE, S);
 	healths_report(h, &a, UP, 2 * HOLD_MAX);
 	healths_tick(h, 2 * HOLD_MAX);
-	assert_int_equal(healths_deadline(h), 2 * HOLD_MAX + HEALTH_RELINK);
+	assert_int_equal(healths_deadline(h), UINT64_MAX);
 	healths_free(h);
 }
 
@@ -213,7 +189,6 @@ static void test_only_what_the_majority_saw_counts(void **state)
 	healths_report(h, &a, UNREACHABLE, 42 * S);
 	healths_report(h, &a, DOWN, 42 * S);
 	go_and_return(h, UNREACHABLE, 42 * S, 43 * S);
-	healths_tick(h, 45 * S);
 	assert_int_equal(healths_deadline(h), 48 * S);
 	/* The hold ends when it ends for the others. */
 	go_and_return(h, UNREACHABLE, 45 * S, 47 * S);
@@ -229,7 +204,6 @@ int main(void)
 		cmocka_unit_test(test_silent_then_down_then_confirmed),
 		cmocka_unit_test(test_a_node_that_stood_still_listens_before_it_cuts),
 		cmocka_unit_test(test_a_host_that_has_shut_down_is_neither_awaited_nor_held),
-		cmocka_unit_test(test_a_silence_goes_on_over_a_short_return),
 		cmocka_unit_test(test_first_return_is_free),
 		cmocka_unit_test(test_a_late_return_leaves_no_deadline_in_the_past),
 		cmocka_unit_test(test_flapping_is_held_longer),

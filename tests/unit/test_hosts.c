@@ -13,7 +13,7 @@
 #define ID 7
 #define WALL 1000000
 #define DAY 86400
-#define PASSES "address 10.0.0.5\nservice tcp 1 a:1 a 9 ok\n"
+#define PASSES "address 10.0.0.5\noffer tcp 1 a:1 a 9 ok\nwith primary=yes\n"
 
 #define DEAD (15 * NSEC_PER_SEC)
 
@@ -235,6 +235,19 @@ static void test_a_success_ends_when_its_host_was_dead(void **state)
 	expect(w, "1");
 }
 
+/* The judge has a state for it. */
+static void test_the_success_of_a_service_without_a_primary_stays(void **state)
+{
+	struct world *w = *state;
+
+	hear(w, GOSSIP_STATUS_UP, 1);
+	tell(w, 1, "address 10.0.0.5\nservice tcp 1 a:1 a 9 ok\n");
+	return_without_vipd(w, DEAD);
+	expect(w, "1");
+	restart(w, "second", 60);
+	expect(w, "1r");
+}
+
 static void test_a_success_outlives_a_pause_without_a_vipd(void **state)
 {
 	struct world *w = *state;
@@ -288,11 +301,11 @@ static void test_a_death_counts_while_this_host_stands_still(void **state)
 static void test_a_fall_in_the_memory_of_an_earlier_release(void **state)
 {
 	static const char text[] = "boot first 1000000\n"
-				   "node 0000000000000007 1 1 1000000 1 0 42 0\n" PASSES;
+				   "node 0000000000000007 1 1 1000000 1 0 57 0\n" PASSES;
 	struct world *w = *state;
 	const struct hosts_loader loader = {"first", WALL, DAY, restore, w};
 
-	_Static_assert(sizeof(PASSES) == 42 + 1, "the line has its length");
+	_Static_assert(sizeof(PASSES) == 57 + 1, "the line has its length");
 	for (int silent = 0; silent <= 1; silent++) {
 		stop(w);
 		start(w);
@@ -361,11 +374,10 @@ static bool is_stale_at(struct world *w, unsigned int second)
 
 static void test_a_pass_goes_stale_when_nobody_renews_it(void **state)
 {
-	const char *primary = "address 10.0.0.5\noffer tcp 1 a:1 a 9 ok\nwith primary=yes\n";
 	struct world *w = *state;
 
 	hear(w, GOSSIP_STATUS_UP, 1);
-	tell(w, 1, primary);
+	tell(w, 1, PASSES);
 	assert_false(is_stale_at(w, 100));
 	hear(w, GOSSIP_STATUS_AGENTLESS, 1);
 	assert_false(is_stale_at(w, 200));
@@ -376,7 +388,7 @@ static void test_a_pass_goes_stale_when_nobody_renews_it(void **state)
 	assert_true(is_stale_at(w, 231));
 	hear(w, GOSSIP_STATUS_UP, 2);
 	assert_true(is_stale_at(w, 232));
-	tell(w, 2, primary);
+	tell(w, 2, PASSES);
 	assert_false(is_stale_at(w, 300));
 	/* The time in which this node's own vipd was stopped does not count. */
 	restart(w, "first", 3600);
@@ -501,6 +513,8 @@ int main(void)
 			test_a_death_counts_while_this_host_stands_still, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_a_fall_in_the_memory_of_an_earlier_release, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_the_success_of_a_service_without_a_primary_stays, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_a_success_outlives_a_pause_without_a_vipd, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Which backends of a VIP get new connections. */
+/* Which backends of a VIP get new connections: from what the detectors say, through rule 1, to rule 3. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,22 +8,47 @@
 #include <cmocka.h>
 
 #include "agent/readiness/judge.h"
+#include "agent/readiness/news.h"
+#include "agent/readiness/roles.h"
 
 #define N 4
 
+/* What is known of a backend. All zero: it is reported to work. */
+struct known {
+	enum port_state port;
+	enum conduct conduct;
+	bool strangers, unclear, halted, mapped;
+	enum health health;
+	enum reachability reach;
+	uint64_t drained;
+	bool forced, leaving;
+	enum prefer nearness;
+	enum role role;
+	enum backend_state state; /* before the news */
+	bool cut;                 /* by rule 2 */
+	bool only_handshake;      /* `port` is its result, and there is no report */
+};
+
 struct court {
 	struct vip_backend backends[N];
-	struct evidence evidence[N];
-	struct judge_options options;
+	struct backend_options options[N];
+	struct known known[N];
+	struct judge_options settings;
 	struct judgement *j;
 };
+
+static const struct known absent = {.health = HEALTH_DOWN, .state = BACKEND_ABSENT},
+			  dead = {.health = HEALTH_CONFIRMED, .state = BACKEND_ABSENT, .cut = true},
+			  unheard = {
+				  PORT_UNKNOWN, .state = BACKEND_DOUBTED, .only_handshake = true};
 
 static int setup(void **state)
 {
 	struct court *c = xcalloc(1, sizeof(*c));
 
 	for (size_t i = 0; i < N; i++)
-		c->backends[i].weight = 1;
+		c->backends[i] = (struct vip_backend){
+			.weight = 1, .checked = true, .options = &c->options[i]};
 	*state = c;
 	return 0;
 }
@@ -37,111 +62,202 @@ static int teardown(void **state)
 	return 0;
 }
 
-/* Judges as many backends as `weights` has digits. */
-static void expect(struct court *c, const char *weights)
+static struct evidence evidence_of(const struct court *c, size_t i)
 {
-	const struct vip vip = {.n_backends = strlen(weights), .backends = c->backends};
+	const struct known *k = &c->known[i];
+	const struct port_word word = {.state = k->port,
+		.conduct = k->conduct,
+		.queue = k->halted ? QUEUE_HALTED : QUEUE_TIMED,
+		.strangers = k->strangers,
+		.unclear = k->unclear,
+		.mapped = k->mapped};
+	const struct detections d = {&c->backends[i], k->only_handshake ? NULL : &word,
+		k->only_handshake ? &word : NULL, k->reach, k->health};
+	struct evidence e = {.record = {.state = k->state, .cut = k->cut},
+		.drained = k->drained,
+		.forced = k->forced,
+		.leaving = k->leaving,
+		.nearness = k->nearness,
+		.role = k->role};
+
+	news_update(&(struct port_memory){0}, &d, &c->settings, &e, NSEC_PER_SEC);
+	return e;
+}
+
+/* Judges as many backends as `wanted` has characters: the weight of each, or "x" if it loses its open connections, too. */
+static void expect(struct court *c, const char *wanted)
+{
+	const struct vip vip = {.n_backends = strlen(wanted), .backends = c->backends};
+	struct evidence evidence[N];
 	char got[N + 1] = "";
 
+	for (size_t i = 0; i < N; i++)
+		evidence[i] = evidence_of(c, i);
 	free(c->j);
-	c->j = judge_vip(&vip, c->evidence, &c->options);
+	c->j = judge_vip(&vip, evidence, &c->settings);
 	for (size_t i = 0; i < vip.n_backends; i++) {
 		const struct ruling *r = &c->j->backends[i];
 
-		got[i] = (char)('0' + r->weight);
+		got[i] = (char)(r->cut ? 'x' : '0' + r->weight);
 		assert_int_equal(r->weight == 0, r->reasons != 0);
 		assert_int_equal(r->reasons & r->waived, 0);
+		assert_false(r->weight && r->out);
 	}
-	assert_string_equal(got, weights);
+	assert_string_equal(got, wanted);
 }
+
+/* ---- the rank ---- */
 
 static void test_a_backend_has_all_its_reasons(void **state)
 {
 	struct court *c = *state;
 
 	c->backends[0].weight = 0;
-	c->evidence[0] =
-		(struct evidence){.health = HEALTH_DOWN, .port = PORT_STOPPED, .drained = 5};
-	c->evidence[1].health = HEALTH_CONFIRMED;
+	c->known[0] = (struct known){PORT_STOPPED, .health = HEALTH_DOWN, .drained = 5};
+	c->known[1] = dead;
 	c->backends[2].refused = REFUSAL_OTHER_FRAMEWORK;
-	expect(c, "0001");
+	expect(c, "0x01");
 	assert_int_equal(c->j->backends[0].reasons,
 		REASON_TASK | REASON_HOST_DOWN | REASON_STOPPED | REASON_DRAINED);
 	assert_int_equal(c->j->backends[1].reasons, REASON_HOST_DEAD);
 	assert_int_equal(c->j->backends[2].reasons, REASON_REFUSED);
 	assert_false(c->j->all_down || c->j->silent);
+	c->known[1].cut = false; /* its silence has not counted for so long */
+	expect(c, "0001");
+	assert_int_equal(c->j->backends[1].reasons, REASON_HOST_DOWN);
 }
 
-static void test_if_all_hosts_are_down_none_is(void **state)
+static void test_weights(void **state)
 {
 	struct court *c = *state;
 
-	c->evidence[0].health = HEALTH_DOWN;
-	c->evidence[1] = (struct evidence){.health = HEALTH_CONFIRMED, .port = PORT_STOPPED};
-	c->backends[2].refused = REFUSAL_OTHER_FRAMEWORK;
-	expect(c, "100");
-	assert_true(c->j->all_down);
-	assert_int_equal(c->j->backends[0].waived, REASON_HOST_DOWN);
-	assert_int_equal(c->j->backends[1].reasons, REASON_STOPPED | REASON_HOST_DEAD);
+	c->options[0].weight = 2;
+	c->options[1].weight = 7;
+	expect(c, "271");
+	c->backends[1].weight = 0;
+	expect(c, "201");
+	assert_false(c->j->backends[1].out); /* a task that is being killed keeps its flows */
+}
+
+static void test_each_backend_gives_way_to_all_before_it(void **state)
+{
+	const struct known order[] = {{0}, {PORT_FULL}, unheard, {.health = HEALTH_SILENT},
+		{.drained = 9}, {.drained = 5}, {.drained = 20, .leaving = true},
+		{PORT_LISTENING, .state = BACKEND_CLOSED, .only_handshake = true},
+		{PORT_LISTENING, .state = BACKEND_CLOSED, .only_handshake = true, .drained = 5},
+		{PORT_UNHEALTHY}, {PORT_UNKNOWN, .state = BACKEND_ABSENT, .only_handshake = true},
+		absent, {PORT_STOPPED}, {PORT_STOPPED, .drained = 5}};
+	struct court *c = *state;
+
+	for (size_t better = 0; better < ARRAY_SIZE(order); better++)
+		for (size_t worse = better; worse < ARRAY_SIZE(order); worse++) {
+			c->known[0] = order[worse];
+			c->known[1] = order[better];
+			expect(c, worse == better ? "11" : "01");
+			assert_int_equal(c->j->backends[0].out, worse != better && worse >= 4);
+		}
+}
+
+static void test_some_backends_get_nothing_even_as_the_last(void **state)
+{
+	struct court *c = *state;
+
+	c->known[0] = (struct known){.drained = 6, .forced = true};
+	c->known[1].mapped = true;
+	c->backends[2].weight = 0;
+	c->backends[3].refused = REFUSAL_OTHER_FRAMEWORK;
+	expect(c, "0000");
+	c->known[1] = (struct known){.drained = 5};
+	expect(c, "0100");
+	assert_int_equal(c->j->backends[1].waived, REASON_DRAINED);
+}
+
+static void test_clients_wait_for_a_dead_host_while_the_others_refuse(void **state)
+{
+	struct court *c = *state;
+
+	c->known[0] = dead;
+	c->known[1].port = PORT_STOPPED;
+	expect(c, "x01");
+	expect(c, "10");
+	assert_true(c->j->silent); /* so a name prefers its other address family */
+	assert_false(c->j->all_down);
+	c->known[1] = (struct known){PORT_STOPPED, .health = HEALTH_DOWN, .state = BACKEND_CLOSED};
+	expect(c, "10");
+	assert_int_equal(c->j->backends[0].waived, REASON_HOST_DEAD);
+	assert_true(c->j->all_down && !c->j->silent);
 	expect(c, "");
 	assert_false(c->j->all_down);
 }
 
-static void test_only_the_readiest_get_connections(void **state)
+static void test_a_vip_is_silent_if_all_refuse(void **state)
 {
 	struct court *c = *state;
 
-	c->evidence[0].port = PORT_NOT_YET;
-	c->evidence[1].drained = 5;
-	c->evidence[2].port = PORT_FULL;
-	expect(c, "0001");
-	expect(c, "001");
+	c->known[0].port = PORT_NOT_YET;
+	c->known[1].port = PORT_UNHEALTHY;
 	expect(c, "01");
-	assert_int_equal(c->j->backends[1].waived, REASON_DRAINED);
 	assert_false(c->j->silent);
 	expect(c, "1");
 	assert_true(c->j->silent);
-	c->evidence[1] = (struct evidence){.port = PORT_UNHEALTHY};
-	expect(c, "01");
-	assert_false(c->j->silent);
 }
 
-static void test_an_open_port_that_awaits_its_check_is_the_last_resort(void **state)
+static void test_the_prospect_is_that_of_the_best_backend(void **state)
 {
+	const struct known makeshift[] = {
+		{.drained = 5}, {PORT_UNHEALTHY}, absent, {.health = HEALTH_SILENT}};
 	struct court *c = *state;
 
-	c->evidence[0].port = PORT_STOPPED;
-	c->evidence[1] = (struct evidence){.port = PORT_AWAITED, .open = true, .drained = 5};
-	c->evidence[2] = (struct evidence){.port = PORT_AWAITED, .open = true};
-	c->evidence[3].drained = 5;
-	expect(c, "01");
-	expect(c, "001");
-	expect(c, "0001");
+	for (size_t i = 0; i < ARRAY_SIZE(makeshift); i++) {
+		c->known[0] = makeshift[i];
+		expect(c, "01");
+		assert_int_equal(c->j->prospect, PROSPECT_GOOD);
+		expect(c, "1");
+		assert_int_equal(c->j->prospect, PROSPECT_MAKESHIFT);
+	}
+	c->options[0].affinity = true; /* its clients wait for a silent host */
+	expect(c, "1");
+	assert_int_equal(c->j->prospect, PROSPECT_GOOD);
+	c->known[0] = unheard;
+	expect(c, "1");
+	assert_int_equal(c->j->prospect, PROSPECT_AWAITED);
 }
 
-static void test_the_last_drain_gives_way_unless_it_is_forced(void **state)
-{
-	struct court *c = *state;
-
-	c->evidence[0].drained = 5;
-	c->evidence[1].drained = 6;
-	expect(c, "01");
-	c->evidence[1].forced = true;
-	expect(c, "00");
-	c->evidence[0].port = PORT_STOPPED;
-	expect(c, "0");
-}
+/* ---- settings ---- */
 
 static void test_ports_can_be_ignored(void **state)
 {
 	struct court *c = *state;
 
-	c->options.ports_ignored = true;
-	c->evidence[0].port = PORT_STOPPED;
-	c->evidence[1].drained = 5;
-	expect(c, "101");
+	c->settings.ports_ignored = true;
+	c->known[0].port = PORT_STOPPED;
+	c->known[1].drained = 5;
+	c->known[2] = unheard;
+	expect(c, "1011");
 	assert_int_equal(c->j->backends[0].waived, REASON_STOPPED);
 }
+
+static void test_failures_can_be_reported_only_or_ignored(void **state)
+{
+	static const struct known failures[] = {{.reach = UNREACHABLE_FOR_CLIENTS},
+		{.conduct = CONDUCT_STUCK}, {.conduct = CONDUCT_STUCK, .halted = true},
+		{.unclear = true}};
+	struct court *c = *state;
+
+	for (size_t i = 0; i < ARRAY_SIZE(failures); i++) {
+		c->known[0] = failures[i];
+		c->settings.eject = EJECT_YES;
+		expect(c, "01");
+		c->settings.eject = EJECT_REPORT;
+		expect(c, "11");
+		assert_int_not_equal(c->j->backends[0].waived, 0);
+		c->settings.eject = EJECT_NO;
+		expect(c, "11");
+		assert_int_equal(c->j->backends[0].waived, 0);
+	}
+}
+
+/* ---- outliers ---- */
 
 static void test_a_failing_backend_leaves_only_for_a_better_one(void **state)
 {
@@ -163,238 +279,329 @@ static void test_a_failing_backend_leaves_only_for_a_better_one(void **state)
 	struct court *c = *state;
 
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
-		c->evidence[0].conduct = cases[i].own;
-		c->evidence[1].conduct = cases[i].other;
+		c->known[0].conduct = cases[i].own;
+		c->known[1].conduct = cases[i].other;
 		expect(c, cases[i].weights);
 		assert_int_equal(c->j->backends[0].waived, cases[i].waived);
 	}
-	c->evidence[0].conduct = CONDUCT_UNANSWERED;
-	c->evidence[1] = (struct evidence){.conduct = CONDUCT_ANSWERS, .drained = 5};
+	c->known[0].conduct = CONDUCT_UNANSWERED;
+	c->known[1] = (struct known){.conduct = CONDUCT_ANSWERS, .drained = 5};
 	expect(c, "10");
-	c->evidence[1] =
-		(struct evidence){.conduct = CONDUCT_ANSWERS, .unreachable = true, .unsure = true};
-	expect(c, "11");
-	c->evidence[1].unsure = false;
+	c->known[1] = (struct known){.conduct = CONDUCT_ANSWERS, .reach = UNREACHABLE_FOR_CLIENTS};
 	expect(c, "10");
 }
 
-static void test_at_most_half_leave(void **state)
+static void test_at_most_half_are_outliers(void **state)
 {
 	struct court *c = *state;
 
-	c->evidence[0].conduct = CONDUCT_ANSWERS;
-	c->evidence[1].unreachable = true;
-	c->evidence[2].conduct = CONDUCT_STUCK;
-	c->evidence[3].conduct = CONDUCT_UNANSWERED;
+	c->known[0].conduct = CONDUCT_ANSWERS;
+	c->known[1].conduct = c->known[2].conduct = CONDUCT_STUCK;
+	c->known[3].conduct = CONDUCT_UNANSWERED;
 	expect(c, "1001");
 	assert_int_equal(c->j->backends[3].waived, REASON_UNANSWERED);
 	expect(c, "101");
-	c->evidence[1].port = PORT_STOPPED;
+	c->known[1].port = PORT_STOPPED;
 	expect(c, "1001");
-}
-
-static void test_all_leave_that_lie_beyond_a_split(void **state)
-{
-	struct court *c = *state;
-
-	for (size_t i = 1; i < 4; i++)
-		c->evidence[i].unreachable = true;
-	expect(c, "1001");
-	for (size_t i = 1; i < 4; i++)
-		c->evidence[i].split = true;
+	for (size_t i = 1; i < N; i++) /* these would take no load off the others */
+		c->known[i] = (struct known){.reach = UNREACHABLE_FOR_HANDSHAKES};
 	expect(c, "1000");
-	c->evidence[0] = c->evidence[1];
-	expect(c, "1111");
-}
-
-static void test_failures_can_be_reported_only_or_ignored(void **state)
-{
-	struct court *c = *state;
-
-	c->evidence[0].unreachable = true;
-	expect(c, "01");
-	c->options.eject = EJECT_REPORT;
-	expect(c, "11");
-	assert_int_equal(c->j->backends[0].waived, REASON_UNREACHABLE);
-	c->options.eject = EJECT_NO;
-	expect(c, "11");
-	assert_int_equal(c->j->backends[0].waived, 0);
-}
-
-static void test_failures_call_a_backup_and_depose_no_primary(void **state)
-{
-	struct court *c = *state;
-
-	c->backends[1].options = &(struct backend_options){.backup = true};
-	expect(c, "10");
-	c->evidence[0].unreachable = true;
-	expect(c, "01");
-	c->options.eject = EJECT_REPORT;
-	expect(c, "10");
-	c->options.eject = EJECT_YES;
-	c->backends[0].options = &(struct backend_options){.primary = true};
-	c->backends[1].options = NULL;
-	c->evidence[0].role = ROLE_PRIMARY;
-	expect(c, "10");
-}
-
-static const struct backend_options backup = {.backup = true}, sticky = {.affinity = true};
-
-static const struct evidence weak[] = {
-	{.conduct = CONDUCT_UNANSWERED},
-	{.conduct = CONDUCT_MUTE},
-	{.conduct = CONDUCT_RESETS},
-	{.conduct = CONDUCT_STUCK},
-	{.port = PORT_FULL},
-	{.unclear = true},
-	{.port = PORT_FULL, .conduct = CONDUCT_STUCK, .unreachable = true, .unsure = true},
-};
-
-static const struct evidence strong[] = {
-	{.conduct = CONDUCT_STUCK, .halted = true},
-	{.port = PORT_FULL, .halted = true},
-	{.unreachable = true},
-	{.port = PORT_UNHEALTHY},
-	{.port = PORT_STOPPED},
-	{.health = HEALTH_DOWN},
-	{.drained = 5},
-};
-
-/* Of two backends the second has these options, and answers. What is weak is reported all the same. */
-static void expect_strong_evidence_only(
-	struct court *c, const struct backend_options *options, const char *at_rest)
-{
-	c->backends[1].options = options;
-	for (size_t i = 0; i < ARRAY_SIZE(weak) * 4; i++) {
-		c->options = (struct judge_options){i % 4 == 3, i % 2 ? EJECT_REPORT : EJECT_YES};
-		c->evidence[0] = weak[i / 4];
-		c->evidence[1].conduct = CONDUCT_ANSWERS;
-		expect(c, at_rest);
-		assert_int_not_equal(c->j->backends[0].waived, 0);
-	}
-	c->options = (struct judge_options){0};
-	for (size_t i = 0; i < ARRAY_SIZE(strong) * 3; i++) {
-		c->evidence[0] = strong[i / 3];
-		c->evidence[1].conduct = (enum conduct[]){
-			CONDUCT_ANSWERS, CONDUCT_DOUBTFUL, CONDUCT_UNANSWERED}[i % 3];
-		expect(c, "01");
-	}
-}
-
-static void test_only_strong_evidence_wakes_a_backup(void **state)
-{
-	expect_strong_evidence_only(*state, &backup, "10");
-}
-
-static void test_only_strong_evidence_moves_a_sticky_client(void **state)
-{
-	expect_strong_evidence_only(*state, &sticky, "11");
 }
 
 static void test_an_unclear_check_gives_way_only_to_a_backend_beyond_doubt(void **state)
 {
-	const struct evidence doubts[] = {{.unclear = true}, {.conduct = CONDUCT_DOUBTFUL},
-		{.conduct = CONDUCT_MUTE}, {.conduct = CONDUCT_STUCK}, {.port = PORT_FULL},
-		{.unreachable = true, .unsure = true}, {.health = HEALTH_SILENT}, {.drained = 5}};
+	const struct known doubts[] = {{.unclear = true}, {.conduct = CONDUCT_DOUBTFUL},
+		{.conduct = CONDUCT_MUTE}, {.conduct = CONDUCT_STUCK}, {PORT_FULL},
+		{.reach = UNREACHABLE_FOR_HANDSHAKES}, {.health = HEALTH_SILENT}, {.drained = 5}};
 	struct court *c = *state;
 
-	c->evidence[0] = (struct evidence){.unclear = true, .conduct = CONDUCT_ANSWERS};
-	expect(c, "01");
-	c->options.eject = EJECT_NO;
-	expect(c, "11");
-	assert_int_equal(c->j->backends[0].waived, 0);
-	c->options.eject = EJECT_YES;
+	c->known[0] = (struct known){.unclear = true, .conduct = CONDUCT_ANSWERS};
 	for (size_t i = 0; i < ARRAY_SIZE(doubts); i++) {
-		c->evidence[1] = doubts[i];
+		c->known[1] = doubts[i];
 		expect(c, i < 2 ? "11" : "10");
 	}
 	/* One that fails comes first in the half that may leave. */
-	c->evidence[1] = (struct evidence){.conduct = CONDUCT_RESETS};
+	c->known[1] = (struct known){.conduct = CONDUCT_RESETS};
 	expect(c, "101");
 	expect(c, "0011");
-	c->evidence[1] = c->evidence[2] = c->evidence[0];
+	c->known[1] = c->known[2] = c->known[0];
 	expect(c, "0011");
-}
-
-static void test_unclear_checks_everywhere_leave_a_preference_alone(void **state)
-{
-	struct court *c = *state;
-
-	c->backends[0].options = c->backends[1].options =
-		&(struct backend_options){.prefer = PREFER_HOST};
-	c->evidence[0] = c->evidence[1] = (struct evidence){.unclear = true};
-	c->evidence[0].nearness = PREFER_HOST;
-	expect(c, "10");
-}
-
-static void test_the_prospect_is_that_of_the_best_backend(void **state)
-{
-	const struct evidence makeshift[] = {{.drained = 5}, {.port = PORT_UNHEALTHY},
-		{.health = HEALTH_DOWN}, {.health = HEALTH_SILENT}};
-	struct court *c = *state;
-
-	for (size_t i = 0; i < ARRAY_SIZE(makeshift); i++) {
-		c->evidence[0] = makeshift[i];
-		expect(c, "01");
-		assert_int_equal(c->j->prospect, PROSPECT_GOOD);
-		expect(c, "1");
-		assert_int_equal(c->j->prospect, PROSPECT_MAKESHIFT);
-	}
-	c->backends[0].options = &sticky; /* its clients wait for a silent host */
-	expect(c, "1");
-	assert_int_equal(c->j->prospect, PROSPECT_GOOD);
-	c->evidence[0] = (struct evidence){.port = PORT_AWAITED};
-	expect(c, "1");
-	assert_int_equal(c->j->prospect, PROSPECT_AWAITED);
-}
-
-static void test_a_backup_is_no_measure(void **state)
-{
-	struct court *c = *state;
-
-	c->backends[2].options = c->backends[3].options = &backup;
-	c->evidence[2].conduct = c->evidence[3].conduct = CONDUCT_ANSWERS;
-	c->evidence[0].conduct = CONDUCT_UNANSWERED;
-	c->evidence[1].conduct = CONDUCT_DOUBTFUL;
-	expect(c, "1100");
-	c->evidence[1].conduct = CONDUCT_ANSWERS;
-	expect(c, "0100");
-	c->evidence[0] = (struct evidence){.port = PORT_FULL};
-	c->evidence[1].unreachable = true;
-	expect(c, "1000");
-	/* Once they have taken over, they have all connections, and are each other's measure. */
-	c->evidence[0] = strong[0];
-	expect(c, "001");
-	c->evidence[2].conduct = CONDUCT_UNANSWERED;
-	expect(c, "0001");
-}
-
-static void test_far_backends_are_equals(void **state)
-{
-	struct court *c = *state;
-	struct backend_options near = {.prefer = PREFER_HOST};
-
-	c->backends[0].options = c->backends[1].options = &near;
-	c->evidence[1].conduct = CONDUCT_ANSWERS;
-	for (size_t i = 0; i < ARRAY_SIZE(weak) * 2; i++) {
-		near.affinity = i % 2;
-		c->evidence[0] = weak[i / 2];
-		c->evidence[0].nearness = PREFER_HOST;
-		expect(c, near.affinity ? "10" : "01");
-	}
 }
 
 static void test_strangers_count_only_if_another_backend_serves_them(void **state)
 {
 	struct court *c = *state;
 
-	c->evidence[0] = (struct evidence){.conduct = CONDUCT_UNANSWERED, .strangers = true};
-	c->evidence[1].conduct = CONDUCT_ANSWERS;
+	c->known[0] = (struct known){.conduct = CONDUCT_UNANSWERED, .strangers = true};
+	c->known[1].conduct = CONDUCT_ANSWERS;
 	expect(c, "01");
-	c->evidence[1].strangers = true;
+	c->known[1].strangers = true;
 	expect(c, "11");
-	c->evidence[0].strangers = false;
+	c->known[0].strangers = false;
 	expect(c, "01");
+}
+
+/* ---- options ---- */
+
+static const struct known weak[] = {
+	{.conduct = CONDUCT_UNANSWERED},
+	{.conduct = CONDUCT_MUTE},
+	{.conduct = CONDUCT_RESETS},
+	{.conduct = CONDUCT_STUCK},
+	{.port = PORT_FULL},
+	{.unclear = true},
+	{.port = PORT_FULL, .conduct = CONDUCT_STUCK, .reach = UNREACHABLE_FOR_CLIENTS},
+	{.reach = UNREACHABLE_FOR_HANDSHAKES},
+	{.reach = UNREACHABLE_FOR_CLIENTS},
+	{.health = HEALTH_SILENT},
+	{.health = HEALTH_HELD},
+	{PORT_UNKNOWN, .state = BACKEND_DOUBTED, .only_handshake = true},
+	{PORT_FULL, .only_handshake = true},
+};
+
+static const struct known out[] = {
+	{.conduct = CONDUCT_STUCK, .halted = true},
+	{.port = PORT_FULL, .halted = true},
+	{.reach = UNREACHABLE_FOR_CLIENTS, .state = BACKEND_ABSENT},
+	{.port = PORT_UNHEALTHY},
+	{.port = PORT_STOPPED},
+	{.port = PORT_STOPPED, .reach = UNREACHABLE_FOR_CLIENTS},
+	{.health = HEALTH_DOWN, .state = BACKEND_ABSENT},
+	{.drained = 5},
+};
+
+/* The second of two backends has some option. */
+static void expect_no_move_unless_out(struct court *c, const char *at_rest)
+{
+	c->known[1].conduct = CONDUCT_ANSWERS;
+	for (size_t i = 0; i < ARRAY_SIZE(weak); i++) {
+		c->known[0] = weak[i];
+		expect(c, at_rest);
+		assert_int_equal(!c->j->backends[0].waived, weak[i].health == HEALTH_HELD);
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(out) * 3; i++) {
+		c->known[0] = out[i / 3];
+		c->known[1].conduct = (enum conduct[]){
+			CONDUCT_ANSWERS, CONDUCT_DOUBTFUL, CONDUCT_UNANSWERED}[i % 3];
+		expect(c, "01");
+	}
+}
+
+static void test_a_backup_takes_over_only_from_a_backend_that_is_out(void **state)
+{
+	struct court *c = *state;
+
+	c->options[1].backup = true;
+	expect_no_move_unless_out(c, "10");
+	c->known[0] = c->known[1] = absent;
+	expect(c, "10");
+	assert_int_equal(c->j->backends[1].reasons, REASON_BACKUP | REASON_HOST_DOWN);
+}
+
+static void test_sticky_clients_leave_only_a_backend_that_is_out(void **state)
+{
+	struct court *c = *state;
+
+	c->options[1].affinity = true;
+	expect_no_move_unless_out(c, "11");
+}
+
+static void test_a_backup_is_no_measure(void **state)
+{
+	struct court *c = *state;
+
+	c->options[2].backup = c->options[3].backup = true;
+	c->known[2].conduct = c->known[3].conduct = CONDUCT_ANSWERS;
+	c->known[0].conduct = CONDUCT_UNANSWERED;
+	c->known[1].conduct = CONDUCT_DOUBTFUL;
+	expect(c, "1100");
+	c->known[1].conduct = CONDUCT_ANSWERS;
+	expect(c, "0100");
+	/* Once they have taken over, they have all connections, and are each other's measure. */
+	c->known[0] = c->known[1] = absent;
+	expect(c, "0011");
+	c->known[2].conduct = CONDUCT_UNANSWERED;
+	expect(c, "0001");
+}
+
+static void test_near_backends_are_preferred(void **state)
+{
+	struct court *c = *state;
+
+	c->known[0].nearness = PREFER_HOST;
+	c->known[1].nearness = PREFER_ZONE;
+	for (size_t i = 0; i < N; i++)
+		c->options[i].prefer = PREFER_HOST;
+	expect(c, "100");
+	assert_true(c->j->backends[1].reasons == REASON_FAR && c->j->backends[1].out);
+	c->options[0].backup = true;
+	expect(c, "011");
+	c->options[0].backup = false;
+	c->options[2].prefer = PREFER_ZONE;
+	expect(c, "110");
+	assert_string_equal(
+		vip_options_of(&(struct vip){.n_backends = 3, .backends = c->backends}).disputed,
+		"prefer");
+	c->known[0].port = c->known[1].port = PORT_STOPPED;
+	expect(c, "001");
+}
+
+static void test_far_backends_are_equals(void **state)
+{
+	struct court *c = *state;
+
+	c->options[0].prefer = c->options[1].prefer = PREFER_HOST;
+	c->known[1].conduct = CONDUCT_ANSWERS;
+	for (size_t i = 0; i < ARRAY_SIZE(weak) * 2; i++) {
+		c->options[0].affinity = i % 2;
+		c->known[0] = weak[i / 2];
+		c->known[0].nearness = PREFER_HOST;
+		expect(c, i % 2 ? "10" : "01");
+	}
+	c->options[0].affinity = false;
+	c->known[0] = (struct known){.unclear = true, .nearness = PREFER_HOST};
+	c->known[1] = (struct known){.unclear = true};
+	expect(c, "10");
+	/* It has had no clients, so it cannot show yet that it does better. */
+	c->known[0].conduct = CONDUCT_UNANSWERED;
+	c->known[2].nearness = PREFER_HOST;
+	c->options[2] = (struct backend_options){.prefer = PREFER_HOST, .backup = true};
+	expect(c, "110");
+}
+
+static void test_a_refused_backend_has_no_say(void **state)
+{
+	struct court *c = *state;
+
+	c->options[0] = (struct backend_options){.primary = true, .affinity = true};
+	c->backends[0].refused = REFUSAL_OTHER_FRAMEWORK;
+	expect(c, "011");
+	assert_false(c->j->sticky);
+	c->options[1].affinity = true;
+	expect(c, "011");
+	assert_true(c->j->sticky);
+}
+
+static void test_a_backend_elsewhere_goes_by_the_table(void **state)
+{
+	const struct backend_notes orphaned = {.orphaned = true};
+	struct court *c = *state;
+
+	c->options[0].elsewhere = true;
+	c->known[0] = (struct known){PORT_STOPPED, .health = HEALTH_CONFIRMED};
+	expect(c, "11");
+	c->backends[0].failing = true;
+	expect(c, "01");
+	c->backends[0].failing = false;
+	c->backends[0].notes = &orphaned;
+	expect(c, "01");
+	assert_int_equal(c->j->backends[0].reasons, REASON_HOST_DOWN);
+}
+
+/* ---- primaries ---- */
+
+/* All have `primary`. A letter for each: Primary, Rival and Tied pass their checks, waiting and standby do not. */
+static void set_roles(struct court *c, const char *letters)
+{
+	static const char all[] = "wPsRT";
+
+	for (size_t i = 0; letters[i]; i++) {
+		bool passes = letters[i] < 'a';
+
+		c->options[i].primary = true;
+		c->backends[i].failing = !passes;
+		c->known[i].port = passes ? PORT_LISTENING : PORT_UNHEALTHY;
+		c->known[i].role = (enum role)(strchr(all, letters[i]) - all);
+	}
+}
+
+static void test_clients_wait_for_a_primary_on_a_silent_host(void **state)
+{
+	static const enum health healths[] = {
+		HEALTH_UP, HEALTH_SILENT, HEALTH_DOWN, HEALTH_CONFIRMED, HEALTH_HELD};
+	struct court *c = *state;
+
+	set_roles(c, "PsR");
+	for (size_t i = 0; i < ARRAY_SIZE(healths); i++) {
+		c->known[0].health = healths[i];
+		expect(c, "1xx");
+		assert_int_equal(c->j->backends[1].reasons, REASON_STANDBY);
+		assert_int_equal(c->j->backends[2].reasons, REASON_RIVAL);
+	}
+	/* This node has started meanwhile. */
+	c->known[0] = (struct known){PORT_AWAITED, .health = HEALTH_DOWN, .role = ROLE_PRIMARY};
+	expect(c, "1xx");
+	c->known[0].health = HEALTH_UP;
+	expect(c, "0xx");
+}
+
+static void test_a_failed_check_alone_cuts_nothing(void **state)
+{
+	struct court *c = *state;
+
+	set_roles(c, "wss");
+	expect(c, "0xx");
+	c->backends[0].weight = 0; /* as for a moment after its host was down */
+	expect(c, "0xx");
+	c->settings.ports_ignored = true;
+	expect(c, "0xx");
+	c->known[0].drained = 5;
+	expect(c, "0xx");
+	c->known[0].forced = true;
+	expect(c, "xxx");
+}
+
+static void test_a_server_that_passes_waits_for_its_role(void **state)
+{
+	struct court *c = *state;
+
+	set_roles(c, "Pww");
+	c->known[0].role = ROLE_WAITING;
+	expect(c, "000");
+	set_roles(c, "TTs");
+	expect(c, "xxx");
+}
+
+static void test_the_primary_stays_in_small_troubles(void **state)
+{
+	struct court *c = *state;
+
+	set_roles(c, "Pss");
+	for (size_t i = 0; i < ARRAY_SIZE(weak); i++) {
+		c->known[0] = weak[i];
+		c->known[0].role = ROLE_PRIMARY;
+		c->known[0].drained = 5;
+		expect(c, "1xx");
+	}
+}
+
+/* Then DNS leads to the other family. */
+static void test_a_family_without_the_primary_is_silent(void **state)
+{
+	struct court *c = *state;
+
+	set_roles(c, "sss");
+	expect(c, "xxx");
+	assert_true(c->j->silent);
+	set_roles(c, "wss");
+	expect(c, "0xx");
+	assert_false(c->j->silent);
+	c->known[0].port = PORT_STOPPED;
+	expect(c, "0xx");
+	assert_true(c->j->silent);
+}
+
+static void test_a_backend_without_the_option_is_no_primary(void **state)
+{
+	struct court *c = *state;
+
+	set_roles(c, "sPP");
+	c->options[2].primary = false;
+	expect(c, "x1x");
+	/* The new file has reached only standbys so far. */
+	set_roles(c, "wwP");
+	c->options[2].primary = false;
+	expect(c, "000");
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -403,24 +610,31 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(test_a_backend_has_all_its_reasons),
-		TEST(test_if_all_hosts_are_down_none_is),
-		TEST(test_only_the_readiest_get_connections),
-		TEST(test_an_open_port_that_awaits_its_check_is_the_last_resort),
-		TEST(test_the_last_drain_gives_way_unless_it_is_forced),
-		TEST(test_ports_can_be_ignored),
-		TEST(test_a_failing_backend_leaves_only_for_a_better_one),
-		TEST(test_at_most_half_leave),
-		TEST(test_all_leave_that_lie_beyond_a_split),
-		TEST(test_only_strong_evidence_wakes_a_backup),
-		TEST(test_only_strong_evidence_moves_a_sticky_client),
-		TEST(test_an_unclear_check_gives_way_only_to_a_backend_beyond_doubt),
-		TEST(test_unclear_checks_everywhere_leave_a_preference_alone),
+		TEST(test_weights),
+		TEST(test_each_backend_gives_way_to_all_before_it),
+		TEST(test_some_backends_get_nothing_even_as_the_last),
+		TEST(test_clients_wait_for_a_dead_host_while_the_others_refuse),
+		TEST(test_a_vip_is_silent_if_all_refuse),
 		TEST(test_the_prospect_is_that_of_the_best_backend),
-		TEST(test_a_backup_is_no_measure),
-		TEST(test_far_backends_are_equals),
-		TEST(test_strangers_count_only_if_another_backend_serves_them),
-		TEST(test_failures_call_a_backup_and_depose_no_primary),
+		TEST(test_ports_can_be_ignored),
 		TEST(test_failures_can_be_reported_only_or_ignored),
+		TEST(test_a_failing_backend_leaves_only_for_a_better_one),
+		TEST(test_at_most_half_are_outliers),
+		TEST(test_an_unclear_check_gives_way_only_to_a_backend_beyond_doubt),
+		TEST(test_strangers_count_only_if_another_backend_serves_them),
+		TEST(test_a_backup_takes_over_only_from_a_backend_that_is_out),
+		TEST(test_sticky_clients_leave_only_a_backend_that_is_out),
+		TEST(test_a_backup_is_no_measure),
+		TEST(test_near_backends_are_preferred),
+		TEST(test_far_backends_are_equals),
+		TEST(test_a_refused_backend_has_no_say),
+		TEST(test_a_backend_elsewhere_goes_by_the_table),
+		TEST(test_clients_wait_for_a_primary_on_a_silent_host),
+		TEST(test_a_failed_check_alone_cuts_nothing),
+		TEST(test_a_server_that_passes_waits_for_its_role),
+		TEST(test_the_primary_stays_in_small_troubles),
+		TEST(test_a_family_without_the_primary_is_silent),
+		TEST(test_a_backend_without_the_option_is_no_primary),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

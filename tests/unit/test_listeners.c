@@ -479,26 +479,19 @@ static void test_probe(void **state)
 }
 
 /* The next handshake by turn would come much later. */
-static void test_probe_shows_that_a_failure_lasts(void **state)
+static void test_probe_is_renewed_at_once(void **state)
 {
 	struct world *w = *state;
 	int fd = bound(SOCK_STREAM, &loopback4, 0, false);
 	struct own_backend tcp = at(IPPROTO_TCP, &loopback4, port_of(fd));
 	const struct listener l = target(&tcp);
-	nsec_t begun = now_ns();
-	size_t n;
 
 	probes_watch(w->probes, &l, 1, 1);
 	probes_watch(w->probes, &l, 1, 100000);
 	wait_for(w, &tcp, LISTENING_NO);
-	while (!probes_list(w->probes, &n)->lasting && now_ns() < begun + PATIENCE)
-		run_for(w, 50 * NSEC_PER_MSEC);
-	assert_true(probes_list(w->probes, &n)->lasting);
-	assert_true(now_ns() >= begun + PROBE_LASTING);
 	assert_int_equal(listen(fd, 1), 0);
 	probes_renew(w->probes, &l);
 	probes_watch(w->probes, &l, 1, 100000);
-	assert_false(probes_list(w->probes, &n)->lasting);
 	wait_for(w, &tcp, LISTENING_YES);
 	close(fd);
 }
@@ -580,7 +573,7 @@ int main(void)
 		cmocka_unit_test(test_unread_datagram),
 		cmocka_unit_test(test_without_diag),
 		cmocka_unit_test_setup_teardown(test_probe, setup_probes, teardown),
-		cmocka_unit_test_setup_teardown(test_probe_shows_that_a_failure_lasts, setup_probes, teardown),
+		cmocka_unit_test_setup_teardown(test_probe_is_renewed_at_once, setup_probes, teardown),
 		cmocka_unit_test_setup_teardown(test_probe_is_spread, setup_probes, teardown),
 	};
 

@@ -111,9 +111,9 @@ static void say(struct fixture *f, uint8_t node, enum port_state state)
 		assert_int_equal(readiness_set_document(f->readiness, node, bytes, n, 2 * S), 0);
 }
 
-static void expect_in_haproxy(struct fixture *f, const char *weights, bool ports_ignored)
+static void expect_in_haproxy(struct fixture *f, const char *weights)
 {
-	const struct tasks_input in = {f->liveness, f->readiness, {ports_ignored}};
+	const struct tasks_input in = {f->liveness, f->readiness};
 	struct slots *tasks = slots_new();
 	char found[4] = "---";
 
@@ -133,13 +133,14 @@ static void expect(struct fixture *f, const char *weights, bool ports_ignored)
 	struct desired_input in = {.table = &f->table,
 		.node = &f->node,
 		.readiness = f->readiness,
-		.options.ports_ignored = ports_ignored,
 		.have = kernel_state_new(),
 		.drains = drains_new(),
 		.ramps = ramps_new()};
-	struct desired *d = desired_new(&in);
+	struct desired *d;
 	char found[4] = "---";
 
+	readiness_set_options(f->readiness, (struct judge_options){ports_ignored}, 2 * S);
+	d = desired_new(&in);
 	for (size_t i = 0; i < 3; i++) {
 		const struct destination *dest = service_find_destination(
 			d->want->services[0], &f->backends[i].address, PORT);
@@ -148,7 +149,7 @@ static void expect(struct fixture *f, const char *weights, bool ports_ignored)
 			found[i] = (char)('0' + dest->weight);
 	}
 	assert_string_equal(found, weights);
-	expect_in_haproxy(f, weights, ports_ignored);
+	expect_in_haproxy(f, weights);
 	desired_free(d);
 	kernel_state_free((struct kernel_state *)in.have);
 	drains_free(in.drains);
@@ -251,10 +252,10 @@ static void test_who_gets_connections(void **state)
 		{{plain, later, plain}, {PORT_LISTENING, PORT_STOPPED, PORT_LISTENING}, "101"},
 		/* unless the operator insists */
 		{{forced, forced, forced}, {PORT_LISTENING, PORT_LISTENING, PORT_LISTENING}, "000"},
-		{{plain, latest, later}, {PORT_LISTENING, PORT_LISTENING, PORT_LISTENING}, "000"},
+		{{plain, latest, later}, {PORT_LISTENING, PORT_LISTENING, PORT_LISTENING}, "001"},
 		{{later, forced, plain}, {PORT_LISTENING, PORT_LISTENING, PORT_LISTENING}, "100"},
 		{{NULL, forced, NULL}, {PORT_LISTENING, PORT_LISTENING, PORT_STOPPED}, "100"},
-		{{NULL, forced, NULL}, {PORT_STOPPED, PORT_LISTENING, PORT_STOPPED}, "000"},
+		{{NULL, forced, NULL}, {PORT_STOPPED, PORT_LISTENING, PORT_STOPPED}, "101"},
 		/* one that is drained and has stopped is not even tried */
 		{{NULL, plain, NULL}, {PORT_STOPPED, PORT_STOPPED, PORT_STOPPED}, "101"},
 	};
@@ -307,7 +308,7 @@ static void pass_time(struct fixture *f, uint64_t now, bool news)
 {
 	assert_int_equal(maintenance_expire(f->maintenance, now), news);
 	readiness_set_maintenance(f->readiness, f->maintenance, 2 * S);
-	assert_int_equal(readiness_take_pools_changed(f->readiness), news);
+	assert_int_equal(readiness_take_pools_changed(f->readiness, false), news);
 }
 
 static void test_a_cut(void **state)
@@ -318,7 +319,7 @@ static void test_a_cut(void **state)
 
 	drain(f, 2, both); /* the node's drain is the stronger one, and has no cut */
 	assert_int_equal(maintenance_deadline(f->maintenance), 2000);
-	(void)readiness_take_pools_changed(f->readiness);
+	(void)readiness_take_pools_changed(f->readiness, false);
 	pass_time(f, 1999, false);
 	expect(f, "101", false);
 	pass_time(f, 2000, true);
@@ -331,7 +332,7 @@ static void test_a_cut(void **state)
 	drain(f, 2, "* 0 0 1000 0 0 a cut=2000\n");
 	expect(f, "010", false);
 	drain(f, 2, "* 0 0 1000 0 1 a cut=2000\n");
-	expect(f, "0-0", false);
+	expect(f, "1-1", false);
 	drain(f, 2, "");
 	expect(f, "010", false);
 }
@@ -347,7 +348,7 @@ static void test_changes_are_told(void **state)
 		maintenance_set(f->maintenance, 3,
 			drained_list_parse((const uint8_t *)lines[i], strlen(lines[i])));
 		readiness_set_maintenance(f->readiness, f->maintenance, 2 * S);
-		assert_true(readiness_take_pools_changed(f->readiness));
+		assert_true(readiness_take_pools_changed(f->readiness, false));
 		assert_true(readiness_has_changed(f->readiness));
 		drain(f, 2, "");
 		assert_false(readiness_has_changed(f->readiness));

@@ -14,6 +14,7 @@
 
 #include "agent/readiness/ports/listeners.h"
 #include "agent/readiness/readiness.h"
+#include "tests/lib/pass_time.h"
 
 #define S NSEC_PER_SEC
 #define PORT 31000
@@ -26,7 +27,7 @@ struct fixture {
 	struct vip vips[2];
 	struct vip_table tables[2];
 	unsigned int turn;
-	bool b_remembered, unconfirmed;
+	bool b_remembered, checked, unconfirmed;
 	const struct backend_options *options;
 	struct readiness *r;
 };
@@ -47,7 +48,7 @@ static struct overlay_node node_of(uint8_t id, enum gossip_status status, uint64
 
 static int set_up(void **state)
 {
-	static const struct health_options options = {.confirm = 2 * S, .hold = S, .hold_max = S};
+	static const struct health_options options = {.confirm = 15 * S, .hold_max = S};
 	struct fixture *f = calloc(1, sizeof(*f));
 
 	assert_non_null(f);
@@ -89,12 +90,15 @@ static void set_table_with(struct fixture *f, const char *a, const char *b, cons
 				.local_port = PORT,
 				.weight = 1,
 				.task = tasks[i],
+				.checked = f->checked,
 				.unconfirmed = i == 2 && f->unconfirmed,
 				.options = f->options,
 				.remembered = i == 1 && f->b_remembered,
 			};
 	f->tables[t] = (struct vip_table){.n_vips = 1, .vips = &f->vips[t]};
 	in.table = &f->tables[t];
+	in.has_overlay = true;
+	pass_time_until(f->r, now);
 	readiness_set_table(f->r, &in, now);
 }
 
@@ -103,13 +107,25 @@ static void set_table(struct fixture *f, const char *a, const char *b, const cha
 	set_table_with(f, a, b, c, NULL, now);
 }
 
+static void follow_healths(struct fixture *f, nsec_t now)
+{
+	const struct node_health *list;
+	size_t n;
+
+	liveness_tick(f->liveness, now);
+	list = liveness_healths(f->liveness, &n);
+	readiness_set_healths(f->r, list, n, now);
+}
+
 static void set_status(
 	struct fixture *f, uint8_t id, enum gossip_status status, uint64_t life, nsec_t now)
 {
 	struct overlay_node n = node_of(id, status, life);
 
+	pass_time_until(f->r, now);
 	liveness_node(f->liveness, &n, now);
 	readiness_node_changed(f->r, &n, now);
+	follow_healths(f, now);
 }
 
 static struct port_word word(uint8_t node, const char *task, enum port_state state)
@@ -164,7 +180,7 @@ static void settle(struct fixture *f)
 	for (uint8_t i = 1; i <= 3; i++)
 		assert_int_equal(get(f, i), PORT_LISTENING);
 	assert_int_equal(readiness_deadline(f->r), UINT64_MAX);
-	assert_int_equal(n_changed(f), 0);
+	n_changed(f);
 }
 
 /* Before a word nothing is held against anyone. */
@@ -301,9 +317,7 @@ static void test_task_ends(void **state)
 	say(f, 3, 30, NULL, 0, 3 * S);
 	assert_int_equal(get(f, 3), PORT_STOPPED);
 	assert_int_equal(n_changed(f), 0);
-	assert_int_equal(readiness_deadline(f->r), 13 * S);
-	readiness_tick(f->r, 13 * S); /* the table knows better */
-	assert_int_equal(get(f, 3), PORT_UNKNOWN);
+	assert_int_equal(readiness_deadline(f->r), UINT64_MAX);
 }
 
 static void test_vipd_restarts(void **state)
@@ -313,7 +327,6 @@ static void test_vipd_restarts(void **state)
 	settle(f);
 	say(f, 3, 30, "c", PORT_STOPPED, 2 * S);
 	set_status(f, 3, GOSSIP_STATUS_AGENTLESS, 30, 3 * S);
-	assert_int_equal(readiness_deadline(f->r), 13 * S);
 	set_status(f, 3, GOSSIP_STATUS_UP, 31, 5 * S);
 	assert_int_equal(get(f, 3), PORT_STOPPED);
 	say(f, 3, 31, "c", PORT_LISTENING, 6 * S);
@@ -321,17 +334,20 @@ static void test_vipd_restarts(void **state)
 	assert_int_equal(readiness_deadline(f->r), UINT64_MAX);
 }
 
+/* No handshake tells about a port of UDP. */
 static void test_vipd_gone(void **state)
 {
 	struct fixture *f = *state;
 
 	settle(f);
 	say(f, 3, 30, "c", PORT_STOPPED, 2 * S);
+	set_status(f, 2, GOSSIP_STATUS_AGENTLESS, 20, 3 * S);
 	set_status(f, 3, GOSSIP_STATUS_AGENTLESS, 30, 3 * S);
 	readiness_tick(f->r, 13 * S - 1);
-	assert_int_equal(get(f, 3), PORT_STOPPED);
+	assert_int_equal(get(f, 2), PORT_LISTENING);
 	readiness_tick(f->r, 13 * S);
-	assert_int_equal(get(f, 3), PORT_UNKNOWN);
+	assert_int_equal(get(f, 2), PORT_UNKNOWN);
+	assert_int_equal(get(f, 3), PORT_STOPPED);
 	assert_int_equal(readiness_deadline(f->r), UINT64_MAX);
 }
 
@@ -341,11 +357,10 @@ static void test_vipd_older(void **state)
 	struct fixture *f = *state;
 
 	settle(f);
-	say(f, 3, 30, "c", PORT_STOPPED, 2 * S);
 	set_status(f, 3, GOSSIP_STATUS_AGENTLESS, 30, 3 * S);
 	set_status(f, 3, GOSSIP_STATUS_UP, 31, 4 * S);
-	assert_int_equal(readiness_deadline(f->r), 14 * S);
-	readiness_tick(f->r, 14 * S);
+	assert_int_equal(readiness_deadline(f->r), 13 * S);
+	readiness_tick(f->r, 13 * S);
 	assert_int_equal(get(f, 3), PORT_UNKNOWN);
 }
 
@@ -360,7 +375,7 @@ static void test_host_reboots(void **state)
 	assert_int_equal(get(f, 3), PORT_AWAITED);
 	set_status(f, 3, GOSSIP_STATUS_UP, 31, 10 * S);
 	assert_int_equal(get(f, 3), PORT_AWAITED);
-	assert_int_equal(readiness_deadline(f->r), 8 * S + READINESS_LAST_WORD);
+	assert_int_equal(readiness_deadline(f->r), 8 * S + NEWS_WAIT);
 	say(f, 3, 31, "c", PORT_NOT_YET, 10 * S + S / 2);
 	assert_int_equal(get(f, 3), PORT_NOT_YET);
 	assert_int_equal(readiness_deadline(f->r), UINT64_MAX);
@@ -387,16 +402,12 @@ static void test_a_successor_boots(void **state)
 static void return_without_vipd(struct fixture *f, nsec_t from, nsec_t to)
 {
 	set_status(f, 3, GOSSIP_STATUS_DOWN, 30, from);
-	liveness_tick(f->liveness, to);
 	set_status(f, 3, GOSSIP_STATUS_AGENTLESS, 30, to);
 }
 
-/* How strong the doubt about "c" is. */
-static const char *doubt(const struct fixture *f)
+static enum backend_state state_of(const struct fixture *f, size_t index)
 {
-	AUTO_FREE struct evidence *e = readiness_evidence(f->r, &f->vips[(f->turn - 1) % 2], NULL, 0);
-
-	return e[2].port != PORT_AWAITED ? "none" : e[2].paused ? "weak" : "strong";
+	return readiness_evidence(f->r, &f->vips[(f->turn - 1) % 2])[index].record.state;
 }
 
 static void probe(struct fixture *f, enum port_state state, nsec_t now)
@@ -412,49 +423,98 @@ static void test_host_pauses_without_a_vipd(void **state)
 
 	settle(f);
 	return_without_vipd(f, 3 * S, 4 * S);
-	assert_string_equal(doubt(f), "weak");
+	assert_int_equal(state_of(f, 2), BACKEND_DOUBTED);
 	n_changed(f);
 	return_without_vipd(f, 5 * S, 5 * S + HEALTH_PAUSE);
-	assert_string_equal(doubt(f), "strong");
+	assert_int_equal(state_of(f, 2), BACKEND_ABSENT);
+	assert_true(readiness_has_changed_by_silence(f->r));
 	assert_int_equal(n_changed(f), 1);
 	return_without_vipd(f, 9 * S, 10 * S);
 	probe(f, PORT_UNKNOWN, 10 * S); /* as for UDP */
-	assert_string_equal(doubt(f), "strong");
+	assert_int_equal(state_of(f, 2), BACKEND_ABSENT);
 	probe(f, PORT_LISTENING, 11 * S);
-	assert_string_equal(doubt(f), "none");
+	assert_int_equal(state_of(f, 2), BACKEND_WORKING);
+	assert_false(readiness_has_changed_by_silence(f->r));
 	probe(f, PORT_FULL, 12 * S); /* the next pause begins */
-	assert_string_equal(doubt(f), "none");
+	assert_int_equal(state_of(f, 2), BACKEND_WORKING);
+}
+
+static void test_a_silence_begins_again_when_this_node_has_stood_still(void **state)
+{
+	struct fixture *f = *state;
+
+	settle(f);
+	set_status(f, 3, GOSSIP_STATUS_DOWN, 30, 10 * S);
+	readiness_tick(f->r, 60 * S);
+	assert_int_equal(state_of(f, 2), BACKEND_DOUBTED);
+	assert_int_equal(readiness_deadline(f->r), 60 * S + HEALTH_PAUSE);
+}
+
+static void test_at_a_start_a_silence_counts_from_when_the_others_saw_it(void **state)
+{
+	struct fixture *f = *state;
+	struct overlay_node n = node_of(3, GOSSIP_STATUS_DOWN, 30);
+
+	n.silent = 9 * S;
+	liveness_node(f->liveness, &n, 10 * S);
+	follow_healths(f, 10 * S);
+	set_table(f, "a", NULL, "c", 10 * S);
+	assert_int_equal(state_of(f, 1), BACKEND_DOUBTED);
+	assert_int_equal(readiness_deadline(f->r), 9 * S + HEALTH_PAUSE);
+}
+
+static void test_no_port_is_assumed_open_on_a_host_that_may_be_gone(void **state)
+{
+	struct fixture *f = *state;
+
+	settle(f);
+	return_without_vipd(f, 3 * S, 7 * S);
+	probe(f, PORT_FULL, 8 * S);
+	pass_time_until(f->r, 30 * S);
+	assert_int_equal(state_of(f, 2), BACKEND_ABSENT);
+	set_status(f, 2, GOSSIP_STATUS_DOWN, 20, 30 * S);
+	pass_time_until(f->r, 40 * S);
+	liveness_self(f->liveness, GOSSIP_SELF_CUT_OFF);
+	follow_healths(f, 40 * S);
+	readiness_refresh(f->r, 40 * S);
+	pass_time_until(f->r, 200 * S);
+	assert_int_equal(state_of(f, 1), BACKEND_ABSENT);
 }
 
 static void test_no_probe_stands_for_a_check(void **state)
 {
 	struct fixture *f = *state;
 
+	f->checked = true;
+	settle(f);
+	return_without_vipd(f, 3 * S, 7 * S);
+	probe(f, PORT_NOT_YET, 7 * S);
+	assert_int_equal(get(f, 3), PORT_NOT_YET);
+	probe(f, PORT_LISTENING, 8 * S);
+	pass_time_until(f->r, 60 * S);
+	assert_int_equal(state_of(f, 2), BACKEND_UNCHECKED);
+	assert_int_equal(get(f, 3), PORT_AWAITED);
+	set_status(f, 3, GOSSIP_STATUS_UP, 31, 61 * S);
+	say(f, 3, 31, "c", PORT_LISTENING, 61 * S);
+	assert_int_equal(get(f, 3), PORT_LISTENING);
+}
+
+static void test_an_unconfirmed_primary_stays_closed(void **state)
+{
+	static const struct backend_options primary = {.primary = PRIMARY_YES};
+	struct fixture *f = *state;
+
+	f->options = &primary;
+	f->checked = true;
 	settle(f);
 	return_without_vipd(f, 3 * S, 7 * S);
 	f->unconfirmed = true;
 	set_table(f, "a", "b", "c", 7 * S);
-	probe(f, PORT_NOT_YET, 7 * S);
-	assert_int_equal(get(f, 3), PORT_NOT_YET);
-	probe(f, PORT_LISTENING, 8 * S);
-	readiness_tick(f->r, 60 * S);
-	assert_string_equal(doubt(f), "strong");
-	f->unconfirmed = false;
-	set_table(f, "a", "b", "c", 61 * S);
 	assert_int_equal(get(f, 3), PORT_LISTENING);
-}
-
-static void test_an_unconfirmed_check_of_a_backend_elsewhere(void **state)
-{
-	static const struct backend_options elsewhere = {.elsewhere = true};
-	struct fixture *f = *state;
-
-	f->options = &elsewhere;
-	set_table(f, "a", "b", "c", S);
-	assert_string_equal(doubt(f), "none");
-	f->unconfirmed = true;
-	set_table(f, "a", "b", "c", 2 * S);
-	assert_string_equal(doubt(f), "strong");
+	probe(f, PORT_STOPPED, 7 * S);
+	probe(f, PORT_LISTENING, 8 * S);
+	pass_time_until(f->r, 60 * S);
+	assert_int_equal(get(f, 3), PORT_STOPPED);
 }
 
 /* The document may overtake the news that the node is up. */
@@ -479,7 +539,7 @@ static void test_host_was_cut_off(void **state)
 	set_status(f, 3, GOSSIP_STATUS_DOWN, 30, 2 * S);
 	set_status(f, 3, GOSSIP_STATUS_UP, 30, 10 * S);
 	assert_int_equal(get(f, 3), PORT_LISTENING);
-	assert_int_equal(n_changed(f), 0);
+	assert_int_equal(state_of(f, 2), BACKEND_WORKING);
 }
 
 static void test_probes_where_nobody_speaks(void **state)
@@ -494,8 +554,8 @@ static void test_probes_where_nobody_speaks(void **state)
 	readiness_tick(f->r, 13 * S);
 	assert_int_equal(get(f, 2), PORT_LISTENING);
 	assert_int_equal(get(f, 3), PORT_STOPPED);
-	readiness_set_probed(f->r, NULL, 0, 14 * S);
-	assert_int_equal(get(f, 3), PORT_UNKNOWN);
+	probe(f, PORT_LISTENING, 14 * S);
+	assert_int_equal(get(f, 3), PORT_LISTENING);
 }
 
 /* A backend that a probe speaks for waits for nobody: no deadline that has passed stays. */
@@ -551,6 +611,10 @@ static void test_who_is_to_be_probed(void **state)
 	readiness_tick(f->r, 13 * S);
 	assert_false(readiness_take_untold_changed(f->r));
 	set_table(f, "a", "b", "d", 14 * S);
+	assert_true(readiness_take_untold_changed(f->r));
+	set_status(f, 3, GOSSIP_STATUS_DOWN, 30, 14 * S);
+	assert_int_equal(n_untold(f), 0);
+	set_status(f, 3, GOSSIP_STATUS_AGENTLESS, 30, 14 * S);
 	assert_true(readiness_take_untold_changed(f->r));
 	set_table(f, "a", "b", NULL, 15 * S);
 	assert_true(readiness_take_untold_changed(f->r));
@@ -609,9 +673,8 @@ static bool backup_is_awake(struct fixture *f, nsec_t now)
 {
 	AUTO_FREE struct judgement *j = NULL;
 
-	if (readiness_deadline(f->r) <= now)
-		readiness_tick(f->r, now);
-	j = readiness_judge(f->r, &f->vips[(f->turn - 1) % 2], NULL, 0, &(struct judge_options){0});
+	pass_time_until(f->r, now);
+	j = readiness_judge(f->r, &f->vips[(f->turn - 1) % 2]);
 	assert_int_equal(j->backends[0].weight + j->backends[1].weight, 1);
 	return j->backends[1].weight;
 }
@@ -624,18 +687,34 @@ static void expect_backup_wakes_at(struct fixture *f, nsec_t time)
 	assert_int_equal(n_changed(f), 1);
 }
 
-static void test_a_backup_waits_for_news_after_a_boot(void **state)
+static void boot_with_backup(struct fixture *f)
 {
 	static const struct backend_options backup = {.backup = true};
-	struct fixture *f = *state;
 
 	f->b_remembered = true;
 	set_table(f, NULL, "b", "c", 10 * S);
 	f->backends[0][1].options = &backup;
 	assert_int_equal(get(f, 2), PORT_AWAITED);
-	assert_true(backup_is_awake(f, 10 * S));
+}
+
+static void test_after_a_boot_a_backup_waits_for_a_host_that_the_overlay_knows(void **state)
+{
+	struct fixture *f = *state;
+
 	set_status(f, 2, GOSSIP_STATUS_UNKNOWN, 20, 10 * S);
-	expect_backup_wakes_at(f, 10 * S + HEALTH_PAUSE);
+	boot_with_backup(f);
+	assert_false(backup_is_awake(f, 11 * S));
+	set_status(f, 2, GOSSIP_STATUS_DOWN, 20, 11 * S);
+	expect_backup_wakes_at(f, 11 * S + HEALTH_PAUSE);
+}
+
+static void test_after_a_boot_a_backup_waits_for_no_other_host(void **state)
+{
+	struct fixture *f = *state;
+
+	boot_with_backup(f);
+	assert_true(backup_is_awake(f, 10 * S));
+	assert_true(backup_is_awake(f, 100 * S));
 }
 
 static void test_a_backup_stays_until_a_new_backend_is_reported(void **state)
@@ -688,16 +767,22 @@ static void test_a_doubt_counts_as_unanswered_only_during_a_trial(void **state)
 	assert_false(b_is_unanswered(f, 190 * S));
 }
 
-static void test_a_queue_stays_halted_while_a_report_leaves_it_out(void **state)
+static void test_a_queue_stays_halted_until_its_node_reports_otherwise(void **state)
 {
 	struct fixture *f = *state;
+	const struct port_word answered = word(2, "b", PORT_LISTENING);
 
 	settle_with_backup(f);
 	say_of_b(f, PORT_FULL, CONDUCT_STUCK, QUEUE_HALTED, 100 * S);
 	say(f, 2, 20, NULL, PORT_UNKNOWN, 101 * S);
 	say(f, 2, 20, NULL, PORT_UNKNOWN, 102 * S);
 	assert_true(backup_is_awake(f, 102 * S));
-	assert_false(backup_is_awake(f, 101 * S + READINESS_LAST_WORD));
+	set_status(f, 2, GOSSIP_STATUS_AGENTLESS, 20, 103 * S);
+	readiness_set_probed(f->r, &answered, 1, 104 * S);
+	assert_true(backup_is_awake(f, 200 * S));
+	set_status(f, 2, GOSSIP_STATUS_UP, 20, 200 * S);
+	say_of_b(f, PORT_LISTENING, CONDUCT_UNKNOWN, QUEUE_UNTIMED, 200 * S);
+	assert_false(backup_is_awake(f, 200 * S));
 }
 
 /* Its node is of an earlier release, or the queue is in a container. */
@@ -710,8 +795,42 @@ static void test_this_node_times_a_queue(void **state)
 	say_of_b(f, PORT_LISTENING, CONDUCT_UNKNOWN, QUEUE_UNTIMED, 110 * S);
 	say_of_b(f, PORT_FULL, CONDUCT_UNKNOWN, QUEUE_UNTIMED, 111 * S);
 	expect_backup_wakes_at(f, 141 * S);
+	say_of_b(f, PORT_LISTENING, CONDUCT_UNKNOWN, QUEUE_UNTIMED, 190 * S);
 	say_of_b(f, PORT_LISTENING, CONDUCT_STUCK, QUEUE_UNTIMED, 200 * S);
 	expect_backup_wakes_at(f, 265 * S);
+}
+
+/* As behind a pool, on an agent without vipd. */
+static void test_handshakes_that_stop_wake_a_backup_in_the_end(void **state)
+{
+	struct fixture *f = *state;
+	const struct port_word stopped = word(2, "b", PORT_FULL), answered = word(2, "b", PORT_LISTENING);
+
+	settle_with_backup(f);
+	set_status(f, 2, GOSSIP_STATUS_AGENTLESS, 20, 20 * S);
+	readiness_set_probed(f->r, &stopped, 1, 25 * S);
+	assert_false(backup_is_awake(f, 55 * S));
+	expect_backup_wakes_at(f, 58 * S);
+	readiness_set_probed(f->r, &answered, 1, 60 * S);
+	assert_false(backup_is_awake(f, 60 * S));
+}
+
+static void test_a_confirmed_memory_waits_only_for_a_running_vipd(void **state)
+{
+	struct fixture *f = *state;
+
+	for (int runs = 0; runs < 2; runs++) {
+		nsec_t now = (100 + 100 * runs) * S;
+
+		set_table(f, NULL, NULL, "c", now);
+		f->b_remembered = true;
+		set_table(f, NULL, "b", "c", now);
+		set_status(f, 2, runs ? GOSSIP_STATUS_UP : GOSSIP_STATUS_AGENTLESS, 20, now + 50 * S);
+		assert_int_equal(get(f, 2), PORT_AWAITED);
+		f->b_remembered = false;
+		set_table(f, NULL, "b", "c", now + 50 * S);
+		assert_int_equal(get(f, 2), runs ? PORT_AWAITED : PORT_UNKNOWN);
+	}
 }
 
 static void test_a_full_queue_is_no_firewall(void **state)
@@ -728,24 +847,18 @@ static void test_a_full_queue_is_no_firewall(void **state)
 	expect_backup_wakes_at(f, 123 * S);
 }
 
-static void test_handshakes_alone_wake_no_backup_but_their_time_counts(void **state)
+static void test_handshakes_alone_wake_no_backup(void **state)
 {
 	struct fixture *f = *state;
 	const struct unreachable missed = {{address_of(2), PORT, IPPROTO_TCP}};
-	const struct unreachable foreseen = {missed.to, true}, brief = {missed.to, .brief = true};
+	const struct unreachable foreseen = {missed.to, true};
 
 	settle_with_backup(f);
 	liveness_self(f->liveness, GOSSIP_SELF_MINORITY);
 	readiness_set_unreachable(f->r, &foreseen, 1, 100 * S);
 	assert_false(backup_is_awake(f, 120 * S));
-	readiness_set_unreachable(f->r, &brief, 1, 120 * S);
-	assert_false(backup_is_awake(f, 120 * S));
 	readiness_set_unreachable(f->r, &missed, 1, 120 * S);
-	assert_true(backup_is_awake(f, 120 * S));
-	readiness_set_unreachable(f->r, NULL, 0, 130 * S);
-	readiness_set_unreachable(f->r, &foreseen, 1, 140 * S);
-	readiness_set_unreachable(f->r, &missed, 1, 141 * S);
-	expect_backup_wakes_at(f, 143 * S);
+	expect_backup_wakes_at(f, 123 * S);
 }
 
 static void test_no_backup_wakes_that_cannot_be_reached_either(void **state)
@@ -797,25 +910,31 @@ int main(void)
 		TEST(test_vipd_older),
 		TEST(test_host_reboots),
 		TEST(test_a_successor_boots),
-		TEST(test_an_unconfirmed_check_of_a_backend_elsewhere),
-		TEST(test_no_probe_stands_for_a_check),
 		TEST(test_host_pauses_without_a_vipd),
+		TEST(test_a_silence_begins_again_when_this_node_has_stood_still),
+		TEST(test_at_a_start_a_silence_counts_from_when_the_others_saw_it),
+		TEST(test_no_port_is_assumed_open_on_a_host_that_may_be_gone),
+		TEST(test_no_probe_stands_for_a_check),
+		TEST(test_an_unconfirmed_primary_stays_closed),
 		TEST(test_host_reboots_document_first),
 		TEST(test_host_was_cut_off),
 		TEST(test_probes_where_nobody_speaks),
 		TEST(test_probed_while_awaited),
 		TEST(test_who_is_to_be_probed),
 		TEST(test_restart_here),
-		TEST(test_a_backup_waits_for_news_after_a_boot),
+		TEST(test_after_a_boot_a_backup_waits_for_a_host_that_the_overlay_knows),
+		TEST(test_after_a_boot_a_backup_waits_for_no_other_host),
 		TEST(test_a_backup_stays_until_a_new_backend_is_reported),
 		TEST(test_its_node_times_a_queue),
 		TEST(test_a_doubt_counts_as_unanswered_only_during_a_trial),
-		TEST(test_a_queue_stays_halted_while_a_report_leaves_it_out),
+		TEST(test_a_queue_stays_halted_until_its_node_reports_otherwise),
 		TEST(test_this_node_times_a_queue),
+		TEST(test_handshakes_that_stop_wake_a_backup_in_the_end),
+		TEST(test_a_confirmed_memory_waits_only_for_a_running_vipd),
 		TEST(test_a_full_queue_is_no_firewall),
-		TEST(test_a_closed_port_of_a_container_here),
-		TEST(test_handshakes_alone_wake_no_backup_but_their_time_counts),
+		TEST(test_handshakes_alone_wake_no_backup),
 		TEST(test_no_backup_wakes_that_cannot_be_reached_either),
+		TEST(test_a_closed_port_of_a_container_here),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -13,6 +13,7 @@
 #include "agent/inspect/why/why_ways.h"
 #include "agent/kernel/sysctl.h"
 #include "agent/readiness/ports/listeners.h"
+#include "tests/lib/pass_time.h"
 
 #define NAME "redis.marathon"
 #define VIP_ADDRESS "11.202.66.36"
@@ -214,6 +215,15 @@ static void set_port_state(struct world *w, enum port_state port)
 	w->have->services[0]->destinations[0].weight = port_state_rank(port) == PORT_RANK_READY;
 }
 
+/* The rules take these hosts in, and count their silences to the end. */
+static void set_healths(struct world *w, const struct node_health *list, size_t n)
+{
+	w->in.healths = list;
+	w->in.n_healths = n;
+	readiness_set_healths(w->readiness, list, n, NOW);
+	pass_time_until(w->readiness, NOW + NEWS_WAIT);
+}
+
 static void test_backend_does_not_listen(void **state)
 {
 	struct world *w = *state;
@@ -226,6 +236,7 @@ static void test_backend_does_not_listen(void **state)
 	expect_step(w, "redis.one", "note", "weight 0 because of its port");
 	set_port_state(w, PORT_STOPPED);
 	expect_blame(w, "redis.one", "has stopped listening");
+	set_port_state(w, PORT_LISTENING);
 	set_port_state(w, PORT_FULL);
 	expect_blame(w, "redis.one", "accept queue is full");
 	/* The VIP has another one. */
@@ -264,18 +275,16 @@ static void test_verdict(void **state)
 	/* The first may be a standby, so the fault of the second says more. */
 	w->backends[0].weight = 0;
 	w->backends[0].weight_reason = WEIGHT_UNHEALTHY;
-	w->in.healths = dead + 1;
-	w->in.n_healths = 1;
+	set_healths(w, dead + 1, 1);
 	expect_verdict(w, VERDICT_DOWN, 0, "(10.0.0.6:31000, and 1 more backend)");
 	w->backends[0].weight = 1;
 	w->backends[0].weight_reason = WEIGHT_HEALTHY;
 	/* The kernel keeps them, since there is nothing better. That does not make them work. */
-	w->in.healths = dead;
-	w->in.n_healths = 1;
+	set_healths(w, dead, 1);
 	expect_verdict(w, VERDICT_DEGRADED, 1, "its node is down");
-	w->in.n_healths = 2;
+	set_healths(w, dead, 2);
 	expect_verdict(w, VERDICT_DOWN, 0, "its node is down");
-	w->in.n_healths = 0;
+	set_healths(w, NULL, 0);
 	w->in.paused = true;
 	expect_verdict(w, VERDICT_DOWN, 2, "vipctl resume");
 	w->refused = (struct refused){.vip = &w->vip, .reason = REFUSAL_SUBNET};
@@ -579,8 +588,7 @@ static void test_node_health(void **state)
 	struct node_health down[] = {{.agent = w->backends[0].agent, .health = HEALTH_DOWN},
 		{.agent = w->backends[1].agent, .health = HEALTH_DOWN}};
 
-	w->in.healths = down;
-	w->in.n_healths = 1;
+	set_healths(w, down, 1);
 	w->have->services[0]->destinations[0].weight = 0;
 	expect_blame(w, "redis.one", "its node is down");
 	expect_step(
@@ -594,11 +602,13 @@ static void test_node_health(void **state)
 		"its health check fails");
 	down[0].until = 0;
 	down[0].health = HEALTH_CONFIRMED;
+	set_healths(w, down, 1);
 	service_remove_destination(w->have->services[0], &w->backends[0].address, 31000);
 	expect_blame(w, "redis.one", "has been down for longer than dead_confirm");
 	expect_well(w, NAME);
 	down[1].health = HEALTH_CONFIRMED;
-	w->in.n_healths = 2; /* all are down: all stay */
+	set_healths(w, NULL, 0);
+	set_healths(w, down, 2); /* all have fallen silent together: all stay */
 	expect_blame(w, "redis.one", "10.0.0.5:31000 is missing");
 	expect_step(w, "redis.two", "note", "its connections stay, and new ones wait");
 }
@@ -631,9 +641,11 @@ static void test_member(void **state)
 	n.status = GOSSIP_STATUS_DOWN;
 	liveness_node(l, &n, NOW);
 	w->in.healths = liveness_healths(l, &w->in.n_healths);
+	set_healths(w, w->in.healths, w->in.n_healths);
 	expect_blame(w, "redis.one", "its node is down; it has been silent for 7 s");
 	liveness_self(l, GOSSIP_SELF_CUT_OFF);
 	w->in.healths = liveness_healths(l, &w->in.n_healths);
+	set_healths(w, w->in.healths, w->in.n_healths);
 	expect_step(w, "redis.one", "note", "does not know whether that node is down");
 	liveness_free(l);
 }

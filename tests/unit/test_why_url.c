@@ -100,15 +100,21 @@ static char *trace(const char *url, const struct node_health *down)
 {
 	struct vip_table tasks = {.n_vips = ARRAY_SIZE(services), .vips = services};
 	struct vip_table table = {.pools = &tasks};
-	const struct why_input in = {
-		.query = url, .table = &table, .healths = down, .n_healths = down != NULL};
+	const struct node node = {0};
+	struct liveness *liveness = liveness_new(&(struct health_options){0});
+	struct readiness *readiness = readiness_new(liveness, &node);
+	const struct why_input in = {.query = url, .table = &table, .readiness = readiness};
 	json_object *said = json(pools), *list;
 	char *text;
 	size_t n;
 	FILE *out = open_memstream(&text, &n);
 
 	assert_true(why_is_url(url));
+	readiness_set_table(readiness, &(struct readiness_table){.table = &table}, 1);
+	readiness_set_healths(readiness, down, down != NULL, 1);
 	list = why_trace_url(&in, said);
+	readiness_free(readiness);
+	liveness_free(liveness);
 	for (size_t i = 0; i < json_object_array_length(list); i++) {
 		json_object *o = json_object_array_get_idx(list, i);
 		json_object *steps = json_object_object_get(o, "steps");

@@ -126,7 +126,7 @@ static bool is_unanswered(
 			return false;
 		any = true;
 	}
-	return any && in->options.eject != EJECT_NO;
+	return any;
 }
 
 static struct outcome count_family(

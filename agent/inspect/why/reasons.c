@@ -21,7 +21,7 @@ static const char failing_fix[] = "read its log; it gets another trial within a 
 
 struct judgement *why_judge(const struct why_input *in, const struct vip *vip)
 {
-	return readiness_judge(in->readiness, vip, in->healths, in->n_healths, &in->options);
+	return readiness_judge(in->readiness, vip);
 }
 
 struct ruling why_ruling(

@@ -46,7 +46,6 @@ struct why_input {
 	const struct node_health *healths; /* sorted by agent; who is not listed is up */
 	size_t n_healths;
 	const struct readiness *readiness; /* of `table` */
-	struct judge_options options;
 	const struct services *services;   /* NULL: their health checks are not known */
 	const struct keeper *primaries;    /* NULL: their records are not known */
 	const struct listeners *own_ports; /* of this node's backends; NULL: they are not watched */

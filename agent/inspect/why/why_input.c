@@ -32,7 +32,6 @@ struct why_input view_node(const struct daemon *d, const struct kernel_state *ha
 		.desired = f->stale && !f->paused ? NULL : f->desired,
 		.readiness = checker_readiness(d->checker),
 		.primaries = d->primaries,
-		.options = checker_judge_options(f->config),
 		.paused = f->paused,
 		.firewall = f->ruleset ? ruleset_stats(f->ruleset) : NULL,
 		.protection = protection_state(f->protection),

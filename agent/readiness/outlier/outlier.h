@@ -8,7 +8,7 @@
  * as long. An answer ends a pause. A trial is passed by OUTLIER_FAILURES answers in a row, by an answer on an open
  * connection, or by OUTLIER_TRIAL without a failure.
  *
- * This is only evidence: a protocol may have no answers, and a client may send garbage. judge.h compares it with that
+ * This is only evidence: a protocol may have no answers, and a client may send garbage. ejection.h compares it with that
  * about the other backends.
  */
 #include "agent/base/util.h"
@@ -19,7 +19,7 @@
 #define OUTLIER_PAUSE_FIRST (5 * NSEC_PER_SEC)
 #define OUTLIER_PAUSE_LONGEST (60 * NSEC_PER_SEC)
 #define OUTLIER_TRIAL (60 * NSEC_PER_SEC)
-/* An accept queue that has stood still for so long is strong evidence (judge.h). No request should take as long. */
+/* An accept queue that has stood still for so long counts as a failed check (news.h). No request should take as long. */
 #define OUTLIER_HALT (30 * NSEC_PER_SEC)
 
 /* How a connection has ended on which the client or the backend has sent something. */

@@ -48,13 +48,12 @@ static void on_probes(void *userdata)
 
 	for (size_t i = 0; i < n; i++) {
 		const struct unreachable u = {{list[i].address, list[i].port, IPPROTO_TCP},
-			.foreseen = !is_among(r->watched.list, r->watched.n_doubted, &list[i]),
-			.brief = !list[i].lasting};
+			.foreseen = !is_among(r->watched.list, r->watched.n_doubted, &list[i])};
 
 		if (list[i].state != LISTENING_NO && !list[i].silent)
 			continue;
 		same &= n_lost < r->n_lost && service_key_equal(&r->lost[n_lost].to, &u.to) &&
-			r->lost[n_lost].foreseen == u.foreseen && r->lost[n_lost].brief == u.brief;
+			r->lost[n_lost].foreseen == u.foreseen;
 		r->lost[n_lost++] = u;
 	}
 	same &= n_lost == r->n_lost;
@@ -207,13 +206,11 @@ static struct watched choose(const struct reach *r, const struct count *c)
 
 static void set_watched(struct reach *r, const struct watched *w)
 {
-	/* A new doubt needs a new result: a foreseen failure may be over, and an answer may be old. */
+	/* A new suspect needs a new result: its answer may be old. */
 	for (size_t i = r->watched.n_suspects; i < r->watched.n; i++) {
 		const struct listener *l = &r->watched.list[i];
 
-		if (i >= r->watched.n_doubted
-				? is_among(w->list, w->n_doubted, l)
-				: is_among(w->list, w->n_suspects, l) && has_answered(r, l))
+		if (is_among(w->list, w->n_suspects, l) && has_answered(r, l))
 			probes_renew(r->probes, l);
 	}
 	r->watched = *w;

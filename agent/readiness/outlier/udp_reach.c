@@ -44,13 +44,13 @@ static const struct listener *find_host(
 	return NULL;
 }
 
-/* NULL: the host answers, or has no result yet. */
-static const struct listener *find_silent(const struct udp_reach *u, const struct ip_addr *host)
+/* False: the host answers, or has no result yet. */
+static bool is_silent(const struct udp_reach *u, const struct ip_addr *host)
 {
 	size_t n;
 	const struct listener *list = probes_list(u->probes, &n), *l = find_host(list, n, host);
 
-	return l && l->silent ? l : NULL;
+	return l && l->silent;
 }
 
 /* All of the VIP's other hosts or none: a backend that is not tested would look better than the others. Only nodes of the
@@ -93,7 +93,7 @@ static bool is_missed(const struct udp_reach *u, const struct service_traffic *b
 {
 	const struct destination_traffic *d = service_traffic_find(now, &b->to.address, b->to.port);
 
-	return find_silent(u, &b->host) &&
+	return is_silent(u, &b->host) &&
 	       (was_missed(u, b) || (d && reach_gives_no_answer(before, d, IPPROTO_UDP)));
 }
 
@@ -140,14 +140,6 @@ static void sort_backends(struct watched *w)
 			w->backends[w->n++] = w->backends[i];
 }
 
-static bool has_missed(const struct watched *w, const struct listener *host)
-{
-	for (size_t i = 0; i < w->n; i++)
-		if (w->backends[i].missed && ip_addr_equal(&w->backends[i].host, &host->address))
-			return true;
-	return false;
-}
-
 void udp_reach_counted(
 	struct udp_reach *u, const struct traffic_table *before, const struct traffic_table *now)
 {
@@ -166,10 +158,6 @@ void udp_reach_counted(
 	if (!w.n && !u->watched.n)
 		return;
 	sort_backends(&w);
-	/* A foreseen failure may be over, so flows move only after a new handshake. */
-	for (size_t i = 0; i < w.n_hosts; i++)
-		if (has_missed(&w, &w.hosts[i]) && !has_missed(&u->watched, &w.hosts[i]))
-			probes_renew(u->probes, &w.hosts[i]);
 	free(u->watched.backends);
 	u->watched = w;
 	probes_spare(u->probes, readiness_count_side(u->readiness));
@@ -181,11 +169,9 @@ void udp_reach_add(const struct udp_reach *u, struct unreachable **list, size_t 
 {
 	for (size_t i = 0; i < u->watched.n; i++) {
 		const struct remote *b = &u->watched.backends[i];
-		const struct listener *host = find_silent(u, &b->host);
 
-		if (host)
-			*ARRAY_ADD(*list, *n) = (struct unreachable){
-				b->to, .foreseen = !b->missed, .brief = !host->lasting};
+		if (is_silent(u, &b->host))
+			*ARRAY_ADD(*list, *n) = (struct unreachable){b->to, .foreseen = !b->missed};
 	}
 }
 

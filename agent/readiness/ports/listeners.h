@@ -40,7 +40,6 @@ struct listener {
 	int64_t since; /* of the state: ns of the wall clock, to show */
 	uint8_t loopback; /* AF_INET, AF_INET6: it listens on that loopback address only; else 0 */
 	bool silent;      /* of a probe: its last handshakes got no answer */
-	bool lasting;     /* of a probe: all have failed, and the last began PROBE_LASTING after the first */
 	bool diverted;    /* a DNAT rule leads from this node's port to it */
 	bool mapped; /* and nothing else does: no socket is there, or none that gets a client further */
 	struct service_key target; /* of that rule; zero: there is none, or it is not known */

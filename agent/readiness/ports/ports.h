@@ -33,8 +33,7 @@ enum port_state {
 };
 /* "stopped listening" */
 const char *port_state_text(enum port_state state);
-/* Only the backends of a VIP with the greatest rank get new connections. 2: takes them, as far as vipd knows; 1:
- * listens, but has no room; 0: refuses them. */
+/* 2: it takes connections, as far as vipd knows; 1: it listens, but has no room; 0: it does not work. */
 unsigned int port_state_rank(enum port_state state);
 /* Whether nobody listens there; of a new backend that is not known. */
 bool port_state_refuses(enum port_state state);
@@ -75,7 +74,7 @@ struct port_word {
 	bool unclear; /* its check has passed, and has no clear result now (sources/local/holds.h) */
 	/* Never in a document: */
 	bool diverted; /* as in struct listener */
-	bool mapped;   /* as in struct evidence */
+	bool mapped;   /* REASON_MAPPED */
 };
 
 /* Orders by address, port, protocol, task. */

@@ -33,7 +33,6 @@ struct target {
 	bool far;                 /* its last answer was late */
 	enum handshake_from from; /* changes after each silence */
 	nsec_t ask_at, asked_at;
-	nsec_t lasting_at; /* a failed handshake that begins then shows a lasting failure; 0: none has failed */
 	struct handshake *handshake;
 };
 
@@ -90,20 +89,6 @@ static void take_silence(struct target *t)
 		set_state(t, LISTENING_UNKNOWN); /* a firewall, perhaps */
 }
 
-static void note_time(struct target *t, bool answered)
-{
-	bool lasting;
-
-	t->lasting_at = answered ? 0 : t->lasting_at ?: t->asked_at + PROBE_LASTING;
-	lasting = !answered && t->asked_at >= t->lasting_at;
-	if (answered)
-		t->ask_at = MAX(t->ask_at, t->asked_at + t->all->spared);
-	else if (!lasting)
-		t->ask_at = MIN(t->ask_at, t->lasting_at);
-	t->all->roster.dirty |= t->entry.shown.lasting != lasting;
-	t->entry.shown.lasting = lasting;
-}
-
 static void on_result(void *userdata, enum handshake_result result, int fd)
 {
 	struct target *t = userdata;
@@ -115,10 +100,9 @@ static void on_result(void *userdata, enum handshake_result result, int fd)
 		t->n_silent = 0;
 	if (result == HANDSHAKE_ANSWERED || result == HANDSHAKE_REFUSED)
 		t->far = now_ns() - t->asked_at > PATIENCE / 2;
-	if (result != HANDSHAKE_FAILED)
-		note_time(t, result == HANDSHAKE_ANSWERED);
 	switch (result) {
 	case HANDSHAKE_ANSWERED:
+		t->ask_at = MAX(t->ask_at, t->asked_at + t->all->spared);
 		set_state(t, LISTENING_YES);
 		break;
 	case HANDSHAKE_REFUSED:
@@ -222,10 +206,7 @@ void probes_renew(struct probes *p, const struct listener *l)
 		if (listener_cmp(&t->entry.shown, l) != 0)
 			continue;
 		t->handshake = handshake_cancel(t->handshake);
-		t->entry.shown.lasting = false;
 		t->ask_at = 0;
-		if (t->lasting_at) /* one lost packet is not enough */
-			t->lasting_at = MAX(t->lasting_at, now_ns() + PATIENCE);
 	}
 }
 
@@ -240,7 +221,7 @@ void probes_watch(struct probes *p, const struct listener *list, size_t n, size_
 		new[i] = make_entry(p, &list[i]);
 	roster_replace(&p->roster, new, n);
 	for (size_t i = 0; i < p->roster.n; i++) /* the pause may have been longer */
-		if (target_at(p, i)->lasting_at)
+		if (target_at(p, i)->n_silent || target_at(p, i)->entry.shown.state == LISTENING_NO)
 			target_at(p, i)->ask_at = MIN(target_at(p, i)->ask_at, latest);
 	roster_publish(&p->roster);
 	set_clock(p);

@@ -9,9 +9,6 @@
  */
 #include "agent/readiness/ports/listeners.h"
 
-/* See listener.lasting. */
-#define PROBE_LASTING (3 * NSEC_PER_SEC)
-
 struct probes;
 
 /* As listeners_new(). */
@@ -26,7 +23,7 @@ void probes_watch(struct probes *p, const struct listener *list, size_t n, size_
 void probes_ask_hosts(struct probes *p, uint16_t second_port);
 /* So many nodes ask the same backends. Those that answer get a longer pause for that; the others do not. */
 void probes_spare(struct probes *p, size_t n_nodes);
-/* Asks this one anew at once. Until then its failure does not count as lasting. Call it before probes_watch(). */
+/* Asks this one anew at once. Call it before probes_watch(). */
 void probes_renew(struct probes *p, const struct listener *l);
 /* The backends with a result, sorted by listener_cmp(). For UDP it is LISTENING_UNKNOWN. For a host that has stopped
  * to answer it is LISTENING_FULL. Valid until the next call or turn of the loop. */

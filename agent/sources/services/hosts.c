@@ -112,15 +112,15 @@ static bool counts(const struct host *host)
 
 static struct offering_node offer_of(const struct host *host)
 {
+	bool doubts = host->has_primaries || host->has_addresses;
+
 	if (!counts(host))
 		return (struct offering_node){host->id};
 	return (struct offering_node){host->id, (const char *)host->document->bytes,
 		host->document->n, .remembered = host->status == GOSSIP_STATUS_UNKNOWN,
 		.down = host->has_addresses && host->status == GOSSIP_STATUS_DOWN,
-		.stale = host->has_primaries && host->stale,
-		.lapsed = host->has_checks && has_lapsed(host),
-		.unconfirmed = host->has_checks && is_unconfirmed(host),
-		.document = host->document};
+		.stale = host->has_primaries && host->stale, .lapsed = doubts && has_lapsed(host),
+		.unconfirmed = doubts && is_unconfirmed(host), .document = host->document};
 }
 
 /* Call this after each change of a host. True if the same document makes other offers now. */

@@ -95,6 +95,9 @@ static void add_at(struct maker *g, const struct offered *o, const struct offer 
 /* A service with a check gets no connection before its first success. */
 static enum weight_reason weight_reason(const struct offering_node *from, const struct offered *o)
 {
+	/* A primary that has rebooted may be a replica. For other services the judge has a state. */
+	bool lapsed = from->lapsed && o->options.primary;
+
 	switch (o->state) {
 	case OFFERED_UNCHECKED:
 		break;
@@ -106,11 +109,20 @@ static enum weight_reason weight_reason(const struct offering_node *from, const 
 	case OFFERED_NEVER_PASSED:
 		return WEIGHT_UNHEALTHY;
 	case OFFERED_PASSES:
-		return from->lapsed ? WEIGHT_NO_RESULT : WEIGHT_HEALTHY;
+		return lapsed ? WEIGHT_NO_RESULT : WEIGHT_HEALTHY;
 	case OFFERED_FAILS:
-		return from->lapsed ? WEIGHT_UNHEALTHY : WEIGHT_HEALTHY;
+		return lapsed ? WEIGHT_UNHEALTHY : WEIGHT_HEALTHY;
 	}
 	return WEIGHT_HEALTHY;
+}
+
+/* Of several offers of one `address`, the table prefers one whose pass is confirmed. */
+static bool is_unconfirmed(const struct offering_node *from, const struct offered *o)
+{
+	if (o->state != OFFERED_PASSES)
+		return false;
+	return o->options.primary ? from->unconfirmed
+				  : o->options.elsewhere && (from->unconfirmed || from->lapsed);
 }
 
 /* ---- tags ---- */
@@ -231,7 +243,7 @@ static void add_service(struct maker *g, const struct offering_node *from, const
 		.since = o->since < UINT32_MAX ? o->since : UINT32_MAX,
 		.framework = g->framework,
 		.checked = o->state != OFFERED_UNCHECKED,
-		.unconfirmed = from->unconfirmed && o->state == OFFERED_PASSES,
+		.unconfirmed = is_unconfirmed(from, o),
 		.failing = o->state == OFFERED_FAILS,
 		.remembered = from->remembered,
 		.options = &options,

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Which records of the week's clients are failures, and which of these have an excuse. Pure.
 
-docs/operate/promises.md has the table of excuses. A record has "client", "kind", "service", "began" and "ended". It has
+docs/dev/failure-cases.md has the table of excuses. A record has "client", "kind", "service", "began" and "ended". It has
 "error" if it failed, and "backend", "answered_as", "role" and "peer" as far as they are known.
 """
 import collections
@@ -13,7 +13,8 @@ NOTICED = 1  # until all nodes avoid a backend that has stopped or fallen silent
 PAUSE = 3  # until a backup wakes, or a sticky client moves
 DEAD = 15  # dead_confirm
 CHECKED = 4  # until all nodes follow a check
-TURNED = 2  # until a host that is cut off turns to its own backend; PAUSE more for a backup or a sticky client
+TURNED = 2  # until a host that is cut off turns to its own backend
+TURNED_OUT = 10  # the same for a backup or a sticky client
 SLOW = 5  # a new connection that takes longer has failed
 KEEPS_FAILING = 5
 RECORDED = 0.1  # from the end of an outage until the test has read the clock
@@ -112,7 +113,7 @@ class Week:
 
     def has_turned(self, r, split):
         """Whether a client in a small part should have gone to the backend on its own host."""
-        client, wait = r["client"], TURNED + (PAUSE if r["service"] in ("standby", "sticky") else 0)
+        client, wait = r["client"], TURNED_OUT if r["service"] in ("standby", "sticky") else TURNED
         return (r["service"] != "db" and client in self.backends[r["service"]] and r["began"] > split.began + wait
                 and not self.out(r, client, (*GONE, "pause", "hang", "drain"), CHECKED + wait))
 

@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/readiness/news.h"
+
+#include <sys/param.h>
+
+#include "agent/readiness/outlier/outlier.h"
+
+/* A node may report "stuck" for a whole pause after the queue has moved. A report that lasts this long was renewed. */
+#define STUCK_RENEWED (OUTLIER_PAUSE_LONGEST + OUTLIER_PAUSE_FIRST)
+
+/* Where the current knowledge of a port comes from. */
+enum origin {
+	FROM_NOWHERE, /* there is none; the last entry only stays to be shown */
+	FROM_OUTSIDE, /* a handshake, the table, or the end of the wait */
+	FROM_REPORT,
+};
+
+/* Several nodes may offer a backend with `address`, and the table has a living one if there is any. Whether the backend itself
+ * is dead, nobody knows. */
+static enum health health_of(const struct detections *d)
+{
+	if (!options_or_none(d->backend->options)->elsewhere)
+		return d->health;
+	if (!notes_or_none(d->backend->notes)->orphaned)
+		return HEALTH_UP;
+	return health_is_down(d->health) ? HEALTH_DOWN : HEALTH_SILENT;
+}
+
+/* Its accept queue may be full. On a node that is cut off the cause is another, and reach.h tells it. */
+static bool handshakes_have_stopped(const struct detections *d)
+{
+	return d->handshake && d->handshake->state == PORT_FULL && !d->out_of_sight;
+}
+
+/* vipd cannot test every port, so in the end it assumes that one is open. But not while the host may be gone, and not of
+ * a port that was last seen closed. */
+static bool has_waited(struct port_memory *m, const struct detections *d, nsec_t now)
+{
+	bool host_answers = !health_is_silent(d->health) && !d->out_of_sight &&
+			    !d->backend->remembered && !handshakes_have_stopped(d);
+
+	if (!host_answers || port_state_refuses(m->word.state))
+		m->open_at = 0;
+	else if (!m->open_at)
+		m->open_at = now + NEWS_WAIT;
+	return m->open_at && now >= m->open_at;
+}
+
+/* A kernel answers handshakes also for a program that hangs, fails its check, or has come back as a replica. */
+static bool outlasts_open_port(const struct port_word *last, const struct vip_backend *b)
+{
+	if (port_state_refuses(last->state))
+		return b->unconfirmed && options_or_none(b->options)->primary;
+	return last->state == PORT_UNHEALTHY || last->queue == QUEUE_HALTED;
+}
+
+/* Updates the port of a backend that is in no current report. */
+static enum origin look_from_outside(struct port_memory *m, const struct detections *d, nsec_t now)
+{
+	struct port_word *w = &m->word;
+	const struct port_word *h = d->handshake, last = *w;
+	bool answered = h && (h->state == PORT_LISTENING || port_state_refuses(h->state));
+	bool is_new = answered || has_waited(m, d, now);
+
+	if (answered)
+		m->open_at = 0;
+	if (is_new)
+		*w = h ? *h : (struct port_word){.state = PORT_UNKNOWN};
+	if (port_state_refuses(w->state))
+		return is_new ? FROM_OUTSIDE : FROM_NOWHERE;
+
+	if (outlasts_open_port(&last, d->backend)) {
+		*w = last;
+		return FROM_OUTSIDE;
+	}
+	if (d->backend->failing) {
+		*w = (struct port_word){.state = PORT_UNHEALTHY};
+		return FROM_OUTSIDE;
+	}
+	if (handshakes_have_stopped(d) && port_state_rank(w->state) > 0) {
+		w->state = h->state;
+		w->since = h->since;
+	}
+	return is_new ? FROM_OUTSIDE : FROM_NOWHERE;
+}
+
+static enum origin update_port(struct port_memory *m, const struct detections *d, nsec_t now)
+{
+	if (options_or_none(d->backend->options)->elsewhere)
+		m->word = (struct port_word){
+			.state = d->backend->failing ? PORT_UNHEALTHY : PORT_UNKNOWN};
+	else if (d->reported)
+		m->word = *d->reported;
+	else
+		return look_from_outside(m, d, now);
+	m->open_at = 0;
+	return FROM_REPORT;
+}
+
+/* Times what no other node does: handshakes that have stopped, and a stuck queue in a container or on a node of 0.2.0. Returns
+ * when that has lasted too long; UINT64_MAX: nothing is stuck. */
+static nsec_t time_stuck(struct port_memory *m, const struct detections *d, nsec_t now)
+{
+	const struct port_word *w = d->reported;
+	bool untimed = w && w->queue == QUEUE_UNTIMED;
+	bool full = handshakes_have_stopped(d) || (untimed && w->state == PORT_FULL);
+	bool stuck = full || (untimed && w->conduct == CONDUCT_STUCK);
+
+	m->stuck_since = stuck ? m->stuck_since ?: now : 0;
+	return stuck ? m->stuck_since + (full ? OUTLIER_HALT : STUCK_RENEWED) : UINT64_MAX;
+}
+
+static uint32_t findings_of(const struct port_word *w, enum health health)
+{
+	static const uint32_t of_host[] = {
+		[HEALTH_SILENT] = REASON_HOST_DOWN,
+		[HEALTH_DOWN] = REASON_HOST_DOWN,
+		[HEALTH_CONFIRMED] = REASON_HOST_DEAD,
+		[HEALTH_HELD] = REASON_HOST_DOWN,
+	};
+	static const uint32_t of_port[_PORT_STATE_N] = {
+		[PORT_FULL] = REASON_QUEUE_FULL,
+		[PORT_NOT_YET] = REASON_NOT_YET,
+		[PORT_STOPPED] = REASON_STOPPED,
+		[PORT_UNHEALTHY] = REASON_CHECK_FAILS,
+		[PORT_AWAITED] = REASON_AWAITED,
+	};
+	static const uint32_t of_conduct[_CONDUCT_N] = {
+		[CONDUCT_UNANSWERED] = REASON_UNANSWERED,
+		[CONDUCT_MUTE] = REASON_UNANSWERED,
+		[CONDUCT_RESETS] = REASON_RESETS,
+		[CONDUCT_STUCK] = REASON_QUEUE_STUCK,
+	};
+
+	return of_host[health] | of_port[w->state] | of_conduct[w->conduct] |
+	       (w->queue == QUEUE_HALTED ? REASON_QUEUE_HALTED : 0) |
+	       (w->unclear ? REASON_CHECK_UNCLEAR : 0) | (w->mapped ? REASON_MAPPED : 0);
+}
+
+/* The table in news.h. `found`: the findings that the settings let count. `lost`: clients here get no answer, or would not. */
+static enum backend_news news_of(
+	const struct detections *d, enum origin origin, uint32_t found, bool lost)
+{
+	uint32_t current = origin == FROM_NOWHERE ? 0 : found;
+	bool explained = current & (REASONS_CLOSED | (d->reported ? REASON_QUEUE_FULL : 0));
+
+	if (health_is_silent(health_of(d)))
+		return NEWS_SILENT;
+	if (found & REASON_UNREACHABLE && lost && !explained)
+		return NEWS_SILENT;
+	if (current & REASONS_CLOSED)
+		return NEWS_CLOSED;
+	if (current & (REASON_CHECK_FAILS | REASON_QUEUE_HALTED))
+		return NEWS_CHECK_FAILS;
+	if (origin == FROM_REPORT)
+		return NEWS_WORKS;
+	return origin == FROM_OUTSIDE ? NEWS_OPEN : NEWS_NONE;
+}
+
+nsec_t news_update(struct port_memory *memory, const struct detections *d,
+	const struct judge_options *options, struct evidence *e, nsec_t now)
+{
+	const uint32_t bad = REASONS_CLOSED | REASON_CHECK_FAILS | REASON_QUEUE_HALTED;
+	enum origin origin = update_port(memory, d, now);
+	nsec_t halted_at = time_stuck(memory, d, now);
+	/* The clients of a pool do not show in the counters of IPVS. */
+	bool lost =
+		d->reachability == UNREACHABLE_FOR_CLIENTS || (now >= halted_at && !d->reported);
+	uint32_t found;
+
+	if (now >= halted_at && d->reported)
+		memory->word.queue = QUEUE_HALTED;
+	e->health = health_of(d);
+	e->conduct = memory->word.conduct;
+	e->strangers = memory->word.strangers;
+	e->findings = findings_of(&memory->word, e->health) |
+		      (lost || d->reachability != REACHABLE ? REASON_UNREACHABLE : 0);
+	if (options->eject == EJECT_NO)
+		e->findings &= ~REASONS_FAILING;
+	found = e->findings & ~judge_options_waive(options);
+
+	rules_take_news(&e->record,
+		news_of(d, options->ports_ignored ? FROM_REPORT : origin, found, lost),
+		d->backend->checked);
+	if (e->record.state != BACKEND_WORKING && !e->record.silent && !(found & bad) &&
+		!options_or_none(d->backend->options)->primary)
+		e->findings |= REASON_AWAITED;
+	return MIN(halted_at > now ? halted_at : UINT64_MAX,
+		memory->open_at > now ? memory->open_at : UINT64_MAX);
+}
