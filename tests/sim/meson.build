@@ -48,3 +48,29 @@ if get_option('b_sanitize') == 'none' and not get_option('b_coverage')
   test('sim-primary-mistakes', python, suite: 'sim', timeout: 300,
     args: [files('primary_mistakes.py'), lib_sim_primary, lib_base, lib_ipvs, '--', cc.cmd_array()])
 endif
+
+# The rules that say which backends get connections, with three hosts and two VIPs.
+lib_sim_judge = static_library('sim-judge', 'sim_judge.c', 'judge_promises.c', 'judge_world.c',
+  dependencies: dep_readiness, override_options: simulated)
+sim_judge = executable('sim-judge', link_whole: lib_sim_judge, dependencies: dep_readiness)
+test('sim-judge', sim_judge, suite: ['sim', 'random'], timeout: 300,
+  args: get_option('b_sanitize') == 'none' ? '5000' : '300')
+benchmark('sim-judge', sim_judge, args: '100000', timeout: 3600)
+# It must find each of these mistakes: a file of agent/readiness/, its text, the wrong text, and the promise that breaks.
+judge_mistakes = get_option('b_sanitize') != 'none' or get_option('b_coverage') ? {} : {
+  'a-silence-always-counts': ['rules.c', 'b->silent && facts.elsewhere', 'b->silent', '2'],
+  'no-news-is-good-news': ['rules.c', 'switch (news)', 'switch (news ?: NEWS_WORKS)', '6'],
+  'a-handshake-is-a-check': ['rules.c', 'if (!has_check ||', 'if (true ||', '6'],
+  'sticky-clients-follow-doubts': ['rules.c', 'if (!traits.sticky)', 'if (true)', '1'],
+  'a-restart-forgets-the-kernel': ['rules.c', 'if (a.in_use)', 'if (false)', '5'],
+  'weakness-changes-nothing': ['rules.c', 'r.weak = traits.weak', 'r.weak = false', '3'],
+  'an-old-report-counts': ['ports/reports.c', ' && report->ports.life >= n->incarnation', '', '6'],
+  'a-change-goes-unnoticed': ['readiness.c', 'if (row->evidence[i].record.silent)', 'if (false)', '0'],
+}
+foreach name, mistake : judge_mistakes
+  planted = custom_target(name, input: '../../agent/readiness/' + mistake[0], output: name + '.c',
+    command: [python, files('plant.py'), '@INPUT@', '@OUTPUT@', mistake[1], mistake[2]])
+  test('sim-judge-' + name, executable('sim-judge-' + name, planted, link_whole: lib_sim_judge,
+      dependencies: dep_readiness, override_options: ['optimization=0', 'debug=false']),
+    args: ['20000', mistake[3]], suite: 'sim', timeout: 300)
+endforeach
