@@ -179,6 +179,9 @@ def test_the_last_backend_goes_on_unless_the_operator_insists(overlay):
     wait_weights(overlay.nodes, [first, second])
     assert backend_of(first, last)["drained"]
     vipctl(first, "drain", last.address, "--force")
+    wait_weights(overlay.nodes, [first, last])
+    for n in first, second:
+        vipctl(first, "drain", n.address, "--force")
     wait_weights(overlay.nodes, overlay.nodes)
     vipctl(first, "undrain", second.address)
     wait_weights(overlay.nodes, [first, last])

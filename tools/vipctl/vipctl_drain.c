@@ -251,7 +251,7 @@ static void show(json_object *drain)
 	if (is_used(drain))
 		puts("Where it says yes, the VIP has no other backend that takes connections. "
 		     "Start one "
-		     "on\nanother node, or use --force to leave the VIP without any. For a "
+		     "on\nanother node, or use --force to take this one out anyway. For a "
 		     "primary, switch\nover first: --force ends its open connections.");
 }
 

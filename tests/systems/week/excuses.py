@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Which records of the week's clients are failures, and which of these have an excuse. Pure.
 
-docs/dev/failure-cases.md has the table of excuses. A record has "client", "kind", "service", "began" and "ended". It has
-"error" if it failed, and "backend", "answered_as", "role" and "peer" as far as they are known.
+docs/dev/failure-cases.md has the table of excuses. A record has "client", "kind", "service", "began" and "ended".
+It has "error" if it failed, and "backend", "answered_as", "role" and "peer" as far as they are known.
 """
 import collections
 import dataclasses
