@@ -602,6 +602,34 @@ class Cluster:
     def control(self, operation, **arg):
         return call(self.control_socket, operation, arg)
 
+    def start_agents(self, nodes=None, **manners):
+        """From now on the agents answer GET_TASKS at their port 5051. `manners`: authorization (the header that they
+        want), mode ("recovering", "hang"). Those that run already take the new manners."""
+        for node in nodes or self.nodes:
+            self.control("start_agent", hostname=node.address, **manners)
+
+    def stop_agent(self, node):
+        """Its port is closed, and the master hears no more of its tasks, which run on."""
+        self.control("stop_agent", hostname=node.address)
+
+    @contextlib.contextmanager
+    def scheduler_away(self):
+        """Meanwhile the master hears only the first change of each task."""
+        self.control("scheduler", away=True)
+        try:
+            yield
+        finally:
+            self.control("scheduler", away=False)
+
+    @contextlib.contextmanager
+    def called_unreachable(self, node):
+        """Meanwhile the master has given the node's agent up. That changes nothing on the node."""
+        self.control("unreachable", hostname=node.address)
+        try:
+            yield
+        finally:
+            self.control("reregister", hostname=node.address)
+
     def deploy(self, app, labels=None, instances=1, protocol="tcp", say=None, command=True, app_labels=None, **more):
         """Deploys an app of one port, of helloworld instances that say `say` (the app's id if
         nothing), or of paper if command is False. `labels` are the port's. Returns its tasks' ids, as soon as they

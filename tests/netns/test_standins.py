@@ -151,6 +151,50 @@ def test_state_is_zipped_only_if_accepted(cluster):
     assert json.loads(gzip.decompress((cluster.dir / "z").read_bytes()))["version"]
 
 
+def call_v1(node, where, kind, *options):
+    """The status, and the answer's object if there is one."""
+    body, _, status = node.run(["curl", "-s", "-m5", "-w", "\n%{http_code}", "-H", "Content-Type: application/json",
+                                "-d", json.dumps({"type": kind}), *options, f"http://{where}/api/v1"],
+                               check=False).stdout.rpartition("\n")
+    return int(status), json.loads(body)[kind.lower()] if status == "200" else None
+
+
+def test_only_its_agent_always_knows_a_tasks_health(cluster):
+    a = cluster.nodes[0]
+    [task] = cluster.deploy("/web", command=False, health_check=True, healthy=True, agents=[a.address])
+
+    def at_agent(*options):
+        return call_v1(a, f"{a.address}:5051", "GET_TASKS", *options)
+
+    def at_master():
+        return call_v1(a, "10.0.0.1:5050", "GET_STATE")[1]["get_tasks"]
+
+    def health(tasks):
+        return [t["statuses"][-1]["healthy"] for t in tasks]
+
+    assert at_agent() == (0, None)
+    cluster.start_agents([a])
+    with cluster.scheduler_away():
+        for healthy in False, True:
+            cluster.control("health", task=task, healthy=healthy)
+            assert health(at_agent()[1]["launched_tasks"]) == [healthy]
+            assert health(at_master()["tasks"]) == [False]
+    assert health(at_master()["tasks"]) == [True]
+    with cluster.called_unreachable(a):
+        cluster.control("health", task=task, healthy=False)
+        assert at_master()["tasks"] == [] and health(at_agent()[1]["launched_tasks"]) == [False]
+    assert health(at_master()["tasks"]) == [False]
+    cluster.stop_agent(a)
+    assert at_agent() == (0, None)
+    cluster.start_agents([a], authorization="token=x")
+    assert at_agent() == (401, None)
+    with cluster.scheduler_away():
+        cluster.control("end", task=task)
+        assert [t["state"] for t in at_master()["tasks"]] == ["TASK_KILLED"]
+        assert list(at_agent("-H", "Authorization: token=x")[1]) == ["terminated_tasks"]
+    assert at_master()["tasks"] == []
+
+
 def test_wait_until_tells_what_was_missing():
     def missing():
         assert False, "it is still there"

@@ -9,6 +9,7 @@ What vipd sees:  GET /state, /master/state (and POST /api/v1 GET_STATE), gzip wh
                  POST /api/v1 SUBSCRIBE: events of all that changes, with heartbeats,
                  307 with `Location: //HOST:PORT/state` when another master leads, 503 when none does;
                  the same below /mesos, as behind DC/OS' Admin Router; 401 without the `authorization`.
+                 At an agent's port 5051, after the operation `start_agent`: POST /api/v1 GET_TASKS.
 What tests use:  POST /control/OPERATION with a JSON object; `mesosctl` beside this file is its
                  command line. OPERATIONS below lists them.
 
@@ -22,6 +23,7 @@ Misbehaviour is asked for with the operation `mode`; MODES lists it.
 """
 import argparse
 import contextlib
+import copy
 import ctypes
 import gzip
 import json
@@ -43,9 +45,12 @@ import time
 import uuid
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
+import agent_api
+
 MASTER_ID = "5b3c7f5c-8d3a-4c6e-9d0e-6f3f1f5e7a10"
 VERSION = "1.9.0"
 FIRST_PORT = 31000
+LIVING = ("TASK_STARTING", "TASK_RUNNING", "TASK_KILLING")
 
 
 class Refused(Exception):
@@ -67,6 +72,13 @@ class Agent:
         self.attributes = attributes or {}
         self.next_port = FIRST_PORT
         self.registered = time.time()
+        self.api = None
+        self.stopped = False  # its process; its tasks run on
+
+    def close_api(self):
+        if self.api:
+            self.api.close()
+        self.api = None
 
 
 class Framework:
@@ -74,6 +86,7 @@ class Framework:
         self.id = f"{MASTER_ID}-{number:04d}"
         self.name = name
         self.completed = []
+        self.away = False  # its scheduler, which acknowledges updates and starts tasks
 
 
 class App:
@@ -113,9 +126,21 @@ class Task:
         self.sockets = []
         self.report("TASK_STARTING")
         self.report("TASK_RUNNING")
+        self.heard = len(self.statuses)  # how many of them the master has
+        self.acknowledged = True  # the last of those, by the scheduler
+
+    def as_its_agent_has_it(self):
+        """With all its statuses, of which one replaces the one before if both have the same state."""
+        task = copy.copy(self)
+        if self.process and self.process.poll() is not None and self.state in LIVING:
+            task.statuses = list(self.statuses)
+            task.report("TASK_FAILED")
+        task.statuses = list({s["state"]: s for s in task.statuses}.values())
+        task.heard = len(task.statuses)
+        return task
 
     def report(self, state):
-        """What the agent tells the master: the newest status is the last."""
+        """What the agent has to tell the master: the newest status is the last."""
         self.state = state
         self.statuses.append({"state": state, "timestamp": time.time(), "healthy": self.healthy})
 
@@ -171,6 +196,7 @@ class Cluster:
         self.frameworks = {}
         self.apps = {}
         self.tasks = {}
+        self.ended = []  # tasks whose end no scheduler has acknowledged yet
         self.counter = 0
         self.version = 0
         self.master_id = str(uuid.uuid4())
@@ -197,6 +223,65 @@ class Cluster:
                 "status": dict(self.status_json(task, status), task_id={"value": task.id},
                                agent_id={"value": task.agent.id}, source="SOURCE_EXECUTOR")})
 
+    def pass_on(self, task):
+        """An agent sends a task's next update only when the scheduler has acknowledged the last one."""
+        if task.agent.stopped or task.state in LIVING and not self.is_known(task.agent):
+            return
+        while task.heard < len(task.statuses) and task.acknowledged:
+            self.tell_updates(task, [task.statuses[task.heard]])
+            task.heard += 1
+            task.acknowledged = not task.framework.away
+        if task in self.ended and task.acknowledged:
+            self.ended.remove(task)
+            task.framework.completed = (task.framework.completed + [task])[-100:]
+        self.changed()
+
+    def pass_all_on(self):
+        for task in [*self.tasks.values(), *self.ended]:
+            task.acknowledged |= not task.framework.away
+            self.pass_on(task)
+        self.changed()
+
+    def set_scheduler(self, name, away):
+        """There is no event about that. When it is back it replaces the tasks that have ended."""
+        self.find(self.frameworks, name, "framework").away = away
+        self.pass_all_on()
+        for app in self.apps.values():
+            if app.framework == name and app.restart and not away:
+                self.scale(app.id, app.instances)
+
+    def start_agent(self, hostname):
+        """Its process runs, and from now on answers at its port."""
+        agent = self.find(self.agents, hostname, "agent")
+        if not agent.api:
+            def listen():
+                return agent_api.AgentApi(agent.address, lambda: self.agents_tasks(agent))
+            agent.api = in_namespace(agent.netns, listen) if agent.netns else listen()
+        if not agent.api:
+            raise Refused(f"{hostname} cannot listen at its port")
+        agent.stopped = False
+        self.pass_all_on()
+        return agent.api
+
+    def stop_agent(self, hostname):
+        """The master has it as not active, without an event, and its tasks as they were."""
+        agent = self.find(self.agents, hostname, "agent")
+        agent.close_api()
+        agent.stopped = True
+        self.changed()
+
+    def agents_tasks(self, agent):
+        """The agent's own answer to GET_TASKS, whatever the master has heard. Empty lists are left out."""
+        with self.lock:
+            lists = {}
+            completed = [t for f in self.frameworks.values() for t in f.completed]
+            for task in [*self.tasks.values(), *self.ended, *completed]:
+                if task.agent is agent:
+                    own = task.as_its_agent_has_it()
+                    kind = "launched" if own.state in LIVING else "completed" if task in completed else "terminated"
+                    lists.setdefault(f"{kind}_tasks", []).append(self.task_v1(own))
+            return lists
+
     def unique(self):
         self.counter += 1
         return self.counter
@@ -221,8 +306,11 @@ class Cluster:
 
     def remove_agent(self, hostname):
         agent = self.find(self.agents, hostname, "agent")
+        agent.close_api()
+        agent.stopped = False
         for task in [t for t in self.tasks.values() if t.agent is agent]:
             self.end_task(task, "TASK_LOST", signal.SIGKILL)
+        self.ended = [t for t in self.ended if t.agent is not agent]
         del self.agents[hostname]
         self.recovered.discard(hostname)
         self.unreachable.discard(hostname)
@@ -251,7 +339,7 @@ class Cluster:
         self.changed()
 
     def lose_agent(self, hostname):
-        """Its process is gone, and the master gives it up. There is no event about the agent itself."""
+        """The master gives it up, whether its process runs or not. There is no event about the agent itself."""
         agent = self.find(self.agents, hostname, "agent")
         self.unreachable.add(hostname)
         for task in self.tasks.values():
@@ -273,6 +361,9 @@ class Cluster:
                 self.end_task(task, "TASK_FAILED")
         tasks = [t for t in self.known_tasks() if t.agent is agent]
         for task in tasks:
+            if not task.framework.away:  # else the first update that is not acknowledged comes again
+                task.heard = len(task.statuses)
+        for task in tasks:
             if task.framework.name not in self.forgotten:
                 self.tell("task_added", {"task": self.task_v1(task)})
         time.sleep(pause)
@@ -280,7 +371,7 @@ class Cluster:
         for name in sorted({t.framework.name for t in tasks} & self.forgotten):
             time.sleep(pause)
             self.framework_returns(name)
-        self.changed()
+        self.pass_all_on()
 
     def framework_returns(self, name):
         """It subscribed again, or an agent has tasks of it."""
@@ -299,7 +390,7 @@ class Cluster:
         return [f for f in self.frameworks.values() if f.name not in self.forgotten]
 
     def known_tasks(self):
-        return [t for t in self.tasks.values() if self.is_known(t.agent)]
+        return [t for t in [*self.tasks.values(), *self.ended] if self.is_known(t.agent)]
 
     def unreachable_tasks(self):
         return [t for t in self.tasks.values() if t.agent.hostname in self.unreachable - self.untold]
@@ -309,6 +400,8 @@ class Cluster:
     def start_task(self, app, agent=None, task_id=None):
         if not self.agents:
             raise Refused("there is no agent to run it on")
+        if self.framework(app.framework).away:
+            raise Refused(f"the scheduler of {app.framework} is away")
         candidates = app.agents or list(self.agents)
         if agent is None:
             agent = candidates[app.next_agent % len(candidates)]
@@ -357,15 +450,15 @@ class Cluster:
             # An agent that is away reports it when it is back.
             if self.tasks.get(task.id) is task and task.agent.hostname not in self.unreachable:
                 self.end_task(task, "TASK_KILLED" if task.state == "TASK_KILLING" else "TASK_FAILED")
-                if task.app.restart and task.app.id in self.apps:
+                if task.app.restart and task.app.id in self.apps and not task.framework.away:
                     self.scale(task.app.id, task.app.instances)
 
     def end_task(self, task, state, signal_number=signal.SIGTERM):
-        """The task is over: it leaves the running ones and is reported among the completed."""
+        """The task is over: it leaves the running ones and is among the completed once that is acknowledged."""
         self.tasks.pop(task.id, None)
         task.report(state)
-        self.tell_updates(task, task.statuses[-1:])
-        task.framework.completed = (task.framework.completed + [task])[-100:]
+        self.ended.append(task)
+        self.pass_on(task)
         if task.process and task.process.poll() is None:
             os.killpg(task.process.pid, signal_number)
         while task.sockets:
@@ -401,11 +494,12 @@ class Cluster:
             if task.process:
                 task.process.wait()  # the next task gets its port
         for agent in self.agents.values():
+            agent.close_api()
             self.tell("agent_removed", {"agent_id": {"value": agent.id}})
         for framework in self.frameworks.values():
             self.tell("framework_removed", {"framework_info": self.framework_v1(framework)["framework_info"]})
         for things in (self.agents, self.frameworks, self.apps, self.recovered, self.unreachable, self.untold,
-                       self.forgotten):
+                       self.forgotten, self.ended):
             things.clear()
         self.changed()
 
@@ -445,7 +539,7 @@ class Cluster:
             "pid": agent.pid, "registered_time": agent.registered, "resources": resources,
             "used_resources": {"disk": 0.0, "mem": 0.0, "gpus": 0.0, "cpus": 0.0},
             "offered_resources": {"disk": 0.0, "mem": 0.0, "gpus": 0.0, "cpus": 0.0},
-            "reserved_resources": {}, "unreserved_resources": resources, "active": True,
+            "reserved_resources": {}, "unreserved_resources": resources, "active": not agent.stopped,
             "deactivated": False, "version": VERSION,
             "capabilities": ["MULTI_ROLE", "HIERARCHICAL_ROLE", "RESERVATION_REFINEMENT"],
         }
@@ -457,7 +551,8 @@ class Cluster:
             "used_resources": {"disk": 0.0, "mem": 0.0, "gpus": 0.0, "cpus": 0.0},
             "offered_resources": {"disk": 0.0, "mem": 0.0, "gpus": 0.0, "cpus": 0.0},
             "capabilities": ["TASK_KILLING_STATE", "PARTITION_AWARE"], "hostname": "127.0.0.1",
-            "webui_url": "", "active": True, "connected": True, "recovered": False, "user": "root",
+            "webui_url": "", "active": not framework.away, "connected": not framework.away, "recovered": False,
+            "user": "root",
             "failover_timeout": 604800.0, "checkpoint": True, "registered_time": self.started,
             "unregistered_time": 0.0, "principal": "dcos_marathon", "role": "slave_public",
             "resources": {"disk": 0.0, "mem": 0.0, "gpus": 0.0, "cpus": 0.0},
@@ -475,8 +570,8 @@ class Cluster:
         body = {
             "id": task.id, "name": ".".join(reversed([p for p in task.app.id.split("/") if p])),
             "framework_id": task.framework.id, "executor_id": "", "slave_id": task.agent.id,
-            "state": task.state, "resources": resources, "role": "slave_public",
-            "statuses": [self.status_json(task, s) for s in task.statuses],
+            "state": task.statuses[task.heard - 1]["state"], "resources": resources, "role": "slave_public",
+            "statuses": [self.status_json(task, s) for s in task.statuses[:task.heard]],
             "discovery": self.discovery_json(task),
         }
         if task.app.labels:
@@ -563,13 +658,13 @@ class Cluster:
     def framework_v1(self, framework):
         return {"framework_info": {"user": "root", "name": framework.name, "id": {"value": framework.id},
                                    "failover_timeout": 604800.0, "checkpoint": True},
-                "active": True, "connected": True, "recovered": False,
+                "active": not framework.away, "connected": not framework.away, "recovered": False,
                 "registered_time": {"nanoseconds": int(self.started * 1e9)}}
 
     def agent_v1(self, agent):
         return {"agent_info": {"hostname": agent.hostname, "port": 5051, "id": {"value": agent.id},
                                "resources": []},
-                "active": True, "version": VERSION, "pid": agent.pid,
+                "active": not agent.stopped, "version": VERSION, "pid": agent.pid,
                 "registered_time": {"nanoseconds": int(agent.registered * 1e9)}}
 
     def task_v1(self, task):
@@ -582,7 +677,7 @@ class Cluster:
             resources.append({"name": "ports", "type": "RANGES", "ranges": {"range": ranges}})
         body = {"name": old["name"], "task_id": {"value": task.id},
                 "framework_id": {"value": task.framework.id}, "agent_id": {"value": task.agent.id},
-                "state": task.state, "resources": resources, "discovery": old["discovery"],
+                "state": old["state"], "resources": resources, "discovery": old["discovery"],
                 "statuses": [dict(s, task_id={"value": task.id}, agent_id={"value": task.agent.id},
                                   source="SOURCE_EXECUTOR") for s in old["statuses"]]}
         for key in ("labels", "container", "health_check"):
@@ -623,8 +718,28 @@ class Control:
         self.cluster.remove_agent(a["hostname"])
 
     def op_unreachable(self, a):
-        """hostname: an agent's process is gone for too long; `reregister` brings it back"""
+        """hostname: the master has not heard of an agent for too long; `reregister` brings it back"""
         self.cluster.lose_agent(a["hostname"])
+
+    def op_start_agent(self, a):
+        """hostname [mode authorization]: it answers at its port 5051; mode: ok, recovering (503) or hang;
+        authorization: the header that requests must have"""
+        if a.get("mode", "ok") not in agent_api.MODES:
+            raise Refused(f"modes: {', '.join(agent_api.MODES)}")
+        api = self.cluster.start_agent(a["hostname"])
+        api.mode, api.authorization = a.get("mode", "ok"), a.get("authorization")
+
+    def op_stop_agent(self, a):
+        """hostname: its process ends; its tasks run on, and the master hears nothing of them"""
+        self.cluster.stop_agent(a["hostname"])
+
+    def op_agent_calls(self, a):
+        """how many calls each agent has had since its start"""
+        return {"calls": {h: agent.api.calls for h, agent in self.cluster.agents.items() if agent.api}}
+
+    def op_scheduler(self, a):
+        """away [name]: true: the master keeps each task's next update and gets no later one; false: it is back"""
+        self.cluster.set_scheduler(a.get("name", "marathon"), a["away"])
 
     def op_failover(self, a):
         """[agents]: from now on as a master that has just taken over, and has not heard from its agents
@@ -669,8 +784,7 @@ class Control:
         state = a.get("state", "TASK_KILLED")
         if state == "TASK_KILLING":
             task.report(state)
-            self.cluster.tell_updates(task, task.statuses[-1:])
-            self.cluster.changed()
+            self.cluster.pass_on(task)
         else:
             self.cluster.end_task(task, state)
 
@@ -686,8 +800,7 @@ class Control:
         task = self.cluster.find(self.cluster.tasks, a["task"], "task")
         task.healthy = a["healthy"]
         task.report(task.state)
-        self.cluster.tell_updates(task, task.statuses[-1:])
-        self.cluster.changed()
+        self.cluster.pass_on(task)
 
     def op_tasks(self, a):
         """lists the tasks"""
