@@ -52,7 +52,7 @@ struct lingering *lingering_free(struct lingering *l)
 /* The name that would linger if this VIP went; NULL: none. Takes NULL. */
 static const char *name_of(const struct lingering *l, const struct vip *vip)
 {
-	if (!vip || !vip_is_in_zone(vip) || !owners_first_granted(vip))
+	if (!vip || !vip->name || !owners_first_granted(vip))
 		return NULL;
 	return addresses_have(l->hidden, l->n_hidden, &vip->key.address) ? NULL : vip->name;
 }
@@ -86,8 +86,9 @@ void lingering_expire(struct lingering *l, nsec_t now)
 
 	for (size_t i = 0; i < l->n; i++) {
 		struct entry e = l->list[i];
+		bool of_service = vip_is_in_zone(&(struct vip){.name = e.name});
 
-		if (!(t->incomplete & TABLE_SERVICES))
+		if (!(t->incomplete & (of_service ? TABLE_SERVICES : TABLE_TASKS)))
 			e.until = MIN(e.until, now + LINGERING_TIME);
 		if (e.until > now && n < LINGERING_MAX &&
 			!vip_table_has_address(t, &e.key.address, IPPROTO_TCP) &&
@@ -140,7 +141,7 @@ void lingering_set_table(struct lingering *l, const struct vip_table *table,
 static void note_address(struct lingering *l, const struct ip_addr *a)
 {
 	for (const struct vip *vip = NULL; (vip = vip_table_next_at(l->table, a, vip));)
-		if (vip_is_in_zone(vip))
+		if (vip->name)
 			*ARRAY_ADD(l->unsaved, l->n_unsaved) = vip->key;
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * The names of services outlast their last backend. A restart of the only instance withdraws its name for a moment, and
+ * Names outlast their last backend. A restart of the only instance or task withdraws its name for a moment, and
  * a client may remember "no such name" for much longer. So the VIP lingers: its name resolves, and its service stays in
  * the kernel without destinations, where it refuses connections at once, as the stopped server does.
  * With a `drain_timeout` of 0 the service goes, and a barrier (former.h) makes connections fail.

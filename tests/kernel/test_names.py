@@ -85,22 +85,19 @@ def test_a_name_comes_after_the_last_step_of_its_vip(cluster):
         node.run("ip addr del 10.0.0.99/32 dev eth0")
 
 
-def test_a_name_goes_before_its_vip(cluster):
-    """While the last connections drain, the VIP is in the kernel and its name is not told any more."""
+def test_a_name_outlasts_its_only_task(cluster):
+    """Java remembers "no such name". Clients are refused, as by the task's own port."""
     node = cluster.nodes[0]
-    node.start_vipd(drain_timeout="5s")
+    node.start_vipd()
     cluster.deploy("/web", {"VIP_0": "/web:80"})
     name = f"web.marathon.{ZONE}"
     wait_until(lambda: dig(shell(node), name)[0] == "NOERROR", "the name resolves")
     [address] = dig(shell(node), name)[1]
-    stream = node.load(f"{address}:80", connections=0, streams=1)
-    wait_until(lambda: sum(node.connections(f"tcp {address}:80").values()) == 1, "a connection is open")
     cluster.control("remove", app="/web")
-    wait_until(lambda: dig(shell(node), name) == ("NXDOMAIN", []), "the name is gone")
-    assert node.services()[f"tcp {address}:80"] and routed(node, address)
-    wait_until(lambda: not node.services(), "the VIP is gone")
-    assert not routed(node, address)
-    stream.stop()
+    wait_until(lambda: not node.vips() and node.services() == {f"tcp {address}:80": {}}, "the task is gone")
+    assert dig(shell(node), name) == ("NOERROR", [address])
+    assert node.connect_error(f"{address}:80") == "refused"
+    assert "vip-withdrawn" not in json.dumps(node.api("/v1/problems"))
 
 
 @pytest.mark.parametrize("how", [signal.SIGTERM, signal.SIGKILL])
@@ -124,17 +121,14 @@ def test_a_restart_denies_no_name(cluster, how):
 
 def test_what_is_not_programmed_has_no_name(cluster):
     """Somebody else's service stands where the VIP would be."""
-    node = cluster.nodes[0]
-    node.start_vipd(audit_interval="500ms")
+    node, other = cluster.nodes[:2]
+    other.start_vipd()
     cluster.deploy("/web", {"VIP_0": "/web:80"})
     name = f"web.marathon.{ZONE}"
-    wait_until(lambda: dig(shell(node), name)[0] == "NOERROR", "the name resolves")
-    [address] = dig(shell(node), name)[1]
-    cluster.control("remove", app="/web")
-    wait_until(lambda: dig(shell(node), name)[0] == "NXDOMAIN", "the name is gone")
-    cluster.wait_backends(f"tcp {address}:80", None, [node])
+    wait_until(lambda: dig(shell(other), name)[0] == "NOERROR", "the name resolves")
+    [address] = dig(shell(other), name)[1]
     node.run(f"ipvsadm -A -t {address}:80 -s rr")
-    cluster.deploy("/web", {"VIP_0": "/web:80"})
+    node.start_vipd(audit_interval="500ms")
     wait_until(lambda: node.status()["kernel"]["conflicts"] == 1, "vipd sees it")
     assert dig(shell(node), name)[0] == "NXDOMAIN"
     node.run(f"ipvsadm -D -t {address}:80")

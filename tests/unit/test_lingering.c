@@ -98,14 +98,18 @@ static void test_a_withdrawn_name_lingers_for_a_minute(void **state)
 	struct lingering *l = start();
 
 	assert_int_equal(take(l, WEB | DB | TASK, true, 1), 0);
-	assert_int_equal(take(l, DB, true, 10), WEB);
-	assert_int_equal(take(l, 0, true, 69), WEB | DB);
+	assert_int_equal(take(l, DB, true, 10), WEB | TASK);
+	assert_int_equal(take(l, 0, true, 69), WEB | DB | TASK);
 	assert_int_equal(lingering_deadline(l), 70 * NSEC_PER_SEC);
 	assert_int_equal(take(l, 0, true, 70), DB);
 	assert_int_equal(take(l, DB, true, 71), 0);
 	assert_int_equal(lingering_deadline(l), UINT64_MAX);
 	assert_int_equal(take(l, 0, true, 128), DB);
 	assert_int_equal(lingering_deadline(l), 188 * NSEC_PER_SEC);
+	/* Each name waits only for its own source. */
+	assert_int_equal(take(l, WEB | TASK, false, 200), 0);
+	assert_int_equal(take(l, 0, false, 201), WEB | TASK);
+	assert_int_equal(take(l, 0, false, 261), WEB);
 	lingering_free(l);
 }
 
