@@ -63,15 +63,20 @@ static bool is_url(json_object *list)
 	return strcmp(get_text(json_object_array_get_idx(list, 0), "kind", ""), "url") == 0;
 }
 
-/* They are all called the same: a VIP has an IPv4 and an IPv6 address, for example. */
-static bool have_one_name(json_object *list)
+/* They are all called the same, as a VIP with an IPv4 and an IPv6 address is, or they are the ports of one task. */
+static bool are_one(json_object *list)
 {
-	const char *first = get_text(json_object_array_get_idx(list, 0), "object", "");
+	json_object *first = json_object_array_get_idx(list, 0);
+	const char *key = get(first, "task") ? "task" : "object";
+	bool one_name = true, one_task = true;
 
-	for (size_t i = 1; i < get_length(list); i++)
-		if (strcmp(get_text(json_object_array_get_idx(list, i), "object", ""), first) != 0)
-			return false;
-	return true;
+	for (size_t i = 1; i < get_length(list); i++) {
+		json_object *o = json_object_array_get_idx(list, i);
+
+		one_name &= json_object_equal(get(o, "object"), get(first, "object"));
+		one_task &= !get(o, key) || json_object_equal(get(o, key), get(first, key));
+	}
+	return one_name || one_task;
 }
 
 /* Matches that are listed. */
@@ -98,7 +103,7 @@ static void show_all(json_object *list, const char *name)
 	size_t n = get_length(list);
 
 	/* A URL has no other name by which one of several pools could be asked for. */
-	if (have_one_name(list) || is_url(list)) {
+	if (are_one(list) || is_url(list)) {
 		for (size_t i = 0; i < n; i++)
 			show_object(json_object_array_get_idx(list, i));
 		return;

@@ -159,6 +159,8 @@ static json_object *trace(const struct why_input *in, const struct object *objec
 	}
 	put_string(o, "object", text);
 	put_string(o, "kind", kind_text(object->kind));
+	if (object->kind & (OBJECT_BACKEND | OBJECT_REJECTED))
+		put_string(o, "task", object->backend ? object->backend->task : text);
 	if (!(object->kind & (OBJECT_UNKNOWN | OBJECT_REJECTED | OBJECT_PUBLISHED))) {
 		put_protocol(o, "protocol", why_key_of(object)->protocol);
 		put_address(o, "address", &why_key_of(object)->address);
