@@ -254,6 +254,9 @@ static const struct key keys[] = {
 		"send the VIPs to all other nodes while the Mesos master on this node leads; auto: "
 		"if `masters` has an address of this node; URL: of the master on this node",
 		true},
+	{"mesos_agent", KEY_PUBLISH, AT(mesos_agent), "auto", "auto|no|URL",
+		"ask the Mesos agent on this node for the health of its tasks; auto: at port 5051",
+		true},
 	{"publisher_timeout", KEY_DURATION, AT(publisher_timeout), "15s", "TIME",
 		"poll the masters after hearing nothing from the publisher for this long", false,
 		6 * S, 3600 * S},

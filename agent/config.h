@@ -61,6 +61,7 @@ struct config {
 	char *service_account_file;              /* "": none */
 	nsec_t poll_interval;
 	char *publish; /* "auto", "no", or the own master's URL */
+	char *mesos_agent; /* the same for the own agent */
 	nsec_t publisher_timeout;
 	nsec_t connect_timeout;
 	nsec_t request_timeout;

@@ -67,9 +67,8 @@ static void take_in_cluster(void *self, const struct table_change *change)
 static void take_in_marathon(void *self, const struct table_change *change)
 {
 	struct daemon *d = self;
-	enum publish_mode mode = publisher_mode(d->intake.mesos.publisher);
 
-	marathon_follow(d->marathon, mode == PUBLISH_LEADING || mode == PUBLISH_POLLING);
+	marathon_follow(d->marathon, publisher_mode(d->intake.mesos.publisher));
 }
 
 static void reload_marathon(void *self)
@@ -105,6 +104,7 @@ static void take_in_readiness(void *self, const struct table_change *change)
 		.has_overlay = !cluster_off(d->cluster)};
 
 	checker_set_table(d->checker, &t);
+	own_tasks_set_table(d->own_tasks, change->table);
 	maintainer_table_changed(d->maintainer);
 	remaining_look(d->remaining);
 }
@@ -358,9 +358,10 @@ static struct port_check get_port_check(void *userdata, const char *app, size_t 
 	return marathon_check(userdata, app, index);
 }
 
-static enum weight_reason get_task_health(void *userdata, const char *app, const char *task)
+static enum weight_reason get_task_health(
+	void *userdata, const char *app, const char *task, enum weight_reason last)
 {
-	return marathon_health(userdata, app, task);
+	return marathon_health(userdata, app, task, last);
 }
 
 static void on_selection_changed(void *userdata)
@@ -661,6 +662,7 @@ static int open_sources(struct daemon *d, sd_event *loop)
 	int r = intake_init(&d->intake, loop, d->config, &d->node, d->cluster, d->facts, d->checker,
 		selection_selector(d->selection), &handler);
 
+	d->own_tasks = own_tasks_new(loop, d->config, &d->node, d->checker);
 	d->primaries = keeper_new(
 		loop, d->config, &d->node, d->cluster, d->facts, d->checker, d->intake.services);
 	return r;
@@ -770,6 +772,7 @@ static void stop(struct life *l)
 	maintainer_free(d->maintainer); /* looks at the table in force once more */
 	keeper_free(d->primaries);
 	intake_done(&d->intake);
+	own_tasks_free(d->own_tasks);
 	marathon_free(d->marathon);
 	expiry_free(d->holds);
 	router_log_free(d->router_log);

@@ -24,6 +24,7 @@
 #include "agent/readiness/maintainer.h"
 #include "agent/sources/intake.h"
 #include "agent/sources/marathon/marathon.h"
+#include "agent/sources/mesos/own_tasks.h"
 
 struct daemon {
 	struct config *config;
@@ -54,6 +55,7 @@ struct daemon {
 	struct router_log *router_log;
 	struct census *census;       /* how many nodes run each pool */
 	struct updates *updates;     /* of pools, made on this node */
+	struct own_tasks *own_tasks; /* NULL: there are no masters */
 	struct marathon *marathon;   /* service ports */
 	struct watch *watch;
 	struct teller *teller; /* of this node's problems */

@@ -41,6 +41,8 @@ struct checker {
 	struct own_backend *watched; /* texts are the table's */
 	size_t n_checks;
 	struct backend_check *checks; /* sorted by cmp_check() */
+	size_t n_tasks;
+	struct own_task *tasks;
 	struct ports own;
 	struct {
 		const char *zone; /* NULL: nobody follows */
@@ -224,6 +226,23 @@ static void apply_checks(const struct checker *c, struct ports *p)
 	p->n = n;
 }
 
+static int cmp_task(const void *task, const void *id)
+{
+	return COMPARE(((const struct own_task *)task)->id, *(const uint32_t *)id);
+}
+
+static void apply_tasks(const struct checker *c, struct ports *p)
+{
+	for (struct port_word *w = p->words; w < p->words + p->n; w++) {
+		const struct own_task *t =
+			array_find(c->tasks, c->n_tasks, sizeof(*t), &w->task, cmp_task);
+
+		w->agent = t ? t->word : AGENT_UNASKED;
+		if (t && t->before_boot && w->state == PORT_UNKNOWN)
+			w->state = PORT_STOPPED;
+	}
+}
+
 /* The first peer of each backend comes first, then the second one, and so on: the document has room for few. */
 static void add_peers(struct ports *p, const struct observation *seen)
 {
@@ -355,6 +374,7 @@ static void take_own(struct checker *c)
 		return;
 	list = list_own(c, &n);
 	ports = ports_of(list, n, &c->own);
+	apply_tasks(c, &ports);
 	apply_checks(c, &ports);
 	apply_conduct(c, &ports);
 	ports.life = cluster_incarnation(c->cluster);
@@ -403,6 +423,19 @@ static void on_listeners(void *userdata)
 
 	take_own(c);
 	learned(c, now);
+}
+
+void checker_set_tasks(struct checker *c, const struct own_task *list, size_t n)
+{
+	bool same = n == c->n_tasks;
+
+	for (size_t i = 0; same && i < n; i++)
+		same = list[i].id == c->tasks[i].id && list[i].word == c->tasks[i].word &&
+		       list[i].before_boot == c->tasks[i].before_boot;
+	if (same)
+		return;
+	c->tasks = array_assign(c->tasks, list, c->n_tasks = n, sizeof(*list));
+	on_listeners(c);
 }
 
 struct watching {
@@ -781,6 +814,7 @@ struct checker *checker_free(struct checker *c)
 	free(c->in_use);
 	free(c->watched);
 	free(c->checks);
+	free(c->tasks);
 	free(c);
 	return NULL;
 }

@@ -28,6 +28,13 @@ struct backend_check {
 	uint64_t since; /* us since 1970 */
 };
 
+/* What this node knows of a task of Mesos beside its ports. */
+struct own_task {
+	uint32_t id;      /* listener_task() */
+	uint8_t word;     /* enum agent_word */
+	bool before_boot; /* so a port that vipd cannot see is closed */
+};
+
 struct checker_handler {
 	/* Weights may have to change; see readiness_take_changed(). `since` is when vipd learned the first change.
 	 * Never called from within the functions below. */
@@ -57,6 +64,8 @@ void checker_set_maintenance(struct checker *c, const struct maintenance *m);
 void checker_roles_changed(struct checker *c);
 /* Of all services that have a check. Copied. */
 void checker_set_checks(struct checker *c, const struct backend_check *list, size_t n);
+/* Sorted by id. Copied. */
+void checker_set_tasks(struct checker *c, const struct own_task *list, size_t n);
 /* The table's services, whose framework is `zone`, follow the targets of their ports (struct listener). changed() is called
  * from the loop when checker_listeners() may have changed. */
 void checker_follow_own(

@@ -9,7 +9,7 @@
 enum reason {
 	/* The table says it. */
 	REASON_REFUSED = 1 << 0, /* see vip_backend.refused */
-	REASON_TASK = 1 << 1,    /* see vip_backend.weight_reason */
+	REASON_TASK = 1 << 1,    /* see evidence_task_health() */
 	/* The overlay has found it out. */
 	REASON_HOST_DOWN = 1 << 2, /* or it is back, and held because it flaps */
 	REASON_HOST_DEAD = 1 << 3, /* it has shut down, or is down for `dead_confirm` */
@@ -73,6 +73,7 @@ struct evidence {
 	uint32_t findings;            /* enum reason: what the detectors hold against it */
 	uint8_t health;               /* enum health: of the machine on which it runs */
 	uint8_t conduct;              /* enum conduct: how it treats its clients */
+	uint8_t agent;                /* enum agent_word: in a current report */
 	bool strangers;               /* it fails peers that it has never answered (clients.h) */
 	bool forced;                  /* its drain holds even if the VIP has no other backend */
 	bool drain_cuts;              /* the time of `drain --cut-after` is up */
@@ -98,10 +99,19 @@ static inline uint32_t judge_options_waive(const struct judge_options *o)
 	return (o->ports_ignored ? REASONS_PORT : 0) | (o->eject ? REASONS_FAILING : 0);
 }
 
+/* The agent's result of a health check is newer than the master's. It knows nothing of Marathon's. */
+static inline enum weight_reason evidence_task_health(
+	const struct evidence *e, const struct vip_backend *b)
+{
+	if (e->agent < AGENT_PASSES || b->by_marathon || b->weight_reason == WEIGHT_KILLING)
+		return (enum weight_reason)b->weight_reason;
+	return e->agent == AGENT_PASSES ? WEIGHT_HEALTHY : WEIGHT_UNHEALTHY;
+}
+
 /* A backend that does not take part gets nothing even as the last one, and is nowhere to go in rule 2. */
 static inline bool evidence_takes_part(
 	const struct evidence *e, const struct vip_backend *b, const struct judge_options *o)
 {
-	return b->weight && !b->refused && !e->forced &&
+	return evidence_task_health(e, b) == WEIGHT_HEALTHY && !b->refused && !e->forced &&
 	       !(e->findings & REASON_MAPPED & ~judge_options_waive(o));
 }

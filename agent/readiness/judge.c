@@ -43,8 +43,10 @@ static bool list_reasons(const struct judging *c)
 		struct ruling *r = &c->result->backends[i];
 		bool listens;
 
+		r->task = evidence_task_health(e, b);
 		r->reasons = e->findings | (b->refused ? REASON_REFUSED : 0) |
-			     (b->weight ? 0 : REASON_TASK) | (e->drained ? REASON_DRAINED : 0);
+			     (r->task == WEIGHT_HEALTHY ? 0 : REASON_TASK) |
+			     (e->drained ? REASON_DRAINED : 0);
 		ruling_waive(r, waived);
 		fails |= r->waived & REASONS_OUTLIER;
 		host_up |= !b->refused && !health_is_silent(e->health);
@@ -170,8 +172,9 @@ static void choose(const struct judging *c)
 		}
 		r->reasons |= (rank.backup > best.backup ? REASON_BACKUP : 0) |
 			      (rank.far > best.far ? REASON_FAR : 0);
-		r->out =
-			rank.out || r->reasons & (REASONS_RESTING | REASON_REFUSED | REASON_MAPPED);
+		r->out = rank.out ||
+			 r->reasons & (REASONS_RESTING | REASON_REFUSED | REASON_MAPPED) ||
+			 (r->task == WEIGHT_UNHEALTHY && best.out != UINT8_MAX);
 		r->cut = e->record.cut;
 		if (r->reasons & REASON_HOST_DEAD && !r->cut)
 			r->reasons ^= REASONS_HOST; /* its silence has not counted for so long */

@@ -11,6 +11,7 @@ struct ruling {
 	uint32_t weight;  /* 0: it gets no new connections, and `reasons` is not 0 */
 	uint32_t reasons; /* enum reason: what keeps connections from it */
 	uint32_t waived;  /* what would, if another backend did better or the settings let it */
+	uint8_t task;     /* enum weight_reason: evidence_task_health() */
 	bool out;         /* sticky clients and UDP flows leave it, too */
 	bool cut;         /* its open connections end, too */
 };

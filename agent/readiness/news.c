@@ -171,6 +171,7 @@ nsec_t news_update(struct port_memory *memory, const struct detections *d,
 	if (now >= halted_at && d->reported)
 		memory->word.queue = QUEUE_HALTED;
 	e->health = health_of(d);
+	e->agent = d->reported ? d->reported->agent : AGENT_UNASKED;
 	e->conduct = memory->word.conduct;
 	e->strangers = memory->word.strangers;
 	e->findings = findings_of(&memory->word, e->health) |

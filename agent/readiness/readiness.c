@@ -223,7 +223,7 @@ static void note_change(struct readiness *r, const struct place *p, const struct
 		e->health != before->health || e->conduct != before->conduct ||
 		e->strangers != before->strangers || e->drained != before->drained ||
 		e->forced != before->forced || e->drain_cuts != before->drain_cuts ||
-		e->leaving != before->leaving)
+		e->leaving != before->leaving || e->agent != before->agent)
 		note_row(r, p->row, &vip_of(r, p->row)->key);
 }
 
@@ -439,7 +439,8 @@ static bool same_news(const struct vip_backend *a, const struct vip_backend *b)
 {
 	const struct backend_options *x = options_or_none(a->options), *y = options_or_none(b->options);
 
-	return a->weight == b->weight && a->refused == b->refused && a->checked == b->checked &&
+	return a->weight_reason == b->weight_reason && a->by_marathon == b->by_marathon &&
+	       a->refused == b->refused && a->checked == b->checked &&
 	       a->failing == b->failing && a->unconfirmed == b->unconfirmed &&
 	       a->remembered == b->remembered &&
 	       (x == y || (x->elsewhere == y->elsewhere && x->primary == y->primary)) &&
@@ -527,8 +528,9 @@ static struct place *keep_place(const struct renewal *w, struct place *p,
 	/* Its source has confirmed it, and no report is to be waited for. */
 	if (old->remembered && !b->remembered && !has_vipd(w->r, p->host))
 		p->port.open_at = w->now;
-	/* The judge asks the table, too, whether a primary passes. */
-	if (old->failing != b->failing && options_or_none(b->options)->primary)
+	/* The judge reads these in the table, and the table's diff ignores them. */
+	if (old->weight_reason != b->weight_reason || old->by_marathon != b->by_marathon ||
+		(old->failing != b->failing && options_or_none(b->options)->primary))
 		note_row(w->r, w->row, &w->vip->key);
 	return p;
 }
@@ -815,10 +817,10 @@ static struct backend_readiness answer_of(const struct place *p)
 	const struct port_word *w = &p->port.word;
 
 	if (e->findings & REASON_AWAITED)
-		return (struct backend_readiness){PORT_AWAITED};
+		return (struct backend_readiness){PORT_AWAITED, .agent = e->agent};
 	if (!e->drained || port_state_rank(w->state) == 0)
-		return (struct backend_readiness){(enum port_state)w->state, w->since, w->loopback};
-	return (struct backend_readiness){PORT_DRAINED, e->drained};
+		return (struct backend_readiness){(enum port_state)w->state, w->since, w->loopback, e->agent};
+	return (struct backend_readiness){PORT_DRAINED, e->drained, .agent = e->agent};
 }
 
 struct backend_readiness readiness_get(

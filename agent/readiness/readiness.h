@@ -19,6 +19,7 @@ struct backend_readiness {
 	enum port_state state;
 	uint64_t since; /* us since 1970; 0: not known */
 	uint8_t loopback; /* as in struct port_word */
+	uint8_t agent;    /* as in struct evidence */
 };
 
 /* Both must outlive it. */

@@ -5,6 +5,7 @@ lib_sources = static_library('sources',
   'intake.c',
   'mesos/memory.c',
   'mesos/memory_sync.c',
+  'mesos/own_tasks.c',
   'mesos/report.c',
   'mesos/source.c',
   dependencies: deps, include_directories: root_inc, implicit_include_directories: false)

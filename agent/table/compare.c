@@ -87,10 +87,10 @@ static bool vip_identical(const struct vip *a, const struct vip *b)
 		const struct vip_backend *x = &a->backends[i], *y = &b->backends[i];
 
 		if (!backend_equal(x, y) || x->weight_reason != y->weight_reason ||
-			x->kept != y->kept || x->checked != y->checked ||
-			x->unconfirmed != y->unconfirmed || x->failing != y->failing ||
-			x->remembered != y->remembered || !x->options != !y->options ||
-			!str_equal(x->task, y->task) ||
+			x->kept != y->kept || x->by_marathon != y->by_marathon ||
+			x->checked != y->checked || x->unconfirmed != y->unconfirmed ||
+			x->failing != y->failing || x->remembered != y->remembered ||
+			!x->options != !y->options || !str_equal(x->task, y->task) ||
 			(!framework_repeats(a->backends, b->backends, i) && !framework_equal(x, y)))
 			return false;
 	}

@@ -39,7 +39,7 @@ struct offerer {
 	const struct ip_addr *agent; /* the node it runs on; lives as long as the offers */
 	uint32_t framework;          /* index in offers.frameworks */
 	uint32_t since;              /* as owner_claim.since */
-	bool checked, unconfirmed, failing, remembered; /* as in struct vip_backend */
+	bool by_marathon, checked, unconfirmed, failing, remembered; /* as in struct vip_backend */
 	const struct backend_options
 		*options; /* as in struct vip_backend; offers_add_by() copies them */
 	const struct backend_notes *notes; /* likewise */

@@ -15,7 +15,8 @@ enum {
 	FLAG_AGENT = 8,
 	FLAG_REFUSED = 16,
 	FLAG_UNREACHABLE = 32,
-	FLAG_OPTIONS = 64
+	FLAG_OPTIONS = 64,
+	FLAG_MARATHON = 128,
 };
 
 /* ---- writing ---- */
@@ -66,7 +67,7 @@ static void put_backend_value(struct writer *w, const struct vip_backend *b)
 	put_u8(w, (uint8_t)(b->weight_reason | (is_local(b) ? FLAG_LOCAL : 0) |
 			    (agent ? FLAG_AGENT : 0) | (b->refused ? FLAG_REFUSED : 0) |
 			    (b->kept >= KEPT_UNREACHABLE ? FLAG_UNREACHABLE : 0) |
-			    (b->options ? FLAG_OPTIONS : 0)));
+			    (b->options ? FLAG_OPTIONS : 0) | (b->by_marathon ? FLAG_MARATHON : 0)));
 	if (is_local(b)) {
 		put_address(w, &b->local_address);
 		put_u16(w, b->local_port);
@@ -296,6 +297,7 @@ static void get_backend_value(struct reader *r, struct parsed *p)
 
 	b->weight_reason = (enum weight_reason)(flags & FLAG_REASON);
 	b->weight = b->weight_reason == WEIGHT_HEALTHY;
+	b->by_marathon = flags & FLAG_MARATHON;
 	b->kept = flags & FLAG_UNREACHABLE ? KEPT_UNREACHABLE : KEPT_NOT;
 	b->local_address = b->agent = b->address;
 	b->local_port = b->port;

@@ -77,6 +77,8 @@ struct selector {
 		const struct vip_table *before, const struct publication *to);
 	/* Grows when the labels of the same tasks may publish something else. NULL: that never happens. */
 	uint64_t (*version)(void *userdata);
-	/* What health checks that Mesos does not know say about a task, also for VIPs. It changes with the version. NULL: nothing. */
-	enum weight_reason (*health)(void *userdata, const char *framework, const char *task);
+	/* What health checks that Mesos does not know say about a task, also for VIPs. It changes with the version.
+	 * `last` is what they said in the last table. NULL: nothing. */
+	enum weight_reason (*health)(
+		void *userdata, const char *framework, const char *task, enum weight_reason last);
 };

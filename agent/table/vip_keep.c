@@ -364,3 +364,47 @@ void vip_table_keep(struct vip_table *fresh, const struct vip_table *old,
 	merge_agents(&m);
 	arena_free(m.scratch);
 }
+
+/* `t` may be NULL. The result has the agents of `whole`, and counts only what it will keep itself. */
+static struct vip_table *borrow(struct vip_table *t, const struct vip_table *whole)
+{
+	struct vip_table *copy = xcalloc(1, sizeof(*copy));
+
+	*copy = (struct vip_table){.arena = arena_new(),
+		.lender = vip_table_share(t),
+		.n_agents = whole->n_agents,
+		.agents = whole->agents};
+	if (!t)
+		return copy;
+	copy->vips = arena_copy(copy->arena, t->vips, (copy->n_vips = t->n_vips) * sizeof(*t->vips));
+	copy->zones = t->zones;
+	copy->masters = t->masters;
+	copy->n_masters = t->n_masters;
+	copy->left = t->left;
+	copy->n_left = t->n_left;
+	return copy;
+}
+
+struct vip_table *vip_table_keep_beside(struct vip_table *published, const struct vip_table *old,
+	const struct vip_table_options *options, const struct vip_keep_judge *judge)
+{
+	struct vip_table *t;
+	size_t at = 0;
+
+	while (old && at < old->n_agents &&
+		addresses_have(published->agents, published->n_agents, &old->agents[at]))
+		at++;
+	if (!old || at == old->n_agents)
+		return NULL;
+	t = borrow(published, published);
+	vip_table_keep(t, old, options, judge);
+	if (old->pools || published->pools) {
+		t->pools = borrow(published->pools, published);
+		vip_table_keep(t->pools, old->pools, NULL, judge);
+		t->pools->n_agents = 0;
+	}
+	if (!vip_table_has_unreachable(t))
+		return vip_table_free(t);
+	t->n_kept[KEPT_UNREACHABLE] += published->n_kept[KEPT_UNREACHABLE];
+	return t;
+}

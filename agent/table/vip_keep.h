@@ -42,3 +42,6 @@ struct vip_keep_judge {
  */
 void vip_table_keep(struct vip_table *fresh, const struct vip_table *old,
 	const struct vip_table_options *options, const struct vip_keep_judge *judge);
+/* The same for a published table, which nobody may change. Returns a table that shares its memory; NULL: nothing stays. */
+struct vip_table *vip_table_keep_beside(struct vip_table *published, const struct vip_table *old,
+	const struct vip_table_options *options, const struct vip_keep_judge *judge);

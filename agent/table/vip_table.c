@@ -385,6 +385,7 @@ static struct vip_backend make_backend(struct builder *b, const struct offer *cl
 		.weight = claim->weight,
 		.weight_reason = claim->weight_reason,
 		.refused = claim->refused,
+		.by_marathon = t->by_marathon,
 		.checked = t->checked,
 		.unconfirmed = t->unconfirmed,
 		.failing = t->failing,

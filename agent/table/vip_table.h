@@ -30,6 +30,7 @@ struct vip_backend {
 	uint8_t weight_reason; /* enum weight_reason */
 	uint8_t refused;       /* enum refusal: behind this VIP it gets no connections */
 	uint8_t kept;          /* enum vip_kept */
+	bool by_marathon;      /* a check that Marathon runs itself has not passed */
 	/* Only this node knows these four; records do not have them. */
 	bool checked;          /* a service that has a health check */
 	bool unconfirmed;      /* with `primary` or `address`: it has passed only before a silence of its node */

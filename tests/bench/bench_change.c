@@ -214,6 +214,7 @@ int main(int argc, char **argv)
 	make_table(&b.tables[0], n_vips, n_backends);
 	make_table(&b.tables[1], n_vips, n_backends);
 	b.tables[1].vips[n_vips / 2].backends[n_backends / 2].weight = 0;
+	b.tables[1].vips[n_vips / 2].backends[n_backends / 2].weight_reason = WEIGHT_KILLING;
 	check(sd_event_default(&b.loop), "event loop");
 	check(reconcile_new(b.loop, &options, 1, NULL, &handler, &b.reconcile, &what), what);
 	program(&b, NULL, &b.tables[0], took);

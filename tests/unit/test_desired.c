@@ -84,7 +84,7 @@ static void test_programs_vip(void **state)
 	struct desired *d;
 	struct service *svc;
 
-	b[1].weight = 0;
+	b[1].weight_reason = WEIGHT_KILLING;
 	d = one(vip("1.2.3.4", 5000, b, 2), "10.0.0.1");
 	assert_int_equal(d->n_refused, 0);
 	assert_int_equal(d->want->n_services, 1);
@@ -131,7 +131,7 @@ static void test_twins_take_greater_weight(void **state)
 			b[i].local_address = addr("172.17.0.2");
 			b[i].local_port = 80;
 		}
-		b[swapped].weight = 0;
+		b[swapped].weight_reason = WEIGHT_KILLING;
 		d = one(vip("1.2.3.4", 5000, b, 2), "10.0.0.5");
 		assert_int_equal(d->want->services[0]->n_destinations, 1);
 		assert_int_equal(d->want->services[0]->destinations[0].weight, 1);

@@ -27,6 +27,7 @@ struct known {
 	enum backend_state state; /* before the news */
 	bool cut;                 /* by rule 2 */
 	bool only_handshake;      /* `port` is its result, and there is no report */
+	enum agent_word agent;
 };
 
 struct court {
@@ -70,6 +71,7 @@ static struct evidence evidence_of(const struct court *c, size_t i)
 		.queue = k->halted ? QUEUE_HALTED : QUEUE_TIMED,
 		.strangers = k->strangers,
 		.unclear = k->unclear,
+		.agent = k->agent,
 		.mapped = k->mapped};
 	const struct detections d = {&c->backends[i], k->only_handshake ? NULL : &word,
 		k->only_handshake ? &word : NULL, k->reach, k->health};
@@ -112,7 +114,7 @@ static void test_a_backend_has_all_its_reasons(void **state)
 {
 	struct court *c = *state;
 
-	c->backends[0].weight = 0;
+	c->backends[0].weight_reason = WEIGHT_KILLING;
 	c->known[0] = (struct known){PORT_STOPPED, .health = HEALTH_DOWN, .drained = 5};
 	c->known[1] = dead;
 	c->backends[2].refused = REFUSAL_OTHER_FRAMEWORK;
@@ -134,9 +136,28 @@ static void test_weights(void **state)
 	c->options[0].weight = 2;
 	c->options[1].weight = 7;
 	expect(c, "271");
-	c->backends[1].weight = 0;
+	c->backends[1].weight_reason = WEIGHT_KILLING;
 	expect(c, "201");
 	assert_false(c->j->backends[1].out); /* a task that is being killed keeps its flows */
+}
+
+static void test_the_agent_overrules_only_the_masters_health(void **state)
+{
+	struct court *c = *state;
+
+	for (size_t i = 0; i < 4; i++) {
+		c->backends[i].weight_reason = WEIGHT_UNHEALTHY;
+		c->known[i] = (struct known){PORT_LISTENING, .agent = AGENT_PASSES};
+	}
+	c->backends[1].weight_reason = WEIGHT_KILLING;
+	c->backends[2].by_marathon = true;
+	c->known[3].agent = AGENT_RUNS;
+	expect(c, "1000");
+	assert_true(!c->j->backends[1].out && c->j->backends[2].out && c->j->backends[3].out);
+	c->backends[0].weight_reason = WEIGHT_HEALTHY;
+	c->known[0].agent = AGENT_FAILS;
+	expect(c, "0000");
+	assert_false(c->j->backends[0].out); /* its flows have nowhere to go */
 }
 
 static void test_each_backend_gives_way_to_all_before_it(void **state)
@@ -164,7 +185,7 @@ static void test_some_backends_get_nothing_even_as_the_last(void **state)
 
 	c->known[0] = (struct known){.drained = 6, .forced = true};
 	c->known[1].mapped = true;
-	c->backends[2].weight = 0;
+	c->backends[2].weight_reason = WEIGHT_KILLING;
 	c->backends[3].refused = REFUSAL_OTHER_FRAMEWORK;
 	expect(c, "0000");
 	c->known[1] = (struct known){.drained = 5};
@@ -541,7 +562,8 @@ static void test_a_failed_check_alone_cuts_nothing(void **state)
 
 	set_roles(c, "wss");
 	expect(c, "0xx");
-	c->backends[0].weight = 0; /* as for a moment after its host was down */
+	c->backends[0].weight_reason =
+		WEIGHT_NO_RESULT; /* as for a moment after its host was down */
 	expect(c, "0xx");
 	c->settings.ports_ignored = true;
 	expect(c, "0xx");
@@ -611,6 +633,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(test_a_backend_has_all_its_reasons),
 		TEST(test_weights),
+		TEST(test_the_agent_overrules_only_the_masters_health),
 		TEST(test_each_backend_gives_way_to_all_before_it),
 		TEST(test_some_backends_get_nothing_even_as_the_last),
 		TEST(test_clients_wait_for_a_dead_host_while_the_others_refuse),

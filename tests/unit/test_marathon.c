@@ -183,20 +183,70 @@ static void test_results(void **state)
 
 	/* vipd and Marathon have both just started. */
 	read_list(a, CHECKED(SILENT("a.1")));
-	assert_int_equal(results_get(r, "/a", "a.1"), WEIGHT_HEALTHY);
+	assert_int_equal(results_get(r, "/a", "a.1", WEIGHT_HEALTHY), WEIGHT_HEALTHY);
 	read_list(a, CHECKED(RESULT("a.1", false) "," RESULT("a.2", true) "," SILENT(
 			     "a.3") ", {\"id\": \"a.0\", \"version\": \"2020-01\"}"));
 	/* A new leader has no tasks at first, and then no results. */
 	read_list(a, CHECKED(""));
 	read_list(a, CHECKED(SILENT("a.1") "," SILENT("a.2")));
-	assert_int_equal(results_get(r, "/a", "a.0"), WEIGHT_HEALTHY);
-	assert_int_equal(results_get(r, "/a", "a.1"), WEIGHT_UNHEALTHY);
-	assert_int_equal(results_get(r, "/a", "a.2"), WEIGHT_HEALTHY);
-	assert_int_equal(results_get(r, "/a", "a.3"), WEIGHT_NO_RESULT);
-	assert_int_equal(results_get(r, "/a", "a.4"), WEIGHT_NO_RESULT);
-	assert_int_equal(results_get(r, "/b", "b.1"), WEIGHT_HEALTHY);
+	assert_int_equal(results_get(r, "/a", "a.0", WEIGHT_HEALTHY), WEIGHT_HEALTHY);
+	assert_int_equal(results_get(r, "/a", "a.1", WEIGHT_HEALTHY), WEIGHT_UNHEALTHY);
+	assert_int_equal(results_get(r, "/a", "a.2", WEIGHT_HEALTHY), WEIGHT_HEALTHY);
+	assert_int_equal(results_get(r, "/a", "a.3", WEIGHT_HEALTHY), WEIGHT_NO_RESULT);
+	assert_int_equal(results_get(r, "/a", "a.4", WEIGHT_HEALTHY), WEIGHT_NO_RESULT);
+	assert_int_equal(results_get(r, "/b", "b.1", WEIGHT_HEALTHY), WEIGHT_HEALTHY);
 	results_forget(r);
-	assert_int_equal(results_get(r, "/a", "a.1"), WEIGHT_HEALTHY);
+	assert_int_equal(results_get(r, "/a", "a.1", WEIGHT_HEALTHY), WEIGHT_HEALTHY);
+	apps_free(a);
+}
+
+static void test_the_last_table_stands_in_for_results(void **state)
+{
+	struct apps *a = apps_new();
+	struct results *r = apps_results(a);
+
+	assert_int_equal(results_get(r, "/a", "a.1", WEIGHT_UNHEALTHY), WEIGHT_HEALTHY);
+	results_trust_table(r, true);
+	assert_int_equal(results_get(r, "/a", "a.1", WEIGHT_UNHEALTHY), WEIGHT_UNHEALTHY);
+	for (int i = 0; i < 2; i++)
+		read_list(a, CHECKED(SILENT("a.1")));
+	assert_int_equal(results_get(r, "/a", "a.1", WEIGHT_UNHEALTHY), WEIGHT_UNHEALTHY);
+	assert_int_equal(results_get(r, "/a", "a.1", WEIGHT_HEALTHY), WEIGHT_HEALTHY);
+	read_list(a, CHECKED(RESULT("a.1", true)));
+	assert_int_equal(results_get(r, "/a", "a.1", WEIGHT_UNHEALTHY), WEIGHT_HEALTHY);
+	read_list(a, CHECKED(RESULT("a.1", false)));
+	read_list(a, "{\"id\": \"/a\", \"tasks\": [" SILENT("a.1") "]}");
+	assert_int_equal(results_get(r, "/a", "a.1", WEIGHT_UNHEALTHY), WEIGHT_HEALTHY);
+	apps_free(a);
+}
+
+#define AWAITED(more)                                                                              \
+	"{\"id\": \"/a\", \"version\": \"2\", \"readinessChecks\": [{}], " more "\"tasks\": [" \
+	"{\"id\": \"old\", \"version\": \"1\"}, {\"id\": \"new\", \"version\": \"2\"}]}"
+#define DEPLOYING "\"deployments\": [{\"id\": \"d\"}], "
+#define READY(yes) "\"readinessCheckResults\": [{\"taskId\": \"new\", \"ready\": " #yes "}], "
+
+static void test_readiness_checks(void **state)
+{
+	const struct {
+		const char *app;
+		bool deploying, ready;
+	} lists[] = {{AWAITED(DEPLOYING), true, false}, {AWAITED(DEPLOYING READY(false)), true, false},
+		{AWAITED(DEPLOYING READY(true)), true, true}, {AWAITED(DEPLOYING), true, true},
+		{AWAITED(""), false, true}};
+	struct apps *a = apps_new();
+	struct results *r = apps_results(a);
+
+	read_list(a, APP("/b", 1));
+	for (size_t i = 0; i < ARRAY_SIZE(lists); i++) {
+		read_list(a, lists[i].app);
+		assert_int_equal(results_await_readiness(r), lists[i].deploying);
+		assert_int_equal(results_get(r, "/a", "old", WEIGHT_HEALTHY), WEIGHT_HEALTHY);
+		assert_int_equal(results_get(r, "/a", "new", WEIGHT_HEALTHY),
+			lists[i].ready ? WEIGHT_HEALTHY : WEIGHT_NO_RESULT);
+		assert_int_equal(results_get(r, "/a", "unlisted", WEIGHT_HEALTHY),
+			lists[i].deploying ? WEIGHT_NO_RESULT : WEIGHT_HEALTHY);
+	}
 	apps_free(a);
 }
 
@@ -272,6 +322,8 @@ int main(void)
 		cmocka_unit_test(test_hostile_applications),
 		cmocka_unit_test(test_checks),
 		cmocka_unit_test(test_results),
+		cmocka_unit_test(test_the_last_table_stands_in_for_results),
+		cmocka_unit_test(test_readiness_checks),
 		cmocka_unit_test(test_buckets),
 	};
 

@@ -65,6 +65,7 @@ struct publish {
 	nsec_t beat_mark;  /* an earlier one; the next one RETURN_AFTER later was sent after this */
 	nsec_t said_after; /* the last message was sent after this time; 0: not known */
 	nsec_t confirmed_at;
+	nsec_t gives_up_at; /* on a publisher that has ended; 0: it has not */
 	nsec_t polled_at;     /* the last polled table of this node */
 	struct version given; /* the last OUTPUT_TABLE; zero: another table is in force */
 

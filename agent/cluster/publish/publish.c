@@ -73,6 +73,7 @@ static void set_mode(struct publish *p, enum publish_mode mode)
 	p->counts.returns += mode == PUBLISH_FOLLOWING && p->mode == PUBLISH_POLLING;
 	p->counts.fallbacks += mode == PUBLISH_POLLING;
 	p->given = (struct version){0};
+	p->gives_up_at = 0;
 	p->table = vip_table_free(p->table);
 	p->mode = mode;
 	p->mode_due = true;
@@ -409,6 +410,7 @@ static void take_beat(struct publish *p, const struct version *v, uint32_t beat)
 	p->beat_of = *v;
 	p->beat = beat;
 	p->beat_at = p->now;
+	p->gives_up_at = 0;
 	if ((p->mode == PUBLISH_FOLLOWING && !p->contested) || p->said_after) {
 		p->live = true;
 		p->contested = false;
@@ -576,6 +578,13 @@ void publish_set_neighbours(struct publish *p, nsec_t now, const uint64_t *ids, 
 		fetch_soon(p, p->now + random_next(&p->random) % LISTEN_ASK);
 }
 
+void publish_node_ended(struct publish *p, nsec_t now, uint64_t node, nsec_t wait)
+{
+	set_now(p, now);
+	if (node == p->top.node && p->mode == PUBLISH_FOLLOWING)
+		p->gives_up_at = p->now + wait;
+}
+
 /* ---- leading ---- */
 
 /* Whether the publisher to which this node yielded is gone, so that this node may claim again. */
@@ -716,6 +725,11 @@ static nsec_t listen_end(const struct publish *p)
 	return p->listen_until + (heard ? LISTEN_TIME_HEARD : p->n_neighbours ? CLAIM_TIME : 0);
 }
 
+static nsec_t follow_end(const struct publish *p)
+{
+	return MIN(p->confirmed_at + timeout_of(p) + 1, p->gives_up_at ?: NEVER);
+}
+
 static void tick_listening(struct publish *p)
 {
 	if (p->now < listen_end(p))
@@ -745,7 +759,7 @@ void publish_tick(struct publish *p, nsec_t now)
 	}
 	if (p->mode == PUBLISH_LISTENING)
 		tick_listening(p);
-	if (p->mode == PUBLISH_FOLLOWING && p->now - p->confirmed_at > timeout_of(p)) {
+	if (p->mode == PUBLISH_FOLLOWING && p->now >= follow_end(p)) {
 		p->live = false;
 		set_mode(p, PUBLISH_POLLING);
 	}
@@ -769,7 +783,7 @@ nsec_t publish_deadline(const struct publish *p)
 	if (p->leading)
 		earlier(&t, p->remind_at);
 	if (p->mode == PUBLISH_FOLLOWING)
-		earlier(&t, p->confirmed_at + timeout_of(p) + 1);
+		earlier(&t, follow_end(p));
 	if (p->mode == PUBLISH_LISTENING && !(p->own_at && p->listened))
 		earlier(&t, listen_end(p));
 	return t;

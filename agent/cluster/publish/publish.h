@@ -35,7 +35,7 @@
  *
  * Who follows. A node believes versions only from nodes that its daemon takes for masters. It counts on a publisher
  * that announces something at least once per `timeout`. The node's table is confirmed while it is the announced one.
- * If it was not confirmed for `timeout`, the node polls Mesos itself.
+ * If it was not confirmed for `timeout`, or the publisher's process has ended, the node polls Mesos itself.
  *
  * Which is newer, a polled or a published table? A node that polls returns to a publisher when it has heard it for a
  * while, and holds a version that the publisher sent after this node's last poll. The overlay may deliver
@@ -85,6 +85,9 @@ struct publish *publish_free(struct publish *p); /* takes NULL; returns NULL */
 void publish_take(struct publish *p, nsec_t now, const struct peer_message *message);
 /* The nodes that can be asked. */
 void publish_set_neighbours(struct publish *p, nsec_t now, const uint64_t *ids, size_t n);
+
+/* The vipd of this node has ended. If that is the publisher, poll after `wait`, unless a publisher is heard by then. */
+void publish_node_ended(struct publish *p, nsec_t now, uint64_t node, nsec_t wait);
 
 /* ---- in: from the daemon ---- */
 

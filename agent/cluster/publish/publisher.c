@@ -11,6 +11,8 @@
 #include "agent/base/state_file.h"
 #include "agent/cluster/publish/delivery.h"
 
+#define SPREAD_PER_NODE (10 * NSEC_PER_MSEC)
+
 struct publisher {
 	const struct config *config;
 	const struct node *node;
@@ -163,6 +165,23 @@ static void on_neighbours(void *userdata, const uint64_t *ids, size_t n)
 	drain(p);
 }
 
+/* In a large cluster the publisher has time to restart, because so many polls would load the master. */
+static void on_status(
+	void *userdata, const struct overlay_node *node, enum gossip_status before, nsec_t since)
+{
+	struct publisher *p = userdata;
+
+	if (!p->publish || node->status != GOSSIP_STATUS_AGENTLESS)
+		return;
+	publish_node_ended(p->publish, now_ns(), node->id, publisher_spread(p));
+	drain(p);
+}
+
+nsec_t publisher_spread(const struct publisher *p)
+{
+	return liveness_count_all(cluster_liveness(p->cluster)) * SPREAD_PER_NODE;
+}
+
 bool publisher_lead(struct publisher *p, const struct vip_table *table)
 {
 	bool use = true;
@@ -285,6 +304,7 @@ void publisher_new(sd_event *loop, const struct config *config, const struct nod
 {
 	struct publisher *p = xcalloc(1, sizeof(*p));
 	const struct cluster_listener listener = {.opened = on_opened,
+		.status = on_status,
 		.neighbours = on_neighbours,
 		.message = on_message,
 		.userdata = p};

@@ -38,6 +38,8 @@ void publisher_polled(struct publisher *p);
 
 /* Of the table that the handler got last. This node may already hold a later one. */
 struct version publisher_delivered(const struct publisher *p);
+/* The time over which the nodes should spread their first polls. It grows with the cluster. */
+nsec_t publisher_spread(const struct publisher *p);
 
 /* These take NULL. */
 enum publish_mode publisher_mode(const struct publisher *p);

@@ -30,7 +30,8 @@ struct service_ports {
 	void *userdata;
 	/* NULL: nothing is known. */
 	struct port_check (*check)(void *userdata, const char *app, size_t index);
-	enum weight_reason (*health)(void *userdata, const char *app, const char *task);
+	enum weight_reason (*health)(
+		void *userdata, const char *app, const char *task, enum weight_reason last);
 };
 
 /* `before` is vip_table.pools; it and `ports` may be NULL. */

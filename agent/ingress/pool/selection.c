@@ -92,16 +92,18 @@ static uint64_t get_version(void *userdata)
 }
 
 /* Other frameworks can give their tasks any id. */
-static enum weight_reason get_health(void *userdata, const char *framework, const char *task)
+static enum weight_reason get_health(
+	void *userdata, const char *framework, const char *task, enum weight_reason last)
 {
 	struct selection *s = userdata;
 	AUTO_FREE char *app = NULL, *container = NULL;
 
 	/* Without news from Marathon there are no results, and most clusters have none. */
-	if (!s->version || !s->ports.health || strcmp(framework, "marathon") != 0)
+	if ((!s->version && last == WEIGHT_HEALTHY) || !s->ports.health ||
+		strcmp(framework, "marathon") != 0)
 		return WEIGHT_HEALTHY;
 	marathon_app_of(task, &app, &container);
-	return s->ports.health(s->ports.userdata, app, task);
+	return s->ports.health(s->ports.userdata, app, task, last);
 }
 
 /* ---- for the loop ---- */

@@ -76,6 +76,19 @@ static json_object *marathon_view(const struct daemon *d)
 	return o;
 }
 
+/* Null where no agent is asked. */
+static json_object *mesos_agent_view(const struct daemon *d)
+{
+	const char *error, *url = own_tasks_get_agent(d->own_tasks, &error);
+	json_object *o = url ? json_object_new_object() : NULL;
+
+	if (o) {
+		put_string(o, "url", url);
+		put_string(o, "error", error);
+	}
+	return o;
+}
+
 static json_object *rejections_view(const struct left_out *l)
 {
 	json_object *list = json_object_new_array();
@@ -445,6 +458,7 @@ static char *status_text(struct daemon *d, const struct vip_tally *vips)
 	json_object_object_add(o, "publisher", view_publisher(d));
 	view_put_sources(o, d, &problems);
 	json_object_object_add(o, "marathon", marathon_view(d));
+	json_object_object_add(o, "mesos_agent", mesos_agent_view(d));
 	json_object_object_add(o, "table", table_summary(d, vips));
 	json_object_object_add(o, "kernel", kernel_view(d));
 	json_object_object_add(o, "firewall", firewall_view(d));

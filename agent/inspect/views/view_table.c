@@ -24,7 +24,7 @@ void view_put_verdict(json_object *o, const struct why_input *in, const struct v
 	put_int(o, "resting", v.n_resting);
 }
 
-static const char *weight_text(const struct vip_backend *b)
+static const char *weight_text(enum weight_reason reason)
 {
 	static const char *const texts[] = {
 		[WEIGHT_HEALTHY] = "healthy",
@@ -33,7 +33,7 @@ static const char *weight_text(const struct vip_backend *b)
 		[WEIGHT_KILLING] = "being killed",
 	};
 
-	return texts[b->weight_reason];
+	return texts[reason];
 }
 
 /* Whether it listens, as its node says. */
@@ -61,8 +61,8 @@ json_object *view_backend(const struct daemon *d, const struct why_input *in, co
 
 	put_address(o, "address", &b->address);
 	put_int(o, "port", b->port);
-	put_int(o, "weight", b->weight);
-	put_string(o, "health", weight_text(b));
+	put_int(o, "weight", r->task == WEIGHT_HEALTHY);
+	put_string(o, "health", weight_text(r->task));
 	put_listening(o, d, vip, b);
 	put_address(o, "agent", &b->agent);
 	put_string(o, "task", b->task);

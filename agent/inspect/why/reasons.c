@@ -103,6 +103,11 @@ static struct words task_words(const struct why_input *in, const struct vip_back
 
 	if (stale)
 		return (struct words){stale, "vipctl primary shows the servers of its database"};
+	if (b->by_marathon && b->weight_reason != WEIGHT_KILLING)
+		return (struct words){b->weight_reason == WEIGHT_NO_RESULT
+					      ? "it has not passed its checks in Marathon yet"
+					      : "its health check fails",
+			"look at the task's health and readiness checks in Marathon"};
 	if (b->weight_reason == WEIGHT_NO_RESULT && b->remembered)
 		return (struct words){"it comes from memory, and its health check has no result",
 			"check that its host and the vipd there run"};

@@ -128,10 +128,13 @@ void why_check_weight(struct trace *t)
 	if (why)
 		why_step(t, SEVERITY_ERROR, fix, "weight 0, so it gets no new connections: %s%s%s",
 			why, check ? ": " : "", str_or(check, ""));
-	else if (b->weight)
+	else if (r.task == WEIGHT_HEALTHY)
 		why_step(t, SEVERITY_OK, NULL,
 			"weight %u: it runs, and is not known to be unhealthy",
-			r.weight ? r.weight : b->weight);
+			r.weight ?: 1);
+	if (r.task != b->weight_reason)
+		why_step(t, SEVERITY_NOTE, "if that lasts, check that its framework and a master run",
+			"its Mesos agent has a newer result of its health check than the master");
 	if (ip_addr_cmp(&k.address, &b->address) || k.port != b->port)
 		why_step(t, SEVERITY_OK, NULL,
 			"it runs on this node, so vipd uses its own address instead of the port "

@@ -20,6 +20,8 @@ enum {
 	QUEUE_MASK = 3,
 	MORE_STRANGERS = 4,
 	MORE_UNCLEAR = 8,
+	AGENT_SHIFT = 4,
+	AGENT_MASK = 3,
 	GROUP_MAX = UINT16_MAX,
 };
 
@@ -104,7 +106,7 @@ static void put_entry(struct writer *w, const struct port_word *word)
 	put_u32(w, word->task);
 	put_u64(w, word->since);
 	put_u8(w, (uint8_t)(word->queue | (word->strangers ? MORE_STRANGERS : 0) |
-			    (word->unclear ? MORE_UNCLEAR : 0)));
+			    (word->unclear ? MORE_UNCLEAR : 0) | word->agent << AGENT_SHIFT));
 }
 
 static void put_address(struct writer *w, const struct ip_addr *a)
@@ -197,6 +199,7 @@ static struct port_word get_entry(struct reader *r, size_t n_entry, const struct
 	word.queue = (more & QUEUE_MASK) <= QUEUE_HALTED ? more & QUEUE_MASK : QUEUE_UNTIMED;
 	word.strangers = more & MORE_STRANGERS;
 	word.unclear = more & MORE_UNCLEAR;
+	word.agent = more >> AGENT_SHIFT & AGENT_MASK;
 	return word;
 }
 

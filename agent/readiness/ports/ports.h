@@ -14,8 +14,8 @@
  * bits 1 to 3 are the state, and bits 4 to 6 the conduct. If bit 7 is set, the port is open on a loopback address only,
  * and bits 4 to 6 are 0 for that of IPv4 and 1 for that of IPv6. Groups and entries are sorted, so that a change of one port changes few bytes.
  *
- * In `more` (one byte), bits 0 and 1 are the queue's time, bit 2 is `strangers`, and bit 3 `unclear`. Release 0.2 and earlier
- * ones write neither `more` nor `n_peers` (one byte); both are 0 then.
+ * In `more` (one byte), bits 0 and 1 are the queue's time, bit 2 is `strangers`, bit 3 `unclear`, and bits 4 and 5 are the
+ * agent's word. Release 0.2 and earlier ones write neither `more` nor `n_peers` (one byte); both are 0 then.
  */
 #include "ipvs/model.h"
 
@@ -58,6 +58,14 @@ enum queue_time {
 	QUEUE_HALTED,
 };
 
+/* What the Mesos agent beside a task says of it (sources/mesos/own_tasks.h). The numbers are part of the document. */
+enum agent_word {
+	AGENT_UNASKED, /* or it does not list the task as running */
+	AGENT_RUNS,    /* and has no result of a health check */
+	AGENT_PASSES,
+	AGENT_FAILS,
+};
+
 /* What is known about one port of one task. */
 struct port_word {
 	struct ip_addr address; /* as other nodes reach the backend */
@@ -72,6 +80,7 @@ struct port_word {
 	/* If it fails: only peers that it has never answered. Else: it fails such peers, too, and is excused (clients.h). */
 	bool strangers;
 	bool unclear; /* its check has passed, and has no clear result now (sources/local/holds.h) */
+	uint8_t agent; /* enum agent_word */
 	/* Never in a document: */
 	bool diverted; /* as in struct listener */
 	bool mapped;   /* REASON_MAPPED */

@@ -183,6 +183,13 @@ static void forget_results(struct marathon *m)
 	pthread_mutex_unlock(&m->lock);
 }
 
+static void trust_table(struct marathon *m, bool trust)
+{
+	pthread_mutex_lock(&m->lock);
+	results_trust_table(apps_results(m->apps), trust);
+	pthread_mutex_unlock(&m->lock);
+}
+
 static void take_changes(struct marathon *m);
 
 static int on_read_timer(sd_event_source *s, uint64_t usec, void *userdata)
@@ -190,6 +197,8 @@ static int on_read_timer(sd_event_source *s, uint64_t usec, void *userdata)
 	struct marathon *m = userdata;
 
 	if (n_servers(m) == 0) { /* since a reload, perhaps */
+		if (m->url)
+			trust_table(m, false);
 		forget_results(m);
 		take_changes(m);
 	}
@@ -240,8 +249,9 @@ static void reading_ended(struct marathon *m)
 	m->reading = false;
 	m->n_reads++;
 	m->read_again_at = now + (pause > PAUSE ? pause : PAUSE);
-	read_at(m, m->wanted ? now + GATHER
-			     : now + (m->subscribed ? READ_INTERVAL : m->config->poll_interval));
+	read_at(m, m->wanted || (!m->error && results_await_readiness(apps_results(m->apps)))
+			   ? now + GATHER
+			   : now + (m->subscribed ? READ_INTERVAL : m->config->poll_interval));
 	take_changes(m);
 }
 
@@ -252,6 +262,7 @@ static void reading_succeeded(struct marathon *m, const char *url)
 	set_text(&m->error, NULL);
 	set_text(&m->url, xstrdup(url));
 	m->last_answer = now_ns();
+	trust_table(m, true);
 	reading_ended(m);
 	subscribe(m);
 }
@@ -263,8 +274,10 @@ static void reading_failed(struct marathon *m, char *reason)
 		log_warning("marathon: %s; the service ports stay as they are", reason);
 		m->fails_since = now_ns();
 	}
-	if (now_ns() >= m->fails_since + RESULTS_LIFE)
+	if (now_ns() >= m->fails_since + RESULTS_LIFE) {
+		trust_table(m, false);
 		forget_results(m);
+	}
 	set_text(&m->error, reason);
 	reading_ended(m);
 }
@@ -391,8 +404,12 @@ static void stop(struct marathon *m)
 	set_text(&m->error, NULL);
 }
 
-void marathon_follow(struct marathon *m, bool on)
+void marathon_follow(struct marathon *m, enum publish_mode mode)
 {
+	bool on = mode == PUBLISH_LEADING || mode == PUBLISH_POLLING;
+
+	if (mode == PUBLISH_FOLLOWING || (mode == PUBLISH_LEADING && n_servers(m) == 0))
+		trust_table(m, !on);
 	if (on == m->on)
 		return;
 	m->on = on;
@@ -433,12 +450,13 @@ struct port_check marathon_check(struct marathon *m, const char *app, size_t ind
 	return check;
 }
 
-enum weight_reason marathon_health(struct marathon *m, const char *app, const char *task)
+enum weight_reason marathon_health(
+	struct marathon *m, const char *app, const char *task, enum weight_reason last)
 {
 	enum weight_reason reason;
 
 	pthread_mutex_lock(&m->lock);
-	reason = results_get(apps_results(m->apps), app, task);
+	reason = results_get(apps_results(m->apps), app, task, last);
 	pthread_mutex_unlock(&m->lock);
 	return reason;
 }
@@ -471,6 +489,7 @@ int marathon_new(sd_event *loop, const struct config *config, struct facts *fact
 	m->userdata = userdata;
 	m->apps = apps_new();
 	pthread_mutex_init(&m->lock, NULL);
+	trust_table(m, n_servers(m) > 0);
 	m->read_timer = loop_timer(loop, on_read_timer, m);
 	m->silence = loop_timer(loop, on_silence, m);
 	m->share = loop_timer(loop, on_share, m);

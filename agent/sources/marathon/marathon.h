@@ -6,11 +6,13 @@
  * The node that makes the table reads them: it asks the Marathons of the configuration until one answers, follows the
  * events of that one, and reads the list again every so often, because events can stop without an error. It shares what it
  * knows in documents of the whole cluster. So all nodes know the ports, also after a restart, and while no Marathon answers.
- * The results of checks are not shared: they are in the table.
+ * The results of checks are not shared: they are in the table. A node that polls because the publisher is gone, or has just started,
+ * keeps those of its last table until it has new ones.
  */
 #include <systemd/sd-event.h>
 
 #include "agent/cluster/facts/facts.h"
+#include "agent/cluster/publish/publish.h"
 #include "agent/config.h"
 #include "agent/table/selector.h"
 
@@ -22,8 +24,8 @@ int marathon_new(sd_event *loop, const struct config *config, struct facts *fact
 	void (*changed)(void *userdata), void *userdata, struct marathon **ret);
 struct marathon *marathon_free(struct marathon *m); /* takes NULL; returns NULL */
 
-/* Whether this node reads them. Cheap if nothing is new. */
-void marathon_follow(struct marathon *m, bool on);
+/* This node reads them while it leads or polls. Cheap if nothing is new. */
+void marathon_follow(struct marathon *m, enum publish_mode mode);
 /* The configuration was reloaded. */
 void marathon_reload(struct marathon *m);
 
@@ -31,7 +33,8 @@ void marathon_reload(struct marathon *m);
 uint16_t marathon_service_port(struct marathon *m, const char *app, size_t index);
 /* The same for the port's health check, and for what the application's checks say about one of its tasks. */
 struct port_check marathon_check(struct marathon *m, const char *app, size_t index);
-enum weight_reason marathon_health(struct marathon *m, const char *app, const char *task);
+enum weight_reason marathon_health(
+	struct marathon *m, const char *app, const char *task, enum weight_reason last);
 
 struct marathon_status {
 	bool follows;       /* this node reads them */

@@ -15,6 +15,8 @@
 struct entry {
 	UT_hash_handle hh;
 	enum weight_reason reason;
+	bool as_in_table; /* in place of that */
+	bool unready;
 	bool listed; /* since the last whole list */
 	uint64_t listed_at;
 	char id[];
@@ -23,6 +25,8 @@ struct entry {
 struct results {
 	struct entry *entries;
 	bool has_list; /* a whole one was read */
+	bool trusts_table;
+	bool deploying, was_deploying; /* in the list that is being read, and in the last one */
 	bool changed;
 };
 
@@ -34,18 +38,21 @@ static struct entry *find(const struct results *r, const char *id)
 	return e;
 }
 
-static void set(struct results *r, const char *id, enum weight_reason reason)
+static void set(struct results *r, const char *id, const struct entry *to)
 {
 	struct entry *e = find(r, id);
 	size_t n = strlen(id);
 
-	r->changed |= !e || e->reason != reason;
+	r->changed |= !e || e->reason != to->reason || e->as_in_table != to->as_in_table ||
+		      e->unready != to->unready;
 	if (!e) {
 		e = xcalloc(1, sizeof(*e) + n + 1);
 		memcpy(e->id, id, n + 1);
 		HASH_ADD_KEYPTR(hh, r->entries, e->id, n, e);
 	}
-	e->reason = reason;
+	e->reason = to->reason;
+	e->as_in_table = to->as_in_table;
+	e->unready = to->unready;
 	e->listed = true;
 }
 
@@ -83,31 +90,69 @@ static bool is_outdated(const struct json_value *app, const struct json_value *t
 	return version && changed && strcmp(version, changed) < 0;
 }
 
+static bool has_elements(const struct json_value *list)
+{
+	return list && list->kind == JSON_ARRAY && list->n > 0;
+}
+
+/* A deployment gives its tasks the application's version. */
+static bool is_of_deployment(const struct json_value *app, const struct json_value *task)
+{
+	const char *version = json_text(json_member(task, "version"));
+
+	return version && strcmp(version, str_or(json_text(json_member(app, "version")), "")) == 0;
+}
+
+static void take_readiness(struct results *r, const struct json_value *results)
+{
+	JSON_EACH (result, results) {
+		struct entry *e = find(r, str_or(json_text(json_member(result, "taskId")), ""));
+		const struct json_value *ready = json_member(result, "ready");
+
+		if (e && ready && e->unready != (ready->kind != JSON_TRUE)) {
+			e->unready = !e->unready;
+			r->changed = true;
+		}
+	}
+}
+
 void results_take_app(struct results *r, const char *id, const struct json_value *app)
 {
 	const struct json_value *tasks = json_member(app, "tasks");
-	bool strict = r->has_list;
+	const struct json_value *readiness = json_member(app, "readinessCheckResults");
+	bool checked = tasks && checks_are_marathons(app), strict = r->has_list;
+	bool has_readiness = has_elements(json_member(app, "readinessChecks"));
+	bool deploying = has_readiness &&
+			 (has_elements(json_member(app, "deployments")) || has_elements(readiness));
 
-	if (!tasks || !checks_are_marathons(app)) {
-		if (find(r, id))
-			drop(r, find(r, id));
+	r->deploying |= deploying;
+	set(r, id,
+		&(struct entry){.reason = checked ? WEIGHT_NO_RESULT : WEIGHT_HEALTHY,
+			.unready = deploying});
+	if (!checked && !has_readiness)
 		return;
-	}
-	set(r, id, WEIGHT_NO_RESULT);
 	JSON_EACH (task, tasks)
 		strict |= result_of(task) != WEIGHT_NO_RESULT;
 	JSON_EACH (task, tasks) {
 		const char *task_id = json_text(json_member(task, "id"));
-		enum weight_reason reason = result_of(task);
+		const struct entry *old = task_id ? find(r, task_id) : NULL;
+		struct entry e = {.reason = checked ? result_of(task) : WEIGHT_HEALTHY};
 
 		if (!task_id || *task_id == '/')
 			continue;
-		if (reason == WEIGHT_NO_RESULT && find(r, task_id))
-			reason = find(r, task_id)->reason;
-		else if (reason == WEIGHT_NO_RESULT && (!strict || is_outdated(app, task)))
-			reason = WEIGHT_HEALTHY;
-		set(r, task_id, reason);
+		if (e.reason == WEIGHT_NO_RESULT && old) {
+			e.reason = old->reason;
+			e.as_in_table = old->as_in_table;
+		} else if (e.reason == WEIGHT_NO_RESULT && is_outdated(app, task)) {
+			e.reason = WEIGHT_HEALTHY;
+		} else {
+			e.as_in_table = e.reason == WEIGHT_NO_RESULT && !strict;
+		}
+		e.unready = deploying &&
+			    (old ? old->unready : r->has_list && is_of_deployment(app, task));
+		set(r, task_id, &e);
 	}
+	take_readiness(r, readiness);
 }
 
 void results_finish(struct results *r, uint64_t now)
@@ -122,6 +167,8 @@ void results_finish(struct results *r, uint64_t now)
 			drop(r, e);
 	}
 	r->has_list = true;
+	r->was_deploying = r->deploying;
+	r->deploying = false;
 }
 
 void results_forget(struct results *r)
@@ -130,7 +177,18 @@ void results_forget(struct results *r)
 
 	HASH_ITER (hh, r->entries, e, next)
 		drop(r, e);
-	r->has_list = false;
+	r->has_list = r->was_deploying = false;
+}
+
+void results_trust_table(struct results *r, bool trust)
+{
+	r->changed |= r->trusts_table && !trust;
+	r->trusts_table = trust;
+}
+
+bool results_await_readiness(const struct results *r)
+{
+	return r->was_deploying;
 }
 
 bool results_take_changed(struct results *r)
@@ -141,11 +199,16 @@ bool results_take_changed(struct results *r)
 	return changed;
 }
 
-enum weight_reason results_get(const struct results *r, const char *app, const char *task)
+enum weight_reason results_get(
+	const struct results *r, const char *app, const char *task, enum weight_reason last)
 {
-	const struct entry *of_app = find(r, app), *of_task = of_app ? find(r, task) : NULL;
+	const struct entry *of_app = find(r, app), *e = of_app ? find(r, task) ?: of_app : NULL;
 
-	return of_task ? of_task->reason : of_app ? of_app->reason : WEIGHT_HEALTHY;
+	if (of_app && of_app->reason == WEIGHT_HEALTHY) /* it has no health check any more */
+		return of_app->unready && e->unready ? WEIGHT_NO_RESULT : WEIGHT_HEALTHY;
+	if (!e || e->as_in_table)
+		return r->trusts_table ? last : WEIGHT_HEALTHY;
+	return e->reason == WEIGHT_HEALTHY && e->unready ? WEIGHT_NO_RESULT : e->reason;
 }
 
 struct results *results_new(void)

@@ -19,12 +19,15 @@
 static const struct {
 	const char *path;
 	const char *body; /* NULL: it is a GET */
-	bool endless, marathon;
+	bool endless, marathon, bare;
 } kinds[] = {
 	[REQUEST_STATE] = {"/state"},
 	[REQUEST_GET_STATE] = {"/api/v1", "{\"type\":\"GET_STATE\"}"},
 	[REQUEST_SUBSCRIBE] = {"/api/v1", "{\"type\":\"SUBSCRIBE\"}", .endless = true},
-	[REQUEST_APPS] = {"/v2/apps?embed=apps.tasks", .marathon = true},
+	[REQUEST_TASKS] = {"/api/v1", "{\"type\":\"GET_TASKS\"}"},
+	[REQUEST_TASKS_BARE] = {"/api/v1", "{\"type\":\"GET_TASKS\"}", .bare = true},
+	[REQUEST_APPS] = {"/v2/apps?embed=apps.tasks&embed=apps.readiness&embed=apps.deployments",
+		.marathon = true},
 	[REQUEST_EVENTS] = {"/v2/events?event_type=event_stream_attached&event_type=api_post_event"
 			    "&event_type=group_change_success"
 			    "&event_type=health_status_changed_event",
@@ -203,6 +206,8 @@ static bool uses_account(const struct requester *r)
 {
 	const struct config *c = r->config;
 
+	if (kinds[r->kind].bare)
+		return false;
 	if (kinds[r->kind].marathon)
 		return *c->service_account_file && !*c->marathon_token_file &&
 		       !*c->marathon_basic_file;
@@ -230,6 +235,8 @@ static char *set_credentials(struct requester *r)
 	char *line = NULL, *error = NULL;
 
 	r->bare = r->has_token = false;
+	if (kinds[r->kind].bare)
+		return NULL;
 	if (uses_account(r))
 		return set_token(r);
 	if (credentials_read(marathon ? c->marathon_token_file : c->auth_token_file,

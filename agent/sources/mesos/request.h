@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * One request to a Mesos master or a Marathon at a time, by libcurl on the event loop: its URL, its TLS, its
+ * One request to a Mesos master, an agent or a Marathon at a time, by libcurl on the event loop: its URL, its TLS, its
  * credentials and its redirects.
  *
  * Credentials go to the servers of the configuration and to nobody else: a redirect is followed
@@ -20,6 +20,9 @@ enum request_kind {
 	REQUEST_STATE,     /* GET /state */
 	REQUEST_GET_STATE, /* POST /api/v1, GET_STATE */
 	REQUEST_SUBSCRIBE, /* POST /api/v1, SUBSCRIBE: has no end of its own, so no time limit */
+	/* of an agent */
+	REQUEST_TASKS,      /* POST /api/v1, GET_TASKS */
+	REQUEST_TASKS_BARE, /* the same without credentials */
 	/* of a Marathon */
 	REQUEST_APPS,   /* GET /v2/apps */
 	REQUEST_EVENTS, /* GET /v2/events, of changes of applications: no end either */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/sources/mesos/source.h"
 
+#include <sys/param.h>
 #include <time.h>
 
 #include "agent/base/log.h"
@@ -46,9 +47,10 @@ static void take(
 	fresh->serial = ++m->serial;
 	vip_table_free(choice_take(&m->choice, fresh));
 	m->memory.table = fresh;
-	timer_at(m->unreachable_tick, m->choice.master && vip_table_has_unreachable(fresh)
-					      ? now_ns() + UNREACHABLE_TICK
-					      : UINT64_MAX);
+	timer_at(m->unreachable_tick,
+		m->published || (m->choice.master && vip_table_has_unreachable(fresh))
+			? now_ns() + UNREACHABLE_TICK
+			: UINT64_MAX);
 	if (knowledge == KNOWLEDGE_COMPLETE)
 		memory_sync_stop(m->sync);
 	arm_sync(m);
@@ -176,14 +178,38 @@ static bool has_gone(void *userdata, const struct vip *vip, const struct vip_bac
 	return !answers && wall_age_us(port.since) > GONE_AFTER / NSEC_PER_USEC;
 }
 
+/* The same if the publisher has dropped it. After a split the publisher lacks the tasks of the other side until their agents
+ * register again, which can take minutes. */
+static bool is_not_vouched_for(void *userdata, const struct vip *vip, const struct vip_backend *b)
+{
+	const struct mesos_source *m = userdata;
+
+	return !readiness_find(checker_readiness(m->needs.checker), vip, b).agent ||
+	       has_gone(userdata, vip, b);
+}
+
 static bool has_any_gone(struct mesos_source *m, const struct vip_table *t)
 {
-	for (size_t i = 0; i < t->n_vips; i++)
-		for (size_t k = 0; k < t->vips[i].n_backends; k++)
-			if (t->vips[i].backends[k].kept >= KEPT_UNREACHABLE &&
-				has_gone(m, &t->vips[i], &t->vips[i].backends[k]))
+	for (const struct vip *vip = t->vips; vip < t->vips + t->n_vips; vip++)
+		for (const struct vip_backend *b = vip->backends;
+			b < vip->backends + vip->n_backends; b++)
+			if (m->published
+					? b->kept == KEPT_FORGOTTEN && is_not_vouched_for(m, vip, b)
+					: b->kept >= KEPT_UNREACHABLE && has_gone(m, vip, b))
 				return true;
 	return t->pools && has_any_gone(m, t->pools);
+}
+
+/* Takes a published table over, and returns it with the backends of lost agents that still list them as running. */
+static struct vip_table *keep_running(struct mesos_source *m, struct vip_table *published)
+{
+	const struct vip_keep_judge judge = {is_not_vouched_for, m, .new_master = true};
+	struct vip_table *more =
+		vip_table_keep_beside(published, m->choice.table, &m->needs.options, &judge);
+
+	vip_table_free(m->published);
+	m->published = more ? published : NULL;
+	return more ?: published;
 }
 
 /* Such a backend leaves with the next table. Mesos has no event for it, so a subscription has to begin again. */
@@ -192,7 +218,11 @@ static int on_unreachable_tick(sd_event_source *s, uint64_t usec, void *userdata
 	struct mesos_source *m = userdata;
 
 	timer_at(s, now_ns() + UNREACHABLE_TICK);
-	if (feed_stats(m->feed)->subscribed && has_any_gone(m, m->choice.table))
+	if (!(m->published || feed_stats(m->feed)->subscribed) || !has_any_gone(m, m->choice.table))
+		return 0;
+	if (m->published)
+		take(m, keep_running(m, STEAL(m->published)), KNOWLEDGE_COMPLETE, now_ns());
+	else
 		feed_restart(m->feed);
 	return 0;
 }
@@ -268,6 +298,7 @@ static void take_polled(struct mesos_source *m, struct vip_table *fresh, nsec_t 
 		struct version heard = published(m).announced;
 
 		report_polled(m->choice.table, fresh);
+		m->published = vip_table_free(m->published);
 		m->memory.stamp = memory_sync_next_stamp(m->sync, now_ns(), &heard);
 		take(m, fresh, KNOWLEDGE_COMPLETE, since);
 	}
@@ -363,7 +394,7 @@ static void follow(struct mesos_source *m, struct vip_table *fresh)
 	m->own_from = 0;
 	if (fresh) {
 		m->memory.stamp = (struct stamp){.version = publisher_delivered(m->publisher)};
-		take(m, fresh, KNOWLEDGE_COMPLETE, now_ns());
+		take(m, keep_running(m, fresh), KNOWLEDGE_COMPLETE, now_ns());
 	}
 	if (!choice_is_holding(&m->choice))
 		confirm(m);
@@ -406,7 +437,8 @@ static void on_mode(void *userdata, enum publish_mode mode, enum publish_mode be
 {
 	struct mesos_source *m = userdata;
 	const char *own = publisher_own_master(m->publisher);
-	nsec_t within = before == PUBLISH_FOLLOWING && !own ? m->needs.config->poll_interval : 0;
+	nsec_t spread = MIN(m->needs.config->poll_interval, publisher_spread(m->publisher));
+	nsec_t within = before == PUBLISH_FOLLOWING && !own ? spread : 0;
 
 	if (mode != before)
 		report_mode(m->publisher, m->needs.cluster, mode, before);
@@ -524,6 +556,7 @@ void mesos_source_done(struct mesos_source *m)
 	memory_sync_free(m->sync);
 	memory_file_free(m->file);
 	choice_done(&m->choice);
+	vip_table_free(m->published);
 	sd_event_source_disable_unref(m->memory_sync_tick);
 	sd_event_source_disable_unref(m->unreachable_tick);
 }

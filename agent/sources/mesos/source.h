@@ -49,7 +49,9 @@ struct mesos_source {
 	struct resolver *resolver;
 	struct masters masters;
 	struct choice choice;
-	bool failing; /* the feed failed last time, and that was told */
+	struct vip_table
+		*published; /* the last one, while the choice has more than that; else NULL */
+	bool failing;       /* the feed failed last time, and that was told */
 	sd_event_source *unreachable_tick;
 
 	struct memory memory; /* its table is the choice's */

@@ -421,6 +421,15 @@ static void take_status(struct statuses *statuses, const struct json_value *stat
 		take_newest(&statuses->running, status);
 }
 
+const struct json_value *task_newest_status(const struct json_value *task)
+{
+	struct statuses statuses = {0};
+
+	JSON_EACH (status, json_member(task, "statuses"))
+		take_status(&statuses, status);
+	return statuses.any.status;
+}
+
 static enum weight_reason weight_reason(
 	const struct json_value *health_check, const struct json_value *status, bool killing)
 {

@@ -43,5 +43,7 @@ int task_look(const char *bytes, size_t n_bytes, bool all);
  * until the next call. */
 int task_read(struct task_reader *r, const char *text, size_t n, const char *state,
 	struct mesos_task *ret);
+/* The status of a task with the greatest timestamp; NULL: it has none. */
+const struct json_value *task_newest_status(const struct json_value *task);
 /* True for states from which a task never returns. */
 bool task_state_is_final(const char *state);

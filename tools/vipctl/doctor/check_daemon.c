@@ -78,12 +78,23 @@ static void judge_followed(json_object *publisher, struct findings *out)
 		time_text(get_seconds(publisher, "confirmed"), age));
 }
 
+static void judge_mesos_agent(json_object *agent, struct findings *out)
+{
+	if (get_text(agent, "error", NULL))
+		findings_add(out, SEVERITY_NOTE, get_text(agent, "error", NULL),
+			"start the agent, or set mesos_agent in vipd.conf to its URL; vipd then also "
+			"logs in there as at the masters",
+			"the Mesos agent at %s does not list its tasks, so their health is as old as "
+			"the master's", get_text(agent, "url", "?"));
+}
+
 void check_source(const struct facts *f, struct findings *out)
 {
 	json_object *source = get(f->status, "source");
 	char age[32];
 
 	add_dead_masters(f, out);
+	judge_mesos_agent(get(f->status, "mesos_agent"), out);
 	if (f->service_mistake)
 		findings_add(out, SEVERITY_WARNING, NULL,
 			"correct the file; vipd --check-config lists all mistakes", "%s",

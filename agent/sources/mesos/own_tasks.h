@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/*
+ * What this node knows of its own tasks better than the master does. The checker adds it to this node's report.
+ *
+ * An agent sends a task's next update only when the scheduler has acknowledged the last one. So while a scheduler is away, the master
+ * keeps an old result of a health check; and without a master nobody hears of any. The agent's own list is current, and vipd asks
+ * for it every 2 s. If the agent does not answer, its last word on a task holds until the master says something new of that task.
+ *
+ * No task outlives a boot of its host, but the master lists it until the agent registers again. So the state file `own-tasks` has the
+ * boot in which each task was first seen.
+ */
+#include "agent/readiness/checker.h"
+
+struct own_tasks;
+
+/* All of these must outlive it. NULL if there are no masters, or that has failed; the other functions take NULL. */
+struct own_tasks *own_tasks_new(sd_event *loop, const struct config *config,
+	const struct node *node, struct checker *checker);
+struct own_tasks *own_tasks_free(struct own_tasks *o); /* returns NULL */
+/* Call it for each table, after the checker has it. */
+void own_tasks_set_table(struct own_tasks *o, const struct vip_table *table);
+/* The URL that was asked last, and why that has failed (NULL: it has not). NULL: no agent is asked. */
+const char *own_tasks_get_agent(const struct own_tasks *o, const char **ret_error);
