@@ -43,12 +43,13 @@ class Vm(Machine):
         self.scratch = network.dir / f"{self.name}-{self.serial}"
         self.disk = self.scratch / "upper"
         self._process = None
+        self.bridge = None  # the switch that it is connected to
         self.write("/etc/hostname", f"{self.name}\n")
         self.write("/etc/hosts", f"127.0.0.1 localhost\n127.0.1.1 {self.name}\n")
         self.write("/etc/machine-id", f"{self.serial + 1:032x}\n")
         self.write("/var/log/journal/.keep", "")
         self.write("/etc/network/interfaces", "auto lo eth0\niface lo inet loopback\niface eth0 inet static\n"
-                   f" address {self.address}/24\n gateway {SUBNET}.254\n")
+                   f" address {self.address}/24\n gateway {SUBNET}.254\n" + network.more_interfaces(number))
         # vipd's sandbox has a /proc of its own.
         self.write("/etc/systemd/system/vipd.service.d/machine.conf",
                    "[Service]\nBindReadOnlyPaths=/run/boot_id:/proc/sys/kernel/random/boot_id\n"
@@ -85,6 +86,7 @@ class Vm(Machine):
         ip([f"netns add {self.netns}"])
         ip([f"link add {self.port} type veth peer name eth0 address 02:00:00:00:{self.serial % 256:02x}:"
             f"{self.number:02x} netns {self.netns}", f"link set {self.port} master br0 up"], Network.SWITCH)
+        self.bridge = "br0"
         self._process = subprocess.Popen(
             ["nsenter", f"--net=/run/netns/{self.netns}", BOOT, os.environ["VIPD_ROOT"], self.scratch])
 
@@ -121,7 +123,7 @@ class Vm(Machine):
 
     def plug(self, bridge="br0"):
         """Connects it to a switch, or to none. Its link stays up."""
-        ip([f"link set {self.port} " + (f"master {bridge}" if bridge else "nomaster")], Network.SWITCH)
+        self.network.plug([self], bridge)
 
     def _group(self):
         return pathlib.Path(f"/sys/fs/cgroup/vipd-machine-{self._process.pid}")
@@ -156,6 +158,10 @@ class Network:
     It forwards nothing."""
     SWITCH = "provider"
 
+    def __init__(self, more_interfaces=lambda number: ""):
+        """The function gives the last lines of a machine's /etc/network/interfaces."""
+        self.more_interfaces = more_interfaces
+
     def __enter__(self):
         self.dir = pathlib.Path(tempfile.mkdtemp())
         self.serials, self.machines = itertools.count(), []
@@ -175,6 +181,12 @@ class Network:
         """A machine that is off."""
         self.machines.append(Vm(self, number))
         return self.machines[-1]
+
+    def plug(self, machines, bridge):
+        """All in one step, so that they go on hearing each other."""
+        ip([f"link set {vm.port} " + (f"master {bridge}" if bridge else "nomaster") for vm in machines], self.SWITCH)
+        for vm in machines:
+            vm.bridge = bridge
 
     def cluster(self, count, packages=None, public=0):
         """As on the first page of the manual. The first `public` hosts run pools."""

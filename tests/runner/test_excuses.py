@@ -117,3 +117,77 @@ def test_status_must_not_say_ok(verdict, at, found):
     refused = [record("new", "single", began, error="ECONNREFUSED") for began in range(100, 110)]
     status = record("status", None, at, verdict=verdict)
     assert verdicts(of_a("restart", 10), *refused, answer("single", 111, "a"), status).count(None) == found
+
+
+def lost(kind, service, began, **more):
+    return record(kind, service, began, began + 5, error="lost", **more)
+
+
+def of_flow(service, began, backend="a", answered=99, **more):
+    return lost("flow", service, began, backend=backend, answered=answered, **more)
+
+
+@pytest.mark.parametrize("outages, failure, excuse", [
+    ([], lost("datagram", "web", 100), None),
+    (of_a("restart", 3), lost("datagram", "web", 97), None),
+    (of_a("restart", 3), lost("datagram", "web", 100.5), excuses.STOPPED),
+    (of_a("restart", 3), of_flow("web", 102), None),
+    (of_a("shutdown", 30), of_flow("web", 100.5), None),
+    (of_a("drain", 5), of_flow("web", 100.5), None),
+    (of_a("pause", 10), lost("datagram", "web", 100.5), excuses.SILENT),
+    (of_a("pause", 10), lost("datagram", "web", 102), None),
+    (of_a("pause", 10), of_flow("web", 103.5), excuses.SILENT),
+    (of_a("pause", 10), of_flow("web", 104.5), None),
+    (of_a("pause", 10), of_flow("web", 101, "b"), None),
+    (of_a("pause", 10), of_flow("web", 109, "b", client="a"), excuses.CUT_OFF),
+    (of_a("restart", 3), of_flow("single", 104.5), excuses.NO_BACKEND),
+    (of_a("restart", 3), of_flow("single", 105.5), None),
+    (KILLED, of_flow("web", 103.5), excuses.CUT_OFF),
+    (KILLED, of_flow("web", 104.5), None),
+    (ALONE, lost("datagram", "web", 101.5, client="b"), excuses.CUT_OFF),
+    (ALONE, lost("datagram", "web", 102.5, client="b"), None),
+    (ALONE, of_flow("web", 109.5, client="b"), excuses.CUT_OFF),
+    (ALONE, of_flow("web", 110.5, client="b"), None),
+])
+def test_excuse_of_a_datagram(outages, failure, excuse):
+    assert verdicts(outages, failure) == [excuse]
+
+
+@pytest.mark.parametrize("outages, port, found", [
+    ([], 1, [None]), ([], 2, []), (of_a("pause", 1.5), 1, [None]), (of_a("pause", 4), 1, [excuses.STOPPED]),
+    (of_a("sick", 9), 1, [excuses.STOPPED]), (of_a("deployment", 1), 1, [excuses.STOPPED])])
+def test_a_flow_stays_with_its_backend(outages, port, found):
+    assert verdicts(outages, answer("web", 99, "a", port=1) | {"kind": "flow"},
+                    answer("web", 104, "b", port=port) | {"kind": "flow"}) == found
+
+
+def test_a_sticky_client_is_one_in_each_family():
+    assert verdicts([], answer("sticky", 99, "a", family=4), answer("sticky", 100, "b", family=6)) == []
+    assert verdicts([], answer("sticky", 99, "a", family=6), answer("sticky", 100, "b", family=6)) == [None]
+
+
+UNPUBLISHED = [*of_a("deployment", 1), Outage("no publisher", ("m",), 90, ended=120)]
+
+
+@pytest.mark.parametrize("outages, seen, found", [
+    (of_a("sick", 9), answer("web", 103.5, "a"), []),
+    (of_a("sick", 9), answer("web", 104.5, "a"), [None]),
+    (of_a("sick", 9), answer("web", 104.5, "a", port=1) | {"kind": "flow"}, [None]),
+    (of_a("sick", 9), answer("web", 109.5, "a"), []),
+    (of_a("sick", 9), answer("standby", 104, "b"), [excuses.STOPPED]),
+    (of_a("sick", 9), record("new", "web", 101, error="ECONNREFUSED"), [None]),
+    (of_a("sick", 9), record("pooled", "web", 101, error="ECONNRESET", backend="a"), [None]),
+    (of_a("sick", 3), record("new", "single", 106.5, error="ECONNREFUSED"), [excuses.NO_BACKEND]),
+    (of_a("sick", 3), record("new", "single", 107.5, error="ECONNREFUSED"), [None]),
+    (of_a("deployment", 1), record("pooled", "web", 100.5, error="closed", backend="a"), [excuses.STOPPED]),
+    (of_a("deployment", 1), record("new", "single", 100.5, error="ECONNREFUSED"), [None]),
+    (of_a("deployment", 1), answer("standby", 100.5, "b"), [None]),
+    (of_a("deployment", 1), of_flow("single", 100.5), [None]),
+    (UNPUBLISHED, record("new", "single", 106.5, error="ECONNREFUSED"), [excuses.POLLING]),
+    (UNPUBLISHED, of_flow("single", 106.5), [excuses.POLLING]),
+    (UNPUBLISHED, record("new", "single", 107.5, error="ECONNREFUSED"), [None]),
+    (UNPUBLISHED, record("new", "single", 95, error="ECONNREFUSED"), [None]),
+    (UNPUBLISHED, record("new", "web", 102, error="ECONNREFUSED"), [None]),
+])
+def test_excuse_with_mesos(outages, seen, found):
+    assert [r["excuse"] for r in Week(BACKENDS, (), outages, checked=True).failures([seen])] == found

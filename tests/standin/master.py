@@ -74,6 +74,7 @@ class Agent:
         self.registered = time.time()
         self.api = None
         self.stopped = False  # its process; its tasks run on
+        self.cut_off = False  # from the master
 
     def close_api(self):
         if self.api:
@@ -225,7 +226,7 @@ class Cluster:
 
     def pass_on(self, task):
         """An agent sends a task's next update only when the scheduler has acknowledged the last one."""
-        if task.agent.stopped or task.state in LIVING and not self.is_known(task.agent):
+        if task.agent.stopped or task.agent.cut_off or task.state in LIVING and not self.is_known(task.agent):
             return
         while task.heard < len(task.statuses) and task.acknowledged:
             self.tell_updates(task, [task.statuses[task.heard]])
@@ -269,6 +270,11 @@ class Cluster:
         agent.close_api()
         agent.stopped = True
         self.changed()
+
+    def cut_agent(self, hostname, cut_off):
+        """Meanwhile its updates wait, and the master has it as it was."""
+        self.find(self.agents, hostname, "agent").cut_off = cut_off
+        self.pass_all_on()
 
     def agents_tasks(self, agent):
         """The agent's own answer to GET_TASKS, whatever the master has heard. Empty lists are left out."""
@@ -393,7 +399,7 @@ class Cluster:
         return [t for t in [*self.tasks.values(), *self.ended] if self.is_known(t.agent)]
 
     def unreachable_tasks(self):
-        return [t for t in self.tasks.values() if t.agent.hostname in self.unreachable - self.untold]
+        return [t for t in [*self.tasks.values(), *self.ended] if t.agent.hostname in self.unreachable - self.untold]
 
     # Tasks
 

@@ -2,7 +2,8 @@
 """An ordinary week in a quarter of an hour: each failure of a client needs an excuse (docs/dev/failure-cases.md).
 
 VIPD_SEED chooses the events, and VIPD_WEEK_MINUTES says for how long. The hosts begin with the last release, and are
-upgraded to this tree. With VIPD_WEEK_RELEASE they have that release before and after.
+upgraded to this tree. With VIPD_WEEK_RELEASE they have that release before and after. VIPD_WEEK_EVENTS names
+events that happen instead, without an upgrade.
 """
 import os
 import pathlib
@@ -17,12 +18,14 @@ LAST_RELEASE = "c20a919"
 
 
 @pytest.mark.long
-def test_week():
+@pytest.mark.parametrize("variant", ["files", "mesos"])
+def test_week(variant):
     seed, release = os.environ.get("VIPD_SEED") or "1", os.environ.get("VIPD_WEEK_RELEASE")
-    folder = pathlib.Path(os.environ.get("VIPD_RESULTS") or REPO / "build") / f"week-{seed}"
+    folder = pathlib.Path(os.environ.get("VIPD_RESULTS") or REPO / "build") / f"week-{variant}-{seed}"
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True)
     run_in_guest("tests/systems/week/scenario.py", "-s", guest=["--memory", "3G", "--share", folder],
                  **vms.environment(release and output(f"tests/lib/build_debs {release}")),
                  VIPD_OLD_PACKAGES=output(f"tests/lib/build_debs {release or LAST_RELEASE}"), VIPD_SEED=seed,
+                 VIPD_WEEK_VARIANT=variant, VIPD_WEEK_EVENTS=os.environ.get("VIPD_WEEK_EVENTS", ""),
                  VIPD_WEEK_MINUTES=os.environ.get("VIPD_WEEK_MINUTES", "15"), VIPD_WEEK_RESULTS=str(folder))

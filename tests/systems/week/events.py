@@ -37,24 +37,23 @@ def split(w, vm, rng):
     seconds, others = rng.choice((2, 8, 20)), [n for n in sorted(w.hosts) if n != vm.number]
     side = [vm.number, *rng.sample(others, rng.randint(0, 1))]
     if rng.random() < 1 / 3:  # a backend vanishes together with its backup
-        side = list(BACKENDS["standby"])
+        side = list(w.backends["standby"])
     with w.event(f"{' and '.join(names(side))} split off for {seconds} s"):
         with w.outage("split", side, small=3 * len(side) < len(w.hosts)):
-            for number in side:
-                w.hosts[number].plug("br1")
+            w.network.plug([w.hosts[number] for number in side], "br1")
             time.sleep(seconds)
-            for number in side:
-                w.hosts[number].plug()
+            w.network.plug([w.hosts[number] for number in side], "br0")
 
 
 def come_back(w, vm, after):
     time.sleep(after)
     vm.boot()
-    w.wait_listening(vm, w.services(vm.number))
+    w.has_booted(vm)
 
 
 def reboot(w, vm, rng):
     with w.event(f"{vm.name} reboots"), w.outage("shutdown", [vm.number]):
+        w.goes_down(vm)
         vm.shut_down()
         come_back(w, vm, rng.uniform(0, 3))
 
@@ -63,6 +62,7 @@ def power_cut(w, vm, rng):
     seconds = rng.choice((1, 6, 18))
     with w.event(f"{vm.name} loses power for {seconds} s"), w.outage("power cut", [vm.number]):
         vm.power_off()
+        w.goes_down(vm)
         come_back(w, vm, seconds)
 
 
@@ -85,7 +85,7 @@ def keep_memory(vm):
 
 def upgrade(w, vm, rng):
     with w.event(f"{vm.name} is upgraded"):
-        vm.install(ingress=vm.number in PUBLIC)
+        vm.install(ingress=vm.number in w.public)
 
 
 def drain(w, vm, rng):

@@ -3,6 +3,8 @@
 
 docs/dev/failure-cases.md has the table of excuses. A record has "client", "kind", "service", "began" and "ended".
 It has "error" if it failed, and "backend", "answered_as", "role" and "peer" as far as they are known.
+The kind "datagram" is the only one of a new socket, and "flow" is one of a socket that stays. If that is lost,
+"backend" is the last one that answered, and "answered" says when.
 """
 import collections
 import dataclasses
@@ -15,6 +17,8 @@ DEAD = 15  # dead_confirm
 CHECKED = 4  # until all nodes follow a check
 TURNED = 2  # until a host that is cut off turns to its own backend
 TURNED_OUT = 10  # the same for a backup or a sticky client
+BACK = 2  # until datagrams reach a backend again that has no check
+POLLED = 7  # until all nodes have a new task, if they poll the master
 SLOW = 5  # a new connection that takes longer has failed
 KEEPS_FAILING = 5
 RECORDED = 0.1  # from the end of an outage until the test has read the clock
@@ -28,7 +32,8 @@ PRIMARY = "new primary"
 ADDRESS = "address moved"
 CUT_OFF = "client cut off"
 TWO_ENTRIES = "two entries in IPVS"
-EXCUSES = DIRECT, STOPPED, SILENT, NO_BACKEND, LONG_SILENCE, PRIMARY, ADDRESS, CUT_OFF, TWO_ENTRIES
+POLLING = "nodes poll the master"
+EXCUSES = DIRECT, STOPPED, SILENT, NO_BACKEND, LONG_SILENCE, PRIMARY, ADDRESS, CUT_OFF, TWO_ENTRIES, POLLING
 
 # The kinds of outages. In the first ones a program is gone; in the others it does not answer.
 GONE = "restart", "shutdown", "power cut"
@@ -36,11 +41,17 @@ MUTE = "pause", "split", "hang", "power cut"
 # How a connection ends that nobody answers.
 WAITED = "slow", "ETIMEDOUT", "EHOSTUNREACH"
 OUTSIDE = "outside"
+DATAGRAMS = "datagram", "flow"
 
 
 @dataclasses.dataclass
 class Outage:
-    """Of some hosts, or of one service there. Further kinds are "drain", "switchover" and "no vipd"."""
+    """Of some hosts, or of one service there. Further kinds are "drain", "switchover", "no vipd", and for Mesos:
+
+    - "sick": the task fails its check.
+    - "deployment": it is stopped gracefully, while its successor on that host works.
+    - "no publisher": no vipd runs on the leading master.
+    """
     kind: str
     hosts: tuple
     began: float
@@ -63,6 +74,7 @@ class Week:
     backends: dict  # service: the hosts that ever had it. Of "standby" the first is the main one.
     public: tuple
     outages: list
+    checked: bool = False  # all backends have a health check
 
     def out(self, r, host, kinds, before=0, began=None):
         """The outages of that host's backend that the client met, or that had ended `before` seconds earlier."""
@@ -83,9 +95,10 @@ class Week:
     def cannot_serve(self, r, host):
         """Whether a direct connection would have failed in the same way. One to a silent host waits, but HAProxy
         gives up on it."""
-        before = CHECKED if r["service"] == "db" else NOTICED if r["client"] == OUTSIDE else 0
+        before = CHECKED if r["service"] == "db" or self.checked else NOTICED if r["client"] == OUTSIDE else 0
         waited = r["error"] in WAITED or r["client"] == OUTSIDE or self.silence(r, host, NOTICED) >= DEAD - NOTICED
-        return bool(self.out(r, host, GONE, before) or (waited and self.out(r, host, MUTE, max(before, NOTICED))))
+        return bool(self.out(r, host, (*GONE, "sick"), before)
+                    or (waited and self.out(r, host, MUTE, max(before, NOTICED))))
 
     def primaries(self, r):
         moves = [o for o in self.outages if o.kind == "switchover" and o.began <= r["ended"]]
@@ -96,7 +109,7 @@ class Week:
         the backend that took over was beyond it, too."""
         alone = dataclasses.replace(self, outages=[
             o for o in self.outages if o.kind != "split" or not o.parts(r["client"], r["backend"])])
-        return bool(self.out(r, host, (*GONE, "drain"), CHECKED, began)
+        return bool(self.out(r, host, (*GONE, "drain", "sick"), CHECKED, began)
                     or alone.silence(r, host, CHECKED, began) >= PAUSE - NOTICED / 2)
 
     def missed_the_news(self, r, host):
@@ -113,7 +126,8 @@ class Week:
 
     def has_turned(self, r, split):
         """Whether a client in a small part should have gone to the backend on its own host."""
-        client, wait = r["client"], TURNED_OUT if r["service"] in ("standby", "sticky") else TURNED
+        client, stays = r["client"], r["service"] in ("standby", "sticky") or r["kind"] == "flow"
+        wait = TURNED_OUT if stays else TURNED
         return (r["service"] != "db" and client in self.backends[r["service"]] and r["began"] > split.began + wait
                 and not self.out(r, client, (*GONE, "pause", "hang", "drain"), CHECKED + wait))
 
@@ -131,12 +145,24 @@ class Week:
         return r["client"] == OUTSIDE and bool(moments) and (
             homeless or any(r["began"] - CHECKED <= m <= r["ended"] + RECORDED for m in moments))
 
+    def has_not_polled(self, r):
+        """All tasks have been replaced since the client may last have heard of them."""
+        def is_replaced(host):
+            return any(o.kind == "no publisher" and o.overlaps(deployment.began, deployment.began)
+                       and r["began"] <= deployment.began + POLLED
+                       for deployment in self.out(r, host, ("deployment",), POLLED) for o in self.outages)
+        return all(map(is_replaced, self.backends[r["service"]]))
+
+    def is_alone(self, r):
+        return any(o.small and r["client"] in o.hosts and o.overlaps(r["began"], r["ended"])
+                   and not self.has_turned(r, o) for o in self.outages)
+
     def excuse_open(self, r, direct):
         host = r["backend"]
         if any((d["service"], d["backend"]) == (r["service"], host) and d["began"] <= r["ended"]
                and r["began"] <= d["ended"] for d in direct):
             return DIRECT
-        if self.out(r, host, (*GONE, "hang")):
+        if self.out(r, host, (*GONE, "hang", "deployment")):
             return STOPPED
         if self.silence(r, host) >= DEAD - NOTICED / 2:
             return LONG_SILENCE
@@ -159,14 +185,40 @@ class Week:
                 return SILENT
             if self.missed_the_news(r, host) or self.had_no_vipd(r, host):
                 return CUT_OFF
-        if any(o.small and r["client"] in o.hosts and o.overlaps(r["began"], r["ended"]) and not self.has_turned(r, o)
-               for o in self.outages):
+        if self.is_alone(r):
             return CUT_OFF if r["error"] in WAITED else None
+        if self.has_not_polled(r):
+            return POLLING
         return PRIMARY if self.switched(r) else ADDRESS if self.moved(r) else None
+
+    def excuse_lost_at(self, r, outage):
+        """For a datagram that was sent during an outage of one of its backends. A flow leaves a silent one later."""
+        notice = NOTICED + PAUSE * (r["kind"] == "flow" and outage.kind in MUTE)
+        if outage.kind != "shutdown" and r["began"] <= outage.began + notice:
+            return SILENT if outage.kind in MUTE else STOPPED
+        missed = any(away is not outage and r["client"] in away.hosts and not away.service
+                     and away.began - notice <= outage.began <= away.ended
+                     and away.began <= r["began"] <= away.ended + notice
+                     for away in self.outages if away.kind in ("pause", "split", "no vipd", *GONE))
+        return CUT_OFF if missed else None
+
+    def excuse_datagram(self, r):
+        """Nobody repeats it, so only the moment counts in which it was sent, or waited at the server."""
+        r, hosts = r | {"ended": r["began"] + NOTICED / 2}, self.backends[r["service"]]
+        if self.out(r, r["client"], ("pause",)):
+            return CUT_OFF
+        if all(self.out(r, host, (*GONE, *MUTE, "sick"), CHECKED if self.checked else BACK) for host in hosts):
+            return NO_BACKEND
+        if self.has_not_polled(r):
+            return POLLING
+        if "backend" in r and not self.out(r, r["backend"], (*GONE, *MUTE, "drain", "sick"), began=r["answered"]):
+            return None
+        excuses = (self.excuse_lost_at(r, o) for host in hosts for o in self.out(r, host, (*GONE, *MUTE)))
+        return next(filter(None, excuses), CUT_OFF if self.is_alone(r) else None)
 
     def excuse(self, r, direct):
         """`direct` are the failed direct connections of the record's client."""
-        if r["error"] == "another service answered":
+        if r["error"] in ("another service answered", "a sick task answered"):
             return None
         if r["error"] == "a standby answered":
             return PRIMARY if self.switched(r) else None
@@ -174,35 +226,50 @@ class Week:
             return STOPPED if self.was_taken_out(r, self.backends["standby"][0]) else None
         if r["error"] == "the client moved":
             rebooted = self.out(r, r["client"], GONE[1:], began=r["stayed"])
-            return STOPPED if rebooted or self.was_taken_out(r, r["former"], r["stayed"]) else None
+            replaced = self.out(r, r["former"], ("deployment",), began=r["stayed"])
+            return STOPPED if rebooted or replaced or self.was_taken_out(r, r["former"], r["stayed"]) else None
         if r["kind"] == "lookup":
             if self.out(r, r["client"], ("pause",)):
                 return CUT_OFF
             gone = all(any(r["ended"] - o.began > 55 for o in self.out(r, host, GONE, CHECKED))
                        for host in self.backends[r["service"]])
             return NO_BACKEND if gone else None
+        if r["kind"] in DATAGRAMS:
+            return self.excuse_datagram(r)
         return self.excuse_new(r) if r["kind"] == "new" else self.excuse_open(r, direct)
 
     def fault_of(self, r):
-        """What is wrong with a new connection that got an answer."""
+        """What is wrong with a new connection or a datagram that got an answer."""
         if r["answered_as"] != r["service"]:
             return "another service answered"
+        if any(o.began + CHECKED < r["began"] and r["ended"] < o.ended for o in self.out(r, r["backend"], ("sick",))):
+            return "a sick task answered"
         if r["service"] == "db" and r["role"] != "primary":
             return "a standby answered"
         if r["service"] == "standby" and r["backend"] != self.backends["standby"][0]:
             return "the backup answered"
-        return "slow" if r["ended"] - r["began"] > SLOW else None
+        return "slow" if r["kind"] == "new" and r["ended"] - r["began"] > SLOW else None
 
     def failures(self, records):
         """Of one client; each gets "error" and "excuse"."""
         direct = [r for r in records if r["kind"] == "direct" and "error" in r]
         found = [dict(r) for r in records if "error" in r and not r["kind"].startswith("direct")]
-        answered = [r for r in records if r["kind"] == "new" and "error" not in r]
+        answered = [r for r in records if r["kind"] in ("new", *DATAGRAMS) and "error" not in r]
         found += [r | {"error": fault} for r in answered if (fault := self.fault_of(r))]
-        found += moves([r for r in answered if r["service"] == "sticky"])
+        for staying in those_that_stay(answered):
+            found += moves(staying)
         for r in found:
             r["excuse"] = self.excuse(r, direct)
         return found + list(false_oks(records))
+
+
+def those_that_stay(answered):
+    """The records of each flow, and of each sticky client. A client is an address, so it is one in each family."""
+    groups = collections.defaultdict(list)
+    for r in answered:
+        if r["kind"] == "flow" or r["service"] == "sticky":
+            groups[r["service"], r.get("family"), r["kind"] == "flow" and r["port"]].append(r)
+    return groups.values()
 
 
 def moves(answered):
@@ -215,9 +282,9 @@ def moves(answered):
 def false_oks(records):
     """Each status that says OK in the middle of a time in which all new connections to a service fail."""
     oks = [r for r in records if r["kind"] == "status" and r["verdict"] == "ok"]
-    tries = collections.defaultdict(list)
+    tries, udp = collections.defaultdict(list), {r["service"] for r in records if r["kind"] in DATAGRAMS}
     for r in sorted(records, key=lambda r: r["began"]):
-        if r["kind"] == "new" or (r["kind"] == "lookup" and "error" in r):
+        if r["kind"] == "new" or (r["kind"] == "lookup" and "error" in r and r["service"] not in udp):
             tries[r["service"]].append(r)
     for service, rs in tries.items():
         first = None

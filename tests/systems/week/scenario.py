@@ -2,6 +2,7 @@
 """The week itself. test_week.py runs it in a guest, and explains its variables."""
 import collections
 import concurrent.futures
+import itertools
 import json
 import os
 import pathlib
@@ -9,10 +10,13 @@ import random
 import time
 
 import events
-from excuses import EXCUSES
+import mesos_events
+from excuses import DATAGRAMS, EXCUSES, OUTSIDE
+from mesos_world import MesosWorld
 from vms import Network
-from world import World
+from world import World, more_interfaces
 
+VARIANTS = {"files": (World, events), "mesos": (MesosWorld, mesos_events)}
 # Seconds between two events, and for the last connections to end.
 CALM = 3, 7
 LAST_CALM = 35
@@ -22,42 +26,53 @@ SHARE_IN_PAIRS = 0.3
 SHOWN = 4
 
 
-def rounds(rng):
+def rounds(rng, repertoire):
     """For ever: one event or two, each with its host and seed. All kinds come before one comes again."""
     while True:
-        kinds = [*events.LOCAL, *events.WIDE]
+        kinds = [*repertoire.LOCAL, *repertoire.WIDE]
         rng.shuffle(kinds)
         for kind in kinds:
-            chosen = [(kind, rng.choice(events.hosts_for(kind)), rng.random())]
-            if kind in events.LOCAL and rng.random() < SHARE_IN_PAIRS:
-                other = rng.choice(events.LOCAL)
-                chosen.append((other, rng.choice([n for n in events.hosts_for(other) if n != chosen[0][1]]),
+            chosen = [(kind, rng.choice(repertoire.hosts_for(kind)), rng.random())]
+            if kind in repertoire.LOCAL and rng.random() < SHARE_IN_PAIRS:
+                other = rng.choice(repertoire.LOCAL)
+                chosen.append((other, rng.choice([n for n in repertoire.hosts_for(other) if n != chosen[0][1]]),
                                rng.random()))
             yield chosen
 
 
-def live(w, rng, seconds):
-    def happen(kind, number, seed):
-        own = random.Random(seed)
-        time.sleep(own.uniform(0, 2))
-        kind(w, w.hosts[number], own)
+def happen(w, kind, number, seed):
+    own = random.Random(seed)
+    time.sleep(own.uniform(0, 2))
+    kind(w, w.hosts[number], own)
+
+
+def play(w, rng, repertoire, wanted):
+    """Only these events, such as "reboot:3,split", in their order."""
+    kinds = {kind.__name__: kind for kind in (*repertoire.LOCAL, *repertoire.WIDE)}
+    for vm in w.hosts.values():
+        events.keep_memory(vm)
+    for name, _, number in (one.partition(":") for one in wanted.split(",")):
+        time.sleep(rng.uniform(*CALM))
+        happen(w, kinds[name], int(number or rng.choice(repertoire.hosts_for(kinds[name]))), rng.random())
+
+
+def live(w, rng, repertoire, seconds):
     end = time.monotonic() + seconds
     time.sleep(CALM[1])
     for number in rng.sample(sorted(w.hosts), len(w.hosts)):
         events.keep_memory(w.hosts[number])
-        happen(events.upgrade, number, rng.random())
+        happen(w, events.upgrade, number, rng.random())
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
-        for chosen in rounds(rng):
+        for chosen in rounds(rng, repertoire):
             time.sleep(rng.uniform(*CALM))
             if time.monotonic() > end:
                 break
-            for done in [pool.submit(happen, *one) for one in chosen]:
+            for done in [pool.submit(happen, w, *one) for one in chosen]:
                 done.result()
-    time.sleep(LAST_CALM)
 
 
 def describe(w, r):
-    keys = "backend", "former", "port", "tracked", "queues", "summary"
+    keys = "container", "family", "backend", "former", "port", "tracked", "queues", "summary"
     known = ", ".join(f"{key} {r[key]}" for key in keys if r.get(key))
     return (f"{r['began'] - w.began:.2f} to {r['ended'] - w.began:.2f} s, {r['client']}, {r['kind']} {r['service']}: "
             f"{r['error']}; {known}")
@@ -73,7 +88,11 @@ def around(w, r):
 def report(w, records, failures):
     kinds = collections.Counter(r["kind"] for r in records)
     yield (f"{len(w.diary)} events; {kinds['lookup']} look-ups, {kinds['new']} new connections, {kinds['pooled']} "
-           f"requests on pooled and {kinds['idle']} on idle ones")
+           f"requests on pooled and {kinds['idle']} on idle ones; {kinds['datagram']} datagrams from new "
+           f"sockets and {kinds['flow']} in flows")
+    through = [r for r in records if r["kind"] not in ("direct", "direct-new", "status")]
+    yield (f"of these {len(through)}: {sum(r['family'] == 6 for r in through)} by IPv6, "
+           f"{sum('container' in r for r in through)} from the container")
     yield (f"direct: {kinds['direct']} requests, {sum(r['kind'] == 'direct' and 'error' in r for r in records)} "
            "connections lost")
     counts = collections.Counter(r["excuse"] for r in failures)
@@ -90,13 +109,21 @@ def report(w, records, failures):
 
 def test_week():
     seed, folder = int(os.environ["VIPD_SEED"]), pathlib.Path(os.environ["VIPD_WEEK_RESULTS"])
+    world, repertoire = VARIANTS[os.environ["VIPD_WEEK_VARIANT"]]
+    wanted = os.environ.get("VIPD_WEEK_EVENTS")
     print(f"VIPD_SEED={seed}", flush=True)
-    with Network() as network:
-        w = World(network, os.environ["VIPD_OLD_PACKAGES"])
+    random.seed(seed)
+    with Network(more_interfaces) as network:
+        w = world(network, os.environ["VIPD_PACKAGES" if wanted else "VIPD_OLD_PACKAGES"])
         try:
-            live(w, random.Random(seed), 60 * float(os.environ["VIPD_WEEK_MINUTES"]))
+            w.start()
+            if wanted:
+                play(w, random.Random(seed), repertoire, wanted)
+            else:
+                live(w, random.Random(seed), repertoire, 60 * float(os.environ["VIPD_WEEK_MINUTES"]))
+            time.sleep(LAST_CALM)
         finally:
-            w.outside.kill()
+            w.close()
             by_client = w.records()
             records = [r for rs in by_client.values() for r in rs]
             failures = [r for rs in by_client.values() for r in w.week.failures(rs)]
@@ -108,6 +135,8 @@ def test_week():
                 (folder / name).write_text("".join(json.dumps(line) + "\n" for line in lines))
             w.save_evidence(folder)
     for client, rs in by_client.items():
-        assert any(r["kind"] == "new" and "error" not in r for r in rs), f"{client} has had no answer at all"
+        answered = {(r["kind"], r.get("family")) for r in rs if "error" not in r}
+        needed = {("new", 4)} if client == OUTSIDE else set(itertools.product(("new", *DATAGRAMS), (4, 6)))
+        assert needed <= answered, f"{client} has had no answer at all for {needed - answered}"
     unexcused = sum(not r["excuse"] for r in failures)
     assert not unexcused, f"{unexcused} failures have no excuse; {folder} has all records and logs"

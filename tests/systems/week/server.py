@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A backend of the week: server.py SERVICE PORT
+"""A backend of the week: server.py SERVICE PORT DIRECT_PORT
 
-It answers each line with "HOST SERVICE ROLE PEER". The next port is for direct connections: a host that has no NAT must
-not reach one port in two ways. It ends at once on SIGTERM, as most programs do.
+It answers each line and datagram with "HOST SERVICE ROLE PEER QUESTION", in both families. Direct connections have a
+port of their own: a host that has no NAT must not reach one port in two ways. It ends at once on SIGTERM, as most
+programs do.
 """
+import contextlib
 import os
 import selectors
 import socket
@@ -12,27 +14,48 @@ import sys
 # The check of a deposed primary passes, and it must get no clients all the same.
 PRIMARY, DEPOSED = "/etc/primary", "/etc/deposed"
 
+service, port, direct_port = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
+host, ready = socket.gethostname(), selectors.DefaultSelector()
 
-def main(service, port):
-    host, ready = socket.gethostname(), selectors.DefaultSelector()
-    for number in port, port + 1:
-        ready.register(socket.create_server(("", number), backlog=1024), selectors.EVENT_READ)
+
+def answer(peer, question):
+    is_primary = service == "db" and os.path.exists(PRIMARY) and not os.path.exists(DEPOSED)
+    return f"{host} {service} {'primary' if is_primary else '-'} {peer} ".encode() + question
+
+
+def take_connection(listener):
+    connection, (peer, *_) = listener.accept()
+    ready.register(connection, selectors.EVENT_READ, lambda s: take_line(s, peer))
+
+
+def take_line(s, peer):
+    with contextlib.suppress(OSError):
+        if question := s.recv(99):
+            return s.sendall(answer(peer, question))
+    ready.unregister(s)
+    s.close()
+
+
+def take_datagram(s):
+    """The answer comes from the address that was asked, by any link. A container on this host needs that."""
+    with contextlib.suppress(OSError):
+        question, [(level, kind, asked)], _, peer = s.recvmsg(99, 99)
+        s.sendmsg([answer(peer[0], question)], [(level, kind, asked[:16] + bytes(4))], 0, peer)
+
+
+def main():
+    udp = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
+    udp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
+    udp.bind(("", port))
+    ready.register(udp, selectors.EVENT_READ, take_datagram)
+    # In a deployment two instances share the port for direct connections.
+    for number in direct_port, port:
+        listener = socket.create_server(("", number), family=socket.AF_INET6, dualstack_ipv6=True, backlog=1024,
+                                        reuse_port=number == direct_port)
+        ready.register(listener, selectors.EVENT_READ, take_connection)
     while True:
         for key, _ in ready.select():
-            if key.data is None:
-                connection, (peer, _) = key.fileobj.accept()
-                ready.register(connection, selectors.EVENT_READ, peer)
-                continue
-            try:
-                if key.fileobj.recv(99):
-                    is_primary = service == "db" and os.path.exists(PRIMARY) and not os.path.exists(DEPOSED)
-                    role = "primary" if is_primary else "-"
-                    key.fileobj.sendall(f"{host} {service} {role} {key.data}\n".encode())
-                    continue
-            except OSError:
-                pass
-            ready.unregister(key.fileobj)
-            key.fileobj.close()
+            key.data(key.fileobj)
 
 
-main(sys.argv[1], int(sys.argv[2]))
+main()
