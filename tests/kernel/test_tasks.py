@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What a task's own node knows better than the master: its health, that it still runs, and that its host has rebooted."""
 import json
+import os
+import signal
 import subprocess
 import sys
 import time
@@ -134,7 +136,8 @@ def test_nodes_poll_as_soon_as_the_publisher_has_ended(cluster):
 def test_a_task_stays_after_a_split_while_its_agent_lists_it(cluster):
     cluster.start_agents()
     client, host = start(cluster), cluster.nodes[0]
-    [task] = deploy(cluster, instances=1)
+    deploy(cluster, instances=1)
+    [task] = cluster.tasks()
     wait_used(client, [0])
     wait_until(lambda: host.status()["mesos_agent"], "the agent is asked")
     cluster.part([host, client])
@@ -146,7 +149,7 @@ def test_a_task_stays_after_a_split_while_its_agent_lists_it(cluster):
         wait_until(lambda: used(client) != [0] or client.status()["publisher"]["mode"] == "following", "it follows", 60)
         stays(lambda: used(client) == [0], 7)
         assert not cluster.master.vips()
-        cluster.kill_task(task)
+        os.killpg(task["pid"], signal.SIGKILL)
         wait_until(lambda: not client.vips(), "the task leaves when it has ended")
 
 
@@ -181,7 +184,7 @@ def test_why_explains_a_task_with_several_ports(cluster):
     wait_until(lambda: len(node.vips()) == 2, "both families are there")
     said = node.vipctl("why", first, json=False).stdout
     assert said.count("(backend)") == 2 and "several objects" not in said, said
-    assert "several objects" in node.vipctl("why", "web.instance", json=False).stdout
+    assert "several objects" in node.vipctl("why", "web.", json=False).stdout
 
 
 class Marathon:
