@@ -138,7 +138,10 @@ static void test_weights(void **state)
 	expect(c, "271");
 	c->backends[1].weight_reason = WEIGHT_KILLING;
 	expect(c, "201");
-	assert_false(c->j->backends[1].out); /* a task that is being killed keeps its flows */
+	assert_true(c->j->backends[1].out); /* as if it were drained */
+	c->backends[1].weight_reason = WEIGHT_NO_RESULT;
+	expect(c, "201");
+	assert_false(c->j->backends[1].out); /* it may have flows from before a restart of vipd */
 }
 
 static void test_the_agent_overrules_only_the_masters_health(void **state)
@@ -153,7 +156,7 @@ static void test_the_agent_overrules_only_the_masters_health(void **state)
 	c->backends[2].by_marathon = true;
 	c->known[3].agent = AGENT_RUNS;
 	expect(c, "1000");
-	assert_true(!c->j->backends[1].out && c->j->backends[2].out && c->j->backends[3].out);
+	assert_true(c->j->backends[2].out && c->j->backends[3].out);
 	c->backends[0].weight_reason = WEIGHT_HEALTHY;
 	c->known[0].agent = AGENT_FAILS;
 	expect(c, "0000");
