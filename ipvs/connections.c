@@ -8,6 +8,7 @@
 #include <linux/netfilter/nfnetlink_conntrack.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
 /* Bytes. The kernel makes the parts of a dump up to so large. */
@@ -168,6 +169,7 @@ struct dump {
 	connection_fn fn;
 	flow_fn flow;
 	void *userdata;
+	int fd; /* for commands during the dump */
 };
 
 static int on_entry(const struct nlmsghdr *message, void *userdata)
@@ -193,9 +195,29 @@ static int on_flow(const struct nlmsghdr *message, void *userdata)
 	return d->flow(d->userdata, protocol, &c, is_open) ? MNL_CB_OK : MNL_CB_STOP;
 }
 
+/* An entry, sent back as a command, names itself by its tuple, zone and id. One that has gone meanwhile is no error. */
+static int on_udp(const struct nlmsghdr *message, void *userdata)
+{
+	const struct nlattr *l4 = child(attribute(message, CTA_TUPLE_ORIG), CTA_TUPLE_PROTO);
+	const struct dump *d = userdata;
+	struct nlmsghdr head = {message->nlmsg_len,
+		NFNL_SUBSYS_CTNETLINK << 8 | IPCTNL_MSG_CT_DELETE, NLM_F_REQUEST};
+	const struct iovec parts[] = {{&head, sizeof(head)},
+		{mnl_nlmsg_get_payload(message), mnl_nlmsg_get_payload_len(message)}};
+	struct vip_connection c = {0};
+	uint8_t protocol;
+
+	if (!copy_value(child(l4, CTA_PROTO_NUM), &protocol, sizeof(protocol)) ||
+		protocol != IPPROTO_UDP || !connection_parse_tuples(message, &c) ||
+		!d->fn(d->userdata, &c))
+		return MNL_CB_OK;
+	return writev(d->fd, parts, 2) < 0 ? MNL_CB_ERROR : MNL_CB_OK;
+}
+
 /* The backend is the source of its tuple. Returns the flags for what it has put. IPv6 addresses are left out, because
  * many kernels compare them the wrong way round. */
-static uint32_t put_filter_tuple(struct nlmsghdr *m, uint16_t type, const struct tcp_end *end)
+static uint32_t put_filter_tuple(
+	struct nlmsghdr *m, uint16_t type, uint8_t protocol, const struct tcp_end *end)
 {
 	const bool source = type == CTA_TUPLE_REPLY;
 	struct nlattr *tuple = mnl_attr_nest_start(m, type), *part;
@@ -210,7 +232,7 @@ static uint32_t put_filter_tuple(struct nlmsghdr *m, uint16_t type, const struct
 		flags |= source ? FILTER_SOURCE : FILTER_DESTINATION;
 	}
 	part = mnl_attr_nest_start(m, CTA_TUPLE_PROTO);
-	mnl_attr_put_u8(m, CTA_PROTO_NUM, IPPROTO_TCP);
+	mnl_attr_put_u8(m, CTA_PROTO_NUM, protocol);
 	if (end->port) {
 		mnl_attr_put_u16(
 			m, source ? CTA_PROTO_SRC_PORT : CTA_PROTO_DST_PORT, htons(end->port));
@@ -221,7 +243,8 @@ static uint32_t put_filter_tuple(struct nlmsghdr *m, uint16_t type, const struct
 	return flags;
 }
 
-static const struct nlmsghdr *put_dump_request(void *bytes, const struct vip_connection *like)
+static const struct nlmsghdr *put_dump_request(
+	void *bytes, uint8_t protocol, const struct vip_connection *like)
 {
 	struct nlmsghdr *m = mnl_nlmsg_put_header(bytes);
 	struct nfgenmsg *header = mnl_nlmsg_put_extra_header(m, sizeof(*header));
@@ -233,8 +256,8 @@ static const struct nlmsghdr *put_dump_request(void *bytes, const struct vip_con
 	header->nfgen_family = like->vip.address.family;
 	if (!header->nfgen_family)
 		return m;
-	original = put_filter_tuple(m, CTA_TUPLE_ORIG, &like->vip);
-	reply = put_filter_tuple(m, CTA_TUPLE_REPLY, &like->backend);
+	original = put_filter_tuple(m, CTA_TUPLE_ORIG, protocol, &like->vip);
+	reply = put_filter_tuple(m, CTA_TUPLE_REPLY, protocol, &like->backend);
 	filter = mnl_attr_nest_start(m, CTA_FILTER);
 	mnl_attr_put_u32(m, CTA_FILTER_ORIG_FLAGS, original);
 	mnl_attr_put_u32(m, CTA_FILTER_REPLY_FLAGS, reply);
@@ -243,10 +266,11 @@ static const struct nlmsghdr *put_dump_request(void *bytes, const struct vip_con
 }
 
 /* Not by batch_request(), which reads every dump to its end. */
-static int dump_tracked(const struct vip_connection *like, mnl_cb_t fn, struct dump *d)
+static int dump_tracked(
+	uint8_t protocol, const struct vip_connection *like, mnl_cb_t fn, struct dump *d)
 {
 	_Alignas(struct nlmsghdr) char bytes[REQUEST_MAX] = {0};
-	const struct nlmsghdr *request = put_dump_request(bytes, like);
+	const struct nlmsghdr *request = put_dump_request(bytes, protocol, like);
 	_Alignas(struct nlmsghdr) char part[DUMP_PART];
 	int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER), r;
 
@@ -265,11 +289,27 @@ static int dump_tracked(const struct vip_connection *like, mnl_cb_t fn, struct d
 
 int connections_read_tracked(const struct vip_connection *like, connection_fn fn, void *userdata)
 {
-	return dump_tracked(like, on_entry, &(struct dump){.fn = fn, .userdata = userdata});
+	return dump_tracked(
+		IPPROTO_TCP, like, on_entry, &(struct dump){.fn = fn, .userdata = userdata});
 }
 
 int connections_read_flows(flow_fn fn, void *userdata)
 {
-	return dump_tracked(&(struct vip_connection){0}, on_flow,
+	return dump_tracked(0, &(struct vip_connection){0}, on_flow,
 		&(struct dump){.flow = fn, .userdata = userdata});
+}
+
+int connections_forget_udp(uint8_t family, connection_fn is_stale, void *userdata)
+{
+	struct dump d = {.fn = is_stale,
+		.userdata = userdata,
+		.fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER)};
+	int r;
+
+	if (d.fd < 0)
+		return -errno;
+	r = dump_tracked(
+		IPPROTO_UDP, &(struct vip_connection){.vip.address.family = family}, on_udp, &d);
+	close(d.fd);
+	return r;
 }

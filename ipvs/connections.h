@@ -37,6 +37,8 @@ int connections_read_tracked(const struct vip_connection *like, connection_fn fn
 typedef bool (*flow_fn)(
 	void *userdata, uint8_t protocol, const struct vip_connection *c, bool is_open);
 int connections_read_flows(flow_fn fn, void *userdata);
+/* Deletes the UDP entries of one family for which `is_stale` returns true. 0 or a negative errno. */
+int connections_forget_udp(uint8_t family, connection_fn is_stale, void *userdata);
 
 /* The pure parts: a line of /proc/net/ip_vs_conn, and a message of ctnetlink. False: no open TCP connection. */
 bool connection_parse_line(const char *line, struct vip_connection *ret);

@@ -2,7 +2,7 @@
 #pragma once
 /*
  * A thread that reads the kernel and compares it with what is wanted, so that a large table does not hold the event
- * loop. It changes nothing.
+ * loop. Only a caller's `look` may change something.
  *
  * A dump that the kernel makes while others write may lack entries or have them twice, and does not say so. So a
  * difference counts only if a second dump shows it, too.

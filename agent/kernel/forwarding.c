@@ -13,6 +13,7 @@
 #include "agent/kernel/containers/registry.h"
 #include "agent/kernel/cut/cutter.h"
 #include "agent/kernel/leftovers.h"
+#include "agent/kernel/stale_udp.h"
 #include "agent/kernel/sysctl.h"
 #include "agent/kernel/wanted.h"
 
@@ -492,6 +493,8 @@ static void on_step(void *userdata, const struct step *step, int error, bool rep
 {
 	struct forwarding *f = userdata;
 
+	if (!error)
+		stale_udp_note(f->stale_udp, step);
 	if (f->handler.step)
 		f->handler.step(f->handler.userdata, step, error, repair);
 }
@@ -758,6 +761,7 @@ void forwarding_start(struct forwarding *f)
 			c, f->node, f->reconcile, f->ruleset, f->auditor, on_protection, f);
 		f->half_closed = half_closed_new(
 			f->loop, f->auditor, f->reconcile, protection_state(f->protection));
+		f->stale_udp = stale_udp_new(f->loop, f->auditor, f->reconcile);
 		open_namespaces(f);
 		f->counters = counters_new(f->loop, f->auditor, c->device, on_counted, f);
 	}
@@ -769,10 +773,12 @@ void forwarding_done(struct forwarding *f)
 	f->stopping = true;
 	namespaces_free(f->namespaces);
 	half_closed_stop(f->half_closed);
+	stale_udp_stop(f->stale_udp);
 	reconcile_free(f->reconcile);
 	auditor_free(f->auditor);
 	protection_free(f->protection);
 	half_closed_free(f->half_closed);
+	stale_udp_free(f->stale_udp);
 	counters_free(f->counters);
 	desired_free(f->desired);
 	families_done(&f->families);

@@ -65,6 +65,7 @@ struct forwarding {
 	struct ruleset *ruleset;       /* NULL: the operator wants no rules */
 	struct protection *protection; /* NULL: there is no kernel */
 	struct half_closed *half_closed; /* likewise */
+	struct stale_udp *stale_udp;     /* likewise */
 	struct namespaces *namespaces; /* NULL: the operator wants none */
 	bool surrounded;               /* link, sets and rules were made: VIPs may appear */
 	bool paused;                   /* by a flush: nothing is programmed */
