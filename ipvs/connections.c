@@ -167,7 +167,6 @@ bool connection_parse_tracked(const struct nlmsghdr *message, struct vip_connect
 
 struct dump {
 	connection_fn fn;
-	flow_fn flow;
 	void *userdata;
 	int fd; /* for commands during the dump */
 };
@@ -179,20 +178,6 @@ static int on_entry(const struct nlmsghdr *message, void *userdata)
 
 	return d->fn(d->userdata, connection_parse_tracked(message, &c) ? &c : NULL) ? MNL_CB_OK
 										     : MNL_CB_STOP;
-}
-
-static int on_flow(const struct nlmsghdr *message, void *userdata)
-{
-	const struct nlattr *l4 = child(attribute(message, CTA_TUPLE_ORIG), CTA_TUPLE_PROTO);
-	const struct dump *d = userdata;
-	struct vip_connection c = {0};
-	bool is_open = connection_parse_tracked(message, &c);
-	uint8_t protocol;
-
-	if (!copy_value(child(l4, CTA_PROTO_NUM), &protocol, sizeof(protocol)) ||
-		(!is_open && !connection_parse_tuples(message, &c)))
-		return MNL_CB_OK;
-	return d->flow(d->userdata, protocol, &c, is_open) ? MNL_CB_OK : MNL_CB_STOP;
 }
 
 /* An entry, sent back as a command, names itself by its tuple, zone and id. One that has gone meanwhile is no error. */
@@ -291,12 +276,6 @@ int connections_read_tracked(const struct vip_connection *like, connection_fn fn
 {
 	return dump_tracked(
 		IPPROTO_TCP, like, on_entry, &(struct dump){.fn = fn, .userdata = userdata});
-}
-
-int connections_read_flows(flow_fn fn, void *userdata)
-{
-	return dump_tracked(0, &(struct vip_connection){0}, on_flow,
-		&(struct dump){.flow = fn, .userdata = userdata});
 }
 
 int connections_forget_udp(uint8_t family, connection_fn is_stale, void *userdata)

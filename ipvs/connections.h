@@ -33,10 +33,6 @@ int connections_read(connection_fn fn, void *userdata);
  * the kernel skips most that differ from the VIP and the backend of `like`, which is ten times faster. An address or a port
  * of zeros matches all; so does a VIP without a family. 0 or a negative errno. */
 int connections_read_tracked(const struct vip_connection *like, connection_fn fn, void *userdata);
-/* The same table, with all protocols that have ports, and in all states. `is_open` is true only for TCP. */
-typedef bool (*flow_fn)(
-	void *userdata, uint8_t protocol, const struct vip_connection *c, bool is_open);
-int connections_read_flows(flow_fn fn, void *userdata);
 /* Deletes the UDP entries of one family for which `is_stale` returns true. 0 or a negative errno. */
 int connections_forget_udp(uint8_t family, connection_fn is_stale, void *userdata);
 

@@ -106,15 +106,17 @@ static int commit(struct nft *n, struct nft_writer *w)
 
 /* `rules` NULL: only removes it. */
 static int replace(struct nft *n, uint8_t family, const char *table, const struct nft_rules *rules,
-	const struct ip_addr *vips, size_t n_vips)
+	const struct nft_elements *e)
 {
 	struct nft_writer w = begin(n, family, table);
 
 	nft_put_removal(&w);
 	if (rules) {
 		nft_put_table(&w, rules);
-		nft_put_addresses(&w, true, vips, n_vips);
+		nft_put_addresses(&w, true, e->vips, e->n_vips);
 	}
+	if (rules && nft_rules_have_backends(rules) && strcmp(table, NFT_TABLE) == 0)
+		nft_put_backends(&w, false, e->backends, e->n_backends);
 	return commit(n, &w);
 }
 
@@ -123,19 +125,18 @@ static int release(struct nft *n, uint8_t family)
 	bool is_held = n->held & netconf_bit(family);
 
 	n->held &= ~netconf_bit(family);
-	return is_held ? replace(n, family, NFT_TABLE_HELD, NULL, NULL, 0) : 0;
+	return is_held ? replace(n, family, NFT_TABLE_HELD, NULL, NULL) : 0;
 }
 
 /* The rules work without the held table, which a kernel before 5.12 refuses. */
-int nft_write(
-	struct nft *n, const struct nft_rules *rules, const struct ip_addr *vips, size_t n_vips)
+int nft_write(struct nft *n, const struct nft_rules *rules, const struct nft_elements *elements)
 {
-	int r = replace(n, rules->family, NFT_TABLE, rules, vips, n_vips);
+	int r = replace(n, rules->family, NFT_TABLE, rules, elements);
 
 	if (r < 0)
 		return r;
 	if (!nft_rules_have_nat(rules) ||
-		replace(n, rules->family, NFT_TABLE_HELD, rules, vips, n_vips) < 0)
+		replace(n, rules->family, NFT_TABLE_HELD, rules, elements) < 0)
 		return release(n, rules->family);
 	n->held |= netconf_bit(rules->family);
 	return 0;
@@ -152,11 +153,20 @@ int nft_change(struct nft *n, uint8_t family, bool add, const struct ip_addr *vi
 	return commit(n, &w);
 }
 
+int nft_add_backends(
+	struct nft *n, uint8_t family, bool replace, const struct service_key *list, size_t n_list)
+{
+	struct nft_writer w = begin(n, family, NFT_TABLE);
+
+	nft_put_backends(&w, replace, list, n_list);
+	return commit(n, &w);
+}
+
 int nft_remove(struct nft *n, uint8_t family)
 {
 	int r = release(n, family);
 
-	return r < 0 ? r : replace(n, family, NFT_TABLE, NULL, NULL, 0);
+	return r < 0 ? r : replace(n, family, NFT_TABLE, NULL, NULL);
 }
 
 /* --- counters -------------------------------------------------------------- */
@@ -261,6 +271,7 @@ static bool is_to_be_opened(struct survey *s, const struct nftnl_chain *c)
 	if (is_own_table(table_of(c))) {
 		s->found.protects |= strcmp(name_of(c), NFT_CHAIN_PROTECT) == 0;
 		s->found.corrects |= strcmp(name_of(c), NFT_CHAIN_CORRECT) == 0;
+		s->found.hides_own |= strcmp(name_of(c), NFT_CHAIN_HIDE_INPUT) == 0;
 		s->found.answers |= strcmp(name_of(c), NFT_CHAIN_ANSWERS) == 0;
 		return false;
 	}

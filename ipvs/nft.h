@@ -18,10 +18,12 @@ struct nft *nft_free(struct nft *n);
 /* These return 0 or a negative errno. They skip addresses of the other family. */
 
 /* Replaces the tables of one family. */
-int nft_write(
-	struct nft *n, const struct nft_rules *rules, const struct ip_addr *vips, size_t n_vips);
+int nft_write(struct nft *n, const struct nft_rules *rules, const struct nft_elements *elements);
 /* Adds addresses to the tables that nft_write() has made, or deletes some that they have. */
 int nft_change(struct nft *n, uint8_t family, bool add, const struct ip_addr *vips, size_t n_vips);
+/* Adds backends to a table that has their set, or replaces all. */
+int nft_add_backends(
+	struct nft *n, uint8_t family, bool replace, const struct service_key *list, size_t n_list);
 int nft_remove(struct nft *n, uint8_t family);
 
 /* How many first packets from containers to VIPs the host's firewall has dropped since nft_write(); it may count too few. */
@@ -32,6 +34,7 @@ struct nft_survey {
 	bool protects;     /* vipd's table has the chain NFT_CHAIN_PROTECT */
 	bool answers;      /* and NFT_CHAIN_ANSWERS */
 	bool corrects;     /* and NFT_CHAIN_CORRECT */
+	bool hides_own;    /* and NFT_CHAIN_HIDE_INPUT */
 	bool foreign_dnat; /* another table has rules in a chain that can translate destinations */
 	bool notrack;      /* another table can keep the host's own packets from being tracked */
 	bool old_rules;    /* iptables has put the rules of rules.h into nftables */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * A rule is a list of expressions that work on registers. All of ours use the first register only: one expression
- * loads it, and the next one tests or uses it.
+ * A rule is a list of expressions that work on registers. Ours use the first register only: one expression loads it,
+ * and the next one tests or uses it. Only the key of a backend takes several.
  */
 #include "nft_rules.h"
 
@@ -25,6 +25,11 @@
 #include <netinet/tcp.h>
 
 #define SET "vips"
+#define BACKENDS "backends"
+#define DIRECT "direct"
+#define EARLY "early"
+#define HIDE "hide"
+#define SHOW "show"
 #define REFUSE "refuse"
 #define TWICE "twice"
 /* NFT_TABLE_F_OWNER of Linux 5.12; older headers lack it. */
@@ -32,8 +37,12 @@
 /* The numbers by which the program nft knows how to print a set's elements. */
 #define TYPE_IPV4 7
 #define TYPE_IPV6 8
-/* Addresses in one message: each takes up to 28 bytes of an attribute that holds 65,535. */
-#define ADDRESSES_AT_ONCE 2000
+#define TYPE_PROTOCOL 12
+#define TYPE_PORT 13
+/* Of each part in the type of a key that has several. */
+#define TYPE_BITS 6
+/* Elements in one message: each takes up to 36 bytes of an attribute that holds 65,535. */
+#define ELEMENTS_AT_ONCE 1500
 /* The byte of a TCP header that has the flags. */
 #define TCP_FLAGS_AT 13
 /* In every network namespace. */
@@ -48,6 +57,15 @@
 #define BEFORE_OTHERS_SNAT 50
 #define AFTER_DNAT (-90)
 #define BEFORE_OTHERS_MANGLE (-160)
+/* IPVS looks for answers at 98 in input, at 100 in forward, and at -99 in output, just after NAT. */
+#define AFTER_IPVS_INPUT 99
+#define AFTER_IPVS_FORWARD 105
+#define BEFORE_IPVS_OUTPUT (-101)
+#define AFTER_IPVS_OUTPUT (-97)
+#define AFTER_ANSWERS (-80)
+#define BEFORE_ALL (-450)
+
+static const uint8_t protocols[] = {IPPROTO_TCP, IPPROTO_UDP};
 
 /* --- messages -------------------------------------------------------------- */
 
@@ -127,63 +145,98 @@ void nft_put_chain_removal(struct nft_writer *w, const char *chain)
 	put_chain(w, NFT_MSG_DELCHAIN, chain, NULL);
 }
 
-static struct nftnl_set *set_new(struct nft_writer *w)
+static struct nftnl_set *set_new(struct nft_writer *w, const char *name)
 {
 	struct nftnl_set *s = nftnl_set_alloc();
 
 	if (!is_made(w, s))
 		return NULL;
 	nftnl_set_set_str(s, NFTNL_SET_TABLE, w->table);
-	nftnl_set_set_str(s, NFTNL_SET_NAME, SET);
+	nftnl_set_set_str(s, NFTNL_SET_NAME, name);
 	return s;
 }
 
-static void put_set(struct nft_writer *w)
+/* A backend's key is its address, protocol and port. Each part fills whole registers. */
+static size_t key_size(const struct nft_writer *w, bool of_backend)
 {
-	struct nftnl_set *s = set_new(w);
+	return ip_addr_len(w->family) + (of_backend ? 2 * NFT_REG32_SIZE : 0);
+}
+
+static void put_set(struct nft_writer *w, bool of_backends)
+{
+	struct nftnl_set *s = set_new(w, of_backends ? BACKENDS : SET);
+	uint32_t type = w->family == AF_INET ? TYPE_IPV4 : TYPE_IPV6;
 
 	if (!s)
 		return;
-	nftnl_set_set_u32(s, NFTNL_SET_ID, 1);
-	nftnl_set_set_u32(s, NFTNL_SET_KEY_TYPE, w->family == AF_INET ? TYPE_IPV4 : TYPE_IPV6);
-	nftnl_set_set_u32(s, NFTNL_SET_KEY_LEN, (uint32_t)ip_addr_len(w->family));
+	if (of_backends)
+		type = (type << TYPE_BITS | TYPE_PROTOCOL) << TYPE_BITS | TYPE_PORT;
+	nftnl_set_set_u32(s, NFTNL_SET_ID, 1 + of_backends);
+	nftnl_set_set_u32(s, NFTNL_SET_KEY_TYPE, type);
+	nftnl_set_set_u32(s, NFTNL_SET_KEY_LEN, (uint32_t)key_size(w, of_backends));
 	nftnl_set_nlmsg_build_payload(begin(w, NFT_MSG_NEWSET, NLM_F_CREATE), s);
 	nftnl_set_free(s);
 	end(w);
 }
 
-static void put_elements(struct nft_writer *w, bool add, const struct ip_addr *list, size_t n)
+static void add_element(struct nft_writer *w, struct nftnl_set *s, const void *key, size_t size)
 {
-	struct nftnl_set *s = set_new(w);
-	bool any = false;
+	struct nftnl_set_elem *e = nftnl_set_elem_alloc();
 
-	for (size_t i = 0; i < n && !w->error; i++) {
-		struct nftnl_set_elem *e;
+	if (!is_made(w, e))
+		return;
+	nftnl_set_elem_set(e, NFTNL_SET_ELEM_KEY, key, (uint32_t)size);
+	nftnl_set_elem_add(s, e);
+}
 
-		if (list[i].family != w->family)
-			continue;
-		e = nftnl_set_elem_alloc();
-		if (!is_made(w, e))
-			break;
-		nftnl_set_elem_set(
-			e, NFTNL_SET_ELEM_KEY, list[i].bytes, (uint32_t)ip_addr_len(w->family));
-		nftnl_set_elem_add(s, e);
-		any = true;
-	}
-	if (any) {
-		nftnl_set_elems_nlmsg_build_payload(
-			begin(w, add ? NFT_MSG_NEWSETELEM : NFT_MSG_DELSETELEM, 0), s);
-		end(w);
-	}
-	if (s)
-		nftnl_set_free(s);
+/* Frees `s`, which may be NULL. To delete no elements means to delete all. */
+static void put_elements(struct nft_writer *w, bool add, struct nftnl_set *s)
+{
+	if (!s)
+		return;
+	nftnl_set_elems_nlmsg_build_payload(
+		begin(w, add ? NFT_MSG_NEWSETELEM : NFT_MSG_DELSETELEM, 0), s);
+	nftnl_set_free(s);
+	end(w);
 }
 
 void nft_put_addresses(struct nft_writer *w, bool add, const struct ip_addr *list, size_t n)
 {
-	for (size_t i = 0; i < n; i += ADDRESSES_AT_ONCE)
-		put_elements(
-			w, add, list + i, n - i < ADDRESSES_AT_ONCE ? n - i : ADDRESSES_AT_ONCE);
+	struct nftnl_set *s = NULL;
+
+	for (size_t i = 0; i < n && !w->error; i++) {
+		if (i % ELEMENTS_AT_ONCE == 0) {
+			put_elements(w, add, s);
+			s = NULL;
+		}
+		if (list[i].family == w->family && (s || (s = set_new(w, SET))))
+			add_element(w, s, list[i].bytes, key_size(w, false));
+	}
+	put_elements(w, add, s);
+}
+
+void nft_put_backends(struct nft_writer *w, bool replace, const struct service_key *list, size_t n)
+{
+	const size_t at = ip_addr_len(w->family);
+	struct nftnl_set *s = NULL;
+
+	if (replace)
+		put_elements(w, false, set_new(w, BACKENDS));
+	for (size_t i = 0; i < n && !w->error; i++) {
+		uint8_t key[NFT_DATA_VALUE_MAXLEN] = {0};
+
+		if (i % ELEMENTS_AT_ONCE == 0) {
+			put_elements(w, true, s);
+			s = NULL;
+		}
+		memcpy(key, list[i].address.bytes, at);
+		key[at] = list[i].protocol;
+		memcpy(key + at + NFT_REG32_SIZE, &(uint16_t){htons(list[i].port)},
+			sizeof(uint16_t));
+		if (list[i].address.family == w->family && (s || (s = set_new(w, BACKENDS))))
+			add_element(w, s, key, key_size(w, true));
+	}
+	put_elements(w, true, s);
 }
 
 /* --- expressions ----------------------------------------------------------- */
@@ -191,11 +244,12 @@ void nft_put_addresses(struct nft_writer *w, bool add, const struct ip_addr *lis
 struct rule {
 	struct nft_writer *writer;
 	struct nftnl_rule *rule; /* NULL: there was no memory */
+	uint32_t into;           /* the register that is loaded */
 };
 
 static struct rule rule_in(struct nft_writer *w, const char *chain)
 {
-	struct rule r = {w, nftnl_rule_alloc()};
+	struct rule r = {w, nftnl_rule_alloc(), NFT_REG_1};
 
 	if (is_made(w, r.rule)) {
 		nftnl_rule_set_str(r.rule, NFTNL_RULE_TABLE, w->table);
@@ -257,7 +311,7 @@ static void add_expression(struct rule *r, const char *name, const struct attrib
 
 static void load_bytes(struct rule *r, uint32_t header, size_t offset, size_t n)
 {
-	EXPRESSION(r, "payload", U32(NFTNL_EXPR_PAYLOAD_DREG, NFT_REG_1),
+	EXPRESSION(r, "payload", U32(NFTNL_EXPR_PAYLOAD_DREG, r->into),
 		U32(NFTNL_EXPR_PAYLOAD_BASE, header), U32(NFTNL_EXPR_PAYLOAD_OFFSET, offset),
 		U32(NFTNL_EXPR_PAYLOAD_LEN, n));
 }
@@ -293,13 +347,13 @@ static void store_bytes(struct rule *r, uint32_t header, size_t offset, size_t n
 
 static void load_tracked(struct rule *r, uint32_t key)
 {
-	EXPRESSION(r, "ct", U32(NFTNL_EXPR_CT_KEY, key), U32(NFTNL_EXPR_CT_DREG, NFT_REG_1));
+	EXPRESSION(r, "ct", U32(NFTNL_EXPR_CT_KEY, key), U32(NFTNL_EXPR_CT_DREG, r->into));
 }
 
 /* From the connection's first packet. */
 static void load_original(struct rule *r, uint32_t key)
 {
-	EXPRESSION(r, "ct", U32(NFTNL_EXPR_CT_KEY, key), U32(NFTNL_EXPR_CT_DREG, NFT_REG_1),
+	EXPRESSION(r, "ct", U32(NFTNL_EXPR_CT_KEY, key), U32(NFTNL_EXPR_CT_DREG, r->into),
 		U8(NFTNL_EXPR_CT_DIR, IP_CT_DIR_ORIGINAL));
 }
 
@@ -310,7 +364,18 @@ static void load_asked_address(struct rule *r)
 
 static void load_meta(struct rule *r, uint32_t key)
 {
-	EXPRESSION(r, "meta", U32(NFTNL_EXPR_META_KEY, key), U32(NFTNL_EXPR_META_DREG, NFT_REG_1));
+	EXPRESSION(r, "meta", U32(NFTNL_EXPR_META_KEY, key), U32(NFTNL_EXPR_META_DREG, r->into));
+}
+
+static void load_value(struct rule *r, const void *value, size_t n)
+{
+	EXPRESSION(
+		r, "immediate", U32(NFTNL_EXPR_IMM_DREG, r->into), {NFTNL_EXPR_IMM_DATA, value, n});
+}
+
+static void load_source_port(struct rule *r)
+{
+	load_bytes(r, NFT_PAYLOAD_TRANSPORT_HEADER, 0, sizeof(uint16_t));
 }
 
 static void mask_and_flip(struct rule *r, const void *mask, const void *flip, size_t n)
@@ -344,6 +409,25 @@ static void if_vip(struct rule *r, bool is)
 		U32(NFTNL_EXPR_LOOKUP_FLAGS, is ? 0 : NFT_LOOKUP_F_INV));
 }
 
+/* `asked`: the destination of the connection's first packet is a backend. Otherwise this packet's source is one. */
+static void if_backend(struct rule *r, bool asked)
+{
+	if (asked)
+		load_asked_address(r);
+	else
+		load_address(r, false);
+	r->into = NFT_REG32_00 + (uint32_t)ip_addr_len(r->writer->family) / NFT_REG32_SIZE;
+	load_meta(r, NFT_META_L4PROTO);
+	r->into++;
+	if (asked)
+		load_original(r, NFT_CT_PROTO_DST);
+	else
+		load_source_port(r);
+	r->into = NFT_REG_1;
+	EXPRESSION(r, "lookup", U32(NFTNL_EXPR_LOOKUP_SREG, NFT_REG_1),
+		{NFTNL_EXPR_LOOKUP_SET, BACKENDS, sizeof(BACKENDS)});
+}
+
 static void if_protocol(struct rule *r, uint8_t protocol)
 {
 	load_meta(r, NFT_META_L4PROTO);
@@ -355,10 +439,15 @@ static void if_icmp(struct rule *r)
 	if_protocol(r, r->writer->family == AF_INET ? IPPROTO_ICMP : IPPROTO_ICMPV6);
 }
 
-static void if_reply(struct rule *r)
+static void if_direction(struct rule *r, uint8_t direction)
 {
 	load_tracked(r, NFT_CT_DIRECTION);
-	if_equal(r, &(uint8_t){IP_CT_DIR_REPLY}, sizeof(uint8_t));
+	if_equal(r, &direction, sizeof(direction));
+}
+
+static void if_reply(struct rule *r)
+{
+	if_direction(r, IP_CT_DIR_REPLY);
 }
 
 static void if_connection_to_vip(struct rule *r)
@@ -477,8 +566,6 @@ static void put_jump_to_correct(struct nft_writer *w, const char *chain)
  * Connection tracking tells them apart, because NAT has given the second one another port. */
 static void put_correct(struct nft_writer *w)
 {
-	static const uint8_t protocols[] = {IPPROTO_TCP, IPPROTO_UDP};
-
 	put_chain(w, NFT_MSG_NEWCHAIN, NFT_CHAIN_CORRECT, NULL);
 	for (size_t i = 0; i < sizeof(protocols); i++) {
 		struct rule r = rule_in(w, NFT_CHAIN_CORRECT);
@@ -618,8 +705,7 @@ static void put_protect(struct nft_writer *w, const struct ip_addr *source)
 	load_address(&r, true);
 	if_vip(&r, false);
 	if_connection_to_vip(&r);
-	EXPRESSION(&r, "immediate", U32(NFTNL_EXPR_IMM_DREG, NFT_REG_1),
-		{NFTNL_EXPR_IMM_DATA, source->bytes, ip_addr_len(w->family)});
+	load_value(&r, source->bytes, ip_addr_len(w->family));
 	then_translate(&r, NFT_NAT_SNAT);
 }
 
@@ -687,10 +773,135 @@ static void put_answers(struct nft_writer *w, const struct nft_rules *rules)
 	}
 }
 
+/* The checksum stays as it is, because the port comes back before anybody checks it. */
+static void then_store_source_port(struct rule *r)
+{
+	EXPRESSION(r, "payload", U32(NFTNL_EXPR_PAYLOAD_SREG, NFT_REG_1),
+		U32(NFTNL_EXPR_PAYLOAD_BASE, NFT_PAYLOAD_TRANSPORT_HEADER),
+		U32(NFTNL_EXPR_PAYLOAD_OFFSET, 0), U32(NFTNL_EXPR_PAYLOAD_LEN, sizeof(uint16_t)));
+	put_rule(r);
+}
+
+static void put_restore(struct nft_writer *w, uint8_t protocol, uint8_t direction)
+{
+	struct rule r = rule_in(w, SHOW);
+
+	if_protocol(&r, protocol);
+	if_direction(&r, direction);
+	EXPRESSION(&r, "ct", U32(NFTNL_EXPR_CT_KEY, NFT_CT_PROTO_SRC),
+		U32(NFTNL_EXPR_CT_DREG, NFT_REG_1), U8(NFTNL_EXPR_CT_DIR, direction));
+	then_store_source_port(&r);
+}
+
+/* A connection is direct if it has asked for a backend, or if DNAT has led it to one, as a published port does. "Not to a VIP"
+ * would be simpler, but other programs' services in IPVS need their answers. */
+static void put_direct(struct nft_writer *w)
+{
+	struct rule r;
+
+	put_chain(w, NFT_MSG_NEWCHAIN, HIDE, NULL);
+	put_chain(w, NFT_MSG_NEWCHAIN, SHOW, NULL);
+	put_chain(w, NFT_MSG_NEWCHAIN, DIRECT, NULL);
+	for (size_t i = 0; i < sizeof(protocols); i++) {
+		r = rule_in(w, HIDE);
+		if_protocol(&r, protocols[i]);
+		load_value(&r, &(uint16_t){0}, sizeof(uint16_t));
+		then_store_source_port(&r);
+
+		put_restore(w, protocols[i], IP_CT_DIR_REPLY);
+		put_restore(w, protocols[i], IP_CT_DIR_ORIGINAL);
+
+		r = rule_in(w, DIRECT);
+		if_protocol(&r, protocols[i]); /* nft cannot read the rule back without it */
+		if_backend(&r, true);
+		then_enter(&r, NFT_GOTO, HIDE);
+	}
+	r = rule_in(w, DIRECT);
+	load_tracked(&r, NFT_CT_STATUS);
+	if_bits(&r, IPS_DST_NAT);
+	if_backend(&r, false);
+	load_asked_address(&r);
+	if_vip(&r, false);
+	then_enter(&r, NFT_GOTO, HIDE);
+}
+
+static struct rule rule_at(struct nft_writer *w, const char *chain, uint32_t hook, int32_t priority)
+{
+	put_chain(w, NFT_MSG_NEWCHAIN, chain, &(struct hook){"filter", hook, priority});
+	return rule_in(w, chain);
+}
+
+static void put_hide(struct nft_writer *w, const char *chain, uint32_t hook, int32_t priority)
+{
+	struct rule r = rule_at(w, chain, hook, priority);
+
+	if_reply(&r);
+	then_enter(&r, NFT_GOTO, DIRECT);
+}
+
+static void put_show(struct nft_writer *w, const char *chain, uint32_t hook, int32_t priority)
+{
+	struct rule r = rule_at(w, chain, hook, priority);
+
+	load_source_port(&r);
+	if_equal(&r, &(uint16_t){0}, sizeof(uint16_t));
+	then_enter(&r, NFT_GOTO, SHOW);
+}
+
+/* The kernel looks for a packet's socket before NAT and IPVS have changed it in `input`, and may find that of the other connection.
+ * That happens to a container's direct request whose port NAT changes, and to a VIP's answer for the host. What comes by the
+ * loopback is changed already, and is not looked up. */
+static void put_hide_early(struct nft_writer *w, const struct nft_rules *rules)
+{
+	struct rule r = rule_at(w, "hide-early", NF_INET_PRE_ROUTING, AFTER_ANSWERS);
+
+	load_address(&r, true);
+	if_equal(&r, rules->node.bytes, ip_addr_len(w->family));
+	load_meta(&r, NFT_META_IIF);
+	if_compares(&r, NFT_CMP_NEQ, &(uint32_t){LOOPBACK_INDEX}, sizeof(uint32_t));
+	put_chain(w, NFT_MSG_NEWCHAIN, EARLY, NULL);
+	then_enter(&r, NFT_GOTO, EARLY);
+
+	r = rule_in(w, EARLY);
+	if_direction(&r, IP_CT_DIR_ORIGINAL);
+	load_tracked(&r, NFT_CT_STATUS);
+	mask_and_flip(
+		&r, &(uint32_t){IPS_CONFIRMED | IPS_SRC_NAT}, &(uint32_t){0}, sizeof(uint32_t));
+	if_compares(&r, NFT_CMP_NEQ, &(uint32_t){IPS_CONFIRMED},
+		sizeof(uint32_t)); /* new, or changed */
+	then_enter(&r, NFT_GOTO, DIRECT);
+	if (rules->hide_own) {
+		r = rule_in(w, EARLY);
+		if_reply(&r);
+		if_connection_to_vip(&r);
+		then_enter(&r, NFT_GOTO, HIDE);
+	}
+	put_show(w, "show-early", NF_INET_LOCAL_IN, BEFORE_ALL);
+}
+
+/* A backend on this host answers in `output`. */
+static void put_hiding(struct nft_writer *w, const struct nft_rules *rules)
+{
+	put_set(w, true);
+	put_direct(w);
+	put_hide(w, "hide-output", NF_INET_LOCAL_OUT, BEFORE_IPVS_OUTPUT);
+	put_show(w, "show-output", NF_INET_LOCAL_OUT, AFTER_IPVS_OUTPUT);
+	if (rules->mark) {
+		put_hide(w, "hide-forward", NF_INET_FORWARD, BEFORE_IPVS);
+		put_show(w, "show-forward", NF_INET_FORWARD, AFTER_IPVS_FORWARD);
+	}
+	if (rules->hide_own) {
+		put_hide(w, NFT_CHAIN_HIDE_INPUT, NF_INET_LOCAL_IN, BEFORE_IPVS);
+		put_show(w, "show-input", NF_INET_LOCAL_IN, AFTER_IPVS_INPUT);
+	}
+	if (rules->node.family)
+		put_hide_early(w, rules);
+}
+
 void nft_put_table(struct nft_writer *w, const struct nft_rules *rules)
 {
 	put_table(w, NFT_MSG_NEWTABLE, is_held(w));
-	put_set(w);
+	put_set(w, false);
 	if (!is_held(w)) {
 		put_refuse(w);
 		if (rules->correct)
@@ -700,6 +911,8 @@ void nft_put_table(struct nft_writer *w, const struct nft_rules *rules)
 			put_public(w, rules);
 		if (rules->names_min.family)
 			put_names(w, rules);
+		if (nft_rules_have_backends(rules))
+			put_hiding(w, rules);
 	}
 	if (nft_rules_have_nat(rules)) {
 		put_guard(w, "prerouting", NF_INET_PRE_ROUTING, rules->mark);

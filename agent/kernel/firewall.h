@@ -28,6 +28,7 @@ struct firewall_stats {
 	unsigned int masqueraded;    /* the families (NETCONF_*) whose rules masquerade */
 	unsigned int answered;       /* those with NFT_CHAIN_ANSWERS */
 	unsigned int corrected;      /* those with NFT_CHAIN_CORRECT */
+	unsigned int hidden_own;     /* those with NFT_CHAIN_HIDE_INPUT */
 	unsigned int blocked;        /* those in which the host's firewall keeps containers from VIPs */
 	unsigned int foreign_dnat;   /* those in which other programs' rules can translate destinations */
 	bool notrack;                /* theirs can keep the host's IPv4 packets from being tracked */

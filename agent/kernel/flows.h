@@ -1,27 +1,17 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* What connection tracking tells of second ways. Unlike outgoing.h, it sees containers, and what NAT has done. */
+/* The connections whose port NAT has changed, because an older one to that backend had it. They need NAT until they end. */
 #include "agent/base/node.h"
 #include "ipvs/connections.h"
 
 /* So many entries are read. They come in the order of a hash, so they are a fair sample of a larger table. */
 #define FLOWS_MAX 32768
 
-struct flow {
-	struct ip_addr client;
-	struct service_key backend;
-	struct service_key asked; /* a VIP, a published port, or the backend itself */
-};
-
 struct flows {
-	/* Of all clients but the node itself, also if they have just ended. Sorted by client, backend and `asked`. */
-	size_t n;
-	struct flow *list;
-	/* The open connections through a VIP whose port NAT has changed, because an older one to that backend had it. */
 	size_t n_moved;
-	struct vip_connection *moved;
-	bool is_whole; /* all entries were read */
+	struct vip_connection *moved; /* those that are open, and go through a VIP */
+	bool is_whole;                /* all entries were read */
 };
 
-/* Of `node` it needs the addresses. Caller frees both lists. */
+/* Of `node` it needs the addresses. Caller frees the list. */
 struct flows flows_read(const struct node *node);

@@ -22,7 +22,7 @@ struct survey {
 	struct node node;        /* only the addresses */
 	struct outgoing servers; /* a copy */
 	bool reads_flows;
-	struct ways found, used, in_containers;
+	struct ways found, used;
 	struct flows flows;
 	bool from_vip;
 };
@@ -44,11 +44,14 @@ struct protection {
 	size_t n_protected;        /* in the last wanted state */
 	unsigned int shared;       /* the families in which two VIPs have one backend */
 	unsigned int correct;      /* those whose answers are to be corrected */
-	bool tracks;               /* IPVS keeps connections tracked */
-	bool needs_nat;            /* a socket may have a VIP's address */
-	bool unused;               /* no route has been protected since the survey began */
-	bool outdated;             /* VIPs have changed since then */
-	bool is_applied;           /* see protection_is_applied() */
+	unsigned int
+		direct; /* those with a direct way that protection does not help, in the last wanted state */
+	unsigned int hide; /* those whose direct answers are to be hidden */
+	bool tracks;       /* IPVS keeps connections tracked */
+	bool needs_nat;    /* a socket may have a VIP's address */
+	bool unused;       /* no route has been protected since the survey began */
+	bool outdated;     /* VIPs have changed since then */
+	bool is_applied;   /* see protection_is_applied() */
 	struct survey survey;
 };
 
@@ -93,13 +96,12 @@ static void load_ways(struct protection *p)
 	}
 }
 
-/* True if they have changed. */
-static bool list_addresses(struct protection *p)
+static void list_addresses(struct protection *p)
 {
 	const struct ways *w = &p->state.ways;
-	AUTO_FREE struct ip_addr *before = p->addresses;
-	size_t n_before = p->n_addresses, n = 0;
+	size_t n = 0;
 
+	free(p->addresses);
 	p->shared = 0;
 	for (size_t i = 0; i < w->n; i++)
 		if (w->list[i].kind != WAY_DIRECT)
@@ -108,11 +110,10 @@ static bool list_addresses(struct protection *p)
 	for (size_t i = 0; i < w->n; i++)
 		if (w->list[i].kind != WAY_PORT && w->list[i].vip.address.family == AF_INET)
 			p->addresses[n++] = w->list[i].vip.address;
-	p->n_addresses = n = addresses_sort(p->addresses, n);
-	return n != n_before || (n && memcmp(before, p->addresses, n * sizeof(*before)) != 0);
+	p->n_addresses = addresses_sort(p->addresses, n);
 }
 
-/* True if other addresses need protection now. */
+/* True if the ways have changed. */
 static bool learn(struct protection *p, const struct ways *found, bool is_whole)
 {
 	uint64_t now = wall_us() / 1000000;
@@ -121,7 +122,8 @@ static bool learn(struct protection *p, const struct ways *found, bool is_whole)
 		return false;
 	save_ways(p, now);
 	p->is_applied = false;
-	return list_addresses(p);
+	list_addresses(p);
+	return true;
 }
 
 void protection_take(struct protection *p, const struct table_change *change)
@@ -196,6 +198,23 @@ static struct ip_addr *sticky_addresses(const struct kernel_state *want, size_t 
 	return list;
 }
 
+static unsigned int families_to_hide(const struct protection *p, const struct kernel_state *want)
+{
+	const struct ways *w = &p->state.ways;
+	size_t n_sticky = 0;
+	AUTO_FREE struct ip_addr *sticky = w->n ? sticky_addresses(want, &n_sticky) : NULL;
+	unsigned int found = 0;
+
+	for (size_t i = 0; i < w->n; i++) {
+		const struct ip_addr *a = &w->list[i].vip.address;
+
+		if (w->list[i].kind == WAY_DIRECT &&
+			(a->family == AF_INET6 || addresses_have(sticky, n_sticky, a)))
+			found |= netconf_bit(a->family);
+	}
+	return find_hindrance(p) == HINDRANCE_NONE ? found : 0;
+}
+
 /* Returns how many routes are to be protected. */
 static size_t choose_routes(const struct protection *p, struct kernel_state *want, bool change)
 {
@@ -228,8 +247,10 @@ void protection_apply(struct protection *p, struct kernel_state *want)
 	p->needs_nat |= n > 0;
 	p->unused &= n == 0;
 	p->correct |= families_to_correct(p);
+	p->direct = families_to_hide(p, want);
+	p->hide |= p->direct;
 	if (p->ruleset)
-		ruleset_set_protect(p->ruleset, p->needs_nat, p->correct);
+		ruleset_set_protect(p->ruleset, p->needs_nat, p->correct, p->hide);
 	p->is_applied = n == 0 || ruleset_protects(p->ruleset);
 	n = n > 0 && ruleset_protects(p->ruleset) ? choose_routes(p, want, true) : 0;
 	p->state.hindrance = find_hindrance(p);
@@ -281,15 +302,13 @@ static int look(struct audit *audit, struct kernel *kernel)
 	ways_find_direct(&s->found, s->table, &s->servers, wall_us() / 1000000);
 	if (s->reads_flows)
 		s->flows = flows_read(&s->node);
-	ways_find_in_containers(&s->in_containers, s->table, &s->node, &s->flows);
-	free(STEAL(s->flows.list));
 	return 0;
 }
 
-/* Returns the corrected families that may have such a connection. */
+/* Returns the families that may have such a connection, of those that are corrected or about to lose their hiding. */
 static unsigned int take_moved(struct protection *p, struct flows *flows)
 {
-	unsigned int corrected = families_corrected(p), found = 0;
+	unsigned int corrected = families_corrected(p) | (p->hide & ~p->direct), found = 0;
 	struct protection_state *s = &p->state;
 
 	free(s->moved);
@@ -318,14 +337,13 @@ static void on_surveyed(struct audit *audit)
 		changed = true;
 	}
 	correct = families_to_correct(p) | take_moved(p, &s->flows);
-	if (ok && correct != p->correct) {
+	if (ok && (correct != p->correct || p->hide != p->direct)) {
 		p->correct = correct;
+		p->hide = p->direct;
 		p->is_applied = false;
 		changed = true;
 	}
 	ways_done(&s->found);
-	ways_done(&p->state.in_containers);
-	p->state.in_containers = s->in_containers;
 	ways_done(&p->state.used);
 	p->state.used = s->used;
 	free(s->node.own);
@@ -346,7 +364,7 @@ void protection_audit(struct protection *p, const struct vip_table *table)
 		.audit = {.open.dry = true, .look = look, .done = on_surveyed, .userdata = p},
 		.table = vip_table_share((struct vip_table *)table),
 		.node = {.address = n->address, .address6 = n->address6, .n_own = n->n_own},
-		.reads_flows = p->correct || (p->ruleset && ruleset_stats(p->ruleset)->masqueraded),
+		.reads_flows = p->correct || p->hide != p->direct,
 	};
 	s->node.own = xcalloc(n->n_own + 1, sizeof(*n->own));
 	for (size_t i = 0; i < n->n_own; i++)
@@ -379,12 +397,13 @@ struct protection *protection_new(const struct config *config, const struct node
 		.file = state_file_new(&ways_format, path),
 		.tracks = sysctl_tracks_connections()};
 	load_ways(p);
-	(void)list_addresses(p);
+	list_addresses(p);
 	p->state.hindrance = find_hindrance(p);
 	p->needs_nat = ruleset && (ruleset_protects(ruleset) || has_protected_route(p));
 	p->correct = families_corrected(p);
+	p->hide = p->direct = ruleset ? ruleset_stats(ruleset)->hidden_own : 0;
 	if (ruleset)
-		ruleset_set_protect(ruleset, p->needs_nat, p->correct);
+		ruleset_set_protect(ruleset, p->needs_nat, p->correct, p->hide);
 	return p;
 }
 
@@ -395,7 +414,6 @@ struct protection *protection_free(struct protection *p)
 	state_file_free(p->file);
 	ways_done(&p->state.ways);
 	ways_done(&p->state.used);
-	ways_done(&p->state.in_containers);
 	free(p->state.moved);
 	free(p->filter.counters);
 	outgoing_done(&p->servers);

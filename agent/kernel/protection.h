@@ -7,9 +7,12 @@
  * where vipd knows of a second way.
  *
  * That helps only the host's own IPv4 clients, and not between two ports of one address. So while two VIPs have one backend,
- * the rules also correct the answers that IPVS has taken for the other VIP's (NFT_CHAIN_CORRECT).
+ * the rules also correct the answers that IPVS has taken for the other VIP's (NFT_CHAIN_CORRECT). And where the host
+ * connects directly to a backend of an IPv6 or a sticky VIP, they hide the direct answers from IPVS (NFT_CHAIN_HIDE_INPUT).
+ * For containers they always do that, so nothing here looks for their ways.
  */
 #include "agent/config.h"
+#include "agent/kernel/flows.h"
 #include "agent/kernel/ruleset.h"
 #include "agent/kernel/ways.h"
 
@@ -27,8 +30,7 @@ enum hindrance {
 
 struct protection_state {
 	struct ways ways;
-	struct ways used;          /* at the last audit, by sockets that are not protected */
-	struct ways in_containers; /* at the last audit */
+	struct ways used; /* at the last audit, by sockets that are not protected */
 	size_t n_moved;
 	struct vip_connection *moved; /* then, in corrected families; see flows.h */
 	enum hindrance hindrance;

@@ -22,6 +22,11 @@
  * a client's tries. */
 #define COUNT_PAUSE (2 * NSEC_PER_SEC)
 #define BLOCKED_LASTS (20 * NSEC_PER_SEC)
+/* So many backends fit into one transaction. */
+#define BACKENDS_MAX 131072
+/* Former backends leave the sets at the next check. A larger table takes long to write, so it waits until they are an eighth. */
+#define BACKENDS_FEW 4096
+#define FORMER_SHARE 8
 
 static const uint8_t families[] = {AF_INET, AF_INET6};
 
@@ -42,7 +47,7 @@ struct ruleset {
 	bool survey_again;    /* at the next check, because something failed */
 	bool protect, notrack, has_old_rules;
 	bool lacks_answers; /* the kernel cannot have that chain */
-	unsigned int masquerade, foreign_dnat, containers, correct; /* families */
+	unsigned int masquerade, foreign_dnat, containers, correct, hide_own; /* families */
 	struct table {
 		struct nft_rules rules; /* in the kernel; family AF_UNSPEC: not known */
 		int error;              /* of the last write */
@@ -51,6 +56,9 @@ struct ruleset {
 	} tables[ARRAY_SIZE(families)];
 	size_t n_vips;
 	struct ip_addr *vips; /* in the tables; sorted */
+	size_t n_backends;    /* in their sets, roughly */
+	size_t n_outdated;    /* changes that those sets lack */
+	size_t n_services;    /* in the kernel, at the last check */
 	size_t n_pools;
 	struct ip_addr *pools;
 	char error[128];
@@ -116,6 +124,7 @@ static struct nft_rules wanted_rules(const struct ruleset *r, uint8_t family)
 	rules.answers = rules.mark && (r->containers & netconf_bit(family)) && !r->lacks_answers;
 	rules.protect = r->protect && rules.node.family == AF_INET;
 	rules.correct = r->correct & netconf_bit(family);
+	rules.hide_own = r->hide_own & netconf_bit(family);
 	rules.guard = nft_rules_have_nat(&rules) || (foreign_dnat & netconf_bit(family));
 	if (r->options.close_public)
 		memcpy(rules.public_link, r->node->public_link, sizeof(rules.public_link));
@@ -140,7 +149,7 @@ static bool same_rules(const struct nft_rules *a, const struct nft_rules *b)
 {
 	return a->family == b->family && a->guard == b->guard && a->mark == b->mark &&
 	       a->answers == b->answers && a->protect == b->protect && a->correct == b->correct &&
-	       ip_addr_equal(&a->node, &b->node) && same_public(a, b);
+	       a->hide_own == b->hide_own && ip_addr_equal(&a->node, &b->node) && same_public(a, b);
 }
 
 static void log_switches(const struct nft_rules *before, const struct nft_rules *now)
@@ -155,15 +164,52 @@ static void log_switches(const struct nft_rules *before, const struct nft_rules 
 			family_name(now->family));
 }
 
+/* A backend that is itself a service of IPVS is left out: IPVS has to see its answers. */
+static void list_backend(const struct kernel_state *have, const struct service_key *vip,
+	const struct destination *d, struct service_key **list, size_t *n)
+{
+	const struct service_key key = {d->address, d->port, vip->protocol};
+
+	if (*n < BACKENDS_MAX && !kernel_state_find(have, &key))
+		*ARRAY_ADD(*list, *n) = key;
+}
+
+/* Caller frees. */
+static struct service_key *list_backends(const struct ruleset *r, size_t *ret_n)
+{
+	const struct kernel_state *have = reconcile_have(r->reconcile);
+	struct service_key *list = NULL;
+
+	*ret_n = 0;
+	for (size_t i = 0; i < have->n_services; i++) {
+		const struct service *svc = have->services[i];
+		size_t n = kernel_state_owns(have, svc) ? svc->n_destinations : 0;
+
+		for (size_t k = 0; k < n; k++)
+			list_backend(have, &svc->key, &svc->destinations[k], &list, ret_n);
+	}
+	return list;
+}
+
+static int write_rules(struct ruleset *r, const struct nft_rules *rules)
+{
+	size_t n = 0;
+	AUTO_FREE struct service_key *backends =
+		nft_rules_have_backends(rules) ? list_backends(r, &n) : NULL;
+
+	r->n_backends = n ?: r->n_backends;
+	return nft_write(r->nft, rules, &(struct nft_elements){r->n_vips, n, r->vips, backends});
+}
+
 /* The chain for answers needs modules that the others do not. */
 static int write_what_works(struct ruleset *r, struct nft_rules *rules)
 {
-	int error = nft_write(r->nft, rules, r->vips, r->n_vips);
+	int error = write_rules(r, rules);
 
 	if (!rules->answers || (error != -ENOENT && error != -EOPNOTSUPP))
 		return error;
 	rules->answers = false;
-	error = nft_write(r->nft, rules, r->vips, r->n_vips);
+	error = write_rules(r, rules);
 	r->lacks_answers = error == 0;
 	if (r->lacks_answers)
 		log_warning("firewall: nftables lacks dup or fib here; a container of this node "
@@ -184,7 +230,7 @@ static void write_table(struct ruleset *r, struct table *t, uint8_t family)
 			family_name(family));
 	t->error = write_what_works(r, &wanted);
 	if (t->error < 0) { /* the rules that have worked must still follow the routes */
-		if (t->rules.family && nft_write(r->nft, &t->rules, r->vips, r->n_vips) < 0)
+		if (t->rules.family && write_rules(r, &t->rules) < 0)
 			t->rules = (struct nft_rules){0};
 		return;
 	}
@@ -203,11 +249,12 @@ static void update_stats(struct ruleset *r)
 	int error = 0;
 
 	r->stats.notrack = r->notrack || firewall_stats(r->iptables)->notrack;
-	r->stats.masqueraded = r->stats.answered = r->stats.corrected = 0;
+	r->stats.masqueraded = r->stats.answered = r->stats.corrected = r->stats.hidden_own = 0;
 	for (size_t i = 0; i < n_families(r); i++) {
 		error = error ? error : r->tables[i].error;
 		r->stats.masqueraded |= r->tables[i].rules.mark ? netconf_bit(families[i]) : 0;
 		r->stats.corrected |= r->tables[i].rules.correct ? netconf_bit(families[i]) : 0;
+		r->stats.hidden_own |= r->tables[i].rules.hide_own ? netconf_bit(families[i]) : 0;
 		r->stats.answered |= r->tables[i].rules.answers ? netconf_bit(families[i]) : 0;
 	}
 	snprintf(r->error, sizeof(r->error), "nftables refuses vipd's table: %s", strerror(-error));
@@ -260,12 +307,12 @@ static void change_vips(struct ruleset *r, bool add, const struct ip_addr *list,
 		write_tables(r);
 }
 
-void ruleset_prepare(struct ruleset *r, const struct step *steps, size_t n_steps)
+static void prepare_vips(struct ruleset *r, const struct step *steps, size_t n_steps)
 {
 	AUTO_FREE struct ip_addr *fresh = NULL;
 	size_t n = 0;
 
-	for (size_t i = 0; keeps_tables(r) && i < n_steps; i++)
+	for (size_t i = 0; i < n_steps; i++)
 		if (steps[i].kind == STEP_ROUTE_ADD &&
 			!addresses_have(r->vips, r->n_vips, &steps[i].route.address))
 			*ARRAY_ADD(fresh, n) = steps[i].route.address;
@@ -281,6 +328,61 @@ void ruleset_prepare(struct ruleset *r, const struct step *steps, size_t n_steps
 	}
 	r->n_vips += n;
 	change_vips(r, true, fresh, n);
+}
+
+static bool keeps_backends(const struct ruleset *r)
+{
+	return keeps_tables(r) && (nft_rules_have_backends(&r->tables[0].rules) ||
+					  nft_rules_have_backends(&r->tables[1].rules));
+}
+
+/* If that fails, somebody has touched the table, and it is written again. */
+static void add_backends(struct ruleset *r, bool replace, const struct service_key *list, size_t n)
+{
+	for (size_t i = 0; i < n_families(r); i++)
+		if (nft_rules_have_backends(&r->tables[i].rules) &&
+			nft_add_backends(r->nft, families[i], replace, list, n) < 0)
+			r->n_outdated += r->n_backends + 1;
+	take_news(r);
+}
+
+/* To delete one backend from the sets, vipd would have to know that no other VIP has it. A former one does no harm meanwhile. */
+static void prepare_backends(struct ruleset *r, const struct step *steps, size_t n_steps)
+{
+	AUTO_FREE struct service_key *fresh = NULL;
+	size_t n = 0;
+
+	for (const struct step *s = steps; s < steps + n_steps; s++) {
+		r->n_outdated += s->kind == STEP_DESTINATION_DEL || s->kind == STEP_SERVICE_DEL;
+		if (s->kind == STEP_DESTINATION_ADD)
+			list_backend(
+				reconcile_have(r->reconcile), &s->key, &s->destination, &fresh, &n);
+	}
+	r->n_backends += n;
+	if (n > 0)
+		add_backends(r, false, fresh, n);
+}
+
+static void renew_backends(struct ruleset *r)
+{
+	const size_t n_services = reconcile_have(r->reconcile)->n_services;
+	AUTO_FREE struct service_key *list = NULL;
+
+	r->n_outdated += n_services != r->n_services; /* another program may have made one */
+	r->n_services = n_services;
+	if (r->n_outdated <= (r->n_backends > BACKENDS_FEW ? r->n_backends / FORMER_SHARE : 0))
+		return;
+	r->n_outdated = 0;
+	list = list_backends(r, &r->n_backends);
+	add_backends(r, true, list, r->n_backends);
+}
+
+void ruleset_prepare(struct ruleset *r, const struct step *steps, size_t n_steps)
+{
+	if (keeps_tables(r))
+		prepare_vips(r, steps, n_steps);
+	if (keeps_backends(r))
+		prepare_backends(r, steps, n_steps);
 }
 
 /* Makes r->vips the addresses of the routes. Returns those that it had before, which the caller frees. */
@@ -477,6 +579,8 @@ void ruleset_check(struct ruleset *r)
 		repair(r);
 		r->stats.n_checks += n_families(r);
 	}
+	if (keeps_backends(r))
+		renew_backends(r);
 	if (r->nft && !r->was_written)
 		give_up_if_unsupported(r);
 	r->was_written = true;
@@ -506,12 +610,13 @@ bool ruleset_is_behind(const struct ruleset *r)
 	return false;
 }
 
-void ruleset_set_protect(struct ruleset *r, bool on, unsigned int correct)
+void ruleset_set_protect(struct ruleset *r, bool on, unsigned int correct, unsigned int hide_own)
 {
-	bool is_news = on != r->protect || correct != r->correct;
+	bool is_news = on != r->protect || correct != r->correct || hide_own != r->hide_own;
 
 	r->protect = on;
 	r->correct = correct;
+	r->hide_own = hide_own;
 	if (keeps_tables(r) && (is_news || !r->tables[0].error))
 		write_tables(r);
 }
@@ -583,6 +688,7 @@ struct ruleset *ruleset_new(sd_event *loop, const struct firewall_options *optio
 		(void)nft_survey(r->nft, families[i], &found);
 		r->protect |= found.protects;
 		r->containers |= found.answers ? netconf_bit(families[i]) : 0;
+		r->stats.hidden_own |= found.hides_own ? netconf_bit(families[i]) : 0;
 		r->stats.corrected |= found.corrects ? netconf_bit(families[i]) : 0;
 	}
 	return r;

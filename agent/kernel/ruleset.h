@@ -27,9 +27,9 @@ void ruleset_check(struct ruleset *r);
 const struct firewall_stats *ruleset_stats(const struct ruleset *r);
 bool ruleset_uses_nftables(const struct ruleset *r);
 
-/* Switches the source NAT for IPv4 clients that connect from a VIP's address, and NFT_CHAIN_CORRECT for these families, before it
- * returns. Until the first check, ruleset_protects() and the stats say how the last vipd has left them. */
-void ruleset_set_protect(struct ruleset *r, bool on, unsigned int correct);
+/* Switches the source NAT for IPv4 clients that connect from a VIP's address, and NFT_CHAIN_CORRECT and NFT_CHAIN_HIDE_INPUT for these
+ * families, before it returns. Until the first check, ruleset_protects() and the stats say how the last vipd has left them. */
+void ruleset_set_protect(struct ruleset *r, bool on, unsigned int correct, unsigned int hide_own);
 /* Whether rules of iptables may be left beside the tables. They would reject the answers to such clients. */
 bool ruleset_has_old_rules(const struct ruleset *r);
 /* Whether that source NAT is in the kernel. */
@@ -42,7 +42,7 @@ void ruleset_add_containers(struct ruleset *r, unsigned int families);
 /* Whether the kernel can have that chain. */
 bool ruleset_can_answer(const struct ruleset *r);
 
-/* These steps are about to be applied. An address must be in the tables before it has a route. */
+/* These steps are about to be applied. An address must be in the tables before it has a route, and a backend before it is used. */
 void ruleset_prepare(struct ruleset *r, const struct step *steps, size_t n_steps);
 /* A plan has ended: addresses without a route leave the tables. */
 void ruleset_follow(struct ruleset *r);

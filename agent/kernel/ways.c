@@ -276,58 +276,6 @@ void ways_find_used(struct ways *w, const struct ways *found, const struct outgo
 	}
 }
 
-/* Not by a VIP, also not by one that has ended. */
-static bool is_direct(const struct flow *f, const struct node *node)
-{
-	return service_key_equal(&f->asked, &f->backend) || node_owns(node, &f->asked.address);
-}
-
-/* The flows of one client to one backend. */
-static void add_flows(struct ways *w, const struct vip_table *table, const struct node *node,
-	const struct flow *flows, size_t n)
-{
-	const struct service_key *first = NULL, *last = NULL;
-	bool direct = false;
-
-	for (size_t i = 0; i < n; i++)
-		if (vip_table_find(table, &flows[i].asked)) {
-			last = &flows[i].asked;
-			first = first ?: last;
-		} else {
-			direct |= is_direct(&flows[i], node);
-		}
-	for (const struct flow *f = flows; first && f < flows + n; f++) {
-		struct way way = {.vip = f->asked,
-			.kind = WAY_DIRECT,
-			.backend = f->backend,
-			.container = f->client};
-
-		if ((f > flows && service_key_equal(&f->asked, &f[-1].asked)) ||
-			!vip_table_find(table, &f->asked))
-			continue;
-		if (direct)
-			*ARRAY_ADD(w->list, w->n) = way;
-		way.kind = WAY_VIP;
-		way.other = service_key_equal(&f->asked, first) ? *last : *first;
-		if (!service_key_equal(first, last))
-			*ARRAY_ADD(w->list, w->n) = way;
-	}
-}
-
-void ways_find_in_containers(struct ways *w, const struct vip_table *table, const struct node *node,
-	const struct flows *flows)
-{
-	const struct flow *list = flows->list;
-
-	for (size_t first = 0, end = 0; first < flows->n; first = end) {
-		while (end < flows->n && ip_addr_equal(&list[first].client, &list[end].client) &&
-			service_key_equal(&list[first].backend, &list[end].backend))
-			end++;
-		add_flows(w, table, node, &list[first], end - first);
-	}
-	sort(w);
-}
-
 /* --- the filter ------------------------------------------------------------ */
 
 /* `more` is 1 or -1. True if there may be several of it now. A counter that is full stays so. */

@@ -10,7 +10,6 @@
 #include <stdio.h>
 
 #include "agent/base/node.h"
-#include "agent/kernel/flows.h"
 #include "agent/kernel/outgoing.h"
 #include "agent/table/consumer.h"
 
@@ -30,7 +29,6 @@ struct way {
 	struct service_key backend; /* one example */
 	struct service_key other;   /* WAY_VIP, WAY_PORT */
 	uint64_t seen;              /* WAY_DIRECT: s since 1970; may be a day behind */
-	struct ip_addr container;   /* only from ways_find_in_containers() */
 };
 
 /* At most one of each kind for a VIP. Sorted by VIP and kind. */
@@ -61,10 +59,6 @@ void ways_find_direct(struct ways *w, const struct vip_table *table,
 
 /* Adds those of `found` for which this host has sockets both ways. */
 void ways_find_used(struct ways *w, const struct ways *found, const struct outgoing *outgoing);
-
-/* Adds the ways that one container uses beside a VIP: WAY_DIRECT, or WAY_VIP for any other VIP. */
-void ways_find_in_containers(struct ways *w, const struct vip_table *table, const struct node *node,
-	const struct flows *flows);
 
 /* Adds what was found to what is known, and forgets direct ways that are too old. With `is_whole` it also forgets the
  * ways by VIPs that were not found. True if `known` has changed. */

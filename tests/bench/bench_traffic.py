@@ -7,18 +7,22 @@ TCP mode on the client's node. Two more lead to a container on the client's own 
 Each way has a node of its own, so that none pays for another's hooks. All end at the same process, which has four
 addresses. The ways take turns for some short rounds, and a ratio is the median of the rounds' own ratios. Both ends run
 on one machine: the figures are the cost of the whole, and the ratios are milder than those of the ways alone.
+Each rate is also compared with a direct connection from the same place, which pays for the same hooks and NAT.
 
 With --stock the guest's clock counts instructions, so a second is 10^9 of them, whatever else the machine does. That
 leaves out what a real processor waits for: memory and locks."""
 import argparse
 import collections
+import contextlib
 import functools
 import os
 import pathlib
 import re
+import signal
 import statistics
 import subprocess
 import sys
+import time
 
 import guest
 
@@ -30,7 +34,7 @@ PORT = 5000
 ADDRESS = "1.2.3.4"
 BACKENDS = ["10.0.0.201", "10.0.0.202", "10.0.0.203"]
 # Not a backend's: a direct connection and one through IPVS would get in each other's way if they had one source port.
-OTHER = "10.0.0.204"
+OTHER, OWN_OTHER = "10.0.0.204", "172.18.0.3"
 VIP, DIRECT, PROXY = f"{ADDRESS}:{PORT}", f"{OTHER}:{PORT}", f"127.0.0.1:{PORT}"
 LOADS = {"connect": "new connections", "request": "requests", "stream": "throughput"}
 # Of a round, where instructions are counted. The kernel frees closed sockets in batches, some 10 ms apart.
@@ -62,6 +66,10 @@ table ip bench {{
 }}
 """
 
+# As a container runtime has it.
+MASQUERADE = ("table ip runtime { chain out { type nat hook postrouting priority 100; "
+              "ip saddr 172.18.0.0/24 masquerade; }; }")
+
 # The least of what kube-proxy makes in its mode IPVS: the address on a dummy link, a set, a mark and MASQUERADE.
 KUBE_PROXY = f"""set -e
 ip link add services type dummy
@@ -83,6 +91,9 @@ TARGETS = [
     ("container, VIP", "container, nftables", 0.88),
     ("own container", "own container, by proxy", 1.3),
 ]
+# The ways that pass the chains which hide direct answers from IPVS, and the least share of their rate without these.
+HIDING = {"container, VIP": 0.94, "container, to a backend": 0.94, "forwarding on, VIP": 0.94,
+          "sticky VIP, hiding": 0.9}
 
 
 def parse_arguments():
@@ -134,6 +145,37 @@ def add_backend(node, arguments):
     return node
 
 
+def start_sticky(node):
+    """A vipd that remembers a direct connection to a backend of its sticky VIP."""
+    (node.dir / "services").mkdir()
+    (node.dir / "services" / "bench.conf").write_text("".join(
+        f"[b{i}]\nvip = {VIP}\naddress = {b}\nport = {PORT}\naffinity = client\n" for i, b in enumerate(BACKENDS)))
+    (node.dir / "ways").write_text(
+        f"vipd ways 1\ndirect tcp {ADDRESS} {PORT} {BACKENDS[0]} {PORT} - 0 {int(time.time())}\n")
+    node.start_vipd(masters=None, poll_interval=None, services_dir=node.dir / "services",
+                    offers_dir=node.dir / "offers", check_listening="no")
+    wait_until(lambda: any(node.services().get(f"tcp {VIP}", {}).values()) and "hide-input" in hiding_chains(node),
+               "the VIP and the chains are there", 120, 0.5)
+
+
+def hiding_chains(node):
+    return re.findall(r"chain ((?:hide|show)-\w+)", node.run("nft list chains ip").stdout)
+
+
+@contextlib.contextmanager
+def without_hiding(cluster):
+    """Each vipd is held up meanwhile, or it would repair its table."""
+    held = []
+    for node in cluster.nodes:
+        if chains := hiding_chains(node):
+            node.vipd.send(signal.SIGSTOP)
+            held.append(node)
+            node.run(["nft", "; ".join(f"flush chain ip vipd {c}; delete chain ip vipd {c}" for c in chains)])
+    yield
+    for node in held:
+        node.vipd.send(signal.SIGCONT)
+
+
 def start_ipvs(node, surroundings):
     node.run(surroundings)
     node.run(f"set -e; ipvsadm -A -t {VIP} -s wlc; " +
@@ -160,6 +202,7 @@ def publish(node, container, program):
     """A server in a container, with its port published by Docker's proxy. Returns two VIPs: one leads to the container's
     address, as vipd does it for a container that Docker tells of, and one to the published port."""
     put_behind(node, container)
+    ip([f"addr add {OWN_OTHER}/24 dev eth0"], container.netns)
     container.spawn("in-container", [program, "serve", PORT])
     proxy = next(pathlib.Path(os.environ["VIPD_DOCKER"]).rglob("docker-proxy"))
     node.spawn("proxy", ["sh", "-c", f"exec {proxy} -proto tcp -host-ip 0.0.0.0 -host-port {PORT + 1} "
@@ -176,7 +219,7 @@ def publish(node, container, program):
 def prepare(cluster, arguments):
     """The server, and the ways to it: {name: (the client's node, its target)}."""
     server, direct, bare, vip, haproxy, vip_host, vip_container, nft_host, nft_container, *more = cluster.nodes
-    protected, kube, docker_host, docker_container, shared_host, shared_container = more
+    protected, kube, docker_host, docker_container, shared_host, shared_container, sticky = more
     ip([f"addr add {b}/24 dev eth0" for b in BACKENDS + [OTHER]], server.netns)
     server.spawn("server", [arguments.program, "serve", PORT])
     for node in cluster.nodes:
@@ -191,14 +234,19 @@ def prepare(cluster, arguments):
     if has_iptables():
         put_behind(vip_host, vip_container)
         put_behind(nft_host, nft_container)
+        vip_host.run(["nft", MASQUERADE])
         start_vipd(vip_host)
         nft_host.run(["nft", "-f", "-"], input=NFTABLES)
         ways |= {"forwarding on, VIP": (vip_host, VIP), "forwarding on, nftables": (nft_host, VIP),
-                 "container, VIP": (vip_container, VIP), "container, nftables": (nft_container, VIP)}
+                 "container, VIP": (vip_container, VIP), "container, nftables": (nft_container, VIP),
+                 "container, to a backend": (vip_container, f"{BACKENDS[0]}:{PORT}")}
+        start_sticky(sticky)
+        ways |= {"sticky VIP, hiding": (sticky, VIP)}
         start_vipd(protected, masquerade="yes")
         start_ipvs(kube, KUBE_PROXY)
         ways |= {"protected VIP": (protected, VIP), "IPVS as kube-proxy": (kube, VIP)}
         put_behind(shared_host, shared_container)
+        shared_host.run(["nft", MASQUERADE])
         start_vipd(shared_host, vips=2)
         ways |= {"corrected VIP": (shared_host, VIP), "container, corrected VIP": (shared_container, VIP)}
     if has_iptables() and os.environ.get("VIPD_DOCKER"):
@@ -213,36 +261,63 @@ def prepare(cluster, arguments):
     return {way: ways[way] for way in ways if way in ["direct"] + (arguments.only or list(ways))}
 
 
+def beside(ways):
+    """For each way, the direct one from the same place."""
+    return {way: (node, f"{OWN_OTHER}:{PORT}" if way.startswith("own") else DIRECT) for way, (node, _) in ways.items()}
+
+
 def measure(ways, arguments, load):
-    """The rates per second of each way, round by round."""
+    """The rates per second of each (node, target), round by round."""
     rounds, seconds = (5, COUNTED_SECONDS[load]) if arguments.stock else (41, 0.05)
     rates = {way: [] for way in ways}
     for _ in range(int(os.environ.get("VIPD_BENCH_ROUNDS") or rounds)):
-        for way, (node, target) in ways.items():
-            rates[way].append(float(node.run([arguments.program, load, target, seconds]).stdout))
+        for (node, target), found in rates.items():
+            found.append(float(node.run([arguments.program, load, target, seconds]).stdout))
     return rates
 
 
-def report(ways, arguments):
-    rates = {load: measure(ways, arguments, load) for load in LOADS}
-    if arguments.stock and not arguments.only:
-        # Last, because the kernel then reports the sockets that any node closes, the server's too.
-        more = {"direct, beside a backend": (add_backend(ways["direct, beside vipd"][0], arguments), DIRECT)}
-        ways = ways | more
-        for load in LOADS:
-            rates[load] |= measure(more, arguments, load)
+def median_ratio(rates, others):
+    return statistics.median(a / b for a, b in zip(rates, others))
+
+
+def report_hiding(cluster, ways, rates, arguments):
+    chosen = [way for way in HIDING if way in ways]
+    with without_hiding(cluster):
+        without = {load: measure([ways[way] for way in chosen], arguments, load) for load in LOADS}
+    for way in chosen:
+        connect, request, stream = (median_ratio(rates[load][ways[way]], without[load][ways[way]]) for load in LOADS)
+        guest.verdict(f"new connections: '{way}' against the same without hiding", connect, HIDING[way])
+        print(f"    requests: {request:.3f}, throughput: {stream:.3f}", flush=True)
+
+
+def report_watching(ways, rates, arguments):
+    """Last, because the kernel then reports the sockets that any node closes, the server's too."""
+    way = add_backend(ways["direct, beside vipd"][0], arguments), DIRECT
+    print("direct, beside a backend, of direct: " + ", ".join(
+        f"{name} {median_ratio(measure([way], arguments, load)[way], rates[load][ways['direct']]):.3f}"
+        for load, name in LOADS.items()))
+
+
+def report(cluster, ways, arguments):
+    direct = beside(ways)
+    rates = {load: measure([*ways.values(), *direct.values()], arguments, load) for load in LOADS}
 
     def ratio(load, way, other):
-        return statistics.median(a / b for a, b in zip(rates[load][way], rates[load][other]))
+        return median_ratio(rates[load][ways[way]], rates[load][ways[other]])
 
-    print(f"{'per second, and of direct':26}" + "".join(f"{name:>22}" for name in LOADS.values()))
-    for way in ways:
-        print(f"{way:26}" + "".join(f"{statistics.median(rates[load][way]):15.0f}  {ratio(load, way, 'direct'):.3f}"
-                                    for load in LOADS))
+    print("per second, of direct, and of direct from the same place")
+    print(f"{'':26}" + "".join(f"{name:>29}" for name in LOADS.values()))
+    for way, at in ways.items():
+        print(f"{way:26}" + "".join(f"{statistics.median(rates[load][at]):15.0f}  {ratio(load, way, 'direct'):.3f}  "
+                                    f"{median_ratio(rates[load][at], rates[load][direct[way]]):.3f}" for load in LOADS))
     for way, other, least in TARGETS:
         if way in ways and other in ways:
             guest.verdict(f"new connections: '{way}' against '{other}'", ratio("connect", way, other), least)
-            print(f"    throughput: {ratio('stream', way, other):.3f}")
+            print(f"    throughput: {ratio('stream', way, other):.3f}", flush=True)
+    if has_iptables():
+        report_hiding(cluster, ways, rates, arguments)
+    if arguments.stock and not arguments.only:
+        report_watching(ways, rates, arguments)
 
 
 @functools.cache
@@ -282,10 +357,13 @@ def main():
     guest.enter("stock" if arguments.stock else None, timeout=1800, options=["--count-instructions"])
     if os.environ["VIPD_KERNEL"] == "stock":
         load_ipvs(arguments.table_bits)
-    with Cluster(nodes=15) as cluster:
+    with Cluster(nodes=16) as cluster:
         ways = prepare(cluster, arguments)
         print(f"kernel {os.uname().release}; {pathlib.Path('/proc/net/ip_vs').read_text().splitlines()[0]}", flush=True)
-        (profile if arguments.profile else report)(ways, arguments)
+        if arguments.profile:
+            profile(ways, arguments)
+        else:
+            report(cluster, ways, arguments)
 
 
 if __name__ == "__main__":

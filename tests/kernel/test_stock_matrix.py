@@ -5,18 +5,23 @@ The backend is on node 1, and so are all clients but one. A client is a network 
 sockets. Each runtime starts once; docs/reference/limits.md names the cells that cannot work."""
 import concurrent.futures
 import contextlib
+import itertools
 import os
 import pathlib
 import socket
 import subprocess
 import time
+import types
 
 import pytest
 from cluster import HELLOWORLD, endpoint, wait_until
 from container import Container
+from firewalls import firewall
 from namespace import inside
+from paper import Backend, Paper
 from programs import Docker, Nomad, Podman
 from tagged import running
+from waiting import Sockets
 
 pytestmark = pytest.mark.long
 
@@ -317,6 +322,43 @@ def test_podman(site, nftables):
         site.assert_all_cells_work("web")
         assert_a_service_file_works(site)
         assert_a_flush_of_its_rules_is_noticed(site, podman)
+
+
+@pytest.mark.parametrize("runtime", [Docker, Podman])
+def test_a_container_connects_directly_beside_a_vip(site, runtime):
+    """From one source port, in both orders, to a backend on another host and one on its own."""
+    if not all(os.environ.get(f"VIPD_{name}") for name in ("UFW", "FIREWALLD")):
+        pytest.skip("tests/lib/unpack could not fetch the firewalls")
+    paper, ports = Paper(site.host.dir / "tasks.json"), itertools.count(20000)
+    vips = {site.other: "10.200.0.1", site.host: "10.200.0.2"}
+    for node, vip in vips.items():
+        paper.set_app(f"/{node.name}", {"VIP_0": f"{vip}:7000"}, [Backend(node.address, 7000)])
+    paper.write()
+    with running(runtime, site.host) as engine, Sockets() as sockets:
+        engine.docker("network", "create", "--subnet=172.30.0.0/24", "near")
+        client = types.SimpleNamespace(netns=run_container(engine, "client", "near"))
+        listeners = {node: sockets.listen(node, 7000) for node in vips}
+        site.host.start_vipd(wait=False, **paper.options)
+        wait_until(lambda: [any(s.values()) for s in site.host.services().values()] == [True] * 2 and
+                   site.host.status()["kernel"]["in_sync"], "the VIPs are there", PATIENCE, 1)
+        twins = []
+
+        def assert_twins_work():
+            for (node, vip), order in itertools.product(vips.items(), (1, -1)):
+                port = next(ports)
+                twins.extend(sockets.connect(client, to, 7000, listeners[node], source_port=port)
+                             for to in [vip, node.address][::order])
+            for c in twins:
+                c.assert_works()
+        assert_twins_work()
+        with firewall("ufw", site.host, ["7000/tcp"]) as (run, _):
+            assert_twins_work()
+            run("ufw disable")
+        with firewall("firewalld", site.host, ["7000/tcp"]) as (run, _):
+            # As the runtimes do it where they reach firewalld's bus.
+            run("firewall-cmd --zone=trusted --add-source=172.30.0.0/24")
+            assert_twins_work()
+        assert site.host.status()["firewall"]["repairs"] == 0
 
 
 def bridge_job(name, *tags):

@@ -218,17 +218,122 @@ def test_the_correction_ends_after_the_last_twin(world):
         c.assert_works()
 
 
+def direct_twins(world, client, place, vip, direct):
+    """In both orders. The end of the direct connection must not end the other's entry in IPVS."""
+    for order in 1, -1:
+        through_vip, beside = world.twins(client, place, [vip, direct][::order])[::order]
+        for c in through_vip, beside:
+            c.assert_works()
+        assert_a_last_answer_arrives(beside)
+        port = f" {through_vip.client.getsockname()[1]:04X} "
+        [entry] = [line for line in world.node.run("cat /proc/net/ip_vs_conn").stdout.splitlines() if port in line]
+        assert "ESTABLISHED" in entry, through_vip.name
+        assert_a_last_answer_arrives(through_vip)
+
+
+def offer_one_vip_each(world, protocol="tcp"):
+    """Returns each backend's place with a VIP and its own address, in both families."""
+    world.far.run(f"ip route replace {BOX6} via {world.node.address6}")  # only IPv4 is masqueraded
+    cases = []
+    for place, host in world.places.items():
+        addresses = (BOX, BOX6) if place == "box" else (host.address, host.address6)
+        for kind, address in zip(("addresses", "six"), addresses):
+            cases.append((place, world.pairs(place)[kind][0], (address, world.port(place))))
+            world.offer(place, [cases[-1][1]], protocol)
+    return cases
+
+
+def test_a_container_reaches_a_backend_directly_beside_a_vip(world):
+    """The backend is on another host or on its own, or behind a DNAT rule."""
+    node = world.node
+    check_sums_in_software(world)
+    cases = [case for case in offer_one_vip_each(world) if case[0] != "box"]
+    world.start()
+    published = node.address, 8080
+    node.run(f"nft add rule inet strict published tcp dport 8080 dnat ip to {endpoint(*cases[0][2])}")
+    for case in cases + [(*cases[0][:2], published)]:
+        direct_twins(world, world.box, *case)
+    assert not any(v["protected"] or v["corrected_because"] or v["collisions"] for v in node.api("/v1/table"))
+
+
 @pytest.mark.long
-@pytest.mark.parametrize("place", ["far", "node"])
-def test_status_warns_of_a_container_that_also_connects_directly(world, place):
-    node, pair = world.node, world.pairs(place)["addresses"]
-    backend = world.places[place].address, world.port(place)
-    world.offer(place, pair)
-    world.start(audit_interval="1s")
-    world.twins(world.box, place, pair)
-    world.twins(node, place, [backend])
+def test_direct_twins_by_udp_after_saved_rules_and_with_new_backends(world):
+    node = world.node
+    check_sums_in_software(world)
+    node.run(f"nft add rule inet strict input udp dport {world.port('node')} accept")
+    world.paper.write()
+    world.start(audit_interval="1s", drain_timeout="1s")
+    cases = [case for case in offer_one_vip_each(world, "udp") if case[0] != "box"]
+    wait_programmed(world.paper, node)
+    node.stop_vipd(signal.SIGKILL)
+    node.run("nft -f -", input="flush ruleset\n" + node.run("nft list ruleset").stdout)
+    for restarted in False, True:
+        for (place, vip, direct), order in itertools.product(cases, (1, -1)):
+            with (world.udp(world.places[place], *direct) as server,
+                  world.udp(world.box, "::" if ":" in vip[0] else "", next(world.source_ports)) as s):
+                for size, to in zip((1, 2, 3, 4, 3000, 3001), [vip, direct][::order] * 3):
+                    s.sendto(b"?", to)
+                    while (request := server.recvfrom(1))[0] != b"?":
+                        pass  # vipd's own probe
+                    server.sendto(LONG[:size], request[1])
+                    answer, source = s.recvfrom(9999)
+                    assert (answer, source[:2]) == (LONG[:size], to), (place, restarted)
+        if not restarted:
+            world.start(audit_interval="1s", drain_timeout="1s")
+    assert f"udp . {world.port('far')}" in own_tables(node)["ip vipd"]
+    world.paper.remove_app("/app0")
+    world.paper.write()
+    wait_until(lambda: f"udp . {world.port('far')}" not in own_tables(node)["ip vipd"], "the former backend is gone")
+    assert f"udp . {world.port('node')}" in own_tables(node)["ip vipd"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("kind", ["ipv6", "sticky"])
+def test_the_host_reaches_a_backend_directly_beside_a_vip_that_cannot_be_protected(world, kind):
+    node, options = world.node, {"audit_interval": "1s"}
+    check_sums_in_software(world)
+    node.run("sysctl -qw net.ipv4.ip_forward=0 net.ipv6.conf.all.forwarding=0")
+    cases = [case for case in offer_one_vip_each(world)
+             if case[0] != "box" and (":" in case[1][0]) == (kind == "ipv6")]
+    if kind == "sticky":
+        (node.dir / "services").mkdir()
+        (node.dir / "services" / "web.conf").write_text("".join(
+            f"[{place}]\nvip = {endpoint(*vip)}\naddress = {address}\nport = {port}\naffinity = client\n"
+            for place, vip, (address, port) in cases))
+        options |= {"masters": None, "poll_interval": None, "services_dir": node.dir / "services",
+                    "offers_dir": node.dir / "offers", "check_listening": "no"}
+    else:
+        options |= world.paper.options
+    node.start_vipd(**options)
+
+    def all_are(words):
+        shown = {v["address"]: v for v in node.api("/v1/table")}
+        return all(any(node.services().get(f"tcp {endpoint(*vip)}", {}).values()) and
+                   words in (shown[vip[0]]["corrected_because"] or "") for _, vip, _ in cases)
+    wait_until(lambda: all_are(""), "the VIPs are there")
+    assert "hide" not in "".join(own_tables(node).values())
+    for place, _, direct in cases:
+        world.twins(node, place, [direct])
+    wait_until(lambda: all_are("directly"), "vipd has seen the direct connections")
+    for case in cases:
+        direct_twins(world, node, *case)
+    twins = [c for place, vip, direct in cases for c in world.twins(node, place, [direct, vip])]
+    node.stop_vipd(signal.SIGKILL)
+    node.start_vipd(**options)
     assert not world.colliding()
-    assert_a_last_answer_arrives(*world.twins(world.box, place, [backend]))
-    assert world.colliding() == [endpoint(*vip) for vip in pair]
-    words = " ".join(node.vipctl("why", pair[0][0], json=False, check=False).stdout.split())
-    assert f"the container {BOX} also connects to the backend {endpoint(*backend)} directly" in words
+    for c in twins:
+        c.assert_works()
+
+
+@pytest.mark.long
+def test_another_programs_service_keeps_its_answers(world):
+    """One has a backend of vipd, and one is a backend of vipd."""
+    node, real = world.node, endpoint(world.far.address, world.port("far"))
+    for port in 8080, world.port("node"):
+        node.run(f"set -e; ipvsadm -A -t {node.address}:{port}; ipvsadm -a -t {node.address}:{port} -r {real} -m")
+    world.far.run(f"ip route add {BOX} via {node.address}")
+    offer_one_vip_each(world)
+    node.start_vipd(**world.paper.options)
+    wait_until(lambda: node.status()["kernel"]["in_sync"] and len(node.services()) >= 6, "the VIPs are there")
+    for port in 8080, world.port("node"):
+        world.twins(world.box, "far", [(node.address, port)])[0].assert_works()

@@ -250,39 +250,6 @@ static void test_direct_connections_of_this_host(void **state)
 	close(listener);
 }
 
-static void test_two_ways_of_one_container(void **state)
-{
-	const struct service_key server = tcp("172.17.0.9", 80);
-	const struct ip_addr box = addr("172.17.0.2");
-	struct ip_addr own = addr("10.0.0.1");
-	const struct node node = {.n_own = 1, .own = &own};
-	struct vip vips[] = {{.key = tcp("1.2.3.4", 80)}, {.key = tcp("1.2.3.5", 80)}};
-	const struct {
-		struct flow second;
-		bool direct, shared;
-	} cases[] = {
-		{{box, server, vips[0].key}, false, false},
-		{{box, server, vips[1].key}, false, true},
-		{{box, server, server}, true, false},
-		{{box, server, tcp("10.0.0.1", 8080)}, true, false}, /* a published port */
-		{{box, server, tcp("1.2.3.6", 80)}, false, false},   /* a VIP that has ended */
-		{{box, tcp("172.17.0.9", 81), vips[1].key}, false, false},
-		{{addr("172.17.0.3"), server, server}, false, false},
-	};
-
-	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
-		struct flow list[] = {{box, server, vips[0].key}, cases[i].second};
-		struct ways w = {0};
-
-		ways_find_in_containers(&w, &(struct vip_table){.n_vips = 2, .vips = vips}, &node,
-			&(struct flows){.n = 2, .list = list});
-		assert_int_equal(!!ways_get(&w, &vips[0].key, WAY_DIRECT), cases[i].direct);
-		assert_int_equal(!!ways_get(&w, &vips[1].key, WAY_VIP), cases[i].shared);
-		assert_int_equal(w.n, cases[i].direct + 2 * cases[i].shared);
-		ways_done(&w);
-	}
-}
-
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -291,7 +258,6 @@ int main(void)
 		cmocka_unit_test(test_how_long_ways_last),
 		cmocka_unit_test(test_the_file),
 		cmocka_unit_test(test_direct_connections_of_this_host),
-		cmocka_unit_test(test_two_ways_of_one_container),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -785,7 +785,13 @@ static void test_second_ways(void **state)
 	w->firewall.corrected = NETCONF_IPV4;
 	expect_step(w, NAME, "ok", "corrects its answers, because 1.2.3.4:80 has");
 	way.kind = WAY_DIRECT;
-	expect_step(w, NAME, "note", "not protected: its address has affinity");
+	expect_step(w, NAME, "note", "not protected: vipd's rules are not in place yet");
+	protection.used = protection.ways;
+	assert_true(why_ways_collide(&w->in, &w->vip.key));
+	w->firewall.hidden_own = NETCONF_IPV4;
+	expect_step(w, NAME, "ok", "corrects its answers, because this host has connected");
+	assert_false(why_ways_collide(&w->in, &w->vip.key));
+	w->firewall.hidden_own = 0;
 	w->have->routes[0].source = (struct ip_addr){0};
 	expect_step(w, NAME, "ok", "protected, because this host has connected");
 	way.kind = WAY_VIP;
@@ -795,13 +801,6 @@ static void test_second_ways(void **state)
 	expect_step(w, NAME, "ok", "protected, because masquerade = yes");
 	expect_step(w, NAME, "ok", "corrects its answers, because 1.2.3.4:80 has");
 	expect_well(w, NAME);
-	way.container = addr("172.17.0.2");
-	protection.in_containers = protection.ways;
-	/* A backend has gone from one VIP to another. */
-	protection.ways.n = w->firewall.corrected = 0;
-	assert_false(why_ways_collide(&w->in, &w->vip.key));
-	way.kind = WAY_DIRECT;
-	expect_step(w, NAME, "warning", "the container 172.17.0.2 also connects");
 }
 
 #define T(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)

@@ -33,6 +33,12 @@ static bool is_corrected(const struct why_input *in, const struct service_key *k
 	       (in->firewall->corrected & netconf_bit(key->address.family));
 }
 
+static bool is_hidden(const struct why_input *in, const struct service_key *key)
+{
+	return in->protection->hindrance == HINDRANCE_NONE && in->firewall &&
+	       (in->firewall->hidden_own & netconf_bit(key->address.family));
+}
+
 static const struct way *shared_way(const struct ways *ways, const struct service_key *vip)
 {
 	return ways_get(ways, vip, WAY_VIP) ?: ways_get(ways, vip, WAY_PORT);
@@ -44,7 +50,7 @@ static const struct way *open_way(
 {
 	const struct way *direct = ways_get(ways, vip, WAY_DIRECT);
 
-	if (direct && (direct->container.family || !is_protected(in, vip)))
+	if (direct && !is_protected(in, vip) && !is_hidden(in, vip))
 		return direct;
 	return in->protection->hindrance == HINDRANCE_NONE ? NULL : shared_way(ways, vip);
 }
@@ -56,9 +62,6 @@ static char *way_text(const struct why_input *in, const struct way *way)
 	char backend[ENDPOINT_STRLEN], address[ENDPOINT_STRLEN];
 
 	endpoint_format(&way->backend.address, way->backend.port, backend);
-	if (way->kind == WAY_DIRECT && way->container.family)
-		return xasprintf("the container %s also connects to the backend %s directly",
-			ip_addr_format(&way->container, address), backend);
 	if (way->kind == WAY_DIRECT)
 		return xasprintf("this host has connected to the backend %s directly", backend);
 	if (other && other->name)
@@ -85,13 +88,13 @@ static const struct way *protecting_way(const struct ways *ways, const struct se
 	return NULL;
 }
 
-/* Why nothing makes this way safe, and what to do. */
-static const char *obstacle(const struct why_input *in, const struct way *way, const char **ret_fix)
+/* Why nothing makes a way safe, and what to do. */
+static const char *obstacle(const struct why_input *in, const char **ret_fix)
 {
 	static const struct {
 		const char *text, *fix;
 	} hindrances[] = {
-		[HINDRANCE_NONE] = {"its address has affinity", ONE_WAY},
+		[HINDRANCE_NONE] = {"vipd's rules are not in place yet", "ask again in a moment"},
 		[HINDRANCE_MASQUERADE] = {"masquerade = no", "set masquerade = auto, or " ONE_WAY},
 		[HINDRANCE_NO_RULES] = {"rules = no", "set rules = yes, or " ONE_WAY},
 		[HINDRANCE_IPTABLES] = {"this kernel has no nftables", ONE_WAY},
@@ -106,15 +109,6 @@ static const char *obstacle(const struct why_input *in, const struct way *way, c
 			"or " ONE_WAY},
 	};
 
-	if (way->kind == WAY_DIRECT && way->container.family) {
-		*ret_fix = "let the container use a second VIP instead of the backend's address, "
-			   "or " ONE_WAY;
-		return "vipd cannot do that for containers";
-	}
-	if (way->kind == WAY_DIRECT && way->vip.address.family == AF_INET6) {
-		*ret_fix = "connect by IPv4, or " ONE_WAY;
-		return "IPv6 cannot be protected";
-	}
 	*ret_fix = hindrances[in->protection->hindrance].fix;
 	return hindrances[in->protection->hindrance].text;
 }
@@ -125,8 +119,7 @@ static struct words find_words(const struct why_input *in, const struct vip *vip
 	const struct way *own =
 		ways_get(ways, &vip->key, WAY_VIP) ?: ways_get(ways, &vip->key, WAY_DIRECT);
 	const struct way *cause = own ?: protecting_way(ways, &vip->key);
-	const struct way *open = open_way(in, &in->protection->in_containers, &vip->key)
-					 ?: open_way(in, ways, &vip->key);
+	const struct way *open = open_way(in, ways, &vip->key);
 	struct words w = {.is_protected = is_protected(in, &vip->key)};
 
 	if (w.is_protected)
@@ -135,12 +128,15 @@ static struct words find_words(const struct why_input *in, const struct vip *vip
 								: "it was before vipd started");
 	if (shared_way(ways, &vip->key) && is_corrected(in, &vip->key))
 		w.corrected = way_text(in, shared_way(ways, &vip->key));
+	else if (!w.is_protected && ways_get(ways, &vip->key, WAY_DIRECT) &&
+		 is_hidden(in, &vip->key))
+		w.corrected = way_text(in, ways_get(ways, &vip->key, WAY_DIRECT));
 	if (open && in->have && kernel_state_find_route(in->have, &vip->key.address)) {
 		AUTO_FREE char *text = way_text(in, open);
 
 		w.collisions =
 			xasprintf("connections can collide and hang, because %s; not protected: %s",
-				text, obstacle(in, open, &w.fix));
+				text, obstacle(in, &w.fix));
 	}
 	return w;
 }
@@ -169,8 +165,7 @@ bool why_ways_collide(const struct why_input *in, const struct service_key *vip)
 	if (!in->protection || !in->have)
 		return false;
 	own = open_way(in, &in->protection->used, vip);
-	return (own && (own->kind == WAY_DIRECT || use_one_backend(in->have, own))) ||
-	       open_way(in, &in->protection->in_containers, vip);
+	return own && (own->kind == WAY_DIRECT || use_one_backend(in->have, own));
 }
 
 void why_put_ways(json_object *o, const struct why_input *in, const struct vip *vip)
