@@ -162,7 +162,8 @@ static void choose(const struct judging *c)
 		const struct evidence *e = &c->evidence[i];
 		struct ruling *r = &c->result->backends[i];
 		const struct rank rank = rank_of(c, i);
-		bool leaves = r->task == WEIGHT_UNHEALTHY || r->task == WEIGHT_KILLING;
+		bool flows_leave = c->vip->key.protocol == IPPROTO_UDP && !best.out &&
+				   (r->task == WEIGHT_UNHEALTHY || r->task == WEIGHT_KILLING);
 
 		if (rank_cmp(&rank, &best) == 0 && takes_part(c, i)) {
 			if (e->health == HEALTH_HELD)
@@ -175,7 +176,7 @@ static void choose(const struct judging *c)
 			      (rank.far > best.far ? REASON_FAR : 0);
 		r->out = rank.out ||
 			 r->reasons & (REASONS_RESTING | REASON_REFUSED | REASON_MAPPED) ||
-			 (leaves && best.out != UINT8_MAX);
+			 flows_leave;
 		r->cut = e->record.cut;
 		if (r->reasons & REASON_HOST_DEAD && !r->cut)
 			r->reasons ^= REASONS_HOST; /* its silence has not counted for so long */

@@ -90,10 +90,11 @@ class Chaos:
         i = self.rng.randrange(len(LABELS))
         labels, protocol = LABELS[i]
         app = f"/app{i}"
-        if app in self.paper.apps and self.rng.random() < 0.3:
+        named = labels["VIP_0"].startswith("/")  # it would linger for longer than this test waits
+        if app in self.paper.apps and self.rng.random() < 0.3 and not named:
             self.paper.remove_app(app)
         else:
-            n = self.rng.choice([0, 1, 2, 3, 8])
+            n = max(named, self.rng.choice([0, 1, 2, 3, 8]))
             backends = [self.backend(i, k, protocol) for k in self.rng.sample(range(12), n)]
             self.paper.set_app(app, labels, backends, protocol[:3])
         self.paper.write()

@@ -100,6 +100,7 @@ def test_watch_shows_a_scale_up_within_its_latency(cluster, node):
 
 @pytest.mark.quick
 def test_watch_shows_weights_drains_and_removals(cluster, node):
+    deploy(cluster, node, "/other", {"VIP_0": "1.2.3.4:80"}, agents=[node.address])
     deploy(cluster, node, "/web", {"VIP_0": "/web:80"}, instances=2, agents=[node.address])
     watch = Watch(node, "--last=0")
     text = Watch(node, "--last=0", json=False)
@@ -114,9 +115,9 @@ def test_watch_shows_weights_drains_and_removals(cluster, node):
     assert begun["task"] == over["task"] == gone["id"]
     assert begun["cause"] == "document" and over["cause"] == "drain" and over["detail"]
     assert begun["vip"].startswith("web.marathon.")
-    cluster.control("remove", app="/web")
+    cluster.control("remove", app="/other")  # a name would linger
     [removed] = watch.wait("vip-removed")
-    assert removed["vip"] == "web.marathon.l4lb.thisdcos.directory:80"
+    assert removed["vip"] == "1.2.3.4:80"
     wait_until(lambda: "vip-removed" in text.text(), "the other watcher shows it for people")
     line = [x for x in text.text().splitlines() if "drain-over" in x][0]
     assert "web.marathon:80 -> " in line and " ms " in line and gone["id"] in line

@@ -89,7 +89,7 @@ def test_an_ended_task_does_not_wait_for_new_vips(own_cluster):
 
 @pytest.mark.long
 def test_many_vips_end_at_once(own_cluster):
-    """Each is gone when its drain is over, and its address with it."""
+    """Each is gone when its name has lingered, and its address with it."""
     cluster = own_cluster
     node, document = cluster.nodes[0], cluster.dir / "tasks.json"
     put_document(document, ["web"] + [f"n{i}" for i in range(3000)])
@@ -97,6 +97,7 @@ def test_many_vips_end_at_once(own_cluster):
     wait_until(lambda: node.status()["kernel"]["routes"] == 3001 and node.status()["kernel"]["in_sync"], "they are there")
     put_document(document, ["web"])
     began = time.monotonic()
-    wait_until(lambda: node.status()["kernel"]["routes"] == 1 and node.status()["kernel"]["in_sync"], "they are gone")
+    wait_until(lambda: node.status()["kernel"]["routes"] == 1 and node.status()["kernel"]["in_sync"], "they are gone",
+               90)
     print(f"3,000 VIPs were gone after {time.monotonic() - began:.1f} s")
     assert len(node.services()) == 1

@@ -174,7 +174,8 @@ def test_many_vips_at_once(cluster):
     assert all(len(d) == 5 for d in node.services().values())
     node.wait_no_diff()
     cluster.control("batch", operations=[["remove", {"app": f"/app{i}"}] for i in range(1, 60)])
-    wait_until(lambda: len(node.services()) == 2, "118 of them are gone")
+    wait_until(lambda: sorted(map(len, node.services().values())) == [0] * 59 + [5, 5],
+               "59 of them are gone, and as many names linger")
     cluster.wait_in_step([node])
     node.wait_no_diff()
 

@@ -134,7 +134,8 @@ class Paper:
         for (protocol, address, port), backends in vips.items():
             service = f"-{protocol[0]} {endpoint(address, port)}"
             lines["ipvs"].append(f"-A {service} -s wlc")
-            lines["ipvs"] += [f"-a {service} -r {b} -m -w {w}" for b, w in backends.items()]
+            lines["ipvs"] += [f"-a {service} -r {b} -m -w {w}" for b, w in backends.items()
+                              if w or protocol != "udp" or not any(backends.values())]
             lines["set"].append(f"add vipd{'6' if ':' in address else ''} {address},{protocol}:{port}")
         protected = self.protected(node)
         for address in {address for _, address, _ in vips}:

@@ -200,13 +200,15 @@ def test_containers_resolve_all_names_through_dnsmasq(overlay, node, processes, 
 def test_names_follow_the_document(overlay, node):
     """Nothing is denied before there is a table, and a failed poll withdraws nothing."""
     overlay.write_document(TASKS[:1])
-    wait_until(lambda: status(node, f"both.marathon.{ZONE}")[0] == "NXDOMAIN", "a name goes")
+    wait_until(lambda: len(node.get("/v1/table")) == 1, "the other names go")
+    assert status(node, f"both.marathon.{ZONE}")[0] == "NOERROR", "it lingers"
     assert ask(node, REDIS) == [ADDRESS]
     overlay.document.write_text("{")
     wait_until(lambda: node.get("/v1/status")["source"]["error"], "the document is found bad")
     assert ask(node, REDIS) == [ADDRESS]
     node.stop()
     (node.dir / "table").unlink()
+    (node.dir / "names").unlink()
     node.start()
     wait_until(lambda: node.ask("/v1/status"), "vipd runs")
     assert status(node, REDIS, "+time=9") == ("SERVFAIL", {"qr", "rd"})

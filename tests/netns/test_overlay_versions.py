@@ -79,9 +79,11 @@ def test_both_take_the_same_steps(overlay, rng, release):
         if rng.random() < 0.15:
             paper.remove_app(app)
             return
-        backends = [Backend(rng.choice(hosts).address, next(ports), healthy=rng.random() < 0.8)
+        # Since 0.5.0, UDP flows leave a task that is not healthy.
+        protocol = rng.choice(["tcp", "tcp", "udp"])
+        backends = [Backend(rng.choice(hosts).address, next(ports), healthy=protocol == "udp" or rng.random() < 0.8)
                     for _ in range(rng.randrange(1, 5))]
-        paper.set_app(app, rng.choice(labels), backends, rng.choice(["tcp", "tcp", "udp"]))
+        paper.set_app(app, rng.choice(labels), backends, protocol)
 
     def agree(what, before_cut=None):
         def same():

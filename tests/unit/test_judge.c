@@ -89,7 +89,8 @@ static struct evidence evidence_of(const struct court *c, size_t i)
 /* Judges as many backends as `wanted` has characters: the weight of each, or "x" if it loses its open connections, too. */
 static void expect(struct court *c, const char *wanted)
 {
-	const struct vip vip = {.n_backends = strlen(wanted), .backends = c->backends};
+	const struct vip vip = {
+		.key.protocol = IPPROTO_UDP, .n_backends = strlen(wanted), .backends = c->backends};
 	struct evidence evidence[N];
 	char got[N + 1] = "";
 

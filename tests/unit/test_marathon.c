@@ -232,7 +232,9 @@ static void test_readiness_checks(void **state)
 		const char *app;
 		bool deploying, ready;
 	} lists[] = {{AWAITED(DEPLOYING), true, false}, {AWAITED(DEPLOYING READY(false)), true, false},
-		{AWAITED(DEPLOYING READY(true)), true, true}, {AWAITED(DEPLOYING), true, true},
+		{AWAITED(DEPLOYING READY(false)), true, false}, {AWAITED(DEPLOYING READY(false)), true, false},
+		{AWAITED(DEPLOYING READY(true)), true, true}, {AWAITED(DEPLOYING READY(false)), true, false},
+		{AWAITED(DEPLOYING), true, true}, /* the deployment has taken its next step */
 		{AWAITED(""), false, true}};
 	struct apps *a = apps_new();
 	struct results *r = apps_results(a);
@@ -247,6 +249,15 @@ static void test_readiness_checks(void **state)
 		assert_int_equal(results_get(r, "/a", "unlisted", WEIGHT_HEALTHY),
 			lists[i].deploying ? WEIGHT_NO_RESULT : WEIGHT_HEALTHY);
 	}
+	/* It has passed between two lists. */
+	results_forget(r);
+	read_list(a, APP("/b", 1));
+	for (int i = 0; i < 3; i++)
+		read_list(a, AWAITED(DEPLOYING));
+	assert_int_equal(results_get(r, "/a", "new", WEIGHT_HEALTHY), WEIGHT_HEALTHY);
+	assert_true(results_take_changed(r));
+	read_list(a, AWAITED(DEPLOYING));
+	assert_false(results_take_changed(r));
 	apps_free(a);
 }
 

@@ -58,7 +58,7 @@ void why_check_service(struct trace *t)
 }
 
 static void add_destination(struct trace *t, const struct drain_key *k,
-	const struct destination *dest, const struct vip_backend *b)
+	const struct destination *dest, bool has_weight)
 {
 	char buf[ENDPOINT_STRLEN];
 	AUTO_FREE char *text = NULL;
@@ -72,9 +72,8 @@ static void add_destination(struct trace *t, const struct drain_key *k,
 			"destination %s rests on this node, so that sticky clients do not return to "
 			"it, until IPVS has forgotten its %u active connections and %u inactive",
 			buf, dest->n_active, dest->n_inactive);
-	} else if (dest->weight == 0 && b->weight > 0) {
-		text = xasprintf("destination %s has weight 0 in the kernel, and %u in the table",
-			buf, b->weight);
+	} else if (dest->weight == 0 && has_weight) {
+		text = xasprintf("destination %s has weight 0 in the kernel, and 1 in the table", buf);
 		why_absent(t, text);
 	} else {
 		why_step(t, SEVERITY_OK, NULL,
@@ -96,12 +95,13 @@ void why_check_destination(struct trace *t)
 		why_step(t, SEVERITY_NOTE, NULL, "destination %s %s because of the options",
 			endpoint_format(&k.address, k.port, buf),
 			dest ? "has weight 0" : "is left out");
-	else if (b->weight > 0 && (!dest || dest->weight == 0) && reasons & ~REASONS_HOST)
+	else if ((!dest || (dest->weight == 0 && !(reasons & REASON_TASK))) && reasons & ~REASONS_HOST)
 		why_step(t, SEVERITY_NOTE, NULL,
 			"destination %s %s because %s; %u active connections",
 			endpoint_format(&k.address, k.port, buf),
 			dest ? "has weight 0" : "is left out",
-			reasons & REASON_DRAINED    ? "it is drained"
+			reasons & REASON_TASK       ? "of its task's state"
+			: reasons & REASON_DRAINED  ? "it is drained"
 			: reasons == REASON_CHECK_UNCLEAR ? "it may have failed"
 			: reasons & REASONS_FAILING ? "it fails"
 						    : "of its port",
@@ -112,7 +112,7 @@ void why_check_destination(struct trace *t)
 			"inactive",
 			endpoint_format(&k.address, k.port, buf), dest->n_active, dest->n_inactive);
 	else
-		add_destination(t, &k, dest, b);
+		add_destination(t, &k, dest, !(reasons & REASON_TASK));
 }
 
 static void add_excused(struct trace *t)
@@ -166,7 +166,7 @@ void why_check_destinations(struct trace *t)
 				b->task, used ? "gets connections all the same" : "cannot be used",
 				problem, details);
 		else
-			add_destination(t, &k, dest, b);
+			add_destination(t, &k, dest, r->task == WEIGHT_HEALTHY);
 	}
 	add_excused(t);
 	if (last_fix && vip_options_of(vip).primary)

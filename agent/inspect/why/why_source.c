@@ -355,11 +355,12 @@ static void add_published(struct trace *t, const struct vip *service)
 {
 	const char *name = why_published_name(service);
 	AUTO_FREE char *application = xstrndup(name, names_bare_length(name)), *places = NULL;
+	AUTO_FREE struct judgement *j = readiness_judge(t->in->readiness, service);
 	struct wish w;
 	size_t n = 0;
 
 	for (size_t i = 0; i < service->n_backends; i++)
-		n += service->backends[i].weight != 0;
+		n += j->backends[i].task == WEIGHT_HEALTHY;
 	(void)wish_read(&w, service->wish);
 	places = places_of(&w);
 	wish_done(&w);

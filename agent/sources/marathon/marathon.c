@@ -50,7 +50,7 @@ struct marathon {
 	bool reading;
 	bool wanted; /* an event came since the reading began */
 	bool told;   /* an event made it begin */
-	nsec_t begun, read_again_at;
+	nsec_t begun, read_again_at, rested_at; /* the last: after the pause that grows with a reading */
 
 	struct requester *events;
 	sd_event_source *silence;
@@ -248,6 +248,7 @@ static void reading_ended(struct marathon *m)
 
 	m->reading = false;
 	m->n_reads++;
+	m->rested_at = now + pause;
 	m->read_again_at = now + (pause > PAUSE ? pause : PAUSE);
 	read_at(m, m->wanted || (!m->error && results_await_readiness(apps_results(m->apps)))
 			   ? now + GATHER
@@ -410,6 +411,9 @@ void marathon_follow(struct marathon *m, enum publish_mode mode)
 
 	if (mode == PUBLISH_FOLLOWING || (mode == PUBLISH_LEADING && n_servers(m) == 0))
 		trust_table(m, !on);
+	/* Marathon kills an old task as soon as its successor is ready. */
+	if (on && m->on && !m->reading && results_await_readiness(apps_results(m->apps)))
+		timer_at(m->read_timer, m->rested_at);
 	if (on == m->on)
 		return;
 	m->on = on;

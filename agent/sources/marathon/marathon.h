@@ -7,7 +7,7 @@
  * events of that one, and reads the list again every so often, because events can stop without an error. It shares what it
  * knows in documents of the whole cluster. So all nodes know the ports, also after a restart, and while no Marathon answers.
  * The results of checks are not shared: they are in the table. A node that polls because the publisher is gone, or has just started,
- * keeps those of its last table until it has new ones.
+ * keeps the failures of its last table until it has new ones.
  */
 #include <systemd/sd-event.h>
 
@@ -24,7 +24,7 @@ int marathon_new(sd_event *loop, const struct config *config, struct facts *fact
 	void (*changed)(void *userdata), void *userdata, struct marathon **ret);
 struct marathon *marathon_free(struct marathon *m); /* takes NULL; returns NULL */
 
-/* This node reads them while it leads or polls. Cheap if nothing is new. */
+/* This node reads them while it leads or polls. Call it for each table. */
 void marathon_follow(struct marathon *m, enum publish_mode mode);
 /* The configuration was reloaded. */
 void marathon_reload(struct marathon *m);

@@ -11,13 +11,17 @@
 /* Seconds for which an entry outlives the lists that have it: longer than an election takes. */
 #define KEPT 600
 
+/* Marathon drops the results of readiness checks at each step of a deployment, so vipd may never see one. */
+#define READINESS_PATIENCE 2
+
 /* Of a task; or of an application, for its tasks that have no entry. Only the ids of applications begin with a slash. */
 struct entry {
 	UT_hash_handle hh;
 	enum weight_reason reason;
-	bool as_in_table; /* in place of that */
-	bool unready;
-	bool listed; /* since the last whole list */
+	bool as_in_table;          /* in place of that */
+	bool unready, was_unready; /* now, and after the last whole list */
+	uint8_t patience; /* so many more lists may lack the first result of its readiness check */
+	bool listed;      /* since the last whole list */
 	uint64_t listed_at;
 	char id[];
 };
@@ -43,8 +47,7 @@ static void set(struct results *r, const char *id, const struct entry *to)
 	struct entry *e = find(r, id);
 	size_t n = strlen(id);
 
-	r->changed |= !e || e->reason != to->reason || e->as_in_table != to->as_in_table ||
-		      e->unready != to->unready;
+	r->changed |= !e || e->reason != to->reason || e->as_in_table != to->as_in_table;
 	if (!e) {
 		e = xcalloc(1, sizeof(*e) + n + 1);
 		memcpy(e->id, id, n + 1);
@@ -53,6 +56,7 @@ static void set(struct results *r, const char *id, const struct entry *to)
 	e->reason = to->reason;
 	e->as_in_table = to->as_in_table;
 	e->unready = to->unready;
+	e->patience = to->patience;
 	e->listed = true;
 }
 
@@ -109,11 +113,20 @@ static void take_readiness(struct results *r, const struct json_value *results)
 		struct entry *e = find(r, str_or(json_text(json_member(result, "taskId")), ""));
 		const struct json_value *ready = json_member(result, "ready");
 
-		if (e && ready && e->unready != (ready->kind != JSON_TRUE)) {
-			e->unready = !e->unready;
-			r->changed = true;
+		if (e && ready) {
+			e->unready = ready->kind != JSON_TRUE;
+			e->patience = 0;
 		}
 	}
+}
+
+/* Its readiness check begins when it runs and is healthy. */
+static bool has_started(const struct json_value *app, const struct json_value *task)
+{
+	return strcmp(str_or(json_text(json_member(task, "state")), "TASK_RUNNING"),
+		       "TASK_RUNNING") == 0 &&
+	       (!has_elements(json_member(app, "healthChecks")) ||
+		       result_of(task) == WEIGHT_HEALTHY);
 }
 
 void results_take_app(struct results *r, const char *id, const struct json_value *app)
@@ -148,8 +161,11 @@ void results_take_app(struct results *r, const char *id, const struct json_value
 		} else {
 			e.as_in_table = e.reason == WEIGHT_NO_RESULT && !strict;
 		}
-		e.unready = deploying &&
-			    (old ? old->unready : r->has_list && is_of_deployment(app, task));
+		if (deploying && old)
+			e.patience = old->patience - (old->patience && has_started(app, task));
+		else if (deploying && r->has_list && is_of_deployment(app, task))
+			e.patience = READINESS_PATIENCE;
+		e.unready = e.patience;
 		set(r, task_id, &e);
 	}
 	take_readiness(r, readiness);
@@ -163,6 +179,8 @@ void results_finish(struct results *r, uint64_t now)
 		if (e->listed)
 			e->listed_at = now;
 		e->listed = false;
+		r->changed |= e->unready != e->was_unready;
+		e->was_unready = e->unready;
 		if (now > e->listed_at + KEPT)
 			drop(r, e);
 	}

@@ -17,8 +17,8 @@ struct reader {
 	bool no_ipv6;
 	struct ip_addr *agents; /* by index in the state */
 	uint32_t by;            /* the task that is read, once it has a label; NO_OFFERER */
-	size_t n_withheld;
-	const struct vip_backend **withheld; /* those of the last table with `by_marathon`, by task */
+	size_t n_failed;
+	const char **failed; /* ids of the tasks that failed a check of Marathon in the last table */
 };
 #define NO_OFFERER UINT32_MAX
 
@@ -96,33 +96,32 @@ static bool read_label(struct reader *r, const struct mesos_placed *t,
 	return true;
 }
 
-static int cmp_withheld(const void *a, const void *b)
+static int cmp_id(const void *a, const void *b)
 {
-	return strcmp((*(const struct vip_backend *const *)a)->task,
-		(*(const struct vip_backend *const *)b)->task);
+	return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
-/* `last` may be NULL. The caller frees the list. */
-static void find_withheld(struct reader *r, const struct vip_table *last)
+/* Not those that had no result yet: they may be the only ones left before this node learns of one. `last` may be NULL. The caller
+ * frees the list. */
+static void find_failed(struct reader *r, const struct vip_table *last)
 {
 	for (const struct vip_table *t = last; t; t = t->pools)
 		for (const struct vip *vip = t->vips; vip < t->vips + t->n_vips; vip++)
 			for (size_t k = 0; k < vip->n_backends; k++)
-				if (vip->backends[k].by_marathon)
-					*ARRAY_ADD(r->withheld, r->n_withheld) = &vip->backends[k];
-	r->n_withheld = array_sort_unique(r->withheld, r->n_withheld, sizeof(void *), cmp_withheld);
+				if (vip->backends[k].by_marathon &&
+					vip->backends[k].weight_reason == WEIGHT_UNHEALTHY)
+					*ARRAY_ADD(r->failed, r->n_failed) = vip->backends[k].task;
+	r->n_failed = array_sort_unique(r->failed, r->n_failed, sizeof(char *), cmp_id);
 }
 
 static enum weight_reason ask_marathon(const struct reader *r, const struct mesos_placed *t)
 {
-	const struct vip_backend *key = &(struct vip_backend){.task = t->task->id};
-	const struct vip_backend **last =
-		array_find(r->withheld, r->n_withheld, sizeof(void *), &key, cmp_withheld);
+	bool failed = array_find(r->failed, r->n_failed, sizeof(char *), &t->task->id, cmp_id);
 
 	if (!r->selector || !r->selector->health)
 		return WEIGHT_HEALTHY;
 	return r->selector->health(r->selector->userdata, t->framework->name, t->task->id,
-		last ? (*last)->weight_reason : WEIGHT_HEALTHY);
+		failed ? WEIGHT_UNHEALTHY : WEIGHT_HEALTHY);
 }
 
 static uint32_t offerer_of(struct reader *r, const struct mesos_placed *t)
@@ -271,10 +270,10 @@ void mesos_offer(
 
 	reject_add_all(&to->rejects, &state->rejects);
 	resolve_agents(&r, options);
-	find_withheld(&r, to->basis ? to->basis->previous : NULL);
+	find_failed(&r, to->basis ? to->basis->previous : NULL);
 	for (size_t i = 0; i < state->n_tasks; i++)
 		offer_task(&r, &state->tasks[i]);
-	free(r.withheld);
+	free(r.failed);
 	tell_agents(&r);
 	to->master = arena_strdup(to->arena, state->master);
 	to->n_tasks_seen = state->n_tasks_seen;
@@ -502,7 +501,7 @@ static struct vip_table *pools_table(const struct mesos_state *state,
 		return NULL;
 	r.to = offers_new(NULL, 0);
 	resolve_agents(&r, options);
-	find_withheld(&r, all->basis ? all->basis->previous : NULL);
+	find_failed(&r, all->basis ? all->basis->previous : NULL);
 	select_tasks(&p, selector);
 	if (selector->publish)
 		publish(&p, selector);
@@ -510,7 +509,7 @@ static struct vip_table *pools_table(const struct mesos_state *state,
 	r.to->master = arena_strdup(r.to->arena, state->master);
 	t = vip_table_build(r.to, NULL);
 	keep_left(&p, t);
-	free(r.withheld);
+	free(r.failed);
 	free(p.tasks);
 	free(p.placed);
 	free(p.wishes);

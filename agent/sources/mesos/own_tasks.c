@@ -16,6 +16,8 @@
 #define ASK_INTERVAL (2 * NSEC_PER_SEC)
 /* When the master has news of a task, the agent is asked after this time, so that its old word does not overrule them. */
 #define ASK_SOON (20 * NSEC_PER_MSEC)
+/* Longer than a restart of the agent takes. */
+#define WORD_LIFE (60 * NSEC_PER_SEC)
 
 struct task {
 	struct own_task known;
@@ -37,6 +39,7 @@ struct own_tasks {
 	struct json *document, *element;
 	sd_event_source *timer;
 	bool asking, outdated; /* the table has changed since the request began */
+	nsec_t answered_at;
 	char *url, *error;
 };
 
@@ -92,7 +95,8 @@ static void tell(struct own_tasks *o)
 	size_t n = 0;
 
 	for (struct task *t = o->list; t < o->list + o->n; t++) {
-		if (o->error && t->reason != t->reason_then)
+		if (o->error &&
+			(t->reason != t->reason_then || now_ns() > o->answered_at + WORD_LIFE))
 			t->known.word = AGENT_UNASKED;
 		if (t->known.word || t->known.before_boot)
 			*ARRAY_ADD(told, n) = t->known;
@@ -107,15 +111,22 @@ static int take_task(void *userdata, const struct json_element *e)
 {
 	struct own_tasks *o = userdata;
 	const struct json_value *v, *healthy;
+	const char *state;
 	struct task *t;
 
 	if (e->n_bytes == 0 || json_read(o->element, e->bytes, e->n_bytes, &v) < 0)
 		return 0;
 	t = find(o, listener_task(str_or(element_id(json_member(v, "task_id")), "")));
-	if (!t || strcmp(str_or(json_text(json_member(v, "state")), ""), "TASK_RUNNING") != 0)
+	if (!t)
 		return 0;
+	state = str_or(json_text(json_member(v, "state")), "");
 	healthy = json_member(task_newest_status(v), "healthy");
-	t->heard = !healthy ? AGENT_RUNS : healthy->kind == JSON_TRUE ? AGENT_PASSES : AGENT_FAILS;
+	if (strcmp(state, "TASK_KILLING") == 0)
+		t->heard = AGENT_FAILS;
+	else if (strcmp(state, "TASK_RUNNING") == 0)
+		t->heard = !healthy                     ? AGENT_RUNS
+			   : healthy->kind == JSON_TRUE ? AGENT_PASSES
+							: AGENT_FAILS;
 	return 0;
 }
 
@@ -153,6 +164,7 @@ static void on_done(void *userdata, const struct request_end *end)
 		t->known.before_boot &= !t->heard; /* a framework may use an id again */
 		t->reason_then = o->outdated ? t->reason_then : t->reason;
 	}
+	o->answered_at = error ? o->answered_at : now_ns();
 	o->asking = false;
 	timer_at(o->timer, now_ns() + (o->outdated ? ASK_SOON : ASK_INTERVAL));
 	tell(o);

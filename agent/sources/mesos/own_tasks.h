@@ -5,7 +5,7 @@
  *
  * An agent sends a task's next update only when the scheduler has acknowledged the last one. So while a scheduler is away, the master
  * keeps an old result of a health check; and without a master nobody hears of any. The agent's own list is current, and vipd asks
- * for it every 2 s. If the agent does not answer, its last word on a task holds until the master says something new of that task.
+ * for it every 2 s. If the agent does not answer, its last word on a task holds for a minute, or until the master says something new of that task.
  *
  * No task outlives a boot of its host, but the master lists it until the agent registers again. So the state file `own-tasks` has the
  * boot in which each task was first seen.
