@@ -92,8 +92,8 @@ TARGETS = [
     ("own container", "own container, by proxy", 1.3),
 ]
 # The ways that pass the chains which hide direct answers from IPVS, and the least share of their rate without these.
-HIDING = {"container, VIP": 0.94, "container, to a backend": 0.94, "forwarding on, VIP": 0.94,
-          "sticky VIP, hiding": 0.9}
+# "container, to a backend" would hang without them.
+HIDING = {"container, VIP": 0.94, "forwarding on, VIP": 0.94, "sticky VIP, hiding": 0.9}
 
 
 def parse_arguments():
