@@ -417,7 +417,8 @@ def test_patroni(hosts):
             (503, replica, "standby", "standby"), (503, replica | {"role": "standby_leader"}, "standby", "standby"),
             (503, replica | {"tags": {"noloadbalance": True}}, "standby", "broken"),
             (503, replica | {"state": "starting"}, "broken", "broken"), (401, replica, "broken", "broken"),
-            (503, replica | {"role": "master"}, "broken", "broken")]:
+            (200, replica, "standby", "standby"), (200, replica | {"role": "primary"}, "passes", "passes"),
+            (200, {}, "broken", "broken"), (503, replica | {"role": "master"}, "broken", "broken")]:
         state.write_text(json.dumps([status, body]))
         assert [a.answer(*check, use).split(":")[0] for use in ("primary", "reads")] == [answer, for_reads]
 

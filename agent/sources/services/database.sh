@@ -116,9 +116,10 @@ check_patroni() {
 		why=${said%%"$newline"*}
 		broken "Patroni at $url: ${why##*: }"
 	}
+	# The status 200 only means that it has the leader lock. It may give that back without a promotion.
 	case $said in
-	*' status 200') passes ;;
-	*' status 503') ;;
+	*'"role": "primary"'*' status 200' | *'"role": "master"'*' status 200') passes ;;
+	*' status 200' | *' status 503') ;;
 	*) broken "$url/primary answers with status ${said##* }; set host, port and tls in $file" ;;
 	esac
 	case $said in
