@@ -10,6 +10,7 @@ import time
 import pytest
 from cluster import BUILD, VIPCTL, Cluster, Node, wait_until
 from databases import PG, Galera, MariaDB, MySQL, Postgres, Redis, from_page, full_slots, write_secret
+from programs import Unavailable, where
 
 PASSWORD = "s3 'c$(r)`e\\t;#*"
 OWN_FOLDERS = """set -e
@@ -41,6 +42,10 @@ class Host(Node):
     def configure(self, check, text):
         self.run(f"umask 77; cat >/etc/vipd/{check}.conf", input=text)
 
+    def replace_client(self, old, path, name):
+        self.run("mkdir /run/bin /run/work; mount -t overlay -o lowerdir=/usr/bin,upperdir=/run/bin,workdir=/run/work "
+                 f"none /usr/bin && rm -f /usr/bin/{old} && ln -sf {path} /usr/bin/{name}")
+
     def listen(self, port):
         """As root, and closes each connection."""
         self.spawn("other", [sys.executable, "-c",
@@ -49,8 +54,8 @@ class Host(Node):
         wait_until(lambda: self.run(f"ss -Hltn src {self.address}:{port}").stdout, "another server listens")
 
     def answer(self, check, port, use="primary", at=None):
-        where = ["elsewhere", at.address] if at else ["here", self.address, self.address6]
-        said = self.run([BUILD / "tests/netns/run-check", check, port, use, *where]).stdout.strip()
+        place = ["elsewhere", at.address] if at else ["here", self.address, self.address6]
+        said = self.run([BUILD / "tests/netns/run-check", check, port, use, *place]).stdout.strip()
         assert "s3 " not in said and " ... " not in said
         return said
 
@@ -67,6 +72,13 @@ def hosts():
         for n in c.every_node:
             n.run("ip route del default")
         yield [Host(n) for n in c.nodes]
+
+
+def program(name):
+    try:
+        return where(name)
+    except Unavailable as e:
+        pytest.skip(str(e))
 
 
 def make_certificate(host):
@@ -289,6 +301,22 @@ def test_sentinel(hosts):
     assert a.answer(*check).startswith("unsure: no Sentinel answers; ")
 
 
+@needs(Redis)
+@pytest.mark.parametrize("old_client", [False, pytest.param(True, marks=pytest.mark.long)], ids=["debian", "6.2"])
+def test_only_redis_has_a_password_and_not_its_sentinel(hosts, old_client):
+    a, _ = hosts
+    if old_client:
+        a.replace_client("valkey-cli", program("redis6"), "redis-cli")
+        assert " 6.2." in a.run("redis-cli --version").stdout
+    Redis().start(a, more=["--requirepass", PASSWORD])
+    (a.dir / "sentinel").write_text(f"dir {a.dir}\nport 26379\nsentinel monitor mymaster {a.address} 6379 2\n")
+    a.spawn("sentinel", ["redis-server", a.dir / "sentinel", "--sentinel"])
+    a.configure("sentinel", f'password = "{PASSWORD}"')
+    a.expect("passes", "sentinel", 6379)
+    a.configure("sentinel", "password = s3 wrong")
+    assert a.answer("sentinel", 6379).startswith("broken: Redis refuses the login")
+
+
 @needs(MariaDB)
 def test_mariadb(hosts):
     a, b = hosts
@@ -338,8 +366,7 @@ def test_mysql(hosts, client):
     db, check = MySQL(), ("mysql", 3306)
     db.socket = "/run/mysqld/mysqld.sock"
     for host in hosts if client == "mysql" else ():
-        host.run("mkdir /run/bin /run/work; mount -t overlay -o lowerdir=/usr/bin,upperdir=/run/bin,workdir=/run/work "
-                 f"none /usr/bin && rm -f /usr/bin/mariadb && ln -sf {db.client} /usr/bin/mysql")
+        host.replace_client("mariadb", db.client, "mysql")
     assert a.answer(*check).startswith("broken: ERROR 200")
     db.start(a)
     db.sql(a, f"set sql_mode = no_backslash_escapes; create user other identified by \"{PASSWORD}\"")

@@ -138,8 +138,8 @@ check_patroni() {
 
 # ---- Redis and Valkey ----
 
-# redis_cli USER PASSWORD TIME ARGUMENT...: an error about AUTH may quote the password, so it is left out. The command's
-# own error follows. Of INFO only the lines that count are left, because sh is slow with long texts.
+# redis_cli USER PASSWORD TIME ARGUMENT...: an error about AUTH may quote the password, so it is cut short. Of INFO only the
+# lines that count are left, because sh is slow with long texts.
 redis_cli() (
 	user=$1 password=$2 limit=$3
 	shift 3
@@ -150,9 +150,15 @@ redis_cli() (
 	fi
 	set -- "$client" ${user:+--user "$user"} "$@"
 	[ -z "$limit" ] || set -- timeout --foreground "$limit" "$@"
-	"$@" 2>&1 | sed -E -e 's/.*(max number of clients).*/\1/' -e '/AUTH failed/d' -e 's/\r$//' \
+	"$@" 2>&1 | sed -E -e 's/.*(max number of clients).*/\1/' -e 's/.*(AUTH failed).*/\1/' -e 's/\r$//' \
 		-e '/^(run_id|loading|role|master_link_[a-z_]*):/b' -e '/^[a-z0-9_.-]+:/d' -e '/^(#|$)/d'
 )
+
+# ask_cli USER PASSWORD TIME ARGUMENT...: sets $said. A server without a password refuses AUTH, and redis-cli 6.2 ends there.
+ask_cli() {
+	said=$(redis_cli "$@")
+	case $said in *'AUTH failed'*) shift 2 && said=$(redis_cli '' '' "$@") ;; esac
+}
 
 # field NAME: sets $value to that line of INFO.
 field() {
@@ -173,7 +179,9 @@ redis_replica() {
 	case $value in
 	-1 | ??????????*) unreadable 'Redis is a replica, but has no data from its master yet' ;; # earlier versions count from 1970
 	esac
-	[ -n "$primary" ] || case $(redis_cli "$set_user" "$set_password" '' -h "$host" -p "$port" ping) in
+	said=
+	[ -n "$primary" ] || ask_cli "$set_user" "$set_password" '' -h "$host" -p "$port" ping
+	case $said in
 	*MASTERDOWN*) broken 'Redis is a replica without a link to its master, and serves no stale data' ;;
 	esac
 	detached 'Redis is a replica; its link to the master is down'
@@ -182,7 +190,7 @@ redis_replica() {
 # Returns if it is a master, or with $busy set if it does not tell.
 ask_redis() {
 	find_client redis-tools valkey-cli redis-cli
-	said=$(redis_cli "$set_user" "$set_password" '' -h "$host" -p "$port" info)
+	ask_cli "$set_user" "$set_password" '' -h "$host" -p "$port" info
 	field run_id
 	tell_run "$value"
 	field loading
@@ -227,8 +235,8 @@ ask_sentinel() {
 	*) set -- "$1" "$1" 26379 ;;
 	esac
 	name=${set_master:-mymaster}
-	said=$(redis_cli "$set_sentinel_user" "${set_sentinel_password-$set_password}" 0.4 -h "$2" -p "$3" \
-		--no-raw sentinel get-master-addr-by-name "$name")
+	ask_cli "$set_sentinel_user" "${set_sentinel_password-$set_password}" 0.4 -h "$2" -p "$3" \
+		--no-raw sentinel get-master-addr-by-name "$name"
 	case $said in
 	'1) "'*"\"${newline}2) \""*) ;;
 	*NOAUTH* | *NOPERM*) mistake="Sentinel $1 refuses the login: set sentinel_password in $file" && return ;;
