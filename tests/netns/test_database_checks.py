@@ -13,6 +13,7 @@ from databases import PG, Galera, MariaDB, MySQL, Postgres, Redis, from_page, fu
 from programs import Unavailable, where
 
 PASSWORD = "s3 'c$(r)`e\\t;#*"
+NO_LOGIN = "unsure: no login: "
 OWN_FOLDERS = """set -e
 mount -t tmpfs none /run; mkdir -m 1777 /run/postgresql /run/mysqld /run/etc
 mount --rbind /etc /run/etc; mount -t tmpfs -o mode=755 none /etc; ln -s /run/etc/* /etc; rm -f /etc/vipd
@@ -109,7 +110,7 @@ def test_postgres(hosts):
     restart(b, "-c", "hot_standby=off")
     b.expect("broken: 127.0.0.1 port 5432: the database system is not accepting connections", *check)
     restart(b, "-h", b.address6)
-    b.expect(f"broken: allow it in pg_hba.conf: role vipd, database postgres, server at {b.address6}", *check)
+    b.expect(f"{NO_LOGIN}allow it in pg_hba.conf: role vipd, database postgres, server at {b.address6}", *check)
     with open(pg.data(b) / "pg_hba.conf", "a") as hba:
         hba.write(f"host all vipd {b.address6}/128 trust\n")
     pg.processes[b].send(signal.SIGHUP)
@@ -121,17 +122,18 @@ def test_postgres(hosts):
     shutil.copytree("/usr/lib/locale/C.utf8", a.cluster.dir / "de_DE.utf8")
     restart(a, "-k", "/var/run/postgresql", "-N", "8", "-c", "lc_messages=de_DE.utf8",
             environment=[f"LOCPATH={a.cluster.dir}"])
-    a.expect("broken: root cannot log in; run on the primary: sudo -u postgres createuser root (Rolle ", *check)
+    a.expect(NO_LOGIN + "run on the primary: sudo -u postgres createuser root (Rolle ", *check)
     a.run([*pg.AS_USER, "env", "-C", "/", PG / "createuser", "root"])
     assert a.answer(*check) == "passes:"
     with full_slots(a, 5432, pg.FILL):
-        assert a.answer(*check).startswith("unsure: ")
+        assert a.answer(*check).startswith("unsure: ") and not a.answer(*check).startswith(NO_LOGIN)
         assert "Verbindung" in a.answer(*check)
 
     a.configure("postgres", "user = other\n")
-    assert a.answer(*check) == "broken: role other needs a password: set password in /etc/vipd/postgres.conf"
+    assert a.answer(*check) == (
+        NO_LOGIN + "role other needs a password: set user and password in /etc/vipd/postgres.conf")
     a.configure("postgres", "user = other\npassword = wrong\n")
-    a.expect("broken: Passwort-Authentifizierung", *check)
+    a.expect(NO_LOGIN + "Passwort-Authentifizierung", *check)
     a.configure("postgres", f'\ufeff# for vipd\r\n User: other \r\npassword = "{PASSWORD}"  # new\r\n')
     assert a.answer(*check) == "passes:"
 
@@ -179,19 +181,19 @@ def test_the_file_and_the_client(hosts):
     a, _ = hosts
     path = a.dir / "a b.conf"
     check = (f'redis "{path}"', 6379)
-    assert a.answer(*check) == f"broken: cannot read {path}: No such file or directory"
+    assert a.answer(*check) == f"{NO_LOGIN}cannot read {path}: No such file or directory"
     for text, problem in [("\npassword s3 cret", "2: write key = value; this file has no sections"),
                           ("s3 cret: x", "1: unknown key; there are user password host tls "),
                           ("user password = x", "1: unknown key"), ("master = x", "1: unknown key"),
                           ("user = a\nuser = b", '2: a second line "user"'), ("tls = on", "1: tls is neither")]:
         write_secret(path, text)
-        assert a.answer(*check).startswith(f"broken: {path}:{problem}")
+        assert a.answer(*check).startswith(f"{NO_LOGIN}{path}:{problem}")
     write_secret(path, "port = 80x")
-    assert a.answer(f"patroni {path}", 5432) == f"broken: {path}:1: the port is not between 1 and 65535"
+    assert a.answer(f"patroni {path}", 5432) == f"{NO_LOGIN}{path}:1: the port is not between 1 and 65535"
     path.chmod(0o640)
-    assert a.answer(*check) == f"broken: only root may read the check's file: chmod 600 {path}"
+    assert a.answer(*check) == f"{NO_LOGIN}only root may read the check's file: chmod 600 {path}"
     shutil.chown(path, "nobody")
-    assert a.answer(*check) == f"broken: the check's file must belong to root: chown root {path}"
+    assert a.answer(*check) == f"{NO_LOGIN}the check's file must belong to root: chown root {path}"
 
     # Only the shell and its built-in commands are left.
     a.run("""set -e; mkdir /run/bin; cp /bin/sh /run/bin
@@ -221,15 +223,14 @@ def test_redis(hosts):
     a.run(["redis-cli", "config", "set", "requirepass", PASSWORD])
     for text in "", "password = wrong":
         a.configure("redis", text)
-        assert a.answer(*check) == (
-            "broken: Redis refuses the login: set the right user and password in /etc/vipd/redis.conf")
+        assert a.answer(*check) == NO_LOGIN + "set the right user and password for Redis in /etc/vipd/redis.conf"
     a.configure("redis", f'password = "{PASSWORD}"')
     assert a.answer(*check) == "passes:"
     with full_slots(a, 6379, f"*2\r\n$4\r\nAUTH\r\n${len(PASSWORD)}\r\n{PASSWORD}\r\n"):
         a.expect("unsure: Redis has no free connection slot", *check)
     a.expect("passes", *check)
     a.configure("redis", "user = vipd\npassword = x")
-    for right, answer in ("+ping", "broken: Redis refuses INFO: give user vipd the rights"), ("+info", "passes"):
+    for right, answer in ("+ping", NO_LOGIN + "give user vipd of Redis the rights"), ("+info", "passes"):
         a.run(["redis-cli", "-a", PASSWORD, "acl", "setuser", "vipd", "on", ">x", right])
         assert a.answer(*check).startswith(answer)
 
@@ -294,7 +295,7 @@ def test_sentinel(hosts):
 
     a.run(["redis-cli", "-p", "26379", "acl", "setuser", "default", f">{PASSWORD}"])
     a.configure("sentinel", "")
-    assert a.answer(*check).startswith("unsure: Sentinel 127.0.0.1 refuses the login: set sentinel_password in")
+    assert a.answer(*check).startswith(NO_LOGIN + "set sentinel_password for Sentinel 127.0.0.1 in")
     a.configure("sentinel", f'password = "{PASSWORD}"\nsentinels = ' + "127.0.0.1 " * 9)
     a.expect("passes", *check)
     sentinel.send(signal.SIGSTOP)
@@ -314,7 +315,13 @@ def test_only_redis_has_a_password_and_not_its_sentinel(hosts, old_client):
     a.configure("sentinel", f'password = "{PASSWORD}"')
     a.expect("passes", "sentinel", 6379)
     a.configure("sentinel", "password = s3 wrong")
-    assert a.answer("sentinel", 6379).startswith("broken: Redis refuses the login")
+    assert a.answer("sentinel", 6379).startswith(NO_LOGIN + "set the right user and password for Redis")
+
+    # After a failover.
+    a.run(["redis-cli", "-p", "26379", "sentinel", "monitor", "moved", a.address, "6380", "2"])
+    a.configure("sentinel", "password = s3 wrong\nmaster = moved")
+    assert a.answer("sentinel", 6379).startswith("broken: Sentinel says that ")
+    assert a.answer("sentinel", 6379, "reads").startswith(NO_LOGIN)
 
 
 @needs(MariaDB)
@@ -336,10 +343,13 @@ def test_mariadb(hosts):
     b.configure("mariadb", "user = other\npassword = wrong")
     for _ in range(4):
         assert b.answer(*check, at=a) == (
-            "broken: other cannot log in: create that user, or set user and password in /etc/vipd/mariadb.conf")
+            NO_LOGIN + "create the user other, or set user and password in /etc/vipd/mariadb.conf")
     b.configure("mariadb", f'user = other\npassword = "{PASSWORD}"')
     assert b.answer(*check, at=a) == "passes:"
     b.expect("broken: other lacks a right: grant replica monitor", *check)
+    db.sql(a, "alter user other account lock")
+    assert b.answer(*check, at=a).startswith(NO_LOGIN)
+    db.sql(a, "alter user other account unlock")
     with full_slots(a, 3306, db.FILL):
         assert b.answer(*check, at=a) == "unsure: the server has no free connection slot"
         a.expect("passes", *check)  # root has a slot of its own
@@ -375,10 +385,14 @@ def test_mysql(hosts, client):
     b.expect("standby: it is a read-only replica", *check)
 
     b.configure("mysql", "user = other\npassword = wrong")
-    assert b.answer(*check, at=a).startswith("broken: other cannot log in")
+    assert b.answer(*check, at=a).startswith(NO_LOGIN + "create the user other")
     b.configure("mysql", f'user = other\npassword = "{PASSWORD}"')
     assert b.answer(*check, at=a) == "passes:"
     assert b.answer(*check).startswith("broken: other lacks a right")
+    for change in "account lock", "account unlock password expire":
+        db.sql(a, f"alter user other {change}")
+        assert b.answer(*check, at=a).startswith(NO_LOGIN)
+    db.sql(a, f"set sql_mode = no_backslash_escapes; alter user other identified by \"{PASSWORD}\"")
     db.sql(a, "set global max_connections = 1")
     a.spawn("session", [db.client, "--no-defaults", "-S", db.socket, "-e", "select sleep(100)"])
     b.expect("unsure: the server has no free connection slot", *check, at=a)
@@ -405,6 +419,8 @@ def test_galera(hosts):
                             ("wsrep_desync = off", "passes"), ("wsrep_reject_queries = 'all'", "broken: ")]:
         db.sql(a, f"set global {setting}")
         a.expect(answer, *check)
+    a.configure("galera", "password = wrong")
+    assert a.answer(*check).startswith(NO_LOGIN)
 
 
 PATRONI = """
@@ -443,7 +459,8 @@ def test_patroni(hosts):
     for status, body, answer, for_reads in [
             (503, replica, "standby", "standby"), (503, replica | {"role": "standby_leader"}, "standby", "standby"),
             (503, replica | {"tags": {"noloadbalance": True}}, "standby", "broken"),
-            (503, replica | {"state": "starting"}, "broken", "broken"), (401, replica, "broken", "broken"),
+            (503, replica | {"state": "starting"}, "broken", "broken"), (404, replica, "broken", "broken"),
+            (401, {}, "unsure", "unsure"),
             (200, replica, "standby", "standby"), (200, replica | {"role": "primary"}, "passes", "passes"),
             (200, {}, "broken", "broken"), (503, replica | {"role": "master"}, "broken", "broken")]:
         state.write_text(json.dumps([status, body]))
@@ -456,7 +473,7 @@ def test_vipd_runs_the_check_that_vipctl_offers(hosts):
     Redis().start(a, more=["--bind", "127.0.0.1", a.address6, "--requirepass", PASSWORD])
     a.start_vipd(masters=None, kernel="none", services_dir="", offers_dir=a.dir / "offers")
     a.run([VIPCTL, "offer", "db:6379", "--primary", "--check=redis", f"--dir={a.dir}/offers"])
-    wait_until(lambda: "set the right user and password in /etc/vipd/redis.conf" in a.vipd.output(), "the log has it")
+    wait_until(lambda: "password for Redis in /etc/vipd/redis.conf" in a.vipd.output(), "the log has it")
     a.configure("redis", f'password = "{PASSWORD}"')
     wait_until(lambda: ": healthy" in a.vipd.output(), "the check passes")
     assert "check-program" not in str(a.status())
@@ -501,11 +518,39 @@ def test_offer_tells_that_the_check_of_a_standby_fails(hosts):
     name.wait(b)
     offer = ["offer", "db:6379", "--keep", "--primary", "--check=redis", f"--dir={a.dir}"]
     said = a.vipctl(*offer, json=False).stdout
-    assert "Redis refuses the login" in said and "rests" not in said
+    assert "no login: set the right user" in said and "rests" not in said
     name.wait(b, "primary-unclear")
     a.configure("redis", f'password = "{PASSWORD}"')
     name.wait(b)
     assert "this host rests (standby)" in a.vipctl(*offer, json=False).stdout
+
+
+@needs(Redis)
+@pytest.mark.parametrize("primary", [pytest.param("yes", marks=pytest.mark.long), "any",
+                                     pytest.param("no", marks=pytest.mark.long)])
+def test_a_server_passes_until_it_restarts_if_the_login_of_its_check_goes_wrong(hosts, primary):
+    a, _ = hosts
+    redis = Redis()
+    redis.start(a)
+    (a.dir / "db.conf").write_text(f"[db]\nvip = db:6379\nprimary = {primary}\ncheck = redis\n")
+    Name(a, redis).start()
+
+    def works():
+        return a.api("/v1/table")[0]["verdict"] != "down"
+
+    def warning():
+        return "".join(str(p) for p in a.status()["problems"]["list"] if p["id"] == "check-login")
+
+    wait_until(lambda: ": healthy" in a.vipd.output() or a.api("/v1/table")[0]["verdict"] == "ok", "it passes")
+    a.run(["redis-cli", "config", "set", "requirepass", PASSWORD])
+    wait_until(lambda: "password for Redis in /etc/vipd/redis.conf" in warning(), "it warns")
+    a.run("echo 'password = x' >/etc/vipd/redis.conf; chmod 644 /etc/vipd/redis.conf")
+    wait_until(lambda: "chmod 600" in warning(), "it warns of the file")
+    time.sleep(3)  # three failures would have ended the success
+    assert works()
+    redis.processes[a].stop()
+    redis.start(a)
+    wait_until(lambda: not works() and not warning(), "the success has ended")
 
 
 @needs(Redis)

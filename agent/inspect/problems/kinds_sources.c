@@ -5,6 +5,7 @@
 #include "agent/base/arena.h"
 #include "agent/inspect/problems/problems.h"
 #include "agent/sources/services/command.h"
+#include "agent/sources/services/database.h"
 
 static void find_lost(const struct daemon *d, struct problems *to)
 {
@@ -105,6 +106,19 @@ static void find_open_programs(const struct daemon *d, struct problems *to)
 	add_checks(d, to, command_risk);
 }
 
+static void find_refused_logins(const struct daemon *d, struct problems *to)
+{
+	size_t n;
+	AUTO_FREE struct check_result *list = services_checks(d->intake.services, &n);
+
+	for (const struct check_result *r = list; r < list + n; r++)
+		if (r->state == CHECK_HEALTHY && r->problem &&
+			strncmp(r->problem, DATABASE_NO_LOGIN, strlen(DATABASE_NO_LOGIN)) == 0)
+			problem_add(to, r->name,
+				"service %s passes only until it restarts; its check has %s",
+				r->name, r->problem);
+}
+
 static void find_marathon(const struct daemon *d, struct problems *to)
 {
 	struct marathon_status s;
@@ -137,6 +151,9 @@ const struct problem_kind kinds_of_sources[] = {
 		"/home or /tmp"},
 	{"check-writable", "source", SEVERITY_WARNING, PROBLEM_TOLD, find_open_programs,
 		"a user other than root can change the program of a check", COMMAND_RISK_FIX},
+	{"check-login", "source", SEVERITY_WARNING, PROBLEM_TOLD, find_refused_logins,
+		"the check of a database cannot log in any more",
+		"correct the login before you restart the server or change its role"},
 	{"marathon-lost", "marathon", SEVERITY_WARNING, PROBLEM_TOLD, find_marathon,
 		"no Marathon answers",
 		"check `marathon` in the configuration, and that one of them leads"},

@@ -323,10 +323,13 @@ static int ask_database(struct attempt *a, sd_event *loop, const char *check)
 		.environment = (const char *const *)in.environment,
 		.time_limit = ATTEMPT_LIMIT,
 		.unprivileged = true};
+	char text[PROBLEM_MAX];
 
 	if (!problem)
 		return process_new(loop, &options, on_ended, a, &a->process);
-	a->failed = first_line(problem, a->answer);
+	snprintf(text, sizeof(text), DATABASE_NO_LOGIN "%s", problem);
+	a->failed = first_line(text, a->answer);
+	a->failure = ANSWER_UNSURE;
 	timer_at(a->timer, 0);
 	return 0;
 }

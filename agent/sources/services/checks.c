@@ -179,15 +179,15 @@ static const char *judge_attempt(struct check *k, const char *problem, bool unsu
 {
 	bool holds = unsure && asks_role(k) && k->result.listener &&
 		     k->result.listener == k->last.socket;
+	bool held = k->doubt != NULL;
 
-	if (holds && !k->doubt)
+	if (holds && !held)
 		log_warning("service %s: its check cannot tell, so its last success holds: %s",
 			k->result.name, problem);
-	if (holds != (k->doubt != NULL)) {
-		free(k->doubt);
-		k->doubt = holds ? xstrdup(problem) : NULL;
+	free(k->doubt);
+	k->doubt = holds ? xstrdup(problem) : NULL;
+	if (holds != held)
 		k->all->changed(k->all->userdata);
-	}
 	return holds ? NULL : problem;
 }
 

@@ -12,6 +12,8 @@
 #include <stdbool.h>
 
 #define DATABASE_NAMES "postgres, patroni, redis, sentinel, mariadb, mysql, galera"
+/* The text of a check begins with this if it cannot tell because its login, or its file, is wrong. */
+#define DATABASE_NO_LOGIN "no login: "
 
 struct database {
 	const char *name;

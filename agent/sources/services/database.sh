@@ -20,6 +20,8 @@ say() { printf '%s\n' "$*"; }
 passes() { exit 0; }
 broken() { say "$@"; exit 1; }
 unsure() { say "$@"; exit 75; }
+# The server may serve its clients all the same. The first words are DATABASE_NO_LOGIN of database.h.
+no_login() { unsure "no login: $*"; }
 standby() { say "$@"; exit 76; }
 detached() { say "$@"; exit 176; }
 # A standby that must serve no reads, even while there is no primary.
@@ -58,13 +60,13 @@ postgres_refused() {
 	why=${why#*:  }
 	"${client%psql}pg_isready" -q || broken "$PGHOST port $port: $why"
 	case " $why " in
-	*'no password supplied'*) broken "role $PGUSER needs a password: set password in $file" ;;
-	*pg_hba.conf*) broken "allow it in pg_hba.conf: role $PGUSER, database $PGDATABASE, server at $PGHOST" ;;
+	*'no password supplied'*) no_login "role $PGUSER needs a password: set user and password in $file" ;;
+	*pg_hba.conf*) no_login "allow it in pg_hba.conf: role $PGUSER, database $PGDATABASE, server at $PGHOST" ;;
 	*[!a-zA-Z]"$PGUSER"[!a-zA-Z]*) ;;
 	*) unsure "$why" ;;
 	esac
-	[ -z "$socket" ] || broken "root cannot log in; run on the primary: sudo -u postgres createuser root ($why)"
-	broken "$why; set the login in $file"
+	[ -z "$socket" ] || no_login "run on the primary: sudo -u postgres createuser root ($why)"
+	no_login "$why; see $file"
 }
 
 # A role without rights sees only whether a WAL receiver is connected. One that the primary turns away is so for a moment at
@@ -120,6 +122,7 @@ check_patroni() {
 	case $said in
 	*'"role": "primary"'*' status 200' | *'"role": "master"'*' status 200') passes ;;
 	*' status 200' | *' status 503') ;;
+	*' status 40'[13]) no_login "$url/primary answers with status ${said##* }" ;;
 	*) broken "$url/primary answers with status ${said##* }; set host, port and tls in $file" ;;
 	esac
 	case $said in
@@ -187,7 +190,7 @@ redis_replica() {
 	detached 'Redis is a replica; its link to the master is down'
 }
 
-# Returns if it is a master, or with $busy set if it does not tell.
+# Returns if it is a master, or with $busy or $refusal set if it does not tell.
 ask_redis() {
 	find_client redis-tools valkey-cli redis-cli
 	ask_cli "$set_user" "$set_password" '' -h "$host" -p "$port" info
@@ -201,14 +204,15 @@ ask_redis() {
 	slave:*) redis_replica ;;
 	*'max number of clients'*) busy='Redis has no free connection slot' ;;
 	:BUSY*) busy='Redis is busy with a script' ;;
-	*NOAUTH*) broken "Redis refuses the login: set the right user and password in $file" ;;
-	*NOPERM*) broken "Redis refuses INFO: give user ${set_user:-default} the rights +info +ping" ;;
+	*NOAUTH*) refusal="set the right user and password for Redis in $file" ;;
+	*NOPERM*) refusal="give user ${set_user:-default} of Redis the rights +info +ping" ;;
 	*) broken "${said:-Redis gives no answer}" ;;
 	esac
 }
 
 check_redis() {
 	ask_redis
+	[ -z "$refusal" ] || no_login "$refusal"
 	[ -z "$busy" ] || unsure "$busy"
 	passes
 }
@@ -239,7 +243,7 @@ ask_sentinel() {
 		--no-raw sentinel get-master-addr-by-name "$name"
 	case $said in
 	'1) "'*"\"${newline}2) \""*) ;;
-	*NOAUTH* | *NOPERM*) mistake="Sentinel $1 refuses the login: set sentinel_password in $file" && return ;;
+	*NOAUTH* | *NOPERM*) mistake="no login: set sentinel_password for Sentinel $1 in $file" && return ;;
 	'(nil)') mistake="Sentinel $1 knows no master \"$name\": set master in $file" && return ;;
 	'') n_silent=$((n_silent + 1)) && return ;;
 	*) return ;;
@@ -263,9 +267,15 @@ ask_sentinels() {
 # After a failover the old master says "master" for ten more seconds, and so does a server that has restarted empty.
 check_sentinel() {
 	ask_redis
-	ask_sentinels || unsure "${mistake:-no Sentinel answers; are they all in the line sentinels of $file?}"
+	ask_sentinels
+	# Sentinel's word ends a master's turn without any login.
+	if [ -z "$master" ] || [ -z "$primary" ] || is_this_server "$master" "$master_port"; then
+		[ -z "$refusal" ] || no_login "$refusal"
+	fi
+	[ -n "$master" ] || unsure "${mistake:-no Sentinel answers; are they all in the line sentinels of $file?}"
 	is_this_server "$master" "$master_port" && passes
 	[ -n "$primary" ] || [ -z "$busy" ] || unsure "$busy"
+	busy=${busy:-${refusal:+Redis refuses the login}}
 	broken "Sentinel says that $master port $master_port is the master${busy:+, and }${busy:-, but this server is no replica yet}"
 }
 
@@ -313,7 +323,9 @@ ask_mysql() {
 	case $error in
 	'ERROR 1040 '* | *': 1040 - '* | 'ERROR 1203 '* | 'ERROR 1226 '*) unsure 'the server has no free connection slot' ;;
 	'ERROR 1045 '* | 'ERROR 1698 '* | 'ERROR 1130 '* | *': 1130 - '*)
-		broken "$user cannot log in: create that user, or set user and password in $file" ;;
+		no_login "create the user $user, or set user and password in $file" ;;
+	# An expired password, a locked account, or one that must use TLS.
+	'ERROR 1820 '* | 'ERROR 1862 '* | 'ERROR 3118 '* | 'ERROR 3955 '* | 'ERROR 4151 '* | 'ERROR 3159 '*) no_login "${error#*: }" ;;
 	*) broken "${error:-$said}" ;;
 	esac
 }
