@@ -177,13 +177,54 @@ def test_a_postgres_standby_that_cannot_follow(hosts):
     a.expect("standby", *check)
 
 
+@needs(Postgres)
+def test_the_file_names_the_port_of_a_server_behind_a_pooler(hosts):
+    a, _ = hosts
+    pg, check = Postgres(), ("postgres", 6432)
+    pg.listen = "127.0.0.1"
+    pg.start(a)
+    a.listen(6432)
+    a.configure("postgres", "port = 5432")
+    assert a.answer(*check) == "passes:"
+    pg.sql(a, "create role root login; drop role vipd")
+    pg.processes[a].stop(signal.SIGINT)
+    assert a.answer(*check) == f"broken: {a.address} port 5432: Connection refused"
+    pg.launch(a, "-k", "/var/run/postgresql")
+    a.expect("passes", *check)
+
+
+@pytest.mark.long
+@needs(Postgres)
+def test_pgbouncer_without_its_server(hosts):
+    a, _ = hosts
+    pg, check = Postgres(), ("postgres", 6432)
+    home = shutil.copytree(program("pgbouncer"), a.cluster.dir / "pgbouncer", symlinks=True)  # out of root's home
+    home.chmod(0o755)
+    (home / "users").write_text('"vipd" "right"\n')
+    (home / "ini").write_text(
+        "[databases]\n* = host=127.0.0.1 port=5432\n[pgbouncer]\nlisten_addr = *\nlisten_port = 6432\n"
+        f"unix_socket_dir =\nauth_type = md5\nauth_file = {home}/users\nserver_login_retry = 3\n")
+    pg.start(a)
+    a.spawn("pooler", [*pg.AS_USER, "env", f"LD_LIBRARY_PATH={home}/usr/lib/x86_64-linux-gnu",
+                       home / "usr/sbin/pgbouncer", home / "ini"])
+    a.configure("postgres", "password = wrong")
+    a.expect(NO_LOGIN, *check)
+    a.configure("postgres", "password = right")
+    assert a.answer(*check) == "passes:"
+    pg.processes[a].stop(signal.SIGINT)
+    a.expect("broken: the connection leads to no PostgreSQL", *check)
+    assert {a.answer(*check).split(":")[0] for _ in range(5)} == {"broken"}
+    pg.launch(a)
+    a.expect("passes", *check)
+
+
 def test_the_file_and_the_client(hosts):
     a, _ = hosts
     path = a.dir / "a b.conf"
     check = (f'redis "{path}"', 6379)
     assert a.answer(*check) == f"{NO_LOGIN}cannot read {path}: No such file or directory"
     for text, problem in [("\npassword s3 cret", "2: write key = value; this file has no sections"),
-                          ("s3 cret: x", "1: unknown key; there are user password host tls "),
+                          ("s3 cret: x", "1: unknown key; there are user password host port tls "),
                           ("user password = x", "1: unknown key"), ("master = x", "1: unknown key"),
                           ("user = a\nuser = b", '2: a second line "user"'), ("tls = on", "1: tls is neither")]:
         write_secret(path, text)

@@ -7,7 +7,7 @@
 #include "agent/base/util.h"
 
 #define PREFIX "/built-in/"
-#define LOGIN " user password host "
+#define LOGIN " user password host port "
 #define TLS "tls tls_ca tls_cert tls_key "
 
 static const struct database databases[] = {

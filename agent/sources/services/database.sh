@@ -59,10 +59,15 @@ postgres_refused() {
 	why=${why#connection to server * failed: }
 	why=${why#*:  }
 	"${client%psql}pg_isready" -q || broken "$PGHOST port $port: $why"
+	# A pooler answers pg_isready and logins itself. Its errors, and those of psql, are in English.
+	case $1 in
+	*server_login_retry* | *'pgbouncer cannot connect'* | *'connection to server was lost'*)
+		broken "the connection leads to no PostgreSQL: $why" ;;
+	esac
 	case " $why " in
 	*'no password supplied'*) no_login "role $PGUSER needs a password: set user and password in $file" ;;
 	*pg_hba.conf*) no_login "allow it in pg_hba.conf: role $PGUSER, database $PGDATABASE, server at $PGHOST" ;;
-	*[!a-zA-Z]"$PGUSER"[!a-zA-Z]*) ;;
+	*[!a-zA-Z]"$PGUSER"[!a-zA-Z]* | *'authentication failed'*) ;;
 	*) unsure "$why" ;;
 	esac
 	[ -z "$socket" ] || no_login "run on the primary: sudo -u postgres createuser root ($why)"

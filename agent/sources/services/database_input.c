@@ -145,13 +145,13 @@ static const struct diag_query *first_listener(const struct diag_query *q, size_
 
 /*
  * Databases admit logins from loopback by default, so that address is the best. But it may be another server's, as when a
- * container has the port at the node's address. So it counts only if the same user listens at both. An `api` is not for
- * clients, and may listen only on loopback.
+ * container has the port at the node's address. So it counts only if the same user listens at both. A port `apart`
+ * is not for clients, as that of an API or of a server behind a pooler, and may listen only on loopback.
  *
  * *ret_own: the server is a process of this host, so its Unix socket may be used.
  */
 static struct ip_addr find_server(
-	const struct attempt_target *t, uint16_t port, bool api, bool *ret_own)
+	const struct attempt_target *t, uint16_t port, bool apart, bool *ret_own)
 {
 	enum { N_LOOPBACK = 2 };
 	struct diag_query q[N_LOOPBACK + ARRAY_SIZE(t->addresses)] = {
@@ -170,8 +170,8 @@ static struct ip_addr find_server(
 	}
 	loopback = first_listener(q, N_LOOPBACK);
 	node = first_listener(q + N_LOOPBACK, t->n_addresses);
-	*ret_own = node && (!loopback || loopback->uid == node->uid);
-	if (loopback && (*ret_own || (api && !node)))
+	*ret_own = node ? !loopback || loopback->uid == node->uid : apart && loopback;
+	if (loopback && *ret_own)
 		return loopback->address;
 	return node ? node->address : t->addresses[0];
 }
@@ -182,7 +182,8 @@ static void put_server(
 	bool api = strcmp(d->name, "patroni") == 0, own = false;
 	const char *set_host = str_or(get(in, "set_host"), ""), *set_port = get(in, "set_port");
 	uint16_t port = set_port ? port_of(set_port) : api ? PATRONI_PORT : t->port;
-	const struct ip_addr host = *set_host ? t->addresses[0] : find_server(t, port, api, &own);
+	const struct ip_addr host =
+		*set_host ? t->addresses[0] : find_server(t, port, port != t->port, &own);
 	AUTO_FREE char *number = xasprintf("%u", port);
 	char text[IP_ADDR_STRLEN];
 
