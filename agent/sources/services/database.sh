@@ -335,16 +335,42 @@ ask_mysql() {
 	esac
 }
 
+# Only a member of Group Replication is asked for its role: that needs a right which the users of other servers lack.
+members=performance_schema.replication_group_members
+member_role="/*!80022 set @role = if(exists (select 1 from performance_schema.global_variables
+		where variable_name = 'group_replication_group_name' and variable_value <> ''),
+	'select max(if(member_id = @@server_uuid, concat_ws('' '', member_state, member_role), null)) as state,
+		2 * sum(member_state <> ''UNREACHABLE'') > count(*) as quorum from $members', 'do 0') */;
+	/*!80022 prepare r from @role */; /*!80022 execute r */"
+
+# The group sets read_only itself. Returns for a replica that is not in its group.
+check_member() {
+	case $said in
+	*' quorum: 0 '*) unreadable 'it cannot reach the majority of its group' ;;
+	*' state: ONLINE PRIMARY '*)
+		has read_only OFF && passes
+		standby 'it leads its group, but is read-only' ;;
+	*' state: ONLINE '*) standby 'it is a secondary of its group' ;;
+	*' state: RECOVERING '*) unreadable 'it is catching up with its group' ;;
+	esac
+	# A primary whose group is being set up goes on. One that has restarted outside of its group must not.
+	! has read_only OFF || unsure 'it is writable, but not in its group; see start group_replication'
+	case $said in *'_SQL_Running: Yes '*) return ;; esac
+	unreadable 'it is not in its group; see its log, and start group_replication'
+}
+
 check_mysql() {
 	# /*M! is only for MariaDB, whose connections can have names, and /*!80022 only for MySQL. Both times are those of the
 	# statement's start, so their difference is exact.
 	ask_mysql "select unix_timestamp() - variable_value as started
 		from /*M! information_schema.global_status */ /*!80022 performance_schema.global_status */ where variable_name = 'Uptime';
-		/*M! show all slaves status */ /*!80022 show replica status */"
+		/*M! show all slaves status */ /*!80022 show replica status */; $member_role"
 	case $said in *' started: '*) value=${said#* started: } && tell_run "${value%% *}" ;; esac
+	case $said in *' quorum: '*) check_member ;; esac
 	has read_only OFF && passes
 	case $error in
 	'ERROR 1227 '*) broken "$user lacks a right: grant replica monitor (MySQL: replication client) on *.* to it" ;;
+	'ERROR 1142 '*) broken "$user lacks a right: grant select on $members to it" ;;
 	?*) broken "$error" ;;
 	esac
 	case $said in
