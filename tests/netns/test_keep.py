@@ -217,10 +217,26 @@ import http.server
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         known = self.headers["Authorization"] in ("Basic YWw6czNjcmV0", "Bearer s3cret")
-        self.send_response(200 if known and self.path == "/health" else 401)
+        named = self.headers["Host"] == "shop.example.com"
+        passes = {"/health": known, "/named": named, "/both": known and named}.get(self.path)
+        self.send_response(200 if passes else 401)
         self.end_headers()
 http.server.HTTPServer(("", 8008), Handler).serve_forever()
 """
+
+
+@pytest.mark.overlay(nodes=1)
+def test_an_http_check_names_the_host(overlay, services):
+    [node] = overlay.nodes
+    services.write(node, "[a]\nvip = a:8008\ncheck = http:/named\n"
+                         "[b]\nvip = b:8080\ncheck = http://localhost:8008/named host=shop.example.com\n")
+    server = Process("web", [sys.executable, "-c", GUARDED], node.dir / "web.log", node.netns)
+    try:
+        services.start()
+        services.wait([node], "b.vip.internal:8080", [node])
+        wait_until(lambda: "401" in node.log.read_text(), "the check without a name fails")
+    finally:
+        server.stop()
 
 
 @pytest.mark.overlay(nodes=2)
@@ -241,7 +257,8 @@ def test_an_http_check_has_a_password_that_nobody_sees(overlay, services):
                 ("a", "password = s3cret", "port = 8008\ncheck = http:/health", "401"),
                 ("b", "s3cret", "port = 8008\ncheck = http:/health", "write key = value"),
                 ("c", "user = al\npassword = s3cret", "port = 8008\ncheck = http:/health", None),
-                ("d", "token = s3cret", "check = http://localhost:8008/health", None)):
+                ("d", "token = s3cret", "check = http://localhost:8008/health", None),
+                ("e", "token = s3cret", "check = http://localhost:8008/both host=shop.example.com", None)):
             login.write_text(text)
             services.write(node, f"[{name}]\nvip = {name}:8080\n{lines}  {login}\n")
             if said:

@@ -193,6 +193,8 @@ static void test_checks_as_people_type(void **state)
 static void test_checks_of_another_port(void **state)
 {
 	check_line("check = http://localhost:8008/primary", "asks host 8008 http:/primary", "");
+	check_line("check = http://localhost:8008  host=a.example:80", "asks host 8008 http:/ host=a.example:80", "");
+	check_line("check = http:/a host=a.example", "http:/a host=a.example", "");
 	check_line("check = http://[::1]:8008", "asks host 8008 http:/", "");
 	check_line("check = http://localhost/health", "asks host 80 http:/health", "");
 	check_line("check = http://10.0.0.5:8008/a", "asks backend 8008 http:/a", "");
@@ -264,6 +266,9 @@ static void test_what_is_ambiguous_is_told(void **state)
 	check_line("check = http://localhost:65536/health", NULL, "port is not between");
 	check_line("check = tcp:", NULL, "port is not between");
 	check_line("check = tcp://localhost", NULL, "port is not between");
+	check_line("check = http:/a host=", NULL, "takes a name");
+	check_line("check = http:/a host=a/b", NULL, "takes a name");
+	check_line("check = http:/a host=a b", NULL, "only host=NAME");
 	check_line("check = tcp:8008/primary", NULL, "no path");
 	check_line("check = tcp://10.0.0.7:8008", NULL, "another host");
 	check_line("check = tcp:db:8008", NULL, "another host");

@@ -40,6 +40,7 @@ struct attempt {
 	struct attempt_target target;
 	size_t n_tried;           /* of its addresses */
 	char *path;               /* of HTTP; NULL: a handshake is enough */
+	char *host;               /* for HTTP's header; NULL: the address that it asks */
 	char *login;              /* a header of HTTP; NULL: none */
 	char answer[PROBLEM_MAX]; /* the beginning of it */
 	size_t n_answer;
@@ -61,6 +62,7 @@ struct attempt *attempt_cancel(struct attempt *a)
 	cleanup_close(&a->fd);
 	process_free(a->process);
 	free(a->path);
+	free(a->host);
 	free(a->login);
 	free(a);
 	return NULL;
@@ -107,10 +109,11 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 }
 
 /* Tells it from the loop. */
-static void fail(struct attempt *a, int error)
+static int refuse(struct attempt *a, const char *problem)
 {
-	a->failed = strerror(error);
+	a->failed = first_line(problem, a->answer);
 	timer_at(a->timer, 0);
+	return 0;
 }
 
 /* ---- connections ---- */
@@ -170,7 +173,7 @@ static int send_request(const struct attempt *a)
 	AUTO_FREE char *request = xasprintf(
 		"GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: vipd\r\nConnection: close\r\n%s\r\n",
 		a->path,
-		endpoint_format(&a->target.addresses[a->n_tried - 1], a->target.port, host),
+		str_or(a->host, endpoint_format(&a->target.addresses[a->n_tried - 1], a->target.port, host)),
 		str_or(a->login, ""));
 
 	return send(a->fd, request, strlen(request), MSG_NOSIGNAL) < 0 ? errno : 0;
@@ -186,7 +189,7 @@ static int on_connected(sd_event_source *s, int fd, uint32_t events, void *userd
 	if (error) {
 		error = -connect_next(a, -error);
 		if (error)
-			fail(a, error);
+			refuse(a, strerror(error));
 		return 0;
 	}
 	if (a->path)
@@ -245,14 +248,14 @@ static int connect_next(struct attempt *a, int r)
 
 static int ask_port(struct attempt *a, const char *check)
 {
-	const char *space = strchr(check, ' ');
-	AUTO_FREE char *problem = space ? database_input_http_login(space + 1, &a->login) : NULL;
+	const char *host = strchrnul(check, ' ');
+	const char *file = strncmp(host, " host=", 6) == 0 ? strchrnul(host + 1, ' ') : host;
+	AUTO_FREE char *problem = *file ? database_input_http_login(file + 1, &a->login) : NULL;
 
-	if (problem) {
-		a->failed = first_line(problem, a->answer);
-		timer_at(a->timer, 0);
-		return 0;
-	}
+	if (problem)
+		return refuse(a, problem);
+	if (file != host)
+		a->host = xstrndup(host + 6, (size_t)(file - host) - 6);
 	if (strncmp(check, "http:", 5) == 0)
 		a->path = xstrndup(check + 5, strcspn(check + 5, " "));
 	timer_at(a->timer, now_ns() + ATTEMPT_LIMIT);
@@ -328,10 +331,8 @@ static int ask_database(struct attempt *a, sd_event *loop, const char *check)
 	if (!problem)
 		return process_new(loop, &options, on_ended, a, &a->process);
 	snprintf(text, sizeof(text), DATABASE_NO_LOGIN "%s", problem);
-	a->failed = first_line(text, a->answer);
 	a->failure = ANSWER_UNSURE;
-	timer_at(a->timer, 0);
-	return 0;
+	return refuse(a, text);
 }
 
 bool attempt_knows_standby(const char *check)
@@ -367,6 +368,6 @@ struct attempt *attempt_start(sd_event *loop, const char *check,
 	else /* a process has its own time limit */
 		r = attempt_knows_standby(check) ? ask_database(a, loop, check) : run(a, loop, check);
 	if (r < 0)
-		fail(a, -r);
+		refuse(a, strerror(-r));
 	return a;
 }

@@ -50,7 +50,7 @@ static inline bool answer_is_standby(enum answer a)
 typedef void attempt_done(void *userdata, enum answer answer, const char *problem, uint64_t run);
 
 /* `check` is "tcp": the port answers a handshake, which is never completed; "http:/PATH": it answers with a status from
- * 200 to 399, and a space and the file with a login may follow;
+ * 200 to 399, and " host=NAME" and " FILE", which has a login, may follow;
  * one of database.h; or a command line for the shell, which ends with status 0.
  * Calls done() once, later, from the loop, unless it is cancelled. */
 struct attempt *attempt_start(sd_event *loop, const char *check,

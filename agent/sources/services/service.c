@@ -470,22 +470,29 @@ static void set_database_check(struct reader *r, const char *value)
 			(int)strcspn(value, " \t"), value);
 }
 
-/* "http:/PATH" or a URL, and perhaps a file. */
+#define HOST_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.:[]"
+
+/* "http:/PATH" or a URL; then perhaps "host=NAME", and perhaps a file. */
 static void set_http_check(struct reader *r, const char *value)
 {
 	const char *url = strchrnul(value, ':');
 	size_t n = strcspn(url, " \t");
-	const char *file = url + n + strspn(url + n, " \t");
+	const char *host = url + n + strspn(url + n, " \t");
+	size_t n_host = strncmp(host, "host=", 5) == 0 ? strcspn(host, " \t") : 0;
+	const char *file = host + n_host + strspn(host + n_host, " \t");
 	bool has_login = strncmp(url, "://", 3) == 0 && url[3 + strcspn(url + 3, "@/? ")] == '@';
 
 	if (has_login || (*file && *file != '/'))
 		complain(r, r->line,
-			"check: write http:/PATH; only the full path of a file, with user and "
-			"password, may follow");
+			"check: write http:/PATH; only host=NAME and the full path of a file, with user "
+			"and password, may follow");
+	else if (n_host && (n_host == 5 || 5 + strspn(host + 5, HOST_CHARACTERS) < n_host))
+		complain(r, r->line, "check: host= takes a name, such as host=shop.example.com");
 	else if (*file && !r->file->trusted)
 		complain(r, r->line, NOT_TRUSTED, "a check with a password");
 	else
-		r->o.check = xasprintf("http%.*s%s%s", (int)n, url, *file ? " " : "", file);
+		r->o.check = xasprintf("http%.*s%s%.*s%s%s", (int)n, url, n_host ? " " : "",
+			(int)n_host, host, *file ? " " : "", file);
 }
 
 static void set_check(struct reader *r, const char *value)
