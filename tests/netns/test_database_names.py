@@ -62,6 +62,20 @@ def test_a_check_asks_another_port_of_the_backends_host(overlay, services):
             wait_says(one, f"port {port}: Connection refused", "why", f"{name}.vip.internal")
 
 
+@pytest.mark.overlay(nodes=2)
+def test_why_names_a_primary_that_listens_only_on_loopback(overlay, services):
+    """As a database does that has started before its link was up."""
+    one = overlay.nodes[0]
+    services.write(one, "[db]\nvip = db:8001\nprimary = yes\ncheck = http:/\n[web]\nvip = web:8001\ncheck = http:/\n")
+    with answering(one, ":8001"):
+        services.start()
+        services.wait([one], "db.vip.internal:8001")
+    with answering(one, "127.0.0.1:8001"):
+        for node in overlay.nodes:
+            wait_says(node, "listens on 127.0.0.1 only", "why", "web.vip.internal")
+            wait_says(node, f"its primary {one.address}:8001 listens on 127.0.0.1 only", "why", "db.vip.internal")
+
+
 def names(node):
     return ("[write]\nvip = write:80\nport = 8080\nprimary = yes\n"
             f"check = /usr/bin/test -e {node.dir}/primary || exit 76\n"

@@ -262,10 +262,22 @@ char *why_excused(const struct why_input *in, const struct vip *vip, const struc
 		"leaves requests from %s unanswered; that does not count against it", peers);
 }
 
+const char *why_loopback(
+	const struct why_input *in, const struct vip *vip, const struct vip_backend *b)
+{
+	uint8_t family = readiness_get(in->readiness, vip, b).loopback;
+
+	if (in->own_ports && node_owns(in->node, &b->agent))
+		family = listeners_find_loopback(
+			in->own_ports, vip->key.protocol, &b->address, b->port)
+				 .family;
+	return !family ? NULL : family == AF_INET ? "127.0.0.1" : "::1";
+}
+
 char *why_details(const struct why_input *in, const struct vip *vip, const struct vip_backend *b,
 	uint32_t reasons)
 {
-	uint8_t family = readiness_get(in->readiness, vip, b).loopback;
+	const char *loopback = reasons & REASONS_PORT ? why_loopback(in, vip, b) : NULL;
 	AUTO_FREE char *check = reasons & (REASON_CHECK_FAILS | REASON_TASK)
 					? services_problem(in->services, b)
 					: NULL;
@@ -273,17 +285,11 @@ char *why_details(const struct why_input *in, const struct vip *vip, const struc
 					? peers_text(in, vip, b, false)
 					: NULL;
 
+	if (loopback)
+		return xasprintf("; it listens on %s only", loopback);
 	if (check)
 		return xasprintf(": %s", check);
-	if (peers)
-		return xasprintf("; the requests came from %s", peers);
-	if (in->own_ports && node_owns(in->node, &b->agent))
-		family = listeners_find_loopback(
-			in->own_ports, vip->key.protocol, &b->address, b->port)
-				 .family;
-	if (!family || !(reasons & REASONS_PORT))
-		return xstrdup("");
-	return xasprintf("; it listens on %s only", family == AF_INET ? "127.0.0.1" : "::1");
+	return peers ? xasprintf("; the requests came from %s", peers) : xstrdup("");
 }
 
 const char *why_reason_words(const struct why_input *in, const struct vip_backend *b,

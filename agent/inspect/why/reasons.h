@@ -25,6 +25,12 @@ const char *why_reason_words(const struct why_input *in, const struct vip_backen
 /* "leaves requests from 10.0.0.5 unanswered; ...", of the peers that do not count; NULL: it has none. Caller frees. */
 char *why_excused(const struct why_input *in, const struct vip *vip, const struct vip_backend *b,
 	const char **ret_fix);
+/* "127.0.0.1" or "::1", if its port is open only there; else NULL. */
+const char *why_loopback(
+	const struct why_input *in, const struct vip *vip, const struct vip_backend *b);
+#define WHY_LOOPBACK_FIX                                                                          \
+	"have it listen on all addresses (0.0.0.0); or restart it, if it has started before its " \
+	"link was up"
 /* What can follow those words: ": " and the output of a check, "; it listens on 127.0.0.1 only", the peers, or "". Caller
  * frees. */
 char *why_details(const struct why_input *in, const struct vip *vip, const struct vip_backend *b,

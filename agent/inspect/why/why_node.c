@@ -148,22 +148,6 @@ static char *since_text(uint64_t since)
 	return since ? xasprintf(", for %.1f s", (double)wall_age_us(since) / 1e6) : xstrdup("");
 }
 
-/* "; it is open at 127.0.0.1 only", if that is known; else "". Caller frees. */
-static char *loopback_text(const struct trace *t, const struct vip_backend *b)
-{
-	struct ip_addr a = {0};
-	char buf[IP_ADDR_STRLEN];
-	uint8_t family = readiness_get(t->in->readiness, t->object->vip, b).loopback;
-
-	if (t->in->own_ports)
-		a = listeners_find_loopback(
-			t->in->own_ports, t->object->vip->key.protocol, &b->address, b->port);
-	if (!a.family && family)
-		(void)ip_addr_parse(family == AF_INET ? "127.0.0.1" : "::1", &a);
-	return a.family ? xasprintf("; it is open at %s only", ip_addr_format(&a, buf))
-			: xstrdup("");
-}
-
 /* ": HTTP/1.1 503 Service Unavailable", if that is known; else "". Caller frees. */
 static char *check_text(const struct trace *t, const struct vip_backend *b, enum port_state state)
 {
@@ -224,7 +208,8 @@ void why_check_port(struct trace *t)
 	const struct vip_backend *b = t->object->backend;
 	struct backend_readiness r = readiness_get(t->in->readiness, vip, b);
 	AUTO_FREE char *since = since_text(r.since);
-	AUTO_FREE char *loopback = loopback_text(t, b);
+	const char *at = why_loopback(t->in, vip, b);
+	AUTO_FREE char *loopback = at ? xasprintf("; it is open at %s only", at) : NULL;
 	AUTO_FREE char *check = check_text(t, b, r.state);
 	struct ruling ruling = why_ruling(t->in, vip, b);
 	const char *fix,
@@ -232,12 +217,9 @@ void why_check_port(struct trace *t)
 
 	if (check_drained(t, &r))
 		return;
-	if (*loopback)
-		fix = "have it listen on all addresses (0.0.0.0): other nodes cannot connect "
-		      "to the loopback address";
 	if (why)
-		why_step(t, SEVERITY_ERROR, fix, "%s%s (%s %u)%s%s", why, check,
-			vip->key.protocol == IPPROTO_UDP ? "UDP" : "TCP", b->port, since, loopback);
+		why_step(t, SEVERITY_ERROR, at ? WHY_LOOPBACK_FIX : fix, "%s%s (%s %u)%s%s", why, check,
+			vip->key.protocol == IPPROTO_UDP ? "UDP" : "TCP", b->port, since, str_or(loopback, ""));
 	else if (r.state == PORT_UNHEALTHY)
 		why_step(t, SEVERITY_OK, NULL, "its check says that it is no primary%s", check);
 	else if (r.state == PORT_LISTENING)

@@ -130,6 +130,7 @@ static struct primary_trouble tell_missing(const struct telling *t)
 	const struct primary_server *holder = t->r->outcome.holder;
 	const struct vip_backend *b = holder ? backend_of(t->r, holder) : NULL;
 	AUTO_FREE char *said = b ? services_problem(t->in->services, b) : NULL;
+	const char *loopback = b ? why_loopback(t->in, t->r->vip, b) : NULL;
 	struct primary_trouble trouble = {"primary-missing"};
 
 	if (holder && holder->forced) {
@@ -143,6 +144,10 @@ static struct primary_trouble tell_missing(const struct telling *t)
 							: t->holder,
 			*t->other ? "; or go on with a barred server's data: " : "",
 			*t->other ? t->command : "");
+	} else if (loopback) {
+		trouble.text = xasprintf("refuses connections: its primary %s listens on %s only",
+			t->holder, loopback);
+		trouble.fix = xstrdup(WHY_LOOPBACK_FIX);
 	} else if (b && b->failing && !b->notes->primary.standby && !holder->down &&
 		   !holder->unwatched && !holder->closed) {
 		trouble.text =
