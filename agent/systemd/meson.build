@@ -14,6 +14,7 @@ configure_file(input: 'vipd-early.service.in', output: 'vipd-early.service',
 configure_file(input: 'vipd-goodbye.service.in', output: 'vipd-goodbye.service',
   configuration: {'bindir': prefix / get_option('bindir')}, install: true, install_dir: unitdir)
 install_data('vipd-late.service', install_dir: unitdir)
+install_data('vipd-generator', install_dir: unitdir + '-generators', install_mode: 'rwxr-xr-x')
 install_data('modules-load.conf', install_dir: 'lib/modules-load.d', rename: 'vipd.conf')
 install_data('modprobe.conf', install_dir: 'lib/modprobe.d', rename: '10-vipd.conf')
 install_data('tmpfiles.conf', install_dir: 'lib/tmpfiles.d', rename: 'vipd.conf')

@@ -22,6 +22,8 @@ if options["unitdir"]:
     for unit in "vipd.service", "vipd-early.service", "vipd-goodbye.service", "vipd-late.service":
         names.remove(str(prefix / "lib/systemd/system" / unit))
         names.add(str(prefix / options["unitdir"] / unit))
+    names.remove(str(prefix / "lib/systemd/system-generators/vipd-generator"))
+    names.add(str(prefix / f"{options['unitdir']}-generators/vipd-generator"))
 
 with tempfile.TemporaryDirectory() as root:
     subprocess.run([meson, "install", "-C", build, "--no-rebuild", "--quiet", "--destdir", root], check=True)

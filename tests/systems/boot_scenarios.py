@@ -104,6 +104,21 @@ def test_all_other_hosts_are_off(hosts):
     assert_nginx_runs(front)
 
 
+def test_wireguard_does_not_wait_for_vipd(hosts):
+    """The unit has the order of wg-quick@.service. vipd cannot start before it has run. nginx still waits for vipd."""
+    _, front = hosts
+    front.write("/etc/systemd/system/wg-quick@.service", f"[Unit]\n{NEIGHBOURS['user']}\n[Service]\nType=oneshot\n"
+                "ExecStart=touch /run/link\n[Install]\nWantedBy=multi-user.target\n")
+    front.write("/etc/systemd/system/vipd.service.d/slow.conf",
+                "[Service]\nExecStartPre=timeout 20 sh -c 'until test -e /run/link; do sleep 0.1; done'\n")
+    front.run("systemctl enable wg-quick@wg0")
+    reboot(front)
+    assert front.show("vipd", "ActiveState") == "active" and front.show("vipd", "NRestarts") == "0"
+    assert_nginx_runs(front)
+    assert "vipd.service" in front.show("user", "After").split()
+    front.run("systemctl disable wg-quick@wg0 && rm /etc/systemd/system/vipd.service.d/slow.conf")
+
+
 def test_the_network_comes_after_the_boot(hosts):
     _, front = hosts
     front.write("/etc/network/interfaces", "auto lo\niface lo inet loopback\n")
