@@ -657,6 +657,22 @@ static void test_vipd_is_asked_for_all_names(void **state)
 	expect(w, "names", SEVERITY_WARNING, "other names may not resolve", "remove that DNS=");
 }
 
+#define WITH_MULTICAST "ff150000000000000000000000000061 03 80 40 82    vipd0\n"
+
+static void test_dnsmasq_binds_each_address(void **state)
+{
+	set_text(*state, FACT_IF_INET6, WITH_MULTICAST);
+	set_text(*state, FACT_BINDS, "bind-interfaces\nexcept-interface=virbr0\n");
+	expect(*state, "names", SEVERITY_WARNING, "dnsmasq will not start", "listen-address=");
+}
+
+static void test_consul_binds_all_of_ipv6(void **state)
+{
+	set_text(*state, FACT_IF_INET6, WITH_MULTICAST);
+	set_text(*state, FACT_BINDS, "bind-dynamic\nexcept-interface=vipd0\nbind_addr = \"[::]\n");
+	expect(*state, "names", SEVERITY_WARNING, "Consul will not start", "advertise_addr");
+}
+
 static void test_containers_are_hidden(void **state)
 {
 	struct world *w = *state;
@@ -787,6 +803,8 @@ int main(void)
 		T(test_few_ends_are_told_of_a_cut),
 		T(test_an_unprivileged_container),
 		T(test_names_are_not_served),
+		T(test_dnsmasq_binds_each_address),
+		T(test_consul_binds_all_of_ipv6),
 		T(test_containers_are_hidden),
 		T(test_containers_have_no_name_to_ask_for),
 	};

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /* This node's addresses, networks that VIPs would hide, and whether names reach vipd. */
-#include <arpa/inet.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,7 +25,7 @@
 
 /* --- this node's addresses ------------------------------------------------------ */
 
-static bool is_own(const struct facts *f, const struct ip_addr *a)
+bool facts_is_own(const struct facts *f, const struct ip_addr *a)
 {
 	for (size_t i = 0; i < f->n_addresses; i++)
 		if (ip_addr_equal(&f->addresses[i], a))
@@ -76,11 +75,10 @@ static void judge_address(const struct facts *f, const char *address, struct fin
 			address);
 	int flags;
 
-	if (ip_addr_parse(address, &a) < 0) {
+	if (ip_addr_parse(address, &a) < 0)
 		return;
-	}
 	flags = a.family == AF_INET6 ? address_flags(f->texts[FACT_IF_INET6], &a) : 0;
-	if (!is_own(f, &a))
+	if (!facts_is_own(f, &a))
 		findings_add(out, SEVERITY_ERROR, "no link has it", fix,
 			"%s, the source of connections to VIPs, is not an address of this node: "
 			"the kernel refuses the routes to VIPs",
@@ -542,11 +540,32 @@ static void judge_other_names(const struct facts *f, struct findings *out)
 	}
 }
 
+/* Both programs take the multicast address of vipd's link for one of the host. They fail only at their next start. */
+static void judge_binds(const struct facts *f, struct findings *out)
+{
+	const char *device = facts_config(f, "device", "vipd0");
+	AUTO_FREE char *lines = xasprintf("\n%s", str_or(f->texts[FACT_BINDS], ""));
+
+	if (!strstr(str_or(f->texts[FACT_IF_INET6], ""), "ff150000000000000000000000000061"))
+		return;
+	if (strstr(lines, "\nbind-") && !strstr(lines, "\ninterface=") &&
+		!strstr(lines, "\nlisten-address=") && !strstr(lines, device))
+		findings_add(out, SEVERITY_WARNING, "it has bind-interfaces or bind-dynamic",
+			"say where it is to listen, as in listen-address=127.0.0.1, or by interface=",
+			"dnsmasq will not start again: it cannot listen at ff15::61 of %s", device);
+	if (strstr(lines, "[::]") && !strstr(lines, "advertise"))
+		findings_add(out, SEVERITY_WARNING, "it binds to [::]",
+			"give it the host's address as advertise_addr, or -advertise",
+			"Consul will not start again: it takes ff15::61 of %s for a second address",
+			device);
+}
+
 static void judge_node(const struct facts *f, struct findings *out)
 {
 	const struct name_facts *n = &f->name;
 	AUTO_FREE char *evidence = NULL;
 
+	judge_binds(f, out);
 	judge_servers(f, out);
 	judge_other_names(f, out);
 	if ((f->status && !listed_is_well(f, out)) || !n->server) /* it serves no names: others are to */

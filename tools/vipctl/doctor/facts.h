@@ -39,6 +39,7 @@ enum fact {
 	FACT_RESOLV_CONF, /* /etc/resolv.conf */
 	FACT_RESOLVED,    /* what `resolvectl dns` prints, if systemd-resolved runs */
 	FACT_UPLINKS,     /* the resolv.conf of the servers that systemd-resolved asks for all names */
+	FACT_BINDS,       /* the lines in the files of dnsmasq and Consul that say where they listen */
 	FACT_PID_STATUS,  /* /proc/PID/status of vipd */
 	FACT_PID_LIMITS,  /* /proc/PID/limits of vipd */
 	_FACT_N,
@@ -168,6 +169,7 @@ void check_link(const struct facts *f, struct findings *out);
 /* check_tuning.c */
 void check_tuning(const struct facts *f, struct findings *out);
 /* check_network.c */
+bool facts_is_own(const struct facts *f, const struct ip_addr *a);
 void check_addresses(const struct facts *f, struct findings *out);
 void check_mtu(const struct facts *f, struct findings *out);
 void check_ways(const struct facts *f, struct findings *out);

@@ -3,7 +3,6 @@
  * All input of vipctl doctor. Nothing here judges. What cannot be had stays NULL or 0; nothing waits
  * longer than a second or two, and the other machines are asked at once.
  */
-#include <arpa/inet.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -18,6 +17,7 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
+#include "agent/base/array.h"
 #include "agent/base/text.h"
 #include "agent/base/util.h"
 #include "agent/cluster/overlay/keys.h"
@@ -56,21 +56,6 @@ static const char *const paths[_FACT_N] = {
 	[FACT_UPLINKS] = "/run/systemd/resolve/resolv.conf",
 };
 
-static void read_modules_of(struct facts *f, const char *release)
-{
-	static const struct {
-		enum fact fact;
-		const char *name;
-	} lists[] = {{FACT_MODULES_BUILTIN, "modules.builtin"}, {FACT_MODULES_DEP, "modules.dep"}};
-
-	for (size_t i = 0; i < sizeof(lists) / sizeof(*lists); i++) {
-		char *path = xasprintf("/lib/modules/%s/%s", release, lists[i].name);
-
-		f->texts[lists[i].fact] = file_content(path);
-		free(path);
-	}
-}
-
 static void read_files(struct facts *f)
 {
 	struct utsname kernel;
@@ -78,16 +63,21 @@ static void read_files(struct facts *f)
 	for (size_t i = 0; i < _FACT_N; i++)
 		if (paths[i])
 			f->texts[i] = file_content(paths[i]);
-	if (uname(&kernel) == 0)
-		read_modules_of(f, kernel.release);
+	if (uname(&kernel) == 0) {
+		AUTO_FREE char *builtin = xasprintf("/lib/modules/%s/modules.builtin", kernel.release);
+		AUTO_FREE char *dep = xasprintf("/lib/modules/%s/modules.dep", kernel.release);
+
+		f->texts[FACT_MODULES_BUILTIN] = file_content(builtin);
+		f->texts[FACT_MODULES_DEP] = file_content(dep);
+	}
 }
 
 /* Of vipd's process. It may be another user's: then nothing is known. */
 static void read_process(struct facts *f, int64_t pid)
 {
-	char *status = xasprintf("/proc/%" PRId64 "/status", pid);
-	char *limits = xasprintf("/proc/%" PRId64 "/limits", pid);
-	char *fds = xasprintf("/proc/%" PRId64 "/fd", pid);
+	AUTO_FREE char *status = xasprintf("/proc/%" PRId64 "/status", pid);
+	AUTO_FREE char *limits = xasprintf("/proc/%" PRId64 "/limits", pid);
+	AUTO_FREE char *fds = xasprintf("/proc/%" PRId64 "/fd", pid);
 	DIR *dir = opendir(fds);
 
 	f->texts[FACT_PID_STATUS] = file_content(status);
@@ -96,9 +86,6 @@ static void read_process(struct facts *f, int64_t pid)
 		f->n_files += e->d_name[0] != '.';
 	if (dir)
 		closedir(dir);
-	free(status);
-	free(limits);
-	free(fds);
 }
 
 /* --- the daemon, its configuration and its service ----------------------------------- */
@@ -114,15 +101,12 @@ static json_object *ask(const struct facts *f, const char *path)
 static int try_socket(const char *path)
 {
 	struct sockaddr_un sun = {.sun_family = AF_UNIX};
-	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0), error = 0;
+	AUTO_CLOSE int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
 	if (fd < 0 || strlen(path) >= sizeof(sun.sun_path))
 		return fd < 0 ? errno : ENAMETOOLONG;
 	strcpy(sun.sun_path, path);
-	if (connect(fd, (struct sockaddr *)&sun, sizeof(sun)) < 0)
-		error = errno;
-	close(fd);
-	return error ? error : EPROTO;
+	return connect(fd, (struct sockaddr *)&sun, sizeof(sun)) < 0 ? errno : EPROTO;
 }
 
 /* "key = value" lines. */
@@ -143,7 +127,8 @@ static json_object *parse_config(const char *s)
 static void read_config(struct facts *f)
 {
 	const char *const argv[] = {"vipd", "--check-config", NULL};
-	char path[PROGRAM_PATH_MAX], *out = NULL, *errors = NULL;
+	AUTO_FREE char *out = NULL, *errors = NULL;
+	char path[PROGRAM_PATH_MAX];
 	int status = program_run(program_find_vipd(path), argv, &out, &errors);
 
 	if (status == 1 && errors && *errors)
@@ -153,8 +138,6 @@ static void read_config(struct facts *f)
 	else if (status > 0 && errors && *errors)
 		f->config_error = xasprintf("%.*s", (int)strcspn(errors, "\n"), errors);
 	f->config_missing = f->config_error && access(CONFIG_DEFAULT_PATH, F_OK) < 0 && errno == ENOENT;
-	free(out);
-	free(errors);
 }
 
 /* The value of a property in what systemctl show prints, or "". */
@@ -194,17 +177,15 @@ static void read_service(struct facts *f)
 		"--property=LoadState,ActiveState,SubState,Result,ConditionResult", NULL};
 	const char *const journal[] = {
 		"journalctl", "-q", "-u", "vipd.service", "-n", "1", "-o", "cat", NULL};
-	char *out = NULL;
+	AUTO_FREE char *out = NULL;
 
 	if (access("/run/systemd/system", F_OK) < 0)
 		return;
 	if (program_run("systemctl", show, &out, NULL) == 0)
 		f->service = service_words(out);
-	free(out);
-	out = NULL;
+	free(STEAL(out));
 	if (f->service && program_run("journalctl", journal, &out, NULL) == 0 && out && *out)
 		f->last_words = xasprintf("%.*s", (int)strcspn(out, "\n"), out);
-	free(out);
 }
 
 static void ask_daemon(struct facts *f)
@@ -232,14 +213,6 @@ static void ask_daemon(struct facts *f)
 
 /* --- this node ------------------------------------------------------------------------ */
 
-static void add_address(struct ip_addr **list, size_t *n, const struct ip_addr *a)
-{
-	*list = reallocarray(*list, *n + 1, sizeof(**list));
-	if (!*list)
-		abort();
-	(*list)[(*n)++] = *a;
-}
-
 static void read_addresses(struct facts *f)
 {
 	struct ifaddrs *list;
@@ -250,7 +223,7 @@ static void read_addresses(struct facts *f)
 		struct ip_addr a;
 
 		if (i->ifa_addr && probe_from_sockaddr(i->ifa_addr, &a))
-			add_address(&f->addresses, &f->n_addresses, &a);
+			*ARRAY_ADD(f->addresses, f->n_addresses) = a;
 	}
 	freeifaddrs(list);
 }
@@ -287,19 +260,11 @@ static void read_clock(struct facts *f)
 
 /* --- other machines ------------------------------------------------------------------- */
 
-static bool is_own(const struct facts *f, const struct ip_addr *a)
-{
-	for (size_t i = 0; i < f->n_addresses; i++)
-		if (ip_addr_equal(&f->addresses[i], a))
-			return true;
-	return false;
-}
-
 static void add_peer(struct facts *f, const char *address, unsigned int port)
 {
 	struct peer p = {.port = (uint16_t)port};
 
-	if (!port || ip_addr_parse(address, &p.address) < 0 || is_own(f, &p.address))
+	if (!port || ip_addr_parse(address, &p.address) < 0 || facts_is_own(f, &p.address))
 		return;
 	for (size_t i = 0; i < f->n_peers; i++)
 		if (ip_addr_equal(&f->peers[i].address, &p.address) && f->peers[i].port == port)
@@ -380,9 +345,7 @@ static void find_peers(struct facts *f)
 
 	if (f->status && !get_bool(get(f->status, "overlay"), "on"))
 		return;
-	f->peers = calloc(PEERS_MAX, sizeof(*f->peers));
-	if (!f->peers)
-		abort();
+	f->peers = xcalloc(PEERS_MAX, sizeof(*f->peers));
 	add_contacts(f, facts_config(f, "contacts", ""), port);
 	for (size_t i = 0; i < f->n_masters; i++)
 		add_master_peer(f, f->masters[i].url, port);
@@ -409,9 +372,7 @@ static void ask_masters(struct facts *f)
 {
 	char *copy = xasprintf("%s", facts_config(f, "masters", "")), *save = NULL;
 
-	f->masters = calloc(MASTERS_MAX, sizeof(*f->masters));
-	if (!f->masters)
-		abort();
+	f->masters = xcalloc(MASTERS_MAX, sizeof(*f->masters));
 	if (strncmp(facts_config(f, "source", "mesos"), "mesos", 5) == 0)
 		for (char *p = strtok_r(copy, ", \t", &save); p && f->n_masters < MASTERS_MAX;
 			p = strtok_r(NULL, ", \t", &save))
@@ -441,10 +402,15 @@ static char *find_name_server(const struct facts *f)
 	return NULL;
 }
 
-static void ask_resolved(struct facts *f)
+static void ask_resolvers(struct facts *f)
 {
 	const char *const argv[] = {"resolvectl", "dns", NULL};
+	const char *const grep[] = {"grep", "-RhsoE",
+		"^(bind-|interface=|listen-address=|except-interface=).*|^[^#]*(bind.*\\[::]|advertise)",
+		"/etc/dnsmasq.conf", "/etc/dnsmasq.d", "/etc/consul.d", "/etc/default/consul",
+		"/etc/systemd/system/consul.service", "/etc/systemd/system/consul.service.d", NULL};
 
+	(void)program_run(grep[0], grep, &f->texts[FACT_BINDS], NULL);
 	/* Asking would start one that is off. */
 	if (access("/run/systemd/resolve/io.systemd.Resolve", F_OK) == 0 &&
 		program_run(argv[0], argv, &f->texts[FACT_RESOLVED], NULL) != 0)
@@ -490,7 +456,7 @@ void facts_gather(struct facts *f, const char *socket)
 	find_narrowest(f);
 	if (f->status)
 		host_firewall_read(&f->firewall, get_text(get(f->status, "node"), "address", ""));
-	ask_resolved(f);
+	ask_resolvers(f);
 	ask_name(f);
 	containers_read(f, &f->containers);
 }
