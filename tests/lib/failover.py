@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The real Patroni, Redis Sentinel, MariaDB and Galera on three nodes of a Cluster, with the files and settings of
-docs/sources/databases.md, and HAProxy's configuration for the first two. All listen only in the nodes' namespaces."""
+"""The real Patroni, Redis Sentinel, MariaDB, MySQL and Galera on three nodes of a Cluster, with the files and settings
+of docs/sources/databases.md, and HAProxy's configuration for the first two. All listen only in the nodes'
+namespaces."""
 import json
 import re
 import shutil
 import sys
 
 from cluster import wait_until
-from databases import OWN_CHECKS, PAGE, PG, Database, Galera, MariaDB, Postgres, from_page, write_secret
+from databases import OWN_CHECKS, PAGE, PG, Database, Galera, MariaDB, MySQL, Postgres, from_page, write_secret
 from programs import where
 
 # For an election, or for a server to follow the new primary.
@@ -57,9 +58,10 @@ class Patroni(Group):
     name, port, login = "postgres", 5432, "app"
     FILL = Postgres.FILL
 
-    def __init__(self, servers, store):
+    def __init__(self, servers, store, synchronous=True):
         """etcd runs on `store`. One server has its API on 0.0.0.0."""
         super().__init__(servers)
+        self.synchronous = synchronous
         root, cluster = where("patroni"), store.cluster
         cluster.dir.chmod(0o755)
         # The user postgres may not be able to read the cache.
@@ -73,11 +75,16 @@ class Patroni(Group):
             self._start(n, api)
         self.sql(self.primary(), "create role app login; create table t (n int, id text); grant all on t to app")
 
+    def veto(self, node):
+        """While this file exists, the node's promotion fails after five seconds with the leader lock."""
+        return node.cluster.dir / f"patroni-{node.name}" / "veto"
+
     def _start(self, node, api):
-        home = node.cluster.dir / f"patroni-{node.name}"
+        home = self.veto(node).parent
         home.mkdir()
         shutil.chown(home, "postgres")
-        safe = {key: json.loads(value) for key, value in (s.split(": ") for s in settings_against_loss("Patroni"))}
+        safe = {key: json.loads(value) for key, value in (s.split(": ") for s in settings_against_loss("Patroni"))
+                if self.synchronous}
         (home / "patroni.yml").write_text(json.dumps({
             "scope": "db", "name": node.name, "etcd": {"host": self.etcd}, "watchdog": {"mode": "off"},
             "restapi": {"listen": f"{api}:8008", "connect_address": f"{node.address}:8008"},
@@ -90,6 +97,7 @@ class Patroni(Group):
                 "listen": f"127.0.0.1,{node.address}:5432", "connect_address": f"{node.address}:5432",
                 "data_dir": str(home / "data"), "bin_dir": str(PG), "pgpass": str(home / "pgpass"),
                 "basebackup": {"checkpoint": "fast"},
+                "pre_promote": "sh -c 'test ! -e veto || { sleep 5; false; }'",
                 "authentication": {"superuser": {"username": "postgres"}, "replication": {"username": "replicator"}},
                 "parameters": {"unix_socket_directories": "", "shared_buffers": "8MB", "fsync": "off",
                                "dynamic_shared_memory_type": "mmap"}}}))
@@ -105,6 +113,9 @@ class Patroni(Group):
     def sql(self, node, text):
         return node.run([PG / "psql", "-h", "127.0.0.1", "-U", "postgres", "-XAtc", text]).stdout
 
+    def leads_as_replica(self, node):
+        return '"role": "replica"' in self._api(node, "primary").stdout
+
     def file(self):
         return from_page("[patroni]")
 
@@ -114,13 +125,15 @@ class Patroni(Group):
     def role(self, node):
         if self._api(node, "primary").returncode == 0:
             states = self.sql(node, "select sync_state from pg_stat_replication where state = 'streaming'").split()
-            return "primary" if sorted(states) == ["async", "sync"] else "alone"
+            return "primary" if sorted(states) == ["async", "sync" if self.synchronous else "async"] else "alone"
         return "replica" if self._api(node, "replica").returncode == 0 else "none"
 
     def switch_over(self, primary):
         # It refuses until etcd knows the synchronous standby.
-        wait_until(lambda: self._api(primary, "switchover", "-d", json.dumps({"leader": primary.name})).returncode == 0,
-                   "Patroni switches over", PATIENCE, 1)
+        wait_until(lambda: self.ask_to_switch_over(primary), "Patroni switches over", PATIENCE, 1)
+
+    def ask_to_switch_over(self, primary):
+        return self._api(primary, "switchover", "-d", json.dumps({"leader": primary.name})).returncode == 0
 
     def stored(self, node):
         return set(self.sql(node, "select id from t").split())
@@ -267,6 +280,48 @@ class Replication(Group, MariaDB):
 
     def regain(self, former):
         self.follow(former, self.successor)
+
+
+class GroupReplication(Group, MySQL):
+    """The check's user does not have the right to ask for roles yet."""
+
+    def __init__(self, servers):
+        super().__init__(servers)
+        first = servers[0]
+        self.install(first)
+        (self.data(first) / "auto.cnf").unlink()  # it has the server's id
+        for n in servers[1:]:
+            shutil.copytree(self.data(first), self.data(n))
+        for n in servers:
+            self.launch(n)
+        self.sql(first, "set global group_replication_bootstrap_group = on; start group_replication;"
+                        "set global group_replication_bootstrap_group = off")
+        wait_until(lambda: self.role(first) == "primary", "the group exists", PATIENCE, 0.5)
+        self.sql(first, "create user copier, vipd@'127.0.0.1'; grant replication slave on *.* to copier;"
+                        "grant replication client on *.* to vipd@'127.0.0.1'")
+        for n in servers[1:]:
+            self.join(n)
+
+    def launch(self, node):
+        settings = {"group-name": "aaaaaaaa-bbbb-cccc-dddd-eeeeeeeeeeee", "local-address": f"{node.address}:33061",
+                    "group-seeds": ",".join(f"{n.address}:33061" for n in self.servers), "start-on-boot": "off",
+                    "recovery-use-ssl": "on", "member-expel-timeout": 0}
+        super().launch(node, "--plugin-load-add=group_replication.so", f"--report-host={node.address}",
+                       "--performance-schema=on", *(f"--group-replication-{k}={v}" for k, v in settings.items()))
+
+    def join(self, node):
+        self.sql(node, "start group_replication user = 'copier'")
+
+    def file(self):
+        return from_page("[mariadb]").replace("mariadb", "mysql")
+
+    def role(self, node):
+        said = self.sql(node, "select member_state, member_role, @@read_only from "
+                              "performance_schema.replication_group_members where member_id = @@server_uuid")
+        return {"ONLINE\tPRIMARY\t0": "primary", "ONLINE\tSECONDARY\t1": "replica"}.get(said, "none")
+
+    def switch_to(self, node):
+        self.sql(node, f"select group_replication_set_as_primary('{self.sql(node, 'select @@server_uuid')}')")
 
 
 class Members(Group, Galera):
