@@ -325,7 +325,8 @@ ask_mysql() {
 	fi
 	case $said in *' Variable_name: port '*) return ;; esac
 	# With TLS, the client puts an early error of the server into one of its own.
-	case $error in
+	case ${error:-$said} in
+	*--connect-expired-password*) no_login "the password of $user has expired" ;;
 	'ERROR 1040 '* | *': 1040 - '* | 'ERROR 1203 '* | 'ERROR 1226 '*) unsure 'the server has no free connection slot' ;;
 	'ERROR 1045 '* | 'ERROR 1698 '* | 'ERROR 1130 '* | *': 1130 - '*)
 		no_login "create the user $user, or set user and password in $file" ;;
