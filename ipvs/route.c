@@ -353,6 +353,21 @@ int route_link_set_address(struct route_socket *s, const struct ip_addr *address
 	return r < 0 ? r : 1;
 }
 
+int route_link_add_loopback(struct route_socket *s, const struct ip_addr *address)
+{
+	char buf[ROUTE_MESSAGE_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
+	const struct vip_route route = {.address = *address, .source = {AF_INET, {127, 0, 0, 1}}};
+	struct nlmsghdr *h;
+	struct route_link link;
+	int r = find_link(s, &link);
+
+	if (r < 0 || !link.index)
+		return r < 0 ? r : -ENODEV;
+	h = route_build(buf, &route, link.index, STEP_ROUTE_ADD, NLM_F_CREATE | NLM_F_ACK);
+	((struct rtmsg *)mnl_nlmsg_get_payload(h))->rtm_protocol = RTPROT_KERNEL;
+	return batch_request(&s->batch, h, NULL, NULL);
+}
+
 int route_link_del(struct route_socket *s)
 {
 	char buf[ROUTE_MESSAGE_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));

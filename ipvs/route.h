@@ -29,6 +29,8 @@ int route_link_add(struct route_socket *s);
  * source for other networks. Removing a link's last address of IPv4 removes its routes, too.
  * 1; 0: it was so already; -ENODEV, -ENOTUNIQ, ... */
 int route_link_set_address(struct route_socket *s, const struct ip_addr *address, bool is_there);
+/* Lets a socket that is tied to the link reach this address of 127.0.0.0/8. The route counts as no VIP's. 0, -EEXIST, ... */
+int route_link_add_loopback(struct route_socket *s, const struct ip_addr *address);
 /* Deletes the link, if it is there, and with it its routes. 0, -ENOTUNIQ, ... */
 int route_link_del(struct route_socket *s);
 

@@ -167,14 +167,20 @@ static int on_answer(sd_bus_message *answer, void *userdata, sd_bus_error *unuse
 	return 0;
 }
 
-/* 1 if that is a change. The address of IPv4 is never removed, because the routes of VIPs would go with it. */
-static int set_link_address(const char *device, bool is_there)
+/* 1 if that is a change. The address of IPv4 is never removed, because the routes of VIPs would go with it.
+ * Some versions, such as 247, send their questions through the link, where since Linux 6.0 only a route leads them back to vipd. As an
+ * address of the link, vipd's own would show in `hostname -I`, and dnsmasq would take its port. */
+static int set_link_address(const struct config *config, bool is_there)
 {
+	const struct ip_addr *server =
+		config->dns_listen.n ? &config->dns_listen.list[0].address : NULL;
 	struct route_socket *s;
-	int x = route_socket_open(device, 1, &s);
+	int x = route_socket_open(config->device, 1, &s);
 
 	if (x < 0)
 		return x;
+	if (is_there && server && server->family == AF_INET && server->bytes[0] == 127)
+		(void)route_link_add_loopback(s, server);
 	x = route_link_set_address(s, &link_address6, is_there);
 	if (x < 0 && is_there)
 		x = route_link_set_address(s, &link_address4, true);
@@ -225,14 +231,14 @@ static int on_pong(sd_bus_message *answer, void *userdata, sd_bus_error *unused)
 	if (sd_bus_message_get_error(answer) || !r->link || (!listen->n && !r->told)) {
 		if (!sd_bus_message_is_method_error(answer, SD_BUS_ERROR_NO_REPLY) &&
 			++r->n_idle == IDLE_ROUNDS)
-			(void)set_link_address(r->config->device, false);
+			(void)set_link_address(r->config, false);
 		end_round(r);
 		return 0;
 	}
 	r->n_idle = 0;
 	x = give_loopback_address(r->node);
 	if (x >= 0)
-		x = set_link_address(r->config->device, true);
+		x = set_link_address(r->config, true);
 	if (x < 0) {
 		fail(r, strerror(-x));
 		return 0;
@@ -297,7 +303,7 @@ struct resolved *resolved_new(sd_event *loop, const struct config *config, const
 	if (config->observe || sd_pid_get_unit(0, &unit) < 0 || strcmp(unit, "vipd.service") != 0)
 		return NULL;
 	if (!config->resolved) {
-		(void)set_link_address(config->device, false);
+		(void)set_link_address(config, false);
 		return NULL;
 	}
 	r = xcalloc(1, sizeof(*r));

@@ -161,6 +161,17 @@ def test_names_and_authorities_are_those_of_the_host(cluster, machine):
     assert foreign_libraries(machine) == {"libnss_myhostname.so.2"}
 
 
+def test_names_resolve_with_systemd_resolved_247(machine):
+    """It sends its questions through vipd's link."""
+    machine.run(f"systemctl enable --now systemd-resolved && {INSTALL}")
+    assert "nss-lookup.target" in machine.show("vipd", "Before").split()
+    machine.path("/etc/vipd/services.d/a.conf").write_text("[a]\nvip = a:80\nport = 8080\n")
+    start(machine)
+    wait_until(lambda: machine.run("resolvectl query -4 a.vip.internal"), "the name resolves", PATIENCE, 0.5)
+    assert "127." not in machine.run("hostname -I").stdout
+    machine.run("/opt/vipd/bin/vipctl diff")
+
+
 def test_a_check_command_gets_the_libraries_of_the_host(machine):
     machine.run(INSTALL)
     machine.run("cat >/etc/vipd/check && chmod 755 /etc/vipd/check",

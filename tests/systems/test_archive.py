@@ -7,5 +7,5 @@ from roots import output, run_in_guest
 @pytest.mark.long
 def test_archive():
     run_in_guest("tests/systems/archive_scenarios.py", VIPD_ARCHIVE=output("tools/archive"),
-                 VIPD_ROOT=output("tests/lib/make_root --release bullseye libnss-myhostname"),
+                 VIPD_ROOT=output("tests/lib/make_root --release bullseye libnss-myhostname dbus"),
                  VIPD_ROOT_HAPROXY=output("tests/lib/make_root --release bookworm haproxy openssl"))
