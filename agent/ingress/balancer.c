@@ -8,6 +8,7 @@
 #include "agent/ingress/balancer.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <poll.h>
 #include <stdio.h>
 #include <sys/eventfd.h>
@@ -18,6 +19,7 @@
 #include "agent/base/loop.h"
 #include "agent/ingress/acme/acme.h"
 #include "agent/ingress/address.h"
+#include "agent/ingress/haproxy/folder.h"
 #include "agent/ingress/job.h"
 #include "agent/ingress/labels/grant.h"
 #include "agent/ingress/pool/candidates.h"
@@ -735,6 +737,7 @@ static void log_outcome(struct balancer *b, const struct haproxy_report *r)
 /* Moves what the thread has found out into the instances, which nobody changed meanwhile. */
 static void take_results(struct balancer *b, struct job *j)
 {
+	b->settings.hop = j->settings.hop;
 	for (size_t i = 0; i < j->n; i++) {
 		struct instance *result = &j->instances[i];
 
@@ -1008,8 +1011,14 @@ static char *readers_of(const struct config *c)
 static void set_paths(struct balancer *b)
 {
 	const char *folder = b->config->ingress_dir;
+	int r = access(folder, W_OK) == 0 ? folder_make_hops(folder) : -ENOENT;
 
+	if (r < 0 && r != -ENOENT)
+		log_warning("ingress: any local user can forge a client's address, because vipd cannot "
+			    "give the user haproxy a folder of its own in %s: %s",
+			folder, strerror(-r));
 	b->settings = haproxy_settings_default;
+	b->settings.hop = r < 0 ? HOP_ABSTRACT : HOP_BOTH;
 	b->settings.folder = folder;
 	b->settings.socket = xasprintf("%s/haproxy.sock", folder);
 	b->settings.master = xasprintf("%s/master.sock", folder);

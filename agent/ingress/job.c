@@ -316,6 +316,8 @@ static void outwait_reload(struct job *j)
  * that the others do not notice. If each is valid alone, find_culprits() goes on. */
 static void change_haproxy(struct job *j)
 {
+	if (j->settings.hop == HOP_BOTH && !haproxy_needs_abstract_hop(&j->settings))
+		j->settings.hop = HOP_FILE;
 	prepare_certificates(j);
 	apply(j, false);
 	outwait_reload(j);

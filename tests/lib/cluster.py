@@ -446,6 +446,8 @@ class Cluster:
         self._reset_options()
         self.dir = pathlib.Path(directory or tempfile.mkdtemp(prefix="vipd-cluster-"))
         self._own_dir = directory is None
+        if self._own_dir:
+            self.dir.chmod(0o711)  # HAProxy's user has to reach its sockets
         self.processes = []
         self.loads = 0
         self.have_listened = set()  # ids of tasks

@@ -5,6 +5,8 @@ import contextlib
 import datetime
 import json
 import os
+import pwd
+import re
 import socket
 import ssl
 
@@ -20,6 +22,8 @@ CADDY = os.environ.get("VIPD_CADDY")
 DAY = datetime.timedelta(days=1)
 OWN_ETC = """set -e; mount --rbind /etc "$0/etc"; mount -t tmpfs -o mode=755 none /etc; ln -s "$0"/etc/* /etc
 rm -f /etc/vipd; mkdir /etc/vipd; ln -s "$0/secrets" /etc/vipd/secrets; exec "$@" """
+# /proc/net/unix shows the zeros of an abstract name as "@".
+CONNECT = "import socket, sys; print(socket.socket(socket.AF_UNIX).connect_ex(sys.argv[1].replace('@', '\\0')))"
 
 Answer = collections.namedtuple("Answer", "status headers body error")
 
@@ -68,10 +72,13 @@ class Sites:
     def _spawn_public(self, name, command):
         return self.public.spawn(name, ["unshare", "--mount", "sh", "-c", OWN_ETC, self.public.dir, *command])
 
-    def start(self, **options):
+    def start_public(self, **options):
         node = self.public
         node.vipd = self._spawn_public("vipd-public", node.vipd_command(
             ingress_dir=self.folder, ingress_public="yes", **self._options(node), **options))
+
+    def start(self, **options):
+        self.start_public(**options)
         self.private.start_vipd(**self._options(self.private))
         wait_until((self.folder / "config" / "global.cfg").exists, "vipd has written HAProxy's configuration")
         self.haproxy = self._spawn_public("haproxy", [
@@ -138,6 +145,15 @@ class Sites:
         with inside(self.client.netns):
             s = socket.create_connection(((at or self.public).address, port), 20)
         return ssl.create_default_context(cafile=self.root).wrap_socket(s, server_hostname=host) if port == 443 else s
+
+    def hops_open_to(self, name):
+        """The sockets of this HAProxy's inner hops to which this user of the public node can connect."""
+        user, table = pwd.getpwnam(name), self.public.run("cat /proc/net/unix").stdout
+        sockets = {*re.findall(r" (@vipd-\S+)", table), *map(str, self.folder.glob("hops/*"))}
+        assert sockets
+        return [s for s in sockets if self.public.run(
+            ["setpriv", f"--reuid={user.pw_uid}", f"--regid={user.pw_gid}", "--clear-groups", "/usr/bin/python3", "-Ic",
+             CONNECT, s]).stdout == "0\n"]
 
     def call(self, host, method, at=None):
         """What a client of gRPC prints for a method of site_server.py."""

@@ -2,11 +2,13 @@
 """Pools with the newest HAProxy of Debian. Since 3.3 a frontend must not have the name of a backend."""
 import os
 import re
+import socket
 import subprocess
 
 import pytest
 import sites as world
 from cluster import Cluster, wait_until
+from namespace import inside
 from public import Public, ask_haproxy
 
 HAPROXY = os.environ.get("VIPD_HAPROXY")
@@ -37,3 +39,22 @@ def test_a_site():
         assert sites.curl("/die", "-d", "order").status == 502
         assert sites.apps["web"].output().count("/die") == 1
         assert sites.curl("https://other.example.com/").status == 404
+        assert sites.hops_open_to("nobody") == []
+
+
+def test_grpc_keeps_its_status():
+    pytest.importorskip("grpc", reason="tools/deps test installs python3-grpcio")
+    with world.started() as sites:
+        sites.run_app("grpc", 9000, "grpc")
+        sites.expose("grpc:9000", "grpc.example.com", "--grpc")
+        assert sites.call("grpc.example.com", "One") == "1000000"
+        assert sites.call("grpc.example.com", "Many") == "one two three [] OK"
+        assert sites.call("grpc.example.com", "Fail") == "NOT_FOUND no such thing"
+
+
+def test_a_client_that_sends_nothing_is_dropped():
+    with world.started() as sites:
+        with inside(sites.client.netns):
+            silent = socket.create_connection((sites.public.address, 443), 20)
+        with silent:
+            assert silent.recv(1) == b""

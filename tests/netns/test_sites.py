@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What a site of `vipctl expose` does with requests, and its options. test_caddy_compared.py has more requests."""
 import concurrent.futures
+import http.client
 import json
 import ssl
 import time
@@ -63,6 +64,46 @@ def test_a_client_cannot_forge_who_it_is(sites, method):
         "x-forwarded-proto: https"]
     assert sites.curl(f"http://{SHOP}/", "-H", "vipd-hop: x/1/1/1", "-H", "X-Forwarded-Proto: https",
                       *method).status == 308
+
+
+def test_only_haproxy_can_connect_to_the_inner_hop(sites):
+    assert sites.seen("/", "-d", "order")["app"] == "web"
+    assert sites.hops_open_to("nobody") == []
+    assert sites.hops_open_to("haproxy")
+
+
+@pytest.mark.long
+def test_an_old_process_keeps_its_abstract_hop():
+    """Without a way to its folder, HAProxy gets the abstract socket, as from 0.4.0."""
+    with Cluster(nodes=2) as cluster:
+        sites = world.Sites(cluster)
+        sites.folder.chmod(0o700)
+        sites.start()
+        sites.run_app("web", 8080)
+        sites.expose("web:8080", SHOP)
+        assert "forge a client's address" in sites.public.vipd.output()
+        assert sites.hops_open_to("nobody")
+        request = f"POST / HTTP/1.1\r\nHost: {SHOP}\r\nContent-Length: 0\r\n\r\n".encode()
+
+        def post(connection):
+            connection.sendall(request)
+            answer = http.client.HTTPResponse(connection)
+            answer.begin()
+            answer.read()
+            return answer.status
+
+        with sites.connect() as old:
+            assert post(old) == 200
+            sites.folder.chmod(0o755)
+            before = reloads(sites.folder)
+            sites.public.vipd.stop()
+            sites.start_public()
+            wait_until(lambda: reloads(sites.folder) > before, "HAProxy reloads", 30)
+            time.sleep(7)  # vipd compares again, and may reload
+            assert sites.seen("/", "-d", "order")["app"] == "web"
+            assert post(old) == 200
+        wait_until(lambda: not sites.hops_open_to("nobody"), "the abstract socket closes", 30, 0.5)
+        assert sites.seen("/", "-d", "order")["app"] == "web"
 
 
 def test_pools_of_people_keep_their_defaults_unless_they_ask(sites):
@@ -200,6 +241,14 @@ def test_grpc(sites, tls):
     assert sites.call(host, "Fail") == "NOT_FOUND no such thing"
     assert sites.call(host, "Die") == "UNAVAILABLE" and app.output().count("Die") == 1
     sites.vipctl("unexpose", host)
+
+
+def test_grpc_with_a_length(sites):
+    pytest.importorskip("grpc", reason="tools/deps test installs python3-grpcio")
+    sites.run_app("sized", 9002, "sized")
+    sites.expose("sized:9002", "sized.example.com", "--grpc")
+    assert sites.call("sized.example.com", "First") == "hello"
+    sites.vipctl("unexpose", "sized.example.com")
 
 
 def test_the_proxy_protocol(sites):

@@ -23,8 +23,10 @@ def converse():
 
 
 try:
-    channel.unary_unary("/t.Echo/One")(b"first", timeout=10)
-    if method == "Many":
+    first = channel.unary_unary("/t.Echo/One")(b"first", timeout=10)
+    if method == "First":
+        print(first.decode())
+    elif method == "Many":
         converse()
     else:
         print(len(channel.unary_unary(f"/t.Echo/{method}")(b"x" * 1000000, timeout=10)))

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A web application for the tests of sites. It prints a line for each request, and for a client that has left.
 
-    site_server.py NAME ADDRESS PORT [http|grpc|proxy] [CERTIFICATE]
+    site_server.py NAME ADDRESS PORT [http|grpc|sized|proxy] [CERTIFICATE]
 
     /die         reads the request, and closes without an answer
     /half        closes in the middle of its answer
@@ -17,6 +17,7 @@
     all others   tell what has arrived, as JSON
 
 grpc: the service t.Echo, with the methods One, Many, Fail and Die.
+sized: answers each call of gRPC with five bytes and a Content-Length, which gRPC's own library never sends.
 proxy: a TCP server that tells the client of the PROXY protocol.
 """
 import base64
@@ -159,6 +160,32 @@ class Proxied(socketserver.StreamRequestHandler):
             self.wfile.write(socket.inet_ntoa(addresses[:4]).encode())
 
 
+class Sized(socketserver.StreamRequestHandler):
+    """Just enough of HTTP/2 (RFC 9113) for small requests."""
+    DATA, HEADERS, SETTINGS, END_STREAM, ACK, END_HEADERS = 0, 1, 4, 1, 1, 4
+
+    def send(self, kind, flags, stream=bytes(4), payload=b""):
+        self.wfile.write(len(payload).to_bytes(3, "big") + bytes([kind, flags]) + stream + payload)
+
+    def send_headers(self, flags, stream, headers):
+        self.send(self.HEADERS, self.END_HEADERS | flags, stream, "".join(
+            f"\0{chr(len(name))}{name}{chr(len(value))}{value}" for name, value in headers.items()).encode())
+
+    def handle(self):
+        self.rfile.read(24)  # the preface
+        self.send(self.SETTINGS, 0)
+        while head := self.rfile.read(9):
+            self.rfile.read(int.from_bytes(head[:3], "big"))
+            kind, flags, stream = head[3], head[4], head[5:]
+            if kind == self.SETTINGS and not flags:
+                self.send(self.SETTINGS, self.ACK)
+            elif kind in (self.DATA, self.HEADERS) and flags & self.END_STREAM:
+                self.send_headers(0, stream, {":status": "200", "content-type": "application/grpc",
+                                              "content-length": "10"})
+                self.send(self.DATA, 0, stream, b"\0\0\0\0\5hello")
+                self.send_headers(self.END_STREAM, stream, {"grpc-status": "0"})
+
+
 class Server(socketserver.ThreadingTCPServer):
     allow_reuse_address, daemon_threads, request_queue_size = True, True, 512
 
@@ -193,7 +220,7 @@ def serve_grpc():
 
 
 def serve():
-    server = Server((ADDRESS, int(PORT)), Proxied if KIND == "proxy" else Site)
+    server = Server((ADDRESS, int(PORT)), {"proxy": Proxied, "sized": Sized}.get(KIND, Site))
     if CERTIFICATE:
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.load_cert_chain(CERTIFICATE)

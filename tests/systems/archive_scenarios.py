@@ -252,6 +252,8 @@ def test_a_pool_with_the_haproxy_of_the_host(cluster):
         machine.run("/opt/vipd/bin/vipctl pool create /root/lb.json")
         address = f"{machine.node.address}:80"
         wait_until(lambda: cluster.master.ask(address), "the pool serves", PATIENCE, 0.5)
+        cluster.master.run(["curl", "-fm20", "--noproxy", "*", "-d", "order", address])
+        assert "@vipd-" not in machine.run("cat /proc/net/unix").stdout, "the inner hop works in both sandboxes"
 
         haproxy = machine.show("vipd-ingress", "MainPID")
         machine.run(f"echo '# of the older release' >>/etc/systemd/system/vipd-ingress.path && {INSTALL}")

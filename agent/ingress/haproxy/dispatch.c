@@ -18,6 +18,7 @@
 /* In the Host header these would pass for a part of a route. */
 #define ODD_HOST "{ req.hdr(host),host_only -m sub / : }"
 #define HAS_ROUTERS " if { var(txn.routers) -m found }"
+#define HAS_GRPC_STATUS " { res.hdr(grpc-status) -m found }\n"
 /* What the inner frontend cannot see: FRONTEND/TLS/PROXIED/OWN_PORT, with 1 for yes. */
 #define HOP_HEADER "vipd-hop"
 /* The longest time that HAProxy takes. The real backend's time-outs decide. */
@@ -219,26 +220,32 @@ static void put_inner_routes(FILE *out, const struct pool *p)
 /* The server's connection is a new one, too, so that it cannot be one that the server is just closing. Nobody would use it
  * again. */
 static void put_inner_frontend(FILE *out, const struct haproxy_settings *settings,
-	const struct pool *p, const char *socket)
+	const struct pool *p, const char *file, const char *abstract)
 {
 	static const char *const flags[] = {"tls", "proxied", "own_port"};
 
-	fprintf(out,
-		"\nfrontend '%s:inner' from %s\n"
-		"\tbind %s accept-proxy\n"
-		"\ttimeout client " NO_LIMIT "\n"
-		"\toption http-server-close\n"
-		"\thttp-request set-var(txn.vipd_from) req.hdr(" HOP_HEADER "),field(1,/)\n",
-		p->name, p->has_site_defaults ? "site" : "http", socket);
+	fprintf(out, "\nfrontend '%s:inner' from %s\n", p->name,
+		p->has_site_defaults ? "site" : "http");
+	if (settings->hop != HOP_ABSTRACT)
+		fprintf(out, "\tbind %s mode 666 accept-proxy\n", file);
+	if (settings->hop != HOP_FILE)
+		fprintf(out, "\tbind %s accept-proxy\n", abstract);
+	fputs("\ttimeout client " NO_LIMIT "\n"
+	      "\toption http-server-close\n"
+	      "\thttp-request set-var(txn.vipd_from) req.hdr(" HOP_HEADER "),field(1,/)\n",
+		out);
 	for (size_t i = 0; i < ARRAY_SIZE(flags); i++)
 		fprintf(out,
 			"\thttp-request set-var(txn.vipd_%s) bool(true)"
 			" if { req.hdr(" HOP_HEADER "),field(%zu,/) -m str 1 }\n",
 			flags[i], i + 2);
 	fputs("\thttp-request del-header " HOP_HEADER "\n", out);
-	/* An error of gRPC is only headers. With an empty body behind them, its client would not understand it. */
-	fputs("\thttp-response set-header Content-Length 0"
-	      " if { res.ver 2.0 } { res.hdr(grpc-status) -m found }\n",
+	/* The status of gRPC is in trailers, which HTTP/1.1 has only without a length. HAProxy 3.4 drops them all the same.
+	 * An error is only headers, and its client would not understand an empty body behind them. So it crosses the hop as 204. */
+	fputs("\thttp-response del-header Content-Length"
+	      " if { res.ver 2.0 } { res.hdr(content-type) -m beg application/grpc }\n"
+	      "\thttp-response set-status 204 if { res.ver 2.0 } { status 200 }"
+	      " !{ res.hdr(content-type) -m beg application/grpc-web }" HAS_GRPC_STATUS,
 		out);
 	dispatch_put_logging(out, p);
 	if (p->n_groups)
@@ -249,7 +256,9 @@ static void put_inner_frontend(FILE *out, const struct haproxy_settings *setting
 void dispatch_put_hop(FILE *out, const struct haproxy_settings *settings, const struct pool *p)
 {
 	uint64_t haproxy = checksum_add(CHECKSUM_START, settings->folder, strlen(settings->folder));
-	AUTO_FREE char *socket =
+	AUTO_FREE char *file = xasprintf("'unix@%s" DISPATCH_HOPS "/%016" PRIx64 "'",
+		settings->folder, checksum_add(CHECKSUM_START, p->name, strlen(p->name)));
+	AUTO_FREE char *abstract =
 		xasprintf("abns@vipd-%08" PRIx32 "-%s", (uint32_t)haproxy, p->name);
 	bool needed = false, has_lines = false;
 
@@ -259,7 +268,7 @@ void dispatch_put_hop(FILE *out, const struct haproxy_settings *settings, const 
 	}
 	if (!needed)
 		return;
-	put_inner_frontend(out, settings, p, socket);
+	put_inner_frontend(out, settings, p, file, abstract);
 	/* The inner frontend logs the request, with its server. But raw lines may say what the outer one is to log. */
 	fprintf(out,
 		"\nbackend '%s:hop' from http\n"
@@ -270,7 +279,9 @@ void dispatch_put_hop(FILE *out, const struct haproxy_settings *settings, const 
 		"%s%s"
 		"\thttp-request set-header " HOP_HEADER
 		" %%[fe_name]/%%[ssl_fc]/%%[var(txn.vipd_proxied)]/%%[var(txn.vipd_own_port)]\n"
+		"\thttp-response set-status 200 if { status 204 }" HAS_GRPC_STATUS
 		"\tserver inner %s send-proxy-v2\n",
 		p->name, p->has_site_defaults ? "\toption abortonclose\n" : "",
-		has_lines ? "" : "\thttp-request set-log-level silent\n", socket);
+		has_lines ? "" : "\thttp-request set-log-level silent\n",
+		settings->hop == HOP_ABSTRACT ? abstract : file);
 }

@@ -14,6 +14,8 @@
 
 /* The backend that answers for names that a pool of sites does not have. */
 #define DISPATCH_NO_SITE "vipd:no-site"
+/* Below HAProxy's folder: the sockets of inner hops. Their names are checksums, because a socket's path has to be short. */
+#define DISPATCH_HOPS "/hops"
 /* For backends: defines the ACL vipd_tls, which holds if the client came by TLS. */
 #define DISPATCH_TLS_ACL "\tacl vipd_tls ssl_fc\n\tacl vipd_tls var(txn.vipd_tls) -m found\n"
 

@@ -2,11 +2,20 @@
 #include "agent/ingress/haproxy/folder.h"
 
 #include <dirent.h>
+#include <endian.h>
 #include <errno.h>
+#include <linux/posix_acl.h>
+#include <linux/posix_acl_xattr.h>
+#include <pwd.h>
 #include <stdio.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 
 #include "agent/base/util.h"
+#include "agent/ingress/haproxy/dispatch.h"
+
+/* HAProxy takes a socket's path of up to 97 bytes. */
+#define HOPS_PATH_MAX 80
 
 static bool has_content(const char *path, const char *text)
 {
@@ -77,6 +86,33 @@ void folder_remove(const char *folder)
 	if (dir)
 		closedir(dir);
 	rmdir(folder);
+}
+
+/* By an ACL, because neither vipd nor HAProxy has the capability to give a file away. */
+int folder_make_hops(const char *folder)
+{
+	AUTO_FREE char *path = xasprintf("%s" DISPATCH_HOPS, folder),
+		       *above = realpath(folder, NULL);
+	const struct passwd *user = getpwnam("haproxy");
+	const struct {
+		uint32_t version;
+		struct posix_acl_xattr_entry entries[5];
+	} acl = {htole32(POSIX_ACL_XATTR_VERSION),
+		{{htole16(ACL_USER_OBJ), htole16(ACL_READ | ACL_WRITE | ACL_EXECUTE)},
+			{htole16(ACL_USER), htole16(ACL_EXECUTE), htole32(user ? user->pw_uid : 0)},
+			{htole16(ACL_GROUP_OBJ)}, {htole16(ACL_MASK), htole16(ACL_EXECUTE)},
+			{htole16(ACL_OTHER)}}};
+	struct stat st;
+
+	if (!user || !above || strlen(path) > HOPS_PATH_MAX)
+		return user && above ? -ENAMETOOLONG : -ENOENT;
+	for (; *above; *strrchr(above, '/') = '\0')
+		if (stat(above, &st) < 0 || !(st.st_mode & S_IXOTH))
+			return -EACCES;
+	if ((mkdir(path, 0700) < 0 && errno != EEXIST) ||
+		setxattr(path, "system.posix_acl_access", &acl, sizeof(acl), 0) < 0)
+		return -errno;
+	return 0;
 }
 
 /* HAProxy prints "[ALERT]    (1234) : config : parsing [FILE:7]: what is wrong" among notices and warnings. */

@@ -10,6 +10,8 @@ int folder_write(const char *folder, const char *name, const char *text);
 int folder_write_lists(
 	const struct haproxy_settings *settings, const struct pool *pool, const char *map);
 void folder_remove(const char *folder);
+/* Makes FOLDER/hops, which only its owner and the user haproxy can enter. */
+int folder_make_hops(const char *folder);
 
 /* What HAProxy says against the configuration in this folder, or against this pool alone; NULL: nothing. Caller frees. */
 char *folder_check(const struct haproxy_settings *settings, const char *folder);

@@ -25,6 +25,7 @@
 #include "agent/base/strset.h"
 #include "agent/base/util.h"
 #include "agent/ingress/haproxy/cuts.h"
+#include "agent/ingress/haproxy/dispatch.h"
 #include "agent/ingress/haproxy/folder.h"
 #include "agent/ingress/haproxy/map.h"
 #include "agent/ingress/haproxy/own_certificates.h"
@@ -199,6 +200,17 @@ static bool is_configured(const struct haproxy_settings *settings, const char *b
 	return found;
 }
 
+bool haproxy_needs_abstract_hop(const struct haproxy_settings *settings)
+{
+	AUTO_FREE char *processes = NULL;
+
+	if (!is_configured(settings, " abns@vipd-"))
+		return false;
+	processes = runtime_ask(settings->master, "show proc");
+	return !is_configured(settings, DISPATCH_HOPS "/") || !processes || !*processes ||
+	       reloads_count_old(processes) > 0;
+}
+
 static bool answers(const struct haproxy_settings *settings)
 {
 	AUTO_FREE char *answer = runtime_ask(settings->socket, "show env " HAPROXY_STRUCTURE);
@@ -321,17 +333,6 @@ char *haproxy_spare_server(const struct haproxy_settings *settings, const struct
 		p->name, port);
 }
 
-/* HAProxy would stop for a moment, and go on as before, if it could not have a port. */
-static char *check_all_ports(
-	const struct haproxy_settings *settings, const struct haproxy_wish *wish)
-{
-	char *error = NULL;
-
-	for (size_t i = 0; i < wish->n_pools && !error; i++)
-		error = haproxy_check_ports(settings, wish->pools[i]);
-	return error;
-}
-
 /* ---- reload ---- */
 
 struct reload_counts {
@@ -397,7 +398,10 @@ static char *restructure(const struct haproxy_settings *settings, const struct h
 	if (r == 0 && !(have && wish->proven))
 		error = folder_check(settings, new);
 	*ret_refused = error != NULL;
-	if (r == 0 && !error && !(error = check_all_ports(settings, wish)))
+	/* HAProxy would stop for a moment, and go on as before, if it could not have a port. */
+	for (size_t i = 0; i < wish->n_pools && r == 0 && !error; i++)
+		error = haproxy_check_ports(settings, wish->pools[i]);
+	if (r == 0 && !error)
 		r = exchange(new, config);
 	if (r < 0)
 		error = xasprintf("%s: %s", new, strerror(-r));
@@ -837,16 +841,6 @@ static int write_maps(const struct haproxy_settings *settings, const struct hapr
 	return r;
 }
 
-static int write_pools(const struct haproxy_settings *settings, const struct haproxy_wish *wish,
-	const struct slots *slots, const char *folder)
-{
-	int r = 0;
-
-	for (size_t i = 0; i < wish->n_pools && r == 0; i++)
-		r = write_pool(settings, wish->pools[i], slots, folder);
-	return r;
-}
-
 /* Changes only backends whose tasks have changed, and compares only these: all of them can be thousands. False: that is not
  * enough, or HAProxy has to be compared first. */
 static bool follow_changes(const struct haproxy_settings *settings, const struct haproxy_wish *wish,
@@ -870,8 +864,9 @@ static bool follow_changes(const struct haproxy_settings *settings, const struct
 		maps = plan_map_files(settings, wish);
 		report->n_commands = count_lines(servers) + count_lines(maps);
 		done = write_owners(wish, config) == 0 && write_maps(settings, wish) == 0 &&
-		       tell_all(settings, servers, maps) == 0 &&
-		       write_pools(settings, wish, m->slots, config) == 0;
+		       tell_all(settings, servers, maps) == 0;
+		for (size_t i = 0; i < wish->n_pools && done; i++)
+			done = write_pool(settings, wish->pools[i], m->slots, config) == 0;
 	}
 	strset_done(&backends);
 	arena_free(arena);

@@ -71,6 +71,10 @@ struct spares *haproxy_read_spares(const char *folder, const char *pool);
 /* Whether HAProxy answers, now or after a reload that somebody else has begun. Takes seconds if it does not. */
 bool haproxy_wait(const struct haproxy_settings *settings);
 
+/* Whether a process may run that sends its inner hops to the abstract socket, as one that 0.4.0 has configured does. After a reload
+ * it still serves its open connections, and the next process has to listen there. */
+bool haproxy_needs_abstract_hop(const struct haproxy_settings *settings);
+
 /* Whether any program would answer at this address and port, if the node had the address. */
 bool haproxy_port_is_taken(const char *address, int port);
 /* Whether this port is free, or HAProxy has it. */

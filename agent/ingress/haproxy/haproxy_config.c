@@ -40,6 +40,9 @@ unsigned int haproxy_max_files(uint64_t memory)
 /* A condition: no load balancer in front has ended the client's TLS (put_proxies()). */
 #define NOT_PROXIED " !{ var(txn.vipd_proxied) -m found }"
 
+/* For a client's handshake. Older versions wait as long as for an idle client. */
+#define HANDSHAKE_TIMEOUT ".if version_atleast(2.9)\n\ttimeout client-hs 10s\n.endif\n"
+
 /* What is the same for all pools. Each request is balanced, over connections to servers that are used again.
  *
  * A request that meets a server at its end goes to another one. One that changes something does so only if the server cannot have
@@ -70,7 +73,7 @@ static const char defaults_text[] = "\n"
 				    "	timeout client 60s\n"
 				    "	timeout server 60s\n"
 				    "	timeout tunnel 1h\n"
-				    "	default-server inter 2s fall 2 rise 1\n"
+				    "	default-server inter 2s fall 2 rise 1\n" HANDSHAKE_TIMEOUT
 				    "\n"
 				    "defaults site from http\n"
 				    "	option abortonclose\n"
@@ -92,7 +95,7 @@ static const char defaults_text[] = "\n"
 				    "	timeout check 3s\n"
 				    "	timeout client 1h\n"
 				    "	timeout server 1h\n"
-				    "	default-server inter 2s fall 2 rise 1\n"
+				    "	default-server inter 2s fall 2 rise 1\n" HANDSHAKE_TIMEOUT
 				    "\n"
 				    "backend " DISPATCH_NO_SITE " from http\n"
 				    "	http-request return status 404 content-type text/plain"

@@ -27,6 +27,12 @@ struct haproxy_settings {
 	const char *certificates, *challenges;
 	/* For the authority HAProxy opens port 80 of all addresses of IPv4 and IPv6 where no pool has it. False: it cannot. */
 	bool can_have_80, can_have_80_of_6;
+	/* Where the inner hop (dispatch.h) listens. Any local user can connect to an abstract socket. */
+	enum {
+		HOP_FILE,     /* in FOLDER/hops, which only HAProxy's user can enter */
+		HOP_BOTH,     /* also at the abstract socket, for old processes that know only that */
+		HOP_ABSTRACT, /* there is no such folder */
+	} hop;
 	unsigned int max_files; /* of one process; 0: as many as its unit allows */
 	bool offline; /* for a check on a machine without the node's certificates and HAProxy's user */
 	bool without_copies; /* likewise in a folder that lacks those of own_certificates.h */
