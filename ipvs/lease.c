@@ -123,8 +123,10 @@ static int on_address(void *userdata, const struct nlmsghdr *message)
 		return 0;
 	if (memcmp(own, s->address.bytes, size) == 0) {
 		s->place.link = (int)info->ifa_index;
+		/* One from DHCP ends too, and can be a /32. But it is preferred. */
 		s->place.fixed =
-			info->ifa_flags & IFA_F_PERMANENT || info->ifa_prefixlen < 8 * size;
+			(info->ifa_flags & (IFA_F_PERMANENT | IFA_F_DEPRECATED)) != IFA_F_DEPRECATED ||
+			info->ifa_prefixlen < 8 * size;
 		s->place.held = !s->place.fixed;
 	} else if (info->ifa_prefixlen > s->length && info->ifa_prefixlen < 8 * size &&
 		   is_covered(&s->address, own, info->ifa_prefixlen)) {

@@ -410,6 +410,8 @@ static void begin(struct addresses *a, struct claim *c)
 		hold(a, c);
 	else if (place.fixed)
 		put_off(a, c, xstrdup("this node has it as an address of its own"));
+	else if (c->rivals.owned)
+		put_off(a, c, xstrdup("another node has it as an address of its own"));
 	else if (!c->link)
 		put_off(a, c, xstrdup("no link of this node is in its network"));
 	else if (!c->adopted && (c->has || is_connected(c)))
@@ -636,6 +638,14 @@ void addresses_drop(struct addresses *a, const struct ip_addr *address)
 	for (size_t i = 0; i < a->n; i++)
 		a->list[i].wanted = !ip_addr_equal(&a->list[i].address, address);
 	addresses_end(a);
+}
+
+bool addresses_is_fixed(struct addresses *a, const struct ip_addr *address)
+{
+	struct lease_place place;
+
+	return (a->socket || open_socket(a) == 0) && lease_find(a->socket, address, &place) == 0 &&
+	       place.fixed;
 }
 
 bool addresses_has(const struct addresses *a, const struct ip_addr *address)

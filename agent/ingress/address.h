@@ -18,6 +18,7 @@ struct addresses;
 /* What this node knows of the others that can have an address. */
 struct address_rivals {
 	bool contested;  /* one says that it has it, too */
+	bool owned;      /* a member has it as an address of its own, and may only be rebooting */
 	bool alone;      /* this node reaches none: it takes an address only if its gateway answers */
 	nsec_t known_at; /* this node can rely on what it knows from then on; UINT64_MAX: it cannot judge */
 	nsec_t back_at;  /* when the last one came up */
@@ -46,6 +47,8 @@ void addresses_reset(const struct addresses *a, const struct ip_addr *address);
 /* Gives one up, and leaves the others as they are. */
 void addresses_drop(struct addresses *a, const struct ip_addr *address);
 
+/* Whether this host has it, and not by a lease. */
+bool addresses_is_fixed(struct addresses *a, const struct ip_addr *address);
 bool addresses_has(const struct addresses *a, const struct ip_addr *address);
 /* When this node first announced the address that it has, ms since 1970; 0: it has not yet, or not since vipd started. */
 uint64_t addresses_since(const struct addresses *a, const struct ip_addr *address);

@@ -52,6 +52,9 @@
 /* A node that could not start a pool leaves it to others for so long. */
 #define FAILED_LIFE (60 * NSEC_PER_SEC)
 
+/* Of a host's own addresses in its report. */
+#define FIXED_MAX 64
+
 #define ABSENT "HAProxy does not run; start it: systemctl start vipd-ingress"
 
 struct balancer {
@@ -198,16 +201,32 @@ static json_object *networks_of(const struct balancer *b)
 	return list;
 }
 
+/* The overlay has all addresses of a node, and cannot tell its own from those of pools. */
+static json_object *fixed_addresses_of(const struct balancer *b)
+{
+	json_object *list = json_object_new_array();
+	char text[IP_ADDR_STRLEN];
+
+	for (size_t i = 0; i < b->node->n_own && json_object_array_length(list) < FIXED_MAX; i++)
+		if (node_is_usable(&b->node->own[i]) && addresses_is_fixed(b->addresses, &b->node->own[i]))
+			json_object_array_add(
+				list, json_object_new_string(ip_addr_format(&b->node->own[i], text)));
+	return list;
+}
+
 static void tell(struct balancer *b)
 {
 	json_object *o = json_object_new_object(), *pools = json_object_new_object();
+	const char *text, *external = b->config->external_address;
 	char address[IP_ADDR_STRLEN];
-	const char *text;
 
 	json_object_object_add(o, "role", json_object_new_string(role_of(b->config)));
 	ip_addr_format(node_main_address(b->node), address);
 	json_object_object_add(o, "address", json_object_new_string(address));
-	json_object_object_add(o, "external", json_object_new_string(b->config->external_address));
+	if (strcmp(external, "-") == 0 && b->node->public_source.family == AF_INET)
+		external = ip_addr_format(&b->node->public_source, address);
+	json_object_object_add(o, "external", json_object_new_string(external));
+	json_object_object_add(o, "own", fixed_addresses_of(b));
 	json_object_object_add(o, "selects_vips", json_object_new_boolean(true));
 	if (is_drained(b))
 		json_object_object_add(o, "drained", json_object_new_boolean(true));
@@ -325,10 +344,13 @@ struct round {
 	struct reports reports;
 };
 
-static void want_address(
-	struct balancer *b, const struct instance *i, const struct pool *p, const struct place *place)
+static void want_address(const struct round *round, const struct instance *i, const struct pool *p,
+	const struct place *place)
 {
-	const struct address_rivals rivals = {.contested = place->contested,
+	struct balancer *b = round->balancer;
+	const struct liveness *nodes = cluster_liveness(b->cluster);
+	struct address_rivals rivals = {.contested = place->contested,
+		.owned = candidates_find_owner(nodes, &round->reports, &p->address).family,
 		.alone = may_be_last(b),
 		.known_at = can_judge(b) ? b->caught_up : UINT64_MAX,
 		.back_at = place->back_at};
@@ -336,6 +358,7 @@ static void want_address(
 	if (!ip_addr_equal(&i->served, &p->address))
 		return;
 	addresses_want(b->addresses, &p->address, &rivals);
+	rivals.owned = candidates_find_owner(nodes, &round->reports, &p->address6).family;
 	/* The second one follows the first, and has no say in where that is. */
 	if (p->address6.family && ip_addr_equal(&i->served6, &p->address6) &&
 		addresses_has(b->addresses, &p->address))
@@ -351,7 +374,7 @@ static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 	struct place place = find_place(b, &round->reports, p, version);
 
 	if (place.address && i)
-		want_address(b, i, p, &place);
+		want_address(round, i, p, &place);
 	if (!place.address && (place.contested || is_drained(b))) {
 		addresses_reset(b->addresses, &p->address);
 		addresses_reset(b->addresses, &p->address6);
@@ -697,8 +720,12 @@ static int on_watch(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct balancer *b = userdata;
 
-	if (!b->job && b->n)
+	if (!b->job && b->n) {
 		start_job(b);
+	} else if (!b->job) { /* the host's addresses may have changed */
+		tell(b);
+		timer_at(b->watch, now_ns() + WATCH);
+	}
 	return 0;
 }
 

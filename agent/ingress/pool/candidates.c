@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "agent/base/array.h"
+#include "agent/base/items.h"
 
 /* A vipd that restarts is back by then. */
 #define VIPD_GONE (2 * NSEC_PER_SEC)
@@ -167,4 +168,24 @@ uint64_t *candidates_running(
 			nodes[(*ret_n)++] = s.list[i].node;
 	free(s.list);
 	return nodes;
+}
+
+/* A node that runs pools may have an address only by a lease, also one that has died with it. Then its report decides. */
+struct ip_addr candidates_find_owner(
+	const struct liveness *l, const struct reports *reports, const struct ip_addr *address)
+{
+	const struct overlay_node *n = address->family ? liveness_find(l, address) : NULL;
+	struct ip_addr owner = n ? n->addresses[0] : (struct ip_addr){0}, a;
+
+	for (size_t i = 0; address->family && i < reports->n; i++) {
+		const struct node_report *r = &reports->list[i];
+
+		if (n && n->id == r->node && !ip_addr_equal(&owner, address))
+			owner = (struct ip_addr){0};
+		FOR_ITEMS (own, json_object_object_get(r->json, "own"))
+			if (ip_addr_parse(str_or(json_object_get_string(own), ""), &a) == 0 &&
+				ip_addr_equal(&a, address) && ip_addr_parse(r->address, &a) == 0)
+				return a;
+	}
+	return owner;
 }

@@ -28,3 +28,6 @@ struct place candidates_place(
 /* The nodes that run a pool and whose vipd is up, in an order that all agree on. Caller frees. */
 uint64_t *candidates_running(
 	const struct candidates_input *in, const char *pool, const char *role, size_t *ret_n);
+/* The main address of a member, up or not, that has this one as an address of its own; AF_UNSPEC: none is known to. */
+struct ip_addr candidates_find_owner(
+	const struct liveness *l, const struct reports *reports, const struct ip_addr *address);

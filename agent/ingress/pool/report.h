@@ -22,7 +22,8 @@
  *	"no_authority"  true: the node orders no certificates, so $AUTOCERT is self-signed
  *
  * "selects_vips": true, beside "role", says that the node can run a pool whose services name VIPs.
- * "drained": true, in the same place, says that an operator has drained the whole node.
+ * "own" has the addresses of the host itself, without those of pools. Releases up to 0.4.0 do not say it.
+ * "drained": true, beside "role", says that an operator has drained the whole node.
  *
  * "holds" is the pool's own address, if this node has it; "address_error" says why not, if it should, or why its
  * address_command fails. A node with that command has "0.0.0.0/0" and "::/0" among its "networks".

@@ -8,6 +8,7 @@
  */
 #include <errno.h>
 
+#include "agent/ingress/pool/candidates.h"
 #include "agent/ingress/pool/packed.h"
 #include "agent/ingress/vips.h"
 #include "agent/inspect/put.h"
@@ -186,14 +187,18 @@ struct address_check {
 	const struct ip_addr *address;
 	char *other;              /* pool with the same address; caller frees */
 	size_t n_nodes, n_inside; /* that may run it, and of these in the network of its address */
+	bool has_it, floats;      /* the pool has it already; one of these nodes has an address_command */
 };
 
 static void look_at_pool(void *userdata, const struct pool *p, uint64_t version)
 {
 	struct address_check *c = userdata;
 
-	if (!c->other && strcmp(p->name, c->pool->name) != 0 &&
-		(ip_addr_equal(&p->address, c->address) || ip_addr_equal(&p->address6, c->address)))
+	if (!ip_addr_equal(&p->address, c->address) && !ip_addr_equal(&p->address6, c->address))
+		return;
+	if (strcmp(p->name, c->pool->name) == 0)
+		c->has_it = true;
+	else if (!c->other)
 		c->other = xstrdup(p->name);
 }
 
@@ -203,6 +208,7 @@ static void look_at_report(struct address_check *c, const struct node_report *re
 		return;
 	c->n_nodes++;
 	c->n_inside += report_is_near(report, c->address);
+	c->floats |= report_is_near(report, &(struct ip_addr){AF_INET});
 }
 
 /* Whether it is the address by which others know this node. Among the rest may be addresses of pools. */
@@ -221,7 +227,9 @@ static char *check_address(struct daemon *d, const struct pool *p, const char *k
 	const struct liveness *nodes = cluster_liveness(d->cluster);
 	struct address_check c = {.pool = p, .address = address};
 	AUTO_FREE char *other = NULL;
+	char node[IP_ADDR_STRLEN];
 	struct reports reports;
+	struct ip_addr owner;
 
 	if (!address->family)
 		return NULL;
@@ -240,7 +248,14 @@ static char *check_address(struct daemon *d, const struct pool *p, const char *k
 	reports = pools_reports(d->facts);
 	for (size_t i = 0; i < reports.n; i++)
 		look_at_report(&c, &reports.list[i]);
+	owner = !balancer_report(d->balancer) && node_owns(&d->node, address)
+			? *node_main_address(&d->node)
+			: candidates_find_owner(nodes, &reports, address);
 	reports_done(&reports);
+	if (owner.family && !c.has_it && !c.floats)
+		return xasprintf("%s: %s is an address of the node %s itself, and cannot move. Choose a "
+				 "free one, or leave it out; a floating one needs address_command",
+			key, text, ip_addr_format(&owner, node));
 	if (c.n_nodes && !c.n_inside && strcmp(p->role, POOL_PUBLIC) == 0)
 		return xasprintf(
 			"%s: %s is not in a network of any public node; for a floating address, set "

@@ -7,6 +7,7 @@
  */
 #include <json-c/json.h>
 
+#include "agent/base/items.h"
 #include "agent/base/node.h"
 #include "agent/base/util.h"
 #include "agent/config.h"
@@ -127,11 +128,6 @@ static inline struct ip_addr address_at(json_object *o, const char *key, uint8_t
 		       : (struct ip_addr){0};
 }
 
-static inline size_t length_of(json_object *array)
-{
-	return json_object_is_type(array, json_type_array) ? json_object_array_length(array) : 0;
-}
-
 static inline struct lh_entry *first_entry(json_object *o)
 {
 	return json_object_is_type(o, json_type_object) ? lh_table_head(json_object_get_object(o))
@@ -144,12 +140,6 @@ static inline bool is_gone(json_object *answer)
 }
 
 /* NOLINTBEGIN(bugprone-macro-parentheses): the first argument is declared */
-#define FOR_ITEMS(item, array)                                                          \
-	for (json_object * item, *item##_all = (array); item##_all; item##_all = NULL)  \
-		for (size_t item##_i = 0;                                               \
-			item##_i < length_of(item##_all) &&                             \
-			(item = json_object_array_get_idx(item##_all, item##_i), true); \
-			item##_i++)
 #define FOR_ENTRIES(entry, object) \
 	for (struct lh_entry *entry = first_entry(object); entry; entry = lh_entry_next(entry))
 /* NOLINTEND(bugprone-macro-parentheses) */
