@@ -23,6 +23,7 @@ def pytest_configure(config):
     config.addinivalue_line("markers", "random: it uses `rng`, so the ring `long` runs it with a new seed")
     config.addinivalue_line("filterwarnings", "error::pytest.PytestUnknownMarkWarning")
     os.environ["CURL_HOME"] = str(LIB)
+    os.environ.pop("INVOCATION_ID", None)  # vipctl offer would belong to the unit that runs the tests
     stalls.watch()
 
 

@@ -74,6 +74,10 @@ class Site:
         wait_until(lambda: all(p["nodes"] == n for node in self.cluster.nodes for p in node.vipctl("pool", "list")),
                    f"all know {n} public nodes")
 
+    def wait_public_for(self, pool, n):
+        wait_until(lambda: all({p["name"]: p["nodes"] for p in node.vipctl("pool", "list")}.get(pool) == n
+                               for node in self.cluster.nodes), f"all know {n} nodes of {pool}")
+
     def resolve(self, host, address):
         self.client.run(["curl", "-sf", "--retry-connrefused", "--retry", "20", "-d",
                          json.dumps({"host": host, "addresses": [address]}), "http://127.0.0.1:8055/add-a"])
@@ -185,6 +189,86 @@ def test_another_machine_has_the_address_of_a_port(site):
     command = "expose", "a:90", f"--address={site.client.address}/24"
     wait_until(lambda: "another machine has it" in vipctl(site.a, *command), "the command warns")
     assert f"vipctl unexpose {site.client.address}:90" in vipctl(site.a, *command)
+
+
+@pytest.mark.parametrize("public", [False, True])
+def test_the_address_of_a_host_stays_its_own(site, public):
+    a, b = site.a, site.b
+    a.run("ip address add 10.0.0.201/32 dev eth0 valid_lft 900 preferred_lft 900")  # as by DHCP
+    site.make_public(a, ingress_public="yes")
+    pool = {"name": "early", "address": ADDRESS, "role": "nobody", "haproxy": {}}
+    write_pool(a, "create", pool)
+    for address in ADDRESS, "10.0.0.202":
+        b.run(f"ip address add {address}/24 dev eth0")
+    site.make_public(b, ingress_public="yes") if public else site.start(b)
+    site.cluster.wait_members([a, b])
+    vipctl(a, "expose", "a:80", "--https", SHOP, status=1)  # it has no certificate
+    site.wait_public_for("public", 1 + public)
+    before = documents(a)
+    for address, owner in ("10.0.0.201", a), ("10.0.0.202", b):
+        for node, options in (a, ["--https", SHOP]), (b, []):
+            said = " ".join(vipctl(node, "expose", "a:90", *options, f"--address={address}/24", status=1).split())
+            assert f"is an address of the node {owner.address} itself" in said, said
+    assert documents(a) == before
+
+    # While a host reboots, nobody answers for its addresses.
+    b.stop_vipd()
+    b.run(f"ip address del {ADDRESS}/24 dev eth0")
+    vipctl(a, "unexpose", SHOP)
+    file = a.dir / "pool.json"
+    file.write_text(json.dumps({**pool, "role": "slave_public", "count": 2}))
+    vipctl(a, "pool", "update", file, status=None)
+    wait_until(lambda: "another node has it as" in vipctl(a, "pool", "status", "early", status=None), "it says why")
+    assert ADDRESS not in a.run("ip -o address").stdout
+
+
+def test_a_change_that_stops_a_site_is_taken_back(site):
+    a, expose = site.a, ("expose", "a:80", "--https", SHOP)
+
+    def takes_back(address, *command):
+        before = documents(a)
+        assert "taking the change back" in vipctl(a, *command, status=1)
+        assert documents(a) == before and site.status(address, f"https://{SHOP}/") == 200
+    site.make_public(a, **PUBLIC)
+    site.resolve(SHOP, a.address)
+    vipctl(a, *expose)
+    takes_back(a.address, *expose, f"--address={site.client.address}/24")
+    takes_back(a.address, *expose, "--grpc")
+
+    # A new site has stopped nothing. Its address goes with it.
+    for undo in ("unexpose", BLOG), ("expose", "a:80", "--https", BLOG, "--address=all", "--certificate=none.pem"):
+        said = vipctl(a, "expose", "a:80", "--https", BLOG, f"--address={site.client.address}/24", status=1)
+        assert "taking" not in said and BLOG in names(a), said
+        assert "no longer has the address" in vipctl(a, *undo, status=None) and "address" not in documents(a)["public"]
+
+    vipctl(a, *expose, f"--address={ADDRESS}/24")
+    a.spawn("database", ["/usr/bin/python3", "-c", SERVER, "db", "0.0.0.0", 90])
+    wait_until(lambda: ":90 " in a.run("ss -ltn").stdout, "a program has the port")
+    takes_back(ADDRESS, "expose", "a:90", f"--address={ADDRESS}/24")
+    # DNS may point to an address that a node has.
+    vipctl(a, *expose, "--address=all")
+    assert site.status(ADDRESS, f"https://{SHOP}/") == 200
+
+
+def test_expose_and_drain_name_the_public_addresses(site):
+    a, b = site.a, site.b
+    for n, node in enumerate((a, b), 11):
+        node.run("ip -batch -", input="link add pub type veth peer name nowhere\nlink set pub up\nlink set nowhere up\n"
+                 f"address add 203.0.113.{n}/24 dev pub\nroute replace default via 203.0.113.1\n")
+        site.make_public(node, node_address=node.address, **PUBLIC)
+    site.cluster.wait_members([a, b])
+    site.resolve(SHOP, a.address)
+    vipctl(a, "pool", "create", "--labels")
+    site.wait_public(2)
+    said = vipctl(a, "expose", "a:80", "--https", SHOP)
+    assert said.endswith(f"DNS must point {SHOP} to 203.0.113.11, 203.0.113.12\n"), said
+
+    assert "warning" not in vipctl(a, "drain", f"{b.address}:8080", status=None)
+    warning = "warning: pool public will close its ports at 203.0.113.12"
+    assert warning in vipctl(b, "drain", status=None)
+    wait_until(lambda: a.vipctl("pool", "list")[0]["nodes"] == 1, "the other node knows")
+    assert "warning" not in vipctl(a, "drain", status=None), "the last node keeps the pool"
+    assert vipctl(a, "undrain") == f"{a.address} is no longer drained.\n"
 
 
 def test_the_first_order_waits_for_a_node_that_has_just_become_public(site):
@@ -356,6 +440,15 @@ def test_pools_of_people_are_left_alone(node):
     vipctl(node, "expose", "db:91", f"--address={ADDRESS}/24")
     assert documents(node)["expose-10-0-0-100"]["count"] == 1
     assert names(node, "expose-10-0-0-100") == {"port-90": "db:90", "port-91": "db:91"}
+
+
+def test_an_update_names_what_it_removes(node):
+    expose_name(node, SHOP)
+    file = node.dir / "old.json"
+    file.write_text(json.dumps(documents(node)["public"]))
+    expose_name(node, BLOG, f"--address={ADDRESS}/24")
+    said = vipctl(node, "pool", "update", file)
+    assert re.findall("removes the (.*)", said) == [f"backend {BLOG}", f"address {ADDRESS}/24"], said
 
 
 def test_the_help_has_no_word_of_mesos():

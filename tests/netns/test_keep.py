@@ -24,8 +24,12 @@ class Host:
         self.config.parent.mkdir(parents=True)
         self.config.write_text(f"[vipd]\nservices_dir = {node.dir}/services\noffers_dir = {node.dir}/offers\n")
 
-    def vipctl(self, *args, status=0, **env):
+    def vipctl(self, *args, status=0, unit=None, **env):
         script = f'umask 077; mount --bind {self.node.dir}/etc /etc && exec "$@"'
+        if unit:
+            (self.node.dir / "cgroup").write_text(f"1:cpu:/other.service\n0::/system.slice/{unit}\n")
+            script = f"mount --bind {self.node.dir}/cgroup /proc/$$/cgroup; {script}"
+            env = {"INVOCATION_ID": "1", **env}
         outer = {k: v for k, v in os.environ.items() if k != "SERVICE_RESULT"}
         done = subprocess.run(["unshare", "--mount", "sh", "-c", script, "sh", VIPCTL, f"--socket={self.node.socket}",
                                *args, f"--dir={self.node.dir}/offers"],
@@ -162,6 +166,67 @@ def test_a_unit_undoes_only_its_own_offer(host):
     assert host.files() == ["services/web-8080-tcp.conf"]
     host.vipctl("withdraw", "web:8080")
     assert host.files() == []
+
+
+@pytest.mark.overlay(nodes=1)
+def test_offers_of_units_stand_side_by_side(services, host):
+    def start(port):
+        host.vipctl("offer", "web:8080", f"--port={port}", unit=f"app@{port}.service")
+
+    def stop(port, status=0):
+        return host.vipctl("withdraw", "--drain=1s", "web:8080", status=status, SERVICE_RESULT="success",
+                           unit=f"app@{port}.service/.control")
+
+    def wait_ports(*ports):
+        wait_until(lambda: {b["port"] for v in host.node.get("/v1/table") for b in v["backends"]} == set(ports),
+                   f"the backends have the ports {ports}")
+    services.start()
+    host.vipctl("offer", "web:8080", "--port=8079")
+    start(8080)
+    start(8081)
+    wait_ports(8080, 8081)
+    stop(8080)
+    assert "stays offered by another unit" in stop(8080, status=1)
+    wait_ports(8081)
+    assert not host.node.get("/v1/drains")
+
+    # A person's commands are about all offers, and the unit withdraws what has replaced its own.
+    host.vipctl("offer", "web:8080", "--port=8081", "--weight=2", unit="session-1.scope")
+    assert host.files() == ["offers/web-8080-tcp.conf"]
+    stop(8081)
+    assert host.files() == []
+    for command, files in (["withdraw"], []), (["offer", "--keep"], ["services/web-8080-tcp.conf"]):
+        start(8080)
+        start(8081)
+        host.vipctl(*command, "web:8080")
+        assert host.files() == files
+
+
+@pytest.mark.overlay(nodes=2)
+def test_it_names_the_options_that_it_removes(overlay, services, host):
+    services.write(overlay.nodes[1], "[web]\nvip = web:8080\nprimary = yes\ncheck = /bin/false\n")
+    services.start()
+    services.wait([], WEB, idle=[overlay.nodes[1]])
+    assert "warning" not in host.vipctl("offer", "web:8080", "--keep", "--primary", "--check=/bin/echo s3cret")
+    said = host.vipctl("offer", "web:8080", "--keep")
+    assert "removes --primary" in said and "removes --check" in said and "s3cret" not in said, said
+    assert "now disagree about --primary" in said, said
+    assert "removes" not in host.vipctl("offer", "web:8080", "--keep")
+    host.vipctl("offer", "other:8080", "--weight=2")
+    assert "removes --weight" in host.vipctl("offer", "other:8080")
+
+
+@pytest.mark.overlay(nodes=1)
+@pytest.mark.parametrize("keep", [[], ["--keep"]])
+def test_it_warns_of_a_check_that_fails(services, host, keep):
+    """The service's last result holds at first, so the table does not show it."""
+    services.start()
+    host.vipctl("offer", "web:8080", "--check=/bin/true", *keep)
+    services.wait([host.node], WEB)
+    assert "its check has not passed: " in host.vipctl("offer", "web:8080", "--check=/bin/sleep 9", *keep)
+    assert "broken" in host.vipctl("offer", "new:8080", "--check=/bin/echo broken; false", *keep)
+    assert len(host.files()) == 2
+    wait_until(lambda: "check" not in host.vipctl("offer", "web:8080", "--check=/bin/true", *keep), "it passes")
 
 
 @pytest.mark.overlay(nodes=1)

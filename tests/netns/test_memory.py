@@ -305,7 +305,7 @@ def test_a_mistake_keeps_what_worked(overlay, services):
     assert done.returncode == 1 and done.stderr.startswith(place) and "services_dir" in done.stdout
     services.write(one, REDIS.replace("8080", "8081"))
     wait_until(lambda: [b["port"] for b in two.get("/v1/table")[0]["backends"]] == [8081], "the correction counts")
-    assert one.get("/v1/status")["service_files"] == {"mistakes": [], "kept": 0}
+    assert one.get("/v1/status")["service_files"] == {"mistakes": [], "doubts": {}, "kept": 0}
 
 
 # Mesos

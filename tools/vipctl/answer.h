@@ -5,7 +5,13 @@
 #include <json-c/json.h>
 #include <stdbool.h>
 
+#include "agent/base/items.h"
+#include "agent/inspect/put.h"
 #include "columns.h"
+
+/* Exit statuses. */
+#define STATUS_FAILED 1
+#define STATUS_USAGE 2
 
 json_object *get(json_object *o, const char *key);
 const char *get_text(json_object *o, const char *key, const char *fallback);

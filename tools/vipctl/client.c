@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/base/util.h"
 #include "disarm.h"
 
 /* The status comes from memory; for other answers vipd may read a large kernel first. */
@@ -172,6 +173,14 @@ int client_change(const char *socket, const char *method, const char *path, cons
 int client_try(const char *socket, const char *method, const char *path, json_object **ret)
 {
 	return ask(socket, method, path, NULL, QUIET, ret);
+}
+
+json_object *client_get(const char *socket, const char *route, const char *query)
+{
+	AUTO_FREE char *escaped = client_escape(query), *path = xasprintf("%s%s", route, escaped);
+	json_object *answer = NULL;
+
+	return client_try(socket, "GET", path, &answer) == 0 ? answer : NULL;
 }
 
 char *client_escape(const char *text)

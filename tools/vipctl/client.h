@@ -12,6 +12,9 @@ int client_ask(const char *socket, const char *method, const char *path, json_ob
  * error. */
 int client_try(const char *socket, const char *method, const char *path, json_object **ret);
 
+/* The answer to a GET of `route` with `query` escaped behind it; NULL: there is none, and nothing is told. Caller puts it. */
+json_object *client_get(const char *socket, const char *route, const char *query);
+
 /* As client_ask(), with a body. */
 int client_send(const char *socket, const char *method, const char *path, const char *body,
 	json_object **ret);

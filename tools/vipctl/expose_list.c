@@ -7,11 +7,6 @@
 #include "client.h"
 #include "exposure_options.h"
 
-static void put_text(json_object *o, const char *key, const char *text)
-{
-	json_object_object_add(o, key, text ? json_object_new_string(text) : NULL);
-}
-
 /* With those of its pool, so that the command with these options makes the same entrance. Caller frees. */
 static char *all_options(const struct exposure *x, const struct entrance *e)
 {
@@ -42,11 +37,11 @@ static void add_pool(json_object *list, json_object *pool)
 		AUTO_FREE char *options = all_options(&x, &x.list[i]);
 		json_object *o = json_object_new_object();
 
-		put_text(o, "name", name);
-		put_text(o, "vip", x.list[i].vip);
-		put_text(o, "redirect", x.list[i].redirect);
-		put_text(o, "options", options);
-		put_text(o, "pool", x.name);
+		put_string(o, "name", name);
+		put_string(o, "vip", x.list[i].vip);
+		put_string(o, "redirect", x.list[i].redirect);
+		put_string(o, "options", options);
+		put_string(o, "pool", x.name);
 		json_object_object_add(o, "edited", json_object_new_boolean(!is_own));
 		json_object_array_add(list, o);
 	}
@@ -57,8 +52,7 @@ static void show(json_object *list)
 	static const char *const headings[] = {"NAME", "LEADS TO", "OPTIONS"};
 	struct columns *c = columns_new(ARRAY_SIZE(headings), headings);
 
-	for (size_t i = 0; i < get_length(list); i++) {
-		json_object *o = json_object_array_get_idx(list, i);
+	FOR_ITEMS (o, list) {
 		const char *redirect = get_text(o, "redirect", NULL);
 
 		columns_add(c, "%s", get_text(o, "name", "?"));
@@ -73,14 +67,13 @@ static void show(json_object *list)
 
 int expose_list(const struct options *o)
 {
-	json_object *pools = NULL, *list;
+	AUTO_JSON json_object *pools = NULL, *list = json_object_new_array();
 	int status = client_ask(o->socket, "GET", "/v1/pools", &pools);
 
 	if (status)
 		return status;
-	list = json_object_new_array();
-	for (size_t i = 0; i < get_length(pools); i++)
-		add_pool(list, json_object_array_get_idx(pools, i));
+	FOR_ITEMS (pool, pools)
+		add_pool(list, pool);
 	if (!o->json)
 		disarm_answer(list);
 	if (o->json)
@@ -89,7 +82,5 @@ int expose_list(const struct options *o)
 		show(list);
 	else
 		puts("Nothing is exposed. vipctl expose --help says how.");
-	json_object_put(list);
-	json_object_put(pools);
 	return 0;
 }

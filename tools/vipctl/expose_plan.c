@@ -96,10 +96,7 @@ static char *say_foreign(const struct known *k, const char *what)
 /* The address at which the pool has this port, if another socket at `address` cannot have it; else NULL. */
 static const char *find_clash(const struct known *k, const char *address, int port)
 {
-	json_object *frontends = get(get(document_of(k), "haproxy"), "frontends");
-
-	for (size_t i = 0; i < get_length(frontends); i++) {
-		json_object *f = json_object_array_get_idx(frontends, i);
+	FOR_ITEMS (f, get(get(document_of(k), "haproxy"), "frontends")) {
 		const char *bound = get_text(f, "bindAddress", "");
 
 		if (get_int(f, "bindPort") == port && pool_addresses_clash(bound, address))
@@ -153,13 +150,12 @@ static bool check_web(struct planner *p, const struct known *k)
 /* Nodes have tried to take the pool's address, and none could. */
 static bool lacks_address(const struct known *k)
 {
-	json_object *instances = get(k->pool, "instances");
 	bool tried = false;
 
-	for (size_t i = 0; i < get_length(instances); i++) {
-		if (get(json_object_array_get_idx(instances, i), "holds"))
+	FOR_ITEMS (instance, get(k->pool, "instances")) {
+		if (get(instance, "holds"))
 			return false;
-		tried |= get(json_object_array_get_idx(instances, i), "address_error") != NULL;
+		tried |= get(instance, "address_error") != NULL;
 	}
 	return tried;
 }
@@ -259,25 +255,6 @@ static void remark(struct planner *p, char *line)
 	p->plan.remarks = xasprintf("%s%s\n", str_or(before, ""), added);
 }
 
-static bool is_below(const struct entrance *e, const struct entrance *above)
-{
-	const char *start = str_or(above->path, "");
-
-	return e->path && above->kind == ENTRANCE_NAME && strcmp(e->host, above->host) == 0 &&
-	       strncmp(e->path, start, strlen(start)) == 0 && e->path[strlen(start)] == '/';
-}
-
-/* The site that gets a path's requests without it; NULL: none. */
-static const struct entrance *find_above(const struct exposure *x, const struct entrance *e)
-{
-	const struct entrance *found = NULL;
-
-	for (const struct entrance *a = x->list; a < x->list + x->n; a++)
-		if (is_below(e, a) && (!found || is_below(a, found)))
-			found = a;
-	return found;
-}
-
 static void remark_dropped(struct planner *p, const struct entrance *old, const struct entrance *e)
 {
 	AUTO_FREE char *before = entrance_options_text(&old->options),
@@ -297,7 +274,7 @@ static void remark_addresses(struct planner *p, const struct exposure *x, const 
 	for (const struct entrance *b = x->list; b < x->list + x->n; b++) {
 		AUTO_FREE char *text = entrance_text(b);
 
-		if (e->options.at[0] && !b->options.at[0] && is_below(b, e))
+		if (e->options.at[0] && !b->options.at[0] && entrance_is_below(b, e))
 			remark(p, xasprintf("%s is still served at all addresses.", text));
 		for (size_t i = 0; i < ARRAY_SIZE(b->options.at) && b->options.at[i]; i++)
 			if (!exposure_address(x, b->options.at[i]))
@@ -311,7 +288,7 @@ static void put_entrance(struct planner *p, struct known *k)
 {
 	struct entrance e = p->request->entrance;
 	const struct entrance *old = exposure_find(&k->x, &e);
-	const struct entrance *so_far = old ? old : find_above(&k->x, &e);
+	const struct entrance *so_far = old ? old : exposure_find_above(&k->x, &e);
 	AUTO_FREE char *text = entrance_text(&e);
 
 	if (so_far && so_far->options.allow && !e.options.allow && !p->request->opens) {
@@ -327,7 +304,7 @@ static void put_entrance(struct planner *p, struct known *k)
 				  e.options.certificate));
 	}
 	for (const struct entrance *b = k->x.list; b < k->x.list + k->x.n; b++)
-		if (e.options.allow && !b->options.allow && is_below(b, &e))
+		if (e.options.allow && !b->options.allow && entrance_is_below(b, &e))
 			remark(p, xasprintf("%s%s is open to all, although %s is not.", b->host,
 					  b->path, text));
 	if (old)
@@ -348,6 +325,18 @@ static bool leads_back(const struct exposure *x, const struct entrance *e)
 	return false;
 }
 
+/* Sites without --address are served at the pool's address too, and DNS may point there. So one that a node has stays. */
+static void drop_idle_address(struct planner *p, struct known *k)
+{
+	for (size_t i = 0; i < k->x.n; i++)
+		if (k->x.list[i].options.at[0] || k->x.list[i].port)
+			return;
+	if (!k->x.address || !lacks_address(k))
+		return;
+	remark(p, xasprintf("The pool no longer has the address %s.", k->x.address));
+	k->x.address = k->x.address6 = NULL;
+}
+
 static void plan_name(struct planner *p)
 {
 	const struct entrance *e = &p->request->entrance, *old;
@@ -365,9 +354,11 @@ static void plan_name(struct planner *p)
 	old = exposure_find(&k->x, e);
 	if (old && strcmp(entrance_target(old), entrance_target(e)) != 0)
 		note_old(p, old);
-	old = old ? old : find_above(&k->x, e);
+	old = old ? old : exposure_find_above(&k->x, e);
 	p->plan.vip_so_far = old && old->vip ? xstrdup(old->vip) : NULL;
 	put_entrance(p, k);
+	if (p->request->everywhere)
+		drop_idle_address(p, k);
 	settle_own(p, k);
 }
 
@@ -441,7 +432,7 @@ static void leave_others(struct planner *p, struct known *k, const struct entran
 			continue;
 		other->options.certificate =
 			str_or(other->options.certificate, e->options.certificate);
-		if (is_below(other, e))
+		if (entrance_is_below(other, e))
 			remark(p, xasprintf("%s%s stays.", other->host, other->path));
 	}
 }
@@ -460,9 +451,10 @@ static char *find_wider(const struct entrance_options *own, const struct entranc
 static void plan_removal(struct planner *p, struct known *k, const struct entrance *e)
 {
 	AUTO_FREE char *text = entrance_text(e), *what = xasprintf("has %s", text);
-	const struct entrance *above = find_above(&k->x, e);
+	const struct entrance *above = exposure_find_above(&k->x, e);
 	AUTO_FREE char *heir = above ? entrance_text(above) : NULL;
 	AUTO_FREE char *wider = above ? find_wider(&e->options, &above->options) : NULL;
+	bool is_bound = e->port || e->options.at[0];
 
 	if (!k->is_own) {
 		refuse(p, say_foreign(k, what));
@@ -480,6 +472,8 @@ static void plan_removal(struct planner *p, struct known *k, const struct entran
 	leave_others(p, k, e);
 	note_old(p, e);
 	exposure_remove(&k->x, e);
+	if (is_bound)
+		drop_idle_address(p, k);
 	settle_own(p, k);
 	if (!k->x.n && !k->x.labels)
 		p->plan.step = PLAN_DELETE;

@@ -30,7 +30,8 @@
 /* NULL: vipd does not answer, or the pool is gone (told). The caller puts it. */
 static json_object *ask_pool(const struct options *o, const char *name)
 {
-	json_object *pools = NULL, *pool;
+	AUTO_JSON json_object *pools = NULL;
+	json_object *pool;
 
 	if (client_ask(o->socket, "GET", "/v1/pools", &pools) != 0)
 		return NULL;
@@ -38,7 +39,6 @@ static json_object *ask_pool(const struct options *o, const char *name)
 	pool = json_object_get(find_pool(pools, name));
 	if (!pool)
 		tell_lines("somebody has just deleted pool %s", name);
-	json_object_put(pools);
 	return pool;
 }
 
@@ -46,13 +46,11 @@ static json_object *ask_pool(const struct options *o, const char *name)
 
 char *expose_nodes(json_object *pool, bool outside)
 {
-	json_object *instances = get(pool, "instances");
 	char *text;
 	size_t n;
 	FILE *out = open_memstream(&text, &n);
 
-	for (size_t i = 0; i < get_length(instances); i++) {
-		json_object *instance = json_object_array_get_idx(instances, i);
+	FOR_ITEMS (instance, get(pool, "instances")) {
 		const char *address = outside ? get_text(instance, "external", "-") : "-";
 
 		if (!*address || strcmp(address, "-") == 0)
@@ -91,14 +89,11 @@ char *expose_destination(json_object *pool)
  * say since when they have it. */
 static bool has_address(json_object *pool, const struct address_keys *keys, const char **ret_error)
 {
-	json_object *instances = get(pool, "instances");
 	char buf[IP_ADDR_STRLEN];
 	const char *address = address_at(pool, keys->document, buf);
 
 	*ret_error = NULL;
-	for (size_t i = 0; i < get_length(instances); i++) {
-		json_object *instance = json_object_array_get_idx(instances, i);
-
+	FOR_ITEMS (instance, get(pool, "instances")) {
 		if (strcmp(get_text(instance, keys->holds, "-"), address) == 0) {
 			*ret_error = get_text(instance, keys->error, NULL);
 			return !*ret_error &&
@@ -364,15 +359,12 @@ bool expose_wait_certificate(const struct options *o, const char *name, const ch
 static enum trial_outcome ask_backends(
 	const struct options *o, const struct entrance *e, char **ret_text)
 {
-	AUTO_FREE char *escaped = client_escape(e->vip);
-	AUTO_FREE char *question = xasprintf("/v1/pool/vip?q=%s", escaped);
+	AUTO_JSON json_object *vip = client_get(o->socket, "/v1/pool/vip?q=", e->vip);
 	AUTO_FREE char *url = xasprintf(
 		"http%s://%s%s", e->options.backend_tls ? "s" : "", e->host, str_or(e->path, "/"));
 	enum trial_outcome outcome = TRIAL_FAILED;
-	json_object *vip = NULL, *list;
+	json_object *list = get(vip, "backends");
 
-	(void)client_try(o->socket, "GET", question, &vip);
-	list = get(vip, "backends");
 	for (size_t i = 0; i < get_length(list) && outcome != TRIAL_ANSWERED; i++) {
 		const char *backend = json_object_get_string(json_object_array_get_idx(list, i));
 
@@ -380,7 +372,6 @@ static enum trial_outcome ask_backends(
 		outcome = trial_request_send(
 			&(struct trial_request){url, backend, e->options.grpc}, ret_text);
 	}
-	json_object_put(vip);
 	return outcome;
 }
 
@@ -401,17 +392,15 @@ static enum trial_outcome ask_site(const struct options *o, json_object *pool,
 
 static void tell_authority(const struct options *o, const char *name, const char *file)
 {
-	json_object *pool = ask_pool(o, name), *instances = get(pool, "instances");
+	AUTO_JSON json_object *pool = ask_pool(o, name);
 	AUTO_FREE char *end = xasprintf("/%s", file);
 
-	for (size_t i = 0; i < get_length(instances); i++) {
-		json_object *instance = json_object_array_get_idx(instances, i);
+	FOR_ITEMS (instance, get(pool, "instances")) {
 		AUTO_FREE char *flaw = flaw_of(instance, end);
 
 		if (flaw)
 			tell_lines("on %s, %s", get_text(instance, "address", "?"), flaw);
 	}
-	json_object_put(pool);
 }
 
 static const char *hint_of(const struct entrance_options *o)
@@ -422,23 +411,61 @@ static const char *hint_of(const struct entrance_options *o)
 				"that speaks gRPC needs --grpc.";
 }
 
+/* As ask_site(), again and again. */
+static bool answers_within(const struct options *o, json_object *pool, const struct entrance *e,
+	const char *url, nsec_t patience, char **ret_text)
+{
+	nsec_t deadline = now_ns() + patience;
+
+	while (ask_site(o, pool, e, url, ret_text) != TRIAL_ANSWERED) {
+		if (now_ns() >= deadline)
+			return false;
+		free(STEAL(*ret_text));
+		usleep(INTERVAL_US);
+	}
+	return true;
+}
+
 bool expose_wait_answer(
 	const struct options *o, json_object *pool, const struct entrance *e, const char *url)
 {
-	nsec_t deadline = now_ns() + ANSWER_PATIENCE;
+	AUTO_FREE char *text = NULL;
 
-	for (;; usleep(INTERVAL_US)) {
-		AUTO_FREE char *text = NULL;
+	if (answers_within(o, pool, e, url, ANSWER_PATIENCE, &text))
+		return true;
+	tell_lines("%s is set up, but %s has not answered a request (%s).\n%s\nvipctl why %s "
+		   "follows the request.",
+		url, e->vip, text, hint_of(&e->options), url);
+	if (e->options.backend_ca)
+		tell_authority(o, get_text(pool, "name", "?"), e->options.backend_ca);
+	return false;
+}
 
-		if (ask_site(o, pool, e, url, &text) == TRIAL_ANSWERED)
-			return true;
-		if (now_ns() < deadline)
-			continue;
-		tell_lines("%s is set up, but %s has not answered a request (%s).\n%s\nvipctl why "
-			   "%s follows the request.",
-			url, e->vip, text, hint_of(&e->options), url);
-		if (e->options.backend_ca)
-			tell_authority(o, get_text(pool, "name", "?"), e->options.backend_ca);
-		return false;
+/* ---- all of it ---- */
+
+unsigned int expose_find_working(const struct options *o, json_object *pool,
+	const struct entrance *e, unsigned int wanted, bool patient)
+{
+	CLEANUP(exposure_done) struct exposure x = {0};
+	AUTO_FREE char *url = xasprintf("https://%s%s", e->host, str_or(e->path, "")), *text = NULL;
+	const struct entrance *site;
+	unsigned int working = 0;
+	char buf[IP_ADDR_STRLEN];
+
+	FOR_ITEMS (instance, get(pool, "instances")) {
+		working |= does_run(instance) ? WORKING_POOL : 0;
+		if (!get(instance, "address_error") &&
+			strcmp(get_text(instance, "holds", "-"),
+				address_at(pool, "address", buf)) == 0)
+			working |= WORKING_ADDRESS;
 	}
+	(void)exposure_read(get(pool, "document"), &x);
+	site = exposure_find(&x, e) ? exposure_find(&x, e) : exposure_find_above(&x, e);
+	/* Without the address, another machine might answer. */
+	if (wanted & WORKING_SITE && site && !site->port &&
+		working & (site->options.at[0] ? WORKING_ADDRESS : WORKING_POOL) &&
+		(site->redirect ||
+			answers_within(o, pool, site, url, patient ? ANSWER_PATIENCE : 0, &text)))
+		working |= WORKING_SITE;
+	return working & wanted;
 }

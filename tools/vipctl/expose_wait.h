@@ -17,6 +17,16 @@ bool expose_wait_certificate(const struct options *o, const char *pool, const ch
 bool expose_wait_answer(
 	const struct options *o, json_object *pool, const struct entrance *e, const char *url);
 
+/* What of a pool works, as far as a change of one entrance can stop it. */
+enum expose_working {
+	WORKING_POOL = 1,    /* some node runs it */
+	WORKING_ADDRESS = 2, /* some node has its own address */
+	WORKING_SITE = 4,    /* a request for the entrance is answered */
+};
+/* Those of `wanted` that work. Tells nothing. `pool` may be NULL. */
+unsigned int expose_find_working(const struct options *o, json_object *pool,
+	const struct entrance *e, unsigned int wanted, bool patient);
+
 /* "10.0.0.11, 10.0.0.12": the nodes that run it; with `outside`, as clients know them. Caller frees. */
 char *expose_nodes(json_object *pool, bool outside);
 /* Where DNS must point to. Caller frees. */

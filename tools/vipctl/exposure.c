@@ -84,6 +84,24 @@ struct entrance *exposure_find(const struct exposure *x, const struct entrance *
 	return NULL;
 }
 
+bool entrance_is_below(const struct entrance *e, const struct entrance *above)
+{
+	const char *start = str_or(above->path, "");
+
+	return e->path && above->kind == ENTRANCE_NAME && strcmp(e->host, above->host) == 0 &&
+	       strncmp(e->path, start, strlen(start)) == 0 && e->path[strlen(start)] == '/';
+}
+
+const struct entrance *exposure_find_above(const struct exposure *x, const struct entrance *e)
+{
+	const struct entrance *found = NULL;
+
+	for (const struct entrance *a = x->list; a < x->list + x->n; a++)
+		if (entrance_is_below(e, a) && (!found || entrance_is_below(a, found)))
+			found = a;
+	return found;
+}
+
 void exposure_put(struct exposure *x, const struct entrance *e)
 {
 	struct entrance *place = exposure_find(x, e);
@@ -306,16 +324,14 @@ json_object *exposure_write(const struct exposure *x)
 
 bool exposure_is_in(const struct exposure *x, json_object *document)
 {
-	json_object *own = exposure_write(x);
+	AUTO_JSON json_object *own = exposure_write(x);
 	const char *text = json_object_to_json_string(own);
 	AUTO_FREE char *error = NULL;
 	struct pool *p = pool_parse(text, strlen(text), &error);
-	json_object *with_defaults = p ? json_tokener_parse(pool_to_json(p)) : NULL;
+	AUTO_JSON json_object *with_defaults = p ? json_tokener_parse(pool_to_json(p)) : NULL;
 	bool same = p && json_object_equal(with_defaults, document);
 
-	json_object_put(with_defaults);
 	pool_free(p);
-	json_object_put(own);
 	return same;
 }
 
@@ -324,14 +340,9 @@ bool exposure_is_in(const struct exposure *x, json_object *document)
 /* The frontend that sends all its connections to this backend; NULL: there is none. */
 static json_object *frontend_of(json_object *document, const char *backend)
 {
-	json_object *frontends = get(get(document, "haproxy"), "frontends");
-
-	for (size_t i = 0; i < get_length(frontends); i++) {
-		json_object *f = json_object_array_get_idx(frontends, i);
-
+	FOR_ITEMS (f, get(get(document, "haproxy"), "frontends"))
 		if (strcmp(get_text(get(f, "linkBackend"), "defaultBackend", ""), backend) == 0)
 			return f;
-	}
 	return NULL;
 }
 

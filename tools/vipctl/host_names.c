@@ -48,10 +48,8 @@ static bool has_main_address(const struct search *s, json_object *member)
 /* Many nodes may have the same one, on a bridge. */
 static bool has_any_address(const struct search *s, json_object *member)
 {
-	json_object *list = get(member, "addresses");
-
-	for (size_t i = 0; i < get_length(list); i++)
-		if (is_answer(s, json_object_get_string(json_object_array_get_idx(list, i))))
+	FOR_ITEMS (address, get(member, "addresses"))
+		if (is_answer(s, json_object_get_string(address)))
 			return true;
 	return false;
 }
@@ -60,9 +58,7 @@ static int tell_several(const struct search *s, json_object *members, fits_t fit
 {
 	fprintf(stderr,
 		"vipctl: several nodes have the name %s; give the address of one:", s->name);
-	for (size_t i = 0; i < get_length(members); i++) {
-		json_object *m = json_object_array_get_idx(members, i);
-
+	FOR_ITEMS (m, members) {
 		if (!fits(s, m))
 			continue;
 		fputs("\n  ", stderr);
@@ -80,9 +76,7 @@ static int choose(const struct search *s, json_object *members, fits_t fits, str
 	bool is_present = false;
 
 	*ret = (struct named_host){0};
-	for (size_t i = 0; i < get_length(members); i++) {
-		json_object *m = json_object_array_get_idx(members, i);
-
+	FOR_ITEMS (m, members) {
 		if (!fits(s, m))
 			continue;
 		if (*ret->address && strcmp(ret->address, get_text(m, "address", "")) != 0)
@@ -95,22 +89,12 @@ static int choose(const struct search *s, json_object *members, fits_t fits, str
 	return 0;
 }
 
-/* NULL: vipd does not answer, or its overlay is off. Caller puts it. */
-static json_object *ask_members(const struct options *o)
-{
-	json_object *members;
-
-	return client_try(o->socket, "GET", "/v1/nodes", &members) == 0 ? members : NULL;
-}
-
 int host_find_member(const struct options *o, const char *name, struct named_host *ret)
 {
 	const struct search s = {.name = name};
-	json_object *members = ask_members(o);
-	int status = choose(&s, members, has_name, ret);
+	AUTO_JSON json_object *members = client_get(o->socket, "/v1/nodes", "");
 
-	json_object_put(members);
-	return status;
+	return choose(&s, members, has_name, ret);
 }
 
 /* ---- the resolver ---- */
@@ -138,14 +122,12 @@ static void resolve(struct search *s)
 static void choose_self(const struct options *o, const struct search *s, struct named_host *ret)
 {
 	bool is_loopback = is_answer(s, "::1");
-	json_object *status;
+	AUTO_JSON json_object *status = NULL;
 
 	for (size_t i = 0; i < s->n_answers; i++)
 		is_loopback |= strncmp(s->answers[i], "127.", 4) == 0;
-	if (!is_loopback || client_try(o->socket, "GET", "/v1/status", &status) != 0)
-		return;
-	set_address(ret, get_text(get(status, "node"), "address", ""));
-	json_object_put(status);
+	if (is_loopback && (status = client_get(o->socket, "/v1/status", "")))
+		set_address(ret, get_text(get(status, "node"), "address", ""));
 }
 
 static int choose_answer(const struct options *o, const struct search *s, json_object *members,
@@ -165,14 +147,13 @@ static int choose_answer(const struct options *o, const struct search *s, json_o
 int host_find(const struct options *o, const char *name, struct named_host *ret)
 {
 	struct search s = {.name = name};
-	json_object *members = ask_members(o);
+	AUTO_JSON json_object *members = client_get(o->socket, "/v1/nodes", "");
 	int status = choose(&s, members, has_name, ret);
 
 	if (!status && !*ret->address) {
 		resolve(&s);
 		status = choose_answer(o, &s, members, ret);
 	}
-	json_object_put(members);
 	return status;
 }
 

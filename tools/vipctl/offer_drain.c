@@ -37,24 +37,16 @@ struct progress {
 static struct progress ask_progress(const struct offer_drain *d)
 {
 	struct progress p = {0};
-	json_object *drains = NULL;
+	AUTO_JSON json_object *drains = client_get(d->socket, "/v1/drains", "");
 
-	if (client_try(d->socket, "GET", "/v1/drains", &drains) < 0)
-		return p;
-	for (size_t i = 0; i < get_length(drains); i++) {
-		json_object *backends = get(json_object_array_get_idx(drains, i), "backends");
-
-		for (size_t k = 0; k < get_length(backends); k++) {
-			json_object *b = json_object_array_get_idx(backends, k);
-
+	FOR_ITEMS (drain, drains)
+		FOR_ITEMS (b, get(drain, "backends")) {
 			if (!is_backend(d, b))
 				continue;
 			p.drained = true;
 			p.moved |= !get_bool(b, "used");
 			p.connected |= !get_bool(b, "used") && get_int(b, "connections") > 0;
 		}
-	}
-	json_object_put(drains);
 	return p;
 }
 
@@ -63,8 +55,8 @@ static char *order_drain(const char *socket, const struct offered *service, unsi
 {
 	char text[ENDPOINT_STRLEN];
 	AUTO_FREE char *target = NULL, *path = NULL;
-	json_object *answer = NULL;
-	char *backend;
+	/* This question has a short time-out, and a unit must not wait for a vipd that hangs. */
+	AUTO_JSON json_object *status = client_get(socket, "/v1/status", ""), *answer = NULL;
 
 	if (service->address.family)
 		endpoint_format(&service->address, service->port, text);
@@ -72,15 +64,9 @@ static char *order_drain(const char *socket, const struct offered *service, unsi
 		snprintf(text, sizeof(text), ":%u", service->port);
 	target = client_escape(text);
 	path = xasprintf("/v1/drain?q=%s&by=withdraw&for=%lu", target, seconds + DRAIN_MARGIN);
-	/* This question has a short time-out, and a unit must not wait for a vipd that hangs. */
-	if (client_try(socket, "GET", "/v1/status", &answer) < 0)
+	if (!status || client_try(socket, "POST", path, &answer) < 0)
 		return NULL;
-	json_object_put(STEAL(answer));
-	if (client_try(socket, "POST", path, &answer) < 0)
-		return NULL;
-	backend = xstrdup(get_text(answer, "backend", ""));
-	json_object_put(answer);
-	return backend;
+	return xstrdup(get_text(answer, "backend", ""));
 }
 
 struct offer_drain offer_drain_begin(

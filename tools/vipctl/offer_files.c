@@ -50,22 +50,17 @@ static json_object *read_config(void)
 
 bool offer_settings_read(struct offer_settings *ret, const char *socket)
 {
-	json_object *status = NULL, *own = NULL;
 	/* Of a vipd that hangs, the first request gives up soon. */
-	bool answers = client_try(socket, "GET", "/v1/status", &status) == 0 &&
-		       client_try(socket, "GET", "/v1/doctor", &own) == 0;
-	json_object *config = answers ? json_object_get(get(own, "config")) : read_config();
-	bool known = config != NULL;
+	AUTO_JSON json_object *status = client_get(socket, "/v1/status", "");
+	AUTO_JSON json_object *own = status ? client_get(socket, "/v1/doctor", "") : NULL;
+	AUTO_JSON json_object *config = own ? json_object_get(get(own, "config")) : read_config();
 
 	*ret = (struct offer_settings){
 		.services_dir = xstrdup(get_text(config, "services_dir", "")),
 		.offers_dir = xstrdup(get_text(config, "offers_dir", "")),
 		.zone = xstrdup(get_text(config, "services_zone", ""))};
 	(void)ip_addr_parse(get_text(own, "address", ""), &ret->address);
-	json_object_put(config);
-	json_object_put(own);
-	json_object_put(status);
-	return known;
+	return config != NULL;
 }
 
 void offer_settings_done(struct offer_settings *s)
@@ -149,20 +144,35 @@ char *offer_file_text(const char *section)
 static enum offer_author author_of(
 	const char *path, const char *text, const struct offered_list *l, bool in_offers)
 {
-	const char *rest = strchr(text, '\n');
-	AUTO_FREE char *name = NULL, *start = NULL;
+	const char *rest = strchr(text, '\n'), *file = strrchr(path, '/') + 1;
+	bool is_offer = in_offers && *text == '[' && strstr(text, "\nprotocol = ");
+	AUTO_FREE char *start = NULL;
 	struct stat st;
 
 	if (l->n != 1 || !rest || lstat(path, &st) < 0 || !S_ISREG(st.st_mode))
 		return OFFER_BY_PERSON;
-	name = xasprintf("/%s.conf", l->list->name);
-	if (!str_ends_with(path, name))
+	if (strncmp(file, l->list->name, strlen(l->list->name)) != 0)
 		return OFFER_BY_PERSON;
+	file += strlen(l->list->name);
+	if (strcmp(file, ".conf") != 0)
+		return is_offer && *file == '@' ? OFFER_BY_UNIT : OFFER_BY_PERSON;
 	start = with_mark(rest + 1);
 	if (strcmp(start, text) == 0)
 		return OFFER_BY_KEEP;
-	return in_offers && *text == '[' && strstr(text, "\nprotocol = ") ? OFFER_BY_OFFER
-									  : OFFER_BY_PERSON;
+	return is_offer ? OFFER_BY_OFFER : OFFER_BY_PERSON;
+}
+
+/* The jobs of cron and the sessions of sshd can be in the control groups of these, but do not inherit the variable. */
+char *offer_unit(void)
+{
+	AUTO_FREE char *groups = getenv("INVOCATION_ID") ? file_content("/proc/self/cgroup") : NULL;
+	char *end = groups ? strstr(groups, "/.control\n") : NULL, *name;
+
+	if (end) /* of a unit with Delegate= */
+		memcpy(end, "\n", 2);
+	name = groups ? strrchr(groups, '/') : NULL;
+	end = name ? strstr(name, ".service\n") : NULL;
+	return end ? xstrndup(name + 1, (size_t)(end - name - 1)) : NULL;
 }
 
 struct search {

@@ -24,6 +24,7 @@ enum offer_author {
 	OFFER_BY_PERSON,
 	OFFER_BY_KEEP,
 	OFFER_BY_OFFER, /* without --keep */
+	OFFER_BY_UNIT,  /* the same, in a unit of systemd: NAME@UNIT.conf */
 };
 
 struct offer_files {
@@ -37,6 +38,9 @@ struct offer_files {
 struct offer_files offer_files_find(
 	const struct offer_settings *s, const struct offered *like, const char *path);
 void offer_files_done(struct offer_files *f);
+
+/* The unit of systemd that runs this command: "app@8080"; NULL: none. The caller frees. */
+char *offer_unit(void);
 
 /* The text of a file of --keep with this section; the caller frees. */
 char *offer_file_text(const char *section);

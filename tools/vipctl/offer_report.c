@@ -2,8 +2,10 @@
 #include "offer_report.h"
 
 #include "agent/base/util.h"
+#include "agent/sources/services/database.h"
 #include "answer.h"
 #include "client.h"
+#include "pool_state.h"
 #include "style.h"
 
 /* Between two looks, and before the first: vipd needs 20 ms to notice that it has read an older file. */
@@ -22,42 +24,17 @@ enum outcome {
 	OUTCOME_WORKS,
 };
 
-static void put_text(json_object *report, const char *key, const char *text)
-{
-	json_object_object_add(report, key, text ? json_object_new_string(text) : NULL);
-}
-
 static void put_cause(json_object *report, const char *problem, const char *fix)
 {
-	put_text(report, "problem", problem);
-	put_text(report, "fix", fix);
-}
-
-static void put_answer(json_object **answer)
-{
-	json_object_put(*answer);
-}
-
-/* NULL: no answer. */
-static json_object *ask(const struct options *o, const char *route, const char *query)
-{
-	AUTO_FREE char *escaped = client_escape(query);
-	AUTO_FREE char *path = xasprintf("%s%s", route, escaped);
-	json_object *answer = NULL;
-
-	return client_try(o->socket, "GET", path, &answer) == 0 ? answer : NULL;
+	put_string(report, "problem", problem);
+	put_string(report, "fix", fix);
 }
 
 static json_object *find_backend(json_object *vip, const char *id, uint16_t port)
 {
-	json_object *backends = get(vip, "backends");
-
-	for (size_t i = 0; i < get_length(backends); i++) {
-		json_object *b = json_object_array_get_idx(backends, i);
-
+	FOR_ITEMS (b, get(vip, "backends"))
 		if (strcmp(get_text(b, "task", ""), id) == 0 && get_int(b, "port") == port)
 			return b;
-	}
 	return NULL;
 }
 
@@ -77,25 +54,39 @@ static enum outcome judge(json_object *vip, json_object *backend)
 									   : OUTCOME_WORKS;
 }
 
+/* The hosts of a VIP must agree about some options. */
+static void look_at_others(
+	json_object *vip, json_object *self, const struct backend_options *own, json_object *report)
+{
+	FOR_ITEMS (b, get(vip, "backends")) {
+		const char *text = get_text(b, "options", "");
+		struct backend_options other = options_parse(text, strlen(text));
+
+		if (b != self && other.primary != own->primary)
+			put_string(report, "disputed", "--primary");
+		else if (b != self && !get(report, "disputed") &&
+			 (other.affinity != own->affinity || other.prefer != own->prefer))
+			put_string(report, "disputed", "--affinity or --prefer");
+	}
+}
+
 /* A name has an IPv4 and an IPv6 VIP; the one that is further counts. */
 static enum outcome look_at_table(
-	json_object *table, const char *id, uint16_t port, json_object *report)
+	json_object *table, const char *id, const struct offered *service, json_object *report)
 {
 	enum outcome best = OUTCOME_UNREAD;
 
-	for (size_t i = 0; i < get_length(table); i++) {
-		json_object *vip = json_object_array_get_idx(table, i);
-		json_object *backend = find_backend(vip, id, port);
+	FOR_ITEMS (vip, table) {
+		json_object *backend = find_backend(vip, id, service->port);
 		enum outcome outcome = judge(vip, backend);
 
 		if (outcome <= best)
 			continue;
 		best = outcome;
-		json_object_object_add(
-			report, "usable", json_object_new_int64(get_int(vip, "usable")));
-		json_object_object_add(report, "backends",
-			json_object_new_int64((int64_t)get_length(get(vip, "backends"))));
-		put_text(report, "resting", get_text(backend, "resting", NULL));
+		look_at_others(vip, backend, &service->options, report);
+		put_int(report, "usable", (uint64_t)get_int(vip, "usable"));
+		put_int(report, "backends", get_length(get(vip, "backends")));
+		put_string(report, "resting", get_text(backend, "resting", NULL));
 		if (outcome == OUTCOME_WORKS)
 			put_cause(report, NULL, NULL);
 		else
@@ -109,33 +100,27 @@ static enum outcome look_at_table(
 static bool look_at_why(
 	const struct options *o, const char *id, const char *kind, json_object *report)
 {
-	json_object *list = ask(o, "/v1/why?q=", id);
-	bool found = false;
+	AUTO_JSON json_object *list = client_get(o->socket, "/v1/why?q=", id);
 
-	for (size_t i = 0; i < get_length(list) && !found; i++) {
-		json_object *one = json_object_array_get_idx(list, i);
-
-		found = strcmp(get_text(one, "kind", ""), kind) == 0 && get(one, "problem");
-		if (found)
-			put_cause(
-				report, get_text(one, "problem", NULL), get_text(one, "fix", NULL));
-	}
-	json_object_put(list);
-	return found;
+	FOR_ITEMS (one, list)
+		if (strcmp(get_text(one, "kind", ""), kind) == 0 && get(one, "problem")) {
+			put_cause(report, get_text(one, "problem", ""), get_text(one, "fix", NULL));
+			return true;
+		}
+	return false;
 }
 
 /* Beside a holder, every server rests as a standby, whatever its check says. */
 static enum outcome look_at_role(
 	const struct options *o, const struct kept_offer *k, json_object *report)
 {
-	CLEANUP(put_answer) json_object *names = ask(o, "/v1/primaries?q=", k->vip);
+	AUTO_JSON json_object *names = client_get(o->socket, "/v1/primaries?q=", k->vip);
 	json_object *servers =
 		get_length(names) ? get(json_object_array_get_idx(names, 0), "servers") : NULL;
 	char address[IP_ADDR_STRLEN];
 
 	ip_addr_format(k->service->address.family ? &k->service->address : &k->node, address);
-	for (size_t i = 0; i < get_length(servers); i++) {
-		json_object *s = json_object_array_get_idx(servers, i);
+	FOR_ITEMS (s, servers) {
 		const char *check = get_text(s, "check", "");
 		bool fails = strcmp(check, "fails") == 0;
 
@@ -143,7 +128,7 @@ static enum outcome look_at_role(
 			get_int(s, "port") != k->service->port ||
 			(!fails && strcmp(check, "no result") != 0))
 			continue;
-		put_text(report, "resting", NULL);
+		put_string(report, "resting", NULL);
 		put_cause(report, get_text(s, "output", "its check has not passed"), NULL);
 		return fails ? OUTCOME_NOT_READY : OUTCOME_UNCHECKED;
 	}
@@ -152,31 +137,43 @@ static enum outcome look_at_role(
 
 static bool look_at_mistakes(json_object *status, const char *path, json_object *report)
 {
-	json_object *list = get(get(status, "service_files"), "mistakes");
-	bool found = false;
-
-	for (size_t i = 0; i < get_length(list) && !found; i++) {
-		json_object *one = json_object_array_get_idx(list, i);
-
-		found = strcmp(get_text(one, "file", ""), path) == 0;
-		if (found)
+	FOR_ITEMS (one, get(get(status, "service_files"), "mistakes"))
+		if (strcmp(get_text(one, "file", ""), path) == 0) {
 			put_cause(report, get_text(one, "text", NULL),
 				"offer it with other options, or withdraw it");
-	}
-	return found;
+			return true;
+		}
+	return false;
+}
+
+/* A service that gets another check keeps its last result, until the new one has failed three times. */
+static enum outcome look_at_check(
+	json_object *status, const struct offered *service, json_object *report)
+{
+	AUTO_FREE char *key = xasprintf("%s:%u", service->name, service->port);
+	const char *doubt = get_text(get(get(status, "service_files"), "doubts"), key, NULL);
+	AUTO_FREE char *problem = doubt ? xasprintf("its check has not passed: %s", doubt) : NULL;
+
+	if (doubt)
+		put_cause(
+			report, problem, "correct --check; after three failures it is not usable");
+	return doubt ? OUTCOME_NOT_READY : OUTCOME_WORKS;
 }
 
 static enum outcome look(const struct options *o, const struct kept_offer *k, json_object *report)
 {
 	AUTO_FREE char *id =
 		offered_task(&(struct offered_list){.address = k->node}, k->service->name);
-	CLEANUP(put_answer) json_object *status = k->node.family ? ask(o, "/v1/status", "") : NULL;
-	CLEANUP(put_answer) json_object *table = status ? ask(o, "/v1/table?q=", k->vip) : NULL;
+	AUTO_JSON json_object *status =
+		k->node.family ? client_get(o->socket, "/v1/status", "") : NULL;
+	AUTO_JSON json_object *table =
+		status ? client_get(o->socket, "/v1/table?q=", k->vip) : NULL;
 	enum outcome outcome;
 
 	json_object_object_add(report, "usable", NULL);
 	json_object_object_add(report, "backends", NULL);
 	json_object_object_add(report, "resting", NULL);
+	json_object_object_add(report, "disputed", NULL);
 	if (!status) {
 		put_cause(report, "vipd does not answer; it offers the service as soon as it runs",
 			"run vipctl init or vipctl join if this host is in no cluster yet, else "
@@ -185,7 +182,7 @@ static enum outcome look(const struct options *o, const struct kept_offer *k, js
 	}
 	put_cause(
 		report, "vipd has not taken the file yet", "vipctl status says what it waits for");
-	outcome = look_at_table(table, id, k->service->port, report);
+	outcome = look_at_table(table, id, k->service, report);
 	/* With a mistake, the table has the last good version. */
 	if (look_at_mistakes(status, k->path, report))
 		return OUTCOME_REFUSED;
@@ -193,8 +190,10 @@ static enum outcome look(const struct options *o, const struct kept_offer *k, js
 		return look_at_why(o, id, "rejected", report) ? OUTCOME_REFUSED : outcome;
 	if (outcome != OUTCOME_WORKS)
 		(void)look_at_why(o, id, "backend", report);
-	else if (get(report, "resting") && k->is_database)
+	else if (get(report, "resting") && k->check && database_is_named(k->check))
 		outcome = look_at_role(o, k, report);
+	else
+		outcome = look_at_check(status, k->service, report);
 	return outcome;
 }
 
@@ -233,15 +232,22 @@ static void show(json_object *report, enum outcome outcome)
 	}
 }
 
+static void tell_dispute(const struct kept_offer *k, json_object *report)
+{
+	if (get(report, "disputed"))
+		tell_lines("warning: the hosts of %s now disagree about %s; give all the same",
+			k->vip, get_text(report, "disputed", "?"));
+}
+
 int offer_report(const struct options *o, const struct kept_offer *k)
 {
-	json_object *report = json_object_new_object();
+	AUTO_JSON json_object *report = json_object_new_object();
 	nsec_t start = now_ns();
 	enum outcome outcome;
 
-	put_text(report, "file", k->path);
+	put_string(report, "file", k->path);
 	json_object_object_add(report, "changed", json_object_new_boolean(k->changed));
-	put_text(report, "vip", k->vip);
+	put_string(report, "vip", k->vip);
 	do {
 		usleep(PAUSE_US);
 		outcome = look(o, k, report);
@@ -252,26 +258,33 @@ int offer_report(const struct options *o, const struct kept_offer *k)
 		disarm_answer(report);
 		show(report, outcome);
 	}
-	json_object_put(report);
+	fflush(stdout);
+	tell_dispute(k, report);
 	return outcome == OUTCOME_REFUSED || outcome == OUTCOME_UNREAD;
 }
 
 void offer_warn(const struct options *o, const struct kept_offer *k)
 {
-	CLEANUP(put_answer) json_object *report = json_object_new_object();
-	nsec_t deadline = now_ns() + OFFER_WAIT_MS * NSEC_PER_MSEC;
-	enum outcome outcome = OUTCOME_UNREAD;
+	AUTO_JSON json_object *report = json_object_new_object();
+	nsec_t deadline = now_ns() + (k->check ? START_WAIT : OFFER_WAIT_MS * NSEC_PER_MSEC);
+	useconds_t pause = k->check ? PAUSE_US : PAUSE_US / 4;
+	enum outcome outcome;
+	bool fails;
 
 	/* A refusal may be that of an older file. */
-	for (useconds_t pause = PAUSE_US / 4;
-		(outcome == OUTCOME_UNREAD || outcome == OUTCOME_REFUSED) && now_ns() < deadline;
-		pause = PAUSE_US) {
+	do {
 		usleep(pause);
+		pause = PAUSE_US;
 		outcome = look(o, k, report);
-	}
-	if (outcome != OUTCOME_REFUSED)
-		return;
+		fails = outcome == OUTCOME_REFUSED ||
+			(k->check &&
+				(outcome == OUTCOME_UNCHECKED || outcome == OUTCOME_NOT_READY));
+	} while ((fails || outcome == OUTCOME_UNREAD) && now_ns() < deadline);
 	disarm_answer(report);
-	fprintf(stderr, "vipctl: warning: %s is refused: %s\nFix: %s\n", k->vip,
-		get_text(report, "problem", "?"), get_text(report, "fix", "see vipctl why"));
+	if (fails)
+		fprintf(stderr, "vipctl: warning: %s is %s: %s\nFix: %s\n", k->vip,
+			outcome == OUTCOME_REFUSED ? "refused" : "offered, but not ready",
+			get_text(report, "problem", "?"),
+			get_text(report, "fix", "see vipctl why"));
+	tell_dispute(k, report);
 }

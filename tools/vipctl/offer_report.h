@@ -9,7 +9,7 @@ struct kept_offer {
 	const struct offered *service;
 	struct ip_addr node; /* AF_UNSPEC: vipd does not answer */
 	bool changed;        /* the file was written just now */
-	bool is_database;    /* its check is one of database.h */
+	const char *check;   /* NULL: none */
 };
 
 /* For --keep. Returns the exit status: 1 only if vipd refuses the service, or does not read its file. */
@@ -17,5 +17,5 @@ int offer_report(const struct options *o, const struct kept_offer *k);
 
 /* How long a unit may have to wait for vipd. */
 #define OFFER_WAIT_MS 1000
-/* Without --keep: it only warns if vipd refuses the service within that time. */
+/* Without --keep: it only warns if vipd refuses the service within that time, or its check does not pass in 2 s. */
 void offer_warn(const struct options *o, const struct kept_offer *k);

@@ -7,16 +7,20 @@
 #include "agent/base/util.h"
 #include "agent/ingress/pool/pool.h"
 #include "answer.h"
+#include "client.h"
 #include "disarm.h"
+#include "exposure.h"
 #include "style.h"
 
-#define STATUS_FAILED 1
+#define CLOSING                                                                                 \
+	"warning: pool %s will close its ports at %s in 12 s. If DNS points there, change it: " \
+	"those clients will be refused."
 
 json_object *find_pool(json_object *pools, const char *name)
 {
-	for (size_t i = 0; i < get_length(pools); i++)
-		if (strcmp(get_text(json_object_array_get_idx(pools, i), "name", ""), name) == 0)
-			return json_object_array_get_idx(pools, i);
+	FOR_ITEMS (pool, pools)
+		if (strcmp(get_text(pool, "name", ""), name) == 0)
+			return pool;
 	return NULL;
 }
 
@@ -27,12 +31,9 @@ bool does_run(json_object *instance)
 
 int64_t count_running(json_object *pool, int64_t version)
 {
-	json_object *instances = get(pool, "instances");
 	int64_t n = 0;
 
-	for (size_t i = 0; i < get_length(instances); i++) {
-		json_object *instance = json_object_array_get_idx(instances, i);
-
+	FOR_ITEMS (instance, get(pool, "instances")) {
 		n += does_run(instance) && !get(instance, "error") &&
 		     (!version || get_int(instance, "version") == version);
 	}
@@ -49,15 +50,10 @@ int64_t count_wanted(json_object *pool)
 
 bool is_refused(json_object *pool, int64_t version)
 {
-	json_object *instances = get(pool, "instances");
-
-	for (size_t i = 0; i < get_length(instances); i++) {
-		json_object *instance = json_object_array_get_idx(instances, i);
-
+	FOR_ITEMS (instance, get(pool, "instances"))
 		if (does_run(instance) && get(instance, "error") &&
 			get_int(instance, "next") == version)
 			return true;
-	}
 	return false;
 }
 
@@ -77,11 +73,40 @@ void tell_lines(const char *format, ...)
 		text_wrap(stderr, disarm(strsep(&rest, "\n")), 0);
 }
 
+/* Whether clients can use it at the addresses of its nodes, and not only at one that moves. */
+static bool serves_at_nodes(json_object *pool)
+{
+	CLEANUP(exposure_done) struct exposure x = {0};
+	bool serves = !exposure_read(get(pool, "document"), &x) || !x.address || x.labels;
+
+	for (size_t i = 0; i < x.n; i++)
+		serves |= !x.list[i].port && !x.list[i].options.at[0];
+	return serves;
+}
+
+void tell_closing(const char *socket, const char *node, bool surely)
+{
+	AUTO_JSON json_object *status = client_get(socket, "/v1/status", "");
+	AUTO_JSON json_object *pools = status ? client_get(socket, "/v1/pools", "") : NULL;
+
+	node = *node ? node : get_text(get(status, "node"), "address", "");
+	FOR_ITEMS (pool, pools)
+		FOR_ITEMS (one, get(pool, "instances")) {
+			const char *own = get_text(one, "address", "");
+			const char *outside = get_text(one, "external", "-");
+
+			if ((is_same_address(node, own) || is_same_address(node, outside)) &&
+				does_run(one) && (surely || get_int(pool, "nodes") > 1) &&
+				serves_at_nodes(pool))
+				tell_lines(CLOSING, get_text(pool, "name", "?"),
+					strlen(outside) > 1 ? outside : own);
+		}
+}
+
 int tell_missing(json_object *pool, int64_t version)
 {
 	const char *name = get_text(pool, "name", "?"),
 		   *role = get_text(get(pool, "document"), "role", "?");
-	json_object *instances = get(pool, "instances");
 	int64_t running = count_running(pool, version), wanted = count_wanted(pool);
 	int status = 0;
 
@@ -93,8 +118,7 @@ int tell_missing(json_object *pool, int64_t version)
 		tell_lines("no node can run pool %s.\nA node needs %s.", name, needs);
 		return 0;
 	}
-	for (size_t i = 0; i < get_length(instances); i++) {
-		json_object *instance = json_object_array_get_idx(instances, i);
+	FOR_ITEMS (instance, get(pool, "instances")) {
 		const char *error = get_text(instance, "error", NULL);
 
 		if (!error)

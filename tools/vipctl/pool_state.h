@@ -15,5 +15,7 @@ int64_t count_wanted(json_object *pool);
 bool is_refused(json_object *pool, int64_t version);
 /* Writes "vipctl: " and lines to stderr, disarmed and broken where the terminal ends. The last line needs no end. */
 __attribute__((format(printf, 1, 2))) void tell_lines(const char *format, ...);
+/* Warns of the ports that close when pools leave a node; "": this one. `surely`: also those that no other node can run. */
+void tell_closing(const char *socket, const char *node, bool surely);
 /* Tells why nodes do not run this version. Returns the exit status: 1 if there are errors. */
 int tell_missing(json_object *pool, int64_t version);

@@ -68,16 +68,6 @@ static bool has_vip_called(json_object *vips, const char *name)
 	return false;
 }
 
-/* The VIPs that `name` may mean; NULL: vipd does not answer. Caller puts them. */
-static json_object *ask_vips(const struct options *o, const char *name)
-{
-	AUTO_FREE char *escaped = client_escape(name);
-	AUTO_FREE char *path = xasprintf("/v1/table?q=%s", escaped);
-	json_object *vips;
-
-	return client_try(o->socket, "GET", path, &vips) == 0 ? vips : NULL;
-}
-
 static bool has_vip_at(json_object *vips, const char *address)
 {
 	for (size_t i = 0; i < get_length(vips); i++)
@@ -89,7 +79,7 @@ static bool has_vip_at(json_object *vips, const char *address)
 /* A VIP's whole name comes first, then a member's, then a part of a VIP's, and then the resolver. */
 int node_address(const struct options *o, const char *name, char **ret)
 {
-	json_object *vips = ask_vips(o, name);
+	json_object *vips = client_get(o->socket, "/v1/table?q=", name);
 	struct named_host host = {0};
 	struct ip_addr ip;
 	int status = 0;
@@ -112,7 +102,7 @@ int node_address(const struct options *o, const char *name, char **ret)
 /* As host_find_member(), unless a VIP is called so. */
 static int find_member(const struct options *o, const char *name, struct named_host *ret)
 {
-	json_object *vips = ask_vips(o, name);
+	json_object *vips = client_get(o->socket, "/v1/table?q=", name);
 	bool is_vip = has_vip_called(vips, name);
 
 	json_object_put(vips);

@@ -100,4 +100,6 @@ int run_unexpose(const struct options *o, int argc, char **argv);
 /* `pool create --labels`; argv has the options. -1: they are others. */
 int run_labels(const struct options *o, int argc, char **argv);
 /* vipctl_pool.c */
+/* Waits until the nodes that should run this version do, and tells what is missing. Returns the exit status. */
+int confirm_pool(const struct options *o, struct json_object *written);
 int run_pool(const struct options *o, int argc, char **argv);

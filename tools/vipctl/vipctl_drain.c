@@ -12,6 +12,7 @@
 #include "client.h"
 #include "host_names.h"
 #include "ipvs/model.h"
+#include "pool_state.h"
 #include "show.h"
 #include "vipctl.h"
 
@@ -366,8 +367,10 @@ int run_drain(const struct options *o, int argc, char **argv)
 	int status = parse(o, "drain", argc, argv, &d);
 	bool ignored;
 
-	if (!status)
+	if (!status) {
+		tell_closing(o->socket, d.target, false);
 		status = change(o, "drain", &d, &what);
+	}
 	if (!status)
 		status = ask_settled(o, what, &drain);
 	if (!status && !o->json) {
@@ -396,20 +399,16 @@ int run_drain(const struct options *o, int argc, char **argv)
 
 static void show_undrained(const struct options *o, json_object *what)
 {
-	json_object *drains = NULL, *node = json_object_new_object(), *found;
+	AUTO_JSON json_object *drains = get(what, "backend") ? client_get(o->socket, "/v1/drains", "") : NULL;
+	AUTO_JSON json_object *node = json_object_new_object(), *found = NULL;
 
 	json_object_object_add(node, "node", json_object_get(get(what, "node")));
-	if (get(what, "backend"))
-		(void)client_try(o->socket, "GET", "/v1/drains", &drains);
 	found = find(drains, node);
 	if (found)
 		printf("%s stays drained with its node; vipctl undrain %s ends that.\n",
 			name_of(what), name_of(node));
 	else
-		printf("%s is not drained.\n", name_of(what));
-	json_object_put(found);
-	json_object_put(node);
-	json_object_put(drains);
+		printf("%s is no longer drained.\n", name_of(what));
 }
 
 int run_undrain(const struct options *o, int argc, char **argv)

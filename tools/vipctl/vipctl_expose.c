@@ -4,6 +4,8 @@
  *
  * Of two changes that are made at the same time on two nodes, the cluster keeps one. So the command plans again until its nodes
  * run the pool, and makes its change once more if it was lost.
+ *
+ * An `expose` that fails keeps its change, because vipd goes on trying. But it takes it back if something has stopped working.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -23,8 +25,6 @@
 #include "pool_state.h"
 #include "vipctl.h"
 
-#define STATUS_FAILED 1
-#define STATUS_USAGE 2
 /* HAProxy may have to wait for 3 s between two reloads. */
 #define PATIENCE (5 * NSEC_PER_SEC)
 /* A node that has just been made public takes no pool for up to 20 s. */
@@ -43,6 +43,8 @@ struct change {
 	struct expose_plan first; /* its step is PLAN_KEEP if nothing was written */
 	json_object *written;     /* vipd's last answer; NULL: none */
 	json_object *pool;        /* as it is in the end; NULL: it is gone */
+	json_object *before;      /* as it was before the last write; NULL: there was none */
+	unsigned int worked;      /* then; enum expose_working */
 	unsigned int n_writes;
 	nsec_t since; /* the last of them */
 };
@@ -52,6 +54,7 @@ static void change_done(struct change *c)
 	expose_plan_done(&c->first);
 	json_object_put(c->written);
 	json_object_put(c->pool);
+	json_object_put(c->before);
 }
 
 static bool is_https(const struct expose_request *r)
@@ -59,12 +62,7 @@ static bool is_https(const struct expose_request *r)
 	return r->action == REQUEST_EXPOSE && r->entrance.kind == ENTRANCE_NAME;
 }
 
-/* Returns the exit status. */
-static int fail(const char *lines)
-{
-	tell_lines("%s", lines);
-	return STATUS_FAILED;
-}
+#define fail(...) (tell_lines(__VA_ARGS__), STATUS_FAILED)
 
 /* Whether the name leads to a VIP that is neither the old one nor ours. */
 static bool is_overtaken(const struct change *c, const struct expose_plan *plan)
@@ -76,15 +74,10 @@ static bool is_overtaken(const struct change *c, const struct expose_plan *plan)
 /* The VIP's whole name; NULL: there is none. *ret_known: vipd has answered. Caller frees. */
 static char *ask_vip(const struct options *o, const char *vip, bool *ret_known)
 {
-	AUTO_FREE char *escaped = client_escape(vip);
-	AUTO_FREE char *url = xasprintf("/v1/pool/vip?q=%s", escaped);
-	json_object *answer = NULL;
-	char *whole;
+	AUTO_JSON json_object *answer = client_get(o->socket, "/v1/pool/vip?q=", vip);
 
-	*ret_known = client_try(o->socket, "GET", url, &answer) == 0;
-	whole = *ret_known && get(answer, "vip") ? xstrdup(get_text(answer, "vip", "")) : NULL;
-	json_object_put(answer);
-	return whole;
+	*ret_known = answer != NULL;
+	return get(answer, "vip") ? xstrdup(get_text(answer, "vip", "")) : NULL;
 }
 
 static bool would_break(const struct change *c, const struct expose_plan *plan)
@@ -98,7 +91,7 @@ static bool would_break(const struct change *c, const struct expose_plan *plan)
 }
 
 /* Takes the plan if it is the first one that is written. Returns the exit status. */
-static int write_plan(struct change *c, struct expose_plan *plan)
+static int write_plan(struct change *c, struct expose_plan *plan, json_object *before)
 {
 	bool deletes = plan->step == PLAN_DELETE;
 	AUTO_FREE char *url =
@@ -106,20 +99,20 @@ static int write_plan(struct change *c, struct expose_plan *plan)
 	json_object *written = NULL;
 	int status;
 
-	if (is_overtaken(c, plan)) {
-		AUTO_FREE char *text = xasprintf("somebody else has made %s lead to %s at the same "
-						 "time, and your change is lost",
+	if (is_overtaken(c, plan))
+		return fail("somebody else has made %s lead to %s at the same time, and your "
+			    "change is lost",
 			plan->entrance, plan->old_vip);
-
-		return fail(text);
-	}
-	if (would_break(c, plan)) {
-		tell_lines("its requests now go to %s, which exists, so nothing was changed",
-			disarm(plan->vip_so_far));
-		return STATUS_FAILED;
-	}
+	if (would_break(c, plan))
+		return fail("its requests now go to %s, which exists, so nothing was changed",
+			plan->vip_so_far);
 	if (++c->n_writes > WRITES_MAX)
 		return fail("others keep changing the pool; run the command again");
+	json_object_put(c->before);
+	c->before = json_object_get(before);
+	if (c->request->action == REQUEST_EXPOSE)
+		c->worked =
+			expose_find_working(c->options, before, &c->request->entrance, ~0U, false);
 	status = client_change(c->options->socket, deletes ? "DELETE" : "PUT", url,
 		deletes ? NULL : plan->document, &written);
 	c->since = now_ns();
@@ -138,11 +131,8 @@ static int write_plan(struct change *c, struct expose_plan *plan)
 /* The plan has found no pool in the way. So one that still has the port was deleted, and leaves within 12 s. */
 static bool has_errors(json_object *pool)
 {
-	json_object *instances = get(pool, "instances");
-
-	for (size_t i = 0; i < get_length(instances); i++) {
-		const char *error =
-			get_text(json_object_array_get_idx(instances, i), "error", NULL);
+	FOR_ITEMS (instance, get(pool, "instances")) {
+		const char *error = get_text(instance, "error", NULL);
 
 		if (error && !strstr(error, POOL_PORT_TAKEN))
 			return true;
@@ -171,9 +161,9 @@ static int advance(struct change *c, json_object *pools, bool *ret_over)
 
 	*ret_over = false;
 	if (plan.refusal && !(plan.is_done && c->written))
-		return fail(plan.refusal);
+		return fail("%s", plan.refusal);
 	if (plan.step != PLAN_KEEP)
-		return write_plan(c, &plan);
+		return write_plan(c, &plan, find_pool(pools, plan.pool));
 	if (!c->written && !c->first.remarks)
 		c->first.remarks = STEAL(plan.remarks);
 	json_object_put(c->pool);
@@ -209,12 +199,11 @@ static int make_change(struct change *c)
 
 	c->since = now_ns();
 	while (!status && !over) {
-		json_object *pools = NULL;
+		AUTO_JSON json_object *pools = NULL;
 
 		status = client_ask(c->options->socket, "GET", "/v1/pools", &pools);
 		if (!status)
 			status = advance(c, pools, &over);
-		json_object_put(pools);
 		if (!status && !over)
 			usleep(INTERVAL_US);
 	}
@@ -225,19 +214,46 @@ static int make_change(struct change *c)
 	return 0;
 }
 
-/* What --json prints of all three commands. The caller puts it. */
-static json_object *result_of(const struct change *c)
+/* After a failure. True: something had stopped working, and the pool is as before. */
+static bool take_back(const struct change *c)
 {
-	json_object *o = c->written ? json_object_get(c->written) : json_object_new_object();
+	const struct options *o = c->options;
+	const char *name = get_text(c->before, "name", "");
+	AUTO_FREE char *url =
+		xasprintf("/v1/pool?replaces=%" PRId64, get_int(c->written, "version"));
+	const char *document = json_object_to_json_string(get(c->before, "document"));
+	AUTO_JSON json_object *pools = NULL, *written = NULL;
+
+	if (!c->written || !c->worked || client_ask(o->socket, "GET", "/v1/pools", &pools) != 0 ||
+		expose_find_working(o, find_pool(pools, name), &c->request->entrance, c->worked,
+			true) == c->worked)
+		return false;
+	tell_lines("this has stopped what worked before; taking the change back");
+	if (client_send(o->socket, "PUT", url, document, &written) != 0)
+		return false;
+	if (confirm_pool(o, written) == 0 && c->worked & WORKING_ADDRESS)
+		(void)expose_wait_address(o, name);
+	return true;
+}
+
+/* What --json prints of all three commands. `url` and `ready` are of --https. */
+static void print_result(const struct change *c, bool taken_back, const char *url, bool ready)
+{
+	AUTO_JSON json_object *o =
+		c->written ? json_object_get(c->written) : json_object_new_object();
 
 	if (!c->written) {
 		json_object_object_add(o, "name", json_object_get(get(c->pool, "name")));
 		json_object_object_add(o, "version", json_object_get(get(c->pool, "version")));
 	}
-	json_object_object_add(o, "changed", json_object_new_boolean(c->written != NULL));
+	put_bool(o, "changed", c->written && !taken_back);
 	if (c->first.old_vip)
-		json_object_object_add(o, "old_vip", json_object_new_string(c->first.old_vip));
-	return o;
+		put_string(o, "old_vip", c->first.old_vip);
+	if (url) {
+		put_string(o, "url", url);
+		put_bool(o, "ready", ready);
+	}
+	print_json(o);
 }
 
 /* For all but --https. Returns the exit status. */
@@ -246,22 +262,19 @@ static int run_request(const struct options *o, const struct expose_request *r)
 	CLEANUP(change_done) struct change c = {o, r};
 	AUTO_FREE char *entrance = NULL;
 	int status = make_change(&c);
+	bool ready, taken_back;
 
 	if (status)
 		return status;
-	if (o->json) {
-		json_object *result = result_of(&c);
-
-		print_json(result);
-		json_object_put(result);
-	}
-	if (!c.pool)
-		return 0;
-	status = tell_missing(c.pool, get_int(c.pool, "version"));
-	if (r->action != REQUEST_EXPOSE)
-		return status;
+	status = c.pool ? tell_missing(c.pool, get_int(c.pool, "version")) : 0;
+	ready = !status && (!r->address || expose_wait_address(o, get_text(c.pool, "name", "?")));
+	taken_back = !ready && take_back(&c);
+	if (o->json)
+		print_result(&c, taken_back, NULL, ready);
+	if (taken_back || r->action != REQUEST_EXPOSE)
+		return status || taken_back;
 	entrance = entrance_text(&r->entrance);
-	if (status || (r->address && !expose_wait_address(o, get_text(c.pool, "name", "?"))))
+	if (!ready)
 		fprintf(stderr, "vipd keeps trying. To undo it: vipctl unexpose %s\n", entrance);
 	else if (r->address)
 		fprintf(stderr, "%s leads to %s, which %s.\n", entrance, r->entrance.vip,
@@ -308,7 +321,7 @@ static int run_https(const struct options *o, const struct expose_request *r, bo
 	AUTO_FREE char *url = xasprintf("https://%s%s", e->host, str_or(e->path, ""));
 	AUTO_FREE char *nodes = NULL, *destination = NULL;
 	int status = make_change(&c);
-	bool ready;
+	bool ready, taken_back;
 
 	if (status)
 		return status;
@@ -319,16 +332,12 @@ static int run_https(const struct options *o, const struct expose_request *r, bo
 	if (ready && !vip_exists)
 		tell_lines("%s will work as soon as that VIP exists", url);
 	ready = ready && vip_exists && (e->redirect || expose_wait_answer(o, c.pool, e, url));
+	taken_back = !ready && take_back(&c);
 	nodes = expose_nodes(c.pool, false);
 	destination = e->options.at[0] ? entrance_addresses(&e->options, " and ")
 				       : expose_destination(c.pool);
 	if (o->json) {
-		json_object *result = result_of(&c);
-
-		json_object_object_add(result, "url", json_object_new_string(url));
-		json_object_object_add(result, "ready", json_object_new_boolean(ready));
-		print_json(result);
-		json_object_put(result);
+		print_result(&c, taken_back, url, ready);
 	} else if (ready) {
 		if (e->redirect)
 			printf("%s redirects to https://%s.\n", url, e->redirect);
@@ -354,12 +363,6 @@ static int run_https(const struct options *o, const struct expose_request *r, bo
 }
 
 /* ---- arguments ---- */
-
-/* The value if `word` is this option, "--on="; else `before`. */
-static const char *value_or(const char *word, const char *option, const char *before)
-{
-	return strncmp(word, option, strlen(option)) == 0 ? word + strlen(option) : before;
-}
 
 /* The VIP's whole name. NULL: it is not known; if there is no such VIP, that is told. Caller frees. */
 static char *look_up_vip(const struct options *o, const char *vip)
@@ -430,7 +433,7 @@ int run_labels(const struct options *o, int argc, char **argv)
 			r.marathon_lb = true;
 		else if (strcmp(argv[i], "--shared-hosts") == 0)
 			r.shared_hosts = true;
-		else if (!(r.ports = value_or(argv[i], "--ports=", NULL)))
+		else if (!(r.ports = option_value(argv[i], "--ports", NULL)))
 			return -1;
 	return labels || r.marathon_lb ? run_request(o, &r) : -1;
 }

@@ -60,7 +60,7 @@ static char *resolve(const struct options *o, const char *text)
 int run_forget(const struct options *o, int argc, char **argv)
 {
 	AUTO_FREE char *node = NULL, *escaped = NULL, *path = NULL;
-	json_object *answer = NULL;
+	AUTO_JSON json_object *answer = NULL;
 	const char *text = "";
 	bool force = false;
 	int status;
@@ -86,6 +86,5 @@ int run_forget(const struct options *o, int argc, char **argv)
 		disarm_answer(answer);
 		show(answer);
 	}
-	json_object_put(answer);
 	return status;
 }

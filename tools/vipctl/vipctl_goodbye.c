@@ -19,7 +19,7 @@
 int run_goodbye(const struct options *o, int argc, char **argv)
 {
 	nsec_t began = now_ns(), wait;
-	json_object *answer = NULL;
+	AUTO_JSON json_object *answer = NULL;
 	bool holds;
 
 	do {
@@ -27,8 +27,7 @@ int run_goodbye(const struct options *o, int argc, char **argv)
 
 		if (answer)
 			usleep(ASK_EVERY_US);
-		json_object_put(answer);
-		answer = NULL;
+		json_object_put(STEAL(answer));
 		status = client_ask(o->socket, "POST", "/v1/goodbye", &answer);
 		if (status)
 			return status;
@@ -42,6 +41,5 @@ int run_goodbye(const struct options *o, int argc, char **argv)
 	else
 		printf("This node is drained until vipd starts again.%s\n",
 			holds ? " No other node has taken its pool's address." : "");
-	json_object_put(answer);
 	return 0;
 }

@@ -9,6 +9,7 @@
 #include "agent/base/state_file.h"
 #include "answer.h"
 #include "client.h"
+#include "pool_state.h"
 #include "show.h"
 #include "tools/vipctl/setup/setup.h"
 #include "tools/vipctl/setup/unit.h"
@@ -61,7 +62,7 @@ static bool start(struct setup *s)
 /* This node, and the first others that are up. NULL: vipd does not answer (told). */
 static char *find_contacts(const char *socket, uint64_t port)
 {
-	json_object *nodes = NULL;
+	AUTO_JSON json_object *nodes = NULL;
 	char *list = NULL;
 	size_t n = 0;
 
@@ -80,7 +81,6 @@ static char *find_contacts(const char *socket, uint64_t port)
 			before = list;
 			list = xasprintf("%s%s%s", str_or(before, ""), n++ ? "," : "", address);
 		}
-	json_object_put(nodes);
 	if (!list)
 		fputs("vipctl: this node's overlay is off; vipctl doctor says why\n", stderr);
 	return list;
@@ -155,7 +155,7 @@ static void show_changes(const struct setup *s)
 
 static void show_json(const struct setup *s, bool works, const char *token, json_object *findings)
 {
-	json_object *o = json_object_new_object();
+	AUTO_JSON json_object *o = json_object_new_object();
 
 	json_object_object_add(o, "ok", json_object_new_boolean(works));
 	json_object_object_add(o, "changed", json_object_new_boolean(has_changed(s)));
@@ -163,7 +163,6 @@ static void show_json(const struct setup *s, bool works, const char *token, json
 	json_object_object_add(o, "token", token ? json_object_new_string(token) : NULL);
 	json_object_object_add(o, "findings", json_object_get(findings));
 	print_json(o);
-	json_object_put(o);
 }
 
 static bool finish(const struct setup *s, bool json)
@@ -220,6 +219,8 @@ static int set_up(const char *command, const struct options *o, int argc, char *
 		return 1;
 	if (!setup_take_options(&s, argc, argv))
 		return 2;
+	if (s.before->ingress_public && !s.settings.config->ingress_public)
+		tell_closing(s.socket, "", true);
 	return !(write_files(&s) && start(&s) && finish(&s, o->json));
 }
 

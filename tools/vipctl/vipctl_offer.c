@@ -2,6 +2,8 @@
 /*
  * Services that scripts and units offer: a file each, in a directory that vipd follows and a reboot empties. With --keep the file
  * goes into services_dir instead. So both commands work without vipd, too.
+ *
+ * An offer replaces the last one. But each unit of systemd has a file of its own, so that two instances can run side by side.
  */
 #include <ctype.h>
 #include <errno.h>
@@ -14,7 +16,6 @@
 
 #include "agent/base/util.h"
 #include "agent/sources/services/command.h"
-#include "agent/sources/services/database.h"
 #include "agent/sources/services/service.h"
 #include "client.h"
 #include "offer_drain.h"
@@ -108,6 +109,12 @@ static char *name_of(const struct service_options *s)
 	return name;
 }
 
+/* `unit` may be NULL. A file's name has at most 255 bytes. */
+static char *path_of(const struct service_options *s, const char *name, const char *unit)
+{
+	return xasprintf("%s/%s%s%.180s.conf", s->dir, name, unit ? "@" : "", str_or(unit, ""));
+}
+
 static char *section_of(const struct service_options *s, const char *name)
 {
 	char *text = xasprintf("[%s]\nvip = %s\nprotocol = %s\n%s%s\n%s%s\n", name, s->vip,
@@ -189,6 +196,7 @@ struct existing {
 	struct offered service;
 	char *path; /* where --keep writes */
 	struct offer_files files;
+	bool follows_dir; /* vipd reads the folder of --dir */
 };
 
 static void existing_done(struct existing *e)
@@ -204,6 +212,7 @@ static bool existing_find(struct existing *e, const struct options *o,
 {
 	if (!offer_settings_read(&e->settings, o->socket))
 		return false;
+	e->follows_dir = strcmp(e->settings.offers_dir, s->dir) == 0;
 	if (s->has_dir) {
 		free(e->settings.offers_dir);
 		e->settings.offers_dir = xstrdup(s->dir);
@@ -246,6 +255,20 @@ static int tell_unknown_folder(void)
 	return 1;
 }
 
+/* Names the options of the offer in the file at `path` that `section` lacks. A value may have a password. */
+static void tell_dropped(const char *vip, const char *path, const char *section)
+{
+	AUTO_FREE char *before = file_content(path);
+
+	for (char *rest = before, *line; (line = strsep(&rest, "\n"));) {
+		int n = (int)strcspn(line, " ");
+		AUTO_FREE char *start = xasprintf("\n%.*s = ", n, line);
+
+		if (strncmp(line + n, " = ", 3) == 0 && !strstr(section, start))
+			fprintf(stderr, "vipctl: warning: this removes --%.*s from %s\n", n, line, vip);
+	}
+}
+
 static int keep(const struct options *o, const struct service_options *s, const char *name,
 	const char *section)
 {
@@ -274,35 +297,46 @@ static int keep(const struct options *o, const struct service_options *s, const 
 			vip, by_hand);
 		return 1;
 	}
+	if (e.files.n)
+		tell_dropped(vip, e.files.list->path, section);
 	before = file_content(e.path);
 	changed = !before || strcmp(before, text) != 0;
 	/* The new file comes first, so that the service has no gap. */
 	if ((changed && tell(e.path, offer_file_write(e.path, text, true))) ||
 		existing_remove(&e, OFFER_BY_KEEP, e.path) ||
-		existing_remove(&e, OFFER_BY_OFFER, e.path))
+		existing_remove(&e, OFFER_BY_OFFER, e.path) || existing_remove(&e, OFFER_BY_UNIT, ""))
 		return 1;
 	return offer_report(o, &(struct kept_offer){e.path, vip, &e.service, e.settings.address,
-				       changed, s->check && database_is_named(s->check)});
+				       changed, s->check});
 }
 
-/* A unit must neither fail for it, nor wait for a vipd that hangs. */
-static void warn_if_refused(
-	const struct options *o, const char *dir, const char *path, const char *section)
+/* A unit must neither fail for a refusal, nor wait for a vipd that hangs. */
+static int offer(const struct options *o, const struct service_options *s, const char *name,
+	const char *section)
 {
-	CLEANUP(offer_settings_done) struct offer_settings settings = {0};
-	AUTO_FREE char *vip = NULL;
-	struct offered service;
+	CLEANUP(existing_done) struct existing e = {0};
+	AUTO_FREE char *unit = offer_unit(), *vip = NULL;
+	AUTO_FREE char *path = path_of(s, name, unit), *plain = path_of(s, name, NULL);
 	const char *error = NULL;
 
+	tell_dropped(s->vip, access(path, F_OK) == 0 ? path : plain, section);
+	if (tell(path, offer_file_write(path, section, false)))
+		return 1;
+	if (unit)
+		(void)offer_file_remove(plain, false);
 	client_limit_wait(OFFER_WAIT_MS);
-	if (access(o->socket, W_OK) < 0 || !offer_settings_read(&settings, o->socket) ||
-		strcmp(settings.offers_dir, dir) != 0 || !offer_parse(&settings, section, &service))
-		return;
-	vip = offer_vip(&settings, &service, &error);
+	if ((unit && access(o->socket, W_OK) < 0) || !existing_find(&e, o, s, name, section))
+		return 0;
+	if (!unit && existing_remove(&e, OFFER_BY_UNIT, ""))
+		return 1;
+	if (!e.settings.address.family || !e.follows_dir || !*e.service.vip)
+		return 0;
+	vip = offer_vip(&e.settings, &e.service, &error);
 	if (vip)
-		offer_warn(o, &(struct kept_offer){path, vip, &service, settings.address});
+		offer_warn(o, &(struct kept_offer){path, vip, &e.service, e.settings.address, .check = s->check});
 	else
-		fprintf(stderr, "vipctl: warning: %s: %s\n", service.vip, error);
+		fprintf(stderr, "vipctl: warning: %s: %s\n", e.service.vip, error);
+	return 0;
 }
 
 /* The ways to give curl or wget a login. */
@@ -320,7 +354,7 @@ static bool shows_login(const char *check)
 int run_offer(const struct options *o, int argc, char **argv)
 {
 	struct service_options s;
-	AUTO_FREE char *name = NULL, *text = NULL, *path = NULL, *problem = NULL, *risk = NULL;
+	AUTO_FREE char *name = NULL, *text = NULL, *problem = NULL, *risk = NULL;
 	int r = parse(&s, argc, argv);
 
 	if (r)
@@ -343,11 +377,7 @@ int run_offer(const struct options *o, int argc, char **argv)
 		fprintf(stderr, "vipctl: %s--check: %s\n", s.keep ? "" : "warning: ", problem);
 	if (s.keep)
 		return problem ? 2 : keep(o, &s, name, text);
-	path = xasprintf("%s/%s.conf", s.dir, name);
-	r = tell(path, offer_file_write(path, text, false));
-	if (r == 0)
-		warn_if_refused(o, s.dir, path, text);
-	return r;
+	return offer(o, &s, name, text);
 }
 
 /* systemd sets this only for ExecStop= and ExecStopPost=. */
@@ -359,12 +389,17 @@ static bool is_unit_stopping(void)
 /* A unit's withdraw undoes the unit's offer, and must not take away what an operator wanted to keep. So the file of --keep
  * goes only if there was no other offer, and no unit is stopping. `withdrawn`: such an offer was removed already. */
 static int withdraw_existing(
-	const struct options *o, const struct existing *e, const char *vip, bool withdrawn)
+	const struct options *o, const struct existing *e, const char *vip, bool withdrawn, bool in_unit)
 {
+	const char *by_unit = existing_by(e, OFFER_BY_UNIT);
 	const char *kept = existing_by(e, OFFER_BY_KEEP), *by_hand = existing_by(e, OFFER_BY_PERSON);
 	int status = existing_remove(e, OFFER_BY_OFFER, "");
 
-	withdrawn |= existing_by(e, OFFER_BY_OFFER) != NULL;
+	withdrawn |= existing_by(e, OFFER_BY_OFFER) || (by_unit && !in_unit);
+	if (!in_unit)
+		status |= existing_remove(e, OFFER_BY_UNIT, "");
+	else if (by_unit)
+		fprintf(stderr, "vipctl: %s stays offered by another unit, in %s\n", vip, by_unit);
 	if (kept && (withdrawn || is_unit_stopping()))
 		fprintf(stderr,
 			"vipctl: %s stays offered by --keep, in %s; to remove that too, run: vipctl "
@@ -379,13 +414,14 @@ static int withdraw_existing(
 			"vipctl: %s has a file that was written or edited by hand, so vipctl leaves "
 			"it alone: %s\n",
 			vip, by_hand);
-	else if (!kept && !withdrawn)
+	else if (!kept && !withdrawn && !by_unit)
 		fprintf(stderr, "vipctl: %s is not offered by 'vipctl offer' on this node\n", vip);
 	return status || (!kept && !withdrawn);
 }
 
 static int withdraw(
-	const struct options *o, const struct service_options *s, const char *name, const char *path)
+	const struct options *o, const struct service_options *s, const char *name, const char *path,
+	bool in_unit)
 {
 	CLEANUP(existing_done) struct existing e = {0};
 	AUTO_FREE char *section = NULL;
@@ -398,20 +434,22 @@ static int withdraw(
 	section = section_of(s, name);
 	if (!existing_find(&e, o, s, name, section))
 		return r == 0 ? 0 : tell_unknown_folder();
-	return withdraw_existing(o, &e, s->vip, r == 0);
+	return withdraw_existing(o, &e, s->vip, r == 0, in_unit);
 }
 
 /* Only the offer's file knows the port on this node. */
 static struct offer_drain drain_offer(const struct options *o, const struct service_options *s,
-	const char *name, const char *path, unsigned long seconds)
+	const char *name, const char *path, bool in_unit, unsigned long seconds)
 {
 	CLEANUP(existing_done) struct existing e = {0};
 	AUTO_FREE char *text = file_content(path), *section = section_of(s, name);
 	struct offer_drain drain = {0};
 	struct offered_list l = {0};
 
-	if (!text && existing_find(&e, o, s, name, section) && existing_by(&e, OFFER_BY_KEEP))
-		text = file_content(existing_by(&e, OFFER_BY_KEEP));
+	if (!text && existing_find(&e, o, s, name, section)) {
+		path = str_or(in_unit ? NULL : existing_by(&e, OFFER_BY_UNIT), existing_by(&e, OFFER_BY_KEEP));
+		text = path ? file_content(path) : NULL;
+	}
 	if (text && read_section(&l, text) == 0 && l.n > 0)
 		drain = offer_drain_begin(o->socket, l.list, seconds);
 	offered_done(&l);
@@ -422,7 +460,7 @@ int run_withdraw(const struct options *o, int argc, char **argv)
 {
 	struct service_options s;
 	struct offer_drain drain = {0};
-	AUTO_FREE char *name = NULL, *path = NULL;
+	AUTO_FREE char *name = NULL, *path = NULL, *unit = offer_unit();
 	unsigned long seconds = 0;
 	int r = parse(&s, argc, argv);
 
@@ -433,10 +471,14 @@ int run_withdraw(const struct options *o, int argc, char **argv)
 		return 2;
 	}
 	name = name_of(&s);
-	path = xasprintf("%s/%s.conf", s.dir, name);
+	path = path_of(&s, name, unit);
+	if (access(path, F_OK) < 0) { /* a person has replaced it, or an earlier release has written it */
+		free(path);
+		path = path_of(&s, name, NULL);
+	}
 	if (seconds)
-		drain = drain_offer(o, &s, name, path, seconds);
-	r = withdraw(o, &s, name, path);
+		drain = drain_offer(o, &s, name, path, unit, seconds);
+	r = withdraw(o, &s, name, path, unit);
 	offer_drain_end(&drain);
 	return r;
 }

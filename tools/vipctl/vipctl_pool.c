@@ -18,8 +18,6 @@
 #include <stdio.h>
 #include <sys/param.h>
 
-#define STATUS_FAILED 1
-#define STATUS_USAGE 2
 /* How long a change waits for the nodes that should run it. HAProxy may have to wait for 3 s between two reloads. */
 #define PATIENCE (5 * NSEC_PER_SEC)
 #define INTERVAL_US 50000
@@ -271,12 +269,9 @@ static int ask_pools(const struct options *o, json_object **ret)
 /* With Mesos the tables have the words of Edge-LB. */
 static bool has_mesos(const struct options *o)
 {
-	json_object *status = NULL;
-	bool has = client_try(o->socket, "GET", "/v1/status", &status) != 0 ||
-		   !is_without_mesos(status);
+	AUTO_JSON json_object *status = client_get(o->socket, "/v1/status", "");
 
-	json_object_put(status);
-	return has;
+	return !is_without_mesos(status);
 }
 
 static int run_list(const struct options *o)
@@ -550,8 +545,7 @@ static bool is_lost(json_object *pool, json_object *written)
 	return get_int(pool, "version") != get_int(written, "version");
 }
 
-/* Waits until the nodes that should run this version do, and tells what is missing. Returns the exit status. */
-static int confirm(const struct options *o, json_object *written)
+int confirm_pool(const struct options *o, json_object *written)
 {
 	const char *name = get_text(written, "name", "?");
 	int64_t version = get_int(written, "version");
@@ -582,6 +576,22 @@ static int confirm(const struct options *o, json_object *written)
 	return status;
 }
 
+/* A file may be older than the sites that `vipctl expose` has added. */
+static void tell_removed(const char *path, json_object *old, const struct pool *new)
+{
+	FOR_ITEMS(backend, get(get(old, "haproxy"), "backends")) {
+		const char *name = get_text(backend, "name", "?");
+		bool stays = false;
+
+		for (size_t k = 0; k < new->haproxy->n_backends; k++)
+			stays |= strcmp(new->haproxy->backends[k].name, name) == 0;
+		if (!stays)
+			tell_lines("warning: %s removes the backend %s", path, name);
+	}
+	if (get(old, "address") && !new->address_text)
+		tell_lines("warning: %s removes the address %s", path, get_text(old, "address", ""));
+}
+
 /* `path` is for errors. */
 static int write_pool(
 	const struct options *o, const char *path, const char *text, size_t n, bool update)
@@ -601,6 +611,7 @@ static int write_pool(
 	if (pools && !before)
 		fprintf(stderr, "vipctl: there is no pool %s; vipctl pool create makes it\n",
 			p->name);
+	tell_removed(path, get(before, "document"), p);
 	url = xasprintf("/v1/pool?replaces=%" PRId64, before ? get_int(before, "version") : 0);
 	json_object_put(pools);
 	if (update && !before)
@@ -609,7 +620,7 @@ static int write_pool(
 		status = client_send(o->socket, "PUT", url, text, &written);
 	if (!status) {
 		answer(o, written, update ? "updated" : "created");
-		status = confirm(o, written);
+		status = confirm_pool(o, written);
 	}
 	json_object_put(written);
 	pool_free(p);

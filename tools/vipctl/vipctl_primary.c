@@ -59,13 +59,10 @@ static void show_servers(json_object *servers)
 	for (size_t i = 0; i < get_length(servers); i++)
 		add_server(c, json_object_array_get_idx(servers, i));
 	columns_print(c, stdout, 2);
-	for (size_t i = 0; i < get_length(servers); i++) {
-		json_object *s = json_object_array_get_idx(servers, i);
-
+	FOR_ITEMS (s, servers)
 		if (get_text(s, "barred", NULL))
 			printf("%s is barred: it %s.\n", get_text(s, "address", "?"),
 				get_text(s, "barred", ""));
-	}
 }
 
 static void show(json_object *name)
@@ -82,7 +79,7 @@ static int list(const struct options *o, const char *name)
 {
 	AUTO_FREE char *q = client_escape(name);
 	AUTO_FREE char *path = xasprintf("/v1/primaries?q=%s", q);
-	json_object *names = NULL;
+	AUTO_JSON json_object *names = NULL;
 	int status = client_ask(o->socket, "GET", path, &names);
 
 	if (status)
@@ -104,7 +101,6 @@ static int list(const struct options *o, const char *name)
 	} else if (!get_length(names) && !o->json) {
 		puts("No VIP has the option primary.");
 	}
-	json_object_put(names);
 	return status;
 }
 
@@ -115,7 +111,7 @@ static int give(const struct options *o, const char *name, const char *server)
 	AUTO_FREE char *to = client_escape(str_or(target, ""));
 	AUTO_FREE char *path = xasprintf("/v1/primary?q=%s&server=%s&by=%s", q, to, by);
 	nsec_t until = now_ns() + CHECKED_WITHIN;
-	json_object *answer = NULL;
+	AUTO_JSON json_object *answer = NULL;
 	int status;
 
 	if (!target)
@@ -129,7 +125,6 @@ static int give(const struct options *o, const char *name, const char *server)
 		print_json(answer);
 	else if (!status)
 		show(answer);
-	json_object_put(answer);
 	return status;
 }
 

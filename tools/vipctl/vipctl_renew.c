@@ -7,7 +7,6 @@
 
 #include <stdio.h>
 
-#define STATUS_FAILED 1
 /* Nodes answer within milliseconds if they serve the host. */
 #define SILENCE (3 * NSEC_PER_SEC)
 /* An order takes some seconds, and another one may be under way. */
@@ -55,7 +54,7 @@ int run_renew(const struct options *o, const char *host)
 	AUTO_FREE char *escaped = client_escape(host);
 	AUTO_FREE char *renew = xasprintf("/v1/renew?host=%s", escaped);
 	AUTO_FREE char *look = xasprintf("/v1/renewal?host=%s", escaped);
-	json_object *state = NULL;
+	AUTO_JSON json_object *state = NULL;
 	nsec_t begun = now_ns();
 	int status = client_ask(o->socket, "POST", renew, &state);
 
@@ -68,6 +67,5 @@ int run_renew(const struct options *o, const char *host)
 		disarm_answer(state);
 		status = tell(o, state);
 	}
-	json_object_put(state);
 	return status;
 }

@@ -44,6 +44,22 @@ static json_object *locals_view(const struct daemon *d)
 	return list;
 }
 
+/* Services that count as healthy by an earlier result, which their last attempt does not confirm. */
+static json_object *doubts_view(const struct daemon *d)
+{
+	size_t n;
+	AUTO_FREE struct check_result *list = services_checks(d->intake.services, &n);
+	json_object *o = json_object_new_object();
+
+	for (size_t i = 0; i < n; i++) {
+		AUTO_FREE char *key = xasprintf("%s:%u", list[i].name, list[i].port);
+
+		if (list[i].last == OFFERED_PASSES && list[i].latest)
+			put_string(o, key, list[i].latest);
+	}
+	return o;
+}
+
 void view_put_sources(json_object *status, const struct daemon *d, const struct problems *p)
 {
 	const struct mistakes *m = services_mistakes(d->intake.services);
@@ -68,6 +84,7 @@ void view_put_sources(json_object *status, const struct daemon *d, const struct 
 		json_object_array_add(mistakes, o);
 	}
 	json_object_object_add(files, "mistakes", mistakes);
+	json_object_object_add(files, "doubts", doubts_view(d));
 	put_int(files, "kept", services_count_kept(d->intake.services));
 	json_object_object_add(status, "sources", sources);
 	json_object_object_add(status, "local_sources", locals_view(d));

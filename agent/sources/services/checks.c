@@ -26,7 +26,7 @@
 struct check {
 	struct checks *all;
 	struct check_result result;
-	char *check, *problem;
+	char *check, *problem, *failure; /* the last of these also before it counts */
 	struct attempt_target target;
 	struct attempt *attempt; /* under way */
 	nsec_t began, due, told;
@@ -113,6 +113,8 @@ static void take_attempt(struct check *k, const char *problem, bool standby)
 		    listener == find_listener(k);
 
 	k->tried = true;
+	free(k->failure);
+	k->failure = problem ? xstrdup(problem) : NULL;
 	if (!problem || (!k->hung && asks_role(k)))
 		k->result.listener = problem ? 0 : k->listener;
 	if (standby != k->result.standby)
@@ -132,6 +134,7 @@ static void check_free(struct check *k)
 	attempt_cancel(k->attempt);
 	free(k->check);
 	free(k->problem);
+	free(k->failure);
 	free(k->doubt);
 	free(k);
 }
@@ -440,6 +443,7 @@ struct check_result *checks_list(const struct checks *c, size_t *ret_n)
 	for (size_t i = 0; i < c->n; i++)
 		if (!c->list[i]->gone) {
 			list[n] = c->list[i]->result;
+			list[n].latest = c->list[i]->tried ? c->list[i]->failure : "no result yet";
 			list[n++].problem = str_or(c->list[i]->problem, c->list[i]->doubt);
 		}
 	*ret_n = n;

@@ -40,6 +40,7 @@ struct check_result {
 	uint64_t since;      /* us since 1970 */
 	uint64_t listener;   /* as in struct offered */
 	const char *problem; /* one printable line, also if it cannot tell; NULL: none */
+	const char *latest;  /* why its last attempt is no success, or that there was none; or NULL */
 };
 
 /* One run of a primary's check. */

@@ -108,11 +108,10 @@ bool membership_write_key(const struct membership *m, const struct config *confi
 /* The others keep the services of a host whose kernel answers, so they have to be told. */
 static bool drain(const char *socket)
 {
-	json_object *answer = NULL;
+	AUTO_JSON json_object *answer = NULL;
 
 	if (client_ask(socket, "POST", "/v1/drain?q=&by=vipctl&for=0&force=1", &answer) != 0)
 		return false;
-	json_object_put(answer);
 	sleep(1); /* word gets round in a tenth of that */
 	return true;
 }

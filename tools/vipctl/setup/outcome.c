@@ -44,12 +44,9 @@ static bool has_settled(json_object *status, enum company company)
 static void wait_until_settled(const char *socket, enum company company)
 {
 	for (nsec_t end = now_ns() + PATIENCE; now_ns() < end; usleep(PAUSE_US)) {
-		json_object *status = NULL;
-		bool is_over = client_try(socket, "GET", "/v1/status", &status) < 0 ||
-			       has_settled(status, company);
+		AUTO_JSON json_object *status = client_get(socket, "/v1/status", "");
 
-		json_object_put(status);
-		if (is_over)
+		if (!status || has_settled(status, company))
 			return;
 	}
 }

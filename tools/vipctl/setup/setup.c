@@ -157,19 +157,14 @@ static bool take_shared_settings(struct setup *s, bool is_member)
 /* Whether the node at one of the token's contacts is up in this host's cluster, or is this host. */
 static bool has_contact(const struct setup *s, bool self)
 {
-	json_object *nodes = NULL;
-	bool found = false;
+	AUTO_JSON json_object *nodes = client_get(s->socket, "/v1/nodes", "");
 
-	(void)client_try(s->socket, "GET", "/v1/nodes", &nodes);
-	for (size_t i = 0; i < get_length(nodes) && !found; i++) {
-		json_object *node = json_object_array_get_idx(nodes, i);
-
-		found = get_bool(node, "self") == self &&
+	FOR_ITEMS (node, nodes)
+		if (get_bool(node, "self") == self &&
 			strcmp(get_text(node, "status", ""), "up") == 0 &&
-			settings_has_item(s->token.contacts, get_text(node, "address", "?"));
-	}
-	json_object_put(nodes);
-	return found;
+			settings_has_item(s->token.contacts, get_text(node, "address", "?")))
+			return true;
+	return false;
 }
 
 /* Mostly one host is wrong, and it may be the token's. */
@@ -320,11 +315,9 @@ static const char *find_address_beside(
 /* Some other members in the network of `own`; NULL: none. Caller frees. */
 static char *find_members_beside(const struct setup *s, const struct ip_addr *own)
 {
-	json_object *nodes = NULL;
+	AUTO_JSON json_object *nodes = s->leaves ? NULL : client_get(s->socket, "/v1/nodes", "");
 	char *list = NULL;
 
-	if (!s->leaves)
-		(void)client_try(s->socket, "GET", "/v1/nodes", &nodes);
 	for (size_t i = 0, n = 0; i < get_length(nodes) && n < TOKEN_CONTACTS; i++) {
 		json_object *node = json_object_array_get_idx(nodes, i);
 		const char *text = find_address_beside(node, own, &s->settings.config->contacts);
@@ -335,7 +328,6 @@ static char *find_members_beside(const struct setup *s, const struct ip_addr *ow
 		append(&list, text);
 		n++;
 	}
-	json_object_put(nodes);
 	return list;
 }
 
