@@ -142,12 +142,14 @@ def test_two_families(pools):
     cluster = pools.cluster
     cluster.deploy("/web")
     pools.change("create", both_families(cluster, address6=pools.private.address6), "is the address of a node")
-    pools.client.run(f"ip address add {ADDRESS6}/64 dev eth0 nodad")
+    # The client is a member, so it only answers for the address, as if another machine had it.
+    pools.client.run("sysctl -w net.ipv6.conf.eth0.forwarding=1 net.ipv6.conf.eth0.proxy_ndp=1 net.ipv6.neigh.eth0.proxy_delay=0")
+    pools.client.run(f"ip neighbour add proxy {ADDRESS6} dev eth0")
     pools.change("create", both_families(cluster))
     first = wait_holder(pools)
     wait_said(pools, f"No node has the address {ADDRESS6}. {first.address} cannot take it: another machine", "pool", "status", "lb")
     assert "pool-address" in problems(first) and holders(pools) == [first] and answers(pools)
-    pools.client.run(f"ip address del {ADDRESS6}/64 dev eth0")
+    pools.client.run(f"ip neighbour del proxy {ADDRESS6} dev eth0")
     for command in ("pool", "status", "lb"), ("pool", "endpoints", "lb"), ("why", f"[{ADDRESS6}]:80"), ("why", "http://a.example"):
         wait_said(pools, f"{first.address} has the address {ADDRESS6}", *command)
     assert "pool-address" not in problems(first)
