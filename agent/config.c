@@ -21,9 +21,20 @@
 enum key_type {
 	KEY_PATH,     /* absolute */
 	KEY_DIR,      /* the same, or nothing */
-	KEY_URLS,     /* list of http(s) URLs, separated by commas or white space */
 	KEY_URL,      /* one of them */
 	KEY_AGENT,    /* the same, or nothing */
+	KEY_NAME,     /* of a cluster: 1 to 64 characters */
+	KEY_PLACE,    /* a zone of nodes: "rack-1"; or empty */
+	KEY_ZONE,     /* of DNS: "vip.internal" */
+	KEY_ALLOW,    /* rules of table/allow.h */
+	KEY_SOURCE,
+	KEY_API,
+	KEY_PUBLISH, /* "auto", "no", or a URL */
+	KEY_DEVICE,
+	KEY_KERNEL,
+	KEY_EJECT,
+	KEY_LAST_TEXT = KEY_EJECT, /* those up to here are kept as text */
+	KEY_URLS,     /* list of http(s) URLs, separated by commas or white space */
 	KEY_DURATION, /* "500ms", "5s", "2m", "24h"; a bare number is seconds */
 	KEY_BYTES,    /* "64M", "1G" */
 	KEY_MARK,     /* "0x100000": bits of a packet mark */
@@ -39,18 +50,8 @@ enum key_type {
 	KEY_PORT,
 	KEY_NUMBER,
 	KEY_MTU,      /* a number, or "auto": 0 */
-	KEY_NAME,     /* of a cluster: 1 to 64 characters */
-	KEY_PLACE,    /* a zone of nodes: "rack-1"; or empty */
-	KEY_ZONE,     /* of DNS: "vip.internal" */
-	KEY_ALLOW,    /* rules of table/allow.h */
 	KEY_PREFIXES, /* list of networks: "10.0.0.0/8, fd00::/8" */
 	KEY_LEVEL,
-	KEY_SOURCE,
-	KEY_API,
-	KEY_PUBLISH, /* "auto", "no", or a URL */
-	KEY_DEVICE,
-	KEY_KERNEL,
-	KEY_EJECT,
 	KEY_MASQUERADE, /* "auto", or as KEY_BOOL */
 };
 
@@ -980,56 +981,19 @@ static void key_clear(struct config *c, const struct key *k)
 {
 	void *at = (char *)c + k->offset;
 
-	switch (k->type) {
-	case KEY_PATH:
-	case KEY_DIR:
-	case KEY_URL:
-	case KEY_AGENT:
-	case KEY_SOURCE:
-	case KEY_API:
-	case KEY_PUBLISH:
-	case KEY_DEVICE:
-	case KEY_KERNEL:
-	case KEY_EJECT:
-	case KEY_NAME:
-	case KEY_PLACE:
-	case KEY_ZONE:
-	case KEY_ALLOW:
-		free(*(char **)at);
-		*(char **)at = NULL;
-		break;
-	case KEY_URLS:
+	if (k->type <= KEY_LAST_TEXT) {
+		free(STEAL(*(char **)at));
+	} else if (k->type == KEY_URLS) {
 		*(char ***)at = strv_free(*(char ***)at);
-		break;
-	case KEY_CONTACTS:
+	} else if (k->type == KEY_CONTACTS) {
 		free(((struct contact_list *)at)->list);
 		*(struct contact_list *)at = (struct contact_list){0};
-		break;
-	case KEY_LISTEN:
+	} else if (k->type == KEY_LISTEN) {
 		free(((struct endpoints *)at)->list);
 		*(struct endpoints *)at = (struct endpoints){0};
-		break;
-	case KEY_ENDPOINT:
-	case KEY_PERMILLE:
-	case KEY_PORT:
-	case KEY_NUMBER:
-	case KEY_MTU:
-		break;
-	case KEY_PREFIXES:
+	} else if (k->type == KEY_PREFIXES) {
 		free(((struct prefixes *)at)->list);
 		*(struct prefixes *)at = (struct prefixes){0};
-		break;
-	case KEY_DURATION:
-	case KEY_BYTES:
-	case KEY_MARK:
-	case KEY_BOOL:
-	case KEY_MASQUERADE:
-	case KEY_IPV4:
-	case KEY_IPV6:
-	case KEY_RANGE4:
-	case KEY_RANGE6:
-	case KEY_LEVEL:
-		break;
 	}
 }
 

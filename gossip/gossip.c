@@ -206,19 +206,16 @@ void message_begin(struct gossip *g, struct message *m, enum wire_type type)
 }
 
 /* Counts whole messages that go out, by type; returns how many. */
-static unsigned count_sent(struct gossip *g, const uint8_t *bytes, size_t n)
+static void count_sent(struct gossip *g, const uint8_t *bytes, size_t n)
 {
 	struct reader r, body;
-	unsigned n_messages = 0;
 	uint8_t type;
 
 	reader_init(&r, bytes, n);
 	for (size_t at = 0; wire_message_next(&r, &type, &body) > 0; at = r.at) {
 		g->stats.sent[type].messages++;
 		g->stats.sent[type].bytes += r.at - at;
-		n_messages++;
 	}
-	return n_messages;
 }
 
 /* Whether messages that begin with this type may go out now. Those that others can ask for without
@@ -274,8 +271,7 @@ void message_send_link(struct gossip *g, struct message *m, struct link *l)
 		const uint8_t *bytes = m->bytes + WIRE_HEAD;
 		size_t n = m->w.n - WIRE_HEAD;
 
-		g->stats.frames_out += count_sent(g, bytes, n);
-		g->stats.link_bytes_out += n;
+		count_sent(g, bytes, n);
 		l->backlog += n;
 		effect_push(g, &(struct gossip_effect){.kind = GOSSIP_EFFECT_LINK_SEND,
 				       .link = l->handle,
@@ -564,7 +560,6 @@ static ptrdiff_t receive_stream(struct gossip *g, struct link *l, const uint8_t 
 	while ((k = wire_message_next(&r, &type, &body)) > 0) {
 		struct source from = {.link = l, .member = l->peer, .current = true};
 
-		g->stats.frames_in++;
 		if (l->peer != NONE)
 			g->news_from = link_bit(g, l);
 		if (l->state == LINK_ACTIVE)
@@ -591,7 +586,6 @@ int gossip_link_bytes(
 	l = link_by_handle(g, link);
 	if (!l || n_bytes == 0)
 		return call_end(g);
-	g->stats.link_bytes_in += n_bytes;
 	n = l->n_partial + n_bytes;
 	all = realloc(l->partial, n);
 	if (!all) {
@@ -709,16 +703,6 @@ int gossip_set_metadata(struct gossip *g, nsec_t now, const void *bytes, size_t 
 	call_begin(g, now);
 	r = own_metadata(g, bytes, n);
 	return r < 0 ? r : call_end(g);
-}
-
-void gossip_set_pinned(struct gossip *g, uint64_t id, bool pinned)
-{
-	uint16_t m = member_find(g, id);
-
-	if (m != NONE && pinned)
-		g->members[m].flags |= MEMBER_PINNED;
-	else if (m != NONE)
-		g->members[m].flags &= ~MEMBER_PINNED;
 }
 
 static int send_tagged(struct gossip *g, nsec_t now, uint64_t neighbour, enum wire_type type,

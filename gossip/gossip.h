@@ -155,8 +155,6 @@ int gossip_set_contacts(struct gossip *g, nsec_t now, const struct gossip_addr *
 int gossip_set_witnesses(struct gossip *g, const struct gossip_addr *witnesses, size_t n);
 /* Replaces this node's metadata and spreads it. -E2BIG. */
 int gossip_set_metadata(struct gossip *g, nsec_t now, const void *bytes, size_t n);
-/* A pinned member is not forgotten however long it is down. */
-void gossip_set_pinned(struct gossip *g, uint64_t id, bool pinned);
 /* Forgets a member now, as after `forget_after`. Nothing happens while a path leads to it, or if it has a later
  * incarnation. */
 int gossip_forget(struct gossip *g, nsec_t now, uint64_t id, uint64_t incarnation);
@@ -299,7 +297,6 @@ struct gossip_stats {
 	nsec_t lateness; /* of the own loop while it runs, allowed for in every time-out */
 	/* Counters, since the start. */
 	uint64_t packets_in, packets_out, bytes_in, bytes_out; /* datagrams, before encryption */
-	uint64_t frames_in, frames_out, link_bytes_in, link_bytes_out;
 	struct gossip_sent sent[GOSSIP_MESSAGE_KINDS];
 	uint64_t opens;       /* links that were asked for */
 	uint64_t pauses;      /* times that the own loop stood still for half a second or more */
@@ -308,7 +305,7 @@ struct gossip_stats {
 	uint64_t refused;     /* messages dropped: a bound was met */
 	uint64_t beats_missed, tests, tests_heard, probes, words;
 	uint64_t severed_silent, severed_stalled, severed_agentless;
-	uint64_t rumours_new, pulls, syncs;
+	uint64_t pulls, syncs;
 	uint64_t reach_steps; /* members visited by reachability updates */
 	uint64_t casts;
 };

@@ -70,7 +70,6 @@ struct member {
 enum {
 	MEMBER_ABSENT = 1,  /* in g->absent */
 	MEMBER_SEEN_UP = 2, /* its absence counts in self-doubt */
-	MEMBER_PINNED = 4,
 	MEMBER_FREE = 8,
 	MEMBER_FORGOTTEN = 16, /* until the sweep */
 	MEMBER_LINKED = 32, /* has no path, but a reachable member has just become its neighbour */

@@ -142,7 +142,6 @@ static struct rumour *rumour_new(struct gossip *g, uint16_t owner, bool urgent, 
 		timer_by(g, TIMER_RUMOURS, r->due);
 	else if (g->n_rumours >= RIDERS_MAX)
 		timer_by(g, TIMER_RUMOURS, hold(g));
-	g->stats.rumours_new++;
 	return r;
 }
 

@@ -855,7 +855,6 @@ static void forget_old(struct gossip *g)
 		uint16_t m = g->absent[i].member;
 
 		if (g->now - g->absent[i].since < g->config.forget_after ||
-			(g->members[m].flags & MEMBER_PINNED) ||
 			g->self_state != GOSSIP_SELF_WELL ||
 			(g->members[m].status != GOSSIP_STATUS_DOWN &&
 				g->members[m].status != GOSSIP_STATUS_UNKNOWN))

@@ -247,8 +247,6 @@ int batch_flush(struct batch *b, batch_error_fn on_error, void *userdata)
 		drain(b);
 	else
 		r = collect(b, first, b->sequence, flush_error, NULL, &context);
-	b->n_sent += b->n;
-	b->n_sends++;
 	b->n = b->used = 0;
 	return r;
 }

@@ -31,7 +31,6 @@ struct batch {
 	size_t used, size;
 	struct nlmsghdr *last;
 	char *received;
-	uint64_t n_sent, n_sends; /* commands and system calls so far, for measurements */
 };
 
 /* Called for a command that failed: the tag it was added with and a negative errno. */

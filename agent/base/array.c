@@ -108,3 +108,11 @@ bool addresses_have(const struct ip_addr *sorted, size_t n, const struct ip_addr
 {
 	return array_find(sorted, n, sizeof(*sorted), address, array_cmp_address);
 }
+
+bool addresses_include(const struct ip_addr *list, size_t n, const struct ip_addr *address)
+{
+	for (size_t i = 0; i < n; i++)
+		if (ip_addr_equal(&list[i], address))
+			return true;
+	return false;
+}

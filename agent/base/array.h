@@ -52,3 +52,5 @@ int array_cmp_service(const void *a, const void *b);
 /* Sorts addresses, and removes duplicates and those of AF_UNSPEC. Returns how many are left. */
 size_t addresses_sort(struct ip_addr *list, size_t n);
 bool addresses_have(const struct ip_addr *sorted, size_t n, const struct ip_addr *address);
+/* The same for a short list in any order. */
+bool addresses_include(const struct ip_addr *list, size_t n, const struct ip_addr *address);

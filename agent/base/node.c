@@ -392,14 +392,6 @@ static void read_name_servers(struct node *n, const char *path)
 			*ARRAY_ADD(n->name_servers, n->n_name_servers) = server;
 }
 
-static bool is_hint(const struct node_hints *hints, const struct ip_addr *a)
-{
-	for (size_t i = 0; i < hints->n_toward; i++)
-		if (ip_addr_equal(&hints->toward[i], a))
-			return true;
-	return false;
-}
-
 /* A route to a host that is no longer named is no reason to stay. */
 static enum node_choice weaken(enum node_choice choice, bool same_cluster)
 {
@@ -429,7 +421,7 @@ static bool is_detour(
 	if (node_is_private(&home->address) && node_is_private(&hints->toward[0]) &&
 		!node_is_private(&next->address))
 		return true;
-	return home->toward.family && is_hint(hints, &home->toward) && !next->toward.family &&
+	return home->toward.family && addresses_include(hints->toward, hints->n_toward, &home->toward) && !next->toward.family &&
 	       strcmp(next->link, home->link) != 0;
 }
 
@@ -494,7 +486,7 @@ static bool are_same(const struct prefix *a, size_t n_a, const struct prefix *b,
 
 int node_update(struct node *n, const struct node_hints *hints)
 {
-	bool same_cluster = !n->toward.family || is_hint(hints, &n->toward);
+	bool same_cluster = !n->toward.family || addresses_include(hints->toward, hints->n_toward, &n->toward);
 	struct node fresh = {.choice = weaken(n->choice, same_cluster),
 		.choice6 = weaken(n->choice6, same_cluster),
 		.home = n->home};

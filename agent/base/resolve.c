@@ -14,6 +14,7 @@
 #define HASH_FUNCTION HASH_FNV /* uthash's default falls through cases, which clang warns about */
 #include <uthash.h>
 
+#include "agent/base/sockaddr.h"
 #include "agent/base/util.h"
 
 /* How long an answer, and a failure, holds. */
@@ -62,22 +63,6 @@ static void start(struct resolver *r, struct name *n)
 		n->expires = now_ns() + KEEP_FAILURE;
 }
 
-static struct ip_addr pick(const struct addrinfo *list)
-{
-	struct ip_addr a = {0};
-
-	for (const struct addrinfo *i = list; i && a.family != AF_INET; i = i->ai_next) {
-		if (i->ai_family == AF_INET) {
-			a = (struct ip_addr){.family = AF_INET};
-			memcpy(a.bytes, &((struct sockaddr_in *)i->ai_addr)->sin_addr, 4);
-		} else if (i->ai_family == AF_INET6 && !a.family) {
-			a.family = AF_INET6;
-			memcpy(a.bytes, &((struct sockaddr_in6 *)i->ai_addr)->sin6_addr, 16);
-		}
-	}
-	return a;
-}
-
 /* Takes the answer if it is there. A failure keeps an earlier address. */
 static void take(struct name *n)
 {
@@ -89,7 +74,7 @@ static void take(struct name *n)
 	n->expires = now_ns() + (x == 0 ? KEEP : KEEP_FAILURE);
 	if (x != 0)
 		return;
-	n->address = pick(n->request.ar_result);
+	n->address = sockaddr_pick(n->request.ar_result);
 	freeaddrinfo(n->request.ar_result);
 	n->request.ar_result = NULL;
 }

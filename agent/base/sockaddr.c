@@ -34,6 +34,16 @@ struct ip_addr sockaddr_address(const struct sockaddr *sa)
 	return a;
 }
 
+struct ip_addr sockaddr_pick(const struct addrinfo *list)
+{
+	struct ip_addr a = {0};
+
+	for (const struct addrinfo *i = list; i && a.family != AF_INET; i = i->ai_next)
+		if (i->ai_family == AF_INET || !a.family)
+			a = sockaddr_address(i->ai_addr);
+	return a;
+}
+
 uint16_t sockaddr_port(const struct sockaddr *sa)
 {
 	return ntohs(sa->sa_family == AF_INET6 ? ((const struct sockaddr_in6 *)sa)->sin6_port

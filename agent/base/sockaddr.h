@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /* Converts between the addresses of vipd and those of sockets. */
+#include <netdb.h>
 #include <sys/socket.h>
 
 #include "ipvs/model.h"
@@ -9,6 +10,8 @@
 socklen_t sockaddr_make(const struct ip_addr *a, uint16_t port, struct sockaddr_storage *ret);
 /* AF_UNSPEC for other families than IPv4 and IPv6. */
 struct ip_addr sockaddr_address(const struct sockaddr *sa);
+/* Of what getaddrinfo() has found: the first address of IPv4, else of IPv6, else AF_UNSPEC. */
+struct ip_addr sockaddr_pick(const struct addrinfo *list);
 /* In host order. */
 uint16_t sockaddr_port(const struct sockaddr *sa);
 /* Binds to this port on all addresses, with SO_REUSEADDR. 0 or a negative errno. */

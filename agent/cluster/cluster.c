@@ -250,14 +250,6 @@ static void log_status(const struct cluster *c, const struct overlay_node *n, ns
 
 /* --- who has a master ------------------------------------------------------ */
 
-static bool has_address(const struct overlay_node *node, const struct ip_addr *a)
-{
-	for (size_t i = 0; i < node->n_addresses; i++)
-		if (ip_addr_equal(&node->addresses[i], a))
-			return true;
-	return false;
-}
-
 bool cluster_is_master(const struct cluster *c, uint64_t id, bool up)
 {
 	const struct overlay_node *n = liveness_get(c->liveness, id);
@@ -269,7 +261,7 @@ bool cluster_is_master(const struct cluster *c, uint64_t id, bool up)
 		struct ip_addr a = config_master_address(*m);
 
 		/* A name may have any address. */
-		listed |= !a.family || has_address(n, &a);
+		listed |= !a.family || addresses_include(n->addresses, n->n_addresses, &a);
 	}
 	return listed;
 }

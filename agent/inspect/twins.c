@@ -53,11 +53,6 @@ size_t *twins_match(const struct vip *vip, const struct vip *twin)
 	return match;
 }
 
-static bool is_closed(enum port_state s)
-{
-	return s == PORT_NOT_YET || s == PORT_STOPPED;
-}
-
 static enum port_state state_of(const struct readiness *r, const struct vip *vip, size_t i)
 {
 	return r ? readiness_find(r, vip, &vip->backends[i]).state : PORT_LISTENING;
@@ -67,7 +62,7 @@ static enum port_state state_of(const struct readiness *r, const struct vip *vip
 static void add_backend(struct twins_count *count, enum port_state a, enum port_state b)
 {
 	count->n_backends++;
-	count->n_not_listening += is_closed(a) && is_closed(b);
+	count->n_not_listening += port_state_refuses(a) && port_state_refuses(b);
 	count->n_queue_full += a == PORT_FULL || b == PORT_FULL;
 }
 

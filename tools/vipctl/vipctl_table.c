@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /* vipctl table: the VIP table of a Mesos document, without a daemon or a kernel. */
 #include "agent/base/text.h"
+#include "agent/base/sockaddr.h"
 #include "agent/base/util.h"
 #include "agent/sources/mesos/mesos.h"
 #include "agent/sources/mesos/offer.h"
@@ -103,28 +104,12 @@ static int parse_options(struct table_options *o, int argc, char **argv)
 static int resolve(void *userdata, const char *hostname, struct ip_addr *ret)
 {
 	struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *list;
-	struct ip_addr a = {0};
 
 	if (getaddrinfo(hostname, NULL, &hints, &list) != 0)
 		return -ENOENT;
-	for (struct addrinfo *ai = list; ai && a.family != AF_INET; ai = ai->ai_next) {
-		if (ai->ai_family == AF_INET) {
-			const struct sockaddr_in *in = (const void *)ai->ai_addr;
-
-			a = (struct ip_addr){.family = AF_INET};
-			memcpy(a.bytes, &in->sin_addr, 4);
-		} else if (ai->ai_family == AF_INET6 && a.family == AF_UNSPEC) {
-			const struct sockaddr_in6 *in6 = (const void *)ai->ai_addr;
-
-			a.family = AF_INET6;
-			memcpy(a.bytes, &in6->sin6_addr, 16);
-		}
-	}
+	*ret = sockaddr_pick(list);
 	freeaddrinfo(list);
-	if (a.family == AF_UNSPEC)
-		return -ENOENT;
-	*ret = a;
-	return 0;
+	return ret->family ? 0 : -ENOENT;
 }
 
 /* Feeds what the file holds. 0, -EBADMSG (*ret_why or the parser says why) or another errno of reading. */

@@ -27,21 +27,14 @@ static const char *format_id(uint64_t id, char buf[static ID_STRLEN])
 	return buf;
 }
 
-static bool has_address(const struct overlay_node *n, const struct ip_addr *address)
-{
-	for (size_t i = 0; i < n->n_addresses; i++)
-		if (ip_addr_equal(&n->addresses[i], address))
-			return true;
-	return false;
-}
-
 static bool is_meant(const struct overlay_node *n, const char *q)
 {
 	struct ip_addr address;
 	char id[ID_STRLEN];
 
-	return ip_addr_parse(q, &address) == 0 ? has_address(n, &address)
-					       : strcasecmp(q, format_id(n->id, id)) == 0;
+	return ip_addr_parse(q, &address) == 0
+		       ? addresses_include(n->addresses, n->n_addresses, &address)
+		       : strcasecmp(q, format_id(n->id, id)) == 0;
 }
 
 /* The nodes that `q` means, with id, incarnation, status and addresses. Caller frees. A node that is
@@ -177,7 +170,8 @@ static void add_harms(const struct daemon *d, const struct vip_table *t,
 		for (size_t k = 0; k < vip->n_backends; k++) {
 			const char *harm;
 
-			if (!has_address(n, &vip->backends[k].agent))
+			if (!addresses_include(
+				    n->addresses, n->n_addresses, &vip->backends[k].agent))
 				continue;
 			j = j ? j : why_judge(&in, vip);
 			harm = find_harm(d, vip, &vip->backends[k], &j->backends[k]);

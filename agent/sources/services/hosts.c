@@ -72,10 +72,7 @@ static void host_done(struct host *host)
 
 static bool has_address(const struct overlay_node *node, const struct ip_addr *a)
 {
-	for (size_t i = 0; i < node->n_addresses; i++)
-		if (ip_addr_equal(&node->addresses[i], a))
-			return true;
-	return !a->family;
+	return !a->family || addresses_include(node->addresses, node->n_addresses, a);
 }
 
 static const struct ip_addr *address_of(const struct host *host)

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "agent/base/node.h"
+#include "agent/base/array.h"
 #include "agent/table/names.h"
 #include "agent/table/vip_table.h"
 #include "tools/vipctl/answer.h"
@@ -27,10 +28,7 @@
 
 bool facts_is_own(const struct facts *f, const struct ip_addr *a)
 {
-	for (size_t i = 0; i < f->n_addresses; i++)
-		if (ip_addr_equal(&f->addresses[i], a))
-			return true;
-	return false;
+	return addresses_include(f->addresses, f->n_addresses, a);
 }
 
 /* 32 hexadecimal digits. */

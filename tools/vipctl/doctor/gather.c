@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "agent/base/array.h"
+#include "agent/base/sockaddr.h"
 #include "agent/base/text.h"
 #include "agent/base/util.h"
 #include "agent/cluster/overlay/keys.h"
@@ -220,9 +221,9 @@ static void read_addresses(struct facts *f)
 	if (getifaddrs(&list) < 0)
 		return;
 	for (struct ifaddrs *i = list; i; i = i->ifa_next) {
-		struct ip_addr a;
+		struct ip_addr a = i->ifa_addr ? sockaddr_address(i->ifa_addr) : (struct ip_addr){0};
 
-		if (i->ifa_addr && probe_from_sockaddr(i->ifa_addr, &a))
+		if (a.family)
 			*ARRAY_ADD(f->addresses, f->n_addresses) = a;
 	}
 	freeifaddrs(list);

@@ -23,38 +23,7 @@
 #define PATIENCE_MS 1000
 #define DNS_PORT 53
 
-bool probe_from_sockaddr(const struct sockaddr *sa, struct ip_addr *ret)
-{
-	struct ip_addr a = {.family = (uint8_t)sa->sa_family};
-
-	if (sa->sa_family == AF_INET)
-		memcpy(a.bytes, &((const struct sockaddr_in *)sa)->sin_addr, 4);
-	else if (sa->sa_family == AF_INET6)
-		memcpy(a.bytes, &((const struct sockaddr_in6 *)sa)->sin6_addr, 16);
-	else
-		return false;
-	*ret = a;
-	return true;
-}
-
 /* --- ports ------------------------------------------------------------------------ */
-
-static socklen_t to_sockaddr(const struct peer *p, struct sockaddr_storage *ret)
-{
-	struct sockaddr_in *in = (struct sockaddr_in *)ret;
-	struct sockaddr_in6 *in6 = (struct sockaddr_in6 *)ret;
-
-	memset(ret, 0, sizeof(*ret));
-	ret->ss_family = p->address.family;
-	if (p->address.family == AF_INET) {
-		in->sin_port = htons(p->port);
-		memcpy(&in->sin_addr, p->address.bytes, 4);
-		return sizeof(*in);
-	}
-	in6->sin6_port = htons(p->port);
-	memcpy(&in6->sin6_addr, p->address.bytes, 16);
-	return sizeof(*in6);
-}
 
 static enum dial result(int error)
 {
@@ -74,7 +43,7 @@ static enum dial result(int error)
 static int dial(struct peer *p)
 {
 	struct sockaddr_storage ss;
-	socklen_t len = to_sockaddr(p, &ss);
+	socklen_t len = sockaddr_make(&p->address, p->port, &ss);
 	int fd = socket(p->address.family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	int error = 0;
 
@@ -319,8 +288,8 @@ static bool resolves_for_programs(const struct name_facts *name)
 
 	if (getaddrinfo(name->name, NULL, &hints, &list) != 0)
 		return false;
-	right = probe_from_sockaddr(list->ai_addr, &a) &&
-		strcmp(ip_addr_format(&a, text), name->address) == 0;
+	a = sockaddr_address(list->ai_addr);
+	right = strcmp(ip_addr_format(&a, text), name->address) == 0;
 	freeaddrinfo(list);
 	return right;
 }

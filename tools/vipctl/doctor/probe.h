@@ -6,8 +6,6 @@
 
 #include "tools/vipctl/doctor/facts.h"
 
-/* False for other families than IPv4 and IPv6. */
-bool probe_from_sockaddr(const struct sockaddr *sa, struct ip_addr *ret);
 /* Tries all at once, and fills in how each answered. */
 void probe_dial(struct peer *peers, size_t n);
 /* Asks each for its /health, for the Date of the answer above all. */
