@@ -100,7 +100,6 @@ static void find_drained(const struct daemon *d, struct problems *to)
 		problem_add(to, NULL, "this node is drained by %s", whole->by);
 }
 
-/* Not the names of tasks: their end is the scheduler's will. */
 static void find_withdrawn(const struct daemon *d, struct problems *to)
 {
 	size_t n = 0;
@@ -111,7 +110,7 @@ static void find_withdrawn(const struct daemon *d, struct problems *to)
 
 	strset_init(&names, to->arena);
 	for (size_t i = 0; i < n; i++)
-		if (vip_is_in_zone(&list[i]) && strset_number(&names, list[i].name) >= group.n_all)
+		if (strset_number(&names, list[i].name) >= group.n_all)
 			survey_note_vip(to, &group, &list[i]);
 	strset_done(&names);
 	problem_add_group(to, &group, "name has just lost its last offer, and refuses connections",
