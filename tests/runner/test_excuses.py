@@ -166,6 +166,8 @@ def test_a_sticky_client_is_one_in_each_family():
     assert verdicts([], answer("sticky", 99, "a", family=6), answer("sticky", 100, "b", family=6)) == [None]
 
 
+GIVEN_UP = Outage("given up", ("a",), 112, ended=140)
+DROPPED = [*of_a("split", 13), GIVEN_UP]
 UNPUBLISHED = [*of_a("deployment", 1), Outage("no publisher", ("m",), 90, ended=120)]
 
 
@@ -183,6 +185,16 @@ UNPUBLISHED = [*of_a("deployment", 1), Outage("no publisher", ("m",), 90, ended=
     (of_a("deployment", 1), record("new", "single", 100.5, error="ECONNREFUSED"), [None]),
     (of_a("deployment", 1), answer("standby", 100.5, "b"), [None]),
     (of_a("deployment", 1), of_flow("single", 100.5), [None]),
+    (of_a("sick", 9), answer("single", 104.5, "a", port=1) | {"kind": "flow"}, []),
+    (of_a("pause", 4), record("lookup", "single", 103, error="No address associated"), [excuses.NO_BACKEND]),
+    (of_a("pause", 4), record("lookup", "web", 103, error="No address associated"), [None]),
+    (DROPPED, record("new", "single", 130, error="ECONNREFUSED"), [excuses.GIVEN_UP]),
+    (DROPPED, record("new", "single", 145, error="ECONNREFUSED"), [None]),
+    (DROPPED, record("new", "web", 130, error="ECONNREFUSED"), [None]),
+    (DROPPED, record("idle", "web", 90, 135, error="ECONNRESET", backend="a"), [excuses.GIVEN_UP]),
+    ([GIVEN_UP], record("new", "single", 130, error="ECONNREFUSED"), [None]),
+    ([Outage("split", ("a", "c"), 100, ended=120), GIVEN_UP], record("new", "single", 130, error="ECONNREFUSED"),
+     [None]),
     (UNPUBLISHED, record("new", "single", 106.5, error="ECONNREFUSED"), [excuses.POLLING]),
     (UNPUBLISHED, of_flow("single", 106.5), [excuses.POLLING]),
     (UNPUBLISHED, record("new", "single", 107.5, error="ECONNREFUSED"), [None]),

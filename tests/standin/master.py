@@ -43,6 +43,7 @@ import sys
 import threading
 import time
 import uuid
+import weakref
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import agent_api
@@ -1217,6 +1218,7 @@ class Master(ThreadingHTTPServer):
         self.control = control
         self.tls = tls
         self.cache = {}
+        self.connections = weakref.WeakSet()
         self.pid = "master@" + (address if not address.startswith("unix:") else "127.0.0.1:5050")
         if address.startswith("unix:"):
             self.address_family, where, handler = socket.AF_UNIX, address[len("unix:"):], UnixHandler
@@ -1231,6 +1233,17 @@ class Master(ThreadingHTTPServer):
         # HTTPServer's own looks up the host's name, which may take long and is of no use here.
         socketserver.TCPServer.server_bind(self)
         self.server_name, self.server_port = "standin", 0
+
+    def process_request(self, request, client_address):
+        self.connections.add(request)
+        super().process_request(request, client_address)
+
+    def server_close(self):
+        """As at the end of a process, no connection stays."""
+        super().server_close()
+        for connection in list(self.connections):
+            with contextlib.suppress(OSError):
+                connection.shutdown(socket.SHUT_RDWR)
 
     def finish_request(self, request, client_address):
         # The handshake belongs into the connection's own thread.

@@ -18,6 +18,7 @@ CHECKED = 4  # until all nodes follow a check
 TURNED = 2  # until a host that is cut off turns to its own backend
 TURNED_OUT = 10  # the same for a backup or a sticky client
 BACK = 2  # until datagrams reach a backend again that has no check
+DROPPED = 10  # until the tasks of a silent host leave the table, if the master calls them unreachable
 POLLED = 7  # until all nodes have a new task, if they poll the master
 SLOW = 5  # a new connection that takes longer has failed
 KEEPS_FAILING = 5
@@ -33,7 +34,9 @@ ADDRESS = "address moved"
 CUT_OFF = "client cut off"
 TWO_ENTRIES = "two entries in IPVS"
 POLLING = "nodes poll the master"
-EXCUSES = DIRECT, STOPPED, SILENT, NO_BACKEND, LONG_SILENCE, PRIMARY, ADDRESS, CUT_OFF, TWO_ENTRIES, POLLING
+GIVEN_UP = "agent given up"
+EXCUSES = (DIRECT, STOPPED, SILENT, NO_BACKEND, LONG_SILENCE, PRIMARY, ADDRESS, CUT_OFF, TWO_ENTRIES,
+           POLLING, GIVEN_UP)
 
 # The kinds of outages. In the first ones a program is gone; in the others it does not answer.
 GONE = "restart", "shutdown", "power cut"
@@ -50,6 +53,7 @@ class Outage:
 
     - "sick": the task fails its check.
     - "deployment": it is stopped gracefully, while its successor on that host works.
+    - "given up": the master calls its agent unreachable.
     - "no publisher": no vipd runs on the leading master.
     """
     kind: str
@@ -100,6 +104,11 @@ class Week:
         return bool(self.out(r, host, (*GONE, "sick"), before)
                     or (waited and self.out(r, host, MUTE, max(before, NOTICED))))
 
+    def is_dropped(self, r, host, began=None):
+        """Both the master and the client had lost the host, and its agent has not registered again."""
+        return any(self.silence(r | {"began": o.began, "ended": min(o.ended, r["ended"])}, host) >= DROPPED - NOTICED
+                   for o in self.out(r, host, ("given up",), CHECKED, began))
+
     def primaries(self, r):
         moves = [o for o in self.outages if o.kind == "switchover" and o.began <= r["ended"]]
         return moves[-1].hosts if moves else self.backends["db"][:1]
@@ -110,7 +119,7 @@ class Week:
         alone = dataclasses.replace(self, outages=[
             o for o in self.outages if o.kind != "split" or not o.parts(r["client"], r["backend"])])
         return bool(self.out(r, host, (*GONE, "drain", "sick"), CHECKED, began)
-                    or alone.silence(r, host, CHECKED, began) >= PAUSE - NOTICED / 2)
+                    or alone.silence(r, host, CHECKED, began) >= PAUSE - NOTICED / 2 or self.is_dropped(r, host, began))
 
     def missed_the_news(self, r, host):
         """The backend went while the client could not hear of it, and the client has only just come back."""
@@ -166,6 +175,8 @@ class Week:
             return STOPPED
         if self.silence(r, host) >= DEAD - NOTICED / 2:
             return LONG_SILENCE
+        if self.is_dropped(r, host):
+            return GIVEN_UP
         return PRIMARY if self.switched(r) else ADDRESS if self.moved(r) else None
 
     def excuse_new(self, r):
@@ -176,6 +187,8 @@ class Week:
         hosts = self.primaries(r) if r["service"] == "db" else self.backends[r["service"]]
         if all(self.cannot_serve(r, host) for host in hosts):
             return NO_BACKEND
+        if all(self.cannot_serve(r, host) or self.is_dropped(r, host) for host in hosts):
+            return GIVEN_UP
         notice = NOTICED + (PAUSE if r["service"] in ("standby", "sticky", "db") else 0)
         # Whoever has answered in the end, the connection may have gone to another backend at first.
         for host in self.backends[r["service"]]:
@@ -205,10 +218,17 @@ class Week:
     def excuse_datagram(self, r):
         """Nobody repeats it, so only the moment counts in which it was sent, or waited at the server."""
         r, hosts = r | {"ended": r["began"] + NOTICED / 2}, self.backends[r["service"]]
+        replugged = any(o.kind == "split" and r["client"] in o.hosts and abs(r["began"] - moment) < NOTICED / 2
+                        for o in self.outages for moment in (o.began, o.ended))
         if self.out(r, r["client"], ("pause",)):
             return CUT_OFF
-        if all(self.out(r, host, (*GONE, *MUTE, "sick"), CHECKED if self.checked else BACK) for host in hosts):
+        out = [self.out(r, host, (*GONE, *MUTE, "sick"), CHECKED if self.checked else BACK) for host in hosts]
+        if all(out):
             return NO_BACKEND
+        if replugged:
+            return CUT_OFF
+        if all(is_out or self.is_dropped(r, host) for host, is_out in zip(hosts, out)):
+            return GIVEN_UP
         if self.has_not_polled(r):
             return POLLING
         if "backend" in r and not self.out(r, r["backend"], (*GONE, *MUTE, "drain", "sick"), began=r["answered"]):
@@ -233,7 +253,10 @@ class Week:
                 return CUT_OFF
             gone = all(any(r["ended"] - o.began > 55 for o in self.out(r, host, GONE, CHECKED))
                        for host in self.backends[r["service"]])
-            return NO_BACKEND if gone else None
+            # A name leaves out the family that is known to be worse.
+            one_family = r["error"].startswith("No address") and all(
+                self.out(r, host, (*GONE, *MUTE), BACK) for host in self.backends[r["service"]])
+            return NO_BACKEND if gone or one_family else None
         if r["kind"] in DATAGRAMS:
             return self.excuse_datagram(r)
         return self.excuse_new(r) if r["kind"] == "new" else self.excuse_open(r, direct)
@@ -242,7 +265,9 @@ class Week:
         """What is wrong with a new connection or a datagram that got an answer."""
         if r["answered_as"] != r["service"]:
             return "another service answered"
-        if any(o.began + CHECKED < r["began"] and r["ended"] < o.ended for o in self.out(r, r["backend"], ("sick",))):
+        has_no_choice = r["kind"] == "flow" and len(self.backends[r["service"]]) == 1
+        if not has_no_choice and any(o.began + CHECKED < r["began"] and r["ended"] < o.ended
+                                     for o in self.out(r, r["backend"], ("sick",))):
             return "a sick task answered"
         if r["service"] == "db" and r["role"] != "primary":
             return "a standby answered"

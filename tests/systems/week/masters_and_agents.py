@@ -9,6 +9,7 @@ import threading
 import time
 
 from cluster import MASTER_PORT, wait_until
+from excuses import Outage
 
 import master  # cluster has put the stand-in on the path
 
@@ -24,8 +25,9 @@ QUORUM = "br0"
 
 
 class Mesos:
-    def __init__(self, masters, agents):
-        self.masters, self.agents = masters, agents
+    def __init__(self, masters, agents, outages):
+        self.masters, self.agents, self.outages = masters, agents, outages
+        self.given_up = {}  # the outage of each agent that is unreachable
         self.cluster = master.Cluster()
         self.control = master.Control(self.cluster)
         self.servers = {}  # of the masters that run
@@ -124,6 +126,8 @@ class Mesos:
         elif not self.cluster.is_known(agent) and now > self.due.setdefault(vm, now + random.choice(BACK_OFF)):
             del self.due[vm]
             self.cluster.reregister(vm.address)
+            if vm in self.given_up:
+                self.given_up.pop(vm).ended = now
         heard = linked and self.cluster.is_known(agent)
         if heard == agent.cut_off:
             self.cluster.cut_agent(vm.address, not heard)
@@ -131,3 +135,5 @@ class Mesos:
             self.heard[vm] = now
         elif self.leads() and self.cluster.is_known(agent) and now > self.heard[vm] + PINGS:
             self.cluster.lose_agent(vm.address)
+            self.given_up[vm] = Outage("given up", (vm.name,), now)
+            self.outages.append(self.given_up[vm])

@@ -45,7 +45,7 @@ class MesosWorld(World):
     def __init__(self, network, packages):
         super().__init__(network, packages)
         self.week.checked = True
-        self.mesos = Mesos([self.hosts[n] for n in MASTERS], [self.hosts[n] for n in AGENTS])
+        self.mesos = Mesos([self.hosts[n] for n in MASTERS], [self.hosts[n] for n in AGENTS], self.week.outages)
         self.tasks = {}  # by service and machine
 
     def start_all_services(self):
