@@ -324,17 +324,22 @@ def test_podman(site, nftables):
         assert_a_flush_of_its_rules_is_noticed(site, podman)
 
 
+@pytest.mark.parametrize("name", ["ufw", "firewalld"])
 @pytest.mark.parametrize("runtime", [Docker, Podman])
-def test_a_container_connects_directly_beside_a_vip(site, runtime):
-    """From one source port, in both orders, to a backend on another host and one on its own."""
-    if not all(os.environ.get(f"VIPD_{name}") for name in ("UFW", "FIREWALLD")):
-        pytest.skip("tests/lib/unpack could not fetch the firewalls")
+def test_a_container_connects_directly_beside_a_vip(site, runtime, name):
+    """From one source port, in both orders, to a backend on another host and one on its own. The firewall starts first,
+    as at a boot: firewalld would flush the runtime's rules."""
+    if not os.environ.get(f"VIPD_{name.upper()}"):
+        pytest.skip(f"tests/lib/unpack could not fetch {name}")
     paper, ports = Paper(site.host.dir / "tasks.json"), itertools.count(20000)
     vips = {site.other: "10.200.0.1", site.host: "10.200.0.2"}
     for node, vip in vips.items():
         paper.set_app(f"/{node.name}", {"VIP_0": f"{vip}:7000"}, [Backend(node.address, 7000)])
     paper.write()
-    with running(runtime, site.host) as engine, Sockets() as sockets:
+    with (firewall(name, site.host, ["7000/tcp"]) as (run, _), running(runtime, site.host) as engine,
+          Sockets() as sockets):
+        if name == "firewalld":  # as the runtimes do it where they reach its bus
+            run("firewall-cmd --zone=trusted --add-source=172.30.0.0/24")
         engine.docker("network", "create", "--subnet=172.30.0.0/24", "near")
         client = types.SimpleNamespace(netns=run_container(engine, "client", "near"))
         listeners = {node: sockets.listen(node, 7000) for node in vips}
@@ -342,22 +347,12 @@ def test_a_container_connects_directly_beside_a_vip(site, runtime):
         wait_until(lambda: [any(s.values()) for s in site.host.services().values()] == [True] * 2 and
                    site.host.status()["kernel"]["in_sync"], "the VIPs are there", PATIENCE, 1)
         twins = []
-
-        def assert_twins_work():
-            for (node, vip), order in itertools.product(vips.items(), (1, -1)):
-                port = next(ports)
-                twins.extend(sockets.connect(client, to, 7000, listeners[node], source_port=port)
-                             for to in [vip, node.address][::order])
-            for c in twins:
-                c.assert_works()
-        assert_twins_work()
-        with firewall("ufw", site.host, ["7000/tcp"]) as (run, _):
-            assert_twins_work()
-            run("ufw disable")
-        with firewall("firewalld", site.host, ["7000/tcp"]) as (run, _):
-            # As the runtimes do it where they reach firewalld's bus.
-            run("firewall-cmd --zone=trusted --add-source=172.30.0.0/24")
-            assert_twins_work()
+        for (node, vip), order in itertools.product(vips.items(), (1, -1)):
+            port = next(ports)
+            for to in [vip, node.address][::order]:
+                twins.append(sockets.connect(client, to, 7000, listeners[node], source_port=port))
+        for c in twins:
+            c.assert_works()
         assert site.host.status()["firewall"]["repairs"] == 0
 
 
