@@ -411,7 +411,7 @@ static void begin(struct addresses *a, struct claim *c)
 	else if (place.fixed)
 		put_off(a, c, xstrdup("this node has it as an address of its own"));
 	else if (c->rivals.owned)
-		put_off(a, c, xstrdup("another node has it as an address of its own"));
+		put_off(a, c, xstrdup("another node has it as an address of its own (if that is gone: vipctl forget)"));
 	else if (!c->link)
 		put_off(a, c, xstrdup("no link of this node is in its network"));
 	else if (!c->adopted && (c->has || is_connected(c)))

@@ -191,7 +191,11 @@ def test_offers_of_units_stand_side_by_side(services, host):
     assert not host.node.get("/v1/drains")
 
     # A person's commands are about all offers, and the unit withdraws what has replaced its own.
+    start(8080)
     host.vipctl("offer", "web:8080", "--port=8081", "--weight=2", unit="session-1.scope")
+    stop(8080, status=1)
+    assert host.files() == ["offers/web-8080-tcp@app@8081.conf"]
+    host.vipctl("offer", "web:8080", "--port=8082", unit="runner.service", SYSTEMD_EXEC_PID="2")
     assert host.files() == ["offers/web-8080-tcp.conf"]
     stop(8081)
     assert host.files() == []

@@ -162,10 +162,14 @@ static enum offer_author author_of(
 	return is_offer ? OFFER_BY_OFFER : OFFER_BY_PERSON;
 }
 
-/* The jobs of cron and the sessions of sshd can be in the control groups of these, but do not inherit the variable. */
+/* The jobs of cron and the sessions of sshd can be in the control groups of these, but do not inherit the variable.
+ * Those of a CI runner do. But since systemd 248 it shows that they are neither a unit's command nor a child of that. */
 char *offer_unit(void)
 {
-	AUTO_FREE char *groups = getenv("INVOCATION_ID") ? file_content("/proc/self/cgroup") : NULL;
+	long command = strtol(str_or(getenv("SYSTEMD_EXEC_PID"), "0"), NULL, 10);
+	bool is_job = command && command != getpid() && command != getppid();
+	AUTO_FREE char *groups =
+		getenv("INVOCATION_ID") && !is_job ? file_content("/proc/self/cgroup") : NULL;
 	char *end = groups ? strstr(groups, "/.control\n") : NULL, *name;
 
 	if (end) /* of a unit with Delegate= */

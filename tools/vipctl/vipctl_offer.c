@@ -310,6 +310,21 @@ static int keep(const struct options *o, const struct service_options *s, const 
 				       changed, s->check});
 }
 
+/* A person's offer for the port of a unit's takes the place of that. Otherwise any unit that stops would withdraw it. */
+static void join_unit(const struct existing *e, char **path)
+{
+	for (const struct offer_file *f = e->files.list; f < e->files.list + e->files.n; f++) {
+		AUTO_FREE char *text = f->author == OFFER_BY_UNIT ? file_content(f->path) : NULL;
+		struct offered its;
+
+		if (text && offer_parse(&e->settings, text, &its) && its.port == e->service.port &&
+			rename(*path, f->path) == 0) {
+			free(*path);
+			*path = xstrdup(f->path);
+		}
+	}
+}
+
 /* A unit must neither fail for a refusal, nor wait for a vipd that hangs. */
 static int offer(const struct options *o, const struct service_options *s, const char *name,
 	const char *section)
@@ -327,7 +342,9 @@ static int offer(const struct options *o, const struct service_options *s, const
 	client_limit_wait(OFFER_WAIT_MS);
 	if ((unit && access(o->socket, W_OK) < 0) || !existing_find(&e, o, s, name, section))
 		return 0;
-	if (!unit && existing_remove(&e, OFFER_BY_UNIT, ""))
+	if (!unit)
+		join_unit(&e, &path);
+	if (!unit && existing_remove(&e, OFFER_BY_UNIT, path))
 		return 1;
 	if (!e.settings.address.family || !e.follows_dir || !*e.service.vip)
 		return 0;
@@ -400,7 +417,7 @@ static int withdraw_existing(
 		status |= existing_remove(e, OFFER_BY_UNIT, "");
 	else if (by_unit)
 		fprintf(stderr, "vipctl: %s stays offered by another unit, in %s\n", vip, by_unit);
-	if (kept && (withdrawn || is_unit_stopping()))
+	if (kept && (withdrawn || by_unit || is_unit_stopping()))
 		fprintf(stderr,
 			"vipctl: %s stays offered by --keep, in %s; to remove that too, run: vipctl "
 			"withdraw %s\n",
