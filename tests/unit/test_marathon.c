@@ -252,7 +252,7 @@ static void test_readiness_checks(void **state)
 	/* It has passed between two lists. */
 	results_forget(r);
 	read_list(a, APP("/b", 1));
-	for (int i = 0; i < 3; i++)
+	for (int i = 0; i < 11; i++)
 		read_list(a, AWAITED(DEPLOYING));
 	assert_int_equal(results_get(r, "/a", "new", WEIGHT_HEALTHY), WEIGHT_HEALTHY);
 	assert_true(results_take_changed(r));

@@ -127,7 +127,7 @@ static void find_marathon(const struct daemon *d, struct problems *to)
 	if (s.follows && s.error)
 		problem_add(to, NULL,
 			"no Marathon answers, so the service ports of applications stay as they "
-			"were")
+			"were, and its checks stop counting after 30 s")
 			->evidence = problem_copy(to, s.error);
 }
 

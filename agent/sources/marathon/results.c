@@ -11,8 +11,9 @@
 /* Seconds for which an entry outlives the lists that have it: longer than an election takes. */
 #define KEPT 600
 
-/* Marathon drops the results of readiness checks at each step of a deployment, so vipd may never see one. */
-#define READINESS_PATIENCE 2
+/* Marathon drops the results of readiness checks at each step of a deployment, so vipd may never see one. Lists come every
+ * second, and a check may take 10 s by default. */
+#define READINESS_PATIENCE 10
 
 /* Of a task; or of an application, for its tasks that have no entry. Only the ids of applications begin with a slash. */
 struct entry {

@@ -82,10 +82,11 @@ static void judge_mesos_agent(json_object *agent, struct findings *out)
 {
 	if (get_text(agent, "error", NULL))
 		findings_add(out, SEVERITY_NOTE, get_text(agent, "error", NULL),
-			"start the agent, or set mesos_agent in vipd.conf to its URL; vipd then also "
-			"logs in there as at the masters",
-			"the Mesos agent at %s does not list its tasks, so their health is as old as "
-			"the master's", get_text(agent, "url", "?"));
+			"start the agent; if it wants a login, set mesos_agent in vipd.conf to its URL, "
+			"and give vipd a login that the masters accept, too",
+			"the Mesos agent at %s does not list its tasks, so vipd misses changes of their "
+			"health while a framework is away",
+			get_text(agent, "url", "?"));
 }
 
 void check_source(const struct facts *f, struct findings *out)
