@@ -316,6 +316,8 @@ def test_only_at_loopback(node, watch):
         w.wait(tcp, "no, but 127.0.0.1")
         w.wait(udp, "no, but ::1")
         w.wait(f"tcp/{NODE}:31001", "no")
+    with node.listen(31002, "0.0.0.0"):
+        watch("tcp/[::1]:31002").wait("tcp/[::1]:31002", "no")
 
 
 def test_bound_to_a_device(node, container, watch):

@@ -541,7 +541,8 @@ static struct ip_addr find_loopback(const struct backend *b)
 	if (b->entry.shown.state != LISTENING_NO || b->found || !can_ask(b) ||
 		diag_ask(b->all->diag, q, 2) < 0)
 		return (struct ip_addr){0};
-	for (size_t i = 0; i < ARRAY_SIZE(q); i++)
+	/* A server at 0.0.0.0 is found at 127.0.0.1, too, and is none of IPv6. */
+	for (size_t i = b->address.family == AF_INET6; i < ARRAY_SIZE(q); i++)
 		if (q[i].found == DIAG_LISTENER)
 			return q[i].address;
 	return (struct ip_addr){0};
