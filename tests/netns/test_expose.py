@@ -379,8 +379,8 @@ def test_every_form_warns_of_a_missing_vip_runs_twice_and_is_undone(node):
 
 def test_names_share_one_address(node):
     expose_name(node, SHOP, "--address=10.0.0.99/24")
-    expose_name(node, SHOP, f"--address={ADDRESS}/32")
-    expose_name(node, SHOP, f"--address={ADDRESS}/24")
+    assert "10.0.0.99/24 stops answering" in expose_name(node, SHOP, f"--address={ADDRESS}/32")
+    assert "stops answering" not in expose_name(node, SHOP, f"--address={ADDRESS}/24")
     assert "vipctl join --public --accept-terms" in expose_name(node, BLOG)
     assert f"clients use {ADDRESS}/24" in expose_name(node, BLOG, "--address=10.0.0.101/24")
     vipctl(node, "expose", "db:90", f"--address={ADDRESS}")

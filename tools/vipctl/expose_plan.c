@@ -171,6 +171,22 @@ static bool may_move(const struct planner *p, const struct known *k)
 	return (!n_others && !k->x.labels) || lacks_address(k);
 }
 
+static void remark(struct planner *p, char *line)
+{
+	AUTO_FREE char *before = p->plan.remarks, *added = line;
+
+	p->plan.remarks = xasprintf("%s%s\n", str_or(before, ""), added);
+}
+
+/* `old` may be NULL. */
+static void remark_left(struct planner *p, const char *old)
+{
+	if (old)
+		remark(p, xasprintf("Warning: %s stops answering. If DNS points there, run this "
+				    "again with --address=%s.",
+				  old, old));
+}
+
 static bool take_address(struct planner *p, struct known *k)
 {
 	const char *address = p->request->address;
@@ -198,6 +214,7 @@ static bool take_address(struct planner *p, struct known *k)
 				     "To move all of them, replace it everywhere in the pool "
 				     "(vipctl pool show %s, vipctl pool update).",
 				   k->x.address, k->x.name));
+	remark_left(p, k->x.address);
 	k->x.address = address;
 	k->x.address6 = strchr(address, ':') ? NULL : k->x.address6;
 	return true;
@@ -216,6 +233,7 @@ static bool take_address6(struct planner *p, struct known *k)
 		return refuse(p, xasprintf("all host names share one address of IPv6, and clients "
 					   "use %s now",
 					 k->x.address6));
+	remark_left(p, other ? NULL : k->x.address6);
 	if (is_same_address(k->x.address, address)) /* it was the only one */
 		k->x.address = NULL;
 	k->x.address6 = address;
@@ -248,13 +266,6 @@ static void note_old(struct planner *p, const struct entrance *e)
 }
 
 /* Takes the line over. */
-static void remark(struct planner *p, char *line)
-{
-	AUTO_FREE char *before = p->plan.remarks, *added = line;
-
-	p->plan.remarks = xasprintf("%s%s\n", str_or(before, ""), added);
-}
-
 static void remark_dropped(struct planner *p, const struct entrance *old, const struct entrance *e)
 {
 	AUTO_FREE char *before = entrance_options_text(&old->options),
