@@ -156,6 +156,7 @@ int main(int argc, char **argv)
 	unsigned int port;
 
 	settings.folder = settings.secrets = argv[1];
+	settings.hop = folder_make_hops(argv[1]) < 0 ? HOP_ABSTRACT : HOP_FILE;
 	settings.socket = xasprintf("%s/haproxy.sock", argv[1]);
 	settings.master = xasprintf("%s/master.sock", argv[1]);
 	settings.certificate = xasprintf("%s/autocert.pem", argv[1]);

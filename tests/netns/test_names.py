@@ -200,7 +200,7 @@ def test_containers_resolve_all_names_through_dnsmasq(overlay, node, processes, 
 def test_names_follow_the_document(overlay, node):
     """Nothing is denied before there is a table, and a failed poll withdraws nothing."""
     overlay.write_document(TASKS[:1])
-    wait_until(lambda: len(node.get("/v1/table")) == 1, "the other names go")
+    wait_until(lambda: "both" not in str(node.get("/v1/table")), "the other names go")
     assert status(node, f"both.marathon.{ZONE}")[0] == "NOERROR", "it lingers"
     assert ask(node, REDIS) == [ADDRESS]
     overlay.document.write_text("{")

@@ -34,6 +34,7 @@ def main():
         skip("needs root, for a network namespace")
     with tempfile.TemporaryDirectory() as folder:
         os.chmod(folder, 0o755)
+        os.mkdir(f"{folder}/hops")
         make_certificate(f"{folder}/autocert.pem")
         pool = subprocess.run([vipctl, "pool", "check", case.with_suffix(".json")], check=True, capture_output=True, text=True)
         config = pathlib.Path(folder, "haproxy.cfg")

@@ -313,7 +313,7 @@ static int keep(const struct options *o, const struct service_options *s, const 
 /* A person's offer for the port of a unit's takes the place of that. Otherwise any unit that stops would withdraw it. */
 static void join_unit(const struct existing *e, char **path)
 {
-	for (const struct offer_file *f = e->files.list; f < e->files.list + e->files.n; f++) {
+	for (const struct offer_file *f = e->files.list; f && f < e->files.list + e->files.n; f++) {
 		AUTO_FREE char *text = f->author == OFFER_BY_UNIT ? file_content(f->path) : NULL;
 		struct offered its;
 

@@ -106,7 +106,7 @@ static int cmp_id(const void *a, const void *b)
 static void find_failed(struct reader *r, const struct vip_table *last)
 {
 	for (const struct vip_table *t = last; t; t = t->pools)
-		for (const struct vip *vip = t->vips; vip < t->vips + t->n_vips; vip++)
+		for (const struct vip *vip = t->vips; vip && vip < t->vips + t->n_vips; vip++)
 			for (size_t k = 0; k < vip->n_backends; k++)
 				if (vip->backends[k].by_marathon &&
 					vip->backends[k].weight_reason == WEIGHT_UNHEALTHY)

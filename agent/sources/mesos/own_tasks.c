@@ -94,7 +94,7 @@ static void tell(struct own_tasks *o)
 	AUTO_FREE struct own_task *told = NULL;
 	size_t n = 0;
 
-	for (struct task *t = o->list; t < o->list + o->n; t++) {
+	for (struct task *t = o->list; t && t < o->list + o->n; t++) {
 		if (o->error &&
 			(t->reason != t->reason_then || now_ns() > o->answered_at + WORD_LIFE))
 			t->known.word = AGENT_UNASKED;
@@ -159,7 +159,7 @@ static void on_done(void *userdata, const struct request_end *end)
 		log_info("mesos agent: %s: %s", o->url, str_or(error, "answers again"));
 	free(o->error);
 	o->error = error ? xstrdup(error) : NULL;
-	for (struct task *t = o->list; !error && t < o->list + o->n; t++) {
+	for (struct task *t = o->list; !error && t && t < o->list + o->n; t++) {
 		t->known.word = t->heard;
 		t->known.before_boot &= !t->heard; /* a framework may use an id again */
 		t->reason_then = o->outdated ? t->reason_then : t->reason;

@@ -190,7 +190,7 @@ static bool is_not_vouched_for(void *userdata, const struct vip *vip, const stru
 
 static bool has_any_gone(struct mesos_source *m, const struct vip_table *t)
 {
-	for (const struct vip *vip = t->vips; vip < t->vips + t->n_vips; vip++)
+	for (const struct vip *vip = t->vips; vip && vip < t->vips + t->n_vips; vip++)
 		for (const struct vip_backend *b = vip->backends;
 			b < vip->backends + vip->n_backends; b++)
 			if (m->published
