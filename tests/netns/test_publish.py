@@ -261,7 +261,8 @@ def test_a_new_leader_without_its_registry_publishes_nothing_empty(overlay, api)
         for n in m.nodes:
             call(m.control(n), "batch", {"operations": [
                 ["raw", {"document": None}], ["agent", {"hostname": agent}],
-                ["app", {"id": "/web", "instances": 12, "ports": [{"labels": {"VIP_0": "1.2.3.4:80"}}]}]]})
+                ["app", {"id": "/web", "instances": 0, "ports": [{"labels": {"VIP_0": "1.2.3.4:80"}}]}],
+                *(["task", {"app": "/web", "id": f"web.{i}"}] for i in range(12))]})
         call(m.control(second), "leader", {"leader": f"{first.address}:{PORT}"})
         call(m.control(first), "leader", {"leader": "self"})
         overlay.start(**{**m.options, "mesos_api": api})
