@@ -97,7 +97,7 @@ def test_a_name_outlasts_its_only_task(cluster):
     wait_until(lambda: not node.vips() and node.services() == {f"tcp {address}:80": {}}, "the task is gone")
     assert dig(shell(node), name) == ("NOERROR", [address])
     assert node.connect_error(f"{address}:80") == "refused"
-    assert "vip-withdrawn" in json.dumps(node.api("/v1/problems"))
+    assert "vip-withdrawn" in json.dumps(node.status()["problems"])
 
 
 @pytest.mark.parametrize("how", [signal.SIGTERM, signal.SIGKILL])

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What a task's own node knows better than the master: its health, that it still runs, and that its host has rebooted."""
+"""What a task's own node knows better than the master: its health, that it runs, and that its host has booted."""
 import json
 import os
 import signal
@@ -41,12 +41,14 @@ def start(cluster, **options):
 
 def deploy(cluster, instances=2, labels={"VIP_0": VIP}, **more):
     """One task on each of the first nodes. Returns their ids."""
-    return cluster.deploy("/web", labels, instances=instances, agents=[n.address for n in cluster.nodes[:instances]], **more)
+    agents = [n.address for n in cluster.nodes[:instances]]
+    return cluster.deploy("/web", labels, instances=instances, agents=agents, **more)
 
 
 def used(node, vip=TCP):
     """The numbers of the nodes whose tasks get connections, from 0."""
-    return sorted(int(b.split(":")[0].split(".")[3]) - 11 for b, weight in node.services().get(vip, {}).items() if weight)
+    backends = node.services().get(vip, {})
+    return sorted(int(b.split(":")[0].split(".")[3]) - 11 for b, weight in backends.items() if weight)
 
 
 def wait_used(node, wanted, vip=TCP):
@@ -227,7 +229,8 @@ def test_a_task_gets_nothing_before_it_is_ready_in_marathon(cluster):
     node.start_vipd(marathon=marathon.url)
     tasks = deploy(cluster)
     app = {"id": "/web", "readinessChecks": [{"name": "r"}], "tasks": [{"id": t} for t in tasks]}
-    marathon.tell({**app, "deployments": [{"id": "d"}], "readinessCheckResults": [{"taskId": tasks[1], "ready": False}]})
+    results = [{"taskId": tasks[1], "ready": False}]
+    marathon.tell({**app, "deployments": [{"id": "d"}], "readinessCheckResults": results})
     wait_used(node, [0])
     assert "has not passed its checks in Marathon" in " ".join(node.vipctl("why", tasks[1], json=False).stdout.split())
     marathon.tell(app)
