@@ -3,7 +3,6 @@
 the clients choose their ports."""
 import concurrent.futures
 import itertools
-import select
 import signal
 import socket
 import struct
@@ -316,8 +315,6 @@ def test_the_host_reaches_a_backend_directly_beside_a_vip_that_cannot_be_protect
     for place, _, direct in cases:
         world.twins(node, place, [direct])
     wait_until(lambda: all_are("directly"), "vipd has seen the direct connections")
-    while waiting := select.select(list(world.listeners.values()), [], [], 0)[0]:
-        world.sockets.enter_context(waiting[0].accept()[0])  # else a twin would get another connection's server end
     for case in cases:
         direct_twins(world, node, *case)
     twins = [c for place, vip, direct in cases for c in world.twins(node, place, [direct, vip])]

@@ -52,8 +52,12 @@ class Sockets(contextlib.ExitStack):
         s.settimeout(timeout)
         with postmortem.noting(node.netns, s, host, port):
             s.connect((host, port))
-        [listener], _, _ = select.select(listeners, [], [], PATIENCE)
-        server = self.enter_context(listener.accept()[0])
+        while True:
+            [listener], _, _ = select.select(listeners, [], [], PATIENCE)
+            server, peer = listener.accept()
+            self.enter_context(server)
+            if peer[1] >= 1024:  # else it is a handshake that vipd, on a slow machine, has not reset in time
+                break
         server.settimeout(PATIENCE)
         return Connection(node.netns, s, server, host, port)
 
