@@ -228,6 +228,7 @@ def test_a_task_gets_nothing_before_it_is_ready_in_marathon(cluster):
     marathon, node = Marathon(cluster), cluster.master
     node.start_vipd(marathon=marathon.url)
     tasks = deploy(cluster)
+    wait_used(node, [0, 1])
     app = {"id": "/web", "readinessChecks": [{"name": "r"}], "tasks": [{"id": t} for t in tasks]}
     results = [{"taskId": tasks[1], "ready": False}]
     marathon.tell({**app, "deployments": [{"id": "d"}], "readinessCheckResults": results})
