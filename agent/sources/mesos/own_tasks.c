@@ -86,7 +86,7 @@ static void load(struct own_tasks *o)
 		*ARRAY_ADD(o->list, o->n) =
 			(struct task){.known.id = (uint32_t)strtoul(id, NULL, 16),
 				.known.before_boot = strcmp(boot, boot_id()) != 0};
-	o->n = array_sort_unique(o->list, o->n, sizeof(*o->list), cmp_task);
+	o->n = o->list ? array_sort_unique(o->list, o->n, sizeof(*o->list), cmp_task) : 0;
 }
 
 static void tell(struct own_tasks *o)
@@ -94,7 +94,9 @@ static void tell(struct own_tasks *o)
 	AUTO_FREE struct own_task *told = NULL;
 	size_t n = 0;
 
-	for (struct task *t = o->list; t && t < o->list + o->n; t++) {
+	for (size_t i = 0; i < o->n; i++) {
+		struct task *t = &o->list[i];
+
 		if (o->error &&
 			(t->reason != t->reason_then || now_ns() > o->answered_at + WORD_LIFE))
 			t->known.word = AGENT_UNASKED;
@@ -159,7 +161,9 @@ static void on_done(void *userdata, const struct request_end *end)
 		log_info("mesos agent: %s: %s", o->url, str_or(error, "answers again"));
 	free(o->error);
 	o->error = error ? xstrdup(error) : NULL;
-	for (struct task *t = o->list; !error && t && t < o->list + o->n; t++) {
+	for (size_t i = 0; !error && i < o->n; i++) {
+		struct task *t = &o->list[i];
+
 		t->known.word = t->heard;
 		t->known.before_boot &= !t->heard; /* a framework may use an id again */
 		t->reason_then = o->outdated ? t->reason_then : t->reason;
@@ -243,7 +247,7 @@ void own_tasks_set_table(struct own_tasks *o, const struct vip_table *table)
 			checker_readiness(o->checker), &o->node->own[i], add_task, &l);
 	free(o->list);
 	o->list = l.list;
-	o->n = array_sort_unique(l.list, l.n, sizeof(*l.list), cmp_task);
+	o->n = l.list ? array_sort_unique(l.list, l.n, sizeof(*l.list), cmp_task) : 0;
 	o->outdated |= l.has_news;
 	if (!o->asking && (l.has_news || (o->n && !timer_is_on(o->timer))))
 		timer_at(o->timer, now_ns() + ASK_SOON);
