@@ -88,8 +88,7 @@ static void show_count(json_object *o, const char *key, const char *one, const c
 /* Nomad, Consul and Docker on this node. */
 static void show_locals(json_object *list)
 {
-	for (size_t i = 0; i < get_length(list); i++) {
-		json_object *local = json_object_array_get_idx(list, i);
+	FOR_ITEMS (local, list) {
 		int64_t n = get_int(local, "services");
 
 		printf("          %s: %s; %" PRId64 " service%s of this node\n",
@@ -163,8 +162,7 @@ static void show_rejections(json_object *status)
 {
 	static const size_t shown = 5;
 	json_object *table = get(status, "table");
-	json_object *list = get(table, "rejections");
-	size_t n = list ? json_object_array_length(list) : 0, n_others = 0;
+	size_t n_others = 0;
 
 	if (get_int(table, "rejected") && is_without_mesos(status))
 		printf("Left out  %" PRId64 " service%s:\n", get_int(table, "rejected"),
@@ -172,8 +170,7 @@ static void show_rejections(json_object *status)
 	else if (get_int(table, "rejected"))
 		printf("Left out  %" PRId64 " task%s or label%s:\n", get_int(table, "rejected"),
 			plural(get_int(table, "rejected")), plural(get_int(table, "rejected")));
-	for (size_t i = 0; i < n; i++) {
-		json_object *r = json_object_array_get_idx(list, i);
+	FOR_ITEMS (r, get(table, "rejections")) {
 		const char *key = get_text(r, "key", "");
 
 		if (strcmp(get_text(r, "reason", ""), reject_text(REJECT_ROUTER)) == 0) {
@@ -309,17 +306,13 @@ static void show_listener(json_object *l, const char *before)
 /* Those that answer in the line that was begun, each other one in a line of its own. */
 static void show_listeners(json_object *listen)
 {
-	size_t n = get_length(listen), n_well = 0;
+	size_t n_well = 0;
 
-	for (size_t i = 0; i < n; i++) {
-		json_object *l = json_object_array_get_idx(listen, i);
-
+	FOR_ITEMS (l, listen)
 		if (!get_text(l, "error", NULL))
 			show_listener(l, n_well++ ? ", " : " on ");
-	}
 	puts(n_well ? "" : " nowhere");
-	for (size_t i = 0; i < n; i++) {
-		json_object *l = json_object_array_get_idx(listen, i);
+	FOR_ITEMS (l, listen) {
 		const char *error = get_text(l, "error", NULL);
 
 		if (error) {
@@ -355,12 +348,9 @@ static void show_namespaces(json_object *n)
 		return;
 	printf("Containers with a network namespace: %" PRId64 ", programmed %" PRId64 "\n",
 		get_int(n, "registered"), get_int(n, "programmed"));
-	for (size_t i = 0; i < shown; i++) {
-		json_object *t = json_object_array_get_idx(troubles, i);
-
+	FOR_ITEMS (t, troubles)
 		printf("          %s: FAILING: %s\n", get_text(t, "name", "?"),
 			get_text(t, "problem", "?"));
-	}
 	if (bad > (int64_t)shown)
 		printf("          ... and more: vipctl namespaces\n");
 }
@@ -477,9 +467,7 @@ static int show_vips(json_object *vips)
 	c = columns_new(5, headings);
 	columns_may_cut(c, 0);
 	columns_may_cut(c, 4);
-	for (size_t i = 0; i < get_length(vips); i++) {
-		json_object *v = json_object_array_get_idx(vips, i);
-
+	FOR_ITEMS (v, vips) {
 		add_vip(c, get_text(v, "vip", "?"));
 		columns_add(c, "%s", get_text(v, "protocol", "?"));
 		add_endpoint(c, get_text(v, "address", "?"), get_int(v, "port"));
@@ -562,18 +550,14 @@ static void show_backends(json_object *backends, json_object *draining)
 
 	columns_may_cut(c, 4);
 	columns_may_cut(c, 5);
-	for (size_t i = 0; i < get_length(backends); i++) {
-		json_object *b = json_object_array_get_idx(backends, i);
-
+	FOR_ITEMS (b, backends) {
 		add_endpoint(c, get_text(b, "address", "?"), get_int(b, "port"));
 		add_counts(c, b);
 		columns_add(c, "%s", get_text(b, "agent", "?"));
 		columns_add(c, "%s", get_text(b, "task", "?"));
 		add_state(c, b);
 	}
-	for (size_t i = 0; i < get_length(draining); i++) {
-		json_object *d = json_object_array_get_idx(draining, i);
-
+	FOR_ITEMS (d, draining) {
 		add_endpoint(c, get_text(d, "address", "?"), get_int(d, "port"));
 		add_counts(c, d);
 		columns_add(c, "-");
@@ -695,8 +679,7 @@ static int show_namespace_list(json_object *list)
 	columns_may_cut(c, 0);
 	columns_may_cut(c, 3);
 	columns_may_cut(c, 4);
-	for (size_t i = 0; i < json_object_array_length(list); i++) {
-		json_object *n = json_object_array_get_idx(list, i);
+	FOR_ITEMS (n, list) {
 		const char *problem = get_text(n, "problem", NULL);
 		const char *address = get_text(n, "address", get_text(n, "address6", "-"));
 		char age[32];
@@ -725,13 +708,9 @@ static json_object *flatten(json_object *vips)
 	static const char *const lists[] = {"backends", "draining"};
 	json_object *flat = json_object_new_array();
 
-	for (size_t i = 0; i < get_length(vips); i++) {
-		json_object *v = json_object_array_get_idx(vips, i);
-
+	FOR_ITEMS (v, vips) {
 		for (size_t k = 0; k < 2; k++)
-			for (size_t m = 0; m < get_length(get(v, lists[k])); m++) {
-				json_object *b = json_object_array_get_idx(get(v, lists[k]), m);
-
+			FOR_ITEMS (b, get(v, lists[k])) {
 				json_object_object_add(b, "vip", json_object_get(get(v, "vip")));
 				json_object_object_add(
 					b, "protocol", json_object_get(get(v, "protocol")));
@@ -745,12 +724,9 @@ static json_object *flatten(json_object *vips)
 
 static int judge_backends(json_object *flat)
 {
-	for (size_t i = 0; i < get_length(flat); i++) {
-		json_object *b = json_object_array_get_idx(flat, i);
-
+	FOR_ITEMS (b, flat)
 		if (!get_bool(b, "draining") && get_bool(b, "usable") && !get_bool(b, "in_kernel"))
 			return 1;
-	}
 	return 0;
 }
 
@@ -768,8 +744,7 @@ static int show_flat(json_object *flat)
 	columns_may_cut(c, 1);
 	columns_may_cut(c, 5);
 	columns_may_cut(c, 6);
-	for (size_t i = 0; i < get_length(flat); i++) {
-		json_object *b = json_object_array_get_idx(flat, i);
+	FOR_ITEMS (b, flat) {
 		const char *vip = get_text(b, "vip", "?");
 
 		add_endpoint(c, get_text(b, "address", "?"), get_int(b, "port"));
@@ -791,13 +766,10 @@ static json_object *only_on(json_object *flat, const char *address)
 {
 	json_object *kept = json_object_new_array();
 
-	for (size_t i = 0; i < get_length(flat); i++) {
-		json_object *b = json_object_array_get_idx(flat, i);
-
+	FOR_ITEMS (b, flat)
 		if (strcmp(get_text(b, get_bool(b, "draining") ? "address" : "agent", ""),
 			    address) == 0)
 			json_object_array_add(kept, json_object_get(b));
-	}
 	return kept;
 }
 

@@ -26,12 +26,9 @@ static void show_verdict(const struct findings *f, bool of_cluster)
 
 static void show(const struct findings *f, bool all, bool of_cluster)
 {
-	for (size_t i = 0; i < get_length(f->list); i++) {
-		json_object *o = json_object_array_get_idx(f->list, i);
-
+	FOR_ITEMS (o, f->list)
 		if (all || strcmp(get_text(o, "severity", ""), "ok") != 0)
 			show_finding(o);
-	}
 	show_verdict(f, of_cluster);
 }
 
@@ -39,11 +36,8 @@ static void show_json(const struct findings *f)
 {
 	json_object *o = json_object_new_object();
 
-	for (size_t i = 0; i < get_length(f->list); i++) {
-		json_object *finding = json_object_array_get_idx(f->list, i);
-
+	FOR_ITEMS (finding, f->list)
 		old_keys_add(finding, OLD_KEYS_FINDING, finding);
-	}
 	json_object_object_add(o, "ok", json_object_new_boolean(f->worst < SEVERITY_WARNING));
 	json_object_object_add(o, "worst", json_object_new_string(severity_name(f->worst)));
 	json_object_object_add(o, "findings", json_object_get(f->list));

@@ -116,14 +116,11 @@ static const char *name_of(json_object *drain)
 /* The drain of the same node or backend; NULL: none. The caller puts it. */
 static json_object *find(json_object *drains, json_object *what)
 {
-	for (size_t i = 0; i < get_length(drains); i++) {
-		json_object *d = json_object_array_get_idx(drains, i);
-
+	FOR_ITEMS (d, drains)
 		if (strcmp(get_text(d, "backend", ""), get_text(what, "backend", "")) == 0 &&
 			(get_text(what, "backend", NULL) ||
 				strcmp(get_text(d, "node", ""), get_text(what, "node", "")) == 0))
 			return json_object_get(d);
-	}
 	return NULL;
 }
 
@@ -157,14 +154,9 @@ static bool is_used(json_object *drain)
 
 static bool has_used_primary(json_object *drain)
 {
-	json_object *backends = get(drain, "backends");
-
-	for (size_t i = 0; i < get_length(backends); i++) {
-		json_object *b = json_object_array_get_idx(backends, i);
-
+	FOR_ITEMS (b, get(drain, "backends"))
 		if (get_bool(b, "used") && get_bool(b, "has_primary"))
 			return true;
-	}
 	return false;
 }
 
@@ -238,8 +230,7 @@ static void show(json_object *drain)
 	}
 	c = columns_new(4, headings);
 	columns_may_cut(c, 0);
-	for (size_t i = 0; i < get_length(backends); i++) {
-		json_object *b = json_object_array_get_idx(backends, i);
+	FOR_ITEMS (b, backends) {
 		const char *vip = get_text(b, "vip", "?");
 
 		columns_add(c, "%.*s%s", short_name(vip), vip, after_suffix(vip));
@@ -259,13 +250,11 @@ static void show(json_object *drain)
 /* "12 connections left: redis.marathon:6379 10, web.marathon:80 2" */
 static void show_left(json_object *drain)
 {
-	json_object *backends = get(drain, "backends");
 	int64_t n = get_int(drain, "connections");
 	int n_shown = 0;
 
 	printf("%" PRId64 " connection%s left", n, plural(n));
-	for (size_t i = 0; i < get_length(backends); i++) {
-		json_object *b = json_object_array_get_idx(backends, i);
+	FOR_ITEMS (b, get(drain, "backends")) {
 		const char *vip = get_text(b, "vip", "?");
 
 		if (get_int(b, "connections") > 0)

@@ -73,8 +73,7 @@ static int show_members(json_object *nodes)
 
 	columns_may_cut(c, 6);
 	json_object_array_sort(nodes, cmp_members);
-	for (size_t i = 0; i < json_object_array_length(nodes); i++) {
-		json_object *n = json_object_array_get_idx(nodes, i);
+	FOR_ITEMS (n, nodes) {
 		json_object *ids = get(n, "problems");
 		AUTO_FREE char *remark = remark_on(n);
 		char time[32];
@@ -110,9 +109,7 @@ static int show_links(json_object *answer)
 	char buf[32];
 
 	columns_may_cut(c, 6);
-	for (size_t i = 0; i < json_object_array_length(links); i++) {
-		json_object *l = json_object_array_get_idx(links, i);
-
+	FOR_ITEMS (l, links) {
 		columns_add(c, "%s", get_text(l, "address", "?"));
 		columns_add(c, "%s ago", time_text(get_seconds(l, "heard"), buf));
 		columns_add(c, "%.2f ms", 1e3 * get_seconds(l, "rtt_median"));

@@ -293,13 +293,11 @@ static int run_list(const struct options *o)
 	c = columns_new(5, headings);
 	for (size_t i = 0; i < get_length(pools); i++) {
 		json_object *pool = json_object_array_get_idx(pools, i), *d = get(pool, "document");
-		json_object *frontends = get(get(d, "haproxy"), "frontends");
 		const char *role = get_text(d, "role", "?");
 		AUTO_FREE char *ports =
 			xasprintf("%" PRId64, get_int(get(get(d, "haproxy"), "stats"), "bindPort"));
 
-		for (size_t k = 0; k < get_length(frontends); k++) {
-			json_object *f = json_object_array_get_idx(frontends, k);
+		FOR_ITEMS (f, get(get(d, "haproxy"), "frontends")) {
 			char *longer = xasprintf("%s, %" PRId64, ports, get_int(f, "bindPort"));
 
 			free(ports);
@@ -327,8 +325,7 @@ static bool show_address(json_object *pool, const struct address_keys *keys)
 	if (!*address)
 		return true;
 	putchar('\n');
-	for (size_t i = 0; i < get_length(instances); i++) {
-		json_object *instance = json_object_array_get_idx(instances, i);
+	FOR_ITEMS (instance, instances) {
 		const char *error = get_text(instance, keys->error, NULL);
 
 		if (!get(instance, keys->holds))
@@ -340,13 +337,10 @@ static bool show_address(json_object *pool, const struct address_keys *keys)
 	}
 	if (!found)
 		printf("No node has the address %s.\n", address);
-	for (size_t i = 0; i < get_length(instances); i++) {
-		json_object *instance = json_object_array_get_idx(instances, i);
-
+	FOR_ITEMS (instance, instances)
 		if (get(instance, keys->error) && !get(instance, keys->holds))
 			printf("%s cannot take it: %s\n", get_text(instance, "address", "?"),
 				get_text(instance, keys->error, ""));
-	}
 	return found && !refused;
 }
 
@@ -400,8 +394,7 @@ static int show_status(const struct options *o, json_object *pool)
 	struct columns *c = columns_new(3, headings);
 	bool fails = false;
 
-	for (size_t i = 0; i < get_length(instances); i++) {
-		json_object *instance = json_object_array_get_idx(instances, i);
+	FOR_ITEMS (instance, instances) {
 		const char *error = get_text(instance, "error", "");
 		const char *certificates = get_text(instance, "certificates", "");
 
@@ -412,9 +405,7 @@ static int show_status(const struct options *o, json_object *pool)
 			error, *certificates ? "; no new certificate for " : "", certificates);
 	}
 	columns_print(c, stdout, 0);
-	for (size_t i = 0; i < get_length(instances); i++) {
-		json_object *instance = json_object_array_get_idx(instances, i);
-
+	FOR_ITEMS (instance, instances) {
 		show_closed(instance);
 		fails |= show_faults(instance, "down") || get(instance, "closed") ||
 			 get(instance, "incomplete");
@@ -440,8 +431,7 @@ static void add_endpoint_rows(struct columns *c, json_object *instances, const c
 {
 	bool first = true;
 
-	for (size_t i = 0; i < get_length(instances); i++) {
-		json_object *instance = json_object_array_get_idx(instances, i);
+	FOR_ITEMS (instance, instances) {
 		json_object *port = get(get(instance, "ports"), name);
 
 		if (!port)

@@ -28,8 +28,7 @@ static void show_rejections(json_object *list, int64_t n_all)
 	columns_may_cut(c, 1);
 	columns_may_cut(c, 2);
 	columns_may_cut(c, 3);
-	for (size_t i = 0; i < get_length(list); i++) {
-		json_object *r = json_object_array_get_idx(list, i);
+	FOR_ITEMS (r, list) {
 		const char *key = get_text(r, "key", ""), *value = get_text(r, "value", "");
 
 		columns_add(c, "%s", get_text(r, "task", ""));

@@ -88,12 +88,9 @@ static void show_lines(json_object *list)
 	size_t n_shown = 0;
 
 	for (int well = 0; well <= 1; well++)
-		for (size_t i = 0; i < get_length(list); i++) {
-			json_object *o = json_object_array_get_idx(list, i);
-
+		FOR_ITEMS (o, list)
 			if (well == (get(o, "problem") == NULL) && n_shown++ < LINES_MAX)
 				show_line(o);
-		}
 	if (n_shown > LINES_MAX)
 		printf("  and %zu more\n", n_shown - LINES_MAX);
 }
@@ -122,9 +119,7 @@ static void add_steps(json_object *o, struct findings *found)
 {
 	json_object *error;
 
-	for (size_t i = 0; i < get_length(found->list); i++) {
-		json_object *step = json_object_array_get_idx(found->list, i);
-
+	FOR_ITEMS (step, found->list) {
 		old_keys_add(step, OLD_KEYS_WHY_STEP, step);
 		json_object_array_add(get(o, "steps"), json_object_get(step));
 	}

@@ -150,12 +150,9 @@ void check_overlay(const struct facts *f, struct findings *out)
 /* The member with this address, not an earlier id of it; NULL: none. */
 static json_object *find_member(const struct facts *f, const char *address)
 {
-	for (size_t i = 0; i < get_length(f->nodes); i++) {
-		json_object *m = json_object_array_get_idx(f->nodes, i);
-
+	FOR_ITEMS (m, f->nodes)
 		if (strcmp(get_text(m, "address", ""), address) == 0 && !get_bool(m, "replaced"))
 			return m;
-	}
 	return NULL;
 }
 
@@ -166,9 +163,7 @@ static bool is_lossy(const struct facts *f, const char *address)
 	json_object *links = get(f->links, "links");
 	size_t n = get_length(links), n_lossy = 0;
 
-	for (size_t i = 0; i < n; i++) {
-		json_object *l = json_object_array_get_idx(links, i);
-
+	FOR_ITEMS (l, links) {
 		if (get_seconds(l, "loss") < LOSSY)
 			continue;
 		n_lossy++;

@@ -253,13 +253,10 @@ static const char *vip_at(const struct facts *f, const struct ip_addr *a, unsign
 	char address[IP_ADDR_STRLEN];
 
 	ip_addr_format(a, address);
-	for (size_t i = 0; i < get_length(f->table); i++) {
-		json_object *v = json_object_array_get_idx(f->table, i);
-
+	FOR_ITEMS (v, f->table)
 		if ((unsigned int)get_int(v, "port") == port &&
 			strcmp(get_text(v, "address", ""), address) == 0)
 			return get_text(v, "vip", NULL);
-	}
 	return NULL;
 }
 

@@ -21,8 +21,7 @@ const char *facts_beyond_nat(const struct facts *f)
 	const char *found = NULL, *contact = get_text(get(f->status, "node"), "toward", "");
 	bool all_unproven = get_length(links) > 0;
 
-	for (size_t i = 0; i < get_length(links); i++) {
-		json_object *link = json_object_array_get_idx(links, i);
+	FOR_ITEMS (link, links) {
 		const char *address = get_text(link, "address", "");
 
 		all_unproven &= get_bool(link, "udp_unproven");

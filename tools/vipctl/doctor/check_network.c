@@ -187,9 +187,7 @@ void check_ways(const struct facts *f, struct findings *out)
 	json_object *first = NULL;
 	size_t n = 0, n_protected = 0;
 
-	for (size_t i = 0; i < get_length(f->table); i++) {
-		json_object *vip = json_object_array_get_idx(f->table, i);
-
+	FOR_ITEMS (vip, f->table) {
 		n_protected += get_bool(vip, "protected");
 		if (get(vip, "collisions") && n++ == 0)
 			first = vip;
@@ -333,9 +331,7 @@ static struct ip_vip *find_ip_vips(const struct facts *f, size_t *ret_n)
 
 	if (!list)
 		abort();
-	for (size_t i = 0; i < get_length(f->table); i++) {
-		json_object *v = json_object_array_get_idx(f->table, i);
-
+	FOR_ITEMS (v, f->table) {
 		if (get_text(v, "name", NULL) || strcmp(get_text(v, "state", ""), "refused") == 0 ||
 			ip_addr_parse(get_text(v, "address", ""), &list[n].address) < 0)
 			continue;
@@ -514,7 +510,6 @@ static void judge_servers(const struct facts *f, struct findings *out)
 static void judge_other_names(const struct facts *f, struct findings *out)
 {
 	AUTO_FREE char *line = xasprintf("nameserver %s\n", str_or(f->name.server, "127.0.0.61"));
-	json_object *list = get(get(f->status, "dns"), "listen");
 
 	if (f->texts[FACT_RESOLVED] && strstr(str_or(f->texts[FACT_UPLINKS], ""), line))
 		findings_add(out, SEVERITY_WARNING, "/run/systemd/resolve/resolv.conf names it",
@@ -522,8 +517,7 @@ static void judge_other_names(const struct facts *f, struct findings *out)
 			"systemctl restart systemd-resolved. vipd.service needs no such line",
 			"other names may not resolve: vipd is a global server of systemd-resolved, "
 			"which then ignores the servers in /etc/resolv.conf");
-	for (size_t i = 0; i < get_length(list); i++) {
-		json_object *l = json_object_array_get_idx(list, i);
+	FOR_ITEMS (l, get(get(f->status, "dns"), "listen")) {
 		const char *a = get_text(l, "address", "::1");
 
 		if (get_int(l, "port") == 53 && strncmp(a, "127.", 4) != 0 && strcmp(a, "::1") != 0)

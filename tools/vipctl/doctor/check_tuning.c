@@ -31,8 +31,7 @@ static long find_covered_port(const struct facts *f, long lowest)
 	for (size_t i = 0; i < get_length(f->table); i++) {
 		json_object *list = get(json_object_array_get_idx(f->table, i), "backends");
 
-		for (size_t k = 0; k < get_length(list); k++) {
-			json_object *b = json_object_array_get_idx(list, k);
+		FOR_ITEMS (b, list) {
 			long port = (long)get_int(b, "port");
 
 			if (port >= lowest && port < USUAL_LOWEST_PORT &&

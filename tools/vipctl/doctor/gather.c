@@ -350,11 +350,8 @@ static void find_peers(struct facts *f)
 	add_contacts(f, facts_config(f, "contacts", ""), port);
 	for (size_t i = 0; i < f->n_masters; i++)
 		add_master_peer(f, f->masters[i].url, port);
-	for (size_t i = 0; i < get_length(f->nodes); i++) {
-		json_object *m = json_object_array_get_idx(f->nodes, i);
-
+	FOR_ITEMS (m, f->nodes)
 		add_peer(f, get_text(m, "address", ""), (unsigned int)get_int(m, "port"));
-	}
 	add_agents(f, port);
 	probe_dial(f->peers, f->n_peers);
 }
@@ -386,10 +383,7 @@ static void ask_masters(struct facts *f)
  * nowhere. */
 static char *find_name_server(const struct facts *f)
 {
-	json_object *list = get(get(f->status, "dns"), "listen");
-
-	for (size_t i = 0; i < get_length(list); i++) {
-		json_object *l = json_object_array_get_idx(list, i);
+	FOR_ITEMS (l, get(get(f->status, "dns"), "listen")) {
 		const char *address = get_text(l, "address", "");
 		int64_t port = get_int(l, "port");
 

@@ -42,12 +42,9 @@ static void add(struct findings *out, json_object *problem, const char *evidence
 
 void listed_add(const struct facts *f, struct findings *out)
 {
-	for (size_t i = 0; i < get_length(list_of(f)); i++) {
-		json_object *p = json_object_array_get_idx(list_of(f), i);
-
+	FOR_ITEMS (p, list_of(f))
 		if (has(p, "check", out->check))
 			add(out, p, get_text(p, "evidence", NULL), NULL);
-	}
 }
 
 void listed_add_rest(const struct facts *f, struct findings *out)
@@ -59,8 +56,7 @@ void listed_add_rest(const struct facts *f, struct findings *out)
 			has(f->status, "verdict", "problem") ? SEVERITY_ERROR : SEVERITY_WARNING,
 			get_text(f->status, "summary", NULL), RESTART,
 			"this vipd is too old to list its problems");
-	for (size_t i = 0; i < get_length(list_of(f)); i++) {
-		json_object *p = json_object_array_get_idx(list_of(f), i);
+	FOR_ITEMS (p, list_of(f)) {
 		size_t k = 0;
 
 		while (k < n_checks && !has(p, "check", checks[k].name))
@@ -83,8 +79,7 @@ void listed_add_cluster(const struct facts *f, struct findings *out)
 			"the problems of the other nodes are not known");
 	else if (get_int(cluster, "ok") == get_int(cluster, "nodes"))
 		findings_add(out, SEVERITY_OK, NULL, NULL, "%s", get_text(cluster, "summary", "?"));
-	for (size_t i = 0; i < get_length(problems); i++) {
-		json_object *p = json_object_array_get_idx(problems, i);
+	FOR_ITEMS (p, problems) {
 		double s = (double)(time(NULL) - get_int(p, "since"));
 		AUTO_FREE char *since = xasprintf("for %s", time_text(s > 0 ? s : 0, age));
 
@@ -100,12 +95,9 @@ void listed_add_cluster(const struct facts *f, struct findings *out)
 
 bool listed_is_well(const struct facts *f, const struct findings *out)
 {
-	for (size_t i = 0; i < get_length(list_of(f)); i++) {
-		json_object *p = json_object_array_get_idx(list_of(f), i);
-
+	FOR_ITEMS (p, list_of(f))
 		if (has(p, "check", out->check) && severity_of(p) >= SEVERITY_WARNING)
 			return false;
-	}
 	return list_of(f) != NULL;
 }
 

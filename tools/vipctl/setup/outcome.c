@@ -92,8 +92,7 @@ static bool add_troubles(const struct facts *f, bool is_member, struct findings 
 
 	findings_init(&all);
 	checks_run(f, &all);
-	for (size_t i = 0; i < get_length(all.list); i++) {
-		json_object *o = json_object_array_get_idx(all.list, i);
+	FOR_ITEMS (o, all.list) {
 		const char *severity = get_text(o, "severity", ""),
 			   *check = get_text(o, "check", "");
 		bool is_error = strcmp(severity, "error") == 0;
