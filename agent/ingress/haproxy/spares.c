@@ -5,6 +5,7 @@
 
 #include "agent/base/arena.h"
 #include "agent/base/array.h"
+#include "agent/base/items.h"
 #include "agent/base/strset.h"
 #include "agent/ingress/haproxy/haproxy_config.h"
 #include "agent/ingress/haproxy/map.h"
@@ -149,18 +150,14 @@ struct spares *spares_read(const char *text)
 {
 	struct spares *s = spares_new();
 	json_object *list = json_tokener_parse(text);
-	size_t n = json_object_is_type(list, json_type_array) ? json_object_array_length(list) : 0;
 
-	for (size_t i = 0; i < n; i++) {
-		json_object *o = json_object_array_get_idx(list, i);
-
+	FOR_ITEMS (o, list)
 		*ARRAY_ADD(s->list, s->n) = (struct spare){.service = get_text(s, o, "service"),
 			.options = str_or(get_text(s, o, "options"), plain),
 			.address = str_or(get_text(s, o, "address"), "0.0.0.0"),
 			.certificate = get_text(s, o, "certificate"),
 			.port = json_object_get_int(json_object_object_get(o, "port")),
 			.closed = json_object_get_boolean(json_object_object_get(o, "closed"))};
-	}
 	json_object_put(list);
 	return s;
 }

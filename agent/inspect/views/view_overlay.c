@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "agent/base/items.h"
 #include "agent/inspect/views/figures.h"
 #include "agent/inspect/old_keys.h"
 #include "agent/inspect/problems/others.h"
@@ -203,9 +204,7 @@ static char *ageless_etag(json_object *list)
 {
 	AUTO_FREE char *text = NULL;
 
-	for (size_t i = 0; i < json_object_array_length(list); i++) {
-		json_object *o = json_object_array_get_idx(list, i);
-
+	FOR_ITEMS (o, list) {
 		json_object_object_del(o, "silent");
 		json_object_object_del(o, "held_for");
 	}

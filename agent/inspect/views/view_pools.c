@@ -8,6 +8,7 @@
  */
 #include <errno.h>
 
+#include "agent/base/items.h"
 #include "agent/ingress/pool/candidates.h"
 #include "agent/ingress/pool/packed.h"
 #include "agent/ingress/vips.h"
@@ -73,15 +74,12 @@ static void add_lost(void *userdata, const char *address, const char *name, uint
 {
 	const struct list *l = userdata;
 
-	for (size_t i = 0; i < json_object_array_length(l->pools); i++) {
-		json_object *pool = json_object_array_get_idx(l->pools, i);
-
+	FOR_ITEMS (pool, l->pools)
 		if (strcmp(text_of(pool, "name"), name) == 0 &&
 			(uint64_t)json_object_get_int64(json_object_object_get(pool, "version")) ==
 				version)
 			json_object_array_add(json_object_object_get(pool, "lost"),
 				json_object_new_string(address));
-	}
 }
 
 static void add_pool(void *userdata, const struct pool *p, uint64_t version)

@@ -3,6 +3,7 @@
  * `why` for a URL. Before the request is followed, this node tries its port on all nodes that run a pool with this port: whether
  * HAProxy runs, has the port and can be reached is seen best by a connection.
  */
+#include "agent/base/items.h"
 #include "agent/inspect/put.h"
 #include "agent/inspect/views/view.h"
 #include "agent/inspect/why/why.h"
@@ -92,9 +93,7 @@ static bool find_listener(json_object *pool, json_object *instance, int port, st
 	if (!read_address(instance, "address", ret))
 		return false;
 	(void)json_pointer_get(pool, "/document/haproxy/frontends", &frontends);
-	for (size_t i = 0; frontends && i < json_object_array_length(frontends); i++) {
-		json_object *f = json_object_array_get_idx(frontends, i);
-
+	FOR_ITEMS (f, frontends) {
 		if (json_object_get_int(json_object_object_get(f, "bindPort")) != port)
 			continue;
 		if (!read_address(f, "bindAddress", &bound) || ip_addr_equal(&bound, ret) ||

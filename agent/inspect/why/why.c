@@ -7,6 +7,7 @@
  */
 #include <stdio.h>
 
+#include "agent/base/items.h"
 #include "agent/inspect/old_keys.h"
 #include "agent/inspect/put.h"
 #include "agent/inspect/why/why_steps.h"
@@ -137,11 +138,8 @@ void why_put_steps(json_object *o, struct findings *steps)
 	json_object_object_add(o, "fix", json_object_get(json_object_object_get(first, "fix")));
 	json_object_object_add(o, "steps", steps->list);
 	old_keys_add(o, OLD_KEYS_WHY, o);
-	for (size_t i = 0; i < json_object_array_length(steps->list); i++) {
-		json_object *step = json_object_array_get_idx(steps->list, i);
-
+	FOR_ITEMS (step, steps->list)
 		old_keys_add(step, OLD_KEYS_WHY_STEP, step);
-	}
 }
 
 static json_object *trace(const struct why_input *in, const struct object *object)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/inspect/why/why_pool.h"
 
+#include "agent/base/items.h"
 #include "agent/base/util.h"
 #include "agent/ingress/pool/report.h"
 
@@ -50,20 +51,14 @@ static void check_instance(struct findings *steps, const struct pool_question *q
 
 void why_check_balancers(struct findings *steps, const struct pool_question *q)
 {
-	size_t n = json_object_array_length(q->instances), n_well = 0;
+	size_t n_well = 0;
 
-	for (size_t i = 0; i < n; i++) {
-		json_object *instance = json_object_array_get_idx(q->instances, i);
-
+	FOR_ITEMS (instance, q->instances)
 		n_well += pool_report_read(instance).state == POOL_STATE_RUNS &&
 			  !fault_of(instance, "down", q) && !fault_of(instance, "unchecked", q);
-	}
-	for (size_t i = 0; i < n; i++) {
-		json_object *instance = json_object_array_get_idx(q->instances, i);
-
+	FOR_ITEMS (instance, q->instances)
 		if (pool_report_read(instance).state == POOL_STATE_RUNS)
 			check_instance(steps, q, instance,
 				n_well && !is_meant(instance, &q->node) ? SEVERITY_WARNING
 									: SEVERITY_ERROR);
-	}
 }

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "agent/base/arena.h"
+#include "agent/base/items.h"
 #include "agent/ingress/labels/labels.h"
 #include "agent/ingress/labels/wish.h"
 #include "agent/ingress/pool/report.h"
@@ -83,8 +84,7 @@ static void add_doubts(struct trace *t, bool of_services)
 {
 	size_t n_mistakes = 0;
 
-	for (size_t i = 0; t->in->problems && i < json_object_array_length(t->in->problems); i++) {
-		json_object *p = json_object_array_get_idx(t->in->problems, i);
+	FOR_ITEMS (p, t->in->problems) {
 		bool is_mistake = strcmp(text_in(p, "id"), "service-file") == 0;
 		bool matters = !t->object->vip || (strcmp(text_in(p, "object"), "mesos") != 0) == of_services;
 
@@ -318,8 +318,7 @@ static void add_balancers(struct trace *t, const struct vip *service, const char
 {
 	AUTO_FREE char *name = xstrndup(service->name, strcspn(service->name, "."));
 
-	for (size_t i = 0; t->in->pools && i < json_object_array_length(t->in->pools); i++) {
-		json_object *pool = json_object_array_get_idx(t->in->pools, i);
+	FOR_ITEMS (pool, t->in->pools) {
 		json_object *instances = json_object_object_get(pool, "instances");
 		bool runs = false;
 

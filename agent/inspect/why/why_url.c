@@ -8,6 +8,7 @@
 
 #include "agent/base/arena.h"
 #include "agent/base/array.h"
+#include "agent/base/items.h"
 #include "agent/ingress/haproxy/haproxy_config.h"
 #include "agent/ingress/labels/deployment.h"
 #include "agent/ingress/labels/grant.h"
@@ -215,8 +216,7 @@ static bool has_port(const struct place *p, int port)
 		return f.port == port;
 	f.port = port;
 	name = pool_frontend_name(&f);
-	for (size_t i = 0; i < json_object_array_length(instances_of(p)); i++) {
-		json_object *instance = json_object_array_get_idx(instances_of(p), i);
+	FOR_ITEMS (instance, instances_of(p)) {
 		json_object *ports = json_object_object_get(instance, "ports");
 
 		if (json_object_get_int(json_object_object_get(ports, name)) == port)
@@ -236,12 +236,9 @@ static bool is_at(json_object *instance, const char *key, const struct ip_addr *
 
 static bool any_is_at(const struct place *p, const struct ip_addr *address)
 {
-	for (size_t i = 0; i < json_object_array_length(instances_of(p)); i++) {
-		json_object *instance = json_object_array_get_idx(instances_of(p), i);
-
+	FOR_ITEMS (instance, instances_of(p))
 		if (is_at(instance, "address", address) || is_at(instance, "external", address))
 			return true;
-	}
 	return false;
 }
 
@@ -353,12 +350,11 @@ static void check_own_address(struct walk *w, const struct place *p, const char 
 	const struct address_keys *keys, enum severity otherwise)
 {
 	json_object *list = instances_of(p);
-	size_t n = json_object_array_length(list), n_holders = 0;
+	size_t n_holders = 0;
 
-	for (size_t i = 0; i < n; i++)
-		n_holders += text_of(json_object_array_get_idx(list, i), keys->holds) != NULL;
-	for (size_t i = 0; i < n; i++) {
-		json_object *instance = json_object_array_get_idx(list, i);
+	FOR_ITEMS (instance, list)
+		n_holders += text_of(instance, keys->holds) != NULL;
+	FOR_ITEMS (instance, list) {
 		const char *node = str_or(text_of(instance, "address"), "a node"),
 			   *error = text_of(instance, keys->error);
 
@@ -434,8 +430,7 @@ static const struct vip *find_service(const struct vip_table *tasks, const char 
 /* The address of a load balancer whose own checks of this task fail; NULL: there is none. */
 static const char *failing_at(const struct walk *w, const char *endpoint)
 {
-	for (size_t i = 0; i < json_object_array_length(w->instances); i++) {
-		json_object *instance = json_object_array_get_idx(w->instances, i);
+	FOR_ITEMS (instance, w->instances) {
 		json_object *list = json_object_object_get(instance, "failing");
 
 		for (size_t k = 0; list && k < json_object_array_length(list); k++)
@@ -721,8 +716,7 @@ static void check_own_certificates(struct walk *w, const struct place *p, const 
 
 	if (!own && !frontend_of(p)->n_certificates)
 		return;
-	for (size_t i = 0; i < json_object_array_length(instances_of(p)); i++) {
-		json_object *instance = json_object_array_get_idx(instances_of(p), i);
+	FOR_ITEMS (instance, instances_of(p)) {
 		json_object *unfit = json_object_object_get(instance, "unfit");
 
 		if (!json_object_is_type(unfit, json_type_object))
@@ -747,8 +741,7 @@ static void check_certificate(struct walk *w, const struct place *p, const struc
 	const char *of_host = arena_printf(w->arena, "%s: ", r->host), *error = NULL;
 	bool self_signed = false;
 
-	for (size_t i = 0; i < json_object_array_length(instances_of(p)); i++) {
-		json_object *instance = json_object_array_get_idx(instances_of(p), i);
+	FOR_ITEMS (instance, instances_of(p)) {
 		const char *said = str_or(text_of(instance, "certificates"), "");
 
 		self_signed |= runs(instance) && json_object_object_get(instance, "no_authority");
