@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "agent/base/sockaddr.h"
+#include "agent/base/util.h"
 #include "ipvs/netns.h"
 #include "tools/vipload/hostport.h"
 
@@ -60,22 +61,14 @@ static int dial(struct peer *p)
 
 static void hear(struct peer *p, struct pollfd *pfd)
 {
-	int error = 0;
-	socklen_t len = sizeof(error);
-
-	if (getsockopt(pfd->fd, SOL_SOCKET, SO_ERROR, &error, &len) < 0)
-		error = errno;
-	p->dial = result(error);
+	p->dial = result(socket_error(pfd->fd));
 	close(pfd->fd);
 	pfd->fd = -1;
 }
 
 static int64_t now_ms(void)
 {
-	struct timespec t;
-
-	clock_gettime(CLOCK_MONOTONIC, &t);
-	return t.tv_sec * 1000 + t.tv_nsec / 1000000;
+	return (int64_t)(now_ns() / NSEC_PER_MSEC);
 }
 
 void probe_dial(struct peer *peers, size_t n)
