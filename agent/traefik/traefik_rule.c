@@ -71,11 +71,6 @@ static struct set either(struct parser *p, struct set a, struct set b)
 	return s;
 }
 
-static bool begins(const char *text, const char *with)
-{
-	return strncmp(text, with, strlen(with)) == 0;
-}
-
 bool traefik_host_fits(const char *pattern, const char *host)
 {
 	return *pattern == '*' ? strstr(host, pattern + 1) != NULL : strcmp(pattern, host) == 0;
@@ -102,9 +97,9 @@ static struct set both(struct parser *p, struct set a, struct set b)
 		const struct traefik_route *x = &a.routes[i / b.n], *y = &b.routes[i % b.n];
 
 		if (both_hosts(x->host, y->host) &&
-			(begins(x->path, y->path) || begins(y->path, x->path)))
+			(str_starts_with(x->path, y->path) || str_starts_with(y->path, x->path)))
 			s.routes[s.n++] = (struct traefik_route){both_hosts(x->host, y->host),
-				begins(x->path, y->path) ? x->path : y->path};
+				str_starts_with(x->path, y->path) ? x->path : y->path};
 	}
 	return s;
 }
@@ -122,8 +117,8 @@ static struct set match_host(struct parser *p, char *host)
 	if (options_is_host(host))
 		return one(p, host, "/");
 	note_inexact(p, "a Host that is no plain host name");
-	return begins(host, "*.") && options_is_host(host + 2) ? one(p, host, "/")
-							       : everything(p, "");
+	return str_starts_with(host, "*.") && options_is_host(host + 2) ? one(p, host, "/")
+									: everything(p, "");
 }
 
 /* Every host that it matches has the plain text at its end: ".example.com" of `^.+\.example\.com$`, and of
@@ -186,7 +181,7 @@ static struct set match(struct parser *p, const char *name, char *argument)
 static bool accept_word(struct parser *p, const char *word)
 {
 	p->at += strspn(p->at, SPACE);
-	if (!begins(p->at, word))
+	if (!str_starts_with(p->at, word))
 		return false;
 	p->at += strlen(word);
 	return true;
