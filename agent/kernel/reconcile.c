@@ -196,10 +196,7 @@ static bool is_aside(const struct reconcile *r, const struct step *step)
 {
 	const struct ip_addr *a = step_address(step);
 
-	for (size_t i = 0; a && i < r->n_aside; i++)
-		if (ip_addr_cmp(a, &r->aside[i]) == 0)
-			return true;
-	return false;
+	return a && addresses_include(r->aside, r->n_aside, a);
 }
 
 static void set_aside(struct reconcile *r, const struct step *step)
