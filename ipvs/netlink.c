@@ -250,7 +250,6 @@ int ipvs_socket_read_traffic(
 			r = service_traffic_copy_destinations(now, then);
 			continue;
 		}
-		table->n_asked++;
 		r = ask_destinations(s, now);
 	}
 	return r;

@@ -29,7 +29,6 @@ struct service_traffic {
 struct traffic_table {
 	size_t n_services, services_allocated;
 	struct service_traffic *services; /* sorted by key; of all of IPVS, vipd's or not */
-	size_t n_asked; /* services whose destinations were asked for: see kernel_read_traffic() */
 };
 
 struct traffic_table *traffic_table_new(void);                     /* NULL: out of memory */

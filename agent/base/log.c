@@ -16,11 +16,6 @@ void log_set_level(int level)
 	max_level = level;
 }
 
-int log_level(void)
-{
-	return max_level;
-}
-
 /* JOURNAL_STREAM names the file that the journal reads. Child processes inherit it, but may have another stderr. */
 static bool is_journal(int fd)
 {

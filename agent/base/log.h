@@ -5,7 +5,6 @@
 
 /* Lines of a lower importance than `level` (LOG_ERR ... LOG_DEBUG) are dropped. */
 void log_set_level(int level);
-int log_level(void);
 
 __attribute__((format(printf, 2, 3))) void log_at(int level, const char *format, ...);
 

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/inspect/put.h"
 
-#include "agent/base/utf8.h"
-
 #include <stdio.h>
 
 #include "agent/base/utf8.h"

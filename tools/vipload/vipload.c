@@ -44,7 +44,6 @@
 typedef uint64_t nsec_t;
 #define NSEC_PER_SEC 1000000000ull
 #define NSEC_PER_MSEC 1000000ull
-#define NSEC_PER_USEC 1000ull
 
 /* How long a kept connection or stream waits after it failed, before it is made again: enough that
  * a refused port does not become a busy loop, little against what a test measures. */
@@ -253,8 +252,6 @@ static struct instance *find_instance(const char *id)
 }
 
 /* ---- the life of a connection --------------------------------------------------------------- */
-
-static void conn_open(struct conn *c);
 
 static void conn_enqueue(struct conn *c, struct conn_queue *q, nsec_t wait)
 {

@@ -230,7 +230,6 @@ static size_t seal_typed(struct seal *s, enum packet_type type, const struct gos
 	packet_nonce(out, nonce);
 	crypto_aead_chacha20poly1305_ietf_encrypt(
 		out + HEAD, &n_out, bytes, n, ad, n_ad, NULL, nonce, s->own.subkey);
-	s->stats.sealed++;
 	return HEAD + (size_t)n_out;
 }
 

@@ -42,7 +42,7 @@
 struct seal;
 
 struct seal_stats {
-	uint64_t sealed, opened;
+	uint64_t opened;
 	uint64_t malformed, unknown_key, forged, replayed, stale; /* dropped */
 	uint64_t challenges, echoes;
 	size_t n_peers, n_held;
