@@ -46,12 +46,9 @@ int show_json_or(const struct options *o, json_object *answer, int (*show)(json_
 
 static int ask_for(const struct options *o, const char *path, const char *name, json_object **ret)
 {
-	char *escaped = client_escape(name), *whole = xasprintf("%s%s", path, escaped);
-	int status = client_ask(o->socket, "GET", whole, ret);
+	AUTO_FREE char *escaped = client_escape(name), *whole = xasprintf("%s%s", path, escaped);
 
-	free(escaped);
-	free(whole);
-	return status;
+	return client_ask(o->socket, "GET", whole, ret);
 }
 
 /* Whether `name` is that of a VIP up to a dot or the port: "db" of db.vip.internal:80, but not of db2.vip.internal:80. */
