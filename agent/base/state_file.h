@@ -8,7 +8,7 @@
  *
  * A large file need not be written whole each time. Its owner can add bytes to the content that override earlier ones.
  * These go to PATH.changes (state_changes.h), until they are as many as PATH has. Releases that know only PATH read an
- * older content.
+ * older content. Since such a release may follow, owners write the file whole when vipd stops.
  *
  * Nothing that vipd could not read is destroyed. A damaged file is renamed to PATH.damaged-N. One that cannot be read
  * now, or that a later version has written, stays, and is not replaced for as long as it is there.
@@ -105,7 +105,7 @@ bool state_file_is_saved(struct state_file *f, char **ret_why);
 /* Blocks until the last content is on the disk: only before the loop runs. False if that has failed. */
 bool state_file_flush(struct state_file *f);
 
-/* How long a command waits for the disk, and what it says then. */
+/* How long a command waits for the disk, and what it says then. Its change takes effect all the same. */
 #define STATE_WAIT (2 * NSEC_PER_SEC)
 #define STATE_SLOW "the disk takes more than 2 s"
 #define STATE_WAIT_FILES 2

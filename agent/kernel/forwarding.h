@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * The first consumer of the table: this node's kernel. Makes the wanted state (desired.h), brings the kernel there
+ * The main consumer of the table: this node's kernel. Makes the wanted state (desired.h), brings the kernel there
  * (reconcile.h), and keeps it there.
  */
 #include "agent/cluster/cluster.h"

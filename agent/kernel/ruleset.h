@@ -3,7 +3,7 @@
 /*
  * Keeps vipd's rules in place: its own tables in nftables (ipvs/nft.h), or on a kernel without those the rules of
  * iptables (firewall.h). The tables follow the routes of the VIPs, and are written again as soon as another program
- * touches them.
+ * touches them. vipd knows them by their names, and writes them whole when it starts.
  */
 #include "agent/base/node.h"
 #include "agent/kernel/firewall.h"

@@ -1,6 +1,11 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* The problems of the other nodes, as they have told them (told.h). What many nodes share stands once. */
+/*
+ * The problems of the other nodes, as they have told them (told.h). What many nodes share stands once. An id that this
+ * release does not know is shown as it is.
+ *
+ * A node without problems has no document. So a node that is silent, or too old to tell, is "not known", never OK.
+ */
 #include "agent/inspect/problems/told.h"
 
 enum node_state { NODE_OK, NODE_WARNING, NODE_PROBLEM, NODE_NOT_KNOWN, _NODE_STATE_N };

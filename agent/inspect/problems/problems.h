@@ -4,7 +4,8 @@
  * What is wrong on this node. This is the one place that decides it: the status line, doctor, why, the page and the metric
  * vipd_problem only show this list. docs/reference/problems.md has all ids.
  *
- * A new kind is a function and a row in one of the files kinds_*.c.
+ * A new kind is a function and a row in one of the files kinds_*.c, and a row on that page. Whoever shows a problem
+ * looks at its fields, and never for words in its text.
  */
 #include <json-c/json.h>
 
@@ -30,7 +31,7 @@ struct problem_kind {
 
 enum {
 	PROBLEM_FAILS = 1, /* connections fail, or will once backends move */
-	/* Other nodes cannot derive it, so they are told. Its function runs every few seconds, and must be quick. */
+	/* Other nodes cannot derive it, so they are told. Its function runs every second, and must be quick. */
 	PROBLEM_TOLD = 2,
 	PROBLEM_OF_SOURCE = 4, /* it can be why something is missing from the table */
 	PROBLEM_SLOW = 8, /* it asks the kernel or a thread, so for telling it runs less often */

@@ -3,6 +3,9 @@
 /*
  * Keeps the conduct (outlier.h) of this node's own TCP backends up to date, from what its kernel says.
  *
+ * The kernel reports each closed socket. A program in a deadlock closes none, so vipd also lists the sockets whose
+ * clients have given up.
+ *
  * Of a container it sees only the connections that end, and only if the table has the container's address.
  *
  * The state file `queues` has the accept queues that stand still, so that a restart of vipd sends no client back to a program

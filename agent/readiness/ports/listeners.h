@@ -6,6 +6,9 @@
  *
  * vipd notices that a new backend begins to listen within some 20 ms, and later within 200 ms. It notices within a
  * millisecond that one stops. Backends in containers share 50 handshakes per second, so with many it takes longer.
+ *
+ * A backend about which vipd cannot find out counts as listening, such as a container's UDP port that it has never
+ * seen open. The exception is a task from before the host's boot (checker.c).
  */
 #include <systemd/sd-event.h>
 
