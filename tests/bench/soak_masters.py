@@ -4,7 +4,7 @@
 
     VIPD_MESOS=DIR tools/guest --native --timeout 4000 -- tests/bench/soak_masters.py [--minutes 60] [--tasks 12] [--seed N]
 
-DIR has a real Mesos (see CONTRIBUTING.md); without it the stand-in plays. As root. One vipd for each way to ask a
+DIR has a real Mesos (see docs/dev/tests.md); without it the stand-in plays. As root. One vipd for each way to ask a
 master (state, v1, subscribe) watches the same cluster, without a kernel to program: the steps that each would have taken
 are compared with the tasks that were really ended. Tasks come and go meanwhile. The exit status is 1 if a backend
 left whose task ran, or a table differs from the master's in the end."""

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""How a scenario says that something was too slow. Only that failure gets a second try (CONTRIBUTING.md)."""
+"""How a scenario says that something was too slow. Only that failure gets a second try (docs/dev/tests.md)."""
 import contextlib
 import threading
 import time
