@@ -86,6 +86,19 @@ def test_the_agent_overrules_a_master_that_is_behind(cluster):
         wait_used(client, [0])
 
 
+@pytest.mark.parametrize("told_by", ["master", "agent"])
+def test_the_event_of_a_failed_check_says_so(cluster, told_by):
+    if told_by == "agent":
+        cluster.start_agents()
+    client = start(cluster)
+    first, _ = deploy_checked(cluster, client)
+    if told_by == "agent":
+        cluster.control("leader", leader="none")
+    cluster.control("health", task=first, healthy=False)
+    wait_used(client, [1])
+    wait_until(lambda: f"{first}: its health check fails" in client.vipctl("events", json=False).stdout, "it is told")
+
+
 def test_an_agent_that_does_not_answer_changes_nothing(cluster):
     secret = cluster.dir / "secret"
     secret.touch(mode=0o600)

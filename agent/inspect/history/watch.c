@@ -490,14 +490,16 @@ static const char *set_port(const struct watch *w, struct event *e)
 	static char text[32 + DRAINED_BY_MAX];
 	const struct drained *drained;
 	struct backend_readiness r;
-	const char *failure;
+	const char *failure, *sick = e->weight ? NULL : "its health check fails";
 
 	if (e->cause != CAUSE_LISTENER || !b)
-		return NULL;
+		return b && b->weight_reason == WEIGHT_UNHEALTHY ? sick : NULL;
 	failure = e->weight ? NULL : failure_of(w, vip, b);
 	if (failure)
 		return failure;
 	r = readiness_get(checker_readiness(w->daemon->checker), vip, b);
+	if (sick && r.agent == AGENT_FAILS && r.state == PORT_LISTENING)
+		return sick;
 	drained = readiness_drained(checker_readiness(w->daemon->checker), b);
 	e->port_us = wall_age_us(r.since) < PORT_NEWS ? r.since : 0;
 	if (r.state != PORT_DRAINED || !drained)
