@@ -223,7 +223,7 @@ static const struct key keys[] = {
 	{"masquerade_mark", KEY_MARK, AT(masquerade_mark), "0x100000", "BITS",
 		"packet mark for connections to masquerade"},
 	{"sysctls", KEY_BOOL, AT(sysctls), "yes", "yes|no",
-		"set what vipd needs under net.ipv4.vs; see vipd.conf(5)"},
+		"set the sysctls that vipd needs; see vipd.conf(5)"},
 	{"source", KEY_SOURCE, AT(source), "mesos", "mesos|file:PATH",
 		"read tasks from the Mesos masters, or from a file of the same format"},
 	{"masters", KEY_URLS, AT(masters), "", "URL,...",

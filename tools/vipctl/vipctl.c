@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* vipctl: shows and explains what vipd does on this node. */
+/* vipctl: sets vipd up, changes what it does, and explains problems. */
 #include "vipctl.h"
 
 #include <errno.h>
@@ -98,8 +98,10 @@ static const struct command commands[] = {
 		"ssh -L 62080:127.0.0.1:62080 NODE, and open http://127.0.0.1:62080/\n",
 		0, 0, run_dashboard},
 	{"why", "NAME|URL", "explain why a VIP, a service, a backend or a URL does not work",
-		"URL is what clients outside the cluster use: http://HOST:PORT/PATH. If several\n"
-		"match, only a list. Exit status 1 if there is a problem.\n",
+		"vipctl why web                            a VIP and its backends\n"
+		"vipctl why 10.0.0.2:8080                  one backend\n"
+		"vipctl why https://shop.example.com/cart  what a client outside asks for\n\n"
+		"If several match, only a list. Exit status 1 if there is a problem.\n",
 		1, 1, run_why},
 	{"doctor", "", "find problems on this node and suggest fixes; works without vipd, too",
 		"Run it as root, on the node that has the problem. It changes nothing. Exit\n"
@@ -108,13 +110,12 @@ static const struct command commands[] = {
 		{{"--quiet", "show only problems"},
 			{"--all", "also list the problems that the other nodes have told"}}},
 	{"drain", "[NODE|BACKEND]", "send no new connections to a node or to one backend",
-		"NODE is an address or a host name; without it, this node. BACKEND is "
-		"ADDRESS:PORT.\n"
-		"It stays drained until you run vipctl undrain, also when it restarts. Where a "
-		"VIP\n"
-		"has no other backend that takes connections, new ones still go there: then the "
-		"exit\n"
-		"status is 1.\n",
+		"vipctl drain --wait                  this node; wait until its connections end\n"
+		"vipctl drain --for=2h host2          another node, by host name or address\n"
+		"vipctl drain 10.0.0.2:8080           one backend\n\n"
+		"Use drain to take something out for a while, from any node. It stays drained\n"
+		"until vipctl undrain, also over restarts. To end an offer, use withdraw.\n"
+		"A VIP's last backend still gets connections; then the exit status is 1.\n",
 		0, 1, run_drain,
 		{{"--wait", "show how many connections are left; return when there are none"},
 			{"--for=TIME", "undrain it after this time, such as 30m, 2h or 1d"},
@@ -175,10 +176,11 @@ static const struct command commands[] = {
 			{"--dir=PATH", "the daemon's offers_dir [/run/vipd-services]"}},
 		.backend_options_at = 4},
 	{"withdraw", "VIP:PORT", "stop offering a service that 'vipctl offer' has offered",
-		"New connections avoid this node at once; open ones can finish. If the service "
-		"was\n"
-		"offered with --keep and then without it, the first withdraw ends only the second\n"
-		"offer. A file that was written or edited by hand stays.\n",
+		"Use withdraw on the node itself, when the service stops or leaves for good; to\n"
+		"take it out for a while, use drain. New connections avoid this node at once;\n"
+		"open ones can finish. If the service was offered with --keep and then without\n"
+		"it, the first withdraw ends only the second offer. A file that was written or\n"
+		"edited by hand stays.\n",
 		1, 1, run_withdraw,
 		{{"--protocol=NAME", "tcp or udp [tcp]"}, {"--address=IP", "as it was offered"},
 			{"--drain=TIME", "wait this long for open connections, unless it is the "
@@ -331,7 +333,8 @@ static void show_group(FILE *out, const char *title, const char *names)
 static void usage(FILE *out)
 {
 	fprintf(out, "Usage: vipctl [OPTION]... COMMAND [ARGUMENT]...\n"
-		     "Shows what vipd does on this node, and explains problems.\n\n");
+		     "Sets up a vipd cluster, offers and drains services, and explains problems.\n"
+		     "In an outage, begin with vipctl status.\n\n");
 	for (size_t i = 0; i < N(groups); i++)
 		show_group(out, groups[i].title, groups[i].names);
 	for (size_t i = 0; i < N(common); i++)
