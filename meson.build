@@ -38,7 +38,7 @@ endif
 # agent/ (implicit_include_directories: false and no root include below), agent/ sees both.
 root_inc = include_directories('.')
 
-# Each version has what its comment names. docs/start/install.md lists them too.
+# Each version has what its comment names. docs/reference/systems.md lists them too.
 dep_nl       = dependency('libnl-3.0')
 dep_nl_genl  = dependency('libnl-genl-3.0')
 dep_ipset    = dependency('libipset', version: '>= 7.0') # ipset_session_report_msg()

@@ -8,7 +8,7 @@
  * 3. New connections go to the backends with the best rank.
  *
  * news.h makes the news, readiness.h calls the rules 1 and 2, and judge.h calls rule 3. A VIP with a primary follows roles.h
- * instead. docs/ideas/backends.md has the promises that tests/sim/sim_judge.c checks. Pure; times are monotonic.
+ * instead. docs/reference/backends.md has the promises that tests/sim/sim_judge.c checks. Pure; times are monotonic.
  */
 #include "agent/cluster/health.h"
 

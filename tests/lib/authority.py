@@ -66,7 +66,9 @@ class Authority:
     def resolve(self, host, node):
         """The authority finds this host at this node, or address, only."""
         request = json.dumps({"host": host, "addresses": [getattr(node, "address", node)]})
-        self.node.run(["curl", "-sf", "--retry-connrefused", "--retry", "20", "-d", request, "http://127.0.0.1:8055/add-a"])
+        for action in "clear-a", "add-a":
+            self.node.run(["curl", "-sf", "--retry-connrefused", "--retry", "20", "-d", request,
+                           f"http://127.0.0.1:8055/{action}"])
 
     def certificate(self, node, host):
         """The serial number of the authority's certificate that a client of this host gets from this node."""

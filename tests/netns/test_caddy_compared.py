@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A site of `vipctl expose` and the real Caddy stand in front of the same application, and get the same requests.
 No answer is expected here: Caddy gives it. Each kind of request for which they differ has a row in
-docs/outside/sites.md."""
+docs/reference/ingress.md."""
 import contextlib
 import json
 import re
@@ -176,7 +176,7 @@ KINDS = {
 
 
 def test_each_difference_is_in_the_manual():
-    table = (REPO / "docs/outside/sites.md").read_text().split("## Differences from Caddy")[1].split("\n## ")[0]
+    table = (REPO / "docs/reference/ingress.md").read_text().split("## Differences from Caddy")[1].split("\n## ")[0]
     rows = set(re.findall(r"^\| (.*?) \|", table, re.M)) - {"request", "---", "any request"}
     with world.started() as sites:
         host = sites.private

@@ -170,9 +170,9 @@ def test_installed_it_waits_for_a_configuration(bare):
 
 def test_the_guide_leads_to_the_first_vip(bare):
     follow(bare, "start/install.md", "By hand")
-    follow(bare, "sources/mesos.md", "Name the masters")
+    follow(bare, "sources/mesos.md", "Add Mesos to a cluster")
     wait_until(lambda: vip_answers(bare), "the VIP answers", PATIENCE)
-    follow(bare, "sources/mesos.md", "The first VIP")
+    assert "web.marathon" in bare.run("vipctl vip /web:80").stdout and bare.run(f"vipload --ask 4 {VIP}").stdout
     assert vip_answers(bare) and "1.2.3.4" in bare.run("vipctl vips").stdout
     assert "10.0.0.11" in bare.run("vipctl members").stdout
 
@@ -206,7 +206,7 @@ def test_it_has_the_rights_that_it_needs_and_no_others(machine):
 def test_its_exposure_is_what_the_guide_says(machine):
     rated = machine.run("systemd-analyze security --offline=yes /lib/systemd/system/vipd.service").stdout
     exposure = re.search(r"Overall exposure level for vipd.service: ([0-9.]+)", rated)[1]
-    assert f"rates the exposure {exposure} " in (REPO / "docs" / "operate/security.md").read_text()
+    assert f"rates the exposure {exposure} " in (REPO / "docs" / "reference/trust.md").read_text()
 
 
 def test_systemd_resolved_asks_it_and_resolves_other_names_as_before(machine):

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* The promises of docs/ideas/backends.md, checked against what has really happened. It never looks at a backend's state. */
+/* The promises of docs/reference/backends.md, checked against what has really happened. It never looks at a backend's state. */
 #include "judge_world.h"
 
 /* What has really happened to a backend. */

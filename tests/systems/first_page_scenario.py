@@ -1,68 +1,20 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""docs/start/first-cluster.md, typed from its text on three machines with systemd. What it shows must be printed.
+"""The first pages for plain hosts, typed from their text on machines with systemd. What they show must be printed.
 
-The page takes for granted a web server, PostgreSQL and an authority, which the test sets up. A fourth node is
-outside. As at a provider, the machines' default routes lead to a public link with IPv6, and resolv.conf is static."""
+As at a provider, the default routes of the three machines lead to a public link with IPv6, and resolv.conf is static."""
 import contextlib
 import os
 import re
-import shutil
 import signal
 import socket
 import struct
 
-from authority import Authority
-from cluster import HELLOWORLD, REPO, Cluster, has_iptables, ip, wait_until
-from databases import Postgres
-from hosts import boot
+from bare_hosts import DATABASE, FIRST_PAGE, WEBSITE, Lan, Shop, bare_hosts
+from cluster import ip, wait_until
 from namespace import inside
+from reader import PATIENCE, Reader, section, steps
 
-PAGE = (REPO / "docs/start/first-cluster.md").read_text()
-PATIENCE = 60
 ETH_P_ALL = 3
-
-
-def steps(text):
-    """(prompt, command, lines of its output)"""
-    for block in re.findall(r"^```console\n(.*?)^```", text, re.M | re.S):
-        for prompt, command, shown in re.findall(r"^(\w+)# (.*)\n((?:(?!\w+# ).*\n)*)", block, re.M):
-            yield prompt, command, shown.splitlines()
-
-
-class Reader:
-    def __init__(self, hosts):
-        self.hosts, self.token, self.printed = hosts, "", {}
-
-    def type(self, host, command):
-        done = host.run("cd /root; " + command.replace("TOKEN", self.token), check=False, timeout=300)
-        if "apt-get" not in command:
-            print(f"{host.node.address}# {command}\n{done.stdout}{done.stderr}")
-        assert done.returncode == 0, done.stdout + done.stderr
-        if "systemd-resolved" in command:  # the machine has its files already
-            host.run("/var/lib/dpkg/info/systemd-resolved.postinst configure; systemctl restart systemd-resolved")
-            assert host.path("/etc/resolv.conf").is_symlink()
-            assert not host.run("ss -Hlntu sport = :5353 or sport = :5355").stdout
-        if command.startswith("vipctl init"):
-            self.token = done.stdout.split()[-1]
-        text = re.sub(r"vipd1/\S+", "TOKEN", done.stdout)
-        self.printed[command] = self.printed.get(command, "") + text
-        return text
-
-    def follow(self, number):
-        section = PAGE.split(f"\n## {number}. ")[1].split("\n## ")[0]
-        for prompt, command, shown in steps(section):
-            for host in self.hosts if prompt == "all" else [self.hosts[int(prompt[4:]) - 1]]:
-                printed = self.type(host, command).splitlines()
-                assert [line for line in shown if line not in printed] == []
-
-
-class Lan(Cluster):
-    first_node = 2
-
-
-class Database(Postgres):
-    """It runs beside the machine and has no Unix socket, so the check logs in as vipd at 127.0.0.1."""
-    listen = "127.0.0.1,{}"
 
 
 def rent(hosts, provider):
@@ -71,7 +23,7 @@ def rent(hosts, provider):
     for i, host in enumerate(hosts, 1):
         ip([f"link add pub0 netns {host.node.netns} type veth peer name pub{i} netns {provider.netns}"])
         provider.run(f"ip link set pub{i} master public up")
-        host.run(f"set -e; ip -6 address flush dev eth0 scope global; ip link set pub0 up; "
+        host.run(f"set -e; ip link set pub0 up; "
                  f"ip address add 100.0.0.{i}/24 dev pub0; ip address add 2001:db8::{i}/64 dev pub0 nodad; "
                  "ip route replace default via 100.0.0.254; ip route replace ::/0 dev pub0; "
                  "systemctl stop systemd-resolved; rm /etc/resolv.conf; "
@@ -115,29 +67,28 @@ def address_chosen_by(name, host, *options):
         program.kill()
 
 
-def test_from_bare_hosts_to_https():
-    with Lan(nodes=3) as lan, boot([lan.master, *lan.nodes[:2]]) as hosts:
-        outside, reader, database = lan.nodes[2], Reader(hosts), Database()
-        authority = Authority(lan, validity=3600, node=outside)
-        authority.resolve("shop.example.com", "10.0.0.100")
-        tap = rent(hosts, outside)
-        for host in hosts:
-            for built, name in ("first", "vipd_0.5.0_amd64"), ("ingress", "vipd-ingress_0.5.0_all"):
-                shutil.copy(f"{os.environ['VIPD_PACKAGES']}/{built}.deb", host.path(f"/root/{name}.deb"))
-            host.run("mkdir -p /run/systemd/system/vipd.service.d; cat >/run/systemd/system/vipd.service.d/test.conf",
-                     input=f"[Service]\nExecStart=\nExecStart=/usr/sbin/vipd --acme-directory={authority.url}"
-                           f"{'' if has_iptables() else ' --rules=no'}\n")
-            host.run("cat >>/etc/ssl/certs/ca-certificates.crt", input=authority.own_certificate.read_text())
-            host.node.spawn(f"web-{host.node.name}", [HELLOWORLD, "-listen", ":8080", "-host", host.node.address])
-        primary, replica = hosts[1].node, hosts[2].node
-        database.start(primary)
-        database.start(replica, primary)
+def test_on_one_machine():
+    with Lan(nodes=1) as lan, bare_hosts(lan, 1) as [host]:
+        host.run("systemctl mask --now systemd-resolved")
+        for number in range(1, 6):
+            Reader([host]).follow("docs/start/one-machine.md", f"{number}. ")
+        assert "vipd0" not in host.run("ip link").stdout
 
-        for section in range(1, 6):
-            reader.follow(section)
-        assert reader.printed["vipctl status"].startswith("OK")
-        for _, command, shown in steps((REPO / "README.md").read_text()):
-            assert [line for line in shown if line not in reader.printed[command].splitlines()] == []
+
+def test_from_bare_hosts_to_https():
+    with Shop() as world:
+        lan, hosts, outside, database = world.lan, world.hosts, world.outside, world.database
+        primary, replica, reader = world.primary, world.replica, Reader(hosts)
+        tap = rent(hosts, outside)
+
+        for number in range(1, 4):
+            reader.follow(FIRST_PAGE, f"{number}. ")
+        reader.follow("docs/ideas/gossip.md", "Each node has a few neighbours")
+        reader.follow(*DATABASE)
+        reader.follow(*WEBSITE)
+        reader.follow("docs/outside/outside.md", "A VIP for machines without vipd")
+        for step in steps(section("README.md", "On plain hosts")):
+            assert reader.has_seen(step), step
 
         assert hosts[1].run("getent hosts mirror").stdout.startswith("192.0.2.7")
         own = hosts[2].node
