@@ -39,8 +39,9 @@ def check(root):
             guide_words += len(text.split())
             found += times(text) if name != FAILURES else []
         yield from (f"{name}:{number}: {problem}" for number, problem in found)
+    map_words = len((root / "ARCHITECTURE.md").read_text().split())
     for what, words, limit in [("docs/ without reference/ and dev/", guide_words, GUIDE_WORDS),
-                               ("ARCHITECTURE.md", len((root / "ARCHITECTURE.md").read_text().split()), ARCHITECTURE_WORDS)]:
+                               ("ARCHITECTURE.md", map_words, ARCHITECTURE_WORDS)]:
         if not 0 < words <= limit:
             yield f"{what} has {words} words, and may have {limit}"
 

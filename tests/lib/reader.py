@@ -2,8 +2,8 @@
 """Types the commands of the manual on machines with systemd, and compares what they print with the page.
 
 A block of `console` has commands behind prompts such as `host1#` or `all#`. The lines below a command must be printed,
-in their order. A page may leave lines out, and `...` stands for any text. Times, ids, counts of connections and the widths
-of columns may differ.
+in their order. A page may leave lines out, and `...` stands for any text. Times, ids, counts of
+connections and the widths of columns may differ.
 """
 import collections
 import re
@@ -12,7 +12,7 @@ from cluster import REPO, wait_until
 
 PATIENCE = 90
 Step = collections.namedtuple("Step", "prompt command input shown")
-# These change nothing, so they are repeated until the cluster has followed the step before. Their status 1 is an answer.
+# These change nothing, so they are repeated until the cluster has followed the step before.
 LOOKS = re.compile(r"vipctl (status|vips?|why|doctor|members|events|links|backends|primary \S+$)|curl -s http|for ")
 VARYING = [(r"vipd1/\S+", "TOKEN"), (r"\b\d+(\.\d+)? (µs|ms|s|min)\b", "TIME"),
            (r"\b[0-9a-f]{8}[0-9a-f-]*\b", "ID"),
@@ -42,7 +42,7 @@ def steady(text):
 
 
 def not_printed(shown, printed):
-    """The first of the lines that is missing, or None. A line may wrap elsewhere, but has to begin and end with a word."""
+    """The first of the lines that is missing, or None. It may wrap elsewhere, but must not split a word."""
     rest = steady(printed)
     for line in shown:
         _, found, rest = rest.partition(steady(line))
@@ -72,7 +72,8 @@ class Reader:
             done = self.type(host, step.command, step.input)
             said = done.stdout + done.stderr
             assert done.returncode == 0 or step.shown, f"{step.command}: status {done.returncode}\n{said}"
-            assert (line := not_printed(step.shown, said)) is None, f"{step.command} does not print\n{line}\nbut\n{said}"
+            line = not_printed(step.shown, said)
+            assert line is None, f"{step.command} does not print\n{line}\nbut\n{said}"
             return [said]
         [said] = wait_until(attempt, "the page is right", PATIENCE, 1) if LOOKS.match(step.command) else attempt()
         if "apt-get" not in step.command:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What the manual takes for granted: machines host1, host2, ... at 10.0.0.1, 10.0.0.2, ..., with the packages in /root."""
+"""What the manual takes for granted: machines from host1 (10.0.0.1) on, with the packages in /root."""
 import contextlib
 import os
 import shutil

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The first pages for plain hosts, typed from their text on machines with systemd. What they show must be printed.
 
-As at a provider, the default routes of the three machines lead to a public link with IPv6, and resolv.conf is static."""
+As at a provider, the three machines' default routes lead to a public link with IPv6, and resolv.conf is static."""
 import contextlib
 import os
 import re

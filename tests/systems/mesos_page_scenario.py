@@ -108,6 +108,9 @@ def test_from_bare_agents_to_a_dead_one():
         wait_until(lambda: hosts[0].run("vipctl status", check=False).stdout.startswith("OK\n"), "it is back", PATIENCE)
         reader.follow(*pools)
 
+        lan.master_process.kill()
+        reader.follow("docs/operate/outage.md", "Mesos does not answer")
+
 
 def test_both_first_pages_install_alike():
     plain, mesos = (list(steps((REPO / page).read_text()))[:3] for page in (FIRST_PAGE, PAGE))

@@ -45,7 +45,8 @@ def test_each_fault_looks_as_on_the_page():
                          timeout=300).returncode == 1
         reader.follow(PAGE, "A website without")
         world.authority.resolve("blog.example.com", "10.0.0.100")
-        host3.run("vipctl pool renew blog.example.com", timeout=300)
+        # An order that began before the repair may fail first.
+        wait_until(lambda: host3.run("vipctl pool renew blog.example.com", timeout=300), "it is renewed", PATIENCE)
         wait_until(all_is_well, "the certificate is there", PATIENCE, 1)
 
         with world.lan.isolating(host1.node, "cable"):
