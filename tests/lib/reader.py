@@ -11,6 +11,8 @@ import re
 from cluster import REPO, wait_until
 
 PATIENCE = 90
+# Only on this page may a command end with status 1, which is how vipctl reports a problem.
+OUTAGE_PAGE = "docs/operate/outage.md"
 Step = collections.namedtuple("Step", "prompt command input shown")
 # These change nothing, so they are repeated until the cluster has followed the step before.
 LOOKS = re.compile(r"vipctl (status|vips?|why|doctor|members|events|links|backends|primary \S+$)|curl -s http|for ")
@@ -67,11 +69,11 @@ class Reader:
         self.printed[command].append(done.stdout)
         return done
 
-    def do(self, host, step):
+    def do(self, host, step, statuses):
         def attempt():
             done = self.type(host, step.command, step.input)
             said = done.stdout + done.stderr
-            assert done.returncode == 0 or step.shown, f"{step.command}: status {done.returncode}\n{said}"
+            assert done.returncode in statuses, f"{step.command}: status {done.returncode}\n{said}"
             line = not_printed(step.shown, said)
             assert line is None, f"{step.command} does not print\n{line}\nbut\n{said}"
             return [said]
@@ -84,7 +86,7 @@ class Reader:
         assert found, f"{page} has no commands below {heading}"
         for step in found:
             for host in self.hosts if step.prompt == "all" else [self.hosts[int(step.prompt[4:]) - 1]]:
-                self.do(host, step)
+                self.do(host, step, (0, 1) if page == OUTAGE_PAGE else (0,))
 
     def has_seen(self, step):
         """Whether an earlier command has printed that."""

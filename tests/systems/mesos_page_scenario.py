@@ -12,7 +12,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 from bare_hosts import FIRST_PAGE, Lan, bare_hosts
 from cluster import REPO, wait_until
 from namespace import inside
-from reader import PATIENCE, Reader, section, steps
+from reader import OUTAGE_PAGE, PATIENCE, Reader, section, steps
 
 PAGE = "docs/start/mesos.md"
 
@@ -109,7 +109,7 @@ def test_from_bare_agents_to_a_dead_one():
         reader.follow(*pools)
 
         lan.master_process.kill()
-        reader.follow("docs/operate/outage.md", "Mesos does not answer")
+        reader.follow(OUTAGE_PAGE, "Mesos does not answer")
 
 
 def test_both_first_pages_install_alike():

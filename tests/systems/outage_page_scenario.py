@@ -4,9 +4,8 @@ import signal
 
 from bare_hosts import DATABASE, FIRST_PAGE, WEBSITE, Shop
 from cluster import wait_until
-from reader import PATIENCE, Reader
+from reader import OUTAGE_PAGE, PATIENCE, Reader
 
-PAGE = "docs/operate/outage.md"
 # Drops as a firewall does. User-Mode Linux has none.
 FIREWALL = "ip rule {} to 10.0.0.3 ipproto tcp sport 8080 blackhole"
 
@@ -23,11 +22,11 @@ def test_each_fault_looks_as_on_the_page():
             return host3.run("vipctl status", check=False).stdout.startswith("OK\n")
 
         wait_until(all_is_well, "all is well", PATIENCE, 1)
-        reader.follow(PAGE, "Begin with")
+        reader.follow(OUTAGE_PAGE, "Begin with")
 
         for process in world.web.values():
             process.stop()
-        reader.follow(PAGE, "A closed port")
+        reader.follow(OUTAGE_PAGE, "A closed port")
         for host in world.hosts:
             world.start_web(host)
         wait_until(all_is_well, "the servers are back", PATIENCE, 1)
@@ -35,7 +34,7 @@ def test_each_fault_looks_as_on_the_page():
         host2.run(FIREWALL.format("add"))
         client = host3.node.spawn("client", ["sh", "-c", "for i in $(seq 300); do curl -sm 1 $0; sleep 0.2; done",
                                              host3.run("getent hosts web.vip.internal").stdout.split()[0] + ":8080"])
-        reader.follow(PAGE, "A firewall")
+        reader.follow(OUTAGE_PAGE, "A firewall")
         host2.run(FIREWALL.format("del"))
         wait_until(all_is_well, "the firewall is open", PATIENCE, 1)
         client.kill()
@@ -43,18 +42,18 @@ def test_each_fault_looks_as_on_the_page():
         world.authority.resolve("blog.example.com", "10.0.0.77")
         assert host3.run("vipctl expose web:8080 --https blog.example.com --address 10.0.0.100/24", check=False,
                          timeout=300).returncode == 1
-        reader.follow(PAGE, "A website without")
+        reader.follow(OUTAGE_PAGE, "A website without")
         world.authority.resolve("blog.example.com", "10.0.0.100")
         # An order that began before the repair may fail first.
         wait_until(lambda: host3.run("vipctl pool renew blog.example.com", timeout=300), "it is renewed", PATIENCE)
         wait_until(all_is_well, "the certificate is there", PATIENCE, 1)
 
         with world.lan.isolating(host1.node, "cable"):
-            reader.follow(PAGE, "A dead host")
+            reader.follow(OUTAGE_PAGE, "A dead host")
         wait_until(all_is_well, "the host is back", PATIENCE, 1)
 
         world.database.processes[world.primary].stop(signal.SIGINT)
-        reader.follow(PAGE, "A database without")
+        reader.follow(OUTAGE_PAGE, "A database without")
         world.database.promote(world.replica)
         wait_until(lambda: host3.run("pg_isready -h db.vip.internal", check=False).returncode == 0,
                    "the name follows", PATIENCE, 1)
