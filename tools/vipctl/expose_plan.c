@@ -171,6 +171,7 @@ static bool may_move(const struct planner *p, const struct known *k)
 	return (!n_others && !k->x.labels) || lacks_address(k);
 }
 
+/* Takes the line over. */
 static void remark(struct planner *p, char *line)
 {
 	AUTO_FREE char *before = p->plan.remarks, *added = line;
@@ -265,7 +266,6 @@ static void note_old(struct planner *p, const struct entrance *e)
 	p->plan.old_vip = xstrdup(entrance_target(e));
 }
 
-/* Takes the line over. */
 static void remark_dropped(struct planner *p, const struct entrance *old, const struct entrance *e)
 {
 	AUTO_FREE char *before = entrance_options_text(&old->options),
