@@ -1,15 +1,20 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/base/log.h"
 
+#include <errno.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 static _Atomic int max_level = LOG_INFO;
+static atomic_uint n_dropped;
 
 void log_set_level(int level)
 {
@@ -25,6 +30,33 @@ static bool is_journal(int fd)
 
 	return stream && sscanf(stream, "%ju:%ju", &device, &inode) == 2 && fstat(fd, &st) == 0 &&
 	       st.st_dev == device && st.st_ino == inode;
+}
+
+/* O_NONBLOCK would also hit the other processes that share the file. A pipe that is ready has room for a whole line. */
+static bool write_at_once(const char *line, size_t n)
+{
+	if (send(STDERR_FILENO, line, n, MSG_DONTWAIT | MSG_NOSIGNAL) >= 0)
+		return true;
+	return errno == ENOTSOCK && poll(&(struct pollfd){STDERR_FILENO, POLLOUT}, 1, 0) > 0 &&
+	       write(STDERR_FILENO, line, n) >= 0;
+}
+
+static void put_line(const char *line, size_t n)
+{
+	unsigned int n_lost = atomic_exchange(&n_dropped, 0);
+	int saved = errno;
+	char gap[80];
+
+	if (n_lost) {
+		int n_gap = snprintf(gap, sizeof(gap), "%sthe log has stalled; lines lost: %u\n",
+			is_journal(STDERR_FILENO) ? "<4>" : "", n_lost);
+
+		if (write_at_once(gap, (size_t)n_gap))
+			n_lost = 0;
+	}
+	if (n_lost || !write_at_once(line, n))
+		n_dropped += n_lost + 1;
+	errno = saved;
 }
 
 /* One write() per line, so that lines of several processes do not mix. Control characters, which could fake a line or
@@ -51,5 +83,5 @@ void log_at(int level, const char *format, ...)
 		if ((unsigned char)line[i] < 0x20 || line[i] == 0x7f)
 			line[i] = '?';
 	line[n++] = '\n';
-	(void)!write(STDERR_FILENO, line, (size_t)n);
+	put_line(line, (size_t)n);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* Log lines on stderr. If the journal reads them, each begins with its priority ("<4>..."). */
+/* Log lines on stderr. If the journal reads them, each begins with its priority ("<4>..."). Nobody waits for a reader
+ * that has stalled: lines are dropped then, and the next one that gets through says how many. */
 #include <syslog.h>
 
 /* Lines of a lower importance than `level` (LOG_ERR ... LOG_DEBUG) are dropped. */

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -65,12 +66,38 @@ static void test_no_text_forges_a_line(void **state)
 	assert_string_equal(logged("name\n<0>forged", true, 0), "<4>name?<0>forged\n");
 }
 
+/* The journal is a socket, and other supervisors give a pipe. */
+static void test_a_stalled_reader_costs_only_lines(void **state)
+{
+	for (int is_pipe = 0; is_pipe < 2; is_pipe++) {
+		int ends[2], saved = dup(STDERR_FILENO), n_lost = 50000;
+		char got[100] = "", wanted[100];
+
+		assert_int_equal(is_pipe ? pipe(ends) : socketpair(AF_UNIX, SOCK_STREAM, 0, ends), 0);
+		fcntl(ends[0], F_SETFL, O_NONBLOCK);
+		dup2(ends[1], STDERR_FILENO);
+		for (int i = 0; i < n_lost; i++)
+			log_warning("%29d", i);
+		while (read(ends[0], wanted, 30) == 30)
+			n_lost--;
+		log_warning("next");
+		dup2(saved, STDERR_FILENO);
+		assert_true(read(ends[0], got, sizeof(got) - 1) > 0);
+		snprintf(wanted, sizeof(wanted), "the log has stalled; lines lost: %d\nnext\n", n_lost);
+		assert_string_equal(got, wanted);
+		close(saved);
+		close(ends[0]);
+		close(ends[1]);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_the_journal_is_told_the_priority),
 		cmocka_unit_test(test_people_are_not),
 		cmocka_unit_test(test_no_text_forges_a_line),
+		cmocka_unit_test(test_a_stalled_reader_costs_only_lines),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
