@@ -18,6 +18,7 @@
 
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
+#include "agent/base/shortage.h"
 
 /* iptables-save of a node with thousands of Docker rules is about a megabyte. */
 #define OUTPUT_MAX (16 << 20)
@@ -29,7 +30,7 @@ struct process {
 	int out, err;
 	char *output, *errors;
 	sd_event_source *child, *timer;
-	bool reaped, too_late;
+	bool reaped, too_late, ends_children;
 	void (*done)(void *userdata, const struct process_result *result);
 	void *userdata;
 };
@@ -60,11 +61,19 @@ static char *read_output(int fd)
 	return text;
 }
 
+/* The words of dash and of bash. Their exit statuses have other meanings, too. */
+static bool tells_of_failed_fork(const char *text)
+{
+	return strstr(text, ": Cannot fork") || strstr(text, ": fork: ");
+}
+
 static int on_child(sd_event_source *source, const siginfo_t *si, void *userdata)
 {
 	struct process *p = userdata;
 	struct process_result result = {.status = -1};
 
+	if (p->ends_children) /* the loop reaps it after this call, so the id is still its own */
+		kill(-p->pid, SIGKILL);
 	p->reaped = true;
 	timer_at(p->timer, UINT64_MAX);
 	if (si->si_code == CLD_EXITED && lseek(p->out, 0, SEEK_CUR) < OUTPUT_MAX)
@@ -72,6 +81,10 @@ static int on_child(sd_event_source *source, const siginfo_t *si, void *userdata
 	result.output = p->output = read_output(p->out);
 	p->errors = read_output(p->err);
 	result.errors = p->too_late ? "timed out" : p->errors;
+	result.starved = result.status != 0 &&
+			 (tells_of_failed_fork(p->errors) || tells_of_failed_fork(p->output));
+	if (result.starved)
+		shortage_note(SHORTAGE_TASKS, "start a process: the shell cannot fork");
 	p->done(p->userdata, &result); /* may free p */
 	return 0;
 }
@@ -190,7 +203,10 @@ int process_new(sd_event *loop, const struct process_options *options,
 	int r;
 
 	*p = (struct process){.out = -1, .err = -1, .done = done, .userdata = userdata};
+	p->ends_children = options->ends_children;
 	r = start(p, loop, options);
+	if (shortage_is_error(-r))
+		shortage_note(SHORTAGE_TASKS, "start a process: %s", strerror(-r));
 	if (r < 0) {
 		process_free(p);
 		return r;

@@ -13,6 +13,7 @@ struct process_result {
 	int status;         /* exit status; -1: killed, or its output was too long */
 	const char *output; /* stdout */
 	const char *errors; /* stderr, or "timed out" */
+	bool starved;       /* it has failed, and a shell has said that it cannot fork */
 };
 
 struct process_options {
@@ -21,9 +22,11 @@ struct process_options {
 	const char *const *environment; /* NULL: vipd's */
 	nsec_t time_limit;              /* then it is killed, with all that it has started */
 	bool unprivileged;              /* it gets no capabilities */
+	bool ends_children;             /* what it has started is killed when it ends */
 };
 
-/* Calls `done` exactly once, later, from the loop, unless freed before. 0 or a negative errno. */
+/* Calls `done` exactly once, later, from the loop, unless freed before. 0 or a negative errno. Notes a shortage
+ * (shortage.h). */
 int process_new(sd_event *loop, const struct process_options *options,
 	void (*done)(void *userdata, const struct process_result *result), void *userdata,
 	struct process **ret);

@@ -366,7 +366,8 @@ static void take_attempt(const struct keeper *k, struct own *own, const struct p
 	attempt = (struct primary_attempt){.answer = a->answer,
 		.built_in = attempt_knows_standby(o->check),
 		.passed_before = o->state == OFFERED_PASSES || o->state == OFFERED_FAILS,
-		.elected = attempt_asks_arbiter(o->check)};
+		.elected = attempt_asks_arbiter(o->check),
+		.late = a->late};
 	attempt.socket = socket_of(a, own->watch.standby_socket, attempt.built_in, s->closed);
 	own->serial = a->serial;
 	if (own->watch.standby_socket == OFFERED_SOME_SOCKET)

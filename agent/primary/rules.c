@@ -165,6 +165,8 @@ void primary_watch_take(struct primary_watch *w, const struct primary_record *r,
 	if (!failed || attempt->socket != w->last.socket)
 		w->n_failed = w->n_beside = 0;
 	w->last = *attempt;
+	w->term_before = w->term_after;
+	w->term_after = primary_record_term(r);
 	w->n_failed += failed;
 	w->n_beside = failed && beside ? w->n_beside + 1 : 0;
 	if (failed ? has_the_word(w, r, own) : attempt->answer == ANSWER_UNSURE && !v->any)
@@ -287,6 +289,9 @@ bool primary_step(struct primary_watch *w, struct primary_record *r, const struc
 		return false;
 	/* After a power cut of all hosts, the holder may only be the slower one. */
 	if (!v->waited && ((holder && holder->unknown) || (restarted && !w->saw_holder)))
+		return false;
+	/* Its next answer is overdue, or its pass may be from before another server got the name. */
+	if (own->shaky || (w->last.late && w->term_before != primary_record_term(r)))
 		return false;
 	if (v->cut_off || !is_next(r, v, own, overrules ? holder : NULL))
 		return false;

@@ -31,7 +31,7 @@ struct primary_server {
 	bool passes;    /* its check does, and its port is open, as far as is known */
 	bool closed;    /* its port is */
 	bool adrift;    /* it listens, and is not known to follow another server */
-	bool shaky;     /* it passes, but its check has failed last */
+	bool shaky;     /* it passes, but its check has failed last, or is slow */
 	bool down;      /* its host has been silent for HEALTH_PAUSE */
 	bool unknown;   /* only a memory tells of it */
 	bool unwatched; /* its vipd does not answer */
@@ -100,12 +100,14 @@ struct primary_attempt {
 	bool built_in;      /* the check comes with vipd, so it has the word "standby" */
 	bool passed_before; /* since its host booted */
 	bool elected;       /* a pass means that a failover tool has chosen this server */
+	bool late;          /* it took ATTEMPT_PROMPT or more */
 };
 
 /* All zero at a start, but for `standby_socket`, which lasts until a reboot, and `behind`. */
 struct primary_watch {
 	struct primary_attempt last;
-	unsigned int n_failed;   /* attempts in a row, while the same socket listened */
+	uint32_t term_before, term_after; /* the record's, before that attempt and at its end */
+	unsigned int n_failed;            /* attempts in a row, while the same socket listened */
 	unsigned int n_beside;   /* the last of these, while another server passed as the holder */
 	unsigned int n_detached; /* answers in a row, while another server passed as the holder */
 	unsigned int n_doubled;  /* likewise, passes */

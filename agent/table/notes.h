@@ -14,7 +14,7 @@ bool container_port_equal(const struct container_port *a, const struct container
 
 /* What its node tells about a server with the option `primary`. */
 struct primary_words {
-	bool shaky;   /* its check has failed last, but not often enough yet */
+	bool shaky;   /* its check has failed last, but not often enough yet; or it is slow */
 	bool standby; /* its check has given that answer last */
 	bool behind;  /* as in struct primary_watch */
 	bool unclear; /* primary_is_unclear() */

@@ -131,13 +131,35 @@ def test_a_slow_primary_keeps_the_name_until_another_is_promoted(cluster, socket
     group.wait_standby(b)
     os.mkfifo(a.dir / "nobody-writes")
     (a.dir / "nobody-writes").rename(a.dir / "primary")
-    group.wait_why(f"the check of {group.backend(a)} runs out of time")
-    time.sleep(3)  # more than three checks by now
-    assert "overloaded or hangs" in cluster.master.status()["summary"]
+    group.wait_why(f"the check of {group.backend(a)} gives no answer within 2 s")
+    time.sleep(3)  # its first attempt has run out of time by now
+    assert "hangs, or whose host is overloaded" in cluster.master.status()["summary"]
     held = group.connect(a)
     group.says(b, True)
     wait_reset(held)
     group.wait_used(b)
+
+
+@pytest.mark.long
+def test_a_switchover_while_all_checks_are_late(cluster, sockets):
+    group = Group(cluster, sockets)
+    a, b = group.a, group.b
+    group.wait_standby(b)
+
+    def readers():
+        return {x for x, weight in cluster.master.services().get(f"tcp {VIP}:81", {}).items() if weight}
+    for n in a, b:
+        (n.dir / "new").write_text((n.dir / "db.conf").read_text().replace("check = ", "check = /bin/sleep 3; ")
+                                   + f"[read]\nvip = {VIP}:81\nport = {PORT}\nbackup = if primary\n")
+        (n.dir / "new").rename(n.dir / "db.conf")
+    group.wait_why(f"the check of {group.backend(a)} gives no answer within 2 s")
+    assert group.server(b)["check"] == "standby" and readers() == {group.backend(b)}
+    held = group.connect(a)
+    group.says(b, True)
+    group.wait_used(b)
+    wait_reset(held)
+    time.sleep(9)  # both pass late
+    assert group.used(cluster.master) == {group.backend(b)} and group.server(a)["barred"]
 
 
 def test_a_server_that_restarts_empty_is_barred(cluster, sockets):

@@ -3,6 +3,7 @@
 import contextlib
 import http.server
 import signal
+import socketserver
 import subprocess
 import threading
 import time
@@ -76,6 +77,12 @@ def wait_why(node, what, words):
     wait_until(says, f"why {what} on {node}", PATIENCE, 0.2)
 
 
+def wait_last_resort(node, vip):
+    """Its only backend has a check that runs out of time, and still gets the connections."""
+    wait_why(node, vip, "timed out")
+    wait_until(lambda: [b["listening"] for b in used(node, vip)] == ["unhealthy"], "it is unhealthy, and in use")
+
+
 @contextlib.contextmanager
 def nothing_leaves(node):
     """No backend in the node's kernel loses its weight meanwhile."""
@@ -95,14 +102,16 @@ def pause(node, program, seconds):
 
 
 class SlowServer(http.server.ThreadingHTTPServer):
-    """For a check to ask. It answers while `answers` is set."""
+    """For a check to ask. It answers while `answers` is set, after `delay` seconds."""
     PORT = 8099
+    delay = 0
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
             if not self.server.answers.is_set():
                 self.server.waits.set()
                 self.server.answers.wait()
+            time.sleep(self.server.delay)
             with contextlib.suppress(OSError):
                 self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n")
 
@@ -112,6 +121,10 @@ class SlowServer(http.server.ThreadingHTTPServer):
         self.answers, self.waits = threading.Event(), threading.Event()
         self.answers.set()
         threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def server_bind(self):
+        """Without the look-up of its own name, which waits where no resolver answers."""
+        socketserver.TCPServer.server_bind(self)
 
     def __exit__(self, *_):
         self.answers.set()

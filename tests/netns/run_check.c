@@ -16,7 +16,8 @@ static void on_done(void *userdata, enum answer answer, const char *problem, uin
 		[ANSWER_PASSES] = "passes",
 		[ANSWER_STANDBY] = "standby",
 		[ANSWER_DETACHED] = "detached",
-		[ANSWER_UNSURE] = "unsure"};
+		[ANSWER_UNSURE] = "unsure",
+		[ANSWER_UNASKED] = "unasked"};
 
 	printf("%s: %s\n", words[answer], str_or(problem, ""));
 	sd_event_exit(userdata, 0);

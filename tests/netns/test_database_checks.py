@@ -4,12 +4,14 @@ Patroni is a stand-in here; tests/kernel/test_failover.py has the real one."""
 import json
 import shutil
 import signal
+import socket
 import sys
 import time
 
 import pytest
 from cluster import BUILD, VIPCTL, Cluster, Node, wait_until
 from databases import PG, Galera, MariaDB, MySQL, Postgres, Redis, from_page, full_slots, write_secret
+from namespace import inside
 from programs import Unavailable, where
 
 PASSWORD = "s3 'c$(r)`e\\t;#*"
@@ -341,6 +343,25 @@ def test_sentinel(hosts):
     a.expect("passes", *check)
     sentinel.send(signal.SIGSTOP)
     assert a.answer(*check).startswith("unsure: no Sentinel answers; ")
+
+
+@needs(Redis)
+def test_the_first_answer_of_a_sentinel_counts_also_if_it_is_late(hosts):
+    a, _ = hosts
+    Redis().start(a)
+    (a.dir / "sentinel").write_text(f"dir {a.dir}\nport 26379\nsentinel monitor mymaster {a.address} 6379 2\n")
+    a.spawn("sentinel", ["redis-server", a.dir / "sentinel", "--sentinel"])
+    a.expect("passes", "sentinel", 6379)
+    slow = a.dir / "slow-cli"
+    slow.write_text('#!/bin/sh\nsleep 0.6\nexec redis-cli "$@"\n')
+    slow.chmod(0o755)
+    a.replace_client("valkey-cli", slow, "valkey-cli")
+    with inside(a.netns), socket.create_server(("127.0.0.1", 26380)) as silent:
+        a.configure("sentinel", "sentinels = 127.0.0.1:26380 127.0.0.1:26380 127.0.0.1")
+        assert a.answer("sentinel", 6379) == "passes:"
+        with silent.accept()[0] as client:
+            client.settimeout(1)
+            assert b"get-master-addr-by-name" in client.makefile("rb").read(), "its client has ended with the check"
 
 
 @needs(Redis)

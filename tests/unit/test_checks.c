@@ -6,11 +6,13 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 
 #include <cmocka.h>
 
 #include "agent/base/loop.h"
+#include "agent/base/shortage.h"
 #include "agent/base/sockaddr.h"
 
 /* To wait for anything that normally takes a second or less: generous, for a busy machine. */
@@ -223,7 +225,7 @@ static struct check_result result_of(const struct world *w)
 }
 
 /* Starts anew with the socket of the last result, so that no pause is waited for, and runs a command with this status.
- * -1: one that runs out of time. */
+ * -1: one whose answer is overdue. */
 static bool passes_after(struct world *w, int status)
 {
 	AUTO_FREE char *command =
@@ -290,7 +292,7 @@ static void test_a_slow_primary_is_only_shaky(void **state)
 	listen_anew(w);
 	passes_after(w, -1);
 	assert_false(result_of(w).shaky);
-	assert_true(is_now(w, CHECK_UNHEALTHY, "timed out"));
+	assert_true(is_now(w, CHECK_UNHEALTHY, "no answer within 2 s"));
 }
 
 /* On a host that is overloaded or has paused, a killed command takes its time. */
@@ -310,6 +312,59 @@ static void test_a_primary_whose_check_ends_late_is_only_shaky(void **state)
 		assert_true(sd_event_run(w->loop, PATIENCE / NSEC_PER_USEC) > 0);
 	assert_true(result_of(w).shaky);
 	assert_int_equal(result_of(w).listener, w->listener);
+}
+
+static void run_for(struct world *w, nsec_t time)
+{
+	for (nsec_t end = now_ns() + time; now_ns() < end;)
+		assert_true(sd_event_run(w->loop, 100000) >= 0);
+}
+
+static void test_a_late_answer_counts_but_a_start_does_not_wait_for_it(void **state)
+{
+	struct world *w = *state;
+
+	set(w, "/bin/sleep 3");
+	wait_until(w, CHECK_UNHEALTHY, "no answer within 2 s");
+	wait_until(w, CHECK_HEALTHY, NULL);
+}
+
+static void test_the_last_result_holds_without_descriptors(void **state)
+{
+	struct world *w = *state;
+	AUTO_FREE char *shortage = NULL;
+	struct rlimit usual;
+
+	w->primary = PRIMARY_ANY;
+	listen(w->server, 5);
+	set(w, "tcp");
+	wait_until(w, CHECK_HEALTHY, NULL);
+	getrlimit(RLIMIT_NOFILE, &usual);
+	setrlimit(RLIMIT_NOFILE, &(struct rlimit){3, usual.rlim_max});
+	run_for(w, 3500 * NSEC_PER_MSEC);
+	setrlimit(RLIMIT_NOFILE, &usual);
+	assert_true(is_now(w, CHECK_HEALTHY, NULL) && result_of(w).shaky);
+	shortage = shortage_get(SHORTAGE_TASKS);
+	assert_string_equal(shortage, "open a socket: Too many open files");
+}
+
+/* The service has stood still with vipd, so it has not had its time. */
+static void test_a_pause_of_the_host_is_no_hang(void **state)
+{
+	struct world *w = *state;
+	struct pollfd waiting = {.fd = w->server, .events = POLLIN};
+
+	begin_to_listen(w);
+	w->answer = "HTTP/1.1 200 OK\r\n\r\n";
+	set(w, "http:/");
+	wait_until(w, CHECK_HEALTHY, NULL);
+	w->io = sd_event_source_disable_unref(w->io);
+	while (poll(&waiting, 1, 0) == 0)
+		sd_event_run(w->loop, 1000);
+	poll(NULL, 0, ATTEMPT_LIMIT / NSEC_PER_MSEC);
+	run_for(w, NSEC_PER_SEC / 2);
+	assert_string_equal(result_of(w).latest, "timed out");
+	assert_true(is_now(w, CHECK_HEALTHY, NULL));
 }
 
 /* Also one that has started others. Meanwhile the loop goes on. */
@@ -367,6 +422,12 @@ int main(void)
 			test_an_answer_is_read_to_its_end, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_the_server_does_not_see_a_check_by_tcp, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_late_answer_counts_but_a_start_does_not_wait_for_it, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_the_last_result_holds_without_descriptors, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_pause_of_the_host_is_no_hang, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_commands, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_command_that_hangs, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(

@@ -220,6 +220,17 @@ static void test_one_failed_check_gives_a_restarted_server_nothing(void **state)
 	expect(g, "-ps", PRIMARY_SERVED, "x1x");
 }
 
+static void test_a_late_pass_counts_only_in_the_term_in_which_it_began(void **state)
+{
+	struct group *g = *state;
+
+	run(g, "pss");
+	g->attempts[1].late = true;
+	primary_record_give(&g->record, &g->servers[2].id, 1, "operator");
+	expect(g, "sp-", PRIMARY_UNTAKEN, "xx0");
+	expect(g, "sp-", PRIMARY_SERVED, "x1x");
+}
+
 static void test_a_restart_is_no_promotion(void **state)
 {
 	struct group *g = *state;
@@ -417,6 +428,7 @@ int main(void)
 		TEST(test_the_word_of_another_server_counts),
 		TEST(test_one_failed_check_gives_a_restarted_server_nothing),
 		TEST(test_a_restart_is_no_promotion),
+		TEST(test_a_late_pass_counts_only_in_the_term_in_which_it_began),
 		TEST(test_a_forced_drain_promotes_nobody),
 		TEST(test_a_holder_at_a_new_address_is_known_until_it_restarts),
 		TEST(test_a_failover_tool_knows_more_than_an_unchecked_pass),

@@ -40,7 +40,7 @@ const struct problem_kind kinds_of_primaries[] = {
 	{"primary-unknown", "vips", SEVERITY_ERROR, PROBLEM_FAILS, find_troubles,
 		"vipd cannot know who is the primary", "vipctl primary NAME"},
 	{"primary-slow", "vips", SEVERITY_ERROR, PROBLEM_FAILS, find_troubles,
-		"the check of a primary runs out of time", "vipctl primary NAME"},
+		"the check of a primary gives no answer within 2 s", "vipctl primary NAME"},
 	{"primary-not-followed", "vips", SEVERITY_WARNING, 0, find_troubles,
 		"a standby does not follow its primary", "vipctl primary NAME"},
 	{"primary-unclear", "vips", SEVERITY_WARNING, 0, find_troubles,

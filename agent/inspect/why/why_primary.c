@@ -236,8 +236,9 @@ static struct primary_trouble tell_warning(const struct telling *t)
 static struct primary_trouble tell_slow(const struct telling *t)
 {
 	return (struct primary_trouble){"primary-slow",
-		xasprintf("has a primary that is overloaded or hangs: the check of %s runs out of "
-			  "time. It keeps the name until another server is promoted",
+		xasprintf("has a primary that hangs, or whose host is overloaded: the check of %s "
+			  "gives no answer within 2 s. It keeps the name until another server is "
+			  "promoted",
 			t->holder),
 		xstrdup("look at that server and at the load of its host. " PROMOTE)};
 }

@@ -12,6 +12,7 @@
 #include "agent/base/checksum.h"
 #include "agent/base/loop.h"
 #include "agent/base/process.h"
+#include "agent/base/shortage.h"
 #include "agent/base/sockaddr.h"
 #include "agent/readiness/ports/handshake.h"
 #include "agent/sources/services/database.h"
@@ -116,6 +117,13 @@ static int refuse(struct attempt *a, const char *problem)
 	return 0;
 }
 
+static void refuse_with_errno(struct attempt *a, int error)
+{
+	if (shortage_is_error(error))
+		a->failure = ANSWER_UNASKED;
+	refuse(a, strerror(error));
+}
+
 /* ---- connections ---- */
 
 static void judge_answer(struct attempt *a)
@@ -189,7 +197,7 @@ static int on_connected(sd_event_source *s, int fd, uint32_t events, void *userd
 	if (error) {
 		error = -connect_next(a, -error);
 		if (error)
-			refuse(a, strerror(error));
+			refuse_with_errno(a, error);
 		return 0;
 	}
 	if (a->path)
@@ -243,6 +251,8 @@ static int connect_next(struct attempt *a, int r)
 	while (r < 0 && a->n_tried < a->target.n_addresses)
 		r = open_connection(a, sd_event_source_get_event(a->timer),
 			&a->target.addresses[a->n_tried++], a->target.port);
+	if (shortage_is_error(-r))
+		shortage_note(SHORTAGE_TASKS, "open a socket: %s", strerror(-r));
 	return r;
 }
 
@@ -303,6 +313,8 @@ static void on_ended(void *userdata, const struct process_result *result)
 		a->failure = ANSWER_STANDBY;
 	if (result->status == ATTEMPT_STATUS_DETACHED)
 		a->failure = ANSWER_DETACHED;
+	if (result->starved)
+		a->failure = ANSWER_UNASKED;
 	finish(a, result->status == 0 ? NULL : text);
 }
 
@@ -325,7 +337,8 @@ static int ask_database(struct attempt *a, sd_event *loop, const char *check)
 		.input = database_script,
 		.environment = (const char *const *)in.environment,
 		.time_limit = ATTEMPT_LIMIT,
-		.unprivileged = true};
+		.unprivileged = true,
+		.ends_children = true};
 	char text[PROBLEM_MAX];
 
 	if (!problem)
@@ -368,6 +381,6 @@ struct attempt *attempt_start(sd_event *loop, const char *check,
 	else /* a process has its own time limit */
 		r = attempt_knows_standby(check) ? ask_database(a, loop, check) : run(a, loop, check);
 	if (r < 0)
-		refuse(a, strerror(-r));
+		refuse_with_errno(a, -r);
 	return a;
 }

@@ -7,8 +7,10 @@
 #include "agent/table/options.h"
 #include "ipvs/model.h"
 
-/* An answer that takes longer is none. */
-#define ATTEMPT_LIMIT (2 * NSEC_PER_SEC)
+/* An answer that takes longer is none. It is just below what clients commonly wait, and a hang is noticed within 10 s. */
+#define ATTEMPT_LIMIT (9 * NSEC_PER_SEC)
+/* One that takes longer than this is late. It counts, but neither a failover nor the start of vipd waits for it. */
+#define ATTEMPT_PROMPT (2 * NSEC_PER_SEC)
 
 /* Where commands find programs. */
 #define ATTEMPT_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -38,6 +40,7 @@ enum answer {
 	ANSWER_STANDBY,  /* it works, and follows another server */
 	ANSWER_DETACHED, /* it is a standby, but receives nothing */
 	ANSWER_UNSURE,   /* it cannot tell, as when PostgreSQL has no slot for it */
+	ANSWER_UNASKED,  /* vipd had no process or socket to ask with */
 };
 
 static inline bool answer_is_standby(enum answer a)

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/sources/services/checks.h"
 
+#include <sys/param.h>
+
 #include "agent/base/array.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
@@ -10,16 +12,16 @@
 #define PAUSE NSEC_PER_SEC
 /* ... this much for each command, so that 500 start 50 processes per second, and BETWEEN_STARTS for each other check, ... */
 #define PAUSE_PER_COMMAND (20 * NSEC_PER_MSEC)
-/* ... and so many times what the attempt took. */
+/* ... and so many times what the attempt took, of which at most ATTEMPT_PROMPT counts. */
 #define PAUSE_FACTOR 10
-/* The same for a primary: until its next attempt, writes may go to the wrong server. */
-#define PAUSE_FACTOR_PRIMARY 2
 /* Failures in a row that end a success. */
 #define FAILURES 3
 /* To start a process takes about a millisecond: one per turn of the loop, and the loop is free between them. */
 #define BETWEEN_STARTS (5 * NSEC_PER_MSEC)
 /* A killed command that has not ended by then hangs in the kernel. */
 #define STUCK_AFTER (ATTEMPT_LIMIT + NSEC_PER_SEC)
+/* A timer that is so late shows that vipd has stood still, and probably the service with it. */
+#define STANDSTILL (3 * NSEC_PER_SEC / 2)
 /* While a service stays unhealthy, another problem is told after this time: texts may contain the time of day. */
 #define PROBLEM_KEPT (10 * NSEC_PER_SEC)
 
@@ -34,6 +36,7 @@ struct check {
 	uint64_t listener;     /* when the attempt began */
 	char *doubt;           /* why attempts cannot tell, while they count as successes */
 	bool tried;
+	bool watched;  /* vipd was running when the attempt became overdue */
 	bool outdated; /* its port has opened or closed since the attempt began */
 	bool hung; /* the last attempt ran out of time, which says nothing about the role */
 	struct ip_addr at[2]; /* where a service of this host may listen */
@@ -46,6 +49,7 @@ struct checks {
 	void (*changed)(void *userdata);
 	void *userdata;
 	sd_event_source *timer;
+	int diag;     /* kept open: a lack of descriptors must not look like a restart of a server */
 	bool started; /* checks_set() was called */
 	uint64_t n_attempts;
 	nsec_t round; /* what the number of checks adds to a pause */
@@ -104,28 +108,67 @@ static bool asks_role(const struct check *k)
 	return k->target.primary || attempt_knows_standby(k->check);
 }
 
-/* `problem`: NULL for a success. */
-static void take_attempt(struct check *k, const char *problem, bool standby)
+static void note_failure(struct check *k, const char *problem)
 {
-	bool was_shaky = k->result.shaky, news = !k->tried || standby != k->result.standby;
-	uint64_t listener = k->result.listener;
-	bool slow = k->hung && k->target.primary == PRIMARY_YES && listener &&
-		    listener == find_listener(k);
-
 	k->tried = true;
 	free(k->failure);
 	k->failure = problem ? xstrdup(problem) : NULL;
+}
+
+/* Whether the service has had the whole time limit to answer. */
+static bool was_waited_for(const struct check *k)
+{
+	nsec_t took = now_ns() - k->began;
+
+	return k->watched && took >= ATTEMPT_LIMIT && took < ATTEMPT_LIMIT + STANDSTILL;
+}
+
+/* `problem`: NULL for a success. */
+static void take_attempt(struct check *k, const char *problem, bool standby)
+{
+	const struct check_result before = k->result;
+	bool news = !k->tried || standby != before.standby;
+	bool spared = k->hung && k->target.primary == PRIMARY_YES && before.listener &&
+		      before.listener == find_listener(k);
+
+	note_failure(k, problem);
 	if (!problem || (!k->hung && asks_role(k)))
 		k->result.listener = problem ? 0 : k->listener;
-	if (standby != k->result.standby)
+	if (standby != before.standby)
 		k->told = 0; /* the old text would contradict the new answer */
 	k->result.standby = standby;
-	k->n_failed = standby ? FAILURES : problem ? k->n_failed + !slow : 0;
+	if (!problem)
+		k->n_failed = 0;
+	else if (!spared)
+		k->n_failed = standby || was_waited_for(k) ? FAILURES : k->n_failed + 1;
+	k->result.slow = spared || (k->target.primary && !problem && k->last.late);
 	k->result.shaky =
-		slow || (problem && k->n_failed < FAILURES && k->result.state == CHECK_HEALTHY);
+		spared || (problem && k->n_failed < FAILURES && before.state == CHECK_HEALTHY);
 	if (!k->result.shaky && set_result(k, problem ? CHECK_UNHEALTHY : CHECK_HEALTHY, problem))
 		return;
-	if (k->result.listener != listener || ((news || k->result.shaky != was_shaky) && k->target.primary))
+	news |= k->result.shaky != before.shaky || k->result.slow != before.slow;
+	if (k->result.listener != before.listener || (news && k->target.primary))
+		k->all->changed(k->all->userdata);
+}
+
+/* The answer is overdue, or vipd could not ask. The last result holds, if there is one about the server that runs now. */
+static void take_silence(struct check *k, const char *why)
+{
+	struct check_result *r = &k->result;
+	bool is_primary = k->target.primary && r->state == CHECK_HEALTHY;
+	bool news = !k->tried || (is_primary && !r->shaky);
+
+	if (r->state == CHECK_UNKNOWN || r->last == OFFERED_UNTRIED ||
+		(is_primary && r->listener != find_listener(k))) {
+		k->hung = true;
+		take_attempt(k, why, false);
+		k->told = 0; /* what the attempt ends with is told at once */
+		return;
+	}
+	note_failure(k, why);
+	if (is_primary && !k->n_failed)
+		r->shaky = r->slow = true;
+	if (news)
 		k->all->changed(k->all->userdata);
 }
 
@@ -151,21 +194,20 @@ static void forget(struct check *k)
 	check_free(k);
 }
 
-/* A primary, and a service whose next failures decide, do not wait for the others. */
+/* A service whose next failures decide does not wait for the others. Nor does a primary: until its next attempt, writes may go
+ * to the wrong server. */
 static nsec_t pause_after(const struct check *k, nsec_t took, bool failed)
 {
-	bool urgent = k->target.primary || (failed && k->result.state == CHECK_HEALTHY);
-	nsec_t pause = PAUSE + (urgent ? 0 : k->all->round);
-	nsec_t rest = took * (k->target.primary ? PAUSE_FACTOR_PRIMARY : PAUSE_FACTOR);
-
+	if (k->target.primary || (failed && k->result.state == CHECK_HEALTHY))
+		return PAUSE;
 	/* One that has failed by its time limit is not slow, but hangs. */
-	return !failed && rest > pause ? rest : pause;
+	return MAX(PAUSE + k->all->round, failed ? 0 : PAUSE_FACTOR * MIN(took, ATTEMPT_PROMPT));
 }
 
 /* The socket at its port; 0: this host has none. */
 static uint64_t find_listener(const struct check *k)
 {
-	AUTO_CLOSE int fd = k->target.elsewhere ? -1 : diag_open();
+	int fd = k->target.elsewhere ? -1 : k->all->diag;
 
 	for (size_t i = 0; fd >= 0 && i < ARRAY_SIZE(k->at); i++) {
 		struct diag_query q = {
@@ -213,14 +255,19 @@ static void on_done(void *userdata, enum answer answer, const char *problem, uin
 	k->due = now + pause_after(k, now - k->began, failed);
 	if (failed && !run)
 		run = k->last.run;
-	k->last = (struct check_attempt){++k->all->n_attempts, answer, find_listener(k), run};
+	k->last = (struct check_attempt){++k->all->n_attempts, answer, find_listener(k), run,
+		.late = now - k->began >= ATTEMPT_PROMPT};
 	k->hung = answer == ANSWER_BROKEN && now - k->began >= ATTEMPT_LIMIT;
 	/* With another socket, nobody knows which server has answered. */
-	if (k->hung || k->last.socket != k->listener)
+	if (k->hung || answer == ANSWER_UNASKED || k->last.socket != k->listener)
 		k->last.answer = ANSWER_UNSURE;
 	if (standby && !k->target.primary)
 		problem = NULL;
-	take_attempt(k, judge_attempt(k, problem, answer == ANSWER_UNSURE), standby && k->target.primary);
+	if (answer == ANSWER_UNASKED)
+		take_silence(k, "vipd cannot run the check; vipctl status on its host says why");
+	else
+		take_attempt(k, judge_attempt(k, problem, answer == ANSWER_UNSURE),
+			standby && k->target.primary);
 	set_clock(k->all, 0);
 }
 
@@ -236,24 +283,33 @@ static struct check *most_overdue(const struct checks *c)
 	return first;
 }
 
+static void take_turn(struct check *k, nsec_t now)
+{
+	if (!k->attempt) {
+		k->began = now;
+		k->due = now + ATTEMPT_PROMPT;
+		k->outdated = k->watched = false;
+		k->listener = find_listener(k);
+		k->attempt = attempt_start(k->all->loop, k->check, &k->target, on_done, k);
+	} else if (k->due == k->began + ATTEMPT_PROMPT) {
+		k->watched = now < k->due + STANDSTILL;
+		k->due = now + STUCK_AFTER - ATTEMPT_PROMPT;
+		take_silence(k, "no answer within 2 s");
+	} else {
+		k->due = now + STUCK_AFTER;
+		k->hung = true;
+		take_attempt(k, "the command hangs, and cannot be killed", false);
+	}
+}
+
 static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct checks *c = userdata;
 	struct check *k = most_overdue(c);
 	nsec_t now = now_ns();
 
-	if (k && k->due <= now) {
-		k->due = now + STUCK_AFTER;
-		if (k->attempt) {
-			k->hung = true;
-			take_attempt(k, "the command hangs, and cannot be killed", false);
-		} else {
-			k->began = now;
-			k->outdated = false;
-			k->listener = find_listener(k);
-			k->attempt = attempt_start(c->loop, k->check, &k->target, on_done, k);
-		}
-	}
+	if (k && k->due <= now)
+		take_turn(k, now);
 	set_clock(c, now + BETWEEN_STARTS);
 	return 0;
 }
@@ -310,6 +366,7 @@ static struct check *make(struct checks *c, const struct offered *o, const struc
 	if (k->result.last == OFFERED_PASSES) {
 		k->result.state = CHECK_HEALTHY;
 		k->result.shaky = o->words.shaky;
+		k->result.slow = o->words.shaky && o->listener; /* a failure ends the listener */
 	} else if (c->started || k->result.last != OFFERED_UNTRIED) {
 		k->result.state = CHECK_UNHEALTHY;
 		k->result.problem = k->problem =
@@ -457,6 +514,7 @@ struct checks *checks_new(sd_event *loop, void (*changed)(void *userdata), void 
 	struct checks *c = xcalloc(1, sizeof(*c));
 
 	*c = (struct checks){.loop = loop, .changed = changed, .userdata = userdata};
+	c->diag = diag_open();
 	c->timer = loop_timer(loop, on_time, c);
 	return c;
 }
@@ -469,6 +527,7 @@ struct checks *checks_free(struct checks *c)
 		check_free(c->list[i]);
 	free(c->list);
 	sd_event_source_disable_unref(c->timer);
+	cleanup_close(&c->diag);
 	free(c);
 	return NULL;
 }

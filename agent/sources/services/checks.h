@@ -2,7 +2,8 @@
 #pragma once
 /*
  * The health checks of this node's services. Each runs once per second, or less often if it takes long, or if there
- * are many. A service is healthy after one success, and then unhealthy after three failures in a row. A server that
+ * are many. A service is healthy after one success, and then unhealthy after three failures in a row, or one attempt that
+ * runs out of time. While vipd cannot ask, the last result holds. A server that
  * says "standby" is healthy, unless it has the option `primary`: then it fails at once. Without that option, a success also
  * ends when the service closes or opens its port: the next program there may open it before it is ready. Unless the same
  * socket listens when vipd starts, the first attempt decides.
@@ -12,7 +13,8 @@
  * restarted may be a standby now, or empty.
  *
  * With `primary = yes` and under the same condition, an attempt that runs out of time makes the service shaky, but never unhealthy:
- * a promoted server can take over, and until then a slow primary is better than none.
+ * a promoted server can take over, and until then a slow primary is better than none. Any primary is shaky as soon as its
+ * answer is overdue (ATTEMPT_PROMPT), or vipd cannot ask.
  */
 #include <systemd/sd-event.h>
 
@@ -35,6 +37,7 @@ struct check_result {
 	enum offered_state last;
 	bool unclear;        /* as in struct offered */
 	bool shaky;          /* it is healthy, but has failed last */
+	bool slow;           /* a primary has passed last, but late, or its next answer is overdue */
 	bool standby;        /* that was its last answer */
 	bool closed;         /* its port was, so a success ends as soon as that opens */
 	uint64_t since;      /* us since 1970 */
@@ -49,6 +52,7 @@ struct check_attempt {
 	enum answer answer;
 	uint64_t socket; /* that listens at its port; 0: this host has none */
 	uint64_t run;    /* as attempt_done() gets it; a failure without one keeps the last */
+	bool late;       /* it took ATTEMPT_PROMPT or more */
 };
 
 struct checks;

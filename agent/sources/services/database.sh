@@ -58,7 +58,7 @@ postgres_refused() {
 	why=${why#psql: error: }
 	why=${why#connection to server * failed: }
 	why=${why#*:  }
-	"${client%psql}pg_isready" -q || broken "$PGHOST port $port: $why"
+	"${client%psql}pg_isready" -qt 0 || broken "$PGHOST port $port: $why"
 	# A pooler answers pg_isready and logins itself. Its errors, and those of psql, are in English.
 	case $1 in
 	*server_login_retry* | *'pgbouncer cannot connect'* | *'connection to server was lost'*)
@@ -234,7 +234,8 @@ is_this_server() {
 	return 1
 }
 
-# ask_sentinel HOST[:PORT]: sets $master and $master_port, or $mistake, or counts a silence.
+# ask_sentinel HOST[:PORT]: prints "master HOST PORT" and succeeds, or prints "mistake TEXT", or nothing. Its time limit leaves
+# the check time to say that no Sentinel answers.
 ask_sentinel() {
 	case $1 in
 	\[*\]:*) at=${1%]:*} && set -- "$1" "${at#?}" "${1##*:}" ;;
@@ -244,29 +245,43 @@ ask_sentinel() {
 	*) set -- "$1" "$1" 26379 ;;
 	esac
 	name=${set_master:-mymaster}
-	ask_cli "$set_sentinel_user" "${set_sentinel_password-$set_password}" 0.4 -h "$2" -p "$3" \
+	ask_cli "$set_sentinel_user" "${set_sentinel_password-$set_password}" 5 -h "$2" -p "$3" \
 		--no-raw sentinel get-master-addr-by-name "$name"
 	case $said in
 	'1) "'*"\"${newline}2) \""*) ;;
-	*NOAUTH* | *NOPERM*) mistake="no login: set sentinel_password for Sentinel $1 in $file" && return ;;
-	'(nil)') mistake="Sentinel $1 knows no master \"$name\": set master in $file" && return ;;
-	'') n_silent=$((n_silent + 1)) && return ;;
-	*) return ;;
+	*NOAUTH* | *NOPERM*) say "mistake no login: set sentinel_password for Sentinel $1 in $file" && return 1 ;;
+	'(nil)') say "mistake Sentinel $1 knows no master \"$name\": set master in $file" && return 1 ;;
+	*) return 1 ;;
 	esac
-	master=${said#*\"} && master=${master%%\"*}
-	master_port=${said%\"} && master_port=${master_port##*\"}
+	master=${said#*\"} master_port=${said%\"}
+	say "master ${master%%\"*} ${master_port##*\"}"
 }
 
-# Succeeds if one names the master.
-ask_sentinels() {
-	n_silent=0
+# Asks the next one when one has ended without naming the master, or has been silent for 0.4 s. The silent one may still answer.
+ask_each_sentinel() {
 	IFS="$IFS,"
 	for sentinel in ${set_sentinels:-$host}; do
-		# A fourth silence would use up the check's time.
-		[ -z "$sentinel" ] || [ $n_silent = 3 ] || ask_sentinel "$sentinel"
-		[ -z "$master" ] || return 0
+		[ -n "$sentinel" ] || continue
+		{ ask_sentinel "$sentinel" >&3 && echo named & } | timeout --foreground 0.4 grep -q named && return
+	done 3>&1
+}
+
+# Prints the first line that names the master as soon as it comes; otherwise the last line.
+first_answer() {
+	while read -r line; do
+		answer=$line
+		[ "${line%% *}" != master ] || break
 	done
-	return 1
+	say "$answer"
+}
+
+# Sets $master and $master_port and succeeds, or may set $mistake. vipd ends the clients that still wait.
+ask_sentinels() {
+	answer=$({ ask_each_sentinel & } | first_answer)
+	case $answer in
+	'master '*) master_port=${answer##* } master=${answer#* } && master=${master% *} ;;
+	*) mistake=${answer#* } && return 1 ;;
+	esac
 }
 
 # After a failover the old master says "master" for ten more seconds, and so does a server that has restarted empty.

@@ -200,7 +200,11 @@ static void on_checked(void *userdata)
 
 		if (!service->check)
 			continue;
-		service->words.shaky = service->options.primary && results[at].shaky;
+		/* A late pass can take the name, but cannot defend it against a promotion. */
+		service->slow = results[at].slow;
+		service->words.shaky =
+			service->options.primary &&
+			(results[at].shaky || (service->slow && service->words.reign));
 		service->words.standby = service->options.primary && results[at].standby;
 		service->listener = results[at].listener;
 		service->state = results[at++].last;

@@ -172,7 +172,8 @@ static bool may_be_primary(const struct offered *o)
 {
 	if (o->options.primary == PRIMARY_ANY)
 		return o->words.reign;
-	return o->state == OFFERED_UNTRIED || (o->state == OFFERED_PASSES && !o->words.shaky);
+	return o->state == OFFERED_UNTRIED ||
+	       (o->state == OFFERED_PASSES && (!o->words.shaky || o->slow));
 }
 
 void offered_set_backups(struct offered_list *l)

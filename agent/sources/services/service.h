@@ -72,7 +72,7 @@ enum offered_state {
 	OFFERED_NEVER_PASSED, /* only failures */
 	OFFERED_PASSES,
 	OFFERED_FAILS, /* after it had passed */
-	/* Only of tagged services. These pass if they have no check, and have never passed if one fails. */
+	/* Only of tagged services. These pass if they have no check, and have never passed if one says no. */
 	OFFERED_STOPPING,
 	OFFERED_MISTAKEN, /* it is no service; `vip` and `problem` tell of a tag */
 };
@@ -116,6 +116,7 @@ struct offered {
 	uint64_t file; /* a hash of the path */
 	unsigned int line;
 	bool unclear; /* its pass only holds (sources/local/holds.h), and its check may have failed */
+	bool slow;    /* as in struct check_result */
 	bool kept;   /* its section has a mistake, and this is the last good version */
 	char *check; /* NULL: none. Owned by the list. */
 	struct check_port check_port;

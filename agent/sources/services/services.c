@@ -246,7 +246,8 @@ struct check_result *services_checks(const struct services *s, size_t *ret_n)
 			.port = o->port,
 			.state = o->unclear ? CHECK_HEALTHY : CHECK_UNHEALTHY,
 			.last = o->state,
-			.unclear = o->unclear};
+			.unclear = o->unclear,
+			.problem = o->unclear ? NULL : "timed out"};
 		memcpy(list[(*ret_n)++].name, o->name, sizeof(o->name));
 	}
 	return list;
