@@ -19,6 +19,7 @@ from tagged import (
     used,
     vipctl,
     wait_health,
+    wait_last_resort,
     wait_state,
     wait_used,
     wait_why,
@@ -148,7 +149,11 @@ def test_a_check_that_runs_out_of_time_in_a_pause_has_not_failed(overlay, kind):
             wait_until(passes, "it passes again")
             time.sleep(1)
         server.answers.clear()
-        wait_used(client, "web:80", 0)
+        if kind == "TTL":
+            wait_used(client, "web:80", 0)
+        else:
+            with nothing_leaves(client):
+                wait_last_resort(client, "web:80")
 
 
 @pytest.mark.long

@@ -8,7 +8,17 @@ import pytest
 from cluster import wait_until
 from programs import Docker, Podman
 from services import Services, new_boot
-from tagged import backends, nothing_leaves, running, vipctl, wait_health, wait_state, wait_used, wait_why
+from tagged import (
+    backends,
+    nothing_leaves,
+    running,
+    vipctl,
+    wait_health,
+    wait_last_resort,
+    wait_state,
+    wait_used,
+    wait_why,
+)
 
 WEB = ["-l", "vipd.vip=web:80"]
 
@@ -79,6 +89,34 @@ def test_health_and_ports(overlay, kind):
         for vip, port in ("plain:80", 8001), ("plain:53", 8002), ("api.shop:80", 8003), ("near:1", 80):
             wait_until(lambda v=vip, p=port: [b["port"] for b in backends(client, v)] == [p], f"{vip} is at {port}")
         wait_why(client, "hidden", "its port is at 127.0.0.1")
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=2)
+@pytest.mark.parametrize("kind", [Docker, Podman])
+def test_a_container_whose_check_is_slow_is_the_last_resort(overlay, kind):
+    host, client = overlay.nodes
+    with running(kind, host) as docker:
+        start(overlay, docker)
+        script = docker.dir / "check"
+        script.write_text("exit 0")
+        docker.docker("run", "-d", "--name", "one", *WEB, "-p", "80", "-v", f"{script}:/check",
+                      "-v", f"{docker.root}/bin/busybox:/bin/sh", "-v", f"{docker.root}/bin/busybox:/bin/sleep",
+                      "--health-cmd", ". /check", "--health-interval", "1s", "--health-timeout", "3s",
+                      "--health-retries", "1", "hello", "helloworld", "-listen", ":80")
+
+        def check(text):
+            with script.open("r+") as file:  # an empty script would pass
+                file.write(f"{text:20}")
+            if kind is Podman:  # without systemd nobody runs its checks
+                docker.run("sh", "-c", f"{docker.podman}/usr/bin/podman healthcheck run one || true")
+        check("exit 0")
+        wait_used(client, "web:80", 1)
+        with nothing_leaves(client):
+            check("/bin/sleep 4")
+            wait_last_resort(client, "web:80")
+        check("exit 1")
+        wait_used(client, "web:80", 0)
 
 
 @pytest.mark.long

@@ -17,6 +17,7 @@ from tagged import (
     used,
     vipctl,
     wait_health,
+    wait_last_resort,
     wait_state,
     wait_used,
     wait_why,
@@ -263,5 +264,5 @@ def test_a_check_that_runs_out_of_time_in_a_pause_has_not_failed(overlay):
                 wait_result("failure")
             wait_result("success")
             time.sleep(1)
-        server.answers.clear()
-        wait_used(client, "web:80", 0)
+            server.answers.clear()
+            wait_last_resort(client, "web:80")

@@ -481,12 +481,13 @@ static void test_a_time_out_counts_unless_it_follows_a_pause(void **state)
 		unsigned int later_s;
 		bool pause;
 		const char *offer;
-	} steps[] = {{PASSES, 1, 0, " 0 ok"}, {LATE, 1, 0, " 0 never"}, {LATE, 1, 1, " 0 never"},
-		{PASSES, 1, 0, " 0 ok"}, {LATE, 1, 1, " 0 ok"}, {LATE, 6, 1, " 0 ok"},
-		{LATE, 1, 1, " 0 never"}, {PASSES, 1, 0, " 0 ok"}, {SAYS_NO, 1, 1, " 0 never"},
-		{PASSES, 1, 0, " 0 ok"}, {LATE, 1, 1, " 0 ok"}, {SAYS_NO, 1, 0, " 0 never"},
-		{PASSES, 1, 0, " 0 ok"}, {LATE, 1, 0, " 0 never"}, {PASSES, 1, 0, " 0 ok"},
-		{BY_TLS, 1, 1, " 0 ok"}, {BY_TLS, 6, 0, " 0 ok"}, {BY_TLS, 1, 0, " 0 never"}};
+	} steps[] = {{LATE, 1, 0, " 0 never"}, {PASSES, 1, 0, " 0 ok"}, {LATE, 1, 0, " 0 bad"},
+		{LATE, 1, 1, " 0 bad"}, {PASSES, 1, 0, " 0 ok"}, {LATE, 1, 1, " 0 ok"},
+		{LATE, 6, 1, " 0 ok"}, {LATE, 1, 1, " 0 bad"}, {PASSES, 1, 0, " 0 ok"},
+		{SAYS_NO, 1, 1, " 0 never"}, {PASSES, 1, 0, " 0 ok"}, {LATE, 1, 1, " 0 ok"},
+		{SAYS_NO, 1, 0, " 0 never"}, {PASSES, 1, 0, " 0 ok"}, {LATE, 1, 0, " 0 bad"},
+		{PASSES, 1, 0, " 0 ok"}, {BY_TLS, 1, 1, " 0 ok"}, {BY_TLS, 6, 0, " 0 ok"},
+		{BY_TLS, 1, 0, " 0 bad"}, {SAYS_NO, 1, 0, " 0 never"}, {LATE, 1, 0, " 0 never"}};
 
 	for (int nomad = 0; nomad < 2; nomad++) {
 		struct host h = host_new(1);
@@ -817,6 +818,29 @@ static void test_docker_holds_health_over_its_restart(void **state)
 			steps[i][0], steps[i][1]);
 		assert_true(read_at(&h, &driver_docker, NULL, NOW));
 		HAS(&h, steps[i][2]);
+	}
+	host_done(&h);
+}
+
+static void test_a_container_that_has_only_timed_out_is_the_last_resort(void **state)
+{
+	static const struct {
+		int log[3];
+		const char *offer;
+	} cases[] = {{{1, 0, -1}, "one 0 bad"}, {{-1, -1, -1}, "one 0 bad"},
+		{{0, 1, -1}, "one 0 never"}, {{0, -1, 1}, "one 0 never"}};
+	struct host h = host_new(1);
+
+	answer(&h, "/version", "{'ApiVersion': '1.41'}");
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		set_container(&h, "1.41", "'vipd.vip': 'web:80'", "monday");
+		answer(&h, "/v1.41/containers/c1/json",
+			"{'Id': 'c1', 'Name': '/one', 'State': {'Status': 'running',"
+			"'StartedAt': 'monday', 'Health': {'Status': 'unhealthy',"
+			"'Log': [{'ExitCode': %d}, {'ExitCode': %d}, {'ExitCode': %d}]}}}",
+			cases[i].log[0], cases[i].log[1], cases[i].log[2]);
+		assert_true(read_at(&h, &driver_docker, NULL, NOW));
+		HAS(&h, cases[i].offer);
 	}
 	host_done(&h);
 }
@@ -1259,6 +1283,7 @@ int main(void)
 		cmocka_unit_test(test_consul_without_output_holds_a_result_for_a_while),
 		cmocka_unit_test(test_consul_holds_a_silent_ttl_only_after_a_restart),
 		cmocka_unit_test(test_docker_holds_health_over_its_restart),
+		cmocka_unit_test(test_a_container_that_has_only_timed_out_is_the_last_resort),
 		cmocka_unit_test(test_docker_tells_the_address_that_its_node_reaches),
 		cmocka_unit_test(test_nomad_tells_the_address_only_in_bridge_mode),
 		cmocka_unit_test(test_nomad_finds_checks_whose_service_has_variables),

@@ -77,6 +77,7 @@ static nsec_t time_to_run(json_object *check)
 struct failures {
 	nsec_t silent, late;
 	bool certain;
+	bool expired; /* a TTL has, which is often the lease of the active instance */
 };
 
 static void note_failure(
@@ -87,6 +88,7 @@ static void note_failure(
 	if (has_timed_out(check)) { /* a heartbeat that is overdue comes at once */
 		f->late = MAX(
 			f->late, text_is(check, "Type", "ttl") ? HOLDS_BEGIN : time_to_run(check));
+		f->expired |= str_starts_with(output, "TTL expired");
 	} else if (has_not_run(check) || (!*output && holds_follows_restart(r, origin))) {
 		f->silent = MAX(f->silent, time_to_run(check));
 	} else {
@@ -97,11 +99,13 @@ static void note_failure(
 /* A check that has not run can look like a failure without output, so that is unclear, too. */
 static enum hold hold_of(struct reading *r, const char *origin, const struct failures *f)
 {
+	enum hold hold = f->silent ? HOLD_UNCLEAR : HOLD_NONE;
+
 	if (f->certain || (f->silent && !holds_keep(r, origin, f->silent)))
 		return HOLD_NONE;
 	if (f->late)
-		return holds_after_pause(r, origin, f->late);
-	return f->silent ? HOLD_UNCLEAR : HOLD_NONE;
+		hold = holds_after_timeout(r, origin, f->late);
+	return hold == HOLD_LAST_RESORT && f->expired ? HOLD_NONE : hold;
 }
 
 /* Checks without a service are those of the node, and count for all. */
@@ -110,7 +114,7 @@ static void take_checks(
 {
 	json_object *weights = member(service, "Weights");
 	struct failures f = {0};
-	bool warns = false;
+	bool warns = false, weightless;
 
 	i->state = OFFERED_PASSES;
 	FOR_ENTRIES (entry, checks) {
@@ -135,10 +139,11 @@ static void take_checks(
 			i->problem = arena_printf(r->arena, "its check fails: %s", id);
 		}
 	}
-	if (i->state != OFFERED_STOPPING)
-		i->hold = hold_of(r, i->origin, &f);
 	i->weight = json_object_get_int(member(weights, warns ? "Warning" : "Passing"));
-	if (warns && weights && i->weight == 0 && i->state == OFFERED_PASSES) {
+	weightless = warns && weights && i->weight == 0;
+	if (i->state != OFFERED_STOPPING && !weightless)
+		i->hold = hold_of(r, i->origin, &f);
+	if (weightless && i->state == OFFERED_PASSES) {
 		i->state = OFFERED_NEVER_PASSED;
 		i->problem = "a check warns, and its weight for that is 0";
 	}

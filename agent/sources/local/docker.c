@@ -242,6 +242,19 @@ static bool is_rootless(json_object *details)
 	return strstr(text_at(member(details, "NetworkSettings"), "SandboxKey"), "/run/user/");
 }
 
+/* Since its last pass, as far as the log of its check reaches. A run that has timed out, or could not start, has the status -1. */
+static bool has_only_timed_out(json_object *health)
+{
+	bool said_no = false;
+	int status = 0;
+
+	FOR_ITEMS (run, member(health, "Log")) {
+		status = json_object_get_int(member(run, "ExitCode"));
+		said_no = status > 0 || (said_no && status < 0);
+	}
+	return status < 0 && !said_no;
+}
+
 static void take_state(
 	const struct reading *r, const struct engine *e, json_object *details, struct instance *i)
 {
@@ -255,6 +268,7 @@ static void take_state(
 	} else if (text_is(health, "Status", "unhealthy")) {
 		i->state = OFFERED_NEVER_PASSED;
 		i->problem = "it is unhealthy";
+		i->hold = has_only_timed_out(health) ? HOLD_LAST_RESORT : HOLD_NONE;
 	} else {
 		i->state = text_is(health, "Status", "starting") ? OFFERED_UNTRIED : OFFERED_PASSES;
 		/* With live-restore, a new dockerd can start the checks anew. Podman has no such restart. */

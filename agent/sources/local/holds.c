@@ -36,10 +36,10 @@ bool holds_is_timeout(const char *error)
 	       strstr(error, "Timeout exceeded");
 }
 
-enum hold holds_after_pause(struct reading *r, const char *origin, nsec_t limit)
+enum hold holds_after_timeout(struct reading *r, const char *origin, nsec_t limit)
 {
 	const char *key = arena_printf(r->arena, "pause of %s", origin);
 	bool paused = follows(r, r->paused) || member(r->holds_before, key);
 
-	return paused && holds_keep(r, key, limit) ? HOLD_UNCLEAR : HOLD_NONE;
+	return paused && holds_keep(r, key, limit) ? HOLD_UNCLEAR : HOLD_LAST_RESORT;
 }

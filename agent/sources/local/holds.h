@@ -20,5 +20,6 @@ bool holds_keep(struct reading *r, const char *origin, nsec_t limit);
 bool holds_follows_restart(const struct reading *r, const char *origin);
 /* Whether a check has run out of time. `error` must be the agent's own text: a server may say no with the same words. */
 bool holds_is_timeout(const char *error);
-/* For an instance whose checks have run out of time. Right after a pause they are unclear until their next run, within `limit`. */
-enum hold holds_after_pause(struct reading *r, const char *origin, nsec_t limit);
+/* For an instance whose checks have run out of time. Right after a pause they are unclear until their next run, within `limit`.
+ * Otherwise it is the last resort. */
+enum hold holds_after_timeout(struct reading *r, const char *origin, nsec_t limit);

@@ -280,7 +280,7 @@ static void take_checks(struct reading *r, json_object *declared, json_object *s
 		i->state = OFFERED_NEVER_PASSED;
 		i->problem = arena_printf(r->arena, "its check fails: %s", all.failed);
 		if (!all.said_no)
-			i->hold = holds_after_pause(r, i->origin, time_to_run(origin));
+			i->hold = holds_after_timeout(r, i->origin, time_to_run(origin));
 	} else if (all.pending) {
 		/* An edited check is a new one, in all allocations at once. Its first run ends this. */
 		i->state = OFFERED_UNTRIED;

@@ -281,14 +281,19 @@ static void hold_last_result(const struct request *q, struct offered *o)
 		const struct offered *old = &q->r->before->list[i];
 
 		/* An allocation can have several services at one port. */
-		if (old->state == OFFERED_PASSES && old->port == o->port &&
-			strcmp(old->origin, o->origin) == 0 &&
-			(strcmp(old->name, o->name) == 0 || strcmp(old->vip, o->vip) == 0)) {
+		if ((old->state != OFFERED_PASSES && old->state != OFFERED_FAILS) ||
+			old->port != o->port || strcmp(old->origin, o->origin) != 0 ||
+			(strcmp(old->name, o->name) != 0 && strcmp(old->vip, o->vip) != 0))
+			continue;
+		if (old->state == OFFERED_PASSES && q->i->hold != HOLD_LAST_RESORT) {
 			o->state = OFFERED_PASSES;
 			o->unclear = q->i->hold == HOLD_UNCLEAR;
 			o->problem = NULL;
-			o->options.weight = old->options.weight;
+		} else {
+			o->state = OFFERED_FAILS;
+			o->problem = (char *)"its check runs out of time";
 		}
+		o->options.weight = old->options.weight;
 	}
 }
 

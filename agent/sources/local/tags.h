@@ -22,7 +22,8 @@ struct instance_port {
 enum hold {
 	HOLD_NONE,
 	HOLD_FULL,
-	HOLD_UNCLEAR, /* one may have failed, so equal backends are preferred */
+	HOLD_UNCLEAR,     /* one may have failed, so equal backends are preferred */
+	HOLD_LAST_RESORT, /* they have run out of time, so it is used only if nothing is better */
 };
 
 /* One running copy of a service. */
