@@ -17,6 +17,7 @@ struct firewall_options {
 	bool ipv6;
 	uint32_t mark;
 	bool close_public; /* only with nftables */
+	bool sysctls;      /* vipd may size the table of connection tracking */
 	struct address_range names[2]; /* of IPv4 and IPv6 */
 };
 

@@ -736,6 +736,7 @@ static void open_firewall(struct forwarding *f)
 			access("/proc/net/if_inet6", F_OK) == 0, /* the kernel has IPv6 */
 		.mark = (uint32_t)c->masquerade_mark,
 		.close_public = c->close_public,
+		.sysctls = c->sysctls,
 		.names = {c->named_range, c->named_range6},
 	};
 

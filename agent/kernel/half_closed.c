@@ -15,8 +15,6 @@
 /* Each takes the loop some 5 us. */
 #define SOCKETS_MAX 4096
 
-static const struct sysctl n_tracked = {.name = "net.netfilter.nf_conntrack_count"};
-
 struct half_closed {
 	struct auditor *auditor;
 	const struct reconcile *reconcile;
@@ -64,7 +62,7 @@ static void on_looked(struct audit *a)
 	struct half_closed *h = a->userdata;
 
 	if (h->n && h->reconcile)
-		keep_all(h, h->list, h->n, sysctl_read(&n_tracked) > 0);
+		keep_all(h, h->list, h->n, sysctl_read(&sysctl_n_tracked) > 0);
 	free(STEAL(h->list));
 	h->n = 0;
 	timer_at(h->timer, now_ns() + LOOK_EVERY);

@@ -4,24 +4,31 @@
 #include <errno.h>
 #include <linux/inet_diag.h>
 #include <netinet/tcp.h>
+#include <stdio.h>
 
 #include "agent/base/array.h"
 #include "agent/base/sockaddr.h"
+#include "agent/kernel/sysctl.h"
 #include "agent/readiness/ports/diag.h"
 #include "agent/readiness/ports/handshake.h"
 
 /* A connected UDP socket counts as established. */
 #define STATES (~(1U << TCP_LISTEN | 1U << TCP_CLOSE | 1U << TCP_SYN_RECV))
+/* Of the source ports; a burst takes the rest at once. */
+#define NEARLY_ALL_PERCENT 80
 
 struct reader {
 	struct outgoing *out;
 	const struct node *node;
 	uint8_t protocol;
+	bool reuses; /* a port in TIME_WAIT is as good as free */
+	size_t n_takers;
+	struct service_key *takers; /* the peer of each TCP socket that takes a port */
 };
 
 static int on_socket(void *userdata, const struct nlmsghdr *message)
 {
-	const struct reader *r = userdata;
+	struct reader *r = userdata;
 	const struct inet_diag_msg *m = NLMSG_DATA(message);
 	struct outgoing *o = r->out;
 	struct service_key peer;
@@ -32,6 +39,9 @@ static int on_socket(void *userdata, const struct nlmsghdr *message)
 	own = diag_address(m->idiag_family, m->id.idiag_src);
 	peer = (struct service_key){diag_address(m->idiag_family, m->id.idiag_dst),
 		ntohs(m->id.idiag_dport), r->protocol};
+	if (r->protocol == IPPROTO_TCP && ip_addr_is_usable(&peer.address) &&
+		!(r->reuses && m->idiag_state == TCP_TIME_WAIT))
+		*ARRAY_ADD(r->takers, r->n_takers) = peer;
 	if (!ip_addr_equal(&own, &r->node->address) && !ip_addr_equal(&own, &r->node->address6))
 		o->from_vip |= own.family == AF_INET && ip_addr_equal(&own, &peer.address) &&
 			       ip_addr_is_usable(&own) && !node_owns(r->node, &own);
@@ -43,12 +53,36 @@ static int on_socket(void *userdata, const struct nlmsghdr *message)
 	return 0;
 }
 
+static struct port_use find_port_use(struct service_key *peers, size_t n)
+{
+	AUTO_FREE char *range = file_content("/proc/sys/net/ipv4/ip_local_port_range");
+	struct port_use most = {0};
+	size_t low, high, nearly_all;
+
+	if (!range || sscanf(range, "%zu %zu", &low, &high) != 2)
+		return most;
+	nearly_all = (high - low + 1) * NEARLY_ALL_PERCENT / 100;
+	if (!peers || n < nearly_all)
+		return most;
+	qsort(peers, n, sizeof(*peers), array_cmp_service);
+	for (size_t i = 0, n_same = 0; i < n; i++) {
+		n_same = i && service_key_equal(&peers[i - 1], &peers[i]) ? n_same + 1 : 1;
+		if (n_same >= nearly_all && n_same > most.n_taken)
+			most = (struct port_use){peers[i], n_same, high - low + 1};
+	}
+	return most;
+}
+
 int outgoing_read(struct outgoing *o, const struct node *node)
 {
+	struct reader of_tcp = {o, node, IPPROTO_TCP,
+		.reuses = sysctl_read(&(struct sysctl){.name = "net.ipv4.tcp_tw_reuse"}) == 1};
 	int tcp, udp;
 
 	*o = (struct outgoing){0};
-	tcp = diag_dump(IPPROTO_TCP, STATES, 0, on_socket, &(struct reader){o, node, IPPROTO_TCP});
+	tcp = diag_dump(IPPROTO_TCP, STATES, 0, on_socket, &of_tcp);
+	o->ports = find_port_use(of_tcp.takers, of_tcp.n_takers);
+	free(of_tcp.takers);
 	udp = diag_dump(IPPROTO_UDP, STATES, 0, on_socket, &(struct reader){o, node, IPPROTO_UDP});
 	if (o->n_peers)
 		qsort(o->peers, o->n_peers, sizeof(*o->peers), array_cmp_service);

@@ -4,12 +4,19 @@
 #include "agent/base/node.h"
 #include "ipvs/connections.h"
 
+/* Each TCP connection to one peer needs another source port. */
+struct port_use {
+	struct service_key peer;
+	size_t n_taken, n_ports;
+};
+
 struct outgoing {
 	/* The other ends of the sockets that have the node's address, also of those in TIME_WAIT; sorted. vipd's own checks
 	 * are left out. */
 	size_t n_peers;
 	struct service_key *peers;
-	bool from_vip; /* an IPv4 socket has an address that no link has */
+	bool from_vip;         /* an IPv4 socket has an address that no link has */
+	struct port_use ports; /* of the peer that takes most; all zero unless that is nearly all */
 };
 
 /* Of `node` it needs the addresses. Takes about a microsecond for each socket. 0; or a negative errno, and then

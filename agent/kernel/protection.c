@@ -24,6 +24,7 @@ struct survey {
 	bool reads_flows;
 	struct ways found, used;
 	struct flows flows;
+	struct port_use ports;
 	bool from_vip;
 };
 
@@ -298,6 +299,7 @@ static int look(struct audit *audit, struct kernel *kernel)
 	ways_find_direct(&s->found, s->table, &outgoing, wall_us() / 1000000);
 	ways_find_shared(&s->found, s->table, &s->node);
 	ways_find_used(&s->used, &s->found, &outgoing);
+	s->ports = outgoing.ports;
 	outgoing_done(&outgoing);
 	ways_find_direct(&s->found, s->table, &s->servers, wall_us() / 1000000);
 	if (s->reads_flows)
@@ -346,6 +348,7 @@ static void on_surveyed(struct audit *audit)
 	ways_done(&s->found);
 	ways_done(&p->state.used);
 	p->state.used = s->used;
+	p->state.ports = s->ports;
 	free(s->node.own);
 	outgoing_done(&s->servers);
 	s->table = vip_table_free(s->table);

@@ -33,6 +33,7 @@ struct protection_state {
 	struct ways used; /* at the last audit, by sockets that are not protected */
 	size_t n_moved;
 	struct vip_connection *moved; /* then, in corrected families; see flows.h */
+	struct port_use ports;        /* then */
 	enum hindrance hindrance;
 	bool all; /* masquerade = yes */
 };

@@ -12,6 +12,7 @@
 #include "agent/base/array.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
+#include "agent/kernel/sysctl.h"
 #include "ipvs/nft.h"
 
 /* Between two answers to what other programs change, so that a fight with one of them does not fill a processor. */
@@ -46,6 +47,7 @@ struct ruleset {
 	bool was_written;     /* nftables has worked once */
 	bool survey_again;    /* at the next check, because something failed */
 	bool protect, notrack, has_old_rules;
+	bool has_tracked;   /* some rule has needed connection tracking */
 	bool lacks_answers; /* the kernel cannot have that chain */
 	unsigned int masquerade, foreign_dnat, containers, correct, hide_own; /* families */
 	struct table {
@@ -273,12 +275,25 @@ static void take_news(struct ruleset *r)
 		timer_at(r->timer, r->next_repair);
 }
 
+/* Once, when the rules begin to track: the kernel may have loaded that module only for them. */
+static void size_tracking(struct ruleset *r)
+{
+	bool tracks = firewall_stats(r->iptables)->masqueraded;
+
+	for (size_t i = 0; i < n_families(r); i++)
+		tracks |= nft_rules_have_nat(&r->tables[i].rules);
+	if (tracks && !r->has_tracked && r->options.sysctls)
+		sysctls_size_tracking();
+	r->has_tracked |= tracks;
+}
+
 static void write_tables(struct ruleset *r)
 {
 	for (size_t i = 0; i < n_families(r); i++)
 		write_table(r, &r->tables[i], families[i]);
 	r->news.touched = r->news.unknown = 0;
 	update_stats(r);
+	size_tracking(r);
 	take_news(r);
 }
 
@@ -534,6 +549,8 @@ static void on_iptables(void *userdata)
 
 	if (keeps_tables(r))
 		write_tables(r);
+	else
+		size_tracking(r);
 	r->checked(r->userdata);
 }
 

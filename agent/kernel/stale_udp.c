@@ -11,8 +11,6 @@
 /* Before each search, so that one serves many steps. It reads all UDP entries of the host. */
 #define DELAY (250 * NSEC_PER_MSEC)
 
-static const struct sysctl n_tracked = {.name = "net.netfilter.nf_conntrack_count"};
-
 struct stale_udp {
 	struct auditor *auditor;
 	const struct reconcile *reconcile;
@@ -40,7 +38,7 @@ static int look(struct audit *a, struct kernel *kernel)
 	unsigned int done = 0;
 	int r = 0;
 
-	if (sysctl_read(&n_tracked) <= 0)
+	if (sysctl_read(&sysctl_n_tracked) <= 0)
 		return 0;
 	for (size_t i = 0; i < want->n_services && r == 0; i++) {
 		const struct service_key *key = &want->services[i]->key;

@@ -20,6 +20,15 @@ const struct sysctl sysctls[] = {
 };
 const size_t n_sysctls = ARRAY_SIZE(sysctls);
 
+/* Connections; as kube-proxy's minimum. Linux gives a host with 1 GB 7,680. A full table takes about 40 MB. */
+#define TRACKED_MIN 131072
+
+const struct sysctl sysctl_n_tracked = {.name = "net.netfilter.nf_conntrack_count"};
+const struct sysctl sysctl_max_tracked = {"net.netfilter.nf_conntrack_max", TRACKED_MIN,
+	.reason = "vipd's rules make the kernel track all connections of this host"};
+static const struct sysctl buckets = {"net.netfilter.nf_conntrack_buckets", TRACKED_MIN,
+	.reason = "look-ups in the larger table stay fast"};
+
 /* "/proc/sys/net/ipv4/vs/conntrack"; caller frees. */
 static char *sysctl_path(const struct sysctl *s)
 {
@@ -61,26 +70,45 @@ bool sysctl_tracks_connections(void)
 	return sysctl_read(&(struct sysctl){.name = "net.ipv4.vs.conntrack"}) > 0;
 }
 
+/* `now`: as sysctl_read() has returned. */
+static bool set_and_log(const struct sysctl *s, int now)
+{
+	int r = now < 0 ? now : sysctl_write(s);
+
+	if (r < 0)
+		log_warning("sysctl %s: cannot be set to %d: %s (it should be, because %s)", s->name,
+			s->value, strerror(-r), s->reason);
+	else
+		log_notice("sysctl %s: %d, was %d: %s", s->name, s->value, now, s->reason);
+	return r == 0;
+}
+
 int sysctls_apply(bool masquerade)
 {
 	int n_failed = 0;
 
 	for (size_t i = 0; i < n_sysctls; i++) {
 		const struct sysctl *s = &sysctls[i];
-		int now = sysctl_read(s), r;
+		int now = sysctl_read(s);
 
-		if ((s->if_masquerade && !masquerade) || now == s->value)
-			continue;
-		r = now < 0 ? now : sysctl_write(s);
-		if (r < 0) {
-			log_warning("sysctl %s: cannot be set to %d: %s (it should be, because %s)",
-				s->name, s->value, strerror(-r), s->reason);
-			n_failed++;
-		} else {
-			log_notice("sysctl %s: %d, was %d: %s", s->name, s->value, now, s->reason);
-		}
+		if ((masquerade || !s->if_masquerade) && now != s->value)
+			n_failed += !set_and_log(s, now);
 	}
 	return n_failed;
+}
+
+/* True if it has raised it. 0 means no limit. */
+static bool raise_to_value(const struct sysctl *s)
+{
+	int now = sysctl_read(s);
+
+	return now > 0 && now < s->value && set_and_log(s, now);
+}
+
+void sysctls_size_tracking(void)
+{
+	if (raise_to_value(&sysctl_max_tracked))
+		(void)raise_to_value(&buckets);
 }
 
 uint32_t idle_timeout_seconds(nsec_t timeout)

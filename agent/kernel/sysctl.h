@@ -15,6 +15,7 @@ struct sysctl {
 
 extern const struct sysctl sysctls[];
 extern const size_t n_sysctls;
+extern const struct sysctl sysctl_n_tracked, sysctl_max_tracked;
 
 /* The value in force, or a negative errno. */
 int sysctl_read(const struct sysctl *s);
@@ -23,6 +24,8 @@ int sysctl_write(const struct sysctl *s); /* sets it; 0 or a negative errno */
 bool sysctl_tracks_connections(void);
 /* Sets what differs, and logs each with its reason. Returns the number that could not be set. */
 int sysctls_apply(bool masquerade);
+/* Enlarges the table of connection tracking if it is small, and logs that. Only the host's first network namespace may. */
+void sysctls_size_tracking(void);
 /* In whole seconds, as IPVS counts it; less than one is one. */
 uint32_t idle_timeout_seconds(nsec_t timeout);
 /* Sets after which silence IPVS forgets a TCP connection, in the network namespace of the calling thread. 1; 0: it

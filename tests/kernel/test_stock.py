@@ -425,6 +425,7 @@ def test_a_full_conntrack_table_is_named(cluster):
         maximum.write_text(str(count))
         [f] = [f for f in node.vipctl("doctor")["findings"] if f["check"] == "conntrack"]
         assert f["severity"] == "error" and "table is full" in f["text"], f
+        assert node.status()["summary"].startswith("PROBLEM: the connection tracking table is full")
         return f
     try:
         f = wait_until(full, "the table is full")

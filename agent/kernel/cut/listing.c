@@ -27,8 +27,6 @@
 /* 21 MB. */
 #define CONNECTIONS_MAX 262144
 
-static const struct sysctl n_tracked = {.name = "net.netfilter.nf_conntrack_count"};
-
 struct search {
 	const struct doomed_list *doomed;
 	struct listing found;
@@ -153,7 +151,7 @@ static struct vip_connection find_common(const struct doomed_list *d)
 
 struct listing listing_make(const struct doomed_list *d)
 {
-	struct search s = {.doomed = d, .found.tracked = sysctl_read(&n_tracked) > 0};
+	struct search s = {.doomed = d, .found.tracked = sysctl_read(&sysctl_n_tracked) > 0};
 	const struct vip_connection like = find_common(d);
 	int r;
 

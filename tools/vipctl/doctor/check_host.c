@@ -7,6 +7,7 @@
 
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/doctor/facts.h"
+#include "tools/vipctl/doctor/listed.h"
 
 /* How much of a limit may be used before it is said; a burst takes the rest in no time. */
 #define NEARLY_PERCENT 80
@@ -196,7 +197,7 @@ void check_conntrack(const struct facts *f, struct findings *out)
 	unsigned long long limit = max ? strtoull(max, NULL, 10) : 0;
 	AUTO_FREE char *evidence = NULL, *fix = NULL;
 
-	if (!count || !limit)
+	if (!count || !limit || listed_has(f, "tracking-full"))
 		return;
 	evidence = xasprintf(
 		"net.netfilter.nf_conntrack_count = %llu of nf_conntrack_max = %llu", n, limit);
@@ -334,7 +335,7 @@ void check_ports(const struct facts *f, struct findings *out)
 	static const enum fact tables[] = {FACT_TCP, FACT_TCP6};
 	unsigned int low, high, most = 0;
 
-	if (!f->texts[FACT_PORT_RANGE] ||
+	if (!f->texts[FACT_PORT_RANGE] || listed_has(f, "ports-short") ||
 		sscanf(f->texts[FACT_PORT_RANGE], "%u %u", &low, &high) != 2 || high < low)
 		return;
 	for (size_t i = 0; i < 2; i++) {
