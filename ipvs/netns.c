@@ -2,7 +2,7 @@
 /*
  * A thread belongs to a namespace, not a process. So a thread of its own goes in, works
  * and ends; the caller never leaves its namespace, and nothing has to be restored (which
- * might fail and leave it in the wrong one).
+ * might fail and leave it in the wrong one). Only if no thread can start does the caller go in itself.
  */
 #include "netns.h"
 
@@ -11,6 +11,7 @@
 #include <pthread.h>
 #include <sched.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 struct visit {
@@ -44,6 +45,23 @@ static int start_without_signals(pthread_t *ret, struct visit *v)
 	return -r;
 }
 
+/* The first setns() changes nothing, and shows that the way back is allowed. */
+static int visit_in_person(struct visit *v)
+{
+	int home = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC);
+
+	if (home < 0)
+		return -errno;
+	v->result = setns(home, CLONE_NEWNET) < 0 ? -errno : 0;
+	if (v->result == 0) {
+		visit_thread(v);
+		if (setns(home, CLONE_NEWNET) < 0)
+			abort(); /* the kernel has no memory; the caller would program the wrong namespace */
+	}
+	close(home);
+	return v->result;
+}
+
 int netns_call(const char *path, int (*fn)(void *userdata), void *userdata)
 {
 	struct visit v = {.fn = fn, .userdata = userdata};
@@ -59,6 +77,8 @@ int netns_call(const char *path, int (*fn)(void *userdata), void *userdata)
 	if (!r) {
 		pthread_join(thread, NULL);
 		r = v.result;
+	} else {
+		r = visit_in_person(&v);
 	}
 	close(v.fd);
 	return r;

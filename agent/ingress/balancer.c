@@ -9,9 +9,7 @@
 
 #include <dirent.h>
 #include <errno.h>
-#include <poll.h>
 #include <stdio.h>
-#include <sys/eventfd.h>
 
 #include "agent/base/array.h"
 #include "agent/base/arena.h"
@@ -84,7 +82,7 @@ struct balancer {
 	struct job *job;  /* NULL: none runs */
 	uint64_t n_reloads[_RELOAD_N];
 	bool again; /* something changed while it runs */
-	int done;   /* eventfd */
+	struct worker *worker;
 	sd_event_source *done_source, *timer, *watch;
 	enum haproxy_outcome outcome;
 	nsec_t absent_since; /* HAProxy; 0: it runs */
@@ -606,13 +604,12 @@ static void start_asking(struct balancer *b)
 	if (b->job || !(first || serves_address(b)))
 		return;
 	b->job = xcalloc(1, sizeof(*b->job));
-	*b->job = (struct job){.done = b->done,
-		.settings = b->settings,
+	*b->job = (struct job){.settings = b->settings,
 		.serves_address = serves_address(b),
 		.only_asks = true,
 		.leftovers = first ? pool_leftovers_new() : NULL};
 	copy_instances(b, b->job);
-	job_start(b->job);
+	worker_start(b->worker, b->job);
 }
 
 /* Gives the job the ports of this host's. True if any host has one: a pool can lead to it by its servers, or through the VIP. */
@@ -666,7 +663,6 @@ static void start_job(struct balancer *b)
 {
 	struct job *j = xcalloc(1, sizeof(*j));
 
-	j->done = b->done;
 	j->settings = b->settings;
 	if (answers_names_at(b->config, b->settings.nameserver))
 		j->settings.zone = b->config->services_zone;
@@ -683,7 +679,13 @@ static void start_job(struct balancer *b)
 	(void)find_stranded(b);
 	copy_instances(b, j);
 	b->job = j;
-	job_start(j);
+	worker_start(b->worker, j);
+}
+
+/* A disk that has become read-only does not stop the pools that run. */
+static bool takes_part(const struct balancer *b)
+{
+	return access(b->settings.folder, W_OK) == 0 || (errno == EROFS && b->n);
 }
 
 static int on_timer(sd_event_source *s, uint64_t usec, void *userdata)
@@ -693,7 +695,7 @@ static int on_timer(sd_event_source *s, uint64_t usec, void *userdata)
 
 	if (now_ns() < b->first_change && b->first_change != UINT64_MAX)
 		arm(b, b->first_change);
-	if (access(b->settings.folder, W_OK) != 0 || now_ns() < b->first_change) {
+	if (!takes_part(b) || now_ns() < b->first_change) {
 		start_asking(b);
 		return 0;
 	}
@@ -903,11 +905,11 @@ static void take_job(struct balancer *b, struct job *j)
 static int on_done(sd_event_source *s, int fd, uint32_t events, void *userdata)
 {
 	struct balancer *b = userdata;
-	struct job *j = STEAL(b->job);
-	uint64_t count;
+	struct job *j;
 
-	(void)!read(fd, &count, sizeof(count));
-	job_wait(j);
+	if (!worker_wait(b->worker, 0))
+		return 0;
+	j = STEAL(b->job);
 	if (j->only_asks)
 		take_answer(b, j);
 	else
@@ -1095,8 +1097,9 @@ int balancer_new(sd_event *loop, const struct config *config, const struct node 
 	b->addresses = addresses_new(loop, config->address_command, config->sysctls, on_address, b);
 	b->watchdog = watchdog_new(loop);
 	load_instances(b);
-	b->done = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-	r = sd_event_add_io(loop, &b->done_source, b->done, EPOLLIN, on_done, b);
+	r = worker_new(&b->worker);
+	if (r >= 0)
+		r = sd_event_add_io(loop, &b->done_source, worker_fd(b->worker), EPOLLIN, on_done, b);
 	if (r >= 0)
 		r = sd_event_add_time(loop, &b->timer, CLOCK_MONOTONIC, now_ns() / NSEC_PER_USEC,
 			1000, on_timer, b);
@@ -1118,9 +1121,8 @@ struct balancer *balancer_free(struct balancer *b)
 		return NULL;
 	if (b->job) {
 		/* A reload can take longer than an address stays. */
-		while (poll(&(struct pollfd){.fd = b->done, .events = POLLIN}, 1, 1000) == 0)
+		while (!worker_wait(b->worker, now_ns() + NSEC_PER_SEC))
 			addresses_keep(b->addresses);
-		job_wait(b->job);
 		job_free(b->job);
 	}
 	for (size_t i = 0; i < b->n; i++)
@@ -1134,7 +1136,7 @@ struct balancer *balancer_free(struct balancer *b)
 	sd_event_source_disable_unref(b->done_source);
 	sd_event_source_disable_unref(b->timer);
 	sd_event_source_disable_unref(b->watch);
-	close(b->done);
+	worker_free(b->worker);
 	free((char *)b->settings.socket);
 	free((char *)b->settings.master);
 	free((char *)b->settings.certificate);

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/ingress/job.h"
 
+#include <errno.h>
+#include <pthread.h>
+
+#include "agent/base/queue.h"
 #include "agent/ingress/acme/hosts.h"
 #include "agent/ingress/haproxy/faults.h"
 #include "agent/ingress/haproxy/folder.h"
@@ -355,30 +359,74 @@ static void find_leftovers(struct job *j)
 	slots_free(running);
 }
 
+struct worker {
+	pthread_t thread;
+	struct queue *todo, *done;
+	struct job last; /* ends the thread */
+};
+
 static void *work(void *userdata)
 {
-	struct job *j = userdata;
-	const uint64_t one = 1;
+	struct worker *w = userdata;
+	struct job *j;
 
-	if (j->leftovers)
-		find_leftovers(j);
-	if (j->only_asks)
-		j->report.runs = !j->serves_address || haproxy_wait(&j->settings);
-	else
-		change_haproxy(j);
-	(void)!write(j->done, &one, sizeof(one));
+	while ((j = queue_wait(w->todo, UINT64_MAX)) != &w->last) {
+		if (j->leftovers)
+			find_leftovers(j);
+		if (j->only_asks)
+			j->report.runs = !j->serves_address || haproxy_wait(&j->settings);
+		else
+			change_haproxy(j);
+		queue_push(w->done, j);
+	}
 	return NULL;
 }
 
-void job_start(struct job *j)
+static void drop_worker(struct worker *w)
 {
-	if (pthread_create(&j->thread, NULL, work, j) != 0)
-		abort();
+	queue_free(w->todo, free);
+	queue_free(w->done, free);
+	free(w);
 }
 
-void job_wait(struct job *j)
+int worker_new(struct worker **ret)
 {
-	pthread_join(j->thread, NULL);
+	struct worker *w = xcalloc(1, sizeof(*w));
+	int r;
+
+	w->todo = queue_new(1);
+	w->done = queue_new(1);
+	r = w->todo && w->done ? -pthread_create(&w->thread, NULL, work, w) : -EMFILE;
+	if (r < 0)
+		drop_worker(w);
+	else
+		*ret = w;
+	return r;
+}
+
+struct worker *worker_free(struct worker *w)
+{
+	if (!w)
+		return NULL;
+	queue_push(w->todo, &w->last);
+	pthread_join(w->thread, NULL);
+	drop_worker(w);
+	return NULL;
+}
+
+void worker_start(struct worker *w, struct job *j)
+{
+	queue_push(w->todo, j);
+}
+
+int worker_fd(const struct worker *w)
+{
+	return queue_fd(w->done);
+}
+
+bool worker_wait(struct worker *w, nsec_t until)
+{
+	return queue_wait(w->done, until) != NULL;
 }
 
 void job_free(struct job *j)

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* A job is a thread that checks the new documents of this node's pools, and brings HAProxy to what the instances are then. */
-#include <pthread.h>
-
+/*
+ * A job checks the new documents of this node's pools, and brings HAProxy to what the instances are then. The worker does it. That
+ * thread starts with vipd, because HAProxy must learn of a new primary also when the host has no thread to give.
+ */
 #include "agent/ingress/acme/acme.h"
 #include "agent/ingress/haproxy/haproxy.h"
 #include "agent/ingress/instance.h"
@@ -10,8 +11,6 @@
 
 /* What the thread works on: copies. */
 struct job {
-	pthread_t thread;
-	int done; /* an eventfd, which the thread writes to at its end */
 	struct haproxy_settings settings;
 	bool may_reload;
 	bool failing;                     /* the last one failed */
@@ -31,8 +30,18 @@ struct job {
 	struct haproxy_report report;
 };
 
-/* Nobody may touch the job until job_wait() has returned. */
-void job_start(struct job *j);
-void job_wait(struct job *j);
+struct worker;
+
+/* 0 or a negative errno. */
+int worker_new(struct worker **ret);
+/* It must have no job. Takes NULL; returns NULL. */
+struct worker *worker_free(struct worker *w);
+/* One at a time. Nobody may touch the job until worker_wait() has returned true. */
+void worker_start(struct worker *w, struct job *j);
+/* Readable when the job may be done. */
+int worker_fd(const struct worker *w);
+/* Whether it is done by this time; 0: now. */
+bool worker_wait(struct worker *w, nsec_t until);
+
 /* With its instances, tasks, ports, news and report. */
 void job_free(struct job *j);

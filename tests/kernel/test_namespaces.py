@@ -9,6 +9,7 @@ import time
 
 import postmortem
 import pytest
+from busy import no_new_tasks
 from cluster import Failure, ip, says, wait_until
 from test_large_table import put_document
 from timing import TooSlow
@@ -117,6 +118,19 @@ def containers(cluster):
 
 def wait_programmed(container, name=None):
     wait_until(lambda: container.view(name)["state"] == "programmed", f"{container.netns} is programmed: ")
+
+
+def test_a_container_follows_while_no_thread_can_start(cluster, containers):
+    c, node = containers(1), cluster.nodes[0]
+    start(node)
+    c.register()
+    wait_programmed(c)
+    with no_new_tasks(node.vipd):
+        cluster.deploy("/web", IP_VIP, instances=2)
+        cluster.wait_backends(VIP, cluster.backends("/web"), [node])
+        wait_until(lambda: len(c.services()) == 3, "the container has the VIP and its backends", 20)
+        wait_until(lambda: len(set(node.run(f"readlink /proc/{node.vipd.pid}/task/*/ns/net").stdout.split())) == 1,
+                   "all threads are back")
 
 
 @pytest.mark.quick

@@ -4,6 +4,7 @@
 #include <dirent.h>
 #include <endian.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <linux/posix_acl.h>
 #include <linux/posix_acl_xattr.h>
 #include <pwd.h>
@@ -11,6 +12,7 @@
 #include <sys/stat.h>
 #include <sys/xattr.h>
 
+#include "agent/base/shortage.h"
 #include "agent/base/util.h"
 #include "agent/ingress/haproxy/dispatch.h"
 
@@ -29,21 +31,45 @@ static bool has_content(const char *path, const char *text)
 	return same;
 }
 
+/* The file is valid after each step: it grows by empty lines first, and shrinks by them last. */
+int folder_overwrite(const char *path, const char *text)
+{
+	AUTO_CLOSE int fd = open(path, O_WRONLY | O_CLOEXEC);
+	ssize_t n = (ssize_t)strlen(text), n_old = fd < 0 ? -1 : lseek(fd, 0, SEEK_END);
+	ssize_t n_padded = n > n_old ? n : n_old;
+	AUTO_FREE char *padded = NULL;
+
+	if (n_old < 0)
+		return -errno;
+	padded = memset(xcalloc(n_padded + 1, 1), '\n', n_padded);
+	errno = ENOSPC; /* a short write sets none */
+	if (pwrite(fd, padded, n_padded - n_old, n_old) != n_padded - n_old)
+		return -errno;
+	memcpy(padded, text, n);
+	return pwrite(fd, padded, n_padded, 0) != n_padded || ftruncate(fd, n) < 0 ? -errno : 0;
+}
+
+static int replace(const char *path, const char *hidden, const char *text)
+{
+	FILE *out = fopen(hidden, "we");
+	bool is_whole = out && fputs(text, out) >= 0;
+
+	return !out || fclose(out) != 0 || !is_whole || rename(hidden, path) < 0 ? -errno : 0;
+}
+
+/* After a failure the hidden file stays, so that each call tries again, and the shortage is shown while it lasts. */
 int folder_write(const char *folder, const char *name, const char *text)
 {
 	AUTO_FREE char *path = xasprintf("%s/%s", folder, name);
 	AUTO_FREE char *hidden = xasprintf("%s/.%s", folder, name);
-	FILE *out;
+	bool is_current = has_content(path, text);
+	int r = is_current && access(hidden, F_OK) < 0 ? 0 : replace(path, hidden, text);
 
-	if (has_content(path, text))
+	if (r == 0)
 		return 0;
-	out = fopen(hidden, "we");
-	if (!out)
-		return -errno;
-	fputs(text, out);
-	if (fclose(out) != 0 || rename(hidden, path) < 0)
-		return -errno;
-	return 0;
+	shortage_note(SHORTAGE_DISK, "write to the disk of %s: %s", folder, strerror(-r));
+	(void)!truncate(hidden, 0);
+	return is_current || folder_overwrite(path, text) == 0 ? 0 : r;
 }
 
 static int write_list(const struct haproxy_settings *settings, const char *name, const char *text)
@@ -139,7 +165,7 @@ static char *alerts_of(const char *output)
 
 char *folder_check(const struct haproxy_settings *settings, const char *folder)
 {
-	AUTO_FREE char *command = xasprintf("'%s' -c -f '%s' 2>&1", settings->program, folder);
+	AUTO_FREE char *command = xasprintf("exec '%s' -c -f '%s' 2>&1", settings->program, folder);
 	AUTO_FREE char *output = xcalloc(65536, 1);
 	/* NOLINTNEXTLINE(cert-env33-c): both paths are vipd's own, and quoted */
 	FILE *program = popen(command, "re");
@@ -147,7 +173,7 @@ char *folder_check(const struct haproxy_settings *settings, const char *folder)
 	int status;
 
 	if (!program)
-		return xstrdup(strerror(errno));
+		return xasprintf(FOLDER_UNCHECKED "%s", strerror(errno));
 	(void)!fread(output, 1, 65535, program);
 	status = pclose(program);
 	if (status == 0)

@@ -3,8 +3,11 @@
 /* Folders with a configuration of HAProxy, and what HAProxy says about them. Numbers are 0 or a negative errno. */
 #include "agent/ingress/haproxy/haproxy_config.h"
 
-/* Replaces FOLDER/NAME, if it is another one, so that HAProxy never sees half of it. */
+/* Replaces FOLDER/NAME, if it is another one, so that HAProxy never sees half of it. Where that fails, as on a full disk, it notes
+ * the shortage (shortage.h) and overwrites the file. */
 int folder_write(const char *folder, const char *name, const char *text);
+/* Needs no room on the disk if the text fits the file's blocks, except on file systems that copy on write. */
+int folder_overwrite(const char *path, const char *text);
 /* The pool's map and its lists of certificates. They lie where HAProxy finds them before and after the configuration is
  * exchanged. */
 int folder_write_lists(
@@ -13,6 +16,8 @@ void folder_remove(const char *folder);
 /* Makes FOLDER/hops, which only its owner and the user haproxy can enter. */
 int folder_make_hops(const char *folder);
 
+/* How an answer of the next two begins if HAProxy was not asked. */
+#define FOLDER_UNCHECKED "vipd cannot start HAProxy to check the configuration: "
 /* What HAProxy says against the configuration in this folder, or against this pool alone; NULL: nothing. Caller frees. */
 char *folder_check(const struct haproxy_settings *settings, const char *folder);
 char *folder_check_pool(const struct haproxy_settings *settings, const struct pool *pool);

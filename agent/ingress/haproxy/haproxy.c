@@ -32,6 +32,7 @@
 #include "agent/ingress/haproxy/reloads.h"
 #include "agent/ingress/haproxy/returns.h"
 #include "agent/ingress/haproxy/runtime.h"
+#include "agent/ingress/haproxy/served.h"
 #include "agent/ingress/haproxy/spares.h"
 #include "agent/readiness/ports/port_owner.h"
 
@@ -242,7 +243,7 @@ static bool is_own(const struct haproxy_settings *settings, const char *address,
 		address ? xasprintf(strchr(address, ':') ? "'[%s]:%d'" : "'%s:%d'", address, port)
 			: xasprintf(":%d'", port);
 
-	return is_configured(settings, bind) && answers(settings);
+	return is_configured(settings, bind) && !runtime_has_ended(settings->socket);
 }
 
 static bool can_have(
@@ -397,7 +398,7 @@ static char *restructure(const struct haproxy_settings *settings, const struct h
 	slots_free(slots);
 	if (r == 0 && !(have && wish->proven))
 		error = folder_check(settings, new);
-	*ret_refused = error != NULL;
+	*ret_refused = error && !str_starts_with(error, FOLDER_UNCHECKED);
 	/* HAProxy would stop for a moment, and go on as before, if it could not have a port. */
 	for (size_t i = 0; i < wish->n_pools && r == 0 && !error; i++)
 		error = haproxy_check_ports(settings, wish->pools[i]);
@@ -646,8 +647,11 @@ static int follow(const struct haproxy_settings *settings, const struct haproxy_
 			return -errno;
 		n_missing = (int)(same_structure ? slots_plan : plan_remaining)(
 			have, wish->tasks, &after, &commands);
-		r = same_structure ? write_config(settings, wish, after, config)
-				   : write_owners(wish, config);
+		/* HAProxy is told even if the disk is full. The next comparison writes again. */
+		if (same_structure)
+			(void)write_config(settings, wish, after, config);
+		else
+			(void)write_owners(wish, config);
 		slots_free(read);
 		if (!*commands && !*maps && n_missing == 0)
 			*ret = STEAL(after);
@@ -655,8 +659,7 @@ static int follow(const struct haproxy_settings *settings, const struct haproxy_
 		if (!*commands && !*maps)
 			return n_missing;
 		report->n_commands += count_lines(commands) + count_lines(maps);
-		if (r == 0)
-			r = tell_all(settings, commands, maps);
+		r = tell_all(settings, commands, maps);
 		if (r < 0)
 			return r;
 	}
@@ -1033,6 +1036,8 @@ struct haproxy_report haproxy_apply(
 		expanded_free(e);
 		return report;
 	}
+	for (size_t i = 0; i < wish->n_pools && slots_have_primary(e->tasks); i++)
+		served_drop_former(settings->folder, wish->pools[i]->name, e->tasks);
 	own_certificates_take(settings, wish->pools, wish->n_pools);
 	have = runtime_read_slots(settings->socket, "");
 	if (have) {

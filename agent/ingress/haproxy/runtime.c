@@ -7,6 +7,7 @@
 #include <sys/time.h>
 #include <sys/un.h>
 
+#include "agent/base/shortage.h"
 #include "agent/base/util.h"
 
 /* HAProxy 2.6 drops a line of more than 16,384 bytes without a word. */
@@ -14,7 +15,7 @@
 /* HAProxy answers at once, unless it does not run or starves. */
 #define PATIENCE_S 3
 
-static int connect_to(const char *path)
+static int connect_to(const char *path, int flags)
 {
 	const struct timeval patience = {.tv_sec = PATIENCE_S};
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
@@ -23,7 +24,7 @@ static int connect_to(const char *path)
 	if (strlen(path) >= sizeof(address.sun_path))
 		return -ENAMETOOLONG;
 	strcpy(address.sun_path, path);
-	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | flags, 0);
 	if (fd < 0)
 		return -errno;
 	setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof(patience));
@@ -34,6 +35,14 @@ static int connect_to(const char *path)
 		return r;
 	}
 	return fd;
+}
+
+/* EAGAIN also means that its queue is full. */
+bool runtime_has_ended(const char *socket)
+{
+	AUTO_CLOSE int fd = connect_to(socket, SOCK_NONBLOCK);
+
+	return fd < 0 && !shortage_is_error(-fd);
 }
 
 static bool send_all(int fd, const char *text, size_t n)
@@ -70,7 +79,7 @@ static char *receive_all(int fd)
 
 char *runtime_ask(const char *socket, const char *line)
 {
-	AUTO_CLOSE int fd = connect_to(socket);
+	AUTO_CLOSE int fd = connect_to(socket, 0);
 
 	if (fd < 0) {
 		errno = -fd;

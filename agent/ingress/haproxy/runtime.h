@@ -6,6 +6,8 @@
 /* What HAProxy answers at this socket to one line of commands; NULL: it does not answer, and errno says why.
  * Caller frees. */
 char *runtime_ask(const char *socket, const char *line);
+/* Whether HAProxy is known to have ended. One that is only slow still has its socket. Does not wait. */
+bool runtime_has_ended(const char *socket);
 /* Sends commands, one a line, that need no answer. 0 or a negative errno. */
 int runtime_tell(const char *socket, const char *commands);
 /* The slots of a backend as HAProxy has them, or of all backends (""); NULL as above, or if there is no such backend. */

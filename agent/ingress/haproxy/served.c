@@ -6,6 +6,7 @@
 #include "agent/base/arena.h"
 #include "agent/base/array.h"
 #include "agent/base/strset.h"
+#include "agent/ingress/haproxy/folder.h"
 #include "agent/ingress/haproxy/haproxy.h"
 #include "agent/ingress/haproxy/map.h"
 #include "agent/ingress/haproxy/spares.h"
@@ -13,13 +14,18 @@
 
 /* ---- servers ---- */
 
-/* As put_backend() and put_slot() of haproxy_config.c write them. */
-static struct slots *read_file(const char *folder, const char *pool)
+/* The address of a slot without a task. No other is shorter. */
+#define NOBODY "0.0.0.0:1"
+
+/* `endpoint` is the place of the slot's address in the text. */
+typedef void server_fn(void *userdata, const char *group, const struct slot *slot, char *endpoint);
+
+/* As put_backend() and put_slot() of haproxy_config.c write them. `text` may be NULL. */
+static void each_server(char *text, server_fn *fn, void *userdata)
 {
-	AUTO_FREE char *path = xasprintf("%s/config/pool-%s.cfg", folder, pool);
-	AUTO_FREE char *text = file_content(path), *backend = NULL;
-	struct slots *s = slots_new();
-	char *rest = text, *line, service[16], endpoint[64];
+	AUTO_FREE char *copy = text ? xstrdup(text) : NULL, *backend = NULL;
+	char *rest = copy, *line, service[16], endpoint[64];
+	int at;
 
 	while ((line = strsep(&rest, "\n"))) {
 		struct slot slot = {.state = SLOT_READY};
@@ -29,16 +35,63 @@ static struct slots *read_file(const char *folder, const char *pool)
 			free(backend);
 			backend = xstrndup(line, strcspn(line, "'"));
 		} else if (backend &&
-			   sscanf(line, " server service%15[0-9]-%*[0-9] %63s", service,
+			   sscanf(line, " server service%15[0-9]-%*[0-9] %n%63s", service, &at,
 				   endpoint) == 2 &&
-			   !strstr(line, " 0.0.0.0:1 disabled") &&
+			   strcmp(endpoint, NOBODY) != 0 &&
 			   endpoint_parse(endpoint, &slot.address, &slot.port) == 0) {
 			AUTO_FREE char *name = xasprintf("%s/service%s", backend, service);
 
-			slot_group_add(slots_add_group(s, name), &slot);
+			fn(userdata, name, &slot, text + (line - copy) + at);
 		}
 	}
+}
+
+static char *path_of(const char *folder, const char *pool)
+{
+	return xasprintf("%s/config/pool-%s.cfg", folder, pool);
+}
+
+static void add_server(void *slots, const char *group, const struct slot *slot, char *endpoint)
+{
+	slot_group_add(slots_add_group(slots, group), slot);
+}
+
+static struct slots *read_file(const char *folder, const char *pool)
+{
+	AUTO_FREE char *path = path_of(folder, pool), *text = file_content(path);
+	struct slots *s = slots_new();
+
+	each_server(text, add_server, s);
 	return s;
+}
+
+struct correction {
+	const struct slots *tasks;
+	bool is_needed;
+};
+
+static void blank_former(void *userdata, const char *group, const struct slot *slot, char *endpoint)
+{
+	struct correction *c = userdata;
+	const struct slot_group *g = slots_find(c->tasks, group);
+	const struct slot *task = g ? slot_group_find(g, slot) : NULL;
+
+	if (!g || !g->primary || (task && task->state == SLOT_READY))
+		return;
+	memset(endpoint, ' ', strcspn(endpoint, " \n"));
+	memcpy(endpoint, NOBODY, sizeof(NOBODY) - 1);
+	c->is_needed = true;
+}
+
+/* The text keeps its length. Without the file HAProxy does not start, and another node takes over. */
+void served_drop_former(const char *folder, const char *pool, const struct slots *tasks)
+{
+	AUTO_FREE char *path = path_of(folder, pool), *text = file_content(path);
+	struct correction c = {tasks};
+
+	each_server(text, blank_former, &c);
+	if (c.is_needed && folder_overwrite(path, text) < 0)
+		(void)unlink(path);
 }
 
 /* `have` may be NULL. */
