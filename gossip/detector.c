@@ -18,6 +18,9 @@
  *   4. If neither answers, the link is severed, and the node's own record says so. Time from death
  *      to this: beat_interval * U(0,1) + slack + n_tries * try_interval, that is 164 to 299 ms.
  *   5. While only the kernel answers, the former neighbours ask it again each second.
+ *   6. A queue on a host's link looks like its death at first. But an answer of its kernel counts
+ *      for GOSSIP_ANSWER_TIME, also after the test. While its answers are late, tests wait that
+ *      long, too, unless a link has measured the round trip.
  *
  * What prevents mistakes: a ping's time-out is the largest round trip of the window and a quarter
  * more. If this process runs late, all its time-outs grow, and it announces its heartbeats for that
@@ -71,6 +74,9 @@
 /* If several neighbours are silent, the first result waits so many tries for the others. They are
  * then announced together. */
 #define OVER_WAIT 2
+/* A late answer makes tests patient for so long: until the next answer, or through the making of a
+ * slow link. */
+#define LATE_MEMORY (10 * SEC)
 /* Numbers reserved for one test. */
 #define NONCES 64
 /* Weight of a sample in the loss estimates: 1/32 for a link, 1/256 for all links. */
@@ -283,6 +289,8 @@ static void test_try(struct gossip *g, struct test *t)
 
 		member_address(g, t->peer, &to);
 		probe_send(g, &to, nonce);
+		g->questions[g->at_question++ % GOSSIP_PROBES_MAX] =
+			(struct question){.at = g->now, .nonce = nonce, .peer = t->peer};
 		t->n_asked++;
 		if (!t->hail)
 			trace_note(g, t->peer, TRACE_PROBED);
@@ -534,6 +542,32 @@ static nsec_t try_wait(const struct gossip *g, const struct test *t, const struc
 	return of_two(g) && timeout < TIMEOUT_UNKNOWN ? TIMEOUT_UNKNOWN : timeout;
 }
 
+/* 0 is the latest. */
+static struct question *question_by_age(struct gossip *g, unsigned i)
+{
+	return &g->questions[(g->at_question - 1 - i) % GOSSIP_PROBES_MAX];
+}
+
+/* Whether the last answer of its kernel was late, and is recent. */
+static bool answers_late(struct gossip *g, uint16_t m)
+{
+	for (unsigned i = 0; i < GOSSIP_PROBES_MAX; i++) {
+		const struct question *q = question_by_age(g, i);
+
+		if (q->peer == m && q->answered)
+			return q->late && g->now - q->at < LATE_MEMORY;
+	}
+	return false;
+}
+
+/* Until when a test waits for a late answer after its last try; 0: it does not. */
+static nsec_t patient_until(struct gossip *g, const struct test *t, const struct link *l)
+{
+	if (t->hail || t->answered || (l && l->n_rtt > 0) || !answers_late(g, t->peer))
+		return 0;
+	return t->tried[(t->n_tries - 1) % TRIES_MAX] + GOSSIP_ANSWER_TIME;
+}
+
 static void test_step(struct gossip *g, struct test *t)
 {
 	struct link *l = link_of(g, t->peer);
@@ -557,6 +591,8 @@ static void test_step(struct gossip *g, struct test *t)
 	} else if (!t->over && !t->answered && l && silent_too(g, t)) {
 		t->over = true;
 		t->next = g->now + OVER_WAIT * g->config.try_interval;
+	} else if (patient_until(g, t, l) > g->now) {
+		t->next = patient_until(g, t, l);
 	} else if (!t->answered && t->n_asked == 0 && t->n_not_asked > 0) {
 		/* Its kernel might have answered: to say so is for members that can ask. */
 		test_end(g, t);
@@ -585,12 +621,45 @@ static void kernel_answered(struct gossip *g, struct test *t, uint32_t probe)
 		test_conclude(g, t, OP_STALLED);
 }
 
+/* NULL: it is too old. */
+static struct question *question_find(struct gossip *g, uint32_t nonce)
+{
+	for (unsigned i = 0; i < GOSSIP_PROBES_MAX; i++) {
+		struct question *q = question_by_age(g, i);
+
+		if (q->at != 0 && q->nonce == nonce)
+			return g->now - q->at <= GOSSIP_ANSWER_TIME ? q : NULL;
+	}
+	return NULL;
+}
+
+/* A kernel has answered. If it is late, its test may be over, so our record says it from here. */
+static void question_answered(struct gossip *g, uint32_t nonce, enum wire_op op)
+{
+	struct question *q = question_find(g, nonce);
+	const struct absent *a;
+
+	if (!q)
+		return;
+	q->answered = true;
+	q->late = g->now - q->at >= TIMEOUT_UNKNOWN;
+	a = absent_find(g, q->peer);
+	if (!q->late || !a || member_reachable(g, q->peer) || link_of(g, q->peer))
+		return;
+	if (!own_lost(g, q->peer) && (a->stalled || a->agentless))
+		return; /* others have said it, and we have nothing to take back */
+	outcome_tell(g, q->peer, op);
+	verdict_tested(g, q->peer);
+}
+
 void detector_probe(struct gossip *g, uint32_t probe, enum gossip_probe result)
 {
 	struct test *t = g->tests;
 
-	if (result == GOSSIP_PROBE_REFUSED || result == GOSSIP_PROBE_ANSWERED)
+	if (result == GOSSIP_PROBE_REFUSED || result == GOSSIP_PROBE_ANSWERED) {
 		verdict_kernel(g);
+		question_answered(g, probe, result == GOSSIP_PROBE_REFUSED ? OP_AGENTLESS : OP_STALLED);
+	}
 	while (t < g->tests + g->n_tests && probe - t->nonce >= NONCES)
 		t++;
 	if (t == g->tests + g->n_tests)
@@ -646,9 +715,9 @@ void detector_pong(struct gossip *g, const struct source *from, struct reader *r
 	struct link *l;
 	nsec_t at;
 
-	if (!r->ok || !t)
+	if (!r->ok || (!t && !from->current))
 		return;
-	if (!from->current) { /* it has started again: a link will tell */
+	if (!t || !from->current) { /* the test is over, or it has started again: a link will tell */
 		membership_answered(g, from->member);
 		return;
 	}
@@ -915,6 +984,10 @@ void detector_forget(struct gossip *g, uint16_t m)
 	for (size_t i = 0; i < g->n_tests; i++) {
 		if (g->tests[i].initiator == m)
 			g->tests[i].initiator = NONE;
+	}
+	for (size_t i = 0; i < GOSSIP_PROBES_MAX; i++) {
+		if (g->questions[i].peer == m)
+			g->questions[i] = (struct question){0};
 	}
 }
 

@@ -142,6 +142,11 @@ enum gossip_probe {
 	GOSSIP_PROBE_NOT_ASKED, /* it had no descriptor or port left to ask by: no evidence */
 };
 
+/* A kernel's answer counts for so long after the question: a queue of 2 s, and the way itself. */
+#define GOSSIP_ANSWER_TIME (2250 * NSEC_PER_MSEC)
+/* It counts for so many of the last questions. */
+#define GOSSIP_PROBES_MAX 256
+
 /* What came of a GOSSIP_EFFECT_PROBE. */
 int gossip_probe_result(struct gossip *g, nsec_t now, uint32_t probe, enum gossip_probe result);
 

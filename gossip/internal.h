@@ -201,6 +201,15 @@ struct test {
 	nsec_t tried[TRIES_MAX];
 };
 
+/* A probe of a member's kernel. It outlasts its test, because the answer may wait in a queue. */
+struct question {
+	nsec_t at; /* 0: a free place */
+	uint32_t nonce;
+	uint16_t peer;
+	bool answered;
+	bool late; /* the answer took longer than a test waits on an unknown path */
+};
+
 enum trace_step { TRACE_MISSED, TRACE_PROBED, TRACE_SEVERED, TRACE_STEPS };
 
 /* What is under way about a member that is silent to somebody. */
@@ -346,6 +355,8 @@ struct gossip {
 	/* detector.c */
 	struct test tests[TESTS_MAX];
 	size_t n_tests;
+	struct question questions[GOSSIP_PROBES_MAX];
+	unsigned at_question; /* to be replaced next */
 	uint32_t next_nonce;
 	uint16_t silenced; /* the member that was severed last for silence, by anyone, and when */
 	nsec_t silenced_at, all_tested;

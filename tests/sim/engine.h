@@ -71,6 +71,7 @@ struct host {
 	nsec_t timer;
 	double loss_in, loss_out;
 	nsec_t extra;
+	nsec_t queue;  /* how long all that it sends waits */
 	nsec_t offset; /* of its clock */
 	bool isolated;
 	uint64_t bytes, packets;

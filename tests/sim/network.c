@@ -50,7 +50,7 @@ nsec_t net_latency(struct sim *s, unsigned from, unsigned to)
 	t += -log(1 - sim_uniform(s)) * s->options.latency_spread;
 	if (sim_chance(s, s->options.reorder))
 		t += sim_uniform(s) * 5 * MSEC;
-	return t + s->hosts[from].extra + s->hosts[to].extra;
+	return t + s->hosts[from].queue + s->hosts[from].extra + s->hosts[to].extra;
 }
 
 void net_count(struct sim *s, unsigned host, size_t bytes, unsigned packets)

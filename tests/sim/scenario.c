@@ -103,6 +103,12 @@ void sim_slow(struct sim *s, unsigned i, nsec_t extra)
 	s->hosts[i].extra = extra;
 }
 
+void sim_queue(struct sim *s, unsigned i, nsec_t wait)
+{
+	s->hosts[i].queue = wait;
+	s->hosts[i].touched = s->now;
+}
+
 unsigned sim_cut(struct sim *s, unsigned a, unsigned n_a, unsigned b, unsigned n_b, bool one_way)
 {
 	unsigned i;

@@ -508,6 +508,8 @@ static void on_syn(struct sim *s, const struct event *e)
 	c->boot[1] = h->boot;
 	c->handle[1] = handle;
 	c->open[1] = true;
+	/* The exchange of keys takes one more round trip, which matters only behind a queue. */
+	at += h->queue + s->hosts[from].queue;
 	c->clear[0] = at;
 	handle_add(h, handle, e->a);
 	conn_event(s, e->a, EV_OPENED, 0, at, NULL, 0, 0);

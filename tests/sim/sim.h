@@ -67,6 +67,8 @@ void sim_pause_for(struct sim *s, unsigned i, nsec_t duration); /* the host */
 void sim_loss(struct sim *s, double loss);
 void sim_host_loss(struct sim *s, unsigned i, double in, double out);
 void sim_slow(struct sim *s, unsigned i, nsec_t extra); /* each way */
+/* From now on, all that host i sends waits so long. 0 ends that. */
+void sim_queue(struct sim *s, unsigned i, nsec_t wait);
 /* Drops what goes from hosts [a, a + n_a) to [b, b + n_b), and back unless one_way. At most 32 at
  * a time. Returns its number for sim_heal(). */
 unsigned sim_cut(struct sim *s, unsigned a, unsigned n_a, unsigned b, unsigned n_b, bool one_way);

@@ -1491,6 +1491,134 @@ static void test_a_witness_makes_a_majority_of_two_nodes(void **state)
 	}
 }
 
+/* ---- A queue on the link of host 0 ---- */
+
+#define QUEUE_NODES_MAX 30
+/* A backup takes over from a host that has been down for 3 s. */
+#define QUEUE_DOWN_MAX (2500 * MSEC)
+
+struct queue_case {
+	struct sim *sim;
+	unsigned n, seed;
+	nsec_t wait;
+	nsec_t down_for[QUEUE_NODES_MAX][2]; /* host 0 at that node; that host at node 0 */
+};
+
+/* Runs on. Fails if host 0 is down anywhere for longer than `most`, or another host at node 0. */
+static void run_with_downs_up_to(struct queue_case *c, nsec_t duration, nsec_t most)
+{
+	const nsec_t step = 20 * MSEC;
+
+	for (nsec_t t = 0; t < duration; t += step) {
+		sim_run(c->sim, step);
+		for (unsigned i = 2; i < 2 * c->n; i++) {
+			unsigned at = i % 2 ? 0 : i / 2, of = i % 2 ? i / 2 : 0;
+			nsec_t *down = &c->down_for[i / 2][i % 2];
+
+			*down = sim_status(c->sim, at, of) == GOSSIP_STATUS_DOWN ? *down + step : 0;
+			if (*down > most)
+				fail_msg("%u nodes, seed %u, queue of %u ms: %u is down at %u at %.2f s",
+					c->n, c->seed, (unsigned)(c->wait / MSEC), of, at,
+					(double)sim_now(c->sim) / SEC);
+		}
+	}
+}
+
+static void with_each_queue(void (*scenario)(struct queue_case *c))
+{
+	static const unsigned sizes[] = {2, 3, 4, 16, QUEUE_NODES_MAX};
+	static const unsigned waits_ms[] = {250, 500, 740, 800, 1500, 2000};
+	const unsigned n_sizes = sizeof(sizes) / sizeof(sizes[0]);
+	const unsigned n_waits = sizeof(waits_ms) / sizeof(waits_ms[0]);
+
+	for (unsigned seed = 1; seed <= SEEDS(2 * n_sizes * n_waits); seed++) {
+		struct queue_case c = {.n = sizes[seed % n_sizes],
+			.seed = seed,
+			.wait = waits_ms[seed % n_waits] * MSEC};
+
+		c.sim = cluster(c.n, seed);
+		scenario(&c);
+		sim_queue(c.sim, 0, 0);
+		sim_start(c.sim, 0);
+		ends_quiet(c.sim, 15 * SEC);
+	}
+}
+
+/* Its beginning looks like a death. After that, nobody is down. */
+static void queue_lasts(struct queue_case *c)
+{
+	sim_queue(c->sim, 0, c->wait);
+	run_with_downs_up_to(c, 6 * SEC, QUEUE_DOWN_MAX);
+	run_with_downs_up_to(c, 120 * SEC, 0);
+}
+
+static void test_a_host_behind_a_queue_is_not_dead(void **state)
+{
+	with_each_queue(queue_lasts);
+}
+
+static void queue_without_a_process(struct queue_case *c)
+{
+	sim_kill(c->sim, 0);
+	sim_run(c->sim, 5 * SEC);
+	queue_lasts(c);
+	assert_int_equal(sim_status(c->sim, 1, 0), GOSSIP_STATUS_AGENTLESS);
+}
+
+static void test_a_late_refusal_is_an_answer(void **state)
+{
+	with_each_queue(queue_without_a_process);
+}
+
+static void queue_in_bursts(struct queue_case *c)
+{
+	for (unsigned i = 0; i < 30; i++) {
+		sim_queue(c->sim, 0, c->wait * sim_random(c->sim, 3) / 2);
+		run_with_downs_up_to(c, sim_random(c->sim, 4 * SEC), QUEUE_DOWN_MAX);
+	}
+}
+
+static void test_a_queue_comes_and_goes(void **state)
+{
+	with_each_queue(queue_in_bursts);
+}
+
+static void crash_is_known_within(struct queue_case *c, nsec_t most)
+{
+	struct sim_watch w;
+
+	sim_watch(c->sim, &w, 0);
+	sim_crash(c->sim, 0);
+	gone_within(c->sim, &w, c->n, most, true);
+}
+
+static void death_in_a_queue(struct queue_case *c)
+{
+	sim_queue(c->sim, 0, c->wait);
+	sim_run(c->sim, 20 * SEC);
+	crash_is_known_within(c, c->wait + 5 * SEC);
+}
+
+static void test_a_host_dies_behind_a_queue(void **state)
+{
+	with_each_queue(death_in_a_queue);
+}
+
+static void death_after_a_queue(struct queue_case *c)
+{
+	sim_queue(c->sim, 0, c->wait);
+	sim_run(c->sim, 10 * SEC);
+	sim_queue(c->sim, 0, 0);
+	/* Links pass a shorter queue, and remember their last 32 round trips. */
+	sim_run(c->sim, c->wait < 800 * MSEC ? 60 * SEC : 6 * SEC);
+	crash_is_known_within(c, 800 * MSEC);
+}
+
+static void test_patience_ends_with_the_queue(void **state)
+{
+	with_each_queue(death_after_a_queue);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -1556,6 +1684,11 @@ int main(void)
 		cmocka_unit_test(test_host_that_paused_gets_more_time),
 		cmocka_unit_test(test_only_the_majority_says_that_it_is_one),
 		cmocka_unit_test(test_a_witness_makes_a_majority_of_two_nodes),
+		cmocka_unit_test(test_a_host_behind_a_queue_is_not_dead),
+		cmocka_unit_test(test_a_late_refusal_is_an_answer),
+		cmocka_unit_test(test_a_queue_comes_and_goes),
+		cmocka_unit_test(test_a_host_dies_behind_a_queue),
+		cmocka_unit_test(test_patience_ends_with_the_queue),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -140,12 +140,57 @@ static void test_hearer_keeps_its_word_valid(void **state)
 	gossip_free(g);
 }
 
+/* What node 1 says of 2, whose kernel answers only the first probe, after so long. */
+static enum wire_op say_after_one_answer(nsec_t after)
+{
+	struct gossip *g = linked();
+	struct gossip_effect effect = {0};
+	enum wire_op op;
+
+	while (effect.kind != GOSSIP_EFFECT_PROBE)
+		if (!gossip_pop_effect(g, &effect))
+			assert_int_equal(gossip_tick(g, gossip_deadline(g)), 0);
+	run(g, g->now + after, GOSSIP_PROBE_SILENT);
+	assert_int_equal(gossip_probe_result(g, g->now, effect.link, GOSSIP_PROBE_ANSWERED), 0);
+	op = own_lost(g, member_find(g, 2))->op;
+	gossip_free(g);
+	return op;
+}
+
+static void test_late_answer_counts_for_two_seconds(void **state)
+{
+	assert_int_equal(say_after_one_answer(2 * SEC), OP_STALLED);
+	assert_int_equal(say_after_one_answer(3 * SEC), OP_SILENT);
+}
+
+/* A kernel answers sooner than its process, and that ends the test of a stalled member. Two parts of a cluster that
+ * call each other stalled must still find together. */
+static void test_pong_after_the_test_leads_to_a_link(void **state)
+{
+	struct gossip *g = node();
+	struct gossip_addr two = address(2);
+	uint8_t bytes[GOSSIP_DATAGRAM_MAX];
+	struct writer w;
+
+	writer_init(&w, bytes, sizeof(bytes));
+	wire_head_write(&w, &(struct wire_head){.sender = 2, .boot = wire_boot(1)});
+	write_message_begin(&w, WIRE_PONG);
+	write_u32(&w, 1);
+	write_u8(&w, 0);
+	write_message_end(&w);
+	assert_int_equal(gossip_receive(g, SEC, &two, bytes, w.n), 0);
+	assert_int_equal(g->stats.opens, 1);
+	gossip_free(g);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_later_links_have_later_numbers),
 		cmocka_unit_test(test_kernel_not_asked_is_no_vote),
 		cmocka_unit_test(test_hearer_keeps_its_word_valid),
+		cmocka_unit_test(test_late_answer_counts_for_two_seconds),
+		cmocka_unit_test(test_pong_after_the_test_leads_to_a_link),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

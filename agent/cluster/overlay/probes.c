@@ -7,7 +7,7 @@
  * vipd does not ask this node's own address, which a member has if it is an old id of this machine. It always
  * answers, even if this node is cut off.
  *
- * If there are PROBES_MAX at a time, or no descriptor is left, gossip learns that the host was not asked.
+ * If there are GOSSIP_PROBES_MAX at a time, or no descriptor is left, gossip learns that the host was not asked.
  */
 #include "agent/cluster/overlay/engine.h"
 
@@ -18,21 +18,21 @@
 
 #include "agent/base/sockaddr.h"
 
-#define PROBES_MAX 256
-#define PROBE_TIME NSEC_PER_SEC
+/* An older probe gives its place to a new one: when many hosts die, the wait for late answers must not delay the tests. */
+#define PROBE_TIME_MIN NSEC_PER_SEC
 
 struct probe {
 	struct engine *engine;
 	uint32_t handle;
 	int fd;
+	nsec_t started;
 	sd_event_source *io, *timer;
 	struct probe *next, *prev;
 };
 
-static void probe_done(struct probe *p, enum gossip_probe result)
+static void probe_free(struct probe *p)
 {
 	struct engine *e = p->engine;
-	uint32_t handle = p->handle;
 
 	sd_event_source_disable_unref(p->io);
 	sd_event_source_disable_unref(p->timer);
@@ -40,6 +40,14 @@ static void probe_done(struct probe *p, enum gossip_probe result)
 	close(p->fd);
 	free(p);
 	e->n_probes--;
+}
+
+static void probe_done(struct probe *p, enum gossip_probe result)
+{
+	struct engine *e = p->engine;
+	uint32_t handle = p->handle;
+
+	probe_free(p);
 	engine_must(gossip_probe_result(e->gossip, now_ns(), handle, result));
 }
 
@@ -87,7 +95,9 @@ void probes_start(struct engine *e, const struct gossip_effect *effect)
 
 	if (is_own(e, &effect->address))
 		return;
-	fd = e->n_probes < PROBES_MAX ? sockets_dial(e, &effect->address) : -EMFILE;
+	if (e->n_probes == GOSSIP_PROBES_MAX && now_ns() - e->probes->started >= PROBE_TIME_MIN)
+		probe_free(e->probes);
+	fd = e->n_probes < GOSSIP_PROBES_MAX ? sockets_dial(e, &effect->address) : -EMFILE;
 	if (fd < 0) {
 		enum gossip_probe result = not_begun(-fd);
 
@@ -97,13 +107,13 @@ void probes_start(struct engine *e, const struct gossip_effect *effect)
 	}
 	setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
 	p = xcalloc(1, sizeof(*p));
-	*p = (struct probe){.engine = e, .handle = effect->link, .fd = fd};
+	*p = (struct probe){.engine = e, .handle = effect->link, .fd = fd, .started = now_ns()};
 	e->n_probes++;
 	DL_APPEND(e->probes, p);
 	r = sd_event_add_io(e->loop, &p->io, fd, EPOLLOUT, on_probe, p);
 	if (r >= 0)
 		r = sd_event_add_time_relative(e->loop, &p->timer, CLOCK_MONOTONIC,
-			PROBE_TIME / NSEC_PER_USEC, TIMER_ACCURACY, on_probe_time, p);
+			GOSSIP_ANSWER_TIME / NSEC_PER_USEC, TIMER_ACCURACY, on_probe_time, p);
 	if (r < 0)
 		probe_done(p, GOSSIP_PROBE_NOT_ASKED);
 }
