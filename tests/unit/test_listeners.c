@@ -8,6 +8,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 
@@ -478,6 +479,46 @@ static void test_probe(void **state)
 	wait_for(w, &tcp, LISTENING_NO);
 }
 
+static void test_probe_without_a_socket_is_no_news(void **state)
+{
+	struct world *w = *state;
+	int fd = listening(&loopback4, 0, 0);
+	struct own_backend tcp = at(IPPROTO_TCP, &loopback4, port_of(fd));
+	const struct listener l = target(&tcp);
+	int fills_queue = client(&loopback4, tcp.port);
+	struct rlimit limit;
+	size_t n;
+
+	probes_watch(w->probes, &l, 1, 1);
+	wait_for(w, &tcp, LISTENING_UNKNOWN);
+	assert_true(probes_list(w->probes, &n)->silent);
+	assert_int_equal(getrlimit(RLIMIT_NOFILE, &limit), 0);
+	assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){1, limit.rlim_max}), 0);
+	run_for(w, NSEC_PER_SEC);
+	assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);
+	assert_true(probes_list(w->probes, &n)->silent);
+	close(fills_queue);
+	close(fd);
+}
+
+/* The kernel repeats the first SYN after a second. No other handshake is due for minutes. */
+static void test_probe_takes_a_late_answer(void **state)
+{
+	struct world *w = *state;
+	int fd = listening(&loopback4, 0, 0);
+	struct own_backend tcp = at(IPPROTO_TCP, &loopback4, port_of(fd));
+	const struct listener l = target(&tcp);
+	int fills_queue = client(&loopback4, tcp.port);
+
+	probes_watch(w->probes, &l, 1, 1);
+	probes_watch(w->probes, &l, 1, 100000);
+	wait_for(w, &tcp, LISTENING_UNKNOWN);
+	close(accept(fd, NULL, NULL));
+	wait_for(w, &tcp, LISTENING_YES);
+	close(fills_queue);
+	close(fd);
+}
+
 /* The next handshake by turn would come much later. */
 static void test_probe_is_renewed_at_once(void **state)
 {
@@ -573,6 +614,8 @@ int main(void)
 		cmocka_unit_test(test_unread_datagram),
 		cmocka_unit_test(test_without_diag),
 		cmocka_unit_test_setup_teardown(test_probe, setup_probes, teardown),
+		cmocka_unit_test_setup_teardown(test_probe_without_a_socket_is_no_news, setup_probes, teardown),
+		cmocka_unit_test_setup_teardown(test_probe_takes_a_late_answer, setup_probes, teardown),
 		cmocka_unit_test_setup_teardown(test_probe_is_renewed_at_once, setup_probes, teardown),
 		cmocka_unit_test_setup_teardown(test_probe_is_spread, setup_probes, teardown),
 	};

@@ -2,6 +2,8 @@
 /*
  * Each backend is checked at its own random times, because all nodes of a cluster learn of a new task at the same
  * moment. Two limits apply: what one backend gets from all nodes together, and what one node sends.
+ *
+ * A handshake counts as silent after a short time. But one at a time stays open, since its answer may wait in a queue.
  */
 #include "agent/readiness/ports/probe.h"
 
@@ -11,6 +13,7 @@
 #include "agent/base/loop.h"
 #include "agent/readiness/ports/handshake.h"
 #include "agent/readiness/ports/roster.h"
+#include "gossip/gossip.h"
 
 /* The shortest pause between two handshakes with one backend. */
 #define PAUSE_SHORTEST (250 * NSEC_PER_MSEC)
@@ -18,22 +21,31 @@
 #define PAUSE_PER_NODE (5 * NSEC_PER_MSEC)
 /* Times the number of backends: this node sends at most 50 per second. */
 #define PAUSE_PER_BACKEND (20 * NSEC_PER_MSEC)
-/* A later answer does not count. */
+/* Until a handshake counts as silent. */
 #define PATIENCE (300 * NSEC_PER_MSEC)
-/* For a backend that is far away. A silent backend may be one, so every FAR_EVERY handshakes one waits this long. */
-#define PATIENCE_FAR (900 * NSEC_PER_MSEC)
-#define FAR_EVERY 9 /* odd, so that it comes from both kinds of port */
+/* Or so many times as long as the last answer took, for a backend that is far away or behind a queue. */
+#define PATIENCE_FACTOR 3
 /* Handshakes in a row without an answer, since a packet may be lost. Each comes from the other kind of port. */
 #define SILENCES 2
+
+struct attempt {
+	struct target *target;
+	struct handshake *handshake; /* NULL: it has ended */
+	enum handshake_from from;
+	nsec_t began;
+};
 
 struct target {
 	struct entry entry;
 	struct probes *all;
 	unsigned int n_silent;    /* in a row */
-	bool far;                 /* its last answer was late */
+	nsec_t round_trip;        /* of its last answer; 0 while it is silent */
 	enum handshake_from from; /* changes after each silence */
-	nsec_t ask_at, asked_at;
-	struct handshake *handshake;
+	nsec_t ask_at;
+	struct attempt patient;  /* stays open when it counts as silent */
+	struct attempt brief;    /* is made while that one is open */
+	struct attempt *awaited; /* the one that counts as silent at `silent_at`; NULL: none */
+	nsec_t silent_at;
 };
 
 struct probes {
@@ -63,9 +75,11 @@ static void set_clock(struct probes *p)
 {
 	nsec_t next = UINT64_MAX;
 
-	for (size_t i = 0; i < p->roster.n; i++)
-		if (target_at(p, i)->ask_at < next)
-			next = target_at(p, i)->ask_at;
+	for (size_t i = 0; i < p->roster.n; i++) {
+		const struct target *t = target_at(p, i);
+
+		next = MIN(next, MIN(t->ask_at, t->awaited ? t->silent_at : UINT64_MAX));
+	}
 	timer_at(p->timer, next);
 }
 
@@ -76,6 +90,13 @@ static void finish(struct probes *p)
 		p->changed(p->userdata);
 }
 
+static void cancel_attempts(struct target *t)
+{
+	t->patient.handshake = handshake_cancel(t->patient.handshake);
+	t->brief.handshake = handshake_cancel(t->brief.handshake);
+	t->awaited = NULL;
+}
+
 static void take_silence(struct target *t)
 {
 	t->from = t->from == HANDSHAKE_FROM_LOW ? HANDSHAKE_FROM_HIGH : HANDSHAKE_FROM_LOW;
@@ -83,26 +104,29 @@ static void take_silence(struct target *t)
 		t->ask_at = 0;
 		return;
 	}
+	t->round_trip = 0;
 	if (t->entry.known && t->entry.shown.state != LISTENING_UNKNOWN)
 		set_state(t, LISTENING_FULL);
 	else
 		set_state(t, LISTENING_UNKNOWN); /* a firewall, perhaps */
 }
 
-static void on_result(void *userdata, enum handshake_result result, int fd)
+static void take_result(struct target *t, const struct attempt *a, enum handshake_result result)
 {
-	struct target *t = userdata;
-
-	t->handshake = NULL;
+	if (result == HANDSHAKE_ANSWERED || result == HANDSHAKE_REFUSED) {
+		cancel_attempts(t);
+		t->n_silent = 0;
+		t->round_trip = now_ns() - a->began;
+		t->from = a->from;
+	} else if (a != t->awaited) {
+		return; /* its silence has been counted */
+	}
+	t->awaited = NULL;
 	if (result == HANDSHAKE_REFUSED && t->all->second_port)
 		result = HANDSHAKE_ANSWERED;
-	if (result != HANDSHAKE_SILENT && result != HANDSHAKE_NO_ROUTE)
-		t->n_silent = 0;
-	if (result == HANDSHAKE_ANSWERED || result == HANDSHAKE_REFUSED)
-		t->far = now_ns() - t->asked_at > PATIENCE / 2;
 	switch (result) {
 	case HANDSHAKE_ANSWERED:
-		t->ask_at = MAX(t->ask_at, t->asked_at + t->all->spared);
+		t->ask_at = MAX(t->ask_at, a->began + t->all->spared);
 		set_state(t, LISTENING_YES);
 		break;
 	case HANDSHAKE_REFUSED:
@@ -123,6 +147,14 @@ static void on_result(void *userdata, enum handshake_result result, int fd)
 		finish(t->all);
 }
 
+static void on_result(void *userdata, enum handshake_result result, int fd)
+{
+	struct attempt *a = userdata;
+
+	a->handshake = NULL;
+	take_result(a->target, a, result);
+}
+
 /* --- questions ---------------------------------------------------------------- */
 
 /* Up to `whole`. */
@@ -133,12 +165,14 @@ static nsec_t random_part(nsec_t whole)
 
 static void ask(struct target *t, nsec_t now)
 {
-	bool far = t->far || t->n_silent % FAR_EVERY == SILENCES + 1;
+	struct attempt *a = t->patient.handshake ? &t->brief : &t->patient;
 	uint16_t port = t->from == HANDSHAKE_FROM_HIGH ? t->all->second_port : 0;
 
-	t->asked_at = now;
-	t->handshake = handshake_start(t->all->loop, &t->entry.shown.address,
-		port ?: t->entry.shown.port, t->from, far ? PATIENCE_FAR : PATIENCE, on_result, t);
+	*a = (struct attempt){.target = t, .from = t->from, .began = now};
+	t->awaited = a;
+	t->silent_at = now + MAX(PATIENCE, PATIENCE_FACTOR * t->round_trip);
+	a->handshake = handshake_start(t->all->loop, &t->entry.shown.address,
+		port ?: t->entry.shown.port, t->from, GOSSIP_ANSWER_TIME, on_result, a);
 }
 
 static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
@@ -150,10 +184,14 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 	for (size_t i = 0; i < p->roster.n; i++) {
 		struct target *t = target_at(p, i);
 
+		if (t->awaited && t->silent_at <= now) {
+			t->brief.handshake = handshake_cancel(t->brief.handshake);
+			take_result(t, t->awaited, HANDSHAKE_SILENT);
+		}
 		if (t->ask_at > now)
 			continue;
 		t->ask_at = now + p->pause / 2 + random_part(p->pause);
-		if (!t->handshake)
+		if (!t->awaited)
 			ask(t, now);
 	}
 	p->working = false;
@@ -165,7 +203,7 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 
 static void target_free(struct entry *e)
 {
-	handshake_cancel(((struct target *)e)->handshake);
+	cancel_attempts((struct target *)e);
 	free(e);
 }
 
@@ -205,7 +243,7 @@ void probes_renew(struct probes *p, const struct listener *l)
 
 		if (listener_cmp(&t->entry.shown, l) != 0)
 			continue;
-		t->handshake = handshake_cancel(t->handshake);
+		cancel_attempts(t);
 		t->ask_at = 0;
 	}
 }
