@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A host that stands still, shuts down or is replaced. agent/readiness/rules.h has the rules."""
+"""A host that stands still, is behind a queue, shuts down or is replaced. agent/readiness/rules.h has the rules."""
 import concurrent.futures
 import contextlib
 import re
@@ -91,6 +91,33 @@ def test_sessions_outlive_a_pause(cluster, seconds):
         for c in sessions:
             c.assert_works()
         assert h.session("primary")[1] is first
+
+
+@pytest.mark.parametrize("slow, delay_ms, seconds", [
+    ("backend", 800, 8),
+    *(pytest.param(slow, ms, 45, marks=pytest.mark.long) for slow in ("backend", "client") for ms in (500, 1950))])
+def test_a_queue_on_a_link_wakes_no_backup_and_cuts_nothing(cluster, slow, delay_ms, seconds):
+    """The long cases outlast the 30 s after which handshakes without an answer make a backend silent."""
+    cluster.vipd_options.update(dead_confirm="4s")
+    with Hosts(cluster) as h:
+        first, port = h.nodes[0], PORT["backup"]
+        direct = h.connect(h.client, first.address, port, h.listeners[first, "backup"])
+        sessions = [h.session_at(name, first) for name in ("equal", "backup", "primary")]
+        host, before = first if slow == "backend" else h.client, len(h.events())
+        host.run(f"tc qdisc add dev eth0 root netem delay {delay_ms}ms")
+        h.callback(host.run, "tc qdisc del dev eth0 root")
+        end, reached = time.monotonic() + seconds, set()
+        while time.monotonic() < end:
+            direct.assert_works()
+            reached.add(h.session("backup")[1].name)
+        host.run("tc qdisc change dev eth0 root netem delay 0ms")
+        h.wait_status(first, "up")
+        with unless_stalled():
+            assert reached == {first.name}
+            for name in "backup", "sticky", "primary":
+                assert [line for line in h.events()[before:] if f"{ADDRESS}:{PORT[name]}" in line] == []
+            for c in sessions:
+                c.assert_works()
 
 
 def test_short_pauses_wake_no_backup_and_move_no_client(cluster):
