@@ -133,10 +133,11 @@ def test_clients_that_close_their_half_and_wait_have_not_given_up(cluster):
     clients = client.spawn("half", ["/usr/bin/python3", "-c", HALF_CLOSES, vip.split(":")[0]])
     time.sleep(1)
     begun = events(client)[-1]["seq"]
+    since = time.monotonic()
     backends.change({four[0]: "thinks"})
     time.sleep(4)
     assert clients.running
-    with unless_stalled():
+    with unless_stalled(since):
         assert taken_out(client, begun) == []
 
 
@@ -145,6 +146,7 @@ def test_no_backend_leaves(cluster, seconds):
     backends, vips = start(cluster, {"swallows": "swallows", "greets": "greets", "polls": "polls", "slams": "slams",
                                      "knocks": "answers", "garbage": "answers", "alike": "answers"})
     client, begun = cluster.master, events(cluster.master)[-1]["seq"]
+    since = time.monotonic()
     loads = [client.load(vips[name][0], connections=0, new=10, timeout=1.5, may_lose=True)
              for name in ("swallows", "greets", "polls", "slams", "alike")]
     loads += [client.load(vips["garbage"][0], connections=8, rate=40),
@@ -160,6 +162,6 @@ def test_no_backend_leaves(cluster, seconds):
     not_ok = set(verdicts())
     assert knocks.running
     assert all(load.stop()["requests"] for load in loads)
-    with unless_stalled():  # no accept queue may stand still, and doubts must reach the others within 0.1 s
+    with unless_stalled(since):  # no accept queue may stand still, and doubts must reach the others within 0.1 s
         assert not {vips[name][0] for name in ("swallows", "greets", "slams", "knocks")} & not_ok
         assert taken_out(client, begun) == []

@@ -53,6 +53,7 @@ def test_vipd_answers_while_it_programs(own_cluster):
                                  node.socket])
     wait_until(lambda: "ready" in asker.output(), "the asker has started", interval=0.02)
     # A reload interrupts the plan when thousands of services are there. vipd once read them all again then.
+    since = time.monotonic()
     wait_until(lambda: node.status()["kernel"]["services"] > N_VIPS / 2, "half of the services are there", 120)
     node.vipd.send(signal.SIGHUP)
     time.sleep(0.5)
@@ -64,7 +65,7 @@ def test_vipd_answers_while_it_programs(own_cluster):
     took = json.loads(asker.output().splitlines()[-1])
     print(f"{steps - left} of {steps} steps done\nnames: {text(took['name'])}\nstatus: {text(took['status'])}\n"
           f"ended {1e3 * ended:.0f} ms after SIGTERM")
-    with unless_stalled():
+    with unless_stalled(since):
         assert left > 0, "the table was in the kernel before anybody asked"
     in_time(median(took["name"]), 0.1, "the median answer to a name")
     in_time(median(took["status"]), 0.5, "the median status")

@@ -139,6 +139,7 @@ def test_hosts_that_vanish_together_keep_their_roles(cluster, seconds):
     with Hosts(cluster) as h:
         (first, second), before = h.nodes, len(h.events())
         session = h.session_at("backup", first)
+        since = time.monotonic()
         with h.paused(first):
             cluster.cut(second)
             time.sleep(seconds)
@@ -146,7 +147,7 @@ def test_hosts_that_vanish_together_keep_their_roles(cluster, seconds):
             h.wait_status(second, "up")
             assert h.used("equal") == [second]
         time.sleep(2)
-        with unless_stalled():
+        with unless_stalled(since):
             for name in "backup", "sticky":
                 assert [line for line in h.events()[before:] if f"{ADDRESS}:{PORT[name]}" in line] == []
             session.assert_works()
@@ -164,6 +165,7 @@ def test_hosts_that_vanish_together_keep_their_roles_on_a_rough_way_back(cluster
         for node in ended:
             node.kill_vipd()
         time.sleep(4)
+        since = time.monotonic()
         if not ended:
             node = second if case == "one answers in between" else first
             cluster.mend(node)
@@ -177,7 +179,7 @@ def test_hosts_that_vanish_together_keep_their_roles_on_a_rough_way_back(cluster
             node.start_vipd(services_dir=node.dir)
         cluster.wait_members()
         time.sleep(2)
-        with unless_stalled():
+        with unless_stalled(since):
             for name in "backup", "sticky":
                 assert [line for line in h.events()[before:] if f"{ADDRESS}:{PORT[name]}" in line] == []
 
@@ -217,7 +219,7 @@ def test_a_sticky_client_that_is_cut_off_moves_once_and_to_its_own_host(cluster)
             sockets.connect(own, ADDRESS, 7100, local)  # only a connection moves it
         finally:
             cluster.merge()
-        with unless_stalled():
+        with unless_stalled(since=first_out):
             assert last_out - first_out < 2
         wait_until(lambda: n_used() > 1, "other hosts are back")
         while select.select([local], [], [], 0)[0]:
@@ -303,6 +305,7 @@ def test_a_pause_without_a_vipd_is_no_reboot(cluster, how, seconds):
             first.vipd.send(how)
             h.wait_status(first, "agentless", "stalled")
         before = len(h.events())
+        since = time.monotonic()
         cluster.cut(first)
         if how == signal.SIGKILL:
             first.kill_vipd()
@@ -315,7 +318,7 @@ def test_a_pause_without_a_vipd_is_no_reboot(cluster, how, seconds):
             first.start_vipd(services_dir=first.dir)
             h.wait_status(first, "up")
             time.sleep(1)
-        with unless_stalled():
+        with unless_stalled(since):
             for name in ["only", "primary"] + ["backup", "sticky"] * (not seconds):
                 assert [line for line in h.events()[before:] if f"{ADDRESS}:{PORT[name]}" in line] == []
         main = h.nodes[1] if seconds and how != signal.SIGKILL else first  # nobody has run the check since
@@ -333,11 +336,12 @@ def test_after_a_quick_reboot_an_open_port_is_no_passed_check(cluster):
         h.listeners[first, "primary"].close()
         h.wait("backup", [second])
         before = len(h.events())
+        since = time.monotonic()
         cluster.mend(first)
         wait_in_time(lambda: h.used("equal") == h.nodes and not h.used("primary"), "its ports were tried", 2)
         h.listen(first, PORT["primary"])
         time.sleep(12)
-        with unless_stalled():
+        with unless_stalled(since):
             assert not h.used("primary")
             assert [line for line in h.events()[before:] if f"{ADDRESS}:{PORT['backup']}" in line] == []
 

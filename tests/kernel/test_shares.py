@@ -23,6 +23,7 @@ def test_equals_get_equal_shares(cluster, rates, slow_start, seconds):
     for rate, vip in vips.items():
         cluster.wait_backends(f"tcp {vip}", cluster.backends(f"/web{rate}"), [node])
     time.sleep(slow_start)
+    since = time.monotonic()
     before = node.destinations()
     time.sleep(seconds)
     after = node.destinations()
@@ -32,5 +33,5 @@ def test_equals_get_equal_shares(cluster, rates, slow_start, seconds):
         got = [sum(now[1:]) - sum(before[f"tcp {vip}"][b][1:]) for b, now in after[f"tcp {vip}"].items()]
         print(f"{rate} connections a second: {got}")
         assert len(got) == 4
-        with unless_stalled():  # vipd has to read the kernel's counters every second
+        with unless_stalled(since):  # vipd has to read the kernel's counters every second
             assert 0 < 0.75 * sum(got) / 4 <= min(got) and max(got) <= 1.25 * sum(got) / 4

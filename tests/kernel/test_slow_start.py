@@ -26,13 +26,14 @@ def test_a_newcomer_is_eased_in(cluster):
     wait_until(lambda: min(counts().values()) >= 20 * RATE, "the old backends have had many connections")
     load.stop()
     time.sleep(3)  # until IPVS has summed it up: vipd takes the last rate for the next
+    since = time.monotonic()
     cluster.scale("/web", 3)
     cluster.wait_listening()
     [new] = wait_until(lambda: set(node.services()[VIP]) - old, "the third backend is in the kernel")
     report = node.load("1.2.3.4:5000", connections=0, new=RATE, duration=5).wait()
     assert report["failures"]["total"] == 0
     tried = report["connections"]["opened"]
-    with unless_stalled():
+    with unless_stalled(since):
         assert 0 < counts()[new] < tried / 4, f"of {tried} new ones, all without slow_start: {counts()}"
         weights = node.services()[VIP]
         assert weights[new] < min(weights[b] for b in old)

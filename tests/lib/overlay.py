@@ -458,7 +458,7 @@ class Overlay:
     def assert_undisturbed(self, since, about=None, nodes=None):
         """There is no such step. A stall of the machine can make a living node look dead."""
         steps = self.disturbed(since, about, nodes)
-        with unless_stalled():
+        with unless_stalled(at=min((t for _, t, _ in steps), default=None)):
             assert not steps, f"backends have lost their weight: {steps}"
 
     # Faults. Each returns the moment just before it.

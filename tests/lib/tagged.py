@@ -88,8 +88,9 @@ def nothing_leaves(node):
     """No backend in the node's kernel loses its weight meanwhile."""
     since = time.monotonic()
     yield
-    with unless_stalled():
-        assert not [text for t, text in node.steps() if t >= since and (is_removal(text) or is_weight_zero(text))]
+    steps = [(t, text) for t, text in node.steps() if t >= since and (is_removal(text) or is_weight_zero(text))]
+    with unless_stalled(at=steps[0][0] if steps else None):
+        assert not steps, f"backends have lost their weight: {steps}"
 
 
 def pause(node, program, seconds):

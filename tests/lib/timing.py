@@ -9,6 +9,8 @@ from cluster import PATIENCE, Failure, wait_until
 # Seconds. The watcher wakes so often, and a delay of as much is a stall. So it notices each stall of 0.1 s, which is
 # about what vipd's failure detector can spare.
 TICK = 0.05
+# Seconds from the end of a stall until a scenario sees what it has caused. vipd looks at some things once a second.
+AFTERMATH = 2
 
 
 class TooSlow(Failure):
@@ -36,7 +38,7 @@ class Stalls:
         self.reset()
 
     def reset(self):
-        self._longest, self._due = 0, None
+        self._past, self._due = [], None
 
     def watch(self):
         threading.Thread(target=self._run, daemon=True).start()
@@ -45,24 +47,34 @@ class Stalls:
         while True:
             self._due = time.monotonic() + TICK
             time.sleep(TICK)
-            self._longest = self.longest()
+            self._past += self._present()
 
-    def longest(self):
-        """Since reset(), with one that the thread has not woken from yet."""
-        due = self._due
-        return max(self._longest, time.monotonic() - due if due else 0)
+    def _present(self):
+        """[(began, ended)] of a stall that the thread has not noted yet."""
+        due, now = self._due, time.monotonic()
+        return [(due, now)] if due and now - due >= TICK else []
+
+    def longest(self, since, until):
+        """Of those that reach into this time; 0 if there is none."""
+        return max((ended - began for began, ended in self._present() + self._past
+                    if began <= until and since <= ended), default=0)
 
 
 stalls = Stalls()
 
 
 @contextlib.contextmanager
-def unless_stalled():
+def unless_stalled(since=None, at=None):
     """For an assertion that holds only if no time-out of vipd has fired. Its failure counts as too slow if the
-    machine has stalled in this scenario, and as an ordinary one if not."""
+    machine has stalled at that time or just before, and as an ordinary one if not.
+
+    That time is the `with` block, unless the assertion looks back. Then `at` says when the wrong thing happened. If
+    that is not known, `since` says when the steps began that the assertion judges. Both are of time.monotonic()."""
+    began = at or since or time.monotonic()
     try:
         yield
     except AssertionError as e:
-        if stalls.longest() < TICK:
+        longest = stalls.longest(began - AFTERMATH, at or time.monotonic())
+        if not longest:
             raise
-        raise TooSlow(f"the machine stalled for {stalls.longest():.2f} s: {e}") from e
+        raise TooSlow(f"the machine stalled for {longest:.2f} s: {e}") from e

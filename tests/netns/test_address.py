@@ -500,9 +500,10 @@ def test_a_drained_node_is_better_than_one_that_shuts_down(holder_is_drained):
             node.vipctl("drain", json=False)
         time.sleep(2)
         first = wait_holder(hosts)  # after two drains at once, it can be either
+        since = time.monotonic()
         said = first.vipctl("goodbye", json=False).stdout
         other = wait_holder(hosts, first)
-        with unless_stalled():
+        with unless_stalled(since):
             assert "No other node" not in said
         hosts.wait_served_by(other)
 
@@ -551,7 +552,7 @@ def test_a_removed_address_is_put_back():
             wait_until(lambda: holders(hosts), "a node has the address", interval=0.01)
             in_time(time.monotonic() - began, 1, "the address is back")
             hosts.wait_served_by(wait_holder(hosts))
-            with unless_stalled():  # a node that is silent for long loses it
+            with unless_stalled(since=began):  # a node that is silent for long loses it
                 assert holders(hosts) == [node] and hosts.logged("no longer has the address") == 0
 
 
@@ -648,6 +649,7 @@ def test_reloads_by_others_leave_the_address_alone():
         hosts.wait_served_by(node)
         # As in a reload, HAProxy has its ports and does not answer. A drain makes vipd ask it now.
         socket, hidden = node.dir / "ingress" / "haproxy.sock", node.dir / "ingress" / "hidden"
+        since = time.monotonic()
         socket.rename(hidden)
         node.vipctl("drain", "--force", json=False)
         time.sleep(0.5)
@@ -657,7 +659,7 @@ def test_reloads_by_others_leave_the_address_alone():
         hosts.haproxies[node].send(signal.SIGUSR2)
         wait_until(lambda: reloads(node.dir / "ingress") > before, "HAProxy has reloaded")
         hosts.wait_served_by(node)
-        with unless_stalled():  # HAProxy must answer within 2 s of a reload
+        with unless_stalled(since):  # HAProxy must answer within 2 s of a reload
             assert hosts.logged("no longer has the address") == 0
 
 

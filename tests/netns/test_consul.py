@@ -170,9 +170,9 @@ def test_after_a_long_pause_an_expired_ttl_gives_way_to_an_equal(overlay, alone)
         with nothing_leaves(client) if alone else contextlib.nullcontext():
             pause(host, consul, 5)
             wait_until(lambda: "no clear result" in vipctl(client, "vip", "web:80"), "the TTL has expired")
-            ports = [b["port"] for b in used(client, "web:80")]
+            ports, looked = [b["port"] for b in used(client, "web:80")], time.monotonic()
         wait_used(client, "web:80", 1 - alone)
-        with unless_stalled():
+        with unless_stalled(at=looked):
             assert ports == [8080 if alone else 8081]
 
 

@@ -4,6 +4,7 @@ import concurrent.futures
 import json
 import re
 import subprocess
+import time
 
 import pytest
 from authority import Authority
@@ -345,10 +346,12 @@ def expose_name(node, host, *options, vip="web:80"):
 
 def test_two_people_at_the_same_time(private_cluster, node):
     hosts = [f"h{i}.example.com" for i in range(6)]
+    since = time.monotonic()
     with concurrent.futures.ThreadPoolExecutor(len(hosts)) as threads:
         for said in threads.map(expose_name, private_cluster.nodes * 3, hosts):
             assert "no node serves" in said, said
-    with unless_stalled():  # a change must reach the other node within the half second for which a command watches it
+    # A change must reach the other node within the half second for which a command watches it.
+    with unless_stalled(since):
         wait_until(lambda: all(set(names(n)) == set(hosts) for n in private_cluster.nodes), "all names are there")
 
 

@@ -140,8 +140,9 @@ def test_restarts_and_a_drain(provider, static):
     """Some providers have the address configured on all hosts."""
     for node in provider.public if static else []:
         node.run(f"ip address add {FLOATING}/32 dev eth0")
+    since = time.monotonic()
     first = provider.create()
-    with unless_stalled():
+    with unless_stalled(since):
         assert set(provider.calls()) == {first.name}
     load = provider.client.load(f"{FLOATING}:9090", connections=4, rate=200, new=20, path="/_haproxy_health_check")
     for node in provider.public:

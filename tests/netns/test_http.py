@@ -212,7 +212,7 @@ def test_hammered(node):
     everything = time.monotonic() - began
     assert [a.count(b"HTTP/1.1 200 OK") for a in answers] == [10] * 50
     in_time(between, everything / 2, "vipctl is answered in half the time of all others")
-    with unless_stalled():
+    with unless_stalled(since=began):
         assert node.get("/v1/status")["http"]["deferred"] > 50
     for s in sockets:
         s.close()

@@ -340,15 +340,16 @@ def test_one_owner_reloads_all_the_time(ingress):
         owners = re.findall(r"pid=(\d+)", ingress.node.run("ss -Hltnp sport = :80").stdout)
         return len(set(owners) - {str(ingress.haproxy.popen.pid)}) == 1
 
+    since = time.monotonic()
     for i in range(22):
         wait_until(only_the_newest_accepts, "the old workers have closed the port")
         out = ingress.folder / f"stream{i}"
         streams.append(ingress.client.spawn(out.name, ["curl", "-sN", "-o", out, f"http://{address}/stream"]))
         wait_until(out.exists, "the stream is open", interval=0.01)
         assert all(stream.running for stream in streams)
-        with unless_stalled():
+        with unless_stalled(since):
             assert publish(busy=10000 + i) == ("done", int(i < 20)), ingress.error
-    with unless_stalled():
+    with unless_stalled(since):
         assert publish(busy=10100, other=10200) == ("done", 1)
     assert all(stream.running for stream in streams)
     for stream in streams:

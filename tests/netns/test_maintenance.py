@@ -129,11 +129,12 @@ def test_an_undrain_that_crosses_the_take_over(overlay):
     vipctl(here, "drain", there.address)
     wait_kept([other], True)
     overlay.cut(here)
+    since = time.monotonic()
     there.start()
     wait_until(lambda: (there.dir / "maintenance").exists(), "it has taken the drain over")
     vipctl(here, "undrain", there.address)
     overlay.mend(here)
-    with unless_stalled():  # the undrain must arrive within the 5 s in which a node takes a drain over
+    with unless_stalled(since):  # the undrain must arrive within the 5 s in which a node takes a drain over
         wait_until(lambda: not (there.dir / "maintenance").exists(), "it has ended the drain", 15)
     wait_weights(overlay.nodes)
 

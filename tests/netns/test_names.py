@@ -310,6 +310,7 @@ print(1)""")
 
 def test_tcp_clients_that_are_quiet_are_let_go(node):
     """Half a query now and then is quiet too; whole ones are not."""
+    since = time.monotonic()
     waited = talk(node, f"""
 import threading
 whole, waited = bytes.fromhex("{frame(query(REDIS)).hex()}"), [0, 0]
@@ -326,7 +327,7 @@ threads = [threading.Thread(target=idle, args=a) for a in ((0, whole[:1]), (1, w
 for t in threads: t.start()
 for t in threads: t.join()
 print(json.dumps(waited))""")
-    with unless_stalled():  # the clients begin to count a moment after vipd
+    with unless_stalled(since):  # the clients begin to count a moment after vipd
         assert waited[0] > 4.9 and waited[1] > 5.9, waited
     assert node.get("/v1/status")["dns"]["timed_out"] == 2
     in_time(waited[0], 7, "half a query is let go")

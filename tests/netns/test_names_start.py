@@ -94,6 +94,7 @@ def test_the_next_vipd_answers_the_queries_that_this_one_has_read(overlay, how):
     conf.write_text("nameserver 127.0.0.61\noptions use-vc\n")
     script = f"mount --bind {conf} /etc/resolv.conf && exec timeout 20 getent -A -s dns ahostsv4 {NAME}."
     with udp_client(node) as client, udp_client(node) as odd:
+        since = time.monotonic()
         for number in range(100):
             odd.send(bytes(3000 * (number % 2)))
             client.send(query(NAME, number))
@@ -104,7 +105,7 @@ def test_the_next_vipd_answers_the_queries_that_this_one_has_read(overlay, how):
         restart_with_name(unit, how)
         status, answers = glibc.wait(), [client.recv(4096) for _ in range(100)]
     assert sorted(a[1] for a in answers) == list(range(100))
-    with unless_stalled():
+    with unless_stalled(since):
         assert all(a[7] for a in answers) and status == 0
     assert resolve(node, NAME)
 

@@ -29,11 +29,12 @@ def test_ipv6_may_come_back_later_than_ipv4():
     with Cluster(nodes=1) as cluster:
         [node] = cluster.nodes
         node.start_vipd(**AUTO, key_file=cluster.new_key(), poll_interval="200ms")
+        since = time.monotonic()
         for command, seconds in (("-4 address flush dev eth0", 1), ("-6 address flush dev eth0 scope global", 6),
                                  (f"address add {node.address}/24 dev eth0", 2)):
             node.run(f"ip {command}")
             time.sleep(seconds)
-            with unless_stalled():
+            with unless_stalled(since):
                 assert node.status()["node"]["address6"] == node.address6, command
         wait_until(lambda: node.status()["node"]["address6"] is None, "vipd gives it up")
 

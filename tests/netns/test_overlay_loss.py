@@ -125,7 +125,7 @@ def test_one_isolated_judges_nobody(overlay):
         overlay.assert_undisturbed(when, nodes=[alone])
         overlay.assert_undisturbed(when, about=overlay.others(alone))
         assert len(overlay.first_out(alone, when)) == 11
-        with unless_stalled():
+        with unless_stalled(since=when):
             assert doubts(alone, when) == ["self-doubt"]
             assert not any(doubts(n, when) for n in overlay.others(alone))
         overlay.heal()
@@ -176,6 +176,7 @@ def test_one_that_flaps_is_held_down_and_shown(overlay):
     judge = others[0]
     shown = lambda: {m["address"]: m for m in judge.get("/v1/nodes")}[flapping.address]
     weight = lambda: judge.weights().get(flapping.address)
+    since = time.monotonic()
     for held in (False, True):
         overlay.cut(flapping)
         wait_until(lambda: not weight(), "its backend gets nothing", 10)
@@ -185,7 +186,7 @@ def test_one_that_flaps_is_held_down_and_shown(overlay):
             wait_in_time(weight, "it is used at once", 3)
     came_back = time.monotonic()
     node = shown()
-    with unless_stalled():
+    with unless_stalled(since):
         assert node["held"] and 0 < node["held_for"] <= 5 and node["flaps"] == 2 and not weight()
         assert "went down 2 times: held down for" in judge.run([str(VIPCTL), f"--socket={judge.socket}", "members"]).stdout
         wait_until(weight, "it is used again", 10)
@@ -209,6 +210,7 @@ def test_the_only_primary_is_not_held():
 
         def is_used():
             return any(b["in_kernel"] and b["kernel_weight"] for vip in client.api("/v1/table") for b in vip["backends"])
+        since = time.monotonic()
         for _ in range(2):
             wait_until(is_used, "the primary gets connections")
             c.cut(primary)
@@ -216,7 +218,7 @@ def test_the_only_primary_is_not_held():
             c.mend(primary)
             wait_until(lambda: shown()["status"] == "up", "its host is back", 30)
         wait_until(is_used, "the primary gets connections again")
-        with unless_stalled():
+        with unless_stalled(since):
             assert shown()["held"] and not shown()["backends_removed"]
 
 
@@ -231,6 +233,7 @@ def test_the_smaller_side_of_a_partition_holds_nobody(overlay):
 
     def flaps(node, of):
         return [m.get("flaps", 0) for m in node.get("/v1/nodes") if m["address"] in {o.address for o in of}]
+    since = time.monotonic()
     for _ in range(2):
         overlay.partition(few, most)
         wait_sees(few, most, "down")
@@ -238,7 +241,7 @@ def test_the_smaller_side_of_a_partition_holds_nobody(overlay):
         overlay.heal()
         wait_sees(overlay.nodes, overlay.nodes, "up")
     for n in few:
-        with unless_stalled():
+        with unless_stalled(since):
             assert flaps(n, most) == [0, 0, 0]
         wait_until(lambda n=n: all(n.weights().get(m.address) for m in most), f"{n} uses the majority")
     for n in most:

@@ -44,7 +44,7 @@ def test_killed_and_started(overlay):
     overlay.assert_undisturbed(when, nodes=others)
     for n in others:
         for victim in overlay.nodes[2:5]:
-            with unless_stalled():
+            with unless_stalled(since=when):
                 assert told(n, "vipd-gone", victim) == ["vipd does not run, but the host answers, so its backends stay"]
                 assert len(told(n, "vipd-back", victim)) == 1
             [back] = told(n, "vipd-back", victim)
@@ -63,7 +63,7 @@ def test_stopped_for_ten_seconds(overlay):
     overlay.wait_all_up()
     overlay.assert_undisturbed(when)
     for n in overlay.others(victim):
-        with unless_stalled():
+        with unless_stalled(since=when):
             assert told(n, "vipd-stalled", victim) == ["vipd does not answer, but the host answers, so its backends stay"]
             assert len(told(n, "vipd-back", victim)) == 1
 

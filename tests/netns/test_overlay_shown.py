@@ -97,6 +97,7 @@ def test_first_line_where_the_cluster_is_cut(overlay):
 def test_what_is_shown_of_a_node_that_flaps(overlay):
     overlay.up()
     a, *_, flapping = overlay.nodes
+    since = time.monotonic()
     for n in (1, 2, 3):
         overlay.cut(flapping)
         wait_status(a, flapping, "down")
@@ -104,7 +105,7 @@ def test_what_is_shown_of_a_node_that_flaps(overlay):
         wait_status(a, flapping, "up")
     told = [(e["kind"], e.get("detail", "")) for e in a.events()
             if e.get("kind") in ("node-down", "node-up", "node-held") and flapping.address in e.get("detail", "")]
-    with unless_stalled():
+    with unless_stalled(since):
         assert [kind for kind, _ in told] == ["node-down", "node-up", "node-down", "node-held", "node-down", "node-held"]
         assert re.search(r"went down 3 times: held down for (9|10) s", told[-1][1]), told[-1]
     assert "it went down 3 times: held down for" in a.log.read_text()

@@ -61,7 +61,7 @@ def test_agents_do_not_poll_and_changes_are_there_at_once(overlay):
         node.start(**m.options)
         m.wait_all_hold(5, [node], timeout=5)
         m.wait_modes(overlay.nodes[0], [node])
-        with unless_stalled():
+        with unless_stalled(since):
             assert m.agents_polls() == before
             assert backend_losses(overlay, since) == []
         leader, follower = metrics(overlay.nodes[0].netns), metrics(node.netns)
@@ -81,6 +81,7 @@ def test_changes_soon_after_a_start_are_fast(overlay):
         m.lead(overlay.nodes[0])
         m.set_truth(1)
         options = {**m.options, "poll_interval": "5s"}
+        since = time.monotonic()
         overlay.start(overlay.nodes[:1], **{**options, "poll_interval": "100ms"})
         overlay.start(overlay.nodes[1:], **options)
         m.wait_all_hold(1)
@@ -89,7 +90,7 @@ def test_changes_soon_after_a_start_are_fast(overlay):
             m.set_truth(number)
             m.wait_all_hold(number)
             in_time(time.monotonic() - began, 2, f"change {number} is everywhere")
-        with unless_stalled():
+        with unless_stalled(since):
             assert m.agents_polls() == 0
         # The publisher asked its own master at once, instead of waiting until it may ask any.
         log = overlay.nodes[0].log.read_text()

@@ -140,7 +140,7 @@ def test_the_last_word_of_a_vipd_holds_while_it_restarts(overlay):
     for n in others:
         wait_until(lambda n=n: n.members()[node.address] == "agentless", f"{n} sees that vipd is gone")
     overlay.assert_undisturbed(since)
-    with unless_stalled():
+    with unless_stalled(since):
         assert all(n.steps_about(node, since) == [] for n in others)
     back = time.monotonic()
     node.start()

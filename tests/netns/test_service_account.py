@@ -4,6 +4,7 @@ import contextlib
 import json
 import pathlib
 import subprocess
+import time
 
 import pytest
 from admin_router import LOGIN, AdminRouter, new_key
@@ -82,8 +83,9 @@ def test_masters_and_marathon_get_the_token_and_nobody_sees_it(bench):
 def test_the_token_is_renewed_before_it_ends(bench):
     bench.router.lifetime = 5
     bench.run()
+    since = time.monotonic()
     wait_until(lambda: len(set(bench.mesos.do("shown")["shown"])) == 2, "the master sees a second token")
-    with unless_stalled():
+    with unless_stalled(since):
         assert (bench.router.n_logins, bench.router.n_refused, bench.source()["failures"]) == (2, 0, 0)
 
 
@@ -92,12 +94,13 @@ def test_a_renewal_that_hangs_delays_no_poll(bench):
     bench.router.lifetime = 12
     bench.run(request_timeout="1s")
     bench.wait_same(bench.mesos)
+    since = time.monotonic()
     bench.router.answer = "hang"
     wait_until(lambda: bench.router.n_logins == 2, "vipd logs in after half of the time", timeout=20)
     bench.router.answer = None
     wait_until(lambda: len(set(bench.mesos.do("shown")["shown"])) == 2, "the master sees a second token")
     assert "using the old token" in bench.log()
-    with unless_stalled():
+    with unless_stalled(since):
         assert (bench.router.n_refused, bench.source()["failures"]) == (0, 0)
 
 
@@ -110,11 +113,12 @@ def test_a_refused_token_is_replaced_and_the_vips_stay(bench):
     wait_until(lambda: bench.router.n_tokens == 2, "vipd logs in again")
     bench.wait_polls(2)
     assert (bench.router.n_refused, bench.source()["failures"]) == (1, 0)
+    since = time.monotonic()
     del bench.router.accounts["vipd"]
     bench.wait_error("check the service account's uid and key")
     assert "login_endpoint" in bench.doctor()
     bench.wait_polls(10)
-    with unless_stalled():
+    with unless_stalled(since):
         assert bench.router.n_logins < 8, "it pauses between logins"
     never_withdrawn(bench, 2)
 
