@@ -163,6 +163,18 @@ def ways(cluster, shared=True):
     return paper
 
 
+def run_unseen_tasks(cluster, count):
+    """On the master's node, in containers whose ports vipd cannot see. Their ports count up from PORT."""
+    paper = Paper(cluster.dir / "tasks.json")
+    backends = [Backend(cluster.master.address, PORT + i, address6="fd01:b::2") for i in range(count)]
+    paper.set_app("/unseen", {"VIP_0": "[fd01:d::1]:53"}, backends, "udp")
+    cluster.control("raw", document=json.dumps(paper.document()))
+
+
+def ports_by_task(node):
+    return {b["task"]: b["listening"] for v in node.api("/v1/table") for b in v["backends"]}
+
+
 def second_ways(node):
     """{VIP: the endpoints that vipd names as its second way}, whether this kernel can protect it or not."""
     texts = {v["vip"]: v["protected_because"] or v.get("corrected_because") or v["collisions"]

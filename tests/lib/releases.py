@@ -15,13 +15,15 @@ RELEASES = sorted(file.parent for file in (REPO / "tests" / "releases").glob("*/
 WITH_KERNEL = [release for release in RELEASES if (release / "kernel").exists()]
 # Those that store format 5. Their folder `crash` has the state of a vipd that was killed.
 WITH_CRASH = [release for release in RELEASES if (release / "crash").exists()]
+# Those that store format 6. Their folder `tasks` has the boots in which a node first saw its tasks.
+WITH_TASKS = [release for release in RELEASES if (release / "tasks").exists()]
 # The vipd of the last release, and earlier ones for tests of what only they lack. tests/run builds 0.3.0 and 0.2.0 only
 # for the ring `long`, so a test that needs one of them must have that mark.
 LAST_VIPD, VIPD_0_3, VIPD_0_2, VIPD_0_1 = (os.environ.get(f"VIPD_OLD{v}") for v in ("", "_0_3", "_0_2", "_0_1"))
 
 NO_BOOT = "0" * 32
-# The memories of services. They have a boot id, and a checksum in their first line.
-MEMORIES = "own-services", "known-services"
+# The memories of services and tasks. They have a boot id, and a checksum in their first line.
+MEMORIES = "own-services", "known-services", "own-tasks"
 # The times in each file after which vipd drops something by design, in seconds since 1970.
 EXPIRING = {"known-services": r"^(boot \w+ |node \w+ \d+ \d+ )(\d{10})\b",
             "documents": r"^(\w{16} \w+ \d+ )(\d{10})\b", "acme/holds": r"^(\w+ )(\d{10})\b"}

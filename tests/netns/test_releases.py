@@ -12,7 +12,7 @@ import offers
 import pytest
 from cluster import REPO, VIPD, wait_until
 from public import make_autocert, start_haproxy
-from releases import RELEASES, WITH_CRASH, restore, services, shown
+from releases import NO_BOOT, RELEASES, WITH_CRASH, WITH_TASKS, boot_id, restore, services, shown, substitute
 
 # Its defaults and exit statuses are not promised, and it stores only format 1.
 FIRST = "a9a2985"
@@ -234,6 +234,25 @@ def test_changes_of_names(cluster, release):
     """Without the memory of services, the name is only in names.changes."""
     node, said = start_after_crash(cluster, release, without=["known-services", "known-services.changes"])
     assert wait_until(lambda: offers.resolve(node, "late.vip.internal"), "the name resolves") == said["address"]
+
+
+@each(WITH_TASKS)
+@pytest.mark.parametrize("rebooted", [False, True], ids=["restart", "reboot"])
+def test_boots_of_own_tasks(cluster, release, rebooted):
+    """The master lists three tasks. Only the file says that the first is of an earlier boot, and the second of the
+    release's last one."""
+    node, stored, said = cluster.master, restore(release / "tasks", cluster), shown(release / "tasks")["ports"]
+    assert said == {"unseen.0": "stopped listening", "unseen.1": "not known"}
+    if rebooted:
+        substitute(stored["state_dir"] / "own-tasks", boot_id(), NO_BOOT)
+        said["unseen.1"] = "stopped listening"
+    offers.run_unseen_tasks(cluster, 3)
+    node.start_vipd(**stored, kernel="none", mesos_api="state")
+
+    def agrees():
+        assert offers.ports_by_task(node) == said | {"unseen.2": "not known"}
+        return True
+    wait_until(agrees, "only the tasks of earlier boots count as stopped")
 
 
 def thumbprint(key_file):
