@@ -11,13 +11,14 @@ import pytest
 from cluster import VIPCTL, VIPD, wait_until
 from masters import Masters
 from port import metrics
-from releases import LAST_VIPD, VIPD_0_1, VIPD_0_2, VIPD_0_3
+from releases import LAST_VIPD, VIPD_0_1, VIPD_0_2, VIPD_0_3, VIPD_0_4
 from services import NAME, REDIS, Services, new_boot, resolve
 from timing import in_time
 
 # 0.3.0 ignores the files of changes.
-downgrades = pytest.mark.parametrize("older", [LAST_VIPD, pytest.param(VIPD_0_3, marks=pytest.mark.long)],
-                                     ids=["last", "0.3"])
+downgrades = pytest.mark.parametrize("older", [LAST_VIPD, pytest.param(VIPD_0_4, marks=pytest.mark.long),
+                                               pytest.param(VIPD_0_3, marks=pytest.mark.long)],
+                                     ids=["last", "0.4", "0.3"])
 
 
 @pytest.fixture
@@ -398,9 +399,10 @@ def test_a_table_that_is_too_old_or_damaged_is_not_used(overlay, services):
 
 
 @pytest.mark.skipif(not (LAST_VIPD and VIPD_0_1), reason="git does not have the earlier releases")
-@pytest.mark.parametrize("release", [LAST_VIPD, pytest.param(VIPD_0_3, marks=pytest.mark.long),
+@pytest.mark.parametrize("release", [LAST_VIPD, pytest.param(VIPD_0_4, marks=pytest.mark.long),
+                                     pytest.param(VIPD_0_3, marks=pytest.mark.long),
                                      pytest.param(VIPD_0_2, marks=pytest.mark.long), VIPD_0_1],
-                         ids=["last", "0.3", "0.2", "0.1"])
+                         ids=["last", "0.4", "0.3", "0.2", "0.1"])
 @pytest.mark.parametrize("old_publishes", [True, False], ids=["old publishes", "new publishes"])
 @pytest.mark.overlay(nodes=3)
 def test_tasks_and_services_in_a_cluster_of_two_releases(overlay, services, old_publishes, release):

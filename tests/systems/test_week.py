@@ -14,7 +14,7 @@ import vms
 from cluster import REPO
 from roots import output, run_in_guest
 
-LAST_RELEASE = "c20a919"
+LAST_RELEASE = "a7741bd"
 
 
 @pytest.mark.long
