@@ -25,6 +25,8 @@ from roots import output
 SUBNET = "10.0.0"
 # Seconds. Several machines boot at once on one processor.
 BOOT_TIME = 300
+# Bytes that a disk keeps free when it shrinks. A journal can grow by 8 MB just then.
+LAST_ROOM = 10 << 20
 
 
 def environment(packages=None):
@@ -41,6 +43,9 @@ class Vm(Machine):
         self.name, self.address = f"host{number}", f"{SUBNET}.{number}"
         self.serial = next(network.serials)
         self.scratch = network.dir / f"{self.name}-{self.serial}"
+        # A file system of its own, so that it can fill up alone.
+        self.scratch.mkdir()
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "mode=755", "disk", self.scratch], check=True)
         self.disk = self.scratch / "upper"
         self._process = None
         self.bridge = None  # the switch that it is connected to
@@ -139,6 +144,22 @@ class Vm(Machine):
             self.plug()
             (self._group() / "cgroup.freeze").write_text("0")
 
+    def _resize_disk(self, size):
+        subprocess.run(["mount", "-o", f"remount,size={size}", self.scratch], check=True)
+
+    @contextlib.contextmanager
+    def disk_full(self):
+        """Empty files can still be made. The disk is memory, so it shrinks before it is filled."""
+        before = shutil.disk_usage(self.scratch)
+        self._resize_disk(before.used + LAST_ROOM)
+        said = self.run(f"head -c {2 * LAST_ROOM} /dev/zero >/var/lib/filler", check=False).stderr
+        assert "No space left" in said, f"the disk of {self.name} is not full: {said}"
+        try:
+            yield
+        finally:
+            self._resize_disk(before.total)
+            self.file("/var/lib/filler").unlink()
+
     def kill(self, program):
         """Also while the machine is paused."""
         for pid in next(self._group().rglob(f"{program}.service/cgroup.procs")).read_text().split():
@@ -174,6 +195,7 @@ class Network:
         for vm in self.machines:
             if vm.is_on:
                 vm.power_off()
+            subprocess.run(["umount", "--lazy", vm.scratch], check=True)
         ip([f"netns del {self.SWITCH}"])
         shutil.rmtree(self.dir)
 

@@ -166,6 +166,43 @@ def test_a_sticky_client_is_one_in_each_family():
     assert verdicts([], answer("sticky", 99, "a", family=6), answer("sticky", 100, "b", family=6)) == [None]
 
 
+def direct(due, seconds, **more):
+    return record("direct", "web", due - 2, due + seconds, due=due, backend="a", **more)
+
+
+LATE = answer("web", 102, "a") | {"ended": 110}
+NO_NAME = "Temporary failure in name resolution"
+
+
+@pytest.mark.parametrize("outages, failure, beside, excused", [
+    ([], LATE, direct(103, 7), True),
+    ([], LATE, direct(103, 5.5), False),
+    ([], LATE, direct(93, 8), False),
+    ([], LATE, direct(111, 8), False),
+    ([], LATE, direct(102, 8, error="ECONNRESET"), False),
+    (of_a("pause", 10), LATE, direct(102, 8), False),
+    (of_a("split", 10), LATE, direct(102, 8), False),
+    ([], lost("datagram", "web", 102), direct(102, 5), True),
+    ([], lost("datagram", "web", 102), direct(102, 4.1), False),
+    ([], record("idle", "web", 60, 134, due=102, error="ETIMEDOUT", backend="a"), direct(102, 31), True),
+    ([], record("new", "web", 102, 134, error="ETIMEDOUT"), direct(102, 8), False),
+    ([], record("lookup", "web", 102, 112, error=NO_NAME), direct(102, 10), True),
+    ([], record("lookup", "web", 102, error=NO_NAME), direct(102, 10), False),
+    ([], record("new", "web", 102, 110, error="ECONNREFUSED"), direct(102, 8), False),
+    ([], record("pooled", "web", 102, 110, error="ECONNRESET", backend="a"), direct(102, 8), False),
+    ([], answer("standby", 102, "b") | {"ended": 110}, direct(102, 8), False),
+])
+def test_slow_direct_requests_excuse_only_what_is_as_slow(outages, failure, beside, excused):
+    assert verdicts(outages, failure, beside) == [excuses.DIRECT_SLOW if excused else None]
+
+
+@pytest.mark.parametrize("back, off, at, excuse", [
+    ("a", "b", 106.5, excuses.NO_BACKEND), ("a", "b", 107.5, None), ("b", "a", 106.5, None)])
+def test_only_the_main_backend_waits_for_a_check(back, off, at, excuse):
+    outages = [Outage("shutdown", (back,), 90, ended=103), Outage("shutdown", (off,), 90)]
+    assert verdicts(outages, record("new", "standby", at, error="ECONNREFUSED")) == [excuse]
+
+
 GIVEN_UP = Outage("given up", ("a",), 112, ended=140)
 DROPPED = [*of_a("split", 13), GIVEN_UP]
 UNPUBLISHED = [*of_a("deployment", 1), Outage("no publisher", ("m",), 90, ended=120)]

@@ -112,16 +112,17 @@ def connect(kind, service, host, port, family, **known):
 
 
 def hold(kind, service, opened, pause):
-    """Asks until the connection is lost. A record begins when it was last seen to work."""
+    """Asks until the connection is lost. A record begins when it was last seen to work, and "due" says when its
+    question was to be asked."""
     s, answer = opened
     while True:
-        began = time.monotonic()
-        time.sleep(pause())
+        began, seconds = time.monotonic(), pause()
+        time.sleep(seconds)
         try:
             ask(s)
         except OSError as error:
-            return note_failure(kind, service, began, s, error, answer)
-        note(kind, service, began, backend=answer["backend"], family=answer["family"])
+            return note_failure(kind, service, began, s, error, answer | {"due": began + seconds})
+        note(kind, service, began, due=began + seconds, backend=answer["backend"], family=answer["family"])
 
 
 def keep_one(kind, target, pause):

@@ -182,6 +182,7 @@ def replace(w, vm, rng):
         vm.run("systemctl daemon-reload && systemctl start " + " ".join(f"stranger{port}" for port in old_ports))
         for other in w.hosts.values():
             w.write_plan(other)
+        w.write_outside_plan()
         welcome(w, vm)
 
 

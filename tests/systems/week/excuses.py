@@ -4,7 +4,7 @@
 docs/dev/failure-cases.md has the table of excuses. A record has "client", "kind", "service", "began" and "ended".
 It has "error" if it failed, and "backend", "answered_as", "role" and "peer" as far as they are known.
 The kind "datagram" is the only one of a new socket, and "flow" is one of a socket that stays. If that is lost,
-"backend" is the last one that answered, and "answered" says when.
+"backend" is the last one that answered, and "answered" says when. A question on an open connection has "due".
 """
 import collections
 import dataclasses
@@ -22,9 +22,12 @@ DROPPED = 10  # until the tasks of a silent host leave the table, if the master 
 POLLED = 7  # until all nodes have a new task, if they poll the master
 SLOW = 5  # a new connection that takes longer has failed
 KEEPS_FAILING = 5
+NEARLY_SLOW = 4.5  # of a direct request, which needs no handshake
+ASKED_EVERY = 2  # so a direct request can meet a delay that much later
 RECORDED = 0.1  # from the end of an outage until the test has read the clock
 
 DIRECT = "direct connection lost, too"
+DIRECT_SLOW = "direct requests slow, too"
 STOPPED = "backend stopped"
 SILENT = "backend fell silent"
 NO_BACKEND = "no backend"
@@ -35,7 +38,7 @@ CUT_OFF = "client cut off"
 TWO_ENTRIES = "two entries in IPVS"
 POLLING = "nodes poll the master"
 GIVEN_UP = "agent given up"
-EXCUSES = (DIRECT, STOPPED, SILENT, NO_BACKEND, LONG_SILENCE, PRIMARY, ADDRESS, CUT_OFF, TWO_ENTRIES,
+EXCUSES = (DIRECT, DIRECT_SLOW, STOPPED, SILENT, NO_BACKEND, LONG_SILENCE, PRIMARY, ADDRESS, CUT_OFF, TWO_ENTRIES,
            POLLING, GIVEN_UP)
 
 # The kinds of outages. In the first ones a program is gone; in the others it does not answer.
@@ -43,6 +46,8 @@ GONE = "restart", "shutdown", "power cut"
 MUTE = "pause", "split", "hang", "power cut"
 # How a connection ends that nobody answers.
 WAITED = "slow", "ETIMEDOUT", "EHOSTUNREACH"
+# An answer that came late, or not at all.
+OVERDUE = "slow", "ETIMEDOUT", "lost", "Temporary failure in name resolution"
 OUTSIDE = "outside"
 DATAGRAMS = "datagram", "flow"
 
@@ -99,7 +104,8 @@ class Week:
     def cannot_serve(self, r, host):
         """Whether a direct connection would have failed in the same way. One to a silent host waits, but HAProxy
         gives up on it."""
-        before = CHECKED if r["service"] == "db" or self.checked else NOTICED if r["client"] == OUTSIDE else 0
+        has_check = r["service"] == "db" or (r["service"] == "standby" and host == self.backends["standby"][0])
+        before = CHECKED if has_check or self.checked else NOTICED if r["client"] == OUTSIDE else 0
         waited = r["error"] in WAITED or r["client"] == OUTSIDE or self.silence(r, host, NOTICED) >= DEAD - NOTICED
         return bool(self.out(r, host, (*GONE, "sick"), before)
                     or (waited and self.out(r, host, MUTE, max(before, NOTICED))))
@@ -261,6 +267,12 @@ class Week:
             return self.excuse_datagram(r)
         return self.excuse_new(r) if r["kind"] == "new" else self.excuse_open(r, direct)
 
+    def slow_direct(self, records):
+        """The direct requests that a working backend has answered late. The others say nothing of how busy the hosts
+        are, and would excuse a vipd that uses a silent backend."""
+        return [d for d in records if d["kind"].startswith("direct") and "error" not in d and took(d) >= NEARLY_SLOW
+                and not self.out(d, d["backend"], (*GONE, *MUTE), NOTICED)]
+
     def fault_of(self, r):
         """What is wrong with a new connection or a datagram that got an answer."""
         if r["answered_as"] != r["service"]:
@@ -283,9 +295,24 @@ class Week:
         found += [r | {"error": fault} for r in answered if (fault := self.fault_of(r))]
         for staying in those_that_stay(answered):
             found += moves(staying)
+        slow = self.slow_direct(records)
         for r in found:
-            r["excuse"] = self.excuse(r, direct)
+            r["excuse"] = self.excuse(r, direct) or excuse_overdue(r, slow)
         return found + list(false_oks(records))
+
+
+def asked(r):
+    return r.get("due", r["began"])
+
+
+def took(r):
+    return r["ended"] - asked(r)
+
+
+def excuse_overdue(r, slow_direct):
+    as_slow = r["error"] in OVERDUE and took(r) >= SLOW and any(
+        asked(d) <= r["ended"] and asked(r) <= d["ended"] and took(d) >= took(r) - ASKED_EVERY for d in slow_direct)
+    return DIRECT_SLOW if as_slow else None
 
 
 def those_that_stay(answered):

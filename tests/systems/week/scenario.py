@@ -9,6 +9,7 @@ import pathlib
 import random
 import time
 
+import busy_events
 import events
 import mesos_events
 from excuses import DATAGRAMS, EXCUSES, OUTSIDE
@@ -16,7 +17,7 @@ from mesos_world import MesosWorld
 from vms import Network
 from world import World, more_interfaces
 
-VARIANTS = {"files": (World, events), "mesos": (MesosWorld, mesos_events)}
+VARIANTS = {"files": (World, events, busy_events.ALL), "mesos": (MesosWorld, mesos_events, ())}
 # Seconds between two events, and for the last connections to end.
 CALM = 3, 7
 LAST_CALM = 35
@@ -46,9 +47,9 @@ def happen(w, kind, number, seed):
     kind(w, w.hosts[number], own)
 
 
-def play(w, rng, repertoire, wanted):
+def play(w, rng, repertoire, busy, wanted):
     """Only these events, such as "reboot:3,split", in their order."""
-    kinds = {kind.__name__: kind for kind in (*repertoire.LOCAL, *repertoire.WIDE)}
+    kinds = {kind.__name__: kind for kind in (*repertoire.LOCAL, *repertoire.WIDE, *busy)}
     for vm in w.hosts.values():
         events.keep_memory(vm)
     for name, _, number in (one.partition(":") for one in wanted.split(",")):
@@ -56,12 +57,18 @@ def play(w, rng, repertoire, wanted):
         happen(w, kinds[name], int(number or rng.choice(repertoire.hosts_for(kinds[name]))), rng.random())
 
 
-def live(w, rng, repertoire, seconds):
+def live(w, rng, repertoire, busy, seconds):
+    """Each busy event happens once, as soon as all hosts are upgraded. They take no time from the others."""
     end = time.monotonic() + seconds
     time.sleep(CALM[1])
     for number in rng.sample(sorted(w.hosts), len(w.hosts)):
         events.keep_memory(w.hosts[number])
         happen(w, events.upgrade, number, rng.random())
+    left = end - time.monotonic()
+    for kind in rng.sample(busy, len(busy)):
+        time.sleep(rng.uniform(*CALM))
+        happen(w, kind, rng.choice(repertoire.hosts_for(kind)), rng.random())
+    end = time.monotonic() + left
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
         for chosen in rounds(rng, repertoire):
             time.sleep(rng.uniform(*CALM))
@@ -109,7 +116,7 @@ def report(w, records, failures):
 
 def test_week():
     seed, folder = int(os.environ["VIPD_SEED"]), pathlib.Path(os.environ["VIPD_WEEK_RESULTS"])
-    world, repertoire = VARIANTS[os.environ["VIPD_WEEK_VARIANT"]]
+    world, repertoire, busy = VARIANTS[os.environ["VIPD_WEEK_VARIANT"]]
     wanted = os.environ.get("VIPD_WEEK_EVENTS")
     print(f"VIPD_SEED={seed}", flush=True)
     random.seed(seed)
@@ -118,9 +125,9 @@ def test_week():
         try:
             w.start()
             if wanted:
-                play(w, random.Random(seed), repertoire, wanted)
+                play(w, random.Random(seed), repertoire, busy, wanted)
             else:
-                live(w, random.Random(seed), repertoire, 60 * float(os.environ["VIPD_WEEK_MINUTES"]))
+                live(w, random.Random(seed), repertoire, busy, 60 * float(os.environ["VIPD_WEEK_MINUTES"]))
             time.sleep(LAST_CALM)
         finally:
             w.close()

@@ -3,24 +3,40 @@
 
 It answers each line and datagram with "HOST SERVICE ROLE PEER QUESTION", in both families. Direct connections have a
 port of their own: a host that has no NAT must not reach one port in two ways. It ends at once on SIGTERM, as most
-programs do.
+programs do. It also answers a check by HTTP.
 """
 import contextlib
 import os
+import sched
 import selectors
 import socket
 import sys
 
 # The check of a deposed primary passes, and it must get no clients all the same.
 PRIMARY, DEPOSED = "/etc/primary", "/etc/deposed"
+# If it exists, it has the seconds that each answer takes.
+PEAK = "/etc/peak"
 
 service, port, direct_port = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
-host, ready = socket.gethostname(), selectors.DefaultSelector()
+host, ready, waiting = socket.gethostname(), selectors.DefaultSelector(), sched.scheduler()
 
 
 def answer(peer, question):
+    if question.startswith(b"GET "):
+        return b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"
     is_primary = service == "db" and os.path.exists(PRIMARY) and not os.path.exists(DEPOSED)
     return f"{host} {service} {'primary' if is_primary else '-'} {peer} ".encode() + question
+
+
+def reply(send, *arguments):
+    def try_it():
+        with contextlib.suppress(OSError):
+            send(*arguments)
+    try:
+        with open(PEAK) as seconds:
+            waiting.enter(float(seconds.read()), 0, try_it)
+    except FileNotFoundError:
+        try_it()
 
 
 def take_connection(listener):
@@ -30,8 +46,8 @@ def take_connection(listener):
 
 def take_line(s, peer):
     with contextlib.suppress(OSError):
-        if question := s.recv(99):
-            return s.sendall(answer(peer, question))
+        if question := s.recv(999):
+            return reply(s.sendall, answer(peer, question))
     ready.unregister(s)
     s.close()
 
@@ -40,7 +56,7 @@ def take_datagram(s):
     """The answer comes from the address that was asked, by any link. A container on this host needs that."""
     with contextlib.suppress(OSError):
         question, [(level, kind, asked)], _, peer = s.recvmsg(99, 99)
-        s.sendmsg([answer(peer[0], question)], [(level, kind, asked[:16] + bytes(4))], 0, peer)
+        reply(s.sendmsg, [answer(peer[0], question)], [(level, kind, asked[:16] + bytes(4))], 0, peer)
 
 
 def main():
@@ -54,7 +70,7 @@ def main():
                                         reuse_port=number == direct_port)
         ready.register(listener, selectors.EVENT_READ, take_connection)
     while True:
-        for key, _ in ready.select():
+        for key, _ in ready.select(waiting.run(blocking=False)):
             key.data(key.fileobj)
 
 

@@ -21,6 +21,7 @@ VIP_PORT = {service: 8000 + 10 * i for i, service in enumerate(BACKENDS)}
 PUBLIC, VISITOR = (1, 2), 6
 SHOP = f"{SUBNET}.100"
 LOG = "/var/log/clients"
+PEAK = "/etc/peak"  # see server.py
 PYTHON = "/usr/bin/python3 -IS"
 SUBNET6 = "fd00:aa:"
 # This host has a client in a container. The guest's kernel may have no NAT, so the others have routes to it.
@@ -60,9 +61,13 @@ def names(numbers):
     return tuple(f"host{number}" for number in numbers)
 
 
-def options(service, number):
-    return {"standby": "backup = yes\n" * (number != BACKENDS["standby"][0]), "sticky": "affinity = client\n",
-            "db": "primary = yes\ncheck = /usr/bin/test -e /etc/primary || exit 76\n",
+def options(service, number, port):
+    """Both checks are as slow as their servers. A backup has none, so it is always ready to take over."""
+    is_main = number == BACKENDS["standby"][0]
+    return {"standby": f"check = http://localhost:{port + 1}/\n" if is_main else "backup = yes\n",
+            "sticky": "affinity = client\n",
+            "db": f"primary = yes\ncheck = /usr/bin/test -e {PEAK} && sleep $(cat {PEAK}); "
+                  "test -e /etc/primary || exit 76\n",
             **dict.fromkeys(UDP, "protocol = udp\n")}.get(service, "")
 
 
@@ -105,10 +110,15 @@ class World:
             self.start_services(vm)
         self.hosts[3].run(f"vipctl expose shop:{VIP_PORT['shop']} --address {SHOP}/24", check=False, timeout=120)
 
-    def start_outside(self):
-        plan = self.network.dir / "plan"
-        plan.write_text(json.dumps({"tcp": [["shop", SHOP, VIP_PORT["shop"], [4]]], "udp": [], "direct": [],
+    def write_outside_plan(self):
+        plan = self.network.dir / "plan.new"
+        direct = [["shop", f"host{n}", [f"{SUBNET}.{n}"], self.port("shop", n) + 1] for n in self.backends["shop"]]
+        plan.write_text(json.dumps({"tcp": [["shop", SHOP, VIP_PORT["shop"], [4]]], "udp": [], "direct": direct,
                                     "status": False, "every": 1}))
+        return plan.rename(self.network.dir / "plan")
+
+    def start_outside(self):
+        plan = self.write_outside_plan()
         self.outside = subprocess.Popen(["nsenter", f"--net=/run/netns/{Network.SWITCH}", sys.executable,
                                          HERE / "client.py", plan, self.network.dir / OUTSIDE])
 
@@ -171,8 +181,8 @@ class World:
         self.add_slow_unit(vm)
         vm.run(f"systemctl daemon-reload && systemctl start slow {' '.join(services)}")
         vm.write("/etc/vipd/services.d/new", "".join(
-            f"[{s}]\nvip = {s}:{VIP_PORT[s]}\nport = {self.port(s, vm.number)}\n{options(s, vm.number)}"
-            for s in services if s != "single"))
+            f"[{s}]\nvip = {s}:{VIP_PORT[s]}\nport = {self.port(s, vm.number)}\n"
+            + options(s, vm.number, self.port(s, vm.number)) for s in services if s != "single"))
         vm.file("/etc/vipd/services.d/new").rename(vm.file("/etc/vipd/services.d/week.conf"))
         self.wait_listening(vm, services)
 
