@@ -4,12 +4,15 @@ import contextlib
 import time
 from typing import Any
 
-from cluster import says, wait_until
+import postmortem
+from cluster import VIPLOAD, says, wait_until
 from programs import PATIENCE, Docker, Nomad, job
 
 BRIDGE = "172.17.0.1"
 # Of vipload. An emulator needs the time.
 LOAD = {"connections": 0, "timeout": 10}
+# Of a container without a VIP. If its client loses as much, the machine is overloaded.
+DIRECT_PORT = 8080
 
 
 class ProgramStory:
@@ -42,6 +45,8 @@ class ProgramStory:
         report = load.stop()
         made, failed = report["connections"]["established"], report["failures"]["total"]
         self.story.claim(made > 0 and failed == 0, f"{made} connections were made meanwhile, {failed or 'none'} failed")
+        if failed:
+            postmortem.save()
 
 
 class DockerStory(ProgramStory):
@@ -80,14 +85,21 @@ class DockerStory(ProgramStory):
 
     def replace(self) -> None:
         self.story.chapter("It is replaced under load, and serves for one more second after SIGTERM")
-        load = self.story.cluster.nodes[2].load(self.vip, new=30, **LOAD)
+        client, target = self.story.cluster.nodes[2], f"{self.one.node.address}:{DIRECT_PORT}"
+        self.one.serve("direct", "-p", f"{DIRECT_PORT}:80")
+        wait_until(lambda: not client.run([VIPLOAD, "--ask=1", target], check=False).returncode,
+                   "the container without a VIP answers", PATIENCE, 0.5)
+        load, direct = client.load(self.vip, new=30, **LOAD), client.load(target, new=5, **LOAD)
         self.serve(self.two, "web-2")
         self.wait_used(2)
         self.story.print(f"  {self.one.node.name}# docker stop web-1")
         self.one.docker("stop", "web-1")
         self.serve(self.one, "web-3")
         self.wait_used(2)
+        report = direct.stop()
         self.claim_no_failure(load)
+        self.story.print(f"  For comparison: of {report['connections']['opened']} direct connections to a container "
+                         f"that stays, {report['failures']['total'] or 'none'} failed.")
         self.story.show(self.two.node, "vipctl", "why", "web-3")
         self.story.tell_end()
 
