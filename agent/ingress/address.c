@@ -19,10 +19,12 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "agent/base/array.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
+#include "agent/cluster/health.h"
 #include "agent/ingress/first_client.h"
 #include "agent/ingress/provider.h"
 #include "agent/readiness/ports/diag.h"
@@ -35,10 +37,8 @@
 #define LEASE_STOPPED 5
 #define PROLONG NSEC_PER_SEC
 
-/* No answer for so long means that nobody has the address. A machine that has answered before gets more time: it may be busy. */
-#define PATIENCE (100 * NSEC_PER_MSEC)
-#define PATIENCE_AGAIN (300 * NSEC_PER_MSEC)
-/* The last question comes less than this before the end of that time. */
+/* Questions can be lost, so they come at least so often. The last one comes less than the second time before the end. */
+#define ASK_GAP_MAX (250 * NSEC_PER_MSEC)
 #define ASK_GAP_LAST (3 * NSEC_PER_MSEC)
 /* From a question that was answered to the next, and how many answers are no accident: a node that starts says late what it has. */
 #define WAIT (250 * NSEC_PER_MSEC)
@@ -81,7 +81,7 @@ struct claim {
 	struct gateway *gateway;    /* of is_connected(); may be NULL */
 	nsec_t asked_at, ask_gap;   /* of inquire(); no gap: it is not asking */
 	int answers6;               /* lease_listen6(), while it asks; negative: none */
-	nsec_t patience;            /* while ASKING */
+	nsec_t unanswered;          /* for how long it has asked, without the last gap */
 	unsigned int n_answers;
 	unsigned int n_to_send; /* announcements */
 	nsec_t announce_at;
@@ -257,24 +257,27 @@ static int send_question(struct addresses *a, struct claim *c, nsec_t gap)
 }
 
 /* Whether another machine has the address: as lease_answer(), or -EINPROGRESS until the next call, which is due after ask_gap.
- * A split can end at any moment, so the gaps between the questions halve. A late answer to any of them counts. */
-static int inquire(struct addresses *a, struct claim *c, nsec_t patience, uint8_t ret_mac[static 6])
+ * A split can end at any moment, so the last gaps between the questions halve. A late answer to any of them counts. */
+static int inquire(struct addresses *a, struct claim *c, struct address_wait wait, bool was_answered,
+	uint8_t ret_mac[static 6])
 {
-	nsec_t gap = c->ask_gap;
-	int r;
+	nsec_t gap = c->ask_gap, now = now_ns(), left;
+	int r = 0;
 
-	if (now_ns() < c->asked_at + gap)
+	if (now < c->asked_at + gap)
 		return -EINPROGRESS;
 	c->ask_gap = 0;
-	if (!gap) {
+	/* A host that has stood still has heard nothing meanwhile. */
+	c->unanswered = gap && now < c->asked_at + gap + HEALTH_STOOD_STILL ? c->unanswered + gap : 0;
+	if (gap)
+		r = lease_answer(a->socket, c->link, &c->address, ret_mac);
+	else
 		stop_listening(c);
-		return send_question(a, c, patience / 2);
-	}
-	r = lease_answer(a->socket, c->link, &c->address, ret_mac);
 	if (r == 0 && c->answers6 >= 0)
 		r = lease_heard6(c->answers6, &c->address);
-	if (r == 0 && gap >= ASK_GAP_LAST)
-		return send_question(a, c, gap / 2);
+	left = pool_rules_ask_for(wait, c->unanswered, was_answered, now);
+	if (r == 0 && left >= ASK_GAP_LAST)
+		return send_question(a, c, MIN(left / 2, ASK_GAP_MAX));
 	stop_listening(c);
 	return r;
 }
@@ -285,7 +288,7 @@ static bool may_take_clients(struct addresses *a, struct claim *c, nsec_t now)
 {
 	uint8_t mac[6];
 	bool asks = !a->command && c->n_to_send < ANNOUNCEMENTS;
-	int r = asks ? inquire(a, c, PATIENCE_AGAIN, mac) : 0;
+	int r = asks ? inquire(a, c, (struct address_wait){0}, true, mac) : 0;
 
 	if (r != 0 && r != -EINPROGRESS) {
 		c->n_to_send = 0;
@@ -356,7 +359,7 @@ static void hold(struct addresses *a, struct claim *c)
 static void ask(struct addresses *a, struct claim *c)
 {
 	uint8_t mac[6] = {0};
-	int r = inquire(a, c, c->patience, mac);
+	int r = inquire(a, c, c->rivals.wait, c->n_answers > 0, mac);
 
 	if (r == -EINPROGRESS) {
 		c->next = c->asked_at + c->ask_gap;
@@ -365,7 +368,6 @@ static void ask(struct addresses *a, struct claim *c)
 	} else if (r > 0) {
 		c->state = WAITING;
 		c->next = c->asked_at + WAIT;
-		c->patience = PATIENCE_AGAIN;
 		addresses_reset(a, &c->address);
 		lose(a, c);
 		if (++c->n_answers >= ANSWERS)
@@ -445,7 +447,7 @@ static void prolong(struct addresses *a, struct claim *c)
 		    "another program has removed it",
 		ip_addr_format(&c->address, text));
 	c->adopted = false;
-	c->patience = PATIENCE;
+	c->n_answers = 0;
 	begin(a, c);
 }
 
@@ -525,8 +527,7 @@ static struct claim *add(struct addresses *a, const struct ip_addr *address)
 {
 	struct claim *c = ARRAY_ADD(a->list, a->n);
 
-	*c = (struct claim){
-		.address = *address, .answers6 = -1, .patience = PATIENCE, .rivals.known_at = UINT64_MAX};
+	*c = (struct claim){.address = *address, .answers6 = -1, .rivals.known_at = UINT64_MAX};
 	return c;
 }
 
@@ -580,6 +581,8 @@ void addresses_want(
 		c = add(a, address);
 	if (c->has)
 		announce_again(c, rivals);
+	else if (rivals->alone && !c->rivals.alone)
+		c->ask_gap = 0; /* it begins anew, with the gateway */
 	c->rivals = *rivals;
 	c->wanted = true;
 	c->adopted = false;
@@ -631,13 +634,6 @@ void addresses_reset(const struct addresses *a, const struct ip_addr *address)
 	if (r < 0)
 		log_warning("ingress: address %s: cannot reset its connections: %s",
 			ip_addr_format(address, text), strerror(-r));
-}
-
-void addresses_drop(struct addresses *a, const struct ip_addr *address)
-{
-	for (size_t i = 0; i < a->n; i++)
-		a->list[i].wanted = !ip_addr_equal(&a->list[i].address, address);
-	addresses_end(a);
 }
 
 bool addresses_is_fixed(struct addresses *a, const struct ip_addr *address)

@@ -1,17 +1,14 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * The addresses of pools that this node has, or should have. placement.h decides which node should. This one takes an
+ * The addresses of pools that this node has, or should have. pool/rules.h decides which node should. This one takes an
  * address only if no other machine answers for it: so two nodes that cannot talk to each other do not both take it.
  * A provider's floating address cannot be asked for. Two nodes can have that, and the provider sends it to one.
  */
 #include <systemd/sd-event.h>
 
-#include "agent/base/util.h"
+#include "agent/ingress/pool/rules.h"
 #include "ipvs/model.h"
-
-/* Nodes that can reach each other again have each other's reports after this time. */
-#define ADDRESS_HEARD (2 * NSEC_PER_SEC)
 
 struct addresses;
 
@@ -22,6 +19,7 @@ struct address_rivals {
 	bool alone;      /* this node reaches none: it takes an address only if its gateway answers */
 	nsec_t known_at; /* this node can rely on what it knows from then on; UINT64_MAX: it cannot judge */
 	nsec_t back_at;  /* when the last one came up */
+	struct address_wait wait;
 };
 
 /* `command`: the setting address_command, which must outlive it. `sysctls`: that setting.
@@ -44,8 +42,6 @@ void addresses_want(
 
 /* It goes to another node: resets the connections at it, before it is given up. HAProxy then closes those to its servers. */
 void addresses_reset(const struct addresses *a, const struct ip_addr *address);
-/* Gives one up, and leaves the others as they are. */
-void addresses_drop(struct addresses *a, const struct ip_addr *address);
 
 /* Whether this host has it, and not by a lease. */
 bool addresses_is_fixed(struct addresses *a, const struct ip_addr *address);

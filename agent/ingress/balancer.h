@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * This node's load balancer: runs the pools that are placed here (placement.h) on its HAProxy (haproxy.h), and tells the
+ * This node's load balancer: runs the pools that are placed here (pool/rules.h) on its HAProxy (haproxy.h), and tells the
  * others what it runs. A node takes part if the folder `ingress_dir` exists, which the package vipd-ingress makes.
  *
  * HAProxy is a process of its own that goes on while vipd restarts. What it takes time to do, a thread does.

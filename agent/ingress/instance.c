@@ -62,23 +62,47 @@ struct instance instance_copy(const struct instance *i)
 		.failed_at = i->failed_at,
 		.address = i->address,
 		.address6 = i->address6,
+		.served = i->served,
+		.served6 = i->served6,
 		.leave_at = i->leave_at};
 }
 
-json_object *instance_report(const struct instance *i, bool runs)
+bool instance_serves_at(const struct served_at *served, const struct ip_addr *address)
+{
+	return address->family && ip_addr_equal(&served->address, address) &&
+	       !served->lacks_primary_port;
+}
+
+static const char *error_of(const struct instance *i, enum proxy_state proxy)
+{
+	if (proxy == PROXY_HANGS)
+		return INSTANCE_HANGS;
+	return i->error || proxy < PROXY_ENDED ? i->error : INSTANCE_ABSENT;
+}
+
+/* A version that has not been tried yet may need no such port. But it must show that for the port of a primary. */
+enum serving instance_serving(const struct instance *i, enum proxy_state proxy)
+{
+	return pool_rules_serving((struct own_pool){.proxy = proxy,
+		.has_address = i->address.family,
+		.in_force = i->text && !i->leave_at,
+		.at_address = ip_addr_equal(&i->served.address, &i->address),
+		.has_error = error_of(i, proxy),
+		.lacks_port = i->served.lacks_port && i->next && i->error,
+		.lacks_primary_port = i->served.lacks_primary_port});
+}
+
+json_object *instance_report(const struct instance *i, enum proxy_state proxy)
 {
 	json_object *o = json_object_new_object();
-	enum pool_state state = i->leave_at ? POOL_STATE_LEAVES
-				: runs      ? POOL_STATE_RUNS
-				: i->error  ? POOL_STATE_FAILED
-					    : POOL_STATE_STARTS;
+	const char *error = error_of(i, proxy);
 
-	json_object_object_add(o, "state", json_object_new_string(pool_state_name(state)));
+	pool_report_put_state(o, instance_serving(i, proxy), i->leave_at);
 	json_object_object_add(
 		o, "version", json_object_new_int64(i->text ? (int64_t)i->version : 0));
 	if (i->next)
 		json_object_object_add(o, "next", json_object_new_int64((int64_t)i->next_version));
-	json_object_object_add(o, "error", i->error ? json_object_new_string(i->error) : NULL);
+	json_object_object_add(o, "error", error ? json_object_new_string(error) : NULL);
 	json_object_object_add(o, "ports", i->text ? json_object_get(i->ports) : NULL);
 	if (i->faults) {
 		json_object_object_foreach(i->faults, key, value)

@@ -117,7 +117,7 @@ static struct pool *prepare(struct job *j, struct instance *i, struct pool *cons
 
 	if (i->next && i->refusal)
 		instance_set(&i->error, xstrdup(i->refusal));
-	else if (i->text || i->next)
+	else if ((i->text && !i->leave_at) || i->next) /* one that leaves must not look untried */
 		instance_set(&i->error, p ? check_next(j, i, p, others, n_others, careful) : NULL);
 	if (p && !i->error)
 		return p;
@@ -159,6 +159,7 @@ static void apply(struct job *j, bool careful)
 	struct haproxy_wish wish = {.tasks = j->tasks,
 		.leaving = leaving,
 		.memory = j->memory,
+		.silent = j->silent,
 		.thorough = j->thorough || careful,
 		.proven = !careful && !j->failing && is_proven(j)};
 
@@ -267,50 +268,84 @@ static void find_faults(struct job *j)
 	slots_free(fresh);
 }
 
-/* Whether another program would answer at an address of the pool, at a port that only the next version has. */
-static bool is_shadowed(const struct pool *in_force, const struct ip_addr *own, const char *text)
+static bool has_primary(const struct job *j, const struct pool *p, const char *backend)
+{
+	for (size_t i = 0; backend && i < p->haproxy->n_backends; i++) {
+		const struct pool_backend *b = &p->haproxy->backends[i];
+
+		for (size_t k = 0; k < b->n_services && strcmp(b->name, backend) == 0; k++) {
+			AUTO_FREE char *name = haproxy_group_name(p, b, k);
+			const struct slot_group *g = slots_find(j->tasks, name);
+
+			if (g && g->primary)
+				return true;
+		}
+	}
+	return false;
+}
+
+/* A pool can also reach a primary by its name in DNS. Then the port of this host's own server tells. */
+static bool leads_to_primary(
+	const struct job *j, const struct pool *p, const struct pool_frontend *f)
+{
+	bool leads = f->link && has_primary(j, p, f->link->default_backend);
+
+	for (size_t i = 0; f->link && i < f->link->n_routes; i++)
+		leads |= has_primary(j, p, f->link->routes[i].backend);
+	for (size_t i = 0; i < j->n_ports; i++)
+		leads |= j->ports[i] == f->port;
+	return leads;
+}
+
+/* Looks whether another program would answer at an address of the pool, at a port that only the next version has. */
+static void find_lacking(const struct job *j, const struct instance *i, const struct pool *in_force,
+	struct served_at *at)
 {
 	AUTO_FREE char *error = NULL;
-	struct pool *next = pool_parse(text, strlen(text), &error);
+	struct pool *next = at->address.family && i->next && i->error
+				    ? pool_parse(i->next, strlen(i->next), &error)
+				    : NULL;
 	char address[IP_ADDR_STRLEN];
-	bool found = false;
 
-	ip_addr_format(own, address);
-	for (size_t i = 0; next && i < next->haproxy->n_frontends && !found; i++) {
-		const struct pool_frontend *f = &next->haproxy->frontends[i];
+	at->lacks_port = at->lacks_primary_port = false;
+	ip_addr_format(&at->address, address);
+	for (size_t k = 0; next && k < next->haproxy->n_frontends; k++) {
+		const struct pool_frontend *f = &next->haproxy->frontends[k];
 
-		found = f->port && pool_addresses_clash(f->address, address) &&
-			!pool_has_frontend_at(in_force->haproxy, f->port) &&
-			haproxy_port_is_taken(address, f->port);
+		if (!f->port || !pool_addresses_clash(f->address, address) ||
+			pool_has_frontend_at(in_force->haproxy, f->port) ||
+			!haproxy_port_is_taken(address, f->port))
+			continue;
+		at->lacks_port = true;
+		at->lacks_primary_port |= leads_to_primary(j, next, f);
 	}
 	pool_free(next);
-	return found;
 }
 
-static struct ip_addr if_served(
-	const struct instance *i, const struct pool *in_force, const struct ip_addr *own)
-{
-	bool shadowed = own->family && i->next && i->error && is_shadowed(in_force, own, i->next);
-
-	return shadowed ? (struct ip_addr){0} : *own;
-}
-
+/* Without an answer the addresses stay. Whether HAProxy has ended, pulse.h tells. */
 static void find_served(const struct job *j, struct instance *i)
 {
 	AUTO_FREE char *error = NULL;
-	struct pool *p = j->report.runs && i->text && i->address.family
-				 ? pool_parse(i->text, strlen(i->text), &error)
-				 : NULL;
+	struct pool *p =
+		i->text && i->address.family ? pool_parse(i->text, strlen(i->text), &error) : NULL;
 
-	i->served = p ? if_served(i, p, &p->address) : (struct ip_addr){0};
-	i->served6 = p ? if_served(i, p, &p->address6) : (struct ip_addr){0};
+	if (!p) {
+		i->served = i->served6 = (struct served_at){0};
+		return;
+	}
+	if (j->report.runs) {
+		i->served.address = p->address;
+		i->served6.address = p->address6;
+	}
+	find_lacking(j, i, p, &i->served);
+	find_lacking(j, i, p, &i->served6);
 	pool_free(p);
 }
 
 /* Somebody else may be reloading HAProxy. Its ports would then seem to be another program's. */
 static void outwait_reload(struct job *j)
 {
-	bool troubled = !j->report.runs || j->report.outcome == HAPROXY_FAILED;
+	bool troubled = j->report.outcome == HAPROXY_ABSENT || j->report.outcome == HAPROXY_FAILED;
 
 	if (j->serves_address && troubled && haproxy_wait(&j->settings) && !j->report.runs)
 		apply(j, false);
@@ -373,8 +408,6 @@ static void *work(void *userdata)
 	while ((j = queue_wait(w->todo, UINT64_MAX)) != &w->last) {
 		if (j->leftovers)
 			find_leftovers(j);
-		if (j->only_asks)
-			j->report.runs = !j->serves_address || haproxy_wait(&j->settings);
 		else
 			change_haproxy(j);
 		queue_push(w->done, j);

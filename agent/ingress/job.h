@@ -13,11 +13,12 @@
 struct job {
 	struct haproxy_settings settings;
 	bool may_reload;
-	bool failing;                     /* the last one failed */
-	bool thorough;                    /* it compares all that HAProxy has */
-	bool serves_address;              /* a moment without an answer must not cost it */
-	bool only_asks;                   /* whether HAProxy runs: report.runs is its only result */
-	struct pool_leftovers *leftovers; /* not NULL: it also adds what the instances have there */
+	bool failing;        /* the last one failed */
+	bool thorough;       /* it compares all that HAProxy has */
+	bool silent;         /* as in struct haproxy_wish */
+	bool serves_address; /* a reload by somebody else must not cost a pool its ports */
+	struct pool_leftovers
+		*leftovers; /* not NULL: it only adds what the instances have in HAProxy */
 	struct haproxy_memory *memory;
 	size_t n;
 	struct instance *instances;

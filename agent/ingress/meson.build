@@ -20,10 +20,11 @@ order_script = custom_target('order_script', input: [embed, 'acme/order.py'], ou
   command: [find_program('python3'), '@INPUT0@', '@INPUT1@', '@OUTPUT@'])
 lib_balancer = static_library('balancer',
   'acme/acme.c', 'acme/retry_after.c', 'acme/order.c', 'acme/renewals.c', order_script,
-  'address.c', 'balancer.c', 'census.c', 'first_client.c', 'instance.c', 'job.c', 'leftovers.c', 'provider.c', 'stranded.c', 'tasks.c', 'vips.c', 'watchdog.c',
+  'address.c', 'balancer.c', 'balancer_jobs.c', 'balancer_place.c', 'balancer_report.c', 'balancer_tasks.c',
+  'census.c', 'first_client.c', 'instance.c', 'job.c', 'leftovers.c', 'provider.c', 'pulse.c', 'stranded.c', 'tasks.c', 'vips.c', 'watchdog.c',
   'haproxy/faults.c', 'haproxy/sessions.c', 'haproxy/statistics.c',
   'labels/deployment.c', 'labels/grant.c', 'labels/expiry.c', 'labels/labels.c', 'labels/routing.c', 'labels/templates.c',
-  'pool/candidates.c', 'pool/placement.c', 'pool/pools.c', 'pool/selection.c', 'pool/updates.c',
+  'pool/candidates.c', 'pool/pools.c', 'pool/rules.c', 'pool/selection.c', 'pool/updates.c',
   dependencies: [dep_readiness, dep_ingress],
   include_directories: root_inc, implicit_include_directories: false)
 dep_balancer = declare_dependency(link_with: lib_balancer, dependencies: [dep_readiness, dep_ingress], include_directories: root_inc)

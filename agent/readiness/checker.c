@@ -103,16 +103,22 @@ unsigned int checker_container_families(const struct checker *c)
 
 static void choose_soon(struct checker *c);
 
+static void tell_soon(struct checker *c, nsec_t since)
+{
+	if (c->since)
+		return;
+	c->since = since;
+	timer_at(c->tell, c->rest_until);
+}
+
 /* Something was learned. */
 static void learned(struct checker *c, nsec_t since)
 {
 	timer_at(c->timer, readiness_deadline(c->readiness));
 	if (readiness_take_untold_changed(c->readiness))
 		choose_soon(c);
-	if (!readiness_has_changed(c->readiness) || c->since)
-		return;
-	c->since = since;
-	timer_at(c->tell, c->rest_until);
+	if (readiness_has_changed(c->readiness))
+		tell_soon(c, since);
 }
 
 static int on_tell(sd_event_source *s, uint64_t usec, void *userdata)
@@ -677,6 +683,7 @@ void checker_set_maintenance(struct checker *c, const struct maintenance *m)
 
 	readiness_set_maintenance(c->readiness, m, now);
 	learned(c, now);
+	tell_soon(c, now); /* the pools of a node follow its drain, also if it has no backends */
 }
 
 void checker_roles_changed(struct checker *c)

@@ -40,6 +40,8 @@ benchmark('services', python, args: [files('bench_services.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 900)
 benchmark('cut-off', python, args: [files('bench_cut_off.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl, helloworld], timeout: 900)
+benchmark('address', python, args: [files('bench_address.py')],
+  env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl, helloworld], timeout: 900)
 benchmark('labels', python, args: [files('bench_labels.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 900)
 holdshim = shared_module('holdshim', 'holdshim.c', name_prefix: '')

@@ -4,7 +4,7 @@ import contextlib
 import socket
 
 import postmortem
-from cluster import wait_until
+from cluster import HELLOWORLD, wait_until
 
 
 def ask_haproxy(path, command):
@@ -45,6 +45,29 @@ def make_autocert(node, folder):
     file = folder / "autocert.pem"
     node.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
               "-subj", f"/CN={node.name}", "-keyout", file, "-out", file])
+
+
+def expose_on_two(cluster, address):
+    """The first of three nodes has a server, and the others expose it at port 8080 of the address. Returns the holder,
+    and the other public node."""
+    server, *public = cluster.nodes
+    cluster.vipd_options.update(kernel="none", masters=None, key_file=cluster.new_key(), contacts=server.address)
+    server.spawn("web", [HELLOWORLD, "-listen", ":8080", "-host", server.name, "-say-string", "x"])
+    (server.dir / "web.conf").write_text("[web]\nvip = web:8080\n")
+    server.start_vipd(services_dir=server.dir)
+    for node in public:
+        (node.dir / "ingress").mkdir()
+        make_autocert(node, node.dir / "ingress")
+        node.start_vipd(ingress_dir=node.dir / "ingress", ingress_role="slave_public")
+        start_haproxy(node, node.dir / "ingress")
+    cluster.wait_members(cluster.nodes)
+    server.vipctl("expose", "web:8080", f"--address={address}/24", json=False)
+
+    def roles():
+        said = [i for p in server.api("/v1/pools") for i in p["instances"] if i["state"] == "runs"]
+        holders = [i["address"] for i in said if "holds" in i]
+        return len(said) == 2 and len(holders) == 1 and sorted(public, key=lambda n: n.address not in holders)
+    return wait_until(roles, "both nodes run the pool, and one has its address")
 
 
 class Public:

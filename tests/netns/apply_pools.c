@@ -112,7 +112,8 @@ static void apply(const struct haproxy_settings *settings, const char *how)
 	static const char *const outcomes[] = {[HAPROXY_DONE] = "done",
 		[HAPROXY_WAITS] = "waits",
 		[HAPROXY_ABSENT] = "absent",
-		[HAPROXY_FAILED] = "failed"};
+		[HAPROXY_FAILED] = "failed",
+		[HAPROXY_SILENT] = "silent"};
 	struct haproxy_wish wish = {.n_pools = n_pools, .pools = (const struct pool *const *)pools};
 	struct slots *wanted = STEAL(published);
 	struct haproxy_report r;

@@ -51,14 +51,15 @@ def replace_holder(pools):
     took = time.monotonic() - when
     print(f"answers after {took:.2f} s")
     pools.cluster.mend(first)
-    in_time(took, 3, "the address moves")
+    assert took > 2, "it has waited for the pause time, which dead_confirm shortens here"
+    in_time(took, 4, "the address moves")
     pools.cluster.wait_members()
     wait_holder(pools)
 
 
 @pytest.mark.quick
 def test_dead_node(pools):
-    """The next node has the address within a second, also if it did not run the pool yet."""
+    """The next node has the address after the pause time, also if it did not run the pool yet."""
     cluster = pools.cluster
     cluster.deploy("/web")
     pools.change("create", pool(cluster, count=2, address=f"{ADDRESS}/24"))
@@ -205,7 +206,7 @@ class Hosts:
     def expose(self, port=8080):
         """It does not wait for nodes that fail."""
         node = self.cluster.nodes[0]
-        node.spawn(f"expose-{port}", [VIPCTL, f"--socket={node.socket}", "expose", f"db:{port}", f"--address={ADDRESS}/24"])
+        return node.spawn(f"expose-{port}", [VIPCTL, f"--socket={node.socket}", "expose", f"db:{port}", f"--address={ADDRESS}/24"])
 
     def wait_told(self, words, port=8080):
         for command in ("pool", "status", self.POOL), ("status",), ("why", f"{ADDRESS}:{port}"):
@@ -463,7 +464,7 @@ def test_the_last_node_takes_the_address_if_its_gateway_answers(pools, gateway_a
             if gateway_answers:
                 wait_answer(pools)
             else:
-                time.sleep(3)
+                time.sleep(5)
             assert (last in holders(pools)) == gateway_answers
     finally:
         last.run("ip route replace default via 10.0.0.254")
@@ -600,9 +601,8 @@ def test_the_address_leaves_a_node_that_stops_serving():
         hosts.wait_served_by(second)
 
         hosts.haproxies[second].kill()
-        wait_until(lambda: holders(hosts) == [], "no node has the address")
-        hosts.servers[first, 8081].kill()
         hosts.wait_served_by(first)
+        hosts.servers[first, 8081].kill()
 
         # A vipd that starts finds the address without HAProxy.
         first.kill_vipd()
@@ -636,7 +636,7 @@ def test_the_address_leaves_a_vipd_that_hangs(times):
                 assert holders(hosts) == [second]
                 time.sleep(0.05)
             assert hosts.logged("this node has the address") == taken
-            in_time(took, 10, "the address moves")
+            in_time(took, 12.5, "the address moves")
             cluster.wait_members(cluster.nodes)
 
 

@@ -245,7 +245,10 @@ def test_a_change_that_stops_a_site_is_taken_back(site):
     vipctl(a, *expose, f"--address={ADDRESS}/24")
     a.spawn("database", ["/usr/bin/python3", "-c", SERVER, "db", "0.0.0.0", 90])
     wait_until(lambda: ":90 " in a.run("ss -ltn").stdout, "a program has the port")
-    takes_back(ADDRESS, "expose", "a:90", f"--address={ADDRESS}/24")
+    said = vipctl(a, "expose", "a:90", f"--address={ADDRESS}/24", status=1)
+    assert "taking" not in said and f"To undo it: vipctl unexpose {ADDRESS}:90" in said
+    assert site.status(ADDRESS, f"https://{SHOP}/") == 200
+    vipctl(a, "unexpose", f"{ADDRESS}:90")
     # DNS may point to an address that a node has.
     vipctl(a, *expose, "--address=all")
     assert site.status(ADDRESS, f"https://{SHOP}/") == 200

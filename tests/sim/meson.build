@@ -74,3 +74,29 @@ foreach name, mistake : judge_mistakes
       dependencies: dep_readiness, override_options: ['optimization=0', 'debug=false']),
     args: ['20000', mistake[3]], suite: 'sim', timeout: 300)
 endforeach
+
+# The rules for a pool's address, with three nodes.
+address_rules = files('../../agent/ingress/pool/rules.c')
+lib_sim_address = static_library('sim-address', 'sim_address.c', 'address_promises.c', 'address_world.c',
+  dependencies: dep_base, override_options: simulated)
+sim_address = executable('sim-address', address_rules, link_whole: lib_sim_address, dependencies: dep_base)
+test('sim-address', sim_address, suite: ['sim', 'random'], timeout: 300,
+  args: get_option('b_sanitize') == 'none' ? '5000' : '300')
+benchmark('sim-address', sim_address, args: '100000', timeout: 3600)
+# It must find each of these mistakes: the text, the wrong text, and the promise that breaks.
+address_mistakes = get_option('b_sanitize') != 'none' or get_option('b_coverage') ? {} : {
+  'a-silent-holder-is-dead': ['wait.pause = v->pause', 'wait.pause = 0', '2'],
+  'a-slow-haproxy-hangs': ['silent_for >= PROXY_HANGS_AFTER', 'silent_for >= PROXY_BACK', '4'],
+  'a-hang-ends-the-rank': ['return RANK_HANGS', 'return RANK_NONE', '1'],
+  'a-primarys-port-is-any-port': ['|| own.lacks_primary_port', '', '1'],
+  'equals-draw-lots': ['return a->holds ? -1 : 1', 'return COMPARE(a->node, b->node)', '4'],
+  'two-holders-stay': ['(c->ready || c->holds)', '(c->ready && !c->holds)', '3'],
+  'a-deadline-is-forgotten': ['if (time > d->now)', 'if (false)', '1'],
+}
+foreach name, mistake : address_mistakes
+  planted = custom_target(name, input: address_rules, output: name + '.c',
+    command: [python, files('plant.py'), '@INPUT@', '@OUTPUT@', mistake[0], mistake[1]])
+  test('sim-address-' + name, executable('sim-address-' + name, planted, link_whole: lib_sim_address,
+      dependencies: dep_base, override_options: ['optimization=0', 'debug=false']),
+    args: ['5000', mistake[2]], suite: 'sim', timeout: 300)
+endforeach

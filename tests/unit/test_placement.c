@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-#include "agent/ingress/pool/placement.h"
+#include "agent/ingress/pool/rules.h"
 
 #include "agent/base/util.h"
 #include "agent/ingress/pool/candidates.h"
@@ -17,7 +17,11 @@ static bool has(const char *pool, const struct candidate *nodes, size_t count, u
 	struct candidate list[N];
 
 	memcpy(list, nodes, sizeof(list));
-	return placement_has(pool, list, N, count, node);
+	pool_rules_sort(pool, list, N);
+	for (size_t i = 0; i < N && i < count; i++)
+		if (list[i].node == node)
+			return true;
+	return false;
 }
 
 static size_t place(
@@ -43,12 +47,11 @@ static void test_placement(void **state)
 	/* Nodes that run the pool keep it, wherever the hash would put it. */
 	while (first[best])
 		best++;
-	nodes[best].runs = true;
+	nodes[best].serving = SERVING_WHOLE;
 	assert_int_equal(place("web", nodes, 1, then), 1);
 	assert_true(then[best]);
 	/* One that failed is the last choice. */
-	nodes[best].runs = false;
-	nodes[best].failed = true;
+	nodes[best].serving = SERVING_FAILED;
 	assert_int_equal(place("web", nodes, N - 1, then), N - 1);
 	assert_false(then[best]);
 	assert_int_equal(place("web", nodes, N, then), N);
@@ -60,7 +63,7 @@ static uint64_t first_of(const struct candidate *nodes, size_t n)
 	struct candidate list[N];
 
 	memcpy(list, nodes, n * sizeof(*list));
-	placement_has("web", list, n, 1, 0);
+	pool_rules_sort("web", list, n);
 	return list[0].node;
 }
 
@@ -71,7 +74,8 @@ static void test_address(void **state)
 	uint64_t first, other;
 
 	for (size_t i = 0; i < N; i++)
-		nodes[i] = (struct candidate){.node = 1000 + i, .runs = i == 3 || i == N - 1};
+		nodes[i] = (struct candidate){.node = 1000 + i,
+			.serving = i == 3 || i == N - 1 ? SERVING_WHOLE : SERVING_NOT};
 	first = first_of(nodes, N);
 	assert_true(first == 1003 || first == 1000 + N - 1);
 	other = first == 1003 ? 1000 + N - 1 : 1003;
@@ -86,7 +90,7 @@ static void test_address(void **state)
 	assert_int_equal(first_of(nodes, N), other);
 	/* Whoever is not in its network cannot have it, nor run the pool while others can. */
 	nodes[first - 1000].remote = nodes[other - 1000].remote = true;
-	nodes[0].failed = true;
+	nodes[0].serving = SERVING_FAILED;
 	assert_true(first_of(nodes, N) != first && first_of(nodes, N) != other);
 	assert_false(has("web", nodes, N - 2, first));
 }
@@ -121,10 +125,13 @@ static unsigned int count_successors(const char *state)
 		struct liveness *l = liveness_new(&(struct health_options){0});
 		struct node_report report = report_read(other, json_tokener_parse(text));
 		const struct candidates_input in = {l, &(struct reports){1, &report},
-			{.node = 1, .failed = true, .lingers = true}};
+			{.node = 1, .serving = SERVING_FAILED}};
+		struct pool_view view = {"lb", 1, .has_address = true, .in_force = true};
+		AUTO_FREE struct candidate *list = NULL;
 
 		liveness_node(l, &(struct overlay_node){other, .status = GOSSIP_STATUS_UP}, 1);
-		n += !candidates_place(&in, &pool, 1).here;
+		view.list = list = candidates_list(&in, &pool, &view.n);
+		n += !pool_rules_decide(&view, &(struct holder_memory){0}, 1).here;
 		report_done(&report);
 		liveness_free(l);
 	}
@@ -138,6 +145,78 @@ static void test_an_earlier_version_stays_until_another_node_runs(void **state)
 	assert_int_equal(count_successors("runs"), N);
 }
 
+/* ---- what tests/sim/sim_address.c does not have ---- */
+
+#define NOW (100 * NSEC_PER_SEC)
+#define PAUSE (3 * NSEC_PER_SEC)
+
+static struct placement decide(struct candidate self, struct candidate other, bool floats)
+{
+	struct candidate list[] = {self, other};
+	const struct pool_view view = {"web", 2, .has_address = true, .floats = floats, .pause = PAUSE,
+		.in_force = true, .n = 2, .list = list};
+
+	list[1].node = 1;
+	return pool_rules_decide(&view, &(struct holder_memory){0}, NOW);
+}
+
+static void test_two_ranks_yield_to_any_older_node_that_runs_the_pool(void **state)
+{
+	const struct candidate self = {.serving = SERVING_PARTLY, .ready = true, .holds = true};
+	struct candidate other = {.serving = SERVING_WHOLE, .drained = true, .ready = true};
+
+	assert_true(decide(self, other, false).address);
+	other.old = true;
+	assert_false(decide(self, other, false).address);
+	other.serving = SERVING_FAILED;
+	assert_true(decide(self, other, false).address);
+}
+
+static void test_ranks_are_reported_as_failures(void **state)
+{
+	for (enum serving s = SERVING_NOT; s <= SERVING_FAILED; s++) {
+		json_object *o = json_object_new_object();
+
+		pool_report_put_state(o, s, false);
+		assert_int_equal(pool_report_read(o).serving, s);
+		json_object_object_del(o, "rank");
+		assert_int_equal(pool_report_read(o).state == POOL_STATE_FAILED, s > SERVING_WHOLE);
+		json_object_put(o);
+	}
+}
+
+static void test_a_floating_address_waits_for_the_pause_time_but_not_after_a_goodbye(void **state)
+{
+	const struct candidate self = {.serving = SERVING_WHOLE, .ready = true};
+	struct candidate other = {
+		.presence = PRESENCE_DOWN, .told = NOW, .serving = SERVING_WHOLE, .holds = true};
+
+	assert_false(decide(self, other, true).address);
+	assert_int_equal(decide(self, other, true).again, NOW + PAUSE);
+	other.told = NOW - PAUSE;
+	assert_true(decide(self, other, true).address);
+	other.told = NOW;
+	other.leaving = true;
+	assert_true(decide(self, other, true).address);
+}
+
+/* Its last report says that it has the address, for as long as its vipd is stopped. */
+static void test_a_holder_that_was_replaced_is_not_waited_for(void **state)
+{
+	struct candidate list[] = {{1, .serving = SERVING_WHOLE, .ready = true},
+		{2, PRESENCE_HOST_ONLY, .serving = SERVING_WHOLE, .holds = true},
+		{3, .serving = SERVING_WHOLE, .drained = true, .ready = true}};
+	const struct pool_view view = {"web", 3, .has_address = true, .pause = PAUSE, .n = 3, .list = list};
+	struct holder_memory memory = {0};
+
+	assert_int_equal(pool_rules_decide(&view, &memory, NOW).wait.pause, PAUSE);
+	list[2].holds = true;
+	assert_false(pool_rules_decide(&view, &memory, NOW).address);
+	list[2].holds = false;
+	assert_true(pool_rules_decide(&view, &memory, NOW).address);
+	assert_int_equal(pool_rules_decide(&view, &memory, NOW).wait.pause, 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -145,6 +224,10 @@ int main(void)
 		cmocka_unit_test(test_address),
 		cmocka_unit_test(test_pools_spread),
 		cmocka_unit_test(test_an_earlier_version_stays_until_another_node_runs),
+		cmocka_unit_test(test_two_ranks_yield_to_any_older_node_that_runs_the_pool),
+		cmocka_unit_test(test_ranks_are_reported_as_failures),
+		cmocka_unit_test(test_a_floating_address_waits_for_the_pause_time_but_not_after_a_goodbye),
+		cmocka_unit_test(test_a_holder_that_was_replaced_is_not_waited_for),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -6,6 +6,7 @@
 
 #include "agent/base/util.h"
 #include "agent/ingress/pool/pool.h"
+#include "agent/ingress/pool/report.h"
 #include "answer.h"
 #include "client.h"
 #include "disarm.h"
@@ -26,7 +27,8 @@ json_object *find_pool(json_object *pools, const char *name)
 
 bool does_run(json_object *instance)
 {
-	return strcmp(get_text(instance, "state", ""), "runs") == 0;
+	return strcmp(get_text(instance, "state", ""), "runs") == 0 ||
+	       strcmp(get_text(instance, "rank", ""), POOL_RANK_LACKS_PORT) == 0;
 }
 
 int64_t count_running(json_object *pool, int64_t version)

@@ -22,6 +22,7 @@
 
 #include "agent/base/arena.h"
 #include "agent/base/array.h"
+#include "agent/base/shortage.h"
 #include "agent/base/strset.h"
 #include "agent/base/util.h"
 #include "agent/ingress/haproxy/cuts.h"
@@ -1022,15 +1023,16 @@ struct haproxy_report haproxy_apply(
 	struct haproxy_report report = {.outcome = HAPROXY_DONE, .runs = true};
 	struct slots *have;
 	bool cuts = may_cut(wish->tasks);
+	bool silent = wish->silent && !runtime_has_ended(settings->socket);
 
 	if (wish->memory && !cuts)
 		free(STEAL(wish->memory->cuts));
-	if (wish->memory)
+	if (wish->memory && !silent)
 		returns_tell(settings->socket, e->wish.pools, wish->n_pools, e->tasks,
 			&wish->memory->away);
 	/* Even if more is to be done, clients do not wait for that. */
-	if (follow_changes(settings, &e->wish, &report) && !wish->thorough && !e->n_missing &&
-		!cuts) {
+	if (!silent && follow_changes(settings, &e->wish, &report) && !wish->thorough &&
+		!e->n_missing && !cuts) {
 		slots_free(wish->memory->tasks);
 		wish->memory->tasks = STEAL(e->tasks);
 		expanded_free(e);
@@ -1039,7 +1041,7 @@ struct haproxy_report haproxy_apply(
 	for (size_t i = 0; i < wish->n_pools && slots_have_primary(e->tasks); i++)
 		served_drop_former(settings->folder, wish->pools[i]->name, e->tasks);
 	own_certificates_take(settings, wish->pools, wish->n_pools);
-	have = runtime_read_slots(settings->socket, "");
+	have = silent ? NULL : runtime_read_slots(settings->socket, "");
 	if (have) {
 		AUTO_FREE char *weights = slots_plan_weights(have, e->wish.tasks);
 		struct slots *tasks = cuts ? copy_others(e->tasks) : NULL; /* apply() takes them */
@@ -1052,6 +1054,10 @@ struct haproxy_report haproxy_apply(
 		tell_health(settings, wish);
 		slots_free(tasks);
 		report.had = have;
+	} else if (silent || shortage_is_error(errno)) { /* EAGAIN is also a time-out */
+		report = (struct haproxy_report){.outcome = HAPROXY_SILENT};
+		if (wish->memory)
+			forget(wish->memory);
 	} else {
 		report = prepare(settings, wish);
 	}

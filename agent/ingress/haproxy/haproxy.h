@@ -28,6 +28,7 @@ struct haproxy_wish {
 	/* Compare all that HAProxy has, which takes the longer, the more applications there are; else only what has changed since
 	 * the last time, if that is enough. */
 	bool thorough;
+	bool silent; /* HAProxy does not answer now, so it is not waited for again */
 	/* For haproxy.c itself, by pool: backends and routes of applications that publish themselves. */
 	struct spares *const *spares;
 	char *const *maps;
@@ -38,6 +39,7 @@ enum haproxy_outcome {
 	HAPROXY_WAITS,  /* it does as far as it can without a reload */
 	HAPROXY_ABSENT, /* it does not run; its files are ready */
 	HAPROXY_FAILED, /* it goes on as before */
+	HAPROXY_SILENT, /* it has not ended, but does not answer; nothing was tried */
 };
 
 enum reload_reason {

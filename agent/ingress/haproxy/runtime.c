@@ -12,8 +12,8 @@
 
 /* HAProxy 2.6 drops a line of more than 16,384 bytes without a word. */
 #define LINE_MAX_BYTES 8000
-/* HAProxy answers at once, unless it does not run or starves. */
-#define PATIENCE_S 3
+/* HAProxy answers at once, unless it does not run or starves. One that takes longer hangs (pool/rules.h). */
+#define PATIENCE_S 9
 
 static int connect_to(const char *path, int flags)
 {
@@ -56,6 +56,16 @@ static bool send_all(int fd, const char *text, size_t n)
 		n -= (size_t)sent;
 	}
 	return true;
+}
+
+int runtime_ping(const char *socket)
+{
+	static const char question[] = "show cli level\n";
+	int fd = connect_to(socket, SOCK_NONBLOCK);
+
+	if (fd >= 0)
+		(void)send_all(fd, question, strlen(question));
+	return fd;
 }
 
 /* Until the other side closes. */

@@ -8,6 +8,8 @@
 char *runtime_ask(const char *socket, const char *line);
 /* Whether HAProxy is known to have ended. One that is only slow still has its socket. Does not wait. */
 bool runtime_has_ended(const char *socket);
+/* Asks a question with a short answer, and does not wait. A non-blocking socket for the answer, or a negative errno. */
+int runtime_ping(const char *socket);
 /* Sends commands, one a line, that need no answer. 0 or a negative errno. */
 int runtime_tell(const char *socket, const char *commands);
 /* The slots of a backend as HAProxy has them, or of all backends (""); NULL as above, or if there is no such backend. */

@@ -1,172 +1,96 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/ingress/pool/candidates.h"
 
-#include <limits.h>
-#include <sys/param.h>
-
-#include "agent/base/array.h"
 #include "agent/base/items.h"
 
-/* A vipd that restarts is back by then. */
-#define VIPD_GONE (2 * NSEC_PER_SEC)
-/* A vipd that is back may have lost the address meanwhile. By then its report says so. */
-#define REPORT_RENEWED (500 * NSEC_PER_MSEC)
-
-struct search {
-	const struct candidates_input *in;
-	const struct pool *pool;
-	uint64_t version;
-	bool selects_vips;
-	bool by_rank; /* a node of 0.3.0 or earlier has the address, and knows no other rule for two that have it */
-	struct place place;
-	size_t n;
-	struct candidate *list;
-};
-
-static void look_again(struct search *s, nsec_t when)
+static enum presence presence_of(
+	const struct liveness *l, const struct overlay_node *node, const struct node_report *report)
 {
-	if (!s->place.again || when < s->place.again)
-		s->place.again = when;
+	if (node->status == GOSSIP_STATUS_DOWN)
+		return PRESENCE_DOWN;
+	if (!liveness_word_holds(l, node->id, report->incarnation))
+		return PRESENCE_RETURNED;
+	return node->status == GOSSIP_STATUS_UP ? PRESENCE_UP : PRESENCE_HOST_ONLY;
 }
 
-/* A node whose vipd does not come back loses the address soon. The next one runs the pool by then, and waits until nobody
- * answers for the address. It does not give the address up for a report that may be old, unless that node got clients later. */
-static void judge_address(struct search *s, struct candidate *c, const struct overlay_node *node,
-	const struct node_report *report)
+static bool can_run(const struct node_report *report, const struct pool *p)
 {
-	nsec_t gone = node->status == GOSSIP_STATUS_UP ? UINT64_MAX : node->told + VIPD_GONE;
-	nsec_t renewed = node->told + REPORT_RENEWED;
-	const struct pool_report own = report_pool(report, s->pool->name);
-	const struct candidate *self = &s->in->self;
-
-	c->remote = gone <= now_ns() || !report_is_near(report, &s->pool->address);
-	c->holds = !c->remote && !c->failed && ip_addr_equal(&own.holds, &s->pool->address);
-	c->since = own.clients_since;
-	s->place.contested |= c->holds;
-	s->by_rank |= c->holds && !json_object_object_get(own.json, "clients_since");
-	if (!c->remote && gone == UINT64_MAX && node->told > s->place.back_at)
-		s->place.back_at = node->told;
-	if (c->holds && self->holds && now_ns() < renewed &&
-		!(self->since && c->since > self->since)) {
-		c->holds = false;
-		look_again(s, renewed);
-	}
-	if (!c->remote && gone != UINT64_MAX)
-		look_again(s, gone);
+	return strcmp(report->role, p->role) == 0 &&
+	       (json_object_object_get(report->json, "selects_vips") || !p->haproxy ||
+		       !pool_selects_vips(p));
 }
 
-/* A node whose vipd is gone goes on with what it runs, but takes nothing new. */
-static void take_report(struct search *s, const struct node_report *report)
+static struct candidate describe(const struct liveness *l, const struct overlay_node *node,
+	const struct node_report *report, const struct pool *p)
 {
-	const struct overlay_node *node = liveness_get(s->in->liveness, report->node);
-	const struct pool_report own = report_pool(report, s->pool->name);
-	struct candidate c = {.node = report->node,
-		.runs = own.state == POOL_STATE_RUNS,
-		.failed = own.state == POOL_STATE_FAILED,
+	const struct pool_report said = report_pool(report, p->name);
+	json_object *ready = json_object_object_get(report->json, "ready");
+
+	return (struct candidate){.node = node->id,
+		.presence = presence_of(l, node, report),
+		.told = node->told,
+		.serving = said.serving,
+		.tried = said.next && said.error ? said.next : said.version,
+		.remote = p->address.family && !report_is_near(report, &p->address),
 		.drained = report->drained,
-		.leaving = node && node->leaving};
-
-	s->place.proven |= c.runs && !own.error && own.version == s->version;
-	if (c.node == s->in->self.node || !node ||
-		!liveness_word_holds(s->in->liveness, c.node, report->incarnation) ||
-		strcmp(report->role, s->pool->role) != 0)
-		return;
-	if (s->selects_vips && !json_object_object_get(report->json, "selects_vips"))
-		return;
-	if (s->pool->address.family)
-		judge_address(s, &c, node, report);
-	if (node->status == GOSSIP_STATUS_UP || c.runs)
-		*ARRAY_ADD(s->list, s->n) = c;
+		.leaving = node->leaving,
+		.ready = (!ready || json_object_get_boolean(ready)) &&
+			 report->incarnation >= node->incarnation,
+		.old = !ready,
+		.holds = p->address.family && ip_addr_equal(&said.holds, &p->address),
+		.since = said.clients_since};
 }
 
-/* The greater, the less it should have a pool. */
-static unsigned int reluctance_of(const struct candidate *c)
+struct candidate *candidates_list(
+	const struct candidates_input *in, const struct pool *p, size_t *ret_n)
 {
-	return c->leaving ? 2 : c->drained;
+	struct candidate *list = xcalloc(in->reports->n + 1, sizeof(*list));
+	bool by_lot = false;
+	size_t n = 1;
+
+	list[0] = in->self;
+	for (size_t i = 0; i < in->reports->n; i++) {
+		const struct node_report *r = &in->reports->list[i];
+		const struct overlay_node *node = liveness_get(in->liveness, r->node);
+
+		if (r->node == in->self.node || !node || !can_run(r, p))
+			continue;
+		list[n] = describe(in->liveness, node, r, p);
+		/* A holder of 0.3.0 or earlier does not know which of two has taken over. */
+		by_lot |= list[n].holds && list[n].presence == PRESENCE_UP &&
+			  !json_object_object_get(report_pool(r, p->name).json, "clients_since");
+		n++;
+	}
+	for (size_t i = 0; i < n && by_lot; i++)
+		list[i].since = 0;
+	*ret_n = n;
+	return list;
 }
 
-/* Drained nodes count only if no other one can run the pool, and one that shuts down only if no drained one can either. Returns
- * whether this node was removed. */
-static bool remove_drained(struct search *s)
+bool candidates_have_proven(const struct reports *reports, const char *pool, uint64_t version)
 {
-	unsigned int least = UINT_MAX;
-	size_t n = 0;
+	for (size_t i = 0; i < reports->n; i++) {
+		const struct pool_report said = report_pool(&reports->list[i], pool);
 
-	for (size_t i = 0; i < s->n; i++)
-		if (!s->list[i].failed && !s->list[i].remote)
-			least = MIN(least, reluctance_of(&s->list[i]));
-	for (size_t i = 0; i < s->n; i++)
-		if (reluctance_of(&s->list[i]) <= least)
-			s->list[n++] = s->list[i];
-	s->n = n;
-	return reluctance_of(&s->in->self) > least;
-}
-
-/* A drained node keeps the pool and the address until their next nodes are ready. */
-static void hand_over(struct search *s)
-{
-	const struct candidate *self = &s->in->self;
-	bool ready = true;
-
-	for (size_t i = 0; i < s->n && i < (size_t)s->pool->count; i++)
-		ready &= s->list[i].runs || (i > 0 && s->list[i].failed);
-	s->place.here = self->runs && !ready;
-	s->place.address = s->place.here && self->holds && !s->list[0].runs;
-}
-
-/* The pool's nodes come first in the list, which the caller frees. */
-static struct search search(
-	const struct candidates_input *in, const struct pool *p, uint64_t version)
-{
-	struct search s = {.in = in, .pool = p, .version = version};
-
-	s.selects_vips = p->haproxy && pool_selects_vips(p);
-	*ARRAY_ADD(s.list, s.n) = in->self;
-	for (size_t i = 0; i < in->reports->n; i++)
-		take_report(&s, &in->reports->list[i]);
-	for (size_t i = 0; i < s.n && s.by_rank; i++)
-		s.list[i].since = 0;
-	s.place.relieved = p->count > 0 && remove_drained(&s);
-	s.place.here = placement_has(p->name, s.list, s.n, (size_t)p->count, in->self.node);
-	s.place.address = s.place.here && p->address.family && s.list[0].node == in->self.node;
-	for (size_t i = 0; i < s.n && i < (size_t)p->count; i++)
-		s.place.awaits |=
-			s.list[i].node != in->self.node && !s.list[i].runs && !s.list[i].failed;
-	/* Its place must not go to a node that cannot run the pool at all. */
-	s.place.here |= in->self.lingers && p->count > 0 && !s.list[0].runs;
-	if (s.place.relieved)
-		hand_over(&s);
-	return s;
-}
-
-struct place candidates_place(
-	const struct candidates_input *in, const struct pool *p, uint64_t version)
-{
-	struct search s = search(in, p, version);
-
-	free(s.list);
-	return s.place;
-}
-
-static bool is_up(const struct candidates_input *in, uint64_t node)
-{
-	const struct overlay_node *n = liveness_get(in->liveness, node);
-
-	return node == in->self.node || (n && n->status == GOSSIP_STATUS_UP);
+		if (said.serving == SERVING_WHOLE && !said.error && said.version == version)
+			return true;
+	}
+	return false;
 }
 
 uint64_t *candidates_running(
 	const struct candidates_input *in, const char *pool, const char *role, size_t *ret_n)
 {
-	const struct pool p = {.name = pool, .role = role};
-	struct search s = search(in, &p, 0);
-	uint64_t *nodes = xcalloc(s.n, sizeof(*nodes));
+	size_t n;
+	AUTO_FREE struct candidate *list =
+		candidates_list(in, &(struct pool){.name = pool, .role = role}, &n);
+	uint64_t *nodes = xcalloc(n, sizeof(*nodes));
 
 	*ret_n = 0;
-	for (size_t i = 0; i < s.n; i++)
-		if (s.list[i].runs && is_up(in, s.list[i].node))
-			nodes[(*ret_n)++] = s.list[i].node;
-	free(s.list);
+	pool_rules_sort(pool, list, n);
+	for (size_t i = 0; i < n; i++)
+		if (serving_works(list[i].serving) && list[i].presence == PRESENCE_UP)
+			nodes[(*ret_n)++] = list[i].node;
 	return nodes;
 }
 

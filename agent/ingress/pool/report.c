@@ -14,9 +14,32 @@ const struct address_keys report_address_keys[2] = {
 	{"address", "holds", "holds_since", "address_error"},
 	{"address6", "holds6", "holds6_since", "address6_error"}};
 
-const char *pool_state_name(enum pool_state state)
+static const struct {
+	enum pool_state state;
+	const char *rank;
+} servings[] = {[SERVING_NOT] = {POOL_STATE_STARTS, ""},
+	[SERVING_WHOLE] = {POOL_STATE_RUNS, ""},
+	[SERVING_PARTLY] = {POOL_STATE_FAILED, POOL_RANK_LACKS_PORT},
+	[SERVING_HANGS] = {POOL_STATE_FAILED, POOL_RANK_HANGS},
+	[SERVING_FAILED] = {POOL_STATE_FAILED, ""}};
+
+void pool_report_put_state(json_object *to, enum serving serving, bool leaves)
 {
-	return state_names[state];
+	enum pool_state state = leaves ? POOL_STATE_LEAVES : servings[serving].state;
+
+	json_object_object_add(to, "state", json_object_new_string(state_names[state]));
+	if (*servings[serving].rank)
+		json_object_object_add(to, "rank", json_object_new_string(servings[serving].rank));
+}
+
+/* The rank of a later release counts as its state says. */
+static enum serving serving_of(enum pool_state state, const char *rank)
+{
+	for (enum serving s = SERVING_WHOLE; s <= SERVING_FAILED; s++)
+		if (servings[s].state == state &&
+			(!*servings[s].rank || strcmp(servings[s].rank, rank) == 0))
+			return s;
+	return SERVING_NOT;
 }
 
 /* Removes the member of an object if it is of another type. */
@@ -43,6 +66,7 @@ static void keep_all_of_type(json_object *o, json_type type)
 static void tidy_instance(json_object *instance)
 {
 	keep_type(instance, "state", json_type_string);
+	keep_type(instance, "rank", json_type_string);
 	keep_type(instance, "version", json_type_int);
 	keep_type(instance, "next", json_type_int);
 	keep_type(instance, "error", json_type_string);
@@ -110,6 +134,7 @@ struct pool_report pool_report_read(json_object *json)
 {
 	struct pool_report p = {.json = json,
 		.version = (uint64_t)json_object_get_int64(json_object_object_get(json, "version")),
+		.next = json_object_get_uint64(json_object_object_get(json, "next")),
 		.clients_since =
 			json_object_get_uint64(json_object_object_get(json, "clients_since")),
 		.down = json_object_object_get(json, "down"),
@@ -119,6 +144,11 @@ struct pool_report pool_report_read(json_object *json)
 	for (size_t i = 0; i < ARRAY_SIZE(state_names); i++)
 		if (strcmp(str_or(get_text(json, "state"), ""), state_names[i]) == 0)
 			p.state = (enum pool_state)i;
+	p.serving = serving_of(p.state, str_or(get_text(json, "rank"), ""));
+	if (p.serving == SERVING_PARTLY)
+		p.state = POOL_STATE_RUNS;
+	if (p.state == POOL_STATE_LEAVES && p.error)
+		p.serving = SERVING_FAILED;
 	(void)ip_addr_parse(str_or(get_text(json, "holds"), ""), &p.holds);
 	return p;
 }

@@ -24,6 +24,8 @@
  * "selects_vips": true, beside "role", says that the node can run a pool whose services name VIPs.
  * "own" has the addresses of the host itself, without those of pools. Releases up to 0.4.0 do not say it.
  * "drained": true, beside "role", says that an operator has drained the whole node.
+ * "ready", beside "role", says whether it has heard the others, and its HAProxy is not late. Releases up to 0.5.0 do not say it, and
+ * know no ranks (rules.h). For their sake two ranks have the state "failed", with "rank": "lacks-port" or "hangs".
  *
  * "holds" is the pool's own address, if this node has it; "address_error" says why not, if it should, or why its
  * address_command fails. A node with that command has "0.0.0.0/0" and "::/0" among its "networks".
@@ -33,6 +35,7 @@
  */
 #include <json-c/json.h>
 
+#include "agent/ingress/pool/rules.h"
 #include "ipvs/model.h"
 
 /* In an "error", between a port and the pool that has it. */
@@ -52,14 +55,18 @@ enum pool_state {
 	POOL_STATE_LEAVES, /* it goes on for some seconds */
 	POOL_STATE_FAILED,
 };
-const char *pool_state_name(enum pool_state state);
+#define POOL_RANK_LACKS_PORT "lacks-port"
+#define POOL_RANK_HANGS "hangs"
+/* Adds "state" and "rank". */
+void pool_report_put_state(json_object *to, enum serving serving, bool leaves);
 
 /* Of one pool on one node. Texts are NULL where the node says nothing. */
 struct pool_report {
 	json_object *
 		json; /* holds the texts, and what this version does not know; NULL: the node does not have the pool */
-	enum pool_state state;
-	uint64_t version;
+	enum pool_state state; /* one that only lacks a port runs */
+	enum serving serving;
+	uint64_t version, next;
 	const char *error, *certificates;
 	json_object *down;    /* NULL: none is */
 	struct ip_addr holds; /* AF_UNSPEC: nothing */

@@ -54,9 +54,8 @@ def peak(w, vm, rng):
 
 
 def queue(w, vm, rng):
-    """As during a backup. It spares the holder of the site's address, which would lose that."""
-    if has_address(vm):
-        vm = rng.choice([other for other in w.hosts.values() if not has_address(other)])
+    """As during a backup. Half of the time it hits the holder of the site's address, if there is one."""
+    vm = rng.choice([vm, next(filter(has_address, w.hosts.values()), vm)])
     with w.event(f"the packets of {vm.name} wait for {QUEUE} s"):
         vm.run(f"tc qdisc add dev eth0 root netem limit 100000 delay {QUEUE}s")
         assert seconds_of(ask_directly, w, vm) >= 2 * QUEUE

@@ -1,0 +1,324 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/* Starts the jobs (job.h), one at a time, and takes their results. While nothing changes, a job compares every few seconds,
+ * because HAProxy can be restarted, and people can change it. */
+#include "agent/base/array.h"
+#include "agent/base/log.h"
+#include "agent/base/loop.h"
+#include "agent/ingress/balancer_parts.h"
+#include "agent/ingress/pool/candidates.h"
+#include "agent/ingress/stranded.h"
+#include "agent/ingress/watchdog.h"
+
+/* Each reload leaves an old process behind for as long as its connections last. So there is one in this time on average, and
+ * some may come early: clients of a dead node wait for it. */
+#define RELOAD_GAP (3 * NSEC_PER_SEC)
+#define RELOADS_EARLY 2
+/* HAProxy may have been started, or the port that was taken may be free. */
+#define RETRY (5 * NSEC_PER_SEC)
+/* Between two comparisons with all that HAProxy has, which take it less than a millisecond for 100 tasks. */
+#define WATCH (3 * NSEC_PER_SEC)
+/* After a change, so that the report soon says what has come of it. */
+#define WATCH_SOON NSEC_PER_SEC
+
+static bool serves_address(const struct balancer *b)
+{
+	for (size_t i = 0; i < b->n; i++)
+		if (b->instances[i].served.address.family)
+			return true;
+	return false;
+}
+
+/* True if that has changed for some pool. */
+static bool find_stranded(struct balancer *b)
+{
+	const struct stranded_input in = {b->cluster, b->facts, b->node, balancer_role(b->config)};
+	bool changed = false;
+
+	for (struct instance *i = b->instances; i && i < b->instances + b->n; i++) {
+		bool stranded = stranded_is(&in, i->faults);
+
+		changed |= stranded != i->stranded;
+		i->stranded = stranded;
+	}
+	return changed;
+}
+
+static void copy_instances(const struct balancer *b, struct job *j)
+{
+	j->n = b->n;
+	j->instances = xcalloc(b->n, sizeof(*j->instances));
+	for (size_t i = 0; i < b->n; i++)
+		j->instances[i] = instance_copy(&b->instances[i]);
+}
+
+void balancer_read_leftovers(struct balancer *b)
+{
+	b->job = xcalloc(1, sizeof(*b->job));
+	*b->job = (struct job){.settings = b->settings, .leftovers = pool_leftovers_new()};
+	copy_instances(b, b->job);
+	worker_start(b->worker, b->job);
+}
+
+/* Gives the job the ports of this host's. True if any host has one: a pool can lead to it by its servers, or through the VIP. */
+static bool find_primaries(const struct balancer *b, struct job *j)
+{
+	bool any = false;
+
+	for (size_t i = 0; b->table && i < b->table->n_vips; i++)
+		for (size_t k = 0; k < b->table->vips[i].n_backends; k++) {
+			const struct vip_backend *server = &b->table->vips[i].backends[k];
+
+			if (!options_or_none(server->options)->primary)
+				continue;
+			any = true;
+			if (b->table->vips[i].key.protocol == IPPROTO_TCP &&
+				node_owns(b->node, &server->address))
+				*ARRAY_ADD(j->ports, j->n_ports) = server->port;
+		}
+	return any;
+}
+
+static bool answers_names_at(const struct config *config, const char *nameserver)
+{
+	char text[ENDPOINT_STRLEN];
+
+	for (size_t i = 0; !config->observe && i < config->dns_listen.n; i++) {
+		const struct endpoint *e = &config->dns_listen.list[i];
+
+		if (strcmp(endpoint_format(&e->address, e->port ?: 53, text), nameserver) == 0)
+			return true;
+	}
+	return false;
+}
+
+static void tell_servers(const struct balancer *b, const struct slots *tasks)
+{
+	struct service_key *list = NULL;
+	size_t n = 0;
+
+	for (size_t i = 0; i < tasks->n; i++)
+		for (size_t k = 0; k < tasks->groups[i].n; k++) {
+			const struct slot *s = &tasks->groups[i].slots[k];
+
+			*ARRAY_ADD(list, n) =
+				(struct service_key){s->address, s->port, IPPROTO_TCP};
+		}
+	n = array_sort_unique(list, n, sizeof(*list), array_cmp_service);
+	b->on_servers(b->userdata, list, n);
+}
+
+void balancer_start_job(struct balancer *b)
+{
+	struct job *j = xcalloc(1, sizeof(*j));
+	enum proxy_state proxy = pulse_state(b->pulse);
+
+	j->settings = b->settings;
+	if (answers_names_at(b->config, b->settings.nameserver))
+		j->settings.zone = b->config->services_zone;
+	j->may_reload = now_ns() + RELOADS_EARLY * RELOAD_GAP >= b->reload_at;
+	j->failing = b->outcome == HAPROXY_FAILED;
+	j->thorough = now_ns() >= b->watch_at;
+	j->silent = proxy == PROXY_LATE || proxy == PROXY_HANGS;
+	j->serves_address = proxy < PROXY_ENDED && serves_address(b);
+	j->memory = b->memory;
+	j->tasks = balancer_find_tasks(b);
+	tell_servers(b, j->tasks);
+	watchdog_set_short(b->watchdog, b->n && find_primaries(b, j));
+	if (b->acme)
+		j->news = acme_take(b->acme);
+	(void)find_stranded(b);
+	copy_instances(b, j);
+	b->job = j;
+	worker_start(b->worker, j);
+}
+
+/* Nothing has changed that this node knows of. */
+static int on_watch(sd_event_source *s, uint64_t usec, void *userdata)
+{
+	struct balancer *b = userdata;
+
+	if (!b->job && b->n) {
+		balancer_start_job(b);
+	} else if (!b->job) { /* the host's addresses may have changed */
+		balancer_tell(b);
+		timer_at(b->watch, now_ns() + WATCH);
+	}
+	return 0;
+}
+
+/* ---- results ---- */
+
+static void log_result(const struct instance *before, const struct instance *after)
+{
+	if (after->error && (!before->error || strcmp(before->error, after->error) != 0))
+		log_warning("ingress: pool %s: %s%s", after->name, after->error,
+			after->text ? "; the earlier version stays in force" : "");
+	else if (!before->text && after->text)
+		log_notice("ingress: pool %s runs on this node", after->name);
+	else if (before->text && after->text && strcmp(before->text, after->text) != 0)
+		log_notice("ingress: pool %s: version %llu is in force", after->name,
+			(unsigned long long)after->version);
+}
+
+static void log_outcome(struct balancer *b, const struct haproxy_report *r)
+{
+	if (r->outcome == HAPROXY_ABSENT && b->outcome != HAPROXY_ABSENT && b->n)
+		log_warning("ingress: HAProxy does not run; its configuration is in %s/config",
+			b->settings.folder);
+	if (r->outcome == HAPROXY_FAILED && b->outcome != HAPROXY_FAILED)
+		log_warning("ingress: HAProxy keeps its configuration: %s", r->error);
+	if (r->put_off && !b->puts_off)
+		log_warning("ingress: HAProxy has many old processes with open connections; some "
+			    "applications wait for their reload until these end");
+	b->puts_off = r->put_off != NULL;
+	b->outcome = r->outcome;
+}
+
+static bool is_same_served(const struct served_at *a, const struct served_at *b)
+{
+	return ip_addr_equal(&a->address, &b->address) &&
+	       a->lacks_primary_port == b->lacks_primary_port;
+}
+
+/* Whether the rules may decide otherwise now. */
+static bool is_news(
+	const struct balancer *b, const struct instance *before, const struct instance *after)
+{
+	enum proxy_state proxy = pulse_state(b->pulse);
+
+	return instance_serving(before, proxy) != instance_serving(after, proxy) ||
+	       before->version != after->version ||
+	       !is_same_served(&before->served, &after->served) ||
+	       !is_same_served(&before->served6, &after->served6);
+}
+
+/* Moves what the thread has found out into the instances, which nobody changed meanwhile. */
+static void take_results(struct balancer *b, struct job *j)
+{
+	b->settings.hop = j->settings.hop;
+	for (size_t i = 0; i < j->n; i++) {
+		struct instance *result = &j->instances[i];
+
+		if (!result->error && j->report.outcome == HAPROXY_ABSENT)
+			result->error = xstrdup(INSTANCE_ABSENT);
+		else if (!result->error && j->report.outcome == HAPROXY_FAILED)
+			result->error = xstrdup(j->report.error);
+		else if (!result->error && j->report.outcome != HAPROXY_DONE && result->next)
+			result->error = STEAL(b->instances[i].error); /* it was not tried again */
+		if (result->text || (result->next && result->error))
+			result->failed_at = result->text ? 0 : now_ns();
+		if (result->text && !b->instances[i].text)
+			result->await_until = now_ns() + SETTLE_MAX;
+		if (!j->report.thorough)
+			result->faults = STEAL(b->instances[i].faults);
+		log_result(&b->instances[i], result);
+		b->again |= is_news(b, &b->instances[i], result);
+		result->holder = b->instances[i].holder;
+		instance_done(&b->instances[i]);
+		b->instances[i] = *result;
+		*result = (struct instance){0};
+	}
+	b->again |= find_stranded(b);
+	log_outcome(b, &j->report);
+}
+
+/* HAProxy goes on with what it has until other nodes have said which tasks listen. */
+static void take_leftovers(struct balancer *b, struct job *j)
+{
+	b->leftovers = STEAL(j->leftovers);
+	b->first_change = cluster_off(b->cluster) ? 0 : b->started + NEWS_WAIT_FIRST;
+	balancer_arm(b, b->first_change);
+}
+
+/* ---- certificates ---- */
+
+/* The authority may connect to any node of a new pool, and each one that runs it first would order for itself. */
+static bool awaits_others(struct instance *i)
+{
+	if (!i->awaits || now_ns() >= i->await_until)
+		i->await_until = 0;
+	return i->await_until != 0;
+}
+
+static void want_certificates(struct balancer *b)
+{
+	struct acme_pool *pools = xcalloc(b->n, sizeof(*pools));
+	struct reports reports = pools_reports(b->facts);
+	struct candidates_input in = {
+		cluster_liveness(b->cluster), &reports, {cluster_id(b->cluster)}};
+	size_t n = 0;
+
+	for (size_t k = 0; k < b->n; k++) {
+		struct instance *i = &b->instances[k];
+		struct acme_pool *p = &pools[n];
+
+		in.self.serving = instance_serving(i, pulse_state(b->pulse));
+		if (!serving_works(in.self.serving) || !i->hosts || awaits_others(i))
+			continue;
+		*p = (struct acme_pool){.name = xstrdup(i->name), .hosts = xstrdup(i->hosts)};
+		p->nodes = candidates_running(&in, i->name, balancer_role(b->config), &p->n_nodes);
+		n++;
+	}
+	reports_done(&reports);
+	acme_set_pools(b->acme, pools, n);
+}
+
+static void take_job(struct balancer *b, struct job *j)
+{
+	bool retry = j->report.outcome == HAPROXY_ABSENT || j->report.outcome == HAPROXY_FAILED;
+
+	take_results(b, j);
+	b->n_reloads[j->report.reason] += j->report.reloaded;
+	if (j->report.reloaded)
+		b->reload_at = (b->reload_at > now_ns() ? b->reload_at : now_ns()) + RELOAD_GAP;
+	for (size_t i = 0; i < b->n; i++) {
+		retry |= b->instances[i].error != NULL;
+		b->again |= b->instances[i].held_back;
+	}
+	if (b->again)
+		balancer_arm(b, now_ns());
+	else if (j->report.outcome == HAPROXY_WAITS)
+		balancer_arm(b, b->reload_at - RELOADS_EARLY * RELOAD_GAP);
+	else if (retry)
+		balancer_arm(b, now_ns() + RETRY);
+	b->again = false;
+	if (j->report.thorough)
+		b->watch_at = now_ns() + WATCH;
+	if ((j->report.n_commands || j->report.reloaded) && b->watch_at > now_ns() + WATCH_SOON)
+		b->watch_at = now_ns() + WATCH_SOON;
+	timer_at(b->watch, b->watch_at);
+	if (b->acme && balancer_can_judge(b))
+		want_certificates(b);
+	if (j->not_written < 0)
+		acme_lose(b->acme, &j->news, strerror(-j->not_written));
+	else if (j->answers)
+		acme_applied(b->acme, &j->news);
+	balancer_tell(b);
+}
+
+static int on_done(sd_event_source *s, int fd, uint32_t events, void *userdata)
+{
+	struct balancer *b = userdata;
+	struct job *j;
+
+	if (!worker_wait(b->worker, 0))
+		return 0;
+	j = STEAL(b->job);
+	if (j->leftovers)
+		take_leftovers(b, j);
+	else
+		take_job(b, j);
+	job_free(j);
+	return 0;
+}
+
+int balancer_open_jobs(struct balancer *b, sd_event *loop)
+{
+	int r = worker_new(&b->worker);
+
+	if (r < 0)
+		return r;
+	b->done_source = loop_watch(loop, worker_fd(b->worker), on_done, b);
+	b->watch = loop_timer(loop, on_watch, b);
+	return 0;
+}

@@ -1,0 +1,202 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/* Asks the rules (pool/rules.h) about each pool, and lets the instances and the addresses follow. */
+#include <sys/param.h>
+
+#include "agent/ingress/balancer_parts.h"
+#include "agent/ingress/pool/candidates.h"
+
+/* A load balancer in front asks every 5 s, and takes a node out after 2 failures within 2 s each. */
+#define LEAVE (12 * NSEC_PER_SEC)
+/* A node that could not start a pool leaves it to others for so long. */
+#define FAILED_LIFE (60 * NSEC_PER_SEC)
+
+/* One look at all pools. */
+struct round {
+	struct balancer *balancer;
+	struct reports reports;
+};
+
+static struct instance *find(const struct balancer *b, const char *name)
+{
+	for (size_t i = 0; i < b->n; i++)
+		if (strcmp(b->instances[i].name, name) == 0)
+			return &b->instances[i];
+	return NULL;
+}
+
+struct instance *balancer_add(struct balancer *b, const char *name)
+{
+	b->instances = xrealloc(b->instances, b->n + 1, sizeof(*b->instances));
+	b->instances[b->n] = (struct instance){.name = xstrdup(name)};
+	return &b->instances[b->n++];
+}
+
+static enum sight sight_of(const struct balancer *b)
+{
+	enum gossip_self self = liveness_get_self(cluster_liveness(b->cluster));
+
+	if (cluster_off(b->cluster) || (self == GOSSIP_SELF_WELL && now_ns() > b->settled))
+		return SIGHT_CLEAR;
+	return self == GOSSIP_SELF_CUT_OFF ? SIGHT_ALONE : SIGHT_NONE;
+}
+
+bool balancer_can_judge(const struct balancer *b)
+{
+	return sight_of(b) == SIGHT_CLEAR;
+}
+
+/* `i` NULL: it does not have the pool. */
+static struct candidate describe_self(
+	const struct balancer *b, const struct instance *i, const struct pool *p)
+{
+	return (struct candidate){.node = cluster_id(b->cluster),
+		.serving = i ? instance_serving(i, pulse_state(b->pulse)) : SERVING_NOT,
+		.tried = !i                    ? 0
+			 : i->next && i->error ? i->next_version
+					       : i->version,
+		.remote = p->address.family && !*b->config->address_command &&
+			  !node_is_connected(b->node, &p->address),
+		.drained = balancer_is_drained(b),
+		.leaving = cluster_is_leaving(b->cluster),
+		.ready = balancer_is_ready(b),
+		.holds = addresses_has(b->addresses, &p->address),
+		.since = i ? balancer_clients_since(b, i) : 0};
+}
+
+static struct placement decide(const struct round *round, struct instance *i, const struct pool *p)
+{
+	const struct balancer *b = round->balancer;
+	const struct candidates_input in = {
+		cluster_liveness(b->cluster), &round->reports, describe_self(b, i, p)};
+	struct pool_view view = {.name = p->name,
+		.count = (size_t)p->count,
+		.has_address = p->address.family,
+		.floats = *b->config->address_command,
+		.sight = sight_of(b),
+		.pause = MIN(HEALTH_PAUSE, liveness_dead_confirm(in.liveness)),
+		.in_force = i && i->text && !i->leave_at};
+	AUTO_FREE struct candidate *list = candidates_list(&in, p, &view.n);
+
+	view.list = list;
+	return pool_rules_decide(&view, i ? &i->holder : &(struct holder_memory){0}, now_ns());
+}
+
+static void want_address(const struct round *round, const struct instance *i, const struct pool *p,
+	const struct placement *place)
+{
+	struct balancer *b = round->balancer;
+	const struct liveness *nodes = cluster_liveness(b->cluster);
+	struct address_rivals rivals = {.contested = place->contested,
+		.owned = candidates_find_owner(nodes, &round->reports, &p->address).family,
+		.alone = sight_of(b) == SIGHT_ALONE,
+		.known_at = balancer_can_judge(b) ? b->caught_up : UINT64_MAX,
+		.back_at = place->back_at,
+		.wait = place->wait};
+
+	addresses_want(b->addresses, &p->address, &rivals);
+	rivals.owned = candidates_find_owner(nodes, &round->reports, &p->address6).family;
+	/* The second one follows the first, and has no say in where that is. */
+	if (instance_serves_at(&i->served6, &p->address6) &&
+		addresses_has(b->addresses, &p->address))
+		addresses_want(b->addresses, &p->address6, &rivals);
+}
+
+static void take_document(struct instance *i, const struct pool *p, uint64_t version)
+{
+	const char *text = pool_to_json(p);
+
+	i->address = p->address;
+	i->address6 = p->address6;
+	instance_take_vips(i, p);
+	if (i->text && strcmp(i->text, text) == 0) {
+		instance_set(&i->next, NULL);
+		i->version = version;
+		return;
+	}
+	if (i->next_version != version) {
+		instance_set(&i->refusal, NULL);
+		instance_set(&i->error, i->text ? NULL : STEAL(i->error));
+	}
+	instance_set(&i->next, xstrdup(text));
+	i->next_version = version;
+}
+
+static void take_pool(void *userdata, const struct pool *p, uint64_t version)
+{
+	const struct round *round = userdata;
+	struct balancer *b = round->balancer;
+	struct instance *i = find(b, p->name);
+	struct placement place;
+
+	if (strcmp(p->role, balancer_role(b->config)) != 0)
+		return;
+	place = decide(round, i, p);
+	balancer_arm(b, place.again);
+	if (place.address && i && instance_serves_at(&i->served, &p->address))
+		want_address(round, i, p, &place);
+	if (place.yields) {
+		addresses_reset(b->addresses, &p->address);
+		addresses_reset(b->addresses, &p->address6);
+	}
+	/* The job has copies of the instances, and brings them back. */
+	if (!place.here || b->job)
+		return;
+	if (!i)
+		i = balancer_add(b, p->name);
+	i->wanted = true;
+	i->relieved = place.relieved;
+	i->awaits = place.awaits;
+	i->proven =
+		balancer_can_judge(b) && candidates_have_proven(&round->reports, p->name, version);
+	/* It runs again, which gives this node another place among the candidates. */
+	b->again |= i->leave_at != 0;
+	i->leave_at = 0;
+	take_document(i, p, version);
+	pool_leftovers_update(b->leftovers, p);
+}
+
+/* What is not wanted here any more serves until load balancers in front know. What failed is remembered, so that it is
+ * not tried again and again. Returns until when it stays. */
+static nsec_t end_of(struct instance *i, nsec_t now)
+{
+	instance_set(&i->next, NULL);
+	if (!i->text)
+		return i->failed_at ? i->failed_at + FAILED_LIFE : now;
+	if (!i->leave_at)
+		i->leave_at = now + LEAVE;
+	return i->leave_at;
+}
+
+static void remove_unwanted(struct balancer *b, nsec_t now)
+{
+	size_t n = 0;
+
+	for (size_t k = 0; k < b->n; k++) {
+		struct instance *i = &b->instances[k];
+		nsec_t end = i->wanted || (i->text && !balancer_can_judge(b)) ? UINT64_MAX
+									      : end_of(i, now);
+
+		if (end <= now) {
+			pool_leftovers_forget(b->leftovers, i->name);
+			instance_done(i);
+			continue;
+		}
+		balancer_arm(b, end);
+		b->instances[n++] = *i;
+	}
+	b->n = n;
+}
+
+void balancer_place(struct balancer *b)
+{
+	struct round round = {b, pools_reports(b->facts)};
+
+	for (size_t i = 0; i < b->n && !b->job; i++)
+		b->instances[i].wanted = false;
+	addresses_begin(b->addresses);
+	pools_each(b->facts, take_pool, &round);
+	addresses_end(b->addresses);
+	reports_done(&round.reports);
+	if (!b->job)
+		remove_unwanted(b, now_ns());
+}

@@ -1,0 +1,160 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/* What this node says about its pools (pool/report.h). */
+#include "agent/ingress/balancer_parts.h"
+
+/* Of a host's own addresses in its report. */
+#define FIXED_MAX 64
+
+const char *balancer_role(const struct config *c)
+{
+	if (strcmp(c->ingress_role, "auto") != 0)
+		return c->ingress_role;
+	if (c->ingress_public || access("/etc/mesosphere/roles/slave_public", F_OK) == 0)
+		return POOL_PUBLIC;
+	return "*";
+}
+
+bool balancer_is_drained(const struct balancer *b)
+{
+	const struct vip_backend any = {.agent = *node_main_address(b->node), .task = ""};
+
+	return readiness_drained(checker_readiness(b->checker), &any) != NULL;
+}
+
+bool balancer_is_ready(const struct balancer *b)
+{
+	return balancer_can_judge(b) && pulse_state(b->pulse) != PROXY_LATE;
+}
+
+static void report_address(const struct balancer *b, const struct ip_addr *address,
+	const struct address_keys *keys, json_object *to)
+{
+	const char *problem = addresses_problem(b->addresses, address);
+	char text[IP_ADDR_STRLEN];
+
+	if (addresses_has(b->addresses, address)) {
+		json_object_object_add(
+			to, keys->holds, json_object_new_string(ip_addr_format(address, text)));
+		json_object_object_add(to, keys->since,
+			json_object_new_uint64(addresses_since(b->addresses, address)));
+	}
+	if (problem)
+		json_object_object_add(to, keys->error, json_object_new_string(problem));
+}
+
+uint64_t balancer_clients_since(const struct balancer *b, const struct instance *i)
+{
+	uint64_t first = addresses_clients_since(b->addresses, &i->address);
+	uint64_t second = addresses_clients_since(b->addresses, &i->address6);
+
+	return !first || (second && second < first) ? second : first;
+}
+
+static json_object *report_of(const struct balancer *b, const struct instance *i)
+{
+	json_object *o = instance_report(i, pulse_state(b->pulse));
+	AUTO_FREE char *certificates = b->acme ? acme_error(b->acme, i->name) : NULL;
+
+	if (!b->acme)
+		json_object_object_add(o, "no_authority", json_object_new_boolean(true));
+	if (certificates) {
+		json_object_object_add(o, "certificates", json_object_new_string(certificates));
+		json_object_object_add(o, "certificate_errors", acme_errors(b->acme, i->name));
+	}
+	report_address(b, &i->address, &report_address_keys[0], o);
+	report_address(b, &i->address6, &report_address_keys[1], o);
+	if (addresses_has(b->addresses, &i->address))
+		json_object_object_add(
+			o, "clients_since", json_object_new_uint64(balancer_clients_since(b, i)));
+	return o;
+}
+
+/* A pool's own address can be only on a node of its network. A provider can send any address here; nodes of all releases
+ * understand that as a network that covers everything. */
+static json_object *networks_of(const struct balancer *b)
+{
+	const struct node *n = b->node;
+	json_object *list = json_object_new_array();
+	char text[PREFIX_STRLEN];
+
+	for (size_t i = 0; i < n->n_subnets; i++)
+		json_object_array_add(
+			list, json_object_new_string(prefix_format(&n->subnets[i], text)));
+	if (*b->config->address_command) {
+		json_object_array_add(list, json_object_new_string("0.0.0.0/0"));
+		json_object_array_add(list, json_object_new_string("::/0"));
+	}
+	return list;
+}
+
+/* The overlay has all addresses of a node, and cannot tell its own from those of pools. */
+static json_object *fixed_addresses_of(const struct balancer *b)
+{
+	json_object *list = json_object_new_array();
+	char text[IP_ADDR_STRLEN];
+
+	for (size_t i = 0; i < b->node->n_own && json_object_array_length(list) < FIXED_MAX; i++)
+		if (node_is_usable(&b->node->own[i]) &&
+			addresses_is_fixed(b->addresses, &b->node->own[i]))
+			json_object_array_add(list,
+				json_object_new_string(ip_addr_format(&b->node->own[i], text)));
+	return list;
+}
+
+void balancer_tell(struct balancer *b)
+{
+	json_object *o = json_object_new_object(), *pools = json_object_new_object();
+	const char *text, *external = b->config->external_address;
+	char address[IP_ADDR_STRLEN];
+
+	json_object_object_add(o, "role", json_object_new_string(balancer_role(b->config)));
+	ip_addr_format(node_main_address(b->node), address);
+	json_object_object_add(o, "address", json_object_new_string(address));
+	if (strcmp(external, "-") == 0 && b->node->public_source.family == AF_INET)
+		external = ip_addr_format(&b->node->public_source, address);
+	json_object_object_add(o, "external", json_object_new_string(external));
+	json_object_object_add(o, "own", fixed_addresses_of(b));
+	json_object_object_add(o, "selects_vips", json_object_new_boolean(true));
+	json_object_object_add(o, "ready", json_object_new_boolean(balancer_is_ready(b)));
+	if (balancer_is_drained(b))
+		json_object_object_add(o, "drained", json_object_new_boolean(true));
+	json_object_object_add(o, "networks", networks_of(b));
+	for (size_t i = 0; i < b->n; i++)
+		json_object_object_add(pools, b->instances[i].name, report_of(b, &b->instances[i]));
+	json_object_object_add(o, "pools", pools);
+	report_shorten(o, DOCUMENT_BYTES_MAX);
+	if (!json_object_equal(json_object_object_get(o, "networks"),
+		    json_object_object_get(b->report.json, "networks")))
+		balancer_arm(b, now_ns()); /* they decide about its rank */
+	report_done(&b->report);
+	b->report = report_read(cluster_id(b->cluster), o);
+	text = json_object_to_json_string(o);
+	(void)facts_set(b->facts, POOLS_REPORT, (const uint8_t *)text, strlen(text));
+}
+
+const struct node_report *balancer_report(const struct balancer *b)
+{
+	return b->report.json ? &b->report : NULL;
+}
+
+bool balancer_holds_address(const struct balancer *b)
+{
+	for (size_t i = 0; i < b->n; i++)
+		if (addresses_has(b->addresses, &b->instances[i].address))
+			return true;
+	return false;
+}
+
+bool balancer_hands_over(const struct balancer *b)
+{
+	for (const struct instance *i = b->instances; i && i < b->instances + b->n; i++)
+		if (i->text && !i->address.family &&
+			(i->leave_at || i->relieved || (b->job && b->again)))
+			return pulse_state(b->pulse) < PROXY_HANGS;
+	return false;
+}
+
+uint64_t balancer_reloads(const struct balancer *b, enum reload_reason reason)
+{
+	return b->n_reloads[reason];
+}

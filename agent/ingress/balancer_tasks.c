@@ -1,0 +1,121 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/* Which backends of the table the pools of this node get. */
+#include "agent/base/log.h"
+#include "agent/ingress/balancer_parts.h"
+#include "agent/ingress/labels/grant.h"
+#include "agent/ingress/tasks.h"
+#include "agent/ingress/vips.h"
+
+/* Whether this node runs the pool of this service: "lb.web/service1". */
+static bool is_mine(const struct balancer *b, const char *service)
+{
+	size_t n = strcspn(service, ".");
+
+	for (size_t i = 0; i < b->n; i++)
+		if (strlen(b->instances[i].name) == n &&
+			strncmp(b->instances[i].name, service, n) == 0)
+			return true;
+	return false;
+}
+
+/* The backends of the VIPs that a pool names. */
+static void add_vips(const struct balancer *b, const struct instance *i,
+	const struct tasks_input *in, struct slots *to)
+{
+	AUTO_FREE char *lines = xstrdup(str_or(i->vips, ""));
+	char *rest = lines, *group;
+
+	while ((group = strsep(&rest, " ")) && rest) {
+		const struct vip *v =
+			vips_find(b->table, b->config->services_zone, strsep(&rest, "\n"));
+
+		if (v)
+			(void)tasks_add_as(in, v, group, to);
+	}
+}
+
+/* The VIPs with host names, as applications of a pool. Returns whether there are any. */
+static bool add_hosts(const struct instance *i, const struct tasks_input *in,
+	const struct vip_table *table, struct slots *to)
+{
+	CLEANUP(vips_routes_done)
+	struct host_routes r = vips_routes(table, i->publishes, &i->routers);
+	AUTO_FREE char *prefix = xasprintf("%s" GRANT_MARK, i->name);
+	const struct tasks_input guarded = {in->liveness, in->readiness, vips_withholds, &r};
+
+	for (size_t k = 0; r.of_files.n && k < to->n; k++) {
+		struct slot_group *g = &to->groups[k];
+		char *trimmed = g->wish && strncmp(g->name, prefix, strlen(prefix)) == 0
+					? vips_trim_wish(&r, g->wish)
+					: NULL;
+
+		if (trimmed)
+			instance_set(&g->wish, trimmed);
+	}
+	for (size_t k = 0; k < r.n;) {
+		const struct vip *vip = r.list[k].vip;
+		AUTO_FREE char *name = vips_published_name(vip), *wish = vips_wish(&r, &k);
+		AUTO_FREE char *group = xasprintf("%s%s", prefix, name);
+
+		if (slots_find(to, group))
+			continue;
+		(void)tasks_add_as(&guarded, vip, group, to);
+		slots_find(to, group)->wish = STEAL(wish);
+	}
+	return r.n > 0;
+}
+
+static bool has_hosts(const struct balancer *b)
+{
+	for (size_t i = 0; i < b->n; i++)
+		if (b->instances[i].publishes)
+			return b->n_routed > 0;
+	return false;
+}
+
+struct slots *balancer_find_tasks(struct balancer *b)
+{
+	const struct vip_table *t =
+		b->table && !(b->table->lacks & TABLE_TASKS) ? b->table->pools : NULL;
+	const struct tasks_input in = {cluster_liveness(b->cluster), checker_readiness(b->checker)};
+	const struct pool_leftovers_input known = {
+		b->table, b->config->services_zone, b->node, in.liveness, in.readiness};
+	struct slots *tasks = slots_new();
+	const char *crowded = NULL;
+
+	for (size_t i = 0; t && i < t->n_vips; i++)
+		if (t->vips[i].name && is_mine(b, t->vips[i].name) &&
+			!tasks_add(&in, &t->vips[i], tasks))
+			crowded = t->vips[i].name;
+	if (crowded && !b->crowded)
+		log_warning("ingress: service %s has too many backends; HAProxy gets %d of them",
+			crowded, TASKS_MAX);
+	b->crowded = crowded != NULL;
+	b->follows_vips = false;
+	for (size_t i = 0; i < b->n; i++) {
+		add_vips(b, &b->instances[i], &in, tasks);
+		b->follows_vips |= b->instances[i].vips != NULL;
+		b->follows_vips |= add_hosts(&b->instances[i], &in, b->table, tasks);
+	}
+	b->leftovers = pool_leftovers_add(b->leftovers, &known, tasks);
+	return tasks;
+}
+
+void balancer_take(void *balancer, const struct table_change *change)
+{
+	struct balancer *b = balancer;
+	const struct vip_table *old = change->before ? change->before->pools : NULL;
+	const struct vip_table *new = change->table->pools;
+
+	b->table = change->table;
+	b->n_routed = vips_count_routed(b->n_routed, change->diff);
+	balancer_look(b);
+	if (!change->before || b->leftovers || change->before->lacks != change->table->lacks ||
+		change->before->incomplete != change->table->incomplete ||
+		(change->before->lacks & TABLE_TASKS) ||
+		((!vip_table_diff_is_empty(change->diff) ||
+			 !vips_have_same_idle(change->before, change->table)) &&
+			(b->follows_vips || has_hosts(b))) ||
+		(old != new && (!old || !new || !vip_table_equal(old, new))))
+		balancer_arm(b, now_ns());
+}

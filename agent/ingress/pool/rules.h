@@ -1,0 +1,148 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/*
+ * Which nodes run a pool, and which of them has its address. There is no leader: each node applies these rules to the reports of
+ * all. To move the address ends all sessions at it, so:
+ *
+ * 1. Only news changes a node's rank.
+ * 2. A silent holder is waited for.
+ * 3. The holder gives the address only to a node of a better rank that is ready to take it.
+ *
+ * candidates.h makes the input, and ingress/address.h carries the decision out on the link. docs/reference/ingress.md has the
+ * promises that tests/sim/sim_address.c checks. Pure; times are monotonic.
+ */
+#include "agent/base/util.h"
+
+/* Nodes that can reach each other again have each other's reports after this time. */
+#define ADDRESS_HEARD (2 * NSEC_PER_SEC)
+
+/* ---- rule 1 ---- */
+
+/* What has come of the last question to this node's HAProxy. */
+enum proxy_news {
+	PROXY_NEWS_ANSWER,
+	PROXY_NEWS_SILENCE, /* the question is still open */
+	PROXY_NEWS_REFUSAL, /* nobody has its socket */
+};
+
+enum proxy_state {
+	PROXY_WORKS,
+	PROXY_LATE, /* it keeps its rank, but the node is not ready to take an address over */
+	PROXY_HANGS,
+	PROXY_ENDED,
+	PROXY_GONE, /* it has ended so long ago that pools without an address move, too */
+};
+
+/* All zero at a start. */
+struct proxy_record {
+	enum proxy_state state;
+	nsec_t silent_for, refused_for;
+};
+/* `watched`: for how long vipd has run since the last news. A host that stands still does not make its HAProxy late. */
+void pool_rules_take_news(struct proxy_record *r, enum proxy_news news, nsec_t watched);
+
+/* How a node serves a pool. The last three are in order from better to worse. */
+enum serving {
+	SERVING_NOT,    /* it has not tried yet, or is giving the pool up */
+	SERVING_WHOLE,  /* this version, or an earlier one */
+	SERVING_PARTLY, /* another program has a port that an update has added */
+	SERVING_HANGS,
+	SERVING_FAILED,
+};
+
+static inline bool serving_works(enum serving s)
+{
+	return s == SERVING_WHOLE || s == SERVING_PARTLY;
+}
+
+/* A pool on this node. */
+struct own_pool {
+	enum proxy_state proxy;
+	bool has_address; /* the pool has one */
+	bool in_force;    /* HAProxy has some version, and is to keep it */
+	bool at_address;  /* it was seen to serve that version at the pool's address */
+	bool has_error;   /* the last try to change it has failed */
+	/* Another program answers at a port of the next version; and that port should lead to a primary. */
+	bool lacks_port, lacks_primary_port;
+};
+enum serving pool_rules_serving(struct own_pool own);
+
+/* ---- the decision ---- */
+
+enum presence {
+	PRESENCE_UP,
+	PRESENCE_HOST_ONLY, /* its host answers, and its vipd does not */
+	PRESENCE_RETURNED, /* its host answers after a silence, so its report may be from an earlier boot */
+	PRESENCE_DOWN,
+};
+
+struct candidate {
+	uint64_t node;
+	enum presence presence;
+	nsec_t told; /* since when */
+	/* The rest is what it has reported last. */
+	enum serving serving;
+	uint64_t tried; /* the last version of the pool that it has tried */
+	bool remote;    /* it is not in the network of the pool's address */
+	bool drained;   /* by an operator */
+	bool leaving;   /* its host is shutting down, or off after that */
+	bool ready; /* to take the address: it has heard the others, and its HAProxy is not late */
+	bool old;   /* its release knows no ranks */
+	bool holds; /* the address */
+	uint64_t
+		since; /* it has had clients there, ms since 1970. Of two, the later one has taken over */
+};
+
+/* What this node can tell about the others. */
+enum sight {
+	SIGHT_CLEAR,
+	SIGHT_NONE,  /* it has just started, or is in a minority */
+	SIGHT_ALONE, /* it reaches none, and may be the last that lives */
+};
+
+struct pool_view {
+	const char *name;
+	size_t count; /* of nodes that should run it */
+	bool has_address;
+	bool floats; /* a provider moves the address, so nobody can be asked for it */
+	enum sight sight;
+	nsec_t pause;  /* for which a silent host is waited for */
+	bool in_force; /* on this node, as in struct own_pool */
+	size_t n;
+	const struct candidate *list; /* this node comes first */
+};
+
+/* All that the rules remember: which node that was up has had the address last, and when. All zero at a start. */
+struct holder_memory {
+	uint64_t node;
+	nsec_t at;
+};
+
+/* For a holder that is silent. All zero: there is none. */
+struct address_wait {
+	nsec_t pause;
+	nsec_t ends; /* its host has been down for the pause time by then; UINT64_MAX: only asking can tell */
+};
+
+struct placement {
+	bool here;      /* this node runs the pool */
+	bool relieved;  /* it is drained, and another node is to run the pool instead */
+	bool awaits;    /* another one of the pool's nodes has neither started it yet nor failed */
+	bool address;   /* it keeps the address, or takes it if nobody answers for it */
+	bool yields;    /* it gives the address to another node */
+	bool contested; /* another node says that it has the address */
+	struct address_wait wait;
+	nsec_t back_at; /* when the last other node that can have the address came up */
+	nsec_t again;   /* when to decide again, although nothing changes; UINT64_MAX: never */
+};
+/* Call it whenever the view has changed. */
+struct placement pool_rules_decide(
+	const struct pool_view *v, struct holder_memory *memory, nsec_t now);
+
+/* Rule 2, for a node that asks the link who has the address. Its questions have got no answer for the time `unanswered`;
+ * `was_answered`: earlier ones have. Returns how much longer it must ask; 0: it may take the address. */
+nsec_t pool_rules_ask_for(
+	struct address_wait wait, nsec_t unanswered, bool was_answered, nsec_t now);
+
+/* Sorts nodes by their claim to run a pool, in an order that all agree on. */
+void pool_rules_sort(const char *pool, struct candidate *list, size_t n);

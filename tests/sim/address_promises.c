@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "tests/sim/address_promises.h"
+
+#include <sys/param.h>
+
+/* A node may act on what was true so long ago: the overlay's verdict, a pulse, and a report's way through a queue. */
+#define NEWS_TAKE (2 * SECOND)
+#define HANGS_AFTER (9 * SECOND)
+
+/* A hang counts after `hangs_after`. */
+static int true_rank(
+	const struct promises *p, const struct world *w, const struct host *h, nsec_t hangs_after)
+{
+	if (!host_runs_vipd(h) || !h->has_pool || h->vipd.leaves_at ||
+		host_has(h, FAULT_PROXY_ENDED) || host_has(h, FAULT_PRIMARY_PORT_TAKEN))
+		return NO_RANK;
+	if (w->now - p->of[h - w->hosts].proxy_answered_at >= hangs_after)
+		return HANGS;
+	if (host_has(h, FAULT_GOODBYE))
+		return LEAVING;
+	if (host_has(h, FAULT_DRAIN))
+		return DRAINED;
+	return host_has(h, FAULT_PORT_TAKEN) ? LACKS_PORT : SERVES;
+}
+
+static bool hears(const struct world *w, const struct host *a, const struct host *b)
+{
+	return host_runs_vipd(a) && peer_is_heard(&a->vipd.peers[b - w->hosts]);
+}
+
+/* ---- 1: in the end, one node has it ---- */
+
+static bool is_calm(const struct promises *p, const struct world *w)
+{
+	nsec_t since = w->changed;
+
+	EACH_NODE (h, w) {
+		if (host_has(h, FAULT_SPLIT) || host_has(h, FAULT_QUEUE) ||
+			host_has(h, FAULT_PAUSE))
+			return false;
+		if (host_runs_vipd(h))
+			since = MAX(since, p->of[h - w->hosts].away_at + SETTLE);
+		since = MAX(since,
+			MAX(h->began[FAULT_VIPD_STOPPED], h->began[FAULT_VIPD_FROZEN]) + LEASE);
+		if (host_has(h, FAULT_PROXY_HANGS))
+			since = MAX(since, w->changed + HANGS_AFTER);
+	}
+	return w->now >= since + 5 * SECOND;
+}
+
+static const char *check_calm(struct promises *p, const struct world *w)
+{
+	int best = NO_RANK, holder = NO_RANK, n = 0;
+
+	if (!is_calm(p, w))
+		return NULL;
+	p->n_calm_ticks++;
+	EACH_NODE (h, w) {
+		int rank = true_rank(p, w, h, HANGS_AFTER);
+
+		best = MIN(best, rank);
+		n += world_has_address(w, h);
+		holder = world_has_address(w, h) ? rank : holder;
+	}
+	if (n > 1)
+		return "1: several nodes have the address";
+	if (n == 1 && holder == NO_RANK)
+		return "1: a node without a rank has the address";
+	return holder == best ? NULL : "1: no node of the best rank has the address";
+}
+
+/* ---- 2 and 4: why it moves ---- */
+
+static bool has_reason_to_yield(
+	const struct promises *p, const struct world *w, const struct host *h)
+{
+	nsec_t lately = w->now - NEWS_TAKE;
+	int worst = NO_RANK;
+
+	while (p->of[h - w->hosts].at_worst[worst] < lately)
+		worst--;
+	for (int k = 0; k < N_HOSTS; k++) {
+		int best = SERVES;
+
+		while (p->of[k].at_best[best] < lately)
+			best++;
+		if (&w->hosts[k] != h && (best < worst || p->of[k].had_address_at >= lately))
+			return true;
+	}
+	return worst == NO_RANK;
+}
+
+static void note_contact(
+	struct promises *p, const struct world *w, const struct host *h, const struct host *other)
+{
+	__typeof__(p->of[0]) *own = &p->of[h - w->hosts];
+	size_t k = other - w->hosts, n_holders = 0;
+
+	EACH_NODE (any, w)
+		n_holders += world_has_address(w, any);
+	if (!world_has_address(w, h) || n_holders > 1)
+		own->heard_since[k] = own->known_to[k] = 0;
+	else if (!hears(w, other, h))
+		own->heard_since[k] = 0;
+	else if (!own->heard_since[k])
+		own->heard_since[k] = w->now;
+	else if (w->now >= own->heard_since[k] + NEWS_TAKE)
+		own->known_to[k] = other->vipd.started;
+	if (other->vipd.peers[h - w->hosts].contact == PRESENCE_DOWN || !host_runs_vipd(other))
+		own->answers_since[k] = w->now;
+	else if (w->now > own->answers_since[k] + NEWS_TAKE + SECOND)
+		own->answered_at[k] = w->now - h->queue - other->queue;
+}
+
+static const char *check_move(struct promises *p, const struct world *w, const struct host *h)
+{
+	size_t i = h - w->hosts;
+	bool has = world_has_address(w, h);
+
+	if (has == p->of[i].had_address)
+		return NULL;
+	p->n_moves += has;
+	if (p->is_gentle)
+		return "4: the address moves although nothing has failed";
+	if (!has)
+		return !has_reason_to_yield(p, w, h)
+			       ? "2: a node gives the address up without a reason"
+			       : NULL;
+	EACH_NODE (holder, w) {
+		size_t k = holder - w->hosts;
+
+		if (p->of[k].known_to[i] == h->vipd.started && world_has_address(w, holder) &&
+			!holder->report.leaving && w->now < p->of[k].answered_at[i] + PAUSE_TIME)
+			return "2: a node takes the address before its holder has been silent for "
+			       "the pause time";
+	}
+	return NULL;
+}
+
+/* ---- 3: two holders agree ---- */
+
+static const char *check_pair(
+	struct promises *p, const struct world *w, const struct host *a, const struct host *b)
+{
+	nsec_t *since = &p->of[a - w->hosts].shared_since[b - w->hosts];
+
+	if (!world_has_address(w, a) || !world_has_address(w, b) || !hears(w, a, b) ||
+		!hears(w, b, a))
+		*since = w->now;
+	return w->now > *since + 3 * SECOND ? "3: two nodes that hear each other keep the address"
+					    : NULL;
+}
+
+const char *promises_check(struct promises *p, const struct world *w)
+{
+	const char *broken = NULL;
+
+	EACH_NODE (h, w) {
+		size_t i = h - w->hosts;
+
+		if (!host_has(h, FAULT_PROXY_HANGS) && !host_has(h, FAULT_PROXY_ENDED))
+			p->of[i].proxy_answered_at = w->now;
+		if (world_has_address(w, h))
+			p->of[i].had_address_at = w->now;
+		if (!host_runs_vipd(h))
+			p->of[i].away_at = w->now;
+		p->of[i].at_best[true_rank(p, w, h,
+			w->now < p->of[i].away_at + HANGS_AFTER ? UINT64_MAX : HANGS_AFTER)] =
+			w->now;
+		p->of[i].at_worst[true_rank(p, w, h, HANGS_AFTER - SECOND)] = w->now;
+		broken = broken ?: check_move(p, w, h);
+		p->of[i].had_address = world_has_address(w, h);
+	}
+	EACH_NODE (h, w)
+		EACH_NODE (other, w)
+			if (other != h) {
+				note_contact(p, w, h, other);
+				broken = broken ?: check_pair(p, w, h, other);
+			}
+	return broken ?: check_calm(p, w);
+}

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/* The promises about a pool's address (docs/reference/ingress.md). They go by what is true in the world, not by the rules. */
+#include "tests/sim/address_world.h"
+
+enum true_rank { SERVES, LACKS_PORT, DRAINED, LEAVING, HANGS, NO_RANK };
+
+/* All zero at the start of a life. */
+struct promises {
+	bool is_gentle; /* set by the caller: nothing happens in this life that may move the address */
+	size_t n_moves, n_calm_ticks;
+	struct {
+		bool had_address;
+		nsec_t had_address_at;
+		nsec_t proxy_answered_at;
+		nsec_t away_at; /* its vipd, which has not seen HAProxy hang before that */
+		nsec_t at_best[NO_RANK + 1],
+			at_worst[NO_RANK +
+				 1]; /* when it could last be taken for one of this rank */
+		nsec_t heard_since
+			[N_HOSTS]; /* by that node, without a break, as the only holder; 0: it is not */
+		nsec_t known_to
+			[N_HOSTS]; /* the start of that node's vipd, if that knows who has the address */
+		nsec_t answers_since[N_HOSTS], answered_at[N_HOSTS]; /* to that node, on the link */
+		nsec_t shared_since[N_HOSTS];
+	} of[N_HOSTS];
+};
+
+/* After each tick. NULL, or the promise that is broken: its number, and how. */
+const char *promises_check(struct promises *p, const struct world *w);

@@ -1,0 +1,121 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/*
+ * Puts the rules for a pool's address through random lives, and checks their promises.
+ *
+ *	sim-address LIVES            ends with 1, and tells the life, if a promise breaks
+ *	sim-address LIVES PROMISE    for rules with a planted mistake: ends with 0 if that promise breaks
+ */
+#include <stdio.h>
+
+#include "tests/lib/seed.h"
+#include "tests/sim/address_promises.h"
+
+#define EVENTS 6
+
+struct life {
+	struct world world;
+	struct promises promises;
+	const char *broken;
+};
+
+static void pass(struct life *l, nsec_t time)
+{
+	for (nsec_t end = l->world.now + time; l->world.now < end && !l->broken;) {
+		world_tick(&l->world);
+		l->broken = promises_check(&l->promises, &l->world);
+	}
+}
+
+static nsec_t draw_time(struct world *w, nsec_t longest)
+{
+	return (2 + world_draw(w, longest / TICK - 1)) * TICK;
+}
+
+/* The holder, more often than the others. */
+static struct host *draw_host(struct world *w)
+{
+	EACH_NODE (h, w)
+		if (world_has_address(w, h) && world_draw(w, 3) == 0)
+			return h;
+	return &w->hosts[world_draw(w, N_HOSTS)];
+}
+
+/* They overlap. */
+static void rough_event(struct life *l)
+{
+	struct world *w = &l->world;
+	enum fault f = world_draw(w, N_FAULTS);
+	nsec_t duration =
+		draw_time(w, f == FAULT_GOODBYE || world_draw(w, 2) ? 5 * SECOND : 45 * SECOND);
+	struct host *victim = draw_host(w);
+	bool hits_all = f >= FAULT_DRAIN && world_draw(w, 6) == 0;
+
+	EACH_NODE (h, w)
+		if (h == victim || hits_all)
+			world_begin_fault(w, h, f, duration);
+	pass(l, draw_time(w, world_draw(w, 2) ? 3 * SECOND : 20 * SECOND));
+}
+
+/* One after the other: a restart of vipd, a reload, a busy HAProxy, a short pause, a queue, another node's absence,
+ * or an update that fails on all nodes and is undone. */
+static void gentle_event(struct life *l)
+{
+	static const struct {
+		enum fault fault;
+		nsec_t longest;
+	} events[] = {{FAULT_VIPD_STOPPED, 4 * SECOND}, {FAULT_PROXY_ENDED, 1500 * MS},
+		{FAULT_PROXY_HANGS, 8 * SECOND}, {FAULT_PAUSE, 2500 * MS},
+		{FAULT_QUEUE, 20 * SECOND}, {FAULT_POWER, 10 * SECOND},
+		{FAULT_PORT_TAKEN, 10 * SECOND}};
+	struct world *w = &l->world;
+	size_t i = world_draw(w, ARRAY_SIZE(events));
+	nsec_t duration = draw_time(w, events[i].longest);
+	struct host *victim = draw_host(w);
+	enum fault f = events[i].fault;
+
+	EACH_NODE (h, w)
+		if (f == FAULT_PORT_TAKEN ||
+			(h == victim && (f != FAULT_POWER || !world_has_address(w, h))))
+			world_begin_fault(w, h, f, duration);
+	pass(l, duration + 2 * SECOND);
+}
+
+static void live(struct life *l, unsigned int seed, bool traces)
+{
+	struct world *w = &l->world;
+
+	*l = (struct life){0};
+	world_init(w, seed, traces);
+	if (world_draw(w, 3) == 0) /* it joins later */
+		world_begin_fault(
+			w, &w->hosts[0], FAULT_POWER, 8 * SECOND + draw_time(w, 30 * SECOND));
+	pass(l, 8 * SECOND);
+	l->promises.is_gentle = seed % 4 == 0;
+	for (int i = 0; i < EVENTS && !l->broken; i++)
+		(l->promises.is_gentle ? gentle_event : rough_event)(l);
+	pass(l, 20 * SECOND);
+}
+
+int main(int argc, char **argv)
+{
+	const char *expected = argc > 2 ? argv[2] : NULL;
+	unsigned int first = expected ? 1 : test_seed(1),
+		     n = argc > 1 ? strtoul(argv[1], NULL, 10) : 1000;
+	size_t n_moves = 0, n_calm_ticks = 0;
+	struct life l;
+
+	for (unsigned int seed = first; seed != first + n; seed++) {
+		live(&l, seed, false);
+		n_moves += l.promises.n_moves;
+		n_calm_ticks += l.promises.n_calm_ticks;
+		if (!l.broken || (expected && *l.broken != *expected))
+			continue;
+		live(&l, seed, true);
+		printf("%7.2f s  BROKEN with seed %u, promise %s\n", (double)l.world.now / SECOND,
+			seed, l.broken);
+		return !expected;
+	}
+	printf("%u lives; the address was taken %zu times, and promise 1 applied for %.0f s\n", n,
+		n_moves, (double)(n_calm_ticks * TICK) / SECOND);
+	return expected != NULL;
+}
