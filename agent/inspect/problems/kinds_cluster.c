@@ -331,7 +331,7 @@ const struct problem_kind kinds_of_cluster[] = {
 	{"node-stalled", "overlay", SEVERITY_WARNING, 0, find_stalled,
 		"a node's vipd does not answer",
 		"run vipctl doctor there, which finds another key; else find out what takes the "
-		"CPU time or memory there (top, dmesg)" LEFT_FIX},
+		"CPU time, memory or bandwidth there (top, dmesg, ping)" LEFT_FIX},
 	{"node-held", "overlay", SEVERITY_WARNING, 0, find_held, "a node goes down again and again",
 		"check their network (ping, cables, duplex), and what restarts them"},
 	{"node-too-old", "overlay", SEVERITY_WARNING, 0, find_old,
