@@ -336,9 +336,13 @@ static void test_the_last_result_holds_without_descriptors(void **state)
 	struct rlimit usual;
 
 	w->primary = PRIMARY_ANY;
-	listen(w->server, 5);
-	set(w, "tcp");
+	begin_to_listen(w);
+	w->answer = "HTTP/1.1 200 OK\r\n\r\n";
+	set(w, "http:/");
 	wait_until(w, CHECK_HEALTHY, NULL);
+	w->answer = "HTTP/1.1 500 Out of memory\r\n\r\n"; /* a shortage can begin so */
+	while (!result_of(w).shaky)
+		assert_true(sd_event_run(w->loop, PATIENCE / NSEC_PER_USEC) > 0);
 	getrlimit(RLIMIT_NOFILE, &usual);
 	setrlimit(RLIMIT_NOFILE, &(struct rlimit){3, usual.rlim_max});
 	run_for(w, 3500 * NSEC_PER_MSEC);

@@ -34,6 +34,7 @@ struct check {
 	nsec_t began, due, told;
 	unsigned int n_failed; /* in a row */
 	uint64_t listener;     /* when the attempt began */
+	uint64_t passed_with;  /* the listener at its last success; unlike result.listener, it outlasts a failure */
 	char *doubt;           /* why attempts cannot tell, while they count as successes */
 	bool tried;
 	bool watched;  /* vipd was running when the attempt became overdue */
@@ -134,6 +135,8 @@ static void take_attempt(struct check *k, const char *problem, bool standby)
 	note_failure(k, problem);
 	if (!problem || (!k->hung && asks_role(k)))
 		k->result.listener = problem ? 0 : k->listener;
+	if (!problem)
+		k->passed_with = k->listener;
 	if (standby != before.standby)
 		k->told = 0; /* the old text would contradict the new answer */
 	k->result.standby = standby;
@@ -159,7 +162,7 @@ static void take_silence(struct check *k, const char *why)
 	bool news = !k->tried || (is_primary && !r->shaky);
 
 	if (r->state == CHECK_UNKNOWN || r->last == OFFERED_UNTRIED ||
-		(is_primary && r->listener != find_listener(k))) {
+		(is_primary && k->passed_with != find_listener(k))) {
 		k->hung = true;
 		take_attempt(k, why, false);
 		k->told = 0; /* what the attempt ends with is told at once */
@@ -358,6 +361,7 @@ static struct check *make(struct checks *c, const struct offered *o, const struc
 	*k = (struct check){.all = c,
 		.check = xstrdup(o->check),
 		.target = *t,
+		.passed_with = o->listener,
 		.result = {.protocol = o->protocol, .port = o->port, .listener = o->listener}};
 	strcpy(k->result.name, o->name);
 	k->result.standby = o->words.standby;
