@@ -48,8 +48,8 @@ unsigned int haproxy_max_files(uint64_t memory)
  * A request that meets a server at its end goes to another one. One that changes something does so only if the server cannot have
  * seen it. HAProxy counts requests without an answer and connections that were never made as one kind of try, and a request can
  * be what ends a server: so there are three tries. With TCP nothing is sent twice, so a connection gets a hundred, which take
- * some milliseconds. To try a dead host takes a second, which is less than haproxy.c waits before it ends all connections to
- * that host.
+ * some milliseconds. To try a dead host takes 2 s, because a living one can be behind so long a queue. That is less than
+ * haproxy.c waits before it ends all connections to that host.
  *
  * After a reload an idle connection is closed with its next answer: otherwise a request could be on its way.
  *
@@ -65,7 +65,7 @@ static const char defaults_text[] = "\n"
 				    "	option redispatch 1\n"
 				    "	retries 2\n"
 				    "	retry-on conn-failure empty-response\n"
-				    "	timeout connect 1s\n"
+				    "	timeout connect 2s\n"
 				    "	timeout queue 3s\n"
 				    "	timeout check 3s\n"
 				    "	timeout http-request 10s\n"
@@ -90,7 +90,7 @@ static const char defaults_text[] = "\n"
 				    "	retries 100\n"
 				    "	option clitcpka\n"
 				    "	option srvtcpka\n"
-				    "	timeout connect 1s\n"
+				    "	timeout connect 2s\n"
 				    "	timeout queue 3s\n"
 				    "	timeout check 3s\n"
 				    "	timeout client 1h\n"
