@@ -110,7 +110,6 @@ static void tell_servers(const struct balancer *b, const struct slots *tasks)
 void balancer_start_job(struct balancer *b)
 {
 	struct job *j = xcalloc(1, sizeof(*j));
-	enum proxy_state proxy = pulse_state(b->pulse);
 
 	j->settings = b->settings;
 	if (answers_names_at(b->config, b->settings.nameserver))
@@ -118,8 +117,8 @@ void balancer_start_job(struct balancer *b)
 	j->may_reload = now_ns() + RELOADS_EARLY * RELOAD_GAP >= b->reload_at;
 	j->failing = b->outcome == HAPROXY_FAILED;
 	j->thorough = now_ns() >= b->watch_at;
-	j->silent = proxy == PROXY_LATE || proxy == PROXY_HANGS;
-	j->serves_address = proxy < PROXY_ENDED && serves_address(b);
+	j->silent = pulse_is_silent(b->pulse);
+	j->serves_address = pulse_state(b->pulse) < PROXY_ENDED && serves_address(b);
 	j->memory = b->memory;
 	j->tasks = balancer_find_tasks(b);
 	tell_servers(b, j->tasks);
@@ -265,7 +264,7 @@ static void want_certificates(struct balancer *b)
 
 static void take_job(struct balancer *b, struct job *j)
 {
-	bool retry = j->report.outcome == HAPROXY_ABSENT || j->report.outcome == HAPROXY_FAILED;
+	bool retry = j->report.outcome != HAPROXY_DONE;
 
 	take_results(b, j);
 	b->n_reloads[j->report.reason] += j->report.reloaded;

@@ -176,6 +176,9 @@ static void remove_unwanted(struct balancer *b, nsec_t now)
 		nsec_t end = i->wanted || (i->text && !balancer_can_judge(b)) ? UINT64_MAX
 									      : end_of(i, now);
 
+		/* HAProxy must still be told. And without the instance, the others would expect this node to start the pool. */
+		if (pulse_is_silent(b->pulse))
+			end = UINT64_MAX;
 		if (end <= now) {
 			pool_leftovers_forget(b->leftovers, i->name);
 			instance_done(i);

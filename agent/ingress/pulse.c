@@ -80,6 +80,12 @@ enum proxy_state pulse_state(const struct pulse *p)
 	return p->record.state;
 }
 
+bool pulse_is_silent(const struct pulse *p)
+{
+	return p->record.silent_for &&
+	       (p->record.state == PROXY_LATE || p->record.state == PROXY_HANGS);
+}
+
 struct pulse *pulse_new(
 	sd_event *loop, const char *socket, void (*changed)(void *userdata), void *userdata)
 {

@@ -18,3 +18,5 @@ struct pulse *pulse_free(struct pulse *p); /* takes NULL; returns NULL */
 /* While it is off, the state is PROXY_WORKS. */
 void pulse_switch(struct pulse *p, bool on);
 enum proxy_state pulse_state(const struct pulse *p);
+/* Whether HAProxy has not ended, and its answer is overdue. */
+bool pulse_is_silent(const struct pulse *p);

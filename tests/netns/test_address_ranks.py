@@ -12,6 +12,7 @@ from namespace import inside
 from public import expose_on_two
 from releases import LAST_VIPD
 from test_address import ADDRESS, holders, problems, serving, wait_holder
+from test_pools import pool, pools  # noqa: F401 (a fixture)
 from timing import in_time, unless_stalled, wait_in_time
 
 
@@ -124,6 +125,22 @@ def test_it_stays_when_all_haproxies_hang_at_once(hosts):
     holder, other = wait_roles(hosts)
     with frozen(hosts.haproxies[other]), nothing_moves(hosts), frozen(hosts.haproxies[holder]):
         hosts.wait_states("failed", "failed")
+
+
+@pytest.mark.long
+def test_a_pool_passes_by_nodes_whose_haproxy_hangs(pools):  # noqa: F811
+    """The holder hangs, and so do both others at first. Afterwards only one HAProxy has the pool."""
+    pools.cluster.deploy("/web")
+    pools.change("create", pool(pools.cluster, count=1, address=ADDRESS))
+    [first] = pools.wait_serving(1)
+    second, third = (n for n in pools.public if n is not first)
+    with frozen(pools.haproxies[first], pools.haproxies[second]):
+        with frozen(pools.haproxies[third]):
+            wait_until(lambda: sum("has not answered" in e for e in errors(first).values()) == 3, "all have tried", 60)
+            assert holders(pools) == [first]
+        assert wait_holder(pools, first) == third
+        time.sleep(15)  # for longer than a pool takes to leave
+    wait_until(lambda: pools.client.connect_error(f"{first.address}:80") == "refused", "the first HAProxy has ended it")
 
 
 @pytest.mark.long

@@ -279,7 +279,7 @@ static void place_pool(struct deciding *d)
 	if (p->relieved)
 		p->here = self->serving == SERVING_WHOLE && p->awaits;
 	else if (v->has_address && v->in_force && self->serving > SERVING_WHOLE)
-		p->here |= d->list[0].serving != SERVING_WHOLE;
+		p->here |= d->list[MIN(d->n, v->count) - 1].serving != SERVING_WHOLE;
 	p->here |= p->address;
 	/* No node is in the address' network. The first one tries in vain, and so reports that. */
 	p->address |= self->remote && !self->holds && d->list[0].node == self->node;
