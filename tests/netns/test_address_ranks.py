@@ -134,8 +134,8 @@ def test_a_pool_passes_by_nodes_whose_haproxy_hangs(pools):  # noqa: F811
     pools.change("create", pool(pools.cluster, count=1, address=ADDRESS))
     [first] = pools.wait_serving(1)
     second, third = (n for n in pools.public if n is not first)
-    with frozen(pools.haproxies[first], pools.haproxies[second]):
-        with frozen(pools.haproxies[third]):
+    with frozen(first.haproxy, second.haproxy):
+        with frozen(third.haproxy):
             wait_until(lambda: sum("has not answered" in e for e in errors(first).values()) == 3, "all have tried", 60)
             assert holders(pools) == [first]
         assert wait_holder(pools, first) == third

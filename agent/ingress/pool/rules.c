@@ -14,7 +14,9 @@
 #define VIPD_BACK (2 * NSEC_PER_SEC)
 /* A node that is back may have lost the address or its rank meanwhile. By then its report says so, also behind a queue. */
 #define REPORT_RENEWED NSEC_PER_SEC
-/* No answer for so long means that nobody has the address. A machine that has answered before gets more time. */
+/* No answer for so long means that nobody has the address. A machine that has answered before gets more time.
+ * After a handover the question is only a precaution, and clients wait. */
+#define PATIENCE_RELEASED (25 * NSEC_PER_MSEC)
 #define PATIENCE (100 * NSEC_PER_MSEC)
 #define PATIENCE_AGAIN (300 * NSEC_PER_MSEC)
 
@@ -149,7 +151,7 @@ static int compare_equals(const char *pool, const struct candidate *a, const str
 /* ---- rule 2 ---- */
 
 /* The last report of a silent node says for ever that it has the address. That is over once another has been seen with it. */
-static struct address_wait wait_for_silent(const struct pool_view *v, const struct holder_memory *m)
+static struct address_wait wait_for_holder(const struct pool_view *v, const struct holder_memory *m)
 {
 	struct address_wait wait = {0};
 
@@ -157,6 +159,7 @@ static struct address_wait wait_for_silent(const struct pool_view *v, const stru
 		bool is_replaced = m->node != c->node && m->at > c->told;
 		bool is_timed = c->presence == PRESENCE_DOWN || v->floats;
 
+		wait.is_released |= c->presence == PRESENCE_UP && c->node == m->node && !c->holds;
 		if (c->presence == PRESENCE_UP || !c->holds || c->leaving || is_replaced)
 			continue;
 		wait.pause = v->pause;
@@ -168,7 +171,9 @@ static struct address_wait wait_for_silent(const struct pool_view *v, const stru
 nsec_t pool_rules_ask_for(
 	struct address_wait wait, nsec_t unanswered, bool was_answered, nsec_t now)
 {
-	nsec_t least = was_answered ? PATIENCE_AGAIN : PATIENCE;
+	nsec_t least = was_answered       ? PATIENCE_AGAIN
+		       : wait.is_released ? PATIENCE_RELEASED
+					  : PATIENCE;
 	nsec_t left = wait.pause - MIN(wait.pause, unanswered);
 
 	if (!was_answered)
@@ -220,7 +225,7 @@ static void place_address(struct deciding *d, struct holder_memory *memory)
 		p->address = !p->yields;
 		return;
 	}
-	p->wait = wait_for_silent(d->view, memory);
+	p->wait = wait_for_holder(d->view, memory);
 	p->address = is_next && !p->contested && (!d->view->floats || has_come(d, p->wait.ends));
 }
 
@@ -297,7 +302,8 @@ static struct placement decide_blind(const struct pool_view *v)
 	return (struct placement){.here = v->in_force,
 		.address = v->has_address && rank_of(&self) != RANK_NONE &&
 			   (self.holds || may_be_last),
-		.wait = {self.holds ? 0 : MAX(v->pause, ADDRESS_HEARD), UINT64_MAX},
+		.wait = {.pause = self.holds ? 0 : MAX(v->pause, ADDRESS_HEARD),
+			.ends = UINT64_MAX},
 		.again = UINT64_MAX};
 }
 

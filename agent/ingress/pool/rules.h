@@ -118,9 +118,10 @@ struct holder_memory {
 	nsec_t at;
 };
 
-/* For a holder that is silent. All zero: there is none. */
+/* What is known of the last holder. All zero: nothing. */
 struct address_wait {
-	nsec_t pause;
+	bool is_released; /* it says that it has given the address up */
+	nsec_t pause;     /* it is silent, and is waited for so long */
 	nsec_t ends; /* its host has been down for the pause time by then; UINT64_MAX: only asking can tell */
 };
 
