@@ -15,9 +15,10 @@
 #define LEASE (8 * SECOND)
 #define SETTLE (3 * SECOND)
 
-/* NOLINTNEXTLINE(bugprone-macro-parentheses): `h` is the name that it declares */
+/* NOLINTBEGIN(bugprone-macro-parentheses): `h` is the name that it declares */
 #define EACH_NODE(h, w) \
 	for (__typeof__(&(w)->hosts[0]) h = (w)->hosts; h < (w)->hosts + N_HOSTS; h++)
+/* NOLINTEND(bugprone-macro-parentheses) */
 
 enum fault {
 	FAULT_POWER,

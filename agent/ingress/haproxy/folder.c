@@ -45,6 +45,7 @@ int folder_overwrite(const char *path, const char *text)
 	errno = ENOSPC; /* a short write sets none */
 	if (pwrite(fd, padded, n_padded - n_old, n_old) != n_padded - n_old)
 		return -errno;
+	/* NOLINTNEXTLINE(bugprone-not-null-terminated-result): the empty lines follow */
 	memcpy(padded, text, n);
 	return pwrite(fd, padded, n_padded, 0) != n_padded || ftruncate(fd, n) < 0 ? -errno : 0;
 }
