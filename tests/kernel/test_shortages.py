@@ -131,6 +131,14 @@ def test_a_primary_whose_check_cannot_start_keeps_the_name_until_a_promotion(db,
         db.wait_server(VIP, db.new)
 
 
+@pytest.mark.long
+def test_a_promotion_waits_for_a_check_that_cannot_start_and_says_so(db):
+    with no_new_tasks(db.new.vipd):
+        db.switch_over()
+        wait_until(lambda: "vipd cannot run the check" in db.public.vipctl("primary", json=False).stdout, "it says why")
+    db.wait_server(VIP, db.new)
+
+
 def test_source_ports_run_out(db):
     db.public.run("sysctl -qw net.ipv4.ip_local_port_range='20000 20039'")
     with contextlib.ExitStack() as clients:

@@ -171,6 +171,9 @@ static void take_silence(struct check *k, const char *why)
 	note_failure(k, why);
 	if (is_primary && !k->n_failed)
 		r->shaky = r->slow = true;
+	/* People must see that the result is old: a standby may have been promoted since. */
+	if (!k->attempt && r->state == CHECK_UNHEALTHY)
+		set_result(k, CHECK_UNHEALTHY, why);
 	if (news)
 		k->all->changed(k->all->userdata);
 }
