@@ -134,6 +134,7 @@ def test_a_primary_whose_check_cannot_start_keeps_the_name_until_a_promotion(db,
 @pytest.mark.long
 def test_a_promotion_waits_for_a_check_that_cannot_start_and_says_so(db):
     with no_new_tasks(db.new.vipd):
+        wait_named(db.new, "vipd-starved", "vipd cannot start a process")
         db.switch_over()
         wait_until(lambda: "vipd cannot run the check" in db.public.vipctl("primary", json=False).stdout, "it says why")
     db.wait_server(VIP, db.new)
