@@ -240,3 +240,15 @@ UNPUBLISHED = [*of_a("deployment", 1), Outage("no publisher", ("m",), 90, ended=
 ])
 def test_excuse_with_mesos(outages, seen, found):
     assert [r["excuse"] for r in Week(BACKENDS, (), outages, checked=True).failures([seen])] == found
+
+
+@pytest.mark.parametrize("service, excuse", [("db", excuses.NO_BACKEND), ("web", None)])
+def test_a_standby_is_no_backend_for_a_name(service, excuse):
+    assert verdicts(of_a("shutdown", 30), record("lookup", service, 110, error="No address")) == [excuse]
+
+
+@pytest.mark.parametrize("began, port, backend, excuse", [
+    (10, 1, "a", excuses.SILENT), (10, 2, "a", None), (10, 1, "b", None), (-300, 1, "a", None)])
+def test_a_new_socket_with_a_recent_port_is_a_flow(began, port, backend, excuse):
+    earlier = answer("web", began, backend, port=port) | {"kind": "datagram"}
+    assert verdicts(of_a("power cut", 30), earlier, record("datagram", "web", 102, error="lost", port=1)) == [excuse]

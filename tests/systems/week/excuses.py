@@ -24,6 +24,7 @@ SLOW = 5  # a new connection that takes longer has failed
 KEEPS_FAILING = 5
 NEARLY_SLOW = 4.5  # of a direct request, which needs no handshake
 ASKED_EVERY = 2  # so a direct request can meet a delay that much later
+UDP_TRACKED = 300  # until IPVS forgets a flow
 RECORDED = 0.1  # from the end of an outage until the test has read the clock
 
 DIRECT = "direct connection lost, too"
@@ -115,7 +116,9 @@ class Week:
         return any(self.silence(r | {"began": o.began, "ended": min(o.ended, r["ended"])}, host) >= DROPPED - NOTICED
                    for o in self.out(r, host, ("given up",), CHECKED, began))
 
-    def primaries(self, r):
+    def may_serve(self, r):
+        if r["service"] != "db":
+            return self.backends[r["service"]]
         moves = [o for o in self.outages if o.kind == "switchover" and o.began <= r["ended"]]
         return moves[-1].hosts if moves else self.backends["db"][:1]
 
@@ -190,7 +193,7 @@ class Week:
         entries = [tuple(line.split()[:5]) for line in r.get("tracked") or ()]
         if len(set(entries)) < len(entries):
             return TWO_ENTRIES
-        hosts = self.primaries(r) if r["service"] == "db" else self.backends[r["service"]]
+        hosts = self.may_serve(r)
         if all(self.cannot_serve(r, host) for host in hosts):
             return NO_BACKEND
         if all(self.cannot_serve(r, host) or self.is_dropped(r, host) for host in hosts):
@@ -261,7 +264,7 @@ class Week:
                        for host in self.backends[r["service"]])
             # A name leaves out the family that is known to be worse.
             one_family = r["error"].startswith("No address") and all(
-                self.out(r, host, (*GONE, *MUTE), BACK) for host in self.backends[r["service"]])
+                self.out(r, host, (*GONE, *MUTE), BACK) for host in self.may_serve(r))
             return NO_BACKEND if gone or one_family else None
         if r["kind"] in DATAGRAMS:
             return self.excuse_datagram(r)
@@ -297,8 +300,20 @@ class Week:
             found += moves(staying)
         slow = self.slow_direct(records)
         for r in found:
-            r["excuse"] = self.excuse(r, direct) or excuse_overdue(r, slow)
+            r["excuse"] = self.excuse(as_ipvs_sees(r, answered), direct) or excuse_overdue(r, slow)
         return found + list(false_oks(records))
+
+
+def as_ipvs_sees(r, answered):
+    """A new socket that gets the port of a recent one continues that one's flow."""
+    if r["kind"] != "datagram":
+        return r
+    earlier = [a for a in answered if a["kind"] in DATAGRAMS and 0 < r["began"] - a["began"] < UDP_TRACKED
+               and all(a.get(key) == r.get(key) for key in ("service", "family", "port"))]
+    if not earlier:
+        return r
+    last = max(earlier, key=asked)
+    return r | {"kind": "flow", "backend": last["backend"], "answered": last["began"]}
 
 
 def asked(r):
