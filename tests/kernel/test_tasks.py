@@ -66,6 +66,9 @@ def deploy_checked(cluster, client, **more):
     tasks = deploy(cluster, health_check=True, **more)
     for task in tasks:
         cluster.control("health", task=task, healthy=True)
+    # Both are also used while neither is known to listen.
+    wait_until(lambda: all([b["listening"] for vip in n.api("/v1/table") for b in vip["backends"]] == ["listening"] * 2
+                           for n in cluster.nodes), "all know that both listen")
     wait_used(client, [0, 1], f"{more.get('protocol', 'tcp')} {VIP}")
     return tasks
 
