@@ -69,7 +69,7 @@ def unless_stalled(since=None, at=None):
     machine has stalled at that time or just before, and as an ordinary one if not.
 
     That time is the `with` block, unless the assertion looks back. Then `at` says when the wrong thing happened. If
-    that is not known, `since` says when the steps began that the assertion judges. Both are of time.monotonic()."""
+    that is not known, `since` says when the steps began that the assertion checks. Both are of time.monotonic()."""
     began = at or since or time.monotonic()
     try:
         yield
