@@ -106,11 +106,18 @@ def test_names_are_answered_while_the_main_loop_is_busy(node):
 
 def test_a_name_of_a_hundred_labels_costs_no_more_than_another(overlay, node):
     """The names above it exist too, because some resolvers ask for each of them first."""
+    def is_steady():
+        before = node.rss()
+        time.sleep(1)
+        return abs(node.rss() - before) < before / 100
+
     def memory(part):
         overlay.write_document([task(f"t{i}", *(f"/{part}n{i}-{k}:80" for k in range(1000))) for i in range(3)])
         node.stop()
-        node.start(log_level="notice")
+        # A remembered table costs memory too, and only an audit gives back what the start has needed.
+        node.start(log_level="notice", audit_interval="200ms", state_dir=node.dir / f"state-{part.count('.')}")
         wait_until(lambda: ask(node, f"{part}n2-7.marathon.{ZONE}"), "the names are known")
+        wait_until(is_steady, "its memory has settled")
         return node.rss()
     few = memory(("a" * 49 + ".") * 4)
     assert memory("a." * 100) < 1.3 * few
