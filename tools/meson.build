@@ -27,7 +27,8 @@ vipctl = executable('vipctl',
   'vipctl/vipctl_expose.c', 'vipctl/expose_arguments.c', 'vipctl/expose_list.c', 'vipctl/expose_plan.c', 'vipctl/expose_wait.c',
   'vipctl/exposure.c', 'vipctl/exposure_options.c', 'vipctl/pool_state.c', 'vipctl/trial_request.c',
   'vipctl/vipctl_goodbye.c', 'vipctl/vipctl_join.c', 'vipctl/vipctl_table.c', 'vipctl/vipctl_tasks.c',
-  'vipctl/vipctl_top.c', 'vipctl/vipctl_watch.c', 'vipctl/vipctl_why.c', version_commit,
+  'vipctl/vipctl_top.c', 'vipctl/vipctl_watch.c', 'vipctl/vipctl_why.c',
+  'vipctl/why_request.c', 'vipctl/why_show.c', version_commit,
   dependencies: [dep_vipctl, dep_service, dep_ingress],
   install: true)
 

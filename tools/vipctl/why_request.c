@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "answer.h"
+#include "exposure.h"
+#include "trial_request.h"
+#include "why_trials.h"
+
+void why_try_request(json_object *o, struct findings *found)
+{
+	json_object *r = get(o, "request");
+	AUTO_FREE char *port = join_endpoint(get_text(r, "address", ""), (int)get_int(r, "port"));
+	const struct trial_request request = {get_text(r, "url", NULL), port, get_bool(r, "grpc")};
+	AUTO_FREE char *text = NULL;
+	enum trial_outcome outcome;
+
+	if (!request.url || !get_bool(o, "ok"))
+		return;
+	outcome = trial_request_send(&request, &text);
+	found->check = "answer";
+	if (outcome == TRIAL_ANSWERED)
+		findings_add(found, SEVERITY_OK, NULL, NULL, "a request by %s gets %s", port, text);
+	else if (outcome == TRIAL_REFUSED)
+		findings_add(found, SEVERITY_WARNING, NULL, "try it from a client that may use it",
+			"it is not known whether the backend answers (%s)", text);
+	else
+		findings_add(found, SEVERITY_ERROR, NULL,
+			"see whether the backend hangs, or speaks HTTPS or gRPC; HAProxy's log has "
+			"the "
+			"request: journalctl -u vipd-ingress",
+			"the backend does not answer a request by %s (%s)", port, text);
+}

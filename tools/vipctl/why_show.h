@@ -1,0 +1,9 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/* Prints the answer of GET /v1/why for people. */
+#include "answer.h"
+
+#define WHY_LISTED_MAX 20 /* of the objects that a query matches */
+
+bool why_is_of_url(json_object *list);
+void why_show(json_object *list, const char *name);
