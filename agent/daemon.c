@@ -715,6 +715,7 @@ static int start(struct life *l)
 	close_pools(d);
 	facts_listen(d->facts, on_document, d);
 	d->resolved = resolved_new(l->loop, d->config, &d->node);
+	d->name_check = name_check_new(l->loop, d->config, d->dns);
 	open_http(d, l->loop);
 	d->teller = teller_new(d);
 	kept_drop_rest();
@@ -782,6 +783,7 @@ static void stop(struct life *l)
 	census_free(d->census);
 	balancer_free(d->balancer);
 	startup_free(l->startup);
+	name_check_free(d->name_check);
 	resolved_free(d->resolved);
 	dns_free(d->dns);
 	wanted_unref(d->dns_wanted);

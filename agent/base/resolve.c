@@ -122,6 +122,19 @@ int resolver_ask(void *resolver, const char *text, struct ip_addr *ret)
 	return x;
 }
 
+void resolver_forget(struct resolver *r, const char *text)
+{
+	struct name *n;
+
+	pthread_mutex_lock(&r->lock);
+	HASH_FIND_STR(r->names, text, n);
+	if (n) {
+		n->address = (struct ip_addr){0};
+		n->expires = 0;
+	}
+	pthread_mutex_unlock(&r->lock);
+}
+
 int resolver_new(
 	sd_event *loop, void (*ready)(void *userdata), void *userdata, struct resolver **ret)
 {

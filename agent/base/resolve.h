@@ -16,3 +16,5 @@ struct resolver *resolver_free(struct resolver *r);
 /* The first IPv4 address of a name, or if there is none, the first IPv6 address. 0; -EAGAIN: not known yet; -ENOENT:
  * none; -ENOSPC: too many names. Any thread may call it. Fits vip_table_options.resolve. */
 int resolver_ask(void *resolver, const char *name, struct ip_addr *ret);
+/* Drops the answer for a name, so that the next question starts a look-up. */
+void resolver_forget(struct resolver *r, const char *name);

@@ -21,6 +21,22 @@ static void find_dns(const struct daemon *d, struct problems *to)
 	}
 }
 
+static void find_names(const struct daemon *d, struct problems *to)
+{
+	const struct name_state *s = name_check_update(d->name_check);
+
+	if (!s->have_resolved)
+		return;
+	if (s->fail)
+		problem_add(to, s->file, NAMES_FAIL, s->file)->fix = NAMES_FAIL_FIX;
+	for (size_t i = 0; i < s->n_entries; i++)
+		if (s->entries[i].is_wrong) {
+			problem_add(to, "/etc/hosts", "%s", s->entries[i].text)->fix =
+				HOSTS_ENTRY_FIX;
+			break;
+		}
+}
+
 static void find_config(const struct daemon *d, struct problems *to)
 {
 	if (d->config_refused)
@@ -83,6 +99,8 @@ const struct problem_kind kinds_of_node[] = {
 		"find out who has the port (ss -lntup sport = :53), and let it listen on its own "
 		"addresses only (dnsmasq: "
 		"bind-dynamic), or give vipd another address (dns_listen in vipd.conf)"},
+	{"name-fails", "names", SEVERITY_WARNING, PROBLEM_TOLD, find_names,
+		"programs do not get the addresses of VIPs", "run vipctl doctor there"},
 	{"config-refused", "settings", SEVERITY_WARNING, PROBLEM_TOLD, find_config,
 		"the configuration has a mistake",
 		"vipd --check-config names it; correct it, then: systemctl reload vipd"},

@@ -72,6 +72,24 @@ static json_object *forgotten_view(const struct daemon *d)
 	return list;
 }
 
+static json_object *names_view(const struct daemon *d)
+{
+	const struct name_state *s = name_check_update(d->name_check);
+	json_object *o = json_object_new_object(), *wrong = json_object_new_object();
+	struct stat st;
+
+	for (size_t i = s->n_entries; i-- > 0;) /* the first line of a name wins */
+		if (s->entries[i].is_wrong)
+			put_string(wrong, s->entries[i].name, s->entries[i].text);
+	json_object_object_add(o, "wrong_hosts", wrong);
+	put_bool(o, "have_resolved", s->have_resolved);
+	put_bool(o, "fail", s->fail);
+	put_string(o, "file", s->file);
+	if (stat("/proc/self/ns/net", &st) == 0)
+		put_int(o, "namespace", st.st_ino);
+	return o;
+}
+
 void view_doctor(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply)
 {
@@ -82,6 +100,7 @@ void view_doctor(
 	json_object_object_add(o, "sysctls", sysctls_view(d));
 	json_object_object_add(o, "idle_timeout", idle_timeout_view(d));
 	json_object_object_add(o, "forgotten", forgotten_view(d));
+	json_object_object_add(o, "names", names_view(d));
 	put_address(o, "address", &d->node.address);
 	put_string(o, "resolved_error", resolved_error(d->resolved));
 	reply->body = put_to_text(o);

@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/*
+ * After the start, and when one of the resolver's files changes, it looks up ns.ZONE until that gives vipd's address.
+ * This name always exists, and tells a foreign server nothing about the services. The files are found by their paths
+ * each time, because programs replace them, and the links that lead to them.
+ */
+#include "agent/dns/name_check.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <sys/param.h>
+
+#include "agent/base/array.h"
+#include "agent/base/resolve.h"
+#include "agent/base/text.h"
+#include "agent/table/names.h"
+
+/* So many failures in a row take 6 s or more, which is longer than a resolver keeps a denial (DNS_TTL). */
+#define FAILURES_MIN 3
+/* The pause doubles with each failure: up to 32 s while a warning waits for its end, otherwise up to 18 hours. */
+#define DOUBLINGS_WARNED 5U
+#define DOUBLINGS_MAX 16U
+
+static const char *const files[] = {"/etc/resolv.conf", "/etc/nsswitch.conf"};
+
+struct name_check {
+	struct name_state state;
+	const struct config *config;
+	const struct dns *dns;
+	struct resolver *resolver;
+	char *name;
+	struct stat hosts, seen[ARRAY_SIZE(files)];
+	bool is_asking;
+	nsec_t due;              /* of the next look-up; UINT64_MAX: none */
+	unsigned int n_failures; /* in a row */
+};
+
+static bool has_changed(const char *path, struct stat *seen)
+{
+	const struct stat old = *seen;
+
+	if (stat(path, seen) < 0)
+		*seen = (struct stat){0};
+	return old.st_ino != seen->st_ino || old.st_size != seen->st_size ||
+	       old.st_ctime != seen->st_ctime || old.st_ctim.tv_nsec != seen->st_ctim.tv_nsec;
+}
+
+static void read_line(struct name_check *c, char *line, size_t number)
+{
+	char *rest, *first = strtok_r(strsep(&line, "#"), " \t\r", &rest), *name;
+	struct ip_addr address;
+
+	if (!first || ip_addr_parse(first, &address) < 0)
+		return;
+	while ((name = strtok_r(NULL, " \t\r", &rest))) {
+		for (char *p = name; *p; p++)
+			*p = (char)tolower((unsigned char)*p);
+		if (str_ends_with(name, c->config->services_zone) ||
+			str_ends_with(name, NAMES_SUFFIX))
+			*ARRAY_ADD(c->state.entries, c->state.n_entries) = (struct hosts_entry){
+				xstrdup(name), address,
+				.text = xasprintf(
+					"line %zu of /etc/hosts gives %s the wrong address %s",
+					number, name, first)};
+	}
+}
+
+static void drop_entries(struct name_state *s)
+{
+	for (; s->n_entries; s->n_entries--) {
+		free(s->entries[s->n_entries - 1].name);
+		free(s->entries[s->n_entries - 1].text);
+	}
+	free(STEAL(s->entries));
+}
+
+/* A huge file, such as a list of blocked sites, is left out: it would hold up the loop. */
+static void read_hosts(struct name_check *c)
+{
+	AUTO_FREE char *text =
+		(size_t)c->hosts.st_size <= TEXT_FILE_MAX ? file_content("/etc/hosts") : NULL;
+	char *rest = text;
+
+	drop_entries(&c->state);
+	for (size_t number = 1; rest; number++)
+		read_line(c, strsep(&rest, "\n"), number);
+}
+
+static bool is_wrong(const struct hosts_entry *e, const struct dns_zone *zone)
+{
+	uint8_t key[DNS_ZONE_NAME_MAX];
+	size_t n = dns_zone_name(e->name, key);
+	const struct dns_name *vip = n ? dns_zone_find(zone, key, n - 1) : NULL;
+
+	return vip && (vip->v4.family || vip->v6.family) && !ip_addr_equal(&e->address, &vip->v4) &&
+	       !ip_addr_equal(&e->address, &vip->v6);
+}
+
+/* Starts the look-up, and is called again when that has ended, however late. */
+static void look_up(void *userdata)
+{
+	struct name_check *c = userdata;
+	const struct endpoints *listen = &c->config->dns_listen;
+	unsigned int doublings = c->state.have_resolved ? DOUBLINGS_WARNED : DOUBLINGS_MAX;
+	struct ip_addr got = {0};
+
+	c->is_asking = resolver_ask(c->resolver, c->name, &got) == -EAGAIN;
+	if (c->is_asking)
+		return;
+	resolver_forget(c->resolver, c->name);
+	for (size_t i = 0; i < listen->n; i++)
+		if (ip_addr_equal(&got, &listen->list[i].address)) {
+			c->state.have_resolved = true;
+			c->state.file = files[0];
+			c->n_failures = 0;
+			return;
+		}
+	c->n_failures++;
+	c->due = MIN(c->due, now_ns() + (NSEC_PER_SEC << MIN(c->n_failures, doublings)));
+}
+
+const struct name_state *name_check_update(struct name_check *c)
+{
+	const struct dns_zone *zone = dns_get_zone(c->dns);
+	bool has_names = c->config->dns_listen.n && zone && dns_zone_n_names(zone);
+	struct name_state *s = &c->state;
+
+	if (has_changed("/etc/hosts", &c->hosts))
+		read_hosts(c);
+	for (size_t i = 0; i < s->n_entries; i++)
+		s->entries[i].is_wrong = has_names && is_wrong(&s->entries[i], zone);
+	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
+		if (has_changed(files[i], &c->seen[i])) {
+			s->file = c->n_failures ? s->file : files[i];
+			c->due = 0;
+			if (!s->have_resolved) /* a new resolver may need a moment */
+				c->n_failures = 0;
+		}
+	if (has_names && c->resolver && !c->is_asking && now_ns() >= c->due) {
+		c->due = UINT64_MAX;
+		look_up(c);
+	}
+	s->fail = has_names && c->n_failures >= FAILURES_MIN;
+	return s;
+}
+
+struct name_check *name_check_new(
+	sd_event *loop, const struct config *config, const struct dns *dns)
+{
+	struct name_check *c = xcalloc(1, sizeof(*c));
+
+	c->config = config;
+	c->dns = dns;
+	c->name = xasprintf("ns.%s.",
+		config->source_kind == SOURCE_NONE ? config->services_zone : NAMES_SUFFIX);
+	(void)resolver_new(loop, look_up, c, &c->resolver); /* without one, it never warns */
+	return c;
+}
+
+struct name_check *name_check_free(struct name_check *c)
+{
+	if (!c)
+		return NULL;
+	resolver_free(c->resolver);
+	drop_entries(&c->state);
+	free(c->name);
+	free(c);
+	return NULL;
+}
