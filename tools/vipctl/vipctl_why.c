@@ -51,12 +51,11 @@ static void add_firewall_steps(
 }
 
 /* The daemon does not read the host's firewall. */
-static void add_firewall(const struct options *o, json_object *list)
+static void add_firewall(json_object *own, json_object *list)
 {
 	struct host_firewall firewall;
-	json_object *own = NULL;
 
-	if (client_try(o->socket, "GET", "/v1/doctor", &own) != 0)
+	if (!own)
 		return;
 	host_firewall_read(&firewall, get_text(own, "address", ""));
 	for (size_t i = 0; i < get_length(list) && i < WHY_LISTED_MAX; i++) {
@@ -67,7 +66,25 @@ static void add_firewall(const struct options *o, json_object *list)
 				get_text(get(own, "config"), "named_range", NULL));
 	}
 	host_firewall_done(&firewall);
-	json_object_put(own);
+}
+
+static void add_trials(const struct options *o, json_object *list)
+{
+	AUTO_JSON json_object *own = client_get(o->socket, "/v1/doctor", "");
+	struct name_facts tried = {0};
+
+	add_firewall(own, list);
+	for (size_t i = 0; i < get_length(list) && i < WHY_LISTED_MAX; i++) {
+		struct findings found;
+
+		findings_init(&found);
+		why_try_name(json_object_array_get_idx(list, i), get(own, "names"), &tried, &found);
+		why_try_request(json_object_array_get_idx(list, i), &found);
+		add_steps(json_object_array_get_idx(list, i), &found);
+	}
+	free(tried.name);
+	free(tried.address);
+	free(tried.got);
 }
 
 /* Without Mesos a pool's servers are no tasks. The JSON keeps the step's name. */
@@ -118,14 +135,7 @@ int run_why(const struct options *o, int argc, char **argv)
 
 	if (status)
 		return status;
-	add_firewall(o, list);
-	for (size_t i = 0; i < get_length(list) && i < WHY_LISTED_MAX; i++) {
-		struct findings found;
-
-		findings_init(&found);
-		why_try_request(json_object_array_get_idx(list, i), &found);
-		add_steps(json_object_array_get_idx(list, i), &found);
-	}
+	add_trials(o, list);
 	for (size_t i = 0; i < get_length(list); i++)
 		status |= !get_bool(json_object_array_get_idx(list, i), "ok");
 	if (o->json) {

@@ -469,6 +469,9 @@ static void judge_system(const struct facts *f, struct findings *out)
 	if (n->by_system == NAME_RIGHT)
 		findings_add(out, SEVERITY_OK, NULL, NULL,
 			"%s resolves to %s by this node's resolver", n->name, n->address);
+	else if (n->by_system == NAME_WRONG)
+		findings_add(out, SEVERITY_WARNING, evidence, "check /etc/hosts and /etc/resolv.conf",
+			"this node's resolver gives %s the wrong address", n->name);
 	else
 		findings_add(out, SEVERITY_WARNING, evidence, fix,
 			"names of VIPs do not resolve on this node: its resolver does not send "

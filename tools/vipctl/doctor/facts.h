@@ -90,6 +90,7 @@ struct key_file {
 struct facts {
 	char *texts[_FACT_N];
 	bool is_root;
+	bool is_elsewhere; /* probe_is_elsewhere() */
 	const char *socket;
 	/* The running vipd; NULL if it is not, or cannot be asked. */
 	json_object *status, *nodes, *links, *table;

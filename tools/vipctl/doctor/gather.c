@@ -208,6 +208,7 @@ static void ask_daemon(struct facts *f)
 	f->forgotten = json_object_get(get(own, "forgotten"));
 	f->idle_timeout = json_object_get(get(own, "idle_timeout"));
 	f->resolved_error = json_object_get(get(own, "resolved_error"));
+	f->is_elsewhere = probe_is_elsewhere(get(own, "names"));
 	json_object_put(own);
 	read_process(f, get_int(f->status, "pid"));
 }
@@ -415,7 +416,7 @@ static void ask_resolvers(struct facts *f)
 /* The first named VIP that works here, by IPv4. */
 static void ask_name(struct facts *f)
 {
-	f->name.server = find_name_server(f);
+	f->name.server = f->is_elsewhere ? NULL : find_name_server(f);
 	if (!f->name.server)
 		return;
 	for (size_t i = 0; i < get_length(f->table) && !f->name.name; i++) {

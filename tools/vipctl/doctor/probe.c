@@ -19,9 +19,11 @@
 #include "agent/base/sockaddr.h"
 #include "agent/base/util.h"
 #include "ipvs/netns.h"
+#include "tools/vipctl/answer.h"
 #include "tools/vipload/hostport.h"
 
 #define PATIENCE_MS 1000
+#define POLL_MS 10
 #define DNS_PORT 53
 
 /* --- ports ------------------------------------------------------------------------ */
@@ -270,26 +272,49 @@ static bool aim(struct __res_state *resolver, const char *server)
 	return true;
 }
 
-/* As programs do: libnss-resolve takes them to systemd-resolved, whatever /etc/resolv.conf says. */
-static bool resolves_for_programs(const struct name_facts *name)
+enum name_answer probe_as_program(struct name_facts *name)
 {
-	const struct addrinfo hints = {.ai_family = AF_INET};
-	struct addrinfo *list;
+	/* glibc goes on using these if the answer is late. */
+	static struct addrinfo hints;
+	static char asked[NS_MAXDNAME];
+	static struct gaicb request = {.ar_name = asked, .ar_request = &hints};
 	char text[IP_ADDR_STRLEN];
 	struct ip_addr a;
-	bool right;
 
-	if (getaddrinfo(name->name, NULL, &hints, &list) != 0)
-		return false;
-	a = sockaddr_address(list->ai_addr);
-	right = strcmp(ip_addr_format(&a, text), name->address) == 0;
-	freeaddrinfo(list);
-	return right;
+	if (gai_error(&request) == EAI_INPROGRESS)
+		return NAME_SILENT;
+	snprintf(asked, sizeof(asked), "%s", name->name);
+	hints.ai_family = strchr(name->address, ':') ? AF_INET6 : AF_INET;
+	if (getaddrinfo_a(GAI_NOWAIT, (struct gaicb *[]){&request}, 1, NULL) != 0)
+		return NAME_NOT_ASKED;
+	for (int ms = 0; gai_error(&request) == EAI_INPROGRESS; ms += POLL_MS) {
+		if (ms >= 2 * PATIENCE_MS)
+			return NAME_SILENT;
+		usleep(POLL_MS * 1000);
+	}
+	if (gai_error(&request) != 0)
+		return gai_error(&request) == EAI_AGAIN ? NAME_REFUSED : NAME_UNKNOWN;
+	a = sockaddr_pick(request.ar_result);
+	freeaddrinfo(request.ar_result);
+	if (strcmp(ip_addr_format(&a, text), name->address) == 0)
+		return NAME_RIGHT;
+	free(name->got);
+	name->got = xstrdup(text);
+	return NAME_WRONG;
+}
+
+bool probe_is_elsewhere(json_object *names)
+{
+	struct stat st;
+
+	return get(names, "namespace") && stat("/proc/self/ns/net", &st) == 0 &&
+	       (int64_t)st.st_ino != get_int(names, "namespace");
 }
 
 void probe_name(struct name_facts *name)
 {
 	struct __res_state resolver = {0};
+	enum name_answer answer;
 
 	name->direct = name->by_system = NAME_NOT_ASKED;
 	if (res_ninit(&resolver) < 0)
@@ -303,9 +328,8 @@ void probe_name(struct name_facts *name)
 	name->by_system = query(&resolver, name);
 	res_nclose(&resolver);
 	/* Servers that are silent would keep it waiting. */
-	if (name->by_system != NAME_RIGHT && name->by_system != NAME_SILENT &&
-		resolves_for_programs(name))
-		name->by_system = NAME_RIGHT;
+	if (name->by_system != NAME_SILENT && (answer = probe_as_program(name)) != NAME_SILENT)
+		name->by_system = answer;
 }
 
 static int connect_server(void *userdata)

@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/dns/name_check.h"
+#include "answer.h"
+#include "tools/vipctl/doctor/probe.h"
+#include "why_trials.h"
+
+/* Whether vipd itself answers for the name. */
+static bool is_answered(json_object *o)
+{
+	FOR_ITEMS (step, get(o, "steps"))
+		if (str_equal(get_text(step, "check", ""), "name") &&
+			str_equal(get_text(step, "severity", ""), "ok"))
+			return true;
+	return false;
+}
+
+static enum name_answer look_up_once(
+	const char *name, const char *address, struct name_facts *tried)
+{
+	if (!tried->name) {
+		*tried = (struct name_facts){.name = xstrdup(name), .address = xstrdup(address)};
+		tried->by_system = probe_as_program(tried);
+	}
+	return str_equal(tried->address, address) ? tried->by_system : NAME_NOT_ASKED;
+}
+
+void why_try_name(
+	json_object *o, json_object *names, struct name_facts *tried, struct findings *found)
+{
+	const char *object = get_text(o, "object", "");
+	AUTO_FREE char *name = xstrndup(object, strcspn(object, ":"));
+	const char *line = get_text(get(names, "wrong_hosts"), name, NULL);
+	enum name_answer answer = NAME_NOT_ASKED;
+	bool fails = get_bool(names, "fail"), have_resolved = get_bool(names, "have_resolved");
+	enum severity severity = have_resolved ? SEVERITY_ERROR : SEVERITY_NOTE;
+
+	if (!names || !get_bool(o, "ok") || !is_answered(o))
+		return;
+	if (!line && !probe_is_elsewhere(names))
+		answer = look_up_once(name, get_text(o, "address", ""), tried);
+	if (answer != NAME_NOT_ASKED && answer != NAME_SILENT)
+		fails = answer != NAME_RIGHT;
+	found->check = "name";
+	if (line)
+		findings_add(found, severity, NULL, HOSTS_ENTRY_FIX, "%s", line);
+	else if (answer == NAME_WRONG)
+		findings_add(found, severity, NULL, "check /etc/hosts and /etc/resolv.conf",
+			"this node's resolver gives %s the wrong address %s", name, tried->got);
+	else if (fails && have_resolved)
+		findings_add(found, severity, NULL, NAMES_FAIL_FIX, NAMES_FAIL,
+			get_text(names, "file", "?"));
+	else if (fails)
+		findings_add(found, severity, NULL, "vipctl doctor says how to set up the resolver",
+			"programs on this node cannot resolve the name");
+	else if (answer == NAME_SILENT)
+		findings_add(found, have_resolved ? SEVERITY_WARNING : SEVERITY_NOTE, NULL,
+			"check the servers in /etc/resolv.conf",
+			"this node's resolver is slow, or does not answer");
+}
