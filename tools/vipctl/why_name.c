@@ -4,6 +4,10 @@
 #include "tools/vipctl/doctor/probe.h"
 #include "why_trials.h"
 
+/* Where names have never resolved, the answer only decides about a note, which is not worth a pause. */
+#define WAIT_MS 2000
+#define WAIT_FOR_NOTE_MS 200
+
 /* Whether vipd itself answers for the name. */
 static bool is_answered(json_object *o)
 {
@@ -15,11 +19,11 @@ static bool is_answered(json_object *o)
 }
 
 static enum name_answer look_up_once(
-	const char *name, const char *address, struct name_facts *tried)
+	const char *name, const char *address, int wait_ms, struct name_facts *tried)
 {
 	if (!tried->name) {
 		*tried = (struct name_facts){.name = xstrdup(name), .address = xstrdup(address)};
-		tried->by_system = probe_as_program(tried);
+		tried->by_system = probe_as_program(tried, wait_ms);
 	}
 	return str_equal(tried->address, address) ? tried->by_system : NAME_NOT_ASKED;
 }
@@ -37,7 +41,8 @@ void why_try_name(
 	if (!names || !get_bool(o, "ok") || !is_answered(o))
 		return;
 	if (!line && !probe_is_elsewhere(names))
-		answer = look_up_once(name, get_text(o, "address", ""), tried);
+		answer = look_up_once(name, get_text(o, "address", ""),
+			have_resolved ? WAIT_MS : WAIT_FOR_NOTE_MS, tried);
 	if (answer != NAME_NOT_ASKED && answer != NAME_SILENT)
 		fails = answer != NAME_RIGHT;
 	found->check = "name";

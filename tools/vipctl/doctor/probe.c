@@ -272,7 +272,7 @@ static bool aim(struct __res_state *resolver, const char *server)
 	return true;
 }
 
-enum name_answer probe_as_program(struct name_facts *name)
+enum name_answer probe_as_program(struct name_facts *name, int wait_ms)
 {
 	/* glibc goes on using these if the answer is late. */
 	static struct addrinfo hints;
@@ -288,7 +288,7 @@ enum name_answer probe_as_program(struct name_facts *name)
 	if (getaddrinfo_a(GAI_NOWAIT, (struct gaicb *[]){&request}, 1, NULL) != 0)
 		return NAME_NOT_ASKED;
 	for (int ms = 0; gai_error(&request) == EAI_INPROGRESS; ms += POLL_MS) {
-		if (ms >= 2 * PATIENCE_MS)
+		if (ms >= wait_ms)
 			return NAME_SILENT;
 		usleep(POLL_MS * 1000);
 	}
@@ -328,7 +328,8 @@ void probe_name(struct name_facts *name)
 	name->by_system = query(&resolver, name);
 	res_nclose(&resolver);
 	/* Servers that are silent would keep it waiting. */
-	if (name->by_system != NAME_SILENT && (answer = probe_as_program(name)) != NAME_SILENT)
+	if (name->by_system != NAME_SILENT &&
+		(answer = probe_as_program(name, 2 * PATIENCE_MS)) != NAME_SILENT)
 		name->by_system = answer;
 }
 

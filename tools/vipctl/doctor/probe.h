@@ -12,8 +12,8 @@ void probe_dial(struct peer *peers, size_t n);
 void probe_masters(struct master *masters, size_t n);
 /* Asks for the name's IPv4 address, vipd's own server and this machine's resolver. */
 void probe_name(struct name_facts *name);
-/* Looks the name up by all that nsswitch.conf lists, such as /etc/hosts. NAME_SILENT: no answer yet after 2 s. */
-enum name_answer probe_as_program(struct name_facts *name);
+/* Looks the name up by all that nsswitch.conf lists, such as /etc/hosts. NAME_SILENT: no answer in time. */
+enum name_answer probe_as_program(struct name_facts *name, int wait_ms);
 /* Whether vipd is in another network namespace, so that look-ups from here say nothing. `names` is of /v1/doctor. */
 bool probe_is_elsewhere(json_object *names);
 
