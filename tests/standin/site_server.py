@@ -11,6 +11,9 @@
     /status?n=   with this status
     /cookies?n=  with so many cookies of 1,000 bytes
     /until-close, /trailer, /early, /moved: without a length; with a trailer; after 103; with a redirect
+    /to/URL      redirects there
+    /circle, /circle-by-http, /session: redirect to themselves; the last one until it gets its cookie
+    /broken, /broken-page: status 500 with an unclean text; 503 with HTML
     /refuse      answers 413 before it reads the body, as nginx does
     /busy        waits 3 s before it reads the body
     /ws          a WebSocket that returns short messages
@@ -71,6 +74,9 @@ class Site(http.server.BaseHTTPRequestHandler):
     def answer(self, body, *lines, status=200):
         self.send(status, ["Content-Type: text/plain", f"Content-Length: {len(body)}", *lines], body)
 
+    def redirect(self, url, *lines):
+        self.answer(b"moved", f"Location: {url}", *lines, status=302)
+
     def chunk(self, data):
         self.wfile.write(b"%x\r\n%s\r\n" % (len(data), data))
 
@@ -93,6 +99,9 @@ class Site(http.server.BaseHTTPRequestHandler):
         time.sleep(3 * (url.path == "/busy"))
         body = self.read_body()
         log(f"{self.command} {self.path[:100]}")
+        if self.path.startswith("/to/"):
+            self.redirect(self.path.removeprefix("/to/"))
+            return
         way = getattr(self, "on_" + url.path.strip("/").replace("-", "_"), None)
         if way:
             way(int(dict(urllib.parse.parse_qsl(url.query)).get("n", 0)))
@@ -143,6 +152,21 @@ class Site(http.server.BaseHTTPRequestHandler):
 
     def on_moved(self, _):
         self.answer(b"", f"Location: https://{self.headers['Host']}/new", status=302)
+
+    def on_circle(self, _):
+        self.redirect(self.path)
+
+    def on_circle_by_http(self, _):
+        self.redirect(f"http://{self.headers['Host']}{self.path}")
+
+    def on_session(self, _):
+        self.answer(b"ok") if "Cookie" in self.headers else self.redirect(self.path, "Set-Cookie: s=1; Secure")
+
+    def on_broken(self, _):
+        self.answer(b"no \x1b[2Jdatabase\xff\nsecond line", status=500)
+
+    def on_broken_page(self, _):
+        self.answer(b"<!doctype html>\n<title>Back soon</title>", status=503)
 
     def on_ws(self, _):
         proof = base64.b64encode(hashlib.sha1(self.headers["Sec-WebSocket-Key"].encode() + WEBSOCKET).digest())

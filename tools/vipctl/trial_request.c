@@ -2,12 +2,14 @@
 #include "trial_request.h"
 
 #include <curl/curl.h>
-#include <sys/param.h>
+#include <stdio.h>
 
 #include "agent/base/util.h"
 #include "agent/ingress/haproxy/haproxy_config.h"
 
 #define PATIENCE_MS 5000L
+/* Chrome and Firefox give up after so many. */
+#define REDIRECTS_MAX 20
 #define HEALTH_CALL "/grpc.health.v1.Health/Check"
 
 /* HAProxy's own answers are known by their texts, which have not changed for ten years. */
@@ -28,19 +30,22 @@ static const struct page {
 	{504, "The server didn't respond in time", TRIAL_FAILED, "the backend is silent"},
 };
 
-struct beginning {
-	size_t n;
-	char text[200];
+struct trial {
+	const struct trial_request *request;
+	CURL *easy;
+	long status;
+	char body[400]; /* its beginning */
 };
 
-/* Ends the transfer after the first piece, because an answer may have no end. */
+/* Ends the transfer after the first piece, because an answer may have no end. But curl tells where a redirect leads only
+ * after its end. */
 static size_t take_body(char *bytes, size_t size, size_t n, void *userdata)
 {
-	struct beginning *b = userdata;
+	struct trial *t = userdata;
 
-	b->n = MIN(size * n, sizeof(b->text) - 1);
-	memcpy(b->text, bytes, b->n);
-	return 0;
+	snprintf(t->body, sizeof(t->body), "%.*s", (int)(size * n), bytes);
+	curl_easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &t->status);
+	return t->status / 100 == 3 ? size * n : 0;
 }
 
 /* An empty message asks about the whole server. Returns the headers; caller frees. */
@@ -60,35 +65,94 @@ static struct curl_slist *make_call(CURL *easy, const char *url)
 	return headers;
 }
 
-static enum trial_outcome judge(CURLcode code, long status, const char *body, char **ret_text)
+/* With the title of a page, or the first line of a text. */
+static char *describe_error(const struct trial *t)
 {
-	if (!status) {
+	const char *title = strcasestr(t->body, "<title>");
+	const char *words = title ? title + strlen("<title>") : t->body;
+	int n = (int)strcspn(words, "<\r\n");
+
+	return xasprintf("status %ld%s%.*s", t->status, n ? ": " : "", n, words);
+}
+
+static enum trial_outcome ask(struct trial *t, char **ret_text)
+{
+	curl_off_t connected = 0;
+	CURLcode code;
+	bool is_error;
+
+	*t->body = '\0';
+	code = curl_easy_perform(t->easy);
+	curl_easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &t->status);
+	curl_easy_getinfo(t->easy, CURLINFO_CONNECT_TIME_T, &connected);
+	if (!t->status) {
 		*ret_text = code == CURLE_OPERATION_TIMEDOUT
 				    ? xasprintf("no answer within %ld s", PATIENCE_MS / 1000)
 				    : xstrdup(curl_easy_strerror(code));
-		return TRIAL_FAILED;
+		return connected ? TRIAL_FAILED : TRIAL_UNREACHED;
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(pages); i++)
-		if (pages[i].status == status && strstr(body, pages[i].words)) {
-			*ret_text = xasprintf("status %ld: %s", status, pages[i].meaning);
+		if (pages[i].status == t->status && strstr(t->body, pages[i].words)) {
+			*ret_text = xasprintf("status %ld: %s", t->status, pages[i].meaning);
 			return pages[i].outcome;
 		}
-	*ret_text = xasprintf("status %ld", status);
-	return TRIAL_ANSWERED;
+	is_error = t->request->as_browser && t->status >= 500;
+	*ret_text = is_error ? describe_error(t) : xasprintf("status %ld", t->status);
+	return is_error ? TRIAL_SERVER_ERROR : TRIAL_ANSWERED;
+}
+
+/* Whether `url` has the host of `site`, and its port or the usual one of HTTP or HTTPS. Both have a path. */
+static bool is_within(const char *url, const char *site)
+{
+	static const char *const ways[][2] = {
+		{"http", ""}, {"http", ":80"}, {"https", ""}, {"https", ":443"}};
+	const char *host = strstr(site, "://") + strlen("://");
+	int n_host = (int)(*host == '[' ? strcspn(host, "]") + 1 : strcspn(host, ":/"));
+	bool within = strncasecmp(url, site, (size_t)(strchrnul(host, '/') - site) + 1) == 0;
+
+	for (size_t i = 0; i < ARRAY_SIZE(ways); i++) {
+		AUTO_FREE char *root =
+			xasprintf("%s://%.*s%s/", ways[i][0], n_host, host, ways[i][1]);
+
+		within |= strncasecmp(url, root, strlen(root)) == 0;
+	}
+	return within;
+}
+
+/* Replaces *text. A closed port is no fault: a load balancer in front may serve HTTPS. */
+static enum trial_outcome follow_redirects(struct trial *t, char **text)
+{
+	for (int n = 0; n < REDIRECTS_MAX; n++) {
+		AUTO_FREE char *url = NULL, *answer = NULL;
+		enum trial_outcome outcome;
+		char *next = NULL;
+
+		curl_easy_getinfo(t->easy, CURLINFO_REDIRECT_URL, &next);
+		if (!next || !is_within(next, t->request->url))
+			return TRIAL_ANSWERED;
+		url = xstrdup(next);
+		curl_easy_setopt(t->easy, CURLOPT_URL, url);
+		outcome = ask(t, &answer);
+		if (outcome == TRIAL_UNREACHED)
+			return TRIAL_ANSWERED;
+		free(*text);
+		*text = xasprintf("%s, after a redirect to %s", answer, url);
+		if (outcome != TRIAL_ANSWERED || t->status / 100 != 3)
+			return outcome;
+	}
+	return TRIAL_CIRCLE;
 }
 
 /* By HTTP/1.1 HAProxy answers the first request with 502 where it would let the client try again. The certificate is checked
  * elsewhere. */
 enum trial_outcome trial_request_send(const struct trial_request *r, char **ret_text)
 {
-	AUTO_FREE char *route = xasprintf("::%s", r->endpoint);
+	const char *end = r->as_browser ? strrchr(r->endpoint, ':') + 1 : strchr(r->endpoint, '\0');
+	AUTO_FREE char *route = xasprintf("::%.*s", (int)(end - r->endpoint), r->endpoint);
 	struct curl_slist *routes = curl_slist_append(NULL, route), *headers = NULL;
 	CURL *easy = curl_easy_init();
-	struct beginning body = {0};
+	struct trial t = {r, easy};
 	enum trial_outcome outcome;
-	curl_off_t connected = 0;
-	long status = 0;
-	CURLcode code;
 
 	if (!easy || !routes)
 		abort();
@@ -101,15 +165,16 @@ enum trial_outcome trial_request_send(const struct trial_request *r, char **ret_
 	curl_easy_setopt(easy, CURLOPT_SSL_VERIFYHOST, 0L);
 	curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, PATIENCE_MS);
 	curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, take_body);
-	curl_easy_setopt(easy, CURLOPT_WRITEDATA, &body);
+	curl_easy_setopt(easy, CURLOPT_WRITEDATA, &t);
+	curl_easy_setopt(easy, CURLOPT_COOKIEFILE, ""); /* keeps them in memory */
+	curl_easy_setopt(easy, CURLOPT_FORBID_REUSE, 1L);
 	if (r->grpc)
 		headers = make_call(easy, r->url);
-	code = curl_easy_perform(easy);
-	curl_easy_getinfo(easy, CURLINFO_RESPONSE_CODE, &status);
-	curl_easy_getinfo(easy, CURLINFO_CONNECT_TIME_T, &connected);
+	outcome = ask(&t, ret_text);
+	if (r->as_browser && outcome == TRIAL_ANSWERED)
+		outcome = follow_redirects(&t, ret_text);
 	curl_easy_cleanup(easy);
 	curl_slist_free_all(routes);
 	curl_slist_free_all(headers);
-	outcome = judge(code, status, body.text, ret_text);
-	return status || connected ? outcome : TRIAL_UNREACHED;
+	return outcome;
 }

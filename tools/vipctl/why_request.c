@@ -8,7 +8,8 @@ void why_try_request(json_object *o, struct findings *found)
 {
 	json_object *r = get(o, "request");
 	AUTO_FREE char *port = join_endpoint(get_text(r, "address", ""), (int)get_int(r, "port"));
-	const struct trial_request request = {get_text(r, "url", NULL), port, get_bool(r, "grpc")};
+	const struct trial_request request = {get_text(r, "url", NULL), port, get_bool(r, "grpc"),
+		.as_browser = !get_bool(r, "grpc")};
 	AUTO_FREE char *text = NULL;
 	enum trial_outcome outcome;
 
@@ -21,10 +22,17 @@ void why_try_request(json_object *o, struct findings *found)
 	else if (outcome == TRIAL_REFUSED)
 		findings_add(found, SEVERITY_WARNING, NULL, "try it from a client that may use it",
 			"it is not known whether the backend answers (%s)", text);
+	else if (outcome == TRIAL_SERVER_ERROR)
+		findings_add(found, SEVERITY_ERROR, NULL, "look at the application's log",
+			"the application answers with %s", text);
+	else if (outcome == TRIAL_CIRCLE)
+		findings_add(found, SEVERITY_ERROR, NULL,
+			"if the application redirects to HTTPS, let it trust the header "
+			"X-Forwarded-Proto",
+			"the site redirects in a circle (%s)", text);
 	else
 		findings_add(found, SEVERITY_ERROR, NULL,
 			"see whether the backend hangs, or speaks HTTPS or gRPC; HAProxy's log has "
-			"the "
-			"request: journalctl -u vipd-ingress",
+			"the request: journalctl -u vipd-ingress",
 			"the backend does not answer a request by %s (%s)", port, text);
 }
