@@ -33,9 +33,8 @@ static json_object *ask_pool(const struct options *o, const char *name)
 	AUTO_JSON json_object *pools = NULL;
 	json_object *pool;
 
-	if (client_ask(o->socket, "GET", "/v1/pools", &pools) != 0)
+	if (ask_pools(o, true, &pools) != 0)
 		return NULL;
-	disarm_answer(pools);
 	pool = json_object_get(find_pool(pools, name));
 	if (!pool)
 		tell_lines("somebody has just deleted pool %s", name);
@@ -44,14 +43,14 @@ static json_object *ask_pool(const struct options *o, const char *name)
 
 /* ---- nodes ---- */
 
-char *expose_nodes(json_object *pool, bool outside)
+char *expose_nodes(json_object *pool, const char *key)
 {
 	char *text;
 	size_t n;
 	FILE *out = open_memstream(&text, &n);
 
 	FOR_ITEMS (instance, get(pool, "instances")) {
-		const char *address = outside ? get_text(instance, "external", "-") : "-";
+		const char *address = get_text(instance, key, "-");
 
 		if (!*address || strcmp(address, "-") == 0)
 			address = get_text(instance, "address", "?");
@@ -80,7 +79,7 @@ char *expose_destination(json_object *pool)
 
 	if (*address6)
 		return xasprintf("%s and %s", address, address6);
-	return *address ? xstrdup(address) : expose_nodes(pool, true);
+	return *address ? xstrdup(address) : expose_nodes(pool, "external");
 }
 
 /* ---- the address ---- */
@@ -273,7 +272,7 @@ static enum certificate_state state_of(json_object *instance, const char *host, 
 static void tell_certificate(
 	json_object *pool, json_object *instance, const char *host, enum certificate_state state)
 {
-	const char *node = get_text(instance, "address", "?");
+	const char *node = get_text(instance, "host", "?");
 	AUTO_FREE char *destination = expose_destination(pool),
 		       *own = own_certificate_of(pool, host);
 	AUTO_FREE char *flaw = own ? flaw_of(instance, own) : NULL;
@@ -379,7 +378,7 @@ static enum trial_outcome ask_backends(
 static enum trial_outcome ask_site(const struct options *o, json_object *pool,
 	const struct entrance *e, const char *url, char **ret_text)
 {
-	AUTO_FREE char *nodes = expose_nodes(pool, false);
+	AUTO_FREE char *nodes = expose_nodes(pool, "address");
 	AUTO_FREE char *node = xstrndup(nodes, strcspn(nodes, ",")),
 		       *port = join_endpoint(str_or(e->options.at[0], node), 443);
 	enum trial_outcome outcome =
@@ -399,7 +398,7 @@ static void tell_authority(const struct options *o, const char *name, const char
 		AUTO_FREE char *flaw = flaw_of(instance, end);
 
 		if (flaw)
-			tell_lines("on %s, %s", get_text(instance, "address", "?"), flaw);
+			tell_lines("on %s, %s", get_text(instance, "host", "?"), flaw);
 	}
 }
 

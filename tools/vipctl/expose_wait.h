@@ -27,7 +27,7 @@ enum expose_working {
 unsigned int expose_find_working(const struct options *o, json_object *pool,
 	const struct entrance *e, unsigned int wanted, bool patient);
 
-/* "10.0.0.11, 10.0.0.12": the nodes that run it; with `outside`, as clients know them. Caller frees. */
-char *expose_nodes(json_object *pool, bool outside);
+/* "10.0.0.11, 10.0.0.12": the nodes that run it, by their "address", "external" address or "host". Caller frees. */
+char *expose_nodes(json_object *pool, const char *key);
 /* Where DNS must point to. Caller frees. */
 char *expose_destination(json_object *pool);

@@ -97,6 +97,24 @@ int host_find_member(const struct options *o, const char *name, struct named_hos
 	return choose(&s, members, has_name, ret);
 }
 
+const char *host_name_of(const struct options *o, const char *address)
+{
+	static json_object *members;
+	struct search s = {.name = ""};
+
+	if (!members) {
+		members = client_get(o->socket, "/v1/nodes", "") ?: json_object_new_array();
+		disarm_answer(members);
+	}
+	FOR_ITEMS (m, members)
+		if (strcmp(get_text(m, "address", ""), address) == 0 && !get_bool(m, "replaced"))
+			s.name = get_text(m, "host", "");
+	FOR_ITEMS (m, members)
+		if (has_name(&s, m) && strcmp(get_text(m, "address", ""), address) != 0)
+			return address;
+	return *s.name ? s.name : address;
+}
+
 /* ---- the resolver ---- */
 
 /* Leaves out addresses with a scope, such as fe80::1%eth0 from LLMNR: no node is known by one. */

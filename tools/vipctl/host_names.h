@@ -22,3 +22,5 @@ int host_find_member(const struct options *o, const char *name, struct named_hos
 int host_find(const struct options *o, const char *name, struct named_host *ret);
 /* In HOST or HOST:PORT, a name becomes its address; everything else stays. Caller frees. NULL: it means no single host (told). */
 char *host_resolve_endpoint(const struct options *o, const char *text);
+/* What people call the node with this address: its name if no other node has that, else `address`. Disarmed. Asks vipd once. */
+const char *host_name_of(const struct options *o, const char *address);

@@ -11,11 +11,29 @@
 #include "client.h"
 #include "disarm.h"
 #include "exposure.h"
+#include "host_names.h"
 #include "style.h"
 
 #define CLOSING                                                                                 \
 	"warning: pool %s will close its ports at %s in 12 s. If DNS points there, change it: " \
 	"those clients will be refused."
+
+void prepare_pool(const struct options *o, json_object *pool)
+{
+	disarm_answer(pool);
+	FOR_ITEMS (instance, get(pool, "instances"))
+		put_string(instance, "host", host_name_of(o, get_text(instance, "address", "?")));
+}
+
+int ask_pools(const struct options *o, bool for_people, json_object **ret)
+{
+	int status = client_ask(o->socket, "GET", "/v1/pools", ret);
+
+	if (status == 0 && for_people)
+		FOR_ITEMS (pool, *ret)
+			prepare_pool(o, pool);
+	return status;
+}
 
 json_object *find_pool(json_object *pools, const char *name)
 {
@@ -125,7 +143,7 @@ int tell_missing(json_object *pool, int64_t version)
 
 		if (!error)
 			continue;
-		tell_lines("%s: %s", get_text(instance, "address", "?"), error);
+		tell_lines("%s: %s", get_text(instance, "host", "?"), error);
 		status = STATUS_FAILED;
 	}
 	tell_lines("%" PRId64 " of %" PRId64 " nodes run version %" PRId64

@@ -4,6 +4,12 @@
 #include <json-c/json.h>
 #include <stdbool.h>
 
+#include "vipctl.h"
+
+/* Makes a pool fit to be shown: disarms it, and gives each instance a "host" (host_name_of()). Takes NULL. */
+void prepare_pool(const struct options *o, json_object *pool);
+/* All pools, prepared if they are `for_people`. 0, or the exit status (told). */
+int ask_pools(const struct options *o, bool for_people, json_object **ret);
 /* The one of this name among them; NULL: there is none. */
 json_object *find_pool(json_object *pools, const char *name);
 bool does_run(json_object *instance);

@@ -201,7 +201,7 @@ static int make_change(struct change *c)
 	while (!status && !over) {
 		AUTO_JSON json_object *pools = NULL;
 
-		status = client_ask(c->options->socket, "GET", "/v1/pools", &pools);
+		status = ask_pools(c->options, false, &pools);
 		if (!status)
 			status = advance(c, pools, &over);
 		if (!status && !over)
@@ -209,7 +209,7 @@ static int make_change(struct change *c)
 	}
 	if (status)
 		return status;
-	disarm_answer(c->pool);
+	prepare_pool(c->options, c->pool);
 	tell_change(c);
 	return 0;
 }
@@ -224,7 +224,7 @@ static bool take_back(const struct change *c)
 	const char *document = json_object_to_json_string(get(c->before, "document"));
 	AUTO_JSON json_object *pools = NULL, *written = NULL;
 
-	if (!c->written || !c->worked || client_ask(o->socket, "GET", "/v1/pools", &pools) != 0 ||
+	if (!c->written || !c->worked || ask_pools(o, false, &pools) != 0 ||
 		expose_find_working(o, find_pool(pools, name), &c->request->entrance, c->worked,
 			true) == c->worked)
 		return false;
@@ -333,7 +333,7 @@ static int run_https(const struct options *o, const struct expose_request *r, bo
 		tell_lines("%s will work as soon as that VIP exists", url);
 	ready = ready && vip_exists && (e->redirect || expose_wait_answer(o, c.pool, e, url));
 	taken_back = !ready && take_back(&c);
-	nodes = expose_nodes(c.pool, false);
+	nodes = expose_nodes(c.pool, "host");
 	destination = e->options.at[0] ? entrance_addresses(&e->options, " and ")
 				       : expose_destination(c.pool);
 	if (o->json) {

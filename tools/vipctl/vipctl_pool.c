@@ -9,6 +9,7 @@
 #include "client.h"
 #include "columns.h"
 #include "disarm.h"
+#include "host_names.h"
 #include "pool_state.h"
 #include "vipctl.h"
 
@@ -256,16 +257,6 @@ static int run_diff_files(const char *old_path, const char *new_path)
 
 /* ---- the pools of the cluster ---- */
 
-/* All pools. 0, or the exit status. */
-static int ask_pools(const struct options *o, json_object **ret)
-{
-	int status = client_ask(o->socket, "GET", "/v1/pools", ret);
-
-	if (status == 0 && !o->json)
-		disarm_answer(*ret);
-	return status;
-}
-
 /* With Mesos the tables have the words of Edge-LB. */
 static bool has_mesos(const struct options *o)
 {
@@ -278,7 +269,7 @@ static int run_list(const struct options *o)
 {
 	static const char *const headings[] = {"NAME", "APIVERSION", "COUNT", "ROLE", "PORTS"};
 	json_object *pools = NULL;
-	int status = ask_pools(o, &pools);
+	int status = ask_pools(o, !o->json, &pools);
 	struct columns *c;
 	bool mesos;
 
@@ -327,11 +318,15 @@ static bool show_address(json_object *pool, const struct address_keys *keys)
 	putchar('\n');
 	FOR_ITEMS (instance, instances) {
 		const char *error = get_text(instance, keys->error, NULL);
+		const char *host = get_text(instance, "host", "?");
 
 		if (!get(instance, keys->holds))
 			continue;
-		printf("%s has the address %s%s%s\n", get_text(instance, "address", "?"), address,
-			error ? ", but " : ".", str_or(error, ""));
+		if (get_bool(instance, "silent"))
+			printf("%s had the address %s before it fell silent.\n", host, address);
+		else
+			printf("%s has the address %s%s%s\n", host, address, error ? ", but " : ".",
+				str_or(error, ""));
 		refused |= error != NULL;
 		found = true;
 	}
@@ -339,7 +334,7 @@ static bool show_address(json_object *pool, const struct address_keys *keys)
 		printf("No node has the address %s.\n", address);
 	FOR_ITEMS (instance, instances)
 		if (get(instance, keys->error) && !get(instance, keys->holds))
-			printf("%s cannot take it: %s\n", get_text(instance, "address", "?"),
+			printf("%s cannot take it: %s\n", get_text(instance, "host", "?"),
 				get_text(instance, keys->error, ""));
 	return found && !refused;
 }
@@ -364,7 +359,7 @@ static void show_closed(json_object *instance)
 	json_object_object_foreach(closed, application, text)
 	{
 		(void)application;
-		printf("%s cannot open %s.\n", get_text(instance, "address", "?"),
+		printf("%s cannot open %s.\n", get_text(instance, "host", "?"),
 			json_object_get_string(text));
 	}
 }
@@ -379,7 +374,7 @@ static int show_faults(json_object *instance, const char *kind)
 	putchar('\n');
 	json_object_object_foreach(faults, name, why)
 	{
-		printf("%s on %s: %s.\n", name, get_text(instance, "address", "?"),
+		printf("%s on %s: %s.\n", name, get_text(instance, "host", "?"),
 			json_object_get_string(why));
 	}
 	return json_object_object_length(faults);
@@ -389,7 +384,7 @@ static int show_status(const struct options *o, json_object *pool)
 {
 	const char *const headings[] = {"NAME", has_mesos(o) ? "TASK ID" : "INSTANCE", "STATE"};
 	AUTO_FREE char *needs = pool_role_needs(get_text(get(pool, "document"), "role", "?"));
-	int64_t wanted = count_wanted(pool), running = count_running(pool, 0);
+	int64_t wanted = count_wanted(pool), running = 0;
 	json_object *instances = get(pool, "instances"), *lost = get(pool, "lost");
 	struct columns *c = columns_new(3, headings);
 	bool fails = false;
@@ -400,30 +395,35 @@ static int show_status(const struct options *o, json_object *pool)
 
 		columns_add(c, "%s", get_text(pool, "name", "?"));
 		columns_add(c, "%s.%s", get_text(pool, "name", "?"),
-			get_text(instance, "address", "?"));
-		columns_add(c, "%s%s%s%s", *error ? "problem: " : get_text(instance, "state", "?"),
-			error, *certificates ? "; no new certificate for " : "", certificates);
+			get_text(instance, "host", "?"));
+		columns_add(c, "%s%s%s%s%s", get_bool(instance, "silent") ? "silent; last report: " : "",
+			*error ? "problem: " : get_text(instance, "state", "?"), error,
+			*certificates ? "; no new certificate for " : "", certificates);
 	}
 	columns_print(c, stdout, 0);
 	FOR_ITEMS (instance, instances) {
+		running += does_run(instance);
+		if (does_run(instance) && get(instance, "error") && get_int(instance, "version") &&
+			!get_bool(instance, "silent"))
+			printf("\n%s still serves version %" PRId64 ".\n", get_text(instance, "host", "?"),
+				get_int(instance, "version"));
 		show_closed(instance);
 		fails |= show_faults(instance, "down") || get(instance, "closed") ||
 			 get(instance, "incomplete");
 		show_faults(instance, "unchecked");
 		if (get(instance, "incomplete"))
 			printf("\n%s has more faults than it can report.\n",
-				get_text(instance, "address", "?"));
+				get_text(instance, "host", "?"));
 	}
 	if (running < wanted)
 		printf("\n%" PRId64 " of %" PRId64 " instances run.\nA node needs %s.\n", running,
 			wanted, needs);
-	for (size_t i = 0; i < get_length(lost); i++)
+	FOR_ITEMS (node, lost)
 		printf("\nAn update that was made on %s is lost: somebody else changed the pool "
 		       "at the same time, and version %" PRId64 " is theirs. Make it again if "
 		       "you still want it.\n",
-			json_object_get_string(json_object_array_get_idx(lost, i)),
-			get_int(pool, "version"));
-	return !show_addresses(pool) || running < wanted || fails;
+			host_name_of(o, json_object_get_string(node)), get_int(pool, "version"));
+	return !show_addresses(pool) || count_running(pool, 0) < wanted || fails;
 }
 
 /* One row for each node that has this frontend. */
@@ -477,28 +477,23 @@ static int show_document(const struct options *o, json_object *pool)
 	return 0;
 }
 
-static int show_json(json_object *pool)
-{
-	print_json(pool);
-	return 0;
-}
-
 static int run_on_pool(const struct options *o, const char *name,
 	int (*show)(const struct options *o, json_object *pool))
 {
-	json_object *pools = NULL, *pool;
-	int status = ask_pools(o, &pools);
+	AUTO_JSON json_object *pools = NULL;
+	json_object *pool;
+	int status = ask_pools(o, !o->json, &pools);
 
 	if (status)
 		return status;
 	pool = find_pool(pools, name);
 	if (!pool)
 		fprintf(stderr, "vipctl: there is no pool %s; vipctl pool list shows all\n", name);
-	status = STATUS_FAILED;
-	if (pool)
-		status = o->json && show != show_document ? show_json(pool) : show(o, pool);
-	json_object_put(pools);
-	return status;
+	else if (o->json && show != show_document)
+		print_json(pool);
+	else
+		return show(o, pool);
+	return pool ? 0 : STATUS_FAILED;
 }
 
 /* ---- changing them ---- */
@@ -546,10 +541,9 @@ int confirm_pool(const struct options *o, json_object *written)
 	while (!done) {
 		json_object *pools = NULL, *pool;
 
-		status = client_ask(o->socket, "GET", "/v1/pools", &pools);
+		status = ask_pools(o, true, &pools);
 		if (status)
 			return status;
-		disarm_answer(pools);
 		pool = find_pool(pools, name);
 		done = is_lost(pool, written) || is_refused(pool, version) ||
 		       count_running(pool, version) >=
@@ -596,7 +590,7 @@ static int write_pool(
 		return STATUS_FAILED;
 	for (size_t i = 0; i < p->n_warnings; i++)
 		tell(path, p->warnings[i]);
-	status = update ? ask_pools(o, &pools) : 0;
+	status = update ? ask_pools(o, !o->json, &pools) : 0;
 	before = pools ? find_pool(pools, p->name) : NULL;
 	if (pools && !before)
 		fprintf(stderr, "vipctl: there is no pool %s; vipctl pool create makes it\n",
@@ -670,7 +664,7 @@ static int run_diff_cluster(const struct options *o, const char *path)
 	struct pool *new = read_pool(path), *old = NULL;
 	AUTO_FREE char *error = NULL;
 	json_object *pools = NULL, *before;
-	int status = new ? ask_pools(o, &pools) : STATUS_FAILED;
+	int status = new ? ask_pools(o, !o->json, &pools) : STATUS_FAILED;
 
 	before = pools ? get(find_pool(pools, new->name), "document") : NULL;
 	if (before) {

@@ -22,8 +22,8 @@ struct list {
 	json_object *pools;
 };
 
-/* What a node says of a pool, with the addresses that clients know. */
-static void add_instance(json_object *pool, const struct node_report *report)
+/* What a node says of a pool, with the addresses that clients know. `silent`: it may be out of date. */
+static void add_instance(json_object *pool, const struct node_report *report, bool silent)
 {
 	const char *name = json_object_get_string(json_object_object_get(pool, "name"));
 	json_object *instance = report_pool(report, name).json, *copy = NULL;
@@ -32,6 +32,7 @@ static void add_instance(json_object *pool, const struct node_report *report)
 		return;
 	put_string(copy, "address", report->address);
 	put_string(copy, "external", report->external);
+	put_bool(copy, "silent", silent);
 	json_object_array_add(json_object_object_get(pool, "instances"), copy);
 }
 
@@ -52,10 +53,13 @@ static void count_node(json_object *pool, const struct node_report *report)
 
 static void take_report(const struct list *l, const struct node_report *report, bool up)
 {
+	bool unheard = report != balancer_report(l->daemon->balancer) &&
+		       liveness_get_self(cluster_liveness(l->daemon->cluster)) == GOSSIP_SELF_CUT_OFF;
+
 	for (size_t i = 0; report && i < json_object_array_length(l->pools); i++) {
 		json_object *pool = json_object_array_get_idx(l->pools, i);
 
-		add_instance(pool, report);
+		add_instance(pool, report, !up || unheard);
 		if (up)
 			count_node(pool, report);
 	}
