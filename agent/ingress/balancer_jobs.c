@@ -125,6 +125,7 @@ void balancer_start_job(struct balancer *b)
 	watchdog_set_short(b->watchdog, b->n && find_primaries(b, j));
 	if (b->acme)
 		j->news = acme_take(b->acme);
+	j->thorough |= j->news.n > 0; /* so that the report has the new certificates */
 	(void)find_stranded(b);
 	copy_instances(b, j);
 	b->job = j;

@@ -262,6 +262,8 @@ static void find_faults(struct job *j)
 			i->faults = faults_find(
 				j->settings.folder, p, fresh ? fresh : j->report.had, j->tasks);
 			own_certificates_report(&j->settings, p, i->faults);
+			json_object_object_add(i->faults, "sites",
+				own_certificates_of_sites(&j->settings, p, j->tasks));
 		}
 		pool_free(p);
 	}

@@ -57,6 +57,17 @@ static void test_shorten(void **state)
 	json_object_put(json);
 }
 
+static void test_sites_go_before_faults(void **state)
+{
+	json_object *json = json_tokener_parse(
+		"{\"pools\":{\"a\":{\"down\":{\"x\":\"y\"}},\"b\":{\"sites\":{\"b.org\":null}}}}");
+
+	report_shorten(json, strlen(json_object_to_json_string(json)) - 1);
+	assert_string_equal(json_object_to_json_string_ext(json, JSON_C_TO_STRING_PLAIN),
+		"{\"pools\":{\"a\":{\"down\":{\"x\":\"y\"}},\"b\":{}}}");
+	json_object_put(json);
+}
+
 static void test_networks(void **state)
 {
 	struct node_report report = report_read(
@@ -78,6 +89,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_tidy),
 		cmocka_unit_test(test_shorten),
+cmocka_unit_test(test_sites_go_before_faults),
 		cmocka_unit_test(test_networks),
 	};
 

@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "expose_list.h"
 
+#include <time.h>
+
 #include "agent/base/util.h"
+#include "agent/ingress/acme/certificate.h"
 #include "agent/ingress/pool/pool.h"
+#include "agent/ingress/pool/report.h"
 #include "answer.h"
-#include "client.h"
 #include "exposure_options.h"
+#include "pool_state.h"
 
 /* With those of its pool, so that the command with these options makes the same entrance. Caller frees. */
 static char *all_options(const struct exposure *x, const struct entrance *e)
@@ -65,22 +69,79 @@ static void show(json_object *list)
 	columns_print(c, stdout, 0);
 }
 
+/* One row for all nodes that have this certificate. It takes the site out of their reports. */
+static void add_site(
+	struct columns *c, json_object *pool, const char *site, json_object *certificate)
+{
+	int64_t expires = get_int(certificate, "expires");
+	AUTO_FREE char *date =
+		certificate_say_date(expires < time(NULL) ? "expired " : "", expires);
+	AUTO_FREE char *hosts = NULL;
+	size_t n;
+	FILE *out = open_memstream(&hosts, &n);
+
+	FOR_ITEMS (instance, get(pool, "instances")) {
+		json_object *sites = get(instance, "sites"), *own;
+
+		if (json_object_object_get_ex(sites, site, &own) &&
+			json_object_equal(own, certificate)) {
+			fprintf(out, "%s%s", ftell(out) ? ", " : "",
+				get_text(instance, "host", "?"));
+			json_object_object_del(sites, site);
+		}
+	}
+	fclose(out);
+	columns_add(c, "%s", site);
+	columns_add(c, "%s", get_text(certificate, "issuer", "?"));
+	columns_add(c, "%s", certificate ? date : "?");
+	columns_add(c, "%s", hosts);
+}
+
+/* Of all pools, also those that people have written. NULL: no node reports any. */
+static struct columns *list_sites(json_object *pools)
+{
+	static const char *const headings[] = {"SITE", "ISSUER", "EXPIRES", "ON"};
+	struct columns *c = NULL;
+
+	FOR_ITEMS (pool, pools)
+		FOR_ITEMS (instance, get(pool, "instances")) {
+			AUTO_JSON json_object *sites = NULL;
+
+			if (!json_object_is_type(get(instance, "sites"), json_type_object) ||
+				json_object_deep_copy(get(instance, "sites"), &sites, NULL) < 0)
+				continue;
+			if (json_object_object_length(sites) == REPORT_SITES_MAX)
+				tell_lines("only the first %d sites of pool %s are listed",
+					REPORT_SITES_MAX, get_text(pool, "name", "?"));
+			json_object_object_foreach(sites, site, certificate)
+			{
+				c = c ?: columns_new(ARRAY_SIZE(headings), headings);
+				add_site(c, pool, site, certificate);
+			}
+		}
+	return c;
+}
+
 int expose_list(const struct options *o)
 {
 	AUTO_JSON json_object *pools = NULL, *list = json_object_new_array();
-	int status = client_ask(o->socket, "GET", "/v1/pools", &pools);
+	int status = ask_pools(o, !o->json, &pools);
+	struct columns *sites;
 
 	if (status)
 		return status;
 	FOR_ITEMS (pool, pools)
 		add_pool(list, pool);
-	if (!o->json)
-		disarm_answer(list);
+	sites = o->json ? NULL : list_sites(pools);
 	if (o->json)
 		print_json(list);
 	else if (get_length(list))
 		show(list);
-	else
+	else if (!sites)
 		puts("Nothing is exposed. vipctl expose --help says how.");
+	if (sites) {
+		fputs(get_length(list) ? "\n" : "", stdout);
+		columns_print(sites, stdout, 0);
+	}
 	return 0;
 }

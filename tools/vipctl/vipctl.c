@@ -243,7 +243,7 @@ static const struct command commands[] = {
 		"vipctl expose db:5432 --on 0.0.0.0:5432\n"
 		"  TCP at a port of every public node.\n"
 		"vipctl expose\n"
-		"  Lists what is exposed.\n"
+		"  Lists what is exposed, and the certificate of each site.\n"
 		"vipctl join --public --accept-terms makes a node public, and accepts the terms "
 		"of\n"
 		"the certificate authority. The node needs the package vipd-ingress.\n"

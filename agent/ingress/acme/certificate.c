@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/ingress/acme/certificate.h"
 
+#include <ctype.h>
 #include <gnutls/x509.h>
 #include <sodium.h>
 #include <stdio.h>
 
+#include "agent/base/items.h"
+#include "agent/base/utf8.h"
 #include "agent/base/util.h"
 
 /* ---- names ---- */
@@ -163,6 +166,68 @@ bool certificate_is_list(const char *text)
 		gnutls_x509_crt_deinit(list[i]);
 	gnutls_free(list);
 	return true;
+}
+
+char *certificate_say_date(const char *words, int64_t when)
+{
+	const time_t t = (time_t)when;
+	char date[32] = "?";
+	struct tm tm;
+
+	if (gmtime_r(&t, &tm))
+		(void)strftime(date, sizeof(date), "%F %H:%M UTC", &tm);
+	return xasprintf("%s%s", words, date);
+}
+
+/* The common name alone can say little: "R11". */
+static json_object *describe(gnutls_x509_crt_t c)
+{
+	char company[65] = "", name[65] = ""; /* the limits of RFC 5280 */
+	json_object *o = json_object_new_object();
+	AUTO_FREE char *issuer = NULL;
+
+	gnutls_x509_crt_get_issuer_dn_by_oid(
+		c, GNUTLS_OID_X520_ORGANIZATION_NAME, 0, 0, company, &(size_t){sizeof(company)});
+	gnutls_x509_crt_get_issuer_dn_by_oid(
+		c, GNUTLS_OID_X520_COMMON_NAME, 0, 0, name, &(size_t){sizeof(name)});
+	issuer = strstr(name, company) ? xstrdup(name) : xasprintf("%s %s", company, name);
+	for (char *at = issuer; *at; at += utf8_length(at))
+		if (!utf8_length(at))
+			*at = '?';
+	json_object_object_add(o, "issuer",
+		json_object_new_string(gnutls_x509_crt_check_issuer(c, c) ? CERTIFICATE_SELF_SIGNED : issuer));
+	json_object_object_add(o, "expires", json_object_new_int64(gnutls_x509_crt_get_expiration_time(c)));
+	return o;
+}
+
+static void index_name(json_object *index, char *name, json_object *description)
+{
+	for (char *c = name; *c; c++)
+		*c = (char)tolower((unsigned char)*c);
+	if (!json_object_object_get_ex(index, name, NULL))
+		json_object_object_add(index, name, json_object_get(description));
+}
+
+void certificate_index(const char *text, json_object *index)
+{
+	const gnutls_datum_t datum = {(uint8_t *)text, (unsigned int)strlen(text)};
+	AUTO_JSON json_object *description = NULL;
+	char name[256] = "";
+	gnutls_x509_crt_t c;
+	int type = 0;
+
+	gnutls_x509_crt_init(&c);
+	if (gnutls_x509_crt_import(c, &datum, GNUTLS_X509_FMT_PEM) >= 0)
+		description = describe(c);
+	index_name(index, name, description);
+	if (gnutls_x509_crt_get_dn_by_oid(c, GNUTLS_OID_X520_COMMON_NAME, 0, 0, name, &(size_t){sizeof(name)}) >= 0)
+		index_name(index, name, description);
+	for (unsigned int i = 0; type >= 0; i++) {
+		type = gnutls_x509_crt_get_subject_alt_name(c, i, name, &(size_t){sizeof(name)}, NULL);
+		if (type == GNUTLS_SAN_DNSNAME)
+			index_name(index, name, description);
+	}
+	gnutls_x509_crt_deinit(c);
 }
 
 /* ---- accounts ---- */

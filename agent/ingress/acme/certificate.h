@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /* Certificates as text: what is in them, and what their files are called. Pure. */
+#include <json-c/json.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -27,6 +28,13 @@ const char *certificate_read(const char *text, const char *host, struct validity
 const char *certificate_examine(const char *text, const char *host, struct validity *ret);
 /* Whether the text has certificates, with or without a key. */
 bool certificate_is_list(const char *text);
+
+#define CERTIFICATE_SELF_SIGNED "self-signed"
+/* Adds {"issuer": "Let's Encrypt R11", "expires": 1742529989} to an object, under each name of the text's first certificate, and
+ * under "". Keys that exist stay. */
+void certificate_index(const char *text, json_object *index);
+/* The words, and "2025-03-21 04:06 UTC". Caller frees. */
+char *certificate_say_date(const char *words, int64_t when);
 
 #define AUTHORITY_STRLEN 9
 

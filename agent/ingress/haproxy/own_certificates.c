@@ -10,11 +10,14 @@
 
 #include "agent/base/array.h"
 #include "agent/base/checksum.h"
+#include "agent/base/items.h"
 #include "agent/base/state_file.h"
 #include "agent/base/text.h"
 #include "agent/base/util.h"
 #include "agent/ingress/acme/certificate.h"
 #include "agent/ingress/haproxy/folder.h"
+#include "agent/ingress/haproxy/spares.h"
+#include "agent/ingress/pool/report.h"
 
 #define SECRET "$SECRETS/"
 #define FILE_MAX 1000000 /* bytes */
@@ -101,17 +104,6 @@ static char *read_with_key(const char *path, char **ret_error)
 	return chain ? certificate_join(str_or(key, ""), chain) : NULL;
 }
 
-static char *say_date(const char *words, int64_t when)
-{
-	const time_t t = (time_t)when;
-	char date[32] = "?";
-	struct tm tm;
-
-	if (gmtime_r(&t, &tm))
-		(void)strftime(date, sizeof(date), "%F %H:%M UTC", &tm);
-	return xasprintf("%s %s", words, date);
-}
-
 /* The first host name that should have this certificate, and is not in it; NULL: none. */
 static const char *find_stranger(const struct pool *p, const struct own *own, const char *text)
 {
@@ -140,9 +132,9 @@ static char *find_flaw(
 	if (error)
 		return xstrdup(error);
 	if (ret->until <= time(NULL))
-		return say_date("it has expired at", ret->until);
+		return certificate_say_date("it has expired at ", ret->until);
 	if (ret->from > time(NULL))
-		return say_date("it is not valid before", ret->from);
+		return certificate_say_date("it is not valid before ", ret->from);
 	host = find_stranger(p, own, text);
 	return host ? xasprintf("it is not for %s", host) : NULL;
 }
@@ -426,7 +418,8 @@ static void report_file(const struct haproxy_settings *settings, const struct po
 	else if (flaw)
 		add_fault(faults, "unfit", path, flaw);
 	else if (v.until - time(NULL) < (v.until - v.from) / LAST_PART)
-		add_fault(faults, "expiring", path, say_date("it expires at", v.until));
+		add_fault(
+			faults, "expiring", path, certificate_say_date("it expires at ", v.until));
 }
 
 static void report_authority(const struct haproxy_settings *settings, const struct pool *p,
@@ -479,4 +472,103 @@ void own_certificates_report(
 					xstrdup("no certificate of its frontend is for this name"));
 		}
 	}
+}
+
+/* ---- which certificate each site has ---- */
+
+static void index_file(const char *path, json_object *index)
+{
+	AUTO_FREE char *error = NULL, *text = read_text(path, &error);
+
+	certificate_index(str_or(text, ""), index);
+}
+
+/* The authority's folder can have thousands, so only those of `hosts` are read there. NULL: all. */
+static void index_folder(const char *folder, json_object *hosts, json_object *index)
+{
+	glob_t files = folder ? find_files(folder, "*.pem", 0) : (glob_t){0};
+
+	for (size_t i = 0; i < files.gl_pathc; i++) {
+		const char *file = strrchr(files.gl_pathv[i], '/') + 1;
+		AUTO_FREE char *host = xstrndup(file, strcspn(file, "_"));
+
+		if (!hosts || json_object_object_get_ex(hosts, host, NULL))
+			index_file(files.gl_pathv[i], index);
+	}
+	globfree(&files);
+}
+
+/* In the order of its `bind` line. The caller puts it. */
+static json_object *index_frontend(const struct haproxy_settings *settings, const struct pool *p,
+	const struct pool_frontend *f, json_object *hosts)
+{
+	AUTO_FREE char *sites = haproxy_site_certificates(settings, p);
+	json_object *index = json_object_new_object();
+
+	for (size_t i = 0; i < (f->n_certificates ?: 1); i++)
+		if (f->n_certificates && str_starts_with(f->certificates[i], SECRET)) {
+			const struct own own = {f->certificates[i], OWN_LISTED};
+			AUTO_FREE char *copy = copy_of(settings, p, &own),
+				       *path = path_of(settings, &own);
+
+			index_file(access(copy, F_OK) == 0 ? copy : path, index);
+		} else {
+			index_file(settings->certificate, index);
+			index_folder(settings->certificates, hosts, index);
+		}
+	index_folder(sites, NULL, index);
+	return index;
+}
+
+/* Adds the frontend's host names to the keys of `sites`, and returns the new ones likewise. The caller puts them. */
+static json_object *add_hosts(const struct pool *p, const struct pool_frontend *f,
+	const struct slots *tasks, json_object *sites)
+{
+	json_object *hosts = json_object_new_object();
+	AUTO_FREE char *lines = NULL;
+	size_t n;
+	FILE *out = open_memstream(&lines, &n);
+
+	for (size_t i = 0; i < f->link->n_routes; i++)
+		fprintf(out, "%s\n", str_or(f->link->routes[i].host_eq, ""));
+	if (f->protocol == POOL_HTTPS)
+		spares_write_hosts(p, tasks, out);
+	fclose(out);
+	for (char *rest = lines; rest && json_object_object_length(sites) < REPORT_SITES_MAX;) {
+		char *line = strsep(&rest, "\n"), *host = strsep(&line, " ");
+
+		if (*host && !json_object_object_get_ex(sites, host, NULL)) {
+			json_object_object_add(sites, host, NULL);
+			json_object_object_add(hosts, host, NULL);
+		}
+	}
+	return hosts;
+}
+
+/* HAProxy takes the first certificate with the exact name, else the first with a wildcard, else the first of all. */
+json_object *own_certificates_of_sites(
+	const struct haproxy_settings *settings, const struct pool *p, const struct slots *tasks)
+{
+	const struct pool_haproxy *h = p->haproxy;
+	json_object *sites = json_object_new_object();
+
+	for (const struct pool_frontend *f = h->frontends; f < h->frontends + h->n_frontends; f++) {
+		AUTO_JSON json_object *hosts = NULL, *index = NULL;
+
+		if (!pool_ends_tls(f))
+			continue;
+		hosts = add_hosts(p, f, tasks, sites);
+		if (json_object_object_length(hosts))
+			index = index_frontend(settings, p, f, hosts);
+		json_object_object_foreach(hosts, host, found)
+		{
+			AUTO_FREE char *wildcard = xasprintf("*%s", strchrnul(host, '.'));
+
+			if (!json_object_object_get_ex(index, host, &found) &&
+				!json_object_object_get_ex(index, wildcard, &found))
+				found = json_object_object_get(index, "");
+			json_object_object_add(sites, host, json_object_get(found));
+		}
+	}
+	return sites;
 }

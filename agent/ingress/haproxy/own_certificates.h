@@ -20,3 +20,6 @@ uint64_t own_certificates_checksum(const struct haproxy_settings *settings, cons
 /* Adds "unfit" and "expiring" to the pool's report (pool/report.h): what is wrong, by file or host name. */
 void own_certificates_report(
 	const struct haproxy_settings *settings, const struct pool *p, json_object *faults);
+/* The "sites" of that report, whoever has made their certificates. The caller puts it. */
+json_object *own_certificates_of_sites(
+	const struct haproxy_settings *settings, const struct pool *p, const struct slots *tasks);

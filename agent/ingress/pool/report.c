@@ -51,9 +51,13 @@ static void keep_type(json_object *o, const char *key, json_type type)
 		json_object_object_del(o, key);
 }
 
-/* Only members of this type stay. */
-static void keep_all_of_type(json_object *o, json_type type)
+/* The same for a member that should be an object. In it, only members of this type stay. */
+static void keep_map(json_object *parent, const char *name, json_type type)
 {
+	json_object *o;
+
+	keep_type(parent, name, json_type_object);
+	o = json_object_object_get(parent, name);
 	if (!o)
 		return;
 	json_object_object_foreach(o, key, value)
@@ -72,18 +76,14 @@ static void tidy_instance(json_object *instance)
 	keep_type(instance, "error", json_type_string);
 	keep_type(instance, "certificates", json_type_string);
 	keep_type(instance, "certificate_errors", json_type_object);
-	keep_type(instance, "ports", json_type_object);
 	keep_type(instance, "failing", json_type_array);
-	keep_all_of_type(json_object_object_get(instance, "ports"), json_type_int);
-	keep_type(instance, "closed", json_type_object);
-	keep_all_of_type(json_object_object_get(instance, "closed"), json_type_string);
-	keep_type(instance, "down", json_type_object);
-	keep_all_of_type(json_object_object_get(instance, "down"), json_type_string);
+	keep_map(instance, "ports", json_type_int);
+	keep_map(instance, "closed", json_type_string);
+	keep_map(instance, "down", json_type_string);
+	keep_type(instance, "sites", json_type_object);
 	keep_type(instance, "clients_since", json_type_int);
-	keep_type(instance, "unfit", json_type_object);
-	keep_all_of_type(json_object_object_get(instance, "unfit"), json_type_string);
-	keep_type(instance, "unchecked", json_type_object);
-	keep_all_of_type(json_object_object_get(instance, "unchecked"), json_type_string);
+	keep_map(instance, "unfit", json_type_string);
+	keep_map(instance, "unchecked", json_type_string);
 	for (size_t i = 0; i < ARRAY_SIZE(report_address_keys); i++) {
 		keep_type(instance, report_address_keys[i].holds, json_type_string);
 		keep_type(instance, report_address_keys[i].since, json_type_int);
@@ -99,9 +99,8 @@ static void tidy(json_object *report)
 	keep_type(report, "address", json_type_string);
 	keep_type(report, "external", json_type_string);
 	keep_type(report, "networks", json_type_array);
-	keep_type(report, "pools", json_type_object);
+	keep_map(report, "pools", json_type_object);
 	pools = json_object_object_get(report, "pools");
-	keep_all_of_type(pools, json_type_object);
 	if (!pools)
 		return;
 	json_object_object_foreach(pools, name, instance)
@@ -219,10 +218,16 @@ static json_object *find_longest(json_object *pools)
 
 void report_shorten(json_object *json, size_t max)
 {
-	json_object *pool;
+	json_object *pools = json_object_object_get(json, "pools"), *pool;
 
-	while (strlen(json_object_to_json_string(json)) > max &&
-		(pool = find_longest(json_object_object_get(json, "pools")))) {
+	json_object_object_foreach(pools, name, instance)
+	{
+		(void)name;
+		if (strlen(json_object_to_json_string(json)) <= max)
+			return;
+		json_object_object_del(instance, "sites");
+	}
+	while (strlen(json_object_to_json_string(json)) > max && (pool = find_longest(pools))) {
 		for (size_t i = 0; i < ARRAY_SIZE(fault_keys); i++)
 			json_object_object_del(pool, fault_keys[i]);
 		json_object_object_add(pool, "incomplete", json_object_new_boolean(true));

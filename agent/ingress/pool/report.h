@@ -21,6 +21,9 @@
  *	"all_down"      true: some backend is "down", and no other has a server that works
  *	"no_authority"  true: the node orders no certificates, so $AUTOCERT is self-signed
  *
+ * "sites" has the certificate of each host name with TLS: {"example.com": {"issuer": "NAME", "expires": SECONDS SINCE 1970}}; null:
+ * it is not known. Releases up to 0.5.0 do not say it.
+ *
  * "selects_vips": true, beside "role", says that the node can run a pool whose services name VIPs.
  * "own" has the addresses of the host itself, without those of pools. Releases up to 0.4.0 do not say it.
  * "drained": true, beside "role", says that an operator has drained the whole node.
@@ -38,6 +41,8 @@
 #include "agent/ingress/pool/rules.h"
 #include "ipvs/model.h"
 
+/* For each pool. Their certificates are read every few seconds, and they fill a third of a report. */
+#define REPORT_SITES_MAX 200
 /* In an "error", between a port and the pool that has it. */
 #define POOL_PORT_TAKEN " is that of pool "
 
@@ -88,7 +93,7 @@ struct node_report {
 /* Takes the JSON object over. Another node may say anything: members of another type than above are removed. */
 struct node_report report_read(uint64_t node, json_object *json);
 void report_done(struct node_report *r);
-/* Removes the lists of faults, the longest first, until the text has at most so many bytes. */
+/* Removes the sites, and then the lists of faults, the longest first, until the text has at most so many bytes. */
 void report_shorten(json_object *json, size_t max);
 /* Valid as long as the report, which may be NULL. */
 struct pool_report report_pool(const struct node_report *r, const char *pool);

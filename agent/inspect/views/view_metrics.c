@@ -8,6 +8,7 @@
 #include <sys/resource.h>
 
 #include "agent/base/version.h"
+#include "agent/ingress/acme/certificate.h"
 #include "agent/inspect/views/figures.h"
 #include "agent/inspect/metrics.h"
 #include "agent/inspect/views/view.h"
@@ -265,10 +266,29 @@ static void overlay_metrics(FILE *f, const struct daemon *d)
 
 /* --- pools ------------------------------------------------------------------ */
 
+static void site_metrics(FILE *f, const struct daemon *d, const char *name, const char *pool)
+{
+	json_object *sites =
+		json_object_object_get(report_pool(balancer_report(d->balancer), pool).json, "sites");
+
+	if (!sites)
+		return;
+	json_object_object_foreach(sites, site, c)
+	{
+		const char *issuer = json_object_get_string(json_object_object_get(c, "issuer"));
+
+		if (issuer)
+			metrics_sample(f, name, json_object_get_double(json_object_object_get(c, "expires")),
+				"pool", pool, "site", site, "self_signed",
+				strcmp(issuer, CERTIFICATE_SELF_SIGNED) == 0 ? "yes" : "no", NULL);
+	}
+}
+
 static void pool_metrics(FILE *f, const struct daemon *d)
 {
 	static const char nodes[] = "vipd_pool_nodes";
 	static const char failing[] = "vipd_pool_certificates_failing";
+	static const char expiry[] = "vipd_pool_certificate_expiry_timestamp_seconds";
 	static const struct {
 		const char *name, *type, *help;
 	} metrics[] = {
@@ -291,6 +311,9 @@ static void pool_metrics(FILE *f, const struct daemon *d)
 	for (size_t i = 0; i < n_pools && i < d->config->metrics_max; i++)
 		metrics_sample(f, failing, census_certificates(d->census, &pools[i]) != NULL,
 			"pool", pools[i].name, NULL);
+	metrics_head(f, expiry, "gauge", "When the site's certificate on this node expires.");
+	for (size_t i = 0; i < n_pools && i < d->config->metrics_max; i++)
+		site_metrics(f, d, expiry, pools[i].name);
 	for (size_t m = 0; m < ARRAY_SIZE(metrics); m++) {
 		metrics_head(f, metrics[m].name, metrics[m].type, metrics[m].help);
 		for (size_t i = 0; i < n && i < d->config->metrics_max; i++) {
