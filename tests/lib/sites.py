@@ -31,15 +31,15 @@ Answer = collections.namedtuple("Answer", "status headers body error")
 class Signer:
     """An authority of the operator's own."""
 
-    def __init__(self):
-        self.key = ec.generate_private_key(ec.SECP256R1())
-        self.root = self._sign("root", self.key, x509.BasicConstraints(True, None), -DAY, DAY)
+    def __init__(self, name="root"):
+        self.name, self.key = name, ec.generate_private_key(ec.SECP256R1())
+        self.root = self._sign(name, self.key, x509.BasicConstraints(True, None), -DAY, DAY)
 
     def _sign(self, name, key, extension, since, until):
         def named(text):
             return x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, text)])
         now = datetime.datetime.now(datetime.timezone.utc)
-        made = x509.CertificateBuilder(named("root"), named(name), key.public_key(), x509.random_serial_number(),
+        made = x509.CertificateBuilder(named(self.name), named(name), key.public_key(), x509.random_serial_number(),
                                        now + since, now + until).add_extension(extension, True)
         return made.sign(self.key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM).decode()
 

@@ -71,6 +71,9 @@ def test_life_of_a_certificate(pools, pause):
         first[host] = wait_until(lambda: authority.certificate(both[0], host), f"a certificate for {host}", timeout=90)
         print(f"{host}: a certificate after {time.monotonic() - begin:.1f} s")
         wait_until(lambda: authority.certificate(both[1], host) == first[host], "the other load balancer has the same")
+        wait_until(lambda: any(line.startswith(host) and "Pebble" in line and all(n.address in line for n in both)
+                               for line in pools.private.vipctl("expose", json=False).stdout.splitlines()),
+                   "a node without the pool lists it")
     # Port 80 is for the authority only.
     for path in "/", "/.well-known/acme-challenge/a":
         command = ["curl", "-s", "-o", "/dev/null", "-w", "%{http_code}", f"http://{both[0].address}{path}"]
