@@ -167,6 +167,10 @@ static void loss_sample(struct gossip *g, struct link *l, bool lost)
 
 static void rtt_sample(struct gossip *g, struct link *l, nsec_t since)
 {
+	/* A host that returns answers the probes of its absence late, though it has no queue. */
+	if (l->n_rtt == 0 && g->now - since < TIMEOUT_UNKNOWN)
+		for (size_t i = 0; i < GOSSIP_PROBES_MAX; i++)
+			g->questions[i].late &= g->questions[i].peer != l->peer;
 	l->rtt_us[l->at_rtt] = (g->now - since) / 1000;
 	l->at_rtt = (l->at_rtt + 1) % RTT_WINDOW;
 	l->n_rtt += l->n_rtt < RTT_WINDOW;
