@@ -17,6 +17,8 @@ def deploy_mixture(cluster):
     cluster.deploy("/six", {"VIP_0": "[fd01:d::1]:80"}, instances=2, network="container", families=[6])
     cluster.control("health", task=cluster.tasks("/web")[0]["id"], healthy=False)
     cluster.wait_in_step()
+    wait_until(lambda: not any(node.unchecked() for node in cluster.every_node), "the weights are final")
+    cluster.wait_in_step()
 
 
 @pytest.mark.long
