@@ -318,6 +318,8 @@ def test_only_at_loopback(node, watch):
         w.wait(f"tcp/{NODE}:31001", "no")
     with node.listen(31002, "0.0.0.0"):
         watch("tcp/[::1]:31002").wait("tcp/[::1]:31002", "no")
+    with node.call(lambda: socket.create_server(("::", 31003), family=socket.AF_INET6)):  # IPv6 only, at all addresses
+        watch(f"tcp/{NODE}:31003").wait(f"tcp/{NODE}:31003", "no")
 
 
 def test_bound_to_a_device(node, container, watch):

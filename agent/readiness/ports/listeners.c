@@ -535,14 +535,19 @@ static struct ip_addr find_loopback(const struct backend *b)
 		{.protocol = b->entry.shown.protocol,
 			.address = {.family = AF_INET6, .bytes = {[15] = 1}},
 			.port = b->entry.shown.port},
+		{.protocol = b->entry.shown.protocol,
+			.address = {.family = AF_INET6, .bytes = {[15] = 2}},
+			.port = b->entry.shown.port},
 	};
 
 	/* If there is also a socket at its address, that is docker-proxy. */
 	if (b->entry.shown.state != LISTENING_NO || b->found || !can_ask(b) ||
-		diag_ask(b->all->diag, q, 2) < 0)
+		diag_ask(b->all->diag, q, ARRAY_SIZE(q)) < 0)
 		return (struct ip_addr){0};
-	/* A server at 0.0.0.0 is found at 127.0.0.1, too, and is none of IPv6. */
-	for (size_t i = b->address.family == AF_INET6; i < ARRAY_SIZE(q); i++)
+	/* A server at 0.0.0.0 is found at 127.0.0.1, too, and is none of IPv6. One at :: is also found at ::2. */
+	if (q[2].found == DIAG_LISTENER)
+		q[1] = (struct diag_query){0};
+	for (size_t i = b->address.family == AF_INET6; i < 2; i++)
 		if (q[i].found == DIAG_LISTENER)
 			return q[i].address;
 	return (struct ip_addr){0};
