@@ -517,6 +517,7 @@ static struct overlay_view make_view(const struct cluster *c)
 	add_own(c->node, &v);
 	if (gethostname(v.name, sizeof(v.name)) < 0)
 		*v.name = '\0';
+	liveness_set_own_name(c->liveness, v.name);
 	for (size_t i = 0; i < c->contacts.n; i++) {
 		const struct endpoint *e = &c->contacts.list[i];
 		struct gossip_addr a = overlay_address(&e->address, e->port);

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/cluster/liveness.h"
 
+#include <stdio.h>
+
 #include "agent/base/array.h"
 
 #define HASH_FUNCTION HASH_FNV
@@ -15,21 +17,23 @@ struct known {
 	uint64_t down_life; /* the incarnation that went down last */
 	nsec_t dead_at; /* when that silence is a death, also if this node starts or pauses in it */
 	struct silence silence;
+	int64_t clock_ahead, clock_told; /* s: as confirmed, and by its last message */
 };
 
-/* The nodes that name an address: mostly one. */
+/* The nodes that name an address, or have a host name: mostly one. */
 struct claim {
 	UT_hash_handle hh;
-	struct ip_addr address;
 	size_t n;
 	struct known **by;
+	char key[];
 };
 
 struct liveness {
 	struct healths *healths;
 	nsec_t confirm;
 	struct known *nodes;
-	struct claim *claims;
+	struct claim *claims, *names;
+	char own_name[OVERLAY_NAME_MAX + 1];
 	size_t n_by_status[GOSSIP_STATUS_DOWN + 1];
 	enum gossip_self self;
 	const struct node *own; /* may be NULL */
@@ -43,20 +47,27 @@ struct liveness *liveness_new(const struct health_options *options)
 	return l;
 }
 
+static void claims_clear(struct claim **all)
+{
+	struct claim *c, *next;
+
+	HASH_ITER (hh, *all, c, next) {
+		HASH_DEL(*all, c);
+		free(c->by);
+		free(c);
+	}
+}
+
 static void clear(struct liveness *l)
 {
 	struct known *k, *next_k;
-	struct claim *c, *next_c;
 
 	HASH_ITER (hh, l->nodes, k, next_k) {
 		HASH_DEL(l->nodes, k);
 		free(k);
 	}
-	HASH_ITER (hh, l->claims, c, next_c) {
-		HASH_DEL(l->claims, c);
-		free(c->by);
-		free(c);
-	}
+	claims_clear(&l->claims);
+	claims_clear(&l->names);
 	healths_free(l->healths);
 }
 
@@ -88,29 +99,34 @@ static struct known *find_known(const struct liveness *l, uint64_t id)
 	return k;
 }
 
-static struct claim *find_claim(const struct liveness *l, const struct ip_addr *address)
+static struct claim *claim_find(struct claim *all, const void *key, size_t n)
 {
 	struct claim *c;
 
-	HASH_FIND(hh, l->claims, address, sizeof(*address), c);
+	HASH_FIND(hh, all, key, n, c);
 	return c;
 }
 
-static void claim_add(struct liveness *l, const struct ip_addr *address, struct known *k)
+static struct claim *find_claim(const struct liveness *l, const struct ip_addr *address)
 {
-	struct claim *c = find_claim(l, address);
+	return claim_find(l->claims, address, sizeof(*address));
+}
+
+static void claim_add(struct claim **all, const void *key, size_t n, struct known *k)
+{
+	struct claim *c = claim_find(*all, key, n);
 
 	if (!c) {
-		c = xcalloc(1, sizeof(*c));
-		c->address = *address;
-		HASH_ADD(hh, l->claims, address, sizeof(c->address), c);
+		c = xcalloc(1, sizeof(*c) + n);
+		memcpy(c->key, key, n);
+		HASH_ADD(hh, *all, key, n, c);
 	}
 	*ARRAY_ADD(c->by, c->n) = k;
 }
 
-static void claim_remove(struct liveness *l, const struct ip_addr *address, const struct known *k)
+static void claim_remove(struct claim **all, const void *key, size_t n, const struct known *k)
 {
-	struct claim *c = find_claim(l, address);
+	struct claim *c = claim_find(*all, key, n);
 
 	for (size_t i = 0; c && i < c->n; i++)
 		if (c->by[i] == k) {
@@ -118,7 +134,7 @@ static void claim_remove(struct liveness *l, const struct ip_addr *address, cons
 			break;
 		}
 	if (c && c->n == 0) {
-		HASH_DEL(l->claims, c);
+		HASH_DEL(*all, c);
 		free(c->by);
 		free(c);
 	}
@@ -180,10 +196,15 @@ static bool backdate(struct liveness *l, const struct overlay_node *node, nsec_t
 static void set_node(struct liveness *l, struct known *k, const struct overlay_node *node)
 {
 	for (size_t i = 0; i < k->node.n_addresses; i++)
-		claim_remove(l, &k->node.addresses[i], k);
+		claim_remove(&l->claims, &k->node.addresses[i], sizeof(struct ip_addr), k);
+	if (strcmp(k->node.name, node->name) != 0) {
+		claim_remove(&l->names, k->node.name, strlen(k->node.name), k);
+		if (*node->name)
+			claim_add(&l->names, node->name, strlen(node->name), k);
+	}
 	k->node = *node;
 	for (size_t i = 0; i < k->node.n_addresses; i++)
-		claim_add(l, &k->node.addresses[i], k);
+		claim_add(&l->claims, &k->node.addresses[i], sizeof(struct ip_addr), k);
 }
 
 /* Call it before the health follows. */
@@ -455,4 +476,65 @@ size_t liveness_count_hosts(const struct liveness *l, enum gossip_status status)
 	for (const struct known *k = l->nodes; k && n < l->n_by_status[status]; k = k->hh.next)
 		n += k->node.status == status && liveness_stands_for_host(l, &k->node);
 	return n;
+}
+
+/* ---- for people ---- */
+
+void liveness_set_own_name(struct liveness *l, const char *name)
+{
+	snprintf(l->own_name, sizeof(l->own_name), "%s", name);
+}
+
+/* NULL: it has none for itself. The earlier ids of a host have its name, too. */
+static const char *find_name(const struct liveness *l, const struct ip_addr *address)
+{
+	bool is_own = l->own && node_owns(l->own, address);
+	const struct overlay_node *n = is_own ? NULL : liveness_find(l, address);
+	const char *name = n ? n->name : is_own ? l->own_name : "";
+	const struct claim *c = claim_find(l->names, name, strlen(name));
+
+	if (!*name || str_starts_with(name, "localhost") || (n && strcmp(name, l->own_name) == 0))
+		return NULL;
+	for (size_t i = 0; c && i < c->n; i++)
+		if (!ip_addr_equal(c->by[i]->node.addresses, n ? n->addresses : node_main_address(l->own)))
+			return NULL;
+	return name;
+}
+
+const char *liveness_name(const struct liveness *l, const struct ip_addr *address, uint16_t port,
+	char buf[static HOST_STRLEN])
+{
+	const char *name = l ? find_name(l, address) : NULL;
+
+	if (!name)
+		return port ? endpoint_format(address, port, buf) : ip_addr_format(address, buf);
+	snprintf(buf, HOST_STRLEN, port ? "%s:%u" : "%s", name, port);
+	return buf;
+}
+
+void liveness_take_clock(struct liveness *l, uint64_t id, int64_t ahead)
+{
+	struct known *k = find_known(l, id);
+
+	if (!k)
+		return;
+	if (llabs(ahead) <= LIVENESS_CLOCK_NOISE)
+		k->clock_ahead = 0;
+	else if (llabs(ahead - k->clock_told) <= LIVENESS_CLOCK_NOISE)
+		k->clock_ahead = ahead;
+	k->clock_told = ahead;
+}
+
+int64_t liveness_clock_ahead(const struct liveness *l, uint64_t id)
+{
+	const struct known *k = l ? find_known(l, id) : NULL;
+
+	return k ? k->clock_ahead : 0;
+}
+
+uint64_t liveness_own_time(const struct liveness *l, const struct ip_addr *address, uint64_t us)
+{
+	const struct overlay_node *n = l && us ? liveness_find(l, address) : NULL;
+
+	return n ? us - (uint64_t)(liveness_clock_ahead(l, n->id) * 1000000) : us;
 }

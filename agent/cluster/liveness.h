@@ -82,3 +82,19 @@ bool liveness_word_holds(const struct liveness *l, uint64_t id, uint64_t incarna
 /* As liveness_count(), but only those that stand for their hosts. */
 size_t liveness_count_hosts(const struct liveness *l, enum gossip_status status);
 size_t liveness_count_all(const struct liveness *l); /* at once */
+
+/* ---- for people; those that only read take NULL ---- */
+
+void liveness_set_own_name(struct liveness *l, const char *name);
+#define HOST_STRLEN (OVERLAY_NAME_MAX + sizeof(":65535"))
+/* "host2", or with a port "host2:8080". It is the address if no name is known, or two hosts share it. Returns buf. */
+const char *liveness_name(const struct liveness *l, const struct ip_addr *address, uint16_t port,
+	char buf[static HOST_STRLEN]);
+
+#define LIVENESS_CLOCK_NOISE 2 /* s that a message and the rounding of times can explain */
+/* A node has told a time that is so many seconds ahead of this one's. A message may be late, so two in a row must agree. */
+void liveness_take_clock(struct liveness *l, uint64_t id, int64_t ahead);
+/* In s; negative: it is behind; 0 also if that is not known. */
+int64_t liveness_clock_ahead(const struct liveness *l, uint64_t id);
+/* Converts us since 1970 from the clock of the node with this address to this one's. 0 stays 0. */
+uint64_t liveness_own_time(const struct liveness *l, const struct ip_addr *address, uint64_t us);

@@ -21,6 +21,7 @@ dep_keys = declare_dependency(link_with: lib_keys, dependencies: [dep_base, dep_
 
 # The overlay alive: sockets, keys, threads.
 lib_cluster = static_library('cluster',
+  'clocks.c',
   'cluster.c',
   'contacts.c',
   'facts/facts.c',

@@ -27,7 +27,7 @@ int facts_set(struct facts *f, const char *key, const uint8_t *bytes, size_t n);
 /* A document of any node; NULL: there is none. Valid until the event loop goes on. */
 const uint8_t *facts_get(const struct facts *f, uint64_t node, const char *key, size_t *ret_n);
 
-#define FACTS_LISTENERS_MAX 16
+#define FACTS_LISTENERS_MAX 20
 /* Calls `changed` when a document of another node has changed or is gone; never from within facts_set(). */
 void facts_listen(struct facts *f, void (*changed)(void *userdata, uint64_t node, const char *key),
 	void *userdata);
