@@ -24,6 +24,14 @@ static bool words_equal(const struct primary_words *a, const struct primary_word
 	       a->unclear == b->unclear && a->old == b->old;
 }
 
+const char *notes_objection(const struct backend_notes *n)
+{
+	const char *owner = n && n->origin ? strstr(n->origin, ", owner ") : NULL;
+	const char *colon = owner ? strstr(owner, ": ") : NULL;
+
+	return colon ? colon + 2 : NULL;
+}
+
 bool notes_equal(const struct backend_notes *a, const struct backend_notes *b)
 {
 	if (a == b)

@@ -38,6 +38,8 @@ struct backend_notes {
 
 /* The notes of a backend that has `n`, which may be NULL. */
 const struct backend_notes *notes_or_none(const struct backend_notes *n);
+/* What Nomad, Consul or Docker has against the service: the end of its origin, after the owner. NULL: nothing. Takes NULL. */
+const char *notes_objection(const struct backend_notes *n);
 /* Both may be NULL. */
 bool notes_equal(const struct backend_notes *a, const struct backend_notes *b);
 

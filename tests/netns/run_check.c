@@ -10,7 +10,8 @@
 #include "agent/sources/services/attempt.h"
 #include "agent/sources/services/database.h"
 
-static void on_done(void *userdata, enum answer answer, const char *problem, uint64_t run)
+static void on_done(
+	void *userdata, enum answer answer, const char *problem, const char *gist, uint64_t run)
 {
 	static const char *const words[] = {[ANSWER_BROKEN] = "broken",
 		[ANSWER_PASSES] = "passes",

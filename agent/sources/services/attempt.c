@@ -48,6 +48,7 @@ struct attempt {
 	bool answered; /* `answer` has all that counts */
 	struct process *process;
 	uint64_t run;
+	int status; /* of HTTP, or of a process that has ended in time; else 0 */
 	enum answer failure; /* what a problem means */
 	const char *failed; /* before anything could be waited for */
 	attempt_done *done;
@@ -69,18 +70,29 @@ struct attempt *attempt_cancel(struct attempt *a)
 	return NULL;
 }
 
+/* The query of a path may have a secret. */
+static char *gist_of(const struct attempt *a, const char *port, const char *problem)
+{
+	int n = a->path ? (int)strcspn(a->path, "?") : 0;
+
+	if (a->path && a->status)
+		return xasprintf("%sGET %.*s gives %d", port, n, a->path, a->status);
+	if (a->path)
+		return xasprintf("GET %.*s: %s%s", n, a->path, port, problem);
+	return a->status ? xasprintf("the command ended with status %d", a->status) : xasprintf("%s%s", port, problem);
+}
+
 static void finish(struct attempt *a, const char *problem)
 {
-	AUTO_FREE char *with_port = problem && a->target.names_port
-					    ? xasprintf("port %u: %s", a->target.port, problem)
-					    : NULL;
+	AUTO_FREE char *port = a->target.names_port ? xasprintf("port %u: ", a->target.port) : xstrdup("");
+	AUTO_FREE char *with_port = problem ? xasprintf("%s%s", port, problem) : NULL;
+	AUTO_FREE char *gist = problem ? gist_of(a, port, problem) : NULL;
 
 	/* Before done(), which may take so long that the kernel completes the handshake. */
 	a->io = sd_event_source_disable_unref(a->io);
 	cleanup_close(&a->fd);
 	a->fd = -1;
-	a->done(a->userdata, problem ? a->failure : ANSWER_PASSES, with_port ? with_port : problem,
-		a->run);
+	a->done(a->userdata, problem ? a->failure : ANSWER_PASSES, with_port, gist, a->run);
 	attempt_cancel(a);
 }
 
@@ -129,14 +141,13 @@ static void refuse_with_errno(struct attempt *a, int error)
 static void judge_answer(struct attempt *a)
 {
 	char text[PROBLEM_MAX];
-	unsigned int status;
 
 	a->answer[a->n_answer] = '\0';
-	if (sscanf(a->answer, "HTTP/1.%*1u %3u", &status) != 1)
+	if (sscanf(a->answer, "HTTP/1.%*1u %3d", &a->status) != 1 || a->status < 1)
 		finish(a, a->n_answer ? "the answer is not HTTP"
 				      : "the connection was closed without an answer");
 	else
-		finish(a, status >= 200 && status < 400 ? NULL : first_line(a->answer, text));
+		finish(a, a->status >= 200 && a->status < 400 ? NULL : first_line(a->answer, text));
 }
 
 static void skip_rest(struct attempt *a)
@@ -315,6 +326,7 @@ static void on_ended(void *userdata, const struct process_result *result)
 		a->failure = ANSWER_DETACHED;
 	if (result->starved)
 		a->failure = ANSWER_UNASKED;
+	a->status = strcmp(result->errors, "timed out") == 0 ? 0 : result->status;
 	finish(a, result->status == 0 ? NULL : text);
 }
 

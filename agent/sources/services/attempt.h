@@ -49,8 +49,9 @@ static inline bool answer_is_standby(enum answer a)
 }
 
 /* `problem`: one printable line; NULL exactly with ANSWER_PASSES. `run` changes with each start of the database; 0: it has
- * not told. */
-typedef void attempt_done(void *userdata, enum answer answer, const char *problem, uint64_t run);
+ * not told. `gist` is the problem in vipd's own words, which anybody may read: "GET /health gives 404". */
+typedef void attempt_done(
+	void *userdata, enum answer answer, const char *problem, const char *gist, uint64_t run);
 
 /* `check` is "tcp": the port answers a handshake, which is never completed; "http:/PATH": it answers with a status from
  * 200 to 399, and " host=NAME" and " FILE", which has a login, may follow;

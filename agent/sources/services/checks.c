@@ -28,7 +28,7 @@
 struct check {
 	struct checks *all;
 	struct check_result result;
-	char *check, *problem, *failure; /* the last of these also before it counts */
+	char *check, *gist, *problem, *failure; /* the last of these also before it counts */
 	struct attempt_target target;
 	struct attempt *attempt; /* under way */
 	nsec_t began, due, told;
@@ -182,6 +182,7 @@ static void check_free(struct check *k)
 {
 	attempt_cancel(k->attempt);
 	free(k->check);
+	free(k->gist);
 	free(k->problem);
 	free(k->failure);
 	free(k->doubt);
@@ -242,7 +243,8 @@ static const char *judge_attempt(struct check *k, const char *problem, bool unsu
 	return holds ? NULL : problem;
 }
 
-static void on_done(void *userdata, enum answer answer, const char *problem, uint64_t run)
+static void on_done(
+	void *userdata, enum answer answer, const char *problem, const char *gist, uint64_t run)
 {
 	struct check *k = userdata;
 	nsec_t now = now_ns();
@@ -267,6 +269,8 @@ static void on_done(void *userdata, enum answer answer, const char *problem, uin
 	/* With another socket, nobody knows which server has answered. */
 	if (k->hung || answer == ANSWER_UNASKED || k->last.socket != k->listener)
 		k->last.answer = ANSWER_UNSURE;
+	free(k->gist);
+	k->result.gist = k->gist = gist && answer != ANSWER_UNASKED ? xstrdup(gist) : NULL;
 	if (standby && !k->target.primary)
 		problem = NULL;
 	if (answer == ANSWER_UNASKED)

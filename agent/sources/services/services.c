@@ -299,6 +299,9 @@ static void tell_problems(struct services *s)
 	for (size_t i = 0; i < n_checks; i++)
 		if (list[i].problem)
 			fprintf(f, "%u %s %s\n", list[i].port, list[i].name, list[i].problem);
+	for (size_t i = 0; i < n_checks; i++)
+		if (list[i].problem && list[i].gist)
+			fprintf(f, "gist %u %s %s\n", list[i].port, list[i].name, list[i].gist);
 	fclose(f);
 	(void)facts_set(s->facts, PROBLEMS, (const uint8_t *)s->problems, n);
 }
@@ -374,12 +377,13 @@ static const char *get_problems(
 	return node ? (const char *)facts_get(s->facts, node->id, PROBLEMS, ret_n) : NULL;
 }
 
-char *services_problem(const struct services *s, const struct vip_backend *b)
+static char *find_line(const struct services *s, const struct vip_backend *b, const char *kind)
 {
 	size_t n = 0, n_key;
 	const char *text = s ? get_problems(s, b, &n) : NULL;
 	AUTO_FREE char *all = text ? xstrndup(text, n) : NULL;
-	AUTO_FREE char *key = xasprintf("%u %.*s ", b->port, (int)strcspn(b->task, "@"), b->task);
+	AUTO_FREE char *key =
+		xasprintf("%s%u %.*s ", kind, b->port, (int)strcspn(b->task, "@"), b->task);
 	char *save = NULL;
 
 	n_key = strlen(key);
@@ -393,6 +397,18 @@ char *services_problem(const struct services *s, const struct vip_backend *b)
 		return xasprintf("%.120s", line + n_key);
 	}
 	return NULL;
+}
+
+char *services_problem(const struct services *s, const struct vip_backend *b)
+{
+	return find_line(s, b, "");
+}
+
+char *services_answer(const struct services *s, const struct vip_backend *b, bool trusted)
+{
+	AUTO_FREE char *gist = find_line(s, b, "gist ");
+
+	return trusted && !(gist && strstr(gist, "GET /")) ? services_problem(s, b) : STEAL(gist);
 }
 
 /* ---- other nodes ---- */

@@ -63,3 +63,5 @@ const struct document_head *services_find_remembered(
 struct check_result *services_checks(const struct services *s, size_t *ret_n);
 /* What the check of a backend on any node says; NULL: nothing is known. The caller frees. */
 char *services_problem(const struct services *s, const struct vip_backend *b);
+/* The same with what a check by HTTP has asked. Only a `trusted` reader gets what a command or another program has written. */
+char *services_answer(const struct services *s, const struct vip_backend *b, bool trusted);
