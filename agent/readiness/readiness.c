@@ -22,6 +22,8 @@
 #include <uthash.h>
 #include <utlist.h>
 
+#define CHANGE_UNIT (100 * NSEC_PER_MSEC) /* so that 32 bits last for 13 years */
+
 /* All backends of one agent address. */
 struct host {
 	UT_hash_handle hh;
@@ -42,6 +44,7 @@ struct place {
 	uint32_t task; /* listener_task() */
 	uint32_t at;   /* in the row */
 	bool serves;   /* it counts in row.n_serving */
+	uint32_t changed; /* as in struct backend_readiness, in CHANGE_UNIT */
 	struct port_memory port;
 	nsec_t trial_until; /* after CONDUCT_UNANSWERED, views take CONDUCT_DOUBTFUL for that so long */
 };
@@ -52,6 +55,7 @@ struct row {
 	bool had_serving;   /* rule 2 has last seen n_serving > 0 */
 	uint32_t n_serving; /* backends that take part, and could serve */
 	uint64_t noted;     /* readiness.n_takes + 1 while its key is in readiness.changed */
+	uint64_t stamp;     /* readiness_stamp() */
 	struct place **places;
 	struct evidence *evidence; /* both in the order of the VIP's backends */
 };
@@ -85,6 +89,7 @@ struct readiness {
 	/* What has changed, until it is taken. */
 	bool untold_changed, pools_changed, vips_changed, by_silence;
 	uint64_t n_takes; /* calls of readiness_take_changed() */
+	uint64_t stamp;
 	size_t n_changed;
 	struct service_key *changed;
 };
@@ -211,6 +216,12 @@ static void note_row(struct readiness *r, struct row *row, const struct service_
 	if (!row->of_pool && row->noted <= r->n_takes)
 		*ARRAY_ADD(r->changed, r->n_changed) = *key;
 	row->noted = r->n_takes + 1;
+	row->stamp = ++r->stamp;
+}
+
+uint64_t readiness_stamp(const struct readiness *r, const struct vip *vip)
+{
+	return vip ? row_of(r, vip)->stamp : r->stamp;
 }
 
 /* Notes the VIP if the judge may find something else now. */
@@ -291,6 +302,7 @@ static void take_news(struct readiness *r, struct place *p, struct detections d,
 	const struct vip_backend *b = d.backend = backend_of(r, p);
 	const struct port_word key = {b->address, b->port, vip->key.protocol, .task = p->task};
 	struct evidence *e = evidence_of(p), before = *e;
+	bool had_news = p->changed || p->port.word.since;
 	nsec_t again;
 
 	d.reported = report ? ports_find(report, &key) : NULL;
@@ -300,6 +312,9 @@ static void take_news(struct readiness *r, struct place *p, struct detections d,
 	if (p->row->of_pool)
 		e->findings &= ~REASON_MAPPED; /* HAProxy passes that rule */
 	take_drain(r, b, e);
+	if (had_news && (e->findings != before.findings || e->drained != before.drained ||
+				evidence_task_health(e, b) != evidence_task_health(&before, b)))
+		p->changed = (uint32_t)(now / CHANGE_UNIT);
 	note_change(r, p, &before);
 
 	p->row->n_serving -= p->serves;
@@ -504,6 +519,7 @@ static struct place *begin_place(const struct renewal *w, const struct vip_backe
 	*e = (struct evidence){.record.state = rules_first_state(arrival), .in_kernel = d && d->weight > 0};
 	if (starting && health_is_silent(health.health))
 		e->record.missed_since = health.silent_since;
+	p->changed = starting ? 0 : (uint32_t)(w->now / CHANGE_UNIT);
 	p->port.word.state = e->in_kernel ? PORT_UNKNOWN : PORT_AWAITED;
 	p->port.open_at = w->now + first_wait(w, p->host, starting && svc && !arrival.in_use);
 	DL_PREPEND(p->host->places, p);
@@ -525,6 +541,8 @@ static struct place *keep_place(const struct renewal *w, struct place *p,
 	if (same_news(old, b))
 		return p;
 	mark_dirty(w->r, p->host);
+	if (old->weight_reason != b->weight_reason)
+		p->changed = (uint32_t)(w->now / CHANGE_UNIT);
 	/* Its source has confirmed it, and no report is to be waited for. */
 	if (old->remembered && !b->remembered && !has_vipd(w->r, p->host))
 		p->port.open_at = w->now;
@@ -552,6 +570,7 @@ static void renew_row(const struct renewal *w, const struct vip *old)
 	AUTO_FREE struct evidence *known = row->evidence;
 	size_t n_old = old ? old->n_backends : 0, n = w->vip ? w->vip->n_backends : 0, k = 0;
 
+	row->stamp = ++w->r->stamp;
 	row->places = n ? xrealloc(NULL, n, sizeof(*row->places)) : NULL;
 	row->evidence = n ? xrealloc(NULL, n, sizeof(*row->evidence)) : NULL;
 	for (uint32_t i = 0; i < n; i++) {
@@ -815,12 +834,16 @@ static struct backend_readiness answer_of(const struct place *p)
 {
 	const struct evidence *e = evidence_of(p);
 	const struct port_word *w = &p->port.word;
+	struct backend_readiness r = {PORT_AWAITED, .agent = e->agent, .record = e->record.state,
+		.changed = p->changed * CHANGE_UNIT};
+	bool drained = e->drained && port_state_rank(w->state) > 0;
 
 	if (e->findings & REASON_AWAITED)
-		return (struct backend_readiness){PORT_AWAITED, .agent = e->agent};
-	if (!e->drained || port_state_rank(w->state) == 0)
-		return (struct backend_readiness){(enum port_state)w->state, w->since, w->loopback, e->agent};
-	return (struct backend_readiness){PORT_DRAINED, e->drained, .agent = e->agent};
+		return r;
+	r.state = drained ? PORT_DRAINED : (enum port_state)w->state;
+	r.since = drained ? e->drained : w->since;
+	r.loopback = w->loopback;
+	return r;
 }
 
 struct backend_readiness readiness_get(

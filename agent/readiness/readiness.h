@@ -20,6 +20,8 @@ struct backend_readiness {
 	uint64_t since; /* us since 1970; 0: not known */
 	uint8_t loopback; /* as in struct port_word */
 	uint8_t agent;    /* as in struct evidence */
+	uint8_t record;   /* enum backend_state */
+	nsec_t changed;   /* when this vipd has seen its findings or its drain change; 0: not since its start */
 };
 
 /* Both must outlive it. */
@@ -89,6 +91,8 @@ bool readiness_has_changed(const struct readiness *r);
 bool readiness_has_changed_by_silence(const struct readiness *r);
 /* The VIPs that may have another judgement than at the last call; sorted. Caller frees. */
 struct service_key *readiness_take_changed(struct readiness *r, size_t *ret_n);
+/* All changes of VIPs and their judgements are numbered. This is the last one of a VIP; with NULL, of any. */
+uint64_t readiness_stamp(const struct readiness *r, const struct vip *vip);
 /* True if a service of a pool may have; `with_vips`: or any VIP. */
 bool readiness_take_pools_changed(struct readiness *r, bool with_vips);
 
