@@ -2,6 +2,7 @@
 #include "agent/ingress/census.h"
 
 #include "agent/base/array.h"
+#include "agent/ingress/instance.h"
 
 struct census {
 	struct cluster *cluster;
@@ -23,29 +24,58 @@ static void add_pool(void *userdata, const struct pool *p, uint64_t version)
 		.address6 = p->address6};
 }
 
+/* A node keeps its pools for some seconds after HAProxy has ended, but their clients fail at once. */
+static bool runs(struct pool_report said)
+{
+	return said.state == POOL_STATE_RUNS && !str_equal(said.error, INSTANCE_ABSENT);
+}
+
 static char *failure_of(const struct pool_report *said, const char *node)
 {
-	if (said->state != POOL_STATE_FAILED || !said->error)
+	if (!said->error ||
+		(said->state != POOL_STATE_FAILED && !str_equal(said->error, INSTANCE_ABSENT)))
 		return NULL;
 	return xasprintf("on %s: %.*s", node, (int)strcspn(said->error, "\n"), said->error);
 }
 
+static bool holds(const struct pool_report *said, const struct pool_count *p)
+{
+	return json_object_object_get(said->json, report_address_keys[!p->address.family].holds);
+}
+
+bool census_holds(const struct census *c, const struct pool_count *pool)
+{
+	const struct pool_report own = report_pool(balancer_report(c->balancer), pool->name);
+
+	return holds(&own, pool);
+}
+
 static void add_report(struct census *c, const struct node_report *report)
 {
-	uint64_t id = report->node;
+	const struct liveness *l = cluster_liveness(c->cluster);
+	const struct overlay_node *n = liveness_get(l, report->node);
+	char host[HOST_STRLEN];
 
-	if (id == cluster_id(c->cluster) ||
-		!liveness_word_holds(cluster_liveness(c->cluster), id, report->incarnation))
+	if (!n)
+		return;
+	liveness_name(l, n->addresses, 0, host);
+	for (size_t i = 0; i < c->n && (report->drained || n->status == GOSSIP_STATUS_DOWN); i++)
+		if (!c->list[i].absence && str_equal(report->role, c->list[i].role) && liveness_stands_for_host(l, n))
+			c->list[i].absence =
+				xasprintf("%s is %s", host, report->drained ? "drained" : "down");
+	if (!liveness_word_holds(l, n->id, report->incarnation))
 		return;
 	for (size_t i = 0; i < c->n; i++) {
 		struct pool_count *p = &c->list[i];
 		const struct pool_report said = report_pool(report, p->name);
 
-		p->n_others += said.state == POOL_STATE_RUNS;
+		p->n_others += runs(said);
 		if (!p->outage)
-			p->outage = pool_report_outage(&said, report->address);
+			p->outage = pool_report_outage(&said, host);
 		if (!p->failure)
-			p->failure = failure_of(&said, report->address);
+			p->failure = failure_of(&said, host);
+		if (n->status == GOSSIP_STATUS_UP && holds(&said, p))
+			p->holder = n->addresses[0];
 		if (said.certificates && !p->certificates)
 			p->certificates = xstrdup(said.certificates);
 	}
@@ -58,6 +88,7 @@ static void clear(struct census *c)
 		free(c->list[i].certificates);
 		free(c->list[i].outage);
 		free(c->list[i].failure);
+		free(c->list[i].absence);
 		free(c->list[i].role);
 	}
 	free(c->list);
@@ -87,8 +118,7 @@ const struct pool_count *census_get(struct census *c, size_t *ret_n)
 	for (size_t i = 0; i < c->n; i++)
 		c->list[i].n_running =
 			c->list[i].n_others +
-			(report_pool(balancer_report(c->balancer), c->list[i].name).state ==
-				POOL_STATE_RUNS);
+			runs(report_pool(balancer_report(c->balancer), c->list[i].name));
 	*ret_n = c->n;
 	return c->list;
 }
@@ -101,13 +131,18 @@ const char *census_certificates(const struct census *c, const struct pool_count 
 
 char *census_failure(const struct census *c, const struct pool_count *pool)
 {
-	const struct pool_report own = report_pool(balancer_report(c->balancer), pool->name);
+	const struct node_report *report = balancer_report(c->balancer);
+	const struct pool_report own = report_pool(report, pool->name);
 	char *failure = failure_of(&own, "this node");
 	AUTO_FREE char *needs = pool_role_needs(pool->role);
 
 	if (failure)
 		return failure;
-	return pool->failure ? xstrdup(pool->failure) : xasprintf("a node needs %s", needs);
+	if (pool->failure || pool->absence)
+		return xstrdup(pool->failure ?: pool->absence);
+	if (report && report->drained && str_equal(report->role, pool->role))
+		return xstrdup("this node is drained");
+	return xasprintf("a node needs %s", needs);
 }
 
 char *census_outage(const struct census *c, const struct pool_count *pool)

@@ -11,6 +11,8 @@ struct pool_count {
 	char *certificates; /* why another node gets no new one: "example.com: ..."; NULL: no problem */
 	char *outage;       /* the same for a backend that is down */
 	char *failure;      /* the same for a node that cannot run it */
+	char *absence;      /* "host2 is down", of another node with its role */
+	struct ip_addr holder; /* another node that has its first address; AF_UNSPEC: none */
 	char *role;
 	struct ip_addr address, address6; /* its own; AF_UNSPEC: none */
 };
@@ -29,3 +31,5 @@ const char *census_certificates(const struct census *c, const struct pool_count 
 char *census_failure(const struct census *c, const struct pool_count *pool);
 /* A backend of this pool that has no working server on some node, and why; NULL: there is none. Caller frees. */
 char *census_outage(const struct census *c, const struct pool_count *pool);
+/* Whether this node has that address. */
+bool census_holds(const struct census *c, const struct pool_count *pool);
