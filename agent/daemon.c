@@ -20,6 +20,8 @@
 #include "agent/dns/startup.h"
 #include "agent/ingress/pool/pools.h"
 #include "agent/inspect/left_out_routers.h"
+#include "agent/cluster/clocks.h"
+#include "agent/inspect/history/timeline.h"
 #include "agent/inspect/problems/survey.h"
 #include "agent/inspect/problems/teller.h"
 #include "agent/inspect/views/views.h"
@@ -34,6 +36,7 @@ struct life {
 	const struct daemon_options *options;
 	sd_event *loop;
 	sd_event_source *audit, *signals[3];
+	struct clocks clocks;
 	struct startup *startup; /* NULL: it is over */
 };
 
@@ -53,6 +56,7 @@ static void take_in_history(void *self, const struct table_change *change)
 
 	if (!vip_table_diff_is_empty(change->diff))
 		watch_table(d->watch, change, now_ns());
+	timeline_table(d->timeline, change);
 }
 
 /* Agents can be joined through. */
@@ -578,7 +582,7 @@ static int open_kernel(struct daemon *d, sd_event *loop)
 	int r = forwarding_init(
 		&d->forwarding, loop, d->config, &d->node, d->cluster, d->checker, &handler);
 
-	d->survey = survey_new(d);
+	d->survey = survey_new(d, (struct survey_handler){0});
 	d->meter = meter_new(d->forwarding.auditor, d->config->device);
 	open_remaining(d, loop);
 	return r;
@@ -717,6 +721,8 @@ static int start(struct life *l)
 	d->resolved = resolved_new(l->loop, d->config, &d->node);
 	d->name_check = name_check_new(l->loop, d->config, d->dns);
 	open_http(d, l->loop);
+	clocks_init(&l->clocks, l->loop, d->cluster, d->facts);
+	d->timeline = timeline_new(d);
 	d->teller = teller_new(d);
 	kept_drop_rest();
 	have = reconcile_have(d->forwarding.reconcile);
@@ -768,6 +774,8 @@ static void stop(struct life *l)
 
 	kept_end();
 	teller_free(d->teller);
+	d->timeline = timeline_free(d->timeline);
+	clocks_done(&l->clocks);
 	d->control = control_free(d->control);
 	d->http = control_free(d->http);
 	maintainer_free(d->maintainer); /* looks at the table in force once more */

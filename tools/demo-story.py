@@ -239,7 +239,7 @@ class Story:
             return {says(a)["pid"] for a in c.master.ask(f"{node.address}:80", 6, path="/shop")} == pids
         wait_until(answers, f"all instances answer at {url}")
         self.claim(True, f"all three instances answer at {url}")
-        self.show(c.master, "vipctl", "why", url)
+        self.show(c.master, "vipctl", "why", "--all", url)
         self.show(c.master, "vipctl", "why", f"http://{node.address}/other")
 
     def lose_a_balancer(self):

@@ -44,6 +44,25 @@ uint64_t wall_us(void)
 	return (uint64_t)ts.tv_sec * 1000000 + (uint64_t)ts.tv_nsec / 1000;
 }
 
+const char *time_text(double s, char buf[static 32])
+{
+	if (s < 0)
+		return "never";
+	if (s > 0 && s < 0.01)
+		snprintf(buf, 32, "%.2g ms", s * 1e3);
+	else if (s < 10 && s > (int)s)
+		snprintf(buf, 32, "%.1f s", s);
+	else if (s < 120)
+		snprintf(buf, 32, "%.0f s", s);
+	else if (s < 7200)
+		snprintf(buf, 32, "%.0f min", s / 60);
+	else if (s < 172800)
+		snprintf(buf, 32, "%.1f h", s / 3600);
+	else
+		snprintf(buf, 32, "%.0f d", s / 86400);
+	return buf;
+}
+
 uint64_t wall_age_us(uint64_t since)
 {
 	uint64_t now = wall_us();

@@ -23,6 +23,9 @@ nsec_t usual_cost(nsec_t *last, nsec_t cost);
 uint64_t wall_us(void);
 /* Microseconds since a time of wall_us(); 0 if it is in the future, because another node's clock is ahead. */
 uint64_t wall_age_us(uint64_t since);
+/* "8 ms", "0.4 s", "5 s", "3 min", "2.1 h", "4 d"; "never" for a negative time. Returns buf or a
+ * static text. */
+const char *time_text(double s, char buf[static 32]);
 
 /* The next number of a pseudo-random sequence (splitmix64). Any state is a seed. For state machines whose tests
  * choose the seed; secrets need libsodium. */

@@ -60,6 +60,7 @@ struct daemon {
 	struct own_tasks *own_tasks; /* NULL: there are no masters */
 	struct marathon *marathon;   /* service ports */
 	struct watch *watch;
+	struct timeline *timeline;
 	struct teller *teller; /* of this node's problems */
 	struct survey *survey;
 	struct meter *meter;

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Holds the includes of agent/ against ARCHITECTURE.md: each folder may use only what the table there allows, and no
-folders may use each other in a circle. Each folder has a row there.
+folders may use each other in a circle. Each folder has a row there. In inspect/, only standing/ may read the judge's reasons.
 
     check_rooms.py REPOSITORY"""
 import collections
@@ -60,6 +60,12 @@ try:
     graphlib.TopologicalSorter(uses).prepare()
 except graphlib.CycleError as e:
     problems.append("a circle: " + " -> ".join(reversed(e.args[1])))
+
+RAW = re.compile(r"\bREASONS?_[A-Z]\w*|\b(readiness_judge|readiness_evidence|judge_vip)\b|(\.|->)(judgement|waived|findings)\b|\bfaults *&[^&]"
+                 r"|standing/reasons\.h")
+for file in sorted([*(root / "agent/inspect").rglob("*.[ch]"), *(root / "tools").rglob("*.[ch]")]):
+    if file.parent.name != "standing" and (found := RAW.search(file.read_text())):
+        problems.append(f"{file.relative_to(root)} uses {found[0]}: print the standing instead (agent/inspect/standing/standing.h)")
 
 print("\n".join(problems) or "agent/: each folder uses only what it may")
 sys.exit(bool(problems))

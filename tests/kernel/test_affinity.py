@@ -159,7 +159,7 @@ def test_a_client_that_has_moved_does_not_go_back(cluster, sockets):
     assert hosts.ask(node, 20000) == other
     (trace,) = node.api(f"/v1/why?q={former}")
     assert trace["ok"] and "rests on this node" in str(trace)
-    assert "ok, its sticky clients have moved" in node.vipctl("vip", f"{hosts.VIP}:80", json=False).stdout
+    assert "its sticky clients have moved" in node.vipctl("vip", f"{hosts.VIP}:80", json=False).stdout
 
     node.kill_vipd()
     hosts.start()

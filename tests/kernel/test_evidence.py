@@ -135,7 +135,7 @@ def check_unanswered(hosts, name):
         entry, why = hosts.entry(name), hosts.why(name)
         assert entry["verdict"] == "degraded" and "answered none" in entry["reason"]
         assert entry["usable"] == sum(b["usable"] for b in entry["backends"]) == len(used)
-        assert f"{len(used)} of 2 backends take new connections" in why and "cannot be used" not in why
+        assert why.count("used all the same") == why.count(") is doubted") > 0
         assert f"the requests came from {client.address}" in why
         return True
     wait_until(is_reported, f"vipd reports what it saw of {name}", interval=0.2)

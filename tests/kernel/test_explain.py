@@ -43,7 +43,7 @@ def why(node, what):
     done = node.vipctl("why", what, json=False)
     ok = all(o["ok"] for o in objects)
     assert done.returncode == (0 if ok else 1), done.stdout
-    assert (("Problem: " if len(objects) == 1 else "!!") in done.stdout) == (not ok), done.stdout
+    assert any(word in done.stdout for word in ("Problem: ", "Down: ", "!!")) == (not ok), done.stdout
     return objects
 
 
@@ -299,8 +299,8 @@ def test_why_names_health_and_killing(cluster, node):
     [task] = deploy(cluster, node, "/web", IP_VIP, command=False)
     cluster.control("health", task=task, healthy=False)
     cluster.wait_backends(VIP, {b: 0 for b in cluster.backends("/web")}, [node])
-    blame(node, task, "weight 0", "health check fails")
-    o = blame(node, "1.2.3.4:5000", "no backend takes new connections: its health check fails")
+    blame(node, task, "health check fails")
+    o = blame(node, "1.2.3.4:5000", "the health check fails on")
     assert any("health check fails" in s["text"] for s in o["steps"])
     [waiting] = deploy(cluster, node, "/new", {"VIP_0": "1.2.3.5:80"}, command=False, health_check=True)
     blame(node, waiting, "no result yet")
@@ -364,7 +364,7 @@ def test_why_sees_a_draining_backend_and_then_its_end(cluster):
     assert b["draining"] and b["task"] == task and b["active"] >= 2 and 0 < b["left"] <= 30
     [vip] = node.vipctl("vip", "1.2.3.4:5000")
     assert vip["state"] == "draining" and len(vip["draining"]) == 1
-    assert "draining, " in node.vipctl("vip", "1.2.3.4:5000", json=False).stdout
+    assert " s left" in node.vipctl("vip", "1.2.3.4:5000", json=False).stdout
     load.stop()
     cluster.wait_backends(VIP, None, [node])
     assert blame(node, task, "was removed")["kind"] == "gone"

@@ -66,7 +66,7 @@ def test_a_failing_backend_leaves_and_returns(cluster):
         assert any(words[way] in (e.get("detail") or "") for e in taken_out(client, begun))
     vip, four = vips["drops"]
     assert other.services()[f"tcp {vip}"][four[0]] == 1, "what one node has seen holds only there"
-    assert words["drops"] in client.vipctl("why", vip, json=False).stdout
+    assert words["drops"] in client.vipctl("why", "--all", vip, json=False).stdout
     assert words["drops"] in client.vipctl("why", four[0], json=False).stdout
     assert 'vipd_table_backends_failing{reason="unreachable"} 1' in get(client.netns, "/metrics")[2]
     backends.change({four[0]: "answers" for _, four in vips.values()})
@@ -85,7 +85,7 @@ def test_open_connections_show_that_a_backend_is_out_of_reach(cluster):
     time.sleep(3)  # the counters have seen these connections begin
     host.run(f"ip route add blackhole {client.address}")
     cluster.wait_backends(f"tcp {vip}", {b for b in four if not b.startswith(f"{host.address}:")}, [client])
-    assert "cannot be reached from this node" in client.vipctl("why", vip, json=False).stdout
+    assert "cannot be reached from this node" in client.vipctl("why", "--all", vip, json=False).stdout
     host.run(f"ip route del blackhole {client.address}")
     load.stop()
 

@@ -19,6 +19,12 @@ ADDRESS = "1.2.6.1"
 PORT = {name: 7100 + i for i, name in enumerate(("equal", "only", "backup", "sticky", "primary"))}
 
 
+def changes(node):
+    """Its events about nodes and the kernel. Standings and problems also change while the weights stay."""
+    lines = node.vipctl("watch", "--once", "--since=0", json=False).stdout.splitlines()
+    return [line for line in lines if line.split()[2] not in ("standing", "standing-ok", "problem", "problem-over")]
+
+
 class Hosts(Sockets):
     """The first node has all VIPs. The second has an equal backend, a backup or a standby."""
 
@@ -62,7 +68,7 @@ class Hosts(Sockets):
         return next(c for c, at in (self.session(name) for _ in range(4)) if at is node)
 
     def events(self):
-        return self.client.vipctl("watch", "--once", "--since=0", json=False).stdout.splitlines()
+        return changes(self.client)
 
     @contextlib.contextmanager
     def paused(self, node):
@@ -170,6 +176,7 @@ def test_hosts_that_vanish_together_keep_their_roles_on_a_rough_way_back(cluster
             node = second if case == "one answers in between" else first
             cluster.mend(node)
             h.wait_status(node, "up")
+            time.sleep(0.5)  # until its links have measured it, it counts as slow (docs/dev/overlay.md)
             cluster.cut(node)
             time.sleep(4)
         for node in second, first:
@@ -592,14 +599,13 @@ def test_after_a_boot_a_host_that_returns_is_used_only_once_it_listens(cluster):
             reboot(second)
             time.sleep(6)
             wait_backup()
-            before = second.vipctl("watch", "--once", "--since=0", json=False).stdout
+            before = len(changes(second))
             cluster.mend(first)
             first.vipd = first.spawn("vipd-again", first.vipd_command(services_dir=first.dir))
             wait_until(lambda: second.services()[f"tcp {ADDRESS}:{PORT['backup']}"].get(
                 f"{first.address}:{PORT['backup']}") and not second.unchecked(), "its backends are back")
             time.sleep(2)
-            after = second.vipctl("watch", "--once", "--since=0", json=False).stdout
-            assert [line for line in after[len(before):].splitlines() if f"{ADDRESS}:7053" in line] == []
+            assert [line for line in changes(second)[before:] if f"{ADDRESS}:7053" in line] == []
 
 
 def test_a_goodbye_leaves_an_operators_drain(cluster):

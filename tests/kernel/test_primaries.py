@@ -79,7 +79,7 @@ class Group:
 
     def wait_why(self, words):
         def says():
-            text = " ".join(self.clients[0].vipctl("why", f"{VIP}:80", json=False).stdout.split())
+            text = " ".join(self.clients[0].vipctl("why", "--all", f"{VIP}:80", json=False).stdout.split())
             assert words in text
             return text
         return wait_until(says, f"why says {words}")

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Backends that do not listen, in the kernel: weight 0 for TCP, left out for UDP, also over a restart of vipd."""
+import re
 import signal
 import time
 
@@ -52,7 +53,7 @@ def test_what_does_not_listen_is_told(mixed):
     cluster, _ = mixed
     node = cluster.master
     shown = node.vipctl("vip", "1.2.3.4:5000", json=False)
-    assert shown.returncode == 0 and "does not listen on its port yet, for " in shown.stdout, shown
+    assert shown.returncode == 0 and re.search(r"closed +[\d.]+ m?s .*does not listen on its port yet", shown.stdout), shown
     assert "2/3" in node.vipctl("vips", json=False).stdout
     # Left out on purpose is not missing.
     assert node.vipctl("backends", json=False).returncode == 0

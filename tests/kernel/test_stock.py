@@ -394,7 +394,7 @@ def test_a_host_without_forwarding(cluster):
     before = int(tracked())
     node.ask(VIP, 4)
     assert int(tracked()) <= before
-    assert "IP forwarding is off" in node.vipctl("why", VIP, json=False).stdout
+    assert "IP forwarding is off" in node.vipctl("why", "--all", VIP, json=False).stdout
     iptables(node, ["-A INPUT -p ipv6-icmp -j ACCEPT", "-A INPUT -m conntrack --ctstate ESTABLISHED -j ACCEPT",
                     "-A INPUT -p tcp -j DROP", "-t nat -A OUTPUT -m addrtype --dst-type LOCAL -p tcp -j REDIRECT --to-ports 9"])
     wait_until(lambda: all("dnat" in own_tables(node)[t] for t in ("ip vipd", "ip6 vipd")), "vipd knows of it")

@@ -134,7 +134,7 @@ class Site:
         assert not any(failed.values()), failed
 
     def why(self, name):
-        return " ".join(self.host.vipctl("why", f"{name}.vip.internal", json=False).stdout.split())
+        return " ".join(self.host.vipctl("why", "--all", f"{name}.vip.internal", json=False).stdout.split())
 
 
 @pytest.fixture

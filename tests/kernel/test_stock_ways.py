@@ -212,7 +212,7 @@ def test_where_vipd_cannot_protect_it_says_so_and_the_vip_works(world):
     def says(reason):
         wait_until(lambda: reason in (world.shown()["collisions"] or ""), f"vipd names the reason: {reason}")
         [finding] = [f for f in node.vipctl("doctor")["findings"] if f["check"] == "ways"]
-        assert reason in finding["text"] and reason in node.vipctl("why", V, json=False).stdout
+        assert reason in finding["text"] and reason in node.vipctl("why", "--all", V, json=False).stdout
         with world.pool(V, 2) as pool:
             assert pool.sources() == {node.address} and pool.dead() == 0
         node.vipctl("flush", "--yes", json=False)

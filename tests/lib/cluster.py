@@ -281,9 +281,10 @@ class Node:
         return [VIPD, "--config", "/dev/null"] + [
             f"--{k.replace('_', '-')}={v}" for k, v in settings.items() if v is not None]
 
-    def start_vipd(self, wait=True, **options):
+    def start_vipd(self, wait=True, host_name=None, under=(), **options):
         assert not (self.vipd and self.vipd.running), f"vipd runs on {self.name} already"
-        self.vipd = self.spawn(f"vipd-{self.name}", self.vipd_command(**options))
+        named = ["unshare", "--uts", "sh", "-c", 'hostname "$0" && exec "$@"', host_name] if host_name else []
+        self.vipd = self.spawn(f"vipd-{self.name}", [*named, *under, *self.vipd_command(**options)])
         if wait:
             wait_until(self._vipd_answers, f"vipd on {self.name} answers vipctl")
         return self.vipd

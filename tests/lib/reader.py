@@ -18,7 +18,7 @@ Step = collections.namedtuple("Step", "prompt command input shown")
 LOOKS = re.compile(r"vipctl (status|vips?|why|doctor|members|events|links|backends|primary \S+$)|curl -s http|for ")
 VARYING = [(r"vipd1/\S+", "TOKEN"), (r"\b\d+(\.\d+)? (µs|ms|s|min)\b", "TIME"),
            (r"\b[0-9a-f]{8}[0-9a-f-]*\b", "ID"),
-           (r"\bkey [0-9a-f]{2}\b", "KEY"), (r"(?m)^(\s+[\d.]+:\d+)\s+\d+\s+\d+ ", r"\1 COUNTS "),
+           (r"\bkey [0-9a-f]{2}\b", "KEY"), (r"(:\d+ +\w+ +TIME) +\d+ +\d+\b", r"\1 COUNTS"),
            (r"\b\d+\.\d %", "LOSS"), (r"\s+", " ")]
 
 

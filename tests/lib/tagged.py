@@ -71,7 +71,7 @@ def vipctl(node, *words):
 
 def wait_why(node, what, words):
     def says():
-        text = vipctl(node, "why", what)
+        text = vipctl(node, "why", "--all", what)
         assert words in text, text
         return True
     wait_until(says, f"why {what} on {node}", PATIENCE, 0.2)

@@ -151,7 +151,7 @@ def test_two_families(pools):
     wait_said(pools, f"No node has the address {ADDRESS6}. {first.address} cannot take it: another machine", "pool", "status", "lb")
     assert "pool-address" in problems(first) and holders(pools) == [first] and answers(pools)
     pools.client.run(f"ip neighbour del proxy {ADDRESS6} dev eth0")
-    for command in ("pool", "status", "lb"), ("pool", "endpoints", "lb"), ("why", f"[{ADDRESS6}]:80"), ("why", "http://a.example"):
+    for command in ("pool", "status", "lb"), ("pool", "endpoints", "lb"), ("why", "--all", f"[{ADDRESS6}]:80"), ("why", "--all", "http://a.example"):
         wait_said(pools, f"{first.address} has the address {ADDRESS6}", *command)
     assert "pool-address" not in problems(first)
     pools.change("create", {"name": "other", "address": ADDRESS6, "haproxy": {}}, "pool lb has")
@@ -209,7 +209,7 @@ class Hosts:
         return node.spawn(f"expose-{port}", [VIPCTL, f"--socket={node.socket}", "expose", f"db:{port}", f"--address={ADDRESS}/24"])
 
     def wait_told(self, words, port=8080):
-        for command in ("pool", "status", self.POOL), ("status",), ("why", f"{ADDRESS}:{port}"):
+        for command in ("pool", "status", self.POOL), ("status",), ("why", "--all", f"{ADDRESS}:{port}"):
             def tells(command=command):
                 said = " ".join(self.cluster.nodes[0].vipctl(*command, json=False).stdout.split())
                 assert words in said, said

@@ -131,7 +131,7 @@ def test_port_is_taken(public):
     public.cluster.deploy("/waits", app_labels=own_port(13000))
 
     def why():
-        return " ".join(public.client.vipctl("why", "/waits", json=False).stdout.split())
+        return " ".join(public.client.vipctl("why", "--all", "/waits", json=False).stdout.split())
     wait_until(lambda: "port 13000 (user root" in why(), "why names the port")
     assert "port 13000" in public.client.vipctl("pool", "status", "marathon-lb", json=False).stdout
 

@@ -234,7 +234,7 @@ def test_a_backup_takes_over_after_a_pause_only_if_the_hang_lasts(overlay, hangs
                     wait_in_time(lambda: ports() == [8081], "the backup is used", patience)
             time.sleep(2 if hangs else 6)
             assert ports() == [8081 if hangs else 8080], "no check of the agent has passed"
-            wait_until(lambda: "its health check" not in vipctl(client, "why", "web:80"), "one has")
+            wait_until(lambda: "its health check" not in vipctl(client, "why", "--all", "web:80"), "one has")
         wait_until(lambda: ports() == [8080], "the main one is used")
 
 
@@ -301,7 +301,7 @@ def test_a_pool_serves_host_names_and_rules_of_traefik(own_cluster):
             return outside.run(f"curl -s -H Host:{host}.example.com {node.address}{path}", check=False).stdout
         for host, path, name in ("shop", "/", "shop"), ("shop", "/api/cart", "api"), ("blog", "/api", "blog"):
             wait_until(lambda: answer(host, path).endswith(f"says {name}\n"), f"{name} answers at {host}{path}")
-        assert f"{node.address}:8002" in node.vipctl("why", "http://shop.example.com/api/cart", json=False).stdout
+        assert f"{node.address}:8002" in node.vipctl("why", "--all", "http://shop.example.com/api/cart", json=False).stdout
         consul.api("/v1/agent/service/deregister/api", {})
         wait_until(lambda: answer("shop", "/api").endswith("says shop\n"), "the path is gone")
 

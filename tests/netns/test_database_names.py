@@ -72,7 +72,7 @@ def test_why_names_a_primary_that_listens_only_on_loopback(overlay, services):
         services.wait([one], "db.vip.internal:8001")
     with answering(one, "127.0.0.1:8001"):
         for node in overlay.nodes:
-            wait_says(node, "listens on 127.0.0.1 only", "why", "web.vip.internal")
+            wait_says(node, "listens only at 127.0.0.1", "why", "web.vip.internal")
             wait_says(node, f"its primary {one.address}:8001 listens on 127.0.0.1 only", "why", "db.vip.internal")
 
 
@@ -184,6 +184,6 @@ def test_a_family_in_which_only_a_standby_listens_is_unused(overlay, services):
         services.start(ipv6="yes")
         wait("ok")
         (two.dir / "primary").rename(one.dir / "primary")
-        wait_says(two, "its check says that it is no primary", "why", f"{two.address}:8080")
+        wait_says(two, "it is a standby", "why", f"{two.address}:8080")
         wait("unused")
-        wait_says(one, "no primary listens on IPv6", "why", "db:8080")
+        wait_says(one, "no primary listens on IPv6", "why", "--all", "db:8080")

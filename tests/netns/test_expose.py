@@ -139,7 +139,7 @@ def test_names_with_certificates_and_an_address(site):
     vipctl(b, "pool", "create", "--labels")
     vipctl(b, "offer", "box:80", "--port=8080", "--host=box.example.com", f"--dir={b.dir}/offers")
     site.wait("https://box.example.com/", ADDRESS, "b")
-    for command in "pool list", f"pool status {pool}", f"why http://{SHOP}/", "why https://box.example.com":
+    for command in "pool list", f"pool status {pool}", f"why --all http://{SHOP}/", "why --all https://box.example.com":
         assert pool in vipctl(a, *command.split(), status=None)
 
     assert f"{SHOP} no longer leads to a:80" in vipctl(a, "unexpose", SHOP)

@@ -72,7 +72,7 @@ def test_the_provider_follows_the_address(provider):
     cluster = provider.cluster
     (provider.home / "refuses").touch()
     provider.change("create", both_families(cluster, f"{FLOATING}/32", f"{FLOATING6}/128"))
-    for command in ("pool", "status", "lb"), ("why", f"{FLOATING}:80"):
+    for command in ("pool", "status", "lb"), ("why", "--all", f"{FLOATING}:80"):
         wait_said(provider, "but address_command has ended with 22: 429 too many requests", *command)
     [first] = [n for n in provider.public if "pool-address" in problems(n)]
     assert provider.vipctl("status", "lb").returncode == 1

@@ -75,5 +75,5 @@ def test_the_names_that_members_shows(overlay):
     (a.dir / "hosts").write_text("")
     overlay.cut(b)
     wait_until(lambda: a.members().get(b.address) == "down", "it is down", 30)
-    wait_until(lambda: b.address in vipctl(a, "events", "host1").stdout, "its events are found")
+    wait_until(lambda: b.address in vipctl(a, "events", "--all", "host1").stdout, "its events are found")
     assert ask(a, "forget", "host1")["address"] == b.address

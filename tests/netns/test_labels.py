@@ -32,7 +32,7 @@ def labels(**of_first_port):
 def explains(public, query, words, status=0):
     """Waits until `vipctl why` says these words."""
     def says():
-        done = public.client.vipctl("why", query, json=False)
+        done = public.client.vipctl("why", "--all", query, json=False)
         assert done.returncode == status and words in " ".join(done.stdout.split()), done.stdout
         return True
     return wait_until(says, f"vipctl explains {query}")

@@ -235,7 +235,7 @@ def test_events_go_back_to_before_a_restart(overlay):
     wait_until(lambda: here.members().get(dead.address) == "down", "its death is known")
 
     def shown(*args):
-        return vipctl(here, "events", *args).stdout.splitlines()
+        return vipctl(here, "events", "--all", *args).stdout.splitlines()
     wait_until(lambda: any("node-down" in line for line in shown(dead.address)), "the death is written")
     drained = [line for line in shown("--since", "10m", there.address) if "drained by" in line]
     assert drained and drained[0].startswith(time.strftime("%Y-")), shown()
@@ -243,4 +243,5 @@ def test_events_go_back_to_before_a_restart(overlay):
     assert not any("node-down" in line for line in shown(there.address))
     found = [json.loads(line) for line in vipctl(here, "events", "--json").stdout.splitlines()]
     assert [e["time"] for e in found] == sorted(e["time"] for e in found)
+    assert f"{dead.address} is silent" in " ".join(vipctl(here, "events").stdout.split())
     assert shown("10.1.1.1") == ["Nothing happened."]

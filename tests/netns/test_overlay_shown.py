@@ -45,7 +45,7 @@ def test_what_is_shown_of_a_host_that_dies_and_of_vipds_that_go_and_stall(overla
     wait_status(a, victim, "down")
     assert re.search(r"down +\S+ m?s +not known .*tested by ", member(a, victim)), member(a, victim)
     text = why(a, victim)
-    assert "its node is down" in text and re.search(r"silent for \d+ s", text) and "someone" not in text, text
+    assert "its node is down" in text and re.search(r", for [\d.]+ m?s", text) and "someone" not in text, text
     assert re.search(rf"node {victim.address} is down: no answer from its vipd and its host, tested by "
                      r"(this node|10\.9\.\S+), for 0\.\d\d s", a.log.read_text())
     wait_until(lambda: "failure detection is off" in vipctl(victim, "status"), "it knows that it is cut off")

@@ -106,6 +106,9 @@ def check_content(b):
     # What is not well comes first.
     first = b.run(f"{ROW}[0].textContent")
     assert first.startswith("degraded") and "frontend" in first and "8 of 9" in first, "one is unhealthy"
+    b.wait("document.getElementById('events').innerText.includes('degraded: the health check fails on')")
+    assert "vip-added" not in b.run("document.getElementById('events').innerText")
+    b.run("document.getElementById('events-all').click()")
     assert b.run("document.querySelectorAll('#events tr').length") > 30
     # No label reaches over the edge of the graph or onto another.
     assert b.run("""(() => { const all = [...document.querySelectorAll('#graph text')].map(t => t.getBoundingClientRect());
@@ -121,7 +124,7 @@ def check_keys(b):
     b.press("/", "/")
     b.type("shop")
     b.wait(f"{NAMES}.split('shop').length == 4 && {ROW}.length == 3")
-    assert b.run("[...document.querySelectorAll('#events tr')].every(r => r.innerText.includes('shop'))")
+    assert b.run("[...document.querySelectorAll('#events tr')].every(r => r.innerHTML.includes('shop'))")
     b.press("Escape")
     b.press("Escape")
     b.wait(f"{ROW}.length == 11")
@@ -143,7 +146,7 @@ def check_updates(overlay, b):
     overlay.delete_namespace(lost)
     b.wait("document.querySelectorAll('#graph .member.down').length == 1")
     b.wait("document.getElementById('tiles').innerText.includes('1 down')")
-    b.wait(f"document.getElementById('events').innerText.includes('node-down {lost.address}')")
+    b.wait(f"document.getElementById('events').innerText.includes('{lost.address} is silent')")
     b.wait("document.querySelectorAll('#vips i.out').length > 2")
     assert b.run(f"[...document.querySelectorAll('#graph text.down')].map(t => t.textContent).join()") == lost.address
 

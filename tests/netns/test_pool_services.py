@@ -109,10 +109,10 @@ def test_a_pool_has_the_backends_of_a_vip_as_servers(site):
     site.wait(url, a=9, b=3)
     jar = str(site.cluster.dir / "cookies")
     assert len(site.get(url, "-b", jar, "-c", jar, times=12)) == 1
-    assert f"{b.address}:8080" in site.vipctl("why", url)
+    assert f"{b.address}:8080" in site.vipctl("why", "--all", url)
     site.offer(a, "web:80", "--backup")
     site.wait(url, b=8)
-    assert "rests (backup)" in " ".join(site.vipctl("why", url).split())
+    assert "it is a backup, and another backend works" in " ".join(site.vipctl("why", "--all", url).split())
     site.offer(a, "web:80")
     site.wait(url, a=6, b=6)
 
@@ -183,7 +183,7 @@ def test_a_host_name_needs_no_document(site):
         site.wait(url, "--resolve", f"shop.example.com:{port}:{b.address}", a=2, b=4)
     assert "shop.vip.internal:80" in site.vipctl("why", "https://shop.example.com/")
     assert "host=shop.example.com" in site.vipctl("vip", "shop.vip.internal")
-    assert "host=shop.example.com" in a.vipctl("why", f"{a.address}:8080", json=False).stdout
+    assert "host=shop.example.com" in a.vipctl("why", "--all", f"{a.address}:8080", json=False).stdout
     done = a.vipctl("offer", "shop:80", "--host=a b", f"--dir={site.folder(a, 'offers')}", json=False, check=False)
     assert done.returncode == 2 and "is no host name" in done.stderr
     site.offer(a, "shop:80")

@@ -73,7 +73,7 @@ class Pools:
     def why(self, url, *words, status=0):
         """`vipctl why` says these words, on a node that does not run the pool."""
         def says():
-            done = self.client.vipctl("why", url, json=False)
+            done = self.client.vipctl("why", "--all", url, json=False)
             text = " ".join(done.stdout.split())
             assert done.returncode == status and all(w in text for w in words), done.stdout + done.stderr
             return True
@@ -584,7 +584,7 @@ def test_a_task_on_an_unreachable_agent_stays_in_its_pool_until_it_ends(pools):
     task = next(t for t in cluster.tasks("/web") if t["address"] == pools.private.address)
 
     def is_known():
-        return task["id"] in pools.client.vipctl("why", f"http://{node.address}/", json=False).stdout
+        return task["id"] in pools.client.vipctl("why", "--all", f"http://{node.address}/", json=False).stdout
     cluster.control("unreachable", hostname=pools.private.address)
     time.sleep(2)
     assert pools.servers(node) == backends and is_known()

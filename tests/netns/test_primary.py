@@ -174,7 +174,7 @@ def test_the_name_for_reads_avoids_a_barred_primary_and_who_may_follow_it(overla
     services.wait([new], "read.vip.internal:8080", idle=[old, third])
     said = vipctl(new, "why", "read:8080")[1]
     assert "it is a barred primary" in said and "may still follow a former primary" in said, said
-    assert new.address in vipctl(new, "events", "db:8080")[1]
+    assert new.address in vipctl(new, "events", "--all", "db:8080")[1]
     assert vipctl(new, "events", "db:80")[1] == "Nothing happened."
     old.stop()
     services.start(old)

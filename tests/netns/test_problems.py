@@ -266,9 +266,9 @@ def test_a_standby_is_not_named_as_silent(cluster):
         start(n, ipv6="yes")
 
     def wait_why(name, words):
-        wait_until(lambda: words in " ".join(standby.vipctl("why", name, json=False).stdout.split()), words)
+        wait_until(lambda: words in " ".join(standby.vipctl("why", "--all", name, json=False).stdout.split()), words)
     wait_why("db:5432", f"the primary is {standby.address}")
-    wait_why("ill:80", "1 of 1 backends take")
+    wait_why("ill:80", "1 of 1 backend works")
     time.sleep(3.5)  # three failures of this check show a standby
     (standby.dir / "primary").rename(primary.dir / "primary")
     wait_why("db:5432", f"the primary is {primary.address}")

@@ -72,7 +72,7 @@ def test_a_service_file_follows_the_rule_of_its_port(overlay, holder):
             services.start()
             wait_destinations(host, "redis:6379", f"{ADDRESS}:80")
             wait_destinations(other, "redis:6379", f"{host.address}:8080")
-            assert f"destination {ADDRESS}:80" in vipctl(host, "why", f"{host.address}:8080")
+            assert f"destination {ADDRESS}:80" in vipctl(host, "why", "--all", f"{host.address}:8080")
 
             # The first table after a restart has it already.
             since = time.monotonic()

@@ -86,7 +86,7 @@ def test_a_port_that_is_open_at_loopback_only(overlay):
 
         def told():
             [trace] = node.get(f"/v1/why?q={node.address}:{BACKEND_PORT}")
-            return "it is open at 127.0.0.1 only" in (trace["problem"] or "")
+            return "it listens on 127.0.0.1 only" in (trace["problem"] or "")
         wait_until(told, "its node says where the task listens")
         other = next(n for n in overlay.nodes if n is not node)
         [vip] = other.get("/v1/table")

@@ -31,9 +31,9 @@ def shop():
 
 @pytest.mark.quick
 @pytest.mark.parametrize("path, status, words", [
-    ("/broken", 1, "status 500: no ?[2Jdatabase?"),
-    ("/broken-page", 1, "status 503: Back soon"),
-    ("/to//broken", 1, f"status 500: no ?[2Jdatabase?, after a redirect to https://{SHOP}/broken"),
+    ("/broken", 1, 'status 500 and the text "no ?[2Jdatabase?'),
+    ("/broken-page", 1, 'status 503 and the text "Back soon'),
+    ("/to//broken", 1, f'status 500 and the text "no ?[2Jdatabase?", after a redirect to https://{SHOP}/broken'),
     (f"/to/https://{SHOP.upper()}:443/broken", 1, "status 500"),
     ("/circle", 1, "redirects in a circle"),
     ("/circle-by-http", 1, "redirects in a circle"),

@@ -172,7 +172,7 @@ class Comparison:
 
     def row(self, request, reference):
         answer = self.ask_pool(request)
-        why = self.node.vipctl("why", request.url, json=False)
+        why = self.node.vipctl("why", "--all", request.url, json=False)
         return Row(request, *reference, answer, why.returncode == 0, " ".join(why.stdout.split()))
 
     def compare(self, sets):

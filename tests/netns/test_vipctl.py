@@ -131,7 +131,7 @@ def test_names_that_people_know(overlay, node):
     wait_until(lambda: node.get("/v1/status")["table"]["vips"] == 31, "they are in the table")
     name = "teamsvc-7.marathon.l4lb.thisdcos.directory:80"
     for known in ("/team/svc-7:80", "/team/svc-7", "team_svc-7.instance-7", "teamsvc-7.marathon", "svc-7"):
-        assert run(node, "vip", known).stdout.startswith(f"{name}\n"), known
+        assert run(node, "vip", known).stdout.startswith(f"{name} ("), known
         assert [v["vip"] for v in json.loads(run(node, "vips", known, "--json").stdout)] == [name]
         assert [b["vip"] for b in json.loads(run(node, "backends", known, "--json").stdout)] == [name]
         assert len(json.loads(run(node, "why", known, "--json").stdout)) == 1

@@ -32,7 +32,7 @@ ABOUT_POOLS = {"pool", "expose", "unexpose"}
 # They would change the machine that runs the test; their help is read all the same.
 NOT_RUN = {"init", "join", "token"}
 LOOKING = ["status", "vips", "vip redis", "vip nothing", "backends", "backends nothing", "members", "links", "graph",
-           "events", "watch --once --last=1000", "top --once", "doctor", "doctor --all", "dashboard", "namespaces",
+           "events", "events --all", "why --all closed", "watch --once --last=1000", "top --once", "doctor", "doctor --all", "dashboard", "namespaces",
            "diff", "version", "why redis", "why nothing", "why 10.9.9.9:1", "why http://nothing.example.com/"]
 
 
@@ -102,7 +102,7 @@ def test_no_word_of_mesos(overlay):
     said["log"] = "".join(n.log.read_text() for n in overlay.nodes)
 
     assert {command.split()[0] for command in said} >= commands() - FOR_MESOS - ABOUT_POOLS - NOT_RUN
-    assert "service closed@" in said["why closed"] and "it was withdrawn" in said["why gone"]
+    assert "service closed@" in said["why --all closed"] and "it was withdrawn" in said["why gone"]
     assert "1 service is left out" in said["doctor"] and "SERVICE" in said["backends"]
     assert "heavy" in said["status"] and "down" in said["members"] and "drained by" in said[f"why {other.address}:8080"]
     assert "vipctl init" in said["doctor"] and "vipctl join" in said["log"]

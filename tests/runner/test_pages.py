@@ -7,14 +7,14 @@ import pytest
 from cluster import REPO
 from reader import not_printed, steps
 
-PRINTED = "OK; up 4.1 s\n  BACKEND        ACTIVE  IDLE\n  10.0.0.1:8080  0  12  ok\n"
+PRINTED = "OK; up 4.1 s\n  BACKEND        ACTIVE  IDLE\n  10.0.0.1:8080  working  3 s  0  12  ok\n"
 
 
 @pytest.mark.parametrize("shown, missing", [
-    ("OK; up 2 min\n...\n 10.0.0.1:8080 3 4 ok", None),
+    ("OK; up 2 min\n...\n 10.0.0.1:8080 working 5 s 3 4 ok", None),
     ("OK; ... ok", None),
     ("OK", "OK"),
-    ("  10.0.0.1:8081  0  12  ok", "  10.0.0.1:8081  0  12  ok"),
+    ("10.0.0.1:8081 working 3 s 0 12", "10.0.0.1:8081 working 3 s 0 12"),
     ("BACKEND ACTIVE IDLE\nOK; up 4.1 s", "OK; up 4.1 s")])
 def test_output_is_compared(shown, missing):
     [step] = steps(f"```console\nhost1# vipctl status\n{shown}\n```\n")

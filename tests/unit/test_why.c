@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "agent/inspect/why/query.h"
-#include "agent/inspect/why/verdict.h"
+#include "agent/inspect/standing/reasons.h"
 #include "agent/inspect/why/why_ways.h"
 #include "agent/kernel/sysctl.h"
 #include "agent/readiness/ports/listeners.h"
@@ -230,10 +230,11 @@ static void test_backend_does_not_listen(void **state)
 
 	set_port_state(w, PORT_LISTENING);
 	expect_well(w, "redis.one");
-	expect_step(w, "redis.one", "ok", "it listens, for 12.");
+	expect_step(w, "redis.one", "ok", "it listens, for 12 s");
 	set_port_state(w, PORT_NOT_YET);
-	expect_blame(w, "redis.one", "does not listen on its port yet (TCP 31000), for 12.");
-	expect_step(w, "redis.one", "note", "weight 0 because of its port");
+	w->in.now += 14 * NSEC_PER_SEC; /* it has seen this change, so its own clock counts */
+	expect_blame(w, "redis.one", "does not listen on its port yet (TCP 31000), for 14 s");
+	expect_step(w, "redis.one", "note", "has weight 0");
 	set_port_state(w, PORT_STOPPED);
 	expect_blame(w, "redis.one", "has stopped listening");
 	set_port_state(w, PORT_LISTENING);
@@ -241,18 +242,90 @@ static void test_backend_does_not_listen(void **state)
 	expect_blame(w, "redis.one", "accept queue is full");
 	/* The VIP has another one. */
 	expect_well(w, NAME);
-	expect_step(w, NAME, "note", "cannot be used: its accept queue is full");
-	expect_step(w, NAME, "ok", "1 of 2 backends take new connections");
+	expect_step(w, NAME, "note", "is doubted: its accept queue is full");
+	expect_step(w, NAME, "note", "1 of 2 backends works");
 }
 
 static void expect_verdict(
 	struct world *w, enum verdict verdict, size_t n_usable, const char *reason)
 {
-	struct vip_verdict v = verdict_of(&w->in, &w->vip);
+	AUTO_STANDING struct standing *s = standing_new(&w->in, &w->vip);
+	const char *said = str_or(standing_words(s).reason, "");
 
-	if (v.verdict != verdict || v.n_usable != n_usable || !strstr(v.reason, reason))
-		fail_msg("%s, %zu usable: %s", verdict_text(v.verdict), v.n_usable, v.reason);
-	assert_true(verdict == VERDICT_OK ? !*v.reason : *v.reason != '\0');
+	if (s->coarse != verdict || s->n_usable != n_usable || !strstr(said, reason))
+		fail_msg("%s, %zu usable: %s", verdict_text(s->coarse), s->n_usable, said);
+	assert_true(verdict == VERDICT_OK ? !*said : *said != '\0');
+}
+
+static void expect_standing(struct world *w, const char *verdict, const char *text)
+{
+	AUTO_STANDING struct standing *s = standing_new(&w->in, &w->vip);
+	const char *said = str_or(standing_words(s).text, "");
+
+	if (strcmp(verdict_text(s->verdict), verdict) != 0 || !strstr(said, text))
+		fail_msg("%s: %s", verdict_text(s->verdict), said);
+}
+
+static void test_each_reason_has_words(void **state)
+{
+	struct world *w = *state;
+	AUTO_STANDING struct standing *s = standing_new(&w->in, &w->vip);
+
+	for (uint32_t r = 1; r <= REASON_FORCED_OUT; r = r == REASON_CHECK_UNCLEAR ? REASON_UNMARKED : 2 * r) {
+		assert_non_null(reasons_find(s, 0, r)->text);
+		assert_non_null(reasons_target(s, 0, r));
+		assert_true(reasons_find(s, 0, r)->phrase || r & REASONS_RESTING);
+	}
+}
+
+static void test_the_node_is_part_of_the_standing(void **state)
+{
+	struct world *w = *state;
+
+	liveness_self(w->liveness, GOSSIP_SELF_CUT_OFF);
+	expect_standing(w, "unsure", "this node is cut off");
+	expect_verdict(w, VERDICT_OK, 2, "");
+	expect_well(w, NAME);
+	w->have->n_routes = 0;
+	strcpy(w->kernel.failing, "link add: modprobe dummy");
+	expect_standing(w, "down", "modprobe dummy");
+}
+
+static void test_hosts_have_names_unless_they_share_them(void **state)
+{
+	struct world *w = *state;
+	struct overlay_node n = {.id = 1, .status = GOSSIP_STATUS_UP, .name = "five", .n_addresses = 1,
+		.addresses = {w->backends[0].agent}};
+
+	w->in.liveness = w->liveness;
+	set_port_state(w, PORT_STOPPED);
+	for (; n.id <= 2; n.id++) /* an earlier id of the same host */
+		liveness_node(w->liveness, &n, NOW);
+	expect_standing(w, "degraded", "on five");
+	n.addresses[0] = w->backends[1].agent;
+	liveness_node(w->liveness, &n, NOW);
+	expect_standing(w, "degraded", "on 10.0.0.5");
+	liveness_forgotten(w->liveness, n.id, NOW);
+	expect_standing(w, "degraded", "on five");
+	liveness_set_own_name(w->liveness, "five");
+	expect_standing(w, "degraded", "on 10.0.0.5");
+}
+
+static void test_a_reported_time_is_corrected_by_the_clock_of_its_node(void **state)
+{
+	struct world *w = *state;
+	const struct overlay_node n = {.id = 1, .status = GOSSIP_STATUS_UP, .n_addresses = 1,
+		.addresses = {w->backends[0].agent}};
+
+	w->in.liveness = w->liveness;
+	set_port_state(w, PORT_STOPPED);
+	liveness_node(w->liveness, &n, NOW);
+	liveness_take_clock(w->liveness, 1, 590);
+	assert_int_equal(liveness_clock_ahead(w->liveness, 1), 0); /* one message may be late */
+	liveness_take_clock(w->liveness, 1, 589);
+	expect_blame(w, "redis.one", "for 10 min");
+	liveness_take_clock(w->liveness, 1, 1);
+	assert_int_equal(liveness_clock_ahead(w->liveness, 1), 0);
 }
 
 static void test_verdict(void **state)
@@ -315,8 +388,8 @@ static void test_failing_backends_count_as_in_the_kernel(void **state)
 	readiness_set_own(w->readiness, words, 2, NOW);
 	expect_verdict(w, VERDICT_DEGRADED, 2, "it answered none of its last 5 requests");
 	expect_well(w, NAME);
-	expect_step(w, NAME, "ok", "2 of 2 backends take new connections");
-	expect_step(w, NAME, "warning", "gets connections all the same: its accept queue has not");
+	expect_standing(w, "unsure", "requests go unanswered on 10.0.0.5; the program accepts no");
+	expect_step(w, NAME, "warning", "has not moved for a second; used all the same");
 	expect_well(w, "redis.one");
 	expect_step(w, "redis.one", "warning", "the requests came from 10.0.0.8, 10.0.0.9");
 	words[0].conduct = CONDUCT_ANSWERS;
@@ -326,7 +399,7 @@ static void test_failing_backends_count_as_in_the_kernel(void **state)
 	words[0].queue = words[1].queue = QUEUE_HALTED;
 	readiness_set_own(w->readiness, words, 2, NOW);
 	expect_verdict(w, VERDICT_DOWN, 2, "has not moved for 30 s");
-	expect_blame(w, NAME, "2 of 2 backends get new connections, but none works");
+	expect_blame(w, NAME, "has accepted nothing for 30 s on 10.0.0.5 and 10.0.0.6");
 }
 
 static void test_no_vip_works_without_the_address_of_the_node(void **state)
@@ -342,10 +415,11 @@ static void test_no_vip_works_without_the_address_of_the_node(void **state)
 static void test_nothing_of_that_name(void **state)
 {
 	static const char *const queries[] = {
-		"nope", NAME ":80", "10.0.0.5:1", "", "[::1]:80", "[", ":", "/"};
+		"nope", "10.0.0.5:1", "", "[::1]:80", "[", ":", "/"};
 
 	for (size_t i = 0; i < ARRAY_SIZE(queries); i++)
 		expect_blame(*state, queries[i], "no VIP");
+	expect_blame(*state, NAME ":80", "has no port 80. It has 6379");
 }
 
 static void test_names_that_people_know(void **state)
@@ -545,7 +619,7 @@ static void test_weights(void **state)
 	w->backends[1].weight = 0;
 	w->backends[1].weight_reason = WEIGHT_UNHEALTHY;
 	w->have->services[0]->destinations[1].weight = 0;
-	expect_blame(w, NAME, "no backend takes new connections: ");
+	expect_blame(w, NAME, "a task is being killed on 10.0.0.5; the health check fails on 10.0.0.6");
 }
 
 static void test_own_address(void **state)
@@ -592,14 +666,14 @@ static void test_node_health(void **state)
 	w->have->services[0]->destinations[0].weight = 0;
 	expect_blame(w, "redis.one", "its node is down");
 	expect_step(
-		w, "redis.one", "note", "weight 0 because of its node"); /* and no one's doing */
+		w, "redis.one", "note", "has weight 0"); /* and no one's doing */
 	expect_step(w, NAME, "note", "its node is down");
 	expect_well(w, NAME);
 	down[0].until = 1; /* it is back, and held */
 	expect_blame(w, "redis.one", "has to wait before it gets connections");
-	assert_string_equal(why_reason_words(&w->in, &w->backends[0],
-				    REASON_HOST_DOWN | REASON_CHECK_FAILS, &(const char *){NULL}),
-		"its health check fails");
+	w->backends[0].weight_reason = WEIGHT_UNHEALTHY;
+	expect_blame(w, "redis.one", "its health check fails");
+	w->backends[0].weight_reason = WEIGHT_HEALTHY;
 	down[0].until = 0;
 	down[0].health = HEALTH_CONFIRMED;
 	set_healths(w, down, 1);
@@ -609,8 +683,8 @@ static void test_node_health(void **state)
 	down[1].health = HEALTH_CONFIRMED;
 	set_healths(w, NULL, 0);
 	set_healths(w, down, 2); /* all have fallen silent together: all stay */
-	expect_blame(w, "redis.one", "10.0.0.5:31000 is missing");
-	expect_step(w, "redis.two", "note", "its connections stay, and new ones wait");
+	expect_step(w, "redis.one", "error", "10.0.0.5:31000 is missing");
+	expect_blame(w, "redis.two", "used all the same");
 }
 
 /* What the overlay says of nodes whose backends stay. */
@@ -628,7 +702,7 @@ static void test_member(void **state)
 	w->in.liveness = l;
 	expect_step(w, "redis.one", "note", "not in the overlay");
 	liveness_node(l, &n, NOW);
-	expect_step(w, "redis.one", "ok", "not known to be down");
+	expect_well(w, "redis.one");
 	n.status = GOSSIP_STATUS_AGENTLESS;
 	liveness_node(l, &n, NOW);
 	expect_step(w, "redis.one", "note",
@@ -642,7 +716,8 @@ static void test_member(void **state)
 	liveness_node(l, &n, NOW);
 	w->in.healths = liveness_healths(l, &w->in.n_healths);
 	set_healths(w, w->in.healths, w->in.n_healths);
-	expect_blame(w, "redis.one", "its node is down; it has been silent for 7 s");
+	w->in.now += 7 * NSEC_PER_SEC;
+	expect_blame(w, "redis.one", "its node is down (TCP 31000), for 7 s");
 	liveness_self(l, GOSSIP_SELF_CUT_OFF);
 	w->in.healths = liveness_healths(l, &w->in.n_healths);
 	set_healths(w, w->in.healths, w->in.n_healths);
@@ -811,6 +886,10 @@ int main(void)
 		T(test_all_is_well_by_every_name),
 		T(test_backend_does_not_listen),
 		T(test_verdict),
+		T(test_each_reason_has_words),
+		T(test_the_node_is_part_of_the_standing),
+		T(test_hosts_have_names_unless_they_share_them),
+		T(test_a_reported_time_is_corrected_by_the_clock_of_its_node),
 		T(test_failing_backends_count_as_in_the_kernel),
 		T(test_no_vip_works_without_the_address_of_the_node),
 		T(test_nothing_of_that_name),

@@ -103,7 +103,7 @@ static char *trace(const char *url, const struct node_health *down)
 	const struct node node = {0};
 	struct liveness *liveness = liveness_new(&(struct health_options){0});
 	struct readiness *readiness = readiness_new(liveness, &node);
-	const struct why_input in = {.query = url, .table = &table, .readiness = readiness};
+	const struct why_input in = {.query = url, .table = &table, .node = &node, .readiness = readiness};
 	json_object *said = json(pools), *list;
 	char *text;
 	size_t n;
@@ -211,12 +211,13 @@ static void test_what_stands_in_the_way(void **state)
 				      "note node: 10.0.0.16 is about to start it; error rule");
 	/* One of two tasks is enough, and so is an address. */
 	expect("http://shop.com/", "ok task: 10.0.0.5:31000, task shop.1",
-		"warning task: 10.0.0.6:31000, task shop.2: its health check fails");
+		"note task: 10.0.0.6:31000, task shop.2: its health check fails",
+		"warning task: its service is degraded: the health check fails on 10.0.0.6");
 	expect("http://shop.com/a.png", "ok task: img.local, port 8080");
 	expect_with("http://shop.com/",
 		&(struct node_health){.agent = shop[0].agent, .health = HEALTH_DOWN},
-		"error task: 10.0.0.5:31000, task shop.1: its node is down",
-		"error task: 10.0.0.6:31000", NULL);
+		"note task: 10.0.0.5:31000, task shop.1: its node is down",
+		"error task: its service is down: 10.0.0.5 is down; the health check fails on 10.0.0.6", NULL);
 }
 
 static void test_redirect(void **state)

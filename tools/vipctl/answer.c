@@ -74,25 +74,6 @@ void print_json(json_object *o)
 	fputc('\n', stdout);
 }
 
-const char *time_text(double s, char buf[static 32])
-{
-	if (s < 0)
-		return "never";
-	if (s < 0.01)
-		snprintf(buf, 32, "%.2g ms", s * 1e3);
-	else if (s < 10)
-		snprintf(buf, 32, "%.1f s", s);
-	else if (s < 120)
-		snprintf(buf, 32, "%.0f s", s);
-	else if (s < 7200)
-		snprintf(buf, 32, "%.0f min", s / 60);
-	else if (s < 172800)
-		snprintf(buf, 32, "%.1f h", s / 3600);
-	else
-		snprintf(buf, 32, "%.0f d", s / 86400);
-	return buf;
-}
-
 const char *count_of(json_object *o, const char *key, const char *word, char buf[static 48])
 {
 	snprintf(buf, 48, "%" PRId64 " %s%s", get_int(o, key), word, plural(get_int(o, key)));
@@ -136,4 +117,24 @@ const char *source_way(json_object *source)
 bool is_without_mesos(json_object *answer)
 {
 	return strcmp(get_text(get(answer, "source"), "kind", ""), "services") == 0;
+}
+
+const char *get_standing(json_object *vip)
+{
+	return get_text(vip, "standing", get_text(vip, "verdict", get_text(vip, "state", "?")));
+}
+
+int standing_rank(json_object *vip)
+{
+	static const char *const order[] = {"degraded", "unsure", "failing", "down"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(order); i++)
+		if (strcmp(get_standing(vip), order[i]) == 0)
+			return (int)i + 1;
+	return 0;
+}
+
+enum style standing_style(json_object *vip)
+{
+	return standing_rank(vip) > 2 ? STYLE_BAD : standing_rank(vip) ? STYLE_WARNING : STYLE_PLAIN;
 }

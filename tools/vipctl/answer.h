@@ -23,9 +23,6 @@ bool get_bool(json_object *o, const char *key);
 void disarm_answer(json_object *o);
 /* Prints a document as it came, indented. */
 void print_json(json_object *o);
-/* "8 ms", "0.4 s", "5 s", "3 min", "2.1 h", "4 d"; "never" for a negative time. Returns buf or a
- * static text. */
-const char *time_text(double s, char buf[static 32]);
 
 /* "1 VIP", "3 VIPs": a number of the answer with its word. Returns buf. */
 const char *count_of(json_object *o, const char *key, const char *word, char buf[static 48]);
@@ -49,3 +46,9 @@ const char *after_suffix(const char *vip);
 
 /* Whether an answer with a "source", such as that of /v1/status, is of a vipd that has only services. */
 bool is_without_mesos(json_object *answer);
+
+/* Of a VIP: "ok", "failing", ...; also of an older vipd, and "draining" for one that has left the table. */
+const char *get_standing(json_object *vip);
+/* 0 if nothing is wrong with it; greater, the worse it is. */
+int standing_rank(json_object *vip);
+enum style standing_style(json_object *vip);

@@ -21,6 +21,7 @@ struct columns {
 	size_t n_columns, n_cells, allocated;
 	struct cell *cells;
 	bool *may_cut;
+	unsigned int may_hide; /* a bit for each */
 };
 
 static void push(struct columns *c, char *text, enum style style)
@@ -52,6 +53,11 @@ struct columns *columns_new(size_t n, const char *const *headings)
 void columns_may_cut(struct columns *c, size_t k)
 {
 	c->may_cut[k] = true;
+}
+
+void columns_may_hide(struct columns *c, size_t k)
+{
+	c->may_hide |= 1U << k;
 }
 
 void columns_add(struct columns *c, const char *format, ...)
@@ -92,7 +98,7 @@ static bool is_last(const struct columns *c, size_t i)
 	return true;
 }
 
-/* Takes from the widest column that may be cut until all fit, or none can give more. */
+/* Takes from the widest column that may be cut until all fit, or none can give more. A hidden one gets -1. */
 static void cut(const struct columns *c, int *widths, int room)
 {
 	int total = GAP * (int)(c->n_columns - 1);
@@ -107,10 +113,15 @@ static void cut(const struct columns *c, int *widths, int room)
 				(widest == c->n_columns || widths[k] > widths[widest]))
 				widest = k;
 		if (widest == c->n_columns)
-			return;
+			break;
 		widths[widest]--;
 		total--;
 	}
+	for (size_t k = c->n_columns; total > room && k-- > 0;)
+		if (c->may_hide >> k & 1) {
+			total -= widths[k] + GAP;
+			widths[k] = -1;
+		}
 }
 
 static void print_cell(const struct cell *cell, int width, bool last, FILE *out)
@@ -144,7 +155,7 @@ void columns_print(struct columns *c, FILE *out, int indent)
 
 		if (k == 0)
 			fprintf(out, "%*s", indent, "");
-		if (*c->cells[i].text || !is_last(c, i))
+		if (widths[k] >= 0 && (*c->cells[i].text || !is_last(c, i)))
 			print_cell(&c->cells[i], widths[k], is_last(c, i), out);
 		if (k + 1 == c->n_columns || i + 1 == c->n_cells)
 			fputc('\n', out);

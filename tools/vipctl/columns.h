@@ -15,6 +15,8 @@ struct columns;
 struct columns *columns_new(size_t n, const char *const *headings);
 /* Column k (from 0) may be cut: long names, not addresses. */
 void columns_may_cut(struct columns *c, size_t k);
+/* It may be left out if cutting is not enough; the last such column first. */
+void columns_may_hide(struct columns *c, size_t k);
 /* Adds the next cell, left to right, then the next row; copies the text. */
 __attribute__((format(printf, 2, 3))) void columns_add(struct columns *c, const char *format, ...);
 /* The cell that was added last looks so. */

@@ -100,7 +100,6 @@ int host_find_member(const struct options *o, const char *name, struct named_hos
 const char *host_name_of(const struct options *o, const char *address)
 {
 	static json_object *members;
-	struct search s = {.name = ""};
 
 	if (!members) {
 		members = client_get(o->socket, "/v1/nodes", "") ?: json_object_new_array();
@@ -108,11 +107,8 @@ const char *host_name_of(const struct options *o, const char *address)
 	}
 	FOR_ITEMS (m, members)
 		if (strcmp(get_text(m, "address", ""), address) == 0 && !get_bool(m, "replaced"))
-			s.name = get_text(m, "host", "");
-	FOR_ITEMS (m, members)
-		if (has_name(&s, m) && strcmp(get_text(m, "address", ""), address) != 0)
-			return address;
-	return *s.name ? s.name : address;
+			return get_text(m, "label", address);
+	return address;
 }
 
 /* ---- the resolver ---- */

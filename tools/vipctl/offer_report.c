@@ -87,6 +87,7 @@ static enum outcome look_at_table(
 		put_int(report, "usable", (uint64_t)get_int(vip, "usable"));
 		put_int(report, "backends", get_length(get(vip, "backends")));
 		put_string(report, "resting", get_text(backend, "resting", NULL));
+		put_string(report, "standing", get_standing(vip));
 		if (outcome == OUTCOME_WORKS)
 			put_cause(report, NULL, NULL);
 		else
@@ -170,6 +171,7 @@ static enum outcome look(const struct options *o, const struct kept_offer *k, js
 		status ? client_get(o->socket, "/v1/table?q=", k->vip) : NULL;
 	enum outcome outcome;
 
+	json_object_object_add(report, "standing", NULL);
 	json_object_object_add(report, "usable", NULL);
 	json_object_object_add(report, "backends", NULL);
 	json_object_object_add(report, "resting", NULL);
@@ -214,6 +216,8 @@ static void show(json_object *report, enum outcome outcome)
 	printf("%s", get_text(report, "vip", "?"));
 	if (outcome == OUTCOME_REFUSED)
 		printf(" is refused");
+	else if (n && get_int(report, "usable") && standing_style(report) == STYLE_BAD)
+		printf(" is %s", get_standing(report));
 	else if (n)
 		printf(", %" PRId64 " of %" PRId64 " backend%s usable", get_int(report, "usable"),
 			n, plural(n));

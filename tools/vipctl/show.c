@@ -110,10 +110,14 @@ int ask_about(const struct options *o, const char *path, const char *name,
 	bool (*found)(json_object *answer), json_object **ret)
 {
 	struct named_host host = {0};
-	int status = *name ? find_member(o, name, &host) : 0;
+	const char *port = strchrnul(name, ':');
+	AUTO_FREE char *member = xstrndup(name, (size_t)(port - name));
+	int status = *member ? find_member(o, member, &host) : 0;
+	AUTO_FREE char *address =
+		xasprintf(*port && strchr(host.address, ':') ? "[%s]%s" : "%s%s", host.address, port);
 
 	if (!status)
-		status = ask_for(o, path, *host.address ? host.address : name, ret);
+		status = ask_for(o, path, *host.address ? address : name, ret);
 	if (status || !*name || *host.address || found(*ret))
 		return status;
 	status = host_find(o, name, &host);

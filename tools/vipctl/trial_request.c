@@ -72,7 +72,8 @@ static char *describe_error(const struct trial *t)
 	const char *words = title ? title + strlen("<title>") : t->body;
 	int n = (int)strcspn(words, "<\r\n");
 
-	return xasprintf("status %ld%s%.*s", t->status, n ? ": " : "", n, words);
+	return xasprintf(
+		n ? "status %ld and the text \"%.*s\"" : "status %ld", t->status, n, words);
 }
 
 static enum trial_outcome ask(struct trial *t, char **ret_text)

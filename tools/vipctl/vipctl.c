@@ -79,10 +79,11 @@ static const struct command commands[] = {
 			{"--since=SEQ", "start after the event with this number (see --json)"},
 			{"--once", "show past events and exit"}}},
 	{"events", "[VIP|NODE]", "show what happened, also before vipd was restarted",
-		"What was added, drained or lost, when and why, as this node saw it. VIP is a DNS\n"
+		"When each problem began, why, and when it ended, as this node saw it. VIP is a DNS\n"
 		"name, or the beginning of one, or an address.\n",
 		0, 1, run_events,
-		{{"--since=TIME", "how far to look back, such as 30m, 2h or 1d [1h]"}}},
+		{{"--since=TIME", "how far to look back, such as 30m, 2h or 1d [1h]"},
+			{"--all", "also show each change of the kernel, with weights and latencies"}}},
 	{"top", "[NAME]", "show connections and rates per VIP, busiest first",
 		"ACTIVE: open connections. IDLE: connections that begin or end, and UDP flows. "
 		"TOTAL: all\n"
@@ -102,7 +103,7 @@ static const struct command commands[] = {
 		"vipctl why 10.0.0.2:8080                  one backend\n"
 		"vipctl why https://shop.example.com/cart  what a client outside asks for\n\n"
 		"If several match, only a list. Exit status 1 if there is a problem.\n",
-		1, 1, run_why},
+		1, 1, run_why, {{"--all", "also show the steps that pass, and each backend's fault"}}},
 	{"doctor", "", "find problems on this node and suggest fixes; works without vipd, too",
 		"Run it as root, on the node that has the problem. It changes nothing. Exit\n"
 		"status 1 if it finds errors or warnings.\n",

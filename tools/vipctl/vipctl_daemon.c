@@ -22,6 +22,8 @@
 
 /* A terminal this wide has room for the whole names of VIPs. */
 #define WIDTH_OF_NAMES 120
+/* Problems whose causes `status` shows, of this node and of the others. */
+#define CAUSES_SHOWN 3
 
 /* --- status ---------------------------------------------------------------- */
 
@@ -283,6 +285,18 @@ static void show_overlay(json_object *overlay)
 			get_int(overlay, "vips_all_down"));
 }
 
+/* A line for each of the first problems that have this key. */
+static void show_causes(const char *label, json_object *problems, const char *key)
+{
+	size_t n = 0;
+
+	FOR_ITEMS (p, problems)
+		if (get(p, key) && !str_equal(get_text(p, "id", ""), "left-out") && n++ < CAUSES_SHOWN) {
+			printf("%-10s", n == 1 ? label : "");
+			text_wrap(stdout, get_text(p, key, ""), 10);
+		}
+}
+
 static void show_cluster(json_object *cluster)
 {
 	bool well = get_int(cluster, "ok") == get_int(cluster, "nodes");
@@ -291,6 +305,7 @@ static void show_cluster(json_object *cluster)
 		return;
 	printf("Cluster   ");
 	text_wrap(stdout, get_text(cluster, "summary", "?"), 10);
+	show_causes("", get(cluster, "problems"), "text");
 	if (!well)
 		puts("          vipctl doctor --all says more");
 }
@@ -383,6 +398,7 @@ static int show_status(json_object *status)
 	fputs(style_begin(style), stdout);
 	text_wrap(stdout, get_text(status, "summary", "?"), 0);
 	fputs(style_end(style), stdout);
+	show_causes("Cause", get(get(status, "problems"), "list"), "evidence");
 	printf("vipd      %s, pid %" PRId64 ", up %s\n", get_text(status, "version", "?"),
 		get_int(status, "pid"), time_text(get_seconds(status, "uptime"), uptime));
 	printf("Node      %s%s%s on %s\n", get_text(node, "address", "no IPv4 address"),
@@ -412,13 +428,6 @@ static int judge_vips(json_object *vips)
 	return 0;
 }
 
-static enum style style_of_verdict(const char *verdict)
-{
-	return strcmp(verdict, "down") == 0       ? STYLE_BAD
-	       : strcmp(verdict, "degraded") == 0 ? STYLE_WARNING
-						  : STYLE_PLAIN;
-}
-
 /* The whole DNS name where there is room, "redis.marathon:6379" on a narrow terminal. */
 static void add_vip(struct columns *c, const char *vip)
 {
@@ -428,21 +437,10 @@ static void add_vip(struct columns *c, const char *vip)
 		columns_add(c, "%s", vip);
 }
 
-/* "ok", "down: 2 of 2 backends cannot be used; ..."; "draining: ..." for one that has left the table */
-static void add_verdict(struct columns *c, json_object *vip)
+/* Of an older vipd, too. NULL: there is nothing to say. */
+static const char *text_of(json_object *o)
 {
-	const char *verdict = get_text(vip, "verdict", get_text(vip, "state", "?"));
-	const char *reason = get_text(vip, "reason", NULL);
-
-	columns_add(c, "%s%s%s", verdict, reason ? ": " : "", reason ? reason : "");
-	columns_style(c, style_of_verdict(verdict));
-}
-
-static int rank(json_object *vip)
-{
-	const char *verdict = get_text(vip, "verdict", "");
-
-	return strcmp(verdict, "down") == 0 ? 0 : strcmp(verdict, "degraded") == 0 ? 1 : 2;
+	return get_text(o, "text", get_text(o, "reason", get_text(o, "problem", NULL)));
 }
 
 /* What does not work comes first, then by name. */
@@ -450,13 +448,13 @@ static int cmp_vips(const void *pa, const void *pb)
 {
 	json_object *a = *(json_object *const *)pa, *b = *(json_object *const *)pb;
 
-	return rank(a) != rank(b) ? rank(a) - rank(b)
-				  : strcmp(get_text(a, "vip", ""), get_text(b, "vip", ""));
+	return standing_rank(b) - standing_rank(a)
+		       ?: strcmp(get_text(a, "vip", ""), get_text(b, "vip", ""));
 }
 
 static int show_vips(json_object *vips)
 {
-	static const char *const headings[] = {"VIP", "PROTO", "ADDRESS", "USABLE", "STATE"};
+	static const char *const headings[] = {"VIP", "PROTO", "ADDRESS", "WORKING", "STATE"};
 	struct columns *c;
 
 	if (get_length(vips) == 0) {
@@ -471,64 +469,58 @@ static int show_vips(json_object *vips)
 		add_vip(c, get_text(v, "vip", "?"));
 		columns_add(c, "%s", get_text(v, "protocol", "?"));
 		add_endpoint(c, get_text(v, "address", "?"), get_int(v, "port"));
-		columns_add(
-			c, "%" PRId64 "/%zu", get_int(v, "usable"), get_length(get(v, "backends")));
-		add_verdict(c, v);
+		columns_add(c, "%" PRId64 "/%zu", get_int(v, get(v, "working") ? "working" : "usable"),
+			get_length(get(v, "backends")));
+		columns_add(c, "%s%s%s", get_standing(v), text_of(v) ? ": " : "", str_or(text_of(v), ""));
+		columns_style(c, standing_style(v));
 	}
 	columns_print(c, stdout, 0);
 	return judge_vips(vips);
 }
 
-static void add_counts(struct columns *c, json_object *b)
+/* They begin with HOST, BACKEND, STATE, FOR, ACTIVE and IDLE. */
+static struct columns *backend_columns(size_t n, const char *const *headings)
 {
-	if (get(b, "active")) {
-		columns_add(c, "%" PRId64, get_int(b, "active"));
-		columns_add(c, "%" PRId64, get_int(b, "inactive"));
-	} else {
-		columns_add(c, "-");
-		columns_add(c, "-");
-	}
+	struct columns *c = columns_new(n, headings);
+
+	columns_may_cut(c, 0);
+	for (size_t i = 3; i < n; i++)
+		(i < 6 ? columns_may_hide : columns_may_cut)(c, i);
+	return c;
 }
 
-/* Whether it can take new connections, and if so, where the kernel sends them. */
-static void add_state(struct columns *c, json_object *b)
+/* Adds those six. One that has left the table has a time "left". */
+static void add_backend(struct columns *c, json_object *b)
 {
-	const char *problem = get_text(b, "problem", NULL);
-	const char *by = get_text(get(b, "drained"), "by", NULL);
-	double since = get_bool(b, "ready") ? -1 : get_seconds(b, "listening_since");
 	char age[32];
 
-	if (by)
-		columns_add(c, "drained by %s, for %s%s", by,
-			time_text(get_seconds(get(b, "drained"), "since"), age),
-			get_int(b, "kernel_weight") > 0 ? "; used all the same" : "");
-	else if (problem)
-		columns_add(c, "%s%s%s%s", problem, since < 0 ? "" : ", for ",
-			since < 0 ? "" : time_text(since, age),
-			get_int(b, "kernel_weight") > 0 ? "; used all the same" : "");
-	else if (get_text(b, "resting", NULL))
-		columns_add(c, "ok, %s", get_text(b, "resting", NULL));
-	else if (!get_bool(b, "in_kernel"))
-		columns_add(c, "not in the kernel yet");
-	else if (strcmp(get_text(b, "kernel_address", ""), get_text(b, "address", "")) != 0 ||
-		 get_int(b, "kernel_port") != get_int(b, "port"))
-		columns_add(c, "ok, as %s:%" PRId64, get_text(b, "kernel_address", "?"),
-			get_int(b, "kernel_port"));
-	else if (get_text(b, "options", NULL))
-		columns_add(c, "ok, %s", get_text(b, "options", NULL));
-	else
-		columns_add(c, "ok");
-	columns_style(c, by || problem ? STYLE_WARNING : STYLE_PLAIN);
+	columns_add(c, "%s", get_text(b, "host", get_text(b, "agent", "-")));
+	add_endpoint(c, get_text(b, "address", "?"), get_int(b, "port"));
+	columns_add(c, "%s", get_text(b, "state", get(b, "left") ? "draining" : "-"));
+	columns_style(c, get(b, "problem") || get(b, "drained") ? STYLE_WARNING : STYLE_PLAIN);
+	columns_add(c, "%s", get_seconds(b, "since") > 0 ? time_text(get_seconds(b, "since"), age) : "-");
+	columns_add(c, "%s", get_text(b, "active", "-"));
+	columns_add(c, "%s", get_text(b, "inactive", "-"));
 }
 
-static void add_drain_state(struct columns *c, json_object *d)
+static void add_detail(struct columns *c, json_object *b)
 {
 	char left[32];
 
-	if (get_bool(d, "bypassed"))
+	if (get_bool(b, "bypassed"))
 		columns_add(c, "keeps its open connections; new ones go straight to the container");
+	else if (get(b, "left"))
+		columns_add(c, "%s left", time_text(get_seconds(b, "left"), left));
+	else if (text_of(b))
+		columns_add(c, "%s", text_of(b));
+	else if (!get_bool(b, "in_kernel"))
+		columns_add(c, "not in the kernel yet");
+	else if (!json_object_equal(get(b, "kernel_address"), get(b, "address")) ||
+		 get_int(b, "kernel_port") != get_int(b, "port"))
+		columns_add(c, "as %s:%" PRId64, get_text(b, "kernel_address", "?"),
+			get_int(b, "kernel_port"));
 	else
-		columns_add(c, "draining, %s left", time_text(get_seconds(d, "left"), left));
+		columns_add(c, "%s", get_text(b, "options", ""));
 }
 
 static const char *task_heading(json_object *backends)
@@ -542,49 +534,41 @@ static const char *task_heading(json_object *backends)
 	return "SERVICE";
 }
 
+/* The id of a service says little beside its host, and leaves less room for the detail. */
 static void show_backends(json_object *backends, json_object *draining)
 {
-	const char *const headings[] = {"BACKEND", "ACTIVE", "IDLE", "NODE",
-		task_heading(get_length(backends) ? backends : draining), "STATE"};
-	struct columns *c = columns_new(6, headings);
+	bool tasks = strcmp(task_heading(get_length(backends) ? backends : draining), "TASK") == 0;
+	const char *const headings[] = {
+		"HOST", "BACKEND", "STATE", "FOR", "ACTIVE", "IDLE", tasks ? "TASK" : "DETAIL", "DETAIL"};
+	struct columns *c = backend_columns(7 + tasks, headings);
 
-	columns_may_cut(c, 4);
-	columns_may_cut(c, 5);
-	FOR_ITEMS (b, backends) {
-		add_endpoint(c, get_text(b, "address", "?"), get_int(b, "port"));
-		add_counts(c, b);
-		columns_add(c, "%s", get_text(b, "agent", "?"));
-		columns_add(c, "%s", get_text(b, "task", "?"));
-		add_state(c, b);
-	}
-	FOR_ITEMS (d, draining) {
-		add_endpoint(c, get_text(d, "address", "?"), get_int(d, "port"));
-		add_counts(c, d);
-		columns_add(c, "-");
-		columns_add(c, "%s", get_text(d, "task", "-"));
-		add_drain_state(c, d);
-	}
+	for (int i = 0; i < 2; i++)
+		FOR_ITEMS (b, i ? draining : backends) {
+			add_backend(c, b);
+			if (tasks)
+				columns_add(c, "%s", get_text(b, "task", "-"));
+			add_detail(c, b);
+		}
 	columns_print(c, stdout, 2);
 }
 
 static void show_vip(json_object *vip)
 {
-	const char *verdict = get_text(vip, "verdict", get_text(vip, "state", "?"));
-	const char *reason = get_text(vip, "reason", NULL);
-	enum style style = style_of_verdict(verdict);
+	AUTO_FREE char *line = xasprintf("%s (%s %s) is %s%s%s", get_text(vip, "vip", "?"),
+		get_text(vip, "protocol", "?"), get_text(vip, "address", "?"), get_standing(vip),
+		text_of(vip) ? ": " : "", str_or(text_of(vip), ""));
 
-	printf("%s\n", get_text(vip, "vip", "?"));
-	printf("  address  %s %s, port %" PRId64 "\n", get_text(vip, "protocol", "?"),
-		get_text(vip, "address", "?"), get_int(vip, "port"));
-	printf("  state    %s%s%s%s%s\n", style_begin(style), verdict, style_end(style),
-		reason ? ": " : "", reason ? reason : "");
+	fputs(style_begin(standing_style(vip)), stdout);
+	text_wrap(stdout, line, 0);
+	fputs(style_end(standing_style(vip)), stdout);
 	if (get_bool(vip, "protected"))
 		printf("  ways     protected, because %s\n", get_text(vip, "protected_because", "?"));
 	if (get(vip, "corrected_because") && !get_bool(vip, "protected"))
 		printf("  ways     answers are corrected, because %s\n", get_text(vip, "corrected_because", ""));
 	if (get(vip, "collisions"))
 		printf("  ways     %s\n", get_text(vip, "collisions", ""));
-	show_backends(get(vip, "backends"), get(vip, "draining"));
+	if (strcmp(get_standing(vip), "unused") != 0)
+		show_backends(get(vip, "backends"), get(vip, "draining"));
 }
 
 /* --- the commands ---------------------------------------------------------- */
@@ -733,29 +717,22 @@ static int judge_backends(json_object *flat)
 static int show_flat(json_object *flat)
 {
 	const char *const headings[] = {
-		"BACKEND", "VIP", "PROTO", "ACTIVE", "IDLE", task_heading(flat), "STATE"};
+		"HOST", "BACKEND", "STATE", "FOR", "ACTIVE", "IDLE", "VIP", task_heading(flat), "DETAIL"};
 	struct columns *c;
 
 	if (get_length(flat) == 0) {
 		puts("There are no backends.");
 		return 0;
 	}
-	c = columns_new(7, headings);
-	columns_may_cut(c, 1);
-	columns_may_cut(c, 5);
-	columns_may_cut(c, 6);
+	c = backend_columns(ARRAY_SIZE(headings), headings);
 	FOR_ITEMS (b, flat) {
 		const char *vip = get_text(b, "vip", "?");
 
-		add_endpoint(c, get_text(b, "address", "?"), get_int(b, "port"));
-		columns_add(c, "%.*s%s", short_name(vip), vip, after_suffix(vip));
-		columns_add(c, "%s", get_text(b, "protocol", "?"));
-		add_counts(c, b);
+		add_backend(c, b);
+		columns_add(c, "%.*s%s%s", short_name(vip), vip, after_suffix(vip),
+			str_equal(get_text(b, "protocol", ""), "udp") ? " udp" : "");
 		columns_add(c, "%s", get_text(b, "task", "-"));
-		if (get_bool(b, "draining"))
-			add_drain_state(c, b);
-		else
-			add_state(c, b);
+		add_detail(c, b);
 	}
 	columns_print(c, stdout, 0);
 	return judge_backends(flat);

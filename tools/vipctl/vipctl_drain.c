@@ -108,9 +108,9 @@ char *operator_name(void)
 
 /* --- what vipd says -------------------------------------------------------- */
 
-static const char *name_of(json_object *drain)
+static const char *name_of(const struct options *o, json_object *drain)
 {
-	return get_text(drain, "backend", get_text(drain, "node", "?"));
+	return get_text(drain, "backend", host_name_of(o, get_text(drain, "node", "?")));
 }
 
 /* The drain of the same node or backend; NULL: none. The caller puts it. */
@@ -137,7 +137,7 @@ static int ask(const struct options *o, json_object *what, json_object **ret)
 	if (*ret)
 		return 0;
 	fprintf(stderr, "vipctl: %s is not drained any more: it was undrained, or it has ended\n",
-		name_of(what));
+		name_of(o, what));
 	return 1;
 }
 
@@ -211,7 +211,7 @@ static void show_cut(json_object *drain)
 		printf("Its open connections are cut now%s.\n", but);
 }
 
-static void show(json_object *drain)
+static void show(const struct options *o, json_object *drain)
 {
 	json_object *backends = get(drain, "backends");
 	static const char *const headings[] = {"VIP", "BACKEND", "CONNECTIONS", "NEW ONES"};
@@ -219,7 +219,7 @@ static void show(json_object *drain)
 	char time[32];
 	struct columns *c;
 
-	printf("%s is drained by %s%s%s.\n", name_of(drain),
+	printf("%s is drained by %s%s%s.\n", name_of(o, drain),
 		get_text(get(drain, "drained"), "by", "?"), left < 0 ? "" : " for ",
 		left < 0 ? "" : time_text(left, time));
 	show_cut(drain);
@@ -364,7 +364,7 @@ int run_drain(const struct options *o, int argc, char **argv)
 		status = ask_settled(o, what, &drain);
 	if (!status && !o->json) {
 		disarm_answer(drain);
-		show(drain);
+		show(o, drain);
 		fflush(stdout);
 	}
 	ignored = !status && d.cut && seconds_of(drain, "cut_in") < 0;
@@ -395,9 +395,9 @@ static void show_undrained(const struct options *o, json_object *what)
 	found = find(drains, node);
 	if (found)
 		printf("%s stays drained with its node; vipctl undrain %s ends that.\n",
-			name_of(what), name_of(node));
+			name_of(o, what), name_of(o, node));
 	else
-		printf("%s is no longer drained.\n", name_of(what));
+		printf("%s is no longer drained.\n", name_of(o, what));
 }
 
 int run_undrain(const struct options *o, int argc, char **argv)

@@ -13,10 +13,12 @@
 #include "vipctl.h"
 
 struct search {
-	bool json;
+	bool json, all;
 	double from;      /* s since 1970 */
 	const char *text; /* ""; all */
-	size_t n_found;
+	const char *host; /* the address, if `text` is a host's name; else NULL */
+	char day[16];     /* of the last line */
+	size_t n_found, n_details;
 	bool failed;
 };
 
@@ -39,15 +41,15 @@ static bool is_vip(json_object *e, const char *text)
 	bool bracketed = *text == '[' && port && port[-1] == ']';
 	AUTO_FREE char *host =
 		port ? xstrndup(text + bracketed, (size_t)(port - text) - 2 * bracketed) : NULL;
-	const char *vip = get_text(e, "vip", "");
+	const char *vip = get_text(e, "vip", get(e, "text") ? get_text(e, "detail", "") : "");
 
-	return host && *host && str_ends_with(vip, port) &&
+	return host && *host && has_word(vip, port + 1) &&
 	       (has_word(vip, host) || has_word(get_text(e, "address", ""), host));
 }
 
 static bool is_about(json_object *e, const char *text)
 {
-	static const char *const keys[] = {"vip", "address", "backend", "task", "detail"};
+	static const char *const keys[] = {"vip", "address", "backend", "task", "detail", "text"};
 
 	if (!*text || is_vip(e, text))
 		return true;
@@ -55,6 +57,36 @@ static bool is_about(json_object *e, const char *text)
 		if (has_word(get_text(e, keys[i], ""), text))
 			return true;
 	return false;
+}
+
+static void show_story(struct search *s, json_object *e)
+{
+	time_t when = (time_t)get_seconds(e, "time");
+	char day[sizeof(s->day)] = "", clock[16] = "";
+	const char *subject = get_text(e, "subject", "");
+	struct tm tm;
+
+	if (localtime_r(&when, &tm)) {
+		strftime(day, sizeof(day), "%F", &tm);
+		strftime(clock, sizeof(clock), "%T", &tm);
+	}
+	if (*s->text && strstr(subject, " and ")) /* what was asked for may be among the others */
+		subject = get_text(e, "detail", subject);
+	if (strcmp(day, s->day) != 0)
+		puts(memcpy(s->day, day, sizeof(day)));
+	printf("%s  %-22s  %s\n", clock, subject, get_text(e, "text", ""));
+}
+
+/* A detail has the text null. Events of releases up to 0.5.0 lack that key, and all of them are shown. */
+static void show(struct search *s, json_object *e)
+{
+	disarm_answer(e);
+	if (s->all || !json_object_object_get_ex(e, "text", NULL))
+		show_event(e, true);
+	else if (get(e, "text"))
+		show_story(s, e);
+	else
+		s->n_details++;
 }
 
 static bool on_line(void *userdata, char *line)
@@ -66,7 +98,8 @@ static bool on_line(void *userdata, char *line)
 	if (error) {
 		s->failed = true;
 		fprintf(stderr, "vipctl: %s\n", error);
-	} else if (get_seconds(e, "time") >= s->from && is_about(e, s->text)) {
+	} else if (get_seconds(e, "time") >= s->from &&
+		   (is_about(e, s->text) || (s->host && is_about(e, s->host)))) {
 		s->n_found++;
 		if (s->json) {
 			print_disarmed_json(
@@ -75,8 +108,7 @@ static bool on_line(void *userdata, char *line)
 				stdout);
 			putchar('\n');
 		} else {
-			disarm_answer(e);
-			show_event(e, true);
+			show(s, e);
 		}
 	}
 	json_object_put(e);
@@ -97,22 +129,28 @@ int run_events(const struct options *o, int argc, char **argv)
 			fputs("vipctl events: --since is a time such as 30m, 2h or 1d\n", stderr);
 			return 2;
 		}
-		if (!time) {
+		if (strcmp(argv[i], "--all") == 0) {
+			s.all = true;
+		} else if (!time) {
 			s.text = argv[i];
 			n += *argv[i] == '-' ? 2 : 1;
 		}
 	}
 	if (n > 1) {
-		fputs("Usage: vipctl events [--since=TIME] [VIP|NODE]\n", stderr);
+		fputs("Usage: vipctl events [--since=TIME] [--all] [VIP|NODE]\n", stderr);
 		return 2;
 	}
 	s.from = (double)time(NULL) - (double)seconds;
 	if (*s.text && node_address(o, s.text, &address) != 0)
 		return 1;
-	s.text = address ? address : s.text;
+	s.host = address;
 	if (client_stream(o->socket, "/v1/history", on_line, &s) < 0)
 		return client_tell_absent(o->socket);
 	if (!s.failed && s.n_found == 0 && !o->json)
 		puts("Nothing happened.");
+	else if (s.n_details && s.n_details == s.n_found)
+		puts("Only details have changed; --all shows them.");
+	if (!s.failed && *s.text && s.n_details == s.n_found && isatty(STDOUT_FILENO) && !o->json)
+		puts("Without a name, all events are shown. Those of a site have its pool's name.");
 	return s.failed;
 }

@@ -20,7 +20,7 @@ static enum style style_of_status(const char *status)
 static bool is_calm(json_object *n)
 {
 	return !get_bool(n, "self") && strcmp(get_text(n, "status", ""), "up") == 0 &&
-	       !get_length(get(n, "problems"));
+	       !get_length(get(n, "problems")) && !get(n, "drained");
 }
 
 /* This node and those that are not well come first; then by address. */
@@ -39,6 +39,7 @@ static char *remark_on(json_object *n)
 {
 	const char *tested_by = get_text(n, "tested_by", NULL);
 	bool removed = get_bool(n, "backends_removed");
+	double ahead = get_seconds(n, "clock_ahead");
 	char time[32];
 
 	if (get_bool(n, "held"))
@@ -46,6 +47,9 @@ static char *remark_on(json_object *n)
 			get_int(n, "flaps"), time_text(get_seconds(n, "held_for"), time));
 	if (get_bool(n, "self"))
 		return xstrdup("this node");
+	if (ahead != 0 && !get(n, "silent"))
+		return xasprintf("its clock is %s %s", time_text(ahead > 0 ? ahead : -ahead, time),
+			ahead > 0 ? "ahead" : "behind");
 	if (get_bool(n, "replaced"))
 		return xstrdup("an earlier id of this address");
 	if (get_bool(n, "leaving"))
@@ -58,10 +62,12 @@ static char *remark_on(json_object *n)
 		tested_by ? tested_by : "");
 }
 
-static void add_state(struct columns *c, const char *state)
+static void add_state(struct columns *c, const char *state, bool drained)
 {
-	columns_add(c, "%s", state);
-	if (strcmp(state, "ok") != 0)
+	bool is_ok = strcmp(state, "ok") == 0;
+
+	columns_add(c, "%s%s", drained && is_ok ? "" : state, !drained ? "" : is_ok ? "drained" : ", drained");
+	if (drained || !is_ok)
 		columns_style(c, strcmp(state, "problem") == 0 ? STYLE_BAD : STYLE_WARNING);
 }
 
@@ -83,7 +89,7 @@ static int show_members(json_object *nodes)
 		columns_style(c, style_of_status(get_text(n, "status", "?")));
 		columns_add(c, "%s",
 			get(n, "silent") ? time_text(get_seconds(n, "silent"), time) : "-");
-		add_state(c, get_text(n, "state", "not known"));
+		add_state(c, get_text(n, "state", "not known"), get(n, "drained"));
 		columns_add(c, "%s", get_text(n, "software", "-"));
 		columns_add(c, "%s", get_text(n, "id", "?"));
 		columns_add(c, "%s%s%s%s%s%s", get_text(n, "host", "-"), *remark ? "  " : "", remark,

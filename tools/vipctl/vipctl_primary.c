@@ -38,6 +38,7 @@ static void add_server(struct columns *c, json_object *s)
 	const char *output = get_text(s, "output", NULL);
 	bool barred = get_text(s, "barred", NULL);
 
+	columns_add(c, "%s", get_text(s, "host", "-"));
 	add_endpoint(c, get_text(s, "address", "?"), get_int(s, "port"));
 	columns_add(c, "%s%s",
 		get_bool(s, "holds") ? "has it"
@@ -52,10 +53,10 @@ static void add_server(struct columns *c, json_object *s)
 
 static void show_servers(json_object *servers)
 {
-	static const char *const headings[] = {"SERVER", "THE NAME", "CHECK"};
+	static const char *const headings[] = {"HOST", "SERVER", "THE NAME", "CHECK"};
 	struct columns *c = columns_new(ARRAY_SIZE(headings), headings);
 
-	columns_may_cut(c, 2);
+	columns_may_cut(c, 3);
 	for (size_t i = 0; i < get_length(servers); i++)
 		add_server(c, json_object_array_get_idx(servers, i));
 	columns_print(c, stdout, 2);

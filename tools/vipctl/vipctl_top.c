@@ -61,7 +61,7 @@ static void add_number(struct columns *c, json_object *o, const char *key, const
 
 static void add_row(struct columns *c, json_object *v)
 {
-	const char *vip = get_text(v, "vip", "?"), *verdict = get_text(v, "verdict", "?");
+	const char *vip = get_text(v, "vip", "?"), *verdict = get_standing(v);
 	bool well = strcmp(verdict, "ok") == 0 || strcmp(verdict, "unused") == 0;
 
 	columns_add(c, "%.*s%s", short_name(vip), vip, after_suffix(vip));

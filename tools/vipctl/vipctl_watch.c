@@ -82,6 +82,8 @@ static enum style style_of_kind(const char *kind)
 		{"silent", STYLE_BAD},
 		{"flushed", STYLE_BAD},
 		{"self-doubt", STYLE_BAD},
+		{"problem", STYLE_BAD},
+		{"standing", STYLE_WARNING},
 		{"node-held", STYLE_WARNING},
 		{"vipd-gone", STYLE_WARNING},
 		{"vipd-stalled", STYLE_WARNING},
@@ -89,6 +91,8 @@ static enum style style_of_kind(const char *kind)
 		{"drain-begun", STYLE_WARNING},
 		{"weight", STYLE_WARNING},
 		{"silence-over", STYLE_GOOD},
+		{"standing-ok", STYLE_GOOD},
+		{"problem-over", STYLE_GOOD},
 		{"node-up", STYLE_GOOD},
 		{"vipd-back", STYLE_GOOD},
 		{"self-well", STYLE_GOOD},
@@ -130,7 +134,9 @@ void show_event(json_object *e, bool dated)
 	show_weight(e);
 	if (task)
 		printf(" %s %s", task_id_noun(task), task);
-	if (detail)
+	if (get(e, "text") && strcmp(cause, "none") == 0)
+		printf(" %s: %s", str_or(detail, get_text(e, "subject", "")), get_text(e, "text", ""));
+	else if (detail)
 		printf("%s %s", vip ? ":" : "", detail);
 	/* News from a source is the usual cause. */
 	if (strcmp(cause, "none") != 0 && strcmp(cause, "document") != 0)

@@ -68,7 +68,7 @@ static void add_firewall(json_object *own, json_object *list)
 	host_firewall_done(&firewall);
 }
 
-static void add_trials(const struct options *o, json_object *list)
+static void add_trials(const struct options *o, json_object *list, const char *name)
 {
 	AUTO_JSON json_object *own = client_get(o->socket, "/v1/doctor", "");
 	struct name_facts tried = {0};
@@ -80,6 +80,11 @@ static void add_trials(const struct options *o, json_object *list)
 		findings_init(&found);
 		why_try_name(json_object_array_get_idx(list, i), get(own, "names"), &tried, &found);
 		why_try_request(json_object_array_get_idx(list, i), &found);
+		found.check = "answer";
+		if (strstr(name, "://") && !get(json_object_array_get_idx(list, i), "request") &&
+			get_bool(json_object_array_get_idx(list, i), "ok"))
+			findings_add(&found, SEVERITY_NOTE, NULL, NULL,
+				"vipctl has sent no request; curl shows the answer");
 		add_steps(json_object_array_get_idx(list, i), &found);
 	}
 	free(tried.name);
@@ -131,11 +136,12 @@ static void show_barrier(const char *query)
 int run_why(const struct options *o, int argc, char **argv)
 {
 	json_object *list;
-	int status = ask_about(o, "/v1/why?q=", argv[0], is_known, &list);
+	const char *name = argv[*argv[0] == '-' ? argc - 1 : 0]; /* the other one is --all */
+	int status = ask_about(o, "/v1/why?q=", name, is_known, &list);
 
 	if (status)
 		return status;
-	add_trials(o, list);
+	add_trials(o, list, name);
 	for (size_t i = 0; i < get_length(list); i++)
 		status |= !get_bool(json_object_array_get_idx(list, i), "ok");
 	if (o->json) {
@@ -144,10 +150,10 @@ int run_why(const struct options *o, int argc, char **argv)
 		disarm_answer(list);
 		if (why_is_of_url(list))
 			rename_tasks(o, list);
-		why_show(list, argv[0]);
+		why_show(list, name, argc > 1);
 		if (!is_known(list))
-			suggest_vip(o, argv[0]);
-		show_barrier(argv[0]);
+			suggest_vip(o, name);
+		show_barrier(name);
 	}
 	json_object_put(list);
 	return status;

@@ -1,48 +1,143 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "why_show.h"
 
-#include "agent/inspect/findings.h"
+#include <ctype.h>
+
 #include "show.h"
 
-static void show_object(json_object *o)
+/* The last two lines. */
+struct ending {
+	const char *word, *text, *fix;
+	enum style style;
+};
+
+/* The first step of this severity that says something else than the standing; NULL: none. */
+static json_object *find_step(json_object *o, const char *severity)
 {
-	json_object *warning;
+	FOR_ITEMS (step, get(o, "steps"))
+		if (str_equal(get_text(step, "severity", ""), severity) &&
+			!get_bool(step, "detail") &&
+			!strstr(get_text(o, "text", ""), get_text(step, "text", "")))
+			return step;
+	return NULL;
+}
+
+/* The verdict of the standing, or an obstacle that makes it worse. */
+static struct ending ending_of(json_object *o)
+{
+	json_object *error = find_step(o, "error"), *warning = find_step(o, "warning");
+
+	if (str_equal(get_standing(o), "down") && get(o, "problem"))
+		return (struct ending){
+			"down", get_text(o, "problem", ""), get_text(o, "fix", NULL), STYLE_BAD};
+	if (error)
+		return (struct ending){"problem", get_text(error, "text", ""),
+			get_text(error, "fix", NULL), STYLE_BAD};
+	if (standing_rank(o))
+		return (struct ending){get_standing(o), get_text(o, "text", ""),
+			get_text(o, "advice", NULL), standing_style(o)};
+	if (warning)
+		return (struct ending){"warning", get_text(warning, "text", ""),
+			get_text(warning, "fix", NULL), STYLE_WARNING};
+	return (struct ending){"OK", .style = STYLE_GOOD};
+}
+
+static const char *title_of(json_object *step)
+{
+	return get_text(step, "title", get_text(step, "check", "?"));
+}
+
+/* A step that passes stays if it says what the object is, where a request goes, or what it gets. */
+static bool folds(json_object *o, json_object *step)
+{
+	const char *check = get_text(step, "check", "");
+
+	return str_equal(get_text(step, "severity", ""), "ok") && !str_equal(check, "rule") &&
+	       !str_equal(check, "answer") &&
+	       (!str_equal(check, "document") || str_equal(get_text(o, "kind", ""), "vip"));
+}
+
+/* "  OK  source, table, name": the checks in which all steps pass. */
+static void show_passed(json_object *o)
+{
 	json_object *steps = get(o, "steps");
-	const char *problem = get_text(o, "problem", NULL), *fix = get_text(o, "fix", NULL);
+	size_t n = 0;
+
+	FOR_ITEMS (step, steps) {
+		json_object *first = NULL;
+		bool all_pass = true;
+
+		FOR_ITEMS (other, steps)
+			if (str_equal(title_of(other), title_of(step))) {
+				first = first ?: other;
+				all_pass &= folds(o, other);
+			}
+		if (first != step || !all_pass)
+			continue;
+		if (n++ == 0)
+			printf("  %sOK%s  ", style_begin(STYLE_GOOD), style_end(STYLE_GOOD));
+		printf("%s%s", n > 1 ? ", " : "", title_of(step));
+	}
+	if (n)
+		putchar('\n');
+}
+
+static void show_object(json_object *o, bool all)
+{
+	const struct ending end = ending_of(o);
+	int indent = (int)strlen(end.word) + 2;
 
 	printf("%s%s%s (%s)\n", style_begin(STYLE_HEADING), get_text(o, "object", "?"),
 		style_end(STYLE_HEADING), get_text(o, "kind", "?"));
-	for (size_t i = 0; i < get_length(steps); i++)
-		show_finding(json_object_array_get_idx(steps, i));
-	findings_count(&(struct findings){.list = steps}, SEVERITY_WARNING, &warning);
-	if (problem) {
-		printf("%sProblem:%s ", style_begin(STYLE_BAD), style_end(STYLE_BAD));
-		text_wrap(stdout, problem, 9);
-		if (fix) {
-			printf("Fix:     ");
-			text_wrap(stdout, fix, 9);
-		}
-	} else if (warning) {
-		printf("%sWarning:%s ", style_begin(STYLE_WARNING), style_end(STYLE_WARNING));
-		text_wrap(stdout, get_text(warning, "text", "?"), 9);
-		if (get_text(warning, "fix", NULL)) {
-			printf("Fix:     ");
-			text_wrap(stdout, get_text(warning, "fix", NULL), 9);
-		}
-	} else {
-		printf("%sOK%s\n", style_begin(STYLE_GOOD), style_end(STYLE_GOOD));
+	if (!all)
+		show_passed(o);
+	FOR_ITEMS (step, get(o, "steps"))
+		if (all || !(folds(o, step) || get_bool(step, "detail") ||
+				   str_equal(get_text(step, "text", ""), end.text)))
+			show_finding(step);
+	printf("%s%c%s%s%s", style_begin(end.style), toupper((unsigned char)*end.word),
+		end.word + 1, end.text ? ": " : "\n", style_end(end.style));
+	if (end.text)
+		text_wrap(stdout, end.text, indent);
+	if (end.fix) {
+		printf("%-*s", indent, "Fix:");
+		text_wrap(stdout, end.fix, indent);
 	}
+}
+
+/* The worst comes last. Of the two address families of a name, one is left out if it is unused or has the same verdict. */
+static void show_objects(json_object *list, bool all)
+{
+	json_object *last = NULL;
+
+	for (enum style style = STYLE_GOOD; style <= STYLE_BAD; style++)
+		FOR_ITEMS (o, list) {
+			const struct ending end = ending_of(o);
+			bool repeats = last && get(o, "standing") &&
+				       str_equal(ending_of(last).word, end.word) &&
+				       json_object_equal(get(o, "object"), get(last, "object")) &&
+				       json_object_equal(get(o, "protocol"), get(last, "protocol"));
+			bool unused = get_length(list) > 1 && !end.text &&
+				      str_equal(get_standing(o), "unused");
+
+			if (end.style != style || (!all && (repeats || unused)))
+				continue;
+			show_object(o, all);
+			last = o;
+		}
 }
 
 /* One of several: "!!  backend 10.0.0.5:31000: it does not listen on its port yet". */
 static void show_line(json_object *o)
 {
-	const char *problem = get_text(o, "problem", NULL);
-	enum style style = problem ? STYLE_BAD : STYLE_GOOD;
+	const struct ending end = ending_of(o);
 
-	printf("  %s%s%s  %s %s%s%s\n", style_begin(style), problem ? "!!" : "OK", style_end(style),
-		get_text(o, "kind", "?"), get_text(o, "object", "?"), problem ? ": " : "",
-		problem ? problem : "");
+	printf("  %s%s%s  %s %s%s%s\n", style_begin(end.style),
+		end.style == STYLE_BAD ? "!!"
+		: end.text             ? "! "
+				       : "OK",
+		style_end(end.style), get_text(o, "kind", "?"), get_text(o, "object", "?"),
+		end.text ? ": " : "", str_or(end.text, ""));
 }
 
 bool why_is_of_url(json_object *list)
@@ -79,14 +174,11 @@ static void show_lines(json_object *list)
 		printf("  and %zu more\n", n_shown - WHY_LISTED_MAX);
 }
 
-void why_show(json_object *list, const char *name)
+void why_show(json_object *list, const char *name, bool all)
 {
-	size_t n = get_length(list);
-
 	/* A URL has no other name by which one of several pools could be asked for. */
 	if (are_one(list) || why_is_of_url(list)) {
-		for (size_t i = 0; i < n; i++)
-			show_object(json_object_array_get_idx(list, i));
+		show_objects(list, all);
 		return;
 	}
 	printf("%s matches several objects. Run vipctl why with one of these names:\n", name);

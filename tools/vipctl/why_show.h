@@ -6,4 +6,5 @@
 #define WHY_LISTED_MAX 20 /* of the objects that a query matches */
 
 bool why_is_of_url(json_object *list);
-void why_show(json_object *list, const char *name);
+/* Unless `all`, it folds the steps that pass, and says each thing once. */
+void why_show(json_object *list, const char *name, bool all);

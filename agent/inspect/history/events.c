@@ -43,6 +43,13 @@ const char *event_kind_text(enum event_kind kind)
 		[EVENT_SELF_WELL] = "self-well",
 		[EVENT_FLUSHED] = "flushed",
 		[EVENT_NODE_FORGOTTEN] = "node-forgotten",
+		[EVENT_STANDING] = "standing",
+		[EVENT_STANDING_OK] = "standing-ok",
+		[EVENT_PROBLEM] = "problem",
+		[EVENT_PROBLEM_OVER] = "problem-over",
+		[EVENT_MOVED] = "moved",
+		[EVENT_OFFERS] = "offers",
+		[EVENT_STARTED] = "started",
 		[EVENT_MORE] = "more",
 	};
 
@@ -82,6 +89,8 @@ static void event_done(struct event *event)
 	free(event->name);
 	free(event->task);
 	free(event->detail);
+	free(event->subject);
+	free(event->text);
 }
 
 struct events *events_free(struct events *e)
@@ -130,6 +139,8 @@ uint64_t events_add(struct events *e, const struct event *event)
 	slot->name = copy(event->name);
 	slot->task = copy(event->task);
 	slot->detail = copy(event->detail);
+	slot->subject = copy(event->subject);
+	slot->text = copy(event->text);
 	slot->seq = e->next;
 	e->counts[event->kind]++;
 	note_latency(e, event);

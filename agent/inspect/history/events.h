@@ -48,6 +48,14 @@ enum event_kind {
 	EVENT_SELF_WELL,
 	EVENT_FLUSHED,
 	EVENT_NODE_FORGOTTEN, /* by an operator */
+	/* timeline.h */
+	EVENT_STANDING, /* of a VIP that is not ok */
+	EVENT_STANDING_OK,
+	EVENT_PROBLEM,
+	EVENT_PROBLEM_OVER,
+	EVENT_MOVED, /* the name of a primary, or the address of a pool */
+	EVENT_OFFERS,
+	EVENT_STARTED,
 	EVENT_MORE, /* changes of one cause that were too many to be told one by one */
 	_EVENT_KIND_N,
 };
@@ -78,6 +86,7 @@ struct event {
 	char *name;              /* the VIP's DNS name; NULL: none or not known */
 	char *task;              /* id; NULL likewise */
 	char *detail;            /* a sentence; NULL */
+	char *subject, *text;    /* for the timeline; NULL: the event is only a detail */
 };
 
 struct events;

@@ -19,7 +19,7 @@
 #include "agent/inspect/daemon.h"
 #include "agent/inspect/history/journal.h"
 #include "agent/inspect/put.h"
-#include "agent/inspect/why/reasons.h"
+#include "agent/inspect/standing/standing.h"
 #include "agent/inspect/why/why_input.h"
 #include "agent/table/task_id.h"
 
@@ -36,15 +36,15 @@
 #define LINES_AT_ONCE 64
 
 /* What holds for some VIPs until it ends: refused, in conflict, no backend listens. Sorted. */
-struct standing_item {
+struct lasting_item {
 	struct service_key key;
 	enum refusal refusal;
 	const char *text;
 };
 
-struct standing {
+struct lasting {
 	size_t n;
-	struct standing_item *list;
+	struct lasting_item *list;
 };
 
 struct watch {
@@ -59,7 +59,7 @@ struct watch {
 	size_t n_told, n_more[_EVENT_KIND_N];
 	size_t n_added;
 	struct event *added; /* VIPs that came, until they are told; texts are owned */
-	struct standing refused, conflicts, silent;
+	struct lasting refused, conflicts, silent;
 	size_t n_healths;
 	struct node_health *healths; /* as they were told; sorted by agent */
 	size_t n_leaving;
@@ -86,7 +86,7 @@ const char *watch_instance(const struct watch *w)
 
 /* --- making events --------------------------------------------------------- */
 
-static void tell(struct watch *w, struct event *e)
+void watch_tell(struct watch *w, struct event *e)
 {
 	e->at = now_ns();
 	e->wall_us = wall_us();
@@ -140,21 +140,21 @@ static void tell_vip(
 		.detail = (char *)detail,
 	};
 
-	tell(w, &e);
+	watch_tell(w, &e);
 }
 
-/* --- what stands ----------------------------------------------------------- */
+/* --- what lasts ------------------------------------------------------------ */
 
-static int cmp_standing(const void *pa, const void *pb)
+static int cmp_lasting(const void *pa, const void *pb)
 {
-	const struct standing_item *a = pa, *b = pb;
+	const struct lasting_item *a = pa, *b = pb;
 	int c = service_key_cmp(&a->key, &b->key);
 
 	return c ? c : (a->refusal > b->refusal) - (a->refusal < b->refusal);
 }
 
 /* Whose label it is, and what for: the owner of the address, the operator and that person have to talk. */
-static void log_refusal(const struct watch *w, const struct standing_item *item)
+static void log_refusal(const struct watch *w, const struct lasting_item *item)
 {
 	const struct vip *vip = find_vip(w, &item->key);
 	const struct vip_backend *b = vip && vip->n_backends ? &vip->backends[0] : NULL;
@@ -173,7 +173,7 @@ static void log_refusal(const struct watch *w, const struct standing_item *item)
 		b ? b->framework_id : "?", item->text);
 }
 
-static void tell_standing(
+static void tell_lasting(
 	struct watch *w, enum event_kind kind, const struct service_key *key, const char *text)
 {
 	if (w->n_told >= RUN_TOLD) {
@@ -185,26 +185,26 @@ static void tell_standing(
 }
 
 /* Tells what began and what ended, and keeps `fresh` (sorted here, duplicates welcome). */
-static void change_standing(struct watch *w, struct standing *s, struct standing fresh,
+static void change_lasting(struct watch *w, struct lasting *s, struct lasting fresh,
 	enum event_kind begins, enum event_kind ends)
 {
 	size_t i = 0, k = 0, n_logged = 0;
 
 	if (fresh.n)
-		qsort(fresh.list, fresh.n, sizeof(*fresh.list), cmp_standing);
+		qsort(fresh.list, fresh.n, sizeof(*fresh.list), cmp_lasting);
 	while (i < s->n || k < fresh.n) {
 		int c = i == s->n      ? 1
 			: k == fresh.n ? -1
-				       : cmp_standing(&s->list[i], &fresh.list[k]);
+				       : cmp_lasting(&s->list[i], &fresh.list[k]);
 
-		if (k > 0 && c >= 0 && cmp_standing(&fresh.list[k], &fresh.list[k - 1]) == 0) {
+		if (k > 0 && c >= 0 && cmp_lasting(&fresh.list[k], &fresh.list[k - 1]) == 0) {
 			k++;
 			continue;
 		}
 		if (c < 0)
-			tell_standing(w, ends, &s->list[i].key, s->list[i].text);
+			tell_lasting(w, ends, &s->list[i].key, s->list[i].text);
 		else if (c > 0)
-			tell_standing(w, begins, &fresh.list[k].key, fresh.list[k].text);
+			tell_lasting(w, begins, &fresh.list[k].key, fresh.list[k].text);
 		if (c > 0 && begins == EVENT_REFUSED && n_logged++ < REFUSALS_LOGGED)
 			log_refusal(w, &fresh.list[k]);
 		i += c <= 0;
@@ -220,42 +220,61 @@ static void change_standing(struct watch *w, struct standing *s, struct standing
 static void change_refused(struct watch *w)
 {
 	const struct desired *d = w->daemon->forwarding.desired;
-	struct standing fresh = {.list = xcalloc(d->n_refused, sizeof(*fresh.list))};
+	struct lasting fresh = {.list = xcalloc(d->n_refused, sizeof(*fresh.list))};
 	const char *(*text)(enum refusal r) =
 		w->daemon->config->source_kind == SOURCE_NONE ? refusal_plain_text : refusal_text;
 
 	for (size_t i = 0; i < d->n_refused; i++)
-		fresh.list[fresh.n++] = (struct standing_item){d->refused[i].vip->key,
+		fresh.list[fresh.n++] = (struct lasting_item){d->refused[i].vip->key,
 			d->refused[i].reason, text(d->refused[i].reason)};
-	change_standing(w, &w->refused, fresh, EVENT_REFUSED, EVENT_REFUSAL_OVER);
+	change_lasting(w, &w->refused, fresh, EVENT_REFUSED, EVENT_REFUSAL_OVER);
 }
 
 static void change_silent(struct watch *w)
 {
 	const struct desired *d = w->daemon->forwarding.desired;
-	struct standing fresh = {
+	struct lasting fresh = {
 		.n = d->n_silent, .list = xcalloc(d->n_silent, sizeof(*fresh.list))};
 
 	for (size_t i = 0; i < d->n_silent; i++)
-		fresh.list[i] = (struct standing_item){
+		fresh.list[i] = (struct lasting_item){
 			d->silent[i], REFUSAL_NONE, "none of its backends listens"};
-	change_standing(w, &w->silent, fresh, EVENT_SILENT, EVENT_SILENCE_OVER);
+	change_lasting(w, &w->silent, fresh, EVENT_SILENT, EVENT_SILENCE_OVER);
 }
 
 static void change_conflicts(struct watch *w)
 {
 	size_t n;
 	const struct service_key *keys = reconcile_conflicts(w->daemon->forwarding.reconcile, &n);
-	struct standing fresh = {.list = xcalloc(n, sizeof(*fresh.list))};
+	struct lasting fresh = {.list = xcalloc(n, sizeof(*fresh.list))};
 
 	for (size_t i = 0; i < n; i++)
-		fresh.list[fresh.n++] = (struct standing_item){keys[i], REFUSAL_NONE,
+		fresh.list[fresh.n++] = (struct lasting_item){keys[i], REFUSAL_NONE,
 			"another program has an IPVS service with this address and port"};
-	change_standing(w, &w->conflicts, fresh, EVENT_CONFLICT, EVENT_CONFLICT_OVER);
+	change_lasting(w, &w->conflicts, fresh, EVENT_CONFLICT, EVENT_CONFLICT_OVER);
 }
 
-/* `h` is what is known of it now; NULL: it is simply up. */
-static void tell_node(struct watch *w, const struct ip_addr *agent, const struct node_health *h)
+/* Puts an event about a node on the timeline, for the first of its addresses. The texts are valid until the next call.
+ * `since` is the beginning of what the event ends, or 0. */
+static void set_story(const struct watch *w, struct event *e, const struct ip_addr *agent,
+	const char *what, nsec_t since)
+{
+	const struct liveness *l = cluster_liveness(w->daemon->cluster);
+	const struct overlay_node *n = liveness_find(l, agent);
+	static char host[HOST_STRLEN], text[128];
+	char time[32];
+
+	if (!n || !ip_addr_equal(n->addresses, agent))
+		return;
+	snprintf(text, sizeof(text), since ? "%s, after %s" : "%s", what,
+		time_text((double)(now_ns() - since) / 1e9, time));
+	e->subject = (char *)liveness_name(l, agent, 0, host);
+	e->text = text;
+}
+
+/* `h` is what is known of it now; NULL: it is simply up. `silent` is since when it was away. */
+static void tell_node(
+	struct watch *w, const struct ip_addr *agent, const struct node_health *h, nsec_t silent)
 {
 	enum health health = h ? h->health : HEALTH_UP;
 	AUTO_FREE char *confirmed = NULL;
@@ -278,7 +297,11 @@ static void tell_node(struct watch *w, const struct ip_addr *agent, const struct
 	if (health == HEALTH_CONFIRMED)
 		e.detail = confirmed = xasprintf("%s: down for %.1f s, so its backends are removed",
 			buf, (double)(now_ns() - h->since) / (double)NSEC_PER_SEC);
-	tell(w, &e);
+	if (e.kind == EVENT_NODE_DOWN)
+		set_story(w, &e, agent, h->off ? "has shut down" : "is silent", 0);
+	else if (e.kind == EVENT_NODE_UP)
+		set_story(w, &e, agent, "is back", silent);
+	watch_tell(w, &e);
 	if (kinds[health] != EVENT_NODE_DOWN || w->n_leaving >= RUN_TOLD)
 		return;
 	w->leaving = xrealloc(w->leaving, w->n_leaving + 1, sizeof(*w->leaving));
@@ -308,10 +331,11 @@ static void change_healths(struct watch *w)
 		enum health now = c >= 0 ? fresh[k].health : HEALTH_UP;
 
 		if (before == HEALTH_UP && now == HEALTH_CONFIRMED) /* it has shut down */
-			tell_node(w, &fresh[k].agent, &(struct node_health){.health = HEALTH_DOWN});
+			tell_node(w, &fresh[k].agent,
+				&(struct node_health){.health = HEALTH_DOWN, .off = fresh[k].off}, 0);
 		if (is_news(before, now))
 			tell_node(w, c <= 0 ? &w->healths[i].agent : &fresh[k].agent,
-				c >= 0 ? &fresh[k] : NULL);
+				c >= 0 ? &fresh[k] : NULL, c <= 0 ? w->healths[i].silent_since : 0);
 		i += c <= 0;
 		k += c >= 0;
 	}
@@ -355,7 +379,7 @@ static void tell_silent_drains(struct watch *w, nsec_t now)
 			continue;
 		e.name = (char *)vip_name(w, &key->service);
 		e.task = (char *)backend_task(w, &key->service, &key->address, key->port);
-		tell(w, &e);
+		watch_tell(w, &e);
 	}
 }
 
@@ -473,11 +497,12 @@ static const char *failure_of(
 	const struct watch *w, const struct vip *vip, const struct vip_backend *b)
 {
 	const struct why_input in = view_node(w->daemon, NULL);
-	const char *fix;
+	AUTO_STANDING struct standing *s = NULL;
 
-	if (!readiness_may_fail(checker_readiness(w->daemon->checker), vip, b))
+	if (!readiness_may_fail(in.readiness, vip, b))
 		return NULL;
-	return why_reason_words(&in, b, why_ruling(&in, vip, b).reasons & REASONS_FAILING, &fix);
+	s = standing_new(&in, vip);
+	return standing_backend_words(s, (size_t)(b - vip->backends)).problem;
 }
 
 /* How its port is now, and since when: why a backend gets new connections, or gets none. Returns the
@@ -548,7 +573,7 @@ static void tell_change(struct watch *w, const struct step *step)
 	if (e.kind == EVENT_VIP_ADDED)
 		keep_added(w, &e);
 	else
-		tell(w, &e);
+		watch_tell(w, &e);
 }
 
 /* A repair, or a step that failed. */
@@ -573,8 +598,12 @@ static void tell_step(struct watch *w, const struct step *step, int error, bool 
 	step_format(step, text);
 	detail = error ? xasprintf("%s: %s", text, strerror(-error)) : xstrdup(text);
 	e.detail = detail;
+	if (!error && w->n_told == 1) {
+		e.subject = (char *)"this node";
+		e.text = (char *)"vipd has repaired what was missing or changed in the kernel";
+	}
 	set_object(w, &e, step);
-	tell(w, &e);
+	watch_tell(w, &e);
 }
 
 void watch_step(struct watch *w, const struct step *step, int error, bool repair)
@@ -589,7 +618,7 @@ static void tell_added(struct watch *w, nsec_t now)
 {
 	for (size_t i = 0; i < w->n_added; i++) {
 		w->added[i].kernel = now;
-		tell(w, &w->added[i]);
+		watch_tell(w, &w->added[i]);
 		free(w->added[i].name);
 	}
 	w->n_added = 0;
@@ -652,7 +681,7 @@ static void tell_out(struct watch *w, nsec_t now)
 		e.seen = n->told;
 		e.decided = w->decided;
 		e.detail = detail = steps_text(agent, &e.steps, now);
-		tell(w, &e);
+		watch_tell(w, &e);
 	}
 	w->n_leaving = 0;
 }
@@ -681,7 +710,7 @@ static void tell_more(struct watch *w, nsec_t now)
 	fclose(f);
 	e.detail = detail;
 	if (*detail)
-		tell(w, &e);
+		watch_tell(w, &e);
 }
 
 void watch_settled(struct watch *w)
@@ -708,7 +737,7 @@ static void tell_status(struct watch *w, struct event *e)
 		w->n_status = 0;
 	}
 	if (w->n_status++ < STATUS_TOLD)
-		tell(w, e);
+		watch_tell(w, e);
 	else
 		w->n_more[e->kind]++;
 }
@@ -765,10 +794,12 @@ void watch_status(
 		e.kind = gone ? EVENT_VIPD_GONE : EVENT_VIPD_STALLED;
 		detail = xasprintf("%s: vipd %s, but the host answers, so its backends stay", buf,
 			gone ? "does not run" : "does not answer");
+		set_story(w, &e, node->addresses, strchr(detail, ' ') + 1, 0);
 	} else if (node->status == GOSSIP_STATUS_UP && liveness_only_host_answers(before)) {
 		nsec_t now = now_ns();
 
 		e.kind = EVENT_VIPD_BACK;
+		set_story(w, &e, node->addresses, "vipd is back", since);
 		detail = xasprintf("%s: after %.1f s", buf,
 			since && now > since ? (double)(now - since) / (double)NSEC_PER_SEC : 0.0);
 	} else {
@@ -786,7 +817,7 @@ void watch_self(struct watch *w, enum gossip_self self, const char *text)
 		.detail = (char *)text,
 	};
 
-	tell(w, &e);
+	watch_tell(w, &e);
 }
 
 void watch_forgotten(struct watch *w, const char *text)
@@ -794,6 +825,8 @@ void watch_forgotten(struct watch *w, const char *text)
 	struct event e = {
 		.kind = EVENT_NODE_FORGOTTEN, .cause = CAUSE_OPERATOR, .detail = (char *)text};
 
+	e.subject = (char *)"members";
+	e.text = e.detail;
 	tell_status(w, &e);
 }
 
@@ -806,7 +839,7 @@ void watch_source(struct watch *w, const char *error)
 		.detail = (char *)(error ? error : feed_stats(w->daemon->intake.mesos.feed)->url),
 	};
 
-	tell(w, &e);
+	watch_tell(w, &e);
 }
 
 void watch_rules(struct watch *w, uint64_t n_repairs)
@@ -818,7 +851,7 @@ void watch_rules(struct watch *w, uint64_t n_repairs)
 	};
 
 	if (n_repairs > w->n_rule_repairs)
-		tell(w, &e);
+		watch_tell(w, &e);
 	w->n_rule_repairs = n_repairs;
 }
 
@@ -830,7 +863,7 @@ void watch_flushed(struct watch *w)
 		.detail = (char *)"vipctl flush removed everything that vipd made",
 	};
 
-	tell(w, &e);
+	watch_tell(w, &e);
 }
 
 /* --- showing them ---------------------------------------------------------- */
@@ -897,6 +930,8 @@ static char *event_line(const struct event *e)
 	put_backend(o, e);
 	put_string(o, "cause", event_cause_text(e->cause));
 	put_string(o, "detail", e->detail);
+	put_string(o, "subject", e->subject);
+	put_string(o, "text", e->text);
 	put_steps(o, e);
 	if (e->seen && e->kernel >= e->seen) {
 		latency = json_object_new_object();

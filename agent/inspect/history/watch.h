@@ -24,6 +24,9 @@ const struct gone *watch_gone(const struct watch *w);
 /* Names this process: another after every start. */
 const char *watch_instance(const struct watch *w);
 
+/* Adds an event that is complete but for its number and its time. */
+void watch_tell(struct watch *w, struct event *e);
+
 /* In the order in which they happen to a change: */
 
 void watch_table(struct watch *w, const struct table_change *change, nsec_t now);

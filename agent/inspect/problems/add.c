@@ -38,13 +38,24 @@ struct problem *problem_add(struct problems *to, const char *object, const char 
 	return p;
 }
 
+const char *problem_name(struct problems *to, const char *object)
+{
+	struct ip_addr address;
+	char name[HOST_STRLEN];
+	uint16_t port = 0;
+
+	if (ip_addr_parse(object, &address) < 0 && endpoint_parse(object, &address, &port) < 0)
+		return object;
+	return problem_copy(to, liveness_name(to->hosts, &address, port, name));
+}
+
 const char *problem_names(struct problems *to, const struct problem *group)
 {
 	const char *names = "";
 
 	for (size_t i = 0; i < group->n_objects && i <= NAMES_SHOWN; i++)
 		names = arena_printf(to->arena, "%s%s%s", names, i ? ", " : "",
-			i < NAMES_SHOWN ? group->objects[i] : "...");
+			i < NAMES_SHOWN ? problem_name(to, group->objects[i]) : "...");
 	return names;
 }
 

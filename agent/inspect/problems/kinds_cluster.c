@@ -5,6 +5,7 @@
 
 /* From this loss on a link is told. A restart or a cut that is over leaves less in the estimate. */
 #define LOSSY_PERMILLE 200
+#define CLOCK_OFF 60 /* s */
 #define LEFT_FIX "; if a host has left the cluster for good: vipctl forget NODE"
 #define SAME_KEY_FIX                                                                      \
 	"compare on both nodes: sha256sum %s; if they differ, copy the newer one, then: " \
@@ -212,6 +213,28 @@ static void find_old(const struct daemon *d, struct problems *to)
 		arena_printf(to->arena, "nodes run vipd 0.1, which does not know %s", options));
 }
 
+static void find_clocks(const struct daemon *d, struct problems *to)
+{
+	const struct liveness *l = cluster_liveness(d->cluster);
+	char address[IP_ADDR_STRLEN], time[32];
+	struct problem group = {0};
+
+	for (const struct overlay_node *n = liveness_next(l, NULL); n; n = liveness_next(l, n)) {
+		int64_t ahead = liveness_clock_ahead(l, n->id);
+
+		if (n->status != GOSSIP_STATUS_UP || llabs(ahead) < CLOCK_OFF)
+			continue;
+		problem_note(to, &group, ip_addr_format(&n->addresses[0], address));
+		if (!group.evidence)
+			group.evidence = arena_printf(to->arena,
+				"the clock of %s is %s %s this node's", problem_name(to, address),
+				time_text((double)llabs(ahead), time),
+				ahead > 0 ? "ahead of" : "behind");
+	}
+	problem_add_group(to, &group, "node has another time than this one",
+		"nodes have another time than this one");
+}
+
 /* ---- links ---- */
 
 static bool is_tcp_only(const struct gossip_neighbour *n)
@@ -321,14 +344,15 @@ const struct problem_kind kinds_of_cluster[] = {
 		"follow the advice in the sentence; vipctl doctor tries the port of each contact"},
 	{"cut-off", "overlay", SEVERITY_ERROR, 0, find_cut_off, "it reaches too few nodes",
 		NETWORK_FIX},
-	{"node-down", "overlay", SEVERITY_WARNING, 0, find_down, "a node is down",
+	{"node-down", "overlay", SEVERITY_WARNING, PROBLEM_NO_EVENT, find_down, "a node is down",
 		"check these hosts and the network to them (ping); if a host was removed for good: "
 		"vipctl forget NODE"},
-	{"node-without-vipd", "overlay", SEVERITY_WARNING, 0, find_agentless, "a node runs no vipd",
+	{"node-without-vipd", "overlay", SEVERITY_WARNING, PROBLEM_NO_EVENT, find_agentless,
+		"a node runs no vipd",
 		"on each of them: systemctl restart vipd; journalctl -u vipd -e" LEFT_FIX},
 	{"node-remembered", "overlay", SEVERITY_WARNING, 0, find_remembered,
 		"a node is known only from memory", "start these hosts, or vipd there" LEFT_FIX},
-	{"node-stalled", "overlay", SEVERITY_WARNING, 0, find_stalled,
+	{"node-stalled", "overlay", SEVERITY_WARNING, PROBLEM_NO_EVENT, find_stalled,
 		"a node's vipd does not answer",
 		"run vipctl doctor there, which finds another key; else find out what takes the "
 		"CPU time, memory or bandwidth there (top, dmesg, ping)" LEFT_FIX},
@@ -336,7 +360,11 @@ const struct problem_kind kinds_of_cluster[] = {
 		"check their network (ping, cables, duplex), and what restarts them"},
 	{"node-too-old", "overlay", SEVERITY_WARNING, 0, find_old,
 		"a node's vipd does not know an option", "upgrade vipd on these nodes"},
-	{"earlier-id", "overlay", SEVERITY_NOTE, 0, find_replaced,
+	{"clock-off", "overlay", SEVERITY_WARNING, 0, find_clocks,
+		"its clock differs from this node's",
+		"find the wrong clock by timedatectl, and let NTP set it; drains with a time and "
+		"certificates depend on it"},
+	{"earlier-id", "overlay", SEVERITY_NOTE, PROBLEM_NO_EVENT, find_replaced,
 		"an earlier id of a node is listed",
 		"none needed: a state_dir was lost. The id goes after `forget_after`, or by vipctl "
 		"forget ID"},

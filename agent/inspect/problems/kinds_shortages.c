@@ -63,14 +63,15 @@ static void find_ports(const struct daemon *d, struct problems *to)
 }
 
 const struct problem_kind kinds_of_shortages[] = {
-	{"tracking-full", "conntrack", SEVERITY_ERROR, PROBLEM_FAILS | PROBLEM_TOLD | PROBLEM_SLOW,
-		find_tracking, "the connection tracking table is full",
+	{"tracking-full", "conntrack", SEVERITY_ERROR,
+		PROBLEM_FAILS | PROBLEM_TOLD | PROBLEM_SLOW | PROBLEM_HITS_VIPS, find_tracking,
+		"the connection tracking table is full",
 		"raise net.netfilter.nf_conntrack_max; vipctl doctor has the command"},
-	{"ports-short", "ports", SEVERITY_WARNING, PROBLEM_TOLD, find_ports,
+	{"ports-short", "ports", SEVERITY_WARNING, PROBLEM_TOLD | PROBLEM_HITS_VIPS, find_ports,
 		"its clients are running out of source ports",
 		"have the client keep its connections open; until then: sysctl -w "
 		"net.ipv4.tcp_tw_reuse=1"},
-	{"vipd-starved", "vipd", SEVERITY_WARNING, PROBLEM_TOLD, find_tasks,
+	{"vipd-starved", "vipd", SEVERITY_WARNING, PROBLEM_TOLD | PROBLEM_HITS_VIPS, find_tasks,
 		"vipd cannot start a process or open a socket",
 		"the host or vipd's unit is out of processes, memory or descriptors: see systemctl "
 		"status vipd, and systemd-cgtop. Until then, health checks keep their last "

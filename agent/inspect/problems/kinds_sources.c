@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /* Problems of the sources of this node's table. */
-#include <inttypes.h>
-
-#include "agent/base/arena.h"
 #include "agent/inspect/problems/problems.h"
 #include "agent/sources/services/command.h"
 #include "agent/sources/services/database.h"
@@ -28,15 +25,6 @@ static void find_lost(const struct daemon *d, struct problems *to)
 	p->fix = s->error ? str_or(s->fix, p->fix) : "none needed if vipd has just started";
 }
 
-/* "12 s", "3 min", "5 h" */
-static const char *age_text(struct problems *to, uint64_t s)
-{
-	if (s < 120)
-		return arena_printf(to->arena, "%" PRIu64 " s", s);
-	return s < 7200 ? arena_printf(to->arena, "%" PRIu64 " min", s / 60)
-			: arena_printf(to->arena, "%" PRIu64 " h", s / 3600);
-}
-
 static void find_incomplete(const struct daemon *d, struct problems *to)
 {
 	for (size_t i = 0; i < d->intake.n_sources; i++) {
@@ -44,11 +32,12 @@ static void find_incomplete(const struct daemon *d, struct problems *to)
 		bool tasks = s->part == TABLE_TASKS;
 		const char *what = tasks ? "tasks" : "services of other nodes";
 		struct problem *p;
+		char age[32];
 
 		if (source_is_remembered(s))
 			p = problem_add(to, s->name,
 				"the %s come from memory, last confirmed %s ago", what,
-				age_text(to, source_age(s)));
+				time_text((double)source_age(s), age));
 		else if (s->knowledge == KNOWLEDGE_NONE &&
 			 !tasks) /* without tasks the source is lost */
 			p = problem_add(to, s->name,

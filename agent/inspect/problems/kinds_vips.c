@@ -12,32 +12,47 @@ const struct vip_tally *problems_tally(const struct daemon *d, struct problems *
 	return to->vips;
 }
 
-static struct problem *add_share(
-	struct problems *to, const struct problem *group, size_t n, const char *what)
+/* "1 of 3 VIPs is down: a; 1 of 3 VIPs is failing: b" */
+static void add_vips(struct problems *to, const struct vip_group *group, size_t n)
 {
-	return problem_add_group(to, group,
-		arena_printf(to->arena, "of %zu VIP%s is %s", n, n == 1 ? "" : "s", what),
-		arena_printf(to->arena, "of %zu VIPs are %s", n, what));
+	struct problem *p = problem_add_group(to, &group->all, "", "");
+
+	if (!p)
+		return;
+	p->text = "";
+	for (enum verdict v = VERDICT_DOWN; v > VERDICT_OK; v--) {
+		const struct problem *some = &group->by_verdict[v];
+
+		if (some->n_all)
+			p->text = arena_printf(to->arena, "%s%s%zu of %zu VIP%s %s %s: %s", p->text,
+				*p->text ? "; " : "", some->n_all, n, n == 1 ? "" : "s",
+				some->n_all == 1 ? "is" : "are", verdict_text(v),
+				problem_names(to, some));
+	}
+	p->fix = arena_printf(to->arena, "vipctl why %s", p->objects[0]);
 }
 
 /* After a flush all are down, and that says it better. */
 static void find_down(const struct daemon *d, struct problems *to)
 {
 	const struct vip_tally *t = problems_tally(d, to);
-	struct problem *p = d->forwarding.paused ? NULL : add_share(to, &t->down, t->n, "down");
 
-	if (!p)
-		return;
-	p->evidence = arena_printf(to->arena, "%s: %s%s", p->objects[0], t->why_down,
-		p->n_all > 1 ? "; and others" : "");
-	p->fix = arena_printf(to->arena, "vipctl why %s", p->objects[0]);
+	if (!d->forwarding.paused)
+		add_vips(to, &t->down, t->n);
 }
 
 static void find_degraded(const struct daemon *d, struct problems *to)
 {
 	const struct vip_tally *t = problems_tally(d, to);
 
-	add_share(to, &t->degraded, t->n, "degraded");
+	add_vips(to, &t->degraded, t->n);
+}
+
+static void find_disputed(const struct daemon *d, struct problems *to)
+{
+	problem_add_group(to, &problems_tally(d, to)->disputed,
+		"VIP has backends that disagree about an option",
+		"VIPs have backends that disagree about an option");
 }
 
 static void find_silent(const struct daemon *d, struct problems *to)
@@ -139,32 +154,35 @@ static void find_left_out(const struct daemon *d, struct problems *to)
 }
 
 const struct problem_kind kinds_of_vips[] = {
-	{"vip-down", "vips", SEVERITY_ERROR, PROBLEM_FAILS, find_down, "a VIP is down",
-		"vipctl why NAME"},
-	{"vip-stuck", "vips", SEVERITY_WARNING, 0, find_stuck,
+	{"vip-down", "vips", SEVERITY_ERROR, PROBLEM_FAILS | PROBLEM_NO_EVENT, find_down,
+		"a VIP is down", "vipctl why NAME"},
+	{"vip-stuck", "vips", SEVERITY_WARNING, PROBLEM_NO_EVENT, find_stuck,
 		"a backend that is in use does not accept connections",
 		"vipctl why NAME names the backend; restart it, or drain it"},
-	{"vip-unanswered", "vips", SEVERITY_WARNING, 0, find_unanswered,
+	{"vip-unanswered", "vips", SEVERITY_WARNING, PROBLEM_NO_EVENT, find_unanswered,
 		"the backends that are in use have stopped answering",
 		"vipctl why NAME names them; restart them, or drain them"},
 	{"vip-collides", "vips", SEVERITY_WARNING, 0, find_colliding,
 		"connections to a VIP can collide with others",
 		"vipctl why NAME names the second way, and what to do"},
-	{"vip-withdrawn", "vips", SEVERITY_WARNING, 0, find_withdrawn,
+	{"vip-disputed", "vips", SEVERITY_WARNING, 0, find_disputed,
+		"the backends of a VIP disagree about an option",
+		"give all of them the same; vipctl vip NAME shows the options of each"},
+	{"vip-withdrawn", "vips", SEVERITY_WARNING, PROBLEM_NO_EVENT, find_withdrawn,
 		"no node offers a name any more",
 		"offer it again, or wait: the name ends within a minute"},
 	{"node-drained", "backends", SEVERITY_NOTE, 0, find_drained, "the node is drained",
 		"when the work on this host is done: vipctl undrain"},
-	{"vip-degraded", "vips", SEVERITY_NOTE, 0, find_degraded,
+	{"vip-degraded", "vips", SEVERITY_NOTE, PROBLEM_NO_EVENT, find_degraded,
 		"some backends of a VIP have a problem",
 		"vipctl vips shows which backends have a problem, and why"},
-	{"backend-silent", "backends", SEVERITY_WARNING, 0, find_silent,
+	{"backend-silent", "backends", SEVERITY_WARNING, PROBLEM_NO_EVENT, find_silent,
 		"a backend cannot take connections",
 		"see its log; ss -ltnup shows whether it listens on another port"},
 	{"backend-unreachable", "backends", SEVERITY_WARNING, PROBLEM_TOLD, find_unreachable,
 		"a backend on a living host does not answer",
 		"look for a firewall between the two hosts"},
-	{"left-out", "labels", SEVERITY_NOTE, 0, find_left_out,
+	{"left-out", "labels", SEVERITY_NOTE, PROBLEM_NO_EVENT, find_left_out,
 		"something is left out of the table", "vipctl why NAME explains each of them"},
 	{0},
 };

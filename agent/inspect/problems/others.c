@@ -161,7 +161,7 @@ static void count_ids(struct others *o, const struct told_list *told)
 struct others others_find(const struct daemon *d)
 {
 	const struct liveness *l = cluster_liveness(d->cluster);
-	struct others o = {.texts.arena = arena_new(), .why_blind = why_blind(d->cluster)};
+	struct others o = {.texts = problems_make(d), .why_blind = why_blind(d->cluster)};
 	char address[IP_ADDR_STRLEN];
 	struct told_list told;
 	struct strset keys;
@@ -181,8 +181,11 @@ struct others others_find(const struct daemon *d)
 			continue;
 		ip_addr_format(&n->addresses[0], address);
 		problem_note(&o.texts, &o.by_node_state[state], address);
-		for (size_t i = 0; i < told.n; i++)
+		for (size_t i = 0; i < told.n; i++) {
+			told.list[i].since -=
+				told.list[i].since ? (uint64_t)liveness_clock_ahead(l, n->id) : 0;
 			add_told(&o, &keys, told.list[i], address);
+		}
 		count_ids(&o, &told);
 		if (why)
 			add_unknown(&o, why, address);
@@ -254,7 +257,7 @@ static json_object *shared_to_json(struct others *o, const struct shared_problem
 	const struct problem_kind *kind = problems_find_kind(t->id);
 	json_object *entry = of_nodes(o, &s->nodes,
 		arena_printf(o->texts.arena, "%s%s%s", kind ? kind->title : t->id,
-			*t->object ? ": " : "", t->object));
+			*t->object ? ": " : "", problem_name(&o->texts, t->object)));
 
 	put_string(entry, "id", t->id);
 	put_string(entry, "check", kind ? kind->check : "cluster");

@@ -8,11 +8,17 @@ static const struct problem_kind *const all_kinds[] = {kinds_of_link, kinds_of_s
 	kinds_of_primaries, kinds_of_vips, kinds_of_kernel, kinds_of_sources, kinds_of_cluster,
 	kinds_of_pools, kinds_of_node};
 
+struct problems problems_make(const struct daemon *d)
+{
+	return (struct problems){arena_new(), cluster_liveness(d->cluster)};
+}
+
 static struct problems find(
 	const struct daemon *d, const struct vip_tally *vips, unsigned int mask, unsigned int flags)
 {
-	struct problems p = {.arena = arena_new(), .vips = vips};
+	struct problems p = problems_make(d);
 
+	p.vips = vips;
 	for (size_t i = 0; i < ARRAY_SIZE(all_kinds); i++)
 		for (p.kind = all_kinds[i]; p.kind->id; p.kind++)
 			if ((p.kind->flags & mask) == flags)
@@ -33,6 +39,11 @@ struct problems problems_find_with(const struct daemon *d, const struct vip_tall
 struct problems problems_find_told(const struct daemon *d, bool slow)
 {
 	return find(d, NULL, PROBLEM_TOLD | PROBLEM_SLOW, PROBLEM_TOLD | (slow ? PROBLEM_SLOW : 0));
+}
+
+struct problems problems_find_rest(const struct daemon *d, const struct vip_tally *vips)
+{
+	return find(d, vips, PROBLEM_TOLD | PROBLEM_NO_EVENT, 0);
 }
 
 void problems_done(struct problems *p)

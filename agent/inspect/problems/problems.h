@@ -11,8 +11,8 @@
 
 #include "agent/inspect/daemon.h"
 #include "agent/inspect/findings.h"
+#include "agent/inspect/standing/standing.h"
 #include "agent/inspect/twins.h"
-#include "agent/inspect/why/verdict.h"
 
 /* Of one kind, so many objects are named. The others are counted. */
 #define PROBLEM_OBJECTS_MAX 20
@@ -35,6 +35,9 @@ enum {
 	PROBLEM_TOLD = 2,
 	PROBLEM_OF_SOURCE = 4, /* it can be why something is missing from the table */
 	PROBLEM_SLOW = 8, /* it asks the kernel or a thread, so for telling it runs less often */
+	/* The timeline leaves it out, mostly because the events of a VIP or a node say it. All others are looked for every second. */
+	PROBLEM_NO_EVENT = 16,
+	PROBLEM_HITS_VIPS = 32, /* `why` names it for each VIP */
 };
 
 struct problem {
@@ -46,22 +49,29 @@ struct problem {
 	const char *objects[PROBLEM_OBJECTS_MAX];
 };
 
+/* The VIPs with one coarse verdict, as objects. The evidence has the texts of the first ones. */
+struct vip_group {
+	struct problem all, by_verdict[_VERDICT_N];
+};
+
 /* The VIPs as people count them: twins are one, with the worse verdict. */
 struct vip_tally {
-	size_t n, by_verdict[_VERDICT_N];
-	struct problem down, degraded, stuck, unanswered, colliding; /* their objects */
-	const char *why_down;                                        /* of the first one */
+	size_t n;
+	struct vip_group down, degraded;
+	struct problem stuck, unanswered, colliding, disputed; /* their objects */
+	const struct problems *of_primaries;
 	struct problem silent; /* this node's backends that cannot take connections */
 	unsigned int options;  /* options_used() of all backends */
 	bool has_tags, has_hosts;
 	struct twins_count distinct;
 	/* Here each address family counts. */
-	size_t each_by_verdict[_VERDICT_N];
-	size_t n_stuck, n_unanswered, n_resetting, n_unreachable; /* backends */
+	size_t each_by_verdict[_VERDICT_N], each_by_coarse[_VERDICT_N];
+	struct failure_counts failures;
 };
 
 struct problems {
 	struct arena *arena;
+	const struct liveness *hosts; /* for their names */
 	size_t n;
 	struct problem *list; /* in the order of the kinds */
 	/* For the kinds. */
@@ -71,11 +81,14 @@ struct problems {
 	bool asked_overlay;
 };
 
+struct problems problems_make(const struct daemon *d); /* an empty list */
 struct problems problems_find(const struct daemon *d);
 /* The same with VIPs that are counted already (survey.h). */
 struct problems problems_find_with(const struct daemon *d, const struct vip_tally *vips);
 /* Only of the kinds that are told: the slow ones, or the others. */
 struct problems problems_find_told(const struct daemon *d, bool slow);
+/* Of the other kinds, without PROBLEM_NO_EVENT. */
+struct problems problems_find_rest(const struct daemon *d, const struct vip_tally *vips);
 void problems_done(struct problems *p);
 #define AUTO_PROBLEMS CLEANUP(problems_done)
 
@@ -100,6 +113,8 @@ void problem_note(struct problems *to, struct problem *group, const char *object
 /* Adds "2 nodes are down: a, b" with the group's objects, if it has any; otherwise returns NULL. */
 struct problem *problem_add_group(
 	struct problems *to, const struct problem *group, const char *one, const char *several);
+/* What a sentence calls an object: the address of a host becomes its name. */
+const char *problem_name(struct problems *to, const char *object);
 /* "a, b, c, d, e, ..." */
 const char *problem_names(struct problems *to, const struct problem *group);
 /* Takes NULL. */

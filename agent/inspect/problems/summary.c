@@ -72,10 +72,10 @@ void summary_put(json_object *o, const struct daemon *d, struct problems *p)
 		json_object_array_length(failing) ? "problem" : json_object_array_length(warnings) ? "warning" : "ok");
 	put_string(o, "summary", text);
 	put_int(problems, "vips", t->n);
-	put_int(problems, "down", t->by_verdict[VERDICT_DOWN]);
-	put_int(problems, "degraded", t->by_verdict[VERDICT_DEGRADED]);
-	put_strings(problems, "down_names", t->down.objects, MIN(t->down.n_objects, NAMES_SHOWN));
-	put_strings(problems, "degraded_names", t->degraded.objects, MIN(t->degraded.n_objects, NAMES_SHOWN));
+	put_int(problems, "down", t->down.all.n_all);
+	put_int(problems, "degraded", t->degraded.all.n_all);
+	put_strings(problems, "down_names", t->down.all.objects, MIN(t->down.all.n_objects, NAMES_SHOWN));
+	put_strings(problems, "degraded_names", t->degraded.all.objects, MIN(t->degraded.all.n_objects, NAMES_SHOWN));
 	json_object_put(failing);
 	json_object_object_add(problems, "others", list_sentences(p, true, "vip-down"));
 	json_object_object_add(problems, "warnings", warnings);

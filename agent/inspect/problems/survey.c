@@ -10,8 +10,12 @@
 
 /* VIPs and backends in one turn of the loop: about 2 ms. */
 #define PORTION 5000
-/* A backend that starts slowly is not worth a word before. */
-#define SILENT_FOR_US (UINT64_C(60) * 1000000)
+/* What the words for a VIP cost, in backends. */
+#define WORDS_COST 20
+/* s. A backend that starts slowly is not worth a word before. */
+#define SILENT_FOR 60
+/* VIPs whose texts are the evidence of their problem. */
+#define TEXTS_SHOWN 3
 
 struct finding_of_vip {
 	struct service_key key;
@@ -20,11 +24,13 @@ struct finding_of_vip {
 
 /* One walk through the table. */
 struct round {
+	const struct survey_handler *handler;
+	uint64_t stamp; /* as in survey_start() */
 	nsec_t begun;
 	bool resumes;
 	struct service_key next; /* if so: where. The table may be another one by then. */
 	struct vip_tally tally;
-	struct problems texts; /* only for its arena */
+	struct problems texts; /* its list has the problems of primaries */
 	struct strset silent_tasks;
 	size_t n_not_ok;
 	struct finding_of_vip *not_ok;
@@ -32,6 +38,7 @@ struct round {
 
 struct survey {
 	const struct daemon *d;
+	struct survey_handler handler;
 	sd_event_source *turn;
 	struct round *running, *last; /* NULL: none */
 	size_t n_waiting;
@@ -59,127 +66,108 @@ static void note_options(struct vip_tally *t, const struct vip *vip)
 	}
 }
 
-/* A standby listens and fails its check. If all servers do, the VIP is down, and that is told. */
-static bool is_ready(const struct readiness *r, const struct vip *vip, const struct vip_backend *b)
-{
-	enum port_state state = readiness_find(r, vip, b).state;
-
-	return port_state_rank(state) == PORT_RANK_READY ||
-	       (state == PORT_UNHEALTHY && options_or_none(b->options)->primary);
-}
-
-static bool listens_at_twin(
-	const struct why_input *in, const struct vip *vip, const struct vip_backend *b)
-{
-	const struct vip *twin = families_twin(in->families, vip);
-
-	for (size_t i = 0; twin && i < twin->n_backends; i++)
-		if (strcmp(twin->backends[i].task, b->task) == 0 &&
-			is_ready(in->readiness, twin, &twin->backends[i]))
-			return true;
-	return false;
-}
-
 /* Only this node's own: here they can be repaired. */
-static void note_silent(struct round *to, const struct why_input *in, const struct vip *vip)
+static void note_silent(struct round *to, struct standing *s)
 {
 	struct problem *group = &to->tally.silent;
 
-	for (const struct vip_backend *b = vip->backends; b < vip->backends + vip->n_backends;
-		b++) {
-		struct backend_readiness r;
+	for (size_t i = 0; s->n_blamed && s->verdict != VERDICT_UNUSED && i < s->vip->n_backends;
+		i++) {
+		const struct vip_backend *b = &s->vip->backends[i];
+		struct backend_words w;
 
-		if (!b->weight || !node_owns(in->node, &b->agent) ||
-			is_ready(in->readiness, vip, b))
+		if (!s->backends[i].blamed || !b->weight || !node_owns(s->in->node, &b->agent))
 			continue;
-		r = readiness_find(in->readiness, vip, b);
-		if (!r.since || wall_age_us(r.since) <= SILENT_FOR_US ||
-			readiness_drained(in->readiness, b) || listens_at_twin(in, vip, b) ||
+		w = standing_backend_words(s, i);
+		if (!w.is_of_port || w.age <= SILENT_FOR ||
 			strset_number(&to->silent_tasks, b->task) < group->n_all)
 			continue;
 		problem_note(&to->texts, group, b->task);
 		if (!group->evidence)
 			group->evidence = arena_printf(to->texts.arena, "%s %s, port %u: %s",
-				task_id_noun(b->task), b->task, b->port, port_state_text(r.state));
+				task_id_noun(b->task), b->task, b->port, w.text);
 	}
 }
 
-struct outcome {
-	const struct vip *vip;
-	enum verdict verdict;
-	/* New connections go to a backend that does not accept them, because nothing may take its place yet. */
-	bool uses_stuck;
-	bool unanswered;
-	bool has_reasons; /* the judge has found something about a backend */
-};
-
-/* Whether no backend that gets new connections answers. */
-static bool is_unanswered(
-	const struct why_input *in, const struct vip *vip, const struct judgement *j)
-{
-	bool any = false;
-
-	for (size_t i = 0; i < vip->n_backends; i++) {
-		if (!j->backends[i].weight)
-			continue;
-		if (!readiness_is_unanswered(in->readiness, vip, &vip->backends[i], in->now))
-			return false;
-		any = true;
-	}
-	return any;
-}
-
-static struct outcome count_family(
+static struct standing *count_family(
 	struct round *to, const struct why_input *in, const struct vip *vip)
 {
-	AUTO_FREE struct judgement *j = why_judge(in, vip);
-	struct outcome o = {vip, verdict_brief(in, vip, j)};
+	struct standing *s = standing_new(in, vip);
 	struct vip_tally *t = &to->tally;
 
-	for (const struct ruling *r = j->backends; r < j->backends + vip->n_backends; r++) {
-		uint32_t problems = why_problems(r);
-
-		o.has_reasons |= r->reasons || r->waived;
-		o.uses_stuck |= r->weight && r->waived & (REASON_QUEUE_STUCK | REASON_QUEUE_FULL);
-		t->n_stuck += !!(problems & (REASON_QUEUE_STUCK | REASON_QUEUE_HALTED));
-		t->n_unanswered += !!(problems & REASON_UNANSWERED);
-		t->n_resetting += !!(problems & REASON_RESETS);
-		t->n_unreachable += !!(problems & REASON_UNREACHABLE);
-	}
-	o.unanswered = o.verdict != VERDICT_DOWN && is_unanswered(in, vip, j);
-	t->each_by_verdict[o.verdict]++;
-	if (o.verdict != VERDICT_OK)
-		*ARRAY_ADD(to->not_ok, to->n_not_ok) = (struct finding_of_vip){vip->key, o.verdict};
+	t->failures.n_stuck += s->failures.n_stuck;
+	t->failures.n_unanswered += s->failures.n_unanswered;
+	t->failures.n_resetting += s->failures.n_resetting;
+	t->failures.n_unreachable += s->failures.n_unreachable;
+	t->each_by_verdict[s->verdict]++;
+	t->each_by_coarse[s->coarse]++;
+	if (s->verdict != VERDICT_OK)
+		*ARRAY_ADD(to->not_ok, to->n_not_ok) =
+			(struct finding_of_vip){vip->key, s->verdict};
 	note_options(t, vip);
-	note_silent(to, in, vip);
-	return o;
+	note_silent(to, s);
+	return s;
 }
 
-/* `six` is its twin; NULL: it has none. */
-static void count_vip(
+/* Notes the VIP, and its text in the evidence unless another VIP or the problem of its primary says the same. */
+static void note_text(struct round *to, struct problem *group, struct standing *s)
+{
+	const char *text, *before = str_or(group->evidence, "");
+
+	survey_note_vip(&to->texts, group, s->vip);
+	text = group->n_all <= TEXTS_SHOWN &&
+			       (!s->trouble.id || s->trouble.is_warning || s->obstacle)
+		       ? standing_words(s).text
+		       : NULL;
+	if (text && !strstr(before, text))
+		group->evidence = arena_printf(to->texts.arena, "%s%s%s: %s", before,
+			*before ? ". " : "", group->objects[group->n_all - 1], text);
+}
+
+static void note_trouble(struct round *to, const struct standing *s)
+{
+	AUTO_FREE char *name = view_vip_short_text(s->vip);
+
+	to->texts.kind = problems_find_kind(s->trouble.id);
+	problem_add(&to->texts, name, "%s %s", name, s->trouble.text)->fix =
+		problem_copy(&to->texts, s->trouble.fix);
+}
+
+/* `six` is its twin; NULL: it has none. Returns its verdict. */
+static enum verdict count_vip(
 	struct round *to, const struct why_input *in, const struct vip *vip, const struct vip *six)
 {
-	struct outcome o = count_family(to, in, vip), other = six ? count_family(to, in, six) : o;
+	AUTO_STANDING struct standing *first = count_family(to, in, vip);
+	AUTO_STANDING struct standing *twin = six ? count_family(to, in, six) : NULL;
+	struct standing *other = twin ?: first;
+	struct standing *s = (COMPARE(other->coarse, first->coarse)
+					     ?: COMPARE(other->verdict, first->verdict)) > 0
+				     ? other
+				     : first;
+	bool all_work =
+		first->n_working == vip->n_backends && other->n_working == other->vip->n_backends;
 	struct vip_tally *t = &to->tally;
+	struct vip_group *group = s->coarse == VERDICT_DOWN ? &t->down : &t->degraded;
 
-	twins_add(
-		&t->distinct, o.has_reasons || other.has_reasons ? in->readiness : NULL, vip, six);
-	if (o.unanswered || other.unanswered)
-		survey_note_vip(&to->texts, &t->unanswered, vip);
-	if (other.verdict > o.verdict)
-		o = other;
 	t->n++;
-	t->by_verdict[o.verdict]++;
+	twins_add(&t->distinct, all_work ? NULL : in->readiness, vip, six);
+	if (first->unanswered || other->unanswered)
+		survey_note_vip(&to->texts, &t->unanswered, vip);
 	if (why_ways_collide(in, &vip->key) || (six && why_ways_collide(in, &six->key)))
 		survey_note_vip(&to->texts, &t->colliding, vip);
-	if (o.verdict == VERDICT_DEGRADED && o.uses_stuck)
-		survey_note_vip(&to->texts, &t->stuck, o.vip);
-	if (o.verdict == VERDICT_DEGRADED)
-		survey_note_vip(&to->texts, &t->degraded, o.vip);
-	if (o.verdict == VERDICT_DOWN)
-		survey_note_vip(&to->texts, &t->down, o.vip);
-	if (o.verdict == VERDICT_DOWN && !t->why_down)
-		t->why_down = problem_copy(&to->texts, verdict_of(in, o.vip).reason);
+	if (s->coarse == VERDICT_DEGRADED && s->uses_stuck)
+		survey_note_vip(&to->texts, &t->stuck, vip);
+	if (s->disputed)
+		note_text(to, &t->disputed, s);
+	if (s->trouble.id)
+		note_trouble(to, s);
+	if (s->coarse > VERDICT_OK) {
+		note_text(to, &group->all, s);
+		survey_note_vip(&to->texts, &group->by_verdict[s->verdict], vip);
+	}
+	if (to->handler->vip)
+		to->handler->vip(to->handler->userdata, vip, s);
+	return s->verdict;
 }
 
 /* ---- rounds ---- */
@@ -209,7 +197,11 @@ static bool count_portion(struct round *r, const struct daemon *d)
 		}
 		if (twin && twin->key.address.family == AF_INET)
 			continue;
-		count_vip(r, &in, vip, twin);
+		if (r->stamp && readiness_stamp(in.readiness, vip) <= r->stamp &&
+			readiness_stamp(in.readiness, twin ?: vip) <= r->stamp)
+			continue;
+		if (count_vip(r, &in, vip, twin) > VERDICT_OK && r->handler->vip)
+			n += WORDS_COST + vip->n_backends;
 		n += vip->n_backends + (twin ? twin->n_backends : 0);
 	}
 	return true;
@@ -230,7 +222,9 @@ static void begin(struct survey *s)
 	round_free(s->running);
 	s->running = xcalloc(1, sizeof(*s->running));
 	s->running->begun = now_ns();
-	s->running->texts.arena = arena_new();
+	s->running->handler = &s->handler;
+	s->running->texts = problems_make(s->d);
+	s->running->tally.of_primaries = &s->running->texts;
 	strset_init(&s->running->silent_tasks, s->running->texts.arena);
 }
 
@@ -247,12 +241,26 @@ static void go_on(struct survey *s)
 	sd_event_source_set_enabled(s->turn, done ? SD_EVENT_OFF : SD_EVENT_ON);
 	if (!done)
 		return;
+	if (s->running->stamp) {
+		round_free(STEAL(s->running));
+		s->handler.done(s->handler.userdata, NULL);
+		return;
+	}
 	round_free(s->last);
 	s->last = STEAL(s->running);
 	if (s->last->n_not_ok)
 		qsort(s->last->not_ok, s->last->n_not_ok, sizeof(*s->last->not_ok),
 			array_cmp_service);
 	wake_waiting(s);
+	if (s->handler.done)
+		s->handler.done(s->handler.userdata, &s->last->tally);
+}
+
+void survey_start(struct survey *s, uint64_t stamp)
+{
+	begin(s);
+	s->running->stamp = stamp;
+	sd_event_source_set_enabled(s->turn, SD_EVENT_ON);
 }
 
 static int on_turn(sd_event_source *source, int fd, uint32_t events, void *userdata)
@@ -293,11 +301,12 @@ enum verdict survey_verdict(const struct survey *s, const struct vip *vip)
 	return found ? found->verdict : VERDICT_OK;
 }
 
-struct survey *survey_new(const struct daemon *d)
+struct survey *survey_new(const struct daemon *d, struct survey_handler handler)
 {
 	struct survey *s = xcalloc(1, sizeof(*s));
 
 	s->d = d;
+	s->handler = handler;
 	s->turn = loop_turn(d->loop, on_turn, s);
 	return s;
 }

@@ -5,6 +5,7 @@
 
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
+#include "agent/inspect/history/timeline.h"
 #include "agent/inspect/problems/told.h"
 
 #define LOOK_EVERY NSEC_PER_SEC
@@ -44,6 +45,7 @@ static int on_look(sd_event_source *s, uint64_t usec, void *userdata)
 		problems_done(&t->slow);
 		t->slow = problems_find_told(t->d, true);
 	}
+	timeline_look(t->d->timeline, &p, &t->slow);
 	t->seen.n = 0;
 	told_add(&t->seen, &p, &before, wall_us() / 1000000);
 	told_add(&t->seen, &t->slow, &before, wall_us() / 1000000);

@@ -11,7 +11,7 @@
 #include "agent/base/state_file.h"
 #include "agent/inspect/daemon.h"
 #include "agent/inspect/problems/survey.h"
-#include "agent/inspect/why/verdict.h"
+#include "agent/inspect/standing/standing.h"
 #include "agent/inspect/why/why_input.h"
 
 /* The answer to one request. */
@@ -62,7 +62,8 @@ void view_drain(
 void view_undrain(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply);
 /* Puts "drained": who asked for it, and when; null if `drained` is NULL. */
-void view_put_drained(json_object *o, const struct drained *drained);
+void view_put_drained(json_object *o, const struct drained *drained, const struct liveness *l,
+	const struct ip_addr *node);
 /* view_goodbye.c */
 void view_goodbye(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply);
@@ -123,15 +124,14 @@ void view_problem_metrics(FILE *f, const struct daemon *d, const struct vip_tall
 
 /* Parts that several views show (view_table.c). */
 /* `svc` is what the kernel has, NULL for nothing; `fresh`: with its connections. */
-json_object *view_backend(const struct daemon *d, const struct why_input *in, const struct vip *vip,
-	const struct vip_backend *b, const struct ruling *r, const struct service *svc, bool fresh);
+json_object *view_backend(struct standing *s, size_t backend, const struct service *svc, bool fresh);
 /* One array, in pieces, of the elements of all arrays that `parts` makes. It is called for each VIP; with `vip_text`
  * only for those with this name or address. */
 typedef json_object *(*view_parts_t)(const struct daemon *d, const struct vip *vip);
 struct control_stream view_list_parts(
 	const struct daemon *d, const char *vip_text, view_parts_t parts);
-/* Puts "state", "verdict", "reason" and "usable". */
-void view_put_verdict(json_object *o, const struct why_input *in, const struct vip *vip);
+/* Puts "state", "verdict", "reason" and "usable", and what standing_put() does. */
+void view_put_verdict(json_object *o, struct standing *s);
 /* An entity tag for a whole answer that often stays the same (views.c). Caller frees. */
 char *view_etag(const char *body);
 /* For views that need a reading of the counters: they are called again when there is one. */

@@ -14,7 +14,8 @@
 
 #define FOR_MAX (10ULL * 365 * 86400) /* s */
 
-void view_put_drained(json_object *o, const struct drained *d)
+void view_put_drained(json_object *o, const struct drained *d, const struct liveness *l,
+	const struct ip_addr *node)
 {
 	json_object *v = d ? json_object_new_object() : NULL;
 	uint64_t now = wall_us();
@@ -23,7 +24,7 @@ void view_put_drained(json_object *o, const struct drained *d)
 	if (!d)
 		return;
 	put_string(v, "by", d->by);
-	put_wall_age(v, "since", d->since);
+	put_wall_age(v, "since", liveness_own_time(l, node, d->since));
 	put_seconds(v, "left", d->until ? (double)(d->until > now ? d->until - now : 0) / 1e6 : -1);
 	put_seconds(v, "cut_in", d->cut ? (double)(d->cut > now ? d->cut - now : 0) / 1e6 : -1);
 	put_bool(v, "forced", d->forced);
@@ -149,7 +150,7 @@ static json_object *drained_view(
 	put_string(o, "backend",
 		drained->address.family ? endpoint_format(&drained->address, drained->port, buf)
 					: NULL);
-	view_put_drained(o, drained);
+	view_put_drained(o, drained, cluster_liveness(d->cluster), node);
 	readiness_each_drained(checker_readiness(d->checker), collect, &c);
 	put_int(o, "connections", c.n_connections);
 	json_object_object_add(o, "backends", c.list);

@@ -14,7 +14,6 @@
 #include "agent/base/array.h"
 #include "agent/inspect/put.h"
 #include "agent/inspect/views/view.h"
-#include "agent/inspect/why/reasons.h"
 #include "agent/table/task_id.h"
 
 #define ID_STRLEN 17
@@ -123,7 +122,7 @@ static const char *find_objection(const struct daemon *d, const struct overlay_n
 
 /* What forgetting its host would do to the clients of a backend; NULL: nothing. */
 static const char *find_harm(const struct daemon *d, const struct vip *vip,
-	const struct vip_backend *b, const struct ruling *ruling)
+	const struct vip_backend *b, const struct backend_standing *s)
 {
 	enum port_state state = readiness_get(checker_readiness(d->checker), vip, b).state;
 
@@ -134,7 +133,7 @@ static const char *find_harm(const struct daemon *d, const struct vip *vip,
 		return "a task, which would get connections while nobody watches its host";
 	if (state != PORT_DRAINED && state != PORT_UNHEALTHY)
 		return "in use";
-	if (ruling->weight > 0)
+	if (s->weight > 0)
 		return "no other backend takes its place";
 	return remaining_count(d->remaining, &vip->key, b) > 0 ? "has open connections" : NULL;
 }
@@ -165,7 +164,7 @@ static void add_harms(const struct daemon *d, const struct vip_table *t,
 
 	for (size_t i = 0; t && i < t->n_vips; i++) {
 		const struct vip *vip = &t->vips[i];
-		AUTO_FREE struct judgement *j = NULL;
+		AUTO_STANDING struct standing *s = NULL;
 
 		for (size_t k = 0; k < vip->n_backends; k++) {
 			const char *harm;
@@ -173,8 +172,8 @@ static void add_harms(const struct daemon *d, const struct vip_table *t,
 			if (!addresses_include(
 				    n->addresses, n->n_addresses, &vip->backends[k].agent))
 				continue;
-			j = j ? j : why_judge(&in, vip);
-			harm = find_harm(d, vip, &vip->backends[k], &j->backends[k]);
+			s = s ?: standing_new_for_pool(&in, vip);
+			harm = find_harm(d, vip, &vip->backends[k], &s->backends[k]);
 			if (harm)
 				add_harm(to, vip, &vip->backends[k], harm);
 		}

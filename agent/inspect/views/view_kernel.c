@@ -9,7 +9,7 @@
 #include "agent/inspect/put.h"
 #include "agent/inspect/problems/problems.h"
 #include "agent/inspect/views/view.h"
-#include "agent/inspect/why/why.h"
+#include "agent/inspect/why/query.h"
 #include "agent/kernel/sysctl.h"
 
 struct reading {
@@ -109,7 +109,6 @@ static char *answer_why(struct daemon *d, const struct kernel_state *have, int e
 	in.source_state6 = node_source_state(&d->node, &d->node.address6);
 	in.drains = d->forwarding.drains;
 	in.surrounded = d->forwarding.surrounded;
-	in.kernel = reconcile_stats(d->forwarding.reconcile);
 	in.audit_interval = d->config->audit_interval;
 	in.followed = publisher_mode(d->intake.mesos.publisher) == PUBLISH_FOLLOWING &&
 		      publisher_status(d->intake.mesos.publisher, &published);
@@ -118,8 +117,7 @@ static char *answer_why(struct daemon *d, const struct kernel_state *have, int e
 		in.confirmed = published.confirmed;
 	}
 	in.listeners = listeners = dns_listeners(d->dns, &in.n_listeners);
-	in.liveness = cluster_off(d->cluster) ? NULL : cluster_liveness(d->cluster);
-	in.services = d->intake.services;
+	in.trusted = true;
 	in.own_ports = checker_listeners(d->checker);
 	for (size_t i = 0; i < n_sysctls; i++)
 		values[i] = sysctl_read(&sysctls[i]);
@@ -157,10 +155,27 @@ static char *url_at_pool(struct daemon *d, const char *query)
 	return NULL;
 }
 
+/* "web.vip.internal:8080" of a URL whose host is a VIP, or is named like one; else NULL. Caller frees. */
+static char *vip_in_url(const struct daemon *d, const char *url)
+{
+	const struct vip_table *t = d->intake.table;
+	AUTO_FREE char *endpoint = why_url_endpoint(url);
+	bool is_vip = false;
+	struct query q;
+
+	query_parse(str_or(endpoint, ""), &q);
+	q.port = 0;
+	for (size_t i = 0; t && i < t->n_vips; i++)
+		is_vip |= query_is_service(&q, &t->vips[i].key, t->vips[i].name);
+	return is_vip || str_ends_with(q.host, NAMES_SUFFIX) || str_ends_with(q.host, d->config->services_zone)
+		       ? STEAL(endpoint)
+		       : NULL;
+}
+
 void view_why(struct daemon *d, const struct control_request *request, struct control_reply *reply)
 {
 	const char *query = control_argument(request, "q");
-	AUTO_FREE char *url = NULL;
+	AUTO_FREE char *url = NULL, *vip = NULL;
 
 	if (!query || !*query) {
 		reply->status = 400;
@@ -168,10 +183,11 @@ void view_why(struct daemon *d, const struct control_request *request, struct co
 		return;
 	}
 	url = why_is_url(query) ? xstrdup(query) : url_at_pool(d, query);
-	if (url)
+	vip = url ? vip_in_url(d, url) : NULL;
+	if (url && !vip)
 		view_why_url(d, request, reply, url);
 	else
-		view_read_kernel(d, request, reply, query, answer_why);
+		view_read_kernel(d, request, reply, vip ?: query, answer_why);
 }
 
 static json_object *plan_lines(const struct plan *plan)

@@ -122,23 +122,25 @@ static void failing_metrics(FILE *f, const struct vip_tally *vips)
 
 	metrics_head(f, name, "gauge",
 		"Backends that listen and fail, by reason; vipctl vips shows which.");
-	metrics_sample(f, name, (double)vips->n_stuck, "reason", "stuck", NULL);
-	metrics_sample(f, name, (double)vips->n_unanswered, "reason", "unanswered", NULL);
-	metrics_sample(f, name, (double)vips->n_resetting, "reason", "resets", NULL);
-	metrics_sample(f, name, (double)vips->n_unreachable, "reason", "unreachable", NULL);
+	metrics_sample(f, name, (double)vips->failures.n_stuck, "reason", "stuck", NULL);
+	metrics_sample(f, name, (double)vips->failures.n_unanswered, "reason", "unanswered", NULL);
+	metrics_sample(f, name, (double)vips->failures.n_resetting, "reason", "resets", NULL);
+	metrics_sample(f, name, (double)vips->failures.n_unreachable, "reason", "unreachable", NULL);
 }
 
 static void table_metrics(FILE *f, const struct daemon *d, const struct vip_tally *vips)
 {
-	static const char name[] = "vipd_vips";
-	const size_t *counts = vips->each_by_verdict;
+	static const char name[] = "vipd_vips", standings[] = "vipd_vips_by_standing";
 
 	metrics_head(f, name, "gauge",
 		"VIPs by verdict: ok, degraded (some backends cannot be used), down, or unused "
 		"(its name leads to the other address family).");
-	for (size_t i = 0; i < _VERDICT_N; i++)
-		metrics_sample(
-			f, name, (double)counts[i], "verdict", verdict_text((enum verdict)i), NULL);
+	for (enum verdict v = 0; v < _VERDICT_N; v++)
+		if (v != VERDICT_UNSURE && v != VERDICT_FAILING)
+			metrics_sample(f, name, (double)vips->each_by_coarse[v], "verdict", verdict_text(v), NULL);
+	metrics_head(f, standings, "gauge", "VIPs by the word that vipctl vips shows, which may also be unsure or failing.");
+	for (enum verdict v = 0; v < _VERDICT_N; v++)
+		metrics_sample(f, standings, (double)vips->each_by_verdict[v], "standing", verdict_text(v), NULL);
 	listening_metrics(f, d);
 	failing_metrics(f, vips);
 	rejected_metrics(f, d->intake.table);

@@ -68,8 +68,14 @@ static json_object *member_view(const struct daemon *d, const struct overlay_sna
 	json_object *o = json_object_new_object(), *list = json_object_new_array();
 	struct ip_addr a = overlay_ip(&m->address);
 	const struct node_health *health = liveness_health(cluster_liveness(d->cluster), &a);
-	char buf[IP_ADDR_STRLEN];
+	const struct drained_list drains = maintenance_get(
+		maintainer_maintenance(d->maintainer), m->id == s->id ? MAINTENANCE_SELF : m->id);
+	const struct liveness *l = cluster_liveness(d->cluster);
+	char buf[HOST_STRLEN];
 
+	put_string(o, "label", liveness_name(l, &a, 0, buf));
+	view_put_drained(o, drained_list_find(drains, &(struct drained){0}), l, &a);
+	put_seconds(o, "clock_ahead", (double)liveness_clock_ahead(l, m->id));
 	put_id(o, "id", m->id);
 	put_bool(o, "self", m->id == s->id);
 	put_address(o, "address", &a);

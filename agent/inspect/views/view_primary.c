@@ -6,7 +6,6 @@
 #include "agent/inspect/put.h"
 #include "agent/inspect/views/view.h"
 #include "agent/inspect/why/query.h"
-#include "agent/inspect/why/why_primary.h"
 
 #define AUTO_REPORT CLEANUP(primary_report_done) struct primary_report
 
@@ -36,7 +35,9 @@ static json_object *server_view(const struct daemon *d, const struct primary_rep
 	enum primary_standing standing = primary_standing(r->record, &r->view, &s->id);
 	AUTO_FREE char *said = services_problem(d->intake.services, r->backends[i]);
 	json_object *o = json_object_new_object();
+	char host[HOST_STRLEN];
 
+	put_string(o, "host", liveness_name(cluster_liveness(d->cluster), &s->id.address, 0, host));
 	put_address(o, "address", &s->id.address);
 	put_int(o, "port", s->id.port);
 	put_bool(o, "holds", standing == STANDING_HOLDS);
@@ -49,7 +50,7 @@ static json_object *server_view(const struct daemon *d, const struct primary_rep
 	return o;
 }
 
-static void put_holder(json_object *o, const struct primary_report *r)
+static void put_holder(json_object *o, const struct liveness *l, const struct primary_report *r)
 {
 	const struct primary_entry *holder = primary_holder(r->record, &r->view);
 	char text[ENDPOINT_STRLEN];
@@ -58,7 +59,9 @@ static void put_holder(json_object *o, const struct primary_report *r)
 	put_string(o, "holder",
 		holder ? endpoint_format(&holder->server.address, holder->server.port, text)
 		       : NULL);
-	put_wall_age(o, "since", holder ? holder->since * 1000000 : 0);
+	put_wall_age(o, "since",
+		holder ? liveness_own_time(l, &holder->server.address, holder->since * 1000000)
+		       : 0);
 	put_string(o, "by", holder && *holder->by ? holder->by : NULL);
 }
 
@@ -70,13 +73,13 @@ static json_object *name_view(const struct daemon *d, const struct vip *vip)
 	json_object *o = json_object_new_object(), *servers = json_object_new_array();
 	struct why_input in = view_node(d, NULL);
 
-	in.services = d->intake.services;
+	in.trusted = true;
 	keeper_report(d->primaries, vip, &r);
 	trouble = why_primary_trouble(&in, &r);
 	put_string(o, "vip", name);
 	put_protocol(o, "protocol", vip->key.protocol);
 	put_string(o, "primary", r.view.any ? "any" : "yes");
-	put_holder(o, &r);
+	put_holder(o, in.liveness, &r);
 	put_bool(o, "served", primary_is_served(r.outcome.state));
 	put_string(o, "problem", trouble.id);
 	put_string(o, "text", trouble.text);

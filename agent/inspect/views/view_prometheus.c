@@ -9,49 +9,6 @@
 
 #define LABEL(name) "__meta_vipd_" name
 
-/* Users' rules compare with these words, so they stay as they are. */
-static const char *state_of(const struct vip_backend *b, enum reason reason)
-{
-	switch (reason) {
-	case REASON_TASK:
-		if (b->weight_reason == WEIGHT_KILLING)
-			return "stopping";
-		return b->weight_reason == WEIGHT_NO_RESULT ? "starting" : "unhealthy";
-	case REASON_HOST_DOWN:
-	case REASON_HOST_DEAD:
-		return "host-down";
-	case REASON_NOT_YET:
-	case REASON_AWAITED:
-		return "starting";
-	case REASON_REFUSED: /* is not listed */
-	case REASON_STOPPED:
-	case REASON_CHECK_FAILS:
-	case REASON_QUEUE_HALTED:
-	case REASON_QUEUE_FULL:
-	case REASON_QUEUE_STUCK:
-	case REASON_UNANSWERED:
-	case REASON_RESETS:
-	case REASON_UNREACHABLE:
-		return "unhealthy";
-	case REASON_DRAINED:
-	case REASON_FORCED_OUT:
-		return "drained";
-	case REASON_UNMARKED:
-	case REASON_NO_PRIMARY:
-	case REASON_TIED:
-	case REASON_RIVAL:
-		return "unhealthy";
-	case REASON_STANDBY:
-	case REASON_BACKUP:
-	case REASON_FAR:
-		return "standby";
-	case REASON_CHECK_UNCLEAR:
-	case REASON_MAPPED: /* Prometheus passes the rule */
-		break;
-	}
-	return "active";
-}
-
 static void put_digits(json_object *labels, const char *key, unsigned int value)
 {
 	char text[sizeof("4294967295")];
@@ -60,15 +17,13 @@ static void put_digits(json_object *labels, const char *key, unsigned int value)
 	put_string(labels, key, text);
 }
 
-static json_object *labels_of(
-	const struct vip *vip, const struct vip_backend *b, const struct ruling *r)
+static json_object *labels_of(struct standing *s, size_t i)
 {
+	const struct vip *vip = s->vip;
+	const struct vip_backend *b = &vip->backends[i];
 	AUTO_FREE char *text = view_vip_text(vip);
 	json_object *o = json_object_new_object();
-	uint32_t problems = why_resting(r) ? r->reasons : why_problems(r);
 
-	if (why_may_work(r))
-		problems = 0;
 	put_string(o, LABEL("vip"), text);
 	put_string(o, LABEL("name"), vip->name ?: "");
 	put_digits(o, LABEL("port"), vip->key.port);
@@ -77,21 +32,21 @@ static json_object *labels_of(
 	put_string(o, LABEL("framework"), b->framework ?: "");
 	if (b->agent.family)
 		put_address(o, LABEL("node"), &b->agent);
-	put_string(o, LABEL("state"), state_of(b, (enum reason)(problems & -problems)));
-	put_digits(o, LABEL("weight"), r->weight);
+	put_string(o, LABEL("state"), standing_backend_words(s, i).target);
+	put_digits(o, LABEL("weight"), s->backends[i].weight);
 	return o;
 }
 
-static json_object *group_of(
-	const struct vip *vip, const struct vip_backend *b, const struct ruling *r)
+static json_object *group_of(struct standing *s, size_t i)
 {
+	const struct vip_backend *b = &s->vip->backends[i];
 	json_object *o = json_object_new_object(), *targets = json_object_new_array();
 	char text[ENDPOINT_STRLEN];
 
 	json_object_array_add(
 		targets, json_object_new_string(endpoint_format(&b->address, b->port, text)));
 	json_object_object_add(o, "targets", targets);
-	json_object_object_add(o, "labels", labels_of(vip, b, r));
+	json_object_object_add(o, "labels", labels_of(s, i));
 	return o;
 }
 
@@ -99,19 +54,18 @@ static json_object *group_of(
 static json_object *groups_of(const struct daemon *d, const struct vip *vip)
 {
 	const struct why_input in = view_node(d, NULL);
-	AUTO_FREE struct judgement *j = why_judge(&in, vip);
+	AUTO_STANDING struct standing *s = standing_new(&in, vip);
 	json_object *groups = json_object_new_array();
 
 	for (size_t i = 0; i < vip->n_backends; i++)
 		if (!vip->backends[i].refused)
-			json_object_array_add(
-				groups, group_of(vip, &vip->backends[i], &j->backends[i]));
+			json_object_array_add(groups, group_of(s, i));
 	return groups;
 }
 
 /* Of a backend in both families: IPv4, unless only IPv6 works. */
-static bool prefers_six(const struct vip_backend *four, const struct ruling *r4,
-	const struct vip_backend *six, const struct ruling *r6)
+static bool prefers_six(const struct vip_backend *four, const struct backend_standing *r4,
+	const struct vip_backend *six, const struct backend_standing *r6)
 {
 	return !six->refused && (four->refused || (r6->weight && !r4->weight));
 }
@@ -122,7 +76,7 @@ static json_object *groups_once(const struct daemon *d, const struct vip *four)
 	const struct families *families = &d->forwarding.families;
 	const struct vip *six = families_twin(families, four);
 	const struct why_input in = view_node(d, NULL);
-	AUTO_FREE struct judgement *j4 = NULL, *j6 = NULL;
+	AUTO_STANDING struct standing *s4 = NULL, *s6 = NULL;
 	AUTO_FREE size_t *match = NULL;
 	AUTO_FREE bool *is_listed = NULL; /* of `four` */
 	json_object *groups;
@@ -133,8 +87,8 @@ static json_object *groups_once(const struct daemon *d, const struct vip *four)
 	groups = json_object_new_array();
 	if (four->key.address.family == AF_INET6)
 		return groups;
-	j4 = why_judge(&in, four);
-	j6 = why_judge(&in, six);
+	s4 = standing_new(&in, four);
+	s6 = standing_new(&in, six);
 	no_four = families_unused(families, &d->node, d->forwarding.desired, four);
 	no_six = families_unused(families, &d->node, d->forwarding.desired, six);
 	match = twins_match(six, four);
@@ -147,16 +101,15 @@ static json_object *groups_once(const struct daemon *d, const struct vip *four)
 			continue;
 		if (k != TWINS_NONE) {
 			if (!no_four && (no_six || !prefers_six(&four->backends[k],
-							   &j4->backends[k], b, &j6->backends[i])))
+							   &s4->backends[k], b, &s6->backends[i])))
 				continue;
 			is_listed[k] = true;
 		}
-		json_object_array_add(groups, group_of(six, b, &j6->backends[i]));
+		json_object_array_add(groups, group_of(s6, i));
 	}
 	for (size_t k = 0; k < four->n_backends; k++)
 		if (!four->backends[k].refused && !is_listed[k])
-			json_object_array_add(
-				groups, group_of(four, &four->backends[k], &j4->backends[k]));
+			json_object_array_add(groups, group_of(s4, k));
 	return groups;
 }
 

@@ -12,16 +12,13 @@
 #include "agent/table/destination.h"
 #include "agent/table/names.h"
 
-/* "redis.marathon.l4lb.thisdcos.directory:6379", "1.2.3.4:5000" */
-void view_put_verdict(json_object *o, const struct why_input *in, const struct vip *vip)
+void view_put_verdict(json_object *o, struct standing *s)
 {
-	struct vip_verdict v = verdict_of(in, vip);
-
-	put_string(o, "state", v.state);
-	put_string(o, "verdict", verdict_text(v.verdict));
-	put_string(o, "reason", *v.reason ? v.reason : NULL);
-	put_int(o, "usable", v.n_usable);
-	put_int(o, "resting", v.n_resting);
+	put_string(o, "state", s->kernel);
+	put_string(o, "verdict", verdict_text(s->coarse));
+	put_string(o, "reason", standing_put(o, s).reason);
+	put_int(o, "usable", s->n_usable);
+	put_int(o, "resting", s->n_resting);
 }
 
 static const char *weight_text(enum weight_reason reason)
@@ -38,46 +35,49 @@ static const char *weight_text(enum weight_reason reason)
 
 /* Whether it listens, as its node says. */
 static void put_listening(
-	json_object *o, const struct daemon *d, const struct vip *vip, const struct vip_backend *b)
+	json_object *o, const struct why_input *in, const struct vip *vip, const struct vip_backend *b)
 {
-	struct backend_readiness r = readiness_get(checker_readiness(d->checker), vip, b);
+	struct backend_readiness r = readiness_get(in->readiness, vip, b);
 
 	put_bool(o, "ready", port_state_rank(r.state) == PORT_RANK_READY);
 	put_string(o, "listening", port_state_text(r.state));
-	put_wall_age(o, "listening_since", r.since);
-	view_put_drained(o, readiness_drained(checker_readiness(d->checker), b));
+	put_wall_age(o, "listening_since", liveness_own_time(in->liveness, &b->agent, r.since));
+	view_put_drained(o, readiness_drained(in->readiness, b), in->liveness, &b->agent);
 }
 
-json_object *view_backend(const struct daemon *d, const struct why_input *in, const struct vip *vip,
-	const struct vip_backend *b, const struct ruling *r, const struct service *svc, bool fresh)
+json_object *view_backend(struct standing *s, size_t backend, const struct service *svc, bool fresh)
 {
+	const struct why_input *in = s->in;
+	const struct vip *vip = s->vip;
+	const struct vip_backend *b = &vip->backends[backend];
+	const struct backend_standing *r = &s->backends[backend];
+	const struct backend_words w = standing_backend_words(s, backend);
 	const struct refused *refused = desired_refusal(in->desired, vip, b->framework_id);
-	const char *fix, *problem = why_reason_words(in, b, why_problems(r), &fix);
 	json_object *o = json_object_new_object();
-	bool local = node_owns(&d->node, &b->agent);
-	const struct service_key to = destination_at(&d->node, b);
+	const struct service_key to = destination_at(in->node, b);
 	AUTO_FREE char *options = why_options_text(b);
-	const struct destination *dest = destination_in(svc, &d->node, b);
+	const struct destination *dest = destination_in(svc, in->node, b);
 
+	put_string(o, "host", w.host);
+	put_string(o, "state", w.state);
+	put_string(o, "use", w.use);
+	put_seconds(o, "since", w.age);
+	put_string(o, "text", w.text);
 	put_address(o, "address", &b->address);
 	put_int(o, "port", b->port);
 	put_int(o, "weight", r->task == WEIGHT_HEALTHY);
 	put_string(o, "health", weight_text(r->task));
-	put_listening(o, d, vip, b);
+	put_listening(o, in, vip, b);
 	put_address(o, "agent", &b->agent);
 	put_string(o, "task", b->task);
 	put_string(o, "framework", b->framework);
-	put_bool(o, "local", local);
+	put_bool(o, "local", node_owns(in->node, &b->agent));
 	put_string(o, "refused", refused ? why_refusal_text(in, refused->reason) : NULL);
-	put_bool(o, "usable", why_is_usable(r));
-	put_string(o, "resting",
-		in->desired && sticky_rests(&in->desired->resting,
-				       &(struct drain_key){vip->key, to.address, to.port})
-			? "its sticky clients have moved"
-			: why_resting(r));
+	put_bool(o, "usable", r->usable);
+	put_string(o, "resting", w.resting);
 	put_string(o, "options", options);
 	put_string(o, "origin", notes_or_none(b->notes)->origin);
-	put_string(o, "problem", problem);
+	put_string(o, "problem", w.problem);
 	put_bool(o, "in_kernel", dest != NULL);
 	if (dest) {
 		put_address(o, "kernel_address", &to.address);
@@ -134,22 +134,20 @@ static void put_key(json_object *o, const struct service_key *key)
 }
 
 static json_object *vip_view(
-	const struct daemon *d, const struct vip *vip, const struct kernel_state *have, bool fresh)
+	const struct daemon *d, const struct why_input *in, const struct vip *vip, bool fresh)
 {
-	const struct why_input in = view_node(d, have);
-	const struct service *svc = kernel_state_find(have, &vip->key);
+	const struct service *svc = kernel_state_find(in->have, &vip->key);
 	json_object *o = json_object_new_object(), *backends = json_object_new_array();
 	AUTO_FREE char *text = view_vip_text(vip);
-	AUTO_FREE struct judgement *j = why_judge(&in, vip);
+	AUTO_STANDING struct standing *s = standing_new(in, vip);
 
 	put_string(o, "vip", text);
 	put_string(o, "name", vip->name);
 	put_key(o, &vip->key);
-	view_put_verdict(o, &in, vip);
-	why_put_ways(o, &in, vip);
+	view_put_verdict(o, s);
+	why_put_ways(o, in, vip);
 	for (size_t i = 0; i < vip->n_backends; i++)
-		json_object_array_add(backends,
-			view_backend(d, &in, vip, &vip->backends[i], &j->backends[i], svc, fresh));
+		json_object_array_add(backends, view_backend(s, i, svc, fresh));
 	json_object_object_add(o, "backends", backends);
 	if (fresh)
 		json_object_object_add(o, "draining", drains_view(d, svc));
@@ -194,6 +192,7 @@ struct listing {
 	json_object *(*element)(const struct listing *l, const struct vip *vip);
 	view_parts_t parts; /* instead of `element` */
 	bool fresh; /* with connection counts, and with VIPs that have gone and drain */
+	bool trusted; /* as in struct why_input */
 	char *text; /* of the query; NULL: all VIPs */
 	struct query query;
 	enum query_fit fit;        /* of the VIPs that are meant */
@@ -356,7 +355,10 @@ struct control_stream view_list_parts(
 
 static json_object *table_element(const struct listing *l, const struct vip *vip)
 {
-	return vip_view(l->daemon, vip, have_of(l), l->fresh);
+	struct why_input in = view_node(l->daemon, have_of(l));
+
+	in.trusted = l->trusted;
+	return vip_view(l->daemon, &in, vip, l->fresh);
 }
 
 /* With what the kernel held just now, drains included. */
@@ -364,7 +366,7 @@ static struct control_stream fresh_stream(
 	struct daemon *d, struct kernel_state *have, const char *query)
 {
 	const struct listing l = {
-		.daemon = d, .element = table_element, .fresh = true, .have = have};
+		.daemon = d, .element = table_element, .fresh = true, .trusted = true, .have = have};
 
 	return listing_stream(&l, query);
 }
@@ -391,7 +393,8 @@ void view_table(
 		view_stream_kernel(
 			d, request, reply, query ? query : "", answer_unread, fresh_stream);
 	} else {
-		const struct listing l = {.daemon = d, .element = table_element};
+		const struct listing l = {
+			.daemon = d, .element = table_element, .trusted = !request->looking};
 
 		reply->stream = listing_stream(&l, query);
 	}

@@ -252,13 +252,11 @@ static void put_traffic(json_object *o, const struct traffic *now, const struct 
 		before ? meter_rate(before->bytes_out, now->bytes_out, m->interval) : -1);
 }
 
-static json_object *backend_row(const struct top_request *r, const struct row *row,
-	const struct vip_backend *b, const struct ruling *ruling, const struct service *svc,
-	const struct meter_view *m)
+static json_object *backend_row(const struct row *row, struct standing *s, size_t i,
+	const struct service *svc, const struct meter_view *m)
 {
-	const struct why_input in = view_node(r->daemon, NULL);
-	json_object *o = view_backend(r->daemon, &in, row->vip, b, ruling, svc, false);
-	const struct service_key to = destination_at(&r->daemon->node, b);
+	json_object *o = view_backend(s, i, svc, false);
+	const struct service_key to = destination_at(s->in->node, &row->vip->backends[i]);
 	const struct destination_traffic *now =
 		service_traffic_find(row->now, &to.address, to.port);
 	const struct destination_traffic *before =
@@ -273,18 +271,15 @@ static json_object *backend_row(const struct top_request *r, const struct row *r
 }
 
 static json_object *backend_rows(
-	struct top_request *r, const struct row *row, const struct meter_view *m)
+	struct top_request *r, const struct row *row, struct standing *s, const struct meter_view *m)
 {
 	const struct service *svc =
 		kernel_state_find(reconcile_have(r->daemon->forwarding.reconcile), &row->vip->key);
-	const struct why_input in = view_node(r->daemon, NULL);
-	AUTO_FREE struct judgement *j = why_judge(&in, row->vip);
 	json_object *list = json_object_new_array();
 
 	for (size_t i = 0; i < row->vip->n_backends && i < r->n_backends && r->backends_left;
 		i++, r->backends_left--)
-		json_object_array_add(
-			list, backend_row(r, row, &row->vip->backends[i], &j->backends[i], svc, m));
+		json_object_array_add(list, backend_row(row, s, i, svc, m));
 	return list;
 }
 
@@ -311,6 +306,7 @@ static json_object *vip_row(
 	json_object *o = json_object_new_object();
 	AUTO_FREE char *text = view_vip_text(row->vip);
 	const struct why_input in = view_node(r->daemon, NULL);
+	AUTO_STANDING struct standing *s = standing_new(&in, row->vip);
 	uint64_t n_inactive = 0;
 
 	put_string(o, "vip", text);
@@ -318,7 +314,7 @@ static json_object *vip_row(
 	put_protocol(o, "protocol", row->vip->key.protocol);
 	put_address(o, "address", &row->vip->key.address);
 	put_int(o, "port", row->vip->key.port);
-	view_put_verdict(o, &in, row->vip);
+	view_put_verdict(o, s);
 	put_int(o, "n_backends", row->vip->n_backends);
 	put_marks(o, r, row);
 	if (row->now) {
@@ -329,7 +325,7 @@ static json_object *vip_row(
 		put_traffic(o, &row->now->total, row->before ? &row->before->total : NULL, m);
 	}
 	if (r->n_backends)
-		json_object_object_add(o, "backends", backend_rows(r, row, m));
+		json_object_object_add(o, "backends", backend_rows(r, row, s, m));
 	return o;
 }
 

@@ -36,7 +36,7 @@ static void end_trial(struct question *q)
 	in = view_node(q->daemon, NULL);
 	in.query = q->url;
 	in.zone = q->daemon->config->services_zone;
-	in.liveness = cluster_off(q->daemon->cluster) ? NULL : cluster_liveness(q->daemon->cluster);
+	in.trusted = true;
 	in.left_out = left_out_get(q->daemon);
 	control_fulfil(q->promise, 200, put_to_text(why_trace_url(&in, q->pools)));
 	left_out_done(&in.left_out);

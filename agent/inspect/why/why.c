@@ -19,14 +19,14 @@
 static void check_family(struct trace *t)
 {
 	const struct why_input *in = t->in;
-	const char *unused = families_unused(in->families, in->node, in->desired, t->object->vip);
 	char buf[IP_ADDR_STRLEN];
 
-	if (!unused)
+	if (t->standing->verdict != VERDICT_UNUSED)
 		return;
 	ip_addr_format(&t->object->vip->key.address, buf);
 	why_step(t, strstr(in->query, buf) ? SEVERITY_ERROR : SEVERITY_NOTE,
-		"none needed if clients use the name", "%s is unused: %s", buf, unused);
+		"none needed if clients use the name", "%s is unused: %s", buf,
+		t->standing->obstacle);
 	t->stopped = true;
 }
 
@@ -54,14 +54,14 @@ static const struct check {
 	{"node", OBJECT_VIP, check_family},
 	{"node", OBJECT_IN_TABLE, why_check_admission},
 	{"node", OBJECT_VIP, why_check_own_address},
-	{"node", OBJECT_BACKEND, why_check_weight},
-	{"node", OBJECT_BACKEND, why_check_port},
-	{"node", OBJECT_BACKEND, why_check_health},
+	{"node", OBJECT_VIP, why_check_shortages},
+	{"node", OBJECT_BACKEND, why_check_backend},
 	{"options", OBJECT_VIP, why_check_vip_options},
 	{"options", OBJECT_VIP, check_host},
 	{"options", OBJECT_BACKEND, why_check_backend_options},
 	{"kernel", OBJECT_ANY, why_check_programming},
 	{"kernel", OBJECT_IN_TABLE, why_check_service},
+	{"kernel", OBJECT_VIP, why_check_backends},
 	{"kernel", OBJECT_VIP, why_check_destinations},
 	{"kernel", OBJECT_BACKEND, why_check_destination},
 	{"kernel", OBJECT_VIP, why_check_drains},
@@ -148,6 +148,12 @@ static json_object *trace(const struct why_input *in, const struct object *objec
 	json_object *o = json_object_new_object();
 	AUTO_FREE char *text = object_text(in, object);
 
+	if (object->kind == OBJECT_PUBLISHED)
+		t.standing = standing_new_for_pool(in, object->vip);
+	else if (object->vip)
+		t.standing = standing_new(in, object->vip);
+	if (object->backend)
+		t.backend = (size_t)(object->backend - object->vip->backends);
 	findings_init(&t.steps);
 	for (size_t i = 0; i < ARRAY_SIZE(checks) && !t.stopped; i++) {
 		t.steps.check = checks[i].name;
@@ -164,6 +170,9 @@ static json_object *trace(const struct why_input *in, const struct object *objec
 		put_address(o, "address", &why_key_of(object)->address);
 		put_int(o, "port", why_key_of(object)->port);
 	}
+	if (t.standing && !object->backend)
+		standing_put(o, t.standing);
+	standing_cleanup(&t.standing);
 	why_put_steps(o, &t.steps);
 	return o;
 }

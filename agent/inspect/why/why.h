@@ -27,6 +27,7 @@ struct why_input {
 	const struct feed_stats *source; /* of Mesos; NULL: there are no masters */
 	json_object *problems;           /* problems_to_json(); NULL: none */
 	const char *zone;                /* the framework of services; NULL: not known */
+	bool trusted; /* the reader may see the output of checks: it asks at the control socket */
 	bool from_file, emptying_held;
 	bool without_mesos; /* then no answer has a word of it */
 	/* The table is the one that a master's vipd publishes: there is no document here. */
@@ -73,6 +74,7 @@ struct why_input {
  *
  *   {"object": "redis.marathon.l4lb.thisdcos.directory:6379", "kind": "vip", "ok": false,
  *    "problem": "...", "fix": "...", both of the first error, or null,
+ *    "standing": "degraded", "text": "...", "advice": "...", of a VIP or a published application,
  *    "steps": [findings.h]}
  *
  * Kinds: vip, backend, drain (a backend that has left the table), rejected (a task or label), gone, unknown.
@@ -83,5 +85,10 @@ json_object *why_trace(const struct why_input *in);
  * "pool", for each pool that can be meant. `pools` is what GET /v1/pools answers; instances can have "reachable" or "unreachable", with words. Of `in` it needs `query`, `table`,
  * `healths`, `readiness` and `liveness`. */
 bool why_is_url(const char *query);
+/* "host:port", also if the port goes without saying; NULL: it is malformed. Caller frees. */
+char *why_url_endpoint(const char *url);
 int why_url_port(const char *url); /* 0: it is malformed */
 json_object *why_trace_url(const struct why_input *in, json_object *pools);
+
+/* "weight=2 host=shop.example.com"; NULL: it has none. Caller frees. */
+char *why_options_text(const struct vip_backend *b);

@@ -8,5 +8,5 @@
 char *view_vip_text(const struct vip *vip);
 /* The same without the names' common suffix: "redis.marathon:6379". */
 char *view_vip_short_text(const struct vip *vip);
-/* What decides about VIPs on this node, for verdict_of(). `have` is what the kernel has; NULL: as far as vipd knows. */
+/* What decides about VIPs on this node, for standing_new(). `have` is what the kernel has; NULL: as far as vipd knows. */
 struct why_input view_node(const struct daemon *d, const struct kernel_state *have);

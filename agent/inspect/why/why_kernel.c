@@ -1,13 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /* What the kernel holds of it: service, destinations, route, sets, and what surrounds them. */
-#include "agent/inspect/why/verdict.h"
 #include "agent/inspect/why/why_steps.h"
 #include "agent/kernel/sysctl.h"
-#include "agent/table/task_id.h"
-#include "agent/readiness/roles.h"
-
-/* Backends that are shown one by one for a VIP. */
-#define BACKENDS_SHOWN 20
 
 void why_check_programming(struct trace *t)
 {
@@ -57,8 +51,7 @@ void why_check_service(struct trace *t)
 	}
 }
 
-static void add_destination(struct trace *t, const struct drain_key *k,
-	const struct destination *dest, bool has_weight)
+static void add_destination(struct trace *t, const struct drain_key *k, const struct destination *dest)
 {
 	char buf[ENDPOINT_STRLEN];
 	AUTO_FREE char *text = NULL;
@@ -72,7 +65,7 @@ static void add_destination(struct trace *t, const struct drain_key *k,
 			"destination %s rests on this node, so that sticky clients do not return to "
 			"it, until IPVS has forgotten its %u active connections and %u inactive",
 			buf, dest->n_active, dest->n_inactive);
-	} else if (dest->weight == 0 && has_weight) {
+	} else if (dest->weight == 0) {
 		text = xasprintf("destination %s has weight 0 in the kernel, and 1 in the table", buf);
 		why_absent(t, text);
 	} else {
@@ -84,108 +77,35 @@ static void add_destination(struct trace *t, const struct drain_key *k,
 
 void why_check_destination(struct trace *t)
 {
-	const struct vip *vip = t->object->vip;
-	const struct vip_backend *b = t->object->backend;
-	struct drain_key k = why_kernel_form(t, b);
+	struct drain_key k = why_kernel_form(t, t->object->backend);
 	const struct destination *dest = why_find_destination(t->in->have, &k);
-	uint32_t reasons = why_ruling(t->in, vip, b).reasons;
 	char buf[ENDPOINT_STRLEN];
 
-	if ((!dest || dest->weight == 0) && reasons & REASONS_OPTIONS)
-		why_step(t, SEVERITY_NOTE, NULL, "destination %s %s because of the options",
-			endpoint_format(&k.address, k.port, buf),
-			dest ? "has weight 0" : "is left out");
-	else if ((!dest || (dest->weight == 0 && !(reasons & REASON_TASK))) && reasons & ~REASONS_HOST)
-		why_step(t, SEVERITY_NOTE, NULL,
-			"destination %s %s because %s; %u active connections",
-			endpoint_format(&k.address, k.port, buf),
-			dest ? "has weight 0" : "is left out",
-			reasons & REASON_TASK       ? "of its task's state"
-			: reasons & REASON_DRAINED  ? "it is drained"
-			: reasons == REASON_CHECK_UNCLEAR ? "it may have failed"
-			: reasons & REASONS_FAILING ? "it fails"
-						    : "of its port",
-			dest ? dest->n_active : 0);
-	else if (dest && dest->weight == 0 && reasons & REASONS_HOST)
-		why_step(t, SEVERITY_NOTE, NULL,
-			"destination %s, weight 0 because of its node; %u active connections, %u "
-			"inactive",
-			endpoint_format(&k.address, k.port, buf), dest->n_active, dest->n_inactive);
+	if (t->standing->backends[t->backend].weight || (dest && dest->weight))
+		add_destination(t, &k, dest);
 	else
-		add_destination(t, &k, dest, !(reasons & REASON_TASK));
+		why_step(t, SEVERITY_NOTE, NULL, "destination %s %s; %u active connections",
+			endpoint_format(&k.address, k.port, buf),
+			dest ? "has weight 0" : "is left out", dest ? dest->n_active : 0);
 }
 
-static void add_excused(struct trace *t)
-{
-	const struct vip *vip = t->object->vip;
-
-	for (size_t i = 0, n_shown = 0; i < vip->n_backends && n_shown < BACKENDS_SHOWN; i++) {
-		const struct vip_backend *b = &vip->backends[i];
-		const char *fix;
-		AUTO_FREE char *text = why_excused(t->in, vip, b, &fix);
-		char buf[ENDPOINT_STRLEN];
-
-		n_shown += text != NULL;
-		if (text)
-			why_step(t, SEVERITY_NOTE, fix, "backend %s %s",
-				endpoint_format(&b->address, b->port, buf), text);
-	}
-}
-
-/* A VIP answers if one backend takes connections; the problems of the others are notes. Those of one in use are warnings. */
+/* Names the backends that should get connections, and do not. */
 void why_check_destinations(struct trace *t)
 {
 	const struct vip *vip = t->object->vip;
-	size_t n_usable = 0, n_shown[2] = {0}; /* of the unused ones, and of the used ones */
-	bool may_work = false;
-	const char *fix, *last_fix = NULL;
-	uint64_t n_active = 0, n_inactive = 0;
-	AUTO_FREE struct judgement *j = why_judge(t->in, vip);
+	unsigned long long n_active = 0, n_inactive = 0;
 
-	for (size_t i = 0; i < vip->n_backends; i++) {
-		const struct vip_backend *b = &vip->backends[i];
-		struct drain_key k = why_kernel_form(t, b);
+	for (size_t i = 0, n_shown = 0; i < vip->n_backends; i++) {
+		struct drain_key k = why_kernel_form(t, &vip->backends[i]);
 		const struct destination *dest = why_find_destination(t->in->have, &k);
-		const struct ruling *r = &j->backends[i];
-		const char *problem = why_reason_words(t->in, b, why_problems(r), &fix);
-		bool used = why_is_usable(r) && dest && dest->weight > 0;
-		AUTO_FREE char *details = NULL;
-		char buf[ENDPOINT_STRLEN];
 
 		n_active += dest ? dest->n_active : 0;
 		n_inactive += dest ? dest->n_inactive : 0;
-		n_usable += used;
-		may_work |= used && why_may_work(r);
-		last_fix = problem ? fix : last_fix;
-		if ((used && !problem) || why_resting(r) || n_shown[used]++ >= BACKENDS_SHOWN)
-			continue;
-		details = why_details(t->in, vip, b, why_problems(r));
-		if (problem)
-			why_step(t, used ? SEVERITY_WARNING : SEVERITY_NOTE, fix, "backend %s (%s %s) %s: %s%s",
-				endpoint_format(&k.address, k.port, buf), task_id_noun(b->task),
-				b->task, used ? "gets connections all the same" : "cannot be used",
-				problem, details);
-		else
-			add_destination(t, &k, dest, r->task == WEIGHT_HEALTHY);
+		if (t->standing->backends[i].use == USE_CHOSEN && !(dest && dest->weight) &&
+			n_shown++ < BACKENDS_SHOWN)
+			add_destination(t, &k, dest);
 	}
-	add_excused(t);
-	if (last_fix && vip_options_of(vip).primary)
-		last_fix = "vipctl primary shows what each server says, and what to do";
-	if (may_work)
-		why_step(t, SEVERITY_OK, NULL,
-			"%zu of %zu backends take new connections; %llu active connections, %llu "
-			"inactive",
-			n_usable, vip->n_backends, (unsigned long long)n_active,
-			(unsigned long long)n_inactive);
-	else if (n_usable)
-		why_step(t, SEVERITY_ERROR, last_fix,
-			"%zu of %zu backends get new connections, but none works: %s", n_usable,
-			vip->n_backends, verdict_of(t->in, vip).reason);
-	else if (last_fix)
-		why_step(t, SEVERITY_ERROR, last_fix, "no backend takes new connections: %s",
-			verdict_of(t->in, vip).reason);
-	else
-		why_step(t, SEVERITY_ERROR, NULL, "no backend takes new connections");
+	why_step(t, SEVERITY_OK, NULL, "%llu active connections, %llu inactive", n_active, n_inactive);
 }
 
 static void add_drain(struct trace *t, enum severity s, const struct drain *drain)

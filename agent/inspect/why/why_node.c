@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* What this node makes of the table: VIPs that are refused, its own addresses, weights, dead nodes. */
+/* What this node makes of the table: VIPs that are refused, its own addresses, the backends. */
 #include "agent/inspect/why/why_steps.h"
+#include "agent/table/task_id.h"
 
 void why_check_admission(struct trace *t)
 {
@@ -63,14 +64,13 @@ void why_check_own_address(struct trace *t)
 	}
 }
 
-/* A backend that stays, and of whose node the overlay has something to say. True if it had. */
-static bool check_member(struct trace *t, const struct overlay_node *n)
+/* What the overlay has to say of a backend's node, apart from that it is down. */
+static void check_member(struct trace *t)
 {
 	const struct vip_backend *b = t->object->backend;
+	const struct overlay_node *n = liveness_find(t->in->liveness, &b->agent);
 	bool gone = n && n->status == GOSSIP_STATUS_AGENTLESS;
 
-	if (!t->in->liveness || node_owns(t->in->node, &b->agent))
-		return false;
 	if (liveness_get_self(t->in->liveness) != GOSSIP_SELF_WELL)
 		why_step(t, SEVERITY_NOTE, "vipctl doctor",
 			"this node reaches too few other nodes, so it does not know whether that "
@@ -85,54 +85,56 @@ static bool check_member(struct trace *t, const struct overlay_node *n)
 			"stays",
 			gone ? "has not run" : "has not answered",
 			n->silent ? why_seconds_since(t, n->silent) : 0.0);
-	else
-		return false;
-	return true;
 }
 
-void why_check_health(struct trace *t)
+static void check_drain(struct trace *t, const struct drained *d)
 {
-	const struct vip_backend *b = t->object->backend;
-	const struct overlay_node *n =
-		t->in->liveness ? liveness_find(t->in->liveness, &b->agent) : NULL;
-	struct ruling r = why_ruling(t->in, t->object->vip, b);
-	const char *fix, *why = why_reason_words(t->in, b, r.reasons & REASONS_HOST, &fix);
+	uint64_t now = wall_us();
 
-	if (why && n && n->status == GOSSIP_STATUS_DOWN && n->silent)
-		why_step(t, SEVERITY_ERROR, fix, "%s; it has been silent for %.0f s", why,
-			why_seconds_since(t, n->silent));
-	else if (why)
-		why_step(t, SEVERITY_ERROR, fix, "%s", why);
-	else if (check_member(t, n))
-		return;
-	else if (why_reason_words(t->in, b, r.waived & REASONS_HOST, &fix))
-		why_step(t, SEVERITY_NOTE, fix,
-			"its node is down, but no other backend takes its place: its connections "
-			"stay, and new ones wait");
-	else
-		why_step(t, SEVERITY_OK, NULL, "its node is not known to be down");
-	t->stopped = r.reasons & REASON_HOST_DEAD;
+	why_step(t, SEVERITY_NOTE,
+		d->address.family ? "vipctl undrain BACKEND, when it should get connections again"
+				  : "vipctl undrain NODE, when it should get connections again",
+		"%s drained by %s", d->address.family ? "it was" : "its node was", d->by);
+	if (d->cut > now)
+		why_step(t, SEVERITY_NOTE, NULL, "the drain cuts its open connections in %.0f s",
+			(double)(d->cut - now) / 1e6);
+	else if (d->cut && !t->standing->backends[t->backend].weight)
+		why_step(t, SEVERITY_NOTE, NULL, "the drain has cut its open connections");
 }
 
-void why_check_weight(struct trace *t)
+/* ", for 12 s"; "" if it is not known. Caller frees. */
+static char *age_text(double age)
+{
+	char text[32];
+
+	return age < 0 ? xstrdup("") : xasprintf(", for %s", time_text(age, text));
+}
+
+void why_check_backend(struct trace *t)
 {
 	const struct vip_backend *b = t->object->backend;
+	const struct backend_words w = standing_backend_words(t->standing, t->backend);
+	const struct drained *drain = readiness_drained(t->in->readiness, b);
+	const char *excuse = standing_excuse(t->standing, t->backend);
 	struct drain_key k = why_kernel_form(t, b);
-	struct ruling r = why_ruling(t->in, t->object->vip, b);
-	const char *fix, *why = why_reason_words(t->in, b, r.reasons & REASON_TASK, &fix);
-	AUTO_FREE char *check = why && vip_backend_is_service(b, t->in->zone)
-					? services_problem(t->in->services, b)
-					: NULL;
+	AUTO_FREE char *age = age_text(w.age);
 	char buf[ENDPOINT_STRLEN];
 
-	if (why)
-		why_step(t, SEVERITY_ERROR, fix, "weight 0, so it gets no new connections: %s%s%s",
-			why, check ? ": " : "", str_or(check, ""));
-	else if (r.task == WEIGHT_HEALTHY)
+	if (w.problem)
+		why_step(t, w.is_certain ? SEVERITY_ERROR : SEVERITY_WARNING, w.fix, "%s (%s %u)%s",
+			w.text, k.service.protocol == IPPROTO_UDP ? "UDP" : "TCP", b->port, age);
+	else if (w.text)
+		why_step(t, SEVERITY_NOTE, NULL, "%s", w.text);
+	else if (readiness_get(t->in->readiness, t->object->vip, b).state == PORT_LISTENING)
+		why_step(t, SEVERITY_OK, NULL, "it listens%s", age);
+	else
 		why_step(t, SEVERITY_OK, NULL,
-			"weight %u: it runs, and is not known to be unhealthy",
-			r.weight ?: 1);
-	if (r.task != b->weight_reason)
+			"no node can check whether it listens; assuming that it does");
+	if (excuse)
+		why_step(t, SEVERITY_NOTE, STANDING_EXCUSE_FIX, "it %s", excuse);
+	if (drain)
+		check_drain(t, drain);
+	if (t->standing->backends[t->backend].task != b->weight_reason)
 		why_step(t, SEVERITY_NOTE, "if that lasts, check that its framework and a master run",
 			"its Mesos agent has a newer result of its health check than the master");
 	if (ip_addr_cmp(&k.address, &b->address) || k.port != b->port)
@@ -140,93 +142,41 @@ void why_check_weight(struct trace *t)
 			"it runs on this node, so vipd uses its own address instead of the port "
 			"mapping: %s",
 			endpoint_format(&k.address, k.port, buf));
+	if (t->in->liveness && !node_owns(t->in->node, &b->agent))
+		check_member(t);
 }
 
-/* "for 12.3 s"; "" if it is not known. Caller frees. */
-static char *since_text(uint64_t since)
+/* True if there is something to say of it. */
+static bool add_backend(struct trace *t, size_t i)
 {
-	return since ? xasprintf(", for %.1f s", (double)wall_age_us(since) / 1e6) : xstrdup("");
+	const struct vip_backend *b = &t->object->vip->backends[i];
+	const struct backend_standing *s = &t->standing->backends[i];
+	const char *excuse = standing_excuse(t->standing, i);
+	char buf[ENDPOINT_STRLEN];
+
+	endpoint_format(&b->address, b->port, buf);
+	if (s->faults) {
+		const struct backend_words w = standing_backend_words(t->standing, i);
+
+		why_step(t, s->usable ? SEVERITY_WARNING : SEVERITY_NOTE, w.fix,
+			"backend %s (%s %s) is %s: %s", buf, task_id_noun(b->task), b->task, w.state, w.text);
+		why_mark_detail(&t->steps);
+	}
+	if (excuse)
+		why_step(t, SEVERITY_NOTE, STANDING_EXCUSE_FIX, "backend %s %s", buf, excuse);
+	return s->faults || excuse;
 }
 
-/* ": HTTP/1.1 503 Service Unavailable", if that is known; else "". Caller frees. */
-static char *check_text(const struct trace *t, const struct vip_backend *b, enum port_state state)
+void why_check_backends(struct trace *t)
 {
-	AUTO_FREE char *problem =
-		state == PORT_UNHEALTHY ? services_problem(t->in->services, b) : NULL;
+	const struct vip_words w = standing_words(t->standing);
+	AUTO_FREE char *age = age_text(w.age);
 
-	return problem ? xasprintf(": %s", problem) : xstrdup("");
-}
-
-/* Who has drained it, if somebody has; and whether it gets connections all the same. */
-static bool check_drained(struct trace *t, const struct backend_readiness *r)
-{
-	const struct vip_backend *b = t->object->backend;
-	const struct drained *d = readiness_drained(t->in->readiness, b);
-	const struct ruling ruling = why_ruling(t->in, t->object->vip, b);
-	bool used = ruling.weight > 0;
-	uint64_t now = wall_us();
-
-	if (!d)
-		return false;
-	why_step(t, used ? SEVERITY_NOTE : SEVERITY_ERROR,
-		d->address.family ? "vipctl undrain BACKEND, when it should get connections again"
-				  : "vipctl undrain NODE, when it should get connections again",
-		"%s drained by %s %.0f s ago%s", d->address.family ? "it was" : "its node was",
-		d->by, (double)wall_age_us(d->since) / 1e6,
-		used ? "; the VIP has no other backend that takes connections, so it still gets "
-		       "them"
-		     : "");
-	if (ruling.reasons & REASON_FORCED_OUT)
-		why_step(t, SEVERITY_NOTE, NULL, "the drain has cut its open connections");
-	else if (d->cut > now)
-		why_step(t, SEVERITY_NOTE, NULL, "the drain cuts its open connections in %.0f s",
-			(double)(d->cut - now) / 1e6);
-	return r->state == PORT_DRAINED;
-}
-
-/* What its node has seen of a backend that listens. */
-static void check_conduct(struct trace *t, const struct ruling *r)
-{
-	const struct vip_backend *b = t->object->backend;
-	uint32_t problems = why_problems(r) & REASONS_FAILING;
-	const char *fix, *why = why_reason_words(t->in, b, problems, &fix);
-	AUTO_FREE char *details = why_details(t->in, t->object->vip, b, problems);
-	AUTO_FREE char *excused = NULL;
-	bool may_work = why_may_work(r) || problems == REASON_CHECK_UNCLEAR;
-
-	if (why)
-		why_step(t, may_work ? SEVERITY_WARNING : SEVERITY_ERROR, fix, "%s%s%s", why,
-			details, r->weight ? "; it gets connections all the same" : "");
-	excused = why_excused(t->in, t->object->vip, b, &fix);
-	if (excused)
-		why_step(t, SEVERITY_NOTE, fix, "it %s", excused);
-}
-
-void why_check_port(struct trace *t)
-{
-	const struct vip *vip = t->object->vip;
-	const struct vip_backend *b = t->object->backend;
-	struct backend_readiness r = readiness_get(t->in->readiness, vip, b);
-	AUTO_FREE char *since = since_text(r.since);
-	const char *at = why_loopback(t->in, vip, b);
-	AUTO_FREE char *loopback = at ? xasprintf("; it is open at %s only", at) : NULL;
-	AUTO_FREE char *check = check_text(t, b, r.state);
-	struct ruling ruling = why_ruling(t->in, vip, b);
-	const char *fix,
-		*why = why_reason_words(t->in, b, why_problems(&ruling) & REASONS_PORT, &fix);
-
-	if (check_drained(t, &r))
-		return;
-	if (why)
-		why_step(t, SEVERITY_ERROR, at ? WHY_LOOPBACK_FIX : fix, "%s%s (%s %u)%s%s", why, check,
-			vip->key.protocol == IPPROTO_UDP ? "UDP" : "TCP", b->port, since, str_or(loopback, ""));
-	else if (r.state == PORT_UNHEALTHY)
-		why_step(t, SEVERITY_OK, NULL, "its check says that it is no primary%s", check);
-	else if (r.state == PORT_LISTENING)
-		why_step(t, SEVERITY_OK, NULL, "it listens%s", since);
-	else
-		why_step(t, SEVERITY_OK, NULL,
-			"no node can check whether it listens; assuming that it does");
-	if (!why || why_problems(&ruling) & REASON_QUEUE_HALTED)
-		check_conduct(t, &ruling);
+	t->steps.title = "backends";
+	for (size_t i = 0, n_shown = 0; i < t->object->vip->n_backends && n_shown < BACKENDS_SHOWN; i++)
+		n_shown += add_backend(t, i);
+	why_step(t, t->standing->n_blamed ? SEVERITY_NOTE : SEVERITY_OK, NULL, "%s%s", w.count, age);
+	/* A later step has the fix for an obstacle. */
+	if (t->standing->coarse == VERDICT_DOWN && !t->standing->obstacle)
+		why_step(t, SEVERITY_ERROR, w.fix, "%s", w.text);
 }

@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /* What the options of a VIP and its backends do (readiness/roles.h). */
-#include "agent/inspect/why/verdict.h"
-#include "agent/inspect/why/why_primary.h"
 #include "agent/inspect/why/why_steps.h"
 #include "agent/readiness/roles.h"
 
@@ -47,9 +45,6 @@ char *why_options_text(const struct vip_backend *b)
 void why_check_backend_options(struct trace *t)
 {
 	const struct vip_backend *b = t->object->backend;
-	struct ruling r = why_ruling(t->in, t->object->vip, b);
-	uint32_t reasons = r.reasons & REASONS_OPTIONS;
-	const char *fix, *why = why_reason_words(t->in, b, reasons, &fix);
 	AUTO_FREE char *options = why_options_text(b);
 	char agent[IP_ADDR_STRLEN];
 
@@ -58,7 +53,4 @@ void why_check_backend_options(struct trace *t)
 	if (options_or_none(b->options)->elsewhere)
 		why_step(t, SEVERITY_OK, NULL, "node %s offers and checks it",
 			ip_addr_format(&b->agent, agent));
-	if (why)
-		why_step(t, reasons & ~REASONS_RESTING ? SEVERITY_ERROR : SEVERITY_NOTE, fix, "%s",
-			why);
 }

@@ -10,6 +10,16 @@ static const char *text_of(json_object *o, const char *key)
 	return json_object_get_string(json_object_object_get(o, key));
 }
 
+const char *why_instance_host(
+	const struct liveness *l, json_object *instance, char buf[static HOST_STRLEN])
+{
+	struct ip_addr a;
+
+	return ip_addr_parse(str_or(text_of(instance, "address"), ""), &a) == 0
+		       ? liveness_name(l, &a, 0, buf)
+		       : "a node";
+}
+
 static const char *fault_of(json_object *instance, const char *kind, const struct pool_question *q)
 {
 	return text_of(json_object_object_get(instance, kind), q->backend);
@@ -30,7 +40,8 @@ static bool is_meant(json_object *instance, const struct ip_addr *node)
 static void check_instance(struct findings *steps, const struct pool_question *q,
 	json_object *instance, enum severity s)
 {
-	const char *node = str_or(text_of(instance, "address"), "a node");
+	char host[HOST_STRLEN];
+	const char *node = why_instance_host(q->hosts, instance, host);
 	const char *down = fault_of(instance, "down", q), *closed = fault_of(instance, "closed", q);
 
 	if (closed && q->own_port)

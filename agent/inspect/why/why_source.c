@@ -7,6 +7,8 @@
 #include "agent/ingress/labels/labels.h"
 #include "agent/ingress/labels/wish.h"
 #include "agent/ingress/pool/report.h"
+#include "agent/inspect/problems/problems.h"
+#include "agent/inspect/why/query.h"
 #include "agent/inspect/why/why_pool.h"
 #include "agent/inspect/why/why_routers.h"
 #include "agent/inspect/why/why_steps.h"
@@ -32,6 +34,14 @@ const char *why_fix_of(const struct why_input *in, const char *id)
 		if (strcmp(text_in(json_object_array_get_idx(in->problems, i), "id"), id) == 0)
 			return text_in(json_object_array_get_idx(in->problems, i), "fix");
 	return NULL;
+}
+
+/* They hit VIPs whose backends are well. */
+void why_check_shortages(struct trace *t)
+{
+	FOR_ITEMS (p, t->in->problems)
+		if (problems_find_kind(text_in(p, "id"))->flags & PROBLEM_HITS_VIPS)
+			why_step(t, SEVERITY_WARNING, text_in(p, "fix"), "%s", text_in(p, "text"));
 }
 
 static void check_mesos(struct trace *t)
@@ -237,11 +247,57 @@ static void note_rejections(struct trace *t)
 			add_rejection(t, SEVERITY_NOTE, &t->in->left_out.list[i]);
 }
 
+/* True if the name has other ports. */
+static bool add_other_ports(struct trace *t, struct query q)
+{
+	AUTO_FREE char *ports = NULL;
+	uint16_t asked = q.port, last = 0;
+
+	q.port = 0;
+	for (size_t i = 0; asked && i < t->in->table->n_vips; i++) {
+		const struct vip *vip = &t->in->table->vips[i];
+		AUTO_FREE char *before = NULL;
+
+		if (vip->key.port <= last || !query_is_vip(&q, vip))
+			continue;
+		before = ports;
+		last = vip->key.port;
+		ports = xasprintf("%s%s%u", str_or(before, ""), before ? ", " : "", last);
+	}
+	if (ports)
+		why_step(t, SEVERITY_ERROR, NULL, "%s has no port %u. It has %s", q.host, asked, ports);
+	return ports;
+}
+
+/* True if a service file of this node that vipd has not taken, or a section, is named after it. */
+static bool add_untaken_file(struct trace *t, const struct query *q)
+{
+	const struct mistakes *m = t->in->services ? services_mistakes(t->in->services) : NULL;
+	int n = (int)strcspn(q->host, ".");
+	AUTO_FREE char *file = xasprintf("/%.*s.", n, q->host), *bare = xasprintf("/%.*s:", n, q->host);
+	AUTO_FREE char *section = xasprintf("[%.*s]", n, q->host);
+
+	for (size_t i = 0; m && n && i < m->n + m->n_remarks; i++) {
+		const char *text = i < m->n ? m->list[i].text : m->remarks[i - m->n];
+
+		if (strstr(text, file) || strstr(text, bare) || strstr(text, section)) {
+			why_step(t, SEVERITY_ERROR, "correct that; vipd then reads the file by itself",
+				"no VIP has this name: %s", text);
+			return true;
+		}
+	}
+	return false;
+}
+
 static void add_unknown(struct trace *t)
 {
 	char buf[IP_ADDR_STRLEN];
 	AUTO_FREE char *fix = xasprintf("run vipctl why on %s", publisher_text(t, buf));
+	struct query q;
 
+	query_parse(t->in->query, &q);
+	if (add_other_ports(t, q) || add_untaken_file(t, &q))
+		return;
 	if (!t->in->source)
 		why_step(t, SEVERITY_ERROR,
 			"on the service's host, run vipd --check-config for its service files, or "
@@ -262,9 +318,9 @@ static void add_unknown(struct trace *t)
 
 static void check_task(struct trace *t, const struct vip_backend *b)
 {
-	char host[IP_ADDR_STRLEN];
+	char host[HOST_STRLEN];
 
-	ip_addr_format(&b->agent, host);
+	liveness_name(t->in->liveness, &b->agent, 0, host);
 	if (notes_or_none(b->notes)->origin)
 		why_step(t, SEVERITY_OK, NULL, "service %s on host %s: %s", b->task, host,
 			b->notes->origin);
@@ -331,7 +387,7 @@ static void add_balancers(struct trace *t, const struct vip *service, const char
 			why_step(t, SEVERITY_ERROR, "see vipctl pool status",
 				"no node runs pool %s", name);
 		why_check_balancers(
-			&t->steps, &(struct pool_question){instances, application, true});
+			&t->steps, &(struct pool_question){t->in->liveness, instances, application, true});
 	}
 }
 
@@ -354,19 +410,15 @@ static void add_published(struct trace *t, const struct vip *service)
 {
 	const char *name = why_published_name(service);
 	AUTO_FREE char *application = xstrndup(name, names_bare_length(name)), *places = NULL;
-	AUTO_FREE struct judgement *j = readiness_judge(t->in->readiness, service);
 	struct wish w;
-	size_t n = 0;
 
-	for (size_t i = 0; i < service->n_backends; i++)
-		n += j->backends[i].task == WEIGHT_HEALTHY;
 	(void)wish_read(&w, service->wish);
 	places = places_of(&w);
 	wish_done(&w);
-	why_step(t, n ? SEVERITY_OK : SEVERITY_ERROR, NULL,
-		"pool %.*s publishes it at %s; %s that take connections: %zu of %zu",
-		(int)strcspn(service->name, "."), service->name, places,
-		t->in->without_mesos ? "backends" : "tasks", n, service->n_backends);
+	why_step(t, SEVERITY_OK, NULL, "pool %.*s publishes it at %s",
+		(int)strcspn(service->name, "."), service->name, places);
+	why_check_backends(t);
+	t->steps.title = "pool";
 	add_balancers(t, service, application);
 	add_labels(t, service);
 }

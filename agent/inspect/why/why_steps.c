@@ -2,6 +2,7 @@
 /* What the checks of all files share. */
 #include "agent/inspect/why/why_steps.h"
 
+#include "agent/inspect/put.h"
 #include "agent/table/destination.h"
 
 double why_seconds_since(const struct trace *t, nsec_t when)
@@ -21,18 +22,24 @@ struct drain_key why_kernel_form(const struct trace *t, const struct vip_backend
 	return (struct drain_key){t->object->vip->key, to.address, to.port};
 }
 
+void why_mark_detail(struct findings *steps)
+{
+	put_bool(json_object_array_get_idx(steps->list, json_object_array_length(steps->list) - 1),
+		"detail", true);
+}
+
 void why_absent(struct trace *t, const char *text)
 {
 	AUTO_FREE char *audit =
 		xasprintf("someone removed it; vipd's next audit, within %.0f s, puts it back",
 			(double)t->in->audit_interval / 1e9);
-	AUTO_FREE char *refused = xasprintf("the kernel refused %s", t->in->kernel->failing);
+	const char *refused = t->in->kernel->n_failing ? t->in->kernel->failing : "";
 	const char *fix = audit;
 
 	if (t->in->kernel->busy)
 		fix = "it is being programmed: ask again in a moment";
 	else if (t->in->kernel->n_failing)
-		fix = *t->in->kernel->failing ? refused
-					      : "the kernel refused a command: see vipd's log";
-	why_step(t, SEVERITY_ERROR, fix, "%s", text);
+		fix = "remove the cause, which vipd's log has; vipd tries again by itself";
+	why_step(t, SEVERITY_ERROR, fix, "%s%s%s", text, *refused ? ": the kernel refused " : "",
+		refused);
 }

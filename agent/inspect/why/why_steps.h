@@ -5,7 +5,7 @@
  * the way from label to kernel.
  */
 #include "agent/inspect/findings.h"
-#include "agent/inspect/why/reasons.h"
+#include "agent/inspect/standing/standing.h"
 
 enum object_kind {
 	OBJECT_VIP = 1 << 0,
@@ -21,6 +21,8 @@ enum object_kind {
 
 /* Objects that are traced for one query. */
 #define OBJECTS_MAX 50
+/* Backends that are shown one by one for a VIP. */
+#define BACKENDS_SHOWN 20
 
 struct object {
 	enum object_kind kind;
@@ -53,12 +55,16 @@ const struct destination *why_find_destination(
 struct trace {
 	const struct why_input *in;
 	const struct object *object;
+	struct standing *standing; /* of object->vip; NULL: it has none */
+	size_t backend;            /* the index of object->backend there */
 	struct findings steps;
 	bool stopped; /* after this, nothing more can be said */
 };
 
 /* Adds a step. `fix` may be NULL; the text is a sentence without its full stop. */
 #define why_step(t, severity, fix, ...) findings_add(&(t)->steps, severity, NULL, fix, __VA_ARGS__)
+/* Marks the last step as a "detail", which a later one sums up. */
+void why_mark_detail(struct findings *steps);
 /* Adds an error about what is wanted and is not there, with what becomes of it. */
 void why_absent(struct trace *t, const char *text);
 /* Puts "ok", "problem", "fix" and "steps", which it takes. */
@@ -74,15 +80,17 @@ struct drain_key why_kernel_form(const struct trace *t, const struct vip_backend
 /* why_source.c */
 /* The fix of a problem that is on the list; NULL: it is not. */
 const char *why_fix_of(const struct why_input *in, const char *id);
+void why_check_shortages(struct trace *t);
 void why_check_source(struct trace *t);
 void why_check_document(struct trace *t);
 void why_check_table(struct trace *t);
 /* why_node.c */
 void why_check_admission(struct trace *t);
 void why_check_own_address(struct trace *t);
-void why_check_weight(struct trace *t);
-void why_check_health(struct trace *t);
-void why_check_port(struct trace *t);
+void why_check_backend(struct trace *t);
+void why_check_backends(struct trace *t);
+/* why_primary.c */
+void why_check_primary(struct trace *t);
 /* why_options.c */
 void why_check_vip_options(struct trace *t);
 void why_check_backend_options(struct trace *t);

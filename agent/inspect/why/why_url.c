@@ -85,14 +85,21 @@ static bool read_url(const char *url, struct arena *arena, struct request *r)
 	return true;
 }
 
-int why_url_port(const char *url)
+char *why_url_endpoint(const char *url)
 {
 	struct arena *arena = arena_new();
 	struct request r;
-	int port = read_url(url, arena, &r) ? r.port : 0;
+	char *text = read_url(url, arena, &r) ? xasprintf("%s:%d", r.host, r.port) : NULL;
 
 	arena_free(arena);
-	return port;
+	return text;
+}
+
+int why_url_port(const char *url)
+{
+	AUTO_FREE char *endpoint = why_url_endpoint(url);
+
+	return endpoint ? atoi(strrchr(endpoint, ':') + 1) : 0;
 }
 
 /* What this frontend sees of it. In TLS clients name no host that is an address. */
@@ -324,9 +331,14 @@ static bool serves(json_object *instance)
 	return runs(instance) && !text_of(instance, "unreachable");
 }
 
+static const char *host_of(struct walk *w, json_object *instance)
+{
+	return why_instance_host(w->in->liveness, instance, arena_alloc(w->arena, HOST_STRLEN));
+}
+
 static void check_node(struct walk *w, json_object *instance, enum severity otherwise)
 {
-	const char *address = str_or(text_of(instance, "address"), "a node"),
+	const char *address = host_of(w, instance),
 		   *error = text_of(instance, "error"), *reachable = text_of(instance, "reachable");
 
 	if (error)
@@ -355,12 +367,14 @@ static void check_own_address(struct walk *w, const struct place *p, const char 
 	FOR_ITEMS (instance, list)
 		n_holders += text_of(instance, keys->holds) != NULL;
 	FOR_ITEMS (instance, list) {
-		const char *node = str_or(text_of(instance, "address"), "a node"),
+		const char *node = host_of(w, instance),
 			   *error = text_of(instance, keys->error);
 
 		if (text_of(instance, keys->holds) && error)
 			step(w, otherwise, "run that node's address_command by hand",
 				"%s has the address %s, but %s", node, address, error);
+		else if (text_of(instance, keys->holds) && str_equal(text_of(instance, "silent"), "true"))
+			step(w, SEVERITY_NOTE, NULL, "%s had the address %s before it fell silent", node, address);
 		else if (text_of(instance, keys->holds))
 			step(w, SEVERITY_OK, NULL, "%s has the address %s", node, address);
 		else if (error)
@@ -428,7 +442,7 @@ static const struct vip *find_service(const struct vip_table *tasks, const char 
 }
 
 /* The address of a load balancer whose own checks of this task fail; NULL: there is none. */
-static const char *failing_at(const struct walk *w, const char *endpoint)
+static const char *failing_at(struct walk *w, const char *endpoint)
 {
 	FOR_ITEMS (instance, w->instances) {
 		json_object *list = json_object_object_get(instance, "failing");
@@ -438,55 +452,53 @@ static const char *failing_at(const struct walk *w, const char *endpoint)
 						  json_object_array_get_idx(list, k)),
 					   ""),
 				    endpoint) == 0)
-				return str_or(text_of(instance, "address"), "a node");
+				return host_of(w, instance);
 	}
 	return NULL;
 }
 
-static void check_task(struct walk *w, const struct vip_backend *b, const struct ruling *r,
-	enum severity otherwise)
+static void check_task(struct walk *w, struct standing *s, size_t i)
 {
+	const struct vip_backend *b = &s->vip->backends[i];
+	const struct backend_words words = standing_backend_words(s, i);
 	char endpoint[ENDPOINT_STRLEN];
-	const char *fix, *why = why_reason_words(w->in, b, why_problems(r), &fix), *balancer;
 	const char *noun = task_id_noun(b->task);
+	const char *balancer = failing_at(w, endpoint_format(&b->address, b->port, endpoint));
 
-	endpoint_format(&b->address, b->port, endpoint);
-	balancer = failing_at(w, endpoint);
-	if (why)
-		step(w, otherwise, fix, "%s, %s %s: %s", endpoint, noun, b->task, why);
-	else if (why_resting(r))
-		step(w, SEVERITY_OK, NULL, "%s, %s %s: rests (%s)", endpoint, noun, b->task,
-			why_resting(r));
+	if (words.text)
+		step(w, words.problem ? SEVERITY_NOTE : SEVERITY_OK, NULL, "%s, %s %s: %s", endpoint,
+			noun, b->task, words.text);
 	else if (balancer)
 		step(w, SEVERITY_WARNING, "look for a firewall between the two nodes",
 			"%s, %s %s: HAProxy on %s cannot reach it", endpoint, noun, b->task,
 			balancer);
 	else
 		step(w, SEVERITY_OK, NULL, "%s, %s %s", endpoint, noun, b->task);
+	if (words.problem)
+		why_mark_detail(&w->steps);
 }
 
-/* Returns how many can take requests. */
-static size_t count_usable(const struct walk *w, const struct vip *service)
+/* Takes NULL. */
+static bool may_work(const struct walk *w, const struct vip *service)
 {
-	AUTO_FREE struct judgement *j = service ? why_judge(w->in, service) : NULL;
-	size_t n = 0;
+	AUTO_STANDING struct standing *s = service ? standing_new_for_pool(w->in, service) : NULL;
 
-	for (size_t i = 0; service && i < service->n_backends; i++)
-		n += why_may_work(&j->backends[i]);
-	return n;
+	return s && s->coarse != VERDICT_DOWN;
 }
 
-static void check_tasks(struct walk *w, const struct vip *service, enum severity otherwise)
+/* `has_others`: the pool's backend has other servers that may work. */
+static void check_tasks(struct walk *w, const struct vip *service, bool has_others)
 {
-	AUTO_FREE struct judgement *j = service ? why_judge(w->in, service) : NULL;
+	AUTO_STANDING struct standing *s = standing_new_for_pool(w->in, service);
+	const struct vip_words words = standing_words(s);
 
-	for (size_t i = 0; service && i < service->n_backends; i++) {
-		if (i == TASKS_MAX) {
-			step(w, SEVERITY_NOTE, NULL, "and %zu more", service->n_backends - i);
-			return;
-		}
-		check_task(w, &service->backends[i], &j->backends[i], otherwise);
-	}
+	for (size_t i = 0; i < service->n_backends && i < TASKS_MAX; i++)
+		check_task(w, s, i);
+	if (service->n_backends > TASKS_MAX)
+		step(w, SEVERITY_NOTE, NULL, "and %zu more", service->n_backends - TASKS_MAX);
+	if (s->verdict != VERDICT_OK)
+		step(w, s->coarse == VERDICT_DOWN && !has_others ? SEVERITY_ERROR : SEVERITY_WARNING,
+			words.fix, "its service is %s: %s", verdict_text(s->verdict), words.text);
 }
 
 static const struct vip *tasks_of(
@@ -530,12 +542,13 @@ static void check_servers(struct walk *w, const struct place *p, const struct po
 		if (b->services[i].vip && !tasks)
 			step(w, SEVERITY_WARNING, "vipctl vips lists them",
 				"there is no TCP VIP %s", b->services[i].vip);
-		n_usable += e->type == POOL_ADDRESS ? 1 : count_usable(w, tasks);
+		n_usable += e->type == POOL_ADDRESS || may_work(w, tasks);
 		n += tasks ? tasks->n_backends : 0;
 		names_tasks |= !b->services[i].vip;
 	}
 	for (size_t i = 0; i < b->n_services; i++)
-		check_tasks(w, tasks_of(w, p, b, i), n_usable ? SEVERITY_WARNING : SEVERITY_ERROR);
+		if (tasks_of(w, p, b, i))
+			check_tasks(w, tasks_of(w, p, b, i), n_usable > 0);
 	if (!n && !n_usable && (w->in->without_mesos || !names_tasks))
 		step(w, SEVERITY_ERROR,
 			"check that a host offers the service, and that the pool names its VIP; "
@@ -548,7 +561,7 @@ static void check_servers(struct walk *w, const struct place *p, const struct po
 			"no running task matches backend %s", b->name);
 	else
 		why_check_balancers(
-			&w->steps, &(struct pool_question){w->instances, b->name, false, w->node});
+			&w->steps, &(struct pool_question){w->in->liveness, w->instances, b->name, false, w->node});
 }
 
 /* Labels of the service's tasks that vipd has not followed. */
@@ -573,9 +586,9 @@ static void check_published(struct walk *w, const struct vip *service, bool own_
 		(int)strcspn(name, ":"), name);
 	check_labels(w, service);
 	begin_check(w, "task");
-	check_tasks(w, service, count_usable(w, service) ? SEVERITY_WARNING : SEVERITY_ERROR);
+	check_tasks(w, service, false);
 	why_check_balancers(&w->steps,
-		&(struct pool_question){w->instances,
+		&(struct pool_question){w->in->liveness, w->instances,
 			arena_strndup(w->arena, name, names_bare_length(name)), own_port, w->node});
 }
 
@@ -588,8 +601,8 @@ static void check_hosted(struct walk *w, const struct vip *vip)
 		options_or_none(vip->backends[0].options)->routes ? "by its tags or labels"
 								  : "as its option host");
 	begin_check(w, "task");
-	check_tasks(w, vip, count_usable(w, vip) ? SEVERITY_WARNING : SEVERITY_ERROR);
-	why_check_balancers(&w->steps, &(struct pool_question){w->instances, name, false, w->node});
+	check_tasks(w, vip, false);
+	why_check_balancers(&w->steps, &(struct pool_question){w->in->liveness, w->instances, name, false, w->node});
 }
 
 static bool wants_https(const struct vip *service)

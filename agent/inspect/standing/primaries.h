@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* The state of a name with `primary` in words, for `why`, the list of problems and `vipctl primary`. */
-#include "agent/inspect/why/why_steps.h"
-#include "agent/primary/keeper.h"
+/* The state of a name with `primary` in words, for its standing and `vipctl primary`. */
+#include "agent/inspect/why/why.h"
 
 struct primary_trouble {
 	const char *id;  /* of its kind of problem; NULL: there is none */
@@ -12,7 +11,7 @@ struct primary_trouble {
 };
 void primary_trouble_done(struct primary_trouble *t);
 
-/* With `services` in `in`, the text may have the output of a check. */
+/* With `trusted` in `in`, the text may have the output of a check. */
 struct primary_trouble why_primary_trouble(
 	const struct why_input *in, const struct primary_report *r);
 /* Why a server must not take the name; NULL: it may. */
@@ -20,6 +19,3 @@ const char *why_primary_bar(enum primary_standing standing);
 
 /* Why this backend of a name for reads gets none, although its own check may pass; NULL: nothing is against it. */
 const char *why_primary_withholds(const struct why_input *in, const struct vip_backend *b);
-
-/* Adds the steps for the traced VIP. */
-void why_check_primary(struct trace *t);

@@ -1,0 +1,369 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/inspect/history/timeline.h"
+
+#include "agent/base/arena.h"
+#include "agent/inspect/problems/survey.h"
+#include "agent/inspect/why/why_input.h"
+
+#define HASH_FUNCTION STRSET_UTHASH
+#include <uthash.h>
+
+/* What a start of vipd or of a backend brings with it is no event, unless it lasts this long. */
+#define SETTLING (3 * NSEC_PER_SEC)
+/* So many backends take about 0.1 % of a second. A larger table is surveyed less often, and in between only its VIPs that have
+ * changed in the last looks; these cover SETTLING. */
+#define BACKENDS_PER_LOOK 2000
+#define RECENT_LOOKS 5
+/* Different events of one look; the last one stands for all others. */
+#define NEWS_MAX 50
+
+/* Something that lasts. */
+struct entry {
+	UT_hash_handle hh;
+	char *key, *subject;
+	char *text; /* as it was told; NULL: not yet */
+	nsec_t since;
+	nsec_t bad_since; /* of a VIP: since when it has this verdict */
+	enum verdict verdict;
+	bool is_problem;
+	bool seen; /* by the present look */
+};
+
+/* One event for all subjects of which the same is to be said. */
+struct news {
+	struct event event;
+	struct problem subjects;
+	const char *more; /* it is said only of a single subject */
+};
+
+struct batch {
+	struct problems texts; /* only for its arena */
+	size_t n;
+	struct news list[NEWS_MAX];
+};
+
+struct timeline {
+	const struct daemon *d;
+	struct survey *survey;
+	nsec_t began;                  /* the survey that runs; 0: none does */
+	size_t n_looks, whole_at;      /* the number of the look that surveys all VIPs next */
+	uint64_t stamps[RECENT_LOOKS]; /* readiness_stamp() at the last looks */
+	const struct vip_tally *tally; /* NULL: none yet */
+	struct entry *of_vips, *of_primaries, *of_others;
+	struct batch vip_news, other_news; /* a survey may take several turns of the loop */
+};
+
+#define TEXT(batch, ...) arena_printf((batch)->texts.arena, __VA_ARGS__)
+
+/* ---- news ---- */
+
+static struct news *add_news(
+	struct batch *b, enum event_kind kind, const char *subject, const char *text)
+{
+	struct news *n = b->list;
+
+	while (n < b->list + b->n && n < b->list + NEWS_MAX - 1 && strcmp(n->event.text, text) != 0)
+		n++;
+	if (n == b->list + NEWS_MAX - 1)
+		text = "other changes, too many to list";
+	if (n == b->list + b->n)
+		b->list[b->n++] = (struct news){{.kind = kind, .text = TEXT(b, "%s", text)}};
+	for (size_t i = 0; i < n->subjects.n_objects; i++)
+		if (strcmp(n->subjects.objects[i], subject) == 0)
+			return n;
+	problem_note(&b->texts, &n->subjects, subject);
+	return n;
+}
+
+static void tell_news(struct timeline *t, struct batch *b)
+{
+	for (struct news *n = b->list; n < b->list + b->n; n++) {
+		struct event *e = &n->event;
+
+		e->subject = e->detail = TEXT(b, "%s", n->subjects.objects[0]);
+		for (size_t i = 1; i < n->subjects.n_objects; i++)
+			e->detail = TEXT(b, "%s, %s", e->detail, n->subjects.objects[i]);
+		if (n->subjects.n_all > 1)
+			e->subject = TEXT(b, "%s and %zu more", e->subject, n->subjects.n_all - 1);
+		else if (n->more)
+			e->text = TEXT(b, "%s; %s", e->text, n->more);
+		watch_tell(t->d->watch, e);
+	}
+	b->n = 0;
+	arena_reset(b->texts.arena);
+}
+
+static const char *time_since(struct batch *b, nsec_t since, nsec_t now)
+{
+	nsec_t seconds = (now - since + NSEC_PER_SEC / 2) / NSEC_PER_SEC; /* looks are no finer */
+	char text[32];
+
+	return TEXT(b, "%s", time_text((double)seconds, text));
+}
+
+/* ---- entries ---- */
+
+static struct entry *see(struct entry **all, const char *key, const char *subject, nsec_t now)
+{
+	struct entry *e;
+
+	HASH_FIND_STR(*all, key, e);
+	if (!e) {
+		e = xcalloc(1, sizeof(*e));
+		*e = (struct entry){.key = xstrdup(key),
+			.subject = xstrdup(subject),
+			.since = now,
+			.bad_since = now};
+		HASH_ADD_KEYPTR(hh, *all, e->key, strlen(e->key), e);
+	}
+	e->seen = true;
+	return e;
+}
+
+static void set_text(struct entry *e, const char *text)
+{
+	free(e->text);
+	e->text = xstrdup(text);
+}
+
+static void drop(struct entry **all, struct entry *e)
+{
+	HASH_DEL(*all, e);
+	free(e->key);
+	free(e->subject);
+	free(e->text);
+	free(e);
+}
+
+/* Ends those that the look has not seen. */
+static void sweep(struct entry **all, struct batch *b, nsec_t now)
+{
+	struct entry *e, *next;
+
+	HASH_ITER (hh, *all, e, next) {
+		if (e->seen) {
+			e->seen = false;
+			continue;
+		}
+		if (e->is_problem)
+			add_news(b, EVENT_PROBLEM_OVER, e->subject,
+				TEXT(b, "over, after %s (was: %s)", time_since(b, e->since, now),
+					e->text));
+		drop(all, e);
+	}
+}
+
+/* While nobody has the thing, `holder` is NULL, and the last one is kept. Returns the news, or NULL. */
+static struct news *see_holder(
+	struct entry *e, struct batch *b, const char *thing, const char *holder)
+{
+	AUTO_FREE char *before = NULL;
+
+	if (!holder || str_equal(e->text, holder))
+		return NULL;
+	before = STEAL(e->text);
+	set_text(e, holder);
+	if (!before)
+		return NULL;
+	return add_news(b, EVENT_MOVED, e->subject,
+		TEXT(b, "%s has moved from %s to %s", thing, problem_name(&b->texts, before),
+			problem_name(&b->texts, holder)));
+}
+
+/* ---- VIPs ---- */
+
+static void see_standing(struct timeline *t, struct entry *e, struct standing *s)
+{
+	struct batch *b = &t->vip_news;
+	const struct vip_words w = standing_words(s);
+	AUTO_FREE char *said = xasprintf("%s: %s", verdict_text(s->verdict), w.text);
+	const char *text = said;
+
+	if (str_equal(e->text, said) || (s->settling && t->began < e->since + SETTLING))
+		return;
+	if (e->verdict >= VERDICT_FAILING && s->verdict < VERDICT_FAILING)
+		text = TEXT(b, "%s; it was %s for %s", said, verdict_text(e->verdict),
+			time_since(b, e->bad_since, t->began));
+	add_news(b, EVENT_STANDING, e->subject, text)->more =
+		s->verdict == VERDICT_DEGRADED ? TEXT(b, "%s", w.count) : NULL;
+	if (e->text && e->verdict != s->verdict)
+		e->bad_since = t->began;
+	e->verdict = s->verdict;
+	set_text(e, said);
+}
+
+static void on_vip(void *userdata, const struct vip *vip, struct standing *s)
+{
+	struct timeline *t = userdata;
+	struct batch *b = &t->vip_news;
+	char key[SERVICE_KEY_STRLEN], holder[ENDPOINT_STRLEN];
+	AUTO_FREE char *name =
+		s->verdict > VERDICT_OK || s->holder ? view_vip_short_text(vip) : NULL;
+	struct entry *e;
+
+	if (!name && !t->of_vips)
+		return;
+	service_key_format(&vip->key, key);
+	if (name && (s->holder || s->trouble.id))
+		see_holder(see(&t->of_primaries, key, name, t->began), b, "the name",
+			s->holder ? endpoint_format(&s->holder->address, s->holder->port, holder)
+				  : NULL);
+	if (s->verdict > VERDICT_OK) {
+		see_standing(t, see(&t->of_vips, key, name, t->began), s);
+		return;
+	}
+	HASH_FIND_STR(t->of_vips, key, e);
+	if (e && e->text)
+		add_news(b, EVENT_STANDING_OK, e->subject,
+			TEXT(b, "ok again, after %s", time_since(b, e->since, t->began)));
+	if (e)
+		drop(&t->of_vips, e);
+}
+
+static void on_surveyed(void *userdata, const struct vip_tally *tally)
+{
+	struct timeline *t = userdata;
+
+	if (tally) {
+		sweep(&t->of_vips, &t->vip_news, t->began);
+		sweep(&t->of_primaries, &t->vip_news, t->began);
+		t->tally = tally;
+		t->whole_at = t->n_looks + tally->distinct.n_backends / BACKENDS_PER_LOOK;
+	}
+	tell_news(t, &t->vip_news);
+	t->began = 0;
+}
+
+static void look_at_vips(struct timeline *t, nsec_t now)
+{
+	uint64_t stamp = readiness_stamp(checker_readiness(t->d->checker), NULL);
+	uint64_t *oldest = &t->stamps[t->n_looks % RECENT_LOOKS];
+	bool whole = t->n_looks++ >= t->whole_at;
+
+	if (whole || stamp != *oldest) {
+		t->began = now;
+		survey_start(t->survey, whole ? 0 : *oldest);
+	}
+	*oldest = stamp;
+}
+
+void timeline_table(struct timeline *t, const struct table_change *change)
+{
+	const struct vip_table_diff *diff = change->diff;
+	struct batch *b = t ? &t->other_news : NULL;
+
+	if (!t || !change->before || change->before->incomplete)
+		return;
+	for (size_t i = 0; i < diff->n_changes && diff->n_changes <= PROBLEM_OBJECTS_MAX; i++) {
+		const struct vip *old = diff->changes[i].old, *fresh = diff->changes[i].fresh;
+		AUTO_FREE char *name = view_vip_short_text(fresh ?: old);
+
+		if (!old || !fresh)
+			add_news(b, EVENT_OFFERS, name,
+				fresh ? "newly offered" : "no longer offered");
+		else if (old->n_backends != fresh->n_backends)
+			add_news(b, EVENT_OFFERS, name,
+				TEXT(b, "the number of backends is now %zu, and was %zu",
+					fresh->n_backends, old->n_backends));
+	}
+	if (diff->n_changes > PROBLEM_OBJECTS_MAX &&
+		diff->n_added + diff->n_removed + diff->n_changed)
+		add_news(b, EVENT_OFFERS, "VIPs",
+			TEXT(b, "%zu new, %zu changed, %zu gone", diff->n_added, diff->n_changed,
+				diff->n_removed));
+	tell_news(t, b);
+}
+
+/* ---- problems and pools ---- */
+
+static void see_problems(struct timeline *t, const struct problems *all, nsec_t now)
+{
+	struct batch *b = &t->other_news;
+
+	for (const struct problem *p = all->list; p && p < all->list + all->n; p++)
+		for (size_t i = 0; i == 0 || i < p->n_objects; i++) {
+			const char *object = p->n_objects ? p->objects[i] : "this node";
+			struct entry *e = see(&t->of_others, TEXT(b, "%s %s", p->kind->id, object),
+				problem_name(&b->texts, object), now);
+
+			if (e->is_problem)
+				continue;
+			e->is_problem = true;
+			set_text(e, p->kind->title);
+			add_news(b, EVENT_PROBLEM, e->subject,
+				p->evidence ? TEXT(b, "%s (%s)", p->text, p->evidence) : p->text);
+		}
+}
+
+static void see_pools(struct timeline *t, nsec_t now)
+{
+	size_t n;
+	const struct pool_count *pools = census_get(t->d->census, &n);
+	char address[IP_ADDR_STRLEN], node[IP_ADDR_STRLEN];
+
+	for (const struct pool_count *p = pools; p && p < pools + n; p++) {
+		const struct ip_addr *holder =
+			census_holds(t->d->census, p) ? node_main_address(&t->d->node) : &p->holder;
+		struct entry *e = see(&t->of_others, p->name, p->name, now);
+		struct news *moved =
+			holder->family ? see_holder(e, &t->other_news,
+						 ip_addr_format(p->address.family ? &p->address
+										  : &p->address6,
+							 address),
+						 ip_addr_format(holder, node))
+				       : NULL;
+
+		if (moved)
+			moved->more = p->failure ?: p->absence;
+	}
+}
+
+void timeline_look(struct timeline *t, const struct problems *quick, const struct problems *slow)
+{
+	AUTO_PROBLEMS struct problems rest = {0};
+	nsec_t now = now_ns();
+
+	if (now < t->d->started + SETTLING)
+		return;
+	if (t->tally)
+		rest = problems_find_rest(t->d, t->tally);
+	see_problems(t, quick, now);
+	see_problems(t, slow, now);
+	see_problems(t, &rest, now);
+	see_pools(t, now);
+	sweep(&t->of_others, &t->other_news, now);
+	tell_news(t, &t->other_news);
+	if (!t->began)
+		look_at_vips(t, now);
+}
+
+struct timeline *timeline_new(const struct daemon *d)
+{
+	struct timeline *t = xcalloc(1, sizeof(*t));
+
+	t->d = d;
+	t->survey = survey_new(d, (struct survey_handler){on_vip, on_surveyed, t});
+	t->vip_news.texts = problems_make(d);
+	t->other_news.texts = problems_make(d);
+	watch_tell(d->watch, &(struct event){.kind = EVENT_STARTED,
+				     .subject = (char *)"this node",
+				     .text = (char *)"vipd has started"});
+	return t;
+}
+
+struct timeline *timeline_free(struct timeline *t)
+{
+	if (!t)
+		return NULL;
+	while (t->of_vips)
+		drop(&t->of_vips, t->of_vips);
+	while (t->of_primaries)
+		drop(&t->of_primaries, t->of_primaries);
+	while (t->of_others)
+		drop(&t->of_others, t->of_others);
+	survey_free(t->survey);
+	problems_done(&t->vip_news.texts);
+	problems_done(&t->other_news.texts);
+	free(t);
+	return NULL;
+}

@@ -1,0 +1,344 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/inspect/standing/reasons.h"
+#include "agent/inspect/why/why_input.h"
+#include "agent/sources/services/hosts.h"
+
+#define SEVERAL "several-primaries"
+#define PROMOTE "Promote a standby only when the old primary has stopped"
+
+_Static_assert(HOSTS_STALE_AFTER / NSEC_PER_SEC == 30, "the words name this time");
+_Static_assert(PRIMARY_WAIT / NSEC_PER_SEC == 30, "and this one");
+
+struct telling {
+	const struct why_input *in;
+	const struct primary_report *r;
+	char holder[HOST_STRLEN], other[HOST_STRLEN];
+	char *name;
+	char *command; /* gives the name to `other` */
+};
+
+void primary_trouble_done(struct primary_trouble *t)
+{
+	free(t->text);
+	free(t->fix);
+}
+
+const char *why_primary_bar(enum primary_standing standing)
+{
+	if (standing == STANDING_LOST)
+		return "has lost the name, and has not been a standby since";
+	return standing == STANDING_RESTARTED ? "became a primary by a restart or while its check "
+						"failed, or was one beside the holder for a minute"
+					      : NULL;
+}
+
+static const struct vip_backend *backend_of(
+	const struct primary_report *r, const struct primary_server *s)
+{
+	return r->backends[s - r->view.servers];
+}
+
+static const struct primary_words *words_of(
+	const struct primary_report *r, const struct primary_server *s)
+{
+	return &notes_or_none(backend_of(r, s)->notes)->primary;
+}
+
+/* Its address, and its port if another server has the same address. */
+static char *format_command(const struct telling *t, const struct primary_server *s)
+{
+	const struct primary_view *v = &t->r->view;
+	char text[ENDPOINT_STRLEN] = "ADDRESS";
+
+	if (s)
+		ip_addr_format(&s->id.address, text);
+	for (size_t i = 0; s && i < v->n; i++)
+		if (&v->servers[i] != s && ip_addr_equal(&v->servers[i].id.address, &s->id.address))
+			endpoint_format(&s->id.address, s->id.port, text);
+	return xasprintf("vipctl primary %s %s", t->name, text);
+}
+
+static const char *bar_of_other(const struct telling *t)
+{
+	return why_primary_bar(
+		primary_standing(t->r->record, &t->r->view, &t->r->outcome.other->id));
+}
+
+static struct primary_trouble tell_doubled(const struct telling *t)
+{
+	const struct primary_server *holder = t->r->outcome.holder;
+	bool is_here = holder && node_owns(t->in->node, &backend_of(t->r, holder)->agent);
+	const char *bar = bar_of_other(t);
+
+	if (!bar && holder && (holder->unwatched || (t->r->view.cut_off && !is_here)))
+		return (struct primary_trouble){SEVERAL,
+			xasprintf("may have several primaries: %s passes its check, and %s keeps "
+				  "the name, because this node cannot tell whether it still runs",
+				t->other, t->holder),
+			xasprintf("if %s has stopped or is a standby, run %s", t->holder,
+				t->command)};
+	return (struct primary_trouble){SEVERAL,
+		xasprintf("has several primaries: %s keeps the name, and %s passes its check, "
+			  "too%s%s",
+			t->holder, t->other, bar ? ". That one " : "", str_or(bar, "")),
+		xasprintf("%s %s a standby. If it is the right one, run %s",
+			bar ? "make"
+			    : "it takes the name as soon as the holder fails a check. If that is "
+			      "wrong, make",
+			t->other, t->command)};
+}
+
+static struct primary_trouble tell_untaken(const struct telling *t)
+{
+	const struct primary_report *r = t->r;
+	bool unwatched = r->outcome.other && r->outcome.other->unwatched;
+	char rival[HOST_STRLEN];
+
+	for (const struct primary_server *s = r->view.servers; s < r->view.servers + r->view.n; s++)
+		if (!r->view.any && s != r->outcome.other && s->passes && !s->down &&
+			primary_standing(r->record, &r->view, &s->id) == STANDING_FREE)
+			return (struct primary_trouble){SEVERAL,
+				xasprintf("has several primaries: %s and %s pass their checks, and "
+					  "neither has the name, so connections are refused",
+					t->other,
+					liveness_name(t->in->liveness, &s->id.address, s->id.port,
+						rival)),
+				xasprintf("make one a standby; or name the right one, as in %s",
+					t->command)};
+	return (struct primary_trouble){"primary-unknown",
+		xasprintf("refuses connections: %s passes its check, but has not taken the name%s",
+			t->other,
+			unwatched         ? ", because its vipd does not answer"
+			: r->view.cut_off ? ", because too few nodes reach each other"
+					  : " yet. After a boot that can take 30 s"),
+		xasprintf("if no other server is a primary, run %s", t->command)};
+}
+
+static const char *how_to_revive(const struct telling *t)
+{
+	const struct primary_server *holder = t->r->outcome.holder;
+
+	if (holder && words_of(t->r, holder)->standby)
+		return "promote the server with the newest data, perhaps";
+	return *t->holder && !holder ? "start and offer the primary" : "start the primary";
+}
+
+/* A holder that has passed before, and still listens, may be well: a promotion would make two. */
+static struct primary_trouble tell_missing(const struct telling *t)
+{
+	const struct primary_server *holder = t->r->outcome.holder;
+	const struct vip_backend *b = holder ? backend_of(t->r, holder) : NULL;
+	AUTO_FREE char *said = b ? services_answer(t->in->services, b, t->in->trusted) : NULL;
+	const char *loopback = b ? why_loopback(t->in, t->r->vip, b) : NULL;
+	struct primary_trouble trouble = {"primary-missing"};
+
+	if (holder && holder->forced) {
+		const struct drained *drain = readiness_drained(t->in->readiness, b);
+		char node[IP_ADDR_STRLEN];
+
+		trouble.text =
+			xasprintf("refuses connections: its primary %s is drained", t->holder);
+		trouble.fix = xasprintf("vipctl undrain %s; or stop it, and promote a standby%s%s",
+			drain && !drain->address.family ? ip_addr_format(&b->agent, node)
+							: t->holder,
+			*t->other ? "; or go on with a barred server's data: " : "",
+			*t->other ? t->command : "");
+	} else if (loopback) {
+		trouble.text = xasprintf("refuses connections: its primary %s listens on %s only",
+			t->holder, loopback);
+		trouble.fix = xstrdup(WHY_LOOPBACK_FIX);
+	} else if (b && b->failing && !b->notes->primary.standby && !holder->down &&
+		   !holder->unwatched && !holder->closed) {
+		trouble.text =
+			xasprintf("has no primary, so new connections are refused: %s listens and "
+				  "has passed its check before, but fails it now%s%s",
+				t->holder, said ? ": " : "", str_or(said, ""));
+		trouble.fix =
+			xstrdup("remove the cause of that failure, which vipctl primary shows. The "
+				"server may be well, and keeps its open connections");
+	} else if (holder && (holder->closed || words_of(t->r, holder)->standby)) {
+		trouble.text =
+			xasprintf("has no primary, so connections are refused: the primary %s %s",
+				t->holder, holder->closed ? "has stopped" : "is a standby now");
+		trouble.fix = xasprintf(
+			"%s %s%s", how_to_revive(t), t->holder, holder->closed ? ". " PROMOTE : "");
+	} else {
+		trouble.text = xstrdup("has no primary, so connections are refused: no server "
+				       "listens on a living host and passes its check");
+		trouble.fix = xasprintf("%s%s%s, or correct its check; vipctl "
+					"primary %s shows what each check says. " PROMOTE,
+			how_to_revive(t), *t->holder ? " " : "", t->holder, t->name);
+	}
+	return trouble;
+}
+
+static struct primary_trouble tell_barred(const struct telling *t)
+{
+	const struct primary_server *holder = t->r->outcome.holder;
+	struct primary_trouble trouble = {"primary-replaced",
+		xasprintf("refuses connections: only %s passes its check, and that server %s",
+			t->other, bar_of_other(t))};
+
+	if (holder && words_of(t->r, holder)->standby)
+		trouble.fix = xasprintf("%s had the name last, and is a standby now. If %s has all "
+					"its writes, run %s; otherwise promote it again",
+			t->holder, t->other, t->command);
+	else if (!holder && *t->holder)
+		trouble.fix =
+			xasprintf("%s had the name last, and is not offered now: bring it back. "
+				  "If you have moved its data to %s, run %s",
+				t->holder, t->other, t->command);
+	else
+		trouble.fix =
+			xasprintf("bring the primary%s%s back, or stop it and promote a standby; "
+				  "then make %s a standby. If you have promoted it, or to go on "
+				  "with its own data, run %s",
+				holder ? " " : "", t->holder, t->other, t->command);
+	return trouble;
+}
+
+static struct primary_trouble tell_behind(const struct telling *t, const char *server)
+{
+	return (struct primary_trouble){"primary-not-followed",
+		xasprintf("has a standby that does not follow its primary: %s misses the writes of "
+			  "%s, and gets no reads",
+			server, t->holder),
+		xasprintf("let it replicate from %s; its log says why it does not. A former "
+			  "primary needs a rewind or a new copy first",
+			t->holder),
+		.is_warning = true};
+}
+
+static struct primary_trouble tell_unclear(const struct telling *t, const char *server)
+{
+	return (struct primary_trouble){"primary-unclear",
+		xasprintf("could miss a failover: %s listens, but its check does not tell its role",
+			server),
+		xasprintf("vipctl primary %s shows what the check says; correct that before you "
+			  "change a role",
+			t->name),
+		.is_warning = true};
+}
+
+/* Of a name that is served. */
+static struct primary_trouble tell_warning(const struct telling *t)
+{
+	const struct primary_view *v = &t->r->view;
+	char server[HOST_STRLEN];
+
+	for (const struct primary_server *s = v->servers; s < v->servers + v->n; s++) {
+		if (s->down || s->closed || s->drained)
+			continue;
+		liveness_name(t->in->liveness, &s->id.address, s->id.port, server);
+		if (words_of(t->r, s)->unclear)
+			return tell_unclear(t, server);
+		if (words_of(t->r, s)->behind)
+			return tell_behind(t, server);
+	}
+	return (struct primary_trouble){0};
+}
+
+static struct primary_trouble tell_slow(const struct telling *t)
+{
+	return (struct primary_trouble){"primary-slow",
+		xasprintf("has a primary that hangs, or whose host is overloaded: the check of %s "
+			  "gives no answer within 2 s. It keeps the name until another server is "
+			  "promoted",
+			t->holder),
+		xstrdup("look at that server and at the load of its host. " PROMOTE)};
+}
+
+static struct primary_trouble tell(const struct telling *t)
+{
+	const struct primary_outcome *o = &t->r->outcome;
+	char agent[IP_ADDR_STRLEN];
+
+	if (primary_is_served(o->state) && o->holder && o->holder->down)
+		return (struct primary_trouble){"primary-missing",
+			xasprintf("has no primary on a living host, so connections wait for %s",
+				t->holder),
+			o->other ? xasprintf("bring its host back. To go on with %s without its "
+					     "writes, run %s",
+					   t->other, t->command)
+				 : xstrdup("bring its host back. " PROMOTE)};
+	switch (o->state) {
+	case PRIMARY_SERVED:
+		return t->r->slow ? tell_slow(t) : tell_warning(t);
+	case PRIMARY_DOUBLED:
+		return tell_doubled(t);
+	case PRIMARY_STARTING:
+		return (struct primary_trouble){"primary-unknown",
+			xstrdup("refuses connections until this node has heard most others: its "
+				"primary may have changed meanwhile"),
+			xasprintf("wait, at most 30 s after the start of vipd; or run %s",
+				t->command)};
+	case PRIMARY_MISSING:
+		return tell_missing(t);
+	case PRIMARY_BARRED:
+		return o->holder && o->holder->forced ? tell_missing(t) : tell_barred(t);
+	case PRIMARY_UNTAKEN:
+		return tell_untaken(t);
+	case PRIMARY_UNCHECKED:
+		return (struct primary_trouble){SEVERAL,
+			xasprintf("may have several primaries, so connections are refused: %s "
+				  "passes its check, and nobody has checked %s for more than 30 s",
+				t->other, t->holder),
+			xasprintf("start vipd on %s; or, if its server is not the primary any "
+				  "more, run %s",
+				ip_addr_format(&backend_of(t->r, o->holder)->agent, agent),
+				t->command)};
+	case PRIMARY_CONFLICT:
+		return (struct primary_trouble){SEVERAL,
+			xstrdup("has several primaries: two servers took the name at the same "
+				"time, and each may have writes that the other lacks, so "
+				"connections are refused"),
+			xasprintf("vipctl primary %s lists them. Make one a standby; or name the "
+				  "right one, as in %s",
+				t->name, t->command)};
+	}
+	return (struct primary_trouble){0};
+}
+
+struct primary_trouble why_primary_trouble(
+	const struct why_input *in, const struct primary_report *r)
+{
+	const struct primary_server *holder = r->outcome.holder, *other = r->outcome.other;
+	const struct primary_entry *last = primary_holder(r->record, &r->view);
+	AUTO_FREE char *name = view_vip_short_text(r->vip), *command = NULL;
+	struct telling t = {.in = in, .r = r, .name = name};
+
+	if (last)
+		liveness_name(in->liveness, &last->server.address, last->server.port, t.holder);
+	if (other)
+		liveness_name(in->liveness, &other->id.address, other->id.port, t.other);
+	command = format_command(&t, other ? other : holder);
+	t.command = command;
+	return tell(&t);
+}
+
+/* ---- names for reads ---- */
+
+const char *why_primary_withholds(const struct why_input *in, const struct vip_backend *b)
+{
+	const struct vip *vip;
+
+	if (options_or_none(b->options)->primary)
+		return NULL;
+	for (size_t at = 0; in->primaries && (vip = keeper_next(in->primaries, &at));)
+		for (const struct vip_backend *s = vip->backends;
+			s < vip->backends + vip->n_backends; s++) {
+			const struct primary_words *w = &notes_or_none(s->notes)->primary;
+
+			if (s->port != b->port || !ip_addr_equal(&s->agent, &b->agent) ||
+				options_or_none(s->options)->elsewhere !=
+					options_or_none(b->options)->elsewhere)
+				continue;
+			if (w->behind)
+				return "it is a standby that does not follow the primary";
+			if (w->astray)
+				return "it is a standby that may still follow a former primary";
+			if (w->replaced && s->weight)
+				return "it is a barred primary";
+		}
+	return NULL;
+}

@@ -1,0 +1,255 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/base/arena.h"
+#include "agent/inspect/standing/reasons.h"
+#include "agent/readiness/roles.h"
+
+const char *verdict_text(enum verdict v)
+{
+	static const char *const texts[_VERDICT_N] = {
+		"unused", "ok", "degraded", "unsure", "failing", "down"};
+
+	return texts[v];
+}
+
+/* ---- this node ---- */
+
+bool why_in_conflict(const struct why_input *in, const struct service_key *key)
+{
+	const struct service *svc = in->have ? kernel_state_find(in->have, key) : NULL;
+
+	for (size_t i = 0; i < in->n_conflicts; i++)
+		if (service_key_cmp(&in->conflicts[i], key) == 0)
+			return true;
+	/* Its signature is left when the sets and routes that say so, too, were removed. */
+	return svc && svc->timeout != SERVICE_SIGNATURE && !kernel_state_owns(in->have, svc);
+}
+
+const char *why_lost_address(const struct node *n, uint8_t family)
+{
+	const struct ip_addr *own = family == AF_INET6 ? &n->address6 : &n->address;
+
+	return !*n->link && node_is_usable(own) && !node_owns(n, own)
+		       ? "no link has this node's address, so connections from here fail"
+		       : NULL;
+}
+
+/* Without its route, no packet reaches a service. */
+static bool is_in_kernel(const struct kernel_state *have, const struct service_key *key)
+{
+	return have && kernel_state_find(have, key) && kernel_state_find_route(have, &key->address);
+}
+
+static void look_at_node(struct standing *s)
+{
+	const struct why_input *in = s->in;
+	const struct refused *refused = desired_refusal(in->desired, s->vip, NULL);
+
+	if (refused) {
+		s->kernel = "refused";
+		s->obstacle = why_refusal_text(in, refused->reason);
+	} else if (in->paused) {
+		s->kernel = "paused";
+		s->obstacle =
+			"vipctl flush has removed it from this node; vipctl resume brings it back";
+	} else if (!in->in_step && why_in_conflict(in, &s->vip->key)) {
+		s->kernel = "conflict";
+		s->obstacle = "another program has an IPVS service with this address and port";
+	} else {
+		s->kernel = "programmed";
+		s->obstacle = why_lost_address(in->node, s->vip->key.address.family);
+	}
+	if (s->obstacle || in->in_step || is_in_kernel(in->have, &s->vip->key))
+		return;
+	s->kernel = "pending";
+	s->settling = !*in->kernel->failing;
+	s->obstacle = s->settling
+			      ? "not in the kernel yet"
+			      : standing_printf(s, "the kernel refuses %s", in->kernel->failing);
+}
+
+bool standing_is_cut_off(const struct standing *s)
+{
+	if (!s->in->readiness || readiness_knows_hosts(s->in->readiness))
+		return false;
+	for (size_t i = 0; i < s->vip->n_backends; i++)
+		if (!node_owns(s->in->node, &s->vip->backends[i].agent))
+			return true;
+	return false;
+}
+
+/* ---- the backends ---- */
+
+/* A waived reason counts, because the backend fails all the same; but a drained backend works. */
+static uint32_t faults_of(const struct ruling *r)
+{
+	return (r->reasons & ~REASONS_RESTING) | (r->waived & ~REASON_DRAINED);
+}
+
+/* While no server has the name, the judge holds it against a standby that it is one. */
+static bool awaits_promotion(const struct vip_backend *b, uint32_t faults)
+{
+	return faults & REASON_NO_PRIMARY && notes_or_none(b->notes)->primary.standby &&
+	       !(faults & ~(REASON_NO_PRIMARY | REASON_TASK | REASON_CHECK_FAILS));
+}
+
+static void add_backend(struct standing *s, size_t i)
+{
+	const struct ruling *r = &s->judgement->backends[i];
+	struct backend_standing *b = &s->backends[i];
+
+	*b = (struct backend_standing){faults_of(r), r->weight, .task = r->task};
+	b->usable = r->weight && !(r->waived & (REASONS_HOST | REASONS_CLOSED | REASON_AWAITED));
+	b->may_work = r->weight && !(b->faults & ~REASONS_OUTLIER);
+	b->blamed = b->faults && !awaits_promotion(&s->vip->backends[i], b->faults);
+	if (r->weight)
+		b->use = r->waived ? USE_LAST_RESORT : USE_CHOSEN;
+	else
+		b->use = b->blamed ? USE_OUT : USE_RESTING;
+	s->n_usable += b->usable;
+	s->n_working += r->weight && !b->faults;
+	s->n_resting += !r->weight && !b->faults;
+	if (!b->faults)
+		return;
+	s->n_blamed += b->blamed;
+	s->uses_stuck |= r->weight && b->faults & (REASON_QUEUE_STUCK | REASON_QUEUE_FULL);
+	s->failures.n_stuck += !!(b->faults & (REASON_QUEUE_STUCK | REASON_QUEUE_HALTED));
+	s->failures.n_unanswered += !!(b->faults & REASON_UNANSWERED);
+	s->failures.n_resetting += !!(b->faults & REASON_RESETS);
+	s->failures.n_unreachable += !!(b->faults & REASON_UNREACHABLE);
+}
+
+static struct standing *look_at_backends(const struct why_input *in, const struct vip *vip)
+{
+	struct standing *s = xcalloc(1, sizeof(*s) + vip->n_backends * sizeof(*s->backends));
+
+	s->in = in;
+	s->vip = vip;
+	s->judgement = readiness_judge(in->readiness, vip);
+	for (size_t i = 0; i < vip->n_backends; i++)
+		add_backend(s, i);
+	return s;
+}
+
+/* Whether this task is a backend of the twin, and listens there. The order of the two mostly is the same. */
+static bool listens_at_twin(
+	const struct vip *twin, const struct judgement *j, const struct vip_backend *b, size_t *at)
+{
+	for (size_t n = 0; n < twin->n_backends; n++, *at = (*at + 1) % twin->n_backends)
+		if (strcmp(twin->backends[*at].task, b->task) == 0)
+			return !(faults_of(&j->backends[*at]) & REASONS_CLOSED);
+	return false;
+}
+
+static void look_at_twin(struct standing *s, const struct vip *twin)
+{
+	AUTO_FREE struct judgement *j = readiness_judge(s->in->readiness, twin);
+
+	for (size_t i = 0, at = 0; i < s->vip->n_backends; i++)
+		if (s->backends[i].faults & REASONS_CLOSED &&
+			listens_at_twin(twin, j, &s->vip->backends[i], &at)) {
+			s->backends[i].blamed = false;
+			s->n_blamed--;
+		}
+}
+
+static void look_at_primary(struct standing *s)
+{
+	CLEANUP(primary_report_done) struct primary_report r = {0};
+
+	if (!keeper_report(s->in->primaries, s->vip, &r))
+		return;
+	s->trouble = why_primary_trouble(s->in, &r);
+	if (!r.outcome.holder)
+		return;
+	s->holder = r.backends[r.outcome.holder - r.view.servers];
+	s->holder_closed = r.outcome.holder->closed;
+}
+
+/* ---- the verdict ---- */
+
+/* What a new connection to this backend can expect. */
+static enum verdict verdict_of(const struct backend_standing *b)
+{
+	const uint32_t doubts = REASONS_OUTLIER | REASON_AWAITED;
+
+	if (!b->weight || b->faults & ~(doubts | REASON_CHECK_FAILS | REASON_QUEUE_FULL))
+		return VERDICT_DOWN;
+	if (b->faults & ~doubts)
+		return VERDICT_FAILING;
+	return b->faults ? VERDICT_UNSURE : VERDICT_OK;
+}
+
+static void decide(struct standing *s)
+{
+	bool may_work = false, answers = false;
+
+	s->verdict = s->coarse = VERDICT_DOWN;
+	for (size_t i = 0; !s->obstacle && i < s->vip->n_backends; i++) {
+		const struct backend_standing *b = &s->backends[i];
+
+		if (verdict_of(b) < s->verdict)
+			s->verdict = verdict_of(b);
+		may_work |= b->may_work;
+		s->settling |= b->faults & REASON_AWAITED || b->task == WEIGHT_NO_RESULT;
+		if (b->weight && !answers)
+			answers = !readiness_is_unanswered(
+				s->in->readiness, s->vip, &s->vip->backends[i], s->in->now);
+	}
+	if (!may_work)
+		return;
+	s->coarse = s->n_blamed ? VERDICT_DEGRADED : VERDICT_OK;
+	s->unanswered = !answers;
+	if (s->unanswered)
+		s->n_working = 0;
+	if (!s->n_working || standing_is_cut_off(s))
+		s->verdict = VERDICT_UNSURE;
+	else if (s->n_blamed || s->trouble.id)
+		s->verdict = VERDICT_DEGRADED;
+}
+
+struct standing *standing_new_for_pool(const struct why_input *in, const struct vip *service)
+{
+	struct standing *s = look_at_backends(in, service);
+
+	decide(s);
+	return s;
+}
+
+struct standing *standing_new(const struct why_input *in, const struct vip *vip)
+{
+	const char *unused = families_unused(in->families, in->node, in->desired, vip);
+	const struct vip *twin = families_twin(in->families, vip);
+	const struct vip_options options = vip_options_of(vip);
+	struct standing *s = look_at_backends(in, vip);
+
+	if (twin && s->n_usable && s->n_blamed)
+		look_at_twin(s, twin);
+	s->disputed = options.disputed;
+	if (options.primary)
+		look_at_primary(s);
+	look_at_node(s);
+	if (families_node_lacks(in->families, in->node, vip))
+		s->kernel = "unused";
+	if (unused)
+		s->obstacle = unused;
+	else
+		decide(s);
+	return s;
+}
+
+struct arena *standing_texts(struct standing *s)
+{
+	if (!s->texts)
+		s->texts = arena_new_small();
+	return s->texts;
+}
+
+void standing_cleanup(struct standing **s)
+{
+	if (!*s)
+		return;
+	primary_trouble_done(&(*s)->trouble);
+	free((*s)->judgement);
+	arena_free((*s)->texts);
+	free(*s);
+}

@@ -1,0 +1,351 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/* Makes sentences of a standing, with the table in reasons.c. */
+#include "agent/base/arena.h"
+#include "agent/inspect/put.h"
+#include "agent/inspect/standing/reasons.h"
+#include "agent/table/destination.h"
+
+/* The text of a VIP sums up so many backends, and names so many causes, each with so many hosts. */
+#define BACKENDS_READ 32
+#define CAUSES_NAMED 3
+#define HOSTS_NAMED 3
+
+/* ---- a backend ---- */
+
+/* "10.0.0.5, 10.0.0.6"; NULL: there are none of this kind. */
+static const char *peers_text(struct standing *s, size_t i, bool excused)
+{
+	const struct failed_peers peers =
+		readiness_peers(s->in->readiness, s->vip, &s->vip->backends[i]);
+	const char *text = NULL;
+	char host[HOST_STRLEN];
+
+	for (size_t k = 0; peers.excused == excused && k < peers.n; k++)
+		text = standing_printf(s, "%s%s%s", str_or(text, ""), text ? ", " : "",
+			liveness_name(s->in->liveness, &peers.list[k], 0, host));
+	return text;
+}
+
+const char *standing_excuse(struct standing *s, size_t backend)
+{
+	const char *peers = peers_text(s, backend, true);
+
+	return peers ? standing_printf(s,
+			       "leaves requests from %s unanswered; that does not count against it",
+			       peers)
+		     : NULL;
+}
+
+/* Why a backend is as it is: a row, completed by what only this backend has. */
+struct cause {
+	struct reason_row row;
+	const char *details; /* they follow its text or its phrase */
+};
+
+static struct cause cause_of(struct standing *s, size_t i, uint32_t reasons)
+{
+	const struct why_input *in = s->in;
+	const struct vip_backend *b = &s->vip->backends[i];
+	struct cause c = {*reasons_find(s, i, reasons), ""};
+	const struct drained *drain = readiness_drained(in->readiness, b);
+	const char *said = NULL;
+	AUTO_FREE char *answer = NULL;
+
+	reasons &= c.row.reasons;
+	if (reasons & REASON_REFUSED) {
+		said = c.row.text = why_refusal_text(in, (enum refusal)b->refused);
+		c.row.fix = why_refusal_fix(in, (enum refusal)b->refused);
+	} else if (reasons & REASON_TASK && (said = why_primary_withholds(in, b))) {
+		c.row.text = said;
+		c.row.phrase = "reads avoid";
+		c.row.fix = "vipctl primary shows the servers of its database";
+	} else if (reasons & (REASON_TASK | REASON_CHECK_FAILS)) {
+		answer = services_answer(in->services, b, in->trusted);
+		said = answer ?: notes_objection(b->notes);
+		if (said && str_ends_with(said, "timed out"))
+			c.row.fix = "find out why it does not answer: it may hang or be overloaded";
+	} else if (reasons & REASON_DRAINED && drain) {
+		c.details = standing_printf(s, " by %s", drain->by);
+		if (!drain->address.family)
+			c.row.phrase = "is drained";
+	}
+	if (said)
+		c.details = standing_printf(s, ": %s", said);
+	else if (drain && reasons & (REASONS_CLOSED | REASONS_HOST))
+		c.details = standing_printf(s, " (drained by %s)", drain->by);
+	return c;
+}
+
+static const char *state_of(const struct standing *s, size_t i, enum backend_state state)
+{
+	static const char *const names[] = {
+		"working", "doubted", "drained", "unchecked", "unhealthy", "absent", "closed"};
+	const struct vip_backend *b = &s->vip->backends[i];
+	enum weight_reason task = s->backends[i].task;
+	enum backend_state ordered =
+		BACKEND_WORKING; /* by the table or an operator, of which the rules keep no record */
+
+	if (s->backends[i].use == USE_RESTING && options_or_none(b->options)->primary)
+		return "standby";
+	if (task == WEIGHT_UNHEALTHY)
+		ordered = BACKEND_UNHEALTHY;
+	else if (task == WEIGHT_NO_RESULT)
+		ordered = BACKEND_UNCHECKED;
+	else if (task == WEIGHT_KILLING || readiness_drained(s->in->readiness, b))
+		ordered = BACKEND_DRAINED;
+	else if (s->backends[i].faults & (REASONS_FAILING | REASON_QUEUE_FULL))
+		ordered = BACKEND_DOUBTED;
+	return names[state > ordered ? state : ordered];
+}
+
+/* By this node's clock if it has seen the change, else as the backend's node says. */
+static double age_of(const struct standing *s, size_t i)
+{
+	const struct vip_backend *b = &s->vip->backends[i];
+	const struct backend_readiness r = readiness_get(s->in->readiness, s->vip, b);
+	const struct node_health *host = s->in->liveness && s->backends[i].faults & REASONS_HOST
+						 ? liveness_health(s->in->liveness, &b->agent)
+						 : NULL;
+	nsec_t changed = host ? host->silent_since : r.changed;
+
+	if (changed)
+		return changed < s->in->now ? (double)(s->in->now - changed) / 1e9 : 0;
+	return r.since ? (double)wall_age_us(
+				 liveness_own_time(s->in->liveness, &b->agent, r.since)) /
+				 1e6
+		       : -1;
+}
+
+static const char *host_of(struct standing *s, size_t i)
+{
+	const struct vip_backend *b = &s->vip->backends[i];
+	const struct ip_addr *address =
+		options_or_none(b->options)->elsewhere ? &b->address : &b->agent;
+	char host[HOST_STRLEN];
+
+	return standing_printf(s, "%s", liveness_name(s->in->liveness, address, 0, host));
+}
+
+/* Its faults; or else why it rests, or is drained. During its next trial, one that has not answered has no fault. */
+static uint32_t reasons_of(const struct standing *s, size_t i)
+{
+	const struct ruling *r = &s->judgement->backends[i];
+
+	return s->backends[i].faults
+		       ?: r->weight && s->unanswered ? REASON_UNANSWERED
+						     : r->reasons | r->waived;
+}
+
+struct backend_words standing_backend_words(struct standing *s, size_t backend)
+{
+	static const char *const uses[] = {"chosen", "last resort", "resting", "out"};
+	const struct backend_standing *b = &s->backends[backend];
+	const struct vip_backend *of = &s->vip->backends[backend];
+	const uint32_t check = options_or_none(of->options)->primary ? 0 : REASON_CHECK_FAILS;
+	const struct backend_readiness r = readiness_get(s->in->readiness, s->vip, of);
+	struct backend_words w = {host_of(s, backend), state_of(s, backend, r.record), uses[b->use],
+		.target = "active", .age = age_of(s, backend),
+		.is_certain = !b->may_work && b->faults & ~REASON_CHECK_UNCLEAR};
+	const struct service_key to = destination_at(s->in->node, of);
+	uint32_t reasons = reasons_of(s, backend);
+	const char *peers;
+	struct cause c;
+
+	if (s->in->desired && sticky_rests(&s->in->desired->resting,
+				      &(struct drain_key){s->vip->key, to.address, to.port})) {
+		w.text = w.resting = "its sticky clients have moved";
+		w.use = reasons ? w.use : uses[USE_RESTING];
+	}
+	if (!reasons)
+		return w;
+	c = cause_of(s, backend, reasons);
+	peers = c.row.reasons & (REASON_UNANSWERED | REASON_RESETS) ? peers_text(s, backend, false)
+								    : NULL;
+	if (peers)
+		c.details = standing_printf(s, "; the requests came from %s", peers);
+	w.text = standing_printf(s, "%s%s%s", c.row.text,
+		str_ends_with(c.details, c.row.text) ? "" : c.details,
+		b->weight && !(reasons & REASONS_CLOSED) ? "; used all the same" : "");
+	w.fix = c.row.fix;
+	w.is_of_port = b->faults & (REASONS_CLOSED | REASON_QUEUE_FULL | check) &&
+		       !readiness_drained(s->in->readiness, of);
+	if (!b->may_work)
+		w.target = reasons_target(s, backend, reasons);
+	if (b->faults)
+		w.problem = c.row.text;
+	else if (!b->weight && !w.resting)
+		w.resting = reasons & REASON_STANDBY  ? "standby"
+			    : reasons & REASON_BACKUP ? "backup"
+						      : "far";
+	return w;
+}
+
+/* ---- a VIP ---- */
+
+/* Backends with the same cause. */
+struct group {
+	struct cause cause;
+	size_t first; /* backend */
+	size_t n_hosts;
+	const char *hosts[BACKENDS_READ];
+};
+
+struct groups {
+	size_t n, n_read, n_unnamed;
+	struct group list[CAUSES_NAMED];
+	double age;
+};
+
+/* False: there is no room for its cause. */
+static bool add_to_group(struct groups *all, struct standing *s, size_t i)
+{
+	const struct cause c = cause_of(s, i, reasons_of(s, i));
+	const char *host = host_of(s, i);
+	struct group *g = all->list;
+	double age = age_of(s, i);
+
+	while (g < all->list + all->n && !(str_equal(g->cause.row.phrase, c.row.phrase) &&
+						 str_equal(g->cause.details, c.details)))
+		g++;
+	if (g == all->list + CAUSES_NAMED)
+		return false;
+	if (g == all->list + all->n)
+		all->list[all->n++] = (struct group){c, i};
+	if (age >= 0 && (all->age < 0 || age < all->age))
+		all->age = age;
+	for (size_t k = 0; k < g->n_hosts; k++)
+		if (str_equal(g->hosts[k], host))
+			return true;
+	g->hosts[g->n_hosts++] = host;
+	return true;
+}
+
+/* Which backend a VIP names first. A standby may fail its check all the time, and a drain is wanted. */
+enum urgency { URGENCY_IN_USE, URGENCY_OUT, URGENCY_EXPECTED, URGENCY_NONE };
+
+static enum urgency urgency_of(const struct standing *s, const struct backend_standing *b)
+{
+	if (b->weight && (b->blamed || s->unanswered))
+		return URGENCY_IN_USE;
+	if (!b->blamed)
+		return b->use == USE_LAST_RESORT && !b->faults ? URGENCY_EXPECTED : URGENCY_NONE;
+	return b->faults & ~(REASON_TASK | REASON_DRAINED | REASON_NO_PRIMARY) ? URGENCY_OUT
+									       : URGENCY_EXPECTED;
+}
+
+/* "host1 and host2 are down", "the health check fails on host1: ..." */
+static const char *group_text(struct standing *s, const struct group *g)
+{
+	const char *phrase = g->cause.row.phrase, *hosts = g->hosts[0];
+
+	for (size_t i = 1; i < g->n_hosts && i < HOSTS_NAMED; i++)
+		hosts = standing_printf(
+			s, "%s%s%s", hosts, i + 1 < g->n_hosts ? ", " : " and ", g->hosts[i]);
+	if (g->n_hosts > HOSTS_NAMED)
+		hosts = standing_printf(s, "%s and %zu more", hosts, g->n_hosts - HOSTS_NAMED);
+	if (str_starts_with(phrase, "is "))
+		return standing_printf(s, "%s %s%s%s", hosts, g->n_hosts > 1 ? "are" : "is",
+			phrase + 2, g->cause.details);
+	return standing_printf(s, "%s %s%s", phrase, hosts, g->cause.details);
+}
+
+/* The first part gives the fix. */
+static void add_part(struct standing *s, struct vip_words *w, const char *text, const char *fix)
+{
+	w->text = w->text ? standing_printf(s, "%s; %s", w->text, text) : text;
+	w->fix = w->fix ?: fix;
+}
+
+static const char *coarse_reason(struct standing *s, const struct group *g)
+{
+	const struct vip_backend *b = &s->vip->backends[g->first];
+	size_t n_more = s->n_blamed - 1;
+	char endpoint[ENDPOINT_STRLEN];
+
+	return standing_printf(s, "%s (%s%s)", g->cause.row.text,
+		endpoint_format(&b->address, b->port, endpoint),
+		n_more ? standing_printf(
+				 s, ", and %zu more backend%s", n_more, n_more == 1 ? "" : "s")
+		       : "");
+}
+
+/* Only beside a backend that is out: all of them may be backups. */
+static void add_backup(struct standing *s, struct vip_words *w)
+{
+	for (size_t i = 0; s->n_blamed && i < s->vip->n_backends; i++)
+		if (s->backends[i].may_work &&
+			options_or_none(s->vip->backends[i].options)->backup) {
+			add_part(s, w,
+				standing_printf(
+					s, "the backup on %s has taken over", host_of(s, i)),
+				NULL);
+			return;
+		}
+}
+
+static void add_backends(struct standing *s, struct vip_words *w)
+{
+	struct groups all = {.age = -1};
+
+	for (enum urgency u = 0; u < URGENCY_NONE; u++)
+		for (size_t i = 0; i < s->vip->n_backends; i++)
+			if (urgency_of(s, &s->backends[i]) == u)
+				all.n_unnamed +=
+					all.n_read++ >= BACKENDS_READ || !add_to_group(&all, s, i);
+	w->age = all.age;
+	if (s->n_blamed)
+		w->reason = coarse_reason(s, &all.list[0]);
+	if (s->trouble.id && !s->trouble.is_warning)
+		return; /* it says more */
+	for (const struct group *g = all.list; g < all.list + all.n; g++)
+		add_part(s, w, group_text(s, g), g->cause.row.fix);
+	if (all.n_unnamed)
+		add_part(s, w, standing_printf(s, "more backends have faults: %zu", all.n_unnamed),
+			NULL);
+	add_backup(s, w);
+	if (s->verdict == VERDICT_FAILING)
+		add_part(s, w, "vipd sends connections there all the same, so clients may be fine",
+			NULL);
+}
+
+struct vip_words standing_words(struct standing *s)
+{
+	struct vip_words w = {s->obstacle, .reason = s->obstacle, .age = -1};
+	size_t n = s->vip->n_backends;
+
+	w.count = standing_printf(s, "%zu of %zu backend%s %s", s->n_working, n, n == 1 ? "" : "s",
+		s->verdict == VERDICT_UNSURE || s->verdict == VERDICT_FAILING
+			? "without a known fault"
+		: n == 1 || s->n_working == 1 ? "works"
+					      : "work");
+	if (s->obstacle)
+		return w;
+	if (s->trouble.id)
+		add_part(s, &w, standing_printf(s, "it %s", s->trouble.text), s->trouble.fix);
+	if (standing_is_cut_off(s))
+		add_part(s, &w, "this node is cut off, and cannot tell which hosts live",
+			WHY_CUT_OFF_FIX);
+	add_backends(s, &w);
+	if (s->disputed)
+		add_part(s, &w,
+			standing_printf(
+				s, "its backends disagree about the option %s", s->disputed),
+			"give all of them the same");
+	if (s->coarse == VERDICT_DOWN && !w.text)
+		w.text = "no backend takes new connections";
+	if (s->coarse == VERDICT_DOWN && !w.reason)
+		w.reason = w.text;
+	return w;
+}
+
+struct vip_words standing_put(json_object *o, struct standing *s)
+{
+	const struct vip_words w = standing_words(s);
+
+	put_string(o, "standing", verdict_text(s->verdict));
+	put_string(o, "text", w.text);
+	put_string(o, "advice", w.fix);
+	put_int(o, "working", s->n_working);
+	put_seconds(o, "since", w.age);
+	return w;
+}
