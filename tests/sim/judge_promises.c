@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "judge_promises.h"
 
+#include "agent/inspect/standing/standing.h"
+
 #define S NSEC_PER_SEC
 
 /* One VIP in one tick. The sets have a bit for each host. */
@@ -21,7 +23,7 @@ static bool has(unsigned int set, size_t host)
 	return set >> host & 1;
 }
 
-static bool is_good(const struct program *p)
+static bool is_good(const struct server *p)
 {
 	return p->offered && p->listens && p->passes;
 }
@@ -48,7 +50,7 @@ static bool another_answers(const struct moment *m, size_t host)
 static void follow(const struct moment *m, size_t host)
 {
 	const struct host *h = &m->world->hosts[host];
-	const struct program *reported = &h->reported[m->vip];
+	const struct server *reported = &h->reported[m->vip];
 	struct history *t = &m->of[host];
 
 	t->missed = !host_answers(h) && another_answers(m, host) ? t->missed + TICK : 0;
@@ -75,7 +77,7 @@ static struct moment moment_of(struct promises *p, const struct world *w, size_t
 	for (size_t i = 0; i < m.kind->n_backends; i++) {
 		const struct host *h = &w->hosts[i];
 		const struct ruling *r = world_ruling(w, &w->touched, vip, i);
-		const struct program *program = &h->programs[vip];
+		const struct server *program = &h->programs[vip];
 
 		follow(&m, i);
 		m.used |= (r && r->weight) << i;
@@ -128,6 +130,36 @@ static const char *check_backend(const struct moment *m, size_t i)
 	return NULL;
 }
 
+/* What the tools would say, against the weights, and against the truth once the node has heard it. */
+static const char *check_verdict(const struct moment *m)
+{
+	const struct world *w = m->world;
+	const struct why_input in = {
+		.node = &w->node, .readiness = w->touched.readiness, .now = w->now};
+	AUTO_STANDING struct standing *s =
+		standing_new_for_pool(&in, &w->tables[w->n_tables % 2].vips[m->vip]);
+	bool told = m->calm >= 2 * S, listens = false, passes = false;
+
+	for (size_t i = 0; i < m->kind->n_backends; i++) {
+		const struct server *p = &w->hosts[i].programs[m->vip];
+
+		if (!has(m->used, i))
+			continue;
+		told &= is_told(w, &w->hosts[i]) && host_answers(&w->hosts[i]) && !has(m->weak, i);
+		listens |= p->listens;
+		passes |= p->listens && p->passes;
+	}
+	if (!m->used)
+		return s->verdict == VERDICT_DOWN
+			       ? NULL
+			       : "7: no backend has a weight, and the VIP is not down";
+	if (told && ((s->verdict == VERDICT_DOWN) == listens ||
+			    (s->verdict == VERDICT_FAILING) != (listens && !passes)))
+		return "7: the verdict is not what clients get from the backends that have a "
+		       "weight";
+	return NULL;
+}
+
 static const char *check_vip(struct promises *p, const struct world *w, size_t vip)
 {
 	const struct moment m = moment_of(p, w, vip);
@@ -149,7 +181,7 @@ static const char *check_vip(struct promises *p, const struct world *w, size_t v
 	p->n_backup_works += (m.used & m.backups) != 0;
 	p->n_cut += m.cut != 0;
 	p->n_weak_avoided += (m.weak & m.ready & ~m.used & ~m.backups) != 0;
-	return broken;
+	return broken ?: check_verdict(&m);
 }
 
 const char *promises_check(struct promises *p, const struct world *w)

@@ -142,7 +142,7 @@ static void send_report(struct world *w, struct host *h)
 	h->report_id = h->id;
 	h->report_life = h->incarnation;
 	for (size_t v = 0; v < N_VIPS; v++) {
-		const struct program *p = &h->programs[v];
+		const struct server *p = &h->programs[v];
 		enum port_state open = p->full ? PORT_FULL : PORT_LISTENING;
 
 		if (!p->offered)
@@ -412,7 +412,7 @@ void world_init(struct world *w)
 		for (size_t v = 0; v < N_VIPS; v++) {
 			const struct kind *k = w->kinds[v];
 
-			h->programs[v] = h->tabled[v] = (struct program){
+			h->programs[v] = h->tabled[v] = (struct server){
 				.offered = i < k->n_backends, .listens = true, .passes = true};
 			w->options[v][i] = (struct backend_options){
 				.backup = k->has_backup && i + 1 == k->n_backends,

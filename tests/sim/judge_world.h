@@ -21,7 +21,7 @@ struct kind {
 };
 
 /* A backend. */
-struct program {
+struct server {
 	bool offered, listens, passes;
 	bool full;    /* its accept queue is */
 	bool failing; /* it leaves requests unanswered */
@@ -34,12 +34,12 @@ struct host {
 	bool said_goodbye;
 	int n_absences;   /* pauses and splits that last */
 	uint64_t drained; /* since when; 0: it is not */
-	struct program programs[N_VIPS];
+	struct server programs[N_VIPS];
 
 	/* What has reached the node. */
 	struct overlay_node member;      /* id 0: nothing */
 	uint64_t report_id, report_life; /* who has written its last report; 0: there is none */
-	struct program reported[N_VIPS], tabled[N_VIPS];
+	struct server reported[N_VIPS], tabled[N_VIPS];
 	uint64_t drained_there;
 	enum port_state handshakes[N_VIPS]; /* PORT_AWAITED: there is no result */
 	bool report_is_late, table_is_late; /* it has been held back for a tick */

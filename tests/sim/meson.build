@@ -51,8 +51,8 @@ endif
 
 # The rules that say which backends get connections, with three hosts and two VIPs.
 lib_sim_judge = static_library('sim-judge', 'sim_judge.c', 'judge_promises.c', 'judge_world.c',
-  dependencies: dep_readiness, override_options: simulated)
-sim_judge = executable('sim-judge', link_whole: lib_sim_judge, dependencies: dep_readiness)
+  dependencies: dep_inspect, override_options: simulated)
+sim_judge = executable('sim-judge', link_whole: lib_sim_judge, dependencies: dep_inspect)
 test('sim-judge', sim_judge, suite: ['sim', 'random'], timeout: 300,
   args: get_option('b_sanitize') == 'none' ? '5000' : '300')
 benchmark('sim-judge', sim_judge, args: '100000', timeout: 3600)
@@ -66,12 +66,13 @@ judge_mistakes = get_option('b_sanitize') != 'none' or get_option('b_coverage') 
   'weakness-changes-nothing': ['rules.c', 'r.weak = traits.weak', 'r.weak = false', '3'],
   'an-old-report-counts': ['ports/reports.c', ' && report->ports.life >= n->incarnation', '', '6'],
   'a-change-goes-unnoticed': ['readiness.c', 'if (row->evidence[i].record.silent)', 'if (false)', '0'],
+  'a-last-resort-is-down': ['../inspect/standing/standing.c', 'return VERDICT_FAILING', 'return VERDICT_DOWN', '7'],
 }
 foreach name, mistake : judge_mistakes
   planted = custom_target(name, input: '../../agent/readiness/' + mistake[0], output: name + '.c',
     command: [python, files('plant.py'), '@INPUT@', '@OUTPUT@', mistake[1], mistake[2]])
   test('sim-judge-' + name, executable('sim-judge-' + name, planted, link_whole: lib_sim_judge,
-      dependencies: dep_readiness, override_options: ['optimization=0', 'debug=false']),
+      dependencies: dep_inspect, override_options: ['optimization=0', 'debug=false']),
     args: ['20000', mistake[3]], suite: 'sim', timeout: 300)
 endforeach
 

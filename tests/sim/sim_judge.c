@@ -118,7 +118,7 @@ static void lose_power(const struct world *w, struct host *h)
 {
 	h->on = h->has_vipd = false;
 	for (size_t v = 0; v < N_VIPS; v++)
-		h->programs[v] = (struct program){h->programs[v].offered, .passes = !w->checked[v]};
+		h->programs[v] = (struct server){h->programs[v].offered, .passes = !w->checked[v]};
 }
 
 static void start_vipd(struct host *h)
@@ -134,7 +134,7 @@ static void start_vipd(struct host *h)
 static void happen(struct world *w, const struct event *e)
 {
 	struct host *h = &w->hosts[e->host];
-	struct program *p = &h->programs[e->vip];
+	struct server *p = &h->programs[e->vip];
 
 	switch (e->trouble) {
 	case AWAY:
