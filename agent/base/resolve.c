@@ -1,25 +1,27 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * glibc's getaddrinfo_a() does the look-ups in threads of its own and tells their end
- * through a callback in such a thread; that one writes an eventfd, which wakes our loop.
+ * glibc's getaddrinfo_a() does the look-ups in threads of its own. The start of one writes an
+ * eventfd, and our loop then polls for its end. We avoid glibc's callback: its thread unblocks all
+ * signals, so a SIGHUP would kill the process.
  */
 #include "agent/base/resolve.h"
 
 #include <errno.h>
 #include <netdb.h>
 #include <pthread.h>
-#include <signal.h>
 #include <sys/eventfd.h>
 
 #define HASH_FUNCTION HASH_FNV /* uthash's default falls through cases, which clang warns about */
 #include <uthash.h>
 
+#include "agent/base/loop.h"
 #include "agent/base/sockaddr.h"
 #include "agent/base/util.h"
 
 /* How long an answer, and a failure, holds. */
 #define KEEP (60 * NSEC_PER_SEC)
 #define KEEP_FAILURE (10 * NSEC_PER_SEC)
+#define POLL (20 * NSEC_PER_MSEC)
 /* Names at once; a cluster of 10,000 nodes has as many. */
 #define MAX_NAMES 20000
 
@@ -29,6 +31,7 @@ struct name {
 	struct gaicb request;
 	struct addrinfo hints;
 	bool pending;
+	bool polled; /* ready() has not been called for its end */
 	nsec_t expires;
 	struct ip_addr address; /* AF_UNSPEC: none */
 };
@@ -37,29 +40,22 @@ struct resolver {
 	pthread_mutex_t lock; /* of the names */
 	struct name *names;
 	int fd;
-	sd_event_source *io;
+	sd_event_source *io, *poll;
 	void (*ready)(void *userdata);
 	void *userdata;
 };
 
-static void on_answer(union sigval value) /* in a thread of glibc's */
-{
-	uint64_t one = 1;
-
-	(void)!write(value.sival_int, &one, sizeof(one));
-}
-
 static void start(struct resolver *r, struct name *n)
 {
 	struct gaicb *list[] = {&n->request};
-	struct sigevent sev = {.sigev_notify = SIGEV_THREAD,
-		.sigev_notify_function = on_answer,
-		.sigev_value.sival_int = r->fd};
 
 	n->hints = (struct addrinfo){.ai_socktype = SOCK_STREAM};
 	n->request = (struct gaicb){.ar_name = n->text, .ar_request = &n->hints};
-	n->pending = getaddrinfo_a(GAI_NOWAIT, list, 1, &sev) == 0;
-	if (!n->pending)
+	n->pending = getaddrinfo_a(GAI_NOWAIT, list, 1, NULL) == 0;
+	n->polled |= n->pending;
+	if (n->pending)
+		(void)eventfd_write(r->fd, 1);
+	else
 		n->expires = now_ns() + KEEP_FAILURE;
 }
 
@@ -79,13 +75,34 @@ static void take(struct name *n)
 	n->request.ar_result = NULL;
 }
 
-static int on_ready(sd_event_source *s, int fd, uint32_t events, void *userdata)
+static int on_poll(sd_event_source *s, uint64_t usec, void *userdata)
+{
+	struct resolver *r = userdata;
+	bool ended = false, waits = false;
+
+	pthread_mutex_lock(&r->lock);
+	for (struct name *n = r->names; n; n = n->hh.next)
+		if (n->polled) {
+			n->polled = n->pending && gai_error(&n->request) == EAI_INPROGRESS;
+			waits |= n->polled;
+			ended |= !n->polled;
+		}
+	pthread_mutex_unlock(&r->lock);
+	if (waits)
+		timer_at(r->poll, now_ns() + POLL);
+	if (ended)
+		r->ready(r->userdata);
+	return 0;
+}
+
+static int on_started(sd_event_source *s, int fd, uint32_t events, void *userdata)
 {
 	struct resolver *r = userdata;
 	uint64_t n;
 
 	(void)!read(fd, &n, sizeof(n));
-	r->ready(r->userdata);
+	if (!timer_is_on(r->poll))
+		timer_at(r->poll, now_ns() + POLL);
 	return 0;
 }
 
@@ -144,8 +161,9 @@ int resolver_new(
 	pthread_mutex_init(&r->lock, NULL);
 	r->ready = ready;
 	r->userdata = userdata;
+	r->poll = loop_timer(loop, on_poll, r);
 	r->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-	x = r->fd < 0 ? -errno : sd_event_add_io(loop, &r->io, r->fd, EPOLLIN, on_ready, r);
+	x = r->fd < 0 ? -errno : sd_event_add_io(loop, &r->io, r->fd, EPOLLIN, on_started, r);
 	if (x < 0) {
 		resolver_free(r);
 		return x;
@@ -169,6 +187,7 @@ struct resolver *resolver_free(struct resolver *r)
 		free(n);
 	}
 	sd_event_source_disable_unref(r->io);
+	sd_event_source_disable_unref(r->poll);
 	cleanup_close(&r->fd);
 	pthread_mutex_destroy(&r->lock);
 	free(r);
