@@ -278,6 +278,14 @@ static void test_each_reason_has_words(void **state)
 	}
 }
 
+static void test_a_backend_of_the_twin_is_not_looked_up(void **state)
+{
+	struct world *w = *state;
+	const struct vip_backend other = {.address = addr("fd00::5"), .port = 31000};
+
+	assert_null(why_loopback(&w->in, &w->vip, &other));
+}
+
 static void test_the_node_is_part_of_the_standing(void **state)
 {
 	struct world *w = *state;
@@ -887,6 +895,7 @@ int main(void)
 		T(test_backend_does_not_listen),
 		T(test_verdict),
 		T(test_each_reason_has_words),
+		T(test_a_backend_of_the_twin_is_not_looked_up),
 		T(test_the_node_is_part_of_the_standing),
 		T(test_hosts_have_names_unless_they_share_them),
 		T(test_a_reported_time_is_corrected_by_the_clock_of_its_node),

@@ -198,16 +198,16 @@ static void on_vip(void *userdata, const struct vip *vip, struct standing *s)
 	struct batch *b = &t->vip_news;
 	char key[SERVICE_KEY_STRLEN], holder[ENDPOINT_STRLEN];
 	AUTO_FREE char *name =
-		s->verdict > VERDICT_OK || s->holder ? view_vip_short_text(vip) : NULL;
+		s->verdict > VERDICT_OK || s->holder.port ? view_vip_short_text(vip) : NULL;
 	struct entry *e;
 
 	if (!name && !t->of_vips)
 		return;
 	service_key_format(&vip->key, key);
-	if (name && (s->holder || s->trouble.id))
+	if (name && (s->holder.port || s->trouble.id))
 		see_holder(see(&t->of_primaries, key, name, t->began), b, "the name",
-			s->holder ? endpoint_format(&s->holder->address, s->holder->port, holder)
-				  : NULL);
+			s->holder.port ? endpoint_format(&s->holder.address, s->holder.port, holder)
+				       : NULL);
 	if (s->verdict > VERDICT_OK) {
 		see_standing(t, see(&t->of_vips, key, name, t->began), s);
 		return;

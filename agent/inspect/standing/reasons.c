@@ -137,8 +137,11 @@ static const struct reason_row rows[] = {
 const char *why_loopback(
 	const struct why_input *in, const struct vip *vip, const struct vip_backend *b)
 {
-	uint8_t family = readiness_get(in->readiness, vip, b).loopback;
+	uint8_t family;
 
+	if ((uintptr_t)b - (uintptr_t)vip->backends >= vip->n_backends * sizeof(*b))
+		return NULL;
+	family = readiness_get(in->readiness, vip, b).loopback;
 	if (in->own_ports && node_owns(in->node, &b->agent))
 		family = listeners_find_loopback(
 			in->own_ports, vip->key.protocol, &b->address, b->port)

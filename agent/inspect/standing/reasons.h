@@ -20,7 +20,8 @@ const struct reason_row *reasons_find(const struct standing *s, size_t backend, 
 /* The `target` of the lowest of them. */
 const char *reasons_target(const struct standing *s, size_t backend, uint32_t reasons);
 
-/* "127.0.0.1" or "::1", if its port is open only there; else NULL. */
+/* "127.0.0.1" or "::1", if its port is open only there; else NULL. Also NULL for a backend of the twin, which the report of a
+ * primary may have. */
 const char *why_loopback(
 	const struct why_input *in, const struct vip *vip, const struct vip_backend *b);
 #define WHY_LOOPBACK_FIX                                                                          \

@@ -161,7 +161,7 @@ static void look_at_primary(struct standing *s)
 	s->trouble = why_primary_trouble(s->in, &r);
 	if (!r.outcome.holder)
 		return;
-	s->holder = r.backends[r.outcome.holder - r.view.servers];
+	s->holder = r.outcome.holder->id;
 	s->holder_closed = r.outcome.holder->closed;
 }
 

@@ -58,7 +58,8 @@ struct standing {
 	bool uses_stuck; /* new connections go to a backend that does not accept them */
 	bool unanswered; /* all backends in use have stopped answering */
 	bool settling;   /* it only waits for the kernel, or for the first news of a backend */
-	const struct vip_backend *holder; /* of a name with a primary, also if that has stopped */
+	struct service_key
+		holder; /* of a name with a primary, also if it has stopped; port 0: none */
 	struct primary_trouble trouble;
 	/* Only for this folder. */
 	bool holder_closed;
