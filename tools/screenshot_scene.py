@@ -40,8 +40,8 @@ def start(cluster: Hosts) -> Any:
     postgres.start(three, two)
     for number, host in enumerate(hosts, 1):
         host.spawn(f"web-{host.name}", [HELLOWORLD, "-listen", ":8080", "-host", host.address, "-say-string", "web"])
-        host.start_vipd(host_name=f"host{number}", masters=None, poll_interval=None, key_file=key, contacts=one.address, ipv6="no",
-                        services_dir=host.dir / "services", offers_dir=host.dir / "offers")
+        host.start_vipd(host_name=f"host{number}", masters=None, poll_interval=None, key_file=key, contacts=one.address,
+                        ipv6="no", services_dir=host.dir / "services", offers_dir=host.dir / "offers")
     cluster.wait_members()
     for host in hosts:
         keep(host, "web:8080")

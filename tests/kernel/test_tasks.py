@@ -99,7 +99,8 @@ def test_the_event_of_a_failed_check_says_so(cluster, told_by):
         cluster.control("leader", leader="none")
     cluster.control("health", task=first, healthy=False)
     wait_used(client, [1])
-    wait_until(lambda: f"{first}: its health check fails" in client.vipctl("events", "--all", json=False).stdout, "it is told")
+    wait_until(lambda: f"{first}: its health check fails" in client.vipctl("events", "--all", json=False).stdout,
+               "it is told")
 
 
 def test_an_agent_that_does_not_answer_changes_nothing(cluster):

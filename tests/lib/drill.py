@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Three named hosts with everyday services, and faults to give them. Each fault is a context manager that undoes itself.
+"""Three named hosts with everyday services, and faults to give them. A fault is a context manager that undoes itself.
 
-web:8080 runs on all, with a check by HTTP; cache:7000 on host1, with a backup on host2; db:5432 has its primary on host1
-and a standby on host2. host1 and host2 are public, and serve web at SITE. The clients are on host3."""
+web:8080 runs on all, with a check by HTTP; cache:7000 on host1, with a backup on host2; db:5432 has its primary on
+host1 and a standby on host2. These two are public, and serve web at SITE. The clients are on host3."""
 import concurrent.futures
 import contextlib
 import json
@@ -26,7 +26,8 @@ class Drill(Cluster):
 
     def start_master(self):
         self.hosts, self.programs = dict(enumerate([self.master, *self.nodes], 1)), {}
-        self.vipd_options.update(key_file=self.new_key(), contacts="10.0.0.1,10.0.0.2", masters=None, offers_dir="", audit_interval="2s")
+        self.vipd_options.update(key_file=self.new_key(), contacts="10.0.0.1,10.0.0.2", masters=None, offers_dir="",
+                                 audit_interval="2s")
 
     def set_up(self):
         for i, host in self.hosts.items():
@@ -37,7 +38,8 @@ class Drill(Cluster):
                        "db": f"primary = yes\ncheck = /bin/sh {host.dir}/role"}
             for name in PORTS if i < 3 else ["web"]:
                 self.serve(name, i)
-                (host.dir / f"services/{name}.conf").write_text(f"[{name}]\nvip = {name}:{PORTS[name]}\n{options[name]}\n")
+                (host.dir / f"services/{name}.conf").write_text(
+                    f"[{name}]\nvip = {name}:{PORTS[name]}\n{options[name]}\n")
             (host.dir / "ingress").mkdir()
             make_autocert(host, host.dir / "ingress")
             self.start(i)
@@ -52,8 +54,8 @@ class Drill(Cluster):
     def start(self, i, *environment, **options):
         host = self.hosts[i]
         shim = ["env", f"LD_PRELOAD={BUILD}/tests/kernel/hostshim.so", *environment] if environment else []
-        host.start_vipd(host_name=f"host{i}", under=shim, services_dir=host.dir / "services", ingress_dir=host.dir / "ingress",
-                        ingress_role="slave_public" if i < 3 else None, **options)
+        host.start_vipd(host_name=f"host{i}", under=shim, services_dir=host.dir / "services",
+                        ingress_dir=host.dir / "ingress", ingress_role="slave_public" if i < 3 else None, **options)
 
     def serve(self, name, i, address=None):
         host = self.hosts[i]
@@ -61,7 +63,8 @@ class Drill(Cluster):
             self.programs[name, i] = start_haproxy(host, host.dir / "ingress")
             return
         self.programs[name, i] = host.spawn(f"{name}{i}", [
-            sys.executable, "-IS", REPO / "tests/lib/moody.py", address or host.address, PORTS[name], f"host{i}", host.dir / "moods"])
+            sys.executable, "-IS", REPO / "tests/lib/moody.py", address or host.address, PORTS[name], f"host{i}",
+            host.dir / "moods"])
 
     def wait_well(self):
         def is_well():
@@ -119,7 +122,8 @@ class Drill(Cluster):
 
     @contextlib.contextmanager
     def written(self, file, text, *hosts):
-        before = {path: path.read_text() if path.exists() else None for path in (self.hosts[i].dir / file for i in hosts)}
+        before = {path: path.read_text() if path.exists() else None
+                  for path in (self.hosts[i].dir / file for i in hosts)}
         for path in before:
             replace(path, text)
         yield

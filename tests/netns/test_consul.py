@@ -301,7 +301,8 @@ def test_a_pool_serves_host_names_and_rules_of_traefik(own_cluster):
             return outside.run(f"curl -s -H Host:{host}.example.com {node.address}{path}", check=False).stdout
         for host, path, name in ("shop", "/", "shop"), ("shop", "/api/cart", "api"), ("blog", "/api", "blog"):
             wait_until(lambda: answer(host, path).endswith(f"says {name}\n"), f"{name} answers at {host}{path}")
-        assert f"{node.address}:8002" in node.vipctl("why", "--all", "http://shop.example.com/api/cart", json=False).stdout
+        said = node.vipctl("why", "--all", "http://shop.example.com/api/cart", json=False).stdout
+        assert f"{node.address}:8002" in said
         consul.api("/v1/agent/service/deregister/api", {})
         wait_until(lambda: answer("shop", "/api").endswith("says shop\n"), "the path is gone")
 

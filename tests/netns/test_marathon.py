@@ -42,7 +42,8 @@ class MarathonBench(Bench):
 
     def ports(self):
         """What vipd keeps: {application: ports}."""
-        lines = (self.dir / "state" / "documents").read_text(errors="replace").splitlines()
+        file = self.dir / "state" / "documents"
+        lines = file.read_text(errors="replace").splitlines() if file.exists() else []
         return {line.split()[0]: line.split()[1:] for line in lines if line.startswith("/")}
 
     def wait_ports(self, **want):

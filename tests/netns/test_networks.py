@@ -117,7 +117,8 @@ def test_a_first_start_without_its_link_tells_no_public_address(down, up):
         wait_until(lambda: two.status()["overlay"]["join"]["state"] == "not-joined", "it has tried", 20)
         two.run(f"ip {up.format(two.address)}")
         wait_until(lambda: two.address in json.dumps(one.api("/v1/table")), "its backend is known", 30)
-        assert "198.51.100.2" not in one.vipd.output() + one.run([VIPCTL, f"--socket={one.socket}", "events", "--all"]).stdout
+        events = one.run([VIPCTL, f"--socket={one.socket}", "events", "--all"]).stdout
+        assert "198.51.100.2" not in one.vipd.output() + events
 
 
 def test_a_missing_link_is_not_taken_for_a_closed_port():

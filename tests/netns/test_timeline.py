@@ -27,7 +27,8 @@ def test_one_cause_is_one_event_for_all_its_vips(overlay):
         servers = [socket.create_server(("", 20000 + i)) for i in range(N_TASKS)]
     overlay.write_document([task(i) for i in range(N_TASKS)])
     node.start(log_level="notice")
-    wait_until(lambda: (s := node.get("/v1/status"))["problems"]["vips"] == N_VIPS and s["summary"] == "OK", "all work", 60, 0.5)
+    wait_until(lambda: (s := node.get("/v1/status"))["problems"]["vips"] == N_VIPS and s["summary"] == "OK", "all work",
+               60, 0.5)
     time.sleep(9)  # the first looks survey all
     before = len(told("standing"))
     servers.pop().close()
@@ -36,4 +37,5 @@ def test_one_cause_is_one_event_for_all_its_vips(overlay):
     [(others, text)] = told("standing")[before:]
     assert others == f"and {N_VIPS - 1} more" and text.startswith("degraded: the program has stopped listening on")
     overlay.write_document([task(i) for i in range(N_TASKS - 1)])
-    assert wait_until(lambda: told("standing-ok")[before_ok:], "the end is told", 30, 0.5)[0][1].startswith("ok again, after")
+    [(_, text)] = wait_until(lambda: told("standing-ok")[before_ok:], "the end is told", 30, 0.5)
+    assert text.startswith("ok again, after")

@@ -32,8 +32,9 @@ ABOUT_POOLS = {"pool", "expose", "unexpose"}
 # They would change the machine that runs the test; their help is read all the same.
 NOT_RUN = {"init", "join", "token"}
 LOOKING = ["status", "vips", "vip redis", "vip nothing", "backends", "backends nothing", "members", "links", "graph",
-           "events", "events --all", "why --all closed", "watch --once --last=1000", "top --once", "doctor", "doctor --all", "dashboard", "namespaces",
-           "diff", "version", "why redis", "why nothing", "why 10.9.9.9:1", "why http://nothing.example.com/"]
+           "events", "events --all", "why --all closed", "watch --once --last=1000", "top --once", "doctor",
+           "doctor --all", "dashboard", "namespaces", "diff", "version", "why redis", "why nothing", "why 10.9.9.9:1",
+           "why http://nothing.example.com/"]
 
 
 def output(*command):
