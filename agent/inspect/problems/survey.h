@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * Judges and counts all VIPs, for the answers that sum them up. A large table takes
+ * Counts all VIPs by their verdict, for the views that show totals. A large table takes
  * several turns of the loop, and each VIP is counted as it is in its turn.
  *
  * A tally is valid until the next call, or until the loop goes on.
