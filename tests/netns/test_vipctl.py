@@ -268,14 +268,17 @@ def on_terminal(node, *args, columns=80, keys=""):
             f"    fcntl.ioctl(1, termios.TIOCSWINSZ, struct.pack('4H', 24, {columns}, 0, 0))\n"
             f"    os.execv({str(VIPCTL)!r}, {['vipctl', f'--socket={node.socket}', *args]!r})\n"
             f"os.write(fd, {keys.encode()!r})\n"
-            f"data = b''\n"
-            f"try:\n"
-            f"    while piece := os.read(fd, 65536):\n"
-            f"        data += piece\n"
-            f"except OSError:\n"
-            f"    pass\n"
-            f"sys.stdout.write(data.decode())\n"
-            f"sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))\n")
+            f"def read(data):\n"
+            f"    try:\n"
+            f"        while piece := os.read(fd, 65536):\n"
+            f"            data += piece\n"
+            f"    finally:\n"
+            f"        return data\n"
+            f"data = read(b'')\n"
+            f"status = os.waitpid(pid, 0)[1]\n"
+            # A worker of the kernel passes the bytes on, so the end of the terminal can overtake the last of them.
+            f"sys.stdout.write(read(data).decode())\n"
+            f"sys.exit(os.waitstatus_to_exitcode(status))\n")
     return subprocess.run(["nsenter", f"--net=/run/netns/{node.netns}", "/usr/bin/python3", "-c", code], text=True,
                           stdout=subprocess.PIPE, env={**os.environ, "NO_COLOR": "1"})
 
@@ -288,7 +291,9 @@ def test_a_narrow_terminal_cuts_names_not_addresses(overlay, node):
     overlay.document.with_suffix(".new").write_text(json.dumps(document))
     overlay.document.with_suffix(".new").rename(overlay.document)
     wait_until(lambda: "xxx" in node.get("/v1/table")[0]["backends"][0]["task"], "the name is there")
-    lines = on_terminal(node, "backends").stdout.splitlines()
+    shown = on_terminal(node, "backends")
+    lines = shown.stdout.splitlines()
+    assert len(lines) == 3, (shown.returncode, lines, node.process.poll())
     assert "..." in lines[1] and f"{node.address}:8080" in lines[1], lines
     others = {"flush", "graph", "keygen", "dashboard", "table", "watch", "events", "offer", "withdraw"}
     # Those that drain come last: after them, "why" names the task.
