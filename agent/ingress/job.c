@@ -8,6 +8,7 @@
 #include "agent/ingress/acme/hosts.h"
 #include "agent/ingress/haproxy/faults.h"
 #include "agent/ingress/haproxy/folder.h"
+#include "agent/ingress/haproxy/named_files.h"
 #include "agent/ingress/haproxy/own_certificates.h"
 #include "agent/ingress/haproxy/runtime.h"
 #include "agent/ingress/haproxy/served.h"
@@ -69,7 +70,7 @@ static char *check_neighbour(const struct pool *p, const struct pool *other)
 static char *check_next(const struct job *j, const struct instance *own, const struct pool *p,
 	struct pool *const *others, size_t n_others, bool careful)
 {
-	char *error = NULL;
+	char *error = named_files_check(&j->settings, p);
 
 	for (size_t i = 0; i < n_others && !error; i++)
 		error = check_neighbour(p, others[i]);
@@ -95,7 +96,7 @@ static char *check_in_force(const struct job *j, const struct pool *p)
 	return error && strstr(error, file) ? STEAL(error) : haproxy_check_ports(&j->settings, p);
 }
 
-/* HAProxy could not start with this pool any more. It is as one that never ran here, so that another node runs it. */
+/* HAProxy cannot, or must not, start with this pool any more. It is as one that never ran here, so that another node runs it. */
 static void give_up(struct instance *i, char *error)
 {
 	if (!i->next) {
@@ -113,7 +114,7 @@ static struct pool *prepare(struct job *j, struct instance *i, struct pool *cons
 {
 	struct pool *p =
 		i->next && !i->refusal && !i->held_back ? parse(&j->settings, i->next) : NULL;
-	char *error;
+	char *error = NULL;
 
 	if (i->next && i->refusal)
 		instance_set(&i->error, xstrdup(i->refusal));
@@ -123,7 +124,11 @@ static struct pool *prepare(struct job *j, struct instance *i, struct pool *cons
 		return p;
 	pool_free(p);
 	p = i->text ? parse(&j->settings, i->text) : NULL;
-	if (p && careful && (error = check_in_force(j, p))) {
+	if (p && (careful || j->thorough))
+		error = named_files_check(&j->settings, p);
+	if (p && careful && !error)
+		error = check_in_force(j, p);
+	if (error) {
 		give_up(i, error);
 		return pool_free(p);
 	}

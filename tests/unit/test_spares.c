@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /* Which backends of HAProxy applications get, and the map that leads to them. */
 #include "agent/ingress/haproxy/map.h"
+#include "agent/ingress/haproxy/reloads.h"
 #include "agent/ingress/haproxy/spares.h"
 
 #include "agent/base/util.h"
@@ -157,6 +158,38 @@ static void test_port(void **state)
 	spares_free(s);
 }
 
+/* As a node that somebody has broken into could send them. */
+static void test_options_that_name_a_private_file_serve_nobody(void **state)
+{
+	struct spares *s = spares_new();
+	struct pool *extended;
+
+	place(&s,
+		tasks_of("lb.@F/a:0",
+			"{\"routes\": [\"a.org/\"], "
+			"\"backend\": {\"miscStrs\": [\"errorfile 503 /proc/1/environ\"]}}",
+			NULL),
+		true, "a.org/ lb.app:1\n");
+	extended = spares_extend(pool, s);
+	assert_int_equal(extended->haproxy->backends[0].n_lines, 0);
+	assert_string_equal(extended->haproxy->backends[0].allowed[0], "255.255.255.255");
+	spares_extend_free(extended);
+	spares_free(s);
+}
+
+static void test_reloads_wait_while_old_processes_are_many(void **state)
+{
+	struct reloads r = {0};
+
+	for (int i = 0; i < 5; i++)
+		assert_true(reloads_allow(&r, "lb.@F/busy/a:0\n", 20));
+	assert_false(reloads_allow(&r, "lb.@F/busy/b:0\n", 20));
+	assert_true(reloads_allow(&r, "lb.@F/busy/b:0\n", 19));
+	assert_true(reloads_allow(&r, "lb.@F/other:0\n", 59));
+	assert_false(reloads_allow(&r, "lb.@F/other:0\n", 60));
+	reloads_done(&r);
+}
+
 static void assert_plan(const char *have, const char *want, const char *expected)
 {
 	AUTO_FREE char *commands = NULL;
@@ -184,6 +217,8 @@ int main(void)
 		cmocka_unit_test(test_options),
 		cmocka_unit_test(test_options_change),
 		cmocka_unit_test(test_port),
+		cmocka_unit_test(test_options_that_name_a_private_file_serve_nobody),
+		cmocka_unit_test(test_reloads_wait_while_old_processes_are_many),
 		cmocka_unit_test(test_map),
 	};
 	AUTO_FREE char *error = NULL;

@@ -3,6 +3,7 @@
 #include "agent/base/text.h"
 #include "agent/base/util.h"
 #include "agent/ingress/haproxy/folder.h"
+#include "agent/ingress/haproxy/named_files.h"
 #include "agent/ingress/pool/packed.h"
 #include "agent/ingress/pool/report.h"
 #include "answer.h"
@@ -134,9 +135,10 @@ static int run_check(const struct options *o, const char *path)
 	for (size_t i = 0; i < p->n_warnings; i++)
 		tell(path, p->warnings[i]);
 	choose_ports(p->haproxy);
-	refusal = ask_haproxy(p);
-	if (refusal) {
+	error = named_files_check(&haproxy_settings_default, p);
+	if (!error && (refusal = ask_haproxy(p)))
 		error = xasprintf("HAProxy refuses it: %s", refusal);
+	if (error) {
 		tell(path, error);
 	} else if (o->json) {
 		print_disarmed_json(pool_to_json(p), stdout);
@@ -148,7 +150,7 @@ static int run_check(const struct options *o, const char *path)
 		fputs(own, stdout);
 	}
 	pool_free(p);
-	return refusal ? STATUS_FAILED : 0;
+	return error ? STATUS_FAILED : 0;
 }
 
 /* ---- diff ---- */

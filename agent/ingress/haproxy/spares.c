@@ -9,6 +9,7 @@
 #include "agent/base/strset.h"
 #include "agent/ingress/haproxy/haproxy_config.h"
 #include "agent/ingress/haproxy/map.h"
+#include "agent/ingress/haproxy/named_files.h"
 #include "agent/ingress/labels/grant.h"
 #include "agent/ingress/labels/wish.h"
 
@@ -415,6 +416,7 @@ struct extended {
 /* Applications mostly want the same, so each kind of backend is read once. */
 static const struct pool_backend *read_backend(struct extended *e, const char *options)
 {
+	AUTO_FREE char *error = NULL;
 	struct kind *k;
 
 	for (size_t i = 0; i < e->n_kinds; i++)
@@ -423,6 +425,9 @@ static const struct pool_backend *read_backend(struct extended *e, const char *o
 	k = ARRAY_ADD(e->kinds, e->n_kinds);
 	*k = (struct kind){.options = options};
 	k->backend = document_read(&k->document, &pool_backend_shape, options, strlen(options));
+	/* No label names a file, but another node has made these options. */
+	if (k->backend && (error = named_files_check_backend(&haproxy_settings_default, k->backend)))
+		k->backend = NULL;
 	return k->backend;
 }
 

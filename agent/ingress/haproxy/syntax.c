@@ -1,6 +1,13 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/ingress/haproxy/syntax.h"
 
+#include <ctype.h>
+#include <limits.h>
+
+#include "agent/base/util.h"
+
+#define BLANKS " \t\r\n"
+
 void syntax_put_quoted(FILE *out, const char *text)
 {
 	fputc('\'', out);
@@ -19,4 +26,55 @@ void syntax_put_condition(FILE *out, const char *fetch, const char *match, const
 	fprintf(out, " { %s -m %s -- ", fetch, match);
 	syntax_put_quoted(out, pattern);
 	fputs(" }", out);
+}
+
+/* `*at` is at a backslash, and then at the last character of what that begins. */
+static char read_escape(const char **at, const char *escaped)
+{
+	const char *c = *at + 1;
+
+	if (!*c || !strchr(escaped, *c))
+		return '\\';
+	if (*c == 'x' && isxdigit((unsigned char)c[1]) && isxdigit((unsigned char)c[2])) {
+		*at += 3;
+		return (char)strtol((char[]){c[1], c[2], '\0'}, NULL, 16);
+	}
+	*at = c;
+	return (char)(*c == 'n' ? '\n' : *c == 'r' ? '\r' : *c == 't' ? '\t' : *c);
+}
+
+/* Up to `max` characters. `has_variable` is NULL for an argument. */
+static char *unquote(const char **at, size_t max, bool *has_variable)
+{
+	const char *ends = has_variable ? BLANKS "#" : ",)";
+	char *text = xcalloc(max + 1, 1), quote = '\0';
+
+	for (size_t n = 0; n < max && **at && (quote || !strchr(ends, **at)); ++*at) {
+		char c = **at;
+
+		if (c == '$' && quote == '"' && has_variable)
+			*has_variable = true;
+		if (c == quote)
+			quote = '\0';
+		else if (!quote && (c == '"' || c == '\''))
+			quote = c;
+		else if (c != '\\' || quote == '\'')
+			text[n++] = c;
+		else if (has_variable)
+			text[n++] = read_escape(at, quote ? " \\'\"nrtx#$" : " \\'\"nrtx#");
+		else
+			text[n++] = read_escape(at, " \\'\"nrt");
+	}
+	return text;
+}
+
+char *syntax_read_word(const char **line, bool *has_variable)
+{
+	*line += strspn(*line, BLANKS);
+	return **line && **line != '#' ? unquote(line, strlen(*line), has_variable) : NULL;
+}
+
+char *syntax_read_argument(const char *text)
+{
+	return unquote(&text, strnlen(text, PATH_MAX), NULL);
 }

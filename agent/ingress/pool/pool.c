@@ -95,7 +95,8 @@ static const char *check_line(const char *text)
 {
 	static const char *const sections[] = {"backend", "cache", "defaults", "fcgi-app",
 		"frontend", "global", "http-errors", "listen", "log-forward", "mailers", "peers",
-		"program", "resolvers", "ring", "userlist"};
+		"program", "resolvers", "ring", "userlist",
+		"acme", "crt-store", "log-profile", "traces"};
 	const char *word = text + strspn(text, " \t");
 	size_t n = strcspn(word, " \t#"); /* a comment ends the word, too */
 
