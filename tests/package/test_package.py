@@ -203,6 +203,26 @@ def test_it_has_the_rights_that_it_needs_and_no_others(machine):
     wait_in_step(machine)
 
 
+def test_what_a_check_can_do_in_the_sandbox(machine):
+    """It is vipd's own, apart from the capabilities. A setting gets the value that it has."""
+    def sets(name):
+        return f'v=$(cat /proc/sys/{name}) && echo "$v" >/proc/sys/{name}'
+    can = ["cat /etc/vipd/key", "touch /tmp/by-check", "mkdir /var/lib/vipd/x && rmdir /var/lib/vipd/x",
+           sets("net/ipv4/vs/conntrack"), "grep 'CapPrm:.0*$' /proc/self/status", "[ $(nice) = -10 ]",
+           "cat /proc/1/cmdline", "systemd-run --wait touch /run/by-unit"]
+    cannot = [sets("kernel/core_pattern"), sets("vm/swappiness"), "touch /etc/by-check", "ls /root/first.deb"]
+    script = "".join(f"({command}) >/dev/null 2>&1; echo $?\n" for command in can + cannot)
+    machine.path("/run/tries").write_text(f"cd /run/vipd; [ -e tried ] || {{ ({script}) >new; mv new tried; }}\n")
+    machine.run("vipctl offer tries:80 --port=61420 --check='/bin/sh /run/tries'", check=False)
+    try:
+        statuses = wait_until(lambda: machine.run("cat /run/vipd/tried").stdout.split(), "it has run", PATIENCE, 0.5)
+    finally:
+        machine.run("vipctl withdraw tries:80", check=False)
+    assert [command for command, status in zip(can + cannot, statuses, strict=True) if status == "0"] == can
+    machine.run("[ -e /run/by-unit ] && [ ! -e /tmp/by-check ] && " + " && ".join(cannot) + " && rm /etc/by-check")
+    assert machine.show("vipd", "MemoryDenyWriteExecute") == "yes"
+
+
 def test_its_exposure_is_what_the_guide_says(machine):
     rated = machine.run("systemd-analyze security --offline=yes /lib/systemd/system/vipd.service").stdout
     exposure = re.search(r"Overall exposure level for vipd.service: ([0-9.]+)", rated)[1]
@@ -466,11 +486,14 @@ def test_a_pool_in_the_sandboxes(cluster, machine):
         trusted.write(authority.own_certificate.read_text())
     machine.run("mkdir -m 700 -p /etc/vipd/secrets")
     shutil.copy(authority.own_certificate, machine.path("/etc/vipd/secrets/own.pem"))
+    machine.run("(umask 077; echo 192.0.2.1 >/run/banned) && ln -s /run/banned /etc/vipd/secrets/banned")
+    deny = ["http-request deny if { src -f /etc/vipd/secrets/banned }"]
     configure(machine, f"acme_accept_terms = yes\nacme_directory = {authority.url}\n")
     install(machine, "ingress")
     link = {"map": [{"hostEq": host, "backend": "web"}, {"pathReg": "^/(a|b)?$", "backend": "web"}]}
     machine.path("/root/lb.json").write_text(json.dumps({"name": "lb", "role": "*", "address": address, "haproxy": {
-        "frontends": [{"bindPort": 80, "linkBackend": link}, {"bindPort": 443, "protocol": "HTTPS", "linkBackend": link},
+        "frontends": [{"bindPort": 80, "linkBackend": link, "miscStrs": deny},
+                      {"bindPort": 443, "protocol": "HTTPS", "linkBackend": link},
                       {"bindPort": 444, "protocol": "HTTPS", "certificates": ["$SECRETS/own.pem"], "linkBackend": link}],
         "backends": [{"name": "web", "services": [{"marathon": {"serviceID": "/web"}, "endpoint": {"allPorts": True}}]}]}}))
     wait_until(lambda: machine.show("vipd-ingress", "ActiveState") == "active", "HAProxy starts by itself", PATIENCE, 0.5)
