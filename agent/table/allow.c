@@ -17,6 +17,7 @@ struct rule {
 	const char *who;     /* of a folder as it stands in task ids: "prod_db" */
 	const char *pattern; /* of names; NULL: a network */
 	struct prefix network;
+	const char *text; /* "folder /prod: db.*" */
 };
 
 struct allow {
@@ -99,6 +100,7 @@ static int read_rule(struct allow *a, char *text, const char **ret_error)
 {
 	char *colon = strstr(text, ": "), *save = NULL;
 	size_t n_before = a->n;
+	const char *who;
 	struct rule rule;
 
 	*ret_error = "each rule is as \"owner NAME: 1.2.3.0/24, db.*\"; vipd.conf(5) has the other "
@@ -106,6 +108,7 @@ static int read_rule(struct allow *a, char *text, const char **ret_error)
 	if (!colon)
 		return -EINVAL;
 	*colon = '\0';
+	who = arena_strdup(a->arena, trim(text));
 	if (!read_who(trim(text), &rule))
 		return -EINVAL;
 	for (char *w = strtok_r(colon + 1, ", \t", &save); w; w = strtok_r(NULL, ", \t", &save)) {
@@ -114,6 +117,7 @@ static int read_rule(struct allow *a, char *text, const char **ret_error)
 			*ret_error = "each network is an address and a length such as 10.0.0.0/8";
 			return -EINVAL;
 		}
+		rule.text = arena_printf(a->arena, "%s: %s", who, w);
 		add_rule(a, &rule);
 	}
 	return a->n > n_before ? 0 : -EINVAL;
@@ -178,4 +182,12 @@ enum allow_verdict allow_name(
 	const struct allow *a, const struct allow_claimant *who, const char *name)
 {
 	return judge(a, who, NULL, name);
+}
+
+const char *allow_rule_of(const struct allow *a, const char *name)
+{
+	for (size_t i = 0; a && i < a->n; i++)
+		if (a->rules[i].pattern && fnmatch(a->rules[i].pattern, name, 0) == 0)
+			return a->rules[i].text;
+	return NULL;
 }

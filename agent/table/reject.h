@@ -27,6 +27,8 @@ const char *reject_text(enum reject_reason reason);
 
 /* The key of a rejection that is about the tags of a service. */
 #define REJECT_KEY_TAG "vipd.vip"
+/* Of one that is about a host name, its value, whichever label asks for it. */
+#define REJECT_KEY_HOST "host"
 
 struct rejection {
 	enum reject_reason reason;

@@ -62,6 +62,8 @@ struct publication {
 	uint64_t now; /* s since 1970 */
 	/* A router of that application is left out; `why` has neither task nor framework. */
 	void (*leaves_out)(void *userdata, size_t task, const struct rejection *why);
+	/* The allow rule that keeps a host name from this task; NULL: none. */
+	const char *(*reserved_by)(void *userdata, size_t task, const char *host);
 };
 
 /* Called in whatever thread makes the table. */

@@ -141,3 +141,23 @@ def test_port_is_taken(public):
     other.kill()
     wait_until(lambda: "waits" in public.get("any", port=13000) and "user root" not in why(), "the application has it")
     wait_until(lambda: reloads() > before, "the reload is counted")
+
+
+def test_allow_rules_reserve_host_names():
+    """Against each kind of label. The application that the rule names gets its name, though it is younger."""
+    router = {"traefik.enable": "true", "traefik.http.routers.r.rule": "Host(`c.example.com`)"}
+    with Cluster(nodes=2) as c:
+        p = Public(c, kernel="none", allow="folder /prod: *.example.com")
+        p.start_nodes()
+        (c.dir / "pool.json").write_text(
+            '{"name": "lb", "haproxyGroups": ["external", "traefik"], "haproxy": {"frontends": [{"bindPort": 80}]}}')
+        p.client.vipctl("pool", "create", str(c.dir / "pool.json"), json=False)
+        for app, labels in {"/a": publish("A.example.com,free.example.org"), "/b": {"vipd.host": "b.example.com"},
+                            "/c": router, "/d": publish("d.example.com"), "/prod/d": publish("d.example.com")}.items():
+            c.deploy(app, app_labels=labels)
+        wait_until(lambda: "prod-d" in p.get("d.example.com") and not p.get("free.example.org").isdigit(),
+                   "the allowed names are served", 30)
+        for host in "a.example.com", "b.example.com", "c.example.com":
+            assert p.get(host) == "503"
+            wait_until(lambda: "(folder /prod: *.example.com)" in str(c.nodes[1].vipctl("why", f"http://{host}/")),
+                       "why names the rule")

@@ -32,6 +32,7 @@ struct cluster {
 	char *text;
 	size_t n_text;
 	bool tell_tasks;
+	const char *only_for; /* the application for which all host names are reserved; NULL: none are */
 	const struct service_ports *ports;
 	struct vip_table *before;
 	size_t n_vips, n_left;
@@ -131,10 +132,17 @@ static void leaves_out(void *userdata, size_t task, const struct rejection *why)
 	fprintf(c->out, "%s: %s %s\n", c->tasks[task].id, why->key, why->detail);
 }
 
+static const char *reserved_by(void *userdata, size_t task, const char *host)
+{
+	const struct cluster *c = userdata;
+
+	return c->only_for && !str_starts_with(c->tasks[task].id, c->only_for) ? "rule" : NULL;
+}
+
 /* The next table, which knows the one before. */
 static const char *grant_next(struct cluster *c)
 {
-	const struct publication to = {serves, wants, keeps, refuses, c, c->now, leaves_out};
+	const struct publication to = {serves, wants, keeps, refuses, c, c->now, leaves_out, reserved_by};
 	struct vip *old = STEAL(c->vips);
 	struct vip_owner *left = STEAL(c->left);
 
@@ -600,6 +608,22 @@ static void test_deployment(void **state)
 		__VA_ARGS__, NULL)
 #define SHOP "lb.@F/shop@web:0"
 
+static void test_a_group_is_no_way_to_a_reserved_name(void **state)
+{
+	struct cluster c = cluster_new(POOL);
+
+	c.tell_tasks = true;
+	c.only_for = "shop-blue";
+	COLOUR(&c, "shop-blue", 1, "web");
+	COLOUR(&c, "shop-green", 2, "web");
+	assert_string_equal(strchr(grant_next(&c), ':'),
+		": host=a.org is reserved for others by an allow rule (rule)\n"
+		SHOP " {" ROUTE "}\n" SHOP " at 10.0.0.1:31000\n");
+	c.only_for = "other"; /* a new rule takes what was granted */
+	assert_null(strstr(grant_next(&c), SHOP));
+	cluster_done(&c);
+}
+
 /* The service keeps its name, and so its backend in HAProxy, while the colours come and go. */
 static void test_blue_green(void **state)
 {
@@ -744,6 +768,7 @@ int main(void)
 		cmocka_unit_test(test_deployment),
 		cmocka_unit_test(test_service_ports),
 		cmocka_unit_test(test_blue_green),
+		cmocka_unit_test(test_a_group_is_no_way_to_a_reserved_name),
 		cmocka_unit_test(test_who_joins_a_group),
 		cmocka_unit_test(test_group_inherits),
 		cmocka_unit_test(test_oldest_colour_leads),

@@ -1110,6 +1110,8 @@ static void test_files_win_unless_a_rule_lets_others_in(void **state)
 	w.allow = "owner nomad/shop: db.vip.internal, 10.200.0.0/24";
 	expect_hosts(&w, "db:5432", "12");
 	expect_hosts(&w, "10.200.0.1:80", "12");
+	w.allow = "principal nobody: 10.200.0.0/24";
+	expect_hosts(&w, "10.200.0.1:80", "");
 	world_done(&w);
 }
 

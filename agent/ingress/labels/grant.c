@@ -509,6 +509,18 @@ static bool has_room(struct granting *g, struct claim *c, size_t *n_of_pool)
 	return c->counted = true;
 }
 
+/* Whether the operator's rules let the application have the host of this route. If not, it is told. */
+static bool may_have(const struct granting *g, const struct app *a, const char *route)
+{
+	const char *host = arena_strndup(g->arena, route, strcspn(route, "/"));
+	const char *rule = g->to->reserved_by(g->to->userdata, a->newest, host);
+
+	if (rule)
+		g->to->refuses(g->to->userdata, a->newest, &(struct task_label){REJECT_KEY_HOST, host},
+			arena_printf(g->arena, "is reserved for others by an allow rule (%s)", rule));
+	return !rule;
+}
+
 static void grant_route(struct granting *g, struct claim *c, const char *route, bool old)
 {
 	const char *key = arena_printf(g->arena, "%s %s", c->pool->name, route);
@@ -516,6 +528,8 @@ static void grant_route(struct granting *g, struct claim *c, const char *route, 
 
 	if (rival == c->app)
 		return; /* said twice */
+	if (!may_have(g, c->app, route))
+		return;
 	if (rival) {
 		refuse_claim(g, c, "VHOST", route,
 			arena_printf(g->arena, "belongs to %s%s", rival->id,
@@ -671,6 +685,17 @@ static void grant_all(struct granting *g, const struct pool *pool, bool old, siz
 		}
 }
 
+/* A deployment group is no way to a host name that is reserved for its lead. */
+static void check_follower(const struct granting *g, const struct app *a)
+{
+	for (size_t i = 0; a->serves && i < a->lead->n_claims; i++) {
+		const struct claim *c = &g->claims[a->lead->claim + i];
+
+		for (size_t k = 0; k < c->n_routes && a->serves[i]; k++)
+			a->serves[i] = may_have(g, a, c->routes[k]);
+	}
+}
+
 /* ---- routers of Traefik ---- */
 
 struct routing_claims {
@@ -725,7 +750,7 @@ static void add_routers(
 		for (size_t k = 0; k < r->n_routes; k++) {
 			const char *key = arena_printf(g->arena, "%s %s", pool->name, r->routes[k]);
 
-			if (competes ? may_close(g, a, key) : c && taker_of(g, key, strlen(key)) == a)
+			if (competes ? may_close(g, a, key) && may_have(g, a, r->routes[k]) : c && taker_of(g, key, strlen(key)) == a)
 				*ARRAY_ADD(to->list, to->n) = (struct routing_claim){
 					r->routes[k], r, g->owners.strings[a->owner], c};
 		}
@@ -876,6 +901,8 @@ void grant(const struct pool *const *pools, size_t n_pools, const struct running
 	note_settled(&g);
 	for (size_t i = 0; i < n_pools; i++)
 		grant_all(&g, pools[i], false, &n_of_pool[i]);
+	for (size_t i = 0; i < g.n_apps; i++)
+		check_follower(&g, &g.apps[i]);
 	for (size_t i = 0; i < n_pools; i++)
 		follow_routers(&g, pools[i]);
 	for (size_t i = 0; i < g.n_apps; i++)

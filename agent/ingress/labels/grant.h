@@ -9,7 +9,7 @@
  *   3. above and below a path that an application has, only those of its group get a path: "/shop/web" and "/shop/api" share a
  *      host, "/web" and "/api" only if the pool says so.
  *
- * The applications of a deployment group (deployment.h) count as one.
+ * The applications of a deployment group (deployment.h) count as one. None gets a host name that an allow rule keeps from it.
  *
  * What is not granted is refused with a reason, and changes nothing for the others.
  */

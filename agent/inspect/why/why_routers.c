@@ -46,6 +46,20 @@ static size_t add_routers(struct findings *steps, const struct left_out *l, cons
 	return n;
 }
 
+/* Whether an allow rule keeps the host from an application. */
+static bool add_reserved(struct findings *steps, const struct left_out *l, const char *host)
+{
+	for (const struct rejection *r = l->list; r && r < l->list + l->n; r++)
+		if (str_equal(r->key, REJECT_KEY_HOST) && str_equal(r->value, host)) {
+			findings_add(steps, SEVERITY_ERROR, NULL,
+				"use another name, or give it to the application by a rule in "
+				"vipd.conf on all nodes",
+				"task %s asks for %s, which %s", r->task, host, r->detail);
+			return true;
+		}
+	return false;
+}
+
 bool why_check_routers(
 	struct findings *steps, const struct left_out *l, const struct router_question *q)
 {
@@ -56,6 +70,7 @@ bool why_check_routers(
 	size_t n = add_routers(
 		steps, l, arena_printf(arena, "%s%s", host, key ? strchr(key, '/') : q->path));
 
+	n += add_reserved(steps, l, host);
 	if (q->is_closed && !key)
 		findings_add(steps, SEVERITY_ERROR, NULL, "ask for the path in its plain form",
 			"the path has \".\", \"..\" or a wrong \"%%\", so it could lead past a "

@@ -449,10 +449,20 @@ static void leave_out(void *userdata, size_t task, const struct rejection *why)
 	reject_add(&p->all->rejects, &r, "%s", why->detail);
 }
 
+static const char *reserved_by(void *userdata, size_t task, const char *host)
+{
+	const struct publishing *p = userdata;
+	const struct allow *rules = p->all->basis ? p->all->basis->allow : NULL;
+	const struct allow_claimant who = {p->tasks[task].framework,
+		str_or(p->placed[task]->framework->principal, ""), p->tasks[task].id};
+
+	return allow_name(rules, &who, host) == ALLOW_NO ? allow_rule_of(rules, host) : NULL;
+}
+
 static void publish(struct publishing *p, const struct selector *selector)
 {
 	const struct publication to = {
-		offer_published, note_wish, note_left, refuse_label, p, p->all->now, leave_out};
+		offer_published, note_wish, note_left, refuse_label, p, p->all->now, leave_out, reserved_by};
 	const struct vip_table *before = p->all->basis ? p->all->basis->previous : NULL;
 	struct offers *o = p->reader->to;
 

@@ -156,7 +156,11 @@ static bool may_have_host(
 	if (verdict == ALLOW_YES || (verdict == ALLOW_OPEN && holds(h, o)))
 		return true;
 	if (verdict == ALLOW_NO)
-		reject(g, by->task, o, "an allow rule reserves its host name for others", SHARE);
+		reject(g, by->task, o,
+			arena_printf(g->to->scratch,
+				"an allow rule reserves its host name for others (%s)",
+				allow_rule_of(g->to->basis->allow, host)),
+			SHARE);
 	else
 		reject_taken(g, by, o, host, h);
 	return false;
