@@ -128,6 +128,16 @@ def test_an_agent_that_does_not_answer_changes_nothing(cluster):
         "url": f"http://{host.address}:5051", "error": None}, "the agent that the operator has named gets the password")
 
 
+def test_an_agent_that_is_not_asked_has_no_say(cluster):
+    cluster.start_agents()
+    client = start(cluster, mesos_agent="no")
+    first, _ = deploy_checked(cluster, client)
+    cluster.control("leader", leader="none")  # only the agent could tell
+    cluster.control("health", task=first, healthy=False)
+    stays(lambda: used(client) == [0, 1], 3)
+    assert not cluster.nodes[0].status().get("mesos_agent")
+
+
 def test_udp_flows_leave_a_task_that_fails_its_check(cluster):
     client = start(cluster)
     tasks = deploy_checked(cluster, client, protocol="udp")
