@@ -53,6 +53,7 @@ enum key_type {
 	KEY_PREFIXES, /* list of networks: "10.0.0.0/8, fd00::/8" */
 	KEY_LEVEL,
 	KEY_MASQUERADE, /* "auto", or as KEY_BOOL */
+	KEY_PUBLIC,     /* as KEY_BOOL, or the name of a link */
 };
 
 struct key {
@@ -213,7 +214,7 @@ static const struct key keys[] = {
 		"maximum number of VIPs; vipd leaves out the newest beyond it", true, 1, 1000000},
 	{"max_backends", KEY_NUMBER, AT(max_backends), "500000", "N",
 		"maximum number of backends of all VIPs", true, 1, 1000000},
-	{"close_public", KEY_BOOL, AT(close_public), "no", "yes|no",
+	{"close_public", KEY_PUBLIC, AT(close_public), "no", "yes|no|LINK",
 		"keep VIPs and the cluster's private network off the node's public link"},
 	{"rules", KEY_BOOL, AT(rules), "yes", "yes|no",
 		"maintain the firewall rules that VIPs need"},
@@ -743,6 +744,26 @@ static const char *set_device(char **where, const char *value)
 	return set_string(where, value);
 }
 
+/* The link need not exist: it may come after vipd has started. */
+static const char *set_public(struct close_public *where, const char *value)
+{
+	struct close_public c = {.on = true};
+
+	if (set_bool(&c.on, value)) {
+		if (!*value || strlen(value) >= sizeof(c.link) || strpbrk(value, "/:,* \t") ||
+			strcmp(value, "lo") == 0 || ip_addr_parse(value, &(struct ip_addr){0}) == 0)
+			return "must be yes, no, or the name of one outer link, such as eth0";
+		strcpy(c.link, value);
+	}
+	*where = c;
+	return NULL;
+}
+
+static char *public_text(const struct close_public *c)
+{
+	return xstrdup(*c->link ? c->link : c->on ? "yes" : "no");
+}
+
 static const char *set_url(char **where, const char *value, const char *error)
 {
 	char **urls = NULL;
@@ -797,6 +818,8 @@ static const char *key_set(struct config *c, const struct key *k, const char *va
 		return set_bool(at, value);
 	case KEY_MASQUERADE:
 		return set_masquerade(at, value);
+	case KEY_PUBLIC:
+		return set_public(at, value);
 	case KEY_IPV4:
 		return set_address(at, value, AF_INET);
 	case KEY_IPV6:
@@ -927,6 +950,8 @@ static char *key_text(const struct config *c, const struct key *k)
 		if (*(const enum masquerade *)at == MASQUERADE_AUTO)
 			return xstrdup("auto");
 		return xstrdup(*(const enum masquerade *)at == MASQUERADE_YES ? "yes" : "no");
+	case KEY_PUBLIC:
+		return public_text(at);
 	case KEY_IPV4:
 	case KEY_IPV6:
 		return address_text(at);

@@ -5,6 +5,7 @@
  * option (`poll_interval = 5s` is `--poll-interval=5s`). The command line wins. One table
  * in config.c holds every key with its type, default and help.
  */
+#include <net/if.h>
 #include <stdbool.h>
 #include <stdio.h>
 
@@ -50,6 +51,11 @@ struct local_config {
 	char *token_file, *tls_ca, *tls_cert, *tls_key;
 };
 
+struct close_public {
+	bool on;
+	char link[IF_NAMESIZE]; /* "": the routes tell which link is public */
+};
+
 struct config {
 	/* where the tasks come from */
 	char *source;    /* as given: "mesos" or "file:PATH" */
@@ -88,7 +94,8 @@ struct config {
 	/* the kernel */
 	char *kernel; /* "ipvs", or "none": watch only */
 	bool observe; /* derived from it */
-	bool rules, close_public, sysctls;
+	bool rules, sysctls;
+	struct close_public close_public;
 	enum masquerade masquerade;
 	uint64_t masquerade_mark;
 	/* the overlay */

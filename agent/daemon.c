@@ -620,7 +620,7 @@ static int open_ingress(struct daemon *d, sd_event *loop)
 static void close_pools(struct daemon *d)
 {
 	size_t n = 0;
-	struct ip_addr *addresses = d->config->close_public ? pools_addresses(d->facts, &n) : NULL;
+	struct ip_addr *addresses = d->config->close_public.on ? pools_addresses(d->facts, &n) : NULL;
 
 	forwarding_set_pools(&d->forwarding, addresses, n);
 }
@@ -704,7 +704,7 @@ static int start(struct life *l)
 		return r;
 	if (!d->config->observe)
 		fallbacks_open(
-			&d->forwarding.fallbacks, d->config->state_dir, d->config->close_public);
+			&d->forwarding.fallbacks, d->config->state_dir, d->config->close_public.on);
 	open_cluster(d, l->loop);
 	if ((r = open_kernel(d, l->loop)) < 0 || (r = open_dns(d)) < 0 ||
 		(r = open_ingress(d, l->loop)) < 0)

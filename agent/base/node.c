@@ -523,6 +523,8 @@ int node_update(struct node *n, const struct node_hints *hints)
 		read_name_servers(&fresh, "/etc/resolv.conf");
 		read_name_servers(&fresh, "/run/systemd/resolve/resolv.conf");
 	}
+	if (hints->public_link && strcmp(hints->public_link, fresh.link) != 0)
+		strncpy(fresh.public_link, hints->public_link, IF_NAMESIZE - 1);
 	if (hints->mtu)
 		fresh.mtu = hints->mtu;
 	else if (fresh.lost_at && !*fresh.link)

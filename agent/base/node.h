@@ -38,7 +38,8 @@ struct node {
 	struct ip_addr toward, toward_source;
 	char link[IF_NAMESIZE];           /* that has the main address; "": none */
 	bool is_link_down, is_link_off;   /* it carries nothing; somebody has set it down */
-	/* Of a node with a private address: another link, whose default route has or had this public source; "": none. */
+	/* Of a node with a private address: another link, whose default route has or had this public source; "": none.
+	 * A configured link comes first, unless it is the cluster's. */
 	char public_link[IF_NAMESIZE];
 	struct ip_addr public_source;
 	struct node_home home;
@@ -72,6 +73,7 @@ struct node_hints {
 	const struct ip_addr *toward; /* hosts of the cluster, the surest first; may be this one */
 	size_t n_masters; /* the first of them. Their address may move between hosts, so only routes count */
 	bool is_member; /* not a container's namespace: it keeps to one link, and has neighbours there */
+	const char *public_link; /* configured; NULL: the routes decide */
 };
 
 /* Updates all of it. 1 if something has changed; 0; or a negative errno. */

@@ -973,6 +973,7 @@ static int find_node(const struct cluster *c, struct node *node)
 		*ARRAY_ADD(list, hints.n_toward) = overlay_ip(&members[i]);
 	hints.toward = list;
 	hints.is_member = true;
+	hints.public_link = *c->config->close_public.link ? c->config->close_public.link : NULL;
 	hints.n_masters = given->n_masters;
 	r = node_refresh(node, &hints);
 	home_file_update(c->home_file, &home, &node->home);

@@ -735,7 +735,7 @@ static void open_firewall(struct forwarding *f)
 		.ipv6 = c->ipv6 &&
 			access("/proc/net/if_inet6", F_OK) == 0, /* the kernel has IPv6 */
 		.mark = (uint32_t)c->masquerade_mark,
-		.close_public = c->close_public,
+		.close_public = c->close_public.on,
 		.sysctls = c->sysctls,
 		.names = {c->named_range, c->named_range6},
 	};

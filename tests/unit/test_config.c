@@ -143,6 +143,31 @@ static void test_masquerade(void **state)
 		"2: masquerade: \"maybe\" must be auto, yes or no\n");
 }
 
+static void test_close_public(void **state)
+{
+	static const char *const good[][2] = {{"eth1.7", "eth1.7"}, {"On", "yes"}, {"0", "no"}};
+	static const char *const bad[] = {
+		"", "lo", "eth0,eth1", "eth0 eth1", "eth*", "10.0.0.1", "sixteen-letters0"};
+	struct config *c = config_new();
+
+	for (size_t i = 0; i < ARRAY_SIZE(good); i++) {
+		AUTO_FREE char *text = NULL;
+
+		assert_int_equal(config_set(c, "close_public", good[i][0], stderr), 0);
+		text = config_get(c, "close_public");
+		assert_string_equal(text, good[i][1]);
+	}
+	config_free(c);
+	for (size_t i = 0; i < ARRAY_SIZE(bad); i++) {
+		AUTO_FREE char *file = xasprintf("close_public = %s\n", bad[i]);
+		AUTO_FREE char *error = xasprintf("1: close_public: \"%s\" must be yes, no, or the "
+						  "name of one outer link, such as eth0\n",
+			bad[i]);
+
+		assert_error(file, error);
+	}
+}
+
 static void assert_listen(const char *text, const char *printed)
 {
 	AUTO_FREE char *out = NULL;
@@ -427,6 +452,7 @@ int main(void)
 		cmocka_unit_test(test_contacts),
 		cmocka_unit_test(test_errors_name_line),
 		cmocka_unit_test(test_masquerade),
+		cmocka_unit_test(test_close_public),
 		cmocka_unit_test(test_all_errors_are_told),
 		cmocka_unit_test(test_listen),
 		cmocka_unit_test(test_as_people_save_and_type),

@@ -124,6 +124,22 @@ static void find_namespaces(const struct daemon *d, struct problems *to)
 		"namespaces of containers cannot be programmed");
 }
 
+/* The rules do not match a link's alternative names, which if_nametoindex() knows too. */
+static void find_wrong_public(const struct daemon *d, struct problems *to)
+{
+	const char *link = d->config->close_public.link;
+	char name[IF_NAMESIZE];
+
+	if (!*link)
+		return;
+	if (strcmp(link, d->node.link) == 0)
+		problem_add(to, NULL,
+			"close_public names %s, but the cluster uses that link, so it stays open",
+			link);
+	else if (!if_indextoname(if_nametoindex(link), name) || strcmp(name, link) != 0)
+		problem_add(to, NULL, "close_public names %s, but no link has that name", link);
+}
+
 const struct problem_kind kinds_of_kernel[] = {
 	{"flushed", "kernel", SEVERITY_ERROR, PROBLEM_FAILS | PROBLEM_TOLD, find_flushed,
 		"vipctl flush has removed all VIPs", "vipctl resume"},
@@ -138,6 +154,9 @@ const struct problem_kind kinds_of_kernel[] = {
 		"vipd's rules are missing",
 		"check that nftables or iptables works (nft list ruleset), or set rules = no if "
 		"there are no containers"},
+	{"public-link", "rules", SEVERITY_WARNING, PROBLEM_TOLD, find_wrong_public,
+		"close_public names a wrong link",
+		"name the outer link in vipd.conf as ip -brief link shows it, and restart vipd"},
 	{"containers-blocked", "rules", SEVERITY_WARNING, PROBLEM_TOLD, find_blocked,
 		"the host's firewall drops connections from containers to VIPs",
 		"accept them as incoming connections (docs/operate/hosts.md, Firewalls)"},
