@@ -215,7 +215,8 @@ static const struct key keys[] = {
 	{"max_backends", KEY_NUMBER, AT(max_backends), "500000", "N",
 		"maximum number of backends of all VIPs", true, 1, 1000000},
 	{"close_public", KEY_PUBLIC, AT(close_public), "no", "yes|no|LINK",
-		"keep VIPs and the cluster's private network off the node's public link"},
+		"keep VIPs, the ports that Docker chose and the cluster's private network off the "
+		"node's public link"},
 	{"rules", KEY_BOOL, AT(rules), "yes", "yes|no",
 		"maintain the firewall rules that VIPs need"},
 	{"masquerade", KEY_MASQUERADE, AT(masquerade), "auto", "auto|yes|no",

@@ -625,6 +625,14 @@ static void close_pools(struct daemon *d)
 	forwarding_set_pools(&d->forwarding, addresses, n);
 }
 
+static void close_ports(void *userdata)
+{
+	struct daemon *d = userdata;
+
+	if (d->forwarding.ruleset)
+		ruleset_set_ports(d->forwarding.ruleset, locals_ports(d->intake.locals));
+}
+
 static void on_document(void *userdata, uint64_t node, const char *key)
 {
 	if (node == DOCUMENT_OF_CLUSTER && pools_is_key(key))
@@ -662,6 +670,7 @@ static int open_sources(struct daemon *d, sd_event *loop)
 		.masters_changed = on_masters_changed,
 		.evict = on_evict,
 		.source = on_source,
+		.ports_read = close_ports,
 		.userdata = d};
 	int r = intake_init(&d->intake, loop, d->config, &d->node, d->cluster, d->facts, d->checker,
 		selection_selector(d->selection), &handler);
@@ -717,6 +726,7 @@ static int start(struct life *l)
 	watch_keep(d->watch, l->loop, events);
 	forwarding_start(&d->forwarding);
 	close_pools(d);
+	close_ports(d);
 	facts_listen(d->facts, on_document, d);
 	d->resolved = resolved_new(l->loop, d->config, &d->node);
 	d->name_check = name_check_new(l->loop, d->config, d->dns);

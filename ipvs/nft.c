@@ -162,10 +162,19 @@ int nft_add_backends(
 	return commit(n, &w);
 }
 
+int nft_write_ports(struct nft *n, uint8_t family, const struct nft_ports *ports)
+{
+	struct nft_writer w = begin(n, family, NFT_TABLE_PORTS);
+
+	nft_put_ports(&w, ports);
+	return commit(n, &w);
+}
+
 int nft_remove(struct nft *n, uint8_t family)
 {
 	int r = release(n, family);
 
+	r = r < 0 ? r : replace(n, family, NFT_TABLE_PORTS, NULL, NULL);
 	return r < 0 ? r : replace(n, family, NFT_TABLE, NULL, NULL);
 }
 
@@ -225,7 +234,8 @@ uint64_t nft_count_blocked(struct nft *n, uint8_t family)
 
 static bool is_own_table(const char *name)
 {
-	return strcmp(name, NFT_TABLE) == 0 || strcmp(name, NFT_TABLE_HELD) == 0;
+	return strcmp(name, NFT_TABLE) == 0 || strcmp(name, NFT_TABLE_HELD) == 0 ||
+	       strcmp(name, NFT_TABLE_PORTS) == 0;
 }
 
 struct survey {

@@ -24,6 +24,8 @@ int nft_change(struct nft *n, uint8_t family, bool add, const struct ip_addr *vi
 /* Adds backends to a table that has their set, or replaces all. */
 int nft_add_backends(
 	struct nft *n, uint8_t family, bool replace, const struct service_key *list, size_t n_list);
+/* Writes NFT_TABLE_PORTS, which nft_write() leaves alone. */
+int nft_write_ports(struct nft *n, uint8_t family, const struct nft_ports *ports);
 int nft_remove(struct nft *n, uint8_t family);
 
 /* How many first packets from containers to VIPs the host's firewall has dropped since nft_write(); it may count too few. */

@@ -378,6 +378,13 @@ static void load_source_port(struct rule *r)
 	load_bytes(r, NFT_PAYLOAD_TRANSPORT_HEADER, 0, sizeof(uint16_t));
 }
 
+static void load_destination_type(struct rule *r)
+{
+	EXPRESSION(r, "fib", U32(NFTNL_EXPR_FIB_DREG, NFT_REG_1),
+		U32(NFTNL_EXPR_FIB_RESULT, NFT_FIB_RESULT_ADDRTYPE),
+		U32(NFTNL_EXPR_FIB_FLAGS, NFTA_FIB_F_DADDR));
+}
+
 static void mask_and_flip(struct rule *r, const void *mask, const void *flip, size_t n)
 {
 	EXPRESSION(r, "bitwise", U32(NFTNL_EXPR_BITWISE_SREG, NFT_REG_1),
@@ -761,9 +768,7 @@ static void put_answers(struct nft_writer *w, const struct nft_rules *rules)
 	load_meta(&r, NFT_META_IIFKIND);
 	if_equal(&r, bridge, sizeof(bridge));
 	if_connection_to_vip(&r);
-	EXPRESSION(&r, "fib", U32(NFTNL_EXPR_FIB_DREG, NFT_REG_1),
-		U32(NFTNL_EXPR_FIB_RESULT, NFT_FIB_RESULT_ADDRTYPE),
-		U32(NFTNL_EXPR_FIB_FLAGS, NFTA_FIB_F_DADDR));
+	load_destination_type(&r);
 	if_equal(&r, &elsewhere, sizeof(elsewhere));
 	if (rules->correct) {
 		then_enter(&r, NFT_GOTO, TWICE);
@@ -896,6 +901,67 @@ static void put_hiding(struct nft_writer *w, const struct nft_rules *rules)
 	}
 	if (rules->node.family)
 		put_hide_early(w, rules);
+}
+
+/* Answers pass, and so does what the host only routes. TCP needs no tracking for that. `everywhere`: looks for 0.0.0.0 or ::. */
+static void put_port_rule(struct nft_writer *w, const char *chain, const char *link,
+	uint8_t protocol, bool everywhere)
+{
+	static const struct ip_addr any;
+	struct rule r = rule_in(w, chain);
+
+	load_meta(&r, NFT_META_IIFNAME);
+	if_equal(&r, link, IF_NAMESIZE);
+	if (protocol == IPPROTO_TCP) {
+		if_tcp_flags(&r, TH_SYN | TH_ACK, TH_SYN);
+	} else {
+		if_protocol(&r, protocol);
+		if_direction(&r, IP_CT_DIR_ORIGINAL);
+	}
+	load_address(&r, true);
+	if (everywhere)
+		mask_and_flip(&r, any.bytes, any.bytes, ip_addr_len(w->family));
+	r.into = NFT_REG32_00 + (uint32_t)ip_addr_len(w->family) / NFT_REG32_SIZE;
+	load_meta(&r, NFT_META_L4PROTO);
+	r.into++;
+	load_bytes(
+		&r, NFT_PAYLOAD_TRANSPORT_HEADER, offsetof(struct tcphdr, dest), sizeof(uint16_t));
+	EXPRESSION(&r, "lookup", U32(NFTNL_EXPR_LOOKUP_SREG, NFT_REG_1),
+		{NFTNL_EXPR_LOOKUP_SET, BACKENDS, sizeof(BACKENDS)});
+	load_destination_type(&r);
+	if_compares(&r, NFT_CMP_NEQ, &(uint32_t){RTN_UNICAST}, sizeof(uint32_t));
+	then_drop(&r);
+}
+
+static bool has_port(const struct nft_ports *ports, uint8_t family, uint8_t protocol)
+{
+	for (size_t i = 0; i < ports->n; i++)
+		if (ports->list[i].address.family == family && ports->list[i].protocol == protocol)
+			return true;
+	return false;
+}
+
+/* To make a table, set or chain that exists changes nothing. */
+void nft_put_ports(struct nft_writer *w, const struct nft_ports *ports)
+{
+	if (ports->is_all)
+		nft_put_removal(w);
+	if (!*ports->link)
+		return;
+	for (size_t i = 0; i < sizeof(protocols); i++) {
+		const char *chain = protocols[i] == IPPROTO_TCP ? "public-tcp" : "public-udp";
+
+		if (!has_port(ports, w->family, protocols[i]))
+			continue;
+		put_table(w, NFT_MSG_NEWTABLE, false);
+		put_set(w, true);
+		put_chain(w, NFT_MSG_NEWCHAIN, chain,
+			&(struct hook){"filter", NF_INET_PRE_ROUTING, BEFORE_OTHERS_MANGLE});
+		nft_put_rule_removal(w, chain, 0);
+		put_port_rule(w, chain, ports->link, protocols[i], false);
+		put_port_rule(w, chain, ports->link, protocols[i], true);
+	}
+	nft_put_backends(w, false, ports->list, ports->n);
 }
 
 void nft_put_table(struct nft_writer *w, const struct nft_rules *rules)

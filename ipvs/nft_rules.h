@@ -35,6 +35,9 @@
 /* A copy of the chains of NAT that only its socket can remove. Without it, `nft flush ruleset` stops the translation
  * for a moment, and the host resets each translated connection that gets a packet then. */
 #define NFT_TABLE_HELD "vipd-held"
+/* Drops new connections to containers' ports that come by the public link. It is a table of its own, so that a vipd that does not
+ * know the ports yet can leave it as it is. */
+#define NFT_TABLE_PORTS "vipd-ports"
 #define NFT_CHAIN_PROTECT "protect"
 #define NFT_CHAIN_ANSWERS "answers"
 #define NFT_CHAIN_CORRECT "correct"
@@ -74,6 +77,14 @@ struct nft_elements {
 	const struct service_key *backends;
 };
 
+struct nft_ports {
+	char link[16]; /* as `public_link` */
+	size_t n;
+	struct service_key
+		*list; /* of both families; 0.0.0.0 and :: mean all of the host's addresses */
+	bool is_all;   /* otherwise the ports stay that the table has already */
+};
+
 /* Room for any message that is built here, bytes. */
 #define NFT_MESSAGE_SIZE 65536
 
@@ -90,6 +101,8 @@ struct nft_writer {
 void nft_put_removal(struct nft_writer *w);
 /* The table with its chains and empty sets. NFT_TABLE_HELD gets only the chains of NAT. */
 void nft_put_table(struct nft_writer *w, const struct nft_rules *rules);
+/* NFT_TABLE_PORTS, which exists only if it has ports. */
+void nft_put_ports(struct nft_writer *w, const struct nft_ports *ports);
 /* Adds these addresses to the set, or deletes them. It skips those of the other family. */
 void nft_put_addresses(struct nft_writer *w, bool add, const struct ip_addr *list, size_t n);
 /* Adds these to the set of backends; with `replace` it is emptied first. It skips those of the other family. */

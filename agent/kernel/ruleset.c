@@ -63,6 +63,9 @@ struct ruleset {
 	size_t n_services;    /* in the kernel, at the last check */
 	size_t n_pools;
 	struct ip_addr *pools;
+	struct nft_ports ports;
+	bool are_ports_written;
+	int ports_error; /* of the last write */
 	char error[128];
 };
 
@@ -287,8 +290,27 @@ static void size_tracking(struct ruleset *r)
 	r->has_tracked |= tracks;
 }
 
+/* Also with `ipv6 = no`, because Docker listens in both families. */
+static void write_ports(struct ruleset *r)
+{
+	int error = 0;
+
+	if (r->are_ports_written && !r->news.touched && !r->news.unknown &&
+		strcmp(r->ports.link, r->node->public_link) == 0)
+		return;
+	memcpy(r->ports.link, r->node->public_link, sizeof(r->ports.link));
+	for (size_t i = 0; i < ARRAY_SIZE(families); i++)
+		error = nft_write_ports(r->nft, families[i], &r->ports) ?: error;
+	if (error && error != r->ports_error)
+		log_error("firewall: cannot close the ports of containers at the public link: %s",
+			strerror(-error));
+	r->ports_error = error;
+	r->are_ports_written = !error;
+}
+
 static void write_tables(struct ruleset *r)
 {
+	write_ports(r);
 	for (size_t i = 0; i < n_families(r); i++)
 		write_table(r, &r->tables[i], families[i]);
 	r->news.touched = r->news.unknown = 0;
@@ -647,6 +669,29 @@ void ruleset_add_containers(struct ruleset *r, unsigned int containers)
 		write_tables(r);
 }
 
+void ruleset_set_ports(struct ruleset *r, const struct host_ports *ports)
+{
+	const size_t n = r->options.close_public ? ports->n_chosen : 0;
+	const bool is_all = !r->options.close_public || !ports->is_partial;
+	bool same = n == r->ports.n && is_all == r->ports.is_all;
+
+	for (size_t i = 0; same && i < n; i++)
+		same = service_key_equal(&r->ports.list[i], &ports->chosen[i]);
+	if (same)
+		return;
+	r->ports.list = array_assign(r->ports.list, ports->chosen, n, sizeof(*ports->chosen));
+	r->ports.n = n;
+	r->ports.is_all = is_all;
+	r->are_ports_written = false;
+	if (keeps_tables(r))
+		write_ports(r);
+}
+
+bool ruleset_closes_ports(const struct ruleset *r)
+{
+	return r->options.close_public && r->are_ports_written;
+}
+
 bool ruleset_can_answer(const struct ruleset *r)
 {
 	return r->nft && !r->lacks_answers;
@@ -721,6 +766,7 @@ struct ruleset *ruleset_free(struct ruleset *r)
 	firewall_free(r->iptables);
 	nft_free(r->nft);
 	free(r->vips);
+	free(r->ports.list);
 	free(r->pools);
 	free(r);
 	return NULL;
@@ -748,7 +794,7 @@ int ruleset_remove(struct ruleset *r)
 	if (!own)
 		nft_free(nft);
 	if (r) {
-		r->active = r->protect = false;
+		r->active = r->protect = r->are_ports_written = false;
 		memset(r->tables, 0, sizeof(r->tables));
 	}
 	return x < 0 || (has_nftables && !has_legacy_tables()) ? x : firewall_remove();

@@ -5,6 +5,7 @@
  * iptables (firewall.h). The tables follow the routes of the VIPs, and are written again as soon as another program
  * touches them. vipd knows them by their names, and writes them whole when it starts.
  */
+#include "agent/base/host_ports.h"
 #include "agent/base/node.h"
 #include "agent/kernel/firewall.h"
 #include "agent/kernel/reconcile.h"
@@ -19,6 +20,10 @@ struct ruleset *ruleset_free(struct ruleset *r); /* takes NULL; returns NULL */
 
 /* The addresses of all pools; it takes the list. Those in the node's own network are closed at the public link, from the next check on. */
 void ruleset_set_pools(struct ruleset *r, struct ip_addr *addresses, size_t n);
+/* Closes the chosen ports at the public link. While they are partial it opens none, not even those of an earlier vipd. */
+void ruleset_set_ports(struct ruleset *r, const struct host_ports *ports);
+/* Whether that has worked. */
+bool ruleset_closes_ports(const struct ruleset *r);
 
 /* As those of firewall.h. A check may end before it returns. */
 void ruleset_set_masquerade(struct ruleset *r, unsigned int families);

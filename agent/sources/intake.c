@@ -378,7 +378,8 @@ static int open_sources(
 	if (r >= 0) {
 		add_source(in, services_source(in->services));
 		services_update(in->services);
-		in->locals = locals_new(loop, c, in->services);
+		in->locals = locals_new(
+			loop, c, in->services, in->handler.ports_read, in->handler.userdata);
 		checker_follow_own(in->checker, c->services_zone, on_own_ports, in);
 	}
 	return r;

@@ -1,16 +1,18 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Answers as a Docker with one container, for the records of releases. Other tests use the real one.
+"""Answers as a Docker with one container, for the records of releases and for emulated kernels. Other
+tests use the real one.
 
-    docker.py SOCKET PORT
+    docker.py SOCKET PORT [FILE]
 
-The container publishes PORT of the host."""
+The container publishes PORT of the host. FILE has other answers by their paths, as JSON, and may change."""
 import json
+import pathlib
 import signal
 import socketserver
 import sys
 from http.server import BaseHTTPRequestHandler
 
-SOCKET, PORT = sys.argv[1:]
+SOCKET, PORT, *FILE = sys.argv[1:]
 ID = "1f2e3d4c5b6a7988" * 4
 ANSWERS = {
     "/version": {"ApiVersion": "1.41"},
@@ -28,7 +30,8 @@ class Handler(BaseHTTPRequestHandler):
         self.end_headers()
         if self.path.startswith("/v1.41/events"):
             signal.pause()
-        self.wfile.write(json.dumps(ANSWERS[self.path]).encode())
+        answers = ANSWERS | (json.loads(pathlib.Path(*FILE).read_text()) if FILE else {})
+        self.wfile.write(json.dumps(answers.get(self.path)).encode())
 
     def log_message(self, *_):
         pass

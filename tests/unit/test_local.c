@@ -37,6 +37,7 @@ struct host {
 	nsec_t now, again, broke, paused;
 	const char *declared; /* the services in Nomad's job; NULL: one with a check */
 	struct node node;
+	size_t n_chosen, n_others; /* as in struct host_ports */
 };
 
 static struct host host_new(uint8_t number)
@@ -90,6 +91,9 @@ static bool read_at(struct host *h, const struct driver *d, const struct host *o
 	}
 	h->n_left_out = r.n_left_out;
 	h->again = r.again;
+	h->n_chosen = r.ports.n_chosen;
+	h->n_others = r.ports.n_others;
+	host_ports_done(&r.ports);
 	json_object_put(h->holds);
 	h->holds = r.holds;
 	offered_done(&unused);
@@ -634,6 +638,45 @@ static void test_docker_ports_versions_and_signals(void **state)
 	"'traefik.http.routers." name ".service': '" name "', 'traefik.http.services." name \
 	".loadbalancer.server.port': '" #port "',"
 
+static void test_who_chose_a_host_port(void **state)
+{
+	static const struct {
+		const char *engine, *label, *address, *bindings;
+		size_t n_chosen, n_others;
+	} cases[] = {
+		{"Engine", "vipd.vip", "0.0.0.0", "", 1, 0},
+		{"Engine", "vipd.vip", "::", "'80/tcp': [{'HostPort': '0'}]", 1, 0},
+		{"Engine", "vipd.vip", "::", "'80/tcp': [{'HostPort': '80'}, {}]", 1, 0},
+		{"Engine", "vipd.vip", "::", "'80/tcp': [{}, {'HostPort': '180'}]", 0, 1},
+		{"Engine", "vipd.vip", "::", "'80/tcp': [{'HostPort': '170-190'}]", 0, 1},
+		{"Engine", "vipd.vip", "::", "'80/udp': [{'HostPort': '180'}]", 1, 0},
+		{"Engine", "vipd.vip", "10.0.0.1", "", 1, 0},
+		{"Engine", "vipd.vip", "203.0.113.1", "", 0, 0},
+		{"Engine", "traefik.http.routers.a.rule", "::", "", 1, 0},
+		{"Engine", "other", "::", "", 0, 1},
+		{"Podman Engine", "vipd.vip", "", "", 0, 1},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		struct host h = host_new(1);
+
+		h.offer_all = true;
+		answer(&h, "/version", "{'ApiVersion': '1.41', 'Components': [{'Name': '%s'}]}",
+			cases[i].engine);
+		answer(&h, "/v1.41/containers/json",
+			"[{'Id': 'c1', 'Labels': {'%s': 'a:80'},"
+			"'Ports': [" PUBLISHED(80, ", 'IP': '%s'") "]}]",
+			cases[i].label, cases[i].address);
+		answer(&h, "/v1.41/containers/c1/json",
+			"{'Name': '/one', 'HostConfig': {'PortBindings': {%s}}}",
+			cases[i].bindings);
+		assert_true(read_at(&h, &driver_docker, NULL, NOW));
+		if (h.n_chosen != cases[i].n_chosen || h.n_others != cases[i].n_others)
+			fail_msg("case %zu: %zu chosen, %zu others", i, h.n_chosen, h.n_others);
+		host_done(&h);
+	}
+}
+
 static void test_which_port_of_a_container(void **state)
 {
 	static const struct {
@@ -648,7 +691,7 @@ static void test_which_port_of_a_container(void **state)
 		{"'vipd.vip': 'a:1, b:2:90', 'vipd.port': '80'",
 			PUBLISHED(80, "") PUBLISHED(90, ""), {"180 a:1 ", "190 b:2 "}, "wrong"},
 		{"'vipd.vip': 'a:80'", PUBLISHED(80, ", 'IP': '127.0.0.1'"),
-			{"at 127.0.0.1", "fix publish it without that address"}, "180"},
+			{"at 127.0.0.1", "fix publish it with -p 10.0.0.1::80,"}, "180"},
 		{"'vipd.vip': 'a:53'", PUBLISHED(53, UDP),
 			{"port 53 only by UDP", "fix write /udp"}, "153"},
 		{"'vipd.vip': 'a:1'", PUBLISHED(80, "") PUBLISHED(90, ""),
@@ -1304,6 +1347,7 @@ int main(void)
 		cmocka_unit_test(test_a_password_closes_a_name_that_another_label_has),
 		cmocka_unit_test(test_an_entry_point_for_the_lan_shares_no_vip_with_a_public_one),
 		cmocka_unit_test(test_which_port_of_a_container),
+		cmocka_unit_test(test_who_chose_a_host_port),
 		cmocka_unit_test(test_podman_has_all_ports_only_in_the_details),
 		cmocka_unit_test(test_a_container_has_the_ports_of_the_one_whose_network_it_uses),
 		cmocka_unit_test(test_odd_answers_make_a_readable_document),

@@ -90,6 +90,29 @@ static json_object *names_view(const struct daemon *d)
 	return o;
 }
 
+static void put_open_ports(json_object *list, const struct service_key *ports, size_t n)
+{
+	char text[SERVICE_KEY_STRLEN];
+
+	for (size_t i = 0; i < n; i++)
+		if (host_port_is_everywhere(&ports[i]))
+			put_append(list, service_key_format(&ports[i], text));
+}
+
+/* Those of containers that vipd does not close at the public link. */
+static json_object *open_ports_view(const struct daemon *d)
+{
+	const struct host_ports *ports = locals_ports(d->intake.locals);
+	json_object *list = json_object_new_array();
+
+	if (!*d->node.public_link)
+		return list;
+	put_open_ports(list, ports->others, ports->n_others);
+	if (!d->forwarding.ruleset || !ruleset_closes_ports(d->forwarding.ruleset))
+		put_open_ports(list, ports->chosen, ports->n_chosen);
+	return list;
+}
+
 void view_doctor(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply)
 {
@@ -101,6 +124,7 @@ void view_doctor(
 	json_object_object_add(o, "idle_timeout", idle_timeout_view(d));
 	json_object_object_add(o, "forgotten", forgotten_view(d));
 	json_object_object_add(o, "names", names_view(d));
+	json_object_object_add(o, "open_ports", open_ports_view(d));
 	put_address(o, "address", &d->node.address);
 	put_string(o, "resolved_error", resolved_error(d->resolved));
 	reply->body = put_to_text(o);

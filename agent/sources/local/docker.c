@@ -156,6 +156,42 @@ static void take_ports(struct reading *r, const struct engine *e, json_object *c
 	free(ports.list);
 }
 
+/* The bindings are what the user wrote: "8000" or "8000-8010". With "", "0" or none (-P), Docker chooses. */
+static bool is_named_by_user(struct reading *r, json_object *details, const struct instance_port *p)
+{
+	const char *key = arena_printf(
+		r->arena, "%u/%s", p->inner, p->protocol == IPPROTO_UDP ? "udp" : "tcp");
+
+	FOR_ITEMS (binding, member(member(member(details, "HostConfig"), "PortBindings"), key)) {
+		char *end;
+		long first = strtol(text_at(binding, "HostPort"), &end, 10);
+		long last = *end == '-' ? strtol(end + 1, NULL, 10) : first;
+
+		if (first <= p->outer && p->outer <= last)
+			return true;
+	}
+	return false;
+}
+
+/* Podman writes its own choice into the bindings, so it does not tell who chose. */
+static void note_host_ports(
+	struct reading *r, const struct engine *e, json_object *details, const struct instance *i)
+{
+	const bool may_close = !e->podman && tags_ask(i);
+
+	for (const struct instance_port *p = i->ports; p < i->ports + i->n_ports; p++) {
+		struct service_key key = {.port = p->outer, .protocol = p->protocol};
+
+		if (ip_addr_parse(p->address, &key.address) < 0 ||
+			(!host_port_is_everywhere(&key) && !instance_is_reachable(r, p)))
+			continue;
+		if (may_close && !is_named_by_user(r, details, p))
+			*ARRAY_ADD(r->ports.chosen, r->ports.n_chosen) = key;
+		else
+			*ARRAY_ADD(r->ports.others, r->ports.n_others) = key;
+	}
+}
+
 static uint16_t find_lowest_port(json_object *container)
 {
 	uint16_t lowest = 0;
@@ -326,6 +362,7 @@ static bool take_network(struct reading *r, const struct engine *e, json_object 
 	}
 	i->has_all_ports = strcmp(network_mode(details), "host") == 0;
 	take_ports(r, e, container, details, i);
+	note_host_ports(r, e, details, i);
 	if (!is_rootless(details))
 		take_container(r, e, member(member(container, "NetworkSettings"), "Networks"), i);
 	return true;
@@ -339,7 +376,9 @@ static void read_container(struct reading *r, const struct engine *e, json_objec
 		.provider = "docker",
 		.is_container = true,
 		.no_port = "it does not publish that port",
-		.no_port_fix = "start it with -p PORT, or list the port under `ports` in Compose"};
+		.no_port_fix = arena_printf(r->arena,
+			"start it with -p %s::PORT, or list that under `ports` in Compose",
+			instance_publish_at(r))};
 
 	take_labels(r, labels, &i);
 	/* `compose run` gives its container the labels of the service. */
@@ -350,6 +389,7 @@ static void read_container(struct reading *r, const struct engine *e, json_objec
 		return;
 	if (!details || !take_network(r, e, container, details, &i)) {
 		tags_keep(r, id);
+		r->ports.is_partial = true;
 		return;
 	}
 	i.name = i.service = text_at(details, "Name") + (*text_at(details, "Name") == '/');

@@ -7,6 +7,7 @@
  */
 #include <json-c/json.h>
 
+#include "agent/base/host_ports.h"
 #include "agent/base/items.h"
 #include "agent/base/node.h"
 #include "agent/base/util.h"
@@ -40,6 +41,7 @@ struct reading {
 	json_object *holds_before, *holds;
 	nsec_t again;     /* when to read again although no answer has changed; 0: never */
 	struct node node; /* as it is at this moment; empty unless the driver has `needs_node` */
+	struct host_ports ports; /* a result, only of Docker; the caller frees it */
 };
 
 enum trouble {

@@ -57,6 +57,15 @@ uint16_t instance_guess_port(const struct instance *i, uint16_t of_vip, uint8_t 
 	return several ? 0 : only;
 }
 
+const char *instance_publish_at(const struct reading *r)
+{
+	char text[IP_ADDR_STRLEN];
+
+	if (r->to->address.family)
+		return arena_printf(r->arena, "%s", ip_addr_format(&r->to->address, text));
+	return arena_printf(r->arena, "[%s]", ip_addr_format(&r->to->address6, text));
+}
+
 static void explain(const struct reading *r, const struct instance *i, uint16_t inner,
 	uint8_t protocol, struct outer_port *o)
 {
@@ -77,9 +86,10 @@ static void explain(const struct reading *r, const struct instance *i, uint16_t 
 		o->fix =
 			i->is_container
 				? arena_printf(r->arena,
-					  "publish it without that address, as with -p %u%s, so "
+					  "publish it with -p %s::%u%s, so "
 					  "that other hosts reach it",
-					  inner, protocol == IPPROTO_UDP ? "/udp" : "")
+					  instance_publish_at(r), inner,
+					  protocol == IPPROTO_UDP ? "/udp" : "")
 				: "let the service use vipd's node_address, or change that setting";
 	} else if (!inner && speaks_any) {
 		o->why = "it has several ports, and its VIP names none of them";

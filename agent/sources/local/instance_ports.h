@@ -18,3 +18,5 @@ struct outer_port {
 /* `inner` 0: it is not clear which one is meant. */
 struct outer_port instance_find_outer(
 	const struct reading *r, const struct instance *i, uint16_t inner, uint8_t protocol);
+/* The node's address as Docker's -p takes it, for hints. */
+const char *instance_publish_at(const struct reading *r);

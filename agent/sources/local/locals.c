@@ -57,6 +57,9 @@ struct local {
 struct locals {
 	const struct config *config;
 	struct services *services;
+	struct host_ports ports;
+	void (*ports_read)(void *userdata);
+	void *userdata;
 	size_t n;
 	struct local list[LOCALS_MAX];
 };
@@ -91,6 +94,18 @@ static void note_trouble(struct local *l)
 		log_notice("%s at %s answers again", l->driver->title, l->config->at);
 }
 
+static void take_host_ports(struct locals *l, struct host_ports ports)
+{
+	host_ports_done(&l->ports);
+	l->ports = ports;
+	l->ports_read(l->userdata);
+}
+
+const struct host_ports *locals_ports(const struct locals *l)
+{
+	return &l->ports;
+}
+
 static void read_local(void *userdata)
 {
 	struct local *l = userdata;
@@ -115,6 +130,8 @@ static void read_local(void *userdata)
 		json_object_put(l->holds);
 		l->holds = STEAL(r.holds);
 		timer_at(l->again, r.again ? r.again : UINT64_MAX);
+		if (l->driver == &driver_docker)
+			take_host_ports(l->all, r.ports);
 	} else {
 		offered_done(&fresh);
 	}
@@ -206,11 +223,16 @@ static void open_local(struct locals *all, sd_event *loop, const struct driver *
 	l->poller = poller_new(loop, driver, config, read_local, l);
 }
 
-struct locals *locals_new(sd_event *loop, const struct config *config, struct services *services)
+struct locals *locals_new(sd_event *loop, const struct config *config, struct services *services,
+	void (*ports_read)(void *userdata), void *userdata)
 {
 	struct locals *l = xcalloc(1, sizeof(*l));
 
-	*l = (struct locals){.config = config, .services = services};
+	*l = (struct locals){.config = config,
+		.services = services,
+		.ports.is_partial = *config->docker.at,
+		.ports_read = ports_read,
+		.userdata = userdata};
 	for (size_t i = 0; i < LOCALS_MAX; i++)
 		open_local(l, loop, drivers[i]);
 	return l;
@@ -225,6 +247,8 @@ struct locals *locals_free(struct locals *l)
 		offered_done(&l->list[i].list);
 		free(l->list[i].problem);
 	}
+	if (l)
+		host_ports_done(&l->ports);
 	free(l);
 	return NULL;
 }

@@ -416,13 +416,18 @@ void tags_offer(struct reading *r, const struct instance *i)
 				hosts);
 }
 
-bool tags_matter(const struct reading *r, const struct instance *i)
+bool tags_ask(const struct instance *i)
 {
 	for (size_t k = 0; k < i->n_tags; k++)
 		if (strncmp(i->tags[k].key, PREFIX, strlen(PREFIX)) == 0 ||
 			traefik_is_of_router(i->tags[k].key))
 			return true;
-	return r->offer_all;
+	return false;
+}
+
+bool tags_matter(const struct reading *r, const struct instance *i)
+{
+	return r->offer_all || tags_ask(i);
 }
 
 void tags_from_list(struct reading *r, json_object *list, struct instance *i)

@@ -52,6 +52,8 @@ struct instance {
 /* Splits an array of "key=value". */
 void tags_from_list(struct reading *r, json_object *list, struct instance *i);
 /* Whether they ask for anything. */
+bool tags_ask(const struct instance *i);
+/* The same, or `offer_all` does. */
 bool tags_matter(const struct reading *r, const struct instance *i);
 /* Adds the instance's services, and its mistakes. */
 void tags_offer(struct reading *r, const struct instance *i);

@@ -6,6 +6,7 @@
 #include "tools/vipctl/doctor/listed.h"
 
 #define NETWORKS "docs/start/networks.md"
+#define PORTS_SHOWN 20
 
 static bool is_public(const char *text)
 {
@@ -46,6 +47,28 @@ const char *facts_link_trouble(const struct facts *f)
 	return get_text(get(f->status, "node"), "link_trouble", NULL);
 }
 
+/* Only a note: they may be meant for the public. */
+static void note_open_ports(const struct facts *f, struct findings *out)
+{
+	const size_t n = get_length(f->open_ports);
+	AUTO_FREE char *ports = xstrdup("");
+
+	for (size_t i = 0; i < n && i < PORTS_SHOWN; i++) {
+		AUTO_FREE char *before = ports;
+
+		ports = xasprintf("%s%s%s", before, i ? ", " : "",
+			json_object_get_string(json_object_array_get_idx(f->open_ports, i)));
+	}
+	if (n)
+		findings_add(out, SEVERITY_NOTE, ports,
+			"publish private ones at the node's address, as with -p ADDRESS::80 "
+			"(docs/operate/security.md)",
+			"containers have %zu port%s open at the public link, past a firewall's "
+			"input "
+			"chain",
+			n, plural((int64_t)n));
+}
+
 void check_link(const struct facts *f, struct findings *out)
 {
 	json_object *node = get(f->status, "node");
@@ -53,6 +76,7 @@ void check_link(const struct facts *f, struct findings *out)
 	const char *link = get_text(node, "link", NULL), *beyond = facts_beyond_nat(f);
 	const char *trouble = facts_link_trouble(f);
 
+	note_open_ports(f, out);
 	if (listed_has(f, "link-lost"))
 		return;
 	if (trouble)

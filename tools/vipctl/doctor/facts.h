@@ -98,6 +98,7 @@ struct facts {
 	json_object *forgotten; /* the addresses of nodes that operators have forgotten */
 	/* {"value", "wanted"} in seconds; NULL: vipd does not set it, or does not run */
 	json_object *idle_timeout;
+	json_object *open_ports; /* of containers, at the public link */
 	json_object *resolved_error; /* why vipd cannot tell systemd-resolved; NULL: it can */
 	char *config_error; /* what vipd says about its file, if that cannot be used */
 	bool config_missing; /* the error is that there is no vipd.conf */

@@ -207,6 +207,7 @@ static void ask_daemon(struct facts *f)
 	f->config = json_object_get(get(own, "config"));
 	f->forgotten = json_object_get(get(own, "forgotten"));
 	f->idle_timeout = json_object_get(get(own, "idle_timeout"));
+	f->open_ports = json_object_get(get(own, "open_ports"));
 	f->resolved_error = json_object_get(get(own, "resolved_error"));
 	f->is_elsewhere = probe_is_elsewhere(get(own, "names"));
 	json_object_put(own);
@@ -469,6 +470,7 @@ void facts_done(struct facts *f)
 	json_object_put(f->forgotten);
 	json_object_put(f->idle_timeout);
 	json_object_put(f->resolved_error);
+	json_object_put(f->open_ports);
 	free(f->config_error);
 	free(f->service_mistake);
 	free(f->key.mistake);

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/* The ports that containers publish at the node's address, or at all addresses (0.0.0.0 or ::). */
+#include "agent/base/util.h"
+#include "ipvs/model.h"
+
+struct host_ports {
+	size_t n_chosen, n_others;
+	struct service_key *chosen; /* by Docker, for labelled containers */
+	struct service_key *others;
+	bool is_partial; /* an answer is missing, so there may be more */
+};
+
+static inline bool host_port_is_everywhere(const struct service_key *port)
+{
+	return ip_addr_equal(&port->address, &(struct ip_addr){port->address.family});
+}
+
+static inline void host_ports_done(struct host_ports *p)
+{
+	free(p->chosen);
+	free(p->others);
+}
