@@ -66,8 +66,9 @@ class DockerStory(ProgramStory):
                          "Docker's rules are in place, and drop what they do not know")
 
     def serve(self, docker: Docker, name: str) -> None:
-        self.story.print(f"  {docker.node.name}# docker run -d --name {name} -p 80 -l vipd.vip=web:80 hello")
-        docker.serve(name, "-p", "80", "-l", "vipd.vip=web:80")
+        port = f"{docker.node.address}::80"
+        self.story.print(f"  {docker.node.name}# docker run -d --name {name} -p {port} -l vipd.vip=web:80 hello")
+        docker.serve(name, "-p", port, "-l", "vipd.vip=web:80")
 
     def fetch(self, docker: Docker) -> None:
         self.story.print(f"  {docker.node.name}# docker run --rm hello wget -qO- http://web.vip.internal/")
