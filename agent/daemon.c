@@ -620,9 +620,17 @@ static int open_ingress(struct daemon *d, sd_event *loop)
 static void close_pools(struct daemon *d)
 {
 	size_t n = 0;
-	struct ip_addr *addresses = d->config->close_public ? pools_addresses(d->facts, &n) : NULL;
+	struct ip_addr *addresses = d->config->close_public.on ? pools_addresses(d->facts, &n) : NULL;
 
 	forwarding_set_pools(&d->forwarding, addresses, n);
+}
+
+static void close_ports(void *userdata)
+{
+	struct daemon *d = userdata;
+
+	if (d->forwarding.ruleset)
+		ruleset_set_ports(d->forwarding.ruleset, locals_ports(d->intake.locals));
 }
 
 static void on_document(void *userdata, uint64_t node, const char *key)
@@ -662,6 +670,7 @@ static int open_sources(struct daemon *d, sd_event *loop)
 		.masters_changed = on_masters_changed,
 		.evict = on_evict,
 		.source = on_source,
+		.ports_read = close_ports,
 		.userdata = d};
 	int r = intake_init(&d->intake, loop, d->config, &d->node, d->cluster, d->facts, d->checker,
 		selection_selector(d->selection), &handler);
@@ -704,7 +713,7 @@ static int start(struct life *l)
 		return r;
 	if (!d->config->observe)
 		fallbacks_open(
-			&d->forwarding.fallbacks, d->config->state_dir, d->config->close_public);
+			&d->forwarding.fallbacks, d->config->state_dir, d->config->close_public.on);
 	open_cluster(d, l->loop);
 	if ((r = open_kernel(d, l->loop)) < 0 || (r = open_dns(d)) < 0 ||
 		(r = open_ingress(d, l->loop)) < 0)
@@ -717,6 +726,7 @@ static int start(struct life *l)
 	watch_keep(d->watch, l->loop, events);
 	forwarding_start(&d->forwarding);
 	close_pools(d);
+	close_ports(d);
 	facts_listen(d->facts, on_document, d);
 	d->resolved = resolved_new(l->loop, d->config, &d->node);
 	d->name_check = name_check_new(l->loop, d->config, d->dns);
