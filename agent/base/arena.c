@@ -2,6 +2,8 @@
 /*
  * A list of blocks, the newest first. An allocation takes the next bytes of the newest one. Blocks grow from 4 KiB to
  * 256 KiB, so a small table needs little memory and a large one few blocks. What is larger gets a block of its own.
+ *
+ * Under AddressSanitizer a gap follows each allocation, and every byte of a block that is not allocated is poisoned.
  */
 #include "agent/base/arena.h"
 
@@ -12,6 +14,20 @@
 #include <string.h>
 
 #include "agent/base/util.h"
+
+#ifndef __has_feature /* gcc before 14 */
+#define __has_feature(feature) 0
+#endif
+
+#if defined(__SANITIZE_ADDRESS__) || __has_feature(address_sanitizer)
+#include <sanitizer/asan_interface.h>
+/* The gap has at least 32 bytes. It ends at a multiple of 8, because the sanitizer tracks groups of 8 bytes. */
+#define WITH_GAP(n) (((n) + 32 + 7) / 8 * 8)
+#else
+#define WITH_GAP(n) (n)
+#define ASAN_POISON_MEMORY_REGION(p, n) ((void)0)
+#define ASAN_UNPOISON_MEMORY_REGION(p, n) ((void)0)
+#endif
 
 #define BLOCK_SMALL ((size_t)128)
 #define BLOCK_MIN ((size_t)4096)
@@ -67,6 +83,7 @@ void arena_reset(struct arena *a)
 		return;
 	free_blocks(a->blocks->next);
 	a->blocks->next = NULL;
+	ASAN_POISON_MEMORY_REGION(a->blocks->data, a->blocks->used);
 	a->blocks->used = 0;
 }
 
@@ -80,6 +97,7 @@ static struct block *block_new(struct arena *a, size_t n)
 	b = xrealloc(NULL, 1, sizeof *b + size);
 	b->size = size;
 	b->used = 0;
+	ASAN_POISON_MEMORY_REGION(b->data, size);
 	if (size == n && a->blocks) { /* a block of its own: the newest one stays in use */
 		b->next = a->blocks->next;
 		a->blocks->next = b;
@@ -97,10 +115,11 @@ static void *take(struct arena *a, size_t n)
 	struct block *b = a->blocks;
 	void *p;
 
-	if (!b || b->size - b->used < n)
-		b = block_new(a, n);
+	if (!b || b->size - b->used < WITH_GAP(n))
+		b = block_new(a, WITH_GAP(n));
 	p = (char *)b->data + b->used;
-	b->used += n;
+	b->used += WITH_GAP(n);
+	ASAN_UNPOISON_MEMORY_REGION(p, n);
 	return p;
 }
 

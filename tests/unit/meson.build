@@ -103,6 +103,9 @@ dep_paper = declare_dependency(
     include_directories: root_inc),
   dependencies: dep_publish)
 unit_tests += {'publish': dep_paper}
+if get_option('b_sanitize').contains('address')
+  unit_tests += {'arena': dep_base}
+endif
 # Those that start threads. `tests/run tsan` builds only these, and what they link.
 threaded = ['builder', 'checker', 'queue', 'reconcile', 'state_file', 'stream']
 # Those that call test_seed(). `tests/run long` runs them with a new seed.
