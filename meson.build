@@ -28,6 +28,18 @@ add_project_arguments(cc.get_supported_arguments(
   '-Wdate-time',
 ), language: 'c')
 
+# Hardening, as in the Debian package. CFLAGS and LDFLAGS come later on the command line, so they win.
+add_project_arguments(cc.get_supported_arguments('-fstack-protector-strong'), language: 'c')
+add_project_link_arguments(cc.get_supported_link_arguments('-Wl,-z,relro', '-Wl,-z,now'), language: 'c')
+
+# FORTIFY needs optimization, and hides calls from the sanitizers. A level that the flags or the compiler set is kept.
+sanitized = get_option('b_sanitize') != 'none' or ' '.join(get_option('c_args')).contains('-fsanitize=')
+probe_args = [get_option('optimization') in ['0', 'plain'] ? '-O0' : '-O2'] + get_option('c_args')
+optimized = cc.get_define('__OPTIMIZE__', args: probe_args) != ''
+if optimized and not sanitized and cc.get_define('_FORTIFY_SOURCE', args: probe_args) == ''
+  add_project_arguments('-D_FORTIFY_SOURCE=2', language: 'c')
+endif
+
 # Fuzzers need the coverage of all that they call.
 if get_option('fuzz')
   add_project_arguments('-fsanitize=fuzzer-no-link', language: 'c')

@@ -33,6 +33,10 @@ test('gossip-wire', executable('test-gossip-wire', 'test_gossip_wire.c',
 test('install', python, args: [files('check_install.py'), find_program('meson').full_path(), meson.project_build_root(),
     files('installed.txt')], suite: ['golden', 'text'])
 
+# The programs are hardened. tests/systems/test_build_flags.py tries other flags than those of this build.
+test('hardening', python, suite: ['golden', 'text'],
+  args: [files('check_hardening.py'), optimized and not sanitized ? ['--fortify'] : [], vipd, vipctl])
+
 # When alerts begin and end. Without Prometheus, as where the package is built, there is nothing to ask.
 promtool = find_program('promtool', required: false)
 if promtool.found()
