@@ -413,10 +413,10 @@ static const char *take(struct reading *r, const char *name, const char *value)
 /* "HAPROXY_0_VHOST": "VHOST", and 0; NULL: it is of no port. */
 static const char *name_of(const char *key, unsigned long *ret_port)
 {
-	const char *number = key + strlen("HAPROXY_");
+	const char *number = str_starts_with(key, "HAPROXY_") ? key + strlen("HAPROXY_") : "";
 	size_t n = strspn(number, "0123456789");
 
-	if (strncmp(key, "HAPROXY_", 8) != 0 || !n || n > 5 || number[n] != '_')
+	if (!n || n > 5 || number[n] != '_')
 		return NULL;
 	*ret_port = strtoul(number, NULL, 10);
 	return number + n + 1;
