@@ -148,11 +148,11 @@ char *primary_record_format(const struct primary_record *r, const char *name)
 /* Nine digits keep the numbers far from where they would wrap. */
 static bool parse_entry(const char *line, struct primary_entry *e)
 {
-	char address[IP_ADDR_STRLEN], numbers[3][11], by[PRIMARY_BY_MAX + 1];
+	char address[IP_ADDR_STRLEN], numbers[3][11], since[12], by[PRIMARY_BY_MAX + 1];
 	unsigned int port;
 
-	if (sscanf(line, "server %45s %5u %10[0-9] %10[0-9] %10[0-9] %11" SCNu64 " %63s", address,
-		    &port, numbers[0], numbers[1], numbers[2], &e->since, by) != 7 ||
+	if (sscanf(line, "server %45s %5u %10[0-9] %10[0-9] %10[0-9] %11[0-9] %63s", address, &port,
+		    numbers[0], numbers[1], numbers[2], since, by) != 7 ||
 		strlen(numbers[0]) > 9 || strlen(numbers[1]) > 9 || strlen(numbers[2]) > 9 ||
 		port > UINT16_MAX || ip_addr_parse(address, &e->server.address) < 0)
 		return false;
@@ -160,6 +160,7 @@ static bool parse_entry(const char *line, struct primary_entry *e)
 	e->held = (uint32_t)strtoul(numbers[0], NULL, 10);
 	e->stated = (uint32_t)strtoul(numbers[1], NULL, 10);
 	e->statement = (uint32_t)strtoul(numbers[2], NULL, 10);
+	e->since = strtoull(since, NULL, 10);
 	set_by(e, by);
 	return true;
 }
@@ -168,15 +169,15 @@ struct primary_record primary_record_parse(const void *bytes, size_t n)
 {
 	AUTO_FREE char *text = xstrndup(n ? bytes : "", n);
 	struct primary_record r = {0};
-	char *save = NULL;
+	char *save = NULL, spoken[10];
 
 	for (char *line = strtok_r(text, "\n", &save); line; line = strtok_r(NULL, "\n", &save)) {
 		struct primary_entry e = {0};
 
 		if (parse_entry(line, &e))
 			merge_entry(&r, &e);
-		else
-			(void)sscanf(line, "spoken %9" SCNu32, &r.spoken);
+		else if (sscanf(line, "spoken %9[0-9]", spoken) == 1)
+			r.spoken = (uint32_t)strtoul(spoken, NULL, 10);
 	}
 	return r;
 }
