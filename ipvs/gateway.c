@@ -62,9 +62,11 @@ bool gateway_answers(struct gateway *g)
 {
 	struct ether_arp arp;
 	bool heard = false;
+	ssize_t n;
 
-	for (int i = 0; i < PACKETS_MAX && recv(g->fd, &arp, sizeof(arp), 0) == sizeof(arp); i++)
-		heard |= memcmp(arp.arp_spa, &g->address, sizeof(arp.arp_spa)) == 0;
+	for (int i = 0; i < PACKETS_MAX && (n = recv(g->fd, &arp, sizeof(arp), 0)) >= 0; i++)
+		heard |= n == sizeof(arp) &&
+			 memcmp(arp.arp_spa, &g->address, sizeof(arp.arp_spa)) == 0;
 	(void)arp_request(g->fd, &g->link, &g->own.sin_addr, &g->address);
 	return heard;
 }
