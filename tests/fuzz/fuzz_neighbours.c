@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+/*
+ * Any packets of neighbours, each behind a byte with its length. They come through a socket pair, as ARP and as ICMPv6, and vipd
+ * hears an answer if and only if one is among them. Each is also an entry of the kernel's neighbour table.
+ */
+/* NOLINTBEGIN(bugprone-suspicious-include): their public constructors need root and a real link */
+#include "ipvs/gateway.c"
+#include "ipvs/lease.c"
+/* NOLINTEND(bugprone-suspicious-include) */
+
+#include <sys/param.h>
+
+#include "tests/fuzz/fuzz.h"
+
+/* A socket pair holds so many. */
+enum { QUEUED_MAX = 8 };
+
+static const struct ip_addr wanted = {AF_INET, {10, 0, 0, 1}},
+			    wanted6 = {AF_INET6, {0xfd, [15] = 1}};
+
+/* RFC 826: the sender's address is at byte 14 of 28. */
+static bool is_of_gateway(const uint8_t *packet, size_t n)
+{
+	return n >= 28 && memcmp(packet + 14, wanted.bytes, 4) == 0;
+}
+
+/* RFC 4861, 4.4: the type, the flag "solicited", and the target. */
+static bool is_advertisement(const uint8_t *packet, size_t n)
+{
+	return n >= 24 && packet[0] == 136 && packet[4] & 0x40 &&
+	       memcmp(packet + 8, wanted6.bytes, 16) == 0;
+}
+
+/* The kernel writes the headers, so they are whole. */
+static void read_entry(const uint8_t *packet, size_t n, const struct ip_addr *address)
+{
+	const size_t length = NLMSG_SPACE(MAX(n, sizeof(struct ndmsg)));
+	AUTO_FREE struct nlmsghdr *message = xcalloc(1, length);
+	struct answer a = {.address = address, .link = 2};
+
+	*message = (struct nlmsghdr){.nlmsg_len = (uint32_t)length, .nlmsg_type = RTM_NEWNEIGH};
+	memcpy(NLMSG_DATA(message), packet, n);
+	(void)on_neighbour(&a, message);
+	if (!a.found)
+		return;
+	REQUIRE(memmem(message, length, address->bytes, ip_addr_len(address->family)));
+	REQUIRE(memmem(message, length, a.mac, sizeof(a.mac)));
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	bool answered = false, answered6 = false;
+	struct gateway gateway = {.link.sll_family = AF_PACKET};
+	int pair[2]; /* ARP arrives at the first, and ICMPv6 at the second */
+
+	REQUIRE(socketpair(AF_UNIX, SOCK_DGRAM | SOCK_NONBLOCK, 0, pair) == 0);
+	gateway.fd = pair[0];
+	memcpy(&gateway.address, wanted.bytes, sizeof(gateway.address));
+	for (size_t at = 0, i = 0; at < size && i < QUEUED_MAX; i++) {
+		const uint8_t *packet = data + at + 1;
+		const size_t n = MIN(data[at], size - at - 1);
+
+		REQUIRE(send(pair[0], packet, n, 0) >= 0 && send(pair[1], packet, n, 0) >= 0);
+		answered |= is_of_gateway(packet, n);
+		answered6 |= is_advertisement(packet, n);
+		read_entry(packet, n, &wanted);
+		read_entry(packet, n, &wanted6);
+		at += 1 + n;
+	}
+	REQUIRE(lease_heard6(pair[1], &wanted6) == answered6);
+	REQUIRE(gateway_answers(&gateway) == answered);
+	close(pair[0]);
+	close(pair[1]);
+	return 0;
+}
