@@ -4,7 +4,7 @@
     with Nomad(node) as nomad:
         nomad.run_job(job("web", ["vipd.vip=web:80"]))
 
-Each runs in the node's network namespace, which must have no default route, and in its own ones for processes,
+Each runs in the node's network namespace, which must have no way out, and in its own ones for processes,
 mounts and control groups. So it changes nothing on this machine, and all that it has started ends with it. Update
 checks and look-ups of cloud metadata are off. tests/lib/get_program fetches the programs. Nothing here knows pytest.
 """
@@ -53,6 +53,10 @@ def where(name):
     return pathlib.Path(path)
 
 
+# The one default route that a program may have: only a test's own namespace has an address of this range (RFC 5737).
+TO_A_VISITOR = "default via 203.0.113."
+
+
 class Program:
     name = ""
 
@@ -67,7 +71,8 @@ class Program:
 
     def __enter__(self):
         try:
-            assert not self.node.run("ip route show default").stdout, f"{self.name} must not have a default route"
+            for route in self.node.run("ip route show default").stdout.splitlines():
+                assert route.startswith(TO_A_VISITOR), f"{self.name} must not have the route {route}"
             self.dir.mkdir()
             self._isolate()
             self.set_up()
