@@ -81,6 +81,7 @@ def check_endpoints(vipctl, folder):
         server.listen()
         client = subprocess.Popen([vipctl, f"--socket={path}", "pool", "endpoints", "lb"], stdout=subprocess.PIPE, text=True)
         connection = server.accept()[0]
+        server.close()  # else vipctl would wait for the hosts' names
         connection.recv(10000)
         connection.sendall(f"HTTP/1.1 200 OK\r\nContent-Length: {len(answer)}\r\n\r\n{answer}".encode())
         out = client.communicate()[0]
