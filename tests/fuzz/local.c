@@ -104,6 +104,7 @@ static void read_once(
 	json_object_put(*holds);
 	*holds = r.holds;
 	local_check(&fresh);
+	host_ports_done(&r.ports);
 	offered_done(complete ? list : &fresh);
 	if (complete)
 		*list = fresh;
