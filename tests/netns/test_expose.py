@@ -359,7 +359,7 @@ def test_two_people_at_the_same_time(private_cluster, node):
 
 
 def test_what_is_no_host_name(node):
-    for text, why in (("*.example.com", "wildcards"), ("shop", "no host name"), ("10.0.0.1", "no host name"),
+    for text, why in (("a.*.example.com", "star"), ("shop", "no host name"), ("10.0.0.1", "no host name"),
                       ("", "no host name"), ("https://a.example.com/shop?x", "path"), ("a.example.com:8443", "port"),
                       ('a"b.example.com', "no host name")):
         assert why in vipctl(node, "expose", "web:80", f"--https={text}", status=2)

@@ -37,7 +37,7 @@ static bool is_path(const char *path)
 	       strlen(path) <= PATH_LENGTH_MAX;
 }
 
-/* "Shop.example.com.", or "https://shop.example.com/api/". `ret_path` NULL: it may have no path. */
+/* "Shop.example.com.", or "https://shop.example.com/api/". `ret_path` NULL: it may have no path, and no star. */
 static bool read_site(
 	struct arena *arena, const char *text, const char **ret_host, const char **ret_path)
 {
@@ -51,14 +51,13 @@ static bool read_site(
 	n = strcspn(name, "/");
 	*ret_host = arena_strndup(arena, name, n - (n && name[n - 1] == '.'));
 	path = arena_strndup(arena, name + n, strlen(name + n) - str_ends_with(name + n, "/"));
-	if (strchr(*ret_host, '*'))
+	name = ret_path ? str_or(after(*ret_host, "*."), *ret_host) : *ret_host;
+	if (strchr(name, '*'))
 		return refuse(
-			"%s: a name has no wildcards; expose each one. With --certificate they "
-			"can share a wildcard certificate",
-			text);
+			"%s: a star can only begin a site's name, as in '*.example.com'", text);
 	if (strchr(*ret_host, ':'))
 		return refuse("%s: give the host name without a port", text);
-	if (!certificate_is_host(*ret_host))
+	if (!certificate_is_host(name))
 		return refuse("\"%s\" is no host name such as shop.example.com", text);
 	if (*path && !ret_path)
 		return refuse("%s: give only the host name, without a path", text);

@@ -309,8 +309,9 @@ static void put_entrance(struct planner *p, struct known *k)
 	}
 	if (so_far && !e.options.at[0] && !p->request->everywhere)
 		memcpy(e.options.at, so_far->options.at, sizeof(e.options.at));
-	if (old && old->options.certificate && !e.options.certificate && !p->request->orders) {
-		e.options.certificate = old->options.certificate;
+	if (so_far && (old || *so_far->host == '*') && so_far->options.certificate &&
+		!e.options.certificate && !p->request->orders) {
+		e.options.certificate = so_far->options.certificate;
 		remark(p, xasprintf("It keeps --certificate=%s; --certificate=auto ends that.",
 				  e.options.certificate));
 	}
@@ -329,9 +330,14 @@ static bool leads_back(const struct exposure *x, const struct entrance *e)
 	const struct entrance *at = e;
 
 	for (size_t i = 0; i <= x->n && at && at->redirect; i++) {
-		if (strcmp(at->redirect, e->host) == 0)
+		const struct entrance next = {.host = at->redirect};
+
+		at = exposure_find(x, &next);
+		if (strcmp(next.host, e->host) == 0 ||
+			(!at && *e->host == '*' &&
+				strcmp(strchrnul(next.host, '.'), e->host + 1) == 0))
 			return true;
-		at = exposure_find(x, &(struct entrance){.host = at->redirect});
+		at = at ?: exposure_find_above(x, &next);
 	}
 	return false;
 }
@@ -368,6 +374,14 @@ static void plan_name(struct planner *p)
 	old = old ? old : exposure_find_above(&k->x, e);
 	p->plan.vip_so_far = old && old->vip ? xstrdup(old->vip) : NULL;
 	put_entrance(p, k);
+	if (*e->host == '*' && !exposure_find(&k->x, e)->options.certificate) {
+		refuse(p, xasprintf("%s needs --certificate=FILE, because vipd cannot order one "
+				    "for a wildcard.\n"
+				    "Get it by certbot's DNS challenge: certbot certonly "
+				    "--dns-PROVIDER -d '%s'",
+				  e->host, e->host));
+		return;
+	}
 	if (p->request->everywhere)
 		drop_idle_address(p, k);
 	settle_own(p, k);

@@ -180,7 +180,8 @@ static bool is_self_signed(CURL *easy)
 /* This machine need not trust the authority, so only the name is verified. Nothing is sent after the handshake. */
 static enum certificate_state shake_hands(const char *node, const char *host, bool is_own)
 {
-	AUTO_FREE char *url = xasprintf("https://%s/", host), *endpoint = join_endpoint(node, 443);
+	AUTO_FREE char *site = xasprintf("https://%s/", host), *url = trial_url(site);
+	AUTO_FREE char *endpoint = join_endpoint(node, 443);
 	AUTO_FREE char *route = xasprintf("::%s", endpoint);
 	struct curl_slist *routes = curl_slist_append(NULL, route);
 	enum certificate_state state = CERTIFICATE_NO_ANSWER;

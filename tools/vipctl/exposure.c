@@ -94,12 +94,16 @@ bool entrance_is_below(const struct entrance *e, const struct entrance *above)
 
 const struct entrance *exposure_find_above(const struct exposure *x, const struct entrance *e)
 {
+	AUTO_FREE char *wildcard = xasprintf("*%s", strchrnul(e->host, '.'));
+	const struct entrance wild = {.host = wildcard, .path = e->path};
 	const struct entrance *found = NULL;
 
 	for (const struct entrance *a = x->list; a < x->list + x->n; a++)
 		if (entrance_is_below(e, a) && (!found || entrance_is_below(a, found)))
 			found = a;
-	return found;
+	if (found || e->port || *e->host == '*')
+		return found;
+	return exposure_find(x, &wild) ?: exposure_find_above(x, &wild);
 }
 
 void exposure_put(struct exposure *x, const struct entrance *e)
@@ -176,10 +180,16 @@ static json_object *add_frontend(
 	return f;
 }
 
+/* As a document has it (struct pool_route). */
+static const char *without_star(const char *host)
+{
+	return host + (*host == '*');
+}
+
 /* "shop.example.com:api:v2": HAProxy allows no slash in a name. Caller frees. */
 static char *backend_name(const struct entrance *e)
 {
-	char *name = entrance_text(e);
+	char *name = xasprintf("%s%s", without_star(e->host), str_or(e->path, ""));
 
 	for (char *c = name; (c = strchr(c, '/'));)
 		*c = ':';
@@ -202,7 +212,7 @@ static void add_route(json_object *map, const struct entrance *e)
 	fputs("([/;\\\\]|$)", out);
 	fclose(out);
 	json_object_array_add(map, json_object_new_object());
-	put_text(last_of(map), "hostEq", e->host);
+	put_text(last_of(map), "hostEq", without_star(e->host));
 	put_text(last_of(map), "pathReg", e->path ? pattern : NULL);
 	put_text(last_of(map), "backend", name);
 }
@@ -353,7 +363,8 @@ static void read_site(struct arena *arena, json_object *b, struct entrance *e)
 
 	for (char *c = path; c && (c = strchr(c, ':'));)
 		*c = '/';
-	e->host = arena_strndup(arena, name, strcspn(name, ":"));
+	e->host = arena_printf(
+		arena, "%s%.*s", *name == '.' ? "*" : "", (int)strcspn(name, ":"), name);
 	e->path = path;
 	e->redirect = get_text(b, "movedTo", NULL);
 }

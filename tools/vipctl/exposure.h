@@ -65,7 +65,7 @@ void exposure_append(json_object *document, const struct entrance *e);
 
 /* The one with the same host, port and path; NULL: there is none. */
 struct entrance *exposure_find(const struct exposure *x, const struct entrance *like);
-/* The site that gets a path's requests without it; NULL: none. */
+/* The site that gets its requests without it: that of a shorter path, or a wildcard; NULL: none. */
 const struct entrance *exposure_find_above(const struct exposure *x, const struct entrance *e);
 bool entrance_is_below(const struct entrance *e, const struct entrance *above);
 /* Adds it, or puts it in place of the one that exposure_find() finds. */

@@ -144,12 +144,21 @@ static enum trial_outcome follow_redirects(struct trial *t, char **text)
 	return TRIAL_CIRCLE;
 }
 
+char *trial_url(const char *url)
+{
+	const char *host = strstr(url, "://") + strlen("://");
+
+	return *host == '*' ? xasprintf("%.*svipctl%s", (int)(host - url), url, host + 1)
+			    : xstrdup(url);
+}
+
 /* By HTTP/1.1 HAProxy answers the first request with 502 where it would let the client try again. The certificate is checked
  * elsewhere. */
 enum trial_outcome trial_request_send(const struct trial_request *r, char **ret_text)
 {
 	const char *end = r->as_browser ? strrchr(r->endpoint, ':') + 1 : strchr(r->endpoint, '\0');
 	AUTO_FREE char *route = xasprintf("::%.*s", (int)(end - r->endpoint), r->endpoint);
+	AUTO_FREE char *url = trial_url(r->url);
 	struct curl_slist *routes = curl_slist_append(NULL, route), *headers = NULL;
 	CURL *easy = curl_easy_init();
 	struct trial t = {r, easy};
@@ -157,7 +166,7 @@ enum trial_outcome trial_request_send(const struct trial_request *r, char **ret_
 
 	if (!easy || !routes)
 		abort();
-	curl_easy_setopt(easy, CURLOPT_URL, r->url);
+	curl_easy_setopt(easy, CURLOPT_URL, url);
 	curl_easy_setopt(easy, CURLOPT_CONNECT_TO, routes);
 	curl_easy_setopt(easy, CURLOPT_NOPROXY, "*");
 	curl_easy_setopt(easy, CURLOPT_USERAGENT, "vipctl");
@@ -170,7 +179,7 @@ enum trial_outcome trial_request_send(const struct trial_request *r, char **ret_
 	curl_easy_setopt(easy, CURLOPT_COOKIEFILE, ""); /* keeps them in memory */
 	curl_easy_setopt(easy, CURLOPT_FORBID_REUSE, 1L);
 	if (r->grpc)
-		headers = make_call(easy, r->url);
+		headers = make_call(easy, url);
 	outcome = ask(&t, ret_text);
 	if (r->as_browser && outcome == TRIAL_ANSWERED)
 		outcome = follow_redirects(&t, ret_text);

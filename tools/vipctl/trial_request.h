@@ -24,3 +24,5 @@ enum trial_outcome {
 
 /* Takes up to 5 s for each request. *ret_text says what has happened: "status 200"; caller frees. */
 enum trial_outcome trial_request_send(const struct trial_request *r, char **ret_text);
+/* With a name in place of the star of a wildcard site. Caller frees. */
+char *trial_url(const char *url);

@@ -237,6 +237,8 @@ static const struct command commands[] = {
 		"  again with all its options to change a site.\n"
 		"vipctl expose api:8080 --https shop.example.com/api\n"
 		"  The same for one path.\n"
+		"vipctl expose web:8080 --https '*.example.com' --certificate=FILE\n"
+		"  The same for each name there that has no site of its own.\n"
 		"vipctl expose --https www.example.com --redirect example.com\n"
 		"  A name that only sends clients to another.\n"
 		"vipctl expose db:5432 --address 10.0.0.100/24\n"

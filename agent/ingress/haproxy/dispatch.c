@@ -46,17 +46,28 @@ static void put_pattern(FILE *out, const char *fetch, const struct pattern *patt
 	syntax_put_condition(out, fetch, "reg", group);
 }
 
+/* A star stands for one part of a name, as in a certificate. */
+static void put_host(FILE *out, const char *fetch, const struct pool_route *r)
+{
+	if (pool_route_is_wild(r))
+		fprintf(out, " { %s -m reg '^[-_a-z0-9]+\\Q%s\\E$' }", fetch, r->host_eq + 1);
+	else
+		syntax_put_condition(out, fetch, "str", r->host_eq);
+}
+
 /* `also`: further conditions. Only HTTP has a host with a port, which hostReg sees. */
 static void put_routes(
-	FILE *out, const struct pool *p, const struct pool_frontend *f, const char *also)
+	FILE *out, const struct pool *p, const struct pool_frontend *f, bool wild, const char *also)
 {
 	const char *path = f->of_sites ? PLAIN_PATH : "path";
 
 	for (size_t i = 0; i < f->link->n_routes; i++) {
 		const struct pool_route *r = &f->link->routes[i];
 
+		if (pool_route_is_wild(r) != wild)
+			continue;
 		fprintf(out, "\tuse_backend '%s.%s' if%s", p->name, r->backend, also);
-		syntax_put_condition(out, dispatch_host(f), "str", r->host_eq);
+		put_host(out, dispatch_host(f), r);
 		put_pattern(
 			out, is_http(f) ? "req.hdr(host),lower" : dispatch_host(f), r->host_reg);
 		syntax_put_condition(out, path, "beg", r->path_beg);
@@ -82,7 +93,7 @@ static void put_odd_paths(FILE *out, const struct pool_frontend *f)
 				out);
 		any = true;
 		fputs("\thttp-request deny deny_status 400 if", out);
-		syntax_put_condition(out, HOST, "str", r->host_eq);
+		put_host(out, HOST, r);
 		fputs(" vipd_odd\n", out);
 	}
 }
@@ -155,7 +166,8 @@ void dispatch_put_frontend(FILE *out, const struct haproxy_settings *settings, c
 		put_published(out, settings, p);
 	if (takes_hop(p, f))
 		fprintf(out, "\tuse_backend '%s:hop' unless METH_GET\n", p->name);
-	put_routes(out, p, f, "");
+	put_routes(out, p, f, false, "");
+	put_routes(out, p, f, true, publishes ? " !{ var(txn.app) -m reg ^[^-] }" : "");
 	if (publishes)
 		fputs("\tuse_backend %[var(txn.app)]\n", out);
 	if (f->link->default_backend)
@@ -200,7 +212,7 @@ static void put_inner_routes(FILE *out, const struct pool *p)
 		AUTO_FREE char *condition = came_by(p, f);
 
 		if (is_http(f))
-			put_routes(out, p, f, condition);
+			put_routes(out, p, f, false, condition);
 	}
 	if (p->n_groups)
 		fputs("\tuse_backend %[var(txn.app)] if { var(txn.app) -m found }"
@@ -209,6 +221,8 @@ static void put_inner_routes(FILE *out, const struct pool *p)
 	for (const struct pool_frontend *f = first; f < end; f++) {
 		AUTO_FREE char *condition = came_by(p, f);
 
+		if (is_http(f))
+			put_routes(out, p, f, true, condition);
 		if (is_http(f) && f->link->default_backend)
 			fprintf(out, "\tuse_backend '%s.%s' if%s\n", p->name,
 				f->link->default_backend, condition);

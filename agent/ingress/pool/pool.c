@@ -949,6 +949,13 @@ static struct ip_addr own_address(const char *text)
 	return text && prefix_parse(text, &own) == 0 ? own.address : (struct ip_addr){0};
 }
 
+static void spell_wildcards(struct pool_link *link, struct arena *arena)
+{
+	for (size_t i = 0; i < link->n_routes; i++)
+		if (*str_or(link->routes[i].host_eq, "") == '.')
+			link->routes[i].host_eq = arena_printf(arena, "*%s", link->routes[i].host_eq);
+}
+
 static struct pool *parse(const char *text, size_t n, bool is_new, char **ret_error)
 {
 	struct json_document *d = xcalloc(1, sizeof(*d));
@@ -981,6 +988,8 @@ static struct pool *parse(const char *text, size_t n, bool is_new, char **ret_er
 	p->ports = str_or(p->ports, "10000-20000"); /* as Marathon gives them */
 	drop_idle_certificates(p);
 	choose_defaults(p);
+	for (size_t i = 0; i < p->haproxy->n_frontends; i++)
+		spell_wildcards(p->haproxy->frontends[i].link, d->arena);
 	warn_of_repeats(p);
 	for (size_t i = 0; i < p->haproxy->n_backends; i++)
 		warn_of_hidden_servers(p, i);

@@ -43,9 +43,17 @@ static inline bool pool_is_http(enum pool_protocol p)
 /* A request that meets all conditions goes to this backend. NULL: no condition. */
 struct pool_route {
 	const char *backend;
-	const char *host_eq, *path_beg, *path_end;
+	/* Can be "*.example.com". A document has that as ".example.com", because 0.5.0 would refuse all of it for the star. */
+	const char *host_eq;
+	const char *path_beg, *path_end;
 	struct pattern *host_reg, *path_reg;
 };
+
+/* Such a rule comes after the others, and after what labels publish. */
+static inline bool pool_route_is_wild(const struct pool_route *r)
+{
+	return r->host_eq && *r->host_eq == '*';
+}
 
 struct pool_link {
 	const char *default_backend; /* NULL: none */

@@ -31,7 +31,7 @@ static char *plain_path(const char *path)
 	return plain;
 }
 
-const struct pool_route *route_find(const struct pool_frontend *f, const struct route_request *r)
+static const struct pool_route *find(const struct pool_frontend *f, const struct route_request *r, bool wild)
 {
 	AUTO_FREE char *plain = f->of_sites && r->path ? plain_path(r->path) : NULL;
 	AUTO_FREE char *host = xstrndup(r->host, strlen(r->host) - str_ends_with(r->host, "."));
@@ -39,12 +39,23 @@ const struct pool_route *route_find(const struct pool_frontend *f, const struct 
 	for (size_t i = 0; i < f->link->n_routes; i++) {
 		const struct pool_route *e = &f->link->routes[i];
 
-		if ((!e->host_eq || strcmp(host, e->host_eq) == 0) &&
+		if (pool_route_is_wild(e) == wild &&
+			(!e->host_eq || strcmp(wild ? strchrnul(host, '.') : host, e->host_eq + wild) == 0) &&
 			(!e->host_reg || pattern_matches(e->host_reg, r->host_and_port)) &&
 			path_matches(e, plain ? plain : r->path))
 			return e;
 	}
 	return NULL;
+}
+
+const struct pool_route *route_find(const struct pool_frontend *f, const struct route_request *r)
+{
+	return find(f, r, false);
+}
+
+const struct pool_route *route_find_wild(const struct pool_frontend *f, const struct route_request *r)
+{
+	return find(f, r, true);
 }
 
 bool route_redirects(const struct pool_frontend *f, const struct route_request *r)

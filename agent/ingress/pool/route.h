@@ -12,5 +12,7 @@ struct route_request {
 
 /* The first entry of the map whose conditions all hold; NULL: none. */
 const struct pool_route *route_find(const struct pool_frontend *f, const struct route_request *r);
+/* The same among the rules with a wildcard, which that one skips. */
+const struct pool_route *route_find_wild(const struct pool_frontend *f, const struct route_request *r);
 /* Whether the client is sent to HTTPS instead. */
 bool route_redirects(const struct pool_frontend *f, const struct route_request *r);

@@ -288,7 +288,7 @@ static void judge(const struct walk *w, struct place *p, const struct request *r
 
 	if (any_is_at(p, &r->address) || is_own(p->pool, &r->address))
 		p->fit = FIT_ADDRESS;
-	else if (route_find(f, &seen) || publisher_of(w, p, r).vip)
+	else if (route_find(f, &seen) || route_find_wild(f, &seen) || publisher_of(w, p, r).vip)
 		p->fit = FIT_RULE;
 	else if (f->link->default_backend || f->redirect)
 		p->fit = FIT_DEFAULT;
@@ -678,7 +678,7 @@ static const char *check_rules(struct walk *w, const struct place *p, const stru
 {
 	const struct pool_frontend *f = frontend_of(p);
 	const struct route_request seen = seen_by(f, r);
-	const struct pool_route *e = route_find(f, &seen);
+	const struct pool_route *e = route_find(f, &seen) ?: route_find_wild(f, &seen);
 	AUTO_FREE char *text = e ? route_text(e) : NULL;
 	AUTO_FREE char *fix = xasprintf(
 		"add an entry to haproxy.frontends[%zu].linkBackend.map, or a defaultBackend",
@@ -723,10 +723,8 @@ static bool check_frontend(struct walk *w, const struct place *p, const struct r
 }
 
 /* Of a frontend's list it is not known here which one the client gets. */
-static void check_own_certificates(struct walk *w, const struct place *p, const struct request *r)
+static void check_own_certificates(struct walk *w, const struct place *p, const struct request *r, const char *own)
 {
-	const char *own = pool_site_certificate(p->pool, r->host);
-
 	if (!own && !frontend_of(p)->n_certificates)
 		return;
 	FOR_ITEMS (instance, instances_of(p)) {
@@ -752,6 +750,8 @@ static void check_certificate(struct walk *w, const struct place *p, const struc
 {
 	const struct pool_frontend *f = frontend_of(p);
 	const char *of_host = arena_printf(w->arena, "%s: ", r->host), *error = NULL;
+	const char *own = pool_site_certificate(p->pool, r->host);
+	const struct route_request seen = seen_by(f, r);
 	bool self_signed = false;
 
 	FOR_ITEMS (instance, instances_of(p)) {
@@ -761,9 +761,11 @@ static void check_certificate(struct walk *w, const struct place *p, const struc
 		error = strncmp(said, of_host, strlen(of_host)) == 0 ? said : error;
 	}
 	begin_check(w, "https");
-	check_own_certificates(w, p, r);
-	if (f->n_certificates > 1 || !pool_has_own_certificate(f) ||
-		pool_site_certificate(p->pool, r->host))
+	/* HAProxy gives a wildcard's certificate to a name that has none. */
+	if (!own && (self_signed || !(route_find(f, &seen) || publisher_of(w, p, r).vip)))
+		own = pool_site_certificate(p->pool, arena_printf(w->arena, "*%s", strchrnul(r->host, '.')));
+	check_own_certificates(w, p, r, own);
+	if (f->n_certificates > 1 || !pool_has_own_certificate(f) || own)
 		return;
 	if (self_signed)
 		step(w, SEVERITY_WARNING,
@@ -889,7 +891,7 @@ static void follow(struct walk *w, const struct place *p, const struct request *
 		return;
 	}
 	begin_check(w, "rule");
-	if (check_routers(w, p, r, found.vip) && !f->link->default_backend)
+	if (check_routers(w, p, r, found.vip) && !f->link->default_backend && !route_find_wild(f, &seen))
 		return;
 	name = check_rules(w, p, r);
 	b = name ? pool_find_backend(p->pool->haproxy, name) : NULL;

@@ -1,0 +1,69 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Sites such as *.example.com."""
+import pytest
+import sites as world
+from cluster import Cluster, wait_until
+from releases import LAST_VIPD
+from sites import SHOP
+
+WILD = "*.example.com"
+
+
+def apps(sites, url):
+    """Who answers a GET, and a POST, which takes the inner hop."""
+    return {sites.seen(f"https://{url}", *method)["app"] for method in ([], ["-d", "order"])}
+
+
+def test_a_wildcard_gets_what_no_exact_name_takes():
+    with world.started() as sites:
+        sites.run_app("any", 8081)
+        assert "certbot's DNS challenge" in sites.vipctl("expose", "any:8081", "--https", WILD, status=1)
+        assert "circle" in sites.expose(None, WILD, "--redirect=www.example.com", status=1)
+        assert f"https://{WILD} leads to any:8081" in sites.expose("any:8081", WILD)
+        assert sites.vipctl("expose", "any:8081", "--https", WILD).startswith("unchanged")
+        assert apps(sites, "a.example.com/") == {"any"} and apps(sites, f"{SHOP}/") == {"web"}
+        for host in "example.com", "a.b.example.com", "a.exampleXcom", "a.example.com.org":
+            assert sites.curl(f"https://{host}/", "-k").status == 404
+        assert sites.curl("http://a.example.com/").status == 308
+        said = sites.vipctl("why", "--all", "https://a.example.com/")
+        assert WILD in said and "self-signed" not in said
+        wait_until(lambda: sites.vipctl("expose").count(WILD) == 2, "it is listed, and its certificate")
+
+        sites.vipctl("pool", "create", "--labels")
+        sites.vipctl("offer", "label:80", "--port=8080", "--host=label.example.com",
+                     f"--dir={sites.private.dir}/offers", status=None)
+        wait_until(lambda: apps(sites, "label.example.com/") == {"web"}, "the label wins")
+        assert apps(sites, "a.example.com/") == {"any"}
+
+
+@pytest.mark.long
+def test_paths_and_options_beside_a_wildcard():
+    with world.started() as sites:
+        sites.run_app("any", 8081)
+        sites.vipctl("expose", "any:8081", "--https", f"{WILD}/api", "--certificate=wild.pem")
+        assert apps(sites, "a.example.com/api/x") == {"any"} and apps(sites, f"{SHOP}/api/x") == {"web"}
+        assert sites.curl("https://a.example.com/x/../api").status == 400
+        sites.expose("any:8081", WILD, "--allow=192.0.2.0/24")
+        assert "stays open only to" in sites.vipctl("expose", "any:8081", "--https", "admin.example.com")
+        sites.expose("any:8081", WILD, "--allow=all")
+        assert sites.curl("https://admin.example.com/").status == 403
+        assert "open to other clients" in sites.vipctl("unexpose", "admin.example.com", status=1)
+        sites.vipctl("unexpose", WILD)
+        wait_until(lambda: sites.curl("https://a.example.com/").status == 404, "it is gone")
+        assert "is not for *.example.org" in sites.expose("any:8081", "*.example.org", status=1)
+
+
+@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
+def test_only_public_nodes_have_to_be_new():
+    with Cluster(nodes=3) as cluster:
+        sites, old = world.Sites(cluster).start(), cluster.nodes[2]
+        sites.run_app("web", 8080)
+        options = dict(kernel="none", masters=None, key_file=sites.key,
+                       contacts=sites.public.address, ingress_dir=old.dir)
+        old.vipd = old.spawn("old", [LAST_VIPD, *old.vipd_command(**options)[1:]])
+        sites.expose("web:8080", WILD)
+        wait_until(lambda: [p["document"]["haproxy"] for p in old.api("/v1/pools")], "the old node reads the pool")
+        old.stop_vipd()
+        old.vipd = old.spawn("old-public", [LAST_VIPD, *old.vipd_command(**options, ingress_public="yes")[1:]])
+        wait_until(lambda: sites.private.api("/v1/pools")[0]["nodes"] == 2, "it is known to be public")
+        assert f"{old.address} is too old" in sites.expose("web:8080", "*.example.org", status=1)
