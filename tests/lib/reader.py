@@ -15,7 +15,8 @@ PATIENCE = 90
 OUTAGE_PAGE = "docs/operate/outage.md"
 Step = collections.namedtuple("Step", "prompt command input shown")
 # These change nothing, so they are repeated until the cluster has followed the step before.
-LOOKS = re.compile(r"vipctl (status|vips?|why|doctor|members|events|links|backends|pool list|primary \S+$)|curl -s http|for ")
+LOOKS = re.compile(r"vipctl (status|vips?|why|doctor|members|events|links|backends|pool list|primary \S+$)"
+                   r"|curl -s http|for ")
 VARYING = [(r"vipd1/\S+", "TOKEN"), (r"\b\d+(\.\d+)? (µs|ms|s|min)\b", "TIME"),
            (r"\b[0-9a-f]{8}[0-9a-f-]*\b", "ID"),
            (r"\bkey [0-9a-f]{2}\b", "KEY"), (r"(:\d+ +\w+ +TIME) +\d+ +\d+\b", r"\1 COUNTS"),

@@ -97,7 +97,7 @@ static char *without_brackets(char *line)
 
 static void check_line(struct search *s, const char *line, const char *before);
 
-static void check_list(struct search *s, const char *keyword, const char *name)
+static void check_list(struct search *s, const char *before, const char *name)
 {
 	AUTO_FREE char *path = xasprintf("/%s", name), *line = NULL;
 	struct stat st;
@@ -110,9 +110,9 @@ static void check_list(struct search *s, const char *keyword, const char *name)
 		return;
 	s->in_list = true;
 	while (!s->error && getline(&line, &size, in) > 0)
-		if (str_equal(keyword, "lf-file"))
+		if (str_equal(before, "lf-file"))
 			check_arguments(s, line);
-		else if (str_equal(keyword, "config"))
+		else if (str_equal(before, "config"))
 			check_line(s, line, "");
 		else
 			check_line(s, without_brackets(line), "crt");
