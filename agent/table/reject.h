@@ -29,6 +29,8 @@ const char *reject_text(enum reject_reason reason);
 #define REJECT_KEY_TAG "vipd.vip"
 /* Of one that is about a host name, its value, whichever label asks for it. */
 #define REJECT_KEY_HOST "host"
+/* What its detail begins with. For the tags of a service, the host name comes before that. */
+#define REJECT_RESERVED "is reserved for others by an allow rule"
 
 struct rejection {
 	enum reject_reason reason;

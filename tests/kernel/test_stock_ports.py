@@ -255,6 +255,14 @@ def test_the_real_docker(own_cluster, ip6tables):
                 client.send(b"x")
                 client.recv(1)
 
+        inner = json.loads(docker.docker("inspect", "private"))[0]["NetworkSettings"]["IPAddress"]
+        routed = [(inner, 80, "tcp"), (host.address, 8000, "tcp")]
+        for address, *_ in routed:
+            site.visitor.run(f"ip route add {address} via {PUBLIC[0]}")
+        site.wait_open(routed)
+        host.run("iptables -I DOCKER-USER -i pub0 -m conntrack --ctstate NEW -j DROP")
+        assert not site.answered(routed)
+
 
 @pytest.mark.long
 def test_a_port_of_podman_stays_open_with_a_note(own_cluster):

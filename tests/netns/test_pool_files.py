@@ -139,3 +139,6 @@ def test_a_pool_that_names_a_file_of_roots_costs_only_itself(folder):
         assert not (public.folder / "config" / "pool-stored.cfg").exists()
         files[82].chmod(0o644)
         wait_until(lambda: served() == {82, 83}, "it is back", 30)
+        public.client.vipctl("pool", "delete", "private", json=False)
+        wait_until(lambda: "pool private" not in public.node.vipctl("status", json=False).stdout,
+                   "a deleted pool is no problem", 30)

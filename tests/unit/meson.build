@@ -37,7 +37,7 @@ unit_tests = {
   'listeners': dep_agent,
   'maintenance': dep_agent,
   'liveness': dep_agent,
-  'local': [dep_local, dep_balancer],
+  'local': [dep_local, dep_agent],
   'log': dep_agent,
   'metadata': dep_agent,
   'options': [dep_feed, dep_services],

@@ -17,6 +17,7 @@
 #include "agent/cluster/facts/documents.h"
 #include "agent/ingress/labels/wish.h"
 #include "agent/ingress/vips.h"
+#include "agent/inspect/why/why_routers.h"
 #include "agent/sources/local/poller.h"
 #include "agent/sources/services/claims.h"
 #include "agent/sources/services/offering.h"
@@ -1193,6 +1194,18 @@ static void expect_route(
 	assert_int_equal(v ? v->backends[0].address.bytes[3] : 0, wanted);
 }
 
+static void expect_why(const struct world *w, const char *host, const char *words)
+{
+	const struct left_out l = {.n = w->table->n_rejections, .list = w->table->rejections};
+	struct findings steps;
+
+	findings_init(&steps);
+	steps.check = "rule";
+	assert_true(why_check_routers(&steps, &l, &(struct router_question){host, "/"}));
+	assert_non_null(strstr(json_object_to_json_string(steps.list), words));
+	findings_done(&steps);
+}
+
 static void test_a_host_name_has_one_owner(void **state)
 {
 	const unsigned int both = VIPS_OF_HOST | VIPS_OF_TRAEFIK;
@@ -1204,6 +1217,9 @@ static void test_a_host_name_has_one_owner(void **state)
 		"'vipd.vip=old:80', 'traefik.frontend.rule=Host:a.com;PathPrefix:/api'", &w.a, NOW);
 	expect_route(&w, both, "a.com", "/api/x", 1);
 	expect_route(&w, VIPS_OF_HOST, "a.com", "/", 0);
+	w.allow = "owner docker: *.com";
+	expect_route(&w, both, "a.com", "/", 0);
+	expect_why(&w, "a.com", "(owner docker: *.com)");
 	w.allow = "owner nomad/shop: a.com | owner nomad/guest: a.com";
 	expect_route(&w, both, "a.com", "/api/x", 2);
 	expect_route(&w, both, "a.com", "/other", 1);

@@ -45,8 +45,9 @@ static void check_file(struct search *s, const char *name)
 		name = strchr(name, '@') + 1;
 	if (reach_of(s->settings, name) == REACH_PRIVATE)
 		refuse(s, name,
-			"which the user haproxy may not read; put it, or a link to it, into "
-			"/etc/vipd/secrets, and name it there");
+			"which the user haproxy may not read; if all pools may have it, put it or "
+			"a link "
+			"into /etc/vipd/secrets, and name it there");
 }
 
 /* Those whose path begins with `start`. */

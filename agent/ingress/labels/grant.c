@@ -517,7 +517,7 @@ static bool may_have(const struct granting *g, const struct app *a, const char *
 
 	if (rule)
 		g->to->refuses(g->to->userdata, a->newest, &(struct task_label){REJECT_KEY_HOST, host},
-			arena_printf(g->arena, "is reserved for others by an allow rule (%s)", rule));
+			arena_printf(g->arena, REJECT_RESERVED " (%s)", rule));
 	return !rule;
 }
 

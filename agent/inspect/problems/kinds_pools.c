@@ -56,14 +56,12 @@ static void find_outages(const struct daemon *d, struct problems *to)
 
 static void find_failing_here(const struct daemon *d, struct problems *to)
 {
-	const struct node_report *report = balancer_report(d->balancer);
-	json_object *pools = report ? json_object_object_get(report->json, "pools") : NULL;
+	size_t n;
+	const struct pool_count *pools = census_get(d->census, &n);
 
-	if (!pools)
-		return;
-	json_object_object_foreach(pools, name, said)
-	{
-		const char *error = pool_report_read(said).error;
+	for (size_t i = 0; i < n; i++) {
+		const char *name = pools[i].name;
+		const char *error = report_pool(balancer_report(d->balancer), name).error;
 
 		if (error)
 			problem_add(to, name, "this node does not run pool %s as it should", name)
@@ -173,17 +171,18 @@ static void find_hosts_without_pool(const struct daemon *d, struct problems *to)
 
 const struct problem_kind kinds_of_pools[] = {
 	{"pool-not-running", "pools", SEVERITY_ERROR, PROBLEM_FAILS, find_not_running,
-		"no node runs a pool", "vipctl pool status"},
+		"no node runs a pool", "vipctl pool status NAME"},
 	{"pool-short", "pools", SEVERITY_WARNING, 0, find_short, "too few nodes run a pool",
-		"vipctl pool status"},
+		"vipctl pool status NAME"},
 	{"pool-backend-down", "pools", SEVERITY_WARNING, 0, find_outages,
 		"a backend of a pool has no server that works",
 		"vipctl why URL, with a URL of that backend, names what is missing"},
 	{"pool-failing", "pools", SEVERITY_WARNING, PROBLEM_TOLD, find_failing_here,
 		"it does not run a pool as it should",
-		"vipctl pool status; systemctl status vipd-ingress; journalctl -u vipd-ingress"},
+		"vipctl pool status NAME; systemctl status vipd-ingress; journalctl -u "
+		"vipd-ingress"},
 	{"pool-address", "pools", SEVERITY_WARNING, PROBLEM_TOLD, find_addresses,
-		"it cannot get an address of a pool", "vipctl pool status"},
+		"it cannot get an address of a pool", "vipctl pool status NAME"},
 	{"certificate-failing", "pools", SEVERITY_WARNING, 0, find_certificates,
 		"a pool gets no new certificate",
 		"if the authority names a time, wait, or name a certificate of your own in the "

@@ -56,7 +56,7 @@ static void check_instance(struct findings *steps, const struct pool_question *q
 		findings_add(steps, s, NULL, "ask again in a moment",
 			"HAProxy on %s has not checked the servers of %s yet", node, q->backend);
 	else if (json_object_object_get(instance, "incomplete"))
-		findings_add(steps, SEVERITY_WARNING, NULL, "see vipctl pool status",
+		findings_add(steps, SEVERITY_WARNING, NULL, "see vipctl pool status NAME",
 			"HAProxy on %s has more faults than its node can report", node);
 }
 

@@ -46,17 +46,23 @@ static size_t add_routers(struct findings *steps, const struct left_out *l, cons
 	return n;
 }
 
-/* Whether an allow rule keeps the host from an application. */
+/* Whether an allow rule keeps the host from an application or a service. */
 static bool add_reserved(struct findings *steps, const struct left_out *l, const char *host)
 {
-	for (const struct rejection *r = l->list; r && r < l->list + l->n; r++)
-		if (str_equal(r->key, REJECT_KEY_HOST) && str_equal(r->value, host)) {
+	AUTO_FREE char *of_tags = xasprintf("%s " REJECT_RESERVED, host);
+
+	for (const struct rejection *r = l->list; r && r < l->list + l->n; r++) {
+		const char *words = strstr(r->detail, REJECT_RESERVED);
+
+		if (words && (str_equal(r->value, host) || str_starts_with(r->detail, of_tags))) {
 			findings_add(steps, SEVERITY_ERROR, NULL,
-				"use another name, or give it to the application by a rule in "
-				"vipd.conf on all nodes",
-				"task %s asks for %s, which %s", r->task, host, r->detail);
+				"use another name, or add an allow rule for it to vipd.conf on all "
+				"nodes",
+				"%s %s asks for %s, which %s", task_id_noun(r->task), r->task, host,
+				words);
 			return true;
 		}
+	}
 	return false;
 }
 

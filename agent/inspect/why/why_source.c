@@ -384,7 +384,7 @@ static void add_balancers(struct trace *t, const struct vip *service, const char
 			runs |= pool_report_read(json_object_array_get_idx(instances, k)).state ==
 				POOL_STATE_RUNS;
 		if (!runs)
-			why_step(t, SEVERITY_ERROR, "see vipctl pool status",
+			why_step(t, SEVERITY_ERROR, "see vipctl pool status NAME",
 				"no node runs pool %s", name);
 		why_check_balancers(
 			&t->steps, &(struct pool_question){t->in->liveness, instances, application, true});

@@ -157,8 +157,7 @@ static bool may_have_host(
 		return true;
 	if (verdict == ALLOW_NO)
 		reject(g, by->task, o,
-			arena_printf(g->to->scratch,
-				"an allow rule reserves its host name for others (%s)",
+			arena_printf(g->to->scratch, "%s " REJECT_RESERVED " (%s)", host,
 				allow_rule_of(g->to->basis->allow, host)),
 			SHARE);
 	else
