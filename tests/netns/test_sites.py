@@ -251,6 +251,15 @@ def test_grpc_with_a_length(sites):
     sites.vipctl("unexpose", "sized.example.com")
 
 
+def test_json_with_a_grpc_status_keeps_its_body(sites):
+    sites.run_app("gateway", 9012, "json")
+    sites.expose("gateway:9012", "gateway.example.com", "--grpc")
+    for version in "--http2", "--http1.1":
+        answer = sites.curl("https://gateway.example.com/orders", "-d", "{}", version)
+        assert (answer.status, answer.body) == (200, '{"id": 7}')
+    sites.vipctl("unexpose", "gateway.example.com")
+
+
 def test_the_proxy_protocol(sites):
     sites.run_app("mail", 2525, "proxy")
     sites.vipctl("expose", "mail:2525", "--address=10.0.0.100/24", "--proxy-protocol")

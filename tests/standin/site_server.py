@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A web application for the tests of sites. It prints a line for each request, and for a client that has left.
 
-    site_server.py NAME ADDRESS PORT [http|grpc|sized|proxy] [CERTIFICATE]
+    site_server.py NAME ADDRESS PORT [http|grpc|sized|json|proxy] [CERTIFICATE]
 
     /die         reads the request, and closes without an answer
     /half        closes in the middle of its answer
@@ -21,6 +21,7 @@
 
 grpc: the service t.Echo, with the methods One, Many, Fail and Die.
 sized: answers each call of gRPC with five bytes and a Content-Length, which gRPC's own library never sends.
+json: answers by HTTP/2 with JSON and a header grpc-status, as a gateway from JSON to gRPC can.
 proxy: a TCP server that tells the client of the PROXY protocol.
 """
 import base64
@@ -204,10 +205,18 @@ class Sized(socketserver.StreamRequestHandler):
             if kind == self.SETTINGS and not flags:
                 self.send(self.SETTINGS, self.ACK)
             elif kind in (self.DATA, self.HEADERS) and flags & self.END_STREAM:
-                self.send_headers(0, stream, {":status": "200", "content-type": "application/grpc",
-                                              "content-length": "10"})
-                self.send(self.DATA, 0, stream, b"\0\0\0\0\5hello")
-                self.send_headers(self.END_STREAM, stream, {"grpc-status": "0"})
+                self.answer(stream)
+
+    def answer(self, stream):
+        self.send_headers(0, stream, {":status": "200", "content-type": "application/grpc", "content-length": "10"})
+        self.send(self.DATA, 0, stream, b"\0\0\0\0\5hello")
+        self.send_headers(self.END_STREAM, stream, {"grpc-status": "0"})
+
+
+class Gateway(Sized):
+    def answer(self, stream):
+        self.send_headers(0, stream, {":status": "200", "content-type": "application/json", "grpc-status": "0"})
+        self.send(self.DATA, self.END_STREAM, stream, b'{"id": 7}')
 
 
 class Server(socketserver.ThreadingTCPServer):
@@ -244,7 +253,7 @@ def serve_grpc():
 
 
 def serve():
-    server = Server((ADDRESS, int(PORT)), {"proxy": Proxied, "sized": Sized}.get(KIND, Site))
+    server = Server((ADDRESS, int(PORT)), {"proxy": Proxied, "sized": Sized, "json": Gateway}.get(KIND, Site))
     if CERTIFICATE:
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.load_cert_chain(CERTIFICATE)

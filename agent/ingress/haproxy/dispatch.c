@@ -240,11 +240,12 @@ static void put_inner_frontend(FILE *out, const struct haproxy_settings *setting
 			" if { req.hdr(" HOP_HEADER "),field(%zu,/) -m str 1 }\n",
 			flags[i], i + 2);
 	fputs("\thttp-request del-header " HOP_HEADER "\n", out);
-	/* The status of gRPC is in trailers, which HTTP/1.1 has only without a length. HAProxy 3.4 drops them all the same.
+	/* The status of gRPC is in trailers, which HTTP/1.1 has only without a length. From 3.0 on, HAProxy drops them all the same.
 	 * An error is only headers, and its client would not understand an empty body behind them. So it crosses the hop as 204. */
 	fputs("\thttp-response del-header Content-Length"
 	      " if { res.ver 2.0 } { res.hdr(content-type) -m beg application/grpc }\n"
 	      "\thttp-response set-status 204 if { res.ver 2.0 } { status 200 }"
+	      " { res.hdr(content-type) -m beg application/grpc }"
 	      " !{ res.hdr(content-type) -m beg application/grpc-web }" HAS_GRPC_STATUS,
 		out);
 	dispatch_put_logging(out, p);
