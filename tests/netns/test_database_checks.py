@@ -124,8 +124,8 @@ def test_postgres(hosts):
     shutil.copytree("/usr/lib/locale/C.utf8", a.cluster.dir / "de_DE.utf8")
     restart(a, "-k", "/var/run/postgresql", "-N", "8", "-c", "lc_messages=de_DE.utf8",
             environment=[f"LOCPATH={a.cluster.dir}"])
-    a.expect(NO_LOGIN + "run on the primary: sudo -u postgres createuser root (Rolle ", *check)
-    a.run([*pg.AS_USER, "env", "-C", "/", PG / "createuser", "root"])
+    a.expect(NO_LOGIN + "run on the primary: sudo -u postgres createuser -g pg_read_all_stats root (Rolle ", *check)
+    a.run([*pg.AS_USER, "env", "-C", "/", PG / "createuser", "-g", "pg_read_all_stats", "root"])
     assert a.answer(*check) == "passes:"
     with full_slots(a, 5432, pg.FILL):
         assert a.answer(*check).startswith("unsure: ") and not a.answer(*check).startswith(NO_LOGIN)
@@ -177,6 +177,39 @@ def test_a_postgres_standby_that_cannot_follow(hosts):
     (pg.data(a) / "postgresql.auto.conf").write_text("restore_command = 'false'")
     pg.launch(a)
     a.expect("standby", *check)
+
+
+# Gives an earlier server the row that PostgreSQL 19 has while it tries to connect.
+AS_POSTGRES_19 = """create view public.pg_stat_wal_receiver as
+    select status from pg_catalog.pg_stat_wal_receiver union all
+    select case when pg_has_role('pg_read_all_stats', 'usage') then 'connecting' end
+        where not exists (select from pg_catalog.pg_stat_wal_receiver);
+    grant select on public.pg_stat_wal_receiver to public;
+    alter database postgres set search_path = public, pg_catalog"""
+
+
+@needs(Postgres)
+def test_a_postgres_standby_that_only_tries_to_connect(hosts):
+    a, b = hosts
+    pg, check = Postgres(), ("postgres", 5432)
+    pg.start(a)
+    pg.sql(a, "create role watcher login in role pg_read_all_stats")
+    if int(pg.sql(a, "show server_version_num").stdout) < 190000:
+        pg.sql(a, AS_POSTGRES_19)
+    pg.start(b, a)
+    b.configure("postgres", "user = watcher")
+    b.expect("standby", *check)
+
+    pg.processes[a].send(signal.SIGSTOP)  # new connections get no answer
+    try:
+        b.run("kill " + pg.sql(b, "select pid from pg_catalog.pg_stat_wal_receiver").stdout)
+        wait_until(lambda: "connecting" in pg.sql(b, "select status from pg_stat_wal_receiver").stdout,
+                   "the standby tries to connect")
+        assert b.answer(*check).startswith("detached")
+        b.configure("postgres", "user = vipd")
+        assert b.answer(*check).startswith("standby"), "a role without rights sees no status"
+    finally:
+        pg.processes[a].send(signal.SIGCONT)
 
 
 @needs(Postgres)

@@ -70,18 +70,20 @@ postgres_refused() {
 	*[!a-zA-Z]"$PGUSER"[!a-zA-Z]* | *'authentication failed'*) ;;
 	*) unsure "$why" ;;
 	esac
-	[ -z "$socket" ] || no_login "run on the primary: sudo -u postgres createuser root ($why)"
+	[ -z "$socket" ] || no_login "run on the primary: sudo -u postgres createuser -g pg_read_all_stats root ($why)"
 	no_login "$why; see $file"
 }
 
-# A role without rights sees only whether a WAL receiver is connected. One that the primary turns away is so for a moment at
-# each try. One that waits on a timeline which has forked off has received less than the server already had.
+# From PostgreSQL 19 on, a WAL receiver has a row before it is connected. Without pg_read_all_stats its status is null.
+postgres_connected="exists (select from pg_stat_wal_receiver where status is distinct from 'connecting')"
+# A receiver that the primary turns away is connected for a moment at each try.
+# One that waits on a timeline which has forked off has received less than the server already had.
 postgres_role="select extract(epoch from pg_postmaster_start_time()), case
 	when not pg_is_in_recovery() then 'primary'
 	when pg_last_wal_receive_lsn() is null and current_setting('restore_command', true) <> '' then 'standby'
-	when not exists (select from pg_stat_wal_receiver) then 'detached'
+	when not $postgres_connected then 'detached'
 	when pg_sleep(0.05) is null then null
-	when exists (select from pg_stat_wal_receiver) and pg_last_wal_replay_lsn() <= pg_last_wal_receive_lsn() then 'standby'
+	when $postgres_connected and pg_last_wal_replay_lsn() <= pg_last_wal_receive_lsn() then 'standby'
 	else 'detached' end"
 
 check_postgres() {
