@@ -17,7 +17,7 @@ from programs import Unavailable, where
 PASSWORD = "s3 'c$(r)`e\\t;#*"
 NO_LOGIN = "unsure: no login: "
 OWN_FOLDERS = """set -e
-mount -t tmpfs none /run; mkdir -m 1777 /run/postgresql /run/mysqld /run/etc
+mount -t tmpfs none /run; mkdir -m 1777 /run/postgresql /run/mysqld /run/mariadbd /run/etc
 mount --rbind /etc /run/etc; mount -t tmpfs -o mode=755 none /etc; ln -s /run/etc/* /etc; rm -f /etc/vipd
 mkdir /etc/vipd; echo ready; exec sleep infinity"""
 
@@ -505,7 +505,7 @@ def test_mysql(hosts, client):
 def test_galera(hosts):
     a, _ = hosts
     db, check = Galera(), ("galera", 3306)
-    db.socket = "/run/mysqld/mysqld.sock"
+    db.socket = "/run/mariadbd/mysqld.sock"  # where it is after Debian 13
     db.install(a)
     db.join(a, [a], "--wsrep-new-cluster", "--wsrep-sst-method=rsync")
     for setting, answer in [("read_only = off", "passes"), ("read_only = on", "broken: it is read-only"),

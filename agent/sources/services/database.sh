@@ -331,7 +331,7 @@ ask_mysql() {
 	find_client mariadb-client mysql mariadb
 	! command -v mariadb >/dev/null || client=mariadb
 	user=root
-	if find_socket '(/var)?/run/mysqld/mysqld\.sock|/var/lib/mysql/mysql\.sock'; then
+	if find_socket '(/var)?/run/(mysqld|mariadbd)/mysqld\.sock|/var/lib/mysql/mysql\.sock'; then
 		sql "$1" --socket="$socket" --user=root
 		case $said in *' Variable_name: port '*) has port "$port" || socket= ;; esac
 	fi
