@@ -93,6 +93,7 @@ static void reload_readiness(void *self)
 {
 	struct daemon *d = self;
 
+	own_tasks_reload(d->own_tasks);
 	checker_set_options(d->checker, checker_judge_options(d->config));
 }
 

@@ -128,6 +128,24 @@ def test_an_agent_that_does_not_answer_changes_nothing(cluster):
         "url": f"http://{host.address}:5051", "error": None}, "the agent that the operator has named gets the password")
 
 
+def test_an_agent_that_refuses_the_login_is_asked_seldom(cluster):
+    refusing, other = cluster.nodes[:2]
+    cluster.start_agents([refusing], authorization="Basic dmlwZDp4")
+    cluster.start_agents([other])
+    cluster.start_vipds([refusing, other])
+    deploy(cluster)
+
+    def calls(node):
+        return cluster.control("agent_calls")["calls"][node.address]
+    wait_until(lambda: calls(refusing), "the agent has refused")
+    before = calls(other)
+    wait_until(lambda: calls(other) >= before + 3, "the other agent is asked again and again")
+    assert calls(refusing) == 1
+    cluster.start_agents([refusing])
+    refusing.vipd.send(signal.SIGHUP)
+    wait_until(lambda: not refusing.status()["mesos_agent"]["error"], "a reload ends the pause", 30)
+
+
 def test_an_agent_that_is_not_asked_has_no_say(cluster):
     cluster.start_agents()
     client = start(cluster, mesos_agent="no")

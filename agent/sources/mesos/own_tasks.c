@@ -14,6 +14,8 @@
 
 #define AGENT_PORT 5051
 #define ASK_INTERVAL (2 * NSEC_PER_SEC)
+/* A refused login stays refused until the operator acts. */
+#define REFUSED_INTERVAL (60 * NSEC_PER_SEC)
 /* When the master has news of a task, the agent is asked after this time, so that its old word does not overrule them. */
 #define ASK_SOON (20 * NSEC_PER_MSEC)
 /* Longer than a restart of the agent takes. */
@@ -156,6 +158,7 @@ static void on_done(void *userdata, const struct request_end *end)
 {
 	struct own_tasks *o = userdata;
 	const char *error = find_error(o, end);
+	nsec_t interval = end->refused ? REFUSED_INTERVAL : ASK_INTERVAL;
 
 	if (!error != !o->error)
 		log_info("mesos agent: %s: %s", o->url, str_or(error, "answers again"));
@@ -170,7 +173,7 @@ static void on_done(void *userdata, const struct request_end *end)
 	}
 	o->answered_at = error ? o->answered_at : now_ns();
 	o->asking = false;
-	timer_at(o->timer, now_ns() + (o->outdated ? ASK_SOON : ASK_INTERVAL));
+	timer_at(o->timer, now_ns() + (o->outdated ? ASK_SOON : interval));
 	tell(o);
 }
 
@@ -255,6 +258,12 @@ void own_tasks_set_table(struct own_tasks *o, const struct vip_table *table)
 }
 
 /* ---- life ---- */
+
+void own_tasks_reload(struct own_tasks *o)
+{
+	if (o && !o->asking)
+		timer_at(o->timer, now_ns());
+}
 
 const char *own_tasks_get_agent(const struct own_tasks *o, const char **ret_error)
 {

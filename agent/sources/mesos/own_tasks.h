@@ -20,5 +20,7 @@ struct own_tasks *own_tasks_new(sd_event *loop, const struct config *config,
 struct own_tasks *own_tasks_free(struct own_tasks *o); /* returns NULL */
 /* Call it for each table, after the checker has it. */
 void own_tasks_set_table(struct own_tasks *o, const struct vip_table *table);
+/* Asks the agent now, also in the pause after a refused login. */
+void own_tasks_reload(struct own_tasks *o);
 /* The URL that was asked last, and why that has failed (NULL: it has not). NULL: no agent is asked. */
 const char *own_tasks_get_agent(const struct own_tasks *o, const char **ret_error);

@@ -342,7 +342,11 @@ static void done(struct requester *r, enum request_outcome outcome, const char *
 	AUTO_FREE char *url = xstrdup(r->url);
 	AUTO_FREE char *text = reason ? xstrdup(reason) : NULL;
 	struct request_end end = {.outcome = outcome, .reason = text, .url = url, .fix = STEAL(r->fix)};
+	long status = 0;
 
+	if (r->easy)
+		curl_easy_getinfo(r->easy, CURLINFO_RESPONSE_CODE, &status);
+	end.refused = status == 401 || status == 403;
 	end_transfer(r);
 	r->handler.done(r->handler.userdata, &end);
 }

@@ -39,6 +39,7 @@ struct request_end {
 	const char *reason; /* unless whole: a sentence */
 	const char *url;    /* the last that was asked, without credentials */
 	const char *fix;    /* static text; NULL: the cause is not known well enough */
+	bool refused;       /* the status is 401 or 403 */
 };
 
 /* What request_handler.body() returns. */
