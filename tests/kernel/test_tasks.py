@@ -242,8 +242,16 @@ class Marathon:
         self.tell()
 
     def tell(self, *apps):
-        command = ["curl", "-sf", "-d", json.dumps({"apps": apps}), f"{self.url}/control/set"]
-        wait_until(lambda: self.node.run(command), "Marathon listens")
+        self.set(apps=apps)
+
+    def set(self, **state):
+        command = ["curl", "-sf", "-d", json.dumps(state), f"{self.url}/control/set"]
+        return json.loads(wait_until(lambda: self.node.run(command), "Marathon listens").stdout)
+
+    def wait_read(self):
+        """Until vipd has dealt with a list that it has asked for after now."""
+        before = self.set()["requests"]["/v2/apps"]
+        wait_until(lambda: self.set()["requests"]["/v2/apps"] >= before + 2, "vipd reads the list", interval=0.3)
 
 
 def test_marathons_result_holds_until_there_is_a_new_one(cluster):
@@ -281,3 +289,32 @@ def test_a_task_gets_nothing_before_it_is_ready_in_marathon(cluster):
     assert "has not passed its checks in Marathon" in " ".join(node.vipctl("why", tasks[1], json=False).stdout.split())
     marathon.tell(app)
     wait_used(node, [0, 1])
+
+
+@pytest.mark.parametrize("sign", ["no leader", "the events end"])
+def test_a_task_stays_unready_when_marathon_fails_over(cluster, sign):
+    marathon, node = Marathon(cluster), cluster.master
+    marathon.set(events="close" if sign == "no leader" else "ok")
+    node.start_vipd(marathon=marathon.url)
+    tasks = deploy(cluster)
+    wait_used(node, [0, 1])
+    app = {"id": "/web", "readinessChecks": [{"name": "r"}], "tasks": [{"id": t} for t in tasks]}
+    stuck = {**app, "deployments": [{"id": "d"}], "readinessCheckResults": [{"taskId": tasks[1], "ready": False}]}
+    marathon.tell(stuck)
+    wait_used(node, [0])
+    if sign == "no leader":
+        marathon.set(leader="none")
+        wait_until(lambda: node.status()["marathon"]["error"], "Marathon has no leader")
+    else:
+        marathon.tell({**stuck, "tasks": [], "readinessCheckResults": []})  # so that no result comes after the end
+        marathon.wait_read()
+        wait_until(lambda: node.status()["marathon"]["subscribed"], "vipd follows the events")
+        marathon.set(events="close")
+        wait_until(lambda: not node.status()["marathon"]["subscribed"], "the events have ended")
+    marathon.set(leader="self", apps=[app])
+    marathon.wait_read()
+    assert used(node) == [0]
+    marathon.tell(stuck)
+    marathon.wait_read()
+    marathon.tell(app)
+    wait_until(lambda: used(node) == [0, 1], "the end of the resumed deployment means ready", 30)

@@ -261,6 +261,73 @@ static void test_readiness_checks(void **state)
 	apps_free(a);
 }
 
+#define WITH_TASKS(version, more, tasks) \
+	"{\"id\": \"/a\", \"version\": \"" version "\", " more "\"tasks\": [" tasks "]}"
+#define HAS_CHECK "\"readinessChecks\": [{}], "
+#define OLD_TASK "{\"id\": \"old\", \"version\": \"1\"}, "
+#define NEW_TASK "{\"id\": \"new\", \"version\": \"2\"}"
+
+/* Whether the task "new" is ready by this list, which comes so many seconds after the last one. */
+static bool is_ready_after(struct apps *a, uint64_t seconds, const char *list)
+{
+	clock_s += seconds - 60;
+	assert_int_equal(read_list(a, list), 0);
+	return results_get(apps_results(a), "/a", "new", WEIGHT_HEALTHY) == WEIGHT_HEALTHY;
+}
+
+static void test_readiness_after_a_forced_deployment(void **state)
+{
+	const char *forced[] = {WITH_TASKS("3", HAS_CHECK DEPLOYING, OLD_TASK NEW_TASK),
+		WITH_TASKS("3", DEPLOYING, OLD_TASK NEW_TASK)};
+
+	for (size_t i = 0; i < ARRAY_SIZE(forced); i++) {
+		struct apps *a = apps_new();
+
+		assert_false(is_ready_after(a, 1, AWAITED(DEPLOYING READY(false))));
+		for (int k = 0; k < 20; k++)
+			assert_false(is_ready_after(a, 60, forced[i]));
+		assert_int_equal(
+			results_get(apps_results(a), "/a", "old", WEIGHT_HEALTHY), WEIGHT_HEALTHY);
+		assert_true(is_ready_after(a, 1, WITH_TASKS("3", HAS_CHECK, OLD_TASK NEW_TASK)));
+		assert_true(is_ready_after(a, 1, forced[i]));
+		apps_free(a);
+	}
+}
+
+static void fail_over_while_stuck(struct apps *a)
+{
+	assert_false(is_ready_after(a, 1, AWAITED(DEPLOYING READY(false))));
+	results_hold_unready(apps_results(a));
+	assert_false(is_ready_after(a, 20, WITH_TASKS("2", HAS_CHECK, "")));
+	assert_false(is_ready_after(a, 1, AWAITED("")));
+	assert_int_equal(results_get(apps_results(a), "/a", "old", WEIGHT_HEALTHY), WEIGHT_HEALTHY);
+}
+
+static void test_readiness_after_a_failover(void **state)
+{
+	struct apps *a = apps_new();
+
+	/* No result comes any more. Further errors do not make the minute longer. */
+	fail_over_while_stuck(a);
+	results_hold_unready(apps_results(a));
+	assert_false(is_ready_after(a, 58, AWAITED("")));
+	assert_false(is_ready_after(a, 1, AWAITED("")));
+	assert_true(is_ready_after(a, 1, AWAITED("")));
+	assert_false(results_await_readiness(apps_results(a)));
+	/* The new leader has a result, and then takes an ordinary step. */
+	fail_over_while_stuck(a);
+	assert_false(is_ready_after(a, 1, AWAITED(DEPLOYING READY(false))));
+	assert_true(is_ready_after(a, 1, AWAITED(DEPLOYING)));
+	/* It resumes the deployment, and ends it. */
+	fail_over_while_stuck(a);
+	assert_false(is_ready_after(a, 1, AWAITED(DEPLOYING)));
+	assert_true(is_ready_after(a, 1, AWAITED("")));
+	/* It does both between two lists, and the old task is gone. */
+	fail_over_while_stuck(a);
+	assert_true(is_ready_after(a, 1, WITH_TASKS("2", HAS_CHECK, NEW_TASK)));
+	apps_free(a);
+}
+
 /* What its owner writes into an application changes no other. */
 static void test_hostile_applications(void **state)
 {
@@ -335,6 +402,8 @@ int main(void)
 		cmocka_unit_test(test_results),
 		cmocka_unit_test(test_the_last_table_stands_in_for_results),
 		cmocka_unit_test(test_readiness_checks),
+		cmocka_unit_test(test_readiness_after_a_forced_deployment),
+		cmocka_unit_test(test_readiness_after_a_failover),
 		cmocka_unit_test(test_buckets),
 	};
 

@@ -183,6 +183,15 @@ static void forget_results(struct marathon *m)
 	pthread_mutex_unlock(&m->lock);
 }
 
+/* A change of the leader ends the events, or lets a request for the list fail. If that had another cause, the next result of
+ * a readiness check ends the hold. */
+static void hold_unready(struct marathon *m)
+{
+	pthread_mutex_lock(&m->lock);
+	results_hold_unready(apps_results(m->apps));
+	pthread_mutex_unlock(&m->lock);
+}
+
 static void trust_table(struct marathon *m, bool trust)
 {
 	pthread_mutex_lock(&m->lock);
@@ -304,6 +313,7 @@ static void on_list_done(void *userdata, const struct request_end *end)
 		return;
 	}
 	reason = whole ? apps_error(m->apps) : str_or(end->reason, "failed");
+	hold_unready(m);
 	m->server++;
 	if (++m->n_tried < n_servers(m)) {
 		log_debug("marathon: %s: %s; asking the next one", end->url, reason);
@@ -380,7 +390,11 @@ static int on_event_bytes(void *userdata, const char *bytes, size_t n)
 
 static void on_events_done(void *userdata, const struct request_end *end)
 {
-	lose_events(userdata, str_or(end->reason, "the stream has ended"));
+	struct marathon *m = userdata;
+
+	if (m->subscribed)
+		hold_unready(m);
+	lose_events(m, str_or(end->reason, "the stream has ended"));
 }
 
 static int on_silence(sd_event_source *s, uint64_t usec, void *userdata)

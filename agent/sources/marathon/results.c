@@ -15,6 +15,9 @@
  * second, and a check may take 10 s by default. */
 #define READINESS_PATIENCE 10
 
+/* Seconds from its first list, in which a new leader is expected to resume a deployment and to repeat its readiness checks. */
+#define READINESS_HOLD 60
+
 /* Of a task; or of an application, for its tasks that have no entry. Only the ids of applications begin with a slash. */
 struct entry {
 	UT_hash_handle hh;
@@ -23,12 +26,15 @@ struct entry {
 	bool unready, was_unready; /* now, and after the last whole list */
 	uint8_t patience; /* so many more lists may lack the first result of its readiness check */
 	bool listed;      /* since the last whole list */
+	bool replaces;    /* its application has tasks of another version */
 	uint64_t listed_at;
+	uint64_t held_until; /* `unready` needs no result until then; 0: no leader was lost */
 	char id[];
 };
 
 struct results {
 	struct entry *entries;
+	uint64_t now;  /* of the last whole list */
 	bool has_list; /* a whole one was read */
 	bool trusts_table;
 	bool deploying, was_deploying; /* in the list that is being read, and in the last one */
@@ -58,6 +64,8 @@ static void set(struct results *r, const char *id, const struct entry *to)
 	e->as_in_table = to->as_in_table;
 	e->unready = to->unready;
 	e->patience = to->patience;
+	e->replaces = to->replaces;
+	e->held_until = to->unready ? to->held_until : 0;
 	e->listed = true;
 }
 
@@ -117,6 +125,7 @@ static void take_readiness(struct results *r, const struct json_value *results)
 		if (e && ready) {
 			e->unready = ready->kind != JSON_TRUE;
 			e->patience = 0;
+			e->held_until = 0;
 		}
 	}
 }
@@ -130,23 +139,34 @@ static bool has_started(const struct json_value *app, const struct json_value *t
 		       result_of(task) == WEIGHT_HEALTHY);
 }
 
+static bool stays_unready(const struct results *r, const struct entry *old, bool superseded)
+{
+	return old && old->unready && (superseded || r->now < old->held_until);
+}
+
 void results_take_app(struct results *r, const char *id, const struct json_value *app)
 {
 	const struct json_value *tasks = json_member(app, "tasks");
 	const struct json_value *readiness = json_member(app, "readinessCheckResults");
-	bool checked = tasks && checks_are_marathons(app), strict = r->has_list;
+	const struct entry *old_app = find(r, id);
+	bool checked = tasks && checks_are_marathons(app), strict = r->has_list, replaces = false;
 	bool has_readiness = has_elements(json_member(app, "readinessChecks"));
-	bool deploying = has_readiness &&
-			 (has_elements(json_member(app, "deployments")) || has_elements(readiness));
+	bool has_deployment = has_elements(json_member(app, "deployments"));
+	bool deploying = has_readiness && (has_deployment || has_elements(readiness));
+	bool awaited = deploying || stays_unready(r, old_app, has_deployment);
+	bool was_awaited = old_app && old_app->unready;
 
-	r->deploying |= deploying;
+	r->deploying |= awaited;
 	set(r, id,
 		&(struct entry){.reason = checked ? WEIGHT_NO_RESULT : WEIGHT_HEALTHY,
-			.unready = deploying});
-	if (!checked && !has_readiness)
+			.unready = awaited,
+			.held_until = old_app && !deploying ? old_app->held_until : 0});
+	if (!checked && !has_readiness && !was_awaited)
 		return;
-	JSON_EACH (task, tasks)
+	JSON_EACH (task, tasks) {
 		strict |= result_of(task) != WEIGHT_NO_RESULT;
+		replaces |= !is_of_deployment(app, task);
+	}
 	JSON_EACH (task, tasks) {
 		const char *task_id = json_text(json_member(task, "id"));
 		const struct entry *old = task_id ? find(r, task_id) : NULL;
@@ -166,7 +186,13 @@ void results_take_app(struct results *r, const char *id, const struct json_value
 			e.patience = old->patience - (old->patience && has_started(app, task));
 		else if (deploying && r->has_list && is_of_deployment(app, task))
 			e.patience = READINESS_PATIENCE;
-		e.unready = e.patience;
+		e.replaces = replaces;
+		e.held_until = old ? old->held_until : 0;
+		/* Once Marathon has killed the old tasks, a hold would leave the application without any. */
+		if (awaited && old && (replaces || !old->replaces))
+			e.unready = stays_unready(
+				r, old, has_deployment && !is_of_deployment(app, task));
+		e.unready |= e.patience > 0;
 		set(r, task_id, &e);
 	}
 	take_readiness(r, readiness);
@@ -180,14 +206,24 @@ void results_finish(struct results *r, uint64_t now)
 		if (e->listed)
 			e->listed_at = now;
 		e->listed = false;
+		if (e->held_until == UINT64_MAX)
+			e->held_until = now + READINESS_HOLD;
 		r->changed |= e->unready != e->was_unready;
 		e->was_unready = e->unready;
 		if (now > e->listed_at + KEPT)
 			drop(r, e);
 	}
+	r->now = now;
 	r->has_list = true;
 	r->was_deploying = r->deploying;
 	r->deploying = false;
+}
+
+void results_hold_unready(struct results *r)
+{
+	for (struct entry *e = r->entries; e; e = e->hh.next)
+		if (e->unready && !e->held_until)
+			e->held_until = UINT64_MAX; /* the next whole list sets the time */
 }
 
 void results_forget(struct results *r)
