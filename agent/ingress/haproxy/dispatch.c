@@ -18,7 +18,8 @@
 /* In the Host header these would pass for a part of a route. */
 #define ODD_HOST "{ req.hdr(host),host_only -m sub / : }"
 #define HAS_ROUTERS " if { var(txn.routers) -m found }"
-#define HAS_GRPC_STATUS " { res.hdr(grpc-status) -m found }\n"
+#define HAS_GRPC_STATUS \
+	" { res.hdr(content-type) -m beg application/grpc } { res.hdr(grpc-status) -m found }\n"
 /* What the inner frontend cannot see: FRONTEND/TLS/PROXIED/OWN_PORT, with 1 for yes. */
 #define HOP_HEADER "vipd-hop"
 /* The longest time that HAProxy takes. The real backend's time-outs decide. */
@@ -259,7 +260,6 @@ static void put_inner_frontend(FILE *out, const struct haproxy_settings *setting
 	fputs("\thttp-response del-header Content-Length"
 	      " if { res.ver 2.0 } { res.hdr(content-type) -m beg application/grpc }\n"
 	      "\thttp-response set-status 204 if { res.ver 2.0 } { status 200 }"
-	      " { res.hdr(content-type) -m beg application/grpc }"
 	      " !{ res.hdr(content-type) -m beg application/grpc-web }" HAS_GRPC_STATUS,
 		out);
 	dispatch_put_logging(out, p);
