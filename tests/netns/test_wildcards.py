@@ -48,6 +48,11 @@ def test_paths_and_options_beside_a_wildcard():
         sites.expose("any:8081", WILD, "--allow=all")
         assert sites.curl("https://admin.example.com/").status == 403
         assert "open to other clients" in sites.vipctl("unexpose", "admin.example.com", status=1)
+        assert f"{SHOP}/api stays open" in sites.expose("any:8081", f"{WILD}/api", "--allow=192.0.2.0/24")
+        assert "would open c.example.com/api" in sites.expose("any:8081", "c.example.com", status=1)
+        for site in "c.example.com/api", "c.example.com":
+            sites.expose("any:8081", site)
+        assert sites.curl("https://c.example.com/api").status == 403
         sites.vipctl("unexpose", WILD)
         wait_until(lambda: sites.curl("https://a.example.com/").status == 404, "it is gone")
         assert "is not for *.example.org" in sites.expose("any:8081", "*.example.org", status=1)

@@ -54,7 +54,8 @@ static bool read_site(
 	name = ret_path ? str_or(after(*ret_host, "*."), *ret_host) : *ret_host;
 	if (strchr(name, '*'))
 		return refuse(
-			"%s: a star can only begin a site's name, as in '*.example.com'", text);
+			"%s: a star can only begin the name of --https, as in '*.example.com'",
+			text);
 	if (strchr(*ret_host, ':'))
 		return refuse("%s: give the host name without a port", text);
 	if (!certificate_is_host(name))

@@ -312,8 +312,8 @@ static void put_entrance(struct planner *p, struct known *k)
 	if (so_far && (old || *so_far->host == '*') && so_far->options.certificate &&
 		!e.options.certificate && !p->request->orders) {
 		e.options.certificate = so_far->options.certificate;
-		remark(p, xasprintf("It keeps --certificate=%s; --certificate=auto ends that.",
-				  e.options.certificate));
+		remark(p, xasprintf("It keeps --certificate=%s%s.", e.options.certificate,
+				  *e.host == '*' ? "" : "; --certificate=auto ends that"));
 	}
 	for (const struct entrance *b = k->x.list; b < k->x.list + k->x.n; b++)
 		if (e.options.allow && !b->options.allow && entrance_is_below(b, &e))
@@ -354,16 +354,50 @@ static void drop_idle_address(struct planner *p, struct known *k)
 	k->x.address = k->x.address6 = NULL;
 }
 
+/* Whether an exact site lets all clients to a path that the wildcard keeps from them. */
+static bool undercuts(
+	const struct exposure *x, const struct entrance *exact, const struct entrance *wild)
+{
+	const struct entrance there = {.host = exact->host, .path = wild->path};
+
+	return *wild->host == '*' && wild->options.allow && !exact->options.allow &&
+	       str_equal(strchrnul(exact->host, '.'), wild->host + 1) &&
+	       (exposure_find(x, &there) ?: exposure_find_above(x, &there)) == exact;
+}
+
+/* `e` is in the list. */
+static bool check_wildcards(
+	struct planner *p, const struct exposure *x, const struct entrance *e, bool is_new)
+{
+	if (*e->host == '*' && !e->options.certificate)
+		return refuse(p,
+			xasprintf("%s needs --certificate=FILE: vipd orders none for a wildcard.\n"
+				  "Get it by certbot's DNS challenge: certbot certonly "
+				  "--dns-PROVIDER -d '%s'",
+				e->host, e->host));
+	for (const struct entrance *b = x->list; b < x->list + x->n; b++)
+		if (is_new && !p->request->opens && undercuts(x, e, b))
+			return refuse(p,
+				xasprintf("this would open %s%s to all, past the --allow of %s.\n"
+					  "Expose that path first, or add --allow=all.",
+					e->host, str_or(b->path, ""), b->host));
+		else if (undercuts(x, b, e))
+			remark(p, xasprintf("%s%s stays open to all, because an exact name wins.",
+					  b->host, str_or(e->path, "")));
+	return true;
+}
+
 static void plan_name(struct planner *p)
 {
 	const struct entrance *e = &p->request->entrance, *old;
 	struct known *k = find_web_pool(p);
+	bool is_new = !exposure_find(&k->x, e);
 
 	if (!check_web(p, k) || !take_address6(p, k) || !take_address(p, k))
 		return;
 	if (leads_back(&k->x, e)) {
-		refuse(p, xasprintf("%s redirects to %s, so clients would go in a circle",
-				  e->redirect, e->host));
+		refuse(p, xasprintf("%s %s to %s, so clients would go in a circle", e->redirect,
+				  *e->host == '*' ? "belongs" : "redirects", e->host));
 		return;
 	}
 	if (p->request->proxies)
@@ -374,14 +408,8 @@ static void plan_name(struct planner *p)
 	old = old ? old : exposure_find_above(&k->x, e);
 	p->plan.vip_so_far = old && old->vip ? xstrdup(old->vip) : NULL;
 	put_entrance(p, k);
-	if (*e->host == '*' && !exposure_find(&k->x, e)->options.certificate) {
-		refuse(p, xasprintf("%s needs --certificate=FILE, because vipd cannot order one "
-				    "for a wildcard.\n"
-				    "Get it by certbot's DNS challenge: certbot certonly "
-				    "--dns-PROVIDER -d '%s'",
-				  e->host, e->host));
+	if (!check_wildcards(p, &k->x, exposure_find(&k->x, e), is_new))
 		return;
-	}
 	if (p->request->everywhere)
 		drop_idle_address(p, k);
 	settle_own(p, k);
@@ -492,8 +520,9 @@ static void plan_removal(struct planner *p, struct known *k, const struct entran
 		return;
 	}
 	if (above)
-		remark(p, xasprintf("It is now a part of %s, which leads to %s.", heir,
-				  entrance_target(above)));
+		remark(p, xasprintf("It is now a part of %s, which leads to %s%s.", heir,
+				  entrance_target(above),
+				  *heir == '*' && k->x.labels ? ", unless a label has it" : ""));
 	leave_others(p, k, e);
 	note_old(p, e);
 	exposure_remove(&k->x, e);
