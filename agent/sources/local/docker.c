@@ -247,7 +247,7 @@ static bool needs_right_network(json_object *networks, const struct instance *i)
 {
 	for (size_t k = 0; k < i->n_ports; k++)
 		if (i->ports[k].protocol == IPPROTO_UDP)
-			return first_entry(networks) && lh_entry_next(first_entry(networks));
+			return first_entry(networks) && first_entry(networks)->next;
 	return false;
 }
 

@@ -130,10 +130,10 @@ static inline struct ip_addr address_at(json_object *o, const char *key, uint8_t
 		       : (struct ip_addr){0};
 }
 
+/* json-c before 0.16 has neither lh_table_head() nor lh_entry_next(). */
 static inline struct lh_entry *first_entry(json_object *o)
 {
-	return json_object_is_type(o, json_type_object) ? lh_table_head(json_object_get_object(o))
-							: NULL;
+	return json_object_is_type(o, json_type_object) ? json_object_get_object(o)->head : NULL;
 }
 
 static inline bool is_gone(json_object *answer)
@@ -143,5 +143,5 @@ static inline bool is_gone(json_object *answer)
 
 /* NOLINTBEGIN(bugprone-macro-parentheses): the first argument is declared */
 #define FOR_ENTRIES(entry, object) \
-	for (struct lh_entry *entry = first_entry(object); entry; entry = lh_entry_next(entry))
+	for (struct lh_entry *entry = first_entry(object); entry; entry = entry->next)
 /* NOLINTEND(bugprone-macro-parentheses) */
