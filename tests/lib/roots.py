@@ -14,3 +14,10 @@ def output(command):
 def run_in_guest(*arguments, guest=(), **environment):
     subprocess.run(["tools/guest", "--timeout", "3000", *guest, "--", sys.executable, "-m", "pytest", "-q", "-p",
                     "no:cacheprovider", *arguments], cwd=REPO, env=os.environ | environment, check=True)
+
+
+def extract(release, root, packages, *options):
+    """Unpacks packages of Debian with all that they depend on, and runs none of their programs."""
+    subprocess.run(["mmdebstrap", "--quiet", "--mode=root", "--variant=extract", "--include=" + ",".join(packages),
+                    '--aptopt=Acquire::Retries "3"', *options, release, root, output("tools/guest --mirror")],
+                   check=True)

@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The build's own hardening gets along with the flags of distributions and developers, under --werror."""
+"""vipd and its hardening get along with the flags of distributions and developers, and with old libraries."""
 import json
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 
 import pytest
+from roots import extract, output
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 pytestmark = pytest.mark.long
@@ -54,3 +56,38 @@ def test_arenas_are_poisoned_with_gcc(tmp_path):
     set_up(tmp_path, ["-Db_sanitize=address"], CC="gcc")
     subprocess.run(["ninja", "-C", tmp_path, "-j2", "tests/unit/test-arena"], check=True)
     subprocess.run([tmp_path / "tests/unit/test-arena"], check=True)
+
+
+def test_the_package_with_the_flags_of_ubuntu(tmp_path, monkeypatch):
+    """Debian's dpkg knows them, apart from the level of FORTIFY. The build runs the unit tests."""
+    (tmp_path / "debian").write_text("Vendor: Debian\n")
+    (tmp_path / "ubuntu").write_text("Vendor: Ubuntu\nParent: Debian\n")
+    monkeypatch.setenv("DPKG_ORIGINS_DIR", str(tmp_path))
+    monkeypatch.setenv("DEB_VENDOR", "Ubuntu")
+    monkeypatch.setenv("DEB_CPPFLAGS_SET", "-Wdate-time -D_FORTIFY_SOURCE=3")
+    assert "-flto" in output("dpkg-buildflags --get CFLAGS")
+    subprocess.run([ROOT / "tests/lib/build_package", tmp_path / "packages"], check=True)
+    assert "-Bsymbolic-functions" in (tmp_path / "packages/build.log").read_text()
+
+
+def test_the_libraries_of_debian_11(tmp_path):
+    """It has the json-c of Ubuntu 22.04. Its glibc and libsystemd are too old, so these come from Debian 12."""
+    root, build, triplet = tmp_path / "root", tmp_path / "build", output("gcc -dumpmachine")
+    extract("bullseye", root, [name for name in output("tools/deps --list build").split() if name.endswith("-dev")])
+    extract("bookworm", tmp_path / "newer", ["libc6-dev", "libsystemd-dev"])
+    libraries = f"{root}/lib/{triplet}:{root}/usr/lib/{triplet}"
+    for name in "pthread", "dl", "rt":  # now parts of libc
+        (root / f"usr/lib/{triplet}/lib{name}.so").unlink()
+    shutil.rmtree(root / "usr/share/doc")
+    subprocess.run(["cp", "-aT", "--remove-destination", tmp_path / "newer", root], check=True)
+    for link in root.rglob("*.so"):
+        if link.is_symlink() and (target := link.readlink()).is_absolute():
+            link.unlink()
+            link.symlink_to(f"{root}{target}")
+    set_up(build, ["--buildtype=plain"], CC=f"gcc --sysroot={root}", LDFLAGS=f"-Wl,-rpath-link,{libraries}",
+           CFLAGS="-Wno-discarded-qualifiers",  # libnl 3.4 lacks some `const`
+           PKG_CONFIG_SYSROOT_DIR=str(root), PKG_CONFIG_LIBDIR=f"{root}/usr/lib/{triplet}/pkgconfig")
+    assert f"{root}/usr/lib/{triplet}/libjson-c.so" in (build / "build.ninja").read_text()
+    subprocess.run(["ninja", "-C", build, "-j2", "agent/vipd", "tools/vipctl", "tests/unit/test-local"], check=True)
+    loader = next(root.glob(f"lib/{triplet}/ld-linux*"))
+    subprocess.run([loader, "--library-path", libraries, build / "tests/unit/test-local"], check=True)
