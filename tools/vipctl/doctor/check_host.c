@@ -73,7 +73,8 @@ void check_modules(const struct facts *f, struct findings *out)
 		return;
 	if (!f->status && f->texts[FACT_UID_MAP] && !strstr(f->texts[FACT_UID_MAP], " 4294967295")) {
 		findings_add(out, SEVERITY_ERROR, "/proc/self/uid_map shows a user namespace",
-			"run vipd in a virtual machine, or on the container's host",
+			"run vipd in a virtual machine or a privileged container, or set "
+			"kernel = none to only offer services",
 			"this is an unprivileged container, in which the kernel refuses IPVS");
 		return;
 	}
@@ -85,8 +86,9 @@ void check_modules(const struct facts *f, struct findings *out)
 		if (have || (!known && !is_ipvs))
 			continue;
 		all = false;
-		fix = xasprintf("modprobe %s; if there is no such module, boot a kernel that has "
-				"it (Debian: linux-image-amd64)",
+		fix = xasprintf("modprobe %s; if there is no such module, install it (Ubuntu: "
+				"linux-modules-extra-$(uname -r); RHEL: kernel-modules-extra), or "
+				"boot the distribution's standard kernel",
 			modules[i].name);
 		findings_add(out, SEVERITY_ERROR,
 			is_ipvs ? "there is no /proc/net/ip_vs"

@@ -417,6 +417,12 @@ static char *delegation(const struct facts *f)
 			"run vipd as vipd.service, with resolved = yes and kernel = ipvs; then "
 			"systemd-resolved asks %s, which resolvectl status %s shows",
 			server, device);
+	if (strstr(conf, "nameserver 127.") && strstr(conf, "NetworkManager"))
+		return xasprintf(
+			"for NetworkManager's dnsmasq: echo 'server=/%s/%.*s#%s' > "
+			"/etc/NetworkManager/dnsmasq.d/vipd.conf; systemctl reload NetworkManager. "
+			"docs/start/dns.md has other resolvers",
+			zone, address, server, port);
 	if (strstr(conf, "nameserver 127."))
 		return xasprintf(
 			"for dnsmasq: printf 'bind-dynamic\\nserver=/%s/%.*s#%s\\n' > "
