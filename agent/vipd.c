@@ -182,15 +182,29 @@ static int check_service_files(const struct config *config)
 	return status;
 }
 
+/* Only the machine's own user namespace maps all user IDs. */
+static bool is_in_user_namespace(void)
+{
+	AUTO_FREE char *map = file_content("/proc/self/uid_map");
+
+	return map && !strstr(map, " 4294967295");
+}
+
 static int run(struct command_line *cl, struct config *config)
 {
 	const struct daemon_options options = {config, load, cl};
+	bool needs_ipvs = !config->observe;
 	int r;
 
 	if (curl_global_init(CURL_GLOBAL_DEFAULT) != 0)
 		return 1;
 	r = daemon_run(&options);
 	curl_global_cleanup();
+	if (r < 0 && needs_ipvs && is_in_user_namespace()) {
+		log_error("this is an unprivileged container, in which the kernel refuses IPVS; "
+			  "use a privileged one, or set kernel = none to only offer services");
+		return 2; /* systemd does not try again */
+	}
 	return r < 0 ? 1 : r;
 }
 

@@ -78,3 +78,21 @@ def test_a_check_does_not_take_the_port_of_a_connection_to_the_vip(cluster):
         assert node.vipd.output().split("service new: ")[1].startswith("healthy")
     finally:
         node.run(["sysctl", "-qw", f"net.ipv4.ip_local_port_range={ports}"])
+
+
+def test_an_unprivileged_container_only_offers_services(cluster):
+    container, client = cluster.nodes
+    unprivileged = ["unshare", "--map-root-user"]
+    (container.dir / "offered").mkdir()
+    (container.dir / "offered/web.conf").write_text("[web]\nvip = 1.2.3.8:80\nport = 8080\n")
+    options = {"masters": None, "key_file": cluster.new_key(), "contacts": client.address}
+    done = container.run([*unprivileged, *container.vipd_command(**options)], check=False)
+    assert done.stderr.count("unprivileged container") == 1 and "kernel = none" in done.stderr
+    assert done.returncode == 2, "after any other failure, systemd starts it again"
+    done = container.run(["setpriv", "--bounding-set=-net_admin", *container.vipd_command(**options)], check=False)
+    assert done.returncode == 1 and "unprivileged container" not in done.stderr
+
+    container.spawn("web", [HELLOWORLD, "-listen", ":8080", "-host", container.address, "-say-string", "web"])
+    client.start_vipd(**options)
+    container.start_vipd(under=unprivileged, kernel="none", services_dir=container.dir / "offered", **options)
+    wait_until(lambda: used(client).get(container.address) and client.ask("1.2.3.8:80"), "the VIP answers")
