@@ -263,3 +263,47 @@ def test_a_pool_with_the_haproxy_of_the_host(cluster):
 
         machine.run("/opt/vipd/install --purge")
         assert cluster.master.connect_error(address) and files(machine) == machine.before
+
+
+# Stand-ins, which keep the policy in two files. restorecon notes the rule that the pools' folder gets.
+SELINUX = {
+    "getsebool": 'state=$(cat /root/$1) && echo "$1 --> $state"',
+    "setsebool": '[ $1 = -P ] && [ ! -e /root/broken ] && echo $3 >/root/$2',
+    "restorecon": '[ "$2" != /var/lib/vipd-ingress ] || cp /root/rules /root/label',
+    "semanage": """case "$*" in
+        "fcontext -l -C") cat /root/rules ;;
+        "fcontext -a -t "*) [ ! -s /root/rules ] && echo "$5 $4" >/root/rules ;;
+        "fcontext -d "*) grep -qF "$3 " /root/rules && : >/root/rules ;;
+        *) false ;;
+        esac""",
+}
+
+
+def test_selinux_is_set_up_and_restored(cluster):
+    rule = "/var/lib/vipd-ingress(/.*)? haproxy_var_lib_t"
+    with booted(cluster, "VIPD_ROOT_HAPROXY") as machine:
+        def policy():
+            return [machine.path(f"/root/{name}").read_text().strip() for name in ("haproxy_connect_any", "label")]
+
+        for program, script in SELINUX.items():
+            install = shadow(machine, program, f"{script}\nexit") + " " + INSTALL
+        assert "SELinux" not in machine.run(f"{install} --ingress").stdout, "it is off"
+        assert machine.show("vipd-ingress", "NoNewPrivileges") == "yes"
+
+        machine.run("cd /root && echo off >haproxy_connect_any && touch rules label && mv bin/semanage .")
+        assert_refused(machine, f"{install} --ingress", "need the program semanage")
+        machine.run(f"mv /root/semanage /root/bin && {install}")
+        assert policy() == ["off", ""], "an upgrade allows nothing new"
+
+        failed = machine.run(f"touch /root/broken && {install} --ingress", check=False)
+        assert failed.returncode == 1 and "setsebool failed" in failed.stderr
+        said = failed.stdout + machine.run(f"rm /root/broken && {install} --ingress && {install}").stdout
+        assert all(word in said for word in ("NoNewPrivileges", "haproxy_var_lib_t", "haproxy_connect_any"))
+        assert policy() == ["on", rule] and machine.show("vipd-ingress", "NoNewPrivileges") == "no"
+        machine.run(f"{install} --remove")
+        assert policy() == ["off", ""]
+
+        machine.run(f"echo on >/root/haproxy_connect_any && echo '{rule}' >/root/rules")
+        machine.run(f"{install} --ingress && {install} --purge")
+        assert policy() == ["on", rule], "what the operator has set stays"
+        assert files(machine) == machine.before
