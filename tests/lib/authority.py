@@ -4,6 +4,8 @@ import json
 import pathlib
 import sys
 
+from optional import needs
+
 # Seconds; vipd renews after two thirds of it.
 VALIDITY = 45
 RUDE = pathlib.Path(__file__).parents[1] / "standin" / "rude_authority.py"
@@ -13,6 +15,7 @@ class Authority:
     """Pebble, and a DNS server that it asks for hosts, on the clients' node."""
 
     def __init__(self, cluster, validity=None, node=None):
+        needs("pebble")
         self.cluster, self.node, self.dir = cluster, node or cluster.master, cluster.dir
         self.url = f"https://{self.node.address}:14000/dir"
         certificate = self.own_certificate = self.dir / "pebble.pem"

@@ -5,6 +5,7 @@ import subprocess
 import tempfile
 
 from cluster import ip, wait_until
+from optional import needs
 
 GATEWAY, ADDRESS = "172.17.0.1", "172.17.0.2"
 # Ends with 0 if each of its arguments resolves 20 times.
@@ -47,6 +48,7 @@ class Container:
 
     def assert_resolves(self, *names):
         """With the bridge as the only name server: by musl, and by glibc."""
+        needs("musl-gcc")
         with tempfile.TemporaryDirectory() as folder:
             conf, musl = pathlib.Path(folder, "resolv.conf"), pathlib.Path(folder, "look-up")
             conf.write_text(f"nameserver {GATEWAY}\noptions timeout:2\n")

@@ -17,7 +17,7 @@ from cluster import wait_until
 PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs" / "sources/databases.md"
 # The files that the manual of release 0.3.0 told users to write. Their checks have no word for "standby".
 OWN_CHECKS = pathlib.Path(__file__).with_name("own_checks")
-PG = pathlib.Path("/usr/lib/postgresql/15/bin")
+PG = max(pathlib.Path("/usr/lib/postgresql").glob("*/bin/postgres"), default=pathlib.Path("/missing/postgres")).parent
 
 # `kind` is "new" or "open" (the connection), `outcome` "written", "readonly" or "failed", `server` an address or "-".
 Write = collections.namedtuple("Write", "time kind outcome server")

@@ -7,6 +7,8 @@ import socket
 import subprocess
 import threading
 
+from optional import needs
+
 PORT = 62080
 CLONE_NEWNET = 0x40000000
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -59,6 +61,7 @@ def metrics(netns):
     """All samples of /metrics, {"name{labels}": value}, after promtool had nothing to say about them."""
     status, headers, text = get(netns, "/metrics")
     assert status == 200 and headers["Content-Type"].startswith("text/plain; version=0.0.4")
+    needs("promtool")
     check = subprocess.run(["promtool", "check", "metrics"], input=text, text=True, capture_output=True)
     assert check.returncode == 0 and not check.stderr, check.stderr
     return {line.rpartition(" ")[0]: float(line.rpartition(" ")[2])

@@ -13,6 +13,7 @@ import subprocess
 import urllib.parse
 
 from cluster import REPO, Process, wait_until
+from optional import needs
 from port import get
 
 ALERTS = REPO / "agent" / "monitoring" / "vipd-alerts.yml"
@@ -28,6 +29,7 @@ scrape_configs: [{{job_name: vipd, static_configs: [{{targets: {targets}}}]}}]
 class Prometheus:
     def __init__(self, directory, netns, targets=(), text=None):
         """`text` is another configuration."""
+        needs("prometheus")
         directory = pathlib.Path(directory)
         self.netns = netns
         rules = directory / "alerts.yml"

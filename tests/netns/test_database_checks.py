@@ -2,6 +2,7 @@
 """Each answer of the checks that come with vipd, with Debian's servers. run-check runs a check once, as vipd does.
 Patroni is a stand-in here; tests/kernel/test_failover.py has the real one."""
 import json
+import platform
 import shutil
 import signal
 import socket
@@ -207,7 +208,7 @@ def test_pgbouncer_without_its_server(hosts):
         "[databases]\n* = host=127.0.0.1 port=5432\n[pgbouncer]\nlisten_addr = *\nlisten_port = 6432\n"
         f"unix_socket_dir =\nauth_type = md5\nauth_file = {home}/users\nserver_login_retry = 3\n")
     pg.start(a)
-    a.spawn("pooler", [*pg.AS_USER, "env", f"LD_LIBRARY_PATH={home}/usr/lib/x86_64-linux-gnu",
+    a.spawn("pooler", [*pg.AS_USER, "env", f"LD_LIBRARY_PATH={home}/usr/lib/{platform.machine()}-linux-gnu",
                        home / "usr/sbin/pgbouncer", home / "ini"])
     a.configure("postgres", "password = wrong")
     a.expect(NO_LOGIN, *check)

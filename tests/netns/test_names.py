@@ -14,6 +14,7 @@ import time
 import pytest
 from cluster import REPO, VIPCTL, wait_until
 from container import Container
+from optional import needs
 from timing import in_time, unless_stalled
 
 pytestmark = pytest.mark.overlay(nodes=1, ipv6="yes", node_address6="fd00:9::1")
@@ -50,6 +51,7 @@ def node(overlay):
 
 
 def client(n, *command):
+    needs(command[0])
     done = subprocess.run(["nsenter", f"--net=/run/netns/{n.netns}", *command], text=True, capture_output=True,
                           stdin=subprocess.DEVNULL, timeout=30)
     return done.stdout + done.stderr

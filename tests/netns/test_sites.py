@@ -11,6 +11,7 @@ import pytest
 import sites as world
 from authority import Authority
 from cluster import Cluster, wait_until
+from optional import needs
 from public import reloads
 from sites import DAY, SHOP
 
@@ -129,6 +130,7 @@ def test_redirects_names_and_sizes(sites):
 
 
 def test_an_upload_by_http2_does_not_wait_for_each_64_kb(sites):
+    needs("nghttp")
     said = sites.client.run(["nghttp", "-nv", "-H", f":authority: {SHOP}", f"https://{sites.public.address}/"]).stdout
     assert "SETTINGS_INITIAL_WINDOW_SIZE(0x04):4194304" in said
 
