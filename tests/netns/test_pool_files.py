@@ -114,6 +114,7 @@ def test_the_kernel_agrees_about_what_haproxy_may_read(folder, rng):
     assert len(verdicts) == 2
 
 
+@pytest.mark.quick
 def test_a_pool_that_names_a_file_of_roots_costs_only_itself(folder):
     """A new one never runs. One that vipd finds at its start, as after an upgrade, is stopped until that is mended."""
     with Cluster(nodes=2) as c:

@@ -14,6 +14,7 @@ def apps(sites, url):
     return {sites.seen(f"https://{url}", *method)["app"] for method in ([], ["-d", "order"])}
 
 
+@pytest.mark.quick
 def test_a_wildcard_gets_what_no_exact_name_takes():
     with world.started() as sites:
         sites.run_app("any", 8081)
