@@ -12,6 +12,7 @@ import pytest
 from cluster import Cluster, wait_until
 from overlay import VIPCTL
 from public import Public
+from sites import Signer
 
 REFUSAL = "which the user haproxy may not read"
 SERVE = "http-request return status 200 content-type text/plain file "
@@ -92,6 +93,12 @@ def test_nor_does_a_detour(folder, line, words):
 def test_other_words_are_no_files(folder, line):
     write(folder / "key")
     assert check(folder, line) == ""
+
+
+def test_a_private_copy_beside_a_certificate_does_no_harm(folder):
+    write(folder / "site", "".join(Signer().issue("example.com")), 0o644)
+    write(folder / "site.bak")
+    assert check(folder, "bind :81 ssl crt /@@/site") == ""
 
 
 def test_the_kernel_agrees_about_what_haproxy_may_read(folder, rng):

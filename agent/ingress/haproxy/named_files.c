@@ -50,8 +50,8 @@ static void check_file(struct search *s, const char *name)
 			"into /etc/vipd/secrets, and name it there");
 }
 
-/* Those whose path begins with `start`. */
-static void check_files_like(struct search *s, const char *start)
+/* Those whose path begins with `start`, and goes on like the pattern `rest`. */
+static void check_files_like(struct search *s, const char *start, const char *rest)
 {
 	const char *name = strrchr(start, '/') + 1;
 	AUTO_FREE char *folder = xstrndup(start, (size_t)(name - start));
@@ -60,22 +60,22 @@ static void check_files_like(struct search *s, const char *start)
 	for (const struct dirent *e; dir && !s->error && (e = readdir(dir));) {
 		AUTO_FREE char *path = xasprintf("%s%s", folder, e->d_name);
 
-		if (str_starts_with(e->d_name, name))
+		if (str_starts_with(e->d_name, name) && is_like(rest, e->d_name + strlen(name)))
 			check_file(s, path);
 	}
 	if (dir)
 		closedir(dir);
 }
 
-/* HAProxy also reads all files of a folder, and those beside a certificate, such as NAME.key. */
+/* HAProxy also reads all files of a folder, and some beside a certificate. */
 static void check_certificates(struct search *s, const char *name)
 {
 	const char *root = *name == '/' ? "" : "/";
 	AUTO_FREE char *within = xasprintf("%s%s/", root, name);
-	AUTO_FREE char *beside = xasprintf("%s%s.", root, name);
+	AUTO_FREE char *beside = xasprintf("%s%s", root, name);
 
-	check_files_like(s, within);
-	check_files_like(s, beside);
+	check_files_like(s, within, "*");
+	check_files_like(s, beside, "+(.@(key|ocsp|issuer|sctl|rsa|ecdsa|dsa))");
 }
 
 /* As in "map(FILE)" and "jwt_verify(RS256,FILE)". */
