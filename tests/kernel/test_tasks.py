@@ -311,7 +311,8 @@ def test_a_task_stays_unready_when_marathon_fails_over(cluster, sign):
         wait_until(lambda: node.status()["marathon"]["subscribed"], "vipd follows the events")
         marathon.set(events="close")
         wait_until(lambda: not node.status()["marathon"]["subscribed"], "the events have ended")
-    marathon.set(leader="self", apps=[app])
+    # Once vipd has seen the deployment after the sign, a list without it would be its ordinary end.
+    marathon.set(leader="self", apps=[app if sign == "no leader" else {**stuck, "readinessCheckResults": []}])
     marathon.wait_read()
     assert used(node) == [0]
     marathon.tell(stuck)
