@@ -62,13 +62,17 @@ def stays(condition, seconds):
         time.sleep(0.05)
 
 
+def wait_listening(*nodes):
+    """Both tasks are also used while neither is known to listen."""
+    wait_until(lambda: all([b["listening"] for vip in n.api("/v1/table") for b in vip["backends"]] == ["listening"] * 2
+                           for n in nodes), "all know that both listen")
+
+
 def deploy_checked(cluster, client, **more):
     tasks = deploy(cluster, health_check=True, **more)
     for task in tasks:
         cluster.control("health", task=task, healthy=True)
-    # Both are also used while neither is known to listen.
-    wait_until(lambda: all([b["listening"] for vip in n.api("/v1/table") for b in vip["backends"]] == ["listening"] * 2
-                           for n in cluster.nodes), "all know that both listen")
+    wait_listening(*cluster.nodes)
     wait_used(client, [0, 1], f"{more.get('protocol', 'tcp')} {VIP}")
     return tasks
 
@@ -281,6 +285,7 @@ def test_a_task_gets_nothing_before_it_is_ready_in_marathon(cluster):
     marathon, node = Marathon(cluster), cluster.master
     node.start_vipd(marathon=marathon.url)
     tasks = deploy(cluster)
+    wait_listening(node)
     wait_used(node, [0, 1])
     app = {"id": "/web", "readinessChecks": [{"name": "r"}], "tasks": [{"id": t} for t in tasks]}
     results = [{"taskId": tasks[1], "ready": False}]
@@ -297,8 +302,10 @@ def test_a_task_stays_unready_when_marathon_fails_over(cluster, sign):
     marathon.set(events="close" if sign == "no leader" else "ok")
     node.start_vipd(marathon=marathon.url)
     tasks = deploy(cluster)
+    wait_listening(node)
     wait_used(node, [0, 1])
-    app = {"id": "/web", "readinessChecks": [{"name": "r"}], "tasks": [{"id": t} for t in tasks]}
+    app = {"id": "/web", "version": "1", "readinessChecks": [{"name": "r"}],
+           "tasks": [{"id": task, "version": str(i)} for i, task in enumerate(tasks)]}
     stuck = {**app, "deployments": [{"id": "d"}], "readinessCheckResults": [{"taskId": tasks[1], "ready": False}]}
     marathon.tell(stuck)
     wait_used(node, [0])
