@@ -141,10 +141,10 @@ def test_an_agent_that_refuses_the_login_is_asked_seldom(cluster):
 
     def calls(node):
         return cluster.control("agent_calls")["calls"][node.address]
-    wait_until(lambda: calls(refusing), "the agent has refused")
-    before = calls(other)
+    wait_until(lambda: calls(refusing) and calls(other) > 1, "the agent has refused, and the tasks are no news")
+    before, refusals = calls(other), calls(refusing)
     wait_until(lambda: calls(other) >= before + 3, "the other agent is asked again and again")
-    assert calls(refusing) == 1
+    assert calls(refusing) == refusals
     cluster.start_agents([refusing])
     refusing.vipd.send(signal.SIGHUP)
     wait_until(lambda: not refusing.status()["mesos_agent"]["error"], "a reload ends the pause", 30)
