@@ -95,6 +95,13 @@ def test_other_words_are_no_files(folder, line):
     assert check(folder, line) == ""
 
 
+def test_nor_does_a_name_of_the_greatest_length(folder):
+    write(folder / "key")
+    page = write(folder / "page", f"%[path,map({folder}/key)]\n", 0o644)
+    assert REFUSAL in check(folder, SERVE.replace("file", "lf-file") + str(page).rjust(4095, "/"))
+    assert check(folder, SERVE.replace("file", "string") + "text/" * 1000) == ""
+
+
 def test_a_private_copy_beside_a_certificate_does_no_harm(folder):
     write(folder / "site", "".join(Signer().issue("example.com")), 0o644)
     write(folder / "site.bak")
@@ -123,7 +130,7 @@ def test_the_kernel_agrees_about_what_haproxy_may_read(folder, rng):
 
 @pytest.mark.quick
 def test_a_pool_that_names_a_file_of_roots_costs_only_itself(folder):
-    """A new one never runs. One that vipd finds at its start, as after an upgrade, is stopped until that is mended."""
+    """A new one never runs. One that vipd finds at its start, as after an upgrade, is stopped until that is fixed."""
     with Cluster(nodes=2) as c:
         public = Public(c, kernel="none")
         public.start_nodes()

@@ -12,6 +12,9 @@
 
 #include "agent/base/util.h"
 
+/* Bytes of existing folders in a name. Near PATH_MAX, HAProxy could open a file that vipd fails to look at. */
+#define FOLDERS_MAX (PATH_MAX / 2)
+
 struct user {
 	uid_t id;
 	int n_groups; /* 0: there is no such user */
@@ -95,8 +98,6 @@ enum reach reach_of(const struct haproxy_settings *settings, const char *name)
 	AUTO_FREE char *steps = xstrdup(name), *at = xstrdup("/");
 	struct stat st;
 
-	if (strlen(name) >= PATH_MAX)
-		return REACH_OPEN;
 	for (char *rest = steps; rest;) {
 		AUTO_FREE char *next = xasprintf("%s/%s", at, strsep(&rest, "/"));
 		bool climbs = rest && (strstr(rest, "../") || str_ends_with(rest, ".."));
@@ -110,7 +111,7 @@ enum reach reach_of(const struct haproxy_settings *settings, const char *name)
 			return REACH_OPEN;
 		if (!climbs && is_in(at, settings->folder))
 			return REACH_FOLDER;
-		if (rest && is_in(at, "/proc"))
+		if (rest && (rest - steps > FOLDERS_MAX || is_in(at, "/proc")))
 			return REACH_PRIVATE;
 	}
 	if (stat(at, &st) < 0 || S_ISDIR(st.st_mode) || S_ISSOCK(st.st_mode) || may_read(at))
