@@ -8,7 +8,7 @@ import pathlib
 import re
 import sys
 
-CELL_WORDS, GUIDE_WORDS, ARCHITECTURE_WORDS = 40, 21000, 4000
+CELL_WORDS, GUIDE_WORDS, ARCHITECTURE_WORDS = 40, 24000, 4000
 # This one may repeat times of the reference.
 FAILURES = "docs/ideas/failures.md"
 

@@ -174,11 +174,12 @@ def wait_forgotten(node, what):
 
 
 @pytest.mark.overlay(nodes=5)
+@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
 def test_a_host_that_stays_on_is_forgotten_when_nothing_uses_it(overlay):
-    """The second node runs the last release, if git has that."""
+    """The second node runs the last release."""
     a, old, purged, moved, idle = overlay.nodes
     start(a, purged, moved, idle)
-    start(old, **({"program": LAST_VIPD} if LAST_VIPD else {}))
+    start(old, program=LAST_VIPD)
     wait_cluster(overlay.nodes)
     close_port(overlay, idle, a)
     assert vipctl(a, "drain", purged.address).returncode == 0

@@ -11,14 +11,20 @@ import pytest
 from cluster import VIPCTL, VIPD, wait_until
 from masters import Masters
 from port import metrics
-from releases import LAST_VIPD, VIPD_0_1, VIPD_0_2, VIPD_0_3, VIPD_0_4
+from releases import LAST_VIPD, VIPD_0_1, VIPD_0_2, VIPD_0_3, VIPD_0_4, VIPD_0_5
 from services import NAME, REDIS, Services, new_boot, resolve
 from timing import in_time
 
+
+def earlier(program, name, *marks):
+    return pytest.param(program, id=name,
+                        marks=[pytest.mark.skipif(not program, reason="git does not have that release"), *marks])
+
+
 # 0.3.0 ignores the files of changes.
-downgrades = pytest.mark.parametrize("older", [LAST_VIPD, pytest.param(VIPD_0_4, marks=pytest.mark.long),
-                                               pytest.param(VIPD_0_3, marks=pytest.mark.long)],
-                                     ids=["last", "0.4", "0.3"])
+SINCE_0_3 = [earlier(LAST_VIPD, "last"), earlier(VIPD_0_5, "0.5", pytest.mark.long),
+             earlier(VIPD_0_4, "0.4", pytest.mark.long), earlier(VIPD_0_3, "0.3", pytest.mark.long)]
+downgrades = pytest.mark.parametrize("older", SINCE_0_3)
 
 
 @pytest.fixture
@@ -131,7 +137,7 @@ def test_a_large_memory_keeps_its_changes_over_a_crash_and_a_downgrade(overlay, 
     for file in files:
         with (client.dir / f"{file}.changes").open("a") as f:
             f.write("0123456789abcdef 00000100\ntorn")
-    for program in VIPD, older or VIPD:
+    for program in VIPD, older:
         services.start(client, program=program)
         services.wait(servers[:1], "late.vip.internal:80", nodes=[client])
         client.stop()
@@ -367,7 +373,7 @@ def test_a_large_table_keeps_its_changes_over_a_crash_and_a_downgrade(overlay, s
     for n in overlay.nodes:
         with (n.dir / "table.changes").open("a") as f:
             f.write("0123456789abcdef 00000100\ntorn")
-        for program in VIPD, older or VIPD:
+        for program in VIPD, older:
             services.start(n, program=program, **m.options)
             m.wait_all_hold(2, [n])
             n.stop()
@@ -398,11 +404,7 @@ def test_a_table_that_is_too_old_or_damaged_is_not_used(overlay, services):
         node.stop()
 
 
-@pytest.mark.skipif(not (LAST_VIPD and VIPD_0_1), reason="git does not have the earlier releases")
-@pytest.mark.parametrize("release", [LAST_VIPD, pytest.param(VIPD_0_4, marks=pytest.mark.long),
-                                     pytest.param(VIPD_0_3, marks=pytest.mark.long),
-                                     pytest.param(VIPD_0_2, marks=pytest.mark.long), VIPD_0_1],
-                         ids=["last", "0.4", "0.3", "0.2", "0.1"])
+@pytest.mark.parametrize("release", [*SINCE_0_3, earlier(VIPD_0_2, "0.2", pytest.mark.long), earlier(VIPD_0_1, "0.1")])
 @pytest.mark.parametrize("old_publishes", [True, False], ids=["old publishes", "new publishes"])
 @pytest.mark.overlay(nodes=3)
 def test_tasks_and_services_in_a_cluster_of_two_releases(overlay, services, old_publishes, release):

@@ -27,7 +27,7 @@ def test_output_is_compared(shown, missing):
     ("dev/a.md", f"| a | {'word ' * 41}|", ""),
     ("start/a.md", "Wait 15 s.", "docs/start/a.md:1: '15 s' belongs"),
     ("start/a.md", "`up 15 s`\n```\nup 15 s\n```", ""),
-    ("start/a.md", "word " * 21000, "has 21001 words")], ids=range(6))
+    ("start/a.md", "word " * 24000, "has 24001 words")], ids=range(6))
 def test_limits(tmp_path, page, text, problem):
     for name, content in ("ARCHITECTURE.md", "Map"), ("docs/README.md", "Manual"), (f"docs/{page}", text):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)

@@ -8,19 +8,22 @@ events that happen instead, without an upgrade.
 import os
 import pathlib
 import shutil
+import subprocess
 
 import pytest
 import vms
 from cluster import REPO
 from roots import output, run_in_guest
 
-LAST_RELEASE = "a7741bd"
+LAST_RELEASE = "db8af42"
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("variant", ["files", "mesos"])
 def test_week(variant):
     seed, release = os.environ.get("VIPD_SEED") or "1", os.environ.get("VIPD_WEEK_RELEASE")
+    if not release and subprocess.run(["git", "cat-file", "-e", LAST_RELEASE], cwd=REPO).returncode:
+        pytest.skip("git does not have the last release")
     folder = pathlib.Path(os.environ.get("VIPD_RESULTS") or REPO / "build") / f"week-{variant}-{seed}"
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True)
