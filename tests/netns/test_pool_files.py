@@ -78,6 +78,9 @@ def test_no_spelling_names_a_file_of_roots(folder, raw):
     (SERVE + "/@@/later/../site.key", REFUSAL), ("acl a path -f opt@/@@/site.key", REFUSAL),
     ("a-new-keyword /@@/site.key", REFUSAL), (SERVE + '"/@@/site${NONE-.key}"', "variable"),
     (HEADER + "%[path,jwt_verify(RS256,/@@/site.key)]", REFUSAL), ("crt-store x", "another section"),
+    ("no global", "another section"), (" default\tbackend x", "another section"), ("no global#", "another section"),
+    ("no 'global'", "has a quote"), ("default glo\\x62al", "has a quote"), ("'no' global", "has a quote"),
+    ("namespace_list", "another section"), ("healthcheck x", "another section"),
 ])
 def test_nor_does_a_detour(folder, line, words):
     write(folder / "site", mode=0o644)
@@ -89,6 +92,7 @@ def test_nor_does_a_detour(folder, line, words):
     "http-request deny if { path_beg /root /@@/key /proc/self }", "acl bad url -m sub -i @@/key ../",
     "http-request replace-path ^/../(.*)$ /\\1", HEADER + "root", HEADER + "'$5'", HEADER + "%[env(TOKEN)]",
     "http-request redirect location /", "log /dev/log local0", "option forwardfor # see /@@/key",
+    "no option http-server-close", "no log",
 ])
 def test_other_words_are_no_files(folder, line):
     write(folder / "key")

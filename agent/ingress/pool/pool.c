@@ -90,20 +90,40 @@ static const char *check_raw(const char *text)
 	return NULL;
 }
 
+/* A comment ends a word, too. */
+static size_t word_length(const char *word)
+{
+	return strcspn(word, " \t#");
+}
+
+static bool is_word(const char *text, const char *word)
+{
+	return word_length(text) == strlen(word) && str_starts_with(text, word);
+}
+
+/* HAProxy skips "no" and "default" before a line's keyword. It complains about "no global", but enters that section. */
+static const char *find_keyword(const char *line)
+{
+	for (;; line += word_length(line)) {
+		line += strspn(line, " \t");
+		if (!is_word(line, "no") && !is_word(line, "default"))
+			return line;
+	}
+}
+
 /* A whole line, which must stay in its section, too. HAProxy removes quotes and backslashes before it looks for sections. */
 static const char *check_line(const char *text)
 {
 	static const char *const sections[] = {"backend", "cache", "defaults", "fcgi-app",
 		"frontend", "global", "http-errors", "listen", "log-forward", "mailers", "peers",
 		"program", "resolvers", "ring", "userlist",
-		"acme", "crt-store", "log-profile", "traces"};
-	const char *word = text + strspn(text, " \t");
-	size_t n = strcspn(word, " \t#"); /* a comment ends the word, too */
+		"acme", "crt-store", "healthcheck", "log-profile", "namespace_list", "traces"};
+	const char *word = find_keyword(text);
 
-	if (strcspn(word, "\"'\\$") < n)
-		return "has a quote, a backslash or $ in its first word";
+	if (strcspn(word, "\"'\\$") < word_length(word))
+		return "has a quote, a backslash or $ in its keyword";
 	for (size_t i = 0; i < ARRAY_SIZE(sections); i++)
-		if (strlen(sections[i]) == n && strncmp(word, sections[i], n) == 0)
+		if (is_word(word, sections[i]))
 			return "begins another section of HAProxy's configuration";
 	return check_raw(text);
 }
