@@ -51,6 +51,7 @@ struct feed {
 	nsec_t heartbeat;
 	enum feed_mode mode;
 	char *own; /* base URL of this node's own master; NULL: none */
+	char *settings; /* request_settings() at the start, or at the last reload */
 	/* the attempt under way */
 	bool streaming;    /* for a subscription */
 	bool doubted;      /* /state had no agents: GET_STATE says whether that is true */
@@ -620,6 +621,26 @@ void feed_restart(struct feed *f)
 	begin_poll(f);
 }
 
+/* The settings that say whom a request asks, and as who. Caller frees. */
+static char *request_settings(const struct config *c)
+{
+	AUTO_FREE char *masters = config_get(c, "masters");
+
+	return xasprintf("%s\n%s\n%s\n%s\n%d\n%s\n%s\n%s", masters, c->tls_ca, c->tls_cert, c->tls_key,
+		c->tls_verify, c->auth_token_file, c->auth_basic_file, c->service_account_file);
+}
+
+void feed_reload(struct feed *f)
+{
+	AUTO_FREE char *before = STEAL(f->settings);
+
+	f->settings = request_settings(f->config);
+	if (str_equal(before, f->settings))
+		feed_kick(f);
+	else
+		feed_restart(f);
+}
+
 void feed_set_own(struct feed *f, const char *url)
 {
 	if (f->file || strcmp(str_or(f->own, ""), str_or(url, "")) == 0)
@@ -679,6 +700,7 @@ int feed_new(sd_event *loop, const struct config *config, const struct vip_table
 
 	f->loop = sd_event_ref(loop);
 	f->config = config;
+	f->settings = request_settings(config);
 	f->handler = *handler;
 	r = sd_event_add_time_relative(
 		loop, &f->timer, CLOCK_MONOTONIC, 0, TIMER_ACCURACY, on_timer, f);
@@ -705,6 +727,7 @@ struct feed *feed_free(struct feed *f)
 	sd_event_source_disable_unref(f->silence);
 	free(f->attempt_url);
 	free(f->own);
+	free(f->settings);
 	free(f->url);
 	free(f->error);
 	free(f->lost);

@@ -80,8 +80,10 @@ int feed_new(sd_event *loop, const struct config *config, const struct vip_table
 	const struct feed_handler *handler, struct feed **ret);
 struct feed *feed_free(struct feed *f); /* takes NULL; returns NULL */
 const struct feed_stats *feed_stats(const struct feed *f); /* takes NULL */
-/* Polls now instead of waiting for the interval (after a reload). */
+/* Polls now instead of waiting for the interval. */
 void feed_kick(struct feed *f);
+/* The same after a reload. If the masters, TLS or the credentials have changed, the poll or subscription under way ends. */
+void feed_reload(struct feed *f);
 /* The next document or subscription begins now, whatever is known: other tasks matter than before. */
 void feed_restart(struct feed *f);
 /* A host name was resolved, or tasks publish something else: the table of the last document may be another one now. */

@@ -261,8 +261,11 @@ void own_tasks_set_table(struct own_tasks *o, const struct vip_table *table)
 
 void own_tasks_reload(struct own_tasks *o)
 {
-	if (o && !o->asking)
-		timer_at(o->timer, now_ns());
+	if (!o)
+		return;
+	request_drop(o->requester);
+	o->asking = false;
+	timer_at(o->timer, now_ns());
 }
 
 const char *own_tasks_get_agent(const struct own_tasks *o, const char **ret_error)

@@ -484,7 +484,7 @@ void mesos_source_reload(struct mesos_source *m)
 		return;
 	publisher_update(m->publisher);
 	m->choice.anew = true;
-	feed_kick(m->feed);
+	feed_reload(m->feed);
 }
 
 static int open_feed(struct mesos_source *m)
