@@ -100,7 +100,8 @@ struct dns {
 	sd_event *loop;
 	pthread_t thread;
 	bool running;
-	atomic_bool stopping;
+	atomic_bool stopping, pausing;
+	pthread_barrier_t pause; /* both threads meet there when a pause begins, and when it ends */
 	int wake_fd; /* an eventfd */
 	sd_event_source *wake;
 	/* The thread has it as reader while it handles an event. The main loop has it as writer, and comes first, so a
@@ -627,11 +628,14 @@ static void *serve(void *userdata)
 		pthread_rwlock_rdlock(&d->lock);
 		sd_event_dispatch(d->loop);
 		pthread_rwlock_unlock(&d->lock);
+		if (atomic_exchange(&d->pausing, false)) {
+			pthread_barrier_wait(&d->pause);
+			pthread_barrier_wait(&d->pause);
+		}
 	}
 	return NULL;
 }
 
-/* Only one thread at a time may use an event loop. */
 static void stop_thread(struct dns *d)
 {
 	if (!d->running)
@@ -639,15 +643,26 @@ static void stop_thread(struct dns *d)
 	d->stopping = true;
 	eventfd_write(d->wake_fd, 1);
 	pthread_join(d->thread, NULL);
-	d->running = false;
-	d->stopping = false;
+}
+
+/* Only one thread at a time may use an event loop. The thread only pauses, since a busy host may not let a new one start. */
+static void change_listeners(struct dns *d, const struct endpoints *listen)
+{
+	d->pausing = true;
+	eventfd_write(d->wake_fd, 1);
+	pthread_barrier_wait(&d->pause);
+	set_listeners(d, listen);
+	pthread_barrier_wait(&d->pause);
 }
 
 void dns_listen(struct dns *d, const struct endpoints *listen)
 {
 	int error;
 
-	stop_thread(d);
+	if (d->running) {
+		change_listeners(d, listen);
+		return;
+	}
 	set_listeners(d, listen);
 	error = pthread_create(&d->thread, NULL, serve, d);
 	d->running = !error;
@@ -748,6 +763,7 @@ int dns_new(const char *zone, struct dns **ret)
 	struct dns *d = xcalloc(1, sizeof(*d));
 	int r;
 
+	pthread_barrier_init(&d->pause, NULL, 2);
 	d->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	r = d->wake_fd < 0 ? -errno : sd_event_new(&d->loop);
 	if (r < 0) {
@@ -823,6 +839,7 @@ struct dns *dns_free(struct dns *d)
 	dns_zone_free(d->zone);
 	sd_event_source_disable_unref(d->wake);
 	cleanup_close(&d->wake_fd);
+	pthread_barrier_destroy(&d->pause);
 	free(d->reachable);
 	sd_event_unref(d->loop);
 	free(d);

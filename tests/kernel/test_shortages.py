@@ -151,3 +151,18 @@ def test_source_ports_run_out(db):
         assert [f["id"] for f in db.public.vipctl("doctor")["findings"] if f["check"] == "ports"] == ["ports-short"]
     db.public.run("sysctl -qw net.ipv4.tcp_tw_reuse=1")
     wait_until(lambda: "ports-short" not in ids(listed(db.public)), "its fix has ended the problem", 20)
+
+
+@pytest.mark.parametrize("server", ["127.0.0.61", "127.0.0.62"], ids=["same address", "another address"])
+def test_names_outlast_a_reload_without_threads(cluster, server):
+    node, conf = cluster.master, cluster.master.dir / "vipd.conf"
+    conf.write_text("")
+    node.start_vipd(config=conf)
+    cluster.deploy("/web", {"VIP_0": "/web:80"})
+    cluster.wait_in_step([node])
+    with no_new_tasks(node.vipd):
+        conf.write_text(f"dns_listen = {server}\n")
+        node.vipd.send(signal.SIGHUP)
+        wait_until(lambda: "reload: done" in node.vipd.output() and node.status(), "vipd has reloaded")
+        address = node.run(f"dig +short @{server} web.marathon.l4lb.thisdcos.directory").stdout.strip()
+        assert f"tcp {address}:80" in node.services()
