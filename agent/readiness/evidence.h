@@ -75,12 +75,13 @@ struct evidence {
 	uint8_t conduct;              /* enum conduct: how it treats its clients */
 	uint8_t agent;                /* enum agent_word: in a current report */
 	bool strangers;               /* it fails peers that it has never answered (clients.h) */
-	bool forced;                  /* its drain holds even if the VIP has no other backend */
-	bool drain_cuts;              /* the time of `drain --cut-after` is up */
-	bool leaving;                 /* it is drained because its host is shutting down */
-	bool in_kernel;               /* it had a weight in the kernel when this vipd started */
-	uint8_t nearness;             /* enum prefer: to this node; only with the option `prefer` */
-	uint8_t role;                 /* enum role; only with the option `primary` */
+	bool may_be_slow; /* it is doubted only because its answers to this node are late */
+	bool forced;      /* its drain holds even if the VIP has no other backend */
+	bool drain_cuts;  /* the time of `drain --cut-after` is up */
+	bool leaving;     /* it is drained because its host is shutting down */
+	bool in_kernel;   /* it had a weight in the kernel when this vipd started */
+	uint8_t nearness; /* enum prefer: to this node; only with the option `prefer` */
+	uint8_t role;     /* enum role; only with the option `primary` */
 };
 
 /* This node's settings. */

@@ -147,6 +147,8 @@ static enum prospect prospect_of(const struct judging *c, const struct evidence 
 {
 	const struct backend_record *b = &chosen->record;
 
+	if (chosen->may_be_slow && !chosen->drained)
+		return PROSPECT_GOOD;
 	if (!b->silent && (b->state == BACKEND_DOUBTED || b->state == BACKEND_ABSENT))
 		return PROSPECT_AWAITED;
 	if (chosen->drained || b->state > BACKEND_DOUBTED || (b->silent && !c->all.affinity))

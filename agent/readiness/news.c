@@ -157,16 +157,33 @@ static enum backend_news news_of(
 	return origin == FROM_OUTSIDE ? NEWS_OPEN : NEWS_NONE;
 }
 
+/* Handshakes count as silent long before an answer has passed a queue. That is enough to prefer an equal backend, but not to take
+ * an address from a name. Returns when the silence has lasted too long for a queue; UINT64_MAX: there is none to time. */
+static nsec_t time_slowness(
+	struct port_memory *m, struct backend_record before, struct evidence *e, nsec_t now)
+{
+	if (e->record.silent && !before.silent) {
+		e->may_be_slow |= before.state == BACKEND_WORKING;
+		m->slow_until = now + HEALTH_PAUSE;
+	}
+	if (e->record.state != BACKEND_DOUBTED || health_is_silent(e->health) ||
+		(e->record.silent && now >= m->slow_until))
+		e->may_be_slow = false;
+	return e->may_be_slow && e->record.silent ? m->slow_until : UINT64_MAX;
+}
+
 nsec_t news_update(struct port_memory *memory, const struct detections *d,
 	const struct judge_options *options, struct evidence *e, nsec_t now)
 {
 	const uint32_t bad = REASONS_CLOSED | REASON_CHECK_FAILS | REASON_QUEUE_HALTED;
+	const struct backend_record before = e->record;
 	enum origin origin = update_port(memory, d, now);
 	nsec_t halted_at = time_stuck(memory, d, now);
 	/* The clients of a pool do not show in the counters of IPVS. */
 	bool lost =
 		d->reachability == UNREACHABLE_FOR_CLIENTS || (now >= halted_at && !d->reported);
 	uint32_t found;
+	nsec_t again;
 
 	if (now >= halted_at && d->reported)
 		memory->word.queue = QUEUE_HALTED;
@@ -186,6 +203,7 @@ nsec_t news_update(struct port_memory *memory, const struct detections *d,
 	if (e->record.state != BACKEND_WORKING && !e->record.silent && !(found & bad) &&
 		!options_or_none(d->backend->options)->primary)
 		e->findings |= REASON_AWAITED;
-	return MIN(halted_at > now ? halted_at : UINT64_MAX,
-		memory->open_at > now ? memory->open_at : UINT64_MAX);
+	again = time_slowness(memory, before, e, now);
+	again = MIN(again, halted_at > now ? halted_at : UINT64_MAX);
+	return MIN(again, memory->open_at > now ? memory->open_at : UINT64_MAX);
 }

@@ -43,6 +43,7 @@ struct port_memory {
 	struct port_word word; /* the last that was heard of the port; at first PORT_AWAITED */
 	nsec_t open_at;        /* when the lack of news becomes "open"; 0: that clock is stopped */
 	nsec_t stuck_since;    /* since when it accepts nothing, if its node does not time that */
+	nsec_t slow_until;     /* until when evidence.may_be_slow outlasts the present silence */
 };
 
 /* Gives the news to rule 1, and updates what the detectors know in `e`. Returns when to call it again; UINT64_MAX: only when

@@ -234,7 +234,8 @@ static void note_change(struct readiness *r, const struct place *p, const struct
 		e->health != before->health || e->conduct != before->conduct ||
 		e->strangers != before->strangers || e->drained != before->drained ||
 		e->forced != before->forced || e->drain_cuts != before->drain_cuts ||
-		e->leaving != before->leaving || e->agent != before->agent)
+		e->leaving != before->leaving || e->agent != before->agent ||
+		e->may_be_slow != before->may_be_slow)
 		note_row(r, p->row, &vip_of(r, p->row)->key);
 }
 

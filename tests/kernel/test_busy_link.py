@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A pool's address stays while a public node's packets wait in a queue. Only guests are sure to have netem."""
+"""A pool's address and a name's stay while a node's packets wait in a queue. Only guests are sure to have netem."""
+import socket
+import struct
 import time
 
 import pytest
-from cluster import Cluster
+from cluster import HELLOWORLD, PATIENCE, Cluster, wait_until
+from namespace import inside
 from public import expose_on_two
 
 ADDRESS = "10.0.0.50"
@@ -28,3 +31,62 @@ def test_the_address_stays(cluster, slow, delay, seconds):
     cluster.wait_members(cluster.nodes)
     assert other.vipd.output().count("this node has the address") == before
     assert cluster.master.ask(f"{ADDRESS}:8080")
+
+
+NAMES = {f"s{port}.vip.internal": port for port in range(8080, 8090)}
+
+
+def six_of(node):
+    """The IPv6 addresses that the names have."""
+    with inside(node.netns):
+        s = socket.socket(type=socket.SOCK_DGRAM)
+    found = {}
+    with s:
+        s.settimeout(PATIENCE)
+        for name in NAMES:
+            labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
+            s.sendto(struct.pack("!6H", 1, 0, 1, 0, 0, 0) + labels + struct.pack("!xHH", 28, 1), ("127.0.0.61", 53))
+            if (answer := s.recv(512))[7]:
+                found[name] = socket.inet_ntop(socket.AF_INET6, answer[-16:])
+    return found
+
+
+@pytest.fixture
+def client(cluster):
+    """Its names have one backend each, in both families, on another host."""
+    client, server = cluster.nodes[:2]
+    for name, port in NAMES.items():
+        server.spawn(name, [HELLOWORLD, "-listen", f":{port}", "-host", server.name, "-say-string", "x"])
+        (server.dir / f"{port}.conf").write_text(f"[s{port}]\nvip = s{port}:80\nport = {port}\n")
+    cluster.vipd_options.update(masters=None, key_file=cluster.new_key(), contacts=server.address)
+    for node in cluster.nodes:
+        node.start_vipd(services_dir=node.dir)
+    cluster.wait_members(cluster.nodes)
+    wait_until(lambda: len(six_of(client)) == len(NAMES), "all names have IPv6")
+    cluster.wait_checked(client)
+    return client
+
+
+@pytest.mark.parametrize("delay", [1500, pytest.param(800, marks=pytest.mark.long)])
+def test_a_name_keeps_ipv6_while_its_client_is_behind_a_queue(client, delay):
+    """A backend gets handshakes if vipd reads the counters between a client's SYN and its answer. The names get their
+    clients one by one, so that this happens to some. The answers to the handshakes are late, too."""
+    def watch(seconds):
+        end = time.monotonic() + seconds
+        while time.monotonic() < end:
+            assert six_of(client) == addresses
+            time.sleep(0.05)
+    addresses = six_of(client)
+    assert client.ask(f"[{min(addresses.values())}]:80")
+    client.run(f"tc qdisc add dev eth0 root netem delay {delay}ms")
+    for address in addresses.values():
+        client.load(f"[{address}]:80", connections=1, rate=1, timeout=PATIENCE)
+        watch(0.6)
+    watch(6)
+
+
+def test_a_name_loses_ipv6_that_does_not_pass(client):
+    name, address = six_of(client).popitem()
+    client.run("ip neigh replace fd00:aa::12 dev eth0 lladdr 02:00:00:00:00:01")
+    client.load(f"[{address}]:80", connections=1, timeout=0.5, may_lose=True)
+    wait_until(lambda: name not in six_of(client), "the name leads to IPv4")
