@@ -21,8 +21,6 @@ SAMPLES = 12
 PORTS = (22, 53, 80, 81)
 HELD = "1.2.4.1"
 A, B = "10.0.0.12", "10.0.0.13"
-# In QEMU it takes a minute. The ring `kernel` runs it in seconds.
-pytestmark = [pytest.mark.long] if os.environ.get("VIPD_KERNEL") == "stock" else []
 
 
 def first_table(p):
@@ -197,11 +195,12 @@ def samples(n_messages, rng):
         return range(n_messages)
     if how:
         return range(rng.randrange(int(how)), n_messages, int(how))
-    # Debian's kernel in QEMU is ten times slower, and there it is about the rules.
-    return sorted(rng.sample(range(n_messages), 1 if has_iptables() else SAMPLES // 2))
+    # Debian's kernel in QEMU is ten times slower.
+    return sorted(rng.sample(range(n_messages), 1 if os.environ.get("VIPD_KERNEL") == "stock" else SAMPLES // 2))
 
 
 @pytest.mark.long
+@pytest.mark.stock
 @pytest.mark.cluster(nodes=3)
 def test_kill_9_between_two_netlink_messages(cluster, rng):
     crashes = Crashes(cluster)

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Where IPVS and firewall rules work together. User-Mode Linux has no NAT: the ring `stock` runs these
-in Debian's own kernel.
+"""Where IPVS and firewall rules work together. The ring `kernel` runs these if its kernel has NAT, and the ring
+`stock` runs the main ones in Debian's own kernel.
 
 Node 1 has a container behind it: a network namespace on a bridge, with addresses that the other nodes have
 no way back to."""
@@ -346,6 +346,7 @@ for turn in range(1, 100):
 
 
 @pytest.mark.long
+@pytest.mark.stock
 def test_open_connections_outlive_every_switch(cluster, router):
     """Connection tracking begins and ends under them, whichever end speaks first afterwards."""
     far = cluster.nodes[1]
@@ -442,6 +443,7 @@ def test_what_the_kernel_does_with_commands():
 
 
 @pytest.mark.long
+@pytest.mark.stock
 def test_containers_of_docker_on_two_hosts():
     """By name, with Docker's rules in place; and one is replaced under load. The demo checks each of its claims."""
     if not os.environ.get("VIPD_DOCKER"):

@@ -122,6 +122,7 @@ def test_a_drain_and_a_cut(own_cluster, masquerade, end):
 
 
 @pytest.mark.long
+@pytest.mark.stock
 def test_the_kernels_filter_lets_the_connections_of_one_vip_through(own_cluster):
     """Only connection tracking knows what the server takes for its client."""
     node, far = own_cluster.nodes
@@ -199,6 +200,7 @@ for port in range(1024, 61024):
 
 @pytest.mark.long
 @pytest.mark.parametrize("name", ["ufw", "firewalld"])
+@pytest.mark.stock
 def test_real_firewalls_on_both_hosts(own_cluster, name):
     node, far = own_cluster.nodes
     with (box_on(node, "") as box, firewall(name, node, ["80/tcp"]), firewall(name, far, ["7000/tcp"]),

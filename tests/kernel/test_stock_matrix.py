@@ -141,7 +141,7 @@ class Site:
 def site(own_cluster):
     """Docker loads br_netfilter, and Nomad asks for it. It changes all bridges, so only a guest gets it here."""
     modprobe = pathlib.Path("/proc/sys/kernel/modprobe").read_text().strip()
-    in_guest = os.environ.get("VIPD_KERNEL") == "stock"
+    in_guest = os.environ.get("VIPD_KERNEL") in ("uml", "stock")
     if in_guest:
         subprocess.run([modprobe, "br_netfilter"], check=True)
     yield Site(own_cluster)
@@ -155,6 +155,7 @@ def offer(site, name, port, protocols=("tcp", "udp")):
         f"[{name}-{p}]\nvip = {name}:80\nport = {port}\nprotocol = {p}\n" for p in protocols))
 
 
+@pytest.mark.stock
 def test_a_process(site):
     """Its own namespace is its host's. By UDP it listens on one address, or it would answer from any."""
     with Container(site.host) as container:

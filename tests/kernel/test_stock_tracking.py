@@ -23,7 +23,7 @@ def resize(limit, buckets):
 
 @pytest.fixture(autouse=True)
 def small_table():
-    if os.environ.get("VIPD_KERNEL") != "stock":
+    if os.environ.get("VIPD_KERNEL") not in ("uml", "stock"):
         pytest.skip("it changes the whole kernel, so it needs a guest")
     before = sizes()
     resize(SMALL, SMALL)

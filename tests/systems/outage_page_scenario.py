@@ -6,7 +6,7 @@ from bare_hosts import DATABASE, FIRST_PAGE, WEBSITE, Shop
 from cluster import wait_until
 from reader import OUTAGE_PAGE, PATIENCE, Reader
 
-# Drops as a firewall does. User-Mode Linux has none.
+# Drops as a firewall does. Debian's User-Mode Linux has none.
 FIREWALL = "ip rule {} to 10.0.0.3 ipproto tcp sport 8080 blackhole"
 
 
