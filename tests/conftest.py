@@ -9,7 +9,9 @@ import pytest
 
 LIB = pathlib.Path(__file__).parent / "lib"
 sys.path.insert(0, str(LIB))
+import crashes  # noqa: E402
 import postmortem  # noqa: E402
+import sanitizers  # noqa: E402
 from cluster import Cluster  # noqa: E402
 from overlay import Overlay  # noqa: E402
 from timing import TooSlow, stalls  # noqa: E402
@@ -20,11 +22,14 @@ def pytest_configure(config):
     config.addinivalue_line("markers", "cluster(nodes=2, **more): what the test's cluster is like")
     config.addinivalue_line("markers", "quick: the main story of its file, so the quick run has it")
     config.addinivalue_line("markers", "long: it is slow, so only the ring `long` runs it")
+    config.addinivalue_line("markers", "stock: a long one that also runs on Debian 12's own kernel")
     config.addinivalue_line("markers", "random: it uses `rng`, so the ring `long` runs it with a new seed")
     config.addinivalue_line("filterwarnings", "error::pytest.PytestUnknownMarkWarning")
     os.environ["CURL_HOME"] = str(LIB)
     os.environ.pop("INVOCATION_ID", None)  # vipctl offer would belong to the unit that runs the tests
     stalls.watch()
+    if sanitizers.ACTIVE:
+        sanitizers.collect_reports()
 
 
 def pytest_itemcollected(item):
@@ -98,22 +103,32 @@ def pytest_runtest_setup(item):
     stalls.reset()
 
 
-def explain_failure(item, call, report):
+def fail_for_crashes(report):
+    """Whatever else has happened in this phase of the scenario. Returns whether there was a crash or a report."""
+    found = crashes.take() + sanitizers.take_reports()
+    if found:
+        report.longrepr = "\n".join(found + [report.longreprtext] * report.failed)
+        report.outcome = "failed"
+    return bool(found)
+
+
+def explain_failure(item, call, report, crashed):
     """Saves what is watched, and tells tally.py by properties of the report where, and whether it was only too slow."""
     if folder := postmortem.save():
         item.user_properties.append(("kept", str(folder)))
     if postmortem.losses:
         report.sections.append(("last lost connections", "\n".join(loss.line for loss in postmortem.losses[-20:])))
     only_slow = call.excinfo and call.excinfo.errisinstance(TooSlow) and all(x.expected for x in postmortem.losses)
-    item.user_properties.append(("failure", "too slow" if only_slow else "other"))
+    item.user_properties.append(("failure", "too slow" if only_slow and not crashed else "other"))
 
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item, call):
     outcome = yield
     report = outcome.get_result()
+    crashed = fail_for_crashes(report)
     if report.failed:
-        explain_failure(item, call, report)
+        explain_failure(item, call, report, crashed)
         report.user_properties = list(item.user_properties)
     if report.failed and "cluster" in getattr(item, "funcargs", {}):
         report.sections.append(("cluster logs", item.funcargs["cluster"].logs()))

@@ -15,6 +15,7 @@ import time
 REPO = pathlib.Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(REPO / "tests" / "lib"))
 import cluster as lib  # noqa: E402
+import crashes  # noqa: E402
 from cluster import Cluster, endpoint, says, wait_until  # noqa: E402
 from demo_database import DatabaseStory  # noqa: E402
 from demo_programs import DockerStory, NomadStory  # noqa: E402
@@ -172,6 +173,7 @@ class Story:
                     self.tell_end()
             elif played:
                 self.play(*others)
+            self.tell_crashes()
             return 1 if self.n_wrong else 0
 
     def tell_mesos(self):
@@ -482,7 +484,12 @@ class Story:
             self.claim(diff == "", f"{node.name}: vipctl diff finds nothing" + (f" but {diff}" if diff else ""))
         self.tell_end()
 
+    def tell_crashes(self):
+        for crash in crashes.take():
+            self.claim(False, crash)
+
     def tell_end(self):
+        self.tell_crashes()
         seconds = time.monotonic() - self.began
         self.print()
         if self.n_wrong:

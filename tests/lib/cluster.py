@@ -33,6 +33,7 @@ import tempfile
 import time
 
 import postmortem
+import sanitizers
 from endpoints import endpoint, ip_vs_endpoint
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
@@ -431,7 +432,7 @@ def says(line):
 
 @functools.cache
 def has_iptables():
-    """Whether the kernel has iptables' tables: User-Mode Linux has not, but lists them as empty."""
+    """Whether the kernel has iptables' tables: Debian's User-Mode Linux has not, but lists them as empty."""
     return subprocess.run(["unshare", "--net", "iptables", "-t", "nat", "-A", "POSTROUTING", "-j", "MASQUERADE"],
                           stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL).returncode == 0
 
@@ -568,6 +569,7 @@ class Cluster:
         """Makes it as new for the next test, much faster than a new one: no tasks, no vipd, no state of
         the kernel beyond the nodes' own links, addresses and sysctls."""
         keep = [self.master_process] + [n.holder for n in self.every_node]
+        sanitizers.stop_vipds(p.popen for p in self.processes)
         for process in self.processes:
             if process not in keep:
                 process.kill()
@@ -744,6 +746,7 @@ class Cluster:
 
     def close(self):
         postmortem.unwatch(self)
+        sanitizers.stop_vipds(p.popen for p in self.processes)
         for process in self.processes:
             process.kill()
         # The tasks that the master ran are in sessions of their own.

@@ -29,7 +29,9 @@ import tempfile
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
+import crashes  # noqa: E402
 import postmortem  # noqa: E402
+import sanitizers  # noqa: E402
 from cluster import (REPO, VIPCTL, VIPD, Failure, ask_vipd, endpoint, ip,  # noqa: E402, F401
                      wait_until)
 from timing import unless_stalled  # noqa: E402
@@ -38,7 +40,6 @@ PORT = 61420
 BACKEND_PORT = 8080
 OBSERVED = re.compile(r"observed at (\d+\.\d+): (.*)")
 NEIGHBOURS_MIN = 8192
-CRASHES = signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL
 
 # Holds listening sockets in namespaces, and answers with the time just before it opened or closed them.
 # They accept connections and say nothing; those opened by "hang" accept none.
@@ -207,7 +208,7 @@ class OverlayNode:
             where = pathlib.Path(f"/proc/{self.process.pid}/wchan").read_text()
             raise Failure(f"vipd on {self} does not answer {path}, and waits in {where}") from None
         except (OSError, http.client.HTTPException, ValueError):
-            if self.process and -(self.process.poll() or 0) in CRASHES:
+            if self.process and -(self.process.poll() or 0) in crashes.FAULTS:
                 raise Failure(self.last_words()) from None
         return None
 
@@ -348,6 +349,7 @@ class Overlay:
 
     def close(self):
         postmortem.unwatch(self)
+        sanitizers.stop_vipds(n.process for n in self.nodes if n.process)
         for n in self.nodes:
             if n.process is not None:
                 with contextlib.suppress(ProcessLookupError):

@@ -4,6 +4,7 @@ import contextlib
 import threading
 import time
 
+import sanitizers
 from cluster import PATIENCE, Failure, wait_until
 
 # Seconds. The watcher wakes so often, and a delay of as much is a stall. So it notices each stall of 0.1 s, which is
@@ -18,8 +19,8 @@ class TooSlow(Failure):
 
 
 def in_time(took, limit, what):
-    """Both in seconds."""
-    if took >= limit:
+    """Both in seconds. No limit holds for programs that a sanitizer slows down."""
+    if took >= limit and not sanitizers.ACTIVE:
         raise TooSlow(f"{what}: {took:.4g} s, and the limit is {limit:.4g} s")
 
 

@@ -5,6 +5,7 @@ import json
 import pathlib
 import re
 
+import sanitizers
 from cluster import VIPD, Process, UnixConnection, wait_until
 
 
@@ -61,6 +62,7 @@ class Bench:
 
     def close(self):
         if self.vipd:
+            sanitizers.stop_vipds([self.vipd.popen])
             self.vipd.kill()
 
 

@@ -1,0 +1,62 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""What scenarios do differently if the programs in $VIPD_BUILD have a sanitizer."""
+import atexit
+import contextlib
+import json
+import os
+import pathlib
+import shutil
+import signal
+import subprocess
+import tempfile
+
+# Seconds for vipd to stop, and to look for leaks.
+STOP_TIME = 60
+
+
+def _build_has_one():
+    build = pathlib.Path(os.environ.get("VIPD_BUILD", pathlib.Path(__file__).resolve().parents[2] / "build"))
+    with contextlib.suppress(FileNotFoundError):
+        options = json.loads((build / "meson-info/intro-buildoptions.json").read_text())
+        return any(option["name"] == "b_sanitize" and option["value"] not in ("none", [], ["none"])
+                   for option in options)
+    return False
+
+
+ACTIVE = _build_has_one()
+_folder = None
+_hangs = []
+
+
+def collect_reports():
+    """Has the programs write their reports to files, since many scenarios ignore standard error and the exit status."""
+    global _folder
+    _folder = pathlib.Path(tempfile.mkdtemp(prefix="vipd-reports-"))
+    _folder.chmod(0o1777)  # some programs run as another user
+    atexit.register(shutil.rmtree, _folder)
+    common = f"log_path={_folder}/report:log_exe_name=1"
+    os.environ.update(ASAN_OPTIONS=common, UBSAN_OPTIONS=f"{common}:print_stacktrace=1",
+                      TSAN_OPTIONS=f"{common}:atexit_sleep_ms=0")
+
+
+def take_reports():
+    """The texts of all that are new."""
+    found, _hangs[:] = list(_hangs), []
+    for file in sorted(_folder.iterdir()) if _folder else ():
+        found.append(f"a sanitizer has written {file.name}\n{file.read_text(errors='replace')}")
+        file.unlink()
+    return found
+
+
+def stop_vipds(processes):
+    """Call it before you kill these instances of Popen: only a vipd that ends by itself is checked for leaks."""
+    vipds = [p for p in processes
+             if ACTIVE and p.poll() is None and pathlib.Path(f"/proc/{p.pid}/comm").read_text() == "vipd\n"]
+    for vipd in vipds:
+        vipd.send_signal(signal.SIGCONT)
+        vipd.terminate()
+    for vipd in vipds:
+        try:
+            vipd.wait(STOP_TIME)
+        except subprocess.TimeoutExpired:
+            _hangs.append(f"vipd has not ended within {STOP_TIME} s of SIGTERM")
