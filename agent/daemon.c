@@ -712,6 +712,7 @@ static int start(struct life *l)
 	r = open_control(d, l->loop);
 	if (r < 0)
 		return r;
+	crashes_init(&d->crashes, d->config->state_dir);
 	if (!d->config->observe)
 		fallbacks_open(
 			&d->forwarding.fallbacks, d->config->state_dir, d->config->close_public.on);
@@ -818,6 +819,7 @@ static void stop(struct life *l)
 	cluster_free(d->cluster);
 	node_done(&d->node);
 	watch_free(d->watch);
+	crashes_done(&d->crashes);
 	sd_event_source_disable_unref(l->audit);
 	for (size_t i = 0; i < ARRAY_SIZE(l->signals); i++)
 		sd_event_source_disable_unref(l->signals[i]);

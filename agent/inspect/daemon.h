@@ -3,6 +3,7 @@
 /*
  * The running daemon, as those see it who answer questions about it. Only agent/daemon.c changes it.
  */
+#include "agent/base/crashes.h"
 #include "agent/cluster/facts/facts.h"
 #include "agent/cluster/forget/forgetter.h"
 #include "agent/dns/dns.h"
@@ -32,6 +33,7 @@ struct daemon {
 	sd_event *loop;
 	nsec_t started;
 	nsec_t longest_hold; /* of the loop, by one event */
+	struct crashes crashes;
 	struct node node;
 	struct cluster *cluster;
 	struct facts *facts;

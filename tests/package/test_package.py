@@ -8,9 +8,11 @@ import os
 import pathlib
 import re
 import shutil
+import signal
 import subprocess
 import time
 
+import crashes
 import pytest
 from authority import Authority
 from cluster import HELLOWORLD, MASTER, REPO, Cluster, Failure, has_iptables, wait_until
@@ -100,7 +102,7 @@ def install(machine, name):
 
 def configure(machine, more="", master="http://10.0.0.1:5050"):
     machine.run("[ -e /etc/vipd/key ] || (umask 077; vipctl keygen >/etc/vipd/key)")
-    # User-Mode Linux has none.
+    # Debian's User-Mode Linux has none.
     machine.path("/etc/vipd/vipd.conf").write_text(CONFIG % master + more + ("" if has_iptables() else "rules = no\n"))
 
 
@@ -344,10 +346,12 @@ def test_hanging_it_is_replaced(machine):
     time.sleep(5)
     assert pid(machine) == before, "the watchdog is fed"
     load = load_of(machine)
-    machine.run(f"kill -STOP {before}")
-    wait_restarted(machine, before)
+    with crashes.expected(signal.SIGABRT):
+        machine.run(f"kill -STOP {before}")
+        wait_restarted(machine, before)
     assert_unhurt(load.stop())
     assert "Watchdog timeout" in machine.journal("vipd")
+    assert "has crashed" in re.findall("vipd has started.*", machine.run("vipctl events").stdout)[-1]
     machine.run("rm -r /run/systemd/system/vipd.service.d && systemctl daemon-reload && systemctl restart vipd")
 
 
@@ -470,8 +474,9 @@ def hang_beside_a_primary(machine):
     before = pid(machine)
     time.sleep(7)
     assert pid(machine) == before, "the watchdog is fed"
-    machine.run(f"kill -STOP {before}")
-    wait_restarted(machine, before)
+    with crashes.expected(signal.SIGABRT):
+        machine.run(f"kill -STOP {before}")
+        wait_restarted(machine, before)
     wait_watchdog("6s")
     machine.run("vipctl unexpose 0.0.0.0:5433 && vipctl withdraw db:5432")
     wait_watchdog("30s")

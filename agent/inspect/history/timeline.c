@@ -340,6 +340,9 @@ void timeline_look(struct timeline *t, const struct problems *quick, const struc
 struct timeline *timeline_new(const struct daemon *d)
 {
 	struct timeline *t = xcalloc(1, sizeof(*t));
+	const char *text = d->crashes.found_at_start
+				   ? "vipd has started; the last one has crashed or was killed"
+				   : "vipd has started";
 
 	t->d = d;
 	t->survey = survey_new(d, (struct survey_handler){on_vip, on_surveyed, t});
@@ -347,7 +350,7 @@ struct timeline *timeline_new(const struct daemon *d)
 	t->other_news.texts = problems_make(d);
 	watch_tell(d->watch, &(struct event){.kind = EVENT_STARTED,
 				     .subject = (char *)"this node",
-				     .text = (char *)"vipd has started"});
+				     .text = (char *)text});
 	return t;
 }
 

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Problems of vipd's own ports and files. */
+/* Problems of vipd's own process, ports and files. */
+#include <inttypes.h>
+
 #include "agent/base/arena.h"
 #include "agent/base/state_file.h"
 #include "agent/inspect/problems/problems.h"
@@ -93,6 +95,22 @@ static void find_unwritable(const struct daemon *d, struct problems *to)
 	add_state_files(to, false);
 }
 
+static void find_crashes(const struct daemon *d, struct problems *to)
+{
+	int64_t age = crashes_age(&d->crashes);
+	const char *often;
+	char text[32];
+
+	if (age < 0)
+		return;
+	often = d->crashes.n > 1
+			? arena_printf(to->arena, " %" PRIu64 " times, most recently", d->crashes.n)
+			: "";
+	problem_add(to, NULL, "vipd has crashed or was killed%s in the last 24 hours", often)
+		->evidence =
+		arena_printf(to->arena, "it started again %s ago", time_text((double)age, text));
+}
+
 const struct problem_kind kinds_of_node[] = {
 	{"dns-port", "names", SEVERITY_ERROR, PROBLEM_TOLD, find_dns,
 		"vipd cannot answer DNS queries",
@@ -116,5 +134,9 @@ const struct problem_kind kinds_of_node[] = {
 		"vipd cannot store a state file",
 		"check that the disk has room and can be written (df, dmesg); vipd tries again by "
 		"itself"},
+	{"vipd-crashed", "vipd", SEVERITY_NOTE, PROBLEM_NO_EVENT, find_crashes,
+		"vipd has crashed or was killed",
+		"journalctl -u vipd says how it ended; unless somebody killed it or the host ran "
+		"out of memory, report that as a bug"},
 	{0},
 };

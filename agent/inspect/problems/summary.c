@@ -55,7 +55,8 @@ static char *write_line(const struct problems *p, json_object *failing, json_obj
 	join(f, failing, &between);
 	join(f, warnings, &between);
 	for (size_t i = 0; i < p->n && !problem; i++)
-		if (is_kind(&p->list[i], "node-drained") || is_kind(&p->list[i], "vip-degraded"))
+		if (is_kind(&p->list[i], "node-drained") || is_kind(&p->list[i], "vip-degraded") ||
+			is_kind(&p->list[i], "vipd-crashed"))
 			fprintf(f, "; %s", p->list[i].text);
 	fclose(f);
 	return text;

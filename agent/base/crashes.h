@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/*
+ * Finds out whether the vipd before this one has crashed or was killed. systemd replaces it within a second, and the
+ * kernel forwards meanwhile, so nobody else would notice.
+ *
+ * While vipd runs, the state file "running" has the id of this boot. A clean stop takes the id out. The id of another
+ * boot means that the host went down, which says nothing about vipd.
+ */
+#include "agent/base/state_file.h"
+
+struct crashes {
+	struct state_file *file;
+	bool found_at_start; /* the vipd right before this one did not end cleanly */
+	uint64_t n;          /* crashes with less than a day from one to the next */
+	uint64_t restarted;  /* when vipd started after the last crash, in seconds since 1970 */
+};
+
+/* Call it only when no other vipd can run. */
+void crashes_init(struct crashes *c, const char *state_dir);
+/* Notes a clean stop. Takes a struct that is all zero, too. */
+void crashes_done(struct crashes *c);
+
+/* Seconds since vipd started after the last crash; negative if there was none within a day. */
+int64_t crashes_age(const struct crashes *c);

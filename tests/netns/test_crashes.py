@@ -1,0 +1,124 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""A crash is noticed: by the user, and by the scenario in which it happens."""
+import os
+import re
+import subprocess
+import sys
+import time
+
+import crashes
+import pytest
+from busy import fill, small_disk
+from cluster import REPO, wait_until
+from problems import ids, listed, wait_shown
+from releases import NO_BOOT, boot_id, substitute
+
+STARTED, AFTER_CRASH = "vipd has started", "vipd has started; the last one has crashed or was killed"
+
+
+@pytest.fixture
+def node(cluster):
+    cluster.vipd_options.update(kernel="none", masters=None, key_file=cluster.new_key())
+    return cluster.nodes[0]
+
+
+def start(node, folder=None):
+    """Returns the text of the start's event."""
+    file = (folder or node.dir) / "running"
+    before = file.exists() and file.read_text()
+    node.start_vipd(state_dir=file.parent)
+    wait_until(lambda: file.exists() and file.read_text() != before, "vipd has noted that it runs")
+    return re.findall(f"{STARTED}.*", node.vipctl("events", json=False).stdout)[-1]
+
+
+def crash(node):
+    node.kill_vipd()
+    assert start(node) == AFTER_CRASH
+
+
+@pytest.mark.quick
+def test_status_has_a_note_for_a_day(node):
+    def restart_later(hours):
+        node.stop_vipd()
+        substitute(node.dir / "running", r"\d{10}$", str(int(time.time()) - hours * 3600))
+        assert start(node) == STARTED
+        return node.status()["summary"]
+    assert start(node) == STARTED
+    crash(node)
+    wait_shown(node, {"vipd-crashed"})
+    assert node.vipctl("status", json=False).stdout.startswith("OK; vipd has crashed or was killed")
+    crash(node)
+    assert "killed 2 times" in restart_later(23)
+    assert restart_later(25) == "OK"
+    crash(node)
+    assert "times" not in node.status()["summary"]
+
+
+def test_a_power_cut_is_no_crash(node):
+    start(node)
+    node.kill_vipd()
+    substitute(node.dir / "running", boot_id(), NO_BOOT)
+    assert start(node) == STARTED and "vipd-crashed" not in ids(listed(node))
+
+
+def test_nor_is_a_stop_on_a_full_disk(node, tmp_path):
+    with small_disk(tmp_path / "disk") as disk:
+        start(node, disk)
+        filler = fill(disk)
+        node.stop_vipd()
+        filler.unlink()
+        assert start(node, disk) == STARTED
+        node.stop_vipd()
+
+
+def test_a_second_vipd_that_is_refused_leaves_no_trace(node):
+    start(node)
+    before = (node.dir / "running").read_text()
+    assert "another vipd is running" in node.run(node.vipd_command(), check=False).stderr
+    assert (node.dir / "running").read_text() == before
+
+
+SCENARIOS = """
+import crashes, pytest, resource, signal
+from cluster import VIPCTL
+resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+
+@pytest.fixture
+def node(cluster):
+    cluster.master.start_vipd(kernel="none")
+    return cluster.master
+
+@pytest.fixture
+def doomed(node):
+    yield
+    node.stop_vipd(signal.SIGFPE)
+
+def test_before_a_restart(node):
+    node.stop_vipd(signal.SIGSEGV)
+    node.start_vipd(kernel="none")
+
+def test_in_a_pipe(node):
+    node.run(f"timeout --foreground -s ABRT 2 {VIPCTL} --socket={node.socket} watch | cat")
+
+def test_at_the_end(doomed):
+    pass
+
+def test_killed(node):
+    node.kill_vipd()
+
+def test_on_purpose(node):
+    with crashes.expected(signal.SIGABRT):
+        node.stop_vipd(signal.SIGABRT)
+"""
+
+
+def test_a_crash_fails_its_scenario(tmp_path):
+    """This pytest sees the crashes of the inner one, too."""
+    (tmp_path / "test_planted.py").write_text(SCENARIOS)
+    said = subprocess.run([sys.executable, "-m", "pytest", "-rfE", "-p", "conftest", "-p", "no:cacheprovider"],
+                          env=os.environ | {"PYTHONPATH": str(REPO / "tests"), "VIPD_PART": "1/1", "VIPD_RESULTS": ""},
+                          cwd=tmp_path, text=True, stdout=subprocess.PIPE).stdout
+    assert crashes.take() == ["vipd has crashed with SIGSEGV", "vipctl has crashed with SIGABRT",
+                              "vipd has crashed with SIGFPE", "vipd has crashed with SIGABRT"], said
+    assert re.findall(r"^(?:FAILED|ERROR) \S+::test_(\w+)", said, re.M) == [
+        "before_a_restart", "in_a_pipe", "at_the_end"], said
