@@ -79,6 +79,9 @@ version_commit = vcs_tag(input: 'agent/base/version_commit.c.in', output: 'versi
 # The ring asan compiles without optimization, which takes less than half the time. Only the simulations need it.
 simulated = get_option('b_sanitize').contains('address') ? ['optimization=1'] : []
 
+# Sources that vipd and vipctl need under a sanitizer.
+for_sanitizer = get_option('b_sanitize') != 'none' ? files('tests/lib/lookup_threads.c') : []
+
 subdir('gossip')
 subdir('ipvs')
 subdir('agent')

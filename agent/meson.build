@@ -26,7 +26,7 @@ lib_agent = static_library('agent', 'daemon.c',
   dependencies: dep_inspect, include_directories: root_inc, implicit_include_directories: false)
 dep_agent = declare_dependency(link_with: lib_agent, dependencies: dep_inspect, include_directories: root_inc)
 
-vipd = executable('vipd', 'vipd.c', version_commit,
+vipd = executable('vipd', 'vipd.c', version_commit, for_sanitizer,
   dependencies: dep_agent,
   install: true, install_dir: get_option('sbindir'))
 

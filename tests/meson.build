@@ -18,3 +18,6 @@ subdir('vtc')
 subdir('fuzz')
 subdir('sim')
 subdir('bench')
+
+# The programs that the scenarios of tests/netns/ run.
+alias_target('scenarios', vipd, vipctl, vipload, helloworld, facts_node, crowd_vipd, watch_listeners, apply_pools, run_check, diskshim)

@@ -174,6 +174,8 @@ int resolver_new(
 
 struct resolver *resolver_free(struct resolver *r)
 {
+	/* glibc still writes to these, and the process is about to end. The list tells a leak checker that they are not lost. */
+	static struct name *unfinished;
 	struct name *n, *next;
 
 	if (!r)
@@ -181,8 +183,12 @@ struct resolver *resolver_free(struct resolver *r)
 	HASH_ITER (hh, r->names, n, next) {
 		HASH_DEL(r->names, n);
 		if (n->pending && gai_cancel(&n->request) != EAI_CANCELED &&
-			gai_error(&n->request) == EAI_INPROGRESS)
-			continue; /* glibc still writes to it; the process is about to end */
+			gai_error(&n->request) == EAI_INPROGRESS) {
+			n->hh.next = unfinished;
+			unfinished = n;
+			continue;
+		}
+		take(n); /* frees an answer that nobody has asked for */
 		free(n->text);
 		free(n);
 	}

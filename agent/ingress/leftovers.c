@@ -122,12 +122,12 @@ void pool_leftovers_update(struct pool_leftovers *l, const struct pool *pool)
 	free(old->latest);
 	old->latest = xstrdup(text);
 	services = list_services(old->arena, pool, &n);
-	for (struct leftover *x = old->list; x < old->list + old->n; x++)
+	for (struct leftover *x = old->list; x && x < old->list + old->n; x++)
 		if (x->selector)
 			x->name = take_name(services, n, x, true);
 		else
 			x->name = has_groups_of(pool, old->pool) ? x->group->name : NULL;
-	for (struct leftover *x = old->list; x < old->list + old->n; x++)
+	for (struct leftover *x = old->list; x && x < old->list + old->n; x++)
 		if (x->selector && !x->name)
 			x->name = take_name(services, n, x, false);
 }

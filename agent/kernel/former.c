@@ -41,7 +41,7 @@ static void put_lines(FILE *file, const void *content)
 
 	if (b->n)
 		fputs(HEAD "\n", file);
-	for (const struct fib_route *r = b->list; r < b->list + b->n; r++)
+	for (const struct fib_route *r = b->list; r && r < b->list + b->n; r++)
 		fprintf(file, "%s %" PRId64 "\n", ip_addr_format(&r->network, text),
 			r->metric ? boot + ((int64_t)r->metric - METRIC_AT_BOOT) * HOUR : 0);
 }

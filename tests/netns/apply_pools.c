@@ -152,15 +152,18 @@ static void check(const struct haproxy_settings *settings, const char *path)
 
 int main(int argc, char **argv)
 {
+	AUTO_FREE char *socket = xasprintf("%s/haproxy.sock", argv[1]);
+	AUTO_FREE char *master = xasprintf("%s/master.sock", argv[1]);
+	AUTO_FREE char *certificate = xasprintf("%s/autocert.pem", argv[1]);
 	struct haproxy_settings settings = haproxy_settings_default;
 	char line[1000], word[10], first[500], address[100], name[500], state[10];
 	unsigned int port;
 
 	settings.folder = settings.secrets = argv[1];
 	settings.hop = folder_make_hops(argv[1]) < 0 ? HOP_ABSTRACT : HOP_FILE;
-	settings.socket = xasprintf("%s/haproxy.sock", argv[1]);
-	settings.master = xasprintf("%s/master.sock", argv[1]);
-	settings.certificate = xasprintf("%s/autocert.pem", argv[1]);
+	settings.socket = socket;
+	settings.master = master;
+	settings.certificate = certificate;
 	published = slots_new();
 	setvbuf(stdout, NULL, _IOLBF, 0);
 	while (fgets(line, sizeof(line), stdin)) {

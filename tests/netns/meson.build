@@ -1,7 +1,7 @@
 # What scenarios need beside vipd itself.
 watch_listeners = executable('watch-listeners', 'watch_listeners.c', dependencies: dep_agent, include_directories: root_inc)
-executable('apply-pools', 'apply_pools.c', dependencies: [dep_ingress, dep_readiness], include_directories: root_inc)
-executable('run-check', 'run_check.c', dependencies: dep_services, include_directories: root_inc)
+apply_pools = executable('apply-pools', 'apply_pools.c', dependencies: [dep_ingress, dep_readiness], include_directories: root_inc)
+run_check = executable('run-check', 'run_check.c', dependencies: dep_services, include_directories: root_inc)
 
 # Notes the calls that store a file, and makes the disk slow: see the head of the file.
-shared_module('diskshim', 'diskshim.c', name_prefix: '')
+diskshim = shared_module('diskshim', 'diskshim.c', name_prefix: '')

@@ -125,7 +125,7 @@ static char *say_taken(const struct known *k, const char *bound, int port)
 static bool check_port(
 	struct planner *p, const char *address, int port, int nodes, const struct known *but)
 {
-	for (const struct known *k = p->list; k < p->list + p->n; k++) {
+	for (const struct known *k = p->list; k && k < p->list + p->n; k++) {
 		const char *bound = find_clash(k, address, port);
 
 		if (bound && k != but && get_int(document_of(k), "count") >= nodes &&
@@ -282,7 +282,7 @@ static void remark_dropped(struct planner *p, const struct entrance *old, const 
 
 static void remark_addresses(struct planner *p, const struct exposure *x, const struct entrance *e)
 {
-	for (const struct entrance *b = x->list; b < x->list + x->n; b++) {
+	for (const struct entrance *b = x->list; b && b < x->list + x->n; b++) {
 		AUTO_FREE char *text = entrance_text(b);
 
 		if (e->options.at[0] && !b->options.at[0] && entrance_is_below(b, e))
@@ -315,7 +315,7 @@ static void put_entrance(struct planner *p, struct known *k)
 		remark(p, xasprintf("It keeps --certificate=%s%s.", e.options.certificate,
 				  *e.host == '*' ? "" : "; --certificate=auto ends that"));
 	}
-	for (const struct entrance *b = k->x.list; b < k->x.list + k->x.n; b++)
+	for (const struct entrance *b = k->x.list; b && b < k->x.list + k->x.n; b++)
 		if (e.options.allow && !b->options.allow && entrance_is_below(b, &e))
 			remark(p, xasprintf("%s%s is open to all, although %s is not.", b->host,
 					  b->path, text));
@@ -375,7 +375,7 @@ static bool check_wildcards(
 				  "Get it by certbot's DNS challenge: certbot certonly "
 				  "--dns-PROVIDER -d '%s'",
 				e->host, e->host));
-	for (const struct entrance *b = x->list; b < x->list + x->n; b++)
+	for (const struct entrance *b = x->list; b && b < x->list + x->n; b++)
 		if (is_new && !p->request->opens && undercuts(x, e, b))
 			return refuse(p,
 				xasprintf("this would open %s%s to all, past the --allow of %s.\n"
@@ -480,7 +480,7 @@ static void plan_labels(struct planner *p)
 /* A certificate is for the whole name. */
 static void leave_others(struct planner *p, struct known *k, const struct entrance *e)
 {
-	for (struct entrance *other = k->x.list; other < k->x.list + k->x.n; other++) {
+	for (struct entrance *other = k->x.list; other && other < k->x.list + k->x.n; other++) {
 		if (other == e || e->port || other->port || strcmp(other->host, e->host) != 0)
 			continue;
 		other->options.certificate =
@@ -540,7 +540,7 @@ static char *list_entrances(const struct planner *p, const char *vip)
 	size_t size;
 	FILE *out = open_memstream(&lines, &size);
 
-	for (const struct known *k = p->list; k < p->list + p->n; k++)
+	for (const struct known *k = p->list; k && k < p->list + p->n; k++)
 		for (size_t i = 0; k->is_own && i < k->x.n; i++) {
 			AUTO_FREE char *text = entrance_text(&k->x.list[i]);
 			const char *target = entrance_target(&k->x.list[i]);
@@ -558,7 +558,7 @@ static void plan_unexpose(struct planner *p)
 	AUTO_FREE char *text = entrance_text(like), *others = list_entrances(p, text);
 	struct known *found = NULL;
 
-	for (struct known *k = p->list; k < p->list + p->n; k++)
+	for (struct known *k = p->list; k && k < p->list + p->n; k++)
 		if (exposure_find(&k->x, like) && (!found || k->is_own))
 			found = k;
 	if (found) {

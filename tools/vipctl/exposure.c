@@ -98,7 +98,7 @@ const struct entrance *exposure_find_above(const struct exposure *x, const struc
 	const struct entrance wild = {.host = wildcard, .path = e->path};
 	const struct entrance *found = NULL;
 
-	for (const struct entrance *a = x->list; a < x->list + x->n; a++)
+	for (const struct entrance *a = x->list; a && a < x->list + x->n; a++)
 		if (entrance_is_below(e, a) && (!found || entrance_is_below(a, found)))
 			found = a;
 	if (found || e->port || *e->host == '*')

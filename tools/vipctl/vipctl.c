@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/base/arena.h"
 #include "agent/base/util.h"
 #include "agent/base/version.h"
 #include "agent/table/options.h"
@@ -470,8 +471,8 @@ static int unknown_command(const char *word)
 	return 2;
 }
 
-/* "--last 3" means "--last=3". The joined word replaces the second one, and lives until the program ends. */
-static int join_values(const struct command *c, int argc, char **argv)
+/* "--last 3" means "--last=3". The joined word replaces the second one, and lives in the arena. */
+static int join_values(struct arena *arena, const struct command *c, int argc, char **argv)
 {
 	int n = 0;
 
@@ -482,14 +483,14 @@ static int join_values(const struct command *c, int argc, char **argv)
 		for (size_t k = 0; option_at(c, k).form && i + 1 < argc; k++)
 			joins |= strncmp(option_at(c, k).form, argv[i], length) == 0 &&
 				 option_at(c, k).form[length] == '=';
-		argv[n++] = joins ? xasprintf("%s=%s", argv[i], argv[i + 1]) : argv[i];
+		argv[n++] = joins ? arena_printf(arena, "%s=%s", argv[i], argv[i + 1]) : argv[i];
 		i += joins;
 	}
 	return n;
 }
 
 /* "vipctl", "vipctl --help", "vipctl help COMMAND", "vipctl COMMAND ...". */
-static int run_words(const struct options *o, int n, char **words)
+static int run_words(struct arena *arena, const struct options *o, int n, char **words)
 {
 	const struct command *c;
 
@@ -506,7 +507,7 @@ static int run_words(const struct options *o, int n, char **words)
 		return 2;
 	}
 	c = find_command(words[0]);
-	return c ? run_command(c, o, join_values(c, n - 1, words + 1), words + 1)
+	return c ? run_command(c, o, join_values(arena, c, n - 1, words + 1), words + 1)
 		 : unknown_command(words[0]);
 }
 
@@ -514,6 +515,7 @@ int main(int argc, char **argv)
 {
 	struct options o = {.socket = DEFAULT_SOCKET};
 	char **words = calloc((size_t)argc + 1, sizeof(*words));
+	struct arena *arena = arena_new();
 	int n = 0, status = 0;
 	bool json = false;
 
@@ -533,10 +535,11 @@ int main(int argc, char **argv)
 			words[n++] = argv[i];
 	}
 	if (status == 0)
-		status = run_words(&o, n, words);
+		status = run_words(arena, &o, n, words);
 	if (json)
 		json_errors_end(status);
 	free(words);
+	arena_free(arena);
 	if (fflush(stdout) != 0 && errno != EPIPE) {
 		perror("vipctl: standard output");
 		return 1;

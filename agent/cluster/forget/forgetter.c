@@ -125,10 +125,10 @@ static void obey(struct forgetter *f, const struct tombstones *fresh)
 {
 	const struct tombstones *old = &f->tombstones;
 
-	for (const struct node_tombstone *t = old->list; t < old->list + old->n; t++)
+	for (const struct node_tombstone *t = old->list; t && t < old->list + old->n; t++)
 		if (tombstone_is_in_force(t) && !tombstones_cover(fresh, t->id, t->incarnation))
 			readmit(f, t, tombstones_find(fresh, t->id));
-	for (const struct node_tombstone *t = fresh->list; t < fresh->list + fresh->n; t++)
+	for (const struct node_tombstone *t = fresh->list; t && t < fresh->list + fresh->n; t++)
 		if (tombstone_is_in_force(t) && !tombstones_cover(old, t->id, t->incarnation) &&
 			t->id != cluster_id(f->cluster)) {
 			tell(f, t);
@@ -175,7 +175,7 @@ static int on_check(sd_event_source *source, uint64_t usec, void *userdata)
 	tombstones_expire(&fresh, wall_seconds());
 	if (tombstones_cover(&fresh, self, cluster_incarnation(f->cluster)))
 		tombstones_revoke(&fresh, self);
-	for (const struct node_tombstone *t = fresh.list; t < fresh.list + fresh.n; t++) {
+	for (const struct node_tombstone *t = fresh.list; t && t < fresh.list + fresh.n; t++) {
 		const struct overlay_node *n = liveness_get(cluster_liveness(f->cluster), t->id);
 		nsec_t since;
 
@@ -232,7 +232,7 @@ int forgetter_forget(struct forgetter *f, const struct overlay_node *nodes, size
 	uint64_t now = wall_seconds();
 
 	tombstones_expire(&fresh, now);
-	for (const struct overlay_node *node = nodes; node < nodes + n; node++) {
+	for (const struct overlay_node *node = nodes; node && node < nodes + n; node++) {
 		struct exchange_life life = {node->id, node->incarnation};
 
 		facts_each(f->facts, find_latest, &life);

@@ -51,7 +51,7 @@ void pending_drains_withdraw(struct facts *f, const struct drained *order)
 {
 	struct drained_list all = pending_drains_list(f, 0);
 
-	for (const struct drained *d = all.list; d < all.list + all.n; d++)
+	for (const struct drained *d = all.list; d && d < all.list + all.n; d++)
 		if (drained_is_same(d, order) &&
 			(ip_addr_equal(&d->proxy.agent, &order->proxy.agent) ||
 				(d->proxy.node && d->proxy.node == order->proxy.node)))

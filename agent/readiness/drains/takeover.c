@@ -67,7 +67,7 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 	struct drained_list all = pending_drains_list(t->in.facts, wall_us());
 
 	undo_withdrawn(t, all);
-	for (const struct drained *order = all.list; order < all.list + all.n; order++)
+	for (const struct drained *order = all.list; order && order < all.list + all.n; order++)
 		if (is_for_this_node(t, order))
 			take_order(t, order);
 		else if (cluster_id(t->in.cluster) && node_owns(t->in.node, &order->proxy.agent))

@@ -21,12 +21,12 @@ void ejection_pick(struct equal_backend *equals, size_t n)
 	bool serves_strangers = false;
 	size_t n_left = n / 2;
 
-	for (const struct equal_backend *b = equals; b < equals + n; b++) {
+	for (const struct equal_backend *b = equals; b && b < equals + n; b++) {
 		counting |= free_from(b);
 		serves_strangers |= free_from(b) & REASONS_REQUESTS && !b->strangers;
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(rounds); i++)
-		for (struct equal_backend *b = equals; b < equals + n && n_left; b++) {
+		for (struct equal_backend *b = equals; b && b < equals + n && n_left; b++) {
 			/* A client that sends garbage is a stranger to all of them. */
 			uint32_t excused = b->strangers && !serves_strangers ? REASONS_REQUESTS : 0;
 

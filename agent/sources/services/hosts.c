@@ -270,7 +270,7 @@ bool hosts_age(struct hosts *h, nsec_t now, nsec_t *ret_next)
 	bool changed = false;
 
 	*ret_next = UINT64_MAX;
-	for (struct host *host = h->list; host < h->list + h->n; host++) {
+	for (struct host *host = h->list; host && host < h->list + h->n; host++) {
 		if (host->renews || host->stale || !host->has_primaries)
 			continue;
 		if (!host->silent)
@@ -298,7 +298,7 @@ bool hosts_find_replaced(struct hosts *h, const struct ip_addr *own, uint64_t wa
 	bool changed = false;
 
 	*ret_again = false;
-	for (struct host *host = h->list; host < h->list + h->n; host++) {
+	for (struct host *host = h->list; host && host < h->list + h->n; host++) {
 		const struct overlay_node *next;
 		const struct ip_addr *address;
 		bool waits;
@@ -322,7 +322,7 @@ bool hosts_find_replaced(struct hosts *h, const struct ip_addr *own, uint64_t wa
 
 void hosts_adopt(struct hosts *h)
 {
-	for (struct host *host = h->list; host < h->list + h->n; host++)
+	for (struct host *host = h->list; host && host < h->list + h->n; host++)
 		if (host->status == GOSSIP_STATUS_UNKNOWN && !host->trusted) {
 			host->trusted = host->unsure = true;
 			note_standing(h, host);
@@ -407,7 +407,7 @@ struct ip_addr *hosts_list_remembered(const struct hosts *h, size_t *ret_n)
 	struct ip_addr *list = NULL;
 
 	*ret_n = 0;
-	for (const struct host *host = h->list; host < h->list + h->n; host++)
+	for (const struct host *host = h->list; host && host < h->list + h->n; host++)
 		if (host->status == GOSSIP_STATUS_UNKNOWN && counts(host) && host->n_services)
 			*ARRAY_ADD(list, *ret_n) = *address_of(host);
 	return list;
@@ -517,7 +517,7 @@ void hosts_memory_put(FILE *f, const void *memory)
 	const struct hosts_memory *m = memory;
 
 	fprintf(f, "boot %s %" PRIu64 "\n", m->boot, m->confirmed);
-	for (const struct entry *e = m->entries; e < m->entries + m->n; e++) {
+	for (const struct entry *e = m->entries; e && e < m->entries + m->n; e++) {
 		const struct remark *r = &e->remark;
 
 		if (e->is_gone) {

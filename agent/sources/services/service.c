@@ -184,7 +184,7 @@ void offered_set_backups(struct offered_list *l)
 		if (!o->backup_if_primary)
 			continue;
 		o->options.backup = offered_lacks_primary(l, o);
-		for (const struct offered *p = l->list; p < l->list + l->n; p++) {
+		for (const struct offered *p = l->list; p && p < l->list + l->n; p++) {
 			if (!is_primary_for(p, o))
 				continue;
 			o->options.backup |= may_be_primary(p);
