@@ -252,3 +252,19 @@ def test_a_standby_is_no_backend_for_a_name(service, excuse):
 def test_a_new_socket_with_a_recent_port_is_a_flow(began, port, backend, excuse):
     earlier = answer("web", began, backend, port=port) | {"kind": "datagram"}
     assert verdicts(of_a("power cut", 30), earlier, record("datagram", "web", 102, error="lost", port=1)) == [excuse]
+
+
+@pytest.mark.parametrize("service, port, found", [("single", 1, []), ("single", 2, [None]), ("web", 1, [None])])
+def test_such_a_flow_stays_with_the_only_task_when_that_is_sick(service, port, found):
+    assert verdicts(of_a("sick", 30), answer(service, 10, "a", port=port) | {"kind": "datagram"},
+                    answer(service, 110, "a", port=1) | {"kind": "datagram"}) == found
+
+
+@pytest.mark.parametrize("outages, before, after, backend, excuse", [
+    (of_a("shutdown", 30), 100, 102, "b", excuses.FLOW_MOVED), (of_a("drain", 30), 100, 102, "b", excuses.FLOW_MOVED),
+    (of_a("shutdown", 30), 99, 102, "b", None), (of_a("shutdown", 30), 100, 103, "b", None),
+    (of_a("drain", 30), 100, 102, "a", None), ([], 100, 102, "b", None)])
+def test_a_flow_may_lose_one_datagram_when_it_moves(outages, before, after, backend, excuse):
+    around = [answer("web", when, host, port=1) | {"kind": "flow"} for when, host in ((before, "a"), (after, backend))]
+    lost = record("flow", "web", 101, 106, error="lost", port=1, backend="a", answered=before)
+    assert verdicts(outages, lost, *around)[0] == excuse

@@ -24,6 +24,7 @@ SLOW = 5  # a new connection that takes longer has failed
 KEEPS_FAILING = 5
 NEARLY_SLOW = 4.5  # of a direct request, which needs no handshake
 ASKED_EVERY = 2  # so a direct request can meet a delay that much later
+FLOW_EVERY = 1  # between two datagrams of a flow
 UDP_TRACKED = 300  # until IPVS forgets a flow
 RECORDED = 0.1  # from the end of an outage until the test has read the clock
 
@@ -39,8 +40,9 @@ CUT_OFF = "client cut off"
 TWO_ENTRIES = "two entries in IPVS"
 POLLING = "nodes poll the master"
 GIVEN_UP = "agent given up"
+FLOW_MOVED = "flow moved"
 EXCUSES = (DIRECT, DIRECT_SLOW, STOPPED, SILENT, NO_BACKEND, LONG_SILENCE, PRIMARY, ADDRESS, CUT_OFF, TWO_ENTRIES,
-           POLLING, GIVEN_UP)
+           POLLING, GIVEN_UP, FLOW_MOVED)
 
 # The kinds of outages. In the first ones a program is gone; in the others it does not answer.
 GONE = "restart", "shutdown", "power cut"
@@ -245,6 +247,14 @@ class Week:
         excuses = (self.excuse_lost_at(r, o) for host in hosts for o in self.out(r, host, (*GONE, *MUTE)))
         return next(filter(None, excuses), CUT_OFF if self.is_alone(r) else None)
 
+    def excuse_move(self, r, answered):
+        """For the only datagram between the last answer of a drained backend and the first of another one."""
+        if r["kind"] != "flow" or r["error"] != "lost" or not self.out(r, r.get("backend"), ("drain", "shutdown")):
+            return None
+        around = [a["backend"] == r["backend"] for a in sorted(of_same_flow(r, answered), key=asked)
+                  if abs(a["began"] - r["began"]) < 1.5 * FLOW_EVERY]
+        return FLOW_MOVED if around == [True, False] else None
+
     def excuse(self, r, direct):
         """`direct` are the failed direct connections of the record's client."""
         if r["error"] in ("another service answered", "a sick task answered"):
@@ -276,14 +286,14 @@ class Week:
         return [d for d in records if d["kind"].startswith("direct") and "error" not in d and took(d) >= NEARLY_SLOW
                 and not self.out(d, d["backend"], (*GONE, *MUTE), NOTICED)]
 
-    def fault_of(self, r):
+    def fault_of(self, r, answered):
         """What is wrong with a new connection or a datagram that got an answer."""
         if r["answered_as"] != r["service"]:
             return "another service answered"
-        has_no_choice = r["kind"] == "flow" and len(self.backends[r["service"]]) == 1
-        if not has_no_choice and any(o.began + CHECKED < r["began"] and r["ended"] < o.ended
-                                     for o in self.out(r, r["backend"], ("sick",))):
-            return "a sick task answered"
+        if any(o.began + CHECKED < r["began"] and r["ended"] < o.ended for o in self.out(r, r["backend"], ("sick",))):
+            has_no_choice = as_ipvs_sees(r, answered)["kind"] == "flow" and len(self.backends[r["service"]]) == 1
+            if not has_no_choice:
+                return "a sick task answered"
         if r["service"] == "db" and r["role"] != "primary":
             return "a standby answered"
         if r["service"] == "standby" and r["backend"] != self.backends["standby"][0]:
@@ -295,21 +305,26 @@ class Week:
         direct = [r for r in records if r["kind"] == "direct" and "error" in r]
         found = [dict(r) for r in records if "error" in r and not r["kind"].startswith("direct")]
         answered = [r for r in records if r["kind"] in ("new", *DATAGRAMS) and "error" not in r]
-        found += [r | {"error": fault} for r in answered if (fault := self.fault_of(r))]
+        found += [r | {"error": fault} for r in answered if (fault := self.fault_of(r, answered))]
         for staying in those_that_stay(answered):
             found += moves(staying)
         slow = self.slow_direct(records)
         for r in found:
-            r["excuse"] = self.excuse(as_ipvs_sees(r, answered), direct) or excuse_overdue(r, slow)
+            r["excuse"] = (self.excuse(as_ipvs_sees(r, answered), direct) or excuse_overdue(r, slow)
+                           or self.excuse_move(r, answered))
         return found + list(false_oks(records))
+
+
+def of_same_flow(r, answered):
+    return [a for a in answered
+            if a["kind"] in DATAGRAMS and all(a.get(key) == r.get(key) for key in ("service", "family", "port"))]
 
 
 def as_ipvs_sees(r, answered):
     """A new socket that gets the port of a recent one continues that one's flow."""
     if r["kind"] != "datagram":
         return r
-    earlier = [a for a in answered if a["kind"] in DATAGRAMS and 0 < r["began"] - a["began"] < UDP_TRACKED
-               and all(a.get(key) == r.get(key) for key in ("service", "family", "port"))]
+    earlier = [a for a in of_same_flow(r, answered) if 0 < r["began"] - a["began"] < UDP_TRACKED]
     if not earlier:
         return r
     last = max(earlier, key=asked)

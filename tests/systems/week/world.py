@@ -24,7 +24,7 @@ LOG = "/var/log/clients"
 PEAK = "/etc/peak"  # see server.py
 PYTHON = "/usr/bin/python3 -IS"
 SUBNET6 = "fd00:aa:"
-# This host has a client in a container. The guest's kernel may have no NAT, so the others have routes to it.
+# This host has a client in a container. The others have routes to it, for its direct connections.
 BOX_HOST = 5
 BOX, BOX6 = "172.17.0", "fd00:17:"
 BOX_LOG = "/var/log/box"
