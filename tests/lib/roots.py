@@ -12,8 +12,10 @@ def output(command):
 
 
 def run_in_guest(*arguments, guest=(), **environment):
-    subprocess.run(["tools/guest", "--timeout", "3000", *guest, "--", sys.executable, "-m", "pytest", "-q", "-p",
-                    "no:cacheprovider", *arguments], cwd=REPO, env=os.environ | environment, check=True)
+    """VIPD_PART chooses the guest's processor, and must not divide the scenarios in there once more."""
+    subprocess.run(["tools/guest", "--timeout", "3000", *guest, "--", "env", "-u", "VIPD_PART", sys.executable, "-m",
+                    "pytest", "-q", "-p", "no:cacheprovider", *arguments],
+                   cwd=REPO, env=os.environ | environment, check=True)
 
 
 def extract(release, root, packages, *options):

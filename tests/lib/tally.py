@@ -80,7 +80,7 @@ def main(results, pattern, *rings):
         found = tally_ring(ring, pathlib.Path(results), bool(pattern))
         count = collections.Counter("passed" if case.outcome == "unsteady" else case.outcome for case in found)
         total += count
-        print(f"{ring:8} {count['passed']:5} passed {count['failed']:5} failed {count['skipped']:5} skipped")
+        print(f"{ring:12} {count['passed']:5} passed {count['failed']:5} failed {count['skipped']:5} skipped")
         for case in found:
             if case.outcome != "passed":
                 print(f"    {case.outcome}: {case.name}" + (f": {case.message}" if case.message else ""))

@@ -1,16 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Builds the packages and a small Debian, and types pages of the manual there, where there is IPVS."""
 import pytest
-from cluster import REPO
 from roots import output, run_in_guest
 
 
 @pytest.fixture(scope="module")
 def environment():
-    packages = REPO / "build" / "first-page"
-    output(f"tests/lib/build_package {packages}")
+    packages = output("tests/lib/build_debs --check")
     root = output(f"tests/lib/make_root {packages}/first.deb {packages}/ingress.deb curl postgresql-client python3")
-    return {"VIPD_PACKAGES": str(packages), "VIPD_ROOT": root,
+    return {"VIPD_PACKAGES": packages, "VIPD_ROOT": root,
             **{f"VIPD_{name.upper()}": output(f"tests/lib/get_program {name}") for name in ("consul", "nomad")}}
 
 

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Runs the manual's recipes for other programs, on a small Debian that has them."""
+import subprocess
+
 import pytest
 from cluster import REPO
 from roots import output, run_in_guest
@@ -11,9 +13,8 @@ FOR_CLOUD_INIT = "python3-configobj python3-jsonpatch python3-jsonschema python3
 
 @pytest.fixture(scope="module")
 def environment():
-    packages = REPO / "build" / "recipes"
-    output(f"tests/lib/build_package {packages} nocheck")
-    return {"VIPD_PACKAGES": str(packages),
+    packages = output("tests/lib/build_debs")
+    return {"VIPD_PACKAGES": packages,
             "VIPD_ROOT": output(f"tests/lib/make_root {packages}/first.deb {PROGRAMS} {FOR_CLOUD_INIT}")}
 
 
@@ -25,4 +26,6 @@ def test_ansible_and_cloud_init(environment):
 
 @pytest.mark.long
 def test_a_laptop(environment):
-    run_in_guest("tests/systems/laptop_scenario.py", guest=["--stock", "--cores", "1"], **environment)
+    has_nat = subprocess.run([REPO / "tools/guest", "--has-nat"]).returncode == 0
+    run_in_guest("tests/systems/laptop_scenario.py", guest=[] if has_nat else ["--stock", "--cores", "1"],
+                 **environment)

@@ -34,7 +34,7 @@ def test_mixed_cluster(package):
     extract("trixie", root, SYSTEM + depends, "--architectures=arm64")
     subprocess.run(f"dpkg --fsys-tarfile {package} | tar -x --keep-directory-symlink -C {root}", shell=True, check=True)
     cross(package.parent, "machine")
-    run_in_guest("tests/systems/arm64_scenario.py", guest=["--native"], VIPD_ROOT=str(root),
+    run_in_guest("tests/platforms/arm64_scenario.py", guest=["--native"], VIPD_ROOT=str(root),
                  VIPD_QEMU=output("tests/lib/unpack qemu-system-arm") + "/usr/bin/qemu-system-aarch64")
 
 
