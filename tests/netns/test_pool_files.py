@@ -10,8 +10,10 @@ import tempfile
 
 import pytest
 from cluster import Cluster, wait_until
+from offers import request
 from overlay import VIPCTL
 from public import Public
+from releases import LAST_VIPD
 from sites import Signer
 
 REFUSAL = "which the user haproxy may not read"
@@ -161,3 +163,28 @@ def test_a_pool_that_names_a_file_of_roots_costs_only_itself(folder):
         public.client.vipctl("pool", "delete", "private", json=False)
         wait_until(lambda: "pool private" not in public.node.vipctl("status", json=False).stdout,
                    "a deleted pool is no problem", 30)
+
+
+@pytest.mark.skipif(not LAST_VIPD, reason="git does not have version 0.6.0")
+def test_a_pool_of_0_6_that_leaves_its_section_is_shown_and_can_be_corrected(folder):
+    def pool(*lines):
+        return json.dumps(document(frontend={"miscStrs": lines}))
+    write(folder / "key")
+    bad = pool("no global", f"default-path origin {folder}", "no backend other", "acl a src -f key")
+    with Cluster(nodes=1) as c:
+        public = Public(c, kernel="none")
+        node = public.client
+        node.vipd = node.spawn("old", [LAST_VIPD, *node.vipd_command(kernel="none", key_file=c.new_key())[1:]])
+        node.vipd.wait_listening(node.socket)
+        wait_until(lambda: request(node, "PUT", "/v1/pool?replaces=0", bad)[0] == 200, "0.6.0 stores the pool")
+        node.stop_vipd()
+        public.start_nodes()
+
+        def status():
+            said = " ".join(node.vipctl("pool", "status", "lb", json=False).stdout.split())
+            return '"no global" begins another section' in said and said
+        assert "marker" not in wait_until(status, "the public node refuses the pool")
+        assert "no global" in json.dumps(node.vipctl("pool", "show", "lb"))
+        assert request(node, "PUT", "/v1/pool?replaces=1", bad)[0] == 400
+        node.vipctl("pool", "update", write(folder / "pool.json", pool("http-request deny")), json=False)
+        wait_until(lambda: public.get("any") == "403", "the corrected pool runs")

@@ -149,6 +149,16 @@ static void check_line(struct search *s, const char *line, const char *before)
 	}
 }
 
+/* In another section, a line could change the folder in which HAProxy looks for files. `line` may be NULL. */
+static void check_whole_line(struct search *s, const char *line)
+{
+	const char *wrong = line ? pool_check_line(line) : NULL;
+
+	if (wrong && !s->error)
+		s->error = xasprintf("the raw line \"%s\" %s", line, wrong);
+	check_line(s, line, "");
+}
+
 char *named_files_check_backend(
 	const struct haproxy_settings *settings, const struct pool_backend *b)
 {
@@ -156,10 +166,10 @@ char *named_files_check_backend(
 
 	check_arguments(&s, b->balance); /* vipd quotes its words */
 	for (size_t i = 0; i < b->n_lines; i++)
-		check_line(&s, b->lines[i], "");
+		check_whole_line(&s, b->lines[i]);
 	if (b->check) {
 		check_line(&s, b->check->http_options, "");
-		check_line(&s, b->check->line, "");
+		check_whole_line(&s, b->check->line);
 	}
 	if (b->rewrite->sticky)
 		check_line(&s, b->rewrite->sticky->options, "");
@@ -182,7 +192,7 @@ char *named_files_check(const struct haproxy_settings *settings, const struct po
 	for (size_t i = 0; i < h->n_frontends; i++) {
 		check_line(&s, h->frontends[i].bind_options, "");
 		for (size_t k = 0; k < h->frontends[i].n_lines; k++)
-			check_line(&s, h->frontends[i].lines[k], "");
+			check_whole_line(&s, h->frontends[i].lines[k]);
 	}
 	for (size_t i = 0; i < h->n_backends && !s.error; i++)
 		s.error = named_files_check_backend(settings, &h->backends[i]);

@@ -105,6 +105,9 @@ static bool read_text(struct json_document *d, const struct place *at, const str
 	wrong = f->check ? f->check(text) : NULL;
 	if (wrong)
 		return fail(d, at, "\"%s\" %s", text, wrong);
+	wrong = f->check_new ? f->check_new(text) : NULL;
+	if (wrong)
+		object_to(d, at, "\"%s\" %s", text, wrong);
 	*ret = text;
 	return true;
 }

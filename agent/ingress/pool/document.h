@@ -36,6 +36,8 @@ struct field {
 	const struct shape *shape;
 	/* What is wrong with a text; NULL: nothing. */
 	const char *(*check)(const char *text);
+	/* The same for what a stored document may have: the result is only an objection. */
+	const char *(*check_new)(const char *text);
 	/* Of FIELD_IGNORED: why it has no effect, for a warning; NULL: no warning. Of FIELD_REFUSED: the error. */
 	const char *why;
 	/* What the key narrows down, such as "host". Without the key more is allowed, so an empty string counts as not there only

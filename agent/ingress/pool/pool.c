@@ -90,6 +90,8 @@ static const char *check_raw(const char *text)
 	return NULL;
 }
 
+#define OTHER_SECTION "begins another section of HAProxy's configuration"
+
 /* A comment ends a word, too. */
 static size_t word_length(const char *word)
 {
@@ -117,15 +119,24 @@ static const char *check_line(const char *text)
 	static const char *const sections[] = {"backend", "cache", "defaults", "fcgi-app",
 		"frontend", "global", "http-errors", "listen", "log-forward", "mailers", "peers",
 		"program", "resolvers", "ring", "userlist",
-		"acme", "crt-store", "healthcheck", "log-profile", "namespace_list", "traces"};
-	const char *word = find_keyword(text);
+		"acme", "crt-store", "log-profile", "traces"};
+	const char *word = text + strspn(text, " \t");
 
 	if (strcspn(word, "\"'\\$") < word_length(word))
 		return "has a quote, a backslash or $ in its keyword";
 	for (size_t i = 0; i < ARRAY_SIZE(sections); i++)
 		if (is_word(word, sections[i]))
-			return "begins another section of HAProxy's configuration";
+			return OTHER_SECTION;
 	return check_raw(text);
+}
+
+const char *pool_check_line(const char *line)
+{
+	const char *keyword = find_keyword(line);
+
+	if (is_word(keyword, "healthcheck") || is_word(keyword, "namespace_list"))
+		return OTHER_SECTION;
+	return check_line(keyword);
 }
 
 static const char *check_balance(const char *text)
@@ -301,7 +312,8 @@ static const struct field frontend_fields[] = {
 	{"certificates", FIELD_LIST, LIST_AT(frontend, certificates), .check = check_certificate,
 		.fallback = "[]"},
 	{"redirectToHttps", FIELD_OBJECT, AT(frontend, redirect), .shape = &redirect_shape},
-	{"miscStrs", FIELD_LIST, LIST_AT(frontend, lines), .check = check_line, .fallback = "[]"},
+	{"miscStrs", FIELD_LIST, LIST_AT(frontend, lines), .check = check_line,
+		.check_new = pool_check_line, .fallback = "[]"},
 	{"linkBackend", FIELD_OBJECT, AT(frontend, link), .shape = &link_shape, .fallback = "{}"},
 	{"allow", FIELD_LIST, LIST_AT(frontend, allowed), .check = check_network},
 	{0},
@@ -448,7 +460,8 @@ static const struct field custom_check_fields[] = {
 	{"httpchk", FIELD_FLAG, AT(custom_check, http), .fallback = "false"},
 	{"httpchkMiscStr", FIELD_TEXT, AT(custom_check, http_options), .check = check_raw},
 	{"sslHelloChk", FIELD_FLAG, AT(custom_check, ssl_hello), .fallback = "false"},
-	{"miscStr", FIELD_TEXT, AT(custom_check, line), .check = check_line},
+	{"miscStr", FIELD_TEXT, AT(custom_check, line), .check = check_line,
+		.check_new = pool_check_line},
 	{0},
 };
 SHAPE(custom_check);
@@ -469,7 +482,8 @@ static const struct field backend_fields[] = {
 	{"balance", FIELD_TEXT, AT(backend, balance), .check = check_balance,
 		.fallback = "\"roundrobin\""},
 	{"customCheck", FIELD_OBJECT, AT(backend, check), .shape = &custom_check_shape},
-	{"miscStrs", FIELD_LIST, LIST_AT(backend, lines), .check = check_line, .fallback = "[]"},
+	{"miscStrs", FIELD_LIST, LIST_AT(backend, lines), .check = check_line,
+		.check_new = pool_check_line, .fallback = "[]"},
 	{"rewriteHttp", FIELD_OBJECT, AT(backend, rewrite), .shape = &rewrite_shape,
 		.fallback = "{}"},
 	{"services", FIELD_LIST, LIST_AT(backend, services), .shape = &service_shape,

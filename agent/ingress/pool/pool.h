@@ -270,8 +270,11 @@ extern const struct shape pool_backend_shape;
 
 /* NULL: *ret_error says what is wrong and where: "haproxy.frontends[0].bindPort: ...". Caller frees both. */
 struct pool *pool_parse(const char *text, size_t n, char **ret_error);
-/* The same for a document that somebody submits. It also refuses empty strings that stored pools may have. */
+/* The same for a document that somebody submits. It also refuses empty strings and raw lines that stored pools may have. */
 struct pool *pool_parse_new(const char *text, size_t n, char **ret_error);
+/* Why a raw line could leave its section; NULL: it cannot. pool_parse() lets those pass that earlier releases have stored, so
+ * that such a pool can be shown and corrected. Ask this before HAProxy gets a line. */
+const char *pool_check_line(const char *line);
 struct pool *pool_free(struct pool *p); /* takes NULL; returns NULL */
 
 /* The document with its defaults, as it can be parsed again; valid as long as the pool. */
