@@ -1263,6 +1263,11 @@ int config_reload(struct config *c, struct config *fresh, FILE *out)
 			n++;
 		}
 	}
+	if (c->source_kind != fresh->source_kind && str_equal(c->source, fresh->source)) {
+		fprintf(out, "masters: %s until a restart\n",
+			c->source_kind == SOURCE_NONE ? "vipd reads no tasks" : "the known tasks stay");
+		n++;
+	}
 	return n;
 }
 

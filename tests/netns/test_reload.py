@@ -57,6 +57,16 @@ def test_masters_can_go_and_come_back(cluster):
     reload(node, "")
     assert not node.status()["source"]["subscribed"]
     assert set(node.vips()) == {"tcp 1.2.3.4:80"}
+    assert "removed all masters" in node.status()["summary"]
+    assert "masters: the known tasks stay until a restart" in node.vipd.output()
     cluster.deploy("/api", {"VIP_0": "1.2.3.5:80"})
     reload(node, masters)
     wait_until(lambda: len(node.vips()) == 2, "vipd follows the master again")
+    assert "masters" not in node.status()["summary"]
+
+
+def test_the_log_says_that_the_first_master_needs_a_restart(cluster):
+    node = cluster.nodes[0]
+    start(node, "", masters=None)
+    reload(node, f"masters = {cluster.master_urls[0]}\n")
+    assert "masters: vipd reads no tasks until a restart" in node.vipd.output()

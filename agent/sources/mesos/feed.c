@@ -549,6 +549,15 @@ static void on_file_changed(void *userdata)
 
 /* --- polls ----------------------------------------------------------------- */
 
+/* The tasks stay, since the line may have been lost by mistake. But nobody must take them for current. */
+static void fail_without_masters(struct feed *f)
+{
+	poll_begins(f);
+	f->failed = true;
+	f->stats.fix = "name them again in vipd.conf and reload, or restart vipd to drop their tasks";
+	poll_failed(f, xstrdup("a reload has removed all masters"));
+}
+
 static void begin_poll(struct feed *f)
 {
 	bool renewal = f->stats.subscribed;
@@ -557,8 +566,11 @@ static void begin_poll(struct feed *f)
 	if (f->polling && !f->file)
 		return;
 	f->own_lags = false;
-	if (!f->file && (f->mode == FEED_NONE || !first_attempt(f, wants_stream(f))))
+	if (!f->file && (f->mode == FEED_NONE || !first_attempt(f, wants_stream(f)))) {
+		if (f->mode == FEED_ANY)
+			fail_without_masters(f);
 		return;
+	}
 	poll_begins(f);
 	if (f->file) {
 		read_file(f);
