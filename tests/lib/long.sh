@@ -23,9 +23,9 @@ ring_long-churn() {
 
 ring_long-no-nat() { in_parts no-nat long-no-nat 1 -m quick tests/kernel; }
 
-# A guest with NAT has run all these in the part `kernel`.
+# A guest with NAT runs all these scenarios, so QEMU gets only the main ones.
 ring_long-stock() {
-	local marks=stock
+	local marks='stock or not long'
 	tools/guest --has-nat || marks='long or random'
 	in_parts stock long-stock 1 -m "$marks" tests/kernel/test_stock*.py tests/kernel/test_crash.py
 }
