@@ -14,16 +14,17 @@ import tempfile
 STOP_TIME = 60
 
 
-def _build_has_one():
+def _of_build():
+    """Meson's option b_sanitize, such as "address,undefined"."""
     build = pathlib.Path(os.environ.get("VIPD_BUILD", pathlib.Path(__file__).resolve().parents[2] / "build"))
     with contextlib.suppress(FileNotFoundError):
         options = json.loads((build / "meson-info/intro-buildoptions.json").read_text())
-        return any(option["name"] == "b_sanitize" and option["value"] not in ("none", [], ["none"])
-                   for option in options)
-    return False
+        return next(option["value"] for option in options if option["name"] == "b_sanitize")
+    return "none"
 
 
-ACTIVE = _build_has_one()
+NAMES = _of_build()
+ACTIVE = bool(NAMES) and "none" not in NAMES
 _folder = None
 _hangs = []
 

@@ -6,6 +6,7 @@ import json
 import sys
 
 import pytest
+import sanitizers
 
 from cluster import BUILD, REPO
 
@@ -13,6 +14,8 @@ sys.path.append(str(REPO / "tests" / "bench"))
 import bench_crowd as crowd  # noqa: E402
 
 HOSTS = 900
+pytestmark = pytest.mark.skipif("thread" in sanitizers.NAMES,
+                                reason="the simulated clock replaces pthread_create(), which ThreadSanitizer needs")
 
 
 @contextlib.contextmanager
