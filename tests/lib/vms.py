@@ -10,16 +10,20 @@ A boot gives a machine a new network namespace and boot id, so its kernel has fo
 VIPD_ROOT, which `environment()` makes.
 """
 import contextlib
+import fcntl
 import itertools
 import os
 import pathlib
 import shutil
 import signal
+import socket
+import struct
 import subprocess
 import tempfile
 
 from cluster import has_iptables, ip, wait_until
 from machine import BOOT, Machine
+from namespace import inside
 from roots import output
 
 SUBNET = "10.0.0"
@@ -27,6 +31,8 @@ SUBNET = "10.0.0"
 BOOT_TIME = 300
 # Bytes that a disk keeps free when it shrinks. A journal can grow by 8 MB just then.
 LAST_ROOM = 10 << 20
+# Add a port to a bridge, and remove it (linux/sockios.h).
+SIOCBRADDIF, SIOCBRDELIF = 0x89a2, 0x89a3
 
 
 def environment(packages=None):
@@ -205,10 +211,14 @@ class Network:
         return self.machines[-1]
 
     def plug(self, machines, bridge):
-        """All in one step, so that they go on hearing each other."""
-        ip([f"link set {vm.port} " + (f"master {bridge}" if bridge else "nomaster") for vm in machines], self.SWITCH)
-        for vm in machines:
-            vm.bridge = bridge
+        """All within a moment, so that they go on hearing each other. It starts no program: in a busy guest that can
+        take seconds, and the week would count them as a part of the outage."""
+        with inside(self.SWITCH), socket.socket() as s:
+            for vm in [vm for vm in machines if vm.bridge != bridge]:
+                for request, name in (SIOCBRDELIF, vm.bridge), (SIOCBRADDIF, bridge):
+                    if name:
+                        fcntl.ioctl(s, request, struct.pack("16si20x", name.encode(), socket.if_nametoindex(vm.port)))
+                vm.bridge = bridge
 
     def cluster(self, count, packages=None, public=0):
         """As on the first page of the manual. The first `public` hosts run pools."""

@@ -263,7 +263,8 @@ def test_such_a_flow_stays_with_the_only_task_when_that_is_sick(service, port, f
 @pytest.mark.parametrize("outages, before, after, backend, excuse", [
     (of_a("shutdown", 30), 100, 102, "b", excuses.FLOW_MOVED), (of_a("drain", 30), 100, 102, "b", excuses.FLOW_MOVED),
     (of_a("shutdown", 30), 99, 102, "b", None), (of_a("shutdown", 30), 100, 103, "b", None),
-    (of_a("drain", 30), 100, 102, "a", None), ([], 100, 102, "b", None)])
+    (of_a("drain", 30), 100, 102, "a", None), ([], 100, 102, "b", None),
+    (of_a("sick", 30), 100, 102, "b", excuses.FLOW_MOVED)])
 def test_a_flow_may_lose_one_datagram_when_it_moves(outages, before, after, backend, excuse):
     around = [answer("web", when, host, port=1) | {"kind": "flow"} for when, host in ((before, "a"), (after, backend))]
     lost = record("flow", "web", 101, 106, error="lost", port=1, backend="a", answered=before)

@@ -248,8 +248,9 @@ class Week:
         return next(filter(None, excuses), CUT_OFF if self.is_alone(r) else None)
 
     def excuse_move(self, r, answered):
-        """For the only datagram between the last answer of a drained backend and the first of another one."""
-        if r["kind"] != "flow" or r["error"] != "lost" or not self.out(r, r.get("backend"), ("drain", "shutdown")):
+        """For the only datagram between the last answer of a backend that is taken out and the first of another."""
+        taken_out = self.out(r, r.get("backend"), ("drain", "shutdown", "sick", "deployment"))
+        if r["kind"] != "flow" or r["error"] != "lost" or not taken_out:
             return None
         around = [a["backend"] == r["backend"] for a in sorted(of_same_flow(r, answered), key=asked)
                   if abs(a["began"] - r["began"]) < 1.5 * FLOW_EVERY]
