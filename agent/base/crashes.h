@@ -2,7 +2,7 @@
 #pragma once
 /*
  * Finds out whether the vipd before this one has crashed or was killed. systemd replaces it within a second, and the
- * kernel forwards meanwhile, so nobody else would notice.
+ * kernel forwards meanwhile, so a crash is easy to miss.
  *
  * While vipd runs, the state file "running" has the id of this boot. A clean stop takes the id out. The id of another
  * boot means that the host went down, which says nothing about vipd.

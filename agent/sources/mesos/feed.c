@@ -549,7 +549,7 @@ static void on_file_changed(void *userdata)
 
 /* --- polls ----------------------------------------------------------------- */
 
-/* The tasks stay, since the line may have been lost by mistake. But nobody must take them for current. */
+/* The tasks stay, since `masters` may have been removed by mistake. The failure shows that they are getting old. */
 static void fail_without_masters(struct feed *f)
 {
 	poll_begins(f);
@@ -633,7 +633,7 @@ void feed_restart(struct feed *f)
 	begin_poll(f);
 }
 
-/* The settings that say whom a request asks, and as who. Caller frees. */
+/* The masters, and the settings of TLS and credentials, as one text. Caller frees. */
 static char *request_settings(const struct config *c)
 {
 	AUTO_FREE char *masters = config_get(c, "masters");
