@@ -21,7 +21,8 @@ struct vip_connection {
 	bool half_closed; /* One end has sent its FIN. IPVS counts the connection as inactive. */
 	/* The connection was not established yet when it was read. IPVS counts it as active. */
 	bool handshake;
-	/* The connection is only a guess, and goes beyond the number of connections that IPVS counts. */
+	/* vipd has guessed this connection from a client's socket, and has already found as many as IPVS counts for the
+	 * backend. So it probably leads to another backend. */
 	bool surplus;
 };
 

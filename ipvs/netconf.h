@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* Whether the kernel forwards packets between links, in the calling thread's network namespace. */
+/* Whether the kernel forwards packets between interfaces, in the calling thread's network namespace. */
 #include <stdint.h>
 #include <sys/socket.h>
 

@@ -119,7 +119,8 @@ void nft_put_table(struct nft_writer *w, const struct nft_rules *rules);
 void nft_put_ports(struct nft_writer *w, const struct nft_ports *ports);
 /* Adds these addresses to the set `vips`, or deletes them. It skips those of the other family. */
 void nft_put_addresses(struct nft_writer *w, bool add, const struct ip_addr *list, size_t n);
-/* Adds these to the set of backends; with `replace` it is emptied first. It skips those of the other family. */
+/* Adds the backends in `list` to the set `backends`. With `replace`, it empties the set first. It skips backends of the
+ * other family. */
 void nft_put_backends(struct nft_writer *w, bool replace, const struct service_key *list, size_t n);
 /* Deletes the rule with this handle from a chain, or all of the chain's rules if `handle` is 0. */
 void nft_put_rule_removal(struct nft_writer *w, const char *chain, uint64_t handle);

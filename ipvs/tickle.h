@@ -18,8 +18,9 @@ struct tickle {
 int tickle_open(struct tickle *t, bool tracked);
 void tickle_close(struct tickle *t);
 
-/* `number` should be random. The VIP's address must still be local, or the client's answer gets no reset. Both return 0
- * or a negative errno, and do not block. */
+/* These two send a tickle to the client and to the backend. `number` is its sequence number, and should be random. The
+ * VIP's address must still be local, or the client's answer gets no reset. Both return 0 or a negative errno, and do
+ * not block. */
 int tickle_client(const struct tickle *t, const struct vip_connection *c, uint32_t number);
 int tickle_backend(const struct tickle *t, const struct vip_connection *c, uint32_t number);
 

@@ -5,5 +5,5 @@
 #include <stdint.h>
 
 #define CHECKSUM_START UINT64_C(0xcbf29ce484222325)
-/* `sum` is CHECKSUM_START, or the result for the bytes before. */
+/* Adds bytes to a checksum, and returns the new one. `sum` is CHECKSUM_START, or the result for the bytes before. */
 uint64_t checksum_add(uint64_t sum, const void *bytes, size_t n);

@@ -19,7 +19,7 @@ struct crashes {
 
 /* Reads the state file, and notes in it that vipd runs. Call this only when no other vipd can run. */
 void crashes_init(struct crashes *c, const char *state_dir);
-/* Notes a clean stop. Takes a struct that is all zero, too. */
+/* Notes in the state file that vipd has stopped cleanly. `c` may be all zeros. */
 void crashes_done(struct crashes *c);
 
 /* Seconds since vipd started after the last crash; negative if there was none within a day. */

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * Resolves the settings `masters` and `contacts` to addresses. A master's host name stands for its first address, and a
- * contact's for all of them. Names are looked up again every minute. A name that resolves to a loopback address is this
- * host: Debian gives a host's own name 127.0.1.1.
+ * Resolves two settings to addresses: `masters`, which names the Mesos masters, and `contacts`, the nodes through which
+ * this one joins its cluster. A master's host name stands for its first address, and a contact's for all of them. Names
+ * are looked up again every minute. A name that resolves to a loopback address is this host: Debian gives a host's own
+ * name 127.0.1.1.
  */
 #include <systemd/sd-event.h>
 

@@ -7,6 +7,6 @@
 
 struct state_file *home_file_new(const char *state_dir);
 struct node_home home_file_read(struct state_file *f);
-/* Saves `now` if it differs from `before`. */
+/* Saves the node's present home, `now`, if it differs from the earlier one, `before`. */
 void home_file_update(
 	struct state_file *f, const struct node_home *before, const struct node_home *now);

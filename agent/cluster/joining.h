@@ -27,7 +27,7 @@ enum join_state {
 	JOIN_JOINED,  /* The node has reached another node. It may have been cut off since. */
 };
 
-/* Why the overlay is off. */
+/* Why this node takes no part in the overlay, the gossip network of all nodes. */
 enum overlay_off {
 	OVERLAY_ON,
 	OVERLAY_OFF_NO_KEY,

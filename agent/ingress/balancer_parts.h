@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* The state and the functions that the files balancer*.c share. All of them run in the main loop. They change HAProxy
- * through jobs (job.h), which a worker thread runs one at a time. */
+/*
+ * The state and the functions that the files balancer*.c share. All of them run in the main loop. They change HAProxy
+ * through jobs (job.h), which a worker thread runs one at a time.
+ *
+ * A pool is a load balancer for outside clients: a part of HAProxy's configuration that some nodes run. The balancer
+ * decides which pools this node runs.
+ */
 #include "agent/ingress/address.h"
 #include "agent/ingress/balancer.h"
 #include "agent/ingress/job.h"

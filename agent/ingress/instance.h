@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* An instance is a pool that runs on this node, or should. A pool is defined by a JSON document, which has versions. A
- * job (job.h) is one run of the thread that applies these documents to HAProxy. */
+/* A pool is a load balancer for outside clients: a part of HAProxy's configuration that some nodes run. An instance is
+ * a pool that runs on this node, or should. A pool is defined by a JSON document, which has versions. A job (job.h) is
+ * one run of the thread that applies these documents to HAProxy. */
 #include "agent/base/util.h"
 #include "agent/ingress/pool/pool.h"
 #include "agent/ingress/pool/report.h"

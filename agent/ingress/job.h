@@ -4,6 +4,9 @@
  * A job checks the new documents of this node's pools, and then changes HAProxy so that it runs these pools. A thread,
  * the worker, runs the jobs. It starts with vipd, because HAProxy must learn of a new primary even when the host cannot
  * start another thread.
+ *
+ * A pool is a load balancer for outside clients, and a JSON document defines it. A primary is the one server of a
+ * database that takes writes.
  */
 #include "agent/ingress/acme/acme.h"
 #include "agent/ingress/haproxy/haproxy.h"
@@ -17,8 +20,8 @@ struct job {
 	bool previous_failed; /* The previous job has failed. */
 	bool thorough;        /* The job compares all of HAProxy's state with the wanted one. */
 	bool silent;          /* HAProxy runs, but its answer to vipd's last question is overdue. */
-	/* HAProxy serves a pool's address. After a failure the job then waits for HAProxy: if somebody else is
-	 * reloading it, its ports would seem to be another program's. */
+	/* HAProxy serves a pool's address. If the job fails, it then waits for HAProxy before it looks at the ports.
+	 * While somebody else reloads HAProxy, these would seem to be another program's. */
 	bool serves_address;
 	/* If this is not NULL, the job changes nothing. It only stores here which servers the pools have in HAProxy. */
 	struct pool_leftovers *leftovers;

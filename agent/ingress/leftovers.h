@@ -12,6 +12,9 @@
  *
  * An application keeps its options, and a host name its routes, until their source is complete. The table adds other
  * applications and host names.
+ *
+ * The table lists all VIPs with their backends. It is made from sources, such as Mesos. A source is complete once it
+ * has told all that it has since vipd started.
  */
 #include "agent/ingress/haproxy/slots.h"
 #include "agent/ingress/pool/pool.h"

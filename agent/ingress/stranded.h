@@ -5,6 +5,8 @@
  * health URL then fails. The URL does not fail if the servers fail everywhere: a load balancer in front would gain
  * nothing, and would be slow to use the node again.
  * The pool's address follows rule 4 of pool/rules.h, which gets its input from here.
+ *
+ * A pool is a load balancer for outside clients: a part of HAProxy's configuration that some nodes run.
  */
 #include <json-c/json.h>
 

@@ -2,6 +2,9 @@
 #pragma once
 /*
  * VIPs whose backends are servers of a pool. Each load balancer looks them up in its own table, so no Mesos is needed. Pure.
+ *
+ * A pool is a load balancer for outside clients: a part of HAProxy's configuration that some nodes run. A pool names
+ * VIPs in its services. A VIP can also ask pools to publish it under a host name.
  */
 #include "agent/ingress/pool/pool.h"
 #include "agent/table/vip_table.h"
@@ -38,13 +41,13 @@ struct host_routes {
 struct host_routes vips_routes(
 	const struct vip_table *table, unsigned int kinds, const struct router_policy *policy);
 void vips_routes_done(struct host_routes *r);
-/* Returns whether a backend must get no requests because the pool may publish none of its routers. That holds even if
- * it shares its VIP with a published backend. This is a callback for struct tasks_input; `routes` is a struct
- * host_routes. */
+/* Returns whether a backend must get no requests, because the pool may publish none of the Traefik routers in its
+ * labels. That holds even if it shares its VIP with a published backend. This is a callback for struct tasks_input;
+ * `routes` is a struct host_routes. */
 bool vips_withholds(const void *routes, const struct vip_backend *b);
 /* Returns how many VIPs ask pools for a host name after the change `diff`, given that `n` did before it. */
 size_t vips_count_routed(size_t n, const struct vip_table_diff *diff);
-/* Returns whether two tables have the same idle routers, which are those that lead to no VIP. */
+/* Returns whether two tables have the same idle routers: routing rules in Traefik's labels that lead to no VIP. */
 bool vips_have_same_idle(const struct vip_table *a, const struct vip_table *b);
 /* Returns the VIP's name among the applications of a pool, such as "/web.vip.internal:80". Caller frees. */
 char *vips_published_name(const struct vip *vip);

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * This module reads the counters of IPVS in the auditor's thread. It does so once a second, or
+ * This module reads the counters of IPVS in a background thread, the auditor (audit.h). It does so once a second, or
  * less often if that would take more than 1 % of a processor.
  */
 #include "agent/kernel/audit.h"
 
 struct counted {
-	const struct traffic_table *table; /* The table is NULL if there is no reading. */
+	/* The counters of all services and destinations; NULL if they have not been read. */
+	const struct traffic_table *table;
 	nsec_t at;
 };
 

@@ -8,6 +8,8 @@
  * For a reboot, the state file `former` has a line "ADDRESS END" for each barrier, with END in
  * seconds since 1970. It also lists the present VIPs, with END 0, because they may go while the
  * host is off.
+ *
+ * A plan is a list of steps, the commands that bring the kernel to its wanted state.
  */
 #include "agent/base/state_file.h"
 #include "ipvs/fib.h"

@@ -5,6 +5,9 @@
  * that no source has confirmed or withdrawn yet. They stay while the table is incomplete: their
  * source may not have answered yet, and the kernel may be newer than what vipd has saved. This
  * module is pure.
+ *
+ * The table lists all VIPs with their backends. It is made from sources, such as Mesos. A source is complete once it
+ * has told all that it has since vipd started.
  */
 #include "agent/base/node.h"
 #include "agent/cluster/health.h"
@@ -15,10 +18,10 @@
  * services in the result are meaningful. */
 struct kernel_state *leftovers_new(const struct kernel_state *have, const struct drains *drains);
 
-/* Removes from the leftovers the table's backends, and whole VIPs whose source is complete. From
- * then on the sources decide about these, and can withdraw them. A backend stays a leftover if
- * only saved data says that it gets no connections. Returns `leftovers`, which may be NULL; if
- * nothing is left, frees it and returns NULL. `zone` is the setting `services_zone`. */
+/* Removes from the leftovers the table's backends, and whole VIPs whose source is complete. From then on the sources
+ * decide about these, and can withdraw them. There is one exception: if the table has a backend as unusable only from a
+ * state file, the kernel may know better, so it stays a leftover. Returns `leftovers`, which may be NULL; if nothing is
+ * left, frees it and returns NULL. `zone` is the setting `services_zone`. */
 struct kernel_state *leftovers_settle(struct kernel_state *leftovers, const struct vip_table *table,
 	const struct node *node, const char *zone);
 

@@ -9,6 +9,9 @@
  * A state file has these names, and those that are in the table. So a name lingers if it goes while
  * vipd is stopped, and after a reboot it resolves before its service is offered again.
  * This module is pure.
+ *
+ * The table lists all VIPs with their backends. It is made from sources, such as Mesos. A source is complete once it
+ * has told all that it has since vipd started.
  */
 #include <stdio.h>
 

@@ -21,7 +21,7 @@ struct ruleset *ruleset_new(sd_event *loop, const struct firewall_options *optio
 /* Accepts NULL, and always returns NULL. */
 struct ruleset *ruleset_free(struct ruleset *r);
 
-/* Sets the addresses of all pools, and takes ownership of the list. From the next check on, the
+/* Sets the floating addresses of all load balancers, and takes ownership of the list. From the next check on, the
  * public interface blocks those that lie in the node's own network. */
 void ruleset_set_pools(struct ruleset *r, struct ip_addr *addresses, size_t n);
 /* Blocks ports->chosen, which Docker chose for containers, at the public interface. While
@@ -51,18 +51,18 @@ bool ruleset_has_old_rules(const struct ruleset *r);
 /* Returns whether the source NAT of ruleset_set_protect() is in the kernel. */
 bool ruleset_protects(const struct ruleset *r);
 
-/* Adds NFT_CHAIN_ANSWERS for the address families in which IPVS sends to this node's containers,
- * because their answers need it. The chain stays when the containers are gone, even over a
- * restart, since connections may still drain. */
+/* Adds the chain NFT_CHAIN_ANSWERS, which lets a container's answers reach another container of this node. `families`
+ * are the address families in which IPVS sends to this node's containers. The chain stays when the containers are gone,
+ * even over a restart, since connections may still drain. */
 void ruleset_add_containers(struct ruleset *r, unsigned int families);
 
 /* Returns whether the kernel supports NFT_CHAIN_ANSWERS. */
 bool ruleset_can_answer(const struct ruleset *r);
 
-/* Call this before the steps of a plan are applied. A VIP's address must be in the tables before
- * it has a route, and a backend before it is used. */
+/* Call this before the steps change IPVS and the routes. A VIP's address must be in the tables before it has a route,
+ * and a backend before it is used. */
 void ruleset_prepare(struct ruleset *r, const struct step *steps, size_t n_steps);
-/* Call this when a plan has ended. It removes the addresses without a route from the tables. */
+/* Call this when all steps are applied. It removes the addresses without a route from the tables. */
 void ruleset_follow(struct ruleset *r);
 
 /* Removes all rules before it returns; the next check would write them again. `r` is NULL if

@@ -7,6 +7,9 @@
  *
  * If two nodes write a document at once, only one version survives. So each node merges all versions that it sees into
  * a copy of its own, and writes that copy when the document lacks something.
+ *
+ * A document is a value with a key, which gossip copies to all nodes. The judge (readiness/judge.h) chooses the
+ * backends that get connections. The checker collects its input.
  */
 #include "agent/primary/rules.h"
 #include "agent/readiness/checker.h"

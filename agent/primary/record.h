@@ -25,8 +25,8 @@ struct primary_entry {
 	uint64_t since; /* When the server got that term, in seconds since 1970; 0 if not known. */
 	/* The operator who gave the server the name; empty if the server took it by itself. */
 	char by[PRIMARY_BY_MAX + 1];
-	/* `statement` grows each time that the server's own node says whether the server is barred; an odd value means
-	 * barred. `stated` is the latest term that the node knew then. */
+	/* Only the server's own node bars or frees it by a statement. `statement` numbers these, so that the latest
+	 * wins a merge; an odd number means barred. `stated` is the latest term that the node knew then. */
 	uint32_t stated, statement;
 };
 

@@ -63,9 +63,9 @@ struct primary_view {
 	bool cut_off; /* This node reaches too few other nodes to tell which of them are down. */
 };
 
-/* Returns whether a node that has just started may trust its records. `compared` says that it has all documents of a
- * neighbour, or has nobody to join. It knew `n_members` other nodes before, not counting those that have left or shut
- * down, and hears `n_up` now. */
+/* Returns whether a node that has just started may trust its records. `compared` says that it has got all records of
+ * another node, or has nobody to join. It knew `n_members` other nodes before, not counting those that have left or
+ * shut down, and hears `n_up` now. */
 bool primary_has_heard(bool compared, size_t n_up, size_t n_members, bool waited);
 
 /* ---- what every node does ---- */

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* What a node knows about a backend beside the table. readiness.h keeps it, and judge.h reads it. */
+/* What a node has found out about a backend, in addition to its entry in the table of VIPs. It comes from the overlay
+ * (the gossip about which hosts are up), from the report in which each node describes its own backends, and from test
+ * handshakes by TCP. readiness.h keeps this evidence, and judge.h chooses backends by it. */
 #include "agent/readiness/ports/ports.h"
 #include "agent/readiness/rules.h"
 #include "agent/table/vip_table.h"
@@ -14,7 +16,7 @@ enum reason {
 	/* ---- from the overlay ---- */
 	/* The backend's host is down; or it is up again, but still avoided because it has failed often. */
 	REASON_HOST_DOWN = 1 << 2,
-	/* The backend's host has shut down, or has been down for `dead_confirm`. */
+	/* The backend's host has shut down, or has been down for as long as the setting `dead_confirm` says. */
 	REASON_HOST_DEAD = 1 << 3,
 	/* ---- from the report of the backend's node, or from a test handshake ---- */
 	REASON_NOT_YET = 1 << 4,
@@ -49,7 +51,8 @@ enum reason {
 	REASON_STANDBY = 1 << 24, /* Another backend is the primary. */
 	REASON_BACKUP = 1 << 25,
 	REASON_FAR = 1 << 26,
-	/* The time of `drain --cut-after` is up, or the backend has a forced drain in a VIP with `primary`. */
+	/* An operator's drain ends the backend's connections: the time of `vipctl drain --cut-after` is up, or the
+	 * drain was forced in a VIP with the option `primary`. */
 	REASON_FORCED_OUT = 1 << 27,
 };
 /* These reasons do not mean that anything is wrong with the backend. */
@@ -81,14 +84,15 @@ enum role {
 
 /* A struct of zeros means that the backend works, and nothing speaks against it. */
 struct evidence {
-	/* The backend's state, as rules 1 and 2 of rules.h keep it. */
+	/* The backend's state, such as working or closed. The rules of rules.h keep it up to date. */
 	struct backend_record record;
 	/* When the backend was drained, in microseconds since 1970; 0 if it is not drained. */
 	uint64_t drained;
 	/* The bits of enum reason that reports, handshakes and the overlay hold against the backend. */
 	uint32_t findings;
-	uint8_t health;  /* The enum health of the backend's host. */
-	uint8_t conduct; /* How the backend treats its clients, as an enum conduct. */
+	uint8_t health; /* The enum health of the backend's host. */
+	/* Whether the backend answers its clients, leaves them waiting or resets them, as an enum conduct. */
+	uint8_t conduct;
 	/* What the Mesos agent says about the task in its node's current report, as an enum agent_word. */
 	uint8_t agent;
 	/* The backend fails requests from addresses that it has never answered (outlier/clients.h). */
@@ -133,8 +137,8 @@ static inline enum weight_reason evidence_task_health(
 	return e->agent == AGENT_PASSES ? WEIGHT_HEALTHY : WEIGHT_UNHEALTHY;
 }
 
-/* Returns whether the backend can be chosen at all. If not, it gets no connections even as the VIP's last backend, and
- * is no alternative for the clients of a silent one. */
+/* Returns whether the backend can be chosen at all. If not, it gets no connections even as the VIP's last backend. Nor
+ * do clients move to it when their own backend stops answering. */
 static inline bool evidence_takes_part(
 	const struct evidence *e, const struct vip_backend *b, const struct judge_options *o)
 {

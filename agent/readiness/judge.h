@@ -19,7 +19,7 @@ struct ruling {
 	bool cut;     /* The backend's open connections are ended, too. */
 };
 
-/* The best that a new connection to a VIP can expect. It applies unless the judgement has `silent`. */
+/* The best that a new connection to a VIP can expect. It has no meaning if `silent` is set in struct judgement. */
 enum prospect {
 	PROSPECT_AWAITED,   /* No backend is known to listen. */
 	PROSPECT_MAKESHIFT, /* The best backend is drained, fails its check, or does not answer. */

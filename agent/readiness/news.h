@@ -14,6 +14,9 @@
  *   none         anything else
  *
  * Only a current report counts (ports/reports.h). For a backend with the option `address`, the table is the report. Pure.
+ *
+ * The overlay is the gossip network by which nodes learn who is up. In its report, a node tells the others which of its
+ * backends listen.
  */
 #include "agent/readiness/evidence.h"
 

@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* The options of a VIP as a whole, and what the judge does for `primary` (docs/reference/options.md). Pure. */
+/* Combines the options of a VIP's backends, and chooses the backend of a VIP with the option `primary`. Such a VIP
+ * leads to only one server of a database (docs/reference/options.md). Pure. */
 #include "agent/readiness/judge.h"
 
 /* The options that hold for a VIP as a whole. Where its backends disagree, the safe side counts. */
 struct vip_options {
-	bool primary;       /* At least one backend has the option `primary`. */
-	bool affinity;      /* At least one backend has the option `affinity`. */
-	enum prefer prefer; /* The widest scope that a backend has in the option `prefer`. */
+	bool primary;  /* At least one backend has the option `primary`. */
+	bool affinity; /* At least one backend has the option `affinity`. */
+	/* The option `prefer` keeps clients on their own host or in their zone. This is the least strict value that a
+	 * backend has. */
+	enum prefer prefer;
 	/* The name of an option in which the backends disagree; NULL if they agree. */
 	const char *disputed;
 };

@@ -12,7 +12,8 @@
  */
 #include "agent/cluster/health.h"
 
-/* News is what the overlay, the nodes' reports and test handshakes say about a backend now. */
+/* News is what is known about a backend now: from gossip about its host, from its node's report, and from test
+ * handshakes. */
 enum backend_news {
 	NEWS_NONE, /* Nothing current is known about the backend. */
 	/* The backend's node reports that it listens, and that its check passes if it has one. */
@@ -34,7 +35,8 @@ enum backend_state {
 	BACKEND_DRAINED,
 	BACKEND_UNCHECKED, /* The backend listens again, but its check has not passed since. */
 	BACKEND_UNHEALTHY, /* The backend's check has failed. */
-	/* The backend is new in a VIP that this node already has, or was silent for too long. */
+	/* The backend was silent for too long. A new backend of a VIP that this node already has begins here, too,
+	 * until news comes. */
 	BACKEND_ABSENT,
 	BACKEND_CLOSED, /* Nothing listens at the backend's port. */
 };

@@ -4,6 +4,8 @@
  * Joins what all sources have (table/source.h) into one table, in a thread. The builder treats all sources alike. A
  * source that knows nothing yet delays no other: the table says which sources it lacks. Changes that come while a table
  * is made go into the next one together.
+ *
+ * A source, such as Mesos, says which backends exist. The table lists all VIPs with their backends.
  */
 #include <systemd/sd-event.h>
 

@@ -6,6 +6,9 @@
  *
  * The tasks' table may contain services: a publisher sends its own whole table, because nodes of version 0.1.0 take
  * their services from it. They are left out here, since each node knows better.
+ *
+ * A table lists VIPs with their backends. Tasks are the backends that Mesos runs, and services are those that nodes
+ * offer themselves. An offer is one backend for one VIP.
  */
 #include "agent/table/vip_table.h"
 

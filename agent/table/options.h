@@ -31,8 +31,8 @@ struct backend_options {
 	/* A service's host name for clients outside the cluster, or NULL. options_format() leaves it out. A Mesos task
 	 * has a label instead. */
 	const char *host;
-	/* The group of pools that should publish the backend, followed by its routes: "external a.com/ b.com/". After
-	 * the group "traefik" come routers instead (traefik/router.h). */
+	/* Which group of load balancers should publish the backend, followed by host names with paths: "external a.com/
+	 * b.com/". After the group "traefik" come routers instead (traefik/router.h). */
 	const char *routes;
 };
 
@@ -51,7 +51,7 @@ static inline bool options_are_set(const struct backend_options *o)
 
 /* The greatest length of the option `host`, without its NUL. */
 #define OPTIONS_HOST_MAX 253
-/* The group of the pools that serve the names in the option `host`. */
+/* The load balancers (pools) of this group serve the names in the option `host`. */
 #define OPTIONS_HOST_GROUP "external"
 /* Returns whether `name` is a valid host name in lower case. */
 bool options_is_host(const char *name);
@@ -101,7 +101,7 @@ struct backend_option {
 };
 
 #define OPTION_TABLE_MAX 16
-/* Documents and records have the options in this order. */
+/* All options. Nodes send them to each other in this order. */
 extern const struct backend_option option_table[];
 extern const size_t n_option_table;
 

@@ -4,6 +4,9 @@
  * The interface of every source of VIPs. "I have nothing" and "I do not know yet" are different answers, so a source
  * says how much it knows. It is complete once it has told all that it has. Until then it may have a memory: what it
  * said before vipd restarted. Its knowledge only grows: a source that fails later keeps what it had.
+ *
+ * There are two sources: Mesos, and the services that nodes offer. The builder joins their content into one table of
+ * VIPs. It keeps offers, each one backend for one VIP, in its catalog.
  */
 #include "agent/base/util.h"
 #include "agent/table/catalog/catalog.h"

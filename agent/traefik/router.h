@@ -9,6 +9,8 @@
  *
  * A router that a pool may not publish is "left out". That also happens if it has a word that only a later release
  * knows. Pure.
+ *
+ * A pool is one of vipd's HAProxy load balancers. It publishes a router by serving its routes to outside clients.
  */
 #include <stdbool.h>
 #include <stdint.h>
@@ -80,10 +82,9 @@ bool router_next(struct arena *arena, const char **text, struct router *ret);
 
 /* The settings of a pool that decide which routers it publishes. */
 struct router_policy {
-	const char *entry_points,
-		/* The entry points that the pool takes for public, and the middlewares that it takes for harmless.
-		 * Commas separate the names. */
-		*middlewares;
+	/* The entry points that the pool takes for public, and the middlewares that it takes for harmless. Commas
+	 * separate the names. */
+	const char *entry_points, *middlewares;
 	bool has_https;
 	/* Only a load balancer in front of the pool ends TLS, so HTTPS requests arrive at the entry point `web`. */
 	bool is_behind_tls;

@@ -3,6 +3,8 @@
 /*
  * These functions read the answer of GET /v1/pools, to say which nodes run a pool and why others
  * do not. An instance is one node's report about a pool.
+ *
+ * A pool is a load balancer for outside clients: a part of HAProxy's configuration that some nodes run.
  */
 #include <json-c/json.h>
 #include <stdbool.h>
@@ -27,8 +29,8 @@ bool is_refused(json_object *pool, int64_t version);
 /* Prints "vipctl: " and the message to stderr, without control characters and wrapped to the
  * terminal's width. The message needs no final newline. */
 __attribute__((format(printf, 1, 2))) void tell_lines(const char *format, ...);
-/* Warns that ports will close when pools leave `node`; "" means this node. A pool that no other
- * node can run is mentioned only with `surely`. */
+/* Warns that the ports of pools will close at `node`, which is about to be drained or to leave; "" means this node. A
+ * drained node keeps a pool that no other node can run, so such a pool is mentioned only if `surely` is set. */
 void tell_closing(const char *socket, const char *node, bool surely);
 /* Prints why too few nodes run this version of the pool. Returns the exit status, which is 1 if
  * a node reports an error. */

@@ -11,6 +11,9 @@
  * While a tombstone is in force, this node drops and refuses the node's documents, and the overlay forgets the node
  * whenever no path leads to it. A node that starts again has a later incarnation, which no tombstone covers. A node that
  * returns without a restart revokes its tombstone, or the others do when it stays up.
+ *
+ * The overlay is the gossip network by which nodes learn who is up. A document is a value with a key, which gossip
+ * copies to all nodes. An incarnation is one run of a node's vipd.
  */
 #include "agent/cluster/facts/facts.h"
 #include "agent/cluster/forget/tombstones.h"

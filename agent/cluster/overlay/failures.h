@@ -29,8 +29,8 @@ enum failure {
 
 /* The most failed calls that are kept, which is as many as there can be contacts. The oldest is dropped first. */
 #define FAILURES_MAX 64
-/* Within FAILURES_LOG_TIME, the log names at most FAILURES_LOGGED addresses for each direction of calls, and each of
- * them once. */
+/* Within FAILURES_LOG_TIME, the log names at most FAILURES_LOGGED nodes that have rejected this one, and as many that
+ * this one has rejected. It names each only once. */
 #define FAILURES_LOGGED 16
 #define FAILURES_LOG_TIME (300 * NSEC_PER_SEC)
 

@@ -5,6 +5,9 @@
  * large table does not block the main loop. Pure.
  *
  * A version that is begun is finished, however fast others follow. Of those that wait, only the last one counts.
+ *
+ * The publisher is the vipd beside the leading Mesos master. It sends the table of all VIPs to the other nodes, as
+ * records that each describe a small part of it.
  */
 #include "agent/cluster/publish/wire.h"
 

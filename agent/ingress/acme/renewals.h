@@ -10,6 +10,8 @@
  * Each node that wants certificates for the hosts of the newest requests answers in a document of its own:
  *
  *	{"example.com": {"number": 1766692262, "done": false, "error": "..."}}
+ *
+ * A document is a value with a key, which gossip copies to all nodes.
  */
 #include <json-c/json.h>
 

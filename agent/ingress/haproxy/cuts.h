@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* Ends connections in the old processes of HAProxy, which a reload has left behind with the connections that were open. */
+/* After a reload, the old process of HAProxy stays until its connections have ended. This module ends those that lead
+ * to a server which clients must leave, such as a dead host or a former primary. */
 #include "agent/ingress/haproxy/slots.h"
 
 /* Ends the sessions that old processes have with servers whose connections must be cut. slots_plan_cuts() chooses these

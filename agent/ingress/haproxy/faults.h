@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* Finds the servers and backends of a pool that fail on this node, according to HAProxy itself. */
+/*
+ * Finds the servers and backends of a pool that fail on this node, according to HAProxy itself.
+ *
+ * A pool is one load balancer within this node's HAProxy.
+ */
 #include <json-c/json.h>
 
 #include "agent/ingress/haproxy/slots.h"

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * HAProxy reads its configuration as root, and any node can write a pool. A pool's raw values go into that
- * configuration as they are. So they may name only files that the user haproxy may read, vipd's secrets, and files in
- * HAProxy's folder.
+ * HAProxy reads its configuration as root, and any node can write a pool, the definition of a load balancer. A pool's
+ * raw values are lines in HAProxy's own language, which go into that configuration as they are. So they may name only
+ * files that the user haproxy may read, vipd's secrets, and files in HAProxy's folder.
  */
 #include "agent/ingress/haproxy/haproxy_config.h"
 

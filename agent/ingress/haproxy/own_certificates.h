@@ -5,14 +5,16 @@
  *
  * vipd keeps a copy of the last good version of each certificate, and reloads HAProxy when a copy changes. So a renewal
  * causes a reload, and a half-written file does not. HAProxy serves a backend's `ownCertificate` from the copy: if a
- * node lacks the file, only that site loses its certificate. The same holds for a backend's `authority`.
+ * node lacks the file, only that site loses its certificate. The same holds for a backend's `authority`, the file
+ * with the CA that signs its servers' certificates.
  */
 #include <json-c/json.h>
 
 #include "agent/ingress/haproxy/haproxy_config.h"
 
-/* Brings the copies and each pool's crt-list up to date. Removes the copies that no pool names, unless a host has no other
- * certificate. Also moves an authority's certificates out of HAProxy's sight while a copy is to serve their hosts, and back. */
+/* Brings the copies and each pool's crt-list up to date. Removes the copies that no pool names, unless a host has no
+ * other certificate. While a copy serves a host, the certificate that vipd has ordered for it by ACME is kept where
+ * HAProxy does not load it. */
 void own_certificates_take(const struct haproxy_settings *settings, const struct pool *const *pools,
 	size_t n, const struct slots *tasks);
 /* Returns a checksum of the pool's copied certificates and of its crt-list. */

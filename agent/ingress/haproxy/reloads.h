@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * Limits the reloads of HAProxy that applications cause. An application's owner is its framework and top-level folder.
- * Pure.
+ * Limits the reloads of HAProxy that applications cause. An application's owner is the Mesos framework that runs it,
+ * together with the first part of its id, such as /shop in /shop/web. Pure.
  *
  * Each reload leaves an old process of HAProxy behind, for as long as its connections last. vipd never ends one, since the
  * connections are everybody's. To keep them from filling the memory it puts reloads off instead: first those for owners who have
@@ -25,9 +25,9 @@ struct reloads {
 };
 void reloads_done(struct reloads *r);
 
-/* Returns whether HAProxy may reload for `services` (one per line) while it has `n_old` old processes. If so, it notes
- * the owner. An empty `services` means that the reload only makes room for more tasks. That is rare, because the room
- * doubles each time. */
+/* Returns whether HAProxy may reload for the applications in `services` (one per line) while it has `n_old` old
+ * processes. If so, it notes the owner. An empty `services` means that the reload only adds spare server slots. That is
+ * rare, because their number doubles each time. */
 bool reloads_allow(struct reloads *r, const char *services, size_t n_old);
 /* Counts the old processes in HAProxy's answer to "show proc". */
 size_t reloads_count_old(const char *processes);

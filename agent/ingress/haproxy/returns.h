@@ -7,6 +7,9 @@
  *
  * vipd overrules that check once, at the return, and only if the check asks for no more than vipd knows: that a connection
  * is accepted.
+ *
+ * A task is one running copy of an application, and a server in HAProxy. It is away while vipd knows that it takes no
+ * connections.
  */
 #include "agent/ingress/haproxy/slots.h"
 #include "agent/ingress/pool/pool.h"

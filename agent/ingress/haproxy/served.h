@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* Reads back what an earlier vipd has told HAProxy, and corrects the files where they must not be out of date. */
+/*
+ * Reads back what an earlier vipd has told HAProxy, and corrects the files where they must not be out of date.
+ *
+ * A pool is one load balancer within this node's HAProxy, and a JSON document defines it.
+ */
 #include "agent/ingress/haproxy/haproxy_config.h"
 
 /* Returns the servers that HAProxy has for a pool, except those in maintenance mode. There is a group for each service

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* The nodes that can run a pool, as their reports and their liveness say; rules.h chooses among them. */
+/*
+ * The nodes that can run a pool, as their reports and their liveness say; rules.h chooses among them.
+ *
+ * A pool is a load balancer for outside clients: a part of HAProxy's configuration that some nodes run.
+ */
 #include "agent/cluster/liveness.h"
 #include "agent/ingress/pool/pools.h"
 

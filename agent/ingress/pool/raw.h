@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* What vipd can tell of a pool's raw lines, which are in HAProxy's own language. Pure. */
+/*
+ * What vipd can tell of a pool's raw lines, which are in HAProxy's own language. Pure.
+ *
+ * A pool is the JSON definition of a load balancer. vipd copies its raw lines into HAProxy's configuration as they are.
+ */
 #include "agent/ingress/pool/pool.h"
 
 /* The start of the line by which `vipctl expose` limits a site to some addresses. The addresses and " }" follow. It is

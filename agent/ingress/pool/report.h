@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * A report is what a node tells the others about its load balancer. It travels as a JSON object:
+ * A report is what a node tells the others about its pools, the load balancers in its HAProxy. It is a JSON object:
  *
  *	{"role": "slave_public", "address": "10.0.0.11", "external": "54.173.77.146", "networks": ["10.0.0.0/24"],
  *	 "pools": {"NAME": {"state": "runs", "version": 3, "next": 4, "error": null, "ports": {"FRONTEND": 80},

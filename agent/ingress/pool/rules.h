@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
+ * A pool is a load balancer for outside clients: a part of HAProxy's configuration that some nodes run.
+ *
  * These rules decide which nodes run a pool, and which of them is the holder: the node that has the pool's address.
  * There is no leader: each node applies the rules to the reports of all nodes. A node's rank says how well it can serve
  * at the address. Moving the address ends all sessions at it, so:
@@ -123,7 +125,7 @@ struct candidate {
 	uint64_t node;
 	enum presence presence;
 	nsec_t presence_since;
-	/* When the node's vipd last answered a ping while it had no link to the overlay; 0 if it has not. */
+	/* When the node's vipd last answered a ping while it had no gossip connection; 0 if it has not. */
 	nsec_t ping_answered_at;
 	/* The fields below come from the node's last report. */
 	enum serving serving;
@@ -154,7 +156,8 @@ enum sight {
 struct isolation {
 	/* This node reaches at most half of the cluster, and a node that it has lost may have the address. */
 	bool is_apart;
-	/* According to the overlay and the table, this node can use no server of the pool. That is known at once. */
+	/* vipd's own list of backends and of live hosts leaves this node no server of the pool. That is known at
+	 * once. */
 	bool lacks_servers;
 	/* HAProxy has no server that works, and the split can be the cause. That takes seconds to show. */
 	bool servers_fail;

@@ -4,6 +4,8 @@
  * The timeline records an event when a VIP's standing, a problem, a name's primary or the holder
  * of a pool's address changes. It compares the state at intervals. So a change that begins and
  * ends within one interval leaves only the events about the kernel (watch.h).
+ *
+ * A VIP's standing says whether it works on this node, and if not, why.
  */
 #include "agent/inspect/problems/problems.h"
 

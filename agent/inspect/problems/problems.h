@@ -36,12 +36,12 @@ enum {
 	/* The problem is reported to the other nodes, which cannot see it themselves. Its `find`
 	 * runs every second, and must be quick. */
 	PROBLEM_TOLD = 2,
-	/* The problem can be the reason why something is missing from the table. */
+	/* The problem is with a source of services, such as Mesos, and can be why a VIP or a backend is missing. */
 	PROBLEM_OF_SOURCE = 4,
 	/* `find` asks the kernel or a thread, so it runs only every 10 s for these reports. */
 	PROBLEM_SLOW = 8,
-	/* The problem makes no event in the timeline, mostly because the events of a VIP or a
-	 * node say the same. The timeline looks for all other kinds every second. */
+	/* The problem is not recorded in the history of events (timeline.h), mostly because the events of a VIP or a
+	 * node say the same. That history looks for all other kinds every second. */
 	PROBLEM_NO_EVENT = 16,
 	PROBLEM_HITS_VIPS = 32, /* `vipctl why` mentions the problem for every VIP. */
 };
@@ -67,13 +67,15 @@ struct vip_group {
 struct vip_tally {
 	size_t n;
 	struct vip_group down, degraded;
-	/* Each of these lists as its objects the VIPs that have the trouble in its name. */
+	/* Each of these five collects the VIPs with one kind of trouble: a stuck accept queue, unanswered requests,
+	 * colliding connections, backends that disagree about an option, and a backend that keeps crashing. */
 	struct problem stuck, unanswered, colliding, disputed, crashing;
 	const struct problems *of_primaries;
 	/* The objects are this node's backends that have been unable to take connections for a
 	 * minute. */
 	struct problem silent_backends;
-	unsigned int options; /* These bits combine options_used() of all backends. */
+	/* A bit is set for each option, such as `backup`, that some backend has; see options_used(). */
+	unsigned int options;
 	bool has_tags, has_hosts;
 	struct twins_count distinct;
 	/* In the remaining fields, the IPv4 and the IPv6 VIP of a name count separately. */
@@ -88,8 +90,10 @@ struct problems {
 	struct problem *list; /* The problems are in the order of their kinds' tables. */
 	/* The remaining fields are for the `find` functions of the kinds. */
 	const struct problem_kind *kind; /* The `find` of this kind is running now. */
-	const struct vip_tally *vips;    /* The tally is NULL until the VIPs are counted. */
-	/* The snapshot is NULL if the overlay's thread was not asked yet, or does not answer. */
+	/* `vips` has the counts of working and failing VIPs. It is NULL until a kind asks for them. */
+	const struct vip_tally *vips;
+	/* `overlay` is a copy of what the gossip thread knows about all nodes. It is NULL if that thread was not asked
+	 * yet, or does not answer. */
 	struct overlay_snapshot *overlay;
 	bool asked_overlay;
 };

@@ -6,6 +6,9 @@
  * the same moment.
  *
  * A returned tally is valid until the next call, or until control returns to the event loop.
+ *
+ * A VIP's standing says whether it works on this node, and why not. Its verdict is the one word for that, such as
+ * "down".
  */
 #include "agent/inspect/problems/problems.h"
 

@@ -3,6 +3,8 @@
 /*
  * This module lists the sites of a pool. A site is a host name from the pool's rules or from a
  * label, or a port that `vipctl expose` has opened. The module is pure.
+ *
+ * A pool is a load balancer for outside clients: a part of HAProxy's configuration that some nodes run.
  */
 #include "agent/ingress/pool/pool.h"
 #include "agent/table/vip_table.h"

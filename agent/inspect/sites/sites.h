@@ -3,6 +3,8 @@
 /*
  * This module says how well each site of each pool works. It may be asked often, because it
  * parses the pools and the nodes' reports again only when they have changed.
+ *
+ * A pool is a load balancer for outside clients. A site is one host name or port that it serves.
  */
 #include "agent/inspect/sites/verdict.h"
 

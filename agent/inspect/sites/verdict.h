@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
+ * A site is a host name or port that a pool, a load balancer for outside clients, serves.
+ *
  * The standing of a site says what its visitors get. It follows from the reports of the pool's
  * nodes, so every node reaches the same verdict:
  *

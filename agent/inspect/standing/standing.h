@@ -43,7 +43,7 @@ struct backend_standing {
 	uint32_t faults;
 	uint32_t weight; /* With weight 0, the backend gets no new connections. */
 	uint8_t use;     /* The value is an `enum use`. */
-	/* This `enum weight_reason` says how the backend's task is, such as unhealthy. */
+	/* What the backend's source, such as Mesos, says about its health, as an `enum weight_reason`. */
 	uint8_t task_health;
 	bool usable; /* The backend gets new connections, it listens, and its host is up. */
 	/* The backend is usable, and has at most faults that may hit only single requests. */
@@ -96,8 +96,8 @@ struct standing {
 /* Computes a VIP's standing. `in` and `vip` must outlive the result. Texts are made only on
  * demand, so this is fast enough for all VIPs of a large table. */
 struct standing *standing_new(const struct why_input *in, const struct vip *vip);
-/* Computes the standing for the clients of a pool. They reach the backends through HAProxy, so
- * this node's kernel does not count. */
+/* Computes the standing for outside clients. They reach the backends through a pool's HAProxy, so this node's kernel
+ * does not count. */
 struct standing *standing_new_for_pool(const struct why_input *in, const struct vip *service);
 void standing_cleanup(struct standing **s);
 #define AUTO_STANDING CLEANUP(standing_cleanup)
@@ -124,8 +124,8 @@ struct backend_words {
 	bool has_port_fault;
 };
 struct backend_words standing_backend_words(struct standing *s, size_t backend);
-/* Returns a text such as "leaves requests from 10.0.0.5 unanswered; ...", if the backend fails
- * only clients whose failures do not count against it. */
+/* Returns a text such as "leaves requests from 10.0.0.5 unanswered; ...", if the backend fails only some clients, and
+ * vipd suspects these clients rather than the backend. */
 const char *standing_excuse(struct standing *s, size_t backend);
 #define STANDING_EXCUSE_FIX "look on those hosts for a probe or a client that asks wrongly"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * `struct why_input` is the state of this node as a value. Standings and the answers of `vipctl
- * why` are computed from it, so their tests need no daemon.
+ * `struct why_input` is the state of this node as a value. Whether a VIP works (standing.h) and the answers of `vipctl
+ * why` are computed from it, so their tests need no daemon. The table is the list of all VIPs with their backends.
  */
 #include <json-c/json.h>
 
@@ -29,13 +29,13 @@ struct why_input {
 	/* These figures are about reading from Mesos. They are NULL without masters. */
 	const struct feed_stats *source;
 	json_object *problems; /* This is the result of problems_to_json(), or NULL. */
-	/* Services have this zone in their names, where tasks have their framework. It may be
+	/* The setting `services_zone`, such as "vip.internal", with which the DNS names of services end. It may be
 	 * NULL. */
 	const char *zone;
 	/* The user asks at the control socket, and so may see the output of health checks. */
 	bool trusted;
-	/* With `from_file`, Mesos' state is read from a file. With `emptying_held`, a document
-	 * would empty the table, and vipd waits for a second one. */
+	/* With `from_file`, Mesos' state is read from a file. With `emptying_held`, the last state would remove all
+	 * VIPs, and vipd waits for a second one that says the same. */
 	bool from_file, emptying_held;
 	bool without_mesos; /* The node does not use Mesos, so no answer mentions it. */
 	/* This node gets its table from the vipd beside the leading master, and so has no
@@ -48,9 +48,11 @@ struct why_input {
 	const struct vip_table *table; /* The table is NULL until the first one is built. */
 	/* Names get their addresses from these ranges. All zeros means names_default_range(). */
 	struct address_range range4, range6;
-	struct left_out left_out; /* These tasks and labels were left out of the table. */
-	json_object *pools;       /* This is the answer of GET /v1/pools, or NULL if unknown. */
-	struct sites *sites;      /* The sites of the pools are NULL if they are unknown. */
+	/* These Mesos tasks and labels are not in the table, each with its reason. */
+	struct left_out left_out;
+	json_object *pools; /* This is the answer of GET /v1/pools, or NULL if unknown. */
+	/* This says how well each host name and port of the load balancers works. It is NULL if that is unknown. */
+	struct sites *sites;
 	const struct gone *gone;
 	const struct node *node;
 	/* These say whether node->address and node->address6 can be used as source addresses. */
@@ -65,11 +67,11 @@ struct why_input {
 	const struct readiness *readiness; /* This has the states of the backends in `table`. */
 	/* The services give the results of health checks. NULL means that these are unknown. */
 	const struct services *services;
-	/* The keeper knows the primary of each name. It may be NULL. */
+	/* This knows which server is the primary of each database. It may be NULL. */
 	const struct keeper *primaries;
 	/* This says which backends of this node listen. It is NULL if they are not watched. */
 	const struct listeners *own_ports;
-	/* This is what the overlay knows about nodes. It is NULL if the overlay is off. */
+	/* This says which nodes are up, as far as gossip knows. It is NULL if gossip is off. */
 	const struct liveness *liveness;
 	const struct drains *drains;
 	/* `paused` is set after `vipctl flush`. `surrounded` is set once vipd has made the

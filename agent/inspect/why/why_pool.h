@@ -3,6 +3,8 @@
 /*
  * This module tells `vipctl why` what the nodes of a pool report about one of the pool's
  * backends. An instance is one node's report about the pool.
+ *
+ * A pool is a load balancer for outside clients: a part of HAProxy's configuration that some nodes run.
  */
 #include "agent/cluster/liveness.h"
 #include "agent/inspect/findings.h"

@@ -3,6 +3,8 @@
 /*
  * A walk follows a request through a pool, and collects the steps that `vipctl why` prints.
  * why_url.c and why_pool_name.c share this code.
+ *
+ * A pool is a load balancer for outside clients: a part of HAProxy's configuration that some nodes run.
  */
 #include "agent/inspect/findings.h"
 #include "agent/inspect/sites/verdict.h"

@@ -14,6 +14,8 @@
  * VIP's (NFT_CHAIN_CORRECT). And where the host connects directly to a backend of an IPv6 or a
  * sticky VIP, they hide the direct answers from IPVS (NFT_CHAIN_HIDE_INPUT). For containers they
  * always do that, so nothing here looks for their ways.
+ *
+ * An audit is a regular look at the kernel. The auditor is the thread that does it.
  */
 #include "agent/config.h"
 #include "agent/kernel/collisions/flows.h"
@@ -35,7 +37,8 @@ enum hindrance {
 
 struct protection_state {
 	struct ways ways;
-	/* Unprotected sockets were using these second ways when an audit last read the sockets. */
+	/* The second ways on which this host had connections without protection, when an audit last listed the
+	 * sockets. */
 	struct ways used;
 	size_t n_moved;
 	/* NAT had changed the source port of these connections at the last audit (flows.h). Only

@@ -6,6 +6,9 @@
  *
  * Containers with their own IPVS are changed one after the other, so each waits for the resets
  * in those before it.
+ *
+ * A destination is a backend in IPVS. A plan is a list of steps, the commands that bring the kernel to its wanted
+ * state.
  */
 #include "agent/kernel/cut/tickler.h"
 #include "ipvs/kernel.h"

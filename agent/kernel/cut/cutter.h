@@ -5,6 +5,9 @@
  * deletion must wait until the connections are listed (doomed.h). So the cutter holds such steps
  * back from each plan, and says when a new plan would get further. The rest of the plan goes on
  * meanwhile.
+ *
+ * A destination is a backend in IPVS. A plan is a list of steps, the commands that bring the kernel to its wanted
+ * state.
  */
 #include <systemd/sd-event.h>
 

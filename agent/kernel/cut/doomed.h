@@ -7,6 +7,9 @@
  * IPVS forgets the connections of a deleted destination, but vipd needs them to reset both ends.
  * So the destination first gets weight 0, then its connections are listed, and then it is
  * deleted. If its VIP ends too, the route stays until the clients have been reset.
+ *
+ * A destination is a backend in IPVS. A plan is a list of steps, the commands that bring the kernel to its wanted
+ * state.
  */
 #include "agent/kernel/drain.h"
 #include "ipvs/connections.h"

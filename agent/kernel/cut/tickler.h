@@ -29,6 +29,6 @@ void tickler_add_now(struct tickler *t, struct listing *l, bool vips_stay);
 /* Tickles only the backends, for connections that were first tickled while their host was down. */
 void tickler_add_late(struct tickler *t, struct listing *l);
 
-/* Returns how many connections the tickler was given. Unfinished handshakes do not count, nor do
- * guessed connections beyond the number that IPVS reported. */
+/* Returns how many connections the tickler was given. It leaves out unfinished handshakes, and connections that vipd
+ * has only guessed although IPVS counted no more (`surplus` in ipvs/connections.h). */
 uint64_t tickler_count(const struct tickler *t);

@@ -9,6 +9,9 @@
  *
  * NODE is the id of the node, or 0 if the overlay knows none at the address AGENT. LINE is the drain, in the format of
  * maintenance.h.
+ *
+ * A drained node or backend gets no new connections. A document is a value with a key, which gossip copies to all
+ * nodes.
  */
 #include "agent/cluster/facts/facts.h"
 #include "agent/readiness/drains/maintenance.h"

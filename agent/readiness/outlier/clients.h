@@ -34,12 +34,13 @@ struct client_record {
 	 * the peer is a stranger. */
 	nsec_t failed, excused, as_stranger;
 	/* The fields below are set once the peer has turned out to be a probe. */
-	/* From this time on all nodes knew of the pause, so the peer's requests did not come through a VIP. */
+	/* The time from which all nodes knew of the pause. VIPs sent nothing after it, so later requests came
+	 * directly. */
 	nsec_t window;
 	/* How many of the peer's requests have failed in that pause, since `window`. */
 	unsigned int n_direct;
-	/* These two limit the rate of excused failures. Each one moves the time `spent` on by `pace`, and `spent` may
-	 * be only a little in the future. */
+	/* These two are a leaky bucket that limits how many of the probe's failures are excused. Each excused failure
+	 * adds `pace` to the time `spent`, which may be only a little in the future. */
 	nsec_t pace, spent;
 };
 

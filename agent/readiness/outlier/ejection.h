@@ -7,9 +7,10 @@
 #include "agent/readiness/evidence.h"
 
 struct equal_backend {
-	size_t index;         /* The backend's index in its VIP. */
-	uint32_t failures;    /* The ways in which the backend fails, as bits of REASONS_OUTLIER. */
-	enum conduct conduct; /* How the backend treats its clients. */
+	size_t index;      /* The backend's index in its VIP. */
+	uint32_t failures; /* The ways in which the backend fails, as bits of REASONS_OUTLIER. */
+	/* Whether the backend answers its clients, leaves them waiting or resets them. */
+	enum conduct conduct;
 	bool strangers; /* The backend fails requests from addresses that it has never answered. */
 	/* Something else speaks against the backend, so the others are not compared with it. */
 	bool weak;

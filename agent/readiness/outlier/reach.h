@@ -10,6 +10,9 @@
  * - All backends of a VIP that has had clients here, if one may be on this side of a split. Counters take up to 5 s.
  * Without a suspect, a failed handshake is only marked as "foreseen": perhaps no client needs that backend, and a
  * firewall may treat clients better than handshakes.
+ *
+ * The overlay is the gossip network by which nodes learn who is up. It cannot tell on the smaller side of a split
+ * network.
  */
 #include "agent/readiness/ports/probe.h"
 #include "ipvs/traffic.h"

@@ -6,6 +6,9 @@
  * had clients here, and may have a backend on this side of a split.
  *
  * A failure is only marked as "foreseen" until a client has sent to one of the VIP's silent hosts, and got no answer.
+ *
+ * The overlay is the gossip network by which nodes learn who is up. It cannot tell on the smaller side of a split
+ * network.
  */
 #include "agent/cluster/cluster.h"
 #include "ipvs/traffic.h"

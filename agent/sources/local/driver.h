@@ -35,7 +35,8 @@ struct reading {
 	 * each reading asks for it. If a reading asks a question twice, the shorter `every` counts. */
 	json_object *(*ask)(void *userdata, const struct question *q);
 	void *userdata;
-	struct arena *arena; /* The arena is freed after this reading. */
+	/* Memory for temporary values. All of it is freed when the driver's run has ended. */
+	struct arena *arena;
 	const char *zone;
 	bool offer_all;
 	/* The services that the last reading found, even if vipd has restarted since. */

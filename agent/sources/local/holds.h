@@ -7,8 +7,8 @@
  */
 #include "agent/sources/local/tags.h"
 
-/* A hold can begin only within this time after a restart or a pause. vipd has read the checks by then, and backups wait
- * just as long for a silent host. */
+/* A hold can begin only within this time after a restart or a pause, since vipd has read the checks by then. A backup
+ * backend waits just as long before it takes over from a silent host. */
 #define HOLDS_BEGIN (3 * NSEC_PER_SEC)
 /* The interval and the time-out that are assumed if a check's own are not known: a usual long interval, and Consul's
  * default time-out. */

@@ -10,8 +10,8 @@ struct instance_hosts {
 	 * same routes get the same VIP. It is NULL if the names lead to the instance's first VIP. */
 	const char *vip;
 	uint16_t port; /* The instance's port to which the names lead; 0 if no tag names it. */
-	/* The same host names in two forms: as a group of pools with its routes, and as Traefik's routers. Either may
-	 * be NULL. */
+	/* The same host names in two forms. `routes` begins with the group of pools that should publish them: "external
+	 * a.com/ b.com/". `routers` has them as Traefik's routers (traefik/router.h). Either may be NULL. */
 	const char *routes, *routers;
 };
 

@@ -10,6 +10,8 @@
  * Marathon runs readiness checks only during a deployment, and only for the tasks that this starts. It drops the results at each
  * step, so a result that is gone means "ready". But it also drops them when it loses its leader, and when another deployment is
  * forced. So "not ready" holds for a minute in the first case, and until that deployment ends in the second.
+ *
+ * A task is one running copy of an application. The last table is vipd's previous list of all VIPs and backends.
  */
 #include "agent/sources/mesos/json.h"
 #include "agent/table/offers.h"

@@ -4,6 +4,8 @@
  * A memory is the last table of Mesos' tasks, kept over a restart as the file `table` in the state directory
  * (table/table_file.h). The file's label is the table's stamp, and its modification time says when a master or the
  * publisher last confirmed the table. Errors are logged.
+ *
+ * A node either polls a Mesos master for the table, or gets it from the publisher: the vipd beside the leading master.
  */
 #include "agent/cluster/publish/wire.h"
 #include "agent/config.h"

@@ -15,6 +15,9 @@
  * have moved the clock, at most once per second. `age` says for how many seconds the table was not confirmed. If the
  * neighbour no longer has the table with that stamp, it answers with the first part of its present one. Receivers ignore
  * further bytes after STAMPS and GET.
+ *
+ * Neighbours are nodes with a direct gossip connection. A stamp says which of two tables is newer. The publisher is the
+ * vipd beside the leading Mesos master, which sends its table to all nodes.
  */
 #include "agent/cluster/peer.h"
 #include "agent/sources/mesos/memory.h"

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * What this node knows of its own tasks better than the master does. The checker adds it to this node's report.
+ * What this node knows of its own Mesos tasks better than the master does. The checker (readiness/checker.h) tells it
+ * to the other nodes.
  *
  * An agent sends a task's next update only when the scheduler has acknowledged the last one. So while a scheduler is away, the master
  * keeps an old result of a health check; and without a master nobody hears of any. The agent's own list is current, and vipd asks

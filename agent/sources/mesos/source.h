@@ -7,6 +7,9 @@
  *
  * On the node of the leading master it also publishes the whole table, services included, because nodes of version 0.1.0
  * have no other way to learn of these.
+ *
+ * The table of tasks lists the VIPs of Mesos' tasks with their backends. The feed is the client of Mesos' API. The
+ * publisher is the vipd beside the leading master, which sends its table to all nodes.
  */
 #include "agent/base/resolve.h"
 #include "agent/cluster/masters.h"
@@ -18,8 +21,8 @@
 #include "agent/table/source.h"
 
 struct mesos_source_handler {
-	/* Called when the table of tasks has changed, or a master is new. The basis on which the next table's addresses
-	 * are assigned (table/owners.h) must then be renewed. */
+	/* Called when the table of tasks has changed, or a master is new. The handler must then update its list of
+	 * which addresses are taken (struct owners_basis), since the next table's VIPs get their addresses by it. */
 	void (*rebase)(void *userdata);
 	/* Called when a master's address may be new, because what vipd programs into the kernel depends on these
 	 * addresses. */
@@ -53,13 +56,15 @@ struct mesos_source {
 	struct resolver *resolver;
 	struct masters masters;
 	struct choice choice;
-	/* The publisher's last table, while this node has added running tasks that it lacks. Otherwise this is NULL. */
+	/* This node may add running tasks that the publisher's table lacks. It then keeps the unchanged table here.
+	 * Otherwise this is NULL. */
 	struct vip_table *published;
 	/* The feed's last attempt has failed, and the log and the handler were told. */
 	bool failing;
 	sd_event_source *unreachable_tick;
 
-	struct memory memory; /* The memory's table is the one that `choice` owns. */
+	/* What this node keeps over a restart. Its table is borrowed from `choice`. */
+	struct memory memory;
 	struct memory_file *file;
 	struct memory_sync *sync;
 	sd_event_source *memory_sync_tick;
@@ -83,7 +88,7 @@ void mesos_source_done(struct mesos_source *m);
 void mesos_source_set_whole(struct mesos_source *m, const struct vip_table *whole);
 /* Builds the table of tasks again, because the same tasks may now give another table, as after news from Marathon. */
 void mesos_source_publish_anew(struct mesos_source *m);
-/* Fetches the tasks again, because the pools now select other tasks. */
+/* Fetches the tasks again, because the load balancers now want other tasks as their servers. */
 void mesos_source_select_anew(struct mesos_source *m);
 /* Call this when this node's addresses have changed. */
 void mesos_source_node_changed(struct mesos_source *m);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * Who has a name. Tenants write tags, so each name, address and host name has one owner: the operator's files, or else
- * the owner that has wanted it longest.
+ * Decides who may use a name. Any user of Nomad or Consul can ask for one by a tag. So each name, address and host name
+ * has one owner: the operator's service files, or else the user, such as a namespace, that has wanted it longest.
  *
  * No central server remembers that. So each node's document has a claim for everything that its tagged services want,
  * with the time since which their owner has wanted it. A new claim takes that time from the owner's claims on other

@@ -17,8 +17,8 @@
 
 struct database {
 	const char *name;
-	/* The time between two questions of a session. It keeps the session's cost below 0.5 % of a core, and leaves the
-	 * reply time to arrive before the next check is due. */
+	/* vipd stays logged in to the server (session.h), and repeats the check's query at this interval. It keeps the
+	 * cost below 0.5 % of a core, and leaves the reply time to arrive before the next check is due. */
 	unsigned int ask_every_ms;
 	/* The keys that the check's file may have, each with a space before and after it. */
 	const char *keys;

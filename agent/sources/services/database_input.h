@@ -10,14 +10,15 @@
 struct database_input {
 	size_t n;
 	char **environment; /* The variables as "NAME=value", followed by NULL. */
-	/* A checksum of the variables that are the same for all names of a server. */
+	/* A checksum of the variables. A server can be behind several VIPs, and it leaves out the variables in which
+	 * these differ. */
 	uint64_t digest;
 };
 
 /* Makes the input for a check that database_of() knows, and reads the check's file anew. Returns NULL, or a message
  * that says what is wrong with the file and how to fix it. The caller frees the message, which quotes nothing from the
- * file. *ret needs database_input_done() in both cases. `session` is empty to run the check, or the `client` of a
- * struct evidence_question to start that client. */
+ * file. *ret needs database_input_done() in both cases. With an empty `session`, the script runs the check once.
+ * Otherwise it starts a client that stays logged in; pass `client` of a struct evidence_question for that. */
 char *database_input_make(struct database_input *ret, const char *check,
 	const struct attempt_target *target, const char *session);
 void database_input_done(struct database_input *in);

@@ -14,7 +14,8 @@ struct evidence_question {
 	char *client; /* With this text in the variable `session`, database.sh starts the client. */
 	char *text;   /* The lines to write to the client. */
 	char *end;    /* A reply is complete when it contains this text. */
-	/* The words with which the values begin, parted by spaces. A value ends with its line, or at a comma. */
+	/* The prefixes that mark the values in a reply, such as "role:", separated by spaces. A value ends with its
+	 * line, or at a comma. */
 	char *keys;
 	uint64_t digest; /* The checksum of the values that the check has read. */
 };

@@ -11,6 +11,9 @@
  *   end. If it was down for HEALTH_PAUSE, they are unconfirmed. They count again when the same vipd is back, or a new one has told
  *   new ones. After a reboot of this node they end for all nodes that the overlay does not know: those may have lost power, too.
  * - A node renews its results as long as its vipd is up and has told them itself. HOSTS_STALE_AFTER later they are stale.
+ *
+ * Each node lists its services in a document, which gossip copies to all nodes. The overlay is the gossip network by
+ * which nodes learn who is up. A memory is what a node has saved of these documents for its next start.
  */
 #include "agent/cluster/facts/documents.h"
 #include "agent/cluster/liveness.h"

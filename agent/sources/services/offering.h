@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* Turns the nodes' documents with their services into offers for the table. It does so anew only for a document that
- * has changed, or that wants a name whose holder has changed. Pure. */
+/* Each node lists its services in a document, which gossip copies to all nodes. This module turns these documents into
+ * offers, each one backend for one VIP. The catalog makes the table of all VIPs from them. A document is read anew only
+ * if it has changed, or wants a name whose owner has changed. Pure. */
 #include "agent/cluster/facts/documents.h"
 #include "agent/sources/services/service.h"
 #include "agent/table/source.h"
@@ -13,7 +14,8 @@ struct offering_node {
 	uint64_t id;
 	const char *text; /* The text of the node's document. */
 	size_t n;         /* The length of `text`; 0 if the node offers nothing. */
-	bool remembered;  /* The node is only remembered, and the overlay does not know it yet. */
+	/* The document was saved before this vipd started, and gossip has not told of its node since. */
+	bool remembered;
 	/* The node may have rebooted, so the earlier successes of its checks no longer count. */
 	bool lapsed;
 	/* The node was down for a short time, and has not confirmed the successes of its checks since. */

@@ -28,8 +28,9 @@ void own_services_update(struct own_services *o);
 void own_services_set_tagged(
 	struct own_services *o, const struct offered_list *const *lists, size_t n);
 
-/* Stores what the rules for primaries (primary/rules.h) have found about service `i` of own_services_list(). That is
- * kept over a restart of vipd. A reboot keeps only whether the server is behind or barred. */
+/* Stores what the rules for a database's primary (primary/rules.h) have found about service `i` of own_services_list().
+ * That is kept over a restart of vipd. A reboot keeps only whether the server has missed writes, and whether it may not
+ * become the primary. */
 void own_services_set_primary(
 	struct own_services *o, size_t i, const struct primary_words *now, uint64_t standby_socket);
 

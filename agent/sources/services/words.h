@@ -8,6 +8,9 @@
  * `says` and the words after it have the real result of the server's check. The words before it make nodes of earlier
  * releases choose the holder that the record names (primary/record.h). Such nodes skip "primary=any", never use a
  * server that is shaky without a reign, and choose the higher of two reigns that end with "1,0".
+ *
+ * The holder is the server that gets the name's connections. A reign is the number by which earlier releases claim the
+ * name. A shaky server's last check has failed or is slow.
  */
 #include <stdio.h>
 

@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* What the files of the catalog share. A part has the offers of one node. Memory that several tables share is allocated
- * in blocks of an epoch (base/epoch.h). */
+/*
+ * What the files of the catalog share. A part has the offers of one node. Memory that several tables share is allocated
+ * in blocks of an epoch (base/epoch.h).
+ *
+ * The catalog builds the table of all VIPs from offers. An offer is one backend for one VIP. An epoch is the life of
+ * one table, and a block is freed when no table uses it any more.
+ */
 #include "agent/base/arena.h"
 #include "agent/base/array.h"
 #include "agent/base/epoch.h"
@@ -36,7 +41,8 @@ struct home {
 	const char *name;
 };
 
-/* Remarks are what a part has besides its offers: zones, rejected labels, and routers that lead to no VIP. */
+/* Remarks are what a part has besides its offers: the node's zone, labels with mistakes, and Traefik routers that lead
+ * to no VIP. */
 struct remarks;
 
 struct catalog {
@@ -57,7 +63,8 @@ struct catalog {
 	/* The fields below are about the last table. Each VIP of `services` has one block of an epoch, which begins
 	 * with its backends. */
 	struct vip_table *services, *last;
-	/* A checksum of the basis on which the last table's addresses were assigned. It shows when that has changed. */
+	/* A checksum of the struct owners_basis, the facts by which the last table's VIPs got their addresses. It shows
+	 * when these have changed. */
 	uint64_t basis;
 	size_t n_contested;
 	/* The addresses that an offer wanted but did not get, and those that it got instead. */

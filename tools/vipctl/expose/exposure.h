@@ -7,6 +7,8 @@
  * A generated pool carries no mark. It belongs to vipctl if it has a name that vipctl uses, and
  * vipctl would generate exactly the same document from its content. So a pool that a person has
  * edited no longer belongs to vipctl.
+ *
+ * A pool is a load balancer for outside clients: a part of HAProxy's configuration that some nodes run.
  */
 #include <json-c/json.h>
 #include <stdbool.h>
@@ -55,8 +57,9 @@ struct exposure {
 	const char *address6;
 	/* The pool trusts proxies in these comma-separated networks. NULL means none. */
 	const char *proxies;
-	bool labels;       /* Services may publish host names by their labels. */
-	const char *ports; /* Labels may open these ports. NULL means the default ports. */
+	bool labels; /* Services may publish host names by their labels. */
+	/* Services may open these ports of the pool by their labels. NULL means the default ports. */
+	const char *ports;
 	bool shared_hosts;
 	size_t n;
 	struct entrance *list;

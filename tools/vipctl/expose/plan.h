@@ -4,6 +4,8 @@
  * This module decides what `expose`, `unexpose` and `pool create --labels` have to change in the
  * cluster's pools, or why they must refuse. An entrance is a host name or port by which outside
  * clients reach a VIP. The module is pure.
+ *
+ * A pool is a load balancer for outside clients: a part of HAProxy's configuration that some nodes run.
  */
 #include "tools/vipctl/expose/exposure.h"
 
@@ -24,7 +26,8 @@ struct expose_request {
 	bool orders_certificate;
 	/* With --address=all, the entrance is no longer limited to certain addresses. */
 	bool at_all_addresses;
-	const char *ports; /* Labels may open these ports. NULL changes nothing. */
+	/* Services may open these ports of the pool by their labels. NULL changes nothing. */
+	const char *ports;
 	bool shared_hosts;
 	bool marathon_lb; /* The user gave --marathon-lb, the old spelling of --labels. */
 };

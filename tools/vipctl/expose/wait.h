@@ -3,6 +3,8 @@
 /*
  * After `vipctl expose` has changed a pool, these functions wait until clients can use it. If a
  * wait fails, the function prints why and returns false.
+ *
+ * A pool is a load balancer for outside clients: a part of HAProxy's configuration that some nodes run.
  */
 #include <json-c/json.h>
 #include <stdbool.h>

@@ -7,9 +7,9 @@
 #include "agent/inspect/findings.h"
 #include "tools/vipctl/doctor/facts.h"
 
-/* Tests whether programs can resolve a VIP's name. `names` comes from /v1/doctor. An outside DNS
- * server may see the query, so only the first call sends one, and keeps the result in `tried`.
- * For other addresses, vipctl reports only what vipd knows. */
+/* Tests whether programs can resolve a VIP's name. `names` comes from /v1/doctor. An outside DNS server may see the
+ * query, so only the first call sends one, and keeps the result in `tried`. Later calls for other VIPs report only what
+ * vipd knows. */
 void why_try_name(
 	json_object *o, json_object *names, struct name_facts *tried, struct findings *found);
 
