@@ -28,9 +28,9 @@ struct fallbacks {
  * vipd sends anything. */
 void fallbacks_open(struct fallbacks *f, const char *state_dir, bool are_wanted);
 void fallbacks_done(struct fallbacks *f);
-/* Updates the fallbacks from the routes of the cluster's interface. While the interface has no
- * routes, all fallbacks stay. A fallback also stays while its network contains other hosts of
- * the table. `table` may be NULL, and `f` may be all zeros. */
+/* Updates the fallbacks from the routes of the cluster's interface. While the interface has no routes, all fallbacks
+ * stay. A fallback also stays while its network contains another node, as listed in table->agents. `table` may be NULL,
+ * and `f` may be all zeros. */
 void fallbacks_follow(struct fallbacks *f, const struct node *node, const struct vip_table *table);
 /* Removes all fallbacks from the kernel. Returns 0 or a negative errno. */
 int fallbacks_flush(void);

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * This module stores options of `vipctl expose` as keys of a backend in a pool's document. Where
- * it can, it uses keys that earlier releases know. It is pure.
+ * A JSON document defines each pool, an HAProxy load balancer. It has an object for each of HAProxy's backends. This
+ * module stores options of `vipctl expose` as keys of that object. Where it can, it uses keys that earlier releases
+ * know. It is pure.
  */
 #include "tools/vipctl/expose/exposure.h"
 
