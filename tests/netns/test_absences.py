@@ -174,7 +174,9 @@ def test_an_upgraded_cluster_loses_its_earlier_ids(provider, age):
         oldest = provider.running[0]
         oldest.power_off()
         provider.add(oldest.number, LAST_VIPD)
-    wait_until(lambda: all(len(h.members()) == 30 for h in provider.running), "all nodes list 25 earlier ids")
+    # An id begins to age when its absence is noticed, which must be before the clocks skip.
+    wait_until(lambda: all(sum(m["status"] != "up" for m in h.members()) == 25 for h in provider.running),
+               "all nodes miss 25 earlier ids", 30)
     provider.skip(age)
     hosts = provider.running
     for host in hosts:
