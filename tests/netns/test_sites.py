@@ -217,10 +217,12 @@ def test_a_backend_with_tls_is_verified(sites):
     sites.run_app("tls", 8443, "http", file)
     site = "tls:8443", "tls.example.com"
     assert "needs --backend-tls=NAME" in sites.expose(*site, status=1)
+    assert "the backend does not answer a request" in sites.vipctl("why", "https://tls.example.com", status=1)
     said = sites.expose(*site, "--backend-tls=capture.internal", "--backend-ca=typo.pem", status=1)
     assert "typo.pem: No such file" in said
     sites.expose("web:8080", "later.example.com")
-    assert "the backend does not answer a request" in sites.vipctl("why", "https://tls.example.com", status=1)
+    wait_until(lambda: "checks of all its servers fail" in sites.vipctl("why", "https://tls.example.com", status=1),
+               "HAProxy refuses the backend without its authority", 30)
     sites.expose(*site, "--backend-tls=other.internal", "--backend-ca=root.pem", status=1)
     assert "GET" not in sites.apps["tls"].output()
     sites.expose(*site, "--backend-tls=capture.internal", "--backend-ca=/etc/vipd/secrets/root.pem")
