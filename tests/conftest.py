@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What the scenarios in netns/ and kernel/ share: a cluster per test, and what is kept of a failure."""
+import contextlib
 import os
 import pathlib
 import random
@@ -116,6 +117,9 @@ def explain_failure(item, call, report, crashed):
     """Saves what is watched, and tells tally.py by properties of the report where, and whether it was only too slow."""
     if folder := postmortem.save():
         item.user_properties.append(("kept", str(folder)))
+        # pytest prints failures only at its end, which can be an hour away.
+        with contextlib.suppress(OSError):
+            (folder / f"error-in-{report.when}.txt").write_text(report.longreprtext + "\n")
     if postmortem.losses:
         report.sections.append(("last lost connections", "\n".join(loss.line for loss in postmortem.losses[-20:])))
     only_slow = call.excinfo and call.excinfo.errisinstance(TooSlow) and all(x.expected for x in postmortem.losses)
