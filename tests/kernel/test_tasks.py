@@ -184,7 +184,9 @@ def test_nodes_poll_as_soon_as_the_publisher_has_ended(cluster):
 
 
 @pytest.mark.long
+@pytest.mark.cluster(nodes=3)
 def test_a_task_stays_after_a_split_while_its_agent_lists_it(cluster):
+    """One node stays with the master. Alone, that would be cut off, and give no task up."""
     cluster.start_agents()
     client, host = start(cluster), cluster.nodes[0]
     deploy(cluster, instances=1)
