@@ -471,6 +471,7 @@ def test_many_namespaces_are_cheap(cluster):
         start(node, source=f"file:{document}", audit_interval="2s")
         wait_until(lambda: len(node.run("ipvsadm -Sn").stdout.splitlines()) == 3 * N_VIPS, "the host has all VIPs")
         time.sleep(1)
+        n_descriptors = len(os.listdir(f"/proc/{node.vipd.pid}/fd"))
         rss, cpu, began = memory_kb(node), cpu_s(node), time.monotonic()
         for n in names:
             write_file(node, n, f"/run/netns/{n}")
@@ -522,7 +523,8 @@ def test_many_namespaces_are_cheap(cluster):
         assert s["repairs"] == 0
         if N_NAMESPACES >= 100:  # else what is allocated once weighs too much
             assert cost / N_NAMESPACES < 30, "kB of memory for each namespace"
-        assert len(os.listdir(f"/proc/{node.vipd.pid}/fd")) < 60
+        wait_until(lambda: len(os.listdir(f"/proc/{node.vipd.pid}/fd")) < n_descriptors + 5,
+                   "no namespace keeps a descriptor between its audits")
         if N_NAMESPACES >= 100:  # fewer may well be done before the host is asked
             assert in_midst < N_NAMESPACES, "the host's own change waited for all the others"
         assert (s["busy"] - busy) / idle < 0.2, "share of a core at rest"
