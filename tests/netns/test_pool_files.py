@@ -114,6 +114,22 @@ def test_a_private_copy_beside_a_certificate_does_no_harm(folder):
     assert check(folder, "bind :81 ssl crt /@@/site") == ""
 
 
+def set_acl(path, named, rights):
+    """Gives the ACL's four usual entries, and the one that is `named` by tag and id, each the result of rights()."""
+    entries = sorted([(1, 0), (4, 0), (16, 0), (32, 0), named])
+    os.setxattr(path, "system.posix_acl_access", struct.pack("<I", 2) + b"".join(
+        struct.pack("<HHI", tag, rights(), who) for tag, who in entries))
+
+
+def test_an_acl_with_an_empty_mask_does_not_count(folder):
+    file = write(folder / "file")
+    set_acl(file, (2, pwd.getpwnam("haproxy").pw_uid), lambda: 0)
+    file.chmod(0o644)
+    assert REFUSAL in check(folder, SERVE + str(file))
+    file.chmod(0o604)
+    assert REFUSAL not in check(folder, SERVE + str(file))
+
+
 def test_the_kernel_agrees_about_what_haproxy_may_read(folder, rng):
     user = pwd.getpwnam("haproxy")
     verdicts = set()
@@ -123,9 +139,7 @@ def test_the_kernel_agrees_about_what_haproxy_may_read(folder, rng):
         path = rng.choice([file, file.parent])
         os.chown(path, rng.choice([0, 0, user.pw_uid]), rng.choice([0, user.pw_gid]))
         if i % 2:
-            entries = sorted([(1, 0), (4, 0), (16, 0), (32, 0), rng.choice([(2, user.pw_uid), (8, user.pw_gid)])])
-            os.setxattr(path, "system.posix_acl_access", struct.pack("<I", 2) + b"".join(
-                struct.pack("<HHI", tag, rng.randrange(8), who) for tag, who in entries))
+            set_acl(path, rng.choice([(2, user.pw_uid), (8, user.pw_gid)]), lambda: rng.randrange(8))
         path.chmod(rng.randrange(0o1000))
         may = not subprocess.run(["cat", file], user=user.pw_uid, group=user.pw_gid, extra_groups=[],
                                  capture_output=True).returncode

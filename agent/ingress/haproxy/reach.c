@@ -45,14 +45,15 @@ static bool is_member(const struct user *u, gid_t group)
 	return false;
 }
 
-/* As acl(5) has it. With an ACL, the mode's bits for the group are its mask. */
+/* Follows acl(5): with an ACL, the mode's bits for the group are its mask. Linux ignores an ACL whose mask is 0. */
 static unsigned int rights_of(const struct user *u, const char *path, const struct stat *st)
 {
 	struct {
 		uint32_t version;
 		struct posix_acl_xattr_entry entries[64];
 	} acl;
-	ssize_t size = getxattr(path, "system.posix_acl_access", &acl, sizeof(acl));
+	bool has_mask = st->st_mode & S_IRWXG;
+	ssize_t size = has_mask ? getxattr(path, "system.posix_acl_access", &acl, sizeof(acl)) : 0;
 	bool by_group = is_member(u, st->st_gid);
 	unsigned int rights = size > 0 ? 0 : S_IRWXO;
 
