@@ -4,7 +4,8 @@
 #include <stdlib.h>
 
 /* The seed of a random test: VIPD_SEED, or else `fixed`. Prints it as a comment of TAP. Put the test into the suite
- * `random`, so that `tests/run long` runs it with a new seed. */
+ * `random`, so that `tests/run long` runs it with a new seed. With cmocka, call it in a test or a setup function:
+ * newer versions of Meson refuse any output before the line with TAP's version. */
 static inline unsigned int test_seed(unsigned int fixed)
 {
 	const char *given = getenv("VIPD_SEED");

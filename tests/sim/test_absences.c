@@ -420,6 +420,12 @@ static void test_long_splits_heal(void **state)
 	in_each_world(split_of_two_days);
 }
 
+static int choose_seed(void **state)
+{
+	first_seed = test_seed(1);
+	return 0;
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -437,6 +443,5 @@ int main(void)
 		cmocka_unit_test(test_long_splits_heal),
 	};
 
-	first_seed = test_seed(1);
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return cmocka_run_group_tests(tests, choose_seed, NULL);
 }

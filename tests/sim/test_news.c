@@ -248,6 +248,12 @@ static void test_a_far_process_stops_and_restarts(void **state)
 	in_each_world(far_process_stops);
 }
 
+static int choose_seed(void **state)
+{
+	first_seed = test_seed(1);
+	return 0;
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -260,6 +266,5 @@ int main(void)
 		cmocka_unit_test(test_a_far_process_stops_and_restarts),
 	};
 
-	first_seed = test_seed(1);
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return cmocka_run_group_tests(tests, choose_seed, NULL);
 }
