@@ -17,6 +17,11 @@ import xml.etree.ElementTree as ElementTree
 Case = collections.namedtuple("Case", "name outcome message too_slow kept", defaults=[False, None])
 
 
+def printed_reason(case):
+    """Meson reports no reason for a skip, but keeps the test's output."""
+    return case.findtext("system-out", "").rpartition("\n")[2].removeprefix("skipped: ") or "no reason given"
+
+
 def cases(path):
     """The cases of a report."""
     try:
@@ -31,7 +36,7 @@ def cases(path):
             if child.tag in ("failure", "error"):
                 outcome, message = "failed", child.get("message") or ""
             elif child.tag == "skipped" and outcome == "passed":
-                outcome, message = "skipped", child.get("message") or "no reason given"
+                outcome, message = "skipped", child.get("message") or printed_reason(case)
         properties = [(p.get("name"), p.get("value")) for p in case.iter("property")]
         too_slow = {value for key, value in properties if key == "failure"} == {"too slow"}
         yield Case(name, outcome, message.partition("\n")[0], too_slow, dict(properties).get("kept"))

@@ -117,6 +117,12 @@ def test_a_ring_without_cases_or_with_a_broken_report_fails(run):
     assert status == 1 and "the report is broken" in lines[1]
 
 
+def test_a_skip_of_meson_has_the_reason_that_the_test_printed(run):
+    (run.root / "netns-1.xml").write_text('<testsuite><testcase name="vtc"><skipped/>'
+                                          "<system-out>skipped: no haproxy</system-out></testcase></testsuite>")
+    assert "    skipped: vtc: no haproxy" in run.summary()[1]
+
+
 def test_the_summary_names_the_folder_of_each_try(run):
     run.pytest("netns-1", "timed1 provoked")
     run.pytest("netns-again", "wrong1", *run.again(), VIPD_TRY="-again")
