@@ -4,8 +4,9 @@
  * Decides which of the operator's certificates each host name of a pool gets, and writes that as a `crt-list`. Left alone, HAProxy
  * would prefer any ECDSA certificate that matches, then an exact name, then the first file, and would not look at dates. Pure.
  *
- * Certificates from the ACME authority are not in the list. They come and go often, and HAProxy does not start if a list names
- * a missing file. Each is an ECDSA certificate for one exact name, so it wins whenever the list has no line for that name.
+ * Certificates from the ACME authority are not in the list. They come and go often, and HAProxy does not start if a
+ * list names a missing file. Each is an ECDSA certificate for one exact name, so it wins whenever the list has no line
+ * for that name.
  */
 #include <json-c/json.h>
 
