@@ -15,6 +15,12 @@ LOAD = {"connections": 0, "timeout": 10}
 DIRECT_PORT = 8080
 
 
+def bearable_rate(start_seconds: float) -> int:
+    """New connections per second for a machine that needs this long to start a container. In an emulator, the full rate
+    leaves Docker too little of the processor. The replacement takes longer there, and so still meets many clients."""
+    return max(3, min(30, round(150 / start_seconds)))
+
+
 class ProgramStory:
     def __init__(self, story: Any, programs: contextlib.ExitStack) -> None:
         self.story = story
@@ -87,10 +93,12 @@ class DockerStory(ProgramStory):
     def replace(self) -> None:
         self.story.chapter("It is replaced under load, and serves for one more second after SIGTERM")
         client, target = self.story.cluster.nodes[2], f"{self.one.node.address}:{DIRECT_PORT}"
+        began = time.monotonic()
         self.one.serve("direct", "-p", f"{DIRECT_PORT}:80")
+        rate = bearable_rate(time.monotonic() - began)
         wait_until(lambda: not client.run([VIPLOAD, "--ask=1", target], check=False).returncode,
                    "the container without a VIP answers", PATIENCE, 0.5)
-        load, direct = client.load(self.vip, new=30, **LOAD), client.load(target, new=5, **LOAD)
+        load, direct = client.load(self.vip, new=rate, **LOAD), client.load(target, new=max(1, rate // 6), **LOAD)
         self.serve(self.two, "web-2")
         self.wait_used(2)
         self.story.print(f"  {self.one.node.name}# docker stop web-1")
