@@ -11,8 +11,8 @@
  * Without a suspect, a failed handshake is only marked as "foreseen": perhaps no client needs that backend, and a
  * firewall may treat clients better than handshakes.
  *
- * The overlay is the gossip network by which nodes learn who is up. It cannot tell on the smaller side of a split
- * network.
+ * The overlay is the gossip network by which nodes learn who is up. It cannot tell on a node that is cut off: one that
+ * reaches no other node, or by default less than a third of the cluster.
  */
 #include "agent/readiness/ports/probe.h"
 #include "ipvs/traffic.h"

@@ -7,8 +7,8 @@
  *
  * A failure is only marked as "foreseen" until a client has sent to one of the VIP's silent hosts, and got no answer.
  *
- * The overlay is the gossip network by which nodes learn who is up. It cannot tell on the smaller side of a split
- * network.
+ * The overlay is the gossip network by which nodes learn who is up. It cannot tell on a node that is cut off: one that
+ * reaches no other node, or by default less than a third of the cluster.
  */
 #include "agent/cluster/cluster.h"
 #include "ipvs/traffic.h"
