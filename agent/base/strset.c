@@ -38,8 +38,12 @@ uint32_t strset_hash(uint64_t seed, const void *bytes, size_t n)
 
 static uint64_t process_seed;
 
+/* This is a program's first use of libsodium, so it initialises the library for all files. That must happen before any
+ * thread starts: sodium_init() switches to this processor's code, and crashes a thread that is encrypting just then. */
 __attribute__((constructor)) static void choose_process_seed(void)
 {
+	if (sodium_init() < 0)
+		abort();
 	randombytes_buf(&process_seed, sizeof(process_seed));
 }
 

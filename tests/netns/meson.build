@@ -7,3 +7,5 @@ run_check = executable('run-check', 'run_check.c', dependencies: dep_services, i
 diskshim = shared_module('diskshim', 'diskshim.c', name_prefix: '')
 # Gives vipd an uptime of its own, and lets its clocks skip.
 clockshim = shared_module('clockshim', 'clockshim.c', name_prefix: '')
+# Says whether vipd initialises libsodium before it starts threads.
+threadshim = shared_module('threadshim', 'threadshim.c', name_prefix: '', dependencies: dep_sodium)

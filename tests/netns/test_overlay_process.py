@@ -9,6 +9,7 @@ import sys
 import time
 
 import pytest
+from cluster import BUILD
 from overlay import PORT, REPO, wait_until
 from port import get
 from timing import in_time, unless_stalled, wait_in_time
@@ -309,3 +310,11 @@ def test_ipv6_alone(overlay):
     lost = overlay.nodes[3]
     when = overlay.cut(lost)
     assert len(overlay.first_out(lost, when)) == 3
+
+
+@pytest.mark.overlay(nodes=1)
+def test_libsodium_is_ready_before_the_first_thread(overlay):
+    """A later sodium_init() can crash the overlay's thread while that encrypts a packet."""
+    [node] = overlay.nodes
+    node.start(before=["env", f"LD_PRELOAD={BUILD}/tests/netns/threadshim.so"])
+    assert set(re.findall(r"a thread starts (\w+) sodium_init", node.log.read_text())) == {"after"}

@@ -15,7 +15,6 @@
  */
 #include "agent/cluster/publish/internal.h"
 
-#include <sodium.h>
 #include <sys/param.h>
 
 #define TIMEOUT (15 * NSEC_PER_SEC)
@@ -821,8 +820,6 @@ struct publish *publish_new(const struct publish_options *options, nsec_t now)
 {
 	struct publish *p = xcalloc(1, sizeof(*p));
 
-	if (sodium_init() < 0)
-		abort();
 	p->options = *options;
 	p->now = now;
 	p->listen_until = now + LISTEN_TIME;

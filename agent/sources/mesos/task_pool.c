@@ -30,8 +30,6 @@ struct task_pool *task_pool_new(void)
 {
 	struct task_pool *p = xcalloc(1, sizeof(*p));
 
-	if (sodium_init() < 0)
-		abort();
 	p->refs = 1;
 	randombytes_buf(p->key, sizeof(p->key));
 	strset_init(&p->frameworks, arena_new());
