@@ -654,6 +654,37 @@ static void test_one_announcement_is_no_publisher(void **state)
 	paper_free(c);
 }
 
+/* Stops the publisher just as node 1 has changed from polling to `mode`. */
+static void check_polls_when_the_publisher_ends(enum publish_mode mode)
+{
+	struct paper *c = paper_new(10, 1, 6);
+	struct publish *p = c->nodes[1].publish;
+
+	paper_run(c, 20 * NSEC_PER_SEC);
+	assert_int_equal(publish_mode(p), PUBLISH_POLLING);
+	paper_lead(c, 0, 5);
+	for (int i = 0; i < 200 && publish_mode(p) != mode; i++)
+		paper_run(c, 100 * NSEC_PER_MSEC);
+	paper_stop(c, 0);
+	publish_node_ended(p, c->now, paper_id(0), NSEC_PER_SEC);
+	paper_run(c, 900 * NSEC_PER_MSEC);
+	assert_int_equal(publish_mode(p), mode);
+	paper_run(c, 200 * NSEC_PER_MSEC);
+	assert_int_equal(publish_mode(p), PUBLISH_POLLING);
+	assert_no_error(c);
+	paper_free(c);
+}
+
+static void test_a_follower_polls_when_the_publisher_ends(void **state)
+{
+	check_polls_when_the_publisher_ends(PUBLISH_FOLLOWING);
+}
+
+static void test_a_returning_node_polls_when_the_publisher_ends(void **state)
+{
+	check_polls_when_the_publisher_ends(PUBLISH_LISTENING);
+}
+
 /* ---- who publishes ---- */
 
 static void test_a_new_leader_goes_above_the_old(void **state)
@@ -952,6 +983,8 @@ int main(void)
 		cmocka_unit_test(test_who_starts_late_asks_a_neighbour),
 		cmocka_unit_test(test_silence_makes_them_poll_and_the_publisher_makes_them_stop),
 		cmocka_unit_test(test_one_announcement_is_no_publisher),
+		cmocka_unit_test(test_a_follower_polls_when_the_publisher_ends),
+		cmocka_unit_test(test_a_returning_node_polls_when_the_publisher_ends),
 		cmocka_unit_test(test_a_new_leader_goes_above_the_old),
 		cmocka_unit_test(test_two_that_both_lead),
 		cmocka_unit_test(test_the_wrong_one_wins_until_it_notices),

@@ -580,7 +580,7 @@ void publish_set_neighbours(struct publish *p, nsec_t now, const uint64_t *ids, 
 void publish_node_ended(struct publish *p, nsec_t now, uint64_t node, nsec_t wait)
 {
 	set_now(p, now);
-	if (node == p->top.node && p->mode == PUBLISH_FOLLOWING)
+	if (node == p->top.node && (p->mode == PUBLISH_FOLLOWING || p->mode == PUBLISH_LISTENING))
 		p->gives_up_at = p->now + wait;
 }
 
@@ -714,14 +714,19 @@ void publish_polled(struct publish *p, nsec_t now)
 
 /* ---- time ---- */
 
-/* Longer while a publisher is heard whose table is not there yet, or that must be heard twice. */
-static nsec_t listen_end(const struct publish *p)
+/* A node listens longer while a publisher is heard whose table is not there yet, or that must be heard twice. */
+static nsec_t listen_extension(const struct publish *p)
 {
 	bool heard = p->beat_at && p->now - p->beat_at <= SERIES_GAP;
 
 	if (p->options.may_lead)
-		return p->listen_until + (beats(p) ? LISTEN_TIME_HEARD : 0);
-	return p->listen_until + (heard ? LISTEN_TIME_HEARD : p->n_neighbours ? CLAIM_TIME : 0);
+		return beats(p) ? LISTEN_TIME_HEARD : 0;
+	return heard ? LISTEN_TIME_HEARD : p->n_neighbours ? CLAIM_TIME : 0;
+}
+
+static nsec_t listen_end(const struct publish *p)
+{
+	return MIN(p->listen_until + listen_extension(p), p->gives_up_at ?: NEVER);
 }
 
 static nsec_t follow_end(const struct publish *p)
