@@ -269,3 +269,11 @@ def test_a_flow_may_lose_one_datagram_when_it_moves(outages, before, after, back
     around = [answer("web", when, host, port=1) | {"kind": "flow"} for when, host in ((before, "a"), (after, backend))]
     lost = record("flow", "web", 101, 106, error="lost", port=1, backend="a", answered=before)
     assert verdicts(outages, lost, *around)[0] == excuse
+
+
+@pytest.mark.parametrize("next_port, excuse", [("31001", excuses.FLOW_MOVED), ("31000", None)])
+def test_a_deployment_may_move_a_flow_within_its_host(next_port, excuse):
+    around = [answer("web", when, "a", port=1, backend_port=port) | {"kind": "flow"}
+              for when, port in ((100, "31000"), (102, next_port))]
+    lost = record("flow", "web", 101, 106, error="lost", port=1, backend="a", answered=100)
+    assert verdicts(of_a("deployment", 2), lost, *around) == [excuse]

@@ -77,7 +77,7 @@ def look_up(service, host, family):
 
 
 def parse(words):
-    return dict(zip(("backend", "answered_as", "role", "peer"), words))
+    return dict(zip(("backend", "backend_port", "answered_as", "role", "peer"), words))
 
 
 def ask(s):

@@ -3,10 +3,28 @@
 
 An event draws from a generator of its own, so a seed gives the same events however the threads run.
 """
+import contextlib
 import time
 
+from cluster import wait_until
 from excuses import Outage
 from world import BACKENDS, PUBLIC, VIP_PORT, VISITOR, names
+
+# Seconds from the end of a vipd until the next one is ready. A slower start excuses nothing beyond that.
+RESTART = 6
+
+
+@contextlib.contextmanager
+def vipd_replaced(w, vm, killed=False):
+    """Notes the outage between two vipds, with systemd's times. That of a killed vipd begins right away, because the
+    systemd of a paused host notices late."""
+    def moment(change):
+        return int(vm.show("vipd", f"Active{change}TimestampMonotonic")) / 1e6
+    began = time.monotonic()
+    yield
+    wait_until(lambda: moment("Enter") > began, f"a new vipd is ready on {vm.name}", interval=1)
+    left, ready = moment("Exit"), moment("Enter")
+    w.week.outages.append(Outage("no vipd", (vm.name,), began if killed else left, ended=min(ready, left + RESTART)))
 
 
 def pause(w, vm, rng):
@@ -18,7 +36,7 @@ def pause(w, vm, rng):
 def pause_ends_vipd(w, vm, rng):
     """As systemd's watchdog can do."""
     seconds = rng.choice((1.5, 8))
-    with w.event(f"{vm.name} stands still for {seconds} s, and loses its vipd"), w.outage("no vipd", [vm.number]):
+    with w.event(f"{vm.name} stands still for {seconds} s, and loses its vipd"), vipd_replaced(w, vm, killed=True):
         with w.outage("pause", [vm.number]), vm.paused():
             vm.kill("vipd")
             time.sleep(seconds)
@@ -67,13 +85,13 @@ def power_cut(w, vm, rng):
 
 
 def restart_vipd(w, vm, rng):
-    with w.event(f"vipd restarts on {vm.name}"):
+    with w.event(f"vipd restarts on {vm.name}"), vipd_replaced(w, vm):
         vm.run("systemctl restart vipd")
 
 
 def kill_vipd(w, vm, rng):
     """It had not written its memories since its machine's first minute."""
-    with w.event(f"vipd is killed on {vm.name}, and has an old memory"), w.outage("no vipd", [vm.number]):
+    with w.event(f"vipd is killed on {vm.name}, and has an old memory"), vipd_replaced(w, vm, killed=True):
         vm.run("systemctl kill --kill-whom=main -s KILL vipd; cp /root/memory/* /var/lib/vipd")
         time.sleep(3)
 
@@ -84,7 +102,7 @@ def keep_memory(vm):
 
 
 def upgrade(w, vm, rng):
-    with w.event(f"{vm.name} is upgraded"):
+    with w.event(f"{vm.name} is upgraded"), vipd_replaced(w, vm):
         vm.install(ingress=vm.number in w.public)
 
 

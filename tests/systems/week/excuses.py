@@ -2,7 +2,7 @@
 """Which records of the week's clients are failures, and which of these have an excuse. Pure.
 
 docs/dev/failure-cases.md has the table of excuses. A record has "client", "kind", "service", "began" and "ended".
-It has "error" if it failed, and "backend", "answered_as", "role" and "peer" as far as they are known.
+It has "error" if it failed, and "backend", "backend_port", "answered_as", "role" and "peer" as far as they are known.
 The kind "datagram" is the only one of a new socket, and "flow" is one of a socket that stays. If that is lost,
 "backend" is the last one that answered, and "answered" says when. A question on an open connection has "due".
 """
@@ -139,7 +139,7 @@ class Week:
                    for gone in self.out(r, host, (*GONE, "hang")))
 
     def had_no_vipd(self, r, host):
-        """The backend went while the client's vipd was killed, and no new one runs yet."""
+        """The backend went while the client's vipd was killed or stopped, and no new one is ready yet."""
         return any(away.began - NOTICED <= gone.began for away in self.outages
                    if away.kind == "no vipd" and r["client"] in away.hosts and away.overlaps(r["began"], r["began"])
                    for gone in self.out(r, host, GONE))
@@ -248,13 +248,15 @@ class Week:
         return next(filter(None, excuses), CUT_OFF if self.is_alone(r) else None)
 
     def excuse_move(self, r, answered):
-        """For the only datagram between the last answer of a backend that is taken out and the first of another."""
+        """For the only datagram between the last answer of a backend that is taken out and the first of another.
+        After a deployment the other one can be on the same host."""
         taken_out = self.out(r, r.get("backend"), ("drain", "shutdown", "sick", "deployment"))
         if r["kind"] != "flow" or r["error"] != "lost" or not taken_out:
             return None
-        around = [a["backend"] == r["backend"] for a in sorted(of_same_flow(r, answered), key=asked)
+        around = [(a["backend"], a.get("backend_port")) for a in sorted(of_same_flow(r, answered), key=asked)
                   if abs(a["began"] - r["began"]) < 1.5 * FLOW_EVERY]
-        return FLOW_MOVED if around == [True, False] else None
+        has_moved = len(around) == 2 and around[0] != around[1]
+        return FLOW_MOVED if has_moved and around[0][0] == r["backend"] else None
 
     def excuse(self, r, direct):
         """`direct` are the failed direct connections of the record's client."""

@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A backend of the week: server.py SERVICE PORT DIRECT_PORT
 
-It answers each line and datagram with "HOST SERVICE ROLE PEER QUESTION", in both families. Direct connections have a
-port of their own: a host that has no NAT must not reach one port in two ways. It ends at once on SIGTERM, as most
-programs do. It also answers a check by HTTP.
+It answers each line and datagram with "HOST PORT SERVICE ROLE PEER QUESTION", in both families. Direct connections
+have a port of their own: a host that has no NAT must not reach one port in two ways. It ends at once on SIGTERM, as
+most programs do. It also answers a check by HTTP.
 """
 import contextlib
 import os
@@ -25,7 +25,7 @@ def answer(peer, question):
     if question.startswith(b"GET "):
         return b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"
     is_primary = service == "db" and os.path.exists(PRIMARY) and not os.path.exists(DEPOSED)
-    return f"{host} {service} {'primary' if is_primary else '-'} {peer} ".encode() + question
+    return f"{host} {port} {service} {'primary' if is_primary else '-'} {peer} ".encode() + question
 
 
 def reply(send, *arguments):
