@@ -5,6 +5,7 @@ import contextlib
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import subprocess
@@ -12,6 +13,8 @@ import tempfile
 
 # Seconds for vipd to stop, and to look for leaks.
 STOP_TIME = 60
+# A program that a scenario kills during the search for leaks can leave a file with only such lines, or an empty one.
+NO_FINDING = re.compile(r"(==\S+==Unable to get registers from thread \d+\.\n)*")
 
 
 def _of_build():
@@ -44,8 +47,10 @@ def take_reports():
     """The texts of all that are new."""
     found, _hangs[:] = list(_hangs), []
     for file in sorted(_folder.iterdir()) if _folder else ():
-        found.append(f"a sanitizer has written {file.name}\n{file.read_text(errors='replace')}")
-        file.unlink()
+        text = file.read_text(errors="replace")
+        if not NO_FINDING.fullmatch(text):
+            found.append(f"a sanitizer has written {file.name}\n{text}")
+            file.unlink()
     return found
 
 
