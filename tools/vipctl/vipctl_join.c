@@ -2,7 +2,6 @@
 /* vipctl init, join and token: they do what setup/setup.h has decided, and say how it has ended. */
 #include <errno.h>
 #include <fcntl.h>
-#include <sodium.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 
@@ -216,7 +215,7 @@ static int set_up(const char *command, const struct options *o, int argc, char *
 
 	for (int i = 0; i < argc; i++)
 		s.force |= strcmp(argv[i], "--force") == 0;
-	if (sodium_init() < 0 || !setup_is_for_host(&s, o) || !setup_take_token(&s, argc, argv))
+	if (!setup_is_for_host(&s, o) || !setup_take_token(&s, argc, argv))
 		return 2;
 	lock = lock_host(&s);
 	if (lock < 0 || !setup_read_host(&s) || !setup_plan(&s))
