@@ -6,7 +6,7 @@ import time
 import pytest
 from cluster import HELLOWORLD, wait_until
 from problems import listed
-from releases import LAST_VIPD
+from releases import VIPD_0_6
 from routed import Routed, forget_connections
 from timing import wait_in_time
 
@@ -136,7 +136,7 @@ def test_one_new_end_is_enough_for_a_firewall_and_a_tunnel(cluster, old):
             if cluster.nodes.index(node) not in old:
                 return super().start(node)
             options = node.vipd_command(services_dir=node.dir / "services")[1:]
-            node.vipd = node.spawn(f"vipd-{node.name}", [LAST_VIPD, *options])
+            node.vipd = node.spawn(f"vipd-{node.name}", [VIPD_0_6, *options])
             node.vipd.wait_listening(node.socket)
     cluster.narrow(1280)
     cluster.track_connections()

@@ -19,8 +19,8 @@ WITH_CRASH = [release for release in RELEASES if (release / "crash").exists()]
 WITH_TASKS = [release for release in RELEASES if (release / "tasks").exists()]
 # The vipd of the last release, and earlier ones for tests of what only they lack. tests/run builds 0.2.0 to 0.5.0 only
 # for the ring `long`, so a test that needs one of them must have that mark.
-LAST_VIPD, VIPD_0_5, VIPD_0_4, VIPD_0_3, VIPD_0_2, VIPD_0_1 = (
-    os.environ.get(f"VIPD_OLD{v}") for v in ("", "_0_5", "_0_4", "_0_3", "_0_2", "_0_1"))
+LAST_VIPD, VIPD_0_6, VIPD_0_5, VIPD_0_4, VIPD_0_3, VIPD_0_2, VIPD_0_1 = (
+    os.environ.get(f"VIPD_OLD{v}") for v in ("", "_0_6", "_0_5", "_0_4", "_0_3", "_0_2", "_0_1"))
 
 NO_BOOT = "0" * 32
 # The memories of services and tasks. They have a boot id, and a checksum in their first line.

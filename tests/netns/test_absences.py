@@ -5,7 +5,7 @@ import time
 import pytest
 from cluster import VIPD, wait_until
 from provider import DAY, HOUR, MINUTE, Provider
-from releases import LAST_VIPD
+from releases import VIPD_0_6
 
 
 @pytest.fixture
@@ -63,7 +63,7 @@ def test_a_shutdown_for_good_warns_nobody_and_reaches_old_and_absent_nodes(provi
         said = watcher.vipctl("status", json=False).stdout
         assert said.startswith("OK") and "degraded" not in said, said
         return True
-    watcher, _, sleeper = provider.add(), provider.add(program=LAST_VIPD), provider.add()
+    watcher, _, sleeper = provider.add(), provider.add(program=VIPD_0_6), provider.add()
     first, second = (provider.add(leave_on_shutdown="yes") for _ in range(2))
     provider.wait_clean()
     for step in lambda: first.vipctl("goodbye"), first.stop_vipd, first.power_off:
@@ -169,11 +169,11 @@ def test_new_hosts_do_not_prolong_a_memory(provider):
 @pytest.mark.parametrize("age", [20 * HOUR, 30 * DAY], ids=["young", "overdue"])
 def test_an_upgraded_cluster_loses_its_earlier_ids(provider, age):
     for _ in range(5):
-        provider.add(program=LAST_VIPD)
+        provider.add(program=VIPD_0_6)
     for _ in range(25):
         oldest = provider.running[0]
         oldest.power_off()
-        provider.add(oldest.number, LAST_VIPD)
+        provider.add(oldest.number, VIPD_0_6)
     # An id begins to age when its absence is noticed, which must be before the clocks skip.
     wait_until(lambda: all(sum(m["status"] != "up" for m in h.members()) == 25 for h in provider.running),
                "all nodes miss 25 earlier ids", 30)

@@ -13,7 +13,7 @@ from cluster import Cluster, wait_until
 from offers import request
 from overlay import VIPCTL
 from public import Public
-from releases import LAST_VIPD
+from releases import VIPD_0_6
 from sites import Signer
 
 REFUSAL = "which the user haproxy may not read"
@@ -179,7 +179,7 @@ def test_a_pool_that_names_a_file_of_roots_costs_only_itself(folder):
                    "a deleted pool is no problem", 30)
 
 
-@pytest.mark.skipif(not LAST_VIPD, reason="git does not have version 0.6.0")
+@pytest.mark.skipif(not VIPD_0_6, reason="git does not have version 0.6.0")
 def test_a_pool_of_0_6_that_leaves_its_section_is_shown_and_can_be_corrected(folder):
     def pool(*lines):
         return json.dumps(document(frontend={"miscStrs": lines}))
@@ -188,7 +188,7 @@ def test_a_pool_of_0_6_that_leaves_its_section_is_shown_and_can_be_corrected(fol
     with Cluster(nodes=1) as c:
         public = Public(c, kernel="none")
         node = public.client
-        node.vipd = node.spawn("old", [LAST_VIPD, *node.vipd_command(kernel="none", key_file=c.new_key())[1:]])
+        node.vipd = node.spawn("old", [VIPD_0_6, *node.vipd_command(kernel="none", key_file=c.new_key())[1:]])
         node.vipd.wait_listening(node.socket)
         wait_until(lambda: request(node, "PUT", "/v1/pool?replaces=0", bad)[0] == 200, "0.6.0 stores the pool")
         node.stop_vipd()

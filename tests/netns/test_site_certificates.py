@@ -10,7 +10,7 @@ import pytest
 from cluster import VIPD, Cluster, wait_until
 from namespace import inside
 from public import reloads
-from releases import LAST_VIPD
+from releases import VIPD_0_6
 from sites import DAY, SHOP, Signer, Sites
 
 NEWEST = os.environ.get("VIPD_HAPROXY")
@@ -125,13 +125,13 @@ def test_a_renewal_must_keep_its_chain(sites):
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not LAST_VIPD, reason="git does not have version 0.6.0")
+@pytest.mark.skipif(not VIPD_0_6, reason="git does not have version 0.6.0")
 def test_an_upgrade_to_the_list_and_back_fails_no_visit():
     with Cluster(nodes=2) as cluster:
-        sites = Sites(cluster).start(program=LAST_VIPD)
+        sites = Sites(cluster).start(program=VIPD_0_6)
         sites.run_app("web", 8080)
         sites.expose("web:8080", SHOP)
-        for program in VIPD, LAST_VIPD:
+        for program in VIPD, VIPD_0_6:
             before, statuses = reloads(sites.folder), set()
             with sites.connect() as s:
                 s.sendall(f"POST / HTTP/1.1\r\nHost: {SHOP}\r\nContent-Length: 2\r\n\r\na".encode())

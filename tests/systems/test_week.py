@@ -15,7 +15,7 @@ import vms
 from cluster import REPO
 from roots import output, run_in_guest
 
-LAST_RELEASE = "db8af42"
+LAST_RELEASE = "a571f97"
 
 
 @pytest.mark.long
