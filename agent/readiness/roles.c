@@ -73,6 +73,14 @@ static void depose(struct ruling *r, enum role role, bool vacant, uint32_t close
 	r->reasons |= reasons[role];
 }
 
+/* A holder whose pass has only lapsed may be well behind a firewall. So its host's silence ends no connection. */
+static uint32_t reasons_to_cut(const struct vip_backend *b, enum role role)
+{
+	if (role == ROLE_WAITING && b->weight_reason == WEIGHT_NO_RESULT)
+		return REASONS_CUT & ~REASON_HOST_DEAD;
+	return REASONS_CUT;
+}
+
 void roles_follow_primary(const struct vip *vip, const struct evidence *evidence,
 	const struct judge_options *options, struct judgement *j)
 {
@@ -112,6 +120,6 @@ void roles_follow_primary(const struct vip *vip, const struct evidence *evidence
 		if (evidence[i].forced)
 			r->reasons |= REASON_FORCED_OUT;
 		r->out = r->reasons & ~REASON_TASK;
-		r->cut = r->reasons & REASONS_CUT;
+		r->cut = r->reasons & reasons_to_cut(&vip->backends[i], evidence[i].role);
 	}
 }

@@ -7,6 +7,7 @@ import time
 
 import pytest
 from cluster import wait_until
+from provider import MINUTE, Provider
 from releases import LAST_VIPD, VIPD_0_2, VIPD_0_3, VIPD_0_4, VIPD_0_5, VIPD_0_6
 from timing import in_time
 from waiting import Sockets, is_reset, wait_reset
@@ -359,3 +360,36 @@ def test_a_switchover_while_vipd_is_stopped_beside_0_2(cluster, sockets):
     wait_until(lambda: "PROBLEM" not in client.status()["summary"], "only one passes")
     for c in held:
         c.assert_works()
+
+
+def test_a_holder_that_has_left_only_the_overlay_keeps_its_open_connections(sockets):
+    def set_firewall(verb):
+        for port in "sport", "dport":
+            holder.run(f"ip rule {verb} {port} 61420 blackhole")
+
+    with Provider(kernel=None, dead_confirm="4s") as provider:
+        client, other, holder = (provider.add() for _ in range(3))
+        listener = sockets.listen(holder, PORT)
+        (holder.dir / "services/db.conf").write_text(
+            f"[db]\nvip = {NAME}\nport = {PORT}\nprimary = yes\ncheck = /bin/true\n")
+
+        def wait_weight(weight):
+            wait_until(lambda: sum(client.services().get(f"tcp {NAME}", {}).values()) == weight,
+                       f"the holder has weight {weight}", 90)
+        wait_weight(1)
+        held = sockets.connect(client, VIP, 80, listener)
+        set_firewall("add")
+        provider.wait_view(holder, "down", among=[client, other])
+        time.sleep(5)
+        sockets.connect(client, VIP, 80, listener).assert_works()
+
+        provider.skip(10 * MINUTE)
+        wait_weight(0)
+        with pytest.raises(ConnectionRefusedError):
+            sockets.connect(client, VIP, 80, listener)
+        time.sleep(3)  # a reset would have come by now
+        held.assert_works()
+
+        set_firewall("del")
+        wait_weight(1)
+        held.assert_works()

@@ -3,7 +3,7 @@
 import time
 
 import pytest
-from cluster import VIPD, wait_until
+from cluster import HELLOWORLD, VIPD, wait_until
 from provider import DAY, HOUR, MINUTE, Provider
 from releases import VIPD_0_6
 
@@ -93,6 +93,26 @@ def test_a_stranger_at_the_address_gets_nothing(provider):
         host.start()
     provider.wait_used(others)
     assert_for(10, lambda: all(worker.address not in host.used() for host in others))
+
+
+def test_a_primary_loses_its_pass_when_its_own_host_has_left(provider):
+    client, standby, primary = (provider.add() for _ in range(3))
+    offer_database(primary, standby)
+    provider.master.spawn("managed", [HELLOWORLD, "-listen", ":8080", "-host", "managed"])
+    primary.offer("managed", f"primary = yes\naddress = {provider.master.address}\ncheck = /bin/true\n")
+    provider.wait_used([primary], "db")
+    wait_until(lambda: client.used("managed"), "the server outside the cluster is in use")
+    let_leave(provider, primary)
+    provider.rent(primary.number).power_on()
+    provider.wait_used([], "db")
+    assert_for(2, lambda: client.used("managed") and not client.used("db"))
+    assert "has left, so another machine" in " ".join(client.vipctl("why", "db", json=False).stdout.split())
+
+    client.stop_vipd()
+    client.start()
+    assert_for(3, lambda: not client.used("db"))
+    (standby.dir / "primary").touch()
+    provider.wait_used([standby], "db")
 
 
 @pytest.mark.long

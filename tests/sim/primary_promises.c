@@ -502,6 +502,18 @@ static void check_one_server(struct world *w)
 		}
 }
 
+/* Any machine may have the address of a host that has left. */
+static void check_no_stranger(struct world *w)
+{
+	EACH_NODE (i) {
+		const struct host *h = &w->hosts[i];
+
+		if (is_serving(w, i) && !h->view.cut_off &&
+			h->peers[h->uses].n_silent >= LEFT_AFTER)
+			promises_break(w, i, "4: a node uses a server whose host has left");
+	}
+}
+
 /* ---- when the name has to be served ---- */
 
 static bool is_surely_barred(const struct world *w, int server)
@@ -632,5 +644,6 @@ void promises_ticked(struct world *w)
 	EACH_SERVER (s)
 		follow_database(w, s);
 	check_one_server(w);
+	check_no_stranger(w);
 	check_followed(w);
 }

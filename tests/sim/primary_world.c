@@ -159,6 +159,7 @@ static struct primary_server describe(struct host *h, int server, bool cut_off)
 	p->died |= down && p->n_silent >= DEAD_AFTER;
 	/* A host that is back has probably rebooted if it was dead, or its port is closed. */
 	p->lapsed |= !p->n_silent && (p->died || (p->fell && p->closed));
+	p->lapsed |= down && p->n_silent >= LEFT_AFTER;
 	return (struct primary_server){.id = h->servers[server].id,
 		.passes = p->result.passes && !p->closed && !p->lapsed,
 		.shaky = p->result.shaky,

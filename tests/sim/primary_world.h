@@ -20,6 +20,8 @@
 #define START_WAIT (30 * SECOND)  /* PRIMARY_WAIT */
 #define STORED_AFTER SECOND       /* a document is on the disk */
 #define LATE_MAX (3 * SECOND)     /* of a message in a rough network */
+/* A host has left after this time, as with `forget_after = 80s`. Few sequences last for the usual ten minutes. */
+#define LEFT_AFTER (40 * SECOND)
 
 /* NOLINTBEGIN(bugprone-macro-parentheses): they declare their argument */
 #define EACH_SERVER(s) for (int s = 0; s < N_SERVERS; s++)

@@ -123,6 +123,14 @@ static const char *how_to_revive(const struct telling *t)
 	return *t->holder && !holder ? "start and offer the primary" : "start the primary";
 }
 
+static bool is_on_host_that_left(const struct telling *t, const struct vip_backend *b)
+{
+	const struct overlay_node *n =
+		t->in->liveness ? liveness_find(t->in->liveness, &b->agent) : NULL;
+
+	return n && n->left && !options_or_none(b->options)->elsewhere;
+}
+
 /* A holder that has passed before, and still listens, may be well: a promotion would make two. */
 static struct primary_trouble tell_missing(const struct telling *t)
 {
@@ -143,6 +151,12 @@ static struct primary_trouble tell_missing(const struct telling *t)
 							: t->holder,
 			*t->other ? "; or go on with a barred server's data: " : "",
 			*t->other ? t->command : "");
+	} else if (b && is_on_host_that_left(t, b)) {
+		trouble.text = xasprintf("refuses new connections: the host of its primary %s has "
+					 "left, so another machine may have that address",
+			t->holder);
+		trouble.fix = xstrdup("bring that host back with its vipd, or open the overlay's "
+				      "port in its firewall. " PROMOTE);
 	} else if (loopback) {
 		trouble.text = xasprintf("refuses connections: its primary %s listens on %s only",
 			t->holder, loopback);

@@ -30,6 +30,7 @@ struct host {
 	bool trusted;
 	bool is_hearsay;           /* neither the overlay nor this node's memory has known it */
 	bool left;                 /* as in its overlay_node */
+	bool unheard_since_left;   /* The host has left, and its vipd has not reported since. */
 	bool replaced;             /* another id has its address */
 	enum gossip_status status; /* UNKNOWN: the overlay has nothing to say about it */
 	uint64_t seen;             /* when it was last known to live */
@@ -119,6 +120,7 @@ static struct offering_node offer_of(const struct host *host)
 		host->document->n, .remembered = host->status == GOSSIP_STATUS_UNKNOWN,
 		.down = host->has_addresses && host->status == GOSSIP_STATUS_DOWN,
 		.stale = host->has_primaries && host->stale, .lapsed = doubts && has_lapsed(host),
+		.left = host->has_primaries && host->unheard_since_left,
 		.unconfirmed = doubts && is_unconfirmed(host), .document = host->document};
 }
 
@@ -129,7 +131,7 @@ static bool note_standing(struct hosts *h, struct host *host)
 	uint8_t before = host->standing;
 
 	host->standing = (uint8_t)(counts(host) | n.remembered << 1 | n.down << 2 | n.stale << 3 |
-				   n.lapsed << 4 | n.unconfirmed << 5);
+				   n.lapsed << 4 | n.unconfirmed << 5 | n.left << 6);
 	if (host->standing != before)
 		*ARRAY_ADD(h->news, h->n_news) = host->id;
 	return host->standing != before;
@@ -162,9 +164,10 @@ static void look_at(const struct hosts *h, struct host *host, uint64_t wall)
 	host->left = node && node->left;
 	host->renews = node && node->status == GOSSIP_STATUS_UP &&
 		       host->document->head.incarnation >= node->incarnation;
+	host->unheard_since_left |= host->left;
 	if (host->renews) {
 		host->silent = 0;
-		host->stale = false;
+		host->stale = host->unheard_since_left = false;
 	} else if (node && !host->silent) {
 		host->silent = node->silent;
 	}

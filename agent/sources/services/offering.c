@@ -95,8 +95,9 @@ static void add_at(struct maker *g, const struct offered *o, const struct offer 
 /* A service with a check gets no connection before its first success. */
 static enum weight_reason weight_reason(const struct offering_node *from, const struct offered *o)
 {
+	bool may_be_stranger = from->left && !o->options.elsewhere;
 	/* A primary that has rebooted may be a replica. For other services the judge has a state. */
-	bool lapsed = from->lapsed && o->options.primary;
+	bool lapsed = o->options.primary && (from->lapsed || may_be_stranger);
 
 	switch (o->state) {
 	case OFFERED_UNCHECKED:

@@ -18,6 +18,8 @@ struct offering_node {
 	bool remembered;
 	/* The node may have rebooted, so the earlier successes of its checks no longer count. */
 	bool lapsed;
+	/* The node's host has left, so another machine may have its address. */
+	bool left;
 	/* The node was down for a short time, and has not confirmed the successes of its checks since. */
 	bool unconfirmed;
 	bool stale; /* The node's vipd has long not renewed the results of its checks. */
