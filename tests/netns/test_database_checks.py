@@ -274,6 +274,8 @@ def test_the_file_and_the_client(hosts):
     assert a.answer(*check) == f"{NO_LOGIN}the check's file must belong to root: chown root {path}"
 
     # Only the shell and its built-in commands are left.
+    for port in 1, 8008:
+        a.listen(port)
     a.run("""set -e; mkdir /run/bin; cp /bin/sh /run/bin
               for d in /usr/lib/postgresql /usr/local; do [ ! -d $d ] || mount -t tmpfs none $d; done
               mount --bind /run/bin /usr/bin""")
@@ -287,7 +289,8 @@ def test_the_file_and_the_client(hosts):
 def test_redis(hosts):
     a, b = hosts
     redis, check = Redis(), ("redis", 6379)
-    assert a.answer(*check) == f"broken: Could not connect to Redis at {a.address}:6379: Connection refused"
+    assert a.answer(*check) == f"broken: {a.address} port 6379: Connection refused"
+    assert b.answer(*check, at=a) == f"broken: Could not connect to Redis at {a.address}:6379: Connection refused"
     redis.start(b, a)
     assert b.answer(*check) == "detached: Redis is a replica, but has no data from its master yet"
     assert b.answer(*check, "reads") == "broken: Redis is a replica, but has no data from its master yet"
@@ -426,7 +429,8 @@ def test_mariadb(hosts):
     a, b = hosts
     db, check = MariaDB(), ("mariadb", 3306)
     db.socket = "/run/mysqld/mysqld.sock"
-    assert a.answer(*check).startswith(f"broken: ERROR 2002 (HY000): Can't connect to server on '{a.address}'")
+    assert a.answer(*check) == f"broken: {a.address} port 3306: Connection refused"
+    assert a.answer(*check, at=a).startswith(f"broken: ERROR 2002 (HY000): Can't connect to server on '{a.address}'")
     db.start(a, more=["--max-connections=10", "--skip-name-resolve=0", "--max-connect-errors=2"])
     db.start(b, a)
     assert a.answer(*check) == a.answer("mysql", 3306) == "passes:"
@@ -543,7 +547,8 @@ server.serve_forever()
 def test_patroni(hosts):
     a, b = hosts
     check, state = ("patroni", 5432), a.dir / "state"
-    assert a.answer(*check).startswith(f"broken: Patroni at http://{a.address}:8008: ")
+    assert a.answer(*check) == f"broken: {a.address} port 8008: Connection refused"
+    assert a.answer(*check, at=a).startswith(f"broken: Patroni at http://{a.address}:8008: ")
     state.write_text(json.dumps([200, {"state": "running", "role": "master"}]))
     cert, key = make_certificate(b)
     a.spawn("patroni", [sys.executable, "-c", PATRONI, state, a.address, 8008])

@@ -28,7 +28,7 @@ def clients(host):
     return host.run(["pgrep", "-P", host.vipd.pid], check=False).stdout.split()
 
 
-def wait_session(host, n_clients=1):
+def wait_session(host, n_clients=1, timeout=120):
     """Waits until no check runs for two seconds. Each child that ends adds to a count of page faults."""
     def children():
         return clients(host), pathlib.Path(f"/proc/{host.vipd.pid}/stat").read_text().split()[10]
@@ -38,7 +38,7 @@ def wait_session(host, n_clients=1):
         assert len(before[0]) == n_clients
         time.sleep(2)
         return children() == before
-    wait_until(is_quiet, f"{host.name} has only its session", 120, 0.3)
+    wait_until(is_quiet, f"{host.name} has only its session", timeout, 0.3)
 
 
 def wait_check(host, result, words="", timeout=30):
@@ -194,3 +194,59 @@ def test_confirmations_count_as_one_attempt_a_second(hosts):
     name.db.promote(b)
     wait_until(lambda: a.api("/v1/primaries")[0]["servers"][1]["barred"], "the second master is barred", 120, 0.5)
     assert time.monotonic() - promoted > 55
+
+
+@needs(Postgres)
+@pytest.mark.parametrize("commands", [
+    ["drop database postgres", "select pg_sleep(4)", "create database postgres"],
+    pytest.param(["create database copy template postgres"], marks=pytest.mark.long),
+    pytest.param(["alter database postgres rename to old", "create database postgres"], marks=pytest.mark.long)],
+    ids=["drop", "copy", "rename"])
+def test_a_session_makes_way_for_a_command_that_needs_its_database(hosts, commands):
+    a, _ = hosts
+    pg = Postgres()
+    pg.start(a)
+    watch(a, "postgres", 5432)
+    wait_session(a)
+    for command in commands:
+        pg.run(a, "psql", "-h", "127.0.0.1", "-Xc", command, "template1")
+    wait_session(a, timeout=20)
+    assert "unhealthy" not in a.vipd.output()
+
+
+@pytest.mark.long
+@needs(Postgres)
+@pytest.mark.parametrize("right, is_logged", [
+    ("select on pg_locks", False), ("execute on function pg_lock_status", False),
+    ("execute on function current_database", True)])
+def test_a_session_stays_if_it_may_not_see_locks(hosts, right, is_logged):
+    a, _ = hosts
+    pg = Postgres()
+    pg.start(a)
+    pg.sql(a, f"revoke {right} from public")
+    watch(a, "postgres", 5432)
+    wait_session(a)
+    session = clients(a)
+    time.sleep(5)
+    assert clients(a) == session and "unhealthy" not in a.vipd.output()
+    assert ("permission denied" in pg.processes[a].output()) == is_logged
+
+
+@needs(Redis)
+def test_a_session_that_the_server_has_killed_starts_again(hosts):
+    a, _ = hosts
+    Redis().start(a)
+    watch(a, "redis", 6379)
+    wait_session(a)
+    assert a.run("redis-cli client kill type normal").stdout.strip() == "1"
+    wait_session(a, timeout=20)  # a stalled client reaches its time limit after 39 s
+
+
+@needs(Redis)
+def test_no_client_starts_while_the_port_is_closed(hosts):
+    a, _ = hosts
+    watch(a, "redis", 6379)
+    wait_check(a, "port closed")
+    wait_session(a, 0, timeout=20)
+    Redis().start(a)
+    wait_check(a, "passes")

@@ -346,19 +346,40 @@ static int run(struct attempt *a, sd_event *loop, const char *command)
 	return process_new(loop, &options, on_ended, a, &a->process);
 }
 
+/* This host's kernel refuses a connection before connect() returns, so there is nothing to wait for. */
+static bool is_refused_at_once(const struct service_key *server)
+{
+	struct sockaddr_storage ss;
+	socklen_t n = sockaddr_make(&server->address, server->port, &ss);
+	AUTO_CLOSE int fd = socket(ss.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+
+	if (fd < 0 || handshake_prepare(fd) < 0 || connect(fd, (struct sockaddr *)&ss, n) == 0)
+		return false;
+	return errno == ECONNREFUSED || socket_error(fd) == ECONNREFUSED;
+}
+
 static int ask_database(struct attempt *a, sd_event *loop, const char *check)
 {
 	CLEANUP(database_input_done) struct database_input in = {0};
 	AUTO_FREE char *problem = database_input_make(&in, check, &a->target, "");
 	const struct process_options options = database_input_process(&in, ATTEMPT_LIMIT);
-	char text[PROBLEM_MAX];
+	const struct service_key *server = &in.without_socket;
+	char text[PROBLEM_MAX], address[IP_ADDR_STRLEN];
 
 	a->input = in.digest;
-	if (!problem)
-		return process_new(loop, &options, on_ended, a, &a->process);
-	snprintf(text, sizeof(text), DATABASE_NO_LOGIN "%s", problem);
-	a->failure = ANSWER_UNSURE;
-	return refuse(a, text);
+	if (problem) {
+		snprintf(text, sizeof(text), DATABASE_NO_LOGIN "%s", problem);
+		a->failure = ANSWER_UNSURE;
+		return refuse(a, text);
+	}
+	/* A shell and a client would only find the same. */
+	if (server->port && is_refused_at_once(server)) {
+		snprintf(text, sizeof(text), "%s port %u: %s",
+			ip_addr_format(&server->address, address), server->port,
+			strerror(ECONNREFUSED));
+		return refuse(a, text);
+	}
+	return process_new(loop, &options, on_ended, a, &a->process);
 }
 
 struct evidence *attempt_take_evidence(struct attempt *a)

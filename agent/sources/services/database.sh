@@ -106,12 +106,29 @@ prepare_postgres() {
 	fi
 }
 
+# A command that drops, renames or copies a database locks it, and fails if other sessions stay there for 5 s. So psql quits
+# when it sees such a lock. Reading pg_locks takes locks itself, so psql asks in every third round, after it has printed the
+# role. An error here keeps the session. The question for the rights keeps refusals out of the server's log.
+postgres_make_way="\\if :third
+	\\set ON_ERROR_STOP off
+	select has_table_privilege('pg_locks', 'select') and has_table_privilege('pg_database', 'select')
+		and has_function_privilege('pg_lock_status()', 'execute') as may_ask \\gset
+	\\if :may_ask
+		select exists (select from pg_locks where locktype = 'object' and classid = 'pg_database'::regclass
+			and objid = (select oid from pg_database where datname = current_database())
+			and mode in ('AccessExclusiveLock', 'ShareLock')) as locked \\gset
+	\\endif
+	\\if :locked \\quit \\endif
+	\\set ON_ERROR_STOP on
+\\endif
+\\set last :third \\set third :second \\set second :first \\set first :last"
+
 session_postgres() {
 	prepare_postgres
-	exec "$client" -XAtw -v ON_ERROR_STOP=1 2>/dev/null
+	exec "$client" -XAtw -v ON_ERROR_STOP=1 -v first=on -v second=off -v third=off -v may_ask=off -v locked=off 2>/dev/null
 }
 
-postgres_evidence() { tell_evidence postgres "$postgres_role;" "$newline" "$row" "$row"; }
+postgres_evidence() { tell_evidence postgres "$postgres_role;$newline$postgres_make_way" "$newline" "$row" "$row"; }
 
 check_postgres() {
 	prepare_postgres

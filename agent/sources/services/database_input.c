@@ -194,6 +194,8 @@ static void put_server(
 	AUTO_FREE char *number = xasprintf("%u", port);
 	char text[IP_ADDR_STRLEN];
 
+	if (!*set_host && !t->elsewhere && !own)
+		in->without_socket = (struct service_key){host, port, IPPROTO_TCP};
 	put(in, "host", *set_host ? set_host : ip_addr_format(&host, text));
 	put(in, "port", number);
 	put(in, "address", ip_addr_format(&t->addresses[0], text));

@@ -13,6 +13,9 @@ struct database_input {
 	/* A checksum of the variables. A server can be behind several VIPs, and it leaves out the variables in which
 	 * these differ. */
 	uint64_t digest;
+	/* The port of this host that the check would ask, if the server has no socket there. A NAT rule may still lead
+	 * to a container. It is all zero in other cases. */
+	struct service_key without_socket;
 };
 
 /* Makes the input for a check that database_of() knows, and reads the check's file anew. Returns NULL, or a message

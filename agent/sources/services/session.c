@@ -19,6 +19,8 @@
 
 /* The session logs in again after this time, which tests the login. If it has confirmed nothing, it waits as long. */
 #define LOGIN_EVERY (30 * NSEC_PER_SEC)
+/* A client has stalled if its reply is this late although the server has just answered a check. */
+#define STALLED_AFTER NSEC_PER_SEC
 /* The longest reply, in bytes. Redis' INFO has 6 kB, and the status of a MariaDB replica 3 kB for each primary. */
 #define REPLY_MAX 65536
 
@@ -113,6 +115,14 @@ static void end_round(struct session *s)
 		s->handlers->confirmed(s->members[i]->userdata, s->asked);
 }
 
+static bool awaits_reply(const struct session *s)
+{
+	for (size_t i = 0; i < s->n_clients; i++)
+		if (s->clients[i]->awaited)
+			return true;
+	return false;
+}
+
 static int on_reply(sd_event_source *source, int fd, uint32_t events, void *userdata)
 {
 	struct client *c = userdata;
@@ -131,10 +141,8 @@ static int on_reply(sd_event_source *source, int fd, uint32_t events, void *user
 	if (!c->awaited || !strstr(c->reply, c->end))
 		return 0;
 	c->awaited = false;
-	for (size_t i = 0; i < s->n_clients; i++)
-		if (s->clients[i]->awaited)
-			return 0;
-	end_round(s);
+	if (!awaits_reply(s))
+		end_round(s);
 	return 0;
 }
 
@@ -270,6 +278,12 @@ static void log_in_if_ready(struct session *s)
 
 /* ---- members ---- */
 
+/* redis-cli does not end when it loses its connection. It prints an error, and waits for the next question. */
+static bool has_stalled(const struct session *s)
+{
+	return awaits_reply(s) && now_ns() >= s->asked + STALLED_AFTER;
+}
+
 void session_set_evidence(struct session_member *m, struct evidence *e)
 {
 	if (!m) {
@@ -277,7 +291,7 @@ void session_set_evidence(struct session_member *m, struct evidence *e)
 		return;
 	}
 	/* With another input, the clients have logged in elsewhere, or as another user. */
-	if (!e || (m->evidence && m->evidence->input != e->input))
+	if (!e || (m->evidence && m->evidence->input != e->input) || has_stalled(m->session))
 		log_out(m->session);
 	evidence_free(m->evidence);
 	m->evidence = e;

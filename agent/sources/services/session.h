@@ -8,6 +8,7 @@
  * either confirms the last one, or tells the members to run their checks again.
  *
  * A session that is late says nothing. So a member must run its check as usual unless it gets a confirmation in time.
+ * If that check brings evidence while the session is still late, the session logs in again.
  */
 #include "agent/sources/services/attempt.h"
 #include "agent/sources/services/evidence.h"
