@@ -15,38 +15,44 @@
 
 struct gateway {
 	int fd;
+	enum gateway_routes routes;
 	uint32_t address;
 	struct sockaddr_ll link;
 	struct sockaddr_in own;
 };
 
 /* In network byte order; 0: none. */
-static uint32_t find_gateway(const char *link)
+static uint32_t find_gateway(const char *link, enum gateway_routes routes)
 {
 	FILE *f = fopen("/proc/net/route", "re");
-	char line[256], name[IF_NAMESIZE], via[9];
+	char line[256], name[IF_NAMESIZE], via[9], mask[9];
 	uint32_t found = 0;
 
 	if (!f)
 		return 0;
-	while (!found && fgets(line, sizeof(line), f))
-		if (sscanf(line, "%15s %*s %8s", name, via) == 2 && strcmp(name, link) == 0)
+	while (!found && fgets(line, sizeof(line), f)) {
+		if (sscanf(line, "%15s %*s %8s %*s %*s %*s %*s %8s", name, via, mask) != 3 ||
+			strcmp(name, link) != 0)
+			continue;
+		if (routes == GATEWAY_OF_ANY_ROUTE || strcmp(mask, "00000000") == 0)
 			found = (uint32_t)strtoul(via, NULL, 16);
+	}
 	fclose(f);
 	return found;
 }
 
-struct gateway *gateway_new(int link)
+struct gateway *gateway_new(int link, enum gateway_routes routes)
 {
 	struct ifreq request = {0};
 	struct gateway *g;
 	uint32_t address = 0;
 
 	if (if_indextoname((unsigned int)link, request.ifr_name))
-		address = find_gateway(request.ifr_name);
+		address = find_gateway(request.ifr_name, routes);
 	g = address ? calloc(1, sizeof(*g)) : NULL;
 	if (!g)
 		return NULL;
+	g->routes = routes;
 	g->address = address;
 	g->fd = arp_open(link, &g->link);
 	if (g->fd < 0 || g->link.sll_halen != ETH_ALEN || ioctl(g->fd, SIOCGIFADDR, &request) < 0)
@@ -82,7 +88,7 @@ bool gateway_is_current(const struct gateway *g)
 	       ioctl(g->fd, SIOCGIFADDR, &request) == 0 &&
 	       ((struct sockaddr_in *)&request.ifr_addr)->sin_addr.s_addr ==
 		       g->own.sin_addr.s_addr &&
-	       find_gateway(request.ifr_name) == g->address;
+	       find_gateway(request.ifr_name, g->routes) == g->address;
 }
 
 struct gateway *gateway_free(struct gateway *g)

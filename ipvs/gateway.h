@@ -6,9 +6,12 @@
 
 struct gateway;
 
-/* `link` is the interface's index. Returns NULL if no route of the main table has a gateway there, or if the kernel
+/* The routes whose gateway counts. */
+enum gateway_routes { GATEWAY_OF_ANY_ROUTE, GATEWAY_OF_DEFAULT_ROUTE };
+
+/* `link` is the interface's index. Returns NULL if no such route of the main table has a gateway there, or if the kernel
  * refuses the socket. */
-struct gateway *gateway_new(int link);
+struct gateway *gateway_new(int link, enum gateway_routes routes);
 /* Returns whether the gateway has answered since the last call, and asks it again. The new request is a broadcast only
  * if there was no answer. */
 bool gateway_answers(struct gateway *g);

@@ -413,7 +413,7 @@ static bool is_connected(struct claim *c)
 	if (!c->rivals.alone)
 		return true;
 	if (!c->gateway)
-		c->gateway = gateway_new(c->link);
+		c->gateway = gateway_new(c->link, GATEWAY_OF_ANY_ROUTE);
 	c->next = now_ns() + WAIT;
 	return c->gateway && gateway_answers(c->gateway);
 }

@@ -35,7 +35,7 @@ static bool find_stranded(struct balancer *b)
 	bool changed = false;
 
 	for (struct instance *i = b->instances; i && i < b->instances + b->n; i++) {
-		bool stranded = stranded_is(&in, i->faults);
+		bool stranded = stranded_is(&in, i);
 
 		changed |= stranded != i->stranded;
 		i->stranded = stranded;
@@ -121,6 +121,8 @@ void balancer_start_job(struct balancer *b)
 	j->serves_address = pulse_state(b->pulse) < PROXY_ENDED && serves_address(b);
 	j->memory = b->memory;
 	j->tasks = balancer_find_tasks(b);
+	for (size_t i = 0; i < b->node->n_own; i++)
+		*ARRAY_ADD(j->own, j->n_own) = b->node->own[i];
 	tell_servers(b, j->tasks);
 	watchdog_set_short(b->watchdog, b->n && find_primaries(b, j));
 	if (b->acme)
@@ -188,6 +190,7 @@ static bool is_news(
 
 	return instance_serving(before, proxy) != instance_serving(after, proxy) ||
 	       before->version != after->version ||
+	       before->has_raw_server != after->has_raw_server ||
 	       !is_same_served(&before->served, &after->served) ||
 	       !is_same_served(&before->served6, &after->served6);
 }
@@ -209,8 +212,10 @@ static void take_results(struct balancer *b, struct job *j)
 			result->failed_at = result->text ? 0 : now_ns();
 		if (result->text && !b->instances[i].text)
 			result->await_until = now_ns() + SETTLE_MAX;
-		if (!j->report.thorough)
+		if (!j->report.thorough) {
 			result->faults = STEAL(b->instances[i].faults);
+			result->has_raw_server = b->instances[i].has_raw_server;
+		}
 		log_result(&b->instances[i], result);
 		b->needs_another_job |= is_news(b, &b->instances[i], result);
 		result->holder = b->instances[i].holder;

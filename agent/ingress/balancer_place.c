@@ -77,7 +77,7 @@ static struct isolation isolation_of(
 	if (!i || !p->address.family)
 		return own;
 	if (round->tasks)
-		own = stranded_isolation(&round->stranded, i->name, i->faults, round->tasks);
+		own = stranded_isolation(&round->stranded, i, round->tasks);
 	own.is_outdated = cluster_is_outdated(b->cluster);
 	own.is_asked = addresses_is_asked(b->addresses, &p->address);
 	own.is_answered = addresses_is_answered(b->addresses, &p->address);
@@ -137,9 +137,10 @@ static void want_address(const struct round *round, const struct instance *i, co
 		.back_at = place->back_at,
 		.wait = place->wait};
 	size_t n_askers = 0;
-	struct ip_addr *askers =
-		place->listens ? candidates_addresses(&round->reports, p, &n_askers) : NULL;
+	struct ip_addr *askers = NULL;
 
+	if (place->listens)
+		askers = candidates_lost_addresses(nodes, &round->reports, p, &n_askers);
 	addresses_want(b->addresses, &p->address, &rivals);
 	addresses_listen(b->addresses, &p->address, askers, n_askers);
 	rivals.owned = candidates_find_owner(nodes, &round->reports, &p->address6).family;

@@ -26,6 +26,8 @@ struct instance {
 	json_object *ports; /* The port of each frontend, by its name; NULL if not known yet. */
 	/* The servers and backends that fail on this node (haproxy/faults.h); NULL if not known. */
 	json_object *faults;
+	/* A server that a raw line names is on another machine, and has passed its latest check. */
+	bool has_raw_server;
 	/* The pool's addresses in its latest document. The family of a missing one is AF_UNSPEC. */
 	struct ip_addr address, address6;
 	struct served_at served, served6;

@@ -4,6 +4,8 @@
 #include <errno.h>
 #include <pthread.h>
 
+#include "agent/base/array.h"
+#include "agent/base/node.h"
 #include "agent/base/queue.h"
 #include "agent/ingress/acme/hosts.h"
 #include "agent/ingress/haproxy/faults.h"
@@ -264,19 +266,36 @@ static size_t count_old_processes(const struct job *j)
 	return processes ? reloads_count_old(processes) : 0;
 }
 
+/* A raw server on this host mostly shows a page for outages, which is no reason to draw visitors here. */
+static bool has_raw_server_afar(const struct job *j, const char *pool, const struct slots *have)
+{
+	AUTO_FREE char *prefix = xasprintf("%s.", pool);
+
+	for (size_t i = 0; i < have->n_raw; i++) {
+		const struct raw_server *s = &have->raw[i];
+
+		if (str_starts_with(s->backend, prefix) && s->has_passed &&
+			node_is_usable(&s->address) &&
+			!addresses_include(j->own, j->n_own, &s->address))
+			return true;
+	}
+	return false;
+}
+
 static void find_faults(struct job *j)
 {
 	size_t n_old = count_old_processes(j);
 	bool changed = j->report.reloaded || j->report.n_commands;
 	struct slots *fresh = changed ? runtime_read_slots(j->settings.socket, "") : NULL;
+	const struct slots *have = fresh ? fresh : j->report.had;
 
 	for (struct instance *i = j->instances; i < j->instances + j->n; i++) {
 		AUTO_FREE char *error = NULL;
 		struct pool *p = i->text ? pool_parse(i->text, strlen(i->text), &error) : NULL;
 
 		if (p) {
-			i->faults = faults_find(
-				j->settings.folder, p, fresh ? fresh : j->report.had, j->tasks);
+			i->faults = faults_find(j->settings.folder, p, have, j->tasks);
+			i->has_raw_server = has_raw_server_afar(j, p->name, have);
 			own_certificates_report(&j->settings, p, i->faults);
 			json_object_object_add(i->faults, "sites",
 				own_certificates_of_sites(&j->settings, p, j->tasks));
@@ -490,6 +509,7 @@ void job_free(struct job *j)
 		instance_done(&j->instances[i]);
 	free(j->instances);
 	free(j->ports);
+	free(j->own);
 	slots_free(j->tasks);
 	pool_leftovers_free(j->leftovers);
 	acme_news_done(&j->news);

@@ -31,6 +31,8 @@ struct job {
 	struct slots *tasks;
 	size_t n_ports;
 	uint16_t *ports; /* The TCP ports of this host's servers that have the option `primary`. */
+	size_t n_own;
+	struct ip_addr *own; /* All addresses of this host. */
 	struct acme_news news;
 	bool answers_challenges; /* The job sets this if HAProxy now answers the ACME challenges in `news`. */
 	/* The job sets this to a negative errno if it could not write the files for `news`. */
@@ -52,5 +54,5 @@ int worker_fd(const struct worker *w);
 /* Waits for the job until the time `until`, or not at all if that is 0. Returns whether the job is done. */
 bool worker_wait(struct worker *w, nsec_t until);
 
-/* Frees the job with its instances, tasks, ports, leftovers, news and report. */
+/* Frees the job with its instances, tasks, ports, addresses, leftovers, news and report. */
 void job_free(struct job *j);

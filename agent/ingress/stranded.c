@@ -51,10 +51,15 @@ static bool fails_afar(const struct stranded_input *in, json_object *faults)
 	return false;
 }
 
-bool stranded_is(const struct stranded_input *in, json_object *faults)
+static bool has_no_server(const struct instance *pool)
 {
-	return json_object_object_get(faults, FAULTS_ALL_DOWN) && fails_afar(in, faults) &&
-	       is_in_minority(in) && has_lost_peer(in);
+	return json_object_object_get(pool->faults, FAULTS_ALL_DOWN) && !pool->has_raw_server;
+}
+
+bool stranded_is(const struct stranded_input *in, const struct instance *pool)
+{
+	return has_no_server(pool) && fails_afar(in, pool->faults) && is_in_minority(in) &&
+	       has_lost_peer(in);
 }
 
 /* A node that knows nobody cannot tell who is public. That matters only for a floating address, which it cannot ask for. */
@@ -74,20 +79,21 @@ static bool has_usable_server(const struct stranded_input *in, const struct slot
 	return false;
 }
 
-struct isolation stranded_isolation(const struct stranded_input *in, const char *pool,
-	json_object *faults, const struct slots *tasks)
+struct isolation stranded_isolation(
+	const struct stranded_input *in, const struct instance *pool, const struct slots *tasks)
 {
-	bool all_down = json_object_object_get(faults, FAULTS_ALL_DOWN);
 	bool has_any = false, has_usable = false;
-	size_t length = strlen(pool);
+	size_t length = strlen(pool->name);
 
 	for (const struct slot_group *g = tasks->groups; g && g < tasks->groups + tasks->n; g++)
-		if (strncmp(g->name, pool, length) == 0 && g->name[length] == '.') {
+		if (strncmp(g->name, pool->name, length) == 0 && g->name[length] == '.') {
 			has_any |= g->n > 0;
 			has_usable |= has_usable_server(in, g);
 		}
 	/* HAProxy does not check a server that vipd has switched off because its host is down. */
 	return (struct isolation){.is_apart = true,
 		.lacks_servers = has_any && !has_usable,
-		.servers_fail = all_down && (!has_usable || fails_afar(in, faults))};
+		.has_raw_server = pool->has_raw_server,
+		.servers_fail =
+			has_no_server(pool) && (!has_usable || fails_afar(in, pool->faults))};
 }

@@ -8,12 +8,10 @@
  *
  * A pool is a load balancer for outside clients: a part of HAProxy's configuration that some nodes run.
  */
-#include <json-c/json.h>
-
 #include "agent/cluster/cluster.h"
 #include "agent/cluster/facts/facts.h"
 #include "agent/ingress/haproxy/slots.h"
-#include "agent/ingress/pool/rules.h"
+#include "agent/ingress/instance.h"
 
 struct stranded_input {
 	struct cluster *cluster;
@@ -22,13 +20,13 @@ struct stranded_input {
 	const char *role; /* This node's role, which decides which pools it can run. */
 };
 
-/* Returns whether a pool is stranded. `faults` is the result of faults_find() for it, or NULL if that is not known. */
-bool stranded_is(const struct stranded_input *in, json_object *faults);
+/* Returns whether a pool is stranded. */
+bool stranded_is(const struct stranded_input *in, const struct instance *pool);
 
 /* Returns whether this node is apart: it reaches at most half of the cluster, and a node that it has lost may have a
  * pool's address. `floats` says that a hosting provider moves the addresses. */
 bool stranded_is_apart(const struct stranded_input *in, bool floats);
 /* Finds out whether this node, which must be apart, has lost the servers of a pool. `tasks` has the servers of all
  * pools on this node. */
-struct isolation stranded_isolation(const struct stranded_input *in, const char *pool,
-	json_object *faults, const struct slots *tasks);
+struct isolation stranded_isolation(
+	const struct stranded_input *in, const struct instance *pool, const struct slots *tasks);

@@ -98,7 +98,7 @@ static void refresh_gateway(struct uplink *l)
 	if (l->gateway && gateway_is_current(l->gateway))
 		return;
 	gateway_free(l->gateway);
-	l->gateway = gateway_new(l->interface);
+	l->gateway = gateway_new(l->interface, GATEWAY_OF_DEFAULT_ROUTE);
 	l->has_answered = false;
 	l->record.silent_for = 0;
 }

@@ -2,7 +2,7 @@
 #pragma once
 /*
  * Watches the uplinks, the interfaces by which visitors come to the addresses of pools: whether each has a carrier, and
- * whether its IPv4 gateway answers ARP. pool/rules.h says what follows from that. A node also watches for pools that it
+ * whether its IPv4 default gateway answers ARP. pool/rules.h says what follows from that. A node also watches for pools that it
  * does not run, so that other nodes can compare their uplinks with its own.
  */
 #include <json-c/json.h>

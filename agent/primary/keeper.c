@@ -469,7 +469,7 @@ static bool has_called(struct keeper *k, size_t n_up)
 	if (!k->n_names || cluster_off(k->cluster) || !cluster_count_departed(k->cluster, true))
 		return false;
 	if (!k->connected && !k->gateway)
-		k->gateway = gateway_new((int)if_nametoindex(k->node->link));
+		k->gateway = gateway_new((int)if_nametoindex(k->node->link), GATEWAY_OF_ANY_ROUTE);
 	if (!k->connected && (n_up || (k->gateway && gateway_answers(k->gateway))))
 		k->connected = now_ns();
 	return k->connected && now_ns() >= k->connected + HEALTH_PAUSE;

@@ -5,7 +5,7 @@ import json
 import time
 
 import pytest
-from cluster import VIPD, ip, wait_until
+from cluster import HELLOWORLD, VIPD, ip, wait_until
 from provider import DAY, HOUR, Provider
 from releases import LAST_VIPD, VIPD_0_6
 from timing import unless_stalled
@@ -71,6 +71,25 @@ class Site(Provider):
                 offer(host)
         self.expose()
         return self.wait_roles()
+
+    def open_with_fallback(self, server, sites=("old", "page")):
+        """Gives the holder, which has the only application, and the spare. The pool also has a raw backup server, a
+        redirect and a page of its own. The visitor's machine and each host answer on port 8080."""
+        self.master.spawn("backup", [HELLOWORLD, "-listen", ":8080", "-host", "backup"])
+        for host in self.add_public(), self.add_public():
+            offer(host)
+        self.wait_used(self.public)
+        rules = {"defaultBackend": "web", "map": [{"hostEq": f"{b}.test", "backend": b} for b in sites]}
+        backends = [
+            {"name": "web", "services": [{"vip": "web:80"}], "miscStrs": [f"server last {server} backup"]},
+            {"name": "old", "movedTo": "example.org"}, {"name": "page", "miscStrs": ["http-request return status 204"]}]
+        (self.dir / "pool.json").write_text(json.dumps({
+            "apiVersion": "V2", "name": "edge", "count": 2, "address": self.address, "haproxy": {
+                "frontends": [{"bindPort": 80, "protocol": "HTTP", "linkBackend": rules}], "backends": backends}}))
+        host.vipctl("pool", "create", str(self.dir / "pool.json"), json=False)
+        holder, spare = self.wait_roles()
+        remove_server(spare, holder)
+        return holder, spare
 
     def wait_roles(self):
         def roles():
@@ -235,6 +254,63 @@ def test_a_stranded_holder_lets_go_only_for_a_public_node_and_takes_it_back():
         assert all(keeps_it_when_asked_by(site.master) for _ in range(10))
         wait_until(lambda: not keeps_it_when_asked_by(spare), "it lets go")
         wait_until(lambda: site.holders() == [holder], "it takes the address back", PATIENCE, 0.2)
+
+
+@pytest.mark.long
+def test_a_stranded_holder_ignores_the_question_of_a_node_that_it_reaches():
+    """Deleted hosts make it a minority. One of them had the public address that the spare has now."""
+    with Site(SHARED) as site:
+        holder, spare = site.open(private_server=False)
+        for deleted in [site.add_public(), site.add_public()]:
+            site.wait_members(site.running)
+            time.sleep(4)  # its report has spread
+            deleted.power_off()
+            site.set_port(deleted, "public", "down")
+            site.public.remove(deleted)
+            site.wait_view(deleted, "down")
+        site.skip(HOUR)
+        spare.run(f"ip address add 203.0.113.{deleted.number}/24 dev eth1")
+        for host in site.public:
+            host.holder.kill()
+        wait_said(holder, STRANDED)
+        time.sleep(4)
+        for number in [spare.number, deleted.number] * 4:
+            spare.run(f"ip neighbour flush dev eth1; ping -c 1 -W 1 -I 203.0.113.{number} {SHARED}")
+            time.sleep(0.7)
+            assert site.holders() == [holder]
+
+
+@pytest.mark.long
+def test_only_the_gateway_of_a_default_route_counts():
+    with Site(SHARED) as site:
+        holder, spare = site.open()
+        holder.run("ip route del default; ip route add 0.0.0.0/1 via 203.0.113.99")
+        for _ in range(36):  # the routes are read every 10 s, and a gateway may be silent for 3 s
+            assert site.holders() == [holder]
+            time.sleep(0.5)
+
+
+@pytest.mark.long
+def test_a_survivor_takes_a_floating_address_for_a_raw_server():
+    with Site(FLOATING) as site:
+        holder, spare = site.open_with_fallback(f"{GATEWAY}:8080 check", ["old"])
+        holder.power_off()
+        site.wait_served_by(spare)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("server", ["127.0.0.1:8080 check", "192.0.2.1:8080 check", "{}:8080 check", "{}:8080"],
+                         ids=["loopback", "own address", "beyond the split", "unchecked"])
+def test_a_spare_leaves_a_floating_address_alone_in_spite_of_a_raw_server(server):
+    with Site(FLOATING) as site:
+        holder, spare = site.open_with_fallback(server.format(site.master.address))
+        spare.run("ip address add 192.0.2.1/32 dev eth1")
+        time.sleep(6)  # HAProxy has checked the server, and vipd has read that
+        before = site.count_calls(spare)
+        site.set_port(spare, "private", "nomaster")
+        site.keeps_working(25)
+        assert site.count_calls(spare) == before
+        wait_said(spare, STRANDED)
 
 
 @pytest.mark.long

@@ -255,6 +255,28 @@ static void test_answers(void **state)
 	assert_null(slots_parse(STATE_HEAD, "Unknown command\n"));
 }
 
+static void test_raw_servers(void **state)
+{
+	struct slots *s = slots_parse(STATE_HEAD
+		"3 p.b 1 service1-1 10.0.0.5 2 0 1 1 4 6 3 2 6 0 0 0 - 80 - 0 0 - - 0\n"
+		"3 p.b 2 address2 10.0.0.5 2 0 1 1 4 6 3 2 6 0 0 0 - 80 - 0 0 - - 0\n"
+		"3 p.b 3 passes 10.0.0.6 2 0 1 1 4 15 3 2 6 0 0 0 - 80 - 0 0 - - 0\n"
+		"3 p.b 4 failed-once 10.0.0.7 2 0 1 1 4 7 2 1 6 0 0 0 - 80 - 0 0 - - 0\n"
+		"3 p.b 5 no-check 10.0.0.8 2 0 1 1 4 1 0 2 0 0 0 0 - 80 - 0 0 - - 0\n"
+		"3 p.b 6 down 10.0.0.9 0 0 1 1 4 8 2 0 6 0 0 0 - 80 - 0 0 - - 0\n"
+		"3 p.b 7 drains 10.0.0.9 2 8 1 1 4 6 3 2 6 0 0 0 - 80 - 0 0 - - 0\n"
+		"3 p.b 8 no-weight 10.0.0.9 2 0 0 0 4 6 3 2 6 0 0 0 - 80 - 0 0 - - 0\n\n",
+		CONN_HEAD);
+
+	assert_int_equal(s->n_raw, 3);
+	for (size_t i = 0; i < 3; i++) {
+		assert_string_equal(s->raw[i].backend, "p.b");
+		assert_int_equal(s->raw[i].address.bytes[3], 6 + i);
+		assert_int_equal(s->raw[i].has_passed, i == 0);
+	}
+	slots_free(s);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -265,6 +287,7 @@ int main(void)
 		cmocka_unit_test(test_slots_stay),
 		cmocka_unit_test(test_groups),
 		cmocka_unit_test(test_answers),
+		cmocka_unit_test(test_raw_servers),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -98,6 +98,17 @@ static bool is_used(const struct pool_haproxy *h, const struct pool_backend *b)
 	return false;
 }
 
+static bool has_raw_server(
+	const struct pool *p, const struct pool_backend *b, const struct slots *have)
+{
+	AUTO_FREE char *name = xasprintf("%s.%s", p->name, b->name);
+
+	for (size_t i = 0; i < have->n_raw; i++)
+		if (strcmp(have->raw[i].backend, name) == 0)
+			return true;
+	return false;
+}
+
 /* Both return whether it has a server that works. */
 static bool look_at_backend(json_object *faults, const struct pool *p, const struct pool_backend *b,
 	const struct slots *have)
@@ -114,9 +125,10 @@ static bool look_at_backend(json_object *faults, const struct pool *p, const str
 		else
 			count_tasks(faults, slots_find(have, group), &t);
 	}
-	/* Without services it answers by its own lines, or they name its servers. */
-	t.n_working += !b->n_services && (b->n_lines || b->moved_to);
+	t.n_working += !b->n_services && has_raw_server(p, b, have);
 	works = (t.n_working || t.n_unchecked) && !b->moved_to && is_used(p->haproxy, b);
+	/* A backend without services may answer by its own lines. That is no fault, but no server either. */
+	t.n_working += !b->n_services && (b->n_lines || b->moved_to);
 	t.n_working += !t.n_working && !is_used(p->haproxy, b);
 	conclude(faults, b->name, &t);
 	return works;

@@ -47,6 +47,9 @@ struct slots *slots_free(struct slots *s)
 	for (size_t i = 0; i < s->n_resolved; i++)
 		free(s->resolved[i].name);
 	free(s->resolved);
+	for (size_t i = 0; i < s->n_raw; i++)
+		free(s->raw[i].backend);
+	free(s->raw);
 	free(s->groups);
 	free(s->dead.slots);
 	free(s);
@@ -206,6 +209,24 @@ static void note_address(struct slots *s, char *const *words)
 	*ARRAY_ADD(s->doubtful, s->n_doubtful) = d;
 }
 
+/* The values of srv_check_status after a success. */
+enum { CHECK_L4_OK = 6, CHECK_L6_OK = 9, CHECK_L7_OK = 15 };
+
+static void note_raw_server(struct slots *s, char *const *words)
+{
+	unsigned long check = strtoul(words[STATE_CHECK_STATUS], NULL, 10);
+	struct raw_server raw = {
+		.has_passed = check == CHECK_L4_OK || check == CHECK_L6_OK || check == CHECK_L7_OK};
+
+	if (strcmp(words[STATE_OPERATION], "0") == 0 || strcmp(words[STATE_WEIGHT], "0") == 0 ||
+		strtoul(words[STATE_ADMIN], NULL, 10) & (ADMIN_MAINTENANCE | ADMIN_DRAINS))
+		return;
+	if (ip_addr_parse(words[STATE_ADDRESS], &raw.address) < 0)
+		raw.address = (struct ip_addr){0};
+	raw.backend = xstrdup(words[STATE_BACKEND]);
+	*ARRAY_ADD(s->raw, s->n_raw) = raw;
+}
+
 static bool parse_state_line(struct slots *s, char *line)
 {
 	char *words[STATE_N];
@@ -214,9 +235,11 @@ static bool parse_state_line(struct slots *s, char *line)
 
 	if (split(line, words, STATE_N) < STATE_N)
 		return false;
+	slot = slot_of(s, words[STATE_BACKEND], words[STATE_SERVER], true);
 	if (strncmp(words[STATE_SERVER], "address", 7) == 0)
 		note_address(s, words);
-	slot = slot_of(s, words[STATE_BACKEND], words[STATE_SERVER], true);
+	else if (!slot)
+		note_raw_server(s, words);
 	if (!slot)
 		return true;
 	if (ip_addr_parse(words[STATE_ADDRESS], &slot->address) < 0)

@@ -54,6 +54,13 @@ struct resolved {
 	struct ip_addr address;
 };
 
+/* A server that a raw line of a pool names, and that HAProxy has in service. */
+struct raw_server {
+	char *backend;          /* The name has the form "internal-lb.app-backend". */
+	struct ip_addr address; /* The family is AF_UNSPEC for a Unix socket. */
+	bool has_passed;        /* The server has a check, and its latest one has passed. */
+};
+
 /* All of one HAProxy. As a wish, groups have a slot for each task, in any order. */
 struct slots {
 	size_t n;
@@ -63,6 +70,8 @@ struct slots {
 	struct doubtful *doubtful;
 	size_t n_resolved;
 	struct resolved *resolved;
+	size_t n_raw;
+	struct raw_server *raw;
 };
 
 struct slots *slots_new(void);
@@ -86,7 +95,7 @@ struct slot *slot_group_find(const struct slot_group *g, const struct slot *like
 const struct ip_addr *slots_resolve(const struct slots *s, const char *name);
 
 /* Reads HAProxy's answers to "show servers state" and "show servers conn". Other servers are left
- * out, unless they are doubtful. NULL: one of the answers is not as expected. */
+ * out, unless they are doubtful or raw. NULL: one of the answers is not as expected. */
 struct slots *slots_parse(const char *state, const char *connections);
 
 /* The slots that a new configuration needs for these tasks: some are free, for more tasks to come. There are never fewer

@@ -97,8 +97,38 @@ uint64_t *candidates_running(
 	return nodes;
 }
 
-struct ip_addr *candidates_addresses(
-	const struct reports *reports, const struct pool *p, size_t *ret_n)
+static bool is_up(const struct overlay_node *node)
+{
+	return node && node->status == GOSSIP_STATUS_UP;
+}
+
+static bool report_has_address(const struct node_report *r, const struct ip_addr *address)
+{
+	struct ip_addr a;
+
+	FOR_ITEMS (own, json_object_object_get(r->json, "own"))
+		if (ip_addr_parse(str_or(json_object_get_string(own), ""), &a) == 0 &&
+			ip_addr_equal(&a, address))
+			return true;
+	return false;
+}
+
+/* Whether this node is in touch with a node at that address, which may also have been a deleted host's. */
+static bool is_reached(
+	const struct liveness *l, const struct reports *reports, const struct ip_addr *address)
+{
+	/* A node that is cut off still lists its peers as up. */
+	if (liveness_get_self(l) != GOSSIP_SELF_WELL)
+		return false;
+	for (size_t i = 0; i < reports->n; i++)
+		if (is_up(liveness_get(l, reports->list[i].node)) &&
+			report_has_address(&reports->list[i], address))
+			return true;
+	return is_up(liveness_find(l, address));
+}
+
+struct ip_addr *candidates_lost_addresses(const struct liveness *l, const struct reports *reports,
+	const struct pool *p, size_t *ret_n)
 {
 	struct ip_addr *list = NULL, a;
 	size_t n = 0;
@@ -107,7 +137,8 @@ struct ip_addr *candidates_addresses(
 		if (!can_run(&reports->list[i], p))
 			continue;
 		FOR_ITEMS (own, json_object_object_get(reports->list[i].json, "own"))
-			if (ip_addr_parse(str_or(json_object_get_string(own), ""), &a) == 0)
+			if (ip_addr_parse(str_or(json_object_get_string(own), ""), &a) == 0 &&
+				!is_reached(l, reports, &a))
 				*ARRAY_ADD(list, n) = a;
 	}
 	*ret_n = n;
@@ -126,10 +157,8 @@ struct ip_addr candidates_find_owner(
 
 		if (n && n->id == r->node && !ip_addr_equal(&owner, address))
 			owner = (struct ip_addr){0};
-		FOR_ITEMS (own, json_object_object_get(r->json, "own"))
-			if (ip_addr_parse(str_or(json_object_get_string(own), ""), &a) == 0 &&
-				ip_addr_equal(&a, address) && ip_addr_parse(r->address, &a) == 0)
-				return a;
+		if (report_has_address(r, address) && ip_addr_parse(r->address, &a) == 0)
+			return a;
 	}
 	return owner;
 }

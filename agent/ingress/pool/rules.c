@@ -25,6 +25,8 @@
 #define UPLINK_PAUSE (3 * NSEC_PER_SEC)
 /* By then HAProxy's checks have failed for a server that it cannot reach, and vipd has read that. */
 #define CHECKS_TAKE (15 * NSEC_PER_SEC)
+/* By then the first of these checks has failed, and vipd has read that. */
+#define ONE_CHECK_TAKES (8 * NSEC_PER_SEC)
 /* A server seems to be back for a moment when its host is forgotten. By then vipd has read HAProxy again. */
 #define SERVER_STAYS (5 * NSEC_PER_SEC)
 /* A node that has asked for the address needs one pause time to take it. It gets so many. */
@@ -358,13 +360,13 @@ static void note_since(nsec_t *since, bool applies, nsec_t now)
 static bool is_stranded(struct deciding *d, const struct holder_memory *m)
 {
 	const struct isolation *own = &d->view->isolation;
+	nsec_t wait = own->has_raw_server ? ONE_CHECK_TAKES : CHECKS_TAKE;
 
 	if (!own->is_apart)
 		return false;
 	if (own->servers_fail)
 		return true;
-	return d->view->floats && own->lacks_servers &&
-	       !has_come(d, m->lacks_servers_since + CHECKS_TAKE);
+	return d->view->floats && own->lacks_servers && !has_come(d, m->lacks_servers_since + wait);
 }
 
 /* When a split ends, a node can meet others before it hears of the holder. */

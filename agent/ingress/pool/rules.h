@@ -159,11 +159,14 @@ struct isolation {
 	/* vipd's own list of backends and of live hosts leaves this node no server of the pool. That is known at
 	 * once. */
 	bool lacks_servers;
+	/* A server that a raw line of the pool names is on another machine, and has passed its latest check. */
+	bool has_raw_server;
 	/* HAProxy has no server that works, and the split can be the cause. That takes seconds to show. */
 	bool servers_fail;
 	/* When this node started, it had heard no other node for the time `forget_after`, and it has met none since. */
 	bool is_outdated;
-	bool is_asked; /* Another public node has asked the network who has the address. */
+	/* A public node that this one does not reach has asked the network who has the address. */
+	bool is_asked;
 	/* This node has asked the network who has the address, and another machine has answered. */
 	bool is_answered;
 };
