@@ -6,6 +6,7 @@ A document with its defaults must give the same. vipctl pool diff on two of them
 usage: run_pools.py VIPCTL [--write]   (--write: take what is printed now; then read the diff)"""
 
 import json
+import os
 import pathlib
 import shutil
 import socket
@@ -49,8 +50,11 @@ def check(vipctl, path, write, folder):
         return result.stderr
     if write:
         expected.write_text(result.stdout)
-    if result.stdout != expected.read_text():
-        return f"have {result.stdout}want {expected.read_text()}"
+    want = expected.read_text()
+    if not os.access("/etc/resolv.conf", os.R_OK):
+        want = want.replace("\tparse-resolv-conf\n", "")
+    if result.stdout != want:
+        return f"have {result.stdout}want {want}"
     full = run(vipctl, "pool", "check", "--json", path).stdout
     if run(vipctl, "pool", "check", "-", text=full).stdout != result.stdout:
         return f"with its defaults it gives another configuration: {full}"
@@ -102,6 +106,9 @@ def main():
             if error:
                 print(error)
                 failed = True
+    if not failed and not shutil.which("haproxy"):
+        print("skipped: no haproxy, so it has not checked the configurations: run tools/deps demo")
+        sys.exit(77)
     sys.exit(failed)
 
 

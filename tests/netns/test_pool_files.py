@@ -12,6 +12,7 @@ import pytest
 from cluster import Cluster, wait_until
 from offers import request
 from overlay import VIPCTL
+from provider import Provider
 from public import Public
 from releases import VIPD_0_6
 from sites import Signer
@@ -202,3 +203,20 @@ def test_a_pool_of_0_6_that_leaves_its_section_is_shown_and_can_be_corrected(fol
         assert request(node, "PUT", "/v1/pool?replaces=1", bad)[0] == 400
         node.vipctl("pool", "update", write(folder / "pool.json", pool("http-request deny")), json=False)
         wait_until(lambda: public.get("any") == "403", "the corrected pool runs")
+
+
+def test_a_pool_runs_without_resolv_conf_and_uses_it_once_it_is_there():
+    with Provider() as provider:
+        host = provider.add(ingress_public="yes")
+        (host.dir / "services/site.conf").write_text("[site]\nvip = site:8000\nport = 8080\n")
+        config = host.dir / "ingress/config/global.cfg"
+        for process in host.vipd, host.haproxy:  # each has an /etc of its own
+            link = pathlib.Path(f"/proc/{process.pid}/root/etc/resolv.conf")
+            link.unlink()
+            link.symlink_to(host.dir / "resolv.conf")
+        provider.wait_used([host], "site")
+        host.vipctl("expose", "site:8000", "--address=10.0.0.100/24", json=False)
+        provider.master.run(["curl", "-fsS", "http://10.0.0.100:8000/"])
+        assert "parse-resolv-conf" not in config.read_text()
+        (host.dir / "resolv.conf").write_text("nameserver 10.0.0.1\n")
+        wait_until(lambda: "parse-resolv-conf" in config.read_text(), "HAProxy gets the host's name servers")

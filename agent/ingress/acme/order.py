@@ -139,8 +139,8 @@ def reason(error: BaseException, last: Any) -> str:
     if isinstance(error, errors.Error) and last is not None and not last.ok:
         return f"{last.url}: HTTP status {last.status_code}"
     cause = error
-    while cause.__context__ and not cause.__suppress_context__:
-        cause = cause.__context__
+    while earlier := (cause.__cause__ if cause.__suppress_context__ else cause.__context__):
+        cause = earlier
     if isinstance(cause, OSError):
         return f"cannot reach the authority: {cause.strerror or cause}"
     return str(error) or type(error).__name__

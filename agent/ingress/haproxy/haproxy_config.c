@@ -3,6 +3,7 @@
 
 #include <sodium.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "agent/base/prefix.h"
 #include "agent/base/util.h"
@@ -117,6 +118,8 @@ char *haproxy_config_global(const struct haproxy_settings *settings, const char 
 					"	hold timeout 7d\n"
 					"	hold other 7d\n",
 		settings->nameserver);
+	/* HAProxy refuses the whole configuration if it cannot read the file. */
+	const char *host_servers = access("/etc/resolv.conf", R_OK) == 0 ? "\tparse-resolv-conf\n" : "";
 
 	return xasprintf("global\n"
 			 "%s"
@@ -134,17 +137,17 @@ char *haproxy_config_global(const struct haproxy_settings *settings, const char 
 			 "\n"
 			 "resolvers vipd\n"
 			 "	nameserver vipd '%s'\n"
-			 "	parse-resolv-conf\n"
+			 "%s"
 			 "	hold valid 10s\n"
 			 "\n"
 			 "resolvers default_resolvers\n" /* Edge-LB's name for them */
 			 "	nameserver vipd '%s'\n"
-			 "	parse-resolv-conf\n"
+			 "%s"
 			 "	hold valid 10s\n"
 			 "%s%s",
 		settings->offline ? "" : "\tuser haproxy\n\tgroup haproxy\n", settings->socket,
 		str_or(files, ""), structure ? "	setenv " HAPROXY_STRUCTURE " " : "", str_or(structure, ""),
-		structure ? "\n" : "", settings->nameserver, settings->nameserver,
+		structure ? "\n" : "", settings->nameserver, host_servers, settings->nameserver, host_servers,
 		settings->zone ? own : "", defaults_text);
 }
 
