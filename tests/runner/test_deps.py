@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """tools/deps and tools/guest on other systems. Stand-ins play an apt that begins with empty lists."""
 import pathlib
+import shutil
 import subprocess
 
 import pytest
@@ -18,7 +19,8 @@ STAND_INS = {
     "apt-get": """case "$* " in
         *" update ") touch lists ;;
         *" $LACKS "*) exit 100 ;;
-        *) [ -e lists ] && printf '%s\\n' "$@" >>installed ;;
+        "-s "*) cat conflicts ;;
+        *" --no-remove "*) [ ! -e conflicts ] && [ -e lists ] && printf '%s\\n' "$@" >>installed ;;
         esac""",
 }
 
@@ -32,7 +34,8 @@ def run(tmp_path):
 
     def run(release, tool, *arguments, lacks="nothing", machine="x86_64"):
         (tmp_path / "os-release").write_text(f"VERSION_CODENAME={release}\n")
-        (tmp_path / tool).write_text((TOOLS / tool).read_text().replace("/etc/os-release", "os-release"))
+        script = (TOOLS / tool).read_text().replace("/etc/os-release", "os-release")
+        (tmp_path / tool).write_text(script.replace("/var/lib/vipd-deps", "work"))
         env = {"PATH": f"{tmp_path}:/usr/bin:/bin", "HOME": tmp_path, "LACKS": lacks, "MACHINE": machine}
         done = subprocess.run(["bash", tool, *arguments], cwd=tmp_path, env=env, text=True, capture_output=True)
         done.installed = set((tmp_path / "installed").read_text().split())
@@ -59,6 +62,25 @@ def test_ubuntu_goes_on_without_a_package_of_the_tests(run):
     for _ in range(2):
         done = run("noble", "deps", lacks="pebble")
         assert done.returncode == 0 and "apt has no pebble" in done.stderr and "varnish" in done.installed
+
+
+def test_the_users_libcurl_stays(run, tmp_path):
+    (tmp_path / "installed").write_text("libcurl4-openssl-dev\n")
+    done = run("bookworm", "deps", "build")
+    assert done.returncode == 0 and "meson" in done.installed and "libcurl4-gnutls-dev" not in done.installed
+
+
+def test_a_conflict_is_named_and_changes_nothing(run, tmp_path):
+    (tmp_path / "conflicts").write_text("Remv mysql-server [8.0]\nInst galera-4\n")
+    done = run("bookworm", "deps", "database")
+    assert done.returncode == 1 and "would remove mysql-server." in done.stderr and not done.installed
+
+
+def test_without_dpkg_it_lists_the_packages(tmp_path):
+    for program in "uname", "grep", "sort", "fold":
+        (tmp_path / program).symlink_to(shutil.which(program))
+    done = subprocess.run([TOOLS / "deps", "build"], env={"PATH": tmp_path}, text=True, capture_output=True)
+    assert done.returncode == 0 and "no dpkg" in done.stderr and "libipset-dev" in done.stderr
 
 
 def test_only_a_missing_program_skips():
