@@ -4,11 +4,17 @@ the exit status is 1 if one did not hold."""
 import argparse
 import collections
 import contextlib
+import fcntl
 import os
 import pathlib
+import pty
+import shlex
 import signal
+import struct
 import subprocess
 import sys
+import termios
+import textwrap
 import threading
 import time
 
@@ -26,6 +32,7 @@ NAME = "dcos-101app2.marathon.l4lb.thisdcos.directory"
 IP_VIP = "1.2.3.4:5000"
 KEY = f"tcp {IP_VIP}"
 STARTING = 3  # seconds that an instance of the second version needs until it listens
+WIDTH, INDENT = 100, " " * 6  # of all lines, and of what a command prints
 
 SHELL_HELP = """
 You are in the cluster. The story goes on beside you: `story` shows it, Ctrl-C leaves it.
@@ -61,9 +68,24 @@ SHELL_POOL = """\
   mesosctl scale /web 5"""
 
 POOL = """{"name": "web", "haproxy": {
-  "frontends": [{"bindPort": 80, "linkBackend": {"map": [{"pathBeg": "/shop", "backend": "shop"}]}}],
+  "frontends": [{"bindPort": 80,
+                 "linkBackend": {"map": [{"pathBeg": "/shop", "backend": "shop"}]}}],
   "backends": [{"name": "shop", "services": [{"marathon": {"serviceID": "/web"}}]}]}}
 """
+
+
+def output_at_terminal(command: list[str], width: int) -> str:
+    """vipctl fits its tables and sentences into the width only at a terminal."""
+    ours, theirs = pty.openpty()
+    fcntl.ioctl(theirs, termios.TIOCSWINSZ, struct.pack("4H", 24, width, 0, 0))
+    said = b""
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=theirs, stderr=theirs):
+        os.close(theirs)
+        with contextlib.suppress(OSError):  # A terminal ends with EIO.
+            while more := os.read(ours, 65536):
+                said += more
+    os.close(ours)
+    return said.decode()
 
 
 class Story:
@@ -91,16 +113,23 @@ class Story:
     def claim(self, holds, text):
         self.n_claims += 1
         self.n_wrong += not holds
+        if holds:
+            text = "\n    ".join(textwrap.wrap(text, WIDTH - 4))
         self.print(self.style("32", "  ✓ ") + text if holds else self.style("1;31", "  ✗ NOT TRUE: " + text))
 
     def show(self, node, *words):
         """A command as a user of that node would type it, and its output."""
         self.print(self.style("2", f"  {node.name}# ") + self.style("1", " ".join(words)))
-        done = node.vipctl(*words[1:], json=False)
-        for line in (done.stdout + done.stderr).splitlines():
-            self.print("      " + line)
-        if "not protected: rules = no" in done.stdout:
-            self.print("  Two VIPs share these backends. vipd prevents collisions by NAT, which this kernel lacks.")
+        command = [lib.VIPCTL, f"--socket={node.socket}", "--color=never", *words[1:]]
+        for line in output_at_terminal(node._enter(command), WIDTH - len(INDENT)).splitlines():
+            self.print(textwrap.fill(INDENT + line, WIDTH, subsequent_indent=INDENT + "  ", break_long_words=False))
+
+    def claim_few_failed(self, report: dict, lost: lib.Node) -> None:
+        """For a load of 50 new connections a second, during which a host has died."""
+        made, failed = report["connections"]["established"], report["failures"]["total"]
+        self.claim(failed < 50 * 2, f"{made} connections were made meanwhile, {failed or 'none'} failed")
+        if failed:
+            self.print(f"    Until the others miss {lost.name}, connections still go there. The claim allows those of 2 s.")
 
     def ask(self, node, target, called, n, expected):
         """Asks n times by new connections; says who answered; claims that just these tasks did."""
@@ -164,6 +193,7 @@ class Story:
     def tell(self, options, first, others, things_to_try):
         """With --shell, people are let in after the first chapters."""
         with Cluster(nodes=self.args.nodes, prefix="", vipd_options=options) as self.cluster, self.programs:
+            self.cluster.names_hosts = True
             played = self.play(*first)
             if self.args.shell:
                 self.out = open(self.cluster.dir / "story", "w")  # noqa: SIM115: for the thread
@@ -307,8 +337,7 @@ class Story:
         time.sleep(2)
         report = load.stop()
         self.claim(took < 2, f"after {1e3 * took:.0f} ms nothing more goes to it")
-        failed = report["failures"]["total"]
-        self.claim(failed < 50 * 2, f"{report['connections']['established']} connections were made, {failed} failed")
+        self.claim_few_failed(report, lost)
         report = client.load(self.vip, connections=0, new=50, timeout=1, duration=2).wait()
         self.claim(report["failures"]["total"] == 0, "afterwards none fails")
         c.mend(lost)
@@ -336,7 +365,8 @@ class Story:
     def deploy(self):
         c = self.cluster
         self.chapter(f"Deploying {APP} with two instances")
-        labels = {"VIP_0": f"{APP}:10000", "VIP_1": IP_VIP}
+        labels = {"VIP_0": IP_VIP, "VIP_1": f"{APP}:10000"}
+        self.print("  Each instance has two ports, and each port a label:")
         for key, value in labels.items():
             self.print(f"      {key} = {value}")
         # On the first agents only, so that the last one is another node to ask from.
@@ -345,9 +375,10 @@ class Story:
         self.version, self.starting = c.dir / "version", c.dir / "starting"
         self.version.write_text("version1")
         self.starting.write_text("0")
-        command = (f"sleep $(cat {self.starting}); exec {lib.HELLOWORLD} -listen :$PORT0 -host $HOST -linger 500 "
-                   f"-say-string $(cat {self.version})")
-        c.deploy(APP, labels, instances=2, agents=agents, cmd=f"sh -c '{command}'", command=False)
+        command = (f"sleep $(cat {self.starting}); exec {shlex.quote(str(lib.HELLOWORLD))} "
+                   f"-listen :$PORT0 -listen :$PORT1 -host $HOST -linger 500 -say-string $(cat {self.version})")
+        ports = [{"name": f"http{i}", "protocol": "tcp", "labels": {key: labels[key]}} for i, key in enumerate(labels)]
+        c.deploy(APP, instances=2, agents=agents, ports=ports, cmd=shlex.join(["sh", "-c", command]), command=False)
         self.wait_for_kernels("both addresses")
         [vip] = [v for v in c.master.vips() if v.endswith(":10000")]
         self.named = vip.split()[1]
@@ -466,9 +497,7 @@ class Story:
         time.sleep(3)
         self.show(client, "vipctl", "members")
         report = load.stop()
-        failed = report["failures"]["total"]
-        made = report["connections"]["established"]
-        self.claim(failed < 50 * 2, f"{made} connections were made meanwhile, {failed} failed")
+        self.claim_few_failed(report, lost)
         report = client.load(IP_VIP, connections=0, new=50, timeout=1, duration=2).wait()
         self.claim(report["failures"]["total"] == 0,
                    f"afterwards: {report['connections']['established']} connections, {report['failures']['total']} failures")
@@ -526,8 +555,8 @@ class Story:
 # Runs a command on a node, where vipctl finds that node's vipd at the usual place.
 ON_SCRIPT = """#!/bin/sh
 [ $# -ge 2 ] && [ -e "/run/netns/$1" ] || { echo "usage: on NODE COMMAND..." >&2; exit 2; }
-exec nsenter --net="/run/netns/$1" unshare --mount sh -c '
-	mount --bind "@DIR@/$0" /run/vipd; exec "$@"' "$@"
+exec nsenter --net="/run/netns/$1" unshare --mount --uts sh -c '
+	hostname "$0"; mount --bind "@DIR@/$0" /run/vipd; exec "$@"' "$@"
 """
 
 STORY_SCRIPT = """#!/bin/sh

@@ -16,6 +16,7 @@ def run(status, n_processors):
         for name, script in (("tools/demo", DEMO.read_text()), ("tools/deps", "#!/bin/sh\n"),
                              ("tools/guest", f'#!/bin/sh\ncase "$*" in *demo-story*) exit {status} ;; esac\n'),
                              ("bin/ninja", "#!/bin/sh\n"), ("bin/nproc", f"#!/bin/sh\necho {n_processors}\n"),
+                             ("tools/progress.sh", DEMO.with_name("progress.sh").read_text()),
                              ("build/build.ninja", "")):
             path = folder / name
             path.parent.mkdir(exist_ok=True)

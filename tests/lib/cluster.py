@@ -284,6 +284,7 @@ class Node:
 
     def start_vipd(self, wait=True, host_name=None, under=(), **options):
         assert not (self.vipd and self.vipd.running), f"vipd runs on {self.name} already"
+        host_name = host_name or (self.cluster.names_hosts and self.name)
         named = ["unshare", "--uts", "sh", "-c", 'hostname "$0" && exec "$@"', host_name] if host_name else []
         self.vipd = self.spawn(f"vipd-{self.name}", [*named, *under, *self.vipd_command(**options)])
         if wait:
@@ -440,6 +441,7 @@ def has_iptables():
 class Cluster:
     _numbers = itertools.count(1)
     first_node = 11  # the last number of its address
+    names_hosts = False  # whether each vipd has its node's name as the host name
 
     def __init__(self, nodes=3, prefix=None, vipd_options=None, directory=None):
         self.n_nodes = nodes
@@ -785,7 +787,7 @@ def listening_ports(pid):
 
 def hello_command(host, listen, say, protocol="tcp"):
     udp = " -udp" if protocol.lower() == "udp" else ""
-    return f"{HELLOWORLD} -listen {listen} -host {host} -say-string {shlex.quote(say)}{udp}"
+    return f"{shlex.quote(str(HELLOWORLD))} -listen {listen} -host {host} -say-string {shlex.quote(say)}{udp}"
 
 
 def lingering(say):

@@ -21,6 +21,7 @@ SHOP = "shop.example.com"
 CADDY = os.environ.get("VIPD_CADDY")
 DAY = datetime.timedelta(days=1)
 OWN_ETC = """set -e; mount --rbind /etc "$0/etc"; mount -t tmpfs -o mode=755 none /etc; ln -s "$0"/etc/* /etc
+ln -sfn /run "$0/run"  # for a resolv.conf that leads to ../run
 rm -f /etc/vipd; mkdir /etc/vipd; ln -s "$0/secrets" /etc/vipd/secrets; exec "$@" """
 # /proc/net/unix shows the zeros of an abstract name as "@".
 CONNECT = "import socket, sys; print(socket.socket(socket.AF_UNIX).connect_ex(sys.argv[1].replace('@', '\\0')))"
