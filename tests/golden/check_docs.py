@@ -149,9 +149,11 @@ compare("colour", {"never"}, complete("vipctl --color=n"), "the completion")
 
 # The pages are well formed. Style, and where sentences begin, are ours to choose.
 
+missing = set()
+
 def lint(name, command, page, ignored=None):
     if not shutil.which(command[0]):
-        print(f"{name} is not installed: its part was left out")
+        missing.add(name)
         return
     done = subprocess.run(command + [page], capture_output=True, text=True)
     for line in (done.stdout + done.stderr).splitlines():
@@ -164,4 +166,7 @@ for page in PAGES.values():
 
 for problem in problems:
     print(problem)
+if missing and not problems:
+    print(f"skipped: no {' and '.join(sorted(missing))}, so the man pages' form was not checked: run tools/deps quick")
+    sys.exit(77)
 sys.exit(bool(problems))

@@ -37,12 +37,10 @@ test('install', python, args: [files('check_install.py'), find_program('meson').
 test('hardening', python, suite: ['golden', 'text'],
   args: [files('check_hardening.py'), optimized and not sanitized ? ['--fortify'] : [], vipd, vipctl])
 
-# When alerts begin and end. Without Prometheus, as where the package is built, there is nothing to ask.
-promtool = find_program('promtool', required: false)
-if promtool.found()
-  test('alerts', promtool, args: ['test', 'rules', files('alerts.yml')], suite: ['golden', 'text'])
-  test('dashboard', python, args: [files('check_dashboard.py'), promtool.full_path(), files('../../agent/monitoring/vipd-dashboard.json')],
-    suite: ['golden', 'text'])
-endif
+# When alerts begin and end. Without Prometheus, as where the package is built, these two are skipped.
+with_programs = find_program('../lib/with_programs')
+test('alerts', with_programs, args: ['promtool', 'promtool', 'test', 'rules', files('alerts.yml')], suite: ['golden', 'text'])
+test('dashboard', with_programs, suite: ['golden', 'text'],
+  args: ['promtool', python.full_path(), files('check_dashboard.py'), 'promtool', files('../../agent/monitoring/vipd-dashboard.json')])
 
 test('demo', python, args: [files('check_demo.py', '../../tools/demo')], suite: 'golden')

@@ -28,6 +28,8 @@
 
 #include <cmocka.h>
 
+#include "tests/lib/skip.h"
+
 static struct ip_addr v4(uint32_t a)
 {
 	return (struct ip_addr){
@@ -354,8 +356,6 @@ static void test_an_edit_waits_only_for_another_scheduler(void **state)
 	struct step steps[20];
 	double same = 1e9, other = 1e9;
 
-	if (sysconf(_SC_NPROCESSORS_ONLN) == 1)
-		skip(); /* RCU of one processor has nobody to wait for */
 	apply_to_all(k, STEP_SERVICE_ADD, 0, 1, 1);
 	for (size_t i = 0; i < 20; i++)
 		steps[i] = command(STEP_SERVICE_EDIT, 0, 0);
@@ -375,8 +375,6 @@ static void test_an_edit_waits_only_for_another_scheduler(void **state)
  */
 static void test_root_of_a_user_namespace_is_not_enough(void **state)
 {
-	if (system("unshare -Urn true 2>/dev/null"))
-		skip(); /* the kernel has none */
 	assert_int_equal(system("unshare -n ipvsadm -A -t 1.2.3.4:80"), 0);
 	assert_int_not_equal(system("unshare -Urn ipvsadm -A -t 1.2.3.4:80 2>/dev/null"), 0);
 }
@@ -390,9 +388,10 @@ int main(void)
 		cmocka_unit_test_setup(test_what_was_deleted_last_is_found_first, new_namespace),
 		cmocka_unit_test_setup(test_a_dump_skips_and_repeats_silently, new_namespace),
 		cmocka_unit_test_setup(test_the_last_added_stands_first, new_namespace),
-		cmocka_unit_test_setup(
-			test_an_edit_waits_only_for_another_scheduler, new_namespace),
-		cmocka_unit_test_setup(test_root_of_a_user_namespace_is_not_enough, new_namespace),
+		CASE_IF(sysconf(_SC_NPROCESSORS_ONLN) > 1, "with one processor, RCU has nobody to wait for",
+			test_an_edit_waits_only_for_another_scheduler, new_namespace, NULL),
+		CASE_IF(system("unshare -Urn true 2>/dev/null") == 0, "this kernel has no user namespaces",
+			test_root_of_a_user_namespace_is_not_enough, new_namespace, NULL),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

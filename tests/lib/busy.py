@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-CGROUPS = pathlib.Path("/sys/fs/cgroup")
+CGROUPS = pathlib.Path("/run/vipd-test-cgroups")  # The /sys of `tools/guest --native` has none.
 
 
 @contextlib.contextmanager
@@ -14,6 +14,9 @@ def no_new_tasks(process, spare=0):
     """It and its children can start only so many more processes and threads, as under systemd's TasksMax."""
     group = CGROUPS / f"vipd-test-{process.pid}"
     controls = CGROUPS / "cgroup.subtree_control"
+    if not controls.exists():
+        CGROUPS.mkdir(exist_ok=True)
+        subprocess.run(["mount", "-t", "cgroup2", "cgroup", CGROUPS])
     if not controls.exists() or "pids" not in (CGROUPS / "cgroup.controllers").read_text():
         pytest.skip("this kernel has no controller pids in cgroup v2")
     home = CGROUPS / pathlib.Path(f"/proc/{process.pid}/cgroup").read_text().rpartition("::/")[2].strip()

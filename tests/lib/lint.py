@@ -5,6 +5,7 @@ Runs the linters on the files below the current folder, tracked by git or not, e
 Those that differ from main come first, and with --changed they are the only ones.
 BUILD has the compile_commands.json for clang-tidy. REPORT gets a JUnit case for each file and linter."""
 import concurrent.futures
+import functools
 import os
 import pathlib
 import re
@@ -15,6 +16,8 @@ import xml.etree.ElementTree as ElementTree
 EXEMPT = pathlib.Path("tests/lint-exempt.txt")
 # Folders that .gitignore names, and hidden ones except .ci.
 NO_SOURCES = re.compile(r"(build|obj-)[^/]*|debian/[^/]*|(.*/)?(\.(?!ci$)[^/]*|__pycache__)")
+# Each version of clang-format lays code out differently, and each one of clang-tidy has other checks.
+VERSIONS = {"clang-format": "14", "clang-tidy": "14"}
 
 
 def files():
@@ -65,7 +68,18 @@ def linters(path, build):
     return {}
 
 
+@functools.cache
+def why_skipped(name):
+    """None if this linter is to run. CI runs any version, so that it never passes without the check."""
+    if name not in VERSIONS or os.environ.get("CI"):
+        return None
+    if f"version {VERSIONS[name]}." not in subprocess.getoutput(f"{name} --version"):
+        return f"{name} is not version {VERSIONS[name]}, which Debian 12 has"
+
+
 def check(name, path, command):
+    if why_skipped(name):
+        return name, path, ""
     done = subprocess.run([*command, path], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace")
     said = re.sub(r"(?m)^\d+ warnings? generated\.\n", "", done.stdout).lstrip()
     return name, path, (said or f"status {done.returncode}") if done.returncode else ""
@@ -93,7 +107,9 @@ def main(only_changed, build, report, pattern=""):
         ElementTree.SubElement(case, "skipped", message="git cannot tell which they are; `tests/run lint` checks all")
     for linter, path, complaint in checks(build, pattern, changed or set(), only_changed):
         case = ElementTree.SubElement(suite, "testcase", classname=linter, name=str(path))
-        if complaint:
+        if why := why_skipped(linter):
+            ElementTree.SubElement(case, "skipped", message=why)
+        elif complaint:
             ElementTree.SubElement(case, "failure", message=complaint)
             print(f"FAIL {linter} {path}\n{complaint}", flush=True)
     ElementTree.ElementTree(suite).write(report)

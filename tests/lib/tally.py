@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Adds up what the rings of tests/run have reported:  tally.py RESULTS PATTERN RING...
 Or lists the scenarios that get a second try, as pytest names them:  tally.py --again RESULTS RING
+Or writes a report with one skipped case:  tally.py --skip REPORT NAME WHY
 
-Each ring leaves RING*.xml in JUnit's format and its exit status in RING.status. A ring that failed
+Each ring leaves RING.xml or RING-*.xml in JUnit's format and its exit status in RING.status. A ring that failed
 without a failed case (a crash, a time-out) counts as a failed case, and so does one that ran none,
 unless a pattern selected the cases.
 
@@ -45,7 +46,7 @@ def cases(path):
 def tries(results, ring):
     """The cases of the ring's first try, and those of its second."""
     first, second = [], []
-    for report in sorted(results.glob(f"{ring}*.xml")):
+    for report in sorted([*results.glob(f"{ring}.xml"), *results.glob(f"{ring}-*.xml")]):
         (second if report.name.endswith("-again.xml") else first).extend(cases(report))
     return first, second
 
@@ -79,6 +80,22 @@ def tally_ring(ring, results, selected):
     return found
 
 
+def write_skip(report, name, why):
+    suite = ElementTree.Element("testsuite")
+    ElementTree.SubElement(ElementTree.SubElement(suite, "testcase", name=name), "skipped", message=why)
+    ElementTree.ElementTree(suite).write(report)
+
+
+def print_skips(found):
+    """One line for each reason."""
+    by_reason = collections.defaultdict(list)
+    for case in found:
+        if case.outcome == "skipped":
+            by_reason[case.message].append(case.name)
+    for why, (first, *others) in by_reason.items():
+        print(f"    skipped: {first}{f' and {len(others)} more' if others else ''}: {why}")
+
+
 def main(results, pattern, *rings):
     total = collections.Counter()
     for ring in rings:
@@ -87,10 +104,11 @@ def main(results, pattern, *rings):
         total += count
         print(f"{ring:12} {count['passed']:5} passed {count['failed']:5} failed {count['skipped']:5} skipped")
         for case in found:
-            if case.outcome != "passed":
+            if case.outcome in ("failed", "unsteady"):
                 print(f"    {case.outcome}: {case.name}" + (f": {case.message}" if case.message else ""))
             if case.kept:
                 print(f"        lost connections, logs and events: {case.kept}")
+        print_skips(found)
     if not total:
         print("no test matches the pattern")
     print(f"{total['passed']} passed, {total['failed']} failed, {total['skipped']} skipped", flush=True)
@@ -98,4 +116,5 @@ def main(results, pattern, *rings):
 
 
 if __name__ == "__main__":
-    sys.exit(print_again(*sys.argv[2:]) if sys.argv[1] == "--again" else main(*sys.argv[1:]))
+    action = {"--again": print_again, "--skip": write_skip}.get(sys.argv[1])
+    sys.exit(action(*sys.argv[2:]) if action else main(*sys.argv[1:]))

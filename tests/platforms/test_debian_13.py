@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The commands of a newcomer on a bare Debian 13, where they install their own packages."""
+"""The build without warnings, and the package, on a bare Debian 13. test_newcomer.py runs the README's commands."""
 import shutil
 import subprocess
 
@@ -16,6 +16,6 @@ def root(tmp_path_factory):
     shutil.rmtree(folder)
 
 
-@pytest.mark.parametrize("command", ["tools/demo --check", "tests/run unit --werror", "tests/run package"])
+@pytest.mark.parametrize("command", ["tests/run unit --werror", "tests/run package"])
 def test_debian_13(root, command):
     subprocess.run([REPO / "tests/lib/in_debian", "trixie", root, *command.split()], check=True)

@@ -9,6 +9,7 @@ import subprocess
 import sys
 
 import pytest
+from lint import why_skipped
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
 UNTYPED = "def f(x):\n    return x\n"
@@ -53,8 +54,22 @@ def lint(tmp_path):
     ("shellcheck", ".ci/a", UNQUOTED),
 ], ids=["format", "c", "header", "flake8", "mypy", "shellcheck"])
 def test_a_fault_fails_unless_the_file_is_exempt(lint, linter, name, text):
+    if why := why_skipped(linter):
+        pytest.skip(why)
     assert lint({name: text}) == [f"{linter} {name}"]
     assert lint({name: text}, exempt=name) == []
+
+
+def test_a_formatter_of_another_version_runs_only_in_ci(lint, tmp_path, monkeypatch):
+    (tmp_path / "build").mkdir()
+    (tmp_path / "build/clang-format").write_text("#!/bin/sh\necho clang-format version 19.1.7; exit 1\n")
+    (tmp_path / "build/clang-format").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}/build", prepend=":")
+    monkeypatch.setenv("CI", "")
+    assert lint({"a.c": "int a;\n"}) == []
+    assert "clang-format is not version 14" in (tmp_path / "build/lint.xml").read_text()
+    monkeypatch.setenv("CI", "true")
+    assert lint({}) == ["clang-format a.c"]
 
 
 def test_what_is_no_fault(lint):

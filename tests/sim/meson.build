@@ -17,13 +17,11 @@ test('sim-absences', executable('test-absences', 'test_absences.c', dependencies
   protocol: 'tap', env: test_env, suite: ['sim', 'random'] + long_if_sanitized, timeout: 300)
 
 test('sim-invariants', executable('test-invariants', 'test_invariants.c',
-    dependencies: [dep_sim, dep_cmocka]), protocol: 'tap', env: test_env, suite: 'sim',
+    dependencies: [dep_sim, dep_cmocka]), protocol: 'tap', env: test_env, suite: 'short-sim',
   timeout: 300)
 
 # The search for a scenario that breaks an invariant: a little of it each time, more by hand.
 sim_search = executable('sim-search', 'sim_search.c', dependencies: dep_sim)
-test('sim-search', sim_search, suite: ['sim', 'random'], timeout: 600,
-  args: ['--runs', get_option('b_sanitize') == 'none' ? '120' : '15'])
 benchmark('sim-search', sim_search, args: ['--seed', '1', '--runs', '1000'], timeout: 3600)
 
 # What publishing the table costs, beside polling: the size of a document comes from the generator.
@@ -40,15 +38,13 @@ benchmark('sim-pauses', executable('sim-pauses', 'sim_pauses.c', dependencies: d
 
 # What it costs that nodes tell each other their services; a small cluster of them as a test.
 sim_services = executable('sim-services', 'sim_services.c', dependencies: [dep_sim, dep_publish, dep_service])
-test('sim-services', sim_services, suite: 'sim', timeout: 300, args: ['--nodes', '100', '--changes', '5'])
+test('sim-services', sim_services, suite: 'short-sim', timeout: 300, args: ['--nodes', '100', '--changes', '5'])
 benchmark('services-sim', sim_services, timeout: 1200)
 
 # The rules for primaries, with three servers on five nodes.
 lib_sim_primary = static_library('sim-primary', 'sim_primary.c', 'primary_promises.c', 'primary_world.c',
   dependencies: dep_primary, override_options: simulated)
 sim_primary = executable('sim-primary', link_whole: lib_sim_primary, dependencies: dep_primary)
-test('sim-primary', sim_primary, suite: ['sim', 'random'], timeout: 300,
-  args: get_option('b_sanitize') == 'none' ? ['2', '5000'] : ['1', '300'])
 benchmark('sim-primary', sim_primary, args: ['3', '100000'], timeout: 3600)
 if get_option('b_sanitize') == 'none' and not get_option('b_coverage')
   test('sim-primary-mistakes', python, suite: 'sim', timeout: 300,
@@ -59,8 +55,6 @@ endif
 lib_sim_judge = static_library('sim-judge', 'sim_judge.c', 'judge_promises.c', 'judge_world.c',
   dependencies: dep_inspect, override_options: simulated)
 sim_judge = executable('sim-judge', link_whole: lib_sim_judge, dependencies: dep_inspect)
-test('sim-judge', sim_judge, suite: ['sim', 'random'], timeout: 300,
-  args: get_option('b_sanitize') == 'none' ? '5000' : '300')
 benchmark('sim-judge', sim_judge, args: '100000', timeout: 3600)
 # It must find each of these mistakes: a file of agent/readiness/, its text, the wrong text, and the promise that breaks.
 judge_mistakes = get_option('b_sanitize') != 'none' or get_option('b_coverage') ? {} : {
@@ -87,8 +81,6 @@ address_rules = files('../../agent/ingress/pool/rules.c')
 lib_sim_address = static_library('sim-address', 'sim_address.c', 'address_promises.c', 'address_world.c',
   dependencies: dep_base, override_options: simulated)
 sim_address = executable('sim-address', address_rules, link_whole: lib_sim_address, dependencies: dep_base)
-test('sim-address', sim_address, suite: ['sim', 'random'], timeout: 300,
-  args: get_option('b_sanitize') == 'none' ? '7500' : '450')
 benchmark('sim-address', sim_address, args: '100000', timeout: 3600)
 # It must find each of these mistakes: the text, the wrong text, and the promise that breaks.
 address_mistakes = get_option('b_sanitize') != 'none' or get_option('b_coverage') ? {} : {
@@ -112,4 +104,17 @@ foreach name, mistake : address_mistakes
   test('sim-address-' + name, executable('sim-address-' + name, planted, link_whole: lib_sim_address,
       dependencies: dep_base, override_options: ['optimization=0', 'debug=false']),
     args: ['5000', mistake[2]], suite: 'sim', timeout: 300)
+endforeach
+
+# The random simulations: the program, its arguments for the quick run and the sanitizers, and those for the full run.
+foreach name, run : {
+  'sim-search': [sim_search, ['--runs', '15'], ['--runs', '120']],
+  'sim-primary': [sim_primary, ['1', '300'], ['2', '5000']],
+  'sim-judge': [sim_judge, '300', '5000'],
+  'sim-address': [sim_address, '450', '7500'],
+}
+  test(name + '-short', run[0], args: run[1], suite: 'short-sim', timeout: 600)
+  if get_option('b_sanitize') == 'none'
+    test(name, run[0], args: run[2], suite: ['sim', 'random'], timeout: 600)
+  endif
 endforeach

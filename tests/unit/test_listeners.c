@@ -20,6 +20,7 @@
 #include "agent/readiness/ports/diag.h"
 #include "agent/readiness/ports/handshake.h"
 #include "agent/readiness/ports/probe.h"
+#include "tests/lib/skip.h"
 
 /* To wait for anything that normally takes milliseconds: generous, for a busy machine. */
 #define PATIENCE (20 * NSEC_PER_SEC)
@@ -651,21 +652,32 @@ static void test_unread_datagram(void **state)
 	close(fd);
 }
 
+static bool has_ipv6(void)
+{
+	struct sockaddr_storage ss;
+	socklen_t n = sockaddr_make(&loopback6, 0, &ss);
+	AUTO_CLOSE int fd = socket(AF_INET6, SOCK_DGRAM, 0);
+
+	return fd >= 0 && bind(fd, (struct sockaddr *)&ss, n) == 0;
+}
+
+#define WITH_IPV6(test) CASE_IF(has_ipv6(), "IPv6 is off; turn it on for lo", test, setup, teardown)
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_opened_and_closed, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_opened_for_a_moment, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_undisturbed, setup, teardown),
-		cmocka_unit_test_setup_teardown(test_wildcards, setup, teardown),
-		cmocka_unit_test_setup_teardown(test_a_port_that_is_open_in_one_family_gets_few_handshakes, setup, teardown),
+		WITH_IPV6(test_wildcards),
+		WITH_IPV6(test_a_port_that_is_open_in_one_family_gets_few_handshakes),
 		cmocka_unit_test_setup_teardown(test_ports_that_came_one_by_one_share_wake_ups, setup, teardown),
-		cmocka_unit_test_setup_teardown(test_udp, setup, teardown),
+		WITH_IPV6(test_udp),
 		cmocka_unit_test_setup_teardown(test_shared_port, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_accept_queue, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_shared_queue, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_next_task, setup, teardown),
-		cmocka_unit_test_setup_teardown(test_order, setup, teardown),
+		WITH_IPV6(test_order),
 		cmocka_unit_test(test_task_numbers),
 		cmocka_unit_test(test_many_queries),
 		cmocka_unit_test(test_filter),

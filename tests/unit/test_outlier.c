@@ -13,6 +13,7 @@
 
 #include "agent/readiness/outlier/closed_sockets.h"
 #include "agent/readiness/outlier/reach.h"
+#include "tests/lib/skip.h"
 
 #define S NSEC_PER_SEC
 #define MS NSEC_PER_MSEC
@@ -335,6 +336,13 @@ static int next_kind(int reports)
 	return s.port ? (int)s.close.kind : -1;
 }
 
+static bool gets_reports(void)
+{
+	AUTO_CLOSE int reports = closed_sockets_open();
+
+	return reports >= 0 && closed_sockets_watch(reports, &(uint16_t){1}, 1) >= 0;
+}
+
 static void test_what_the_kernel_reports(void **state)
 {
 	struct sockaddr_in a;
@@ -343,8 +351,7 @@ static void test_what_the_kernel_reports(void **state)
 	uint16_t port = ntohs(a.sin_port);
 	char byte = 0;
 
-	if (reports < 0 || closed_sockets_watch(reports, &port, 1) < 0)
-		skip();
+	assert_true(closed_sockets_watch(reports, &port, 1) >= 0);
 	for (int kind = -1; kind <= CLOSE_RESET; kind++) {
 		int client = socket(AF_INET, SOCK_STREAM, 0), server;
 
@@ -412,7 +419,8 @@ int main(void)
 		cmocka_unit_test(test_direct_requests_hide_no_backend_that_answers_nobody),
 		cmocka_unit_test(test_accept_queue),
 		cmocka_unit_test(test_a_queue_halts_after_30_s),
-		cmocka_unit_test(test_what_the_kernel_reports),
+		CASE_IF(gets_reports(), "this kernel reports no closed sockets; modprobe tcp_diag",
+			test_what_the_kernel_reports, NULL, NULL),
 		cmocka_unit_test(test_errors_in_the_counters_are_no_answers),
 	};
 

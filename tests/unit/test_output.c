@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "tests/lib/skip.h"
 #include "tools/vipctl/columns.h"
 #include "tools/vipctl/disarm.h"
 #include "tools/vipctl/suggest.h"
@@ -70,8 +71,7 @@ static void test_columns_count_what_the_terminal_shows(void **state)
 {
 	struct columns *c = columns_new(2, NULL);
 
-	if (!setlocale(LC_CTYPE, "C.UTF-8"))
-		skip();
+	assert_non_null(setlocale(LC_CTYPE, "C.UTF-8"));
 	columns_add(c, "\xe7\x95\x8c"); /* U+754C */
 	columns_add(c, "x");
 	columns_add(c, "e\xcc\x81"); /* e, U+0301 */
@@ -195,7 +195,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_columns_are_as_wide_as_their_widest_cell),
 		cmocka_unit_test(test_nothing_is_behind_the_last_cell),
-		cmocka_unit_test(test_columns_count_what_the_terminal_shows),
+		CASE_IF(setlocale(LC_CTYPE, "C.UTF-8") && setlocale(LC_CTYPE, "C"), "no locale C.UTF-8",
+			test_columns_count_what_the_terminal_shows, NULL, NULL),
 		cmocka_unit_test(test_no_cell_drives_the_terminal),
 		cmocka_unit_test(test_dangerous_characters),
 		cmocka_unit_test(test_colours_are_around_the_text_alone),

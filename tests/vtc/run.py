@@ -31,7 +31,7 @@ def main():
         if not shutil.which(program):
             skip(f"no {program}: run tools/deps test")
     if subprocess.run(["unshare", "--net", "true"], capture_output=True).returncode:
-        skip("needs root, for a network namespace")
+        skip("no network namespaces here; they need root, and in a container --privileged")
     with tempfile.TemporaryDirectory() as folder:
         os.chmod(folder, 0o755)
         os.mkdir(f"{folder}/hops")

@@ -1,0 +1,62 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""What tests/run does before it builds. Its machine has no namespaces here, and Meson always fails."""
+import pathlib
+import shutil
+import subprocess
+
+import pytest
+
+REPO = pathlib.Path(__file__).resolve().parents[2]
+STAND_INS = {
+    "deps": "", "meson": "exit 1",
+    "guest": 'case "$*" in --which) echo uml ;; --native*) echo "tools/guest: be root" >&2; exit 1 ;; esac'}
+
+
+def make_tree(tree):
+    for name in "tests/run", "tests/lib/long.sh", "tests/lib/results.sh", "tests/lib/tally.py", "tools/progress.sh":
+        (tree / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(REPO / name, tree / name)
+    for name, script in STAND_INS.items():
+        (tree / "tools" / name).write_text(f"#!/bin/sh\n{script}\n")
+        (tree / "tools" / name).chmod(0o755)
+    return lambda *words, **env: subprocess.run(
+        [tree / "tests/run", *words], env={"PATH": f"{tree}/tools:/usr/bin:/bin", **env}, text=True,
+        stdout=subprocess.PIPE, stderr=subprocess.STDOUT).stdout
+
+
+@pytest.fixture
+def run(tmp_path):
+    return make_tree(tmp_path / "tree")
+
+
+def test_only_earlier_results_are_deleted(run, tmp_path):
+    (tmp_path / "notes").touch()
+    run("--results", tmp_path)
+    for name in "unit-notes.log", "kernel-2.xml", "long-tsan-netns-1.log":
+        (tmp_path / name).touch()
+    (tmp_path / "failures/test_x").mkdir(parents=True)
+    before = set(tmp_path.iterdir())
+    run("--results", tmp_path)
+    assert {path.name for path in before if not path.exists()} == {"kernel-2.xml", "long-tsan-netns-1.log", "failures"}
+
+
+def test_a_users_file_with_the_name_of_a_result_stops_the_run(run, tmp_path):
+    (tmp_path / "build.log").write_text("mine")
+    assert f"would replace {tmp_path}/build.log" in run("--results", tmp_path)
+    assert (tmp_path / "build.log").read_text() == "mine"
+
+
+def test_a_ring_that_cannot_run_is_named_before_the_build(run, tmp_path):
+    said = run("--results", tmp_path)
+    assert said.index("Skipping netns: be root\n") < said.index("Building")
+    assert 'skipped message="be root"' in (tmp_path / "netns-skipped.xml").read_text()
+
+
+@pytest.mark.parametrize("ring, words", [("netns", "can run none of these rings"), ("full", "netns cannot run")])
+def test_it_ends_at_once_without_its_main_job(run, ring, words):
+    said = run(ring, CI="true")
+    assert words in said and "Building" not in said and said.endswith("0 passed, 1 failed, 0 skipped\n")
+
+
+def test_a_path_with_a_space_is_refused(tmp_path):
+    assert "path with a space" in make_tree(tmp_path / "my tree")()
