@@ -2,6 +2,7 @@
 """What it takes to move a name with `primary`, and to end its connections. A check passes while its node has a file."""
 import itertools
 import os
+import re
 import threading
 import time
 
@@ -109,7 +110,8 @@ def test_connections_end_only_for_a_successor_or_by_force(cluster, sockets):
     group.says(a, False)
     group.wait_used(None)
     assert cluster.master.connect_error(NAME) == "refused"
-    advice = group.wait_why(f"{group.backend(a)} listens and has passed its check before, but fails it now: /bin/cat")
+    advice = group.wait_why(f"{group.backend(a)} listens and has passed its check before, but fails it now: ")
+    assert re.search("fails it now: (/bin/)?cat: ", advice)
     assert "promote" not in advice.lower()
     group.says(a, True)
     group.wait_used(a)

@@ -48,7 +48,9 @@ def tries(results, ring):
     first, second = [], []
     for report in sorted([*results.glob(f"{ring}.xml"), *results.glob(f"{ring}-*.xml")]):
         (second if report.name.endswith("-again.xml") else first).extend(cases(report))
-    return first, second
+    # A scenario that also fails in its teardown has two cases.
+    wrong = {case.name for case in first if case.outcome == "failed" and not case.too_slow}
+    return [case._replace(too_slow=False) if case.name in wrong else case for case in first], second
 
 
 def gets_second_try(case):
