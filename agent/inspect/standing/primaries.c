@@ -123,6 +123,8 @@ static const char *how_to_revive(const struct telling *t)
 	return *t->holder && !holder ? "start and offer the primary" : "start the primary";
 }
 
+#define OPEN_PORT "open the overlay's port (by default 61420) in its firewall"
+
 static bool is_on_host_that_left(const struct telling *t, const struct vip_backend *b)
 {
 	const struct overlay_node *n =
@@ -155,8 +157,8 @@ static struct primary_trouble tell_missing(const struct telling *t)
 		trouble.text = xasprintf("refuses new connections: the host of its primary %s has "
 					 "left, so another machine may have that address",
 			t->holder);
-		trouble.fix = xstrdup("bring that host back with its vipd, or open the overlay's "
-				      "port in its firewall. " PROMOTE);
+		trouble.fix =
+			xstrdup("bring that host back with its vipd, or " OPEN_PORT ". " PROMOTE);
 	} else if (loopback) {
 		trouble.text = xasprintf("refuses connections: its primary %s listens on %s only",
 			t->holder, loopback);
@@ -274,7 +276,9 @@ static struct primary_trouble tell(const struct telling *t)
 			o->other ? xasprintf("bring its host back. To go on with %s without its "
 					     "writes, run %s",
 					   t->other, t->command)
-				 : xstrdup("bring its host back. " PROMOTE)};
+				 : xstrdup("bring its host back. If that runs, " OPEN_PORT
+					   ": within ten minutes the name refuses new "
+					   "connections. " PROMOTE)};
 	switch (o->state) {
 	case PRIMARY_SERVED:
 		return t->r->slow ? tell_slow(t) : tell_warning(t);
