@@ -48,6 +48,8 @@ def test_expose():
         done = public.client.vipctl("expose", "1.2.3.4:5000", "--on", "0.0.0.0:80", json=False)
         assert done.returncode == 0, done.stderr
         target = f"{public.node.address}:80"
+        if " so far" in done.stderr or "no node can run" in done.stderr:  # on a busy machine, vipctl ends first
+            wait_until(lambda: public.client.connect_error(target) is None, "port 80 is open")
         assert {says(a)["says"] for a in public.client.ask(target, 8)} == {"version1", "version2"}
         load = public.client.load(target, connections=0, new=20)
         cluster.scale("/version1", 0)
