@@ -24,9 +24,10 @@ def vipd_of(contender):
     return {THIS: VIPD, LAST: os.environ["VIPD_OLD"]}.get(contender)
 
 
-def enter(*programs):
+def enter(*programs, kernel="native"):
     """Fetches these programs and the last release, and goes on in namespaces of its own. It stays in this machine's
-    kernel unless VIPD_KERNEL is set, because a guest distorts the cost of processes and system calls."""
+    kernel unless VIPD_KERNEL is set, because a guest distorts the cost of processes and system calls. With
+    kernel=None it takes one that has IPVS."""
     commands = {"VIPD_OLD": ["build_old"], **{f"VIPD_{name.upper()}": ["get_program", name] for name in programs}}
     for variable, (script, *words) in commands.items():
         if variable not in os.environ:
@@ -35,7 +36,7 @@ def enter(*programs):
     if not vipd_of(LAST):
         print("skipped: the last release cannot be built; set VIPD_OLD to its vipd")
         sys.exit(77)
-    guest.enter("native", 1800, ["--memory", "3G"])
+    guest.enter(kernel, 1800, ["--memory", "3G"])
     sys.stdout.reconfigure(line_buffering=True)
     for contender in THIS, LAST:
         print(f"{contender}: {vipd_of(contender)}")

@@ -77,3 +77,7 @@ crowd_vipd = executable('crowd-vipd', 'crowd/hosts.c', 'crowd/machine.c', object
   dependencies: [dep_agent, cc.find_library('dl', required: false)], include_directories: root_inc)
 benchmark('crowd', python, args: [files('bench_crowd.py'), crowd_vipd],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: vipctl, timeout: 3600)
+# The backends' shares and the clients' waits, beside the last release and HAProxy; 17 minutes.
+queue_load = executable('queue-load', 'queue_load.c', dependencies: [dep_hostport, dep_m], include_directories: root_inc)
+benchmark('balance', python, args: [files('bench_balance.py')],
+  env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl, helloworld, queue_load], timeout: 3600)

@@ -1,0 +1,243 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""How many connections each backend gets, and how long clients wait: with this tree, the last release, and HAProxy's
+leastconn. The three run at the same time, each with backends of its own, and get the same requests.
+
+    bench_balance.py [PART]...      as root; the parts are unequal, healthy, sites, restarts and cost
+
+VIPD_SEED chooses the requests. VIPD_OLD names the vipd of the last release."""
+import collections
+import os
+import socket
+import subprocess
+import sys
+import time
+
+import beside
+import usage
+from beside import LAST, THIS
+
+import balance_restarts
+from cluster import BUILD, HELLOWORLD
+from namespace import inside
+from public import ask_haproxy
+from sites import Sites
+
+HAPROXY = "leastconn"
+CONTENDERS = THIS, LAST, HAPROXY
+QUEUE_LOAD = BUILD / "tests/bench/queue-load"
+SEED = int(os.environ.get("VIPD_SEED") or 1)
+VIP = "10.200.0.1"
+
+# `idle` connections stay open to it. `later` is its weight from the measurement on; with weight 0 it is not offered.
+Backend = collections.namedtuple("Backend", "ms workers weight status idle later", defaults=[1000, 1, 200, 0, None])
+# With `window`, the row also shows the last backend's share in the first so many seconds, and its greatest in any.
+Row = collections.namedtuple("Row", "name rate backends window", defaults=[None])
+FAILS = Backend(0, status=500)
+ROWS = {
+    "unequal": [
+        Row("one is ten times slower", 50, [Backend(25, 2)] * 2 + [Backend(250, 2)]),
+        Row("one answers 500 at once", 20, [Backend(200)] * 2 + [FAILS]),
+        Row("two answer 500 at once", 30, [Backend(400)] + [FAILS] * 2),
+        Row("a canary rises from 1 to 10 %", 20, [Backend(20, weight=45)] * 2 + [Backend(20, later=10)], 5)],
+    "healthy": [
+        Row("equal, at two thirds of their capacity", 40, [Backend(100, 2)] * 3),
+        Row("4, 2 and 1 workers", 40, [Backend(100, workers) for workers in (4, 2, 1)]),
+        Row("one has an idle connection", 10, [Backend(50)] * 2 + [Backend(50, idle=1)]),
+        Row("one has five more idle ones", 50, [Backend(200, idle=idle) for idle in (3, 3, 8)])],
+    "sites": [
+        Row("one is ten times slower", 20, [Backend(50, 2)] * 2 + [Backend(500, 2)]),
+        Row("one answers 500 at once", 20, [Backend(100)] * 2 + [FAILS]),
+        Row("equal and idle", 20, [Backend(20)] * 3),
+        Row("equal, at two thirds of their capacity", 40, [Backend(100, 2)] * 3),
+        Row("4, 2 and 1 workers", 28, [Backend(100, workers) for workers in (4, 2, 1)]),
+        Row("a canary of 1 %", 20, [Backend(20, weight=45)] * 2 + [Backend(20)]),
+        Row("10, 10 and 0 lasting connections", 20, [Backend(20, idle=10)] * 2 + [Backend(20, weight=0, later=1)]),
+        Row("a newcomer", 40, [Backend(20)] * 2 + [Backend(20, weight=0, later=1)], 2)]}
+
+
+def start_haproxy(node, name, text):
+    file, control = node.dir / f"{name}.cfg", node.dir / f"{name}.sock"
+    file.write_text(f"global\n nbthread 1\n maxconn 1500\n stats socket {control} level admin\nlisten all\n"
+                    f" timeout connect 5s\n timeout client 1h\n timeout server 1h\n{text}")
+    node.spawn(name, ["haproxy", "-db", "-f", file]).wait_listening(control)
+    return control
+
+
+class Service:
+    """One row with one contender. The second node has the backends."""
+
+    def __init__(self, hosts, number, row, folder):
+        self.hosts, self.row, self.server = hosts, row, hosts.nodes[1]
+        self.port, self.name = 8000 + 10 * number, f"s{number}.example.com"
+        self.file = self.server.dir / folder / f"{number}.conf"
+        self.client, self.target = hosts.nodes[0], (VIP, self.port)
+        for i, b in enumerate(row.backends):
+            self.server.spawn(f"backend-{self.port + i}", [
+                QUEUE_LOAD, "serve", f"{self.server.address}:{self.port + i}", i, b.ms, b.workers, b.status])
+        if not hosts.vipd:
+            self.target = self.client.address, self.port
+            self.control = start_haproxy(self.client, self.name, f" bind :{self.port}\n balance leastconn\n" + "".join(
+                f" server {i} {self.server.address}:{self.port + i}\n" for i in range(len(row.backends))))
+        self.set_weights([b.weight for b in row.backends])
+
+    def set_weights(self, weights):
+        if not self.hosts.vipd:
+            ask_haproxy(self.control, ";".join(f"set weight all/{i} {weight}" for i, weight in enumerate(weights)))
+            return
+        self.file.write_text("".join(f"[b{self.port + i}]\nvip = {VIP}:{self.port}\nport = {self.port + i}\n"
+                                     f"weight = {weight}\n" for i, weight in enumerate(weights) if weight))
+
+    def connect(self, percent):
+        with inside(self.client.netns):
+            s = self.hosts.programs.enter_context(socket.create_connection(self.target, 30))
+        s.sendall(f"GET /{percent} HTTP/1.1\r\nHost: {self.name}\r\n\r\n".encode())
+        return s
+
+    def open_idle(self):
+        """Connects until each backend has its number, and then closes the others."""
+        missing, others = [b.idle for b in self.row.backends], []
+        while max(missing) > 0:
+            s = self.connect(0)
+            backend = int(s.recv(999).split(b"by: ")[1].split()[0])
+            missing[backend] -= 1
+            others += [s] * (missing[backend] < 0)
+        for s in others:
+            s.close()
+
+    def start_load(self):
+        self.load = self.client.spawn(f"load-{self.port}", [
+            QUEUE_LOAD, "ask", "%s:%d" % self.target, self.name, self.row.rate, SEED * 10000 + self.port])
+
+    def figures(self, begin, end):
+        assert self.load.running, self.load.output()[-200:]
+        lines = (line.split() for line in self.load.output().splitlines()[:-1])
+        done = [(float(at) - begin, float(took), int(by)) for at, took, by in lines if begin <= float(at) < end]
+        times, counts = sorted(took for _, took, _ in done), collections.Counter(by for *_, by in done)
+        text = "shares" + "".join(f" {100 * counts[i] / len(done):4.1f}" for i in range(len(self.row.backends))) + " %"
+        text += "".join(f", p{p} {1000 * times[len(times) * p // 100]:5.0f}" for p in (50, 90, 99))
+        text += f" ms, {len(done)} ended, {counts[-1]} failed"
+        if self.row.window:
+            windows = collections.defaultdict(list)
+            for at, _, by in sorted(done):
+                windows[at // self.row.window].append(by == len(self.row.backends) - 1)
+            shares = [100 * sum(w) / len(w) for w in windows.values()]
+            text += f"; the last one in {self.row.window} s: {shares[0]:.0f} % at first, {max(shares):.0f} % at most"
+        return text
+
+
+def start_vips(hosts, rows):
+    services = [Service(hosts, number, row, "services") for number, row in enumerate(rows)]
+    hosts.start(hosts.nodes[1], kernel="none")
+    time.sleep(3)
+    hosts.start(hosts.nodes[0])
+    hosts.wait_working(hosts.nodes[0], len(rows))
+    for service in services:
+        service.open_idle()
+    return services
+
+
+def start_sites(hosts, rows):
+    """Another HAProxy, on the client's host, adds the TLS."""
+    sites = hosts.vipd and Sites(hosts).start(program=hosts.vipd)
+    services = [Service(hosts, number, row, "offers") for number, row in enumerate(rows)]
+    if sites:
+        hosts.wait_working(sites.private, len(rows))
+        start_haproxy(sites.client, "tls", " mode http\n bind :80\n http-reuse always\n"
+                                           f" server site {sites.public.address}:443 ssl verify none alpn h2\n")
+        for service in services:
+            sites.expose(f"{VIP}:{service.port}", service.name, status=None)
+            service.client, service.target = sites.client, (sites.client.address, 80)
+    time.sleep(3)
+    for service in services:
+        for _ in range(sum(b.idle for b in service.row.backends)):
+            service.connect(10**7)
+    return services
+
+
+def compare(rows, start, warm_up, cool_down):
+    with beside.side_by_side(CONTENDERS, 2, lambda hosts: start(hosts, rows)) as services:
+        every = [service for own in services.values() for service in own]
+        for service in every:
+            service.start_load()
+        time.sleep(warm_up)
+        begin = time.monotonic()
+        for service in every:
+            if any(b.later for b in service.row.backends):
+                service.set_weights([b.later or b.weight for b in service.row.backends])
+        time.sleep(60 + cool_down)
+        for i, row in enumerate(rows):
+            print(f"{row.name}; {row.rate} a second")
+            for contender in CONTENDERS:
+                print(f"  {contender:13} {services[contender][i].figures(begin, begin + 60)}")
+
+
+class Many:
+    """100 VIPs of three backends. A guest cannot keep them all so busy that one backend counts as slow. So a new weight
+    starts the steering here, which sends the kernel more commands than a slow backend does."""
+    N = 100
+
+    def __init__(self, hosts):
+        self.client, self.server = hosts.nodes
+        for port in range(9000, 9000 + 3 * self.N, 15):
+            self.server.spawn(f"web-{port}", [HELLOWORLD, *(w for i in range(15) for w in ("-listen", f":{port + i}"))])
+        hosts.start(self.server, self.services(1), kernel="none")
+        time.sleep(5)
+        hosts.start(self.client)
+        hosts.wait_working(self.client, self.N)
+
+    def services(self, weight):
+        return "".join(f"[b{i}]\nvip = {VIP}:{1 + i // 3}\nport = {9000 + i}\nweight = {weight if i % 3 else 1}\n"
+                       for i in range(3 * self.N))
+
+    def connect_to_all(self):
+        with inside(self.client.netns):
+            for port in range(1, self.N + 1):
+                socket.create_connection((VIP, port), 30).close()
+
+    def counts(self):
+        return (usage.Sample([self.client.vipd]).seconds, len(self.client.vipd.output().splitlines()),
+                len(self.client.vipctl("events", "--all", json=False).stdout.splitlines()))
+
+
+def measure_cost():
+    with beside.side_by_side([THIS, LAST], 2, Many) as sides:
+        for state, weight in ("idle", 1), ("in use", 1), ("in use, after a new weight", 2):
+            for many in sides.values():
+                (many.server.dir / "services/all.conf").write_text(many.services(weight))
+            time.sleep(10)
+            before, began = {name: many.counts() for name, many in sides.items()}, time.monotonic()
+            while time.monotonic() < began + 30:
+                for many in sides.values() if state != "idle" else ():
+                    many.connect_to_all()
+                time.sleep(0.8)
+            took = time.monotonic() - began
+            print(f"{Many.N} VIPs, {state}")
+            for name, many in sides.items():
+                seconds, lines, events = (now - then for now, then in zip(many.counts(), before[name]))
+                n_steered = sum(max(weights.values()) > 2 for weights in many.client.services().values())
+                print(f"  {name:13} {100 * seconds / took:.2f} % of a core, {n_steered} steered, "
+                      f"{lines} lines of log, {events} events")
+
+
+PARTS = {
+    # IPVS counts a connection for 120 s.
+    "unequal": lambda: compare(ROWS["unequal"], start_vips, 135, 5),
+    "healthy": lambda: compare(ROWS["healthy"], start_vips, 135, 5),
+    "sites": lambda: compare(ROWS["sites"], start_sites, 5, 50),
+    "restarts": lambda: balance_restarts.compare(CONTENDERS, start_haproxy),
+    "cost": measure_cost}
+
+
+def main(parts):
+    if not set(parts) <= set(PARTS):
+        return __doc__
+    if len(parts) != 1:
+        return max(subprocess.run([sys.executable, __file__, part]).returncode for part in parts or PARTS)
+    beside.enter(kernel="native" if parts == ["sites"] else None)
+    print(f"== {parts[0]}, VIPD_SEED={SEED}")
+    PARTS[parts[0]]()
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))
