@@ -112,6 +112,7 @@ void balancer_start_job(struct balancer *b)
 	struct job *j = xcalloc(1, sizeof(*j));
 
 	j->settings = b->settings;
+	j->settings.slow_start_ms = (unsigned int)(b->config->slow_start / NSEC_PER_MSEC);
 	if (answers_names_at(b->config, b->settings.nameserver))
 		j->settings.zone = b->config->services_zone;
 	j->may_reload = now_ns() + RELOADS_EARLY * RELOAD_GAP >= b->reload_at;

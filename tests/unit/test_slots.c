@@ -221,6 +221,42 @@ static void test_groups(void **state)
 	slots_free(haproxy);
 }
 
+/* `shares` and `weights` have three tasks, and `weights` also a free slot. */
+static void check_high_weights(const uint8_t shares[3], const unsigned int weights[4])
+{
+	struct slots *want = slots_new(), *have;
+	struct slot_group *g = slots_add_group(want, GROUP);
+	AUTO_FREE char *commands = NULL;
+
+	g->needs_high_weights = true;
+	for (unsigned int i = 0; i < 3; i++) {
+		struct slot t = task(i + 1, SLOT_READY);
+
+		t.share = shares[i];
+		slot_group_add(g, &t);
+	}
+	have = slots_lay_out(want, NULL);
+	for (size_t i = 0; i < 4; i++)
+		have->groups[0].slots[i].weight = have->groups[0].slots[i].configured_weight = 1;
+	commands = slots_plan_weights(have, want);
+	for (size_t i = 0; i < 4; i++) {
+		AUTO_FREE char *line = xasprintf("set server " GROUP "-%zu weight %u\n", i + 1, weights[i]);
+
+		assert_non_null(strstr(commands, line));
+		have->groups[0].slots[i].weight = (uint16_t)weights[i];
+	}
+	assert_int_equal(weights[0] / slot_group_scale(have->groups), shares[0] ?: 1);
+	slots_free(have);
+	slots_free(want);
+}
+
+static void test_high_weights_keep_the_shares(void **state)
+{
+	check_high_weights((uint8_t[]){0, 0, 0}, (unsigned int[]){200, 200, 200, 200});
+	check_high_weights((uint8_t[]){45, 45, 1}, (unsigned int[]){180, 180, 4, 4});
+	check_high_weights((uint8_t[]){100, 50, 50}, (unsigned int[]){200, 100, 100, 2});
+}
+
 /* ---- answers of HAProxy 2.6 ---- */
 
 #define STATE_HEAD "1\n# be_id be_name srv_id srv_name srv_addr srv_op_state srv_admin_state ...\n"
@@ -286,6 +322,7 @@ int main(void)
 		cmocka_unit_test(test_number_of_slots),
 		cmocka_unit_test(test_slots_stay),
 		cmocka_unit_test(test_groups),
+		cmocka_unit_test(test_high_weights_keep_the_shares),
 		cmocka_unit_test(test_answers),
 		cmocka_unit_test(test_raw_servers),
 	};

@@ -1021,6 +1021,24 @@ static void cut(const struct haproxy_settings *settings, const struct haproxy_wi
 		m->cuts = STEAL(description);
 }
 
+static void tell_weights(const struct haproxy_settings *settings, const struct haproxy_wish *wish,
+	struct slots *tasks, const struct slots *have)
+{
+	AUTO_FREE char *commands = NULL;
+
+	for (size_t i = 0; i < wish->n_pools; i++)
+		for (size_t k = 0; k < wish->pools[i]->haproxy->n_backends; k++) {
+			const struct pool_backend *b = &wish->pools[i]->haproxy->backends[k];
+			AUTO_FREE char *name = b->is_exposed ? haproxy_group_name(wish->pools[i], b, 0) : NULL;
+			struct slot_group *g = name ? slots_find(tasks, name) : NULL;
+
+			if (g)
+				g->needs_high_weights = true;
+		}
+	commands = slots_plan_weights(have, tasks);
+	(void)runtime_tell(settings->socket, commands);
+}
+
 struct haproxy_report haproxy_apply(
 	const struct haproxy_settings *settings, const struct haproxy_wish *wish, bool may_reload)
 {
@@ -1048,10 +1066,9 @@ struct haproxy_report haproxy_apply(
 	own_certificates_take(settings, wish->pools, wish->n_pools, wish->tasks);
 	have = silent ? NULL : runtime_read_slots(settings->socket, "");
 	if (have) {
-		AUTO_FREE char *weights = slots_plan_weights(have, e->wish.tasks);
 		struct slots *tasks = cuts ? copy_others(e->tasks) : NULL; /* apply() takes them */
 
-		(void)runtime_tell(settings->socket, weights);
+		tell_weights(settings, wish, e->tasks, have);
 		report = apply(settings, wish, e, have, may_reload);
 		report.runs = true;
 		if (cuts)

@@ -22,6 +22,7 @@ const struct haproxy_settings haproxy_settings_default = {
 	.secrets = "/etc/vipd/secrets",
 	.certificate = "/var/lib/vipd-ingress/autocert.pem",
 	.readers = CONFIG_PRIVATE_NETWORKS(" "),
+	.slow_start_ms = 10000,
 };
 
 /* A connection has two files, and with TLS it takes more than 32 kB. systemd allows 2^19 files. */
@@ -772,8 +773,11 @@ static void put_backend(FILE *out, const struct haproxy_settings *settings, cons
 		put_users(out, p, b);
 	fprintf(out, "\nbackend '%s.%s' from %s\n\tbalance", p->name, b->name,
 		defaults_of(p, b->protocol));
-	put_words(out, b->balance);
+	/* `random` takes the less busy of two servers. With `leastconn`, an idle canary would always win. */
+	put_words(out, b->is_exposed ? "random" : b->balance);
 	fputc('\n', out);
+	if (b->is_exposed && settings->slow_start_ms)
+		fprintf(out, "\tdefault-server slowstart %ums\n", settings->slow_start_ms);
 	put_custom_check(out, b->check);
 	if (is_confined)
 		put_lines(out, b->lines, b->n_lines);

@@ -94,12 +94,13 @@ void served_drop_former(const char *folder, const char *pool, const struct slots
 		(void)unlink(path);
 }
 
-/* `have` may be NULL. */
-static void add_servers(struct slot_group *to, const struct slot_group *have)
+/* `have` may be NULL. `scale` is the factor by which all its weights were raised. */
+static void add_servers(struct slot_group *to, const struct slot_group *have, unsigned int scale)
 {
 	for (size_t i = 0; have && i < have->n; i++) {
 		const struct slot *s = &have->slots[i];
-		unsigned int share = s->configured_weight ? s->weight / s->configured_weight : 0;
+		unsigned int share =
+			s->configured_weight ? s->weight / s->configured_weight / scale : 0;
 
 		if (s->state != SLOT_OFF)
 			slot_group_add(to,
@@ -119,7 +120,9 @@ static void add_services(struct slots *to, const struct pool *p, const struct sl
 			const struct slot_group *g = slots_find(have, name);
 
 			if (g)
-				add_servers(slots_add_group(to, name), g);
+				add_servers(slots_add_group(to, name), g,
+					p->haproxy->backends[i].is_exposed ? slot_group_scale(g)
+									   : 1);
 		}
 }
 
@@ -195,7 +198,7 @@ static void add_application(struct slots *to, const struct spare *s, const struc
 {
 	struct slot_group servers = {0}, *g;
 
-	add_servers(&servers, have);
+	add_servers(&servers, have, 1);
 	if (s->service && *s->service && (routes->n || servers.n)) {
 		g = slots_add_group(to, s->service);
 		free(g->wish);

@@ -452,6 +452,9 @@ size_t slots_plan(const struct slots *have, const struct slots *wanted, struct s
 
 #define WEIGHT_MAX 256 /* HAProxy's */
 
+/* The greatest weight of a group that needs high ones. From 100 on, idle servers are within 2 points of a fair share. */
+#define WEIGHT_HIGH 200U
+
 /* Without a share, a weight below the configured one stays: an agent check or an operator has set it. */
 static void plan_weight(FILE *commands, const struct slot_group *g, size_t i, unsigned int share)
 {
@@ -470,6 +473,29 @@ static bool has_shares(const struct slot_group *g)
 	return false;
 }
 
+/* Each unit of weight costs HAProxy about 1 kB, so a single server keeps its own. */
+static unsigned int choose_scale(const struct slot_group *want)
+{
+	unsigned int most = 1;
+
+	for (size_t i = 0; i < want->n; i++)
+		most = MAX(most, want->slots[i].share);
+	return want->n > 1 ? MAX(WEIGHT_HIGH / most, 1U) : 1;
+}
+
+unsigned int slot_group_scale(const struct slot_group *have)
+{
+	unsigned int divisor = 0;
+
+	/* Euclid's greatest common divisor. */
+	for (size_t i = 0; i < have->n; i++)
+		for (unsigned int next = have->slots[i].weight, rest; next > 0; next = rest) {
+			rest = divisor % next;
+			divisor = next;
+		}
+	return MAX(divisor, 1U);
+}
+
 char *slots_plan_weights(const struct slots *have, const struct slots *wanted)
 {
 	char *text;
@@ -479,12 +505,14 @@ char *slots_plan_weights(const struct slots *have, const struct slots *wanted)
 	for (const struct slot_group *g = have->groups; g && g < have->groups + have->n; g++) {
 		const struct slot_group *want = slots_find(wanted, g->name);
 		bool shares = has_shares(want);
+		unsigned int scale = want && want->needs_high_weights ? choose_scale(want) : 0;
 
 		for (size_t i = 0; i < g->n; i++) {
 			const struct slot *task =
 				shares ? slot_group_find(want, &g->slots[i]) : NULL;
+			unsigned int share = task ? task->share : 0;
 
-			plan_weight(commands, g, i, task ? task->share : 0);
+			plan_weight(commands, g, i, scale ? scale * MAX(share, 1U) : share);
 		}
 	}
 	fclose(commands);

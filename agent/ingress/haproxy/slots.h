@@ -37,6 +37,8 @@ struct slot {
 struct slot_group {
 	char *name; /* "internal-lb.app-backend/service1" */
 	char *wish; /* of an application that publishes itself (wish.h); NULL: it does not */
+	/* In a wish: HAProxy draws servers at random, which gives even shares only with high weights. */
+	bool needs_high_weights;
 	bool primary; /* of a wish: its VIP has one, so at most one task is ready */
 	size_t n;
 	struct slot *slots;
@@ -111,6 +113,9 @@ size_t slots_plan(const struct slots *have, const struct slots *wanted, struct s
 /* Commands that multiply the configured weight of each server by its task's share. They stand apart from the plan, because
  * HAProxy refuses them for algorithms such as `source`. Caller frees. */
 char *slots_plan_weights(const struct slots *have, const struct slots *wanted);
+/* Returns the factor by which slots_plan_weights() has raised all weights of a group that HAProxy has. Free slots have just
+ * that weight. Without a free slot the result can be a multiple, which keeps the proportions. */
+unsigned int slot_group_scale(const struct slot_group *have);
 /* Commands that end the connections to tasks that are cut. Of those that a group does not want any more, the `dead` ones
  * lose theirs, and all do beside a primary. A standby of one VIP keeps its connections for another one. Caller frees. */
 char *slots_plan_cuts(

@@ -930,6 +930,14 @@ static void warn_of_hidden_servers(struct pool *p, size_t backend)
 	}
 }
 
+/* vipctl names a site's backend after its host, and never writes `balance` or a weight. */
+static bool looks_exposed(const struct pool_backend *b)
+{
+	return pool_is_http((enum pool_protocol)b->protocol) && strchr(b->name, '.') &&
+	       b->redirect_to_https && strcmp(b->balance, "roundrobin") == 0 && b->n_services == 1 &&
+	       b->services[0].vip && !strstr(str_or(b->services[0].endpoint->options, ""), "weight ");
+}
+
 /* Earlier releases left no mark in vipctl's pools. An edit does not take the defaults away. */
 static void choose_defaults(struct pool *p)
 {
@@ -938,6 +946,10 @@ static void choose_defaults(struct pool *p)
 				       : p->defaults == POOL_DEFAULTS_SITE;
 	for (size_t i = 0; i < p->haproxy->n_frontends; i++)
 		p->haproxy->frontends[i].of_sites = p->has_site_defaults;
+	for (size_t i = 0; i < p->haproxy->n_backends; i++)
+		p->haproxy->backends[i].is_exposed = p->has_site_defaults &&
+						     p->defaults == POOL_DEFAULTS_AUTO &&
+						     looks_exposed(&p->haproxy->backends[i]);
 }
 
 static void warn_of_repeats(struct pool *p)

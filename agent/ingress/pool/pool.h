@@ -205,6 +205,8 @@ struct pool_backend {
 	const char *authority; /* likewise: who must have signed the servers' certificates; NULL: nobody */
 	size_t n_services;
 	struct pool_service *services;
+	/* `vipctl expose` has made this backend for a site, so vipd chooses how it balances. No document has this. */
+	bool is_exposed;
 };
 
 /* ---- the pool ---- */

@@ -1,0 +1,79 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""How HAProxy balances the backends of a site. tests/bench/bench_balance.py measures the result."""
+import json
+import time
+
+import pytest
+from cluster import HELLOWORLD, VIPD, Cluster, wait_until
+from public import ask_haproxy
+from releases import LAST_VIPD
+from sites import SHOP, Sites
+
+CANARY = {8001: 45, 8002: 45, 8003: 1}
+SCALED = {8001: 180, 8002: 180, 8003: 4}
+
+
+def start(cluster, program=VIPD):
+    sites = Sites(cluster).start(program=program, slow_start="7s")
+    for port, weight in CANARY.items():
+        sites.private.spawn(f"web-{port}", [HELLOWORLD, "-listen", f":{port}"])
+        (sites.private.dir / f"offers/{port}.conf").write_text(
+            f"[web{port}]\nvip = web:80\nport = {port}\nweight = {weight}\n")
+    wait_until(lambda: sites.private.api("/v1/table")[0]["usable"] == 3, "the VIP has its backends")
+    sites.expose("web:80", SHOP)
+    return sites
+
+
+def weights(sites):
+    rows = map(str.split, ask_haproxy(sites.folder / "haproxy.sock", f"show servers state public.{SHOP}").splitlines())
+    return {int(row[18]): int(row[7]) for row in rows if len(row) > 18 and row[4] == sites.private.address}
+
+
+def wait_weights(sites, wanted):
+    wait_until(lambda: weights(sites) == wanted, f"HAProxy has the weights {wanted}")
+
+
+def balancing(config):
+    """The lines of the site's backend that are about balancing."""
+    lines = config.split(f".{SHOP}' from")[1].split("\n\n")[0].splitlines()
+    return [line.strip() for line in lines if "balance" in line or "slowstart" in line]
+
+
+@pytest.mark.quick
+def test_a_canary_keeps_its_share_across_a_restart():
+    with Cluster(nodes=2) as cluster:
+        sites = start(cluster)
+        config = (sites.folder / "config/pool-public.cfg").read_text()
+        assert balancing(config) == ["balance 'random'", "default-server slowstart 7000ms"]
+        wait_weights(sites, SCALED)
+
+        # A pool that a person has written is left as it is.
+        for change in {"name": "mine"}, {"defaults": "SITE"}:
+            (cluster.dir / "pool.json").write_text(json.dumps(sites.private.vipctl("pool", "show", "public") | change))
+            config = sites.private.vipctl("pool", "check", str(cluster.dir / "pool.json"), json=False).stdout
+            assert balancing(config) == ["balance 'roundrobin'"]
+
+        # The new vipd knows the servers only from HAProxy.
+        for node in sites.public, sites.private:
+            node.stop_vipd()
+        (sites.public.dir / "known-services").unlink()
+        sites.start_public(slow_start="7s")
+        for _ in range(25):
+            assert weights(sites) == SCALED
+            time.sleep(0.2)
+        assert sites.curl("/").status == 200
+
+
+@pytest.mark.long
+@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
+def test_a_site_of_the_last_release_changes_and_stays_its_vipctls_own():
+    with Cluster(nodes=2) as cluster:
+        sites = start(cluster, LAST_VIPD)
+        wait_weights(sites, CANARY)
+        for number, (program, wanted) in enumerate([(VIPD, SCALED), (LAST_VIPD, CANARY)]):
+            sites.public.stop_vipd()
+            sites.start_public(program=program)
+            wait_weights(sites, wanted)
+            sites.private.run([LAST_VIPD.replace("agent/vipd", "tools/vipctl"), f"--socket={sites.private.socket}",
+                               "expose", "web:80", f"--https=s{number}.example.com", "--certificate=wild.pem"])
+            assert sites.curl("/").status == 200
