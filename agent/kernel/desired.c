@@ -168,17 +168,41 @@ static void cut_predecessors(
 	}
 }
 
-/* True if some destination rests. */
+static void remove_absent(struct builder *b, struct service *svc)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < svc->n_destinations; i++) {
+		const struct destination d = svc->destinations[i];
+		const struct drain_key key = {svc->key, d.address, d.port};
+
+		if (restarted_is_absent(&b->out->restarted, &key))
+			*ARRAY_ADD(b->gone, b->n_gone) = key;
+		else
+			svc->destinations[n++] = d;
+	}
+	svc->n_destinations = n;
+}
+
+/* For a sticky service. True if some destination rests, or may be restarting. */
 static bool let_rest(struct builder *b, struct service *svc)
 {
+	const struct desired_input *in = b->in;
+	const struct restarted_input facts = {in->previous ? &in->previous->restarted : NULL,
+		in->readiness, kernel_state_find(in->have, &svc->key), in->kernel, in->now};
 	struct resting *r = &b->out->resting;
 	size_t first = r->n;
+	bool restarts = false;
 
-	if (b->in->kernel && svc->flags == SERVICE_STICKY)
-		sticky_find_resting(r, b->in->kernel, kernel_state_find(b->in->have, &svc->key), svc);
+	sticky_find_resting(r, in->kernel, facts.have, svc);
+	/* Beside registered containers there is no reading. They would lose the destination, too, and may have open
+	 * connections to it. */
+	if (in->readiness && in->reading.table)
+		restarts = restarted_follow(&b->out->restarted, &facts, svc, r);
 	for (size_t i = first; i < r->n; i++)
 		service_find_destination(svc, &r->list[i].address, r->list[i].port)->weight = 0;
-	return r->n > first;
+	remove_absent(b, svc);
+	return restarts || r->n > first;
 }
 
 static void add_vip(struct builder *b, const struct vip *vip)
@@ -207,7 +231,7 @@ static void add_vip(struct builder *b, const struct vip *vip)
 		*ARRAY_ADD(b->out->silent, b->out->n_silent) = vip->key;
 	else if (vip->name && j->prospect != PROSPECT_GOOD)
 		*ARRAY_ADD(b->out->poor[j->prospect], b->out->n_poor[j->prospect]) = vip->key;
-	if (let_rest(b, svc))
+	if (b->in->kernel && j->sticky && let_rest(b, svc))
 		*ARRAY_ADD(b->out->special, b->out->n_special) = vip->key;
 }
 
@@ -502,6 +526,7 @@ struct desired *desired_free(struct desired *d)
 	for (size_t i = 0; i < ARRAY_SIZE(d->poor); i++)
 		free(d->poor[i]);
 	free(d->resting.list);
+	free(d->restarted.list);
 	free(d->special);
 	free(d->circumstances);
 	free(d->near);

@@ -9,6 +9,7 @@
 #include "agent/kernel/drain.h"
 #include "agent/kernel/families.h"
 #include "agent/kernel/ramp.h"
+#include "agent/kernel/restarted.h"
 #include "agent/kernel/sticky.h"
 #include "agent/readiness/readiness.h"
 #include "agent/table/vip_table.h"
@@ -33,6 +34,7 @@ struct desired {
 	struct service_key *poor[PROSPECT_GOOD];
 	size_t n_poor[PROSPECT_GOOD];
 	struct resting resting; /* these have weight 0; call again until there are none */
+	struct restarted restarted;
 	/* For the next call: VIPs whose services it cannot share, sorted; and everything except the VIP itself that
 	 * decides about a VIP, as bytes. */
 	size_t n_special;

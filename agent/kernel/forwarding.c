@@ -151,6 +151,13 @@ static void tell_cutter(const struct forwarding *f)
 		cutter_set_hosts(reconcile_cutter(f->reconcile), healths, n);
 }
 
+static nsec_t rests_due(const struct desired *d, nsec_t now)
+{
+	if (d->restarted.is_urgent)
+		return now + RESTARTED_TICK;
+	return d->resting.n ? now + REST_TICK : UINT64_MAX;
+}
+
 /* Makes a new wanted state. `diff`: what has changed in the table. */
 static void update(struct forwarding *f, enum event_cause cause, const struct vip_table_diff *diff,
 	nsec_t since)
@@ -207,8 +214,7 @@ static void update(struct forwarding *f, enum event_cause cause, const struct vi
 	save_names(f);
 	f->ramps_due = MIN(ramps_deadline(f->ramps, in.now, in.slow_start),
 		in.ramps_rest ? f->ramps_due : UINT64_MAX);
-	timer_at(f->ramp_tick,
-		MIN(f->ramps_due, f->desired->resting.n ? in.now + REST_TICK : UINT64_MAX));
+	timer_at(f->ramp_tick, MIN(f->ramps_due, rests_due(f->desired, in.now)));
 	if (f->desired->drains_changed)
 		state_file_save(f->drains_file, drains_copy(f->drains));
 	keep_ticking(f);
@@ -368,6 +374,7 @@ static int on_ramp_tick(sd_event_source *s, uint64_t usec, void *userdata)
 static void on_counted(void *userdata, const struct traffic_table *before)
 {
 	struct forwarding *f = userdata;
+	const struct wanted *wanted;
 	struct counted reading;
 
 	if (f->stopping)
@@ -375,7 +382,8 @@ static void on_counted(void *userdata, const struct traffic_table *before)
 	reading = reading_for_ramps(f);
 	checker_set_traffic(
 		f->checker, before, counters_last(f->counters).table, reconcile_have(f->reconcile));
-	if (ramps_need(f->ramps, &reading))
+	wanted = reconcile_wanted(f->reconcile);
+	if (f->config->slow_start && wanted && ramps_observe(f->ramps, wanted->state, &reading))
 		forwarding_update(f, CAUSE_RAMP, now_ns());
 }
 

@@ -8,6 +8,8 @@
 #include <sys/param.h>
 
 #include "agent/base/array.h"
+#include "agent/base/checksum.h"
+#include "agent/kernel/slow.h"
 
 /* How long IPVS counts a connection after its end (TIME_WAIT). */
 #define MEMORY (120 * NSEC_PER_SEC)
@@ -19,6 +21,8 @@
 #define MAX_RAMPS 10000
 /* Weights change when another 1/16 of the time since the ramp began has passed. */
 #define STEPS 16
+/* A UDP backend with more flows than this gets a new one for each query. */
+#define MANY_FLOWS 256
 
 /* A backend that has had a weight (ramp) or none (lapse) since some time. */
 struct ramp {
@@ -28,11 +32,15 @@ struct ramp {
 	bool resumed; /* from an earlier vipd: it does not start slowly again */
 };
 
-/* A service in which IPVS still counts connections from before its newest backend came. */
+/* A service whose connections are out of proportion to the weights of the table. */
 struct uneven {
 	struct service_key key;
+	/* Until then IPVS counts connections from before a new backend or weight, and `shares` steers. Afterwards it is
+	 * 0, and `slow` may steer. */
 	nsec_t until;
+	uint64_t digest; /* The result of digest_weights() at the last look. */
 	struct shares shares;
+	struct slow_backends slow;
 };
 
 struct ramps {
@@ -51,8 +59,10 @@ struct ramps *ramps_new(void)
 
 static void clear(struct ramps *r)
 {
-	for (size_t i = 0; i < r->n_uneven; i++)
+	for (size_t i = 0; i < r->n_uneven; i++) {
 		shares_done(&r->uneven[i].shares);
+		slow_backends_done(&r->uneven[i].slow);
+	}
 	free(r->uneven);
 	free(r->list);
 	free(r->lapses);
@@ -82,12 +92,83 @@ const struct service_key *ramps_get_service(const struct ramps *r, size_t i)
 	return &r->uneven[i].key;
 }
 
-bool ramps_need(const struct ramps *r, const struct counted *reading)
+static struct uneven *find_uneven(const struct ramps *r, const struct service_key *key)
 {
+	return array_find(r->uneven, r->n_uneven, sizeof(*r->uneven), key, array_cmp_service);
+}
+
+/* Leaves an entry behind that owns nothing. */
+static struct uneven move_uneven(struct uneven *from)
+{
+	const struct uneven u = *from;
+
+	*from = (struct uneven){.key = u.key};
+	return u;
+}
+
+/* A checksum of the option `weight`. A backend without it can come and go, and the checksum stays. */
+static uint64_t digest_weights(const struct service *svc)
+{
+	uint64_t sum = CHECKSUM_START;
+
+	for (size_t i = 0; i < svc->n_destinations; i++) {
+		const struct destination *d = &svc->destinations[i];
+
+		if (d->share <= 1)
+			continue;
+		sum = checksum_add(sum, &d->address, sizeof(d->address));
+		sum = checksum_add(sum, &d->port, sizeof(d->port));
+		sum = checksum_add(sum, &d->share, sizeof(d->share));
+	}
+	return sum;
+}
+
+/* --- readings ---------------------------------------------------------------- */
+
+static bool can_have_slow_backends(const struct service *svc)
+{
+	return svc && svc->key.protocol == IPPROTO_TCP && svc->flags != SERVICE_STICKY &&
+	       svc->n_destinations <= RAMP_WIDE;
+}
+
+/* Both return whether the service's weights are to change. */
+static bool observe_uneven(
+	struct uneven *u, const struct kernel_state *wanted, const struct counted *reading)
+{
+	const struct service *svc = kernel_state_find(wanted, &u->key);
+
+	if (u->until)
+		return shares_are_counted(reading, &u->key);
+	return svc &&
+	       slow_backends_observe(&u->slow, svc, traffic_table_find(reading->table, &u->key));
+}
+
+static bool observe_even(struct ramps *r, const struct service *svc, const struct service_traffic *t)
+{
+	struct uneven u = {.key = t->key};
+	size_t at;
+
+	if (!can_have_slow_backends(svc) || !slow_backends_observe(&u.slow, svc, t))
+		return false;
+	u.digest = digest_weights(svc);
+	at = array_lower_bound(r->uneven, r->n_uneven, sizeof(u), &u.key, array_cmp_service);
+	*ARRAY_INSERT(r->uneven, r->n_uneven, at) = u;
+	return true;
+}
+
+bool ramps_observe(struct ramps *r, const struct kernel_state *wanted, const struct counted *reading)
+{
+	bool changed = false;
+
 	for (size_t i = 0; i < r->n_uneven; i++)
-		if (shares_are_counted(reading, &r->uneven[i].key))
-			return true;
-	return false;
+		changed |= observe_uneven(&r->uneven[i], wanted, reading);
+	for (size_t i = 0; reading->table && i < reading->table->n_services; i++) {
+		const struct service_traffic *t = &reading->table->services[i];
+
+		if (slow_backends_are_possible(t) && r->n_uneven < MAX_RAMPS && !find_uneven(r, &t->key))
+			changed |= observe_even(r, kernel_state_find(wanted, &t->key), t);
+	}
+	return changed;
 }
 
 /* --- how much a backend has had --------------------------------------------- */
@@ -153,10 +234,8 @@ static void pass_services(struct walk *w, const struct service_key *key)
 
 		if (key && service_key_cmp(&u->key, key) >= 0)
 			break;
-		if (scope_has(&w->in->scope, &u->key))
-			continue;
-		*ARRAY_ADD(w->new.uneven, w->new.n_uneven) = *u;
-		u->shares = (struct shares){0};
+		if (!scope_has(&w->in->scope, &u->key))
+			*ARRAY_ADD(w->new.uneven, w->new.n_uneven) = move_uneven(u);
 	}
 }
 
@@ -277,20 +356,24 @@ static void weigh_by_counts(
 	shares_weigh(&u->shares, svc, parts, &w->in->reading);
 }
 
-/* The service's entry in the new list; NULL: it needs none. */
+/* Returns the service's entry in the new list, or NULL if it needs none. `old` may be NULL. */
 static struct uneven *keep_uneven(
-	struct walk *w, const struct service_key *key, struct uneven *old, bool grown, bool ramps)
+	struct walk *w, const struct service *svc, struct uneven *old, bool has_changed, bool ramps)
 {
-	struct uneven u = {.key = *key, .until = old ? old->until : 0};
+	struct uneven u = old ? move_uneven(old) : (struct uneven){.key = svc->key};
+	nsec_t memory = svc->key.protocol == IPPROTO_UDP ? MEMORY_UDP : MEMORY;
 
-	if (grown && w->new.n_uneven < MAX_RAMPS)
-		u.until = w->now + w->time + (key->protocol == IPPROTO_UDP ? MEMORY_UDP : MEMORY);
-	if (u.until <= w->now && !ramps)
-		return NULL;
-	if (old) {
-		u.shares = old->shares;
-		old->shares = (struct shares){0};
+	if (has_changed && (ramps || w->new.n_uneven < MAX_RAMPS))
+		u.until = w->now + w->time + memory;
+	if (u.until <= w->now && !ramps) {
+		u.until = 0;
+		shares_done(&u.shares);
 	}
+	if (u.until || !can_have_slow_backends(svc))
+		slow_backends_done(&u.slow);
+	if (!u.until && u.slow.n == 0)
+		return NULL;
+	u.digest = digest_weights(svc);
 	*ARRAY_ADD(w->new.uneven, w->new.n_uneven) = u;
 	return &w->new.uneven[w->new.n_uneven - 1];
 }
@@ -326,17 +409,34 @@ static uint32_t coarse(uint32_t weight)
 	return weight >> shift << shift;
 }
 
-static void apply_service(struct walk *w, struct service *svc, const struct service *old)
+/* Whether the service has a new backend beside old ones, or a new weight. `u` may be NULL. */
+static bool has_changed(const struct service *svc, const struct service *old, const struct uneven *u)
 {
-	struct uneven *u = (struct uneven *)array_find(
-		w->old->uneven, w->old->n_uneven, sizeof(*u), &svc->key, array_cmp_service);
+	bool is_plain = !u && svc->n_destinations <= RAMP_WIDE; /* The kernel has the table's weights. */
+	size_t at = 0;
+
+	if (!has_weight(old))
+		return false;
+	for (size_t i = 0; i < svc->n_destinations; i++) {
+		const struct destination *d = &svc->destinations[i];
+		const struct destination *there = service_walk_to(old, d, &at);
+		uint32_t before = there ? there->weight : 0;
+
+		if (d->weight > 0 && (before == 0 || (is_plain && before != d->weight)))
+			return true;
+	}
+	return u && u->digest != digest_weights(svc);
+}
+
+/* Replaces each weight by the estimate, as if all backends had the same option `weight`. With `resumes`, the weights of
+ * `old` are those of an earlier vipd's ramps. */
+static void estimate(struct walk *w, struct service *svc, const struct service *old, bool resumes)
+{
 	bool young = array_find(
 		w->in->young, w->in->n_young, sizeof(svc->key), &svc->key, array_cmp_service);
-	bool wide = svc->n_destinations > RAMP_WIDE;
-	bool others = has_weight(old), ramping = !u && !wide && is_ramping(old), grown = ramping;
-	AUTO_FREE double *parts = xcalloc(svc->n_destinations + 1, sizeof(*parts));
+	bool others = has_weight(old);
 	double most = greatest_weight(svc);
-	size_t n_ramps = w->new.n, at = 0;
+	size_t first_ramp = w->new.n, at = 0;
 
 	for (size_t i = 0; i < svc->n_destinations; i++) {
 		struct destination *d = &svc->destinations[i];
@@ -348,26 +448,72 @@ static void apply_service(struct walk *w, struct service *svc, const struct serv
 		uint32_t unscaled =
 			had_weight && d->weight ? (uint32_t)(there->weight * most / d->weight) : 0;
 
-		parts[i] = d->weight;
-		grown |= d->weight > 0 && others && !had_weight;
 		if (d->weight == 0)
 			lapse(w, &key, ramp, before, had_weight);
 		else if (young)
 			d->weight = RAMP_FULL;
 		else
 			d->weight = weigh(w, &key, ramp, before, others && !had_weight,
-				ramping && unscaled < RAMP_FULL ? unscaled : 0);
-		if (wide)
+				resumes && unscaled < RAMP_FULL ? unscaled : 0);
+		if (svc->n_destinations > RAMP_WIDE)
 			d->weight = coarse(d->weight);
 	}
-	settle_if_all_ramp(w, svc, n_ramps);
-	scale(svc, parts, most, wide || w->new.n > n_ramps);
-	u = keep_uneven(w, &svc->key, u, grown, w->new.n > n_ramps);
-	if (u && !wide)
-		weigh_by_counts(w, u, svc, parts, n_ramps);
+	settle_if_all_ramp(w, svc, first_ramp);
 }
 
-/* In a new service all backends with a weight have the full one at once. */
+/* `svc` has the weights of the table. */
+static void lower_slow_backends(const struct slow_backends *slow, struct service *svc)
+{
+	double unit = RAMP_FULL / greatest_weight(svc);
+
+	for (size_t i = 0; i < svc->n_destinations; i++) {
+		struct destination *d = &svc->destinations[i];
+
+		if (d->weight > 0)
+			d->weight = (uint32_t)MAX(1, unit * d->weight * slow_backends_factor(slow, d) + 0.5);
+	}
+}
+
+static void apply_service(struct walk *w, struct service *svc, const struct service *old)
+{
+	struct uneven *u = find_uneven(w->old, &svc->key);
+	bool wide = svc->n_destinations > RAMP_WIDE, resumes = !u && !wide && is_ramping(old);
+	bool changed = resumes || has_changed(svc, old, u), ramps;
+	AUTO_FREE double *parts = xcalloc(svc->n_destinations + 1, sizeof(*parts));
+	double most = greatest_weight(svc);
+	size_t first_ramp = w->new.n;
+
+	for (size_t i = 0; i < svc->n_destinations; i++)
+		parts[i] = svc->destinations[i].weight;
+	estimate(w, svc, old, resumes);
+	ramps = w->new.n > first_ramp;
+	scale(svc, parts, most, wide || ramps);
+	u = keep_uneven(w, svc, u, changed, ramps);
+	if (!u || wide)
+		return;
+	if (u->until)
+		weigh_by_counts(w, u, svc, parts, first_ramp);
+	else if (slow_backends_are_steered(&u->slow) && most > 0)
+		lower_slow_backends(&u->slow, svc);
+}
+
+/* Sticky clients, and the flows of a few UDP senders, stay for long. So a new backend should get the next ones. */
+static bool starts_slowly(const struct service *svc, const struct counted *reading)
+{
+	const struct service_traffic *t;
+
+	if (svc->flags == SERVICE_STICKY)
+		return false;
+	if (svc->key.protocol != IPPROTO_UDP || !reading->table)
+		return true;
+	t = traffic_table_find(reading->table, &svc->key);
+	for (size_t i = 0; t && i < t->n_destinations; i++)
+		if (t->destinations[i].n_inactive > MANY_FLOWS)
+			return true;
+	return false;
+}
+
+/* In a new service, and in one without slow start, all backends with a weight have the full one at once. */
 static void begin_service(struct walk *w, struct service *svc)
 {
 	double most = greatest_weight(svc);
@@ -394,7 +540,8 @@ void ramps_apply(struct ramps *r, struct kernel_state *want, const struct ramps_
 		const struct service *old = kernel_state_find(have, &svc->key);
 
 		pass_services(&w, &svc->key);
-		if (old && kernel_state_find_route(have, &svc->key.address))
+		if (old && kernel_state_find_route(have, &svc->key.address) &&
+			starts_slowly(svc, &in->reading))
 			apply_service(&w, svc, old);
 		else
 			begin_service(&w, svc);
@@ -415,7 +562,7 @@ nsec_t ramps_deadline(const struct ramps *r, nsec_t now, nsec_t time)
 		if (now - r->list[i].since < youngest)
 			youngest = now - r->list[i].since;
 	for (size_t i = 0; i < r->n_uneven; i++)
-		if (r->uneven[i].until < end)
+		if (r->uneven[i].until && r->uneven[i].until < end)
 			end = r->uneven[i].until;
 	if (r->n == 0)
 		return end;

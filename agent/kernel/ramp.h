@@ -8,7 +8,10 @@
  * busy backend has thousands, a new one has none, and it gets all new connections until it has as many. Therefore,
  * for `slow_start` and the two minutes, the weights of the service follow what IPVS has counted (shares.h).
  *
- * Where nothing is counted they follow an estimate: the number of connections that IPVS would count if the backend had
+ * The same happens after a change of the option `weight`. At other times, only a slow backend changes the weights
+ * (slow.h). A sticky service has none of this, and a UDP service only while it has many flows.
+ *
+ * Where nothing is counted, the weights follow an estimate: the number of connections that IPVS would count if the backend had
  * always had the share that it should have, and the others theirs. The rest of this text is about that estimate.
  *
  * When all others are gone, the backends past `slow_start` have the full weight at once.
@@ -48,8 +51,8 @@ struct ramps_input {
  * weight > 0, but not this one. Nothing ramps in a service without a route, which has no clients yet. `want` has
  * only services of the scope. */
 void ramps_apply(struct ramps *r, struct kernel_state *want, const struct ramps_input *in);
-/* Whether this reading changes weights. */
-bool ramps_need(const struct ramps *r, const struct counted *reading);
+/* Call this once for each reading, with the last result of ramps_apply(). Returns whether weights are to change. */
+bool ramps_observe(struct ramps *r, const struct kernel_state *wanted, const struct counted *reading);
 /* When the next weight is due; UINT64_MAX: nothing ramps. */
 nsec_t ramps_deadline(const struct ramps *r, nsec_t now, nsec_t time);
 size_t ramps_count(const struct ramps *r);

@@ -5,10 +5,7 @@
 
 #include "agent/base/array.h"
 
-/* So many ended connections weigh as much as an open one: ip_vs_dest_conn_overhead(). */
-#define ACTIVE_COST 256
-/* Seconds for which IPVS counts an ended connection, and between two sums of its totals. */
-#define MEMORY_S 120.0
+/* Seconds between two sums of the totals of IPVS. */
 #define SUMS_S 2.0
 /* The part of a debt that one interval pays. Totals are up to three intervals late: more would oscillate. */
 #define REPAID 0.25
@@ -105,10 +102,10 @@ static void settle_accounts(struct shares *s, nsec_t at)
 	else if (got > 0)
 		s->rate = got / MAX(SUMS_S, (double)s->interval / NSEC_PER_SEC);
 	else
-		s->rate = ended / MEMORY_S;
+		s->rate = ended / WLC_MEMORY_S;
 	/* The totals show late that traffic has dropped. The counts show it at once, but for what IPVS has forgotten. */
 	s->expected = MIN(per_interval(s),
-		growth + 2 * ended / MEMORY_S * (double)s->interval / NSEC_PER_SEC);
+		growth + 2 * ended / WLC_MEMORY_S * (double)s->interval / NSEC_PER_SEC);
 	limit = DEBT_INTERVALS * per_interval(s) + DEBT_FEW;
 	/* The first sum reaches back to before the newest backend came. */
 	for (size_t i = 0; i < s->n && s->measured; i++) {
@@ -125,7 +122,7 @@ static double target_of(const struct shares *s, const struct account *a, double 
 {
 	uint64_t active = (uint64_t)(a->share * n_active);
 
-	return a->counted.n_inactive + (double)(ACTIVE_COST * active) +
+	return a->counted.n_inactive + (double)(WLC_OPEN_COST * active) +
 	       a->share * MAX(1, s->expected) + REPAID * a->debt - 0.5;
 }
 

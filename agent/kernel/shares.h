@@ -10,6 +10,10 @@
  */
 #include "agent/kernel/counters.h"
 
+/* This many ended connections weigh as much as an open one: ip_vs_dest_conn_overhead(). */
+#define WLC_OPEN_COST 256
+/* Seconds for which IPVS counts an ended connection. */
+#define WLC_MEMORY_S 120.0
 /* No destination gets a greater weight than this. */
 #define SHARES_FULL 1000
 

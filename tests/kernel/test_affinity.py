@@ -4,6 +4,7 @@ tests/unit/test_order.c has the shares."""
 import collections
 import socket
 import struct
+import time
 
 import pytest
 from cluster import HELLOWORLD, says, wait_until
@@ -131,6 +132,15 @@ class Sticky:
         assert self.ask(client, 21000) == other
         return former, other
 
+    def close_port(self, backend):
+        """Returns a function that opens it again."""
+        cluster = self.node.cluster
+        server = next(n for n in cluster.every_node if backend == f"{n.address}:7000")
+        time.sleep(1.5)  # vipd has read the kernel's counters
+        self.listeners.pop(0 if server is cluster.master else 1).close()
+        self.wait_used(self.node, self.backends - {backend})
+        return lambda: self.listeners.append(self.sockets.listen(server, 7000))
+
     def undrain(self, backend):
         self.node.vipctl("undrain", backend)
         self.wait_judged()
@@ -184,6 +194,32 @@ def test_nor_does_one_in_a_namespace_of_its_own(cluster, sockets, containers):  
     assert hosts.ask(box, 20000) == other
     hosts.node.vipctl("drain", other)
     hosts.wait_used(box, {former})
+
+
+def test_a_restarted_backend_needs_no_rest_and_draws_no_client_back(cluster, sockets):
+    hosts = Sticky(cluster, sockets)
+    former = hosts.ask(hosts.node, 20000)
+    reopen = hosts.close_port(former)
+    other = hosts.ask(hosts.node, 21000)
+    reopen()
+    hosts.wait_used(hosts.node, hosts.backends)  # a rest would last for two minutes
+    assert hosts.ask(hosts.node, 20000) == other != former
+
+
+def test_a_backend_that_reopens_its_port_keeps_its_connections(cluster, sockets):
+    hosts = Sticky(cluster, sockets)
+    former = hosts.ask(hosts.node, 20000)
+    held, half_closed = (sockets.connect(hosts.node, hosts.VIP, 80, *hosts.listeners) for _ in range(2))
+    half_closed.client.shutdown(socket.SHUT_WR)
+    reopen = hosts.close_port(former)
+    other = hosts.ask(hosts.node, 21000)
+    reopen()
+    hosts.wait_judged()
+    time.sleep(2)
+    assert hosts.used(hosts.node) == {other}
+    held.assert_works()
+    half_closed.server.sendall(b"!")
+    assert half_closed.client.recv(1) == b"!"
 
 
 def test_a_client_that_was_idle_stays(cluster, sockets):

@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Equal backends get equal shares of new connections, although one of them was there first."""
+"""Equal backends get equal shares of new connections, although one of them was there first. A slow one gets no queue."""
 import time
 
 import pytest
+from cluster import BUILD, wait_until
 from timing import unless_stalled
 
 
@@ -35,3 +36,25 @@ def test_equals_get_equal_shares(cluster, rates, slow_start, seconds):
         assert len(got) == 4
         with unless_stalled(since):  # vipd has to read the kernel's counters every second
             assert 0 < 0.75 * sum(got) / 4 <= min(got) and max(got) <= 1.25 * sum(got) / 4
+
+
+@pytest.mark.long
+def test_a_slow_backend_gets_no_queue(own_cluster):
+    """With plain weights it would have two open connections more than the others by then, and ever more."""
+    node, program = own_cluster.master, BUILD / "tests/bench/queue-load"
+    for port, ms in (8000, 25), (8001, 25), (8002, 250):
+        node.spawn(f"backend-{port}", [program, "serve", f":{port}", port, ms, 2, 200])
+        (node.dir / f"{port}.conf").write_text(f"[b{port}]\nvip = 1.2.3.4:80\nport = {port}\n")
+    time.sleep(1)
+    node.start_vipd(masters=None, services_dir=node.dir, offers_dir="", slow_start="10s")
+    wait_until(lambda: list(node.services().get("tcp 1.2.3.4:80", {}).values()) == [1] * 3, "all have weight 1")
+    node.spawn("load", [program, "ask", "1.2.3.4:80", "x", 50, 1])
+    time.sleep(50)
+    log, since, surplus = node.vipd.output(), time.monotonic(), 0
+    for _ in range(40):
+        time.sleep(0.25)
+        fast, _, slow = (counts for _, counts in sorted(node.destinations()["tcp 1.2.3.4:80"].items()))
+        surplus += (slow[1] - fast[1]) / 40
+    assert slow[0] < fast[0] and node.vipd.output() == log
+    with unless_stalled(since):
+        assert surplus < 1.5

@@ -106,10 +106,16 @@ foreach name, mistake : address_mistakes
     args: ['5000', mistake[2]], suite: 'sim', timeout: 300)
 endforeach
 
+# The weights of a VIP's backends, with a model of IPVS.
+sim_balance = executable('sim-balance', 'sim_balance.c', dependencies: [dep_agent, dep_m], include_directories: root_inc,
+  override_options: simulated)
+benchmark('sim-balance', sim_balance, args: '2000', timeout: 1200)
+
 # The random simulations: the program, its arguments for the quick run and the sanitizers, and those for the full run.
 foreach name, run : {
   'sim-search': [sim_search, ['--runs', '15'], ['--runs', '120']],
   'sim-primary': [sim_primary, ['1', '300'], ['2', '5000']],
+  'sim-balance': [sim_balance, '10', '150'],
   'sim-judge': [sim_judge, '300', '5000'],
   'sim-address': [sim_address, '450', '7500'],
 }

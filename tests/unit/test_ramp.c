@@ -79,6 +79,35 @@ static void test_the_option_weight_holds_before_during_and_after(void **state)
 	ramps_free(r);
 }
 
+static bool newcomer_starts_slowly(uint8_t protocol, uint32_t flags, uint32_t n_ended)
+{
+	struct kernel_state *want = state_of("11"), *have = state_of("1");
+	struct traffic_table *counted = traffic_table_new();
+	struct service *svc = want->services[0];
+	struct ramps *r = ramps_new();
+	bool is_slow;
+
+	svc->key.protocol = have->services[0]->key.protocol = protocol;
+	svc->flags = flags;
+	service_traffic_append(traffic_table_append(counted, &(struct service_traffic){.key = svc->key}),
+		&(struct destination_traffic){svc->destinations[0].address, 80, .n_inactive = n_ended});
+	ramps_apply(r, want, &(struct ramps_input){have, S, TIME, {counted, S}});
+	is_slow = svc->destinations[1].weight < svc->destinations[0].weight;
+	ramps_free(r);
+	traffic_table_free(counted);
+	kernel_state_free(want);
+	kernel_state_free(have);
+	return is_slow;
+}
+
+static void test_clients_that_stay_need_no_slow_start(void **state)
+{
+	assert_true(newcomer_starts_slowly(IPPROTO_TCP, 0, 10));
+	assert_false(newcomer_starts_slowly(IPPROTO_TCP, SERVICE_STICKY, 1000));
+	assert_false(newcomer_starts_slowly(IPPROTO_UDP, 0, 256));
+	assert_true(newcomer_starts_slowly(IPPROTO_UDP, 0, 257));
+}
+
 /* Weighted least connection as IPVS does it, with connections that end at once. */
 #define RATE 60
 #define N_OLD 3
@@ -295,6 +324,7 @@ int main(void)
 		cmocka_unit_test(test_the_option_weight_holds_before_during_and_after),
 		cmocka_unit_test(test_off_and_idle_services_do_not_ramp),
 		cmocka_unit_test(test_newcomer_is_not_flooded),
+		cmocka_unit_test(test_clients_that_stay_need_no_slow_start),
 		cmocka_unit_test(test_recovered_ramps),
 		cmocka_unit_test(test_returning_keeps_what_it_had),
 		cmocka_unit_test(test_goes_on_after_a_restart),
