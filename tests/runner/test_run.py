@@ -40,7 +40,11 @@ def test_only_earlier_results_are_deleted(run, tmp_path):
     assert {path.name for path in before if not path.exists()} == {"kernel-2.xml", "long-tsan-netns-1.log", "failures"}
 
 
-def test_a_users_file_with_the_name_of_a_result_stops_the_run(run, tmp_path):
+@pytest.mark.parametrize("had_a_run", [False, True])
+def test_a_users_file_with_the_name_of_a_result_stops_the_run(run, tmp_path, had_a_run):
+    if had_a_run:
+        (tmp_path / "unit.log").touch()
+        subprocess.run(["bash", "-c", '. tests/lib/results.sh; list_results "$0"', tmp_path], cwd=REPO, check=True)
     (tmp_path / "build.log").write_text("mine")
     assert f"would replace {tmp_path}/build.log" in run("--results", tmp_path)
     assert (tmp_path / "build.log").read_text() == "mine"
