@@ -48,8 +48,10 @@ def test_a_canary_keeps_its_share_across_a_restart():
         wait_weights(sites, SCALED)
 
         # A pool that a person has written is left as it is.
-        for change in {"name": "mine"}, {"defaults": "SITE"}:
-            (cluster.dir / "pool.json").write_text(json.dumps(sites.private.vipctl("pool", "show", "public") | change))
+        pool, edited = (sites.private.vipctl("pool", "show", "public") for _ in range(2))
+        edited["haproxy"]["backends"][0]["miscStrs"] = ["server extra 10.0.0.99:80"]
+        for change in {"name": "mine"}, {"defaults": "SITE"}, edited:
+            (cluster.dir / "pool.json").write_text(json.dumps(pool | change))
             config = sites.private.vipctl("pool", "check", str(cluster.dir / "pool.json"), json=False).stdout
             assert balancing(config) == ["balance 'roundrobin'"]
 

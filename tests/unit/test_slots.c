@@ -245,6 +245,10 @@ static void check_high_weights(const uint8_t shares[3], const unsigned int weigh
 		assert_non_null(strstr(commands, line));
 		have->groups[0].slots[i].weight = (uint16_t)weights[i];
 	}
+	have->groups[0].slots[2].weight = 0;
+	free(commands);
+	commands = slots_plan_weights(have, want);
+	assert_int_equal(*commands != '\0', shares[2] > 0);
 	assert_int_equal(weights[0] / slot_group_scale(have->groups), shares[0] ?: 1);
 	slots_free(have);
 	slots_free(want);

@@ -512,7 +512,10 @@ char *slots_plan_weights(const struct slots *have, const struct slots *wanted)
 				shares ? slot_group_find(want, &g->slots[i]) : NULL;
 			unsigned int share = task ? task->share : 0;
 
-			plan_weight(commands, g, i, scale ? scale * MAX(share, 1U) : share);
+			/* An operator may have set the weight 0. */
+			if (scale && (share || g->slots[i].weight))
+				share = scale * MAX(share, 1U);
+			plan_weight(commands, g, i, share);
 		}
 	}
 	fclose(commands);

@@ -930,9 +930,13 @@ static void warn_of_hidden_servers(struct pool *p, size_t backend)
 	}
 }
 
-/* vipctl names a site's backend after its host, and never writes `balance` or a weight. */
+/* vipctl names a site's backend after its host, and never writes `balance`, a weight or a raw server. */
 static bool looks_exposed(const struct pool_backend *b)
 {
+	char at[2][IP_ADDR_STRLEN];
+
+	if (b->n_lines > 1 || (b->n_lines == 1 && !raw_only_at(b->lines[0], at)))
+		return false;
 	return pool_is_http((enum pool_protocol)b->protocol) && strchr(b->name, '.') &&
 	       b->redirect_to_https && strcmp(b->balance, "roundrobin") == 0 && b->n_services == 1 &&
 	       b->services[0].vip && !strstr(str_or(b->services[0].endpoint->options, ""), "weight ");
