@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Equal backends get equal shares of new connections, although one of them was there first. A slow one gets no queue."""
+"""Equal backends get equal shares of new connections, although one of them was there first.
+A slow backend gets no queue."""
 import time
 
 import pytest
