@@ -356,15 +356,19 @@ static void weigh_by_counts(
 	shares_weigh(&u->shares, svc, parts, &w->in->reading);
 }
 
+enum change { CHANGE_NONE, CHANGE_WEIGHT, CHANGE_NEWCOMER };
+
 /* Returns the service's entry in the new list, or NULL if it needs none. `old` may be NULL. */
 static struct uneven *keep_uneven(
-	struct walk *w, const struct service *svc, struct uneven *old, bool has_changed, bool ramps)
+	struct walk *w, const struct service *svc, struct uneven *old, enum change change, bool ramps)
 {
 	struct uneven u = old ? move_uneven(old) : (struct uneven){.key = svc->key};
 	nsec_t memory = svc->key.protocol == IPPROTO_UDP ? MEMORY_UDP : MEMORY;
 
-	if (has_changed && (ramps || w->new.n_uneven < MAX_RAMPS))
+	if (change != CHANGE_NONE && (ramps || w->new.n_uneven < MAX_RAMPS)) {
 		u.until = w->now + w->time + memory;
+		u.shares.is_strict = change == CHANGE_WEIGHT && !ramps;
+	}
 	if (u.until <= w->now && !ramps) {
 		u.until = 0;
 		shares_done(&u.shares);
@@ -409,23 +413,25 @@ static uint32_t coarse(uint32_t weight)
 	return weight >> shift << shift;
 }
 
-/* Whether the service has a new backend beside old ones, or a new weight. `u` may be NULL. */
-static bool has_changed(const struct service *svc, const struct service *old, const struct uneven *u)
+/* Finds out whether the service has a new backend beside old ones, or a new weight. `u` may be NULL. */
+static enum change find_change(const struct service *svc, const struct service *old, const struct uneven *u)
 {
 	bool is_plain = !u && svc->n_destinations <= RAMP_WIDE; /* The kernel has the table's weights. */
+	bool has_new_weight = u && u->digest != digest_weights(svc);
 	size_t at = 0;
 
 	if (!has_weight(old))
-		return false;
+		return CHANGE_NONE;
 	for (size_t i = 0; i < svc->n_destinations; i++) {
 		const struct destination *d = &svc->destinations[i];
 		const struct destination *there = service_walk_to(old, d, &at);
 		uint32_t before = there ? there->weight : 0;
 
-		if (d->weight > 0 && (before == 0 || (is_plain && before != d->weight)))
-			return true;
+		if (d->weight > 0 && before == 0)
+			return CHANGE_NEWCOMER;
+		has_new_weight |= is_plain && d->weight > 0 && before != d->weight;
 	}
-	return u && u->digest != digest_weights(svc);
+	return has_new_weight ? CHANGE_WEIGHT : CHANGE_NONE;
 }
 
 /* Replaces each weight by the estimate, as if all backends had the same option `weight`. With `resumes`, the weights of
@@ -478,17 +484,18 @@ static void apply_service(struct walk *w, struct service *svc, const struct serv
 {
 	struct uneven *u = find_uneven(w->old, &svc->key);
 	bool wide = svc->n_destinations > RAMP_WIDE, resumes = !u && !wide && is_ramping(old);
-	bool changed = resumes || has_changed(svc, old, u), ramps;
+	enum change change = resumes ? CHANGE_NEWCOMER : find_change(svc, old, u);
 	AUTO_FREE double *parts = xcalloc(svc->n_destinations + 1, sizeof(*parts));
 	double most = greatest_weight(svc);
 	size_t first_ramp = w->new.n;
+	bool ramps;
 
 	for (size_t i = 0; i < svc->n_destinations; i++)
 		parts[i] = svc->destinations[i].weight;
 	estimate(w, svc, old, resumes);
 	ramps = w->new.n > first_ramp;
 	scale(svc, parts, most, wide || ramps);
-	u = keep_uneven(w, svc, u, changed, ramps);
+	u = keep_uneven(w, svc, u, change, ramps);
 	if (!u || wide)
 		return;
 	if (u->until)

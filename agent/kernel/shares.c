@@ -14,6 +14,8 @@
 #define DEBT_FEW 4
 /* The weight of a new reading in the rate. */
 #define SMOOTHING 0.2
+/* With `is_strict`, no destination may count more than this many times its share. */
+#define STRICT_FACTOR 4
 
 struct account {
 	struct destination key;
@@ -126,10 +128,19 @@ static double target_of(const struct shares *s, const struct account *a, double 
 	       a->share * MAX(1, s->expected) + REPAID * a->debt - 0.5;
 }
 
+/* `sum` is that of target_of() for all accounts. */
+static double limited_target(
+	const struct shares *s, const struct account *a, double n_active, double sum)
+{
+	double target = target_of(s, a, n_active);
+
+	return s->is_strict ? MIN(target, STRICT_FACTOR * a->share * sum) : target;
+}
+
 void shares_weigh(
 	struct shares *s, struct service *svc, const double *parts, const struct counted *reading)
 {
-	double n_active = 0, greatest = 0;
+	double n_active = 0, sum = 0, greatest = 0;
 
 	if (!shares_are_counted(reading, &svc->key))
 		return;
@@ -139,13 +150,17 @@ void shares_weigh(
 	for (size_t i = 0; i < s->n; i++)
 		n_active += s->accounts[i].counted.n_active;
 	for (size_t i = 0; i < s->n; i++)
-		greatest = MAX(greatest, target_of(s, &s->accounts[i], n_active));
+		sum += target_of(s, &s->accounts[i], n_active);
+	for (size_t i = 0; i < s->n; i++)
+		greatest = MAX(greatest, limited_target(s, &s->accounts[i], n_active, sum));
 	for (size_t i = 0, k = 0; i < svc->n_destinations && greatest > 0; i++) {
 		double weight;
 
 		if (parts[i] <= 0)
 			continue;
-		weight = SHARES_FULL * target_of(s, &s->accounts[k++], n_active) / greatest + 0.5;
+		weight = SHARES_FULL * limited_target(s, &s->accounts[k++], n_active, sum) /
+				 greatest +
+			 0.5;
 		svc->destinations[i].weight = (uint32_t)MAX(1, weight);
 	}
 }

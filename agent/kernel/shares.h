@@ -26,6 +26,9 @@ struct shares {
 	double rate;     /* The service gets this many new connections per second. */
 	bool measured;   /* `rate` was measured, and is not a guess. */
 	double expected; /* This many new connections are expected until the next reading. */
+	/* The caller sets this after an operator has changed a weight. A destination with over four times its share of the
+	 * counted connections then gets no new ones. It would get one whenever the others are busy, which spoils a rollback. */
+	bool is_strict;
 	size_t n;
 	/* Each destination with a weight has an account of its connections. The list is sorted. */
 	struct account *accounts;

@@ -39,6 +39,8 @@ enum promise {
 	PROMISE_FASTER,   /* p99 falls by a third. */
 	PROMISE_RECOVERY, /* As PROMISE_NO_HARM, and the weights are plain in the end. */
 	PROMISE_NO_FLOOD, /* The last backend never gets more than twice its share in a WINDOW. */
+	/* The last backend gets at most one point more than with plain weights. */
+	PROMISE_ROLLBACK,
 	PROMISE_NONE,
 };
 
@@ -65,7 +67,7 @@ struct connection {
 
 struct result {
 	int p99;
-	double shares[BACKENDS_MAX];
+	double shares[BACKENDS_MAX], last_share;
 	double flood;    /* The last backend's greatest share in a WINDOW. */
 	bool ends_plain; /* The first host has the plain weights in the end. */
 };
@@ -234,6 +236,7 @@ static struct result sum_up(const struct world *w)
 		r.shares[i] /= n;
 		r.ends_plain &= d[i].weight == d[i].share;
 	}
+	r.last_share = r.shares[w->n_backends - 1];
 	for (int n_faster = 0; n_faster < 0.99 * n;)
 		n_faster += w->n_by_time[++r.p99];
 	return r;
@@ -319,6 +322,8 @@ static bool is_kept(
 		return does_no_harm(steered, plain) && steered->ends_plain;
 	case PROMISE_NO_FLOOD:
 		return steered->flood <= 2 * last_fair_share(s) && steered->ends_plain;
+	case PROMISE_ROLLBACK:
+		return steered->last_share <= plain->last_share + 0.01;
 	case PROMISE_NONE:
 		break;
 	}
@@ -403,6 +408,11 @@ static const struct situation situations[] = {
 		{{5, .weight = 45}, {5, .weight = 45}, {5, .later_weight = 10}}},
 	{"the same, busy", PROMISE_NO_FLOOD, 1, 500,
 		{{100, .weight = 45}, {100, .weight = 45}, {100, .later_weight = 10}}},
+	{"a canary is rolled back", PROMISE_ROLLBACK, 1, 33,
+		{{200, .weight = 100}, {200, .weight = 100},
+			{200, .weight = 100, .later_weight = 1}}},
+	{"green takes over from blue", PROMISE_ROLLBACK, 1, 33,
+		{{200, .later_weight = 100}, {200, .weight = 100, .later_weight = 1}}},
 	{"a weight falls to 10 %", PROMISE_NO_FLOOD, 1, 50,
 		{{5, .weight = 45}, {5, .weight = 45}, {5, .weight = 45, .later_weight = 10}}},
 };
