@@ -481,7 +481,8 @@ def test_mysql(hosts, client):
     db.socket = "/run/mysqld/mysqld.sock"
     for host in hosts if client == "mysql" else ():
         host.replace_client("mariadb", db.client, "mysql")
-    assert a.answer(*check).startswith("broken: ERROR 200")
+    assert a.answer(*check) == f"broken: {a.address} port 3306: Connection refused"
+    assert a.answer(*check, at=a).startswith("broken: ERROR 200")
     db.start(a)
     db.sql(a, f"set sql_mode = no_backslash_escapes; create user other identified by \"{PASSWORD}\"")
     db.start(b, a)
