@@ -52,10 +52,10 @@ def test_a_slow_backend_gets_no_queue(own_cluster):
     node.spawn("load", [program, "ask", "1.2.3.4:80", "x", 50, 1])
     time.sleep(50)
     log, since, surplus = node.vipd.output(), time.monotonic(), 0
-    for _ in range(40):
+    for _ in range(200):
         time.sleep(0.25)
         fast, _, slow = (counts for _, counts in sorted(node.destinations()["tcp 1.2.3.4:80"].items()))
-        surplus += (slow[1] - fast[1]) / 40
+        surplus += (slow[1] - fast[1]) / 200
     assert slow[0] < fast[0] and node.vipd.output() == log
     with unless_stalled(since):
         assert surplus < 1.5
