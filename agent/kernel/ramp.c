@@ -131,7 +131,7 @@ static bool can_have_slow_backends(const struct service *svc)
 	       svc->n_destinations <= RAMP_WIDE;
 }
 
-/* Both return whether the service's weights are to change. */
+/* Returns whether the service's weights are to change, as the next function does. */
 static bool observe_uneven(
 	struct uneven *u, const struct kernel_state *wanted, const struct counted *reading)
 {
