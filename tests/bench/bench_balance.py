@@ -32,7 +32,8 @@ VIP = "10.200.0.1"
 # `idle` connections stay open to it. `later` is its weight from the measurement on; with weight 0 it is not offered.
 Backend = collections.namedtuple("Backend", "ms workers weight status idle later", defaults=[1000, 1, 200, 0, None])
 # With `window`, the row also shows the last backend's share in the first so many seconds, and its greatest in any.
-Row = collections.namedtuple("Row", "name rate backends window", defaults=[None])
+# `idle_type` is the media type that the idle connections ask for.
+Row = collections.namedtuple("Row", "name rate backends window idle_type", defaults=[None, "*/*"])
 FAILS = Backend(0, status=500)
 ROWS = {
     "unequal": [
@@ -53,6 +54,8 @@ ROWS = {
         Row("4, 2 and 1 workers", 28, [Backend(100, workers) for workers in (4, 2, 1)]),
         Row("a canary of 1 %", 20, [Backend(20, weight=45)] * 2 + [Backend(20)]),
         Row("10, 10 and 0 lasting connections", 20, [Backend(20, idle=10)] * 2 + [Backend(20, weight=0, later=1)]),
+        Row("50 and 0 event streams, at 72 % of their capacity", 58,
+            [Backend(50, 2, idle=50), Backend(50, 2, weight=0, later=1)], idle_type="text/event-stream"),
         Row("a newcomer", 40, [Backend(20)] * 2 + [Backend(20, weight=0, later=1)], 2)]}
 
 
@@ -91,7 +94,7 @@ class Service:
     def connect(self, percent):
         with inside(self.client.netns):
             s = self.hosts.programs.enter_context(socket.create_connection(self.target, 30))
-        s.sendall(f"GET /{percent} HTTP/1.1\r\nHost: {self.name}\r\n\r\n".encode())
+        s.sendall(f"GET /{percent} HTTP/1.1\r\nHost: {self.name}\r\nAccept: {self.row.idle_type}\r\n\r\n".encode())
         return s
 
     def open_idle(self):

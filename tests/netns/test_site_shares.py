@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """How HAProxy balances the backends of a site. tests/bench/bench_balance.py measures the result."""
+import contextlib
 import json
 import time
 
 import pytest
-from cluster import HELLOWORLD, VIPD, Cluster, wait_until
+from cluster import HELLOWORLD, REPO, VIPD, Cluster, wait_until
+from port import metrics
 from public import ask_haproxy
 from releases import LAST_VIPD
 from sites import SHOP, Sites
@@ -64,6 +66,36 @@ def test_a_canary_keeps_its_share_across_a_restart():
             assert weights(sites) == SCALED
             time.sleep(0.2)
         assert sites.curl("/").status == 200
+
+
+@pytest.mark.parametrize("path, headers, status", [
+    ("/ws", "Connection: Upgrade\r\nUpgrade: WebSocket\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==", b" 101 "),
+    ("/events?n=600", "Accept: text/event-stream", b" 200 ")], ids=["websocket", "events"])
+def test_idle_streams_are_no_load(path, headers, status):
+    def open_stream(host=SHOP):
+        stream = streams.enter_context(sites.connect(host=host))
+        stream.sendall(f"GET {path} HTTP/1.1\r\nHost: {host}\r\n{headers}\r\n\r\n".encode())
+        return stream.recv(999)
+
+    with Cluster(nodes=2) as cluster, contextlib.ExitStack() as streams:
+        sites = Sites(cluster).start(http_listen="127.0.0.1:62080")
+        sites.run_app("web", 8001)
+        sites.expose("web:8001", "closed.example.com", "--allow=192.0.2.0/24", status=None)
+        sites.expose("web:8001", SHOP)
+        assert b" 403 " in open_stream("closed.example.com")
+        assert all(status in open_stream() for _ in range(10))
+        sites.private.spawn("new", ["/usr/bin/python3", REPO / "tests/standin/site_server.py", "new",
+                                    sites.private.address, 8002])
+        (sites.private.dir / "offers/new.conf").write_text("[new]\nvip = web:8001\nport = 8002\n")
+        wait_weights(sites, {8001: 200, 8002: 200})
+        wait_until(lambda: sites.seen("/")["app"] == "new", "the new server gets requests")
+
+        # Counted as load, the streams would give the new server 750. The limits are six standard deviations from 500.
+        assert 400 < sites.curl("/bytes?n=1&i=[1-1000]", seconds=60).headers.count("x-app: new") < 600
+        assert sum(b"x-app: new" in open_stream() for _ in range(10)) in (4, 5, 6)
+        sessions = f'vipd_pool_sessions{{pool="public",backend="{SHOP}"}}'
+        wait_until(lambda: metrics(sites.public.netns).get(sessions) == 20, "the site's metrics count its streams")
+        assert not [name for name in metrics(sites.public.netns) if "streams" in name]
 
 
 @pytest.mark.long

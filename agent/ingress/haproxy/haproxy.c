@@ -35,6 +35,7 @@
 #include "agent/ingress/haproxy/runtime.h"
 #include "agent/ingress/haproxy/served.h"
 #include "agent/ingress/haproxy/spares.h"
+#include "agent/ingress/haproxy/streams.h"
 #include "agent/readiness/ports/port_owner.h"
 
 /* Changes that come while others are made need a second round, and a lost command a third. */
@@ -525,6 +526,7 @@ static struct expanded *expand(
 		e->pools[i] = spares_extend(p, s);
 		e->maps[i] = spares_map(w);
 		spares_add_tasks(w, e->tasks);
+		streams_add_tasks(p, e->tasks);
 	}
 	e->wish = *wish;
 	e->wish.pools = (const struct pool *const *)e->pools;

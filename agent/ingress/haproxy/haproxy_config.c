@@ -9,6 +9,7 @@
 #include "agent/base/util.h"
 #include "agent/config.h"
 #include "agent/ingress/haproxy/dispatch.h"
+#include "agent/ingress/haproxy/streams.h"
 #include "agent/ingress/haproxy/syntax.h"
 #include "agent/ingress/pool/raw.h"
 #include "agent/table/names.h"
@@ -828,8 +829,15 @@ char *haproxy_config_pool(
 	for (size_t i = 0; i < h->n_frontends; i++)
 		put_frontend(out, settings, pool, &h->frontends[i]);
 	dispatch_put_hop(out, settings, pool);
-	for (size_t i = 0; i < h->n_backends; i++)
+	for (size_t i = 0; i < h->n_backends; i++) {
 		put_backend(out, settings, pool, &h->backends[i], slots, logs_all);
+		if (h->backends[i].is_exposed) {
+			AUTO_FREE char *name = NULL;
+			const struct pool_backend twin = streams_backend(&h->backends[i], &name);
+
+			put_backend(out, settings, pool, &twin, slots, logs_all);
+		}
+	}
 	fclose(out);
 	return text;
 }

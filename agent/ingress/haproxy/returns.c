@@ -6,6 +6,7 @@
 #include "agent/base/util.h"
 #include "agent/ingress/haproxy/haproxy_config.h"
 #include "agent/ingress/haproxy/runtime.h"
+#include "agent/ingress/haproxy/streams.h"
 
 /* Whether a text in HAProxy's language may change what a check asks, or whom. Takes NULL. */
 static bool changes_check(const char *text)
@@ -62,18 +63,30 @@ static void tell_group(const char *socket, const struct slot_group *away, const 
 	slots_free(have);
 }
 
+static void tell_backend(const char *socket, const struct pool *p, const struct pool_backend *b,
+	const struct slots *tasks, const struct slots *away)
+{
+	for (size_t i = 0; i < b->n_services; i++) {
+		AUTO_FREE char *name = haproxy_group_name(p, b, i);
+		const struct slot_group *g = slots_find(away, name);
+
+		if (g && only_connects(b, b->services[i].endpoint))
+			tell_group(socket, g, tasks);
+	}
+}
+
 static void tell_pool(const char *socket, const struct pool *p, const struct slots *tasks,
 	const struct slots *away)
 {
 	for (size_t i = 0; i < p->haproxy->n_backends; i++) {
 		const struct pool_backend *b = &p->haproxy->backends[i];
 
-		for (size_t k = 0; k < b->n_services; k++) {
-			AUTO_FREE char *name = haproxy_group_name(p, b, k);
-			const struct slot_group *g = slots_find(away, name);
+		tell_backend(socket, p, b, tasks, away);
+		if (b->is_exposed) {
+			AUTO_FREE char *name = NULL;
+			const struct pool_backend twin = streams_backend(b, &name);
 
-			if (g && only_connects(b, b->services[k].endpoint))
-				tell_group(socket, g, tasks);
+			tell_backend(socket, p, &twin, tasks, away);
 		}
 	}
 }

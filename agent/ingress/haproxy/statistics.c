@@ -8,6 +8,7 @@
 #include "agent/base/array.h"
 #include "agent/ingress/haproxy/haproxy.h"
 #include "agent/ingress/haproxy/spares.h"
+#include "agent/ingress/haproxy/streams.h"
 
 #define INTERVAL_US (5 * 1000000)
 /* HAProxy has one line of some 500 bytes for each backend. */
@@ -117,11 +118,32 @@ static void clear(struct list *l)
 	*l = (struct list){0};
 }
 
+/* HAProxy lists a site's backend for streams right after the site's own. Both have the same servers. */
+static void add_streams(struct list *l, struct backend_statistics *streams)
+{
+	struct backend_statistics *site = l->n ? &l->list[l->n - 1] : NULL;
+
+	streams->backend[strlen(streams->backend) - strlen(STREAMS_ENDING)] = '\0';
+	if (!site || !str_equal(site->pool, streams->pool) || !str_equal(site->backend, streams->backend))
+		return;
+	site->n_sessions += streams->n_sessions;
+	site->n_requests += streams->n_requests;
+	site->n_errors += streams->n_errors;
+	site->n_5xx += streams->n_5xx;
+	site->n_below_5xx += streams->n_below_5xx;
+}
+
 static void take_line(struct list *l, char *line)
 {
 	struct backend_statistics b;
 
-	if (l->n == STATISTICS_MAX || !statistics_parse(line, &b))
+	if (!statistics_parse(line, &b))
+		return;
+	if (str_ends_with(b.backend, STREAMS_ENDING)) {
+		add_streams(l, &b);
+		return;
+	}
+	if (l->n == STATISTICS_MAX)
 		return;
 	b.pool = xstrdup(b.pool);
 	b.backend = xstrdup(b.backend);

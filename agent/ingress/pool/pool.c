@@ -930,16 +930,21 @@ static void warn_of_hidden_servers(struct pool *p, size_t backend)
 	}
 }
 
-/* vipctl names a site's backend after its host, and never writes `balance`, a weight or a raw server. */
+/* vipctl names a site's backend after its host, and never writes `balance`, a weight, a limit, a stick table or a raw server. */
 static bool looks_exposed(const struct pool_backend *b)
 {
 	char at[2][IP_ADDR_STRLEN];
+	const char *options;
 
 	if (b->n_lines > 1 || (b->n_lines == 1 && !raw_only_at(b->lines[0], at)))
 		return false;
+	if (b->n_services != 1 || !b->services[0].vip ||
+		(b->rewrite->sticky && strstr(str_or(b->rewrite->sticky->options, ""), "stick")))
+		return false;
+	options = str_or(b->services[0].endpoint->options, "");
 	return pool_is_http((enum pool_protocol)b->protocol) && strchr(b->name, '.') &&
-	       b->redirect_to_https && strcmp(b->balance, "roundrobin") == 0 && b->n_services == 1 &&
-	       b->services[0].vip && !strstr(str_or(b->services[0].endpoint->options, ""), "weight ");
+	       b->redirect_to_https && strcmp(b->balance, "roundrobin") == 0 &&
+	       !strstr(options, "weight ") && !strstr(options, "maxconn ");
 }
 
 /* Earlier releases left no mark in vipctl's pools. An edit does not take the defaults away. */
@@ -954,6 +959,13 @@ static void choose_defaults(struct pool *p)
 		p->haproxy->backends[i].is_exposed = p->has_site_defaults &&
 						     p->defaults == POOL_DEFAULTS_AUTO &&
 						     looks_exposed(&p->haproxy->backends[i]);
+	for (size_t i = 0; i < p->haproxy->n_frontends && p->has_site_defaults; i++)
+		for (size_t k = 0; k < p->haproxy->frontends[i].link->n_routes; k++) {
+			struct pool_route *r = &p->haproxy->frontends[i].link->routes[k];
+			const struct pool_backend *b = pool_find_backend(p->haproxy, r->backend);
+
+			r->to_exposed = b && b->is_exposed;
+		}
 }
 
 static void warn_of_repeats(struct pool *p)

@@ -47,6 +47,7 @@ struct pool_route {
 	const char *host_eq;
 	const char *path_beg, *path_end;
 	struct pattern *host_reg, *path_reg;
+	bool to_exposed; /* The backend has `is_exposed`. No document has this. */
 };
 
 /* Such a rule comes after the others, and after what labels publish. */
