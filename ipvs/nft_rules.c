@@ -536,7 +536,7 @@ static void if_tcp_flags(struct rule *r, uint8_t mask, uint8_t flags)
 }
 
 /* Other TCP segments than a SYN cannot open a connection, and the host answers them as it should. */
-static void put_refuse(struct nft_writer *w)
+static void put_refuse(struct nft_writer *w, const struct nft_rules *rules)
 {
 	bool v4 = w->family == AF_INET;
 	struct rule r;
@@ -553,6 +553,13 @@ static void put_refuse(struct nft_writer *w)
 	r = rule_in(w, REFUSE);
 	if_icmp(&r); /* ping and path MTU */
 	then_accept(&r);
+
+	/* By a route of dcos-l4lb, the host's clients send from the VIP's address, and get their answers there. */
+	if (v4 && nft_rules_have_nat(rules)) {
+		r = rule_in(w, REFUSE);
+		if_reply(&r);
+		then_accept(&r);
+	}
 
 	r = rule_in(w, REFUSE);
 	then_reject(&r, NFT_REJECT_ICMP_UNREACH, v4 ? ICMP_PORT_UNREACH : ICMP6_DST_UNREACH_NOPORT);
@@ -969,7 +976,7 @@ void nft_put_table(struct nft_writer *w, const struct nft_rules *rules)
 	put_table(w, NFT_MSG_NEWTABLE, is_held(w));
 	put_set(w, false);
 	if (!is_held(w)) {
-		put_refuse(w);
+		put_refuse(w, rules);
 		if (rules->correct)
 			put_correct(w);
 		put_input(w, rules);

@@ -74,6 +74,9 @@ static void input_rules(const struct rules_options *o, struct rules *r)
 	/* Without this, a plain jump from somebody's saved rules would cut the host off. */
 	add(r, "-m set ! --match-set %s dst -j RETURN", address_set(o->family));
 	add(r, "-p %s -j RETURN", v6 ? "ipv6-icmp" : "icmp"); /* ping and path MTU */
+	/* By a route of dcos-l4lb, the host's clients send from the VIP's address, and get their answers there. */
+	if (o->masquerade && !v6)
+		add(r, "-m conntrack --ctdir REPLY -j RETURN");
 	add(r, "-p tcp -j REJECT --reject-with tcp-reset");
 	add(r, "-j REJECT --reject-with %s",
 		v6 ? "icmp6-port-unreachable" : "icmp-port-unreachable");

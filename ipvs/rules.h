@@ -11,7 +11,7 @@
  *   nat POSTROUTING  what was marked leaves with the node's address
  *   filter INPUT     a packet to a VIP's address on a port that no VIP has: rejected at once
  *
- * Of these rules only MASQUERADE makes the kernel track connections. While nothing does, no packet
+ * Of these rules only those of masquerading make the kernel track connections. While nothing does, no packet
  * enters the chains of nat.
  */
 #include <stdbool.h>

@@ -30,6 +30,7 @@
 	"-A VIPD-INPUT -m set --match-set vipd dst,dst -j RETURN\n"  \
 	"-A VIPD-INPUT -m set ! --match-set vipd-ip dst -j RETURN\n" \
 	"-A VIPD-INPUT -p icmp -j RETURN\n"                          \
+	"-A VIPD-INPUT -m conntrack --ctdir REPLY -j RETURN\n"       \
 	"-A VIPD-INPUT -p tcp -j REJECT --reject-with tcp-reset\n"   \
 	"-A VIPD-INPUT -j REJECT --reject-with icmp-port-unreachable\n"
 #define FILTER_HEAD                                                                     \
@@ -120,6 +121,7 @@ static void test_without_masquerade(void **state)
 
 	assert_non_null(text);
 	assert_null(strstr(text, "MARK"));
+	assert_null(strstr(text, "conntrack"));
 	assert_null(strstr(text, "MASQUERADE"));
 	assert_non_null(
 		strstr(text, "-A VIPD-PREROUTING -m set --match-set vipd dst,dst -j ACCEPT\n"));
