@@ -743,6 +743,7 @@ static int start(struct life *l)
 	close_ports(d);
 	facts_listen(d->facts, on_document, d);
 	d->resolved = resolved_new(l->loop, d->config, &d->node);
+	d->dcos_names = dcos_names_new(l->loop);
 	d->name_check = name_check_new(l->loop, d->config, d->dns);
 	open_http(d, l->loop);
 	clocks_init(&l->clocks, l->loop, d->cluster, d->facts);
@@ -816,6 +817,7 @@ static void stop(struct life *l)
 	balancer_free(d->balancer);
 	statistics_free(d->haproxy);
 	startup_free(l->startup);
+	dcos_names_free(d->dcos_names);
 	name_check_free(d->name_check);
 	resolved_free(d->resolved);
 	dns_free(d->dns);

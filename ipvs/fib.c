@@ -22,6 +22,7 @@ struct kind {
 	uint8_t length_min;
 };
 static const struct kind networks = {RT_TABLE_MAIN, RTN_UNICAST, .metric_max = UINT32_MAX};
+static const struct kind locals = {RT_TABLE_LOCAL, RTN_LOCAL, .metric_max = UINT32_MAX};
 static const struct kind all_networks = {
 	RT_TABLE_UNSPEC, RTN_UNICAST, .metric_max = UINT32_MAX, .length_min = 2};
 /* When systemd-networkd sets up a new link, it removes the unreachable routes of every other protocol. So the metric marks vipd's. */
@@ -184,6 +185,11 @@ int fib_each_network(uint8_t family, fib_fn fn, void *userdata)
 int fib_each_network_of(int link, uint8_t family, fib_fn fn, void *userdata)
 {
 	return each(on_route, (struct reader){&networks, family, fn, userdata, link});
+}
+
+int fib_each_local_of(int link, uint8_t family, fib_fn fn, void *userdata)
+{
+	return each(on_route, (struct reader){&locals, family, fn, userdata, link});
 }
 
 int fib_each_network_anywhere(uint8_t family, fib_fn fn, void *userdata)

@@ -19,6 +19,8 @@ typedef void (*fib_fn)(void *userdata, const struct fib_route *route);
 int fib_each_network(uint8_t family, fib_fn fn, void *userdata);
 /* Works like fib_each_network(), but only for routes through the interface with the index `link`. */
 int fib_each_network_of(int link, uint8_t family, fib_fn fn, void *userdata);
+/* Calls `fn` for each `local` route on that interface. */
+int fib_each_local_of(int link, uint8_t family, fib_fn fn, void *userdata);
 /* Works like fib_each_network(), but for all routing tables. It skips the two /1 routes by which a VPN replaces the
  * default route. */
 int fib_each_network_anywhere(uint8_t family, fib_fn fn, void *userdata);

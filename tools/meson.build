@@ -8,7 +8,7 @@ vipload = executable('vipload', 'vipload/vipload.c', dependencies: [dep_hostport
 dep_resolv = cc.find_library('resolv')
 lib_vipctl = static_library('vipctl',
   'vipctl/answer.c', 'vipctl/client.c', 'vipctl/columns.c', 'vipctl/disarm.c', 'vipctl/host_names.c', 'vipctl/json_errors.c', 'vipctl/program.c', 'vipctl/show.c', 'vipctl/style.c', 'vipctl/suggest.c',
-  'vipctl/doctor/check_cluster.c', 'vipctl/doctor/check_containers.c', 'vipctl/doctor/check_daemon.c', 'vipctl/doctor/check_host.c', 'vipctl/doctor/check_link.c',
+  'vipctl/doctor/check_cluster.c', 'vipctl/doctor/check_containers.c', 'vipctl/doctor/check_daemon.c', 'vipctl/doctor/check_dcos.c', 'vipctl/doctor/check_host.c', 'vipctl/doctor/check_link.c',
   'vipctl/doctor/check_tuning.c', 'vipctl/doctor/check_network.c',
   'vipctl/doctor/check_settings.c', 'vipctl/doctor/checks.c', 'vipctl/doctor/containers.c',
   'vipctl/doctor/filter.c', 'vipctl/doctor/firewall.c', 'vipctl/doctor/gather.c', 'vipctl/doctor/listed.c', 'vipctl/doctor/probe.c',

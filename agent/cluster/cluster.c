@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "agent/base/array.h"
+#include "agent/base/dcos.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 #include "agent/cluster/contacts.h"
@@ -927,8 +928,8 @@ static int open_overlay(struct cluster *c, const struct keys *keys)
 	if (r == -EADDRINUSE) {
 		stay_off(c, OVERLAY_OFF_PORT_TAKEN,
 			xasprintf("%s %u is taken by another program (ss -lnptu 'sport = :%u' "
-				  "names it): stop it, or set overlay_port",
-				what, options.port, options.port));
+				  "names it): %sset overlay_port",
+				what, options.port, options.port, dcos_is_here() ? "" : "stop it, or "));
 		return r;
 	}
 	if (r < 0) {

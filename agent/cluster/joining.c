@@ -30,7 +30,7 @@ static const struct {
 	[FAILURE_STALLED] = {"stalled", "a program listens, but does not answer",
 		"check there that it is vipd, and that it gets CPU time", true},
 	[FAILURE_OTHER_PROGRAM] = {"other-program", "a program that is no vipd answers",
-		"stop it, or correct `contacts` or `overlay_port`", true},
+		"correct `contacts` or `overlay_port`; or stop it, unless it is dcos-net", true},
 	[FAILURE_SAME_ID] = {"same-id", "the same id as this node, because a state_dir was copied",
 		"remove the file `node` from the copy, and restart vipd there"},
 	[FAILURE_REJECTED] = {"rejected",

@@ -1,5 +1,6 @@
 # The names of VIPs.
 lib_dns = static_library('dns',
+  'dcos_names.c',
   'dns.c',
   'dns_message.c',
   'dns_srv.c',

@@ -6,6 +6,7 @@
 #include "agent/base/crashes.h"
 #include "agent/cluster/facts/facts.h"
 #include "agent/cluster/forget/forgetter.h"
+#include "agent/dns/dcos_names.h"
 #include "agent/dns/dns.h"
 #include "agent/dns/name_check.h"
 #include "agent/dns/resolved.h"
@@ -46,6 +47,7 @@ struct daemon {
 	struct forwarding forwarding; /* the kernel */
 	struct dns *dns;
 	struct name_check *name_check;
+	struct dcos_names *dcos_names;
 	struct resolved *resolved;   /* NULL: systemd-resolved is not told */
 	uint64_t dns_version;        /* the forwarding_version() that it knows */
 	uint64_t dns_lingering;      /* the lingering_version() that its zone has */

@@ -528,6 +528,16 @@ static void find_waiting(struct forwarding *f)
 	f->n_hidings++;
 }
 
+static void look_for_dcos(struct forwarding *f)
+{
+	const struct reconcile_stats *s = reconcile_stats(f->reconcile);
+
+	if (s->n_failing || s->n_conflicts)
+		dcos_routes_read(&f->dcos_routes);
+	else
+		dcos_routes_done(&f->dcos_routes);
+}
+
 static void on_settled(void *userdata)
 {
 	struct forwarding *f = userdata;
@@ -537,6 +547,7 @@ static void on_settled(void *userdata)
 	if (!f->config->observe && !f->paused && reconcile_wanted(f->reconcile))
 		former_follow(&f->former, reconcile_have(f->reconcile));
 	find_waiting(f);
+	look_for_dcos(f);
 	f->handler.settled(f->handler.userdata);
 }
 
@@ -558,6 +569,7 @@ static void surround(struct forwarding *f)
 void forwarding_audit(struct forwarding *f)
 {
 	if (!f->paused) {
+		look_for_dcos(f);
 		reconcile_audit(f->reconcile);
 		fallbacks_follow(&f->fallbacks, f->node, f->table);
 	}
@@ -793,6 +805,7 @@ void forwarding_done(struct forwarding *f)
 	families_done(&f->families);
 	former_done(&f->former);
 	fallbacks_done(&f->fallbacks);
+	dcos_routes_done(&f->dcos_routes);
 	free(f->waiting);
 	free(f->reserved);
 	kernel_state_free(f->inherited);

@@ -7,6 +7,7 @@
 #include "agent/cluster/cluster.h"
 #include "agent/kernel/cause.h"
 #include "agent/kernel/containers/namespaces.h"
+#include "agent/kernel/dcos_routes.h"
 #include "agent/kernel/desired.h"
 #include "agent/kernel/fallback.h"
 #include "agent/kernel/former.h"
@@ -53,6 +54,7 @@ struct forwarding {
 	size_t n_waiting;
 	struct ip_addr *waiting;
 	uint64_t n_hidings; /* how often those, or the hidden addresses, have changed */
+	struct dcos_routes dcos_routes; /* They are read only while the kernel is not as vipd wants it. */
 	bool stale; /* `desired` lacks some change */
 	bool moved; /* this node's addresses have changed: program the next table in any case */
 	struct drains *drains;

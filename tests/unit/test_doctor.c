@@ -484,6 +484,62 @@ static void test_own_routes_are_no_overlap(void **state)
 	assert_int_equal(w->out.worst, SEVERITY_OK);
 }
 
+static void test_routes_of_dcos_are_no_overlap(void **state)
+{
+	struct world *w = *state;
+
+	set_route(w, "fd01:c::4", 128, "minuteman");
+	checks_run(&w->f, &w->out);
+	assert_int_equal(w->out.worst, SEVERITY_OK);
+}
+
+static void test_dcos_chooses_the_range(void **state)
+{
+	struct world *w = *state;
+
+	w->f.is_dcos = true;
+	set_route(w, "11.7.0.0", 16, "eth1");
+	expect(w, "overlap", SEVERITY_ERROR, "range of named VIPs", "must be the range of DC/OS");
+}
+
+static void test_dcos_answers_the_names(void **state)
+{
+	struct world *w = *state;
+
+	w->f.is_dcos = true;
+	w->f.name.by_system = NAME_UNKNOWN;
+	expect(w, "names", SEVERITY_WARNING, "do not resolve", "systemctl status dcos-net");
+}
+
+static void test_a_master_of_dcos_beside_resolved(void **state)
+{
+	struct world *w = *state;
+
+	w->f.is_dcos = true;
+	set_text(w, FACT_RESOLVED, "Global:\n");
+	set_text(w, FACT_DCOS_DNS, "{\"bind_interface\": \"spartan\"}");
+	checks_run(&w->f, &w->out);
+	set_text(w, FACT_DCOS_DNS, "{\"bind_ip_blacklist\": []}");
+	set_part(w->f.config, "resolved", "\"no\"");
+	checks_run(&w->f, &w->out);
+	assert_int_equal(w->out.worst, SEVERITY_OK);
+	set_part(w->f.config, "resolved", "\"yes\"");
+	expect(w, "names", SEVERITY_ERROR, "dcos-net cannot start", "resolved = no");
+}
+
+static void test_dcos_is_seen_to_listen_everywhere(void **state)
+{
+	struct world *w = *state;
+	AUTO_FREE char *sockets = xasprintf("sl\n 0: %08X:0035 00000000:0000 0A 0\n"
+					    " 1: %08X:0035 00000000:0000 0A 0\n",
+		htonl(0xc6336401), htonl(INADDR_LOOPBACK));
+
+	w->f.is_dcos = true;
+	set_text(w, FACT_RESOLVED, "Global:\n");
+	set_text(w, FACT_TCP, sockets);
+	expect(w, "names", SEVERITY_ERROR, "dcos-net cannot start", "resolved = no");
+}
+
 static void test_vip_hides_a_host(void **state)
 {
 	struct world *w = *state;
@@ -813,6 +869,11 @@ int main(void)
 		T(test_the_range_is_configured),
 		T(test_network6_lies_in_the_range),
 		T(test_own_routes_are_no_overlap),
+		T(test_routes_of_dcos_are_no_overlap),
+		T(test_dcos_chooses_the_range),
+		T(test_dcos_answers_the_names),
+		T(test_a_master_of_dcos_beside_resolved),
+		T(test_dcos_is_seen_to_listen_everywhere),
 		T(test_vip_hides_a_host),
 		T(test_key_is_missing),
 		T(test_key_has_gone),

@@ -16,7 +16,8 @@ static void find_refused(const struct daemon *d, struct problems *to)
 {
 	const struct reconcile_stats *s = reconcile_stats(d->forwarding.reconcile);
 
-	if (s->n_failing)
+	/* Each route of dcos-l4lb explains one refusal, and is the problem dcos-active. */
+	if (s->n_failing > d->forwarding.dcos_routes.n)
 		problem_add(to, NULL, "the kernel refuses %zu command%s: %s", s->n_failing,
 			s->n_failing == 1 ? "" : "s", s->failing);
 }
@@ -29,7 +30,9 @@ static void find_conflicts(const struct daemon *d, struct problems *to)
 	struct problem group = {0};
 
 	for (size_t i = 0; i < n; i++)
-		problem_note(to, &group, endpoint_format(&list[i].address, list[i].port, text));
+		if (!dcos_routes_have(&d->forwarding.dcos_routes, &list[i].address))
+			problem_note(
+				to, &group, endpoint_format(&list[i].address, list[i].port, text));
 	problem_add_group(to, &group, "VIP needs an IPVS service that another program has made",
 		"VIPs need IPVS services that another program has made");
 }

@@ -124,8 +124,8 @@ const struct problem_kind kinds_of_node[] = {
 		"vipd --check-config names it; correct it, then: systemctl reload vipd"},
 	{"http-port", "http", SEVERITY_WARNING, PROBLEM_TOLD, find_http,
 		"vipd cannot listen for HTTP",
-		"find out who has the port (ss -ltnp) and stop it, or give vipd another port "
-		"(http_listen in vipd.conf)"},
+		"give vipd another port (http_listen in vipd.conf), or find out who has it (ss "
+		"-ltnp) and stop it, unless it is dcos-net"},
 	{"state-damaged", "state", SEVERITY_WARNING, PROBLEM_TOLD, find_damaged,
 		"a state file was damaged",
 		"check the disk, and that pools and drains are as they should be; then remove the "

@@ -51,6 +51,9 @@ static void look_at_node(struct standing *s)
 		s->kernel = "paused";
 		s->obstacle =
 			"vipctl flush has removed it from this node; vipctl resume brings it back";
+	} else if (dcos_routes_have(in->dcos_routes, &s->vip->key.address)) {
+		s->kernel = "conflict"; /* The VIP works all the same, by dcos-l4lb's route. */
+		return;
 	} else if (!in->in_step && why_in_conflict(in, &s->vip->key)) {
 		s->kernel = "conflict";
 		s->obstacle = "another program has an IPVS service with this address and port";

@@ -35,6 +35,7 @@ struct why_input view_node(const struct daemon *d, const struct kernel_state *ha
 		.liveness = cluster_off(d->cluster) ? NULL : cluster_liveness(d->cluster),
 		.services = d->intake.services,
 		.kernel = reconcile_stats(f->reconcile),
+		.dcos_routes = &f->dcos_routes,
 		.primaries = d->primaries,
 		.paused = f->paused,
 		.firewall = f->ruleset ? ruleset_stats(f->ruleset) : NULL,

@@ -11,6 +11,7 @@
 #include "agent/inspect/gone.h"
 #include "agent/inspect/left_out.h"
 #include "agent/kernel/collisions/protection.h"
+#include "agent/kernel/dcos_routes.h"
 #include "agent/kernel/desired.h"
 #include "agent/kernel/reconcile.h"
 #include "agent/primary/keeper.h"
@@ -80,6 +81,7 @@ struct why_input {
 	const struct reconcile_stats *kernel;
 	const struct service_key *conflicts;
 	size_t n_conflicts;
+	const struct dcos_routes *dcos_routes; /* NULL means that dcos-l4lb has no routes. */
 	/* `have` is what the kernel contains. If reading it has failed, it is NULL, and `error`
 	 * has the errno. */
 	const struct kernel_state *have;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /* What the kernel holds of it: service, destinations, route, sets, and what surrounds them. */
+#include "agent/base/dcos.h"
 #include "agent/inspect/why/why_steps.h"
 #include "agent/kernel/sysctl.h"
 
@@ -37,6 +38,12 @@ void why_check_service(struct trace *t)
 	if (!svc) {
 		text = xasprintf("IPVS has no service %s", key);
 		why_absent(t, text);
+		t->stopped = true;
+	} else if (dcos_routes_have(t->in->dcos_routes, &svc->key.address)) {
+		why_step(t, SEVERITY_WARNING, DCOS_ACTIVE_FIX,
+			"dcos-l4lb is active on this node, and has the route to %s", key);
+		if (t->object->kind == OBJECT_VIP)
+			why_check_backends(t);
 		t->stopped = true;
 	} else if (why_in_conflict(t->in, &svc->key)) {
 		why_step(t, SEVERITY_ERROR,

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "agent/base/array.h"
+#include "agent/base/dcos.h"
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/doctor/facts.h"
 
@@ -166,6 +167,7 @@ static void report(const struct facts *f, enum cause cause, struct findings *out
 {
 	const struct containers *c = &f->containers;
 	enum severity severity = causes[cause].severity;
+	const char *fix = causes[cause].fix;
 	AUTO_FREE char *evidence = NULL;
 	size_t n = 0;
 
@@ -176,11 +178,13 @@ static void report(const struct facts *f, enum cause cause, struct findings *out
 		if (!evidence && cause != CAUSE_NONE)
 			evidence = describe(f, &c->groups[i]);
 	}
+	if (f->is_dcos && severity == SEVERITY_WARNING)
+		fix = "let them ask 198.51.100.1; " DCOS_NAMES_FIX;
 	if (cause == CAUSE_NOT_SET_UP && is_set_up(c))
 		severity = SEVERITY_NOTE;
 	if (n)
-		findings_add(out, severity, evidence, causes[cause].fix, "%s %zu container%s",
-			causes[cause].text, n, plural((int64_t)n));
+		findings_add(out, severity, evidence, fix, "%s %zu container%s", causes[cause].text,
+			n, plural((int64_t)n));
 }
 
 void check_container_names(const struct facts *f, struct findings *out)

@@ -8,6 +8,7 @@
 
 #include "agent/base/node.h"
 #include "agent/base/array.h"
+#include "agent/base/dcos.h"
 #include "agent/table/names.h"
 #include "agent/table/vip_table.h"
 #include "tools/vipctl/answer.h"
@@ -266,6 +267,12 @@ static void judge_range(const struct facts *f, const struct network *n, struct f
 		"choose a range that none of your networks uses: %s = MIN-MAX in vipd.conf, the "
 		"same on all nodes, and restart vipd; or give that network other addresses",
 		key);
+	if (f->is_dcos) {
+		free(fix);
+		fix = xasprintf("give that network other addresses. %s must be the range of DC/OS, "
+				"whose dcos-net answers the names (docs/start/migration.md)",
+			key);
+	}
 	findings_add(out, SEVERITY_ERROR, evidence, fix,
 		"one of your networks lies in the range of named VIPs, %s to %s: this node cannot "
 		"reach hosts whose address a VIP gets",
@@ -325,7 +332,8 @@ void check_overlap(const struct facts *f, struct findings *out)
 		const struct network n = network_of(&f->routes[i]);
 
 		/* No other host is on these links. */
-		if (strcmp(n.route->device, device) == 0 || strcmp(n.route->device, "lo") == 0)
+		if (strcmp(n.route->device, device) == 0 || strcmp(n.route->device, "lo") == 0 ||
+			strcmp(n.route->device, DCOS_L4LB_LINK) == 0)
 			continue;
 		judge_range(f, &n, out);
 		judge_vips(vips, n_vips, &n, out);
@@ -351,6 +359,8 @@ static char *delegation(const struct facts *f)
 				   : facts_config(f, "services_zone", "vip.internal");
 	const char *device = facts_config(f, "device", "vipd0");
 
+	if (f->is_dcos)
+		return xstrdup(DCOS_NAMES_FIX);
 	if (f->resolved_error)
 		return xasprintf("vipd cannot tell systemd-resolved to ask %s: %s", server,
 			json_object_get_string(f->resolved_error));
@@ -418,7 +428,8 @@ static void judge_system(const struct facts *f, struct findings *out)
 		findings_add(out, SEVERITY_OK, NULL, NULL,
 			"%s resolves to %s by this node's resolver", n->name, n->address);
 	else if (n->by_system == NAME_WRONG)
-		findings_add(out, SEVERITY_WARNING, evidence, "check /etc/hosts and /etc/resolv.conf",
+		findings_add(out, SEVERITY_WARNING, evidence,
+			f->is_dcos ? DCOS_ADDRESS_FIX : "check /etc/hosts and /etc/resolv.conf",
 			"this node's resolver gives %s the wrong address", n->name);
 	else
 		findings_add(out, SEVERITY_WARNING, evidence, fix,
@@ -531,6 +542,7 @@ static void judge_node(const struct facts *f, struct findings *out)
 
 void check_dns(const struct facts *f, struct findings *out)
 {
+	check_dcos_names(f, out);
 	judge_node(f, out);
 	check_container_names(f, out);
 }

@@ -40,6 +40,7 @@ enum fact {
 	FACT_RESOLVED,    /* what `resolvectl dns` prints, if systemd-resolved runs */
 	FACT_UPLINKS,     /* the resolv.conf of the servers that systemd-resolved asks for all names */
 	FACT_BINDS,       /* the lines in the files of dnsmasq and Consul that say where they listen */
+	FACT_DCOS_DNS,    /* the settings of dcos-net's name server */
 	FACT_PID_STATUS,  /* /proc/PID/status of vipd */
 	FACT_PID_LIMITS,  /* /proc/PID/limits of vipd */
 	_FACT_N,
@@ -96,6 +97,7 @@ struct key_file {
 struct facts {
 	char *texts[_FACT_N];
 	bool is_root;
+	bool is_dcos;      /* dcos_is_here() */
 	bool is_elsewhere; /* probe_is_elsewhere() */
 	const char *socket;
 	/* The running vipd; NULL if it is not, or cannot be asked. */
@@ -188,6 +190,8 @@ void check_overlap(const struct facts *f, struct findings *out);
 void check_dns(const struct facts *f, struct findings *out);
 /* check_containers.c; a part of check_dns() */
 void check_container_names(const struct facts *f, struct findings *out);
+/* check_dcos.c; a part of check_dns() */
+void check_dcos_names(const struct facts *f, struct findings *out);
 /* check_host.c */
 void check_modules(const struct facts *f, struct findings *out);
 void check_capabilities(const struct facts *f, struct findings *out);

@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "agent/base/array.h"
+#include "agent/base/dcos.h"
 #include "agent/base/sockaddr.h"
 #include "agent/base/text.h"
 #include "agent/base/util.h"
@@ -54,6 +55,7 @@ static const char *const paths[_FACT_N] = {
 	[FACT_NONLOCAL_BIND] = "/proc/sys/net/ipv4/ip_nonlocal_bind",
 	[FACT_UID_MAP] = "/proc/self/uid_map",
 	[FACT_RESOLV_CONF] = "/etc/resolv.conf",
+	[FACT_DCOS_DNS] = "/opt/mesosphere/etc/dcos-dns.json",
 	[FACT_UPLINKS] = "/run/systemd/resolve/resolv.conf",
 };
 
@@ -472,7 +474,7 @@ const char *facts_config(const struct facts *f, const char *key, const char *fal
 
 void facts_gather(struct facts *f, const char *socket)
 {
-	*f = (struct facts){.socket = socket, .is_root = geteuid() == 0};
+	*f = (struct facts){.socket = socket, .is_root = geteuid() == 0, .is_dcos = dcos_is_here()};
 	read_files(f);
 	ask_daemon(f);
 	read_addresses(f);

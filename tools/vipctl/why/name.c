@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/base/dcos.h"
 #include "agent/dns/name_check.h"
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/doctor/probe.h"
@@ -49,7 +50,8 @@ void why_try_name(
 	if (line)
 		findings_add(found, severity, NULL, HOSTS_ENTRY_FIX, "%s", line);
 	else if (answer == NAME_WRONG)
-		findings_add(found, severity, NULL, "check /etc/hosts and /etc/resolv.conf",
+		findings_add(found, severity, NULL,
+			dcos_is_here() ? DCOS_ADDRESS_FIX : "check /etc/hosts and /etc/resolv.conf",
 			"this node's resolver gives %s the wrong address %s", name, tried->got);
 	else if (fails && have_resolved)
 		findings_add(found, severity, NULL, NAMES_FAIL_FIX, NAMES_FAIL,

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/* What vipd and vipctl know of dcos-net, which runs beside them on DC/OS (docs/start/migration.md). */
+#include <net/if.h>
+#include <stdbool.h>
+
+/* dcos-l4lb has the routes of its VIPs on this link. */
+#define DCOS_L4LB_LINK "minuteman"
+/* dcos-net answers names at the addresses of this link. */
+#define DCOS_DNS_LINK "spartan"
+
+#define DCOS_ACTIVE_FIX "vipd-migrate take (docs/start/migration.md)"
+#define DCOS_ADDRESS_FIX "vipd-migrate check names the cause, such as a second spelling of the name"
+/* DC/OS overwrites /etc/resolv.conf, and dcos-net cannot forward the names of tasks to vipd. */
+#define DCOS_NAMES_FIX                                                                             \
+	"on DC/OS, dcos-net answers the names: see systemctl status dcos-net, and keep enable_lb " \
+	"true. "                                                                                   \
+	"The names of other services need dns_forward_zones (docs/start/migration.md)"
+
+/* Returns whether this is a node of DC/OS. The links stay while dcos-net is stopped. */
+static inline bool dcos_is_here(void)
+{
+	return if_nametoindex(DCOS_DNS_LINK) || if_nametoindex(DCOS_L4LB_LINK);
+}
