@@ -35,4 +35,6 @@ vipctl = executable('vipctl',
 install_data('vipctl/vipctl.bash', rename: 'vipctl',
   install_dir: get_option('datadir') / 'bash-completion' / 'completions')
 
-install_man('vipctl/vipctl.8', 'vipload/vipload.1')
+install_data('vipd-migrate', install_dir: get_option('sbindir'), install_mode: 'rwxr-xr-x')
+
+install_man('vipctl/vipctl.8', 'vipd-migrate.8', 'vipload/vipload.1')
