@@ -540,6 +540,51 @@ static void test_dcos_is_seen_to_listen_everywhere(void **state)
 	expect(w, "names", SEVERITY_ERROR, "dcos-net cannot start", "resolved = no");
 }
 
+static void test_routes_cannot_be_read(void **state)
+{
+	struct world *w = *state;
+
+	w->f.routes_error = EPERM;
+	expect(w, "overlap", SEVERITY_NOTE, "not known whether a network", "as root");
+}
+
+static void test_addresses_cannot_be_read(void **state)
+{
+	struct world *w = *state;
+
+	w->f.addresses_error = EPERM;
+	w->f.n_addresses = 0;
+	set_part(w->f.status, "node", "{\"address\": \"10.0.0.1\", \"link\": \"eth0\"}");
+	expect(w, "addresses", SEVERITY_NOTE, "not known whether 10.0.0.1", "as root");
+}
+
+static void test_the_firewall_cannot_be_read(void **state)
+{
+	struct world *w = *state;
+
+	w->f.firewall = (struct host_firewall){1, &(struct bridge){"docker0"}};
+	expect(w, "firewall", SEVERITY_NOTE, "not known whether", "as root");
+}
+
+static void test_sockets_cannot_be_read(void **state)
+{
+	struct world *w = *state;
+
+	free(STEAL(w->f.texts[FACT_TCP]));
+	expect(w, "ports", SEVERITY_NOTE, "not known how many", "ss -s");
+}
+
+static void test_no_public_link_is_found(void **state)
+{
+	struct world *w = *state;
+
+	w->f.lacks_public_link = true;
+	checks_run(&w->f, &w->out);
+	assert_int_equal(w->out.worst, SEVERITY_OK);
+	set_part(w->f.config, "close_public", "\"yes\"");
+	expect(w, "link", SEVERITY_NOTE, "closes nothing", "close_public = LINK");
+}
+
 static void test_vip_hides_a_host(void **state)
 {
 	struct world *w = *state;
@@ -874,6 +919,11 @@ int main(void)
 		T(test_dcos_answers_the_names),
 		T(test_a_master_of_dcos_beside_resolved),
 		T(test_dcos_is_seen_to_listen_everywhere),
+		T(test_routes_cannot_be_read),
+		T(test_addresses_cannot_be_read),
+		T(test_the_firewall_cannot_be_read),
+		T(test_sockets_cannot_be_read),
+		T(test_no_public_link_is_found),
 		T(test_vip_hides_a_host),
 		T(test_key_is_missing),
 		T(test_key_has_gone),

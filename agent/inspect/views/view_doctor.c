@@ -125,6 +125,7 @@ void view_doctor(
 	json_object_object_add(o, "forgotten", forgotten_view(d));
 	json_object_object_add(o, "names", names_view(d));
 	json_object_object_add(o, "open_ports", open_ports_view(d));
+	put_string(o, "public_link", d->node.public_link);
 	put_address(o, "address", &d->node.address);
 	put_address(o, "address6", &d->node.address6);
 	put_string(o, "resolved_error", resolved_error(d->resolved));

@@ -340,6 +340,11 @@ void check_ports(const struct facts *f, struct findings *out)
 	if (!f->texts[FACT_PORT_RANGE] || listed_has(f, "ports-short") ||
 		sscanf(f->texts[FACT_PORT_RANGE], "%u %u", &low, &high) != 2 || high < low)
 		return;
+	if (!f->texts[FACT_TCP]) {
+		findings_add(out, SEVERITY_NOTE, "/proc/net/tcp cannot be read", "ss -s counts them",
+			"it is not known how many local ports are used");
+		return;
+	}
 	for (size_t i = 0; i < 2; i++) {
 		size_t n;
 		struct target *list = read_targets(f->texts[tables[i]], low, high, &n);

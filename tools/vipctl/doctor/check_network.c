@@ -20,6 +20,8 @@
 /* VIPs whose way through the firewall is followed: a sample of a larger table. */
 #define FIREWALL_VIPS 100
 
+#define RUN_AS_ROOT "run vipctl doctor as root, and outside any sandbox"
+
 /* linux/if_addr.h, as /proc/net/if_inet6 shows them */
 #define ADDRESS_DAD_FAILED 0x08
 #define ADDRESS_DEPRECATED 0x20
@@ -77,7 +79,11 @@ static void judge_address(const struct facts *f, const char *address, struct fin
 	if (ip_addr_parse(address, &a) < 0)
 		return;
 	flags = a.family == AF_INET6 ? address_flags(f->texts[FACT_IF_INET6], &a) : 0;
-	if (!facts_is_own(f, &a))
+	if (f->addresses_error)
+		findings_add(out, SEVERITY_NOTE, strerror(f->addresses_error), RUN_AS_ROOT,
+			"it is not known whether %s is this node's: the addresses cannot be read",
+			address);
+	else if (!facts_is_own(f, &a))
 		findings_add(out, SEVERITY_ERROR, "no link has it", fix,
 			"%s, the source of connections to VIPs, is not an address of this node: "
 			"the kernel refuses the routes to VIPs",
@@ -175,6 +181,11 @@ void check_firewall(const struct facts *f, struct findings *out)
 
 	if (!f->status)
 		return;
+	if (f->firewall.n_bridges && !f->firewall.iptables && !f->firewall.nftables) {
+		findings_add(out, SEVERITY_NOTE, "iptables-save and nft have failed", RUN_AS_ROOT,
+			"it is not known whether this host's firewall keeps containers from VIPs");
+		return;
+	}
 	for (size_t i = 0; i < n; i += step)
 		if (host_firewall_check(&f->firewall, json_object_array_get_idx(f->table, i),
 			    facts_config(f, "named_range", NULL), out))
@@ -338,7 +349,11 @@ void check_overlap(const struct facts *f, struct findings *out)
 		judge_range(f, &n, out);
 		judge_vips(vips, n_vips, &n, out);
 	}
-	if (get_length(out->list) == before)
+	if (f->routes_error)
+		findings_add(out, SEVERITY_NOTE, strerror(f->routes_error), RUN_AS_ROOT,
+			"it is not known whether a network overlaps with VIPs: the routes cannot "
+			"be read");
+	else if (get_length(out->list) == before)
 		findings_add(
 			out, SEVERITY_OK, NULL, NULL, "no network of this node overlaps with VIPs");
 }

@@ -107,6 +107,7 @@ struct facts {
 	/* {"value", "wanted"} in seconds; NULL: vipd does not set it, or does not run */
 	json_object *idle_timeout;
 	json_object *open_ports; /* of containers, at the public link */
+	bool lacks_public_link;  /* vipd says that it knows no public link. */
 	json_object *resolved_error; /* why vipd cannot tell systemd-resolved; NULL: it can */
 	char *config_error; /* what vipd says about its file, if that cannot be used */
 	bool config_missing; /* the error is that there is no vipd.conf */
@@ -116,6 +117,7 @@ struct facts {
 	char *last_words;   /* of its log */
 	size_t n_addresses;
 	struct ip_addr *addresses; /* of this node */
+	int addresses_error, routes_error; /* Each is the errno of a failed reading, or 0. */
 	size_t n_routes;
 	struct host_route *routes; /* to networks, from all tables */
 	size_t n_peers, n_peers_left_out;

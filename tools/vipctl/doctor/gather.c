@@ -210,6 +210,7 @@ static void ask_daemon(struct facts *f)
 	f->forgotten = json_object_get(get(own, "forgotten"));
 	f->idle_timeout = json_object_get(get(own, "idle_timeout"));
 	f->open_ports = json_object_get(get(own, "open_ports"));
+	f->lacks_public_link = !*get_text(own, "public_link", "not told");
 	f->resolved_error = json_object_get(get(own, "resolved_error"));
 	f->is_elsewhere = probe_is_elsewhere(get(own, "names"));
 	json_object_put(own);
@@ -222,8 +223,10 @@ static void read_addresses(struct facts *f)
 {
 	struct ifaddrs *list;
 
-	if (getifaddrs(&list) < 0)
+	if (getifaddrs(&list) < 0) {
+		f->addresses_error = errno;
 		return;
+	}
 	for (struct ifaddrs *i = list; i; i = i->ifa_next) {
 		struct ip_addr a = i->ifa_addr ? sockaddr_address(i->ifa_addr) : (struct ip_addr){0};
 
@@ -247,9 +250,9 @@ static void add_route(void *userdata, const struct fib_route *fib)
 
 static void read_routes(struct facts *f)
 {
-	(void)fib_each_network_anywhere(AF_INET, add_route, f);
-	if (strcmp(facts_config(f, "ipv6", "yes"), "yes") == 0)
-		(void)fib_each_network_anywhere(AF_INET6, add_route, f);
+	f->routes_error = -fib_each_network_anywhere(AF_INET, add_route, f);
+	if (!f->routes_error && strcmp(facts_config(f, "ipv6", "yes"), "yes") == 0)
+		f->routes_error = -fib_each_network_anywhere(AF_INET6, add_route, f);
 }
 
 /* Only whether it is a key file: no key is kept. */
