@@ -489,12 +489,12 @@ def test_a_pool_in_the_sandboxes(cluster, machine):
     authority.resolve(host, machine.node)
     with machine.path("/etc/ssl/certs/ca-certificates.crt").open("a") as trusted:
         trusted.write(authority.own_certificate.read_text())
-    machine.run("mkdir -m 700 -p /etc/vipd/secrets")
-    shutil.copy(authority.own_certificate, machine.path("/etc/vipd/secrets/own.pem"))
-    machine.run("(umask 077; echo 192.0.2.1 >/run/banned) && ln -s /run/banned /etc/vipd/secrets/banned")
     deny = ["http-request deny if { src -f /etc/vipd/secrets/banned }"]
     configure(machine, f"acme_accept_terms = yes\nacme_directory = {authority.url}\n")
     install(machine, "ingress")
+    assert machine.path("/etc/vipd/secrets").stat().st_mode & 0o777 == 0o700
+    shutil.copy(authority.own_certificate, machine.path("/etc/vipd/secrets/own.pem"))
+    machine.run("(umask 077; echo 192.0.2.1 >/run/banned) && ln -s /run/banned /etc/vipd/secrets/banned")
     link = {"map": [{"hostEq": host, "backend": "web"}, {"pathReg": "^/(a|b)?$", "backend": "web"}]}
     machine.path("/root/lb.json").write_text(json.dumps({"name": "lb", "role": "*", "address": address, "haproxy": {
         "frontends": [{"bindPort": 80, "linkBackend": link, "miscStrs": deny},
