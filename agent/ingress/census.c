@@ -11,6 +11,9 @@ struct census {
 	bool stale;
 	size_t n;
 	struct pool_count *list;
+	/* The first `n_others_paths` paths are those of other nodes. */
+	size_t n_paths, n_others_paths;
+	struct blocked_path *paths;
 };
 
 static void add_pool(void *userdata, const struct pool *p, uint64_t version)
@@ -50,6 +53,30 @@ bool census_holds(const struct census *c, const struct pool_count *pool)
 	return holds(&own, pool);
 }
 
+/* Several pools of a node can have the same server. That node's paths are the last ones. */
+static bool has_path(const struct census *c, const struct blocked_path *p)
+{
+	for (size_t i = c->n_paths; i-- > 0 && ip_addr_equal(&c->paths[i].balancer, &p->balancer);)
+		if (c->paths[i].port == p->port && ip_addr_equal(&c->paths[i].address, &p->address))
+			return true;
+	return false;
+}
+
+static void add_paths(struct census *c, const struct node_report *report, const char *pool)
+{
+	json_object *servers = json_object_object_get(report_pool(report, pool).json, "unreached");
+	struct blocked_path p;
+
+	if (!servers || ip_addr_parse(report->address, &p.balancer) < 0)
+		return;
+	json_object_object_foreach(servers, server, host)
+	{
+		if (endpoint_parse(server, &p.address, &p.port) == 0 &&
+			ip_addr_parse(json_object_get_string(host), &p.host) == 0 && !has_path(c, &p))
+			*ARRAY_ADD(c->paths, c->n_paths) = p;
+	}
+}
+
 static void add_report(struct census *c, const struct node_report *report)
 {
 	const struct liveness *l = cluster_liveness(c->cluster);
@@ -76,6 +103,8 @@ static void add_report(struct census *c, const struct node_report *report)
 			p->failure = failure_of(&said, host);
 		if (n->status == GOSSIP_STATUS_UP && holds(&said, p))
 			p->holder = n->addresses[0];
+		if (n->status == GOSSIP_STATUS_UP)
+			add_paths(c, report, p->name);
 		if (said.certificates && !p->certificates)
 			p->certificates = xstrdup(said.certificates);
 	}
@@ -94,6 +123,8 @@ static void clear(struct census *c)
 	free(c->list);
 	c->list = NULL;
 	c->n = 0;
+	free(STEAL(c->paths));
+	c->n_paths = 0;
 }
 
 static int by_name(const void *a, const void *b)
@@ -111,6 +142,7 @@ const struct pool_count *census_get(struct census *c, size_t *ret_n)
 		for (size_t i = 0; i < reports.n; i++)
 			add_report(c, &reports.list[i]);
 		reports_done(&reports);
+		c->n_others_paths = c->n_paths;
 		if (c->n)
 			qsort(c->list, c->n, sizeof(*c->list), by_name);
 		c->stale = false;
@@ -121,6 +153,18 @@ const struct pool_count *census_get(struct census *c, size_t *ret_n)
 			runs(report_pool(balancer_report(c->balancer), c->list[i].name));
 	*ret_n = c->n;
 	return c->list;
+}
+
+const struct blocked_path *census_blocked_paths(struct census *c, size_t *ret_n)
+{
+	size_t n;
+	const struct pool_count *pools = census_get(c, &n);
+
+	c->n_paths = c->n_others_paths;
+	for (size_t i = 0; i < n; i++)
+		add_paths(c, balancer_report(c->balancer), pools[i].name);
+	*ret_n = c->n_paths;
+	return c->paths;
 }
 
 const char *census_certificates(const struct census *c, const struct pool_count *pool)

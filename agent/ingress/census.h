@@ -17,6 +17,12 @@ struct pool_count {
 	struct ip_addr address, address6; /* its own; AF_UNSPEC: none */
 };
 
+/* HAProxy on the node `balancer` gets no connection to a server on `host` (haproxy/unreached.h). */
+struct blocked_path {
+	struct ip_addr balancer, host, address;
+	uint16_t port;
+};
+
 struct census;
 
 /* All that it is handed must outlive it. */
@@ -33,3 +39,5 @@ char *census_failure(const struct census *c, const struct pool_count *pool);
 char *census_outage(const struct census *c, const struct pool_count *pool);
 /* Whether this node has that address. */
 bool census_holds(const struct census *c, const struct pool_count *pool);
+/* Returns the blocked paths of this node and of all that are up, grouped by balancer. The list is valid until the next call. */
+const struct blocked_path *census_blocked_paths(struct census *c, size_t *ret_n);

@@ -65,6 +65,7 @@ struct instance instance_copy(const struct instance *i)
 		.served = i->served,
 		.served6 = i->served6,
 		.holder = i->holder,
+		.unreached = i->unreached,
 		.leave_at = i->leave_at};
 }
 

@@ -4,6 +4,7 @@
  * a pool that runs on this node, or should. A pool is defined by a JSON document, which has versions. A job (job.h) is
  * one run of the thread that applies these documents to HAProxy. */
 #include "agent/base/util.h"
+#include "agent/ingress/haproxy/unreached.h"
 #include "agent/ingress/pool/pool.h"
 #include "agent/ingress/pool/report.h"
 #include "agent/ingress/pool/rules.h"
@@ -26,6 +27,7 @@ struct instance {
 	json_object *ports; /* The port of each frontend, by its name; NULL if not known yet. */
 	/* The servers and backends that fail on this node (haproxy/faults.h); NULL if not known. */
 	json_object *faults;
+	struct unreached unreached;
 	/* A server that a raw line names is on another machine, and has passed its latest check. */
 	bool has_raw_server;
 	/* The pool's addresses in its latest document. The family of a missing one is AF_UNSPEC. */

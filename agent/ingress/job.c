@@ -296,6 +296,8 @@ static void find_faults(struct job *j)
 		if (p) {
 			i->faults = faults_find(j->settings.folder, p, have, j->tasks);
 			i->has_raw_server = has_raw_server_afar(j, p->name, have);
+			unreached_update(&i->unreached, p->name, have, j->tasks, now_ns());
+			unreached_report(&i->unreached, i->faults);
 			own_certificates_report(&j->settings, p, i->faults);
 			json_object_object_add(i->faults, "sites",
 				own_certificates_of_sites(&j->settings, p, j->tasks));

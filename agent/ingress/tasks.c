@@ -38,6 +38,7 @@ static struct slot slot_of(const struct tasks_input *in, const struct vip *servi
 		.port = task->port,
 		.state = out ? SLOT_OFF : state_of(r),
 		.share = options_or_none(task->options)->weight,
+		.host = task->agent,
 		.cut = r->cut,
 		.away = !out && is_away(in, service, task),
 		.stopgap = r->waived & faults,

@@ -11,6 +11,7 @@
 #include "answer.h"
 #include "client.h"
 #include "distance.h"
+#include "drain_warnings.h"
 #include "host_names.h"
 #include "ipvs/model.h"
 #include "pool_state.h"
@@ -370,6 +371,8 @@ int run_drain(const struct options *o, int argc, char **argv)
 		show(o, drain);
 		fflush(stdout);
 	}
+	if (!status)
+		drain_warn_of_servers(o, drain);
 	ignored = !status && d.cut && seconds_of(drain, "cut_in") < 0;
 	if (ignored)
 		fputs("vipctl: it is drained, but no connection will be cut: vipd on this node or on the "

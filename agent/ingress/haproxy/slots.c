@@ -227,6 +227,20 @@ static void note_raw_server(struct slots *s, char *const *words)
 	*ARRAY_ADD(s->raw, s->n_raw) = raw;
 }
 
+/* The values of srv_check_status after a check that got no connection. */
+enum { CHECK_L4_TIMEOUT = 7, CHECK_L4_ERROR = 8 };
+
+static enum slot_contact contact_of(char *const *words, bool fails)
+{
+	unsigned long check = strtoul(words[STATE_CHECK_STATUS], NULL, 10);
+
+	if (!(strtoul(words[STATE_CHECK_FLAGS], NULL, 10) & CHECK_CONFIGURED))
+		return CONTACT_MADE;
+	if (check == CHECK_L4_TIMEOUT || check == CHECK_L4_ERROR)
+		return fails ? CONTACT_FAILS : CONTACT_UNKNOWN;
+	return check < 2 ? CONTACT_UNKNOWN : CONTACT_MADE;
+}
+
 static bool parse_state_line(struct slots *s, char *line)
 {
 	char *words[STATE_N];
@@ -252,6 +266,7 @@ static bool parse_state_line(struct slots *s, char *line)
 		      : admin & ADMIN_DRAINS    ? SLOT_DRAINS
 						: SLOT_READY;
 	slot->fails = slot->state != SLOT_OFF && strcmp(words[STATE_OPERATION], "0") == 0;
+	slot->contact = contact_of(words, slot->fails);
 	return true;
 }
 

@@ -17,15 +17,24 @@ enum slot_state {
 	SLOT_DRAINS, /* gets only requests with its cookie */
 };
 
+/* What HAProxy's checks say about TCP connections to a server. */
+enum slot_contact {
+	CONTACT_MADE,    /* The last check got a connection, whatever followed; or there are no checks. */
+	CONTACT_UNKNOWN, /* The checks have no result yet, as after a reload. */
+	CONTACT_FAILS,
+};
+
 struct slot {
 	struct ip_addr address;
 	uint16_t port;
 	enum slot_state state;
 	unsigned int n_connections; /* as HAProxy has it */
 	bool fails;                 /* HAProxy's own check */
+	enum slot_contact contact;
 	uint8_t share;              /* of a wish: its option `weight`; 0: none */
 	uint16_t weight, configured_weight; /* as HAProxy has them */
 	/* Of a wish: */
+	struct ip_addr host; /* The task runs on this node. */
 	bool cut;        /* it is off, and its connections end */
 	bool away;       /* its host is silent or its port closed, whatever its state */
 	bool stopgap;    /* it is ready only because no other task does better */

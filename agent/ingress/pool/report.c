@@ -85,6 +85,7 @@ static void tidy_instance(json_object *instance)
 	keep_type(instance, "failing", json_type_array);
 	keep_map(instance, "ports", json_type_int);
 	keep_map(instance, "closed", json_type_string);
+	keep_map(instance, "unreached", json_type_string);
 	keep_map(instance, "down", json_type_string);
 	keep_type(instance, "sites", json_type_object);
 	keep_type(instance, "clients_since", json_type_int);
@@ -217,7 +218,7 @@ char *pool_report_outage(const struct pool_report *p, const char *node)
 	return NULL;
 }
 
-static const char *const fault_keys[] = {"failing", "down", "unchecked", "closed"};
+static const char *const fault_keys[] = {"failing", "unreached", "down", "unchecked", "closed"};
 
 static bool has_faults(json_object *pool)
 {

@@ -11,6 +11,7 @@
  * following members of a pool are missing if all is well:
  *
  *	"failing"       some of the servers that HAProxy cannot reach from this node: ["10.0.0.5:31000"]
+ *	"unreached"     those that seem to work, and have long got no connection, with their hosts: {"10.0.0.5:80": "10.0.0.5"}
  *	"down"          backends and applications without a server that works: {"web": "the name db has no address"}
  *	"unchecked"     the same for those whose first checks have not ended
  *	"incomplete"    true: there are more of these than a report has room for

@@ -55,6 +55,36 @@ static void find_outages(const struct daemon *d, struct problems *to)
 	}
 }
 
+/* A container's address does not tell its host. */
+static const char *server_of(struct problems *to, const struct blocked_path *p)
+{
+	char endpoint[ENDPOINT_STRLEN], host[HOST_STRLEN];
+
+	endpoint_format(&p->address, p->port, endpoint);
+	if (ip_addr_equal(&p->address, &p->host))
+		return problem_copy(to, endpoint);
+	return arena_printf(
+		to->arena, "%s on %s", endpoint, liveness_name(to->hosts, &p->host, 0, host));
+}
+
+static void find_unreached(const struct daemon *d, struct problems *to)
+{
+	size_t n;
+	const struct blocked_path *paths = census_blocked_paths(d->census, &n);
+
+	for (size_t i = 0; i < n;) {
+		const struct ip_addr *balancer = &paths[i].balancer;
+		char address[IP_ADDR_STRLEN];
+		struct problem servers = {0};
+
+		for (; i < n && ip_addr_equal(&paths[i].balancer, balancer); i++)
+			problem_note(to, &servers, server_of(to, &paths[i]));
+		ip_addr_format(balancer, address);
+		problem_add(to, address, "HAProxy on %s cannot connect to %s",
+			problem_name(to, address), problem_names(to, &servers));
+	}
+}
+
 static void find_failing_here(const struct daemon *d, struct problems *to)
 {
 	size_t n;
@@ -181,6 +211,9 @@ const struct problem_kind kinds_of_pools[] = {
 	{"pool-backend-down", "pools", SEVERITY_WARNING, 0, find_outages,
 		"a backend of a pool has no server that works",
 		"vipctl why URL, with a URL of that backend, names what is missing"},
+	{"pool-server-unreached", "pools", SEVERITY_WARNING, 0, find_unreached,
+		"HAProxy cannot connect to a server that seems to work",
+		"look for a firewall between the two hosts, and at the server's load"},
 	{"pool-failing", "pools", SEVERITY_WARNING, PROBLEM_TOLD, find_failing_here,
 		"it does not run a pool as it should",
 		"vipctl pool status NAME; systemctl status vipd-ingress; journalctl -u "

@@ -38,6 +38,8 @@ struct collection {
 	const struct drained *drained; /* whose backends */
 	json_object *list;
 	uint64_t n_connections;
+	size_t n_paths;
+	const struct blocked_path *paths;
 };
 
 /* Whether no backend could take its place, in either family, so that new connections go there all the same. */
@@ -50,6 +52,27 @@ static bool is_used(const struct daemon *d, const struct vip *vip, const struct 
 
 	return dest && dest->weight > 0 &&
 	       !addresses_have(families->hidden, families->n_hidden, &vip->key.address);
+}
+
+/* Lists the VIP's backends that should take over, and to which some HAProxy cannot connect. */
+static json_object *list_unreached(const struct collection *c, const struct vip *vip)
+{
+	json_object *list = json_object_new_array();
+
+	for (size_t i = 0; i < c->n_paths && vip->key.protocol != IPPROTO_UDP; i++) {
+		const struct blocked_path *p = &c->paths[i];
+		const struct vip_backend *b = vip_find_backend(vip, &p->address, p->port);
+		json_object *o;
+
+		if (!b || readiness_drained(checker_readiness(c->daemon->checker), b))
+			continue;
+		o = json_object_new_object();
+		put_address(o, "balancer", &p->balancer);
+		put_address(o, "node", &p->host);
+		put_int(o, "port", p->port);
+		json_object_array_add(list, o);
+	}
+	return list;
 }
 
 static void collect(void *userdata, const struct vip *vip, const struct vip_backend *b)
@@ -74,6 +97,7 @@ static void collect(void *userdata, const struct vip *vip, const struct vip_back
 	put_int(o, "connections", n);
 	put_bool(o, "used", is_used(d, vip, b));
 	put_bool(o, "has_primary", options_or_none(b->options)->primary);
+	json_object_object_add(o, "unreached", list_unreached(c, vip));
 	json_object_array_add(c->list, o);
 }
 
@@ -151,6 +175,7 @@ static json_object *drained_view(
 		drained->address.family ? endpoint_format(&drained->address, drained->port, buf)
 					: NULL);
 	view_put_drained(o, drained, cluster_liveness(d->cluster), node);
+	c.paths = census_blocked_paths(d->census, &c.n_paths);
 	readiness_each_drained(checker_readiness(d->checker), collect, &c);
 	put_int(o, "connections", c.n_connections);
 	json_object_object_add(o, "backends", c.list);

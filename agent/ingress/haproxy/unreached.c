@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/ingress/haproxy/unreached.h"
+
+static bool is_of_pool(const struct slot_group *g, const char *pool)
+{
+	return str_starts_with(g->name, pool) && g->name[strlen(pool)] == '.';
+}
+
+static const struct unreached_server *find_server(const struct unreached *u, const struct slot *s)
+{
+	for (size_t i = 0; i < u->n; i++)
+		if (u->list[i].port == s->port && ip_addr_equal(&u->list[i].address, &s->address))
+			return &u->list[i];
+	return NULL;
+}
+
+/* Returns the server's task if vipd takes it for working. An application's group has another name in HAProxy, so all
+ * groups of the pool are searched. */
+static const struct slot *find_working(
+	const struct slots *tasks, const char *pool, const struct slot *server)
+{
+	for (size_t i = 0; i < tasks->n; i++) {
+		const struct slot_group *g = &tasks->groups[i];
+		const struct slot *task = is_of_pool(g, pool) ? slot_group_find(g, server) : NULL;
+
+		if (task && task->state == SLOT_READY && !task->away && !task->stopgap &&
+			!task->remembered)
+			return task;
+	}
+	return NULL;
+}
+
+/* A reload makes HAProxy forget its checks. That neither begins nor ends a failure. */
+static bool is_suspect(const struct slot *s, const struct unreached *before)
+{
+	if (s->state != SLOT_READY || s->contact == CONTACT_MADE)
+		return false;
+	return s->contact == CONTACT_FAILS || find_server(before, s);
+}
+
+static struct unreached_server next_record(const struct unreached *before, const struct slot *task,
+	enum slot_contact contact, nsec_t now)
+{
+	const struct unreached_server *known = find_server(before, task);
+	struct unreached_server record = {task->address, task->host, task->port, now, now};
+
+	if (known)
+		record = *known;
+	if (contact == CONTACT_FAILS)
+		record.last_failure = now;
+	return record;
+}
+
+void unreached_update(struct unreached *u, const char *pool, const struct slots *have,
+	const struct slots *tasks, nsec_t now)
+{
+	const struct unreached before = *u;
+
+	u->n = 0;
+	for (size_t i = 0; i < have->n; i++) {
+		const struct slot_group *g = &have->groups[i];
+
+		if (!is_of_pool(g, pool))
+			continue;
+		for (size_t k = 0; k < g->n && u->n < UNREACHED_MAX; k++) {
+			const struct slot *s = &g->slots[k], *task;
+
+			/* Several backends can have the same server, as a site and its twin for streams do. */
+			if (!is_suspect(s, &before) || find_server(u, s))
+				continue;
+			task = find_working(tasks, pool, s);
+			if (task)
+				u->list[u->n++] = next_record(&before, task, s->contact, now);
+		}
+	}
+}
+
+void unreached_report(const struct unreached *u, json_object *faults)
+{
+	json_object *servers = json_object_new_object();
+	char endpoint[ENDPOINT_STRLEN], host[IP_ADDR_STRLEN];
+
+	for (const struct unreached_server *s = u->list; s < u->list + u->n; s++)
+		if (s->last_failure - s->first_failure >= UNREACHED_AFTER)
+			json_object_object_add(servers,
+				endpoint_format(&s->address, s->port, endpoint),
+				json_object_new_string(ip_addr_format(&s->host, host)));
+	if (json_object_object_length(servers))
+		json_object_object_add(faults, "unreached", servers);
+	else
+		json_object_put(servers);
+}

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/*
+ * Finds the servers to which HAProxy gets no connection although vipd takes them for working, as behind a firewall.
+ * HAProxy avoids such a server, so nobody misses it until the other servers are gone. The result is only reported,
+ * and has no effect on the choice of backends. The module is pure.
+ */
+#include <json-c/json.h>
+
+#include "agent/base/util.h"
+#include "agent/ingress/haproxy/slots.h"
+
+/* Within this time, vipd itself learns of a server that has stopped, or of a host that has died. */
+#define UNREACHED_AFTER (20 * NSEC_PER_SEC)
+/* A report names at most this many servers of one pool. */
+#define UNREACHED_MAX 20
+
+/* The servers of one pool whose connections fail. Initialize it with zeros. */
+struct unreached {
+	size_t n;
+	struct unreached_server {
+		struct ip_addr address, host;
+		uint16_t port;
+		nsec_t first_failure, last_failure;
+	} list[UNREACHED_MAX];
+};
+
+/* Brings the list up to date. `have` are the servers that HAProxy has, and `tasks` those that it should have. */
+void unreached_update(struct unreached *u, const char *pool, const struct slots *have,
+	const struct slots *tasks, nsec_t now);
+/* Adds "unreached" to the pool's report (pool/report.h), if a server has failed for UNREACHED_AFTER. */
+void unreached_report(const struct unreached *u, json_object *faults);

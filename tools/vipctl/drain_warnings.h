@@ -1,0 +1,9 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/* `vipctl drain` warns if visitors may fail at the server or the node that takes over. */
+#include <json-c/json.h>
+
+#include "tools/vipctl/vipctl.h"
+
+/* Warns of remaining servers to which HAProxy cannot connect. `drain` is an element of GET /v1/drains. */
+void drain_warn_of_servers(const struct options *o, json_object *drain);
