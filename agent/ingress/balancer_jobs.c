@@ -2,10 +2,12 @@
 /* Starts the jobs (job.h), one at a time, and takes their results. While nothing changes, a job compares every few seconds,
  * because HAProxy can be restarted, and people can change it. */
 #include "agent/base/array.h"
+#include "agent/base/items.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 #include "agent/ingress/balancer_parts.h"
 #include "agent/ingress/pool/candidates.h"
+#include "agent/ingress/pool/copies.h"
 #include "agent/ingress/stranded.h"
 #include "agent/ingress/watchdog.h"
 
@@ -191,9 +193,39 @@ static bool is_news(
 
 	return instance_serving(before, proxy) != instance_serving(after, proxy) ||
 	       before->version != after->version ||
+	       !json_object_equal(before->copies, after->copies) ||
 	       before->has_raw_server != after->has_raw_server ||
 	       !is_same_served(&before->served, &after->served) ||
 	       !is_same_served(&before->served6, &after->served6);
+}
+
+/* Returns an array with the copies that the other nodes report for a pool. The caller releases it. */
+static json_object *copies_of_others(const struct balancer *b, const char *pool)
+{
+	CLEANUP(reports_done) struct reports reports = pools_reports(b->facts);
+	json_object *list = json_object_new_array();
+
+	for (size_t i = 0; i < reports.n; i++) {
+		json_object *copies = report_pool(&reports.list[i], pool).copies;
+
+		if (copies && reports.list[i].node != cluster_id(b->cluster))
+			json_object_array_add(list, json_object_get(copies));
+	}
+	return list;
+}
+
+/* If the job has not looked at the copies, the last result holds. */
+static void take_copies(
+	const struct balancer *b, const struct instance *before, struct instance *after)
+{
+	AUTO_JSON json_object *found = STEAL(after->copies), *others = NULL;
+
+	if (!found)
+		found = json_object_get(before->copies);
+	if (!copies_are_all_usable(found))
+		others = copies_of_others(b, after->name);
+	after->copies = copies_follow(
+		found, before->copies, others, addresses_has(b->addresses, &after->address));
 }
 
 /* Moves what the thread has found out into the instances, which nobody changed meanwhile. */
@@ -217,6 +249,7 @@ static void take_results(struct balancer *b, struct job *j)
 			result->faults = STEAL(b->instances[i].faults);
 			result->has_raw_server = b->instances[i].has_raw_server;
 		}
+		take_copies(b, &b->instances[i], result);
 		log_result(&b->instances[i], result);
 		b->needs_another_job |= is_news(b, &b->instances[i], result);
 		result->holder = b->instances[i].holder;

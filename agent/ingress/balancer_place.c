@@ -99,8 +99,8 @@ static void log_hindrance(
 static struct placement decide(const struct round *round, struct instance *i, const struct pool *p)
 {
 	const struct balancer *b = round->balancer;
-	const struct candidates_input in = {
-		cluster_liveness(b->cluster), &round->reports, describe_self(b, i, p)};
+	const struct candidates_input in = {cluster_liveness(b->cluster), &round->reports,
+		describe_self(b, i, p), report_pool(&b->report, p->name).copies};
 	struct pool_view view = {.name = p->name,
 		.count = (size_t)p->count,
 		.has_address = p->address.family,

@@ -19,6 +19,7 @@ void instance_done(struct instance *i)
 	free(i->refusal);
 	json_object_put(i->ports);
 	json_object_put(i->faults);
+	json_object_put(i->copies);
 }
 
 static char *copy_of(const char *text)
@@ -111,6 +112,8 @@ json_object *instance_report(const struct instance *i, enum proxy_state proxy)
 	json_object_object_add(o, "ports", i->text ? json_object_get(i->ports) : NULL);
 	if (i->holder.is_offline)
 		json_object_object_add(o, "offline", json_object_new_boolean(true));
+	if (i->copies)
+		json_object_object_add(o, "copies", json_object_get(i->copies));
 	if (i->faults) {
 		json_object_object_foreach(i->faults, key, value)
 		{

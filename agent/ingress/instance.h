@@ -28,6 +28,8 @@ struct instance {
 	/* The servers and backends that fail on this node (haproxy/faults.h); NULL if not known. */
 	json_object *faults;
 	struct unreached unreached;
+	/* Which of the operator's certificate files this node can use (pool/copies.h); NULL if not known. */
+	json_object *copies;
 	/* A server that a raw line names is on another machine, and has passed its latest check. */
 	bool has_raw_server;
 	/* The pool's addresses in its latest document. The family of a missing one is AF_UNSPEC. */

@@ -299,6 +299,7 @@ static void find_faults(struct job *j)
 			unreached_update(&i->unreached, p->name, have, j->tasks, now_ns());
 			unreached_report(&i->unreached, i->faults);
 			own_certificates_report(&j->settings, p, i->faults);
+			i->copies = own_certificates_copies(&j->settings, p, i->faults);
 			json_object_object_add(i->faults, "sites",
 				own_certificates_of_sites(&j->settings, p, j->tasks));
 		}

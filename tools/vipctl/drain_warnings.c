@@ -2,7 +2,10 @@
 #include "tools/vipctl/drain_warnings.h"
 
 #include "agent/base/util.h"
+#include "agent/ingress/pool/copies.h"
 #include "tools/vipctl/answer.h"
+#include "tools/vipctl/client.h"
+#include "tools/vipctl/expose/exposure.h"
 #include "tools/vipctl/host_names.h"
 #include "tools/vipctl/pool_state.h"
 
@@ -22,5 +25,62 @@ void drain_warn_of_servers(const struct options *o, json_object *drain)
 				host_name_of(o, get_text(path, "balancer", "?")),
 				host_name_of(o, get_text(path, "node", "?")), get_int(path, "port"),
 				get_text(backend, "vip", "?"));
+		}
+}
+
+static bool may_succeed(json_object *instance, json_object *holder)
+{
+	return instance != holder && does_run(instance) && !get_bool(instance, "silent");
+}
+
+static const char *find_lack(json_object *instance, json_object *holder)
+{
+	return copies_find_lack(get(instance, "copies"), get(holder, "copies"));
+}
+
+/* A node with all files gets the address, unless an older release turns that rule off. */
+static bool has_good_successor(json_object *pool, json_object *holder)
+{
+	bool found = false;
+
+	FOR_ITEMS (instance, get(pool, "instances")) {
+		if (!may_succeed(instance, holder))
+			continue;
+		if (!get(instance, "copies"))
+			return false;
+		found |= !find_lack(instance, holder);
+	}
+	return found;
+}
+
+static void warn_of_pool(const struct options *o, json_object *pool, json_object *holder)
+{
+	if (has_good_successor(pool, holder))
+		return;
+	FOR_ITEMS (instance, get(pool, "instances")) {
+		const char *file = find_lack(instance, holder);
+
+		if (file && may_succeed(instance, holder))
+			tell_lines("warning: the address %s may move to %s, which has no usable "
+				   "/etc/vipd/secrets%s. Copy that file there, or its sites fail.",
+				get_text(holder, "holds", "?"),
+				host_name_of(o, get_text(instance, "address", "?")),
+				strchrnul(file, '/'));
+	}
+}
+
+void drain_warn_of_successors(const struct options *o, const char *node)
+{
+	AUTO_JSON json_object *status = *node ? NULL : client_get(o->socket, "/v1/status", "");
+	AUTO_JSON json_object *pools = client_get(o->socket, "/v1/pools", "");
+
+	node = get_main_address(get(status, "node"), node);
+	FOR_ITEMS (pool, pools)
+		FOR_ITEMS (instance, get(pool, "instances")) {
+			bool is_meant = is_same_address(node, get_text(instance, "address", "")) ||
+					is_same_address(node, get_text(instance, "external", "-"));
+
+			if (is_meant && get(instance, "holds"))
+				warn_of_pool(o, pool, instance);
 		}
 }

@@ -362,6 +362,7 @@ int run_drain(const struct options *o, int argc, char **argv)
 
 	if (!status) {
 		tell_closing(o->socket, d.target, false);
+		drain_warn_of_successors(o, d.target);
 		status = change(o, "drain", &d, &what);
 	}
 	if (!status)

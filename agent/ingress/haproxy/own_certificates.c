@@ -20,6 +20,7 @@
 #include "agent/ingress/haproxy/crt_list.h"
 #include "agent/ingress/haproxy/folder.h"
 #include "agent/ingress/haproxy/spares.h"
+#include "agent/ingress/pool/copies.h"
 #include "agent/ingress/pool/report.h"
 
 #define SECRET "$SECRETS/"
@@ -616,6 +617,42 @@ void own_certificates_report(
 					xstrdup("no certificate of its frontend is for this name"));
 		}
 	}
+}
+
+/* A file that is fit has replaced its copy, which then needs no second examination. */
+static bool has_usable_copy(const struct haproxy_settings *settings, const struct pool *p,
+	const struct own *own, bool is_fit)
+{
+	AUTO_FREE char *copy = copy_of(settings, p, own), *text = file_content(copy);
+	AUTO_FREE char *flaw = NULL;
+	struct validity v;
+
+	if (!text)
+		return false;
+	if (own->kind == OWN_AUTHORITY) {
+		AUTO_FREE char *stand_in = file_content(settings->certificate);
+
+		return !str_equal(text, stand_in);
+	}
+	if (!is_fit)
+		flaw = find_flaw(p, own, text, &v);
+	return !flaw;
+}
+
+json_object *own_certificates_copies(
+	const struct haproxy_settings *settings, const struct pool *p, json_object *faults)
+{
+	bool all_fit = !json_object_object_get(faults, "unfit");
+	json_object *copies = json_object_new_object();
+	size_t n;
+	AUTO_FREE struct own *list = list_own(p, &n);
+
+	for (size_t i = 0; i < n && i < REPORT_SITES_MAX; i++) {
+		bool is_usable = has_usable_copy(settings, p, &list[i], all_fit);
+
+		copies_set(copies, list[i].name, is_usable ? COPY_USABLE : COPY_MISSING);
+	}
+	return copies;
 }
 
 /* ---- which certificate each site has ---- */

@@ -22,6 +22,10 @@ uint64_t own_certificates_checksum(const struct haproxy_settings *settings, cons
 /* Adds "unfit" and "expiring" to the pool's report (pool/report.h): what is wrong, by file or host name. */
 void own_certificates_report(
 	const struct haproxy_settings *settings, const struct pool *p, json_object *faults);
+/* Returns COPY_USABLE or COPY_MISSING for each file that the pool names (pool/copies.h). `faults` has the result of
+ * own_certificates_report(). The caller releases the object. */
+json_object *own_certificates_copies(
+	const struct haproxy_settings *settings, const struct pool *p, json_object *faults);
 /* Returns the member "sites" of the pool's report: the certificate of each host name, whether it is the operator's or
  * an ordered one. The caller releases the object. */
 json_object *own_certificates_of_sites(

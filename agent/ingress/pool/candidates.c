@@ -3,6 +3,7 @@
 
 #include "agent/base/array.h"
 #include "agent/base/items.h"
+#include "agent/ingress/pool/copies.h"
 
 static enum presence presence_of(
 	const struct liveness *l, const struct overlay_node *node, const struct node_report *report)
@@ -44,14 +45,37 @@ static struct candidate describe(const struct liveness *l, const struct overlay_
 		.clients_since_ms = said.clients_since};
 }
 
+static bool is_serving(const struct candidate *c)
+{
+	return c->presence == PRESENCE_UP && !c->remote && serving_works(c->serving);
+}
+
+/* Element i of `copies` belongs to candidate i. */
+static void mark_lacking(struct candidate *list, json_object *const *copies, size_t n)
+{
+	/* An older release would wait for a node that waits for it. While it serves the pool, no node ranks lower. */
+	for (size_t i = 0; i < n; i++)
+		if (is_serving(&list[i]) && !copies[i])
+			return;
+	for (size_t k = 0; k < n; k++) {
+		/* The holder's copies also count while it is slow. Otherwise that would raise the rank of the others. */
+		if (!is_serving(&list[k]) || !(list[k].ready || list[k].holds_address))
+			continue;
+		for (size_t i = 0; i < n; i++)
+			list[i].lacks_certificate |= copies_find_lack(copies[i], copies[k]) != NULL;
+	}
+}
+
 struct candidate *candidates_list(
 	const struct candidates_input *in, const struct pool *p, size_t *ret_n)
 {
 	struct candidate *list = xcalloc(in->reports->n + 1, sizeof(*list));
+	AUTO_FREE json_object **copies = xcalloc(in->reports->n + 1, sizeof(json_object *));
 	bool by_lot = false;
 	size_t n = 1;
 
 	list[0] = in->self;
+	copies[0] = in->own_copies;
 	for (size_t i = 0; i < in->reports->n; i++) {
 		const struct node_report *r = &in->reports->list[i];
 		const struct overlay_node *node = liveness_get(in->liveness, r->node);
@@ -59,6 +83,7 @@ struct candidate *candidates_list(
 		if (r->node == in->self.node || !node || !can_run(r, p))
 			continue;
 		list[n] = describe(in->liveness, node, r, p);
+		copies[n] = report_pool(r, p->name).copies;
 		/* A holder of 0.3.0 or earlier does not know which of two has taken over. */
 		by_lot |= list[n].holds_address && list[n].presence == PRESENCE_UP &&
 			  !json_object_object_get(report_pool(r, p->name).json, "clients_since");
@@ -66,6 +91,8 @@ struct candidate *candidates_list(
 	}
 	for (size_t i = 0; i < n && by_lot; i++)
 		list[i].clients_since_ms = 0;
+	if (p->address.family)
+		mark_lacking(list, copies, n);
 	*ret_n = n;
 	return list;
 }

@@ -11,7 +11,8 @@
 struct candidates_input {
 	const struct liveness *liveness;
 	const struct reports *reports;
-	struct candidate self; /* The caller describes this node here. */
+	struct candidate self;   /* The caller describes this node here. */
+	json_object *own_copies; /* This node has reported these states of copies.h; may be NULL. */
 };
 
 /* Returns the nodes that can run the pool, with this node first, as the `list` of struct pool_view. Caller frees. */

@@ -89,6 +89,7 @@ static void tidy_instance(json_object *instance)
 	keep_map(instance, "down", json_type_string);
 	keep_type(instance, "sites", json_type_object);
 	keep_type(instance, "clients_since", json_type_int);
+	keep_map(instance, "copies", json_type_string);
 	keep_map(instance, "unfit", json_type_string);
 	keep_map(instance, "unchecked", json_type_string);
 	for (size_t i = 0; i < ARRAY_SIZE(report_address_keys); i++) {
@@ -168,6 +169,7 @@ struct pool_report pool_report_read(json_object *json)
 		.clients_since =
 			json_object_get_uint64(json_object_object_get(json, "clients_since")),
 		.down = json_object_object_get(json, "down"),
+		.copies = json_object_object_get(json, "copies"),
 		.error = get_text(json, "error"),
 		.certificates = get_text(json, "certificates")};
 
@@ -247,17 +249,26 @@ static json_object *find_longest(json_object *pools)
 	return longest;
 }
 
-void report_shorten(json_object *json, size_t max)
+/* Removes a member from one pool after the other, until the report is short enough. */
+static void drop_member(json_object *json, const char *key, size_t max)
 {
-	json_object *pools = json_object_object_get(json, "pools"), *pool;
+	json_object *pools = json_object_object_get(json, "pools");
 
 	json_object_object_foreach(pools, name, instance)
 	{
 		(void)name;
 		if (strlen(json_object_to_json_string(json)) <= max)
 			return;
-		json_object_object_del(instance, "sites");
+		json_object_object_del(instance, key);
 	}
+}
+
+void report_shorten(json_object *json, size_t max)
+{
+	json_object *pools = json_object_object_get(json, "pools"), *pool;
+
+	drop_member(json, "sites", max);
+	drop_member(json, "copies", max);
 	while (strlen(json_object_to_json_string(json)) > max && (pool = find_longest(pools))) {
 		for (size_t i = 0; i < ARRAY_SIZE(fault_keys); i++)
 			json_object_object_del(pool, fault_keys[i]);

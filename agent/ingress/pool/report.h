@@ -30,6 +30,8 @@
  * "sites" has the certificate of each host name with TLS: {"example.com": {"issuer": "NAME", "expires": SECONDS SINCE 1970}}; null:
  * it is not known. Releases up to 0.5.0 do not say it.
  *
+ * "copies" says which of the operator's certificate files the node can use (copies.h). Releases up to 0.7.0 do not say it.
+ *
  * "selects_vips": true, beside "role", says that the node can run a pool whose services name VIPs.
  * "own" has the addresses of the host itself, without those of pools. Releases up to 0.4.0 do not say it.
  * "drained": true, beside "role", says that an operator has drained the whole node.
@@ -88,7 +90,8 @@ struct pool_report {
 	enum serving serving;
 	uint64_t version, next;
 	const char *error, *certificates;
-	json_object *down; /* The backends without a working server; NULL if there are none. */
+	json_object *down;   /* The backends without a working server; NULL if there are none. */
+	json_object *copies; /* The states of copies.h; NULL if the node does not report them. */
 	/* The pool's address if the node has it. Otherwise the family is AF_UNSPEC. */
 	struct ip_addr holds;
 	uint64_t clients_since;
@@ -113,7 +116,7 @@ struct node_report {
  * type are removed. */
 struct node_report report_read(uint64_t node, json_object *json);
 void report_done(struct node_report *r);
-/* Shortens a report to at most `max` bytes of text. It removes the "sites" first, and then the lists of faults,
+/* Shortens a report to at most `max` bytes of text. It removes "sites" and "copies" first, and then the lists of faults,
  * beginning with the pool whose report is longest. */
 void report_shorten(json_object *json, size_t max);
 /* Returns the part of a node's report about one pool. The result is valid as long as `r`, which may be NULL. */

@@ -111,6 +111,7 @@ enum serving pool_rules_serving(struct own_pool own)
 enum node_rank {
 	RANK_SERVES,
 	RANK_LACKS_PORT,
+	RANK_LACKS_CERTIFICATE,
 	RANK_DRAINED,
 	RANK_LEAVING,
 	RANK_HANGS,
@@ -126,6 +127,8 @@ static enum node_rank rank_if_near(const struct candidate *c)
 		return RANK_HANGS;
 	if (c->leaving || c->drained)
 		return c->leaving ? RANK_LEAVING : RANK_DRAINED;
+	if (c->lacks_certificate)
+		return RANK_LACKS_CERTIFICATE;
 	return c->serving == SERVING_PARTLY ? RANK_LACKS_PORT : RANK_SERVES;
 }
 

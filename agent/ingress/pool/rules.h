@@ -138,6 +138,8 @@ struct candidate {
 	bool ready;
 	/* The node runs an older release, which takes SERVING_PARTLY and SERVING_HANGS for failures. */
 	bool knows_no_ranks;
+	/* The node has no usable copy of a certificate file that another node has, and no excuse (copies.h). */
+	bool lacks_certificate;
 	bool holds_address;
 	/* When the first client came to the address on this node, in ms since 1970; 0 if none has. Of two holders, the
 	 * one with the later time has taken over. */
