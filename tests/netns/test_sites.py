@@ -221,8 +221,13 @@ def test_a_backend_with_tls_is_verified(sites):
     said = sites.expose(*site, "--backend-tls=capture.internal", "--backend-ca=typo.pem", status=1)
     assert "typo.pem: No such file" in said
     sites.expose("web:8080", "later.example.com")
-    wait_until(lambda: "checks of all its servers fail" in sites.vipctl("why", "https://tls.example.com", status=1),
-               "HAProxy refuses the backend without its authority", 30)
+    cause = "cannot verify the servers without /etc/vipd/secrets/typo.pem: No such file"
+
+    def names_the_file():
+        said = sites.vipctl("why", "https://tls.example.com", status=1)
+        assert cause in said and "name and port" not in said and "cannot reach" not in said, said
+        return cause in sites.vipctl("status", status=1)
+    wait_until(names_the_file, "HAProxy refuses the backend without its authority", 30)
     sites.expose(*site, "--backend-tls=other.internal", "--backend-ca=root.pem", status=1)
     assert "GET" not in sites.apps["tls"].output()
     sites.expose(*site, "--backend-tls=capture.internal", "--backend-ca=/etc/vipd/secrets/root.pem")

@@ -3,6 +3,7 @@
 
 #include "agent/base/prefix.h"
 #include "agent/base/util.h"
+#include "agent/ingress/pool/copies.h"
 
 static const char *const state_names[] = {[POOL_STATE_UNKNOWN] = "unknown",
 	[POOL_STATE_STARTS] = "starts",
@@ -216,6 +217,20 @@ char *pool_report_outage(const struct pool_report *p, const char *node)
 	{
 		return xasprintf("%s %s on %s: %s", *name == '/' ? "application" : "backend", name,
 			node, json_object_get_string(why));
+	}
+	return NULL;
+}
+
+const char *pool_report_lack(const struct pool_report *p, const char *file)
+{
+	json_object *unfit = json_object_object_get(p->json, "unfit");
+
+	if (!file || !unfit || !copies_lack(p->copies, file))
+		return NULL;
+	json_object_object_foreach(unfit, path, why)
+	{
+		if (str_ends_with(path, strchrnul(file, '/')))
+			return json_object_get_string(why);
 	}
 	return NULL;
 }

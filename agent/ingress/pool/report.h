@@ -102,6 +102,10 @@ struct pool_report pool_report_read(json_object *json);
  * if the pool does not run. Caller frees. */
 char *pool_report_outage(const struct pool_report *p, const char *node);
 
+/* Returns why the node has no usable copy of "$SECRETS/FILE". Returns NULL if it has one, if it does not say, or if
+ * `file` is NULL. */
+const char *pool_report_lack(const struct pool_report *p, const char *file);
+
 struct node_report {
 	uint64_t node;
 	json_object *json;                     /* The whole report, which owns the strings below. */

@@ -60,6 +60,9 @@ static void add_rule(
 	site->ends_tls |= pool_ends_tls(f);
 	if (b && b->own_certificate)
 		site->certificate = copy(l, b->own_certificate);
+	for (struct site_target *t = site->targets; t; t = t->next)
+		if (b && b->authority && str_equal(t->backend, backend))
+			t->authority = copy(l, b->authority);
 }
 
 static void add_frontend(struct listing *l, const struct pool_frontend *f)

@@ -15,6 +15,8 @@ struct site_target {
 	const char *backend; /* The reports of load balancers call the target by this name. */
 	/* This VIP has all servers of the target. Its family is AF_UNSPEC if no VIP does. */
 	struct service_key service;
+	/* This file has the CA of the target's servers, such as "$SECRETS/ca.pem". It may be NULL. */
+	const char *authority;
 };
 
 struct site {

@@ -111,11 +111,17 @@ static struct fault check_target(
 	const struct vip *vip = table ? vip_table_find(table, &t->service) : NULL;
 	AUTO_STANDING struct standing *s = vip ? standing_new_for_pool(in->vips, vip) : NULL;
 	const char *down = json_object_get_string(member(n, "down", t->backend));
+	const char *lack = pool_report_lack(&n->report, t->authority);
 
 	if (s && s->verdict >= VERDICT_FAILING)
 		return (struct fault){down ? VERDICT_DOWN : s->verdict,
 			TEXT(in, "its service is %s: %s", verdict_text(s->verdict),
 				standing_words(s).text)};
+	if (down && lack)
+		return (struct fault){VERDICT_DOWN,
+			TEXT(in, "%s cannot verify the servers without /etc/vipd/secrets%s: %s",
+				n->host, strchrnul(t->authority, '/'), lack),
+			SITE_FIX_AUTHORITY};
 	if (down)
 		return (struct fault){VERDICT_DOWN, TEXT(in, "on %s, %s", n->host, down)};
 	/* These requests may all have been for one broken page, so the site is not called down. */

@@ -17,6 +17,9 @@
 #include "agent/inspect/sites/list.h"
 #include "agent/inspect/standing/standing.h"
 
+#define SITE_FIX_AUTHORITY \
+	"put the certificate of the servers' CA into that file; vipd then loads it"
+
 /* This describes a node that may run the pool, with what it reports about the pool. */
 struct site_node {
 	const char *host; /* Texts call the node by this name. */

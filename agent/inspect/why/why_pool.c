@@ -4,6 +4,7 @@
 #include "agent/base/items.h"
 #include "agent/base/util.h"
 #include "agent/ingress/pool/report.h"
+#include "agent/inspect/sites/verdict.h"
 
 static const char *text_of(json_object *o, const char *key)
 {
@@ -43,12 +44,18 @@ static void check_instance(struct findings *steps, const struct pool_question *q
 	char host[HOST_STRLEN];
 	const char *node = why_instance_host(q->hosts, instance, host);
 	const char *down = fault_of(instance, "down", q), *closed = fault_of(instance, "closed", q);
+	const struct pool_report report = pool_report_read(instance);
+	const char *lack = pool_report_lack(&report, q->authority);
 
 	if (closed && q->needs_own_port)
 		findings_add(steps, SEVERITY_ERROR, NULL,
 			"free the port, or give the application another one",
 			"HAProxy on %s cannot open %s", node, closed);
-	if (down)
+	if (down && lack)
+		findings_add(steps, s, NULL, SITE_FIX_AUTHORITY,
+			"HAProxy on %s cannot verify the servers without /etc/vipd/secrets%s: %s",
+			node, strchrnul(q->authority, '/'), lack);
+	else if (down)
 		findings_add(steps, s, NULL,
 			"check the target's name and port, and that this node can reach it",
 			"HAProxy on %s has no working server for %s: %s", node, q->backend, down);

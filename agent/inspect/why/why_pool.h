@@ -20,7 +20,8 @@ struct pool_question {
 	const char *backend;    /* The backend has a name like "web" or "/my/app:0". */
 	/* If this is set, HAProxy must also have opened the application's own port. */
 	bool needs_own_port;
-	struct ip_addr node; /* The client connects to this address. AF_UNSPEC means any node. */
+	struct ip_addr node;   /* The client connects to this address. AF_UNSPEC means any node. */
+	const char *authority; /* This file has the CA of the backend's servers. It may be NULL. */
 };
 
 /* Adds a step to the explanation for each node where clients fail. The step is an error, or a

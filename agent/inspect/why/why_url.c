@@ -432,7 +432,11 @@ static const char *failing_at(struct walk *w, const char *endpoint)
 {
 	FOR_ITEMS (instance, w->instances) {
 		json_object *list = json_object_object_get(instance, "failing");
+		const struct pool_report report = pool_report_read(instance);
 
+		/* Without the CA's file all checks fail, and a later step says so. */
+		if (pool_report_lack(&report, w->authority))
+			continue;
 		for (size_t k = 0; list && k < json_object_array_length(list); k++)
 			if (strcmp(str_or(json_object_get_string(
 						  json_object_array_get_idx(list, k)),
@@ -518,6 +522,7 @@ void walk_check_servers(struct walk *w, const struct place *p, const struct pool
 	size_t n_usable = 0, n = 0;
 	bool names_tasks = false;
 
+	w->authority = b->authority;
 	begin_check(w, "task");
 	for (size_t i = 0; i < b->n_services; i++) {
 		const struct pool_endpoint *e = b->services[i].endpoint;
@@ -547,7 +552,8 @@ void walk_check_servers(struct walk *w, const struct place *p, const struct pool
 			"no running task matches backend %s", b->name);
 	else
 		why_check_balancers(
-			&w->steps, &(struct pool_question){w->in->liveness, w->instances, b->name, false, w->node});
+			&w->steps, &(struct pool_question){w->in->liveness, w->instances, b->name, false, w->node, b->authority});
+	w->authority = NULL;
 }
 
 /* Labels of the service's tasks that vipd has not followed. */

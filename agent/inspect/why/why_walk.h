@@ -35,6 +35,8 @@ struct walk {
 	struct ip_addr node;
 	struct findings steps;
 	json_object *request; /* vipctl should send this request as a test. It may be NULL. */
+	/* This file has the CA of the servers that are being checked. It may be NULL. */
+	const char *authority;
 };
 
 /* `pools` is what GET /v1/pools answers. */
