@@ -297,6 +297,29 @@ static void show_causes(const char *label, json_object *problems, const char *ke
 		}
 }
 
+/* The parts of the status line, in their order. */
+enum line_part { PART_FAILURES, PART_WARNINGS, PART_NOTES };
+
+static enum line_part part_of(json_object *problem)
+{
+	if (get_bool(problem, "connections_fail"))
+		return PART_FAILURES;
+	return str_equal(get_text(problem, "severity", ""), "note") ? PART_NOTES : PART_WARNINGS;
+}
+
+/* The causes follow the status line, which leaves the notes out if connections fail. */
+static void show_own_causes(json_object *problems, bool connections_fail)
+{
+	enum line_part last = connections_fail ? PART_WARNINGS : PART_NOTES;
+	AUTO_JSON json_object *sorted = json_object_new_array();
+
+	for (enum line_part part = PART_FAILURES; part <= last; part++)
+		FOR_ITEMS (p, problems)
+			if (part_of(p) == part)
+				json_object_array_add(sorted, json_object_get(p));
+	show_causes("Cause", sorted, "evidence");
+}
+
 static void show_cluster(json_object *cluster)
 {
 	bool well = get_int(cluster, "ok") == get_int(cluster, "nodes");
@@ -419,7 +442,7 @@ static int show_status(json_object *status)
 	fputs(style_begin(style), stdout);
 	text_wrap(stdout, get_text(status, "summary", "?"), 0);
 	fputs(style_end(style), stdout);
-	show_causes("Cause", get(get(status, "problems"), "list"), "evidence");
+	show_own_causes(get(get(status, "problems"), "list"), judge_status(status));
 	printf("vipd      %s, pid %" PRId64 ", up %s\n", get_text(status, "version", "?"),
 		get_int(status, "pid"), time_text(get_seconds(status, "uptime"), uptime));
 	printf("Node      %s%s%s on %s\n", get_text(node, "address", "no IPv4 address"),
