@@ -28,6 +28,7 @@ vipctl = executable('vipctl',
   'vipctl/expose/exposure.c', 'vipctl/expose/exposure_options.c', 'vipctl/pool_state.c', 'vipctl/trial_request.c', 'vipctl/drain_warnings.c',
   'vipctl/vipctl_goodbye.c', 'vipctl/vipctl_join.c', 'vipctl/vipctl_table.c', 'vipctl/vipctl_tasks.c',
   'vipctl/vipctl_top.c', 'vipctl/vipctl_watch.c', 'vipctl/vipctl_why.c',
+  'vipctl/why/identity.c', 'vipctl/why/visitor.c',
   'vipctl/why/name.c', 'vipctl/why/request.c', 'vipctl/why/show.c', 'vipctl/why/visit.c', version_commit, for_sanitizer,
   dependencies: [dep_vipctl, dep_service, dep_ingress],
   install: true)

@@ -80,6 +80,7 @@ static void add_trials(const struct options *o, json_object *list, const char *n
 
 		findings_init(&found);
 		why_try_name(json_object_array_get_idx(list, i), get(own, "names"), &tried, &found);
+		why_try_identity(o->socket, json_object_array_get_idx(list, i), &found);
 		why_try_request(o->socket, json_object_array_get_idx(list, i), &found);
 		why_try_visit(json_object_array_get_idx(list, i), &found);
 		found.check = "answer";

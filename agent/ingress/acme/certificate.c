@@ -233,6 +233,26 @@ char *certificate_say_date(const char *words, int64_t when)
 	return xasprintf("%s%s", words, date);
 }
 
+void certificate_fingerprint(const uint8_t *der, size_t n, char ret[static FINGERPRINT_STRLEN])
+{
+	uint8_t hash[crypto_hash_sha256_BYTES];
+
+	crypto_hash_sha256(hash, der, n);
+	sodium_bin2hex(ret, FINGERPRINT_STRLEN, hash, FINGERPRINT_STRLEN / 2);
+}
+
+static void put_fingerprint(json_object *o, gnutls_x509_crt_t c)
+{
+	char text[FINGERPRINT_STRLEN];
+	gnutls_datum_t der;
+
+	if (gnutls_x509_crt_export2(c, GNUTLS_X509_FMT_DER, &der) < 0)
+		return;
+	certificate_fingerprint(der.data, der.size, text);
+	gnutls_free(der.data);
+	json_object_object_add(o, "sha256", json_object_new_string(text));
+}
+
 /* The common name alone can say little: "R11". */
 static json_object *describe(gnutls_x509_crt_t c, struct chain chain)
 {
@@ -252,6 +272,7 @@ static json_object *describe(gnutls_x509_crt_t c, struct chain chain)
 	json_object_object_add(o, "issuer",
 		json_object_new_string(gnutls_x509_crt_check_issuer(c, c) ? CERTIFICATE_SELF_SIGNED : issuer));
 	json_object_object_add(o, "expires", json_object_new_int64(chain.until && chain.until < until ? chain.until : until));
+	put_fingerprint(o, c);
 	return o;
 }
 

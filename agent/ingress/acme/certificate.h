@@ -3,6 +3,7 @@
 /* Certificates as text: what is in them, and what their files are called. Pure. */
 #include <json-c/json.h>
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 /* HAProxy's runtime socket takes 16 kB in one command. */
@@ -33,8 +34,12 @@ bool certificate_loses_issuer(const char *old, const char *new);
 /* Why clients would refuse the chain in this text; NULL: it has none, or a good one. Caller frees. */
 char *certificate_check_chain(const char *text, int64_t now);
 
+#define FINGERPRINT_STRLEN 17
+/* Writes the first 16 hexadecimal digits of the SHA-256 of a certificate in DER. */
+void certificate_fingerprint(const uint8_t *der, size_t n, char ret[static FINGERPRINT_STRLEN]);
+
 #define CERTIFICATE_SELF_SIGNED "self-signed"
-/* Adds {"issuer": "Let's Encrypt R11", "expires": 1742529989} to an object, under each name of the text's first certificate, and
+/* Adds {"issuer": "Let's Encrypt R11", "expires": 1742529989, "sha256": FINGERPRINT} to an object, under each name of the text's first certificate, and
  * under "". Keys that exist stay. */
 void certificate_index(const char *text, json_object *index);
 /* The words, and "2025-03-21 04:06 UTC". Caller frees. */

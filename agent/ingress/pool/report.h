@@ -28,7 +28,7 @@
  *	"no_authority"  true: the node orders no certificates, so $AUTOCERT is self-signed
  *
  * "sites" has the certificate of each host name with TLS: {"example.com": {"issuer": "NAME", "expires": SECONDS SINCE 1970}}; null:
- * it is not known. Releases up to 0.5.0 do not say it.
+ * it is not known. Releases up to 0.5.0 do not say it. Those after 0.7.0 add its fingerprint as "sha256".
  *
  * "copies" says which of the operator's certificate files the node can use (copies.h). Releases up to 0.7.0 do not say it.
  *
@@ -54,7 +54,7 @@
 #include "ipvs/model.h"
 
 /* The most "sites" that a report lists for each pool. Their certificates are read every few seconds, and this many fill
- * a third of a report. */
+ * almost half of a report. */
 #define REPORT_SITES_MAX 200
 /* The middle of the error "port 80 is that of pool NAME", for a port that another pool has. */
 #define POOL_PORT_TAKEN " is that of pool "

@@ -822,6 +822,23 @@ static bool speaks_http2(const struct pool_backend *b)
 	return options && (strstr(options, "proto h2") || strstr(options, "check-alpn h2"));
 }
 
+/* Adds the addresses that the instance's host itself has. */
+static void add_host_addresses(const struct walk *w, json_object *instance, json_object *list)
+{
+	const struct overlay_node *n;
+	char text[IP_ADDR_STRLEN];
+	struct ip_addr a;
+
+	if (ip_addr_parse(str_or(text_of(instance, "address"), ""), &a) < 0)
+		return;
+	put_append(list, ip_addr_format(&a, text));
+	n = w->in->liveness ? liveness_find(w->in->liveness, &a) : NULL;
+	for (size_t i = 0; n && i < n->n_addresses; i++)
+		put_append(list, ip_addr_format(&n->addresses[i], text));
+	for (size_t i = 0; w->in->node && node_owns(w->in->node, &a) && i < w->in->node->n_own; i++)
+		put_append(list, ip_addr_format(&w->in->node->own[i], text));
+}
+
 /* Where a site's name may lead; the best address comes first. */
 static json_object *addresses_of(const struct walk *w, const struct place *p)
 {
@@ -833,21 +850,82 @@ static json_object *addresses_of(const struct walk *w, const struct place *p)
 	if (p->pool->address6.family)
 		put_append(list, ip_addr_format(&p->pool->address6, text));
 	FOR_ITEMS (instance, instances_of(p)) {
-		const struct overlay_node *n;
 		struct ip_addr a;
 
 		if (ip_addr_parse(str_or(text_of(instance, "external"), ""), &a) == 0)
 			put_append(list, ip_addr_format(&a, text));
-		if (ip_addr_parse(str_or(text_of(instance, "address"), ""), &a) < 0)
-			continue;
-		put_append(list, ip_addr_format(&a, text));
-		n = w->in->liveness ? liveness_find(w->in->liveness, &a) : NULL;
-		for (size_t i = 0; n && i < n->n_addresses; i++)
-			put_append(list, ip_addr_format(&n->addresses[i], text));
-		for (size_t i = 0; w->in->node && node_owns(w->in->node, &a) && i < w->in->node->n_own; i++)
-			put_append(list, ip_addr_format(&w->in->node->own[i], text));
+		add_host_addresses(w, instance, list);
 	}
 	return list;
+}
+
+static const char *first_certificate(const struct pool_frontend *f)
+{
+	return f->n_certificates ? f->certificates[0] : "$AUTOCERT";
+}
+
+/* A report has one certificate for each name. HAProxy may show another one if the pool leaves it a choice. */
+static bool is_certificate_certain(const struct place *p, json_object *instance)
+{
+	const struct pool_haproxy *h = p->pool->haproxy;
+	const char *first = first_certificate(frontend_of(p));
+
+	for (const struct pool_frontend *f = h->frontends; f < h->frontends + h->n_frontends; f++)
+		if (pool_ends_tls(f) && (f->n_certificates > 1 || !str_equal(first_certificate(f), first)))
+			return false;
+	if (pool_has_own_certificate(frontend_of(p)))
+		return true;
+	for (size_t i = 0; i < h->n_backends; i++)
+		if (h->backends[i].own_certificate)
+			return false;
+	/* HAProxy reads a frontend's file in place, so it may have loaded an unfit one. */
+	return !json_object_object_get(instance, "unfit");
+}
+
+/* Whether the frontend on this instance should answer at an address of its host. */
+static bool listens_at(const struct place *p, json_object *instance, const char *address)
+{
+	struct ip_addr a;
+
+	if (ip_addr_parse(address, &a) < 0 || !pool_addresses_clash(frontend_of(p)->address, address))
+		return false;
+	return !is_own(p->pool, &a) || is_at(instance, "holds", &a) || is_at(instance, "holds6", &a);
+}
+
+/* Adds {"node", "site", "sha256"} under each address at which this instance ends TLS for the host name. A node's external
+ * address may be that of a load balancer with its own certificate, so it counts only if the host has it. */
+static void expect_certificate(struct walk *w, const struct place *p, json_object *instance,
+	const char *host, json_object *to)
+{
+	AUTO_JSON json_object *addresses = json_object_new_array(), *expected = json_object_new_object();
+	json_object *sites = json_object_object_get(instance, "sites");
+	const char *site = host, *fingerprint;
+
+	if (!json_object_object_get(sites, site))
+		site = arena_printf(w->arena, "*%s", strchrnul(host, '.'));
+	fingerprint = text_of(json_object_object_get(sites, site), "sha256");
+	if (!fingerprint || !runs(instance) || str_equal(text_of(instance, "silent"), "true") ||
+		!is_certificate_certain(p, instance))
+		return;
+	put_string(expected, "node", host_of(w, instance));
+	put_string(expected, "site", site);
+	put_string(expected, "sha256", fingerprint);
+	add_host_addresses(w, instance, addresses);
+	for (size_t i = 0; i < ARRAY_SIZE(report_address_keys); i++)
+		if (text_of(instance, report_address_keys[i].holds))
+			put_append(addresses, text_of(instance, report_address_keys[i].holds));
+	FOR_ITEMS (address, addresses)
+		if (listens_at(p, instance, json_object_get_string(address)))
+			json_object_object_add(to, json_object_get_string(address), json_object_get(expected));
+}
+
+static json_object *expected_certificates(struct walk *w, const struct place *p, const char *host)
+{
+	json_object *by_address = json_object_new_object();
+
+	FOR_ITEMS (instance, instances_of(p))
+		expect_certificate(w, p, instance, host, by_address);
+	return by_address;
 }
 
 /* Whether the URL's visitors arrive at this node. */
@@ -888,6 +966,8 @@ static void propose_request(struct walk *w, const struct place *p, const struct 
 		return;
 	put_string(w->request, "host", r->host);
 	json_object_object_add(w->request, "addresses", addresses_of(w, p));
+	if (r->tls)
+		json_object_object_add(w->request, "certificates", expected_certificates(w, p, r->host));
 }
 
 static void follow(struct walk *w, const struct place *p, const struct request *r)
@@ -927,6 +1007,7 @@ static void follow(struct walk *w, const struct place *p, const struct request *
 	b = name ? pool_find_backend(p->pool->haproxy, name) : NULL;
 	if (b && b->moved_to) {
 		step(w, SEVERITY_OK, NULL, "the client is sent to https://%s%s", b->moved_to, r->path);
+		propose_request(w, p, r, b);
 	} else if (b && b->redirect_to_https && !r->tls && f->protocol == POOL_HTTP) {
 		follow_redirect(w, r);
 	} else if (b) {

@@ -14,7 +14,7 @@ void why_try_request(const char *socket, json_object *o, struct findings *found)
 	AUTO_FREE char *text = NULL;
 	enum trial_outcome outcome;
 
-	if (!request.url || !get_bool(o, "ok"))
+	if (!request.url || !get_bool(o, "ok") || found->worst == SEVERITY_ERROR)
 		return;
 	request.allowance = distance_allowance(socket);
 	outcome = trial_request_send(&request, &text);

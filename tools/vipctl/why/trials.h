@@ -13,6 +13,9 @@
 void why_try_name(
 	json_object *o, json_object *names, struct name_facts *tried, struct findings *found);
 
+/* Tests whether it is the pool's HAProxy that answers at a URL with TLS. Call it before
+ * why_try_request(), which would blame the application for another program's answer. */
+void why_try_identity(const char *socket, json_object *o, struct findings *found);
 /* Sends a request to a URL in which the daemon has found no fault. Only that shows whether the
  * application answers. */
 void why_try_request(const char *socket, json_object *o, struct findings *found);

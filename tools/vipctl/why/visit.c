@@ -9,56 +9,12 @@
 #include "agent/ingress/acme/certificate.h"
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/why/trials.h"
+#include "tools/vipctl/why/visitor.h"
 
-#define LOOK_UP_SECONDS 2
-#define CONNECT_SECONDS 3
-#define HANDSHAKE_SECONDS 10
 #define FIX_CERTIFICATE \
 	"vipctl expose lists the certificates; vipctl doctor --all names their faults"
 
-/* Connects to the request's port at this address. A socket, or -1. */
-static int connect_to(const char *text, json_object *request, int seconds)
-{
-	const struct timeval patience = {seconds};
-	struct sockaddr_storage peer;
-	struct ip_addr address;
-	socklen_t length;
-	int fd;
-
-	if (ip_addr_parse(text, &address) < 0)
-		return -1;
-	length = sockaddr_make(&address, (uint16_t)get_int(request, "port"), &peer);
-	fd = socket(address.family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	if (fd >= 0 && (setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof(patience)) < 0 ||
-			       connect(fd, (struct sockaddr *)&peer, length) < 0)) {
-		close(fd);
-		return -1;
-	}
-	return fd;
-}
-
 /* ---- the name ---- */
-
-/* As getaddrinfo(), but EAI_INPROGRESS if that takes too long. vipctl asks about one name only, so a second call gets the same
- * answer. All is static, because the look-up may still run when vipctl ends. */
-static int look_up(const char *host, const struct addrinfo **ret)
-{
-	static const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
-	static struct gaicb request = {.ar_request = &hints};
-	static int refusal;
-	int error;
-
-	if (!request.ar_name) {
-		request.ar_name = xstrdup(host);
-		refusal = getaddrinfo_a(GAI_NOWAIT, (struct gaicb *[]){&request}, 1, NULL);
-		if (!refusal)
-			(void)gai_suspend((const struct gaicb *[]){&request}, 1,
-				&(struct timespec){LOOK_UP_SECONDS});
-	}
-	error = refusal ?: gai_error(&request);
-	*ret = error ? NULL : request.ar_result;
-	return error;
-}
 
 static bool is_among(json_object *texts, const char *wanted)
 {
@@ -73,7 +29,7 @@ static void try_address(
 	const char *host, const char *address, json_object *request, struct findings *found)
 {
 	bool is_tried = str_equal(address, get_text(request, "address", ""));
-	AUTO_CLOSE int fd = is_tried ? -1 : connect_to(address, request, CONNECT_SECONDS);
+	AUTO_CLOSE int fd = is_tried ? -1 : visitor_connect(address, request, CONNECT_SECONDS);
 
 	if (is_tried || fd >= 0)
 		findings_add(found, SEVERITY_OK, NULL, NULL, "%s resolves to %s", host, address);
@@ -95,7 +51,7 @@ static void check_name(const char *host, json_object *request, struct findings *
 			  "or NAT stands in front",
 			first);
 	const struct addrinfo *list;
-	int error = look_up(host, &list);
+	int error = visitor_look_up(host, &list);
 
 	found->check = "dns";
 	if (error == EAI_NONAME || error == EAI_NODATA)
@@ -147,64 +103,32 @@ static void judge_certificate(
 			found, SEVERITY_OK, NULL, NULL, "the certificate is trusted until %s", end);
 }
 
-/* False: the server has shown none. */
-static bool check_session(gnutls_session_t session, const char *host, struct findings *found)
+static void check_certificate(json_object *request, const char *site, struct findings *found)
 {
-	unsigned int n = 0, flaws = 0;
-	const gnutls_datum_t *chain =
-		gnutls_handshake(session) == 0 ? gnutls_certificate_get_peers(session, &n) : NULL;
-	gnutls_x509_crt_t c;
-	bool is_shown;
-
-	gnutls_x509_crt_init(&c);
-	is_shown = n > 0 && gnutls_x509_crt_import(c, chain, GNUTLS_X509_FMT_DER) == 0;
-	if (is_shown)
-		judge_certificate(c,
-			gnutls_certificate_verify_peers2(session, &flaws) == 0 && !flaws, host,
-			found);
-	gnutls_x509_crt_deinit(c);
-	return is_shown;
-}
-
-static void check_certificate(json_object *request, const char *host, struct findings *found)
-{
-	const char *authorities = getenv("SSL_CERT_FILE");
+	AUTO_FREE char *host = visitor_host(site);
 	AUTO_CLOSE int fd =
-		connect_to(get_text(request, "address", ""), request, HANDSHAKE_SECONDS);
-	gnutls_certificate_credentials_t trust;
-	gnutls_session_t session;
+		visitor_connect(get_text(request, "address", ""), request, HANDSHAKE_SECONDS);
+	struct shown_certificate shown;
 
-	if (gnutls_certificate_allocate_credentials(&trust) < 0 ||
-		gnutls_init(&session, GNUTLS_CLIENT | GNUTLS_NO_SIGNAL) < 0)
-		abort(); /* out of memory */
-	if (authorities)
-		gnutls_certificate_set_x509_trust_file(trust, authorities, GNUTLS_X509_FMT_PEM);
-	else
-		gnutls_certificate_set_x509_system_trust(trust);
-	gnutls_set_default_priority(session);
-	gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, trust);
-	gnutls_server_name_set(session, GNUTLS_NAME_DNS, host, strlen(host));
-	gnutls_handshake_set_timeout(session, HANDSHAKE_SECONDS * 1000);
-	gnutls_transport_set_int(session, fd);
 	found->check = "https";
-	if (fd < 0 || !check_session(session, host, found))
+	if (!visitor_get_certificate(fd, site, &shown)) {
 		findings_add(found, SEVERITY_NOTE, NULL, NULL,
 			"this host gets no certificate to verify");
-	gnutls_deinit(session);
-	gnutls_certificate_free_credentials(trust);
+		return;
+	}
+	judge_certificate(shown.certificate, shown.is_trusted, host, found);
+	gnutls_x509_crt_deinit(shown.certificate);
 }
 
 void why_try_visit(json_object *o, struct findings *found)
 {
 	json_object *request = get(o, "request");
 	const char *site = get_text(request, "host", NULL);
-	AUTO_FREE char *host = NULL;
 
 	if (!site || !get_bool(o, "ok") || found->worst == SEVERITY_ERROR)
 		return;
-	host = *site == '*' ? xasprintf("vipctl%s", site + 1) : xstrdup(site);
 	if (*site != '*' && get_length(get(request, "addresses")))
-		check_name(host, request, found);
+		check_name(site, request, found);
 	if (str_starts_with(get_text(request, "url", ""), "https:"))
-		check_certificate(request, host, found);
+		check_certificate(request, site, found);
 }

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/* These are the steps by which `vipctl why` reaches a site as a visitor does. `request` is the member of that name in the
+ * daemon's answer, and gives the port. */
+#include <gnutls/x509.h>
+#include <netdb.h>
+
+#include "agent/ingress/acme/certificate.h"
+
+#define CONNECT_SECONDS 3
+#define HANDSHAKE_SECONDS 10
+
+/* Returns a host name that the site serves, also if it is a wildcard. The caller frees it. */
+char *visitor_host(const char *site);
+/* Works like getaddrinfo(), but returns EAI_INPROGRESS if that takes too long. vipctl asks about one name only, so a second
+ * call gets the same answer. */
+int visitor_look_up(const char *host, const struct addrinfo **ret);
+/* Returns a socket that is connected to the address `text`, or -1. */
+int visitor_connect(const char *text, json_object *request, int seconds);
+
+struct shown_certificate {
+	gnutls_x509_crt_t certificate; /* The caller frees it with gnutls_x509_crt_deinit(). */
+	char fingerprint[FINGERPRINT_STRLEN];
+	bool is_trusted;
+};
+/* Makes a TLS handshake for the site. Returns false if `fd` is -1, or if the server shows no certificate. */
+bool visitor_get_certificate(int fd, const char *site, struct shown_certificate *ret);
