@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Which certificate a site's visitors get when several are for its name. The authority is out of reach."""
 import contextlib
+import hashlib
 import json
 import os
 import socket
@@ -84,6 +85,10 @@ def test_each_name_gets_its_own(sites):
     serve(sites, "create", {rsa: "rsa.pem", twin: "a.pem", auto: None, late: None, WILD: "wild.pem"})
     wait_served(sites, expected)
     wait_until(lambda: reported(sites, "sites").get(rsa, {}).get("issuer") == "by RSA", "the report agrees")
+    digests = {host: hashlib.sha256(ssl.PEM_cert_to_DER_cert(expected.get(host, wild))).hexdigest()[:16]
+               for host in (rsa, twin, auto, late, WILD)}
+    wait_until(lambda: {host: c["sha256"] for host, c in reported(sites, "sites").items()} == digests,
+               "so do the fingerprints, which why compares")
 
 
 @pytest.mark.long

@@ -92,6 +92,8 @@ unit_tests = {
   'grant': dep_balancer,
   'traefik': dep_balancer,
   'placement': dep_balancer,
+  'pool_copies': dep_balancer,
+  'pool_unreached': dep_balancer,
   'pool_leftovers': dep_balancer,
   'pool_reports': dep_balancer,
   'pool_tasks': dep_mesos,
