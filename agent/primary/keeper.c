@@ -48,6 +48,7 @@ struct own {
 	struct service_key server;
 	uint64_t serial; /* of the last attempt that the watch has taken */
 	struct primary_watch watch;
+	bool is_full;
 };
 
 struct keeper {
@@ -370,6 +371,7 @@ static void take_attempt(const struct keeper *k, struct own *own, const struct p
 		.late = a->late};
 	attempt.socket = socket_of(a, own->watch.standby_socket, attempt.built_in, s->closed);
 	own->serial = a->serial;
+	own->is_full = a->full_for >= PRIMARY_FULL_AFTER;
 	if (own->watch.standby_socket == OFFERED_SOME_SOCKET)
 		own->watch.standby_socket = attempt.socket;
 	primary_watch_take(&own->watch, r->record, &r->view, s, &attempt);
@@ -418,6 +420,7 @@ static void step_own(struct keeper *k, struct name *n, size_t i)
 			   own->watch.last.answer == ANSWER_UNSURE);
 	words = (struct primary_words){.behind = own->watch.behind,
 		.unclear = primary_is_unclear(&own->watch),
+		.full = own->is_full,
 		.astray = primary_is_served(r.outcome.state) && r.outcome.holder &&
 			  !r.outcome.holder->down &&
 			  (in_doubt || primary_may_follow_another(&own->watch, &n->record, &r.view,

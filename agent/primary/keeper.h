@@ -15,6 +15,9 @@
 #include "agent/readiness/checker.h"
 #include "agent/sources/services/services.h"
 
+/* A server counts as full when it has had no free connection slot for this long. A burst of clients ends sooner. */
+#define PRIMARY_FULL_AFTER (30 * NSEC_PER_SEC)
+
 struct keeper;
 
 /* All arguments must outlive the keeper. */

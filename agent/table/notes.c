@@ -21,7 +21,7 @@ static bool words_equal(const struct primary_words *a, const struct primary_word
 {
 	return a->shaky == b->shaky && a->standby == b->standby && a->reign == b->reign &&
 	       a->behind == b->behind && a->astray == b->astray && a->replaced == b->replaced &&
-	       a->unclear == b->unclear && a->old == b->old;
+	       a->unclear == b->unclear && a->full == b->full && a->old == b->old;
 }
 
 const char *notes_objection(const struct backend_notes *n)

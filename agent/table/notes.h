@@ -23,6 +23,7 @@ struct primary_words {
 	/* The server has missed writes of the holder, and has not followed a primary since. */
 	bool behind;
 	bool unclear; /* The server's check has told no role for a while. */
+	bool full;    /* The server has had no free connection slot for PRIMARY_FULL_AFTER. */
 	bool astray;  /* The holder works, but this standby might be following another server. */
 	/* Nodes of earlier releases do not know the record of holders (primary/record.h). They choose the server with
 	 * the highest `reign`, which is 0 if the server does not have the name. */

@@ -7,9 +7,13 @@ static void find_troubles(const struct daemon *d, struct problems *to)
 	const struct problems *all = problems_tally(d, to)->of_primaries;
 
 	for (size_t i = 0, n = 0; i < all->n; i++)
-		if (all->list[i].kind == to->kind && n++ < PROBLEM_OBJECTS_MAX)
-			problem_add(to, all->list[i].objects[0], "%s", all->list[i].text)->fix =
-				all->list[i].fix;
+		if (all->list[i].kind == to->kind && n++ < PROBLEM_OBJECTS_MAX) {
+			struct problem *p =
+				problem_add(to, all->list[i].objects[0], "%s", all->list[i].text);
+
+			p->fix = all->list[i].fix;
+			p->quote = all->list[i].quote;
+		}
 }
 
 const struct problem_kind kinds_of_primaries[] = {
@@ -23,6 +27,8 @@ const struct problem_kind kinds_of_primaries[] = {
 		"vipd cannot know who is the primary", "vipctl primary NAME"},
 	{"primary-slow", "vips", SEVERITY_ERROR, PROBLEM_FAILS | PROBLEM_NO_EVENT, find_troubles,
 		"the check of a primary gives no answer within 2 s", "vipctl primary NAME"},
+	{"primary-full", "vips", SEVERITY_ERROR, PROBLEM_FAILS | PROBLEM_NO_EVENT, find_troubles,
+		"a primary has no free connection slot", "vipctl primary NAME"},
 	{"primary-not-followed", "vips", SEVERITY_WARNING, PROBLEM_NO_EVENT, find_troubles,
 		"a standby does not follow its primary", "vipctl primary NAME"},
 	{"primary-unclear", "vips", SEVERITY_WARNING, PROBLEM_NO_EVENT, find_troubles,

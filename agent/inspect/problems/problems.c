@@ -46,6 +46,13 @@ struct problems problems_find_rest(const struct daemon *d, const struct vip_tall
 	return find(d, vips, PROBLEM_TOLD | PROBLEM_NO_EVENT, 0);
 }
 
+void problems_show_quotes(struct problems *p)
+{
+	for (size_t i = 0; i < p->n; i++)
+		if (p->list[i].quote)
+			p->list[i].evidence = p->list[i].quote;
+}
+
 void problems_done(struct problems *p)
 {
 	overlay_snapshot_free(p->overlay);

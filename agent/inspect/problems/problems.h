@@ -50,6 +50,8 @@ struct problem {
 	const struct problem_kind *kind;
 	const char *text;
 	const char *evidence; /* The evidence gives details for the text, or is NULL. */
+	/* The quote has the output of a check, or is NULL. Only problems_show_quotes() makes it visible. */
+	const char *quote;
 	const char *fix;
 	/* The problem concerns `n_all` objects, of which `objects` names `n_objects`. */
 	size_t n_objects, n_all;
@@ -107,6 +109,8 @@ struct problems problems_find_with(const struct daemon *d, const struct vip_tall
 struct problems problems_find_told(const struct daemon *d, bool slow);
 /* Finds the kinds that have neither PROBLEM_TOLD nor PROBLEM_NO_EVENT. */
 struct problems problems_find_rest(const struct daemon *d, const struct vip_tally *vips);
+/* Makes each quote the evidence of its problem. A check's output may have a secret, so this is not for the HTTP port. */
+void problems_show_quotes(struct problems *p);
 void problems_done(struct problems *p);
 #define AUTO_PROBLEMS CLEANUP(problems_done)
 

@@ -127,10 +127,12 @@ static void note_text(struct round *to, struct problem *group, struct standing *
 static void note_trouble(struct round *to, const struct standing *s)
 {
 	AUTO_FREE char *name = view_vip_short_text(s->vip);
+	struct problem *p;
 
 	to->texts.kind = problems_find_kind(s->trouble.id);
-	problem_add(&to->texts, name, "%s %s", name, s->trouble.text)->fix =
-		problem_copy(&to->texts, s->trouble.fix);
+	p = problem_add(&to->texts, name, "%s %s", name, s->trouble.text);
+	p->fix = problem_copy(&to->texts, s->trouble.fix);
+	p->quote = problem_copy(&to->texts, s->trouble.quote);
 }
 
 /* `six` is its twin; NULL: it has none. Returns its verdict. */

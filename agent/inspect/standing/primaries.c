@@ -8,6 +8,7 @@
 
 _Static_assert(HOSTS_STALE_AFTER / NSEC_PER_SEC == 30, "the words name this time");
 _Static_assert(PRIMARY_WAIT / NSEC_PER_SEC == 30, "and this one");
+_Static_assert(PRIMARY_FULL_AFTER / NSEC_PER_SEC == 30, "and this one");
 
 struct telling {
 	const struct why_input *in;
@@ -21,6 +22,7 @@ void primary_trouble_done(struct primary_trouble *t)
 {
 	free(t->text);
 	free(t->fix);
+	free(t->quote);
 }
 
 const char *why_primary_bar(enum primary_standing standing)
@@ -42,6 +44,29 @@ static const struct primary_words *words_of(
 	const struct primary_report *r, const struct primary_server *s)
 {
 	return &notes_or_none(backend_of(r, s)->notes)->primary;
+}
+
+/* Returns NULL if the server's check has no output. */
+static char *quote_check(const struct telling *t, const struct primary_server *s)
+{
+	AUTO_FREE char *said = services_problem(t->in->services, backend_of(t->r, s));
+	char server[HOST_STRLEN];
+
+	liveness_name(t->in->liveness, &s->id.address, s->id.port, server);
+	return said ? xasprintf("the check of %s says: %s", server, said) : NULL;
+}
+
+/* The trouble's text gets the quote only for a trusted reader. */
+static struct primary_trouble with_quote(
+	const struct telling *t, const struct primary_server *s, struct primary_trouble trouble)
+{
+	trouble.quote = quote_check(t, s);
+	if (trouble.quote && t->in->trusted) {
+		AUTO_FREE char *plain = trouble.text;
+
+		trouble.text = xasprintf("%s; %s", plain, trouble.quote);
+	}
+	return trouble;
 }
 
 /* Its address, and its port if another server has the same address. */
@@ -172,6 +197,7 @@ static struct primary_trouble tell_missing(const struct telling *t)
 		trouble.fix =
 			xstrdup("remove the cause of that failure, which vipctl primary shows. The "
 				"server may be well, and keeps its open connections");
+		trouble.quote = quote_check(t, holder);
 	} else if (holder && (holder->closed || words_of(t->r, holder)->standby)) {
 		trouble.text =
 			xasprintf("has no primary, so connections are refused: the primary %s %s",
@@ -247,7 +273,7 @@ static struct primary_trouble tell_warning(const struct telling *t)
 			continue;
 		liveness_name(t->in->liveness, &s->id.address, s->id.port, server);
 		if (words_of(t->r, s)->unclear)
-			return tell_unclear(t, server);
+			return with_quote(t, s, tell_unclear(t, server));
 		if (words_of(t->r, s)->behind)
 			return tell_behind(t, server);
 	}
@@ -262,6 +288,16 @@ static struct primary_trouble tell_slow(const struct telling *t)
 			  "promoted",
 			t->holder),
 		xstrdup("look at that server and at the load of its host. " PROMOTE)};
+}
+
+static struct primary_trouble tell_full(const struct telling *t)
+{
+	return (struct primary_trouble){"primary-full",
+		xasprintf("refuses new clients: its primary %s has had no free connection slot for "
+			  "30 s or more",
+			t->holder),
+		xstrdup("find the clients that hold the connections, or raise the server's limit. "
+			"The server keeps the name, and open connections go on")};
 }
 
 static struct primary_trouble tell(const struct telling *t)
@@ -281,6 +317,8 @@ static struct primary_trouble tell(const struct telling *t)
 					   "connections. " PROMOTE)};
 	switch (o->state) {
 	case PRIMARY_SERVED:
+		if (o->holder && !o->holder->unwatched && words_of(t->r, o->holder)->full)
+			return with_quote(t, o->holder, tell_full(t));
 		return t->r->slow ? tell_slow(t) : tell_warning(t);
 	case PRIMARY_DOUBLED:
 		return tell_doubled(t);

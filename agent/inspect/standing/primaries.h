@@ -13,6 +13,8 @@ struct primary_trouble {
 	char *text;
 	char *fix;       /* The fix tells the operator how to end the trouble. */
 	bool is_warning; /* The name works despite the trouble. */
+	/* The quote has the output of the check behind the trouble, or is NULL. It may have a secret. */
+	char *quote;
 };
 void primary_trouble_done(struct primary_trouble *t);
 

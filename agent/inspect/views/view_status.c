@@ -470,12 +470,14 @@ static json_object *sites_view(const struct daemon *d)
 	return all;
 }
 
-static char *status_text(struct daemon *d, const struct vip_tally *vips)
+static char *status_text(struct daemon *d, const struct vip_tally *vips, bool trusted)
 {
 	json_object *o = json_object_new_object();
 	AUTO_PROBLEMS struct problems problems = problems_find_with(d, vips);
 	CLEANUP(others_done) struct others others = others_find(d);
 
+	if (trusted)
+		problems_show_quotes(&problems);
 	summary_put(o, d, &problems);
 	json_object_object_add(o, "cluster", others_to_json(&others));
 	put_string(o, "version", version_text);
@@ -507,5 +509,5 @@ void view_status(
 	const struct vip_tally *vips = survey_get(d->survey, request, reply);
 
 	if (vips)
-		reply->body = status_text(d, vips);
+		reply->body = status_text(d, vips, !request->looking);
 }

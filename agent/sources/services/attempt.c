@@ -36,6 +36,9 @@
 	"status=$?; "                                                                    \
 	"printf %s \"$text\"; exit $status"
 
+/* The line that tell_full() of database.sh prints. */
+#define FULL_LINE "slots=full\n"
+
 struct attempt {
 	sd_event_source *io, *timer;
 	int fd;
@@ -51,6 +54,7 @@ struct attempt {
 	uint64_t run;
 	uint64_t input; /* the digest of a database's input; 0 for other checks */
 	struct evidence *evidence;
+	bool found_full;
 	int status; /* of HTTP, or of a process that has ended in time; else 0 */
 	enum answer failure; /* what a problem means */
 	const char *failed; /* before anything could be waited for */
@@ -315,14 +319,18 @@ static void on_ended(void *userdata, const struct process_result *result)
 {
 	struct attempt *a = userdata;
 	size_t n_run = strncmp(result->output, "run=", 4) == 0 ? strcspn(result->output, "\n") : 0;
+	const char *said = result->output + n_run;
 	char text[PROBLEM_MAX];
 
+	a->found_full = a->input && strncmp(said, FULL_LINE, strlen(FULL_LINE)) == 0;
+	if (a->found_full)
+		said += strlen(FULL_LINE);
 	if (a->input)
 		a->evidence = evidence_parse(result->output, result->n_output, a->input);
 	if (n_run > 4)
 		a->run = checksum_add(CHECKSUM_START, result->output, n_run);
 	if (result->status != 0 && !*summarize(result->errors, text) &&
-		!*summarize(result->output + n_run, text))
+		!*summarize(said, text))
 		snprintf(text, sizeof(text), "the command ended with status %d", result->status);
 	if (result->status == ATTEMPT_STATUS_UNSURE)
 		a->failure = ANSWER_UNSURE;
@@ -385,6 +393,11 @@ static int ask_database(struct attempt *a, sd_event *loop, const char *check)
 struct evidence *attempt_take_evidence(struct attempt *a)
 {
 	return STEAL(a->evidence);
+}
+
+bool attempt_found_full(const struct attempt *a)
+{
+	return a->found_full;
 }
 
 bool attempt_knows_standby(const char *check)

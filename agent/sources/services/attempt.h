@@ -62,6 +62,8 @@ struct attempt *attempt_start(sd_event *loop, const char *check,
 struct attempt *attempt_cancel(struct attempt *a); /* takes NULL; returns NULL */
 /* Within done(): hands over the evidence for a database's answer (evidence.h). NULL: there is none. */
 struct evidence *attempt_take_evidence(struct attempt *a);
+/* Within done(): whether a database has said that it has reached its limit for the connections of all users. */
+bool attempt_found_full(const struct attempt *a);
 
 /* Whether a check (may be NULL) is sure to give ANSWER_STANDBY for a standby: those of database.h are. */
 bool attempt_knows_standby(const char *check);

@@ -8,6 +8,7 @@
 #   set_KEY       each line of that file
 #   host, port    where to ask
 #   address       the backend's, as clients use it
+#   other_port    not empty: clients use another port than the check, such as that of a pooler
 #   own           not empty: the server is a process of this host
 #   elsewhere     not empty: the backend has `address`
 #   primary       not empty: the service has `primary`; else it is a name for reads
@@ -16,7 +17,8 @@
 # With "passes" and "standby", a check also tells its evidence (evidence.h). That must have all values on which the answer
 # depends: vipd does not run the check again while they stay the same.
 #
-# Passwords go to the clients by the environment. Some servers translate their errors, so only codes count.
+# Passwords go to the clients by the environment. Some servers translate their errors, so only codes decide
+# the answer.
 # shellcheck disable=SC2154 # the variables above
 # shellcheck disable=SC2317 # checks, sessions and evidence are called by name
 
@@ -32,6 +34,8 @@ detached() { say "$@"; exit 176; }
 unreadable() { if [ -n "$primary" ]; then detached "$@"; else broken "$@"; fi; }
 # Comes before the answer, with a text that changes with each start of the server, and only then.
 tell_run() { [ -z "$1" ] || say "run=$1"; }
+# Comes in place of tell_run if the server has reached its limit for all users. A pooler may serve new clients all the same.
+tell_full() { [ -n "$other_port" ] || say 'slots=full'; }
 # tell_evidence CLIENT QUESTION END KEYS REPLY: a check sets $evidence to a function that calls this for each question.
 # CLIENT is the end of the name of a function session_..., and its arguments.
 tell_evidence() { printf '\000%s' "$@"; }
@@ -73,6 +77,9 @@ postgres_refused() {
 		broken "the connection leads to no PostgreSQL: $why" ;;
 	esac
 	case " $why " in
+	*'too many clients already'* | *'remaining connection slots are reserved'* | *'(max_client_conn)'*)
+		tell_full
+		unsure "$why" ;;
 	*'no password supplied'*) no_login "role $PGUSER needs a password: set user and password in $file" ;;
 	*pg_hba.conf*) no_login "allow it in pg_hba.conf: role $PGUSER, database $PGDATABASE, server at $PGHOST" ;;
 	*[!a-zA-Z]"$PGUSER"[!a-zA-Z]* | *'authentication failed'*) ;;
@@ -291,7 +298,7 @@ ask_redis() {
 	case $value:$said in
 	master:*) ;;
 	slave:*) redis_replica ;;
-	*'max number of clients'*) busy='Redis has no free connection slot' ;;
+	*'max number of clients'*) tell_full && busy='Redis has no free connection slot' ;;
 	:BUSY*) busy='Redis is busy with a script' ;;
 	*NOAUTH*) refusal="set the right user and password for Redis in $file" ;;
 	*NOPERM*) refusal="give user ${set_user:-default} of Redis the rights +info +ping" ;;
@@ -456,7 +463,8 @@ ask_mysql() {
 	case ${error:-$said} in
 	*--connect-expired-password*) no_login "the password of $user has expired" ;;
 	'ERROR 1226 '*max_q*) no_login "$user has used up max_queries_per_hour; remove that limit" ;;
-	'ERROR 1040 '* | *': 1040 - '* | 'ERROR 1203 '* | 'ERROR 1226 '*) unsure 'the server has no free connection slot' ;;
+	'ERROR 1040 '* | *': 1040 - '*) tell_full && unsure 'the server has no free connection slot' ;;
+	'ERROR 1203 '* | 'ERROR 1226 '*) unsure "the user $user has reached its own limit of connections" ;;
 	'ERROR 1045 '* | 'ERROR 1698 '* | 'ERROR 1130 '* | *': 1130 - '*)
 		no_login "create the user $user, or set user and password in $file" ;;
 	# An expired password, a locked account, or one that must use TLS.

@@ -199,6 +199,7 @@ static void put_server(
 	put(in, "host", *set_host ? set_host : ip_addr_format(&host, text));
 	put(in, "port", number);
 	put(in, "address", ip_addr_format(&t->addresses[0], text));
+	put(in, "other_port", port != t->port ? "yes" : "");
 	put(in, "own", own ? "yes" : "");
 	put(in, "elsewhere", t->elsewhere ? "yes" : "");
 }

@@ -225,7 +225,8 @@ void own_services_set_primary(
 
 	if (!w->old && w->reign == now->reign && w->replaced == now->replaced &&
 		w->behind == now->behind && w->astray == now->astray &&
-		w->unclear == now->unclear && service->standby_socket == standby_socket)
+		w->unclear == now->unclear && w->full == now->full &&
+		service->standby_socket == standby_socket)
 		return;
 	*w = *now;
 	service->standby_socket = standby_socket;

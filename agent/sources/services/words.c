@@ -24,6 +24,8 @@ void words_write(FILE *f, const struct backend_options *options, const struct pr
 		fputs(" astray=yes", f);
 	if (w->unclear)
 		fputs(" unclear=yes", f);
+	if (w->full)
+		fputs(" full=yes", f);
 	fputc('\n', f);
 }
 
@@ -35,6 +37,7 @@ struct primary_words words_read(const char *line)
 		.behind = strstr(line, " behind=yes"),
 		.astray = strstr(line, " astray=yes"),
 		.unclear = strstr(line, " unclear=yes"),
+		.full = strstr(line, " full=yes"),
 		.replaced = strstr(line, " replaced=yes")};
 
 	w.shaky = strstr(line, w.old ? " shaky=yes" : " says=shaky");
