@@ -49,7 +49,8 @@ def test_status_has_a_note_for_a_day(node):
     assert start(node) == STARTED
     crash(node)
     wait_shown(node, {"vipd-crashed"})
-    assert node.vipctl("status", json=False).stdout.startswith("OK; vipd has crashed or was killed")
+    said = node.vipctl("status", json=False).stdout
+    assert said.startswith("OK; vipd has crashed or was killed, and last came back ") and "Cause" not in said
     crash(node)
     assert "killed 2 times" in restart_later(23)
     assert restart_later(25) == "OK"

@@ -13,6 +13,7 @@ import pytest
 from cluster import BUILD, VIPCTL, Cluster, Node, wait_until
 from databases import PG, Galera, MariaDB, MySQL, Postgres, Redis, from_page, full_slots, write_secret
 from namespace import inside
+from port import PORT
 from programs import Unavailable, where
 
 PASSWORD = "s3 'c$(r)`e\\t;#*"
@@ -580,12 +581,26 @@ def test_vipd_runs_the_check_that_vipctl_offers(hosts):
     a.start_vipd(masters=None, kernel="none", services_dir="", offers_dir=a.dir / "offers")
     a.run([VIPCTL, "offer", "db:6379", "--primary", "--check=redis", f"--dir={a.dir}/offers"])
     wait_until(lambda: "password for Redis in /etc/vipd/redis.conf" in a.vipd.output(), "the log has it")
+    wait_until(lambda: "the check cannot log in" in a.run(f"curl -s 127.0.0.1:{PORT}/v1/table").stdout,
+               "the dashboard has it in vipd's words")
     a.configure("redis", f'password = "{PASSWORD}"')
     wait_until(lambda: ": healthy" in a.vipd.output(), "the check passes")
     assert "check-program" not in str(a.status())
     assert "s3 " not in a.vipd.output()
     a.stop_vipd()
     assert not [f for f in a.dir.rglob("*") if f.is_file() and b"s3 " in f.read_bytes()]
+
+
+def test_a_check_without_a_result_says_so_once(hosts):
+    def offer_another():
+        name = f"web{len(list(a.dir.glob('*.conf')))}"
+        (a.dir / f"{name}.conf").write_text(f"[{name}]\nvip = {name}:80\ncheck = /bin/sleep 5\n")
+        table = str(a.api("/v1/table"))
+        return "its health check has no result yet" in table and table
+    a, _ = hosts
+    a.listen(80)
+    a.start_vipd(masters=None, kernel="none", ipv6="no", services_dir=a.dir)
+    assert ": no result yet" not in wait_until(offer_another, "a check has no result yet", interval=0.5)
 
 
 class Name:

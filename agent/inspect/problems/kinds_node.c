@@ -103,12 +103,9 @@ static void find_crashes(const struct daemon *d, struct problems *to)
 
 	if (age < 0)
 		return;
-	often = d->crashes.n > 1
-			? arena_printf(to->arena, " %" PRIu64 " times, most recently", d->crashes.n)
-			: "";
-	problem_add(to, NULL, "vipd has crashed or was killed%s in the last 24 hours", often)
-		->evidence =
-		arena_printf(to->arena, "it started again %s ago", time_text((double)age, text));
+	often = d->crashes.n > 1 ? arena_printf(to->arena, " %" PRIu64 " times", d->crashes.n) : "";
+	problem_add(to, NULL, "vipd has crashed or was killed%s, and last came back %s ago", often,
+		time_text((double)age, text));
 }
 
 const struct problem_kind kinds_of_node[] = {

@@ -74,6 +74,10 @@ static struct cause cause_of(struct standing *s, size_t i, uint32_t reasons)
 	} else if (reasons & (REASON_TASK | REASON_CHECK_FAILS)) {
 		answer = services_answer(in->services, b, in->trusted);
 		said = answer ?: notes_objection(b->notes);
+		/* Nodes of all releases send these words, which the row already has. */
+		if (s->backends[i].task_health == WEIGHT_NO_RESULT &&
+			str_equal(said, "no result yet"))
+			said = NULL;
 		if (said)
 			read_foreign_answer(&c, said);
 	} else if (reasons & REASON_DRAINED && drain) {

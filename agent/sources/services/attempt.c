@@ -78,6 +78,22 @@ struct attempt *attempt_cancel(struct attempt *a)
 	return NULL;
 }
 
+/* The operator has written no command, so an exit status would explain nothing. */
+static const char *gist_of_database(const struct attempt *a, const char *problem)
+{
+	if (a->failure == ANSWER_STANDBY)
+		return "the server is a standby";
+	if (a->failure == ANSWER_DETACHED)
+		return "the server is a standby, but receives nothing";
+	if (a->found_full)
+		return "the server has no free connection slot";
+	if (strncmp(problem, DATABASE_NO_LOGIN, strlen(DATABASE_NO_LOGIN)) == 0)
+		return "the check cannot log in";
+	if (a->failure == ANSWER_UNSURE)
+		return "the check cannot tell the server's role";
+	return "the server is not ready, or cannot be asked (vipctl why says more)";
+}
+
 /* The query of a path may have a secret. */
 static char *gist_of(const struct attempt *a, const char *port, const char *problem)
 {
@@ -87,6 +103,8 @@ static char *gist_of(const struct attempt *a, const char *port, const char *prob
 		return xasprintf("%sGET %.*s gives %d", port, n, a->path, a->status);
 	if (a->path)
 		return xasprintf("GET %.*s: %s%s", n, a->path, port, problem);
+	if (a->input && a->status)
+		return xstrdup(gist_of_database(a, problem));
 	return a->status ? xasprintf("the command ended with status %d", a->status) : xasprintf("%s%s", port, problem);
 }
 
@@ -331,7 +349,8 @@ static void on_ended(void *userdata, const struct process_result *result)
 		a->run = checksum_add(CHECKSUM_START, result->output, n_run);
 	if (result->status != 0 && !*summarize(result->errors, text) &&
 		!*summarize(said, text))
-		snprintf(text, sizeof(text), "the command ended with status %d", result->status);
+		snprintf(text, sizeof(text), "the %s ended with status %d",
+			a->input ? "built-in check gave no answer, and" : "command", result->status);
 	if (result->status == ATTEMPT_STATUS_UNSURE)
 		a->failure = ANSWER_UNSURE;
 	if (result->status == ATTEMPT_STATUS_STANDBY)
