@@ -2,6 +2,8 @@
 """vipctl offer --keep, and what withdraw does with the files that it finds."""
 import json
 import os
+import pathlib
+import re
 import signal
 import subprocess
 import sys
@@ -343,3 +345,35 @@ def test_an_http_check_has_a_password_that_nobody_sees(overlay, services):
         views = [json.dumps(n.get(f"/v1/{view}")) for view in ("status", "table", "doctor")]
         files = [f.read_text(errors="replace") for f in (n.log, n.dir / "own-services") if f.exists()]
         assert not [text for text in views + files if "s3cret" in text or "YWw6czNjcmV0" in text]
+
+
+@pytest.mark.overlay(nodes=1)
+def test_each_key_of_a_service_file_is_a_flag_and_in_the_man_pages(services, host):
+    values = {"port": "81", "protocol": "udp", "check": "http:/", "check_interval": "30s", "address": "10.0.0.77",
+              "primary": "any", "backup": "yes", "weight": "2", "host": "a.example", "affinity": "client",
+              "prefer": "zone"}
+    services.write(host.node, "[web]\nnonsense = 1\n")
+    services.start()
+    keys = wait_until(lambda: re.search(r"\(there are vip, (.*)\)", host.node.log.read_text()), "vipd lists the keys")
+    assert set(re.split(", | and ", keys[1])) == set(values)
+    host.node.stop()
+
+    root = pathlib.Path(__file__).parents[2]
+    of_offer = (root / "tools/vipctl/vipctl.8").read_text().split(".It Cm offer ")[1].split("\n.It ")[0]
+    of_files = (root / "agent/vipd.conf.5").read_text().split(".It Sy services_dir")[1].split("\n.It ")[0]
+    for key, value in values.items():
+        flag = key.replace("_", "-")
+        assert f"Fl -{flag} " in of_offer and re.search(rf"^{key} = |^\.Sy .*\b{key}\b", of_files, re.M)
+        host.vipctl("offer", "web:8080", *["--check=tcp"] * (key != "check"), f"--{flag}={value}")
+        [file] = (host.node.dir / "offers").iterdir()
+        assert f"\n{key} = {value}\n" in file.read_text()
+        file.unlink()
+
+
+@pytest.mark.overlay(nodes=1)
+def test_the_interval_of_a_check(host):
+    offer = "offer", "web:8080", "--keep", "--check=tcp"
+    assert "no time from 1s to 1h" in host.vipctl(*offer, "--check-interval=often", status=2)
+    assert "a primary is checked each second" in host.vipctl(*offer, "--check-interval=30s", "--primary", status=2)
+    host.vipctl(*offer, "--check-interval=30s")
+    assert "this removes --check-interval from" in host.vipctl(*offer)

@@ -175,8 +175,9 @@ static const struct command commands[] = {
 			{"--protocol=NAME", "tcp or udp [tcp]"},
 			{"--check=CHECK",
 				"health check: tcp, http:/PATH, a command, postgres, redis, ..."},
+			{"--check-interval=TIME", "pause after a check that has passed [1s]"},
 			{"--dir=PATH", "the daemon's offers_dir [/run/vipd-services]"}},
-		.backend_options_at = 4},
+		.backend_options_at = 5},
 	{"withdraw", "VIP:PORT", "stop offering a service that 'vipctl offer' has offered",
 		"Use withdraw on the node itself, when the service stops or leaves for good; to\n"
 		"take it out for a while, use drain. New connections avoid this node at once;\n"

@@ -26,7 +26,7 @@
 #define DEFAULT_DIR "/run/vipd-services"
 
 struct service_options {
-	const char *vip, *port, *protocol, *check, *dir, *address, *drain;
+	const char *vip, *port, *protocol, *check, *check_interval, *dir, *address, *drain;
 	const char *more[OPTION_TABLE_MAX]; /* each is a line of the file, if it is given */
 	bool keep, has_dir;
 };
@@ -71,6 +71,8 @@ static int parse(struct service_options *s, int argc, char **argv)
 			s->protocol = v;
 		else if ((v = option_value(argv[i], "--check", NULL)))
 			s->check = v;
+		else if ((v = option_value(argv[i], "--check-interval", NULL)))
+			s->check_interval = v;
 		else if ((v = option_value(argv[i], "--dir", NULL)))
 			s->dir = v;
 		else if ((v = option_value(argv[i], "--drain", NULL)))
@@ -121,6 +123,11 @@ static char *section_of(const struct service_options *s, const char *name)
 		s->protocol, s->port ? "port = " : "", str_or(s->port, ""),
 		s->check ? "check = " : "", str_or(s->check, ""));
 
+	if (s->check_interval) {
+		AUTO_FREE char *before = text;
+
+		text = xasprintf("%scheck_interval = %s\n", before, s->check_interval);
+	}
 	for (size_t i = 0; i < n_option_table; i++)
 		if (s->more[i]) {
 			AUTO_FREE char *before = text;
@@ -264,6 +271,9 @@ static void tell_dropped(const char *vip, const char *path, const char *section)
 		int n = (int)strcspn(line, " ");
 		AUTO_FREE char *start = xasprintf("\n%.*s = ", n, line);
 
+		for (int i = 0; i < n; i++)
+			if (line[i] == '_')
+				line[i] = '-';
 		if (strncmp(line + n, " = ", 3) == 0 && !strstr(section, start))
 			fprintf(stderr, "vipctl: warning: this removes --%.*s from %s\n", n, line, vip);
 	}

@@ -334,7 +334,7 @@ static void resolve_options(struct reader *r, const struct ip_addr *vip)
 	if (o->check_interval && o->options.primary)
 		complain(r, r->interval_line,
 			"check_interval: a primary is checked each second, or its name would follow a "
-			"failover late; remove this line");
+			"failover late; leave it out");
 	else if (o->check_interval && !o->check)
 		complain(r, r->interval_line, "check_interval: [%s] has no check", o->name);
 }
