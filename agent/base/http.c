@@ -6,7 +6,29 @@
 #include <strings.h>
 
 #include "agent/base/credentials.h"
+#include "agent/base/log.h"
 #include "agent/base/loop.h"
+
+/* The line leaves out the URL's login and query, which may be secret. */
+static void log_transfer(CURL *easy, CURLcode code)
+{
+	const char *url = NULL, *host, *login_end;
+	curl_off_t n_bytes = 0, took_us = 0;
+	long status = 0;
+
+	curl_easy_getinfo(easy, CURLINFO_EFFECTIVE_URL, &url);
+	curl_easy_getinfo(easy, CURLINFO_RESPONSE_CODE, &status);
+	curl_easy_getinfo(easy, CURLINFO_SIZE_DOWNLOAD_T, &n_bytes);
+	curl_easy_getinfo(easy, CURLINFO_TOTAL_TIME_T, &took_us);
+	host = url ? strstr(url, "://") : NULL;
+	host = host ? host + strlen("://") : "";
+	login_end = memrchr(host, '@', strcspn(host, "/"));
+	if (login_end)
+		host = login_end + 1;
+	log_debug("request to %.*s, after %lld ms: status %ld, %lld bytes%s%s",
+		(int)strcspn(host, "?#"), host, (long long)took_us / 1000, status,
+		(long long)n_bytes, code ? ": " : "", code ? curl_easy_strerror(code) : "");
+}
 
 void http_client_reap(struct http_client *c)
 {
@@ -14,8 +36,11 @@ void http_client_reap(struct http_client *c)
 	int n;
 
 	while ((msg = curl_multi_info_read(c->multi, &n)))
-		if (msg->msg == CURLMSG_DONE)
+		if (msg->msg == CURLMSG_DONE) {
+			if (log_shows_debug())
+				log_transfer(msg->easy_handle, msg->data.result);
 			c->handler.done(c->handler.userdata, msg->easy_handle, msg->data.result);
+		}
 }
 
 static void work(struct http_client *c, curl_socket_t fd, int flags)

@@ -21,6 +21,11 @@ void log_set_level(int level)
 	max_level = level;
 }
 
+bool log_shows_debug(void)
+{
+	return max_level >= LOG_DEBUG;
+}
+
 /* JOURNAL_STREAM names the file that the journal reads. Child processes inherit it, but may have another stderr. */
 static bool is_journal(int fd)
 {

@@ -92,6 +92,7 @@ static int run(struct firewall *f, const char *const *argv, const char *input,
 	const struct process_options options = {
 		.argv = argv, .input = input, .time_limit = TIME_LIMIT};
 
+	log_debug("kernel command: run %s", argv[0]);
 	return process_new(f->loop, &options, done, f, &f->process);
 }
 

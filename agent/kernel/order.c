@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "agent/base/array.h"
+#include "agent/kernel/commands.h"
 
 struct ranked {
 	const struct destination *destination;
@@ -121,7 +122,7 @@ static int apply(struct kernel *kernel, const struct step *steps, size_t n)
 {
 	struct step_error error;
 	size_t n_errors;
-	int r = kernel_apply(kernel, steps, n, &error, 1, &n_errors);
+	int r = commands_apply(kernel, steps, n, &error, 1, &n_errors);
 
 	return r < 0 || n_errors == 0 ? r : error.error;
 }

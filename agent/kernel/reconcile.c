@@ -29,6 +29,7 @@
 #include "agent/base/loop.h"
 #include "agent/base/turn.h"
 #include "agent/kernel/additions.h"
+#include "agent/kernel/commands.h"
 #include "agent/kernel/cut/at_once.h"
 #include "agent/kernel/cut/cutter.h"
 #include "agent/kernel/order.h"
@@ -472,7 +473,7 @@ static void disown(struct reconcile *r, const struct service_key *key)
 	if (kernel_read_services(r->kernel, key, 1, &there) < 0)
 		return;
 	if (there->n_services == 1 && there->services[0]->timeout != SERVICE_SIGNATURE)
-		(void)kernel_apply(r->kernel, &step, 1, &error, 1, &n_errors);
+		(void)commands_apply(r->kernel, &step, 1, &error, 1, &n_errors);
 	kernel_state_free(there);
 }
 
@@ -604,7 +605,7 @@ static int on_portion(sd_event_source *s, int fd, uint32_t events, void *userdat
 	if (n > 0) {
 		if (r->handler.before)
 			r->handler.before(r->handler.userdata, &r->plan.steps[r->cursor], n);
-		x = kernel_apply(
+		x = commands_apply(
 			r->kernel, &r->plan.steps[r->cursor], n, errors, ERRORS_KEPT, &n_errors);
 		r->stats.n_steps += n;
 		r->stats.n_failed += n_errors;
@@ -811,7 +812,7 @@ static int apply_now(void *reconcile, const struct plan *p)
 	struct reconcile *r = reconcile;
 	struct step_error error;
 	size_t n_errors = 0;
-	int n = kernel_apply(r->kernel, p->steps, p->n_steps, &error, 1, &n_errors);
+	int n = commands_apply(r->kernel, p->steps, p->n_steps, &error, 1, &n_errors);
 
 	r->routes_version++;
 	r->stats.n_steps += p->n_steps;

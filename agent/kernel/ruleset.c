@@ -203,6 +203,7 @@ static int write_rules(struct ruleset *r, const struct nft_rules *rules)
 		nft_rules_have_backends(rules) ? list_backends(r, &n) : NULL;
 
 	r->n_backends = n ?: r->n_backends;
+	log_debug("kernel command: nftables: write the table for %s", family_name(rules->family));
 	return nft_write(r->nft, rules, &(struct nft_elements){r->n_vips, n, r->vips, backends});
 }
 
@@ -299,6 +300,7 @@ static void write_ports(struct ruleset *r)
 		strcmp(r->ports.link, r->node->public_link) == 0)
 		return;
 	memcpy(r->ports.link, r->node->public_link, sizeof(r->ports.link));
+	log_debug("kernel command: nftables: write the ports that the public link closes");
 	for (size_t i = 0; i < ARRAY_SIZE(families); i++)
 		error = nft_write_ports(r->nft, families[i], &r->ports) ?: error;
 	if (error && error != r->ports_error)
@@ -334,8 +336,11 @@ static void change_vips(struct ruleset *r, bool add, const struct ip_addr *list,
 	for (size_t i = 0; n && i < n_families(r); i++) {
 		bool any = list[0].family == families[i] || list[n - 1].family == families[i];
 
-		if (any && r->tables[i].rules.family &&
-			nft_change(r->nft, families[i], add, list, n) < 0)
+		if (!any || !r->tables[i].rules.family)
+			continue;
+		log_debug("kernel command: nftables: %s addresses of VIPs for %s",
+			add ? "add" : "delete", family_name(families[i]));
+		if (nft_change(r->nft, families[i], add, list, n) < 0)
 			r->news.unknown |= netconf_bit(families[i]);
 	}
 	failed = r->news.unknown;
@@ -376,6 +381,7 @@ static bool keeps_backends(const struct ruleset *r)
 /* If that fails, somebody has touched the table, and it is written again. */
 static void add_backends(struct ruleset *r, bool replace, const struct service_key *list, size_t n)
 {
+	log_debug("kernel command: nftables: %s %zu backends", replace ? "set" : "add", n);
 	for (size_t i = 0; i < n_families(r); i++)
 		if (nft_rules_have_backends(&r->tables[i].rules) &&
 			nft_add_backends(r->nft, families[i], replace, list, n) < 0)
@@ -775,6 +781,7 @@ struct ruleset *ruleset_free(struct ruleset *r)
 /* A family that the kernel lacks has no table. */
 static int remove_tables(struct nft *nft)
 {
+	log_debug("kernel command: nftables: remove the tables");
 	for (size_t i = 0; i < ARRAY_SIZE(families); i++) {
 		int x = nft_remove(nft, families[i]);
 

@@ -234,6 +234,7 @@ def test_credentials(bench, kind, secret, header):
     wait_until(lambda: "401" in (bench.source()["error"] or ""), "the wrong one is refused")
     write_secret(bench.dir / "secret", secret)
     bench.wait_same(m)
+    assert f"request to {m.address}/" in bench.log() and " ms: status 401, " in bench.log()
     # What is secret is nowhere to be seen.
     seen = bench.log() + json.dumps(bench.get("/v1/status")) + \
         pathlib.Path(f"/proc/{bench.vipd.pid}/cmdline").read_text()

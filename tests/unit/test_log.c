@@ -91,6 +91,18 @@ static void test_a_stalled_reader_costs_only_lines(void **state)
 	}
 }
 
+static void test_debug_costs_nothing_while_it_is_off(void **state)
+{
+	int n = 0;
+
+	log_debug("line %d", ++n);
+	assert_int_equal(n, 0);
+	log_set_level(LOG_DEBUG);
+	log_debug("line %d", ++n);
+	log_set_level(LOG_INFO);
+	assert_int_equal(n, 1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -98,6 +110,7 @@ int main(void)
 		cmocka_unit_test(test_people_are_not),
 		cmocka_unit_test(test_no_text_forges_a_line),
 		cmocka_unit_test(test_a_stalled_reader_costs_only_lines),
+		cmocka_unit_test(test_debug_costs_nothing_while_it_is_off),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <sodium.h>
+#include <stdio.h>
 
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
@@ -30,6 +31,25 @@ struct facts {
 
 /* ---- what the state machine wants ---- */
 
+/* The content stays out of the log: it may have a check's output, a pool's passwords or a certificate's key. */
+static void log_document(const struct facts *f, uint64_t node, const char *key)
+{
+	const struct liveness *l = cluster_liveness(f->cluster);
+	const struct overlay_node *author = liveness_get(l, node);
+	const struct document *d = facts_find(f, node, key);
+	char name[HOST_STRLEN] = "the cluster";
+
+	if (author && author->n_addresses)
+		liveness_name(l, &author->addresses[0], 0, name);
+	else if (node != DOCUMENT_OF_CLUSTER)
+		snprintf(name, sizeof(name), "node %016llx", (unsigned long long)node);
+	if (d)
+		log_debug("document %s of %s: version %llu.%llu, %u bytes", key, name,
+			(unsigned long long)d->head.incarnation, (unsigned long long)d->head.counter, d->n);
+	else
+		log_debug("document %s of %s: forgotten", key, name);
+}
+
 /* Listeners may set documents. This loop then takes the messages about them, too. */
 static void drain(struct facts *f)
 {
@@ -40,6 +60,8 @@ static void drain(struct facts *f)
 		return;
 	f->draining = true;
 	while (exchange_pop(f->exchange, &o)) {
+		if (o.kind == EXCHANGE_CHANGED && log_shows_debug() && o.peer != cluster_id(f->cluster))
+			log_document(f, o.peer, (const char *)o.bytes);
 		news |= o.kind == EXCHANGE_CHANGED && o.peer == DOCUMENT_OF_CLUSTER;
 		for (size_t i = 0; o.kind == EXCHANGE_CHANGED && i < f->n_listeners; i++)
 			f->listeners[i].changed(

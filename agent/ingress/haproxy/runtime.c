@@ -8,6 +8,7 @@
 #include <sys/time.h>
 #include <sys/un.h>
 
+#include "agent/base/log.h"
 #include "agent/base/shortage.h"
 #include "agent/base/util.h"
 
@@ -60,13 +61,51 @@ static bool send_all(int fd, const char *text, size_t n)
 	return true;
 }
 
+/* Returns the length of the first command. A backslash protects a semicolon. */
+static size_t measure_command(const char *line)
+{
+	size_t n = 0;
+
+	while (line[n] && line[n] != '\n' && line[n] != ';')
+		n += line[n] == '\\' && line[n + 1] == ';' ? 2 : 1;
+	return n;
+}
+
+/* The log gets no payload, which follows the first line and may be a certificate's key. Nor does it get what follows
+ * the path of a map, which may be the token of an ACME challenge. */
+static void log_commands(const char *socket, const char *line)
+{
+	static const char map_word[] = " map ";
+
+	while (log_shows_debug() && *line && *line != '\n') {
+		size_t n = measure_command(line), n_shown = n;
+		const char *map = memmem(line, n, map_word, strlen(map_word));
+
+		if (map) {
+			map += strlen(map_word);
+			n_shown = (size_t)(map - line) + strcspn(map, " ;\n");
+		}
+		log_debug("HAProxy command to %s: %.*s%s", socket, (int)n_shown, line,
+			n_shown < n ? " ..." : "");
+		line += n + (line[n] == ';');
+	}
+}
+
+static bool send_line(int fd, const char *socket, const char *line)
+{
+	log_commands(socket, line);
+	return send_all(fd, line, strlen(line)) && send_all(fd, "\n", 1);
+}
+
 int runtime_ping(const char *socket)
 {
 	static const char question[] = "show cli level\n";
 	int fd = connect_to(socket, SOCK_NONBLOCK);
 
-	if (fd >= 0)
+	if (fd >= 0) {
+		log_commands(socket, question);
 		(void)send_all(fd, question, strlen(question));
+	}
 	return fd;
 }
 
@@ -94,7 +133,7 @@ char *runtime_glance(const char *socket, const char *line)
 	AUTO_CLOSE int fd = connect_to(socket, SOCK_NONBLOCK);
 	struct pollfd closed = {fd, POLLRDHUP};
 
-	if (fd < 0 || !send_all(fd, line, strlen(line)) || !send_all(fd, "\n", 1) ||
+	if (fd < 0 || !send_line(fd, socket, line) ||
 		shutdown(fd, SHUT_WR) < 0 || poll(&closed, 1, GLANCE_MS) <= 0)
 		return NULL;
 	return receive_all(fd);
@@ -108,7 +147,7 @@ char *runtime_ask(const char *socket, const char *line)
 		errno = -fd;
 		return NULL;
 	}
-	if (!send_all(fd, line, strlen(line)) || !send_all(fd, "\n", 1))
+	if (!send_line(fd, socket, line))
 		return NULL;
 	shutdown(fd, SHUT_WR); /* the master would wait for more */
 	return receive_all(fd);

@@ -21,6 +21,7 @@
 
 #include "agent/base/node.h"
 #include "agent/kernel/audit.h"
+#include "agent/kernel/commands.h"
 #include "agent/kernel/cut/at_once.h"
 #include "agent/kernel/sticky.h"
 #include "agent/kernel/sysctl.h"
@@ -85,6 +86,7 @@ int visit_open(struct visit *v, const char *path)
 {
 	int r;
 
+	commands_set_namespace(path);
 	v->fd = -1;
 	r = open_quietly(v, path);
 	if (r < 0)
@@ -198,6 +200,7 @@ int visit_enter(struct visit *v)
 
 void visit_close(struct visit *v)
 {
+	commands_set_namespace(NULL);
 	order_queue_done(&v->unordered);
 	v->kernel = kernel_free(v->kernel);
 	cleanup_close(&v->fd);
@@ -241,7 +244,7 @@ static int apply_part(void *visit, const struct plan *p)
 	int r;
 
 	v->n_steps += p->n_steps;
-	r = kernel_apply(v->kernel, p->steps, p->n_steps, &error, 1, &n_failing);
+	r = commands_apply(v->kernel, p->steps, p->n_steps, &error, 1, &n_failing);
 	if (r < 0)
 		return fail(v, "a batch of commands was not answered", r);
 	if (n_failing > 0 && v->n_failing == 0)
