@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /* Problems of the sources of this node's table. */
+#include "agent/base/arena.h"
 #include "agent/inspect/problems/problems.h"
 #include "agent/sources/services/command.h"
 #include "agent/sources/services/database.h"
@@ -104,8 +105,10 @@ static void find_refused_logins(const struct daemon *d, struct problems *to)
 		if (r->state == CHECK_HEALTHY && r->problem &&
 			strncmp(r->problem, DATABASE_NO_LOGIN, strlen(DATABASE_NO_LOGIN)) == 0)
 			problem_add(to, r->name,
-				"service %s passes only until it restarts; its check has %s",
-				r->name, r->problem);
+				"service %s passes only until it restarts; its check has no login",
+				r->name)
+				->quote = arena_printf(
+				to->arena, "the check of %s says: %s", r->name, r->problem);
 }
 
 static void find_marathon(const struct daemon *d, struct problems *to)
