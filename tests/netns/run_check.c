@@ -10,6 +10,8 @@
 #include "agent/sources/services/attempt.h"
 #include "agent/sources/services/database.h"
 
+static struct attempt *attempt;
+
 static void on_done(
 	void *userdata, enum answer answer, const char *problem, const char *gist, uint64_t run)
 {
@@ -20,7 +22,8 @@ static void on_done(
 		[ANSWER_UNSURE] = "unsure",
 		[ANSWER_UNASKED] = "unasked"};
 
-	printf("%s: %s\n", words[answer], str_or(problem, ""));
+	printf("%s: %s%s\n", words[answer], attempt_found_full(attempt) ? "[full] " : "",
+		str_or(problem, ""));
 	sd_event_exit(userdata, 0);
 }
 
@@ -42,6 +45,6 @@ int main(int argc, char **argv)
 	for (int i = 5; i < argc; i++)
 		if (ip_addr_parse(argv[i], &t.addresses[t.n_addresses++]) < 0)
 			return 2;
-	attempt_start(loop, check, &t, on_done, loop);
+	attempt = attempt_start(loop, check, &t, on_done, loop);
 	return sd_event_loop(loop) < 0;
 }

@@ -299,7 +299,7 @@ def test_redis(hosts):
     assert a.answer(*check) == "passes:"
     b.expect("standby: Redis is a replica", *check, "reads")
     with full_slots(a, 6379, "SELECT 0\r\n"):
-        a.expect("unsure: Redis has no free connection slot", *check)
+        a.expect("unsure: [full] Redis has no free connection slot", *check)
 
     a.expect("passes", *check)
     a.run(["redis-cli", "config", "set", "requirepass", PASSWORD])
@@ -309,7 +309,7 @@ def test_redis(hosts):
     a.configure("redis", f'password = "{PASSWORD}"')
     assert a.answer(*check) == "passes:"
     with full_slots(a, 6379, f"*2\r\n$4\r\nAUTH\r\n${len(PASSWORD)}\r\n{PASSWORD}\r\n"):
-        a.expect("unsure: Redis has no free connection slot", *check)
+        a.expect("unsure: [full] Redis has no free connection slot", *check)
     a.expect("passes", *check)
     a.configure("redis", "user = vipd\npassword = x")
     for right, answer in ("+ping", NO_LOGIN + "give user vipd of Redis the rights"), ("+info", "passes"):
@@ -367,9 +367,9 @@ def test_sentinel(hosts):
     redis.follow(b, a)
     b.expect("standby", *check)
     with full_slots(a, 6379, "SELECT 0\r\n"), full_slots(b, 6379, "SELECT 0\r\n"):
-        assert a.answer(*check) == "passes:"
-        b.expect("unsure: Redis has no free connection slot", *check, "reads")
-        b.expect(f"broken: Sentinel says that {a.address} port 6379 is the master, and Redis has no free", *check)
+        assert a.answer(*check) == "passes: [full]"
+        b.expect("unsure: [full] Redis has no free connection slot", *check, "reads")
+        b.expect(f"broken: [full] Sentinel says that {a.address} port 6379 is the master, and Redis has no", *check)
 
     b.configure("sentinel", f"sentinels = {a.address}\nmaster = none")
     b.expect(f"broken: Sentinel {a.address} knows no master", *check)
@@ -453,8 +453,11 @@ def test_mariadb(hosts):
     assert b.answer(*check, at=a).startswith(NO_LOGIN)
     db.sql(a, "alter user other account unlock")
     with full_slots(a, 3306, db.FILL):
-        assert b.answer(*check, at=a) == "unsure: the server has no free connection slot"
+        assert b.answer(*check, at=a) == "unsure: [full] the server has no free connection slot"
         a.expect("passes", *check)  # root has a slot of its own
+    db.sql(a, "alter user other with max_user_connections -1")
+    b.expect("unsure: the user other has reached its own limit", *check, at=a)
+    db.sql(a, "alter user other with max_user_connections 0")
 
     db.sql(a, "alter user other with max_queries_per_hour 1")
     b.expect(NO_LOGIN + "other has used up max_queries_per_hour", *check, at=a)
@@ -501,7 +504,7 @@ def test_mysql(hosts, client):
     db.sql(a, f"set sql_mode = no_backslash_escapes; alter user other identified by \"{PASSWORD}\"")
     db.sql(a, "set global max_connections = 1")
     a.spawn("session", [db.client, "--no-defaults", "-S", db.socket, "-e", "select sleep(100)"])
-    b.expect("unsure: the server has no free connection slot", *check, at=a)
+    b.expect("unsure: [full] the server has no free connection slot", *check, at=a)
 
     b.configure("mysql", "user = vipd")
     db.processes[a].kill()

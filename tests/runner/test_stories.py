@@ -14,6 +14,7 @@ NEEDS = {
     "netns/test_consul.py": "Consul",
     "netns/test_container_names.py": "Docker or Podman",
     "netns/test_database_checks.py": "databases",
+    "netns/test_database_full.py": "databases",
     "netns/test_database_sessions.py": "databases",
     "netns/test_docker.py": "Docker or Podman",
     "netns/test_nomad.py": "Nomad",

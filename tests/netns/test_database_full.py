@@ -1,0 +1,87 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""What the nodes say about a primary without a free connection slot."""
+from cluster import wait_until
+from databases import Postgres, full_slots
+from port import PORT
+from test_database_checks import hosts, needs  # noqa: F401
+
+REASON = "remaining connection slots are reserved"
+SECTION = "[{0}]\nvip = {0}:{1}\nprimary = yes\ncheck = {2}\n"
+# This redis-cli keeps no session, and is refused once for each time that the file "refuse" appears.
+CLIENT = """#!/bin/sh
+case $* in *info) ;; *) exit 1 ;; esac
+echo >>{0}/logins
+if rm {0}/refuse 2>/dev/null; then echo 'ERR max number of clients reached'; else echo role:master; fi
+"""
+
+
+def problems(host):
+    return {p["object"].split(".")[0]: p["id"] for p in host.status()["problems"]["list"]
+            if p["id"].startswith("primary-")}
+
+
+def says(host, *command):
+    done = host.vipctl(*command, json=False)
+    return done.returncode, " ".join(done.stdout.split())
+
+
+def refuse_one_login(host):
+    def stays_silent():
+        seen.update(problems(host))
+        return logins.stat().st_size >= before + 4
+    logins, seen = host.dir / "logins", {}
+    (host.dir / "refuse").touch()
+    before = logins.stat().st_size
+    wait_until(stays_silent, "the check has run four more times", interval=0.1)
+    assert not (host.dir / "refuse").exists() and "cache" not in seen
+
+
+@needs(Postgres)
+def test_a_full_primary_is_a_problem(hosts):  # noqa: F811
+    """A pooler in front of it, the limit of one role, and single refusals are none."""
+    def start(host):
+        host.start_vipd(masters=None, kernel="none", ipv6="no", services_dir=host.dir, contacts=a.address,
+                        key_file=key)
+
+    def wait_problems(wanted):
+        def agrees():
+            assert problems(a) == problems(b) == wanted
+            return all(n["holder"] for n in b.api("/v1/primaries")) and len(b.api("/v1/primaries")) == 4
+        wait_until(agrees, f"both nodes have {wanted}", 90)
+    a, b = hosts
+    pg, key = Postgres(), a.cluster.new_key()
+    for host in hosts:
+        pg.start(host)
+    pg.sql(a, "create role app login")
+    (a.dir / "client").write_text(CLIENT.format(a.dir))
+    (a.dir / "client").chmod(0o755)
+    a.replace_client("valkey-cli", a.dir / "client", "redis-cli")
+    a.listen(6379)
+    a.listen(6432)
+    a.configure("pooled", "port = 5432")
+    (a.dir / "db.conf").write_text(SECTION.format("db", 5432, "postgres") + SECTION.format("cache", 6379, "redis")
+                                   + SECTION.format("pooled", 6432, "postgres /etc/vipd/pooled.conf"))
+    (b.dir / "db.conf").write_text(SECTION.format("limited", 5432, "postgres"))
+    start(a)
+    start(b)
+    wait_problems({})
+
+    pg.sql(b, "alter role vipd connection limit 0")
+    pg.sql(b, "select pg_terminate_backend(pid) from pg_stat_activity where usename = 'vipd'")
+    a.stop_vipd()  # Its sessions would keep their slots.
+    with full_slots(a, pg.port, pg.FILL):
+        start(a)
+        unclear = dict.fromkeys(["db", "pooled", "limited"], "primary-unclear")
+        refuse_one_login(a)
+        wait_problems(unclear)
+        assert REASON in says(b, "status")[1] and "too many connections for role" in says(a, "why", "limited")[1]
+        wait_problems(unclear | {"db": "primary-full"})
+        for command in ["status"], ["why", "db"]:
+            status, text = says(b, *command)
+            assert status == 1 and REASON in text and "no free connection slot" in text
+        paths = "v1/status", "v1/table", "v1/events", "v1/primaries", "metrics"
+        public = b.run(["curl", "-s", *(f"127.0.0.1:{PORT}/{path}" for path in paths)]).stdout
+        assert "primary-full" in public and REASON not in public and "for role" not in public
+        refuse_one_login(a)
+        assert problems(b) == unclear | {"db": "primary-full"}
+    wait_problems({"limited": "primary-unclear"})
