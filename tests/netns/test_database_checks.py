@@ -606,6 +606,17 @@ def test_a_check_without_a_result_says_so_once(hosts):
     assert ": no result yet" not in wait_until(offer_another, "a check has no result yet", interval=0.5)
 
 
+def test_the_http_port_does_not_quote_a_single_failure(hosts):
+    a, _ = hosts
+    a.listen(80)
+    fails_each_second_time = f"/bin/mkdir {a.dir}/turn 2>&- || ! (rmdir {a.dir}/turn && echo hunter2)"
+    (a.dir / "web.conf").write_text(f"[web]\nvip = web:80\ncheck = {fails_each_second_time}\n")
+    a.start_vipd(masters=None, kernel="none", ipv6="no", services_dir=a.dir)
+    wait_until(lambda: "'web:80': 'hunter2'" in str(a.status()), "root sees the output")
+    wait_until(lambda: '"web:80":"the command ended' in a.run(f"curl -s 127.0.0.1:{PORT}/v1/status").stdout,
+               "others see vipd's words")
+
+
 class Name:
     """One vipd offers the servers of both hosts. So it sees no socket of the other host's."""
 

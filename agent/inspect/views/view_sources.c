@@ -44,8 +44,9 @@ static json_object *locals_view(const struct daemon *d)
 	return list;
 }
 
-/* Services that count as healthy by an earlier result, which their last attempt does not confirm. */
-static json_object *doubts_view(const struct daemon *d)
+/* Services that count as healthy by an earlier result, which their last attempt does not confirm.
+ * Only a trusted reader gets a check's output. */
+static json_object *doubts_view(const struct daemon *d, bool trusted)
 {
 	size_t n;
 	AUTO_FREE struct check_result *list = services_checks(d->intake.services, &n);
@@ -55,12 +56,14 @@ static json_object *doubts_view(const struct daemon *d)
 		AUTO_FREE char *key = xasprintf("%s:%u", list[i].name, list[i].port);
 
 		if (list[i].last == OFFERED_PASSES && list[i].latest)
-			put_string(o, key, list[i].latest);
+			put_string(o, key,
+				trusted ? list[i].latest : str_or(list[i].gist, "no new result"));
 	}
 	return o;
 }
 
-void view_put_sources(json_object *status, const struct daemon *d, const struct problems *p)
+void view_put_sources(
+	json_object *status, const struct daemon *d, const struct problems *p, bool trusted)
 {
 	const struct mistakes *m = services_mistakes(d->intake.services);
 	json_object *sources = json_object_new_array(), *mistakes = json_object_new_array();
@@ -84,7 +87,7 @@ void view_put_sources(json_object *status, const struct daemon *d, const struct 
 		json_object_array_add(mistakes, o);
 	}
 	json_object_object_add(files, "mistakes", mistakes);
-	json_object_object_add(files, "doubts", doubts_view(d));
+	json_object_object_add(files, "doubts", doubts_view(d, trusted));
 	put_int(files, "kept", services_count_kept(d->intake.services));
 	json_object_object_add(status, "sources", sources);
 	json_object_object_add(status, "local_sources", locals_view(d));

@@ -486,7 +486,7 @@ static char *status_text(struct daemon *d, const struct vip_tally *vips, bool tr
 	json_object_object_add(o, "node", node_view(d));
 	json_object_object_add(o, "source", view_source(d));
 	json_object_object_add(o, "publisher", view_publisher(d));
-	view_put_sources(o, d, &problems);
+	view_put_sources(o, d, &problems, trusted);
 	json_object_object_add(o, "marathon", marathon_view(d));
 	json_object_object_add(o, "mesos_agent", mesos_agent_view(d));
 	json_object_object_add(o, "table", table_summary(d, vips));
