@@ -226,6 +226,8 @@ def test_check_names_what_would_hurt():
         net.push()
         (node.dir / "dcos/cni/l4lb").mkdir(parents=True)
         (node.dir / "dcos/cni/l4lb/task").touch()
+        assert re.search("containers are registered.*drain the node", dcos.migrate("check", 1))
+        (node.dir / "dcos/cni/l4lb/task").unlink()
         net.listens_everywhere = dcos.resolved_runs = True
         time.sleep(1)  # the script reads the file's time in seconds
         dcos.conf.write_text(dcos.conf.read_text().replace("resolved = no", "rules = no\nmasquerade = no"))
@@ -235,7 +237,7 @@ def test_check_names_what_would_hurt():
         expected = [("web.* answers 11.225.36.194", "second spelling"), ("near.* given to mapped", "rename"),
                     ("mapped.* answers 12.0.0.1", "named_range"), ("10.0.0.77:80: vipd refuses", "allow_vips"),
                     ("1.2.3.4:80: .* does not have it", "vipctl tasks"), ("web.* backend 10.0.0.12:9001", "vipctl why"),
-                    ("containers are registered", "drain"), ("every address", "resolved = no"), ("IPv6", TRACK),
+                    ("every address", "resolved = no"), ("IPv6", TRACK),
                     ("without vipd's rules", "remove rules"), ("has changed since", "restart vipd"),
                     ("without masquerading", "masquerade = yes")]
         for problem, cure in expected:
@@ -323,7 +325,7 @@ def test_a_node_without_dcos_sets_goes_back_while_vipd_is_stopped(dcos):
 def assert_says_dcos_is_active(dcos):
     wait_until(lambda: "dcos-active" in problems(dcos), "vipd notices dcos-l4lb")
     wait_until(lambda: dcos.node.status()["verdict"] == "warning", "vipd takes no VIP for down")
-    assert "vipd-migrate take" in problems(dcos)["dcos-active"]["fix"]
+    assert "vipd-migrate take" in dcos.node.status()["summary"]
     why = dcos.node.vipctl("why", "web.marathon", json=False)
     assert why.returncode == 0 and "dcos-l4lb" in why.stdout, why.stdout
     dcos.migrate("take")

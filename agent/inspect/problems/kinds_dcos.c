@@ -13,7 +13,8 @@ static void find_active(const struct daemon *d, struct problems *to)
 	if (!n || d->forwarding.paused)
 		return;
 	p = problem_add(to, NULL,
-		"dcos-l4lb is active on this node, and overwrites vipd's work in the kernel");
+		"dcos-l4lb is active on this node, and overwrites vipd's work: run vipd-migrate "
+		"take");
 	p->evidence = arena_printf(to->arena,
 		"its link " DCOS_L4LB_LINK " has %zu of the routes to VIPs; "
 		"an upgrade or a reconfiguration of DC/OS starts it again",
