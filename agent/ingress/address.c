@@ -265,6 +265,15 @@ static int send_question(struct addresses *a, struct claim *c, nsec_t gap)
 	return -EINPROGRESS;
 }
 
+static int set_lease(struct addresses *a, const struct claim *c, uint32_t seconds)
+{
+	char text[IP_ADDR_STRLEN];
+
+	log_debug("kernel command: address %s on link %d, for %u s",
+		ip_addr_format(&c->address, text), c->link, seconds);
+	return lease_set(a->socket, c->link, &c->address, seconds);
+}
+
 /* Whether another machine has the address: as lease_answer(), or -EINPROGRESS until the next call, which is due after ask_gap.
  * A split can end at any moment, so the last gaps between the questions halve. A late answer to any of them counts. */
 static int inquire(struct addresses *a, struct claim *c, struct address_wait wait, bool was_answered,
@@ -340,7 +349,7 @@ static void hold(struct addresses *a, struct claim *c)
 {
 	char text[IP_ADDR_STRLEN];
 	nsec_t now = now_ns();
-	int r = c->fixed ? 0 : lease_set(a->socket, c->link, &c->address, LEASE);
+	int r = c->fixed ? 0 : set_lease(a, c, LEASE);
 
 	if (r < 0) {
 		fail(a, c, "cannot take it", r);
@@ -461,7 +470,7 @@ static void prolong(struct addresses *a, struct claim *c)
 	if (!is_lost(a, c, &place)) {
 		/* Its network was missing for a moment. IPv6 answers neighbours only on the link that has the address. */
 		if (c->link == LEASE_LOOPBACK && place.held && place.near > LEASE_LOOPBACK) {
-			(void)lease_set(a->socket, c->link, &c->address, 0);
+			(void)set_lease(a, c, 0);
 			c->link = place.near;
 		}
 		hold(a, c);
@@ -676,7 +685,7 @@ static void give_up(struct addresses *a, const struct claim *c)
 {
 	char text[IP_ADDR_STRLEN];
 	bool stays = c->fixed || (a->command && c->link == LEASE_LOOPBACK);
-	int r = stays || !c->link ? 0 : lease_set(a->socket, c->link, &c->address, 0);
+	int r = stays || !c->link ? 0 : set_lease(a, c, 0);
 
 	ip_addr_format(&c->address, text);
 	if (r < 0)
@@ -777,8 +786,7 @@ void addresses_keep(struct addresses *a)
 	for (size_t i = 0; i < a->n; i++)
 		if (a->list[i].state == HELD && !a->list[i].fixed &&
 			!is_lost(a, &a->list[i], &place))
-			(void)lease_set(
-				a->socket, a->list[i].link, &a->list[i].address, LEASE_STOPPED);
+			(void)set_lease(a, &a->list[i], LEASE_STOPPED);
 }
 
 struct addresses *addresses_free(struct addresses *a)
