@@ -27,7 +27,7 @@ HAPROXY = "leastconn"
 CONTENDERS = THIS, LAST, HAPROXY
 QUEUE_LOAD = BUILD / "tests/bench/queue-load"
 SEED = int(os.environ.get("VIPD_SEED") or 1)
-VIP = "10.200.0.1"
+VIP, EVENTS = "10.200.0.1", "text/event-stream"
 
 # `idle` connections stay open to it. `later` is its weight from the measurement on; with weight 0 it is not offered.
 Backend = collections.namedtuple("Backend", "ms workers weight status idle later", defaults=[1000, 1, 200, 0, None])
@@ -55,7 +55,7 @@ ROWS = {
         Row("a canary of 1 %", 20, [Backend(20, weight=45)] * 2 + [Backend(20)]),
         Row("10, 10 and 0 lasting connections", 20, [Backend(20, idle=10)] * 2 + [Backend(20, weight=0, later=1)]),
         Row("50 and 0 event streams, at 72 % of their capacity", 58,
-            [Backend(50, 2, idle=50), Backend(50, 2, weight=0, later=1)], idle_type="text/event-stream"),
+            [Backend(50, 2, idle=50), Backend(50, 2, weight=0)], idle_type=EVENTS),
         Row("a newcomer", 40, [Backend(20)] * 2 + [Backend(20, weight=0, later=1)], 2)]}
 
 
@@ -155,6 +155,11 @@ def start_sites(hosts, rows):
     for service in services:
         for _ in range(sum(b.idle for b in service.row.backends)):
             service.connect(10**7)
+    time.sleep(2)
+    for service in services:
+        if service.row.idle_type == EVENTS:  # Its load needs both backends, beyond the slow start.
+            service.set_weights([1, 1])
+    time.sleep(10)
     return services
 
 

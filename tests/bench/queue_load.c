@@ -21,6 +21,8 @@
 #include "tools/vipload/hostport.h"
 
 #define CONNECTIONS_MAX 1000
+/* A request for this number stays open, and takes no worker. */
+#define STREAM 10000000
 
 static struct pollfd sockets[CONNECTIONS_MAX];
 static struct request {
@@ -100,7 +102,7 @@ static void serve(const struct hostport *at, const char *answer, int ms, int n_w
 				drop(i);
 				continue;
 			}
-			if (sockets[i].revents)
+			if (sockets[i].revents && percent != STREAM)
 				requests[i].time = take_worker(n_workers, ms * (percent / 1e5));
 			if (requests[i].time <= begun) {
 				send(sockets[i].fd, answer, strlen(answer), MSG_NOSIGNAL);
