@@ -163,8 +163,7 @@ def problems(dcos):
 
 
 @pytest.mark.parametrize("rules, n_more", [
-    pytest.param("nftables", 0, marks=pytest.mark.quick), ("iptables", 0),
-    pytest.param("nftables", 1000, marks=pytest.mark.long)])
+    ("nftables", 0), ("iptables", 0), pytest.param("nftables", 1000, marks=pytest.mark.long)])
 def test_a_round_trip_loses_nothing(rules, n_more):
     with under_dcos_l4lb(under=OLD_KERNEL * (rules == "iptables")) as dcos:
         for first in range(0, n_more, 20):

@@ -22,6 +22,7 @@ NEEDS = {
     "netns/test_page.py": "a browser",
     "netns/test_routers.py": "Docker",
     "netns/test_year.py": "a minute",
+    "kernel/test_migrate.py": "a kernel with NAT",
     "kernel/test_stock*.py": "a kernel with NAT",
 }
 # Prints the file of each scenario that is not long, and whether it is quick.
