@@ -88,6 +88,17 @@ def test_a_firewall_keeps_haproxy_from_a_server(provider):
 
 
 @pytest.mark.long
+def test_a_drain_warns_of_a_successor_that_reaches_no_server(provider):
+    holder, spare = start_site(provider), add_public(provider)
+    give_file(spare)
+    spare.holder.kill()
+    holder.run("nft 'add table ip t; add chain ip t c { type filter hook input priority 0; };"
+               f"add rule ip t c ip saddr {spare.address} tcp dport 8080 drop'")
+    wait_until(lambda: warnings(holder), "the holder has heard of it", 60, 0.5)
+    assert f"may move to {spare.name}, whose HAProxy cannot connect" in say(holder, "drain")
+
+
+@pytest.mark.long
 def test_a_deployment_and_a_reboot_are_no_firewall(provider):
     def is_silent():
         return not any(map(warnings, provider.running))

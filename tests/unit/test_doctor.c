@@ -260,7 +260,7 @@ static void test_only_root_may_ask(void **state)
 
 	stop_daemon(w);
 	w->f.socket_error = EACCES;
-	expect(w, "vipd", SEVERITY_ERROR, "vipd does not answer", "as root");
+	expect(w, "vipd", SEVERITY_ERROR, "does not answer this user. Its VIPs", "as root");
 }
 
 /* Under its check, or under "vipd" if only a later vipctl has that. */

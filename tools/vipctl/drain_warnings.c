@@ -53,8 +53,21 @@ static bool has_good_successor(json_object *pool, json_object *holder)
 	return found;
 }
 
+/* The rules for the address do not look at the servers, so any other node may get it. */
+static void warn_of_walled_off(const struct options *o, json_object *pool, json_object *holder)
+{
+	FOR_ITEMS (instance, get(pool, "instances"))
+		if (may_succeed(instance, holder) && get(instance, "unreached") &&
+			get(instance, "down"))
+			tell_lines("warning: the address %s may move to %s, whose HAProxy cannot "
+				   "connect to servers that it needs. vipctl status names them.",
+				get_text(holder, "holds", "?"),
+				host_name_of(o, get_text(instance, "address", "?")));
+}
+
 static void warn_of_pool(const struct options *o, json_object *pool, json_object *holder)
 {
+	warn_of_walled_off(o, pool, holder);
 	if (has_good_successor(pool, holder))
 		return;
 	FOR_ITEMS (instance, get(pool, "instances")) {

@@ -7,6 +7,6 @@
 
 /* Warns of remaining servers to which HAProxy cannot connect. `drain` is an element of GET /v1/drains. */
 void drain_warn_of_servers(const struct options *o, json_object *drain);
-/* Warns if a pool's address may move from `node` to one that lacks a certificate file; "" means this node. Call it before
- * the drain. */
+/* Warns if a pool's address may move from `node` to one that lacks a certificate file, or the servers; "" means this
+ * node. Call it before the drain. */
 void drain_warn_of_successors(const struct options *o, const char *node);

@@ -33,8 +33,10 @@ static void add_silence(const struct facts *f, struct findings *out)
 		f->config_error ? f->config_error : "");
 
 	findings_add(out, SEVERITY_ERROR, evidence, how_to_start(f),
-		"vipd does not answer on this node, so its VIPs miss all changes (the kernel keeps "
-		"forwarding)");
+		"vipd does not answer %s. Its VIPs, rules, names and pools are not checked",
+		f->socket_error == EACCES ? "this user"
+					  : "on this node, so its VIPs miss all changes (the kernel "
+					    "keeps forwarding)");
 }
 
 void check_vipd(const struct facts *f, struct findings *out)
