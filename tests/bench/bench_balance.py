@@ -141,16 +141,17 @@ def start_vips(hosts, rows):
 
 
 def start_sites(hosts, rows):
-    """Another HAProxy, on the client's host, adds the TLS."""
+    """Another HAProxy, on the client's host, adds the TLS. It has a port for each row: with half of the source ports to
+    one target in TIME_WAIT, the clients' connect() would take all processors."""
     sites = hosts.vipd and Sites(hosts).start(program=hosts.vipd)
     services = [Service(hosts, number, row, "offers") for number, row in enumerate(rows)]
     if sites:
         hosts.wait_working(sites.private, len(rows))
-        start_haproxy(sites.client, "tls", " mode http\n bind :80\n http-reuse always\n"
+        start_haproxy(sites.client, "tls", f" mode http\n bind :8000-{services[-1].port}\n http-reuse always\n"
                                            f" server site {sites.public.address}:443 ssl verify none alpn h2\n")
         for service in services:
             sites.expose(f"{VIP}:{service.port}", service.name, status=None)
-            service.client, service.target = sites.client, (sites.client.address, 80)
+            service.client, service.target = sites.client, (sites.client.address, service.port)
     time.sleep(3)
     for service in services:
         for _ in range(sum(b.idle for b in service.row.backends)):
