@@ -311,6 +311,7 @@ def test_back_asks_waits_for_drains_and_restores_the_weights(tmp_path):
 def test_a_node_without_dcos_sets_goes_back_while_vipd_is_stopped(dcos):
     dcos.net.evaluate("cleanup()")
     dcos.net.has_sets = False
+    assert f"{WEB[1]}:81 is at the address of a VIP" in dcos.migrate("take", 1)
     dcos.node.run(f"iptables -t nat -F PREROUTING; iptables -t nat -F OUTPUT; ipvsadm -D -t {WEB[1]}:81")
     kernel = kernel_of(dcos)
     with losing_nothing(dcos):
