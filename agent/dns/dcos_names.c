@@ -22,8 +22,8 @@ struct dcos_names {
 	size_t n_batch, n_found;
 	struct name_difference batch[BATCH], found[DCOS_NAMES_MAX];
 	bool is_second_try;
-	struct service_key
-		last; /* The round goes on behind this VIP. It is all zeros between two rounds. */
+	/* The round goes on behind this VIP. It is all zeros between two rounds. */
+	struct service_key last;
 	nsec_t due;
 };
 

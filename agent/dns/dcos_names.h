@@ -15,8 +15,8 @@
 struct name_difference {
 	char *name;
 	struct service_key vip; /* This is the first of the name's VIPs. */
-	struct ip_addr
-		answer; /* The node's resolver gives this address, which vipd does not have for the name. */
+	/* The node's resolver gives this address, which vipd does not have for the name. */
+	struct ip_addr answer;
 };
 
 struct dcos_names *dcos_names_new(sd_event *loop);

@@ -67,6 +67,11 @@ def warnings(host):
     return [p["text"] for p in host.status()["problems"]["list"] if p["id"] == UNREACHED]
 
 
+def wall_off(server, balancer):
+    server.run("nft 'add table ip t; add chain ip t c { type filter hook input priority 0; };"
+               f"add rule ip t c ip saddr {balancer.address} tcp dport 8080 drop'")
+
+
 def stays(condition, seconds):
     for _ in range(seconds * 2):
         assert condition()
@@ -75,8 +80,7 @@ def stays(condition, seconds):
 
 def test_a_firewall_keeps_haproxy_from_a_server(provider):
     front, back = start_site(provider), provider.add()
-    back.run("nft 'add table ip t; add chain ip t c { type filter hook input priority 0; };"
-             f"add rule ip t c ip saddr {front.address} tcp dport 8080 drop'")
+    wall_off(back, front)
     text = f"HAProxy on {front.name} cannot connect to {back.name}"
     wait_until(lambda: warnings(front) == warnings(back) == [f"{text}:8080"], "every node warns", 60, 0.5)
     assert back.status()["verdict"] == "warning" and is_served(provider)
@@ -92,8 +96,7 @@ def test_a_drain_warns_of_a_successor_that_reaches_no_server(provider):
     holder, spare = start_site(provider), add_public(provider)
     give_file(spare)
     spare.holder.kill()
-    holder.run("nft 'add table ip t; add chain ip t c { type filter hook input priority 0; };"
-               f"add rule ip t c ip saddr {spare.address} tcp dport 8080 drop'")
+    wall_off(holder, spare)
     wait_until(lambda: warnings(holder), "the holder has heard of it", 60, 0.5)
     assert f"may move to {spare.name}, whose HAProxy cannot connect" in say(holder, "drain")
 

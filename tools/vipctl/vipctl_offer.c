@@ -117,23 +117,25 @@ static char *path_of(const struct service_options *s, const char *name, const ch
 	return xasprintf("%s/%s%s%.180s.conf", s->dir, name, unit ? "@" : "", str_or(unit, ""));
 }
 
+/* A key without a value gets no line. */
+static void add_line(char **text, const char *key, const char *value)
+{
+	if (value) {
+		AUTO_FREE char *before = *text;
+
+		*text = xasprintf("%s%s = %s\n", before, key, value);
+	}
+}
+
 static char *section_of(const struct service_options *s, const char *name)
 {
 	char *text = xasprintf("[%s]\nvip = %s\nprotocol = %s\n%s%s\n%s%s\n", name, s->vip,
 		s->protocol, s->port ? "port = " : "", str_or(s->port, ""),
 		s->check ? "check = " : "", str_or(s->check, ""));
 
-	if (s->check_interval) {
-		AUTO_FREE char *before = text;
-
-		text = xasprintf("%scheck_interval = %s\n", before, s->check_interval);
-	}
+	add_line(&text, "check_interval", s->check_interval);
 	for (size_t i = 0; i < n_option_table; i++)
-		if (s->more[i]) {
-			AUTO_FREE char *before = text;
-
-			text = xasprintf("%s%s = %s\n", before, option_table[i].key, s->more[i]);
-		}
+		add_line(&text, option_table[i].key, s->more[i]);
 	return text;
 }
 

@@ -103,7 +103,7 @@ static void find_refused_logins(const struct daemon *d, struct problems *to)
 
 	for (const struct check_result *r = list; r < list + n; r++)
 		if (r->state == CHECK_HEALTHY && r->problem &&
-			strncmp(r->problem, DATABASE_NO_LOGIN, strlen(DATABASE_NO_LOGIN)) == 0)
+			str_starts_with(r->problem, DATABASE_NO_LOGIN))
 			problem_add(to, r->name,
 				"service %s passes only until it restarts; its check has no login",
 				r->name)

@@ -87,7 +87,7 @@ static const char *gist_of_database(const struct attempt *a, const char *problem
 		return "the server is a standby, but receives nothing";
 	if (a->found_full)
 		return "the server has no free connection slot";
-	if (strncmp(problem, DATABASE_NO_LOGIN, strlen(DATABASE_NO_LOGIN)) == 0)
+	if (str_starts_with(problem, DATABASE_NO_LOGIN))
 		return "the check cannot log in";
 	if (a->failure == ANSWER_UNSURE)
 		return "the check cannot tell the server's role";
@@ -340,7 +340,7 @@ static void on_ended(void *userdata, const struct process_result *result)
 	const char *said = result->output + n_run;
 	char text[PROBLEM_MAX];
 
-	a->found_full = a->input && strncmp(said, FULL_LINE, strlen(FULL_LINE)) == 0;
+	a->found_full = a->input && str_starts_with(said, FULL_LINE);
 	if (a->found_full)
 		said += strlen(FULL_LINE);
 	if (a->input)
