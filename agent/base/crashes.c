@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* The file has the lines HEAD and "BOOT N RESTARTED". BOOT is "-" after a clean stop. */
+/*
+ * The state file has two lines: HEAD, and "BOOT N RESTARTED". BOOT is the kernel's boot id, or "-" after a clean stop.
+ * N is the number of recent crashes, and RESTARTED the time at which vipd started after the last one.
+ */
 #include "agent/base/crashes.h"
 
 #include <inttypes.h>
@@ -19,7 +22,7 @@ int64_t crashes_age(const struct crashes *c)
 {
 	int64_t age = (int64_t)((uint64_t)time(NULL) - c->restarted);
 
-	/* The clock may have been set back since. */
+	/* The age is negative if the clock was set back after the restart. */
 	return c->n && age > -SHOWN_FOR && age < SHOWN_FOR ? MAX(age, 0) : -1;
 }
 
@@ -65,7 +68,7 @@ void crashes_done(struct crashes *c)
 		return;
 	if (crashes_age(c) >= 0)
 		save(c, "-");
-	else /* removes the file, which also works on a full disk */
+	else /* Saving an empty content removes the file, which also works on a full disk. */
 		state_file_save(c->file, xstrdup(""));
 	c->file = state_file_free(c->file);
 }

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* A retired block is on the list of the newest epoch that has it. When that ends, it moves to the one before. */
+/*
+ * A retired block waits on the list of the newest epoch that still uses the block. When that epoch is freed, the block
+ * moves to the list of the previous epoch, or is freed if no remaining epoch uses it.
+ */
 #include "agent/base/epoch.h"
 
 #include <pthread.h>
@@ -7,7 +10,7 @@
 #include "agent/base/util.h"
 
 struct block {
-	uint64_t born; /* the number of an epoch */
+	uint64_t born; /* The number of the epoch that allocated this block. */
 	struct block *next;
 	max_align_t bytes[];
 };

@@ -3,7 +3,10 @@
 
 #include <malloc.h>
 
-/* The largest arrays that a change needs. It would be slow to get new pages for them each time. */
+/*
+ * malloc() keeps freed blocks of up to this many bytes for reuse. That covers the largest arrays that a change of the
+ * VIP table needs; getting new pages for them each time would be slow.
+ */
 #define REUSED_MAX (4 << 20)
 
 void heap_init(void)

@@ -9,7 +9,7 @@
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 
-/* The line leaves out the URL's login and query, which may be secret. */
+/* Logs a finished transfer. The log line leaves out the URL's login and query, which may be secret. */
 static void log_transfer(CURL *easy, CURLcode code)
 {
 	const char *url = NULL, *host, *login_end;
@@ -134,7 +134,8 @@ CURL *http_transfer_new(
 	curl_easy_setopt(easy, CURLOPT_SSL_VERIFYPEER, tls->verify ? 1L : 0L);
 	curl_easy_setopt(easy, CURLOPT_SSL_VERIFYHOST, tls->verify ? 2L : 0L);
 	curl_easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS, (long)(connect_timeout / NSEC_PER_MSEC));
-	curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, &error[0]); /* older headers warn of arrays */
+	/* The type checks in older curl headers warn about an array argument, so pass a plain pointer. */
+	curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, &error[0]);
 	curl_easy_setopt(easy, CURLOPT_FOLLOWLOCATION, 0L);
 #if CURL_AT_LEAST_VERSION(7, 85, 0)
 	curl_easy_setopt(easy, CURLOPT_PROTOCOLS_STR, "http,https");

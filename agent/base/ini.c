@@ -7,7 +7,10 @@
 
 #define ASCII_SPACE " \t\v\f"
 
-/* Text that is copied from a web page, or joined from several files, has the last three. */
+/*
+ * The characters that count as white space. The last three (no-break space, zero-width space and byte order mark) occur
+ * in text that was copied from a web page or joined from several files.
+ */
 static const char *const spaces[] = {" ", "\t", "\v", "\f", "\u00a0", "\u200b", "\ufeff"};
 
 static const struct {
@@ -21,7 +24,7 @@ static size_t match(const char *s, const char *start)
 	return strncmp(s, start, strlen(start)) == 0 ? strlen(start) : 0;
 }
 
-/* Bytes of the white space with which `s` begins. */
+/* Returns the number of bytes of white space at the start of `s`. */
 static size_t space_length(const char *s)
 {
 	size_t n = 0, before;
@@ -39,7 +42,7 @@ static bool is_comment(const char *s)
 	return *s == '#' || *s == ';';
 }
 
-/* Bytes before the white space that the end or a comment follows. */
+/* Returns the length of `s` without its trailing white space and comment. */
 static size_t content_length(const char *s)
 {
 	for (size_t at = 0;;) {
@@ -103,7 +106,10 @@ bool ini_has_quote(const char *text)
 	return false;
 }
 
-/* What release 0.1.0 takes as a value. The name of a cluster depends on every byte of it. */
+/*
+ * Returns a copy of `s` without a " ;" comment and without ASCII white space at the ends. Release 0.1.0 reads values in
+ * this way, and all releases must read exactly the same bytes as a cluster's name.
+ */
 static char *verbatim(const char *s)
 {
 	size_t n = 0, n_space = strspn(s, ASCII_SPACE);
@@ -115,7 +121,7 @@ static char *verbatim(const char *s)
 	return xstrndup(s + n_space, n - n_space);
 }
 
-/* `s` begins with neither white space nor a comment. */
+/* Parses the line `s` into the fields of `ini`. The line must begin with neither white space nor a comment. */
 static void take_line(struct ini *ini, const char *s)
 {
 	bool section = *s == '[';

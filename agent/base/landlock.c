@@ -9,13 +9,16 @@
 
 #include "agent/base/util.h"
 
-/* The archive is built with headers that are older than Landlock. These numbers are those of amd64 and arm64. */
+/*
+ * The portable release archive is built with kernel headers that are older than Landlock, and lack its system calls.
+ * These numbers are valid on amd64 and arm64.
+ */
 #ifndef SYS_landlock_create_ruleset
 #define SYS_landlock_create_ruleset 444
 #define SYS_landlock_add_rule 445
 #define SYS_landlock_restrict_self 446
 #endif
-/* As in linux/landlock.h. */
+/* These constants and the struct have the same values and layout as those in linux/landlock.h. */
 #define ACCESS_READ_FILE 4
 #define RULE_PATH_BENEATH 1
 struct path_beneath {
@@ -47,7 +50,10 @@ struct start {
 	int error;
 };
 
-/* The rules bind a thread and its children for good, so this thread does nothing else. */
+/*
+ * Applies the Landlock rules and starts the command. This runs in a thread of its own, because a thread can never get
+ * rid of the rules again. The child process inherits them.
+ */
 static void *restrict_and_start(void *userdata)
 {
 	struct start *s = userdata;

@@ -9,7 +9,10 @@
 #include "agent/base/log.h"
 #include "agent/base/util.h"
 
-/* Checks and pools try again sooner, so a shortage that lasts is shown without a gap. */
+/*
+ * How long a shortage is shown after it was last noted. Health checks and HAProxy pools retry more often than this, so
+ * a lasting shortage is shown without a gap.
+ */
 #define SHOWN_FOR (8 * NSEC_PER_SEC)
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * One lock guards all files and the list of troubles. No thread holds it while it uses the disk.
+ * One lock guards all files and the list of troubles. No thread holds the lock while it uses the disk.
  *
- * Contents are numbered as they are saved. Who waits notes the last number, and looks until the thread has tried that one
- * or a later one. So a file that changes all the time keeps nobody waiting.
+ * Each saved content of a file gets the next number. A caller that waits for the disk notes the latest number, and
+ * polls until the file's thread has tried to write that content or a later one. So the wait also ends if the file
+ * changes all the time.
  */
 #include "agent/base/state_file.h"
 
@@ -23,19 +24,22 @@
 #include "agent/base/loop.h"
 #include "agent/base/state_changes.h"
 
-/* Between two writes: a file that changes all the time costs the disk 400 kB/s, whatever its size. */
+/* The pause between two writes, per byte written. It limits a file of any size to 400 kB/s. */
 #define PAUSE_PER_BYTE (5 * NSEC_PER_USEC / 2)
-/* A paced file that has been quiet is written so many times without that pause. */
+/* A rate-limited file (`is_paced`) that has been quiet may be written this many times before STATE_PACE applies. */
 #define PACE_BURST 100
-/* Such a file that is large, and always written whole, pauses longer: it costs 86 MB a day. */
+/*
+ * The pause per byte written, for a rate-limited file that is always written whole. It limits a large file to 86 MB a
+ * day.
+ */
 #define PACE_PER_BYTE NSEC_PER_MSEC
-/* After a write that has failed. */
+/* The delay before a failed write is tried again. */
 #define RETRY_AFTER NSEC_PER_SEC
-/* A write that has not ended by then is a trouble. */
+/* A write that takes longer than this is reported to the operator as hanging. */
 #define HANGS_AFTER (10 * NSEC_PER_SEC)
-/* A command that waits looks so often: about as long as a fast disk takes. */
+/* How often state_wait() polls whether a write has finished. A fast disk needs about this long for a write. */
 #define LOOK_EVERY (2 * NSEC_PER_MSEC)
-/* Bytes: more than all documents of a cluster have. */
+/* A state file with more bytes than this counts as damaged. All shared documents of a cluster together are smaller. */
 #define FILE_MAX ((off_t)300 << 20)
 
 #define ASIDE ".damaged-"
@@ -45,36 +49,47 @@
 struct state_file {
 	const struct state_format *format;
 	char *path, *changes_path;
-	size_t n_added; /* bytes since the last content */
+	size_t n_added; /* The bytes of changes added since the last whole content. */
 	bool has_thread;
 	pthread_t thread;
 
-	/* Set by reading, before the first content; then the thread's. */
-	char *unread;    /* why the file at `path` must stay; NULL: it need not */
-	bool is_damaged; /* the file at `path` has yet to be set aside */
+	/*
+	 * The main thread sets the next two fields when it reads the file. After the first save, only the writer thread
+	 * uses them.
+	 */
+	char *unread;    /* Why the file was not read and must not be replaced, or NULL. */
+	bool is_damaged; /* The file at `path` still has to be renamed to PATH.damaged-N. */
 
-	/* The thread's. */
-	void *content; /* until it is written; one with a time stays, in case the file vanishes */
+	/* Only the writer thread uses the fields from here to `paced_until`. */
+
+	/*
+	 * The content to write. It is freed once written, unless `time` is set: then it is kept, to be written again if
+	 * the file vanishes.
+	 */
+	void *content;
 	uint64_t time_on_disk;
-	struct state_bytes changes; /* until they are written */
+	struct state_bytes changes; /* The changes that still have to go to PATH.changes. */
 	struct {
-		struct stat file; /* as this thread has left it; size 0: it has not */
-		off_t n_changes;  /* bytes of PATH.changes */
-		uint64_t sum;     /* of both */
+		struct stat file; /* PATH as this thread last wrote it; st_size is 0 if unknown. */
+		off_t n_changes;  /* The length of PATH.changes in bytes. */
+		uint64_t sum;     /* The checksum of the content in PATH and of all its changes. */
 	} disk;
-	nsec_t paced_until; /* when all writes so far would have had their STATE_PACE */
+	nsec_t paced_until; /* When the pauses that pace() has charged for all writes so far end. */
 
-	/* Under the lock. */
+	/* The global `lock` guards the fields from here to `stop`. */
 	pthread_cond_t changed;
 	void *next;
-	struct state_bytes next_changes; /* they follow `next`, if there is one */
-	size_t size;                     /* of the file that changes can follow; 0: there is none */
-	uint64_t time;                   /* 0: that of the write */
+	/* The changes that wait for the writer thread. If `next` is set, they are to be appended to that content. */
+	struct state_bytes next_changes;
+	/* The size of PATH, or 0 if changes cannot be appended to its content. */
+	size_t size;
+	/* The modification time to give the file; 0 means the time of the write. */
+	uint64_t time;
 	uint64_t n_saved, n_tried, n_written;
-	char *failure; /* of the last try */
-	nsec_t due;    /* of `next` and `next_changes` */
+	char *failure; /* Why the last write failed; NULL if it succeeded. */
+	nsec_t due;    /* When `next` and `next_changes` should be written. */
 	nsec_t rest_until;
-	nsec_t busy_since; /* 0: the thread does not use the disk */
+	nsec_t busy_since; /* When the current write began; 0 if none is under way. */
 	bool hurry, stop;
 
 	struct state_file *next_file;
@@ -93,11 +108,11 @@ struct waiter {
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct state_trouble *troubles;
 static size_t n_troubles;
-/* The main thread's. */
+/* Only the main thread uses these two lists. */
 static struct waiter *waiters;
 static struct state_file *all_files;
 
-/* ---- troubles ---- */
+/* ---- troubles: the list of damaged and unwritable files ---- */
 
 static struct state_trouble trouble_copy(const struct state_trouble *t)
 {
@@ -119,7 +134,10 @@ static bool is_same_trouble(const struct state_trouble *a, const struct state_tr
 	return a->kind == b->kind && strcmp(a->path, b->path) == 0;
 }
 
-/* Adds or replaces it; without `why` it ends. True if it was there before. */
+/*
+ * Adds `t` to the list of troubles, or replaces its earlier entry. If `t.why` is NULL, removes the entry instead.
+ * Returns whether the list had such an entry before.
+ */
 static bool set_trouble(struct state_trouble t)
 {
 	size_t i = 0;
@@ -151,7 +169,10 @@ static bool is_unread(const char *why)
 	return why && strncmp(why, UNREAD, strlen(UNREAD)) == 0;
 }
 
-/* The operator has removed the file. The kernel has its name in a cache, so this does not wait for the disk. */
+/*
+ * Returns whether a trouble has ended because the operator has removed the damaged or unreadable file. The kernel has
+ * the file's name in a cache, so this check does not wait for the disk.
+ */
 static bool is_over(const struct state_trouble *t)
 {
 	return (t->kind == STATE_DAMAGED || is_unread(t->why)) &&
@@ -206,7 +227,10 @@ static char *folder_of(const char *path)
 	return xstrdup(dirname(copy));
 }
 
-/* A file's new name is on the disk only when its folder is. EINVAL: this file system has nothing to sync. */
+/*
+ * Syncs the folder of `path`, because a new file name survives a power cut only after that. EINVAL is ignored: it means
+ * that the file system does not sync folders.
+ */
 static int sync_folder_of(const char *path)
 {
 	AUTO_FREE char *folder = folder_of(path);
@@ -241,7 +265,10 @@ static int write_all(int fd, const char *bytes, size_t n)
 	return 0;
 }
 
-/* A line that a power cut has left unfinished gets its end, so that it does not spoil the next one. */
+/*
+ * Appends `c` to the log at `path`. If the log would exceed `max` bytes, it is first renamed to PATH.1. If a power cut
+ * has left the last line unfinished, a newline is added, so that the next line stays readable.
+ */
 static int append(const char *path, const struct state_content *c, size_t max)
 {
 	AUTO_FREE char *renamed = xasprintf("%s.1", path);
@@ -259,7 +286,7 @@ static int append(const char *path, const struct state_content *c, size_t max)
 		r = write_all(fd, "\n", 1);
 	if (r == 0)
 		r = write_all(fd, c->bytes, c->n);
-	/* The next try writes all of it again. */
+	/* Undo a partial write, because the retry appends the whole content again. */
 	return r < 0 && ftruncate(fd, st.st_size) < 0 ? -errno : r;
 }
 
@@ -271,7 +298,7 @@ static int write_and_sync(const char *path, const struct state_content *c, bool 
 
 	if (fd < 0)
 		return -errno;
-	if (is_secret) /* it may be left from a crash */
+	if (is_secret) /* A file left by a crash may have another mode, which open() keeps. */
 		(void)fchmod(fd, 0600);
 	r = write_all(fd, c->bytes, c->n);
 	if (r == 0 && c->time)
@@ -281,7 +308,7 @@ static int write_and_sync(const char *path, const struct state_content *c, bool 
 	return fsync(fd) < 0 ? -errno : 0;
 }
 
-/* Gives a written file its name, unless `r` is an error. */
+/* Renames `temporary` to `path` if `r`, the result of writing it, is 0. Removes `temporary` on failure. */
 static int finish(const char *path, const char *temporary, int r)
 {
 	if (r == 0 && rename(temporary, path) < 0)
@@ -306,7 +333,7 @@ static char *checksum_line(const char *head, const char *bytes, size_t n)
 
 /* ---- damaged files ---- */
 
-/* Only one vipd uses a folder, so a name that is free stays free. */
+/* Only one vipd uses a folder, so nobody takes the unused name between lstat() and rename(). */
 int state_set_aside(const char *path, const char *beside)
 {
 	AUTO_FREE char *aside = NULL;
@@ -371,7 +398,10 @@ void state_content_done(struct state_content *c)
 	*c = (struct state_content){0};
 }
 
-/* -EILSEQ: it is nothing that vipd could have written. EBADMSG would not do: file systems report bad blocks with it. */
+/*
+ * Reads a file into `c`. Returns 0 or a negative errno. -EILSEQ means that vipd cannot have written the file: it is too
+ * large, or not a regular file. EBADMSG is not used for that, because file systems report bad blocks with it.
+ */
 static int read_whole(const char *path, struct state_content *c)
 {
 	AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
@@ -398,7 +428,7 @@ static bool is_later_format(const char *head, const char *bytes)
 	       strtoul(bytes + n_words, NULL, 10) > strtoul(head + n_words, NULL, 10);
 }
 
-/* False if the checksum is wrong. */
+/* Verifies the checksum in the first line of `c`, and removes that line. Returns false if the checksum is wrong. */
 static bool strip_checksum(const char *head, struct state_content *c)
 {
 	size_t n_line = strlen(head) + 1 + 16 + 1;
@@ -466,7 +496,7 @@ bool state_file_read(struct state_file *f, struct state_content *ret)
 	return true;
 }
 
-/* ---- the thread ---- */
+/* ---- the writer thread ---- */
 
 void state_bytes_put(FILE *f, const void *content)
 {
@@ -527,7 +557,10 @@ static void make_bytes(
 	c->n += n_line;
 }
 
-/* After the file was written whole. Old changes must go for good, because it may have the same content again. */
+/*
+ * Starts an empty list of changes after PATH was written whole. The removal of the old PATH.changes is synced: if PATH
+ * has the same content as before, the old changes would match it again after a power cut.
+ */
 static int restart_changes(struct state_file *f, const struct state_content *c)
 {
 	f->disk.n_changes = 0;
@@ -541,7 +574,7 @@ static int restart_changes(struct state_file *f, const struct state_content *c)
 	return unlink(f->changes_path) < 0 ? -errno : sync_folder_of(f->path);
 }
 
-/* False if somebody has removed or replaced one of the two files. */
+/* Returns false if somebody has removed or replaced PATH or PATH.changes since this thread wrote them. */
 static bool is_as_left(const struct state_file *f)
 {
 	const struct stat *left = &f->disk.file;
@@ -553,7 +586,7 @@ static bool is_as_left(const struct state_file *f)
 	return (stat(f->changes_path, &st) < 0 ? 0 : st.st_size) >= f->disk.n_changes;
 }
 
-/* Overwrites what a failed try has left. */
+/* Writes a block to PATH.changes after the last complete block, and so overwrites the remains of a failed write. */
 static int write_block(const struct state_file *f, const struct state_bytes *block)
 {
 	AUTO_CLOSE int fd = open(f->changes_path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NONBLOCK,
@@ -568,7 +601,7 @@ static int write_block(const struct state_file *f, const struct state_bytes *blo
 	return r == 0 && f->disk.n_changes == 0 ? sync_folder_of(f->path) : r;
 }
 
-/* NULL, or why it has failed. */
+/* Appends the pending changes to PATH.changes. Returns NULL, or an error message that the caller frees. */
 static char *write_changes(struct state_file *f)
 {
 	uint64_t sum = f->disk.sum;
@@ -577,7 +610,7 @@ static char *write_changes(struct state_file *f)
 
 	if (is_as_left(f))
 		r = write_block(f, &block);
-	else /* nobody could read them; the next change brings the whole content */
+	else /* The changes are useless without their base file. Make the next write a whole one. */
 		f->disk.file.st_size = 0;
 	if (r < 0)
 		return xstrdup(strerror(-r));
@@ -587,7 +620,10 @@ static char *write_changes(struct state_file *f)
 	return NULL;
 }
 
-/* Gives the time to the file that has the end of the content. False: the content must be written whole. */
+/*
+ * Sets the modification time of PATH.changes if there are changes, and otherwise that of PATH. Returns false on
+ * failure; the caller must then write the whole content.
+ */
 static bool write_time(struct state_file *f, uint64_t time)
 {
 	if (f->disk.n_changes)
@@ -596,7 +632,10 @@ static bool write_time(struct state_file *f, uint64_t time)
 	return set_time(f->path, time) == 0;
 }
 
-/* Adds what leads from the content on the disk to the next one. False as above. */
+/*
+ * Appends the difference between the content on the disk and `next` to PATH.changes. Returns false if the caller must
+ * write the whole content instead.
+ */
 static bool write_step(struct state_file *f, const void *next)
 {
 	AUTO_FREE char *failure = NULL;
@@ -621,7 +660,10 @@ static bool must_merge(const struct state_file *f)
 	return f->stop && f->format->put_step && (f->next || f->disk.n_changes);
 }
 
-/* NULL, or why it has failed. *ret_n: the bytes for which the disk gets a pause. */
+/*
+ * Writes f->content to the disk. Returns NULL, or an error message that the caller frees. *ret_n gets the number of
+ * bytes from which the caller computes the pause before the next write.
+ */
 static char *write_content(struct state_file *f, uint64_t time, size_t *ret_n)
 {
 	AUTO_CONTENT struct state_content c = {.time = time};
@@ -665,7 +707,7 @@ static void tell(const struct state_file *f, char *failure)
 		log_notice("%s is written again", f->path);
 }
 
-/* Counts a write of so many bytes. Returns when the next one may begin. */
+/* Charges a write of `n` bytes to the file's rate limit. Returns when the next write may begin. */
 static nsec_t pace(struct state_file *f, size_t n, nsec_t now)
 {
 	const nsec_t credit = PACE_BURST * STATE_PACE;
@@ -676,7 +718,7 @@ static nsec_t pace(struct state_file *f, size_t n, nsec_t now)
 	return f->paced_until - MIN(f->paced_until, credit);
 }
 
-/* Called with the lock, which it gives up meanwhile. */
+/* Writes the file's pending content, changes and time. The caller holds `lock`, which is released during the I/O. */
 static void work(struct state_file *f)
 {
 	bool merges = must_merge(f), stepped = false;
@@ -731,7 +773,7 @@ static bool has_next(const struct state_file *f)
 	return f->next || f->next_changes.n;
 }
 
-/* UINT64_MAX: there is nothing to do. */
+/* Returns when the file's thread has to write next, or UINT64_MAX if nothing is pending. */
 static nsec_t next_work(const struct state_file *f)
 {
 	if (f->hurry)
@@ -766,7 +808,10 @@ static void *thread_main(void *userdata)
 	return NULL;
 }
 
-/* With the lock. If the system has no thread to give, the content still must not be lost. */
+/*
+ * Starts or wakes the file's writer thread. If no thread can be created, writes in the calling thread, so that the
+ * content is not lost. The caller holds `lock`.
+ */
 static void wake(struct state_file *f)
 {
 	if (!f->has_thread)
@@ -833,7 +878,7 @@ void state_file_set_time(struct state_file *f, uint64_t time)
 	pthread_mutex_unlock(&lock);
 }
 
-/* Has the last content written at once, and returns its number. */
+/* Tells the file's thread to write the last saved content without delay. Returns that content's sequence number. */
 static uint64_t hurry(struct state_file *f)
 {
 	uint64_t number;
@@ -862,7 +907,7 @@ static bool is_written(struct state_file *f, uint64_t number, char **ret_why)
 
 uint64_t state_file_count(const struct state_file *f)
 {
-	return f->n_saved; /* only this thread changes it */
+	return f->n_saved; /* Only the main thread changes the count, so it needs no lock here. */
 }
 
 bool state_file_is_saved(struct state_file *f, char **ret_why)
@@ -881,9 +926,12 @@ bool state_file_flush(struct state_file *f)
 	return is_written(f, number, NULL);
 }
 
-/* ---- waiting ---- */
+/* ---- waiting until files are on the disk ---- */
 
-/* Ends the wait if its outcome is known, or if `is_late`. */
+/*
+ * Calls the waiter's done() and frees the waiter if all its files are written, if a write has failed, or if `is_late`.
+ * Otherwise schedules the next poll.
+ */
 static void look(struct waiter *w, bool is_late)
 {
 	AUTO_FREE char *why = NULL;
@@ -942,7 +990,7 @@ static struct waiter *find_waiter(const struct state_file *f)
 	return NULL;
 }
 
-/* ---- life ---- */
+/* ---- creating and freeing ---- */
 
 struct state_file *state_file_new(const struct state_format *format, const char *path)
 {
@@ -952,7 +1000,7 @@ struct state_file *state_file_new(const struct state_format *format, const char 
 	pthread_condattr_t monotonic;
 
 	f->format = format;
-	/* In the form in which state_find_asides() makes it, even if state_dir ends with a slash. */
+	/* Spell the path as state_find_asides() does, so that both are equal even if state_dir ends with a slash. */
 	f->path = xasprintf("%s/%s", folder, slash ? slash + 1 : path);
 	f->changes_path = xasprintf("%s" STATE_CHANGES_SUFFIX, f->path);
 	pthread_condattr_init(&monotonic);

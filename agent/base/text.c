@@ -17,7 +17,7 @@ size_t text_mark_length(const char *bytes, size_t n)
 
 const char *text_wrong_encoding(const char *bytes, size_t n)
 {
-	/* Without a mark, every other byte of ASCII characters is 0. */
+	/* UTF-16 without a byte order mark is recognised by its ASCII characters, in which every other byte is 0. */
 	bool unmarked = n >= 4 && !bytes[0] != !bytes[1] && !bytes[0] == !bytes[2] &&
 			!bytes[1] == !bytes[3];
 
