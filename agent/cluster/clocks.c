@@ -7,7 +7,10 @@
 #include "agent/base/loop.h"
 
 #define KEY "clock"
-/* s. In this time about as many nodes speak, however large the cluster is. */
+/*
+ * The seconds between two checks of the clock. A node publishes its time with a probability of LOOK_EVERY divided by
+ * the number of other nodes. So about one node per second does, however large the cluster is.
+ */
 #define LOOK_EVERY 5
 
 static int on_look(sd_event_source *s, uint64_t usec, void *userdata)

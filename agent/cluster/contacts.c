@@ -28,7 +28,7 @@ void contacts_done(struct contacts *c)
 	clear(c);
 }
 
-/* AF_UNSPEC: not known. */
+/* Returns the address of `host`, a literal address or a name. The family is AF_UNSPEC if the name has not resolved. */
 static struct ip_addr look_up(const struct contacts *c, const char *host)
 {
 	struct ip_addr a = {0};

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/cluster/joining.h"
 
-/* Addresses that a cause names; the others are counted. */
+/* The message about a failed join names at most this many addresses, and only counts the rest. */
 #define NAMED_MAX 3
 
 static const struct {
@@ -9,7 +9,7 @@ static const struct {
 } off_causes[] = {
 	[OVERLAY_OFF_NO_KEY] = {"no-key", "; " JOIN_KEY_FIX},
 	[OVERLAY_OFF_BAD_KEY_FILE] = {"bad-key-file", "; remove the key file, then " JOIN_KEY_FIX},
-	[OVERLAY_OFF_PORT_TAKEN] = {"port-taken", ""}, /* its text has the advice */
+	[OVERLAY_OFF_PORT_TAKEN] = {"port-taken", ""}, /* The error text has the advice already. */
 	[OVERLAY_OFF_ERROR] = {"overlay-off", "; vipctl doctor checks this node's network"},
 };
 
@@ -71,7 +71,7 @@ const char *join_state_text(enum join_state state)
 	return texts[state];
 }
 
-/* "10.0.0.1, 10.0.0.2, 10.0.0.3 and 2 more"; caller frees. */
+/* Lists the addresses whose calls ended with `failure`: "10.0.0.1, 10.0.0.2, 10.0.0.3 and 2 more". Caller frees. */
 static char *name_addresses(const struct failures *f, enum failure failure)
 {
 	AUTO_FREE char *names = xstrdup("");

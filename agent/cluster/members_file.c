@@ -8,27 +8,36 @@
 #include "agent/base/state_file.h"
 
 #define MEMBERS_MAX GOSSIP_MEMBERS_MAX
-/* Lines of the file that are read. */
+/* At most this many lines of the file are read. */
 #define LINES_MAX (2 * MEMBERS_MAX)
-/* Between two writes. Beyond a few members it grows with each, so that 10,000 cost the disk at most 50 MB a day. */
+/*
+ * GAP is the least time between two writes of the file. Each member beyond FEW adds GAP_PER_MEMBER, so that 10,000
+ * members cost the disk at most 50 MB a day.
+ */
 #define GAP NSEC_PER_SEC
 #define FEW 256
 #define GAP_PER_MEMBER (30 * NSEC_PER_MSEC)
-/* Seconds. Longer than a reboot, and too short for another host to boot, take over a primary and go off again. */
+/*
+ * For how many seconds a stored goodbye (the note that a member has shut down) is still believed when vipd starts. This
+ * is longer than a reboot of this host. It is too short for the member to boot, become a primary and shut down again
+ * unnoticed.
+ */
 #define GOODBYE_HOLDS 600
 
 struct member_list {
 	size_t n;
 	struct gossip_addr *list;
-	uint64_t *goodbyes; /* of each: when it was last known to hold; 0: it has said none */
+	/* For each member, when it was last known to be shut down, in seconds since 1970; 0 if it has not left. */
+	uint64_t *goodbyes;
 };
 
 struct members_file {
 	struct member_list loaded;
-	struct ip_addr *sorted; /* their addresses */
-	uint64_t started;       /* s since 1970 */
-	uint64_t heard;         /* when another member was last up, s since 1970 */
-	uint64_t silence;       /* members_file_silence() */
+	struct ip_addr *sorted; /* The addresses of `loaded`, sorted for binary search. */
+	uint64_t started;       /* When vipd started, in seconds since 1970. */
+	uint64_t heard;         /* When another member was last up, in seconds since 1970. */
+	/* For how many seconds no member had been heard when vipd started. */
+	uint64_t silence;
 	bool has_any;
 	size_t n_saved;
 	struct state_file *file;
@@ -42,7 +51,10 @@ static void add(struct member_list *to, struct gossip_addr address, uint64_t goo
 	*ARRAY_ADD(to->list, to->n) = address;
 }
 
-/* False if some line is damaged. One without an end may have lost digits of its port. */
+/*
+ * Adds the members in the file to `to`. Returns false if some line is damaged. A line without a newline counts as
+ * damaged, because it may have lost digits of its port.
+ */
 static bool load(struct member_list *to, FILE *f)
 {
 	char line[128], text[IP_ADDR_STRLEN];
@@ -94,7 +106,10 @@ static void save(struct members_file *m, struct member_list *members)
 	state_file_save(m->file, members);
 }
 
-/* `goodbye`: the time that goodbyes get; 0: they are left out. */
+/*
+ * Saves the members that were read at the start. Members that are marked as shut down get `goodbye` as the new time of
+ * that mark; 0 removes the marks.
+ */
 static void save_loaded(struct members_file *m, uint64_t goodbye)
 {
 	struct member_list *members = xcalloc(1, sizeof(*members));
@@ -190,7 +205,10 @@ nsec_t members_file_gap(const struct members_file *m, size_t n_members)
 	return GAP + (n_members <= FEW || lacks_many ? 0 : (n_members - FEW) * GAP_PER_MEMBER);
 }
 
-/* With its earlier ids, a host would count several times among those that a start waits for. */
+/*
+ * The node ids that a host had earlier are left out. Otherwise the host would count several times among the members
+ * that vipd waits for at its next start.
+ */
 void members_file_save(
 	struct members_file *m, const struct overlay_snapshot *s, const struct liveness *liveness)
 {

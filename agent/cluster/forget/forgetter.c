@@ -9,16 +9,24 @@
 #include "agent/cluster/forget/tombstones.h"
 
 #define DOCUMENT "forgotten"
-/* Seconds that a tombstone outlives `forget_after`. By then nodes have forgotten the host by themselves; this is for those
- * that were cut off, and for wrong clocks. */
+/*
+ * A tombstone (the note that a node is forgotten) is kept this many seconds longer than the setting `forget_after`.
+ * After `forget_after`, nodes forget a dead host by themselves. The extra time covers nodes that were cut off, and
+ * wrong clocks.
+ */
 #define SPARE_LIFE (7ULL * 86400)
-/* Between two checks while a forgotten node is up, and else. */
+/* The intervals between two checks of the tombstones: CHECK_BUSY while a forgotten node is up, otherwise CHECK_IDLE. */
 #define CHECK_BUSY (200 * NSEC_PER_MSEC)
 #define CHECK_IDLE (3600 * NSEC_PER_SEC)
-/* A forgotten node that stays up for so long has returned. A node that was paused or cut off can have old records that
- * show a path to a dead node, but only until its links are tested. */
+/*
+ * A forgotten node counts as returned once it has been up for this long. The delay is needed because a node that was
+ * paused or cut off can have old gossip records that make a dead node seem reachable, until its links are tested.
+ */
 #define RETURN_TIME (3 * NSEC_PER_SEC)
-/* A node waits at random up to this long before it repairs the document, so that of many nodes only a few do. */
+/*
+ * A node waits for a random time of up to this long, plus a share for each node, before it adds missing tombstones to
+ * the shared document. So in a large cluster only a few nodes write the document.
+ */
 #define REPAIR_SPREAD (200 * NSEC_PER_MSEC)
 #define REPAIR_SPREAD_PER_NODE (2 * NSEC_PER_MSEC)
 
@@ -33,7 +41,8 @@ struct forgetter {
 	struct cluster *cluster;
 	struct facts *facts;
 	struct forgetter_handler handler;
-	struct tombstones tombstones; /* of all versions of the document that this node has seen */
+	/* The tombstones, merged from all versions of the shared document that this node has seen. */
+	struct tombstones tombstones;
 	size_t n_returning;
 	struct returning returning[TOMBSTONES_KEPT];
 	sd_event_source *check, *repair;
@@ -49,7 +58,7 @@ const struct tombstones *forgetter_tombstones(const struct forgetter *f)
 	return &f->tombstones;
 }
 
-/* ---- the document ---- */
+/* ---- the shared document that lists the tombstones ---- */
 
 static void read_document(const struct forgetter *f, struct tombstones *ret)
 {
@@ -60,7 +69,7 @@ static void read_document(const struct forgetter *f, struct tombstones *ret)
 	tombstones_expire(ret, wall_seconds());
 }
 
-/* They take effect here as on every node, through on_fact(). */
+/* Writes the tombstones to the shared document. They take effect through on_fact(), on this node as on all others. */
 static int write_document(struct forgetter *f, const struct tombstones *s)
 {
 	AUTO_FREE char *text = tombstones_to_text(s);
@@ -69,7 +78,10 @@ static int write_document(struct forgetter *f, const struct tombstones *s)
 		(const uint8_t *)text, strlen(text));
 }
 
-/* Expired tombstones are no reason to write: nodes whose clocks differ would never agree. */
+/*
+ * Writes the shared document again if it lacks tombstones that this node knows. Expired tombstones cause no write,
+ * because nodes whose clocks differ would never agree on them.
+ */
 static int on_repair(sd_event_source *source, uint64_t usec, void *userdata)
 {
 	struct forgetter *f = userdata;
@@ -93,7 +105,7 @@ static nsec_t repair_delay(const struct forgetter *f)
 	return randombytes_uniform((uint32_t)(spread / NSEC_PER_USEC)) * NSEC_PER_USEC;
 }
 
-/* ---- obeying ---- */
+/* ---- applying tombstones ---- */
 
 static void refuse_documents(struct forgetter *f)
 {
@@ -129,7 +141,10 @@ static void readmit(const struct forgetter *f, const struct node_tombstone *t, b
 	cluster_readmit(f->cluster, t->id);
 }
 
-/* Puts these in force in place of the present ones. */
+/*
+ * Replaces this node's tombstones with `fresh`. Readmits the nodes whose tombstone is no longer in force, and forgets
+ * the nodes that have a new one.
+ */
 static void obey(struct forgetter *f, const struct tombstones *fresh)
 {
 	const struct tombstones *old = &f->tombstones;
@@ -162,7 +177,7 @@ static void on_fact(void *userdata, uint64_t node, const char *key)
 	timer_at(f->check, 0);
 }
 
-/* ---- tombstones that end ---- */
+/* ---- expiring and revoking tombstones ---- */
 
 static nsec_t up_since(const struct forgetter *f, uint64_t id, nsec_t now)
 {
@@ -216,7 +231,7 @@ static void on_opened(void *userdata)
 	}
 }
 
-/* ---- for operators ---- */
+/* ---- forgetting nodes at an operator's request ---- */
 
 static void find_latest(void *userdata, const struct document *d)
 {
@@ -226,13 +241,17 @@ static void find_latest(void *userdata, const struct document *d)
 		life->incarnation = d->head.incarnation;
 }
 
-/* `now` is in s since 1970. */
+/* Adds a tombstone for `node` to the set `to`. `now` is in seconds since 1970. */
 static void add_tombstone(const struct forgetter *f, struct tombstones *to,
 	const struct overlay_node *node, uint64_t now)
 {
 	struct exchange_life life = {node->id, node->incarnation};
 
-	if (!node->for_good) /* else a later document is that of a host that has booted again */
+	/*
+	 * Also cover later incarnations (runs of vipd) that are known only from the node's documents. But if the host
+	 * has announced its final shutdown, a later document means that it has booted again.
+	 */
+	if (!node->for_good)
 		facts_each(f->facts, find_latest, &life);
 	tombstones_forget(to, node->id, life.incarnation, &node->addresses[0],
 		now + f->config->forget_after / NSEC_PER_SEC + SPARE_LIFE);
@@ -251,8 +270,11 @@ int forgetter_forget(struct forgetter *f, const struct overlay_node *nodes, size
 
 /* ---- hosts that shut down for good ---- */
 
-/* Every node forgets the host by itself, with its earlier ids. on_repair() then writes the document, for nodes that are away
- * or too old. The time is rounded, so that all nodes make the same tombstone, and one write is enough. */
+/*
+ * Forgets a host that has shut down for good, including the node ids that it had earlier. Every node does this by
+ * itself. on_repair() then writes the shared document, for nodes that are away or run an older release. The time is
+ * rounded to the hour, so that all nodes make the same tombstone, and one write is enough.
+ */
 static void forget_host(struct forgetter *f, const struct overlay_node *host)
 {
 	const struct liveness *l = cluster_liveness(f->cluster);
@@ -277,7 +299,7 @@ static void on_status(
 		forget_host(f, node);
 }
 
-/* ---- life ---- */
+/* ---- creating and freeing ---- */
 
 struct forgetter *forgetter_new(sd_event *loop, const struct config *config,
 	struct cluster *cluster, struct facts *facts, const struct forgetter_handler *handler)

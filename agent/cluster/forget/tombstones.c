@@ -35,7 +35,7 @@ static bool expires_before(const struct node_tombstone *a, const struct node_tom
 	return a->until != b->until ? a->until < b->until : a->id < b->id;
 }
 
-/* False if `t` itself is the first to expire. */
+/* Makes room for `t` by removing the tombstone that expires first. Returns false if `t` would expire even earlier. */
 static bool make_room(struct tombstones *s, const struct node_tombstone *t)
 {
 	size_t first = 0;
@@ -49,7 +49,7 @@ static bool make_room(struct tombstones *s, const struct node_tombstone *t)
 	return true;
 }
 
-/* True if the set has changed. */
+/* Inserts `t` into the set, or replaces an older tombstone of the same node. Returns whether the set has changed. */
 static bool put(struct tombstones *s, const struct node_tombstone *t)
 {
 	const struct node_tombstone *old = tombstones_find(s, t->id);
@@ -128,7 +128,10 @@ void tombstones_from_text(struct tombstones *ret, const uint8_t *bytes, size_t n
 	for (char *line = strtok_r(text, "\n", &save); line; line = strtok_r(NULL, "\n", &save)) {
 		struct node_tombstone t = {0};
 
-		/* The id 0 stands for the whole cluster. After the greatest round none could follow. */
+		/*
+		 * Reject the id 0, which stands for the whole cluster and not for a node. Reject the greatest `round`,
+		 * because revoking a tombstone must increment that counter.
+		 */
 		if (sscanf(line, "%" SCNx64 " %" SCNx64 " %" SCNu32 " %" SCNu64 " %45s", &t.id,
 			    &t.incarnation, &t.round, &t.until, address) == 5 &&
 			t.id != 0 && t.round != UINT32_MAX &&

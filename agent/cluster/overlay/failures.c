@@ -24,7 +24,7 @@ static struct failed_call *find(struct failures *f, const struct ip_addr *a)
 	return NULL;
 }
 
-/* An unused one has the time 0. */
+/* Returns the entry to reuse: the oldest one. Unused entries have the time 0, so they are taken first. */
 static struct failed_call *oldest(struct failures *f)
 {
 	struct failed_call *found = &f->calls[0];
@@ -39,7 +39,7 @@ bool failures_note_out(
 	struct failures *f, const struct ip_addr *to, enum failure failure, nsec_t now)
 {
 	struct failed_call *call = find(f, to);
-	/* A vipd that ends closes its connections, too. So only the second time counts. */
+	/* A vipd that exits closes its connections, which looks like a rejection. So only a repeated one is logged. */
 	bool again = failure == FAILURE_REJECTED && call && call->failure >= FAILURE_REJECTED;
 
 	if (failure == FAILURE_NONE) {

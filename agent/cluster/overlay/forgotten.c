@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * The nodes that operators have forgotten. A node that has not heard of it can bring the record of one back at any time, and
- * gossip has no event for a record without a path. So the thread looks for them again and again.
+ * Keeps the nodes that operators have forgotten out of the gossip state. A peer that does not know yet that a node is
+ * forgotten can bring that node's record back at any time, and gossip reports no event for the record of an unreachable
+ * node. So the overlay thread polls for such records.
  */
 #include "agent/base/array.h"
 #include "agent/cluster/overlay/engine.h"
