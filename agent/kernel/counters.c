@@ -7,9 +7,14 @@
 
 #include "agent/base/loop.h"
 
-/* Between two readings. The kernel counts open connections at once, and sums the rest every 2 s. */
+/*
+ * The least pause between two readings of the IPVS counters. The kernel updates the numbers of open connections at
+ * once, and the other counters every 2 s.
+ */
 #define PAUSE NSEC_PER_SEC
-/* The pause is at least so many times the processor time of a reading. */
+/*
+ * The pause between two readings is at least this many times the CPU time of one, which limits them to 1 % of a core.
+ */
 #define IDLE 100
 
 struct counters {
@@ -22,7 +27,7 @@ struct counters {
 	nsec_t at, cost, last_cost;
 };
 
-/* In the auditor's thread. The loop does not change `last` meanwhile. */
+/* Reads the IPVS counters, in the auditor's thread. Using `last` is safe: the event loop leaves it alone meanwhile. */
 static int look(struct audit *audit, struct kernel *kernel)
 {
 	struct counters *c = audit->userdata;
@@ -33,7 +38,10 @@ static int look(struct audit *audit, struct kernel *kernel)
 	return r;
 }
 
-/* The audits report a kernel that cannot be read. */
+/*
+ * Takes over a finished reading, and schedules the next one. A failure is not logged here, because the periodic audit
+ * of the kernel reports it.
+ */
 static void on_read(struct audit *audit)
 {
 	struct counters *c = audit->userdata;

@@ -21,7 +21,7 @@ void dcos_routes_read(struct dcos_routes *r)
 	if (!link)
 		return;
 	(void)fib_each_local_of(link, AF_INET, add_route, r);
-	/* In IPv6 the local route is on loopback, and the link has an ordinary one. */
+	/* In IPv6, an address has its local route on loopback, and only a unicast route on dcos-l4lb's interface. */
 	(void)fib_each_network_of(link, AF_INET6, add_route, r);
 	if (r->n)
 		r->n = addresses_sort(r->addresses, r->n);

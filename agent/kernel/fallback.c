@@ -6,14 +6,18 @@
 #include "ipvs/fib.h"
 
 #define HEAD "vipd networks 1"
-/* Networks without this node count up to this number: the kernel tries the rules one by one. */
+/*
+ * Once this many networks have fallback rules, only networks that contain this node's address are added. The limit
+ * exists because the kernel tries routing rules one by one.
+ */
 #define NETWORKS_MAX 32
 
 static const struct state_format format = {.head = HEAD,
 	.loss = "after a boot, packets take the public link until the cluster's link is up"};
 
 struct search {
-	const struct node *node; /* NULL: all routes count */
+	/* If `node` is NULL, the search collects the networks of all routes. */
+	const struct node *node;
 	const struct vip_table *table;
 	struct networks found;
 };
@@ -42,7 +46,10 @@ static void add_network(struct networks *all, const struct prefix *p)
 		*ARRAY_ADD(all->list, all->n) = *p;
 }
 
-/* Other networks behind a gateway are not the cluster's, and may have a second way. */
+/*
+ * Collects a route's network if it belongs to the cluster: it is private, and is either on-link or contains a node.
+ * Other networks behind a gateway are left out, because the default route may be a valid path to them.
+ */
 static void take_route(void *userdata, const struct fib_route *route)
 {
 	struct search *s = userdata;
@@ -56,7 +63,10 @@ static void take_route(void *userdata, const struct fib_route *route)
 		add_network(&s->found, &p);
 }
 
-/* The networks of the node's link; without a node, those with a fallback in the kernel. */
+/*
+ * Collects the cluster's networks from the routes of the node's interface. If s->node is NULL, collects the networks
+ * that have fallback rules in the kernel instead.
+ */
 static void read_networks(struct search *s)
 {
 	static const uint8_t families[] = {AF_INET, AF_INET6};
@@ -69,7 +79,7 @@ static void read_networks(struct search *s)
 			(void)fib_each_network_of(link, families[i], take_route, s);
 }
 
-/* Gives the kernel these fallbacks, and no others. */
+/* Installs the fallback routing rules for the networks in `wanted`, and removes those of all other networks. */
 static int set_all(const struct networks *wanted)
 {
 	struct search old = {0};
@@ -93,7 +103,7 @@ int fallbacks_flush(void)
 	return set_all(&(struct networks){0});
 }
 
-/* Caller frees. */
+/* Returns the content of the state file for these networks. The caller frees it. */
 static char *file_text(const struct networks *all)
 {
 	char *text, line[PREFIX_STRLEN];
@@ -107,7 +117,7 @@ static char *file_text(const struct networks *all)
 	return text;
 }
 
-/* Takes the list. */
+/* Replaces f->networks with `now`, and saves the state file if they differ. Takes ownership of now.list. */
 static void replace(struct fallbacks *f, struct networks now)
 {
 	AUTO_FREE char *before = file_text(&f->networks), *text = file_text(&now);
@@ -136,7 +146,7 @@ void fallbacks_follow(struct fallbacks *f, const struct node *node, const struct
 	if (!f->file)
 		return;
 	read_networks(&s);
-	/* A link can come back without its routes to other hosts. */
+	/* Keep known networks that contain other nodes, because an interface can come up again without their routes. */
 	for (size_t i = 0; s.found.n && i < f->networks.n; i++)
 		if (!table || has_other_hosts(&s, &f->networks.list[i]))
 			add_network(&s.found, &f->networks.list[i]);

@@ -7,14 +7,18 @@
 #include "agent/readiness/roles.h"
 
 #define NO_TWIN UINT32_MAX
-/* Names are paired anew in groups, by their hash. */
+/*
+ * VIPs fall into this many groups, by the hash of name and port. When a name changes, only the IPv4 and IPv6 VIPs in
+ * its group are paired again.
+ */
 #define GROUPS 8192
-/* With more addresses in doubt, it is about as fast to look at all VIPs. */
+/* Once this many addresses wait to be checked again, families_hide() checks all VIPs, which is about as fast. */
 #define DOUBTS_MAX 1000
 
 struct pairing {
-	uint32_t hash; /* of the VIP's name and port */
-	uint32_t twin; /* an index in the table */
+	uint32_t hash; /* The hash of the VIP's name and port. */
+	/* The table index of the VIP with the same name and port in the other address family, or NO_TWIN. */
+	uint32_t twin;
 };
 
 void families_done(struct families *f)
@@ -35,7 +39,10 @@ const struct vip *families_twin(const struct families *f, const struct vip *vip)
 	return i == NO_TWIN ? NULL : &f->table->vips[i];
 }
 
-/* Has families_hide() look at the addresses of this VIP and its twin. Takes NULL. */
+/*
+ * Queues the addresses of a VIP and of its twin in the other address family, so that families_hide() checks again
+ * whether DNS should hide them. `vip` may be NULL.
+ */
 static void doubt(struct families *f, const struct vip *vip)
 {
 	const struct vip *twin = vip ? families_twin(f, vip) : NULL;
@@ -46,7 +53,7 @@ static void doubt(struct families *f, const struct vip *vip)
 	*ARRAY_ADD(f->doubts, f->n_doubts) = twin->key.address;
 }
 
-/* ---- twins ---- */
+/* ---- twins: the IPv4 and the IPv6 VIP of one name and port ---- */
 
 static int cmp_name(const struct families *f, uint32_t i, uint32_t k)
 {
@@ -66,7 +73,7 @@ static int cmp_index(const void *pa, const void *pb, void *families)
 	return cmp_name(families, a, b) ?: COMPARE(a, b);
 }
 
-/* Also marks the group of its name. */
+/* Returns the entry of a VIP that is not paired yet. If the VIP has a name, marks its hash group for pair_groups(). */
 static struct pairing unpaired(const struct vip *vip, bool groups[static GROUPS])
 {
 	const char *name = str_or(vip->name, "");
@@ -101,7 +108,10 @@ static void pair_groups(struct families *f, const bool groups[static GROUPS])
 	}
 }
 
-/* The pairs by the indices of the next table, without those of VIPs whose names have changed. */
+/*
+ * Returns f->pairs, renumbered for the indices of the new `table`. VIPs that were added, removed or renamed are left
+ * unpaired, and their hash groups are marked in `groups`.
+ */
 static struct pairing *move_pairs(struct families *f, const struct vip_table *table,
 	const struct vip_table_diff *diff, bool groups[static GROUPS])
 {
@@ -186,7 +196,7 @@ static bool is_among(const struct service_key *keys, size_t n, const struct vip 
 	return array_find(keys, n, sizeof(*keys), &vip->key, array_cmp_service);
 }
 
-/* Its enum prospect; less if it is silent. */
+/* Rates a VIP by its best backend; greater is better. Returns an enum prospect, or -1 if no backend listens. */
 static int rank_of(const struct desired *d, const struct vip *vip)
 {
 	int rank = 0;
@@ -198,7 +208,11 @@ static int rank_of(const struct desired *d, const struct vip *vip)
 	return rank;
 }
 
-/* Many clients have only IPv4. So a name keeps that unless it is silent, and a backend is known to listen on IPv6. */
+/*
+ * Returns whether clients should use `twin`, the same name's VIP in the other address family, instead of `vip`. Many
+ * clients have only IPv4. So the IPv4 VIP gives way only if none of its backends listens, and one is known to listen on
+ * IPv6.
+ */
 static bool does_better(const struct desired *d, const struct vip *twin, const struct vip *vip)
 {
 	if (vip->key.address.family == AF_INET6)
@@ -227,7 +241,11 @@ const char *families_unused(const struct families *f, const struct node *node,
 		   : "no backend listens on IPv4; the name leads to IPv6";
 }
 
-/* A port that cannot work at this address counts for more than one that only works better at the other. */
+/*
+ * Returns whether DNS should hide the address `a`, and answer only with the name's address in the other family. The
+ * address stays if some port depends on it. Otherwise it is hidden if some port cannot work here at all, or if some
+ * port works worse here and none better.
+ */
 static bool should_hide(const struct families *f, const struct node *node,
 	const struct desired *desired, const struct ip_addr *a)
 {
@@ -294,7 +312,7 @@ static bool hide_address(struct families *f, const struct node *node, const stru
 	return true;
 }
 
-/* Doubts the VIPs that are only in one of the lists, and makes `seen` the same as `keys`. */
+/* Queues each VIP that is in only one of `*seen` and `keys` for a new check. Then makes `*seen` a copy of `keys`. */
 static void doubt_changed(struct families *f, struct service_key **seen, size_t *n_seen,
 	const struct service_key *keys, size_t n)
 {
@@ -333,7 +351,8 @@ bool families_hide(struct families *f, const struct node *node, const struct des
 			changed |= hide_address(f, node, desired, &f->doubts[i]);
 	f->node_families = of_node;
 	f->n_doubts = 0;
-	doubt_refused(f, desired); /* the next wanted state may not refuse them */
+	/* Check the refused VIPs again in the next call, because they may be accepted by then. */
+	doubt_refused(f, desired);
 	return changed;
 }
 

@@ -9,12 +9,18 @@
 #include "agent/base/util.h"
 
 #define HEAD "vipd former 1"
-/* In seconds. */
+/* Both times are in seconds. */
 #define HOUR INT64_C(3600)
 #define DAY (24 * HOUR)
-/* The metric of a barrier that ends at the boot. It grows by one for each hour. */
+/*
+ * The metric of a barrier (a former VIP's `unreachable` route) encodes when it expires. This value means the time of
+ * the boot, and each hour after that adds one.
+ */
 #define METRIC_AT_BOOT FIB_BARRIER_METRIC
-/* For services that get a new name all the time. The oldest go first. */
+/*
+ * The most `unreachable` routes for former VIPs; the oldest are removed first. The limit matters if services get new
+ * names, and so new addresses, all the time.
+ */
 #define BARRIERS_MAX 50000
 
 static int64_t seconds_since_boot(void)
@@ -32,7 +38,10 @@ static uint32_t metric_in(int64_t seconds)
 
 /* ---- the file ---- */
 
-/* A present VIP has the metric 0. */
+/*
+ * Writes the state file: each address with the time at which its `unreachable` route expires. An entry with the metric
+ * 0 is a VIP that still exists, and gets the time 0.
+ */
 static void put_lines(FILE *file, const void *content)
 {
 	const struct barriers *b = content;
@@ -75,9 +84,12 @@ static void save(struct former *f)
 	f->is_unsaved = false;
 }
 
-/* ---- barriers ---- */
+/* ---- barriers: the `unreachable` routes of former VIPs ---- */
 
-/* It lasts at least so many seconds, and less than an hour more. */
+/*
+ * Notes an `unreachable` route for add_barriers() to install, unless the address may be a real host's. The route
+ * expires after `seconds`, rounded up to the next full hour since the boot.
+ */
 static void plan_barrier(struct former *f, const struct ip_addr *address, int64_t seconds)
 {
 	if (!f->is_real(f->userdata, address))
@@ -85,7 +97,7 @@ static void plan_barrier(struct former *f, const struct ip_addr *address, int64_
 			(struct fib_route){.network = *address, .metric = metric_in(seconds) + 1};
 }
 
-/* Those that were planned behind the first `n_before`. */
+/* Installs the `unreachable` routes that are in f->known from the index `n_before` on. */
 static void add_barriers(struct former *f, size_t n_before)
 {
 	const size_t n = f->known.n - n_before;
@@ -171,7 +183,11 @@ static int compare_ends(const void *a, const void *b)
 void former_sweep(struct former *f)
 {
 	struct barriers all = {0};
-	uint32_t now = f->has_followed ? metric_in(0) : 0; /* see former_bar_all() */
+	/*
+	 * Nothing expires before vipd has made the VIPs' routes. Until then, the barriers from former_bar_all(), which
+	 * are expired from the start, must keep packets for VIPs away from the default gateway.
+	 */
+	uint32_t now = f->has_followed ? metric_in(0) : 0;
 	size_t n_over = 0, n_before = f->known.n;
 
 	if (!f->has_no_barriers && read_all(&all) == 0) {
@@ -192,9 +208,12 @@ void former_sweep(struct former *f)
 	free(all.list);
 }
 
-/* ---- life ---- */
+/* ---- starting and stopping ---- */
 
-/* False: the line is damaged. A clock that is wrong cannot make a barrier last longer than a new one. */
+/*
+ * Parses a line "ADDRESS END" of the state file, and returns false if it is damaged. With `restores`, plans the
+ * address's `unreachable` route again, but for a day at most, in case the clock is wrong.
+ */
 static bool take_line(struct former *f, char *line, bool restores)
 {
 	const int64_t now = time(NULL);
@@ -213,7 +232,9 @@ static bool take_line(struct former *f, char *line, bool restores)
 	return true;
 }
 
-/* False: the file is damaged. */
+/*
+ * Reads the state file, and reinstalls the `unreachable` routes after a reboot. Returns false if the file is damaged.
+ */
 static bool restore(struct former *f, const char *state_dir)
 {
 	AUTO_FREE char *path = xasprintf("%s/former", state_dir);
@@ -222,7 +243,7 @@ static bool restore(struct former *f, const char *state_dir)
 	char *rest;
 
 	f->file = state_file_new(&format, path);
-	/* A kernel that has any knows better than the file. */
+	/* If the kernel still has any barrier routes, they are more current than the file, so restore none. */
 	restores = read_all(&f->known) == 0 && !f->known.n;
 	if (!state_file_read(f->file, &c))
 		return true;
@@ -242,13 +263,16 @@ void former_open(struct former *f, const char *state_dir)
 		state_file_set_aside(f->file);
 }
 
-/* The file has no address of a real host. */
+/* The is_real() callback for use at boot. It need not check anything: addresses of real hosts are never saved. */
 static bool is_never_real(void *userdata, const struct ip_addr *address)
 {
 	return false;
 }
 
-/* The barriers of present VIPs are over already, so they go with the first sweep after vipd has made its routes. */
+/*
+ * VIPs that still existed at the shutdown get `unreachable` routes that are already expired (METRIC_AT_BOOT). So the
+ * first former_sweep() after vipd has made the VIPs' own routes removes them.
+ */
 int former_bar_all(const char *state_dir)
 {
 	CLEANUP(former_done) struct former f = {is_never_real};

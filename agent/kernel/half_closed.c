@@ -7,12 +7,18 @@
 #include "agent/kernel/sysctl.h"
 #include "ipvs/tickle.h"
 
-/* An entry outlives one look that is missed. The first comes soon, because the last vipd may have missed one. */
+/*
+ * How often the IPVS entries of half-closed connections are renewed. An entry lasts for a minute, so it survives one
+ * missed renewal. The first renewal comes early, because one may have been missed while vipd restarted.
+ */
 #define LOOK_EVERY (20 * NSEC_PER_SEC)
 #define FIRST_LOOK (2 * NSEC_PER_SEC)
-/* After a reset an entry lasts for 10 s. */
+/*
+ * How often the IPVS entries of connections whose source port NAT has changed are renewed. IPVS can attribute another
+ * connection's reset to such an entry, which then lasts for only 10 s.
+ */
 #define MOVED_EVERY (4 * NSEC_PER_SEC)
-/* Each takes the loop some 5 us. */
+/* The most connections that are renewed at a time. Each takes the event loop about 5 microseconds. */
 #define SOCKETS_MAX 4096
 
 struct half_closed {
@@ -21,7 +27,8 @@ struct half_closed {
 	const struct protection_state *protection;
 	sd_event_source *timer, *moved_timer;
 	struct audit audit;
-	size_t n; /* these two are the auditor's until it is done */
+	/* `n` and `list` hold the half-closed connections. The auditor's thread owns them while `audit` runs. */
+	size_t n;
 	struct vip_connection *list;
 };
 
@@ -38,7 +45,10 @@ static int look(struct audit *a, struct kernel *kernel)
 	return outgoing_each_half_closed(on_socket, a->userdata);
 }
 
-/* With `tracked`, connection tracking keeps them for a minute. */
+/*
+ * Renews the IPVS entries of the connections in `list` that go to a VIP. With `tracked`, also sets the timeout of their
+ * conntrack entries to a minute.
+ */
 static void keep_all(
 	const struct half_closed *h, const struct vip_connection *list, size_t n, bool tracked)
 {

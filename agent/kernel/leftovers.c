@@ -51,7 +51,10 @@ static void take_out_backends(struct service *svc, const struct vip *vip, const 
 	}
 }
 
-/* This node needs no other to know which services it offers itself. */
+/*
+ * Removes the destinations at this node's own addresses from a service that the previous vipd has left in IPVS. They
+ * need not be kept until other nodes have answered, because this node knows which services it offers itself.
+ */
 static void take_out_own(struct service *svc, const struct node *node)
 {
 	for (size_t i = svc->n_destinations; i-- > 0;) {
@@ -67,7 +70,7 @@ struct kernel_state *leftovers_settle(struct kernel_state *leftovers, const stru
 {
 	if (!leftovers || !table->incomplete)
 		return kernel_state_free(leftovers);
-	/* From the end, so that a removal moves little. */
+	/* Iterate backwards, so that removing a service moves few array elements. */
 	for (size_t i = leftovers->n_services; i-- > 0;) {
 		struct service *svc = leftovers->services[i];
 		const struct service_key key = svc->key;
@@ -88,7 +91,7 @@ struct kernel_state *leftovers_settle(struct kernel_state *leftovers, const stru
 	return leftovers->n_services ? leftovers : kernel_state_free(leftovers);
 }
 
-/* The first destination that gets connections; NULL: none. */
+/* Returns the first destination that gets connections, or NULL if all have weight 0. */
 static struct destination *find_used(const struct service *svc)
 {
 	for (size_t i = 0; i < svc->n_destinations; i++)
@@ -110,7 +113,10 @@ void leftovers_add(const struct service *leftover, const struct vip *vip,
 	struct destination *used = find_used(to);
 	bool has_primary = used && vip && vip_options_of(vip).primary, has_other = used;
 
-	/* The kernel's primary is newer than a memory's, and older than one that its node tells of. */
+	/*
+	 * If the table's primary backend comes only from saved state (it is "remembered"), the primary that was left in
+	 * the kernel is newer, and wins. A primary that its own node has reported wins over the kernel's.
+	 */
 	if (has_primary && find_used(leftover) && is_remembered(vip, used)) {
 		used->weight = used->share = 0;
 		has_primary = has_other = false;

@@ -7,7 +7,10 @@
 #include "agent/table/names.h"
 #include "agent/table/owners.h"
 
-/* For a source that never becomes complete, and for services that get a new name all the time. */
+/*
+ * The most VIPs that are kept after losing their last backend. Without a limit they would pile up if a source of the
+ * table never becomes complete, or if services get new names all the time.
+ */
 #define LINGERING_MAX 10000
 
 #define CHANGE "= "
@@ -16,16 +19,20 @@
 struct entry {
 	struct service_key key;
 	char *name;
-	nsec_t until; /* UINT64_MAX: its source is not complete */
+	/*
+	 * When the entry expires. This is UINT64_MAX until the VIP's source, such as Mesos, has reported all its VIPs.
+	 */
+	nsec_t until;
 };
 
 struct lingering {
-	struct vip_table *table; /* a reference; NULL: none yet */
+	/* A counted reference to the current table; NULL before the first. */
+	struct vip_table *table;
 	size_t n, n_hidden, n_unsaved;
-	struct entry *list; /* those that linger; sorted */
-	struct vip *vips;   /* the same */
+	struct entry *list; /* The VIPs that have left the table and still linger, sorted. */
+	struct vip *vips;   /* The entries of `list` as struct vip, for lingering_vips(). */
 	struct ip_addr *hidden;
-	struct service_key *unsaved; /* their lines in the file may have changed */
+	struct service_key *unsaved; /* The VIPs whose lines in the state file may be outdated. */
 	uint64_t version;
 };
 
@@ -49,7 +56,7 @@ struct lingering *lingering_free(struct lingering *l)
 	return NULL;
 }
 
-/* The name that would linger if this VIP went; NULL: none. Takes NULL. */
+/* Returns the name that should go on resolving for a while if this VIP left the table, or NULL. `vip` may be NULL. */
 static const char *name_of(const struct lingering *l, const struct vip *vip)
 {
 	if (!vip || !vip->name || !owners_first_granted(vip))
@@ -64,7 +71,7 @@ static const char *find_lingering(const struct lingering *l, const struct servic
 	return e ? e->name : NULL;
 }
 
-/* Either name may be NULL. */
+/* Marks the VIP's line in the state file as unsaved if its name has changed. Either name may be NULL. */
 static void note_line(
 	struct lingering *l, const struct service_key *key, const char *old, const char *fresh)
 {
@@ -271,7 +278,10 @@ static int cmp_line(const void *pa, const void *pb)
 	return service_key_cmp(&a->key, &b->key) ?: COMPARE(a->until, b->until);
 }
 
-/* Of the entries with one key, that with the greatest `until` counts. */
+/*
+ * Keeps only the last line of the state file for each VIP, and drops the VIP if that line says GONE. During loading,
+ * `until` holds an entry's position in the file.
+ */
 static void keep_last_lines(struct lingering *l)
 {
 	size_t n = 0;

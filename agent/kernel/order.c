@@ -16,13 +16,20 @@ static int cmp_ranked(const void *a, const void *b)
 	return COMPARE(((const struct ranked *)b)->rank, ((const struct ranked *)a)->rank);
 }
 
-/* A connection in its handshake is inactive. */
+/*
+ * Returns whether IPVS has no client at this destination. Inactive connections count, too, because one may still be in
+ * its handshake.
+ */
 static bool is_unused(const struct destination *d)
 {
 	return !d->has_sticky_clients && d->n_active == 0 && d->n_inactive == 0;
 }
 
-/* How many of the best have to go to the front: up to the last that has a worse one before it. */
+/*
+ * Returns how many destinations from the start of `list` must move to the front of the kernel's list. `list` is sorted
+ * best first, and `place` is the position in the kernel. The count reaches to the last of the ORDER_DEPTH best that the
+ * kernel has behind a worse one.
+ */
 static size_t count_misplaced(const struct ranked *list, size_t n)
 {
 	uint32_t first = UINT32_MAX;
@@ -35,7 +42,10 @@ static size_t count_misplaced(const struct ranked *list, size_t n)
 	return 0;
 }
 
-/* Writes the destinations that have to go to the front, the best last, and returns their number. */
+/*
+ * Finds the idle destinations that must move to the front of the kernel's list, and returns their number. `ret` gets
+ * the best-ranked one last, because IPVS inserts each new destination at the front.
+ */
 static size_t find_misplaced(const struct service *have, const struct service *want, uint64_t seed,
 	struct destination ret[static ORDER_DEPTH])
 {
@@ -133,7 +143,7 @@ static struct step step_of(
 	return (struct step){.kind = kind, .key = *key, .destination = *d};
 }
 
-/* NULL: the kernel does not have the service, or does not say. */
+/* Reads one service from IPVS. Returns NULL if the service does not exist, or if reading fails. */
 static struct kernel_state *read_service(struct kernel *kernel, const struct service_key *key)
 {
 	struct kernel_state *s;
@@ -143,7 +153,10 @@ static struct kernel_state *read_service(struct kernel *kernel, const struct ser
 	return s->n_services == 1 ? s : kernel_state_free(s);
 }
 
-/* They have weight 0. One that has got a client before that only gets its weight back. */
+/*
+ * Moves the destinations in `list` to the front of the kernel's list, by deleting and adding them. The caller has set
+ * their weights in the kernel to 0. A destination that got a client just before that only gets its weight back.
+ */
 static int move_unused(struct kernel *kernel, const struct service_key *key,
 	const struct destination *list, size_t n)
 {

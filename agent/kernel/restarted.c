@@ -3,14 +3,20 @@
 
 #include "agent/base/array.h"
 
-/* IPVS ends the connections of a deleted destination in the background, within this time. */
+/*
+ * How long a restarted backend stays deleted from IPVS. Within this time, IPVS removes the connection entries of a
+ * deleted destination in the background.
+ */
 #define ABSENCE (NSEC_PER_SEC / 2)
 
 enum phase {
 	PHASE_NONE,
 	PHASE_CLOSED, /* The backend's port was closed. */
 	PHASE_ABSENT,
-	/* The destination comes back with weight 0. So it rests after all if IPVS has not forgotten its connections. */
+	/*
+	 * The destination is added to IPVS again, with weight 0 at first. If IPVS still counts its old connections,
+	 * sticky.c can then keep that weight, so that no sticky client is drawn back.
+	 */
 	PHASE_RETURNING,
 };
 
@@ -47,7 +53,7 @@ static bool has_no_open_connection(struct kernel *kernel, const struct drain_key
 	return has_none;
 }
 
-/* Whether a destination takes connections that is not leaving or returning. */
+/* Returns whether some destination takes connections, apart from those that are being deleted and added again. */
 static bool is_served(
 	const struct restarted_input *in, const struct service *want, const struct resting *resting)
 {

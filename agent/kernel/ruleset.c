@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * With nftables the rules of iptables have to go, which an earlier vipd or somebody's saved rules may have left: they
- * would reject the answers to clients that connect from a VIP's address. They go after the tables are written, so that
- * no translated connection is without a rule in between. Those of the legacy iptables only its programs can remove.
+ * When vipd uses nftables, it removes its iptables rules, which an earlier vipd or a restored ruleset may have left.
+ * Those rules would reject the replies to clients that connect from a VIP's address. They are removed after the
+ * nftables tables are written, so that connections with NAT are never without a rule. Rules of legacy iptables can only
+ * be removed by running the iptables programs.
  */
 #include "agent/kernel/ruleset.h"
 
@@ -15,17 +16,28 @@
 #include "agent/kernel/sysctl.h"
 #include "ipvs/nft.h"
 
-/* Between two answers to what other programs change, so that a fight with one of them does not fill a processor. */
+/*
+ * The least time between two repairs of rules that another program has changed, so that a fight with that program does
+ * not use a whole CPU.
+ */
 #define REPAIR_PAUSE (200 * NSEC_PER_MSEC)
-/* A host can have very many chains. The pause after a look at them is so many times as long as the look. */
+/*
+ * After a scan of all nftables chains, the next one waits this many times as long as the scan took. A host can have
+ * very many chains.
+ */
 #define SURVEY_IDLE 20
-/* Between two looks at what the host's firewall has dropped, and how long a drop is remembered: longer than most pauses between
- * a client's tries. */
+/*
+ * COUNT_PAUSE is the time between two readings of how many packets to VIPs the host's firewall has dropped. A drop is
+ * remembered for BLOCKED_LASTS, which is longer than most pauses between a client's retries.
+ */
 #define COUNT_PAUSE (2 * NSEC_PER_SEC)
 #define BLOCKED_LASTS (20 * NSEC_PER_SEC)
-/* So many backends fit into one transaction. */
+/* The most backends that are written to the nftables sets. This many fit into one transaction. */
 #define BACKENDS_MAX 131072
-/* Former backends leave the sets at the next check. A larger table takes long to write, so it waits until they are an eighth. */
+/*
+ * With up to BACKENDS_FEW backends, removed ones leave the nftables sets at the next check. Larger sets take long to
+ * write, so they are rewritten only when more than 1/FORMER_SHARE of their entries are outdated.
+ */
 #define BACKENDS_FEW 4096
 #define FORMER_SHARE 8
 
@@ -37,35 +49,44 @@ struct ruleset {
 	const struct reconcile *reconcile;
 	void (*checked)(void *userdata);
 	void *userdata;
-	struct nft *nft;           /* NULL: `iptables` keeps the rules */
-	struct firewall *iptables; /* with `nft` it removes them */
+	/* The connection to nftables; NULL if vipd uses iptables instead. */
+	struct nft *nft;
+	/* Maintains vipd's iptables rules. If `nft` is set, it only removes them. */
+	struct firewall *iptables;
 	struct firewall_stats stats;
 	sd_event_source *io, *timer, *count_timer;
 	nsec_t next_repair, next_survey;
-	struct nft_news news; /* that has not been dealt with */
-	bool active;          /* from a check until the rules are removed */
-	bool was_written;     /* nftables has worked once */
-	bool survey_again;    /* at the next check, because something failed */
+	struct nft_news news; /* Changes by other programs that vipd has not handled yet. */
+	/* vipd maintains the rules: from ruleset_check() until ruleset_remove(). */
+	bool active;
+	/* The first check, which finds out whether nftables works, is over. */
+	bool was_written;
+	/* The next check must scan the chains again, because a scan or the removal of old rules has failed. */
+	bool survey_again;
 	bool protect, notrack, has_old_rules;
-	bool has_tracked;   /* some rule has needed connection tracking */
-	bool lacks_answers; /* the kernel cannot have that chain */
-	unsigned int masquerade, foreign_dnat, containers, correct, hide_own; /* families */
+	bool has_tracked;   /* Some rule has needed connection tracking since vipd started. */
+	bool lacks_answers; /* The kernel lacks the modules for the chain NFT_CHAIN_ANSWERS. */
+	/* Each of these is a set of address families (NETCONF_* bits). */
+	unsigned int masquerade, foreign_dnat, containers, correct, hide_own;
 	struct table {
-		struct nft_rules rules; /* in the kernel; family AF_UNSPEC: not known */
-		int error;              /* of the last write */
-		uint64_t n_blocked;     /* since then */
+		/* The rules that the kernel has now. Their family is AF_UNSPEC if they are not known. */
+		struct nft_rules rules;
+		int error; /* The result of the last write: 0 or a negative errno. */
+		/* The packets to VIPs that the host's firewall has dropped since the table was written. */
+		uint64_t n_blocked;
 		nsec_t blocked_until;
 	} tables[ARRAY_SIZE(families)];
 	size_t n_vips;
-	struct ip_addr *vips; /* in the tables; sorted */
-	size_t n_backends;    /* in their sets, roughly */
-	size_t n_outdated;    /* changes that those sets lack */
-	size_t n_services;    /* in the kernel, at the last check */
+	struct ip_addr *vips; /* The sorted VIP addresses that the nftables sets contain. */
+	size_t n_backends;    /* Roughly how many backends the nftables sets contain. */
+	/* How many changes of backends the nftables sets do not reflect yet. */
+	size_t n_outdated;
+	size_t n_services; /* The number of IPVS services in the kernel at the last check. */
 	size_t n_pools;
 	struct ip_addr *pools;
 	struct nft_ports ports;
 	bool are_ports_written;
-	int ports_error; /* of the last write */
+	int ports_error; /* The result of the last write of `ports`: 0 or a negative errno. */
 	char error[128];
 };
 
@@ -85,7 +106,7 @@ static bool overlaps(const struct address_range *range, const struct prefix *lis
 	return prefixes_cover(list, n, &range->min) || prefixes_cover(list, n, &range->max);
 }
 
-/* Whether the public link may lead to real hosts in this range. */
+/* Returns whether the address range may contain real hosts, which the public interface must be able to reach. */
 static bool may_be_real(const struct node *n, const struct address_range *range)
 {
 	return !node_is_private(&range->min) || !node_is_private(&range->max) ||
@@ -103,7 +124,10 @@ static bool one_covers_both(
 	return false;
 }
 
-/* A host whose address is a /32 has only a route to its network. */
+/*
+ * Returns whether `a` is a private address in the same network as the node's address `own`. Routes are checked as well
+ * as subnets, because a host with a /32 address knows its network only from a route.
+ */
 static bool is_beside(const struct node *n, const struct ip_addr *own, const struct ip_addr *a)
 {
 	return node_is_private(a) && (one_covers_both(n->subnets, n->n_subnets, own, a) ||
@@ -169,7 +193,10 @@ static void log_switches(const struct nft_rules *before, const struct nft_rules 
 			family_name(now->family));
 }
 
-/* A backend that is itself a service of IPVS is left out: IPVS has to see its answers. */
+/*
+ * Adds a backend to the list for the nftables set by which replies of direct connections are hidden from IPVS. A
+ * backend that is itself an IPVS service is left out, because IPVS has to see its replies.
+ */
 static void list_backend(const struct kernel_state *have, const struct service_key *vip,
 	const struct destination *d, struct service_key **list, size_t *n)
 {
@@ -179,7 +206,7 @@ static void list_backend(const struct kernel_state *have, const struct service_k
 		*ARRAY_ADD(*list, *n) = key;
 }
 
-/* Caller frees. */
+/* Returns the backends of all of vipd's IPVS services. The caller frees the list. */
 static struct service_key *list_backends(const struct ruleset *r, size_t *ret_n)
 {
 	const struct kernel_state *have = reconcile_have(r->reconcile);
@@ -207,7 +234,10 @@ static int write_rules(struct ruleset *r, const struct nft_rules *rules)
 	return nft_write(r->nft, rules, &(struct nft_elements){r->n_vips, n, r->vips, backends});
 }
 
-/* The chain for answers needs modules that the others do not. */
+/*
+ * Writes the rules. If the kernel lacks a feature, tries again without the chain `answers`, which needs kernel modules
+ * that the other chains do not.
+ */
 static int write_what_works(struct ruleset *r, struct nft_rules *rules)
 {
 	int error = write_rules(r, rules);
@@ -235,7 +265,8 @@ static void write_table(struct ruleset *r, struct table *t, uint8_t family)
 		log_warning("firewall: another program changed rules of %s; restoring them",
 			family_name(family));
 	t->error = write_what_works(r, &wanted);
-	if (t->error < 0) { /* the rules that have worked must still follow the routes */
+	/* On failure, write the previous rules again, so that their set of VIP addresses still matches the routes. */
+	if (t->error < 0) {
 		if (t->rules.family && write_rules(r, &t->rules) < 0)
 			t->rules = (struct nft_rules){0};
 		return;
@@ -279,7 +310,10 @@ static void take_news(struct ruleset *r)
 		timer_at(r->timer, r->next_repair);
 }
 
-/* Once, when the rules begin to track: the kernel may have loaded that module only for them. */
+/*
+ * Sizes the conntrack table when vipd's rules first need connection tracking. That cannot be done earlier, because the
+ * kernel may load the conntrack module only for these rules.
+ */
 static void size_tracking(struct ruleset *r)
 {
 	bool tracks = firewall_stats(r->iptables)->masqueraded;
@@ -291,7 +325,10 @@ static void size_tracking(struct ruleset *r)
 	r->has_tracked |= tracks;
 }
 
-/* Also with `ipv6 = no`, because Docker listens in both families. */
+/*
+ * Writes the rules that block containers' ports at the public interface. IPv6 gets them even with the setting `ipv6 =
+ * no`, because Docker listens in both address families.
+ */
 static void write_ports(struct ruleset *r)
 {
 	int error = 0;
@@ -321,14 +358,17 @@ static void write_tables(struct ruleset *r)
 	take_news(r);
 }
 
-/* --- their addresses ------------------------------------------------------- */
+/* --- the sets of VIPs and backends ----------------------------------------- */
 
 static bool keeps_tables(const struct ruleset *r)
 {
 	return r->nft && r->active;
 }
 
-/* r->vips is as it will be. If the change fails, somebody has just touched the table. */
+/*
+ * Adds the sorted addresses to the nftables sets of VIPs, or deletes them. r->vips must already reflect the change. A
+ * failure means that another program has just changed the table, which is then rewritten from r->vips.
+ */
 static void change_vips(struct ruleset *r, bool add, const struct ip_addr *list, size_t n)
 {
 	bool failed;
@@ -362,7 +402,8 @@ static void prepare_vips(struct ruleset *r, const struct step *steps, size_t n_s
 		return;
 	n = addresses_sort(fresh, n);
 	r->vips = xrealloc(r->vips, r->n_vips + n, sizeof(*r->vips));
-	for (size_t old = r->n_vips, k = n; k > 0;) { /* a merge, from the end */
+	/* Merge the two sorted arrays in place, from the end. */
+	for (size_t old = r->n_vips, k = n; k > 0;) {
 		struct ip_addr *to = &r->vips[old + k - 1];
 
 		*to = old > 0 && ip_addr_cmp(&r->vips[old - 1], &fresh[k - 1]) > 0 ? r->vips[--old]
@@ -378,7 +419,10 @@ static bool keeps_backends(const struct ruleset *r)
 					  nft_rules_have_backends(&r->tables[1].rules));
 }
 
-/* If that fails, somebody has touched the table, and it is written again. */
+/*
+ * Adds backends to the nftables sets, or replaces their content. A failure means that another program has changed the
+ * table. The sets then count as outdated, so that the next check writes them again.
+ */
 static void add_backends(struct ruleset *r, bool replace, const struct service_key *list, size_t n)
 {
 	log_debug("kernel command: nftables: %s %zu backends", replace ? "set" : "add", n);
@@ -389,7 +433,10 @@ static void add_backends(struct ruleset *r, bool replace, const struct service_k
 	take_news(r);
 }
 
-/* To delete one backend from the sets, vipd would have to know that no other VIP has it. A former one does no harm meanwhile. */
+/*
+ * Adds the new backends in `steps` to the nftables sets. Deletions are only counted, because another VIP may still have
+ * the same backend. A stale entry does no harm until renew_backends() rewrites the sets.
+ */
 static void prepare_backends(struct ruleset *r, const struct step *steps, size_t n_steps)
 {
 	AUTO_FREE struct service_key *fresh = NULL;
@@ -411,7 +458,8 @@ static void renew_backends(struct ruleset *r)
 	const size_t n_services = reconcile_have(r->reconcile)->n_services;
 	AUTO_FREE struct service_key *list = NULL;
 
-	r->n_outdated += n_services != r->n_services; /* another program may have made one */
+	/* Another program may have made an IPVS service at a backend's address, which must then leave the sets. */
+	r->n_outdated += n_services != r->n_services;
 	r->n_services = n_services;
 	if (r->n_outdated <= (r->n_backends > BACKENDS_FEW ? r->n_backends / FORMER_SHARE : 0))
 		return;
@@ -428,7 +476,7 @@ void ruleset_prepare(struct ruleset *r, const struct step *steps, size_t n_steps
 		prepare_backends(r, steps, n_steps);
 }
 
-/* Makes r->vips the addresses of the routes. Returns those that it had before, which the caller frees. */
+/* Sets r->vips to the addresses of the kernel's VIP routes. Returns the previous array, which the caller frees. */
 static struct ip_addr *take_routes(struct ruleset *r)
 {
 	const struct kernel_state *have = reconcile_have(r->reconcile);
@@ -467,14 +515,18 @@ void ruleset_follow(struct ruleset *r)
 		else
 			before[n_gone++] = before[i];
 	}
-	if (n_kept < r->n_vips) /* routes that vipd has not added */
+	/* The sets lack the addresses of routes that this vipd has not added, so have the tables rewritten. */
+	if (n_kept < r->n_vips)
 		r->news.unknown = NETCONF_IPV4 | NETCONF_IPV6;
 	change_vips(r, false, before, n_gone);
 }
 
 /* --- checks ---------------------------------------------------------------- */
 
-/* Returns the families that have rules of iptables. */
+/*
+ * Scans nftables for other programs' DNAT and NOTRACK rules. Returns the address families that still have rules which a
+ * vipd has made through iptables.
+ */
 static unsigned int survey(struct ruleset *r)
 {
 	unsigned int old_rules = 0;
@@ -540,7 +592,11 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 	return 0;
 }
 
-/* One look proves too little: some firewalls drop everything while they load their rules. */
+/*
+ * Finds the address families in which the host's firewall drops packets from containers to VIPs. A family counts as
+ * blocked only after two readings have shown new drops, because some firewalls drop everything while they load their
+ * rules.
+ */
 static int on_count_time(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct ruleset *r = userdata;
@@ -599,7 +655,7 @@ static void use_iptables(struct ruleset *r, int why)
 	firewall_set_removing(r->iptables, false);
 }
 
-/* The kernel has nf_tables, but not all that the first tables need. */
+/* Falls back to iptables if the first write has shown that the kernel's nf_tables lacks a feature that vipd needs. */
 static void give_up_if_unsupported(struct ruleset *r)
 {
 	int error = r->tables[0].error ? r->tables[0].error : r->tables[1].error;
@@ -725,7 +781,7 @@ bool ruleset_uses_nftables(const struct ruleset *r)
 	return r->nft;
 }
 
-/* --- life ------------------------------------------------------------------ */
+/* --- creating and freeing -------------------------------------------------- */
 
 struct ruleset *ruleset_new(sd_event *loop, const struct firewall_options *options,
 	const struct node *node, const struct reconcile *reconcile, void (*checked)(void *userdata),
@@ -778,7 +834,7 @@ struct ruleset *ruleset_free(struct ruleset *r)
 	return NULL;
 }
 
-/* A family that the kernel lacks has no table. */
+/* Removes vipd's rules from nftables. An address family that the kernel does not support has none, and is no error. */
 static int remove_tables(struct nft *nft)
 {
 	log_debug("kernel command: nftables: remove the tables");

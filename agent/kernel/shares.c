@@ -5,25 +5,35 @@
 
 #include "agent/base/array.h"
 
-/* Seconds between two sums of the totals of IPVS. */
+/* IPVS updates its totals of connections at this interval, in seconds. */
 #define SUMS_S 2.0
-/* The part of a debt that one interval pays. Totals are up to three intervals late: more would oscillate. */
+/*
+ * A backend's debt is the connections that it should have got and has not. This fraction of the debt is made up between
+ * two readings. More would oscillate, because the kernel's totals lag by up to three readings.
+ */
 #define REPAID 0.25
-/* A debt is at most the service's connections of so many intervals, and a few. A backend that hangs takes none. */
+/*
+ * A backend's debt (the connections that it should have got and has not) is limited to what the whole service gets in
+ * DEBT_INTERVALS readings, plus DEBT_FEW. Otherwise the debt of a hanging backend would grow without end.
+ */
 #define DEBT_INTERVALS 4
 #define DEBT_FEW 4
-/* The weight of a new reading in the rate. */
+/* The weight of a new reading in the moving average of connections per second. */
 #define SMOOTHING 0.2
-/* With `is_strict`, no destination may count more than this many times its share. */
+/* With `is_strict`, a destination's target number of connections is at most this many times its share of the total. */
 #define STRICT_FACTOR 4
 
 struct account {
 	struct destination key;
-	struct destination_traffic counted; /* by the last reading */
-	double share;                       /* all have 1 together */
-	double debt;                        /* connections that it should have got, and has not */
-	double got;                         /* between the last two readings */
-	double growth;                      /* of what IPVS counts, in that time */
+	/* The destination's IPVS counters at the last reading. */
+	struct destination_traffic counted;
+	/* The fraction of new connections that the destination should get. A service's shares add up to 1. */
+	double share;
+	/* The connections that the destination should have got, and has not. */
+	double debt;
+	double got; /* The new connections between the last two readings. */
+	/* The change in active plus inactive connections between the last two readings. */
+	double growth;
 };
 
 void shares_done(struct shares *s)
@@ -87,7 +97,9 @@ static double per_interval(const struct shares *s)
 	return s->rate * (double)s->interval / NSEC_PER_SEC;
 }
 
-/* Once for each reading. */
+/*
+ * Updates the service's connection rate and each destination's debt. Call this once for each reading of the counters.
+ */
 static void settle_accounts(struct shares *s, nsec_t at)
 {
 	double got = 0, ended = 0, growth = 0, limit;
@@ -105,11 +117,17 @@ static void settle_accounts(struct shares *s, nsec_t at)
 		s->rate = got / MAX(SUMS_S, (double)s->interval / NSEC_PER_SEC);
 	else
 		s->rate = ended / WLC_MEMORY_S;
-	/* The totals show late that traffic has dropped. The counts show it at once, but for what IPVS has forgotten. */
+	/*
+	 * The rate comes from the kernel's totals, which show a drop in traffic late. The numbers of active and
+	 * inactive connections show it at once. So expect no more than their growth, plus an allowance for the entries
+	 * that have expired meanwhile.
+	 */
 	s->expected = MIN(per_interval(s),
 		growth + 2 * ended / WLC_MEMORY_S * (double)s->interval / NSEC_PER_SEC);
 	limit = DEBT_INTERVALS * per_interval(s) + DEBT_FEW;
-	/* The first sum reaches back to before the newest backend came. */
+	/*
+	 * The first measurement causes no debts, because it includes connections from before the newest backend came.
+	 */
 	for (size_t i = 0; i < s->n && s->measured; i++) {
 		struct account *a = &s->accounts[i];
 
@@ -118,8 +136,12 @@ static void settle_accounts(struct shares *s, nsec_t at)
 	s->measured |= got > 0;
 }
 
-/* What IPVS should count at the next reading. Open connections are levelled: that is what the scheduler is for.
- * Half a connection less, or on a quiet VIP any fraction would win the next one for the destination with the fewest. */
+/*
+ * Returns the load that IPVS should count for this destination at the next reading, in units of inactive connections.
+ * The destination is assumed to have its share of the service's `n_active` open connections, because the scheduler
+ * evens these out. Half a connection is subtracted: otherwise, on a quiet VIP, any small fraction would give the next
+ * connection to the destination with the fewest.
+ */
 static double target_of(const struct shares *s, const struct account *a, double n_active)
 {
 	uint64_t active = (uint64_t)(a->share * n_active);
@@ -128,7 +150,7 @@ static double target_of(const struct shares *s, const struct account *a, double 
 	       a->share * MAX(1, s->expected) + REPAID * a->debt - 0.5;
 }
 
-/* `sum` is that of target_of() for all accounts. */
+/* Returns target_of(), capped in strict mode. `sum` is the sum of target_of() over all accounts. */
 static double limited_target(
 	const struct shares *s, const struct account *a, double n_active, double sum)
 {

@@ -6,20 +6,28 @@
 #include "agent/base/array.h"
 #include "agent/kernel/shares.h"
 
-/* A gap counts from this size on. One open connection more than the others is only chance. */
+/*
+ * A backend's gap is how many fewer ended connections IPVS counts for it than for a typical backend. Only a gap above
+ * this size suggests a slow backend: one that is worth a single open connection can be chance.
+ */
 #define GAP_MIN (1.5 * WLC_OPEN_COST)
-/* The lengths below are numbers of readings, of which there is one a second. */
-/* A probe ends when the open connections have not fallen for this long. */
+/*
+ * A probe lowers a backend's weight, to see whether its open connections are queued or only idle. If they look idle,
+ * the probe ends when their number has not fallen for this many readings. There is one reading a second.
+ */
 #define PROBE_LENGTH 2
-/* The same for a backend that was found slow before. A longer probe is more exact, and hurts only healthy backends. */
+/*
+ * If a backend looks slow, its probe (a time with a low weight) ends when its open connections have not fallen for this
+ * many readings. A longer probe is more exact, and would hurt only a healthy backend.
+ */
 #define PROBE_LENGTH_IF_SLOW 10
-/* Idle connections come and go, so a slow backend gets a new probe after this time. */
+/* A slow backend is probed again after this many readings, because its number of idle connections may have changed. */
 #define SLOW_LENGTH 30
-/* The same for a backend whose gap was explained by idle connections. */
+/* A backend that only looked slow because of idle connections is probed again after this many readings. */
 #define EXCUSED_LENGTH 600
-/* The weight of a new reading in `usual_open`. */
+/* The weight of a new reading in `usual_open`, the moving average of a normal backend's open connections. */
 #define SMOOTHING 0.5
-/* A smaller change of a factor is not worth a command to the kernel. */
+/* A smaller change of the factor for a backend's weight is ignored, because it is not worth a command to the kernel. */
 #define STEP_MIN (1.0 / SHARES_FULL)
 
 enum phase { PHASE_PROBE, PHASE_SLOW, PHASE_EXCUSED };
@@ -27,19 +35,23 @@ enum phase { PHASE_PROBE, PHASE_SLOW, PHASE_EXCUSED };
 struct slow_backend {
 	struct destination key;
 	enum phase phase;
-	unsigned int
-		age; /* The number of readings in this phase; in a probe, since `n_idle` has fallen. */
-	uint32_t
-		n_idle; /* The fewest open connections since the last probe began. No more than these are idle. */
+	/* The number of readings in this phase. During a probe, the count restarts whenever `n_idle` falls. */
+	unsigned int age;
+	/* The fewest open connections since the last probe began. At most this many connections are idle. */
+	uint32_t n_idle;
 	uint32_t n_ended; /* The ended connections at the last reading. */
-	double first_gap; /* The gap when the last probe began. The probe itself widens it. */
+	/*
+	 * How many ended connections the backend lacked, compared with a typical one, when the last probe began. The
+	 * value is kept because the probe's low weight widens that gap.
+	 */
+	double first_gap;
 	double factor;
 };
 
-/* A destination with a weight, as one reading shows it. */
+/* The IPVS counters, at one reading, of a destination whose weight is above 0. */
 struct sample {
 	const struct destination *destination;
-	double weight; /* The backend's option `weight`. */
+	double weight; /* The weight that the user has configured, not the current one in IPVS. */
 	uint32_t n_open, n_ended;
 	double gap;
 };
@@ -93,7 +105,7 @@ static int cmp_ended(const void *first, const void *second)
 	return COMPARE(a->n_ended / a->weight, b->n_ended / b->weight);
 }
 
-/* The lower median of the ended connections for each unit of weight. A backend counts as often as its weight says. */
+/* Returns the weighted lower median of the backends' ended connections per unit of weight. */
 static double find_usual_ended(const struct sample *samples, size_t n)
 {
 	AUTO_FREE struct sample *sorted = array_assign(NULL, samples, n, sizeof(*samples));
@@ -108,7 +120,10 @@ static double find_usual_ended(const struct sample *samples, size_t n)
 	return sorted[at].n_ended / sorted[at].weight;
 }
 
-/* The median backend has no gap, so some backend counts here. */
+/*
+ * Returns the open connections per unit of weight, over the backends that do not lag in ended connections. The median
+ * backend always has a gap of 0, so the divisor is never 0.
+ */
 static double find_usual_open(const struct sample *samples, size_t n)
 {
 	double n_open = 0, weight = 0;
@@ -121,7 +136,7 @@ static double find_usual_open(const struct sample *samples, size_t n)
 	return n_open / weight;
 }
 
-/* `samples` has room for all destinations. Returns how many it has filled in. */
+/* Fills in a sample for each destination with a weight, and returns their number. `samples` must have room for all. */
 static size_t take_samples(
 	const struct service *svc, const struct service_traffic *counted, struct sample *samples)
 {
@@ -145,7 +160,10 @@ static size_t take_samples(
 
 /* ---- one backend ---- */
 
-/* The part of a gap that idle connections cannot explain. */
+/*
+ * Returns the part of `gap`, the ended connections that a backend lacks, that its idle connections cannot explain. For
+ * the scheduler, each idle connection takes the place of WLC_OPEN_COST ended ones.
+ */
 static double unexplained(const struct slow_backend *b, double gap)
 {
 	return gap - (double)WLC_OPEN_COST * b->n_idle;
@@ -190,15 +208,18 @@ static void advance(struct slow_backend *b, const struct sample *now)
 	}
 }
 
-/* IPVS makes its counts proportional to the weights. So the factor is what it should count for this backend, over what
- * it counts for a usual one. */
+/*
+ * Returns the factor, up to 1, for the weight of a backend that may be slow. IPVS keeps the connection counts
+ * proportional to the weights. So the factor is the count that this backend should have, divided by that of a typical
+ * backend.
+ */
 static double choose_factor(
 	const struct slow_backend *b, const struct sample *now, double usual_open)
 {
 	double usual_ended = now->n_ended + now->gap;
 	double open = WLC_OPEN_COST * usual_open * now->weight;
 	double idle = b->phase == PHASE_SLOW ? (double)WLC_OPEN_COST * b->n_idle : 0;
-	/* With this room, a backend that has recovered gets its share, and so closes its gap. */
+	/* Allow some extra connections, so that a backend that has recovered can get its share and catch up. */
 	double room = MIN(usual_ended / WLC_MEMORY_S, WLC_OPEN_COST / 2.0) +
 		      MAX(0, (double)now->n_ended - b->n_ended);
 
@@ -207,7 +228,7 @@ static double choose_factor(
 	return (now->n_ended + open + idle + room) / (usual_ended + open);
 }
 
-/* Returns the backend's state after this reading. `old` is NULL for a backend whose gap is new. */
+/* Returns the backend's state after this reading. `old` is NULL if the backend has only now begun to look slow. */
 static struct slow_backend follow(
 	const struct slow_backend *old, const struct sample *now, double usual_open)
 {

@@ -8,7 +8,10 @@
 #include "ipvs/connections.h"
 #include "ipvs/netconf.h"
 
-/* Before each search, so that one serves many steps. It reads all UDP entries of the host. */
+/*
+ * The delay before a search for stale conntrack entries. A search reads all UDP entries of the host, so one search
+ * should cover many changes of IPVS.
+ */
 #define DELAY (250 * NSEC_PER_MSEC)
 
 struct stale_udp {
@@ -16,9 +19,11 @@ struct stale_udp {
 	const struct reconcile *reconcile;
 	sd_event_source *timer;
 	struct audit audit;
-	struct wanted *want; /* NULL: no search is under way */
-	bool has_conflicts;  /* some of its services are another program's, with other backends */
-	int error;           /* of the last search */
+	/* The wanted IPVS state that the search uses; NULL between searches. */
+	struct wanted *want;
+	/* Another program owns some of the wanted IPVS services, so backends that vipd does not know may be valid. */
+	bool has_conflicts;
+	int error; /* The result of the last search: 0 or a negative errno. */
 };
 
 static bool is_stale(void *userdata, const struct vip_connection *c)
@@ -31,7 +36,7 @@ static bool is_stale(void *userdata, const struct vip_connection *c)
 	       (!s->has_conflicts || tcp_end_cmp(&c->vip, &c->backend) == 0);
 }
 
-/* In the auditor's thread. */
+/* Deletes the stale UDP conntrack entries of each address family that has a UDP VIP. Runs in the auditor's thread. */
 static int look(struct audit *a, struct kernel *kernel)
 {
 	const struct kernel_state *want = ((struct stale_udp *)a->userdata)->want->state;

@@ -3,7 +3,7 @@
 
 #include "agent/base/array.h"
 
-/* The destination in `have` whose weight would rise from 0 to that of `w`, or NULL. */
+/* Returns the kernel's destination for the wanted one, `w`, if its weight is about to rise from 0; otherwise NULL. */
 static const struct destination *returning(const struct service *have, const struct destination *w)
 {
 	const struct destination *d = service_find_destination(have, &w->address, w->port);
@@ -19,7 +19,10 @@ static bool any_returns(const struct service *have, const struct service *want)
 	return false;
 }
 
-/* Whether it could draw a client back that has moved. */
+/*
+ * Returns whether giving `d` a weight could draw back a sticky client that has moved to another destination. That is
+ * possible while IPVS still has connection entries for `d`, which a reused source port would match.
+ */
 static bool draws_back(const struct service *have, const struct destination *d)
 {
 	for (size_t i = 0; (d->n_active || d->n_inactive) && i < have->n_destinations; i++)
@@ -28,7 +31,11 @@ static bool draws_back(const struct service *have, const struct destination *d)
 	return false;
 }
 
-/* If all with a weight would rest, the first in the kernel's list does not. NULL: there is no need. */
+/*
+ * Returns the destination that must get its weight although it could draw sticky clients back, because otherwise all
+ * would stay at weight 0. It is the first of them in the kernel's list. Returns NULL if another destination can take
+ * the connections.
+ */
 static const struct destination *find_needed(const struct service *have, const struct service *want)
 {
 	const struct destination *first = NULL;

@@ -12,11 +12,17 @@
 #include "agent/readiness/ports/diag.h"
 #include "agent/readiness/ports/handshake.h"
 
-/* A connected UDP socket counts as established. */
+/* The socket states that sock_diag is asked for. It reports a connected UDP socket as TCP_ESTABLISHED. */
 #define STATES (~(1U << TCP_LISTEN | 1U << TCP_CLOSE | 1U << TCP_SYN_RECV))
-/* Of the source ports; a burst takes the rest at once. */
+/*
+ * Source ports count as running out when the connections to one peer use this share of them. A single burst of
+ * connections can take the rest.
+ */
 #define NEARLY_ALL_PERCENT 80
-/* Reading so many sockets takes some 50 ms. With this pause for each such portion, readings take about 0.3 % of a core. */
+/*
+ * Each PORTION_SOCKETS sockets of the host add PORTION_PAUSE to the pause between two readings. Reading that many takes
+ * about 50 ms, so the readings use about 0.3 % of a core.
+ */
 #define PORTION_SOCKETS 20000
 #define PORTION_PAUSE (20 * NSEC_PER_SEC)
 
@@ -24,9 +30,9 @@ struct reader {
 	struct outgoing *out;
 	const struct node *node;
 	uint8_t protocol;
-	bool reuses; /* a port in TIME_WAIT is as good as free */
+	bool reuses; /* tcp_tw_reuse is on, so a port in TIME_WAIT counts as free. */
 	size_t n_takers;
-	struct service_key *takers; /* the peer of each TCP socket that takes a port */
+	struct service_key *takers; /* The peer of each TCP socket that occupies a source port. */
 };
 
 static int on_socket(void *userdata, const struct nlmsghdr *message)
@@ -49,7 +55,7 @@ static int on_socket(void *userdata, const struct nlmsghdr *message)
 	if (!ip_addr_equal(&own, &r->node->address) && !ip_addr_equal(&own, &r->node->address6))
 		o->from_vip |= own.family == AF_INET && ip_addr_equal(&own, &peer.address) &&
 			       ip_addr_is_usable(&own) && !node_owns(r->node, &own);
-	/* vipd's own handshakes are established for a moment, at their end. */
+	/* Leave out vipd's own health probes by their source port: they, too, are established for a moment. */
 	else if (m->idiag_state != TCP_SYN_SENT && !is_check_port(ntohs(m->id.idiag_sport)) &&
 		 !handshake_has_port(ntohs(m->id.idiag_sport)) &&
 		 !(o->n_peers && service_key_equal(&o->peers[o->n_peers - 1], &peer)))

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Protection begins with the table that shows a second way, before the new VIP has a route. It ends only at an audit,
- * and not while a source of the table is incomplete.
+ * A VIP needs protection if this host has a second way to one of its backends: another VIP, or a direct connection.
+ * Protection begins with the first VIP table that shows a second way, before the new VIP has a route. It ends only at a
+ * periodic audit, and not while a source of the table is incomplete.
  *
- * A connection keeps the source address that it began with. So the source NAT comes before the first route changes, and
- * stays until an audit finds no socket with a VIP's address. Likewise the correction stays while a connection has its port from NAT.
+ * Local clients of a protected VIP connect from the VIP's address, and a connection keeps its source address. So the
+ * source NAT is installed before the first route changes, and stays until an audit finds no socket with a VIP's
+ * address. Likewise, the rules that correct replies stay while any connection has a source port that NAT has changed.
  */
 #include "agent/kernel/collisions/protection.h"
 
@@ -15,14 +17,17 @@
 #include "agent/base/state_file.h"
 #include "agent/kernel/sysctl.h"
 
-/* What the auditor's thread reads and finds. */
+/*
+ * The input and the results of one search for backends that this host reaches in two ways. The search runs in the
+ * auditor's background thread.
+ */
 struct survey {
 	struct audit audit;
-	struct vip_table *table; /* a reference; NULL: no survey is under way */
-	struct node node;        /* only the addresses */
-	struct outgoing servers; /* a copy */
+	struct vip_table *table; /* A counted reference; NULL while no survey is under way. */
+	struct node node;        /* A copy of this node in which only the addresses are set. */
+	struct outgoing servers; /* A copy of the list of servers to which HAProxy connects. */
 	bool reads_sockets, reads_flows;
-	nsec_t sockets_pause; /* outgoing_pause() */
+	nsec_t sockets_pause; /* The least time to wait before the sockets are listed again. */
 	struct ways found, used;
 	struct flows flows;
 	struct port_use ports;
@@ -40,21 +45,29 @@ struct protection {
 	struct protection_state state;
 	struct state_file *file;
 	struct way_filter filter;
-	struct outgoing servers; /* of HAProxy */
+	struct outgoing servers; /* The servers to which this node's HAProxy connects directly. */
 	size_t n_addresses;
-	struct ip_addr *addresses; /* that protection would help; sorted */
-	size_t n_protected;        /* in the last wanted state */
-	unsigned int shared;       /* the families in which two VIPs have one backend */
-	unsigned int correct;      /* those whose answers are to be corrected */
-	unsigned int
-		direct; /* those with a direct way that protection does not help, in the last wanted state */
-	unsigned int hide; /* those whose direct answers are to be hidden */
-	bool tracks;       /* IPVS keeps connections tracked */
-	bool needs_nat;    /* a socket may have a VIP's address */
-	bool unused;       /* no route has been protected since the survey began */
-	bool outdated;     /* VIPs have changed since then */
-	bool is_applied;   /* see protection_is_applied() */
-	nsec_t sockets_at; /* surveys before this time do not read the sockets */
+	/* The sorted IPv4 VIP addresses that need protection, because their backends are also reached another way. */
+	struct ip_addr *addresses;
+	size_t n_protected; /* How many routes the last protection_apply() has protected. */
+	/* The address families (NETCONF_* bits) in which two VIPs share a backend. */
+	unsigned int shared;
+	/* The address families in which nftables must correct replies that IPVS has attributed to the wrong VIP. */
+	unsigned int correct;
+	/* The address families in which this host connects directly to a backend of an IPv6 or a sticky VIP. */
+	unsigned int direct;
+	/* The address families in which nftables must hide the replies of direct connections from IPVS. */
+	unsigned int hide;
+	bool tracks; /* The sysctl net.ipv4.vs.conntrack is on. */
+	/* Source NAT must stay, because some socket may have a VIP as its local address. */
+	bool needs_nat;
+	bool unused; /* No route has been protected since the current survey began. */
+	/*
+	 * A newer table has added second ways to backends since the survey began, so the survey's result may lack some.
+	 */
+	bool outdated;
+	bool is_applied;   /* The last protection_apply() has worked, and need not be repeated. */
+	nsec_t sockets_at; /* Surveys before this time do not list the host's sockets. */
 	struct survey survey;
 };
 
@@ -63,7 +76,7 @@ const struct protection_state *protection_state(const struct protection *p)
 	return p ? &p->state : NULL;
 }
 
-/* --- the ways -------------------------------------------------------------- */
+/* --- the list of second ways to backends ----------------------------------- */
 
 static void put_ways(FILE *f, const void *ways)
 {
@@ -116,7 +129,10 @@ static void list_addresses(struct protection *p)
 	p->n_addresses = addresses_sort(p->addresses, n);
 }
 
-/* True if the ways have changed. */
+/*
+ * Merges the second ways to backends in `found` into the known ones. If that changes the list, saves it and returns
+ * true. `is_whole` means that `found` covers the whole table, so ways between VIPs that it lacks have ended.
+ */
 static bool learn(struct protection *p, const struct ways *found, bool is_whole)
 {
 	uint64_t now = wall_us() / 1000000;
@@ -188,7 +204,10 @@ static unsigned int families_corrected(const struct protection *p)
 	return p->ruleset ? ruleset_stats(p->ruleset)->corrected : 0;
 }
 
-/* IPVS keeps a client with its backend by the client's address, which must not change. Sorted; caller frees. */
+/*
+ * Returns the sorted addresses of the sticky VIPs; the caller frees them. Their routes must keep the preferred source,
+ * because IPVS recognises a sticky client by its source address.
+ */
 static struct ip_addr *sticky_addresses(const struct kernel_state *want, size_t *ret_n)
 {
 	struct ip_addr *list = NULL;
@@ -218,7 +237,7 @@ static unsigned int families_to_hide(const struct protection *p, const struct ke
 	return find_hindrance(p) == HINDRANCE_NONE ? found : 0;
 }
 
-/* Returns how many routes are to be protected. */
+/* Counts the IPv4 routes that need protection from collisions. With `change`, also clears their preferred source. */
 static size_t choose_routes(const struct protection *p, struct kernel_state *want, bool change)
 {
 	size_t n_sticky, n = 0, k = 0;
@@ -292,7 +311,10 @@ static bool has_protected_route(const struct protection *p)
 
 /* --- audits ---------------------------------------------------------------- */
 
-/* In the auditor's thread. Sockets that are not listed may have a VIP's address. */
+/*
+ * Searches for backends that this host reaches in two ways; runs in the auditor's thread. If the sockets are not read,
+ * or reading fails, `from_vip` assumes that some socket has a VIP as its local address.
+ */
 static int look(struct audit *audit, struct kernel *kernel)
 {
 	struct survey *s = &((struct protection *)audit->userdata)->survey;
@@ -312,7 +334,10 @@ static int look(struct audit *audit, struct kernel *kernel)
 	return 0;
 }
 
-/* Returns the families that may have such a connection, of those that are corrected or about to lose their hiding. */
+/*
+ * Stores the connections whose source port NAT has changed, and returns the address families that may have any. Only
+ * those families count whose replies nftables corrects now, or is about to stop hiding from IPVS.
+ */
 static unsigned int take_moved(struct protection *p, struct flows *flows)
 {
 	unsigned int corrected = families_corrected(p) | (p->hide & ~p->direct), found = 0;
@@ -389,7 +414,7 @@ void protection_audit(struct protection *p, const struct vip_table *table)
 	auditor_submit(p->auditor, &s->audit);
 }
 
-/* --- life ------------------------------------------------------------------ */
+/* --- creating and freeing -------------------------------------------------- */
 
 struct protection *protection_new(const struct config *config, const struct node *node,
 	const struct reconcile *reconcile, struct ruleset *ruleset, struct auditor *auditor,

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
+ * This file finds backends that are reached in two ways: through two VIPs, or through a VIP and directly.
+ *
  * Most backends belong to one VIP, and a table can have 100,000 of them. So they are first counted by a hash of address
  * and port, and only those that share their counter are sorted and compared.
  *
- * The file has a line for each way:
+ * The state file has a line for each way:
  *
  *	KIND PROTOCOL VIP PORT BACKEND PORT OTHER PORT SEEN
  */
@@ -14,12 +16,18 @@
 
 #include "agent/base/array.h"
 
-/* `seen` is renewed after so many seconds, so that the file changes seldom. */
+/*
+ * The time at which a direct connection was last seen is updated only after this many seconds, so that the state file
+ * rarely changes.
+ */
 #define RENEW_AFTER 86400
-/* Counters for each backend that is looked for, and the least number of them. */
+/* A hash table of counters has COUNTERS_EACH counters for each backend, and at least COUNTERS_MIN in all. */
 #define COUNTERS_EACH 8
 #define COUNTERS_MIN 4096
-/* The filter counts each backend in so many places of one cache line. It errs for a few in 100 at most. */
+/*
+ * The Bloom filter counts each backend in FILTER_HASHES counters, which lie in one cache line of FILTER_LINE bytes. It
+ * has a few percent of false positives at most.
+ */
 #define FILTER_HASHES 4
 #define FILTER_LINE 64
 
@@ -64,9 +72,9 @@ const struct way *ways_get(const struct ways *w, const struct service_key *vip, 
 		w->list, w->n, sizeof(*w->list), &(struct way){.vip = *vip, .kind = kind}, cmp_way);
 }
 
-/* --- finding --------------------------------------------------------------- */
+/* --- finding second ways to backends --------------------------------------- */
 
-/* A backend of a VIP, as this node's kernel has it. */
+/* One use of a backend by a VIP. `backend` has the address and port to which this node's IPVS sends. */
 struct use {
 	struct service_key backend;
 	const struct service_key *vip;
@@ -74,8 +82,11 @@ struct use {
 
 struct search {
 	const struct node *node;
-	uint8_t *
-		counters; /* 0: nobody looks for these; else 1, and 1 more for each of the first two uses */
+	/*
+	 * The counters are indexed by a hash of the backend. 0 means that the search ignores such backends. Otherwise
+	 * a counter is 1 plus the number of uses by VIPs, up to 3.
+	 */
+	uint8_t *counters;
 	size_t mask;
 	size_t n_uses;
 	struct use *uses;
@@ -100,7 +111,10 @@ static uint8_t *counter_of(const struct search *s, const struct service_key *k)
 	return &s->counters[random_next(&state) & s->mask];
 }
 
-/* Counts the backends that `old` (may be NULL) has not. With counters, it also looks for them from now on. */
+/*
+ * Returns how many backends of `vip` are not in its previous version `old`, which may be NULL. If s->counters is
+ * allocated, also marks these backends there as ones to search for.
+ */
 static size_t look_for(struct search *s, const struct vip *vip, const struct vip *old)
 {
 	size_t n = 0, n_old = old ? old->n_backends : 0;
@@ -168,7 +182,10 @@ static void add_shared(struct ways *w, const struct use *u, const struct use *ot
 			.other = *other->vip};
 }
 
-/* The uses of one backend. They are sorted, so another address is at one of the ends, and another port is next. */
+/*
+ * Records the VIPs that share one backend; `uses` has all VIPs of that backend, sorted. For each VIP, one with another
+ * address is found at the start or the end of the list, and one with only another port is adjacent.
+ */
 static void add_group(struct ways *w, const struct use *uses, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
@@ -276,9 +293,12 @@ void ways_find_used(struct ways *w, const struct ways *found, const struct outgo
 	}
 }
 
-/* --- the filter ------------------------------------------------------------ */
+/* --- the Bloom filter of backends ------------------------------------------ */
 
-/* `more` is 1 or -1. True if there may be several of it now. A counter that is full stays so. */
+/*
+ * Adds the endpoint `k` to the counting Bloom filter (`more` is 1), or removes it (-1). Returns true if the filter may
+ * now hold the endpoint more than once. A counter that has reached its maximum never changes again.
+ */
 static bool count_endpoint(struct way_filter *f, struct service_key k, int more)
 {
 	uint64_t words[2], state, hash;
@@ -300,7 +320,10 @@ static bool count_endpoint(struct way_filter *f, struct service_key k, int more)
 	return several;
 }
 
-/* In both forms, so that the filter does not depend on this node's addresses. */
+/*
+ * Counts a backend in the filter under both of its endpoints: the one for other hosts, and the one for its own host. So
+ * the filter does not depend on this node's addresses. Returns true if either may now be a duplicate.
+ */
 static bool count_backend(struct way_filter *f, const struct vip *vip, size_t i, int more)
 {
 	const struct vip_backend *b = &vip->backends[i];
@@ -319,7 +342,10 @@ static bool is_same_backend(const struct vip_backend *a, const struct vip_backen
 	       memcmp(&a->agent, &b->agent, sizeof(a->address)) == 0;
 }
 
-/* Either VIP may be NULL. */
+/*
+ * Updates the filter for a VIP that changes from `old` to `fresh`; either may be NULL. Returns true if an added backend
+ * may be in the filter more than once.
+ */
 static bool count_change(struct way_filter *f, const struct vip *old, const struct vip *fresh)
 {
 	size_t n_old = old ? old->n_backends : 0, n_fresh = fresh ? fresh->n_backends : 0;
@@ -361,7 +387,7 @@ bool way_filter_take(struct way_filter *f, const struct table_change *change)
 	return several;
 }
 
-/* --- the list -------------------------------------------------------------- */
+/* --- merging lists --------------------------------------------------------- */
 
 static bool stays(const struct way *old, bool is_whole, uint64_t now)
 {

@@ -24,7 +24,7 @@ static struct doomed_list find_doomed(struct kernel *kernel, const struct plan *
 	return d;
 }
 
-/* Applies what need not wait, and leaves the rest in the plan. */
+/* Applies the steps that need not wait for connections to be listed or reset, and leaves the other steps in `p`. */
 static int apply_part(const struct work *w, struct plan *p)
 {
 	struct plan later = {0};

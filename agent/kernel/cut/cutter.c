@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * One listing is made at a time, by an auditor of its own, so that it does not wait for an audit. It begins when a plan
- * has ended, because then its destinations have weight 0. Its result counts until the end of the first plan that has
- * seen it.
+ * The connections of IPVS destinations are listed before these are deleted. One listing is made at a time, in a thread
+ * of its own (`lister`), so that it does not queue behind audits of the kernel. A listing begins after a plan has been
+ * applied, because its destinations then have weight 0 and get no new connections. The result is discarded at the end
+ * of the first plan that has used it.
  */
 #include "agent/kernel/cut/cutter.h"
 
@@ -13,18 +14,20 @@
 #include "agent/kernel/audit.h"
 #include "agent/kernel/cut/absent.h"
 
-/* The event loop reads so many services, and so many of their destinations, to see whether they have connections: a
- * few microseconds each. More are left to the thread. */
+/*
+ * To see whether destinations have connections, the event loop itself reads at most this many services and destinations
+ * from IPVS, at a few microseconds each. Larger changes are left to the lister's thread.
+ */
 #define COUNTED_SERVICES 100
 #define COUNTED_DESTINATIONS 2000
 
-/* Destinations, and their connections. */
+/* The IPVS destinations that are about to be deleted, and the connections that were found for them. */
 struct survey {
 	struct doomed_list doomed;
 	struct listing found;
 };
 
-/* The addresses of the VIPs whose clients the tickler is telling. */
+/* The addresses of the VIPs whose connections the tickler thread is resetting. Their routes must stay meanwhile. */
 struct telling {
 	size_t n;
 	struct ip_addr *list;
@@ -34,17 +37,18 @@ struct cutter {
 	struct auditor *lister;
 	struct tickler *tickler;
 	struct audit audit;
-	struct doomed_list next; /* what the present plan wants to have listed */
-	struct survey running;   /* the lister's while `listing` */
+	struct doomed_list next; /* The destinations whose connections are to be listed next. */
+	struct survey running;   /* The lister's thread owns this while `listing` is set. */
 	struct survey known;
 	struct absent absent;
 	bool listing;
-	bool holds; /* the present plan lacks steps */
-	bool ended; /* and has ended */
-	bool news;  /* since it began: a new one would get further */
+	bool holds; /* Some steps of the current plan were held back. */
+	bool ended; /* All steps of the current plan that were not held back are applied. */
+	/* A listing or a reset has finished since the current plan began, so a new plan would get further. */
+	bool news;
 	size_t n_tellings;
 	struct telling **tellings;
-	struct queue *told; /* of struct telling */
+	struct queue *told; /* The tickler thread returns each finished struct telling here. */
 	sd_event_source *told_io, *wake;
 	void (*resume)(void *userdata);
 	void *userdata;
@@ -79,7 +83,7 @@ static void tell_news(struct cutter *c)
 
 /* --- listing ---------------------------------------------------------------- */
 
-/* Takes the numbers of connections from the kernel. False if there are certainly none. */
+/* Reads `n_active` of the destinations in `d` from IPVS. Returns false if none of them has any connection. */
 static bool count_connections(struct kernel *kernel, struct doomed_list *d)
 {
 	AUTO_FREE struct service_key *keys = NULL;
@@ -105,7 +109,7 @@ static bool count_connections(struct kernel *kernel, struct doomed_list *d)
 	return any;
 }
 
-/* Runs in the lister's thread. */
+/* Lists the connections of the destinations that are about to be deleted. Runs in the lister's thread. */
 static int list_connections(struct audit *a, struct kernel *kernel)
 {
 	struct survey *s = &((struct cutter *)a->userdata)->running;
@@ -115,7 +119,9 @@ static int list_connections(struct audit *a, struct kernel *kernel)
 	return 0;
 }
 
-/* After an error the destinations are deleted all the same. */
+/*
+ * Takes over a finished listing of connections. An error is ignored, because the destinations must be deleted anyway.
+ */
 static void on_listed(struct audit *a)
 {
 	struct cutter *c = a->userdata;
@@ -132,7 +138,10 @@ static void on_listed(struct audit *a)
 
 /* --- plans ------------------------------------------------------------------ */
 
-/* The first line is the heading. */
+/*
+ * Counts the lines of IPVS' connection table, and stops at the second. The first line is the heading, so two lines mean
+ * that there is a connection.
+ */
 static bool count_line(void *n_lines, const struct vip_connection *c)
 {
 	return ++*(size_t *)n_lines < 2;
@@ -150,7 +159,7 @@ static bool is_small(const struct kernel_state *have, const struct service_key *
 	return n <= COUNTED_SERVICES && n_destinations <= COUNTED_DESTINATIONS;
 }
 
-/* The destinations that the plan deletes, and that may have connections. */
+/* Returns the IPVS destinations that the plan deletes, and that may still have connections. */
 static struct doomed_list find_doomed(
 	struct kernel *kernel, const struct kernel_state *have, const struct plan *p)
 {
@@ -170,7 +179,10 @@ static struct doomed_list find_doomed(
 	return d;
 }
 
-/* Marks those that are listed, or drops them if they have no connections. The others go into the next listing. */
+/*
+ * Marks the destinations in `d` that the last listing of connections has covered, and drops those for which it found
+ * none. Queues all other destinations in c->next, for the next listing.
+ */
 static void take_known(struct cutter *c, struct doomed_list *d)
 {
 	size_t n = 0, first;
@@ -224,12 +236,13 @@ bool cutter_end_plan(struct cutter *c)
 		c->listing = true;
 		auditor_submit(c->lister, &c->audit);
 	} else if (c->holds && !c->listing && c->n_tellings == 0) {
-		tell_news(c); /* the connections have ended by themselves */
+		/* The connections have ended by themselves, so the held steps have nothing left to wait for. */
+		tell_news(c);
 	}
 	return c->holds;
 }
 
-/* --- telling ---------------------------------------------------------------- */
+/* --- resetting connections -------------------------------------------------- */
 
 void cutter_applied(
 	struct cutter *c, const struct kernel_state *have, const struct step *steps, size_t n)
@@ -290,7 +303,7 @@ static int on_told(sd_event_source *s, int fd, uint32_t events, void *userdata)
 	return 0;
 }
 
-/* --- life ------------------------------------------------------------------- */
+/* --- creating and freeing --------------------------------------------------- */
 
 int cutter_new(sd_event *loop, const struct kernel_options *kernel, void (*resume)(void *userdata),
 	void *userdata, struct cutter **ret)

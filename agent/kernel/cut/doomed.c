@@ -14,7 +14,7 @@ struct service_key *doomed_services(const struct plan *p, size_t *ret_n)
 	struct service_key *keys = NULL;
 	size_t n = 0;
 
-	/* The deletions of one service stand side by side. */
+	/* A plan's deletions for one service are adjacent, so comparing with the previous key avoids duplicates. */
 	for (size_t i = 0; i < p->n_steps; i++)
 		if (cuts(&p->steps[i]) && !(n && service_key_equal(&keys[n - 1], &p->steps[i].key)))
 			*ARRAY_ADD(keys, n) = p->steps[i].key;
@@ -24,8 +24,11 @@ struct service_key *doomed_services(const struct plan *p, size_t *ret_n)
 	return keys;
 }
 
-/* Inactive connections are nearly always closed ones, and seldom half-closed. To wait for them is worth it only if it
- * costs no command, as after a drain or with a dead host. */
+/*
+ * Returns whether a destination has connections that are worth listing before it is deleted. Inactive connections are
+ * nearly always closed, and only seldom half-closed. So they count only if the weight is already 0, as after a drain or
+ * on a dead host: the listing then needs no extra kernel command.
+ */
 static bool is_used(const struct destination *dest)
 {
 	return dest->n_active > 0 || (dest->n_inactive > 0 && dest->weight == 0);
@@ -42,7 +45,10 @@ static void add_doomed(
 		.vip_ends = s->kind == STEP_SERVICE_DEL};
 }
 
-/* If one destination holds the service up, the others must take no connections meanwhile. */
+/*
+ * Adds all destinations of a service that is being deleted, if any of them may have connections. The idle ones are
+ * added too, because they must take no new connections while the deletion waits.
+ */
 static void add_service(
 	struct doomed_list *d, const struct step *s, const struct service *svc, bool counted)
 {
@@ -91,7 +97,7 @@ static void add_step(struct plan *p, const struct step *s)
 	p->steps_allocated = p->n_steps;
 }
 
-/* What can be done with this destination now. */
+/* Adds the step that is possible now: deletes the destination if its connections are listed, else sets weight 0. */
 static void add_next_step(struct plan *p, const struct doomed *d)
 {
 	const struct step s = {.kind = d->listed ? STEP_DESTINATION_DEL : STEP_DESTINATION_EDIT,

@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Connection tracking is asked first. Only it knows the address and port that NAT has chosen, and without these no tickle
- * reaches the server. So it is read to its end, however long the kernel takes: the first reading even loads a module.
- * The kernel filters it, where it can.
+ * The connections are listed so that both ends can be reset with a tickle, a TCP segment with a wrong sequence number.
+ *
+ * Connection tracking is asked first. Only it knows the address and port that NAT has chosen, and without these no
+ * tickle reaches the server. So its table is read to the end, however long the kernel takes: the first reading even
+ * loads a module. The kernel filters the entries, where it can.
  *
  * IPVS' own table adds the connections that are not tracked. IPVS counts the active ones of each destination, so it is
  * known when all of those are found. Handshakes are listed too, because they may end before the deletion.
  *
- * On a busy host with an older kernel, IPVS' table cannot be read in time. Such a host tracks its connections, or it does
- * not forward, so that all clients are its own. Then each socket to the VIP is taken for a connection of the destination.
- * A wrong guess costs a few packets, because a tickle does not harm a connection that works.
+ * On a busy host with an older kernel, IPVS' table cannot be read in time. Such a host tracks its connections, or it
+ * does not forward, so that all clients are its own. Then each socket to the VIP is taken for a connection of the
+ * destination. A wrong guess costs a few packets, because a tickle does not harm a connection that works.
  */
 #include "agent/kernel/cut/listing.h"
 
@@ -20,21 +22,29 @@
 #include "agent/kernel/collisions/outgoing.h"
 #include "agent/kernel/sysctl.h"
 
-/* For IPVS' table. The deletion waits for the listing, and until then a former primary still gets writes. */
+/*
+ * The time limit for reading IPVS' connection table. It is short because the deletion of a backend waits for this
+ * reading, and until then a database that is no longer the primary still gets writes.
+ */
 #define PATIENCE (400 * NSEC_PER_MSEC)
-/* To look for half-closed connections in IPVS' table, whose number nobody knows. */
+/*
+ * The time limit for reading IPVS' connection table once all active connections are found. Only half-closed ones can
+ * then be missing, and IPVS does not tell how many there are.
+ */
 #define PATIENCE_HALF_CLOSED (50 * NSEC_PER_MSEC)
-/* 21 MB. */
+/* The most connections in one listing; they take 21 MB. */
 #define CONNECTIONS_MAX 262144
 
 struct search {
 	const struct doomed_list *doomed;
 	struct listing found;
-	size_t n_sorted; /* the first ones of `found` */
+	size_t n_sorted; /* This many entries at the start of `found` are sorted. */
 	int64_t n_missing;
-	nsec_t soon, deadline; /* when to stop if none is missing, and if some are */
+	/* Reading stops at `soon` if all active connections are found, and otherwise at `deadline`. */
+	nsec_t soon, deadline;
 	bool gave_up;
-	struct doomed_list lacking; /* `n_active` of their connections were not found */
+	/* The destinations for which connections are still missing. Here `n_active` is the number of missing ones. */
+	struct doomed_list lacking;
 };
 
 static int cmp_connection(const void *x, const void *y)
@@ -47,7 +57,7 @@ static int cmp_connection(const void *x, const void *y)
 	return c ? c : tcp_end_cmp(&a->client, &b->client);
 }
 
-/* False: it is of another destination, or known. */
+/* Adds a connection to s->found. Returns false if its destination is not being deleted, or if it is known already. */
 static bool take(struct search *s, const struct vip_connection *c)
 {
 	const struct drain_key key = doomed_key_of(c);
@@ -131,7 +141,10 @@ static void keep_common(struct tcp_end *end, const struct ip_addr *address, uint
 		end->port = 0;
 }
 
-/* What the connections of all these destinations have in common. Mostly it is one backend, or one host. */
+/*
+ * Returns a filter for connection tracking: the VIP and backend addresses and ports that all these destinations share,
+ * with zeros where they differ. Usually they share one backend, or one host.
+ */
 static struct vip_connection find_common(const struct doomed_list *d)
 {
 	struct vip_connection c = {0};

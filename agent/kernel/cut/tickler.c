@@ -11,38 +11,50 @@
 #include "agent/base/log.h"
 #include "ipvs/tickle.h"
 
-/* IPVS drops the entries of a deleted destination, and those of connection tracking, in a worker a tick later. */
+/*
+ * The delay before the first attempt to reset connections. IPVS removes its entries for a deleted destination, and
+ * those of connection tracking, only a timer tick later in a kernel worker.
+ */
 #define FIRST_ROUND (40 * NSEC_PER_MSEC)
-/* A socket answers one such segment in 500 ms (net.ipv4.tcp_invalid_ratelimit). */
+/*
+ * The time between two rounds of tickles, the TCP segments with a wrong sequence number that provoke a reset. A socket
+ * answers only one such segment in 500 ms (net.ipv4.tcp_invalid_ratelimit).
+ */
 #define NEXT_ROUND (600 * NSEC_PER_MSEC)
-/* Before Linux 5.9 the first answer only removes IPVS' entry. And a packet may get lost. */
+/*
+ * How many times vipd tries to provoke the reset of each connection. Once is not enough: a packet may get lost, and
+ * before Linux 5.9 the client's first answer only removes the connection's entry from IPVS.
+ */
 #define ROUNDS 3
-/* So many connections at once, and the next ones so much later: at most 64,000 in a second. */
+/* The thread handles BURST connections at once, and begins a burst every NEXT_BURST: at most 64,000 per second. */
 #define BURST 64
 #define NEXT_BURST NSEC_PER_MSEC
-/* Connections that wait for tickles: 43 MB. */
+/* At most this many connections may wait to be reset; they take 43 MB. */
 #define WAITING_MAX 524288
-/* Each has three descriptors. Further namespaces get only one round, from the thread that visits them. */
+/*
+ * The limit for open jobs, each of which holds up to four sockets. Beyond it, tickler_add_now() queues no job for a
+ * container's network namespace, and sends a single round of segments from the calling thread.
+ */
 #define JOBS_MAX 128
 
 struct job {
 	struct listing connections;
 	struct tickle sockets;
-	bool clients; /* not only the backends are tickled */
+	bool clients; /* Segments go to the clients, too, and not only to the backends. */
 	unsigned int round;
-	size_t next;        /* connection of this round */
-	nsec_t due, begun;  /* of the next burst; of this round */
-	struct queue *done; /* may be NULL */
+	size_t next;        /* The index of the next connection to handle in this round. */
+	nsec_t due, begun;  /* When the next burst is due, and when the current round began. */
+	struct queue *done; /* This queue gets `token` when the job ends. It may be NULL. */
 	void *token;
 };
 
 struct tickler {
 	pthread_t thread;
 	struct queue *todo;
-	struct job last; /* of `todo`: ends the thread */
+	struct job last; /* A sentinel: pushing its address to `todo` ends the thread. */
 	_Atomic uint64_t n_given;
 	atomic_size_t n_waiting, n_open;
-	/* The thread's own. */
+	/* Only the tickler's thread uses the remaining fields. */
 	size_t n_jobs;
 	struct job **jobs;
 	uint64_t random;
@@ -68,7 +80,10 @@ static void job_end(struct tickler *t, struct job *j)
 
 /* --- the thread ------------------------------------------------------------- */
 
-/* An end that is dead or has no route makes sending fail; that is expected. */
+/*
+ * Sends the segments that provoke a reset for the job's next BURST connections. Errors are ignored, because sending to
+ * a host that is dead or has no route is expected to fail.
+ */
 static void send_burst(struct tickler *t, struct job *j)
 {
 	size_t end = MIN(j->next + BURST, j->connections.n);
@@ -91,7 +106,7 @@ static void send_burst(struct tickler *t, struct job *j)
 	j->due = MAX(j->due, j->begun + NEXT_ROUND);
 }
 
-/* There must be one. */
+/* Returns the index of the job that is due first, or 0 if there is no job. */
 static size_t most_urgent(const struct tickler *t)
 {
 	size_t best = 0;
@@ -118,7 +133,7 @@ static void finish_first_rounds(struct tickler *t)
 static void *thread_main(void *userdata)
 {
 	struct tickler *t = userdata;
-	nsec_t gate = 0; /* no burst before */
+	nsec_t gate = 0; /* The earliest time for the next burst of any job. */
 
 	for (;;) {
 		size_t i = most_urgent(t);
@@ -142,7 +157,7 @@ static void *thread_main(void *userdata)
 	return NULL;
 }
 
-/* --- its callers ------------------------------------------------------------ */
+/* --- functions that other threads call -------------------------------------- */
 
 static size_t count_certain(const struct listing *l)
 {
@@ -171,7 +186,10 @@ static void log_cut(const struct listing *l, int error)
 			backend, more ? ", ..." : "");
 }
 
-/* If it cannot be done, it has no rounds left. */
+/*
+ * Makes a job that resets the connections in `l`, and takes ownership of them. If the sockets cannot be opened or too
+ * many connections wait, the job is returned as finished. `again` means a repetition for hosts that were down.
+ */
 static struct job *job_new(struct tickler *t, struct listing *l, bool again)
 {
 	struct job *j = xcalloc(1, sizeof(*j));
@@ -223,7 +241,10 @@ void tickler_add_now(struct tickler *t, struct listing *l, bool vips_stay)
 	bool only_now = t->n_open > JOBS_MAX;
 	uint64_t random = now_ns();
 
-	/* If IPVS still has the entry, it drops an answer that is tracked, and lets others pass. */
+	/*
+	 * If this round is the clients' only one, wait until IPVS has removed the connections' entries. While an entry
+	 * exists, IPVS drops the client's answer if connections are tracked, so no reset would follow.
+	 */
 	if (only_now || (j->connections.tracked && !vips_stay))
 		sleep_until(j->due);
 	for (size_t i = 0; j->round == 0 && i < j->connections.n; i++) {
