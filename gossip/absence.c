@@ -1,48 +1,62 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * What becomes of a member that stays away: it has left or was replaced, and is then forgotten.
+ * Handles a member that stays unreachable: the member is marked as left or replaced, and later forgotten.
  *
- * An absence has one *age*, which counts from the last answer of the member's process or kernel. The
- * age travels with the member's record, so it may be greater than a node's own uptime.
+ * The *age* of an absence counts from the last answer of the member's process or kernel. The age travels with the
+ * member's record, so it may be greater than a node's own uptime.
  *
- * A member has *left* when a node has seen it down for LEFT_AFTER, and a last call gets no answer.
- * That node sends the record round with this word. Another machine may get the address, so nobody asks
- * the kernel there any more. A new version of the record, or a path, ends the absence.
+ * A member has *left* when a node has seen it down for LEFT_AFTER, and a last ping gets no answer. That node spreads
+ * the member's record with the flag `left`. Another machine may get the address, so nobody probes the kernel there any
+ * more. The absence ends with a new version of the record, or when the member is reachable again.
  *
- * The word is wrong if the host lives on the other side of a split, without a process. Members there
- * have heard its kernel all along, and their records say so. But so does the record of a member that
- * has missed the word, and has just heard a stranger. Time tells the two apart: such members are sent
- * the word, and take it unless the kernel has been heard for STEADY. A vote that stands for so long
- * refutes the word and the age.
+ * The flag is wrong if the host is alive on the other side of a network split, without a vipd. Members on that side
+ * have heard its kernel all along, and their records say so. But so does the record of a member that has missed the
+ * flag, and has just heard another machine at that address. Time tells the two apart: such members are sent the flag,
+ * and accept it unless the kernel has been heard for STEADY. A report that lasts so long clears the flag and resets the
+ * age.
  *
- * A member is *replaced* once another one has been up at its address. It shows that one's status, and
- * its age counts from the loss of its last path.
+ * A member is *replaced* once another member has been up at its address. The replaced member shows its successor's
+ * status, and its age counts from when it became unreachable.
  *
  * forget.c takes over when the age reaches `forget_after`.
  */
 #include "internal.h"
 
-/* Longer than a reboot. With a short `forget_after`, it is half of that. */
+/*
+ * A member that has been down for this long, which is longer than a reboot, is marked as left. Half of the setting
+ * `forget_after` is used instead if that is shorter.
+ */
 #define LEFT_AFTER (600 * SEC)
-/* A node that was cut off or paused has links again, and has been sent the word, within this time. */
+/*
+ * A kernel must answer at a member's address for this long to disprove that the member has left. Within this time, a
+ * node that was cut off or paused has reconnected and learned of the departure, so it no longer reports another machine
+ * at that address.
+ */
 #define STEADY (15 * SEC)
-/* Between two calls of a member that is about to have left, or two words to one that hears its kernel. */
+/*
+ * The least time between two pings of a member that is about to be marked as left. It is also the least time between
+ * two notices of the departure to a node that still hears a kernel at the member's address.
+ */
 #define REPEAT (1 * SEC)
-/* An old record of a forgotten member is held for so long, in case a path or a vote follows. */
+/* An old record of a forgotten member is kept for this long, in case the member or its kernel turns out to be alive. */
 #define PROBATION (60 * SEC)
-/* Addresses that one search for successors compares, beyond those for the first absent member. */
+/*
+ * Limits the address comparisons in one absence_find_successors(). One absent member is always looked up in addition.
+ */
 #define COMPARED_MAX 128
-/* Greater ages in a record are cut down to this, in seconds: a hundred years. */
+/* The greatest age of an absence that is accepted from a received record, in seconds: a hundred years. */
 #define AGE_MAX UINT64_C(3155760000)
 
-/* ---- The age ---- */
+/* ---- The age of an absence ---- */
 
 static nsec_t elapsed(const struct gossip *g, int64_t since)
 {
 	return g->now - (nsec_t)since;
 }
 
-/* When an age of a record began: seconds plus one, or 0 for none. */
+/*
+ * Converts an age in a received record to the local time at which it began. `age` is seconds plus one, or 0 for none.
+ */
 static int64_t beginning_of(const struct gossip *g, uint64_t age)
 {
 	uint64_t seconds = age == 0 ? 0 : age < AGE_MAX ? age - 1 : AGE_MAX;
@@ -73,9 +87,12 @@ void absence_describe(const struct gossip *g, uint16_t m, struct wire_item *item
 	item->record.left = away && a->left;
 }
 
-/* ---- The word that a member has left ---- */
+/* ---- The notice that a member has left ---- */
 
-/* Whether the votes of those that hear a kernel at its address outweigh the word. */
+/*
+ * Returns whether there is proof that the member has not left: some node hears a kernel at its address, and either that
+ * has lasted for STEADY, or the application has vouched for the host with gossip_vouch().
+ */
 static bool is_refuted(const struct gossip *g, const struct absent *a)
 {
 	return a->heard_since != 0 && !a->replaced &&
@@ -96,7 +113,8 @@ void absence_take_record(struct gossip *g, uint16_t m, const struct wire_item *i
 		return;
 	a->path_lost = beginning_of(g, item->record.age);
 	a->last_answer = beginning_of(g, item->record.silence ?: item->record.age);
-	if (is_new) /* the caller passes a new record on */
+	/* The caller forwards a new record anyway, so the flag `left` needs no rumour of its own. */
+	if (is_new)
 		a->left = item->record.left;
 	else
 		word_spread(g, a);
@@ -111,10 +129,16 @@ void absence_put_on_probation(struct gossip *g, uint16_t m)
 	a->left = true;
 	a->path_lost = a->last_answer = (int64_t)(g->now - g->config.forget_after);
 	a->probation_ends = g->now + PROBATION;
-	g->news_from = 0; /* the sender needs the word most of all */
+	/*
+	 * Do not skip the sender when the record is forwarded: the sender does not know yet that the member has left.
+	 */
+	g->news_from = 0;
 }
 
-/* Whether this node is one of the few that act now. */
+/*
+ * Returns whether this node should send a message about the absent member now. The choice is random, so that about
+ * LOOKERS nodes of the whole cluster do so in each REPEAT.
+ */
 static bool has_turn(struct gossip *g, struct absent *a)
 {
 	if (g->now < a->next_repeat)
@@ -145,7 +169,7 @@ int gossip_vouch(struct gossip *g, nsec_t now, uint64_t id, bool vouched)
 	return call_end(g);
 }
 
-/* ---- Successors ---- */
+/* ---- Successors: members that have taken over an absent member's address ---- */
 
 static bool same_address(const struct gossip *g, uint16_t m, const struct gossip_addr *address)
 {
@@ -170,7 +194,7 @@ static void successor_find(struct gossip *g, struct absent *a)
 	}
 }
 
-/* Each search reads all addresses, so the absent members take turns. */
+/* A search for a member's successor reads all members' addresses. So a call handles only a few members, round-robin. */
 void absence_find_successors(struct gossip *g)
 {
 	size_t n_searches = 1 + COMPARED_MAX / g->n_members;
@@ -185,7 +209,10 @@ void absence_find_successors(struct gossip *g)
 	}
 }
 
-/* What a test would show of a replaced member. One that has left is down. */
+/*
+ * Returns the status of a member that is no longer probed. Without a successor at its address, the member is down.
+ * Otherwise it has the successor's status, except that "up" becomes "stalled": the host answers, but not this member.
+ */
 static enum gossip_status status_without_test(const struct gossip *g, const struct absent *a)
 {
 	enum gossip_status status =
@@ -194,9 +221,13 @@ static enum gossip_status status_without_test(const struct gossip *g, const stru
 	return status == GOSSIP_STATUS_UP ? GOSSIP_STATUS_STALLED : status;
 }
 
-/* ---- Time ---- */
+/* ---- Periodic work ---- */
 
-/* Follows the votes that a kernel answers at the member's address. */
+/*
+ * Handles reports that a kernel answers at an absent member's address; a->listener is a node that reports this. If the
+ * reports count, the absence starts anew. Otherwise this node withdraws its own report, or tells the listener that the
+ * member has left.
+ */
 static void kernel_follow(struct gossip *g, struct absent *a)
 {
 	const struct lost *said = own_lost(g, a->member);
@@ -206,7 +237,8 @@ static void kernel_follow(struct gossip *g, struct absent *a)
 	if (a->left && is_refuted(g, a)) {
 		a->left = false;
 		a->probation_ends = 0;
-		timer_by(g, TIMER_VERDICT, g->now + MSEC); /* to count those votes */
+		/* Judge the member again soon, because the reports about its kernel count again. */
+		timer_by(g, TIMER_VERDICT, g->now + MSEC);
 	}
 	if (!absence_ignores_kernel(a) && (was_heard || a->listener != NONE)) {
 		a->last_answer = (int64_t)g->now;
@@ -228,7 +260,10 @@ static bool is_due_to_leave(const struct gossip *g, const struct absent *a)
 	return a->down_since != 0 && g->now - a->down_since >= after;
 }
 
-/* The last call needs time in which this node runs and can judge: it may have missed a return. */
+/*
+ * Marks a member as left if it has been down long enough, and last pings get no answer within GOSSIP_ANSWER_TIME. That
+ * wait starts again if this node was paused or could not judge, because it may have missed the member's return.
+ */
 static void leave_if_due(struct gossip *g, struct absent *a, bool can_judge)
 {
 	if (a->down_since == 0 && g->members[a->member].status == GOSSIP_STATUS_DOWN)

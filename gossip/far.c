@@ -1,21 +1,30 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Marks members with slow links, and keeps them from delaying verdicts about other members.
+ * Marks members with slow links, and keeps them from delaying the detection of dead members.
  *
- * A node is *far* if most of its links are slow, and says so in its record. Others then wait longer
- * for its answers, and prefer other members as neighbours.
+ * A node is *far* if most of its links are slow, and says so in its record. Other nodes then wait longer for its
+ * answers, and prefer other members as neighbours.
  *
- * A far node needs two round trips to test a dead neighbour and to tell the others. Until then its
- * link would be a path to that one. So a member is *outvoted* if its near neighbours have just lost
- * it, and only far ones are left: its links do not count until these have had time for their tests.
+ * A far node needs two round trips to test a dead neighbour and to report the result. Until then its link makes the
+ * dead member look reachable. So a member is *outvoted* if its near neighbours have just lost it, and only far
+ * neighbours remain: its links are ignored until the far neighbours have had time for their tests.
  */
 #include "internal.h"
 
-/* A link is slow from this round trip on. A far node needs half of it to be near again. */
+/*
+ * A link is slow if its round trip takes at least this long. A node that is already marked as far (most of its links
+ * are slow) uses half of this limit, so that the mark does not flap.
+ */
 #define SLOW (50 * MSEC)
-/* A single round trip counts from here on: a busy host may be late, too. */
+/*
+ * A single round trip of at least this length marks a node without links as far from the cluster. The limit is higher
+ * than SLOW, because one late answer may only mean a busy host.
+ */
 #define CLEARLY_SLOW (250 * MSEC)
-/* A far neighbour misses a heartbeat, waits for its pings, and sends the result. */
+/*
+ * How long a member's slow links are ignored after its near neighbours have lost it. In this time a distant neighbour
+ * can miss a heartbeat, wait for the answers to its pings, and send the result.
+ */
 #define OUTVOTED_FOR (3 * GOSSIP_ANSWER_TIME)
 
 nsec_t far_distance(const struct gossip *g)

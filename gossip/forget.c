@@ -1,22 +1,25 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Forgets members, keeps their old records out, and calls their addresses.
+ * Forgets members, keeps their old records out, and tries to reconnect to their addresses.
  *
- * A forgotten member leaves a *tombstone*. A node that was away may still have its record, and bring
- * it back. But after a long split, the same record may belong to a member that lives. So the record is
- * taken *on probation*: as that of a member that has left `forget_after` ago. The outside hears nothing
- * of it, the sender gets the word, and only a path or a steady kernel ends that (absence.c).
+ * A forgotten member leaves a *tombstone*. A node that was away may still have the member's record, and bring it back.
+ * But after a long network split, the same record may belong to a live member. So the record is accepted *on
+ * probation*, as if the member had left `forget_after` ago. The application gets no event, and the sender is told that
+ * the member has left. The member returns only if it becomes reachable, or if its kernel answers steadily (absence.c).
  *
- * Both sides of a long split have forgotten each other. They meet again because each side calls one of
- * the addresses that it has lost, in every CALL_INTERVAL. Whoever answers there becomes a neighbour.
+ * Both sides of a long split have forgotten each other. They meet again because, in every CALL_INTERVAL, each side
+ * connects to one of the addresses that it has lost. A node that answers there becomes a neighbour.
  */
 #include "internal.h"
 
 #include <string.h>
 
-/* After gossip_forget(), records are refused for so long: others forget them within seconds. */
+/*
+ * After gossip_forget(), the member's old records are refused for this long. That is ample, because the other nodes
+ * forget the member within seconds.
+ */
 #define REFUSED_FOR (3600 * SEC)
-/* Between two calls of all reachable members together. */
+/* On average, one node of the cluster tries to connect to one lost member's address in each such interval. */
 #define CALL_INTERVAL (5 * SEC)
 
 /* ---- Tombstones ---- */
@@ -42,7 +45,10 @@ static bool covers(const struct tombstone *t, uint64_t incarnation, uint64_t ver
 			    (incarnation == t->incarnation && version <= t->version));
 }
 
-/* A member has one tombstone, for its latest record. The list has the newest last. */
+/*
+ * Appends the tombstone of a forgotten member. It replaces the member's earlier tombstone, and keeps the later of the
+ * two record versions. If the list is full, the oldest tombstone, which is the first, is dropped.
+ */
 static void tombstone_add(struct gossip *g, struct tombstone fresh)
 {
 	struct tombstone *old = tombstone_find(g, fresh.id);
@@ -72,7 +78,10 @@ bool tombstone_refuses(const struct gossip *g, uint64_t id, uint64_t incarnation
 	return covers(t, incarnation, version) && t->refuses_until > g->now;
 }
 
-/* A great age without the word is no reason to refuse: the sender may need our vote. */
+/*
+ * Decides whether to accept the record of an unknown member. A long silence is a reason to refuse it only together with
+ * the flag `left`. Without that flag, the sender may still need this node's vote to declare the member down.
+ */
 enum admission forget_admission(const struct gossip *g, const struct wire_item *item)
 {
 	bool is_forgotten = covers(
@@ -94,7 +103,10 @@ void gossip_readmit(struct gossip *g, uint64_t id)
 
 /* ---- Forgetting ---- */
 
-/* `t` says what is to become of the member's records and address. members_sweep() must follow. */
+/*
+ * Removes an absent member from all parts of the overlay, and stores the tombstone `t` for it. The caller may set
+ * t.refuses_until and t.address, and must call members_sweep() afterwards.
+ */
 static void forget(struct gossip *g, struct absent *a, struct tombstone t)
 {
 	uint16_t m = a->member;
@@ -117,7 +129,7 @@ static void forget(struct gossip *g, struct absent *a, struct tombstone t)
 	event_push(g, &(struct gossip_event){.kind = GOSSIP_EVENT_FORGOTTEN, .id = t.id});
 }
 
-/* Whether a split may be the reason that the member has left. */
+/* Returns whether the member may only be cut off by a network split, so that its address is worth trying again. */
 static bool is_worth_calling(const struct gossip *g, const struct absent *a)
 {
 	return a->left && !a->replaced && !member_said_goodbye(g, a->member);
@@ -146,12 +158,12 @@ int gossip_forget(struct gossip *g, nsec_t now, uint64_t id, uint64_t incarnatio
 	return call_end(g);
 }
 
-/* ---- Calls ---- */
+/* ---- Reconnecting to lost addresses ---- */
 
-/* A choice by lot among items that come one by one. */
+/* A weighted random choice among addresses that are added one by one (reservoir sampling). */
 struct lottery {
 	uint64_t n_lots;
-	struct gossip_addr winner; /* no family: there was no item */
+	struct gossip_addr winner; /* The chosen address. Its family is 0 if none was added. */
 };
 
 static void lottery_add(
@@ -162,8 +174,11 @@ static void lottery_add(
 		l->winner = *address;
 }
 
-/* Years of deleted hosts must not hide those of a split. So the k-th newest tombstone has 1/k of the
- * chance of a member that is not forgotten yet. */
+/*
+ * Picks a random address of a lost member to reconnect to. Hosts that were deleted over the years must not crowd out
+ * those behind a recent network split. So the k-th newest tombstone has 1/k of the chance of a member that is not
+ * forgotten yet.
+ */
 static struct gossip_addr address_draw(struct gossip *g)
 {
 	struct lottery lottery = {0};

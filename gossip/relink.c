@@ -1,26 +1,30 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Restores or replaces a failed link to a peer that is still up. This declares no host down.
+ * Restores or replaces a failed link to a peer that is still up. Nothing in this file declares a host down.
  *
- * A sudden queue looks like a death, so the link is severed. But its connection stays for a while.
- * If the test's pings are answered after all, by datagram and then on the link, the peer is a
- * neighbour again. A new link would take three more round trips.
+ * Sudden queueing in the network makes a peer look dead, so its link is *severed*: the peer stops being a neighbour,
+ * but the TCP connection stays open for a while. If the pings are answered after all, by datagram and then on the
+ * connection, the peer is a neighbour again. A new link would take three more round trips.
  *
- * A firewall that has forgotten a connection drops its segments, while heartbeats pass. The link is
- * then *stuck*. A new one is opened beside it, and takes its place when it has greeted.
+ * A firewall that has forgotten a TCP connection drops its segments, while the UDP heartbeats pass. The link is then
+ * *stuck*. A new link is opened beside the stuck one, and replaces it after the greeting.
  */
 #include "internal.h"
 
-/* Beyond the round trip: time for TCP to repeat a lost segment twice. */
+/*
+ * A link counts as stuck if sent data stays unacknowledged for this long plus a round trip. In this time TCP can
+ * retransmit a lost segment twice.
+ */
 #define STUCK_AFTER (1 * SEC)
-/* A younger link is not replaced: on some paths each one gets stuck. */
+/* A stuck link is replaced only once it is this old, because on some network paths every new link gets stuck, too. */
 #define REPLACE_AGE (3 * SEC)
 
 void relink_keep(struct gossip *g, struct link *l)
 {
 	l->state = LINK_SEVERED;
 	l->since = g->now;
-	l->first_round_trip = NSEC_NEVER; /* until a datagram answers */
+	/* The round trip stays unknown until the peer answers a ping by datagram. */
+	l->first_round_trip = NSEC_NEVER;
 	timer_by(g, TIMER_LINKS, g->now + SEVERED_KEPT);
 }
 
@@ -40,7 +44,7 @@ void relink_answered(struct gossip *g, struct link *l)
 	if (l->first_round_trip > GOSSIP_ANSWER_TIME)
 		return;
 	if (newer && newer->state != LINK_OPENING)
-		return; /* the peer will choose that one */
+		return; /* A newer link is already open, and the peer will choose that link. */
 	links_cancel(g, l);
 	l->silent = false;
 	link_activate(g, l);
