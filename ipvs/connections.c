@@ -11,9 +11,9 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-/* Bytes. The kernel makes the parts of a dump up to so large. */
+/* The kernel sends a netlink dump in parts of up to this many bytes. */
 #define DUMP_PART 32768
-/* Bytes; a request with a whole filter has about 110. */
+/* The size of the buffer for a conntrack dump request, in bytes. A request with a full filter has about 110. */
 #define REQUEST_MAX 256
 
 /* Flags of CTA_FILTER. The kernel has them in net/netfilter/nf_internals.h, and in no public header. */
@@ -34,7 +34,7 @@ int tcp_end_cmp(const struct tcp_end *a, const struct tcp_end *b)
 
 /* --- IPVS' table ------------------------------------------------------------ */
 
-/* IPv4 addresses and ports are hexadecimal numbers. */
+/* Parses an address and a port from /proc/net/ip_vs_conn, where IPv4 addresses and ports are hexadecimal numbers. */
 static bool parse_end(const char *address, const char *port, struct tcp_end *ret)
 {
 	char *rest;
@@ -101,7 +101,7 @@ static const struct nlattr *find_in(const void *bytes, size_t n, uint16_t type)
 	return NULL;
 }
 
-/* Takes NULL. */
+/* Returns the attribute of this type inside `nest`. Returns NULL if there is none, or if `nest` is NULL. */
 static const struct nlattr *child(const struct nlattr *nest, uint16_t type)
 {
 	return nest ? find_in(mnl_attr_get_payload(nest), mnl_attr_get_payload_len(nest), type)
@@ -168,7 +168,7 @@ bool connection_parse_tracked(const struct nlmsghdr *message, struct vip_connect
 struct dump {
 	connection_fn fn;
 	void *userdata;
-	int fd; /* for commands during the dump */
+	int fd; /* A second netlink socket, for deleting entries while the dump runs. */
 };
 
 static int on_entry(const struct nlmsghdr *message, void *userdata)
@@ -180,7 +180,10 @@ static int on_entry(const struct nlmsghdr *message, void *userdata)
 										     : MNL_CB_STOP;
 }
 
-/* An entry, sent back as a command, names itself by its tuple, zone and id. One that has gone meanwhile is no error. */
+/*
+ * Deletes a UDP conntrack entry if the callback says so. The dumped entry is sent back as the delete command, because
+ * it has the tuple, zone and id that identify it. The reply is not read, since the entry may have expired meanwhile.
+ */
 static int on_udp(const struct nlmsghdr *message, void *userdata)
 {
 	const struct nlattr *l4 = child(attribute(message, CTA_TUPLE_ORIG), CTA_TUPLE_PROTO);
@@ -199,8 +202,11 @@ static int on_udp(const struct nlmsghdr *message, void *userdata)
 	return writev(d->fd, parts, 2) < 0 ? MNL_CB_ERROR : MNL_CB_OK;
 }
 
-/* The backend is the source of its tuple. Returns the flags for what it has put. IPv6 addresses are left out, because
- * many kernels compare them the wrong way round. */
+/*
+ * Adds a tuple to a conntrack dump filter, and returns the FILTER_* flags for the fields that it has set. `end` is the
+ * source of a reply tuple (the backend), or the destination of an original tuple (the VIP). IPv6 addresses are left
+ * out, because many kernels invert the result of comparing them.
+ */
 static uint32_t put_filter_tuple(
 	struct nlmsghdr *m, uint16_t type, uint8_t protocol, const struct tcp_end *end)
 {
@@ -250,7 +256,10 @@ static const struct nlmsghdr *put_dump_request(
 	return m;
 }
 
-/* Not by batch_request(), which reads every dump to its end. */
+/*
+ * Dumps the conntrack table, and calls `fn` for each entry. It does not use batch_request(), because that reads every
+ * dump to its end, and `fn` must be able to stop early.
+ */
 static int dump_tracked(
 	uint8_t protocol, const struct vip_connection *like, mnl_cb_t fn, struct dump *d)
 {

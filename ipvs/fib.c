@@ -12,12 +12,12 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-/* Commands in one send. */
+/* The most netlink commands that are sent in one system call. */
 #define BATCH 512
 
-/* What is asked for, or changed. */
+/* A class of routes or routing rules. It is the filter for reading them, and the template for changing them. */
 struct kind {
-	uint8_t table, type, protocol; /* table or protocol 0: any */
+	uint8_t table, type, protocol; /* A table or protocol of 0 matches any. */
 	uint32_t metric_min, metric_max;
 	uint8_t length_min;
 };
@@ -25,13 +25,19 @@ static const struct kind networks = {RT_TABLE_MAIN, RTN_UNICAST, .metric_max = U
 static const struct kind locals = {RT_TABLE_LOCAL, RTN_LOCAL, .metric_max = UINT32_MAX};
 static const struct kind all_networks = {
 	RT_TABLE_UNSPEC, RTN_UNICAST, .metric_max = UINT32_MAX, .length_min = 2};
-/* When systemd-networkd sets up a new link, it removes the unreachable routes of every other protocol. So the metric marks vipd's. */
+/*
+ * Barriers are the `unreachable` routes of former VIPs. They use RTPROT_KERNEL, because systemd-networkd removes
+ * unreachable routes of every other protocol when it sets up a new interface. So vipd recognises its own by the metric.
+ */
 static const struct kind barriers = {
 	RT_TABLE_LOCAL, RTN_UNREACHABLE, RTPROT_KERNEL, FIB_BARRIER_METRIC, 2 * FIB_BARRIER_METRIC};
-/* A rule's message has the layout of a route's, with the action as its type. */
+/* struct kind also serves for routing rules: their netlink header has a route's layout, with the action as `type`. */
 static const struct kind any_rule = {0}, lookup_rule = {RT_TABLE_MAIN, FR_ACT_TO_TBL},
 			 fallback_rule = {.type = FR_ACT_UNREACHABLE};
-/* It marks vipd's rules, with the kernel's protocol. The rule that looks for a better route has the one before. */
+/*
+ * The priority of vipd's `unreachable` routing rules. vipd recognises them by this number and RTPROT_KERNEL. The
+ * companion rule, which first looks for a route other than the default route, has this priority minus one.
+ */
 #define FALLBACK_PRIORITY 32761
 
 static int open_batch(struct batch *b)
@@ -41,7 +47,7 @@ static int open_batch(struct batch *b)
 	*b = (struct batch){.fd = fd};
 	if (fd < 0)
 		return -errno;
-	/* Since Linux 4.20 the kernel then filters a dump itself. */
+	/* With strict checking (Linux 4.20 and later), the kernel filters a dump by the fields of the request. */
 	(void)setsockopt(fd, SOL_NETLINK, NETLINK_GET_STRICT_CHK, &on, sizeof(on));
 	r = batch_init(b, fd, BATCH);
 	if (r < 0)
@@ -76,7 +82,7 @@ struct reader {
 	uint8_t family;
 	fib_fn fn;
 	void *userdata;
-	int link; /* 0: any */
+	int link; /* Only routes through the interface with this index count; 0 matches any. */
 };
 
 static int on_attribute(const struct nlattr *a, void *userdata)
@@ -137,7 +143,8 @@ static int on_rule(void *userdata, const struct nlmsghdr *message)
 	{
 		if (mnl_attr_get_type(a) == FRA_PROTOCOL)
 			protocol = mnl_attr_get_u8(a);
-		else /* the destination and the priority have the numbers of a route's */
+		/* FRA_DST and FRA_PRIORITY equal RTA_DST and RTA_PRIORITY, so the parser for routes can read them. */
+		else
 			(void)on_attribute(a, &route);
 	}
 	if (rule->family == r->family && protocol == RTPROT_KERNEL &&
@@ -173,7 +180,7 @@ static int each(batch_answer_fn on_answer, struct reader reader)
 		mnl_attr_put_u32(h, RTA_OIF, (uint32_t)reader.link);
 	r = batch_request(&b, h, on_answer, &reader);
 	close_batch(&b);
-	/* A kernel without this family, or without any route of it. */
+	/* These errors mean an empty result: the kernel lacks this address family, or has no route in it. */
 	return r == -EAFNOSUPPORT || r == -EOPNOTSUPP || r == -ENOENT ? 0 : r;
 }
 
@@ -239,7 +246,10 @@ static int look_up(struct batch *b, const struct ip_addr *source, const struct i
 	int r;
 
 	h->nlmsg_flags |= NLM_F_ACK;
-	/* Asks for the table's entry, not for one of its several ways. IPv6 always names the table. */
+	/*
+	 * RTM_F_FIB_MATCH asks for the whole routing entry, not for one chosen next hop. Only IPv4 needs
+	 * RTM_F_LOOKUP_TABLE to report which table the entry is in.
+	 */
 	rt->rtm_flags = RTM_F_FIB_MATCH | (to->family == AF_INET ? RTM_F_LOOKUP_TABLE : 0);
 	rt->rtm_dst_len = (uint8_t)(8 * size);
 	mnl_attr_put(h, RTA_DST, size, to->bytes);
@@ -249,7 +259,7 @@ static int look_up(struct batch *b, const struct ip_addr *source, const struct i
 	}
 	*route = (struct fib_route){0};
 	r = batch_request(b, h, on_match, route);
-	/* No route, or one of the types unreachable, prohibit and blackhole. */
+	/* These errors only mean that there is no route, or one of the types unreachable, prohibit and blackhole. */
 	return r == -ENETUNREACH || r == -EHOSTUNREACH || r == -EACCES || r == -EINVAL ? 0 : r;
 }
 
@@ -328,7 +338,7 @@ static int change_rule(struct batch *b, bool add, const struct kind *kind,
 	return r ?: (!add && refused == -ENOENT ? 0 : refused);
 }
 
-/* The fallback must never stand alone. */
+/* The lookup rule is added first and removed last, because the `unreachable` rule alone would block the network. */
 int fib_set_fallback(const struct ip_addr *network, uint8_t length, bool is_there)
 {
 	const struct kind *const order[] = {&lookup_rule, &fallback_rule};

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* lease_ask() would delete the kernel's entry for the gateway, which other programs need. So this has a socket of its own. */
+/*
+ * The state for checking a gateway by ARP, with a packet socket of its own. lease_ask() is not used for this, because
+ * it would delete the gateway from the kernel's neighbour table, where other programs need it.
+ */
 #include "gateway.h"
 
 #include "arp.h"
@@ -21,7 +24,7 @@ struct gateway {
 	struct sockaddr_in own;
 };
 
-/* In network byte order; 0: none. */
+/* Returns the IPv4 gateway of the interface `link` in network byte order, or 0 if it has none. */
 static uint32_t find_gateway(const char *link, enum gateway_routes routes)
 {
 	FILE *f = fopen("/proc/net/route", "re");

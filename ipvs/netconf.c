@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * By rtnetlink, as `ip netconf` does. /proc/sys has the same, but in a file for each link, and it
- * tells nobody of a change.
+ * The forwarding settings are read by rtnetlink, as `ip netconf` does. /proc/sys has the same settings, but needs a
+ * file read for each interface, and sends no notification of a change.
  */
 #include "netconf.h"
 
@@ -12,11 +12,11 @@
 #include <stdbool.h>
 #include <unistd.h>
 
-/* NETCONFA_FORCE_FORWARDING of Linux 6.17: IPv6 on one link. Older headers lack it. */
+/* NETCONFA_FORCE_FORWARDING of Linux 6.17, which turns IPv6 forwarding on for one interface. Older headers lack it. */
 #define FORCE_FORWARDING 9
-/* Bytes that the kernel puts into one part of a dump, at most. */
+/* The kernel sends a netlink dump in parts of up to this many bytes. */
 #define DUMP_SIZE 32768
-/* A dump fails if a link or an address comes or goes between two of its parts. */
+/* How often a netlink dump is tried. It fails if an interface or an address comes or goes between two of its parts. */
 #define DUMP_TRIES 3
 
 static int on_attribute(const struct nlattr *a, void *userdata)
@@ -49,7 +49,8 @@ static int dump(int fd)
 
 	h->nlmsg_type = RTM_GETNETCONF;
 	h->nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP;
-	mnl_nlmsg_put_extra_header(h, sizeof(struct netconfmsg)); /* AF_UNSPEC: all families */
+	/* The header stays zero, and the family AF_UNSPEC asks for all address families. */
+	mnl_nlmsg_put_extra_header(h, sizeof(struct netconfmsg));
 	if (send(fd, h, h->nlmsg_len, 0) < 0)
 		return -errno;
 	do {
@@ -91,7 +92,7 @@ int netconf_watch(void)
 	return r;
 }
 
-/* ENOBUFS says that news were lost, which does no harm: nobody reads them. */
+/* ENOBUFS means that notifications were lost. That does no harm, because they are discarded here anyway. */
 void netconf_clear(int fd)
 {
 	while (recv(fd, NULL, 0, 0) >= 0 || errno == ENOBUFS)

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * The kernel reports each change to all who listen, with the port of the socket that made it. A socket filter drops the
- * reports of our own changes. But the kernel still makes them, with a page of memory for each address. So nobody listens
- * during a large transaction, and the ruleset's generation tells whether another one has come between.
+ * The kernel notifies all listeners of each change in nftables, with the netlink port of the socket that made it. A
+ * socket filter drops the notifications of vipd's own changes. But the kernel still builds them, with a page of memory
+ * for each address. So vipd stops listening during a large transaction. The ruleset's generation number then tells
+ * whether another program has made a change meanwhile.
  */
 #include "nft.h"
 
@@ -22,22 +23,27 @@
 #include <stdlib.h>
 #include <sys/utsname.h>
 
-/* Messages of a transaction. */
+/* The most netlink messages in one nftables transaction. */
 #define MESSAGES_MAX 4096
-/* Chains of one family that a survey looks into. A host has a few. */
+/*
+ * The most chains of one address family whose rules nft_survey() inspects. A typical host has only a few that matter.
+ */
 #define CHAINS_MAX 64
-/* Receives in one call of nft_take_news(), so that a flood of reports does not hold the caller. */
+/* The most recv() calls in one nft_take_news(), so that a flood of notifications does not block the caller. */
 #define RECEIVES_MAX 256
-/* A transaction of so many bytes is large: some 250 addresses. */
+/* Change notifications are turned off during a transaction of at least this many bytes, or about 250 addresses. */
 #define LARGE 4096
-/* NF_IP_PRI_CONNTRACK: only a chain that runs before can keep a packet from being tracked. */
+/* The value of NF_IP_PRI_CONNTRACK. Only a chain that runs before connection tracking can exempt a packet from it. */
 #define PRIORITY_CONNTRACK (-200)
 
 struct nft {
 	struct mnl_socket *socket, *news;
-	struct batch batch, questions; /* both of `socket` */
-	unsigned int held;             /* the families that have NFT_TABLE_HELD */
-	bool missed;                   /* a report may be lost */
+	/* `batch` is for transactions, and `questions` for queries. Both send through `socket`. */
+	struct batch batch, questions;
+	/* The address families (NETCONF_* bits) in which the table NFT_TABLE_HELD exists. */
+	unsigned int held;
+	/* A notification of another program's change may have been lost. */
+	bool missed;
 	char buffer[NFT_MESSAGE_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
 };
 
@@ -61,7 +67,7 @@ static int on_generation(void *userdata, const struct nlmsghdr *message)
 	return 0;
 }
 
-/* It grows by one with each transaction. */
+/* Reads the generation number of the nftables ruleset, which grows by one with each transaction. */
 static int read_generation(struct nft *n, uint32_t *ret)
 {
 	return batch_request(&n->questions,
@@ -104,7 +110,9 @@ static int commit(struct nft *n, struct nft_writer *w)
 	return w->error;
 }
 
-/* `rules` NULL: only removes it. */
+/*
+ * Replaces a table with these rules and set elements, in one transaction. If `rules` is NULL, only removes the table.
+ */
 static int replace(struct nft *n, uint8_t family, const char *table, const struct nft_rules *rules,
 	const struct nft_elements *e)
 {
@@ -128,7 +136,10 @@ static int release(struct nft *n, uint8_t family)
 	return is_held ? replace(n, family, NFT_TABLE_HELD, NULL, NULL) : 0;
 }
 
-/* The rules work without the held table, which a kernel before 5.12 refuses. */
+/*
+ * A failure to write NFT_TABLE_HELD is no error. That table is only a copy of the NAT chains that other programs cannot
+ * flush, and kernels before 5.12 refuse it.
+ */
 int nft_write(struct nft *n, const struct nft_rules *rules, const struct nft_elements *elements)
 {
 	int r = replace(n, rules->family, NFT_TABLE, rules, elements);
@@ -199,7 +210,7 @@ static int on_counting_rule(void *packets, const struct nlmsghdr *message)
 	return 0;
 }
 
-/* `chain`: NULL for all of the table. */
+/* Builds a request to dump the rules of `chain`, or those of the whole table if `chain` is NULL. */
 static struct nlmsghdr *put_rules_request(
 	struct nft *n, uint16_t family, const char *table, const char *chain)
 {
@@ -212,7 +223,7 @@ static struct nlmsghdr *put_rules_request(
 	return h;
 }
 
-/* -1: not known. */
+/* Returns the packet count of the counter in a chain of vipd's table, or -1 if it cannot be read. */
 static int64_t read_counter(struct nft *n, uint8_t family, const char *chain)
 {
 	struct nlmsghdr *h = put_rules_request(n, family, NFT_TABLE, chain);
@@ -221,7 +232,10 @@ static int64_t read_counter(struct nft *n, uint8_t family, const char *chain)
 	return batch_request(&n->questions, h, on_counting_rule, &packets) < 0 ? -1 : packets;
 }
 
-/* In this order, so that a packet that comes in between does not look dropped. */
+/*
+ * The two counters lie before and after the host's firewall. `arrived` is read first, so that a packet that passes
+ * between the two readings does not look dropped.
+ */
 uint64_t nft_count_blocked(struct nft *n, uint8_t family)
 {
 	int64_t arrived = read_counter(n, family, NFT_CHAIN_ARRIVED);
@@ -242,8 +256,8 @@ struct survey {
 	uint8_t family;
 	struct nft_survey found;
 	size_t n_chains;
-	struct nftnl_chain
-		*chains[CHAINS_MAX]; /* of rules.h, and others' that can translate or untrack */
+	/* The chains to inspect: vipd's old iptables chains, and other programs' chains that can do DNAT or NOTRACK. */
+	struct nftnl_chain *chains[CHAINS_MAX];
 };
 
 static const char *table_of(const struct nftnl_chain *c)
@@ -304,16 +318,19 @@ static int on_chain(void *userdata, const struct nlmsghdr *message)
 	return 0;
 }
 
-/* The rules of a chain. */
+/* What list_rules() has found among the rules of a chain or a table. */
 struct listing {
 	const char *table;
 	bool any_foreign, any_untracks;
 	size_t n_jumps;
-	uint64_t jumps[MESSAGES_MAX /
-		       2]; /* the handles of the first that lead to a chain of rules.h */
+	/* The handles of the rules that jump to one of vipd's old iptables chains, as many as fit. */
+	uint64_t jumps[MESSAGES_MAX / 2];
 };
 
-/* The target CT of iptables has its flags first. */
+/*
+ * Returns whether an expression turns connection tracking off: `notrack` of nftables, or the iptables targets NOTRACK
+ * and CT --notrack. The flags are the first field in the data of the target CT.
+ */
 static bool is_notrack(const struct nftnl_expr *e, const char *name)
 {
 	const char *target =
@@ -353,7 +370,7 @@ static int on_rule(void *userdata, const struct nlmsghdr *message)
 
 	if (!rule)
 		return -ENOMEM;
-	/* libnftnl fails on an expression that it does not know, which no rule of vipd has. */
+	/* libnftnl cannot parse a rule with an unknown expression. vipd makes no such rule, so it counts as foreign. */
 	if (nftnl_rule_nlmsg_parse(message, rule) == 0)
 		nftnl_expr_foreach(rule, on_expression, &kind);
 	l->any_foreign |= !kind.is_old_jump;
@@ -364,7 +381,7 @@ static int on_rule(void *userdata, const struct nlmsghdr *message)
 	return 0;
 }
 
-/* Of `chain` in the table of `c`; NULL: of all chains there. */
+/* Summarises in `l` the rules of `chain` in the table to which `c` belongs. A NULL `chain` means the whole table. */
 static int list_rules(
 	struct nft *n, const struct nftnl_chain *c, const char *chain, struct listing *l)
 {
@@ -377,8 +394,11 @@ static int list_rules(
 	return batch_request(&n->questions, h, on_rule, l);
 }
 
-/* There can be thousands of jumps: vipd 0.2.0 added one at each audit if it could not see the others. A chain to which
- * another program's rule leads stays, but empty. */
+/*
+ * Removes a chain that a vipd has made through iptables, and the jumps to it. That may take several transactions: vipd
+ * 0.2.0 could leave thousands of jumps, one for each audit at which it did not see the others. If another program's
+ * rule refers to the chain, the chain is only emptied.
+ */
 static int sweep_chain(
 	struct nft *n, uint8_t family, const struct nftnl_chain *c, struct listing *l)
 {
@@ -443,14 +463,14 @@ int nft_sweep(struct nft *n, uint8_t family)
 	return walk_chains(n, family, true, &(struct nft_survey){0});
 }
 
-/* --- news ------------------------------------------------------------------ */
+/* --- change notifications -------------------------------------------------- */
 
 int nft_news_fd(const struct nft *n)
 {
 	return mnl_socket_get_fd(n->news);
 }
 
-/* "" if the message has no such text. */
+/* Returns the message's string attribute of this type, or "" if it has none. */
 static const char *text_in(const struct nlmsghdr *h, uint16_t type)
 {
 	const struct nlattr *a;
@@ -463,7 +483,10 @@ static const char *text_in(const struct nlmsghdr *h, uint16_t type)
 	return "";
 }
 
-/* In the reports of tables, chains, rules, sets and their elements the first attribute is the table's name. */
+/*
+ * Notes one change notification in `news`. NFTA_TABLE_NAME works for tables, chains, rules, sets and set elements
+ * alike, because all have the table's name as attribute number 1.
+ */
 static void take_report(const struct nlmsghdr *h, struct nft_news *news)
 {
 	const struct nfgenmsg *g = mnl_nlmsg_get_payload(h);
@@ -498,7 +521,7 @@ void nft_take_news(struct nft *n, struct nft_news *news)
 	n->missed = false;
 }
 
-/* --- life ------------------------------------------------------------------ */
+/* --- opening and closing --------------------------------------------------- */
 
 static bool kernel_is_too_old(void)
 {
@@ -513,7 +536,10 @@ static int connect_socket(struct mnl_socket **s, unsigned int groups)
 	return *s && mnl_socket_bind(*s, groups, MNL_SOCKET_AUTOPID) == 0 ? 0 : -errno;
 }
 
-/* The filter loads words in network order. */
+/*
+ * Subscribes to changes of nftables, with a BPF filter that drops those made through vipd's own socket. The port id
+ * needs htonl(), because BPF loads words in network byte order.
+ */
 static int listen_to_others(struct nft *n)
 {
 	struct sock_filter code[] = {
@@ -547,7 +573,7 @@ int nft_open(struct nft **ret)
 		r = batch_init(&n->questions, mnl_socket_get_fd(n->socket), 4);
 	if (r == 0)
 		r = read_generation(n, &(uint32_t){0});
-	if (r == -EINVAL) /* the answer of a kernel without the subsystem */
+	if (r == -EINVAL) /* A kernel without nf_tables answers with EINVAL. */
 		r = -EPROTONOSUPPORT;
 	if (r == 0)
 		r = listen_to_others(n);

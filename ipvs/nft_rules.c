@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * A rule is a list of expressions that work on registers. Ours use the first register only: one expression loads it,
- * and the next one tests or uses it. Only the key of a backend takes several.
+ * An nftables rule is a list of expressions that work on registers. The rules here use only the first register: one
+ * expression loads it, and the next one tests or uses it. Only a backend's key (address, protocol and port) takes
+ * several registers.
  */
 #include "nft_rules.h"
 
@@ -39,17 +40,19 @@
 #define TYPE_IPV6 8
 #define TYPE_PROTOCOL 12
 #define TYPE_PORT 13
-/* Of each part in the type of a key that has several. */
+/* The type of a concatenated set key packs the types of its parts, with this many bits for each. */
 #define TYPE_BITS 6
-/* Elements in one message: each takes up to 36 bytes of an attribute that holds 65,535. */
+/* The most set elements in one netlink message. Each takes up to 36 bytes of an attribute that holds 65,535. */
 #define ELEMENTS_AT_ONCE 1500
 /* The byte of a TCP header that has the flags. */
 #define TCP_FLAGS_AT 13
-/* In every network namespace. */
+/* The loopback interface has this index in every network namespace. */
 #define LOOPBACK_INDEX 1
 
-/* Hooks run in the order of their priority. IPVS takes incoming packets at 99, and other programs' NAT is at -100 for
- * the destination and at 100 for the source. */
+/*
+ * The priorities of vipd's chains; netfilter runs lower numbers first. IPVS takes incoming packets at 99. Other
+ * programs have their destination NAT at -100, and their source NAT at 100.
+ */
 #define BEFORE_IPVS 97
 #define AFTER_IPVS 110
 #define BEFORE_TRACKING (-250)
@@ -57,7 +60,9 @@
 #define BEFORE_OTHERS_SNAT 50
 #define AFTER_DNAT (-90)
 #define BEFORE_OTHERS_MANGLE (-160)
-/* IPVS looks for answers at 98 in input, at 100 in forward, and at -99 in output, just after NAT. */
+/*
+ * IPVS handles backends' replies at the hook priority 98 in input, 100 in forward, and -99 in output, just after NAT.
+ */
 #define AFTER_IPVS_INPUT 99
 #define AFTER_IPVS_FORWARD 105
 #define BEFORE_IPVS_OUTPUT (-101)
@@ -69,7 +74,7 @@ static const uint8_t protocols[] = {IPPROTO_TCP, IPPROTO_UDP};
 
 /* --- messages -------------------------------------------------------------- */
 
-/* Notes a failed allocation. */
+/* Returns whether `object` was allocated. If not, sets the writer's error to -ENOMEM. */
 static bool is_made(struct nft_writer *w, const void *object)
 {
 	if (!object)
@@ -107,14 +112,14 @@ static bool is_held(const struct nft_writer *w)
 	return strcmp(w->table, NFT_TABLE_HELD) == 0;
 }
 
-/* To delete a table that does not exist would fail the whole transaction. */
+/* The table is created first, because deleting a table that does not exist would fail the whole transaction. */
 void nft_put_removal(struct nft_writer *w)
 {
 	put_table(w, NFT_MSG_NEWTABLE, is_held(w));
 	put_table(w, NFT_MSG_DELTABLE, false);
 }
 
-/* Where packets enter a chain. */
+/* The netfilter hook at which packets enter a base chain. */
 struct hook {
 	const char *type;
 	uint32_t number;
@@ -156,7 +161,10 @@ static struct nftnl_set *set_new(struct nft_writer *w, const char *name)
 	return s;
 }
 
-/* A backend's key is its address, protocol and port. Each part fills whole registers. */
+/*
+ * Returns the bytes of a set's key: a VIP's address, or a backend's address, protocol and port. Each part is padded to
+ * whole 32-bit registers.
+ */
 static size_t key_size(const struct nft_writer *w, bool of_backend)
 {
 	return ip_addr_len(w->family) + (of_backend ? 2 * NFT_REG32_SIZE : 0);
@@ -189,7 +197,10 @@ static void add_element(struct nft_writer *w, struct nftnl_set *s, const void *k
 	nftnl_set_elem_add(s, e);
 }
 
-/* Frees `s`, which may be NULL. To delete no elements means to delete all. */
+/*
+ * Writes a message that adds or deletes the elements in `s`, and frees `s`, which may be NULL. A deletion without any
+ * elements empties the kernel's set.
+ */
 static void put_elements(struct nft_writer *w, bool add, struct nftnl_set *s)
 {
 	if (!s)
@@ -243,8 +254,8 @@ void nft_put_backends(struct nft_writer *w, bool replace, const struct service_k
 
 struct rule {
 	struct nft_writer *writer;
-	struct nftnl_rule *rule; /* NULL: there was no memory */
-	uint32_t into;           /* the register that is loaded */
+	struct nftnl_rule *rule; /* The rule being built; NULL if its allocation has failed. */
+	uint32_t into;           /* The register into which the next load_*() call loads. */
 };
 
 static struct rule rule_in(struct nft_writer *w, const char *chain)
@@ -281,7 +292,7 @@ void nft_put_rule_removal(struct nft_writer *w, const char *chain, uint64_t hand
 	put_rule_message(&r, NFT_MSG_DELRULE, 0);
 }
 
-/* An attribute of an expression. A list of them ends with one without data. */
+/* An attribute of an nftables expression. In an array of attributes, an entry whose `data` is NULL marks the end. */
 struct attribute {
 	uint16_t type;
 	const void *data;
@@ -316,7 +327,7 @@ static void load_bytes(struct rule *r, uint32_t header, size_t offset, size_t n)
 		U32(NFTNL_EXPR_PAYLOAD_LEN, n));
 }
 
-/* In both families the destination follows the source. */
+/* Returns the offset of an address in the IP header. In IPv4 and IPv6, the destination directly follows the source. */
 static size_t address_at(const struct rule *r, bool destination)
 {
 	size_t source = r->writer->family == AF_INET ? offsetof(struct iphdr, saddr)
@@ -331,7 +342,7 @@ static void load_address(struct rule *r, bool destination)
 		ip_addr_len(r->writer->family));
 }
 
-/* Also updates the checksums of IPv4, TCP and UDP. */
+/* Adds an expression that writes the first register into the packet, and updates the IPv4, TCP and UDP checksums. */
 static void store_bytes(struct rule *r, uint32_t header, size_t offset, size_t n)
 {
 	bool in_ipv4 = header == NFT_PAYLOAD_NETWORK_HEADER && r->writer->family == AF_INET;
@@ -350,7 +361,7 @@ static void load_tracked(struct rule *r, uint32_t key)
 	EXPRESSION(r, "ct", U32(NFTNL_EXPR_CT_KEY, key), U32(NFTNL_EXPR_CT_DREG, r->into));
 }
 
-/* From the connection's first packet. */
+/* Adds an expression that loads a conntrack field of the original direction, that of the connection's first packet. */
 static void load_original(struct rule *r, uint32_t key)
 {
 	EXPRESSION(r, "ct", U32(NFTNL_EXPR_CT_KEY, key), U32(NFTNL_EXPR_CT_DREG, r->into),
@@ -416,7 +427,10 @@ static void if_vip(struct rule *r, bool is)
 		U32(NFTNL_EXPR_LOOKUP_FLAGS, is ? 0 : NFT_LOOKUP_F_INV));
 }
 
-/* `asked`: the destination of the connection's first packet is a backend. Otherwise this packet's source is one. */
+/*
+ * Adds a match against the set of backends. With `asked`, it looks up the original destination of the connection;
+ * otherwise the source of this packet.
+ */
 static void if_backend(struct rule *r, bool asked)
 {
 	if (asked)
@@ -471,7 +485,7 @@ static void set_mark(struct rule *r, uint32_t bits, bool on)
 		U32(NFTNL_EXPR_META_SREG, NFT_REG_1));
 }
 
-/* From the node to the packet's destination. The copy is not tracked. */
+/* Adds a `dup` expression, by which this host sends an untracked copy of the packet to the packet's destination. */
 static void send_copy(struct rule *r)
 {
 	load_address(r, true);
@@ -501,7 +515,7 @@ static void then_drop(struct rule *r)
 	put_rule(r);
 }
 
-/* `how` is NFT_JUMP, which comes back, or NFT_GOTO. */
+/* Ends the rule by passing the packet to `chain`. `how` is NFT_JUMP, which returns afterwards, or NFT_GOTO. */
 static void then_enter(struct rule *r, int how, const char *chain)
 {
 	EXPRESSION(r, "immediate", U32(NFTNL_EXPR_IMM_DREG, NFT_REG_VERDICT),
@@ -516,7 +530,7 @@ static void then_reject(struct rule *r, uint32_t how, uint8_t code)
 	put_rule(r);
 }
 
-/* To the address in the register. */
+/* Ends the rule with NAT to the address in the first register. `which` is NFT_NAT_SNAT or NFT_NAT_DNAT. */
 static void then_translate(struct rule *r, uint32_t which)
 {
 	EXPRESSION(r, "nat", U32(NFTNL_EXPR_NAT_TYPE, which),
@@ -535,7 +549,10 @@ static void if_tcp_flags(struct rule *r, uint8_t mask, uint8_t flags)
 	if_equal(r, &flags, sizeof(flags));
 }
 
-/* Other TCP segments than a SYN cannot open a connection, and the host answers them as it should. */
+/*
+ * Writes the chain that rejects packets to a VIP's address which IPVS has not taken. In TCP only a SYN is rejected:
+ * other segments cannot open a connection, and the host's stack answers them correctly.
+ */
 static void put_refuse(struct nft_writer *w, const struct nft_rules *rules)
 {
 	bool v4 = w->family == AF_INET;
@@ -551,10 +568,13 @@ static void put_refuse(struct nft_writer *w, const struct nft_rules *rules)
 	then_accept(&r);
 
 	r = rule_in(w, REFUSE);
-	if_icmp(&r); /* ping and path MTU */
+	if_icmp(&r); /* Accept ICMP, for ping and path MTU discovery. */
 	then_accept(&r);
 
-	/* By a route of dcos-l4lb, the host's clients send from the VIP's address, and get their answers there. */
+	/*
+	 * Accept replies. If dcos-l4lb, the load balancer of DC/OS, has made a VIP's route, this host's clients send
+	 * from the VIP's address, and so get their replies at that address.
+	 */
 	if (v4 && nft_rules_have_nat(rules)) {
 		r = rule_in(w, REFUSE);
 		if_reply(&r);
@@ -576,8 +596,11 @@ static void put_jump_to_correct(struct nft_writer *w, const char *chain)
 	then_enter(&r, NFT_JUMP, NFT_CHAIN_CORRECT);
 }
 
-/* IPVS finds an answer's entry by the backend's and the client's address and port, which two connections can have in common.
- * Connection tracking tells them apart, because NAT has given the second one another port. */
+/*
+ * Writes the chain that sets a reply's source to the VIP and port to which the client has connected. IPVS can put in
+ * the wrong VIP: it finds a reply's entry by the backend's and the client's address and port, which connections to two
+ * VIPs can share. Connection tracking tells the two apart, because NAT has given the second one another port.
+ */
 static void put_correct(struct nft_writer *w)
 {
 	put_chain(w, NFT_MSG_NEWCHAIN, NFT_CHAIN_CORRECT, NULL);
@@ -597,8 +620,13 @@ static void put_correct(struct nft_writer *w)
 	put_jump_to_correct(w, "postrouting");
 }
 
-/* Each packet for this host passes here. A client that connects from a VIP's address gets its answers at that address.
- * A chain of NAT would see only first packets, but not those that come by the loopback. */
+/*
+ * Writes the chain `input`, which sends packets for a VIP that IPVS has not taken to the chain `refuse`. With
+ * `protect`, replies are accepted first, because local clients then connect from a VIP's address.
+ *
+ * Every packet for this host passes this filter chain. A NAT chain would see only the first packet of each connection,
+ * but would miss those that come through loopback.
+ */
 static void put_input(struct nft_writer *w, const struct nft_rules *rules)
 {
 	struct rule r;
@@ -612,7 +640,8 @@ static void put_input(struct nft_writer *w, const struct nft_rules *rules)
 		if_reply(&r);
 		then_accept(&r);
 	}
-	if (rules->node.family) { /* most packets need no search in the set */
+	/* Most packets are for the node's own address. Accept these without a lookup in the set of VIPs. */
+	if (rules->node.family) {
 		r = rule_in(w, "input");
 		load_address(&r, true);
 		if_equal(&r, rules->node.bytes, ip_addr_len(w->family));
@@ -638,7 +667,7 @@ static void put_count(struct nft_writer *w, const char *chain, int32_t priority)
 	put_rule(&r);
 }
 
-/* It leaves the destination in the register. */
+/* Begins a rule that matches packets from the public interface, and loads their destination into the register. */
 static struct rule rule_for_public(struct nft_writer *w, const struct nft_rules *rules)
 {
 	struct rule r = rule_in(w, "public");
@@ -709,7 +738,10 @@ static void put_masquerade(struct nft_writer *w, uint32_t mark)
 	put_rule(&r);
 }
 
-/* Only what IPVS has turned from a VIP to a backend: resets and pings keep the VIP's address. */
+/*
+ * Writes the source NAT for local clients that connect from a VIP's address. It matches only packets that IPVS has
+ * redirected from a VIP to a backend, so resets and pings keep the VIP as their source.
+ */
 static void put_protect(struct nft_writer *w, const struct ip_addr *source)
 {
 	struct rule r = source_nat_in(w, NFT_CHAIN_PROTECT);
@@ -723,8 +755,12 @@ static void put_protect(struct nft_writer *w, const struct ip_addr *source)
 	then_translate(&r, NFT_NAT_SNAT);
 }
 
-/* A copy cannot be corrected, since it is not tracked. So IPVS gets one with the mark, only for its states and counters, and
- * the client gets another, which is corrected beforehand. */
+/*
+ * Writes the chain that replaces a reply between two containers with two copies. A copy is not tracked, so the chain
+ * `correct` cannot fix its source address after IPVS. Therefore the first copy, which has the mark, only updates the
+ * states and counters of IPVS, and is dropped in postrouting. The second copy is corrected beforehand, and goes to the
+ * client.
+ */
 static void put_twice(struct nft_writer *w, uint32_t mark)
 {
 	struct rule r;
@@ -755,9 +791,12 @@ static void put_twice(struct nft_writer *w, uint32_t mark)
 	then_drop(&r);
 }
 
-/* A container's request enters the node and leaves it, because IPVS takes it. The answer would be forwarded instead. But
- * Docker forwards nothing from one of its bridges to another, and with br_netfilter a bridge sends nothing back to the
- * port that it came from. So the answer takes the same way as the request: `dup` sends a copy from the node. */
+/*
+ * Writes the chain that gets a container's reply to a client in another container of this node. IPVS takes the request
+ * in the input hook and sends it out again, but the reply would be forwarded. Docker forwards nothing between its
+ * bridges, and with br_netfilter a bridge sends nothing back to the port that it came from. So the reply is dropped,
+ * and `dup` sends a copy from the node itself.
+ */
 static void put_answers(struct nft_writer *w, const struct nft_rules *rules)
 {
 	const uint32_t elsewhere = RTN_UNICAST;
@@ -785,7 +824,10 @@ static void put_answers(struct nft_writer *w, const struct nft_rules *rules)
 	}
 }
 
-/* The checksum stays as it is, because the port comes back before anybody checks it. */
+/*
+ * Ends the rule by writing the register into the packet's source port. The checksum is not updated: the port is changed
+ * only to hide the packet from IPVS, and is restored before anything verifies the checksum.
+ */
 static void then_store_source_port(struct rule *r)
 {
 	EXPRESSION(r, "payload", U32(NFTNL_EXPR_PAYLOAD_SREG, NFT_REG_1),
@@ -805,8 +847,12 @@ static void put_restore(struct nft_writer *w, uint8_t protocol, uint8_t directio
 	then_store_source_port(&r);
 }
 
-/* A connection is direct if it has asked for a backend, or if DNAT has led it to one, as a published port does. "Not to a VIP"
- * would be simpler, but other programs' services in IPVS need their answers. */
+/*
+ * Writes the chains that hide direct connections to backends from IPVS: HIDE sets the source port to 0, and SHOW
+ * restores it. A connection is direct if its original destination is a backend, or if DNAT has led it to one, as for a
+ * port that Docker publishes. Matching "not to a VIP" would be simpler, but IPVS must still see the replies for other
+ * programs' services.
+ */
 static void put_direct(struct nft_writer *w)
 {
 	struct rule r;
@@ -824,7 +870,8 @@ static void put_direct(struct nft_writer *w)
 		put_restore(w, protocols[i], IP_CT_DIR_ORIGINAL);
 
 		r = rule_in(w, DIRECT);
-		if_protocol(&r, protocols[i]); /* nft cannot read the rule back without it */
+		/* Without a match on the protocol, the program nft cannot read its own listing of this rule back. */
+		if_protocol(&r, protocols[i]);
 		if_backend(&r, true);
 		then_enter(&r, NFT_GOTO, HIDE);
 	}
@@ -860,9 +907,12 @@ static void put_show(struct nft_writer *w, const char *chain, uint32_t hook, int
 	then_enter(&r, NFT_GOTO, SHOW);
 }
 
-/* The kernel looks for a packet's socket before NAT and IPVS have changed it in `input`, and may find that of the other connection.
- * That happens to a container's direct request whose port NAT changes, and to a VIP's answer for the host. What comes by the
- * loopback is changed already, and is not looked up. */
+/*
+ * Writes the chains that hide a packet's source port from the kernel's early socket lookup. That lookup runs before NAT
+ * and IPVS rewrite the packet in the input hook, so it may find the socket of another connection with the same ports.
+ * This affects a container's direct request whose port NAT changes, and a VIP's reply to this host. Packets from
+ * loopback are left alone: they are already rewritten, and get no early lookup.
+ */
 static void put_hide_early(struct nft_writer *w, const struct nft_rules *rules)
 {
 	struct rule r = rule_at(w, "hide-early", NF_INET_PRE_ROUTING, AFTER_ANSWERS);
@@ -879,8 +929,8 @@ static void put_hide_early(struct nft_writer *w, const struct nft_rules *rules)
 	load_tracked(&r, NFT_CT_STATUS);
 	mask_and_flip(
 		&r, &(uint32_t){IPS_CONFIRMED | IPS_SRC_NAT}, &(uint32_t){0}, sizeof(uint32_t));
-	if_compares(&r, NFT_CMP_NEQ, &(uint32_t){IPS_CONFIRMED},
-		sizeof(uint32_t)); /* new, or changed */
+	/* Match a connection that is new (not confirmed yet), or that has source NAT. */
+	if_compares(&r, NFT_CMP_NEQ, &(uint32_t){IPS_CONFIRMED}, sizeof(uint32_t));
 	then_enter(&r, NFT_GOTO, DIRECT);
 	if (rules->hide_own) {
 		r = rule_in(w, EARLY);
@@ -891,7 +941,10 @@ static void put_hide_early(struct nft_writer *w, const struct nft_rules *rules)
 	put_show(w, "show-early", NF_INET_LOCAL_IN, BEFORE_ALL);
 }
 
-/* A backend on this host answers in `output`. */
+/*
+ * Writes the chains that hide the replies of direct connections to backends from IPVS, and restore them afterwards. The
+ * output hook always needs them, because the replies of a backend on this host pass there.
+ */
 static void put_hiding(struct nft_writer *w, const struct nft_rules *rules)
 {
 	put_set(w, true);
@@ -910,7 +963,11 @@ static void put_hiding(struct nft_writer *w, const struct nft_rules *rules)
 		put_hide_early(w, rules);
 }
 
-/* Answers pass, and so does what the host only routes. TCP needs no tracking for that. `everywhere`: looks for 0.0.0.0 or ::. */
+/*
+ * Writes a rule that drops new connections from the interface `link` to the ports in the set. Replies pass, and so do
+ * packets that the host only routes. For TCP the rule matches the SYN, and so needs no connection tracking. With
+ * `everywhere`, it looks up the wildcard address (0.0.0.0 or ::) instead of the packet's destination.
+ */
 static void put_port_rule(struct nft_writer *w, const char *chain, const char *link,
 	uint8_t protocol, bool everywhere)
 {
@@ -948,7 +1005,7 @@ static bool has_port(const struct nft_ports *ports, uint8_t family, uint8_t prot
 	return false;
 }
 
-/* To make a table, set or chain that exists changes nothing. */
+/* Creating a table, set or chain that already exists changes nothing, so the loop need not check for them. */
 void nft_put_ports(struct nft_writer *w, const struct nft_ports *ports)
 {
 	if (ports->is_all)

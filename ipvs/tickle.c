@@ -1,16 +1,19 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * The backend gets a SYN. Connection tracking on its host would take an ACK with a wrong number for invalid: a firewall
- * drops that, and NAT does not pass it on to a container. But it lets a SYN pass, as from a client that has rebooted.
- * The client gets an ACK, because vipd's rules refuse a SYN to a client that has a VIP's address.
+ * A tickle is a forged TCP segment with a wrong sequence number. The answer to it provokes a reset.
  *
- * If this namespace tracks connections, an entry is made before each tickle. So no NAT rule changes the tickle, and a
- * firewall accepts the answer. The client's entry is that of a closed connection from the client to the VIP. The one
- * that the tickle would make has the other direction, and would make the client's next SYN from that port invalid.
+ * The backend's tickle is a SYN. Connection tracking on the backend's host would classify an ACK with a wrong number as
+ * invalid: a firewall drops that, and NAT does not pass it on to a container. A SYN passes, as if the client had
+ * rebooted. The client's tickle is an ACK, because vipd's rules refuse a SYN to a client that has a VIP's address.
  *
- * A client may have a new connection from the same port: it repeats a SYN, which IPVS gives to another backend. It would answer
- * a tickle with a reset while it is still connecting, or if NAT changes the tickle's port. IPVS would take that for the end of
- * the new connection, so it gets no tickle then.
+ * If this namespace tracks connections, a conntrack entry is made before each tickle. So no NAT rule changes the
+ * tickle, and a firewall accepts the answer. The client's entry is that of a closed connection from the client to the
+ * VIP. The entry that the tickle itself would make has the other direction, and would make the client's next SYN from
+ * that port invalid.
+ *
+ * A client may have a new connection from the same port: it repeats a SYN, which IPVS gives to another backend. The
+ * client would answer a tickle with a reset while it is still connecting, or if NAT changes the tickle's port. IPVS
+ * would take that reset for the end of the new connection, so such a client gets no tickle.
  */
 #include "tickle.h"
 
@@ -26,13 +29,16 @@
 #include <netinet/tcp.h>
 #include <unistd.h>
 
-/* Bytes. Packets for a dead host wait for its ARP answer, up to 208 kB for each host. They must not fill the socket. */
+/*
+ * The send buffer of a raw socket, in bytes. It is large because packets for a dead host stay in it while they wait for
+ * an ARP reply, up to 208 kB for each host.
+ */
 #define SEND_BUFFER (32 << 20)
-/* Seconds until an entry of connection tracking goes that no packet has used. */
+/* A conntrack entry that track() creates expires after this many seconds, unless a packet uses it. */
 #define ENTRY_TIMEOUT 2
-/* Bytes; the message for an IPv6 entry has 208. */
+/* The size of the buffer for a conntrack request, in bytes. The request for an IPv6 entry has 208. */
 #define ENTRY_MAX 256
-/* Bytes; the kernel's answer about an entry has some 300. */
+/* The size of the buffer for a netlink reply, in bytes. The reply about a conntrack entry has about 300. */
 #define ANSWER_MAX 4096
 #define HOP_LIMIT 64
 /* Seconds for which IPVS and connection tracking keep a half-closed connection. */
@@ -87,7 +93,7 @@ static uint32_t sum_words(const void *words, size_t n_bytes)
 	return sum;
 }
 
-/* RFC 9293, 3.1. The unused bytes of an IPv4 address are zero. */
+/* Returns the TCP checksum (RFC 9293, 3.1). The same code serves IPv4, because the unused address bytes are zero. */
 static uint16_t checksum(const struct ip_addr *a, const struct ip_addr *b, const struct tcphdr *tcp)
 {
 	uint32_t sum = sum_words(a->bytes, sizeof(a->bytes)) +
@@ -115,7 +121,7 @@ static size_t put_ip_header(
 		memcpy(packet, &v4, sizeof(v4));
 		return sizeof(v4);
 	}
-	v6.ip6_flow = htonl(6U << 28); /* the version */
+	v6.ip6_flow = htonl(6U << 28); /* The top four bits are the IP version. */
 	v6.ip6_plen = htons(n_payload);
 	v6.ip6_nxt = IPPROTO_TCP;
 	v6.ip6_hlim = HOP_LIMIT;
@@ -187,7 +193,10 @@ static void put_tuple(
 	mnl_attr_nest_end(m, tuple);
 }
 
-/* With these flags any sequence number is valid, and a SYN replaces a closed entry by a new one. */
+/*
+ * Adds the TCP state to a request for a conntrack entry. BE_LIBERAL makes any sequence number valid, and CLOSE_INIT
+ * lets a later SYN replace the closed entry with a new one.
+ */
 static void put_state(struct nlmsghdr *m, uint8_t state)
 {
 	const uint8_t bits = IP_CT_TCP_FLAG_BE_LIBERAL | IP_CT_TCP_FLAG_CLOSE_INIT;
@@ -215,7 +224,7 @@ static struct nlmsghdr *put_request(
 	return m;
 }
 
-/* An entry that exists stays as it is. */
+/* Creates a short-lived conntrack entry in this TCP state. An entry that already exists stays as it is. */
 static void track(
 	const struct tickle *t, const struct tcp_end *from, const struct tcp_end *to, uint8_t state)
 {
@@ -241,16 +250,18 @@ static bool has_other_backend(const struct tickle *t, const struct vip_connectio
 
 	if (t->conntrack < 0)
 		return false;
-	while (recv(t->conntrack, answer, 0, MSG_DONTWAIT) >= 0) /* the errors of track() */
+	/* Discard the error replies that earlier calls of track() have left in the socket. */
+	while (recv(t->conntrack, answer, 0, MSG_DONTWAIT) >= 0)
 		;
 	(void)send(t->conntrack, m, m->nlmsg_len, MSG_DONTWAIT);
-	n = recv(t->conntrack, answer, sizeof(answer), MSG_DONTWAIT); /* send() has written it */
+	/* There is no need to wait, because the kernel queues its reply during send(). */
+	n = recv(t->conntrack, answer, sizeof(answer), MSG_DONTWAIT);
 	return mnl_nlmsg_ok(answer, (int)n) && answer->nlmsg_type != NLMSG_ERROR &&
 	       connection_parse_tuples(answer, &now) && tcp_end_cmp(&now.vip, &c->vip) == 0 &&
 	       tcp_end_cmp(&now.backend, &c->vip) && tcp_end_cmp(&now.backend, &c->backend);
 }
 
-/* Known only of a socket in this namespace. */
+/* Returns whether the client's socket is in SYN_SENT. A socket outside this network namespace gives false. */
 static bool is_connecting(const struct tickle *t, const struct vip_connection *c)
 {
 	struct {
@@ -286,8 +297,11 @@ int tickle_backend(const struct tickle *t, const struct vip_connection *c, uint3
 	return send_packet(t, &c->source, &c->backend, TH_SYN, number);
 }
 
-/* A segment that ends after its ports. IPVS renews its entry, and then drops what it cannot rewrite: a whole segment could reach
- * a backend on this host without NAT, and be answered with a reset. Connection tracking ignores it. */
+/*
+ * Sends a TCP segment that is cut off after its ports. IPVS renews the connection's entry, and then drops the segment,
+ * which it cannot rewrite. A whole segment could reach a backend on this host without NAT, and be answered with a
+ * reset. Connection tracking ignores the segment, so its entry is renewed by netlink.
+ */
 int tickle_keep(const struct tickle *t, const struct vip_connection *c)
 {
 	_Alignas(struct nlmsghdr) char bytes[ENTRY_MAX] = {0};

@@ -16,8 +16,10 @@ struct reader {
 	void *userdata;
 };
 
-/* Opening a socket would load the module xfrm_user. Once it is loaded, the kernel has a socket of its own, and the second
- * column of this file is a socket's protocol. */
+/*
+ * Returns whether the module xfrm_user is loaded, without opening an XFRM socket, which would load it. The module has a
+ * netlink socket of its own, and the second column of /proc/net/netlink is each socket's protocol.
+ */
 static bool is_loaded(void)
 {
 	FILE *f = fopen("/proc/thread-self/net/netlink", "re");
@@ -49,8 +51,8 @@ static int on_policy(void *userdata, const struct nlmsghdr *message)
 
 	if (mnl_nlmsg_get_payload_len(message) < sizeof(info))
 		return -EBADMSG;
-	memcpy(&info, mnl_nlmsg_get_payload(message),
-		sizeof(info)); /* netlink aligns to only 4 bytes */
+	/* Copy the struct, because it has 64-bit fields and netlink aligns its payload to only 4 bytes. */
+	memcpy(&info, mnl_nlmsg_get_payload(message), sizeof(info));
 	if (info.dir != XFRM_POLICY_OUT || info.sel.sport_mask || info.sel.dport_mask)
 		return 0;
 	policy = (struct xfrm_policy){
@@ -64,7 +66,9 @@ static int on_policy(void *userdata, const struct nlmsghdr *message)
 	{
 		uint16_t type = mnl_attr_get_type(a);
 
-		/* A mark begins with its value. */
+		/*
+		 * Skip policies for one mark or XFRM interface. The first 32 bits of XFRMA_MARK are the mark's value.
+		 */
 		if ((type == XFRMA_MARK || type == XFRMA_IF_ID) && mnl_attr_get_u32(a))
 			return 0;
 		policy.transforms |= type == XFRMA_TMPL && info.action == XFRM_POLICY_ALLOW;
