@@ -156,10 +156,14 @@ static int parse_number(const char *value, uint8_t max)
 const char *options_set(
 	struct backend_options *o, const struct backend_option *option, const char *value)
 {
-	int n = option->type == OPTION_SWITCH   ? parse_switch(value, option)
-		: option->type == OPTION_NUMBER ? parse_number(value, option->max)
-						: find_word(value, option->words);
+	int n;
 
+	if (option->type == OPTION_SWITCH)
+		n = parse_switch(value, option);
+	else if (option->type == OPTION_NUMBER)
+		n = parse_number(value, option->max);
+	else
+		n = find_word(value, option->words);
 	if (n < 0)
 		return str_or(option->wrong, "is neither yes nor no");
 	((uint8_t *)o)[option->offset] = (uint8_t)n;

@@ -23,10 +23,11 @@ static int family_of(const struct offered_list *node, const struct instance_port
 	if (ip_addr_parse(p->address, &a) < 0)
 		return -1;
 	own = a.family == AF_INET ? &node->address : &node->address6;
-	return own->family && (ip_addr_equal(&a, own) ||
-				      memcmp(a.bytes, any, ip_addr_len(a.family)) == 0)
-		       ? a.family
-		       : -1;
+	if (!own->family)
+		return -1;
+	if (ip_addr_equal(&a, own) || memcmp(a.bytes, any, ip_addr_len(a.family)) == 0)
+		return a.family;
+	return -1;
 }
 
 bool instance_is_reachable(const struct reading *r, const struct instance_port *p)
@@ -83,14 +84,12 @@ static void explain(const struct reading *r, const struct instance *i, uint16_t 
 	if (o->address) {
 		o->why = arena_printf(r->arena,
 			"its port is at %s, which is not vipd's node_address", o->address);
-		o->fix =
-			i->is_container
-				? arena_printf(r->arena,
-					  "publish it with -p %s::%u%s, so "
-					  "that other hosts reach it",
-					  instance_publish_at(r), inner,
-					  protocol == IPPROTO_UDP ? "/udp" : "")
-				: "let the service use vipd's node_address, or change that setting";
+		o->fix = "let the service use vipd's node_address, or change that setting";
+		if (i->is_container)
+			o->fix = arena_printf(r->arena,
+				"publish it with -p %s::%u%s, so that other hosts reach it",
+				instance_publish_at(r), inner,
+				protocol == IPPROTO_UDP ? "/udp" : "");
 	} else if (!inner && speaks_any) {
 		o->why = "it has several ports, and its VIP names none of them";
 		o->fix = "name one behind the VIP, as in vipd.vip=web:80:8080, or with vipd.port";
@@ -116,8 +115,10 @@ struct outer_port instance_find_outer(
 			continue;
 		if (family < 0)
 			o.address = p->address;
-		o.v4 = family == 0 || family == AF_INET ? p->outer : o.v4;
-		o.v6 = family == 0 || family == AF_INET6 ? p->outer : o.v6;
+		if (family == 0 || family == AF_INET)
+			o.v4 = p->outer;
+		if (family == 0 || family == AF_INET6)
+			o.v6 = p->outer;
 	}
 	if (!o.v4 && !o.v6)
 		explain(r, i, inner, protocol, &o);

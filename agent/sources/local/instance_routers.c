@@ -35,8 +35,10 @@ static uint16_t guess_port(const struct instance *i)
 {
 	uint16_t own = instance_guess_port(i, HTTP_PORT, IPPROTO_TCP);
 
-	if (i->has_all_ports || !i->lowest_port)
-		return i->shares_ports && !i->has_all_ports ? 0 : own;
+	if (i->has_all_ports)
+		return own;
+	if (!i->lowest_port)
+		return i->shares_ports ? 0 : own;
 	return !own || own == i->lowest_port ? i->lowest_port : 0;
 }
 
@@ -52,7 +54,8 @@ static uint16_t find_named(const struct instance *i, const char *text)
 static uint16_t find_port(const struct reading *r, const struct instance *i,
 	struct traefik_router *t, uint16_t otherwise)
 {
-	uint16_t port = t->port ? find_named(i, t->port) : otherwise ? otherwise : guess_port(i);
+	uint16_t default_port = otherwise ? otherwise : guess_port(i);
+	uint16_t port = t->port ? find_named(i, t->port) : default_port;
 	const char *number = port ? arena_printf(r->arena, "%u", port) : str_or(t->port, "0");
 	struct outer_port outer = instance_find_outer(r, i, port, IPPROTO_TCP);
 	enum router_fault fault = port && i->is_container ? ROUTER_NOT_PUBLISHED : ROUTER_NO_PORT;

@@ -170,11 +170,10 @@ size_t locals_status(const struct locals *all, struct local_status ret[static LO
 {
 	for (size_t i = 0; i < all->n; i++) {
 		const struct local *l = &all->list[i];
+		bool is_starting = !l->trouble && !l->has_answered;
 
 		ret[i] = (struct local_status){.name = l->driver->name,
-			.state = troubles[l->trouble || l->has_answered ? l->trouble
-									: TROUBLE_STARTING]
-					 .state,
+			.state = troubles[is_starting ? TROUBLE_STARTING : l->trouble].state,
 			.n_services = count_offered(l),
 			.problem = l->problem,
 			.fix = l->problem ? troubles[l->trouble].fix : NULL};

@@ -184,7 +184,7 @@ static bool fits(struct reading *r, const char *written, const char *name)
 }
 
 /* The job's service that a registration comes from; NULL: that is not clear. Its id ends with the label of its port. */
-static json_object *find_origin(struct reading *r, json_object *declared, json_object *service)
+static json_object *find_definition(struct reading *r, json_object *declared, json_object *service)
 {
 	json_object *found = NULL;
 
@@ -253,11 +253,11 @@ static nsec_t duration_or(json_object *check, const char *key, nsec_t otherwise)
 }
 
 /* By then all checks of the job's service have run again. `origin` may be NULL. */
-static nsec_t time_to_run(json_object *origin)
+static nsec_t time_to_run(json_object *definition)
 {
 	nsec_t longest = 0;
 
-	FOR_ITEMS (check, member(origin, "Checks"))
+	FOR_ITEMS (check, member(definition, "Checks"))
 		longest = MAX(longest, duration_or(check, "Interval", HOLDS_INTERVAL) +
 					       duration_or(check, "Timeout", HOLDS_TIMEOUT));
 	return longest ?: HOLDS_INTERVAL + HOLDS_TIMEOUT;
@@ -267,20 +267,20 @@ static nsec_t time_to_run(json_object *origin)
 static void take_checks(struct reading *r, json_object *declared, json_object *service,
 	json_object *checks, struct instance *i)
 {
-	json_object *origin = find_origin(r, declared, service);
+	json_object *definition = find_definition(r, declared, service);
 	struct results all = {.pending = !first_entry(checks)};
 
 	FOR_ENTRIES (entry, checks)
 		if (is_check_of(r, lh_entry_v(entry), service))
 			take_result(lh_entry_v(entry), &all);
-	FOR_ITEMS (check, member(origin, "Checks"))
+	FOR_ITEMS (check, member(definition, "Checks"))
 		if (!strstr(text_at(check, "Name"), "${"))
 			take_shared(r, text_at(check, "Name"), service, checks, &all);
 	if (all.failed) {
 		i->state = OFFERED_NEVER_PASSED;
 		i->problem = arena_printf(r->arena, "its check fails: %s", all.failed);
 		if (!all.said_no)
-			i->hold = holds_after_timeout(r, i->origin, time_to_run(origin));
+			i->hold = holds_after_timeout(r, i->origin, time_to_run(definition));
 	} else if (all.pending) {
 		/* An edited check is a new one, in all allocations at once. Its first run ends this. */
 		i->state = OFFERED_UNTRIED;

@@ -270,10 +270,10 @@ static enum trouble judge(const struct query *q, const struct response *response
 		return TROUBLE_TOKEN;
 	if (response->status == 404 && q->question.may_be_gone)
 		return TROUBLE_NONE;
-	return response->status == 200 && response->json &&
-			       json_object_is_type(response->json, q->question.type)
-		       ? TROUBLE_NONE
-		       : TROUBLE_OTHER;
+	if (response->status == 200 && response->json &&
+		json_object_is_type(response->json, q->question.type))
+		return TROUBLE_NONE;
+	return TROUBLE_OTHER;
 }
 
 static void take_response(struct query *q)

@@ -142,9 +142,9 @@ static const char *take_target(char *value, struct wanted_vip *to)
 		return NULL;
 	}
 	to->port = instance_parse_port(colon + 1);
-	return to->port && (label.address.family || !memchr(value, ':', label.n_name))
-		       ? NULL
-		       : "it is not NAME:PORT:PORT, with /tcp or /udp if needed";
+	if (to->port && (label.address.family || !memchr(value, ':', label.n_name)))
+		return NULL;
+	return "it is not NAME:PORT:PORT, with /tcp or /udp if needed";
 }
 
 /* Gives a VIP the one spelling by which nodes compare claims. */

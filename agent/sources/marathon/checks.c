@@ -40,10 +40,12 @@ static int write_check(FILE *out, const struct json_value *check)
 	const char *protocol = protocol_of(check);
 	const char *path = str_or(json_text(json_member(check, "path")), "/");
 	bool by_number = number_or(json_member(check, "port"), 0) != 0;
-	int kind = strcmp(protocol, "HTTP") == 0 ? PORT_CHECK_HTTP
-		   : strstr(protocol, "HTTP")    ? PORT_CHECK_OTHER
-						 : PORT_CHECK_NONE;
+	int kind = PORT_CHECK_NONE;
 
+	if (strcmp(protocol, "HTTP") == 0)
+		kind = PORT_CHECK_HTTP;
+	else if (strstr(protocol, "HTTP"))
+		kind = PORT_CHECK_OTHER;
 	if (strcmp(protocol, "COMMAND") != 0)
 		fprintf(out, " %d,%d,%d,%d,%d,%s",
 			by_number ? -1 : number_or(json_member(check, "portIndex"), 0), kind,

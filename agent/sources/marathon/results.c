@@ -257,8 +257,10 @@ bool results_take_changed(struct results *r)
 enum weight_reason results_get(
 	const struct results *r, const char *app, const char *task, enum weight_reason last)
 {
-	const struct entry *of_app = find(r, app), *e = of_app ? find(r, task) ?: of_app : NULL;
+	const struct entry *of_app = find(r, app), *e = NULL;
 
+	if (of_app)
+		e = find(r, task) ?: of_app;
 	if (of_app && of_app->reason == WEIGHT_HEALTHY) /* it has no health check any more */
 		return of_app->unready && e->unready ? WEIGHT_NO_RESULT : WEIGHT_HEALTHY;
 	if (!e || e->as_in_table)

@@ -125,7 +125,10 @@ void login_end(struct login *l, long status, const char *failure)
 		fail(l, str_or(failure, refusal));
 	else if (!take_token(l))
 		fail(l, "the answer has no token");
-	l->pause = l->pause == 0 ? PAUSE_MIN : l->pause < PAUSE_MAX ? 2 * l->pause : PAUSE_MAX;
+	if (l->pause == 0)
+		l->pause = PAUSE_MIN;
+	else
+		l->pause = l->pause < PAUSE_MAX ? 2 * l->pause : PAUSE_MAX;
 	l->pause_until = now_ns() + l->pause;
 	login_request_done(&l->request);
 	sodium_memzero(l->answer, sizeof(l->answer));

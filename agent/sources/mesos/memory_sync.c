@@ -27,7 +27,7 @@ struct neighbour {
 };
 
 /* A table as bytes, on its way. */
-struct parcel {
+struct packed_table {
 	struct stamp stamp;
 	char *bytes; /* NULL: none */
 	size_t n;
@@ -43,13 +43,13 @@ struct memory_sync {
 	struct stamp clock;
 	nsec_t tell_at, told_at;
 
-	struct parcel lent;
+	struct packed_table lent;
 	nsec_t lent_until;
 
 	bool stopped;
 	nsec_t look_at; /* when to choose a neighbour; or, if one was asked, when to give up */
 	uint64_t asked; /* 0: nobody */
-	struct parcel coming;
+	struct packed_table coming;
 };
 
 static struct neighbour *find(struct memory_sync *r, uint64_t id)
@@ -201,7 +201,7 @@ static void ask(struct memory_sync *r, nsec_t now)
 static void end_fetch(struct memory_sync *r)
 {
 	free(r->coming.bytes);
-	r->coming = (struct parcel){0};
+	r->coming = (struct packed_table){0};
 	r->asked = 0;
 	r->look_at = NEVER;
 }
@@ -266,7 +266,7 @@ static void take_part(
 	struct stamp stamp = stamp_get(in);
 	uint64_t age = get_u32(in);
 	size_t length = get_u32(in), offset = get_u32(in), n = reader_left(in);
-	struct parcel *p = &r->coming;
+	struct packed_table *p = &r->coming;
 	const struct neighbour *sender = find(r, from);
 
 	if (!r->stopped && sender && sender->n_failed && !p->n && offset == 0 &&

@@ -127,10 +127,10 @@ static int take_task(void *userdata, const struct json_element *e)
 	healthy = json_member(task_newest_status(v), "healthy");
 	if (strcmp(state, "TASK_KILLING") == 0)
 		t->heard = AGENT_FAILS;
+	else if (strcmp(state, "TASK_RUNNING") == 0 && !healthy)
+		t->heard = AGENT_RUNS;
 	else if (strcmp(state, "TASK_RUNNING") == 0)
-		t->heard = !healthy                     ? AGENT_RUNS
-			   : healthy->kind == JSON_TRUE ? AGENT_PASSES
-							: AGENT_FAILS;
+		t->heard = healthy->kind == JSON_TRUE ? AGENT_PASSES : AGENT_FAILS;
 	return 0;
 }
 
@@ -169,9 +169,11 @@ static void on_done(void *userdata, const struct request_end *end)
 
 		t->known.word = t->heard;
 		t->known.before_boot &= !t->heard; /* a framework may use an id again */
-		t->reason_then = o->outdated ? t->reason_then : t->reason;
+		if (!o->outdated)
+			t->reason_then = t->reason;
 	}
-	o->answered_at = error ? o->answered_at : now_ns();
+	if (!error)
+		o->answered_at = now_ns();
 	o->asking = false;
 	timer_at(o->timer, now_ns() + (o->outdated ? ASK_SOON : interval));
 	tell(o);

@@ -47,10 +47,10 @@ static void take(
 	fresh->serial = ++m->serial;
 	vip_table_free(choice_take(&m->choice, fresh));
 	m->memory.table = fresh;
-	timer_at(m->unreachable_tick,
-		m->published || (m->choice.master && vip_table_has_unreachable(fresh))
-			? now_ns() + UNREACHABLE_TICK
-			: UINT64_MAX);
+	if (m->published || (m->choice.master && vip_table_has_unreachable(fresh)))
+		timer_at(m->unreachable_tick, now_ns() + UNREACHABLE_TICK);
+	else
+		timer_at(m->unreachable_tick, UINT64_MAX);
 	if (knowledge == KNOWLEDGE_COMPLETE)
 		memory_sync_stop(m->sync);
 	arm_sync(m);
@@ -188,14 +188,20 @@ static bool is_not_vouched_for(void *userdata, const struct vip *vip, const stru
 	       has_gone(userdata, vip, b);
 }
 
+static bool is_kept_but_gone(
+	struct mesos_source *m, const struct vip *vip, const struct vip_backend *b)
+{
+	if (m->published)
+		return b->kept == KEPT_FORGOTTEN && is_not_vouched_for(m, vip, b);
+	return b->kept >= KEPT_UNREACHABLE && has_gone(m, vip, b);
+}
+
 static bool has_any_gone(struct mesos_source *m, const struct vip_table *t)
 {
 	for (const struct vip *vip = t->vips; vip && vip < t->vips + t->n_vips; vip++)
 		for (const struct vip_backend *b = vip->backends;
 			b < vip->backends + vip->n_backends; b++)
-			if (m->published
-					? b->kept == KEPT_FORGOTTEN && is_not_vouched_for(m, vip, b)
-					: b->kept >= KEPT_UNREACHABLE && has_gone(m, vip, b))
+			if (is_kept_but_gone(m, vip, b))
 				return true;
 	return t->pools && has_any_gone(m, t->pools);
 }
@@ -500,9 +506,9 @@ static int open_feed(struct mesos_source *m)
 
 	m->needs.options.resolve = resolver_ask;
 	m->needs.options.userdata = m->resolver;
-	return r < 0 ? r
-		     : feed_new(m->needs.loop, m->needs.config, &m->needs.options, &handler,
-			       &m->feed);
+	if (r < 0)
+		return r;
+	return feed_new(m->needs.loop, m->needs.config, &m->needs.options, &handler, &m->feed);
 }
 
 static void open_memory(struct mesos_source *m)

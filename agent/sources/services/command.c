@@ -67,13 +67,15 @@ static bool cut_to_open_part(char *path)
 static char *risk_of(const char *path)
 {
 	AUTO_FREE char *written = xstrdup(path), *real = realpath(path, NULL);
-	const char *open = cut_to_open_part(written)        ? written
-			   : real && cut_to_open_part(real) ? real
-							    : NULL;
+	const char *open;
 
-	return open ? xasprintf("runs %s as root, and a user other than root can write %s", path,
-			      open)
-		    : NULL;
+	if (cut_to_open_part(written))
+		open = written;
+	else if (real && cut_to_open_part(real))
+		open = real;
+	else
+		return NULL;
+	return xasprintf("runs %s as root, and a user other than root can write %s", path, open);
 }
 
 /* Also with a version, as python3.11. */

@@ -188,7 +188,8 @@ static void put_server(
 {
 	bool api = strcmp(d->name, "patroni") == 0, own = false;
 	const char *set_host = str_or(get(in, "set_host"), ""), *set_port = get(in, "set_port");
-	uint16_t port = set_port ? port_of(set_port) : api ? PATRONI_PORT : t->port;
+	uint16_t default_port = api ? PATRONI_PORT : t->port;
+	uint16_t port = set_port ? port_of(set_port) : default_port;
 	const struct ip_addr host =
 		*set_host ? t->addresses[0] : find_server(t, port, port != t->port, &own);
 	AUTO_FREE char *number = xasprintf("%u", port);

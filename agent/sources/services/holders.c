@@ -12,9 +12,9 @@
 #include <utlist.h>
 
 /* A name, an address or a host name. */
-struct subject {
+struct name {
 	UT_hash_handle hh;
-	struct tag *tags;
+	struct request *requests;
 	uint32_t n_files;
 	bool is_held, undecided;
 	struct holder holder; /* owns its text */
@@ -23,25 +23,25 @@ struct subject {
 };
 
 /* A claim, or a tagged service that wants the subject. */
-struct tag {
-	struct tag *prev, *next;
+struct request {
+	struct request *prev, *next;
 	void *node;
 	uint64_t since, until; /* 0 for a service: it counts for nothing */
 	char owner[];
 };
 
-struct stakes {
+struct name_refs {
 	size_t n;
-	struct stake {
-		struct subject *subject;
-		struct tag *tag; /* NULL: a file */
+	struct name_ref {
+		struct name *name;
+		struct request *request; /* NULL: a file */
 	} * list;
 };
 
 struct holders {
-	struct subject *subjects;
+	struct name *names;
 	size_t n_undecided;
-	struct subject **undecided;
+	struct name **undecided;
 	uint64_t until; /* no holder's claim ends before */
 };
 
@@ -60,180 +60,194 @@ struct holders *holders_free(struct holders *h)
 	return NULL;
 }
 
-static struct subject *find(const struct holders *h, const char *what)
+static struct name *find(const struct holders *h, const char *what)
 {
-	struct subject *s;
+	struct name *name;
 
-	HASH_FIND_STR(h->subjects, what, s);
-	return s;
+	HASH_FIND_STR(h->names, what, name);
+	return name;
 }
 
 const struct holder *holders_find(const struct holders *h, const char *what)
 {
-	const struct subject *s = find(h, what);
+	const struct name *name = find(h, what);
 
-	return s && s->is_held ? &s->holder : NULL;
+	return name && name->is_held ? &name->holder : NULL;
 }
 
 /* ---- stakes ---- */
 
-static void reopen(struct holders *h, struct subject *s)
+static void mark_undecided(struct holders *h, struct name *name)
 {
-	if (!s->undecided)
-		*ARRAY_ADD(h->undecided, h->n_undecided) = s;
-	s->undecided = true;
+	if (!name->undecided)
+		*ARRAY_ADD(h->undecided, h->n_undecided) = name;
+	name->undecided = true;
 }
 
 /* Whether the subject's holder is the one of this claim. */
-static bool is_holder(const struct subject *s, const struct tag *t)
+static bool is_holder(const struct name *name, const struct request *request)
 {
-	return s->is_held && s->holder.since == t->since && str_equal(s->holder.owner, t->owner);
+	return name->is_held && name->holder.since == request->since &&
+	       str_equal(name->holder.owner, request->owner);
 }
 
-static struct tag *tag_new(void *node, const struct claim *c)
+static struct request *request_new(void *node, const struct claim *c)
 {
-	struct tag *t = xcalloc(1, sizeof(*t) + (c ? strlen(c->owner) : 0) + 1);
+	struct request *request = xcalloc(1, sizeof(*request) + (c ? strlen(c->owner) : 0) + 1);
 
-	t->node = node;
+	request->node = node;
 	if (c) {
-		t->since = c->since;
-		t->until = claims_end(c);
-		strcpy(t->owner, c->owner);
+		request->since = c->since;
+		request->until = claims_end(c);
+		strcpy(request->owner, c->owner);
 	}
-	return t;
+	return request;
 }
 
-static bool same_tag(const struct tag *a, const struct tag *b)
+static bool same_request(const struct request *a, const struct request *b)
 {
-	return a && b ? a->since == b->since && a->until == b->until &&
-				str_equal(a->owner, b->owner)
-		      : a == b;
+	if (!a || !b)
+		return a == b;
+	return a->since == b->since && a->until == b->until && str_equal(a->owner, b->owner);
 }
 
 struct renewal {
 	struct holders *holders;
-	struct stakes old, fresh;
+	struct name_refs old, fresh;
 	size_t next; /* in `old` */
 };
 
 /* Takes the tag over. A stake that the node had before reopens nothing: its subject may have thousands of others. */
-static void add_stake(struct renewal *r, const char *what, struct tag *tag)
+static void add_ref(struct renewal *r, const char *what, struct request *request)
 {
-	struct subject *s = find(r->holders, what);
+	struct name *name = find(r->holders, what);
 
-	for (size_t i = r->next; s && i < r->old.n; i++) {
-		struct stake *old = &r->old.list[i];
+	for (size_t i = r->next; name && i < r->old.n; i++) {
+		struct name_ref *old = &r->old.list[i];
 
-		if (old->subject != s || !same_tag(old->tag, tag))
+		if (old->name != name || !same_request(old->request, request))
 			continue;
 		*ARRAY_ADD(r->fresh.list, r->fresh.n) = *old;
 		*old = r->old.list[r->next++];
-		free(tag);
+		free(request);
 		return;
 	}
-	if (!s) {
-		s = xcalloc(1, sizeof(*s) + strlen(what) + 1);
-		strcpy(s->what, what);
-		HASH_ADD_STR(r->holders->subjects, what, s);
+	if (!name) {
+		name = xcalloc(1, sizeof(*name) + strlen(what) + 1);
+		strcpy(name->what, what);
+		HASH_ADD_STR(r->holders->names, what, name);
 	}
-	if (tag)
-		DL_APPEND(s->tags, tag);
+	if (request)
+		DL_APPEND(name->requests, request);
 	else
-		s->n_files++;
-	reopen(r->holders, s);
-	*ARRAY_ADD(r->fresh.list, r->fresh.n) = (struct stake){s, tag};
+		name->n_files++;
+	mark_undecided(r->holders, name);
+	*ARRAY_ADD(r->fresh.list, r->fresh.n) = (struct name_ref){name, request};
 }
 
-static void remove_stake(struct holders *h, const struct stake *stake)
+static void remove_ref(struct holders *h, const struct name_ref *ref)
 {
-	if (stake->tag)
-		DL_DELETE(stake->subject->tags, stake->tag);
+	if (ref->request)
+		DL_DELETE(ref->name->requests, ref->request);
 	else
-		stake->subject->n_files--;
-	free(stake->tag);
-	reopen(h, stake->subject);
+		ref->name->n_files--;
+	free(ref->request);
+	mark_undecided(h, ref->name);
 }
 
 static void add_service(struct renewal *r, const struct offered *o, void *node, struct arena *arena)
 {
-	add_stake(r, claims_name_vip(o, arena), o->owner ? tag_new(node, NULL) : NULL);
+	add_ref(r, claims_name_vip(o, arena), o->owner ? request_new(node, NULL) : NULL);
 	if (!o->owner && *o->host)
-		add_stake(r, claims_name_host(o->host, arena), NULL);
+		add_ref(r, claims_name_host(o->host, arena), NULL);
 	for (const char *route = NULL; o->owner && (route = offered_next_route(o, route));)
-		add_stake(r, claims_name_host(route, arena), tag_new(node, NULL));
+		add_ref(r, claims_name_host(route, arena), request_new(node, NULL));
 }
 
 void holders_set(
-	struct holders *h, struct stakes **stakes, const struct offered_list *list, void *node)
+	struct holders *h, struct name_refs **refs, const struct offered_list *list, void *node)
 {
-	struct renewal r = {.holders = h, .old = *stakes ? **stakes : (struct stakes){0}};
+	struct renewal r = {.holders = h, .old = *refs ? **refs : (struct name_refs){0}};
 	struct arena *arena = arena_new();
 
 	for (size_t i = 0; i < list->n; i++)
 		add_service(&r, &list->list[i], node, arena);
 	for (size_t i = 0; i < list->n_claims; i++)
-		add_stake(&r, list->claims[i].what, tag_new(node, &list->claims[i]));
+		add_ref(&r, list->claims[i].what, request_new(node, &list->claims[i]));
 	for (size_t i = r.next; i < r.old.n; i++)
-		remove_stake(h, &r.old.list[i]);
+		remove_ref(h, &r.old.list[i]);
 	arena_free(arena);
 	free(r.old.list);
-	free(*stakes);
-	*stakes = r.fresh.n ? memcpy(xcalloc(1, sizeof(r.fresh)), &r.fresh, sizeof(r.fresh)) : NULL;
+	free(*refs);
+	*refs = NULL;
+	if (r.fresh.n) {
+		*refs = xcalloc(1, sizeof(**refs));
+		**refs = r.fresh;
+	}
 }
 
 /* ---- decisions ---- */
 
-static bool comes_before(const struct tag *a, const struct tag *b)
+static bool comes_before(const struct request *a, const struct request *b)
 {
-	return (COMPARE(a->since, b->since) ?: strcmp(a->owner, b->owner) ?: COMPARE(b->until, a->until)) < 0;
+	if (a->since != b->since)
+		return a->since < b->since;
+	if (!str_equal(a->owner, b->owner))
+		return strcmp(a->owner, b->owner) < 0;
+	return a->until > b->until;
 }
 
 /* True if it has another holder now. */
-static bool decide(struct subject *s, uint64_t now)
+static bool decide(struct name *name, uint64_t now)
 {
-	const struct tag *first = NULL;
+	const struct request *first = NULL;
 
-	for (const struct tag *t = s->tags; t && !s->n_files; t = t->next)
-		if (t->until > now && (!first || comes_before(t, first)))
-			first = t;
-	s->undecided = false;
-	s->until = first ? first->until : UINT64_MAX;
-	if (first ? is_holder(s, first) : !s->holder.owner && s->is_held == (s->n_files > 0))
+	for (const struct request *request = name->requests; request && !name->n_files;
+		request = request->next)
+		if (request->until > now && (!first || comes_before(request, first)))
+			first = request;
+	name->undecided = false;
+	name->until = first ? first->until : UINT64_MAX;
+	if (first && is_holder(name, first))
 		return false;
-	free((char *)s->holder.owner);
-	s->holder =
-		first ? (struct holder){xstrdup(first->owner), first->since} : (struct holder){0};
-	s->is_held = first || s->n_files;
+	if (!first && !name->holder.owner && name->is_held == (name->n_files > 0))
+		return false;
+	free((char *)name->holder.owner);
+	name->holder = (struct holder){0};
+	if (first)
+		name->holder = (struct holder){xstrdup(first->owner), first->since};
+	name->is_held = first || name->n_files;
 	return true;
 }
 
-static void reopen_ended(struct holders *h, uint64_t now)
+static void mark_expired(struct holders *h, uint64_t now)
 {
 	h->until = UINT64_MAX;
-	for (struct subject *s = h->subjects; s; s = s->hh.next)
-		if (s->until <= now)
-			reopen(h, s);
+	for (struct name *name = h->names; name; name = name->hh.next)
+		if (name->until <= now)
+			mark_undecided(h, name);
 		else
-			h->until = MIN(h->until, s->until);
+			h->until = MIN(h->until, name->until);
 }
 
 void holders_decide(struct holders *h, uint64_t now, void (*concerns)(void *userdata, void *node),
 	void *userdata)
 {
 	if (h->until <= now)
-		reopen_ended(h, now);
+		mark_expired(h, now);
 	for (size_t i = 0; i < h->n_undecided; i++) {
-		struct subject *s = h->undecided[i];
+		struct name *name = h->undecided[i];
 
-		if (decide(s, now) && concerns)
-			for (const struct tag *t = s->tags; t; t = t->next)
-				concerns(userdata, t->node);
-		h->until = MIN(h->until, s->until);
-		if (s->tags || s->n_files)
+		if (decide(name, now) && concerns)
+			for (const struct request *request = name->requests; request;
+				request = request->next)
+				concerns(userdata, request->node);
+		h->until = MIN(h->until, name->until);
+		if (name->requests || name->n_files)
 			continue;
 		/* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): it is in the hash table */
-		HASH_DEL(h->subjects, s);
-		free(s);
+		HASH_DEL(h->names, name);
+		free(name);
 	}
 	h->n_undecided = 0;
 }

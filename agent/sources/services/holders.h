@@ -10,17 +10,17 @@ struct holder {
 };
 
 struct holders;
-/* A node's stakes are all names that it wants or claims. */
-struct stakes;
+/* A node's references to all names that it wants or claims. */
+struct name_refs;
 
 struct holders *holders_new(void);
-/* Before this, remove each node's stakes by holders_set() with an empty list. Takes NULL; returns NULL. */
+/* Before this, remove each node's references by holders_set() with an empty list. Takes NULL; returns NULL. */
 struct holders *holders_free(struct holders *h);
 
-/* Replaces a node's stakes with those in `list`. *stakes is NULL at first, and becomes NULL again if the list is
+/* Replaces a node's references with those in `list`. *refs is NULL at first, and becomes NULL again if the list is
  * empty. */
 void holders_set(
-	struct holders *h, struct stakes **stakes, const struct offered_list *list, void *node);
+	struct holders *h, struct name_refs **refs, const struct offered_list *list, void *node);
 /* Decides the holders anew after holders_set(), and for claims that have expired. Calls concerns() for each node whose
  * tags want a name that has another holder now. */
 void holders_decide(struct holders *h, uint64_t now, void (*concerns)(void *userdata, void *node),

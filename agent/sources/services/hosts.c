@@ -12,7 +12,7 @@
 #define LINE_TYPICAL 64
 
 /* What the memory has about a node, beside its document. */
-struct remark {
+struct saved_state {
 	uint64_t seen, fell;
 	unsigned int unsure, stale, lives, doubt;
 };
@@ -26,7 +26,7 @@ struct host {
 	struct offered_list *told;       /* the same, read; without the services */
 	uint16_t n_services;
 	bool has_checks, has_addresses, has_primaries; /* some service does */
-	uint8_t standing;                              /* as note_standing() has seen it last */
+	uint8_t offer_flags;                           /* as note_standing() has seen it last */
 	bool trusted;
 	bool is_hearsay;           /* neither the overlay nor this node's memory has known it */
 	bool left;                 /* as in its overlay_node */
@@ -42,7 +42,7 @@ struct host {
 	nsec_t silent; /* since when it does not renew; 0: it does, or hosts_age() has not seen it yet */
 	bool in_memory;
 	bool unsaved; /* its document is newer than that there */
-	struct remark saved;
+	struct saved_state saved;
 };
 
 struct hosts {
@@ -125,16 +125,17 @@ static struct offering_node offer_of(const struct host *host)
 }
 
 /* Call this after each change of a host. True if the same document makes other offers now. */
-static bool note_standing(struct hosts *h, struct host *host)
+static bool update_offer_flags(struct hosts *h, struct host *host)
 {
 	const struct offering_node n = offer_of(host);
-	uint8_t before = host->standing;
+	uint8_t before = host->offer_flags;
 
-	host->standing = (uint8_t)(counts(host) | n.remembered << 1 | n.down << 2 | n.stale << 3 |
-				   n.lapsed << 4 | n.unconfirmed << 5 | n.left << 6);
-	if (host->standing != before)
+	host->offer_flags =
+		(uint8_t)(counts(host) | n.remembered << 1 | n.down << 2 | n.stale << 3 |
+			  n.lapsed << 4 | n.unconfirmed << 5 | n.left << 6);
+	if (host->offer_flags != before)
 		*ARRAY_ADD(h->news, h->n_news) = host->id;
-	return host->standing != before;
+	return host->offer_flags != before;
 }
 
 /* The host lives, and `before` it did not. If this vipd has not seen that silence end, it was no longer than since `seen`. */
@@ -255,7 +256,7 @@ bool hosts_set_document(struct hosts *h, uint64_t node, const struct document *d
 	host->document = document_share(d);
 	host->unsaved = true;
 	look_at(h, host, wall);
-	note_standing(h, host);
+	update_offer_flags(h, host);
 	return true;
 }
 
@@ -267,7 +268,8 @@ bool hosts_node_changed(struct hosts *h, uint64_t node, uint64_t wall)
 		return false;
 	before = *host;
 	look_at(h, host, wall);
-	return note_standing(h, host) || (host->has_primaries && host->renews != before.renews) ||
+	return update_offer_flags(h, host) ||
+	       (host->has_primaries && host->renews != before.renews) ||
 	       (host->has_checks && host->fell != before.fell) || host->left != before.left;
 }
 
@@ -283,7 +285,7 @@ bool hosts_age(struct hosts *h, nsec_t now, nsec_t *ret_next)
 			host->silent = now;
 		host->stale = host->silent + HOSTS_STALE_AFTER <= now;
 		changed |= host->stale;
-		note_standing(h, host);
+		update_offer_flags(h, host);
 		if (!host->stale)
 			*ret_next = MIN(*ret_next, host->silent + HOSTS_STALE_AFTER);
 	}
@@ -311,7 +313,7 @@ bool hosts_find_replaced(struct hosts *h, const struct ip_addr *own, uint64_t wa
 
 		if (host->status == GOSSIP_STATUS_UP && host->replaced) {
 			host->replaced = false;
-			changed |= note_standing(h, host);
+			changed |= update_offer_flags(h, host);
 		}
 		if (host->status == GOSSIP_STATUS_UP || host->replaced)
 			continue;
@@ -320,7 +322,7 @@ bool hosts_find_replaced(struct hosts *h, const struct ip_addr *own, uint64_t wa
 			h->liveness, host->id, host->document->head.incarnation, address);
 		waits = next && !host->fell && is_about_to_tell(h, next, wall);
 		host->replaced = (next && !waits) || (own && ip_addr_equal(own, address));
-		changed |= note_standing(h, host);
+		changed |= update_offer_flags(h, host);
 		*ret_again |= waits;
 	}
 	return changed;
@@ -343,7 +345,7 @@ void hosts_adopt(struct hosts *h, uint64_t wall, uint64_t max_age)
 		if (host->status == GOSSIP_STATUS_UNKNOWN && !host->trusted &&
 			is_recent(last_seen(h, host), wall, max_age)) {
 			host->trusted = host->unsure = true;
-			note_standing(h, host);
+			update_offer_flags(h, host);
 		}
 }
 
@@ -446,7 +448,7 @@ const struct document_head *hosts_find_remembered(
 /* A line "node" or "gone". */
 struct entry {
 	uint64_t id, incarnation, counter;
-	struct remark remark;
+	struct saved_state saved_state;
 	bool is_gone;
 	unsigned int n;
 	const char *bytes; /* behind the line */
@@ -461,9 +463,9 @@ struct hosts_memory {
 	struct entry *entries;
 };
 
-static bool is_saved(const struct host *host, const struct remark *now)
+static bool is_saved(const struct host *host, const struct saved_state *now)
 {
-	const struct remark *r = &host->saved;
+	const struct saved_state *r = &host->saved;
 
 	return host->in_memory && !host->unsaved && r->lives == now->lives &&
 	       (r->lives || r->seen == now->seen) && r->fell == now->fell &&
@@ -477,7 +479,7 @@ static void save_gone(struct hosts_memory *m, uint64_t id)
 
 static void save_host(struct host *host, struct hosts_memory *m)
 {
-	const struct remark r = {host->seen, host->fell, host->unsure, host->stale,
+	const struct saved_state r = {host->seen, host->fell, host->unsure, host->stale,
 		lives(host->status), host->doubt};
 	const struct document *d = host->document;
 	bool keeps = is_worth_keeping(host);
@@ -530,7 +532,7 @@ void hosts_memory_put(FILE *f, const void *memory)
 
 	fprintf(f, "boot %s %" PRIu64 "\n", m->boot, m->confirmed);
 	for (const struct entry *e = m->entries; e && e < m->entries + m->n; e++) {
-		const struct remark *r = &e->remark;
+		const struct saved_state *r = &e->saved_state;
 
 		if (e->is_gone) {
 			fprintf(f, "gone %016" PRIx64 "\n", e->id);
@@ -574,7 +576,7 @@ static bool next_line(struct cursor *c, char *line, size_t size)
 
 static bool parse_node(const char *line, struct entry *e)
 {
-	struct remark *r = &e->remark;
+	struct saved_state *r = &e->saved_state;
 
 	return sscanf(line,
 		       "node %" SCNx64 " %" SCNu64 " %" SCNu64 " %" SCNu64 " %" SCNu64
@@ -587,7 +589,7 @@ static bool parse_node(const char *line, struct entry *e)
 
 static bool read_line(struct hosts_memory *m, struct cursor *c)
 {
-	struct entry e = {.remark.doubt = DOUBT_LAPSED};
+	struct entry e = {.saved_state.doubt = DOUBT_LAPSED};
 	char line[160];
 
 	if (!next_line(c, line, sizeof(line)))
@@ -615,7 +617,7 @@ static void load_host(struct hosts *h, const struct hosts_memory *m, const struc
 {
 	const struct document_head head = {
 		e->id, e->incarnation, e->counter, .key = SERVICES_DOCUMENT};
-	uint64_t seen = e->remark.lives ? m->confirmed : e->remark.seen;
+	uint64_t seen = e->saved_state.lives ? m->confirmed : e->saved_state.seen;
 	struct document *d;
 	struct host *host;
 
@@ -630,12 +632,12 @@ static void load_host(struct hosts *h, const struct hosts_memory *m, const struc
 		host->trusted = true;
 		host->is_hearsay = false;
 		host->seen = seen;
-		host->fell = e->remark.fell;
-		host->stale = e->remark.stale;
-		host->doubt = predates_fall(host) ? (uint8_t)MIN(e->remark.doubt, DOUBT_LAPSED)
+		host->fell = e->saved_state.fell;
+		host->stale = e->saved_state.stale;
+		host->doubt = predates_fall(host) ? (uint8_t)MIN(e->saved_state.doubt, DOUBT_LAPSED)
 						  : DOUBT_NONE;
-		host->unsure = e->remark.unsure || strcmp(m->boot, loader->boot) != 0;
-		note_standing(h, host);
+		host->unsure = e->saved_state.unsure || strcmp(m->boot, loader->boot) != 0;
+		update_offer_flags(h, host);
 	}
 }
 

@@ -15,7 +15,7 @@
 struct known {
 	UT_hash_handle hh;
 	struct offering_node node; /* owns its text */
-	struct stakes *stakes;
+	struct name_refs *names;
 	bool outdated;
 };
 
@@ -122,8 +122,9 @@ static bool is_unconfirmed(const struct offering_node *from, const struct offere
 {
 	if (o->state != OFFERED_PASSES)
 		return false;
-	return o->options.primary ? from->unconfirmed
-				  : o->options.elsewhere && (from->unconfirmed || from->lapsed);
+	if (o->options.primary)
+		return from->unconfirmed;
+	return o->options.elsewhere && (from->unconfirmed || from->lapsed);
 }
 
 /* ---- tags ---- */
@@ -138,13 +139,14 @@ static bool holds(const struct holder *h, const struct offered *o)
 static void reject_taken(struct maker *g, const struct offerer *by, const struct offered *o,
 	const char *what, const struct holder *h)
 {
-	reject(g, by->task, o,
-		h ? arena_printf(g->to->scratch,
-			    "%s belongs to %s%s, and no allow rule gives it to owner %s (%s)", what,
-			    h->owner ? "owner " : "a service file", str_or(h->owner, ""), o->owner,
-			    o->origin)
-		  : "its node has not claimed it",
-		SHARE);
+	const char *why = "its node has not claimed it";
+
+	if (h)
+		why = arena_printf(g->to->scratch,
+			"%s belongs to %s%s, and no allow rule gives it to owner %s (%s)", what,
+			h->owner ? "owner " : "a service file", str_or(h->owner, ""), o->owner,
+			o->origin);
+	reject(g, by->task, o, why, SHARE);
 }
 
 static bool may_have_host(
@@ -353,14 +355,14 @@ static void take_node(struct offering *g, struct offering_node *node)
 	k->node = *node;
 	*node = (struct offering_node){0};
 	read_node(&k->node, &l);
-	holders_set(g->holders, &k->stakes, &l, k);
+	holders_set(g->holders, &k->names, &l, k);
 	offered_done(&l);
 	outdate(g, k);
 }
 
 static void forget_node(struct offering *g, struct known *k)
 {
-	holders_set(g->holders, &k->stakes, &(struct offered_list){0}, k);
+	holders_set(g->holders, &k->names, &(struct offered_list){0}, k);
 	/* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): it is in the hash table */
 	HASH_DEL(g->nodes, k);
 	drop_text(&k->node);

@@ -4,6 +4,13 @@
 #include <inttypes.h>
 #include <string.h>
 
+static const char *check_word(const struct primary_words *w)
+{
+	if (w->standby)
+		return "standby";
+	return w->shaky ? "shaky" : "ok";
+}
+
 void words_write(FILE *f, const struct backend_options *options, const struct primary_words *w)
 {
 	bool any = options->primary == PRIMARY_ANY;
@@ -17,7 +24,7 @@ void words_write(FILE *f, const struct backend_options *options, const struct pr
 	if (w->replaced)
 		fputs(" replaced=yes", f);
 	if (!w->old)
-		fprintf(f, " says=%s", w->standby ? "standby" : w->shaky ? "shaky" : "ok");
+		fprintf(f, " says=%s", check_word(w));
 	if (w->behind)
 		fputs(" behind=yes", f);
 	if (w->astray)
