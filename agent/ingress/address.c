@@ -33,9 +33,7 @@
 #include "ipvs/gateway.h"
 #include "ipvs/lease.h"
 
-/* How long a node keeps an address without a vipd, s; the kernel may take a second more. So long its pool can lead to a former
- * primary. What is left of the first after a crash, and the second after a stop, is enough for a restart. */
-#define LEASE 8
+/* The lease that a stopping vipd leaves behind, in seconds. It is long enough for a restart. */
 #define LEASE_STOPPED 5
 #define PROLONG NSEC_PER_SEC
 
@@ -349,7 +347,7 @@ static void hold(struct addresses *a, struct claim *c)
 {
 	char text[IP_ADDR_STRLEN];
 	nsec_t now = now_ns();
-	int r = c->fixed ? 0 : set_lease(a, c, LEASE);
+	int r = c->fixed ? 0 : set_lease(a, c, ADDRESS_LEASE_S);
 
 	if (r < 0) {
 		fail(a, c, "cannot take it", r);

@@ -10,6 +10,10 @@
 #include "agent/ingress/pool/rules.h"
 #include "ipvs/model.h"
 
+/* How long a node keeps a pool's address without vipd; the kernel may take a second more. During that time the pool can
+ * lead to a former primary. What is left of the lease after a crash is enough for a restart. */
+#define ADDRESS_LEASE_S 8
+
 struct addresses;
 
 /* What this node knows of the others that can have an address. */

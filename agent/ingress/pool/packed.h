@@ -7,8 +7,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* The size of the largest value that nodes can share (facts.h). */
-#define PACKED_BYTES_MAX 64000
+#include "agent/cluster/facts/documents.h"
+
+/* A packed pool must fit into one shared document. */
+#define PACKED_BYTES_MAX DOCUMENT_BYTES_MAX
 
 /* Returns the packed document. If it is too large even when compressed, it returns NULL and sets *ret_error. Caller
  * frees both. */

@@ -7,8 +7,6 @@
 #include "agent/base/array.h"
 #include "agent/ingress/pool/packed.h"
 
-_Static_assert(PACKED_BYTES_MAX == DOCUMENT_BYTES_MAX, "a pool is one document");
-
 #define PREFIX "pool/"
 /* Names are longer than keys may be, so that a digest of the name is the key. */
 #define DIGEST_BYTES 13

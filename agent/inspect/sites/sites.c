@@ -5,13 +5,12 @@
 
 #include "agent/base/arena.h"
 #include "agent/base/array.h"
+#include "agent/ingress/address.h"
 #include "agent/inspect/daemon.h"
 #include "agent/inspect/standing/why_input.h"
 
 /* Another node has taken a dead one's address or pool over by then. */
 #define MOVE_TIME (HEALTH_PAUSE + 2 * NSEC_PER_SEC)
-/* The kernel takes a pool's address away when vipd has been gone for so long. */
-#define LEASE_ENDS (8 * NSEC_PER_SEC)
 /* A look that takes more processor time than CHEAP is followed by a rest of REST_FACTOR times as much. */
 #define CHEAP (5 * NSEC_PER_MSEC)
 #define REST_FACTOR 100
@@ -109,7 +108,7 @@ static const struct site_node *list_nodes(
 			liveness_name(l, node->addresses, 0, arena_alloc(s->texts, HOST_STRLEN)),
 			report_pool(r, p->pool)};
 		list[n++].is_unattended = node->status == GOSSIP_STATUS_AGENTLESS &&
-					  now_ns() > node->told + LEASE_ENDS;
+					  now_ns() > node->told + ADDRESS_LEASE_S * NSEC_PER_SEC;
 	}
 	*ret_n = n;
 	return list;
