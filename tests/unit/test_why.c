@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "agent/base/items.h"
 #include "agent/inspect/why/query.h"
 #include "agent/inspect/standing/reasons.h"
 #include "agent/inspect/standing/collisions.h"
@@ -138,11 +139,6 @@ static int tear_down(void **state)
 	return 0;
 }
 
-static const char *text_of(json_object *o, const char *key)
-{
-	return json_object_get_string(json_object_object_get(o, key));
-}
-
 /* Traces, and expects n objects; the first is to be put. */
 static json_object *trace(struct world *w, const char *query, size_t n)
 {
@@ -171,8 +167,8 @@ static void expect_blame(struct world *w, const char *query, const char *words)
 	json_object *o = trace(w, query, 1);
 
 	assert_false(json_object_get_boolean(json_object_object_get(o, "ok")));
-	if (!strstr(text_of(o, "problem"), words))
-		fail_msg("'%s' lacks '%s'", text_of(o, "problem"), words);
+	if (!strstr(get_text(o, "problem", NULL), words))
+		fail_msg("'%s' lacks '%s'", get_text(o, "problem", NULL), words);
 	json_object_put(o);
 }
 
@@ -185,8 +181,8 @@ static void expect_step(struct world *w, const char *query, const char *severity
 	for (size_t i = 0; i < json_object_array_length(steps); i++) {
 		json_object *s = json_object_array_get_idx(steps, i);
 
-		found |= strcmp(text_of(s, "severity"), severity) == 0 &&
-			 strstr(text_of(s, "text"), words);
+		found |= strcmp(get_text(s, "severity", NULL), severity) == 0 &&
+			 strstr(get_text(s, "text", NULL), words);
 	}
 	if (!found)
 		fail_msg("no step '%s' %s: %s", severity, words, json_object_to_json_string(o));

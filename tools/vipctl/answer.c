@@ -18,13 +18,6 @@ json_object *get(json_object *o, const char *key)
 	return v;
 }
 
-const char *get_text(json_object *o, const char *key, const char *fallback)
-{
-	json_object *v = get(o, key);
-
-	return v ? json_object_get_string(v) : fallback;
-}
-
 const char *get_main_address(json_object *node, const char *fallback)
 {
 	return get_text(node, "address", get_text(node, "address6", fallback));

@@ -14,7 +14,6 @@
 #define STATUS_USAGE 2
 
 json_object *get(json_object *o, const char *key);
-const char *get_text(json_object *o, const char *key, const char *fallback);
 int64_t get_int(json_object *o, const char *key);
 double get_seconds(json_object *o, const char *key);
 bool get_bool(json_object *o, const char *key);

@@ -18,6 +18,7 @@
  *
  * The order begins when all nodes of the pool answer. Then it does not matter which of them the authority asks.
  */
+#include "agent/base/items.h"
 #include "agent/ingress/acme/acme.h"
 
 #include <dirent.h>
@@ -414,11 +415,6 @@ static json_object *get(json_object *o, const char *key, json_type type)
 	return json_object_is_type(value, type) ? value : NULL;
 }
 
-static const char *get_text(json_object *o, const char *key)
-{
-	return str_or(json_object_get_string(get(o, key, json_type_string)), "");
-}
-
 static struct mate *find_mate(const struct acme *a, uint64_t node)
 {
 	for (size_t i = 0; i < a->n_mates; i++)
@@ -480,7 +476,7 @@ static bool lacks(const struct mate *m, const struct site *s)
 /* Whether it says nothing of authorities and renewals. */
 static bool is_old(const struct mate *m)
 {
-	return !*get_text(m->says, "authority");
+	return !*text_at(m->says, "authority");
 }
 
 /* Whether its certificate for this site is as good as one of this node. */
@@ -488,7 +484,7 @@ static bool is_partner(const struct acme *a, const struct site *s, const struct 
 {
 	if (is_old(m))
 		return m->says && !is_outdated(a, s);
-	return strcmp(get_text(m->says, "authority"), a->authority) == 0;
+	return strcmp(text_at(m->says, "authority"), a->authority) == 0;
 }
 
 /* ---- taking and giving ---- */
@@ -535,8 +531,8 @@ static void take_gift(struct acme *a, const struct mate *m, const char *host, js
 		renewal = s->origin.renewal;
 	if (s->validity.until && renewal < s->requested)
 		return;
-	key = open_sealed(a, get_text(get(gift, "keys", json_type_object), a->public_text));
-	text = key ? certificate_join(key, get_text(gift, "chain")) : NULL;
+	key = open_sealed(a, text_at(get(gift, "keys", json_type_object), a->public_text));
+	text = key ? certificate_join(key, text_at(gift, "chain")) : NULL;
 	if (text && !certificate_read(text, host, &v) &&
 		(v.until > s->validity.until || is_outdated(a, s)) &&
 		(is_missing(a, s) ? v.until : validity_due(&v)) > wall()) {
@@ -610,7 +606,7 @@ static void add_keys(const struct acme *a, const struct site *s, json_object *gi
 {
 	for (size_t i = 0; i < a->n_mates; i++)
 		if (owes(a, s, &a->mates[i]))
-			add_key(gift, get_text(a->mates[i].says, "key"), key);
+			add_key(gift, text_at(a->mates[i].says, "key"), key);
 }
 
 static bool is_owed(const struct acme *a, const struct site *s)
@@ -630,7 +626,7 @@ static json_object *make_gift(const struct acme *a, const struct site *s)
 	char *chain = key ? strstr(key, "-----BEGIN CERTIFICATE") : NULL;
 	json_object *gift = json_object_get(get(a->gives, s->host, json_type_object));
 
-	if (!chain || strcmp(get_text(gift, "chain"), chain) != 0) {
+	if (!chain || strcmp(text_at(gift, "chain"), chain) != 0) {
 		json_object_put(gift);
 		gift = NULL;
 	}
@@ -832,8 +828,8 @@ static char *list_challenges(const struct acme *a)
 	if (a->order)
 		fprintf(out, "%s %s\n", a->order, a->thumbprint);
 	for (size_t i = 0; i < a->n_mates; i++) {
-		const char *host = get_text(a->mates[i].says, "orders");
-		const char *thumbprint = get_text(a->mates[i].says, "thumbprint");
+		const char *host = text_at(a->mates[i].says, "orders");
+		const char *thumbprint = text_at(a->mates[i].says, "thumbprint");
 
 		if (find_site(a, host) && is_thumbprint(thumbprint) &&
 			(!a->order || strcmp(host, a->order) != 0))
@@ -854,7 +850,7 @@ static bool is_answered(const struct acme *a)
 	for (size_t i = 0; s && s->pool && i < s->pool->n_nodes; i++) {
 		const struct mate *m = find_mate(a, s->pool->nodes[i]);
 
-		if (m && m->says && !strstr(get_text(m->says, "answers"), line))
+		if (m && m->says && !strstr(text_at(m->says, "answers"), line))
 			return false;
 	}
 	return true;

@@ -3,6 +3,7 @@
 
 #include <json-c/json.h>
 
+#include "agent/base/items.h"
 #include "agent/ingress/acme/certificate.h"
 
 /* Debian's, which has python3-acme; another one may come first in PATH. */
@@ -26,11 +27,6 @@ int order_start(sd_event *loop, const struct config *config, const char *account
 		.argv = argv, .input = order_script, .time_limit = ORDER_MAX};
 
 	return process_new(loop, &options, done, userdata, ret);
-}
-
-static const char *get_text(json_object *o, const char *key)
-{
-	return str_or(json_object_get_string(json_object_object_get(o, key)), "");
 }
 
 /* The authority chooses these words. Caller frees. */
@@ -63,12 +59,12 @@ struct order_result order_read(const struct process_result *process)
 	json_object *o = process->status == 0 ? json_tokener_parse(process->output) : NULL;
 	struct order_result result = {
 		.wait = json_object_get_int64(json_object_object_get(o, "wait")),
-		.scope = xstrdup(get_text(o, "scope"))};
+		.scope = xstrdup(get_text(o, "scope", ""))};
 
-	if (*get_text(o, "key"))
-		result.text = certificate_join(get_text(o, "key"), get_text(o, "chain"));
-	else if (*get_text(o, "error"))
-		result.error = one_line(get_text(o, "error"));
+	if (*get_text(o, "key", ""))
+		result.text = certificate_join(get_text(o, "key", ""), get_text(o, "chain", ""));
+	else if (*get_text(o, "error", ""))
+		result.error = one_line(get_text(o, "error", ""));
 	else
 		result.error = last_line(process->errors);
 	json_object_put(o);

@@ -140,9 +140,9 @@ struct spares *spares_free(struct spares *s)
 	return NULL;
 }
 
-static const char *get_text(struct spares *s, json_object *o, const char *key)
+static const char *copy_text(struct spares *s, json_object *o, const char *key)
 {
-	const char *text = json_object_get_string(json_object_object_get(o, key));
+	const char *text = get_text(o, key, NULL);
 
 	return text ? arena_strdup(s->arena, text) : NULL;
 }
@@ -153,10 +153,10 @@ struct spares *spares_read(const char *text)
 	json_object *list = json_tokener_parse(text);
 
 	FOR_ITEMS (o, list)
-		*ARRAY_ADD(s->list, s->n) = (struct spare){.service = get_text(s, o, "service"),
-			.options = str_or(get_text(s, o, "options"), plain),
-			.address = str_or(get_text(s, o, "address"), "0.0.0.0"),
-			.certificate = get_text(s, o, "certificate"),
+		*ARRAY_ADD(s->list, s->n) = (struct spare){.service = copy_text(s, o, "service"),
+			.options = str_or(copy_text(s, o, "options"), plain),
+			.address = str_or(copy_text(s, o, "address"), "0.0.0.0"),
+			.certificate = copy_text(s, o, "certificate"),
 			.port = json_object_get_int(json_object_object_get(o, "port")),
 			.closed = json_object_get_boolean(json_object_object_get(o, "closed"))};
 	json_object_put(list);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/ingress/pool/report.h"
 
+#include "agent/base/items.h"
 #include "agent/base/prefix.h"
 #include "agent/base/util.h"
 #include "agent/ingress/pool/copies.h"
@@ -134,11 +135,6 @@ bool report_is_near(const struct node_report *r, const struct ip_addr *address)
 	return false;
 }
 
-static const char *get_text(json_object *o, const char *key)
-{
-	return json_object_get_string(json_object_object_get(o, key));
-}
-
 void report_put_uplink(json_object *to, const struct ip_addr *address, enum uplink_state state)
 {
 	json_object *all = json_object_object_get(to, "uplinks");
@@ -154,7 +150,8 @@ enum uplink_state report_uplink(const struct node_report *r, const struct ip_add
 {
 	json_object *all = json_object_object_get(r->json, "uplinks");
 	char text[IP_ADDR_STRLEN];
-	const char *said = address->family ? get_text(all, ip_addr_format(address, text)) : NULL;
+	const char *said =
+		address->family ? get_text(all, ip_addr_format(address, text), NULL) : NULL;
 
 	for (size_t i = 0; i < ARRAY_SIZE(uplink_names); i++)
 		if (str_equal(said, uplink_names[i]))
@@ -171,18 +168,18 @@ struct pool_report pool_report_read(json_object *json)
 			json_object_get_uint64(json_object_object_get(json, "clients_since")),
 		.down = json_object_object_get(json, "down"),
 		.copies = json_object_object_get(json, "copies"),
-		.error = get_text(json, "error"),
-		.certificates = get_text(json, "certificates")};
+		.error = get_text(json, "error", NULL),
+		.certificates = get_text(json, "certificates", NULL)};
 
 	for (size_t i = 0; i < ARRAY_SIZE(state_names); i++)
-		if (strcmp(str_or(get_text(json, "state"), ""), state_names[i]) == 0)
+		if (strcmp(get_text(json, "state", ""), state_names[i]) == 0)
 			p.state = (enum pool_state)i;
-	p.serving = serving_of(p.state, str_or(get_text(json, "rank"), ""));
+	p.serving = serving_of(p.state, get_text(json, "rank", ""));
 	if (p.serving == SERVING_PARTLY)
 		p.state = POOL_STATE_RUNS;
 	if (p.state == POOL_STATE_LEAVES && p.error)
 		p.serving = SERVING_FAILED;
-	(void)ip_addr_parse(str_or(get_text(json, "holds"), ""), &p.holds);
+	(void)ip_addr_parse(get_text(json, "holds", ""), &p.holds);
 	return p;
 }
 
@@ -192,9 +189,9 @@ struct node_report report_read(uint64_t node, json_object *json)
 	return (struct node_report){.node = node,
 		.json = json,
 		.drained = json_object_get_boolean(json_object_object_get(json, "drained")),
-		.role = str_or(get_text(json, "role"), ""),
-		.address = str_or(get_text(json, "address"), ""),
-		.external = str_or(get_text(json, "external"), "")};
+		.role = get_text(json, "role", ""),
+		.address = get_text(json, "address", ""),
+		.external = get_text(json, "external", "")};
 }
 
 void report_done(struct node_report *r)

@@ -2,6 +2,7 @@
 #include "agent/inspect/sites/verdict.h"
 
 #include "agent/base/arena.h"
+#include "agent/base/items.h"
 #include "agent/ingress/acme/certificate.h"
 #include "agent/ingress/instance.h"
 
@@ -51,11 +52,6 @@ static json_object *member(const struct site_node *n, const char *map, const cha
 	return json_object_object_get(json_object_object_get(n->report.json, map), key);
 }
 
-static const char *text_of(json_object *o, const char *key)
-{
-	return json_object_get_string(json_object_object_get(o, key));
-}
-
 /* ---- one node ---- */
 
 /* What is wrong with the operator's file on this node; NULL: nothing. */
@@ -78,7 +74,7 @@ static struct fault check_certificate(
 {
 	json_object *served = member(n, "sites", site->name);
 	int64_t expires = json_object_get_int64(json_object_object_get(served, "expires"));
-	bool is_stand_in = str_equal(text_of(served, "issuer"), CERTIFICATE_SELF_SIGNED);
+	bool is_stand_in = str_equal(get_text(served, "issuer", NULL), CERTIFICATE_SELF_SIGNED);
 	const char *flaw = flaw_of_file(n, site);
 
 	if (expires && expires < in->now && (!is_stand_in || site->certificate)) {
@@ -138,16 +134,16 @@ static struct fault check_target(
 /* With a carrier, some visitors may still arrive: from the same network, or at the last holder of a floating address. */
 static struct fault check_way_in(const struct site_input *in, const struct site_node *n)
 {
-	const char *address_error = text_of(n->report.json, report_address_keys[0].error);
+	const char *address_error = get_text(n->report.json, report_address_keys[0].error, NULL);
 
-	if (text_of(n->report.json, "no_carrier"))
+	if (get_text(n->report.json, "no_carrier", NULL))
 		return (struct fault){VERDICT_DOWN,
 			TEXT(in, "the public interface of %s has no carrier", n->host),
 			"check the cable and the switch"};
 	if (address_error)
 		return (struct fault){VERDICT_DEGRADED,
 			TEXT(in, "%s has its address, but %s", n->host, address_error)};
-	if (text_of(n->report.json, "no_gateway"))
+	if (get_text(n->report.json, "no_gateway", NULL))
 		return (struct fault){VERDICT_DEGRADED,
 			TEXT(in, "the gateway of %s has stopped answering", n->host),
 			"check the router"};
@@ -178,9 +174,10 @@ static bool runs(const struct site_node *n)
 /* `which` is an index of pool_sites.addresses. A pool without that address gets visitors at all its nodes. */
 static bool gets_visitors(const struct site_input *in, const struct site_node *n, size_t which)
 {
-	return runs(n) && (!in->pool->addresses[which].family ||
-				  (!n->is_unattended && text_of(n->report.json,
-								report_address_keys[which].holds)));
+	return runs(n) &&
+	       (!in->pool->addresses[which].family ||
+		       (!n->is_unattended &&
+			       get_text(n->report.json, report_address_keys[which].holds, NULL)));
 }
 
 static bool is_reached_at(const struct site_input *in, size_t which)
@@ -205,9 +202,10 @@ static struct fault lack_of_entrance(
 	char address[IP_ADDR_STRLEN];
 
 	for (const struct site_node *n = in->nodes; n < in->nodes + in->n_nodes; n++) {
-		const char *why = n->is_unattended ? "vipd does not run"
-						   : text_of(n->report.json,
-							     report_address_keys[which].error);
+		const char *why =
+			n->is_unattended
+				? "vipd does not run"
+				: get_text(n->report.json, report_address_keys[which].error, NULL);
 
 		if (!runs(n))
 			continue;

@@ -36,17 +36,12 @@ static void add_instance(json_object *pool, const struct node_report *report, bo
 	json_object_array_add(json_object_object_get(pool, "instances"), copy);
 }
 
-static const char *text_of(json_object *o, const char *key)
-{
-	return str_or(json_object_get_string(json_object_object_get(o, key)), "");
-}
-
 /* Counts the node if it can run the pool. */
 static void count_node(json_object *pool, const struct node_report *report)
 {
 	json_object *n = json_object_object_get(pool, "nodes");
 
-	if (!report->drained && strcmp(text_of(json_object_object_get(pool, "document"), "role"),
+	if (!report->drained && strcmp(get_text(json_object_object_get(pool, "document"), "role", ""),
 					report->role) == 0)
 		json_object_int_inc(n, 1);
 }
@@ -79,7 +74,7 @@ static void add_lost(void *userdata, const char *address, const char *name, uint
 	const struct list *l = userdata;
 
 	FOR_ITEMS (pool, l->pools)
-		if (strcmp(text_of(pool, "name"), name) == 0 &&
+		if (strcmp(get_text(pool, "name", ""), name) == 0 &&
 			(uint64_t)json_object_get_int64(json_object_object_get(pool, "version")) ==
 				version)
 			json_object_array_add(json_object_object_get(pool, "lost"),

@@ -6,24 +6,19 @@
 #include "agent/ingress/pool/report.h"
 #include "agent/inspect/sites/verdict.h"
 
-static const char *text_of(json_object *o, const char *key)
-{
-	return json_object_get_string(json_object_object_get(o, key));
-}
-
 const char *why_instance_host(
 	const struct liveness *l, json_object *instance, char buf[static HOST_STRLEN])
 {
 	struct ip_addr a;
 
-	return ip_addr_parse(str_or(text_of(instance, "address"), ""), &a) == 0
+	return ip_addr_parse(get_text(instance, "address", ""), &a) == 0
 		       ? liveness_name(l, &a, 0, buf)
 		       : "a node";
 }
 
 static const char *fault_of(json_object *instance, const char *kind, const struct pool_question *q)
 {
-	return text_of(json_object_object_get(instance, kind), q->backend);
+	return get_text(json_object_object_get(instance, kind), q->backend, NULL);
 }
 
 static bool is_meant(json_object *instance, const struct ip_addr *node)
@@ -32,7 +27,7 @@ static bool is_meant(json_object *instance, const struct ip_addr *node)
 	struct ip_addr a;
 
 	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
-		if (ip_addr_parse(str_or(text_of(instance, keys[i]), ""), &a) == 0 &&
+		if (ip_addr_parse(get_text(instance, keys[i], ""), &a) == 0 &&
 			ip_addr_equal(&a, node))
 			return true;
 	return false;

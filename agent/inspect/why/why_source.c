@@ -23,16 +23,11 @@ static const char *publisher_text(const struct trace *t, char buf[static IP_ADDR
 	return t->in->publisher.family ? ip_addr_format(&t->in->publisher, buf) : "a master's vipd";
 }
 
-static const char *text_in(json_object *problem, const char *key)
-{
-	return str_or(json_object_get_string(json_object_object_get(problem, key)), "");
-}
-
 const char *why_fix_of(const struct why_input *in, const char *id)
 {
 	for (size_t i = 0; in->problems && i < json_object_array_length(in->problems); i++)
-		if (strcmp(text_in(json_object_array_get_idx(in->problems, i), "id"), id) == 0)
-			return text_in(json_object_array_get_idx(in->problems, i), "fix");
+		if (strcmp(get_text(json_object_array_get_idx(in->problems, i), "id", ""), id) == 0)
+			return get_text(json_object_array_get_idx(in->problems, i), "fix", "");
 	return NULL;
 }
 
@@ -40,8 +35,8 @@ const char *why_fix_of(const struct why_input *in, const char *id)
 void why_check_shortages(struct trace *t)
 {
 	FOR_ITEMS (p, t->in->problems)
-		if (problems_find_kind(text_in(p, "id"))->flags & PROBLEM_HITS_VIPS)
-			why_step(t, SEVERITY_WARNING, text_in(p, "fix"), "%s", text_in(p, "text"));
+		if (problems_find_kind(get_text(p, "id", ""))->flags & PROBLEM_HITS_VIPS)
+			why_step(t, SEVERITY_WARNING, get_text(p, "fix", ""), "%s", get_text(p, "text", ""));
 }
 
 static void check_mesos(struct trace *t)
@@ -95,12 +90,12 @@ static void add_doubts(struct trace *t, bool of_services)
 	size_t n_mistakes = 0;
 
 	FOR_ITEMS (p, t->in->problems) {
-		bool is_mistake = strcmp(text_in(p, "id"), "service-file") == 0;
-		bool matters = !t->object->vip || (strcmp(text_in(p, "object"), "mesos") != 0) == of_services;
+		bool is_mistake = strcmp(get_text(p, "id", ""), "service-file") == 0;
+		bool matters = !t->object->vip || (strcmp(get_text(p, "object", ""), "mesos") != 0) == of_services;
 
 		if (json_object_get_boolean(json_object_object_get(p, "of_source")) && matters &&
 			(!is_mistake || n_mistakes++ < LEFT_OUT_SHOWN))
-			why_step(t, SEVERITY_WARNING, text_in(p, "fix"), "%s", text_in(p, "text"));
+			why_step(t, SEVERITY_WARNING, get_text(p, "fix", ""), "%s", get_text(p, "text", ""));
 	}
 }
 

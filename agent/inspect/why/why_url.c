@@ -190,11 +190,6 @@ static json_object *instances_of(const struct place *p)
 	return json_object_object_get(p->json, "instances");
 }
 
-static const char *text_of(json_object *o, const char *key)
-{
-	return json_object_get_string(json_object_object_get(o, key));
-}
-
 /* The node can have chosen the port. It says so under the name that the frontend has with this port. */
 static bool has_port(const struct place *p, int port)
 {
@@ -219,7 +214,7 @@ static bool is_at(json_object *instance, const char *key, const struct ip_addr *
 	struct ip_addr a;
 
 	return address->family != AF_UNSPEC &&
-	       ip_addr_parse(str_or(text_of(instance, key), ""), &a) == 0 &&
+	       ip_addr_parse(get_text(instance, key, ""), &a) == 0 &&
 	       ip_addr_equal(&a, address);
 }
 
@@ -310,7 +305,7 @@ static bool runs(json_object *instance)
 
 static bool serves(json_object *instance)
 {
-	return runs(instance) && !text_of(instance, "unreachable");
+	return runs(instance) && !get_text(instance, "unreachable", NULL);
 }
 
 static const char *host_of(struct walk *w, json_object *instance)
@@ -321,7 +316,7 @@ static const char *host_of(struct walk *w, json_object *instance)
 static void check_node(struct walk *w, json_object *instance, enum severity otherwise)
 {
 	const char *address = host_of(w, instance),
-		   *error = text_of(instance, "error"), *reachable = text_of(instance, "reachable");
+		   *error = get_text(instance, "error", NULL), *reachable = get_text(instance, "reachable", NULL);
 
 	if (error)
 		step(w, otherwise, NULL, "%s: %s", address, error);
@@ -332,7 +327,7 @@ static void check_node(struct walk *w, json_object *instance, enum severity othe
 		step(w, otherwise,
 			"check that node's load, the network to it, and HAProxy's log: "
 			"journalctl -u vipd-ingress",
-			"%s runs it, but %s", address, text_of(instance, "unreachable"));
+			"%s runs it, but %s", address, get_text(instance, "unreachable", NULL));
 	else
 		step(w, SEVERITY_NOTE, NULL, "%s is about to %s it", address,
 			pool_report_read(instance).state == POOL_STATE_STARTS ? "start" : "end");
@@ -346,17 +341,17 @@ static void check_own_address(struct walk *w, const struct place *p, const char 
 	size_t n_holders = 0;
 
 	FOR_ITEMS (instance, list)
-		n_holders += text_of(instance, keys->holds) != NULL;
+		n_holders += get_text(instance, keys->holds, NULL) != NULL;
 	FOR_ITEMS (instance, list) {
 		const char *node = host_of(w, instance),
-			   *error = text_of(instance, keys->error);
+			   *error = get_text(instance, keys->error, NULL);
 
-		if (text_of(instance, keys->holds) && error)
+		if (get_text(instance, keys->holds, NULL) && error)
 			step(w, otherwise, "read the log on that node: journalctl -u vipd",
 				"%s has the address %s, but %s", node, address, error);
-		else if (text_of(instance, keys->holds) && str_equal(text_of(instance, "silent"), "true"))
+		else if (get_text(instance, keys->holds, NULL) && str_equal(get_text(instance, "silent", NULL), "true"))
 			step(w, SEVERITY_NOTE, NULL, "%s had the address %s before it fell silent", node, address);
-		else if (text_of(instance, keys->holds))
+		else if (get_text(instance, keys->holds, NULL))
 			step(w, SEVERITY_OK, NULL, "%s has the address %s", node, address);
 		else if (error)
 			step(w, n_holders ? SEVERITY_NOTE : otherwise, NULL,
@@ -732,7 +727,7 @@ static void check_own_certificates(struct walk *w, const struct place *p, const 
 			if (is_meant || (!own && *object == '/'))
 				step(w, is_meant ? SEVERITY_ERROR : SEVERITY_WARNING,
 					"put a valid certificate with its key there", "on %s, %s: %s",
-					str_or(text_of(instance, "address"), "a node"), object,
+					get_text(instance, "address", "a node"), object,
 					json_object_get_string(why));
 		}
 	}
@@ -747,7 +742,7 @@ static void check_certificate(struct walk *w, const struct place *p, const struc
 	bool self_signed = false;
 
 	FOR_ITEMS (instance, instances_of(p)) {
-		const char *said = str_or(text_of(instance, "certificates"), "");
+		const char *said = get_text(instance, "certificates", "");
 
 		self_signed |= runs(instance) && json_object_object_get(instance, "no_authority");
 		error = strncmp(said, of_host, strlen(of_host)) == 0 ? said : error;
@@ -829,7 +824,7 @@ static void add_host_addresses(const struct walk *w, json_object *instance, json
 	char text[IP_ADDR_STRLEN];
 	struct ip_addr a;
 
-	if (ip_addr_parse(str_or(text_of(instance, "address"), ""), &a) < 0)
+	if (ip_addr_parse(get_text(instance, "address", ""), &a) < 0)
 		return;
 	put_append(list, ip_addr_format(&a, text));
 	n = w->in->liveness ? liveness_find(w->in->liveness, &a) : NULL;
@@ -852,7 +847,7 @@ static json_object *addresses_of(const struct walk *w, const struct place *p)
 	FOR_ITEMS (instance, instances_of(p)) {
 		struct ip_addr a;
 
-		if (ip_addr_parse(str_or(text_of(instance, "external"), ""), &a) == 0)
+		if (ip_addr_parse(get_text(instance, "external", ""), &a) == 0)
 			put_append(list, ip_addr_format(&a, text));
 		add_host_addresses(w, instance, list);
 	}
@@ -903,8 +898,8 @@ static void expect_certificate(struct walk *w, const struct place *p, json_objec
 
 	if (!json_object_object_get(sites, site))
 		site = arena_printf(w->arena, "*%s", strchrnul(host, '.'));
-	fingerprint = text_of(json_object_object_get(sites, site), "sha256");
-	if (!fingerprint || !runs(instance) || str_equal(text_of(instance, "silent"), "true") ||
+	fingerprint = get_text(json_object_object_get(sites, site), "sha256", NULL);
+	if (!fingerprint || !runs(instance) || str_equal(get_text(instance, "silent", NULL), "true") ||
 		!is_certificate_certain(p, instance))
 		return;
 	put_string(expected, "node", host_of(w, instance));
@@ -912,8 +907,8 @@ static void expect_certificate(struct walk *w, const struct place *p, json_objec
 	put_string(expected, "sha256", fingerprint);
 	add_host_addresses(w, instance, addresses);
 	for (size_t i = 0; i < ARRAY_SIZE(report_address_keys); i++)
-		if (text_of(instance, report_address_keys[i].holds))
-			put_append(addresses, text_of(instance, report_address_keys[i].holds));
+		if (get_text(instance, report_address_keys[i].holds, NULL))
+			put_append(addresses, get_text(instance, report_address_keys[i].holds, NULL));
 	FOR_ITEMS (address, addresses)
 		if (listens_at(p, instance, json_object_get_string(address)))
 			json_object_object_add(to, json_object_get_string(address), json_object_get(expected));
@@ -931,7 +926,7 @@ static json_object *expected_certificates(struct walk *w, const struct place *p,
 /* Whether the URL's visitors arrive at this node. */
 static bool is_visited(json_object *instance, const struct request *r)
 {
-	return is_at(instance, "address", &r->address) || (!r->address.family && text_of(instance, "holds"));
+	return is_at(instance, "address", &r->address) || (!r->address.family && get_text(instance, "holds", NULL));
 }
 
 /* The daemon does not wait for applications. `b` may be NULL. */
@@ -959,7 +954,7 @@ static void propose_request(struct walk *w, const struct place *p, const struct 
 		put_string(w->request, "address", at[0]);
 	else
 		put_string(w->request, "address",
-			anywhere ? text_of(instance, "address") : f->address);
+			anywhere ? get_text(instance, "address", NULL) : f->address);
 	put_int(w->request, "port", r->port);
 	put_bool(w->request, "grpc", speaks_http2(b));
 	if (r->address.family)

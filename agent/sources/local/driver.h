@@ -124,11 +124,6 @@ static inline const char *text_of(json_object *o)
 	return json_object_is_type(o, json_type_string) ? json_object_get_string(o) : "";
 }
 
-static inline const char *text_at(json_object *o, const char *key)
-{
-	return text_of(member(o, key));
-}
-
 static inline bool text_is(json_object *o, const char *key, const char *text)
 {
 	return strcmp(text_at(o, key), text) == 0;

@@ -6,6 +6,7 @@
 #include <sodium.h>
 
 #include "agent/base/credentials.h"
+#include "agent/base/items.h"
 #include "agent/base/util.h"
 
 /* s: how long a signed login is valid. DC/OS warns of more than 600, so the clocks may differ by 300 either way. */
@@ -18,14 +19,6 @@ void login_request_done(struct login_request *request)
 	free(request->body);
 	free(request->url);
 	*request = (struct login_request){0};
-}
-
-/* "" if it is no string. */
-static const char *get_text(json_object *o, const char *key)
-{
-	json_object *value = json_object_object_get(o, key);
-
-	return json_object_is_type(value, json_type_string) ? json_object_get_string(value) : "";
 }
 
 static char *encode(const void *bytes, size_t n)
@@ -92,8 +85,8 @@ static bool is_url(const char *url)
 
 static const char *sign(json_object *account, int64_t now, struct login_request *ret)
 {
-	const char *scheme = get_text(account, "scheme"), *uid = get_text(account, "uid");
-	const char *url = get_text(account, "login_endpoint");
+	const char *scheme = text_at(account, "scheme"), *uid = text_at(account, "uid");
+	const char *url = text_at(account, "login_endpoint");
 	char *body;
 
 	if (*scheme && strcmp(scheme, "RS256") != 0)
@@ -103,7 +96,7 @@ static const char *sign(json_object *account, int64_t now, struct login_request 
 	if (!is_url(url))
 		return "\"login_endpoint\" must be a URL such as "
 		       "https://leader.mesos/acs/api/v1/auth/login";
-	body = make_body(uid, get_text(account, "private_key"), now);
+	body = make_body(uid, text_at(account, "private_key"), now);
 	if (!body)
 		return "\"private_key\" must be a private RSA key, as PEM and without a password";
 	*ret = (struct login_request){xstrdup(url), body};
@@ -141,7 +134,7 @@ static int64_t end_of(const char *token)
 char *service_account_token(const char *answer, int64_t *ret_end)
 {
 	json_object *o = json_tokener_parse(answer);
-	AUTO_FREE char *token = xstrdup(get_text(o, "token"));
+	AUTO_FREE char *token = xstrdup(text_at(o, "token"));
 
 	json_object_put(o);
 	for (const char *c = token; *c; c++)
