@@ -18,15 +18,13 @@ static enum presence presence_of(
 static bool can_run(const struct node_report *report, const struct pool *p)
 {
 	return strcmp(report->role, p->role) == 0 &&
-	       (json_object_object_get(report->json, "selects_vips") || !p->haproxy ||
-		       !pool_selects_vips(p));
+	       (report->selects_vips || !p->haproxy || !pool_selects_vips(p));
 }
 
 static struct candidate describe(const struct liveness *l, const struct overlay_node *node,
 	const struct node_report *report, const struct pool *p)
 {
 	const struct pool_report said = report_pool(report, p->name);
-	json_object *ready = json_object_object_get(report->json, "ready");
 
 	return (struct candidate){.node = node->id,
 		.presence = presence_of(l, node, report),
@@ -38,10 +36,11 @@ static struct candidate describe(const struct liveness *l, const struct overlay_
 		.remote = p->address.family && !report_is_near(report, &p->address),
 		.drained = report->drained,
 		.leaving = node->leaving,
-		.ready = (!ready || json_object_get_boolean(ready)) &&
+		.ready = (!report->has_ready || report->ready) &&
 			 report->incarnation >= node->incarnation,
-		.knows_no_ranks = !ready,
-		.holds_address = p->address.family && ip_addr_equal(&said.holds, &p->address),
+		.knows_no_ranks = !report->has_ready,
+		.holds_address =
+			p->address.family && ip_addr_equal(&said.addresses[0].holds, &p->address),
 		.clients_since_ms = said.clients_since};
 }
 
@@ -86,7 +85,7 @@ struct candidate *candidates_list(
 		copies[n] = report_pool(r, p->name).copies;
 		/* A holder of 0.3.0 or earlier does not know which of two has taken over. */
 		by_lot |= list[n].holds_address && list[n].presence == PRESENCE_UP &&
-			  !json_object_object_get(report_pool(r, p->name).json, "clients_since");
+			  !report_pool(r, p->name).has_clients_since;
 		n++;
 	}
 	for (size_t i = 0; i < n && by_lot; i++)
@@ -133,7 +132,7 @@ static bool report_has_address(const struct node_report *r, const struct ip_addr
 {
 	struct ip_addr a;
 
-	FOR_ITEMS (own, json_object_object_get(r->json, "own"))
+	FOR_ITEMS (own, r->own)
 		if (ip_addr_parse(str_or(json_object_get_string(own), ""), &a) == 0 &&
 			ip_addr_equal(&a, address))
 			return true;
@@ -163,7 +162,7 @@ struct ip_addr *candidates_lost_addresses(const struct liveness *l, const struct
 	for (size_t i = 0; i < reports->n; i++) {
 		if (!can_run(&reports->list[i], p))
 			continue;
-		FOR_ITEMS (own, json_object_object_get(reports->list[i].json, "own"))
+		FOR_ITEMS (own, reports->list[i].own)
 			if (ip_addr_parse(str_or(json_object_get_string(own), ""), &a) == 0 &&
 				!is_reached(l, reports, &a))
 				*ARRAY_ADD(list, n) = a;

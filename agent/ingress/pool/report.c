@@ -18,6 +18,18 @@ static const char *const uplink_names[] = {[UPLINK_UNPROVEN] = "unproven",
 	[UPLINK_UNSTEADY] = "unsteady",
 	[UPLINK_NO_CARRIER] = "no-carrier"};
 
+static const char *const fault_keys[_POOL_FAULT_N] = {[POOL_FAULT_FAILING] = "failing",
+	[POOL_FAULT_DOWN] = "down",
+	[POOL_FAULT_UNCHECKED] = "unchecked",
+	[POOL_FAULT_CLOSED] = "closed",
+	[POOL_FAULT_INCOMPLETE] = "incomplete",
+	[POOL_FAULT_ALL_DOWN] = "all_down",
+	[POOL_FAULT_UNREACHED] = "unreached",
+	[POOL_FAULT_UNFIT] = "unfit",
+	[POOL_FAULT_EXPIRING] = "expiring"};
+
+const char *const pool_address_names[POOL_N_ADDRESSES] = {"address", "address6"};
+
 const struct address_keys report_address_keys[2] = {
 	{"address", "holds", "holds_since", "address_error"},
 	{"address6", "holds6", "holds6_since", "address6_error"}};
@@ -31,16 +43,10 @@ static const struct {
 	[SERVING_HANGS] = {POOL_STATE_FAILED, POOL_RANK_HANGS},
 	[SERVING_FAILED] = {POOL_STATE_FAILED, ""}};
 
-void pool_report_put_state(json_object *to, enum serving serving, bool leaves)
-{
-	enum pool_state state = leaves ? POOL_STATE_LEAVES : servings[serving].state;
+/* ---- reading ---- */
 
-	json_object_object_add(to, "state", json_object_new_string(state_names[state]));
-	if (*servings[serving].rank)
-		json_object_object_add(to, "rank", json_object_new_string(servings[serving].rank));
-}
-
-/* The rank of a later release counts as its state says. */
+/* Returns how well a node serves a pool, given the "state" and "rank" in its report. An unknown rank, as a later release
+ * may send, is ignored. */
 static enum serving serving_of(enum pool_state state, const char *rank)
 {
 	for (enum serving s = SERVING_WHOLE; s <= SERVING_FAILED; s++)
@@ -59,7 +65,8 @@ static void keep_type(json_object *o, const char *key, json_type type)
 		json_object_object_del(o, key);
 }
 
-/* The same for a member that should be an object. In it, only members of this type stay. */
+/* Removes the member `name` if it is neither an object nor null. From an object, removes all values of other types
+ * than `type`. */
 static void keep_map(json_object *parent, const char *name, json_type type)
 {
 	json_object *o;
@@ -84,16 +91,16 @@ static void tidy_instance(json_object *instance)
 	keep_type(instance, "error", json_type_string);
 	keep_type(instance, "certificates", json_type_string);
 	keep_type(instance, "certificate_errors", json_type_object);
-	keep_type(instance, "failing", json_type_array);
+	keep_type(instance, fault_keys[POOL_FAULT_FAILING], json_type_array);
 	keep_map(instance, "ports", json_type_int);
-	keep_map(instance, "closed", json_type_string);
-	keep_map(instance, "unreached", json_type_string);
-	keep_map(instance, "down", json_type_string);
+	keep_map(instance, fault_keys[POOL_FAULT_CLOSED], json_type_string);
+	keep_map(instance, fault_keys[POOL_FAULT_UNREACHED], json_type_string);
+	keep_map(instance, fault_keys[POOL_FAULT_DOWN], json_type_string);
 	keep_type(instance, "sites", json_type_object);
 	keep_type(instance, "clients_since", json_type_int);
 	keep_map(instance, "copies", json_type_string);
-	keep_map(instance, "unfit", json_type_string);
-	keep_map(instance, "unchecked", json_type_string);
+	keep_map(instance, fault_keys[POOL_FAULT_UNFIT], json_type_string);
+	keep_map(instance, fault_keys[POOL_FAULT_UNCHECKED], json_type_string);
 	for (size_t i = 0; i < ARRAY_SIZE(report_address_keys); i++) {
 		keep_type(instance, report_address_keys[i].holds, json_type_string);
 		keep_type(instance, report_address_keys[i].since, json_type_int);
@@ -121,65 +128,99 @@ static void tidy(json_object *report)
 	}
 }
 
-bool report_is_near(const struct node_report *r, const struct ip_addr *address)
+/* Returns a member of an object, or NULL if the member is missing or has another type. */
+static json_object *read_member(json_object *o, const char *key, json_type type)
 {
-	json_object *networks = json_object_object_get(r->json, "networks");
-	struct prefix p;
+	json_object *value = json_object_object_get(o, key);
 
-	for (size_t i = 0; networks && i < json_object_array_length(networks); i++) {
-		const char *text = json_object_get_string(json_object_array_get_idx(networks, i));
-
-		if (text && prefix_parse(text, &p) == 0 && prefix_covers(&p, address))
-			return true;
-	}
-	return false;
+	return json_object_is_type(value, type) ? value : NULL;
 }
 
-void report_put_uplink(json_object *to, const struct ip_addr *address, enum uplink_state state)
+static json_object *read_map(json_object *o, const char *key)
 {
-	json_object *all = json_object_object_get(to, "uplinks");
-	char text[IP_ADDR_STRLEN];
-
-	if (!all)
-		json_object_object_add(to, "uplinks", all = json_object_new_object());
-	json_object_object_add(
-		all, ip_addr_format(address, text), json_object_new_string(uplink_names[state]));
+	return read_member(o, key, json_type_object);
 }
 
-enum uplink_state report_uplink(const struct node_report *r, const struct ip_addr *address)
+static const char *read_text(json_object *o, const char *key)
 {
-	json_object *all = json_object_object_get(r->json, "uplinks");
-	char text[IP_ADDR_STRLEN];
-	const char *said =
-		address->family ? get_text(all, ip_addr_format(address, text), NULL) : NULL;
+	return json_object_get_string(read_member(o, key, json_type_string));
+}
 
-	for (size_t i = 0; i < ARRAY_SIZE(uplink_names); i++)
-		if (str_equal(said, uplink_names[i]))
-			return (enum uplink_state)i;
-	return UPLINK_UNPROVEN;
+static bool read_flag(json_object *o, const char *key)
+{
+	return json_object_get_boolean(read_member(o, key, json_type_boolean));
+}
+
+struct site_certificate site_certificate_read(json_object *json)
+{
+	return (struct site_certificate){.issuer = read_text(json, "issuer"),
+		.expires = json_object_get_int64(read_member(json, "expires", json_type_int)),
+		.sha256 = read_text(json, "sha256")};
+}
+
+static struct pool_faults read_faults(json_object *json)
+{
+	return (struct pool_faults){
+		.failing = read_member(json, fault_keys[POOL_FAULT_FAILING], json_type_array),
+		.down = read_map(json, fault_keys[POOL_FAULT_DOWN]),
+		.unchecked = read_map(json, fault_keys[POOL_FAULT_UNCHECKED]),
+		.closed = read_map(json, fault_keys[POOL_FAULT_CLOSED]),
+		.incomplete = read_flag(json, fault_keys[POOL_FAULT_INCOMPLETE]),
+		.all_down = read_flag(json, fault_keys[POOL_FAULT_ALL_DOWN]),
+		.unreached = read_map(json, fault_keys[POOL_FAULT_UNREACHED]),
+		.unfit = read_map(json, fault_keys[POOL_FAULT_UNFIT]),
+		.expiring = read_map(json, fault_keys[POOL_FAULT_EXPIRING]),
+	};
+}
+
+static struct address_report read_address(json_object *json, const struct address_keys *keys)
+{
+	json_object *since = read_member(json, keys->since, json_type_int);
+	struct address_report a = {.has_since = since != NULL,
+		.since = json_object_get_uint64(since),
+		.error = read_text(json, keys->error)};
+
+	(void)ip_addr_parse(str_or(read_text(json, keys->holds), ""), &a.holds);
+	return a;
 }
 
 struct pool_report pool_report_read(json_object *json)
 {
+	json_object *next = read_member(json, "next", json_type_int);
+	json_object *clients_since = read_member(json, "clients_since", json_type_int);
 	struct pool_report p = {.json = json,
-		.version = (uint64_t)json_object_get_int64(json_object_object_get(json, "version")),
-		.next = json_object_get_uint64(json_object_object_get(json, "next")),
-		.clients_since =
-			json_object_get_uint64(json_object_object_get(json, "clients_since")),
-		.down = json_object_object_get(json, "down"),
-		.copies = json_object_object_get(json, "copies"),
-		.error = get_text(json, "error", NULL),
-		.certificates = get_text(json, "certificates", NULL)};
+		.state_name = read_text(json, "state"),
+		.version = (uint64_t)json_object_get_int64(
+			read_member(json, "version", json_type_int)),
+		.has_next = next != NULL,
+		.next = json_object_get_uint64(next),
+		.error = read_text(json, "error"),
+		.ports = read_map(json, "ports"),
+		.offline = read_flag(json, "offline"),
+		.copies = read_map(json, "copies"),
+		.faults = read_faults(json),
+		.sites = read_map(json, "sites"),
+		.old_processes =
+			json_object_get_uint64(read_member(json, "old_processes", json_type_int)),
+		.no_authority = read_flag(json, "no_authority"),
+		.certificates = read_text(json, "certificates"),
+		.certificate_errors = read_map(json, "certificate_errors"),
+		.no_carrier = read_flag(json, "no_carrier"),
+		.no_gateway = read_flag(json, "no_gateway"),
+		.only_errors = read_map(json, "only_errors"),
+		.has_clients_since = clients_since != NULL,
+		.clients_since = json_object_get_uint64(clients_since)};
 
+	for (size_t i = 0; i < POOL_N_ADDRESSES; i++)
+		p.addresses[i] = read_address(json, &report_address_keys[i]);
 	for (size_t i = 0; i < ARRAY_SIZE(state_names); i++)
-		if (strcmp(get_text(json, "state", ""), state_names[i]) == 0)
+		if (str_equal(p.state_name, state_names[i]))
 			p.state = (enum pool_state)i;
-	p.serving = serving_of(p.state, get_text(json, "rank", ""));
+	p.serving = serving_of(p.state, str_or(read_text(json, "rank"), ""));
 	if (p.serving == SERVING_PARTLY)
 		p.state = POOL_STATE_RUNS;
 	if (p.state == POOL_STATE_LEAVES && p.error)
 		p.serving = SERVING_FAILED;
-	(void)ip_addr_parse(get_text(json, "holds", ""), &p.holds);
 	return p;
 }
 
@@ -188,10 +229,17 @@ struct node_report report_read(uint64_t node, json_object *json)
 	tidy(json);
 	return (struct node_report){.node = node,
 		.json = json,
-		.drained = json_object_get_boolean(json_object_object_get(json, "drained")),
-		.role = get_text(json, "role", ""),
-		.address = get_text(json, "address", ""),
-		.external = get_text(json, "external", "")};
+		.role = str_or(read_text(json, "role"), ""),
+		.address = str_or(read_text(json, "address"), ""),
+		.external = str_or(read_text(json, "external"), ""),
+		.own = read_member(json, "own", json_type_array),
+		.selects_vips = read_flag(json, "selects_vips"),
+		.has_ready = read_member(json, "ready", json_type_boolean) != NULL,
+		.ready = read_flag(json, "ready"),
+		.drained = read_flag(json, "drained"),
+		.networks = read_member(json, "networks", json_type_array),
+		.uplinks = read_map(json, "uplinks"),
+		.pools = read_map(json, "pools")};
 }
 
 void report_done(struct node_report *r)
@@ -200,17 +248,59 @@ void report_done(struct node_report *r)
 	*r = (struct node_report){0};
 }
 
+/* ---- queries ---- */
+
 struct pool_report report_pool(const struct node_report *r, const char *pool)
 {
-	return pool_report_read(
-		r ? json_object_object_get(json_object_object_get(r->json, "pools"), pool) : NULL);
+	return pool_report_read(r ? json_object_object_get(r->pools, pool) : NULL);
+}
+
+bool report_is_near(const struct node_report *r, const struct ip_addr *address)
+{
+	struct prefix p;
+
+	FOR_ITEMS (network, r->networks) {
+		const char *text = json_object_get_string(network);
+
+		if (text && prefix_parse(text, &p) == 0 && prefix_covers(&p, address))
+			return true;
+	}
+	return false;
+}
+
+enum uplink_state report_uplink(const struct node_report *r, const struct ip_addr *address)
+{
+	char text[IP_ADDR_STRLEN];
+	const char *name;
+
+	if (!address->family)
+		return UPLINK_UNPROVEN;
+	name = read_text(r->uplinks, ip_addr_format(address, text));
+	for (size_t i = 0; i < ARRAY_SIZE(uplink_names); i++)
+		if (str_equal(name, uplink_names[i]))
+			return (enum uplink_state)i;
+	return UPLINK_UNPROVEN;
+}
+
+json_object *report_leaving(const struct node_report *r)
+{
+	json_object *names = json_object_new_array();
+
+	if (!r->pools)
+		return names;
+	json_object_object_foreach(r->pools, name, pool)
+	{
+		if (pool_report_read(pool).state == POOL_STATE_LEAVES)
+			json_object_array_add(names, json_object_new_string(name));
+	}
+	return names;
 }
 
 char *pool_report_outage(const struct pool_report *p, const char *node)
 {
-	if (!p->down || p->state != POOL_STATE_RUNS)
+	if (!p->faults.down || p->state != POOL_STATE_RUNS)
 		return NULL;
-	json_object_object_foreach(p->down, name, why)
+	json_object_object_foreach(p->faults.down, name, why)
 	{
 		return xasprintf("%s %s on %s: %s", *name == '/' ? "application" : "backend", name,
 			node, json_object_get_string(why));
@@ -220,7 +310,7 @@ char *pool_report_outage(const struct pool_report *p, const char *node)
 
 const char *pool_report_lack(const struct pool_report *p, const char *file)
 {
-	json_object *unfit = json_object_object_get(p->json, "unfit");
+	json_object *unfit = p->faults.unfit;
 
 	if (!file || !unfit || !copies_lack(p->copies, file))
 		return NULL;
@@ -232,17 +322,224 @@ const char *pool_report_lack(const struct pool_report *p, const char *file)
 	return NULL;
 }
 
-static const char *const fault_keys[] = {"failing", "unreached", "down", "unchecked", "closed"};
+/* ---- collecting faults ---- */
+
+/* The address of one field of a struct pool_faults. Exactly one pointer is set, according to the field's type. */
+struct fault_field {
+	json_object **list, **map;
+	bool *flag;
+};
+
+static struct fault_field field_of(struct pool_faults *f, enum pool_fault kind)
+{
+	const struct fault_field fields[_POOL_FAULT_N] = {
+		[POOL_FAULT_FAILING] = {.list = &f->failing},
+		[POOL_FAULT_DOWN] = {.map = &f->down},
+		[POOL_FAULT_UNCHECKED] = {.map = &f->unchecked},
+		[POOL_FAULT_CLOSED] = {.map = &f->closed},
+		[POOL_FAULT_INCOMPLETE] = {.flag = &f->incomplete},
+		[POOL_FAULT_ALL_DOWN] = {.flag = &f->all_down},
+		[POOL_FAULT_UNREACHED] = {.map = &f->unreached},
+		[POOL_FAULT_UNFIT] = {.map = &f->unfit},
+		[POOL_FAULT_EXPIRING] = {.map = &f->expiring},
+	};
+
+	return fields[kind];
+}
+
+static void record_order(struct pool_faults *f, enum pool_fault kind)
+{
+	for (size_t i = 0; i < f->n_order; i++)
+		if (f->order[i] == kind)
+			return;
+	f->order[f->n_order++] = kind;
+}
+
+bool pool_faults_add(
+	struct pool_faults *f, enum pool_fault kind, const char *name, const char *text, size_t max)
+{
+	const struct fault_field field = field_of(f, kind);
+
+	record_order(f, kind);
+	if (field.map) {
+		if (!*field.map)
+			*field.map = json_object_new_object();
+		if ((size_t)json_object_object_length(*field.map) >= max)
+			return false;
+		json_object_object_add(*field.map, name, json_object_new_string(text));
+	} else if (field.list) {
+		if (!*field.list)
+			*field.list = json_object_new_array();
+		if (length_of(*field.list) >= max)
+			return false;
+		json_object_array_add(*field.list, json_object_new_string(name));
+	} else {
+		*field.flag = true;
+	}
+	return true;
+}
+
+void pool_faults_done(struct pool_faults *f)
+{
+	json_object_put(f->failing);
+	json_object_put(f->down);
+	json_object_put(f->unchecked);
+	json_object_put(f->closed);
+	json_object_put(f->unreached);
+	json_object_put(f->unfit);
+	json_object_put(f->expiring);
+	*f = (struct pool_faults){0};
+}
+
+/* ---- writing ---- */
+
+/* Adds a list or map to an object by reference, unless `value` is NULL. */
+static void write_shared(json_object *to, const char *key, json_object *value)
+{
+	if (value)
+		json_object_object_add(to, key, json_object_get(value));
+}
+
+static void write_text(json_object *to, const char *key, const char *text)
+{
+	if (text)
+		json_object_object_add(to, key, json_object_new_string(text));
+}
+
+static void write_flag(json_object *to, const char *key, bool is_set)
+{
+	if (is_set)
+		json_object_object_add(to, key, json_object_new_boolean(true));
+}
+
+json_object *site_certificate_write(const struct site_certificate *c)
+{
+	json_object *o = json_object_new_object();
+
+	write_text(o, "issuer", c->issuer);
+	json_object_object_add(o, "expires", json_object_new_int64(c->expires));
+	write_text(o, "sha256", c->sha256);
+	return o;
+}
+
+void pool_report_put_state(json_object *to, enum serving serving, bool leaves)
+{
+	enum pool_state state = leaves ? POOL_STATE_LEAVES : servings[serving].state;
+
+	write_text(to, "state", state_names[state]);
+	if (*servings[serving].rank)
+		write_text(to, "rank", servings[serving].rank);
+}
+
+static void write_fault(json_object *to, struct pool_faults *f, enum pool_fault kind)
+{
+	const struct fault_field field = field_of(f, kind);
+
+	if (field.map)
+		write_shared(to, fault_keys[kind], *field.map);
+	else if (field.list)
+		write_shared(to, fault_keys[kind], *field.list);
+	else
+		write_flag(to, fault_keys[kind], *field.flag);
+}
+
+/* Writes the kinds of faults in the order in which they were found, and then any that `f.order` does not list. */
+static void write_faults(json_object *to, struct pool_faults f)
+{
+	for (enum pool_fault kind = 0; kind < _POOL_FAULT_N; kind++)
+		record_order(&f, kind);
+	for (size_t i = 0; i < f.n_order; i++)
+		write_fault(to, &f, f.order[i]);
+}
+
+static void write_address(
+	json_object *to, const struct address_keys *keys, const struct address_report *a)
+{
+	char text[IP_ADDR_STRLEN];
+
+	if (a->holds.family)
+		write_text(to, keys->holds, ip_addr_format(&a->holds, text));
+	if (a->has_since)
+		json_object_object_add(to, keys->since, json_object_new_uint64(a->since));
+	write_text(to, keys->error, a->error);
+}
+
+json_object *pool_report_write(const struct pool_report *p)
+{
+	json_object *o = json_object_new_object();
+
+	pool_report_put_state(o, p->serving, p->state == POOL_STATE_LEAVES);
+	json_object_object_add(o, "version", json_object_new_int64((int64_t)p->version));
+	if (p->has_next)
+		json_object_object_add(o, "next", json_object_new_int64((int64_t)p->next));
+	/* Unlike the other members, "error" and "ports" are sent as null if they have no value. */
+	json_object_object_add(o, "error", p->error ? json_object_new_string(p->error) : NULL);
+	json_object_object_add(o, "ports", json_object_get(p->ports));
+	write_flag(o, "offline", p->offline);
+	write_shared(o, "copies", p->copies);
+	write_faults(o, p->faults);
+	write_shared(o, "sites", p->sites);
+	if (p->old_processes)
+		json_object_object_add(
+			o, "old_processes", json_object_new_uint64(p->old_processes));
+	write_flag(o, "no_authority", p->no_authority);
+	write_text(o, "certificates", p->certificates);
+	write_shared(o, "certificate_errors", p->certificate_errors);
+	for (size_t i = 0; i < POOL_N_ADDRESSES; i++)
+		write_address(o, &report_address_keys[i], &p->addresses[i]);
+	write_flag(o, "no_carrier", p->no_carrier);
+	write_flag(o, "no_gateway", p->no_gateway);
+	write_shared(o, "only_errors", p->only_errors);
+	write_text(o, report_address_keys[0].error, p->hindrance);
+	if (p->has_clients_since)
+		json_object_object_add(
+			o, "clients_since", json_object_new_uint64(p->clients_since));
+	return o;
+}
+
+void report_put_uplink(json_object *to, const struct ip_addr *address, enum uplink_state state)
+{
+	json_object *all = json_object_object_get(to, "uplinks");
+	char text[IP_ADDR_STRLEN];
+
+	if (!all)
+		json_object_object_add(to, "uplinks", all = json_object_new_object());
+	write_text(all, ip_addr_format(address, text), uplink_names[state]);
+}
+
+json_object *report_write(const struct node_report *r)
+{
+	json_object *o = json_object_new_object();
+
+	write_text(o, "role", r->role);
+	write_text(o, "address", r->address);
+	write_text(o, "external", r->external);
+	write_shared(o, "own", r->own);
+	write_flag(o, "selects_vips", r->selects_vips);
+	if (r->has_ready)
+		json_object_object_add(o, "ready", json_object_new_boolean(r->ready));
+	write_flag(o, "drained", r->drained);
+	write_shared(o, "networks", r->networks);
+	write_shared(o, "uplinks", r->uplinks);
+	write_shared(o, "pools", r->pools);
+	return o;
+}
+
+/* ---- shortening ---- */
+
+/* The lists of faults that report_shorten() may remove. */
+static const enum pool_fault long_faults[] = {POOL_FAULT_FAILING, POOL_FAULT_UNREACHED,
+	POOL_FAULT_DOWN, POOL_FAULT_UNCHECKED, POOL_FAULT_CLOSED};
 
 static bool has_faults(json_object *pool)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(fault_keys); i++)
-		if (json_object_object_get(pool, fault_keys[i]))
+	for (size_t i = 0; i < ARRAY_SIZE(long_faults); i++)
+		if (json_object_object_get(pool, fault_keys[long_faults[i]]))
 			return true;
 	return false;
 }
 
-/* The longest report of a pool with faults; NULL: none has any. */
+/* Returns the pool with the longest JSON text among those that have a list of faults, or NULL if none has one. */
 static json_object *find_longest(json_object *pools)
 {
 	json_object *longest = NULL;
@@ -282,23 +579,8 @@ void report_shorten(json_object *json, size_t max)
 	drop_member(json, "sites", max);
 	drop_member(json, "copies", max);
 	while (strlen(json_object_to_json_string(json)) > max && (pool = find_longest(pools))) {
-		for (size_t i = 0; i < ARRAY_SIZE(fault_keys); i++)
-			json_object_object_del(pool, fault_keys[i]);
-		json_object_object_add(pool, "incomplete", json_object_new_boolean(true));
+		for (size_t i = 0; i < ARRAY_SIZE(long_faults); i++)
+			json_object_object_del(pool, fault_keys[long_faults[i]]);
+		write_flag(pool, fault_keys[POOL_FAULT_INCOMPLETE], true);
 	}
-}
-
-json_object *report_leaving(const struct node_report *r)
-{
-	json_object *pools = json_object_object_get(r->json, "pools");
-	json_object *names = json_object_new_array();
-
-	if (!pools)
-		return names;
-	json_object_object_foreach(pools, name, pool)
-	{
-		if (pool_report_read(pool).state == POOL_STATE_LEAVES)
-			json_object_array_add(names, json_object_new_string(name));
-	}
-	return names;
 }

@@ -7,46 +7,10 @@
  *	 "pools": {"NAME": {"state": "runs", "version": 3, "next": 4, "error": null, "ports": {"FRONTEND": 80},
  *	                    "holds": "10.0.0.50", "address_error": "another machine has it: 02:42:0a:00:00:09"}}}
  *
- * "version" is the pool's version in force. "next" is a version that is not in force yet, and "error" says why. The
- * following members of a pool are missing if all is well:
+ * Only report.c spells the keys. All other code uses the structs below, whose fields are named after the keys. A member
+ * that is missing, or has the wrong JSON type, is read as NULL or 0. Flags are sent only if they are true.
  *
- *	"failing"       some of the servers that HAProxy cannot reach from this node: ["10.0.0.5:31000"]
- *	"unreached"     those that seem to work, and have long got no connection, with their hosts: {"10.0.0.5:80": "10.0.0.5"}
- *	"down"          backends and applications without a server that works: {"web": "the name db has no address"}
- *	"unchecked"     the same for those whose first checks have not ended
- *	"incomplete"    true: there are more of these than a report has room for
- *	"closed"        applications whose port HAProxy cannot open: {"/my/app:0": "port 10000 (user root has it)"}
- *	"certificates"  which host has no new certificate, and why
- *	"certificate_errors"  the same for up to 10 hosts: {"example.com": "WHY"}
- *	"unfit"         certificates of the operator's that clients would refuse: {"/etc/vipd/secrets/shop.pem": "WHY"}
- *	"expiring"      the same for those that they will soon refuse
- *	"all_down"      true: some backend is "down", and no other has a server that works
- *	"only_errors"   backends whose servers are up, and whose requests all get a 5xx: {"NAME": true}
- *	"no_carrier"    true: the interface of the pool's address has none; without an address, the node's public one
- *	"no_gateway"    true: the gateway on the interface of the pool's address has stopped answering
- *	"old_processes" how many of HAProxy's processes from before a reload still have connections
- *	"no_authority"  true: the node orders no certificates, so $AUTOCERT is self-signed
- *
- * "sites" has the certificate of each host name with TLS: {"example.com": {"issuer": "NAME", "expires": SECONDS SINCE 1970}}; null:
- * it is not known. Releases up to 0.5.0 do not say it. Those after 0.7.0 add its fingerprint as "sha256".
- *
- * "copies" says which of the operator's certificate files the node can use (copies.h). Releases up to 0.7.0 do not say it.
- *
- * "selects_vips": true, beside "role", says that the node can run a pool whose services name VIPs.
- * "own" has the addresses of the host itself, without those of pools. Releases up to 0.4.0 do not say it.
- * "drained": true, beside "role", says that an operator has drained the whole node.
- * "ready", beside "role", says whether it has heard the others, and its HAProxy is not late. Releases up to 0.5.0 do not say it, and
- * know no ranks (rules.h). For their sake two ranks have the state "failed", with "rank": "lacks-port" or "hangs".
- * A node that is offline has the rank "hangs", which 0.6.0 knows, and "offline": true.
- * "uplinks", beside "role", has the state of the interface for each pool's address: {"10.0.0.50": "answers"}, or "unproven",
- * "silent", "unsteady" or "no-carrier". Releases up to 0.6.0 do not say it.
- *
- * "holds" is the pool's own address, if this node has it. "address_error" says why the node lacks an address that it
- * should have, why its address_command fails or is held back, or that its uplink fails. A node with that command has
- * "0.0.0.0/0" and "::/0" among its "networks". "holds_since" is when the node first announced the address, in ms since
- * 1970, or 0 before that.
- * "holds6", "holds6_since" and "address6_error" are the same for the pool's `address6`.
- * "clients_since" is when the first client came to either address. Releases up to 0.3.0 say none of these times.
+ * A field of type json_object is a list, or a map whose keys are data, such as the names of backends.
  */
 #include <json-c/json.h>
 
@@ -80,24 +44,129 @@ enum pool_state {
 /* Adds the member "state" to a pool's report, and "rank" if the state needs one. */
 void pool_report_put_state(json_object *to, enum serving serving, bool leaves);
 
-/* What one node reports about one pool. A string is NULL if the report lacks that member. */
+/* Each constant stands for the field of struct pool_faults with the same name. */
+enum pool_fault {
+	POOL_FAULT_FAILING,
+	POOL_FAULT_DOWN,
+	POOL_FAULT_UNCHECKED,
+	POOL_FAULT_CLOSED,
+	POOL_FAULT_INCOMPLETE,
+	POOL_FAULT_ALL_DOWN,
+	POOL_FAULT_UNREACHED,
+	POOL_FAULT_UNFIT,
+	POOL_FAULT_EXPIRING,
+	_POOL_FAULT_N,
+};
+
+/* What is wrong with a pool's servers and certificate files on one node. All fields are zero if all is well. */
+struct pool_faults {
+	/* Some of the servers that HAProxy cannot reach from the node: ["10.0.0.5:31000"]. */
+	json_object *failing;
+	/* Backends and applications without a server that works: {"web": "the name db has no address"}. */
+	json_object *down;
+	/* Backends and applications whose first checks have not ended: {"web": "WHY"}. */
+	json_object *unchecked;
+	/* Applications whose port HAProxy cannot open: {"/my/app:0": "port 10000 (user root has it)"}. */
+	json_object *closed;
+	bool incomplete; /* There are more faults than a report has room for. */
+	bool all_down;   /* Some backend is down, and no other has a server that works. */
+	/* Servers that seem to work, but have long got no connection, with their hosts: {"10.0.0.5:80": "10.0.0.5"}. */
+	json_object *unreached;
+	/* The operator's certificates that clients would refuse, by file or host name:
+	 * {"/etc/vipd/secrets/shop.pem": "WHY"}. */
+	json_object *unfit;
+	/* The operator's certificates that clients will soon refuse, in the format of `unfit`. */
+	json_object *expiring;
+	/* The kinds in the order in which pool_faults_add() first got them. The JSON has them in this order. */
+	enum pool_fault order[_POOL_FAULT_N];
+	size_t n_order;
+};
+/* Records a fault, and copies the strings. A map needs `name` and `text`, the list `failing` only `name`, and a flag
+ * neither. Returns false, and records nothing, if the map or list has `max` entries already. */
+bool pool_faults_add(struct pool_faults *f, enum pool_fault kind, const char *name,
+	const char *text, size_t max);
+/* Frees what pool_faults_add() has recorded. Do not call it for the faults in a struct pool_report. */
+void pool_faults_done(struct pool_faults *f);
+
+/* The certificate with which a node serves one host name. */
+struct site_certificate {
+	const char *issuer;
+	int64_t expires;    /* The time is in seconds since 1970. */
+	const char *sha256; /* Releases up to 0.7.0 do not send this fingerprint. */
+};
+/* Reads a value of the map pool_report.sites. `json` may be NULL, and must outlive the result. */
+struct site_certificate site_certificate_read(json_object *json);
+/* Returns a value for the map pool_report.sites. The caller releases it. */
+json_object *site_certificate_write(const struct site_certificate *c);
+
+/* A pool can have two addresses of its own. These are their keys in the pool's document: "address" and "address6". */
+#define POOL_N_ADDRESSES 2
+extern const char *const pool_address_names[POOL_N_ADDRESSES];
+
+/* What a node reports about one of a pool's own addresses. The keys are "holds", "holds_since" and "address_error" for
+ * the first address, and "holds6", "holds6_since" and "address6_error" for the second. */
+struct address_report {
+	/* The address if the node has it. Otherwise the family is AF_UNSPEC. */
+	struct ip_addr holds;
+	/* When the node first announced the address, in ms since 1970, or 0 before that. Releases up to 0.3.0 do not
+	 * send it. */
+	bool has_since;
+	uint64_t since;
+	/* Why the node lacks an address that it should have, why its address_command fails or is held back, or that its
+	 * uplink fails. */
+	const char *error;
+};
+
+/* What one node reports about one pool. The struct owns nothing. */
 struct pool_report {
-	/* The pool's JSON object, which owns the strings and also has the members that this release does not know. It
-	 * is NULL if the node does not have the pool. */
+	/* The object that was read, which also has the members that this release does not know. To pass a report on,
+	 * copy this object. It is NULL if the node does not have the pool. */
 	json_object *json;
-	/* A pool that only lacks a port has POOL_STATE_RUNS here, although its JSON says "failed". */
+	/* Releases up to 0.5.0 know no ranks (rules.h). For their sake SERVING_PARTLY and SERVING_HANGS are sent as the
+	 * "state" "failed", with the "rank" "lacks-port" or "hangs". A pool that only lacks a port has POOL_STATE_RUNS
+	 * here all the same. */
 	enum pool_state state;
 	enum serving serving;
-	uint64_t version, next;
-	const char *error, *certificates;
-	json_object *down;   /* The backends without a working server; NULL if there are none. */
-	json_object *copies; /* The states of copies.h; NULL if the node does not report them. */
-	/* The pool's address if the node has it. Otherwise the family is AF_UNSPEC. */
-	struct ip_addr holds;
+	const char *state_name; /* The "state" as it was sent, to show to people. */
+	uint64_t version;       /* The pool's version in force. */
+	/* `next` is a version that is not in force yet, and `error` says why. */
+	bool has_next;
+	uint64_t next;
+	const char *error;
+	json_object *ports; /* The port of each frontend: {"FRONTEND": 80}. */
+	/* Visitors cannot reach the node at the pool's address. Such a node has the rank "hangs", which 0.6.0 knows. */
+	bool offline;
+	/* Which of the operator's certificate files the node can use (copies.h). Releases up to 0.7.0 do not send it. */
+	json_object *copies;
+	struct pool_faults faults;
+	/* The certificate of each host name with TLS, for site_certificate_read(); null if it is not known. Releases up
+	 * to 0.5.0 do not send the map. */
+	json_object *sites;
+	/* How many of HAProxy's processes from before a reload still have connections. */
+	uint64_t old_processes;
+	bool no_authority; /* The node orders no certificates, so $AUTOCERT is self-signed. */
+	const char *certificates; /* One host that gets no new certificate: "example.com: WHY". */
+	/* Up to 10 hosts that get no new certificate: {"example.com": "WHY"}. */
+	json_object *certificate_errors;
+	struct address_report addresses[POOL_N_ADDRESSES];
+	/* The interface of the pool's address has no carrier. Without an address, the node's public interface counts. */
+	bool no_carrier;
+	/* The gateway on the interface of the pool's address has stopped answering. */
+	bool no_gateway;
+	/* Backends whose servers are up, and whose requests all get a 5xx: {"NAME": true}. */
+	json_object *only_errors;
+	/* Why the node should not have the pool's address. It is sent in place of addresses[0].error, and read as that. */
+	const char *hindrance;
+	/* When the first client came to either address, in ms since 1970. Releases up to 0.3.0 do not send it. */
+	bool has_clients_since;
 	uint64_t clients_since;
 };
-/* Reads one pool's object of a report. `json` may be NULL, and must outlive the result. */
+/* Reads one pool's object of a report, or an instance in the answer to GET /v1/pools. `json` may be NULL, and must
+ * outlive the result. */
 struct pool_report pool_report_read(json_object *json);
+/* Returns one pool's object for a report, which shares the lists and maps of `p`. The state that is sent follows from
+ * `serving`, unless `state` is POOL_STATE_LEAVES. The caller releases the object. */
+json_object *pool_report_write(const struct pool_report *p);
 /* Returns a message like "backend web on 10.0.0.1: WHY" for the first backend that is down. Returns NULL if none is, or
  * if the pool does not run. Caller frees. */
 char *pool_report_outage(const struct pool_report *p, const char *node);
@@ -106,11 +175,24 @@ char *pool_report_outage(const struct pool_report *p, const char *node);
  * `file` is NULL. */
 const char *pool_report_lack(const struct pool_report *p, const char *file);
 
+/* What one node reports about itself and all its pools. */
 struct node_report {
 	uint64_t node;
-	json_object *json;                     /* The whole report, which owns the strings below. */
+	json_object *json; /* The report that was read, which owns the fields below. */
 	const char *role, *address, *external; /* Each string is empty if the report lacks it. */
-	bool drained;
+	/* The addresses of the host itself, without those of pools: ["10.0.0.11"]. Releases up to 0.4.0 do not send them. */
+	json_object *own;
+	bool selects_vips; /* The node can run a pool whose services name VIPs. */
+	/* The node is ready if it has heard the others, and its HAProxy is not late. Releases after 0.5.0 send "ready"
+	 * even if it is false; older ones never do. */
+	bool has_ready, ready;
+	bool drained; /* An operator has drained the whole node. */
+	/* The node's networks: ["10.0.0.0/24"]. A node with an address_command adds "0.0.0.0/0" and "::/0". */
+	json_object *networks;
+	/* The state of the interface for each pool's address: {"10.0.0.50": "answers"}, or "unproven", "silent",
+	 * "unsteady" or "no-carrier". Releases up to 0.6.0 do not send it. */
+	json_object *uplinks;
+	json_object *pools; /* Each pool's object by its name, for pool_report_read(). */
 	/* The incarnation of the vipd that sent the report, a number that grows with each start. It is 0 in this node's
 	 * own report. */
 	uint64_t incarnation;
@@ -120,6 +202,8 @@ struct node_report {
  * type are removed. */
 struct node_report report_read(uint64_t node, json_object *json);
 void report_done(struct node_report *r);
+/* Returns a node's report as JSON, which shares the lists and maps of `r`. The caller releases the object. */
+json_object *report_write(const struct node_report *r);
 /* Shortens a report to at most `max` bytes of text. It removes "sites" and "copies" first, and then the lists of faults,
  * beginning with the pool whose report is longest. */
 void report_shorten(json_object *json, size_t max);
