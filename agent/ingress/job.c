@@ -11,6 +11,7 @@
 #include "agent/ingress/haproxy/faults.h"
 #include "agent/ingress/haproxy/folder.h"
 #include "agent/ingress/haproxy/named_files.h"
+#include "agent/ingress/haproxy/naming.h"
 #include "agent/ingress/haproxy/own_certificates.h"
 #include "agent/ingress/haproxy/reloads.h"
 #include "agent/ingress/haproxy/runtime.h"
@@ -94,9 +95,10 @@ static char *check_next(const struct job *j, const struct instance *own, const s
 static char *check_in_force(const struct job *j, const struct pool *p)
 {
 	AUTO_FREE char *error = folder_check_pool(&j->settings, p);
-	AUTO_FREE char *file = xasprintf("/pool-%s.cfg:", p->name);
 
-	return error && strstr(error, file) ? STEAL(error) : haproxy_check_ports(&j->settings, p);
+	if (error && naming_error_cites_pool(error, p->name))
+		return STEAL(error);
+	return haproxy_check_ports(&j->settings, p);
 }
 
 /* HAProxy cannot, or must not, start with this pool any more. It is as one that never ran here, so that another node runs it. */
@@ -209,12 +211,9 @@ static void blame(struct job *j, struct instance *i)
 /* The pool whose file HAProxy names; NULL: none. */
 static struct instance *find_named(const struct job *j)
 {
-	for (struct instance *i = j->instances; i < j->instances + j->n; i++) {
-		AUTO_FREE char *file = xasprintf("/pool-%s.cfg:", i->name);
-
-		if ((i->text || is_tried(i)) && strstr(j->report.error, file))
+	for (struct instance *i = j->instances; i < j->instances + j->n; i++)
+		if ((i->text || is_tried(i)) && naming_error_cites_pool(j->report.error, i->name))
 			return i;
-	}
 	return NULL;
 }
 

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "agent/ingress/haproxy/folder.h"
+#include "agent/ingress/haproxy/naming.h"
 #include "agent/ingress/haproxy/served.h"
 #include "agent/ingress/haproxy/spares.h"
 
@@ -300,6 +301,66 @@ static void test_an_application_is_read_back_and_kept(void **state)
 	pool_free(p);
 }
 
+static void assert_file_has(
+	const struct haproxy_settings *settings, const struct pool *p, const char *expected)
+{
+	struct slots *served = served_read(settings, p, NULL);
+
+	assert_servers(slots_find(served, GROUP), expected);
+	slots_free(served);
+}
+
+static void test_written_servers_are_read_back_and_corrected(void **state)
+{
+	/* Earlier releases wrote this form. The last server comes from an operator's raw line. */
+	static const char earlier[] = "\nbackend 'lb.web' from http\n\tbalance 'leastconn'\n"
+				      "\tserver service1-1 0.0.0.0:1 disabled check\n"
+				      "\tserver service1-2 10.0.0.2:80 check\n"
+				      "\tserver service1-spare 10.0.0.3:80\n";
+	char folder[] = "/tmp/vipd-leftovers-XXXXXX";
+	struct haproxy_settings settings = haproxy_settings_default;
+	struct pool *p = pool_with(VIP);
+	struct slots *before = slots_of(GROUP, "1011", NULL),
+		     *after = slots_of(GROUP, "0.1.", NULL);
+	AUTO_FREE char *config = NULL;
+
+	settings.folder = mkdtemp(folder);
+	spares_free(write_files(&settings, p, before));
+	assert_file_has(&settings, p, "1.11");
+
+	after->groups[0].primary = true;
+	served_drop_former(folder, "lb", after);
+	assert_file_has(&settings, p, "..1.");
+
+	config = xasprintf("%s/config", folder);
+	assert_int_equal(folder_write(config, "pool-lb.cfg", earlier), 0);
+	assert_file_has(&settings, p, ".1..");
+	remove_files(folder);
+	slots_free(before);
+	slots_free(after);
+	pool_free(p);
+}
+
+static void test_names_are_parsed_as_they_are_made(void **state)
+{
+	AUTO_FREE char *backend = naming_app(16), *group = naming_app_group("lb", 16);
+	unsigned long number = 0;
+	AUTO_FREE char *parsed = naming_group_of_server("lb.app:17", "service1-3", &number);
+
+	assert_string_equal(backend, "app:17");
+	assert_int_equal(naming_app_index(backend), 16);
+	assert_int_equal(naming_app_index("lb.app:17"), 16);
+	assert_int_equal(naming_app_index("lb.app:0"), SIZE_MAX);
+	assert_int_equal(naming_app_index("lb.webapp:17"), SIZE_MAX);
+	assert_string_equal(parsed, group);
+	assert_int_equal(number, 3);
+	assert_null(naming_group_of_server("lb.web", "address1", &number));
+	assert_true(naming_is_app_group(group));
+	assert_false(naming_is_app_group(GROUP));
+	assert_true(naming_error_cites_pool("parsing [/x/pool-lb.cfg:7]", "lb"));
+	assert_false(naming_error_cites_pool("parsing [/x/pool-pool-lb.cfg:7]", "lb"));
+}
+
 /* Mesos may be silent for hours. */
 static void test_each_source_speaks_for_its_own(void **state)
 {
@@ -333,6 +394,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_small_host_gets_a_small_table_of_files),
+		cmocka_unit_test(test_written_servers_are_read_back_and_corrected),
+		cmocka_unit_test(test_names_are_parsed_as_they_are_made),
 		TEST(test_a_memory_adds_and_never_removes),
 		TEST(test_the_table_decides_once_it_has_spoken),
 		TEST(test_a_server_follows_its_host),

@@ -3,6 +3,7 @@
 
 #include "agent/base/util.h"
 #include "agent/ingress/haproxy/haproxy.h"
+#include "agent/ingress/haproxy/naming.h"
 #include "agent/ingress/haproxy/spares.h"
 #include "agent/readiness/ports/port_owner.h"
 
@@ -146,7 +147,7 @@ static bool look_at_application(json_object *faults, const struct pool *p,
 	const struct spare_place *a, const struct slots *have)
 {
 	const char *name = str_or(strchr(a->service, '/'), a->service);
-	AUTO_FREE char *group = xasprintf("%s.app:%zu/service1", p->name, a->number);
+	AUTO_FREE char *group = naming_app_group(p->name, a->number - 1);
 	struct tally t = {0};
 
 	if (!a->spare)

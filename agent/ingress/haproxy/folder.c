@@ -19,6 +19,7 @@
 #include "agent/base/util.h"
 #include "agent/ingress/haproxy/confine.h"
 #include "agent/ingress/haproxy/dispatch.h"
+#include "agent/ingress/haproxy/naming.h"
 
 /* HAProxy takes a socket's path of up to 97 bytes. */
 #define HOPS_PATH_MAX 80
@@ -248,7 +249,7 @@ static int write_alone(const struct haproxy_settings *settings, const struct poo
 	AUTO_FREE char *global = haproxy_config_global(settings, NULL);
 	AUTO_FREE char *shared = haproxy_config_shared(settings, &pool, 1);
 	AUTO_FREE char *own = haproxy_config_pool(settings, pool, NULL);
-	AUTO_FREE char *name = xasprintf("pool-%s.cfg", pool->name);
+	AUTO_FREE char *name = naming_file(pool->name, POOL_FILE_CONFIG);
 	int r = folder_write(settings->folder, "global.cfg", global);
 
 	if (r == 0)

@@ -29,6 +29,7 @@
 #include "agent/ingress/haproxy/dispatch.h"
 #include "agent/ingress/haproxy/folder.h"
 #include "agent/ingress/haproxy/map.h"
+#include "agent/ingress/haproxy/naming.h"
 #include "agent/ingress/haproxy/own_certificates.h"
 #include "agent/ingress/haproxy/reloads.h"
 #include "agent/ingress/haproxy/returns.h"
@@ -117,7 +118,7 @@ static bool runs_structure(const struct haproxy_settings *settings, const char *
 
 static int write_spares(const struct pool *pool, const struct spares *spares, const char *folder)
 {
-	AUTO_FREE char *name = xasprintf("pool-%s.apps", pool->name);
+	AUTO_FREE char *name = naming_file(pool->name, POOL_FILE_SPARES);
 	AUTO_FREE char *text = spares_write(spares);
 
 	return folder_write(folder, name, text);
@@ -128,8 +129,8 @@ static int write_pool(const struct haproxy_settings *settings, const struct pool
 	const struct slots *slots, const char *folder)
 {
 	AUTO_FREE char *text = haproxy_config_pool(settings, pool, slots);
-	AUTO_FREE char *name = xasprintf("pool-%s.cfg", pool->name);
-	AUTO_FREE char *document = xasprintf("pool-%s.json", pool->name);
+	AUTO_FREE char *name = naming_file(pool->name, POOL_FILE_CONFIG);
+	AUTO_FREE char *document = naming_file(pool->name, POOL_FILE_DOCUMENT);
 	int r = folder_write(folder, document, pool_to_json(pool));
 
 	return r < 0 ? r : folder_write(folder, name, text);
@@ -476,7 +477,7 @@ struct expanded {
 
 struct spares *haproxy_read_spares(const char *folder, const char *pool)
 {
-	AUTO_FREE char *path = xasprintf("%s/config/pool-%s.apps", folder, pool);
+	AUTO_FREE char *path = naming_path(folder, pool, POOL_FILE_SPARES);
 	AUTO_FREE char *text = file_content(path);
 
 	return text ? spares_read(text) : spares_new();
@@ -1017,7 +1018,7 @@ static void cut(const struct haproxy_settings *settings, const struct haproxy_wi
 		return;
 	/* There such a backend may be another application's, whose servers are no former primaries. */
 	for (size_t i = 0; i < tasks->n; i++)
-		tasks->groups[i].primary &= !strstr(tasks->groups[i].name, ".app:");
+		tasks->groups[i].primary &= !naming_is_app_group(tasks->groups[i].name);
 	free(STEAL(m->cuts));
 	if (cuts_in_old_processes(settings->master, tasks, &wish->tasks->dead))
 		m->cuts = STEAL(description);

@@ -9,6 +9,7 @@
 #include "agent/base/util.h"
 #include "agent/config.h"
 #include "agent/ingress/haproxy/dispatch.h"
+#include "agent/ingress/haproxy/naming.h"
 #include "agent/ingress/haproxy/streams.h"
 #include "agent/ingress/haproxy/syntax.h"
 #include "agent/ingress/pool/raw.h"
@@ -670,7 +671,7 @@ static void put_custom_check(FILE *out, const struct pool_custom_check *c)
 char *haproxy_group_name(
 	const struct pool *pool, const struct pool_backend *backend, size_t service)
 {
-	return xasprintf("%s.%s/service%zu", pool->name, backend->name, service + 1);
+	return naming_group(pool->name, backend->name, service);
 }
 
 /* A backend of protocol TLS gets the client's bytes as they are, unless a frontend has ended the client's TLS. */
@@ -708,17 +709,6 @@ static void put_server_options(FILE *out, const char *tls, const struct pool_end
 	fputc('\n', out);
 }
 
-static void put_slot(FILE *out, size_t service, size_t number, const struct slot *slot)
-{
-	char endpoint[ENDPOINT_STRLEN];
-
-	fprintf(out, "\tserver service%zu-%zu ", service + 1, number + 1);
-	if (slot && slot->state == SLOT_READY)
-		fputs(endpoint_format(&slot->address, slot->port, endpoint), out);
-	else
-		fputs("0.0.0.0:1 disabled", out); /* a port, lest HAProxy takes the frontend's */
-}
-
 static void put_service(FILE *out, const struct pool *p, const struct pool_backend *b, size_t i,
 	const struct slots *slots, const char *tls)
 {
@@ -727,7 +717,7 @@ static void put_service(FILE *out, const struct pool *p, const struct pool_backe
 	const struct slot_group *g = slots ? slots_find(slots, name) : NULL;
 
 	for (size_t k = 0; k < (g ? g->n : SLOTS_MIN); k++) {
-		put_slot(out, i, k, g ? &g->slots[k] : NULL);
+		naming_put_slot(out, i, k, g ? &g->slots[k] : NULL);
 		put_server_options(out, tls, e);
 	}
 }
@@ -772,8 +762,8 @@ static void put_backend(FILE *out, const struct haproxy_settings *settings, cons
 
 	if (b->auth)
 		put_users(out, p, b);
-	fprintf(out, "\nbackend '%s.%s' from %s\n\tbalance", p->name, b->name,
-		defaults_of(p, b->protocol));
+	naming_put_backend(out, p->name, b->name, defaults_of(p, b->protocol));
+	fputs("\tbalance", out);
 	/* `random` takes the less busy of two servers. With `leastconn`, an idle canary would always win. */
 	put_words(out, b->is_exposed ? "random" : b->balance);
 	fputc('\n', out);

@@ -9,46 +9,36 @@
 #include "agent/ingress/haproxy/folder.h"
 #include "agent/ingress/haproxy/haproxy.h"
 #include "agent/ingress/haproxy/map.h"
+#include "agent/ingress/haproxy/naming.h"
 #include "agent/ingress/haproxy/spares.h"
 #include "agent/ingress/labels/wish.h"
 
 /* ---- servers ---- */
 
-/* The address of a slot without a task. No other is shorter. */
-#define NOBODY "0.0.0.0:1"
-
 /* `endpoint` is the place of the slot's address in the text. */
 typedef void server_fn(void *userdata, const char *group, const struct slot *slot, char *endpoint);
 
-/* As put_backend() and put_slot() of haproxy_config.c write them. `text` may be NULL. */
+/* Calls `fn` for each server with a task in `text`, which is a pool's configuration file or NULL. */
 static void each_server(char *text, server_fn *fn, void *userdata)
 {
 	AUTO_FREE char *copy = text ? xstrdup(text) : NULL, *backend = NULL;
-	char *rest = copy, *line, service[16], endpoint[64];
-	int at;
+	char *rest = copy, *line;
 
 	while ((line = strsep(&rest, "\n"))) {
-		struct slot slot = {.state = SLOT_READY};
+		char *next_backend = naming_read_backend(line);
 
-		if (strncmp(line, "backend '", strlen("backend '")) == 0) {
-			line += strlen("backend '");
+		if (next_backend) {
 			free(backend);
-			backend = xstrndup(line, strcspn(line, "'"));
-		} else if (backend &&
-			   sscanf(line, " server service%15[0-9]-%*[0-9] %n%63s", service, &at,
-				   endpoint) == 2 &&
-			   strcmp(endpoint, NOBODY) != 0 &&
-			   endpoint_parse(endpoint, &slot.address, &slot.port) == 0) {
-			AUTO_FREE char *name = xasprintf("%s/service%s", backend, service);
+			backend = next_backend;
+		} else if (backend) {
+			struct slot slot;
+			size_t offset;
+			AUTO_FREE char *group = naming_read_slot(line, backend, &slot, &offset);
 
-			fn(userdata, name, &slot, text + (line - copy) + at);
+			if (group)
+				fn(userdata, group, &slot, text + (line - copy) + offset);
 		}
 	}
-}
-
-static char *path_of(const char *folder, const char *pool)
-{
-	return xasprintf("%s/config/pool-%s.cfg", folder, pool);
 }
 
 static void add_server(void *slots, const char *group, const struct slot *slot, char *endpoint)
@@ -58,7 +48,8 @@ static void add_server(void *slots, const char *group, const struct slot *slot, 
 
 static struct slots *read_file(const char *folder, const char *pool)
 {
-	AUTO_FREE char *path = path_of(folder, pool), *text = file_content(path);
+	AUTO_FREE char *path = naming_path(folder, pool, POOL_FILE_CONFIG),
+		       *text = file_content(path);
 	struct slots *s = slots_new();
 
 	each_server(text, add_server, s);
@@ -79,14 +70,15 @@ static void blank_former(void *userdata, const char *group, const struct slot *s
 	if (!g || !g->primary || (task && task->state == SLOT_READY))
 		return;
 	memset(endpoint, ' ', strcspn(endpoint, " \n"));
-	memcpy(endpoint, NOBODY, sizeof(NOBODY) - 1);
+	memcpy(endpoint, NAMING_NO_ENDPOINT, sizeof(NAMING_NO_ENDPOINT) - 1);
 	c->is_needed = true;
 }
 
 /* The text keeps its length. Without the file HAProxy does not start, and another node takes over. */
 void served_drop_former(const char *folder, const char *pool, const struct slots *tasks)
 {
-	AUTO_FREE char *path = path_of(folder, pool), *text = file_content(path);
+	AUTO_FREE char *path = naming_path(folder, pool, POOL_FILE_CONFIG),
+		       *text = file_content(path);
 	struct correction c = {tasks};
 
 	each_server(text, blank_former, &c);
@@ -146,10 +138,9 @@ struct map_reading {
 /* "lb.app:17" has 16. SIZE_MAX: the value is no such backend. */
 static size_t place_of(const struct map_reading *m, const char *value)
 {
-	const char *app = strstr(value, ".app:");
-	size_t number = app ? strtoul(app + strlen(".app:"), NULL, 10) : 0;
+	size_t place = naming_app_index(value);
 
-	return number && number <= m->n_places ? number - 1 : SIZE_MAX;
+	return place < m->n_places ? place : SIZE_MAX;
 }
 
 static void add_route(struct map_reading *m, size_t place, const char *route)
@@ -221,7 +212,7 @@ static void add_applications(struct slots *to, const struct haproxy_settings *se
 	each_entry(&m, str_or(map, ""), take_served);
 	each_entry(&m, str_or(map, ""), take_unserved);
 	for (size_t i = 0; i < spares->n; i++) {
-		AUTO_FREE char *group = xasprintf("%s.app:%zu/service1", p->name, i + 1);
+		AUTO_FREE char *group = naming_app_group(p->name, i);
 
 		add_application(to, &spares->list[i], &m.routes[i], slots_find(have, group));
 		free(m.routes[i].list);

@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "agent/base/array.h"
+#include "agent/ingress/haproxy/naming.h"
 
 /* ---- groups ---- */
 
@@ -154,15 +155,12 @@ static size_t split(char *line, char **words, size_t n_max)
 /* "internal-lb.app-backend" and "service1-3": the slot's place, which is made; NULL: it is no slot. */
 static struct slot *slot_of(struct slots *s, const char *backend, const char *server, bool make)
 {
-	const char *dash = strrchr(server, '-');
-	AUTO_FREE char *name = NULL;
-	struct slot_group *g;
 	unsigned long number;
+	AUTO_FREE char *name = naming_group_of_server(backend, server, &number);
+	struct slot_group *g;
 
-	if (strncmp(server, "service", 7) != 0 || !dash)
+	if (!name)
 		return NULL;
-	number = strtoul(dash + 1, NULL, 10);
-	name = xasprintf("%s/%.*s", backend, (int)(dash - server), server);
 	g = make ? slots_add_group(s, name) : slots_find(s, name);
 	if (make && number == g->n + 1) /* HAProxy lists them in order */
 		slot_group_add(g, &(struct slot){0});

@@ -10,6 +10,7 @@
 #include "agent/ingress/haproxy/haproxy_config.h"
 #include "agent/ingress/haproxy/map.h"
 #include "agent/ingress/haproxy/named_files.h"
+#include "agent/ingress/haproxy/naming.h"
 #include "agent/ingress/labels/grant.h"
 #include "agent/ingress/labels/wish.h"
 
@@ -195,8 +196,8 @@ char *spares_write(const struct spares *s)
 
 const char *spares_application(const struct spares *s, const char *backend)
 {
-	unsigned long number = strtoul(backend + strcspn(backend, ":") + 1, NULL, 10);
-	const char *service = number && number <= s->n ? s->list[number - 1].service : NULL;
+	size_t place = naming_app_index(backend);
+	const char *service = place < s->n ? s->list[place].service : NULL;
 	const char *name = service ? strstr(service, GRANT_MARK) : NULL;
 
 	return name ? strchr(name, '/') : NULL;
@@ -435,8 +436,9 @@ static struct pool_backend backend_for(struct extended *e, size_t place, const s
 {
 	const struct pool_backend *b = read_backend(e, s->options);
 	struct pool_backend own = *(b ? b : read_backend(e, nobody));
+	AUTO_FREE char *name = naming_app(place);
 
-	own.name = arena_printf(e->arena, "app:%zu", place + 1);
+	own.name = arena_strdup(e->arena, name);
 	return own;
 }
 
@@ -511,7 +513,7 @@ void spares_add_tasks(const struct spares_wanted *w, struct slots *to)
 {
 	for (size_t i = 0; i < w->n; i++) {
 		const struct app *a = &w->apps[i];
-		AUTO_FREE char *name = xasprintf("%s.app:%zu/service1", w->pool, a->place + 1);
+		AUTO_FREE char *name = naming_app_group(w->pool, a->place);
 
 		if (a->place != NOWHERE)
 			slot_group_append(slots_add_group(to, name), a->tasks);
@@ -534,8 +536,11 @@ static const char *line_of(struct arena *arena, const char *pool, size_t place, 
 
 	if (action == WISH_REDIRECTS)
 		return arena_printf(arena, "%s %s." HAPROXY_TO_HTTPS, wish_key(route), pool);
-	if (action == WISH_SERVES && place != NOWHERE)
-		return arena_printf(arena, "%s %s.app:%zu", route, pool, place + 1);
+	if (action == WISH_SERVES && place != NOWHERE) {
+		AUTO_FREE char *backend = naming_app(place);
+
+		return arena_printf(arena, "%s %s.%s", route, pool, backend);
+	}
 	return wish_is_marked(route) ? arena_printf(arena, "%s " MAP_NOWHERE, wish_key(route)) : NULL;
 }
 

@@ -7,6 +7,7 @@
 
 #include "agent/base/array.h"
 #include "agent/ingress/haproxy/haproxy.h"
+#include "agent/ingress/haproxy/naming.h"
 #include "agent/ingress/haproxy/spares.h"
 #include "agent/ingress/haproxy/streams.h"
 
@@ -162,7 +163,7 @@ static void name_applications(struct list *l, const char *folder)
 		struct backend_statistics b = l->list[i];
 		const char *name = b.backend;
 
-		if (strncmp(name, "app:", 4) == 0) {
+		if (naming_is_app(name)) {
 			if (strcmp(pool, b.pool) != 0) {
 				spares_free(spares);
 				spares = haproxy_read_spares(folder, b.pool);

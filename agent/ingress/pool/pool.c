@@ -13,6 +13,7 @@
 #include "agent/base/arena.h"
 #include "agent/base/node.h"
 #include "agent/base/util.h"
+#include "agent/ingress/haproxy/naming.h"
 #include "agent/ingress/pool/document.h"
 #include "agent/ingress/pool/raw.h"
 #include "agent/table/names.h"
@@ -824,9 +825,9 @@ static char *check_backend(const struct pool_haproxy *h, size_t i)
 		return wrong(
 			"haproxy.backends[%zu].name: \"health\" is the name of the health check",
 			i);
-	if (strncmp(b->name, "app:", 4) == 0)
-		return wrong("haproxy.backends[%zu].name: names with \"app:\" are for applications "
-			     "that publish themselves",
+	if (naming_is_app(b->name))
+		return wrong("haproxy.backends[%zu].name: names with \"" NAMING_APP_PREFIX "\" are for "
+			     "applications that publish themselves",
 			i);
 	if (b->auth && !pool_is_http((enum pool_protocol)b->protocol))
 		return wrong("haproxy.backends[%zu].auth: only for protocols HTTP and HTTPS", i);
