@@ -59,8 +59,12 @@ static nsec_t elapsed(const struct gossip *g, int64_t since)
  */
 static int64_t beginning_of(const struct gossip *g, uint64_t age)
 {
-	uint64_t seconds = age == 0 ? 0 : age < AGE_MAX ? age - 1 : AGE_MAX;
+	uint64_t seconds = 0;
 
+	if (age >= AGE_MAX)
+		seconds = AGE_MAX;
+	else if (age > 0)
+		seconds = age - 1;
 	return (int64_t)(g->now - seconds * SEC);
 }
 
@@ -233,7 +237,10 @@ static void kernel_follow(struct gossip *g, struct absent *a)
 	const struct lost *said = own_lost(g, a->member);
 	bool was_heard = a->heard_since != 0;
 
-	a->heard_since = a->listener == NONE ? 0 : a->heard_since ?: g->now;
+	if (a->listener == NONE)
+		a->heard_since = 0;
+	else if (!was_heard)
+		a->heard_since = g->now;
 	if (a->left && is_refuted(g, a)) {
 		a->left = false;
 		a->probation_ends = 0;

@@ -104,8 +104,9 @@ static const struct nlattr *find_in(const void *bytes, size_t n, uint16_t type)
 /* Returns the attribute of this type inside `nest`. Returns NULL if there is none, or if `nest` is NULL. */
 static const struct nlattr *child(const struct nlattr *nest, uint16_t type)
 {
-	return nest ? find_in(mnl_attr_get_payload(nest), mnl_attr_get_payload_len(nest), type)
-		    : NULL;
+	if (!nest)
+		return NULL;
+	return find_in(mnl_attr_get_payload(nest), mnl_attr_get_payload_len(nest), type);
 }
 
 static bool copy_value(const struct nlattr *a, void *to, size_t n)
@@ -176,8 +177,9 @@ static int on_entry(const struct nlmsghdr *message, void *userdata)
 	const struct dump *d = userdata;
 	struct vip_connection c;
 
-	return d->fn(d->userdata, connection_parse_tracked(message, &c) ? &c : NULL) ? MNL_CB_OK
-										     : MNL_CB_STOP;
+	if (!d->fn(d->userdata, connection_parse_tracked(message, &c) ? &c : NULL))
+		return MNL_CB_STOP;
+	return MNL_CB_OK;
 }
 
 /*

@@ -232,8 +232,9 @@ static int on_match(void *userdata, const struct nlmsghdr *message)
 	if (mnl_nlmsg_get_payload_len(message) < sizeof(*rt))
 		return -EBADMSG;
 	*route = (struct fib_route){{rt->rtm_family}, rt->rtm_dst_len, .direct = true};
-	return mnl_attr_parse(message, sizeof(*rt), on_attribute, route) == MNL_CB_ERROR ? -EBADMSG
-											 : 0;
+	if (mnl_attr_parse(message, sizeof(*rt), on_attribute, route) == MNL_CB_ERROR)
+		return -EBADMSG;
+	return 0;
 }
 
 static int look_up(struct batch *b, const struct ip_addr *source, const struct ip_addr *to,
@@ -335,7 +336,9 @@ static int change_rule(struct batch *b, bool add, const struct kind *kind,
 	if (kind == &lookup_rule)
 		mnl_attr_put_u32(h, FRA_SUPPRESS_PREFIXLEN, 0);
 	r = batch_add(b, h, 0) ?: batch_flush(b, on_error, &refused);
-	return r ?: (!add && refused == -ENOENT ? 0 : refused);
+	if (r)
+		return r;
+	return !add && refused == -ENOENT ? 0 : refused;
 }
 
 /* The lookup rule is added first and removed last, because the `unreachable` rule alone would block the network. */

@@ -77,12 +77,12 @@ static int read_generation(struct nft *n, uint32_t *ret)
 
 static int set_listening(struct nft *n, bool on)
 {
+	int option = on ? NETLINK_ADD_MEMBERSHIP : NETLINK_DROP_MEMBERSHIP;
 	int group = NFNLGRP_NFTABLES;
 
-	return mnl_socket_setsockopt(n->news, on ? NETLINK_ADD_MEMBERSHIP : NETLINK_DROP_MEMBERSHIP,
-		       &group, sizeof(group)) < 0
-		       ? -errno
-		       : 0;
+	if (mnl_socket_setsockopt(n->news, option, &group, sizeof(group)) < 0)
+		return -errno;
+	return 0;
 }
 
 static int transact_unheard(struct nft *n)
@@ -100,10 +100,10 @@ static int transact_unheard(struct nft *n)
 
 static int commit(struct nft *n, struct nft_writer *w)
 {
+	if (!w->error && batch_full(w->batch))
+		w->error = -E2BIG;
 	if (!w->error)
-		w->error = batch_full(w->batch)
-				   ? -E2BIG
-				   : batch_add(w->batch, nftnl_batch_end(w->buffer, 0), 0);
+		w->error = batch_add(w->batch, nftnl_batch_end(w->buffer, 0), 0);
 	if (!w->error)
 		return w->batch->used < LARGE ? batch_transact(w->batch) : transact_unheard(n);
 	batch_clear(w->batch);

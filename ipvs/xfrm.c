@@ -89,8 +89,9 @@ int xfrm_each_policy(xfrm_fn fn, void *userdata)
 	fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_XFRM);
 	if (fd < 0)
 		return -errno;
-	r = batch_init(&b, fd, 1)
-		    ?: batch_request(&b, &request, on_policy, &(struct reader){fn, userdata});
+	r = batch_init(&b, fd, 1);
+	if (r == 0)
+		r = batch_request(&b, &request, on_policy, &(struct reader){fn, userdata});
 	batch_done(&b);
 	close(fd);
 	return r;

@@ -128,7 +128,12 @@ static void take_line(struct ini *ini, const char *s)
 	size_t n = strcspn(s, section ? "]" : "=:");
 	bool divided = n < content_length(s);
 
-	ini->kind = section ? INI_SECTION : divided ? INI_ENTRY : INI_OTHER;
+	if (section)
+		ini->kind = INI_SECTION;
+	else if (divided)
+		ini->kind = INI_ENTRY;
+	else
+		ini->kind = INI_OTHER;
 	ini->whole = verbatim(s);
 	if (!divided)
 		return;

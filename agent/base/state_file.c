@@ -149,8 +149,10 @@ static bool set_trouble(struct state_trouble t)
 	was = i < n_troubles;
 	if (was)
 		trouble_done(&troubles[i]);
-	if (t.why)
-		*(was ? &troubles[i] : ARRAY_ADD(troubles, n_troubles)) = trouble_copy(&t);
+	if (t.why && was)
+		troubles[i] = trouble_copy(&t);
+	else if (t.why)
+		*ARRAY_ADD(troubles, n_troubles) = trouble_copy(&t);
 	else if (was)
 		ARRAY_REMOVE(troubles, n_troubles, i);
 	pthread_mutex_unlock(&lock);
@@ -528,8 +530,10 @@ static void clear_bytes(struct state_bytes *b)
 
 static void drop(const struct state_file *f, void *content)
 {
-	if (content)
-		(f->format->drop ? f->format->drop : free)(content);
+	if (content && f->format->drop)
+		f->format->drop(content);
+	else
+		free(content);
 }
 
 static void make_bytes(
@@ -564,9 +568,10 @@ static void make_bytes(
 static int restart_changes(struct state_file *f, const struct state_content *c)
 {
 	f->disk.n_changes = 0;
-	f->disk.sum = f->format->has_checksum
-			      ? strtoull(c->bytes + strlen(f->format->head), NULL, 16)
-			      : checksum_add(CHECKSUM_START, c->bytes, c->n);
+	if (f->format->has_checksum)
+		f->disk.sum = strtoull(c->bytes + strlen(f->format->head), NULL, 16);
+	else
+		f->disk.sum = checksum_add(CHECKSUM_START, c->bytes, c->n);
 	if (stat(f->path, &f->disk.file) < 0)
 		f->disk.file.st_size = 0;
 	if (is_gone(f->changes_path))

@@ -165,11 +165,12 @@ static int move_unused(struct kernel *kernel, const struct service_key *key,
 	size_t n_steps = 0;
 
 	for (const struct destination *d = list; d < list + n; d++) {
-		const struct destination *there =
-			now ? service_find_destination(now->services[0], &d->address, d->port)
-			    : NULL;
-		bool moves = there && is_unused(there);
+		const struct destination *there = NULL;
+		bool moves;
 
+		if (now)
+			there = service_find_destination(now->services[0], &d->address, d->port);
+		moves = there && is_unused(there);
 		if (moves)
 			steps[n_steps++] = step_of(STEP_DESTINATION_DEL, key, d);
 		steps[n_steps++] =

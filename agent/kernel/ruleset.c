@@ -406,8 +406,10 @@ static void prepare_vips(struct ruleset *r, const struct step *steps, size_t n_s
 	for (size_t old = r->n_vips, k = n; k > 0;) {
 		struct ip_addr *to = &r->vips[old + k - 1];
 
-		*to = old > 0 && ip_addr_cmp(&r->vips[old - 1], &fresh[k - 1]) > 0 ? r->vips[--old]
-										   : fresh[--k];
+		if (old > 0 && ip_addr_cmp(&r->vips[old - 1], &fresh[k - 1]) > 0)
+			*to = r->vips[--old];
+		else
+			*to = fresh[--k];
 	}
 	r->n_vips += n;
 	change_vips(r, true, fresh, n);
@@ -540,7 +542,8 @@ static unsigned int survey(struct ruleset *r)
 			continue;
 		}
 		r->foreign_dnat = (r->foreign_dnat & ~bit) | (found.foreign_dnat ? bit : 0);
-		r->notrack = families[i] == AF_INET ? found.notrack : r->notrack;
+		if (families[i] == AF_INET)
+			r->notrack = found.notrack;
 		old_rules |= found.old_rules ? bit : 0;
 	}
 	r->news.rules = false;
@@ -557,7 +560,8 @@ static void sweep(struct ruleset *r, unsigned int old_rules)
 			log_warning("firewall: cannot remove vipd's earlier chains VIPD-* from the "
 				    "iptables of %s: %s; trying again at each audit",
 				family_name(families[i]), strerror(-x));
-		old_rules &= x < 0 ? ~0U : ~bit;
+		if (x >= 0)
+			old_rules &= ~bit;
 	}
 	r->has_old_rules = old_rules != 0;
 	r->survey_again |= r->has_old_rules;
@@ -860,5 +864,7 @@ int ruleset_remove(struct ruleset *r)
 		r->active = r->protect = r->are_ports_written = false;
 		memset(r->tables, 0, sizeof(r->tables));
 	}
-	return x < 0 || (has_nftables && !has_legacy_tables()) ? x : firewall_remove();
+	if (x < 0 || (has_nftables && !has_legacy_tables()))
+		return x;
+	return firewall_remove();
 }

@@ -55,7 +55,9 @@ static bool put(struct tombstones *s, const struct node_tombstone *t)
 	const struct node_tombstone *old = tombstones_find(s, t->id);
 	size_t at;
 
-	if (old ? !is_newer(t, old) : s->n == TOMBSTONES_KEPT && !make_room(s, t))
+	if (old && !is_newer(t, old))
+		return false;
+	if (!old && s->n == TOMBSTONES_KEPT && !make_room(s, t))
 		return false;
 	at = array_lower_bound(s->list, s->n, sizeof(*s->list), &t->id, cmp_id);
 	if (!old)

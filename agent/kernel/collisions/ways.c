@@ -408,16 +408,25 @@ bool ways_merge(struct ways *known, const struct ways *found, bool is_whole, uin
 	bool changed = false;
 
 	for (size_t i = 0, k = 0; i < known->n || k < found->n;) {
-		int c = i == known->n   ? 1
-			: k == found->n ? -1
-					: cmp_way(&known->list[i], &found->list[k]);
-		bool is_kept =
-			c < 0 ? stays(&known->list[i], is_whole, now)
-			      : c == 0 && !is_news(&known->list[i], &found->list[k], is_whole);
+		bool is_kept = false;
+		int c;
 
-		if (is_kept || c >= 0)
-			*ARRAY_ADD(merged.list, merged.n) =
-				is_kept ? known->list[i] : found->list[k];
+		if (i == known->n)
+			c = 1;
+		else if (k == found->n)
+			c = -1;
+		else
+			c = cmp_way(&known->list[i], &found->list[k]);
+
+		if (c < 0)
+			is_kept = stays(&known->list[i], is_whole, now);
+		else if (c == 0)
+			is_kept = !is_news(&known->list[i], &found->list[k], is_whole);
+
+		if (is_kept)
+			*ARRAY_ADD(merged.list, merged.n) = known->list[i];
+		else if (c >= 0)
+			*ARRAY_ADD(merged.list, merged.n) = found->list[k];
 		changed |= !is_kept;
 		i += c <= 0;
 		k += c >= 0;
