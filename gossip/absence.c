@@ -103,7 +103,7 @@ static bool is_refuted(const struct gossip *g, const struct absent *a)
 	       (a->vouched || g->now - a->heard_since >= STEADY);
 }
 
-static void word_spread(struct gossip *g, struct absent *a)
+static void left_notice_spread(struct gossip *g, struct absent *a)
 {
 	a->left = g->verdict_dirty = true;
 	rumour_add_record(g, a->member, true);
@@ -121,7 +121,7 @@ void absence_take_record(struct gossip *g, uint16_t m, const struct wire_item *i
 	if (is_new)
 		a->left = item->record.left;
 	else
-		word_spread(g, a);
+		left_notice_spread(g, a);
 }
 
 void absence_put_on_probation(struct gossip *g, uint16_t m)
@@ -151,7 +151,7 @@ static bool has_turn(struct gossip *g, struct absent *a)
 	return random_below(g, g->n_reachable) < LOOKERS;
 }
 
-static void word_send(struct gossip *g, const struct absent *a, uint16_t to)
+static void left_notice_send(struct gossip *g, const struct absent *a, uint16_t to)
 {
 	struct wire_item item;
 	struct message m;
@@ -253,7 +253,7 @@ static void kernel_follow(struct gossip *g, struct absent *a)
 	} else if (said && said->op != OP_SILENT && absence_ignores_kernel(a)) {
 		own_change(g, OP_CLEAR, a->member, true);
 	} else if (a->listener != NONE && !a->replaced && has_turn(g, a)) {
-		word_send(g, a, a->listener);
+		left_notice_send(g, a, a->listener);
 	}
 }
 
@@ -282,7 +282,7 @@ static void leave_if_due(struct gossip *g, struct absent *a, bool can_judge)
 	if (a->last_call == 0 || a->last_call < g->paused)
 		a->last_call = g->now;
 	if (g->now - a->last_call >= GOSSIP_ANSWER_TIME) {
-		word_spread(g, a);
+		left_notice_spread(g, a);
 		return;
 	}
 	if (has_turn(g, a))
@@ -290,7 +290,7 @@ static void leave_if_due(struct gossip *g, struct absent *a, bool can_judge)
 	timer_by(g, TIMER_VERDICT, a->last_call + GOSSIP_ANSWER_TIME);
 }
 
-static void tell_outside(struct gossip *g, struct absent *a, bool can_judge)
+static void notify_application(struct gossip *g, struct absent *a, bool can_judge)
 {
 	enum gossip_status status = status_without_test(g, a);
 
@@ -327,7 +327,7 @@ void absence_tick(struct gossip *g, bool can_judge)
 		if (can_judge && is_over(g, a))
 			forget_by_age(g, a);
 		else
-			tell_outside(g, a, can_judge);
+			notify_application(g, a, can_judge);
 	}
 	if (g->n_absent < n_before)
 		members_sweep(g);

@@ -85,7 +85,7 @@ static int set_listening(struct nft *n, bool on)
 	return 0;
 }
 
-static int transact_unheard(struct nft *n)
+static int transact_unsubscribed(struct nft *n)
 {
 	uint32_t before = 0, after = 0;
 	int r;
@@ -105,7 +105,7 @@ static int commit(struct nft *n, struct nft_writer *w)
 	if (!w->error)
 		w->error = batch_add(w->batch, nftnl_batch_end(w->buffer, 0), 0);
 	if (!w->error)
-		return w->batch->used < LARGE ? batch_transact(w->batch) : transact_unheard(n);
+		return w->batch->used < LARGE ? batch_transact(w->batch) : transact_unsubscribed(n);
 	batch_clear(w->batch);
 	return w->error;
 }
@@ -286,7 +286,7 @@ static bool can_untrack(const struct nftnl_chain *c)
 	       nftnl_chain_get_s32(c, NFTNL_CHAIN_PRIO) <= PRIORITY_CONNTRACK;
 }
 
-static bool is_to_be_opened(struct survey *s, const struct nftnl_chain *c)
+static bool needs_inspection(struct survey *s, const struct nftnl_chain *c)
 {
 	uint32_t family = nftnl_chain_get_u32(c, NFTNL_CHAIN_FAMILY);
 
@@ -310,7 +310,7 @@ static int on_chain(void *userdata, const struct nlmsghdr *message)
 
 	if (!c)
 		return -ENOMEM;
-	if (nftnl_chain_nlmsg_parse(message, c) == 0 && is_to_be_opened(s, c) &&
+	if (nftnl_chain_nlmsg_parse(message, c) == 0 && needs_inspection(s, c) &&
 		s->n_chains < CHAINS_MAX)
 		s->chains[s->n_chains++] = c;
 	else

@@ -580,7 +580,7 @@ static int restart_changes(struct state_file *f, const struct state_content *c)
 }
 
 /* Returns false if somebody has removed or replaced PATH or PATH.changes since this thread wrote them. */
-static bool is_as_left(const struct state_file *f)
+static bool is_untouched(const struct state_file *f)
 {
 	const struct stat *left = &f->disk.file;
 	struct stat st;
@@ -613,7 +613,7 @@ static char *write_changes(struct state_file *f)
 	CLEANUP(clear_bytes) struct state_bytes block = state_changes_block(&f->changes, &sum);
 	int r = 0;
 
-	if (is_as_left(f))
+	if (is_untouched(f))
 		r = write_block(f, &block);
 	else /* The changes are useless without their base file. Make the next write a whole one. */
 		f->disk.file.st_size = 0;
@@ -632,7 +632,7 @@ static char *write_changes(struct state_file *f)
 static bool write_time(struct state_file *f, uint64_t time)
 {
 	if (f->disk.n_changes)
-		return is_as_left(f) && set_time(f->changes_path, time) == 0;
+		return is_untouched(f) && set_time(f->changes_path, time) == 0;
 	f->disk.file.st_mtime = (time_t)time;
 	return set_time(f->path, time) == 0;
 }
@@ -701,7 +701,7 @@ static char *write_content(struct state_file *f, uint64_t time, size_t *ret_n)
 	return r < 0 ? xstrdup(strerror(-r)) : NULL;
 }
 
-static void tell(const struct state_file *f, char *failure)
+static void report_write(const struct state_file *f, char *failure)
 {
 	bool had_failed = set_trouble((struct state_trouble){
 		STATE_UNWRITABLE, f->path, NULL, failure, is_unread(failure)});
@@ -748,13 +748,13 @@ static void work(struct state_file *f)
 	}
 	if (f->content && !((only_time || stepped) && write_time(f, time))) {
 		failure = write_content(f, time, &n);
-		tell(f, failure);
+		report_write(f, failure);
 	}
 	if (!failure && !time)
 		drop(f, STEAL(f->content));
 	if (!failure && f->changes.n) {
 		failure = write_changes(f);
-		tell(f, failure);
+		report_write(f, failure);
 	}
 	f->time_on_disk = time;
 	if (failure)
@@ -937,7 +937,7 @@ bool state_file_flush(struct state_file *f)
  * Calls the waiter's done() and frees the waiter if all its files are written, if a write has failed, or if `is_late`.
  * Otherwise schedules the next poll.
  */
-static void look(struct waiter *w, bool is_late)
+static void poll_waiter(struct waiter *w, bool is_late)
 {
 	AUTO_FREE char *why = NULL;
 	const struct state_file *slow = NULL;
@@ -964,7 +964,7 @@ static int on_look(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct waiter *w = userdata;
 
-	look(w, now_ns() >= w->deadline);
+	poll_waiter(w, now_ns() >= w->deadline);
 	return 0;
 }
 
@@ -1032,7 +1032,7 @@ struct state_file *state_file_free(struct state_file *f)
 	if (f->has_thread)
 		pthread_join(f->thread, NULL);
 	while ((w = find_waiter(f)))
-		look(w, true);
+		poll_waiter(w, true);
 	while (*at != f)
 		at = &(*at)->next_file;
 	*at = f->next_file;

@@ -43,7 +43,7 @@ const struct vip *families_twin(const struct families *f, const struct vip *vip)
  * Queues the addresses of a VIP and of its twin in the other address family, so that families_hide() checks again
  * whether DNS should hide them. `vip` may be NULL.
  */
-static void doubt(struct families *f, const struct vip *vip)
+static void queue_recheck(struct families *f, const struct vip *vip)
 {
 	const struct vip *twin = vip ? families_twin(f, vip) : NULL;
 
@@ -91,7 +91,7 @@ static void pair_groups(struct families *f, const bool groups[static GROUPS])
 
 	for (uint32_t i = 0; i < f->table->n_vips; i++)
 		if (groups[f->pairs[i].hash % GROUPS] && vips[i].name) {
-			doubt(f, &vips[i]);
+			queue_recheck(f, &vips[i]);
 			f->pairs[i].twin = NO_TWIN;
 			*ARRAY_ADD(list, n) = i;
 		}
@@ -104,7 +104,7 @@ static void pair_groups(struct families *f, const bool groups[static GROUPS])
 			continue;
 		f->pairs[a].twin = b;
 		f->pairs[b].twin = a;
-		doubt(f, &vips[a]);
+		queue_recheck(f, &vips[a]);
 	}
 }
 
@@ -126,7 +126,7 @@ static struct pairing *move_pairs(struct families *f, const struct vip_table *ta
 			continue;
 		while (c->old ? from < c->old - f->table->vips : to < c->fresh - table->vips)
 			moved[from++] = to++;
-		doubt(f, c->old);
+		queue_recheck(f, c->old);
 		if (c->old)
 			moved[from++] = unpaired(c->old, groups).twin;
 		if (c->fresh)
@@ -313,7 +313,7 @@ static bool hide_address(struct families *f, const struct node *node, const stru
 }
 
 /* Queues each VIP that is in only one of `*seen` and `keys` for a new check. Then makes `*seen` a copy of `keys`. */
-static void doubt_changed(struct families *f, struct service_key **seen, size_t *n_seen,
+static void recheck_changed(struct families *f, struct service_key **seen, size_t *n_seen,
 	const struct service_key *keys, size_t n)
 {
 	struct array_pair both = {*seen, keys, *n_seen, n, sizeof(*keys)};
@@ -322,15 +322,15 @@ static void doubt_changed(struct families *f, struct service_key **seen, size_t 
 	if (!key)
 		return;
 	for (; key && f->n_doubts < DOUBTS_MAX; key = array_next_unpaired(&both, array_cmp_service))
-		doubt(f, vip_table_find(f->table, key));
+		queue_recheck(f, vip_table_find(f->table, key));
 	*seen = array_assign(*seen, keys, n, sizeof(*keys));
 	*n_seen = n;
 }
 
-static void doubt_refused(struct families *f, const struct desired *d)
+static void recheck_refused(struct families *f, const struct desired *d)
 {
 	for (size_t i = 0; i < d->n_refused; i++)
-		doubt(f, d->refused[i].vip);
+		queue_recheck(f, d->refused[i].vip);
 }
 
 bool families_hide(struct families *f, const struct node *node, const struct desired *desired)
@@ -340,10 +340,11 @@ bool families_hide(struct families *f, const struct node *node, const struct des
 
 	if (!f->pairs)
 		return false;
-	doubt_changed(f, &f->silent, &f->n_silent, desired->silent, desired->n_silent);
+	recheck_changed(f, &f->silent, &f->n_silent, desired->silent, desired->n_silent);
 	for (size_t i = 0; i < ARRAY_SIZE(f->poor); i++)
-		doubt_changed(f, &f->poor[i], &f->n_poor[i], desired->poor[i], desired->n_poor[i]);
-	doubt_refused(f, desired);
+		recheck_changed(
+			f, &f->poor[i], &f->n_poor[i], desired->poor[i], desired->n_poor[i]);
+	recheck_refused(f, desired);
 	if (f->n_doubts >= DOUBTS_MAX || of_node != f->node_families)
 		changed = hide_all(f, node, desired);
 	else
@@ -352,7 +353,7 @@ bool families_hide(struct families *f, const struct node *node, const struct des
 	f->node_families = of_node;
 	f->n_doubts = 0;
 	/* Check the refused VIPs again in the next call, because they may be accepted by then. */
-	doubt_refused(f, desired);
+	recheck_refused(f, desired);
 	return changed;
 }
 

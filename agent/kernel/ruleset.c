@@ -128,7 +128,8 @@ static bool one_covers_both(
  * Returns whether `a` is a private address in the same network as the node's address `own`. Routes are checked as well
  * as subnets, because a host with a /32 address knows its network only from a route.
  */
-static bool is_beside(const struct node *n, const struct ip_addr *own, const struct ip_addr *a)
+static bool is_in_own_network(
+	const struct node *n, const struct ip_addr *own, const struct ip_addr *a)
 {
 	return node_is_private(a) && (one_covers_both(n->subnets, n->n_subnets, own, a) ||
 					     one_covers_both(n->routed, n->n_routed, own, a));
@@ -162,7 +163,7 @@ static struct nft_rules wanted_rules(const struct ruleset *r, uint8_t family)
 		rules.names_max = names->max;
 	}
 	for (size_t i = 0, n = 0; *rules.public_link && i < r->n_pools && n < NFT_CLOSED_MAX; i++)
-		if (is_beside(r->node, &rules.node, &r->pools[i]))
+		if (is_in_own_network(r->node, &rules.node, &r->pools[i]))
 			rules.closed[n++] = r->pools[i];
 	return rules;
 }

@@ -121,7 +121,7 @@ static void refuse_documents(struct forgetter *f)
 	facts_refuse(f->facts, list, n);
 }
 
-static void tell(const struct forgetter *f, const struct node_tombstone *t)
+static void report_forgotten(const struct forgetter *f, const struct node_tombstone *t)
 {
 	char address[IP_ADDR_STRLEN];
 	AUTO_FREE char *text = xasprintf("%s (id %016" PRIx64 ") is forgotten, with its services",
@@ -145,7 +145,7 @@ static void readmit(const struct forgetter *f, const struct node_tombstone *t, b
  * Replaces this node's tombstones with `fresh`. Readmits the nodes whose tombstone is no longer in force, and forgets
  * the nodes that have a new one.
  */
-static void obey(struct forgetter *f, const struct tombstones *fresh)
+static void apply_tombstones(struct forgetter *f, const struct tombstones *fresh)
 {
 	const struct tombstones *old = &f->tombstones;
 
@@ -155,7 +155,7 @@ static void obey(struct forgetter *f, const struct tombstones *fresh)
 	for (const struct node_tombstone *t = fresh->list; t && t < fresh->list + fresh->n; t++)
 		if (tombstone_is_in_force(t) && !tombstones_cover(old, t->id, t->incarnation) &&
 			t->id != cluster_id(f->cluster)) {
-			tell(f, t);
+			report_forgotten(f, t);
 			cluster_forget(f->cluster, t->id, t->incarnation);
 		}
 	f->tombstones = *fresh;
@@ -173,7 +173,7 @@ static void on_fact(void *userdata, uint64_t node, const char *key)
 		return;
 	read_document(f, &fresh);
 	tombstones_merge(&fresh, &f->tombstones);
-	obey(f, &fresh);
+	apply_tombstones(f, &fresh);
 	timer_at(f->check, 0);
 }
 
@@ -215,7 +215,7 @@ static int on_check(sd_event_source *source, uint64_t usec, void *userdata)
 	memcpy(f->returning, returning, n_returning * sizeof(*returning));
 	f->n_returning = n_returning;
 	timer_at(f->check, now + (n_returning ? CHECK_BUSY : CHECK_IDLE));
-	obey(f, &fresh);
+	apply_tombstones(f, &fresh);
 	return 0;
 }
 
@@ -285,7 +285,7 @@ static void forget_host(struct forgetter *f, const struct overlay_node *host)
 		if (n->status != GOSSIP_STATUS_UP && n->incarnation <= host->incarnation &&
 			ip_addr_equal(&n->addresses[0], &host->addresses[0]))
 			add_tombstone(f, &fresh, n, next_hour);
-	obey(f, &fresh);
+	apply_tombstones(f, &fresh);
 }
 
 static void on_status(

@@ -28,7 +28,7 @@ struct survey {
 };
 
 /* The addresses of the VIPs whose connections the tickler thread is resetting. Their routes must stay meanwhile. */
-struct telling {
+struct reset {
 	size_t n;
 	struct ip_addr *list;
 };
@@ -45,11 +45,11 @@ struct cutter {
 	bool holds; /* Some steps of the current plan were held back. */
 	bool ended; /* All steps of the current plan that were not held back are applied. */
 	/* A listing or a reset has finished since the current plan began, so a new plan would get further. */
-	bool news;
-	size_t n_tellings;
-	struct telling **tellings;
-	struct queue *told; /* The tickler thread returns each finished struct telling here. */
-	sd_event_source *told_io, *wake;
+	bool has_progress;
+	size_t n_resets;
+	struct reset **resets;
+	struct queue *finished; /* The tickler thread returns each finished struct reset here. */
+	sd_event_source *finished_io, *wake;
 	void (*resume)(void *userdata);
 	void *userdata;
 };
@@ -75,9 +75,9 @@ static int on_wake(sd_event_source *s, uint64_t usec, void *userdata)
 	return 0;
 }
 
-static void tell_news(struct cutter *c)
+static void note_progress(struct cutter *c)
 {
-	c->news = true;
+	c->has_progress = true;
 	timer_at(c->wake, 0);
 }
 
@@ -131,7 +131,7 @@ static void on_listed(struct audit *a)
 		survey_done(&c->known);
 		c->known = c->running;
 		c->running = (struct survey){0};
-		tell_news(c);
+		note_progress(c);
 	}
 	survey_done(&c->running);
 }
@@ -209,14 +209,14 @@ size_t cutter_begin_plan(
 	size_t n_kept = 0, n_held;
 
 	take_known(c, &d);
-	for (size_t i = 0; i < c->n_tellings; i++)
-		for (size_t k = 0; k < c->tellings[i]->n; k++)
-			*ARRAY_ADD(kept, n_kept) = c->tellings[i]->list[k];
+	for (size_t i = 0; i < c->n_resets; i++)
+		for (size_t k = 0; k < c->resets[i]->n; k++)
+			*ARRAY_ADD(kept, n_kept) = c->resets[i]->list[k];
 	if (d.n + n_kept > 0)
 		doomed_split(p, &later, &d, kept, n_kept ? addresses_sort(kept, n_kept) : 0);
 	n_held = later.n_steps;
 	c->holds = n_held > 0;
-	c->ended = c->news = false;
+	c->ended = c->has_progress = false;
 	plan_done(&later);
 	free(d.list);
 	return n_held;
@@ -225,8 +225,8 @@ size_t cutter_begin_plan(
 bool cutter_end_plan(struct cutter *c)
 {
 	c->ended = true;
-	if (c->holds && c->news) {
-		tell_news(c);
+	if (c->holds && c->has_progress) {
+		note_progress(c);
 		return true;
 	}
 	survey_done(&c->known);
@@ -235,9 +235,9 @@ bool cutter_end_plan(struct cutter *c)
 		c->next = (struct doomed_list){0};
 		c->listing = true;
 		auditor_submit(c->lister, &c->audit);
-	} else if (c->holds && !c->listing && c->n_tellings == 0) {
+	} else if (c->holds && !c->listing && c->n_resets == 0) {
 		/* The connections have ended by themselves, so the held steps have nothing left to wait for. */
-		tell_news(c);
+		note_progress(c);
 	}
 	return c->holds;
 }
@@ -248,7 +248,7 @@ void cutter_applied(
 	struct cutter *c, const struct kernel_state *have, const struct step *steps, size_t n)
 {
 	struct listing cut = {.tracked = c->known.found.tracked};
-	struct telling vips = {0}, *t;
+	struct reset vips = {0}, *t;
 
 	for (size_t i = 0; i < n && c->known.found.n > 0; i++) {
 		const struct step *s = &steps[i];
@@ -267,9 +267,9 @@ void cutter_applied(
 		return;
 	t = xcalloc(1, sizeof(*t));
 	*t = vips;
-	*ARRAY_ADD(c->tellings, c->n_tellings) = t;
+	*ARRAY_ADD(c->resets, c->n_resets) = t;
 	absent_keep(&c->absent, &cut);
-	tickler_add(c->tickler, &cut, c->told, t);
+	tickler_add(c->tickler, &cut, c->finished, t);
 }
 
 void cutter_set_hosts(struct cutter *c, const struct node_health *healths, size_t n)
@@ -280,25 +280,25 @@ void cutter_set_hosts(struct cutter *c, const struct node_health *healths, size_
 		tickler_add_late(c->tickler, &back);
 }
 
-static void telling_free(void *telling)
+static void reset_free(void *reset)
 {
-	free(((struct telling *)telling)->list);
-	free(telling);
+	free(((struct reset *)reset)->list);
+	free(reset);
 }
 
-static int on_told(sd_event_source *s, int fd, uint32_t events, void *userdata)
+static int on_reset_done(sd_event_source *s, int fd, uint32_t events, void *userdata)
 {
 	struct cutter *c = userdata;
-	struct telling *t;
+	struct reset *t;
 
-	while ((t = queue_pop(c->told))) {
+	while ((t = queue_pop(c->finished))) {
 		size_t i = 0;
 
-		while (c->tellings[i] != t)
+		while (c->resets[i] != t)
 			i++;
-		ARRAY_REMOVE(c->tellings, c->n_tellings, i);
-		telling_free(t);
-		tell_news(c);
+		ARRAY_REMOVE(c->resets, c->n_resets, i);
+		reset_free(t);
+		note_progress(c);
 	}
 	return 0;
 }
@@ -316,14 +316,14 @@ int cutter_new(sd_event *loop, const struct kernel_options *kernel, void (*resum
 	c->audit = (struct audit){
 		.open = *kernel, .look = list_connections, .done = on_listed, .userdata = c};
 	c->wake = loop_timer(loop, on_wake, c);
-	c->told = queue_new(SIZE_MAX);
+	c->finished = queue_new(SIZE_MAX);
 	c->tickler = tickler_new();
-	r = c->told && c->tickler ? auditor_new(loop, &c->lister) : -EMFILE;
+	r = c->finished && c->tickler ? auditor_new(loop, &c->lister) : -EMFILE;
 	if (r < 0) {
 		cutter_free(c);
 		return r;
 	}
-	c->told_io = loop_watch(loop, queue_fd(c->told), on_told, c);
+	c->finished_io = loop_watch(loop, queue_fd(c->finished), on_reset_done, c);
 	*ret = c;
 	return 0;
 }
@@ -334,13 +334,13 @@ struct cutter *cutter_free(struct cutter *c)
 		return NULL;
 	auditor_free(c->lister);
 	tickler_free(c->tickler);
-	sd_event_source_disable_unref(c->told_io);
+	sd_event_source_disable_unref(c->finished_io);
 	sd_event_source_disable_unref(c->wake);
-	queue_free(c->told, telling_free);
+	queue_free(c->finished, reset_free);
 	survey_done(&c->known);
 	absent_done(&c->absent);
 	free(c->next.list);
-	free(c->tellings);
+	free(c->resets);
 	free(c);
 	return NULL;
 }
