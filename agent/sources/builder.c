@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/*
- * There is one job at a time. The loop fills it with the content of all sources, the thread makes the table, and the
- * loop hands that on before it fills the next job. So each table is made with the owners of the one before.
- */
+/* Builds the table of VIPs in a thread, one job at a time. The main loop fills a job with the content of all sources,
+ * the thread makes the table, and the loop hands that on before it fills the next job. So each build knows who owns
+ * which address in the table before. */
 #include "agent/sources/builder.h"
 
 #include <assert.h>
@@ -13,12 +12,14 @@
 #include "agent/base/queue.h"
 
 struct job {
-	bool is_last; /* ends the thread */
+	bool is_last; /* This job only tells the thread to end. */
 	size_t n;
 	struct source_content contents[BUILDER_SOURCES_MAX];
-	unsigned int lacks, incomplete, unchecked; /* as in struct vip_table */
+	/* Bit masks of the sources that know nothing yet, that are not complete, and that know only what was on
+	 * disk. */
+	unsigned int lacks, incomplete, unchecked;
 	nsec_t since;
-	struct vip_table *table; /* the result */
+	struct vip_table *table; /* The table that the thread has built. */
 };
 
 struct builder {
@@ -26,10 +27,10 @@ struct builder {
 	struct builder_handler handler;
 	size_t n_sources;
 	struct source *sources[BUILDER_SOURCES_MAX];
-	nsec_t since;            /* of the first change that is in no job yet; 0: there is none */
-	bool busy;               /* the thread has a job */
-	bool begun;              /* a table was handed on */
-	struct catalog *catalog; /* the thread's */
+	nsec_t since;            /* The time of the first change that is in no job yet, or 0. */
+	bool busy;               /* The thread has a job. */
+	bool begun;              /* The handler has got its first table. */
+	struct catalog *catalog; /* Only the builder's thread uses the catalog. */
 	struct queue *jobs, *results;
 	sd_event_source *begin, *io;
 	bool has_thread;
@@ -114,7 +115,8 @@ static int on_begin(sd_event_source *s, void *userdata)
 	return 0;
 }
 
-/* In the next turn of the loop: a source may be in the middle of a change. */
+/* Schedules a job if a source has changed and the thread is idle. The job starts in the next turn of the event loop,
+ * because the source may be in the middle of its change. */
 static void begin_soon(struct builder *b)
 {
 	if (b->since && !b->busy)
@@ -167,7 +169,7 @@ bool builder_is_idle(const struct builder *b)
 	return !b->since && !b->busy;
 }
 
-/* --- life ------------------------------------------------------------------- */
+/* --- creating and freeing --------------------------------------------------- */
 
 int builder_new(sd_event *loop, const struct vip_table_options *options,
 	const struct builder_handler *handler, struct builder **ret)

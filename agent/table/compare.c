@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* How two tables differ. vip_table.h declares these functions. */
+/* Finds how two tables of VIPs differ. vip_table.h declares these functions. */
 #include "agent/base/arena.h"
 #include "agent/base/array.h"
 #include "agent/table/owners.h"
 #include "agent/table/vip_table.h"
 
-/* The last revision of a VIP, or number of a table. */
+/* The counter from which revisions of VIPs and numbers of tables are drawn, so that each is unique in this process. */
 static atomic_uint_least64_t last_number;
 
 static bool backend_equal(const struct vip_backend *a, const struct vip_backend *b)
@@ -24,8 +24,8 @@ static bool framework_equal(const struct vip_backend *a, const struct vip_backen
 	       strcmp(a->framework_id, b->framework_id) == 0;
 }
 
-/* Within a table the backends of one framework mostly share its strings: those that were just
- * found equal need no second look. */
+/* Returns whether backend `i` of both lists has the same framework pointers as the backend before it. The caller has
+ * just found those strings equal, and need not compare them again. */
 static bool framework_repeats(const struct vip_backend *a, const struct vip_backend *b, size_t i)
 {
 	return i && a[i].framework == a[i - 1].framework && b[i].framework == b[i - 1].framework &&
@@ -62,7 +62,8 @@ static bool agents_equal(const struct vip_table *a, const struct vip_table *b)
 	       zones_equal(&a->zones, &b->zones);
 }
 
-/* -1, 0, 1: whose VIP comes next, or both. */
+/* Compares VIP `i` of `old` with VIP `k` of `fresh`, for a walk through both sorted tables. The result is negative if
+ * the old one comes first, positive if the fresh one does, and 0 for equal keys. */
 static int which_first(
 	const struct vip_table *old, size_t i, const struct vip_table *fresh, size_t k)
 {
@@ -75,7 +76,8 @@ static int which_first(
 	return service_key_cmp(&old->vips[i].key, &fresh->vips[k].key);
 }
 
-/* Also in what vip_equal() ignores. */
+/* Returns whether two VIPs with the same key are equal, also in the fields that vip_equal() ignores, such as task
+ * ids. */
 static bool vip_identical(const struct vip *a, const struct vip *b)
 {
 	if (vip_is_shared(a, b))
@@ -160,8 +162,9 @@ void vip_table_set_revisions(struct vip_table *t, const struct vip_table *before
 	AUTO_FREE struct vip_change *changes = NULL;
 	size_t n;
 
+	/* Clear the copied revision, or walk_both() would take the VIP as unchanged without comparing it. */
 	for (size_t i = 0; i < t->n_vips; i++)
-		t->vips[i].revision = 0; /* or an earlier one would be trusted */
+		t->vips[i].revision = 0;
 	changes = walk_both(before, t, &n);
 	vip_table_follow(t, before, changes, n);
 }

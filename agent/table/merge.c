@@ -8,16 +8,21 @@
 
 struct merger {
 	const struct vip_table *tasks, *last;
-	size_t n_passed;         /* VIPs of `last` */
-	struct vip_table *table; /* of the services, until it has all */
+	size_t n_passed; /* How many VIPs of `last` was_taken() has walked past. */
+	/* The result. It has only the services' VIPs until merge_vips() ends. */
+	struct vip_table *table;
 	const char *zone;
-	const char *last_other; /* a framework id that is not the zone; many in a row share it */
-	struct strset names;    /* of the services' VIPs; empty until it is needed */
+	/* The framework id of the last backend that was not a service. Many backends in a row share this pointer, which
+	 * saves comparing strings. */
+	const char *last_other;
+	/* The names of the services' VIPs. The set is filled at its first use. */
+	struct strset names;
 };
 
 /* ---- before the services get their addresses ---- */
 
-/* An IP VIP must not have the address of a task. Only addresses that are wanted need to be named. */
+/* Adds the addresses of tasks to `o->backends`, so that no IP VIP of a service takes one. Only the addresses that such
+ * a VIP asks for are added. */
 static void note_backends(struct offers *o, const struct vip_table *tasks)
 {
 	struct ip_addr *wanted = arena_alloc(o->scratch, o->n * sizeof(*wanted));
@@ -57,7 +62,8 @@ static bool is_service(struct merger *m, const struct vip_backend *b)
 	return false;
 }
 
-/* A framework can make up a name in the services' zone. Then it gives way to a service of that name or address. */
+/* Returns whether to drop a VIP of Mesos' tasks. A framework can choose a name in the services' DNS zone, and then
+ * loses to a service with the same name, or the same address and port. */
 static bool gives_way(struct merger *m, const struct vip *vip)
 {
 	if (!m->table->n_vips || !vip_is_in_zone(vip))
@@ -69,7 +75,8 @@ static bool gives_way(struct merger *m, const struct vip *vip)
 	       vip_table_find(m->table, &vip->key);
 }
 
-/* Whether the last table took this VIP as it is, which shows that it has no services. Ask in the order of keys. */
+/* Returns whether the last merged table has this VIP unchanged, which shows that all its backends are tasks. Calls must
+ * come in the order of the VIPs' keys. */
 static bool was_taken(struct merger *m, const struct vip *vip)
 {
 	while (m->last && m->n_passed < m->last->n_vips) {
@@ -85,7 +92,8 @@ static bool was_taken(struct merger *m, const struct vip *vip)
 	return false;
 }
 
-/* A VIP of the tasks' table without its services; it may have no backends left. */
+/* Returns a VIP of the tasks' table without those backends that are services. The result is all zeros if no backend is
+ * left, or if the VIP loses to a service. */
 static struct vip only_tasks(struct merger *m, const struct vip *from)
 {
 	struct vip vip = *from;
@@ -116,7 +124,8 @@ static int cmp_granted_first(const void *pa, const void *pb)
 	return r ? r : COMPARE(a->refused, b->refused);
 }
 
-/* Both claim one address and port. The backends of one of them are refused, and stay to be explained. */
+/* Merges two VIPs that have the same address and port. The backends of one are already marked as refused, and stay only
+ * so that vipd can explain why they are not used. */
 static struct vip join(struct arena *arena, const struct vip *a, const struct vip *b)
 {
 	size_t n = a->n_backends + b->n_backends;
@@ -156,9 +165,10 @@ static void merge_vips(struct merger *m)
 	t->n_vips = n;
 }
 
-/* ---- the rest ---- */
+/* ---- former owners, rejections and zones ---- */
 
-/* Each side says which addresses are kept for its own former owners. */
+/* Merges the lists of addresses that stay reserved for their former owners. The services' table counts for owners that
+ * are services, and the tasks' table for all others. */
 static void merge_left(struct merger *m, uint64_t now)
 {
 	struct vip_table *t = m->table;
@@ -193,7 +203,7 @@ void vip_table_add_rejections(struct vip_table *t, const struct vip_table *from)
 		t->n_rejected[i] += from->n_rejected[i];
 }
 
-/* What a node has as a setting comes first. */
+/* Merges two lists of the nodes' zones. For a node that is in both, `a` wins, which has the nodes' own settings. */
 static struct zones merge_zones(struct arena *arena, const struct zones *a, const struct zones *b)
 {
 	AUTO_FREE struct node_zone *both = NULL;
@@ -205,7 +215,8 @@ static struct zones merge_zones(struct arena *arena, const struct zones *a, cons
 	return zones_new(arena, both, a->n + b->n);
 }
 
-/* What only a table of tasks has. */
+/* Gives the merged table `t` the fields that come from Mesos alone, such as agents and masters, and adds the counts of
+ * tasks. */
 static void take_rest(struct vip_table *t, struct vip_table *tasks)
 {
 	t->n_agents = tasks->n_agents;

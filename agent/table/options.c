@@ -33,7 +33,7 @@ const struct backend_option option_table[] = {
 const size_t n_option_table = ARRAY_SIZE(option_table);
 _Static_assert(ARRAY_SIZE(option_table) <= OPTION_TABLE_MAX, "each option needs a bit");
 
-/* 0: it is not set. */
+/* Returns an option's stored value, which is 0 if the option is not set. A host name gives 1. */
 static uint8_t value_of(const struct backend_options *o, const struct backend_option *option)
 {
 	return option->type == OPTION_HOST ? o->host != NULL : ((const uint8_t *)o)[option->offset];
@@ -90,7 +90,7 @@ bool options_is_host(const char *name)
 	       !strstr(name, "..");
 }
 
-/* ---- what owners write ---- */
+/* ---- parsing the options of service files, tags and labels ---- */
 
 unsigned int options_used(const struct backend_options *o)
 {
@@ -124,7 +124,7 @@ const struct backend_option *options_find(const char *key)
 	return NULL;
 }
 
-/* The place of `value` among the words; -1: it is none of them. */
+/* Returns the index of `value` in the NULL-terminated list `words`, or -1. */
 static int find_word(const char *value, const char *const *words)
 {
 	for (int i = 0; words[i]; i++)
@@ -133,7 +133,8 @@ static int find_word(const char *value, const char *const *words)
 	return -1;
 }
 
-/* 0, 1, or 2 for its own word; -1: it is none of them. */
+/* Returns 0 for "no" and its synonyms, 1 for "yes" and its synonyms, 2 for the option's extra word (such as "any"), or
+ * else -1. */
 static int parse_switch(const char *value, const struct backend_option *option)
 {
 	static const char *const words[] = {
@@ -142,7 +143,7 @@ static int parse_switch(const char *value, const struct backend_option *option)
 	return find_word(value, option->words) == 0 ? 2 : find_word(value, words) % 2;
 }
 
-/* As it is kept; -1: it is none up to `max`. */
+/* Parses a number from 1 to `max`, or returns -1. The default, 1, is returned as 0, which is stored for "not set". */
 static int parse_number(const char *value, uint8_t max)
 {
 	size_t n = strspn(value, "0123456789");

@@ -15,7 +15,7 @@ bool zone_is_name(const char *name)
 	return n > 0 && n <= ZONE_NAME_MAX && !name[n];
 }
 
-/* Entries of one array: by address, then by place. */
+/* Orders pointers into one array of zones by the node's address, and then by position, which makes qsort() stable. */
 static int cmp_entry(const void *pa, const void *pb)
 {
 	const struct node_zone *a = *(const struct node_zone *const *)pa;

@@ -29,7 +29,7 @@ bool holds_follows_restart(const struct reading *r, const char *origin)
 	return follows(r, r->broke) || member(r->holds_before, origin);
 }
 
-/* The words are those of Go's libraries. */
+/* Nomad and Consul are written in Go, and these are the messages of Go's libraries for a time-out. */
 bool holds_is_timeout(const char *error)
 {
 	return strstr(error, "i/o timeout") || strstr(error, "deadline exceeded") ||

@@ -11,7 +11,7 @@ uint16_t instance_parse_port(const char *text)
 	return port <= UINT16_MAX ? (uint16_t)port : 0;
 }
 
-/* The family in which other nodes reach a port; 0: both; -1: none. */
+/* Returns the address family by which other nodes reach a port: AF_INET, AF_INET6, 0 for both, or -1 for none. */
 static int family_of(const struct offered_list *node, const struct instance_port *p)
 {
 	static const uint8_t any[16];

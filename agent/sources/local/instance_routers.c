@@ -29,8 +29,9 @@ struct instance_hosts instance_name_hosts(const struct reading *r, const struct 
 
 /* ---- ports ---- */
 
-/* Traefik takes a container's lowest port, published or not. Where 80 or the only published one is another, the labels
- * were written for one of the two programs, and nothing says for which. */
+/* Returns the port for a router whose labels name none, or 0 if that is ambiguous. Traefik takes a container's lowest
+ * port, published or not; vipd takes port 80 or the only published one. If the two differ, nothing says which the user
+ * meant. */
 static uint16_t guess_port(const struct instance *i)
 {
 	uint16_t own = instance_guess_port(i, HTTP_PORT, IPPROTO_TCP);
@@ -42,7 +43,8 @@ static uint16_t guess_port(const struct instance *i)
 	return !own || own == i->lowest_port ? i->lowest_port : 0;
 }
 
-/* A registration has one port, and a label may have its number on the host. */
+/* Returns the instance's own port for the number in a label. For a service of Nomad or Consul, which has one port, the
+ * label may also give that port's number on the host. */
 static uint16_t find_named(const struct instance *i, const char *text)
 {
 	uint16_t port = instance_parse_port(text);
@@ -50,7 +52,8 @@ static uint16_t find_named(const struct instance *i, const char *text)
 	return !i->is_container && i->n_ports && i->ports->outer == port ? i->ports->inner : port;
 }
 
-/* 0: the router has got a fault. */
+/* Returns the instance's port to which a router leads: the one in its label, else `otherwise`, else a guess. If that
+ * port cannot be used, it marks the router as refused and returns 0. */
 static uint16_t find_port(const struct reading *r, const struct instance *i,
 	struct traefik_router *t, uint16_t otherwise)
 {
@@ -74,7 +77,8 @@ static uint16_t find_port(const struct reading *r, const struct instance *i,
 
 /* ---- routers ---- */
 
-/* Traefik makes "web-shop" of a service "web" in the project "shop". */
+/* Returns the service's name as Traefik spells it, such as "web-shop" for the service "web" of the Compose project
+ * "shop". */
 static const char *default_service(const struct reading *r, const struct instance *i)
 {
 	char *name = arena_strdup(r->arena, i->service);
@@ -88,7 +92,9 @@ struct group {
 	uint16_t port;
 	bool is_of_vip;
 	const char *routers, *routes;
-	const char *conditions; /* containers that differ in these must not share a VIP */
+	/* The routers' entry points, middlewares, TLS and priorities. Containers that differ in these must not share a
+	 * VIP. */
+	const char *conditions;
 };
 
 static void join(struct arena *arena, struct group *g, const struct traefik_router *t)
@@ -114,7 +120,8 @@ static bool fits(struct arena *arena, const struct traefik_routers *all)
 	return n <= SERVICE_ROUTERS_MAX;
 }
 
-/* Without room for those that restrict, none is published. The routes are dropped from the last one on, until the rest fits. */
+/* Refuses all routers of an instance whose routers are too large together: publishing only some could expose paths that
+ * the others restrict. Then drops routes, and if needed routers, from the end until the rest fits. */
 static void shorten(struct arena *arena, struct traefik_routers *all)
 {
 	for (size_t k = 0; k < all->n; k++)
@@ -159,7 +166,8 @@ struct instance_routers instance_read_routers(
 			ports[k] == of_vip && (!t->port || !i->is_container || ports[k] == said);
 		struct group *g = groups;
 
-		/* One that a pool may leave out must keep its pages even if its service does not get into the table. */
+		/* A router that may not be published is also listed as idle. That keeps other routers from serving its
+		 * paths, even if its own service is rejected. */
 		if (!traefik_needs_port(&t->router) || !router_is_public(&t->router))
 			found.idle = router_format(r->arena, str_or(found.idle, ""), &t->router);
 		if (!traefik_needs_port(&t->router))

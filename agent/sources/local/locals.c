@@ -46,9 +46,12 @@ struct local {
 	const struct local_config *config;
 	struct poller *poller;
 	struct offered_list list;
-	json_object *holds; /* as in struct reading */
+	/* For each instance, until when its last check result counts without a new one (holds.h). */
+	json_object *holds;
 	sd_event_source *again;
-	bool has_answered, was_tried; /* since vipd started */
+	/* Since vipd started: the program has given a list of services; each request to it has been answered or has
+	 * failed. */
+	bool has_answered, was_tried;
 	enum trouble trouble;
 	size_t n_left_out;
 	char *problem;
@@ -64,7 +67,8 @@ struct locals {
 	struct local list[LOCALS_MAX];
 };
 
-/* What a program had before vipd's start is not complete, if the state file is missing. So each question gets one try. */
+/* Passes on the services of Nomad, Consul and Docker, but only once each request to them has been tried. Until then a
+ * list may be incomplete, if vipd has started without its state file. */
 static void hand_over(struct locals *l)
 {
 	const struct offered_list *lists[LOCALS_MAX];
@@ -119,7 +123,7 @@ static void read_local(void *userdata)
 		.now = now_ns(),
 		.holds_before = l->holds};
 
-	/* A container's network can be newer than vipd's last look at the links. */
+	/* Read this node's addresses anew, because a container's network may have been created a moment ago. */
 	if (l->driver->needs_node)
 		(void)node_update(&r.node, &(struct node_hints){0});
 	if (poller_read(l->poller, &r)) {

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Nomad has no call for the registrations of one node. So this reads the node's allocations, and then the registrations
- * and check results of each. No query is `stale`: a server that restarts would show its history.
+ * The driver for Nomad. Its API cannot list the service registrations of one node. So this reads the node's
+ * allocations, and then the registrations and check results of each. No query uses Nomad's `stale` mode, in which a
+ * restarting server would answer with old states.
  *
  * Nomad reports a check under the service's name without filling in the task's variables. vipd fills in ${NOMAD_TASK_NAME}, and
  * lets any other variable stand for any text. A check without a result of its own takes the results of the checks with the same
@@ -15,18 +16,21 @@
 #include "agent/sources/local/holds.h"
 #include "agent/sources/local/tags.h"
 
-/* The one place that tells the node's id without a token. With a long `collection_interval` it does so only at times. */
+/* The metrics are the only place where Nomad tells the node's id without a token. With a long `collection_interval`,
+ * some answers lack the id. */
 #define METRICS "/v1/metrics"
 #define METRICS_EVERY (10 * NSEC_PER_SEC)
-/* The agent answers from its memory; there is no blocking query for checks. */
+/* How often check results are polled. Nomad has no blocking query for them, but its agent answers cheaply from
+ * memory. */
 #define CHECKS_EVERY (500 * NSEC_PER_MSEC)
-/* For blocking queries beyond the limit of connections. */
+/* How often allocations and services are polled if no connection is left for a blocking query. */
 #define SERVICES_EVERY (2 * NSEC_PER_SEC)
 #define TASK_NAME "${NOMAD_TASK_NAME}"
-/* In a service's name, which has at most 63 bytes in the end. */
+/* The most variables that are replaced in a service's name. The final name has at most 63 bytes. */
 #define VARIABLES_MAX 16
 
-/* A server's figures can have the ids of other nodes. */
+/* Returns this node's id in Nomad, or NULL. Only the client's gauges count, because a server's can have the ids of
+ * other nodes. */
 static const char *find_node(json_object *metrics)
 {
 	FOR_ITEMS (gauge, member(metrics, "Gauges")) {
@@ -45,7 +49,8 @@ static enum trouble doubt(const struct response *response)
 
 	if (response->status == 200 && strcmp(response->path, METRICS) == 0)
 		return find_node(response->json) ? TROUBLE_NONE : TROUBLE_STARTING;
-	/* Then it ends its open queries with an empty list, or with 404. */
+	/* An agent that is stopping says that it knows no leader. It ends its open queries with an empty list or with
+	 * 404, which vipd must not believe. */
 	if (strcmp(response->known_leader, "false") == 0)
 		return TROUBLE_STOPPING;
 	for (size_t i = 0; response->status == 500 && i < ARRAY_SIZE(leaderless); i++)
@@ -69,7 +74,8 @@ static json_object *ask_services(struct reading *r, const char *id, const char *
 /* ---- an allocation ---- */
 
 struct declared {
-	json_object *services; /* an array of those that Nomad provides */
+	/* An array of the job's services that have the provider "nomad". */
+	json_object *services;
 	bool checks;
 };
 
@@ -83,7 +89,8 @@ static void note_services(json_object *services, struct declared *d)
 	}
 }
 
-/* What the job says. Its tags are not interpolated there, so they are of no use. The caller puts `services`. */
+/* Returns the services that the job defines for the allocation's group and tasks. Their tags are of no use, since
+ * variables are not filled in yet. The caller releases `services` with json_object_put(). */
 static struct declared find_declared(json_object *allocation)
 {
 	struct declared d = {json_object_new_array()};
@@ -107,8 +114,9 @@ static bool is_static(json_object *shared, const char *label)
 	return false;
 }
 
-/* A job can register any address and port, so only those count that Nomad has given to the allocation. With some
- * address modes the registration has the container's port. */
+/* Finds the allocation's port that best matches a registered service, and returns false if none does. A job can
+ * register any address and port, so only ports that Nomad has given to the allocation count. With some address modes,
+ * the registration has the container's port. */
 static bool find_port(json_object *allocation, json_object *service, struct instance_port *ret)
 {
 	json_object *shared = member(member(allocation, "AllocatedResources"), "Shared");
@@ -131,7 +139,8 @@ static bool find_port(json_object *allocation, json_object *service, struct inst
 	return best > 0;
 }
 
-/* Only in bridge mode is it certain that the node reaches the allocation's address: a CNI network can be anything. */
+/* Returns the allocation's own addresses in bridge mode, and zeros otherwise. In other modes, such as a CNI network,
+ * the node may not reach these addresses. */
 static struct container_port find_container(json_object *allocation)
 {
 	json_object *shared = member(member(allocation, "AllocatedResources"), "Shared");
@@ -144,7 +153,8 @@ static struct container_port find_container(json_object *allocation)
 	return (struct container_port){0};
 }
 
-/* For fnmatch(): a variable whose value is not known stands for any text. */
+/* Turns a name with ${variables} into a pattern for fnmatch(). ${NOMAD_TASK_NAME} becomes `task`, and any other
+ * variable matches any text. */
 static const char *pattern_of(struct reading *r, const char *name, const char *task)
 {
 	const char *pattern = "", *begin, *end;
@@ -161,8 +171,8 @@ static const char *pattern_of(struct reading *r, const char *name, const char *t
 	return arena_printf(r->arena, "%s%s", pattern, strstr(name, "}") ? "*" : name);
 }
 
-/* In a check's result, the service's name still has the variables that only its task knows. A registration tells its task
- * only in its id. */
+/* Returns whether a check's result belongs to a registered service. In the result, the service's name may still contain
+ * variables. The task must then match too, which a registration names only inside its id. */
 static bool is_check_of(struct reading *r, json_object *check, json_object *service)
 {
 	const char *written = text_at(check, "Service"), *task = text_at(check, "Task");
@@ -176,14 +186,15 @@ static bool is_check_of(struct reading *r, json_object *check, json_object *serv
 	       fnmatch(pattern_of(r, written, task), name, 0) == 0;
 }
 
-/* Whether a name in the job can become `name`. */
+/* Returns whether `written`, a name from the job that may contain ${variables}, can expand to `name`. */
 static bool fits(struct reading *r, const char *written, const char *name)
 {
 	return strstr(written, "${") ? fnmatch(pattern_of(r, written, "*"), name, 0) == 0
 				     : strcmp(written, name) == 0;
 }
 
-/* The job's service that a registration comes from; NULL: that is not clear. Its id ends with the label of its port. */
+/* Returns the service definition in the job from which a registration comes, or NULL unless exactly one fits. A
+ * registration's id ends with the label of its port. */
 static json_object *find_definition(struct reading *r, json_object *declared, json_object *service)
 {
 	json_object *found = NULL;
@@ -202,12 +213,12 @@ static json_object *find_definition(struct reading *r, json_object *declared, js
 
 /* What the checks of a service have said. */
 struct results {
-	const char *failed; /* the name of the first that has; NULL: none */
-	bool said_no;       /* one has failed, and not by a time-out */
-	bool pending;       /* one has no result yet */
+	const char *failed; /* The name of the first check that has failed, or NULL. */
+	bool said_no;       /* A check has failed, and not by a time-out. */
+	bool pending;       /* A check has no result yet. */
 };
 
-/* `check` NULL: it has no result yet. */
+/* Adds the result of one check to the summary `to`. `check` is NULL if there is no result yet. */
 static void take_result(json_object *check, struct results *to)
 {
 	const char *output = text_at(check, "Output");
@@ -221,8 +232,8 @@ static void take_result(json_object *check, struct results *to)
 		to->said_no = true;
 }
 
-/* Nomad runs equal checks of an allocation once, and reports that under the name that the first service had then. So a
- * check without a result of its service gets those that have its name. */
+/* If `service` has no result for its check `name`, this adds the results of other services' checks with that name.
+ * Nomad runs equal checks of an allocation only once, and reports the result for the first service. */
 static void take_shared(struct reading *r, const char *name, json_object *service,
 	json_object *checks, struct results *to)
 {
@@ -244,7 +255,8 @@ static void take_shared(struct reading *r, const char *name, json_object *servic
 	*to = shared;
 }
 
-/* The job has them in nanoseconds. */
+/* Returns a duration from a check's definition, where it is in nanoseconds. Returns `otherwise` if it is missing or too
+ * long. */
 static nsec_t duration_or(json_object *check, const char *key, nsec_t otherwise)
 {
 	nsec_t time = json_object_get_uint64(member(check, key));
@@ -252,7 +264,7 @@ static nsec_t duration_or(json_object *check, const char *key, nsec_t otherwise)
 	return time && time <= HOLDS_DURATION_MAX ? time : otherwise;
 }
 
-/* By then all checks of the job's service have run again. `origin` may be NULL. */
+/* Returns the longest time until all checks of a service have run again. If `definition` is NULL, defaults apply. */
 static nsec_t time_to_run(json_object *definition)
 {
 	nsec_t longest = 0;
@@ -263,7 +275,8 @@ static nsec_t time_to_run(json_object *definition)
 	return longest ?: HOLDS_INTERVAL + HOLDS_TIMEOUT;
 }
 
-/* A service with a failing check stays registered. */
+/* Sets the instance's state from the results of its checks. The registration alone says nothing about health: Nomad
+ * keeps it while a check fails. */
 static void take_checks(struct reading *r, json_object *declared, json_object *service,
 	json_object *checks, struct instance *i)
 {
@@ -282,7 +295,8 @@ static void take_checks(struct reading *r, json_object *declared, json_object *s
 		if (!all.said_no)
 			i->hold = holds_after_timeout(r, i->origin, time_to_run(definition));
 	} else if (all.pending) {
-		/* An edited check is a new one, in all allocations at once. Its first run ends this. */
+		/* Keep the last result until the check has run. Editing a check resets it in all allocations at once,
+		 * which would leave the service without backends. */
 		i->state = OFFERED_UNTRIED;
 		i->hold = HOLD_FULL;
 	}
@@ -328,7 +342,8 @@ static void read_allocation(struct reading *r, json_object *allocation, struct d
 	const char *id = tags_escape(r, text_at(allocation, "ID"));
 	json_object *services, *checks = NULL;
 
-	/* "unknown": the servers had lost this node for a while. */
+	/* An allocation with the status "unknown" may still run: Nomad's servers had only lost contact with this
+	 * node. */
 	if (!length_of(declared.services) ||
 		(!text_is(allocation, "ClientStatus", "running") &&
 			!text_is(allocation, "ClientStatus", "unknown")))
@@ -351,7 +366,8 @@ static void read_allocation(struct reading *r, json_object *allocation, struct d
 
 /* ---- the node ---- */
 
-/* The list silently lacks what the token may not read. A question about the allocation itself is refused then. */
+/* Keeps the earlier services of each allocation that the list lacks, until Nomad confirms that they are gone. The list
+ * silently omits what the ACL token may not read, whereas a request for the single allocation is then refused. */
 static void keep_hidden(struct reading *r, json_object *allocations)
 {
 	for (size_t i = 0; i < r->before->n; i++) {
@@ -397,7 +413,8 @@ static bool read_nomad(struct reading *r)
 	return true;
 }
 
-/* Nomad adds up to a sixteenth to the time. */
+/* Returns the URL parameters of a blocking query. Nomad may wait up to a sixteenth longer than `seconds`. Caller
+ * frees. */
 static char *wait_query(uint64_t index, int seconds)
 {
 	return xasprintf("index=%" PRIu64 "&wait=%ds", index, seconds);

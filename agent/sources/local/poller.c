@@ -13,41 +13,46 @@
 #include "agent/base/http.h"
 #include "agent/base/loop.h"
 
-/* Nomad takes 100 connections from one address, and other programs on the host need some. */
+/* The most blocking queries, and the most other requests, that run at once. Nomad accepts 100 connections from one
+ * address, and other programs on the host need some. */
 #define BLOCKING_MAX 40
 #define SHORT_MAX 8
-/* s: how long a program holds a blocking query back. */
+/* The longest time, in seconds, for which the server is asked to hold a blocking query open. */
 #define BLOCK_S 30
-/* Without a leader Nomad needs 5 s to say so. */
+/* The time limit of a request. Nomad needs 5 s to answer that it has no leader. */
 #define TIMEOUT (10 * NSEC_PER_SEC)
 #define RETRY_AFTER NSEC_PER_SEC
-/* Between two blocking queries, and after an event: what changes all the time must not keep vipd busy. */
+/* The delay before the next request after a blocking query or an event, so that constant changes do not keep vipd
+ * busy. */
 #define PAUSE (20 * NSEC_PER_MSEC)
-/* Answers that come together are read together. */
+/* A changed answer is reported after this delay, so that answers that come together are read in one pass. */
 #define GATHER (2 * NSEC_PER_MSEC)
-/* An answer that is so late shows that the program or vipd has stood still. */
+/* If an answer comes this long after its request was due, the server or vipd is taken to have been paused. */
 #define LATE (500 * NSEC_PER_MSEC)
-/* Of an answer or an event. A small allocation has 8 kB. */
+/* The most bytes in an answer or an event. A small allocation of Nomad takes 8 kB. */
 #define ANSWER_MAX ((size_t)32 << 20)
 
 struct query {
 	struct poller *poller;
-	struct question question; /* owns the path */
-	bool wanted;              /* by the reading that is under way */
+	struct question question; /* The query owns `question.path`. */
+	bool wanted;              /* The current run of the driver has asked this question. */
 	bool may_block;
 	nsec_t due, answered_at;
 
 	json_object *answer;
-	uint64_t checksum; /* of its text */
-	uint64_t index;    /* the program's version of it; 0: the next request does not block */
+	uint64_t checksum; /* The checksum of the answer's text. */
+	/* The server's version of the answer, for blocking queries. If it is 0, the next request does not block. */
+	uint64_t index;
 	enum trouble trouble;
 	char *detail;
 
-	CURL *easy; /* NULL: no request is under way */
+	CURL *easy; /* The request that is under way, or NULL. */
 	bool outdated;
-	bool reuses; /* it would take the last connection, if that is still open */
+	/* The request should reuse an open connection. If it needs a new one, the server may have restarted. */
+	bool reuses;
 	struct curl_slist *headers;
-	struct http_field index_field, leader_field; /* of the answer */
+	/* Two headers of the response: the answer's version, and whether the server knows a leader. */
+	struct http_field index_field, leader_field;
 	char *bytes;
 	size_t n_bytes;
 	char error[CURL_ERROR_SIZE];
@@ -61,8 +66,10 @@ struct poller {
 	struct http_client http;
 	sd_event_source *begin, *tell;
 	size_t n, n_blocking;
-	bool has_spare; /* the last request has left its connection open, and no other has begun since */
-	nsec_t broke, paused; /* as in struct reading */
+	/* The last request has left its connection open, and no other request has begun since. */
+	bool has_spare;
+	/* When a connection last failed or was lost, and when an answer last came late. */
+	nsec_t broke, paused;
 	struct query **queries;
 };
 
@@ -80,7 +87,8 @@ static int on_tell(sd_event_source *s, uint64_t usec, void *userdata)
 	return 0;
 }
 
-/* `detail` may be the server's text. */
+/* Records the outcome of a request, and schedules a retry if it has failed. `detail` may come from the server, so it is
+ * cut to one printable line. */
 static void set_trouble(struct query *q, enum trouble trouble, const char *detail)
 {
 	if (q->trouble != trouble)
@@ -99,7 +107,7 @@ static void set_trouble(struct query *q, enum trouble trouble, const char *detai
 
 /* ---- events ---- */
 
-/* `id` NULL: all are. */
+/* Repeats soon the queries that an event about the container `id` may affect, or all queries if `id` is NULL. */
 static void outdate(struct poller *p, const char *id)
 {
 	for (size_t i = 0; i < p->n; i++) {
@@ -154,7 +162,8 @@ static size_t on_header(char *bytes, size_t size, size_t n, void *userdata)
 	return size * n;
 }
 
-/* Once a stream is open, all is asked again: events may have been missed. */
+/* Notes that a stream of events has opened. All other queries are then repeated, because events may have been
+ * missed. */
 static size_t on_stream_header(char *bytes, size_t size, size_t n, void *userdata)
 {
 	struct query *q = userdata;
@@ -196,7 +205,8 @@ static void end_request(struct query *q)
 	q->n_bytes = 0;
 }
 
-/* The file is read anew each time. False: it cannot be used. */
+/* Puts the access token into the request's headers. The token's file is read for each request, since it may change.
+ * Returns false if the file cannot be used. */
 static bool set_token(struct query *q)
 {
 	const char *path = q->poller->config->token_file, *error;
@@ -241,7 +251,8 @@ static void begin_request(struct query *q)
 	q->poller->has_spare = false;
 	q->easy = http_transfer_new(&tls, TIMEOUT, q->error);
 	curl_easy_setopt(q->easy, CURLOPT_URL, url);
-	curl_easy_setopt(q->easy, CURLOPT_PATH_AS_IS, 1L); /* an id can be ".." */
+	/* An id in the path can be "..", which libcurl must not resolve. */
+	curl_easy_setopt(q->easy, CURLOPT_PATH_AS_IS, 1L);
 	curl_easy_setopt(q->easy, CURLOPT_UNIX_SOCKET_PATH, by_socket ? c->at : NULL);
 	curl_easy_setopt(q->easy, CURLOPT_HTTPHEADER, q->headers);
 	curl_easy_setopt(q->easy, CURLOPT_WRITEFUNCTION, on_body);
@@ -298,7 +309,7 @@ static void take_response(struct query *q)
 	trouble = judge(q, &response);
 	if (trouble == TROUBLE_STARTING && q->answer) {
 		trouble = TROUBLE_NONE;
-		same = true; /* the earlier answer stays */
+		same = true; /* This answer is incomplete, so the earlier one stays. */
 	}
 	set_trouble(q, trouble, detail);
 	if (!q->trouble && !same) {
@@ -310,7 +321,7 @@ static void take_response(struct query *q)
 	json_object_put(response.json);
 }
 
-/* Of connect(). */
+/* Classifies the errno `error` of a failed connect() to the Unix socket at `path`. */
 static enum trouble trouble_of_socket(const char *path, long error)
 {
 	struct stat st;
@@ -325,7 +336,8 @@ static enum trouble trouble_of_socket(const char *path, long error)
 	return error == ECONNREFUSED ? TROUBLE_SOCKET_CLOSED : TROUBLE_SOCKET_SILENT;
 }
 
-/* If libcurl cannot connect to a socket, its words are about "localhost port 80". */
+/* Records why a request has failed. For a Unix socket, libcurl's message may speak of "localhost port 80", which would
+ * mislead, so it is replaced. */
 static void take_failure(struct query *q, CURLcode code)
 {
 	const char *at = q->poller->config->at;
@@ -391,7 +403,9 @@ static void on_ended(void *userdata, CURL *easy, CURLcode code)
 			take_response(q);
 		if (q->question.stream) {
 			json_object_put(STEAL(q->answer));
-			outdate(p, NULL); /* it may return with another version of the API */
+			/* The stream has ended, so repeat all queries: the server may come back with another version of
+			 * its API. */
+			outdate(p, NULL);
 		}
 		end_request(q);
 	}
@@ -400,13 +414,14 @@ static void on_ended(void *userdata, CURL *easy, CURLcode code)
 
 /* ---- all questions ---- */
 
-/* Also while it does not block: without a leader all such queries fail slowly, and checks must not wait for them. */
+/* Returns whether a query is exempt from the limit SHORT_MAX. That includes a blocking query while it does not block:
+ * without a leader all such queries fail slowly, and requests for check results must not wait behind them. */
 static bool has_own_connection(const struct query *q)
 {
 	return q->question.stream || q->may_block;
 }
 
-/* The one that has waited longest, and has room; NULL: there is none. */
+/* Returns the idle query that is due first among those that the limit of connections allows, or NULL. */
 static struct query *find_next(const struct poller *p)
 {
 	struct query *next = NULL;
@@ -435,7 +450,8 @@ static int on_begin(sd_event_source *s, uint64_t usec, void *userdata)
 	return 0;
 }
 
-/* A request that is brought forward is not due in the past, or note_delay() would take that for a pause. */
+/* Sets how often a query is repeated. A shorter interval brings the next request forward, but never into the past:
+ * note_delay() would take that for a pause of the host. */
 static void set_interval(struct query *q, nsec_t every)
 {
 	nsec_t now = now_ns(), due = MAX(now, q->answered_at + every);
@@ -526,7 +542,7 @@ enum trouble poller_trouble(const struct poller *p, const char **ret_detail)
 	return TROUBLE_NONE;
 }
 
-/* ---- life ---- */
+/* ---- creating and freeing ---- */
 
 struct poller *poller_new(sd_event *loop, const struct driver *driver,
 	const struct local_config *config, void (*changed)(void *userdata), void *userdata)

@@ -15,7 +15,8 @@
 #include "agent/traefik/traefik.h"
 
 #define PREFIX "vipd."
-/* Mistakes that other nodes hear of: of one instance, and of all. They must leave room for services. */
+/* The most mistakes in tags that this node reports to the others: for one instance, and for all together. Mistakes
+ * share the node's list with its services, and must leave room for these. */
 #define MISTAKES_OF_ONE 3
 #define MISTAKES_MAX 20
 #define ROUTES_SIZE (SERVICE_ROUTES_MAX + 1)
@@ -23,29 +24,32 @@
 #define CORRECT "correct that tag or label"
 
 struct wanted_vip {
-	const char *text; /* "web:80" */
-	uint16_t port;    /* of the instance; 0: not said */
-	uint8_t protocol; /* the same */
+	const char *text; /* The VIP as NAME:PORT, such as "web:80". */
+	uint16_t port;    /* The instance's port behind the VIP; 0 if the tag names none. */
+	uint8_t protocol; /* IPPROTO_TCP or IPPROTO_UDP; 0 until a tag or the default sets it. */
 };
 
-/* What the tags of an instance ask for. */
+/* What the tags of an instance (a container, or another copy of a service) ask for. */
 struct request {
 	struct reading *r;
 	const struct instance *i;
 	size_t n_mistakes;
-	bool has_vip_tag; /* also a wrong one */
+	bool has_vip_tag; /* The instance has a tag vipd.vip, even if that is wrong. */
 	size_t n_vips;
 	struct wanted_vip vips[TAGS_VIPS_MAX];
-	uint16_t port;    /* 0: not said */
-	uint8_t protocol; /* the same */
+	uint16_t port;    /* The value of the tag vipd.port; 0 without that tag. */
+	uint8_t protocol; /* The value of the tag vipd.protocol; 0 without that tag. */
 	struct backend_options options;
-	char hosts[ROUTES_SIZE]; /* " example.com/ www.example.com/", by vipd.host */
-	bool unusable; /* without a tag that has a mistake, clients would reach something else */
+	/* The host names of the tag vipd.host, in the form " example.com/ www.example.com/". */
+	char hosts[ROUTES_SIZE];
+	/* A tag is wrong, and ignoring it could send clients to the wrong server. So the instance is not offered. */
+	bool unusable;
 };
 
 /* ---- texts ---- */
 
-/* It goes into a line of a document, and to terminals. */
+/* Returns a copy of at most `max` bytes, with '?' for each byte that is not printable ASCII. Tenants write such texts,
+ * which go into line-based messages between nodes, and to terminals. */
 static char *printable(struct arena *arena, const char *text, size_t max)
 {
 	char *copy = arena_strndup(arena, text, strnlen(text, max));
@@ -65,7 +69,7 @@ const char *tags_escape(struct reading *r, const char *text)
 	return escaped;
 }
 
-/* ---- the list ---- */
+/* ---- the node's list of services ---- */
 
 static struct offered describe(const struct request *q, const char *problem)
 {
@@ -88,7 +92,8 @@ static void add(struct reading *r, const struct offered *o)
 	r->n_left_out += !offered_add_copy(r->to, o);
 }
 
-/* It is told under the name of the first VIP, so that `vipctl why` finds it there. */
+/* Adds an entry to the node's list that reports a mistake in a tag, unless there are too many. The entry has the name
+ * `vip`, so that `vipctl why` shows it for that VIP. */
 static void add_mistake(struct request *q, const char *vip, const char *what, const char *fix)
 {
 	struct offered o;
@@ -120,9 +125,10 @@ void tags_keep(struct reading *r, const char *id)
 			add(r, &r->before->list[i]);
 }
 
-/* ---- single tags: each returns what is wrong, or NULL ---- */
+/* ---- parsing single tags ---- */
 
-/* Takes the ends off "app:80:8080/udp". A bare IPv6 address has only one port. */
+/* Cuts the instance's port and the protocol off a value such as "app:80:8080/udp", and stores them in `to`. An IPv6
+ * address without brackets is followed by only the VIP's port. Returns what is wrong, or NULL. */
 static const char *take_target(char *value, struct wanted_vip *to)
 {
 	char *slash = strrchr(value, '/'), *colon;
@@ -147,7 +153,7 @@ static const char *take_target(char *value, struct wanted_vip *to)
 	return "it is not NAME:PORT:PORT, with /tcp or /udp if needed";
 }
 
-/* Gives a VIP the one spelling by which nodes compare claims. */
+/* Adds a VIP to the request, in the canonical spelling by which nodes compare names. Returns what is wrong, or NULL. */
 static const char *add_vip(struct request *q, const char *text)
 {
 	char name[NAMES_MAX + 1], whole[NAMES_MAX + 1], *value = arena_strdup(q->r->arena, text);
@@ -191,7 +197,8 @@ static void take_vips(struct request *q, const char *value)
 	} while (rest && *(rest += strspn(rest, ", ")));
 }
 
-/* Adds all hosts, or none. */
+/* Appends each name in the list `hosts` to `routes`, and returns NULL. If a name is wrong or does not fit, it appends
+ * none, and returns why. */
 static const char *add_hosts(char routes[static ROUTES_SIZE], char *hosts)
 {
 	size_t before = strlen(routes);
@@ -235,7 +242,8 @@ static const char *take_own(struct request *q, const char *key, const char *valu
 		return "is neither tcp nor udp";
 	}
 	if (option && option->files_only) {
-		q->unusable = true; /* without "primary", writes would go to replicas */
+		/* Ignoring such an option is not safe: without "primary", writes would go to replicas. */
+		q->unusable = true;
 		return "is only for service files";
 	}
 	if (strcmp(key, "check") == 0 || strcmp(key, "address") == 0)
@@ -267,7 +275,7 @@ static void take_tags(struct request *q)
 		if (strncmp(t->key, PREFIX, strlen(PREFIX)) == 0 &&
 			strcmp(t->key, PREFIX "vip") != 0)
 			wrong = take_own(q, t->key + strlen(PREFIX), t->value);
-		if (wrong) /* without the value, which may be a password */
+		if (wrong) /* The message leaves out the tag's value, which may be a password. */
 			add_mistake(q, first_name(q),
 				arena_printf(q->r->arena, "%.80s %s", t->key, wrong), CORRECT);
 	}
@@ -280,7 +288,8 @@ static void hold_last_result(const struct request *q, struct offered *o)
 	for (size_t i = 0; q->i->hold && i < q->r->before->n; i++) {
 		const struct offered *old = &q->r->before->list[i];
 
-		/* An allocation can have several services at one port. */
+		/* Find the same service in the last reading. The port is not enough, because an allocation of Nomad can
+		 * have several services at one port. */
 		if ((old->state != OFFERED_PASSES && old->state != OFFERED_FAILS) ||
 			old->port != o->port || strcmp(old->origin, o->origin) != 0 ||
 			(strcmp(old->name, o->name) != 0 && strcmp(old->vip, o->vip) != 0))
@@ -305,7 +314,8 @@ static void offer_at(struct request *q, struct offered o, uint16_t port, uint8_t
 	add(q->r, &o);
 }
 
-/* The instance's own port that is behind a VIP; 0: that is not clear. */
+/* Returns the instance's own port to which a VIP leads: the one that a tag names, or else a guess. Returns 0 if the
+ * port is not clear. */
 static uint16_t find_inner(const struct request *q, const struct wanted_vip *vip)
 {
 	if (vip->port || q->port)
@@ -314,7 +324,8 @@ static uint16_t find_inner(const struct request *q, const struct wanted_vip *vip
 		q->i, instance_parse_port(strrchr(vip->text, ':') + 1), vip->protocol);
 }
 
-/* `hosts` may be NULL. */
+/* Offers the instance as a backend of one VIP, or reports why other nodes cannot reach its port. `hosts` has the public
+ * host names that lead to the VIP, and may be NULL. */
 static void offer(
 	struct request *q, const struct wanted_vip *vip, const struct instance_hosts *hosts)
 {
@@ -337,7 +348,8 @@ static void offer(
 		add_mistake(q, vip->text, outer.why, outer.fix);
 }
 
-/* For `offer_all`. */
+/* Implements the setting `offer_all`: offers a VIP SERVICE:PORT for each reachable port that has the same number in all
+ * instances of the service. */
 static void offer_fixed_ports(struct request *q)
 {
 	const struct instance_port *ports = q->i->ports;
@@ -363,8 +375,9 @@ static void offer_fixed_ports(struct request *q)
 	}
 }
 
-/* Routers that lead nowhere come first: if the node has no room for them, it has none for those that they restrict. No
- * limit of mistakes holds for them. */
+/* Reads the instance's Traefik routers, and adds the idle ones, which may not be published, to the node's list. An idle
+ * router can restrict paths that another would make public. So it is added before the services, which are then the ones
+ * left out if the list is full, and the limits on mistakes do not apply to it. */
 static struct instance_routers read_routers(struct request *q, const struct wanted_vip *first)
 {
 	struct instance_routers routers =

@@ -5,9 +5,9 @@
 
 #include "agent/base/util.h"
 
-/* Of one application; few have more than two. */
+/* The most health checks that are read of one application. Few have more than two. */
 #define CHECKS_MAX 16
-/* Marathon's defaults. */
+/* Marathon's defaults for a health check. */
 #define INTERVAL_S 60
 #define TIMEOUT_S 20
 #define FAILURES 3
@@ -17,7 +17,8 @@ static const char *protocol_of(const struct json_value *check)
 	return str_or(json_text(json_member(check, "protocol")), "HTTP");
 }
 
-/* It goes into HAProxy's configuration, where these characters mean nothing. */
+/* Returns whether a check's path is safe to put into HAProxy's configuration: it has only characters without a special
+ * meaning there. */
 static bool is_path(const char *path)
 {
 	static const char good[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
@@ -34,7 +35,7 @@ static int number_or(const struct json_value *v, int otherwise)
 	return n < 0 ? otherwise : (int)n;
 }
 
-/* Returns its kind. */
+/* Writes one health check to `out`, unless it is a command. Returns the check's kind as a PORT_CHECK_* value. */
 static int write_check(FILE *out, const struct json_value *check)
 {
 	const char *protocol = protocol_of(check);

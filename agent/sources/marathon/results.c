@@ -8,36 +8,46 @@
 #define HASH_FUNCTION STRSET_UTHASH
 #include <uthash.h>
 
-/* Seconds for which an entry outlives the lists that have it: longer than an election takes. */
+/* The seconds for which an entry is kept after Marathon last listed it. That is longer than an election of Marathon's
+ * leader takes. */
 #define KEPT 600
 
-/* Marathon drops the results of readiness checks at each step of a deployment, so vipd may never see one. Lists come every
+/* For this many of Marathon's lists, a new task without a readiness result counts as not ready. The wait must end,
+ * because Marathon drops these results at each step of a deployment, so vipd may never see one. Lists come every
  * second, and a check may take 10 s by default. */
 #define READINESS_PATIENCE 10
 
-/* Seconds from its first list, in which a new leader is expected to resume a deployment and to repeat its readiness checks. */
+/* The seconds for which tasks stay not ready after the first list from a new Marathon leader. In this time the leader
+ * should resume the deployment and repeat its readiness checks. */
 #define READINESS_HOLD 60
 
-/* Of a task; or of an application, for its tasks that have no entry. Only the ids of applications begin with a slash. */
+/* The check results of a task. An application has an entry too, which applies to its tasks that have none. Only the ids
+ * of applications begin with a slash. */
 struct entry {
 	UT_hash_handle hh;
 	enum weight_reason reason;
-	bool as_in_table;          /* in place of that */
-	bool unready, was_unready; /* now, and after the last whole list */
-	uint8_t patience; /* so many more lists may lack the first result of its readiness check */
-	bool listed;      /* since the last whole list */
-	bool replaces;    /* its application has tasks of another version */
+	/* Ignore `reason`, and use the task's result in the last table. */
+	bool as_in_table;
+	/* Whether the task is not ready: now, and after Marathon's last complete list. */
+	bool unready, was_unready;
+	/* For this many more lists, the task is not ready while its first readiness result is missing. */
+	uint8_t patience;
+	bool listed;   /* The list that is being read has this id. */
+	bool replaces; /* The task's application still has tasks of an earlier version. */
 	uint64_t listed_at;
-	uint64_t held_until; /* `unready` needs no result until then; 0: no leader was lost */
+	/* After Marathon has lost its leader, `unready` stays set until this time unless a result comes. Otherwise this
+	 * is 0. */
+	uint64_t held_until;
 	char id[];
 };
 
 struct results {
 	struct entry *entries;
-	uint64_t now;  /* of the last whole list */
-	bool has_list; /* a whole one was read */
+	uint64_t now;  /* When the last complete list was read, in seconds. */
+	bool has_list; /* A complete list has been read from Marathon. */
 	bool trusts_table;
-	bool deploying, was_deploying; /* in the list that is being read, and in the last one */
+	/* Whether a deployment waits for readiness checks: in the list that is being read, and in the last one. */
+	bool deploying, was_deploying;
 	bool changed;
 };
 
@@ -77,7 +87,8 @@ static void drop(struct results *r, struct entry *e)
 	r->changed = true;
 }
 
-/* As for Marathon, all checks must pass. A check that has never run is not alive, and has not failed. */
+/* Returns a task's health. As in Marathon, one failed check makes the task unhealthy. A check that has never run is not
+ * "alive" either, but has no failures, and is ignored. */
 static enum weight_reason result_of(const struct json_value *task)
 {
 	enum weight_reason reason = WEIGHT_NO_RESULT;
@@ -93,7 +104,8 @@ static enum weight_reason result_of(const struct json_value *task)
 	return reason;
 }
 
-/* The definition that it was started by may have no check. Versions are dates of ISO 8601. */
+/* Returns whether a task is older than the last change of its application's definition, and so may have no health
+ * check. Versions are ISO 8601 dates, which sort as strings. */
 static bool is_outdated(const struct json_value *app, const struct json_value *task)
 {
 	const char *version = json_text(json_member(task, "version"));
@@ -108,7 +120,7 @@ static bool has_elements(const struct json_value *list)
 	return list && list->kind == JSON_ARRAY && list->n > 0;
 }
 
-/* A deployment gives its tasks the application's version. */
+/* Returns whether a task belongs to the latest deployment, which gives its tasks the application's version. */
 static bool is_of_deployment(const struct json_value *app, const struct json_value *task)
 {
 	const char *version = json_text(json_member(task, "version"));
@@ -130,7 +142,8 @@ static void take_readiness(struct results *r, const struct json_value *results)
 	}
 }
 
-/* Its readiness check begins when it runs and is healthy. */
+/* Returns whether a task runs and passes its health checks, if any. Only then does Marathon begin its readiness
+ * check. */
 static bool has_started(const struct json_value *app, const struct json_value *task)
 {
 	return strcmp(str_or(json_text(json_member(task, "state")), "TASK_RUNNING"),
@@ -188,7 +201,8 @@ void results_take_app(struct results *r, const char *id, const struct json_value
 			e.patience = READINESS_PATIENCE;
 		e.replaces = replaces;
 		e.held_until = old ? old->held_until : 0;
-		/* Once Marathon has killed the old tasks, a hold would leave the application without any. */
+		/* A task may stay not ready without a new result, but not once Marathon has killed the old tasks that
+		 * it replaces: the application would have no usable task. */
 		if (awaited && old && (replaces || !old->replaces))
 			e.unready = stays_unready(
 				r, old, has_deployment && !is_of_deployment(app, task));
@@ -222,8 +236,9 @@ void results_finish(struct results *r, uint64_t now)
 void results_hold_unready(struct results *r)
 {
 	for (struct entry *e = r->entries; e; e = e->hh.next)
+		/* results_finish() sets the real deadline after the next complete list. */
 		if (e->unready && !e->held_until)
-			e->held_until = UINT64_MAX; /* the next whole list sets the time */
+			e->held_until = UINT64_MAX;
 }
 
 void results_forget(struct results *r)
@@ -261,7 +276,8 @@ enum weight_reason results_get(
 
 	if (of_app)
 		e = find(r, task) ?: of_app;
-	if (of_app && of_app->reason == WEIGHT_HEALTHY) /* it has no health check any more */
+	/* If Marathon does not check the application's health, old results do not count; only readiness does. */
+	if (of_app && of_app->reason == WEIGHT_HEALTHY)
 		return of_app->unready && e->unready ? WEIGHT_NO_RESULT : WEIGHT_HEALTHY;
 	if (!e || e->as_in_table)
 		return r->trusts_table ? last : WEIGHT_HEALTHY;

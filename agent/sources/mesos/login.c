@@ -9,18 +9,21 @@
 /* After a login the next one waits 1, 2, 4, ... 32 s, until one gives a token that a server accepts. */
 #define PAUSE_MIN NSEC_PER_SEC
 #define PAUSE_MAX (32 * NSEC_PER_SEC)
-/* s. DC/OS' tokens last five days; one that claims much more is renewed as if it had a month. */
+/* The longest lifetime, in seconds, that vipd assumes for a token. Tokens of DC/OS last five days. */
 #define LIFETIME_MAX ((int64_t)30 * 86400)
-/* s: of a token that does not say when it ends, or has ended already by this node's clock. */
+/* The lifetime, in seconds, that vipd assumes for a token that has no expiry time, or has already expired by this
+ * node's clock. */
 #define LIFETIME_UNKNOWN 3600
 
 struct login {
-	uint8_t digest[crypto_generichash_BYTES]; /* of the account's file */
-	char *line;                               /* NULL: no token */
+	/* A hash of the service account's file, to notice when that changes. */
+	uint8_t digest[crypto_generichash_BYTES];
+	/* The Authorization header with the token; NULL without a token. */
+	char *line;
 	nsec_t renew_at, valid_until;
 	nsec_t pause, pause_until;
 	char *error;
-	/* the login under way */
+	/* The request of the login that is under way, and its answer so far. */
 	struct login_request request;
 	size_t n_answer;
 	char answer[CREDENTIALS_MAX];
@@ -31,7 +34,7 @@ static int64_t wall(void)
 	return (int64_t)(wall_us() / 1000000);
 }
 
-/* Both take the text over. */
+/* Replaces the Authorization header, and wipes the old token from memory. Takes ownership of `line`. */
 static void set_line(struct login *l, char *line)
 {
 	credentials_wipe(l->line);
@@ -45,7 +48,7 @@ static void set_error(struct login *l, char *error)
 	l->error = error;
 }
 
-/* The token of another account is of no use. */
+/* Drops the token and allows a login at once if `account`, the text of the service account's file, has changed. */
 static void note_account(struct login *l, const char *account)
 {
 	uint8_t digest[sizeof(l->digest)];
@@ -85,7 +88,8 @@ bool login_take(struct login *l, const char *bytes, size_t n)
 	return true;
 }
 
-/* False: the answer has none. */
+/* Takes the token from the login's answer, and schedules its renewal for half of its lifetime. Returns false if the
+ * answer has no token. */
 static bool take_token(struct login *l)
 {
 	int64_t end = 0, seconds;
@@ -105,7 +109,8 @@ static bool take_token(struct login *l)
 	return true;
 }
 
-/* Without a valid token the request fails, and whoever made it logs that. */
+/* Records a failed login. It is logged here only while the old token is valid. Otherwise the request that needs the
+ * token fails, and its caller logs that. */
 static void fail(struct login *l, const char *reason)
 {
 	char *error = xasprintf("login at %s: %s", l->request.url, reason);
@@ -156,7 +161,7 @@ void login_accepted(struct login *l)
 		l->pause = 0;
 }
 
-/* The token stays: other servers may accept it. */
+/* Makes a new login due. The refused token is kept meanwhile, because other servers may accept it. */
 void login_refused(struct login *l)
 {
 	l->renew_at = l->valid_until = 0;

@@ -4,9 +4,10 @@
 #include "agent/base/log.h"
 #include "agent/base/state_file.h"
 
-/* From a change until it is written: the kernel comes first. */
+/* The delay before a changed table is written to disk, so that the kernel is updated first. */
 #define WRITE_AFTER (100 * NSEC_PER_MSEC)
-/* Seconds by which the file's time may lag: a part of the shortest `forget_after`. */
+/* The file's modification time says when the table was last confirmed, and may lag by this many seconds. That is well
+ * below the lowest value of the setting `forget_after`. */
 #define CONFIRMED_LAG 20
 
 struct memory_file {
@@ -14,7 +15,7 @@ struct memory_file {
 	char *path;
 	struct state_file *file;
 	struct memory last;
-	uint64_t touched; /* the file's time */
+	uint64_t touched; /* The modification time that the file was last given. */
 };
 
 /* --- stamps and bytes -------------------------------------------------------- */
@@ -54,7 +55,8 @@ void memory_put(FILE *f, const struct memory *m)
 	table_file_put(f, m->table, label);
 }
 
-/* Another master may lead by now, which does not list the unreachable tasks. */
+/* Marks all backends of a loaded table as remembered. Those of unreachable agents become KEPT_FORGOTTEN, because
+ * another Mesos master may lead by now, which does not list their tasks. */
 static void mark_remembered(struct vip_table *t)
 {
 	for (; t; t = t->pools)
@@ -98,8 +100,10 @@ struct memory memory_file_load(struct memory_file *f)
 		state_file_set_aside(f->file);
 	else
 		m.confirmed = c.time;
+	/* Rewrite the file whole: after a downgrade, an older release would not read the changes that are
+	 * stored beside it. */
 	if (m.table && state_file_has_changes(f->file))
-		memory_file_save(f, &m); /* an older release may follow */
+		memory_file_save(f, &m);
 	return m;
 }
 

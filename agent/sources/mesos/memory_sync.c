@@ -6,14 +6,17 @@
 #include "agent/cluster/facts/exchange.h"
 
 #define NEVER UINT64_MAX
-/* From a neighbour's stamps until this node acts on them: other neighbours, a publisher or a master may come first. */
+/* The delay from hearing which table a neighbour has until fetching it. Meanwhile another neighbour, the publisher or a
+ * master may provide a newer one. */
 #define LOOK_AFTER (300 * NSEC_PER_MSEC)
-/* For the first part. Then this node asks again, and takes the answer that comes first. */
+/* How long to wait for the first part of a neighbour's table. Then this node asks again, and takes the answer that
+ * comes first. */
 #define PATIENCE NSEC_PER_SEC
-/* A neighbour that fails so often is not asked again until it tells its stamps anew. */
+/* After this many failed fetches, a neighbour is not asked again until it announces its table anew. */
 #define TRIES 3
 #define TELL_EVERY NSEC_PER_SEC
-/* The bytes of a table are kept for this long after the last request, so that a table that changes can be fetched. */
+/* A serialized table is kept for this long after the last request for it, so that a neighbour can fetch all parts of
+ * one version while the table changes. */
 #define LENT_FOR PEER_ANSWER_TIME
 
 enum { KIND_STAMPS = EXCHANGE_KINDS_END, KIND_GET, KIND_PART };
@@ -26,10 +29,10 @@ struct neighbour {
 	unsigned int n_failed;
 };
 
-/* A table as bytes, on its way. */
+/* A serialized table that is being sent to a neighbour, or received from one. */
 struct packed_table {
 	struct stamp stamp;
-	char *bytes; /* NULL: none */
+	char *bytes; /* The serialized table so far; NULL if there is none. */
 	size_t n;
 };
 
@@ -47,8 +50,9 @@ struct memory_sync {
 	nsec_t lent_until;
 
 	bool stopped;
-	nsec_t look_at; /* when to choose a neighbour; or, if one was asked, when to give up */
-	uint64_t asked; /* 0: nobody */
+	/* When to choose a neighbour to fetch from; during a fetch, when to give up. */
+	nsec_t look_at;
+	uint64_t asked; /* The id of the neighbour whose table is being fetched, or 0. */
 	struct packed_table coming;
 };
 
@@ -70,7 +74,7 @@ static struct writer begin(uint8_t *bytes, size_t max, uint8_t kind, const struc
 	return w;
 }
 
-/* `request` is the one that is answered; NULL: this is one. */
+/* Sends the bytes of `w` to the node `to`: as the response to `request`, or as a new request if that is NULL. */
 static void send_to(struct memory_sync *r, uint64_t to, const struct peer_message *request,
 	const struct writer *w)
 {
@@ -83,7 +87,7 @@ static void send_to(struct memory_sync *r, uint64_t to, const struct peer_messag
 	r->handler.send(r->handler.userdata, &m);
 }
 
-/* --- stamps -------------------------------------------------------------------- */
+/* --- announcing which table this node has -------------------------------------- */
 
 static void tell(struct memory_sync *r, uint64_t to)
 {
@@ -132,7 +136,7 @@ static void take_stamps(struct memory_sync *r, nsec_t now, uint64_t from, struct
 	if (in->bad)
 		return;
 	advance(r, now, &clock);
-	/* Its stamps may come before the news that it is a neighbour. */
+	/* A node's message may arrive before the overlay reports that node as a neighbour, so add it now. */
 	if (!n && r->n_neighbours < PEER_NEIGHBOURS_MAX) {
 		n = &r->neighbours[r->n_neighbours++];
 		tell(r, from);
@@ -142,7 +146,7 @@ static void take_stamps(struct memory_sync *r, nsec_t now, uint64_t from, struct
 	look_soon(r, now);
 }
 
-/* --- lending ------------------------------------------------------------------- */
+/* --- sending the table to a neighbour ------------------------------------------ */
 
 static void pack(struct memory_sync *r)
 {
@@ -257,7 +261,8 @@ static void unpack(struct memory_sync *r, nsec_t now, uint64_t confirmed)
 	look_soon(r, now);
 	m.confirmed = confirmed;
 	r->handler.synced(r->handler.userdata, &m);
-	r->tell_at = now; /* other neighbours may need it, too */
+	/* Announce the new table at once, since other neighbours may need it too. */
+	r->tell_at = now;
 }
 
 static void take_part(
@@ -269,9 +274,10 @@ static void take_part(
 	struct packed_table *p = &r->coming;
 	const struct neighbour *sender = find(r, from);
 
+	/* Accept the late answer of a neighbour on which this node had given up. */
 	if (!r->stopped && sender && sender->n_failed && !p->n && offset == 0 &&
 		is_newer(r, &stamp))
-		r->asked = from; /* it answers late */
+		r->asked = from;
 	if (!r->asked || from != r->asked || (offset < p->n && stamp_cmp(&stamp, &p->stamp) == 0))
 		return;
 	if (!in->bad && offset == 0) {
@@ -292,7 +298,7 @@ static void take_part(
 		unpack(r, now, wall > age ? wall - age : 0);
 }
 
-/* --- in -------------------------------------------------------------------------- */
+/* --- messages and timers --------------------------------------------------------- */
 
 bool memory_sync_take(
 	struct memory_sync *r, nsec_t now, uint64_t wall, const struct peer_message *message)
@@ -359,7 +365,7 @@ void memory_sync_stop(struct memory_sync *r)
 	end_fetch(r);
 }
 
-/* --- life ------------------------------------------------------------------------ */
+/* --- creating and freeing -------------------------------------------------------- */
 
 struct memory_sync *memory_sync_new(
 	const struct memory *own, bool no_ipv6, const struct memory_sync_handler *handler)

@@ -14,18 +14,21 @@
 
 #define AGENT_PORT 5051
 #define ASK_INTERVAL (2 * NSEC_PER_SEC)
-/* A refused login stays refused until the operator acts. */
+/* The interval between requests once the Mesos agent has refused the login. It is long, because only the operator can
+ * fix that. */
 #define REFUSED_INTERVAL (60 * NSEC_PER_SEC)
-/* When the master has news of a task, the agent is asked after this time, so that its old word does not overrule them. */
+/* When the master reports a change of a task, the agent is asked after this short delay, so that the agent's old answer
+ * does not overrule the change. */
 #define ASK_SOON (20 * NSEC_PER_MSEC)
-/* Longer than a restart of the agent takes. */
+/* How long the Mesos agent's last answer counts while requests fail. A restart of the agent takes less. */
 #define WORD_LIFE (60 * NSEC_PER_SEC)
 
 struct task {
 	struct own_task known;
-	uint8_t reason,
-		reason_then; /* enum weight_reason: in the table now, and at the agent's last answer */
-	uint8_t heard;       /* enum agent_word: in the answer that is being read */
+	/* The task's health according to the master (enum weight_reason): now, and at the agent's last answer. */
+	uint8_t reason, reason_then;
+	/* The task's state (enum agent_word) in the agent's answer that is being read. */
+	uint8_t heard;
 };
 
 struct own_tasks {
@@ -33,14 +36,15 @@ struct own_tasks {
 	const struct node *node;
 	struct checker *checker;
 	size_t n;
-	struct task *list;      /* sorted by id */
-	struct ip_addr address; /* of their agent */
+	struct task *list;      /* This node's tasks, sorted by id. */
+	struct ip_addr address; /* The address of the Mesos agent that runs the tasks. */
 	struct state_file *file;
 	char *saved;
 	struct requester *requester;
 	struct json *document, *element;
 	sd_event_source *timer;
-	bool asking, outdated; /* the table has changed since the request began */
+	/* Whether a request is under way, and whether a task's health has changed in the table since it began. */
+	bool asking, outdated;
 	nsec_t answered_at;
 	char *url, *error;
 };
@@ -59,7 +63,8 @@ static struct task *find(const struct own_tasks *o, uint32_t id)
 	return array_find(o->list, o->n, sizeof(*o->list), &id, cmp_task);
 }
 
-/* The file has a line "ID BOOT" for each task, with "-" for an earlier boot. */
+/* Writes the state file if it has changed. It has a line "ID BOOT" for each task. BOOT is the host's boot id, or "-"
+ * for a task from an earlier boot. */
 static void save(struct own_tasks *o)
 {
 	char *text = NULL;
@@ -138,11 +143,12 @@ static int on_body(void *userdata, const char *bytes, size_t n)
 {
 	struct own_tasks *o = userdata;
 
-	(void)json_feed(o->document, bytes, n); /* json_finish() fails, too */
+	/* A syntax error can be ignored here, because json_finish() reports it too. */
+	(void)json_feed(o->document, bytes, n);
 	return REQUEST_GO_ON;
 }
 
-/* NULL: there is none. */
+/* Returns why the request to the agent has failed, or NULL if the answer is usable. */
 static const char *find_error(struct own_tasks *o, const struct request_end *end)
 {
 	const struct json_value *v;
@@ -168,7 +174,9 @@ static void on_done(void *userdata, const struct request_end *end)
 		struct task *t = &o->list[i];
 
 		t->known.word = t->heard;
-		t->known.before_boot &= !t->heard; /* a framework may use an id again */
+		/* A task that the agent runs is not from an earlier boot, even if its id is: a framework may use an id
+		 * again. */
+		t->known.before_boot &= !t->heard;
 		if (!o->outdated)
 			t->reason_then = t->reason;
 	}
@@ -188,8 +196,8 @@ static void stop_asking(struct own_tasks *o)
 	tell(o);
 }
 
-/* While the agent is stopped, any task can listen at its port. So that gets credentials only if a certificate or the operator
- * vouches for it. */
+/* Asks the Mesos agent for its tasks. While the agent is stopped, any task can listen at its port. So credentials are
+ * sent only if TLS verifies the agent, or the operator has configured its URL. */
 static int on_timer(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct own_tasks *o = userdata;
@@ -222,7 +230,8 @@ struct listing {
 	struct own_tasks *all;
 	size_t n;
 	struct task *list;
-	bool has_news; /* of a task on which the agent has a word */
+	/* The table has changed the health of a task on which the agent has reported. */
+	bool has_news;
 };
 
 static void add_task(void *userdata, uint8_t protocol, const struct vip_backend *b)
@@ -259,7 +268,7 @@ void own_tasks_set_table(struct own_tasks *o, const struct vip_table *table)
 	tell(o);
 }
 
-/* ---- life ---- */
+/* ---- reloading, creating and freeing ---- */
 
 void own_tasks_reload(struct own_tasks *o)
 {

@@ -9,7 +9,8 @@
 #include "agent/base/items.h"
 #include "agent/base/util.h"
 
-/* s: how long a signed login is valid. DC/OS warns of more than 600, so the clocks may differ by 300 either way. */
+/* The seconds for which a signed login request is valid. DC/OS warns of more than 600, so the clocks may differ by 300
+ * s either way. */
 #define LOGIN_LIFETIME 300
 #define BASE64 sodium_base64_VARIANT_URLSAFE_NO_PADDING
 
@@ -28,7 +29,7 @@ static char *encode(const void *bytes, size_t n)
 	return sodium_bin2base64(xcalloc(size, 1), size, bytes, n, BASE64);
 }
 
-/* {"uid": uid, key: value}; takes the value over. Caller frees. */
+/* Returns the JSON text {"uid": uid, key: value}. Takes ownership of `value`. Caller frees. */
 static char *with_uid(const char *uid, const char *key, json_object *value)
 {
 	json_object *o = json_object_new_object();
@@ -41,7 +42,8 @@ static char *with_uid(const char *uid, const char *key, json_object *value)
 	return text;
 }
 
-/* RS256 of RFC 7518, encoded; NULL: this is no RSA key. Caller frees. */
+/* Returns the RS256 signature (RFC 7518) of `text` in base64url, or NULL if `pem` is not a private RSA key. Caller
+ * frees. */
 static char *signature_of(const char *text, const char *pem)
 {
 	const gnutls_datum_t key_datum = {(uint8_t *)pem, (unsigned int)strlen(pem)};
@@ -62,7 +64,8 @@ static char *signature_of(const char *text, const char *pem)
 	return encoded;
 }
 
-/* NULL: this is no RSA key. Caller frees. */
+/* Returns the body of a login request, with a JSON Web Token that is signed by the key `pem`. Returns NULL if that is
+ * not a private RSA key. Caller frees. */
 static char *make_body(const char *uid, const char *pem, int64_t now)
 {
 	static const char header[] = "{\"alg\":\"RS256\",\"typ\":\"JWT\"}";
@@ -76,7 +79,8 @@ static char *make_body(const char *uid, const char *pem, int64_t now)
 	return token ? with_uid(uid, "token", json_object_new_string(token)) : NULL;
 }
 
-/* Logs show it, so it must not have a password. */
+/* Returns whether `url` is an HTTP or HTTPS URL without a user or password. Logs show the URL, so it must have no
+ * secret. */
 static bool is_url(const char *url)
 {
 	return (strncmp(url, "https://", 8) == 0 || strncmp(url, "http://", 7) == 0) &&
@@ -114,7 +118,8 @@ const char *service_account_sign(const char *account, int64_t now, struct login_
 	return error;
 }
 
-/* The claim "exp". Its signature is for the masters to check. */
+/* Returns when a JSON Web Token expires, in seconds since 1970, or 0 if it does not say. The token's signature is not
+ * checked here; the masters do that. */
 static int64_t end_of(const char *token)
 {
 	const char *dot = strchr(token, '.'), *encoded = dot ? dot + 1 : "";

@@ -9,13 +9,13 @@
 #include "agent/sources/mesos/report.h"
 #include "agent/table/vip_keep.h"
 
-/* An unreachable agent's backend that does not answer for this long has ended: longer than a restart of its
- * process. */
+/* A backend on an unreachable Mesos agent counts as ended if it does not answer for this long. A restart of its process
+ * takes less. */
 #define GONE_AFTER (10 * NSEC_PER_SEC)
-/* How often vipd looks for such backends. */
+/* How often vipd checks whether backends on unreachable agents have ended. */
 #define UNREACHABLE_TICK (3 * NSEC_PER_SEC)
-/* After a start, a table that lacks other sources is not published for this long: followers of version 0.1.0 would lose
- * their services. Followers wait a second longer before they poll. */
+/* For this long after a start, a table that still lacks a source is not published: nodes of version 0.1.0 take their
+ * services from it, and would lose them. Other nodes wait a second longer before they poll the masters themselves. */
 #define WAIT_FOR_OTHERS (3 * NSEC_PER_SEC)
 
 /* --- the table of tasks ------------------------------------------------------- */
@@ -32,7 +32,7 @@ static void arm_sync(struct mesos_source *m)
 	timer_at(m->memory_sync_tick, memory_sync_deadline(m->sync));
 }
 
-/* A master or the publisher says that the table is right. */
+/* Records, also on disk, that a master or the publisher has just confirmed the table. */
 static void confirm(struct mesos_source *m)
 {
 	m->source.confirmed = m->memory.confirmed = (uint64_t)time(NULL);
@@ -40,7 +40,7 @@ static void confirm(struct mesos_source *m)
 		memory_file_save(m->file, &m->memory);
 }
 
-/* Takes the table over. */
+/* Makes `fresh` the current table of tasks, and announces the change. Takes ownership of `fresh`. */
 static void take(
 	struct mesos_source *m, struct vip_table *fresh, enum knowledge knowledge, nsec_t since)
 {
@@ -58,7 +58,7 @@ static void take(
 	source_changed(&m->source, knowledge, since);
 }
 
-/* --- memory ------------------------------------------------------------------- */
+/* --- the table that is remembered over a restart ------------------------------ */
 
 static void take_memory(struct mesos_source *m, struct memory *memory, enum knowledge knowledge)
 {
@@ -81,7 +81,8 @@ static void on_synced(void *userdata, struct memory *newer)
 	}
 }
 
-/* Not while a published table is on its way: that is likely the same. */
+/* Returns whether to fetch the table that a neighbour remembers. That is not needed while the publisher's table is
+ * being fetched, which is likely the same. */
 static bool wants_memory(void *userdata)
 {
 	struct mesos_source *m = userdata;
@@ -127,7 +128,7 @@ static int on_sync_tick(sd_event_source *s, uint64_t usec, void *userdata)
 
 /* --- publishing --------------------------------------------------------------- */
 
-/* All zero without an overlay. */
+/* Returns the status of publishing, which is all zeros if this node runs without the gossip overlay. */
 static struct publish_status published(struct mesos_source *m)
 {
 	struct publish_status s = {0};
@@ -142,7 +143,8 @@ static bool is_fit_to_publish(const struct mesos_source *m, const struct vip_tab
 	       (!whole->lacks || now_ns() - m->opened > WAIT_FOR_OTHERS);
 }
 
-/* The own master leads. True if its tables count here, where another publisher may be followed. */
+/* Publishes `whole`, if it is ready for that. Call this while the Mesos master on this node leads. Returns whether this
+ * node should use that master's tables; it may still follow another publisher. */
 static bool lead(struct mesos_source *m, const struct vip_table *whole)
 {
 	bool fit = is_fit_to_publish(m, whole);
@@ -159,8 +161,8 @@ static bool lead(struct mesos_source *m, const struct vip_table *whole)
 
 /* --- unreachable agents ------------------------------------------------------- */
 
-/* Whether an unreachable agent's backend is no more. Where the overlay knows its host, that is dead or has closed the
- * port; elsewhere the port has to answer, or nobody would ever notice. */
+/* Returns whether a backend on an unreachable Mesos agent has ended. If the overlay knows the host, that must be down
+ * or refuse the port for GONE_AFTER. For other hosts a silent port is enough, since nothing else would show the end. */
 static bool has_gone(void *userdata, const struct vip *vip, const struct vip_backend *b)
 {
 	const struct mesos_source *m = userdata;
@@ -173,12 +175,14 @@ static bool has_gone(void *userdata, const struct vip *vip, const struct vip_bac
 
 	if (health && !health->reported_up)
 		return now_ns() - health->since > GONE_AFTER;
-	if (!port.since) /* not probed yet: that begins once the backend is kept */
+	/* The port may not be probed yet: probes begin only once the table keeps the backend without its agent. */
+	if (!port.since)
 		return false;
 	return !answers && wall_age_us(port.since) > GONE_AFTER / NSEC_PER_USEC;
 }
 
-/* The same if the publisher has dropped it. After a split the publisher lacks the tasks of the other side until their agents
+/* Returns whether to drop a backend that the publisher's table lacks. The backend stays while its own Mesos agent lists
+ * it and it has not ended. After a network split, the publisher lacks the tasks of the other side until their agents
  * register again, which can take minutes. */
 static bool is_not_vouched_for(void *userdata, const struct vip *vip, const struct vip_backend *b)
 {
@@ -206,7 +210,8 @@ static bool has_any_gone(struct mesos_source *m, const struct vip_table *t)
 	return t->pools && has_any_gone(m, t->pools);
 }
 
-/* Takes a published table over, and returns it with the backends of lost agents that still list them as running. */
+/* Takes ownership of a published table. Returns it, or a copy that also has the backends that the master has lost but
+ * their agents still list as running. */
 static struct vip_table *keep_running(struct mesos_source *m, struct vip_table *published)
 {
 	const struct vip_keep_judge judge = {is_not_vouched_for, m, .new_master = true};
@@ -218,7 +223,8 @@ static struct vip_table *keep_running(struct mesos_source *m, struct vip_table *
 	return more ?: published;
 }
 
-/* Such a backend leaves with the next table. Mesos has no event for it, so a subscription has to begin again. */
+/* Gets a new table if a backend on an unreachable agent has ended, so that the backend is removed. Mesos sends no event
+ * for that, so a subscription must be restarted. */
 static int on_unreachable_tick(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct mesos_source *m = userdata;
@@ -233,8 +239,8 @@ static int on_unreachable_tick(sd_event_source *s, uint64_t usec, void *userdata
 	return 0;
 }
 
-/* Backends stay whose tasks may run although the master does not list them. Of a memory it is not known which master
- * it came from, and its ports may not have been checked yet. */
+/* Copies backends of the last table into `fresh` whose tasks may run although the master does not list them. A table
+ * from before vipd's start gets no judge: its master is not known, and its ports may not be probed yet. */
 static void keep_backends(struct mesos_source *m, struct vip_table *fresh)
 {
 	const struct vip_keep_judge known = {
@@ -248,14 +254,15 @@ static void keep_backends(struct mesos_source *m, struct vip_table *fresh)
 	vip_table_keep(fresh, old, &m->needs.options, judge);
 	if (fresh->pools) {
 		vip_table_keep(fresh->pools, old ? old->pools : NULL, NULL, judge);
-		fresh->pools->n_agents = 0; /* they were needed only for this */
+		/* The pools' table needed its agents only for vip_table_keep(). */
+		fresh->pools->n_agents = 0;
 	}
 }
 
 /* --- from the masters --------------------------------------------------------- */
 
-/* A polled table is believed. True if it is to be used here, where a publisher may be followed. A new one from this
- * node's own leading master is published when it has become the table in force. */
+/* Called when a table from a master is accepted. Returns whether this node uses it instead of a publisher's table. A
+ * new table from this node's own leading master is published later, when it is in force. */
 static bool use_polled(void *userdata, const struct vip_table *table)
 {
 	struct mesos_source *m = userdata;
@@ -320,7 +327,8 @@ static void on_table(void *userdata, struct vip_table *fresh)
 		confirm(m);
 }
 
-/* It counts only if the table in force is made of the same document. A publisher may have sent newer ones since. */
+/* Takes a table that was rebuilt from a master's earlier answer, but only if the current table comes from that same
+ * answer. A publisher may have sent newer tables since. */
 static void on_rebuilt(void *userdata, struct vip_table *fresh)
 {
 	struct mesos_source *m = userdata;
@@ -342,11 +350,9 @@ static const struct vip_table *known_table(void *userdata)
 	return choice_known(&m->choice);
 }
 
-/*
- * Before this node connects to a master: from now on no VIP may have that address. One that has it already, by a
- * label that came before this master did, or that a vipd of before has left in the kernel, would
- * lead there instead, so it goes first.
- */
+/* Called before this node connects to a master; from now on no VIP may have that address. A VIP that already has it,
+ * from an older label or an earlier vipd, would capture the connection, and is removed first. Returns false if the VIP
+ * is still there. */
 static bool on_connecting(void *userdata, const struct ip_addr *address)
 {
 	struct mesos_source *m = userdata;
@@ -390,7 +396,8 @@ static void on_resolved(void *userdata)
 	struct mesos_source *m = userdata;
 
 	feed_rebuild(m->feed);
-	m->needs.handler.masters_changed(m->needs.handler.userdata); /* a master's name, perhaps */
+	/* The name that was resolved may be that of a master. */
+	m->needs.handler.masters_changed(m->needs.handler.userdata);
 }
 
 /* --- from the publisher -------------------------------------------------------- */
@@ -423,8 +430,8 @@ static void on_confirmed(void *userdata)
 	follow(m, choice_confirmed(&m->choice));
 }
 
-/* What the own master says now is to be published: a subscription keeps the table current, else it
- * has to be asked. */
+/* Called when this node must publish its own master's current table. With a subscription the table is already current;
+ * otherwise the master is polled first. */
 static void on_lead(void *userdata)
 {
 	struct mesos_source *m = userdata;
@@ -438,7 +445,8 @@ static void on_lead(void *userdata)
 	}
 }
 
-/* Whom the feed asks. Who has a master asks that one always, since it may come to lead. */
+/* Chooses which masters to ask in the new publishing mode. A node that runs a master always asks that one, since it may
+ * become the leader. */
 static void on_mode(void *userdata, enum publish_mode mode, enum publish_mode before)
 {
 	struct mesos_source *m = userdata;
@@ -455,7 +463,7 @@ static void on_mode(void *userdata, enum publish_mode mode, enum publish_mode be
 		feed_set_mode(m->feed, own ? FEED_OWN : FEED_NONE, 0);
 }
 
-/* --- life ------------------------------------------------------------------------ */
+/* --- calls from the daemon, start and end ---------------------------------------- */
 
 void mesos_source_set_whole(struct mesos_source *m, const struct vip_table *whole)
 {
@@ -521,7 +529,7 @@ static void open_memory(struct mesos_source *m)
 	m->file = memory_file_new(m->needs.config);
 	m->sync = memory_sync_new(&m->memory, !m->needs.config->ipv6, &handler);
 	m->memory_sync_tick = loop_timer(m->needs.loop, on_sync_tick, m);
-	/* Each node reads a file of its own. */
+	/* Neighbours exchange tables only if these come from Mesos. If the source is a file, each node has its own. */
 	if (m->needs.config->source_kind == SOURCE_MESOS)
 		cluster_listen(m->needs.cluster, &listener);
 	memory = memory_file_load(m->file);
@@ -543,7 +551,8 @@ int mesos_source_init(struct mesos_source *m, const struct mesos_source_needs *n
 	r = open_feed(m);
 	if (r < 0)
 		return r;
-	open_memory(m); /* before the publisher, which takes all messages that are left */
+	/* This must precede publisher_new(), whose listener consumes all messages that earlier listeners leave. */
+	open_memory(m);
 	publisher_new(
 		needs->loop, needs->config, needs->node, needs->cluster, &handler, &m->publisher);
 	publisher_update(m->publisher);
@@ -552,7 +561,8 @@ int mesos_source_init(struct mesos_source *m, const struct mesos_source_needs *n
 
 void mesos_source_done(struct mesos_source *m)
 {
-	/* A subscription and an unchanged file confirm the table without a word. */
+	/* Save the table as confirmed now if it is known to be current. A subscription or a file reports only changes,
+	 * so the last confirmation may be old. */
 	if (m->source.knowledge == KNOWLEDGE_COMPLETE && !m->failing &&
 		(feed_stats(m->feed)->subscribed || m->needs.config->source_kind == SOURCE_FILE))
 		confirm(m);

@@ -8,7 +8,8 @@
 #include "agent/table/owners.h"
 #include "agent/table/vip_label.h"
 
-/* Claims without a service, on one node. Who makes new names all the time must not fill the document. */
+/* The most claims on names that a node keeps after their services have ended. A tenant who keeps making new names must
+ * not fill the node's list. */
 #define ENDED_MAX 100
 
 const char *claims_name_vip(const struct offered *o, struct arena *arena)
@@ -52,8 +53,8 @@ static const struct claim *find(const struct offered_list *l, const char *owner,
 }
 
 struct seniority {
-	uint64_t own;    /* the oldest claim of the same owner */
-	uint64_t rivals; /* the newest of another */
+	uint64_t own;    /* When the same owner's oldest claim on the name began. */
+	uint64_t rivals; /* When the newest claim of any other owner began. */
 };
 
 static void compare_with(
@@ -88,7 +89,8 @@ static void claim(const struct update *u, const char *owner, const char *what)
 	compare_with(&s, u->fresh, &c, u->now);
 	for (size_t i = 0; (!old || old->ended) && i < u->others->n; i++)
 		compare_with(&s, u->others->lists[i], &c, u->now);
-	/* A newcomer is behind all others, whatever its clock says. */
+	/* An owner keeps the time of its oldest claim. A new owner ranks after all rivals, even if this node's clock is
+	 * behind. */
 	c.since = s.own != UINT64_MAX ? s.own : MAX(u->now, s.rivals + 1);
 	offered_add_claim(u->fresh, &c);
 }
@@ -108,7 +110,8 @@ uint64_t claims_update(struct offered_list *fresh, const struct offered_list *be
 		for (const char *route = NULL; (route = offered_next_route(o, route));)
 			claim(&u, o->owner, claims_name_host(route, arena));
 	}
-	/* Those that have ended last come first in `before`. */
+	/* Keep the unexpired claims whose services have ended. `before` has the most recently ended first, so the limit
+	 * drops the oldest. */
 	for (size_t i = 0; i < before->n_claims && n_ended < ENDED_MAX; i++) {
 		struct claim c = before->claims[i];
 

@@ -7,11 +7,12 @@
 #include "agent/base/util.h"
 #include "agent/sources/services/database.h"
 
-/* What ends a word for the shell, and what makes it another word. */
+/* The characters that end a word in the shell, and those that make the shell expand or unquote a word. */
 #define WORD_ENDS " \t;&|<>()"
 #define EXPANDED "\"'\\$`*?[{"
 
-/* By the mode, because the caller may not be the user who runs it. 0 or an errno. */
+/* Returns 0 if `path` is executable, or else an errno. It looks at the mode bits, because the caller may not be the
+ * user who runs the program. */
 static int why_not(const char *path)
 {
 	struct stat st;
@@ -23,7 +24,8 @@ static int why_not(const char *path)
 	return st.st_mode & (S_IXUSR | S_IXGRP | S_IXOTH) ? 0 : EACCES;
 }
 
-/* The path with which the text begins, or NULL. Caller frees. */
+/* Returns the first word of a command line if that is an absolute path that the shell takes literally, or else NULL.
+ * Caller frees. */
 static char *first_path(const char *text)
 {
 	AUTO_FREE char *path = *text == '/' ? xstrndup(text, strcspn(text, WORD_ENDS)) : NULL;
@@ -46,7 +48,8 @@ char *command_problem(const char *check)
 	return error ? xasprintf("cannot run %s: %s", path, strerror(error)) : NULL;
 }
 
-/* Cuts the path down to the last of its parts that another user can replace. False: there is none. */
+/* Shortens `path` to its deepest file or directory that a user other than root can change. Returns false if there is
+ * none. */
 static bool cut_to_open_part(char *path)
 {
 	struct stat st;
@@ -78,7 +81,7 @@ static char *risk_of(const char *path)
 	return xasprintf("runs %s as root, and a user other than root can write %s", path, open);
 }
 
-/* Also with a version, as python3.11. */
+/* Returns whether `path` names a known interpreter of scripts. The name may end with a version, as in python3.11. */
 static bool is_interpreter(const char *path)
 {
 	static const char *const names[] = {
@@ -92,7 +95,8 @@ static bool is_interpreter(const char *path)
 	return false;
 }
 
-/* The first word that is no option, if it is a path. Caller frees. */
+/* Returns an interpreter's script: the first argument that is not an option, if that is an absolute path, or else NULL.
+ * Caller frees. */
 static char *script_in(const char *arguments)
 {
 	while (*(arguments += strspn(arguments, " \t")) == '-')

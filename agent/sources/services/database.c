@@ -20,7 +20,7 @@ static const struct database databases[] = {
 	{"galera", 850, LOGIN},
 };
 
-/* By the first word. */
+/* Returns the database that the first word of `text` names, or NULL. *ret_rest is the text after that word. */
 static const struct database *find(const char *text, const char **ret_rest)
 {
 	size_t n = strcspn(text, " \t");

@@ -15,7 +15,7 @@
 #include "agent/sources/services/database.h"
 
 #define FOLDER "/etc/vipd"
-/* Bytes of a check's file. */
+/* The largest size, in bytes, of the file with a check's login and settings. */
 #define FILE_MAX 16000
 #define PATRONI_PORT 8008
 
@@ -26,7 +26,7 @@ static void put(struct database_input *in, const char *name, const char *value)
 	*ARRAY_ADD(in->environment, in->n) = xasprintf("%s=%s", name, value);
 }
 
-/* NULL: it is not set. */
+/* Returns the value of a variable in the check's environment, or NULL if it is not set. */
 static const char *get(const struct database_input *in, const char *name)
 {
 	size_t n = strlen(name);
@@ -37,9 +37,9 @@ static const char *get(const struct database_input *in, const char *name)
 	return NULL;
 }
 
-/* ---- the file ---- */
+/* ---- the file with a check's settings ---- */
 
-/* 0: it is none. */
+/* Returns the port number in `text`, or 0 if it is not valid. */
 static uint16_t port_of(const char *text)
 {
 	unsigned long n = text[strspn(text, "0123456789")] ? 0 : strtoul(text, NULL, 10);
@@ -47,7 +47,8 @@ static uint16_t port_of(const char *text)
 	return n <= UINT16_MAX ? (uint16_t)n : 0;
 }
 
-/* NULL, or what is wrong; the caller frees. It does not quote the line, which may be a password. */
+/* Turns a line "KEY = value" of the check's file into the variable set_KEY. Returns NULL, or a message that the caller
+ * frees. The message does not quote the line, which may have a password. */
 static char *take_line(struct database_input *in, const struct database *d, const struct ini *ini)
 {
 	AUTO_FREE char *word = NULL, *name = NULL;
@@ -63,7 +64,8 @@ static char *take_line(struct database_input *in, const struct database *d, cons
 		return xasprintf("a second line \"%s\"", ini->name);
 	if (strcmp(ini->name, "port") == 0 && !port_of(value))
 		return xstrdup("the port is not between 1 and 65535");
-	/* The client would fail as if the server were broken. For curl, a colon begins a password or a URL. */
+	/* Report an unreadable TLS file here, or the client would fail as if the server were broken. A value with a
+	 * colon is not tested, because curl reads it as FILE:PASSWORD or as a URL. */
 	if (str_starts_with(ini->name, "tls_") && *value && !strchr(value, ':') &&
 		access(value, R_OK) < 0)
 		return xasprintf("cannot read the file of %s: %s", ini->name, strerror(errno));
@@ -99,7 +101,8 @@ static char *take_file(
 
 	if (fd < 0 && errno == ENOENT && !needed)
 		return NULL;
-	/* vipd's unit lets it read no file of another user. */
+	/* Test the owner even if open() has failed: under its systemd unit, vipd cannot read another user's private
+	 * file. */
 	if ((fd < 0 ? stat(path, &st) : fstat(fd, &st)) == 0 && st.st_uid != 0 &&
 		st.st_uid != geteuid())
 		return xasprintf("the check's file must belong to root: chown root %s", path);
@@ -150,13 +153,11 @@ static const struct diag_query *first_listener(const struct diag_query *q, size_
 	return NULL;
 }
 
-/*
- * Databases admit logins from loopback by default, so that address is the best. But it may be another server's, as when a
- * container has the port at the node's address. So it counts only if the same user listens at both. A port `apart`
- * is not for clients, as that of an API or of a server behind a pooler, and may listen only on loopback.
- *
- * *ret_own: the server is a process of this host, so its Unix socket may be used.
- */
+/* Returns the address at which to check a database. Loopback is best, because databases admit logins from there by
+ * default. But another server may listen there, as when a container has the port at the node's address. So loopback
+ * counts only if the same user listens at both. With `apart`, the port is not the one for clients (an API, or a server
+ * behind a pooler), and may listen only on loopback. *ret_own says that the server is a process of this host, so its
+ * Unix socket may be used. */
 static struct ip_addr find_server(
 	const struct attempt_target *t, uint16_t port, bool apart, bool *ret_own)
 {
@@ -171,7 +172,7 @@ static struct ip_addr find_server(
 	for (size_t i = 0; i < N_LOOPBACK + t->n_addresses; i++) {
 		q[i].protocol = IPPROTO_TCP;
 		q[i].port = port;
-		/* Each alone: a kernel may lack IPv6. */
+		/* Ask for each address separately, so that a kernel without IPv6 fails only those queries. */
 		if (fd < 0 || diag_ask(fd, &q[i], 1) < 0)
 			q[i].found = DIAG_NOTHING;
 	}

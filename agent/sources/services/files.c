@@ -10,9 +10,9 @@
 #include "agent/base/text.h"
 #include "agent/sources/services/command.h"
 
-/* Files of one folder that are read. */
+/* The most service files that are read from one folder. */
 #define FILES_MAX 1000
-/* Of all files together. A file that is no text has one in each line. */
+/* The most mistakes that are kept for all files together. A binary file would have one in each line. */
 #define MISTAKES_MAX 100
 
 struct reading {
@@ -34,7 +34,7 @@ void mistakes_done(struct mistakes *m)
 	*m = (struct mistakes){0};
 }
 
-/* A terminal shows it. */
+/* Replaces control characters with '?' in place, so that `text` is safe to show on a terminal. */
 static char *printable(char *text)
 {
 	for (char *p = text; *p; p++)
@@ -43,7 +43,7 @@ static char *printable(char *text)
 	return text;
 }
 
-/* Takes `text` over. */
+/* Adds a mistake, unless the list is full. Takes ownership of `text`. */
 static void add_mistake(struct mistakes *m, const char *path, unsigned int line, char *text)
 {
 	if (m->n == MISTAKES_MAX)
@@ -52,7 +52,7 @@ static void add_mistake(struct mistakes *m, const char *path, unsigned int line,
 		*ARRAY_ADD(m->list, m->n) = (struct mistake){xstrdup(path), line, printable(text)};
 }
 
-/* Takes `text` over. */
+/* Adds a remark, unless the list is full. Takes ownership of `text`. */
 static void add_remark(struct mistakes *m, char *text)
 {
 	if (m->n_remarks == MISTAKES_MAX)
@@ -61,7 +61,8 @@ static void add_remark(struct mistakes *m, char *text)
 		*ARRAY_ADD(m->remarks, m->n_remarks) = printable(text);
 }
 
-/* Lines of the form "PATH:LINE: what". */
+/* Adds each line of `text` as a mistake, or as a remark if `remarks` is set. The lines have the form "PATH:LINE:
+ * message". */
 static void add_lines(struct mistakes *m, const char *path, const char *text, bool remarks)
 {
 	size_t n_path = strlen(path);
@@ -93,7 +94,8 @@ static void read_text(struct reading *r, struct offered_file *file)
 	if (!errors || !file->remarks)
 		abort(); /* out of memory */
 	(void)offered_read(r->to, file, errors);
-	/* No mistake: the service stays offered, and works as soon as the program is there. */
+	/* A check whose program cannot run gets only a remark: the service stays offered, and works as soon as the
+	 * program is installed. */
 	for (size_t i = first; i < r->to->n; i++) {
 		const struct offered *o = &r->to->list[i];
 		AUTO_FREE char *problem = command_problem(o->check);
@@ -122,7 +124,7 @@ static void read_one(struct reading *r, const char *path, bool trusted)
 	else if (lstat(path, &st) == 0)
 		error = xstrdup("the link's target does not exist");
 	else
-		return; /* it was removed a moment ago */
+		return; /* The file was removed after its folder was listed. */
 	if (!text) {
 		add_mistake(r->mistakes, path, 0, xasprintf("%s: %s", path, error));
 		offered_keep(r->to, r->how->before, path);
@@ -135,7 +137,7 @@ static void read_one(struct reading *r, const char *path, bool trusted)
 	read_text(r, &file);
 }
 
-/* False if it exists and cannot be read. */
+/* Reads the service files of a folder. Returns false if the folder exists but cannot be read. */
 static bool read_folder(struct reading *r, const char *folder)
 {
 	struct stat st;
@@ -161,7 +163,8 @@ static bool read_folder(struct reading *r, const char *folder)
 	return true;
 }
 
-/* Other hidden files are those of editors and of git. */
+/* Selects the skipped files that deserve a remark: visible ones without ".conf", and hidden ones with it. Other hidden
+ * files belong to editors or git. */
 static int is_skipped(const struct dirent *e)
 {
 	return (*e->d_name == '.') == str_ends_with(e->d_name, ".conf");
@@ -197,8 +200,8 @@ static void read_folders(const struct config *config, const struct offered_file 
 	mention_skipped(mistakes, config->services_dir);
 }
 
-/* A section may refer to a primary in a later file. So only a second reading can tell that there is none. The same
- * goes for a new section that takes the room of a later one. */
+/* Reads the files a second time in two cases that show only after the last file: a section refers to a primary that no
+ * file defines, or a new section has taken the room of an existing one that comes later. */
 void service_files_read(const struct config *config, const struct offered_file *how,
 	struct offered_list *to, struct mistakes *mistakes)
 {
@@ -221,7 +224,7 @@ void service_files_read(const struct config *config, const struct offered_file *
 	offered_done(&first);
 }
 
-/* 0 if it is a plain file. */
+/* Returns a checksum that changes with the target of a symbolic or hard link, or 0 if `name` is not a link. */
 static uint64_t link_checksum(int folder, const char *name)
 {
 	struct stat st;
@@ -248,7 +251,7 @@ uint64_t service_files_links(const struct config *config)
 
 	if (!dir)
 		return 0;
-	/* The directory can be a link, too. */
+	/* The directory can be a link too, so its inode is part of the sum. */
 	sum = fstat(dirfd(dir), &st) == 0 ? st.st_ino : 0;
 	for (const struct dirent *e; (e = readdir(dir));)
 		if (is_service_file(e))

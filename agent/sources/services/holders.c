@@ -11,22 +11,24 @@
 #include <uthash.h>
 #include <utlist.h>
 
-/* A name, an address or a host name. */
+/* Something that only one owner can hold: a VIP's name, a VIP's address, or a public host name. */
 struct name {
 	UT_hash_handle hh;
 	struct request *requests;
 	uint32_t n_files;
 	bool is_held, undecided;
-	struct holder holder; /* owns its text */
-	uint64_t until;       /* when the holder's claim ends */
+	struct holder holder; /* This struct owns the string `holder.owner`. */
+	uint64_t until;       /* When the holder's claim expires, in seconds since 1970. */
 	char what[];
 };
 
-/* A claim, or a tagged service that wants the subject. */
+/* A node's request for a name. It is either an owner's claim, which competes for the name, or a tagged service, whose
+ * node only needs to hear when the holder changes. */
 struct request {
 	struct request *prev, *next;
 	void *node;
-	uint64_t since, until; /* 0 for a service: it counts for nothing */
+	/* When the claim began, and when it expires. Both are 0 for a service, which so never wins the name. */
+	uint64_t since, until;
 	char owner[];
 };
 
@@ -34,7 +36,8 @@ struct name_refs {
 	size_t n;
 	struct name_ref {
 		struct name *name;
-		struct request *request; /* NULL: a file */
+		/* The request is NULL if a service file uses the name. */
+		struct request *request;
 	} * list;
 };
 
@@ -42,7 +45,7 @@ struct holders {
 	struct name *names;
 	size_t n_undecided;
 	struct name **undecided;
-	uint64_t until; /* no holder's claim ends before */
+	uint64_t until; /* No holder's claim expires before this time. */
 };
 
 struct holders *holders_new(void)
@@ -75,7 +78,7 @@ const struct holder *holders_find(const struct holders *h, const char *what)
 	return name && name->is_held ? &name->holder : NULL;
 }
 
-/* ---- stakes ---- */
+/* ---- the names to which each node refers ---- */
 
 static void mark_undecided(struct holders *h, struct name *name)
 {
@@ -84,7 +87,7 @@ static void mark_undecided(struct holders *h, struct name *name)
 	name->undecided = true;
 }
 
-/* Whether the subject's holder is the one of this claim. */
+/* Returns whether the name's current holder has the owner and the start time of this request. */
 static bool is_holder(const struct name *name, const struct request *request)
 {
 	return name->is_held && name->holder.since == request->since &&
@@ -114,10 +117,11 @@ static bool same_request(const struct request *a, const struct request *b)
 struct renewal {
 	struct holders *holders;
 	struct name_refs old, fresh;
-	size_t next; /* in `old` */
+	size_t next; /* The entries of `old` from this index on have not been reused yet. */
 };
 
-/* Takes the tag over. A stake that the node had before reopens nothing: its subject may have thousands of others. */
+/* Adds a node's reference to the name `what`, and takes ownership of `request`. If the node had the same reference
+ * before, that is reused, and the holder is not decided anew: a name may have thousands of requests. */
 static void add_ref(struct renewal *r, const char *what, struct request *request)
 {
 	struct name *name = find(r->holders, what);
@@ -197,7 +201,8 @@ static bool comes_before(const struct request *a, const struct request *b)
 	return a->until > b->until;
 }
 
-/* True if it has another holder now. */
+/* Gives a name to the service files if any uses it, or else to the oldest unexpired claim. Returns true if the holder
+ * has changed. */
 static bool decide(struct name *name, uint64_t now)
 {
 	const struct request *first = NULL;

@@ -6,53 +6,69 @@
 
 #include "agent/base/array.h"
 
-/* Seconds after its start by which a node has told its services. */
+/* A node is expected to announce its services within this many seconds of its start. */
 #define TELLS_WITHIN 5
-/* Bytes of a line in the memory. */
+/* The typical length in bytes of a node's line in the state file, to estimate the file's size. */
 #define LINE_TYPICAL 64
 
-/* What the memory has about a node, beside its document. */
+/* What the state file stores about a node besides its list of services. `lives` says that the node was alive; the other
+ * fields are copies of those in struct host. */
 struct saved_state {
 	uint64_t seen, fell;
 	unsigned int unsure, stale, lives, doubt;
 };
 
-/* What the successes of a host's checks are worth after a silence. */
+/* How far a host's earlier passed checks count after it was down: fully, as unconfirmed (a short silence), or not at
+ * all (it may have rebooted). */
 enum doubt { DOUBT_NONE, DOUBT_UNCONFIRMED, DOUBT_LAPSED };
 
 struct host {
 	uint64_t id;
-	const struct document *document; /* a share */
-	struct offered_list *told;       /* the same, read; without the services */
+	/* A reference to the document in which the node lists its services. */
+	const struct document *document;
+	struct offered_list *told; /* The parsed document, without its services. */
 	uint16_t n_services;
-	bool has_checks, has_addresses, has_primaries; /* some service does */
-	uint8_t offer_flags;                           /* as note_standing() has seen it last */
+	/* Whether any of the node's services has a check, the option `address`, or the option `primary`. */
+	bool has_checks, has_addresses, has_primaries;
+	/* The flags that affect the node's offers, as update_offer_flags() last computed them. */
+	uint8_t offer_flags;
 	bool trusted;
-	bool is_hearsay;           /* neither the overlay nor this node's memory has known it */
-	bool left;                 /* as in its overlay_node */
-	bool unheard_since_left;   /* The host has left, and its vipd has not reported since. */
-	bool replaced;             /* another id has its address */
-	enum gossip_status status; /* UNKNOWN: the overlay has nothing to say about it */
-	uint64_t seen;             /* when it was last known to live */
-	uint64_t fell;             /* the incarnation that was down; 0: none */
-	uint8_t doubt;             /* by `fell`, when it last lived */
-	bool unsure;               /* this node has rebooted, and not heard of that one since */
-	bool renews;               /* its vipd is up, and has written the document */
+	/* Only a neighbour's copy of the document tells of this node; neither the overlay nor the state file has known
+	 * it. */
+	bool is_hearsay;
+	/* The host has been away for so long that another machine may have its address. */
+	bool left;
+	bool unheard_since_left; /* The host has left, and its vipd has not reported since. */
+	bool replaced;           /* A node with another id now has this node's address. */
+	/* The status is GOSSIP_STATUS_UNKNOWN if the overlay does not know the node. */
+	enum gossip_status status;
+	/* When the node was last known to be alive, in seconds since 1970. */
+	uint64_t seen;
+	/* The incarnation (start number) of the node's vipd when the node was found down; 0 if it was not. */
+	uint64_t fell;
+	/* The enum doubt about results from before the node was down. It is set when the node returns. */
+	uint8_t doubt;
+	/* The local host has rebooted, and has not heard of this node since. */
+	bool unsure;
+	/* The node's vipd is up and has written the document itself, so the check results are current. */
+	bool renews;
 	bool stale;
-	nsec_t silent; /* since when it does not renew; 0: it does, or hosts_age() has not seen it yet */
+	/* Since when `renews` is false. The time is 0 while that is true, or until hosts_age() notices. */
+	nsec_t silent;
 	bool in_memory;
-	bool unsaved; /* its document is newer than that there */
+	bool unsaved; /* The node's document is newer than the one in the state file. */
 	struct saved_state saved;
 };
 
 struct hosts {
 	const struct liveness *liveness;
 	size_t n;
-	struct host *list; /* sorted by id */
+	struct host *list; /* The other nodes, sorted by id. */
 	size_t n_news;
-	uint64_t *news; /* ids for hosts_offer(); some may come twice */
+	/* The ids of the nodes whose offers have changed since hosts_offer(). An id may occur twice. */
+	uint64_t *news;
 	size_t n_gone;
-	uint64_t *gone; /* ids that only the memory still has */
+	uint64_t *gone; /* The ids of removed nodes that the state file still has. */
 };
 
 static int cmp_id(const void *host, const void *id)
@@ -93,7 +109,8 @@ static bool predates_fall(const struct host *host)
 	return host->fell && host->document->head.incarnation <= host->fell;
 }
 
-/* While a host is down, its results stay as they were, and the rules for dead nodes decide. */
+/* Returns whether a host's passed checks no longer count, because it may have rebooted since. Being down does not cause
+ * that by itself: the rules for dead nodes apply until the host returns. */
 static bool has_lapsed(const struct host *host)
 {
 	return host->unsure || (predates_fall(host) && host->doubt == DOUBT_LAPSED) ||
@@ -124,7 +141,8 @@ static struct offering_node offer_of(const struct host *host)
 		.unconfirmed = doubts && is_unconfirmed(host), .document = host->document};
 }
 
-/* Call this after each change of a host. True if the same document makes other offers now. */
+/* Call this after each change of a host. If a flag that affects the host's offers has changed, it queues the host for
+ * hosts_offer() and returns true. */
 static bool update_offer_flags(struct hosts *h, struct host *host)
 {
 	const struct offering_node n = offer_of(host);
@@ -138,7 +156,8 @@ static bool update_offer_flags(struct hosts *h, struct host *host)
 	return host->offer_flags != before;
 }
 
-/* The host lives, and `before` it did not. If this vipd has not seen that silence end, it was no longer than since `seen`. */
+/* Decides how far a host's old check results count when it is alive again, by how long it was silent. `before` is its
+ * previous status. If this vipd has not watched the silence, it assumes the whole time since `host->seen`. */
 static void note_return(
 	const struct hosts *h, struct host *host, enum gossip_status before, uint64_t wall)
 {
@@ -154,7 +173,7 @@ static void note_return(
 		host->fell = 0;
 }
 
-/* Takes in what the overlay says now. */
+/* Updates a host from what the gossip overlay now knows about its node. */
 static void look_at(const struct hosts *h, struct host *host, uint64_t wall)
 {
 	const struct overlay_node *node = liveness_get(h->liveness, host->id);
@@ -184,8 +203,9 @@ static void look_at(const struct hosts *h, struct host *host, uint64_t wall)
 	if (host->status == GOSSIP_STATUS_DOWN)
 		host->fell = node->incarnation;
 	else if (host->status == GOSSIP_STATUS_UP && node->incarnation == host->fell)
-		host->fell = 0; /* its host was running all the time */
-	/* The memory of an earlier release calls every fall a lapse, also one that goes on. */
+		host->fell = 0; /* The same vipd process is back, so the host has not rebooted. */
+	/* A document from after the outage ends the doubt. So does a loaded host that turns out to be still down: state
+	 * files of earlier releases give DOUBT_LAPSED for every outage, even before its length is known. */
 	if (!predates_fall(host) || (before == GOSSIP_STATUS_UNKNOWN && !lives(host->status) &&
 					    host->doubt == DOUBT_LAPSED))
 		host->doubt = DOUBT_NONE;
@@ -292,8 +312,8 @@ bool hosts_age(struct hosts *h, nsec_t now, nsec_t *ret_next)
 	return changed;
 }
 
-/* A machine that has only got a new id, and was never down, is about to tell the same services. They must not be missing
- * meanwhile. */
+/* Returns whether a node has just started and has not announced its services yet. If its machine has only got a new id,
+ * the old id's services must stay until then. */
 static bool is_about_to_tell(const struct hosts *h, const struct overlay_node *n, uint64_t wall)
 {
 	uint64_t started = identity_started(n->incarnation);
@@ -333,7 +353,8 @@ static bool is_recent(uint64_t when, uint64_t wall, uint64_t max_age)
 	return when > wall || wall - when <= max_age;
 }
 
-/* A document that a neighbour hands on is no sign of life. Otherwise each new node would keep it for another `max_age`. */
+/* Returns the latest time at which a host may have been alive. Getting its document from a neighbour is no sign of
+ * life, or each new node would keep a dead host's services for longer. */
 static uint64_t last_seen(const struct hosts *h, const struct host *host)
 {
 	return host->is_hearsay ? liveness_first_start(h->liveness, host->seen) : host->seen;
@@ -349,7 +370,7 @@ void hosts_adopt(struct hosts *h, uint64_t wall, uint64_t max_age)
 		}
 }
 
-/* ---- to look at ---- */
+/* ---- queries ---- */
 
 bool hosts_have_news(const struct hosts *h)
 {
@@ -404,7 +425,8 @@ bool hosts_are_all_known(const struct hosts *h)
 	return true;
 }
 
-/* An empty document has no addresses to be trusted for. Backends with an `address` outlive the host that has offered them. */
+/* Returns whether a host belongs in the state file. A host that has left is kept only for backends on other machines
+ * (the option `address`). An empty document needs no trust, and is kept so that an older one does not return. */
 static bool is_worth_keeping(const struct host *host)
 {
 	return (counts(host) && (!host->left || host->has_addresses)) || host->document->n == 0;
@@ -443,17 +465,17 @@ const struct document_head *hosts_find_remembered(
 	return NULL;
 }
 
-/* ---- the memory ---- */
+/* ---- the state file ---- */
 
-/* A line "node" or "gone". */
+/* One record of the state file: a line "node" with its document, or a line "gone". */
 struct entry {
 	uint64_t id, incarnation, counter;
 	struct saved_state saved_state;
 	bool is_gone;
 	unsigned int n;
-	const char *bytes; /* behind the line */
-	const struct document
-		*document; /* a share, with these; NULL: they are in a text that is being read */
+	const char *bytes; /* The `n` bytes of the document, which follow the line. */
+	/* A reference that keeps `bytes` alive; NULL if they point into a text that is being loaded. */
+	const struct document *document;
 };
 
 struct hosts_memory {
@@ -561,7 +583,8 @@ struct cursor {
 	const char *at, *end;
 };
 
-/* False: there is no line, or it is longer than any of ours. */
+/* Copies the next line into `line`, and advances the cursor. Returns false if no complete line is left, or if it does
+ * not fit. */
 static bool next_line(struct cursor *c, char *line, size_t size)
 {
 	const char *end = memchr(c->at, '\n', (size_t)(c->end - c->at));
@@ -659,7 +682,7 @@ uint64_t hosts_load(struct hosts *h, const char *text, size_t n, const struct ho
 	return m.confirmed;
 }
 
-/* ---- life ---- */
+/* ---- creating and freeing ---- */
 
 struct hosts *hosts_new(const struct liveness *liveness)
 {

@@ -11,10 +11,12 @@
 #define HASH_FUNCTION STRSET_UTHASH
 #include <uthash.h>
 
-/* A document takes a twentieth of the memory of its services, so it is read again when it is needed. */
+/* A node that offers services. Only the text of its list is kept, and is parsed again when needed: the parsed services
+ * take twenty times the memory. */
 struct known {
 	UT_hash_handle hh;
-	struct offering_node node; /* owns its text */
+	/* This struct owns `node.text`, or a reference to its document. */
+	struct offering_node node;
 	struct name_refs *names;
 	bool outdated;
 };
@@ -25,14 +27,14 @@ struct offering {
 	struct news {
 		struct offering *offering;
 		size_t n;
-		struct offering_node *list; /* they own their texts */
+		struct offering_node *list; /* The nodes that have changed. Each owns its text. */
 	} news;
-	/* The rest belongs to the builder's thread. */
+	/* Only the thread that builds the table uses the fields below. */
 	struct known *nodes;
 	struct holders *holders;
-	uint64_t rules; /* of the last basis */
+	uint64_t rules; /* The checksum of the allow rules with which the offers were made. */
 	size_t n_outdated;
-	struct known **outdated; /* their offers are to be made anew */
+	struct known **outdated; /* The nodes whose offers must be made anew. */
 };
 
 /* ---- offers ---- */
@@ -41,7 +43,8 @@ struct maker {
 	struct offers *to;
 	bool ipv6;
 	const char *zone;
-	uint32_t framework; /* of the files */
+	/* The index in `to->frameworks` of the framework that stands for all service files. */
+	uint32_t framework;
 	const struct holders *holders;
 	const struct offered_list *list;
 };
@@ -59,8 +62,9 @@ static void reject(struct maker *g, const char *task, const struct offered *o, c
 		"%s", why);
 }
 
-/* IPVS passes no DNAT rule when it delivers to its own node, so it has to send to the container. What vipd has seen
- * counts more than what a runtime has told: that may be old, or about another of the container's networks. */
+/* Sets the address at which the backend's own node reaches it. IPVS bypasses DNAT rules when it delivers to its own
+ * node, so it must send to the container directly. A DNAT target that vipd has observed wins over the runtime's answer,
+ * which may be old or about another of the container's networks. */
 static void set_local(struct offer *offer, const struct offered *o)
 {
 	bool six = offer->address.family == AF_INET6;
@@ -75,7 +79,7 @@ static void set_local(struct offer *offer, const struct offered *o)
 	}
 }
 
-/* The offer of a service at one of its node's addresses. */
+/* Adds a copy of the offer `base` with its backend at `address`, if the VIP can use that address family. */
 static void add_at(struct maker *g, const struct offered *o, const struct offer *base,
 	const struct ip_addr *address)
 {
@@ -92,11 +96,13 @@ static void add_at(struct maker *g, const struct offered *o, const struct offer 
 	offers_add(g->to, &offer);
 }
 
-/* A service with a check gets no connection before its first success. */
+/* Returns whether a service may get connections (WEIGHT_HEALTHY), or why not. A service with a check gets none before
+ * its first pass. */
 static enum weight_reason weight_reason(const struct offering_node *from, const struct offered *o)
 {
 	bool may_be_stranger = from->left && !o->options.elsewhere;
-	/* A primary that has rebooted may be a replica. For other services the judge has a state. */
+	/* A primary's old pass does not count if its host may have rebooted or been replaced: the server may be a
+	 * replica now. For other services, agent/readiness handles that case. */
 	bool lapsed = o->options.primary && (from->lapsed || may_be_stranger);
 
 	switch (o->state) {
@@ -117,7 +123,8 @@ static enum weight_reason weight_reason(const struct offering_node *from, const 
 	return WEIGHT_HEALTHY;
 }
 
-/* Of several offers of one `address`, the table prefers one whose pass is confirmed. */
+/* Returns whether a service's passed check dates from before its node was down. If several nodes offer one backend by
+ * the option `address`, the table prefers a confirmed pass. */
 static bool is_unconfirmed(const struct offering_node *from, const struct offered *o)
 {
 	if (o->state != OFFERED_PASSES)
@@ -168,7 +175,8 @@ static bool may_have_host(
 	return false;
 }
 
-/* Its routes or routers without the host names that it may not have; NULL: none is left. */
+/* Returns a service's routes or Traefik routers, without the host names that its owner may not use. Returns NULL if no
+ * route is left. */
 static const char *grant_routes(struct maker *g, const struct offerer *by, const struct offered *o)
 {
 	const char *all = o->routers ? arena_printf(g->to->scratch, TRAEFIK_GROUP " %s", o->routers)
@@ -197,7 +205,8 @@ static void add_mistake(struct maker *g, const char *task, const struct offered 
 			o->fix);
 }
 
-/* Gives a tagged service its owner. `name` is NULL for an IP VIP. False: another owner has the VIP. */
+/* Fills in the owner, origin and routes of a service that tags offer. `name` is NULL for an IP VIP. Returns false if
+ * the owner does not hold the VIP and no allow rule covers it. */
 static bool admit(struct maker *g, const struct offered *o, const char *name,
 	const struct ip_addr *address, struct offerer *by, struct backend_options *options,
 	struct backend_notes *notes)
@@ -210,7 +219,8 @@ static bool admit(struct maker *g, const struct offered *o, const char *name,
 	by->framework = offers_add_framework(
 		g->to, &(struct offering_framework){g->zone,
 			       arena_printf(scratch, "%s/%s", g->zone, o->owner), "", true});
-	/* If names collide, those of files come first. */
+	/* If two names want one address, the lower `since` wins. The top bit ranks tagged services after those of
+	 * files. */
 	by->since = UINT32_C(1) << 31 | (uint32_t)(h ? h->since / 2 : 0);
 	verdict = offers_ask(g->to, by, name, address);
 	if (verdict == ALLOW_OPEN && !holds(h, o)) {
@@ -220,7 +230,8 @@ static bool admit(struct maker *g, const struct offered *o, const char *name,
 	notes->origin = arena_printf(scratch, "%s, owner %s%s%s", o->origin, o->owner,
 		o->problem ? ": " : "", str_or(o->problem, ""));
 	options->routes = o->routes || o->routers ? grant_routes(g, by, o) : NULL;
-	/* An address has one framework. */
+	/* An address can belong to only one framework. So a service that may share an IP VIP with service files joins
+	 * their framework. */
 	if (!name && verdict == ALLOW_YES && h && !h->owner)
 		by->framework = g->framework;
 	return true;
@@ -339,7 +350,8 @@ static void drop_text(const struct offering_node *node)
 		free((char *)node->text);
 }
 
-/* Takes its text over. */
+/* Stores a node's new list of services, and marks its offers as outdated. Takes ownership of the text, and clears
+ * *node. */
 static void take_node(struct offering *g, struct offering_node *node)
 {
 	struct offered_list l;

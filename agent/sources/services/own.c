@@ -11,12 +11,13 @@
 #include "agent/base/state_file.h"
 #include "agent/sources/services/claims.h"
 
-/* The file has a line "boot ID", and then what offered_to_state() writes. */
+/* The head of the state file. A line "boot ID" follows, and then what offered_to_state() writes. */
 #define FORMAT "vipd own-services 1"
-/* A change of files is read so long after the last event: editors make several of one change. */
+/* Service files are read this long after the last inotify event, because an editor causes several events for one
+ * change. */
 #define SETTLE (20 * NSEC_PER_MSEC)
-/* Links are looked at so often. A change counts when it is still the same after the second time, so that a target is
- * not read while somebody writes it. */
+/* How often service files that are links are polled, since inotify does not watch their targets. A change counts only
+ * if it is the same after LINKS_SETTLE, so that a target is not read while somebody writes it. */
 #define LINKS_INTERVAL NSEC_PER_SEC
 #define LINKS_SETTLE (100 * NSEC_PER_MSEC)
 
@@ -28,15 +29,17 @@ struct own_services {
 	void *userdata;
 	const struct hosts *hosts;
 	struct programs programs;
-	struct offered_list list, tagged, all; /* of files; of tags; both, with the claims */
+	/* The services from files, those from tags, and both together with their claims on names. */
+	struct offered_list list, tagged, all;
 	bool known, awaits_tagged;
 	struct checks *checks;
 	struct mistakes mistakes;
 	int inotify;
 	sd_event_source *io, *settle, *look, *claim_ends;
-	uint64_t links_read, links_seen; /* service_files_links() at the last reading and look */
+	/* The checksum of the linked files (service_files_links()) when they were last read, and last polled. */
+	uint64_t links_read, links_seen;
 	struct state_file *file;
-	char *saved; /* what the state file says; NULL: there is none */
+	char *saved; /* The text of the state file; NULL if there is no such file. */
 };
 
 /* ---- the state file ---- */
@@ -74,7 +77,8 @@ static bool tags_still_hold(const struct programs *p, const struct offered *o, b
 	return false;
 }
 
-/* After a reboot a service may have come back as something else, such as a replica. */
+/* Restores one service from the state file. After a reboot its check results are dropped, because the server may have
+ * come back in another role, such as a replica. */
 static void restore(struct own_services *o, struct offered service, bool rebooted)
 {
 	if (service.owner && !tags_still_hold(&o->programs, &service, rebooted))
@@ -127,7 +131,7 @@ static bool is_same(const struct offered *a, const struct offered *b)
 	       ip_addr_equal(&a->address, &b->address);
 }
 
-/* A target ends when the runtime tells of another container. */
+/* Copies a service's known DNAT targets from the previous list, unless its container's address or port has changed. */
 static void carry_targets(struct offered *fresh, const struct offered_list *before)
 {
 	memset(fresh->targets, 0, sizeof(fresh->targets));
@@ -163,8 +167,8 @@ static void gather(struct own_services *o)
 
 /* ---- checks ---- */
 
-/* The last result holds until there is a new one, also if the check's line has changed. A service that gets its first
- * check stays in use meanwhile, unless it is to be a primary. */
+/* Copies check results from the previous list. A result holds until there is a new one, even if the check was edited. A
+ * service that gets its first check stays in use meanwhile, unless it has the option `primary`. */
 static void carry_results(struct offered_list *fresh, const struct offered_list *before)
 {
 	for (size_t i = 0; i < fresh->n; i++) {
@@ -194,13 +198,14 @@ static void on_checked(void *userdata)
 	AUTO_FREE struct check_result *results = checks_list(o->checks, &n);
 	bool all_tried = true;
 
-	/* The results are in the order of the list. */
+	/* `results` has one element for each service with a check, in the order of o->list. */
 	for (size_t i = 0; i < o->list.n && at < n; i++) {
 		struct offered *service = &o->list.list[i];
 
 		if (!service->check)
 			continue;
-		/* A late pass can take the name, but cannot defend it against a promotion. */
+		/* A slow check makes a primary shaky only while it holds the VIP's name (`reign`). So a slow server can
+		 * get the name, but cannot keep it against a newly promoted one. */
 		service->slow = results[at].slow;
 		service->words.shaky =
 			service->options.primary &&
@@ -284,7 +289,7 @@ static bool is_host(void *userdata, const struct ip_addr *address)
 	return node_owns(o->node, address) || liveness_find(cluster_liveness(o->cluster), address);
 }
 
-/* While the folder is missing, its parent is watched. */
+/* Watches a folder with inotify. While the folder is missing, its parent is watched to see it appear. */
 static void watch(struct own_services *o, const char *folder)
 {
 	const uint32_t changes =
@@ -316,7 +321,7 @@ static bool has_remark(const struct mistakes *m, const char *text)
 	return false;
 }
 
-/* Each mistake and remark is told when it is new. */
+/* Logs the mistakes and remarks about service files that the previous reading did not have. */
 static void log_news(
 	const struct own_services *o, const struct offered_list *fresh, const struct mistakes *m)
 {
@@ -392,7 +397,7 @@ static int on_inotify(sd_event_source *source, int fd, uint32_t events, void *us
 	return 0;
 }
 
-/* ---- to look at, and life ---- */
+/* ---- queries, creating and freeing ---- */
 
 const struct offered_list *own_services_list(const struct own_services *o)
 {

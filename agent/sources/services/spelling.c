@@ -9,7 +9,7 @@
 #define HTTP_PORT 80
 #define DIGITS "0123456789"
 
-/* The length of a name without the zone at its end. */
+/* Returns the length of a name without the DNS suffix `zone`, or `n_name` if it lacks that suffix. */
 static size_t without_zone(const char *name, size_t n_name, const char *zone)
 {
 	size_t n = n_name - (n_name && name[n_name - 1] == '.'), n_zone = strlen(zone);
@@ -20,7 +20,8 @@ static size_t without_zone(const char *name, size_t n_name, const char *zone)
 	return n_name;
 }
 
-/* NULL, or why the first `n` bytes are hardly meant as a name. */
+/* Returns a message if the first `n` bytes of `name` look like a mistake: an extra port, or a broken IPv4 address.
+ * Otherwise returns NULL. */
 static const char *judge_name(const char *name, size_t n)
 {
 	const char *dot = memchr(name, '.', n);
@@ -56,7 +57,8 @@ char *spelling_vip(const char *value, const char *zone, const char **ret_why)
 		"%.*s%s", (int)without_zone(vip, label.n_name, zone), vip, vip + label.n_name);
 }
 
-/* False: it is not the backend's host. */
+/* Sets *ret to which of the backend's addresses the host in a check's URL means. Returns false if `host` may be another
+ * machine. */
 static bool find_host(const char *host, const struct offered *service,
 	const struct offered_list *node, enum check_host *ret)
 {
@@ -79,8 +81,8 @@ static bool find_host(const char *host, const struct offered *service,
 	return ip_addr_equal(&a, &node->address6);
 }
 
-/* Cuts the port off "HOST:PORT", "[HOST]:PORT" or "PORT", and returns the host. *port is 0 if it is wrong, and stays if
- * there is none. */
+/* Cuts the port off "HOST:PORT", "[HOST]:PORT" or "PORT", and returns the host. *port becomes 0 if the port is invalid,
+ * and is unchanged if the text has none. */
 static const char *split_authority(char *authority, uint16_t *port)
 {
 	char *colon = strrchr(authority, ':'), *bracket = strrchr(authority, ']');
@@ -110,7 +112,8 @@ char *spelling_check_url(const char *url, const struct offered *service,
 	struct check_port at = {.number = http ? HTTP_PORT : 0};
 	bool known;
 
-	/* Many servers answer "//health" as "/health", so this may be a check that works. */
+	/* "http://health" names no likely host, and is taken as the path "//health". Many servers treat that as
+	 * "/health", so the check is accepted with a warning. */
 	if (http && !strpbrk(authority, ".:") && strcasecmp(authority, "localhost") != 0) {
 		*ret_why = "this asks for a path that begins with //; write http:/PATH, without a "
 			   "host";

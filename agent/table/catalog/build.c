@@ -1,18 +1,21 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * vip_table_build() gets the offers of the touched homes, and its VIPs replace the old ones at these addresses. That is
- * the table of all offers, because a home whose offers have all got their address depends on no other home. The rest:
+ * Builds the next table from the last one. A home is all offers that want one address, and is touched if one of them
+ * has changed. vip_table_build() gets only the touched homes, and its VIPs replace the old ones at these addresses.
+ * The result equals a whole build, because a home whose offers all got their address depends on no other home.
+ * There are three exceptions:
  *
- * - A name that had to move, and a refused IP VIP, depend on others. They are few, and are all built again unless it is
- *   plain that no address changes hands.
- * - Tasks and agents come first, so their addresses count as touched.
- * - A budget or a full range cuts the table as a whole. Then all homes are built, and also after a change of the basis.
+ * - A name that had to take another address, and a refused IP VIP, depend on other homes. They are few, and are all
+ *   built again unless it is certain that no address changes its owner.
+ * - Mesos' tasks and agents get their addresses before services do, so these addresses count as touched.
+ * - A limit on the table's size, or a full address range, affects the whole table. Then all homes are built, as they
+ *   are when the inputs for assigning addresses (struct owners_basis) change.
  */
 #include "agent/base/checksum.h"
 #include "agent/table/catalog/internal.h"
 #include "agent/table/merge.h"
 
-/* Entries lie all over the memory, so a walk asks for them early. */
+/* How many entries a loop prefetches ahead. Entries are scattered in memory, so each would be a cache miss. */
 #define ENTRIES_AHEAD 8
 
 struct build {
@@ -22,8 +25,8 @@ struct build {
 	uint64_t now;
 	bool whole;
 	size_t n_addresses;
-	struct ip_addr *addresses;     /* whose VIPs are replaced; sorted */
-	struct vip_table *old, *fresh; /* these VIPs */
+	struct ip_addr *addresses;     /* The sorted addresses whose VIPs this build replaces. */
+	struct vip_table *old, *fresh; /* The VIPs at `addresses`, before and after the build. */
 };
 
 /* ---- what is to be built ---- */
@@ -36,7 +39,8 @@ static uint64_t checksum_of(const struct owners_basis *basis)
 	return checksum_add(sum, basis->nodes, basis->n_nodes * sizeof(*basis->nodes));
 }
 
-/* Whether the last table says all about who has had which address. */
+/* Returns whether the build can start from the catalog's last table: that table is still in force, and the inputs for
+ * assigning addresses have not changed. */
 static bool follows_last(const struct build *b)
 {
 	const struct catalog *c = b->catalog;
@@ -98,7 +102,8 @@ static void choose_addresses(struct build *b)
 	b->n_addresses = addresses_sort(b->addresses, b->n_addresses);
 }
 
-/* The VIPs of a table at the chosen addresses, and its former owners. */
+/* Returns a table with only those VIPs of `from` that are at b->addresses, and with all its former owners of addresses.
+ * The result holds a reference to `from`. */
 static struct vip_table *select_vips(const struct build *b, struct vip_table *from)
 {
 	struct vip_table *t = xcalloc(1, sizeof(*t));
@@ -118,9 +123,10 @@ static struct vip_table *select_vips(const struct build *b, struct vip_table *fr
 	return t;
 }
 
-/* ---- building it ---- */
+/* ---- building the chosen VIPs ---- */
 
-/* No text is copied: the backends are to point into the catalog. */
+/* Appends the offers that want one address to `to`, which must have room for them. Their texts are not copied, because
+ * the new table's backends must point into the catalog. */
 static void add_offers(const struct catalog *c, const struct home *home, struct offers *to)
 {
 	uint32_t framework = UINT32_MAX, number = 0, name = strset_number(&to->names, home->name);
@@ -232,7 +238,8 @@ static void note_outcome(struct catalog *c, const struct vip *vip)
 	for (size_t i = 0; i < vip->n_backends; i++)
 		refused |= vip->backends[i].refused != REFUSAL_NONE;
 	c->has_refused |= refused;
-	c->is_cut |= !home; /* owners() has given it another name */
+	/* A VIP has no home in the catalog if the build has renamed it. The next build must then be a whole one. */
+	c->is_cut |= !home;
 	if (!home || refused || !ip_addr_equal(&wanted, &vip->key.address)) {
 		*ARRAY_ADD(c->contested, c->n_contested) = wanted;
 		*ARRAY_ADD(c->contested, c->n_contested) = vip->key.address;
@@ -241,7 +248,8 @@ static void note_outcome(struct catalog *c, const struct vip *vip)
 	}
 }
 
-/* Moves the new VIPs into the epoch, and notes who has got which address. */
+/* Copies the new VIPs into memory that later tables can share, and records which name has got each address, and which
+ * addresses are contested. */
 static void keep_vips(struct catalog *c, struct vip_table *fresh)
 {
 	size_t n_contested = c->n_contested;
@@ -296,7 +304,8 @@ static void replace_vips(const struct build *b, struct vip_table *t)
 	vip_table_follow(t, last, changes, n);
 }
 
-/* What the build has found out about the table as a whole. */
+/* Copies the results of a build that belong to no single VIP: the rejected offers, and the former owners of
+ * addresses. */
 static void copy_findings(struct vip_table *t, const struct vip_table *from)
 {
 	struct reject_list kept = {.arena = t->arena};

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Files each offer under the address that it wants, and notes which addresses a change has touched. */
+/* Indexes each offer (one backend for one VIP) by the address that its VIP wants, and notes which addresses a change
+ * has touched. */
 #include "agent/table/catalog/internal.h"
 
 struct part {
@@ -10,7 +11,7 @@ struct part {
 	struct entry **entries;
 };
 
-/* ---- homes ---- */
+/* ---- homes: the offers that want one address ---- */
 
 struct home *catalog_find_home(const struct catalog *c, const struct ip_addr *address)
 {
@@ -111,7 +112,7 @@ static size_t size_of_text(const char *text)
 	return text ? strlen(text) + 1 : 0;
 }
 
-/* Copies to *at, and moves that on. NULL stays NULL. */
+/* Copies `n` bytes to *at, advances *at, and returns the copy. Returns NULL if `bytes` is NULL. */
 static void *put(char **at, const void *bytes, size_t n)
 {
 	void *copy = *at;
@@ -145,7 +146,8 @@ static uint32_t keep_framework(struct catalog *c, const struct offering_framewor
 	return i;
 }
 
-/* Its texts are still those of the offers. */
+/* Returns a temporary entry for offer `i`. The entry's texts still point into `from`; copy_entry() makes it
+ * permanent. */
 static struct entry draft_entry(
 	struct catalog *c, uint64_t part, const struct offers *from, size_t i)
 {
@@ -217,9 +219,10 @@ static void remove_entry(struct catalog *c, struct entry *e)
 	epoch_retire(c->epoch, e);
 }
 
-/* ---- parts ---- */
+/* ---- parts: the offers of one node ---- */
 
-/* An entry stays if it is offered again, in the same order. So the homes stay sorted. */
+/* Replaces one node's entries with `offers`. An unchanged entry is kept only if its order among the kept ones stays the
+ * same, because the lists that contain it are sorted by that order. */
 static void replace_entries(struct catalog *c, struct part *p, const struct offers *offers)
 {
 	struct entry **list = xcalloc(offers->n, sizeof(*list));
@@ -297,7 +300,7 @@ struct vip_table *catalog_remarks(struct catalog *c)
 	return vip_table_share(c->remarks);
 }
 
-/* ---- life ---- */
+/* ---- creating and freeing ---- */
 
 struct catalog *catalog_new(const struct vip_table_options *options)
 {

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* The zones, rejections and idle routers of a part. They seldom change, and then those of all parts are collected anew. */
+/* Keeps what a node reports besides its backends: its zone, its rejected labels, and its Traefik routers that lead to
+ * no VIP. These seldom change, so after a change those of all nodes are collected anew. */
 #include "agent/table/catalog/internal.h"
 
 struct remarks {
-	struct reject_list rejects; /* its arena has all of this */
+	struct reject_list rejects; /* This struct and all its texts are in `rejects.arena`. */
 	struct zones zones;
 	size_t n_idle;
 	struct idle_routers idle[];
