@@ -21,11 +21,13 @@ struct ended_backend {
  * two words of its origin stay: "container ID". */
 static uint32_t instance_of(const struct vip_backend *b)
 {
-	const char *origin = notes_or_none(b->notes)->origin,
-		   *id = origin ? strchr(origin, ' ') : NULL;
-	AUTO_FREE char *name =
-		id ? xstrndup(id + 1, strcspn(id + 1, " ,")) : xasprintf("%s:%u", b->task, b->port);
+	struct origin_parts parts = origin_parse(notes_or_none(b->notes)->origin.instance);
+	AUTO_FREE char *name = NULL;
 
+	if (parts.n_id)
+		name = xstrndup(parts.id, parts.n_id);
+	else
+		name = xasprintf("%s:%u", b->task, b->port);
 	return listener_task(name);
 }
 

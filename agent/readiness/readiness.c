@@ -592,7 +592,7 @@ static void end_place(struct readiness *r, struct place *p)
 /* A container that crashes leaves the table, mostly before its port is seen closed. */
 static void end_backend(const struct renewal *w, const struct vip *old, size_t k, struct place *p, const struct evidence *e)
 {
-	if (notes_or_none(old->backends[k].notes)->origin && is_meant_to_run(p, e))
+	if (notes_or_none(old->backends[k].notes)->origin.instance && is_meant_to_run(p, e))
 		crash_loops_note(&w->r->crash_loops, &old->key, &old->backends[k], w->now);
 	end_place(w->r, p);
 }

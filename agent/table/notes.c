@@ -24,14 +24,6 @@ static bool words_equal(const struct primary_words *a, const struct primary_word
 	       a->unclear == b->unclear && a->full == b->full && a->old == b->old;
 }
 
-const char *notes_objection(const struct backend_notes *n)
-{
-	const char *owner = n && n->origin ? strstr(n->origin, ", owner ") : NULL;
-	const char *colon = owner ? strstr(owner, ": ") : NULL;
-
-	return colon ? colon + 2 : NULL;
-}
-
 bool notes_equal(const struct backend_notes *a, const struct backend_notes *b)
 {
 	if (a == b)
@@ -40,14 +32,14 @@ bool notes_equal(const struct backend_notes *a, const struct backend_notes *b)
 	b = notes_or_none(b);
 	return words_equal(&a->primary, &b->primary) && a->orphaned == b->orphaned &&
 	       a->stale == b->stale && container_port_equal(&a->container, &b->container) &&
-	       strcmp(str_or(a->origin, ""), str_or(b->origin, "")) == 0;
+	       origin_equal(&a->origin, &b->origin);
 }
 
 const struct backend_notes *notes_keep(struct arena *arena, const struct backend_notes *n)
 {
 	struct backend_notes *copy = notes_equal(n, NULL) ? NULL : arena_copy(arena, n, sizeof(*n));
 
-	if (copy && copy->origin)
-		copy->origin = arena_strdup(arena, copy->origin);
+	if (copy)
+		copy->origin = origin_copy(arena, &n->origin);
 	return copy;
 }

@@ -3,6 +3,7 @@
 /* What vipd has found out about a service that a node offers. options.h has what its owner has written. Pure. */
 #include <stdbool.h>
 
+#include "agent/table/origin.h"
 #include "ipvs/model.h"
 
 /* The address and port of the container behind a published port, as its runtime tells them. All fields are zero if they
@@ -44,16 +45,11 @@ struct backend_notes {
 	bool stale;
 	/* The container is known only for this node's own services. */
 	struct container_port container;
-	/* Tells people where a service that tags offer comes from: "allocation ID of job web, owner nomad/default". It
-	 * is NULL for all other services. */
-	const char *origin;
+	struct origin origin; /* The origin is empty unless tags offer the service. */
 };
 
 /* Returns `n`, or empty notes if `n` is NULL. */
 const struct backend_notes *notes_or_none(const struct backend_notes *n);
-/* Returns why Nomad, Consul or Docker holds the service back, or NULL if it does not. That text is the end of `origin`,
- * after the owner. `n` may be NULL. */
-const char *notes_objection(const struct backend_notes *n);
 /* `a` and `b` may be NULL, which equals empty notes. */
 bool notes_equal(const struct backend_notes *a, const struct backend_notes *b);
 

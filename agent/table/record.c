@@ -174,7 +174,7 @@ static bool walk_owner(struct record_walk *walk, const struct vip_owner *o)
 /* A node of version 0.1.0 would take a tenant's service for the operator's. */
 static bool is_hidden(const struct vip_backend *b)
 {
-	return options_hide_backend(b->options) || notes_or_none(b->notes)->origin;
+	return options_hide_backend(b->options) || notes_or_none(b->notes)->origin.instance;
 }
 
 static bool walk_table(struct record_walk *w)

@@ -53,6 +53,7 @@ unit_tests = {
   'ramp': dep_agent,
   'readiness': dep_agent,
   'crash_loops': dep_agent,
+  'origin': dep_table,
   'memory_sync': dep_sources,
   'registry': dep_agent,
   'reconcile': [dep_kernel, dep_model_kernel],

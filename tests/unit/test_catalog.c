@@ -221,6 +221,7 @@ static void print_backend(FILE *f, const struct vip_backend *b)
 {
 	const struct backend_options *o = options_or_none(b->options);
 	const struct backend_notes *n = notes_or_none(b->notes);
+	AUTO_FREE char *origin = origin_format(&n->origin);
 
 	fprintf(f, "  %s %u %s %u %s %u %u refused=%u %d %d %s %s %s", TEXT(&b->address), b->port,
 		TEXT(&b->local_address), b->local_port, TEXT(&b->agent), b->weight,
@@ -228,7 +229,7 @@ static void print_backend(FILE *f, const struct vip_backend *b)
 		b->framework_id);
 	fprintf(f, " %s %s %s %d %d %s\n", options_format(o, (char[OPTIONS_TEXT_MAX]){0}),
 		str_or(o->host, "-"), str_or(o->routes, "-"), n->orphaned, n->stale,
-		str_or(n->origin, "-"));
+		str_or(origin, "-"));
 }
 
 static char *text_of_table(const struct vip_table *t)

@@ -14,7 +14,7 @@ static const struct service_key vip = {.port = 80}, other_vip = {.port = 81};
 /* A program of a service file has no origin. */
 static void end(struct crash_loops *c, const char *origin, unsigned int port, nsec_t now)
 {
-	const struct backend_notes notes = {.origin = origin};
+	const struct backend_notes notes = {.origin.instance = origin};
 
 	crash_loops_note(c, &vip,
 		&(struct vip_backend){
@@ -42,7 +42,7 @@ static void test_deployments_are_no_loop(void **state)
 	CLEANUP(crash_loops_done) struct crash_loops c = {0};
 
 	for (unsigned int i = 1; i <= 300; i++) {
-		AUTO_FREE char *replica = xasprintf("container %u (started today), owner shop", i);
+		AUTO_FREE char *replica = xasprintf("container %u (started today)", i);
 
 		end(&c, replica, 8080, i * S);
 		end(&c, NULL, 9000 + i % 10, i * S);
@@ -55,7 +55,7 @@ static void test_a_container_is_the_same_at_another_port(void **state)
 	CLEANUP(crash_loops_done) struct crash_loops c = {0};
 
 	for (unsigned int i = 1; i <= 5; i++) {
-		AUTO_FREE char *origin = xasprintf("container 7 (started at %u), owner shop", i);
+		AUTO_FREE char *origin = xasprintf("container 7 (started at %u)", i);
 
 		assert_null(crash_loops_find(&c, &vip, i * S));
 		end(&c, origin, 32768 + i, i * S);

@@ -61,7 +61,7 @@ static void note_options(struct vip_tally *t, const struct vip *vip)
 		if ((!b->options && !b->notes) || b->refused)
 			continue;
 		t->options |= options_used(b->options);
-		t->has_tags |= notes_or_none(b->notes)->origin != NULL;
+		t->has_tags |= notes_or_none(b->notes)->origin.instance != NULL;
 		t->has_hosts |= options_have_host(b->options);
 	}
 }

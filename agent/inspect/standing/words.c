@@ -73,7 +73,7 @@ static struct cause cause_of(struct standing *s, size_t i, uint32_t reasons)
 		c.row.fix = "vipctl primary shows the servers of its database";
 	} else if (reasons & (REASON_TASK | REASON_CHECK_FAILS)) {
 		answer = services_answer(in->services, b, in->trusted);
-		said = answer ?: notes_objection(b->notes);
+		said = answer ?: notes_or_none(b->notes)->origin.objection;
 		/* Nodes of all releases send these words, which the row already has. */
 		if (s->backends[i].task_health == WEIGHT_NO_RESULT &&
 			str_equal(said, "no result yet"))

@@ -57,6 +57,7 @@ json_object *view_backend(struct standing *s, size_t backend, const struct servi
 	const struct service_key to = destination_at(in->node, b);
 	AUTO_FREE char *options = why_options_text(b);
 	const struct destination *dest = destination_in(svc, in->node, b);
+	AUTO_FREE char *origin = origin_format(&notes_or_none(b->notes)->origin);
 
 	put_string(o, "host", w.host);
 	put_string(o, "state", w.state);
@@ -76,7 +77,7 @@ json_object *view_backend(struct standing *s, size_t backend, const struct servi
 	put_bool(o, "usable", r->usable);
 	put_string(o, "resting", w.resting);
 	put_string(o, "options", options);
-	put_string(o, "origin", notes_or_none(b->notes)->origin);
+	put_string(o, "origin", origin);
 	put_string(o, "problem", w.problem);
 	put_bool(o, "in_kernel", dest != NULL);
 	if (dest) {

@@ -113,17 +113,16 @@ bool query_begins_task(const struct query *q, const char *id)
 	       (n_app >= PREFIX_MIN && strncmp(q->app, id, n_app) == 0 && id[n_app] == '.');
 }
 
-/* "allocation ID of job web, owner ...": by its id, which may be shortened or longer, or by its job. */
-static bool is_origin(const struct query *q, const char *origin)
+/* Whether the query names this instance: by its id, which may be shortened or longer, or by its job. */
+static bool is_origin(const struct query *q, const struct origin *origin)
 {
-	const char *id = origin ? strchr(origin, ' ') : NULL,
-		   *job = id ? strstr(id, " of job ") : NULL;
-	size_t n = strlen(q->text), n_id = id ? strcspn(++id, " ") : 0;
+	struct origin_parts parts = origin_parse(origin->instance);
+	size_t n = strlen(q->text), n_id = parts.n_id;
 
-	if (id && n >= PREFIX_MIN && (n <= n_id || n == CONTAINER_ID_LENGTH) &&
-		strncmp(q->text, id, n < n_id ? n : n_id) == 0)
+	if (n_id && n >= PREFIX_MIN && (n <= n_id || n == CONTAINER_ID_LENGTH) &&
+		strncmp(q->text, parts.id, n < n_id ? n : n_id) == 0)
 		return true;
-	return job && n && strncmp(job + 8, q->text, n) == 0 && job[8 + n] == ',';
+	return n && str_equal(parts.job, q->text);
 }
 
 enum query_fit query_fit_backend(const struct query *q, const struct vip_backend *b)
@@ -131,7 +130,7 @@ enum query_fit query_fit_backend(const struct query *q, const struct vip_backend
 	if (strcmp(q->text, b->task) == 0 || query_is_endpoint(q, &b->address, b->port) ||
 		query_is_endpoint(q, &b->local_address, b->local_port))
 		return QUERY_BACKEND;
-	if (is_origin(q, notes_or_none(b->notes)->origin))
+	if (is_origin(q, &notes_or_none(b->notes)->origin))
 		return QUERY_TASKS;
 	return query_is_endpoint(q, &b->agent, 0) || query_begins_task(q, b->task) ? QUERY_TASKS
 										   : QUERY_NO;

@@ -313,12 +313,12 @@ static void add_unknown(struct trace *t)
 
 static void check_task(struct trace *t, const struct vip_backend *b)
 {
+	AUTO_FREE char *origin = origin_format(&notes_or_none(b->notes)->origin);
 	char host[HOST_STRLEN];
 
 	liveness_name(t->in->liveness, &b->agent, 0, host);
-	if (notes_or_none(b->notes)->origin)
-		why_step(t, SEVERITY_OK, NULL, "service %s on host %s: %s", b->task, host,
-			b->notes->origin);
+	if (origin)
+		why_step(t, SEVERITY_OK, NULL, "service %s on host %s: %s", b->task, host, origin);
 	else if (task_id_is_service(b->task))
 		why_step(t, SEVERITY_OK, NULL, "service %s on host %s", b->task, host);
 	else

@@ -4,9 +4,9 @@
  * allocations, and then the registrations and check results of each. No query uses Nomad's `stale` mode, in which a
  * restarting server would answer with old states.
  *
- * Nomad reports a check under the service's name without filling in the task's variables. vipd fills in ${NOMAD_TASK_NAME}, and
- * lets any other variable stand for any text. A check without a result of its own takes the results of the checks with the same
- * name.
+ * Nomad reports a check under the service's name without filling in the task's variables. vipd fills in
+ * ${NOMAD_TASK_NAME}, and lets any other variable stand for any text. A check without a result of its own takes the
+ * results of the checks with the same name.
  */
 #include <fnmatch.h>
 #include <inttypes.h>
@@ -316,8 +316,7 @@ static void read_service(struct reading *r, json_object *allocation, json_object
 	struct instance_port port;
 	struct instance i = {.owner = arena_printf(r->arena, "nomad/%s",
 				     tags_escape(r, text_at(allocation, "Namespace"))),
-		.origin = arena_printf(
-			r->arena, "allocation %s of job %s", id, text_at(allocation, "JobID")),
+		.origin = origin_describe_allocation(r->arena, id, text_at(allocation, "JobID")),
 		.name = arena_printf(r->arena, "%.54s.%.8s", name, id),
 		.service = name,
 		.n_ports = find_port(allocation, service, &port),

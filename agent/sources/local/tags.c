@@ -112,10 +112,9 @@ static void add_mistake(struct request *q, const char *vip, const char *what, co
 
 const char *tags_id(struct reading *r, const struct offered *o)
 {
-	const char *id = o->origin + strcspn(o->origin, " ");
+	struct origin_parts parts = origin_parse(o->origin);
 
-	id += *id == ' ';
-	return arena_strndup(r->arena, id, strcspn(id, " "));
+	return arena_strndup(r->arena, parts.id, parts.n_id);
 }
 
 void tags_keep(struct reading *r, const char *id)

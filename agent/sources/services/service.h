@@ -107,7 +107,7 @@ struct offered {
 	char host[OPTIONS_HOST_MAX + 1]; /* its name for clients outside; "": none */
 	/* Of a tagged service; otherwise NULL. Owned by the list. */
 	char *owner;    /* "nomad/NAMESPACE", "consul", "docker" */
-	char *origin;   /* for people; its second word is an id: "container 1f2e3d4c5b6a ..." */
+	char *origin;   /* describes its instance (table/origin.h) */
 	char *routes;   /* as in struct backend_options; NULL: none */
 	char *routers;  /* the same without the group, as router_format() writes them */
 	char *fix;      /* of a mistake; NULL: nothing to say */

@@ -163,6 +163,11 @@ static struct entry draft_entry(
 	return e;
 }
 
+static size_t size_of_origin(const struct origin *o)
+{
+	return size_of_text(o->instance) + size_of_text(o->owner) + size_of_text(o->objection);
+}
+
 static size_t size_of_entry(const struct entry *e)
 {
 	const struct backend_options *o = e->by.options;
@@ -170,7 +175,7 @@ static size_t size_of_entry(const struct entry *e)
 
 	return sizeof(*e) + size_of_text(e->name) + size_of_text(e->by.task) +
 	       (o ? sizeof(*o) + size_of_text(o->host) + size_of_text(o->routes) : 0) +
-	       (n ? sizeof(*n) + size_of_text(n->origin) : 0);
+	       (n ? sizeof(*n) + size_of_origin(&n->origin) : 0);
 }
 
 static struct entry *copy_entry(struct epoch *epoch, const struct entry *draft)
@@ -189,8 +194,11 @@ static struct entry *copy_entry(struct epoch *epoch, const struct entry *draft)
 		options->host = put_text(&at, options->host);
 		options->routes = put_text(&at, options->routes);
 	}
-	if (notes)
-		notes->origin = put_text(&at, notes->origin);
+	if (notes) {
+		notes->origin.instance = put_text(&at, notes->origin.instance);
+		notes->origin.owner = put_text(&at, notes->origin.owner);
+		notes->origin.objection = put_text(&at, notes->origin.objection);
+	}
 	return e;
 }
 
