@@ -43,7 +43,7 @@ static char *failure_of(const struct pool_report *said, const char *node)
 
 static bool holds(const struct pool_report *said, const struct pool_count *p)
 {
-	return json_object_object_get(said->json, report_address_keys[!p->address.family].holds);
+	return said->addresses[!p->address.family].holds.family;
 }
 
 bool census_holds(const struct census *c, const struct pool_count *pool)
@@ -64,7 +64,7 @@ static bool has_path(const struct census *c, const struct blocked_path *p)
 
 static void add_paths(struct census *c, const struct node_report *report, const char *pool)
 {
-	json_object *servers = json_object_object_get(report_pool(report, pool).json, "unreached");
+	json_object *servers = report_pool(report, pool).faults.unreached;
 	struct blocked_path p;
 
 	if (!servers || ip_addr_parse(report->address, &p.balancer) < 0)

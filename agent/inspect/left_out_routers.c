@@ -109,7 +109,7 @@ static bool concerns_this_node(const struct daemon *d, const struct rejection *r
 	struct ip_addr a;
 
 	return !at || ip_addr_parse(at + 1, &a) < 0 || node_owns(&d->node, &a) ||
-	       (report && json_object_object_length(json_object_object_get(report->json, "pools")));
+	       (report && json_object_object_length(report->pools));
 }
 
 static void forget(struct strset *told)

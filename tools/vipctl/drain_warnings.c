@@ -3,6 +3,7 @@
 
 #include "agent/base/util.h"
 #include "agent/ingress/pool/copies.h"
+#include "agent/ingress/pool/report.h"
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/client.h"
 #include "tools/vipctl/expose/exposure.h"
@@ -35,7 +36,7 @@ static bool may_succeed(json_object *instance, json_object *holder)
 
 static const char *find_lack(json_object *instance, json_object *holder)
 {
-	return copies_find_lack(get(instance, "copies"), get(holder, "copies"));
+	return copies_find_lack(pool_report_read(instance).copies, pool_report_read(holder).copies);
 }
 
 /* A node with all files gets the address, unless an older release turns that rule off. */
@@ -46,7 +47,7 @@ static bool has_good_successor(json_object *pool, json_object *holder)
 	FOR_ITEMS (instance, get(pool, "instances")) {
 		if (!may_succeed(instance, holder))
 			continue;
-		if (!get(instance, "copies"))
+		if (!pool_report_read(instance).copies)
 			return false;
 		found |= !find_lack(instance, holder);
 	}
@@ -54,20 +55,26 @@ static bool has_good_successor(json_object *pool, json_object *holder)
 }
 
 /* The rules for the address do not look at the servers, so any other node may get it. */
-static void warn_of_walled_off(const struct options *o, json_object *pool, json_object *holder)
+static void warn_of_walled_off(
+	const struct options *o, json_object *pool, json_object *holder, const char *address)
 {
-	FOR_ITEMS (instance, get(pool, "instances"))
-		if (may_succeed(instance, holder) && get(instance, "unreached") &&
-			get(instance, "down"))
+	FOR_ITEMS (instance, get(pool, "instances")) {
+		const struct pool_faults faults = pool_report_read(instance).faults;
+
+		if (may_succeed(instance, holder) && faults.unreached && faults.down)
 			tell_lines("warning: the address %s may move to %s, whose HAProxy cannot "
 				   "connect to servers that it needs. vipctl status names them.",
-				get_text(holder, "holds", "?"),
-				host_name_of(o, get_text(instance, "address", "?")));
+				address, host_name_of(o, get_text(instance, "address", "?")));
+	}
 }
 
 static void warn_of_pool(const struct options *o, json_object *pool, json_object *holder)
 {
-	warn_of_walled_off(o, pool, holder);
+	const struct ip_addr held = pool_report_read(holder).addresses[0].holds;
+	char address[IP_ADDR_STRLEN];
+
+	ip_addr_format(&held, address);
+	warn_of_walled_off(o, pool, holder, address);
 	if (has_good_successor(pool, holder))
 		return;
 	FOR_ITEMS (instance, get(pool, "instances")) {
@@ -76,8 +83,7 @@ static void warn_of_pool(const struct options *o, json_object *pool, json_object
 		if (file && may_succeed(instance, holder))
 			tell_lines("warning: the address %s may move to %s, which has no usable "
 				   "/etc/vipd/secrets%s. Copy that file there, or its sites fail.",
-				get_text(holder, "holds", "?"),
-				host_name_of(o, get_text(instance, "address", "?")),
+				address, host_name_of(o, get_text(instance, "address", "?")),
 				strchrnul(file, '/'));
 	}
 }
@@ -93,7 +99,7 @@ void drain_warn_of_successors(const struct options *o, const char *node)
 			bool is_meant = is_same_address(node, get_text(instance, "address", "")) ||
 					is_same_address(node, get_text(instance, "external", "-"));
 
-			if (is_meant && get(instance, "holds"))
+			if (is_meant && pool_report_read(instance).addresses[0].holds.family)
 				warn_of_pool(o, pool, instance);
 		}
 }

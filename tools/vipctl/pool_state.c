@@ -45,8 +45,7 @@ json_object *find_pool(json_object *pools, const char *name)
 
 bool does_run(json_object *instance)
 {
-	return strcmp(get_text(instance, "state", ""), "runs") == 0 ||
-	       strcmp(get_text(instance, "rank", ""), POOL_RANK_LACKS_PORT) == 0;
+	return pool_report_read(instance).state == POOL_STATE_RUNS;
 }
 
 int64_t count_running(json_object *pool, int64_t version)
@@ -54,8 +53,10 @@ int64_t count_running(json_object *pool, int64_t version)
 	int64_t n = 0;
 
 	FOR_ITEMS (instance, get(pool, "instances")) {
-		n += does_run(instance) && !get(instance, "error") &&
-		     (!version || get_int(instance, "version") == version);
+		const struct pool_report report = pool_report_read(instance);
+
+		n += report.state == POOL_STATE_RUNS && !report.error &&
+		     (!version || report.version == (uint64_t)version);
 	}
 	return n;
 }
@@ -70,10 +71,13 @@ int64_t count_wanted(json_object *pool)
 
 bool is_refused(json_object *pool, int64_t version)
 {
-	FOR_ITEMS (instance, get(pool, "instances"))
-		if (does_run(instance) && get(instance, "error") &&
-			get_int(instance, "next") == version)
+	FOR_ITEMS (instance, get(pool, "instances")) {
+		const struct pool_report report = pool_report_read(instance);
+
+		if (report.state == POOL_STATE_RUNS && report.error &&
+			report.next == (uint64_t)version)
 			return true;
+	}
 	return false;
 }
 
@@ -139,7 +143,7 @@ int tell_missing(json_object *pool, int64_t version)
 		return 0;
 	}
 	FOR_ITEMS (instance, get(pool, "instances")) {
-		const char *error = get_text(instance, "error", NULL);
+		const char *error = pool_report_read(instance).error;
 
 		if (!error)
 			continue;

@@ -133,7 +133,7 @@ static int write_plan(struct change *c, struct expose_plan *plan, json_object *b
 static bool has_errors(json_object *pool)
 {
 	FOR_ITEMS (instance, get(pool, "instances")) {
-		const char *error = get_text(instance, "error", NULL);
+		const char *error = pool_report_read(instance).error;
 
 		if (error && !strstr(error, POOL_PORT_TAKEN))
 			return true;

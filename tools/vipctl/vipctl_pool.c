@@ -309,9 +309,9 @@ static int run_list(const struct options *o)
 }
 
 /* Which node has an address of the pool. False: none has it, or its provider refuses. */
-static bool show_address(json_object *pool, const struct address_keys *keys)
+static bool show_address(json_object *pool, size_t which)
 {
-	AUTO_FREE char *address = xstrdup(get_text(get(pool, "document"), keys->document, ""));
+	AUTO_FREE char *address = xstrdup(get_text(get(pool, "document"), pool_address_names[which], ""));
 	json_object *instances = get(pool, "instances");
 	bool found = false, refused = false;
 
@@ -320,10 +320,11 @@ static bool show_address(json_object *pool, const struct address_keys *keys)
 		return true;
 	putchar('\n');
 	FOR_ITEMS (instance, instances) {
-		const char *error = get_text(instance, keys->error, NULL);
+		const struct address_report a = pool_report_read(instance).addresses[which];
+		const char *error = a.error;
 		const char *host = get_text(instance, "host", "?");
 
-		if (!get(instance, keys->holds))
+		if (!a.holds.family)
 			continue;
 		if (get_bool(instance, "silent"))
 			printf("%s had the address %s before it fell silent.\n", host, address);
@@ -335,10 +336,12 @@ static bool show_address(json_object *pool, const struct address_keys *keys)
 	}
 	if (!found)
 		printf("No node has the address %s.\n", address);
-	FOR_ITEMS (instance, instances)
-		if (get(instance, keys->error) && !get(instance, keys->holds))
-			printf("%s cannot take it: %s\n", get_text(instance, "host", "?"),
-				get_text(instance, keys->error, ""));
+	FOR_ITEMS (instance, instances) {
+		const struct address_report a = pool_report_read(instance).addresses[which];
+
+		if (a.error && !a.holds.family)
+			printf("%s cannot take it: %s\n", get_text(instance, "host", "?"), a.error);
+	}
 	return found && !refused;
 }
 
@@ -346,15 +349,15 @@ static bool show_addresses(json_object *pool)
 {
 	bool well = true;
 
-	for (size_t i = 0; i < ARRAY_SIZE(report_address_keys); i++)
-		well &= show_address(pool, &report_address_keys[i]);
+	for (size_t i = 0; i < POOL_N_ADDRESSES; i++)
+		well &= show_address(pool, i);
 	return well;
 }
 
 /* Applications that wait for their port on this node. */
 static void show_closed(json_object *instance)
 {
-	json_object *closed = get(instance, "closed");
+	json_object *closed = pool_report_read(instance).faults.closed;
 
 	if (!closed)
 		return;
@@ -368,11 +371,9 @@ static void show_closed(json_object *instance)
 }
 
 /* Backends and applications with this kind of fault on a node. Returns how many. */
-static int show_faults(json_object *instance, const char *kind)
+static int show_faults(json_object *instance, json_object *faults)
 {
-	json_object *faults = get(instance, kind);
-
-	if (!does_run(instance) || !json_object_is_type(faults, json_type_object))
+	if (!does_run(instance) || !faults)
 		return 0;
 	putchar('\n');
 	json_object_object_foreach(faults, name, why)
@@ -385,7 +386,7 @@ static int show_faults(json_object *instance, const char *kind)
 
 static void show_old_processes(json_object *instance)
 {
-	int64_t n = get_int(instance, "old_processes");
+	int64_t n = (int64_t)pool_report_read(instance).old_processes;
 
 	if (n > 0)
 		printf("\nHAProxy on %s has %" PRId64 " old process%s, for connections from before a reload.\n",
@@ -402,29 +403,32 @@ static int show_status(const struct options *o, json_object *pool)
 	bool fails = false;
 
 	FOR_ITEMS (instance, instances) {
-		const char *error = get_text(instance, "error", "");
-		const char *certificates = get_text(instance, "certificates", "");
+		const struct pool_report report = pool_report_read(instance);
+		const char *error = str_or(report.error, "");
+		const char *certificates = str_or(report.certificates, "");
 
 		columns_add(c, "%s", get_text(pool, "name", "?"));
 		columns_add(c, "%s.%s", get_text(pool, "name", "?"),
 			get_text(instance, "host", "?"));
 		columns_add(c, "%s%s%s%s%s", get_bool(instance, "silent") ? "silent; last report: " : "",
-			*error ? "problem: " : get_text(instance, "state", "?"), error,
+			*error ? "problem: " : str_or(report.state_name, "?"), error,
 			*certificates ? "; no new certificate for " : "", certificates);
 	}
 	columns_print(c, stdout, 0);
 	FOR_ITEMS (instance, instances) {
+		const struct pool_report report = pool_report_read(instance);
+
 		running += does_run(instance);
-		if (does_run(instance) && get(instance, "error") && get_int(instance, "version") &&
+		if (does_run(instance) && report.error && report.version &&
 			!get_bool(instance, "silent"))
 			printf("\n%s still serves version %" PRId64 ".\n", get_text(instance, "host", "?"),
-				get_int(instance, "version"));
+				(int64_t)report.version);
 		show_old_processes(instance);
 		show_closed(instance);
-		fails |= show_faults(instance, "down") || get(instance, "closed") ||
-			 get(instance, "incomplete");
-		show_faults(instance, "unchecked");
-		if (get(instance, "incomplete"))
+		fails |= show_faults(instance, report.faults.down) || report.faults.closed ||
+			 report.faults.incomplete;
+		show_faults(instance, report.faults.unchecked);
+		if (report.faults.incomplete)
 			printf("\n%s has more faults than it can report.\n",
 				get_text(instance, "host", "?"));
 	}
@@ -445,7 +449,7 @@ static void add_endpoint_rows(struct columns *c, json_object *instances, const c
 	bool first = true;
 
 	FOR_ITEMS (instance, instances) {
-		json_object *port = get(get(instance, "ports"), name);
+		json_object *port = get(pool_report_read(instance).ports, name);
 
 		if (!port)
 			continue;
@@ -465,9 +469,9 @@ static int show_endpoints(const struct options *o, json_object *pool)
 	struct columns *c = columns_new(4, headings);
 
 	for (size_t i = 0; i < get_length(instances); i++) {
-		json_object *ports = get(json_object_array_get_idx(instances, i), "ports");
+		json_object *ports = pool_report_read(json_object_array_get_idx(instances, i)).ports;
 
-		if (!json_object_is_type(ports, json_type_object)) /* it is from another node */
+		if (!ports)
 			continue;
 		json_object_object_foreach(ports, name, port)
 		{

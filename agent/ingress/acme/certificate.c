@@ -9,6 +9,7 @@
 #include "agent/base/items.h"
 #include "agent/base/utf8.h"
 #include "agent/base/util.h"
+#include "agent/ingress/pool/report.h"
 
 /* ---- names ---- */
 
@@ -241,16 +242,16 @@ void certificate_fingerprint(const uint8_t *der, size_t n, char ret[static FINGE
 	sodium_bin2hex(ret, FINGERPRINT_STRLEN, hash, FINGERPRINT_STRLEN / 2);
 }
 
-static void put_fingerprint(json_object *o, gnutls_x509_crt_t c)
+/* Returns the certificate's fingerprint in `text`, or NULL if the certificate cannot be encoded. */
+static const char *fingerprint_of(gnutls_x509_crt_t c, char text[static FINGERPRINT_STRLEN])
 {
-	char text[FINGERPRINT_STRLEN];
 	gnutls_datum_t der;
 
 	if (gnutls_x509_crt_export2(c, GNUTLS_X509_FMT_DER, &der) < 0)
-		return;
+		return NULL;
 	certificate_fingerprint(der.data, der.size, text);
 	gnutls_free(der.data);
-	json_object_object_add(o, "sha256", json_object_new_string(text));
+	return text;
 }
 
 /* The common name alone can say little: "R11". */
@@ -258,7 +259,7 @@ static json_object *describe(gnutls_x509_crt_t c, struct chain chain)
 {
 	int64_t until = gnutls_x509_crt_get_expiration_time(c);
 	char company[65] = "", name[65] = ""; /* the limits of RFC 5280 */
-	json_object *o = json_object_new_object();
+	char fingerprint[FINGERPRINT_STRLEN];
 	AUTO_FREE char *issuer = NULL;
 
 	gnutls_x509_crt_get_issuer_dn_by_oid(
@@ -269,11 +270,10 @@ static json_object *describe(gnutls_x509_crt_t c, struct chain chain)
 	for (char *at = issuer; *at; at += utf8_length(at))
 		if (!utf8_length(at))
 			*at = '?';
-	json_object_object_add(o, "issuer",
-		json_object_new_string(gnutls_x509_crt_check_issuer(c, c) ? CERTIFICATE_SELF_SIGNED : issuer));
-	json_object_object_add(o, "expires", json_object_new_int64(chain.until && chain.until < until ? chain.until : until));
-	put_fingerprint(o, c);
-	return o;
+	return site_certificate_write(&(struct site_certificate){
+		.issuer = gnutls_x509_crt_check_issuer(c, c) ? CERTIFICATE_SELF_SIGNED : issuer,
+		.expires = chain.until && chain.until < until ? chain.until : until,
+		.sha256 = fingerprint_of(c, fingerprint)});
 }
 
 static void index_name(json_object *index, char *name, json_object *description)

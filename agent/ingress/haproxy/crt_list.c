@@ -14,6 +14,7 @@
 #include "agent/base/items.h"
 #include "agent/base/util.h"
 #include "agent/ingress/acme/certificate.h"
+#include "agent/ingress/pool/report.h"
 
 /* HAProxy refuses a line of 2,048 words, or of 64 kB. */
 #define EXCEPTIONS_MAX 2000
@@ -55,7 +56,7 @@ void crt_list_add_copy(json_object *copies, const char *path, const char *text)
 		if (!json_object_object_get(copies, name))
 			json_object_object_add(copies, name, json_object_new_object());
 		json_object_object_add(json_object_object_get(copies, name), path,
-			json_object_get(json_object_object_get(description, "expires")));
+			json_object_new_int64(site_certificate_read(description).expires));
 	}
 }
 

@@ -103,23 +103,23 @@ static void find_failing_here(const struct daemon *d, struct problems *to)
 static void find_addresses(const struct daemon *d, struct problems *to)
 {
 	const struct node_report *report = balancer_report(d->balancer);
-	json_object *pools = report ? json_object_object_get(report->json, "pools") : NULL;
+	json_object *pools = report ? report->pools : NULL;
 
 	if (!pools)
 		return;
 	json_object_object_foreach(pools, name, said)
 	{
-		for (size_t i = 0; i < ARRAY_SIZE(report_address_keys); i++) {
-			const struct address_keys *keys = &report_address_keys[i];
-			json_object *error = json_object_object_get(said, keys->error);
+		const struct pool_report p = pool_report_read(said);
 
-			if (!error)
+		for (size_t i = 0; i < POOL_N_ADDRESSES; i++) {
+			const struct address_report *a = &p.addresses[i];
+
+			if (!a->error)
 				continue;
 			problem_add(to, name,
-				json_object_object_get(said, keys->holds)
-					? "this node has the %s of pool %s, but %s"
-					: "this node cannot get the %s of pool %s: %s",
-				keys->document, name, json_object_get_string(error));
+				a->holds.family ? "this node has the %s of pool %s, but %s"
+						: "this node cannot get the %s of pool %s: %s",
+				pool_address_names[i], name, a->error);
 			break; /* one problem for each pool */
 		}
 	}
@@ -142,11 +142,8 @@ static void find_certificates(const struct daemon *d, struct problems *to)
 	}
 }
 
-static void add_own_certificates(
-	struct problems *to, const char *pool, json_object *said, const char *kind)
+static void add_own_certificates(struct problems *to, const char *pool, json_object *all)
 {
-	json_object *all = json_object_object_get(said, kind);
-
 	if (!all)
 		return;
 	json_object_object_foreach(all, object, why)
@@ -156,27 +153,30 @@ static void add_own_certificates(
 	}
 }
 
-static void find_own_certificates(const struct daemon *d, struct problems *to, const char *kind)
+static void find_own_certificates(const struct daemon *d, struct problems *to, enum pool_fault kind)
 {
 	const struct node_report *report = balancer_report(d->balancer);
-	json_object *pools = report ? json_object_object_get(report->json, "pools") : NULL;
+	json_object *pools = report ? report->pools : NULL;
 
 	if (!pools)
 		return;
 	json_object_object_foreach(pools, name, said)
 	{
-		add_own_certificates(to, name, said, kind);
+		const struct pool_faults faults = pool_report_read(said).faults;
+
+		add_own_certificates(
+			to, name, kind == POOL_FAULT_UNFIT ? faults.unfit : faults.expiring);
 	}
 }
 
 static void find_unfit(const struct daemon *d, struct problems *to)
 {
-	find_own_certificates(d, to, "unfit");
+	find_own_certificates(d, to, POOL_FAULT_UNFIT);
 }
 
 static void find_expiring(const struct daemon *d, struct problems *to)
 {
-	find_own_certificates(d, to, "expiring");
+	find_own_certificates(d, to, POOL_FAULT_EXPIRING);
 }
 
 static void find_hosts_without_pool(const struct daemon *d, struct problems *to)

@@ -47,17 +47,12 @@ static struct fault sum_of(struct parts s)
 	return s.worst;
 }
 
-static json_object *member(const struct site_node *n, const char *map, const char *key)
-{
-	return json_object_object_get(json_object_object_get(n->report.json, map), key);
-}
-
 /* ---- one node ---- */
 
 /* What is wrong with the operator's file on this node; NULL: nothing. */
 static const char *flaw_of_file(const struct site_node *n, const struct site *site)
 {
-	json_object *unfit = json_object_object_get(n->report.json, "unfit");
+	json_object *unfit = n->report.faults.unfit;
 
 	if (!unfit || !site->certificate)
 		return NULL;
@@ -72,20 +67,20 @@ static const char *flaw_of_file(const struct site_node *n, const struct site *si
 static struct fault check_certificate(
 	const struct site_input *in, const struct site_node *n, const struct site *site)
 {
-	json_object *served = member(n, "sites", site->name);
-	int64_t expires = json_object_get_int64(json_object_object_get(served, "expires"));
-	bool is_stand_in = str_equal(get_text(served, "issuer", NULL), CERTIFICATE_SELF_SIGNED);
+	const struct site_certificate served =
+		site_certificate_read(json_object_object_get(n->report.sites, site->name));
+	bool is_stand_in = str_equal(served.issuer, CERTIFICATE_SELF_SIGNED);
 	const char *flaw = flaw_of_file(n, site);
 
-	if (expires && expires < in->now && (!is_stand_in || site->certificate)) {
-		AUTO_FREE char *date = certificate_say_date("", expires);
+	if (served.expires && served.expires < in->now && (!is_stand_in || site->certificate)) {
+		AUTO_FREE char *date = certificate_say_date("", served.expires);
 
 		return (struct fault){VERDICT_DOWN,
 			TEXT(in, "the certificate on %s has expired at %s", n->host, date),
 			site->certificate ? FIX_OWN_FILE
 					  : "vipctl doctor --all says why it was not renewed"};
 	}
-	if (member(n, "unfit", site->name))
+	if (json_object_object_get(n->report.faults.unfit, site->name))
 		return (struct fault){VERDICT_DOWN,
 			TEXT(in, "%s has no certificate for this name", n->host), FIX_OWN_FILE};
 	if (flaw)
@@ -106,7 +101,7 @@ static struct fault check_target(
 	const struct vip_table *table = in->vips->table;
 	const struct vip *vip = table ? vip_table_find(table, &t->service) : NULL;
 	AUTO_STANDING struct standing *s = vip ? standing_new_for_pool(in->vips, vip) : NULL;
-	const char *down = json_object_get_string(member(n, "down", t->backend));
+	const char *down = get_text(n->report.faults.down, t->backend, NULL);
 	const char *lack = pool_report_lack(&n->report, t->authority);
 
 	if (s && s->verdict >= VERDICT_FAILING)
@@ -121,7 +116,7 @@ static struct fault check_target(
 	if (down)
 		return (struct fault){VERDICT_DOWN, TEXT(in, "on %s, %s", n->host, down)};
 	/* These requests may all have been for one broken page, so the site is not called down. */
-	if (member(n, "only_errors", t->backend))
+	if (json_object_object_get(n->report.only_errors, t->backend))
 		return (struct fault){VERDICT_DEGRADED,
 			TEXT(in, "on %s, all recent requests got a status of 500 or above",
 				n->host)};
@@ -134,16 +129,16 @@ static struct fault check_target(
 /* With a carrier, some visitors may still arrive: from the same network, or at the last holder of a floating address. */
 static struct fault check_way_in(const struct site_input *in, const struct site_node *n)
 {
-	const char *address_error = get_text(n->report.json, report_address_keys[0].error, NULL);
+	const char *address_error = n->report.addresses[0].error;
 
-	if (get_text(n->report.json, "no_carrier", NULL))
+	if (n->report.no_carrier)
 		return (struct fault){VERDICT_DOWN,
 			TEXT(in, "the public interface of %s has no carrier", n->host),
 			"check the cable and the switch"};
 	if (address_error)
 		return (struct fault){VERDICT_DEGRADED,
 			TEXT(in, "%s has its address, but %s", n->host, address_error)};
-	if (get_text(n->report.json, "no_gateway", NULL))
+	if (n->report.no_gateway)
 		return (struct fault){VERDICT_DEGRADED,
 			TEXT(in, "the gateway of %s has stopped answering", n->host),
 			"check the router"};
@@ -174,10 +169,8 @@ static bool runs(const struct site_node *n)
 /* `which` is an index of pool_sites.addresses. A pool without that address gets visitors at all its nodes. */
 static bool gets_visitors(const struct site_input *in, const struct site_node *n, size_t which)
 {
-	return runs(n) &&
-	       (!in->pool->addresses[which].family ||
-		       (!n->is_unattended &&
-			       get_text(n->report.json, report_address_keys[which].holds, NULL)));
+	return runs(n) && (!in->pool->addresses[which].family ||
+				  (!n->is_unattended && n->report.addresses[which].holds.family));
 }
 
 static bool is_reached_at(const struct site_input *in, size_t which)
@@ -203,9 +196,7 @@ static struct fault lack_of_entrance(
 
 	for (const struct site_node *n = in->nodes; n < in->nodes + in->n_nodes; n++) {
 		const char *why =
-			n->is_unattended
-				? "vipd does not run"
-				: get_text(n->report.json, report_address_keys[which].error, NULL);
+			n->is_unattended ? "vipd does not run" : n->report.addresses[which].error;
 
 		if (!runs(n))
 			continue;

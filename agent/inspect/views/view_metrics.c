@@ -271,19 +271,18 @@ static void overlay_metrics(FILE *f, const struct daemon *d)
 
 static void site_metrics(FILE *f, const struct daemon *d, const char *name, const char *pool)
 {
-	json_object *sites =
-		json_object_object_get(report_pool(balancer_report(d->balancer), pool).json, "sites");
+	json_object *sites = report_pool(balancer_report(d->balancer), pool).sites;
 
 	if (!sites)
 		return;
 	json_object_object_foreach(sites, site, c)
 	{
-		const char *issuer = json_object_get_string(json_object_object_get(c, "issuer"));
+		const struct site_certificate served = site_certificate_read(c);
 
-		if (issuer)
-			metrics_sample(f, name, json_object_get_double(json_object_object_get(c, "expires")),
+		if (served.issuer)
+			metrics_sample(f, name, (double)served.expires,
 				"pool", pool, "site", site, "self_signed",
-				strcmp(issuer, CERTIFICATE_SELF_SIGNED) == 0 ? "yes" : "no", NULL);
+				strcmp(served.issuer, CERTIFICATE_SELF_SIGNED) == 0 ? "yes" : "no", NULL);
 	}
 }
 

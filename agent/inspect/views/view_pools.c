@@ -283,7 +283,7 @@ static char *check_releases(struct daemon *d, const struct pool *p)
 	char *error = NULL;
 
 	for (size_t i = 0; i < reports.n && !error; i++)
-		if (str_equal(reports.list[i].role, p->role) && !json_object_object_get(reports.list[i].json, "ready"))
+		if (str_equal(reports.list[i].role, p->role) && !reports.list[i].has_ready)
 			error = xasprintf("the node %s is too old for a wildcard; upgrade it to vipd 0.6.0 first",
 				reports.list[i].address);
 	reports_done(&reports);

@@ -16,19 +16,19 @@ const char *why_instance_host(
 		       : "a node";
 }
 
-static const char *fault_of(json_object *instance, const char *kind, const struct pool_question *q)
-{
-	return get_text(json_object_object_get(instance, kind), q->backend, NULL);
-}
-
+/* Returns whether `node` is an address of the instance's host, or an address of the pool that this host holds. */
 static bool is_meant(json_object *instance, const struct ip_addr *node)
 {
-	static const char *const keys[] = {"address", "external", "holds", "holds6"};
+	static const char *const keys[] = {"address", "external"};
+	const struct pool_report report = pool_report_read(instance);
 	struct ip_addr a;
 
 	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
 		if (ip_addr_parse(get_text(instance, keys[i], ""), &a) == 0 &&
 			ip_addr_equal(&a, node))
+			return true;
+	for (size_t i = 0; i < POOL_N_ADDRESSES; i++)
+		if (node->family && ip_addr_equal(&report.addresses[i].holds, node))
 			return true;
 	return false;
 }
@@ -38,8 +38,9 @@ static void check_instance(struct findings *steps, const struct pool_question *q
 {
 	char host[HOST_STRLEN];
 	const char *node = why_instance_host(q->hosts, instance, host);
-	const char *down = fault_of(instance, "down", q), *closed = fault_of(instance, "closed", q);
 	const struct pool_report report = pool_report_read(instance);
+	const char *down = get_text(report.faults.down, q->backend, NULL);
+	const char *closed = get_text(report.faults.closed, q->backend, NULL);
 	const char *lack = pool_report_lack(&report, q->authority);
 
 	if (closed && q->needs_own_port)
@@ -54,10 +55,10 @@ static void check_instance(struct findings *steps, const struct pool_question *q
 		findings_add(steps, s, NULL,
 			"check the target's name and port, and that this node can reach it",
 			"HAProxy on %s has no working server for %s: %s", node, q->backend, down);
-	else if (fault_of(instance, "unchecked", q))
+	else if (get_text(report.faults.unchecked, q->backend, NULL))
 		findings_add(steps, s, NULL, "ask again in a moment",
 			"HAProxy on %s has not checked the servers of %s yet", node, q->backend);
-	else if (json_object_object_get(instance, "incomplete"))
+	else if (report.faults.incomplete)
 		findings_add(steps, SEVERITY_WARNING, NULL, "see vipctl pool status NAME",
 			"HAProxy on %s has more faults than its node can report", node);
 }
@@ -66,9 +67,13 @@ void why_check_balancers(struct findings *steps, const struct pool_question *q)
 {
 	size_t n_well = 0;
 
-	FOR_ITEMS (instance, q->instances)
-		n_well += pool_report_read(instance).state == POOL_STATE_RUNS &&
-			  !fault_of(instance, "down", q) && !fault_of(instance, "unchecked", q);
+	FOR_ITEMS (instance, q->instances) {
+		const struct pool_report report = pool_report_read(instance);
+
+		n_well += report.state == POOL_STATE_RUNS &&
+			  !get_text(report.faults.down, q->backend, NULL) &&
+			  !get_text(report.faults.unchecked, q->backend, NULL);
+	}
 	FOR_ITEMS (instance, q->instances)
 		if (pool_report_read(instance).state == POOL_STATE_RUNS)
 			check_instance(steps, q, instance,

@@ -73,15 +73,15 @@ static void show(json_object *list)
 static void add_site(
 	struct columns *c, json_object *pool, const char *site, json_object *certificate)
 {
-	int64_t expires = get_int(certificate, "expires");
+	const struct site_certificate served = site_certificate_read(certificate);
 	AUTO_FREE char *date =
-		certificate_say_date(expires < time(NULL) ? "expired " : "", expires);
+		certificate_say_date(served.expires < time(NULL) ? "expired " : "", served.expires);
 	AUTO_FREE char *hosts = NULL;
 	size_t n;
 	FILE *out = open_memstream(&hosts, &n);
 
 	FOR_ITEMS (instance, get(pool, "instances")) {
-		json_object *sites = get(instance, "sites"), *own;
+		json_object *sites = pool_report_read(instance).sites, *own;
 
 		if (json_object_object_get_ex(sites, site, &own) &&
 			json_object_equal(own, certificate)) {
@@ -92,7 +92,7 @@ static void add_site(
 	}
 	fclose(out);
 	columns_add(c, "%s", site);
-	columns_add(c, "%s", get_text(certificate, "issuer", "?"));
+	columns_add(c, "%s", str_or(served.issuer, "?"));
 	columns_add(c, "%s", certificate ? date : "?");
 	columns_add(c, "%s", hosts);
 }
@@ -105,10 +105,10 @@ static struct columns *list_sites(json_object *pools)
 
 	FOR_ITEMS (pool, pools)
 		FOR_ITEMS (instance, get(pool, "instances")) {
+			json_object *reported = pool_report_read(instance).sites;
 			AUTO_JSON json_object *sites = NULL;
 
-			if (!json_object_is_type(get(instance, "sites"), json_type_object) ||
-				json_object_deep_copy(get(instance, "sites"), &sites, NULL) < 0)
+			if (!reported || json_object_deep_copy(reported, &sites, NULL) < 0)
 				continue;
 			if (json_object_object_length(sites) == REPORT_SITES_MAX)
 				tell_lines("only the first %d sites of pool %s are listed",

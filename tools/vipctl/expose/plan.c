@@ -5,6 +5,7 @@
 
 #include "agent/base/util.h"
 #include "agent/ingress/pool/pool.h"
+#include "agent/ingress/pool/report.h"
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/expose/exposure_options.h"
 
@@ -153,9 +154,11 @@ static bool lacks_address(const struct known *k)
 	bool tried = false;
 
 	FOR_ITEMS (instance, get(k->pool, "instances")) {
-		if (get(instance, "holds"))
+		const struct address_report a = pool_report_read(instance).addresses[0];
+
+		if (a.holds.family)
 			return false;
-		tried |= get(instance, "address_error") != NULL;
+		tried |= a.error != NULL;
 	}
 	return tried;
 }

@@ -87,29 +87,39 @@ char *expose_destination(json_object *pool)
 
 /* ---- the address ---- */
 
-/* Whether clients can use it, or no node should have it. Else *ret_error says why not; NULL: nobody says. Earlier releases do not
- * say since when they have it. */
-static bool has_address(json_object *pool, const struct address_keys *keys, const char **ret_error)
+static bool holds(const struct address_report *a, const char *address)
+{
+	char text[IP_ADDR_STRLEN];
+
+	return a->holds.family && str_equal(ip_addr_format(&a->holds, text), address);
+}
+
+/* Returns whether clients can use the pool's address with the index `which`, or no node should have that address.
+ * Otherwise *ret_error is the reason that a node reports, or NULL. A holder of an older release does not report when it
+ * has announced the address, and counts as ready at once. */
+static bool has_address(json_object *pool, size_t which, const char **ret_error)
 {
 	char buf[IP_ADDR_STRLEN];
-	const char *address = address_at(pool, keys->document, buf);
+	const char *address = address_at(pool, pool_address_names[which], buf);
 
 	*ret_error = NULL;
 	FOR_ITEMS (instance, get(pool, "instances")) {
-		if (strcmp(get_text(instance, keys->holds, "-"), address) == 0) {
-			*ret_error = get_text(instance, keys->error, NULL);
-			return !*ret_error &&
-			       (!get(instance, keys->since) || get_int(instance, keys->since));
+		const struct address_report a = pool_report_read(instance).addresses[which];
+
+		if (holds(&a, address)) {
+			*ret_error = a.error;
+			return !a.error && (!a.has_since || a.since);
 		}
-		*ret_error = get_text(instance, keys->error, *ret_error);
+		if (a.error)
+			*ret_error = a.error;
 	}
 	return !*address || !count_running(pool, 0);
 }
 
-static void tell_address(json_object *pool, const struct address_keys *keys, const char *error)
+static void tell_address(json_object *pool, size_t which, const char *error)
 {
 	char buf[IP_ADDR_STRLEN];
-	const char *address = address_at(pool, keys->document, buf);
+	const char *address = address_at(pool, pool_address_names[which], buf);
 
 	if (error)
 		tell_lines(
@@ -123,7 +133,7 @@ static void tell_address(json_object *pool, const struct address_keys *keys, con
 			address, get_text(pool, "name", "?"));
 }
 
-static bool wait_address(const struct options *o, const char *name, const struct address_keys *keys)
+static bool wait_address(const struct options *o, const char *name, size_t which)
 {
 	nsec_t deadline = now_ns() + ADDRESS_PATIENCE;
 	bool has = false, over = false;
@@ -132,12 +142,12 @@ static bool wait_address(const struct options *o, const char *name, const struct
 	while (!over && (pool = ask_pool(o, name))) {
 		const char *error;
 
-		has = has_address(pool, keys, &error);
+		has = has_address(pool, which, &error);
 		over = has || error || distance_is_overdue(o->socket, deadline);
 		if (!over)
 			usleep(INTERVAL_US);
 		else if (!has)
-			tell_address(pool, keys, error);
+			tell_address(pool, which, error);
 		json_object_put(pool);
 	}
 	return has;
@@ -145,8 +155,7 @@ static bool wait_address(const struct options *o, const char *name, const struct
 
 bool expose_wait_address(const struct options *o, const char *name)
 {
-	return wait_address(o, name, &report_address_keys[0]) &&
-	       wait_address(o, name, &report_address_keys[1]);
+	return wait_address(o, name, 0) && wait_address(o, name, 1);
 }
 
 /* ---- the certificate ---- */
@@ -213,12 +222,13 @@ static enum certificate_state shake_hands(const char *node, const char *host, bo
 /* Why the node's last order for this host has failed; NULL: it has not. Older nodes tell only of one host. */
 static const char *refusal_of(json_object *instance, const char *host)
 {
-	const char *first = get_text(instance, "certificates", "");
+	const struct pool_report report = pool_report_read(instance);
+	const char *first = str_or(report.certificates, "");
 	size_t n = strlen(host);
 
 	if (strncmp(first, host, n) == 0 && strncmp(first + n, ": ", 2) == 0)
 		return first + n + 2;
-	return get_text(get(instance, "certificate_errors"), host, NULL);
+	return get_text(report.certificate_errors, host, NULL);
 }
 
 /* "$SECRETS/FILE"; NULL: an authority gives it. Caller frees. */
@@ -237,9 +247,9 @@ static char *own_certificate_of(json_object *pool, const char *host)
 /* "PATH: why", if the node says that something is wrong with this file. Caller frees. */
 static char *flaw_of(json_object *instance, const char *own)
 {
-	json_object *unfit = get(instance, "unfit");
+	json_object *unfit = pool_report_read(instance).faults.unfit;
 
-	if (!json_object_is_type(unfit, json_type_object))
+	if (!unfit)
 		return NULL;
 	json_object_object_foreach(unfit, path, why)
 	{
@@ -266,7 +276,7 @@ static enum certificate_state state_of(json_object *instance, const char *host, 
 		return CERTIFICATE_SERVED;
 	if (own)
 		return state_of_own(instance, host, own);
-	if (get(instance, "no_authority"))
+	if (pool_report_read(instance).no_authority)
 		return CERTIFICATE_NO_TERMS;
 	state = shake_hands(get_text(instance, "address", "?"), host, false);
 	return state != CERTIFICATE_SERVED && refusal_of(instance, host) ? CERTIFICATE_REFUSED
@@ -460,10 +470,10 @@ unsigned int expose_find_working(const struct options *o, json_object *pool,
 	char buf[IP_ADDR_STRLEN];
 
 	FOR_ITEMS (instance, get(pool, "instances")) {
+		const struct address_report a = pool_report_read(instance).addresses[0];
+
 		working |= does_run(instance) ? WORKING_POOL : 0;
-		if (!get(instance, "address_error") &&
-			strcmp(get_text(instance, "holds", "-"),
-				address_at(pool, "address", buf)) == 0)
+		if (!a.error && holds(&a, address_at(pool, "address", buf)))
 			working |= WORKING_ADDRESS;
 	}
 	(void)exposure_read(get(pool, "document"), &x);
