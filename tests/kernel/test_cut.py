@@ -7,13 +7,14 @@ import time
 
 import pytest
 from cluster import wait_until
+from direct_paths import FAR, NEAR, SIX, offer
 from namespace import inside
 from paper import Backend, Paper
 from test_namespaces import cni_dir, containers  # noqa: F401
 from releases import VIPD_0_3
 from waiting import Sockets, is_reset, wait_programmed, wait_reset
 
-FAR, NEAR, SIX, OTHER = "1.2.3.1", "1.2.3.2", "fd01:d::3", "1.2.3.4"
+OTHER = "1.2.3.4"
 MUTE, UNMUTE = "tc qdisc add dev eth0 root netem loss 100%", "tc qdisc del dev eth0 root"
 
 
@@ -21,14 +22,6 @@ MUTE, UNMUTE = "tc qdisc add dev eth0 root netem loss 100%", "tc qdisc del dev e
 def sockets():
     with Sockets() as s:
         yield s
-
-
-def offer(paper, node, far, port):
-    """Three VIPs, with backends at this port and the next two."""
-    paper.set_app("/far", {"VIP_0": f"{FAR}:80"}, [Backend(far.address, port)])
-    paper.set_app("/near", {"VIP_0": f"{NEAR}:80"}, [Backend(node.address, port + 1)])
-    paper.set_app("/six", {"VIP_0": f"[{SIX}]:80"}, [Backend(far.address, port + 2, address6=far.address6)])
-    paper.write()
 
 
 @pytest.mark.parametrize("what", ["drain", "no drain", "VIP ends", "flush"])

@@ -4,7 +4,7 @@ import time
 
 import pytest
 from cluster import wait_until
-from test_pauses import ADDRESS, PORT, Hosts
+from service_kinds import ADDRESS, PORT, Hosts
 from timing import wait_in_time
 
 

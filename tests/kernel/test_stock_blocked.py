@@ -4,8 +4,8 @@ import contextlib
 
 import pytest
 from cluster import has_iptables, wait_until
+from nat_paths import FAR, SIX, box_on, offer
 from paper import Paper
-from test_stock_cut import FAR, SIX, box_on, offer
 from waiting import Sockets, wait_programmed
 
 pytestmark = pytest.mark.skipif(not has_iptables(), reason="this kernel has no nftables")

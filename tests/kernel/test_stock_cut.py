@@ -1,73 +1,19 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """As test_cut.py, with NAT and stateful firewalls on the client's and the backend's host. It needs Debian's kernel."""
-import contextlib
 import select
 import socket
 import time
 
 import pytest
-from cluster import Node, has_iptables, ip, wait_until
+from cluster import has_iptables, wait_until
 from firewalls import firewall
 from namespace import inside
+from nat_paths import BESIDE, FAR, NEAR, PUBLISHED, SIX, box_on, offer
 from paper import Backend, Paper
 from timing import in_time
 from waiting import Sockets, wait_programmed, wait_reset
 
 pytestmark = pytest.mark.skipif(not has_iptables(), reason="this kernel has no NAT")
-
-FAR, PUBLISHED, NEAR, BESIDE, SIX = "1.2.3.1", "1.2.3.2", "1.2.3.3", "1.2.3.4", "fd01:d::5"
-BOX = "172.18.0.2"
-# As Docker's rules with one published port, and a firewall that is at least as strict as firewalld.
-RULES = f"""
-table inet strict {{
-    chain input {{
-        type filter hook input priority 10; policy drop
-        meta l4proto ipv6-icmp accept
-        ct state invalid drop
-        ct state established,related accept
-        iif lo accept
-        tcp dport {{ 80, 7000-9000 }} tcp flags syn accept
-    }}
-    chain forward {{
-        type filter hook forward priority 10
-        ct state invalid drop
-    }}
-    chain published {{
-        type nat hook prerouting priority -100
-        iifname eth0 tcp dport 7001 dnat ip to {BOX}
-    }}
-    chain outgoing {{
-        type nat hook postrouting priority 100
-        ip saddr 172.18.0.0/24 oifname != br-box masquerade
-    }}
-}}
-"""
-
-
-@contextlib.contextmanager
-def box_on(node, rules=RULES):
-    """A container behind a bridge of the node."""
-    box = Node(node.cluster, f"box-{node.name}", 99)
-    ip([f"netns add {box.netns}"])
-    ip(["link add br-box type bridge forward_delay 0", f"link add box0 type veth peer name eth0 netns {box.netns}",
-        "link set box0 master br-box up", "link set br-box up", "addr add 172.18.0.1/24 dev br-box",
-        "addr add fd00:bb::1/64 dev br-box nodad"], node.netns)
-    ip(["link set lo up", "link set eth0 up", f"addr add {BOX}/24 dev eth0", "addr add fd00:bb::2/64 dev eth0 nodad",
-        "route add default via 172.18.0.1", "route add default via fd00:bb::1"], box.netns)
-    node.run("sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 && nft -f -", input=rules)
-    try:
-        yield box
-    finally:
-        ip([f"netns del {box.netns}"])
-
-
-def offer(paper, node, far, port):
-    paper.set_app("/far", {"VIP_0": f"{FAR}:80"}, [Backend(far.address, port)])
-    paper.set_app("/published", {"VIP_0": f"{PUBLISHED}:80"}, [Backend(far.address, port + 1)])
-    paper.set_app("/near", {"VIP_0": f"{NEAR}:80"}, [Backend(node.address, port + 2)])
-    paper.set_app("/beside", {"VIP_0": f"{BESIDE}:80"}, [Backend(node.address, port + 3, container=(BOX, port + 3))])
-    paper.set_app("/six", {"VIP_0": f"[{SIX}]:80"}, [Backend(far.address, port + 4, address6=far.address6)])
-    paper.write()
 
 
 def drain_and_cut(cluster, box, far_box, masquerade, end):

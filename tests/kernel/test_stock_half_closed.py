@@ -6,8 +6,8 @@ import time
 
 import pytest
 from cluster import has_iptables, wait_until
+from direct_paths import FAR, NEAR, SIX, offer
 from paper import Paper
-from test_cut import FAR, NEAR, SIX, offer
 from waiting import Sockets, wait_programmed
 
 

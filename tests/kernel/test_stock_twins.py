@@ -11,9 +11,9 @@ import time
 import pytest
 from cluster import PATIENCE, endpoint, has_iptables, wait_until
 from namespace import inside
+from nat_paths import BOX, RULES, box_on
 from paper import Backend, Paper
 from stock import own_tables
-from test_stock_cut import BOX, RULES, box_on
 from waiting import Sockets, wait_programmed, wait_reset
 
 pytestmark = pytest.mark.skipif(not has_iptables(), reason="this kernel has no NAT")

@@ -6,8 +6,8 @@ import socket
 import pytest
 from cluster import endpoint, wait_until
 from namespace import inside
+from nat_paths import RULES, box_on
 from paper import Backend, Paper
-from test_stock_cut import RULES, box_on
 from timing import wait_in_time
 from waiting import wait_programmed
 

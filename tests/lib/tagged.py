@@ -4,16 +4,16 @@ import contextlib
 import http.server
 import signal
 import socketserver
-import subprocess
 import threading
 import time
 
 import pytest
-from cluster import VIPCTL, wait_until
+from cluster import wait_until
 from namespace import inside
 from overlay import is_removal, is_weight_zero
 from programs import Unavailable
 from timing import unless_stalled
+from vipctl import text_on
 
 # Waiting for a task to start includes all that the program does for it.
 PATIENCE = 120
@@ -62,16 +62,9 @@ def wait_state(node, *states):
     return wait_until(has_state, f"{node} says {states}", PATIENCE, 0.1)
 
 
-def vipctl(node, *words):
-    """Its output in one line."""
-    done = subprocess.run(["nsenter", f"--net=/run/netns/{node.netns}", VIPCTL, f"--socket={node.socket}", *words],
-                          text=True, capture_output=True)
-    return " ".join((done.stdout + done.stderr).split())
-
-
 def wait_why(node, what, words):
     def says():
-        text = vipctl(node, "why", "--all", what)
+        text = text_on(node, "why", "--all", what)
         assert words in text, text
         return True
     wait_until(says, f"why {what} on {node}", PATIENCE, 0.2)

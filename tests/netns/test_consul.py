@@ -17,7 +17,6 @@ from tagged import (
     pause,
     running,
     used,
-    vipctl,
     wait_health,
     wait_last_resort,
     wait_state,
@@ -25,6 +24,7 @@ from tagged import (
     wait_why,
 )
 from timing import unless_stalled, wait_in_time
+from vipctl import text_on
 
 WEB = ["vipd.vip=web:80"]
 
@@ -53,7 +53,7 @@ def test_checks_weights_maintenance_and_tokens(overlay):
         for path in "/v1/agent/service/maintenance/web%201", "/v1/agent/maintenance":
             consul.api(f"{path}?enable=true", {})
             wait_used(client, "web:80", 0)
-            assert "it is in maintenance" in vipctl(client, "why", "web-1")
+            assert "it is in maintenance" in text_on(client, "why", "web-1")
             consul.api(f"{path}?enable=false", {})
             wait_used(client, "web:80", 1)
         with nothing_leaves(client):
@@ -169,7 +169,7 @@ def test_after_a_long_pause_an_expired_ttl_gives_way_to_an_equal(overlay, alone)
         wait_used(client, "web:80", 2 - alone)
         with nothing_leaves(client) if alone else contextlib.nullcontext():
             pause(host, consul, 5)
-            wait_until(lambda: "no clear result" in vipctl(client, "vip", "web:80"), "the TTL has expired")
+            wait_until(lambda: "no clear result" in text_on(client, "vip", "web:80"), "the TTL has expired")
             ports, looked = [b["port"] for b in used(client, "web:80")], time.monotonic()
         wait_used(client, "web:80", 1 - alone)
         with unless_stalled(at=looked):
@@ -205,7 +205,7 @@ def test_a_failure_that_could_be_none_moves_clients_to_equals_only(overlay, even
                 wait_ports(8081 if other == "equal" else 8080)
             if event == "start of vipd":
                 consul.api("/v1/agent/check/pass/c", {})
-            wait_until(lambda: "no clear result" not in vipctl(client, "vip", "web:80"), "it has passed")
+            wait_until(lambda: "no clear result" not in text_on(client, "vip", "web:80"), "it has passed")
             wait_ports(*at_rest)
 
 
@@ -234,7 +234,7 @@ def test_a_backup_takes_over_after_a_pause_only_if_the_hang_lasts(overlay, hangs
                     wait_in_time(lambda: ports() == [8081], "the backup is used", patience)
             time.sleep(2 if hangs else 6)
             assert ports() == [8081 if hangs else 8080], "no check of the agent has passed"
-            wait_until(lambda: "its health check" not in vipctl(client, "why", "--all", "web:80"), "one has")
+            wait_until(lambda: "its health check" not in text_on(client, "why", "--all", "web:80"), "one has")
         wait_until(lambda: ports() == [8080], "the main one is used")
 
 

@@ -7,8 +7,9 @@ import subprocess
 import time
 
 import pytest
-from cluster import HELLOWORLD, VIPCTL, wait_until
+from cluster import HELLOWORLD, wait_until
 from services import Services
+from vipctl import stdout_line, vipctl
 
 
 @pytest.fixture
@@ -26,10 +27,6 @@ def answering(node, *endpoints):
             server.kill()
 
 
-def vipctl(node, *args):
-    return subprocess.run([VIPCTL, f"--socket={node.socket}", *args], text=True, capture_output=True)
-
-
 def offer(node, *args):
     done = vipctl(node, "offer", *args, "--port=8080", f"--dir={node.dir}/offers")
     assert done.returncode == 0, done
@@ -37,7 +34,7 @@ def offer(node, *args):
 
 def wait_says(node, words, *command):
     def says():
-        assert words in " ".join(vipctl(node, *command).stdout.split())
+        assert words in stdout_line(vipctl(node, *command))
         return True
     wait_until(says, f"vipctl {command[0]} says it")
 

@@ -14,7 +14,7 @@ from cluster import REPO, Process, wait_until
 from port import get
 from prometheus import Prometheus
 from services import Services
-from tagged import vipctl
+from vipctl import text_on
 
 WEB = "web.vip.internal"
 EXPORTER = """
@@ -135,8 +135,8 @@ def test_a_service_with_both_families_counts_once(overlay, run):
     [address] = wait_until(lambda: dig(node, "+short", WEB, "AAAA").split(), "the name has IPv6")
     assert len(states(node, f"?vip={address}&once=1")) == 3
 
-    wait_until(lambda: "1 of 2 VIPs is down: dead.vip.internal:80 " in vipctl(node, "status"), "it is named once")
-    shown = vipctl(node, "status")
+    wait_until(lambda: "1 of 2 VIPs is down: dead.vip.internal:80 " in text_on(node, "status"), "it is named once")
+    shown = text_on(node, "status")
     assert "Table 2 VIPs, 4 backends;" in shown and " 1 backend does not listen" in shown, shown
     table = node.get("/v1/status")["table"]
     assert (table["vips"], table["backends"]) == (4, 8)

@@ -11,6 +11,7 @@ from cluster import BUILD
 from overlay import VIPCTL, wait_until
 from releases import LAST_VIPD, RELEASES, restore, shown
 from timing import TooSlow
+from vipctl import vipctl
 
 SHIM = BUILD / "tests" / "netns" / "diskshim.so"
 SLOW = "the disk takes more than 2 s"
@@ -71,11 +72,9 @@ def start(disks):
     return disks
 
 
-def vipctl(node, *args):
+def ask_json(node, *args):
     """The answer and the warnings."""
-    done = subprocess.run([VIPCTL, f"--socket={node.socket}", "--json", *args], text=True, capture_output=True,
-                          timeout=60)
-    assert done.returncode == 0, done
+    done = vipctl(node, "--json", *args, status=0, timeout=60)
     if SLOW in done.stdout and not any(node.overlay.dir.glob("*/hold")):
         raise TooSlow(f"{SLOW}, although nothing holds it")
     return json.loads(done.stdout), done.stderr
@@ -112,7 +111,7 @@ def test_a_command_is_answered_when_its_change_is_on_the_disk(overlay, disks):
 
     def check(file, *args, removes=False):
         begin = len(calls.read_text())
-        answer, warnings = vipctl(node, *args)
+        answer, warnings = ask_json(node, *args)
         assert answer["unsaved"] is None and "disk" not in warnings
         before, answered, _ = calls.read_text()[begin:].partition("answer \n")
         wanted = [f"unlink {file}"] if removes else [f"write {file}.new", f"fsync {file}.new", f"rename {file}"]
@@ -141,7 +140,7 @@ def test_a_change_takes_effect_on_a_bad_disk_and_is_stored_later(disks, fault):
         start(disks)
 
     def check(asked, file, *args):
-        answer, warnings = vipctl(asked.node, *args)
+        answer, warnings = ask_json(asked.node, *args)
         assert f"not on the disk of {bad.node.address} ({bad.dir / file}: {reason})" in answer["unsaved"]
         assert f"vipctl: warning: {answer['unsaved']}\n" in warnings
 
@@ -165,7 +164,7 @@ def test_the_others_keep_a_drain_until_its_node_has_stored_it(overlay, disks):
     here, there = start(disks)
     there.node.stop(signal.SIGKILL)
     wait_until(lambda: here.node.members()[there.node.address] == "agentless", "its vipd is known to be gone")
-    vipctl(here.node, "drain", there.node.address)
+    ask_json(here.node, "drain", there.node.address)
     with there.read_only():
         there.start()
         wait_until(lambda: "maintenance: Read-only file system" in there.node.log.read_text(), "it takes it over")
@@ -196,8 +195,8 @@ def test_the_rest_of_a_damaged_file_counts(disks):
     [disk] = start(disks[:1])
     node = disk.node
     for name in "one", "two":
-        vipctl(node, "pool", "create", pool(node, name))
-    vipctl(node, "drain", "--force")
+        ask_json(node, "pool", "create", pool(node, name))
+    ask_json(node, "drain", "--force")
     node.stop()
     damaged = {"documents": stored(disk.dir / "documents").partition(b"\nchecksums\n")[0][:-10],
                "maintenance": b"\0" * 100 + stored(disk.dir / "maintenance") + b"10.0.0.1 80"}
@@ -213,7 +212,7 @@ def test_the_rest_of_a_damaged_file_counts(disks):
 
 def test_a_bad_sector_on_one_node_changes_no_pool(disks):
     good, bad = start(disks)
-    vipctl(good.node, "pool", "create", pool(good.node, "web"))
+    ask_json(good.node, "pool", "create", pool(good.node, "web"))
     wait_until(lambda: b"8000" in stored(bad.dir / "documents"), "the other node has stored it")
     for number, damage in enumerate([b"8001", b"8002", b"\0\0\0\0"], 1):
         bad.node.stop()
@@ -228,7 +227,7 @@ def test_a_bad_sector_on_one_node_changes_no_pool(disks):
 @pytest.mark.skipif(not LAST_VIPD, reason="git does not have the earlier releases")
 def test_the_last_release_reads_the_pools_of_this_one(disks):
     [disk] = start(disks[:1])
-    vipctl(disk.node, "pool", "create", pool(disk.node, "web"))
+    ask_json(disk.node, "pool", "create", pool(disk.node, "web"))
     disk.node.stop()
     disk.node.start(state_dir=disk.dir, program=LAST_VIPD)
     assert pools(disk.node) == {"web"}
@@ -237,8 +236,8 @@ def test_the_last_release_reads_the_pools_of_this_one(disks):
 def test_a_full_disk_does_not_lose_the_rest_of_a_damaged_file(disks):
     [disk] = start(disks[:1])
     node = disk.node
-    vipctl(node, "pool", "create", pool(node, "one"))
-    vipctl(node, "drain", "--force")
+    ask_json(node, "pool", "create", pool(node, "one"))
+    ask_json(node, "drain", "--force")
     node.stop()
     for name in "documents", "maintenance":
         (disk.dir / name).write_bytes(stored(disk.dir / name) + b"10.0.0.1 80")
@@ -253,7 +252,7 @@ def test_a_full_disk_does_not_lose_the_rest_of_a_damaged_file(disks):
 def test_a_disk_that_hangs_is_a_problem(disks):
     [disk] = start(disks[:1])
     with disk.slow():
-        vipctl(disk.node, "drain", "--force")
+        ask_json(disk.node, "drain", "--force")
         wait_until(lambda: str(disk.dir / "maintenance") in problems(disk.node, "state-unwritable"),
                    "it is listed", 60, 0.2)
     wait_until(lambda: not problems(disk.node, "state-unwritable"), "it is over")
@@ -281,7 +280,7 @@ def test_events_go_on_after_a_line_that_was_cut_off(disks):
     disk = disks[0]
     (disk.dir / "events").write_bytes(b'{"seq": 1, "ti' + b"\0" * 100)
     start([disk])
-    vipctl(disk.node, "drain", "--force")
+    ask_json(disk.node, "drain", "--force")
     command = [VIPCTL, f"--socket={disk.node.socket}", "events"]
     wait_until(lambda: "drained by" in subprocess.check_output(command, text=True), "it shows the drain")
     assert all(json.loads(line) for line in stored(disk.dir / "events").split(b"\n")[1:-1])
@@ -294,8 +293,9 @@ def test_a_file_that_cannot_be_used_or_moved_is_not_overwritten(disks):
     (disk.dir / "maintenance").write_bytes(b"garbage")
     with disk.read_only():
         start([disk])
-    assert "a later version has written it" in vipctl(disk.node, "pool", "create", pool(disk.node, "web"))[0]["unsaved"]
-    assert vipctl(disk.node, "drain", "--force")[0]["unsaved"] is None, "that is in another file"
+    answer, _ = ask_json(disk.node, "pool", "create", pool(disk.node, "web"))
+    assert "a later version has written it" in answer["unsaved"]
+    assert ask_json(disk.node, "drain", "--force")[0]["unsaved"] is None, "that is in another file"
     assert stored(file) == later and stored(disk.dir / "maintenance.damaged-1") == b"garbage"
     assert "restart vipd" in problems(disk.node, "state-unwritable")[str(file)]
     file.unlink()

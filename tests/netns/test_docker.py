@@ -8,17 +8,8 @@ import pytest
 from cluster import wait_until
 from programs import Docker, Podman
 from services import Services, new_boot
-from tagged import (
-    backends,
-    nothing_leaves,
-    running,
-    vipctl,
-    wait_health,
-    wait_last_resort,
-    wait_state,
-    wait_used,
-    wait_why,
-)
+from tagged import backends, nothing_leaves, running, wait_health, wait_last_resort, wait_state, wait_used, wait_why
+from vipctl import text_on
 
 WEB = ["-l", "vipd.vip=web:80"]
 
@@ -40,7 +31,7 @@ def test_a_container_is_offered_until_its_stop_signal(overlay, kind):
         container = docker.serve("one", *WEB, "-p", "8000:80", "--stop-signal", "SIGUSR1")
         [backend] = wait_used(client, "web:80", 1)
         assert (backend["address"], backend["port"]) == (host.address, 8000)
-        assert f"container {container[:12]}" in vipctl(client, "why", container)
+        assert f"container {container[:12]}" in text_on(client, "why", container)
         with nothing_leaves(client):
             docker.docker("kill", "-s", "HUP", "one")
             docker.serve("two", "-l", "vipd.vip=other:80")

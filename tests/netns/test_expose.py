@@ -11,8 +11,8 @@ from authority import Authority
 from cluster import VIPCTL, Cluster, wait_until
 from public import make_autocert, start_haproxy
 from releases import VIPD_0_2
-from test_pool_services import SERVER
 from timing import unless_stalled
+from web_server import web_server
 
 ADDRESS = "10.0.0.100"
 SHOP, BLOG = "shop.example.com", "blog.example.com"
@@ -49,7 +49,7 @@ class Site:
         self.cluster, self.client, (self.a, self.b) = cluster, cluster.master, cluster.nodes
         self.key, self.authority = cluster.new_key(), Authority(cluster, VALIDITY)
         for node, name in zip(cluster.nodes, "ab"):
-            node.spawn(f"web-{name}", ["/usr/bin/python3", "-c", SERVER, name, node.address, 8080])
+            node.spawn(f"web-{name}", web_server(name, node.address, 8080))
             (node.dir / "web.conf").write_text(
                 f"[web]\nvip = {name}:80\nport = 8080\n[db]\nvip = {name}:90\nport = 8080\n")
 
@@ -256,7 +256,7 @@ def test_a_change_that_stops_a_site_is_taken_back(site):
         assert "no longer has the address" in vipctl(a, *undo, status=None) and "address" not in documents(a)["public"]
 
     vipctl(a, *expose, f"--address={ADDRESS}/24")
-    a.spawn("database", ["/usr/bin/python3", "-c", SERVER, "db", "0.0.0.0", 90])
+    a.spawn("database", web_server("db", "0.0.0.0", 90))
     wait_until(lambda: ":90 " in a.run("ss -ltn").stdout, "a program has the port")
     said = vipctl(a, "expose", "a:90", f"--address={ADDRESS}/24", status=1)
     assert "taking" not in said and f"To undo it: vipctl unexpose {ADDRESS}:90" in said

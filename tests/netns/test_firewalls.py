@@ -6,10 +6,11 @@ backend's port on the host."""
 import json
 
 import pytest
-from cluster import VIPCTL, has_iptables, wait_until
+from cluster import has_iptables, wait_until
 from container import Container
 from firewalls import firewall
 from services import Services
+from vipctl import vipctl_on
 
 pytestmark = pytest.mark.overlay(nodes=1)
 
@@ -48,15 +49,14 @@ class Host:
         self.vip = wait_until(lambda: node.ask("/v1/table"), "there is a VIP")[0]["address"]
         node.run(f"ip route add local {self.vip} dev lo")
 
-    def vipctl(self, *words):
-        command = f"{VIPCTL} --socket={self.node.socket} --json {' '.join(words)} || true"
-        return json.loads(self.node.run(command).stdout)
+    def ask_json(self, *words):
+        return json.loads(vipctl_on(self.node, "--json", *words, timeout=60).stdout)
 
     def problem(self):
         """The command that is advised, or None. The container, doctor and why must agree."""
         works = self.container.run("timeout", "1", "bash", "-c", f": </dev/tcp/{self.vip}/8080").returncode == 0
-        [finding] = [f for f in self.vipctl("doctor")["findings"] if f["check"] == "firewall"]
-        [why] = self.vipctl("why", "web.vip.internal")
+        [finding] = [f for f in self.ask_json("doctor")["findings"] if f["check"] == "firewall"]
+        [why] = self.ask_json("why", "web.vip.internal")
         assert (finding["severity"], why["ok"]) == (("ok", True) if works else ("error", False)), finding
         assert why["fix"] == finding["fix"]
         return finding["fix"]

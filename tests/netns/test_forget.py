@@ -11,6 +11,7 @@ import pytest
 from cluster import REPO, VIPCTL
 from overlay import BACKEND_PORT, wait_until
 from releases import LAST_VIPD, VIPD_0_1
+from vipctl import vipctl_on
 
 
 def start(*nodes, **options):
@@ -21,19 +22,14 @@ def start(*nodes, **options):
         n.start(source=None, services_dir=n.dir / "services", offers_dir="", drain_timeout="0s", **options)
 
 
-def vipctl(node, *words):
-    return subprocess.run(["nsenter", f"--net=/run/netns/{node.netns}", VIPCTL, f"--socket={node.socket}", *words],
-                          text=True, capture_output=True)
-
-
 def forget(node, *words):
-    done = vipctl(node, "forget", *words)
+    done = vipctl_on(node, "forget", *words)
     assert done.returncode == 0, done.stderr
     return done.stdout
 
 
 def check_refused(node, what, why, *options):
-    done = vipctl(node, "forget", what, *options)
+    done = vipctl_on(node, "forget", what, *options)
     assert done.returncode == 1 and why in done.stderr, done
 
 
@@ -87,7 +83,7 @@ def test_a_host_leaves_all_nodes_and_returns_as_a_new_one(overlay):
     switch_off(overlay, gone)
     wait_status([a, b, c], gone, "down")
     check_refused(isolated, gone.address, "it is cut off")
-    assert "vipctl forget" in vipctl(a, "doctor").stdout
+    assert "vipctl forget" in vipctl_on(a, "doctor").stdout
 
     since = time.monotonic()
     assert "older vipd" not in forget(a, gone.address)
@@ -97,7 +93,7 @@ def test_a_host_leaves_all_nodes_and_returns_as_a_new_one(overlay):
     for n in (a, b, c):
         assert told(n, "node-forgotten") == [gone.address] and told(n, "node-up") == []
         assert [text for _, text in n.steps_about(gone, since) if "weight 1" in text] == []
-    wait_until(lambda: "is forgotten" in vipctl(b, "events", gone.address).stdout, "the event is written")
+    wait_until(lambda: "is forgotten" in vipctl_on(b, "events", gone.address).stdout, "the event is written")
     check_refused(b, gone.address, "no node has the address")
 
     # All who know of it restart. The isolated node still has the host and its services, and gives them to nobody.
@@ -155,7 +151,7 @@ def test_what_is_refused(overlay):
     wait_until(lambda: any(m.get("replaced") for m in a.get("/v1/nodes")), "it is up under a new id", 30)
     check_refused(a, b.address, "2 nodes have the address")
     check_refused(a, b.address, "is up", "--force")
-    assert json.loads(vipctl(a, "--json", "forget", earlier).stdout)["id"] == earlier
+    assert json.loads(vipctl_on(a, "--json", "forget", earlier).stdout)["id"] == earlier
     wait_until(lambda: len(c.get("/v1/nodes")) == 3, "the earlier id is forgotten", 20)
     wait_cluster([a, b, c])
 
@@ -182,7 +178,7 @@ def test_a_host_that_stays_on_is_forgotten_when_nothing_uses_it(overlay):
     start(old, program=LAST_VIPD)
     wait_cluster(overlay.nodes)
     close_port(overlay, idle, a)
-    assert vipctl(a, "drain", purged.address).returncode == 0
+    assert vipctl_on(a, "drain", purged.address).returncode == 0
     for n in (purged, moved, idle):
         n.stop()
     other_cluster = {"key_file": overlay.write_keys([overlay.new_key()], moved.dir / "key"), "contacts": None}
@@ -191,7 +187,7 @@ def test_a_host_that_stays_on_is_forgotten_when_nothing_uses_it(overlay):
         wait_status([a, old], n, status)
 
     def fixes():
-        found = json.loads(vipctl(a, "--json", "doctor").stdout)["findings"]
+        found = json.loads(vipctl_on(a, "--json", "doctor").stdout)["findings"]
         return [f for f in found if f["check"] in ("overlay", "peers") and f["severity"] in ("warning", "error")]
     wait_until(lambda: sum("vipctl forget NODE" in f["fix"] for f in fixes()) == 2, "both problems name the command")
     assert set(completions(a)) == {purged.address, moved.address, idle.address}
@@ -222,7 +218,7 @@ def test_a_drained_backend_that_has_no_substitute_is_in_use(overlay):
     start(a, b)
     wait_cluster(overlay.nodes)
     close_port(overlay, a, a)
-    vipctl(a, "drain", b.address)
+    vipctl_on(a, "drain", b.address)
     wait_until(lambda: a.get("/v1/drains"), "it is drained")
     b.stop()
     wait_status([a], b, "agentless")
@@ -236,7 +232,7 @@ def test_a_drained_backend_that_has_no_substitute_is_in_use(overlay):
 def test_forgetting_would_end_the_drain_of_a_task(overlay):
     a, b, left = overlay.nodes
     overlay.up()
-    assert vipctl(a, "drain", left.address).returncode == 0
+    assert vipctl_on(a, "drain", left.address).returncode == 0
     left.stop()
     wait_status([a], left, "agentless")
     check_refused(a, left.address, "a task, which would get connections")
@@ -256,7 +252,7 @@ def test_a_host_with_two_ids_is_one_host(overlay, stays_on):
         return [m["id"] for m in node.get("/v1/nodes") if m["address"] == gone.address and m["status"] in statuses]
     wait_until(lambda: ids(a, "up") and ids(a, "stalled", "agentless", "down"), "it is up under a new id", 30)
     if stays_on:  # the drain of its later id must count
-        assert vipctl(gone, "drain").returncode == 0
+        assert vipctl_on(gone, "drain").returncode == 0
         wait_until(lambda: a.get("/v1/drains"), "the drain is known")
         gone.stop()
     else:
@@ -265,7 +261,7 @@ def test_a_host_with_two_ids_is_one_host(overlay, stays_on):
     wait_until(lambda: len(ids(a, *statuses)) == 2, f"both ids are {statuses}", 60)
     both = ids(a, *statuses)
     wait_until(lambda: sum(a.get("/v1/status")["overlay"][s] for s in statuses) == 1, "it counts once")
-    assert "2 nodes" not in vipctl(a, "doctor").stdout
+    assert "2 nodes" not in vipctl_on(a, "doctor").stdout
     said = forget(a, gone.address)
     assert all(node_id in said for node_id in both)
     wait_cluster([a, b])
@@ -317,7 +313,7 @@ def test_most_hosts_leave(overlay, goodbye):
     wait_cluster(overlay.nodes)
     if goodbye:
         with concurrent.futures.ThreadPoolExecutor(len(visitors)) as pool:
-            assert [done.returncode for done in pool.map(lambda n: vipctl(n, "goodbye"), visitors)] == [0] * 7
+            assert [done.returncode for done in pool.map(lambda n: vipctl_on(n, "goodbye"), visitors)] == [0] * 7
     for n in visitors:
         switch_off(overlay, n)
     if not goodbye:
@@ -325,7 +321,7 @@ def test_most_hosts_leave(overlay, goodbye):
         check_refused(a, visitors[-1].address, "or add --force")
         check_refused(a, b.address, "is up", "--force")
         for n in visitors:
-            wait_until(lambda n=n: vipctl(a, "forget", "--force", n.address).returncode == 0, f"{n} is forgotten")
+            wait_until(lambda n=n: vipctl_on(a, "forget", "--force", n.address).returncode == 0, f"{n} is forgotten")
         wait_cluster([a, b, c])
     switch_off(overlay, c)
     wait_status([a, b], c, "down")

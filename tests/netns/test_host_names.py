@@ -3,11 +3,10 @@
 import json
 import os
 import signal
-import subprocess
 
 import pytest
-from cluster import VIPCTL
 from overlay import BACKEND_PORT, wait_until
+from vipctl import vipctl_on
 
 
 def start(node, name):
@@ -19,16 +18,14 @@ def start(node, name):
                before=["unshare", "--uts", "sh", "-c", f'hostname {name} && exec "$@"', "sh"])
 
 
-def vipctl(node, *words):
-    """Its resolver knows only the node's file `hosts`."""
-    return subprocess.run(
-        ["nsenter", f"--net=/run/netns/{node.netns}", "unshare", "--mount", "sh", "-c",
-         f'mount --bind {node.dir}/hosts /etc/hosts && exec "$@"', "sh", VIPCTL, f"--socket={node.socket}", *words],
-        text=True, capture_output=True, env={**os.environ, "RESOLV_MULTI": "on"})
+def with_hosts(node, *words):
+    """Runs vipctl with a resolver that knows only the node's file `hosts`."""
+    mount = ["unshare", "--mount", "sh", "-c", f'mount --bind {node.dir}/hosts /etc/hosts && exec "$@"', "sh"]
+    return vipctl_on(node, *words, before=mount, env={**os.environ, "RESOLV_MULTI": "on"})
 
 
 def ask(node, *words):
-    done = vipctl(node, "--json", *words)
+    done = with_hosts(node, "--json", *words)
     assert done.stdout, done
     return json.loads(done.stdout)
 
@@ -58,7 +55,7 @@ def test_the_names_that_members_shows(overlay):
 
     wait_until(lambda: a.ask("/v1/drains") == [], "nothing is drained")
     for command in "drain", "undrain", "forget", "backends", "events", "why", "vips":
-        done = vipctl(a, command, "twin")
+        done = with_hosts(a, command, "twin")
         assert done.returncode == 1 and "several nodes have the name twin" in done.stderr, done
         assert all(n.address in done.stderr for n in twins) and not done.stdout
     assert a.get("/v1/drains") == []
@@ -68,12 +65,12 @@ def test_the_names_that_members_shows(overlay):
     (db.dir / "node").unlink()
     start(db, "cache")
     wait_until(lambda: any(m.get("replaced") for m in a.get("/v1/nodes")), "it is up under a new id", 30)
-    assert "earlier name" in vipctl(a, "drain", "db").stderr and a.get("/v1/drains") == []
+    assert "earlier name" in with_hosts(a, "drain", "db").stderr and a.get("/v1/drains") == []
     [earlier] = [m["id"] for m in a.get("/v1/nodes") if m["host"] == "db"]
     assert ask(a, "forget", "db")["id"] == earlier
 
     (a.dir / "hosts").write_text("")
     overlay.cut(b)
     wait_until(lambda: a.members().get(b.address) == "down", "it is down", 30)
-    wait_until(lambda: b.address in vipctl(a, "events", "--all", "host1").stdout, "its events are found")
+    wait_until(lambda: b.address in with_hosts(a, "events", "--all", "host1").stdout, "its events are found")
     assert ask(a, "forget", "host1")["address"] == b.address

@@ -5,20 +5,18 @@ import re
 import subprocess
 
 import pytest
-from cluster import HELLOWORLD, VIPCTL, wait_until
+from cluster import HELLOWORLD, wait_until
 from services import REDIS, Services, resolve
 from timing import wait_in_time
+from vipctl import vipctl_on
 
 NAT = "ip link add nat0 type veth; ip link set nat0 up; ip address add 10.0.2.15/24 dev nat0; " \
       "ip route add default via 10.0.2.2"
 
 
-def vipctl(node, *words):
-    return node.run(f"{VIPCTL} --socket={node.socket} {' '.join(words)} || true").stdout
-
-
 def doctor(node, check):
-    return [f["text"] for f in json.loads(vipctl(node, "doctor", "--json"))["findings"] if f["check"] == check]
+    findings = json.loads(vipctl_on(node, "doctor", "--json").stdout)["findings"]
+    return [f["text"] for f in findings if f["check"] == check]
 
 
 def address(node):
@@ -47,7 +45,8 @@ def test_the_address_that_reaches_the_contacts_counts(overlay, services):
     wait_until(lambda: address(late) == "10.0.2.15", "it takes the only address that it has")
     late.run(f"ip address add {late.address}/16 dev eth0")
     services.wait(overlay.nodes)
-    assert "web-2" in next(line for line in vipctl(first, "members").splitlines() if line.startswith(by_name.address))
+    members = vipctl_on(first, "members").stdout
+    assert "web-2" in next(line for line in members.splitlines() if line.startswith(by_name.address))
 
     late.run("ip route del 10.9.0.0/16")
     wait_until(lambda: late.get("/v1/status")["node"]["toward_source"] == "10.0.2.15", "it sees that the route is gone")
@@ -85,7 +84,7 @@ def test_a_wrong_address_and_an_unknown_name_are_named(overlay, services):
     wait_until(lambda: address(wrong), "it runs")
     assert any(f"uses 10.0.2.15, but reaches {lost.address} from {wrong.address}" in text
                for text in doctor(wrong, "addresses"))
-    wait_until(lambda: "nowhere.example does not resolve" in vipctl(lost, "status"), "the status says why")
+    wait_until(lambda: "nowhere.example does not resolve" in vipctl_on(lost, "status").stdout, "the status says why")
 
 
 def own_id(node):
@@ -132,7 +131,7 @@ def test_a_restored_node_joins_by_itself(overlay, services, forgotten):
     if forgotten:
         overlay.cut(restored)
         wait_until(lambda: first.members()[restored.address] == "down", "it is down")
-        vipctl(first, "forget", restored.address)
+        vipctl_on(first, "forget", restored.address)
         wait_until(lambda: all(restored.address not in n.members() for n in (first, second)), "it is forgotten")
         overlay.mend(restored)
     set_start(restored, 5)
@@ -161,21 +160,21 @@ def test_a_name_has_the_families_that_work(overlay, services):
             return node.get("/v1/status")["summary"] == "OK"
         wait_until(agrees, f"on {node} the VIP of IPv6 is {verdict_of_six}")
         assert resolve(node, "redis.vip.internal")
-        assert all(o["ok"] for o in json.loads(vipctl(node, "why", "--json", "redis.vip.internal")))
+        assert all(o["ok"] for o in json.loads(vipctl_on(node, "why", "--json", "redis.vip.internal").stdout))
     for n in overlay.nodes:
         wait(n, False, "unused")
     six = first.get("/v1/table")[1]["address"]
-    assert "Problem" in vipctl(first, "why", f"'[{six}]:6379'")
+    assert "Problem" in vipctl_on(first, "why", f"[{six}]:6379").stdout
 
     server = [HELLOWORLD, "-listen", "[fd00:9::2]:8080"]
     with subprocess.Popen(["nsenter", f"--net=/run/netns/{second.netns}", *server]) as p:
         try:
             wait(first, True, "ok")
             wait(without, False, "unused")
-            vipctl(second, "drain")
+            vipctl_on(second, "drain")
             wait_until(lambda: not six_of(first), "the name avoids the drained host")
-            assert "No connections are left" in vipctl(second, "drain", "--wait")
-            vipctl(second, "undrain")
+            assert "No connections are left" in vipctl_on(second, "drain", "--wait").stdout
+            vipctl_on(second, "undrain")
             wait(first, True, "ok")
             overlay.cut(second)
             wait_in_time(lambda: not six_of(first), "the name avoids the silent host", 2)

@@ -6,8 +6,8 @@ import sys
 import time
 
 import pytest
-from cluster import VIPCTL
 from overlay import PORT, wait_until
+from vipctl import vipctl
 
 # With a table from Mesos, nodes would find each other as its agents.
 WITHOUT_MESOS = {"source": None, "services_dir": "", "offers_dir": ""}
@@ -47,7 +47,7 @@ def wait_ok(node):
 
 def check_not_joined(node, cause, *words):
     wait_state(node, "not-joined", cause)
-    done = subprocess.run([VIPCTL, f"--socket={node.socket}", "status"], text=True, capture_output=True)
+    done = vipctl(node, "status")
     line = done.stdout.splitlines()[0]
     assert done.returncode == 1 and line.startswith("PROBLEM: ") and "not joined: " in line, line
     assert [w for w in words if w not in line] == [], line

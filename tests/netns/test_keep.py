@@ -5,12 +5,12 @@ import os
 import pathlib
 import re
 import signal
-import subprocess
 import sys
 
 import pytest
-from cluster import VIPCTL, Process, wait_until
+from cluster import Process, wait_until
 from services import Services
+from vipctl import one_line, vipctl
 
 WEB = "web.vip.internal:8080"
 BY_HAND = "[mine]\nvip = WEB.vip.internal:8080\nweight = 3\n"
@@ -33,11 +33,8 @@ class Host:
             script = f"mount --bind {self.node.dir}/cgroup /proc/$$/cgroup; {script}"
             env = {"INVOCATION_ID": "1", **env}
         outer = {k: v for k, v in os.environ.items() if k != "SERVICE_RESULT"}
-        done = subprocess.run(["unshare", "--mount", "sh", "-c", script, "sh", VIPCTL, f"--socket={self.node.socket}",
-                               *args, f"--dir={self.node.dir}/offers"],
-                              text=True, capture_output=True, timeout=60, env={**outer, **env})
-        assert done.returncode == status, done
-        return " ".join((done.stdout + done.stderr).split())
+        return one_line(vipctl(self.node, *args, f"--dir={self.node.dir}/offers", status=status, timeout=60,
+                               before=["unshare", "--mount", "sh", "-c", script, "sh"], env={**outer, **env}))
 
     def says(self, words, *args, status=0):
         """On a busy machine vipd can take longer than vipctl waits, and the command can run again."""

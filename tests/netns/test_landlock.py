@@ -10,8 +10,8 @@ import tempfile
 
 import pytest
 from cluster import BUILD
+from pool_files import document, server, write
 from sites import Signer
-from test_pool_files import document, server, write
 
 CREATE_RULESET, ASK_VERSION = 444, 1
 pytestmark = pytest.mark.skipif(

@@ -6,7 +6,7 @@ import socket
 import pytest
 from cluster import wait_until
 from services import Services
-from tagged import vipctl
+from vipctl import text_on
 
 # As in vipd.service, root has no special rights to files.
 AS_IN_THE_UNIT = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"]
@@ -19,7 +19,7 @@ def wait_told(node, words, fix, meanwhile=lambda: None):
         assert words in status["summary"] and status["local_sources"][0]["state"] == "away", status["summary"]
         return True
     wait_until(told, f"status says: {words}", 30)
-    shown = vipctl(node, "doctor")
+    shown = text_on(node, "doctor")
     assert words in shown and fix in shown, shown
     assert words in node.log.read_text() and "localhost" not in node.log.read_text()
 

@@ -14,6 +14,7 @@ from port import metrics
 from releases import LAST_VIPD, VIPD_0_1, VIPD_0_2, VIPD_0_3, VIPD_0_4, VIPD_0_5, VIPD_0_6
 from services import NAME, REDIS, Services, new_boot, resolve
 from timing import in_time
+from vipctl import stdout_line, vipctl
 
 
 def earlier(program, name, *marks):
@@ -48,11 +49,6 @@ def wait_saved(node, file, text):
     wait_until(lambda: path.exists() and text in path.read_bytes(), f"{file} of {node} has {text}")
 
 
-def vipctl(node, *args):
-    done = subprocess.run([VIPCTL, f"--socket={node.socket}", *args], text=True, capture_output=True)
-    return " ".join(done.stdout.split())
-
-
 def used_since(nodes, since, backend):
     """Steps that gave this backend new connections."""
     return [(n, text) for n in nodes for t, text in n.steps() if t >= since and f"{backend} weight 1" in text]
@@ -84,8 +80,9 @@ def test_services_are_remembered_while_no_other_vipd_answers(overlay, services):
     services.start(client)
     services.wait([one], idle=[two], nodes=[client])
     assert resolve(client, "redis.vip.internal") == address
-    assert re.search(r"services of other nodes come from memory, last confirmed \d+ s ago", vipctl(client, "status"))
-    assert "it comes from memory" in vipctl(client, "why", f"{two.address}:8080")
+    assert re.search(r"services of other nodes come from memory, last confirmed \d+ s ago",
+                     stdout_line(vipctl(client, "status")))
+    assert "it comes from memory" in stdout_line(vipctl(client, "why", f"{two.address}:8080"))
     assert metrics(client.netns)['vipd_source_complete{source="services"}'] == 0
     # Nor does it get connections from a node that has only its neighbour's word.
     services.start(one)
@@ -93,7 +90,7 @@ def test_services_are_remembered_while_no_other_vipd_answers(overlay, services):
     services.wait([one], idle=[two], nodes=[one, client])
     assert "memory" not in client.get("/v1/status")["summary"]
     # It can be forgotten, although the overlay does not know it, and stays so over a restart.
-    subprocess.run([VIPCTL, f"--socket={one.socket}", "forget", two.address], check=True, capture_output=True)
+    vipctl(one, "forget", two.address, status=0)
     services.wait([one], nodes=[one, client])
     for n in (one, client):
         n.stop()
@@ -221,7 +218,7 @@ def test_no_connection_before_the_first_success(overlay, services):
     (primary.dir / "primary").touch()
     services.wait([primary], idle=[replica])
     wait_until(lambda: f"its health check fails: /bin/cat: {replica.dir}/primary"
-               in vipctl(primary, "why", f"{replica.address}:8080"), "why has the check's output")
+               in stdout_line(vipctl(primary, "why", f"{replica.address}:8080")), "why has the check's output")
     # The success holds over a restart of vipd, and ends with a reboot.
     since = time.monotonic()
     primary.stop()
@@ -302,7 +299,7 @@ def test_a_mistake_keeps_what_worked(overlay, services):
         services.wait([one])
         assert one.get("/v1/status")["verdict"] == "warning"
         for command in (["doctor"], ["why", "redis.vip.internal"]):
-            assert place in vipctl(one, *command)
+            assert place in stdout_line(vipctl(one, *command))
         assert metrics(one.netns)[f'vipd_service_file_mistake{{file="{one.dir}/services/redis.conf",line="3"}}'] == 1
         one.stop()
         services.start(one)
@@ -348,7 +345,7 @@ def test_tasks_are_remembered_while_no_master_answers(overlay, services, publish
     m.wait_all_hold(2, [fresh])
     services.write(offering, REDIS)
     services.wait([offering], nodes=[away, fresh, offering])
-    assert re.search(r"the tasks come from memory, last confirmed \d+ s ago", vipctl(fresh, "status"))
+    assert re.search(r"the tasks come from memory, last confirmed \d+ s ago", stdout_line(vipctl(fresh, "status")))
     wait_until(lambda: fresh.get(f"/v1/why?q={NAME}")[0]["ok"], "the masters' absence is not held against the service")
     steps = [text for n in (away, fresh, offering) for t, text in n.steps() if t >= since and ":1001" in text]
     assert not [text for text in steps if " add " in text]

@@ -6,7 +6,8 @@ import json
 import subprocess
 
 import pytest
-from overlay import VIPCTL, wait_until
+from overlay import wait_until
+from vipctl import vipctl
 
 pytestmark = pytest.mark.overlay(nodes=1)
 
@@ -47,8 +48,7 @@ class Host:
         (self.etc / "new").rename(self.etc / name)
 
     def vipctl(self, *words, network=None):
-        command = [*(network or self.network), *self.inside, VIPCTL, f"--socket={self.node.socket}", *words]
-        return subprocess.run(command, text=True, capture_output=True, timeout=60)
+        return vipctl(self.node, *words, before=[*(network or self.network), *self.inside], timeout=60)
 
     def why(self, **more):
         done = self.vipctl("why", NAME, "--json", **more)

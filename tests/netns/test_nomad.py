@@ -15,13 +15,13 @@ from tagged import (
     pause,
     running,
     used,
-    vipctl,
     wait_health,
     wait_last_resort,
     wait_state,
     wait_used,
     wait_why,
 )
+from vipctl import text_on
 
 WEB = ["vipd.vip=web:80"]
 
@@ -53,8 +53,8 @@ def test_a_job_is_offered_while_it_is_healthy_and_whatever_nomad_does(overlay):
         assert (backend["address"], backend["port"]) == (host.address, registration["Port"])
         assert backend["kernel_weight"] == 2
         for words in allocation["ID"], allocation["ID"][:8]:
-            assert f"allocation {allocation['ID']} of job shop, owner nomad/default" in vipctl(client, "why", words)
-        assert "vipd.address is only for service files" in vipctl(client, "why", "web")
+            assert f"allocation {allocation['ID']} of job shop, owner nomad/default" in text_on(client, "why", words)
+        assert "vipd.address is only for service files" in text_on(client, "why", "web")
 
         overlay.close_ports(host, ports=[8081])
         wait_used(client, "web:80", 0)
@@ -65,8 +65,8 @@ def test_a_job_is_offered_while_it_is_healthy_and_whatever_nomad_does(overlay):
         with nothing_leaves(client):
             nomad.write_token("11111111-2222-3333-4444-555555555555")
             assert "Nomad at http://127.0.0.1:4646 refuses the token" in wait_state(host, "refused")["summary"]
-            assert "nomad: refused; 1 service of this node" in vipctl(host, "status")
-            assert "refuses the token" in vipctl(host, "doctor")
+            assert "nomad: refused; 1 service of this node" in text_on(host, "status")
+            assert "refuses the token" in text_on(host, "doctor")
             nomad.write_token(nomad.good_token)
             wait_state(host, "ok")
         nomad.api("/v1/job/shop", method="DELETE")
@@ -150,8 +150,8 @@ def test_canaries_and_owners(overlay):
         nomad.run_job(job("thief", ["vipd.vip=web:80", "vipd.vip=db:5432", "vipd.vip=mine:80"], namespace="guest"))
         wait_used(client, "mine:80", 1)
         assert {b["port"] for b in backends(client, "web:80")} == ports and len(backends(client, "db:5432")) == 1
-        assert "web.vip.internal belongs to owner nomad/default" in vipctl(client, "why", "web")
-        assert "db.vip.internal belongs to a service file" in vipctl(client, "why", "db")
+        assert "web.vip.internal belongs to owner nomad/default" in text_on(client, "why", "web")
+        assert "db.vip.internal belongs to a service file" in text_on(client, "why", "db")
         client.stop()
         services.start(client, allow="owner nomad/guest: db.vip.internal")
         wait_used(client, "db:5432", 2)

@@ -27,7 +27,7 @@ def pool(name, port, frontend=None, backend=None, **more):
         "backends": [{"name": "shop", "services": [SHOP], **(backend or {})}]}, **more}
 
 
-def vipctl(public, action, document):
+def submit(public, action, document):
     file = public.cluster.dir / "pool.json"
     file.write_text(json.dumps(document, indent=2))
     return public.client.vipctl("pool", action, str(file), json=False)
@@ -65,7 +65,7 @@ TCP = {"protocol": "TCP"}
     ({"pools": [pool("p", 80)]}, "V1 format"),
 ], ids=["obsolete line", "certificate in a variable", "TLS to HTTP", "V1"])
 def test_check_refuses(public, document, words):
-    done = vipctl(public, "check", document)
+    done = submit(public, "check", document)
     assert done.returncode == 1 and words in done.stderr, done.stderr
 
 
@@ -75,7 +75,7 @@ def test_keys_without_effect(public):
                     {**TCP, "services": [{"framework": {}, "marathon": {"ServiceId": "/shop"}}]},
                     cloudProvider={"aws": {}}, principal="lb", secretName="lb/key",
                     constraints="hostname:LIKE:nowhere", cuont=2)
-    done = vipctl(public, "create", document)
+    done = submit(public, "create", document)
     assert done.returncode == 0, done.stderr
     for key in "certificates", "framework", "cloudProvider", "principal", "secretName", "constraints", "cuont":
         assert f"{key}: has no effect" in done.stderr
@@ -102,7 +102,7 @@ def test_as_edge_lb(public):
              backend=at("shop.marathon.l4lb.thisdcos.directory", 80, miscStr="resolvers default_resolvers")),
         pool("ports", 7037, backend={"services": [SHOP, {**SHOP, "endpoint": {"portName": "more"}}, SHOP]})]
     for document in documents:
-        assert vipctl(public, "check", document).returncode == 0, document
+        assert submit(public, "check", document).returncode == 0, document
     put(public, documents)
     for document in documents:
         wait_until(lambda name=document["name"]: "runs" in status(public, name), "the pool runs")
@@ -178,9 +178,9 @@ def test_thousand_backends(public):
     document["haproxy"]["backends"] = [
         {"name": n, "services": [{**SHOP, "marathon": {"serviceID": "/shop" if n == names[-1] else f"/{n}"}}]}
         for n in names]
-    assert vipctl(public, "create", document).returncode == 0
+    assert submit(public, "create", document).returncode == 0
     wait_until(lambda: "shop" in public.get(f"{names[-1]}.example", port=7010), "the last backend serves")
-    done = vipctl(public, "update", public.client.vipctl("pool", "show", "large"))
+    done = submit(public, "update", public.client.vipctl("pool", "show", "large"))
     assert done.returncode == 0, done.stderr
     document["haproxy"]["backends"] += [{"name": f"b{i}"} for i in range(1001)]
-    assert "a pool can have at most 2000" in vipctl(public, "update", document).stderr
+    assert "a pool can have at most 2000" in submit(public, "update", document).stderr

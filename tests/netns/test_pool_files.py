@@ -12,6 +12,7 @@ import pytest
 from cluster import Cluster, wait_until
 from offers import request
 from overlay import VIPCTL
+from pool_files import document, server, write
 from provider import Provider
 from public import Public
 from releases import VIPD_0_6
@@ -29,27 +30,12 @@ def folder():
         yield pathlib.Path(name)
 
 
-def write(path, text="marker\n", mode=0o600):
-    path.write_text(text)
-    path.chmod(mode)
-    return path
-
-
-def document(name="lb", port=80, frontend=None, backend=None):
-    return {"name": name, "haproxy": {"frontends": [{"bindPort": port, **(frontend or {})}],
-                                      "backends": [{"name": "web", **(backend or {})}]}}
-
-
 def check(folder, raw):
     """What `vipctl pool check` says against a frontend's line, or against these keys. @@ stands for the folder."""
     parts = {"frontend": {"miscStrs": [raw]}} if isinstance(raw, str) else raw
     file = write(folder / "pool.json", json.dumps(document(**parts)).replace("@@", str(folder)[1:]))
     done = subprocess.run([VIPCTL, "pool", "check", file], cwd="/", capture_output=True, text=True)
     return " ".join(done.stderr.split()) if done.returncode else ""
-
-
-def server(**more):
-    return {"backend": {"services": [{"endpoint": {"type": "ADDRESS", "address": "127.0.0.1", "port": 1, **more}}]}}
 
 
 @pytest.mark.parametrize("raw", [

@@ -13,23 +13,7 @@ from cluster import PATIENCE, VIPCTL, Cluster, wait_until
 from port import connect_in
 from public import ask_haproxy, make_autocert, start_haproxy
 from timing import unless_stalled
-
-# Answers with its name; a connection that sends nothing stays open.
-SERVER = """
-import http.server, socket, sys
-class Handler(http.server.BaseHTTPRequestHandler):
-    def do_GET(self):
-        self.send_response(200)
-        self.end_headers()
-        self.wfile.write(sys.argv[1].encode() + b"\\n")
-    def log_message(self, *args):
-        pass
-class Server(http.server.ThreadingHTTPServer):
-    def server_bind(self):
-        self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        self.socket.bind(self.server_address)
-Server((sys.argv[2], int(sys.argv[3])), Handler).serve_forever()
-"""
+from web_server import web_server
 
 
 class Site:
@@ -47,7 +31,7 @@ class Site:
             start_haproxy(node, self.folder(node, "ingress"))
 
     def serve(self, node, name, port):
-        return node.spawn(f"web-{name}", ["/usr/bin/python3", "-c", SERVER, name, node.address, port])
+        return node.spawn(f"web-{name}", web_server(name, node.address, port))
 
     def folder(self, node, kind):
         return self.cluster.dir / f"{kind}-{node.name}"

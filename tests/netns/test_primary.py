@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The record of a primary among real daemons, and `vipctl primary`. A check passes while its node has a file."""
 import signal
-import subprocess
 import time
 
 import pytest
-from cluster import VIPCTL, wait_until
+from cluster import wait_until
 from services import Services, new_boot
+from vipctl import one_line, vipctl
 
 NAME = "db.vip.internal:8080"
 
@@ -14,11 +14,6 @@ NAME = "db.vip.internal:8080"
 @pytest.fixture
 def services(overlay):
     return Services(overlay)
-
-
-def vipctl(node, *args):
-    done = subprocess.run([VIPCTL, f"--socket={node.socket}", *args], text=True, capture_output=True)
-    return done.returncode, " ".join((done.stdout + done.stderr).split())
 
 
 def offer(services, *servers):
@@ -81,12 +76,12 @@ def test_the_name_never_goes_back(overlay, services):
     assert not [text for n in overlay.nodes for t, text in n.steps()
                 if t >= since and f"{old.address}:8080" in text and "weight 0" not in text and " del " not in text]
     assert client.get("/v1/status")["problems"]["others"] == [wait_problem(client, "primary-replaced")["text"]]
-    status, text = vipctl(client, "primary", "db")
-    assert status == 1 and f"{new.address}:8080 has the name" in text and f"{old.address} is barred: it has" in text
+    text = one_line(vipctl(client, "primary", "db", status=1))
+    assert f"{new.address}:8080 has the name" in text and f"{old.address} is barred: it has" in text
 
     # It is a standby, and is promoted again.
     (old.dir / "primary").unlink()
-    wait_until(lambda: "barred" not in vipctl(client, "primary", "db:8080")[1], "the bar is lifted")
+    wait_until(lambda: "barred" not in one_line(vipctl(client, "primary", "db:8080")), "the bar is lifted")
     assert "promote the server with the newest data" in wait_problem(client, "primary-missing")["fix"]
     (old.dir / "primary").touch()
     wait_used(overlay.nodes, old)
@@ -101,14 +96,15 @@ def test_a_node_that_declares_no_host_down_fails_over_by_the_command(overlay, se
     overlay.cut(old, third)
     for words, why in ((["db", "10.9.9.9"], "is no server of this name"), (["other", new.address], "is no VIP with"),
                        (["db", new.address], "promote it first")):
-        status, text = vipctl(new, "primary", *words)
-        assert status == 1 and why in text
+        text = one_line(vipctl(new, "primary", *words, status=1))
+        assert why in text
     (new.dir / "primary").touch()
     assert f"vipctl primary {NAME} {new.address}" in wait_problem(new, "several-primaries")["fix"]
-    wait_until(lambda: "cannot tell whether it still runs" in vipctl(new, "status")[1], "it says what it cannot know")
+    wait_until(lambda: "cannot tell whether it still runs" in one_line(vipctl(new, "status")),
+               "it says what it cannot know")
     wait_used([new], old)
-    status, text = vipctl(new, "primary", "db:8080", new.address)
-    assert status == 0 and "by order of root@" in text and "(term 2)" in text
+    text = one_line(vipctl(new, "primary", "db:8080", new.address, status=0))
+    assert "by order of root@" in text and "(term 2)" in text
     wait_used([new], new)
     overlay.mend(old, third)
     wait_used(overlay.nodes, new)
@@ -123,7 +119,7 @@ def test_two_hosts_fail_over(overlay, services):
     wait_used(overlay.nodes, old)
     overlay.cut(old)
     (new.dir / "primary").touch()
-    assert vipctl(new, "primary", "db:8080", new.address)[0] == 0
+    vipctl(new, "primary", "db:8080", new.address, status=0)
     wait_used([new], new)
     overlay.mend(old)
     wait_used(overlay.nodes, new)
@@ -156,7 +152,7 @@ def test_both_families_follow_one_record_and_one_drain(overlay, services):
     wait_used(overlay.nodes, None)
     services.remove(two)
     wait_until(lambda: len(one.ask("/v1/primaries")[0]["servers"]) == 1, "it is withdrawn")
-    assert vipctl(one, "undrain", f"{two.address}:8080")[0] == 0
+    vipctl(one, "undrain", f"{two.address}:8080", status=0)
     offer(services, two)
     wait_used(overlay.nodes, two)
 
@@ -170,12 +166,12 @@ def test_the_name_for_reads_avoids_a_barred_primary_and_who_may_follow_it(overla
     services.start()
     wait_used(overlay.nodes, old)
     (new.dir / "primary").touch()
-    assert vipctl(old, "primary", "db", new.address)[0] == 0
+    vipctl(old, "primary", "db", new.address, status=0)
     services.wait([new], "read.vip.internal:8080", idle=[old, third])
-    said = vipctl(new, "why", "read:8080")[1]
+    said = one_line(vipctl(new, "why", "read:8080"))
     assert "it is a barred primary" in said and "may still follow a former primary" in said, said
-    assert new.address in vipctl(new, "events", "--all", "db:8080")[1]
-    assert vipctl(new, "events", "db:80")[1] == "Nothing happened."
+    assert new.address in one_line(vipctl(new, "events", "--all", "db:8080"))
+    assert one_line(vipctl(new, "events", "db:80")) == "Nothing happened."
     old.stop()
     services.start(old)
     services.wait([new], "read.vip.internal:8080", idle=[old, third])
@@ -184,7 +180,7 @@ def test_the_name_for_reads_avoids_a_barred_primary_and_who_may_follow_it(overla
 
     def is_behind():
         weights.add(services.backends(new, "read.vip.internal:8080")[third.address])
-        return "does not follow the primary" in vipctl(new, "why", "read:8080")[1]
+        return "does not follow the primary" in one_line(vipctl(new, "why", "read:8080"))
     wait_until(is_behind, "the third is known to receive nothing")
     assert weights == {0}
     (third.dir / "detached").unlink()
@@ -250,10 +246,10 @@ def test_a_standby_that_does_not_follow_the_primary_serves_no_reads(overlay, ser
     (one.dir / "detached").touch()
     wait_used(overlay.nodes, two)
     wait_check(two, one, "does not follow")
-    assert f"{one.address} is barred" in vipctl(two, "primary", "db")[1]
+    assert f"{one.address} is barred" in one_line(vipctl(two, "primary", "db"))
     (one.dir / "primary").unlink()
     (one.dir / "detached").unlink()
-    wait_until(lambda: "barred" not in vipctl(two, "primary", "db")[1], "the bar is lifted")
+    wait_until(lambda: "barred" not in one_line(vipctl(two, "primary", "db")), "the bar is lifted")
 
 
 @pytest.mark.long
@@ -269,7 +265,7 @@ def test_a_check_that_tells_no_role_is_a_warning(overlay, services):
     for server, status, words in (old, "75", "cannot tell: odd"), (new, "1", "fails: odd"):
         (server.dir / "status").write_text(status)
         assert f"{server.address}:8080 listens" in wait_problem(third, "primary-unclear")["text"]
-        assert words in vipctl(third, "primary")[1]
+        assert words in one_line(vipctl(third, "primary"))
         wait_used(overlay.nodes, old)
         (server.dir / "status").unlink()
         wait_until(lambda: third.get("/v1/status")["summary"] == "OK", "the warning ends")
@@ -289,10 +285,10 @@ def test_the_advice_ends_the_drain_of_a_primarys_node(overlay, services):
     offer(services, one)
     services.start()
     wait_used(overlay.nodes, one)
-    assert vipctl(one, "drain", "--force")[0] == 0
+    vipctl(one, "drain", "--force", status=0)
     advice = wait_problem(two, "primary-missing")["fix"].split(";")[0]
-    assert f"{advice} ends that" in vipctl(two, "undrain", f"{one.address}:8080")[1]
-    assert vipctl(two, *advice.split()[1:])[0] == 0
+    assert f"{advice} ends that" in one_line(vipctl(two, "undrain", f"{one.address}:8080"))
+    vipctl(two, *advice.split()[1:], status=0)
     wait_used(overlay.nodes, one)
 
 

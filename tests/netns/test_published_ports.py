@@ -11,7 +11,8 @@ from container import ADDRESS, Container
 from port import connect_in
 from programs import Docker, Podman
 from services import REDIS, Services, new_boot
-from tagged import PATIENCE, backends, nothing_leaves, running, vipctl, wait_used
+from tagged import PATIENCE, backends, nothing_leaves, running, wait_used
+from vipctl import text_on
 
 OTHER_ADDRESS = "172.17.0.3"
 # Closes its port at the first line of input, and ends with the input.
@@ -72,7 +73,7 @@ def test_a_service_file_follows_the_rule_of_its_port(overlay, holder):
             services.start()
             wait_destinations(host, "redis:6379", f"{ADDRESS}:80")
             wait_destinations(other, "redis:6379", f"{host.address}:8080")
-            assert f"destination {ADDRESS}:80" in vipctl(host, "why", "--all", f"{host.address}:8080")
+            assert f"destination {ADDRESS}:80" in text_on(host, "why", "--all", f"{host.address}:8080")
 
             # The first table after a restart has it already.
             since = time.monotonic()
@@ -163,7 +164,7 @@ def test_a_socket_that_never_accepts_takes_a_task_only_from_its_own_node(overlay
         overlay.start()
         wait_until(lambda: other.weights() == {host.address: 1, other.address: 1}, "both backends are used")
         with nothing_leaves(other):
-            wait_until(lambda: "only a DNAT rule" in vipctl(host, "why", overlay.vip), "its own node avoids it")
+            wait_until(lambda: "only a DNAT rule" in text_on(host, "why", overlay.vip), "its own node avoids it")
             assert host.weights()[host.address] == 0
             time.sleep(2)  # twice as long as it takes to report a queue that does not move
 

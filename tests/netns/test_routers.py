@@ -8,7 +8,8 @@ from cluster import wait_until
 from programs import Docker, Podman
 from public import make_autocert, start_haproxy
 from services import Services
-from tagged import PATIENCE, backends, running, vipctl, wait_why
+from tagged import PATIENCE, backends, running, wait_why
+from vipctl import text_on
 
 R, S, M = (f"traefik.http.{kind}." for kind in ("routers", "services", "middlewares"))
 POOL = {"name": "edge", "haproxyGroups": ["traefik"], "haproxy": {"frontends": [
@@ -77,13 +78,13 @@ def test_a_pool_serves_only_the_routers_that_it_understands(own_cluster):
             start(docker, name, ports, labels, *(f"-p{p}" for p in ports))
         for url, answer in ANSWERS.items():
             wait_until(lambda: get(url) == answer, f"{url} leads to {answer}", PATIENCE)
-            assert "PROBLEM" not in vipctl(node, "why", url)
+            assert "PROBLEM" not in text_on(node, "why", url)
         for url, words in CLOSED.items():
             wait_why(node, url, words)
             assert get(url) is None, url
         wait_until(lambda: {get("http://shop.test/") for _ in range(6)} == {"shop:80"}, "the twin gets no requests")
         assert get("http://x/", "-H", "Host: secure.test:HTTPS:80") is None
-        status = vipctl(node, "status")
+        status = text_on(node, "status")
         for name in "admin", "mutual", "lan", "zip", "till":
             assert f"router {name} is left out" in status
             wait_until(lambda: node.vipd.output().count(f"router {name} is left out") == 1, f"the log names {name}")
@@ -92,7 +93,7 @@ def test_a_pool_serves_only_the_routers_that_it_understands(own_cluster):
         assert node.vipctl("pool", "update", str(file), json=False).returncode == 0
         for url in "http://lan.test/", "http://zip.test/":
             wait_until(lambda: get(url) == "closed:80", f"{url} is served", PATIENCE)
-        assert get("http://admin.test/") is None and "router lan" not in vipctl(node, "status")
+        assert get("http://admin.test/") is None and "router lan" not in text_on(node, "status")
 
         # It offers nothing, so no VIP changes.
         start(docker, "login", [], router("login", "Host(`api.test`) && Path(`/login`)"))
