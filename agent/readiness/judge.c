@@ -7,7 +7,7 @@
 #include "agent/readiness/outlier/ejection.h"
 #include "agent/readiness/roles.h"
 
-/* A backend with one of these among its reasons is weak. */
+/* These reasons make a backend "weak": it keeps its state, but ranks below an otherwise equal backend. */
 #define REASONS_WEAK (REASONS_FAILING | REASON_QUEUE_FULL | REASONS_HOST)
 
 struct judging {
@@ -18,9 +18,12 @@ struct judging {
 	struct judgement *result;
 };
 
-/* ---- the reasons ---- */
+/* ---- the reasons to keep connections from a backend ---- */
 
-/* Some protocols have no answers, or end with a reset. That is no failure unless some backend shows that this one differs. */
+/*
+ * Some protocols never answer, or always end with a reset. So unless a healthy backend of the VIP does answer, this
+ * clears those two findings. It keeps them for a backend that used to answer (CONDUCT_UNANSWERED).
+ */
 static void drop_habits(const struct judging *c)
 {
 	for (size_t i = 0; i < c->vip->n_backends; i++)
@@ -31,7 +34,10 @@ static void drop_habits(const struct judging *c)
 			c->result->backends[i].waived &= ~(REASON_UNANSWERED | REASON_RESETS);
 }
 
-/* Also finds what holds for the VIP whichever backends are chosen. True if there may be outliers. */
+/*
+ * Collects the reasons against each backend, and sets `all_down` and `silent` for the VIP. Returns whether some backend
+ * has a failure that could make it an outlier.
+ */
 static bool list_reasons(const struct judging *c)
 {
 	const uint32_t waived = judge_options_waive(c->options) | REASONS_OUTLIER;
@@ -65,7 +71,7 @@ static bool list_reasons(const struct judging *c)
 	return fails;
 }
 
-/* ---- rule 3 ---- */
+/* ---- choosing the backends with the best rank (rule 3 of rules.h) ---- */
 
 static bool takes_part(const struct judging *c, size_t i)
 {
@@ -85,7 +91,7 @@ static struct rank rank_of(const struct judging *c, size_t i)
 	return rules_rank(&e->record, traits);
 }
 
-/* If no backend takes part, it is worse than any. */
+/* Returns the best rank among the backends that can be chosen. If there are none, the result is worse than any rank. */
 static struct rank best_rank(const struct judging *c)
 {
 	struct rank best = {.out = UINT8_MAX, .backup = true, .far = true};
@@ -129,7 +135,10 @@ static void weaken_outliers(const struct judging *c, struct rank best)
 		}
 }
 
-/* A near backend that fails is no outlier while the far ones have no clients to be compared by. So they must get some. */
+/*
+ * Returns whether a near backend, in the sense of the option `prefer`, works without failures. If none does, the far
+ * backends must get clients too: a failing backend is only ejected in comparison with others that have clients.
+ */
 static bool has_sound_near_backend(const struct judging *c, struct rank best)
 {
 	for (size_t i = 0; i < c->vip->n_backends; i++) {
@@ -181,7 +190,11 @@ static void choose(const struct judging *c)
 			 flows_leave;
 		r->cut = e->record.cut;
 		if (r->reasons & REASON_HOST_DEAD && !r->cut)
-			r->reasons ^= REASONS_HOST; /* its silence has not counted for so long */
+			/*
+			 * Show the host as down instead of dead, as long as the backend's connections are not being
+			 * ended.
+			 */
+			r->reasons ^= REASONS_HOST;
 	}
 }
 

@@ -5,18 +5,25 @@
 
 #include "agent/readiness/outlier/outlier.h"
 
-/* A node may report "stuck" for a whole pause after the queue has moved. A report that lasts this long was renewed. */
+/*
+ * A node may go on reporting an accept queue as stuck for up to OUTLIER_PAUSE_LONGEST after it has moved. If the report
+ * lasts for this longer time, the node has found the queue stuck again.
+ */
 #define STUCK_RENEWED (OUTLIER_PAUSE_LONGEST + OUTLIER_PAUSE_FIRST)
 
 /* Where the current knowledge of a port comes from. */
 enum origin {
-	FROM_NOWHERE, /* there is none; the last entry only stays to be shown */
-	FROM_OUTSIDE, /* a handshake, the table, or the end of the wait */
+	/* Nothing current is known. The port's last state is kept only for display. */
+	FROM_NOWHERE,
+	/* The state comes from a test handshake or the table, or is assumed after a long time without news. */
+	FROM_OUTSIDE,
 	FROM_REPORT,
 };
 
-/* Several nodes may offer a backend with `address`, and the table has a living one if there is any. Whether the backend itself
- * is dead, nobody knows. */
+/*
+ * Returns the health of the backend's host. A backend with the option `address` runs on a machine without vipd. It
+ * counts as up while any node that offers it is up, and never as confirmed dead, because no node can know that.
+ */
 static enum health health_of(const struct detections *d)
 {
 	if (!options_or_none(d->backend->options)->elsewhere)
@@ -26,14 +33,19 @@ static enum health health_of(const struct detections *d)
 	return health_is_down(d->health) ? HEALTH_DOWN : HEALTH_SILENT;
 }
 
-/* Its accept queue may be full. On a node that is cut off the cause is another, and reach.h tells it. */
+/*
+ * Returns whether the backend has stopped answering test handshakes, which suggests a full accept queue. That does not
+ * count while this node is cut off from the backend's node; reach.h handles that case.
+ */
 static bool handshakes_have_stopped(const struct detections *d)
 {
 	return d->handshake && d->handshake->state == PORT_FULL && !d->out_of_sight;
 }
 
-/* vipd cannot test every port, so in the end it assumes that one is open. But not while the host may be gone, and not of
- * a port that was last seen closed. */
+/*
+ * Returns whether NEWS_WAIT has passed without news of a port. vipd cannot test every port, so it then assumes that the
+ * port is open. The wait starts anew while the host may be gone, or if the port was last seen closed.
+ */
 static bool has_waited(struct port_memory *m, const struct detections *d, nsec_t now)
 {
 	bool host_answers = !health_is_silent(d->health) && !d->out_of_sight &&
@@ -46,7 +58,10 @@ static bool has_waited(struct port_memory *m, const struct detections *d, nsec_t
 	return m->open_at && now >= m->open_at;
 }
 
-/* A kernel answers handshakes also for a program that hangs, fails its check, or has come back as a replica. */
+/*
+ * Returns whether the bad state `last` stays in force although the port now seems open. An open port proves little: the
+ * kernel also answers handshakes for a program that hangs, fails its check, or has come back as a replica.
+ */
 static bool outlasts_open_port(const struct port_word *last, const struct vip_backend *b)
 {
 	if (port_state_refuses(last->state))
@@ -54,7 +69,10 @@ static bool outlasts_open_port(const struct port_word *last, const struct vip_ba
 	return last->state == PORT_UNHEALTHY || last->queue == QUEUE_HALTED;
 }
 
-/* Updates the port of a backend that is in no current report. */
+/*
+ * Updates the state of a port about which the backend's own node reports nothing now, from test handshakes and the
+ * table. Returns FROM_NOWHERE if these tell nothing current.
+ */
 static enum origin look_from_outside(struct port_memory *m, const struct detections *d, nsec_t now)
 {
 	struct port_word *w = &m->word;
@@ -97,8 +115,11 @@ static enum origin update_port(struct port_memory *m, const struct detections *d
 	return FROM_REPORT;
 }
 
-/* Times what no other node does: handshakes that have stopped, and a stuck queue in a container or on a node of 0.2.0. Returns
- * when that has lasted too long; UINT64_MAX: nothing is stuck. */
+/*
+ * Measures how long a backend has accepted no connections, where its own node does not: for unanswered test handshakes,
+ * and for an accept queue in a container or on a node of version 0.2.0. Returns the time from which the backend counts
+ * as halted, or UINT64_MAX if it is not stuck.
+ */
 static nsec_t time_stuck(struct port_memory *m, const struct detections *d, nsec_t now)
 {
 	const struct port_word *w = d->reported;
@@ -137,7 +158,10 @@ static uint32_t findings_of(const struct port_word *w, enum health health)
 	       (w->unclear ? REASON_CHECK_UNCLEAR : 0) | (w->mapped ? REASON_MAPPED : 0);
 }
 
-/* The table in news.h. `found`: the findings that the settings let count. `lost`: clients here get no answer, or would not. */
+/*
+ * Sums up what is known about a backend in one value, by the table in news.h. `found` has the REASON_ bits that the
+ * settings let count. `lost` says that clients on this node get no answer from the backend, or would get none.
+ */
 static enum backend_news news_of(
 	const struct detections *d, enum origin origin, uint32_t found, bool lost)
 {
@@ -157,8 +181,11 @@ static enum backend_news news_of(
 	return origin == FROM_OUTSIDE ? NEWS_OPEN : NEWS_NONE;
 }
 
-/* Handshakes count as silent long before an answer has passed a queue. That is enough to prefer an equal backend, but not to take
- * an address from a name. Returns when the silence has lasted too long for a queue; UINT64_MAX: there is none to time. */
+/*
+ * Updates e->may_be_slow. Test handshakes time out quickly, so a backend that has just fallen silent may only be behind
+ * a congested link. Other backends are then preferred, but the VIP's address stays in DNS. Returns when the silence
+ * will be too long for that excuse, or UINT64_MAX if the excuse does not apply.
+ */
 static nsec_t time_slowness(
 	struct port_memory *m, struct backend_record before, struct evidence *e, nsec_t now)
 {
@@ -179,7 +206,10 @@ nsec_t news_update(struct port_memory *memory, const struct detections *d,
 	const struct backend_record before = e->record;
 	enum origin origin = update_port(memory, d, now);
 	nsec_t halted_at = time_stuck(memory, d, now);
-	/* The clients of a pool do not show in the counters of IPVS. */
+	/*
+	 * A long run of unanswered test handshakes also counts as lost clients, because clients that come through
+	 * HAProxy do not show in the counters of IPVS.
+	 */
 	bool lost =
 		d->reachability == UNREACHABLE_FOR_CLIENTS || (now >= halted_at && !d->reported);
 	uint32_t found;

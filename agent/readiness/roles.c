@@ -3,7 +3,7 @@
 
 #include <sys/param.h>
 
-/* With one of these, a server's open connections end, too. */
+/* These reasons not only keep new connections from a server, but also end its open ones. */
 #define REASONS_CUT \
 	(REASON_HOST_DEAD | REASON_TIED | REASON_RIVAL | REASON_STANDBY | REASON_FORCED_OUT)
 
@@ -39,7 +39,10 @@ struct vip_options vip_options_of(const struct vip *vip)
 	return all;
 }
 
-/* A primary has no equal that could take over while it is weak, so that is only shown. */
+/*
+ * Waives the signs of mild trouble, such as a full accept queue or a briefly silent host: they are shown, but have no
+ * effect. They serve to prefer an equal backend, and a primary has none.
+ */
 static void waive_weak(struct ruling *r, const struct evidence *e)
 {
 	if (e->health == HEALTH_HELD)
@@ -48,7 +51,10 @@ static void waive_weak(struct ruling *r, const struct evidence *e)
 				(e->health == HEALTH_SILENT ? REASON_HOST_DOWN : 0));
 }
 
-/* No other backend could do better, so clients wait even for a host that is down, and can report nothing. */
+/*
+ * Waives the reasons against the primary, because no other backend could take its clients. Only the wait for its node's
+ * report (REASON_AWAITED) stays, unless the host has fallen silent and cannot send one.
+ */
 static void crown(struct ruling *r, const struct vip_backend *b, const struct evidence *e)
 {
 	ruling_waive(r, ~REASON_AWAITED);
@@ -56,7 +62,10 @@ static void crown(struct ruling *r, const struct vip_backend *b, const struct ev
 		ruling_waive(r, REASON_AWAITED);
 }
 
-/* A failed check is what a standby should have. */
+/*
+ * Sets the reasons why a server that is not the primary gets no connections. `vacant` says that the VIP has no primary.
+ * If it has one, a standby's failed check is not listed, since a standby is meant to fail the test for a primary.
+ */
 static void depose(struct ruling *r, enum role role, bool vacant, uint32_t closed)
 {
 	static const uint32_t reasons[] = {[ROLE_STANDBY] = REASON_STANDBY,
@@ -73,7 +82,10 @@ static void depose(struct ruling *r, enum role role, bool vacant, uint32_t close
 	r->reasons |= reasons[role];
 }
 
-/* A holder whose pass has only lapsed may be well behind a firewall. So its host's silence ends no connection. */
+/*
+ * Returns the reasons that end this server's open connections. A dead host is not among them if the primary's check
+ * result has merely expired, because the server may be healthy behind a firewall that blocks gossip.
+ */
 static uint32_t reasons_to_cut(const struct vip_backend *b, enum role role)
 {
 	if (role == ROLE_WAITING && b->weight_reason == WEIGHT_NO_RESULT)
@@ -92,7 +104,10 @@ void roles_follow_primary(const struct vip *vip, const struct evidence *evidence
 		struct ruling *r = &j->backends[i];
 
 		waive_weak(r, &evidence[i]);
-		/* Whatever the settings say: no connection is better than one to a replica. */
+		/*
+		 * A failed check counts even if the settings waive it: refusing a client is better than sending it to a
+		 * replica.
+		 */
 		r->reasons |=
 			(r->waived & REASON_CHECK_FAILS) | (b->failing ? REASON_CHECK_FAILS : 0);
 		r->waived &= ~REASON_CHECK_FAILS;
@@ -104,7 +119,8 @@ void roles_follow_primary(const struct vip *vip, const struct evidence *evidence
 			j->primary = b;
 	}
 	j->all_down = false;
-	j->prospect = PROSPECT_GOOD; /* a primary is the only way in all families */
+	/* IPv4 and IPv6 lead to the same primary, so neither family has a better prospect than the other. */
+	j->prospect = PROSPECT_GOOD;
 	j->silent = !j->primary && (j->silent || (named && !here));
 	for (size_t i = 0; i < vip->n_backends; i++) {
 		struct ruling *r = &j->backends[i];

@@ -12,7 +12,7 @@ enum backend_state rules_first_state(struct arrival a)
 	return a.vip_is_new && !a.long_gone ? BACKEND_DOUBTED : BACKEND_ABSENT;
 }
 
-/* ---- 1. Only news changes a state. ---- */
+/* ---- 1. A backend's state changes only when there is news about the backend. ---- */
 
 void rules_take_news(struct backend_record *b, enum backend_news news, bool has_check)
 {
@@ -24,7 +24,10 @@ void rules_take_news(struct backend_record *b, enum backend_news news, bool has_
 		b->state = BACKEND_WORKING;
 		break;
 	case NEWS_OPEN:
-		/* A program may open its port before it is ready, or come back as a standby. */
+		/*
+		 * An open port does not bring back a backend that has a health check: a program may open its port
+		 * before it is ready, or come back as a standby.
+		 */
 		if (!has_check || b->state <= BACKEND_DOUBTED)
 			b->state = BACKEND_WORKING;
 		else if (b->state != BACKEND_UNHEALTHY)
@@ -42,7 +45,7 @@ void rules_take_news(struct backend_record *b, enum backend_news news, bool has_
 	}
 }
 
-/* ---- 2. A silence counts only while clients have somewhere else to go. ---- */
+/* ---- 2. A backend's silence counts only while clients have another backend to go to. ---- */
 
 bool rules_could_serve(const struct backend_record *b)
 {
@@ -63,7 +66,7 @@ nsec_t rules_count_silence(struct backend_record *b, struct silence_facts facts,
 	if (facts.host_off)
 		absent_at = cut_at = now;
 
-	/* An unhealthy one stays so, or an open port would make it better when it returns. */
+	/* An unhealthy backend stays unhealthy. If it became absent, a mere open port would improve its state later. */
 	if (now >= absent_at && b->state != BACKEND_UNHEALTHY)
 		b->state = MAX(b->state, BACKEND_ABSENT);
 	b->cut = facts.host_dead && (b->cut || now >= cut_at);
@@ -81,11 +84,16 @@ struct rank rules_rank(const struct backend_record *b, struct traits traits)
 
 	if (b->state > BACKEND_DOUBTED || traits.drained)
 		r.out = MAX(b->state, BACKEND_DRAINED);
-	/* So work on one host after the other always leaves a backend. The port of a host that is
-	 * shutting down may close when nobody is left to report it. */
+	/*
+	 * Among drained backends the one that was drained last ranks best, so maintenance of one host after the other
+	 * always leaves a backend. A host that is shutting down ranks worst: its port may close when no vipd is left to
+	 * report that.
+	 */
 	if (traits.drained)
 		r.drain = traits.leaving ? UINT64_MAX : UINT64_MAX - traits.drained;
-	/* IPVS cannot refuse new sticky clients and keep the old ones. */
+	/*
+	 * With sticky clients, mild trouble does not lower the rank: IPVS cannot refuse new clients and keep the old.
+	 */
 	if (!traits.sticky) {
 		r.silent = b->silent;
 		r.doubted = b->state == BACKEND_DOUBTED;

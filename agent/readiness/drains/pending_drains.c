@@ -6,7 +6,10 @@
 
 #include "agent/base/array.h"
 
-/* Then a digest of what is drained, so that two operators who drain different things write different documents. */
+/*
+ * The prefix of the key under which the cluster stores an order to drain. A digest of what is drained follows, so that
+ * orders for different nodes or backends do not overwrite each other.
+ */
 #define KEY "drain/"
 
 bool pending_drains_is_key(const char *key)

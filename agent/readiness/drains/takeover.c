@@ -6,13 +6,16 @@
 #include "agent/base/array.h"
 #include "agent/base/loop.h"
 
-/* An order ends so long after this node has taken it over, so that no node is without both; but not before the drain is on
- * the disk. */
+/*
+ * After this node has turned a pending order into a drain of its own, the order stays for this long, so that every
+ * other node always knows one of the two. It stays longer if the drain is not on the disk yet.
+ */
 #define OVERLAP (5 * NSEC_PER_SEC)
 
 struct takeover {
 	struct takeover_input in;
-	struct drained_list taken; /* orders that it has not ended yet */
+	/* The orders that this node has turned into its own drains, and has not withdrawn yet. */
+	struct drained_list taken;
 	nsec_t taken_until;
 	sd_event_source *timer;
 };
@@ -32,7 +35,10 @@ static bool is_ordered(
 	return false;
 }
 
-/* Whoever has ended an order may not have known that this node had taken it over. */
+/*
+ * Undoes each drain that this node made from an order that is no longer in `orders`. The node on which an operator
+ * withdrew the order may not have known that this node had already applied it.
+ */
 static void undo_withdrawn(struct takeover *t, struct drained_list orders)
 {
 	for (size_t i = t->taken.n; i-- > 0;) {
@@ -60,7 +66,10 @@ static void take_order(struct takeover *t, const struct drained *order)
 	t->taken_until = now_ns() + OVERLAP;
 }
 
-/* An order for an earlier node at this address ends, like the drains that such a node had itself. */
+/*
+ * Applies the pending orders to drain this node, and withdraws them once the drains are saved and OVERLAP has passed.
+ * An order for an earlier node that had this address is withdrawn without effect.
+ */
 static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct takeover *t = userdata;

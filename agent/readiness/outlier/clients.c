@@ -5,18 +5,28 @@
 
 #include "agent/base/strset.h"
 
-/* A backend answers others for this long after an answer, or until so many requests of answered peers have failed. */
+/*
+ * A backend counts as answering for LATELY after its last answer, or until it has failed SEVERAL requests of peers that
+ * it used to answer.
+ */
 #define LATELY (60 * NSEC_PER_SEC)
 #define SEVERAL 2
-/* A peer is forgotten when it has not failed for this long: more than the longest pause. */
+/*
+ * A peer is forgotten when none of its requests has failed for this long. That outlasts a backend's longest ejection.
+ */
 #define MEMORY (120 * NSEC_PER_SEC)
-/* A backend has fallen silent after so many of its usual gaps between two answers. If vipd takes a proxy for a probe,
- * about so many clients fail, once. */
+/*
+ * A backend counts as silent when it has not answered for this many times its usual gap between two answers. So if vipd
+ * mistakes a proxy for a monitoring probe and excuses its failures, about this many requests fail, once.
+ */
 #define SILENT_GAPS 8
-/* How much time a probe may use up in advance, and the least time over which its rate is measured. */
+/*
+ * A leaky bucket limits how many failed requests of a monitoring probe are excused. BURST is the bucket's depth, and
+ * WINDOW_SHORTEST is the least time over which the probe's rate is measured.
+ */
 #define BURST (2 * NSEC_PER_SEC)
 #define WINDOW_SHORTEST NSEC_PER_SEC
-/* Two bits for each peer in 1,024: with 100 answered peers, 3 of 100 strangers pass for known. */
+/* Each answered peer sets this many of the 1,024 bits of a Bloom filter. With 100 peers, 3 % are false positives. */
 #define N_HASHES 2
 
 static bool is_within(nsec_t then, nsec_t time, nsec_t now)
@@ -55,7 +65,10 @@ void clients_answered(struct clients *c, const struct ip_addr *peer, nsec_t when
 	c->n_refused = c->n_strangers = 0;
 }
 
-/* The smaller, the sooner its place goes to another peer. Probes go last. */
+/*
+ * Returns a record's priority for staying in the list. The peer whose last failure is oldest is replaced first, and
+ * monitoring probes, which have a `pace`, are replaced last.
+ */
 static nsec_t worth_of(const struct client_record *k)
 {
 	return k->failed + (k->pace ? MEMORY : 0);

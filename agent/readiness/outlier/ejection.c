@@ -3,7 +3,7 @@
 
 #define REASONS_REQUESTS (REASON_UNANSWERED | REASON_RESETS)
 
-/* The failures from which this backend is clearly free. */
+/* Returns the kinds of failure, as REASON_ bits, that this backend clearly does not have. */
 static uint32_t free_from(const struct equal_backend *b)
 {
 	if (b->weak || b->failures & ~REASON_CHECK_UNCLEAR || b->conduct == CONDUCT_DOUBTFUL)
@@ -14,7 +14,10 @@ static uint32_t free_from(const struct equal_backend *b)
 
 void ejection_pick(struct equal_backend *equals, size_t n)
 {
-	/* Most backends with an unclear check work, so those that really fail leave first. */
+	/*
+	 * At most half of the backends are ejected. Those that really fail go first, because most backends with an
+	 * unclear health check work.
+	 */
 	static const uint32_t rounds[] = {
 		REASON_QUEUE_STUCK | REASONS_REQUESTS, REASON_CHECK_UNCLEAR};
 	uint32_t counting = 0;
@@ -27,7 +30,10 @@ void ejection_pick(struct equal_backend *equals, size_t n)
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(rounds); i++)
 		for (struct equal_backend *b = equals; b && b < equals + n && n_left; b++) {
-			/* A client that sends garbage is a stranger to all of them. */
+			/*
+			 * Failures with clients that the backend has never answered ("strangers") count only if another
+			 * backend has no such clients. A client that sends garbage gets no answer from any backend.
+			 */
 			uint32_t excused = b->strangers && !serves_strangers ? REASONS_REQUESTS : 0;
 
 			if (b->is_outlier || !(b->failures & rounds[i] & counting & ~excused))

@@ -12,33 +12,49 @@
 #include "agent/readiness/outlier/walker.h"
 #include "agent/readiness/ports/diag.h"
 
-/* After reading reports, and how many it reads at once. So a busy node reads a sample of at most 3,200 per second. */
+/*
+ * The observer reads up to REPORTS_MAX reports of closed sockets, and then pauses for REST. So a busy node reads a
+ * sample of at most 3,200 per second.
+ */
 #define REST (20 * NSEC_PER_MSEC)
 #define REPORTS_MAX 64
-/* Between two looks at the accept queues: all of them, and those that are not empty. */
+/* All accept queues are read every QUEUES_PAUSE, and those that are not empty every QUEUE_PAUSE. */
 #define QUEUES_PAUSE (500 * NSEC_PER_MSEC)
 #define QUEUE_PAUSE (100 * NSEC_PER_MSEC)
-/* The look at all queues comes this long after that of listeners.c, whose answers make most queries needless. */
+/*
+ * The accept queues are read this long after listeners.c has polled the same sockets, whose results save most queries.
+ */
 #define QUEUES_LAG (2 * NSEC_PER_MSEC)
-/* A look at open connections may take milliseconds. All of them get one part in so many of the time. */
+/* A search of the host's open connections may take milliseconds. Such searches may use 1/WALK_IDLE of the time. */
 #define WALK_IDLE 100
-/* Between two looks for abandoned connections, at least. They get one part in so many of the time. */
+/*
+ * Searches for connections whose clients have given up are at least ABANDONED_PAUSE apart, and may use 1/ABANDONED_IDLE
+ * of the time.
+ */
 #define ABANDONED_PAUSE NSEC_PER_SEC
 #define ABANDONED_IDLE 200
-/* Between two changes of a backend's excused peers, at least. Each one goes to all nodes. */
+/*
+ * The least time between two updates of the list of clients whose failed requests do not count against a backend. Each
+ * update is sent to all nodes.
+ */
 #define PEERS_PAUSE (10 * NSEC_PER_SEC)
-/* A stored queue counts for so long after the last look at it. Later the program may have emptied and filled it unseen. */
+/*
+ * After a restart of vipd, the saved state of an accept queue is used only if the queue was read within this time.
+ * Later the program may have emptied and filled it unseen.
+ */
 #define STORED_LASTS (3 * STATE_PACE)
 
 struct observed {
-	uint16_t port; /* as this node reaches it */
+	uint16_t port; /* The port at which this node itself reaches the backend. */
 	struct ip_addr address;
 	uint32_t task;
-	bool here; /* not in a container */
+	bool here; /* The backend has one of the host's own addresses, not that of a container. */
 	bool listens;
-	bool awaits_walk; /* the walk under way looks at this backend's open connections */
+	/* The walker thread is searching this backend's open connections for an answer. */
+	bool awaits_walk;
 	struct observation told;
-	nsec_t peers_at; /* when its peers may change again */
+	/* The earliest time for the next update of the clients' addresses in `told`. */
+	nsec_t peers_at;
 	struct outlier_record record;
 };
 
@@ -47,22 +63,29 @@ struct observer {
 	const struct listeners *listeners;
 	void (*changed)(void *userdata);
 	void *userdata;
-	int diag, reports; /* sockets; negative: none */
+	/* The netlink sockets for queries and for reports of closed sockets; negative if they could not be opened. */
+	int diag, reports;
 	struct walker *walker;
 	sd_event_source *io, *rest, *timer;
 	nsec_t timer_due;
-	bool has_news; /* an observation has changed, and changed() has not been called yet */
-	nsec_t queues_at, queue_at; /* the next looks */
-	nsec_t walked;              /* the time that past walks have used up; see WALK_IDLE */
-	nsec_t abandoned_at;        /* the next look; 0: there was none yet */
-	nsec_t abandoned_cost;      /* of the last look */
+	bool has_news; /* An observation has changed, and changed() has not been called yet. */
+	/* When to read all accept queues next, and when those that are not empty. */
+	nsec_t queues_at, queue_at;
+	/* Limits the rate of searches of open connections: each advances this time by WALK_IDLE times its cost. */
+	nsec_t walked;
+	/* When to search next for connections whose clients have given up; 0 before the first search. */
+	nsec_t abandoned_at;
+	/* The processor time of the last search for abandoned connections. */
+	nsec_t abandoned_cost;
 	size_t n_abandoned;
-	struct closed_socket *abandoned; /* at the last look; sorted by cookie */
+	/* The connections whose clients had given up at the last search, sorted by socket cookie. */
+	struct closed_socket *abandoned;
 	size_t n;
-	struct observed *list; /* sorted by cmp_observed() */
+	struct observed *list; /* The watched backends, sorted by cmp_observed(). */
 	struct state_file *file;
-	struct state_content stored; /* by the last vipd */
-	size_t n_saved;              /* queues in the file that count */
+	struct state_content stored; /* What the previous run of vipd has left in the state file. */
+	/* The number of halted accept queues in the state file that are still valid. */
+	size_t n_saved;
 	nsec_t saved_at;
 };
 
@@ -83,13 +106,13 @@ static struct observed key_of(const struct own_backend *b)
 	return (struct observed){b->local_port, b->local_address, listener_task(b->task)};
 }
 
-/* --- over a restart ------------------------------------------------------------ */
+/* --- remembering halted accept queues across a restart of vipd --- */
 
 static const struct state_format queues_format = {.head = "vipd queues 1",
 	.has_checksum = true,
 	.loss = "after a restart of vipd, a backend that hangs gets clients again for 30 s"};
 
-/* How its line begins. The caller frees it. */
+/* Returns the start of the backend's line in the state file. The caller frees it. */
 static char *stored_key(const struct observed *b)
 {
 	char address[IP_ADDR_STRLEN];
@@ -126,7 +149,10 @@ static void save_queues(struct observer *o, nsec_t now)
 	o->saved_at = now;
 }
 
-/* Each line serves once. The next look at the queue shows whether it has moved meanwhile. */
+/*
+ * Restores the backend's accept queue from the state file of the previous vipd, and returns whether that had a recent
+ * entry. The line is overwritten in memory, so that it is used only once.
+ */
 static bool recall_queue(struct observer *o, struct observed *b, nsec_t now)
 {
 	AUTO_FREE char *key = stored_key(b);
@@ -158,7 +184,10 @@ static bool needs_walk(const struct observed *b)
 	return b->here && b->record.decide_at;
 }
 
-/* Walks may use up the time of one second in advance. The end of a walk sets all deadlines anew. */
+/*
+ * Returns when the next decision about the backend is due. One that needs a search of the open connections waits until
+ * the walker thread is free, and until such searches are at most a second over their time budget.
+ */
 static nsec_t deadline_of(const struct observer *o, const struct observed *b)
 {
 	if (!needs_walk(b))
@@ -168,7 +197,7 @@ static nsec_t deadline_of(const struct observer *o, const struct observed *b)
 	return MAX(outlier_deadline(&b->record), o->walked - MIN(o->walked, NSEC_PER_SEC));
 }
 
-/* During a pause the peers stay those that have caused it. Returns whether they have changed. */
+/* Copies the addresses of the clients whose requests have failed into b->told. Returns whether they have changed. */
 static bool name_peers(struct observed *b, nsec_t now)
 {
 	struct ip_addr peers[CLIENTS_MAX] = {0};
@@ -182,7 +211,11 @@ static bool name_peers(struct observed *b, nsec_t now)
 	return true;
 }
 
-/* Returns whether there is something to tell. A queue that only fills and empties is not. */
+/*
+ * Updates b->told, which other nodes are told, from the backend's record. Returns whether the change is worth a
+ * message; an accept queue that only fills and empties is not. While the backend is reported as failing, the listed
+ * clients stay those that caused it.
+ */
 static bool observe(struct observed *b, nsec_t now)
 {
 	enum conduct conduct = outlier_get(&b->record, now);
@@ -199,7 +232,7 @@ static bool observe(struct observed *b, nsec_t now)
 	return changed;
 }
 
-/* Call it after a backend's record may have changed, and then tell(). */
+/* Updates the next deadline and the backend's observation after its record may have changed. Call tell() afterwards. */
 static void follow_record(struct observer *o, struct observed *b, nsec_t now)
 {
 	o->timer_due = MIN(o->timer_due, deadline_of(o, b));
@@ -239,7 +272,11 @@ static void decide(struct observer *o, nsec_t now)
 
 /* --- connections that end ------------------------------------------------------- */
 
-/* Without an address it counts for the node's backends at that port, or for the only container that has it. */
+/*
+ * Counts a closed socket for the backends with its address and port. If the kernel has forgotten the address, a socket
+ * of the host counts for all the host's backends at that port, and a container's socket counts only if just one
+ * container has that port.
+ */
 static void take_report(struct observer *o, const struct closed_socket *s, nsec_t now)
 {
 	const struct observed key = {.port = s->port};
@@ -269,7 +306,10 @@ static bool has_counted(const struct observer *o, const struct closed_socket *s)
 	       array_find(o->abandoned, o->n_abandoned, sizeof(*s), s, cmp_cookie);
 }
 
-/* A program in a deadlock closes nothing, so the kernel reports nothing. What the first look finds may be long over. */
+/*
+ * Counts the newly found connections whose clients have given up as failures. A program in a deadlock closes no socket,
+ * so only this search reveals it. The first search counts nothing, because what it finds may be very old.
+ */
 static void take_abandoned(struct observer *o, const struct walk *walk, nsec_t now)
 {
 	struct closed_socket *list = walk->abandoned;
@@ -282,7 +322,7 @@ static void take_abandoned(struct observer *o, const struct walk *walk, nsec_t n
 	free(o->abandoned);
 	o->abandoned = list;
 	o->n_abandoned = n;
-	/* The pause counts from the look at the queues that started this walk. */
+	/* Round down to the tick of the timer that started this search, so that the next one does not slip a tick. */
 	o->abandoned_at = now - now % QUEUES_PAUSE + MAX(ABANDONED_PAUSE, ABANDONED_IDLE * cost);
 }
 
@@ -296,7 +336,10 @@ static void take_sent(struct observer *o, const struct walk *walk, nsec_t now)
 	}
 }
 
-/* Reports wait while a walk is under way. Otherwise a connection that ends just after the walk saw it would count twice. */
+/*
+ * Reads a batch of the kernel's reports of closed sockets, but not while the walker thread searches the open ones.
+ * Otherwise a connection that ends just after the search saw it would count twice.
+ */
 static void read_reports(struct observer *o, nsec_t now)
 {
 	bool waits = walker_is_busy(o->walker);
@@ -341,7 +384,10 @@ static void on_walked(void *userdata, const struct walk *walk)
 
 /* --- accept queues ---------------------------------------------------------------- */
 
-/* A process that listens anew begins with a clean record. */
+/*
+ * Records the length of the backend's accept queue. If the listener has gone, the backend's failures are forgotten, so
+ * that the next process begins with a clean record.
+ */
 static void take_queue(struct observed *b, const struct diag_query *q, nsec_t now)
 {
 	if (b->listens && q->found != DIAG_LISTENER)
@@ -350,7 +396,7 @@ static void take_queue(struct observed *b, const struct diag_query *q, nsec_t no
 	outlier_queue(&b->record, q->queue, now);
 }
 
-/* Whether listeners.c has seen in this round that the backend's queue is still empty. */
+/* Returns whether listeners.c has just seen that the backend's accept queue is still empty, which saves a query. */
 static bool stays_idle(const struct observer *o, const struct observed *b, nsec_t now)
 {
 	const struct service_key key = {b->address, b->port, IPPROTO_TCP};
@@ -370,7 +416,7 @@ static void look_at_queues(struct observer *o, bool all, nsec_t now)
 
 		if (!b->here || !(all || b->record.queue) || stays_idle(o, b, now))
 			continue;
-		/* If processes share the port, the client's port chooses among them. */
+		/* With SO_REUSEPORT the client's port selects the listener, so vary it to sample them all. */
 		queries[n] = (struct diag_query){.protocol = IPPROTO_TCP,
 			.address = b->address,
 			.port = b->port,
@@ -402,7 +448,7 @@ static int on_time(sd_event_source *source, uint64_t usec, void *userdata)
 	return 0;
 }
 
-/* --- the list ----------------------------------------------------------------------- */
+/* --- the list of watched backends --- */
 
 void observer_watch(struct observer *o, const struct own_backend *list, size_t n_list)
 {
@@ -428,7 +474,8 @@ void observer_watch(struct observer *o, const struct own_backend *list, size_t n
 	free(o->list);
 	o->list = fresh;
 	o->n = n;
-	if (recalled) { /* the first report must have it */
+	/* Check the restored queues at once, so that this node's first report already shows a backend that hangs. */
+	if (recalled) {
 		look_at_queues(o, false, now);
 		for (size_t i = 0; i < n; i++)
 			(void)observe(&fresh[i], now);

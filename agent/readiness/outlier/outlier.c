@@ -3,29 +3,46 @@
 
 #include <sys/param.h>
 
-/* A request that has waited longer may be a long poll that its client gave up. It counts half. */
+/*
+ * An unanswered request that has waited longer than SLOW may be a long poll that its client gave up. It scores half as
+ * many points against the backend as a quick failure.
+ */
 #define SLOW NSEC_PER_SEC
 #define POINTS_QUICK 2
 #define POINTS_SLOW 1
-/* From the first failure to the decision, at least. If other backends fail alike, their doubts arrive meanwhile. */
+/*
+ * The least time from a backend's first failed request to the decision that it fails. If other backends fail alike,
+ * their nodes' reports arrive meanwhile.
+ */
 #define SETTLE (100 * NSEC_PER_MSEC)
-/* Between two looks at the open connections of a backend that answers on them: a look walks all sockets. */
+/*
+ * After an open connection has shown that a backend answers, the next such search waits this long, because it walks all
+ * sockets of the host.
+ */
 #define ACQUITTAL (2 * NSEC_PER_SEC)
-/* A failure after fewer answers than this causes doubt. That ends after so many answers in a row and the shorter time,
- * or after the longer time. */
+/*
+ * A backend becomes doubtful if a request fails after fewer than DOUBT_BELOW answers in a row. The doubt ends after
+ * DOUBT_ANSWERS answers in a row once DOUBT_SHORTEST has passed, and in any case after DOUBT_LONGEST.
+ */
 #define DOUBT_BELOW 8
 #define DOUBT_ANSWERS 20
 #define DOUBT_SHORTEST (5 * NSEC_PER_SEC)
 #define DOUBT_LONGEST (60 * NSEC_PER_SEC)
-/* How long an accept queue stands still until that causes doubt, and until the backend fails. */
+/* A backend becomes doubtful when its accept queue has not shrunk for QUEUE_DOUBT, and fails after QUEUE_STUCK. */
 #define QUEUE_DOUBT (200 * NSEC_PER_MSEC)
 #define QUEUE_STUCK NSEC_PER_SEC
-/* A longer time between two looks at it does not count: vipd or the whole host stood still. */
+/*
+ * A longer gap between two readings of an accept queue means that vipd or the whole host was suspended. It does not
+ * count as time in which the queue was stuck.
+ */
 #define QUEUE_GAP (2 * NSEC_PER_SEC)
-/* After this time all nodes know that a backend is out, and the requests that they had sent have arrived. */
+/* This long after a backend is reported as failing, all nodes know it, and the requests that they had sent are in. */
 #define OUT_EVERYWHERE (1500 * NSEC_PER_MSEC)
 
-/* The pauses begin anew for a backend that has worked for as long as the longest one. */
+/*
+ * Marks the backend as failing for a time, the pause. Each pause is twice as long as the last, up to a limit. The
+ * backoff starts over once the backend has worked for OUTLIER_PAUSE_LONGEST.
+ */
 static void fail(struct outlier_record *r, enum conduct failure, nsec_t now)
 {
 	bool again = r->pause && now < r->pause_end + OUTLIER_PAUSE_LONGEST;
@@ -50,7 +67,7 @@ static void take_answer(struct outlier_record *r, nsec_t ago, nsec_t now)
 {
 	r->has_answered = true;
 	if ((r->points || r->failure) && ago > now - r->failing_since)
-		return; /* from before the failures */
+		return; /* The answer is older than the failures, so it shows no recovery. */
 	if (r->failure)
 		begin_trial(r, now);
 	r->points = 0;
@@ -70,7 +87,7 @@ static void take_failure(struct outlier_record *r, const struct socket_close *e,
 
 	r->on_trial &= now < r->pause_end + OUTLIER_TRIAL;
 	if (r->on_trial && !r->failure && e->ago > now - r->pause_end)
-		return; /* the request came before the trial */
+		return; /* The request is from before the backend got another chance. */
 	blame = clients_failed(&r->clients, &e->peer, now >= window + e->ago ? window : 0, now);
 	if (r->failure || blame == BLAME_NONE)
 		return;
@@ -129,7 +146,8 @@ void outlier_tick(struct outlier_record *r, nsec_t now,
 	if (r->failure && now >= r->pause_end) {
 		begin_trial(r, now);
 		if (stands_still(r, QUEUE_STUCK, now))
-			fail(r, CONDUCT_STUCK, now); /* no client has to find that out */
+			/* The accept queue is still stuck, so begin the next pause before any client is sent there. */
+			fail(r, CONDUCT_STUCK, now);
 	}
 	if (!outlier_asks_since(r, now))
 		return;

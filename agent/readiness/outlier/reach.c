@@ -4,18 +4,23 @@
 #include "agent/base/array.h"
 #include "agent/readiness/readiness.h"
 
-/* Each gets a handshake every 2 s then. */
+/* The most backends that get test handshakes. With this many, each gets one every 2 s. */
 #define WATCHED_MAX 100
-/* Foreseen backends fill the list only so far, because they slow the handshakes of all. */
+/*
+ * Backends that are tested only as a precaution may fill the list up to this length, since each slows the tests of all.
+ */
 #define FORESEEN_MAX 50
-/* Bytes of an error before the packet that it quotes. */
+/* The bytes of IP and ICMP headers that an ICMP error has before the packet that it quotes. */
 #define ICMP_HEADERS (20 + 8)
 #define ICMP6_HEADERS (40 + 8)
-/* Bytes of a whole error, at most. */
+/* The greatest size of a whole ICMP error, in bytes. */
 #define ICMP_LONGEST 576
 #define ICMP6_LONGEST 1280
 
-/* What gets handshakes: the suspects, then other backends of their VIPs, and from `n_doubted` on the foreseen ones (reach.h). */
+/*
+ * The backends that get test handshakes. The first `n_suspects` have left clients without an answer. The other backends
+ * of their VIPs follow, up to index `n_doubted`. The rest are tested only as a precaution.
+ */
 struct watched {
 	size_t n, n_doubted, n_suspects;
 	struct listener list[WATCHED_MAX];
@@ -75,20 +80,21 @@ static bool has_answered(const struct reach *r, const struct listener *l)
 	return found && found->state == LISTENING_YES;
 }
 
-/* A suspect stays one until it answers a handshake. */
+/* Returns whether the backend was suspected of being unreachable, and has not answered a test handshake since. */
 static bool is_still_suspect(const struct reach *r, const struct listener *l)
 {
 	return !has_answered(r, l) && is_among(r->watched.list, r->watched.n_suspects, l);
 }
 
-/* What a destination has counted since the reading before. */
+/* Returns how much the counters of an IPVS destination have grown since the reading `before`. */
 static struct traffic growth_of(
 	const struct service_traffic *before, const struct destination_traffic *d)
 {
 	const struct destination_traffic *then = service_traffic_find(before, &d->address, d->port);
 	const struct traffic *now = &d->total;
 
-	if (!then || then->total.packets_in > now->packets_in) /* it is new */
+	/* The destination is new, or was added again with fresh counters. */
+	if (!then || then->total.packets_in > now->packets_in)
 		return *now;
 	return (struct traffic){now->connections - then->total.connections,
 		now->packets_in - then->total.packets_in,
@@ -96,9 +102,12 @@ static struct traffic growth_of(
 		now->bytes_out - then->total.bytes_out};
 }
 
-/* IPVS counts a reset and an error of ICMP as packets from the backend. If they come at once, each client of TCP sends only
- * its SYN. After a failed ARP the errors come late, and each quotes a packet behind its own headers. Of a large datagram it
- * quotes a part, and routers send only a few per second. */
+/*
+ * IPVS counts resets and ICMP errors as packets from the backend, so they have to be recognized by number and size. If
+ * they come at once, each TCP client sends only its SYN. After a failed ARP the errors come late, and each is as long
+ * as the packet that it quotes plus its own headers. For a large datagram an error has the greatest size, and routers
+ * send only a few errors per second.
+ */
 bool reach_gives_no_answer(
 	const struct service_traffic *before, const struct destination_traffic *d, uint8_t protocol)
 {
@@ -111,7 +120,10 @@ bool reach_gives_no_answer(
 		return t.packets_in &&
 		       (only_errors || 2 * t.packets_out < t.packets_in ||
 			       t.bytes_out == t.packets_out * (six ? ICMP6_LONGEST : ICMP_LONGEST));
-	/* A handshake that hangs keeps new connections away, but repeats its SYN. */
+	/*
+	 * Without new connections, judge only a destination that has active ones and still gets packets. A handshake
+	 * that hangs makes the scheduler avoid the destination, but repeats its SYN.
+	 */
 	if (!t.connections && !(d->n_active && t.packets_in))
 		return false;
 	return !t.packets_out || t.packets_in <= t.connections || only_errors;
@@ -122,7 +134,7 @@ static struct listener listener_of(const struct destination_traffic *d)
 	return (struct listener){.protocol = IPPROTO_TCP, .address = d->address, .port = d->port};
 }
 
-/* Two readings in a row, and what they are compared with. */
+/* Two successive readings of the IPVS counters, with the services that vipd owns and the states of their backends. */
 struct count {
 	const struct traffic_table *before, *now;
 	const struct kernel_state *ours;
@@ -162,7 +174,7 @@ static void foresee(struct watched *w, const struct count *c)
 	}
 }
 
-/* True if the service has one. */
+/* Adds to `w` the service's destinations that seem unreachable. Returns whether there are any. */
 static bool add_suspects(const struct reach *r, struct watched *w, const struct count *c,
 	const struct service_traffic *s)
 {
@@ -205,7 +217,7 @@ static struct watched choose(const struct reach *r, const struct count *c)
 
 static void set_watched(struct reach *r, const struct watched *w)
 {
-	/* A new suspect needs a new result: its answer may be old. */
+	/* Test a backend again if it has just become a suspect, because its last successful handshake may be old. */
 	for (size_t i = r->watched.n_suspects; i < r->watched.n; i++) {
 		const struct listener *l = &r->watched.list[i];
 
@@ -223,7 +235,10 @@ void reach_counted(struct reach *r, const struct traffic_table *before,
 {
 	struct watched w;
 
-	/* A node that has rejoined must not trust a backend again before it has answered. */
+	/*
+	 * When gossip tells again which hosts are up, the other backends of a suspect's VIP become suspects too. So
+	 * each is tested until it has answered, instead of being trusted at once.
+	 */
 	if (readiness_knows_hosts(readiness))
 		r->watched.n_suspects = r->watched.n_doubted;
 	w = choose(r, &(struct count){before, now, ours, readiness});

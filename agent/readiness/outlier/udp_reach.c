@@ -6,22 +6,27 @@
 #include "agent/readiness/ports/probe.h"
 #include "agent/readiness/readiness.h"
 
-/* With so many, each gets a handshake only every 2 s. */
+/* The most hosts that get test handshakes. With this many, each gets one only every 2 s. */
 #define HOSTS_MAX 100
-/* A node that has rejoined goes on for so long. By then the overlay has judged the hosts that died meanwhile. */
+/*
+ * A node that has rejoined the cluster goes on testing hosts for this long. By then gossip has found the hosts that
+ * died while the node was cut off.
+ */
 #define AFTER_REJOIN (10 * NSEC_PER_SEC)
 
 struct remote {
 	struct service_key to;
 	struct ip_addr host;
-	bool missed; /* a client of its VIP has got no answer from a silent host */
+	/* A client of this backend's VIP has got no answer from a host that also ignores test handshakes. */
+	bool missed;
 };
 
 struct watched {
 	size_t n_hosts;
-	struct listener hosts[HOSTS_MAX]; /* each with the port number of one of its backends */
+	/* The hosts to test by TCP, each at the port number of one of its backends. */
+	struct listener hosts[HOSTS_MAX];
 	size_t n;
-	struct remote *backends; /* sorted */
+	struct remote *backends; /* The UDP backends on those hosts, sorted by `to`. */
 };
 
 struct udp_reach {
@@ -44,7 +49,7 @@ static const struct listener *find_host(
 	return NULL;
 }
 
-/* False: the host answers, or has no result yet. */
+/* Returns whether test handshakes to the host go unanswered. It returns false while there is no result yet. */
 static bool is_silent(const struct udp_reach *u, const struct ip_addr *host)
 {
 	size_t n;
@@ -53,8 +58,11 @@ static bool is_silent(const struct udp_reach *u, const struct ip_addr *host)
 	return l && l->silent;
 }
 
-/* All of the VIP's other hosts or none: a backend that is not tested would look better than the others. Only nodes of the
- * overlay are sure to answer TCP. */
+/*
+ * Adds all remote hosts of the VIP's backends to those that are tested, or adds none and returns false: an untested
+ * backend would look better than the others. Only hosts that run vipd can be tested, as only they are sure to answer
+ * TCP.
+ */
 static bool add_hosts(const struct udp_reach *u, struct watched *w, const struct vip *vip)
 {
 	size_t n = w->n_hosts;
@@ -70,7 +78,9 @@ static bool add_hosts(const struct udp_reach *u, struct watched *w, const struct
 			continue;
 		if (n == HOSTS_MAX || !liveness_find(u->liveness, &b->agent))
 			return false;
-		/* With another port it would lose its results. */
+		/*
+		 * A host that is already being tested keeps its port, because results are stored by address and port.
+		 */
 		w->hosts[n++] = (struct listener){.protocol = IPPROTO_TCP,
 			.address = b->agent,
 			.port = old ? old->port : b->port};
@@ -87,7 +97,10 @@ static bool was_missed(const struct udp_reach *u, const struct remote *b)
 	return old && old->missed;
 }
 
-/* It stays missed when it has left the kernel, which is how its flows are moved. */
+/*
+ * Returns whether the backend's host is silent, and clients have gone without an answer, now or earlier. The earlier
+ * result is needed because vipd removes such a backend from IPVS to move its flows, and then has no counters for it.
+ */
 static bool is_missed(const struct udp_reach *u, const struct service_traffic *before,
 	const struct service_traffic *now, const struct remote *b)
 {
@@ -126,7 +139,10 @@ static int cmp_remote(const void *pa, const void *pb)
 	return service_key_cmp(&a->to, &b->to) ?: COMPARE(b->missed, a->missed);
 }
 
-/* Of a backend that several VIPs have, one that is missed stays. */
+/*
+ * Sorts the backends, and keeps one entry for a backend that several VIPs share: one with `missed` set, if there is
+ * any.
+ */
 static void sort_backends(struct watched *w)
 {
 	size_t n;

@@ -12,7 +12,7 @@ struct walker {
 	void *userdata;
 	pthread_t thread;
 	bool has_thread, is_busy;
-	struct walk last; /* in `todo`, this item ends the thread */
+	struct walk last; /* A sentinel: the thread ends when it finds this item in `todo`. */
 	struct queue *todo, *finished;
 	sd_event_source *io;
 };
@@ -78,7 +78,8 @@ struct walker *walker_new(
 
 	*w = (struct walker){
 		done, userdata, .todo = queue_new(SIZE_MAX), .finished = queue_new(SIZE_MAX)};
-	if (!w->todo || !w->finished) { /* only while vipd starts; see loop.h */
+	/* This runs only while vipd starts, where a lack of file descriptors is fatal; see loop.h. */
+	if (!w->todo || !w->finished) {
 		log_error("no file descriptor is left; giving up; the kernel keeps forwarding");
 		abort();
 	}

@@ -10,35 +10,42 @@
 
 #include "agent/base/array.h"
 
-/* The pause between two scans of all processes grows with the time since the port was last seen, within these bounds. It is also
- * so many times as long as a scan. */
+/*
+ * The pause between two scans of /proc for a missing port grows with the time since the port was last seen, from
+ * SCAN_SHORTEST to SCAN_LONGEST. Within that limit it is at least SCAN_IDLE times as long as a scan takes.
+ */
 #define SCAN_SHORTEST (200 * NSEC_PER_MSEC)
 #define SCAN_LONGEST (30 * NSEC_PER_SEC)
 #define SCAN_IDLE 200
-/* Bytes. The kernel fills one page in one pass, and can skip a socket between two passes. */
+/*
+ * How many bytes of /proc/PID/net/udp are read. The kernel fills one page at a time, and can skip a socket between two.
+ */
 #define ONE_PASS 4096
 #define LINE_SIZE 256
-/* A container may be a router. */
+/* The most lines that are read of a container's routing table, which is huge if the container is a router. */
 #define ROUTE_LINES_MAX 2000
 
 struct container_view {
 	int pid;
 	ino_t id;
 	size_t n_addresses;
-	struct ip_addr *addresses; /* sorted */
+	struct ip_addr *addresses; /* The container's own addresses, sorted. */
 	nsec_t read_at;
-	bool is_whole; /* it has no other ports */
+	bool is_whole; /* `ports` is the complete list of the container's open UDP ports. */
 	size_t n_ports;
 	uint16_t *ports;
 };
 
-/* Caller frees. */
+/* The caller frees the result. */
 static char *path_of(int pid, const char *name)
 {
 	return xasprintf("/proc/%d/net/%s", pid, name);
 }
 
-/* Each namespace has its own files. Unlike ns/net, they take no right to trace the process. 0: it has ended. */
+/*
+ * Returns an id of the process's network namespace, or 0 if the process has ended. The id is the inode of net/udp,
+ * which each namespace has for itself. Unlike ns/net, that file needs no right to trace the process.
+ */
 static ino_t namespace_of(int pid)
 {
 	AUTO_FREE char *path = path_of(pid, "udp");
@@ -47,7 +54,10 @@ static ino_t namespace_of(int pid)
 	return stat(path, &st) == 0 ? st.st_ino : 0;
 }
 
-/* In fib_trie, "|-- 172.17.0.2" is followed by "/32 host LOCAL". A line of if_inet6 begins with 32 digits. */
+/*
+ * Adds the container's own addresses from the file `name` in /proc/PID/net. In fib_trie, a line like "|-- 172.17.0.2"
+ * is followed by "/32 host LOCAL". In if_inet6, a line begins with the address as 32 hex digits.
+ */
 static void read_addresses(struct container_view *v, const char *name)
 {
 	AUTO_FREE char *path = path_of(v->pid, name);
@@ -113,7 +123,7 @@ static void scan(struct contained *c, nsec_t now)
 	c->scan_took = now_ns() - begun;
 }
 
-/* NULL unless exactly one has the address. */
+/* Returns the container that has the address, or NULL if none or several have it. */
 static struct container_view *find(const struct contained *c, const struct ip_addr *address)
 {
 	struct container_view *found = NULL;
@@ -127,7 +137,10 @@ static struct container_view *find(const struct contained *c, const struct ip_ad
 	return n == 1 ? found : NULL;
 }
 
-/* A line begins like "  53: 00000000:0035". False if there may be more. A kernel without IPv6 has no udp6. */
+/*
+ * Adds the local ports from /proc/PID/net/udp or udp6, whose lines begin like "53: 00000000:0035". Returns false if the
+ * list may be incomplete. A missing file is no error, because a kernel without IPv6 has no udp6.
+ */
 static bool read_ports(struct container_view *v, const char *name)
 {
 	AUTO_FREE char *path = path_of(v->pid, name);
@@ -190,7 +203,8 @@ bool contained_has_closed(
 	}
 	if (!v)
 		p->closed = has_ended(c, p->open_in, &at->address);
-	if (p->closed) /* only a scan finds the next container */
+	/* The container has ended. Keep the pause between scans short, because only a scan finds its successor. */
+	if (p->closed)
 		p->since = now;
 	return p->closed;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* An entry has a tuple for each direction. The source of the answers is the connection's real destination. */
+/* A conntrack entry has a tuple for each direction. The source of the replies is the connection's real destination. */
 #include "agent/readiness/ports/nat.h"
 
 #include <libmnl/libmnl.h>
@@ -10,7 +10,7 @@
 #include "agent/base/util.h"
 #include "ipvs/connections.h"
 
-/* An entry takes some 300 bytes. */
+/* The size of the buffer for netlink messages. A conntrack entry takes some 300 bytes. */
 #define MESSAGE_SIZE 4096
 
 static void put_request(void *buffer, const struct sockaddr *from, const struct service_key *to)
@@ -64,12 +64,13 @@ struct service_key nat_find_target(int kernel, int fd, const struct service_key 
 
 	if (kernel < 0 || getsockname(fd, (struct sockaddr *)&from, &n_from) < 0)
 		return (struct service_key){0};
-	while (recv(kernel, message, 0, 0) >= 0) /* what is left of an earlier answer */
+	while (recv(kernel, message, 0, 0) >= 0) /* Discard what is left of earlier answers. */
 		;
 	put_request(message, (struct sockaddr *)&from, to);
 	if (send(kernel, message, message->nlmsg_len, 0) < 0)
 		return (struct service_key){0};
-	n = recv(kernel, message, sizeof(message), 0); /* it was written before send() returned */
+	/* There is no need to wait: the kernel has queued its answer before send() returned. */
+	n = recv(kernel, message, sizeof(message), 0);
 	if (!mnl_nlmsg_ok(message, (int)n) || message->nlmsg_type == NLMSG_ERROR)
 		return (struct service_key){0};
 	return read_answer(message, to);

@@ -3,7 +3,9 @@
 
 #include "agent/base/state_file.h"
 
-/* A backend that comes so long after the start is a new one. */
+/*
+ * The ports that the previous vipd has saved are used for this long after the start. A backend that comes later is new.
+ */
 #define RECALL_TIME (60 * NSEC_PER_SEC)
 
 struct udp_memory {
@@ -17,7 +19,9 @@ static const struct state_format format = {.head = "vipd udp-ports 1",
 	.has_checksum = true,
 	.loss = "after a restart of vipd, a container's closed UDP port gets clients again"};
 
-/* How its line begins; the number of the container follows. Caller frees. */
+/*
+ * Returns the start of the port's line in the state file, before the id of its network namespace. The caller frees it.
+ */
 static char *key_of(const struct service_key *at)
 {
 	char text[SERVICE_KEY_STRLEN];
