@@ -16,37 +16,54 @@
 #include "ipvs/gateway.h"
 
 #define KEY "primary/"
-/* Shorter than the pause between two attempts of a check, so that none is missed. */
+/*
+ * The period of the keeper's timer. It is shorter than the pause between two runs of a health check, so the keeper sees
+ * every result.
+ */
 #define INTERVAL (250 * NSEC_PER_MSEC)
-/* While this node offers no primary, all that can be due may take this long. */
+/* The period of the keeper's timer while this node offers no server with the option `primary`, so nothing is urgent. */
 #define IDLE_INTERVAL NSEC_PER_SEC
-/* Three failed checks take less, unless they run out of time. */
+/*
+ * The primary's health check is reported as slow if it stays between passing and failing for this long. The three
+ * failures that decide it come sooner, unless they are timeouts.
+ */
 #define SLOW_AFTER (8 * NSEC_PER_SEC)
-/* A record ends when nobody has offered its name for so long. */
+/* The record of who is a name's primary is deleted when no node has offered that name for this long. */
 #define RECORD_LIFE (86400 * NSEC_PER_SEC)
-/* Many nodes may have the same news. Each waits up to this for each member, so that mostly one writes it. */
+/*
+ * Many nodes may want to write the same change of a record. Each waits a random time of up to this value times the
+ * number of nodes, so that usually only one writes.
+ */
 #define SPREAD_PER_NODE (50 * NSEC_PER_MSEC)
-/* No socket has this bit: the kernel counts them from 1. */
+/*
+ * This bit marks an id that a server has reported itself. The kernel's ids of sockets count from 1 and never reach it.
+ */
 #define TOLD_BY_SERVER (UINT64_C(1) << 63)
 
 struct name {
-	uint64_t id; /* a checksum of `text` */
-	char *text;  /* "tcp db.vip.internal:5432"; NULL: it was never in the table */
+	uint64_t id; /* A checksum of `text`. */
+	/* The name, such as "tcp db.vip.internal:5432"; NULL if it has never been in the table of VIPs. */
+	char *text;
 	struct primary_record record;
-	const struct vip *vips[2]; /* in the table; NULL: it has no more */
+	/* The name's VIPs in the table, one for each address family. Unused elements are NULL. */
+	const struct vip *vips[2];
 	nsec_t offered_at;
-	nsec_t shaky_since; /* of the holder; 0: it is not */
-	nsec_t write_at;    /* 0: the document has all that the record has */
-	uint32_t logged;    /* the last term that the log has told */
-	bool is_author;     /* this node has changed the record itself */
-	bool was_served;    /* by a holder that this vipd has heard */
+	/* Since when the primary still counts as passing although its last check failed or is slow; otherwise 0. */
+	nsec_t shaky_since;
+	/* When to send the record to the other nodes; 0 if their shared copy lacks nothing. */
+	nsec_t write_at;
+	/* The last term that was logged. Each new primary begins a new, numbered term. */
+	uint32_t logged;
+	/* This node has changed the record itself, so it sends the record without delay. */
+	bool is_author;
+	bool was_served; /* This vipd has seen the name's primary pass its health check. */
 };
 
-/* A server that this node checks. */
+/* A server with the option `primary` whose health check runs on this node. */
 struct own {
 	uint64_t name;
 	struct service_key server;
-	uint64_t serial; /* of the last attempt that the watch has taken */
+	uint64_t serial; /* The number of the last run of the check that was added to `watch`. */
 	struct primary_watch watch;
 	bool is_full;
 };
@@ -60,14 +77,17 @@ struct keeper {
 	struct services *services;
 	const struct vip_table *table;
 	size_t n_keys, n_names, n_own;
-	struct service_key *keys; /* of the table's VIPs that have a primary; sorted */
-	struct name *names;       /* sorted by id */
+	struct service_key *keys; /* The keys of all VIPs with the option `primary`, sorted. */
+	struct name *names;       /* The names, sorted by id. */
 	struct own *own;
 	nsec_t started;
-	struct gateway *gateway; /* while has_called() asks it */
-	nsec_t connected;        /* when its network was first seen to work; 0: not yet */
+	/* Tests after a start whether the gateway answers; NULL when that is not needed. */
+	struct gateway *gateway;
+	/* When this node's network was first seen to work; 0 until then. */
+	nsec_t connected;
 	bool heard;
-	bool changed; /* the judge has to be told */
+	/* The servers' roles may have changed, and checker_roles_changed() has not been called yet. */
+	bool changed;
 	sd_event_source *timer;
 };
 
@@ -119,7 +139,7 @@ static void name_done(struct name *n)
 	free(n->text);
 }
 
-/* ---- what the rules see ---- */
+/* ---- the input of the rules that choose the primary ---- */
 
 static struct service_key server_of(const struct vip_backend *b)
 {
@@ -171,7 +191,10 @@ static struct primary_report report_new(const struct keeper *k, const struct nam
 				   GOSSIP_SELF_WELL}};
 }
 
-/* A server passes, or listens, if it does in one address family. */
+/*
+ * Adds the servers of one VIP to the report. If the name's other address family has already added a server, the better
+ * entry stays: one that passes its check, or else one that listens.
+ */
 static void report_add(const struct keeper *k, struct primary_report *r, const struct vip *vip,
 	const struct evidence *evidence)
 {
@@ -221,7 +244,10 @@ static const struct primary_server *find_server(
 	return array_find(v->servers, v->n, sizeof(*v->servers), id, array_cmp_service);
 }
 
-/* For the judge. Both families follow one record, and each looks only at its own ports. */
+/*
+ * Sets the role, such as primary or standby, in the evidence of each of the VIP's servers. A name's IPv4 and IPv6 VIPs
+ * share the record of who is the primary, but each goes by the state of its own ports.
+ */
 static void assign_roles(void *userdata, const struct vip *vip, struct evidence *evidence)
 {
 	const struct keeper *k = userdata;
@@ -239,7 +265,7 @@ static void assign_roles(void *userdata, const struct vip *vip, struct evidence 
 		}
 }
 
-/* ---- the documents ---- */
+/* ---- sharing the records with other nodes ---- */
 
 static int write_document(struct keeper *k, struct name *n, const char *text)
 {
@@ -281,7 +307,8 @@ static void take_document(void *userdata, const struct document *d)
 		return;
 	n = get_name(k, strtoull(d->head.key + strlen(KEY), NULL, 16));
 	told = primary_record_parse(d->bytes, d->n);
-	if (!d->n && !n->vips[0]) /* it has ended */
+	/* An empty document deletes the record, unless this node still has a VIP of that name. */
+	if (!d->n && !n->vips[0])
 		primary_record_done(&n->record);
 	k->changed |= primary_record_merge(&n->record, &told);
 	if (primary_record_merge(&told, &n->record))
@@ -343,8 +370,11 @@ static void forget_own(struct keeper *k, const struct name *n)
 			ARRAY_REMOVE(k->own, k->n_own, i);
 }
 
-/* What tells of a restart: best the server's own word, else its socket. If that is in a container or on another machine, only
- * a closed port does. */
+/*
+ * Returns an id that changes when the checked server restarts; `known` is an earlier one. The best id is one that the
+ * server reports itself, and the next best is that of its listening socket. A socket in a container or on another
+ * machine cannot be seen; then the result is 1 while the port is open, and 0 while it is closed.
+ */
 static uint64_t socket_of(const struct check_attempt *a, uint64_t known, bool built_in, bool closed)
 {
 	bool listens = a->answer != ANSWER_BROKEN || !closed;
@@ -377,7 +407,10 @@ static void take_attempt(const struct keeper *k, struct own *own, const struct p
 	primary_watch_take(&own->watch, r->record, &r->view, s, &attempt);
 }
 
-/* What an earlier release has stored about this node's server. Its reign is for primary_follow_old(). */
+/*
+ * After an upgrade, copies into the record what the earlier release has stored about this node's server: that it was
+ * replaced as the primary and is barred, or that it has since been a standby. Returns whether the record has changed.
+ */
 static bool take_over_words(struct name *n, const struct service_key *id, const struct offered *o)
 {
 	bool lost = primary_record_standing(&n->record, id) == STANDING_LOST;
@@ -388,7 +421,11 @@ static bool take_over_words(struct name *n, const struct service_key *id, const 
 	return true;
 }
 
-/* Of the nodes that offer a server at another address, the one whose offer is in the table speaks for it. */
+/*
+ * Applies the last health check of this node's service number `i` to the name's record, and tells the other nodes the
+ * server's state. Several nodes may offer the same server on another machine. Only the one whose offer is in the table
+ * runs primary_step() for it.
+ */
 static void step_own(struct keeper *k, struct name *n, size_t i)
 {
 	const struct offered *o = &services_own(k->services)->list[i];
@@ -414,7 +451,10 @@ static void step_own(struct keeper *k, struct name *n, size_t i)
 		(void)write_record(k, n);
 	}
 	standing = primary_standing(&n->record, &r.view, &id);
-	/* Until it is known to follow, or to be behind. */
+	/*
+	 * A standby that may follow the wrong server ("astray") keeps that mark while its check shows no replication or
+	 * no clear result, unless it is already known to have missed writes.
+	 */
 	in_doubt = o->words.astray && !own->watch.behind &&
 		   (own->watch.last.answer == ANSWER_DETACHED ||
 			   own->watch.last.answer == ANSWER_UNSURE);
@@ -431,7 +471,7 @@ static void step_own(struct keeper *k, struct name *n, size_t i)
 		services_set_primary(k->services, i, &words, own->watch.standby_socket);
 }
 
-/* ---- time ---- */
+/* ---- periodic work ---- */
 
 static void log_holder(struct name *n)
 {
@@ -465,8 +505,11 @@ static void step_name(struct keeper *k, struct name *n)
 	log_holder(n);
 }
 
-/* Whether a host that had said goodbye would have answered by now, if it was back. A switch may forward nothing for long after a
- * boot, so the time counts from an answer of another node or of the gateway. */
+/*
+ * Returns whether the nodes that had announced their shutdown have had time to answer, in case they are back. A switch
+ * may forward nothing for long after this host boots, so the time counts from the first answer of another node or of
+ * the gateway.
+ */
 static bool has_called(struct keeper *k, size_t n_up)
 {
 	if (!k->n_names || cluster_off(k->cluster) || !cluster_count_departed(k->cluster, true))
@@ -509,7 +552,7 @@ static void tell_judge(struct keeper *k)
 	k->changed = false;
 }
 
-/* Returns whether this node offers a primary. */
+/* Runs step_own() for this node's services with the option `primary`. Returns whether there are any. */
 static bool step_offers(struct keeper *k)
 {
 	bool offers = false;
@@ -583,7 +626,8 @@ void keeper_set_table(
 		n->text = text;
 		n->vips[n->vips[0] != NULL] = vip;
 	}
-	step_names(k); /* before the kernel gets the table: an upgrade must not close the name */
+	/* Update the records before the kernel gets the table, or a name would refuse clients after an upgrade. */
+	step_names(k);
 	tell_judge(k);
 	timer_at(k->timer, 0);
 }
@@ -593,7 +637,7 @@ bool keeper_awaits_members(const struct keeper *k)
 	return !k->heard && k->n_names && k->table && !(k->table->incomplete & TABLE_SERVICES);
 }
 
-/* ---- for people ---- */
+/* ---- reports and orders for operators ---- */
 
 bool keeper_report(const struct keeper *k, const struct vip *vip, struct primary_report *ret)
 {
@@ -614,7 +658,7 @@ const struct vip *keeper_next(const struct keeper *k, size_t *at)
 	return NULL;
 }
 
-/* The operator knows more than this node could hear. */
+/* An operator's order also ends this node's wait for the records of other nodes (`heard`), since it overrules them. */
 int keeper_give(
 	struct keeper *k, const struct vip *vip, const struct service_key *server, const char *by)
 {
@@ -627,7 +671,7 @@ int keeper_give(
 	return write_record(k, n);
 }
 
-/* ---- life ---- */
+/* ---- creation and destruction ---- */
 
 struct keeper *keeper_new(sd_event *loop, const struct config *config, const struct node *node,
 	struct cluster *cluster, struct facts *facts, struct checker *checker,

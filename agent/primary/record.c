@@ -29,7 +29,11 @@ const struct primary_entry *primary_record_find(
 	return array_find(r->entries, r->n, sizeof(*r->entries), server, array_cmp_service);
 }
 
-/* A server takes the term after the one that it knows. So a statement is as new as its term only if it came later. */
+/*
+ * The later of two events counts: the server became the primary (in term `held`), or its node stated whether it is
+ * barred (in term `stated`). If the terms are equal, the statement is the later one, because a new primary begins a new
+ * term.
+ */
 enum primary_standing primary_record_standing(
 	const struct primary_record *r, const struct service_key *server)
 {
@@ -99,7 +103,10 @@ bool primary_record_merge(struct primary_record *to, const struct primary_record
 	return news;
 }
 
-/* It comes from people or other nodes, is one word of a line, and is shown. */
+/*
+ * Stores the operator's name; "-" means none. Spaces and unprintable characters become '?', because the name is
+ * untrusted, must be one word in the record's text, and is shown to users.
+ */
 static void set_by(struct primary_entry *e, const char *by)
 {
 	snprintf(e->by, sizeof(e->by), "%s", strcmp(by, "-") == 0 ? "" : by);
@@ -126,7 +133,7 @@ void primary_record_state(struct primary_record *r, const struct service_key *se
 	merge_entry(r, &e);
 }
 
-/* ---- as text ---- */
+/* ---- the record as text ---- */
 
 char *primary_record_format(const struct primary_record *r, const char *name)
 {
@@ -145,7 +152,9 @@ char *primary_record_format(const struct primary_record *r, const char *name)
 	return text;
 }
 
-/* Nine digits keep the numbers far from where they would wrap. */
+/*
+ * Parses a "server" line, and returns whether it is valid. Counters may have nine digits at most, so they cannot wrap.
+ */
 static bool parse_entry(const char *line, struct primary_entry *e)
 {
 	char address[IP_ADDR_STRLEN], numbers[3][11], since[12], by[PRIMARY_BY_MAX + 1];

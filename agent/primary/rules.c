@@ -4,22 +4,31 @@
 #include <limits.h>
 #include <sys/param.h>
 
-/* Between the reigns of two terms: more than the take-overs that nodes of earlier releases can count in one. */
+/*
+ * Earlier releases choose the primary by a counter, the reign, which grows by 1 with each failover. This release tells
+ * them its own counter, the term, times this factor, which is more than they can add within one term.
+ */
 #define REIGN_STEP 1000
-#define REIGN_MAX 999999000 /* they read nine digits */
+/* The highest failover counter that is sent to earlier releases, which parse only nine digits. */
+#define REIGN_MAX 999999000
 
 /* NOLINTBEGIN(bugprone-macro-parentheses): `s` is the name that it declares */
 #define EACH_SERVER(s, v) \
 	for (const struct primary_server *s = (v)->servers; s && s < (v)->servers + (v)->n; s++)
 /* NOLINTEND(bugprone-macro-parentheses) */
 
-/* In a majority, some node has probably seen the last change, and has told its neighbours. */
+/*
+ * A node that has just started trusts its records once it reaches a majority, or has waited long enough. In a majority,
+ * some node has probably seen the last change of primary, and has passed it on.
+ */
 bool primary_has_heard(bool compared, size_t n_up, size_t n_members, bool waited)
 {
 	return waited || (compared && 2 * (n_up + 1) > n_members + 1);
 }
 
-/* The next holder after `e`, or the first one; NULL: there is none. */
+/*
+ * Returns the next entry after `e` whose server holds the name as primary, or NULL. If `e` is NULL, returns the first.
+ */
 static const struct primary_entry *next_holder(
 	const struct primary_record *r, const struct primary_entry *e)
 {
@@ -52,7 +61,7 @@ enum primary_standing primary_standing(
 	return first && service_key_equal(&first->server, id) ? STANDING_HOLDS : STANDING_FREE;
 }
 
-/* The first one that is offered, other than `but`. */
+/* Returns the first server of the view, other than `but`, that the record has as the primary; NULL if there is none. */
 static const struct primary_server *find_holder(const struct primary_record *r,
 	const struct primary_view *v, const struct primary_server *but)
 {
@@ -62,7 +71,10 @@ static const struct primary_server *find_holder(const struct primary_record *r,
 	return NULL;
 }
 
-/* Whether it could take connections now. With `yes`, one failed check may be a demotion. */
+/*
+ * Returns whether the server could take connections now. Except with `primary = any`, one failed or slow check
+ * (`shaky`) rules it out, because the server may just have been demoted.
+ */
 static bool works(const struct primary_view *v, const struct primary_server *s)
 {
 	return s && s->passes && (v->any || !s->shaky) && !s->down && !s->forced;
@@ -70,7 +82,10 @@ static bool works(const struct primary_view *v, const struct primary_server *s)
 
 /* ---- what every node does ---- */
 
-/* Another server that says that it is the primary; one that is not barred comes first, and then one that is not stale. */
+/*
+ * Returns a server other than `holder` whose check says that it is a primary, or NULL. It prefers a server that is not
+ * barred from taking the name, and among those one whose check result is not stale.
+ */
 static const struct primary_server *find_other(const struct primary_record *r,
 	const struct primary_view *v, const struct primary_server *holder)
 {
@@ -84,7 +99,10 @@ static const struct primary_server *find_other(const struct primary_record *r,
 	return found;
 }
 
-/* The stored record may be old, and the kernel is not older. After a boot it has nothing. */
+/*
+ * Chooses the primary until this node has heard from the others: the server that IPVS used when vipd started, since the
+ * record on disk may be older than that. After a boot IPVS is empty, so no server is chosen.
+ */
 static struct primary_outcome keep_kernel(const struct primary_view *v)
 {
 	EACH_SERVER (s, v)
@@ -104,7 +122,10 @@ struct primary_outcome primary_decide(const struct primary_record *r, const stru
 	if (has_conflict(r, v))
 		return (struct primary_outcome){
 			PRIMARY_CONFLICT, holder, find_holder(r, v, holder)};
-	/* Among servers of earlier releases, their nodes have moved before the new reign is told. */
+	/*
+	 * The name has no usable primary. If both servers' nodes run an earlier release, one failed check is enough for
+	 * that, because such nodes switch servers before they announce it.
+	 */
 	if (!holder || !holder->passes || holder->forced ||
 		(holder->old && holder->shaky && other && other->old))
 		return (struct primary_outcome){!other    ? PRIMARY_MISSING
@@ -118,7 +139,10 @@ struct primary_outcome primary_decide(const struct primary_record *r, const stru
 	return (struct primary_outcome){PRIMARY_DOUBLED, holder, other};
 }
 
-/* Connections end only where the record says that the name has gone to another server. */
+/*
+ * The roles other than ROLE_PRIMARY and ROLE_WAITING end a server's open connections. So a server gets one of them only
+ * when another server is known to have the name.
+ */
 enum role primary_role(const struct primary_record *r, const struct primary_view *v,
 	const struct primary_outcome *outcome, const struct primary_server *s)
 {
@@ -135,7 +159,10 @@ enum role primary_role(const struct primary_record *r, const struct primary_view
 
 /* ---- what a server's own node does ---- */
 
-/* Whether a failure of its check says nothing, because the check would say "standby". */
+/*
+ * Returns whether the server's health check is known to be able to answer "standby": it is built in, or has given that
+ * answer lately. A mere failure of such a check does not mean that the server is a standby.
+ */
 static bool has_the_word(const struct primary_watch *w, const struct primary_record *r,
 	const struct primary_server *own)
 {
@@ -191,24 +218,30 @@ void primary_watch_take(struct primary_watch *w, const struct primary_record *r,
 		w->behind = false;
 }
 
-/* The greater, the better its claim to the next term. 0: it has none. */
+/* Returns the strength of the server's claim to be the next primary. Greater is better, and 0 means no claim. */
 static unsigned int rank_of(const struct primary_record *r, const struct primary_view *v,
 	const struct primary_server *s)
 {
 	enum primary_standing standing = primary_standing(r, v, &s->id);
 
-	/* Each of the two may have writes that the other lacks. Only an operator or a demotion chooses. */
+	/*
+	 * If two servers hold the name at once, each may have writes that the other lacks. Both get the top rank, so
+	 * that neither wins until an operator chooses or one is demoted.
+	 */
 	if (standing == STANDING_HOLDS && has_conflict(r, v))
 		return s->drained ? 0 : UINT_MAX;
 	if (!works(v, s) || (standing != STANDING_HOLDS && standing != STANDING_FREE))
 		return 0;
-	/* It could not take its turn. */
+	/* Only a server's own vipd can take the name for it, so do not wait for one whose vipd does not answer. */
 	if (v->any && standing == STANDING_FREE && s->unwatched)
 		return 0;
 	return s->drained ? 1 : 2;
 }
 
-/* With `any`, the first of equals is. With `yes`, none of them. `ignored` may be NULL. */
+/*
+ * Returns whether `own` has the best claim to be the next primary, leaving out `ignored`, which may be NULL. With
+ * `primary = any`, a tie goes to the current primary, or else to the first server. Otherwise nobody wins a tie.
+ */
 static bool is_next(const struct primary_record *r, const struct primary_view *v,
 	const struct primary_server *own, const struct primary_server *ignored)
 {
@@ -223,7 +256,10 @@ static bool is_next(const struct primary_record *r, const struct primary_view *v
 	return rank > 0 && works(v, own);
 }
 
-/* A failover tool points the standbys to the new primary. Else a barred server may have followers, also if it has just died. */
+/*
+ * A standby may still replicate from a former primary that runs, or that died too recently for the standby to notice.
+ * That is ruled out if a failover tool is in charge (`elected`), which points all standbys to the new primary.
+ */
 bool primary_may_follow_another(const struct primary_watch *w, const struct primary_record *r,
 	const struct primary_view *v, const struct primary_server *own, uint64_t wall)
 {
@@ -262,10 +298,13 @@ bool primary_step(struct primary_watch *w, struct primary_record *r, const struc
 {
 	const struct primary_server *holder = find_holder(r, v, own);
 	enum primary_standing standing = primary_standing(r, v, &own->id);
-	/* The name has been another's, offered now or not, and no promotion was seen. */
+	/*
+	 * If the name has had a primary, and this server's process was never seen as a standby, then a pass means that
+	 * it has restarted as a primary, not that it was promoted.
+	 */
 	bool restarted = !v->any && standing == STANDING_FREE && primary_record_term(r) &&
 			 !w->standby_socket;
-	/* A failover tool has chosen this server since the holder was last checked. */
+	/* A failover tool's choice of this server overrules a primary whose vipd no longer reports its checks. */
 	bool overrules = w->last.elected && !w->n_doubled && !own->drained && holder &&
 			 holder->unwatched && !has_conflict(r, v);
 
@@ -277,20 +316,29 @@ bool primary_step(struct primary_watch *w, struct primary_record *r, const struc
 	if (w->last.answer != ANSWER_PASSES)
 		return false;
 	if (standing == STANDING_HOLDS && !has_conflict(r, v)) {
-		w->standby_socket = w->last.socket; /* its host's address may change */
+		/*
+		 * Remember the primary's socket. If its host gets a new address, it looks like a new server, and must
+		 * not count as restarted.
+		 */
+		w->standby_socket = w->last.socket;
 		return false;
 	}
 	if (restarted && (works(v, holder) || (has_the_word(w, r, own) && !w->last.elected))) {
 		primary_record_state(r, &own->id, true);
 		return true;
 	}
-	/* The holder's next checks tell whether it was demoted. */
+	/* Wait while the current primary still counts as passing: its next checks tell whether it was demoted. */
 	if (restarted && holder && holder->passes && !holder->down && !holder->forced)
 		return false;
-	/* After a power cut of all hosts, the holder may only be the slower one. */
+	/*
+	 * Soon after vipd's start, wait for the current primary. After a power cut its host may just boot more slowly.
+	 */
 	if (!v->waited && ((holder && holder->unknown) || (restarted && !w->saw_holder)))
 		return false;
-	/* Its next answer is overdue, or its pass may be from before another server got the name. */
+	/*
+	 * Do not take the name on an old pass: the next check is overdue, or the last one was so slow that another
+	 * server got the name meanwhile.
+	 */
 	if (own->shaky || (w->last.late && w->term_before != primary_record_term(r)))
 		return false;
 	if (v->cut_off || !is_next(r, v, own, overrules ? holder : NULL))
@@ -299,7 +347,7 @@ bool primary_step(struct primary_watch *w, struct primary_record *r, const struc
 	return true;
 }
 
-/* ---- beside earlier releases ---- */
+/* ---- working with nodes of earlier releases ---- */
 
 uint32_t primary_reign(const struct primary_record *r)
 {
