@@ -375,7 +375,8 @@ static void forget_own(struct keeper *k, const struct name *n)
  * server reports itself, and the next best is that of its listening socket. A socket in a container or on another
  * machine cannot be seen; then the result is 1 while the port is open, and 0 while it is closed.
  */
-static uint64_t socket_of(const struct check_attempt *a, uint64_t known, bool built_in, bool closed)
+static uint64_t instance_id_of(
+	const struct check_attempt *a, uint64_t known, bool built_in, bool closed)
 {
 	bool listens = a->answer != ANSWER_BROKEN || !closed;
 
@@ -399,7 +400,7 @@ static void take_attempt(const struct keeper *k, struct own *own, const struct p
 		.passed_before = o->state == OFFERED_PASSES || o->state == OFFERED_FAILS,
 		.elected = attempt_asks_arbiter(o->check),
 		.late = a->late};
-	attempt.socket = socket_of(a, own->watch.standby_socket, attempt.built_in, s->closed);
+	attempt.socket = instance_id_of(a, own->watch.standby_socket, attempt.built_in, s->closed);
 	own->serial = a->serial;
 	own->is_full = a->full_for >= PRIMARY_FULL_AFTER;
 	if (own->watch.standby_socket == OFFERED_SOME_SOCKET)
@@ -411,7 +412,7 @@ static void take_attempt(const struct keeper *k, struct own *own, const struct p
  * After an upgrade, copies into the record what the earlier release has stored about this node's server: that it was
  * replaced as the primary and is barred, or that it has since been a standby. Returns whether the record has changed.
  */
-static bool take_over_words(struct name *n, const struct service_key *id, const struct offered *o)
+static bool import_old_state(struct name *n, const struct service_key *id, const struct offered *o)
 {
 	bool lost = primary_record_standing(&n->record, id) == STANDING_LOST;
 
@@ -443,7 +444,7 @@ static void step_own(struct keeper *k, struct name *n, size_t i)
 		return;
 	b = r.backends[s - r.view.servers];
 	take_attempt(k, own, &r, s, o);
-	wrote = k->heard && take_over_words(n, &id, o);
+	wrote = k->heard && import_old_state(n, &id, o);
 	if (node_owns(k->node, &b->agent))
 		wrote |= primary_step(&own->watch, &n->record, &r.view, s, (uint64_t)time(NULL));
 	if (wrote || n->write_at) {
@@ -510,7 +511,7 @@ static void step_name(struct keeper *k, struct name *n)
  * may forward nothing for long after this host boots, so the time counts from the first answer of another node or of
  * the gateway.
  */
-static bool has_called(struct keeper *k, size_t n_up)
+static bool has_waited_for_departed(struct keeper *k, size_t n_up)
 {
 	if (!k->n_names || cluster_off(k->cluster) || !cluster_count_departed(k->cluster, true))
 		return false;
@@ -521,11 +522,11 @@ static bool has_called(struct keeper *k, size_t n_up)
 	return k->connected && now_ns() >= k->connected + HEALTH_PAUSE;
 }
 
-static void look_who_is_heard(struct keeper *k)
+static void update_heard(struct keeper *k)
 {
 	size_t n_missed, n_members = cluster_count_remembered(k->cluster, &n_missed);
 	size_t n_up = liveness_count(cluster_liveness(k->cluster), GOSSIP_STATUS_UP);
-	size_t n_departed = cluster_count_departed(k->cluster, has_called(k, n_up));
+	size_t n_departed = cluster_count_departed(k->cluster, has_waited_for_departed(k, n_up));
 	bool is_last = n_departed && n_departed == n_members && !n_up;
 
 	k->heard = primary_has_heard(is_last || !(k->table->incomplete & TABLE_SERVICES), n_up,
@@ -537,7 +538,7 @@ static void look_who_is_heard(struct keeper *k)
 static void step_names(struct keeper *k)
 {
 	if (!k->heard)
-		look_who_is_heard(k);
+		update_heard(k);
 	if (k->heard)
 		k->gateway = gateway_free(k->gateway);
 	for (size_t i = 0; i < k->n_names; i++)

@@ -127,11 +127,13 @@ struct primary_outcome primary_decide(const struct primary_record *r, const stru
 	 * that, because such nodes switch servers before they announce it.
 	 */
 	if (!holder || !holder->passes || holder->forced ||
-		(holder->old && holder->shaky && other && other->old))
-		return (struct primary_outcome){!other    ? PRIMARY_MISSING
-						: is_free ? PRIMARY_UNTAKEN
-							  : PRIMARY_BARRED,
-			holder, other};
+		(holder->old && holder->shaky && other && other->old)) {
+		if (!other)
+			return (struct primary_outcome){PRIMARY_MISSING, holder};
+		if (is_free)
+			return (struct primary_outcome){PRIMARY_UNTAKEN, holder, other};
+		return (struct primary_outcome){PRIMARY_BARRED, holder, other};
+	}
 	if (v->any || !other)
 		return (struct primary_outcome){PRIMARY_SERVED, holder};
 	if (holder->stale && !holder->down && is_free && !other->stale)
@@ -163,7 +165,7 @@ enum role primary_role(const struct primary_record *r, const struct primary_view
  * Returns whether the server's health check is known to be able to answer "standby": it is built in, or has given that
  * answer lately. A mere failure of such a check does not mean that the server is a standby.
  */
-static bool has_the_word(const struct primary_watch *w, const struct primary_record *r,
+static bool can_say_standby(const struct primary_watch *w, const struct primary_record *r,
 	const struct primary_server *own)
 {
 	const struct primary_entry *e = primary_record_find(r, &own->id);
@@ -178,7 +180,7 @@ static bool is_standby(const struct primary_watch *w, const struct primary_recor
 		w->last.passed_before ? PRIMARY_FAILURES : PRIMARY_FAILURES_AFTER_BOOT;
 
 	return w->last.answer == ANSWER_STANDBY ||
-	       (!has_the_word(w, r, own) && w->n_beside >= enough);
+	       (!can_say_standby(w, r, own) && w->n_beside >= enough);
 }
 
 void primary_watch_take(struct primary_watch *w, const struct primary_record *r,
@@ -196,14 +198,14 @@ void primary_watch_take(struct primary_watch *w, const struct primary_record *r,
 	w->term_after = primary_record_term(r);
 	w->n_failed += failed;
 	w->n_beside = failed && beside ? w->n_beside + 1 : 0;
-	if (failed ? has_the_word(w, r, own) : attempt->answer == ANSWER_UNSURE && !v->any)
+	if (failed ? can_say_standby(w, r, own) : attempt->answer == ANSWER_UNSURE && !v->any)
 		w->n_unclear += !own->closed;
 	else
 		w->n_unclear = 0;
 	if (attempt->socket != w->standby_socket)
 		w->standby_socket = 0;
 	if (answer_is_standby(attempt->answer) ||
-		(!has_the_word(w, r, own) && w->n_failed >= PRIMARY_FAILURES))
+		(!can_say_standby(w, r, own) && w->n_failed >= PRIMARY_FAILURES))
 		w->standby_socket = attempt->socket;
 	if (attempt->answer != ANSWER_PASSES)
 		w->n_doubled = 0;
@@ -279,13 +281,14 @@ static bool note_standby(struct primary_watch *w, struct primary_record *r,
 	const struct primary_view *v, const struct primary_server *own, uint64_t wall)
 {
 	enum primary_standing standing = primary_standing(r, v, &own->id);
-	bool lifts = standing == STANDING_HOLDS
-			     ? has_conflict(r, v)
-			     : standing != STANDING_FREE &&
-				       !primary_may_follow_another(w, r, v, own, wall);
+	bool lifts = false;
 	bool speaks = w->last.answer == ANSWER_STANDBY && !w->last.built_in &&
 		      r->spoken < primary_record_term(r);
 
+	if (standing == STANDING_HOLDS)
+		lifts = has_conflict(r, v);
+	else if (standing != STANDING_FREE)
+		lifts = !primary_may_follow_another(w, r, v, own, wall);
 	if (lifts)
 		primary_record_state(r, &own->id, false);
 	if (speaks)
@@ -323,7 +326,7 @@ bool primary_step(struct primary_watch *w, struct primary_record *r, const struc
 		w->standby_socket = w->last.socket;
 		return false;
 	}
-	if (restarted && (works(v, holder) || (has_the_word(w, r, own) && !w->last.elected))) {
+	if (restarted && (works(v, holder) || (can_say_standby(w, r, own) && !w->last.elected))) {
 		primary_record_state(r, &own->id, true);
 		return true;
 	}
@@ -357,8 +360,10 @@ uint32_t primary_reign(const struct primary_record *r)
 bool primary_follow_old(struct primary_record *r, const struct primary_view *v)
 {
 	const struct primary_server *holder = find_holder(r, v, NULL), *heir = NULL;
-	uint32_t reign = !holder ? 0 : holder->old ? holder->reign : primary_reign(r);
+	uint32_t reign = 0;
 
+	if (holder)
+		reign = holder->old ? holder->reign : primary_reign(r);
 	EACH_SERVER (s, v)
 		if (s->old && s->reign > reign && works(v, s)) {
 			heir = s;

@@ -24,7 +24,7 @@ struct judging {
  * Some protocols never answer, or always end with a reset. So unless a healthy backend of the VIP does answer, this
  * clears those two findings. It keeps them for a backend that used to answer (CONDUCT_UNANSWERED).
  */
-static void drop_habits(const struct judging *c)
+static void excuse_protocol(const struct judging *c)
 {
 	for (size_t i = 0; i < c->vip->n_backends; i++)
 		if (c->evidence[i].conduct == CONDUCT_ANSWERS && !c->result->backends[i].reasons)
@@ -67,7 +67,7 @@ static bool list_reasons(const struct judging *c)
 	c->result->all_down = c->vip->n_backends > 0 && !host_up;
 	c->result->silent = refused && !(host_up ? taken : taken_if_up);
 	if (fails)
-		drop_habits(c);
+		excuse_protocol(c);
 	return fails;
 }
 
@@ -225,7 +225,8 @@ struct judgement *judge_vip(
 			r->reasons |= REASON_FORCED_OUT;
 			r->cut = true;
 		}
-		r->weight = r->reasons ? 0 : options_or_none(vip->backends[i].options)->weight ?: 1;
+		if (!r->reasons)
+			r->weight = options_or_none(vip->backends[i].options)->weight ?: 1;
 	}
 	return j;
 }

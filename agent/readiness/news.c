@@ -127,8 +127,13 @@ static nsec_t time_stuck(struct port_memory *m, const struct detections *d, nsec
 	bool full = handshakes_have_stopped(d) || (untimed && w->state == PORT_FULL);
 	bool stuck = full || (untimed && w->conduct == CONDUCT_STUCK);
 
-	m->stuck_since = stuck ? m->stuck_since ?: now : 0;
-	return stuck ? m->stuck_since + (full ? OUTLIER_HALT : STUCK_RENEWED) : UINT64_MAX;
+	if (!stuck) {
+		m->stuck_since = 0;
+		return UINT64_MAX;
+	}
+	if (!m->stuck_since)
+		m->stuck_since = now;
+	return m->stuck_since + (full ? OUTLIER_HALT : STUCK_RENEWED);
 }
 
 static uint32_t findings_of(const struct port_word *w, enum health health)

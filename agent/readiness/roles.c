@@ -55,7 +55,7 @@ static void waive_weak(struct ruling *r, const struct evidence *e)
  * Waives the reasons against the primary, because no other backend could take its clients. Only the wait for its node's
  * report (REASON_AWAITED) stays, unless the host has fallen silent and cannot send one.
  */
-static void crown(struct ruling *r, const struct vip_backend *b, const struct evidence *e)
+static void judge_primary(struct ruling *r, const struct vip_backend *b, const struct evidence *e)
 {
 	ruling_waive(r, ~REASON_AWAITED);
 	if (health_is_silent(e->health) && !b->remembered)
@@ -66,7 +66,7 @@ static void crown(struct ruling *r, const struct vip_backend *b, const struct ev
  * Sets the reasons why a server that is not the primary gets no connections. `vacant` says that the VIP has no primary.
  * If it has one, a standby's failed check is not listed, since a standby is meant to fail the test for a primary.
  */
-static void depose(struct ruling *r, enum role role, bool vacant, uint32_t closed)
+static void judge_non_primary(struct ruling *r, enum role role, bool vacant, uint32_t closed)
 {
 	static const uint32_t reasons[] = {[ROLE_STANDBY] = REASON_STANDBY,
 		[ROLE_RIVAL] = REASON_RIVAL,
@@ -128,9 +128,9 @@ void roles_follow_primary(const struct vip *vip, const struct evidence *evidence
 		if (vip->backends[i].refused)
 			continue;
 		if (&vip->backends[i] == j->primary)
-			crown(r, j->primary, &evidence[i]);
+			judge_primary(r, j->primary, &evidence[i]);
 		else if (options_of(vip, i)->primary)
-			depose(r, evidence[i].role, !j->primary, closed);
+			judge_non_primary(r, evidence[i].role, !j->primary, closed);
 		else
 			r->reasons |= REASON_UNMARKED | (j->primary ? REASON_STANDBY : 0);
 		if (evidence[i].forced)

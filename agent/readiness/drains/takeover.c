@@ -22,8 +22,9 @@ struct takeover {
 
 static bool is_for_this_node(const struct takeover *t, const struct drained *order)
 {
-	return order->proxy.node ? order->proxy.node == cluster_id(t->in.cluster)
-				 : node_owns(t->in.node, &order->proxy.agent);
+	if (order->proxy.node)
+		return order->proxy.node == cluster_id(t->in.cluster);
+	return node_owns(t->in.node, &order->proxy.agent);
 }
 
 static bool is_ordered(
@@ -62,7 +63,10 @@ static void take_order(struct takeover *t, const struct drained *order)
 	if ((before && before->since >= order->since) ||
 		t->in.apply(t->in.userdata, order, false) < 0)
 		return;
-	*(before ? before : ARRAY_ADD(t->taken.list, t->taken.n)) = *order;
+	if (before)
+		*before = *order;
+	else
+		*ARRAY_ADD(t->taken.list, t->taken.n) = *order;
 	t->taken_until = now_ns() + OVERLAP;
 }
 

@@ -69,19 +69,19 @@ void clients_answered(struct clients *c, const struct ip_addr *peer, nsec_t when
  * Returns a record's priority for staying in the list. The peer whose last failure is oldest is replaced first, and
  * monitoring probes, which have a `pace`, are replaced last.
  */
-static nsec_t worth_of(const struct client_record *k)
+static nsec_t priority_of(const struct client_record *k)
 {
 	return k->failed + (k->pace ? MEMORY : 0);
 }
 
-static struct client_record *get_caller(struct clients *c, const struct ip_addr *peer, nsec_t now)
+static struct client_record *get_client(struct clients *c, const struct ip_addr *peer, nsec_t now)
 {
 	struct client_record *least = c->failed;
 
 	for (struct client_record *k = c->failed; k < c->failed + CLIENTS_MAX; k++) {
 		if (is_within(k->failed, MEMORY, now) && ip_addr_equal(&k->address, peer))
 			return k;
-		if (worth_of(k) < worth_of(least))
+		if (priority_of(k) < priority_of(least))
 			least = k;
 	}
 	*least = (struct client_record){.address = *peer};
@@ -108,7 +108,7 @@ static bool is_probe(const struct clients *c, struct client_record *k, nsec_t no
 	return true;
 }
 
-static bool is_snubbed(struct clients *c, const struct client_record *k, nsec_t now)
+static bool excuse_stranger(struct clients *c, const struct client_record *k, nsec_t now)
 {
 	if (!is_within(c->last_answer, LATELY, now) || c->n_refused == SEVERAL)
 		return false;
@@ -119,14 +119,14 @@ static bool is_snubbed(struct clients *c, const struct client_record *k, nsec_t 
 enum blame clients_failed(struct clients *c, const struct ip_addr *peer, nsec_t window, nsec_t now)
 {
 	struct client_record *k =
-		peer->family ? get_caller(c, peer, now) : &(struct client_record){0};
+		peer->family ? get_client(c, peer, now) : &(struct client_record){0};
 	bool known = !peer->family || is_known(c, peer);
 
 	k->n_failures = MIN(k->n_failures + 1, SEVERAL);
 	k->failed = now;
 	if (window) {
 		note_direct(k, window, now);
-	} else if (!known && is_snubbed(c, k, now)) {
+	} else if (!known && excuse_stranger(c, k, now)) {
 		k->as_stranger = now;
 		if (k->n_failures == SEVERAL)
 			c->as_stranger = now;

@@ -198,7 +198,7 @@ static nsec_t deadline_of(const struct observer *o, const struct observed *b)
 }
 
 /* Copies the addresses of the clients whose requests have failed into b->told. Returns whether they have changed. */
-static bool name_peers(struct observed *b, nsec_t now)
+static bool update_peers(struct observed *b, nsec_t now)
 {
 	struct ip_addr peers[CLIENTS_MAX] = {0};
 	size_t n = outlier_peers(&b->record, now, peers);
@@ -225,7 +225,7 @@ static bool observe(struct observed *b, nsec_t now)
 		       (queue == QUEUE_HALTED) != (b->told.queue == QUEUE_HALTED);
 
 	if (conduct != b->told.conduct || (!b->record.failure && now >= b->peers_at))
-		changed |= name_peers(b, now);
+		changed |= update_peers(b, now);
 	b->told.conduct = conduct;
 	b->told.queue = queue;
 	b->told.strangers = strangers;

@@ -45,9 +45,9 @@ static struct service_key read_answer(const struct nlmsghdr *h, const struct ser
 	if (!connection_parse_tuples(h, &c))
 		return (struct service_key){0};
 	target = (struct service_key){c.backend.address, c.backend.port, to->protocol};
-	return ip_addr_is_usable(&target.address) && !service_key_equal(&target, to)
-		       ? target
-		       : (struct service_key){0};
+	if (!ip_addr_is_usable(&target.address) || service_key_equal(&target, to))
+		return (struct service_key){0};
+	return target;
 }
 
 int nat_open(void)
