@@ -21,12 +21,13 @@
 #include "tools/vipload/hostport.h"
 
 #define CONNECTIONS_MAX 1000
-/* A request for this number stays open, and takes no worker. */
+/* A request with this number in place of a percentage stays open, and takes no worker. */
 #define STREAM 10000000
 
 static struct pollfd sockets[CONNECTIONS_MAX];
 static struct request {
-	double time; /* The server answers then, or the client has begun then. */
+	/* In the server, when the response is due. In the client, when the request began. */
+	double time;
 	int percent;
 } requests[CONNECTIONS_MAX];
 static int n_sockets;
@@ -69,7 +70,7 @@ static int read_number(int fd, const char *prefix)
 	return at ? atoi(at + strlen(prefix)) : -1;
 }
 
-/* Returns when the work is done. */
+/* Queues `seconds` of work at the worker that is free first. Returns the time at which that work ends. */
 static double take_worker(int n_workers, double seconds)
 {
 	static double busy_until[CONNECTIONS_MAX];

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * What another node of a pool says about certificates: a line for each document in `keys`. A gift can have its private key in the
- * member "plain", which is then sealed to this node. This node takes a certificate only for a host that it serves.
- * Its challenges are two words on each line.
+ * Fuzzes what another node of a pool publishes about certificates. The input has a line for each document in `keys`.
+ * A certificate that is passed to this node can have its private key in the JSON member "plain"; the harness then
+ * encrypts that key for this node. This node must accept a certificate only for a host name that it serves, and each
+ * line of its ACME challenges must have two words.
  *
  * The linker replaces the cluster, the date and the ACME client.
  */
@@ -19,7 +20,7 @@
 
 #define HOST "shop.example.com"
 #define BASE64 sodium_base64_VARIANT_ORIGINAL
-/* The certificate in the corpus is new then; s since 1970. */
+/* The fixed date of the test, in seconds since 1970. The certificate in the corpus is new at this date. */
 #define NOW UINT64_C(1800000000)
 
 enum { SELF = 1, OTHER = 2 };
@@ -30,8 +31,10 @@ static char folder[] = "/tmp/vipd-fuzz-XXXXXX";
 
 struct facts {
 	struct arena *arena;
-	const char *documents[ARRAY_SIZE(keys)]; /* of the other node; NULL: none */
-	const char *own;                         /* this node's "certificates" */
+	/* The other node's document for each key, or NULL. */
+	const char *documents[ARRAY_SIZE(keys)];
+	/* The document "certificates" that this node has published. */
+	const char *own;
 	void (*changed)(void *userdata, uint64_t node, const char *key);
 	void *userdata;
 };
@@ -195,7 +198,8 @@ static void check_challenges(struct arena *arena, const char *rest)
 	}
 }
 
-/* Returns the path of its file; caller frees. */
+/* Checks a received certificate, and writes it into the folder `certificates`. Returns the file's path, which the
+ * caller frees. */
 static char *install(const char *certificates, const struct certificate_text *c)
 {
 	AUTO_JSON json_object *index = json_object_new_object();
@@ -206,7 +210,8 @@ static char *install(const char *certificates, const struct certificate_text *c)
 	FILE *file;
 
 	REQUIRE(str_equal(host, HOST) && validity.until > (int64_t)NOW);
-	REQUIRE(!strstr(c->text, "\n\n")); /* that would end the command to HAProxy */
+	/* An empty line would end the command that sends the certificate to HAProxy. */
+	REQUIRE(!strstr(c->text, "\n\n"));
 	certificate_index(c->text, index);
 	(void)mkdir(certificates, 0700);
 	file = fopen(path, "we");
@@ -231,13 +236,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	REQUIRE(sd_event_new(&loop) >= 0);
 	a = acme_new(loop, &config, NULL, &f, certificates, ignore_change, NULL);
 	REQUIRE(a);
-	step(loop, &f); /* it tells its public key */
+	step(loop, &f); /* This node publishes its public key. */
 
 	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
 		f.documents[i] = fuzz_line(f.arena, &rest);
 	seal_gifts(&f);
 	run_pool(a);
-	step(loop, &f); /* it takes */
+	step(loop, &f); /* This node reads the other node's certificates and challenges. */
 
 	news = acme_take(a);
 	check_challenges(f.arena, news.challenges);
@@ -245,7 +250,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	path = news.n ? install(certificates, news.list) : NULL;
 	acme_written(a, &news, 0);
 	acme_applied(a, &news);
-	step(loop, &f); /* it gives */
+	step(loop, &f); /* This node passes its certificate on to the other node. */
 	free(renewals_state(&f, NULL, acme_answers(a), HOST).error);
 
 	REQUIRE(!path || unlink(path) == 0);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Any labels of Marathon-LB and Traefik on a Mesos task, as lines "KEY=VALUE". What they ask for is a wish that the nodes of a
- * pool can read, with valid options for a backend.
+ * Fuzzes the labels of Marathon-LB and Traefik on a Mesos task, given as lines "KEY=VALUE". The routing request
+ * ("wish") that results must be readable for the nodes of a pool, and its backend options must be valid.
  */
 #include "agent/base/array.h"
 #include "agent/base/items.h"

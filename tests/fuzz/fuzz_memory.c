@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Any bytes as each of the sources' memories, and as a neighbour's message about one. */
+/*
+ * Fuzzes the readers of the state that each source saves (its "memory"), and of neighbours' messages about that
+ * state.
+ */
 #include "agent/sources/mesos/memory_sync.h"
 #include "agent/sources/services/hosts.h"
 #include "tests/lib/tables.h"
@@ -45,7 +48,8 @@ static void on_synced(void *userdata, struct memory *newer)
 		vip_table_free(newer->table);
 }
 
-/* The neighbour has said that it has a newer table, and was asked for it. */
+/* Feeds the input to memory_sync as a neighbour's response, and as its request. The neighbour first announces a
+ * newer table, so that this node asks for it and expects a response. */
 static void as_message(const uint8_t *data, size_t size)
 {
 	const uint8_t stamps[2 + TABLE_LABEL + 1 + TABLE_LABEL] = {

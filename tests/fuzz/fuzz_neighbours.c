@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Any packets of neighbours, each behind a byte with its length. They come through a socket pair, as ARP and as ICMPv6, and vipd
- * hears an answer if and only if one is among them. Each is also an entry of the kernel's neighbour table.
+ * Fuzzes the readers of ARP and ICMPv6. The input is a series of packets, each after a byte with its length. They
+ * arrive through a socket pair, and vipd must report an answer if and only if one is among them. Each packet is also
+ * parsed as an entry of the kernel's neighbour table.
  */
-/* NOLINTBEGIN(bugprone-suspicious-include): their public constructors need root and a real link */
+/* NOLINTBEGIN(bugprone-suspicious-include): these modules' public constructors need root and a real link */
 #include "ipvs/gateway.c"
 #include "ipvs/lease.c"
 /* NOLINTEND(bugprone-suspicious-include) */
@@ -12,26 +13,27 @@
 
 #include "tests/fuzz/fuzz.h"
 
-/* A socket pair holds so many. */
+/* This many packets surely fit into the queue of a socket pair. */
 enum { QUEUED_MAX = 8 };
 
 static const struct ip_addr wanted = {AF_INET, {10, 0, 0, 1}},
 			    wanted6 = {AF_INET6, {0xfd, [15] = 1}};
 
-/* RFC 826: the sender's address is at byte 14 of 28. */
+/* Returns whether an ARP packet comes from the gateway. The sender's address is at byte 14 of 28 (RFC 826). */
 static bool is_of_gateway(const uint8_t *packet, size_t n)
 {
 	return n >= 28 && memcmp(packet + 14, wanted.bytes, 4) == 0;
 }
 
-/* RFC 4861, 4.4: the type, the flag "solicited", and the target. */
+/* Returns whether the packet is a solicited neighbour advertisement for `wanted6` (RFC 4861, 4.4). */
 static bool is_advertisement(const uint8_t *packet, size_t n)
 {
 	return n >= 24 && packet[0] == 136 && packet[4] & 0x40 &&
 	       memcmp(packet + 8, wanted6.bytes, 16) == 0;
 }
 
-/* The kernel writes the headers, so they are whole. */
+/* Parses the packet as the body of a netlink message about a neighbour. The headers are always complete, because the
+ * kernel writes the real ones. */
 static void read_entry(const uint8_t *packet, size_t n, const struct ip_addr *address)
 {
 	const size_t length = NLMSG_SPACE(MAX(n, sizeof(struct ndmsg)));
@@ -47,7 +49,8 @@ static void read_entry(const uint8_t *packet, size_t n, const struct ip_addr *ad
 	REQUIRE(memmem(message, length, a.mac, sizeof(a.mac)));
 }
 
-/* RFC 826: the operation is at byte 6, and the target's address at byte 24. */
+/* Checks that arp_was_asked() accepts exactly the gateway's ARP requests. The operation is at byte 6, and the
+ * target's address at byte 24 (RFC 826). */
 static void read_question(const int pair[static 2], const uint8_t *packet, size_t n)
 {
 	struct ip_addr target = {AF_INET};
@@ -63,7 +66,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	bool answered = false, answered6 = false;
 	struct gateway gateway = {.link.sll_family = AF_PACKET};
-	int pair[2]; /* ARP arrives at the first, and ICMPv6 at the second */
+	int pair[2]; /* ARP arrives at pair[0], and ICMPv6 at pair[1]. */
 
 	REQUIRE(socketpair(AF_UNIX, SOCK_DGRAM | SOCK_NONBLOCK, 0, pair) == 0);
 	gateway.fd = pair[0];

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Any answers of Nomad, as local.h describes them. Other nodes read the same services as this one. */
+/*
+ * Fuzzes the reader of Nomad's responses; local.h describes the input. The services that it finds must reach other
+ * nodes unchanged.
+ */
 #include "tests/fuzz/local.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

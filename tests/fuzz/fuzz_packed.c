@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Any bytes as a pool that another node has stored, compressed or not. They never unpack to more than a pool may have, and a
- * valid pool is the same after this node has stored it. fuzz_pool.c is about the document itself.
+ * Fuzzes the reader of a pool that another node has stored, compressed or not. The input must never unpack to more
+ * than a pool's size limit, and a valid pool must be unchanged after this node has stored it. fuzz_pool.c covers the
+ * pool's document itself.
  */
 #include "agent/ingress/pool/packed.h"
 #include "agent/ingress/pool/pool.h"

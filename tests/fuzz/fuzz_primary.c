@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Any bytes as another node's record of a primary. It says the same when this node passes it on, it is no news when it comes
- * back, and its term does not go back when an operator gives the name to a server.
+ * Fuzzes the reader of another node's record of which server is the primary. The record must keep its meaning when
+ * this node passes it on, and must change nothing when it comes back. Its term must not decrease when an operator
+ * names a primary.
  */
 #include "agent/primary/record.h"
 #include "tests/fuzz/fuzz.h"

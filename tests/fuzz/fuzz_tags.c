@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Any tags, one on each line. The first line is the instance's name, and the low bits of its first byte say what kind of instance
- * it is. Tags offer only the instance's own ports, and other nodes read the same services as this one.
+ * Fuzzes the tags of a service instance, one on each line. The first line is the instance's name, and the low bits
+ * of its first byte choose the kind of instance. Tags must offer only the instance's own ports, and the services
+ * must reach other nodes unchanged.
  */
 #include "agent/sources/local/tags.h"
 #include "tests/fuzz/local.h"
@@ -9,9 +10,11 @@
 enum { CONTAINER = 1, HOST_NETWORK = 2, OFFER_ALL = 4, SHARED = 8 };
 
 static const struct instance_port ports[] = {
-	{"", 31000, 80, IPPROTO_TCP, true}, {"0.0.0.0", 31001, 53, IPPROTO_UDP, true},
+	{"", 31000, 80, IPPROTO_TCP, true},
+	{"0.0.0.0", 31001, 53, IPPROTO_UDP, true},
 	{"::", 31002, 53, IPPROTO_UDP, true},
-	{"127.0.0.1", 32000, 8080, IPPROTO_TCP, true}, /* other nodes do not reach it */
+	/* Other nodes cannot reach a port on loopback. */
+	{"127.0.0.1", 32000, 8080, IPPROTO_TCP, true},
 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

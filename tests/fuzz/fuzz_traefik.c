@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Any text as a rule of Traefik, in both syntaxes: each route is one word, and an exact rule has only plain host names. The same
- * text as the routers that another node tells of: what vipd says about them is fit for a terminal.
- * fuzz_tags.c and fuzz_labels.c have Traefik's other labels.
+ * Fuzzes the parser of Traefik's rules, in both syntaxes. Each route must be one word, and an exact rule must have
+ * only plain host names. The input is also read as another node's list of routers, and vipd's messages about those
+ * must be safe to print on a terminal. fuzz_tags.c and fuzz_labels.c cover Traefik's other labels.
  */
 #include "agent/table/options.h"
 #include "agent/traefik/router.h"

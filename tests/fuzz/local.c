@@ -3,7 +3,7 @@
 
 #include "agent/cluster/facts/documents.h"
 
-/* They bound the time for one input. */
+/* These limits bound the time that one input can take. */
 enum { ANSWERS_MAX = 32, READINGS_MAX = 4 };
 
 struct answer {
@@ -40,7 +40,8 @@ void local_check(const struct offered_list *list)
 	offered_done(&told);
 }
 
-/* As poller.c does, this passes on only an answer of the right type that the driver does not doubt. */
+/* Filters a response as poller.c does. Returns its JSON, or `s->gone` for an expected 404. Returns NULL if the
+ * driver distrusts the response, or if the JSON has the wrong type. */
 static json_object *judge(const struct server *s, const struct question *q, const struct answer *a)
 {
 	const long failure = *a->text ? 500 : 404;

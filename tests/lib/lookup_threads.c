@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Stands in for glibc's getaddrinfo_a() in a build with a sanitizer, which does not learn of the threads that glibc starts.
- * ThreadSanitizer crashes in them, and LeakSanitizer takes their memory for lost. This has only what vipd uses: GAI_NOWAIT
- * without a notification.
+ * Stands in for glibc's getaddrinfo_a() in a build with a sanitizer, which does not learn of the threads that glibc
+ * starts. ThreadSanitizer crashes in them, and LeakSanitizer takes their memory for lost. This has only what vipd uses:
+ * GAI_NOWAIT without a notification.
  */
 #include <assert.h>
 #include <netdb.h>

@@ -31,7 +31,7 @@ __attribute__((constructor)) static void map_offsets(void)
 	if (offsets == MAP_FAILED)
 		abort();
 	close(fd);
-	unsetenv("LD_PRELOAD"); /* not for the programs that vipd starts */
+	unsetenv("LD_PRELOAD"); /* The programs that vipd starts must not load this library. */
 }
 
 int clock_gettime(clockid_t clock, struct timespec *ret)
@@ -55,7 +55,8 @@ time_t time(time_t *ret)
 	return now.tv_sec;
 }
 
-/* All of vipd's deadlines are uptimes. */
+/* Converts a deadline from vipd's shifted clock to the kernel's. All of vipd's deadlines are uptimes, so only that
+ * offset applies. */
 static struct timespec kernels_time(struct timespec deadline)
 {
 	int64_t seconds = deadline.tv_sec - offsets->uptime;

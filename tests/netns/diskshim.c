@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * For LD_PRELOAD under vipd: notes the calls that store a file, when they have returned, and the answers to commands that
- * wait for the disk, before they are sent.
+ * For LD_PRELOAD under vipd: notes the calls that store a file, when they have returned, and the answers to commands
+ * that wait for the disk, before they are sent.
  *
- *   DISKSHIM_CALLS=FILE  gets a line for each: "write PATH", "fsync PATH", "rename PATH" (the new one), "unlink PATH", "answer"
+ *   DISKSHIM_CALLS=FILE  gets a line for each: "write PATH", "fsync PATH", "rename PATH" (the new one),
+ *                        "unlink PATH", "answer"
  *   DISKSHIM_HOLD=FILE   fsync() does not return while this file exists
  */
 #include <dlfcn.h>
@@ -28,7 +29,7 @@ __attribute__((constructor)) static void start(void)
 	if (path)
 		calls = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
 	hold = getenv("DISKSHIM_HOLD");
-	unsetenv("LD_PRELOAD"); /* not for the programs that it starts */
+	unsetenv("LD_PRELOAD"); /* The programs that vipd starts must not load this library. */
 }
 
 static void note(const char *call, const char *path)
@@ -72,7 +73,8 @@ int fsync(int fd)
 
 	while (hold && access(hold, F_OK) == 0)
 		usleep(10000);
-	usleep(20000); /* an answer that does not wait would overtake it */
+	/* With this delay, a response that does not wait for fsync() shows up before it in the log of calls. */
+	usleep(20000);
 	r = REAL(fsync)(fd);
 	note_descriptor("fsync", fd);
 	return r;

@@ -3,13 +3,15 @@
 
 #include <sys/param.h>
 
-/* A node may act on what was true so long ago: the overlay's verdict, a pulse, and a report's way through a queue. */
+/* A node may act on information of this age. The time covers failure detection, one periodic check, and a report's
+ * way through a congested link. */
 #define NEWS_TAKE (2 * SECOND)
 #define HANGS_AFTER (9 * SECOND)
-/* For HAProxy's checks, and for a node to take the address. */
+/* The time allowed for HAProxy's health checks to notice a fault, and for another node to take the address. */
 #define RECOVERY (20 * SECOND)
 
-/* A hang counts after `hangs_after`. */
+/* Returns how fit a host really is to hold the pool's address, as an enum true_rank; lower is better. HAProxy counts
+ * as hanging once it has not answered for `hangs_after`. */
 static int true_rank(
 	const struct promises *p, const struct world *w, const struct host *h, nsec_t hangs_after)
 {
@@ -30,9 +32,10 @@ static bool hears(const struct world *w, const struct host *a, const struct host
 	return host_runs_vipd(a) && peer_is_heard(&a->vipd.peers[b - w->hosts]);
 }
 
-/* ---- 1: in the end, one node has it ---- */
+/* ---- promise 1: in the end, one node has the address ---- */
 
-/* A node that has lost all others cannot tell that from a split. */
+/* Returns whether an isolated node is allowed to leave the address alone. Such a node cannot tell whether all others
+ * have failed, or whether the network is split and another node serves. */
 static bool may_stand_back(const struct world *w, const struct host *h)
 {
 	return host_runs_vipd(h) && h->vipd.isolation.is_apart &&
@@ -78,7 +81,7 @@ static const char *check_calm(struct promises *p, const struct world *w)
 	return holder == best ? NULL : "1: no node of the best rank has the address";
 }
 
-/* ---- 2 and 4: why it moves ---- */
+/* ---- promises 2 and 4: the address moves only for a reason ---- */
 
 static bool has_reason_to_yield(
 	const struct promises *p, const struct world *w, const struct host *h)
@@ -149,7 +152,7 @@ static const char *check_move(struct promises *p, const struct world *w, const s
 	return NULL;
 }
 
-/* ---- 3: two holders agree ---- */
+/* ---- promise 3: two nodes that hear each other do not both keep the address ---- */
 
 static const char *check_pair(
 	struct promises *p, const struct world *w, const struct host *a, const struct host *b)
@@ -163,7 +166,7 @@ static const char *check_pair(
 					    : NULL;
 }
 
-/* ---- 5 and 6: visitors are served ---- */
+/* ---- promises 5 and 6: visitors are served ---- */
 
 static size_t count_faults(const struct host *h, enum fault first, enum fault end)
 {
@@ -243,7 +246,7 @@ static const char *check_call(const struct promises *p, const struct world *w, c
 		return NULL;
 	if (host_has(h, FAULT_OUTDATED))
 		return "6: a host that is back after months calls the provider";
-	/* If it had lost the others before, only HAProxy's checks can tell it. */
+	/* A node that had lost the other nodes before this fault notices it only by HAProxy's health checks. */
 	if (p->of[h - w->hosts].joined_at < lost_at)
 		lost_at += h->checks_take;
 	return host_has(h, FAULT_PRIVATE) && !h->has_server && w->now > lost_at + NEWS_TAKE

@@ -4,14 +4,15 @@
 #include <stdio.h>
 
 #define VERDICT (300 * MS)
-/* Behind a longer queue, no link of the overlay opens. */
+/* The overlay cannot open a connection if packets are delayed for longer than this. */
 #define LINK_QUEUE_MAX (700 * MS)
 #define PULSE (500 * MS)
 #define LEASE_STOPPED (5 * SECOND)
 #define RELOAD (200 * MS)
 #define LEAVE (12 * SECOND)
 #define RETRY (5 * SECOND)
-/* Far sooner than the daemon repeats address_command, so that a life has repetitions. */
+/* The interval at which a node repeats address_command. It is far shorter than the daemon's, so that repetitions
+ * occur within one simulated run. */
 #define CALL_LATER (10 * SECOND)
 
 static const char *const fault_names[N_FAULTS] = {"power cut", "goodbye", "pause", "queue", "split",
@@ -42,7 +43,8 @@ static void start_vipd(struct world *w, struct host *h)
 		h->vipd.peers[other - w->hosts].contact = PRESENCE_DOWN;
 }
 
-/* Two queues would add up to more than the overlay waits for. */
+/* Returns whether a queue delays the packets of any host. Only one host may have that fault at a time, because two
+ * delays would add up to more than the overlay's timeout. */
 static bool has_queue(const struct world *w)
 {
 	EACH_NODE (h, w)
@@ -64,7 +66,8 @@ void world_begin_fault(struct world *w, struct host *h, enum fault f, nsec_t dur
 	if (f == FAULT_VIPD_STOPPED && host_runs_vipd(h) && world_has_address(w, h))
 		h->lease_ends = w->now + LEASE_STOPPED;
 	if (f == FAULT_PROXY_HANGS && (host_has(h, FAULT_PROXY_ENDED) || h->vipd.proxy.silent_for))
-		return; /* it has not answered since its last fault */
+		/* HAProxy cannot begin to hang before it has recovered from its last fault. */
+		return;
 	if (f == FAULT_PROXY_ENDED)
 		h->began[FAULT_PROXY_HANGS] = 0;
 	if (f == FAULT_POWER || f == FAULT_OUTDATED)
@@ -95,7 +98,7 @@ static void end_fault(struct world *w, struct host *h, enum fault f)
 
 /* ---- the overlay ---- */
 
-/* The first packets in a queue are missing for as long as it is. */
+/* Returns whether a host's packets have just begun to be delayed. None arrives until the delay has passed once. */
 static bool is_filling_queue(const struct world *w, const struct host *h)
 {
 	return w->now < h->began[FAULT_QUEUE] + h->queue;
@@ -155,7 +158,7 @@ static void watch_peer(struct world *w, struct host *h, const struct host *other
 	}
 }
 
-/* A neighbour passes on the last report of a node that is away. */
+/* Lets `h` learn the third node's last report from `neighbour`, if the neighbour has a newer one. */
 static void hear_through(const struct world *w, struct host *h, const struct host *neighbour)
 {
 	size_t third = 0 + 1 + 2 - (h - w->hosts) - (neighbour - w->hosts);
@@ -313,7 +316,8 @@ static void ask_link(struct world *w, struct host *h)
 	v->answers >>= 1;
 }
 
-/* The provider can be reached in every fault, which is the worst case. */
+/* Asks the hosting provider to route the floating address to `h`, if that call is allowed and due. The call succeeds
+ * during every fault, which is the worst case. */
 static void call_provider(struct world *w, struct host *h)
 {
 	struct vipd *v = &h->vipd;

@@ -5,17 +5,19 @@
 
 #define S NSEC_PER_SEC
 
-/* One VIP in one tick. The sets have a bit for each host. */
+/* The state of one VIP in one tick. Each unsigned int is a set of backends, with a bit for each host. */
 struct moment {
 	const struct world *world;
 	const struct kind *kind;
 	size_t vip;
 	struct history *of;
-	nsec_t calm;          /* since the last event */
-	unsigned int backups; /* by their option */
+	nsec_t calm;          /* The time since the last event. */
+	unsigned int backups; /* The backends that are configured as backups. */
 	unsigned int used, cut;
-	unsigned int ready; /* it works, is not drained, and its vipd can tell the node */
-	unsigned int weak;  /* its queue is full, it fails, or its host is held */
+	/* The backends that work, are not drained, and whose vipd can report to the observing node. */
+	unsigned int ready;
+	/* The backends whose accept queue is full, that leave requests unanswered, or whose host has HEALTH_HELD. */
+	unsigned int weak;
 };
 
 static bool has(unsigned int set, size_t host)
@@ -33,7 +35,7 @@ static bool works(const struct host *h, size_t vip)
 	return host_answers(h) && is_good(&h->programs[vip]) && !h->drained;
 }
 
-/* Whether the node has heard all that is true of the host. */
+/* Returns whether the observing node has the host's current report and services. */
 static bool is_told(const struct world *w, const struct host *h)
 {
 	return world_has_report(w, h) && !h->report_is_late && !h->table_is_late;
@@ -88,7 +90,8 @@ static struct moment moment_of(struct promises *p, const struct world *w, size_t
 	return m;
 }
 
-/* Whether a host's trouble cannot have reached the node yet, or never can. */
+/* Returns whether the observing node may be unaware of a backend's fault: the host sends no reports, and a test
+ * handshake either cannot show the fault or has not been due yet. */
 static bool is_unseen(const struct moment *m, size_t host)
 {
 	const struct world *w = m->world;
@@ -130,7 +133,8 @@ static const char *check_backend(const struct moment *m, size_t i)
 	return NULL;
 }
 
-/* What the tools would say, against the weights, and against the truth once the node has heard it. */
+/* Compares the VIP's status, as vipctl would show it, with the backends' weights. Once the node is up to date, the
+ * status must also match the backends' real state. Returns the broken promise, or NULL. */
 static const char *check_verdict(const struct moment *m)
 {
 	const struct world *w = m->world;
@@ -199,7 +203,8 @@ void promises_note_event(struct promises *p, const struct world *w, bool is_rest
 	p->changed = w->deaf_until > w->now ? w->deaf_until : w->now;
 	for (size_t v = 0; v < N_VIPS && is_restart; v++)
 		for (struct history *t = p->of[v]; t < p->of[v] + N_HOSTS; t++) {
-			/* The kernel tells the new vipd who was chosen, and not why. */
+			/* After a restart, vipd sees in the kernel which backends were in use, but not why the
+			 * others were not. */
 			t->excused |= !t->was_chosen;
 			t->hidden = true;
 			t->seen_bad = false;

@@ -3,7 +3,7 @@
 
 #include "agent/readiness/ports/listeners.h"
 
-#define PORT 8080 /* plus the number of the VIP */
+#define PORT 8080 /* VIP number v and its backends use PORT + v. */
 #define TASK "web"
 #define EACH_SIDE(s, w) for (struct side * (s) = &(w)->touched; (s) <= &(w)->all; (s)++)
 
@@ -13,7 +13,7 @@ unsigned int world_pick(struct world *w, unsigned int n)
 	return (unsigned int)(w->random >> 33) % n;
 }
 
-/* The node has the one after the last host's. */
+/* Returns a host's address. The observing node has address_of(N_HOSTS). */
 static struct ip_addr address_of(size_t host)
 {
 	return (struct ip_addr){AF_INET, {10, 0, 0, (uint8_t)(host + 1)}};
@@ -77,7 +77,8 @@ static struct vip_backend backend_of(const struct world *w, size_t vip, size_t h
 		.options = &w->options[vip][host]};
 }
 
-/* `have` is the kernel's state for the first table, and otherwise NULL. */
+/* Builds the next table of VIPs, and gives it to both instances of readiness. `have` is the kernel's state for the
+ * first table, and otherwise NULL. */
 static void give_table(struct world *w, const struct kernel_state *have)
 {
 	const struct table *old = &w->tables[w->n_tables % 2];
@@ -102,7 +103,8 @@ static void give_table(struct world *w, const struct kernel_state *have)
 			judge(w, &w->touched, v);
 }
 
-/* A document takes no time, or a tick. */
+/* Returns whether a changed document reaches the node in this tick. Half of the changes are delayed by one tick,
+ * which *is_late remembers. */
 static bool arrives(struct world *w, bool differs, bool *is_late)
 {
 	*is_late = differs && !*is_late && world_pick(w, 2);
@@ -189,7 +191,8 @@ static void give_member(struct world *w, const struct overlay_node *n)
 		give_healths(w);
 }
 
-/* A new machine looks like the old one without a vipd, until its own runs. */
+/* Tells the observing node of a change in a host's gossip status. A replacement machine looks like the old one
+ * without a vipd, until its own vipd runs. */
 static void send_status(struct world *w, struct host *h)
 {
 	struct overlay_node n = h->member;
@@ -290,7 +293,8 @@ static void send_handshakes(struct world *w)
 			readiness_set_probed(s->readiness, words, n, w->now);
 }
 
-/* Otherwise the overlay is faster. */
+/* Reports the backends from which the node's clients get no answer. The model does so only while gossip is blocked,
+ * because gossip otherwise finds a silent host first. */
 static void send_unreachable(struct world *w)
 {
 	struct unreachable list[N_HOSTS * N_VIPS] = {0};
@@ -311,7 +315,7 @@ static void send_unreachable(struct world *w)
 		readiness_set_unreachable(s->readiness, list, n, w->now);
 }
 
-/* ---- life ---- */
+/* ---- setting up and running the world ---- */
 
 static void judge_changed(struct world *w)
 {

@@ -4,12 +4,13 @@
 #include <sys/param.h>
 
 #define FOLLOWS_WITHIN (2 * SECOND)
-/* The last late message has come, and what it caused is repaired. */
+/* This long after a disturbance, the last delayed message has arrived and the nodes agree again. */
 #define CALM_AFTER (LATE_MAX + 2 * SECOND)
-/* The manual's numbers for a check without the word "standby". */
+/* If a check cannot answer "standby", this many failures in a row mark a server as one. The numbers are the
+ * manual's. */
 #define FAILURES 3
 #define FAILURES_AFTER_BOOT 60
-/* And for a promoted standby beside the holder. */
+/* A second primary that passes this many checks beside the current one may need the operator to take over. */
 #define PASSES_BESIDE 60
 
 const char *const promises_limits[N_LIMITS] = {
@@ -68,7 +69,7 @@ static bool holds(const struct news *news, int server)
 	return news->turn[server] && news->turn[server] == last_turn(news);
 }
 
-/* NOBODY also if there are two. */
+/* Returns the server that holds the primary's name according to `news`, or NOBODY if none or several do. */
 static int only_holder(const struct news *news)
 {
 	int found = NOBODY, n = 0;
@@ -86,7 +87,8 @@ static bool looks_well(const struct primary_server *s)
 	return s->passes && !s->shaky && !s->down;
 }
 
-/* Whether a server's node has been told that another one has the name and passes. */
+/* Returns whether a server's node believes that another server holds the primary's name and is healthy. With
+ * `the_only`, that server must be the only holder. */
 static bool sees_a_holder(const struct world *w, int server, bool the_only)
 {
 	const struct host *h = &w->hosts[server];
@@ -98,7 +100,8 @@ static bool sees_a_holder(const struct world *w, int server, bool the_only)
 	return false;
 }
 
-/* Likewise, but its last checks may have failed. */
+/* Returns whether a server's node believes that another server holds the primary's name and still counts as passing,
+ * even if its latest checks have failed. */
 static bool sees_a_pass(const struct world *w, int server)
 {
 	const struct host *h = &w->hosts[server];
@@ -110,7 +113,8 @@ static bool sees_a_pass(const struct world *w, int server)
 	return false;
 }
 
-/* Whether a standby may follow another server than the holder, for all that its node knows. */
+/* Returns whether a server's node sees another primary that does not hold the name. As a standby, the server might
+ * replicate from that rival. */
 static bool sees_a_rival(const struct world *w, int server)
 {
 	const struct host *h = &w->hosts[server];
@@ -142,7 +146,7 @@ static void add_news(struct news *to, const struct news *from)
 		to->turn[s] = MAX(to->turn[s], from->turn[s]);
 }
 
-/* A move of the name that no node has any more is undone. */
+/* Removes from the expected history each change of primary that no node remembers, in memory or on disk. */
 static void drop_forgotten_moves(struct world *w)
 {
 	struct promises *p = w->promises;
@@ -205,7 +209,8 @@ static void note_standby(struct promises *p, int server)
 	own->beside = false;
 }
 
-/* Without the word, failures of a server that listens count as "standby". */
+/* Counts the failed checks in a row of a server that listens. In MODE_PLAIN the check cannot answer "standby", so
+ * enough failures count as that answer. */
 static void count_failures(struct world *w, int server, enum answer answer)
 {
 	struct history *own = &w->promises->servers[server];
@@ -224,7 +229,8 @@ static void count_failures(struct world *w, int server, enum answer answer)
 	}
 }
 
-/* When a node must have understood that its server is a standby. */
+/* Counts the checks in a row that show a server as a standby. After enough of them its node must have noticed, and
+ * has no more reason to keep the server from taking over. */
 static void count_standby(struct world *w, int server, enum answer answer)
 {
 	struct history *own = &w->promises->servers[server];
@@ -273,7 +279,9 @@ void promises_before_step(struct world *w, int server)
 	if (w->mode != MODE_ELECTED && h->watch.n_doubled >= PASSES_BESIDE)
 		own->doubted = excuse(w, LIMIT_LONG_BESIDE, true);
 	if (own->seen_socket != own->socket && sees_a_pass(w, server))
-		own->due_at = w->now + FOLLOWS_WITHIN; /* counts from the holder's third failure */
+		/* The time for a takeover starts only when the holder stops counting as passing, at its third failed
+		 * check. */
+		own->due_at = w->now + FOLLOWS_WITHIN;
 	if (own->beside && !own->noticed_at && own->socket == h->db.socket &&
 		w->promises->nodes[server].informed && sees_a_holder(w, server, true))
 		own->noticed_at = w->now;
@@ -334,7 +342,7 @@ void promises_named(struct world *w, int server, int node)
 	own->named_in = MAX(own->named_in, w->hosts[node].news.turn[server]);
 }
 
-/* ---- who may take the name ---- */
+/* ---- which server may become the primary ---- */
 
 static bool has_lapsed(const struct world *w, int node, int holder)
 {
@@ -342,7 +350,8 @@ static bool has_lapsed(const struct world *w, int node, int holder)
 		w, LIMIT_LAPSED, w->hosts[holder].stopped && w->hosts[node].peers[holder].lapsed);
 }
 
-/* After a power cut of all hosts, the holder may only be the slower one. */
+/* Returns whether a server whose vipd has just started must wait for the holder of the primary's name. After a power
+ * cut of all hosts, the holder may only be slower to boot. */
 static bool must_wait(const struct world *w, int server)
 {
 	const struct history *own = &w->promises->servers[server];
@@ -379,13 +388,14 @@ static void check_never_back(struct world *w, int server)
 			"1: a server that restarted as a primary beside the holder takes the name");
 }
 
-/* Whether the holder is well, and the server's node has to know that. */
+/* Returns whether `holder` is a healthy primary, and has been for so long that the node of `server` must know it. */
 static bool knows_holder_is_well(const struct world *w, int server, int holder)
 {
 	const struct host *own = &w->hosts[server], *h = &w->hosts[holder];
 	const struct result *told = &own->peers[holder].result;
 
-	/* The failover tool's word is newer than the holder's last check. */
+	/* The holder is not checked while its vipd is stopped, so the failover tool's choice is the newer
+	 * information. */
 	if (w->mode == MODE_ELECTED && h->stopped)
 		return false;
 	return promises_is_calm(w) && holds(&own->news, holder) &&
@@ -411,7 +421,7 @@ void promises_taken(struct world *w, int server)
 	move_name(w, server, server);
 }
 
-/* ---- whom a node may use ---- */
+/* ---- which server a node may use ---- */
 
 static void check_use(struct world *w, int node, int server)
 {
@@ -502,7 +512,7 @@ static void check_one_server(struct world *w)
 		}
 }
 
-/* Any machine may have the address of a host that has left. */
+/* Checks that no node uses a server whose host has left the cluster, because another machine may have its address. */
 static void check_no_stranger(struct world *w)
 {
 	EACH_NODE (i) {
@@ -527,7 +537,8 @@ static bool is_surely_barred(const struct world *w, int server)
 		       own->noticed_at);
 }
 
-/* Whether its node can tell that it did not become a primary by a restart. With `any` that does not matter. */
+/* Returns whether a server's node has seen it as a standby with the same listening socket. Then a promotion has made
+ * it a primary, not a restart. With `primary = any` that does not matter. */
 static bool was_promoted(const struct world *w, int server)
 {
 	return w->mode == MODE_ANY ||
@@ -546,7 +557,7 @@ static bool still_waits(const struct world *w, int server)
 	return waits || !was_promoted(w, server);
 }
 
-/* Whether another server may keep `server` from getting the name. */
+/* Returns whether `other` is a valid reason why `server` does not get the primary's name. */
 static bool is_in_the_way(const struct world *w, int other, int server)
 {
 	const struct host *h = &w->hosts[other], *own = &w->hosts[server];
@@ -557,7 +568,7 @@ static bool is_in_the_way(const struct world *w, int other, int server)
 		return true;
 	if (!host_is_alive(h) || !h->db.socket || is_surely_barred(w, other))
 		return false;
-	/* The next in the order still sees it pass, and so does not take its turn. */
+	/* A server that precedes `server` in the order still sees `other` pass, and so does not take over. */
 	if (w->mode == MODE_ANY && holds(&own->news, other) && has_lapsed(w, server, other))
 		EACH_SERVER (s)
 			if (s < server && s != other && w->hosts[s].servers[other].passes)
@@ -572,7 +583,8 @@ static bool is_in_the_way(const struct world *w, int other, int server)
 				    : excuse(w, LIMIT_TWO_PRIMARIES, world_is_primary(w, other)));
 }
 
-/* Whether this primary must have the name by now; with `any`, this one or another. */
+/* Returns whether nothing excuses that `server` lacks the primary's name. With `primary = any`, another server may
+ * hold the name instead. */
 static bool is_due(const struct world *w, int server)
 {
 	const struct host *h = &w->hosts[server];
@@ -600,7 +612,7 @@ static int time_allowed(const struct world *w)
 		if (!host_is_alive(&w->hosts[s]))
 			more = MAX(more, DOWN_AFTER);
 		else if (w->mode == MODE_ANY && (!world_answers(w, s) || w->hosts[s].db.full))
-			/* it passes until its third failure */
+			/* A server counts as passing until its third failed check. */
 			more = MAX(more, (FAILURES - 1) * SECOND);
 	return FOLLOWS_WITHIN + more;
 }

@@ -6,7 +6,8 @@
 #include "agent/base/array.h"
 #include "primary_promises.h"
 
-#define CHECK_FAILURES 3 /* end a pass */
+/* A server stops counting as passing after this many failed checks in a row. */
+#define CHECK_FAILURES 3
 #define RESTART_TAKES 2
 #define RECOVERY_TAKES (8 * SECOND)
 #define BOOT_TAKES (2 * SECOND)
@@ -83,7 +84,7 @@ static void take_document(struct world *w, struct host *h, int document)
 		h->news.turn[s] = MAX(h->news.turn[s], v->news.turn[s]);
 }
 
-/* The last writer wins. */
+/* Returns whether version `a` of the shared document replaces version `b`: the last writer wins. */
 static bool is_newer(const struct world *w, int a, int b)
 {
 	const struct version *x = &w->versions[a], *y = &w->versions[b];
@@ -117,7 +118,7 @@ static void deliver(struct world *w)
 	w->n_messages = n_kept;
 }
 
-/* Neighbours compare what they have. */
+/* Models anti-entropy: node `from` sends its state to each running node that may lack a part of it. */
 static void repair(struct world *w, int from)
 {
 	const struct host *h = &w->hosts[from];
@@ -177,7 +178,7 @@ static bool is_same(const struct primary_server *a, const struct primary_server 
 	       a->in_kernel == b->in_kernel;
 }
 
-/* NULL: it is not offered. */
+/* Returns what host `h` knows of a server, or NULL if the server is not among those offered. */
 static const struct primary_server *in_view(const struct host *h, int server)
 {
 	for (size_t i = 0; i < h->view.n; i++)
@@ -197,7 +198,8 @@ static void look(struct world *w, int node)
 			n_hosts++;
 			n_up += !w->hosts[i].stopped;
 		}
-	cut_off = 3 * (n_hosts + 1) < N_NODES; /* the default of `minority` */
+	/* By the default of the setting `minority`, less than a third of the cluster is cut off. */
+	cut_off = 3 * (n_hosts + 1) < N_NODES;
 	h->heard = h->heard || primary_has_heard(h->compared, n_up, N_NODES - 1, waited);
 	h->changed |=
 		h->view.heard != h->heard || h->view.waited != waited || h->view.cut_off != cut_off;
@@ -475,7 +477,7 @@ bool world_apply(struct world *w, const struct event *e)
 	return true;
 }
 
-/* ---- life ---- */
+/* ---- setting up and running the world ---- */
 
 void world_tick(struct world *w)
 {
@@ -496,7 +498,8 @@ void world_tick(struct world *w)
 	promises_ticked(w);
 }
 
-/* The nodes have run for long, and the name is new. Server 0 is its primary; with `any`, all are. */
+/* Sets up nodes that have run for a long time, and a service whose name no server holds yet. Server 0 is a primary;
+ * in MODE_ANY all servers are. */
 void world_init(struct world *w, enum mode mode, unsigned int seed, struct promises *promises)
 {
 	*w = (struct world){mode, seed, .n_sockets = 1, .promises = promises};

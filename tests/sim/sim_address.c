@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Puts the rules for a pool's address through random lives, and checks their promises.
+ * Puts the rules for a pool's address through random runs ("lives"), and checks their promises.
  *
- *	sim-address LIVES            ends with 1, and tells the life, if a promise breaks
+ *	sim-address LIVES            ends with 1, and prints the run, if a promise breaks
  *	sim-address LIVES PROMISE    for rules with a planted mistake: ends with 0 if that promise breaks
  */
 #include <stdio.h>
@@ -31,7 +31,7 @@ static nsec_t draw_time(struct world *w, nsec_t longest)
 	return (2 + world_draw(w, longest / TICK - 1)) * TICK;
 }
 
-/* The holder, more often than the others. */
+/* Returns a random host, and favours the one that holds the pool's address. */
 static struct host *draw_host(struct world *w)
 {
 	EACH_NODE (h, w)
@@ -40,7 +40,8 @@ static struct host *draw_host(struct world *w)
 	return &w->hosts[world_draw(w, N_HOSTS)];
 }
 
-/* They overlap. */
+/* Starts a random fault on one host or on all, and lets a random time pass. The fault may overlap with the next
+ * ones. */
 static void rough_event(struct life *l)
 {
 	struct world *w = &l->world;
@@ -56,8 +57,8 @@ static void rough_event(struct life *l)
 	pass(l, draw_time(w, world_draw(w, 2) ? 3 * SECOND : 20 * SECOND));
 }
 
-/* One after the other: a restart of vipd, a reload, a busy HAProxy, a short pause, a queue, another node's absence,
- * or an update that fails on all nodes and is undone. */
+/* Plays one fault to its end that must not move the address: a restart of vipd, a reload, a busy HAProxy, a short
+ * pause, delayed packets, another node's absence, or an update that fails on all nodes and is undone. */
 static void gentle_event(struct life *l)
 {
 	static const struct {
@@ -80,7 +81,7 @@ static void gentle_event(struct life *l)
 	pass(l, duration + 2 * SECOND);
 }
 
-/* A fault of a network. Half of them are left to run their course. */
+/* Starts a random network fault. In half of the cases it waits until the fault is over. */
 static void wide_event(struct life *l)
 {
 	struct world *w = &l->world;
@@ -95,7 +96,8 @@ static void wide_event(struct life *l)
 	pass(l, world_draw(w, 2) ? duration + 8 * SECOND : draw_time(w, 10 * SECOND));
 }
 
-/* One after the other: a short fault of one network, a restart of the router or the public switch, or a firewall. */
+/* Plays one network fault to its end that must not move the address: a short outage of one network, a restart of the
+ * router or the public switch, or a firewall that blocks the overlay. */
 static void gentle_wide_event(struct life *l)
 {
 	static const struct {
@@ -106,8 +108,8 @@ static void gentle_wide_event(struct life *l)
 		{FAULT_PRIVATE, false, 2 * SECOND}, {FAULT_GATEWAY, true, 20 * SECOND},
 		{FAULT_CARRIER, true, 20 * SECOND}, {FAULT_OVERLAY, false, 20 * SECOND}};
 	struct world *w = &l->world;
-	size_t i = world_draw(
-		w, ARRAY_SIZE(events) - w->floats); /* the last moves a floating address */
+	/* The last fault of the list would move a floating address, so it is left out for those. */
+	size_t i = world_draw(w, ARRAY_SIZE(events) - w->floats);
 	nsec_t duration = draw_time(w, events[i].longest);
 	struct host *victim = draw_host(w);
 
@@ -136,7 +138,8 @@ static void live(struct life *l, unsigned int seed, bool traces)
 	world_init(w, seed, traces);
 	if (seed % 3 == 0)
 		world_widen(w);
-	else if (world_draw(w, 3) == 0) /* it joins later */
+	else if (world_draw(w, 3) == 0)
+		/* The first host joins the cluster later. */
 		world_begin_fault(
 			w, &w->hosts[0], FAULT_POWER, 8 * SECOND + draw_time(w, 30 * SECOND));
 	pass(l, 8 * SECOND);

@@ -4,9 +4,9 @@
  *
  *	sim-balance RUNS
  *
- * It plays the situations of the table below, and then RUNS random ones with healthy backends. Each is played twice with
- * the same requests: with the controller, and with the plain weights of the service files. A random one that breaks a
- * promise is printed with the seed that repeats it: `VIPD_SEED=N sim-balance 1`.
+ * It plays the situations of the table below, and then RUNS random ones with healthy backends. Each is played twice
+ * with the same requests: with the controller, and with the plain weights of the service files. A random one that
+ * breaks a promise is printed with the seed that repeats it: `VIPD_SEED=N sim-balance 1`.
  */
 #include <math.h>
 #include <sys/param.h>
@@ -29,17 +29,18 @@ struct backend {
 	int ms;      /* A request takes this long, give or take a half. */
 	int workers; /* The backend serves this many requests at a time; 0 means any number. */
 	int idle;    /* Each host keeps this many idle connections to the backend. */
-	int weight;  /* 0 means 1. */
-	int later_ms, later_weight; /* The values from CHANGE on; 0 means the same. */
+	int weight;  /* The configured weight; 0 means 1. */
+	/* These replace `ms` and `weight` from the time CHANGE on; 0 means no change. */
+	int later_ms, later_weight;
 };
 
-/* What the controller must achieve, beside the plain weights. */
+/* What the controller of weights must achieve, compared with the configured ("plain") weights. */
 enum promise {
 	PROMISE_NO_HARM, /* Each backend keeps two thirds of its share, and p99 grows by a tenth at most. */
 	PROMISE_FASTER,   /* p99 falls by a third. */
 	PROMISE_RECOVERY, /* As PROMISE_NO_HARM, and the weights are plain in the end. */
 	PROMISE_NO_FLOOD, /* The last backend never gets more than twice its share in a WINDOW. */
-	/* The last backend gets at most one point more than with plain weights. */
+	/* The last backend's share is at most one percentage point greater than with plain weights. */
 	PROMISE_ROLLBACK,
 	PROMISE_NONE,
 };
@@ -214,7 +215,7 @@ static void end_connections(struct world *w)
 	}
 }
 
-/* ---- one play ---- */
+/* ---- one simulated run ---- */
 
 static struct result sum_up(const struct world *w)
 {
@@ -293,7 +294,7 @@ static struct result play(const struct situation *s, unsigned int seed, bool ste
 static bool does_no_harm(const struct result *steered, const struct result *plain)
 {
 	for (int i = 0; i < BACKENDS_MAX; i++)
-		/* A thousandth is chance, where plain weights starve a backend. */
+		/* The margin of 0.001 allows for noise where a backend gets almost nothing even with plain weights. */
 		if (steered->shares[i] < plain->shares[i] * 2 / 3 - 0.001)
 			return false;
 	return steered->p99 <= plain->p99 * 1.1 + 1;
@@ -360,7 +361,8 @@ static int draw_size(unsigned int *random, int most)
 	return (int)pow(most + 1, draw(random));
 }
 
-/* Backends of one speed, which may have different weights and idle connections. Workers are busy half of the time. */
+/* Returns a random situation with backends of one speed, which may differ in weight and idle connections. Their
+ * workers are busy for up to half of the time. */
 static struct situation draw_healthy(unsigned int seed)
 {
 	unsigned int random = seed * 2654435761U;
@@ -390,7 +392,8 @@ static const struct situation situations[] = {
 	{"one turns slow", PROMISE_FASTER, 1, 50, {{25, 2}, {25, 2}, {25, 2, .later_ms = 250}}},
 	{"one is 3 times slower", PROMISE_FASTER, 1, 100, {{25, 2}, {25, 2}, {75, 2}}},
 	{"it recovers", PROMISE_RECOVERY, 1, 50, {{25, 2}, {25, 2}, {250, 2, .later_ms = 25}}},
-	/* Steering returns whenever IPVS forgets the burst after the recovery, which outlasts the play. */
+	/* The weights do not end plain here. The controller steps in again whenever IPVS forgets the burst of
+	 * connections that followed the recovery, and that goes on beyond the end of the run. */
 	{"it recovers, 1,000 a second", PROMISE_NO_HARM, 1, 1000,
 		{{5, 4}, {5, 4}, {50, 4, .later_ms = 5}}},
 	{"it recovers, with 2 idle", PROMISE_RECOVERY, 1, 100,

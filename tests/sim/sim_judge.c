@@ -1,22 +1,24 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Runs the rules that say which backends get connections (agent/readiness/rules.h) through random lives, and checks their promises.
+ * Runs the rules that say which backends get connections (agent/readiness/rules.h) through random runs ("lives"),
+ * and checks their promises.
  *
  *	sim-judge LIVES [PROMISE]
  *
- * `VIPD_SEED=N sim-judge 1` repeats a life, and prints it. With PROMISE, some life must break the promise of that number.
+ * `VIPD_SEED=N sim-judge 1` repeats a life, and prints it. With PROMISE, some life must break the promise of that
+ * number.
  */
 #include "judge_promises.h"
 #include "tests/lib/seed.h"
 
 #define STORIES_MAX 7
 #define EVENTS_MAX (STORIES_MAX * N_HOSTS * 8)
-#define SECONDS(s) ((unsigned int)(2 * (s))) /* in ticks */
+#define SECONDS(s) ((unsigned int)(2 * (s))) /* Converts seconds to ticks. */
 #define ONE_OF(w, ...)                                     \
 	(((const unsigned int[]){__VA_ARGS__})[world_pick( \
 		w, sizeof((const unsigned int[]){__VA_ARGS__}) / sizeof(unsigned int))])
 
-/* Each begins or ends. */
+/* The faults that an event can begin or end. */
 enum trouble {
 	AWAY,
 	POWER_OFF,
@@ -26,7 +28,7 @@ enum trouble {
 	DRAIN,
 	GOSSIP_BLOCKED,
 	RESTART_HERE,
-	/* Of one backend. */
+	/* The following faults hit one backend, not a whole host. */
 	CLOSED,
 	CHECK_FAILS,
 	QUEUE_FULL,
@@ -75,7 +77,7 @@ static void add_span(struct plan *p, struct event e, unsigned int until)
 	add(p, (struct event){until, e.trouble, false, e.host, e.vip});
 }
 
-/* After a power cut or a shutdown. The programs open their ports before they are ready. */
+/* Plans the boot of a host at `tick`. Its backends open their ports before they pass their checks. */
 static void add_boot(struct world *w, struct plan *p, size_t host, unsigned int tick)
 {
 	add(p, (struct event){tick, POWER_OFF, false, host});
@@ -189,7 +191,8 @@ static void happen(struct world *w, const struct event *e)
 	}
 }
 
-/* A character for each backend: "1" gets connections, "0" gets none, "x" is cut, "-" is not in the table. */
+/* Prints a character for each backend: "1" gets new connections, "0" gets none, "x" also loses its open ones, and
+ * "-" is not in the table. */
 static void print_choice(const struct world *w)
 {
 	printf("%6.1f s ", (double)w->now / NSEC_PER_SEC);
@@ -204,7 +207,7 @@ static void print_choice(const struct world *w)
 	putchar('\n');
 }
 
-/* Returns the promise that breaks; NULL: none. `totals` gets the counts. */
+/* Simulates one random run, and adds its counters to `totals`. Returns the promise that was broken, or NULL. */
 static const char *live(unsigned int seed, struct promises *totals, bool prints)
 {
 	struct world w = {.random = seed * 0x9e3779b97f4a7c15ULL};

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * What a fast detector costs: how often a host that only stands still is declared dead.
- * Deterministic.
+ * Measures the price of fast failure detection: how often a host that only pauses is declared dead. The result is
+ * deterministic.
  */
 #include "sim.h"
 
@@ -11,8 +11,8 @@
 
 struct row {
 	const char *what;
-	unsigned n_hosts; /* that take turns, by chance */
-	nsec_t apart;     /* two pauses, on average */
+	unsigned n_hosts; /* Each pause hits a random one of this many hosts. */
+	nsec_t apart;     /* The average time between two pauses. */
 	unsigned n_clusters, n_pauses;
 };
 
@@ -23,7 +23,7 @@ static const struct row rows[] = {
 	{"the first pause in a calm cluster", NODES, SEC, 4000, 1},
 };
 
-/* Pauses that led to a verdict, of 1,000. Each lasts up to `longest`. */
+/* Returns how many of 1,000 pauses get the host declared down. Each pause lasts up to `longest`. */
 static double measure(const struct row *row, nsec_t longest)
 {
 	double verdicts = 0;

@@ -4,8 +4,8 @@
  *
  *	sim-primary DEPTH RUNS
  *
- * It tries all sequences of up to DEPTH events, and then RUNS random longer ones, with each kind of check. A failure is cut down
- * to the events that it needs, and printed with the seed that repeats it: `VIPD_SEED=N sim-primary 0 1`.
+ * It tries all sequences of up to DEPTH events, and then RUNS random longer ones, with each kind of check. A failure is
+ * cut down to the events that it needs, and printed with the seed that repeats it: `VIPD_SEED=N sim-primary 0 1`.
  */
 #include <time.h>
 
@@ -15,7 +15,8 @@
 #define EVENTS_MAX 16
 #define ALPHABET_MAX 64
 #define WARM_UP (6 * SECOND)
-/* A standby whose check has no word for it needs 60 s after a boot. */
+/* How long to wait until a server is recognised as a standby. That takes 60 s after a boot, if its check cannot
+ * answer "standby". */
 #define PATIENCE (80 * SECOND)
 
 struct sequence {
@@ -139,7 +140,8 @@ static int first_primary(const struct world *w)
 	return NOBODY;
 }
 
-/* Whether the name may refuse at all is checked after each step. Here, the nodes must say that they need the operator. */
+/* Plays the operator, who names a primary when the nodes have not settled on one. Each node must be asking for that,
+ * and the command must work. Whether the nodes were right to refuse clients is checked elsewhere, after each step. */
 static void call_operator(struct run *r)
 {
 	struct world *w = &r->world;
@@ -172,12 +174,14 @@ static void settle(struct run *r)
 	for (int i = 0; i < START_WAIT && settled_on(w) == NOBODY; i++)
 		pass_time(r, 1);
 	for (int i = 0; i < SECOND && settled_on(w) == NOBODY && is_used(w); i++)
-		pass_time(r, 1); /* it is just settling */
+		/* Some node already uses a server, so the others get a second to follow. */
+		pass_time(r, 1);
 	if (settled_on(w) == NOBODY && !r->promises.broken)
 		call_operator(r);
 }
 
-/* Whatever has happened, a server that has been a standby for long enough can take over. */
+/* Ends a sequence with a planned switchover. Whatever has happened before, a server that has been a standby for long
+ * enough must be able to take over. */
 static void switch_over(struct run *r)
 {
 	struct world *w = &r->world;
@@ -196,7 +200,8 @@ static void switch_over(struct run *r)
 		promises_break(w, to, "3: the last switchover was not followed in time");
 }
 
-/* Returns the promise that was broken, or NULL. `skips`: end at an event that cannot happen. */
+/* Plays a sequence, and returns the promise that was broken, or NULL. With `skips`, it abandons the sequence at the
+ * first event that cannot happen. */
 static const char *play(const struct sequence *q, bool skips, bool prints)
 {
 	struct run r = {.prints = prints};
@@ -269,7 +274,8 @@ static size_t make_alphabet(struct event *events)
 	return n;
 }
 
-/* Each sequence runs twice: faster than a check, and slower than a host is found down. */
+/* Tries all sequences of `length` events in each mode, at two speeds: with gaps shorter than the interval of checks,
+ * and with gaps long enough to declare a host down. */
 static void try_all(size_t length)
 {
 	struct event alphabet[ALPHABET_MAX];
@@ -293,8 +299,8 @@ static struct event random_event(unsigned int *seed)
 {
 	static const int gaps[] = {
 		1, SECOND, SECOND, 3 * SECOND, 8 * SECOND, 8 * SECOND, 8 * SECOND, 45 * SECOND};
-	int kind =
-		rand_r(seed) % (N_EVENT_KINDS + 6); /* the others need changes of role to matter */
+	/* Promotions and demotions get six extra chances, because the other events matter only when roles change. */
+	int kind = rand_r(seed) % (N_EVENT_KINDS + 6);
 	struct event e = {kind < N_EVENT_KINDS ? kind : kind % 3 ? EVENT_PROMOTE : EVENT_DEMOTE};
 	int gap = gaps[(size_t)rand_r(seed) % ARRAY_SIZE(gaps)];
 
@@ -307,7 +313,8 @@ static struct event random_event(unsigned int *seed)
 	return e;
 }
 
-/* A fault mostly ends soon, or else little would work at the end of a sequence. */
+/* Tries one random sequence. It often repeats an earlier fault of a node, which ends that fault. Otherwise little
+ * would still work at the end of a sequence. */
 static void try_random(unsigned int seed)
 {
 	struct sequence q = {seed % N_MODES, seed};

@@ -17,15 +17,15 @@
 #define HOUR (60 * MINUTE)
 #define DAY (24 * HOUR)
 #define HOSTS_MAX 64
-/* The host that most scenarios are about, and one that misses what happens to it. */
+/* SUBJECT is the host that most scenarios are about. SLEEPER is a host that misses what happens to SUBJECT. */
 #define SUBJECT 1
 #define SLEEPER 2
 
 struct world {
 	struct sim *sim;
 	uint64_t seed;
-	unsigned size;   /* hosts at the beginning */
-	unsigned n_used; /* hosts that have ever run */
+	unsigned size;   /* The number of hosts at the beginning. */
+	unsigned n_used; /* The number of hosts that have ever run. */
 };
 
 /* How a node sees a host. */
@@ -60,7 +60,7 @@ static void all_see(const struct world *w, unsigned host, enum view view, const 
 		check(w, !sim_running(w->sim, i) || view_of(w, i, host) == view, what);
 }
 
-/* Every table has just the hosts that run, and all these are up. */
+/* Checks that each node's member table has exactly the running hosts, and shows them as up. */
 static void check_clean(const struct world *w)
 {
 	struct gossip_stats stats;
@@ -122,7 +122,7 @@ static uint64_t idle_bytes(const struct world *w)
 	return sim_traffic(w->sim, SIM_ALL).bytes;
 }
 
-/* ---- The age ---- */
+/* ---- The age of an absence ---- */
 
 static void every_witness_is_replaced(struct world *w)
 {
@@ -183,7 +183,7 @@ static void test_nobody_leaves_while_nobody_can_judge(void **state)
 	in_each_world(network_is_off_for_days);
 }
 
-/* ---- Strangers ---- */
+/* ---- Other machines at a former member's address ---- */
 
 static void kernel_returns_early_and_late(struct world *w)
 {
@@ -228,8 +228,9 @@ static void test_only_a_host_that_is_still_silent_has_left(void **state)
 	in_each_world(kernel_returns_during_a_pause);
 }
 
-/* The sleeper is cut off or paused for a long time, from before the subject's end or from after it. When
- * it returns, a stranger has the subject's address. No other node may believe it for a moment. */
+/* The host SLEEPER is cut off or paused for a long time, which begins before or after SUBJECT crashes. When SLEEPER
+ * returns, a machine outside the cluster answers at SUBJECT's address. SLEEPER must never convince another node that
+ * SUBJECT is back. */
 static void sleeper_returns(struct world *w, nsec_t after, enum view expected)
 {
 	bool pauses = sim_random(w->sim, 2);
@@ -378,7 +379,8 @@ static void test_the_last_two_hosts_judge_each_other(void **state)
 
 /* ---- Splits ---- */
 
-/* Nobody has a contact that still exists. The subject serves on one side, without a process. */
+/* Splits the cluster for `duration`, and checks that it heals although the nodes' configured contact is gone. The
+ * host SUBJECT runs on one side without its daemon, and must stay a member. */
 static void split(struct world *w, nsec_t duration, enum view meanwhile)
 {
 	unsigned half = w->size / 2 + 2, cut;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * A host that reaches the others gets their news: from far away, behind a queue, and past a firewall that
- * forgets. That host is the last one of each cluster.
+ * Checks that a host gets the others' multicasts as long as it can reach them: from far away, over a congested link,
+ * and through a firewall that forgets connections. That host is the last one of each cluster.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -16,7 +16,8 @@
 struct world {
 	struct sim *sim;
 	uint64_t seed;
-	unsigned n, odd; /* hosts; the one with the bad network */
+	/* `n` counts the hosts, and `odd` is the index of the one with the bad network. */
+	unsigned n, odd;
 	nsec_t round_trip;
 };
 
@@ -30,7 +31,8 @@ static void check(const struct world *w, bool holds, const char *what)
 			(double)sim_now(w->sim) / SEC, what);
 }
 
-/* All hosts run but the odd one. */
+/* Runs a scenario for each cluster size and round-trip time. At its start all hosts run except `odd`, the one with
+ * the bad network. */
 static void in_each_world(void (*scenario)(struct world *w))
 {
 	static const unsigned sizes[] = {2, 3, 4, 9, 16, 40};
@@ -72,7 +74,7 @@ static void join(struct world *w, nsec_t round_trip)
 	sim_run(w->sim, 20 * SEC);
 }
 
-/* To the odd host, and from it. */
+/* Checks that a multicast from the host with the bad network, and one from another host, reach all within `most`. */
 static void news_pass_within(struct world *w, nsec_t most)
 {
 	unsigned first = sim_casts(w->sim);
@@ -187,7 +189,8 @@ static void death_beside_a_far_host(struct world *w)
 {
 	struct sim_watch dead;
 
-	if (w->n < 4) /* a verdict needs the far host's vote */
+	/* In a smaller cluster, no host can be declared down without the far host's vote. */
+	if (w->n < 4)
 		return;
 	join(w, w->round_trip);
 	news_pass(w);
@@ -195,7 +198,8 @@ static void death_beside_a_far_host(struct world *w)
 		uint64_t before = sim_counts(w->sim).multicasts;
 
 		assert_int_equal(sim_multicast(w->sim, sim_random(w->sim, w->odd), 200), 0);
-		sim_run(w->sim, (i < 2 ? 500 : 10) * MSEC); /* the first ones shape the tree */
+		/* The first two multicasts get more time, because they shape the broadcast tree. */
+		sim_run(w->sim, (i < 2 ? 500 : 10) * MSEC);
 		check(w, sim_counts(w->sim).multicasts - before >= w->n - 2, "near news is late");
 		sim_run(w->sim, 3 * SEC);
 	}
@@ -216,7 +220,8 @@ static void test_a_far_host_slows_nobody_else(void **state)
 
 static void reached_only_from_afar(struct world *w)
 {
-	if (w->n < 4 || w->n > 9) /* it must be a neighbour */
+	/* The far host must be an overlay neighbour of host 0, which is certain only in a small cluster. */
+	if (w->n < 4 || w->n > 9)
 		return;
 	join(w, w->round_trip);
 	sim_cut(w->sim, 0, 1, 1, w->n - 2, false);

@@ -38,7 +38,8 @@ static void test_a_planted_overrun_ends_the_program(void **state)
 	arena_free(a);
 }
 
-/* Texts are not aligned, and in a small arena some allocations get a block of their own. */
+/* The test mixes strings, which are not aligned, with other allocations. The arena is small, so that some
+ * allocations get a block of their own. */
 static void test_a_gap_follows_each_allocation(void **state)
 {
 	static const char text[300];

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * The builder with sources that start, stall, fail and return in any order, down to the state that the kernel is to have.
- * VIPD_SEED repeats a run.
+ * Tests the table builder with sources that start, stall, fail and return in any order, and checks the resulting
+ * state of the kernel. VIPD_SEED repeats a run.
  */
 #include "agent/sources/builder.h"
 
@@ -20,10 +20,11 @@
 #include "tests/lib/seed.h"
 
 #define ZONE "vip.internal"
-#define N_SOURCES 3 /* the first one has tasks, the others have services */
+#define N_SOURCES 3 /* Source 0 supplies Mesos tasks, and the others supply services. */
 #define N_BACKENDS 8
 
-/* Each bit of `has` is a backend; four of them are behind one VIP. The sources of services share their VIPs. */
+/* A fake source. Each bit of `has` is a backend that it offers; four backends are behind one VIP. The sources of
+ * services share their VIPs. */
 struct fake {
 	struct source source;
 	uint8_t number;
@@ -53,7 +54,7 @@ static struct service_key key_of(uint8_t source, unsigned int backend)
 		.protocol = IPPROTO_TCP};
 }
 
-/* `name` is NULL for an IP VIP. */
+/* Adds a backend at `address` for the VIP `key`. `name` is NULL for a VIP that is given by its IP address. */
 static void offer(struct offers *to, const char *framework, const char *name,
 	struct service_key key, struct ip_addr address)
 {
@@ -103,7 +104,8 @@ static struct source_content get_content(void *self)
 	}
 	if (f->source.knowledge == KNOWLEDGE_NONE)
 		return (struct source_content){0};
-	/* As a published table, it has a service too, which no node offers any more. */
+	/* Like a table that another node has published, this one also has an outdated service, which no node offers
+	 * any more. */
 	o = offers_new(NULL, 0);
 	add_backends(f, o);
 	offer(o, ZONE, NULL, key_of(1, 0), address_of(9, 0));
@@ -168,7 +170,8 @@ static int tear_down(void **state)
 
 /* ---- sources in any order ---- */
 
-/* `before`: what the last vipd has left in the kernel, by source. */
+/* Starts a builder with fake sources. `before` has a bit mask for each source: the backends that the previous vipd
+ * has left in the kernel. */
 static void start(struct world *w, const unsigned int *before)
 {
 	const struct builder_handler handler = {on_table, w};
@@ -226,7 +229,8 @@ static void settle(struct world *w)
 		assert_true(sd_event_run(w->loop, UINT64_MAX) >= 0);
 }
 
-/* `safe`: backends that were in the kernel and that their source has not withdrawn. */
+/* Changes a random source. `safe` has a bit mask for each source: the backends that must stay in the kernel, because
+ * the source has not withdrawn them. */
 static void step(struct world *w, uint64_t *random, unsigned int *safe)
 {
 	uint8_t s = (uint8_t)(random_next(random) % N_SOURCES);
@@ -235,11 +239,12 @@ static void step(struct world *w, uint64_t *random, unsigned int *safe)
 	unsigned int some = (unsigned int)random_next(random) & ((1U << N_BACKENDS) - 1);
 
 	if (knows == KNOWLEDGE_COMPLETE || f->source.knowledge == KNOWLEDGE_COMPLETE) {
-		/* It answers; or it fails, and keeps what it had. */
+		/* The source gives a complete list, or it fails after one and keeps that list. */
 		f->has = knows == KNOWLEDGE_COMPLETE ? some : f->has;
 		safe[s] &= f->has;
 	} else if (knows != KNOWLEDGE_NONE || s) {
-		f->has |= some; /* it has heard of a few, or has a memory that may be old */
+		/* The source knows only some backends, or has saved ones that may be outdated. */
+		f->has |= some;
 	}
 	source_changed(&f->source, knows, now_ns());
 }
@@ -292,14 +297,15 @@ static void test_only_a_complete_source_removes_something(void **state)
 	}
 }
 
-/* ---- a memory beside a kernel that is newer ---- */
+/* ---- a saved table that is older than the kernel's state ---- */
 
 /* A VIP with two backends. The kernel has used the second one, and the table gives only the first one a weight. */
 struct dispute {
 	bool remembered, primary, second_is_known, second_is_down;
 };
 
-/* The backends that get connections, a bit each. */
+/* Merges a table that uses backend 0 with a kernel that uses backend 1. Returns a bit for each backend that then
+ * gets connections. */
 static unsigned int settle_dispute(struct dispute how)
 {
 	static const struct node node;
@@ -352,10 +358,10 @@ static void test_a_memory_does_not_bring_an_old_primary_back(void **state)
 	assert_int_equal(settle_dispute((struct dispute){.primary = true}), 1);
 }
 
-/* ---- tasks and services that want the same ---- */
+/* ---- tasks and services that claim the same VIP ---- */
 
 struct claim {
-	const char *name; /* NULL: the IP VIP */
+	const char *name; /* NULL if the claim is for the address `vip`, not for a name. */
 	struct ip_addr vip;
 };
 
@@ -372,7 +378,7 @@ static struct offers *offers_of(
 	return o;
 }
 
-/* One table of tasks and then one of all, as the daemon makes them. Either claim may be NULL. */
+/* Builds the table of tasks and then the complete table, as the daemon does. `task` or `service` may be NULL. */
 static void build(struct world *w, const struct claim *task, const struct claim *service)
 {
 	struct catalog *catalog = catalog_new(&w->options);
@@ -437,7 +443,7 @@ static void test_an_address_stays_with_its_task(void **state)
 	assert_non_null(find(w, 1, REFUSAL_BACKEND));
 }
 
-/* The range has two addresses. So of two names for tasks, or of two for services, some collide. */
+/* The range for names has only two addresses, so the task's name often hashes to the same address as the service's. */
 static void test_a_name_keeps_its_address_when_another_comes(void **state)
 {
 	struct world *w = *state;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * After random changes of services, tags, tasks, owners and hosts, the table that was built step by step equals one that
- * is built at once from the same history, and so does the kernel's wanted state. Few names in a small range make all
- * rules meet. VIPD_SEED repeats a run, and VIPD_RUNS makes it longer.
+ * After random changes of services, tags, tasks, owners and hosts, a table that is updated step by step must equal
+ * one that is built at once from the same history. The same goes for the kernel's wanted state. Few names in a small
+ * range of addresses cause many conflicts. VIPD_SEED repeats a run, and VIPD_RUNS makes it longer.
  */
 #include <inttypes.h>
 #include <setjmp.h>
@@ -24,7 +24,7 @@ enum { HOSTS = 5, SLOTS = 5, NAMES = 14, TASKS = 3, STEPS = 120, KEPT = 3 };
 static const char *const rules[] = {"", "owner a: n1." ZONE ", 1.2.3.1/32",
 	"owner b: 11.0.0.0/30, h0.example.com", "framework marathon: 1.2.3.0/31, 11.0.0.2/32"};
 
-/* One way to come from tables to wanted states. */
+/* The modules that turn a table into the kernel's wanted state. The test compares two such sets. */
 struct side {
 	struct vip_table *table;
 	struct readiness *readiness;
@@ -50,7 +50,8 @@ struct world {
 	struct offering *offering;
 	struct catalog *catalog;
 	struct side stepwise, at_once;
-	struct vip_table *kept[KEPT]; /* old tables, and what they have said */
+	/* Older tables that are still referenced. `kept_text` has the content that each had at first. */
+	struct vip_table *kept[KEPT];
 	char *kept_text[KEPT];
 };
 
@@ -66,7 +67,7 @@ static struct ip_addr address_of(unsigned int host)
 	return (struct ip_addr){AF_INET, {10, 0, 0, (uint8_t)(1 + host)}};
 }
 
-/* A free one, one for names, or a host's. */
+/* Returns a random address: an unrelated one, one from the range for named VIPs, or that of a host. */
 static struct ip_addr some_address(struct world *w)
 {
 	uint8_t n = (uint8_t)below(w, 4);
@@ -133,7 +134,7 @@ static void change_host(struct world *w)
 	offering_set(w->offering, n);
 }
 
-/* As intake.c makes it. */
+/* Returns the input for deciding who owns each VIP, put together as in intake.c. */
 static struct owners_basis *basis_of(const struct world *w, struct vip_table *in_force)
 {
 	struct ip_addr *nodes = memcpy(xcalloc(1, sizeof(*nodes)), &w->master, sizeof(*nodes));
@@ -149,7 +150,8 @@ static struct owners_basis *basis_of(const struct world *w, struct vip_table *in
 	return b;
 }
 
-/* A publisher may know nothing of this node's services. */
+/* Replaces the table of tasks by a random one. Half of the time it ignores the current table, because the node that
+ * publishes tasks may know nothing of this node's services. */
 static void change_tasks(struct world *w)
 {
 	struct offers *o = offers_new(basis_of(w, below(w, 2) ? w->at_once.table : NULL), w->now);
@@ -289,7 +291,7 @@ static char *text_of_desired(const struct desired *d)
 	return text;
 }
 
-/* Frees both. */
+/* Fails at the first line in which the two texts differ. Frees both texts. */
 static void assert_same(char *stepwise, char *at_once)
 {
 	size_t line = 0;
@@ -304,7 +306,7 @@ static void assert_same(char *stepwise, char *at_once)
 	free(at_once);
 }
 
-/* ---- the two ways ---- */
+/* ---- building step by step, and at once ---- */
 
 static void take(struct world *w, struct side *s, struct vip_table *table)
 {
@@ -363,7 +365,7 @@ static struct vip_table *build_at_once(struct world *w)
 	return t;
 }
 
-/* An old table stays as it was, however long somebody keeps it. `t` may be NULL. */
+/* Checks that the old table in slot `i` has not changed while it was kept, and puts `t` there. `t` may be NULL. */
 static void keep(struct world *w, size_t i, struct vip_table *t)
 {
 	if (w->kept[i])

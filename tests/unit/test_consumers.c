@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Consumers that follow random changes of a table must agree with a look at the whole table. */
+/* Modules that follow a table by its diffs must get the same result as a scan of the whole table. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -17,7 +17,7 @@
 #include "tests/lib/seed.h"
 
 #define STEPS 3000
-/* Two protocols, two families, eight addresses, two ports. */
+/* The number of possible VIPs: two protocols, two families, eight addresses and two ports. */
 #define SLOTS 64
 
 static const char *const names[] = {"a.vip.internal", "b.vip.internal", "x.a.vip.internal",
@@ -138,7 +138,7 @@ static void test_the_zone(void **state)
 	dns_zone_free(zone);
 }
 
-/* Frees the list. */
+/* Returns the list as it would be saved, and frees the list. The caller frees the text. */
 static char *text_of(struct lingering *l)
 {
 	char *text;
@@ -200,7 +200,8 @@ static void test_twins_and_hidden_addresses(void **state)
 {
 	CLEANUP(families_done) struct families f = {0};
 	struct node node = {.address.family = AF_INET};
-	size_t ranks[SLOTS] = {0}; /* 0: good; 1: silent; then the poor ones */
+	/* The state of each VIP: 0 is good, 1 puts it into `d.silent`, and 2 and 3 into the lists of `d.poor`. */
+	size_t ranks[SLOTS] = {0};
 	size_t n_changes = 0;
 
 	for (int i = 0; i < STEPS; i++) {
@@ -228,7 +229,9 @@ static void test_twins_and_hidden_addresses(void **state)
 	assert_in_range(n_changes, STEPS / 20, STEPS - STEPS / 20);
 }
 
-/* A row for each state of IPv4, a letter for each of IPv6: silent, awaited, makeshift, good. It names the hidden family. */
+/* `hidden` says which address family DNS leaves out. It has a string for each state of the IPv4 VIP, with a
+ * character for each state of the IPv6 VIP. The states are: refuses connections, no backend is known to listen, only
+ * drained or failing backends, and good. */
 static void test_which_family_a_name_hides(void **state)
 {
 	static const char *const hidden[] = {"--44", "6---", "66--", "666-"};
@@ -278,7 +281,7 @@ static void test_the_filter_hides_no_new_way(void **state)
 	free(filter.counters);
 }
 
-/* Not in main(): TAP's version must be the first line of the output. */
+/* test_seed() prints the seed, so main() cannot call it: TAP's version must be the first line of the output. */
 static int take_seed(void **state)
 {
 	seed = test_seed(1);

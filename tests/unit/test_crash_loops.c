@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Which ends of backends are a crash loop, and which a deployment. */
+/* Tests when backends that keep ending count as a crash loop, and when as a deployment. */
 #include "agent/readiness/crash_loops.h"
 
 #include <setjmp.h>
@@ -11,7 +11,7 @@
 
 static const struct service_key vip = {.port = 80}, other_vip = {.port = 81};
 
-/* A program of a service file has no origin. */
+/* Records that a backend has ended. `origin` names its container, and is NULL for a backend from a service file. */
 static void end(struct crash_loops *c, const char *origin, unsigned int port, nsec_t now)
 {
 	const struct backend_notes notes = {.origin.instance = origin};
@@ -59,7 +59,8 @@ static void test_a_container_is_the_same_at_another_port(void **state)
 
 		assert_null(crash_loops_find(&c, &vip, i * S));
 		end(&c, origin, 32768 + i, i * S);
-		end(&c, origin, 42768 + i, i * S); /* its second port */
+		/* The container's second port must not count as another crash. */
+		end(&c, origin, 42768 + i, i * S);
 	}
 	assert_non_null(crash_loops_find(&c, &vip, 5 * S));
 }

@@ -153,7 +153,8 @@ static void add(struct kernel_state *s, uint8_t protocol, const char *vip, const
 	assert_int_equal(service_set_destination(kernel_state_service(s, &key), &d), 0);
 }
 
-/* One backend of 1.1.1.1 with connections and one without are replaced. The other VIPs end. */
+/* A kernel state and a plan to change it. The plan replaces two backends of the VIP 1.1.1.1, one with connections
+ * and one without, and removes the other VIPs. */
 struct world {
 	struct kernel_state *have;
 	struct plan plan;
@@ -270,7 +271,8 @@ static void test_inactive_connections_cost_no_command(void **state)
 	}
 }
 
-/* Or a client that was just reset would connect to it, and be reset again. */
+/* While a VIP waits for its removal, its idle backends must be closed too. Otherwise a client that was just reset
+ * would connect to one of them, and be reset again. */
 static void test_an_idle_backend_of_a_vip_that_waits_takes_no_connections(void **state)
 {
 	struct world *w = *state;

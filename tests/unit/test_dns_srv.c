@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* SRV records and their targets, taken apart by libresolv. */
+/* Tests SRV records and their targets. libresolv parses the responses. */
 #include <arpa/inet.h>
 #include <arpa/nameser.h>
 #include <setjmp.h>
@@ -18,7 +18,7 @@
 #define WEB "11.0.0.1"
 #define MANY "11.0.0.2"
 
-/* How a query comes; any other number is the size that EDNS names. */
+/* How a query is sent: by UDP without EDNS, or by TCP. A positive number means UDP with that EDNS payload size. */
 enum { PLAIN = 0, STREAM = -1 };
 
 static struct {
@@ -114,7 +114,7 @@ static int teardown(void **state)
 	return 0;
 }
 
-/* Returns the RCODE. */
+/* Has a query answered, parses the response into `f.msg`, and returns its RCODE. */
 static int ask(const char *name, unsigned int type, int how)
 {
 	uint8_t query[512] = {[5] = 1}, *at = query + NS_HFIXEDSZ;
@@ -137,7 +137,7 @@ static int ask(const char *name, unsigned int type, int how)
 	return ns_msg_getflag(f.msg, ns_f_rcode);
 }
 
-/* "WEIGHT PORT TARGET" or "NAME ADDRESS" of each record, with ";" after it. */
+/* Checks a section of the last response. `expected` has "WEIGHT PORT TARGET;" or "NAME ADDRESS;" for each record. */
 static void assert_section(ns_sect section, const char *expected)
 {
 	char text[1024] = "", name[NS_MAXDNAME];
@@ -148,7 +148,7 @@ static void assert_section(ns_sect section, const char *expected)
 
 		assert_int_equal(ns_parserr(&f.msg, section, i, &rr), 0);
 		if (ns_rr_type(rr) == ns_t_srv) {
-			/* This fails for a compressed target, as some clients do. */
+			/* ns_name_ntop() rejects a compressed target name, as some clients do. */
 			assert_true(ns_name_ntop(rr.rdata + 6, name, sizeof(name)) > 0);
 			fprintf(out, "%u %u %s;", ns_get16(rr.rdata + 2), ns_get16(rr.rdata + 4),
 				name);
@@ -209,7 +209,7 @@ static void test_nothing_to_list(void **state)
 	assert_int_equal(ask("_80._tcp.web" OWN, ns_t_srv, PLAIN), ns_r_nxdomain);
 }
 
-/* Also where somebody has given a VIP that name. */
+/* An SRV target resolves to the address that its name spells in hex, even if a VIP has been given the same name. */
 static void test_targets_resolve(void **state)
 {
 	assert_answer("0A000005.addr" OWN, ns_t_a, "0A000005.addr" OWN " 10.0.0.5;");
@@ -240,7 +240,7 @@ static void assert_many(int how, int n, bool truncated, size_t size)
 		ns_rr rr;
 
 		assert_int_equal(ns_parserr(&f.msg, ns_s_ar, i, &rr), 0);
-		if (rr.type == ns_t_a) /* the name is that of the address */
+		if (rr.type == ns_t_a) /* The name of an A record must spell its address in hex. */
 			assert_int_equal(strtoul(rr.name, NULL, 16), ns_get32(rr.rdata));
 	}
 }

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* What another node's services are worth while that node is away, and after restarts and reboots of either side. */
+/*
+ * Tests whether another node's services stay in use while that node is away, and after either node restarts or
+ * reboots.
+ */
 #include "agent/sources/services/hosts.h"
 
 #include <setjmp.h>
@@ -102,7 +105,8 @@ static char *save(const struct world *w, bool only_changes)
 	return text;
 }
 
-/* This node's vipd stops, and starts after so many seconds. It had started in the boot "first". */
+/* Saves the state, and loads it `after` seconds later as a restarted vipd does. Any `boot` id but "first" means a
+ * reboot. Returns the result of hosts_load(). */
 static uint64_t restart(struct world *w, const char *boot, uint64_t after)
 {
 	const struct hosts_loader loader = {boot, w->wall + after, DAY, restore, w};
@@ -120,7 +124,8 @@ static struct vip_table *table_of(const struct world *w)
 	return next_table(w->offering, w->catalog, NULL, NULL, 0);
 }
 
-/* "-": no backend; else its weight, with "f" if its check fails, "u" if that is unconfirmed, and "r" if it is only remembered. */
+/* Checks the table's backend. `wanted` is "-" for none, or else its weight and flags: "f" if its check fails, "u" if
+ * the result is unconfirmed, and "r" if the backend is known only from the saved state. */
 static void expect(const struct world *w, const char *wanted)
 {
 	struct vip_table *t = table_of(w);
@@ -135,7 +140,8 @@ static void expect(const struct world *w, const char *wanted)
 	assert_string_equal(got, wanted);
 }
 
-/* Another id at the same address, which started in this second. */
+/* Reports a node with a new id at the known node's address. `started` is its start time in seconds. Returns whether
+ * hosts_find_replaced() asks to be called again. */
 static bool hear_newcomer(struct world *w, enum gossip_status status, uint64_t started)
 {
 	const struct overlay_node node = {.id = ID + 1,
@@ -157,16 +163,16 @@ static void test_services_end_when_another_id_has_their_address(void **state)
 	tell(w, 1, PASSES);
 	hear(w, GOSSIP_STATUS_UP, 1);
 	hear_newcomer(w, GOSSIP_STATUS_UP, WALL - 60);
-	expect(w, "1"); /* both are up */
+	expect(w, "1"); /* The service stays while both ids are up. */
 	hear(w, GOSSIP_STATUS_AGENTLESS, 1);
 	assert_true(hear_newcomer(w, GOSSIP_STATUS_UP, WALL));
-	expect(w, "1"); /* it may be about to offer the same */
+	expect(w, "1"); /* The service stays for now: the new node may be about to offer it, too. */
 	w->wall += 5;
 	assert_false(hear_newcomer(w, GOSSIP_STATUS_UP, WALL));
 	expect(w, "-");
 	restart(w, "first", 1);
 	expect(w, "-");
-	tell(w, 1, PASSES); /* a neighbour still has it */
+	tell(w, 1, PASSES); /* A neighbour still has the old node's document, and passes it on. */
 	hear(w, GOSSIP_STATUS_DOWN, 1);
 	hear_newcomer(w, GOSSIP_STATUS_DOWN, WALL);
 	expect(w, "-");
@@ -175,7 +181,8 @@ static void test_services_end_when_another_id_has_their_address(void **state)
 	expect(w, "1");
 	hear(w, GOSSIP_STATUS_DOWN, 1);
 	assert_false(hear_newcomer(w, GOSSIP_STATUS_UP, w->wall));
-	expect(w, "-"); /* they were out anyway, so nothing is waited for */
+	/* The old node was down and its service unused, so the service ends without a delay. */
+	expect(w, "-");
 }
 
 static void test_a_node_speaks_for_its_own_addresses(void **state)
@@ -224,7 +231,8 @@ static void test_a_success_ends_when_its_host_was_dead(void **state)
 	hear(w, GOSSIP_STATUS_AGENTLESS, 1);
 	expect(w, "1");
 	hear(w, GOSSIP_STATUS_DOWN, 1);
-	hear(w, GOSSIP_STATUS_UP, 1); /* only the network had failed */
+	/* The incarnation is the same, so only the network had failed. */
+	hear(w, GOSSIP_STATUS_UP, 1);
 	expect(w, "1");
 	return_without_vipd(w, DEAD);
 	expect(w, "0");
@@ -235,7 +243,8 @@ static void test_a_success_ends_when_its_host_was_dead(void **state)
 	expect(w, "1");
 }
 
-/* The judge has a state for it. */
+/* An ordinary service keeps its passed check after its host was dead. The rules in agent/readiness/ handle that case
+ * with BACKEND_UNCHECKED. */
 static void test_the_success_of_a_service_without_a_primary_stays(void **state)
 {
 	struct world *w = *state;
@@ -381,7 +390,7 @@ static void test_a_pass_goes_stale_when_nobody_renews_it(void **state)
 	assert_false(is_stale_at(w, 100));
 	hear(w, GOSSIP_STATUS_AGENTLESS, 1);
 	assert_false(is_stale_at(w, 200));
-	hear(w, GOSSIP_STATUS_UP, 2); /* it has not run the check yet */
+	hear(w, GOSSIP_STATUS_UP, 2); /* The restarted vipd has not run the check yet. */
 	assert_false(is_stale_at(w, 229));
 	assert_true(is_stale_at(w, 230));
 	restart(w, "first", 1);
@@ -405,7 +414,7 @@ static void test_an_old_memory_is_not_used(void **state)
 	w->wall += 10 * DAY;
 	assert_int_equal(restart(w, "first", DAY - 1), WALL + 10 * DAY);
 	expect(w, "1r");
-	/* The file is new, but nobody has heard of that node since. */
+	/* The saved file is only 2 s old, but the other node was last heard more than a day ago. */
 	assert_int_not_equal(restart(w, "first", 2), 0);
 	expect(w, "-");
 	assert_int_equal(restart(w, "first", DAY + 1), 0);
@@ -426,7 +435,7 @@ static void test_the_same_document_is_no_news(void **state)
 	assert_false(hosts_have_news(w->hosts));
 }
 
-/* All that a new vipd knows from this memory. */
+/* Loads a saved state into a new instance, and returns what that instance would save. The caller frees the text. */
 static char *reload(const char *text, uint64_t wall)
 {
 	struct world w = {.wall = wall};

@@ -10,7 +10,8 @@
 
 #define OK "HTTP/1.1 200 OK\r\n"
 
-/* Each line comes as from curl: with its end, but without a zero after it. */
+/* Checks the value that is found for the header `name`. Each line is passed as curl passes it: with its line ending,
+ * but without a terminating NUL. */
 static void assert_field(const char *name, const char *lines, const char *expected)
 {
 	struct http_field field = {.name = name};

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Which backends of a VIP get new connections: from what the detectors say, through rule 1, to rule 3. */
+/*
+ * Tests which backends of a VIP get new connections, given what is known about each. agent/readiness/rules.h has the
+ * rules.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,7 +16,7 @@
 
 #define N 4
 
-/* What is known of a backend. All zero: it is reported to work. */
+/* What is known of a backend. With all fields zero, its node reports that it works. */
 struct known {
 	enum port_state port;
 	enum conduct conduct;
@@ -24,9 +27,11 @@ struct known {
 	bool forced, leaving;
 	enum prefer nearness;
 	enum role role;
-	enum backend_state state; /* before the news */
-	bool cut;                 /* by rule 2 */
-	bool only_handshake;      /* `port` is its result, and there is no report */
+	enum backend_state state; /* The backend's state before the other fields take effect. */
+	/* The backend has been silent for so long that its open connections are to end. */
+	bool cut;
+	/* `port` comes from a test handshake; the backend's node has sent no report. */
+	bool only_handshake;
 	enum agent_word agent;
 };
 
@@ -86,7 +91,8 @@ static struct evidence evidence_of(const struct court *c, size_t i)
 	return e;
 }
 
-/* Judges as many backends as `wanted` has characters: the weight of each, or "x" if it loses its open connections, too. */
+/* Runs judge_vip() on one backend for each character of `wanted`. The character is the expected weight, or "x" if
+ * the backend also loses its open connections. */
 static void expect(struct court *c, const char *wanted)
 {
 	const struct vip vip = {
@@ -109,7 +115,7 @@ static void expect(struct court *c, const char *wanted)
 	assert_string_equal(got, wanted);
 }
 
-/* ---- the rank ---- */
+/* ---- how backends are ranked ---- */
 
 static void test_a_backend_has_all_its_reasons(void **state)
 {
@@ -125,7 +131,8 @@ static void test_a_backend_has_all_its_reasons(void **state)
 	assert_int_equal(c->j->backends[1].reasons, REASON_HOST_DEAD);
 	assert_int_equal(c->j->backends[2].reasons, REASON_REFUSED);
 	assert_false(c->j->all_down || c->j->silent);
-	c->known[1].cut = false; /* its silence has not counted for so long */
+	/* The backend has not been silent for long enough to lose its connections. */
+	c->known[1].cut = false;
 	expect(c, "0001");
 	assert_int_equal(c->j->backends[1].reasons, REASON_HOST_DOWN);
 }
@@ -139,10 +146,12 @@ static void test_weights(void **state)
 	expect(c, "271");
 	c->backends[1].weight_reason = WEIGHT_KILLING;
 	expect(c, "201");
-	assert_true(c->j->backends[1].out); /* as if it were drained */
+	/* A task that is being killed is out, like a drained one. */
+	assert_true(c->j->backends[1].out);
 	c->backends[1].weight_reason = WEIGHT_NO_RESULT;
 	expect(c, "201");
-	assert_false(c->j->backends[1].out); /* it may have flows from before a restart of vipd */
+	/* A backend without a check result keeps its UDP flows, which may date from before a restart of vipd. */
+	assert_false(c->j->backends[1].out);
 }
 
 static void test_the_agent_overrules_only_the_masters_health(void **state)
@@ -161,7 +170,8 @@ static void test_the_agent_overrules_only_the_masters_health(void **state)
 	c->backends[0].weight_reason = WEIGHT_HEALTHY;
 	c->known[0].agent = AGENT_FAILS;
 	expect(c, "0000");
-	assert_false(c->j->backends[0].out); /* its flows have nowhere to go */
+	/* The backend keeps its UDP flows, because no better backend could take them. */
+	assert_false(c->j->backends[0].out);
 }
 
 static void test_each_backend_gives_way_to_all_before_it(void **state)
@@ -205,7 +215,8 @@ static void test_clients_wait_for_a_dead_host_while_the_others_refuse(void **sta
 	c->known[1].port = PORT_STOPPED;
 	expect(c, "x01");
 	expect(c, "10");
-	assert_true(c->j->silent); /* so a name prefers its other address family */
+	/* `silent` makes DNS prefer the VIP of the other address family. */
+	assert_true(c->j->silent);
 	assert_false(c->j->all_down);
 	c->known[1] = (struct known){PORT_STOPPED, .health = HEALTH_DOWN, .state = BACKEND_CLOSED};
 	expect(c, "10");
@@ -240,7 +251,8 @@ static void test_the_prospect_is_that_of_the_best_backend(void **state)
 		expect(c, "1");
 		assert_int_equal(c->j->prospect, PROSPECT_MAKESHIFT);
 	}
-	c->options[0].affinity = true; /* its clients wait for a silent host */
+	/* With affinity, clients wait for a silent host instead of moving. */
+	c->options[0].affinity = true;
 	expect(c, "1");
 	assert_int_equal(c->j->prospect, PROSPECT_GOOD);
 	c->known[0] = unheard;
@@ -328,7 +340,8 @@ static void test_at_most_half_are_outliers(void **state)
 	expect(c, "101");
 	c->known[1].port = PORT_STOPPED;
 	expect(c, "1001");
-	for (size_t i = 1; i < N; i++) /* these would take no load off the others */
+	/* The limit of one half does not apply to unreachable backends, which would take no load off the others. */
+	for (size_t i = 1; i < N; i++)
 		c->known[i] = (struct known){.reach = UNREACHABLE_FOR_HANDSHAKES};
 	expect(c, "1000");
 }
@@ -345,7 +358,8 @@ static void test_an_unclear_check_gives_way_only_to_a_backend_beyond_doubt(void 
 		c->known[1] = doubts[i];
 		expect(c, i < 2 ? "11" : "10");
 	}
-	/* One that fails comes first in the half that may leave. */
+	/* At most half of the backends are left out, and one that resets connections goes before one with an unclear
+	 * check. */
 	c->known[1] = (struct known){.conduct = CONDUCT_RESETS};
 	expect(c, "101");
 	expect(c, "0011");
@@ -395,7 +409,8 @@ static const struct known out[] = {
 	{.drained = 5},
 };
 
-/* The second of two backends has some option. */
+/* Checks that a weak sign of trouble at backend 0 leaves the weights `at_rest`, and that backend 1 takes over once
+ * backend 0 is out. The caller has set the option under test. */
 static void expect_no_move_unless_out(struct court *c, const char *at_rest)
 {
 	c->known[1].conduct = CONDUCT_ANSWERS;
@@ -442,7 +457,7 @@ static void test_a_backup_is_no_measure(void **state)
 	expect(c, "1100");
 	c->known[1].conduct = CONDUCT_ANSWERS;
 	expect(c, "0100");
-	/* Once they have taken over, they have all connections, and are each other's measure. */
+	/* Once the backups have taken over, they get all connections, and are compared with each other. */
 	c->known[0] = c->known[1] = absent;
 	expect(c, "0011");
 	c->known[2].conduct = CONDUCT_UNANSWERED;
@@ -487,7 +502,7 @@ static void test_far_backends_are_equals(void **state)
 	c->known[0] = (struct known){.unclear = true, .nearness = PREFER_HOST};
 	c->known[1] = (struct known){.unclear = true};
 	expect(c, "10");
-	/* It has had no clients, so it cannot show yet that it does better. */
+	/* The far backend 1 has had no clients, so it cannot show yet that it does better than the failing near one. */
 	c->known[0].conduct = CONDUCT_UNANSWERED;
 	c->known[2].nearness = PREFER_HOST;
 	c->options[2] = (struct backend_options){.prefer = PREFER_HOST, .backup = true};
@@ -525,7 +540,8 @@ static void test_a_backend_elsewhere_goes_by_the_table(void **state)
 
 /* ---- primaries ---- */
 
-/* All have `primary`. A letter for each: Primary, Rival and Tied pass their checks, waiting and standby do not. */
+/* Gives backends the option `primary`, and a role for each letter. P (primary), R (rival) and T (tied) pass their
+ * checks; w (waiting) and s (standby) do not. */
 static void set_roles(struct court *c, const char *letters)
 {
 	static const char all[] = "wPsRT";
@@ -553,7 +569,7 @@ static void test_clients_wait_for_a_primary_on_a_silent_host(void **state)
 		assert_int_equal(c->j->backends[1].reasons, REASON_STANDBY);
 		assert_int_equal(c->j->backends[2].reasons, REASON_RIVAL);
 	}
-	/* This node has started meanwhile. */
+	/* This node has started while the primary's host was down, so it has no report about the port. */
 	c->known[0] = (struct known){PORT_AWAITED, .health = HEALTH_DOWN, .role = ROLE_PRIMARY};
 	expect(c, "1xx");
 	c->known[0].health = HEALTH_UP;
@@ -566,8 +582,8 @@ static void test_a_failed_check_alone_cuts_nothing(void **state)
 
 	set_roles(c, "wss");
 	expect(c, "0xx");
-	c->backends[0].weight_reason =
-		WEIGHT_NO_RESULT; /* as for a moment after its host was down */
+	/* A backend briefly has no check result after its host was down. */
+	c->backends[0].weight_reason = WEIGHT_NO_RESULT;
 	expect(c, "0xx");
 	c->settings.ports_ignored = true;
 	expect(c, "0xx");
@@ -601,7 +617,7 @@ static void test_the_primary_stays_in_small_troubles(void **state)
 	}
 }
 
-/* Then DNS leads to the other family. */
+/* A VIP that cannot lead to the primary is marked `silent`, so that DNS sends clients to the other address family. */
 static void test_a_family_without_the_primary_is_silent(void **state)
 {
 	struct court *c = *state;
@@ -624,7 +640,7 @@ static void test_a_backend_without_the_option_is_no_primary(void **state)
 	set_roles(c, "sPP");
 	c->options[2].primary = false;
 	expect(c, "x1x");
-	/* The new file has reached only standbys so far. */
+	/* The option `primary` is being rolled out, and so far only the standbys' service files have it. */
 	set_roles(c, "wwP");
 	c->options[2].primary = false;
 	expect(c, "000");

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Which VIPs linger, and for how long. */
+/* Tests which VIPs stay for a while ("linger") after they have left the table, and for how long. */
 #include "agent/kernel/lingering.h"
 
 #include <setjmp.h>
@@ -10,7 +10,7 @@
 #include "agent/base/arena.h"
 #include "agent/table/names.h"
 
-/* The VIPs that a table can have; a bit each. */
+/* Each VIP that a test table can have is one bit in a mask. */
 enum { WEB = 1, DB = 2, TASK = 4, SQUATTER = 8, WEB6 = 16 };
 
 static const struct vip all[] = {
@@ -36,7 +36,7 @@ static unsigned int lingering(const struct lingering *l)
 	return found;
 }
 
-/* The table that the list of the running test has. */
+/* The table that the running test has last given to lingering_set_table(). */
 static const struct vip_table *last;
 
 static struct lingering *start(void)
@@ -45,7 +45,8 @@ static struct lingering *start(void)
 	return lingering_new();
 }
 
-/* Returns those that linger then. */
+/* Gives `l` a table with the VIPs in the mask `has`, at the time `seconds`. Returns the mask of the VIPs that linger
+ * afterwards. */
 static unsigned int take(struct lingering *l, unsigned int has, bool complete, nsec_t seconds)
 {
 	static struct vip_backend backend = {.framework = "", .framework_id = ""};
@@ -106,7 +107,7 @@ static void test_a_withdrawn_name_lingers_for_a_minute(void **state)
 	assert_int_equal(lingering_deadline(l), UINT64_MAX);
 	assert_int_equal(take(l, 0, true, 128), DB);
 	assert_int_equal(lingering_deadline(l), 188 * NSEC_PER_SEC);
-	/* Each name waits only for its own source. */
+	/* While the services are incomplete, a service's name (WEB) goes on lingering, but a task's name expires. */
 	assert_int_equal(take(l, WEB | TASK, false, 200), 0);
 	assert_int_equal(take(l, 0, false, 201), WEB | TASK);
 	assert_int_equal(take(l, 0, false, 261), WEB);

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* The linker puts the two tables of this file in place of the kernel's. Both know the one connection of a container. */
+/*
+ * Tests the listing of connections. The linker replaces the readers of the kernel's conntrack and IPVS tables by
+ * fakes, which both report the same connection of a container.
+ */
 #include "agent/kernel/cut/listing.h"
 
 #include <setjmp.h>
@@ -10,7 +13,7 @@
 
 #include "agent/kernel/sysctl.h"
 
-/* us; longer than the listing waits for IPVS' table. */
+/* A delay in microseconds that is longer than the listing waits for IPVS' table. */
 #define SLOW 450000
 
 static const struct vip_connection tracked = {.vip = {{AF_INET, {11, 0, 0, 1}}, 80},
@@ -27,10 +30,11 @@ int __wrap_connections_read(connection_fn fn, void *userdata);
 
 int __wrap_sysctl_read(const struct sysctl *s)
 {
-	return 2; /* tracked connections */
+	return 2; /* The number of connections in the conntrack table. */
 }
 
-/* The kernel loads a module first, or the table is large, or the host is busy. */
+/* Fakes a slow read of the conntrack table, as when the kernel loads a module first, the table is large, or the host
+ * is busy. */
 int __wrap_connections_read_tracked(
 	const struct vip_connection *like, connection_fn fn, void *userdata)
 {
@@ -53,7 +57,8 @@ int __wrap_connections_read(connection_fn fn, void *userdata)
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-/* A tickle from the container's own address would not reach the server's socket. */
+/* The listing must have the source address after NAT, which only conntrack knows. A packet that is to provoke a
+ * reset would miss the server's socket if it had the container's own address. */
 static void test_a_slow_table_still_tells_what_nat_has_chosen(void **state)
 {
 	struct doomed one = {.key = doomed_key_of(&tracked), .n_active = 1};

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * The drivers and the tags, with answers that are written here, down to the table and the routes of pools. The scenarios
- * have the real programs. VIPD_SEED repeats a run.
+ * Tests the drivers for Nomad, Consul and Docker with canned API responses, from the tags to the table and the
+ * routes of pools. The scenarios in tests/netns run the real programs. VIPD_SEED repeats a run.
  */
 #include <setjmp.h>
 #include <signal.h>
@@ -28,18 +28,23 @@
 #define ZONE "vip.internal"
 #define NOW 1800000000
 
-/* A node with one program. */
+/* A node with a fake Nomad, Consul or Docker. */
 struct host {
-	json_object *answers; /* by path, without what follows "#" */
+	/* The canned responses, by request path without the part from "#" on. */
+	json_object *answers;
 	struct offered_list list;
 	bool offer_all;
 	size_t n_left_out;
 	json_object *holds;
 	nsec_t now, again, broke, paused;
-	const char *declared; /* the services in Nomad's job; NULL: one with a check */
+	/* The services in Nomad's job, as JSON. NULL means one service with a check. */
+	const char *declared;
 	struct node node;
-	size_t n_chosen, n_others; /* as in struct host_ports */
-	json_object *asked;        /* The last reading's questions: the shortest `every` by path. */
+	/* How many published ports Docker has chosen for containers with labels of vipd, and how many others there
+	 * are. */
+	size_t n_chosen, n_others;
+	/* Maps each path that the driver's last run has requested to its shortest polling interval. */
+	json_object *asked;
 };
 
 static struct host host_new(uint8_t number)
@@ -79,13 +84,13 @@ static json_object *ask(void *userdata, const struct question *q)
 		return member(h->answers, "events");
 	if (!every || q->every < json_object_get_uint64(every))
 		json_object_object_add(h->asked, q->path, json_object_new_uint64(q->every));
-	/* An agent may ignore Consul's filter. */
+	/* Without a response for the filtered path, act as a Consul agent that ignores the filter. */
 	if (!member(h->answers, path) && strstr(path, "?filter="))
 		*strchr(path, '?') = '\0';
 	return member(h->answers, path);
 }
 
-/* Requests per hour for the last reading's questions whose path has this part. */
+/* Returns how many requests per hour the driver's last run has scheduled for paths that contain `part`. */
 static uint64_t count_requests(const struct host *h, const char *part)
 {
 	uint64_t n = 0;
@@ -167,7 +172,8 @@ static void set_allocation(struct host *h, const char *namespace, const char *mo
 		more);
 }
 
-/* `tags` NULL: the job is gone. */
+/* Lets the Nomad driver read a healthy service with these tags. NULL means no tags, which stands for a job that is
+ * gone. */
 static void run_job(struct host *h, const char *namespace, const char *tags,
 	const struct host *other, uint64_t now)
 {
@@ -269,7 +275,8 @@ static void test_nomad_holds_a_result_while_a_new_check_is_pending(void **state)
 static void test_nomad_finds_checks_whose_service_has_variables(void **state)
 {
 	static const char *const cases[][3] = {
-		/* the failing check's service and task; what the service "app-web" of task "app" is */
+		/* The columns are the failing check's service, its task, and the expected state of the service
+		 * "app-web" in the task "app". */
 		{"${NOMAD_TASK_NAME}-web", "app", "0 never"},
 		{"${NOMAD_TASK_NAME}-${ROLE}", "app", "0 never"},
 		{"${NAME}", "app", "0 never"},
@@ -301,7 +308,8 @@ static void test_nomad_reports_a_check_under_another_service(void **state)
 	"'" service check "': {'Service': '" service "', 'Check': '" check "', 'Status': '" status \
 	"'},"
 	static const char *const cases[][3] = {
-		/* the job; the results; what the service "web" at the port "http" is */
+		/* The columns are the job's services, the check results, and the expected state of the service "web"
+		 * at the port "http". */
 		{DECLARED("web", "http", ALIVE), RESULT("old", "alive", "failure"), "0 never"},
 		{DECLARED("web", "http", ALIVE), RESULT("old", "alive", "success"), "0 ok"},
 		{DECLARED("web", "http", ALIVE), RESULT("api", "other", "success"), "0 new"},
@@ -341,7 +349,8 @@ static void test_nomad_reports_a_check_under_another_service(void **state)
 static void test_what_tags_mean(void **state)
 {
 	static const char *const cases[][3] = {
-		/* tags, what the document has, what it lacks */
+		/* The columns are the tags, a text that the node's document must contain, and a text that it must
+		 * not contain. */
 		{"'vipd.vip = Web.vip.internal:80, 10.200.0.1:81'", "31000 web:80 ", "wrong"},
 		{"'vipd.vip=a:1', 'vipd.vip=b:2', 'vipd.protocol=UDP'", "udp 31000 b:2 ", "wrong"},
 		{"'vipd.vip=a:1', 'vipd.weight=2', 'vipd.backup=yes'", "with backup=yes weight=2",
@@ -581,7 +590,8 @@ static void test_which_words_of_consul_are_a_time_out(void **state)
 	host_done(&h);
 }
 
-/* Reads again, and returns how many questions are new. The poller sends those at once. */
+/* Runs the driver again, and returns how many paths it requests that it did not request last time. The poller sends
+ * such requests at once. */
 static size_t count_new_questions(struct host *h, const struct driver *driver)
 {
 	json_object *before = STEAL(h->asked);
@@ -610,7 +620,8 @@ static void test_the_output_of_a_passing_check_causes_no_request(void **state)
 	answer(&h, not_passing, "{'c': {'Status': 'critical', 'Output': 'no'}}");
 	assert_true(read_at(&h, &driver_consul, NULL, NOW));
 	HAS(&h, " 0 never");
-	/* The check may have gone with its service, so a fresh list must confirm the pass. */
+	/* The failing check may have vanished because its service was removed. So the driver must fetch a list again
+	 * before the service counts as healthy. */
 	answer(&h, not_passing, "{}");
 	assert_int_equal(count_new_questions(&h, &driver_consul), 1);
 	host_done(&h);
@@ -709,7 +720,7 @@ static void test_docker_ports_versions_and_signals(void **state)
 	LACKS(&h, "0 stop");
 	send_signal(&h, SIGQUIT);
 	LACKS(&h, "0 ok");
-	answer(&h, "events", "{}"); /* vipd was restarted */
+	answer(&h, "events", "{}"); /* The events are lost, as after a restart of vipd. */
 	set_container(&h, "1.44", "'vipd.vip': 'web:80'", "monday");
 	LACKS(&h, "0 ok");
 	set_container(&h, "1.44", "'vipd.vip': 'web:80'", "tuesday");
@@ -834,7 +845,9 @@ static void test_podman_is_asked_often_only_about_containers_that_are_not_well(v
 {
 	static const struct {
 		const char *status, *health, *not_healthy;
-		uint64_t n_details, n_health_lists; /* per hour */
+		/* The expected requests per hour for the container's details, and for the list of unhealthy
+		 * containers. */
+		uint64_t n_details, n_health_lists;
 	} cases[] = {{"running", "healthy", NULL, 1800, 1800}, {"running", "", "[]", 12, 0},
 		{"paused", "", "[]", 1800, 0}, {"running", "healthy", "[{'Id': 'c2'}]", 12, 1800},
 		{"running", "healthy", "[{'Id': 'c1'}]", 1800, 1800},
@@ -887,7 +900,8 @@ static void test_a_container_has_the_ports_of_the_one_whose_network_it_uses(void
 	host_done(&h);
 }
 
-/* `wanted`: the lines about the container in the node's own state. Other nodes get none. */
+/* Checks that the node's saved state has the lines `wanted` about the container, and can be read back. The document
+ * for other nodes must not describe the container. */
 static void expect_container(const struct host *h, const char *wanted)
 {
 	AUTO_FREE char *state = offered_to_state(&h->list), *again = NULL;
@@ -1013,14 +1027,14 @@ static void test_a_container_that_has_only_timed_out_is_the_last_resort(void **s
 
 /* ---- the poller ---- */
 
-/* A poller, and the socket of its agent. */
+/* A poller, and the listening socket at which the test plays the polled agent. */
 struct line {
 	sd_event *loop;
 	struct poller *poller;
 	struct local_config config;
 	char dir[32];
 	int listener;
-	bool complete; /* the last reading */
+	bool complete; /* Whether the poller's last reading was complete. */
 };
 
 static void on_changed(void *userdata)
@@ -1058,7 +1072,8 @@ static void line_close(struct line *l)
 	free(l->config.at);
 }
 
-/* For less than the poller's time-out, which would make room. */
+/* Runs the loop until `condition` holds. It fails before the poller's timeout, which would free stuck connections
+ * and so hide a fault. */
 #define RUN_UNTIL(l, condition)                                      \
 	for (nsec_t end = now_ns() + 8 * NSEC_PER_SEC; !(condition); \
 		sd_event_run((l)->loop, 1000))                       \
@@ -1086,7 +1101,8 @@ static bool ask_many(struct reading *r)
 	return true;
 }
 
-/* They do not block before their first answer and after an error, but a Nomad without a leader holds them for 5 s. */
+/* Blocking queries must not use up the poller's connections. They normally return at once the first time and after
+ * an error, but a Nomad without a leader holds even those for 5 s. */
 static void test_blocking_queries_leave_room_for_others(void **state)
 {
 	const struct driver driver = {.read = ask_many};
@@ -1233,7 +1249,7 @@ static void build(struct world *w)
 	w->table = only_table(g, basis, w->now);
 }
 
-/* The last digits of the hosts that get the VIP's connections. */
+/* Checks which hosts get a VIP's connections. `wanted` has the last digit of each host's address. */
 static void expect_hosts(struct world *w, const char *vip, const char *wanted)
 {
 	const struct vip *v;
@@ -1263,7 +1279,8 @@ static void test_a_name_stays_with_its_owner(void **state)
 		struct world w = world_new();
 
 		run_job(&w.a, "shop", tag, NULL, NOW);
-		run_job(&w.b, "guest", tag, &w.a, NOW - 500); /* its clock is behind */
+		/* Host b claims the VIP later, but its clock is behind. */
+		run_job(&w.b, "guest", tag, &w.a, NOW - 500);
 		expect_hosts(&w, vips[i], "1");
 		/* The job stops, and starts on another host. */
 		run_job(&w.a, "shop", NULL, NULL, NOW + 10);
@@ -1272,7 +1289,8 @@ static void test_a_name_stays_with_its_owner(void **state)
 		w.now = NOW + 5000;
 		run_job(&w.a, "shop", NULL, NULL, w.now);
 		LACKS(&w.a, "claim");
-		w.table = vip_table_free(w.table); /* as on a node that has just joined */
+		/* Forget the previous table, like a node that has just joined. */
+		w.table = vip_table_free(w.table);
 		expect_hosts(&w, vips[i], "3");
 		run_job(&w.c, "shop", NULL, NULL, w.now);
 		expect_hosts(&w, vips[i], "");
@@ -1317,7 +1335,8 @@ static void test_each_owner_has_a_budget(void **state)
 	world_done(&w);
 }
 
-/* 0: no VIP has the route. */
+/* Checks where a request for `host` and `path` is routed. `wanted` is the last byte of the backend's address, or 0
+ * if no VIP gets the request. */
 static void expect_route(
 	struct world *w, unsigned int kinds, const char *host, const char *path, int wanted)
 {
@@ -1426,7 +1445,7 @@ static void test_an_entry_point_for_the_lan_shares_no_vip_with_a_public_one(void
 	world_done(&w);
 }
 
-/* ---- any answers ---- */
+/* ---- malformed responses ---- */
 
 /* Replaces some values, at any depth, by others of any type. */
 static void garble(json_object *o, uint64_t *random)

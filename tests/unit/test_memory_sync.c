@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Memories of the tasks: as bytes, and lent by one neighbour to another. */
+/* Tests the saved table of tasks (the "memory"): its encoding, and how a node fetches a newer one from a neighbour. */
 #include "agent/sources/mesos/memory_sync.h"
 
 #include <setjmp.h>
@@ -16,20 +16,20 @@ struct peer {
 	struct world *world;
 	struct memory memory;
 	struct memory_sync *sync;
-	bool settled; /* it was told that the neighbours have nothing newer */
+	bool settled; /* memory_sync has reported that no neighbour has a newer table. */
 	bool mute;
 };
 
 struct world {
 	nsec_t now;
-	struct peer peers
-		[N_PEERS]; /* a line: each is the neighbour of the next one; the id is the index plus 1 */
+	/* The peers form a chain, in which each is a neighbour of the next. A peer's id is its index plus 1. */
+	struct peer peers[N_PEERS];
 	struct outbox inboxes[N_PEERS];
 	unsigned int n_sent;
-	unsigned int every_ms; /* messages arrive only so often; 0: at once */
+	unsigned int every_ms; /* Messages are delivered at this interval; 0 means at once. */
 };
 
-/* One VIP with so many backends. */
+/* Returns a table that has one VIP with `n` backends. */
 static struct vip_table *make_table(size_t n)
 {
 	struct vip_table *t = xcalloc(1, sizeof(*t));
@@ -145,7 +145,8 @@ static size_t count(const struct peer *p)
 	return vip_table_count_backends(p->memory.table);
 }
 
-/* The newest one was confirmed earliest by the clock. It takes several parts, and two steps to the last node. */
+/* The table with the newest version must win, although its wall-clock time is the oldest. It needs several messages,
+ * and two hops to reach the last node. */
 static void test_the_newest_version_reaches_all(void **state)
 {
 	struct world *w = *state;
@@ -165,7 +166,8 @@ static void test_the_newest_version_reaches_all(void **state)
 	assert_int_equal(w->n_sent, 0);
 }
 
-/* The first node has seen many more changes than the last one, which is no neighbour of it. */
+/* The last node polls the master later, so its table must count as newer. That holds although the first node has
+ * seen many more changes, and is not its neighbour. */
 static void test_a_later_poll_is_newer(void **state)
 {
 	struct world *w = *state;
@@ -178,7 +180,8 @@ static void test_a_later_poll_is_newer(void **state)
 	assert_true(stamp_cmp(&w->peers[2].memory.stamp, &w->peers[0].memory.stamp) > 0);
 	run(w, 3000);
 	assert_int_equal(count(&w->peers[1]), 2);
-	assert_int_equal(count(&w->peers[0]), 1); /* its source is complete */
+	/* The first node polls the master itself, so it keeps its own table. */
+	assert_int_equal(count(&w->peers[0]), 1);
 }
 
 static void test_a_silent_neighbour_gives_way(void **state)
@@ -204,7 +207,8 @@ static void test_late_answers_count(void **state)
 	assert_int_equal(count(&w->peers[1]), 5000);
 }
 
-/* The first line and the checksum's record are the least that this version writes. */
+/* A saved table that is truncated or has a flipped bit must be rejected. The damage starts after the first line,
+ * where this version always writes a checksum. */
 static void test_damage_is_noticed(void **state)
 {
 	struct memory m = {make_table(3), {{1, 2, 3}, 4}}, read = {0};
@@ -223,7 +227,7 @@ static void test_damage_is_noticed(void **state)
 	assert_true(vip_table_equal(m.table, read.table));
 	assert_int_equal(stamp_cmp(&m.stamp, &read.stamp), 0);
 	vip_table_free(read.table);
-	/* The record's own length and key say whether there is a checksum at all. */
+	/* Skip the length and key of the checksum's record: with those damaged, the file seems to have no checksum. */
 	for (size_t at = head + 4; at < n; at++) {
 		bytes[at] ^= 1;
 		f = fmemopen(bytes, n, "r");

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* The observer with a real backend on the loopback interface: what its walks of all sockets find, and which thread does them. */
+/*
+ * Tests the observer of backends' sockets with a real server on loopback: what its scans of all sockets find, and
+ * which thread runs them.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -18,7 +21,7 @@
 #include "agent/readiness/ports/diag.h"
 
 #define PATIENCE (60 * NSEC_PER_SEC)
-/* On a busy machine each request may count half. */
+/* Twice the failures that mark a backend as failing, because on a busy machine each request may count only half. */
 #define N_REQUESTS (2 * OUTLIER_FAILURES)
 
 struct world {
@@ -32,7 +35,8 @@ struct world {
 };
 
 static atomic_uint n_searches, n_questions, n_in_loop;
-static size_t n_own_queries; /* of the observer, which names no interface */
+/* Counts the observer's own sock_diag queries, which are those that name no interface. */
+static size_t n_own_queries;
 static bool lacks_threads, pretends_answers;
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */
@@ -128,7 +132,8 @@ static void abandon_requests(struct world *w, int ret_servers[static N_REQUESTS]
 	socklen_t n = sockaddr_make(&w->backend.local_address, w->backend.local_port, &ss);
 	int clients[N_REQUESTS];
 
-	while (n_searches == 0) /* what the first search finds does not count */
+	/* Wait for the observer's first scan of sockets, because it ignores what that scan finds. */
+	while (n_searches == 0)
 		run_once(w);
 	for (int i = 0; i < N_REQUESTS; i++) {
 		clients[i] = socket(AF_INET, SOCK_STREAM, 0);
@@ -180,14 +185,15 @@ static void test_an_answer_on_an_open_connection_acquits(void **state)
 	abandon_requests(w, servers);
 	while (n_questions == 0)
 		run_once(w);
-	for (unsigned int before = n_searches;
-		n_searches == before;) /* the next walk follows the decision */
+	for (unsigned int before = n_searches; n_searches == before;)
+		/* The observer has decided by the time that its next scan starts. */
 		run_once(w);
 	assert_int_not_equal(observer_get(w->observer, &w->backend).conduct, CONDUCT_MUTE);
 	close_all(servers);
 }
 
-/* A look at the queues precedes each search. On a busy machine it may overtake that of the listeners, so any one counts. */
+/* The observer reads the accept queues before each scan, and should reuse what the watcher of listeners has just
+ * read. On a busy machine the observer may come first, so one scan without a query of its own is enough. */
 static void test_an_idle_port_is_not_asked_about_twice(void **state)
 {
 	do {

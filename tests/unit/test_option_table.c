@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Each row of option_table is in files, tags, labels, `vipctl offer`, the views and the docs. */
+/*
+ * Checks that each row of option_table works in service files, tags, labels and `vipctl offer`, and shows in the
+ * views and the docs.
+ */
 #include "mesos_help.h"
 
 #include <fcntl.h>
@@ -28,10 +31,10 @@
 		}                   \
 	}
 
-/* Paths. */
+/* The paths of the program vipctl and of the documentation. */
 static char *vipctl, *docs;
 
-/* A value that is not the default, and as long as any. */
+/* Returns a valid value for the option that is not its default. For numbers and words it is the longest one. */
 static const char *sample(const struct backend_option *k)
 {
 	static char number[4];
@@ -55,7 +58,7 @@ static void expect_part(const char *text, const char *before, const char *part, 
 		fail_msg("\"%s\" is missing in:\n%s", whole, str_or(text, ""));
 }
 
-/* The only backend has this option and no other, and the views show it. Frees the table. */
+/* Checks that the table's only backend has the option `k` and no other, and that the views show it. Frees the table. */
 static void expect_option(struct vip_table *t, const struct backend_option *k)
 {
 	AUTO_FREE char *shown = NULL, *wanted = xasprintf("%s=%s", k->key, sample(k));
@@ -73,7 +76,7 @@ static void expect_option(struct vip_table *t, const struct backend_option *k)
 	vip_table_free(t);
 }
 
-/* As another node makes it of the document. Frees the list. */
+/* Returns the table that another node would build from this list of services. Frees the list. */
 static struct vip_table *table_of_list(struct offered_list *l)
 {
 	AUTO_FREE char *document = offered_to_text(l);
@@ -161,7 +164,7 @@ static void test_labels(void **state)
 
 		mesos_state_free(s);
 		assert_int_equal(t->n_rejected[REJECT_LABEL], k->files_only);
-		/* Pools read the label for a host themselves. */
+		/* The label for a host name sets no backend option, because pools read that label themselves. */
 		if (k->files_only || k->type == OPTION_HOST)
 			assert_null(t->vips[0].backends[0].options);
 		else
@@ -170,7 +173,7 @@ static void test_labels(void **state)
 	}
 }
 
-/* All of it. Closes `fd`. */
+/* Reads `fd` to its end, and closes it. The caller frees the text. */
 static char *read_all(int fd)
 {
 	AUTO_FREE char *error = NULL;
@@ -181,7 +184,7 @@ static char *read_all(int fd)
 	return text;
 }
 
-/* What it prints. It has to succeed. */
+/* Runs a program, which must succeed, and returns its stdout. The caller frees the text. */
 static char *run(const char *const *argv)
 {
 	int ends[2], status;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* The way of options and zones from files and labels into the table, and from node to node. */
+/* Tests how backend options and zones get from service files and labels into the table, and from node to node. */
 #include "mesos_help.h"
 
 #include <setjmp.h>
@@ -12,7 +12,8 @@
 #include "agent/table/store.h"
 #include "tests/lib/tables.h"
 
-/* The document of a node with this file, or its mistakes. The caller frees. */
+/* Returns what a node with this service file publishes, without the address line; or the file's error messages. The
+ * caller frees the text. */
 static char *document_of(const char *text)
 {
 	const struct offered_file file = {.text = text, .path = "f", .trusted = true, .since = 9};
@@ -40,7 +41,8 @@ static void test_lines_of_a_file(void **state)
 			"prefer=zone\n"},
 		{"primary = true\ncheck = /bin/true\n",
 			"offer tcp 1 a:1 a 9 new\nwith primary=yes shaky=yes says=ok\n"},
-		/* An earlier release skips the second word, and must not use all servers. */
+		/* An earlier release skips "primary=any". It needs "primary=yes" too, or it would use all servers at
+		 * once. */
 		{"primary = Any\n", "offer tcp 1 a:1 a 9 new\nwith primary=yes primary=any "
 				    "shaky=yes says=ok\n"},
 		{"primary = any\nprotocol = udp\n",
@@ -76,7 +78,7 @@ static void test_a_document_keeps_its_meaning(void **state)
 				   "offer tcp 1 a:1 a 9 ok\nat 10.0.0.50\n"
 				   "with primary=yes weight=3 shaky=yes reign=2,1,0\n"
 				   "service tcp 2 b:2 b 9\n";
-	/* Lines and words of a later version. */
+	/* The reader must skip lines and options that a later version may add. */
 	AUTO_FREE char *later = xasprintf("%swith future=1\nthing tcp 3\nwith weight=9\n", text);
 	AUTO_FREE char *again = NULL;
 	struct offered_list l;
@@ -87,7 +89,7 @@ static void test_a_document_keeps_its_meaning(void **state)
 	offered_done(&l);
 }
 
-/* The table of these documents. The nodes with a bit in `down` are down. */
+/* Returns the table for nodes that publish one of these documents each. The nodes with a bit in `down` are down. */
 static struct vip_table *table_of_nodes(const char *const *documents, unsigned int down)
 {
 	struct offering *g = offering_new("vip.internal", false);
@@ -123,7 +125,7 @@ static void test_a_living_node_that_finds_it_healthy_speaks_for_a_machine(void *
 	check_offerer("ok", "ok", 3, "a@10.0.0.1");
 }
 
-/* What other nodes make of the table when it is published. */
+/* Returns the table as other nodes decode it after it has been published. */
 static struct vip_table *published(const struct vip_table *t)
 {
 	struct store *s = store_new();

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* One service on many nodes. As in IPVS, a new destination comes first, a connection takes the first one with a weight, and
- * a deletion ends the connections of its destination. */
+/*
+ * Tests the order of one service's destinations on many nodes, with a fake kernel. As in IPVS, a new destination
+ * comes first, a connection takes the first one with a weight, and deleting a destination ends its connections.
+ */
 #include "agent/kernel/order.h"
 
 #include <errno.h>
@@ -23,8 +25,9 @@ struct host {
 	uint64_t seed;
 	struct kernel_state *have, *want;
 	size_t n_moved;
-	bool serves; /* it has had a destination with a weight */
-	/* Readings and commands count these down. At 0 a client connects, and a command fails. */
+	bool serves; /* The service has had a destination with a weight on this host. */
+	/* Calls to the fake kernel count these down. A client connects when `until_client` reaches 0, and a command
+	 * fails when `until_failure` does. */
 	int until_client, until_failure;
 };
 
@@ -124,7 +127,7 @@ static void host_done(struct host *h)
 	kernel_state_free(h->want);
 }
 
-/* The addresses differ only in their last byte. The weight is that of a slow start. */
+/* Adds backend `i` to the wanted state. All backends but the first get a low weight, as during a slow start. */
 static void want(struct host *h, size_t i, uint32_t share)
 {
 	const struct destination d = {.address = {AF_INET6, {0xfd, [15] = (uint8_t)i}},
@@ -135,7 +138,8 @@ static void want(struct host *h, size_t i, uint32_t share)
 	assert_int_equal(service_set_destination(service_of(h->want), &d), 0);
 }
 
-/* What follows a new wanted state, or an audit. False: a command has failed. */
+/* Brings the fake kernel to the wanted state, and reorders destinations as vipd does. With `audit` it also looks for
+ * misplaced ones. Returns false if a kernel command has failed. */
 static bool reconcile(struct host *h, bool audit)
 {
 	struct order_queue q = {0};
@@ -162,7 +166,8 @@ static void arrive(struct host *h, size_t i, uint32_t share)
 	assert_true(reconcile(h, false));
 }
 
-/* The choice of a node that gets so many equal backends at once. That moves none. */
+/* Returns the backend that gets a node's first connection, when `n` equal backends are added at once. Checks that no
+ * destination has to be moved for that. */
 static size_t choice_of(uint64_t seed, size_t n)
 {
 	struct host h = host_new(seed);
@@ -177,7 +182,7 @@ static size_t choice_of(uint64_t seed, size_t n)
 	return choice;
 }
 
-/* 5 % is more than five standard deviations for 2,500 nodes. */
+/* Checks that n / of is within 5 points of `percent`. For 2,500 nodes that is at least five standard deviations. */
 static void assert_share(unsigned int n, unsigned int of, unsigned int percent)
 {
 	assert_in_range(100 * n / of, percent - 5, percent + 5);
@@ -251,7 +256,8 @@ static void test_what_has_clients_stays_until_it_is_idle(void **state)
 	}
 }
 
-/* The kernel of this file fails the test if that connection is refused or ended. */
+/* A client connects, or a command fails, at each point of a reordering. The fake kernel fails the test if the
+ * client's connection is refused or ended. */
 static void test_a_client_or_a_failure_between_any_two_commands(void **state)
 {
 	uint64_t seed = test_seed(1);

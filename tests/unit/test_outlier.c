@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* When a backend that listens counts as failing, and what the kernel says about real connections. */
+/* Tests when a backend that listens counts as failing, and what the kernel reports about real connections. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -21,9 +21,10 @@
 struct story {
 	struct outlier_record record;
 	nsec_t now;
-	bool sends;          /* on open connections */
-	nsec_t sent;         /* or when it did last; 0: never */
-	struct ip_addr peer; /* of the next endings */
+	bool sends; /* The backend keeps sending data on its open connections. */
+	/* When the backend last sent data, if `sends` is false; 0 means never. */
+	nsec_t sent;
+	struct ip_addr peer; /* The client address of the connections that end next. */
 };
 
 static bool answers(void *userdata, nsec_t within)
@@ -41,7 +42,8 @@ static enum conduct after(struct story *s, nsec_t time)
 	return outlier_get(&s->record, s->now);
 }
 
-/* One every 50 ms. +: answered; o: answered long ago; -: unanswered; s: the same after a long wait; r: reset. */
+/* Ends a connection every 50 ms, one for each character of `how`, and returns the verdict on the backend. '+' was
+ * answered, 'o' answered long ago, '-' unanswered, 's' unanswered after a long wait, and 'r' reset. */
 static enum conduct ends(struct story *s, const char *how)
 {
 	for (; *how; how++) {
@@ -111,7 +113,8 @@ static void test_pauses_grow_and_a_trial_ends_at_its_first_failure(void **state)
 		assert_int_equal(ends(&s, "-"), CONDUCT_UNANSWERED);
 		assert_int_equal(after(&s, pauses[i] * S - 1), CONDUCT_UNANSWERED);
 		assert_int_equal(after(&s, 1), CONDUCT_DOUBTFUL);
-		assert_int_equal(ends(&s, "s"), CONDUCT_DOUBTFUL); /* a request from before */
+		/* A request that dates from before the trial does not count as its failure. */
+		assert_int_equal(ends(&s, "s"), CONDUCT_DOUBTFUL);
 	}
 	assert_int_equal(ends(&s, "+++++-+"), CONDUCT_DOUBTFUL);
 	assert_int_equal(after(&s, 61 * S), CONDUCT_ANSWERS);
@@ -132,7 +135,8 @@ static void test_a_trial_is_passed_on_open_connections_or_in_a_minute(void **sta
 {
 	struct story s = on_trial();
 
-	s.sent = s.now - S; /* during the pause */
+	/* The backend has sent data before its trial began, which does not count. */
+	s.sent = s.now - S;
 	after(&s, 59 * S);
 	assert_int_equal(ends(&s, "-"), CONDUCT_UNANSWERED);
 
@@ -154,7 +158,7 @@ static enum conduct from(struct story *s, unsigned int peer, const char *how)
 	return ends(s, how);
 }
 
-/* The last byte of the only peer that is named; 0: none is. */
+/* Returns the last byte of the one client address that outlier_peers() reports, or 0 if it reports none. */
 static int named(const struct story *s)
 {
 	struct ip_addr peers[CLIENTS_MAX];
@@ -186,7 +190,8 @@ static void test_a_stranger_counts_for_nothing_while_others_get_answers(void **s
 	assert_false(outlier_has_strangers(&s.record, s.now));
 }
 
-/* Its only answered peer is idle when it breaks. */
+/* The backend breaks while the only client that it has ever answered is idle. Failures of a few unknown clients may
+ * be probes, but those of many must count. */
 static void test_many_strangers_are_no_probe(void **state)
 {
 	struct story s = {.now = 100 * S};
@@ -198,7 +203,8 @@ static void test_many_strangers_are_no_probe(void **state)
 		from(&s, 6 - i, "-");
 	assert_int_equal(after(&s, 0), CONDUCT_UNANSWERED);
 
-	/* Each change of this goes to all nodes. It stays when others take the stranger's place. */
+	/* Each change of outlier_has_strangers() is sent to all nodes, so it must stay true while unanswered clients
+	 * come and go. */
 	s = (struct story){.now = 100 * S};
 	from(&s, 1, "+");
 	from(&s, 2, "--");
@@ -219,8 +225,9 @@ static void test_no_answered_peer_is_forgotten(void **state)
 	assert_int_equal(from(&s, 1, "-----"), CONDUCT_UNANSWERED);
 }
 
-/* A probe at address 1 asks once a second. So do clients there, each so many half seconds, while the backend is not
- * out. The judge takes it out if `heeded`. Returns the seconds for which it is reported as failing. */
+/* Simulates a probe that gets no answer, once a second. Every `each` half seconds, clients at the same address end
+ * connections as `clients` says. With `heeded` the clients stay away while the backend counts as failing. Returns
+ * for how many seconds it counts as failing. */
 static unsigned int probed(
 	struct story *s, unsigned int seconds, unsigned int each, const char *clients, bool heeded)
 {
@@ -244,15 +251,16 @@ static void test_a_probe_beside_clients_causes_one_pause(void **state)
 
 	assert_int_equal(probed(&s, 900, 16, "+", true), 5);
 	assert_int_equal(named(&s), 1);
-	/* It hides no real failure. */
+	/* The probe must not hide that real clients fail, too. */
 	assert_in_range(probed(&s, 120, 1, "--", true), 100, 120);
 
-	/* What arrives while it is not out may be from clients. */
+	/* While the backend stays in use, unanswered requests may come from real clients, so they count. */
 	s = (struct story){.now = 100 * S};
 	assert_in_range(probed(&s, 120, 1, "", false), 100, 120);
 }
 
-/* It breaks, and a proxy on its clients' host goes on asking it directly, as often as they do. */
+/* The backend breaks, and a proxy on its clients' host keeps sending it requests directly, as often as the clients
+ * do. These requests look like a probe, but the backend must still count as failing. */
 static void test_direct_requests_hide_no_backend_that_answers_nobody(void **state)
 {
 	static const struct {
@@ -288,7 +296,8 @@ static void test_accept_queue(void **state)
 	assert_int_equal(queue(&s, 3, 9), CONDUCT_DOUBTFUL);
 	assert_int_equal(queue(&s, 2, 9), CONDUCT_DOUBTFUL);
 	assert_int_equal(queue(&s, 4, 2), CONDUCT_STUCK);
-	assert_int_equal(queue(&s, 4, 50), CONDUCT_STUCK); /* without a trial */
+	/* The backend gets no trial while its accept queue is stuck. */
+	assert_int_equal(queue(&s, 4, 50), CONDUCT_STUCK);
 	assert_int_equal(queue(&s, 0, 99), CONDUCT_STUCK);
 	assert_int_equal(queue(&s, 0, 1), CONDUCT_DOUBTFUL);
 }
@@ -305,7 +314,7 @@ static void test_a_queue_halts_after_30_s(void **state)
 	assert_int_equal(outlier_queue_time(&s.record), QUEUE_HALTED);
 	assert_int_equal(queue(&s, 4, 1), CONDUCT_STUCK);
 	assert_int_equal(outlier_queue_time(&s.record), QUEUE_TIMED);
-	after(&s, 40 * S); /* nobody looks */
+	after(&s, 40 * S); /* Time in which the queue is not sampled does not count. */
 	queue(&s, 4, 1);
 	assert_int_equal(outlier_queue_time(&s.record), QUEUE_TIMED);
 }
@@ -323,7 +332,8 @@ static int listen_somewhere(struct sockaddr_in *ret)
 	return fd;
 }
 
-/* The kind of the next report; -1: it says nothing about requests. */
+/* Waits for the kernel's next report of a closed socket. Returns how the connection has ended (CLOSE_*), or -1 if
+ * the report says nothing about requests. */
 static int next_kind(int reports)
 {
 	struct closed_socket s;
@@ -377,21 +387,30 @@ static void test_errors_in_the_counters_are_no_answers(void **state)
 {
 	static const struct {
 		uint8_t protocol, family;
-		struct traffic counted; /* connections; packets in, out; bytes in, out */
+		/* The order is: connections, packets in, packets out, bytes in, bytes out. */
+		struct traffic counted;
 		bool no_answer;
 	} cases[] = {
 		{IPPROTO_TCP, AF_INET, {0}, false},
 		{IPPROTO_TCP, AF_INET, {2, 10, 8, 900, 4000}, false},
-		{IPPROTO_TCP, AF_INET, {2, 2, 2, 120, 80}, true},   /* resets */
-		{IPPROTO_TCP, AF_INET, {2, 6, 3, 360, 264}, true},  /* errors after a failed ARP */
-		{IPPROTO_TCP, AF_INET6, {2, 6, 3, 480, 384}, true}, /* the same */
+		/* Each SYN gets a reset. */
+		{IPPROTO_TCP, AF_INET, {2, 2, 2, 120, 80}, true},
+		/* ICMP errors come back after ARP has failed. */
+		{IPPROTO_TCP, AF_INET, {2, 6, 3, 360, 264}, true},
+		/* ICMPv6 errors come back after neighbour discovery has failed. */
+		{IPPROTO_TCP, AF_INET6, {2, 6, 3, 480, 384}, true},
 		{IPPROTO_UDP, AF_INET, {0}, false},
-		{IPPROTO_UDP, AF_INET, {5, 5, 5, 300, 700}, false},  /* DNS */
-		{IPPROTO_UDP, AF_INET, {0, 9, 8, 540, 1120}, false}, /* one answer is under way */
+		/* Each DNS query gets a response. */
+		{IPPROTO_UDP, AF_INET, {5, 5, 5, 300, 700}, false},
+		/* One response is still on its way. */
+		{IPPROTO_UDP, AF_INET, {0, 9, 8, 540, 1120}, false},
 		{IPPROTO_UDP, AF_INET, {0, 5, 0, 300, 0}, true},
-		{IPPROTO_UDP, AF_INET, {0, 5, 5, 300, 440}, true},   /* an error for each */
-		{IPPROTO_UDP, AF_INET, {0, 20, 2, 1900, 170}, true}, /* for a few, of any size */
-		{IPPROTO_UDP, AF_INET, {0, 2, 2, 2856, 1152}, true}, /* for large ones */
+		/* Each datagram gets an ICMP error. */
+		{IPPROTO_UDP, AF_INET, {0, 5, 5, 300, 440}, true},
+		/* Datagrams of mixed sizes get only a few ICMP errors. */
+		{IPPROTO_UDP, AF_INET, {0, 20, 2, 1900, 170}, true},
+		/* Large datagrams get ICMP errors of the maximum size. */
+		{IPPROTO_UDP, AF_INET, {0, 2, 2, 2856, 1152}, true},
 		{IPPROTO_UDP, AF_INET6, {0, 2, 2, 2896, 2560}, true},
 	};
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Two overlays with their real threads and sockets, on loopback. */
+/* Tests two instances of the overlay with their real threads and sockets, on loopback. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -44,7 +44,7 @@ static void on_neighbours(void *userdata, const uint64_t *ids, size_t n)
 	((struct side *)userdata)->n_neighbours = n;
 }
 
-/* Each process has addresses of its own. */
+/* Returns a loopback address for node `id`. It contains the process id, so that tests can run in parallel. */
 static struct ip_addr address_of(uint8_t id)
 {
 	return (struct ip_addr){
@@ -106,7 +106,8 @@ static uint64_t count_dropped(const struct side *side)
 	return n;
 }
 
-/* Three documents of each of 10,000 hosts: more than gossip takes in a second. The main loop reads nothing meanwhile. */
+/* The burst equals three documents from each of 10,000 hosts, which is more than gossip accepts in a second. The
+ * main loop reads nothing while the burst is sent. */
 static void test_a_burst_arrives_whole(void **state)
 {
 	multicast(30000, 100);

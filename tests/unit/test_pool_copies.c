@@ -17,7 +17,8 @@ static json_object *with_file(enum copy_state state)
 	return copies;
 }
 
-/* Returns the next state of a copy that is missing. */
+/* Returns the next state of a file that this node lacks, given its previous state here (`own`) and its state on
+ * another node. */
 static enum copy_state follow(enum copy_state own, enum copy_state other, bool holds_address)
 {
 	AUTO_JSON json_object *found = with_file(COPY_MISSING), *before = with_file(own);
@@ -53,7 +54,8 @@ static struct node_report report_with(struct liveness *l, uint64_t node, const c
 	return report_read(node, json_tokener_parse(text));
 }
 
-/* Returns whether a holder with the copies `own` gives the address to one of two other nodes. The holder is slow. */
+/* Returns whether the holder of a pool's address gives it to one of two other nodes. Each argument has the states of
+ * one node's copies of the pool's files, as JSON; `own` is the holder's. */
 static bool yields(const char *own, const char *second, const char *third)
 {
 	struct liveness *l = liveness_new(&(struct health_options){0});

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Servers are at 10.0.0.1 to 10.0.0.4, and this node is the first. A text such as "1.x0" has a character for each. */
+/*
+ * Tests which servers and applications a pool keeps from before a restart of vipd. The servers are at 10.0.0.1 to
+ * 10.0.0.4, and this node is the first. A text such as "1.x0" has a character for each server.
+ */
 #include "agent/ingress/leftovers.h"
 
 #include <setjmp.h>
@@ -77,7 +80,9 @@ static struct pool *pool_with(const char *services)
 	return p;
 }
 
-/* '1' is ready, '0' off, '.' not there. From a memory: 'r' is ready, 'h' off by hearsay, 'e' off by evidence. */
+/* Returns one group with a server for each character: '1' is ready, '0' is off, and '.' is absent. Letters are
+ * servers known only from the saved state: 'r' is ready, 'h' is off only by that state, and 'e' is off by current
+ * evidence. */
 static struct slots *slots_of(const char *name, const char *servers, const char *wish)
 {
 	struct slots *s = slots_new();
@@ -103,7 +108,7 @@ static void add(struct fixture *f, struct slots *tasks)
 	f->leftovers = pool_leftovers_add(f->leftovers, &in, tasks);
 }
 
-/* 'x' is cut. */
+/* Checks a group's servers: '1' is ready, '0' is off, 'x' is off and loses its connections, and '.' is absent. */
 static void assert_servers(const struct slot_group *g, const char *expected)
 {
 	char found[] = "....";
@@ -226,7 +231,8 @@ static bool can_have(void *userdata, const char *address, int port)
 	return true;
 }
 
-/* As haproxy.c does it. Returns the spares. */
+/* Writes a pool's configuration files as haproxy.c does. Returns the layout of its spare backends, which the caller
+ * frees. */
 static struct spares *write_files(
 	const struct haproxy_settings *settings, const struct pool *p, const struct slots *tasks)
 {
@@ -262,7 +268,8 @@ static void remove_files(const char *folder)
 	folder_remove(folder);
 }
 
-/* The memory has it without its protections, and gives a part of its host to another one. */
+/* The outdated list of tasks has the application without its closed path and its redirect, and routes a part of its
+ * host name to another application. The routes in HAProxy's files must win. */
 static void test_an_application_is_read_back_and_kept(void **state)
 {
 	struct fixture *f = *state;
@@ -361,7 +368,8 @@ static void test_names_are_parsed_as_they_are_made(void **state)
 	assert_false(naming_error_cites_pool("parsing [/x/pool-pool-lb.cfg:7]", "lb"));
 }
 
-/* Mesos may be silent for hours. */
+/* An application from a service is dropped once the services are complete, while one from Mesos stays. Waiting for
+ * all sources would not do, because Mesos may be silent for hours. */
 static void test_each_source_speaks_for_its_own(void **state)
 {
 	struct fixture *f = *state;

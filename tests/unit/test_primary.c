@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* The record of a primary, and single cases of its rules. tests/sim/sim_primary.c tries sequences. */
+/*
+ * Tests the shared record of which server is the primary, and single cases of its rules. tests/sim/sim_primary.c
+ * tries sequences of events.
+ */
 #include "agent/primary/rules.h"
 
 #include <setjmp.h>
@@ -126,7 +129,8 @@ static int teardown(void **state)
 	return 0;
 }
 
-/* Each check runs once. A letter for each: p passes, P passes after a restart, s says "standby", - fails, . is stopped. */
+/* Runs each server's check once, and applies the rules. `answers` has a character for each server: 'p' passes, 'P'
+ * passes after a restart, 's' says "standby", '-' fails, and '.' is stopped. */
 static void run(struct group *g, const char *answers)
 {
 	for (size_t i = 0; i < N; i++) {
@@ -148,7 +152,8 @@ static void run(struct group *g, const char *answers)
 	primary_follow_old(&g->record, &g->view);
 }
 
-/* A character for each server: 1 gets connections, 0 keeps its open ones, x loses them. */
+/* Calls run() with `answers`, and checks the decision. `wanted` has a character for each server: '1' gets new
+ * connections, '0' only keeps its open ones, and 'x' loses them. */
 static void expect(
 	struct group *g, const char *answers, enum primary_state state, const char *wanted)
 {
@@ -174,22 +179,27 @@ static void test_a_check_without_the_word_counts_failures(void **state)
 	struct group *g = *state;
 
 	repeat(g, "p--", PRIMARY_FAILURES);
-	expect(g, "pp-", PRIMARY_DOUBLED, "1xx"); /* promoted first */
+	/* Server 1 is promoted before server 0 is demoted. */
+	expect(g, "pp-", PRIMARY_DOUBLED, "1xx");
 	repeat(g, "-p-", PRIMARY_FAILURES);
-	expect(g, "p--", PRIMARY_BARRED, "x0x"); /* the first failure was not beside a holder */
+	/* Server 0 is one failure short of counting as a standby: at its first failure, server 1 had not taken over
+	 * yet. */
+	expect(g, "p--", PRIMARY_BARRED, "x0x");
 	repeat(g, ".p-", PRIMARY_FAILURES);
 	expect(g, "p--", PRIMARY_BARRED, "x0x");
 	repeat(g, "-p-", PRIMARY_FAILURES);
 	expect(g, "p--", PRIMARY_SERVED, "1xx");
 
 	g->attempts[1].passed_before = false;
-	repeat(g, "p--", PRIMARY_FAILURES_AFTER_BOOT - 2); /* and the one above */
+	/* With the failed check above, server 1 is one failure short of counting as a standby. */
+	repeat(g, "p--", PRIMARY_FAILURES_AFTER_BOOT - 2);
 	expect(g, "-p-", PRIMARY_BARRED, "0xx");
 	repeat(g, "p--", PRIMARY_FAILURES_AFTER_BOOT);
 	expect(g, "-p-", PRIMARY_SERVED, "x1x");
 }
 
-/* Its own command has never had a reason to say it. */
+/* Server 1 has answered "standby", so the check can give that answer. Mere failures then do not make server 0 a
+ * standby, although its own check has never said "standby". */
 static void test_the_word_of_another_server_counts(void **state)
 {
 	struct group *g = *state;
@@ -213,7 +223,7 @@ static void test_one_failed_check_gives_a_restarted_server_nothing(void **state)
 	run(g, "pps");
 	expect(g, "-ps", PRIMARY_BARRED, "0xx");
 
-	/* It is not barred if the holder goes on failing. */
+	/* The restarted server may take over if the current primary goes on failing. */
 	run(g, "pss");
 	g->servers[0].shaky = true;
 	expect(g, "pPs", PRIMARY_DOUBLED, "1xx");
@@ -270,7 +280,8 @@ static void test_a_failover_tool_knows_more_than_an_unchecked_pass(void **state)
 	g->servers[0].unwatched = true;
 	expect(g, "pps", PRIMARY_DOUBLED, "x1x");
 
-	/* Both have passed while both were checked: a restart of vipd does not choose. */
+	/* Servers 1 and 2 have both passed while both were checked. So a restart of vipd on server 1 must not move
+	 * the name to server 2. */
 	run(g, "ppp");
 	g->servers[1].unwatched = true;
 	expect(g, "ppp", PRIMARY_DOUBLED, "x1x");
@@ -307,7 +318,8 @@ static void test_a_standby_may_follow_a_barred_server(void **state)
 	g->servers[0].down = false;
 	assert_true(is_astray(g, 2, 1000));
 
-	/* So that lifts no bar. */
+	/* Server 2 may replicate from the barred server 0. So answering "standby" lifts its own bar only after
+	 * server 0 stops. */
 	run(g, "ppP");
 	run(g, "pps");
 	assert_int_equal(
@@ -411,7 +423,8 @@ static void test_servers_of_earlier_releases_are_followed(void **state)
 	expect(g, "pps", PRIMARY_DOUBLED, "x1x");
 	expect(g, "--p", PRIMARY_SERVED, "xx1");
 	assert_true(primary_reign(&g->record) > 8);
-	expect(g, "-p-", PRIMARY_BARRED, "xx0"); /* it was cut off, and has not heard yet */
+	/* Server 1 was cut off, and has not heard yet that server 2 has taken over. */
+	expect(g, "-p-", PRIMARY_BARRED, "xx0");
 	g->servers[1].reign = primary_reign(&g->record) + 1;
 	expect(g, "-pp", PRIMARY_DOUBLED, "x1x");
 }

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* The cluster's kinds of problem, and what nodes tell each other. This file plays the cluster. */
+/*
+ * Tests the problems that vipd reports about the cluster, and how nodes share their problems. This file fakes the
+ * cluster.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -108,7 +111,7 @@ bool facts_status(const struct facts *f, struct exchange_status *ret)
 	return true;
 }
 
-/* Node N has the address 10.0.0.N. */
+/* Reports a node's gossip status, one second later. Node N has the address 10.0.0.N. */
 static void report(uint64_t id, enum gossip_status status)
 {
 	struct overlay_node n = {.id = id,
@@ -150,7 +153,7 @@ static void assert_has(const char *text, const char *words)
 		fail_msg("\"%s\" is not in \"%s\"", words, text);
 }
 
-/* It is the only problem. */
+/* Checks that there is exactly one problem, of the kind `id`. Its text must contain `words`, and its advice `fix`. */
 static void expect(const char *id, const char *words, const char *fix)
 {
 	AUTO_PROBLEMS struct problems p = problems_find(&w.daemon);
@@ -161,7 +164,7 @@ static void expect(const char *id, const char *words, const char *fix)
 	assert_has(p.list->fix, fix);
 }
 
-/* ---- kinds ---- */
+/* ---- kinds of problem ---- */
 
 static void test_all_is_well(void **state)
 {
@@ -178,7 +181,8 @@ static void test_this_node(void **state)
 	w.conflict = true;
 	expect("same-id", "another node has the same id", "remove `node`");
 	w.conflict = false;
-	report(2, GOSSIP_STATUS_DOWN); /* which it cannot judge */
+	/* A node in a minority cannot judge others, so this must not become a second problem. */
+	report(2, GOSSIP_STATUS_DOWN);
 	(void)liveness_self(w.liveness, GOSSIP_SELF_MINORITY);
 	expect("cut-off", "only a minority", "blocks UDP");
 	w.daemon.node.is_link_down = true;
@@ -207,7 +211,7 @@ static void test_a_host_counts_once(void **state)
 	expect("node-without-vipd", "1 node runs no vipd: 10.0.0.2", "restart vipd");
 }
 
-/* Who rotated the keys without this node looks stalled from here. */
+/* A node that has changed to a key that this node lacks also looks stalled, so the advice must then name the key. */
 static void test_a_node_is_stalled(void **state)
 {
 	report(2, GOSSIP_STATUS_STALLED);
@@ -263,7 +267,7 @@ static void test_links(void **state)
 	expect("packet-loss", "probably here", "this node's network");
 }
 
-/* ---- what nodes tell ---- */
+/* ---- problems that other nodes report ---- */
 
 static void test_told_problems_keep_their_time_and_their_line(void **state)
 {
@@ -329,7 +333,7 @@ static void test_silent_nodes_are_not_known(void **state)
 		"3 other nodes: 3 not known (10.0.0.2, 10.0.0.3, 10.0.0.4)", 0, "too few nodes");
 }
 
-/* Each has another object. */
+/* Each node reports a problem about a different object, so the entries cannot be merged as equal. */
 static void test_the_list_of_many_nodes_stays_short(void **state)
 {
 	static char documents[NODES_MAX][40];

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Passes that skip unchanged VIPs give the same results as whole passes. Each table is made twice, and only one of the
- * two gets revisions. VIPD_SEED repeats a run.
+ * Code that skips unchanged VIPs by their revision numbers must give the same results as code that visits all VIPs.
+ * Each table is made twice, and only one of the two gets revisions. VIPD_SEED repeats a run.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -20,7 +20,8 @@
 
 enum { VIPS = 6, BACKENDS = 3, STEPS = 4000 };
 
-/* What a step can change. The first three belong to the VIP, and are read from its first backend. */
+/* The properties of a backend that a random step can change. The first three belong to the VIP, and are read from
+ * its first backend. */
 enum trait {
 	ABSENT_VIP,
 	NAME,
@@ -52,9 +53,10 @@ struct side {
 
 struct world {
 	uint64_t random;
-	uint8_t traits[VIPS][BACKENDS][TRAITS]; /* 0, 1 or 2 */
+	/* Each property has one of three variants: 0, 1 or 2. */
+	uint8_t traits[VIPS][BACKENDS][TRAITS];
 	struct side whole, skipping;
-	struct store *store; /* of whole.table */
+	struct store *store; /* The records of `whole.table`, as they are published. */
 	nsec_t now;
 };
 
@@ -112,7 +114,7 @@ static struct vip_table *make_table(const struct world *w)
 	return t;
 }
 
-/* Returns the table before. */
+/* Makes `table` the side's current table, and returns the previous one. */
 static struct vip_table *take(struct side *s, struct vip_table *table, nsec_t now)
 {
 	struct vip_table *before = s->table;
@@ -249,7 +251,7 @@ struct follower {
 	size_t n_bytes;
 };
 
-/* Frees `b`. */
+/* Checks that two tables are equal, and frees `b`. */
 static void assert_same_table(const struct vip_table *a, struct vip_table *b)
 {
 	size_t n;
@@ -262,7 +264,8 @@ static void assert_same_table(const struct vip_table *a, struct vip_table *b)
 	vip_table_free(b);
 }
 
-/* Adds a record of a later version, too, somewhere among those of the VIPs. */
+/* Puts the current table into the store. Among the VIPs' records it adds one of an unknown kind, as a later version
+ * might. */
 static void publish(struct world *w)
 {
 	const uint8_t unknown[] = {11, 2, IPPROTO_TCP, 4, 10, 0, 9, (uint8_t)below(w, VIPS), 0, 80,

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* The rules 1 and 2 for one backend. test_judge.c has rule 3, and tests/sim/sim_judge.c all of them together. */
+/*
+ * Tests how news and silence change one backend's state: rules 1 and 2 of agent/readiness/rules.h. test_judge.c
+ * covers rule 3, and tests/sim/sim_judge.c all rules together.
+ */
 #include "agent/readiness/rules.h"
 
 #include <setjmp.h>
@@ -29,7 +32,8 @@ static void test_the_first_state_is_the_first_that_fits(void **state)
 
 static void test_what_news_makes_of_each_state(void **state)
 {
-	/* Working, doubted, (drained,) unchecked, unhealthy, absent, closed. */
+	/* Each value of enum backend_state has a letter: working, doubted, drained ('-', never stored), unchecked,
+	 * unhealthy, absent and closed. */
 	static const char letters[] = "wd-uhac";
 	static const struct {
 		enum backend_news news;
@@ -78,7 +82,8 @@ static void test_a_silence_puts_out_and_then_cuts(void **state)
 	rules_count_silence(&b, dead, 25 * S - 1);
 	assert_false(b.cut);
 	assert_int_equal(rules_count_silence(&b, down, 25 * S), UINT64_MAX);
-	assert_false(b.cut); /* only this node misses it */
+	/* The connections stay, because other nodes have not confirmed that the host is dead. */
+	assert_false(b.cut);
 	rules_count_silence(&b, dead, 25 * S);
 	rules_count_silence(&b, alone, 26 * S);
 	assert_true(b.cut);

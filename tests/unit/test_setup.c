@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* The token of vipctl join, and changes to a vipd.conf. */
+/* Tests the token of `vipctl join`, and the editing of vipd.conf. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,7 +14,8 @@
 #include "tools/vipctl/setup/settings.h"
 #include "tools/vipctl/setup/token.h"
 
-#define KEY "AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE" /* 32 bytes of 1 */
+/* This is base64 for 32 bytes of the value 1. */
+#define KEY "AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE"
 
 static char *example_token(void)
 {
@@ -86,7 +87,8 @@ static void test_a_token_that_is_understood_in_part_is_refused(void **state)
 			fail_msg("%s: %s", cases[i][0], parse_with_checksum(cases[i][0]));
 }
 
-/* What a file with this text becomes, or the error. `value` with a "+" adds items. Caller frees. */
+/* Sets `key` in a file with this text, and returns the new text or the error message. A `value` that begins with "+"
+ * is added to the key's list. The caller frees the result. */
 static char *changed(const char *text, const char *key, const char *value)
 {
 	char path[] = "/tmp/vipd-settings-XXXXXX", *errors;

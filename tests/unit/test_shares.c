@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Slow start and shares against a model of IPVS: weighted least connection, and totals that are summed every 2 s. */
+/*
+ * Tests slow start and the backends' shares against a model of IPVS: weighted least connection, with totals that are
+ * summed every 2 s.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -25,8 +28,8 @@ struct backend {
 };
 
 struct world {
-	unsigned int rate; /* new connections per second */
-	nsec_t duration;   /* of each */
+	unsigned int rate; /* The number of new connections per second. */
+	nsec_t duration;   /* How long each connection lasts. */
 	nsec_t now;
 	bool young;
 	struct backend backends[N];
@@ -116,7 +119,8 @@ static void run(struct world *w, const char *weights, unsigned int seconds)
 	}
 }
 
-/* Runs with all backends. Each of them from `first` on gets between these percentages of a share. */
+/* Runs for `seconds` with all backends. Each backend from `first` on must get between `min` and `max` percent of an
+ * equal share of the connections. */
 static void expect(struct world *w, unsigned int seconds, size_t first, size_t min, size_t max)
 {
 	size_t before[N];

@@ -9,14 +9,14 @@
 
 #include <cmocka.h>
 
-/* Longer than any test takes. */
+/* A delay that is longer than any test takes. */
 #define NEVER (3600 * NSEC_PER_SEC)
 
 static const struct state_format plain = {.head = "vipd test 1", .loss = "it is lost"};
 static const struct state_format checked = {
 	.head = "vipd test 1", .has_checksum = true, .is_secret = true, .loss = "it is lost"};
 
-/* Each test runs in a folder of its own, because the list of troubles goes by paths. */
+/* Each test runs in a folder of its own, because state_troubles() remembers errors by path for the whole process. */
 static char *folder, *path;
 
 static int setup(void **state)
@@ -57,7 +57,8 @@ static void assert_text(const char *name, const char *expected)
 	assert_string_equal(str_or(text, "(missing)"), expected);
 }
 
-/* A letter for each of this test's troubles: damaged and set aside, damaged in its place, unwritable. */
+/* Checks the errors that are recorded for this test's file. `expected` has a letter for each: 'a' is damaged and set
+ * aside, 'd' is damaged and still in place, and 'u' is unwritable. */
 static void assert_troubles(const char *expected)
 {
 	char letters[8] = "";
@@ -164,7 +165,8 @@ static void test_a_later_format_stays(void **state)
 
 static void test_an_unreadable_file_stays(void **state)
 {
-	assert_int_equal(symlink("file", "file"), 0); /* fails for root, too */
+	/* Not even root can open a link that points to itself. */
+	assert_int_equal(symlink("file", "file"), 0);
 	assert_stays_until_removed();
 }
 
@@ -297,7 +299,7 @@ static struct state_file *store_large(const struct state_format *format, const c
 	return f;
 }
 
-/* As the next start reads it. */
+/* Reads the file as a restarted vipd would, and checks that `end` follows its first STATE_LARGE bytes. */
 static void assert_end(const struct state_format *format, const char *end)
 {
 	struct state_file *f = state_file_new(format, path);
@@ -319,7 +321,7 @@ static void test_changes_follow_a_large_file_until_they_outgrow_it(void **state)
 	assert_true(add(f, "b") && add(f, "c"));
 	assert_true(stat("file.changes", &st) == 0 && (st.st_mode & 0777) == 0600);
 	assert_end(&changing, "abc");
-	assert_end(&checked, "a"); /* an older release */
+	assert_end(&checked, "a"); /* An older release does not read the file of changes. */
 	assert_true(add(f, much));
 	assert_false(state_file_takes_changes(f));
 	assert_true(store(f, "small"));
@@ -340,7 +342,8 @@ static void test_a_content_replaces_only_the_changes_before_it(void **state)
 	assert_end(&changing, "ad");
 }
 
-/* The file may end there, or have its full length with zeros, or with other bytes. */
+/* After a power cut, the file of changes may have a wrong byte, end early, or be filled up with zeros. The complete
+ * changes before the damage must still count. */
 static void test_a_power_cut_at_each_byte_of_the_changes(void **state)
 {
 	static const char *const ends[] = {"a", "aone", "aonetwo"};
@@ -364,7 +367,8 @@ static void test_a_power_cut_at_each_byte_of_the_changes(void **state)
 	}
 	f = state_file_new(&changing, path);
 	assert_true(can_read(f));
-	assert_false(state_file_takes_changes(f)); /* nothing follows a torn block */
+	/* No change may be appended after a partly written one. */
+	assert_false(state_file_takes_changes(f));
 	state_file_free(f);
 }
 
@@ -390,7 +394,8 @@ static void test_changes_that_are_damaged_in_the_middle_are_set_aside(void **sta
 	state_file_free(f);
 }
 
-/* An older release leaves them there, and so does a power cut right after the file was replaced. */
+/* A file of changes can outlive the content that it belongs to. An older release leaves it behind, and so does a
+ * power cut right after the main file was replaced. */
 static void test_changes_of_another_content_do_not_count(void **state)
 {
 	struct state_file *f = store_large(&changing, "a");
@@ -427,7 +432,7 @@ static void test_changes_are_repeated_until_they_are_written(void **state)
 	assert_end(&changing, "ab");
 }
 
-/* Each content begins with the one before. */
+/* Writes the change from `before` to `content`. In these tests a change only appends text. */
 static void put_rest(FILE *f, const void *before, const void *content)
 {
 	fputs((const char *)content + strlen(before), f);
@@ -462,7 +467,7 @@ static void test_steps_have_their_own_time_and_are_merged_at_the_end(void **stat
 	store_at(f, "ab", 2000);
 	store_at(f, "abc", 3000);
 	assert_end_at(&stepping, "abc", 3000);
-	assert_end_at(&plain, "a", 1000); /* an older release */
+	assert_end_at(&plain, "a", 1000); /* An older release does not read the file of changes. */
 	state_file_free(f);
 	assert_end_at(&plain, "abc", 3000);
 	assert_text("file.changes", "(missing)");

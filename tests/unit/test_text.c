@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* The reader of files that people write: their bytes, and the lines of vipd.conf and service files. */
+/* Tests the reader of files that people write: their encoding, and the lines of vipd.conf and service files. */
 #include "agent/base/text.h"
 
 #include <errno.h>
@@ -14,7 +14,7 @@
 #include "agent/base/ini.h"
 #include "agent/base/util.h"
 
-/* The text of a file with these bytes, or the error. The limit is 16 bytes. */
+/* Reads a file with these bytes, with a size limit of 16 bytes. `wanted` is the resulting text or the error message. */
 #define CHECK(bytes, wanted) check(bytes, sizeof(bytes) - 1, wanted)
 static void check(const char *bytes, size_t n, const char *wanted)
 {
@@ -63,7 +63,8 @@ static void test_size(void **state)
 	assert_int_equal(errno, EFBIG);
 }
 
-/* Each line as "NUMBER KIND name|value|verbatim". */
+/* Parses `text` as an INI file. `wanted` has "NUMBER KIND name|value|verbatim" for each line that the parser
+ * returns. */
 static void check_lines(const char *text, const char *wanted)
 {
 	AUTO_FREE char *got = NULL;

@@ -46,7 +46,8 @@ static void test_only_an_operator_forgets_a_node_that_has_returned(void **state)
 	returned = s;
 	assert_false(tombstones_merge(&s, &forgotten));
 	assert_false(tombstones_cover(&s, 1, 5));
-	tombstones_forget(&s, 1, 5, &address, 90); /* by a clock that is late */
+	/* The node is forgotten again, on a host whose clock is behind. */
+	tombstones_forget(&s, 1, 5, &address, 90);
 	assert_false(tombstones_merge(&s, &returned));
 	assert_true(tombstones_cover(&s, 1, 5));
 }

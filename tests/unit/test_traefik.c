@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* From Traefik's labels, by way of the words that nodes exchange, to what a pool does with a request. */
+/* Tests the whole path from Traefik's labels, through the text that nodes exchange, to how a pool routes a request. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -21,7 +21,7 @@
 #define PASSWORD M "staff.basicauth.users=ann:secret\n"
 #define TO_HTTPS M "up.redirectscheme.scheme=https\n"
 #define ADMIN R "admin.rule=Host(`a`) && PathPrefix(`/admin`)\n" R "admin.middlewares=staff\n"
-#define NEXT "--\n" /* container */
+#define NEXT "--\n" /* Separates the labels of one container from those of the next. */
 #define NOTHING "http://a/ - https://a/ -"
 #define SERVED "http://a/ 80 https://a/ 80"
 
@@ -68,7 +68,7 @@ static void add_entry(void *userdata, const char *route, const void *target)
 	*ARRAY_ADD(p->map, p->n) = (struct entry){route, target};
 }
 
-/* Each line is a label. */
+/* Returns a pool with the routes for `labels`, which has one KEY=VALUE on each line, and NEXT between containers. */
 static struct pool pool_of(const char *labels, struct router_policy policy)
 {
 	struct pool p = {.arena = arena_new(), .policy = policy, .left_out = ""};
@@ -109,7 +109,8 @@ static const struct entry *longest(const struct pool *p, const char *key)
 	return best;
 }
 
-/* The port, "redirect" or "-". The scheme "old" asks a pool of version 0.2.0. */
+/* Returns what the pool does with a URL: the backend's port, "redirect", or "-" if it is not served. The scheme
+ * "old" looks the URL up as version 0.2.0 does. */
 static const char *ask(const struct pool *p, const char *url)
 {
 	const char *route = strstr(url, "//") + 2, *path = strchr(route, '/');
@@ -125,8 +126,10 @@ static const char *ask(const struct pool *p, const char *url)
 
 struct example {
 	const char *labels;
-	const char *answers;  /* URLs and what they get, in turn */
-	const char *left_out; /* a part of what is said; NULL: nothing is */
+	/* Pairs of a URL and the expected result of ask(), separated by spaces. */
+	const char *answers;
+	/* A part of the expected message about ignored routers; NULL if there must be no message. */
+	const char *left_out;
 	struct router_policy policy;
 };
 
@@ -365,7 +368,7 @@ static void test_a_word_of_a_later_version_closes_a_router(void **state)
 	arena_free(arena);
 }
 
-/* Against the plain model: the router with the highest priority among those that match. */
+/* Compares the routing with a simple model: of the routers that match, the one with the highest priority wins. */
 static void test_random_routers(void **state)
 {
 	static const char *const paths[] = {"/", "/a", "/a/", "/a/b", "/ab", "/b", "/b/a"};
@@ -423,7 +426,7 @@ static void test_random_routers(void **state)
 	assert_in_range(n_served, 1000, 6000);
 }
 
-/* Whatever is published can stand in HAProxy's map. */
+/* No rule, however malformed, may yield a route with characters that are unsafe in HAProxy's map file. */
 static void test_random_rules(void **state)
 {
 	static const char *const parts[] = {"Host(`a`)", "Host(`b c`)", "HostRegexp(`\\`)",

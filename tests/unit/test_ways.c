@@ -123,7 +123,8 @@ static void test_shared_backends_as_by_comparing_all_pairs(void **state)
 	assert_true(n_seen[WAY_VIP] > 0 && n_seen[WAY_PORT] > 0);
 }
 
-/* Two published ports lead to one port of a container. Only its own node sends there. */
+/* Two published ports lead to one port of a container. The two VIPs share a destination only on the container's own
+ * node, because only that node sends to the container's address. */
 static void test_a_container_is_shared_on_its_own_node(void **state)
 {
 	struct vip_backend b[] = {backend("10.0.0.5", 31000), backend("10.0.0.5", 31001)};
@@ -151,7 +152,7 @@ static void test_how_long_ways_last(void **state)
 	assert_true(ways_merge(&known, &found, false, NOW));
 	list[1].seen = NOW + 60;
 	assert_false(ways_merge(&known, &found, true, NOW + 60));
-	/* A table that lacks a source says nothing against a way. */
+	/* An incomplete table must not remove a known way to reach a backend. */
 	assert_false(ways_merge(&known, &none, false, NOW + 60));
 	list[1].seen = NOW + 2 * DAY;
 	assert_true(ways_merge(&known, &direct, true, NOW + 2 * DAY));
@@ -193,7 +194,7 @@ static void test_the_file(void **state)
 	fclose(f);
 }
 
-/* Listens on the loopback. */
+/* Returns a socket that listens at a free port of 127.0.0.1, and stores the port in *ret_port. */
 static int listen_at_any_port(uint16_t *ret_port)
 {
 	const struct ip_addr own = addr("127.0.0.1");
@@ -242,7 +243,8 @@ static void test_direct_connections_of_this_host(void **state)
 	int handshake = geteuid() == 0 ? connect_from(700, &b) : -1;
 
 	assert_false(sees_direct_way("127.0.0.1", &b));
-	close(connect_from(0, &b)); /* it stays for a minute */
+	/* The closed connection stays visible for a minute, in TIME_WAIT. */
+	close(connect_from(0, &b));
 	assert_true(sees_direct_way("127.0.0.1", &b));
 	assert_false(sees_direct_way("127.0.0.2", &b));
 	cleanup_close(&handshake);

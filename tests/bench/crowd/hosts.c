@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Takes the place of the overlay's thread, and plays CROWD_HOSTS other hosts. It talks through the real queues, and a real
- * `struct exchange` is the neighbour that vipd fetches from. It does not play gossip/, encryption or the network.
+ * Takes the place of the overlay's thread, and plays CROWD_HOSTS other hosts. It talks through the real queues, and a
+ * real `struct exchange` is the neighbour that vipd fetches from. It does not play gossip/, encryption or the network.
  *
  * Lines on stdin are "SECONDS COMMAND", counted from the last `begin`:
  *
@@ -25,13 +25,16 @@
 #include "tests/bench/crowd/crowd.h"
 
 enum {
-	SLOTS = 10,     /* services of a host; those in odd slots have a check */
-	WIDE_SLOTS = 2, /* the first ones run on all hosts, each other one on three */
+	/* Each host has this many services. Those in odd slots have a health check. */
+	SLOTS = 10,
+	/* The services in this many first slots run on all hosts. Each other service runs on three hosts. */
+	WIDE_SLOTS = 2,
 	FIRST_PORT = 8000,
-	SPARE_HOSTS = 100, /* may join later */
+	SPARE_HOSTS = 100, /* This many more hosts may join later. */
 	NEIGHBOURS = 8,
-	STARTED = 1767225600, /* seconds since 1970 */
-	OBSERVER = 1,         /* a node that only asks whether vipd has all documents */
+	STARTED = 1767225600, /* When the simulated services have started, in seconds since 1970. */
+	/* The id of a simulated node that only asks whether vipd has all documents. */
+	OBSERVER = 1,
 };
 #define ASK_EVERY (100 * NSEC_PER_MSEC)
 
@@ -54,7 +57,7 @@ static uint64_t self, n_dropped, own_memory;
 static bool live;
 static nsec_t begun, ask_at = CROWD_NEVER;
 
-/* Random, but for the host's number in the last 16 bits. */
+/* Returns the node id of a host: pseudo-random bits, with the host's number in the lowest 16. */
 static uint64_t id_of(unsigned int host)
 {
 	uint64_t state = host + 1;
@@ -77,7 +80,8 @@ static void deliver(const struct peer_message *m)
 	n_dropped += !overlay_push_bulk(queues.bulk_from_thread, m);
 }
 
-/* Before the first command only the neighbour gets it. */
+/* Publishes a new version of a host's document. The simulated neighbour stores it. Once the run has begun, vipd also
+ * gets the change as a multicast. */
 static void tell(unsigned int host, const char *key, const void *bytes, size_t n)
 {
 	struct document_head head = {id_of(host), hosts[host].incarnation, ++hosts[host].counter};
@@ -95,7 +99,7 @@ static void tell(unsigned int host, const char *key, const void *bytes, size_t n
 		deliver(&(struct peer_message){PEER_MULTICAST, head.node, 0, w.bytes, w.n});
 }
 
-/* Valid until the next call. */
+/* Returns the name of the service in a host's slot, in a buffer that the next call overwrites. */
 static const char *name_of(unsigned int host, unsigned int slot)
 {
 	static char name[32];
@@ -174,7 +178,8 @@ static void ask_whether_same(void)
 
 static void be_neighbour(void)
 {
-	const size_t same = 6; /* its place in BUCKETS (exchange.h) */
+	/* The offset of the flag "same" in the response BUCKETS (exchange.h). It is set if vipd has all documents. */
+	const size_t same = 6;
 	struct peer_message out;
 
 	while (queue_count(queues.bulk_to_thread)) {
@@ -222,7 +227,8 @@ static void say(struct overlay_message m)
 
 	*copy = m;
 	if (!queue_push(queues.from_thread, copy))
-		abort(); /* the real thread would tell all again later */
+		/* The real thread recovers from a full queue by repeating everything later. This stand-in cannot. */
+		abort();
 }
 
 static void list_members(struct overlay_snapshot *s)
@@ -316,7 +322,7 @@ static void obey(const char *line)
 	}
 }
 
-/* Obeys all that are due. Returns when the next one is. */
+/* Runs the commands from stdin that are due. Returns the time at which there is more to do. */
 static nsec_t take_commands(void)
 {
 	static char line[128], *command;

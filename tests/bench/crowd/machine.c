@@ -2,11 +2,12 @@
 /*
  * A machine on which each thread has a core to itself, and waiting takes no real time.
  *
- * The clock advances by the processor time of the main loop, and jumps while that waits. Other threads finish their work
- * while the clock stands still. When one of them signals a queue, the signal is held back for the processor time that the
- * thread has used since it woke up.
+ * The clock advances by the processor time of the main loop, and jumps while that waits. Other threads finish their
+ * work while the clock stands still. When one of them signals a queue, the signal is held back for the processor time
+ * that the thread has used since it woke up.
  */
-#undef _FORTIFY_SOURCE /* it defines some of these functions inline */
+/* With _FORTIFY_SOURCE, glibc's headers define some functions inline that this file replaces. */
+#undef _FORTIFY_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -24,15 +25,15 @@
 
 #define THREADS_MAX 256
 #define ALARMS_MAX 256
-/* A sync writes at least so many bytes. */
+/* The size of a disk block: syncing a file writes at least this many bytes. */
 #define BLOCK 4096
 /* Reading a thread's clock is a system call, which vipd does not pay for otherwise. So it is read only this often. */
 #define RESOLUTION (20 * NSEC_PER_USEC)
-/* The virtual clock is ahead, so that the kernel never takes a deadline for past. */
+/* The virtual clock runs this far ahead of the real one, so that no deadline looks expired to the kernel. */
 #define AHEAD (86400 * NSEC_PER_SEC)
 #define LIVE_STEP_MS 2
 
-/* The library's function of this name. */
+/* Yields the library's original of a function that this file overrides. */
 #define REAL(name)                                                      \
 	({                                                              \
 		static __thread typeof(name) *real;                     \
@@ -41,9 +42,9 @@
 		real;                                                   \
 	})
 
-/* At its time it signals a condition, or else a descriptor. */
+/* A wake-up in virtual time. When due, it signals `condition`, or the eventfd `fd` if there is no condition. */
 struct alarm {
-	nsec_t due; /* 0: the place is free */
+	nsec_t due; /* 0 marks an unused entry. */
 	pthread_cond_t *condition;
 	int fd;
 };
@@ -51,20 +52,21 @@ struct alarm {
 struct thread {
 	void *(*run)(void *argument);
 	void *argument;
-	_Atomic int stat_fd; /* 0: it has not begun */
+	_Atomic int stat_fd; /* The thread's stat file in /proc; 0 until the thread has started. */
 };
 
 static __thread bool is_main;
-static __thread nsec_t woke_at; /* on the thread's own clock */
+/* The processor time that this thread had used when it last woke up. */
+static __thread nsec_t woke_at;
 static _Atomic nsec_t now;
 static _Atomic uint64_t n_written;
-static _Atomic bool stirred; /* a thread may have been woken */
+static _Atomic bool stirred; /* Another thread may have been woken, and may have work to finish. */
 static _Atomic size_t n_threads;
 static struct thread threads[THREADS_MAX];
 static pthread_mutex_t alarms_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct alarm alarms[ALARMS_MAX];
 static nsec_t wall_offset;
-/* The main thread's. */
+/* Only the main thread uses the following variables. */
 static nsec_t offset, read_at, paused_at, paused_for, turn_begun, longest_turn;
 static nsec_t timer_due = CROWD_NEVER, next_due;
 
@@ -193,7 +195,8 @@ static struct alarm *set_alarm(struct alarm a)
 	return &alarms[i];
 }
 
-/* Returns when the next one is due. */
+/* Signals the alarms that are due. Returns the earliest time of any alarm, including those just signalled, or
+ * CROWD_NEVER. */
 static nsec_t ring_alarms(void)
 {
 	nsec_t next = CROWD_NEVER;
@@ -247,7 +250,8 @@ int pthread_cond_timedwait(
 	return now >= to_nsec(until) ? ETIMEDOUT : 0;
 }
 
-/* The main loop waits here for the overlay's thread, so the answer counts as its own time. */
+/* The main loop calls ppoll() to wait for the overlay's thread. The stand-in for that thread answers right here, so
+ * its work counts as time of the main loop. */
 int ppoll(struct pollfd *fds, nfds_t n, const struct timespec *timeout, const sigset_t *mask)
 {
 	int r;
@@ -275,7 +279,8 @@ int sd_event_prepare(sd_event *loop)
 	return REAL(sd_event_prepare)(loop);
 }
 
-/* After a jump it reports no event, and the caller prepares again. */
+/* Advances the virtual clock where the main loop would sleep. It then returns 0 (no event), so that the caller
+ * prepares the loop again and finds the expired timers. */
 int sd_event_wait(sd_event *loop, uint64_t timeout)
 {
 	int r = REAL(sd_event_wait)(loop, is_main ? 0 : timeout);
