@@ -97,6 +97,7 @@ unit_tests = {
   'pool_unreached': dep_balancer,
   'pool_leftovers': dep_balancer,
   'pool_reports': dep_balancer,
+  'report_fields': dep_ingress,
   'pool_tasks': dep_mesos,
   'pool': dep_ingress,
   'select': dep_ingress,
