@@ -246,7 +246,10 @@ static void take_results(struct balancer *b, struct job *j)
 		if (result->text && !b->instances[i].text)
 			result->await_until = now_ns() + SETTLE_MAX;
 		if (!j->report.thorough) {
-			result->faults = STEAL(b->instances[i].faults);
+			result->faults = b->instances[i].faults;
+			b->instances[i].faults = (struct pool_faults){0};
+			result->sites = STEAL(b->instances[i].sites);
+			result->n_old_processes = b->instances[i].n_old_processes;
 			result->has_raw_server = b->instances[i].has_raw_server;
 		}
 		take_copies(b, &b->instances[i], result);

@@ -2,7 +2,6 @@
 /* What this node says about its pools (pool/report.h). */
 #include "agent/base/items.h"
 #include "agent/ingress/balancer_parts.h"
-#include "agent/ingress/haproxy/faults.h"
 
 /* Of a host's own addresses in its report. */
 #define FIXED_MAX 64
@@ -30,20 +29,16 @@ bool balancer_is_ready(const struct balancer *b)
 	return balancer_can_judge(b) && pulse_state(b->pulse) != PROXY_LATE;
 }
 
-static void report_address(const struct balancer *b, const struct ip_addr *address,
-	const struct address_keys *keys, json_object *to)
+static struct address_report report_address(const struct balancer *b, const struct ip_addr *address)
 {
-	const char *problem = addresses_problem(b->addresses, address);
-	char text[IP_ADDR_STRLEN];
+	struct address_report a = {.error = addresses_problem(b->addresses, address)};
 
 	if (addresses_has(b->addresses, address)) {
-		json_object_object_add(
-			to, keys->holds, json_object_new_string(ip_addr_format(address, text)));
-		json_object_object_add(to, keys->since,
-			json_object_new_uint64(addresses_since(b->addresses, address)));
+		a.holds = *address;
+		a.has_since = true;
+		a.since = addresses_since(b->addresses, address);
 	}
-	if (problem)
-		json_object_object_add(to, keys->error, json_object_new_string(problem));
+	return a;
 }
 
 uint64_t balancer_clients_since(const struct balancer *b, const struct instance *i)
@@ -77,21 +72,18 @@ char *balancer_hindrance(const struct balancer *b, const struct instance *i)
 	return NULL;
 }
 
-/* These two are for the verdicts of sites, and move nothing. */
-static void report_way_in(const struct balancer *b, const struct instance *i, json_object *to)
+/* Returns whether the interface at which a pool's visitors arrive has no carrier. That is the interface of the pool's
+ * address, or the node's public interface if the pool has no address. */
+static bool lacks_carrier(const struct balancer *b, const struct instance *i)
 {
-	bool lacks_carrier = i->address.family
-				     ? uplinks_state(b->uplinks, &i->address) == UPLINK_NO_CARRIER
-				     : b->node->public_source.family &&
-					       uplinks_lacks_carrier(b->node->public_link);
-
-	if (lacks_carrier)
-		json_object_object_add(to, "no_carrier", json_object_new_boolean(true));
-	if (uplinks_has_lost_gateway(b->uplinks, &i->address))
-		json_object_object_add(to, "no_gateway", json_object_new_boolean(true));
+	if (i->address.family)
+		return uplinks_state(b->uplinks, &i->address) == UPLINK_NO_CARRIER;
+	return b->node->public_source.family && uplinks_lacks_carrier(b->node->public_link);
 }
 
-static void report_errors(const struct balancer *b, const struct instance *i, json_object *to)
+/* Returns {"NAME": true} for the pool's backends whose recent requests have all got a 5xx status, or NULL if there are
+ * none. The caller releases the object. */
+static json_object *find_only_errors(const struct balancer *b, const struct instance *i)
 {
 	AUTO_JSON json_object *names = json_object_new_object();
 	size_t n;
@@ -101,33 +93,31 @@ static void report_errors(const struct balancer *b, const struct instance *i, js
 		if (statistics_has_only_errors(&list[k]) && str_equal(list[k].pool, i->name))
 			json_object_object_add(
 				names, list[k].backend, json_object_new_boolean(true));
-	if (json_object_object_length(names))
-		json_object_object_add(to, "only_errors", STEAL(names));
+	return json_object_object_length(names) ? STEAL(names) : NULL;
 }
 
 static json_object *report_of(const struct balancer *b, const struct instance *i)
 {
-	json_object *o = instance_report(i, pulse_state(b->pulse));
+	struct pool_report p = instance_report(i, pulse_state(b->pulse));
 	AUTO_FREE char *certificates = b->acme ? acme_error(b->acme, i->name) : NULL;
+	AUTO_JSON json_object *errors = certificates ? acme_errors(b->acme, i->name) : NULL;
+	AUTO_JSON json_object *only_errors = find_only_errors(b, i);
 	AUTO_FREE char *hindrance = balancer_hindrance(b, i);
 
-	if (!b->acme)
-		json_object_object_add(o, "no_authority", json_object_new_boolean(true));
-	if (certificates) {
-		json_object_object_add(o, "certificates", json_object_new_string(certificates));
-		json_object_object_add(o, "certificate_errors", acme_errors(b->acme, i->name));
+	p.no_authority = !b->acme;
+	p.certificates = certificates;
+	p.certificate_errors = errors;
+	p.addresses[0] = report_address(b, &i->address);
+	p.addresses[1] = report_address(b, &i->address6);
+	p.no_carrier = lacks_carrier(b, i);
+	p.no_gateway = uplinks_has_lost_gateway(b->uplinks, &i->address);
+	p.only_errors = only_errors;
+	p.hindrance = hindrance;
+	if (addresses_has(b->addresses, &i->address)) {
+		p.has_clients_since = true;
+		p.clients_since = balancer_clients_since(b, i);
 	}
-	report_address(b, &i->address, &report_address_keys[0], o);
-	report_address(b, &i->address6, &report_address_keys[1], o);
-	report_way_in(b, i, o);
-	report_errors(b, i, o);
-	if (hindrance)
-		json_object_object_add(
-			o, report_address_keys[0].error, json_object_new_string(hindrance));
-	if (addresses_has(b->addresses, &i->address))
-		json_object_object_add(
-			o, "clients_since", json_object_new_uint64(balancer_clients_since(b, i)));
-	return o;
+	return pool_report_write(&p);
 }
 
 /* A pool's own address can be only on a node of its network. A provider can send any address here; nodes of all releases
@@ -166,41 +156,47 @@ static json_object *fixed_addresses_of(const struct balancer *b)
 static bool has_news_of_servers(const struct balancer *b)
 {
 	for (const struct instance *i = b->instances; i && i < b->instances + b->n; i++) {
-		json_object *told = report_pool(&b->report, i->name).json;
+		const struct pool_report last = report_pool(&b->report, i->name);
 
-		if (i->address.family &&
-			!json_object_object_get(told, FAULTS_ALL_DOWN) !=
-				!json_object_object_get(i->faults, FAULTS_ALL_DOWN))
+		if (i->address.family && last.faults.all_down != i->faults.all_down)
 			return true;
 	}
 	return false;
 }
 
-void balancer_tell(struct balancer *b)
+static json_object *write_report(const struct balancer *b, json_object *networks)
 {
-	json_object *o = json_object_new_object(), *pools = json_object_new_object();
-	const char *text, *external = b->config->external_address;
-	char address[IP_ADDR_STRLEN];
+	AUTO_JSON json_object *own = fixed_addresses_of(b);
+	AUTO_JSON json_object *uplinks = uplinks_report(b->uplinks);
+	AUTO_JSON json_object *pools = json_object_new_object();
+	char address[IP_ADDR_STRLEN], external[IP_ADDR_STRLEN];
+	struct node_report r = {.role = balancer_role(b->config),
+		.address = ip_addr_format(node_main_address(b->node), address),
+		.external = b->config->external_address,
+		.own = own,
+		.selects_vips = true,
+		.has_ready = true,
+		.ready = balancer_is_ready(b),
+		.drained = balancer_is_drained(b),
+		.networks = networks,
+		.uplinks = uplinks,
+		.pools = pools};
 
-	json_object_object_add(o, "role", json_object_new_string(balancer_role(b->config)));
-	ip_addr_format(node_main_address(b->node), address);
-	json_object_object_add(o, "address", json_object_new_string(address));
-	if (strcmp(external, "-") == 0 && b->node->public_source.family == AF_INET)
-		external = ip_addr_format(&b->node->public_source, address);
-	json_object_object_add(o, "external", json_object_new_string(external));
-	json_object_object_add(o, "own", fixed_addresses_of(b));
-	json_object_object_add(o, "selects_vips", json_object_new_boolean(true));
-	json_object_object_add(o, "ready", json_object_new_boolean(balancer_is_ready(b)));
-	if (balancer_is_drained(b))
-		json_object_object_add(o, "drained", json_object_new_boolean(true));
-	json_object_object_add(o, "networks", networks_of(b));
-	uplinks_report(b->uplinks, o);
+	if (strcmp(r.external, "-") == 0 && b->node->public_source.family == AF_INET)
+		r.external = ip_addr_format(&b->node->public_source, external);
 	for (size_t i = 0; i < b->n; i++)
 		json_object_object_add(pools, b->instances[i].name, report_of(b, &b->instances[i]));
-	json_object_object_add(o, "pools", pools);
+	return report_write(&r);
+}
+
+void balancer_tell(struct balancer *b)
+{
+	AUTO_JSON json_object *networks = networks_of(b);
+	json_object *o = write_report(b, networks);
+	const char *text;
+
 	report_shorten(o, DOCUMENT_BYTES_MAX);
-	if (!json_object_equal(json_object_object_get(o, "networks"),
-		    json_object_object_get(b->report.json, "networks")))
+	if (!json_object_equal(networks, b->report.networks))
 		balancer_arm(b, now_ns()); /* they decide about its rank */
 	if (has_news_of_servers(b))
 		balancer_arm(b, now_ns());

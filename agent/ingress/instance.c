@@ -18,7 +18,8 @@ void instance_done(struct instance *i)
 	free((char *)i->routers.middlewares);
 	free(i->refusal);
 	json_object_put(i->ports);
-	json_object_put(i->faults);
+	pool_faults_done(&i->faults);
+	json_object_put(i->sites);
 	json_object_put(i->copies);
 }
 
@@ -98,27 +99,23 @@ enum serving instance_serving(const struct instance *i, enum proxy_state proxy)
 		.lacks_primary_port = i->served.lacks_primary_port});
 }
 
-json_object *instance_report(const struct instance *i, enum proxy_state proxy)
+struct pool_report instance_report(const struct instance *i, enum proxy_state proxy)
 {
-	json_object *o = json_object_new_object();
-	const char *error = error_of(i, proxy);
+	struct pool_report p = {.serving = instance_serving(i, proxy),
+		.has_next = i->next != NULL,
+		.next = i->next_version,
+		.error = error_of(i, proxy),
+		.offline = i->holder.is_offline,
+		.copies = i->copies,
+		.faults = i->faults,
+		.sites = i->sites,
+		.old_processes = i->n_old_processes};
 
-	pool_report_put_state(o, instance_serving(i, proxy), i->leave_at);
-	json_object_object_add(
-		o, "version", json_object_new_int64(i->text ? (int64_t)i->version : 0));
-	if (i->next)
-		json_object_object_add(o, "next", json_object_new_int64((int64_t)i->next_version));
-	json_object_object_add(o, "error", error ? json_object_new_string(error) : NULL);
-	json_object_object_add(o, "ports", i->text ? json_object_get(i->ports) : NULL);
-	if (i->holder.is_offline)
-		json_object_object_add(o, "offline", json_object_new_boolean(true));
-	if (i->copies)
-		json_object_object_add(o, "copies", json_object_get(i->copies));
-	if (i->faults) {
-		json_object_object_foreach(i->faults, key, value)
-		{
-			json_object_object_add(o, key, json_object_get(value));
-		}
+	if (i->leave_at)
+		p.state = POOL_STATE_LEAVES;
+	if (i->text) {
+		p.version = i->version;
+		p.ports = i->ports;
 	}
-	return o;
+	return p;
 }

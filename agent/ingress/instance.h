@@ -25,8 +25,10 @@ struct instance {
 	/* Why `next` is not in force, or why HAProxy does not run; NULL if all is well. */
 	char *error;
 	json_object *ports; /* The port of each frontend, by its name; NULL if not known yet. */
-	/* The servers and backends that fail on this node (haproxy/faults.h); NULL if not known. */
-	json_object *faults;
+	/* The latest thorough job has found these three parts of the pool's report. They are zero if not known. */
+	struct pool_faults faults;
+	json_object *sites;
+	size_t n_old_processes;
 	struct unreached unreached;
 	/* Which of the operator's certificate files this node can use (pool/copies.h); NULL if not known. */
 	json_object *copies;
@@ -76,9 +78,9 @@ struct instance instance_copy(const struct instance *i);
 /* Returns whether this node may take `address`: HAProxy serves the pool there, and lacks no port of a primary. */
 bool instance_serves_at(const struct served_at *served, const struct ip_addr *address);
 enum serving instance_serving(const struct instance *i, enum proxy_state proxy);
-/* Returns the pool's part of this node's report (pool/report.h). The caller adds the members about the pool's address
- * and about ordered certificates. */
-json_object *instance_report(const struct instance *i, enum proxy_state proxy);
+/* Returns the pool's part of this node's report (pool/report.h). The caller adds the fields about the pool's address
+ * and about ordered certificates. The result points into `i`. */
+struct pool_report instance_report(const struct instance *i, enum proxy_state proxy);
 
 /* Frees a text of an instance, and puts another one in its place. */
 static inline void instance_set(char **text, char *fresh)

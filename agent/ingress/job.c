@@ -296,15 +296,12 @@ static void find_faults(struct job *j)
 			i->faults = faults_find(j->settings.folder, p, have, j->tasks);
 			i->has_raw_server = has_raw_server_afar(j, p->name, have);
 			unreached_update(&i->unreached, p->name, have, j->tasks, now_ns());
-			unreached_report(&i->unreached, i->faults);
-			own_certificates_report(&j->settings, p, i->faults);
-			i->copies = own_certificates_copies(&j->settings, p, i->faults);
-			json_object_object_add(i->faults, "sites",
-				own_certificates_of_sites(&j->settings, p, j->tasks));
+			unreached_report(&i->unreached, &i->faults);
+			own_certificates_report(&j->settings, p, &i->faults);
+			i->copies = own_certificates_copies(&j->settings, p, &i->faults);
+			i->sites = own_certificates_of_sites(&j->settings, p, j->tasks);
+			i->n_old_processes = n_old;
 		}
-		if (p && n_old)
-			json_object_object_add(
-				i->faults, "old_processes", json_object_new_uint64(n_old));
 		pool_free(p);
 	}
 	slots_free(fresh);

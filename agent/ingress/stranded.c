@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/ingress/stranded.h"
 
-#include "agent/ingress/haproxy/faults.h"
+#include "agent/base/items.h"
 #include "agent/ingress/pool/pools.h"
 
 /* Whether the hosts that this node reaches are no majority of those that have not said goodbye. */
@@ -36,12 +36,10 @@ static bool has_lost_peer(const struct stranded_input *in)
 }
 
 /* Whether a server on another host fails HAProxy's check. */
-static bool fails_afar(const struct stranded_input *in, json_object *faults)
+static bool fails_afar(const struct stranded_input *in, const struct pool_faults *faults)
 {
-	json_object *failing = json_object_object_get(faults, "failing");
-
-	for (size_t k = 0; failing && k < json_object_array_length(failing); k++) {
-		const char *text = json_object_get_string(json_object_array_get_idx(failing, k));
+	FOR_ITEMS (server, faults->failing) {
+		const char *text = json_object_get_string(server);
 		struct ip_addr address;
 		uint16_t port;
 
@@ -53,12 +51,12 @@ static bool fails_afar(const struct stranded_input *in, json_object *faults)
 
 static bool has_no_server(const struct instance *pool)
 {
-	return json_object_object_get(pool->faults, FAULTS_ALL_DOWN) && !pool->has_raw_server;
+	return pool->faults.all_down && !pool->has_raw_server;
 }
 
 bool stranded_is(const struct stranded_input *in, const struct instance *pool)
 {
-	return has_no_server(pool) && fails_afar(in, pool->faults) && is_in_minority(in) &&
+	return has_no_server(pool) && fails_afar(in, &pool->faults) && is_in_minority(in) &&
 	       has_lost_peer(in);
 }
 
@@ -95,5 +93,5 @@ struct isolation stranded_isolation(
 		.lacks_servers = has_any && !has_usable,
 		.has_raw_server = pool->has_raw_server,
 		.servers_fail =
-			has_no_server(pool) && (!has_usable || fails_afar(in, pool->faults))};
+			has_no_server(pool) && (!has_usable || fails_afar(in, &pool->faults))};
 }

@@ -228,11 +228,14 @@ const char *uplinks_name(const struct uplinks *u, const struct ip_addr *address)
 	return l ? l->name : "";
 }
 
-void uplinks_report(const struct uplinks *u, json_object *to)
+json_object *uplinks_report(const struct uplinks *u)
 {
+	json_object *states = u->n_watched ? json_object_new_object() : NULL;
+
 	for (size_t i = 0; i < u->n_watched; i++)
 		report_put_uplink(
-			to, &u->watched[i].address, uplinks_state(u, &u->watched[i].address));
+			states, &u->watched[i].address, uplinks_state(u, &u->watched[i].address));
+	return states;
 }
 
 struct uplinks *uplinks_new(sd_event *loop, struct addresses *addresses,

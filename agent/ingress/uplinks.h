@@ -29,5 +29,5 @@ bool uplinks_has_lost_gateway(const struct uplinks *u, const struct ip_addr *add
 bool uplinks_lacks_carrier(const char *interface);
 /* Returns the name of this address' uplink, or "" if it is not known. */
 const char *uplinks_name(const struct uplinks *u, const struct ip_addr *address);
-/* Adds "uplinks" to this node's report (pool/report.h). */
-void uplinks_report(const struct uplinks *u, json_object *to);
+/* Returns the map node_report.uplinks (pool/report.h), or NULL if no address is watched. The caller releases it. */
+json_object *uplinks_report(const struct uplinks *u);

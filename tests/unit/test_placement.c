@@ -175,9 +175,8 @@ static void test_two_ranks_yield_to_any_older_node_that_runs_the_pool(void **sta
 static void test_ranks_are_reported_as_failures(void **state)
 {
 	for (enum serving s = SERVING_NOT; s <= SERVING_FAILED; s++) {
-		json_object *o = json_object_new_object();
+		json_object *o = pool_report_write(&(struct pool_report){.serving = s});
 
-		pool_report_put_state(o, s, false);
 		assert_int_equal(pool_report_read(o).serving, s);
 		json_object_object_del(o, "rank");
 		assert_int_equal(pool_report_read(o).state == POOL_STATE_FAILED, s > SERVING_WHOLE);

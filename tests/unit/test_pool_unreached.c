@@ -30,18 +30,18 @@ static bool look(struct unreached *u, nsec_t seconds, enum check check, struct s
 	AUTO_FREE char *text = xasprintf("1\n# be_id\n" LINE LINE, "lb.web", operation, check,
 		"lb.web:vipd-streams", operation, check);
 	struct slots *have = slots_parse(text, "# bkname/svname \n"), *tasks = slots_new();
-	AUTO_JSON json_object *faults = json_object_new_object();
+	CLEANUP(pool_faults_done) struct pool_faults faults = {0};
 
 	assert_non_null(have);
 	assert_int_equal(endpoint_parse("10.0.0.2:8080", &task.address, &task.port), 0);
 	task.host = task.address;
 	slot_group_add(slots_add_group(tasks, "lb.web/service1"), &task);
 	unreached_update(u, "lb", have, tasks, seconds * NSEC_PER_SEC);
-	unreached_report(u, faults);
+	unreached_report(u, &faults);
 	assert_in_range(u->n, 0, 1);
 	slots_free(have);
 	slots_free(tasks);
-	return json_object_object_get(faults, "unreached");
+	return faults.unreached;
 }
 
 static void test_connections_must_fail_for_20_s_without_a_break(void **state)

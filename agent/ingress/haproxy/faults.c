@@ -17,31 +17,20 @@ struct tally {
 	char *why; /* of the first address that fails */
 };
 
-/* Takes the text over. */
-static void add(json_object *faults, const char *kind, const char *name, char *text)
+/* Records why a backend or application has a fault, or that there is no room for it. Frees `text`. */
+static void add(struct pool_faults *faults, enum pool_fault kind, const char *name, char *text)
 {
-	json_object *all = json_object_object_get(faults, kind);
-
-	if (!all)
-		json_object_object_add(faults, kind, all = json_object_new_object());
-	if (json_object_object_length(all) < NAMED_MAX)
-		json_object_object_add(all, name, json_object_new_string(text));
-	else
-		json_object_object_add(faults, "incomplete", json_object_new_boolean(true));
+	if (!pool_faults_add(faults, kind, name, text, NAMED_MAX))
+		pool_faults_add(faults, POOL_FAULT_INCOMPLETE, NULL, NULL, 0);
 	free(text);
 }
 
-static void add_failing(json_object *faults, const char *endpoint)
+static void add_failing(struct pool_faults *faults, const char *endpoint)
 {
-	json_object *list = json_object_object_get(faults, "failing");
-
-	if (!list)
-		json_object_object_add(faults, "failing", list = json_object_new_array());
-	if (json_object_array_length(list) < FAILING_MAX)
-		json_object_array_add(list, json_object_new_string(endpoint));
+	pool_faults_add(faults, POOL_FAULT_FAILING, endpoint, NULL, FAILING_MAX);
 }
 
-static void count_tasks(json_object *faults, const struct slot_group *g, struct tally *t)
+static void count_tasks(struct pool_faults *faults, const struct slot_group *g, struct tally *t)
 {
 	char endpoint[ENDPOINT_STRLEN];
 
@@ -55,7 +44,7 @@ static void count_tasks(json_object *faults, const struct slot_group *g, struct 
 	}
 }
 
-static void count_address(json_object *faults, const struct slots *have, const char *server,
+static void count_address(struct pool_faults *faults, const struct slots *have, const char *server,
 	const struct pool_endpoint *e, struct tally *t)
 {
 	AUTO_FREE char *endpoint = xasprintf("%s:%d", e->address, e->port);
@@ -76,16 +65,16 @@ static void count_address(json_object *faults, const struct slots *have, const c
 	}
 }
 
-static void conclude(json_object *faults, const char *name, struct tally *t)
+static void conclude(struct pool_faults *faults, const char *name, struct tally *t)
 {
 	AUTO_FREE char *why = t->why;
 
 	if (t->n_working)
 		return;
 	if (t->n_unchecked)
-		add(faults, "unchecked", name, xstrdup("HAProxy has not checked it yet"));
+		add(faults, POOL_FAULT_UNCHECKED, name, xstrdup("HAProxy has not checked it yet"));
 	else
-		add(faults, "down", name,
+		add(faults, POOL_FAULT_DOWN, name,
 			xstrdup(str_or(why, t->n_failing
 						    ? "HAProxy's checks of all its servers fail"
 						    : "it has no server that takes requests")));
@@ -111,8 +100,8 @@ static bool has_raw_server(
 }
 
 /* Both return whether it has a server that works. */
-static bool look_at_backend(json_object *faults, const struct pool *p, const struct pool_backend *b,
-	const struct slots *have)
+static bool look_at_backend(struct pool_faults *faults, const struct pool *p,
+	const struct pool_backend *b, const struct slots *have)
 {
 	struct tally t = {0};
 	bool works;
@@ -143,7 +132,7 @@ static char *why_closed(const struct spare *s)
 		     : xasprintf("port %d at %s", s->port, s->address);
 }
 
-static bool look_at_application(json_object *faults, const struct pool *p,
+static bool look_at_application(struct pool_faults *faults, const struct pool *p,
 	const struct spare_place *a, const struct slots *have)
 {
 	const char *name = str_or(strchr(a->service, '/'), a->service);
@@ -153,30 +142,31 @@ static bool look_at_application(json_object *faults, const struct pool *p,
 	if (!a->spare)
 		t.why = xstrdup("it waits for a reload of HAProxy");
 	else if (a->port && a->spare->port != a->port)
-		add(faults, "closed", name, xasprintf("port %d before its next reload", a->port));
+		add(faults, POOL_FAULT_CLOSED, name,
+			xasprintf("port %d before its next reload", a->port));
 	else if (a->spare->closed)
-		add(faults, "closed", name, why_closed(a->spare));
+		add(faults, POOL_FAULT_CLOSED, name, why_closed(a->spare));
 	count_tasks(faults, slots_find(have, group), &t);
 	conclude(faults, name, &t);
 	return t.n_working;
 }
 
-json_object *faults_find(const char *folder, const struct pool *pool, const struct slots *have,
-	const struct slots *tasks)
+struct pool_faults faults_find(const char *folder, const struct pool *pool,
+	const struct slots *have, const struct slots *tasks)
 {
-	json_object *faults = json_object_new_object();
+	struct pool_faults faults = {0};
 	struct spares *spares = haproxy_read_spares(folder, pool->name);
 	struct spares_wanted *wanted = spares_wanted_new(pool, tasks);
 	struct spare_place place;
 	bool works = false;
 
 	for (size_t i = 0; i < pool->haproxy->n_backends; i++)
-		works |= look_at_backend(faults, pool, &pool->haproxy->backends[i], have);
+		works |= look_at_backend(&faults, pool, &pool->haproxy->backends[i], have);
 	(void)spares_place(spares, wanted);
 	for (size_t i = 0; spares_get_place(spares, wanted, i, &place); i++)
-		works |= look_at_application(faults, pool, &place, have);
-	if (!works && json_object_object_get(faults, "down"))
-		json_object_object_add(faults, FAULTS_ALL_DOWN, json_object_new_boolean(true));
+		works |= look_at_application(&faults, pool, &place, have);
+	if (!works && faults.down)
+		pool_faults_add(&faults, POOL_FAULT_ALL_DOWN, NULL, NULL, 0);
 	spares_wanted_free(wanted);
 	spares_free(spares);
 	return faults;

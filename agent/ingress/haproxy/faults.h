@@ -5,15 +5,11 @@
  *
  * A pool is one load balancer within this node's HAProxy.
  */
-#include <json-c/json.h>
-
 #include "agent/ingress/haproxy/slots.h"
 #include "agent/ingress/pool/pool.h"
+#include "agent/ingress/pool/report.h"
 
-#define FAULTS_ALL_DOWN "all_down"
-
-/* Returns an object with the members "failing", "down", "all_down", "unchecked", "closed" and "incomplete" of the
- * pool's report (pool/report.h). `have` are the servers that HAProxy has, `tasks` are those that it should have, and
- * `folder` has HAProxy's files. */
-json_object *faults_find(const char *folder, const struct pool *pool, const struct slots *have,
-	const struct slots *tasks);
+/* Returns the faults of a pool's servers, except for `unreached`. `have` are the servers that HAProxy has, `tasks` are
+ * those that it should have, and `folder` has HAProxy's files. The caller calls pool_faults_done(). */
+struct pool_faults faults_find(const char *folder, const struct pool *pool,
+	const struct slots *have, const struct slots *tasks);

@@ -527,23 +527,17 @@ uint64_t own_certificates_checksum(const struct haproxy_settings *settings, cons
 
 /* ---- the report ---- */
 
-/* Takes the text over. */
-static void add_fault(json_object *faults, const char *kind, const char *object, char *text)
+/* Records what is wrong with `object`, a file or a host name, if there is room for it. Frees `text`. */
+static void add_fault(
+	struct pool_faults *faults, enum pool_fault kind, const char *object, char *text)
 {
-	json_object *all = json_object_object_get(faults, kind);
-
-	if (!all) {
-		all = json_object_new_object();
-		json_object_object_add(faults, kind, all);
-	}
-	if (json_object_object_length(all) < REPORTED_MAX)
-		json_object_object_add(all, object, json_object_new_string(text));
+	pool_faults_add(faults, kind, object, text, REPORTED_MAX);
 	free(text);
 }
 
 /* HAProxy also takes a folder of certificates, which vipd does not look into. */
 static void report_file(const struct haproxy_settings *settings, const struct pool *p,
-	const struct own *own, json_object *faults)
+	const struct own *own, struct pool_faults *faults)
 {
 	AUTO_FREE char *path = path_of(settings, own), *copy = copy_of(settings, p, own);
 	char *flaw = NULL;
@@ -561,14 +555,14 @@ static void report_file(const struct haproxy_settings *settings, const struct po
 	if (flaw && own->kind == OWN_LISTED && stat(path, &st) == 0 && S_ISDIR(st.st_mode))
 		free(flaw);
 	else if (flaw)
-		add_fault(faults, "unfit", path, flaw);
+		add_fault(faults, POOL_FAULT_UNFIT, path, flaw);
 	else if (v.until - time(NULL) < (v.until - v.from) / LAST_PART)
-		add_fault(
-			faults, "expiring", path, certificate_say_date("it expires at ", v.until));
+		add_fault(faults, POOL_FAULT_EXPIRING, path,
+			certificate_say_date("it expires at ", v.until));
 }
 
 static void report_authority(const struct haproxy_settings *settings, const struct pool *p,
-	const struct own *own, json_object *faults)
+	const struct own *own, struct pool_faults *faults)
 {
 	AUTO_FREE char *path = path_of(settings, own), *copy = copy_of(settings, p, own);
 	char *flaw = NULL;
@@ -577,7 +571,7 @@ static void report_authority(const struct haproxy_settings *settings, const stru
 	if (text && strcmp(text, str_or(taken, "-")) != 0 && !certificate_is_list(text))
 		flaw = xstrdup("it is no certificate");
 	if (flaw)
-		add_fault(faults, "unfit", path, flaw);
+		add_fault(faults, POOL_FAULT_UNFIT, path, flaw);
 }
 
 /* In doubt it is. */
@@ -597,7 +591,7 @@ static bool is_covered(const struct haproxy_settings *settings, const struct poo
 }
 
 void own_certificates_report(
-	const struct haproxy_settings *settings, const struct pool *p, json_object *faults)
+	const struct haproxy_settings *settings, const struct pool *p, struct pool_faults *faults)
 {
 	const struct pool_haproxy *h = p->haproxy;
 	size_t n;
@@ -613,7 +607,7 @@ void own_certificates_report(
 			const char *host = f->link->routes[i].host_eq;
 
 			if (host && !is_covered(settings, p, f, host))
-				add_fault(faults, "unfit", host,
+				add_fault(faults, POOL_FAULT_UNFIT, host,
 					xstrdup("no certificate of its frontend is for this name"));
 		}
 	}
@@ -639,10 +633,10 @@ static bool has_usable_copy(const struct haproxy_settings *settings, const struc
 	return !flaw;
 }
 
-json_object *own_certificates_copies(
-	const struct haproxy_settings *settings, const struct pool *p, json_object *faults)
+json_object *own_certificates_copies(const struct haproxy_settings *settings, const struct pool *p,
+	const struct pool_faults *faults)
 {
-	bool all_fit = !json_object_object_get(faults, "unfit");
+	bool all_fit = !faults->unfit;
 	json_object *copies = json_object_new_object();
 	size_t n;
 	AUTO_FREE struct own *list = list_own(p, &n);

@@ -11,6 +11,7 @@
 #include <json-c/json.h>
 
 #include "agent/ingress/haproxy/haproxy_config.h"
+#include "agent/ingress/pool/report.h"
 
 /* Brings the copies and each pool's crt-list up to date. Removes the copies that no pool names, unless a host has no
  * other certificate. While a copy serves a host, the certificate that vipd has ordered for it by ACME is kept where
@@ -19,14 +20,14 @@ void own_certificates_take(const struct haproxy_settings *settings, const struct
 	size_t n, const struct slots *tasks);
 /* Returns a checksum of the pool's copied certificates and of its crt-list. */
 uint64_t own_certificates_checksum(const struct haproxy_settings *settings, const struct pool *p);
-/* Adds "unfit" and "expiring" to the pool's report (pool/report.h): what is wrong, by file or host name. */
+/* Fills `unfit` and `expiring` in `faults`: what is wrong, by file or host name. */
 void own_certificates_report(
-	const struct haproxy_settings *settings, const struct pool *p, json_object *faults);
+	const struct haproxy_settings *settings, const struct pool *p, struct pool_faults *faults);
 /* Returns COPY_USABLE or COPY_MISSING for each file that the pool names (pool/copies.h). `faults` has the result of
  * own_certificates_report(). The caller releases the object. */
-json_object *own_certificates_copies(
-	const struct haproxy_settings *settings, const struct pool *p, json_object *faults);
-/* Returns the member "sites" of the pool's report: the certificate of each host name, whether it is the operator's or
+json_object *own_certificates_copies(const struct haproxy_settings *settings, const struct pool *p,
+	const struct pool_faults *faults);
+/* Returns the map pool_report.sites: the certificate of each host name, whether it is the operator's or
  * an ordered one. The caller releases the object. */
 json_object *own_certificates_of_sites(
 	const struct haproxy_settings *settings, const struct pool *p, const struct slots *tasks);

@@ -75,18 +75,13 @@ void unreached_update(struct unreached *u, const char *pool, const struct slots 
 	}
 }
 
-void unreached_report(const struct unreached *u, json_object *faults)
+void unreached_report(const struct unreached *u, struct pool_faults *faults)
 {
-	json_object *servers = json_object_new_object();
 	char endpoint[ENDPOINT_STRLEN], host[IP_ADDR_STRLEN];
 
 	for (const struct unreached_server *s = u->list; s < u->list + u->n; s++)
 		if (s->last_failure - s->first_failure >= UNREACHED_AFTER)
-			json_object_object_add(servers,
+			pool_faults_add(faults, POOL_FAULT_UNREACHED,
 				endpoint_format(&s->address, s->port, endpoint),
-				json_object_new_string(ip_addr_format(&s->host, host)));
-	if (json_object_object_length(servers))
-		json_object_object_add(faults, "unreached", servers);
-	else
-		json_object_put(servers);
+				ip_addr_format(&s->host, host), UNREACHED_MAX);
 }

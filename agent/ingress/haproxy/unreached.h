@@ -5,10 +5,9 @@
  * HAProxy avoids such a server, so nobody misses it until the other servers are gone. The result is only reported,
  * and has no effect on the choice of backends. The module is pure.
  */
-#include <json-c/json.h>
-
 #include "agent/base/util.h"
 #include "agent/ingress/haproxy/slots.h"
+#include "agent/ingress/pool/report.h"
 
 /* Within this time, vipd itself learns of a server that has stopped, or of a host that has died. */
 #define UNREACHED_AFTER (20 * NSEC_PER_SEC)
@@ -28,5 +27,5 @@ struct unreached {
 /* Brings the list up to date. `have` are the servers that HAProxy has, and `tasks` those that it should have. */
 void unreached_update(struct unreached *u, const char *pool, const struct slots *have,
 	const struct slots *tasks, nsec_t now);
-/* Adds "unreached" to the pool's report (pool/report.h), if a server has failed for UNREACHED_AFTER. */
-void unreached_report(const struct unreached *u, json_object *faults);
+/* Adds the servers that have failed for UNREACHED_AFTER to `faults->unreached`. */
+void unreached_report(const struct unreached *u, struct pool_faults *faults);

@@ -422,7 +422,7 @@ json_object *site_certificate_write(const struct site_certificate *c)
 	return o;
 }
 
-void pool_report_put_state(json_object *to, enum serving serving, bool leaves)
+static void write_state(json_object *to, enum serving serving, bool leaves)
 {
 	enum pool_state state = leaves ? POOL_STATE_LEAVES : servings[serving].state;
 
@@ -468,7 +468,7 @@ json_object *pool_report_write(const struct pool_report *p)
 {
 	json_object *o = json_object_new_object();
 
-	pool_report_put_state(o, p->serving, p->state == POOL_STATE_LEAVES);
+	write_state(o, p->serving, p->state == POOL_STATE_LEAVES);
 	json_object_object_add(o, "version", json_object_new_int64((int64_t)p->version));
 	if (p->has_next)
 		json_object_object_add(o, "next", json_object_new_int64((int64_t)p->next));
@@ -497,14 +497,11 @@ json_object *pool_report_write(const struct pool_report *p)
 	return o;
 }
 
-void report_put_uplink(json_object *to, const struct ip_addr *address, enum uplink_state state)
+void report_put_uplink(json_object *uplinks, const struct ip_addr *address, enum uplink_state state)
 {
-	json_object *all = json_object_object_get(to, "uplinks");
 	char text[IP_ADDR_STRLEN];
 
-	if (!all)
-		json_object_object_add(to, "uplinks", all = json_object_new_object());
-	write_text(all, ip_addr_format(address, text), uplink_names[state]);
+	write_text(uplinks, ip_addr_format(address, text), uplink_names[state]);
 }
 
 json_object *report_write(const struct node_report *r)

@@ -41,8 +41,6 @@ enum pool_state {
 };
 #define POOL_RANK_LACKS_PORT "lacks-port"
 #define POOL_RANK_HANGS "hangs"
-/* Adds the member "state" to a pool's report, and "rank" if the state needs one. */
-void pool_report_put_state(json_object *to, enum serving serving, bool leaves);
 
 /* Each constant stands for the field of struct pool_faults with the same name. */
 enum pool_fault {
@@ -211,7 +209,9 @@ void report_shorten(json_object *json, size_t max);
 struct pool_report report_pool(const struct node_report *r, const char *pool);
 /* Returns whether the node is in the network of an address. */
 bool report_is_near(const struct node_report *r, const struct ip_addr *address);
-void report_put_uplink(json_object *to, const struct ip_addr *address, enum uplink_state state);
+/* Adds an entry to a map for node_report.uplinks. */
+void report_put_uplink(
+	json_object *uplinks, const struct ip_addr *address, enum uplink_state state);
 enum uplink_state report_uplink(const struct node_report *r, const struct ip_addr *address);
 /* Returns the names of the node's pools that still serve, but are about to end. The caller releases the array. */
 json_object *report_leaving(const struct node_report *r);
