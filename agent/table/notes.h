@@ -45,7 +45,7 @@ struct backend_notes {
 	bool stale;
 	/* The container is known only for this node's own services. */
 	struct container_port container;
-	struct origin origin; /* The origin is empty unless tags offer the service. */
+	struct service_origin origin; /* The origin is empty unless tags offer the service. */
 };
 
 /* Returns `n`, or empty notes if `n` is NULL. */

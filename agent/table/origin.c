@@ -34,7 +34,7 @@ struct origin_parts origin_parse(const char *instance)
 		.job = of_job ? of_job + strlen(OF_JOB) : NULL};
 }
 
-char *origin_format(const struct origin *o)
+char *origin_format(const struct service_origin *o)
 {
 	if (!o->instance)
 		return NULL;
@@ -42,7 +42,7 @@ char *origin_format(const struct origin *o)
 		str_or(o->objection, ""));
 }
 
-bool origin_equal(const struct origin *a, const struct origin *b)
+bool origin_equal(const struct service_origin *a, const struct service_origin *b)
 {
 	return str_equal(a->instance, b->instance) && str_equal(a->owner, b->owner) &&
 	       str_equal(a->objection, b->objection);
@@ -53,9 +53,9 @@ static const char *copy_text(struct arena *arena, const char *text)
 	return text ? arena_strdup(arena, text) : NULL;
 }
 
-struct origin origin_copy(struct arena *arena, const struct origin *o)
+struct service_origin origin_copy(struct arena *arena, const struct service_origin *o)
 {
-	return (struct origin){.instance = copy_text(arena, o->instance),
+	return (struct service_origin){.instance = copy_text(arena, o->instance),
 		.owner = copy_text(arena, o->owner),
 		.objection = copy_text(arena, o->objection)};
 }

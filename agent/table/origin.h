@@ -14,7 +14,7 @@
 #include <stddef.h>
 
 /* All fields are NULL for a backend that no tag offers. */
-struct origin {
+struct service_origin {
 	const char *instance; /* The description of the instance, in one of the forms above. */
 	const char *owner;    /* Who has written the tags, such as "nomad/default". */
 	/* Why Nomad, Consul or Docker holds the service back; NULL if it does not. */
@@ -39,6 +39,6 @@ struct origin_parts {
 struct origin_parts origin_parse(const char *instance);
 
 /* Returns the origin for people, as "INSTANCE, owner OWNER: OBJECTION", or NULL if it is empty. Caller frees. */
-char *origin_format(const struct origin *o);
-bool origin_equal(const struct origin *a, const struct origin *b);
-struct origin origin_copy(struct arena *arena, const struct origin *o);
+char *origin_format(const struct service_origin *o);
+bool origin_equal(const struct service_origin *a, const struct service_origin *b);
+struct service_origin origin_copy(struct arena *arena, const struct service_origin *o);

@@ -46,26 +46,27 @@ static void test_a_description_may_be_missing_or_cut(void **state)
 
 static void test_people_see_all_fields(void **state)
 {
-	AUTO_FREE char *well = origin_format(&(struct origin){"container 7", "docker"});
+	AUTO_FREE char *well = origin_format(&(struct service_origin){"container 7", "docker"});
 	AUTO_FREE char *held =
-		origin_format(&(struct origin){"container 7", "docker", "it is paused"});
+		origin_format(&(struct service_origin){"container 7", "docker", "it is paused"});
 
 	assert_string_equal(well, "container 7, owner docker");
 	assert_string_equal(held, "container 7, owner docker: it is paused");
-	assert_null(origin_format(&(struct origin){0}));
+	assert_null(origin_format(&(struct service_origin){0}));
 }
 
 static void test_each_field_is_copied_and_compared(void **state)
 {
 	struct arena *arena = arena_new();
 	char text[] = "a";
-	const struct origin copy = origin_copy(arena, &(struct origin){text, text, text});
+	const struct service_origin copy =
+		origin_copy(arena, &(struct service_origin){text, text, text});
 
 	strcpy(text, "b");
-	assert_true(origin_equal(&copy, &(struct origin){"a", "a", "a"}));
-	assert_false(origin_equal(&copy, &(struct origin){"b", "a", "a"}));
-	assert_false(origin_equal(&copy, &(struct origin){"a", "b", "a"}));
-	assert_false(origin_equal(&copy, &(struct origin){"a", "a", NULL}));
+	assert_true(origin_equal(&copy, &(struct service_origin){"a", "a", "a"}));
+	assert_false(origin_equal(&copy, &(struct service_origin){"b", "a", "a"}));
+	assert_false(origin_equal(&copy, &(struct service_origin){"a", "b", "a"}));
+	assert_false(origin_equal(&copy, &(struct service_origin){"a", "a", NULL}));
 	arena_free(arena);
 }
 

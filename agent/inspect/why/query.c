@@ -114,7 +114,7 @@ bool query_begins_task(const struct query *q, const char *id)
 }
 
 /* Whether the query names this instance: by its id, which may be shortened or longer, or by its job. */
-static bool is_origin(const struct query *q, const struct origin *origin)
+static bool is_origin(const struct query *q, const struct service_origin *origin)
 {
 	struct origin_parts parts = origin_parse(origin->instance);
 	size_t n = strlen(q->text), n_id = parts.n_id;

@@ -227,8 +227,8 @@ static bool admit(struct maker *g, const struct offered *o, const char *name,
 		reject_taken(g, by, o, str_or(name, what), h);
 		return false;
 	}
-	notes->origin =
-		(struct origin){.instance = o->origin, .owner = o->owner, .objection = o->problem};
+	notes->origin = (struct service_origin){
+		.instance = o->origin, .owner = o->owner, .objection = o->problem};
 	options->routes = o->routes || o->routers ? grant_routes(g, by, o) : NULL;
 	/* An address can belong to only one framework. So a service that may share an IP VIP with service files joins
 	 * their framework. */

@@ -163,7 +163,7 @@ static struct entry draft_entry(
 	return e;
 }
 
-static size_t size_of_origin(const struct origin *o)
+static size_t size_of_origin(const struct service_origin *o)
 {
 	return size_of_text(o->instance) + size_of_text(o->owner) + size_of_text(o->objection);
 }
