@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Asks the rules (pool/rules.h) about each pool, and lets the instances and the addresses follow. */
+/* Decides by pool/rules.h which pools and pool addresses this node should have, and adds or removes them. */
 #include <sys/param.h>
 
 #include "agent/base/log.h"
@@ -7,17 +7,21 @@
 #include "agent/ingress/pool/candidates.h"
 #include "agent/ingress/stranded.h"
 
-/* A load balancer in front asks every 5 s, and takes a node out after 2 failures within 2 s each. */
+/* A pool that leaves this node keeps serving for this time, so that an external load balancer can notice. Such a
+ * balancer checks every 5 s, and drops a node after 2 failed checks of up to 2 s each. */
 #define LEAVE (12 * NSEC_PER_SEC)
-/* A node that could not start a pool leaves it to others for so long. */
+/* A node that could not start a pool remembers the failure for this time, and meanwhile leaves the pool to other
+ * nodes. */
 #define FAILED_LIFE (60 * NSEC_PER_SEC)
 
-/* One look at all pools. */
+/* The inputs that all pools share during one call of balancer_place(). */
 struct round {
 	struct balancer *balancer;
 	struct reports reports;
 	struct stranded_input stranded;
-	struct slots *tasks; /* NULL unless this node is apart, as in struct isolation */
+	/* The servers of this node's pools. NULL unless a split of the network has separated this node from at least
+	 * half of the cluster. */
+	struct slots *tasks;
 };
 
 static struct instance *find(const struct balancer *b, const char *name)
@@ -49,7 +53,7 @@ bool balancer_can_judge(const struct balancer *b)
 	return sight_of(b) == SIGHT_CLEAR;
 }
 
-/* `i` NULL: it does not have the pool. */
+/* Describes this node as a candidate for running the pool `p`. `i` is NULL if this node does not have the pool. */
 static struct candidate describe_self(
 	const struct balancer *b, const struct instance *i, const struct pool *p)
 {
@@ -144,7 +148,8 @@ static void want_address(const struct round *round, const struct instance *i, co
 	addresses_want(b->addresses, &p->address, &rivals);
 	addresses_listen(b->addresses, &p->address, askers, n_askers);
 	rivals.owned = candidates_find_owner(nodes, &round->reports, &p->address6).family;
-	/* The second one follows the first, and has no say in where that is. */
+	/* The pool's second address goes to the node that has the first one. It has no influence on which node that
+	 * is. */
 	if (instance_serves_at(&i->served6, &p->address6) &&
 		addresses_has(b->addresses, &p->address))
 		addresses_want(b->addresses, &p->address6, &rivals);
@@ -189,7 +194,7 @@ static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 		addresses_reset(b->addresses, &p->address);
 		addresses_reset(b->addresses, &p->address6);
 	}
-	/* The job has copies of the instances, and brings them back. */
+	/* The instances must not change while a job runs, because the job's copies will replace them. */
 	if (!place.runs_here || b->job)
 		return;
 	if (!i)
@@ -199,15 +204,17 @@ static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 	i->awaits_others = place.awaits_others;
 	i->proven =
 		balancer_can_judge(b) && candidates_have_proven(&round->reports, p->name, version);
-	/* It runs again, which gives this node another place among the candidates. */
+	/* If the pool was leaving this node and now stays, the node's rank changes, so the pools must be placed
+	 * again. */
 	b->needs_another_job |= i->leave_at != 0;
 	i->leave_at = 0;
 	take_document(i, p, version);
 	pool_leftovers_update(b->leftovers, p);
 }
 
-/* What is not wanted here any more serves until load balancers in front know. What failed is remembered, so that it is
- * not tried again and again. Returns until when it stays. */
+/* Returns when to remove a pool that this node should no longer run. A running pool serves until external load
+ * balancers have noticed. A pool that failed to start is remembered for a while, so that it is not tried again and
+ * again. */
 static nsec_t end_of(struct instance *i, nsec_t now)
 {
 	instance_set(&i->next, NULL);
@@ -227,7 +234,8 @@ static void remove_unwanted(struct balancer *b, nsec_t now)
 		nsec_t end = i->wanted || (i->text && !balancer_can_judge(b)) ? UINT64_MAX
 									      : end_of(i, now);
 
-		/* HAProxy must still be told. And without the instance, the others would expect this node to start the pool. */
+		/* The instance stays while HAProxy does not answer, because HAProxy must still be told to drop the
+		 * pool. Also, without the instance the other nodes would expect this node to start the pool. */
 		if (pulse_is_silent(b->pulse))
 			end = UINT64_MAX;
 		if (end <= now) {

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Which backends of the table the pools of this node get. */
+/* Selects the backends from the table of VIPs that become the servers of this node's pools in HAProxy. */
 #include "agent/base/log.h"
 #include "agent/ingress/balancer_parts.h"
 #include "agent/ingress/labels/grant.h"
 #include "agent/ingress/tasks.h"
 #include "agent/ingress/vips.h"
 
-/* Whether this node runs the pool of this service: "lb.web/service1". */
+/* Returns whether this node has the pool to which a service belongs. The service "lb.web/service1" belongs to the pool
+ * "lb". */
 static bool is_mine(const struct balancer *b, const char *service)
 {
 	size_t n = strcspn(service, ".");
@@ -18,7 +19,8 @@ static bool is_mine(const struct balancer *b, const char *service)
 	return false;
 }
 
-/* The backends of the VIPs that a pool names. */
+/* Adds the backends of each VIP that the pool names to `to`. `i->vips` has a line "GROUP VIP" for each, where GROUP
+ * names a group of servers. */
 static void add_vips(const struct balancer *b, const struct instance *i,
 	const struct tasks_input *in, struct slots *to)
 {
@@ -34,7 +36,8 @@ static void add_vips(const struct balancer *b, const struct instance *i,
 	}
 }
 
-/* The VIPs with host names, as applications of a pool. Returns whether there are any. */
+/* Adds a group of servers with its routes to `to` for each VIP that the pool publishes under a host name. Other
+ * applications lose the host names that service files have taken. Returns whether there is such a VIP. */
 static bool add_hosts(const struct instance *i, const struct tasks_input *in,
 	const struct vip_table *table, struct slots *to)
 {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* A raw socket gets a copy of each packet. Unlike a look at the list of sockets, it misses no short connection. */
+/* A raw socket gets a copy of each TCP packet to the watched address. Unlike polling the kernel's list of sockets, that
+ * misses no short connection. */
 #include "agent/ingress/first_client.h"
 
 #include <unistd.h>
@@ -8,12 +9,13 @@
 #include "agent/base/sockaddr.h"
 #include "agent/base/util.h"
 
-/* More than a socket holds. */
+/* At most this many packets are discarded from a new raw socket. That is more than its receive buffer holds. */
 #define STRAY_MAX 1024
 
 struct first_client {
 	struct ip_addr address;
-	sd_event_source *watch; /* NULL: it has come */
+	/* This watches the raw socket, and is NULL once the first client has come. */
+	sd_event_source *watch;
 	void (*seen)(void *userdata);
 	void *userdata;
 };
@@ -28,7 +30,8 @@ static int on_packet(sd_event_source *s, int fd, uint32_t events, void *userdata
 	if (recvfrom(fd, NULL, 0, 0, (struct sockaddr *)&from, &size) < 0)
 		return 0;
 	source = sockaddr_address((struct sockaddr *)&from);
-	if (ip_addr_equal(&source, &f->address)) /* a program of this host */
+	/* A packet from the address itself comes from a program on this host, not from a client. */
+	if (ip_addr_equal(&source, &f->address))
 		return 0;
 	f->watch = sd_event_source_disable_unref(f->watch);
 	f->seen(f->userdata);
@@ -49,7 +52,7 @@ struct first_client *first_client_new(
 		close(fd);
 		return NULL;
 	}
-	/* Until then it got the packets for all addresses. */
+	/* Discard what arrived before bind(), when the socket still got the packets for all addresses. */
 	for (int i = 0; i < STRAY_MAX && recv(fd, NULL, 0, 0) >= 0; i++)
 		continue;
 	f = xcalloc(1, sizeof(*f));

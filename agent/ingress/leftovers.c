@@ -9,12 +9,15 @@
 #include "agent/ingress/labels/wish.h"
 #include "agent/ingress/vips.h"
 
-/* Of one service of a pool, or of an application. */
+/* The servers that the previous vipd has left in HAProxy for one service of a pool, or for one application. */
 struct leftover {
-	const char *selector; /* of a service, as selector_of() has it; NULL: an application */
-	const char *vip;      /* that the service names; NULL: none */
-	const char *name;     /* of its group in the latest document; NULL: it has none */
-	bool settled;         /* its source is complete */
+	/* This text identifies how a service selects its servers (selector_of()). It is NULL for an application. */
+	const char *selector;
+	const char *vip; /* The VIP whose backends the service uses, or NULL. */
+	/* The name of the group of servers in the pool's latest version; NULL if that version has no such group. */
+	const char *name;
+	/* The source of the servers has told all that it has, so these old servers no longer count. */
+	bool settled;
 	struct slot_group *group;
 };
 
@@ -24,7 +27,7 @@ struct old_pool {
 	size_t n;
 	struct leftover *list;
 	struct arena *arena;
-	char *latest; /* the document that the names are of */
+	char *latest; /* The pool's latest JSON definition, to which the names in `list` refer. */
 };
 
 struct pool_leftovers {
@@ -32,14 +35,15 @@ struct pool_leftovers {
 	struct old_pool *pools;
 };
 
-/* ---- documents ---- */
+/* ---- following new versions of a pool ---- */
 
 static json_object *element_of(json_object *o, const char *key, size_t i)
 {
 	return json_object_array_get_idx(json_object_object_get(o, key), i);
 }
 
-/* What decides about the servers of a service: not how they are checked or weighted. */
+/* Returns a text that is equal for two services if they select the same servers. It ignores how the servers are checked
+ * or weighted. */
 static const char *selector_of(
 	struct arena *arena, const struct pool *p, size_t backend, size_t service)
 {
@@ -56,7 +60,7 @@ static const char *selector_of(
 		str_or(e->port_name, ""), e->port, e->all_ports);
 }
 
-/* The services of a document, without groups. Caller frees the list. */
+/* Returns an entry for each service of the pool, with `group` still NULL. The caller frees the array. */
 static struct leftover *list_services(struct arena *arena, const struct pool *p, size_t *ret_n)
 {
 	struct leftover *list = NULL;
@@ -91,7 +95,9 @@ static bool has_groups_of(const struct pool *p, const struct pool *old)
 	return true;
 }
 
-/* Of a service with the same selector, which then has none left for another leftover. NULL: there is none. */
+/* Finds a service that selects the same servers as `x`, and returns its name, or NULL. The name is taken out of
+ * `services`, so that each service matches only once. With `same_place`, the service must also have the name that `x`
+ * had in HAProxy. */
 static const char *take_name(
 	struct leftover *services, size_t n, const struct leftover *x, bool same_place)
 {
@@ -132,7 +138,7 @@ void pool_leftovers_update(struct pool_leftovers *l, const struct pool *pool)
 			x->name = take_name(services, n, x, false);
 }
 
-/* ---- life ---- */
+/* ---- creating and freeing ---- */
 
 struct pool_leftovers *pool_leftovers_new(void)
 {
@@ -192,12 +198,15 @@ struct pool_leftovers *pool_leftovers_free(struct pool_leftovers *l)
 
 /* ---- servers ---- */
 
-/* The sources that its servers can come from: bits of enum table_part. */
+/* Returns where the servers of `x` can come from: Mesos' tasks (TABLE_TASKS), the services that nodes offer
+ * (TABLE_SERVICES), or both. */
 static unsigned int parts_of(const struct leftover *x, const struct pool_leftovers_input *in)
 {
 	const struct vip *vip = x->vip ? vips_find(in->table, in->zone, x->vip) : NULL;
 
-	if (!x->selector) /* an application of Mesos has its framework before the slash */
+	/* An application from Mesos has its framework's id between the mark and the slash. A node's service has nothing
+	 * there. */
+	if (!x->selector)
 		return strstr(x->group->name, GRANT_MARK "/") ? TABLE_SERVICES : TABLE_TASKS;
 	if (!x->vip)
 		return TABLE_TASKS;
@@ -206,7 +215,9 @@ static unsigned int parts_of(const struct leftover *x, const struct pool_leftove
 	return vip_backend_is_service(&vip->backends[0], in->zone) ? TABLE_SERVICES : TABLE_TASKS;
 }
 
-/* Takes out the servers that the table speaks for. This node needs no other to know which services it offers itself. */
+/* Drops the old servers of `x` about which the current table can decide; `want` has the table's servers. A server that
+ * the table lacks stays, unless it would be a service of this node, which knows its own services. Sets `settled` once
+ * the servers' sources are complete. */
 static void settle(
 	struct leftover *x, const struct pool_leftovers_input *in, const struct slot_group *want)
 {
@@ -226,7 +237,9 @@ static void settle(
 	g->n = n;
 }
 
-/* The server as the evidence about its host has it. `others`: another one can do its work. */
+/* Returns `server`, switched off if its host is down or drained. Unless the drain is forced, that needs `others`, which
+ * says that another server can do the work. If the host's death is confirmed, the server's connections are then cut,
+ * too. */
 static struct slot judge(const struct pool_leftovers_input *in, struct slot server, bool others)
 {
 	const struct vip_backend any = {.address = server.address,
@@ -255,7 +268,9 @@ static void put(struct slots *tasks, struct slot_group *want, const struct slot 
 		slot_group_add(&tasks->dead, server);
 }
 
-/* HAProxy's primary is newer than a memory's, and older than one that its node tells of. It does not come back after that one. */
+/* Adds HAProxy's old servers `left` to `want`, a group in which only one server, the primary, may be on. HAProxy's
+ * primary beats one that vipd only remembers from before its start. But once a node reports a primary, the old servers
+ * are cut off for good. */
 static void add_primary(const struct pool_leftovers_input *in, struct slot_group *left,
 	struct slot_group *want, struct slots *tasks)
 {
@@ -297,7 +312,7 @@ static void add_equals(const struct pool_leftovers_input *in, const struct slot_
 
 /* ---- host names ---- */
 
-/* An array; NULL: it has none. */
+/* Returns the array "routes" of an application's settings (wish.h), or NULL if there is no such array. */
 static json_object *routes_of(json_object *wish)
 {
 	json_object *routes = json_object_object_get(wish, "routes");
@@ -319,7 +334,9 @@ static void note_hosts(struct strset *hosts, const char *text)
 	json_object_put(wish);
 }
 
-/* The wish that HAProxy has (NULL: none, so the table's), with the table's routes for other hosts. Caller frees. */
+/* Merges two JSON texts with an application's routes and options (wish.h). The result is `old`, which HAProxy has, plus
+ * the routes from `of_table` whose host is not in `hosts`. If `old` is NULL, the options come from `of_table`. The
+ * caller frees the result. */
 static char *merge_wishes(const char *old, const char *of_table, const struct strset *hosts)
 {
 	json_object *wish = json_tokener_parse(old ? old : of_table);
@@ -342,7 +359,8 @@ static char *merge_wishes(const char *old, const char *of_table, const struct st
 	return text;
 }
 
-/* `kept` has the applications that stay, with their wishes as its own. */
+/* `kept` has the applications that keep the routes and options which the previous vipd gave to HAProxy. This puts those
+ * into `tasks`, and takes their host names away from the pool's other applications. */
 static void keep_wishes(const char *pool, const struct slots *kept, struct slots *tasks)
 {
 	AUTO_FREE char *prefix = xasprintf("%s" GRANT_MARK, pool);
@@ -365,7 +383,7 @@ static void keep_wishes(const char *pool, const struct slots *kept, struct slots
 	arena_free(arena);
 }
 
-/* ---- all together ---- */
+/* ---- merging the leftovers with the table's servers ---- */
 
 static void add_pool(
 	struct old_pool *old, const struct pool_leftovers_input *in, struct slots *tasks)

@@ -8,9 +8,11 @@
 
 #include "agent/base/process.h"
 
-/* Providers' tools wait until the address has moved, which can take many seconds. */
+/* The operator's address_command is killed after this time. A hosting provider's tool waits until the address has
+ * moved, which can take many seconds. */
 #define TIME_LIMIT (60 * NSEC_PER_SEC)
-/* Of the command's own words, bytes. They travel to all nodes in a report. */
+/* At most this many bytes of the command's error output are kept, because they go to all nodes in this node's
+ * report. */
 #define WORDS_MAX 200
 
 struct provider_call {
@@ -21,7 +23,7 @@ struct provider_call {
 	void *userdata;
 };
 
-/* The last line that is not empty, in printable ASCII. Caller frees. */
+/* Returns the last line of `text` that is not empty, shortened and in printable ASCII. The caller frees the result. */
 static char *last_line(const char *text)
 {
 	size_t end = strlen(text), start;
@@ -52,7 +54,8 @@ static void on_end(void *userdata, const struct process_result *result)
 	c->ended(c->userdata);
 }
 
-/* It runs as root. NULL, or what is against it; caller frees. */
+/* The command runs as root, so only root may be able to write it and its folder. Returns an error message, which the
+ * caller frees, or NULL if the command is safe. */
 static char *check_command(const char *command)
 {
 	AUTO_FREE char *copy = xstrdup(command);

@@ -15,7 +15,8 @@ struct pulse {
 	void (*changed)(void *userdata);
 	void *userdata;
 	sd_event_source *timer;
-	int question; /* the socket of the open one; negative: none */
+	/* The connection on which HAProxy's answer is awaited; negative if there is none. */
+	int question;
 	struct proxy_record record;
 };
 
@@ -25,7 +26,8 @@ static void end_question(struct pulse *p)
 	p->question = -1;
 }
 
-/* A process that ends, as in a reload, may close without a word. The next question tells more. */
+/* Records whether HAProxy has answered the open question. A connection that closes without an answer counts neither
+ * way, because a process that ends in a reload may do that. */
 static void look_for_answer(struct pulse *p)
 {
 	char answer[256];
@@ -43,7 +45,7 @@ static void look_for_answer(struct pulse *p)
 static void ask(struct pulse *p)
 {
 	p->question = runtime_ping(p->socket);
-	if (p->question == -EAGAIN) /* its queue is full */
+	if (p->question == -EAGAIN) /* The listen queue of HAProxy's socket is full. */
 		pool_rules_take_news(&p->record, PROXY_NEWS_SILENCE, EVERY);
 	else if (shortage_is_error(-p->question))
 		shortage_note(SHORTAGE_TASKS, "open a socket: %s", strerror(-p->question));

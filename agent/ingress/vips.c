@@ -14,7 +14,8 @@
 #include "agent/table/vip_label.h"
 #include "agent/traefik/traefik.h"
 
-/* `suffix` NULL: the name is whole. */
+/* Returns the TCP VIP with this port that is called NAME.SUFFIX, or just NAME if `suffix` is NULL. IPv4 is preferred.
+ * Returns NULL if there is none. */
 static const struct vip *find_named(
 	const struct vip_table *t, const char *name, const char *suffix, uint16_t port)
 {
@@ -79,7 +80,9 @@ struct gathering {
 	struct host_routes *to;
 	size_t n;
 	struct routing_claim *claims;
-	struct strset of_tasks; /* host names; its arena is NULL until they are needed */
+	/* The host names that Mesos applications have. The set is filled at its first use; until then its arena is
+	 * NULL. */
+	struct strset of_tasks;
 };
 
 static bool has_host(const struct strset *hosts, const char *route)
@@ -109,7 +112,8 @@ static bool is_of_tasks(struct gathering *g, const char *route)
 	return has_host(&g->of_tasks, route);
 }
 
-/* `vip` NULL: they lead nowhere. */
+/* Adds a claim for each route of the routers in `text`, unless a service file or a Mesos application has the route's
+ * host name. `vip` serves the routes, or is NULL if nothing does. */
 static void claim(struct gathering *g, const char *text, const char *owner, const struct vip *vip)
 {
 	struct router r;
@@ -133,7 +137,8 @@ static void add_route(void *userdata, const char *route, const void *vip)
 	*ARRAY_ADD(to->list, to->n) = (struct host_route){route, vip};
 }
 
-/* NULL: a pool takes no host name from this backend. */
+/* Returns the options of the VIP's backend `k` if they ask for a host name that a pool can publish, and otherwise
+ * NULL. */
 static const struct backend_options *options_of(const struct vip *v, size_t k)
 {
 	const struct backend_options *o = v->backends[k].options;
@@ -158,7 +163,8 @@ static void take_files(struct gathering *g, const struct vip *v)
 
 static void take_tags(struct gathering *g, const struct vip *v, unsigned int kinds)
 {
-	const char *last = ""; /* most backends of a VIP say the same */
+	/* Most backends of a VIP have the same routes, so a repetition of the last ones is skipped. */
+	const char *last = "";
 
 	for (size_t k = 0; k < v->n_backends; k++) {
 		const char *routes = options_or_none(options_of(v, k))->routes;
@@ -193,7 +199,8 @@ static bool has_routes(const struct vip *v)
 	return false;
 }
 
-/* One for HTTP that the pool may publish, or one that it may not. */
+/* Returns whether `text` has a Traefik router for HTTP that the pool may publish (if `open`), or one that it may not
+ * publish (otherwise). */
 static bool has_router(const struct host_routes *routes, const char *text, bool open)
 {
 	struct router r;

@@ -6,17 +6,19 @@
 
 #include "agent/base/loop.h"
 
-/* With the unit's RestartSec and a start, a pool follows the record again within 10 s. */
+/* The shortened time-out of systemd's watchdog. With the unit's RestartSec and vipd's start, HAProxy is told the
+ * current primary of a database within 10 s after vipd hangs. */
 #define SHORT_US (6 * NSEC_PER_SEC / NSEC_PER_USEC)
 #define FEED NSEC_PER_SEC
 
 struct watchdog {
-	uint64_t usual_us; /* the unit's; 0: there is none */
+	uint64_t usual_us; /* The WatchdogSec of vipd's systemd unit, or 0 if it has none. */
 	bool is_short;
 	sd_event_source *timer;
 };
 
-/* The event loop feeds it, too, but only as often as the unit's time needs. */
+/* Feeds systemd's watchdog while its time-out is shortened. The event loop feeds it, too, but only often enough for the
+ * unit's usual time-out. */
 static int on_timer(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	(void)sd_notify(0, "WATCHDOG=1");

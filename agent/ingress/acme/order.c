@@ -6,16 +6,17 @@
 #include "agent/base/items.h"
 #include "agent/ingress/acme/certificate.h"
 
-/* Debian's, which has python3-acme; another one may come first in PATH. */
+/* The system's Python has the package python3-acme. Another Python may come first in PATH. */
 #define PYTHON "/usr/bin/python3"
-/* order.py gives up by itself a minute earlier. */
+/* The ACME client is killed after this time. It gives up by itself a minute earlier (order.py). */
 #define ORDER_MAX (300 * NSEC_PER_SEC)
-/* Bytes of an error, which travels in documents of this node. */
+/* An error message is cut to this many bytes, because this node sends it to the other nodes. */
 #define ERROR_MAX 500
 
 extern const char order_script[];
 
-/* Secrets are in files, or in the output, which only vipd reads. */
+/* All users can see a command line, so it has no secrets. The client gets secrets from files, and prints the new key to
+ * a pipe that only vipd reads. */
 int order_start(sd_event *loop, const struct config *config, const char *account, const char *host,
 	void (*done)(void *userdata, const struct process_result *result), void *userdata,
 	struct process **ret)
@@ -29,7 +30,8 @@ int order_start(sd_event *loop, const struct config *config, const char *account
 	return process_new(loop, &options, done, userdata, ret);
 }
 
-/* The authority chooses these words. Caller frees. */
+/* Returns `text` as one short line of printable ASCII, because it comes from the certificate authority and can contain
+ * anything. The caller frees the result. */
 static char *one_line(const char *text)
 {
 	char *line = xstrndup(text, ERROR_MAX);
@@ -40,7 +42,8 @@ static char *one_line(const char *text)
 	return line;
 }
 
-/* Python's last line says why it has ended. Caller frees. */
+/* Returns the last line of the ACME client's stderr, in which Python says why it has failed. The caller frees the
+ * result. */
 static char *last_line(const char *errors)
 {
 	size_t end = strlen(errors), begin;

@@ -26,8 +26,10 @@ void renewals_each(const struct facts *f,
 
 struct search {
 	const char *host;
-	uint32_t number, greatest; /* of its request, and of all */
-	FILE *others;              /* gets their lines; may be NULL */
+	/* `number` belongs to the renewal request for `host`, and `greatest` is the highest number of any request. */
+	uint32_t number, greatest;
+	/* Unless this is NULL, the requests for all other hosts are written to it. */
+	FILE *others;
 };
 
 static void look_at_request(void *userdata, const char *host, uint32_t number, size_t rank)
@@ -42,7 +44,8 @@ static void look_at_request(void *userdata, const char *host, uint32_t number, s
 		fprintf(s->others, "%s %" PRIu32 "\n", host, number);
 }
 
-/* The clock keeps numbers growing if all nodes lose the document. */
+/* A request's number is at least the time in seconds. So numbers keep growing even if all nodes lose the list of
+ * requests. */
 int64_t renewals_ask(struct facts *f, const char *host)
 {
 	AUTO_FREE char *others = NULL, *text = NULL;
@@ -73,7 +76,8 @@ void renewals_answer(
 	json_object_object_add(answers, host, o);
 }
 
-/* Another node may say anything. One that answers an earlier request has not heard of this one yet. */
+/* Counts one node as done or as waiting, by its answer about `host`. A node that answers an earlier request has not
+ * heard of the latest one yet, and so is waiting. `answers` can be any JSON, or NULL. */
 static void count(struct renewal_state *state, json_object *answers, const char *host)
 {
 	json_object *o = json_object_object_get(answers, host);

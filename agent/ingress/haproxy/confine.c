@@ -8,7 +8,8 @@
 #include "agent/base/util.h"
 #include "agent/ingress/haproxy/named_files.h"
 
-/* What HAProxy and its libraries read by themselves, as patterns. Not all of /usr, because of /usr/local/etc. */
+/* These glob patterns match the files that HAProxy and its libraries read with any configuration. They do not cover all
+ * of /usr, because /usr/local/etc can have secrets. */
 static const char *const system_files[] = {
 	"{,/usr,/usr/local}/{bin,sbin,lib,lib64,libexec,share}",
 	"/etc/{ld.so.cache,ld.so.preload,localtime,nsswitch.conf,passwd,group}",
@@ -20,7 +21,8 @@ static const char *const system_files[] = {
 	"/sys/devices/system/{cpu,node}",
 };
 
-/* Also allows the targets of the links in this folder, down to this depth. */
+/* Lets HAProxy read `path`, and the targets of the symbolic links up to `depth` levels below it. `rules` is a Landlock
+ * rule set. */
 static void allow_with_links(int rules, const char *path, int depth)
 {
 	DIR *dir = depth ? opendir(path) : NULL;
@@ -37,7 +39,8 @@ static void allow_with_links(int rules, const char *path, int depth)
 		closedir(dir);
 }
 
-/* A folder can have private files, and "/" is a common word. */
+/* Lets HAProxy read the file `name`, unless it is a folder. A folder can have private files, and a configuration often
+ * has "/" as a URL's path. `rules` points to a Landlock rule set. */
 static void allow_file(void *rules, const char *name)
 {
 	AUTO_FREE char *path = xasprintf("%s%s", *name == '/' ? "" : "/", name);
@@ -61,7 +64,7 @@ static void allow_system(int rules)
 	allow_with_links(rules, "/etc/pki/tls/certs", 1);
 }
 
-/* Wherever the shell may find it. */
+/* Allows access to `program` wherever the shell may find it: at its absolute path, or else in each folder of PATH. */
 static void allow_program(int rules, const char *program)
 {
 	AUTO_FREE char *folders = xstrdup(*program == '/' ? "" : str_or(getenv("PATH"), ""));
@@ -84,8 +87,8 @@ int confine_rules(const struct haproxy_settings *settings, const char *folder,
 	allow_program(rules, settings->program);
 	landlock_allow(rules, folder);
 	allow_with_links(rules, settings->folder, 1);
-	allow_with_links(
-		rules, settings->secrets, 2); /* a secret can be a folder of certificates */
+	/* A secret can be a folder of certificates, so links count two levels down. */
+	allow_with_links(rules, settings->secrets, 2);
 	for (size_t i = 0; i < n; i++)
 		named_files_each(settings, pools[i], allow_file, &rules);
 	return rules;

@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
+ * A crt-list names a certificate file on each line, and then the host names that get it. "!" excludes a name:
+ *
  *	FOLDER/autocert.pem !*
  *	FOLDER/sites-public/shop.pem.pem shop.example.com
  *	FOLDER/sites-public/wild.pem.pem *.example.com !shop.example.com
  *
- * The first line is for clients that ask for no known name. It matches no name, because the node's own can be a site's, too.
- * All names in the certificates count, not only those of the pool's rules: labels and patterns lead to further ones.
+ * The first line has the node's own certificate, for clients that ask for no known name. It matches no name, because
+ * the node's name can be a site's, too. The list has all names in the certificates, not only those in the pool's
+ * routes, because applications' labels and regular expressions can route further names.
  */
 #include "agent/ingress/haproxy/crt_list.h"
 
@@ -16,21 +19,27 @@
 #include "agent/ingress/acme/certificate.h"
 #include "agent/ingress/pool/report.h"
 
-/* HAProxy refuses a line of 2,048 words, or of 64 kB. */
+/* A wildcard's line in a crt-list excludes at most this many names and bytes, because HAProxy refuses a line of 2,048
+ * words or of 64 kB. */
 #define EXCEPTIONS_MAX 2000
 #define EXCEPTIONS_BYTES_MAX 60000
 #define NAME_BYTES_MAX 253
 
-/* What speaks for a copy as a name's certificate. Each merit outweighs all lower ones. */
+/* These bits rank the certificate files that match a host name, and the highest sum wins. So each bit outweighs all
+ * lower ones. */
 enum {
-	MERIT_EXACT = 1 << 0,       /* the copy has the name itself, not only its wildcard */
-	MERIT_OF_WILDCARD = 1 << 1, /* the wildcard site above the name has chosen the copy */
-	MERIT_FORMER = 1 << 2,      /* the copy is kept for a site whose new file is unfit */
-	MERIT_CHOSEN = 1 << 3,      /* the name's own site has chosen the copy */
+	/* The certificate has the name itself, not only its wildcard. */
+	MERIT_EXACT = 1 << 0,
+	/* The wildcard site that covers the name is configured with this file. */
+	MERIT_OF_WILDCARD = 1 << 1,
+	/* The pool no longer names this file, but keeps it for a site whose new file is unusable. */
+	MERIT_FORMER = 1 << 2,
+	MERIT_CHOSEN = 1 << 3, /* The name's own site is configured with this file. */
 	MERIT_VALID = 1 << 4,
 };
 
-/* A certificate's names can be any text. */
+/* Returns whether `name` is a host name or wildcard that is safe to write into a crt-list. The names in a certificate
+ * can be any text. */
 static bool is_name(const char *name)
 {
 	const char *rest = str_starts_with(name, "*.") ? name + 2 : name;
@@ -60,7 +69,7 @@ void crt_list_add_copy(json_object *copies, const char *path, const char *text)
 	}
 }
 
-/* ---- the choice ---- */
+/* ---- choosing a certificate for each name ---- */
 
 static bool has_valid(json_object *paths, int64_t now)
 {
@@ -83,7 +92,8 @@ bool crt_list_covers(json_object *copies, const char *host, int64_t now)
 	       has_valid(json_object_object_get(copies, wildcard), now);
 }
 
-/* The copy of "$SECRETS/FILE" is called FILE.pem. `secret` may be NULL. */
+/* Returns whether `path` is vipd's copy of `secret`, which may be NULL. The copy of "$SECRETS/FILE" is called
+ * FILE.pem. */
 static bool is_copy_of(const char *path, const char *secret)
 {
 	const char *copy = strrchr(path, '/'), *file = secret ? strchr(secret, '/') : NULL;
@@ -99,12 +109,14 @@ static bool is_former(const struct pool *p, const char *path)
 	return true;
 }
 
-/* The search for one name's certificate. */
+/* The state of the search for the best certificate file for one host name. */
 struct choice {
 	const struct pool *pool;
 	int64_t now;
-	const char *chosen, *of_wildcard; /* "$SECRETS/FILE", or NULL */
-	const char *best;                 /* a copy's path; NULL: none so far */
+	/* The files that are configured for the name's own site and for its wildcard site. Each is "$SECRETS/FILE" or
+	 * NULL. */
+	const char *chosen, *of_wildcard;
+	const char *best; /* The path of the best file so far, or NULL. */
 	int best_merits;
 };
 
@@ -127,7 +139,8 @@ static void consider(struct choice *c, json_object *paths, int common_merits)
 	}
 }
 
-/* Adds the best copy's path to `files`, under this name, if any copy is for it. */
+/* Chooses the best certificate file for the host `name` from `copies`, and stores its path in `files` under that name.
+ * Adds nothing if no certificate matches. */
 static void choose(const struct pool *p, json_object *copies, const char *name, int64_t now,
 	json_object *files)
 {
@@ -141,7 +154,8 @@ static void choose(const struct pool *p, json_object *copies, const char *name, 
 		json_object_object_add(files, name, json_object_new_string(c.best));
 }
 
-/* The result is like that of crt_list_parse(). */
+/* Returns the best certificate file for each host name in the pool's routes or in a certificate: {"NAME": "PATH"}. The
+ * hosts in `ordered` have ACME certificates, and are left out. The caller releases the result. */
 static json_object *choose_all(
 	const struct pool *p, json_object *copies, json_object *ordered, int64_t now)
 {
@@ -166,9 +180,10 @@ static json_object *choose_all(
 	return files;
 }
 
-/* ---- the text ---- */
+/* ---- writing and parsing a crt-list ---- */
 
-/* The names below this wildcard that have another file. */
+/* Writes " !NAME" for each name that matches `wildcard` but has another certificate file, which excludes the name from
+ * the wildcard's line. */
 static void put_exceptions(FILE *out, json_object *files, const char *wildcard)
 {
 	long end = ftell(out) + EXCEPTIONS_BYTES_MAX;
@@ -183,7 +198,8 @@ static void put_exceptions(FILE *out, json_object *files, const char *wildcard)
 	}
 }
 
-/* A name that has its wildcard's file needs no line. So the list stays the same when the authority's certificate arrives. */
+/* A host name that uses the same file as its wildcard gets no line of its own. So the list stays the same when an ACME
+ * certificate for that name arrives. */
 char *crt_list_format(const struct haproxy_settings *settings, const struct pool *p,
 	json_object *copies, json_object *ordered, int64_t now)
 {

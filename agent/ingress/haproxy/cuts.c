@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* An old process refuses "shutdown sessions server", because its backends are stopped. It still ends single sessions. */
+/* After a reload, an old HAProxy process refuses "shutdown sessions server", because its backends are stopped. So this
+ * module lists the sessions, and ends them one by one. */
 #include "agent/ingress/haproxy/cuts.h"
 
 #include <errno.h>
@@ -15,7 +16,8 @@ static char *ask_process(const char *master, long pid, const char *question)
 	return runtime_ask(master, line);
 }
 
-/* `session` is a line of "show sess": "0x55d7586bd620: proto=tcpv4 ... be=lb.db srv=service1-1 ...". */
+/* Returns whether a command in `plan` names the session's server as BACKEND/SERVER. `session` is a line of HAProxy's
+ * "show sess": "0x55d7586bd620: proto=tcpv4 ... be=lb.db srv=service1-1 ...". */
 static bool is_planned(const char *plan, const char *session)
 {
 	const char *backend = strstr(session, " be="), *server = strstr(session, " srv=");
@@ -46,7 +48,9 @@ static bool end_sessions(const char *master, long pid, const char *plan)
 	return runtime_tell(master, commands) == 0 && listed;
 }
 
-/* Each process has its own slots. */
+/* Ends the sessions that one old HAProxy process has with servers that clients must leave. A server's name can stand
+ * for another address in each process, so the process is asked for its own list. Returns false if the caller should try
+ * again. */
 static bool cut_in(
 	const char *master, long pid, const struct slots *wanted, const struct slot_group *dead)
 {

@@ -11,19 +11,22 @@
 #include "agent/ingress/pool/pattern.h"
 #include "agent/ingress/pool/raw.h"
 
-/* A name with a dot at its end is the same name. */
+/* HAProxy's expression for a request's host name. It drops a final dot, which does not change the name's meaning. */
 #define HOST "req.hdr(host),host_only,lower,rtrim(.)"
-/* As an application reads it: "//a" and "/%61" are "/a". */
+/* HAProxy's expression for a request's path as an application reads it: "//a" and "/%61" both become "/a". */
 #define PLAIN_PATH "path,url_dec,regsub(/+,/,g)"
 #define DOT_SEGMENT "'[/\\\\][.][.]?([/\\\\;]|$)'"
-/* In the Host header these would pass for a part of a route. */
+/* This condition holds if the host name contains "/" or ":". Routes are looked up by host and path in one string, so
+ * such a name could fake a part of a route. */
 #define ODD_HOST "{ req.hdr(host),host_only -m sub / : }"
 #define HAS_ROUTERS " if { var(txn.routers) -m found }"
 #define HAS_GRPC_STATUS \
 	" { res.hdr(content-type) -m beg application/grpc } { res.hdr(grpc-status) -m found }\n"
-/* What the inner frontend cannot see: FRONTEND/TLS/PROXIED/OWN_PORT, with 1 for yes. */
+/* When a request passes through HAProxy a second time, this header tells the inner frontend how the client came to the
+ * outer one. The value is FRONTEND/TLS/PROXIED/OWN_PORT: a name and three flags, with 1 for yes. */
 #define HOP_HEADER "vipd-hop"
-/* The longest time that HAProxy takes. The real backend's time-outs decide. */
+/* The longest time-out that HAProxy accepts. HAProxy's connection to its own inner frontend uses it, so that only the
+ * real backend's time-outs end a request. */
 #define NO_LIMIT "24d"
 
 static bool is_http(const struct pool_frontend *f)
@@ -31,7 +34,7 @@ static bool is_http(const struct pool_frontend *f)
 	return pool_is_http((enum pool_protocol)f->protocol);
 }
 
-/* ---- the rules of a document ---- */
+/* ---- the routes in a pool's definition ---- */
 
 const char *dispatch_host(const struct pool_frontend *f)
 {
@@ -40,7 +43,8 @@ const char *dispatch_host(const struct pool_frontend *f)
 	return pool_ends_tls(f) ? "ssl_fc_sni,lower" : "req.ssl_sni,lower";
 }
 
-/* In brackets, so that it is neither an option nor the end of the condition. */
+/* Writes the condition that `fetch` matches a regular expression, unless `pattern` is NULL. The added group keeps
+ * HAProxy from taking the expression for an option or for the end of the condition. */
 static void put_pattern(FILE *out, const char *fetch, const struct pattern *pattern)
 {
 	AUTO_FREE char *group = pattern ? xasprintf("(?:%s)", pattern_text(pattern)) : NULL;
@@ -48,7 +52,8 @@ static void put_pattern(FILE *out, const char *fetch, const struct pattern *patt
 	syntax_put_condition(out, fetch, "reg", group);
 }
 
-/* A star stands for one part of a name, as in a certificate. */
+/* Writes the condition that `fetch` matches the route's host name. A leading star matches exactly one DNS label, as in
+ * a certificate. */
 static void put_host(FILE *out, const char *fetch, const struct pool_route *r)
 {
 	if (pool_route_is_wild(r))
@@ -57,7 +62,9 @@ static void put_host(FILE *out, const char *fetch, const struct pool_route *r)
 		syntax_put_condition(out, fetch, "str", r->host_eq);
 }
 
-/* `also`: further conditions. Only HTTP has a host with a port, which hostReg sees. */
+/* Writes a use_backend line for each route of the frontend that has a wildcard host (if `wild`), or for each other
+ * route. `also` has further conditions for each line. With HTTP, a regular expression for the host also sees the port
+ * in the Host header. */
 static void put_routes(
 	FILE *out, const struct pool *p, const struct pool_frontend *f, bool wild, const char *also)
 {
@@ -80,7 +87,8 @@ static void put_routes(
 	}
 }
 
-/* A path may be closed to the client. Applications differ in what they make of "/b/../a", "/\a", "/;/a" and "/a/%". */
+/* Writes rules that refuse ambiguous paths at each site that is routed by path. Applications differ in how they read
+ * "/b/../a", "/\a", "/;/a" and "/a/%", so a client could use these to reach a path that is closed to it. */
 static void put_odd_paths(FILE *out, const struct pool_frontend *f)
 {
 	bool any = false;
@@ -111,7 +119,9 @@ static void put_router_key(FILE *out, const char *scheme, const char *condition)
 		scheme, condition);
 }
 
-/* Hosts with marked routes (wish.h). The backend would take "/b/../a" for "/a", which may be closed. */
+/* Writes rules that put the backend's name into txn.app for hosts with separate routes for HTTP and HTTPS (wish.h). A
+ * path with a segment "." or ".." gets no backend, because the server would take "/b/../a" for "/a", which may be
+ * closed. */
 static void put_routers(FILE *out, const char *map, const struct pool *p)
 {
 	fprintf(out,
@@ -129,7 +139,8 @@ static void put_routers(FILE *out, const char *map, const struct pool *p)
 		map);
 }
 
-/* Sets txn.app. The longest host and path in the map wins. */
+/* Writes rules that look up a request's host and path in the pool's map file, where the longest prefix wins. They set
+ * HAProxy's variable txn.app to the backend's name, or to "-" if there is none. */
 static void put_published(FILE *out, const struct haproxy_settings *settings, const struct pool *p)
 {
 	AUTO_FREE char *map = haproxy_map_path(settings, p);
@@ -139,7 +150,8 @@ static void put_published(FILE *out, const struct haproxy_settings *settings, co
 				 " unless " ODD_HOST "\n"
 				 "\thttp-request set-var(txn.app) var(txn.route),map_beg(%s,-)\n",
 		map);
-	/* Routes in any case (wish.h), for a path with capitals that no route but the host's own matches. */
+	/* If a path has capital letters, and leads to the same backend as the host's "/", try the case-insensitive
+	 * routes (wish.h). */
 	fprintf(out,
 		"\thttp-request set-var(txn.root) " HOST ",concat(/),map_beg(%s,-)"
 		" if { path -m reg [A-Z] }\n"
@@ -205,7 +217,9 @@ void dispatch_put_logging(FILE *out, const struct pool *p)
 
 /* ---- the inner hop ---- */
 
-/* The condition that a request has come by this frontend. The port of an application stays, but its number may not. */
+/* Returns HAProxy's condition that a request at the inner frontend has come through the outer frontend `f`. An
+ * application's own frontend is recognized by its port, because the number in its name can change in a reload. The
+ * caller frees the result. */
 static char *came_by(const struct pool *p, const struct pool_frontend *f)
 {
 	AUTO_FREE char *name = pool_frontend_name(f);
@@ -244,8 +258,9 @@ static void put_inner_routes(FILE *out, const struct pool *p)
 		fputs("\tdefault_backend " DISPATCH_NO_SITE "\n", out);
 }
 
-/* The server's connection is a new one, too, so that it cannot be one that the server is just closing. Nobody would use it
- * again. */
+/* Writes the frontend at which a request enters HAProxy for the second time (dispatch.h). The request gets a new
+ * connection to its server, because the server could just be closing an old one. Nothing would reuse that connection,
+ * so it is closed after the response. */
 static void put_inner_frontend(FILE *out, const struct haproxy_settings *settings,
 	const struct pool *p, const char *file, const char *abstract)
 {
@@ -267,8 +282,9 @@ static void put_inner_frontend(FILE *out, const struct haproxy_settings *setting
 			" if { req.hdr(" HOP_HEADER "),field(%zu,/) -m str 1 }\n",
 			flags[i], i + 2);
 	fputs("\thttp-request del-header " HOP_HEADER "\n", out);
-	/* The status of gRPC is in trailers, which HTTP/1.1 has only without a length. From 3.0 on, HAProxy drops them all the same.
-	 * An error is only headers, and its client would not understand an empty body behind them. So it crosses the hop as 204. */
+	/* gRPC sends its status in trailers, which cross the HTTP/1.1 connection to the outer frontend only without
+	 * Content-Length. From 3.0 on, HAProxy drops them anyway. A gRPC error has only headers, and a client would not
+	 * understand an empty body after them. So an error crosses that connection with status 204. */
 	fputs("\thttp-response del-header Content-Length"
 	      " if { res.ver 2.0 } { res.hdr(content-type) -m beg application/grpc }\n"
 	      "\thttp-response set-status 204 if { res.ver 2.0 } { status 200 }"
@@ -296,7 +312,8 @@ void dispatch_put_hop(FILE *out, const struct haproxy_settings *settings, const 
 	if (!needed)
 		return;
 	put_inner_frontend(out, settings, p, file, abstract);
-	/* The inner frontend logs the request, with its server. But raw lines may say what the outer one is to log. */
+	/* The inner frontend logs the request with its real server, so this backend silences the outer frontend's log.
+	 * It does not if a frontend has lines from the operator, which may configure that log. */
 	fprintf(out,
 		"\nbackend '%s:hop' from http\n"
 		"\ttimeout server " NO_LIMIT "\n"

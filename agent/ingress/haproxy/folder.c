@@ -21,7 +21,8 @@
 #include "agent/ingress/haproxy/dispatch.h"
 #include "agent/ingress/haproxy/naming.h"
 
-/* HAProxy takes a socket's path of up to 97 bytes. */
+/* The longest path of the folder with HAProxy's internal sockets. HAProxy accepts 97 bytes for a socket's path, and the
+ * slash and the socket's name take 17. */
 #define HOPS_PATH_MAX 80
 
 static bool has_content(const char *path, const char *text)
@@ -36,7 +37,8 @@ static bool has_content(const char *path, const char *text)
 	return same;
 }
 
-/* The file is valid after each step: it grows by empty lines first, and shrinks by them last. */
+/* HAProxy may read the file after any of these steps, so each leaves it valid. First the file grows by empty lines.
+ * Then one write replaces the text, and last the spare empty lines are cut off. */
 int folder_overwrite(const char *path, const char *text)
 {
 	AUTO_CLOSE int fd = open(path, O_WRONLY | O_CLOEXEC);
@@ -47,7 +49,7 @@ int folder_overwrite(const char *path, const char *text)
 	if (n_old < 0)
 		return -errno;
 	padded = memset(xcalloc(n_padded + 1, 1), '\n', n_padded);
-	errno = ENOSPC; /* a short write sets none */
+	errno = ENOSPC; /* A short write does not set errno. */
 	if (pwrite(fd, padded, n_padded - n_old, n_old) != n_padded - n_old)
 		return -errno;
 	/* NOLINTNEXTLINE(bugprone-not-null-terminated-result): the empty lines follow */
@@ -63,7 +65,8 @@ static int replace(const char *path, const char *hidden, const char *text)
 	return !out || fclose(out) != 0 || !is_whole || rename(hidden, path) < 0 ? -errno : 0;
 }
 
-/* After a failure the hidden file stays, so that each call tries again, and the shortage is shown while it lasts. */
+/* After a failure, the temporary file `hidden` stays. That makes each later call write again even if the content is
+ * current, so a full disk is reported for as long as it lasts. */
 int folder_write(const char *folder, const char *name, const char *text)
 {
 	AUTO_FREE char *path = xasprintf("%s/%s", folder, name);
@@ -120,7 +123,8 @@ void folder_remove(const char *folder)
 	rmdir(folder);
 }
 
-/* By an ACL, because neither vipd nor HAProxy has the capability to give a file away. */
+/* An ACL lets the user haproxy enter the new folder, because neither vipd nor HAProxy has the capability to change a
+ * file's owner. */
 int folder_make_hops(const char *folder)
 {
 	AUTO_FREE char *path = xasprintf("%s" DISPATCH_HOPS, folder),
@@ -147,7 +151,8 @@ int folder_make_hops(const char *folder)
 	return 0;
 }
 
-/* HAProxy prints "[ALERT]    (1234) : config : parsing [FILE:7]: what is wrong" among notices and warnings. */
+/* Returns the configuration errors in HAProxy's output, one per line, without notices and warnings. HAProxy prints each
+ * as "[ALERT] (1234) : config : parsing [FILE:7]: what is wrong". The caller frees the result. */
 static char *alerts_of(const char *output)
 {
 	AUTO_FREE char *copy = xstrdup(output);
@@ -170,7 +175,8 @@ static char *alerts_of(const char *output)
 #define SHELL_NOT_FOUND 127
 #define OUTPUT_MAX 65536
 
-/* Runs HAProxy under these rules of Landlock, or freely if they are negative. Its wait status, or a negative errno. */
+/* Runs HAProxy under the Landlock rule set `rules`, or unconfined if `rules` is negative. Returns the wait status or a
+ * negative errno. */
 static int run(const struct haproxy_settings *settings, int rules, const char *arguments,
 	char output[static OUTPUT_MAX])
 {
@@ -184,8 +190,8 @@ static int run(const struct haproxy_settings *settings, int rules, const char *a
 	return pclose(program);
 }
 
-/* Whether HAProxy cannot even start under the rules, for example because its libraries are in /opt. It reads no pool in this
- * trial, so no pool can turn the rules off. */
+/* Returns whether the Landlock rules keep HAProxy from starting at all, for example because its libraries are in /opt.
+ * This trial reads no configuration, so a crafted pool cannot get the rules turned off. */
 static bool needs_other_files(const struct haproxy_settings *settings, int rules)
 {
 	AUTO_FREE char *output = xcalloc(OUTPUT_MAX, 1);
@@ -202,7 +208,8 @@ static void tell_unconfined(const struct haproxy_settings *settings, const char 
 		log_notice("ingress: HAProxy checks pools without Landlock: %s", why);
 }
 
-/* As run(). `rules` are the result of confine_rules(). */
+/* Lets HAProxy check the configuration in `folder`, under Landlock if possible. `rules` is the rule set, or the
+ * negative errno of making it. Returns the wait status or a negative errno. */
 static int run_check(const struct haproxy_settings *settings, int rules, const char *folder,
 	char output[static OUTPUT_MAX])
 {

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Each version of HAProxy has more keywords that take a file. So every word and every argument counts as the name of one, unless
- * it is known to be a request's path.
+ * Each version of HAProxy has more keywords that take a file. So every word and every argument in an operator's line
+ * counts as a file name, unless it is known to be a request's path.
  *
- * The kernel could not judge in our place: if HAProxy started as the user haproxy, the processes that talk to clients could read
- * all secrets, and use its sockets for commands.
+ * File permissions cannot replace this check. If HAProxy started as the user haproxy, the processes that talk to
+ * clients could read all secrets, and use HAProxy's command sockets.
  */
 #include "agent/ingress/haproxy/named_files.h"
 
@@ -16,19 +16,21 @@
 #include "agent/ingress/haproxy/reach.h"
 #include "agent/ingress/haproxy/syntax.h"
 
-/* What a word is, by the word before it. */
+/* These fnmatch() patterns match the word that precedes a URL's path, a certificate file, or a file that can name other
+ * files, in a line of HAProxy's configuration. */
 #define BEFORE_PATH \
 	"@(@(path|url|base|query)*|set-path|GET|HEAD|--|-i|str|beg|end|sub|dir|reg|[/.]*)"
 #define BEFORE_CERTIFICATES "@(*crt|ca-*file|crl-file|ech)"
-#define BEFORE_LIST "@(crt-list|config|lf-file)" /* a file that can name others */
+#define BEFORE_LIST "@(crt-list|config|lf-file)"
 
 struct search {
 	const struct haproxy_settings *settings;
-	/* For named_files_each(), whose search refuses nothing; otherwise NULL. */
+	/* If this callback is set, the search refuses nothing, and passes each word that is allowed as a file name to
+	 * it. */
 	void (*permitted)(void *userdata, const char *name);
 	void *userdata;
 	bool in_list;
-	char *error; /* the first */
+	char *error; /* Why the first word or line was refused; NULL if none was. */
 };
 
 static bool is_like(const char *pattern, const char *word)
@@ -55,7 +57,7 @@ static void check_file(struct search *s, const char *name)
 		s->permitted(s->userdata, name);
 }
 
-/* Those whose path begins with `start`, and goes on like the pattern `rest`. */
+/* Checks each existing file whose path is `start` followed by a match of the pattern `rest`. */
 static void check_files_like(struct search *s, const char *start, const char *rest)
 {
 	const char *name = strrchr(start, '/') + 1;
@@ -72,7 +74,8 @@ static void check_files_like(struct search *s, const char *start, const char *re
 		closedir(dir);
 }
 
-/* HAProxy also reads all files of a folder, and some beside a certificate. */
+/* Checks the other files that HAProxy reads for the certificate `name`: all files in it if it is a folder, and
+ * companions such as NAME.key. */
 static void check_certificates(struct search *s, const char *name)
 {
 	const char *root = *name == '/' ? "" : "/";
@@ -83,7 +86,7 @@ static void check_certificates(struct search *s, const char *name)
 	check_files_like(s, beside, "+(.@(key|ocsp|issuer|sctl|rsa|ecdsa|dsa))");
 }
 
-/* As in "map(FILE)" and "jwt_verify(RS256,FILE)". */
+/* Checks each argument in a word such as "map(FILE)" or "jwt_verify(RS256,FILE)" as a possible file name. */
 static void check_arguments(struct search *s, const char *word)
 {
 	for (const char *c = strchr(word, '('); c && !s->error; c = strpbrk(c + 1, "(,")) {
@@ -93,7 +96,7 @@ static void check_arguments(struct search *s, const char *word)
 	}
 }
 
-/* "FILE [ca-file FILE] HOST" */
+/* Replaces the brackets in a crt-list's line, such as "FILE [ca-file FILE] HOST", with spaces. Returns `line`. */
 static char *without_brackets(char *line)
 {
 	for (char *c = line; (c = strpbrk(c, "[]"));)
@@ -137,7 +140,8 @@ static void check_word(struct search *s, const char *before, const char *word)
 		check_list(s, before, word);
 }
 
-/* `line` may be NULL. */
+/* Checks each word of `line`, which may be NULL, as a possible file name. `before` counts as the word before the first
+ * one. */
 static void check_line(struct search *s, const char *line, const char *before)
 {
 	AUTO_FREE char *last = xstrdup(before);
@@ -154,7 +158,8 @@ static void check_line(struct search *s, const char *line, const char *before)
 	}
 }
 
-/* In another section, a line could change the folder in which HAProxy looks for files. `line` may be NULL. */
+/* Like check_line(), but also refuses a line that opens another section of HAProxy's configuration. There, a further
+ * line could change the folder in which HAProxy looks for files. `line` may be NULL. */
 static void check_whole_line(struct search *s, const char *line)
 {
 	const char *wrong = line ? pool_check_line(line) : NULL;
@@ -166,7 +171,8 @@ static void check_whole_line(struct search *s, const char *line)
 
 static void check_backend(struct search *s, const struct pool_backend *b)
 {
-	check_arguments(s, b->balance); /* vipd quotes its words */
+	/* vipd quotes each word of `balance`, so only an argument in parentheses can name a file. */
+	check_arguments(s, b->balance);
 	for (size_t i = 0; i < b->n_lines; i++)
 		check_whole_line(s, b->lines[i]);
 	if (b->check) {

@@ -12,16 +12,18 @@
 
 #include "agent/base/util.h"
 
-/* Bytes of existing folders in a name. Near PATH_MAX, HAProxy could open a file that vipd fails to look at. */
+/* A path is refused if its existing folders take more than this many bytes. Near PATH_MAX, HAProxy could open a file
+ * that vipd fails to examine. */
 #define FOLDERS_MAX (PATH_MAX / 2)
 
 struct user {
 	uid_t id;
-	int n_groups; /* 0: there is no such user */
+	int n_groups; /* This is 0 if the user does not exist. */
 	gid_t groups[64];
 };
 
-/* The last answer holds while a look-up fails, as it does without a free descriptor. */
+/* Returns the id and the groups of the user haproxy. If the look-up fails, as it does without a free file descriptor,
+ * the previous result is returned. */
 static const struct user *find_user(void)
 {
 	static _Thread_local struct user user = {.id = (uid_t)-1};
@@ -45,7 +47,8 @@ static bool is_member(const struct user *u, gid_t group)
 	return false;
 }
 
-/* Follows acl(5): with an ACL, the mode's bits for the group are its mask. Linux ignores an ACL whose mask is 0. */
+/* Returns the user's rwx permissions for a file in the lowest three bits, by the rules of acl(5). With an ACL, the
+ * mode's group bits are the ACL's mask. Linux ignores an ACL whose mask is 0. */
 static unsigned int rights_of(const struct user *u, const char *path, const struct stat *st)
 {
 	struct {
@@ -74,7 +77,8 @@ static unsigned int rights_of(const struct user *u, const char *path, const stru
 	return by_group ? rights & st->st_mode >> 3 : st->st_mode;
 }
 
-/* `path` has no links, and is cut short. */
+/* Returns whether the user haproxy may read the file, and enter all folders above it. `path` must have no symbolic
+ * links, and is overwritten. */
 static bool may_read(char *path)
 {
 	const struct user *u = find_user();
@@ -93,7 +97,8 @@ static bool is_in(const char *path, const char *folder)
 	return real && str_starts_with(path, real) && strchr("/", path[strlen(real)]);
 }
 
-/* It goes step by step, because /proc and a folder that is missing here lead elsewhere in HAProxy's sandbox. */
+/* The path is resolved one component at a time, because HAProxy's sandbox sees other files than vipd. A path through
+ * /proc, or through a folder that is missing here and back by "..", can lead elsewhere there. */
 enum reach reach_of(const struct haproxy_settings *settings, const char *name)
 {
 	AUTO_FREE char *steps = xstrdup(name), *at = xstrdup("/");

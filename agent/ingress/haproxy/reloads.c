@@ -9,7 +9,8 @@ void reloads_done(struct reloads *r)
 		free(r->causes[i]);
 }
 
-/* "@F/shop" of "lb.@F/shop/web:0". Caller frees. */
+/* Returns an application's owner, which is its Mesos framework and the first part of its id: "@F/shop" for the service
+ * "lb.@F/shop/web:0". The caller frees the result. */
 static char *owner_of(const char *service)
 {
 	const char *begin = service + strcspn(service, "@\n"), *end = begin + strcspn(begin, "/\n");

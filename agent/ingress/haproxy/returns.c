@@ -8,7 +8,8 @@
 #include "agent/ingress/haproxy/runtime.h"
 #include "agent/ingress/haproxy/streams.h"
 
-/* Whether a text in HAProxy's language may change what a check asks, or whom. Takes NULL. */
+/* Returns whether a piece of HAProxy's configuration may change what a health check sends, or where it connects. `text`
+ * may be NULL. */
 static bool changes_check(const char *text)
 {
 	static const char *const words[] = {"check", "chk", "port ", "addr ", "track ", "observe "};
@@ -53,7 +54,8 @@ static void tell_group(const char *socket, const struct slot_group *away, const 
 		if (!have && (have = runtime_read_slots(socket, backend)))
 			g = slots_find(have, away->name);
 		slot = g ? slot_group_find(g, &away->slots[i]) : NULL;
-		/* Also if it is not down yet: a check that began before its return may still fail. */
+		/* Mark the server as up even if HAProxy has not marked it down yet: a health check that began before
+		 * the server came back may still fail. */
 		if (slot)
 			fprintf(out, "set server %s-%zu health up\n", g->name,
 				(size_t)(slot - g->slots) + 1);
@@ -101,7 +103,8 @@ void returns_tell(const char *socket, const struct pool *const *pools, size_t n_
 	for (size_t i = 0; i < tasks->n; i++) {
 		const struct slot_group *g = &tasks->groups[i];
 
-		/* HAProxy forgets its checks of a server that is switched off. */
+		/* Remember the unreachable servers for the next call. Those that are switched off need no help, because
+		 * HAProxy forgets their failed checks. */
 		for (size_t k = 0; k < g->n; k++)
 			if (g->slots[k].away && g->slots[k].state != SLOT_OFF)
 				slot_group_add(slots_add_group(*away, g->name), &g->slots[k]);

@@ -15,10 +15,12 @@
 
 /* ---- servers ---- */
 
-/* `endpoint` is the place of the slot's address in the text. */
+/* This callback gets one server of a configuration file. `endpoint` points to the server's ADDRESS:PORT within the
+ * file's text, and may be overwritten. */
 typedef void server_fn(void *userdata, const char *group, const struct slot *slot, char *endpoint);
 
-/* Calls `fn` for each server with a task in `text`, which is a pool's configuration file or NULL. */
+/* Calls `fn` for each server that vipd has filled with an address in `text`, which is a pool's configuration file or
+ * NULL. */
 static void each_server(char *text, server_fn *fn, void *userdata)
 {
 	AUTO_FREE char *copy = text ? xstrdup(text) : NULL, *backend = NULL;
@@ -74,7 +76,8 @@ static void blank_former(void *userdata, const char *group, const struct slot *s
 	c->is_needed = true;
 }
 
-/* The text keeps its length. Without the file HAProxy does not start, and another node takes over. */
+/* The corrected text has the same length, so it fits on a full disk. If the write still fails, the file is deleted:
+ * then HAProxy cannot start with a former primary, and another node takes over. */
 void served_drop_former(const char *folder, const char *pool, const struct slots *tasks)
 {
 	AUTO_FREE char *path = naming_path(folder, pool, POOL_FILE_CONFIG),
@@ -86,7 +89,8 @@ void served_drop_former(const char *folder, const char *pool, const struct slots
 		(void)unlink(path);
 }
 
-/* `have` may be NULL. `scale` is the factor by which all its weights were raised. */
+/* Copies the servers of `have`, which may be NULL, to `to`, except those that are switched off. `scale` is the factor
+ * by which vipd has multiplied all their weights in HAProxy. */
 static void add_servers(struct slot_group *to, const struct slot_group *have, unsigned int scale)
 {
 	for (size_t i = 0; have && i < have->n; i++) {
@@ -125,17 +129,19 @@ struct routes {
 	const char **list;
 };
 
-/* A pool's map, by the backends of applications. */
+/* The routes in a pool's map file, grouped by the application's backend to which each belongs. */
 struct map_reading {
 	struct arena *arena;
 	size_t n_places;
-	struct routes *routes; /* of each place */
+	struct routes *routes; /* This array has the routes of each backend. */
 	struct strset hosts;
 	size_t n_homes;
-	size_t *homes; /* of each host: a place that serves it */
+	/* For each member of `hosts`, this array has the index of a backend that serves the host. */
+	size_t *homes;
 };
 
-/* "lb.app:17" has 16. SIZE_MAX: the value is no such backend. */
+/* Returns the index of the application's backend that a value in the map file names: 16 for "lb.app:17". Returns
+ * SIZE_MAX if the pool has no such backend. */
 static size_t place_of(const struct map_reading *m, const char *value)
 {
 	size_t place = naming_app_index(value);
@@ -159,7 +165,8 @@ static void take_served(struct map_reading *m, const char *key, const char *valu
 		*ARRAY_ADD(m->homes, m->n_homes) = place;
 }
 
-/* The map does not say whose a route is that closes or redirects. It goes with an application of its host, or else with any. */
+/* Takes an entry of the map file if it closes or redirects a route. The map does not say which application wanted such
+ * a route. So the route goes to an application that serves the same host, or else to any that serves a host. */
 static void take_unserved(struct map_reading *m, const char *key, const char *value)
 {
 	uint32_t host = strset_find(&m->hosts, key, strcspn(key, ":/"));
@@ -183,7 +190,8 @@ static void each_entry(struct map_reading *m, const char *text,
 	}
 }
 
-/* A backend keeps the name of an application that has gone. */
+/* Adds the application that uses the backend `s` to `to`, with its routes and servers. A backend with neither is
+ * skipped, because it only keeps the name of an application that has gone. */
 static void add_application(struct slots *to, const struct spare *s, const struct routes *routes,
 	const struct slot_group *have)
 {

@@ -9,9 +9,9 @@
 #include "agent/base/util.h"
 #include "agent/ingress/haproxy/runtime.h"
 
-/* So long the master needs for a reload of a usual configuration. */
+/* HAProxy's master process needs about this many microseconds to reload a usual configuration. */
 #define RELOAD_US 500000
-/* Of HAProxy's statistics, in all its versions. */
+/* The indexes of two columns in the CSV output of "show stat". They are the same in all versions of HAProxy. */
 #define COLUMN_SESSIONS 4
 #define COLUMN_ADDRESS 73
 
@@ -25,19 +25,21 @@ struct server {
 struct count {
 	size_t n;
 	struct server *list;
-	bool whole; /* all processes have answered, or HAProxy does not run */
+	/* The count is complete: all processes have answered, or HAProxy does not run. */
+	bool whole;
 };
 
 struct sessions {
 	char *master;
 	pthread_t thread;
-	bool counting; /* `fresh` is the thread's */
+	bool counting; /* The thread has not been joined yet, and only it may touch `fresh`. */
 	struct count known, fresh;
 };
 
-/* ---- the thread ---- */
+/* ---- in the counting thread ---- */
 
-/* Takes a column from a line of CSV. Those with commas have quotes. */
+/* Cuts the next column off a line of CSV, and returns it. A comma within quotes does not end a column. *line is NULL
+ * after the last column. */
 static char *next_column(char **line)
 {
 	char *start = *line;
@@ -55,7 +57,8 @@ static char *next_column(char **line)
 	return start;
 }
 
-/* A server in maintenance keeps its address. */
+/* Adds the server in a line of HAProxy's "show stat" to `c`, if it has sessions. That includes a server in maintenance
+ * mode, which keeps its address. */
 static void count_server(char *line, struct count *c)
 {
 	struct server s = {0};
@@ -72,8 +75,9 @@ static void count_server(char *line, struct count *c)
 		*ARRAY_ADD(c->list, c->n) = s;
 }
 
-/* Of all proxies (-1) the servers (4), which takes HAProxy 5 to 10 ms for 1,000. The shorter "show servers conn" leaves out the
- * connections of TCP. */
+/* Adds the sessions of one HAProxy process to `c`, and returns whether the process has answered. "-1 4" selects the
+ * servers of all proxies, which takes 5 to 10 ms for 1,000 servers. The shorter "show servers conn" leaves out
+ * connections in TCP mode. */
 static bool count_process(const char *master, long pid, struct count *c)
 {
 	AUTO_FREE char *question = xasprintf("@!%ld show stat -1 4 -1", pid);
@@ -91,7 +95,7 @@ static void *count_all(void *userdata)
 	AUTO_FREE char *processes = runtime_ask(s->master, "show proc");
 	char *rest = processes, *line;
 
-	/* In a reload the master is silent for a moment. */
+	/* During a reload, HAProxy's master process does not answer for a moment, so ask once more. */
 	if (!processes && errno != ENOENT) {
 		usleep(RELOAD_US);
 		rest = processes = runtime_ask(s->master, "show proc");
@@ -104,9 +108,10 @@ static void *count_all(void *userdata)
 	return NULL;
 }
 
-/* ---- the loop ---- */
+/* ---- in the main loop ---- */
 
-/* What is not known is not nothing: the last count stays. */
+/* Replaces the known count of sessions with the thread's new one, if that is complete. Otherwise the old count stays,
+ * because a process that did not answer may still have sessions. */
 static void take_fresh(struct sessions *s)
 {
 	free(s->fresh.whole ? s->known.list : s->fresh.list);

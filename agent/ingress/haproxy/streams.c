@@ -26,7 +26,8 @@ static void copy_tasks(
 
 	if (!found)
 		return;
-	group = *found; /* A new group moves the others. */
+	/* Copy the struct, because adding a group can move the array that `found` points into. */
+	group = *found;
 	slot_group_append(slots_add_group(tasks, to), &group);
 }
 

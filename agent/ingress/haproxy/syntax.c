@@ -28,7 +28,8 @@ void syntax_put_condition(FILE *out, const char *fetch, const char *match, const
 	fputs(" }", out);
 }
 
-/* `*at` is at a backslash, and then at the last character of what that begins. */
+/* Returns the character for the escape sequence at *at, and moves *at from the backslash to the sequence's last
+ * character. A backslash stands for itself unless one of `escaped` follows. */
 static char read_escape(const char **at, const char *escaped)
 {
 	const char *c = *at + 1;
@@ -43,7 +44,8 @@ static char read_escape(const char **at, const char *escaped)
 	return (char)(*c == 'n' ? '\n' : *c == 'r' ? '\r' : *c == 't' ? '\t' : *c);
 }
 
-/* Up to `max` characters. `has_variable` is NULL for an argument. */
+/* Reads a word of HAProxy's configuration at *at, advances *at, and returns up to `max` characters without quotes and
+ * escapes. If `has_variable` is NULL, it reads an argument in parentheses instead. The caller frees the result. */
 static char *unquote(const char **at, size_t max, bool *has_variable)
 {
 	const char *ends = has_variable ? BLANKS "#" : ",)";

@@ -4,10 +4,12 @@
 #include "agent/base/arena.h"
 #include "agent/base/util.h"
 
-/* Characters. It becomes part of a service's name, beside the folder. */
+/* The longest name of a deployment group, in characters. The name becomes part of a service's name, which also needs
+ * room for the application's folder. */
 #define GROUP_NAME_MAX 100
 
-/* Of "/shop" in "/shop-blue" and in "/shop@web". Not any word is a colour: "/shop-admin" is another application. */
+/* Returns the length of an id without its deployment colour or group name: that of "/shop" for "/shop-blue" and
+ * "/shop@web". Only known colours count, because "/shop-admin" is another application. */
 static size_t stem_length(const char *id)
 {
 	static const char *const colours[] = {"blue", "green", "red", "black"};
@@ -32,7 +34,7 @@ const char *deployment_id(struct arena *arena, const char *app, const char *name
 	size_t n = slash ? (size_t)(slash - app) + 1 : stem_length(app);
 	char *id;
 
-	name += *name == '/'; /* as for Marathon-LB, "/web" is "web" */
+	name += *name == '/'; /* As in Marathon-LB, "/web" and "web" name the same group. */
 	if (!*name || name[strspn(name, good)] || strlen(name) > GROUP_NAME_MAX)
 		return NULL;
 	id = arena_printf(arena, "%.*s%c%s", (int)n, app, DEPLOYMENT_MARK, name);

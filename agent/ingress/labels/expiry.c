@@ -10,11 +10,13 @@ struct expiry {
 	sd_event_source *timer;
 	void (*ended)(void *userdata);
 	void *userdata;
-	const struct vip_table *services; /* of the table in force; NULL: none */
-	uint64_t told;                    /* s since 1970: of all holds that ended until then */
+	/* The pools' part of the current table, which lists the applications that have gone; can be NULL. */
+	const struct vip_table *services;
+	uint64_t told; /* When `ended` was last called, in seconds since 1970. */
 };
 
-/* In s since 1970; UINT64_MAX: none is left. */
+/* Returns when the next application without tasks loses its host names and ports, in seconds since 1970. Returns
+ * UINT64_MAX if there is no such application. */
 static uint64_t next_end(const struct expiry *h)
 {
 	uint64_t next = UINT64_MAX;
@@ -28,7 +30,8 @@ static uint64_t next_end(const struct expiry *h)
 	return next;
 }
 
-/* Holds go by the wall clock, which can be set. So the timer waits no longer than a hold lasts, and then looks again. */
+/* Sets the timer to the next expiry. Expiries go by the wall clock, which can jump. So the timer waits no longer than
+ * OWNERS_KEPT, the full time for which an application's host names are reserved. */
 static void arm(struct expiry *h)
 {
 	uint64_t end = next_end(h), now = wall_us() / USEC_PER_SEC;

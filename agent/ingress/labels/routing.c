@@ -8,20 +8,23 @@
 #include "agent/ingress/labels/wish.h"
 #include "agent/traefik/traefik_rule.h"
 
-/* Routes for many hosts, of a pool. Each is held against each host; the others close only the hosts of their own labels. */
+/* At most this many routes with a wildcard host count in a pool, because each is compared with every host. Further ones
+ * restrict only the hosts that their own labels name. */
 #define PATTERNS_MAX 200
 
 enum { PLAIN, TLS, N_SCHEMES };
 
 struct outcome {
 	enum wish_action action;
-	const void *target; /* of WISH_SERVES */
+	/* This serves the requests if `action` is WISH_SERVES, and is NULL otherwise. */
+	const void *target;
 };
 
-/* A path of a host at which the choice may change. */
+/* A path prefix that some route of a host names. It has the winning claim and its outcome, for HTTP and for HTTPS. */
 struct point {
 	const char *path;
-	const struct point *parent; /* with the longest beginning of it; NULL: it is "/" */
+	/* The parent has the longest prefix of `path`. It is NULL for "/". */
+	const struct point *parent;
 	const struct routing_claim *best[N_SCHEMES];
 	struct outcome outcomes[N_SCHEMES];
 };
@@ -52,9 +55,10 @@ static bool serves(const struct routing_claim *c)
 	return is_open(c) && c->target && c->verdict.schemes;
 }
 
-/* ---- who wins ---- */
+/* ---- choosing the winning claim for each path ---- */
 
-/* Without a router: what the usual rule for this route would have. */
+/* Returns the priority of the claim's Traefik router. A claim without a router gets Traefik's default, the length of
+ * the equivalent rule: Host(`HOST`) && PathPrefix(`PATH`). */
 static int64_t priority_of(const struct routing_claim *c)
 {
 	size_t n = strlen(c->route) + strlen("Host(``)");
@@ -64,13 +68,15 @@ static int64_t priority_of(const struct routing_claim *c)
 	return (int64_t)(path_of(c)[1] ? n + strlen(" && PathPrefix(``)") : n - 1);
 }
 
-/* Traefik leaves it open which of two equal routers wins. So a restriction does. */
+/* Returns the rank that decides between two routers of equal priority, which Traefik leaves undefined; the higher one
+ * wins. To be safe, a router that closes its route beats a published one, unless it is marked as weak. */
 static int rank_of(const struct routing_claim *c)
 {
 	return is_open(c) ? 1 : c->verdict.is_weak ? 0 : 2;
 }
 
-/* `c` has the same path as `other` or a longer one, and comes later. */
+/* Returns whether the claim `c` wins the requests that both claims match. `c` must come later in the sorted list, so
+ * its path is the same as that of `other`, or longer. */
 static bool beats(const struct routing_claim *c, const struct routing_claim *other)
 {
 	bool longer = strlen(c->route) > strlen(other->route);
@@ -94,12 +100,14 @@ static void decide(const struct host *h, struct point *p)
 	const struct routing_claim *plain = p->best[PLAIN], *tls = p->best[TLS];
 	const struct outcome closed = {WISH_CLOSES};
 
-	/* Traefik uses a router without `tls` for HTTPS only if the entry point says so. */
+	/* Traefik uses a router without `tls` for HTTPS only if the entry point says so. So such a router does not open
+	 * a path by HTTPS that its owner has closed for HTTP. */
 	if (!serves(tls) || (tls->verdict.schemes & ROUTER_HTTP && is_closed_by(tls, plain)))
 		p->outcomes[TLS] = closed;
 	else
 		p->outcomes[TLS] = (struct outcome){WISH_SERVES, tls->target};
-	/* Pages with a password by HTTPS are hardly meant to be open by HTTP: an entry point may redirect. */
+	/* A path that its owner protects for HTTPS is closed for HTTP, too. It is hardly meant to be open there:
+	 * Traefik's entry point may have redirected all HTTP. */
 	if (!is_open(plain) || is_closed_by(plain, tls))
 		p->outcomes[PLAIN] = closed;
 	else if (plain->router && plain->router->redirects)
@@ -156,8 +164,9 @@ static bool is_guarded(const struct host *h)
 	return false;
 }
 
-/* Routes without a scheme say it all for hosts without routers. Where there are some, they are for load balancers of
- * version 0.2.0, which know no others; these get no router of a host that is closed in part. */
+/* Passes the host's routes that name no scheme (HTTP or HTTPS) to the callback. A host without Traefik routers needs no
+ * others. vipd 0.2.0 understands only these routes, and cannot close a path. So the routes of routers are left out if
+ * any part of the host is closed. */
 static void tell_unmarked(const struct host *h)
 {
 	bool guarded = is_guarded(h);
@@ -172,7 +181,8 @@ static void tell_unmarked(const struct host *h)
 	}
 }
 
-/* What is closed has to stay so for as long as the route around it is there. */
+/* Returns the target that is to list the route for `p`: the one that serves this path or the nearest path above it, or
+ * else `any`. That way a closed path stays closed for as long as the route around it exists. */
 static const void *find_carrier(const struct point *p, unsigned int scheme, const void *any)
 {
 	while (p && !p->outcomes[scheme].target)
@@ -197,7 +207,8 @@ static void tell_marked(const struct host *h)
 		}
 }
 
-/* Leaves the claims that count at this host. Returns whether routers are among them. */
+/* Drops the claims that apply to neither HTTP nor HTTPS, and those whose owner serves nothing at this host. Returns
+ * whether any remaining claim comes from a Traefik router. */
 static bool keep_present(struct host *h)
 {
 	struct strset owners;
@@ -243,7 +254,8 @@ static int compare_claims(const void *pa, const void *pb)
 	return r ? r : COMPARE(a->order, b->order);
 }
 
-/* Those of unknown entry points would close too much: a dashboard for the LAN has /api of all hosts. */
+/* Adds the claims with a wildcard host that match this host. Weak claims, which are for unknown entry points of
+ * Traefik, are skipped because they would close too much: a dashboard for the LAN claims /api of all hosts. */
 static void add_patterns(struct host *h, const struct routing_claim *patterns, size_t n)
 {
 	struct routing_claim *all = NULL;
@@ -278,7 +290,8 @@ void routing_resolve(struct arena *arena, struct routing_claim *claims, size_t n
 	}
 	if (n)
 		qsort(claims, n, sizeof(*claims), compare_claims);
-	while (n_patterns < n && *claims[n_patterns].route == '*') /* they are sorted first */
+	/* Sorting has put the claims with a wildcard host first. */
+	while (n_patterns < n && *claims[n_patterns].route == '*')
 		n_patterns++;
 	for (size_t i = n_patterns, end = i; i < n; i = end) {
 		size_t n_name = strcspn(claims[i].route, "/");

@@ -7,23 +7,37 @@
 
 #define BLANKS " \t\r"
 
-/* Words of HAProxy 1.5 to 2.6, as patterns of the shell. */
+/* The signs that a line of configuration for HAProxy 1.5 to 2.6 restricts access. All three fields are fnmatch()
+ * patterns, and all must match. */
 static const struct {
 	const char *word;
-	const char *line; /* what the line must be like, too */
-	const char *name; /* and the label */
+	const char *line; /* This must match the whole line that contains the word. */
+	const char *name; /* This must match the name of the label that contains the line. */
 } signs[] = {
-	{"*deny", "*", "*"}, /* reqideny, too */
-	{"*tarpit", "*", "*"}, {"reject", "*", "*"}, {"block", "*", "*"}, {"silent-drop", "*", "*"},
-	{"return", "*", "*"}, {"auth", "*", "*"}, {"*http_auth*", "*", "*"}, {"userlist", "*", "*"},
-	{"ssl_c_*", "*", "*"}, /* the client's certificate */
-	{"lua.*", "*", "*"}, {"use-service", "*", "*"}, {"src", "*acl[ \t]*", "*"},
-	{"src", "*[ \t]if[ \t]*", "*"}, {"src", "*[ \t]unless[ \t]*", "*"},
-	{"ssl", "*bind[ \t]*", "*"}, {"127.*", "*bind[ \t]*", "*"},
-	{"redirect", "*https*", "*_HEAD"}, {"redirect", "*https*", "*_OPTIONS"},
-	{"redirect", "*https*", "*_ACL*"}, {"redirect", "*https*", "*_GLUE"},
+	{"*deny", "*", "*"}, /* This also matches old keywords such as reqideny. */
+	{"*tarpit", "*", "*"},
+	{"reject", "*", "*"},
+	{"block", "*", "*"},
+	{"silent-drop", "*", "*"},
+	{"return", "*", "*"},
+	{"auth", "*", "*"},
+	{"*http_auth*", "*", "*"},
+	{"userlist", "*", "*"},
+	{"ssl_c_*", "*", "*"}, /* These fetches examine the client's certificate. */
+	{"lua.*", "*", "*"},
+	{"use-service", "*", "*"},
+	{"src", "*acl[ \t]*", "*"},
+	{"src", "*[ \t]if[ \t]*", "*"},
+	{"src", "*[ \t]unless[ \t]*", "*"},
+	{"ssl", "*bind[ \t]*", "*"},
+	{"127.*", "*bind[ \t]*", "*"},
+	{"redirect", "*https*", "*_HEAD"},
+	{"redirect", "*https*", "*_OPTIONS"},
+	{"redirect", "*https*", "*_ACL*"},
+	{"redirect", "*https*", "*_GLUE"},
 	{"*", "*", "*ALLOWED_ACL"},
-	{"path*", "*[ \t]/*", "*FRONTEND_ACL*"}, /* only some paths lead to the application */
+	/* Such an ACL lets only some paths lead to the application. */
+	{"path*", "*[ \t]/*", "*FRONTEND_ACL*"},
 };
 
 static bool is_sign(const char *name, const char *line, const char *word)

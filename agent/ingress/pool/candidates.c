@@ -49,15 +49,18 @@ static bool is_serving(const struct candidate *c)
 	return c->presence == PRESENCE_UP && !c->remote && serving_works(c->serving);
 }
 
-/* Element i of `copies` belongs to candidate i. */
+/* Marks each candidate that lacks a certificate file which a serving node has. `copies[i]` says which files candidate i
+ * has. */
 static void mark_lacking(struct candidate *list, json_object *const *copies, size_t n)
 {
-	/* An older release would wait for a node that waits for it. While it serves the pool, no node ranks lower. */
+	/* A node of an older release reports no files, and ignores them in ranking. While it serves the pool, no node
+	 * is marked, or two nodes could each wait for the other to take the address. */
 	for (size_t i = 0; i < n; i++)
 		if (is_serving(&list[i]) && !copies[i])
 			return;
 	for (size_t k = 0; k < n; k++) {
-		/* The holder's copies also count while it is slow. Otherwise that would raise the rank of the others. */
+		/* The files of the node with the address count even while that node is not ready. Otherwise a slow
+		 * moment of its HAProxy would raise the rank of the nodes that lack them. */
 		if (!is_serving(&list[k]) || !(list[k].ready || list[k].holds_address))
 			continue;
 		for (size_t i = 0; i < n; i++)
@@ -83,7 +86,8 @@ struct candidate *candidates_list(
 			continue;
 		list[n] = describe(in->liveness, node, r, p);
 		copies[n] = report_pool(r, p->name).copies;
-		/* A holder of 0.3.0 or earlier does not know which of two has taken over. */
+		/* If two nodes have the address, the one whose first client came later keeps it. vipd 0.3.0 and earlier
+		 * do not know that time, so all nodes ignore it while such a node has the address. */
 		by_lot |= list[n].holds_address && list[n].presence == PRESENCE_UP &&
 			  !report_pool(r, p->name).has_clients_since;
 		n++;
@@ -139,7 +143,8 @@ static bool report_has_address(const struct node_report *r, const struct ip_addr
 	return false;
 }
 
-/* Whether this node is in touch with a node at that address, which may also have been a deleted host's. */
+/* Returns whether this node reaches some node that has `address`. All reports are searched, because a deleted host may
+ * have had the same address. */
 static bool is_reached(
 	const struct liveness *l, const struct reports *reports, const struct ip_addr *address)
 {
@@ -171,7 +176,8 @@ struct ip_addr *candidates_lost_addresses(const struct liveness *l, const struct
 	return list;
 }
 
-/* A node that runs pools may have an address only by a lease, also one that has died with it. Then its report decides. */
+/* The list of members can show a pool's address at a node that merely holds it for the pool, or has died holding it. So
+ * if the node has a report, which lists only the host's own addresses, the report decides. */
 struct ip_addr candidates_find_owner(
 	const struct liveness *l, const struct reports *reports, const struct ip_addr *address)
 {

@@ -62,10 +62,11 @@ static enum copy_state judge_lack(
 		another_has |= copies_get(other, file) == COPY_USABLE;
 		another_lacks |= copies_lack(other, file);
 	}
-	/* A node that reboots takes the pool out of its report, so its copy has to be remembered. */
+	/* Remember that another node had the file, because a node that reboots takes the pool out of its report. */
 	if (another_has || before == COPY_ELSEWHERE)
 		return COPY_ELSEWHERE;
-	/* No node had the file when this one took the address. A holder that has heard of no other cannot know that. */
+	/* The holder of the address is excused if no node had the file when it took the address. It can know that only
+	 * if some other node reports the same lack. */
 	return holds_address && another_lacks ? COPY_EXCUSED : COPY_MISSING;
 }
 

@@ -6,7 +6,7 @@
 #include "agent/base/util.h"
 #include "agent/ingress/pool/pool.h"
 
-/* The first byte of zlib's format (RFC 1950), with which no JSON begins. */
+/* Data in zlib's format (RFC 1950) begins with this byte, and JSON never does. */
 #define ZLIB_MARK 0x78
 
 uint8_t *packed_write(const char *document, size_t *ret_n, char **ret_error)

@@ -6,11 +6,12 @@
 #include "agent/base/util.h"
 
 static const char *const of_frontends[] = {"use_backend", "default_backend", NULL};
-/* Parts of HAProxy's fetches and options. To find one too many only leaves a pool without the hop. */
+/* A backend's line with one of these substrings may need the client's own connection, and so would break in a second
+ * pass through HAProxy (dispatch.h). A false match only makes the frontend do without that pass. */
 static const char *const of_backends[] = {"ssl_", "v2-ssl", "var(", "fc_", "fe_", "so_", "sc_",
 	"sc0_", "sc1_", "sc2_", "capture", "unique-id", "req.ver", NULL};
 
-/* `text` may be NULL. */
+/* Returns the first of `words` that occurs in `text`, or NULL. `text` may be NULL. */
 static const char *find_word(const char *text, const char *const *words)
 {
 	for (; text && *words; words++)
@@ -19,7 +20,8 @@ static const char *find_word(const char *text, const char *const *words)
 	return NULL;
 }
 
-/* The names of a server's certificate do not count. `options` may be NULL. */
+/* Returns a keyword of `of_backends` that occurs in a server's options, or NULL. The host names for TLS to the server
+ * are skipped, because they could contain a keyword by chance. `options` may be NULL. */
 static const char *find_in_server(const char *options)
 {
 	AUTO_FREE char *copy = xstrdup(str_or(options, ""));

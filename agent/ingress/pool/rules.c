@@ -6,39 +6,48 @@
 
 #include "gossip/gossip.h"
 
-/* A reload, or a restart by systemd, takes less. */
+/* HAProxy counts as late if it is silent for this time, and as ended if it refuses connections for longer. A reload, or
+ * a restart by systemd, is faster. */
 #define PROXY_BACK (2 * NSEC_PER_SEC)
-/* As long as a health check may take. */
+/* HAProxy counts as hanging if it is silent for this time, which is as long as a health check may take. */
 #define PROXY_HANGS_AFTER (9 * NSEC_PER_SEC)
-/* A pool without an address needs a change in DNS or in a load balancer if it moves. */
+/* A pool without an address of its own moves only after HAProxy has been gone for this time, because the move needs a
+ * change in DNS or in an external load balancer. */
 #define PROXY_GONE_AFTER (10 * NSEC_PER_SEC)
-/* A vipd that restarts is back by then. */
+/* A vipd that merely restarts is back within this time. */
 #define VIPD_BACK (2 * NSEC_PER_SEC)
-/* A node that is back may have lost the address or its rank meanwhile. By then its report says so, also behind a queue. */
+/* A node that comes back may have lost the pool's address or its rank meanwhile. Its report is trusted only after this
+ * time, in which a new one arrives even over a congested network. */
 #define REPORT_RENEWED NSEC_PER_SEC
-/* No answer for so long means that nobody has the address. A machine that has answered before gets more time.
- * After a handover the question is only a precaution, and clients wait. */
+/* Before a node takes an address, it asks the network who has it. The address counts as free after PATIENCE without an
+ * answer, or after PATIENCE_AGAIN if a machine has answered before. PATIENCE_RELEASED applies after a handover, when
+ * the question is only a precaution and clients are waiting. */
 #define PATIENCE_RELEASED (25 * NSEC_PER_MSEC)
 #define PATIENCE (100 * NSEC_PER_MSEC)
 #define PATIENCE_AGAIN (300 * NSEC_PER_MSEC)
-/* The default pause time. A shorter one would take a gateway behind a queue for silent. */
+/* A gateway's silence or answers, or a missing carrier, count once they have lasted for this time. It equals the
+ * default wait for a silent host. With less, a gateway on a congested network would seem silent. */
 #define UPLINK_PAUSE (3 * NSEC_PER_SEC)
-/* By then HAProxy's checks have failed for a server that it cannot reach, and vipd has read that. */
+/* Within this time, HAProxy's health checks mark an unreachable server as down, and vipd reads that result. */
 #define CHECKS_TAKE (15 * NSEC_PER_SEC)
-/* By then the first of these checks has failed, and vipd has read that. */
+/* Within this time, HAProxy's first health check of an unreachable server fails, and vipd reads that result. */
 #define ONE_CHECK_TAKES (8 * NSEC_PER_SEC)
-/* A server seems to be back for a moment when its host is forgotten. By then vipd has read HAProxy again. */
+/* During a split of the network, a node that had no servers waits for this time before it trusts one that is back. A
+ * server seems to be back for a moment when vipd forgets its dead host, until vipd reads HAProxy's checks again. */
 #define SERVER_STAYS (5 * NSEC_PER_SEC)
-/* A node that has asked for the address needs one pause time to take it. It gets so many. */
+/* A node that has released the address for another node takes it back if nobody has it after this many times `pause`
+ * (struct pool_view). The other node needs only one such time to take it. */
 #define PAUSES_TO_TAKE 3
 
-/* ---- rule 1 ---- */
+/* ---- rule 1: a node's rank changes only by what it observes or is told ---- */
 
 void pool_rules_take_news(struct proxy_record *r, enum proxy_news news, nsec_t watched)
 {
 	r->silent_for = news == PROXY_NEWS_ANSWER ? 0 : r->silent_for + watched;
 	r->refused_for = news == PROXY_NEWS_REFUSAL ? r->refused_for + watched : 0;
-	if (news == PROXY_NEWS_ANSWER) /* after a hang, the holder's may be about to answer, too */
+	/* The first answer after a hang does not yet make this node ready to take an address over. The HAProxy of the
+	 * node with the address may be about to recover, too. */
+	if (news == PROXY_NEWS_ANSWER)
 		r->state = r->state == PROXY_HANGS ? PROXY_LATE : PROXY_WORKS;
 	else if (r->refused_for > PROXY_BACK || r->state >= PROXY_ENDED)
 		r->state = r->silent_for >= PROXY_GONE_AFTER ? PROXY_GONE : PROXY_ENDED;
@@ -67,7 +76,7 @@ void pool_rules_take_uplink(struct uplink_record *r, enum uplink_news news)
 	r->silent_for = news == UPLINK_NEWS_SILENCE ? r->silent_for + UPLINK_EVERY : 0;
 	if (news == UPLINK_NEWS_ANSWER)
 		r->answered_for += UPLINK_EVERY;
-	else if (r->silent_for != UPLINK_EVERY) /* one lost packet is no break */
+	else if (r->silent_for != UPLINK_EVERY) /* One lost packet is tolerated. */
 		r->answered_for = 0;
 	r->state = uplink_state_of(r);
 }
@@ -77,7 +86,8 @@ static bool has_better_uplink(const struct candidate *c, enum uplink_state own)
 	return own == UPLINK_SILENT ? c->uplink == UPLINK_ANSWERS : c->uplink < UPLINK_UNSTEADY;
 }
 
-/* A router or a switch that restarts fails for all nodes, and must move nothing. */
+/* A node goes offline only if another node has a better uplink. A router or switch that restarts fails for all nodes,
+ * and must not move the address. */
 bool pool_rules_is_offline(const struct pool_view *v, bool was_offline)
 {
 	enum uplink_state own = v->list[0].uplink;
@@ -118,7 +128,7 @@ enum node_rank {
 	RANK_NONE,
 };
 
-/* Returns the rank that a node has if it is in the network of the address. */
+/* Returns the node's rank on the assumption that the node is in the network of the pool's address. */
 static enum node_rank rank_if_near(const struct candidate *c)
 {
 	if (c->serving == SERVING_NOT || c->serving == SERVING_FAILED)
@@ -138,15 +148,17 @@ static enum node_rank reported_rank(const struct candidate *c)
 	return c->remote ? RANK_NONE : rank_if_near(c);
 }
 
-/* ---- the nodes that count ---- */
+/* ---- ranking the candidates ---- */
 
 /* What the rules conclude about one candidate. */
 struct ranked {
 	const struct candidate *candidate;
 	enum node_rank rank;
 	enum serving prospect; /* How well the node can be expected to run the pool. */
-	bool is_eligible; /* The node is in the address' network, and has a vipd to renew the lease. */
-	bool is_holder; /* The node reports that it has the address, and that counts. */
+	/* The node is in the network of the pool's address, and has a vipd to renew the address' limited lifetime. */
+	bool is_eligible;
+	/* The node reports that it has the pool's address, and its rank is not RANK_NONE. */
+	bool is_holder;
 };
 
 struct deciding {
@@ -157,7 +169,7 @@ struct deciding {
 	struct placement place;
 };
 
-/* Whether a time has come. If not, the decision is due again then. */
+/* Returns whether `time` has been reached. If not, schedules another decision for that time at the latest. */
 static bool has_come(struct deciding *d, nsec_t time)
 {
 	if (time > d->now)
@@ -165,7 +177,8 @@ static bool has_come(struct deciding *d, nsec_t time)
 	return time <= d->now;
 }
 
-/* Since when its vipd is away. After an answer, the next one may be on its way. */
+/* Returns since when the node's vipd counts as absent. After an answered ping, the absence begins only when the next
+ * answer is overdue. */
 static nsec_t away_since(const struct candidate *c)
 {
 	return c->ping_answered_at
@@ -173,7 +186,8 @@ static nsec_t away_since(const struct candidate *c)
 		       : c->presence_since;
 }
 
-/* A node whose vipd is away goes on with what it runs, but takes nothing new. */
+/* Returns whether the node counts in the decision. If only its host answers and its vipd does not, the node keeps a
+ * pool or address that it has, but can take no new one. */
 static bool takes_part(const struct candidate *c)
 {
 	if (c->presence == PRESENCE_HOST_ONLY)
@@ -181,14 +195,16 @@ static bool takes_part(const struct candidate *c)
 	return c->presence == PRESENCE_UP;
 }
 
-/* If a vipd is away for longer than a restart takes, its lease of the address will end. */
+/* Returns whether the node's vipd has been absent for longer than a restart takes. The pool's address then expires on
+ * that node, because only vipd renews it. */
 static bool loses_lease(struct deciding *d, const struct candidate *c)
 {
 	return c->presence == PRESENCE_HOST_ONLY && d->view->has_address &&
 	       has_come(d, away_since(c) + VIPD_BACK);
 }
 
-/* If this node lacks a port, another may lack it, too. That shows only once it has tried the same version. */
+/* Returns whether `c` is ready to take the address from this node. If another program has one of the pool's ports here,
+ * the same may be true there. That shows only once `c` has tried the same version of the pool. */
 static bool can_take_over(const struct pool_view *v, const struct candidate *c)
 {
 	const struct candidate *self = &v->list[0];
@@ -206,13 +222,15 @@ static bool runs_on_old_release(const struct pool_view *v)
 	return false;
 }
 
-/* A node that has not tried yet may do better than one that has. */
+/* Returns how well the node can be expected to serve the pool. A node that has not tried yet is assumed to succeed, so
+ * it goes before one that has failed. */
 static enum serving prospect_of(const struct candidate *c)
 {
 	return c->serving == SERVING_NOT ? SERVING_WHOLE : c->serving;
 }
 
-/* An older release takes a missing port or a hang for a failure. While it runs the pool, all nodes must do the same. */
+/* Ranks one node. `old_runs` says that a node of an older release runs the pool. That release takes a missing port or a
+ * hang for a failure, and all nodes must then do the same to agree. */
 static struct ranked rank_candidate(struct deciding *d, const struct candidate *c, bool old_runs)
 {
 	bool counts_as_failed = old_runs && c->serving > SERVING_WHOLE;
@@ -236,7 +254,8 @@ static void rank_candidates(struct deciding *d)
 			d->list[d->n++] = rank_candidate(d, c, old_runs);
 }
 
-/* Another order of the nodes for each pool, so that the pools spread over them. FNV-1a, and splitmix64's end. */
+/* Returns a hash that breaks ties between nodes. It orders the nodes differently for each pool, so that the pools
+ * spread over them. The hash is FNV-1a, followed by the finalizer of splitmix64. */
 static uint64_t lot_of(const char *pool, uint64_t node)
 {
 	uint64_t h = 0xcbf29ce484222325;
@@ -249,7 +268,8 @@ static uint64_t lot_of(const char *pool, uint64_t node)
 	return h ^ h >> 31;
 }
 
-/* The result is negative if `first` comes first. A node that has the address or the pool keeps it when others join. */
+/* Orders two equally good nodes; the result is negative if `first` is preferred. A node that already has the address or
+ * the pool is preferred, so nothing moves when others join. */
 static int compare_equals(const char *pool, const struct ranked *first, const struct ranked *second)
 {
 	const struct candidate *a = first->candidate, *b = second->candidate;
@@ -263,9 +283,10 @@ static int compare_equals(const char *pool, const struct ranked *first, const st
 	return COMPARE(lot_of(pool, a->node), lot_of(pool, b->node));
 }
 
-/* ---- rule 2 ---- */
+/* ---- rule 2: wait before taking the address of a silent node ---- */
 
-/* The last report of a silent node says for ever that it has the address. That is over once another has been seen with it. */
+/* Returns how long to wait for silent nodes that may still have the address. The last report of such a node claims the
+ * address for ever, so it is ignored once another node has been seen with the address. */
 static struct address_wait wait_for_holder(const struct pool_view *v, const struct holder_memory *m)
 {
 	struct address_wait wait = {0};
@@ -297,14 +318,15 @@ nsec_t pool_rules_ask_for(
 	return MAX(left, least - MIN(least, unanswered));
 }
 
-/* ---- rule 3 ---- */
+/* ---- rule 3: give the address only to a better node that is ready ---- */
 
 static bool goes_before(const char *pool, const struct ranked *a, const struct ranked *b)
 {
 	return a->rank != b->rank ? a->rank < b->rank : compare_equals(pool, a, b) < 0;
 }
 
-/* Among equals, only a second holder can go before this one. */
+/* Returns whether this node, which has the address, must give it to `r`. At equal rank, that can happen only if `r` has
+ * the address, too. */
 static bool must_yield_to(struct deciding *d, const struct ranked *r)
 {
 	bool is_ready = can_take_over(d->view, r->candidate);
@@ -352,14 +374,16 @@ static void place_address(struct deciding *d, struct holder_memory *memory)
 	p->address = is_next && !p->contested && (!d->view->floats || has_come(d, p->wait.ends));
 }
 
-/* ---- rule 4 ---- */
+/* ---- rule 4: a node without cluster and servers leaves the address to others ---- */
 
 static void note_since(nsec_t *since, bool applies, nsec_t now)
 {
 	*since = applies ? *since ?: now : 0;
 }
 
-/* A floating address would move before HAProxy's checks have failed, so the overlay's word counts until then. */
+/* Returns whether a split of the network has cut this node off from both the cluster and the pool's servers. An address
+ * that a provider moves (`floats`) would be taken before HAProxy's checks have failed. So until then, vipd's own
+ * knowledge of dead hosts (`lacks_servers`) counts. */
 static bool is_stranded(struct deciding *d, const struct holder_memory *m)
 {
 	const struct isolation *own = &d->view->isolation;
@@ -372,7 +396,9 @@ static bool is_stranded(struct deciding *d, const struct holder_memory *m)
 	return d->view->floats && own->lacks_servers && !has_come(d, m->lacks_servers_since + wait);
 }
 
-/* When a split ends, a node can meet others before it hears of the holder. */
+/* Returns why this node must not take the address, if there is a reason. For an address that a provider moves, the
+ * restraint outlasts its cause a little: when a split ends, a node can meet others before it hears which of them has
+ * the address. */
 static enum restraint find_restraint(struct deciding *d, struct holder_memory *m)
 {
 	const struct pool_view *v = d->view;
@@ -383,7 +409,8 @@ static enum restraint find_restraint(struct deciding *d, struct holder_memory *m
 		return RESTRAINT_STRANDED;
 	if (!v->floats || m->restraint == RESTRAINT_NONE)
 		return RESTRAINT_NONE;
-	/* Early in a split, a new server is a backup or a standby that has taken over. */
+	/* A server that appears early in a split is a backup or a standby that has taken over, so the node need not
+	 * wait to trust it. */
 	if (m->restraint == RESTRAINT_STRANDED && v->isolation.is_apart &&
 		d->now < m->apart_since + CHECKS_TAKE)
 		return RESTRAINT_NONE;
@@ -393,7 +420,8 @@ static enum restraint find_restraint(struct deciding *d, struct holder_memory *m
 	return has_come(d, m->restrained_until) ? RESTRAINT_NONE : RESTRAINT_ENDING;
 }
 
-/* A stranded node does not ask, so a question comes from one that may do better. */
+/* Gives the address up if this node is stranded, without cluster and servers, and another node asks the network who has
+ * the address. A stranded node does not ask, so the other node may serve better. */
 static void let_go_if_asked(struct deciding *d, struct holder_memory *m)
 {
 	struct placement *p = &d->place;
@@ -417,7 +445,8 @@ static void take_back(struct deciding *d, const struct holder_memory *m)
 	p->wait = (struct address_wait){.pause = pause, .ends = UINT64_MAX};
 }
 
-/* Corrects what the other rules have decided. */
+/* Overrides the decision about the address if this node has lost both the cluster and the pool's servers (rule 4 in
+ * rules.h). */
 static void restrain(struct deciding *d, struct holder_memory *m)
 {
 	const struct isolation *own = &d->view->isolation;
@@ -473,7 +502,8 @@ static unsigned int reluctance_of(const struct candidate *c)
 	return c->leaving ? 2 : c->drained;
 }
 
-/* Drained nodes count only if no other one can run the pool, and one that shuts down only if no drained one can either. */
+/* Removes drained nodes from the candidates, unless no other node can run the pool. A node that shuts down stays only
+ * if no drained node can run the pool either. */
 static void remove_drained(struct deciding *d)
 {
 	unsigned int least = UINT_MAX;
@@ -503,25 +533,29 @@ static void place_pool(struct deciding *d)
 		p->runs_here |= c->node == self->node;
 		p->awaits_others |= c->node != self->node && c->serving == SERVING_NOT;
 	}
-	/* A node keeps what it has until its successors run the pool. */
+	/* A drained or impaired node keeps the pool until its successors run it. */
 	if (p->relieved)
 		p->runs_here = self->serving == SERVING_WHOLE && p->awaits_others;
 	else if (v->has_address && v->in_force && self->serving > SERVING_WHOLE)
 		p->runs_here |=
 			d->list[MIN(d->n, v->count) - 1].candidate->serving != SERVING_WHOLE;
 	p->runs_here |= p->address;
-	/* No node is in the address' network. The first one tries in vain, and so reports that. */
+	/* If even the best node is outside the network of the address, it tries to take the address anyway. That fails,
+	 * and so the operator gets an error. */
 	p->address |=
 		self->remote && !self->holds_address && d->list[0].candidate->node == self->node;
 }
 
-/* ---- all together ---- */
+/* ---- applying all rules ---- */
 
-/* It leaves everything as it is. Only the link can tell a node that is alone that it is the last one. */
+/* Decides for a node that does not know the state of the others: it keeps the pool and the address if it has them. A
+ * node that reaches nobody may be the last one alive, so it also takes the address if no machine on the local network
+ * answers for it. */
 static struct placement decide_blind(const struct pool_view *v)
 {
 	const struct candidate *self = &v->list[0];
-	/* A holder seems remote while its network restarts. */
+	/* Ignore `remote` if this node has the address, because it seems to be outside the address' network while its
+	 * interface restarts. */
 	enum node_rank rank = self->holds_address ? rank_if_near(self) : reported_rank(self);
 	bool may_be_last = v->sight == SIGHT_ALONE && !v->floats;
 
