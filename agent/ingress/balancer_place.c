@@ -12,7 +12,7 @@
 #define LEAVE (12 * NSEC_PER_SEC)
 /* A node that could not start a pool remembers the failure for this time, and meanwhile leaves the pool to other
  * nodes. */
-#define FAILED_LIFE (60 * NSEC_PER_SEC)
+#define FAILURE_BACKOFF (60 * NSEC_PER_SEC)
 
 /* The inputs that all pools share during one call of balancer_place(). */
 struct round {
@@ -53,6 +53,13 @@ bool balancer_can_judge(const struct balancer *b)
 	return sight_of(b) == SIGHT_CLEAR;
 }
 
+static uint64_t tried_version_of(const struct instance *i)
+{
+	if (!i)
+		return 0;
+	return i->next && i->error ? i->next_version : i->version;
+}
+
 /* Describes this node as a candidate for running the pool `p`. `i` is NULL if this node does not have the pool. */
 static struct candidate describe_self(
 	const struct balancer *b, const struct instance *i, const struct pool *p)
@@ -60,9 +67,7 @@ static struct candidate describe_self(
 	return (struct candidate){.node = cluster_id(b->cluster),
 		.serving = i ? instance_serving(i, pulse_state(b->pulse)) : SERVING_NOT,
 		.uplink = uplinks_state(b->uplinks, &p->address),
-		.tried_version = !i                    ? 0
-				 : i->next && i->error ? i->next_version
-						       : i->version,
+		.tried_version = tried_version_of(i),
 		.remote = p->address.family && !*b->config->address_command &&
 			  !node_is_connected(b->node, &p->address),
 		.drained = balancer_is_drained(b),
@@ -215,11 +220,11 @@ static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 /* Returns when to remove a pool that this node should no longer run. A running pool serves until external load
  * balancers have noticed. A pool that failed to start is remembered for a while, so that it is not tried again and
  * again. */
-static nsec_t end_of(struct instance *i, nsec_t now)
+static nsec_t schedule_removal(struct instance *i, nsec_t now)
 {
 	instance_set(&i->next, NULL);
 	if (!i->text)
-		return i->failed_at ? i->failed_at + FAILED_LIFE : now;
+		return i->failed_at ? i->failed_at + FAILURE_BACKOFF : now;
 	if (!i->leave_at)
 		i->leave_at = now + LEAVE;
 	return i->leave_at;
@@ -231,8 +236,8 @@ static void remove_unwanted(struct balancer *b, nsec_t now)
 
 	for (size_t k = 0; k < b->n; k++) {
 		struct instance *i = &b->instances[k];
-		nsec_t end = i->wanted || (i->text && !balancer_can_judge(b)) ? UINT64_MAX
-									      : end_of(i, now);
+		bool stays = i->wanted || (i->text && !balancer_can_judge(b));
+		nsec_t end = stays ? UINT64_MAX : schedule_removal(i, now);
 
 		/* The instance stays while HAProxy does not answer, because HAProxy must still be told to drop the
 		 * pool. Also, without the instance the other nodes would expect this node to start the pool. */

@@ -48,10 +48,10 @@ static bool add_hosts(const struct instance *i, const struct tasks_input *in,
 
 	for (size_t k = 0; r.of_files.n && k < to->n; k++) {
 		struct slot_group *g = &to->groups[k];
-		char *trimmed = g->wish && strncmp(g->name, prefix, strlen(prefix)) == 0
-					? vips_trim_wish(&r, g->wish)
-					: NULL;
+		char *trimmed = NULL;
 
+		if (g->wish && str_starts_with(g->name, prefix))
+			trimmed = vips_trim_wish(&r, g->wish);
 		if (trimmed)
 			instance_set(&g->wish, trimmed);
 	}
@@ -104,21 +104,32 @@ struct slots *balancer_find_tasks(struct balancer *b)
 	return tasks;
 }
 
+/* Returns whether a new table of VIPs may change the servers or routes of this node's pools. */
+static bool affects_pools(const struct balancer *b, const struct table_change *change)
+{
+	const struct vip_table *old = change->before, *new = change->table;
+	bool vips_differ;
+
+	if (!old || b->leftovers)
+		return true;
+	if (old->lacks != new->lacks || old->incomplete != new->incomplete ||
+		(old->lacks & TABLE_TASKS))
+		return true;
+	vips_differ = !vip_table_diff_is_empty(change->diff) || !vips_have_same_idle(old, new);
+	if (vips_differ && (b->follows_vips || has_hosts(b)))
+		return true;
+	if (old->pools == new->pools)
+		return false;
+	return !old->pools || !new->pools || !vip_table_equal(old->pools, new->pools);
+}
+
 void balancer_take(void *balancer, const struct table_change *change)
 {
 	struct balancer *b = balancer;
-	const struct vip_table *old = change->before ? change->before->pools : NULL;
-	const struct vip_table *new = change->table->pools;
 
 	b->table = change->table;
 	b->n_routed = vips_count_routed(b->n_routed, change->diff);
 	balancer_look(b);
-	if (!change->before || b->leftovers || change->before->lacks != change->table->lacks ||
-		change->before->incomplete != change->table->incomplete ||
-		(change->before->lacks & TABLE_TASKS) ||
-		((!vip_table_diff_is_empty(change->diff) ||
-			 !vips_have_same_idle(change->before, change->table)) &&
-			(b->follows_vips || has_hosts(b))) ||
-		(old != new && (!old || !new || !vip_table_equal(old, new))))
+	if (affects_pools(b, change))
 		balancer_arm(b, now_ns());
 }

@@ -200,7 +200,7 @@ struct pool_leftovers *pool_leftovers_free(struct pool_leftovers *l)
 
 /* Returns where the servers of `x` can come from: Mesos' tasks (TABLE_TASKS), the services that nodes offer
  * (TABLE_SERVICES), or both. */
-static unsigned int parts_of(const struct leftover *x, const struct pool_leftovers_input *in)
+static unsigned int sources_of(const struct leftover *x, const struct pool_leftovers_input *in)
 {
 	const struct vip *vip = x->vip ? vips_find(in->table, in->zone, x->vip) : NULL;
 
@@ -221,7 +221,7 @@ static unsigned int parts_of(const struct leftover *x, const struct pool_leftove
 static void settle(
 	struct leftover *x, const struct pool_leftovers_input *in, const struct slot_group *want)
 {
-	unsigned int parts = parts_of(x, in);
+	unsigned int parts = sources_of(x, in);
 	bool knows_own = in->table && parts == TABLE_SERVICES && !(in->table->lacks & parts);
 	struct slot_group *g = x->group;
 	size_t n = 0;
@@ -229,9 +229,9 @@ static void settle(
 	x->settled |= in->table && !(in->table->incomplete & parts);
 	for (size_t i = 0; i < g->n; i++) {
 		const struct slot *task = want ? slot_group_find(want, &g->slots[i]) : NULL;
+		bool is_known = knows_own && node_owns(in->node, &g->slots[i].address);
 
-		if (task ? task->hearsay
-			 : !(knows_own && node_owns(in->node, &g->slots[i].address)))
+		if (task ? task->hearsay : !is_known)
 			g->slots[n++] = g->slots[i];
 	}
 	g->n = n;
@@ -240,7 +240,8 @@ static void settle(
 /* Returns `server`, switched off if its host is down or drained. Unless the drain is forced, that needs `others`, which
  * says that another server can do the work. If the host's death is confirmed, the server's connections are then cut,
  * too. */
-static struct slot judge(const struct pool_leftovers_input *in, struct slot server, bool others)
+static struct slot apply_host_state(
+	const struct pool_leftovers_input *in, struct slot server, bool others)
 {
 	const struct vip_backend any = {.address = server.address,
 		.agent = server.address,
@@ -281,7 +282,7 @@ static void add_primary(const struct pool_leftovers_input *in, struct slot_group
 		struct slot server;
 
 		left->slots[i].cut |= replaced;
-		server = judge(in, left->slots[i], false);
+		server = apply_host_state(in, left->slots[i], false);
 		if (found)
 			server.state = SLOT_OFF;
 		found |= left->slots[i].state == SLOT_READY;
@@ -291,20 +292,20 @@ static void add_primary(const struct pool_leftovers_input *in, struct slot_group
 	}
 }
 
-static void add_equals(const struct pool_leftovers_input *in, const struct slot_group *left,
+static void add_balanced(const struct pool_leftovers_input *in, const struct slot_group *left,
 	struct slot_group *want, struct slots *tasks)
 {
 	bool works = false, others = false;
 
 	for (size_t i = 0; i < left->n; i++)
-		works |= judge(in, left->slots[i], true).state == SLOT_READY;
+		works |= apply_host_state(in, left->slots[i], true).state == SLOT_READY;
 	for (struct slot *task = want->slots; task && task < want->slots + want->n; task++) {
 		if (works && task->stopgap)
 			task->state = SLOT_OFF;
 		others |= task->state == SLOT_READY && !task->stopgap;
 	}
 	for (size_t i = 0; i < left->n; i++) {
-		const struct slot server = judge(in, left->slots[i], works || others);
+		const struct slot server = apply_host_state(in, left->slots[i], works || others);
 
 		put(tasks, want, &server);
 	}
@@ -403,7 +404,7 @@ static void add_pool(
 		if (want->primary)
 			add_primary(in, x->group, want, tasks);
 		else
-			add_equals(in, x->group, want, tasks);
+			add_balanced(in, x->group, want, tasks);
 		if (x->group->wish)
 			slots_add_group(kept, x->name)->wish = xstrdup(x->group->wish);
 	}

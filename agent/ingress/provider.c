@@ -13,7 +13,7 @@
 #define TIME_LIMIT (60 * NSEC_PER_SEC)
 /* At most this many bytes of the command's error output are kept, because they go to all nodes in this node's
  * report. */
-#define WORDS_MAX 200
+#define ERROR_MAX 200
 
 struct provider_call {
 	struct process *process;
@@ -33,7 +33,7 @@ static char *last_line(const char *text)
 		end--;
 	for (start = end; start && text[start - 1] != '\n';)
 		start--;
-	line = xstrndup(text + start, end - start < WORDS_MAX ? end - start : WORDS_MAX);
+	line = xstrndup(text + start, end - start < ERROR_MAX ? end - start : ERROR_MAX);
 	for (char *p = line; *p; p++)
 		if (*p < ' ' || *p > '~')
 			*p = '?';

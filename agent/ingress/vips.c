@@ -143,10 +143,9 @@ static const struct backend_options *options_of(const struct vip *v, size_t k)
 {
 	const struct backend_options *o = v->backends[k].options;
 
-	return o && (o->host || o->routes) && !v->backends[k].refused &&
-			       v->key.protocol == IPPROTO_TCP
-		       ? o
-		       : NULL;
+	if (!o || v->backends[k].refused || v->key.protocol != IPPROTO_TCP)
+		return NULL;
+	return o->host || o->routes ? o : NULL;
 }
 
 static void take_files(struct gathering *g, const struct vip *v)
@@ -171,8 +170,10 @@ static void take_tags(struct gathering *g, const struct vip *v, unsigned int kin
 		bool traefik = routes && strncmp(routes, TRAEFIK_GROUP, strlen(TRAEFIK_GROUP)) == 0;
 
 		if (routes && strcmp(routes, last) != 0 &&
-			kinds & (traefik ? VIPS_OF_TRAEFIK : VIPS_OF_HOST))
-			claim(g, strchrnul(last = routes, ' '), v->backends[k].framework_id, v);
+			kinds & (traefik ? VIPS_OF_TRAEFIK : VIPS_OF_HOST)) {
+			last = routes;
+			claim(g, strchrnul(routes, ' '), v->backends[k].framework_id, v);
+		}
 	}
 }
 
@@ -286,9 +287,12 @@ unsigned int vips_are_published_by(const struct pool *p)
 {
 	unsigned int kinds = 0;
 
-	for (size_t i = 0; i < p->n_groups; i++)
-		kinds |= (labels_has_group(LABELS_HOST_GROUP, p->groups[i]) ? VIPS_OF_HOST : 0) |
-			 (labels_has_group(TRAEFIK_GROUP, p->groups[i]) ? VIPS_OF_TRAEFIK : 0);
+	for (size_t i = 0; i < p->n_groups; i++) {
+		if (labels_has_group(LABELS_HOST_GROUP, p->groups[i]))
+			kinds |= VIPS_OF_HOST;
+		if (labels_has_group(TRAEFIK_GROUP, p->groups[i]))
+			kinds |= VIPS_OF_TRAEFIK;
+	}
 	return kinds;
 }
 

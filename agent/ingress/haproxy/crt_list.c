@@ -126,12 +126,16 @@ static void consider(struct choice *c, json_object *paths, int common_merits)
 		return;
 	json_object_object_foreach(paths, path, expires)
 	{
-		int merits = common_merits |
-			     (is_copy_of(path, c->of_wildcard) ? MERIT_OF_WILDCARD : 0) |
-			     (is_former(c->pool, path) ? MERIT_FORMER : 0) |
-			     (is_copy_of(path, c->chosen) ? MERIT_CHOSEN : 0) |
-			     (json_object_get_int64(expires) > c->now ? MERIT_VALID : 0);
+		int merits = common_merits;
 
+		if (is_copy_of(path, c->of_wildcard))
+			merits |= MERIT_OF_WILDCARD;
+		if (is_former(c->pool, path))
+			merits |= MERIT_FORMER;
+		if (is_copy_of(path, c->chosen))
+			merits |= MERIT_CHOSEN;
+		if (json_object_get_int64(expires) > c->now)
+			merits |= MERIT_VALID;
 		if (!c->best || merits > c->best_merits) {
 			c->best = path;
 			c->best_merits = merits;

@@ -51,7 +51,7 @@ static bool end_sessions(const char *master, long pid, const char *plan)
 /* Ends the sessions that one old HAProxy process has with servers that clients must leave. A server's name can stand
  * for another address in each process, so the process is asked for its own list. Returns false if the caller should try
  * again. */
-static bool cut_in(
+static bool cut_in_process(
 	const char *master, long pid, const struct slots *wanted, const struct slot_group *dead)
 {
 	AUTO_FREE char *state = ask_process(master, pid, "show servers state");
@@ -60,7 +60,9 @@ static bool cut_in(
 	AUTO_FREE char *plan = have ? slots_plan_cuts(have, wanted, dead) : NULL;
 
 	slots_free(have);
-	return plan ? !*plan || end_sessions(master, pid, plan) : hangs;
+	if (!plan)
+		return hangs;
+	return !*plan || end_sessions(master, pid, plan);
 }
 
 bool cuts_in_old_processes(
@@ -72,6 +74,6 @@ bool cuts_in_old_processes(
 
 	while ((line = strsep(&rest, "\n")))
 		if (strstr(line, " worker "))
-			done &= cut_in(master, strtol(line, NULL, 10), wanted, dead);
+			done &= cut_in_process(master, strtol(line, NULL, 10), wanted, dead);
 	return done;
 }

@@ -54,7 +54,9 @@ int folder_overwrite(const char *path, const char *text)
 		return -errno;
 	/* NOLINTNEXTLINE(bugprone-not-null-terminated-result): the empty lines follow */
 	memcpy(padded, text, n);
-	return pwrite(fd, padded, n_padded, 0) != n_padded || ftruncate(fd, n) < 0 ? -errno : 0;
+	if (pwrite(fd, padded, n_padded, 0) != n_padded || ftruncate(fd, n) < 0)
+		return -errno;
+	return 0;
 }
 
 static int replace(const char *path, const char *hidden, const char *text)
@@ -62,7 +64,9 @@ static int replace(const char *path, const char *hidden, const char *text)
 	FILE *out = fopen(hidden, "we");
 	bool is_whole = out && fputs(text, out) >= 0;
 
-	return !out || fclose(out) != 0 || !is_whole || rename(hidden, path) < 0 ? -errno : 0;
+	if (!out || fclose(out) != 0 || !is_whole || rename(hidden, path) < 0)
+		return -errno;
+	return 0;
 }
 
 /* After a failure, the temporary file `hidden` stays. That makes each later call write again even if the content is
@@ -140,8 +144,10 @@ int folder_make_hops(const char *folder)
 			{htole16(ACL_OTHER)}}};
 	struct stat st;
 
-	if (!user || !above || strlen(path) > HOPS_PATH_MAX)
-		return user && above ? -ENAMETOOLONG : -ENOENT;
+	if (!user || !above)
+		return -ENOENT;
+	if (strlen(path) > HOPS_PATH_MAX)
+		return -ENAMETOOLONG;
 	for (; *above; *strrchr(above, '/') = '\0')
 		if (stat(above, &st) < 0 || !(st.st_mode & S_IXOTH))
 			return -EACCES;
@@ -200,7 +206,7 @@ static bool needs_other_files(const struct haproxy_settings *settings, int rules
 	return status > 0 && WIFEXITED(status) && run(settings, -1, "-v", output) == 0;
 }
 
-static void tell_unconfined(const struct haproxy_settings *settings, const char *why)
+static void log_unconfined(const struct haproxy_settings *settings, const char *why)
 {
 	static atomic_flag told = ATOMIC_FLAG_INIT;
 
@@ -219,14 +225,14 @@ static int run_check(const struct haproxy_settings *settings, int rules, const c
 	if (rules < 0 && shortage_is_error(-rules))
 		return rules;
 	if (rules < 0)
-		tell_unconfined(settings,
+		log_unconfined(settings,
 			rules == -EPERM ? "vipd's unit or container forbids its system calls"
 					: "the kernel has none");
 	status = run(settings, rules, arguments, output);
 	if (rules < 0 || status <= 0 || strstr(output, "[ALERT]") ||
 		!needs_other_files(settings, rules))
 		return status;
-	tell_unconfined(settings, "it needs files outside the system's folders to start");
+	log_unconfined(settings, "it needs files outside the system's folders to start");
 	return run(settings, -1, arguments, output);
 }
 
@@ -278,8 +284,10 @@ char *folder_check_pool(const struct haproxy_settings *settings, const struct po
 	own.folder = folder;
 	own.without_copies = true;
 	r = write_alone(&own, pool);
-	error = r < 0 ? xasprintf("%s: %s", folder, strerror(-r))
-		      : folder_check(settings, folder, &pool, 1);
+	if (r < 0)
+		error = xasprintf("%s: %s", folder, strerror(-r));
+	else
+		error = folder_check(settings, folder, &pool, 1);
 	maps = xasprintf("%s/maps", folder);
 	sites = haproxy_site_certificates(&own, pool);
 	folder_remove(maps);

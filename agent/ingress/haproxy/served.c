@@ -89,22 +89,30 @@ void served_drop_former(const char *folder, const char *pool, const struct slots
 		(void)unlink(path);
 }
 
+/* Recovers a server's option `weight` from its weight in HAProxy, which is the product of that option, the configured
+ * weight and `scale`. Returns 0 if the server has no such option. */
+static uint8_t share_of(const struct slot *s, unsigned int scale)
+{
+	unsigned int share;
+
+	if (!s->configured_weight)
+		return 0;
+	share = s->weight / s->configured_weight / scale;
+	return share > 1 && share <= UINT8_MAX ? (uint8_t)share : 0;
+}
+
 /* Copies the servers of `have`, which may be NULL, to `to`, except those that are switched off. `scale` is the factor
  * by which vipd has multiplied all their weights in HAProxy. */
 static void add_servers(struct slot_group *to, const struct slot_group *have, unsigned int scale)
 {
 	for (size_t i = 0; have && i < have->n; i++) {
 		const struct slot *s = &have->slots[i];
-		unsigned int share =
-			s->configured_weight ? s->weight / s->configured_weight / scale : 0;
 
 		if (s->state != SLOT_OFF)
-			slot_group_add(to,
-				&(struct slot){.address = s->address,
-					.port = s->port,
-					.state = s->state,
-					.share = share > 1 && share <= UINT8_MAX ? (uint8_t)share
-										 : 0});
+			slot_group_add(to, &(struct slot){.address = s->address,
+						   .port = s->port,
+						   .state = s->state,
+						   .share = share_of(s, scale)});
 	}
 }
 
@@ -114,11 +122,13 @@ static void add_services(struct slots *to, const struct pool *p, const struct sl
 		for (size_t k = 0; k < p->haproxy->backends[i].n_services; k++) {
 			AUTO_FREE char *name = haproxy_group_name(p, &p->haproxy->backends[i], k);
 			const struct slot_group *g = slots_find(have, name);
+			unsigned int scale = 1;
 
-			if (g)
-				add_servers(slots_add_group(to, name), g,
-					p->haproxy->backends[i].is_exposed ? slot_group_scale(g)
-									   : 1);
+			if (!g)
+				continue;
+			if (p->haproxy->backends[i].is_exposed)
+				scale = slot_group_scale(g);
+			add_servers(slots_add_group(to, name), g, scale);
 		}
 }
 
@@ -132,37 +142,37 @@ struct routes {
 /* The routes in a pool's map file, grouped by the application's backend to which each belongs. */
 struct map_reading {
 	struct arena *arena;
-	size_t n_places;
+	size_t n_backends;
 	struct routes *routes; /* This array has the routes of each backend. */
 	struct strset hosts;
-	size_t n_homes;
+	size_t n_hosts;
 	/* For each member of `hosts`, this array has the index of a backend that serves the host. */
-	size_t *homes;
+	size_t *backend_of_host;
 };
 
 /* Returns the index of the application's backend that a value in the map file names: 16 for "lb.app:17". Returns
  * SIZE_MAX if the pool has no such backend. */
-static size_t place_of(const struct map_reading *m, const char *value)
+static size_t backend_index(const struct map_reading *m, const char *value)
 {
-	size_t place = naming_app_index(value);
+	size_t backend = naming_app_index(value);
 
-	return place < m->n_places ? place : SIZE_MAX;
+	return backend < m->n_backends ? backend : SIZE_MAX;
 }
 
-static void add_route(struct map_reading *m, size_t place, const char *route)
+static void add_route(struct map_reading *m, size_t backend, const char *route)
 {
-	*ARRAY_ADD(m->routes[place].list, m->routes[place].n) = route;
+	*ARRAY_ADD(m->routes[backend].list, m->routes[backend].n) = route;
 }
 
 static void take_served(struct map_reading *m, const char *key, const char *value)
 {
-	size_t place = place_of(m, value);
+	size_t backend = backend_index(m, value);
 
-	if (place == SIZE_MAX)
+	if (backend == SIZE_MAX)
 		return;
-	add_route(m, place, key);
-	if (strset_add(&m->hosts, key, strcspn(key, ":/")) == m->n_homes)
-		*ARRAY_ADD(m->homes, m->n_homes) = place;
+	add_route(m, backend, key);
+	if (strset_add(&m->hosts, key, strcspn(key, ":/")) == m->n_hosts)
+		*ARRAY_ADD(m->backend_of_host, m->n_hosts) = backend;
 }
 
 /* Takes an entry of the map file if it closes or redirects a route. The map does not say which application wanted such
@@ -172,8 +182,8 @@ static void take_unserved(struct map_reading *m, const char *key, const char *va
 	uint32_t host = strset_find(&m->hosts, key, strcspn(key, ":/"));
 	enum wish_action action = strcmp(value, MAP_NOWHERE) == 0 ? WISH_CLOSES : WISH_REDIRECTS;
 
-	if (place_of(m, value) == SIZE_MAX && m->n_homes)
-		add_route(m, m->homes[host == STRSET_NONE ? 0 : host],
+	if (backend_index(m, value) == SIZE_MAX && m->n_hosts)
+		add_route(m, m->backend_of_host[host == STRSET_NONE ? 0 : host],
 			wish_with_action(m->arena, action, key));
 }
 
@@ -213,7 +223,7 @@ static void add_applications(struct slots *to, const struct haproxy_settings *se
 	struct spares *spares = haproxy_read_spares(settings->folder, p->name);
 	AUTO_FREE char *path = haproxy_map_path(settings, p), *map = file_content(path);
 	struct map_reading m = {.arena = spares->arena,
-		.n_places = spares->n,
+		.n_backends = spares->n,
 		.routes = xcalloc(spares->n + 1, sizeof(*m.routes))};
 
 	strset_init(&m.hosts, m.arena);
@@ -227,7 +237,7 @@ static void add_applications(struct slots *to, const struct haproxy_settings *se
 	}
 	strset_done(&m.hosts);
 	free(m.routes);
-	free(m.homes);
+	free(m.backend_of_host);
 	spares_free(spares);
 }
 

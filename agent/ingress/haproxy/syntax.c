@@ -41,7 +41,16 @@ static char read_escape(const char **at, const char *escaped)
 		return (char)strtol((char[]){c[1], c[2], '\0'}, NULL, 16);
 	}
 	*at = c;
-	return (char)(*c == 'n' ? '\n' : *c == 'r' ? '\r' : *c == 't' ? '\t' : *c);
+	switch (*c) {
+	case 'n':
+		return '\n';
+	case 'r':
+		return '\r';
+	case 't':
+		return '\t';
+	default:
+		return *c;
+	}
 }
 
 /* Reads a word of HAProxy's configuration at *at, advances *at, and returns up to `max` characters without quotes and

@@ -72,7 +72,9 @@ static int64_t priority_of(const struct routing_claim *c)
  * wins. To be safe, a router that closes its route beats a published one, unless it is marked as weak. */
 static int rank_of(const struct routing_claim *c)
 {
-	return is_open(c) ? 1 : c->verdict.is_weak ? 0 : 2;
+	if (is_open(c))
+		return 1;
+	return c->verdict.is_weak ? 0 : 2;
 }
 
 /* Returns whether the claim `c` wins the requests that both claims match. `c` must come later in the sorted list, so
@@ -87,7 +89,9 @@ static bool beats(const struct routing_claim *c, const struct routing_claim *oth
 		return longer || (is_open(c) && !is_open(other));
 	if (priority_of(c) != priority_of(other))
 		return priority_of(c) > priority_of(other);
-	return rank_of(c) != rank_of(other) ? rank_of(c) > rank_of(other) : longer;
+	if (rank_of(c) != rank_of(other))
+		return rank_of(c) > rank_of(other);
+	return longer;
 }
 
 static bool is_closed_by(const struct routing_claim *c, const struct routing_claim *other)
@@ -99,6 +103,7 @@ static void decide(const struct host *h, struct point *p)
 {
 	const struct routing_claim *plain = p->best[PLAIN], *tls = p->best[TLS];
 	const struct outcome closed = {WISH_CLOSES};
+	bool redirects = plain && plain->router && plain->router->redirects;
 
 	/* Traefik uses a router without `tls` for HTTPS only if the entry point says so. So such a router does not open
 	 * a path by HTTPS that its owner has closed for HTTP. */
@@ -110,12 +115,14 @@ static void decide(const struct host *h, struct point *p)
 	 * Traefik's entry point may have redirected all HTTP. */
 	if (!is_open(plain) || is_closed_by(plain, tls))
 		p->outcomes[PLAIN] = closed;
-	else if (plain->router && plain->router->redirects)
-		p->outcomes[PLAIN] =
-			h->policy->has_https ? (struct outcome){WISH_REDIRECTS} : p->outcomes[TLS];
+	else if (redirects && h->policy->has_https)
+		p->outcomes[PLAIN] = (struct outcome){WISH_REDIRECTS};
+	else if (redirects)
+		p->outcomes[PLAIN] = p->outcomes[TLS];
+	else if (serves(plain))
+		p->outcomes[PLAIN] = (struct outcome){WISH_SERVES, plain->target};
 	else
-		p->outcomes[PLAIN] =
-			serves(plain) ? (struct outcome){WISH_SERVES, plain->target} : closed;
+		p->outcomes[PLAIN] = closed;
 }
 
 static struct point *add_point(struct host *h, const char *path)
@@ -156,7 +163,7 @@ static bool are_equal(struct outcome a, struct outcome b)
 	return a.action == b.action && a.target == b.target;
 }
 
-static bool is_guarded(const struct host *h)
+static bool has_closed_route(const struct host *h)
 {
 	for (const struct routing_claim *c = h->claims; c < h->claims + h->n_claims; c++)
 		if (!is_open(c))
@@ -167,9 +174,9 @@ static bool is_guarded(const struct host *h)
 /* Passes the host's routes that name no scheme (HTTP or HTTPS) to the callback. A host without Traefik routers needs no
  * others. vipd 0.2.0 understands only these routes, and cannot close a path. So the routes of routers are left out if
  * any part of the host is closed. */
-static void tell_unmarked(const struct host *h)
+static void emit_routes_without_scheme(const struct host *h)
 {
-	bool guarded = is_guarded(h);
+	bool guarded = has_closed_route(h);
 
 	for (const struct point *p = h->points; p < h->points + h->n_points; p++) {
 		const struct routing_claim *c = p->best[serves(p->best[TLS]) ? TLS : PLAIN];
@@ -183,14 +190,15 @@ static void tell_unmarked(const struct host *h)
 
 /* Returns the target that is to list the route for `p`: the one that serves this path or the nearest path above it, or
  * else `any`. That way a closed path stays closed for as long as the route around it exists. */
-static const void *find_carrier(const struct point *p, unsigned int scheme, const void *any)
+static const void *find_enclosing_target(
+	const struct point *p, unsigned int scheme, const void *any)
 {
 	while (p && !p->outcomes[scheme].target)
 		p = p->parent;
 	return p ? p->outcomes[scheme].target : any;
 }
 
-static void tell_marked(const struct host *h)
+static void emit_routes_by_scheme(const struct host *h)
 {
 	const void *any = NULL;
 
@@ -203,13 +211,13 @@ static void tell_marked(const struct host *h)
 			if (!p->parent || !are_equal(o, p->parent->outcomes[s]))
 				h->found(h->userdata,
 					wish_mark(h->arena, o.action, h->name, s == TLS, p->path),
-					find_carrier(p, s, any));
+					find_enclosing_target(p, s, any));
 		}
 }
 
 /* Drops the claims that apply to neither HTTP nor HTTPS, and those whose owner serves nothing at this host. Returns
  * whether any remaining claim comes from a Traefik router. */
-static bool keep_present(struct host *h)
+static bool filter_claims(struct host *h)
 {
 	struct strset owners;
 	bool has_routers = false;
@@ -235,15 +243,15 @@ static bool keep_present(struct host *h)
 
 static void resolve_host(struct host *h)
 {
-	bool has_routers = keep_present(h);
+	bool has_routers = filter_claims(h);
 
 	find_points(h);
-	tell_unmarked(h);
+	emit_routes_without_scheme(h);
 	if (has_routers &&
 		(h->n_points > 1 ||
 			!are_equal(h->points->outcomes[PLAIN], h->points->outcomes[TLS]) ||
-			is_guarded(h)))
-		tell_marked(h);
+			has_closed_route(h)))
+		emit_routes_by_scheme(h);
 }
 
 static int compare_claims(const void *pa, const void *pb)
@@ -254,7 +262,7 @@ static int compare_claims(const void *pa, const void *pb)
 	return r ? r : COMPARE(a->order, b->order);
 }
 
-/* Adds the claims with a wildcard host that match this host. Weak claims, which are for unknown entry points of
+/* Adds the claims with a wildcard host that match this host. Weak claims, as for unknown entry points of
  * Traefik, are skipped because they would close too much: a dashboard for the LAN claims /api of all hosts. */
 static void add_patterns(struct host *h, const struct routing_claim *patterns, size_t n)
 {
@@ -284,9 +292,10 @@ void routing_resolve(struct arena *arena, struct routing_claim *claims, size_t n
 
 	for (size_t i = 0; i < n; i++) {
 		claims[i].order = i;
-		claims[i].verdict = claims[i].router
-					    ? router_judge(claims[i].router, policy)
-					    : (struct router_verdict){ROUTER_HTTP | ROUTER_HTTPS};
+		if (claims[i].router)
+			claims[i].verdict = router_judge(claims[i].router, policy);
+		else
+			claims[i].verdict = (struct router_verdict){ROUTER_HTTP | ROUTER_HTTPS};
 	}
 	if (n)
 		qsort(claims, n, sizeof(*claims), compare_claims);

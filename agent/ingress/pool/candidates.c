@@ -73,7 +73,7 @@ struct candidate *candidates_list(
 {
 	struct candidate *list = xcalloc(in->reports->n + 1, sizeof(*list));
 	AUTO_FREE json_object **copies = xcalloc(in->reports->n + 1, sizeof(json_object *));
-	bool by_lot = false;
+	bool has_old_holder = false;
 	size_t n = 1;
 
 	list[0] = in->self;
@@ -88,11 +88,11 @@ struct candidate *candidates_list(
 		copies[n] = report_pool(r, p->name).copies;
 		/* If two nodes have the address, the one whose first client came later keeps it. vipd 0.3.0 and earlier
 		 * do not know that time, so all nodes ignore it while such a node has the address. */
-		by_lot |= list[n].holds_address && list[n].presence == PRESENCE_UP &&
-			  !report_pool(r, p->name).has_clients_since;
+		has_old_holder |= list[n].holds_address && list[n].presence == PRESENCE_UP &&
+				  !report_pool(r, p->name).has_clients_since;
 		n++;
 	}
-	for (size_t i = 0; i < n && by_lot; i++)
+	for (size_t i = 0; i < n && has_old_holder; i++)
 		list[i].clients_since_ms = 0;
 	if (p->address.family)
 		mark_lacking(list, copies, n);

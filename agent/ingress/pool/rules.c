@@ -105,10 +105,12 @@ enum serving pool_rules_serving(struct own_pool own)
 {
 	if (!own.in_force)
 		return own.has_error ? SERVING_FAILED : SERVING_NOT;
+	if (!own.has_address && (own.proxy == PROXY_HANGS || own.proxy == PROXY_GONE))
+		return SERVING_FAILED;
 	if (!own.has_address)
-		return own.proxy == PROXY_HANGS || own.proxy == PROXY_GONE ? SERVING_FAILED
-									   : SERVING_WHOLE;
-	/* Another program could answer at the address, such as a standby at the primary's port. */
+		return SERVING_WHOLE;
+	/* In these cases another program could answer at the address in place of HAProxy, such as a standby database
+	 * at the port for the primary. */
 	if (own.proxy >= PROXY_ENDED || own.lacks_primary_port ||
 		(own.has_error && !own.at_address))
 		return SERVING_FAILED;
@@ -135,8 +137,10 @@ static enum node_rank rank_if_near(const struct candidate *c)
 		return RANK_NONE;
 	if (c->serving == SERVING_HANGS)
 		return RANK_HANGS;
-	if (c->leaving || c->drained)
-		return c->leaving ? RANK_LEAVING : RANK_DRAINED;
+	if (c->leaving)
+		return RANK_LEAVING;
+	if (c->drained)
+		return RANK_DRAINED;
 	if (c->lacks_certificate)
 		return RANK_LACKS_CERTIFICATE;
 	return c->serving == SERVING_PARTLY ? RANK_LACKS_PORT : RANK_SERVES;
@@ -181,9 +185,9 @@ static bool has_come(struct deciding *d, nsec_t time)
  * answer is overdue. */
 static nsec_t away_since(const struct candidate *c)
 {
-	return c->ping_answered_at
-		       ? MAX(c->presence_since, c->ping_answered_at + GOSSIP_ANSWER_TIME)
-		       : c->presence_since;
+	if (!c->ping_answered_at)
+		return c->presence_since;
+	return MAX(c->presence_since, c->ping_answered_at + GOSSIP_ANSWER_TIME);
 }
 
 /* Returns whether the node counts in the decision. If only its host answers and its vipd does not, the node keeps a
@@ -256,7 +260,7 @@ static void rank_candidates(struct deciding *d)
 
 /* Returns a hash that breaks ties between nodes. It orders the nodes differently for each pool, so that the pools
  * spread over them. The hash is FNV-1a, followed by the finalizer of splitmix64. */
-static uint64_t lot_of(const char *pool, uint64_t node)
+static uint64_t tie_breaker(const char *pool, uint64_t node)
 {
 	uint64_t h = 0xcbf29ce484222325;
 
@@ -280,7 +284,7 @@ static int compare_equals(const char *pool, const struct ranked *first, const st
 		return COMPARE(b->clients_since_ms, a->clients_since_ms);
 	if ((a->serving == SERVING_NOT) != (b->serving == SERVING_NOT))
 		return a->serving == SERVING_NOT ? 1 : -1;
-	return COMPARE(lot_of(pool, a->node), lot_of(pool, b->node));
+	return COMPARE(tie_breaker(pool, a->node), tie_breaker(pool, b->node));
 }
 
 /* ---- rule 2: wait before taking the address of a silent node ---- */
@@ -305,12 +309,17 @@ static struct address_wait wait_for_holder(const struct pool_view *v, const stru
 	return wait;
 }
 
+static nsec_t patience_for(struct address_wait wait, bool was_answered)
+{
+	if (was_answered)
+		return PATIENCE_AGAIN;
+	return wait.is_released ? PATIENCE_RELEASED : PATIENCE;
+}
+
 nsec_t pool_rules_ask_for(
 	struct address_wait wait, nsec_t unanswered, bool was_answered, nsec_t now)
 {
-	nsec_t least = was_answered       ? PATIENCE_AGAIN
-		       : wait.is_released ? PATIENCE_RELEASED
-					  : PATIENCE;
+	nsec_t least = patience_for(wait, was_answered);
 	nsec_t left = wait.pause - MIN(wait.pause, unanswered);
 
 	if (!was_answered)
@@ -341,7 +350,9 @@ static bool is_next_before(const struct deciding *d, const struct ranked *r)
 	const struct ranked *self = &d->list[0];
 	bool is_ready = can_take_over(d->view, r->candidate);
 
-	return is_ready != self->candidate->ready ? is_ready : goes_before(d->view->name, r, self);
+	if (is_ready != self->candidate->ready)
+		return is_ready;
+	return goes_before(d->view->name, r, self);
 }
 
 static void place_address(struct deciding *d, struct holder_memory *memory)
@@ -378,7 +389,10 @@ static void place_address(struct deciding *d, struct holder_memory *memory)
 
 static void note_since(nsec_t *since, bool applies, nsec_t now)
 {
-	*since = applies ? *since ?: now : 0;
+	if (!applies)
+		*since = 0;
+	else if (!*since)
+		*since = now;
 }
 
 /* Returns whether a split of the network has cut this node off from both the cluster and the pool's servers. An address
@@ -497,7 +511,7 @@ void pool_rules_sort(const char *pool, struct candidate *list, size_t n)
 	qsort_r(list, n, sizeof(*list), compare_as_reported, (void *)pool);
 }
 
-static unsigned int reluctance_of(const struct candidate *c)
+static unsigned int drain_level(const struct candidate *c)
 {
 	return c->leaving ? 2 : c->drained;
 }
@@ -511,10 +525,10 @@ static void remove_drained(struct deciding *d)
 
 	for (size_t i = 0; i < d->n; i++)
 		if (d->list[i].prospect < SERVING_HANGS && d->list[i].is_eligible)
-			least = MIN(least, reluctance_of(d->list[i].candidate));
-	d->place.relieved = reluctance_of(d->list[0].candidate) > least;
+			least = MIN(least, drain_level(d->list[i].candidate));
+	d->place.relieved = drain_level(d->list[0].candidate) > least;
 	for (size_t i = 0; i < d->n; i++)
-		if (reluctance_of(d->list[i].candidate) <= least)
+		if (drain_level(d->list[i].candidate) <= least)
 			d->list[n++] = d->list[i];
 	d->n = n;
 }
