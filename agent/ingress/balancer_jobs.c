@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Starts the jobs (job.h), one at a time, and takes their results. While nothing changes, a job compares every few seconds,
- * because HAProxy can be restarted, and people can change it. */
+/* Starts the jobs that update HAProxy (job.h), one at a time, and takes their results. Even while nothing changes, a
+ * job checks HAProxy's state every few seconds, because people can restart or change HAProxy. */
 #include "agent/base/array.h"
 #include "agent/base/items.h"
 #include "agent/base/log.h"
@@ -11,15 +11,18 @@
 #include "agent/ingress/stranded.h"
 #include "agent/ingress/watchdog.h"
 
-/* Each reload leaves an old process behind for as long as its connections last. So there is one in this time on average, and
- * some may come early: clients of a dead node wait for it. */
+/* Each reload of HAProxy leaves an old process behind until its connections end. So reloads are limited to one per
+ * RELOAD_GAP on average. RELOADS_EARLY more may come in a burst, because the clients of a dead node wait for a
+ * reload. */
 #define RELOAD_GAP (3 * NSEC_PER_SEC)
 #define RELOADS_EARLY 2
-/* HAProxy may have been started, or the port that was taken may be free. */
+/* A failed update of HAProxy is repeated after this time. By then HAProxy may have been started, or a busy port may be
+ * free. */
 #define RETRY (5 * NSEC_PER_SEC)
-/* Between two comparisons with all that HAProxy has, which take it less than a millisecond for 100 tasks. */
+/* The interval at which HAProxy's whole state is compared with the wanted one. That costs HAProxy less than a
+ * millisecond for 100 servers. */
 #define WATCH (3 * NSEC_PER_SEC)
-/* After a change, so that the report soon says what has come of it. */
+/* After a change of HAProxy, its state is read again within this time, so that this node soon reports the effect. */
 #define WATCH_SOON NSEC_PER_SEC
 
 static bool serves_address(const struct balancer *b)
@@ -30,7 +33,8 @@ static bool serves_address(const struct balancer *b)
 	return false;
 }
 
-/* True if that has changed for some pool. */
+/* Notes for each pool whether a split of the network has cut it off from all its servers (stranded.h). Returns whether
+ * that has changed for any pool. */
 static bool find_stranded(struct balancer *b)
 {
 	const struct stranded_input in = {b->cluster, b->facts, b->node, balancer_role(b->config)};
@@ -61,7 +65,8 @@ void balancer_read_leftovers(struct balancer *b)
 	worker_start(b->worker, b->job);
 }
 
-/* Gives the job the ports of this host's. True if any host has one: a pool can lead to it by its servers, or through the VIP. */
+/* Gives the job the TCP ports of this host's servers that have the option `primary`, such as databases. Returns whether
+ * any host has such a server, since a pool may lead to it directly or through its VIP. */
 static bool find_primaries(const struct balancer *b, struct job *j)
 {
 	bool any = false;
@@ -130,21 +135,23 @@ void balancer_start_job(struct balancer *b)
 	watchdog_set_short(b->watchdog, b->n && find_primaries(b, j));
 	if (b->acme)
 		j->news = acme_take(b->acme);
-	j->thorough |= j->news.n > 0; /* so that the report has the new certificates */
+	/* Only a thorough job puts new certificates into this node's report. */
+	j->thorough |= j->news.n > 0;
 	(void)find_stranded(b);
 	copy_instances(b, j);
 	b->job = j;
 	worker_start(b->worker, j);
 }
 
-/* Nothing has changed that this node knows of. */
+/* Starts the periodic job that checks HAProxy's state while this node knows of no change. A node without pools only
+ * renews its report. */
 static int on_watch(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct balancer *b = userdata;
 
 	if (!b->job && b->n) {
 		balancer_start_job(b);
-	} else if (!b->job) { /* the host's addresses may have changed */
+	} else if (!b->job) { /* The host's addresses may have changed. */
 		balancer_tell(b);
 		timer_at(b->watch, now_ns() + WATCH);
 	}
@@ -185,7 +192,8 @@ static bool is_same_served(const struct served_at *a, const struct served_at *b)
 	       a->lacks_primary_port == b->lacks_primary_port;
 }
 
-/* Whether the rules may decide otherwise now. */
+/* Returns whether a job has changed a fact about a pool by which pool/rules.h chooses the nodes for the pool and its
+ * address. */
 static bool is_news(
 	const struct balancer *b, const struct instance *before, const struct instance *after)
 {
@@ -199,7 +207,8 @@ static bool is_news(
 	       !is_same_served(&before->served6, &after->served6);
 }
 
-/* Returns an array with the copies that the other nodes report for a pool. The caller releases it. */
+/* Returns an array that says, for each other node, which of the pool's certificate files that node can use
+ * (pool/copies.h). The caller releases the array. */
 static json_object *copies_of_others(const struct balancer *b, const char *pool)
 {
 	CLEANUP(reports_done) struct reports reports = pools_reports(b->facts);
@@ -214,7 +223,8 @@ static json_object *copies_of_others(const struct balancer *b, const char *pool)
 	return list;
 }
 
-/* If the job has not looked at the copies, the last result holds. */
+/* Updates which certificate files this node reports as usable for a pool (pool/copies.h). If the job has not checked
+ * the files, the previous findings still count. */
 static void take_copies(
 	const struct balancer *b, const struct instance *before, struct instance *after)
 {
@@ -228,7 +238,8 @@ static void take_copies(
 		found, before->copies, others, addresses_has(b->addresses, &after->address));
 }
 
-/* Moves what the thread has found out into the instances, which nobody changed meanwhile. */
+/* Replaces the balancer's instances with the job's copies, which have the worker thread's results. The list of
+ * instances does not change while a job runs, so the indexes match. */
 static void take_results(struct balancer *b, struct job *j)
 {
 	b->settings.hop = j->settings.hop;
@@ -240,7 +251,8 @@ static void take_results(struct balancer *b, struct job *j)
 		else if (!result->error && j->report.outcome == HAPROXY_FAILED)
 			result->error = xstrdup(j->report.error);
 		else if (!result->error && j->report.outcome != HAPROXY_DONE && result->next)
-			result->error = STEAL(b->instances[i].error); /* it was not tried again */
+			/* The new version was not tried again, so its previous error still applies. */
+			result->error = STEAL(b->instances[i].error);
 		if (result->text || (result->next && result->error))
 			result->failed_at = result->text ? 0 : now_ns();
 		if (result->text && !b->instances[i].text)
@@ -264,7 +276,8 @@ static void take_results(struct balancer *b, struct job *j)
 	log_outcome(b, &j->report);
 }
 
-/* HAProxy goes on with what it has until other nodes have said which tasks listen. */
+/* Stores the servers that the previous vipd has left in HAProxy, and schedules the first update of HAProxy. In a
+ * cluster, that waits until the other nodes have had time to say which servers listen. */
 static void take_leftovers(struct balancer *b, struct job *j)
 {
 	b->leftovers = STEAL(j->leftovers);
@@ -274,7 +287,8 @@ static void take_leftovers(struct balancer *b, struct job *j)
 
 /* ---- certificates ---- */
 
-/* The authority may connect to any node of a new pool, and each one that runs it first would order for itself. */
+/* Returns whether this node still waits for other nodes to start a new pool before it orders certificates. The
+ * certificate authority may connect to any of them, and without the wait each early node would place its own order. */
 static bool awaits_others(struct instance *i)
 {
 	if (!i->awaits_others || now_ns() >= i->await_until)

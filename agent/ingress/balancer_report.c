@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* What this node says about its pools (pool/report.h). */
+/* Makes the report in which this node tells the other nodes about its pools (pool/report.h). */
 #include "agent/base/items.h"
 #include "agent/ingress/balancer_parts.h"
 
-/* Of a host's own addresses in its report. */
+/* This node's report lists at most this many of the host's own addresses. */
 #define FIXED_MAX 64
-/* Of a pool's backends in "only_errors". */
+/* A pool's report names at most this many backends whose requests all get a 5xx status. */
 #define ONLY_ERRORS_MAX 20
 
 const char *balancer_role(const struct config *c)
@@ -120,8 +120,9 @@ static json_object *report_of(const struct balancer *b, const struct instance *i
 	return pool_report_write(&p);
 }
 
-/* A pool's own address can be only on a node of its network. A provider can send any address here; nodes of all releases
- * understand that as a network that covers everything. */
+/* Returns this node's subnets as a JSON array, from which the other nodes tell whether it can take a pool's address.
+ * With an address_command, a provider can route any address here. That is reported as subnets that cover everything,
+ * which all releases understand. */
 static json_object *networks_of(const struct balancer *b)
 {
 	const struct node *n = b->node;
@@ -138,7 +139,8 @@ static json_object *networks_of(const struct balancer *b)
 	return list;
 }
 
-/* The overlay has all addresses of a node, and cannot tell its own from those of pools. */
+/* Returns the host's permanent addresses as a JSON array, without those that it holds for pools. The cluster's list of
+ * members has both kinds, and cannot tell them apart. */
 static json_object *fixed_addresses_of(const struct balancer *b)
 {
 	json_object *list = json_object_new_array();
@@ -152,7 +154,8 @@ static json_object *fixed_addresses_of(const struct balancer *b)
 	return list;
 }
 
-/* Whether a pool with an address has lost its last server since the last report, or has one again. */
+/* Returns whether a pool with an address has lost its last working server since this node's last report, or has one
+ * again. */
 static bool has_news_of_servers(const struct balancer *b)
 {
 	for (const struct instance *i = b->instances; i && i < b->instances + b->n; i++) {
@@ -197,7 +200,8 @@ void balancer_tell(struct balancer *b)
 
 	report_shorten(o, DOCUMENT_BYTES_MAX);
 	if (!json_object_equal(networks, b->report.networks))
-		balancer_arm(b, now_ns()); /* they decide about its rank */
+		/* The subnets decide which addresses this node can take, so place the pools again. */
+		balancer_arm(b, now_ns());
 	if (has_news_of_servers(b))
 		balancer_arm(b, now_ns());
 	report_done(&b->report);

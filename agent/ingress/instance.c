@@ -3,7 +3,8 @@
 
 #include "agent/ingress/vips.h"
 
-/* Each try can stop all ports of the node for a moment. An update of the pool is tried at once. */
+/* A pool's version that HAProxy has refused is not tried again for this time, because each try can stop all ports of
+ * the node for a moment. A newer version is tried at once. */
 #define REFUSAL_LIFE (600 * NSEC_PER_SEC)
 
 void instance_done(struct instance *i)
@@ -86,7 +87,9 @@ static const char *error_of(const struct instance *i, enum proxy_state proxy)
 	return i->text && i->holder.is_offline ? INSTANCE_OFFLINE : NULL;
 }
 
-/* A version that has not been tried yet may need no such port. But it must show that for the port of a primary. */
+/* A port that another program has counts against this node only once the pool's next version has failed, since an
+ * untried version may not need the port. The port of a database's primary counts until a try shows that it is not
+ * needed. */
 enum serving instance_serving(const struct instance *i, enum proxy_state proxy)
 {
 	return pool_rules_serving((struct own_pool){.proxy = proxy,

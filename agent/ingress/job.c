@@ -17,7 +17,8 @@
 #include "agent/ingress/haproxy/runtime.h"
 #include "agent/ingress/haproxy/served.h"
 
-/* A port that the document leaves to the node is the same again after a restart, if it is free. */
+/* Chooses a free port if *port is 0. The search starts at a hash of the pool's name and of `place`, the listener's
+ * number. So the listener gets the same port after a restart, if that is free. */
 static void choose_port(const struct haproxy_settings *s, const struct pool *p, const char *address,
 	size_t place, int *port)
 {
@@ -26,7 +27,8 @@ static void choose_port(const struct haproxy_settings *s, const struct pool *p, 
 	for (const char *c = p->name; *c; c++)
 		h = h * 31 + (uint8_t)*c;
 	for (unsigned int i = 0; *port == 0 && i < 1000; i++) {
-		int candidate = 1025 + (int)((h + i) % 30000); /* below the kernel's own */
+		/* These ports are below the kernel's range of ephemeral ports. */
+		int candidate = 1025 + (int)((h + i) % 30000);
 
 		if (haproxy_can_have(s, address, candidate))
 			*port = candidate;
@@ -42,7 +44,8 @@ static void choose_ports(const struct haproxy_settings *s, struct pool *p)
 	choose_port(s, p, h->stats->address, 0, &h->stats->port);
 }
 
-/* Not NULL, as the text was parsed before. */
+/* Parses a pool's definition, and chooses the ports that it leaves open. The text has been parsed before, so no error
+ * is expected. */
 static struct pool *parse(const struct haproxy_settings *s, const char *text)
 {
 	AUTO_FREE char *error = NULL;
@@ -53,7 +56,8 @@ static struct pool *parse(const struct haproxy_settings *s, const char *text)
 	return p;
 }
 
-/* HAProxy cannot open a port for two pools. Only that of the statistics can be the same. */
+/* Returns an error message if two pools need the same port, and otherwise NULL. Pools can share only the port for
+ * statistics. The caller frees the result. */
 static char *check_neighbour(const struct pool *p, const struct pool *other)
 {
 	const struct pool_haproxy *a = p->haproxy, *b = other->haproxy;
@@ -70,7 +74,9 @@ static char *check_neighbour(const struct pool *p, const struct pool *other)
 	return port ? xasprintf("port %d" POOL_PORT_TAKEN "%s", port, other->name) : NULL;
 }
 
-/* `others` are the pools before this instance, as they will run. Those after it keep their ports, too. */
+/* Returns why `p`, the new version of the pool `own`, cannot run here, or NULL. Its ports must not clash with `others`,
+ * the job's earlier pools as they will run, nor with the running versions of the later pools. With `careful`, HAProxy
+ * checks the pool, too. The caller frees the result. */
 static char *check_next(const struct job *j, const struct instance *own, const struct pool *p,
 	struct pool *const *others, size_t n_others, bool careful)
 {
@@ -91,7 +97,9 @@ static char *check_next(const struct job *j, const struct instance *own, const s
 	return error ? error : haproxy_check_ports(&j->settings, p);
 }
 
-/* A file that the pool names may be gone. Only what HAProxy says about the pool's own lines counts: a full /tmp must not end it. */
+/* Returns why HAProxy could no longer start with a running pool, such as a missing file, or NULL. An error of HAProxy's
+ * check counts only if it cites the pool's own lines, because a full /tmp must not stop the pool. The caller frees the
+ * result. */
 static char *check_in_force(const struct job *j, const struct pool *p)
 {
 	AUTO_FREE char *error = folder_check_pool(&j->settings, p);
@@ -101,7 +109,8 @@ static char *check_in_force(const struct job *j, const struct pool *p)
 	return haproxy_check_ports(&j->settings, p);
 }
 
-/* HAProxy cannot, or must not, start with this pool any more. It is as one that never ran here, so that another node runs it. */
+/* Drops a pool with which HAProxy cannot or must not start any more. The pool then looks as if it had never started
+ * here, so that another node runs it. Takes ownership of `error`. */
 static void give_up(struct instance *i, char *error)
 {
 	if (!i->next) {
@@ -113,7 +122,8 @@ static void give_up(struct instance *i, char *error)
 	i->leave_at = 0;
 }
 
-/* The pool as it is to run: the new document if nothing is against it, else the one before; NULL: neither. */
+/* Returns the version of a pool that HAProxy should run: the new one if it passes the checks, else the one in force.
+ * Returns NULL if neither can run. The caller frees the result. */
 static struct pool *prepare(struct job *j, struct instance *i, struct pool *const *others,
 	size_t n_others, bool careful)
 {
@@ -121,9 +131,10 @@ static struct pool *prepare(struct job *j, struct instance *i, struct pool *cons
 		i->next && !i->refusal && !i->held_back ? parse(&j->settings, i->next) : NULL;
 	char *error = NULL;
 
+	/* A pool that is leaving keeps its error, or the other nodes would think that this node has not tried it. */
 	if (i->next && i->refusal)
 		instance_set(&i->error, xstrdup(i->refusal));
-	else if ((i->text && !i->leave_at) || i->next) /* one that leaves must not look untried */
+	else if ((i->text && !i->leave_at) || i->next)
 		instance_set(&i->error, p ? check_next(j, i, p, others, n_others, careful) : NULL);
 	if (p && !i->error)
 		return p;
@@ -194,7 +205,7 @@ static void apply(struct job *j, bool careful)
 	}
 }
 
-/* Its new document was in the configuration that HAProxy got last. */
+/* Returns whether the pool's new version was in the last configuration that HAProxy got. */
 static bool is_tried(const struct instance *i)
 {
 	return i->next && !i->error && !i->held_back;
@@ -208,7 +219,7 @@ static void blame(struct job *j, struct instance *i)
 	i->refused_at = now_ns();
 }
 
-/* The pool whose file HAProxy names; NULL: none. */
+/* Returns the pool whose configuration file HAProxy's error message cites, or NULL. */
 static struct instance *find_named(const struct job *j)
 {
 	for (struct instance *i = j->instances; i < j->instances + j->n; i++)
@@ -217,7 +228,9 @@ static struct instance *find_named(const struct job *j)
 	return NULL;
 }
 
-/* Leaves something out of the next try. False: there is nothing left to blame. */
+/* Chooses what to leave out after HAProxy has refused a configuration. Of several new versions of pools, all but the
+ * first are held back. A single one is blamed, and without any, the pool that the error cites is. Returns false if
+ * nothing is left to blame. */
 static bool narrow_down(struct job *j)
 {
 	struct instance *suspect = NULL;
@@ -237,15 +250,16 @@ static bool narrow_down(struct job *j)
 	return suspect != NULL;
 }
 
-/* Pools can clash with each other, and HAProxy finds some mistakes only when it starts. So new documents are tried one at a time,
- * before any pool that has run so far is given up. Those that are held back come with the next job. */
+/* Pools can clash with each other, and HAProxy finds some mistakes only when it starts. So new versions of pools are
+ * tried one at a time, before any running pool is given up. The next job tries the versions that were held back. */
 static void find_culprits(struct job *j)
 {
 	while (j->report.refused && narrow_down(j))
 		apply(j, true);
 }
 
-/* What HAProxy needs for the authority before it reads its configuration. */
+/* Writes the ACME certificates and challenges, which must exist before HAProxy reads its configuration. Also finds out
+ * whether HAProxy can open port 80 to answer the challenges. */
 static void prepare_certificates(struct job *j)
 {
 	if (!j->settings.certificates)
@@ -256,7 +270,8 @@ static void prepare_certificates(struct job *j)
 		certificates_write(&j->settings, j->news.list, j->news.n, j->news.challenges);
 }
 
-/* Right after a reload there is always one, mostly for a moment. */
+/* Returns how many old HAProxy processes still run after reloads. Returns 0 if this job has reloaded HAProxy, because
+ * there is always an old process then, mostly just for a moment. */
 static size_t count_old_processes(const struct job *j)
 {
 	AUTO_FREE char *processes =
@@ -265,7 +280,8 @@ static size_t count_old_processes(const struct job *j)
 	return processes ? reloads_count_old(processes) : 0;
 }
 
-/* A raw server on this host mostly shows a page for outages, which is no reason to draw visitors here. */
+/* Returns whether a `server` line that the operator wrote into the pool names a healthy server on another host. Such a
+ * server on this host mostly just shows an outage page, which is no reason to draw visitors here. */
 static bool has_raw_server_afar(const struct job *j, const char *pool, const struct slots *have)
 {
 	AUTO_FREE char *prefix = xasprintf("%s.", pool);
@@ -323,7 +339,8 @@ static bool has_primary(const struct job *j, const struct pool *p, const char *b
 	return false;
 }
 
-/* A pool can also reach a primary by its name in DNS. Then the port of this host's own server tells. */
+/* Returns whether the frontend leads to a primary, the one server of a database that takes writes. vipd cannot see that
+ * if the pool uses a DNS name. So a frontend also counts if it has the port of such a database on this host. */
 static bool leads_to_primary(
 	const struct job *j, const struct pool *p, const struct pool_frontend *f)
 {
@@ -336,7 +353,8 @@ static bool leads_to_primary(
 	return leads;
 }
 
-/* Looks whether another program would answer at an address of the pool, at a port that only the next version has. */
+/* Notes in `at` whether another program listens at the pool's address, at a port that only the pool's failed next
+ * version needs. */
 static void find_lacking(const struct job *j, const struct instance *i, const struct pool *in_force,
 	struct served_at *at)
 {
@@ -361,7 +379,8 @@ static void find_lacking(const struct job *j, const struct instance *i, const st
 	pool_free(next);
 }
 
-/* Without an answer the addresses stay. Whether HAProxy has ended, pulse.h tells. */
+/* Notes at which addresses HAProxy serves the pool. If HAProxy did not answer this job, the addresses stay as they
+ * were; pulse.c finds out whether HAProxy has ended. */
 static void find_served(const struct job *j, struct instance *i)
 {
 	AUTO_FREE char *error = NULL;
@@ -381,7 +400,8 @@ static void find_served(const struct job *j, struct instance *i)
 	pool_free(p);
 }
 
-/* Somebody else may be reloading HAProxy. Its ports would then seem to be another program's. */
+/* After a failure, waits for HAProxy, and tries again if HAProxy had not answered. Somebody else may be reloading it,
+ * and meanwhile its ports would seem to be another program's. */
 static void outwait_reload(struct job *j)
 {
 	bool troubled = j->report.outcome == HAPROXY_ABSENT || j->report.outcome == HAPROXY_FAILED;
@@ -390,8 +410,9 @@ static void outwait_reload(struct job *j)
 		apply(j, false);
 }
 
-/* HAProxy checks all pools at once. Only if it refuses them, it checks each new document, and the ports of all pools, so
- * that the others do not notice. If each is valid alone, find_culprits() goes on. */
+/* Makes HAProxy run the job's pools. The first try applies all pools at once. If that fails, each pool is checked
+ * alone, so that a bad one does not stop the others. If HAProxy still refuses them together, find_culprits() searches
+ * on. */
 static void change_haproxy(struct job *j)
 {
 	if (j->settings.hop == HOP_BOTH && !haproxy_needs_abstract_hop(&j->settings))
@@ -437,7 +458,7 @@ static void find_leftovers(struct job *j)
 struct worker {
 	pthread_t thread;
 	struct queue *todo, *done;
-	struct job last; /* ends the thread */
+	struct job last; /* Queueing this dummy job tells the thread to end. */
 };
 
 static void *work(void *userdata)

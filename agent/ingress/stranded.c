@@ -4,7 +4,8 @@
 #include "agent/base/items.h"
 #include "agent/ingress/pool/pools.h"
 
-/* Whether the hosts that this node reaches are no majority of those that have not said goodbye. */
+/* Returns whether this node reaches at most half of the cluster's hosts. Hosts that have announced their shutdown, or
+ * were replaced, do not count. */
 static bool is_in_minority(const struct stranded_input *in)
 {
 	const struct liveness *l = cluster_liveness(in->cluster);
@@ -18,7 +19,7 @@ static bool is_in_minority(const struct stranded_input *in)
 	return liveness_get_self(l) != GOSSIP_SELF_WELL || n_lost >= n_reached;
 }
 
-/* Whether a node that this one does not reach could run its pools. */
+/* Returns whether some unreachable node has this node's role, and so could run the same pools. */
 static bool has_lost_peer(const struct stranded_input *in)
 {
 	const struct liveness *l = cluster_liveness(in->cluster);
@@ -35,7 +36,7 @@ static bool has_lost_peer(const struct stranded_input *in)
 	return false;
 }
 
-/* Whether a server on another host fails HAProxy's check. */
+/* Returns whether a server on another host fails HAProxy's health check. */
 static bool fails_afar(const struct stranded_input *in, const struct pool_faults *faults)
 {
 	FOR_ITEMS (server, faults->failing) {
@@ -60,14 +61,16 @@ bool stranded_is(const struct stranded_input *in, const struct instance *pool)
 	       has_lost_peer(in);
 }
 
-/* A node that knows nobody cannot tell who is public. That matters only for a floating address, which it cannot ask for. */
+/* A node that has lost all others cannot tell whether any of them runs pools. It assumes so only for an address that a
+ * provider moves (`floats`), because for any other address it can ask the network who has it. */
 bool stranded_is_apart(const struct stranded_input *in, bool floats)
 {
 	return (floats && cluster_has_lost_all(in->cluster)) ||
 	       (is_in_minority(in) && has_lost_peer(in));
 }
 
-/* A server that is only remembered is on a host that this node has not met since its start. */
+/* Returns whether the group has a server that is switched on and believed to be reachable. A remote server that is only
+ * `remembered` does not count, because this vipd has not met its host since it started. */
 static bool has_usable_server(const struct stranded_input *in, const struct slot_group *g)
 {
 	for (const struct slot *s = g->slots; s && s < g->slots + g->n; s++)
@@ -88,7 +91,8 @@ struct isolation stranded_isolation(
 			has_any |= g->n > 0;
 			has_usable |= has_usable_server(in, g);
 		}
-	/* HAProxy does not check a server that vipd has switched off because its host is down. */
+	/* A lack of usable servers counts like a failed check, because HAProxy does not check a server that vipd has
+	 * switched off for its dead host. */
 	return (struct isolation){.is_apart = true,
 		.lacks_servers = has_any && !has_usable,
 		.has_raw_server = pool->has_raw_server,

@@ -10,23 +10,25 @@
 #include "agent/ingress/pool/report.h"
 #include "ipvs/gateway.h"
 
-/* Between two looks at the addresses and the routes of this host. */
+/* The interval at which this host's addresses and routes are read again. */
 #define REFRESH (10 * NSEC_PER_SEC)
-/* A gateway that is silent for so long may have been replaced, so the routes are read at once. */
+/* If a gateway is silent or a carrier is missing for this time, the routes are read at once, because the gateway may
+ * have been replaced. */
 #define SUSPECT_AFTER (4 * UPLINK_EVERY)
 
 struct watched_address {
 	struct ip_addr address;
-	int interface; /* its index; 0: not known */
+	int interface; /* The index of the address' interface, or 0 if it is not known. */
 	bool is_wanted;
 };
 
-/* All addresses of an interface share it, so the gateway gets one question. */
+/* A network interface by which visitors come. All pool addresses on the interface share this struct, so that the
+ * gateway is probed only once. */
 struct uplink {
 	int interface;
 	char name[IF_NAMESIZE];
-	struct gateway *gateway; /* NULL: it has none */
-	bool has_answered;       /* this gateway has, at some time */
+	struct gateway *gateway; /* This is NULL if the interface has no default gateway. */
+	bool has_answered;       /* The current gateway has answered at least once. */
 	struct uplink_record record;
 };
 
@@ -64,7 +66,7 @@ static const struct uplink *uplink_of(const struct uplinks *u, const struct ip_a
 	return w ? find_uplink(u, w->interface) : NULL;
 }
 
-/* ---- which interfaces ---- */
+/* ---- finding the interfaces ---- */
 
 static bool is_used(const struct uplinks *u, int interface)
 {
@@ -74,7 +76,8 @@ static bool is_used(const struct uplinks *u, int interface)
 	return false;
 }
 
-/* An interface without a carrier can lose its addresses and routes, so the last one stays. True if an address has another. */
+/* Finds the interface of each watched address, and returns whether any has changed. If none is found, the previous one
+ * stays, because an interface without a carrier can lose its addresses and routes. */
 static bool find_interfaces(struct uplinks *u)
 {
 	bool changed = false;
@@ -118,9 +121,10 @@ static void refresh_uplinks(struct uplinks *u)
 	u->n = n;
 }
 
-/* ---- their news ---- */
+/* ---- checking carriers and gateways ---- */
 
-/* 1, 0, or a negative errno. Also notes the interface's name. */
+/* Returns 1 if the interface has a carrier, 0 if it has none or is gone, or a negative errno. Also stores the
+ * interface's name in `l`. */
 static int read_carrier(struct uplink *l)
 {
 	CLEANUP(cleanup_close) int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -139,7 +143,8 @@ static enum uplink_news ask_gateway(struct uplink *l)
 	return gateway_answers(l->gateway) ? UPLINK_NEWS_ANSWER : UPLINK_NEWS_SILENCE;
 }
 
-/* True if its state has changed. A shortage of vipd's own is no news. */
+/* Checks the uplink's carrier and gateway, and returns whether its state has changed. If vipd cannot check, for example
+ * without a free file descriptor, the state stays. */
 static bool look_at(struct uplinks *u, struct uplink *l)
 {
 	enum uplink_state before = l->record.state;

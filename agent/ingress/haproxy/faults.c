@@ -7,14 +7,16 @@
 #include "agent/ingress/haproxy/spares.h"
 #include "agent/readiness/ports/port_owner.h"
 
-/* Servers that a report names; and backends and applications, of each kind. */
+/* A pool's report names at most FAILING_MAX failing servers, and NAMED_MAX backends or applications for each kind of
+ * fault. */
 #define FAILING_MAX 20
 #define NAMED_MAX 200
 
-/* What the servers of one backend are like. */
+/* The numbers of one backend's servers, by the result of HAProxy's health checks. */
 struct tally {
 	size_t n_working, n_failing, n_unchecked;
-	char *why; /* of the first address that fails */
+	/* Why the backend may be down, such as the failure of its first server with a fixed address; can be NULL. */
+	char *why;
 };
 
 /* Records why a backend or application has a fault, or that there is no room for it. Frees `text`. */
@@ -99,7 +101,8 @@ static bool has_raw_server(
 	return false;
 }
 
-/* Both return whether it has a server that works. */
+/* Adds the backend's faults to the pool's report. Returns whether a frontend uses the backend, and one of its servers
+ * works or has not been checked yet. */
 static bool look_at_backend(struct pool_faults *faults, const struct pool *p,
 	const struct pool_backend *b, const struct slots *have)
 {
@@ -117,7 +120,8 @@ static bool look_at_backend(struct pool_faults *faults, const struct pool *p,
 	}
 	t.n_working += !b->n_services && has_raw_server(p, b, have);
 	works = (t.n_working || t.n_unchecked) && !b->moved_to && is_used(p->haproxy, b);
-	/* A backend without services may answer by its own lines. That is no fault, but no server either. */
+	/* A backend without services may answer by a redirect or by the operator's own HAProxy lines. It is not
+	 * reported as down, but does not count for the result either. */
 	t.n_working += !b->n_services && (b->n_lines || b->moved_to);
 	t.n_working += !t.n_working && !is_used(p->haproxy, b);
 	conclude(faults, b->name, &t);

@@ -24,17 +24,18 @@
 #include "agent/ingress/pool/report.h"
 
 #define SECRET "$SECRETS/"
-#define FILE_MAX 1000000 /* bytes */
-/* One that has less than this part of its life left is about to expire. */
+#define FILE_MAX 1000000 /* The largest certificate file that vipd reads, in bytes. */
+/* A certificate is reported as expiring when less than 1/LAST_PART of its lifetime is left. */
 #define LAST_PART 10
-/* Of each kind, in a report. */
+/* A pool's report names at most this many unusable certificates, and as many expiring ones. */
 #define REPORTED_MAX 10
 
-/* A file that a pool names. */
+/* A certificate file that the operator provides, and that a pool's definition names. */
 struct own {
-	const char *name; /* with SECRET */
+	const char *name; /* The name has the form "$SECRETS/FILE". */
 	enum {
-		OWN_LISTED, /* a frontend's, which HAProxy reads in place */
+		/* A frontend lists the file. HAProxy reads the original, not vipd's copy. */
+		OWN_LISTED,
 		OWN_SITE,
 		OWN_AUTHORITY,
 	} kind;
@@ -50,7 +51,7 @@ static void add_own(struct own **list, size_t *n, struct own own)
 	*ARRAY_ADD(*list, *n) = own;
 }
 
-/* Caller frees. */
+/* Returns the operator's certificate files that the pool names, without duplicates. The caller frees the array. */
 static struct own *list_own(const struct pool *p, size_t *ret_n)
 {
 	const struct pool_haproxy *h = p->haproxy;
@@ -97,7 +98,8 @@ static char *read_text(const char *path, char **ret_error)
 	return NULL;
 }
 
-/* As in HAProxy, the key may be in a second file. NULL: see *ret_error. Caller frees both. */
+/* Returns the private key and the certificate chain from `path` as one text. As in HAProxy, the key may be in PATH.key
+ * instead. On failure, returns NULL and sets *ret_error. The caller frees both texts. */
 static char *read_with_key(const char *path, char **ret_error)
 {
 	AUTO_FREE char *chain = read_text(path, ret_error), *key = NULL, *ignored = NULL;
@@ -108,7 +110,8 @@ static char *read_with_key(const char *path, char **ret_error)
 	return chain ? certificate_join(str_or(key, ""), chain) : NULL;
 }
 
-/* The first host name that should have this certificate, and is not in it; NULL: none. */
+/* Returns the first host name that is configured to use the file `own`, but that its certificate `text` does not cover.
+ * Returns NULL if there is none. */
 static const char *find_stranger(const struct pool *p, const struct own *own, const char *text)
 {
 	const struct pool_haproxy *h = p->haproxy;
@@ -127,7 +130,7 @@ static const char *find_stranger(const struct pool *p, const struct own *own, co
 	return NULL;
 }
 
-/* Why a client would refuse it; NULL: it would not. Caller frees. */
+/* Returns why a client would refuse the certificate `text`, or NULL if it is good. The caller frees the result. */
 static char *find_flaw(
 	const struct pool *p, const struct own *own, const char *text, struct validity *ret)
 {
@@ -151,14 +154,16 @@ static bool is_valid_now(const char *text, const char *host)
 	return !certificate_examine(text, host, &v) && v.from <= time(NULL) && time(NULL) < v.until;
 }
 
-/* Some clients find a missing intermediate certificate themselves, so an expired copy is worse. `old` may be NULL. */
+/* Returns whether `new` lacks the intermediate certificate that `old` has, while `old` is still valid. An expired
+ * certificate is worse than a short chain, which some clients complete themselves. `old` may be NULL. */
 static bool loses_chain(const char *old, const char *new)
 {
 	return old && !str_equal(old, new) && certificate_loses_issuer(old, new) &&
 	       is_valid_now(old, NULL);
 }
 
-/* One that lacks a name is better than none for the other names, but replaces no good one. */
+/* Returns whether the certificate `new` should replace `old`, which may be NULL. A certificate with a flaw, such as a
+ * missing host name, is better than none, but never replaces a good one. */
 static bool is_better(const struct pool *p, const struct own *own, const char *new, const char *old)
 {
 	struct validity v;
@@ -170,7 +175,8 @@ static bool is_better(const struct pool *p, const struct own *own, const char *n
 	return !flaw || ((!old || old_flaw) && is_valid_now(new, NULL));
 }
 
-/* It has a checksum of the last version of this file that HAProxy has refused, so that it is asked once. */
+/* Returns the path of the file with the checksum of the last version of this certificate that HAProxy has refused. That
+ * file spares testing the same version again. The caller frees the result. */
 static char *refused_path(const struct haproxy_settings *settings, const struct own *own)
 {
 	return xasprintf("%s/refused-%s", settings->folder, own->name + strlen(SECRET));
@@ -190,7 +196,8 @@ static bool was_refused(
 	return noted && strcmp(noted, sum) == 0;
 }
 
-/* A certificate that HAProxy refuses in a reload would end the whole pool. */
+/* Returns whether HAProxy accepts the certificate `text` in a trial, and remembers a refusal. A refusal during a real
+ * reload would stop the whole pool. */
 static bool is_accepted(const struct haproxy_settings *settings, const struct own *own,
 	const char *text, const char *temporary)
 {
@@ -204,7 +211,8 @@ static bool is_accepted(const struct haproxy_settings *settings, const struct ow
 	return false;
 }
 
-/* These two give the text that is to replace the copy `old`; NULL: it stays. Caller frees. */
+/* Returns the content of the operator's certificate file if it should replace vipd's copy `old`, and otherwise NULL.
+ * The caller frees the result. */
 static char *next_certificate(const struct haproxy_settings *settings, const struct pool *p,
 	const struct own *own, const char *old, const char *temporary)
 {
@@ -216,7 +224,9 @@ static char *next_certificate(const struct haproxy_settings *settings, const str
 	return is_accepted(settings, own, text, temporary) ? STEAL(text) : NULL;
 }
 
-/* HAProxy refuses the whole pool if the copy is missing. The node's own certificate can stand in: it has signed nothing. */
+/* Returns the text that should replace `old`, vipd's copy of a CA file, or NULL to keep the copy. HAProxy refuses the
+ * whole pool if the copy is missing. The node's own certificate is a safe placeholder, because it has signed nothing.
+ * The caller frees the result. */
 static char *next_authority(
 	const struct haproxy_settings *settings, const struct own *own, const char *old)
 {
@@ -285,7 +295,8 @@ static bool has_own(const struct haproxy_settings *settings, const struct pool *
 	return false;
 }
 
-/* The host of an authority's certificate; NULL: the file is none. Caller frees. */
+/* Reads the name of an ACME certificate's file, and returns its host name and whether it is still valid. Returns NULL
+ * for any other file. The caller frees the result. */
 static char *host_of_ordered(const char *path, bool *ret_is_valid)
 {
 	struct validity v;
@@ -296,7 +307,8 @@ static char *host_of_ordered(const char *path, bool *ret_is_valid)
 	return host;
 }
 
-/* The keys are the hosts for which HAProxy has a valid certificate of the authority. The caller puts it. */
+/* Returns an object whose keys are the hosts that have a valid ACME certificate in HAProxy's folder. The caller
+ * releases it. */
 static json_object *list_ordered(const struct haproxy_settings *settings)
 {
 	json_object *hosts = json_object_new_object();
@@ -314,7 +326,8 @@ static json_object *list_ordered(const struct haproxy_settings *settings)
 	return hosts;
 }
 
-/* As crt_list_add_copy() notes them. The caller puts it. */
+/* Returns an index of vipd's copies of the pool's site certificates: {"NAME": {"PATH": EXPIRES}}. The caller releases
+ * it. */
 static json_object *read_copies(const struct haproxy_settings *settings, const struct pool *p)
 {
 	AUTO_FREE char *sites = haproxy_site_certificates(settings, p);
@@ -345,7 +358,8 @@ static char *list_path(const struct haproxy_settings *settings, const struct poo
 	return xasprintf("%s" HAPROXY_CRT_LIST, sites);
 }
 
-/* Whether the list has this text now, also after a power cut. */
+/* Writes `text` to the crt-list at `path` if it differs, in a way that survives a power cut. Returns whether the file
+ * has the text now. */
 static bool write_list(const char *path, const char *text)
 {
 	AUTO_FREE char *old = file_content(path), *temporary = xasprintf("%s.new", path);
@@ -363,7 +377,8 @@ static void update_list(
 	(void)write_list(path, text);
 }
 
-/* HAProxy may start at any time, and would fail if a list named a missing file. */
+/* Deletes the copy of a certificate, but only after taking it out of the pool's crt-list. HAProxy may start at any
+ * time, and would fail if the list named a missing file. */
 static void remove_copy(const char *copy)
 {
 	AUTO_FREE char *path =
@@ -375,7 +390,8 @@ static void remove_copy(const char *copy)
 		(void)unlink(copy);
 }
 
-/* Whether a host of the pool has no other certificate than this copy, which the pool has named earlier. */
+/* Returns whether the file `copy`, which the pool no longer names, is still the only valid certificate for one of the
+ * pool's hosts. */
 static bool is_needed(const struct haproxy_settings *settings, const struct pool *p,
 	const char *copy, json_object *ordered)
 {
@@ -412,17 +428,19 @@ static void remove_others(const struct haproxy_settings *settings, const struct 
 	globfree(&copies);
 }
 
-/* ---- the authority's certificates that are in the way ---- */
+/* ---- ACME certificates that would hide the operator's ---- */
 
-/* What the node's pools have and want. Each array has an item for each pool. */
+/* The certificates that this node's pools have and want. Each array has an item for each pool. */
 struct demand {
 	size_t n;
 	const struct pool *const *pools;
-	json_object *copies; /* of read_copies() */
-	json_object *wanted; /* of list_wanted() */
+	/* Each item indexes the operator's certificates by host name (read_copies()). */
+	json_object *copies;
+	/* Each item has the hosts that want an ACME certificate (list_wanted()). */
+	json_object *wanted;
 };
 
-/* The keys are the hosts for which the pool orders certificates. The caller puts it. */
+/* Returns an object whose keys are the hosts for which the pool orders ACME certificates. The caller releases it. */
 static json_object *list_wanted(const struct pool *p, const struct slots *tasks)
 {
 	AUTO_FREE char *lines = hosts_of_pool(p, tasks);
@@ -433,7 +451,8 @@ static json_object *list_wanted(const struct pool *p, const struct slots *tasks)
 	return hosts;
 }
 
-/* HAProxy prefers the authority's certificate to a wildcard, also if it has expired, or if nobody renews it. */
+/* Returns whether the host's ACME certificate must leave HAProxy's folder, so that an operator's certificate is served.
+ * HAProxy prefers the ACME certificate to a wildcard, even if it has expired or nobody renews it. */
 static bool is_in_the_way(const struct haproxy_settings *settings, const struct demand *d,
 	const char *host, bool is_valid)
 {
@@ -450,7 +469,8 @@ static bool is_in_the_way(const struct haproxy_settings *settings, const struct 
 	return has_copy && (!is_used || has_own(settings, d->pools, d->n, host));
 }
 
-/* One that is set aside comes back if its host needs it again, and is deleted when it has expired. */
+/* If `away` is set, moves the ACME certificates that hide an operator's certificate out of HAProxy's folder. Otherwise
+ * moves those back that no longer hide one, and deletes those that have expired meanwhile. */
 static void move_ordered(const struct haproxy_settings *settings, const struct demand *d, bool away)
 {
 	AUTO_FREE char *aside = xasprintf("%s" CERTIFICATES_UNUSED, settings->folder);
@@ -486,7 +506,7 @@ static void sort_ordered(const struct haproxy_settings *settings, const struct p
 	move_ordered(settings, &d, true);
 }
 
-/* ---- all together ---- */
+/* ---- updating all copies ---- */
 
 void own_certificates_take(const struct haproxy_settings *settings, const struct pool *const *pools,
 	size_t n, const struct slots *tasks)
@@ -535,7 +555,8 @@ static void add_fault(
 	free(text);
 }
 
-/* HAProxy also takes a folder of certificates, which vipd does not look into. */
+/* Reports the operator's certificate file if it is unusable or about to expire. A frontend may also list a folder of
+ * certificates, which vipd does not examine. */
 static void report_file(const struct haproxy_settings *settings, const struct pool *p,
 	const struct own *own, struct pool_faults *faults)
 {
@@ -574,7 +595,8 @@ static void report_authority(const struct haproxy_settings *settings, const stru
 		add_fault(faults, POOL_FAULT_UNFIT, path, flaw);
 }
 
-/* In doubt it is. */
+/* Returns whether `host` has a certificate of its own, or one of the frontend's certificates covers it. A certificate
+ * of which vipd has no copy is assumed to cover it. */
 static bool is_covered(const struct haproxy_settings *settings, const struct pool *p,
 	const struct pool_frontend *f, const char *host)
 {
@@ -613,7 +635,8 @@ void own_certificates_report(
 	}
 }
 
-/* A file that is fit has replaced its copy, which then needs no second examination. */
+/* Returns whether vipd has a usable copy of the operator's file. `is_fit` says that the original has no flaw. It has
+ * then replaced the copy, which needs no second examination. */
 static bool has_usable_copy(const struct haproxy_settings *settings, const struct pool *p,
 	const struct own *own, bool is_fit)
 {
@@ -658,7 +681,8 @@ static void index_file(const char *path, json_object *index)
 	certificate_index(str_or(text, ""), index);
 }
 
-/* The authority's folder can have thousands, so only those of `hosts` are read there. NULL: all. */
+/* Adds the folder's certificates to `index`. Unless `hosts` is NULL, only the files for those hosts are read, because
+ * there can be thousands of ACME certificates. */
 static void index_folder(const char *folder, json_object *hosts, json_object *index)
 {
 	glob_t files = folder ? find_files(folder, "*.pem", 0) : (glob_t){0};
@@ -673,7 +697,7 @@ static void index_folder(const char *folder, json_object *hosts, json_object *in
 	globfree(&files);
 }
 
-/* Adds the file's certificate under this name only. */
+/* Adds the certificate in the file `path` to `index` under `name` only, whatever names the certificate has. */
 static void index_as(const char *path, const char *name, json_object *index)
 {
 	AUTO_JSON json_object *all = json_object_new_object();
@@ -696,7 +720,8 @@ static void index_list(const struct haproxy_settings *settings, const struct poo
 	}
 }
 
-/* In the order of its `bind` line. The caller puts it. */
+/* Returns the frontend's certificates by host name. They are read in the order of HAProxy's `bind` line, and the first
+ * one for a name wins. The caller releases the result. */
 static json_object *index_frontend(const struct haproxy_settings *settings, const struct pool *p,
 	const struct pool_frontend *f, json_object *hosts)
 {
@@ -723,7 +748,8 @@ static json_object *index_frontend(const struct haproxy_settings *settings, cons
 	return index;
 }
 
-/* Adds the frontend's host names to the keys of `sites`, and returns the new ones likewise. The caller puts them. */
+/* Adds the frontend's host names as keys to `sites`. Returns an object with only the keys that are new, which the
+ * caller releases. */
 static json_object *add_hosts(const struct pool *p, const struct pool_frontend *f,
 	const struct slots *tasks, json_object *sites)
 {
@@ -748,7 +774,8 @@ static json_object *add_hosts(const struct pool *p, const struct pool_frontend *
 	return hosts;
 }
 
-/* HAProxy takes the first certificate with the exact name, else the first with a wildcard, else the first of all. */
+/* The choice for each host mirrors HAProxy's: the first certificate with the exact name, else the first with a matching
+ * wildcard, else the first of all. */
 json_object *own_certificates_of_sites(
 	const struct haproxy_settings *settings, const struct pool *p, const struct slots *tasks)
 {

@@ -14,8 +14,8 @@ static const struct unreached_server *find_server(const struct unreached *u, con
 	return NULL;
 }
 
-/* Returns the server's task if vipd takes it for working. An application's group has another name in HAProxy, so all
- * groups of the pool are searched. */
+/* Returns the entry of `tasks` with the address and port of HAProxy's `server` if vipd believes that it works, and
+ * otherwise NULL. An application's group has another name in HAProxy, so all groups of the pool are searched. */
 static const struct slot *find_working(
 	const struct slots *tasks, const char *pool, const struct slot *server)
 {
@@ -30,7 +30,8 @@ static const struct slot *find_working(
 	return NULL;
 }
 
-/* A reload makes HAProxy forget its checks. That neither begins nor ends a failure. */
+/* Returns whether HAProxy cannot connect to a server that is switched on. After a reload, the health checks have no
+ * result yet. The server then counts as failing if it did `before`. */
 static bool is_suspect(const struct slot *s, const struct unreached *before)
 {
 	if (s->state != SLOT_READY || s->contact == CONTACT_MADE)
@@ -65,7 +66,7 @@ void unreached_update(struct unreached *u, const char *pool, const struct slots 
 		for (size_t k = 0; k < g->n && u->n < UNREACHED_MAX; k++) {
 			const struct slot *s = &g->slots[k], *task;
 
-			/* Several backends can have the same server, as a site and its twin for streams do. */
+			/* List each server only once, although several backends can have it. */
 			if (!is_suspect(s, &before) || find_server(u, s))
 				continue;
 			task = find_working(tasks, pool, s);
