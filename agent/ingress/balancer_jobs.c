@@ -194,7 +194,7 @@ static bool is_same_served(const struct served_at *a, const struct served_at *b)
 
 /* Returns whether a job has changed a fact about a pool by which pool/rules.h chooses the nodes for the pool and its
  * address. */
-static bool is_news(
+static bool affects_placement(
 	const struct balancer *b, const struct instance *before, const struct instance *after)
 {
 	enum proxy_state proxy = pulse_state(b->pulse);
@@ -266,7 +266,7 @@ static void take_results(struct balancer *b, struct job *j)
 		}
 		take_copies(b, &b->instances[i], result);
 		log_result(&b->instances[i], result);
-		b->needs_another_job |= is_news(b, &b->instances[i], result);
+		b->needs_another_job |= affects_placement(b, &b->instances[i], result);
 		result->holder = b->instances[i].holder;
 		instance_done(&b->instances[i]);
 		b->instances[i] = *result;

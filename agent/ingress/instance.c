@@ -5,7 +5,7 @@
 
 /* A pool's version that HAProxy has refused is not tried again for this time, because each try can stop all ports of
  * the node for a moment. A newer version is tried at once. */
-#define REFUSAL_LIFE (600 * NSEC_PER_SEC)
+#define REFUSAL_BACKOFF (600 * NSEC_PER_SEC)
 
 void instance_done(struct instance *i)
 {
@@ -60,7 +60,7 @@ struct instance instance_copy(const struct instance *i)
 		.version = i->version,
 		.next_version = i->next_version,
 		.error = i->next ? NULL : copy_of(i->error),
-		.refusal = now_ns() < i->refused_at + REFUSAL_LIFE ? copy_of(i->refusal) : NULL,
+		.refusal = now_ns() < i->refused_at + REFUSAL_BACKOFF ? copy_of(i->refusal) : NULL,
 		.refused_at = i->refused_at,
 		.failed_at = i->failed_at,
 		.address = i->address,

@@ -58,7 +58,7 @@ static struct pool *parse(const struct haproxy_settings *s, const char *text)
 
 /* Returns an error message if two pools need the same port, and otherwise NULL. Pools can share only the port for
  * statistics. The caller frees the result. */
-static char *check_neighbour(const struct pool *p, const struct pool *other)
+static char *check_port_conflict(const struct pool *p, const struct pool *other)
 {
 	const struct pool_haproxy *a = p->haproxy, *b = other->haproxy;
 	int port = 0;
@@ -69,8 +69,10 @@ static char *check_neighbour(const struct pool *p, const struct pool *other)
 				pool_addresses_clash(
 					a->frontends[i].address, b->frontends[k].address))
 				port = a->frontends[i].port;
-	port = pool_has_frontend_at(a, b->stats->port) ? b->stats->port : port;
-	port = pool_has_frontend_at(b, a->stats->port) ? a->stats->port : port;
+	if (pool_has_frontend_at(a, b->stats->port))
+		port = b->stats->port;
+	if (pool_has_frontend_at(b, a->stats->port))
+		port = a->stats->port;
 	return port ? xasprintf("port %d" POOL_PORT_TAKEN "%s", port, other->name) : NULL;
 }
 
@@ -83,11 +85,11 @@ static char *check_next(const struct job *j, const struct instance *own, const s
 	char *error = named_files_check(&j->settings, p);
 
 	for (size_t i = 0; i < n_others && !error; i++)
-		error = check_neighbour(p, others[i]);
+		error = check_port_conflict(p, others[i]);
 	for (const struct instance *i = own + 1; i < j->instances + j->n && !error; i++) {
 		struct pool *other = i->text ? parse(&j->settings, i->text) : NULL;
 
-		error = other ? check_neighbour(p, other) : NULL;
+		error = other ? check_port_conflict(p, other) : NULL;
 		pool_free(other);
 	}
 	for (size_t i = 0; i < j->n_ports && !error; i++)
@@ -241,7 +243,8 @@ static bool narrow_down(struct job *j)
 			continue;
 		i->held_back = suspect != NULL;
 		several |= i->held_back;
-		suspect = suspect ? suspect : i;
+		if (!suspect)
+			suspect = i;
 	}
 	if (!suspect)
 		suspect = find_named(j);
@@ -282,7 +285,7 @@ static size_t count_old_processes(const struct job *j)
 
 /* Returns whether a `server` line that the operator wrote into the pool names a healthy server on another host. Such a
  * server on this host mostly just shows an outage page, which is no reason to draw visitors here. */
-static bool has_raw_server_afar(const struct job *j, const char *pool, const struct slots *have)
+static bool has_remote_raw_server(const struct job *j, const char *pool, const struct slots *have)
 {
 	AUTO_FREE char *prefix = xasprintf("%s.", pool);
 
@@ -310,7 +313,7 @@ static void find_faults(struct job *j)
 
 		if (p) {
 			i->faults = faults_find(j->settings.folder, p, have, j->tasks);
-			i->has_raw_server = has_raw_server_afar(j, p->name, have);
+			i->has_raw_server = has_remote_raw_server(j, p->name, have);
 			unreached_update(&i->unreached, p->name, have, j->tasks, now_ns());
 			unreached_report(&i->unreached, &i->faults);
 			own_certificates_report(&j->settings, p, &i->faults);
@@ -355,15 +358,15 @@ static bool leads_to_primary(
 
 /* Notes in `at` whether another program listens at the pool's address, at a port that only the pool's failed next
  * version needs. */
-static void find_lacking(const struct job *j, const struct instance *i, const struct pool *in_force,
-	struct served_at *at)
+static void find_taken_ports(const struct job *j, const struct instance *i,
+	const struct pool *in_force, struct served_at *at)
 {
 	AUTO_FREE char *error = NULL;
-	struct pool *next = at->address.family && i->next && i->error
-				    ? pool_parse(i->next, strlen(i->next), &error)
-				    : NULL;
+	struct pool *next = NULL;
 	char address[IP_ADDR_STRLEN];
 
+	if (at->address.family && i->next && i->error)
+		next = pool_parse(i->next, strlen(i->next), &error);
 	at->lacks_port = at->lacks_primary_port = false;
 	ip_addr_format(&at->address, address);
 	for (size_t k = 0; next && k < next->haproxy->n_frontends; k++) {
@@ -395,14 +398,14 @@ static void find_served(const struct job *j, struct instance *i)
 		i->served.address = p->address;
 		i->served6.address = p->address6;
 	}
-	find_lacking(j, i, p, &i->served);
-	find_lacking(j, i, p, &i->served6);
+	find_taken_ports(j, i, p, &i->served);
+	find_taken_ports(j, i, p, &i->served6);
 	pool_free(p);
 }
 
 /* After a failure, waits for HAProxy, and tries again if HAProxy had not answered. Somebody else may be reloading it,
  * and meanwhile its ports would seem to be another program's. */
-static void outwait_reload(struct job *j)
+static void retry_after_reload(struct job *j)
 {
 	bool troubled = j->report.outcome == HAPROXY_ABSENT || j->report.outcome == HAPROXY_FAILED;
 
@@ -419,7 +422,7 @@ static void change_haproxy(struct job *j)
 		j->settings.hop = HOP_FILE;
 	prepare_certificates(j);
 	apply(j, false);
-	outwait_reload(j);
+	retry_after_reload(j);
 	if (j->report.outcome == HAPROXY_FAILED)
 		apply(j, true);
 	if (j->report.refused)

@@ -13,9 +13,14 @@ static bool is_in_minority(const struct stranded_input *in)
 
 	if (cluster_off(in->cluster) || cluster_join_state(in->cluster) == JOIN_ALONE)
 		return false;
-	for (const struct overlay_node *n = NULL; (n = liveness_next(l, n));)
-		if (!n->leaving && !liveness_is_replaced(l, n))
-			++*(n->status == GOSSIP_STATUS_DOWN ? &n_lost : &n_reached);
+	for (const struct overlay_node *n = NULL; (n = liveness_next(l, n));) {
+		if (n->leaving || liveness_is_replaced(l, n))
+			continue;
+		if (n->status == GOSSIP_STATUS_DOWN)
+			n_lost++;
+		else
+			n_reached++;
+	}
 	return liveness_get_self(l) != GOSSIP_SELF_WELL || n_lost >= n_reached;
 }
 
@@ -37,7 +42,7 @@ static bool has_lost_peer(const struct stranded_input *in)
 }
 
 /* Returns whether a server on another host fails HAProxy's health check. */
-static bool fails_afar(const struct stranded_input *in, const struct pool_faults *faults)
+static bool remote_server_fails(const struct stranded_input *in, const struct pool_faults *faults)
 {
 	FOR_ITEMS (server, faults->failing) {
 		const char *text = json_object_get_string(server);
@@ -57,8 +62,8 @@ static bool has_no_server(const struct instance *pool)
 
 bool stranded_is(const struct stranded_input *in, const struct instance *pool)
 {
-	return has_no_server(pool) && fails_afar(in, &pool->faults) && is_in_minority(in) &&
-	       has_lost_peer(in);
+	return has_no_server(pool) && remote_server_fails(in, &pool->faults) &&
+	       is_in_minority(in) && has_lost_peer(in);
 }
 
 /* A node that has lost all others cannot tell whether any of them runs pools. It assumes so only for an address that a
@@ -96,6 +101,6 @@ struct isolation stranded_isolation(
 	return (struct isolation){.is_apart = true,
 		.lacks_servers = has_any && !has_usable,
 		.has_raw_server = pool->has_raw_server,
-		.servers_fail =
-			has_no_server(pool) && (!has_usable || fails_afar(in, &pool->faults))};
+		.servers_fail = has_no_server(pool) &&
+				(!has_usable || remote_server_fails(in, &pool->faults))};
 }

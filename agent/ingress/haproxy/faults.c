@@ -75,11 +75,13 @@ static void conclude(struct pool_faults *faults, const char *name, struct tally 
 		return;
 	if (t->n_unchecked)
 		add(faults, POOL_FAULT_UNCHECKED, name, xstrdup("HAProxy has not checked it yet"));
-	else
+	else if (why)
+		add(faults, POOL_FAULT_DOWN, name, STEAL(why));
+	else if (t->n_failing)
 		add(faults, POOL_FAULT_DOWN, name,
-			xstrdup(str_or(why, t->n_failing
-						    ? "HAProxy's checks of all its servers fail"
-						    : "it has no server that takes requests")));
+			xstrdup("HAProxy's checks of all its servers fail"));
+	else
+		add(faults, POOL_FAULT_DOWN, name, xstrdup("it has no server that takes requests"));
 }
 
 static bool is_used(const struct pool_haproxy *h, const struct pool_backend *b)
@@ -132,8 +134,9 @@ static char *why_closed(const struct spare *s)
 {
 	AUTO_FREE char *owner = port_owner((uint16_t)s->port);
 
-	return owner ? xasprintf("port %d (%s has it)", s->port, owner)
-		     : xasprintf("port %d at %s", s->port, s->address);
+	if (owner)
+		return xasprintf("port %d (%s has it)", s->port, owner);
+	return xasprintf("port %d at %s", s->port, s->address);
 }
 
 static bool look_at_application(struct pool_faults *faults, const struct pool *p,

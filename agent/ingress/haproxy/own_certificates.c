@@ -83,9 +83,9 @@ static char *copy_of(
 
 	if (own->kind == OWN_AUTHORITY)
 		return haproxy_authority_path(settings, p, own->name);
-	return own->kind == OWN_SITE
-		       ? xasprintf("%s/%s.pem", sites, file)
-		       : xasprintf("%s/listed-%s/%s.pem", settings->folder, p->name, file);
+	if (own->kind == OWN_SITE)
+		return xasprintf("%s/%s.pem", sites, file);
+	return xasprintf("%s/listed-%s/%s.pem", settings->folder, p->name, file);
 }
 
 static char *read_text(const char *path, char **ret_error)
@@ -112,7 +112,8 @@ static char *read_with_key(const char *path, char **ret_error)
 
 /* Returns the first host name that is configured to use the file `own`, but that its certificate `text` does not cover.
  * Returns NULL if there is none. */
-static const char *find_stranger(const struct pool *p, const struct own *own, const char *text)
+static const char *find_uncovered_host(
+	const struct pool *p, const struct own *own, const char *text)
 {
 	const struct pool_haproxy *h = p->haproxy;
 	struct validity v;
@@ -142,9 +143,10 @@ static char *find_flaw(
 		return certificate_say_date("it has expired at ", ret->until);
 	if (ret->from > time(NULL))
 		return certificate_say_date("it is not valid before ", ret->from);
-	host = find_stranger(p, own, text);
-	return host ? xasprintf("it is not for %s", host)
-		    : certificate_check_chain(text, time(NULL));
+	host = find_uncovered_host(p, own, text);
+	if (host)
+		return xasprintf("it is not for %s", host);
+	return certificate_check_chain(text, time(NULL));
 }
 
 static bool is_valid_now(const char *text, const char *host)
@@ -244,10 +246,12 @@ static void take_one(
 	AUTO_FREE char *copy = copy_of(settings, p, own), *old = file_content(copy);
 	AUTO_FREE char *folder = xstrndup(copy, (size_t)(strrchr(copy, '/') - copy));
 	AUTO_FREE char *temporary = xasprintf("%s/certificate.new", settings->folder);
-	AUTO_FREE char *text = own->kind == OWN_AUTHORITY
-				       ? next_authority(settings, own, old)
-				       : next_certificate(settings, p, own, old, temporary);
+	AUTO_FREE char *text = NULL;
 
+	if (own->kind == OWN_AUTHORITY)
+		text = next_authority(settings, own, old);
+	else
+		text = next_certificate(settings, p, own, old, temporary);
 	if (text && *text && state_make_folder(folder, 0700) == 0)
 		(void)state_write(copy, temporary, text);
 }
@@ -453,7 +457,7 @@ static json_object *list_wanted(const struct pool *p, const struct slots *tasks)
 
 /* Returns whether the host's ACME certificate must leave HAProxy's folder, so that an operator's certificate is served.
  * HAProxy prefers the ACME certificate to a wildcard, even if it has expired or nobody renews it. */
-static bool is_in_the_way(const struct haproxy_settings *settings, const struct demand *d,
+static bool hides_own_certificate(const struct haproxy_settings *settings, const struct demand *d,
 	const char *host, bool is_valid)
 {
 	bool has_copy = false, is_used = false;
@@ -485,7 +489,7 @@ static void move_ordered(const struct haproxy_settings *settings, const struct d
 
 		if (host && !away && !is_valid)
 			(void)unlink(path);
-		else if (host && is_in_the_way(settings, d, host, is_valid) == away &&
+		else if (host && hides_own_certificate(settings, d, host, is_valid) == away &&
 			 state_make_folder(to, 0700) == 0)
 			(void)rename(path, target);
 	}
@@ -620,8 +624,10 @@ void own_certificates_report(
 	AUTO_FREE struct own *list = list_own(p, &n);
 
 	for (size_t i = 0; i < n; i++)
-		(list[i].kind == OWN_AUTHORITY ? report_authority : report_file)(
-			settings, p, &list[i], faults);
+		if (list[i].kind == OWN_AUTHORITY)
+			report_authority(settings, p, &list[i], faults);
+		else
+			report_file(settings, p, &list[i], faults);
 	for (const struct pool_frontend *f = h->frontends; f < h->frontends + h->n_frontends; f++) {
 		bool only_listed = pool_ends_tls(f) && !pool_has_own_certificate(f);
 
