@@ -7,7 +7,10 @@
 #include "client.h"
 #include "gossip/gossip.h"
 
-/* News needs three in each direction. A request by TLS needs as many to a proxy, and again to its backend. */
+/*
+ * A wait allows for this many round trips. Gossip needs three to reach a node, and three for the answer. A request by
+ * TLS needs three to a proxy, and three more to its backend.
+ */
 #define ROUND_TRIPS 6
 
 static nsec_t ask_round_trip(const char *socket)

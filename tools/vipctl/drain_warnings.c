@@ -39,7 +39,10 @@ static const char *find_lack(json_object *instance, json_object *holder)
 	return copies_find_lack(pool_report_read(instance).copies, pool_report_read(holder).copies);
 }
 
-/* A node with all files gets the address, unless an older release turns that rule off. */
+/*
+ * Returns whether the pool's address will move from `holder` to a node that has all its certificate files. Such a node
+ * is preferred, unless a candidate runs an older release, which does not report its files ("copies").
+ */
 static bool has_good_successor(json_object *pool, json_object *holder)
 {
 	bool found = false;
@@ -54,7 +57,10 @@ static bool has_good_successor(json_object *pool, json_object *holder)
 	return found;
 }
 
-/* The rules for the address do not look at the servers, so any other node may get it. */
+/*
+ * Warns of each node that may take over the pool's address although its HAProxy cannot reach some servers. The choice
+ * of the next holder ignores that, so any such node may get the address.
+ */
 static void warn_of_walled_off(
 	const struct options *o, json_object *pool, json_object *holder, const char *address)
 {

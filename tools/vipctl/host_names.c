@@ -9,7 +9,7 @@
 #include "client.h"
 #include "disarm.h"
 
-/* Answers of the resolver that are looked at. */
+/* The most addresses that are used of the resolver's answer for a host name. */
 #define ANSWERS_MAX 32
 
 struct search {
@@ -45,7 +45,10 @@ static bool has_main_address(const struct search *s, json_object *member)
 	return is_answer(s, get_text(member, "address", NULL));
 }
 
-/* Many nodes may have the same one, on a bridge. */
+/*
+ * Returns whether the resolver has given any of the member's addresses. That may fit many nodes, since bridges such as
+ * docker0 have the same address everywhere.
+ */
 static bool has_any_address(const struct search *s, json_object *member)
 {
 	FOR_ITEMS (address, get(member, "addresses"))
@@ -70,7 +73,10 @@ static int tell_several(const struct search *s, json_object *members, fits_t fit
 	return 1;
 }
 
-/* Several ids with one address are one host. As host_find_member(). */
+/*
+ * Puts the member for which fits() is true, if any, into `ret`, and returns 0. Members with the same address count as
+ * one host. If several hosts fit, prints them and returns vipctl's exit status.
+ */
 static int choose(const struct search *s, json_object *members, fits_t fits, struct named_host *ret)
 {
 	bool is_present = false;
@@ -113,7 +119,9 @@ const char *host_name_of(const struct options *o, const char *address)
 
 /* ---- the resolver ---- */
 
-/* Leaves out addresses with a scope, such as fe80::1%eth0 from LLMNR: no node is known by one. */
+/*
+ * Resolves s->name into s->answers. It skips scoped addresses, such as fe80::1%eth0 from LLMNR, which identify no node.
+ */
 static void resolve(struct search *s)
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
@@ -132,7 +140,7 @@ static void resolve(struct search *s)
 	freeaddrinfo(list);
 }
 
-/* A host's own name often stands for a loopback address: then it is this node's. */
+/* Chooses this node if the name has resolved to a loopback address, as a host's own name often does. */
 static void choose_self(const struct options *o, const struct search *s, struct named_host *ret)
 {
 	bool is_loopback = is_answer(s, "::1");

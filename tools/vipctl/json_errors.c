@@ -8,7 +8,7 @@
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/show.h"
 
-/* A command that runs for days can say much. Its first words are kept. */
+/* The most bytes of standard error that are kept for the JSON error. A command that runs for days can print more. */
 #define KEPT_MAX 16384
 
 static char kept[KEPT_MAX + 1];
@@ -37,7 +37,8 @@ void json_errors_end(int status)
 {
 	json_object *o;
 
-	if (status == 0 || fwide(stdout, 0) != 0) /* a stream that was never used has no width */
+	/* Add nothing if the command has printed an answer. fwide() is 0 only for a stream that was never used. */
+	if (status == 0 || fwide(stdout, 0) != 0)
 		return;
 	while (n_kept && kept[n_kept - 1] == '\n')
 		kept[--n_kept] = '\0';

@@ -97,7 +97,7 @@ void tell_lines(const char *format, ...)
 		text_wrap(stderr, disarm(strsep(&rest, "\n")), 0);
 }
 
-/* Whether clients can use it at the addresses of its nodes, and not only at one that moves. */
+/* Returns whether clients may use the pool at its nodes' own addresses, and not only at its floating address. */
 static bool serves_at_nodes(json_object *pool)
 {
 	CLEANUP(exposure_done) struct exposure x = {0};

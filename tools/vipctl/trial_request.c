@@ -8,11 +8,11 @@
 #include "agent/ingress/haproxy/haproxy_config.h"
 
 #define PATIENCE_MS 5000L
-/* Chrome and Firefox give up after so many. */
+/* Chrome and Firefox also give up after this many redirects. */
 #define REDIRECTS_MAX 20
 #define HEALTH_CALL "/grpc.health.v1.Health/Check"
 
-/* HAProxy's own answers are known by their texts, which have not changed for ten years. */
+/* HAProxy's own error pages. Their texts, which have not changed for ten years, tell them from the application's. */
 static const struct page {
 	long status;
 	const char *words;
@@ -34,7 +34,7 @@ struct trial {
 	const struct trial_request *request;
 	CURL *easy;
 	long status;
-	char body[400]; /* its beginning */
+	char body[400]; /* The beginning of the response's body. */
 };
 
 static long patience_ms(const struct trial_request *r)
@@ -42,8 +42,10 @@ static long patience_ms(const struct trial_request *r)
 	return PATIENCE_MS + (long)(r->allowance / NSEC_PER_MSEC);
 }
 
-/* Ends the transfer after the first piece, because an answer may have no end. But curl tells where a redirect leads only
- * after its end. */
+/*
+ * curl's write callback. It keeps the first piece of the body and aborts the transfer, because a response may be
+ * endless. A redirect is read to its end, since curl tells its target only then.
+ */
 static size_t take_body(char *bytes, size_t size, size_t n, void *userdata)
 {
 	struct trial *t = userdata;
@@ -53,7 +55,10 @@ static size_t take_body(char *bytes, size_t size, size_t n, void *userdata)
 	return t->status / 100 == 3 ? size * n : 0;
 }
 
-/* An empty message asks about the whole server. Returns the headers; caller frees. */
+/*
+ * Turns the request into a gRPC health check. Its message is empty, which asks about the whole server. Returns the list
+ * of headers, which the caller frees after the transfer.
+ */
 static struct curl_slist *make_call(CURL *easy, const char *url)
 {
 	static const char empty[5];
@@ -70,7 +75,7 @@ static struct curl_slist *make_call(CURL *easy, const char *url)
 	return headers;
 }
 
-/* With the title of a page, or the first line of a text. */
+/* Returns the response's status with its HTML title, or else with its first line. The caller frees the text. */
 static char *describe_error(const struct trial *t)
 {
 	const char *title = strcasestr(t->body, "<title>");
@@ -108,7 +113,10 @@ static enum trial_outcome ask(struct trial *t, char **ret_text)
 	return is_error ? TRIAL_SERVER_ERROR : TRIAL_ANSWERED;
 }
 
-/* Whether `url` has the host of `site`, and its port or the usual one of HTTP or HTTPS. Both have a path. */
+/*
+ * Returns whether `url` is on the same host as the URL `site`, at the same port or at the default one of HTTP or HTTPS.
+ * Both URLs must have a path.
+ */
 static bool is_within(const char *url, const char *site)
 {
 	static const char *const ways[][2] = {
@@ -126,7 +134,10 @@ static bool is_within(const char *url, const char *site)
 	return within;
 }
 
-/* Replaces *text. A closed port is no fault: a load balancer in front may serve HTTPS. */
+/*
+ * Follows redirects within the site, and replaces *text by a description of the last answer. A redirect to a closed
+ * port is no failure, because another load balancer in front may serve HTTPS.
+ */
 static enum trial_outcome follow_redirects(struct trial *t, char **text)
 {
 	for (int n = 0; n < REDIRECTS_MAX; n++) {
@@ -158,8 +169,10 @@ char *trial_url(const char *url)
 			    : xstrdup(url);
 }
 
-/* By HTTP/1.1 HAProxy answers the first request with 502 where it would let the client try again. The certificate is checked
- * elsewhere. */
+/*
+ * The request uses HTTP/1.1, for which HAProxy reports a broken backend with status 502 on a new connection, instead of
+ * making the client retry. The certificate is not verified here; callers check it separately.
+ */
 enum trial_outcome trial_request_send(const struct trial_request *r, char **ret_text)
 {
 	const char *end = r->as_browser ? strrchr(r->endpoint, ':') + 1 : strchr(r->endpoint, '\0');
@@ -182,7 +195,8 @@ enum trial_outcome trial_request_send(const struct trial_request *r, char **ret_
 	curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, patience_ms(r));
 	curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, take_body);
 	curl_easy_setopt(easy, CURLOPT_WRITEDATA, &t);
-	curl_easy_setopt(easy, CURLOPT_COOKIEFILE, ""); /* keeps them in memory */
+	/* An empty file name makes curl keep cookies in memory. */
+	curl_easy_setopt(easy, CURLOPT_COOKIEFILE, "");
 	curl_easy_setopt(easy, CURLOPT_FORBID_REUSE, 1L);
 	if (r->grpc)
 		headers = make_call(easy, url);

@@ -26,11 +26,11 @@
 #include "tools/vipctl/expose/wait.h"
 #include "vipctl.h"
 
-/* HAProxy may have to wait for 3 s between two reloads. */
+/* How long to wait for the nodes to run a changed pool. HAProxy may have to wait 3 s between two reloads. */
 #define PATIENCE (5 * NSEC_PER_SEC)
-/* A node that has just been made public takes no pool for up to 20 s. */
+/* With --https the wait for the nodes is longer: a node that has just been made public runs no pool for up to 20 s. */
 #define PATIENCE_HTTPS (25 * NSEC_PER_SEC)
-/* A change or an offer that was made on another node has arrived by then. */
+/* Within this time, a change of a pool or a new service on another node has reached this node. */
 #define SPREAD (500 * NSEC_PER_MSEC)
 #define WRITES_MAX 30
 #define INTERVAL_US 50000
@@ -41,13 +41,15 @@ struct change {
 	const struct options *options;
 	const struct expose_request *request;
 	bool lacks_vip;
-	struct expose_plan first; /* its step is PLAN_KEEP if nothing was written */
-	json_object *written;     /* vipd's last answer; NULL: none */
-	json_object *pool;        /* as it is in the end; NULL: it is gone */
-	json_object *before;      /* as it was before the last write; NULL: there was none */
-	unsigned int worked;      /* then; enum expose_working */
+	/* The first plan that was written. Its step is PLAN_KEEP if nothing was written. */
+	struct expose_plan first;
+	json_object *written; /* vipd's answer to the last successful write, or NULL. */
+	json_object *pool;    /* The pool after the change; NULL if it is deleted. */
+	json_object *before;  /* The pool before the last write; NULL if there was none. */
+	/* What worked before the last write, as bits of enum expose_working. */
+	unsigned int worked;
 	unsigned int n_writes;
-	nsec_t since; /* the last of them */
+	nsec_t since; /* The time of the last write, or of the command's start. */
 };
 
 static void change_done(struct change *c)
@@ -65,14 +67,17 @@ static bool is_https(const struct expose_request *r)
 
 #define fail(...) (tell_lines(__VA_ARGS__), STATUS_FAILED)
 
-/* Whether the name leads to a VIP that is neither the old one nor ours. */
+/* Returns whether somebody else has changed the site since our write: it leads to neither the old VIP nor ours. */
 static bool is_overtaken(const struct change *c, const struct expose_plan *plan)
 {
 	return c->written && plan->old_vip &&
 	       strcmp(plan->old_vip, str_or(c->first.old_vip, "")) != 0;
 }
 
-/* The VIP's whole name; NULL: there is none. *ret_known: vipd has answered. Caller frees. */
+/*
+ * Asks vipd for the fully qualified name of a VIP, which the caller frees. Returns NULL if there is no such VIP, or no
+ * answer; *ret_known says whether vipd has answered.
+ */
 static char *ask_vip(const struct options *o, const char *vip, bool *ret_known)
 {
 	AUTO_JSON json_object *answer = client_get(o->socket, "/v1/pool/vip?q=", vip);
@@ -91,7 +96,10 @@ static bool would_break(const struct change *c, const struct expose_plan *plan)
 	return old != NULL;
 }
 
-/* Takes the plan if it is the first one that is written. Returns the exit status. */
+/*
+ * Sends the planned change to vipd, and returns the exit status. A conflict of versions also returns 0, so that the
+ * caller plans again. The first plan that succeeds is moved into c->first.
+ */
 static int write_plan(struct change *c, struct expose_plan *plan, json_object *before)
 {
 	bool deletes = plan->step == PLAN_DELETE;
@@ -129,7 +137,10 @@ static int write_plan(struct change *c, struct expose_plan *plan, json_object *b
 	return 0;
 }
 
-/* The plan has found no pool in the way. So one that still has the port was deleted, and leaves within 12 s. */
+/*
+ * Returns whether a node reports an error for the pool, other than that another pool has its port. The plan has found
+ * no such pool, so that one is already deleted, and frees the port within 12 s.
+ */
 static bool has_errors(json_object *pool)
 {
 	FOR_ITEMS (instance, get(pool, "instances")) {
@@ -141,7 +152,7 @@ static bool has_errors(json_object *pool)
 	return false;
 }
 
-/* Whether the nodes run the pool as it is, or there is no use in waiting for them. */
+/* Returns whether the nodes run the pool's current version, or it is useless to wait for them any longer. */
 static bool is_settled(const struct change *c)
 {
 	int64_t version = get_int(c->pool, "version");
@@ -157,7 +168,10 @@ static bool is_settled(const struct change *c)
 		       MIN(count_wanted(c->pool), get_int(c->pool, "nodes"));
 }
 
-/* One look at the pools. Returns the exit status; *ret_over: no other one is needed. */
+/*
+ * Plans the request against the current `pools`, and writes the change if one is still needed. Returns the exit status,
+ * and sets *ret_over if the caller can stop polling.
+ */
 static int advance(struct change *c, json_object *pools, bool *ret_over)
 {
 	CLEANUP(expose_plan_done) struct expose_plan plan = expose_plan(c->request, pools);
@@ -194,7 +208,7 @@ static void tell_change(const struct change *c)
 	fflush(stdout);
 }
 
-/* Returns the exit status. */
+/* Changes the pool, waits for its nodes, and prints what has changed. Returns the exit status. */
 static int make_change(struct change *c)
 {
 	bool over = false;
@@ -217,7 +231,10 @@ static int make_change(struct change *c)
 	return 0;
 }
 
-/* After a failure. True: something had stopped working, and the pool is as before. */
+/*
+ * After a failed command, restores the pool's previous document if the change has broken something that worked. Returns
+ * whether it has restored the document.
+ */
 static bool take_back(const struct change *c)
 {
 	const struct options *o = c->options;
@@ -239,7 +256,7 @@ static bool take_back(const struct change *c)
 	return true;
 }
 
-/* What --json prints of all three commands. `url` and `ready` are of --https. */
+/* Prints the result for --json. `url` is NULL and `ready` is ignored, except for `expose --https`. */
 static void print_result(const struct change *c, bool taken_back, const char *url, bool ready)
 {
 	AUTO_JSON json_object *o =
@@ -259,7 +276,7 @@ static void print_result(const struct change *c, bool taken_back, const char *ur
 	print_json(o);
 }
 
-/* For all but --https. Returns the exit status. */
+/* Carries out any request other than `expose --https`, and returns the exit status. */
 static int run_request(const struct options *o, const struct expose_request *r)
 {
 	CLEANUP(change_done) struct change c = {o, r};
@@ -288,7 +305,10 @@ static int run_request(const struct options *o, const struct expose_request *r)
 
 /* ---- --https ---- */
 
-/* False: told. */
+/*
+ * Waits until the nodes run the pool, hold its address and have the site's certificate. If that fails, prints why and
+ * returns false.
+ */
 static bool wait_for_name(const struct change *c)
 {
 	const char *name = get_text(c->pool, "name", "?"), *host = c->request->entrance.host;
@@ -329,7 +349,8 @@ static int run_https(const struct options *o, const struct expose_request *r, bo
 	if (status)
 		return status;
 	(void)exposure_read(get(c.pool, "document"), &stored);
-	if (exposure_find(&stored, e)) /* with the options that it has kept */
+	/* Go on with the site as it is stored, which includes the options that it has inherited. */
+	if (exposure_find(&stored, e))
 		e = exposure_find(&stored, e);
 	ready = wait_for_name(&c);
 	if (ready && !vip_exists)
@@ -367,7 +388,10 @@ static int run_https(const struct options *o, const struct expose_request *r, bo
 
 /* ---- arguments ---- */
 
-/* The VIP's whole name. NULL: it is not known; if there is no such VIP, that is told. Caller frees. */
+/*
+ * Returns the VIP's fully qualified name, which the caller frees, after a short wait if the VIP is new. Returns NULL if
+ * vipd does not answer, or with a warning if there is no such VIP.
+ */
 static char *look_up_vip(const struct options *o, const char *vip)
 {
 	nsec_t deadline = now_ns() + SPREAD;
@@ -377,7 +401,7 @@ static char *look_up_vip(const struct options *o, const char *vip)
 	while (!(whole = ask_vip(o, vip, &known)) && known &&
 		!distance_is_overdue(o->socket, deadline))
 		usleep(INTERVAL_US);
-	/* Whatever is wrong with vipd, the next request tells it. */
+	/* If vipd has not answered, print nothing here: the next request reports that. */
 	if (!whole && known)
 		tell_lines("warning: there is no TCP VIP %s now.\nvipctl vips lists the VIPs, "
 			   "and vipctl offer makes one.",
@@ -395,7 +419,7 @@ static int expose(const struct options *o, struct expose_request *r)
 	whole = look_up_vip(o, e->vip);
 	if (e->kind == ENTRANCE_NAME)
 		return run_https(o, r, whole != NULL);
-	/* With --on, HAProxy asks DNS, which knows only whole names. */
+	/* With --on, HAProxy resolves the VIP by DNS, which knows only fully qualified names. */
 	if (e->kind == ENTRANCE_ON && whole)
 		e->vip = whole;
 	else if (e->kind == ENTRANCE_ON && strpbrk(e->vip, ".:") == strrchr(e->vip, ':'))

@@ -9,7 +9,7 @@
 #include "ipvs/model.h"
 #include "vipctl.h"
 
-/* Nodes that the warning names; the others are counted. */
+/* The warning about nodes that are too old to forget a host lists at most this many of them. */
 #define NAMED_MAX 5
 
 static bool is_id(const char *text)
@@ -37,7 +37,10 @@ static void show(json_object *answer)
 		n > NAMED_MAX ? ", ..." : "");
 }
 
-/* The address or id that vipd is to forget; caller frees. NULL: `text` means no single node (told). */
+/*
+ * Turns an address, node id or host name into the address or id that vipd is to forget, which the caller frees. If
+ * `text` means no single node, prints why and returns NULL.
+ */
 static char *resolve(const struct options *o, const char *text)
 {
 	struct named_host host;

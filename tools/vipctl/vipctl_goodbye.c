@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* vipctl goodbye: takes this host out before it shuts down. */
+/* vipctl goodbye drains this host before it shuts down, and waits until other nodes have taken over. */
 #include <stdio.h>
 #include <unistd.h>
 
@@ -8,11 +8,14 @@
 #include "client.h"
 #include "vipctl.h"
 
-/* By then all nodes have heard of it, and the connections that were under way have arrived. */
+/* The shortest wait. By then all nodes know that this host is drained, and connections that were under way are in. */
 #define WAIT_LEAST NSEC_PER_SEC
-/* By then another node has taken a pool's address over, if any can. */
+/* The longest wait for another node to take over a pool's floating address from this host. */
 #define WAIT_FOR_ADDRESS (5 * NSEC_PER_SEC)
-/* By then another node runs a pool without an address, and a load balancer in front has had its 12 s to follow. */
+/*
+ * The longest wait for another node to take over a pool that has no floating address. It includes 12 s for an external
+ * load balancer to notice the move.
+ */
 #define WAIT_FOR_POOLS (17 * NSEC_PER_SEC)
 #define ASK_EVERY_US 100000
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* vipctl init, join and token: they do what setup/setup.h has decided, and say how it has ended. */
+/* The commands vipctl init, join and token. They carry out the plan of setup/setup.h, and print the result. */
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/file.h>
@@ -15,7 +15,7 @@
 
 #define CONFIG_FOLDER "/etc/vipd"
 
-/* --- doing it ----------------------------------------------------------------- */
+/* --- writing the files and starting vipd --- */
 
 static bool is_newer_than_vipd(const struct setup *s, const char *path)
 {
@@ -37,7 +37,10 @@ static bool write_files(struct setup *s)
 					&s->membership, s->before, &s->token.keys, !s->has_token));
 }
 
-/* A restart loses no connection. One that has not joined calls its contacts anew, and so finds today's cause. */
+/*
+ * Enables vipd, and restarts it if it does not run with the current files; a restart loses no connection. A vipd that
+ * has failed to join is restarted too, so that it tries again at once and reports a current reason.
+ */
 static bool start(struct setup *s)
 {
 	s->restarted = !s->status || s->settings.changed || s->gets_key ||
@@ -53,13 +56,16 @@ static bool start(struct setup *s)
 	if (!unit_do("enable"))
 		return false;
 	if (s->restarted)
-		(void)unit_do("restart"); /* the outcome has the cause */
+		(void)unit_do("restart"); /* If this fails, outcome_find() reports why. */
 	return true;
 }
 
 /* --- the token ---------------------------------------------------------------- */
 
-/* This node, and the first others that are up. NULL: vipd does not answer (told). */
+/*
+ * Returns the addresses for a token, with commas: this node and the first others that are up. The caller frees them. On
+ * failure, prints why and returns NULL.
+ */
 static char *find_contacts(const char *socket, uint64_t port)
 {
 	AUTO_JSON json_object *nodes = NULL;
@@ -126,7 +132,7 @@ int run_token(const struct options *o, int argc, char **argv)
 	return !token;
 }
 
-/* --- the end ------------------------------------------------------------------ */
+/* --- printing the result --- */
 
 static bool has_changed(const struct setup *s)
 {
@@ -193,7 +199,10 @@ static bool finish(const struct setup *s, bool json)
 	return works && (token || !is_init);
 }
 
-/* Two at once would each write a key of their own. Returns the lock, or -1 (told). */
+/*
+ * Locks the configuration folder, because two commands at once would each write their own key. Returns the descriptor
+ * that holds the lock, or prints an error and returns -1.
+ */
 static int lock_host(const struct setup *s)
 {
 	int r = geteuid() == 0 ? state_make_folder(CONFIG_FOLDER, 0755) : -EPERM;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* vipctl primary: who has a name with the option `primary`, and an operator's order to move it. */
+/* vipctl primary shows which server is the primary of a name, and lets an operator choose another one. */
 #include <errno.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -77,7 +77,10 @@ static void show(json_object *name)
 			get_text(name, "fix", "?"));
 }
 
-/* Another server may have the name by now. */
+/*
+ * Warns and returns true if vipd gets no news from other nodes, in which case the primary that it shows may be
+ * outdated.
+ */
 static bool tell_no_news(const struct options *o)
 {
 	AUTO_JSON json_object *status = client_get(o->socket, "/v1/status", "");
@@ -136,7 +139,10 @@ static int give(const struct options *o, const char *name, const char *server)
 		client_try(o->socket, "POST", path, &answer) == -EREMOTEIO)
 		usleep(ASK_EVERY_US);
 	json_object_put(STEAL(answer));
-	/* Once more, aloud. An order for the holder changes nothing. */
+	/*
+	 * Repeat the request, this time printing any error. That is harmless if the server has already become the
+	 * primary.
+	 */
 	status = client_ask(o->socket, "POST", path, &answer);
 	if (!status && o->json)
 		print_json(answer);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* vipctl pool renew: a new certificate for a host, now. */
+/* vipctl pool renew orders a new certificate for a host name at once. */
 #include "agent/base/util.h"
 #include "answer.h"
 #include "client.h"
@@ -8,9 +8,9 @@
 
 #include <stdio.h>
 
-/* Nodes answer within milliseconds if they serve the host. */
+/* If no node has reacted within this time, none serves the host name. Those that do react within milliseconds. */
 #define SILENCE (3 * NSEC_PER_SEC)
-/* An order takes some seconds, and another one may be under way. */
+/* How long to wait for the certificate. An ACME order takes some seconds, and may have to wait for another one. */
 #define PATIENCE (90 * NSEC_PER_SEC)
 #define INTERVAL_US 100000
 
@@ -23,7 +23,7 @@ static bool is_over(const struct options *o, json_object *state, nsec_t begun)
 	return get_int(state, "renewed") > 0 || distance_is_overdue(o->socket, begun + SILENCE);
 }
 
-/* Returns the exit status. */
+/* Prints the result of the renewal, and returns the exit status. */
 static int tell(const struct options *o, json_object *state)
 {
 	const char *host = get_text(state, "host", "?"), *error = get_text(state, "error", NULL);

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Whether this host's containers resolve the names of VIPs. Containers with the same cause share one finding. */
+/*
+ * vipctl doctor checks whether this host's containers resolve the names of VIPs. It makes one finding for each cause.
+ */
 #include <stdio.h>
 
 #include "agent/base/array.h"
@@ -111,7 +113,10 @@ static enum cause judge_server(
 	return CAUSE_NOT_SET_UP;
 }
 
-/* musl asks all servers at once. Docker's own server asks the second only if the first fails. */
+/*
+ * Returns why the group's containers cannot resolve the names of VIPs, or CAUSE_NONE. Every name server matters,
+ * because musl asks all at once. Docker's built-in server asks the second only if the first fails.
+ */
 static enum cause judge_group(const struct facts *f, const struct container_group *g)
 {
 	enum cause first = g->n_servers ? judge_server(f, g, &g->servers[0]) : CAUSE_NOT_READ;
@@ -128,7 +133,7 @@ static enum cause judge_group(const struct facts *f, const struct container_grou
 	return works && denies ? CAUSE_SECOND : first;
 }
 
-/* "process 4711 on docker0 asks 172.17.0.1, 8.8.8.8". Caller frees. */
+/* Returns a text such as "process 4711 on docker0 asks 172.17.0.1, 8.8.8.8". The caller frees it. */
 static char *describe(const struct facts *f, const struct container_group *g)
 {
 	char *text = NULL, address[IP_ADDR_STRLEN];
@@ -153,7 +158,10 @@ static char *describe(const struct facts *f, const struct container_group *g)
 	return text;
 }
 
-/* On a host that is set up, a container with a server elsewhere has chosen that. */
+/*
+ * Returns whether some container's name server knows the names of VIPs. If so, the host is set up correctly, and a
+ * container with an outside name server probably has it on purpose.
+ */
 static bool is_set_up(const struct containers *c)
 {
 	for (size_t i = 0; i < c->n; i++)

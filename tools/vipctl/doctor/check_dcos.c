@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Whether vipd keeps dcos-net from starting. */
+/* vipctl doctor checks whether vipd keeps dcos-net, the name server of DC/OS, from starting. */
 #include <arpa/inet.h>
 
 #include "tools/vipctl/doctor/facts.h"
 
-/* /proc/net/tcp prints an address as a number in the host's byte order, and 0A for a listener. */
+/*
+ * Returns whether a TCP socket listens at port 53 of `address`. /proc/net/tcp prints an address as a hex number in the
+ * host's byte order, and the state LISTEN as 0A.
+ */
 static bool has_name_server_at(const struct facts *f, const char *address)
 {
 	AUTO_FREE char *columns = xasprintf(" %08X:0035 00000000:0000 0A ", inet_addr(address));
@@ -12,7 +15,10 @@ static bool has_name_server_at(const struct facts *f, const char *address)
 	return strstr(str_or(f->texts[FACT_TCP], ""), columns) != NULL;
 }
 
-/* The file also tells it while dcos-net fails to start. */
+/*
+ * Returns whether dcos-net's name server binds every address of the host. Its configuration file is preferred to its
+ * sockets, because the file is also there while dcos-net fails to start.
+ */
 static bool listens_everywhere(const struct facts *f)
 {
 	const char *settings = f->texts[FACT_DCOS_DNS];

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Which network carries the cluster's traffic. Only the overlay is encrypted, not the connections to backends. */
+/*
+ * vipctl doctor checks which network carries the cluster's traffic. That matters because vipd encrypts only its own
+ * messages, not the connections to backends.
+ */
 #include "agent/base/node.h"
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/doctor/facts.h"
@@ -15,7 +18,10 @@ static bool is_public(const char *text)
 	return ip_addr_parse(text, &a) == 0 && !node_is_private(&a);
 }
 
-/* Behind NAT no datagram gets through, because each is sealed for the address that it was sent to. */
+/*
+ * The sign of NAT is that no UDP datagram gets through to any public peer. Each datagram is authenticated together with
+ * the address that it was sent to, which NAT changes.
+ */
 const char *facts_beyond_nat(const struct facts *f)
 {
 	json_object *links = get(f->links, "links");
@@ -32,7 +38,9 @@ const char *facts_beyond_nat(const struct facts *f)
 			return NULL;
 		found = address;
 	}
-	/* A host that is behind NAT, too, tells its private address. */
+	/*
+	 * A peer that is behind NAT too announces a private address, so look at the address by which this node joined.
+	 */
 	return !found && all_unproven && is_public(contact) ? contact : found;
 }
 
@@ -47,7 +55,7 @@ const char *facts_link_trouble(const struct facts *f)
 	return get_text(get(f->status, "node"), "link_trouble", NULL);
 }
 
-/* Only a note: they may be meant for the public. */
+/* Lists the ports that containers have open on the public interface. That is only a note, since it may be intended. */
 static void note_open_ports(const struct facts *f, struct findings *out)
 {
 	const size_t n = get_length(f->open_ports);
@@ -69,7 +77,7 @@ static void note_open_ports(const struct facts *f, struct findings *out)
 			n, plural((int64_t)n));
 }
 
-/* Only a note: many hosts have no second link. */
+/* Says so if close_public is on but finds no public interface. That is only a note, since many hosts have just one. */
 static void note_nothing_closed(const struct facts *f, struct findings *out)
 {
 	if (f->lacks_public_link && str_equal(facts_config(f, "close_public", "no"), "yes"))

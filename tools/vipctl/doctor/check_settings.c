@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Values in vipd.conf that vipd takes with their quotes or comment, because another reading would do harm. */
+/*
+ * vipctl doctor warns of values in vipd.conf of which quotes or a trailing comment have become a part. vipd keeps them
+ * in the cluster's name and in existing paths, where removing them would break a working node.
+ */
 #include "agent/base/ini.h"
 #include "tools/vipctl/doctor/facts.h"
 

@@ -1,16 +1,21 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Settings of the kernel that harm VIPs. People change most of them for speed. */
+/* vipctl doctor looks for sysctls that harm VIPs. Most of them come from tuning the kernel for speed. */
 #include <stdlib.h>
 
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/doctor/facts.h"
 
-/* Linux gives clients no lower port unless it is told to. Above it, backends have random ports, as Docker's. */
+/*
+ * Linux's default range of ephemeral ports begins here. Backends in that range get no warning, because their ports are
+ * usually random, as Docker's are.
+ */
 #define USUAL_LOWEST_PORT 32768
-/* Until Linux 6.0 the default is 1,000; since then there is no limit. */
+/*
+ * A lower net.ipv4.tcp_challenge_ack_limit gets a note. Its default was 1,000 before Linux 6.0, and is now unlimited.
+ */
 #define FEW_CHALLENGE_ACKS 10000
 
-/* "8080,9000-9100" */
+/* Returns whether `port` is in a list such as "8080,9000-9100". The list may be NULL. */
 static bool is_reserved(const char *list, long port)
 {
 	for (char *end; list && *list >= '0' && *list <= '9'; list = end + (*end == ',')) {
@@ -23,7 +28,10 @@ static bool is_reserved(const char *list, long port)
 	return false;
 }
 
-/* One of this node's backends that a client can get as its source port; 0: none. */
+/*
+ * Returns the port of a backend on this node that a client could get as its source port, because the ephemeral range
+ * was extended down to `lowest`. Returns 0 if there is none.
+ */
 static long find_covered_port(const struct facts *f, long lowest)
 {
 	const char *own = get_main_address(get(f->status, "node"), "?");
@@ -74,7 +82,7 @@ void check_tuning(const struct facts *f, struct findings *out)
 			"servers "
 			"are not told of all",
 			n_acks);
-	/* Only a note: on most hosts the address comes before Docker. */
+	/* This is only a note, because most hosts have their addresses before Docker starts. */
 	if (*facts_config(f, "docker", "") && number_of(f, FACT_NONLOCAL_BIND, 1) == 0)
 		findings_add(out, SEVERITY_NOTE, "net.ipv4.ip_nonlocal_bind is 0",
 			"sysctl -w net.ipv4.ip_nonlocal_bind=1, and add it to /etc/sysctl.d/ "

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * A container is a process in another network namespace, which has a link to this one and a bridge of this host as its
- * gateway. That finds those of every runtime without asking any. Its name servers are in its own /etc/resolv.conf.
+ * A process counts as a container if it is in another network namespace, which has a link to the host's namespace and a
+ * bridge of this host as its gateway. That finds the containers of every runtime without asking the runtime. A
+ * container's name servers are in its own /etc/resolv.conf.
  */
 #include "tools/vipctl/doctor/containers.h"
 
@@ -22,25 +23,28 @@
 #include "tools/vipctl/doctor/facts.h"
 #include "tools/vipctl/doctor/probe.h"
 
-/* Each has up to three sockets open at once. Further ones are not looked at, and count as unknown. */
+/*
+ * The most groups of containers whose name servers are tested, since each group needs up to three sockets at once.
+ * Further containers are reported as unknown.
+ */
 #define GROUPS_MAX 200
-/* Docker's own server, on networks other than the default one. */
+/* The address of Docker's built-in name server, which containers use on all networks but the default one. */
 static const struct ip_addr docker_server = {AF_INET, {127, 0, 0, 11}};
 
 struct search {
 	const struct facts *f;
 	struct containers *to;
-	ino_t own;  /* network namespace */
-	int docker; /* the process; 0: none */
+	ino_t own;  /* The inode of vipctl's own network namespace. */
+	int docker; /* The pid of dockerd, or 0 if none was found. */
 	size_t n_seen;
 	ino_t *seen;
 	size_t n_pids;
-	int *pids; /* one of each container */
+	int *pids; /* One process of each container. */
 };
 
 /* ---- processes ---- */
 
-/* Caller frees. */
+/* Returns the content of /proc/PID/NAME, or NULL. The caller frees it. */
 static char *read_proc(int pid, const char *name)
 {
 	AUTO_FREE char *path = xasprintf("/proc/%d/%s", pid, name);
@@ -48,7 +52,10 @@ static char *read_proc(int pid, const char *name)
 	return file_content(path);
 }
 
-/* A file as the process sees it. Its links lead nowhere else, and no device or pipe is opened. Caller frees. */
+/*
+ * Reads a regular file below the root directory of a process, or returns NULL. Symbolic links cannot lead out of that
+ * root, and no device or pipe is opened. The caller frees the text.
+ */
 static char *read_inside(int pid, const char *name)
 {
 	AUTO_FREE char *root = xasprintf("/proc/%d/root", pid), *again = NULL, *error = NULL;
@@ -74,7 +81,10 @@ static int on_nsid(const struct nlmsghdr *h, void *userdata)
 	return MNL_CB_STOP;
 }
 
-/* The kernel gives a namespace an id in this one when a link leads there. So containers within containers are left out. */
+/*
+ * Returns whether the process's network namespace has an id (nsid) in ours. The kernel assigns one when a link, such as
+ * a veth pair, leads there. This test leaves out containers within containers.
+ */
 static bool is_linked(int pid)
 {
 	AUTO_CLOSE int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE);
@@ -108,7 +118,7 @@ static void look_at_process(struct search *s, int pid)
 			s->docker = pid;
 		return;
 	}
-	/* These only hold a namespace for others, which have their own resolv.conf. */
+	/* Skip a pod's placeholder process. It only holds the namespace; the real containers have the resolv.conf. */
 	if (!name || strcmp(name, "pause\n") == 0 || strcmp(name, "catatonit\n") == 0)
 		return;
 	*ARRAY_ADD(s->seen, s->n_seen) = st.st_ino;
@@ -130,11 +140,14 @@ static void find_processes(struct search *s)
 		closedir(dir);
 }
 
-/* That of the default route, if it is a bridge of this host. */
+/*
+ * Finds the gateway of the process's default route. Returns false unless that is the address of a bridge of this host.
+ */
 static bool find_gateway(const struct facts *f, int pid, struct ip_addr *ret)
 {
 	AUTO_FREE char *routes = read_proc(pid, "net/route");
-	static const char mark[] = "\t00000000\t"; /* first in its line, it is the destination */
+	/* A default route has this destination in its second column. The gateway follows. */
+	static const char mark[] = "\t00000000\t";
 
 	for (const char *p = routes; p && (p = strchr(p, '\t')); p = strchr(p, '\n')) {
 		struct ip_addr a = {.family = AF_INET};
@@ -153,9 +166,12 @@ static bool find_gateway(const struct facts *f, int pid, struct ip_addr *ret)
 	return false;
 }
 
-/* ---- their servers ---- */
+/* ---- the containers' name servers ---- */
 
-/* The first word of `text`. Docker writes "host(ADDRESS)" for one that it asks as the host does. */
+/*
+ * Adds the name server whose address is the first word of `text`. Docker writes "host(ADDRESS)" for a server that it
+ * asks from the host's network namespace.
+ */
 static void add_server(struct container_group *g, const char *text)
 {
 	AUTO_FREE char *word = xstrndup(text, strcspn(text, " \t\n]"));
@@ -178,7 +194,7 @@ static void read_resolv_conf(const char *text, struct container_group *g)
 	}
 }
 
-/* The value if `word`, or that with the word before it, is this option. */
+/* Returns the value if `word` is "OPTION=VALUE", or if the previous argument `before` is the option; otherwise NULL. */
 static const char *option_value(const char *before, const char *word, const char *option)
 {
 	size_t n = strlen(option);
@@ -188,7 +204,9 @@ static const char *option_value(const char *before, const char *word, const char
 	return strncmp(word, option, n) == 0 && word[n] == '=' ? word + n + 1 : NULL;
 }
 
-/* What dockerd gives containers that have no servers of their own. */
+/*
+ * Adds the default name servers that dockerd gives its containers: those of --dns and daemon.json, or else the host's.
+ */
 static void read_docker_settings(int pid, struct container_group *g)
 {
 	AUTO_FREE char *path = xasprintf("/proc/%d/cmdline", pid), *word = NULL, *before = NULL;
@@ -221,7 +239,10 @@ static void read_docker_settings(int pid, struct container_group *g)
 			(struct container_server){.place = SERVER_HOST_RESOLVER};
 }
 
-/* Newer versions of Docker say in a comment whom they ask. */
+/*
+ * Replaces the group's name servers by those to which Docker's built-in server forwards. Newer versions of Docker list
+ * them in a comment in resolv.conf (`conf`). For older ones, dockerd's settings are read.
+ */
 static void read_docker_servers(const struct search *s, const char *conf, struct container_group *g)
 {
 	static const char mark[] = "# ExtServers: [";
@@ -244,7 +265,7 @@ static bool is_loopback(const struct ip_addr *a)
 	return a->family == AF_INET ? a->bytes[0] == 127 : ip_addr_equal(a, &six);
 }
 
-/* Whether a UDP socket of the container has port 53. */
+/* Returns whether the container runs a name server of its own: a UDP socket at port 53. */
 static bool has_own_server(int pid)
 {
 	AUTO_FREE char *four = read_proc(pid, "net/udp"), *six = read_proc(pid, "net/udp6");
@@ -265,7 +286,7 @@ static enum server_place place_of(const struct facts *f, int pid, const struct i
 		if (prefix_covers(&f->firewall.bridges[i].network, a))
 			return SERVER_IN_CONTAINER;
 	read_resolv_conf(f->texts[FACT_RESOLV_CONF], &host);
-	/* The host's further servers stand in for its first, so they give the same answers. */
+	/* All servers in the host's resolv.conf should give the same answers, unless the first is a local resolver. */
 	for (size_t i = 0; i < host.n_servers && !is_loopback(&host.servers[0].address); i++)
 		if (ip_addr_equal(&host.servers[i].address, a))
 			return SERVER_HOST_RESOLVER;
@@ -307,7 +328,7 @@ static void add_container(const struct search *s, int pid)
 	*ARRAY_ADD(c->groups, c->n) = g;
 }
 
-/* ---- asking them ---- */
+/* ---- querying the name servers ---- */
 
 static void ask_servers(const struct facts *f, struct containers *c, bool as_host)
 {

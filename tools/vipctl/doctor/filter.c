@@ -6,11 +6,11 @@
 #include "agent/base/util.h"
 #include "tools/vipctl/answer.h"
 
-/* The kernel allows no more jumps within each other. */
+/* The kernel's limit for nested jumps between firewall chains. */
 #define DEPTH_MAX 16
 #define ZONE_CHAIN "filter_IN_"
 
-/* Of conditions that must all hold, the least counts. */
+/* Whether a packet meets a rule's condition. The values are ordered so that the minimum of two is their logical AND. */
 enum match { MATCH_NO, MATCH_UNKNOWN, MATCH_YES };
 enum end { END_NONE, END_RETURN, END_ACCEPT, END_DROP };
 
@@ -18,7 +18,8 @@ struct walk {
 	const struct packet *p;
 	struct fate fate;
 	const char *saved;
-	json_object *objects, *base; /* of nftables: all of them, and the chain at the hook */
+	/* For nftables: all objects of the ruleset, and the base chain by which the packet has entered. */
+	json_object *objects, *base;
 };
 
 static bool is(const char *a, const char *b)
@@ -38,7 +39,7 @@ static enum match both(enum match a, enum match b, bool negate_b)
 	return a < b ? a : b;
 }
 
-/* "docker0", or with a wildcard at its end. */
+/* Matches an interface name against a pattern such as "docker0". A final '+' or '*' is a wildcard. */
 static enum match match_link(const char *pattern, const char *link)
 {
 	size_t n = strcspn(pattern, "+*");
@@ -55,7 +56,7 @@ static enum match match_network(const char *text, const struct ip_addr *a)
 
 /* ---- iptables ---- */
 
-/* "22,8000:8100" */
+/* Matches a port against a list in the syntax of iptables, such as "22,8000:8100". */
 static enum match match_ports(const char *list, uint16_t port)
 {
 	for (char *end;; list = end + 1) {
@@ -90,7 +91,7 @@ static enum match match_option(const char *option, const char *value, const stru
 	return MATCH_UNKNOWN;
 }
 
-/* Cuts the next word off, which may be in quotes; "" at the end. */
+/* Cuts the next word off *rest and returns it, or "" at the end. Spaces within quotes do not end a word. */
 static const char *next_word(char **rest)
 {
 	char *word = *rest + strspn(*rest, " "), *end = word;
@@ -119,7 +120,8 @@ static enum end apply_iptables(struct walk *w, char *rule, int depth)
 		const char *option = negated ? next_word(&rule) : word;
 		bool has_value = *option == '-' && *rule != '-' && *rule != '!';
 
-		if (*option == '-') /* otherwise it is a second value */
+		/* A word without a dash is a further value of the previous option, and is skipped. */
+		if (*option == '-')
 			m = both(m, match_option(option, has_value ? next_word(&rule) : "", w->p),
 				negated);
 	}
@@ -131,7 +133,8 @@ static enum end apply_iptables(struct walk *w, char *rule, int depth)
 		return *target == 'A' ? END_ACCEPT : END_RETURN;
 	if (is(target, "DROP") || is(target, "REJECT"))
 		return END_DROP;
-	end = walk_iptables(w, target, depth + 1); /* a target such as LOG has no rules */
+	/* Any other target is taken for a chain. One such as LOG has no rules, and so has no effect. */
+	end = walk_iptables(w, target, depth + 1);
 	return end == END_NONE && is(word, "-g") ? END_RETURN : end;
 }
 
@@ -162,7 +165,7 @@ struct fate filter_by_iptables(const char *saved, const struct packet *p)
 
 /* ---- nftables ---- */
 
-/* Whether the packet's field, such as "daddr", has this one value. */
+/* Matches a field of the packet, such as "daddr", against one value, prefix or range from a rule of nftables. */
 static enum match match_value(const char *field, json_object *value, const struct packet *p)
 {
 	json_object *prefix = get(value, "prefix"), *range = get(value, "range");
@@ -173,7 +176,7 @@ static enum match match_value(const char *field, json_object *value, const struc
 	if (is(field, "dport") && get_length(range) == 2)
 		return known(json_object_get_int(json_object_array_get_idx(range, 0)) <= p->port &&
 			     json_object_get_int(json_object_array_get_idx(range, 1)) >= p->port);
-	if (strchr("@{[", *text)) /* a named set, or something compound */
+	if (strchr("@{[", *text)) /* Named sets and compound values are not evaluated. */
 		return MATCH_UNKNOWN;
 	if (is(field, "iifname") || is(field, "iif"))
 		return match_link(text, p->link);

@@ -14,7 +14,7 @@
 #include "tools/vipctl/doctor/filter.h"
 #include "tools/vipctl/program.h"
 
-/* ---- reading ---- */
+/* ---- reading the host's bridges and firewall rules ---- */
 
 static bool is_bridge(const char *name)
 {
@@ -27,7 +27,7 @@ static bool is_bridge(const char *name)
 	       strcmp(info.driver, "bridge") == 0;
 }
 
-/* A bridge without ports is not running. */
+/* Lists the bridges that have an IPv4 address other than `node`. A bridge without containers lacks IFF_RUNNING. */
 static void find_bridges(struct host_firewall *f, const char *node)
 {
 	struct ifaddrs *list;
@@ -54,7 +54,7 @@ static void find_bridges(struct host_firewall *f, const char *node)
 	freeifaddrs(list);
 }
 
-/* NULL: it has failed. Caller frees. */
+/* Runs a program and returns its standard output, or NULL if it fails. The caller frees the text. */
 static char *output_of(const char *const *argv)
 {
 	AUTO_FREE char *out = NULL;
@@ -83,9 +83,11 @@ void host_firewall_done(struct host_firewall *f)
 	json_object_put(f->nftables);
 }
 
-/* ---- judging ---- */
+/* ---- checking whether containers reach a VIP ---- */
 
-/* "172.17.0.0/16" for any address in there. Caller frees. */
+/*
+ * Formats an IPv4 prefix without its host bits, such as "172.17.0.0/16" for 172.17.0.1/16. The caller frees the text.
+ */
 static char *network_text(struct prefix p)
 {
 	char text[IP_ADDR_STRLEN];
@@ -95,7 +97,9 @@ static char *network_text(struct prefix p)
 	return xasprintf("%s/%u", ip_addr_format(&p.address, text), p.length);
 }
 
-/* The smallest network with all named VIPs, or this one address. */
+/*
+ * Returns the smallest network that covers the address range for named VIPs, or `vip`/32 if that is outside the range.
+ */
 static struct prefix network_of_vips(const struct ip_addr *vip, const char *named_range)
 {
 	struct address_range range = names_default_range(AF_INET);
@@ -111,7 +115,10 @@ static struct prefix network_of_vips(const struct ip_addr *vip, const char *name
 	return p;
 }
 
-/* Caller frees. */
+/*
+ * Returns the command that lets the bridge's containers reach `vips`, for the firewall that drops their packets:
+ * firewalld, nftables, ufw or iptables. The caller frees it.
+ */
 static char *write_rule(const struct host_firewall *f, const struct fate *fate,
 	const struct bridge *b, const char *vips)
 {
@@ -159,7 +166,8 @@ bool host_firewall_check(const struct host_firewall *f, json_object *vip, const 
 
 		p.link = f->bridges[i].name;
 		p.source = f->bridges[i].network.address;
-		p.source.bytes[3] ^= 3; /* a neighbour: .2 for .1 */
+		/* Make up a container's address from that of the bridge: x.x.x.1 becomes x.x.x.2. */
+		p.source.bytes[3] ^= 3;
 		fate = find_fate(f, &p);
 		if (!fate.dropped)
 			continue;

@@ -7,7 +7,7 @@
 
 #define RESTART "vipctl is newer than the running vipd: systemctl restart vipd"
 
-/* NULL: vipd does not run, or has none. */
+/* Returns vipd's list of problems, or NULL if vipd does not run or is too old to have such a list. */
 static json_object *list_of(const struct facts *f)
 {
 	return get(get(f->status, "problems"), "list");

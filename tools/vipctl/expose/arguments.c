@@ -12,7 +12,7 @@
 #include "tools/vipctl/pool_state.h"
 
 #define WORD "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."
-/* It becomes a part of a name in HAProxy's log. */
+/* The longest URL path that can be exposed. The path becomes part of a backend's name, which HAProxy logs. */
 #define PATH_LENGTH_MAX 200
 
 #define refuse(...) (tell_lines(__VA_ARGS__), false)
@@ -37,7 +37,10 @@ static bool is_path(const char *path)
 	       strlen(path) <= PATH_LENGTH_MAX;
 }
 
-/* "Shop.example.com.", or "https://shop.example.com/api/". `ret_path` NULL: it may have no path, and no star. */
+/*
+ * Splits a site such as "Shop.example.com." or "https://shop.example.com/api/" into host and path, in lower case. If
+ * `ret_path` is NULL, paths and wildcards are refused. On a mistake, prints it and returns false.
+ */
 static bool read_site(
 	struct arena *arena, const char *text, const char **ret_host, const char **ret_path)
 {
@@ -77,7 +80,10 @@ static bool has_host_bits(const struct prefix *p)
 	return false;
 }
 
-/* Takes NULL. The word `none` gives "". */
+/*
+ * Validates the list in *networks, and rewrites it with plain commas. NULL stays NULL, and the keyword given in `none`
+ * becomes "". On a mistake, prints it and returns false.
+ */
 static bool read_networks(
 	struct arena *arena, const char *option, const char *none, const char **networks)
 {
@@ -102,7 +108,10 @@ static bool read_networks(
 	return *list || refuse("%s: give networks such as 10.0.0.0/8, or \"%s\"", option, none);
 }
 
-/* Takes NULL. A pool reads nothing of a node but its secrets. */
+/*
+ * Checks that *file is NULL or names a file in the folder of secrets, and strips that folder from it. A pool of load
+ * balancers may read no other files of a node. On a mistake, prints it and returns false.
+ */
 static bool read_secret(const char *option, const char **file)
 {
 	const char *folder = haproxy_settings_default.secrets;
@@ -117,7 +126,7 @@ static bool read_secret(const char *option, const char **file)
 		option, folder);
 }
 
-/* The host of an entrance, with an IP address as vipd writes it. */
+/* Returns a copy of `host`. An IP address is put in its canonical form, without a prefix length. */
 static const char *normalise(struct arena *arena, const char *host)
 {
 	char text[IP_ADDR_STRLEN];
@@ -137,7 +146,7 @@ static bool read_endpoint(struct arena *arena, const char *text, struct entrance
 	return true;
 }
 
-/* ---- the words together ---- */
+/* ---- the whole command line ---- */
 
 static bool tell_usage(void)
 {
@@ -149,7 +158,7 @@ static bool tell_usage(void)
 	return false;
 }
 
-/* False: it is given too often, or without its value. */
+/* Stores one argument in `w`. Returns false for an option that is unknown, is given too often, or lacks its value. */
 static bool take_word(struct words *w, const char *word)
 {
 	const struct {

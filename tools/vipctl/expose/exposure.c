@@ -12,7 +12,7 @@
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/expose/exposure_options.h"
 
-/* ---- entrances ---- */
+/* ---- entrances: the host names and ports that are exposed ---- */
 
 bool split_endpoint(const char *text, char **ret_host, int *ret_port)
 {
@@ -56,7 +56,9 @@ const char *entrance_target(const struct entrance *e)
 	return str_or(e->redirect, e->vip);
 }
 
-/* All ports of an address are in one pool, because one node has it. */
+/*
+ * The name for --address has no port in it: only one node at a time holds the address, so its ports must share a pool.
+ */
 char *entrance_pool_name(const struct entrance *e)
 {
 	char *name;
@@ -146,9 +148,9 @@ void exposure_done(struct exposure *x)
 	*x = (struct exposure){0};
 }
 
-/* ---- writing ---- */
+/* ---- writing a pool's JSON document ---- */
 
-/* Takes NULL. */
+/* Adds the string to the object, unless `text` is NULL. */
 static void put_text(json_object *o, const char *key, const char *text)
 {
 	if (text)
@@ -160,7 +162,7 @@ static json_object *last_of(json_object *list)
 	return json_object_array_get_idx(list, get_length(list) - 1);
 }
 
-/* Appends what `json` says to "frontends" or "backends", and returns it. */
+/* Parses `json`, appends the object to the document's `list` ("frontends" or "backends"), and returns the object. */
 static json_object *add_part(json_object *document, const char *list, const char *json)
 {
 	json_object *part = json_tokener_parse(json);
@@ -180,13 +182,16 @@ static json_object *add_frontend(
 	return f;
 }
 
-/* As a document has it (struct pool_route). */
+/* Returns ".example.com" for "*.example.com", which is how a pool's document writes a wildcard (struct pool_route). */
 static const char *without_star(const char *host)
 {
 	return host + (*host == '*');
 }
 
-/* "shop.example.com:api:v2": HAProxy allows no slash in a name. Caller frees. */
+/*
+ * Returns the name of a site's HAProxy backend, such as "shop.example.com:api:v2". Colons replace the path's slashes,
+ * which HAProxy does not allow in a name. The caller frees it.
+ */
 static char *backend_name(const struct entrance *e)
 {
 	char *name = xasprintf("%s%s", without_star(e->host), str_or(e->path, ""));
@@ -196,7 +201,10 @@ static char *backend_name(const struct entrance *e)
 	return name;
 }
 
-/* "/api" is also "/API" and "/api/x", but not "/apis". A path has no special character but the dot. */
+/*
+ * Adds the rule that sends a site's host and path to its backend. The pattern for "/api" also matches "/API" and
+ * "/api/x", but not "/apis". The dot is the only character of a valid path that needs escaping.
+ */
 static void add_route(json_object *map, const struct entrance *e)
 {
 	AUTO_FREE char *name = backend_name(e), *pattern = NULL;
@@ -205,7 +213,8 @@ static void add_route(json_object *map, const struct entrance *e)
 
 	fputs("(?i)^", out);
 	for (const char *c = str_or(e->path, ""); *c; c++)
-		if (*c == '/' && c != e->path) /* as Tomcat or IIS may read it */
+		/* Also match what Tomcat or IIS read as one slash: ";parameter/", a backslash, or several slashes. */
+		if (*c == '/' && c != e->path)
 			fputs("(;[^/]*)?[/\\\\]+", out);
 		else
 			fprintf(out, "%s%c", *c == '.' ? "\\" : "", *c);
@@ -226,7 +235,7 @@ static size_t depth_of(const struct entrance *e)
 	return n;
 }
 
-/* The first rule that matches wins, so the deepest paths come first. */
+/* Adds a frontend with a route for each site. The first route that matches wins, so the deepest paths come first. */
 static void add_web_frontend(
 	json_object *document, const struct exposure *x, const char *address, int port)
 {
@@ -247,7 +256,10 @@ static void add_web_frontend(
 		json_object_put(map);
 }
 
-/* The backend redirects, and not the frontend: names of labels decide that for themselves. */
+/*
+ * Adds the HAProxy backend of a site. The redirect to HTTPS is set there and not in the shared frontend, because sites
+ * that services publish by labels choose for themselves whether to redirect.
+ */
 static void add_name(json_object *document, const struct entrance *e)
 {
 	json_object *b = add_part(document, "backends",
@@ -261,7 +273,10 @@ static void add_name(json_object *document, const struct entrance *e)
 	entrance_options_write(&e->options, b);
 }
 
-/* With "transparent" HAProxy listens at the address before its node has it, and leaves the port at other addresses alone. */
+/*
+ * The bind option "transparent" lets HAProxy listen at the pool's address before this node holds it. So HAProxy needs
+ * no wildcard address, and the port stays free at other addresses.
+ */
 void exposure_append(json_object *document, const struct entrance *e)
 {
 	AUTO_FREE char *name = xasprintf("port-%d", e->port);
@@ -276,7 +291,9 @@ void exposure_append(json_object *document, const struct entrance *e)
 	entrance_options_write(&e->options, b);
 }
 
-/* HAProxy connects to the VIP itself, which nodes of all releases can do. */
+/*
+ * Adds the frontend and backend for --on. HAProxy connects to the VIP, not to its backends; all releases can do that.
+ */
 static void add_on(json_object *document, const struct entrance *e)
 {
 	json_object *f = add_frontend(document, e->host, e->port, "TCP");
@@ -345,9 +362,9 @@ bool exposure_is_in(const struct exposure *x, json_object *document)
 	return same;
 }
 
-/* ---- reading ---- */
+/* ---- reading a pool's JSON document ---- */
 
-/* The frontend that sends all its connections to this backend; NULL: there is none. */
+/* Returns the frontend whose default backend is `backend`, or NULL. */
 static json_object *frontend_of(json_object *document, const char *backend)
 {
 	FOR_ITEMS (f, get(get(document, "haproxy"), "frontends"))

@@ -9,7 +9,7 @@
 #include "tools/vipctl/answer.h"
 
 #define SECRET "$SECRETS/"
-/* Options of HAProxy's servers. */
+/* These are options of a `server` line in HAProxy's configuration. */
 #define PLAIN_HTTP2 "proto h2"
 #define HTTP2_IN_TLS "alpn h2"
 #define PROXY "send-proxy-v2"
@@ -42,7 +42,7 @@ const char *networks_read(struct arena *arena, json_object *o, const char *key)
 	return n ? arena_strdup(arena, text) : NULL;
 }
 
-/* NULL: the backend has no service. */
+/* Returns the backend's first service, or NULL if it has none. */
 static json_object *service_of(json_object *backend)
 {
 	json_object *services = get(backend, "services");
@@ -50,7 +50,7 @@ static json_object *service_of(json_object *backend)
 	return get_length(services) ? json_object_array_get_idx(services, 0) : NULL;
 }
 
-/* Each begins with a space. Caller frees. */
+/* Returns the options for HAProxy's `server` line, each with a space before it. The caller frees the text. */
 static char *server_options(const struct entrance_options *o)
 {
 	const char *name = o->backend_tls;
@@ -121,7 +121,7 @@ void entrance_options_write(const struct entrance_options *o, json_object *backe
 	write_server(o, service_of(backend));
 }
 
-/* NULL: the text lacks that keyword. */
+/* Returns a copy of the word that follows `keyword` in `text`, or NULL if the keyword is not there. */
 static const char *word_after(struct arena *arena, const char *text, const char *keyword)
 {
 	const char *at = strstr(text, keyword);
@@ -132,7 +132,7 @@ static const char *word_after(struct arena *arena, const char *text, const char 
 	return arena_strndup(arena, at, strcspn(at, " "));
 }
 
-/* Takes NULL. */
+/* Returns what follows the last slash of `path`, or NULL if `path` is NULL or has no slash. */
 static const char *file_of(const char *path)
 {
 	return path && strchr(path, '/') ? strrchr(path, '/') + 1 : NULL;

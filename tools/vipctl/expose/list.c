@@ -11,7 +11,10 @@
 #include "tools/vipctl/expose/exposure_options.h"
 #include "tools/vipctl/pool_state.h"
 
-/* With those of its pool, so that the command with these options makes the same entrance. Caller frees. */
+/*
+ * Returns the options with which `vipctl expose` would create this site or port again, including those that are stored
+ * for its whole pool. The caller frees the text.
+ */
 static char *all_options(const struct exposure *x, const struct entrance *e)
 {
 	AUTO_FREE char *own = entrance_options_text(&e->options), *text = NULL;
@@ -69,7 +72,10 @@ static void show(json_object *list)
 	columns_print(c, stdout, 0);
 }
 
-/* One row for all nodes that have this certificate. It takes the site out of their reports. */
+/*
+ * Adds one row for all nodes that serve the site with this certificate. The site is deleted from those nodes' entries
+ * in `pool`, so that it is not listed again.
+ */
 static void add_site(
 	struct columns *c, json_object *pool, const char *site, json_object *certificate)
 {
@@ -97,7 +103,7 @@ static void add_site(
 	columns_add(c, "%s", hosts);
 }
 
-/* Of all pools, also those that people have written. NULL: no node reports any. */
+/* Returns a table of the sites and certificates of all pools, including hand-written ones; NULL if there are none. */
 static struct columns *list_sites(json_object *pools)
 {
 	static const char *const headings[] = {"SITE", "ISSUER", "EXPIRES", "ON"};

@@ -11,20 +11,20 @@
 
 /* A pool of the cluster, or one that is about to be made. */
 struct known {
-	json_object *pool; /* NULL: it is new */
+	json_object *pool; /* The pool as GET /v1/pools has it; NULL for a new pool. */
 	struct exposure x;
-	bool is_own; /* vipctl's */
+	bool is_own; /* vipctl has generated the pool, and nobody has edited it. */
 };
 
 struct planner {
 	const struct expose_request *request;
 	size_t n;
-	struct known *list; /* with room for a new one */
+	struct known *list; /* The cluster's `n` pools, and room for a new one. */
 	char *new_name;
 	struct expose_plan plan;
 };
 
-/* Returns false. */
+/* Stores why the command is refused, and takes ownership of that text. Always returns false. */
 static bool refuse(struct planner *p, char *why)
 {
 	p->plan.refusal = why;
@@ -38,7 +38,10 @@ static json_object *document_of(const struct known *k)
 
 /* ---- finding the pool ---- */
 
-/* Of the same address, the one with the length that is to hold. */
+/*
+ * Chooses between the stored and the typed form of the same address. The typed one wins if it has a prefix length, or
+ * if none is stored.
+ */
 static const char *with_length(const char *old, const char *typed)
 {
 	return !old || (typed && strchr(typed, '/')) ? typed : old;
@@ -71,7 +74,9 @@ static struct known *find_or_make(struct planner *p, const char *name)
 	return &p->list[p->n];
 }
 
-/* The one that has the ports 80 and 443, or is to get them. */
+/*
+ * Returns the pool that serves host names at the ports 80 and 443, or else the existing or new pool that is to do so.
+ */
 static struct known *find_web_pool(struct planner *p)
 {
 	struct known *at_address = find_by_address(p, p->request->address);
@@ -84,7 +89,7 @@ static struct known *find_web_pool(struct planner *p)
 	return find_or_make(p, p->request->marathon_lb ? POOL_OF_MARATHON_LB : POOL_OF_SITES);
 }
 
-/* ---- what is in the way ---- */
+/* ---- conflicts with existing pools ---- */
 
 static char *say_foreign(const struct known *k, const char *what)
 {
@@ -94,7 +99,9 @@ static char *say_foreign(const struct known *k, const char *what)
 		k->x.name, what, k->x.name, k->x.name);
 }
 
-/* The address at which the pool has this port, if another socket at `address` cannot have it; else NULL. */
+/*
+ * Returns the bind address of a frontend of the pool that conflicts with a new socket at `address` and `port`, or NULL.
+ */
 static const char *find_clash(const struct known *k, const char *address, int port)
 {
 	FOR_ITEMS (f, get(get(document_of(k), "haproxy"), "frontends")) {
@@ -122,7 +129,10 @@ static char *say_taken(const struct known *k, const char *bound, int port)
 		"pool %s %s, for host names.\nUse --https NAME, or another port.", k->x.name, what);
 }
 
-/* Whether no pool has the port on at least so many public nodes. `but` does not count; it may be NULL. */
+/*
+ * Returns whether the port is free. Refuses the command if a pool that runs on at least `nodes` public nodes has the
+ * port. The pool `but`, which may be NULL, is ignored.
+ */
 static bool check_port(
 	struct planner *p, const char *address, int port, int nodes, const struct known *but)
 {
@@ -136,7 +146,10 @@ static bool check_port(
 	return true;
 }
 
-/* DNS may lead to any public node, so no other pool may have the ports on one. */
+/*
+ * Returns whether vipctl may use pool `k` for the ports 80 and 443, and refuses the command if not. DNS may lead
+ * clients to any public node, so no other pool may have these ports on even one.
+ */
 static bool check_web(struct planner *p, const struct known *k)
 {
 	const struct known *but = k->is_own && exposure_has_web(&k->x) ? k : NULL;
@@ -148,7 +161,7 @@ static bool check_web(struct planner *p, const struct known *k)
 	return k->is_own || refuse(p, say_foreign(k, "has the name that vipctl needs"));
 }
 
-/* Nodes have tried to take the pool's address, and none could. */
+/* Returns whether nodes have tried to take the pool's address, and none holds it. */
 static bool lacks_address(const struct known *k)
 {
 	bool tried = false;
@@ -163,7 +176,10 @@ static bool lacks_address(const struct known *k)
 	return tried;
 }
 
-/* Whether only the request's own name would notice if the pool got another address. */
+/*
+ * Returns whether the pool may get another address without harm to other clients: it exposes no TCP port, and either
+ * has only the requested site, or its present address does not work anyway.
+ */
 static bool may_move(const struct planner *p, const struct known *k)
 {
 	size_t n_others = k->x.n - (exposure_find(&k->x, &p->request->entrance) != NULL);
@@ -174,7 +190,7 @@ static bool may_move(const struct planner *p, const struct known *k)
 	return (!n_others && !k->x.labels) || lacks_address(k);
 }
 
-/* Takes the line over. */
+/* Appends a line to the remarks for the user, and frees `line`. */
 static void remark(struct planner *p, char *line)
 {
 	AUTO_FREE char *before = p->plan.remarks, *added = line;
@@ -182,7 +198,7 @@ static void remark(struct planner *p, char *line)
 	p->plan.remarks = xasprintf("%s%s\n", str_or(before, ""), added);
 }
 
-/* `old` may be NULL. */
+/* Warns the user that the pool gives up the address `old`. Does nothing if that is NULL. */
 static void remark_left(struct planner *p, const char *old)
 {
 	if (old)
@@ -238,15 +254,16 @@ static bool take_address6(struct planner *p, struct known *k)
 					   "use %s now",
 					 k->x.address6));
 	remark_left(p, other ? NULL : k->x.address6);
-	if (is_same_address(k->x.address, address)) /* it was the only one */
+	/* If this IPv6 address was the pool's only address, it moves from `address` to `address6`. */
+	if (is_same_address(k->x.address, address))
 		k->x.address = NULL;
 	k->x.address6 = address;
 	return true;
 }
 
-/* ---- steps ---- */
+/* ---- planning the change ---- */
 
-/* Puts the document; NULL: the pool stays as it is. */
+/* Completes the plan: the pool gets `document`, or stays as it is if that is NULL. The document is released. */
 static void settle(struct planner *p, const struct known *k, json_object *document)
 {
 	p->plan.pool = xstrdup(k->x.name);
@@ -297,7 +314,11 @@ static void remark_addresses(struct planner *p, const struct exposure *x, const 
 	}
 }
 
-/* The command says all about an entrance. But a forgotten option must not open it to everybody, nor take its certificate. */
+/*
+ * Adds the requested site or port to the pool, or replaces it with all its options. Only --allow, --address and
+ * --certificate are inherited from the entry that has served it so far, so that a forgotten option neither opens it to
+ * everybody nor drops its certificate.
+ */
 static void put_entrance(struct planner *p, struct known *k)
 {
 	struct entrance e = p->request->entrance;
@@ -345,7 +366,10 @@ static bool leads_back(const struct exposure *x, const struct entrance *e)
 	return false;
 }
 
-/* Sites without --address are served at the pool's address too, and DNS may point there. So one that a node has stays. */
+/*
+ * Removes the pool's address if nothing is bound to it and no node could take it. An address that a node holds stays,
+ * because sites without --address are served there too, and DNS may point to it.
+ */
 static void drop_idle_address(struct planner *p, struct known *k)
 {
 	for (size_t i = 0; i < k->x.n; i++)
@@ -357,7 +381,10 @@ static void drop_idle_address(struct planner *p, struct known *k)
 	k->x.address = k->x.address6 = NULL;
 }
 
-/* Whether an exact site lets all clients to a path that the wildcard keeps from them. */
+/*
+ * Returns whether the site `exact` opens a path to all clients that the wildcard site `wild` restricts by --allow. That
+ * can happen because an exact host name wins over a wildcard.
+ */
 static bool undercuts(
 	const struct exposure *x, const struct entrance *exact, const struct entrance *wild)
 {
@@ -368,7 +395,10 @@ static bool undercuts(
 	       (exposure_find(x, &there) ?: exposure_find_above(x, &there)) == exact;
 }
 
-/* `e` is in the list. */
+/*
+ * Refuses a wildcard site without a certificate file, and a new site that would bypass a wildcard's --allow. Returns
+ * false then. `e` must point into x->list.
+ */
 static bool check_wildcards(
 	struct planner *p, const struct exposure *x, const struct entrance *e, bool is_new)
 {
@@ -418,7 +448,7 @@ static void plan_name(struct planner *p)
 	settle_own(p, k);
 }
 
-/* Where none are wanted, any will do. */
+/* Returns whether `e` has exactly the wanted options, or no options are wanted. */
 static bool has_options(const struct entrance *e, const struct entrance_options *wanted)
 {
 	AUTO_FREE char *a = entrance_options_text(&e->options), *b = entrance_options_text(wanted);
@@ -426,7 +456,10 @@ static bool has_options(const struct entrance *e, const struct entrance_options 
 	return !*b || strcmp(a, b) == 0;
 }
 
-/* A pool with fewer nodes leaves the port free on the others. */
+/*
+ * Plans to expose a TCP port. Another pool with that port is a conflict only if it runs on all public nodes; otherwise
+ * the port is still free on some.
+ */
 static void plan_port(struct planner *p)
 {
 	const struct expose_request *r = p->request;
@@ -451,7 +484,8 @@ static void plan_port(struct planner *p)
 		k->x.address = with_length(k->x.address, r->address);
 		put_entrance(p, k);
 		settle_own(p, k);
-	} else { /* what a person has changed in it stays */
+		/* Append to the existing document instead of generating it anew, so that a person's edits stay. */
+	} else {
 		json_object *copy = json_tokener_parse(json_object_to_json_string(document_of(k)));
 
 		exposure_append(copy, e);
@@ -459,7 +493,10 @@ static void plan_port(struct planner *p)
 	}
 }
 
-/* The old spelling is a plain `pool create`, unless host names have the ports. */
+/*
+ * Plans `pool create --labels`. Its old spelling --marathon-lb acts like a plain `pool create`: it fails if its pool
+ * exists, and does not check the ports. Both use vipctl's pool for the ports 80 and 443 if there is one.
+ */
 static void plan_labels(struct planner *p)
 {
 	const struct expose_request *r = p->request;
@@ -480,7 +517,10 @@ static void plan_labels(struct planner *p)
 
 /* ---- unexpose ---- */
 
-/* A certificate is for the whole name. */
+/*
+ * Before site `e` is removed, passes its certificate on to the other paths of its host name, since a certificate is for
+ * the whole name. Also tells the user which paths below `e` stay exposed.
+ */
 static void leave_others(struct planner *p, struct known *k, const struct entrance *e)
 {
 	for (struct entrance *other = k->x.list; other && other < k->x.list + k->x.n; other++) {
@@ -493,7 +533,10 @@ static void leave_others(struct planner *p, struct known *k, const struct entran
 	}
 }
 
-/* The option of the site above that would let other clients in; NULL: none. Caller frees. */
+/*
+ * When a site is removed, the enclosing site `above` gets its requests. Returns that site's --allow or --address option
+ * if it may admit clients that `own` keeps out, and otherwise NULL. The caller frees the text.
+ */
 static char *find_wider(const struct entrance_options *own, const struct entrance_options *above)
 {
 	AUTO_FREE char *at = entrance_addresses(own, " --address=");
@@ -536,7 +579,10 @@ static void plan_removal(struct planner *p, struct known *k, const struct entran
 		p->plan.step = PLAN_DELETE;
 }
 
-/* A line for each entrance of vipctl's pools; with `vip`, only for those that lead there. Caller frees. */
+/*
+ * Returns a line for each site or port that vipctl has exposed; if `vip` is not NULL, only for those that lead to it.
+ * The caller frees the text.
+ */
 static char *list_entrances(const struct planner *p, const char *vip)
 {
 	char *lines;
@@ -577,7 +623,7 @@ static void plan_unexpose(struct planner *p)
 	}
 }
 
-/* ---- all ---- */
+/* ---- the entry point ---- */
 
 struct expose_plan expose_plan(const struct expose_request *r, json_object *pools)
 {

@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/*
- * Whether a node has a certificate is seen as a client sees it, by a handshake. That works with nodes of all releases.
- */
+/* To see whether a node has a certificate, vipctl makes a TLS handshake like a client. That works with all releases. */
 #include "tools/vipctl/expose/wait.h"
 
 #include <curl/curl.h>
@@ -18,19 +16,25 @@
 #include "tools/vipctl/pool_state.h"
 #include "tools/vipctl/trial_request.h"
 
-/* A node says after 1.3 s that another machine has the address. A provider may take some seconds to move it. */
+/*
+ * How long to wait for a node to take the pool's address. A node reports an address conflict after 1.3 s, but a hosting
+ * provider may need some seconds to move the address.
+ */
 #define ADDRESS_PATIENCE (15 * NSEC_PER_SEC)
-/* An order takes some seconds, and another one may be under way. */
+/* How long to wait for a certificate. An ACME order takes some seconds, and may have to wait for another one. */
 #define CERTIFICATE_PATIENCE (90 * NSEC_PER_SEC)
-/* So long a node may leave handshakes without an answer. */
+/* The wait for a certificate ends early if a node answers no TLS handshake for this long. */
 #define SILENCE (10 * NSEC_PER_SEC)
-/* HAProxy checks a new backend within 2 s. */
+/* How long to retry a request to a new site. HAProxy checks a new backend within 2 s. */
 #define ANSWER_PATIENCE (3 * NSEC_PER_SEC)
-/* One round trip for TCP, and up to two for TLS. */
+/* The timeout for connecting. It allows one slow round trip for TCP, and two for TLS. */
 #define HANDSHAKE_MS ((long)(3 * GOSSIP_ANSWER_TIME / NSEC_PER_MSEC))
 #define INTERVAL_US 200000
 
-/* NULL: vipd does not answer, or the pool is gone (told). The caller puts it. */
+/*
+ * Asks vipd for a pool, which the caller releases. If vipd does not answer or the pool is gone, prints that and returns
+ * NULL.
+ */
 static json_object *ask_pool(const struct options *o, const char *name)
 {
 	AUTO_JSON json_object *pools = NULL;
@@ -64,7 +68,9 @@ char *expose_nodes(json_object *pool, const char *key)
 	return text;
 }
 
-/* The pool's own, as nodes write it; "": it has none. */
+/*
+ * Returns the address at `key` in the pool's document, in canonical form without a prefix length; "" if there is none.
+ */
 static const char *address_at(json_object *pool, const char *key, char buf[static IP_ADDR_STRLEN])
 {
 	struct prefix p;
@@ -160,7 +166,7 @@ bool expose_wait_address(const struct options *o, const char *name)
 
 /* ---- the certificate ---- */
 
-/* Of a node; the worst one comes last. */
+/* Whether a node serves a site's certificate, ordered from best to worst. */
 enum certificate_state {
 	CERTIFICATE_SERVED,
 	CERTIFICATE_NO_ANSWER,
@@ -170,7 +176,7 @@ enum certificate_state {
 	CERTIFICATE_NO_TERMS,
 };
 
-/* "" if the server's certificate has no such line. */
+/* Returns the value of a field, such as "Subject:", of the server's certificate; "" if there is no such field. */
 static const char *field_of(const struct curl_certinfo *info, const char *name)
 {
 	for (const struct curl_slist *l = info->certinfo[0]; l; l = l->next)
@@ -179,7 +185,10 @@ static const char *field_of(const struct curl_certinfo *info, const char *name)
 	return "";
 }
 
-/* The self-signed one has the name of its node, which can be the host name. */
+/*
+ * Returns whether the server's certificate is self-signed. A check of the name would not always reveal a node's
+ * placeholder certificate, because that has the node's name, which can also be the site's.
+ */
 static bool is_self_signed(CURL *easy)
 {
 	struct curl_certinfo *info = NULL;
@@ -189,7 +198,10 @@ static bool is_self_signed(CURL *easy)
 	       strcmp(field_of(info, "Subject:"), field_of(info, "Issuer:")) == 0;
 }
 
-/* This machine need not trust the authority, so only the name is verified. Nothing is sent after the handshake. */
+/*
+ * Tests by a TLS handshake whether `node` serves a certificate for `host`. Only the name is verified, because this
+ * machine need not trust the CA. A self-signed certificate counts only if the operator has supplied it (`is_own`).
+ */
 static enum certificate_state shake_hands(const char *node, const char *host, bool is_own)
 {
 	AUTO_FREE char *site = xasprintf("https://%s/", host), *url = trial_url(site);
@@ -219,7 +231,10 @@ static enum certificate_state shake_hands(const char *node, const char *host, bo
 	return state;
 }
 
-/* Why the node's last order for this host has failed; NULL: it has not. Older nodes tell only of one host. */
+/*
+ * Returns why the node's last order of a certificate for `host` has failed, or NULL if it has not. Older nodes report
+ * only one failure, as "HOST: reason" under the key "certificates".
+ */
 static const char *refusal_of(json_object *instance, const char *host)
 {
 	const struct pool_report report = pool_report_read(instance);
@@ -231,7 +246,10 @@ static const char *refusal_of(json_object *instance, const char *host)
 	return get_text(report.certificate_errors, host, NULL);
 }
 
-/* "$SECRETS/FILE"; NULL: an authority gives it. Caller frees. */
+/*
+ * Returns the certificate file that the operator has set for the host, as "$SECRETS/FILE", or NULL if vipd orders the
+ * certificate from a CA. The caller frees the text.
+ */
 static char *own_certificate_of(json_object *pool, const char *host)
 {
 	const char *text = json_object_to_json_string(get(pool, "document"));
@@ -244,7 +262,7 @@ static char *own_certificate_of(json_object *pool, const char *host)
 	return copy;
 }
 
-/* "PATH: why", if the node says that something is wrong with this file. Caller frees. */
+/* Returns "PATH: reason" if the node reports the certificate file `own` as unusable, or NULL. The caller frees it. */
 static char *flaw_of(json_object *instance, const char *own)
 {
 	json_object *unfit = pool_report_read(instance).faults.unfit;
@@ -259,7 +277,7 @@ static char *flaw_of(json_object *instance, const char *own)
 	return NULL;
 }
 
-/* It may be self-signed. */
+/* Returns a node's state for a site with the operator's certificate file `own`, which may be self-signed. */
 static enum certificate_state state_of_own(json_object *instance, const char *host, const char *own)
 {
 	AUTO_FREE char *flaw = flaw_of(instance, own);
@@ -326,7 +344,10 @@ static void tell_certificate(
 	}
 }
 
-/* Returns the worst state. It is told, for each node that has it, if it is at least `hopeless`. */
+/*
+ * Returns the worst state of the host's certificate among the pool's nodes. If that is `hopeless` or worse, it also
+ * prints a message for each node in that state.
+ */
 static enum certificate_state look(
 	json_object *pool, const char *host, enum certificate_state hopeless)
 {
@@ -369,7 +390,10 @@ bool expose_wait_certificate(const struct options *o, const char *name, const ch
 
 /* ---- the backend ---- */
 
-/* For a site that keeps this node out. */
+/*
+ * Sends the test request directly to the VIP's backends until one answers. This is for a site that this node may not or
+ * cannot reach through HAProxy.
+ */
 static enum trial_outcome ask_backends(
 	const struct options *o, const struct entrance *e, char **ret_text)
 {
@@ -390,7 +414,10 @@ static enum trial_outcome ask_backends(
 	return outcome;
 }
 
-/* *ret_text: what has happened; caller frees. */
+/*
+ * Sends one test request to the site through HAProxy, or to its backends if this node is kept out. *ret_text says what
+ * has happened; the caller frees it.
+ */
 static enum trial_outcome ask_site(const struct options *o, json_object *pool,
 	const struct entrance *e, const char *url, char **ret_text)
 {
@@ -428,7 +455,7 @@ static const char *hint_of(const struct entrance_options *o)
 				"that speaks gRPC needs --grpc.";
 }
 
-/* As ask_site(), again and again. */
+/* Repeats ask_site() until the site answers or `patience` is over. Returns whether the site has answered. */
 static bool answers_within(const struct options *o, json_object *pool, const struct entrance *e,
 	const char *url, nsec_t patience, char **ret_text)
 {
@@ -458,7 +485,7 @@ bool expose_wait_answer(
 	return false;
 }
 
-/* ---- all of it ---- */
+/* ---- what works before and after a change ---- */
 
 unsigned int expose_find_working(const struct options *o, json_object *pool,
 	const struct entrance *e, unsigned int wanted, bool patient)
@@ -478,7 +505,10 @@ unsigned int expose_find_working(const struct options *o, json_object *pool,
 	}
 	(void)exposure_read(get(pool, "document"), &x);
 	site = exposure_find(&x, e) ? exposure_find(&x, e) : exposure_find_above(&x, e);
-	/* Without the address, another machine might answer. */
+	/*
+	 * Test a site that is bound to an address only while a node holds that address; else another machine might
+	 * answer.
+	 */
 	if (wanted & WORKING_SITE && site && !site->port &&
 		working & (site->options.at[0] ? WORKING_ADDRESS : WORKING_POOL) &&
 		(site->redirect ||

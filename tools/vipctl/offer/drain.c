@@ -9,12 +9,18 @@
 #include "tools/vipctl/client.h"
 #include "tools/vipctl/distance.h"
 
-/* Each node counts its connections once a second, and needs a moment to tell the others. */
+/*
+ * A count of zero connections is trusted only this long after the drain began. Each node counts its connections once a
+ * second, and needs a moment to tell the others.
+ */
 #define COUNTED_AFTER (3 * NSEC_PER_SEC)
 #define ASK_EVERY_US 250000
-/* The withdrawal ends the drain. If this command dies before, the drain ends so many seconds after the wait would have. */
+/*
+ * The drain expires this many seconds after the longest wait, in case this command dies before it withdraws the
+ * service. Normally the withdrawal ends the drain.
+ */
 #define DRAIN_MARGIN 5
-/* For vipd to notice the withdrawal, and for the other nodes to hear of it. */
+/* The time that vipd needs to notice that a service is withdrawn, and to tell the other nodes. */
 #define NOTICE_TIME NSEC_PER_SEC
 #define NOTICE_EVERY_US 20000
 
@@ -28,13 +34,14 @@ static bool is_backend(const struct offer_drain *d, json_object *b)
 		       0;
 }
 
-/* What vipd says about the backend, in all its VIPs. All false if it does not answer. */
+/* The progress of a backend's drain, over all its VIPs. All fields are false if vipd does not answer. */
 struct progress {
 	bool drained, moved;
-	bool connected; /* only where it has moved: a VIP without another backend gets new connections all the time */
+	/* The backend still has connections. VIPs with no other backend do not count, as they keep sending new ones. */
+	bool connected;
 };
 
-/* It may be listed under a drain of the whole node. */
+/* Asks vipd how far the backend's drain has got. All drains are searched, since one of the whole node may list it. */
 static struct progress ask_progress(const struct offer_drain *d)
 {
 	struct progress p = {0};
@@ -51,12 +58,16 @@ static struct progress ask_progress(const struct offer_drain *d)
 	return p;
 }
 
-/* Returns the backend, or NULL. */
+/*
+ * Tells vipd to drain the service. Returns its backend as "ADDRESS:PORT", which the caller frees, or NULL on failure.
+ */
 static char *order_drain(const char *socket, const struct offered *service, unsigned long seconds)
 {
 	char text[ENDPOINT_STRLEN];
 	AUTO_FREE char *target = NULL, *path = NULL;
-	/* This question has a short time-out, and a unit must not wait for a vipd that hangs. */
+	/*
+	 * Ask for the status first. That request times out soon, so a systemd unit does not wait for a vipd that hangs.
+	 */
 	AUTO_JSON json_object *status = client_get(socket, "/v1/status", ""), *answer = NULL;
 
 	if (service->address.family)
@@ -98,7 +109,9 @@ void offer_drain_end(struct offer_drain *d)
 {
 	nsec_t end = now_ns() + NOTICE_TIME;
 
-	/* An offer that came back before vipd has missed it would still be drained. */
+	/*
+	 * Wait until vipd has noticed the withdrawal. A service that is offered again before that would stay drained.
+	 */
 	while (d->backend && now_ns() < end && (d->moved || ask_progress(d).drained))
 		usleep(NOTICE_EVERY_US);
 	free(STEAL(d->backend));

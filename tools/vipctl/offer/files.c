@@ -19,7 +19,7 @@
 #include "tools/vipctl/client.h"
 #include "tools/vipctl/program.h"
 
-/* The first line. Later versions must go on recognising it. */
+/* The first line of a file that `vipctl offer --keep` writes. Later versions must go on recognising it. */
 #define KEPT_MARK "# Written by vipctl offer --keep; checksum %016" PRIx64 "\n"
 #define KEPT_ADVICE                                                        \
 	"# vipctl withdraw removes this file. You can edit it, too; then " \
@@ -27,7 +27,10 @@
 
 /* ---- where the files are ---- */
 
-/* vipd is asked, because only it knows its defaults. NULL: the configuration has an error. */
+/*
+ * Returns vipd's settings as a JSON object, or NULL if the configuration has an error. It runs `vipd --check-config`
+ * instead of reading the file, because only vipd knows the defaults.
+ */
 static json_object *read_config(void)
 {
 	const char *const argv[] = {"vipd", "--check-config",
@@ -50,7 +53,7 @@ static json_object *read_config(void)
 
 bool offer_settings_read(struct offer_settings *ret, const char *socket)
 {
-	/* Of a vipd that hangs, the first request gives up soon. */
+	/* Ask for the status first, because that request times out soon if vipd hangs. */
 	AUTO_JSON json_object *status = client_get(socket, "/v1/status", "");
 	AUTO_JSON json_object *own = status ? client_get(socket, "/v1/doctor", "") : NULL;
 	AUTO_JSON json_object *config = own ? json_object_get(get(own, "config")) : read_config();
@@ -70,7 +73,7 @@ void offer_settings_done(struct offer_settings *s)
 	free(s->zone);
 }
 
-/* ---- what they offer ---- */
+/* ---- which services the files offer ---- */
 
 static struct offered_list read_services(const struct offer_settings *s, const char *text)
 {
@@ -123,7 +126,7 @@ static bool is_like(
 	       strcmp(str_or(vip_a, a->vip), str_or(vip_b, b->vip)) == 0;
 }
 
-/* ---- who wrote them ---- */
+/* ---- who wrote a file ---- */
 
 static char *with_mark(const char *text)
 {
@@ -140,7 +143,10 @@ char *offer_file_text(const char *section)
 	return with_mark(text);
 }
 
-/* vipctl names a file after its only section. A link, or a copy under another name, is a person's work. */
+/*
+ * Returns who wrote a service file. vipctl writes regular files with one service, and names them after it. So a
+ * symbolic link, a copy under another name, or a file whose checksum no longer fits is a person's work.
+ */
 static enum offer_author author_of(
 	const char *path, const char *text, const struct offered_list *l, bool in_offers)
 {
@@ -162,8 +168,11 @@ static enum offer_author author_of(
 	return is_offer ? OFFER_BY_OFFER : OFFER_BY_PERSON;
 }
 
-/* The jobs of cron and the sessions of sshd can be in the control groups of these, but do not inherit the variable.
- * Those of a CI runner do. But since systemd 248 it shows that they are neither a unit's command nor a child of that. */
+/*
+ * The unit's name comes from this process's cgroup. Cron jobs and SSH sessions can be in the cgroup of their daemon,
+ * but lack INVOCATION_ID, so they get NULL. The jobs of a CI runner do inherit that variable. Since systemd 248,
+ * SYSTEMD_EXEC_PID shows that they are neither the unit's command nor its child.
+ */
 char *offer_unit(void)
 {
 	long command = strtol(str_or(getenv("SYSTEMD_EXEC_PID"), "0"), NULL, 10);
@@ -172,7 +181,8 @@ char *offer_unit(void)
 		getenv("INVOCATION_ID") && !is_job ? file_content("/proc/self/cgroup") : NULL;
 	char *end = groups ? strstr(groups, "/.control\n") : NULL, *name;
 
-	if (end) /* of a unit with Delegate= */
+	/* A unit with Delegate= runs its helper commands in the subgroup ".control"; cut that off. */
+	if (end)
 		memcpy(end, "\n", 2);
 	name = groups ? strrchr(groups, '/') : NULL;
 	end = name ? strstr(name, ".service\n") : NULL;
@@ -235,7 +245,7 @@ void offer_files_done(struct offer_files *f)
 	free(f->list);
 }
 
-/* ---- changing them ---- */
+/* ---- writing and removing the files ---- */
 
 static char *folder_of(const char *path)
 {
@@ -253,7 +263,10 @@ static int sync_folder(const char *folder)
 
 static int write_text(int fd, const char *text, bool sync)
 {
-	/* A command may have a password. Other users can have no commands, and vipd could not read their files. */
+	/*
+	 * Root's files are private, because a check command may contain a password. Other users may not give commands,
+	 * and their files must be readable for vipd.
+	 */
 	if (fchmod(fd, geteuid() == 0 ? 0600 : 0644) < 0 || dprintf(fd, "%s", text) < 0 ||
 		(sync && fsync(fd) < 0))
 		return -errno;
@@ -263,11 +276,13 @@ static int write_text(int fd, const char *text, bool sync)
 int offer_file_write(const char *path, const char *text, bool sync)
 {
 	AUTO_FREE char *folder = folder_of(path), *parent = folder_of(folder);
-	AUTO_FREE char *temporary = xasprintf("%s/.vipctl-XXXXXX", folder); /* vipd skips it */
+	/* vipd ignores the temporary file, because its name begins with a dot. */
+	AUTO_FREE char *temporary = xasprintf("%s/.vipctl-XXXXXX", folder);
 	AUTO_CLOSE int fd = -1;
 	int r;
 
-	if (sync) /* /etc/vipd, before the first configuration */
+	/* The parent folder, usually /etc/vipd, is missing if vipd has not been configured yet. */
+	if (sync)
 		(void)state_make_folder(parent, 0755);
 	r = state_make_folder(folder, 0755);
 	if (r < 0)

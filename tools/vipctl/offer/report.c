@@ -8,11 +8,14 @@
 #include "tools/vipctl/pool_state.h"
 #include "tools/vipctl/style.h"
 
-/* Between two looks, and before the first: vipd needs 20 ms to notice that it has read an older file. */
+/*
+ * The pause before each query about the new service. The first query waits too, because vipd needs 20 ms to notice that
+ * the service's file has changed.
+ */
 #define PAUSE_US 200000
-/* For a service to listen and pass its check. */
+/* How long to wait for a service to listen and pass its health check. */
 #define START_WAIT (2 * NSEC_PER_SEC)
-/* For a busy vipd to read the file and look at the port. */
+/* How long to wait for a busy vipd to read the service's file and test its port. */
 #define READ_WAIT (10 * NSEC_PER_SEC)
 
 enum outcome {
@@ -54,7 +57,7 @@ static enum outcome judge(json_object *vip, json_object *backend)
 									   : OUTCOME_WORKS;
 }
 
-/* The hosts of a VIP must agree about some options. */
+/* Sets "disputed" in the report if another backend of the VIP differs in an option on which all must agree. */
 static void look_at_others(
 	json_object *vip, json_object *self, const struct backend_options *own, json_object *report)
 {
@@ -70,7 +73,10 @@ static void look_at_others(
 	}
 }
 
-/* A name has an IPv4 and an IPv6 VIP; the one that is further counts. */
+/*
+ * Finds the service in vipd's table, fills in the report, and returns how far the service has got. A name has an IPv4
+ * and an IPv6 VIP; the one with the better outcome counts.
+ */
 static enum outcome look_at_table(
 	json_object *table, const char *id, const struct offered *service, json_object *report)
 {
@@ -97,7 +103,10 @@ static enum outcome look_at_table(
 	return best;
 }
 
-/* Takes the words of `vipctl why`, which has more details, and the fix. False: it knows of no problem of this service. */
+/*
+ * Puts the service's problem and its fix into the report as `vipctl why` gives them, with more details than the table
+ * has. Returns false if `why` knows no problem of this kind.
+ */
 static bool look_at_why(
 	const struct options *o, const char *id, const char *kind, json_object *report)
 {
@@ -111,7 +120,10 @@ static bool look_at_why(
 	return false;
 }
 
-/* Beside a holder, every server rests as a standby, whatever its check says. */
+/*
+ * Returns the outcome for a database server that is not the primary, from the result of its health check. The table
+ * cannot tell: while there is a primary, it shows every other server as a standby, even a broken one.
+ */
 static enum outcome look_at_role(
 	const struct options *o, const struct kept_offer *k, json_object *report)
 {
@@ -147,7 +159,10 @@ static bool look_at_mistakes(json_object *status, const char *path, json_object 
 	return false;
 }
 
-/* A service that gets another check keeps its last result, until the new one has failed three times. */
+/*
+ * Returns OUTCOME_NOT_READY if the service counts as working, but its latest check has not passed. A service whose
+ * check was changed keeps its old result until the new check has failed three times.
+ */
 static enum outcome look_at_check(
 	json_object *status, const struct offered *service, json_object *report)
 {
@@ -185,7 +200,7 @@ static enum outcome look(const struct options *o, const struct kept_offer *k, js
 	put_cause(
 		report, "vipd has not taken the file yet", "vipctl status says what it waits for");
 	outcome = look_at_table(table, id, k->service, report);
-	/* With a mistake, the table has the last good version. */
+	/* If the file has a mistake, the table still shows its last good version, so the mistake takes precedence. */
 	if (look_at_mistakes(status, k->path, report))
 		return OUTCOME_REFUSED;
 	if (outcome == OUTCOME_UNREAD)
@@ -275,7 +290,7 @@ void offer_warn(const struct options *o, const struct kept_offer *k)
 	enum outcome outcome;
 	bool fails;
 
-	/* A refusal may be that of an older file. */
+	/* Keep asking after a refusal too, because it may be about the previous version of the file. */
 	do {
 		usleep(pause);
 		pause = PAUSE_US;

@@ -12,11 +12,13 @@
 #include "tools/vipctl/setup/settings.h"
 #include "tools/vipctl/setup/unit.h"
 
-/* In state_dir, on the host on which vipctl init has made the key. */
+/* This file in state_dir marks the host on which `vipctl init` has created the cluster's key. */
 #define FIRST_HOST "first-host"
 
-/* In state_dir. What is not named here is about the host, or is not vipd's. "members" is the last, because it shows a
- * command that was cut short that there is more to move. */
+/*
+ * The files in state_dir that belong to the cluster, and are moved away when the host leaves it. "members" comes last:
+ * if the command is interrupted, that file shows the next run that the host has not left yet.
+ */
 static const char *const cluster_files[] = {"documents", "acme", "known-services",
 	"known-services.changes", "table", "table.changes", "names", "names.changes", "owners",
 	"term", "maintenance", "drains", "node", "link", FIRST_HOST, "members"};
@@ -103,16 +105,19 @@ bool membership_write_key(const struct membership *m, const struct config *confi
 	return write_secret(config->key_file, text);
 }
 
-/* --- leaving ----------------------------------------------------------------- */
+/* --- leaving a cluster --- */
 
-/* The others keep the services of a host whose kernel answers, so they have to be told. */
+/*
+ * Drains this node before it leaves, and returns whether that has worked. Stopping vipd is not enough: other nodes keep
+ * using a host's services for as long as its kernel answers.
+ */
 static bool drain(const char *socket)
 {
 	AUTO_JSON json_object *answer = NULL;
 
 	if (client_ask(socket, "POST", "/v1/drain?q=&by=vipctl&for=0&force=1", &answer) != 0)
 		return false;
-	sleep(1); /* word gets round in a tenth of that */
+	sleep(1); /* Let the other nodes hear of the drain, which takes some 0.1 s. */
 	return true;
 }
 
@@ -129,7 +134,9 @@ static char *make_folder(const char *state_dir)
 	}
 }
 
-/* A copy: the folder may be on another file system. */
+/*
+ * Copies the file `path`, if it exists, into `folder`, which may be on another file system. Returns false on an error.
+ */
 static bool copy_into(const char *folder, const char *name, const char *path)
 {
 	AUTO_FREE char *text = file_content(path);
@@ -139,7 +146,7 @@ static bool copy_into(const char *folder, const char *name, const char *path)
 	return text ? write_secret(to, text) : error == ENOENT || tell_failure(path, -error);
 }
 
-/* By mv, which also crosses file systems. */
+/* Moves parent/name, if it exists, into `folder`. It runs mv, which unlike rename() works across file systems. */
 static bool move_into(const char *folder, const char *name, const char *parent)
 {
 	AUTO_FREE char *from = xasprintf("%s/%s", parent, name), *errors = NULL;
@@ -169,7 +176,7 @@ char *membership_leave(const struct config *config, const char *socket, json_obj
 		return NULL;
 	if (unit_has_systemd() && !unit_do("stop"))
 		return NULL;
-	/* What it cannot remove, the next vipd does. */
+	/* Remove the VIPs from the kernel. A failure is harmless, because the next vipd removes what is left. */
 	(void)program_run(program_find_vipd(vipd), flush, NULL, NULL);
 	if (!move_into(folder, "certificates", config->ingress_dir))
 		return NULL;

@@ -13,7 +13,7 @@ const char *neighbours_container_socket(void)
 	return NULL;
 }
 
-/* Whether the name of a process begins so. A whole name ends with "\n". */
+/* Returns whether the name of some process begins with `name`. To match a whole name, end `name` with "\n". */
 static bool runs(const char *name)
 {
 	glob_t names = {0};

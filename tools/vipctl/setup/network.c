@@ -10,8 +10,10 @@
 
 #define RANGE_BITS 12
 
-/* The first two bytes, in the order of preference. The first ones are not defaults of Docker, Podman, Kubernetes or large
- * providers. The last one is for hosts that route all of 10.0.0.0/8. */
+/*
+ * The first two bytes of the /12 networks from which named VIPs may get addresses, in order of preference. They avoid
+ * the defaults of Docker, Podman, Kubernetes and large providers. The last is for hosts that route all of 10.0.0.0/8.
+ */
 static const uint8_t ranges[][2] = {{10, 48}, {10, 64}, {10, 16}, {10, 224}, {10, 176}, {100, 80}};
 
 const char *network_address_of(const char *link, struct ip_addr *ret)
@@ -45,7 +47,9 @@ struct ip_addr network_only_ipv6(void)
 	CLEANUP(node_done) struct node node = {0};
 	struct ip_addr a;
 
-	/* The second look is that of a vipd which is given the address of the first. */
+	/*
+	 * Find the host's IPv6 address first. Then see which addresses vipd would choose if it were configured with it.
+	 */
 	(void)node_update(&node, &(struct node_hints){0});
 	a = node.address6;
 	(void)node_update(&node, &(struct node_hints){.fixed6 = a, .is_member = true});
@@ -91,8 +95,10 @@ char *network_free_range(void)
 
 	(void)fib_each_network_anywhere(AF_INET, mark_used, used);
 	(void)node_update(&node, &(struct node_hints){0});
-	for (size_t i = 0; i < node.n_own; i++)    /* a /32 has no route */
-		if (node.own[i].family == AF_INET) /* Tailscale claims all of 100.64.0.0/10 */
+	/* The host's own addresses count too, because a /32 address has no route. */
+	for (size_t i = 0; i < node.n_own; i++)
+		/* An address 100.x.x.x suggests Tailscale, which claims all of 100.64.0.0/10. */
+		if (node.own[i].family == AF_INET)
 			mark_used(used, &(struct fib_route){node.own[i],
 						node.own[i].bytes[0] == 100 ? 10 : 32});
 	node_done(&node);

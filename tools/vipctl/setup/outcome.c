@@ -8,15 +8,19 @@
 #include "tools/vipctl/doctor/probe.h"
 #include "tools/vipctl/setup/neighbours.h"
 
-/* For vipd to start, and for eight round trips, in which its first link opens. */
+/* How long to wait for vipd to join: 20 s for its start, and eight slow round trips to connect to another node. */
 #define PATIENCE (20 * NSEC_PER_SEC + 8 * GOSSIP_ANSWER_TIME)
 #define PAUSE_US 100000
-/* By then vipd has asked the programs on its host, and heard of the other nodes. */
+/* After this many seconds of uptime, vipd has asked local programs such as Docker, and has heard of the other nodes. */
 #define SETTLED_S 1.0
-/* vipd tells systemd-resolved of its zones while it starts. */
+/*
+ * How often a failed DNS lookup is repeated. A vipd that is starting may not have told systemd-resolved its zones yet.
+ */
 #define NAME_TRIES 10
 
-/* The checks that a dead backend or another node's trouble does not fail. */
+/*
+ * The checks of vipctl doctor that concern only this host. A dead backend or another node's trouble fails none of them.
+ */
 static const char *const own_checks[] = {"vipd", "settings", "source", "kernel", "modules", "rules",
 	"sysctls", "privileges", "state", "addresses", "firewall", "overlap", "key", "names"};
 
@@ -53,7 +57,10 @@ static void wait_until_settled(const char *socket, enum company company)
 	}
 }
 
-/* A new cluster has no VIP, but its zone always has the name of the server. */
+/*
+ * Tests whether this host resolves the names of VIPs, and retries while systemd-resolved may still be learning of them.
+ * A new cluster has no VIP, so the test then uses "ns.ZONE", the name of vipd's name server.
+ */
 static void ask_name(struct facts *f, const char *zone)
 {
 	struct name_facts *n = &f->name;
@@ -64,7 +71,8 @@ static void ask_name(struct facts *f, const char *zone)
 		n->name = xasprintf("ns.%s", zone);
 		n->address = xstrndup(n->server, strcspn(n->server, ":"));
 		probe_name(n);
-		if (n->direct != NAME_RIGHT) { /* it does not know the cluster's names yet */
+		/* If vipd itself does not answer for the name yet, there is nothing to test with. */
+		if (n->direct != NAME_RIGHT) {
 			free(STEAL(n->name));
 			return;
 		}
@@ -86,7 +94,9 @@ static bool is_own(const char *check)
 	return false;
 }
 
-/* Returns whether one of them is an error. */
+/*
+ * Runs the checks of vipctl doctor, and adds the warnings and errors about this host. Returns whether any is an error.
+ */
 static bool add_troubles(const struct facts *f, bool is_member, struct findings *out)
 {
 	struct findings all;
@@ -102,7 +112,9 @@ static bool add_troubles(const struct facts *f, bool is_member, struct findings 
 
 		if (!is_mine || (!is_error && strcmp(severity, "warning") != 0))
 			continue;
-		/* Of course it knows nothing of the others. */
+		/*
+		 * A host that has failed to join cannot know the other nodes' services, so that warning adds nothing.
+		 */
 		if (!is_member && !is_error && strcmp(check, "source") == 0)
 			continue;
 		json_object_array_add(out->list, json_object_get(o));
@@ -117,7 +129,7 @@ static bool add_troubles(const struct facts *f, bool is_member, struct findings 
 	"If the token is old, the hosts that it names may have been replaced: print a new one " \
 	"with `vipctl token`, or add --set=contacts=NAME with a member's address or DNS name"
 
-/* Whether nothing at the contacts' addresses looks like a vipd. */
+/* Returns whether joining has failed because no vipd was found at the addresses to join through. */
 static bool finds_no_contact(json_object *status)
 {
 	const char *cause = get_text(get(get(status, "overlay"), "join"), "cause", "");
@@ -126,7 +138,7 @@ static bool finds_no_contact(json_object *status)
 	       strcmp(cause, "no-vipd") == 0;
 }
 
-/* Returns whether it is a member. */
+/* Adds a finding that says whether this host has become a member of the cluster. Returns true if it has. */
 static bool add_membership(const struct facts *f, enum company company, struct findings *out)
 {
 	json_object *overlay = get(f->status, "overlay");

@@ -13,7 +13,7 @@
 	"# vipd.conf(5) explains all settings; `vipd --example-config` lists them.\n" \
 	"[vipd]\n"
 
-/* As vipd's readers get it. Caller frees. */
+/* Returns a copy of the text that is cleaned by text_clean(), as when vipd reads a file. The caller frees it. */
 static char *cleaned(const char *text)
 {
 	char *copy = xstrdup(text);
@@ -54,7 +54,7 @@ void settings_done(struct settings *s)
 	s->config = config_free(s->config);
 }
 
-/* --- the text ---------------------------------------------------------------- */
+/* --- editing the text --- */
 
 static const char *line_end_of(const char *text)
 {
@@ -69,14 +69,17 @@ static bool ends_in_our_section(const char *text)
 	struct ini ini = {.rest = clean};
 	bool ours = true;
 
-	/* An indented "[fd00::1]" is an item of a list. */
+	/* A name with a colon is no section, but an IPv6 address such as "[fd00::1]" in a list of several lines. */
 	while (ini_next(&ini))
 		if (ini.kind == INI_SECTION && ini.name && !strchr(ini.name, ':'))
 			ours = strcasecmp(ini.name, "vipd") == 0;
 	return ours;
 }
 
-/* Copies the text, and comments out the lines of `key` unless they `stay`. The new line follows the last of them. */
+/*
+ * Returns a copy of the file's text with a new line "key = value", after the last line of that key or at the end. The
+ * key's old lines are commented out, unless `stay` is set. The caller frees the text.
+ */
 static char *edit(const struct settings *s, const char *key, const char *value, bool stay)
 {
 	const char *rest = *s->text ? s->text : NEW_FILE, *end = line_end_of(rest);
@@ -125,12 +128,16 @@ static bool set(struct settings *s, const char *key, const char *value)
 	int r = config_set(s->config, key, value, out);
 
 	fclose(out);
-	if (r < 0) /* "--KEY: what": the dashes are those of vipd's options */
+	/* The error reads "--KEY: what", as for an option of vipd. Skip the two dashes. */
+	if (r < 0)
 		fprintf(s->errors, "vipctl: %s", error + 2);
 	return r == 0;
 }
 
-/* Gives `key` the value `whole`, by a line with `written`. */
+/*
+ * Gives `key` the value `whole` by writing the line "key = written". With `add`, the key's old lines stay, and
+ * `written` has only the new items of a list. Returns false if the value is invalid, or would be read back differently.
+ */
 static bool change(
 	struct settings *s, const char *key, const char *whole, const char *written, bool add)
 {
@@ -203,7 +210,7 @@ bool settings_add(struct settings *s, const char *key, const char *items)
 	return change(s, key, whole, added, true);
 }
 
-/* --- the file ---------------------------------------------------------------- */
+/* --- writing the file --- */
 
 bool settings_write(struct settings *s)
 {

@@ -36,7 +36,7 @@ bool setup_refuse(const struct setup *s, const char *format, ...)
 	return false;
 }
 
-/* --- what is there ------------------------------------------------------------ */
+/* --- reading the host's state and the token --- */
 
 bool setup_is_for_host(const struct setup *s, const struct options *o)
 {
@@ -61,7 +61,7 @@ bool setup_read_host(struct setup *s)
 	return true;
 }
 
-/* From a file; "-": standard input. */
+/* Reads a token from a file, or from standard input if `path` is "-". Returns NULL on success, or an error text. */
 static const char *read_token(const char *path, struct token *ret, char **ret_error)
 {
 	AUTO_CLOSE int fd = strcmp(path, "-") == 0 ? dup(STDIN_FILENO)
@@ -95,7 +95,7 @@ bool setup_take_token(struct setup *s, int argc, char **argv)
 	return true;
 }
 
-/* --- which cluster ------------------------------------------------------------ */
+/* --- deciding which cluster the host will be in --- */
 
 bool setup_has_failed_to_join(const struct setup *s)
 {
@@ -104,7 +104,10 @@ bool setup_has_failed_to_join(const struct setup *s)
 	return strcmp(state, "not-joined") == 0 || strcmp(state, "joining") == 0;
 }
 
-/* A host leaves a cluster that works only for one that is there. */
+/*
+ * Returns whether a node that the token names accepts a TCP connection, and prints an error if none does. A host must
+ * not leave a working cluster for one that it cannot reach.
+ */
 static bool contact_answers(const struct setup *s)
 {
 	AUTO_FREE char *copy = xstrdup(s->token.contacts);
@@ -125,7 +128,11 @@ static bool contact_answers(const struct setup *s)
 		s->token.contacts, port);
 }
 
-/* A host that has a value of its own keeps it, if it can be a member with it. */
+/*
+ * Copies from the token the settings that all nodes share. A host that is already a member keeps its values unless
+ * --force is given, and a host may keep its own `masters`. Any other conflicting value is an error, unless --force is
+ * given or the host changes clusters.
+ */
 static bool take_shared_settings(struct setup *s, bool is_member)
 {
 	struct config *defaults = config_new();
@@ -154,7 +161,9 @@ static bool take_shared_settings(struct setup *s, bool is_member)
 	return ok;
 }
 
-/* Whether the node at one of the token's contacts is up in this host's cluster, or is this host. */
+/*
+ * Returns whether the token names this host (if `self`), or another live node of this host's cluster (if not `self`).
+ */
 static bool has_contact(const struct setup *s, bool self)
 {
 	AUTO_JSON json_object *nodes = client_get(s->socket, "/v1/nodes", "");
@@ -167,7 +176,10 @@ static bool has_contact(const struct setup *s, bool self)
 	return false;
 }
 
-/* Mostly one host is wrong, and it may be the token's. */
+/*
+ * The advice when a token's key differs from this host's. Usually just one host has the wrong key, and that may be the
+ * host that printed the token.
+ */
 #define BRING_BACK                                                                                \
 	"If the token's host was rebuilt and has run `vipctl init` again, bring that host back: " \
 	"run `vipctl token` here, and `vipctl join --force TOKEN` there.\n"                       \
@@ -181,7 +193,10 @@ static bool may_leave(const struct setup *s)
 	const struct membership *m = &s->membership;
 
 	if (m->keys.n && !*m->members &&
-		setup_has_failed_to_join(s)) /* it has tried a wrong token */
+		/*
+		 * A host that has a key but has never met another node has only tried a wrong token, and loses nothing.
+		 */
+		setup_has_failed_to_join(s))
 		return true;
 	if (s->status ? has_contact(s, false) : membership_remembers(m, s->token.contacts))
 		return setup_refuse(s,
@@ -201,11 +216,11 @@ static bool plan_join(struct setup *s)
 	const struct membership *m = &s->membership;
 	bool fits = membership_fits(m, &s->token);
 	bool is_first = m->keys.n && !s->before->contacts.n && has_contact(s, true);
-	/* With the same key, a member's settings are newer than a token's. */
+	/* A host that is already in the token's cluster keeps its settings, which may be newer than the token. */
 	bool is_member = fits && m->keys.n && (*m->members || is_first) && *s->settings.text;
 
 	s->leaves_cluster = !fits && (m->keys.n || m->key_error || *m->members);
-	/* The last: the cluster is on its way to a new key. */
+	/* A rejected host also takes the token's keys if there are more of them: the cluster is changing its key. */
 	s->gets_key = !fits || !m->keys.n ||
 		      (outcome_is_rejected(s->status) && s->token.keys.n > m->keys.n);
 	s->company = is_member ? COMPANY_IF_KNOWN : COMPANY_NEEDED;
@@ -217,7 +232,7 @@ static bool plan_join(struct setup *s)
 	if (s->leaves_cluster)
 		return settings_set(&s->settings, "contacts", s->token.contacts) &&
 		       (!*m->members || contact_answers(s));
-	/* An operator may have removed a contact that is gone. */
+	/* A working member does not take the token's contacts, since an operator may have removed one on purpose. */
 	if (is_member && !setup_has_failed_to_join(s))
 		return true;
 	return settings_add(&s->settings, "contacts", s->token.contacts);
@@ -288,8 +303,11 @@ static void append(char **list, const char *item)
 	*list = xasprintf("%s%s%s", str_or(before, ""), before ? "," : "", item);
 }
 
-/* The address of a member in the network of `own`; NULL: none. Over WireGuard no news comes from a host that has moved first. So a
- * member that is one of these contacts counts with all its addresses. */
+/*
+ * Returns an address of the member `node` in the network of `own`, or NULL. If the member is one of `contacts`, all its
+ * addresses are tried, not only the main one: it may have moved to a WireGuard network first, and then this host has
+ * not heard of its new main address.
+ */
 static const char *find_address_beside(
 	json_object *node, const struct ip_addr *own, const struct contact_list *contacts)
 {
@@ -313,7 +331,7 @@ static const char *find_address_beside(
 	return NULL;
 }
 
-/* Some other members in the network of `own`; NULL: none. Caller frees. */
+/* Returns the addresses of a few other members in the network of `own`, with commas, or NULL. The caller frees them. */
 static char *find_members_beside(const struct setup *s, const struct ip_addr *own)
 {
 	AUTO_JSON json_object *nodes =
@@ -333,7 +351,10 @@ static char *find_members_beside(const struct setup *s, const struct ip_addr *ow
 	return list;
 }
 
-/* Contacts in another network give way to hosts in that of `own`. While there is none, they are the only way to the cluster. */
+/*
+ * Replaces the contacts (the nodes to join through) that are outside the network of this host's new address `own` by
+ * hosts inside it. If no such host is known, the old contacts stay, as the only way to the cluster.
+ */
 static bool move_contacts(struct setup *s, const struct ip_addr *own)
 {
 	const struct contact_list *contacts = &s->settings.config->contacts;
@@ -378,7 +399,10 @@ static bool keeps_vips(const struct setup *s)
 	return !s->leaves_cluster && get_int(get(s->status, "problems"), "vips");
 }
 
-/* It is not the default, because clients of an existing node may come by that link. */
+/*
+ * Sets close_public = yes on a host that is new to its cluster, unless vipd.conf has that key. It is not vipd's
+ * default, because clients of an existing node may come by the public interface.
+ */
 static bool close_public_link(struct setup *s)
 {
 	bool is_new =
@@ -411,7 +435,10 @@ void setup_mention_range(const struct setup *s, struct findings *out)
 		range);
 }
 
-/* The default range is that of dcos-l4lb, and public. Names that are in use keep their addresses. */
+/*
+ * Gives a new cluster an unused private range for its named VIPs. The default range, inherited from dcos-l4lb, has
+ * public addresses. A host that already has VIPs keeps its range, so that their addresses do not change.
+ */
 static bool choose_range(struct setup *s)
 {
 	bool is_new = s->company == COMPANY_NOT_YET && !keeps_vips(s);
@@ -422,7 +449,10 @@ static bool choose_range(struct setup *s)
 	return !range || settings_set(&s->settings, "named_range", range);
 }
 
-/* No contact tells the first host that its cluster is one of IPv6. It would take the address of Docker's bridge. */
+/*
+ * Sets node_address6 on the first host of a new cluster if that host has only IPv6. Other hosts learn the family from
+ * the nodes that they join. The first has none, and would choose the IPv4 address of Docker's bridge.
+ */
 static bool choose_family(struct setup *s)
 {
 	const struct config *c = s->settings.config;
@@ -460,7 +490,8 @@ static bool take_option(struct setup *s, const char *word)
 
 		if (is_bare && !options[i].bare)
 			return setup_refuse(s, "%s needs a value", word);
-		if (is_bare && strchr(own, '/')) /* the file says where the program is */
+		/* A bare option such as --docker keeps a socket path or URL that vipd.conf already has. */
+		if (is_bare && strchr(own, '/'))
 			return true;
 		value = option_value(word, options[i].option, options[i].bare);
 		if (value)

@@ -51,7 +51,7 @@ char *token_format(const struct token *t)
 	return xasprintf("%s/%s", text, sum);
 }
 
-/* NULL if it is not as put_value() writes, or has a control character. */
+/* Returns a copy of `s` with each %XX decoded, or NULL for a bad escape or a control character. The caller frees it. */
 static char *take_value(const char *s)
 {
 	AUTO_FREE char *value = xcalloc(1, strlen(s) + 1);
@@ -94,7 +94,9 @@ static const char *take_setting(char *value, struct token *to)
 	return TOO_NEW;
 }
 
-/* What stands between the head and the checksum. */
+/*
+ * Parses the keys, contacts and settings between a token's "vipd1/" and its checksum. Returns NULL, or an error text.
+ */
 static const char *take_fields(char *rest, struct token *to)
 {
 	const char *error = NULL;

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* A NAT rule can give HAProxy's port to another program while HAProxy still listens there. The certificate tells them apart. */
+/*
+ * vipctl why checks that it is really HAProxy that answers at a site's port. A NAT rule can divert the port to another
+ * program while HAProxy still listens there. The certificate tells the two apart.
+ */
 #include <unistd.h>
 
 #include "agent/base/sockaddr.h"
@@ -9,7 +12,10 @@
 #include "tools/vipctl/why/trials.h"
 #include "tools/vipctl/why/visitor.h"
 
-/* In a renewal, HAProxy and its node's report differ for a moment: a reload can wait for 3 s, and so can the next report. */
+/*
+ * An unexpected certificate counts only if it stays for this long. During a renewal, HAProxy's certificate differs from
+ * the one that its node reports: the reload can wait for 3 s, and so can the next report.
+ */
 #define RENEWAL_TIME (8 * NSEC_PER_SEC)
 
 static json_object *expected_at(json_object *o, const char *address)
@@ -73,7 +79,7 @@ void why_try_identity(const char *socket, json_object *o, struct findings *found
 	if (!get(request, "certificates") || !get_bool(o, "ok"))
 		return;
 	check_address(socket, o, first, found);
-	/* A rule may take only the address to which DNS leads the visitors. */
+	/* Also test the addresses that DNS gives to visitors, because a NAT rule may divert only those. */
 	if (*host != '*')
 		(void)visitor_look_up(host, &list);
 	for (; list; list = list->ai_next) {

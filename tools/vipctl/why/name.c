@@ -5,11 +5,14 @@
 #include "tools/vipctl/doctor/probe.h"
 #include "tools/vipctl/why/trials.h"
 
-/* Where names have never resolved, the answer only decides about a note, which is not worth a pause. */
+/*
+ * How long to wait for the system's resolver. The short time applies on a host where names of VIPs have never resolved;
+ * a failure there is only a note, which is not worth a delay.
+ */
 #define WAIT_MS 2000
 #define WAIT_FOR_NOTE_MS 200
 
-/* Whether vipd itself answers for the name. */
+/* Returns whether vipd's own name server knows the name, according to the steps in vipd's answer `o`. */
 static bool is_answered(json_object *o)
 {
 	FOR_ITEMS (step, get(o, "steps"))

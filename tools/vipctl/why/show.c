@@ -5,13 +5,13 @@
 
 #include "tools/vipctl/show.h"
 
-/* The last two lines. */
+/* The last two lines that `vipctl why` prints for an object: the verdict with its text, and the fix. */
 struct ending {
 	const char *word, *text, *fix;
 	enum style style;
 };
 
-/* The first step of this severity that says something else than the standing; NULL: none. */
+/* Returns the object's first step of this severity that is no mere detail and does not repeat its summary, or NULL. */
 static json_object *find_step(json_object *o, const char *severity)
 {
 	FOR_ITEMS (step, get(o, "steps"))
@@ -22,7 +22,10 @@ static json_object *find_step(json_object *o, const char *severity)
 	return NULL;
 }
 
-/* The verdict of the standing, or an obstacle that makes it worse. */
+/*
+ * Chooses the object's final verdict. In order of precedence: it is down, a step has found an error, its state is
+ * otherwise not good, a step has a warning, or all is OK.
+ */
 static struct ending ending_of(json_object *o)
 {
 	json_object *error = find_step(o, "error"), *warning = find_step(o, "warning");
@@ -47,7 +50,10 @@ static const char *title_of(json_object *step)
 	return get_text(step, "title", get_text(step, "check", "?"));
 }
 
-/* A step that passes stays if it says what the object is, where a request goes, or what it gets. */
+/*
+ * Returns whether a step is left out of the short output. Steps that pass are, except those that say what the object is
+ * ("document"), where a request goes ("rule"), or what it gets ("answer").
+ */
 static bool folds(json_object *o, json_object *step)
 {
 	const char *check = get_text(step, "check", "");
@@ -57,7 +63,7 @@ static bool folds(json_object *o, json_object *step)
 	       (!str_equal(check, "document") || str_equal(get_text(o, "kind", ""), "vip"));
 }
 
-/* "  OK  source, table, name": the checks in which all steps pass. */
+/* Prints one line that names the checks in which all steps pass, such as "OK  source, table, name". */
 static void show_passed(json_object *o)
 {
 	json_object *steps = get(o, "steps");
@@ -105,7 +111,10 @@ static void show_object(json_object *o, bool all)
 	}
 }
 
-/* The worst comes last. Of the two address families of a name, one is left out if it is unused or has the same verdict. */
+/*
+ * Prints the objects, the worst one last. A name has a VIP in each address family. Unless `all` is set, one of the two
+ * is left out if it is unused or has the same verdict.
+ */
 static void show_objects(json_object *list, bool all)
 {
 	json_object *last = NULL;
@@ -127,7 +136,7 @@ static void show_objects(json_object *list, bool all)
 		}
 }
 
-/* One of several: "!!  backend 10.0.0.5:31000: it does not listen on its port yet". */
+/* Prints an object as one line of a list, such as "!!  backend 10.0.0.5:31000: it does not listen on its port yet". */
 static void show_line(json_object *o)
 {
 	const struct ending end = ending_of(o);
@@ -145,7 +154,10 @@ bool why_is_of_url(json_object *list)
 	return strcmp(get_text(json_object_array_get_idx(list, 0), "kind", ""), "url") == 0;
 }
 
-/* They are all called the same, as a VIP with an IPv4 and an IPv6 address is, or they are the ports of one task. */
+/*
+ * Returns whether the objects are one thing to the user: they have the same name, as the IPv4 and IPv6 VIP of a name
+ * do, or they are the ports of one task.
+ */
 static bool are_one(json_object *list)
 {
 	json_object *first = json_object_array_get_idx(list, 0);
@@ -161,7 +173,7 @@ static bool are_one(json_object *list)
 	return one_name || one_task;
 }
 
-/* Those with problems first. */
+/* Prints a line for each of up to WHY_LISTED_MAX objects, beginning with those that have a problem. */
 static void show_lines(json_object *list)
 {
 	size_t n_shown = 0;
@@ -176,7 +188,7 @@ static void show_lines(json_object *list)
 
 void why_show(json_object *list, const char *name, bool all)
 {
-	/* A URL has no other name by which one of several pools could be asked for. */
+	/* If several pools serve a URL, show all in full, because the user has no narrower query to choose one. */
 	if (are_one(list) || why_is_of_url(list)) {
 		show_objects(list, all);
 		return;

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* What a browser does before its request: it looks the site's name up, and verifies the certificate. */
+/*
+ * vipctl why repeats what a browser does before its request: it resolves the site's name, and verifies the certificate.
+ */
 #include <errno.h>
 #include <gnutls/x509.h>
 #include <time.h>
@@ -24,7 +26,10 @@ static bool is_among(json_object *texts, const char *wanted)
 	return false;
 }
 
-/* The request goes to one node's private address, unless the pool has its own. Visitors come by another interface. */
+/*
+ * Tests whether an address that DNS gives for the site accepts connections, unless the test request already goes there.
+ * That request usually goes to a node's private address, while visitors come by another interface.
+ */
 static void try_address(
 	const char *host, const char *address, json_object *request, struct findings *found)
 {
@@ -40,7 +45,7 @@ static void try_address(
 			"%s resolves to %s, to which this host gets no connection", host, address);
 }
 
-/* Visitors may have another resolver than this host, so nothing here is an error. */
+/* Checks that DNS leads the host name to its pool. No result is an error, because visitors may use another resolver. */
 static void check_name(const char *host, json_object *request, struct findings *found)
 {
 	json_object *of_pool = get(request, "addresses");
@@ -75,7 +80,10 @@ static void check_name(const char *host, json_object *request, struct findings *
 
 /* ---- the certificate ---- */
 
-/* A self-signed certificate is a stand-in or a choice, so its names and dates do not matter. */
+/*
+ * Adds a finding on whether browsers accept the certificate. The names and dates of an untrusted self-signed one are
+ * not checked: it is either vipd's placeholder or the operator's choice.
+ */
 static void judge_certificate(
 	gnutls_x509_crt_t c, bool is_trusted, const char *host, struct findings *found)
 {
