@@ -61,7 +61,7 @@ static bool has_good_successor(json_object *pool, json_object *holder)
  * Warns of each node that may take over the pool's address although its HAProxy cannot reach some servers. The choice
  * of the next holder ignores that, so any such node may get the address.
  */
-static void warn_of_walled_off(
+static void warn_of_unreached_servers(
 	const struct options *o, json_object *pool, json_object *holder, const char *address)
 {
 	FOR_ITEMS (instance, get(pool, "instances")) {
@@ -80,7 +80,7 @@ static void warn_of_pool(const struct options *o, json_object *pool, json_object
 	char address[IP_ADDR_STRLEN];
 
 	ip_addr_format(&held, address);
-	warn_of_walled_off(o, pool, holder, address);
+	warn_of_unreached_servers(o, pool, holder, address);
 	if (has_good_successor(pool, holder))
 		return;
 	FOR_ITEMS (instance, get(pool, "instances")) {

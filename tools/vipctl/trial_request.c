@@ -97,10 +97,11 @@ static enum trial_outcome ask(struct trial *t, char **ret_text)
 	curl_easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &t->status);
 	curl_easy_getinfo(t->easy, CURLINFO_CONNECT_TIME_T, &connected);
 	if (!t->status) {
-		*ret_text = code == CURLE_OPERATION_TIMEDOUT
-				    ? xasprintf("no answer within %ld s",
-					      patience_ms(t->request) / 1000)
-				    : xstrdup(curl_easy_strerror(code));
+		if (code == CURLE_OPERATION_TIMEDOUT)
+			*ret_text =
+				xasprintf("no answer within %ld s", patience_ms(t->request) / 1000);
+		else
+			*ret_text = xstrdup(curl_easy_strerror(code));
 		return connected ? TRIAL_FAILED : TRIAL_UNREACHED;
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(pages); i++)

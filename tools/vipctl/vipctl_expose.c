@@ -89,10 +89,10 @@ static char *ask_vip(const struct options *o, const char *vip, bool *ret_known)
 static bool would_break(const struct change *c, const struct expose_plan *plan)
 {
 	bool known;
-	AUTO_FREE char *old = c->lacks_vip && plan->vip_so_far
-				      ? ask_vip(c->options, plan->vip_so_far, &known)
-				      : NULL;
+	AUTO_FREE char *old = NULL;
 
+	if (c->lacks_vip && plan->vip_so_far)
+		old = ask_vip(c->options, plan->vip_so_far, &known);
 	return old != NULL;
 }
 
@@ -189,14 +189,20 @@ static int advance(struct change *c, json_object *pools, bool *ret_over)
 	return 0;
 }
 
+static const char *verb_of(const struct expose_plan *p)
+{
+	if (p->step == PLAN_KEEP)
+		return "unchanged";
+	if (p->step == PLAN_DELETE)
+		return "deleted";
+	return p->version ? "updated" : "created";
+}
+
 static void tell_change(const struct change *c)
 {
 	const struct expose_plan *p = &c->first;
 	json_object *now = c->written ? c->written : c->pool;
-	const char *verb = p->step == PLAN_KEEP     ? "unchanged"
-			   : p->step == PLAN_DELETE ? "deleted"
-			   : p->version             ? "updated"
-						    : "created";
+	const char *verb = verb_of(p);
 
 	if (c->options->json)
 		return;
@@ -431,10 +437,12 @@ int run_expose(const struct options *o, int argc, char **argv)
 {
 	struct arena *arena = arena_new();
 	struct expose_request r;
-	int status = !argc                                          ? expose_list(o)
-		     : expose_read_arguments(arena, argc, argv, &r) ? expose(o, &r)
-								    : STATUS_USAGE;
+	int status = STATUS_USAGE;
 
+	if (!argc)
+		status = expose_list(o);
+	else if (expose_read_arguments(arena, argc, argv, &r))
+		status = expose(o, &r);
 	arena_free(arena);
 	return status;
 }

@@ -20,11 +20,12 @@
 static bool is_newer_than_vipd(const struct setup *s, const char *path)
 {
 	struct stat st;
+	uint64_t modified_us;
 
-	return stat(path, &st) == 0 && (double)wall_age_us((uint64_t)st.st_mtim.tv_sec * 1000000 +
-							   (uint64_t)st.st_mtim.tv_nsec / 1000) /
-						       1e6 <
-					       get_seconds(s->status, "uptime");
+	if (stat(path, &st) < 0)
+		return false;
+	modified_us = (uint64_t)st.st_mtim.tv_sec * 1000000 + (uint64_t)st.st_mtim.tv_nsec / 1000;
+	return (double)wall_age_us(modified_us) / 1e6 < get_seconds(s->status, "uptime");
 }
 
 static bool write_files(struct setup *s)
@@ -150,12 +151,12 @@ static void show_changes(const struct setup *s)
 			s->old_cluster_folder);
 	if (*key || *conf)
 		printf("Wrote %s%s%s, and ", key, *key && *conf ? " and " : "", conf);
-	if (s->restarted)
-		printf("%s vipd.\n", *key || *conf ? (s->status ? "restarted" : "started")
-				     : s->status   ? "Restarted"
-						   : "Started");
-	else
+	if (!s->restarted)
 		puts("Nothing to change.");
+	else if (*key || *conf)
+		puts(s->status ? "restarted vipd." : "started vipd.");
+	else
+		puts(s->status ? "Restarted vipd." : "Started vipd.");
 	fflush(stdout);
 }
 

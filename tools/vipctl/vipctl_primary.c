@@ -38,14 +38,15 @@ static void add_server(struct columns *c, json_object *s)
 {
 	const char *output = get_text(s, "output", NULL);
 	bool barred = get_text(s, "barred", NULL);
+	const char *claim = "may take it";
 
+	if (get_bool(s, "holds"))
+		claim = "has it";
+	else if (barred)
+		claim = "barred";
 	columns_add(c, "%s", get_text(s, "host", "-"));
 	add_endpoint(c, get_text(s, "address", "?"), get_int(s, "port"));
-	columns_add(c, "%s%s",
-		get_bool(s, "holds") ? "has it"
-		: barred             ? "barred"
-				     : "may take it",
-		get_bool(s, "drained") ? ", drained" : "");
+	columns_add(c, "%s%s", claim, get_bool(s, "drained") ? ", drained" : "");
 	columns_style(c, barred ? STYLE_WARNING : STYLE_PLAIN);
 	columns_add(c, "%s%s%s%s", get_text(s, "check", "?"),
 		get_bool(s, "vipd_answers") ? "" : " (its vipd does not answer)",

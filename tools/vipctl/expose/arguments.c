@@ -169,21 +169,23 @@ static bool take_word(struct words *w, const char *word)
 		{"--backend-tls=", &w->options.backend_tls},
 		{"--backend-ca=", &w->options.backend_ca}, {"--address=", &w->addresses[0]},
 		{"--address=", &w->addresses[1]}};
-	bool *flag = strcmp(word, "--grpc") == 0             ? &w->options.grpc
-		     : strcmp(word, "--access-log") == 0     ? &w->options.access_log
-		     : strcmp(word, "--proxy-protocol") == 0 ? &w->options.proxy_protocol
-							     : NULL;
 
 	for (size_t i = 0; i < ARRAY_SIZE(values); i++)
 		if (after(word, values[i].start) && !*values[i].value) {
 			*values[i].value = after(word, values[i].start);
 			return true;
 		}
-	if (flag)
-		*flag = true;
+	if (strcmp(word, "--grpc") == 0)
+		w->options.grpc = true;
+	else if (strcmp(word, "--access-log") == 0)
+		w->options.access_log = true;
+	else if (strcmp(word, "--proxy-protocol") == 0)
+		w->options.proxy_protocol = true;
 	else if (*word != '-')
 		w->vip = word;
-	return flag || *word != '-';
+	else
+		return false;
+	return true;
 }
 
 static bool check_fit(const struct words *w)

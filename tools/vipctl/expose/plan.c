@@ -264,7 +264,7 @@ static bool take_address6(struct planner *p, struct known *k)
 /* ---- planning the change ---- */
 
 /* Completes the plan: the pool gets `document`, or stays as it is if that is NULL. The document is released. */
-static void settle(struct planner *p, const struct known *k, json_object *document)
+static void finish_plan(struct planner *p, const struct known *k, json_object *document)
 {
 	p->plan.pool = xstrdup(k->x.name);
 	p->plan.version = get_int(k->pool, "version");
@@ -273,11 +273,11 @@ static void settle(struct planner *p, const struct known *k, json_object *docume
 	json_object_put(document);
 }
 
-static void settle_own(struct planner *p, const struct known *k)
+static void finish_own_plan(struct planner *p, const struct known *k)
 {
 	bool same = k->pool && exposure_is_in(&k->x, document_of(k));
 
-	settle(p, k, same ? NULL : exposure_write(&k->x));
+	finish_plan(p, k, same ? NULL : exposure_write(&k->x));
 }
 
 static void note_old(struct planner *p, const struct entrance *e)
@@ -385,7 +385,7 @@ static void drop_idle_address(struct planner *p, struct known *k)
  * Returns whether the site `exact` opens a path to all clients that the wildcard site `wild` restricts by --allow. That
  * can happen because an exact host name wins over a wildcard.
  */
-static bool undercuts(
+static bool bypasses_allow(
 	const struct exposure *x, const struct entrance *exact, const struct entrance *wild)
 {
 	const struct entrance there = {.host = exact->host, .path = wild->path};
@@ -409,12 +409,12 @@ static bool check_wildcards(
 				  "--dns-PROVIDER -d '%s'",
 				e->host, e->host));
 	for (const struct entrance *b = x->list; b && b < x->list + x->n; b++)
-		if (is_new && !p->request->allows_all && undercuts(x, e, b))
+		if (is_new && !p->request->allows_all && bypasses_allow(x, e, b))
 			return refuse(p,
 				xasprintf("this would open %s%s to all, past the --allow of %s.\n"
 					  "Expose that path first, or add --allow=all.",
 					e->host, str_or(b->path, ""), b->host));
-		else if (undercuts(x, b, e))
+		else if (bypasses_allow(x, b, e))
 			remark(p, xasprintf("%s%s stays open to all, because an exact name wins.",
 					  b->host, str_or(e->path, "")));
 	return true;
@@ -445,7 +445,7 @@ static void plan_name(struct planner *p)
 		return;
 	if (p->request->at_all_addresses)
 		drop_idle_address(p, k);
-	settle_own(p, k);
+	finish_own_plan(p, k);
 }
 
 /* Returns whether `e` has exactly the wanted options, or no options are wanted. */
@@ -477,19 +477,19 @@ static void plan_port(struct planner *p)
 	if (same && !k->is_own && !has_options(old, &e->options)) {
 		refuse(p, say_foreign(k, "has that port with other options"));
 	} else if (same && !k->is_own) {
-		settle(p, k, NULL);
+		finish_plan(p, k, NULL);
 	} else if (!same && k->pool && !is_same_address(k->x.address, r->address)) {
 		refuse(p, xasprintf("pool %s exists already", name));
 	} else if (k->is_own) {
 		k->x.address = with_length(k->x.address, r->address);
 		put_entrance(p, k);
-		settle_own(p, k);
+		finish_own_plan(p, k);
 		/* Append to the existing document instead of generating it anew, so that a person's edits stay. */
 	} else {
 		json_object *copy = json_tokener_parse(json_object_to_json_string(document_of(k)));
 
 		exposure_append(copy, e);
-		settle(p, k, copy);
+		finish_plan(p, k, copy);
 	}
 }
 
@@ -512,7 +512,7 @@ static void plan_labels(struct planner *p)
 	k->x.labels = true;
 	k->x.ports = str_or(r->ports, k->x.ports);
 	k->x.shared_hosts |= r->shared_hosts;
-	settle_own(p, k);
+	finish_own_plan(p, k);
 }
 
 /* ---- unexpose ---- */
@@ -521,7 +521,7 @@ static void plan_labels(struct planner *p)
  * Before site `e` is removed, passes its certificate on to the other paths of its host name, since a certificate is for
  * the whole name. Also tells the user which paths below `e` stay exposed.
  */
-static void leave_others(struct planner *p, struct known *k, const struct entrance *e)
+static void keep_other_paths(struct planner *p, struct known *k, const struct entrance *e)
 {
 	for (struct entrance *other = k->x.list; other && other < k->x.list + k->x.n; other++) {
 		if (other == e || e->port || other->port || strcmp(other->host, e->host) != 0)
@@ -544,7 +544,9 @@ static char *find_wider(const struct entrance_options *own, const struct entranc
 
 	if (own->allow && strcmp(own->allow, str_or(above->allow, "")) != 0)
 		return xasprintf("--allow=%s", str_or(above->allow, "all"));
-	return own->at[0] && strcmp(at, at_above) != 0 ? xasprintf("--address=%s", at_above) : NULL;
+	if (own->at[0] && strcmp(at, at_above) != 0)
+		return xasprintf("--address=%s", at_above);
+	return NULL;
 }
 
 static void plan_removal(struct planner *p, struct known *k, const struct entrance *e)
@@ -569,12 +571,12 @@ static void plan_removal(struct planner *p, struct known *k, const struct entran
 		remark(p, xasprintf("It is now a part of %s, which leads to %s%s.", heir,
 				  entrance_target(above),
 				  *heir == '*' && k->x.labels ? ", unless a label has it" : ""));
-	leave_others(p, k, e);
+	keep_other_paths(p, k, e);
 	note_old(p, e);
 	exposure_remove(&k->x, e);
 	if (is_bound)
 		drop_idle_address(p, k);
-	settle_own(p, k);
+	finish_own_plan(p, k);
 	if (!k->x.n && !k->x.labels)
 		p->plan.step = PLAN_DELETE;
 }

@@ -282,8 +282,9 @@ static enum certificate_state state_of_own(json_object *instance, const char *ho
 {
 	AUTO_FREE char *flaw = flaw_of(instance, own);
 
-	return flaw ? CERTIFICATE_UNFIT
-		    : shake_hands(get_text(instance, "address", "?"), host, true);
+	if (flaw)
+		return CERTIFICATE_UNFIT;
+	return shake_hands(get_text(instance, "address", "?"), host, true);
 }
 
 static enum certificate_state state_of(json_object *instance, const char *host, const char *own)
@@ -297,8 +298,9 @@ static enum certificate_state state_of(json_object *instance, const char *host, 
 	if (pool_report_read(instance).no_authority)
 		return CERTIFICATE_NO_TERMS;
 	state = shake_hands(get_text(instance, "address", "?"), host, false);
-	return state != CERTIFICATE_SERVED && refusal_of(instance, host) ? CERTIFICATE_REFUSED
-									 : state;
+	if (state != CERTIFICATE_SERVED && refusal_of(instance, host))
+		return CERTIFICATE_REFUSED;
+	return state;
 }
 
 static void tell_certificate(
@@ -348,7 +350,7 @@ static void tell_certificate(
  * Returns the worst state of the host's certificate among the pool's nodes. If that is `hopeless` or worse, it also
  * prints a message for each node in that state.
  */
-static enum certificate_state look(
+static enum certificate_state check_certificates(
 	json_object *pool, const char *host, enum certificate_state hopeless)
 {
 	json_object *instances = get(pool, "instances");
@@ -376,7 +378,7 @@ bool expose_wait_certificate(const struct options *o, const char *name, const ch
 	while ((pool = ask_pool(o, name))) {
 		enum certificate_state hopeless =
 			now_ns() > deadline ? CERTIFICATE_NO_ANSWER : CERTIFICATE_REFUSED;
-		enum certificate_state worst = look(pool, host, hopeless);
+		enum certificate_state worst = check_certificates(pool, host, hopeless);
 
 		json_object_put(pool);
 		if (worst == CERTIFICATE_SERVED || worst >= hopeless)

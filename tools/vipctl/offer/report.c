@@ -53,8 +53,9 @@ static enum outcome judge(json_object *vip, json_object *backend)
 	if (strcmp(state, "pending") == 0 ||
 		strcmp(get_text(backend, "listening", ""), "new, not checked yet") == 0)
 		return OUTCOME_UNCHECKED;
-	return get(backend, "problem") || strcmp(state, "programmed") != 0 ? OUTCOME_NOT_READY
-									   : OUTCOME_WORKS;
+	if (get(backend, "problem") || strcmp(state, "programmed") != 0)
+		return OUTCOME_NOT_READY;
+	return OUTCOME_WORKS;
 }
 
 /* Sets "disputed" in the report if another backend of the VIP differs in an option on which all must agree. */

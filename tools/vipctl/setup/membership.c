@@ -143,7 +143,9 @@ static bool copy_into(const char *folder, const char *name, const char *path)
 	int error = errno;
 	AUTO_FREE char *to = xasprintf("%s/%s", folder, name);
 
-	return text ? write_secret(to, text) : error == ENOENT || tell_failure(path, -error);
+	if (text)
+		return write_secret(to, text);
+	return error == ENOENT || tell_failure(path, -error);
 }
 
 /* Moves parent/name, if it exists, into `folder`. It runs mv, which unlike rename() works across file systems. */

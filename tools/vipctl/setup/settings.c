@@ -60,7 +60,9 @@ static const char *line_end_of(const char *text)
 {
 	const char *first = text + strcspn(text, "\r\n");
 
-	return *first != '\r' ? "\n" : first[1] == '\n' ? "\r\n" : "\r";
+	if (*first != '\r')
+		return "\n";
+	return first[1] == '\n' ? "\r\n" : "\r";
 }
 
 static bool ends_in_our_section(const char *text)

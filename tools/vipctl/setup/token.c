@@ -86,11 +86,14 @@ static const char *take_setting(char *value, struct token *to)
 {
 	const char *name = strsep(&value, "=");
 
-	for (size_t i = 0; i < TOKEN_SETTINGS; i++)
-		if (strcmp(name, token_settings[i]) == 0)
-			return value && !to->values[i] && (to->values[i] = take_value(value))
-				       ? NULL
-				       : DAMAGED;
+	for (size_t i = 0; i < TOKEN_SETTINGS; i++) {
+		if (strcmp(name, token_settings[i]) != 0)
+			continue;
+		if (!value || to->values[i])
+			return DAMAGED;
+		to->values[i] = take_value(value);
+		return to->values[i] ? NULL : DAMAGED;
+	}
 	return TOO_NEW;
 }
 
@@ -129,11 +132,11 @@ const char *token_parse(const char *text, struct token *ret)
 	char *last;
 
 	*ret = (struct token){0};
+	if (!start && has_later_head(text))
+		return TOO_NEW;
 	if (!start)
-		return has_later_head(text)
-			       ? TOO_NEW
-			       : "this is no token; `vipctl token` on a member prints one, which "
-				 "begins with " HEAD;
+		return "this is no token; `vipctl token` on a member prints one, which "
+		       "begins with " HEAD;
 	word = xstrndup(start, strspn(start, PLAIN "/=%"));
 	last = strrchr(word, '/');
 	sum = checksum_of(word, (size_t)(last - word));

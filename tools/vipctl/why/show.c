@@ -140,13 +140,15 @@ static void show_objects(json_object *list, bool all)
 static void show_line(json_object *o)
 {
 	const struct ending end = ending_of(o);
+	const char *mark = "OK";
 
-	printf("  %s%s%s  %s %s%s%s\n", style_begin(end.style),
-		end.style == STYLE_BAD ? "!!"
-		: end.text             ? "! "
-				       : "OK",
-		style_end(end.style), get_text(o, "kind", "?"), get_text(o, "object", "?"),
-		end.text ? ": " : "", str_or(end.text, ""));
+	if (end.style == STYLE_BAD)
+		mark = "!!";
+	else if (end.text)
+		mark = "! ";
+	printf("  %s%s%s  %s %s%s%s\n", style_begin(end.style), mark, style_end(end.style),
+		get_text(o, "kind", "?"), get_text(o, "object", "?"), end.text ? ": " : "",
+		str_or(end.text, ""));
 }
 
 bool why_is_of_url(json_object *list)
