@@ -4,21 +4,24 @@
 #include "agent/base/array.h"
 #include "agent/readiness/ports/listeners.h"
 
-/* With more, the backend that has ended longest ago makes room. */
+/* The most ended backends that are remembered. A further one replaces the backend that ended longest ago. */
 #define REMEMBERED_MAX 128
-/* The ports of one container close one after the other. Within this time, that is one end. */
+/* Ends of a backend within this time count as one, because the ports of a container close one after the other. */
 #define SAME_END (50 * NSEC_PER_MSEC)
 
 struct ended_backend {
 	struct service_key vip;
 	struct ip_addr host;
-	uint32_t instance;            /* instance_of() */
-	nsec_t ends[CRASH_LOOP_ENDS]; /* the latest first; 0: there was none */
+	uint32_t instance; /* Tells the replicas on one host apart; see instance_of(). */
+	/* When the backend stopped listening, the latest time first. Unused elements are 0. */
+	nsec_t ends[CRASH_LOOP_ENDS];
 	nsec_t loop_until;
 };
 
-/* A hash that stays through a restart, and tells replicas apart. A container may get another port with each start, but the first
- * two words of its origin stay: "container ID". */
+/*
+ * Returns a hash that tells replicas apart, and stays the same when one restarts. A container may get another port with
+ * each start, so the hash is of the ID in its origin, which begins "container ID". Other backends use task and port.
+ */
 static uint32_t instance_of(const struct vip_backend *b)
 {
 	struct origin_parts parts = origin_parse(notes_or_none(b->notes)->origin.instance);

@@ -189,11 +189,8 @@ static void choose(const struct judging *c)
 			 r->reasons & (REASONS_RESTING | REASON_REFUSED | REASON_MAPPED) ||
 			 flows_leave;
 		r->cut = e->record.cut;
+		/* Show the host as down instead of dead, as long as the backend's connections are not being ended. */
 		if (r->reasons & REASON_HOST_DEAD && !r->cut)
-			/*
-			 * Show the host as down instead of dead, as long as the backend's connections are not being
-			 * ended.
-			 */
 			r->reasons ^= REASONS_HOST;
 	}
 }

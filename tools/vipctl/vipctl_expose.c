@@ -2,10 +2,11 @@
 /*
  * vipctl expose, unexpose and pool create --labels. Each changes one pool's document, as expose/plan.h says.
  *
- * Of two changes that are made at the same time on two nodes, the cluster keeps one. So the command plans again until its nodes
- * run the pool, and makes its change once more if it was lost.
+ * Of two changes that are made at the same time on two nodes, the cluster keeps one. So the command plans again until
+ * the nodes run the pool, and makes its change once more if it was lost.
  *
- * An `expose` that fails keeps its change, because vipd goes on trying. But it takes it back if something has stopped working.
+ * An `expose` that fails keeps its change, because vipd goes on trying. But the command undoes a change that has
+ * broken something that worked.
  */
 #include <errno.h>
 #include <stdio.h>

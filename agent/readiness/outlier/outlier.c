@@ -145,8 +145,8 @@ void outlier_tick(struct outlier_record *r, nsec_t now,
 {
 	if (r->failure && now >= r->pause_end) {
 		begin_trial(r, now);
+		/* The accept queue is still stuck, so begin the next pause before any client is sent there. */
 		if (stands_still(r, QUEUE_STUCK, now))
-			/* The accept queue is still stuck, so begin the next pause before any client is sent there. */
 			fail(r, CONDUCT_STUCK, now);
 	}
 	if (!outlier_asks_since(r, now))

@@ -484,8 +484,8 @@ static void plan_port(struct planner *p)
 		k->x.address = with_length(k->x.address, r->address);
 		put_entrance(p, k);
 		finish_own_plan(p, k);
-		/* Append to the existing document instead of generating it anew, so that a person's edits stay. */
 	} else {
+		/* Append to the existing document instead of generating it anew, so that a person's edits stay. */
 		json_object *copy = json_tokener_parse(json_object_to_json_string(document_of(k)));
 
 		exposure_append(copy, e);

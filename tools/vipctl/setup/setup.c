@@ -192,11 +192,8 @@ static bool may_leave(const struct setup *s)
 {
 	const struct membership *m = &s->membership;
 
-	if (m->keys.n && !*m->members &&
-		/*
-		 * A host that has a key but has never met another node has only tried a wrong token, and loses nothing.
-		 */
-		setup_has_failed_to_join(s))
+	/* A host that has a key but has never met another node has only tried a wrong token, and loses nothing. */
+	if (m->keys.n && !*m->members && setup_has_failed_to_join(s))
 		return true;
 	if (s->status ? has_contact(s, false) : membership_remembers(m, s->token.contacts))
 		return setup_refuse(s,
