@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "agent/base/items.h"
 #include "agent/inspect/why/why.h"
 
 /* JSON with ' for ". */
@@ -28,15 +29,15 @@ static json_object *json(const char *text)
 
 /* What a connection has shown. */
 #define HALF                                                                                  \
-	POOL("{'address': '10.0.0.14', 'state': 'runs', 'reachable': 'accepts connections',"  \
+	POOL("{'address': '10.0.0.14', 'state': 'runs', 'port_test': 'accepted',"             \
 	     " 'failing': ['10.0.0.7:31000']},"                                               \
-	     "{'address': '10.0.0.15', 'state': 'runs', 'unreachable': 'does not answer'}",   \
+	     "{'address': '10.0.0.15', 'state': 'runs', 'port_test': 'timed out'}",           \
 		"'name': 'half', 'haproxy': {"                                                \
 		"'frontends': [{'bindPort': 91, 'linkBackend': {'defaultBackend': 'cart'}}]," \
 		"'backends': [{'name': 'cart', 'services': [{'marathon': {'serviceID': "      \
 		"'/cart'}}]}]}")
 #define DARK                                                                                    \
-	POOL("{'address': '10.0.0.15', 'state': 'runs', 'unreachable': 'refuses connections'}," \
+	POOL("{'address': '10.0.0.15', 'state': 'runs', 'port_test': 'refused'},"               \
 	     "{'address': '10.0.0.16', 'state': 'starts'}",                                     \
 		"'name': 'dark', 'haproxy': {'frontends': [{'bindPort': 92}]}")
 
@@ -95,6 +96,34 @@ static struct vip services[] = {
 	{.name = "web.shop/service1.l4lb.thisdcos.directory", .n_backends = 2, .backends = shop},
 };
 
+static enum port_test port_test_of(json_object *instance)
+{
+	static const char *const names[] = {[PORT_TEST_NONE] = "", [PORT_TEST_ACCEPTED] = "accepted",
+		[PORT_TEST_REFUSED] = "refused", [PORT_TEST_TIMED_OUT] = "timed out"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+		if (strcmp(text_at(instance, "port_test"), names[i]) == 0)
+			return (enum port_test)i;
+	abort();
+}
+
+static struct pool_list read_pools(void)
+{
+	AUTO_JSON json_object *all = json(pools);
+	struct pool_list list = {0};
+
+	FOR_ITEMS (entry, all) {
+		const char *document = get_text(entry, "document", "");
+		AUTO_FREE char *error = NULL;
+		struct listed_pool *p = pool_list_add(&list, pool_parse(document, strlen(document), &error), 1);
+
+		assert_null(error);
+		FOR_ITEMS (o, json_object_object_get(entry, "instances"))
+			listed_pool_add(p, o, text_at(o, "address"), text_at(o, "external"))->port_test = port_test_of(o);
+	}
+	return list;
+}
+
 /* What `why` says, as "pool: severity check: text; ..." for each pool. */
 static char *trace(const char *url, const struct node_health *down)
 {
@@ -103,8 +132,9 @@ static char *trace(const char *url, const struct node_health *down)
 	const struct node node = {0};
 	struct liveness *liveness = liveness_new(&(struct health_options){0});
 	struct readiness *readiness = readiness_new(liveness, &node);
-	const struct why_input in = {.query = url, .table = &table, .node = &node, .readiness = readiness};
-	json_object *said = json(pools), *list;
+	struct why_input in = {
+		.query = url, .table = &table, .node = &node, .readiness = readiness, .pools = read_pools()};
+	json_object *list;
 	char *text;
 	size_t n;
 	FILE *out = open_memstream(&text, &n);
@@ -112,7 +142,7 @@ static char *trace(const char *url, const struct node_health *down)
 	assert_true(why_is_url(url));
 	readiness_set_table(readiness, &(struct readiness_table){.table = &table}, 1);
 	readiness_set_healths(readiness, down, down != NULL, 1);
-	list = why_trace_url(&in, said);
+	list = why_trace_url(&in);
 	readiness_free(readiness);
 	liveness_free(liveness);
 	for (size_t i = 0; i < json_object_array_length(list); i++) {
@@ -133,7 +163,7 @@ static char *trace(const char *url, const struct node_health *down)
 	}
 	fclose(out);
 	json_object_put(list);
-	json_object_put(said);
+	pool_list_done(&in.pools);
 	return text;
 }
 

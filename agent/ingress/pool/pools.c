@@ -74,6 +74,7 @@ char *pools_read(const struct facts *f, const char *name, uint64_t *ret_version)
 
 struct walk {
 	void (*pool)(void *userdata, const struct pool *pool, uint64_t version);
+	void (*take)(void *userdata, struct pool *pool, uint64_t version);
 	void *userdata;
 };
 
@@ -89,7 +90,9 @@ static void take_pool(void *userdata, const struct document *d)
 		return;
 	text = packed_read(d->bytes, d->n);
 	p = text ? pool_parse(text, strlen(text), &error) : NULL;
-	if (p)
+	if (p && w->take)
+		w->take(w->userdata, STEAL(p), d->head.counter);
+	else if (p)
 		w->pool(w->userdata, p, d->head.counter);
 	pool_free(p);
 }
@@ -98,6 +101,14 @@ void pools_each(const struct facts *f,
 	void (*each)(void *userdata, const struct pool *pool, uint64_t version), void *userdata)
 {
 	struct walk w = {.pool = each, .userdata = userdata};
+
+	facts_each(f, take_pool, &w);
+}
+
+void pools_take_each(const struct facts *f,
+	void (*take)(void *userdata, struct pool *pool, uint64_t version), void *userdata)
+{
+	struct walk w = {.take = take, .userdata = userdata};
 
 	facts_each(f, take_pool, &w);
 }

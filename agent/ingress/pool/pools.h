@@ -18,7 +18,10 @@ char *pools_read(const struct facts *f, const char *name, uint64_t *ret_version)
 /* Calls `each` with every pool. */
 void pools_each(const struct facts *f,
 	void (*each)(void *userdata, const struct pool *pool, uint64_t version), void *userdata);
-/* Their own addresses. Caller frees. */
+/* Works like pools_each(), but `take` owns each pool, and must free it. */
+void pools_take_each(const struct facts *f,
+	void (*take)(void *userdata, struct pool *pool, uint64_t version), void *userdata);
+/* The pools' own addresses. Caller frees. */
 struct ip_addr *pools_addresses(const struct facts *f, size_t *ret_n);
 /* Whether a document with this key matters here: it is a pool, or a node's report. */
 bool pools_is_key(const char *key);

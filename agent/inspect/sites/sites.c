@@ -20,7 +20,7 @@ struct watched_pool {
 	nsec_t served_at; /* when site_has_entrance() was last true, or the pool was new */
 };
 
-struct pool_list {
+struct watched_pools {
 	struct arena *arena;
 	size_t n;
 	struct watched_pool *list;
@@ -29,7 +29,7 @@ struct pool_list {
 struct sites {
 	const struct daemon *d;
 	bool pools_changed, reports_changed;
-	struct pool_list pools, former; /* `former` has the last list while a new one is made */
+	struct watched_pools pools, former; /* `former` has the last list while a new one is made */
 	struct reports reports;
 	nsec_t rest_until;
 	struct arena *texts; /* of the standings */
@@ -39,11 +39,11 @@ struct sites {
 
 /* ---- what is known ---- */
 
-static void pool_list_done(struct pool_list *l)
+static void watched_pools_done(struct watched_pools *l)
 {
 	arena_free(l->arena);
 	free(l->list);
-	*l = (struct pool_list){0};
+	*l = (struct watched_pools){0};
 }
 
 static void add_pool(void *userdata, const struct pool *p, uint64_t version)
@@ -65,9 +65,9 @@ static void read_changes(struct sites *s)
 {
 	if (s->pools_changed) {
 		s->former = s->pools;
-		s->pools = (struct pool_list){arena_new_small()};
+		s->pools = (struct watched_pools){arena_new_small()};
 		pools_each(s->d->facts, add_pool, s);
-		pool_list_done(&s->former);
+		watched_pools_done(&s->former);
 	}
 	if (s->reports_changed) {
 		reports_done(&s->reports);
@@ -213,7 +213,7 @@ struct sites *sites_free(struct sites *s)
 {
 	if (!s)
 		return NULL;
-	pool_list_done(&s->pools);
+	watched_pools_done(&s->pools);
 	reports_done(&s->reports);
 	arena_free(s->texts);
 	free(s->standings);

@@ -10,6 +10,7 @@
 #include "agent/dns/dns.h"
 #include "agent/inspect/gone.h"
 #include "agent/inspect/left_out.h"
+#include "agent/inspect/pool_list.h"
 #include "agent/kernel/collisions/protection.h"
 #include "agent/kernel/dcos_routes.h"
 #include "agent/kernel/desired.h"
@@ -51,7 +52,7 @@ struct why_input {
 	struct address_range range4, range6;
 	/* These Mesos tasks and labels are not in the table, each with its reason. */
 	struct left_out left_out;
-	json_object *pools; /* This is the answer of GET /v1/pools, or NULL if unknown. */
+	struct pool_list pools; /* The list is empty if the pools are unknown. */
 	/* This says how well each host name and port of the load balancers works. It is NULL if that is unknown. */
 	struct sites *sites;
 	const struct gone *gone;

@@ -98,8 +98,6 @@ void view_renewal(
 /* view_pools.c */
 void view_pools(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply);
-/* What it answers; caller frees. */
-json_object *view_pools_list(struct daemon *d);
 void view_pool_vip(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply);
 void view_pool_put(

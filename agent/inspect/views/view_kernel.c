@@ -126,9 +126,9 @@ static char *answer_why(struct daemon *d, const struct kernel_state *have, int e
 	in.masquerade = d->config->masquerade != MASQUERADE_NO;
 	in.left_out = left_out_get(d);
 	in.sites = d->sites;
-	in.pools = view_pools_list(d);
+	in.pools = pool_list_get(d);
 	text = put_to_text(why_trace(&in));
-	json_object_put(in.pools);
+	pool_list_done(&in.pools);
 	json_object_put(in.problems);
 	left_out_done(&in.left_out);
 	return text;

@@ -12,140 +12,55 @@
 #include "agent/ingress/pool/candidates.h"
 #include "agent/ingress/pool/packed.h"
 #include "agent/ingress/vips.h"
+#include "agent/inspect/pool_list.h"
 #include "agent/inspect/put.h"
 #include "agent/inspect/views/view.h"
 
 /* ---- looking ---- */
 
-struct list {
-	struct daemon *daemon;
-	json_object *pools;
-};
-
-/* What a node says of a pool, with the addresses that clients know. `silent`: it may be out of date. */
-static void add_instance(json_object *pool, const struct node_report *report, bool silent)
+/* Returns the node's report, including the keys that this release does not know, with the node's addresses. */
+static json_object *instance_json(const struct listed_instance *instance)
 {
-	const char *name = json_object_get_string(json_object_object_get(pool, "name"));
-	json_object *instance = report_pool(report, name).json, *copy = NULL;
+	json_object *o = json_object_new_object();
 
-	if (!instance || json_object_deep_copy(instance, &copy, NULL) < 0)
-		return;
-	put_string(copy, "address", report->address);
-	put_string(copy, "external", report->external);
-	put_bool(copy, "silent", silent);
-	json_object_array_add(json_object_object_get(pool, "instances"), copy);
+	json_object_object_foreach(instance->report.json, key, value)
+		json_object_object_add(o, key, json_object_get(value));
+	put_string(o, "address", instance->address_text);
+	put_string(o, "external", instance->external_text);
+	put_bool(o, "silent", instance->silent);
+	return o;
 }
 
-/* Counts the node if it can run the pool. */
-static void count_node(json_object *pool, const struct node_report *report)
+static json_object *pool_json(const struct listed_pool *p)
 {
-	json_object *n = json_object_object_get(pool, "nodes");
-
-	if (!report->drained && strcmp(get_text(json_object_object_get(pool, "document"), "role", ""),
-					report->role) == 0)
-		json_object_int_inc(n, 1);
-}
-
-static void take_report(const struct list *l, const struct node_report *report, bool up)
-{
-	bool unheard = report != balancer_report(l->daemon->balancer) &&
-		       liveness_get_self(cluster_liveness(l->daemon->cluster)) == GOSSIP_SELF_CUT_OFF;
-
-	for (size_t i = 0; report && i < json_object_array_length(l->pools); i++) {
-		json_object *pool = json_object_array_get_idx(l->pools, i);
-
-		add_instance(pool, report, !up || unheard);
-		if (up)
-			count_node(pool, report);
-	}
-}
-
-static void add_report(const struct list *l, const struct node_report *report)
-{
-	uint64_t id = report->node;
-	const struct liveness *nodes = cluster_liveness(l->daemon->cluster);
-
-	if (id != cluster_id(l->daemon->cluster) && liveness_word_holds(nodes, id, report->incarnation))
-		take_report(l, report, liveness_get(nodes, id)->status == GOSSIP_STATUS_UP);
-}
-
-static void add_lost(void *userdata, const char *address, const char *name, uint64_t version)
-{
-	const struct list *l = userdata;
-
-	FOR_ITEMS (pool, l->pools)
-		if (strcmp(get_text(pool, "name", ""), name) == 0 &&
-			(uint64_t)json_object_get_int64(json_object_object_get(pool, "version")) ==
-				version)
-			json_object_array_add(json_object_object_get(pool, "lost"),
-				json_object_new_string(address));
-}
-
-static void add_pool(void *userdata, const struct pool *p, uint64_t version)
-{
-	const struct list *l = userdata;
 	json_object *o = json_object_new_object(), *warnings = json_object_new_array();
+	json_object *instances = json_object_new_array(), *lost = json_object_new_array();
 
-	put_string(o, "name", p->name);
-	put_int(o, "version", version);
-	json_object_object_add(o, "document", json_tokener_parse(pool_to_json(p)));
-	for (size_t i = 0; i < p->n_warnings; i++)
-		json_object_array_add(warnings, json_object_new_string(p->warnings[i]));
+	for (size_t i = 0; i < p->pool->n_warnings; i++)
+		json_object_array_add(warnings, json_object_new_string(p->pool->warnings[i]));
+	FOR_INSTANCES (instance, p)
+		json_object_array_add(instances, instance_json(instance));
+	for (size_t i = 0; i < p->n_lost; i++)
+		json_object_array_add(lost, json_object_new_string(p->lost[i]));
+	put_string(o, "name", p->pool->name);
+	put_int(o, "version", p->version);
+	json_object_object_add(o, "document", json_tokener_parse(pool_to_json(p->pool)));
 	json_object_object_add(o, "warnings", warnings);
-	put_int(o, "nodes", 0);
-	json_object_object_add(o, "instances", json_object_new_array());
-	json_object_object_add(o, "lost", json_object_new_array());
-	json_object_array_add(l->pools, o);
-}
-
-static int by_name(const void *a, const void *b)
-{
-	return strcmp(
-		json_object_get_string(json_object_object_get(*(json_object *const *)a, "name")),
-		json_object_get_string(json_object_object_get(*(json_object *const *)b, "name")));
-}
-
-static struct ip_addr address_of(json_object *instance)
-{
-	struct ip_addr a = {0};
-
-	(void)ip_addr_parse(
-		str_or(json_object_get_string(json_object_object_get(instance, "address")), ""),
-		&a);
-	return a;
-}
-
-static int by_address(const void *a, const void *b)
-{
-	struct ip_addr x = address_of(*(json_object *const *)a),
-		       y = address_of(*(json_object *const *)b);
-
-	return ip_addr_cmp(&x, &y);
-}
-
-json_object *view_pools_list(struct daemon *d)
-{
-	struct list l = {d, json_object_new_array()};
-	struct reports reports = pools_reports(d->facts);
-
-	pools_each(d->facts, add_pool, &l);
-	json_object_array_sort(l.pools, by_name);
-	take_report(&l, balancer_report(d->balancer), true);
-	for (size_t i = 0; i < reports.n; i++)
-		add_report(&l, &reports.list[i]);
-	reports_done(&reports);
-	updates_each_lost(d->facts, add_lost, &l);
-	for (size_t i = 0; i < json_object_array_length(l.pools); i++)
-		json_object_array_sort(
-			json_object_object_get(json_object_array_get_idx(l.pools, i), "instances"),
-			by_address);
-	return l.pools;
+	put_int(o, "nodes", p->n_nodes);
+	json_object_object_add(o, "instances", instances);
+	json_object_object_add(o, "lost", lost);
+	return o;
 }
 
 void view_pools(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply)
 {
-	reply->body = put_to_text(view_pools_list(d));
+	CLEANUP(pool_list_done) struct pool_list list = pool_list_get(d);
+	json_object *answer = json_object_new_array();
+
+	for (size_t i = 0; i < list.n; i++)
+		json_object_array_add(answer, pool_json(&list.pools[i]));
+	reply->body = put_to_text(answer);
 }
 
 /* Enough for vipctl to find one that answers. */

@@ -3,7 +3,7 @@
  * `why` for a URL. Before the request is followed, this node tries its port on all nodes that run a pool with this port: whether
  * HAProxy runs, has the port and can be reached is seen best by a connection.
  */
-#include "agent/base/items.h"
+#include "agent/inspect/pool_list.h"
 #include "agent/inspect/put.h"
 #include "agent/inspect/views/view.h"
 #include "agent/inspect/why/why.h"
@@ -17,13 +17,13 @@ struct question {
 	struct daemon *daemon;
 	struct control_promise *promise;
 	char *url;
-	json_object *pools;
+	struct pool_list pools;
 	size_t n_trials, n_waiting;
 };
 
 struct trial {
 	struct question *question;
-	json_object *instance;
+	struct listed_instance *instance;
 };
 
 /* The last one answers. */
@@ -39,36 +39,33 @@ static void end_trial(struct question *q)
 	in.trusted = true;
 	in.sites = q->daemon->sites;
 	in.left_out = left_out_get(q->daemon);
-	control_fulfil(q->promise, 200, put_to_text(why_trace_url(&in, q->pools)));
+	in.pools = q->pools;
+	control_fulfil(q->promise, 200, put_to_text(why_trace_url(&in)));
 	left_out_done(&in.left_out);
-	json_object_put(q->pools);
+	pool_list_done(&q->pools);
 	free(q->url);
 	free(q);
 }
 
 static void on_result(void *userdata, enum handshake_result result, int socket)
 {
-	static const char *const words[] = {[HANDSHAKE_ANSWERED] = "accepts connections",
-		[HANDSHAKE_REFUSED] = "refuses connections",
-		[HANDSHAKE_SILENT] = "does not answer",
-		[HANDSHAKE_NO_ROUTE] = NULL,
-		[HANDSHAKE_FAILED] = NULL};
+	static const enum port_test outcomes[] = {[HANDSHAKE_ANSWERED] = PORT_TEST_ACCEPTED,
+		[HANDSHAKE_REFUSED] = PORT_TEST_REFUSED,
+		[HANDSHAKE_SILENT] = PORT_TEST_TIMED_OUT,
+		[HANDSHAKE_NO_ROUTE] = PORT_TEST_NONE,
+		[HANDSHAKE_FAILED] = PORT_TEST_NONE};
 	struct trial *t = userdata;
 
-	if (words[result])
-		put_string(t->instance, result == HANDSHAKE_ANSWERED ? "reachable" : "unreachable",
-			words[result]);
+	t->instance->port_test = outcomes[result];
 	end_trial(t->question);
 	free(t);
 }
 
-static bool has_port(json_object *instance, int port)
+static bool has_port(const struct listed_instance *instance, int port)
 {
-	json_object *ports = json_object_object_get(instance, "ports");
-
-	if (!json_object_is_type(ports, json_type_object))
+	if (!instance->report.ports)
 		return false;
-	json_object_object_foreach(ports, name, number)
+	json_object_object_foreach(instance->report.ports, name, number)
 	{
 		(void)name;
 		if (json_object_get_int(number) == port)
@@ -77,41 +74,36 @@ static bool has_port(json_object *instance, int port)
 	return false;
 }
 
-static bool read_address(json_object *o, const char *key, struct ip_addr *ret)
-{
-	return ip_addr_parse(str_or(json_object_get_string(json_object_object_get(o, key)), ""), ret) == 0;
-}
-
 /* Where a node has this port. A frontend with an address of its own is only on the node that has that address. False: it
  * is not known to be there. */
-static bool find_listener(json_object *pool, json_object *instance, int port, struct ip_addr *ret)
+static bool find_listener(
+	const struct pool *pool, const struct listed_instance *instance, int port, struct ip_addr *ret)
 {
 	static const uint8_t any[16];
-	struct ip_addr bound, held;
-	json_object *frontends = NULL;
 	bool elsewhere = false;
 
-	if (!read_address(instance, "address", ret))
+	if (!instance->address.family)
 		return false;
-	(void)json_pointer_get(pool, "/document/haproxy/frontends", &frontends);
-	FOR_ITEMS (f, frontends) {
-		if (json_object_get_int(json_object_object_get(f, "bindPort")) != port)
+	*ret = instance->address;
+	for (size_t i = 0; i < pool->haproxy->n_frontends; i++) {
+		const struct pool_frontend *f = &pool->haproxy->frontends[i];
+		struct ip_addr bound;
+
+		if (f->port != port)
 			continue;
-		if (!read_address(f, "bindAddress", &bound) || ip_addr_equal(&bound, ret) ||
+		if (ip_addr_parse(f->address, &bound) < 0 || ip_addr_equal(&bound, ret) ||
 			memcmp(bound.bytes, any, ip_addr_len(bound.family)) == 0)
 			return true;
-		for (size_t k = 0; k < ARRAY_SIZE(report_address_keys); k++)
-			if (read_address(instance, report_address_keys[k].holds, &held) &&
-				ip_addr_equal(&held, &bound)) {
-				*ret = held;
-				return true;
-			}
+		if (listed_instance_holds(instance, &bound)) {
+			*ret = bound;
+			return true;
+		}
 		elsewhere = true;
 	}
 	return !elsewhere;
 }
 
-static void try_instance(struct question *q, json_object *pool, json_object *instance, int port)
+static void try_instance(struct question *q, const struct pool *pool, struct listed_instance *instance, int port)
 {
 	struct ip_addr address;
 	struct trial *t;
@@ -136,15 +128,14 @@ void view_why_url(struct daemon *d, const struct control_request *request,
 	*q = (struct question){.daemon = d,
 		.promise = control_promise(request),
 		.url = xstrdup(url),
-		.pools = view_pools_list(d),
+		.pools = pool_list_get(d),
 		.n_waiting = 1};
 	reply->promised = true;
-	for (size_t i = 0; port && i < json_object_array_length(q->pools); i++) {
-		json_object *pool = json_object_array_get_idx(q->pools, i);
-		json_object *instances = json_object_object_get(pool, "instances");
+	for (size_t i = 0; port && i < q->pools.n; i++) {
+		struct listed_pool *p = &q->pools.pools[i];
 
-		for (size_t k = 0; k < json_object_array_length(instances); k++)
-			try_instance(q, pool, json_object_array_get_idx(instances, k), port);
+		for (size_t k = 0; k < p->n_instances; k++)
+			try_instance(q, p->pool, &p->instances[k], port);
 	}
 	end_trial(q);
 }

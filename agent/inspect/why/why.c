@@ -184,7 +184,7 @@ json_object *why_trace(const struct why_input *in)
 	json_object *list = json_object_new_array();
 
 	why_find(in, &objects);
-	if (in->pools && objects.list[0].kind & (OBJECT_UNKNOWN | OBJECT_GONE))
+	if (in->pools.n && objects.list[0].kind & (OBJECT_UNKNOWN | OBJECT_GONE))
 		why_trace_pool_name(in, list);
 	if (json_object_array_length(list))
 		return list;

@@ -6,42 +6,27 @@
 #include "agent/ingress/pool/report.h"
 #include "agent/inspect/sites/verdict.h"
 
-const char *why_instance_host(
-	const struct liveness *l, json_object *instance, char buf[static HOST_STRLEN])
+const char *why_instance_host(const struct liveness *l, const struct listed_instance *instance,
+	char buf[static HOST_STRLEN])
 {
-	struct ip_addr a;
-
-	return ip_addr_parse(get_text(instance, "address", ""), &a) == 0
-		       ? liveness_name(l, &a, 0, buf)
-		       : "a node";
+	return instance->address.family ? liveness_name(l, &instance->address, 0, buf) : "a node";
 }
 
 /* Returns whether `node` is an address of the instance's host, or an address of the pool that this host holds. */
-static bool is_meant(json_object *instance, const struct ip_addr *node)
+static bool is_meant(const struct listed_instance *instance, const struct ip_addr *node)
 {
-	static const char *const keys[] = {"address", "external"};
-	const struct pool_report report = pool_report_read(instance);
-	struct ip_addr a;
-
-	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
-		if (ip_addr_parse(get_text(instance, keys[i], ""), &a) == 0 &&
-			ip_addr_equal(&a, node))
-			return true;
-	for (size_t i = 0; i < POOL_N_ADDRESSES; i++)
-		if (node->family && ip_addr_equal(&report.addresses[i].holds, node))
-			return true;
-	return false;
+	return listed_instance_is_at(instance, node) || listed_instance_holds(instance, node);
 }
 
 static void check_instance(struct findings *steps, const struct pool_question *q,
-	json_object *instance, enum severity s)
+	const struct listed_instance *instance, enum severity s)
 {
 	char host[HOST_STRLEN];
 	const char *node = why_instance_host(q->hosts, instance, host);
-	const struct pool_report report = pool_report_read(instance);
-	const char *down = get_text(report.faults.down, q->backend, NULL);
-	const char *closed = get_text(report.faults.closed, q->backend, NULL);
-	const char *lack = pool_report_lack(&report, q->authority);
+	const struct pool_report *report = &instance->report;
+	const char *down = get_text(report->faults.down, q->backend, NULL);
+	const char *closed = get_text(report->faults.closed, q->backend, NULL);
+	const char *lack = pool_report_lack(report, q->authority);
 
 	if (closed && q->needs_own_port)
 		findings_add(steps, SEVERITY_ERROR, NULL,
@@ -55,10 +40,10 @@ static void check_instance(struct findings *steps, const struct pool_question *q
 		findings_add(steps, s, NULL,
 			"check the target's name and port, and that this node can reach it",
 			"HAProxy on %s has no working server for %s: %s", node, q->backend, down);
-	else if (get_text(report.faults.unchecked, q->backend, NULL))
+	else if (get_text(report->faults.unchecked, q->backend, NULL))
 		findings_add(steps, s, NULL, "ask again in a moment",
 			"HAProxy on %s has not checked the servers of %s yet", node, q->backend);
-	else if (report.faults.incomplete)
+	else if (report->faults.incomplete)
 		findings_add(steps, SEVERITY_WARNING, NULL, "see vipctl pool status NAME",
 			"HAProxy on %s has more faults than its node can report", node);
 }
@@ -67,15 +52,15 @@ void why_check_balancers(struct findings *steps, const struct pool_question *q)
 {
 	size_t n_well = 0;
 
-	FOR_ITEMS (instance, q->instances) {
-		const struct pool_report report = pool_report_read(instance);
+	FOR_INSTANCES (instance, q->pool) {
+		const struct pool_report *report = &instance->report;
 
-		n_well += report.state == POOL_STATE_RUNS &&
-			  !get_text(report.faults.down, q->backend, NULL) &&
-			  !get_text(report.faults.unchecked, q->backend, NULL);
+		n_well += report->state == POOL_STATE_RUNS &&
+			  !get_text(report->faults.down, q->backend, NULL) &&
+			  !get_text(report->faults.unchecked, q->backend, NULL);
 	}
-	FOR_ITEMS (instance, q->instances)
-		if (pool_report_read(instance).state == POOL_STATE_RUNS)
+	FOR_INSTANCES (instance, q->pool)
+		if (instance->report.state == POOL_STATE_RUNS)
 			check_instance(steps, q, instance,
 				n_well && !is_meant(instance, &q->node) ? SEVERITY_WARNING
 									: SEVERITY_ERROR);

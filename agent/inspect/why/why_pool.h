@@ -8,16 +8,17 @@
  */
 #include "agent/cluster/liveness.h"
 #include "agent/inspect/findings.h"
+#include "agent/inspect/pool_list.h"
 
 /* Returns the name of the instance's node, or else its address. The result is `buf` or a static
  * text. */
-const char *why_instance_host(
-	const struct liveness *l, json_object *instance, char buf[static HOST_STRLEN]);
+const char *why_instance_host(const struct liveness *l, const struct listed_instance *instance,
+	char buf[static HOST_STRLEN]);
 
 struct pool_question {
 	const struct liveness *hosts;
-	json_object *instances; /* These are the pool's "instances" from GET /v1/pools. */
-	const char *backend;    /* The backend has a name like "web" or "/my/app:0". */
+	const struct listed_pool *pool;
+	const char *backend; /* The backend has a name like "web" or "/my/app:0". */
 	/* If this is set, HAProxy must also have opened the application's own port. */
 	bool needs_own_port;
 	struct ip_addr node;   /* The client connects to this address. AF_UNSPEC means any node. */

@@ -99,11 +99,12 @@ static json_object *trace(struct walk *w, const struct place *p)
 
 void why_trace_pool_name(const struct why_input *in, json_object *list)
 {
-	struct walk w = walk_begin(in, in->pools);
+	struct walk w = walk_begin(in);
 
-	for (size_t i = 0; i < w.n; i++) {
-		const struct place p = {w.pools[i], json_object_array_get_idx(w.json, i)};
-		json_object *o = p.pool ? trace(&w, &p) : NULL;
+	for (size_t i = 0; i < in->pools.n; i++) {
+		const struct listed_pool *listed = &in->pools.pools[i];
+		const struct place p = {listed->pool, listed};
+		json_object *o = trace(&w, &p);
 
 		if (o)
 			json_object_array_add(list, o);

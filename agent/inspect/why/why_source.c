@@ -369,20 +369,19 @@ static void add_balancers(struct trace *t, const struct vip *service, const char
 {
 	AUTO_FREE char *name = xstrndup(service->name, strcspn(service->name, "."));
 
-	FOR_ITEMS (pool, t->in->pools) {
-		json_object *instances = json_object_object_get(pool, "instances");
+	for (size_t i = 0; i < t->in->pools.n; i++) {
+		const struct listed_pool *p = &t->in->pools.pools[i];
 		bool runs = false;
 
-		if (strcmp(json_object_get_string(json_object_object_get(pool, "name")), name) != 0)
+		if (strcmp(p->pool->name, name) != 0)
 			continue;
-		for (size_t k = 0; k < json_object_array_length(instances); k++)
-			runs |= pool_report_read(json_object_array_get_idx(instances, k)).state ==
-				POOL_STATE_RUNS;
+		FOR_INSTANCES (instance, p)
+			runs |= instance->report.state == POOL_STATE_RUNS;
 		if (!runs)
 			why_step(t, SEVERITY_ERROR, "see vipctl pool status NAME",
 				"no node runs pool %s", name);
 		why_check_balancers(
-			&t->steps, &(struct pool_question){t->in->liveness, instances, application, true});
+			&t->steps, &(struct pool_question){t->in->liveness, p, application, true});
 	}
 }
 

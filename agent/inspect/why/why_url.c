@@ -185,11 +185,6 @@ static const struct pool_frontend *frontend_of(const struct place *p)
 	return &p->pool->haproxy->frontends[p->frontend];
 }
 
-static json_object *instances_of(const struct place *p)
-{
-	return json_object_object_get(p->json, "instances");
-}
-
 /* The node can have chosen the port. It says so under the name that the frontend has with this port. */
 static bool has_port(const struct place *p, int port)
 {
@@ -200,8 +195,8 @@ static bool has_port(const struct place *p, int port)
 		return f.port == port;
 	f.port = port;
 	name = pool_frontend_name(&f);
-	FOR_ITEMS (instance, instances_of(p)) {
-		json_object *ports = json_object_object_get(instance, "ports");
+	FOR_INSTANCES (instance, p->listed) {
+		json_object *ports = instance->report.ports;
 
 		if (json_object_get_int(json_object_object_get(ports, name)) == port)
 			return true;
@@ -209,19 +204,10 @@ static bool has_port(const struct place *p, int port)
 	return false;
 }
 
-static bool is_at(json_object *instance, const char *key, const struct ip_addr *address)
-{
-	struct ip_addr a;
-
-	return address->family != AF_UNSPEC &&
-	       ip_addr_parse(get_text(instance, key, ""), &a) == 0 &&
-	       ip_addr_equal(&a, address);
-}
-
 static bool any_is_at(const struct place *p, const struct ip_addr *address)
 {
-	FOR_ITEMS (instance, instances_of(p))
-		if (is_at(instance, "address", address) || is_at(instance, "external", address))
+	FOR_INSTANCES (instance, p->listed)
+		if (listed_instance_is_at(instance, address))
 			return true;
 	return false;
 }
@@ -277,10 +263,11 @@ static struct place *find_places(const struct walk *w, const struct request *r, 
 	struct place *list = NULL;
 	size_t n = 0;
 
-	for (size_t i = 0; i < w->n; i++)
-		for (size_t k = 0; w->pools[i] && k < w->pools[i]->haproxy->n_frontends; k++) {
-			struct place p = {
-				w->pools[i], json_object_array_get_idx(w->json, i), k, FIT_PORT};
+	for (size_t i = 0; i < w->in->pools.n; i++) {
+		const struct listed_pool *listed = &w->in->pools.pools[i];
+
+		for (size_t k = 0; k < listed->pool->haproxy->n_frontends; k++) {
+			struct place p = {listed->pool, listed, k, FIT_PORT};
 
 			if (!has_port(&p, r->port))
 				continue;
@@ -290,68 +277,67 @@ static struct place *find_places(const struct walk *w, const struct request *r, 
 			if (!n || p.fit == list[0].fit)
 				*ARRAY_ADD(list, n) = p;
 		}
+	}
 	*ret_n = n;
 	return list;
 }
 
 /* ---- nodes ---- */
 
-static bool runs(json_object *instance)
+static bool runs(const struct listed_instance *instance)
 {
-	const struct pool_report r = pool_report_read(instance);
-
-	return r.state == POOL_STATE_RUNS && !r.error;
+	return instance->report.state == POOL_STATE_RUNS && !instance->report.error;
 }
 
-static bool serves(json_object *instance)
+static bool serves(const struct listed_instance *instance)
 {
-	return runs(instance) && !get_text(instance, "unreachable", NULL);
+	return runs(instance) && instance->port_test != PORT_TEST_REFUSED && instance->port_test != PORT_TEST_TIMED_OUT;
 }
 
-static const char *host_of(struct walk *w, json_object *instance)
+static const char *host_of(struct walk *w, const struct listed_instance *instance)
 {
 	return why_instance_host(w->in->liveness, instance, arena_alloc(w->arena, HOST_STRLEN));
 }
 
-static void check_node(struct walk *w, json_object *instance, enum severity otherwise)
+static void check_node(struct walk *w, const struct listed_instance *instance, enum severity otherwise)
 {
-	const char *address = host_of(w, instance),
-		   *error = get_text(instance, "error", NULL), *reachable = get_text(instance, "reachable", NULL);
+	const char *address = host_of(w, instance), *error = instance->report.error;
 
 	if (error)
 		step(w, otherwise, NULL, "%s: %s", address, error);
 	else if (serves(instance))
-		step(w, SEVERITY_OK, NULL, "%s runs it%s%s", address, reachable ? " and " : "",
-			str_or(reachable, ""));
+		step(w, SEVERITY_OK, NULL, "%s runs it%s", address,
+			instance->port_test == PORT_TEST_ACCEPTED ? " and accepts connections" : "");
 	else if (runs(instance))
 		step(w, otherwise,
 			"check that node's load, the network to it, and HAProxy's log: "
 			"journalctl -u vipd-ingress",
-			"%s runs it, but %s", address, get_text(instance, "unreachable", NULL));
+			"%s runs it, but %s", address,
+			instance->port_test == PORT_TEST_REFUSED ? "refuses connections" : "does not answer");
 	else
 		step(w, SEVERITY_NOTE, NULL, "%s is about to %s it", address,
-			pool_report_read(instance).state == POOL_STATE_STARTS ? "start" : "end");
+			instance->report.state == POOL_STATE_STARTS ? "start" : "end");
 }
 
 /* Some node must have an address of the pool. `otherwise`: how bad it is if none has. */
 static void check_own_address(struct walk *w, const struct place *p, const char *address,
-	const struct address_keys *keys, enum severity otherwise)
+	size_t index, enum severity otherwise)
 {
-	json_object *list = instances_of(p);
 	size_t n_holders = 0;
 
-	FOR_ITEMS (instance, list)
-		n_holders += get_text(instance, keys->holds, NULL) != NULL;
-	FOR_ITEMS (instance, list) {
+	FOR_INSTANCES (instance, p->listed)
+		n_holders += instance->report.addresses[index].holds.family != AF_UNSPEC;
+	FOR_INSTANCES (instance, p->listed) {
 		const char *node = host_of(w, instance),
-			   *error = get_text(instance, keys->error, NULL);
+			   *error = instance->report.addresses[index].error;
+		bool holds = instance->report.addresses[index].holds.family != AF_UNSPEC;
 
-		if (get_text(instance, keys->holds, NULL) && error)
+		if (holds && error)
 			step(w, otherwise, "read the log on that node: journalctl -u vipd",
 				"%s has the address %s, but %s", node, address, error);
-		else if (get_text(instance, keys->holds, NULL) && str_equal(get_text(instance, "silent", NULL), "true"))
+		else if (holds && instance->silent)
 			step(w, SEVERITY_NOTE, NULL, "%s had the address %s before it fell silent", node, address);
-		else if (get_text(instance, keys->holds, NULL))
+		else if (holds)
 			step(w, SEVERITY_OK, NULL, "%s has the address %s", node, address);
 		else if (error)
 			step(w, n_holders ? SEVERITY_NOTE : otherwise, NULL,
@@ -369,7 +355,7 @@ static void check_address(struct walk *w, const struct place *p, const struct re
 
 	for (size_t i = 0; i < ARRAY_SIZE(own); i++)
 		if (own[i]->family && (!r->address.family || ip_addr_equal(&r->address, own[i])))
-			check_own_address(w, p, texts[i], &report_address_keys[i],
+			check_own_address(w, p, texts[i], i,
 				r->address.family ? SEVERITY_ERROR : SEVERITY_WARNING);
 	if (is_own(p->pool, &r->address))
 		return;
@@ -382,21 +368,19 @@ static void check_address(struct walk *w, const struct place *p, const struct re
 
 static void check_nodes(struct walk *w, const struct place *p, const struct request *r)
 {
-	json_object *list = instances_of(p);
-	size_t n = json_object_array_length(list), n_serving = 0, n_running = 0;
+	size_t n = p->listed->n_instances, n_serving = 0, n_running = 0;
 	AUTO_FREE char *needs = pool_role_needs(p->pool->role);
 	AUTO_FREE char *fix = xasprintf("a node needs %s", needs);
 
 	begin_check(w, "node");
-	w->instances = list;
+	w->current = p->listed;
 	w->node = r->address;
-	for (size_t i = 0; i < n; i++) {
-		n_serving += serves(json_object_array_get_idx(list, i));
-		n_running += runs(json_object_array_get_idx(list, i));
+	FOR_INSTANCES (instance, p->listed) {
+		n_serving += serves(instance);
+		n_running += runs(instance);
 	}
-	for (size_t i = 0; i < n; i++)
-		check_node(w, json_object_array_get_idx(list, i),
-			n_serving ? SEVERITY_WARNING : SEVERITY_ERROR);
+	FOR_INSTANCES (instance, p->listed)
+		check_node(w, instance, n_serving ? SEVERITY_WARNING : SEVERITY_ERROR);
 	if (!n_running)
 		step(w, SEVERITY_ERROR, n ? NULL : fix, "no node runs pool %s", p->pool->name);
 	check_address(w, p, r);
@@ -425,18 +409,12 @@ static const struct vip *find_service(const struct vip_table *tasks, const char 
 /* The address of a load balancer whose own checks of this task fail; NULL: there is none. */
 static const char *failing_at(struct walk *w, const char *endpoint)
 {
-	FOR_ITEMS (instance, w->instances) {
-		json_object *list = json_object_object_get(instance, "failing");
-		const struct pool_report report = pool_report_read(instance);
-
+	FOR_INSTANCES (instance, w->current) {
 		/* Without the CA's file all checks fail, and a later step says so. */
-		if (pool_report_lack(&report, w->authority))
+		if (pool_report_lack(&instance->report, w->authority))
 			continue;
-		for (size_t k = 0; list && k < json_object_array_length(list); k++)
-			if (strcmp(str_or(json_object_get_string(
-						  json_object_array_get_idx(list, k)),
-					   ""),
-				    endpoint) == 0)
+		FOR_ITEMS (server, instance->report.faults.failing)
+			if (str_equal(json_object_get_string(server), endpoint))
 				return host_of(w, instance);
 	}
 	return NULL;
@@ -547,7 +525,7 @@ void walk_check_servers(struct walk *w, const struct place *p, const struct pool
 			"no running task matches backend %s", b->name);
 	else
 		why_check_balancers(
-			&w->steps, &(struct pool_question){w->in->liveness, w->instances, b->name, false, w->node, b->authority});
+			&w->steps, &(struct pool_question){w->in->liveness, w->current, b->name, false, w->node, b->authority});
 	w->authority = NULL;
 }
 
@@ -575,7 +553,7 @@ static void check_published(struct walk *w, const struct vip *service, bool own_
 	begin_check(w, "task");
 	check_tasks(w, service, false);
 	why_check_balancers(&w->steps,
-		&(struct pool_question){w->in->liveness, w->instances,
+		&(struct pool_question){w->in->liveness, w->current,
 			arena_strndup(w->arena, name, names_bare_length(name)), own_port, w->node});
 }
 
@@ -589,7 +567,7 @@ static void check_hosted(struct walk *w, const struct vip *vip)
 								  : "as its option host");
 	begin_check(w, "task");
 	check_tasks(w, vip, false);
-	why_check_balancers(&w->steps, &(struct pool_question){w->in->liveness, w->instances, name, false, w->node});
+	why_check_balancers(&w->steps, &(struct pool_question){w->in->liveness, w->current, name, false, w->node});
 }
 
 static bool wants_https(const struct vip *service)
@@ -621,15 +599,13 @@ static bool check_own_port(struct walk *w, const struct vip *service, const stru
 /* A port that an application has opened for itself. False: none has it. */
 static bool follow_port(struct walk *w, const struct request *r)
 {
-	for (size_t i = 0; i < w->n; i++) {
-		const struct vip *v =
-			w->pools[i] ? find_published(w->in->table, w->pools[i], NULL, r->port).vip
-				    : NULL;
+	for (size_t i = 0; i < w->in->pools.n; i++) {
+		const struct listed_pool *listed = &w->in->pools.pools[i];
+		const struct vip *v = find_published(w->in->table, listed->pool, NULL, r->port).vip;
 
 		if (!v)
 			continue;
-		check_nodes(
-			w, &(struct place){w->pools[i], json_object_array_get_idx(w->json, i)}, r);
+		check_nodes(w, &(struct place){listed->pool, listed}, r);
 		if (check_own_port(w, v, r))
 			check_published(w, v, true);
 		return true;
@@ -714,10 +690,10 @@ static void check_own_certificates(struct walk *w, const struct place *p, const 
 {
 	if (!own && !frontend_of(p)->n_certificates)
 		return;
-	FOR_ITEMS (instance, instances_of(p)) {
-		json_object *unfit = json_object_object_get(instance, "unfit");
+	FOR_INSTANCES (instance, p->listed) {
+		json_object *unfit = instance->report.faults.unfit;
 
-		if (!json_object_is_type(unfit, json_type_object))
+		if (!unfit)
 			continue;
 		json_object_object_foreach(unfit, object, why)
 		{
@@ -727,7 +703,7 @@ static void check_own_certificates(struct walk *w, const struct place *p, const 
 			if (is_meant || (!own && *object == '/'))
 				step(w, is_meant ? SEVERITY_ERROR : SEVERITY_WARNING,
 					"put a valid certificate with its key there", "on %s, %s: %s",
-					get_text(instance, "address", "a node"), object,
+					instance->address_text, object,
 					json_object_get_string(why));
 		}
 	}
@@ -741,10 +717,10 @@ static void check_certificate(struct walk *w, const struct place *p, const struc
 	const struct route_request seen = seen_by(f, r);
 	bool self_signed = false;
 
-	FOR_ITEMS (instance, instances_of(p)) {
-		const char *said = get_text(instance, "certificates", "");
+	FOR_INSTANCES (instance, p->listed) {
+		const char *said = str_or(instance->report.certificates, "");
 
-		self_signed |= runs(instance) && json_object_object_get(instance, "no_authority");
+		self_signed |= runs(instance) && instance->report.no_authority;
 		error = strncmp(said, of_host, strlen(of_host)) == 0 ? said : error;
 	}
 	begin_check(w, "https");
@@ -818,13 +794,13 @@ static bool speaks_http2(const struct pool_backend *b)
 }
 
 /* Adds the addresses that the instance's host itself has. */
-static void add_host_addresses(const struct walk *w, json_object *instance, json_object *list)
+static void add_host_addresses(const struct walk *w, const struct listed_instance *instance, json_object *list)
 {
 	const struct overlay_node *n;
 	char text[IP_ADDR_STRLEN];
-	struct ip_addr a;
+	const struct ip_addr a = instance->address;
 
-	if (ip_addr_parse(get_text(instance, "address", ""), &a) < 0)
+	if (!a.family)
 		return;
 	put_append(list, ip_addr_format(&a, text));
 	n = w->in->liveness ? liveness_find(w->in->liveness, &a) : NULL;
@@ -844,11 +820,9 @@ static json_object *addresses_of(const struct walk *w, const struct place *p)
 		put_append(list, ip_addr_format(&p->pool->address, text));
 	if (p->pool->address6.family)
 		put_append(list, ip_addr_format(&p->pool->address6, text));
-	FOR_ITEMS (instance, instances_of(p)) {
-		struct ip_addr a;
-
-		if (ip_addr_parse(get_text(instance, "external", ""), &a) == 0)
-			put_append(list, ip_addr_format(&a, text));
+	FOR_INSTANCES (instance, p->listed) {
+		if (instance->external.family)
+			put_append(list, ip_addr_format(&instance->external, text));
 		add_host_addresses(w, instance, list);
 	}
 	return list;
@@ -860,7 +834,7 @@ static const char *first_certificate(const struct pool_frontend *f)
 }
 
 /* A report has one certificate for each name. HAProxy may show another one if the pool leaves it a choice. */
-static bool is_certificate_certain(const struct place *p, json_object *instance)
+static bool is_certificate_certain(const struct place *p, const struct listed_instance *instance)
 {
 	const struct pool_haproxy *h = p->pool->haproxy;
 	const char *first = first_certificate(frontend_of(p));
@@ -874,41 +848,42 @@ static bool is_certificate_certain(const struct place *p, json_object *instance)
 		if (h->backends[i].own_certificate)
 			return false;
 	/* HAProxy reads a frontend's file in place, so it may have loaded an unfit one. */
-	return !json_object_object_get(instance, "unfit");
+	return !instance->report.faults.unfit;
 }
 
 /* Whether the frontend on this instance should answer at an address of its host. */
-static bool listens_at(const struct place *p, json_object *instance, const char *address)
+static bool listens_at(const struct place *p, const struct listed_instance *instance, const char *address)
 {
 	struct ip_addr a;
 
 	if (ip_addr_parse(address, &a) < 0 || !pool_addresses_clash(frontend_of(p)->address, address))
 		return false;
-	return !is_own(p->pool, &a) || is_at(instance, "holds", &a) || is_at(instance, "holds6", &a);
+	return !is_own(p->pool, &a) || listed_instance_holds(instance, &a);
 }
 
 /* Adds {"node", "site", "sha256"} under each address at which this instance ends TLS for the host name. A node's external
  * address may be that of a load balancer with its own certificate, so it counts only if the host has it. */
-static void expect_certificate(struct walk *w, const struct place *p, json_object *instance,
+static void expect_certificate(struct walk *w, const struct place *p, const struct listed_instance *instance,
 	const char *host, json_object *to)
 {
 	AUTO_JSON json_object *addresses = json_object_new_array(), *expected = json_object_new_object();
-	json_object *sites = json_object_object_get(instance, "sites");
+	json_object *sites = instance->report.sites;
 	const char *site = host, *fingerprint;
+	char text[IP_ADDR_STRLEN];
 
 	if (!json_object_object_get(sites, site))
 		site = arena_printf(w->arena, "*%s", strchrnul(host, '.'));
-	fingerprint = get_text(json_object_object_get(sites, site), "sha256", NULL);
-	if (!fingerprint || !runs(instance) || str_equal(get_text(instance, "silent", NULL), "true") ||
+	fingerprint = site_certificate_read(json_object_object_get(sites, site)).sha256;
+	if (!fingerprint || !runs(instance) || instance->silent ||
 		!is_certificate_certain(p, instance))
 		return;
 	put_string(expected, "node", host_of(w, instance));
 	put_string(expected, "site", site);
 	put_string(expected, "sha256", fingerprint);
 	add_host_addresses(w, instance, addresses);
-	for (size_t i = 0; i < ARRAY_SIZE(report_address_keys); i++)
-		if (get_text(instance, report_address_keys[i].holds, NULL))
-			put_append(addresses, get_text(instance, report_address_keys[i].holds, NULL));
+	for (size_t i = 0; i < POOL_N_ADDRESSES; i++)
+		if (instance->report.addresses[i].holds.family)
+			put_append(addresses, ip_addr_format(&instance->report.addresses[i].holds, text));
 	FOR_ITEMS (address, addresses)
 		if (listens_at(p, instance, json_object_get_string(address)))
 			json_object_object_add(to, json_object_get_string(address), json_object_get(expected));
@@ -918,15 +893,17 @@ static json_object *expected_certificates(struct walk *w, const struct place *p,
 {
 	json_object *by_address = json_object_new_object();
 
-	FOR_ITEMS (instance, instances_of(p))
+	FOR_INSTANCES (instance, p->listed)
 		expect_certificate(w, p, instance, host, by_address);
 	return by_address;
 }
 
 /* Whether the URL's visitors arrive at this node. */
-static bool is_visited(json_object *instance, const struct request *r)
+static bool is_visited(const struct listed_instance *instance, const struct request *r)
 {
-	return is_at(instance, "address", &r->address) || (!r->address.family && get_text(instance, "holds", NULL));
+	if (r->address.family)
+		return ip_addr_equal(&instance->address, &r->address);
+	return instance->report.addresses[0].holds.family != AF_UNSPEC;
 }
 
 /* The daemon does not wait for applications. `b` may be NULL. */
@@ -935,11 +912,11 @@ static void propose_request(struct walk *w, const struct place *p, const struct 
 {
 	const struct pool_frontend *f = frontend_of(p);
 	bool anywhere = strcmp(f->address, "0.0.0.0") == 0 || strcmp(f->address, "::") == 0;
-	json_object *instance = NULL;
+	const struct listed_instance *instance = NULL;
 	char at[2][IP_ADDR_STRLEN];
 
-	for (size_t i = json_object_array_length(instances_of(p)); i-- > 0;) {
-		json_object *one = json_object_array_get_idx(instances_of(p), i);
+	for (size_t i = p->listed->n_instances; i-- > 0;) {
+		const struct listed_instance *one = &p->listed->instances[i];
 
 		if (serves(one) && !(instance && is_visited(instance, r)))
 			instance = one;
@@ -954,7 +931,7 @@ static void propose_request(struct walk *w, const struct place *p, const struct 
 		put_string(w->request, "address", at[0]);
 	else
 		put_string(w->request, "address",
-			anywhere ? get_text(instance, "address", NULL) : f->address);
+			anywhere ? instance->address_text : f->address);
 	put_int(w->request, "port", r->port);
 	put_bool(w->request, "grpc", speaks_http2(b));
 	if (r->address.family)
@@ -1059,37 +1036,19 @@ static json_object *trace(struct walk *w, const struct place *p, const struct re
 	return o;
 }
 
-static void parse_pools(struct walk *w)
+struct walk walk_begin(const struct why_input *in)
 {
-	w->n = json_object_array_length(w->json);
-	w->pools = arena_alloc(w->arena, (w->n + 1) * sizeof(*w->pools));
-	for (size_t i = 0; i < w->n; i++) {
-		const char *text = json_object_to_json_string(
-			json_object_object_get(json_object_array_get_idx(w->json, i), "document"));
-		AUTO_FREE char *error = NULL;
-
-		w->pools[i] = pool_parse(text, strlen(text), &error);
-	}
-}
-
-struct walk walk_begin(const struct why_input *in, json_object *pools)
-{
-	struct walk w = {.in = in, .json = pools, .arena = arena_new()};
-
-	parse_pools(&w);
-	return w;
+	return (struct walk){.in = in, .arena = arena_new()};
 }
 
 void walk_end(struct walk *w)
 {
-	for (size_t i = 0; i < w->n; i++)
-		pool_free(w->pools[i]);
 	arena_free(w->arena);
 }
 
-json_object *why_trace_url(const struct why_input *in, json_object *pools)
+json_object *why_trace_url(const struct why_input *in)
 {
-	struct walk w = walk_begin(in, pools);
+	struct walk w = walk_begin(in);
 	json_object *list = json_object_new_array();
 	AUTO_FREE struct place *places = NULL;
 	struct request r;

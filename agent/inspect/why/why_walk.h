@@ -13,7 +13,7 @@
 /* A place is a pool's frontend that listens on the request's port. */
 struct place {
 	const struct pool *pool;
-	json_object *json; /* This is the pool's entry in GET /v1/pools. */
+	const struct listed_pool *listed; /* This has the nodes' reports about `pool`. */
 	size_t frontend;
 	/* From weakest to best, the request matches only the port, a default backend or
 	 * redirect, a rule, or an address of the pool. */
@@ -23,14 +23,7 @@ struct place {
 struct walk {
 	const struct why_input *in;
 	struct arena *arena;
-	/* This is the answer of GET /v1/pools. */
-	json_object *json;
-	size_t n;
-	/* The parsed pools have the same order as in `json`. An entry is NULL if this vipd
-	 * cannot parse that pool. */
-	struct pool **pools;
-	/* These are the nodes' reports about the pool that the walk now follows. */
-	json_object *instances;
+	const struct listed_pool *current; /* The walk now follows this pool. */
 	/* This is the address in the URL, or AF_UNSPEC if the URL has a host name. */
 	struct ip_addr node;
 	struct findings steps;
@@ -39,8 +32,7 @@ struct walk {
 	const char *authority;
 };
 
-/* `pools` is what GET /v1/pools answers. */
-struct walk walk_begin(const struct why_input *in, json_object *pools);
+struct walk walk_begin(const struct why_input *in);
 void walk_end(struct walk *w);
 
 /* Adds steps about the pool's nodes and addresses. Call it before the next two functions. */
