@@ -182,12 +182,15 @@ bool traefik_restricts(const char *key, const char *value)
 
 static enum router_fault judge_entry(const struct entry *e)
 {
-	for (const struct key *k = keys; k < keys + ARRAY_SIZE(keys); k++)
-		if (k->section == e->section && fnmatch(k->pattern, e->key, 0) == 0)
-			return !k->only || (*k->only != *NEVER &&
-						   strcasecmp(e->label->value, k->only) == 0)
-				       ? ROUTER_OK
-				       : ROUTER_UNSUPPORTED;
+	for (const struct key *k = keys; k < keys + ARRAY_SIZE(keys); k++) {
+		if (k->section != e->section || fnmatch(k->pattern, e->key, 0) != 0)
+			continue;
+		if (!k->only)
+			return ROUTER_OK;
+		if (*k->only == *NEVER || strcasecmp(e->label->value, k->only) != 0)
+			return ROUTER_UNSUPPORTED;
+		return ROUTER_OK;
+	}
 	return ROUTER_UNKNOWN;
 }
 

@@ -160,7 +160,7 @@ static struct news *see_holder(
 {
 	AUTO_FREE char *before = NULL;
 
-	if (!holder || str_equal(e->text, holder))
+	if (str_equal(e->text, holder))
 		return NULL;
 	before = STEAL(e->text);
 	set_text(e, holder);
@@ -205,10 +205,12 @@ static void on_vip(void *userdata, const struct vip *vip, struct standing *s)
 	if (!name && !t->of_vips)
 		return;
 	service_key_format(&vip->key, key);
-	if (name && (s->holder.port || s->trouble.id))
-		see_holder(see(&t->of_primaries, key, name, t->began), b, "the name",
-			s->holder.port ? endpoint_format(&s->holder.address, s->holder.port, holder)
-				       : NULL);
+	if (name && (s->holder.port || s->trouble.id)) {
+		e = see(&t->of_primaries, key, name, t->began);
+		if (s->holder.port)
+			see_holder(e, b, "the name",
+				endpoint_format(&s->holder.address, s->holder.port, holder));
+	}
 	if (s->verdict > VERDICT_OK) {
 		see_standing(t, see(&t->of_vips, key, name, t->began), s);
 		return;
@@ -303,17 +305,17 @@ static void see_pools(struct timeline *t, nsec_t now)
 	char address[IP_ADDR_STRLEN], node[IP_ADDR_STRLEN];
 
 	for (const struct pool_count *p = pools; p && p < pools + n; p++) {
-		const struct ip_addr *holder =
-			census_holds(t->d->census, p) ? node_main_address(&t->d->node) : &p->holder;
+		const struct ip_addr *pool_address = p->address.family ? &p->address : &p->address6;
+		const struct ip_addr *holder = &p->holder;
 		struct entry *e = see(&t->of_others, p->name, p->name, now);
-		struct news *moved =
-			holder->family ? see_holder(e, &t->other_news,
-						 ip_addr_format(p->address.family ? &p->address
-										  : &p->address6,
-							 address),
-						 ip_addr_format(holder, node))
-				       : NULL;
+		struct news *moved;
 
+		if (census_holds(t->d->census, p))
+			holder = node_main_address(&t->d->node);
+		if (!holder->family)
+			continue;
+		moved = see_holder(e, &t->other_news, ip_addr_format(pool_address, address),
+			ip_addr_format(holder, node));
 		if (moved)
 			moved->more = p->failure ?: p->absence;
 	}

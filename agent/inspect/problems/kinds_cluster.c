@@ -201,10 +201,12 @@ static void find_old(const struct daemon *d, struct problems *to)
 	char address[IP_ADDR_STRLEN];
 	struct problem group = {0};
 
-	for (size_t i = 0; i <= n_option_table; i++)
-		if (i < n_option_table ? t->options & 1U << i : t->has_tags)
+	for (size_t i = 0; i < n_option_table; i++)
+		if (t->options & 1U << i)
 			options = arena_printf(to->arena, "%s%s%s", options, *options ? ", " : "",
-				i < n_option_table ? option_table[i].key : "tags");
+				option_table[i].key);
+	if (t->has_tags)
+		options = arena_printf(to->arena, "%s%stags", options, *options ? ", " : "");
 	for (const struct overlay_node *n = liveness_next(l, NULL); n && *options;
 		n = liveness_next(l, n))
 		if (n->status != GOSSIP_STATUS_DOWN && n->n_addresses &&
@@ -281,24 +283,27 @@ static void describe_udp(const struct daemon *d, struct problems *to, bool inbou
 	bool own;
 	struct problem *p = add_links(d, to, inbound ? is_tcp_only : is_unheard, &own);
 	const char *here = own ? " (the trouble is probably here)" : "";
+	const char *where;
 
 	if (!p)
 		return;
-	p->text = inbound ? arena_printf(to->arena,
-				    "no UDP from %s reaches port %u of this node%s, so failures "
-				    "are detected later",
-				    problem_names(to, p), port, here)
-			  : arena_printf(to->arena,
-				    "no UDP from this node reaches port %u of %s%s, so its failure "
-				    "is detected later",
-				    port, problem_names(to, p), here);
+	if (inbound) {
+		where = own ? "in on this node" : "out there and in here";
+		p->text = arena_printf(to->arena,
+			"no UDP from %s reaches port %u of this node%s, so failures "
+			"are detected later",
+			problem_names(to, p), port, here);
+	} else {
+		where = own ? "out on this node" : "out here and in there";
+		p->text = arena_printf(to->arena,
+			"no UDP from this node reaches port %u of %s%s, so its failure "
+			"is detected later",
+			port, problem_names(to, p), here);
+	}
 	p->fix = arena_printf(to->arena,
 		"let UDP port %u %s, too: iptables -I INPUT -p udp --dport %u -i %s -j ACCEPT; "
 		"iptables -I OUTPUT -p udp --dport %u -j ACCEPT",
-		port,
-		own ? (inbound ? "in on this node" : "out on this node")
-		    : (inbound ? "out there and in here" : "out here and in there"),
-		port, node_link_for_rules(d->node.link), port);
+		port, where, port, node_link_for_rules(d->node.link), port);
 }
 
 static void find_udp(const struct daemon *d, struct problems *to)

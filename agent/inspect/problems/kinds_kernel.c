@@ -49,13 +49,16 @@ static void find_blocked(const struct daemon *d, struct problems *to)
 {
 	unsigned int blocked =
 		d->forwarding.ruleset ? ruleset_stats(d->forwarding.ruleset)->blocked : 0;
+	const char *families = "IPv4 and IPv6";
 
+	if (blocked == NETCONF_IPV4)
+		families = "IPv4";
+	else if (blocked == NETCONF_IPV6)
+		families = "IPv6";
 	if (blocked)
 		problem_add(to, NULL,
 			"this host's firewall drops connections from containers to VIPs of %s",
-			blocked == NETCONF_IPV4   ? "IPv4"
-			: blocked == NETCONF_IPV6 ? "IPv6"
-						  : "IPv4 and IPv6");
+			families);
 }
 
 static void find_sysctls(const struct daemon *d, struct problems *to)

@@ -22,11 +22,12 @@ static void add_shortage(const struct daemon *d, struct problems *to, bool of_al
 		if (p->n_running >= count_wanted(p) || (p->n_running == 0) != of_all)
 			continue;
 		failure = census_failure(d->census, p);
-		problem =
-			of_all ? problem_add(
-					 to, p->name, "no node runs pool %s (%s)", p->name, failure)
-			       : problem_add(to, p->name, "only %zu of %zu nodes run pool %s (%s)",
-					 p->n_running, count_wanted(p), p->name, failure);
+		if (of_all)
+			problem = problem_add(
+				to, p->name, "no node runs pool %s (%s)", p->name, failure);
+		else
+			problem = problem_add(to, p->name, "only %zu of %zu nodes run pool %s (%s)",
+				p->n_running, count_wanted(p), p->name, failure);
 		problem->fix =
 			arena_printf(to->arena, "vipctl pool status %s shows all nodes", p->name);
 	}

@@ -144,17 +144,21 @@ static void find_left_out(const struct daemon *d, struct problems *to)
 	CLEANUP(left_out_done) struct left_out l = left_out_get(d);
 	bool services = d->config->source_kind == SOURCE_NONE, one = l.n_all == 1;
 	const struct rejection *r = l.list;
+	const char *what, *separator = "";
 	struct problem *p;
 
 	if (!l.n)
 		return;
-	p = problem_add(to, NULL, "%zu %s left out of the table", l.n_all,
-		services ? (one ? "service is" : "services are")
-			 : (one ? "task or label is" : "tasks or labels are"));
+	if (services)
+		what = one ? "service is" : "services are";
+	else
+		what = one ? "task or label is" : "tasks or labels are";
+	if (*r->key)
+		separator = r->reason == REJECT_ROUTER ? ", for " : " = ";
+	p = problem_add(to, NULL, "%zu %s left out of the table", l.n_all, what);
 	p->evidence = arena_printf(to->arena, "%s %s: %s%s%s: %s%s",
-		services ? "service" : task_id_noun(r->task), r->task, r->key,
-		*r->key ? (r->reason == REJECT_ROUTER ? ", for " : " = ") : "", r->value, r->detail,
-		one ? "" : "; and others");
+		services ? "service" : task_id_noun(r->task), r->task, r->key, separator, r->value,
+		r->detail, one ? "" : "; and others");
 	if (!services)
 		p->fix = "vipctl why TASK explains each of them";
 }

@@ -184,8 +184,8 @@ struct others others_find(const struct daemon *d)
 		ip_addr_format(&n->addresses[0], address);
 		problem_note(&o.texts, &o.by_node_state[state], address);
 		for (size_t i = 0; i < told.n; i++) {
-			told.list[i].since -=
-				told.list[i].since ? (uint64_t)liveness_clock_ahead(l, n->id) : 0;
+			if (told.list[i].since)
+				told.list[i].since -= (uint64_t)liveness_clock_ahead(l, n->id);
 			add_told(&o, &keys, told.list[i], address);
 		}
 		count_ids(&o, &told);
@@ -246,10 +246,9 @@ static json_object *of_nodes(struct others *o, const struct problem *nodes, cons
 
 	put_strings(entry, "nodes", nodes->objects, nodes->n_objects);
 	put_int(entry, "count", nodes->n_all);
-	put_string(entry, "text",
-		nodes->n_all > 2 ? arena_printf(o->texts.arena, "%zu nodes (%s): %s", nodes->n_all,
-					   names, what)
-				 : arena_printf(o->texts.arena, "%s: %s", names, what));
+	if (nodes->n_all > 2)
+		names = arena_printf(o->texts.arena, "%zu nodes (%s)", nodes->n_all, names);
+	put_string(entry, "text", arena_printf(o->texts.arena, "%s: %s", names, what));
 	return entry;
 }
 

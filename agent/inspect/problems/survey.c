@@ -115,13 +115,21 @@ static void note_text(struct round *to, struct problem *group, struct standing *
 	const char *text, *before = str_or(group->evidence, "");
 
 	survey_note_vip(&to->texts, group, s->vip);
-	text = group->n_all <= TEXTS_SHOWN &&
-			       (!s->trouble.id || s->trouble.is_warning || s->obstacle)
-		       ? standing_words(s).text
-		       : NULL;
+	if (group->n_all > TEXTS_SHOWN)
+		return;
+	if (s->trouble.id && !s->trouble.is_warning && !s->obstacle)
+		return;
+	text = standing_words(s).text;
 	if (text && !strstr(before, text))
 		group->evidence = arena_printf(to->texts.arena, "%s%s%s: %s", before,
 			*before ? ". " : "", group->objects[group->n_all - 1], text);
+}
+
+static bool is_worse(const struct standing *a, const struct standing *b)
+{
+	if (a->coarse != b->coarse)
+		return a->coarse > b->coarse;
+	return a->verdict > b->verdict;
 }
 
 static void note_trouble(struct round *to, const struct standing *s)
@@ -142,10 +150,7 @@ static enum verdict count_vip(
 	AUTO_STANDING struct standing *first = count_family(to, in, vip);
 	AUTO_STANDING struct standing *twin = six ? count_family(to, in, six) : NULL;
 	struct standing *other = twin ?: first;
-	struct standing *s = (COMPARE(other->coarse, first->coarse)
-					     ?: COMPARE(other->verdict, first->verdict)) > 0
-				     ? other
-				     : first;
+	struct standing *s = is_worse(other, first) ? other : first;
 	bool all_work =
 		first->n_working == vip->n_backends && other->n_working == other->vip->n_backends;
 	struct vip_tally *t = &to->tally;

@@ -113,11 +113,12 @@ static struct collision_words find_words(const struct why_input *in, const struc
 	const struct way *open = open_way(in, ways, &vip->key);
 	struct collision_words w = {.is_protected = is_protected(in, &vip->key)};
 
-	if (w.is_protected)
-		w.protected_because = cause ? way_text(in, cause)
-					    : xstrdup(in->protection->protects_all
-							      ? "masquerade = yes"
-							      : "it was before vipd started");
+	if (w.is_protected && cause)
+		w.protected_because = way_text(in, cause);
+	else if (w.is_protected)
+		w.protected_because =
+			xstrdup(in->protection->protects_all ? "masquerade = yes"
+							     : "it was before vipd started");
 	if (shared_way(ways, &vip->key) && is_corrected(in, &vip->key))
 		w.corrected_because = way_text(in, shared_way(ways, &vip->key));
 	else if (!w.is_protected && ways_get(ways, &vip->key, WAY_DIRECT) &&

@@ -29,9 +29,10 @@ const char *why_primary_bar(enum primary_standing standing)
 {
 	if (standing == STANDING_LOST)
 		return "has lost the name, and has not been a standby since";
-	return standing == STANDING_RESTARTED ? "became a primary by a restart or while its check "
-						"failed, or was one beside the holder for a minute"
-					      : NULL;
+	if (standing == STANDING_RESTARTED)
+		return "became a primary by a restart or while its check failed, or was one beside "
+		       "the holder for a minute";
+	return NULL;
 }
 
 static const struct vip_backend *backend_of(
@@ -113,10 +114,18 @@ static struct primary_trouble tell_doubled(const struct telling *t)
 			t->other, t->command)};
 }
 
+static const char *untaken_reason(const struct primary_report *r)
+{
+	if (r->outcome.other && r->outcome.other->unwatched)
+		return ", because its vipd does not answer";
+	if (r->view.cut_off)
+		return ", because too few nodes reach each other";
+	return " yet. After a boot that can take 30 s";
+}
+
 static struct primary_trouble tell_untaken(const struct telling *t)
 {
 	const struct primary_report *r = t->r;
-	bool unwatched = r->outcome.other && r->outcome.other->unwatched;
 	char rival[HOST_STRLEN];
 
 	for (const struct primary_server *s = r->view.servers; s < r->view.servers + r->view.n; s++)
@@ -132,10 +141,7 @@ static struct primary_trouble tell_untaken(const struct telling *t)
 					t->command)};
 	return (struct primary_trouble){"primary-unknown",
 		xasprintf("refuses connections: %s passes its check, but has not taken the name%s",
-			t->other,
-			unwatched         ? ", because its vipd does not answer"
-			: r->view.cut_off ? ", because too few nodes reach each other"
-					  : " yet. After a boot that can take 30 s"),
+			t->other, untaken_reason(r)),
 		xasprintf("if no other server is a primary, run %s", t->command)};
 }
 

@@ -148,7 +148,9 @@ const char *why_loopback(
 		family = listeners_find_loopback(
 			in->own_ports, vip->key.protocol, &b->address, b->port)
 				 .family;
-	return !family ? NULL : family == AF_INET ? "127.0.0.1" : "::1";
+	if (!family)
+		return NULL;
+	return family == AF_INET ? "127.0.0.1" : "::1";
 }
 
 static unsigned int circumstances_of(const struct standing *s, size_t i)

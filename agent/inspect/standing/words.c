@@ -128,10 +128,9 @@ static double age_of(const struct standing *s, size_t i)
 
 	if (changed)
 		return changed < s->in->now ? (double)(s->in->now - changed) / 1e9 : 0;
-	return r.since ? (double)wall_age_us(
-				 liveness_own_time(s->in->liveness, &b->agent, r.since)) /
-				 1e6
-		       : -1;
+	if (!r.since)
+		return -1;
+	return (double)wall_age_us(liveness_own_time(s->in->liveness, &b->agent, r.since)) / 1e6;
 }
 
 static const char *host_of(struct standing *s, size_t i)
@@ -149,9 +148,18 @@ static uint32_t reasons_of(const struct standing *s, size_t i)
 {
 	const struct ruling *r = &s->judgement->backends[i];
 
-	return s->backends[i].faults
-		       ?: r->weight && s->none_answers ? REASON_UNANSWERED
-						       : r->reasons | r->waived;
+	if (s->backends[i].faults)
+		return s->backends[i].faults;
+	if (r->weight && s->none_answers)
+		return REASON_UNANSWERED;
+	return r->reasons | r->waived;
+}
+
+static const char *resting_word(uint32_t reasons)
+{
+	if (reasons & REASON_STANDBY)
+		return "standby";
+	return reasons & REASON_BACKUP ? "backup" : "far";
 }
 
 struct backend_words standing_backend_words(struct standing *s, size_t backend)
@@ -191,9 +199,7 @@ struct backend_words standing_backend_words(struct standing *s, size_t backend)
 	if (b->faults)
 		w.problem = c.row.text;
 	else if (!b->weight && !w.resting)
-		w.resting = reasons & REASON_STANDBY  ? "standby"
-			    : reasons & REASON_BACKUP ? "backup"
-						      : "far";
+		w.resting = resting_word(reasons);
 	return w;
 }
 
@@ -334,16 +340,20 @@ static void add_crash_loop(struct standing *s, struct vip_words *w)
 	add_part(s, w, w->reason, "read its log there, and drain it until it is repaired");
 }
 
+static const char *count_suffix(const struct standing *s)
+{
+	if (s->verdict == VERDICT_UNSURE || s->verdict == VERDICT_FAILING)
+		return "without a known fault";
+	return s->vip->n_backends == 1 || s->n_working == 1 ? "works" : "work";
+}
+
 struct vip_words standing_words(struct standing *s)
 {
 	struct vip_words w = {s->obstacle, .reason = s->obstacle, .age = -1};
 	size_t n = s->vip->n_backends;
 
-	w.count = standing_printf(s, "%zu of %zu backend%s %s", s->n_working, n, n == 1 ? "" : "s",
-		s->verdict == VERDICT_UNSURE || s->verdict == VERDICT_FAILING
-			? "without a known fault"
-		: n == 1 || s->n_working == 1 ? "works"
-					      : "work");
+	w.count = standing_printf(
+		s, "%zu of %zu backend%s %s", s->n_working, n, n == 1 ? "" : "s", count_suffix(s));
 	if (s->obstacle)
 		return w;
 	if (s->trouble.id)

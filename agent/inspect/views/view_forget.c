@@ -31,9 +31,9 @@ static bool is_meant(const struct overlay_node *n, const char *q)
 	struct ip_addr address;
 	char id[ID_STRLEN];
 
-	return ip_addr_parse(q, &address) == 0
-		       ? addresses_include(n->addresses, n->n_addresses, &address)
-		       : strcasecmp(q, format_id(n->id, id)) == 0;
+	if (ip_addr_parse(q, &address) == 0)
+		return addresses_include(n->addresses, n->n_addresses, &address);
+	return strcasecmp(q, format_id(n->id, id)) == 0;
 }
 
 /* The nodes that `q` means, with id, incarnation, status and addresses. Caller frees. A node that is

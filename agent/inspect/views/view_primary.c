@@ -168,6 +168,14 @@ static const struct primary_server *find_server(
 	return NULL;
 }
 
+static const char *advice_for_failed_check(
+	const struct primary_report *r, const struct primary_server *s)
+{
+	if (s->unwatched)
+		return "start its host and its vipd first";
+	return r->view.any ? "start it first" : "promote it first: vipd only moves the name";
+}
+
 /* The order ends the holder's connections. So it is refused where the name could not stay with the new server. */
 static char *find_objection(
 	const struct daemon *d, const struct primary_report *r, const struct primary_server *s)
@@ -180,10 +188,7 @@ static char *find_objection(
 	endpoint_format(&s->id.address, s->id.port, text);
 	if (!s->passes || s->shaky || s->down)
 		return xasprintf("%s does not pass its check (%s%s%s); %s", text, check_word(r, i),
-			said ? ": " : "", str_or(said, ""),
-			s->unwatched  ? "start its host and its vipd first"
-			: r->view.any ? "start it first"
-				      : "promote it first: vipd only moves the name");
+			said ? ": " : "", str_or(said, ""), advice_for_failed_check(r, s));
 	if (s->drained)
 		return xasprintf("%s is drained; undrain it first", text);
 	if (s->old && holder && holder != s && holder->old && holder->passes && !holder->down)

@@ -33,11 +33,12 @@ static void check_own_standbys(struct trace *t, const struct primary_report *r)
 		const struct vip_backend *b = r->backends[i];
 		const struct primary_server *s = &r->view.servers[i];
 		const struct primary_words *words = &notes_or_none(b->notes)->primary;
-		AUTO_FREE char *said = node_owns(t->in->node, &b->agent) && !s->passes &&
-						       !words->standby && !words->unclear
-					       ? services_problem(t->in->services, b)
-					       : NULL;
+		AUTO_FREE char *said = NULL;
 
+		if (!node_owns(t->in->node, &b->agent) || s->passes || words->standby ||
+			words->unclear)
+			continue;
+		said = services_problem(t->in->services, b);
 		if (said)
 			why_step(t, SEVERITY_NOTE, NULL,
 				"%s on this node is a standby, because its check fails: %s",

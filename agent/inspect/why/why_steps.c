@@ -12,7 +12,9 @@ double why_seconds_since(const struct trace *t, nsec_t when)
 
 const struct service_key *why_key_of(const struct object *o)
 {
-	return o->vip ? &o->vip->key : o->drain ? &o->drain->key.service : &o->gone->service;
+	if (o->vip)
+		return &o->vip->key;
+	return o->drain ? &o->drain->key.service : &o->gone->service;
 }
 
 struct drain_key why_kernel_form(const struct trace *t, const struct vip_backend *b)
