@@ -49,8 +49,8 @@ struct resolved {
 	sd_bus_slot *call; /* under way */
 	size_t step;       /* the next one */
 	int link;
-	struct endpoint server; /* AF_UNSPEC: vipd answers nowhere */
-	char *telling, *told;   /* who gets which settings; NULL: nobody has them */
+	struct endpoint server;  /* AF_UNSPEC: vipd answers nowhere */
+	char *sending, *applied; /* who gets which settings; NULL: nobody has them */
 	char *error;
 	nsec_t begun;
 	unsigned int n_idle; /* rounds in a row with nobody to tell */
@@ -148,7 +148,7 @@ static int on_answer(sd_bus_message *answer, void *userdata, sd_bus_error *unuse
 		return 0;
 	}
 	if (r->step == ARRAY_SIZE(steps)) {
-		r->told = STEAL(r->telling);
+		r->applied = STEAL(r->sending);
 		log_notice("dns: systemd-resolved %s for the names of VIPs",
 			r->server.address.family ? "asks vipd" : "does not ask vipd");
 		end_round(r);
@@ -204,7 +204,7 @@ static int give_loopback_address(const struct node *node)
 	return x;
 }
 
-static bool is_on_its_way(const struct resolved *r)
+static bool is_about_to_join_bus(const struct resolved *r)
 {
 	const struct sockaddr_un address = {AF_UNIX, OWN_SOCKET};
 	AUTO_CLOSE int fd = -1;
@@ -222,13 +222,13 @@ static int on_pong(sd_bus_message *answer, void *userdata, sd_bus_error *unused)
 	char text[ENDPOINT_STRLEN];
 	int x;
 
-	if (sd_bus_message_get_error(answer) && is_on_its_way(r)) {
+	if (sd_bus_message_get_error(answer) && is_about_to_join_bus(r)) {
 		timer_at(r->timer, now_ns() + SOON);
 		return 0;
 	}
 	r->link = (int)if_nametoindex(r->config->device);
 	r->server = listen->n ? listen->list[0] : (struct endpoint){0};
-	if (sd_bus_message_get_error(answer) || !r->link || (!listen->n && !r->told)) {
+	if (sd_bus_message_get_error(answer) || !r->link || (!listen->n && !r->applied)) {
 		if (!sd_bus_message_is_method_error(answer, SD_BUS_ERROR_NO_REPLY) &&
 			++r->n_idle == IDLE_ROUNDS)
 			(void)set_link_address(r->config, false);
@@ -243,15 +243,15 @@ static int on_pong(sd_bus_message *answer, void *userdata, sd_bus_error *unused)
 		fail(r, strerror(-x));
 		return 0;
 	}
-	free(r->telling);
-	r->telling = xasprintf("%s %d %s", str_or(sd_bus_message_get_sender(answer), ""), r->link,
+	free(r->sending);
+	r->sending = xasprintf("%s %d %s", str_or(sd_bus_message_get_sender(answer), ""), r->link,
 		listen->n ? endpoint_format(&r->server.address, r->server.port, text) : "");
 	/* A link that has lacked the address may be a new one with the same index. */
-	if (x == 0 && r->told && strcmp(r->told, r->telling) == 0) {
+	if (x == 0 && r->applied && strcmp(r->applied, r->sending) == 0) {
 		end_round(r);
 		return 0;
 	}
-	free(STEAL(r->told));
+	free(STEAL(r->applied));
 	r->step = 0;
 	return on_answer(answer, r, NULL);
 }
@@ -264,7 +264,7 @@ static int connect_bus(struct resolved *r)
 		return 0;
 	r->call = sd_bus_slot_unref(r->call);
 	r->bus = sd_bus_close_unref(r->bus);
-	free(STEAL(r->told)); /* a new bus gives out the same names again */
+	free(STEAL(r->applied)); /* a new bus gives out the same names again */
 	x = sd_bus_open_system(&r->bus);
 	return x < 0 ? x : sd_bus_attach_event(r->bus, r->loop, SD_EVENT_PRIORITY_NORMAL);
 }
@@ -324,8 +324,8 @@ struct resolved *resolved_free(struct resolved *r)
 	sd_bus_slot_unref(r->call);
 	sd_bus_close_unref(r->bus);
 	sd_event_source_disable_unref(r->timer);
-	free(r->telling);
-	free(r->told);
+	free(r->sending);
+	free(r->applied);
 	free(r->error);
 	free(r);
 	return NULL;

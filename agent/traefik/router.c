@@ -170,7 +170,7 @@ bool router_only_redirects(const struct router *r)
 	       (strcmp(r->entry_points, "web") == 0 || strcmp(r->entry_points, "http") == 0);
 }
 
-/* ---- words for people ---- */
+/* ---- messages for people ---- */
 
 static const char *label_of(struct arena *arena, const struct router *r, const char *key)
 {
@@ -219,7 +219,7 @@ struct rejection router_explain(
 		.fix = faults[fault].fix};
 }
 
-/* ---- words for nodes ---- */
+/* ---- the text that nodes exchange ---- */
 
 /* Tenants write these texts. */
 static const char *add_word(

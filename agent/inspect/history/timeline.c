@@ -16,10 +16,10 @@
 #define BACKENDS_PER_LOOK 2000
 #define RECENT_LOOKS 5
 /* Different events of one look; the last one stands for all others. */
-#define NEWS_MAX 50
+#define EVENTS_MAX 50
 
 /* Something that lasts. */
-struct entry {
+struct condition {
 	UT_hash_handle hh;
 	char *key, *subject;
 	char *text; /* as it was told; NULL: not yet */
@@ -31,7 +31,7 @@ struct entry {
 };
 
 /* One event for all subjects of which the same is to be said. */
-struct news {
+struct merged_event {
 	struct event event;
 	struct problem subjects;
 	const char *more; /* it is said only of a single subject */
@@ -40,7 +40,7 @@ struct news {
 struct batch {
 	struct problems texts; /* only for its arena */
 	size_t n;
-	struct news list[NEWS_MAX];
+	struct merged_event list[EVENTS_MAX];
 };
 
 struct timeline {
@@ -50,25 +50,27 @@ struct timeline {
 	size_t n_looks, whole_at;      /* the number of the look that surveys all VIPs next */
 	uint64_t stamps[RECENT_LOOKS]; /* readiness_stamp() at the last looks */
 	const struct vip_tally *tally; /* NULL: none yet */
-	struct entry *of_vips, *of_primaries, *of_others;
-	struct batch vip_news, other_news; /* a survey may take several turns of the loop */
+	struct condition *of_vips, *of_primaries, *of_others;
+	struct batch vip_events, other_events; /* a survey may take several turns of the loop */
 };
 
 #define TEXT(batch, ...) arena_printf((batch)->texts.arena, __VA_ARGS__)
 
-/* ---- news ---- */
+/* ---- events ---- */
 
-static struct news *add_news(
+static struct merged_event *add_event(
 	struct batch *b, enum event_kind kind, const char *subject, const char *text)
 {
-	struct news *n = b->list;
+	struct merged_event *n = b->list;
 
-	while (n < b->list + b->n && n < b->list + NEWS_MAX - 1 && strcmp(n->event.text, text) != 0)
+	while (n < b->list + b->n && n < b->list + EVENTS_MAX - 1 &&
+		strcmp(n->event.text, text) != 0)
 		n++;
-	if (n == b->list + NEWS_MAX - 1)
+	if (n == b->list + EVENTS_MAX - 1)
 		text = "other changes, too many to list";
 	if (n == b->list + b->n)
-		b->list[b->n++] = (struct news){{.kind = kind, .text = TEXT(b, "%s", text)}};
+		b->list[b->n++] =
+			(struct merged_event){{.kind = kind, .text = TEXT(b, "%s", text)}};
 	for (size_t i = 0; i < n->subjects.n_objects; i++)
 		if (strcmp(n->subjects.objects[i], subject) == 0)
 			return n;
@@ -76,9 +78,9 @@ static struct news *add_news(
 	return n;
 }
 
-static void tell_news(struct timeline *t, struct batch *b)
+static void emit_events(struct timeline *t, struct batch *b)
 {
-	for (struct news *n = b->list; n < b->list + b->n; n++) {
+	for (struct merged_event *n = b->list; n < b->list + b->n; n++) {
 		struct event *e = &n->event;
 
 		e->subject = e->detail = TEXT(b, "%s", n->subjects.objects[0]);
@@ -102,16 +104,17 @@ static const char *time_since(struct batch *b, nsec_t since, nsec_t now)
 	return TEXT(b, "%s", time_text((double)seconds, text));
 }
 
-/* ---- entries ---- */
+/* ---- conditions ---- */
 
-static struct entry *see(struct entry **all, const char *key, const char *subject, nsec_t now)
+static struct condition *mark_seen(
+	struct condition **all, const char *key, const char *subject, nsec_t now)
 {
-	struct entry *e;
+	struct condition *e;
 
 	HASH_FIND_STR(*all, key, e);
 	if (!e) {
 		e = xcalloc(1, sizeof(*e));
-		*e = (struct entry){.key = xstrdup(key),
+		*e = (struct condition){.key = xstrdup(key),
 			.subject = xstrdup(subject),
 			.since = now,
 			.bad_since = now};
@@ -121,13 +124,13 @@ static struct entry *see(struct entry **all, const char *key, const char *subjec
 	return e;
 }
 
-static void set_text(struct entry *e, const char *text)
+static void set_text(struct condition *e, const char *text)
 {
 	free(e->text);
 	e->text = xstrdup(text);
 }
 
-static void drop(struct entry **all, struct entry *e)
+static void drop(struct condition **all, struct condition *e)
 {
 	HASH_DEL(*all, e);
 	free(e->key);
@@ -137,9 +140,9 @@ static void drop(struct entry **all, struct entry *e)
 }
 
 /* Ends those that the look has not seen. */
-static void sweep(struct entry **all, struct batch *b, nsec_t now)
+static void sweep(struct condition **all, struct batch *b, nsec_t now)
 {
-	struct entry *e, *next;
+	struct condition *e, *next;
 
 	HASH_ITER (hh, *all, e, next) {
 		if (e->seen) {
@@ -147,7 +150,7 @@ static void sweep(struct entry **all, struct batch *b, nsec_t now)
 			continue;
 		}
 		if (e->is_problem)
-			add_news(b, EVENT_PROBLEM_OVER, e->subject,
+			add_event(b, EVENT_PROBLEM_OVER, e->subject,
 				TEXT(b, "over, after %s (was: %s)", time_since(b, e->since, now),
 					e->text));
 		drop(all, e);
@@ -155,8 +158,8 @@ static void sweep(struct entry **all, struct batch *b, nsec_t now)
 }
 
 /* While nobody has the thing, `holder` is NULL, and the last one is kept. Returns the news, or NULL. */
-static struct news *see_holder(
-	struct entry *e, struct batch *b, const char *thing, const char *holder)
+static struct merged_event *track_holder(
+	struct condition *e, struct batch *b, const char *thing, const char *holder)
 {
 	AUTO_FREE char *before = NULL;
 
@@ -166,16 +169,16 @@ static struct news *see_holder(
 	set_text(e, holder);
 	if (!before)
 		return NULL;
-	return add_news(b, EVENT_MOVED, e->subject,
+	return add_event(b, EVENT_MOVED, e->subject,
 		TEXT(b, "%s has moved from %s to %s", thing, problem_name(&b->texts, before),
 			problem_name(&b->texts, holder)));
 }
 
 /* ---- VIPs ---- */
 
-static void see_standing(struct timeline *t, struct entry *e, struct standing *s)
+static void track_standing(struct timeline *t, struct condition *e, struct standing *s)
 {
-	struct batch *b = &t->vip_news;
+	struct batch *b = &t->vip_events;
 	const struct vip_words w = standing_words(s);
 	AUTO_FREE char *said = xasprintf("%s: %s", verdict_text(s->verdict), w.text);
 	const char *text = said;
@@ -185,7 +188,7 @@ static void see_standing(struct timeline *t, struct entry *e, struct standing *s
 	if (e->verdict >= VERDICT_FAILING && s->verdict < VERDICT_FAILING)
 		text = TEXT(b, "%s; it was %s for %s", said, verdict_text(e->verdict),
 			time_since(b, e->bad_since, t->began));
-	add_news(b, EVENT_STANDING, e->subject, text)->more =
+	add_event(b, EVENT_STANDING, e->subject, text)->more =
 		s->verdict == VERDICT_DEGRADED ? TEXT(b, "%s", w.count) : NULL;
 	if (e->text && e->verdict != s->verdict)
 		e->bad_since = t->began;
@@ -196,28 +199,28 @@ static void see_standing(struct timeline *t, struct entry *e, struct standing *s
 static void on_vip(void *userdata, const struct vip *vip, struct standing *s)
 {
 	struct timeline *t = userdata;
-	struct batch *b = &t->vip_news;
+	struct batch *b = &t->vip_events;
 	char key[SERVICE_KEY_STRLEN], holder[ENDPOINT_STRLEN];
 	AUTO_FREE char *name =
 		s->verdict > VERDICT_OK || s->holder.port ? view_vip_short_text(vip) : NULL;
-	struct entry *e;
+	struct condition *e;
 
 	if (!name && !t->of_vips)
 		return;
 	service_key_format(&vip->key, key);
 	if (name && (s->holder.port || s->trouble.id)) {
-		e = see(&t->of_primaries, key, name, t->began);
+		e = mark_seen(&t->of_primaries, key, name, t->began);
 		if (s->holder.port)
-			see_holder(e, b, "the name",
+			track_holder(e, b, "the name",
 				endpoint_format(&s->holder.address, s->holder.port, holder));
 	}
 	if (s->verdict > VERDICT_OK) {
-		see_standing(t, see(&t->of_vips, key, name, t->began), s);
+		track_standing(t, mark_seen(&t->of_vips, key, name, t->began), s);
 		return;
 	}
 	HASH_FIND_STR(t->of_vips, key, e);
 	if (e && e->text)
-		add_news(b, EVENT_STANDING_OK, e->subject,
+		add_event(b, EVENT_STANDING_OK, e->subject,
 			TEXT(b, "ok again, after %s", time_since(b, e->since, t->began)));
 	if (e)
 		drop(&t->of_vips, e);
@@ -228,12 +231,12 @@ static void on_surveyed(void *userdata, const struct vip_tally *tally)
 	struct timeline *t = userdata;
 
 	if (tally) {
-		sweep(&t->of_vips, &t->vip_news, t->began);
-		sweep(&t->of_primaries, &t->vip_news, t->began);
+		sweep(&t->of_vips, &t->vip_events, t->began);
+		sweep(&t->of_primaries, &t->vip_events, t->began);
 		t->tally = tally;
 		t->whole_at = t->n_looks + tally->distinct.n_backends / BACKENDS_PER_LOOK;
 	}
-	tell_news(t, &t->vip_news);
+	emit_events(t, &t->vip_events);
 	t->began = 0;
 }
 
@@ -253,7 +256,7 @@ static void look_at_vips(struct timeline *t, nsec_t now)
 void timeline_table(struct timeline *t, const struct table_change *change)
 {
 	const struct vip_table_diff *diff = change->diff;
-	struct batch *b = t ? &t->other_news : NULL;
+	struct batch *b = t ? &t->other_events : NULL;
 
 	if (!t || !change->before || change->before->incomplete)
 		return;
@@ -262,43 +265,44 @@ void timeline_table(struct timeline *t, const struct table_change *change)
 		AUTO_FREE char *name = view_vip_short_text(fresh ?: old);
 
 		if (!old || !fresh)
-			add_news(b, EVENT_OFFERS, name,
+			add_event(b, EVENT_OFFERS, name,
 				fresh ? "newly offered" : "no longer offered");
 		else if (old->n_backends != fresh->n_backends)
-			add_news(b, EVENT_OFFERS, name,
+			add_event(b, EVENT_OFFERS, name,
 				TEXT(b, "the number of backends is now %zu, and was %zu",
 					fresh->n_backends, old->n_backends));
 	}
 	if (diff->n_changes > PROBLEM_OBJECTS_MAX &&
 		diff->n_added + diff->n_removed + diff->n_changed)
-		add_news(b, EVENT_OFFERS, "VIPs",
+		add_event(b, EVENT_OFFERS, "VIPs",
 			TEXT(b, "%zu new, %zu changed, %zu gone", diff->n_added, diff->n_changed,
 				diff->n_removed));
-	tell_news(t, b);
+	emit_events(t, b);
 }
 
 /* ---- problems and pools ---- */
 
-static void see_problems(struct timeline *t, const struct problems *all, nsec_t now)
+static void track_problems(struct timeline *t, const struct problems *all, nsec_t now)
 {
-	struct batch *b = &t->other_news;
+	struct batch *b = &t->other_events;
 
 	for (const struct problem *p = all->list; p && p < all->list + all->n; p++)
 		for (size_t i = 0; i == 0 || i < p->n_objects; i++) {
 			const char *object = p->n_objects ? p->objects[i] : "this node";
-			struct entry *e = see(&t->of_others, TEXT(b, "%s %s", p->kind->id, object),
-				problem_name(&b->texts, object), now);
+			struct condition *e =
+				mark_seen(&t->of_others, TEXT(b, "%s %s", p->kind->id, object),
+					problem_name(&b->texts, object), now);
 
 			if (e->is_problem)
 				continue;
 			e->is_problem = true;
 			set_text(e, p->kind->title);
-			add_news(b, EVENT_PROBLEM, e->subject,
+			add_event(b, EVENT_PROBLEM, e->subject,
 				p->evidence ? TEXT(b, "%s (%s)", p->text, p->evidence) : p->text);
 		}
 }
 
-static void see_pools(struct timeline *t, nsec_t now)
+static void track_pools(struct timeline *t, nsec_t now)
 {
 	size_t n;
 	const struct pool_count *pools = census_get(t->d->census, &n);
@@ -307,14 +311,14 @@ static void see_pools(struct timeline *t, nsec_t now)
 	for (const struct pool_count *p = pools; p && p < pools + n; p++) {
 		const struct ip_addr *pool_address = p->address.family ? &p->address : &p->address6;
 		const struct ip_addr *holder = &p->holder;
-		struct entry *e = see(&t->of_others, p->name, p->name, now);
-		struct news *moved;
+		struct condition *e = mark_seen(&t->of_others, p->name, p->name, now);
+		struct merged_event *moved;
 
 		if (census_holds(t->d->census, p))
 			holder = node_main_address(&t->d->node);
 		if (!holder->family)
 			continue;
-		moved = see_holder(e, &t->other_news, ip_addr_format(pool_address, address),
+		moved = track_holder(e, &t->other_events, ip_addr_format(pool_address, address),
 			ip_addr_format(holder, node));
 		if (moved)
 			moved->more = p->failure ?: p->absence;
@@ -330,12 +334,12 @@ void timeline_look(struct timeline *t, const struct problems *quick, const struc
 		return;
 	if (t->tally)
 		rest = problems_find_rest(t->d, t->tally);
-	see_problems(t, quick, now);
-	see_problems(t, slow, now);
-	see_problems(t, &rest, now);
-	see_pools(t, now);
-	sweep(&t->of_others, &t->other_news, now);
-	tell_news(t, &t->other_news);
+	track_problems(t, quick, now);
+	track_problems(t, slow, now);
+	track_problems(t, &rest, now);
+	track_pools(t, now);
+	sweep(&t->of_others, &t->other_events, now);
+	emit_events(t, &t->other_events);
 	if (!t->began)
 		look_at_vips(t, now);
 }
@@ -349,8 +353,8 @@ struct timeline *timeline_new(const struct daemon *d)
 
 	t->d = d;
 	t->survey = survey_new(d, (struct survey_handler){on_vip, on_surveyed, t});
-	t->vip_news.texts = problems_make(d);
-	t->other_news.texts = problems_make(d);
+	t->vip_events.texts = problems_make(d);
+	t->other_events.texts = problems_make(d);
 	watch_tell(d->watch, &(struct event){.kind = EVENT_STARTED,
 				     .subject = (char *)"this node",
 				     .text = (char *)text});
@@ -368,8 +372,8 @@ struct timeline *timeline_free(struct timeline *t)
 	while (t->of_others)
 		drop(&t->of_others, t->of_others);
 	survey_free(t->survey);
-	problems_done(&t->vip_news.texts);
-	problems_done(&t->other_news.texts);
+	problems_done(&t->vip_events.texts);
+	problems_done(&t->other_events.texts);
 	free(t);
 	return NULL;
 }

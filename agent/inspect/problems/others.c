@@ -135,7 +135,7 @@ static void add_missed(const struct daemon *d, struct others *o)
 	}
 }
 
-static const char *why_blind(const struct cluster *c)
+static const char *why_no_cluster(const struct cluster *c)
 {
 	enum join_state state = cluster_join_state(c);
 
@@ -162,7 +162,7 @@ static void count_ids(struct others *o, const struct told_list *told)
 struct others others_find(const struct daemon *d)
 {
 	const struct liveness *l = cluster_liveness(d->cluster);
-	struct others o = {.texts = problems_make(d), .why_unknown = why_blind(d->cluster)};
+	struct others o = {.texts = problems_make(d), .why_unknown = why_no_cluster(d->cluster)};
 	char address[IP_ADDR_STRLEN];
 	struct told_list told;
 	struct strset keys;

@@ -76,7 +76,7 @@ static void read_changes(struct sites *s)
 	s->pools_changed = s->reports_changed = false;
 }
 
-static const char *blindness_of(const struct daemon *d)
+static const char *why_cannot_judge(const struct daemon *d)
 {
 	enum join_state join = cluster_join_state(d->cluster);
 
@@ -119,7 +119,7 @@ static const struct site_node *list_nodes(
 static void judge_pool(struct sites *s, struct watched_pool *p)
 {
 	const struct why_input vips = view_node(s->d, NULL);
-	struct site_input in = {&p->sites, .vips = &vips, .why_unsure = blindness_of(s->d),
+	struct site_input in = {&p->sites, .vips = &vips, .why_unsure = why_cannot_judge(s->d),
 		.now = time(NULL), .texts = s->texts};
 
 	in.nodes = list_nodes(s, &p->sites, &in.n_nodes);

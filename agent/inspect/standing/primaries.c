@@ -10,7 +10,7 @@ _Static_assert(HOSTS_STALE_AFTER / NSEC_PER_SEC == 30, "the words name this time
 _Static_assert(PRIMARY_WAIT / NSEC_PER_SEC == 30, "and this one");
 _Static_assert(PRIMARY_FULL_AFTER / NSEC_PER_SEC == 30, "and this one");
 
-struct telling {
+struct trouble_context {
 	const struct why_input *in;
 	const struct primary_report *r;
 	char holder[HOST_STRLEN], other[HOST_STRLEN];
@@ -48,7 +48,7 @@ static const struct primary_words *words_of(
 }
 
 /* Returns NULL if the server's check has no output. */
-static char *quote_check(const struct telling *t, const struct primary_server *s)
+static char *quote_check(const struct trouble_context *t, const struct primary_server *s)
 {
 	AUTO_FREE char *said = services_problem(t->in->services, backend_of(t->r, s));
 	char server[HOST_STRLEN];
@@ -58,8 +58,8 @@ static char *quote_check(const struct telling *t, const struct primary_server *s
 }
 
 /* The trouble's text gets the quote only for a trusted reader. */
-static struct primary_trouble with_quote(
-	const struct telling *t, const struct primary_server *s, struct primary_trouble trouble)
+static struct primary_trouble with_quote(const struct trouble_context *t,
+	const struct primary_server *s, struct primary_trouble trouble)
 {
 	trouble.quote = quote_check(t, s);
 	if (trouble.quote && t->in->trusted) {
@@ -71,7 +71,7 @@ static struct primary_trouble with_quote(
 }
 
 /* Its address, and its port if another server has the same address. */
-static char *format_command(const struct telling *t, const struct primary_server *s)
+static char *format_command(const struct trouble_context *t, const struct primary_server *s)
 {
 	const struct primary_view *v = &t->r->view;
 	char text[ENDPOINT_STRLEN] = "ADDRESS";
@@ -84,13 +84,13 @@ static char *format_command(const struct telling *t, const struct primary_server
 	return xasprintf("vipctl primary %s %s", t->name, text);
 }
 
-static const char *bar_of_other(const struct telling *t)
+static const char *bar_of_other(const struct trouble_context *t)
 {
 	return why_primary_bar(
 		primary_standing(t->r->record, &t->r->view, &t->r->outcome.other->id));
 }
 
-static struct primary_trouble tell_doubled(const struct telling *t)
+static struct primary_trouble describe_doubled(const struct trouble_context *t)
 {
 	const struct primary_server *holder = t->r->outcome.holder;
 	bool is_here = holder && node_owns(t->in->node, &backend_of(t->r, holder)->agent);
@@ -123,7 +123,7 @@ static const char *untaken_reason(const struct primary_report *r)
 	return " yet. After a boot that can take 30 s";
 }
 
-static struct primary_trouble tell_untaken(const struct telling *t)
+static struct primary_trouble describe_untaken(const struct trouble_context *t)
 {
 	const struct primary_report *r = t->r;
 	char rival[HOST_STRLEN];
@@ -145,7 +145,7 @@ static struct primary_trouble tell_untaken(const struct telling *t)
 		xasprintf("if no other server is a primary, run %s", t->command)};
 }
 
-static const char *how_to_revive(const struct telling *t)
+static const char *how_to_revive(const struct trouble_context *t)
 {
 	const struct primary_server *holder = t->r->outcome.holder;
 
@@ -156,7 +156,7 @@ static const char *how_to_revive(const struct telling *t)
 
 #define OPEN_PORT "open the overlay's port (by default 61420) in its firewall"
 
-static bool is_on_host_that_left(const struct telling *t, const struct vip_backend *b)
+static bool is_on_host_that_left(const struct trouble_context *t, const struct vip_backend *b)
 {
 	const struct overlay_node *n =
 		t->in->liveness ? liveness_find(t->in->liveness, &b->agent) : NULL;
@@ -165,7 +165,7 @@ static bool is_on_host_that_left(const struct telling *t, const struct vip_backe
 }
 
 /* A holder that has passed before, and still listens, may be well: a promotion would make two. */
-static struct primary_trouble tell_missing(const struct telling *t)
+static struct primary_trouble describe_missing(const struct trouble_context *t)
 {
 	const struct primary_server *holder = t->r->outcome.holder;
 	const struct vip_backend *b = holder ? backend_of(t->r, holder) : NULL;
@@ -220,7 +220,7 @@ static struct primary_trouble tell_missing(const struct telling *t)
 	return trouble;
 }
 
-static struct primary_trouble tell_barred(const struct telling *t)
+static struct primary_trouble describe_barred(const struct trouble_context *t)
 {
 	const struct primary_server *holder = t->r->outcome.holder;
 	struct primary_trouble trouble = {"primary-replaced",
@@ -245,7 +245,7 @@ static struct primary_trouble tell_barred(const struct telling *t)
 	return trouble;
 }
 
-static struct primary_trouble tell_behind(const struct telling *t, const char *server)
+static struct primary_trouble describe_behind(const struct trouble_context *t, const char *server)
 {
 	return (struct primary_trouble){"primary-not-followed",
 		xasprintf("has a standby that does not follow its primary: %s misses the writes of "
@@ -257,7 +257,7 @@ static struct primary_trouble tell_behind(const struct telling *t, const char *s
 		.is_warning = true};
 }
 
-static struct primary_trouble tell_unclear(const struct telling *t, const char *server)
+static struct primary_trouble describe_unclear(const struct trouble_context *t, const char *server)
 {
 	return (struct primary_trouble){"primary-unclear",
 		xasprintf("could miss a failover: %s listens, but its check does not tell its role",
@@ -269,7 +269,7 @@ static struct primary_trouble tell_unclear(const struct telling *t, const char *
 }
 
 /* Of a name that is served. */
-static struct primary_trouble tell_warning(const struct telling *t)
+static struct primary_trouble describe_warning(const struct trouble_context *t)
 {
 	const struct primary_view *v = &t->r->view;
 	char server[HOST_STRLEN];
@@ -279,14 +279,14 @@ static struct primary_trouble tell_warning(const struct telling *t)
 			continue;
 		liveness_name(t->in->liveness, &s->id.address, s->id.port, server);
 		if (words_of(t->r, s)->unclear)
-			return with_quote(t, s, tell_unclear(t, server));
+			return with_quote(t, s, describe_unclear(t, server));
 		if (words_of(t->r, s)->behind)
-			return tell_behind(t, server);
+			return describe_behind(t, server);
 	}
 	return (struct primary_trouble){0};
 }
 
-static struct primary_trouble tell_slow(const struct telling *t)
+static struct primary_trouble describe_slow(const struct trouble_context *t)
 {
 	return (struct primary_trouble){"primary-slow",
 		xasprintf("has a primary that hangs, or whose host is overloaded: the check of %s "
@@ -296,7 +296,7 @@ static struct primary_trouble tell_slow(const struct telling *t)
 		xstrdup("look at that server and at the load of its host. " PROMOTE)};
 }
 
-static struct primary_trouble tell_full(const struct telling *t)
+static struct primary_trouble describe_full(const struct trouble_context *t)
 {
 	return (struct primary_trouble){"primary-full",
 		xasprintf("refuses new clients: its primary %s has had no free connection slot for "
@@ -306,7 +306,7 @@ static struct primary_trouble tell_full(const struct telling *t)
 			"The server keeps the name, and open connections go on")};
 }
 
-static struct primary_trouble tell(const struct telling *t)
+static struct primary_trouble describe(const struct trouble_context *t)
 {
 	const struct primary_outcome *o = &t->r->outcome;
 	char agent[IP_ADDR_STRLEN];
@@ -324,10 +324,10 @@ static struct primary_trouble tell(const struct telling *t)
 	switch (o->state) {
 	case PRIMARY_SERVED:
 		if (o->holder && !o->holder->unwatched && words_of(t->r, o->holder)->full)
-			return with_quote(t, o->holder, tell_full(t));
-		return t->r->slow ? tell_slow(t) : tell_warning(t);
+			return with_quote(t, o->holder, describe_full(t));
+		return t->r->slow ? describe_slow(t) : describe_warning(t);
 	case PRIMARY_DOUBLED:
-		return tell_doubled(t);
+		return describe_doubled(t);
 	case PRIMARY_STARTING:
 		return (struct primary_trouble){"primary-unknown",
 			xstrdup("refuses connections until this node has heard most others: its "
@@ -335,11 +335,11 @@ static struct primary_trouble tell(const struct telling *t)
 			xasprintf("wait, at most 30 s after the start of vipd; or run %s",
 				t->command)};
 	case PRIMARY_MISSING:
-		return tell_missing(t);
+		return describe_missing(t);
 	case PRIMARY_BARRED:
-		return o->holder && o->holder->forced ? tell_missing(t) : tell_barred(t);
+		return o->holder && o->holder->forced ? describe_missing(t) : describe_barred(t);
 	case PRIMARY_UNTAKEN:
-		return tell_untaken(t);
+		return describe_untaken(t);
 	case PRIMARY_UNCHECKED:
 		return (struct primary_trouble){SEVERAL,
 			xasprintf("may have several primaries, so connections are refused: %s "
@@ -367,7 +367,7 @@ struct primary_trouble why_primary_trouble(
 	const struct primary_server *holder = r->outcome.holder, *other = r->outcome.other;
 	const struct primary_entry *last = primary_holder(r->record, &r->view);
 	AUTO_FREE char *name = view_vip_short_text(r->vip), *command = NULL;
-	struct telling t = {.in = in, .r = r, .name = name};
+	struct trouble_context t = {.in = in, .r = r, .name = name};
 
 	if (last)
 		liveness_name(in->liveness, &last->server.address, last->server.port, t.holder);
@@ -375,7 +375,7 @@ struct primary_trouble why_primary_trouble(
 		liveness_name(in->liveness, &other->id.address, other->id.port, t.other);
 	command = format_command(&t, other ? other : holder);
 	t.command = command;
-	return tell(&t);
+	return describe(&t);
 }
 
 /* ---- names for reads ---- */

@@ -18,7 +18,7 @@ enum circumstance {
 	CUT_OFF = 1 << 8,
 	LOOPBACK4 = 1 << 9,
 	LOOPBACK6 = 1 << 10,
-	SOUND = 1 << 11,         /* it rests */
+	RESTING = 1 << 11,       /* it rests */
 	HOLDER_CLOSED = 1 << 12, /* so a promotion makes no second primary */
 };
 
@@ -44,8 +44,8 @@ _Static_assert(OUTLIER_FAILURES == 5 && OUTLIER_HALT / NSEC_PER_SEC == 30, "the 
 /* The first row that fits counts. A cause stands before what follows from it: a check fails when the port is closed. */
 static const struct reason_row rows[] = {
 	{REASON_REFUSED, 0, "unhealthy", "it is refused", "the backend is refused on"},
-	{REASON_NO_PRIMARY, SOUND | HOLDER_CLOSED, NULL, "it gets the name when you promote it"},
-	{REASON_NO_PRIMARY, SOUND, NULL, "it is a standby, and the VIP has no primary"},
+	{REASON_NO_PRIMARY, RESTING | HOLDER_CLOSED, NULL, "it gets the name when you promote it"},
+	{REASON_NO_PRIMARY, RESTING, NULL, "it is a standby, and the VIP has no primary"},
 	{REASON_TASK, KILLING | SERVICE, NULL, "it is out of service",
 		"an instance is out of service on", "none needed, unless it should serve"},
 	{REASON_TASK, KILLING, "stopping", "it is being killed", "a task is being killed on",
@@ -164,7 +164,7 @@ static unsigned int circumstances_of(const struct standing *s, size_t i)
 	return (s->holder_closed ? HOLDER_CLOSED : 0) |
 	       (s->backends[i].task_health == WEIGHT_KILLING ? KILLING : 0) |
 	       (s->backends[i].task_health == WEIGHT_NO_RESULT ? NO_RESULT : 0) |
-	       (s->backends[i].use == USE_RESTING ? SOUND : 0) |
+	       (s->backends[i].use == USE_RESTING ? RESTING : 0) |
 	       (b->by_marathon ? BY_MARATHON : 0) | (b->remembered ? REMEMBERED : 0) |
 	       (b->unconfirmed ? UNCONFIRMED : 0) | (b->checked ? CHECKED : 0) |
 	       (task_id_is_service(b->task) ? SERVICE : 0) | (host && host->until ? 0 : HOST_AWAY) |
