@@ -30,17 +30,21 @@ static const char *const fault_keys[_POOL_FAULT_N] = {[POOL_FAULT_FAILING] = "fa
 
 const char *const pool_address_names[POOL_N_ADDRESSES] = {"address", "address6"};
 
-const struct address_keys report_address_keys[2] = {
-	{"address", "holds", "holds_since", "address_error"},
-	{"address6", "holds6", "holds6_since", "address6_error"}};
+/* The JSON keys for the fields of struct address_report, for a pool's `address` and for its `address6`. */
+static const struct address_keys {
+	const char *holds, *since, *error;
+} address_keys[POOL_N_ADDRESSES] = {
+	{"holds", "holds_since", "address_error"},
+	{"holds6", "holds6_since", "address6_error"},
+};
 
 static const struct {
 	enum pool_state state;
 	const char *rank;
 } servings[] = {[SERVING_NOT] = {POOL_STATE_STARTS, ""},
 	[SERVING_WHOLE] = {POOL_STATE_RUNS, ""},
-	[SERVING_PARTLY] = {POOL_STATE_FAILED, POOL_RANK_LACKS_PORT},
-	[SERVING_HANGS] = {POOL_STATE_FAILED, POOL_RANK_HANGS},
+	[SERVING_PARTLY] = {POOL_STATE_FAILED, "lacks-port"},
+	[SERVING_HANGS] = {POOL_STATE_FAILED, "hangs"},
 	[SERVING_FAILED] = {POOL_STATE_FAILED, ""}};
 
 /* ---- reading ---- */
@@ -101,10 +105,10 @@ static void tidy_instance(json_object *instance)
 	keep_map(instance, "copies", json_type_string);
 	keep_map(instance, fault_keys[POOL_FAULT_UNFIT], json_type_string);
 	keep_map(instance, fault_keys[POOL_FAULT_UNCHECKED], json_type_string);
-	for (size_t i = 0; i < ARRAY_SIZE(report_address_keys); i++) {
-		keep_type(instance, report_address_keys[i].holds, json_type_string);
-		keep_type(instance, report_address_keys[i].since, json_type_int);
-		keep_type(instance, report_address_keys[i].error, json_type_string);
+	for (size_t i = 0; i < ARRAY_SIZE(address_keys); i++) {
+		keep_type(instance, address_keys[i].holds, json_type_string);
+		keep_type(instance, address_keys[i].since, json_type_int);
+		keep_type(instance, address_keys[i].error, json_type_string);
 	}
 }
 
@@ -212,7 +216,7 @@ struct pool_report pool_report_read(json_object *json)
 		.clients_since = json_object_get_uint64(clients_since)};
 
 	for (size_t i = 0; i < POOL_N_ADDRESSES; i++)
-		p.addresses[i] = read_address(json, &report_address_keys[i]);
+		p.addresses[i] = read_address(json, &address_keys[i]);
 	for (size_t i = 0; i < ARRAY_SIZE(state_names); i++)
 		if (str_equal(p.state_name, state_names[i]))
 			p.state = (enum pool_state)i;
@@ -486,11 +490,11 @@ json_object *pool_report_write(const struct pool_report *p)
 	write_text(o, "certificates", p->certificates);
 	write_shared(o, "certificate_errors", p->certificate_errors);
 	for (size_t i = 0; i < POOL_N_ADDRESSES; i++)
-		write_address(o, &report_address_keys[i], &p->addresses[i]);
+		write_address(o, &address_keys[i], &p->addresses[i]);
 	write_flag(o, "no_carrier", p->no_carrier);
 	write_flag(o, "no_gateway", p->no_gateway);
 	write_shared(o, "only_errors", p->only_errors);
-	write_text(o, report_address_keys[0].error, p->hindrance);
+	write_text(o, address_keys[0].error, p->hindrance);
 	if (p->has_clients_since)
 		json_object_object_add(
 			o, "clients_since", json_object_new_uint64(p->clients_since));

@@ -23,14 +23,6 @@
 /* The middle of the error "port 80 is that of pool NAME", for a port that another pool has. */
 #define POOL_PORT_TAKEN " is that of pool "
 
-/* The JSON keys for one address of a pool. `document` is the key in the pool's document; the others are keys in a
- * report. */
-struct address_keys {
-	const char *document, *holds, *since, *error;
-};
-/* Element 0 has the keys for the pool's `address`, and element 1 those for its `address6`. */
-extern const struct address_keys report_address_keys[2];
-
 enum pool_state {
 	POOL_STATE_UNKNOWN, /* The report has a state that this release does not know. */
 	POOL_STATE_STARTS,
@@ -39,8 +31,6 @@ enum pool_state {
 	POOL_STATE_LEAVES,
 	POOL_STATE_FAILED,
 };
-#define POOL_RANK_LACKS_PORT "lacks-port"
-#define POOL_RANK_HANGS "hangs"
 
 /* Each constant stands for the field of struct pool_faults with the same name. */
 enum pool_fault {
