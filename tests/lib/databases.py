@@ -35,7 +35,7 @@ def full_slots(node, port, greeting):
     process = node.spawn(f"fill-{node.name}-{time.monotonic()}",
                          [sys.executable, script, node.address, port, greeting.encode("latin-1").hex()])
     wait_until(lambda: "full" in process.output(), f"{node.name} has no free slot", 120)
-    yield
+    yield process
     process.stop()
 
 
@@ -65,6 +65,7 @@ class Database:
 
 class Redis(Database):
     name, port, installed = "redis", 6379, bool(shutil.which("redis-server"))
+    FILL = "SELECT 0\r\n"
 
     def start(self, node, primary=None, more=()):
         self.processes[node] = node.spawn(f"redis-{node.name}", [
@@ -209,6 +210,7 @@ class MySQL(MariaDB):
     SMALL = ["--no-defaults", "--user=root", "--innodb-buffer-pool-size=16M", "--innodb-redo-log-capacity=8M",
              "--innodb-use-native-aio=0", "--mysqlx=off", "--performance-schema=off", "--secure-file-priv=NULL"]
     options = ("--gtid-mode=on", "--enforce-gtid-consistency")
+    FILL = "\x3b\0\0\1" + "\1\x82\x08\0" + "\0\0\0\1" + "\x08" + "\0" * 23 + "app\0\0caching_sha2_password\0"
 
     def install(self, node):
         node.run([self.server, *self.SMALL, f"--datadir={self.data(node)}", "--initialize-insecure"], timeout=300)

@@ -1,7 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What the nodes say about a primary without a free connection slot."""
+import signal
+import time
+
+import pytest
 from cluster import wait_until
-from databases import Postgres, full_slots
+from databases import MariaDB, MySQL, Postgres, Redis, full_slots
 from port import PORT
 from test_database_checks import hosts, needs  # noqa: F401
 
@@ -68,7 +72,7 @@ def test_a_full_primary_is_a_problem(hosts):  # noqa: F811
 
     pg.sql(b, "alter role vipd connection limit 0")
     pg.sql(b, "select pg_terminate_backend(pid) from pg_stat_activity where usename = 'vipd'")
-    a.stop_vipd()  # Its sessions would keep their slots.
+    a.stop_vipd()  # Without their sessions, the checks are refused, and hear the reason.
     with full_slots(a, pg.port, pg.FILL):
         start(a)
         unclear = dict.fromkeys(["db", "pooled", "limited"], "primary-unclear")
@@ -85,3 +89,80 @@ def test_a_full_primary_is_a_problem(hosts):  # noqa: F811
         refuse_one_login(a)
         assert problems(b) == unclear | {"db": "primary-full"}
     wait_problems({"limited": "primary-unclear"})
+
+
+def start_small(host, kind):
+    """Starts a server, and returns it with a function that tells whether a new client gets in."""
+    db = kind()
+    if kind is Redis:
+        db.start(host, more=["--maxclients", "20"])
+        client = ["redis-cli", "echo", "1"]
+    elif kind is Postgres:
+        db.start(host)
+        db.sql(host, "create role app login")
+        client = ["psql", "-h", host.address, "-XAtc", "select 1", "postgres", "app"]
+    else:
+        if kind is MySQL:
+            host.replace_client("mariadb", db.client, "mysql")
+        db.socket = "/run/mysqld/mysqld.sock"
+        db.start(host, more=["--max-connections=20"])
+        db.sql(host, "create user if not exists app")
+        client = [db.client, "--no-defaults", "-h", host.address, "-uapp", "-NBe", "select 1"]
+    return db, lambda: host.run(client, check=False).stdout.strip() == "1"
+
+
+def watch_primary(host, db):
+    (host.dir / "db.conf").write_text(SECTION.format("db", db.port, db.name))
+    host.start_vipd(masters=None, kernel="none", ipv6="no", services_dir=host.dir, log_level="debug")
+
+
+def wait_session(host):
+    wait_until(lambda: "by its session" in host.vipd.output() and not problems(host), "vipd has a session", 90)
+
+
+@pytest.mark.parametrize("kind", [pytest.param(Postgres, marks=needs(Postgres))] + [
+    pytest.param(kind, marks=[needs(kind), pytest.mark.long]) for kind in (Redis, MariaDB, MySQL)])
+def test_a_primary_fills_up_while_vipd_has_a_slot(hosts, kind):  # noqa: F811
+    """The clients stop trying, so that vipd gets its slot back at each login."""
+    a, _ = hosts
+    db, gets_in = start_small(a, kind)
+    watch_primary(a, db)
+    wait_session(a)
+    began = time.monotonic()
+    with full_slots(a, db.port, db.FILL) as filler:
+        filler.send(signal.SIGSTOP)
+        assert not gets_in()
+        wait_until(lambda: problems(a) == {"db": "primary-full"}, "status has the problem", 100, 1)
+        assert time.monotonic() - began > 30 and a.api("/v1/primaries")[0]["holder"]
+        status, text = says(a, "why", "db")
+        assert status == 1 and "no free connection slot" in text
+        filler.kill()
+    wait_until(lambda: gets_in() and not problems(a), "the problem has ended")
+
+
+@pytest.mark.long
+@needs(MariaDB)
+def test_the_slot_for_root_stays_free(hosts):  # noqa: F811
+    a, _ = hosts
+    db, _ = start_small(a, MariaDB)
+    with full_slots(a, db.port, db.FILL):
+        watch_primary(a, db)
+        wait_until(lambda: problems(a) == {"db": "primary-full"}, "status has the problem", 100, 1)
+        wait_until(lambda: db.sql(a, "select 1", check=False) == "1", "an administrator gets in", 5, 0.3)
+
+
+@pytest.mark.long
+@needs(Postgres)
+def test_one_free_slot_is_no_problem(hosts):  # noqa: F811
+    a, _ = hosts
+    db, gets_in = start_small(a, Postgres)
+    watch_primary(a, db)
+    wait_session(a)
+    with full_slots(a, db.port, db.FILL) as filler:
+        filler.send(signal.SIGSTOP)
+        db.sql(a, "select pg_terminate_backend(min(pid)) from pg_stat_activity where usename = 'app'")
+        for _ in range(45):
+            time.sleep(1)
+            assert not problems(a)
+        wait_until(gets_in, "a client gets the last slot", 5)
+        filler.kill()

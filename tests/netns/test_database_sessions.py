@@ -218,6 +218,7 @@ def test_a_session_makes_way_for_a_command_that_needs_its_database(hosts, comman
 @needs(Postgres)
 @pytest.mark.parametrize("right, is_logged", [
     ("select on pg_locks", False), ("execute on function pg_lock_status", False),
+    ("select on pg_stat_activity", False), ("execute on function pg_stat_get_activity", False),
     ("execute on function current_database", True)])
 def test_a_session_stays_if_it_may_not_see_locks(hosts, right, is_logged):
     a, _ = hosts

@@ -59,7 +59,7 @@ struct check_attempt {
 	uint64_t socket; /* that listens at its port; 0: this host has none */
 	uint64_t run;    /* as attempt_done() gets it; a failure without one keeps the last */
 	bool late;       /* it took ATTEMPT_PROMPT or more */
-	nsec_t full_for; /* For this long, all attempts have found the server without a free connection slot. */
+	nsec_t full_for; /* For this long, the server has had no free connection slot. */
 };
 
 struct checks;

@@ -36,9 +36,13 @@ unreadable() { if [ -n "$primary" ]; then detached "$@"; else broken "$@"; fi; }
 tell_run() { [ -z "$1" ] || say "run=$1"; }
 # Comes in place of tell_run if the server has reached its limit for all users. A pooler may serve new clients all the same.
 tell_full() { [ -n "$other_port" ] || say 'slots=full'; }
-# tell_evidence CLIENT QUESTION END KEYS REPLY: a check sets $evidence to a function that calls this for each question.
-# CLIENT is the end of the name of a function session_..., and its arguments.
-tell_evidence() { printf '\000%s' "$@"; }
+# tell_evidence CLIENT QUESTION END KEYS REPLY [USED LIMIT]: a check sets $evidence to a function that calls this for each question.
+# CLIENT is the end of the name of a function session_..., and its arguments. USED and LIMIT mark the numbers of connection
+# slots in a session's replies. As in tell_full, these do not count behind a pooler.
+tell_evidence() {
+	[ -z "$other_port" ] || set -- "$1" "$2" "$3" "$4" "$5"
+	printf '\000%s' "$1" "$2" "$3" "$4" "$6" "$7" "$5"
+}
 evidence=
 
 newline='
@@ -130,12 +134,32 @@ postgres_make_way="\\if :third
 \\endif
 \\set last :third \\set third :second \\set second :first \\set first :last"
 
+# In every third round, psql counts the slots of ordinary users; the next replies begin with the result. Without
+# pg_read_all_stats, parallel workers look like clients. A superuser's login must not look as if vipd had a reserved slot.
+postgres_count_slots="\\if :first
+	\\set ON_ERROR_STOP off
+	select has_table_privilege('pg_stat_activity', 'select')
+		and has_function_privilege('pg_stat_get_activity(int)', 'execute') as may_count \\gset
+	\\if :may_count
+		select format('used:%s,limit:%s,', least(used, most), most) as slots
+		from (select count(*) as used from pg_stat_activity
+				where coalesce(backend_type = 'client backend', datid is not null and usesysid is not null)) as a,
+			(select current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
+				- coalesce(current_setting('reserved_connections', true)::int, 0) as most) as b \\gset
+	\\endif
+	\\set ON_ERROR_STOP on
+\\endif"
+
 session_postgres() {
 	prepare_postgres
-	exec "$client" -XAtw -v ON_ERROR_STOP=1 -v first=on -v second=off -v third=off -v may_ask=off -v locked=off 2>/dev/null
+	exec "$client" -XAtw -v ON_ERROR_STOP=1 -v first=on -v second=off -v third=off -v may_ask=off -v locked=off \
+		-v may_count=off -v slots=, 2>/dev/null
 }
 
-postgres_evidence() { tell_evidence postgres "$postgres_role;$newline$postgres_make_way" "$newline" "$row" "$row"; }
+postgres_evidence() {
+	tell_evidence postgres "\\echo -n :slots$newline$postgres_role;$newline$postgres_count_slots$newline$postgres_make_way" \
+		"$newline" "$row" "$row" used: limit:
+}
 
 check_postgres() {
 	prepare_postgres
@@ -253,7 +277,8 @@ session_sentinel() {
 # Keyspace is the last section of INFO.
 redis_evidence() {
 	[ -z "$busy$refusal" ] || return
-	tell_evidence "redis $login" info '# Keyspace' 'run_id: loading: role: master_link_status:' "$said"
+	tell_evidence "redis $login" info '# Keyspace' 'run_id: loading: role: master_link_status:' "$said" \
+		connected_clients: maxclients:
 	[ -z "$master" ] || tell_evidence "sentinel $sentinel" "sentinel get-master-addr-by-name \"${set_master:-mymaster}\"" \
 		'2) ' '1) 2)' "1) \"$master\"${newline}2) \"$master_port\""
 }
@@ -421,8 +446,15 @@ session_mysql() {
 
 # The client ends at an error, so a check that has passed in spite of one can keep no session.
 mysql_evidence() {
-	[ -n "$error" ] || tell_evidence "mysql $socket" "$statements; select 1 as end_of_reply;" end_of_reply \
-		'Value: started: state: quorum: Slave_IO_Running: Slave_SQL_Running: Replica_IO_Running: Replica_SQL_Running:' "$reply"
+	[ -z "$error" ] || return
+	# Only root can have the one slot beyond the limit.
+	if [ -n "$socket" ]; then used=variable_value; else used='least(variable_value + 0, @@max_connections)'; fi
+	count="select $used as slots_used, @@max_connections as slots_limit from"
+	connected="global_status where variable_name = 'Threads_connected'"
+	count="/*M! $count information_schema.$connected */ /*!80022 $count performance_schema.$connected */"
+	tell_evidence "mysql $socket" "$statements; $count; select 1 as end_of_reply;" end_of_reply \
+		'Value: started: state: quorum: Slave_IO_Running: Slave_SQL_Running: Replica_IO_Running: Replica_SQL_Running:' "$reply" \
+		slots_used: slots_limit:
 }
 
 # sql STATEMENTS: sets $reply, and $said to the same with single spaces.

@@ -6,13 +6,30 @@
 #include "agent/base/checksum.h"
 
 /* Each field follows a NUL. A shell variable cannot hold that byte, so a server's reply cannot forge a field. */
-enum { FIELD_CLIENT, FIELD_TEXT, FIELD_END, FIELD_KEYS, FIELD_REPLY, N_FIELDS };
+enum {
+	FIELD_CLIENT,
+	FIELD_TEXT,
+	FIELD_END,
+	FIELD_KEYS,
+	FIELD_USED,
+	FIELD_LIMIT,
+	FIELD_REPLY,
+	N_FIELDS
+};
+
+/* Finds the first place from `from` on at which a word of the reply begins with the key. */
+static const char *find_key(const char *reply, const char *from, const char *key)
+{
+	for (const char *at = from; (at = strstr(at, key)); at++)
+		if (at == reply || !(isalnum((unsigned char)at[-1]) || at[-1] == '_'))
+			return at;
+	return NULL;
+}
 
 static uint64_t add_values(uint64_t sum, const char *reply, const char *key)
 {
-	for (const char *at = reply; (at = strstr(at, key)); at++)
-		if (at == reply || !(isalnum((unsigned char)at[-1]) || at[-1] == '_'))
-			sum = checksum_add(sum, at, strcspn(at, ",\r\n"));
+	for (const char *at = reply; (at = find_key(reply, at, key)); at++)
+		sum = checksum_add(sum, at, strcspn(at, ",\r\n"));
 	return sum;
 }
 
@@ -32,6 +49,25 @@ bool evidence_is_confirmed(const struct evidence_question *q, const char *reply)
 	return digest_values(reply, q->keys) == q->digest;
 }
 
+/* Returns the number behind a key, or 0 if the reply has none. */
+static long read_number(const char *reply, const char *key)
+{
+	const char *at = *key ? find_key(reply, reply, key) : NULL;
+
+	return at ? strtol(at + strlen(key), NULL, 10) : 0;
+}
+
+enum slot_use evidence_read_slots(const struct evidence_question *q, const char *reply)
+{
+	long used = read_number(reply, q->used_key), limit = read_number(reply, q->limit_key);
+
+	if (used <= 0 || limit <= 0)
+		return SLOTS_UNKNOWN;
+	if (used < limit)
+		return SLOTS_FREE;
+	return used == limit ? SLOTS_FULL : SLOTS_OVERFULL;
+}
+
 static bool add_question(struct evidence *e, const char *const fields[N_FIELDS])
 {
 	uint64_t digest = digest_values(fields[FIELD_REPLY], fields[FIELD_KEYS]);
@@ -42,6 +78,8 @@ static bool add_question(struct evidence *e, const char *const fields[N_FIELDS])
 		.text = xasprintf("%s\n", fields[FIELD_TEXT]),
 		.end = xstrdup(fields[FIELD_END]),
 		.keys = xstrdup(fields[FIELD_KEYS]),
+		.used_key = xstrdup(fields[FIELD_USED]),
+		.limit_key = xstrdup(fields[FIELD_LIMIT]),
 		.digest = digest};
 	return true;
 }
@@ -69,6 +107,8 @@ struct evidence *evidence_free(struct evidence *e)
 		free(e->questions[i].text);
 		free(e->questions[i].end);
 		free(e->questions[i].keys);
+		free(e->questions[i].used_key);
+		free(e->questions[i].limit_key);
 	}
 	free(e);
 	return NULL;

@@ -17,6 +17,9 @@ struct evidence_question {
 	/* The prefixes that mark the values in a reply, such as "role:", separated by spaces. A value ends with its
 	 * line, or at a comma. */
 	char *keys;
+	/* The prefixes of the number of connection slots in use, and of their limit. Both are empty if slots do not
+	 * count. These numbers are no evidence: the check's answer does not depend on them. */
+	char *used_key, *limit_key;
 	uint64_t digest; /* The checksum of the values that the check has read. */
 };
 
@@ -34,3 +37,13 @@ struct evidence *evidence_free(struct evidence *e);
 
 /* Returns whether a reply to the question has the same values as the one that the check has read. */
 bool evidence_is_confirmed(const struct evidence_question *q, const char *reply);
+
+/* What a reply says about the server's connection slots. The session's own slot counts as used. */
+enum slot_use {
+	SLOTS_UNKNOWN,
+	SLOTS_FREE,
+	SLOTS_FULL,
+	/* The server is over its limit, so the session may have the slot that is reserved for an administrator. */
+	SLOTS_OVERFULL,
+};
+enum slot_use evidence_read_slots(const struct evidence_question *q, const char *reply);

@@ -96,8 +96,18 @@ static bool has_same_values(const struct session *s, const struct evidence *e)
 	return true;
 }
 
+/* Returns what this round says about the server's slots. Each member's first question is the one for the server. */
+static enum slot_use read_slots(const struct session *s)
+{
+	const struct evidence_question *q = &s->members[0]->evidence->questions[0];
+	const struct client *c = find_client(s, q->client);
+
+	return c ? evidence_read_slots(q, c->reply) : SLOTS_UNKNOWN;
+}
+
 static void end_round(struct session *s)
 {
+	enum slot_use slots = read_slots(s);
 	const char *file;
 
 	for (size_t i = 0; i < s->n_members; i++)
@@ -105,14 +115,14 @@ static void end_round(struct session *s)
 			doubt(s, "the reply has changed");
 			return;
 		}
-	s->earliest_login = 0;
-	if (now_ns() >= s->opened + LOGIN_EVERY)
+	s->earliest_login = slots == SLOTS_OVERFULL ? now_ns() + SESSION_MAKE_WAY : 0;
+	if (slots == SLOTS_OVERFULL || now_ns() >= s->opened + LOGIN_EVERY)
 		log_out(s);
 	else
 		timer_at(s->timer,
 			s->asked + database_of(s->check, &file)->ask_every_ms * NSEC_PER_MSEC);
 	for (size_t i = 0; i < s->n_members; i++)
-		s->handlers->confirmed(s->members[i]->userdata, s->asked);
+		s->handlers->confirmed(s->members[i]->userdata, s->asked, slots);
 }
 
 static bool awaits_reply(const struct session *s)

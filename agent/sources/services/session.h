@@ -13,12 +13,15 @@
 #include "agent/sources/services/attempt.h"
 #include "agent/sources/services/evidence.h"
 
+/* A session that finds SLOTS_OVERFULL logs out for this long, so that an administrator can log in. */
+#define SESSION_MAKE_WAY (5 * NSEC_PER_SEC)
+
 struct session_member;
 
 /* The session calls these from the loop. They must not add or remove members. */
 struct session_handlers {
 	/* The member's last answer was still right when the server replied to the question sent at `asked`. */
-	void (*confirmed)(void *userdata, nsec_t asked);
+	void (*confirmed)(void *userdata, nsec_t asked, enum slot_use slots);
 	/* The values or the check's file have changed, or the client has ended. */
 	void (*doubted)(void *userdata);
 };
