@@ -106,7 +106,6 @@ def start_small(host, kind):
             host.replace_client("mariadb", db.client, "mysql")
         db.socket = "/run/mysqld/mysqld.sock"
         db.start(host, more=["--max-connections=20"])
-        db.sql(host, "create user if not exists app")
         client = [db.client, "--no-defaults", "-h", host.address, "-uapp", "-NBe", "select 1"]
     return db, lambda: host.run(client, check=False).stdout.strip() == "1"
 
