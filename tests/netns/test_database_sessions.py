@@ -101,7 +101,10 @@ def test_a_session_follows_sentinel_and_the_checks_file(hosts, old_client):
     wait_check(a, "fails", "port 6380 is the master")
 
 
-def test_a_session_with_patroni_ignores_the_position_in_the_log(hosts):
+@pytest.mark.parametrize("separators", [
+    pytest.param((", ", ": "), marks=pytest.mark.long), pytest.param((",", ":"), marks=pytest.mark.long),
+    (" ,\r\n", "\t :\r\n  ")], ids=["usual", "compact", "wide"])
+def test_a_session_with_patroni_ignores_spacing_and_the_position_in_the_log(hosts, separators):
     a, _ = hosts
     state = a.dir / "state.json"
 
@@ -109,7 +112,8 @@ def test_a_session_with_patroni_ignores_the_position_in_the_log(hosts):
         (a.dir / "new").write_text(json.dumps([status, {"state": "running", "role": role}]))
         (a.dir / "new").rename(state)
     tell(503, "replica")
-    moving = "import time\n" + PATRONI.replace("dumps(body)", "dumps(body | {'xlog': {'location': time.time_ns()}})")
+    moving = "import time\n" + PATRONI.replace(
+        "dumps(body)", f"dumps(body | dict(xlog=dict(location=time.time_ns())), separators={separators})")
     a.spawn("patroni", [sys.executable, "-c", moving, state, a.address, 8008])
     a.listen(5432)
     watch(a, "patroni", 5432)
@@ -117,6 +121,8 @@ def test_a_session_with_patroni_ignores_the_position_in_the_log(hosts):
     tell(200, "primary")
     wait_check(a, "passes")
     wait_session(a)
+    tell(200, "replica")  # only the JSON shows this change
+    wait_check(a, "standby")
     tell(503, "primary")
     wait_check(a, "fails", "leader lock")
 

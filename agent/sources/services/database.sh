@@ -185,8 +185,18 @@ session_patroni() {
 		printf "GET /primary HTTP/1.0\r\n\r\n" >&4
 		read -r -N 60000 reply <&4
 		exec 4<&-
-		echo "${reply//[$0]/,} status ${reply:9:3}"
-	done' "$newline"
+		echo "${reply//[[:space:]]} status ${reply:9:3}"
+	done'
+}
+
+# Removes all white space from the JSON in $said, as the session does. The status behind it stays.
+squeeze_json() {
+	status=${said##* } separators=$IFS IFS=$IFS$(printf '\r')
+	# shellcheck disable=SC2086 # into words
+	set -- ${said% status *}
+	IFS=
+	said="$* status $status"
+	IFS=$separators
 }
 
 patroni_evidence() {
@@ -209,23 +219,24 @@ check_patroni() {
 		why=${said%%"$newline"*}
 		broken "Patroni at $url: ${why##*: }"
 	}
+	squeeze_json
 	# The status 200 only means that it has the leader lock. It may give that back without a promotion.
 	case $said in
-	*'"role": "primary"'*' status 200' | *'"role": "master"'*' status 200') passes ;;
+	*'"role":"primary"'*' status 200' | *'"role":"master"'*' status 200') passes ;;
 	*' status 200' | *' status 503') ;;
 	*' status 40'[13]) no_login "$url/primary answers with status ${said##* }" ;;
 	*) broken "$url/primary answers with status ${said##* }; set host, port and tls in $file" ;;
 	esac
 	case $said in
-	*'"state": "running"'*) ;;
+	*'"state":"running"'*) ;;
 	*) broken 'Patroni says that PostgreSQL does not run' ;;
 	esac
 	case $said in
-	*'"role": "replica"'* | *'"role": "standby_leader"'*) ;;
+	*'"role":"replica"'* | *'"role":"standby_leader"'*) ;;
 	*) broken 'PostgreSQL is no standby, but Patroni does not hold the leader lock' ;;
 	esac
 	case $primary$said in
-	\{*'"noloadbalance": true'*) broken 'the replica has the tag noloadbalance' ;;
+	\{*'"noloadbalance":true'*) broken 'the replica has the tag noloadbalance' ;;
 	esac
 	standby 'Patroni says that it is a replica'
 }
