@@ -49,8 +49,8 @@ static const struct {
 
 /* ---- reading ---- */
 
-/* Returns how well a node serves a pool, given the "state" and "rank" in its report. An unknown rank, as a later release
- * may send, is ignored. */
+/* Returns how well a node serves a pool, given the "state" and "rank" in its report. An unknown rank, as a later
+ * release may send, is ignored. */
 static enum serving serving_of(enum pool_state state, const char *rank)
 {
 	for (enum serving s = SERVING_WHOLE; s <= SERVING_FAILED; s++)
