@@ -82,6 +82,7 @@ static int on_child(sd_event_source *source, const siginfo_t *si, void *userdata
 		result.status = si->si_status;
 	result.output = p->output = read_output(p->out, &result.n_output);
 	p->errors = read_output(p->err, &n_errors);
+	result.timed_out = p->too_late;
 	result.errors = p->too_late ? "timed out" : p->errors;
 	result.starved = result.status != 0 &&
 			 (tells_of_failed_fork(p->errors) || tells_of_failed_fork(p->output));

@@ -13,7 +13,8 @@ struct process_result {
 	int status;         /* exit status; -1: killed, or its output was too long */
 	const char *output; /* stdout */
 	size_t n_output;    /* the bytes of stdout, which may have NULs */
-	const char *errors; /* stderr, or "timed out" */
+	const char *errors; /* for people: stderr, or "timed out" */
+	bool timed_out;     /* the program has reached its time limit, and was killed */
 	bool starved;       /* it has failed, and a shell has said that it cannot fork */
 };
 

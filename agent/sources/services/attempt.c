@@ -359,7 +359,7 @@ static void on_ended(void *userdata, const struct process_result *result)
 		a->failure = ANSWER_DETACHED;
 	if (result->starved)
 		a->failure = ANSWER_UNASKED;
-	a->status = strcmp(result->errors, "timed out") == 0 ? 0 : result->status;
+	a->status = result->timed_out ? 0 : result->status;
 	finish(a, result->status == 0 ? NULL : text);
 }
 
