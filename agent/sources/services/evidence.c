@@ -5,7 +5,8 @@
 
 #include "agent/base/checksum.h"
 
-/* Each field follows a NUL. A shell variable cannot hold that byte, so a server's reply cannot forge a field. */
+/* The fields that database.sh prints for each question. Each follows a NUL. A shell variable cannot hold that byte, so
+ * a server's reply cannot forge a field. */
 enum {
 	FIELD_CLIENT,
 	FIELD_TEXT,

@@ -288,7 +288,8 @@ static void log_in_if_ready(struct session *s)
 
 /* ---- members ---- */
 
-/* redis-cli does not end when it loses its connection. It prints an error, and waits for the next question. */
+/* Returns whether a reply is overdue. Only this shows that redis-cli has lost its connection: it does not end, but
+ * prints an error and waits for the next question. */
 static bool has_stalled(const struct session *s)
 {
 	return awaits_reply(s) && now_ns() >= s->asked + STALLED_AFTER;
@@ -300,7 +301,8 @@ void session_set_evidence(struct session_member *m, struct evidence *e)
 		evidence_free(e);
 		return;
 	}
-	/* With another input, the clients have logged in elsewhere, or as another user. */
+	/* Log out if there is no evidence, if a client has stalled, or if the check's settings have changed: the
+	 * clients may then be logged in at another server, or as another user. */
 	if (!e || (m->evidence && m->evidence->input != e->input) || has_stalled(m->session))
 		log_out(m->session);
 	evidence_free(m->evidence);
