@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Which replies confirm the answer of a database's check. */
+/* Tests which replies of a database server confirm the last result of its health check. */
 #include "agent/sources/services/evidence.h"
 
 #include <setjmp.h>

@@ -23,7 +23,8 @@ enum check {
 
 static const struct slot working = {.state = SLOT_READY};
 
-/* Looks once at a site and its twin, and returns whether their server is reported. */
+/* Feeds in one check result for a server that is in two HAProxy backends: that of a site, and that for its streams.
+ * Returns whether the server is reported as unreached. */
 static bool look(struct unreached *u, nsec_t seconds, enum check check, struct slot task)
 {
 	int operation = check <= PASSES ? 2 : 0;
