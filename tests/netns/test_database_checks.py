@@ -9,81 +9,18 @@ import socket
 import sys
 import time
 
+import database_hosts
 import pytest
-from cluster import BUILD, VIPCTL, Cluster, Node, wait_until
+from cluster import VIPCTL, wait_until
+from database_hosts import PASSWORD, Name, needs, program
 from databases import PG, Galera, MariaDB, MySQL, Postgres, Redis, from_page, full_slots, write_secret
 from namespace import inside
+from patroni_api import PATRONI
 from port import PORT
-from programs import Unavailable, where
 
-PASSWORD = "s3 'c$(r)`e\\t;#*"
+hosts = database_hosts.hosts
+
 NO_LOGIN = "unsure: no login: "
-OWN_FOLDERS = """set -e
-mount -t tmpfs none /run; mkdir -m 1777 /run/postgresql /run/mysqld /run/mariadbd /run/etc
-mount --rbind /etc /run/etc; mount -t tmpfs -o mode=755 none /etc; ln -s /run/etc/* /etc; rm -f /etc/vipd
-mkdir /etc/vipd; echo ready; exec sleep infinity"""
-
-
-def needs(database):
-    way = "tests/run long" if database is MySQL else "tools/deps database"
-    return pytest.mark.skipif(not database.installed, reason=f"{way} installs the server")
-
-
-class Host(Node):
-    """A node with a /run and an /etc/vipd of its own."""
-
-    def __init__(self, node):
-        vars(self).update(vars(node))
-        holder = node.spawn(f"folders-{node.name}", ["unshare", "--mount", "sh", "-c", OWN_FOLDERS])
-        wait_until(lambda: "ready" in holder.output(), "the host has its folders", interval=0.01)
-        self.inside = ["nsenter", f"--target={holder.pid}", "--mount"]
-
-    def _enter(self, command):
-        return super()._enter(self.inside + (["sh", "-c", command] if isinstance(command, str) else command))
-
-    def spawn(self, name, command):
-        return super().spawn(name, self.inside + command)
-
-    def configure(self, check, text):
-        self.run(f"umask 77; cat >/etc/vipd/{check}.conf", input=text)
-
-    def replace_client(self, old, path, name):
-        self.run("mkdir /run/bin /run/work; mount -t overlay -o lowerdir=/usr/bin,upperdir=/run/bin,workdir=/run/work "
-                 f"none /usr/bin && rm -f /usr/bin/{old} && ln -sf {path} /usr/bin/{name}")
-
-    def listen(self, port):
-        """As root, and closes each connection."""
-        self.spawn("other", [sys.executable, "-c",
-                             f"import socket\ns = socket.create_server(('{self.address}', {port}))\n"
-                             "while True: c = s.accept()[0]; c.shutdown(socket.SHUT_WR)"])
-        wait_until(lambda: self.run(f"ss -Hltn src {self.address}:{port}").stdout, "another server listens")
-
-    def answer(self, check, port, use="primary", at=None):
-        place = ["elsewhere", at.address] if at else ["here", self.address, self.address6]
-        said = self.run([BUILD / "tests/netns/run-check", check, port, use, *place]).stdout.strip()
-        assert "s3 " not in said and " ... " not in said
-        return said
-
-    def expect(self, words, *check, **more):
-        def says():
-            assert self.answer(*check, **more).startswith(words)
-            return True
-        wait_until(says, f"the check on {self.name} says {words}")
-
-
-@pytest.fixture
-def hosts():
-    with Cluster(nodes=2) as c:
-        for n in c.every_node:
-            n.run("ip route del default")
-        yield [Host(n) for n in c.nodes]
-
-
-def program(name):
-    try:
-        return where(name)
-    except Unavailable as e:
-        pytest.skip(str(e))
 
 
 def make_certificate(host):
@@ -532,23 +469,6 @@ def test_galera(hosts):
     assert a.answer(*check).startswith(NO_LOGIN)
 
 
-PATRONI = """
-import http.server, json, pathlib, ssl, sys
-class Handler(http.server.BaseHTTPRequestHandler):
-    def do_GET(self):
-        status, body = json.loads(pathlib.Path(sys.argv[1]).read_text())
-        self.send_response(status if self.path == "/primary" else 404)
-        self.end_headers()
-        self.wfile.write(json.dumps(body).encode())
-server = http.server.socketserver.TCPServer((sys.argv[2], int(sys.argv[3])), Handler)
-if sys.argv[4:]:
-    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    tls.load_cert_chain(*sys.argv[4:])
-    server.socket = tls.wrap_socket(server.socket, server_side=True)
-server.serve_forever()
-"""
-
-
 def test_patroni(hosts):
     a, b = hosts
     check, state = ("patroni", 5432), a.dir / "state"
@@ -615,29 +535,6 @@ def test_the_http_port_does_not_quote_a_single_failure(hosts):
     wait_until(lambda: "'web:80': 'hunter2'" in str(a.status()), "root sees the output")
     wait_until(lambda: '"web:80":"the command ended' in a.run(f"curl -s 127.0.0.1:{PORT}/v1/status").stdout,
                "others see vipd's words")
-
-
-class Name:
-    """One vipd offers the servers of both hosts. So it sees no socket of the other host's."""
-
-    def __init__(self, host, db):
-        self.host, self.db, self.check = host, db, db.name
-
-    def offer(self, *servers):
-        (self.host.dir / "new").write_text("".join(
-            f"[{s.name}]\nvip = db:{self.db.port}\nprimary = yes\ncheck = {self.check.format(s.address)}\n"
-            + f"address = {s.address}\n" * (s is not self.host) for s in servers))
-        (self.host.dir / "new").rename(self.host.dir / "db.conf")
-
-    def start(self):
-        self.host.start_vipd(masters=None, kernel="none", ipv6="no", services_dir=self.host.dir, offers_dir="")
-
-    def wait(self, holder, problem=None):
-        def agrees():
-            name = self.host.api("/v1/primaries")[0]
-            assert (name["holder"], name["problem"]) == (f"{holder.address}:{self.db.port}", problem)
-            return name
-        return wait_until(agrees, f"{holder.name} has the name")
 
 
 @pytest.mark.long

@@ -3,11 +3,14 @@
 import signal
 import time
 
+import database_hosts
 import pytest
 from cluster import wait_until
+from database_hosts import needs
 from databases import MariaDB, MySQL, Postgres, Redis, full_slots
 from port import PORT
-from test_database_checks import hosts, needs  # noqa: F401
+
+hosts = database_hosts.hosts
 
 REASON = "remaining connection slots are reserved"
 SECTION = "[{0}]\nvip = {0}:{1}\nprimary = yes\ncheck = {2}\n"
@@ -41,7 +44,7 @@ def refuse_one_login(host):
 
 
 @needs(Postgres)
-def test_a_full_primary_is_a_problem(hosts):  # noqa: F811
+def test_a_full_primary_is_a_problem(hosts):
     """A pooler in front of it, the limit of one role, and single refusals are none."""
     def start(host):
         host.start_vipd(masters=None, kernel="none", ipv6="no", services_dir=host.dir, contacts=a.address,
@@ -121,7 +124,7 @@ def wait_session(host):
 
 @pytest.mark.parametrize("kind", [pytest.param(Postgres, marks=needs(Postgres))] + [
     pytest.param(kind, marks=[needs(kind), pytest.mark.long]) for kind in (Redis, MariaDB, MySQL)])
-def test_a_primary_fills_up_while_vipd_has_a_slot(hosts, kind):  # noqa: F811
+def test_a_primary_fills_up_while_vipd_has_a_slot(hosts, kind):
     """The clients stop trying, so that vipd gets its slot back at each login."""
     a, _ = hosts
     db, gets_in = start_small(a, kind)
@@ -141,7 +144,7 @@ def test_a_primary_fills_up_while_vipd_has_a_slot(hosts, kind):  # noqa: F811
 
 @pytest.mark.long
 @needs(MariaDB)
-def test_the_slot_for_root_stays_free(hosts):  # noqa: F811
+def test_the_slot_for_root_stays_free(hosts):
     a, _ = hosts
     db, _ = start_small(a, MariaDB)
     with full_slots(a, db.port, db.FILL):
@@ -152,7 +155,7 @@ def test_the_slot_for_root_stays_free(hosts):  # noqa: F811
 
 @pytest.mark.long
 @needs(Postgres)
-def test_one_free_slot_is_no_problem(hosts):  # noqa: F811
+def test_one_free_slot_is_no_problem(hosts):
     a, _ = hosts
     db, gets_in = start_small(a, Postgres)
     watch_primary(a, db)

@@ -7,14 +7,15 @@ import socket
 import sys
 import time
 
+import database_hosts
 import pytest
-import test_database_checks as checks
 from cluster import wait_until
+from database_hosts import PASSWORD, Name, needs, program
 from databases import Galera, MariaDB, MySQL, Postgres, Redis
 from namespace import inside
-from test_database_checks import PASSWORD, PATRONI, Name, needs
+from patroni_api import PATRONI
 
-hosts = checks.hosts
+hosts = database_hosts.hosts
 
 
 def watch(host, check, port):
@@ -85,7 +86,7 @@ def test_a_session_shows_that_a_standby_has_lost_its_primary(hosts, kind, words)
 def test_a_session_follows_sentinel_and_the_checks_file(hosts, old_client):
     a, _ = hosts
     if old_client:
-        a.replace_client("valkey-cli", checks.program("redis6"), "redis-cli")
+        a.replace_client("valkey-cli", program("redis6"), "redis-cli")
     Redis().start(a, more=["--requirepass", PASSWORD])
     (a.dir / "sentinel").write_text(f"dir {a.dir}\nport 26379\nsentinel monitor mymaster {a.address} 6379 2\n"
                                     f"sentinel monitor second {a.address} 6379 2\n")
