@@ -8,21 +8,23 @@
 #include "agent/base/resolve.h"
 #include "agent/table/names.h"
 
-/* So many names are looked up at once, about once a second. A round of 1,000 takes under four minutes. */
+/* BATCH names are looked up at once, about once a second. A pass over 1,000 names takes under four minutes. */
 #define BATCH 5
 #define BATCH_PAUSE (900 * NSEC_PER_MSEC)
 #define ROUND_PAUSE (10 * NSEC_PER_SEC)
-/* A new difference must be seen again after this time. dcos-net's answers are valid for 5 s. */
+/* If a name resolves to another address than its VIP has, it is looked up again after this time before that is
+ * reported. The time is longer than the TTL of dcos-net's answers, 5 s. */
 #define CONFIRM_AFTER (6 * NSEC_PER_SEC)
 
 struct dcos_names {
 	sd_event *loop;
-	/* Each batch has its own resolver, so that no answer is an old one. It is NULL while nothing is asked. */
+	/* Each batch of names gets a new resolver, so that no answer comes from a cache. The pointer is NULL while
+	 * no look-up runs. */
 	struct resolver *resolver;
 	size_t n_batch, n_found;
 	struct name_difference batch[BATCH], found[DCOS_NAMES_MAX];
 	bool is_second_try;
-	/* The round goes on behind this VIP. It is all zeros between two rounds. */
+	/* The next batch continues at this VIP of the table. The key is all zeros between two passes over the table. */
 	struct service_key last;
 	nsec_t due;
 };
@@ -90,7 +92,9 @@ static bool ask_batch(struct dcos_names *d)
 	return have_ended;
 }
 
-/* Returns whether the answer needs a second try. Without an answer in the VIP's family, what is known stays. */
+/* Compares the resolver's answer for a name with the address of its VIP, and updates the list of differences.
+ * Returns true if a new difference must be confirmed by a second look-up. Without an answer in the VIP's address
+ * family, the list stays as it is. */
 static bool take_answer(struct dcos_names *d, const struct name_difference *asked)
 {
 	AUTO_FREE char *absolute = xasprintf("%s.", asked->name);
@@ -113,12 +117,13 @@ static bool take_answer(struct dcos_names *d, const struct name_difference *aske
 	return false;
 }
 
-/* The next update fetches the answers. */
+/* The resolver's callback has nothing to do, because the next dcos_names_update() fetches the answers. */
 static void on_ready(void *userdata)
 {
 }
 
-/* Returns the pause until the next step. */
+/* Collects the answers for the current batch of names, and starts the next batch. Returns the time until the next
+ * call. */
 static nsec_t step(struct dcos_names *d, const struct vip_table *table)
 {
 	if (d->resolver) {

@@ -5,7 +5,8 @@
 
 #include "agent/base/array.h"
 
-/* Backends that one query compares: a name may have the same ones behind thousands of ports. */
+/* One SRV query examines at most this many backends. The limit bounds the work for a name that has the same backends
+ * behind thousands of ports. */
 #define COMPARED_MAX (4UL * DNS_SRV_MAX)
 #define PROTOCOL_LABEL 5
 #define PARENT_SIZE (sizeof(DNS_SRV_PARENT) - 1)
@@ -23,7 +24,7 @@ uint8_t dns_srv_protocol(const uint8_t *label)
 	return memcmp(label + 1, "_udp", 4) == 0 ? IPPROTO_UDP : 0;
 }
 
-/* 0 if the text is no port. */
+/* Parses `n` decimal digits as a port. Returns 0 if the text is not a valid port. */
 static uint16_t port_of(const uint8_t *text, size_t n)
 {
 	unsigned int port = 0;
@@ -104,11 +105,12 @@ static int cmp_destination(const void *element, const void *key)
 	return destination_cmp(*(const struct destination *const *)element, key);
 }
 
-/* Goes through the services that a search means. */
+/* A cursor iterates over the IPVS services that match the addresses, protocol and port of an SRV query. */
 struct cursor {
 	const struct kernel_state *state;
 	const struct dns_srv_search *search;
-	unsigned int n_ranges; /* begun; there is one for each address and protocol */
+	/* The sorted services have one range for each address and protocol. This counts the ranges begun so far. */
+	unsigned int n_ranges;
 	struct service_key first;
 	size_t at;
 };
@@ -125,7 +127,7 @@ static bool is_in_range(const struct cursor *c)
 	       (!c->first.port || key->port == c->first.port);
 }
 
-/* NULL at the end. */
+/* Returns the next service that matches the cursor's search, or NULL if there is no more. */
 static const struct service *next_service(struct cursor *c)
 {
 	const struct dns_srv_search *s = c->search;

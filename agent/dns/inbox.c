@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * The socket's peek offset (SO_PEEK_OFF in socket(7)) counts the bytes that are held. Every call has MSG_TRUNC, so that the
- * offset moves by whole datagrams.
+ * Datagrams are read with MSG_PEEK, so that they stay in the socket until they are answered. The socket's peek
+ * offset (SO_PEEK_OFF in socket(7)) counts the bytes that were read but not removed. Every call has MSG_TRUNC, so
+ * that the offset moves by whole datagrams.
  *
- * An offset that a new reader finds is that of a crash. One of those datagrams may have caused it, and must not end
- * every later vipd, too. So they are taken out as they are read.
+ * If a new vipd finds an offset above 0, the previous one has crashed. One of the unanswered datagrams may have
+ * caused the crash, and must not crash every later vipd, too. So these datagrams are removed as they are read.
  */
 #include "agent/dns/inbox.h"
 
@@ -13,7 +14,8 @@
 #include <sys/param.h>
 
 #define RELEASE_BATCH 64
-/* One part in so many of the socket's buffer may be held: about 1,300 queries. Each read walks over them all. */
+/* Queries that were read but not yet removed may fill 1/HELD_SHARE of the socket's buffer, which is about 1,300
+ * queries. The kernel walks over all of them at each read. */
 #define HELD_SHARE 8
 
 static bool reset_offset(int fd)

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * After the start, and when one of the resolver's files changes, it looks up ns.ZONE until that gives vipd's address.
- * From then on it repeats that now and then, because a resolver can stop without a change of any file.
- * This name always exists, and tells a foreign server nothing about the services. The files are found by their paths
- * each time, because programs replace them, and the links that lead to them.
+ * Checks that the host's resolver forwards the names of VIPs to vipd. After the start, and when one of the
+ * resolver's files changes, the check looks up ns.ZONE until the answer is vipd's address. It then repeats the
+ * look-up now and then, because a resolver can stop without a change of any file.
+ *
+ * The name ns.ZONE always exists, and tells a foreign DNS server nothing about the services. The resolver's files
+ * are found by their paths each time, because programs replace them and the symlinks that lead to them.
  */
 #include "agent/dns/name_check.h"
 
@@ -16,12 +18,14 @@
 #include "agent/base/text.h"
 #include "agent/table/names.h"
 
-/* So many failures in a row take 6 s or more, which is longer than a resolver keeps a denial (DNS_TTL). */
+/* Name resolution counts as broken after this many failed look-ups in a row. They take 6 s or more, which is longer
+ * than a resolver caches a negative answer (DNS_TTL). */
 #define FAILURES_MIN 3
-/* The pause doubles with each failure: up to 32 s while a warning waits for its end, otherwise up to 18 hours. */
+/* The pause between look-ups doubles with each failure. If names have resolved before, vipd shows a warning, and the
+ * pause grows only to 32 s so that the warning ends soon after a fix. Otherwise it grows to 18 hours. */
 #define DOUBLINGS_WARNED 5U
 #define DOUBLINGS_MAX 16U
-/* The pause after a success. */
+/* A successful look-up is repeated after this time. */
 #define REPEAT_AFTER (20 * NSEC_PER_SEC)
 
 static const char *const files[] = {"/etc/resolv.conf", "/etc/nsswitch.conf"};
@@ -34,8 +38,9 @@ struct name_check {
 	char *name;
 	struct stat hosts, seen[ARRAY_SIZE(files)];
 	bool is_asking;
-	nsec_t due;              /* of the next look-up; UINT64_MAX: none */
-	unsigned int n_failures; /* in a row */
+	/* The next look-up starts at this time. UINT64_MAX means that none is scheduled. */
+	nsec_t due;
+	unsigned int n_failures; /* This many look-ups have failed in a row. */
 };
 
 static bool has_changed(const char *path, struct stat *seen)
@@ -77,7 +82,8 @@ static void drop_entries(struct name_state *s)
 	free(STEAL(s->entries));
 }
 
-/* A huge file, such as a list of blocked sites, is left out: it would hold up the loop. */
+/* Reads the entries of /etc/hosts that are in vipd's DNS zones. A huge file, such as a list of blocked sites, is
+ * skipped, because it would block the event loop. */
 static void read_hosts(struct name_check *c)
 {
 	AUTO_FREE char *text =
@@ -99,7 +105,8 @@ static bool is_wrong(const struct hosts_entry *e, const struct dns_zone *zone)
 	       !ip_addr_equal(&e->address, &vip->v6);
 }
 
-/* Starts the look-up, and is called again when that has ended, however late. */
+/* Starts the look-up of the test name. The resolver calls this function again when the look-up has ended, however
+ * late. That call records the result and schedules the next look-up. */
 static void look_up(void *userdata)
 {
 	struct name_check *c = userdata;
@@ -137,7 +144,8 @@ const struct name_state *name_check_update(struct name_check *c)
 		if (has_changed(files[i], &c->seen[i])) {
 			s->file = c->n_failures ? s->file : files[i];
 			c->due = 0;
-			if (!s->have_resolved) /* a new resolver may need a moment */
+			/* A newly configured resolver may need a moment, so retry with short pauses again. */
+			if (!s->have_resolved)
 				c->n_failures = 0;
 		}
 	if (has_names && c->resolver && !c->is_asking && now_ns() >= c->due) {
@@ -157,7 +165,8 @@ struct name_check *name_check_new(
 	c->dns = dns;
 	c->name = xasprintf("ns.%s.",
 		config->source_kind == SOURCE_NONE ? config->services_zone : NAMES_SUFFIX);
-	(void)resolver_new(loop, look_up, c, &c->resolver); /* without one, it never warns */
+	/* If no resolver can be created, no look-up runs, and so none is reported as failed. */
+	(void)resolver_new(loop, look_up, c, &c->resolver);
 	return c;
 }
 

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * A round begins with a ping, whose answer says which process systemd-resolved is. If there is something new to tell,
- * the calls follow one by one. The server comes last, so that it never gets other names because a call has failed.
+ * vipd configures systemd-resolved over D-Bus in periodic rounds. A round begins with a ping, whose reply shows
+ * whether systemd-resolved has restarted. If it lacks the current settings, the calls that set them follow one by
+ * one. The DNS server is set last, so that vipd never gets queries for other domains because an earlier call has
+ * failed.
  */
 #include "agent/dns/resolved.h"
 
@@ -20,23 +22,27 @@
 
 #define SERVICE "org.freedesktop.resolve1"
 #define OBJECT "/org/freedesktop/resolve1"
-/* Between two rounds. */
+/* At this interval vipd checks whether systemd-resolved needs its settings again. */
 #define EVERY (3 * NSEC_PER_SEC)
-/* The link's address goes after so many rounds without systemd-resolved. A restart of that takes fewer. */
+/* vipd's interface has an address only for the sake of systemd-resolved. The address is removed when
+ * systemd-resolved has been absent at this many checks in a row. A restart takes fewer. */
 #define IDLE_ROUNDS 4
-/* After a first failure: systemd-resolved may not have heard of a new link yet. */
+/* A first failure is retried after this short time, because systemd-resolved may not know of a new interface yet. */
 #define SOON (200 * NSEC_PER_MSEC)
-/* At a boot systemd-resolved runs before the bus does, and joins it a moment later. It has this long. */
+/* At boot, systemd-resolved starts before D-Bus, and connects to it a moment later. vipd waits this long for that. */
 #define WAIT_FOR_BUS (5 * NSEC_PER_SEC)
-/* It listens here from its start on (since version 247). */
+/* systemd-resolved listens on this socket from its start, even before it is on D-Bus (since version 247). */
 #define OWN_SOCKET "/run/systemd/resolve/io.systemd.Resolve"
 
-/* systemd-resolved ignores a link that has no address, or only one of the scope `link`. These are multicast, so they hide no host,
- * and programs do not take them for the host's own. Many take the first one of IPv4 unseen, so that is for hosts without IPv6. */
+/* vipd gives its interface one of these dummy addresses, because systemd-resolved ignores an interface that has no
+ * address, or only a link-local one. They are multicast addresses, so they hide no real host, and programs that
+ * check do not take them for the host's own. Many programs use the first IPv4 address unchecked, so that one is only
+ * for hosts without IPv6. */
 static const struct ip_addr link_address6 = {AF_INET6, {0xff, 0x15, [15] = 0x61}};
 static const struct ip_addr link_address4 = {AF_INET, {239, 255, 61, 61}};
-/* With AI_ADDRCONFIG, glibc returns only IPv6 on a host that has a link-local address and none of IPv4 but 127.0.0.1. So a host
- * without a network gets this one on loopback. It ends by itself, after so many seconds: some rounds, or a restart. */
+/* With AI_ADDRCONFIG, glibc returns only IPv6 addresses on a host that has a link-local IPv6 address, and no IPv4
+ * address but 127.0.0.1. So vipd adds this address to the loopback interface of a host without a network. Unless
+ * vipd renews it, the address expires after LOOPBACK_LEASE seconds, which is long enough for a restart of vipd. */
 static const struct ip_addr loopback_address = {AF_INET, {127, 61, 61, 61}};
 #define LOOPBACK_LEASE 15
 
@@ -46,15 +52,22 @@ struct resolved {
 	const struct node *node;
 	sd_event_source *timer;
 	sd_bus *bus;
-	sd_bus_slot *call; /* under way */
-	size_t step;       /* the next one */
+	sd_bus_slot *call; /* This D-Bus call is waiting for its reply. */
+	size_t step;       /* This is the index in steps[] of the next call. */
 	int link;
-	struct endpoint server;  /* AF_UNSPEC: vipd answers nowhere */
-	char *sending, *applied; /* who gets which settings; NULL: nobody has them */
+	/* systemd-resolved should send its queries to this address. The family is AF_UNSPEC if vipd does not serve
+	 * DNS. */
+	struct endpoint server;
+	/* Each string joins systemd-resolved's bus name, the interface's index and the server's address, so that a
+	 * change of any shows. `sending` is for the calls in progress. `applied` is for the settings in force, or
+	 * NULL if none are. */
+	char *sending, *applied;
 	char *error;
 	nsec_t begun;
-	unsigned int n_idle; /* rounds in a row with nobody to tell */
-	bool pending;        /* see resolved_is_pending() */
+	/* This many checks in a row have found no systemd-resolved, or nothing to configure. */
+	unsigned int n_idle;
+	/* The first attempt to configure systemd-resolved has not ended yet. */
+	bool pending;
 };
 
 /* ---- the calls ---- */
@@ -69,7 +82,8 @@ static int put_false(const struct resolved *r, sd_bus_message *m)
 	return sd_bus_message_append(m, "b", 0);
 }
 
-/* True: the zone only routes questions, and is no search domain. */
+/* Appends vipd's DNS zones to a SetLinkDomains call. The flag 1 makes a zone a routing domain only, and no search
+ * domain. */
 static int put_zones(const struct resolved *r, sd_bus_message *m)
 {
 	return sd_bus_message_append(m, "a(sb)", 5, r->config->services_zone, 1, NAMES_SUFFIX, 1,
@@ -124,7 +138,8 @@ static void fail(struct resolved *r, const char *why)
 	r->error = xstrdup(why);
 }
 
-/* Sends the message, unless `x` is an error, and frees it. It does not start a systemd-resolved that is off. */
+/* Sends the D-Bus call `m` and frees it. `x` is the result of building the message: if it is negative, nothing is
+ * sent and `x` is returned. The call does not start systemd-resolved if that is stopped. */
 static int send_call(struct resolved *r, sd_bus_message *m, int x, sd_bus_message_handler_t handler)
 {
 	r->call = sd_bus_slot_unref(r->call);
@@ -167,9 +182,13 @@ static int on_answer(sd_bus_message *answer, void *userdata, sd_bus_error *unuse
 	return 0;
 }
 
-/* 1 if that is a change. The address of IPv4 is never removed, because the routes of VIPs would go with it.
- * Some versions, such as 247, send their questions through the link, where since Linux 6.0 only a route leads them back to vipd. As an
- * address of the link, vipd's own would show in `hostname -I`, and dnsmasq would take its port. */
+/* Adds or removes the dummy address without which systemd-resolved ignores vipd's interface. Returns 1 if that
+ * changed anything, 0 if not, or a negative errno. The IPv4 address is never removed, because the kernel would
+ * remove the routes of VIPs with it.
+ *
+ * The interface also gets a route to vipd's DNS address. Some versions of systemd-resolved, such as 247, send their
+ * queries through the interface, and since Linux 6.0 only a route leads them back to vipd. Assigning the DNS address
+ * to the interface instead would show it in `hostname -I`, and dnsmasq would take its port. */
 static int set_link_address(const struct config *config, bool is_there)
 {
 	const struct ip_addr *server =
@@ -246,7 +265,8 @@ static int on_pong(sd_bus_message *answer, void *userdata, sd_bus_error *unused)
 	free(r->sending);
 	r->sending = xasprintf("%s %d %s", str_or(sd_bus_message_get_sender(answer), ""), r->link,
 		listen->n ? endpoint_format(&r->server.address, r->server.port, text) : "");
-	/* A link that has lacked the address may be a new one with the same index. */
+	/* Skip the calls if systemd-resolved has these settings already. If the interface's address had to be added
+	 * (x > 0), the interface may be a new one with the same index, and needs them again. */
 	if (x == 0 && r->applied && strcmp(r->applied, r->sending) == 0) {
 		end_round(r);
 		return 0;
@@ -264,7 +284,9 @@ static int connect_bus(struct resolved *r)
 		return 0;
 	r->call = sd_bus_slot_unref(r->call);
 	r->bus = sd_bus_close_unref(r->bus);
-	free(STEAL(r->applied)); /* a new bus gives out the same names again */
+	/* A restarted bus reuses its unique names, so the saved name no longer identifies a systemd-resolved
+	 * process. */
+	free(STEAL(r->applied));
 	x = sd_bus_open_system(&r->bus);
 	return x < 0 ? x : sd_bus_attach_event(r->bus, r->loop, SD_EVENT_PRIORITY_NORMAL);
 }
@@ -278,7 +300,8 @@ static int on_timer(sd_event_source *s, uint64_t usec, void *userdata)
 	if (x >= 0)
 		x = sd_bus_message_new_method_call(
 			r->bus, &m, SERVICE, OBJECT, "org.freedesktop.DBus.Peer", "Ping");
-	if (send_call(r, m, x, on_pong) < 0) /* many hosts have no bus */
+	/* A failure here is not logged, because many hosts have no D-Bus. */
+	if (send_call(r, m, x, on_pong) < 0)
 		end_round(r);
 	return 0;
 }

@@ -6,20 +6,23 @@
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 
-/* For sources. Longer than a memory waits for something newer (2 s), and shorter than the time-out of glibc and
- * systemd-resolved (5 s). */
+/* After its start, vipd waits this long for the sources of backends before it answers that a name does not exist.
+ * That is longer than the 2 s after which vipd falls back to its saved backends, and shorter than the query timeout
+ * of glibc and systemd-resolved (5 s). */
 #define WAIT_FOR_SOURCES (4 * NSEC_PER_SEC)
-/* For the kernel and systemd-resolved: enough for the largest table. */
+/* vipd delays READY=1 at most this long while it programs the kernel and configures systemd-resolved. That is enough
+ * for the largest table of VIPs. */
 #define WAIT_FOR_HOST (10 * NSEC_PER_SEC)
 
 struct startup {
-	struct dns *dns; /* NULL: it denies names by now */
+	/* The pointer becomes NULL once the DNS server may answer that a name does not exist. */
+	struct dns *dns;
 	bool is_ready;
 	nsec_t begun;
 	sd_event_source *timer;
 };
 
-/* It only makes the loop look. */
+/* The timer only wakes the event loop at each deadline, so that the loop calls startup_look(). */
 static int on_timer(sd_event_source *source, uint64_t usec, void *userdata)
 {
 	struct startup *s = userdata;
@@ -47,7 +50,7 @@ struct startup *startup_free(struct startup *s)
 	return NULL;
 }
 
-/* NULL: nothing. */
+/* Returns what vipd still waits for before it reports readiness to systemd, or NULL if it waits for nothing. */
 static const char *find_awaited(const struct startup_progress *p, nsec_t age)
 {
 	if ((p->table ? p->table->lacks : !p->names_resolve) && age < WAIT_FOR_SOURCES)

@@ -9,7 +9,7 @@
 #include "agent/inspect/daemon.h"
 #include "agent/traefik/traefik.h"
 
-/* Tables change often, and the log is in no hurry. */
+/* Rejected Traefik routers are logged after this delay, so that one scan covers many changes of the VIP table. */
 #define LOOK_AFTER (200 * NSEC_PER_MSEC)
 
 struct finder {
@@ -17,12 +17,14 @@ struct finder {
 	struct left_out *to;
 	size_t n_pools;
 	const struct pool *const *pools;
-	struct strset seen; /* replicas and address families have the same routers */
+	/* These routers were listed already. A router repeats for each replica and address family of a service. */
+	struct strset seen;
 	size_t n;
 	struct rejection *found;
 };
 
-/* That of a pool which publishes it, or else of the last one that could. */
+/* Returns the policy by which to judge a Traefik router: that of the first pool that accepts the router, or else of
+ * the last pool that serves Traefik routers at all. Without such a pool, returns the default policy. */
 static struct router_policy policy_for(const struct finder *f, const struct router *r)
 {
 	struct router_policy policy = ROUTER_POLICY_DEFAULT;
@@ -37,7 +39,8 @@ static struct router_policy policy_for(const struct finder *f, const struct rout
 	return policy;
 }
 
-/* False: this is the first time. */
+/* Returns whether the router `text` was seen before on the same host, which follows the "@" in `task`. Remembers it
+ * for the next call. */
 static bool was_seen(struct finder *f, const char *task, const char *text)
 {
 	size_t before = f->seen.n;
@@ -99,7 +102,8 @@ void left_out_add_routers(const struct daemon *d, struct left_out *to)
 struct router_log {
 	const struct daemon *d;
 	sd_event_source *timer;
-	struct strset told; /* what was left out at the last look; owns its arena */
+	/* These rejections were found by the last scan, and are not logged again. The set owns its arena. */
+	struct strset told;
 };
 
 static bool concerns_this_node(const struct daemon *d, const struct rejection *r)
@@ -146,7 +150,7 @@ static int on_look(sd_event_source *s, uint64_t usec, void *userdata)
 	return 0;
 }
 
-/* A look visits all VIPs, so it waits longer where there are many. */
+/* Schedules a scan that logs newly rejected routers. The scan visits all VIPs, so the delay grows with their number. */
 void router_log_look(struct router_log *l)
 {
 	size_t n_vips = l && l->d->intake.table ? l->d->intake.table->n_vips : 0;

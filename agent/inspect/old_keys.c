@@ -7,7 +7,8 @@
 #include "agent/inspect/put.h"
 #include "agent/table/reject.h"
 
-/* A mark is "ok", "note" or "bad". Only a bad step makes the verdict, as only an error does. */
+/* Converts a step's severity to the value of the legacy key "mark": "ok", "note" or "bad". Only an error becomes
+ * "bad", because old clients take a bad step for the reason of a failure. */
 static json_object *mark(json_object *severity)
 {
 	const char *name = json_object_get_string(severity);
@@ -24,7 +25,8 @@ static bool is_about_label(enum reject_reason reason)
 	       reason == REJECT_UNPUBLISHED || reason == REJECT_ROUTER;
 }
 
-/* {"count": 3, "by_reason": {"no such agent": 3}}, of labels or of whole tasks. */
+/* Converts the counts of rejections to the legacy format {"count": 3, "by_reason": {"no such agent": 3}}. With
+ * `labels` it counts rejected labels, and otherwise rejected tasks. */
 static json_object *left_out(json_object *counts, bool labels)
 {
 	json_object *o = json_object_new_object(), *by_reason = json_object_new_object();
@@ -54,15 +56,19 @@ static json_object *labels_left_out(json_object *counts)
 	return left_out(counts, true);
 }
 
-/* Places are JSON pointers (RFC 6901). */
+/* These JSON keys of earlier releases are still added to answers, for old clients. `key` and `from` are JSON
+ * pointers (RFC 6901). */
 static const struct old_key {
 	enum old_keys_object kind;
 	const char *key;
-	const char *from;      /* in the source; NULL: nowhere */
-	const char *otherwise; /* JSON, for when that is missing or null; NULL: null */
-	json_object *(*convert)(json_object *value); /* NULL: the value as it is */
+	/* The value is copied from this place in the source object. With NULL, `otherwise` is always used. */
+	const char *from;
+	/* This JSON text is the value if `from` is missing or null. NULL stands for JSON's null. */
+	const char *otherwise;
+	/* This function converts the value to the old format. With NULL, the value is copied unchanged. */
+	json_object *(*convert)(json_object *value);
 } old_keys[] = {
-	/* Of parts that do not run on this node. */
+	/* These defaults apply if this node manages no firewall rules, or no network namespaces. */
 	{OLD_KEYS_STATUS, "/firewall/ok", NULL, "false"},
 	{OLD_KEYS_STATUS, "/firewall/checks", NULL, "0"},
 	{OLD_KEYS_STATUS, "/firewall/writes", NULL, "0"},
@@ -85,7 +91,7 @@ static const struct old_key {
 	{OLD_KEYS_TASKS, "/tasks_skipped", "/table/rejected_by_reason", NULL, tasks_left_out},
 	{OLD_KEYS_TASKS, "/labels_rejected", "/table/rejected_by_reason", NULL, labels_left_out},
 
-	/* The overlay does not count this any more. */
+	/* vipd no longer has this counter, so its value is always null. */
 	{OLD_KEYS_LINKS, "/gossip/severed_by_peer"},
 
 	{OLD_KEYS_WHY, "/verdict", "/problem", "\"nothing stands in its way\""},
@@ -96,7 +102,8 @@ static const struct old_key {
 	{OLD_KEYS_FINDING, "/mend", "/fix"},
 };
 
-/* A new reference, or NULL for null. */
+/* Returns a new reference to the value of the legacy key `k`, taken from `source` or from the key's default. NULL
+ * stands for JSON's null. */
 static json_object *value_of(const struct old_key *k, json_object *source)
 {
 	json_object *value = NULL;

@@ -4,7 +4,7 @@
 #include "agent/base/array.h"
 #include "agent/base/util.h"
 
-/* By what is the same in both families. */
+/* Orders backends by task, host and port, which are the same for a backend's IPv4 and IPv6 entries. */
 static int cmp_identity(const void *pa, const void *pb)
 {
 	const struct vip_backend *a = *(const struct vip_backend *const *)pa;
@@ -58,7 +58,8 @@ static enum port_state state_of(const struct readiness *r, const struct vip *vip
 	return r ? readiness_find(r, vip, &vip->backends[i]).state : PORT_LISTENING;
 }
 
-/* A backend that has only one family gives its state twice. */
+/* Counts one backend, whose port has the states `a` and `b` in the two address families. For a backend with one
+ * family, pass the same state twice. */
 static void add_backend(struct twins_count *count, enum port_state a, enum port_state b)
 {
 	count->n_backends++;

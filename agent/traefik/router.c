@@ -6,7 +6,8 @@
 #include "agent/base/arena.h"
 #include "agent/base/util.h"
 
-/* Bytes of a name or value in a word. Longer ones are cut, and then equal no other. */
+/* A name or value in a router's serialized form has at most this many bytes. A longer one is cut and gets a "?", so
+ * that it matches no valid name. */
 #define WORD_MAX 200
 
 #define BOTH (ROUTER_HTTP | ROUTER_HTTPS)
@@ -15,7 +16,8 @@
 
 static const struct {
 	const char *word;
-	const char *why; /* of the label; "%s" is what the fault is about */
+	/* This text follows "this label" in the message. "%s" stands for the name or value that is wrong. */
+	const char *why;
 	const char *fix;
 } faults[_ROUTER_FAULT_N] = {
 	[ROUTER_OK] = {"", "", ""},
@@ -72,7 +74,8 @@ static const struct {
 
 /* ---- lists of names ---- */
 
-/* The length of the name at *list, which moves on to the next; -1: there are no more. */
+/* Points *ret_name to the first name of the comma-separated *list, and advances *list. Returns the name's length, or
+ * -1 at the end of the list. */
 static int next_name(const char **list, const char **ret_name)
 {
 	size_t n = strcspn(*list, ",");
@@ -94,7 +97,8 @@ static bool has_name(const char *list, const char *name, int n)
 	return false;
 }
 
-/* A middleware of labels can be written with its provider, or without. */
+/* Returns whether the pool's policy lists the middleware `name`, of length `n`, as safe to ignore. The policy may
+ * write it with the suffix of a label provider, as in "gzip@docker". */
 static bool is_ignored(const struct router_policy *policy, const char *name, int n)
 {
 	static const char providers[] = "docker,nomad,consulcatalog,marathon";
@@ -108,7 +112,8 @@ static bool is_ignored(const struct router_policy *policy, const char *name, int
 	return false;
 }
 
-/* The first one that the pool may not ignore, up to a comma; NULL: there is none. */
+/* Returns the router's first middleware that the pool may not ignore, or NULL if there is none. The result points
+ * into a list, so the name ends at the next comma. */
 static const char *find_middleware(const struct router *r, const struct router_policy *policy)
 {
 	const char *list = r->middlewares, *name;
@@ -140,10 +145,12 @@ static unsigned int schemes_of(const struct router *r, const struct router_polic
 struct router_verdict router_judge(const struct router *r, const struct router_policy *policy)
 {
 	unsigned int reached = schemes_of(r, policy);
-	bool lacks_port = r->fault >= ROUTER_NO_PORT; /* another instance may have it */
+	/* A port fault concerns only one task or container; another replica may still serve the router. */
+	bool lacks_port = r->fault >= ROUTER_NO_PORT;
 	bool is_faulty = r->fault && !lacks_port,
 	     is_guarded = is_faulty || find_middleware(r, policy);
-	/* An entry point of another name may be public, and then its restrictions count. */
+	/* An entry point with an unknown name may be public. So a router there that may restrict access still claims
+	 * its routes for HTTP and HTTPS, and a more general router cannot serve them unprotected. */
 	unsigned int schemes = !reached && is_guarded ? BOTH : reached;
 	struct router_verdict v = {r->tls ? schemes & ROUTER_HTTPS : schemes, r->fault,
 		!reached || (lacks_port && !is_guarded)};
@@ -221,7 +228,8 @@ struct rejection router_explain(
 
 /* ---- the text that nodes exchange ---- */
 
-/* Tenants write these texts. */
+/* Returns `text` with " key=value" appended, or unchanged if the value is empty. The value comes from a user's
+ * labels, so it is truncated, and characters that would break the format are replaced. */
 static const char *add_word(
 	struct arena *arena, const char *text, const char *key, const char *value)
 {
@@ -258,7 +266,7 @@ static enum router_fault find_fault(const char *word)
 	return ROUTER_NEWER;
 }
 
-/* False: it is not known. */
+/* Stores one word of a serialized router, a flag or "key=value", in `r`. Returns false if the key is unknown. */
 static bool take_word(struct router *r, char *word)
 {
 	char *value = word;

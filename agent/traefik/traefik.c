@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Traefik reads keys in any letter case but for their first word, also the names in them; a value that refers to a name must have its case. It
- * drops all routers of a container for one key that it does not know, and so does vipd.
+ * Reads routers from Traefik's labels as Traefik does. A label's key is case-insensitive, including the names in it,
+ * except for the leading "traefik". A value that refers to a name must match its case. One unknown key makes Traefik
+ * drop all routers of a container, and vipd does the same.
  */
 #include "agent/traefik/traefik.h"
 
@@ -15,10 +16,11 @@
 #include "agent/base/util.h"
 #include "agent/traefik/traefik_rule.h"
 
-/* Of one instance. Each router looks at each label several times. */
+/* These limits apply to one task or container. They bound the work, because each router scans all labels several
+ * times. */
 #define LABELS_MAX 500
 #define ROUTERS_MAX 32
-#define NAMES_MAX 32 /* in one list */
+#define NAMES_MAX 32 /* A router may list this many entry points, and as many middlewares. */
 #define ROUTES_BYTES_MAX 4000
 #define CHAIN_BYTES_MAX 200
 #define PREFIX "traefik."
@@ -40,11 +42,12 @@ static const struct {
 	{"", TOP},
 };
 
-/* The first that fits counts. A key that is not here is not known. */
+/* The table has the label keys that vipd knows, as patterns for fnmatch(). The first match counts. */
 static const struct key {
 	enum section section;
 	const char *pattern;
-	const char *only; /* the one value that changes nothing; NULL: any; NEVER: none */
+	/* vipd supports the label only with this value. NULL allows any value, and NEVER none. */
+	const char *only;
 } keys[] = {
 #define NEVER "\n"
 	{TOP, "enable"},
@@ -60,7 +63,7 @@ static const struct key {
 	{TOP, "tcp.services.*"},
 	{TOP, "tcp.middlewares.*"},
 	{TOP, "udp.services.*"},
-	/* of version 1 */
+	/* The keys from here to the last FRONTEND row are those of Traefik 1. */
 	{TOP, "port"},
 	{TOP, "portindex"},
 	{TOP, "protocol", "http"},
@@ -118,15 +121,18 @@ static const struct key {
 	{NOT_HTTP, "*"},
 };
 
-/* A label, taken apart. */
+/* An entry is one Traefik label, split into its parts, as in traefik.http.routers.NAME.KEY. */
 struct entry {
 	const struct task_label *label;
 	enum section section;
-	const char *name; /* as it is written */
-	const char *key;  /* behind the name, in lower case */
+	/* The name of the router, service or middleware keeps its letter case. */
+	const char *name;
+	/* This is the rest of the label's key after the name, in lower case. */
+	const char *key;
 	enum router_fault fault;
-	bool used;      /* a middleware, by a router */
-	bool restricts; /* known once it is used */
+	bool used; /* The label defines a middleware that some router uses. */
+	/* The label's middleware restricts access. This is valid only once `used` is set. */
+	bool restricts;
 };
 
 struct reading {
@@ -170,8 +176,7 @@ bool traefik_restricts(const char *key, const char *value)
 	if (fnmatch(PREFIX "*.middlewares", key, FNM_CASEFOLD) == 0)
 		return strchr(value, '@') != NULL;
 	if (begins(key, PREFIX "http.middlewares."))
-		key = strchrnul(
-			key + strlen(PREFIX "http.middlewares."), '.'); /* behind its name */
+		key = strchrnul(key + strlen(PREFIX "http.middlewares."), '.');
 	else if (!begins(key, PREFIX "frontend."))
 		return false;
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
@@ -224,7 +229,7 @@ static bool is_of(const struct entry *e, enum section section, const char *name)
 	return e->section == section && strcasecmp(e->name, name) == 0;
 }
 
-/* NULL: there is none. */
+/* Returns the first label with this section, name and key, or NULL if there is none. */
 static const struct entry *find(
 	const struct reading *g, enum section section, const char *name, const char *key)
 {
@@ -234,7 +239,7 @@ static const struct entry *find(
 	return NULL;
 }
 
-/* "": there is none, which means the same to Traefik. */
+/* Returns the label's value, or "" if `e` is NULL. Traefik treats a missing label like an empty one. */
 static const char *value_of(const struct entry *e)
 {
 	return e ? e->label->value : "";
@@ -259,7 +264,8 @@ static void take_faults(
 			traefik_refuse(r, e->fault, e->label->key, "");
 }
 
-/* The next name of a list, without spaces around it and without the provider of these labels; NULL: there are no more. */
+/* Returns the next name of the comma-separated *list, or NULL at its end. It strips surrounding spaces, and a suffix
+ * like "@docker" if that names the provider of these labels. */
 static const char *next_name(const struct reading *g, char **list)
 {
 	char *name = strsep(list, ","), *provider;
@@ -304,7 +310,8 @@ static bool is_defined(const struct reading *g, enum section section, const char
 	return found;
 }
 
-/* Whether a middleware of these labels restricts access, itself or as a chain. Marks what it looks at as used. */
+/* Returns whether the middleware `name` restricts access, itself or through a chain of other middlewares. Marks the
+ * labels of all these middlewares as used. */
 static bool restricts(const struct reading *g, const char *name)
 {
 	bool found = false;
@@ -345,7 +352,8 @@ static void take_middleware(
 		r->middlewares = add_name(g, r->middlewares, name);
 }
 
-/* The name of the only service; NULL: there is none. */
+/* Returns the name of the Traefik service that the labels define, or NULL if they define none. If they define
+ * several, the router `r` is refused. */
 static const char *find_only_service(const struct reading *g, struct router *r)
 {
 	const char *name = NULL;
@@ -401,7 +409,8 @@ static void take_priority(struct router *r, const struct entry *e, const char *r
 		r->priority = (int64_t)strlen(rule);
 }
 
-/* A key below it turns it on, and any value but "true" turns it off. */
+/* Returns whether the router `name` has TLS. Any label "tls" or "tls.*" turns TLS on, unless "tls" itself has a
+ * value other than "true". */
 static bool has_tls(const struct reading *g, const char *name)
 {
 	const char *value = value_of(find(g, ROUTER, name, "tls"));
@@ -424,7 +433,9 @@ static struct traefik_rule take_rule(
 		traefik_refuse(r, ROUTER_NO_RULE, NULL, "");
 		return (struct traefik_rule){0};
 	}
-	FOR_ENTRIES (other, g) /* Traefik follows one of them */
+	/* If the router has conflicting rule labels, it is unknown which one Traefik follows. So the rule counts as
+	 * unreadable, with the highest priority. */
+	FOR_ENTRIES (other, g)
 		if (is_of(other, section, name) && strcmp(other->key, "rule") == 0 &&
 			other->fault) {
 			r->priority = INT64_MAX;
@@ -475,7 +486,8 @@ static struct traefik_rule read_router(
 
 /* ---- all routers ---- */
 
-/* What does not concern one router alone. */
+/* Refuses the router for faults outside its own labels: a mix of Traefik 1 with later versions, an unknown or faulty
+ * global label, or a restricting middleware that no router uses. */
 static void take_common_faults(const struct reading *g, struct router *r, bool has_versions)
 {
 	if (has_versions && strcmp(r->name, ROUTER_OF_VERSION_1) == 0)
@@ -500,8 +512,9 @@ static bool add_route(
 	return true;
 }
 
-/* A rule for many hosts stands for those that the other rules name. A vague one stands for no more, or it would close
- * all sites. False: the bytes that are left for routes are not enough. */
+/* Sets the router's routes from its rule. A host pattern also gets a route for each matching name in `hosts`, which
+ * has the hosts of all rules. A vague rule, which may match far less than its pattern, gets only these, because the
+ * pattern would block all sites. Returns false if the routes are too many, or exceed the byte budget *left. */
 static bool set_routes(struct arena *arena, struct router *r, const struct traefik_rule *rule,
 	const struct strset *hosts, size_t *left)
 {
@@ -569,7 +582,7 @@ static struct traefik_routers read_routers(const struct reading *g)
 	return all;
 }
 
-/* As Go reads a truth value: 1, 0, or -1 if it is none. */
+/* Parses a boolean like Go's strconv.ParseBool(). Returns 1, 0, or -1 if the value is invalid. */
 static int truth_of(const char *value)
 {
 	static const char *const words[] = {

@@ -11,7 +11,7 @@
 #define RULE_BYTES_MAX 4000
 #define PATH_BYTES_MAX 200
 #define DEPTH_MAX 16
-/* Matchers and operators. With the other limits it bounds the work for one rule. */
+/* A rule may have this many matchers and operators. With the other limits, this bounds the work for one rule. */
 #define STEPS_MAX 250
 #define SPACE " \t\r\n"
 #define SYNTAX "a mistake in its syntax"
@@ -21,7 +21,7 @@ struct parser {
 	const char *at;
 	const char *inexact;
 	unsigned int depth, n_steps;
-	bool lost; /* nothing is known of the rule */
+	bool lost; /* Parsing has failed, so the rule may match any request. */
 	bool vague;
 };
 
@@ -76,7 +76,7 @@ bool traefik_host_fits(const char *pattern, const char *host)
 	return *pattern == '*' ? strstr(host, pattern + 1) != NULL : strcmp(pattern, host) == 0;
 }
 
-/* NULL: no host is both. */
+/* Returns the narrower of two host names or patterns, for the operator &&. Returns NULL if no host matches both. */
 static const char *both_hosts(const char *a, const char *b)
 {
 	if (*a == '*' && *b == '*')
@@ -121,8 +121,9 @@ static struct set match_host(struct parser *p, char *host)
 									: everything(p, "");
 }
 
-/* Every host that it matches has the plain text at its end: ".example.com" of `^.+\.example\.com$`, and of
- * `{name:.+}.example.com` as version 2 wrote it. A bare dot is taken for a dot. */
+/* Approximates a HostRegexp by the literal text at its end, which every matching host contains. `^.+\.example\.com$`
+ * becomes "*.example.com", and so does Traefik 2's `{name:.+}.example.com`. An unescaped dot counts as a literal
+ * dot. */
 static struct set match_host_pattern(struct parser *p, const char *pattern)
 {
 	char *text = arena_alloc(p->arena, strlen(pattern) + 2), *end = stpcpy(text, "*");
@@ -144,7 +145,8 @@ static struct set match_host_pattern(struct parser *p, const char *pattern)
 	return one(p, strlen(text) <= OPTIONS_HOST_MAX ? text : "*", "/");
 }
 
-/* Pools compare paths after decoding them and merging their slashes. */
+/* Returns the route for a PathPrefix. The load balancer decodes a request's path and merges its slashes before it
+ * compares. So the prefix is cut at the first special character or double slash, and the rule is then inexact. */
 static struct set match_prefix(struct parser *p, char *path)
 {
 	size_t n = 0;
@@ -187,7 +189,8 @@ static bool accept_word(struct parser *p, const char *word)
 	return true;
 }
 
-/* NULL: there is none. */
+/* Reads the quoted string at the parser's position, and returns its content. Returns NULL if there is no valid
+ * string. */
 static char *read_string(struct parser *p)
 {
 	const char *begin = p->at + strspn(p->at, SPACE), *end;

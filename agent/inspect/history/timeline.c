@@ -9,36 +9,41 @@
 #define HASH_FUNCTION STRSET_UTHASH
 #include <uthash.h>
 
-/* What a start of vipd or of a backend brings with it is no event, unless it lasts this long. */
+/* Faults that are normal while vipd or a backend starts become events only if they last this long. */
 #define SETTLING (3 * NSEC_PER_SEC)
-/* So many backends take about 0.1 % of a second. A larger table is surveyed less often, and in between only its VIPs that have
- * changed in the last looks; these cover SETTLING. */
+/* The timeline polls the VIPs about once a second, and this many backends take about 1 ms. A larger table is scanned
+ * in full less often. The polls in between examine only the VIPs that have changed during the last RECENT_LOOKS
+ * polls, which together last longer than SETTLING. */
 #define BACKENDS_PER_LOOK 2000
 #define RECENT_LOOKS 5
-/* Different events of one look; the last one stands for all others. */
+/* A batch has at most this many different events. The last one sums up all that do not fit. */
 #define EVENTS_MAX 50
 
-/* Something that lasts. */
+/* A condition is a state that the timeline tracks from poll to poll, to record when it changes or ends: a VIP that
+ * is not ok, a problem, or who has a pool's address or a database's name. */
 struct condition {
 	UT_hash_handle hh;
 	char *key, *subject;
-	char *text; /* as it was told; NULL: not yet */
+	/* This is the last recorded description of the condition, or NULL if there is none yet. */
+	char *text;
 	nsec_t since;
-	nsec_t bad_since; /* of a VIP: since when it has this verdict */
+	nsec_t bad_since; /* A VIP has had its current `verdict` since this time. */
 	enum verdict verdict;
 	bool is_problem;
-	bool seen; /* by the present look */
+	bool seen; /* The current poll has found that the condition still exists. */
 };
 
-/* One event for all subjects of which the same is to be said. */
+/* Events with the same text are merged into one, which lists all their subjects, such as VIPs or nodes. */
 struct merged_event {
 	struct event event;
 	struct problem subjects;
-	const char *more; /* it is said only of a single subject */
+	/* This detail is appended to the event's text only if there is a single subject. */
+	const char *more;
 };
 
 struct batch {
-	struct problems texts; /* only for its arena */
+	/* The batch's strings are allocated in texts.arena. The list of problems is not used. */
+	struct problems texts;
 	size_t n;
 	struct merged_event list[EVENTS_MAX];
 };
@@ -46,12 +51,19 @@ struct batch {
 struct timeline {
 	const struct daemon *d;
 	struct survey *survey;
-	nsec_t began;                  /* the survey that runs; 0: none does */
-	size_t n_looks, whole_at;      /* the number of the look that surveys all VIPs next */
-	uint64_t stamps[RECENT_LOOKS]; /* readiness_stamp() at the last looks */
-	const struct vip_tally *tally; /* NULL: none yet */
+	/* The running scan of the VIPs began at this time. It is 0 if no scan runs. */
+	nsec_t began;
+	/* `n_looks` counts the polls. When it reaches `whole_at`, all VIPs are scanned, and not only the changed
+	 * ones. */
+	size_t n_looks, whole_at;
+	/* This ring has the change counter readiness_stamp() as it was at each of the last polls. */
+	uint64_t stamps[RECENT_LOOKS];
+	/* These are the totals of the last full scan of the VIPs, or NULL before the first one. */
+	const struct vip_tally *tally;
 	struct condition *of_vips, *of_primaries, *of_others;
-	struct batch vip_events, other_events; /* a survey may take several turns of the loop */
+	/* Events about VIPs have their own batch, because a scan of the VIPs may take several turns of the event
+	 * loop. */
+	struct batch vip_events, other_events;
 };
 
 #define TEXT(batch, ...) arena_printf((batch)->texts.arena, __VA_ARGS__)
@@ -98,7 +110,8 @@ static void emit_events(struct timeline *t, struct batch *b)
 
 static const char *time_since(struct batch *b, nsec_t since, nsec_t now)
 {
-	nsec_t seconds = (now - since + NSEC_PER_SEC / 2) / NSEC_PER_SEC; /* looks are no finer */
+	/* The duration is rounded to seconds, because the timeline polls only once a second. */
+	nsec_t seconds = (now - since + NSEC_PER_SEC / 2) / NSEC_PER_SEC;
 	char text[32];
 
 	return TEXT(b, "%s", time_text((double)seconds, text));
@@ -139,7 +152,8 @@ static void drop(struct condition **all, struct condition *e)
 	free(e);
 }
 
-/* Ends those that the look has not seen. */
+/* Drops the conditions that the current poll has not seen, and clears the mark on the others. A dropped problem gets
+ * an event that says that it is over. */
 static void sweep(struct condition **all, struct batch *b, nsec_t now)
 {
 	struct condition *e, *next;
@@ -157,7 +171,8 @@ static void sweep(struct condition **all, struct batch *b, nsec_t now)
 	}
 }
 
-/* While nobody has the thing, `holder` is NULL, and the last one is kept. Returns the news, or NULL. */
+/* Records that `holder` now has `thing`, which is a pool's address or a database's name. If another holder had it
+ * before, adds an event about the move and returns that event. Otherwise returns NULL. */
 static struct merged_event *track_holder(
 	struct condition *e, struct batch *b, const char *thing, const char *holder)
 {

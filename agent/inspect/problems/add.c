@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* How a kind adds its problems to the list. */
+/* The functions that detect problems (kinds_*.c) use these helpers to add them to the list. */
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -7,7 +7,7 @@
 #include "agent/base/array.h"
 #include "agent/inspect/problems/problems.h"
 
-/* Objects that a sentence names. */
+/* A problem's message names at most this many of the affected objects. */
 #define NAMES_SHOWN 5
 
 const char *problem_copy(struct problems *to, const char *text)
@@ -29,7 +29,7 @@ struct problem *problem_add(struct problems *to, const char *object, const char 
 
 	va_start(args, format);
 	if (vasprintf(&text, format, args) < 0)
-		abort(); /* out of memory */
+		abort(); /* Memory has run out. */
 	va_end(args);
 	*p = (struct problem){
 		.kind = to->kind, .text = problem_copy(to, text), .fix = to->kind->fix};

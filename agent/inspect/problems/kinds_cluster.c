@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Problems of this node's place in the cluster, and of other nodes as the overlay sees them. */
+/* Detects problems with this node's membership in the cluster, and with other nodes as gossip sees them. */
 #include "agent/base/arena.h"
 #include "agent/inspect/problems/problems.h"
 
-/* From this loss on a link is told. A restart or a cut that is over leaves less in the estimate. */
+/* A link to another node is reported as lossy from this packet loss on. A past restart or outage leaves less than
+ * this in the estimate. */
 #define LOSSY_PERMILLE 200
-/* So long without news from a neighbour, while other vipds answer, is a problem. */
+/* vipd reports a problem if it could not synchronize with any neighbour for this long, although other nodes answer. */
 #define NO_NEWS_AFTER (30 * NSEC_PER_SEC)
-#define CLOCK_OFF 60 /* s */
+/* Another node's clock is reported if it differs from this node's by this many seconds. */
+#define CLOCK_OFF 60
 #define LEFT_FIX "; if a host has left the cluster for good: vipctl forget NODE"
 #define SAME_KEY_FIX                                                                      \
 	"compare on both nodes: sha256sum %s; if they differ, copy the newer one, then: " \
@@ -95,7 +97,9 @@ static const struct overlay_snapshot *ask_overlay(const struct daemon *d, struct
 	return to->overlay;
 }
 
-/* Each host once; none while this node cannot judge. With `replaced`, those of any status that are earlier ids. */
+/* Returns the addresses of the nodes with the given status, each host once. With `replaced`, it ignores `status`,
+ * and returns the stale entries of hosts that have come back with a new node id. The result is empty while this node
+ * reaches too few others to judge them. */
 static struct problem find_nodes(
 	const struct daemon *d, struct problems *to, enum gossip_status status, bool replaced)
 {
@@ -147,7 +151,8 @@ static void find_remembered(const struct daemon *d, struct problems *to)
 		"nodes offer services, but no node has news of them");
 }
 
-/* A node with another key looks stalled. */
+/* Reports nodes whose vipd does not answer. A node with a different cluster key looks the same, so the message
+ * suggests that cause if this node has refused packets. */
 static void find_stalled(const struct daemon *d, struct problems *to)
 {
 	struct problem group = find_nodes(d, to, GOSSIP_STATUS_STALLED, false);
@@ -256,8 +261,9 @@ static bool is_lossy(const struct gossip_neighbour *n)
 	return !n->degraded && n->loss_permille >= LOSSY_PERMILLE;
 }
 
-/* Adds one for the neighbours of which it is true, still without a sentence. *ret_is_own: most links of several have
- * it, so the trouble is rather here than there. NULL: there are none. */
+/* Adds one problem that lists the neighbours for which `is_bad` is true, and returns it; the caller sets its text.
+ * Returns NULL if there are no such neighbours. Sets *ret_is_own if most of three or more links are bad, which
+ * suggests that the fault is on this node. */
 static struct problem *add_links(const struct daemon *d, struct problems *to,
 	bool (*is_bad)(const struct gossip_neighbour *n), bool *ret_is_own)
 {
@@ -312,7 +318,8 @@ static void find_udp(const struct daemon *d, struct problems *to)
 	describe_udp(d, to, false);
 }
 
-/* Heartbeats by UDP keep such a node up, but it misses all changes, and cannot tell its problems. */
+/* Reports neighbours that answer by UDP but not by TCP. Its UDP heartbeats keep such a node up, but it misses all
+ * updates, and cannot report its own problems. */
 static void find_tcp(const struct daemon *d, struct problems *to)
 {
 	const struct overlay_snapshot *s = ask_overlay(d, to);
@@ -342,7 +349,8 @@ static const char *no_news_fix(const struct overlay_snapshot *s, const char *oth
 	return otherwise;
 }
 
-/* The first release has no documents. */
+/* Returns whether any known node runs a vipd that shares its problems, and so exchanges data with its neighbours.
+ * The first release does not, so a lack of updates from such nodes is no fault. */
 static bool knows_recent_release(const struct liveness *l)
 {
 	for (const struct overlay_node *n = liveness_next(l, NULL); n; n = liveness_next(l, n))
@@ -351,7 +359,8 @@ static bool knows_recent_release(const struct liveness *l)
 	return false;
 }
 
-/* A link works if documents pass. One that only greets, and then gets stuck, does not count. */
+/* Reports that other nodes answer, but that this node could not synchronize its data with any of them for
+ * NO_NEWS_AFTER. A connection that stalls after its handshake does not count as working. */
 static void find_no_news(const struct daemon *d, struct problems *to)
 {
 	const struct overlay_snapshot *s;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Problems between vipd and dcos-net, which keeps running on a node of DC/OS. */
+/* Detects conflicts between vipd and dcos-net, the network daemon of DC/OS, which keeps running on the same node. */
 #include "agent/base/arena.h"
 #include "agent/base/dcos.h"
 #include "agent/dns/dcos_names.h"

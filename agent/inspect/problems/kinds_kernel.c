@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Problems of this node's kernel, and of its containers' namespaces. */
+/* Detects problems with this node's kernel, and with the network namespaces of its containers. */
 #include "agent/base/arena.h"
 #include "agent/inspect/problems/problems.h"
 #include "agent/kernel/sysctl.h"
@@ -16,7 +16,8 @@ static void find_refused(const struct daemon *d, struct problems *to)
 {
 	const struct reconcile_stats *s = reconcile_stats(d->forwarding.reconcile);
 
-	/* Each route of dcos-l4lb explains one refusal, and is the problem dcos-active. */
+	/* Each route that DC/OS's load balancer has to a VIP makes the kernel refuse one command. The problem
+	 * dcos-active reports those, so only further refusals count here. */
 	if (s->n_failing > d->forwarding.dcos_routes.n)
 		problem_add(to, NULL, "the kernel refuses %zu command%s: %s", s->n_failing,
 			s->n_failing == 1 ? "" : "s", s->failing);
@@ -130,7 +131,8 @@ static void find_namespaces(const struct daemon *d, struct problems *to)
 		"namespaces of containers cannot be programmed");
 }
 
-/* The rules do not match a link's alternative names, which if_nametoindex() knows too. */
+/* Reports if the setting close_public names the cluster's own interface, or none that exists. if_nametoindex() also
+ * accepts an interface's alternative names, but firewall rules do not, so the name is converted back and compared. */
 static void find_wrong_public(const struct daemon *d, struct problems *to)
 {
 	const char *link = d->config->close_public.link;
@@ -183,7 +185,7 @@ static void find_lost_link(const struct daemon *d, struct problems *to)
 		problem_add(to, NULL, "%s", trouble);
 }
 
-/* It comes first, because it causes many of the others. */
+/* A lost network link has its own table so that it can be listed first: it causes many of the other problems. */
 const struct problem_kind kinds_of_link[] = {
 	{"link-lost", "link", SEVERITY_ERROR, PROBLEM_FAILS, find_lost_link,
 		"the link to the cluster is down", NODE_LINK_FIX},

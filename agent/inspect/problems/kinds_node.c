@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Problems of vipd's own process, ports and files. */
+/* Detects problems with vipd's own process, ports and files. */
 #include <inttypes.h>
 
 #include "agent/base/arena.h"

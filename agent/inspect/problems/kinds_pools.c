@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Problems of pools. All nodes have the reports of all load balancers. */
+/* Detects problems with pools, the HAProxy load balancers. Every node can do that, because it has the reports of all
+ * nodes that run a pool. */
 #include "agent/base/arena.h"
 #include "agent/ingress/instance.h"
 #include "agent/ingress/vips.h"
@@ -56,7 +57,8 @@ static void find_outages(const struct daemon *d, struct problems *to)
 	}
 }
 
-/* A container's address does not tell its host. */
+/* Returns "ADDRESS:PORT" of the unreachable server. If the address is not that of its host, as for a container, " on
+ * HOST" follows. */
 static const char *server_of(struct problems *to, const struct blocked_path *p)
 {
 	char endpoint[ENDPOINT_STRLEN], host[HOST_STRLEN];
@@ -95,7 +97,8 @@ static void find_failing_here(const struct daemon *d, struct problems *to)
 		const char *name = pools[i].name;
 		const char *error = report_pool(balancer_report(d->balancer), name).error;
 
-		if (error && !str_equal(error, INSTANCE_OFFLINE)) /* that is pool-address */
+		/* The problem pool-address reports a node that is offline. */
+		if (error && !str_equal(error, INSTANCE_OFFLINE))
 			problem_add(to, name, "this node does not run pool %s as it should", name)
 				->evidence = problem_copy(to, error);
 	}
@@ -121,7 +124,7 @@ static void find_addresses(const struct daemon *d, struct problems *to)
 				a->holds.family ? "this node has the %s of pool %s, but %s"
 						: "this node cannot get the %s of pool %s: %s",
 				pool_address_names[i], name, a->error);
-			break; /* one problem for each pool */
+			break; /* Report at most one address for each pool. */
 		}
 	}
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Problems of names with `primary`. A name has at most one, and every node derives it from its own record. */
+/* Detects problems of VIPs with the option `primary`, which lead to a database's primary server. A VIP has at most
+ * one such problem, and every node derives it from its own record of who the primary is. */
 #include "agent/inspect/problems/problems.h"
 
 static void find_troubles(const struct daemon *d, struct problems *to)

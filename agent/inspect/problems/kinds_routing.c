@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * IPVS finds the route to a backend by its address alone, and applies no IPsec policy. So packets to VIPs can take another way
- * than those of the overlay and of health checks, which then notice nothing.
+ * Detects IPsec policies and source routing rules that traffic to VIPs bypasses. IPVS finds the route to a backend
+ * by the destination address alone, and applies no IPsec policy. So packets to VIPs can take another path than
+ * gossip and health checks, which then notice nothing.
  */
 #include "agent/base/arena.h"
 #include "agent/base/array.h"
@@ -9,7 +10,8 @@
 #include "ipvs/fib.h"
 #include "ipvs/xfrm.h"
 
-/* Nodes that are examined, so that a large cluster holds the loop no longer than a small one. */
+/* The routes to at most this many nodes are examined, so that a large cluster does not block the event loop for
+ * long. */
 #define SAMPLE_MAX 256
 #define MANUAL "(docs/reference/limits.md, IPsec and routing rules)"
 #define ADD_ROUTE "put the route to the other nodes into the main table, too: ip route add NETWORK "
@@ -19,7 +21,8 @@ struct sample {
 	struct ip_addr list[SAMPLE_MAX];
 };
 
-/* A node tells its main address of IPv4 first, then that of IPv6. NULL: it has none. */
+/* Returns the node's main address in `family`, or NULL if it has none. A node lists its main IPv4 address first, and
+ * then its main IPv6 address. */
 static const struct ip_addr *address_of(const struct overlay_node *n, uint8_t family)
 {
 	size_t i = family == AF_INET6 && n->addresses[0].family == AF_INET;
@@ -43,7 +46,8 @@ static struct sample take_sample(const struct daemon *d, uint8_t family)
 	return s;
 }
 
-/* Adds one problem at most: the other family mostly has the same. */
+/* Calls `find` with this node's IPv4 address, and with its IPv6 address only if that found no problem. Both families
+ * usually have the same problem, and one report is enough. */
 static void find_by_family(const struct daemon *d, struct problems *to,
 	bool (*find)(const struct daemon *d, const struct ip_addr *own, struct problems *to))
 {
@@ -55,7 +59,7 @@ static void find_by_family(const struct daemon *d, struct problems *to,
 
 /* ---- IPsec ---- */
 
-/* Those for packets from `own`. */
+/* The list collects the IPsec policies that apply to packets from the address `own`. */
 struct policies {
 	const struct ip_addr *own;
 	size_t n;
@@ -117,7 +121,7 @@ static bool is_diverted(const struct fib_route *by_rule, const struct fib_route 
 					 !ip_addr_equal(&by_rule->gateway, &plain->gateway));
 }
 
-/* "via 10.0.1.1 dev eth1" */
+/* Returns a route's next hop as text for a message, such as "via 10.0.1.1 dev eth1". */
 static const char *way_text(struct arena *arena, const struct fib_route *route)
 {
 	char gateway[IP_ADDR_STRLEN], link[IF_NAMESIZE];
@@ -178,7 +182,8 @@ const struct problem_kind kinds_of_routing[] = {
 		"traffic to VIPs bypasses an IPsec policy",
 		"connect the hosts by a tunnel with an interface, such as WireGuard, and run "
 		"vipctl join --interface=NAME on each " MANUAL},
-	/* Only a warning: some networks accept the node's address on the other way, too. */
+	/* An ignored source rule is only a warning, because some networks accept the node's source address on the
+	 * other route, too. */
 	{"source-rule", "addresses", SEVERITY_WARNING,
 		PROBLEM_TOLD | PROBLEM_SLOW | PROBLEM_HITS_VIPS, find_rule,
 		"traffic to VIPs ignores a routing rule", ADD_ROUTE "via GATEWAY dev LINK " MANUAL},

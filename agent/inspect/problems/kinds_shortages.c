@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* What this host has run out of. They come early in the list, because they can make healthy servers look bad. */
+/* Detects resources that this host has run out of. These problems are listed early, because a shortage can make
+ * healthy servers look faulty. */
 #include "agent/base/arena.h"
 #include "agent/base/shortage.h"
 #include "agent/inspect/problems/problems.h"
 #include "agent/inspect/standing/why_input.h"
 #include "agent/kernel/sysctl.h"
 
-/* Entries expire all the time, so a table that drops connections is seldom seen quite full. */
+/* The conntrack table counts as full from this level on. Entries expire all the time, so a table that drops
+ * connections is seldom seen at 100 %. */
 #define FULL_PERCENT 97
 
 static void add_shortage(struct problems *to, enum shortage kind)

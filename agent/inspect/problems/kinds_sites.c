@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Problems of sites. Those with one cause are one problem. */
+/* Detects sites that are down or degraded. A site is a host name or port that a load balancer serves. Sites with the
+ * same cause are reported as one problem. */
 #include "agent/base/arena.h"
 #include "agent/inspect/problems/problems.h"
 #include "agent/inspect/sites/sites.h"
 
-/* The last of so many groups takes the sites with all other causes. */
+/* Faulty sites are grouped by cause into at most this many problems. The last group takes all remaining causes. */
 #define GROUPS_MAX 5
 
 static const char *fix_of(struct problems *to, const struct site_standing *s)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Problems of the sources of this node's table. */
+/* Detects problems with the sources from which this node learns its backends, such as Mesos and service files. */
 #include "agent/base/arena.h"
 #include "agent/inspect/problems/problems.h"
 #include "agent/sources/services/command.h"
@@ -40,7 +40,7 @@ static void find_incomplete(const struct daemon *d, struct problems *to)
 				"the %s come from memory, last confirmed %s ago", what,
 				time_text((double)source_age(s), age));
 		else if (s->knowledge == KNOWLEDGE_NONE &&
-			 !tasks) /* without tasks the source is lost */
+			 !tasks) /* find_lost() reports unknown tasks. */
 			p = problem_add(to, s->name,
 				"the %s are not all known yet; those in the kernel stay", what);
 		else

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Problems of VIPs and their backends. Most follow from the table, which all nodes have. */
+/* Detects problems with VIPs and their backends. Most follow from the table of VIPs, which is the same on all nodes. */
 #include "agent/base/arena.h"
 #include "agent/inspect/left_out.h"
 #include "agent/inspect/problems/survey.h"
@@ -12,7 +12,8 @@ const struct vip_tally *problems_tally(const struct daemon *d, struct problems *
 	return to->vips;
 }
 
-/* "1 of 3 VIPs is down: a; 1 of 3 VIPs is failing: b" */
+/* Adds one problem for all VIPs of `group`, with a text like "1 of 3 VIPs is down: a; 1 of 3 VIPs is failing: b".
+ * `n` is the number of all VIPs. */
 static void add_vips(struct problems *to, const struct vip_group *group, size_t n)
 {
 	struct problem *p = problem_add_group(to, &group->all, "", "");
@@ -32,7 +33,8 @@ static void add_vips(struct problems *to, const struct vip_group *group, size_t 
 	p->fix = arena_printf(to->arena, "vipctl why %s", p->objects[0]);
 }
 
-/* After a flush all are down, and that says it better. */
+/* Reports the VIPs that are down, except after `vipctl flush`. Then all are down, and the problem "flushed" says
+ * why. */
 static void find_down(const struct daemon *d, struct problems *to)
 {
 	const struct vip_tally *t = problems_tally(d, to);
@@ -68,7 +70,8 @@ static void find_silent(const struct daemon *d, struct problems *to)
 		"backends on this node cannot take connections");
 }
 
-/* Of a host that is down every node knows. One that is cut off or in a minority says that instead. */
+/* Reports backends that this node cannot reach although their host is up. Dead hosts are reported separately. If
+ * this node is cut off or in a minority, it cannot tell which hosts are up, and reports no backend. */
 static void find_unreachable(const struct daemon *d, struct problems *to)
 {
 	size_t n;
@@ -138,7 +141,8 @@ static void find_withdrawn(const struct daemon *d, struct problems *to)
 		"names have just lost their last offer, and refuse connections");
 }
 
-/* Their owners' part, so a note. */
+/* Reports the tasks, labels and services that vipd has rejected. This is only a note, because their owners must fix
+ * them, and not the node's operator. */
 static void find_left_out(const struct daemon *d, struct problems *to)
 {
 	CLEANUP(left_out_done) struct left_out l = left_out_get(d);

@@ -5,9 +5,11 @@
 #include "agent/base/array.h"
 #include "agent/inspect/put.h"
 
-/* Different problems that are listed; beyond that, objects are not told apart. */
+/* At most this many different problems of other nodes are listed with their objects. Further ones are merged by
+ * kind. */
 #define SHARED_MAX 100
-/* And ids that this version does not know are only counted. */
+/* The list of other nodes' problems never grows beyond this length; the rest is only counted. Only kinds of problems
+ * that this release does not know can fill it. */
 #define SHARED_LIMIT 200
 
 const char *node_state_text(enum node_state s)
@@ -17,7 +19,7 @@ const char *node_state_text(enum node_state s)
 	return texts[s];
 }
 
-/* NULL: what it has told counts. */
+/* Returns why the problems of node `id` are unknown, or NULL if the list that the node has shared can be trusted. */
 static const char *why_not_known(const struct daemon *d, uint64_t id)
 {
 	const struct liveness *l = cluster_liveness(d->cluster);
@@ -113,7 +115,9 @@ static bool is_forgotten(const struct daemon *d, const struct ip_addr *address)
 	return false;
 }
 
-/* After a power cut no member knows of a host that has not come back. It counts for as long as one that is down. */
+/* Counts as "not known" the hosts that were members before this vipd started, and have not come back. After a power
+ * cut of the whole cluster, gossip does not know them. They are counted until `forget_after` has passed, like a node
+ * that is down. */
 static void add_missed(const struct daemon *d, struct others *o)
 {
 	char text[IP_ADDR_STRLEN];
@@ -144,7 +148,8 @@ static const char *why_no_cluster(const struct cluster *c)
 	return state == JOIN_JOINING || state == JOIN_FAILED ? "this node has not joined" : NULL;
 }
 
-/* A node tells the problems of one kind in a row. */
+/* Counts one node once for each kind of problem in its list `told`. Problems of the same kind are adjacent in that
+ * list. */
 static void count_ids(struct others *o, const struct told_list *told)
 {
 	for (const struct told *t = told->list; t < told->list + told->n; t++) {
@@ -208,7 +213,7 @@ void others_done(struct others *o)
 
 /* ---- for people ---- */
 
-/* "7 other nodes: 4 OK; 2 with a PROBLEM (10.0.0.1, 10.0.0.2); 1 not known (10.0.0.3)" */
+/* Returns a summary like "7 other nodes: 2 with a PROBLEM (10.0.0.1, 10.0.0.2); 1 not known (10.0.0.3); 4 OK". */
 static const char *summarize(struct others *o)
 {
 	static const char *const words[_NODE_STATE_N] = {

@@ -8,13 +8,13 @@
 #include "agent/inspect/standing/why_input.h"
 #include "agent/table/task_id.h"
 
-/* VIPs and backends in one turn of the loop: about 2 ms. */
+/* One turn of the event loop examines about this many VIPs and backends, which takes about 2 ms. */
 #define PORTION 5000
-/* What the words for a VIP cost, in backends. */
+/* Writing the message for a faulty VIP takes as long as examining this many backends. */
 #define WORDS_COST 20
-/* s. A backend that starts slowly is not worth a word before. */
+/* A backend that takes no connections is reported only after this many seconds, because it may just start slowly. */
 #define SILENT_FOR 60
-/* VIPs whose texts are the evidence of their problem. */
+/* A problem that lists several VIPs quotes the explanations of at most this many. */
 #define TEXTS_SHOWN 3
 
 struct finding_of_vip {
@@ -22,15 +22,19 @@ struct finding_of_vip {
 	enum verdict verdict;
 };
 
-/* One walk through the table. */
+/* A round is one pass over the table of VIPs. It may take several turns of the event loop. */
 struct round {
 	const struct survey_handler *handler;
-	uint64_t stamp; /* as in survey_start() */
+	/* Unless this is 0, the round skips VIPs that have not changed since readiness_stamp() had this value. */
+	uint64_t stamp;
 	nsec_t begun;
 	bool resumes;
-	struct service_key next; /* if so: where. The table may be another one by then. */
+	/* If `resumes` is set, the round continues at this VIP. An index would not do, because the table may change
+	 * between turns. */
+	struct service_key next;
 	struct vip_tally tally;
-	struct problems texts; /* its list has the problems of primaries */
+	/* This owns the round's strings, and lists the problems of VIPs with the option `primary`. */
+	struct problems texts;
 	struct strset silent_tasks;
 	size_t n_not_ok;
 	struct finding_of_vip *not_ok;
@@ -40,7 +44,8 @@ struct survey {
 	const struct daemon *d;
 	struct survey_handler handler;
 	sd_event_source *turn;
-	struct round *running, *last; /* NULL: none */
+	/* These are the pass over the VIPs that is in progress, and the last complete one. Each may be NULL. */
+	struct round *running, *last;
 	size_t n_waiting;
 	struct control_promise **waiting;
 };
@@ -66,7 +71,8 @@ static void note_options(struct vip_tally *t, const struct vip *vip)
 	}
 }
 
-/* Only this node's own: here they can be repaired. */
+/* Records the VIP's backends that have been unable to take connections for more than SILENT_FOR seconds. Only
+ * backends on this node count, because that is where they can be fixed. */
 static void note_silent(struct round *to, struct standing *s)
 {
 	struct problem *group = &to->tally.silent_backends;
@@ -109,7 +115,8 @@ static struct standing *count_family(
 	return s;
 }
 
-/* Notes the VIP, and its text in the evidence unless another VIP or the problem of its primary says the same. */
+/* Adds the VIP to `group`, and the VIP's explanation to the group's evidence. The explanation is omitted if the
+ * evidence has it already, or if a separate problem about the VIP's primary server gives it. */
 static void note_text(struct round *to, struct problem *group, struct standing *s)
 {
 	const char *text, *before = str_or(group->evidence, "");
@@ -143,7 +150,8 @@ static void note_trouble(struct round *to, const struct standing *s)
 	p->quote = problem_copy(&to->texts, s->trouble.quote);
 }
 
-/* `six` is its twin; NULL: it has none. Returns its verdict. */
+/* Adds a VIP to the round's totals. `six` is the IPv6 VIP with the same name, or NULL. The two count as one, with
+ * the worse verdict, which is returned. */
 static enum verdict count_vip(
 	struct round *to, const struct why_input *in, const struct vip *vip, const struct vip *six)
 {
@@ -187,7 +195,7 @@ static size_t find_place(const struct vip_table *table, const struct service_key
 		table->vips, table->n_vips, sizeof(*table->vips), key, array_cmp_service);
 }
 
-/* True at the end of the table. */
+/* Counts the next portion of the table's VIPs. Returns true if it has reached the end of the table. */
 static bool count_portion(struct round *r, const struct daemon *d)
 {
 	const struct why_input in = view_node(d, NULL);

@@ -8,7 +8,8 @@
 #include "agent/inspect/problems/told.h"
 
 #define LOOK_EVERY NSEC_PER_SEC
-#define SLOW_EVERY 10 /* looks */
+/* The expensive checks for problems run only at one in this many polls. */
+#define SLOW_EVERY 10
 
 struct teller {
 	const struct daemon *d;
@@ -16,10 +17,14 @@ struct teller {
 	void *userdata;
 	sd_event_source *timer;
 	unsigned int n_looks;
-	struct problems slow;  /* as they were last found */
-	struct told_list seen; /* at the last look */
-	char *told;            /* NULL: nothing yet, and a document of the last run may be there */
-	nsec_t due;            /* 0: what was seen has been told */
+	/* The expensive checks found these problems at their last run. */
+	struct problems slow;
+	struct told_list seen; /* The last poll found these problems. */
+	/* This text was last shared with the other nodes. If it is NULL, they may still have a text from before
+	 * vipd's restart. */
+	char *told;
+	/* A changed list of problems is shared at this time. It is 0 if no change is waiting. */
+	nsec_t due;
 };
 
 static void tell(struct teller *t, char *text)

@@ -54,7 +54,7 @@ char *told_to_text(const struct told_list *l)
 	FILE *f = open_memstream(&text, &n);
 
 	if (!f)
-		abort(); /* out of memory */
+		abort(); /* Memory has run out. */
 	for (const struct told *t = l->list; t < l->list + l->n; t++)
 		fprintf(f, "%s %s %d %" PRIu64 " %s\n", t->id, severity_name(t->severity), t->fails,
 			t->since, t->object);
@@ -62,7 +62,8 @@ char *told_to_text(const struct told_list *l)
 	return text;
 }
 
-/* A severity of a later version is a warning. */
+/* Parses one line of the problems that another node has shared. An unknown severity, as from a later release, counts
+ * as a warning. */
 static struct told read_line(const char *line)
 {
 	struct told t = {.severity = SEVERITY_WARNING};

@@ -14,7 +14,8 @@ struct listing {
 	const struct vip_table *table;
 	const char *zone;
 	bool has_https;
-	struct strset names; /* numbered as `list` is */
+	/* The number of a site's name in this set is the site's index in `list`. */
+	struct strset names;
 	size_t n;
 	struct site *list;
 };
@@ -24,7 +25,8 @@ static const char *copy(const struct listing *l, const char *text)
 	return arena_strndup(l->arena, text, strlen(text));
 }
 
-/* Adds the site, too, if it is new. The result is valid until the next call. `service` may be NULL. */
+/* Adds `backend` to the targets of the site `name`, and creates the site if it is new. Returns the site, which is
+ * valid until the next call. `service` is the VIP behind the backend, or NULL. */
 static struct site *add_target(
 	struct listing *l, const char *name, const char *backend, const struct vip *service)
 {

@@ -9,15 +9,17 @@
 #include "agent/inspect/daemon.h"
 #include "agent/inspect/standing/why_input.h"
 
-/* Another node has taken a dead one's address or pool over by then. */
+/* Within this time after a node's death, another node has taken over its pools and their addresses. */
 #define MOVE_TIME (HEALTH_PAUSE + 2 * NSEC_PER_SEC)
-/* A look that takes more processor time than CHEAP is followed by a rest of REST_FACTOR times as much. */
+/* If judging all sites takes more CPU time than CHEAP, the result is cached for REST_FACTOR times as long as it
+ * took. */
 #define CHEAP (5 * NSEC_PER_MSEC)
 #define REST_FACTOR 100
 
 struct watched_pool {
 	struct pool_sites sites;
-	nsec_t served_at; /* when site_has_entrance() was last true, or the pool was new */
+	/* At this time some node last took the pool's visitors (site_has_entrance()), or the pool was first seen. */
+	nsec_t served_at;
 };
 
 struct watched_pools {
@@ -29,10 +31,11 @@ struct watched_pools {
 struct sites {
 	const struct daemon *d;
 	bool pools_changed, reports_changed;
-	struct watched_pools pools, former; /* `former` has the last list while a new one is made */
+	/* `former` keeps the previous list while `pools` is rebuilt. */
+	struct watched_pools pools, former;
 	struct reports reports;
 	nsec_t rest_until;
-	struct arena *texts; /* of the standings */
+	struct arena *texts; /* This arena owns the strings of `standings`. */
 	size_t n;
 	struct site_standing *standings;
 };
@@ -51,7 +54,8 @@ static void add_pool(void *userdata, const struct pool *p, uint64_t version)
 	struct sites *s = userdata;
 	struct watched_pool fresh = {.served_at = now_ns()};
 
-	if (p->count == 0) /* an operator has switched it off */
+	/* A pool that should run on 0 nodes was switched off on purpose, so its sites are not watched. */
+	if (p->count == 0)
 		return;
 	fresh.sites =
 		sites_list(s->pools.arena, p, s->d->intake.table, s->d->config->services_zone);
@@ -87,7 +91,8 @@ static const char *why_cannot_judge(const struct daemon *d)
 	return NULL;
 }
 
-/* The nodes whose word about the pool still holds. The list is in s->texts. */
+/* Returns each node's report about the pool. A report is skipped if its host may have rebooted since. The list is
+ * allocated in s->texts. */
 static const struct site_node *list_nodes(
 	const struct sites *s, const struct pool_sites *p, size_t *ret_n)
 {

@@ -9,7 +9,7 @@
 #define TEXT(in, ...) arena_printf((in)->texts, __VA_ARGS__)
 #define FIX_OWN_FILE "put a valid certificate with its key into /etc/vipd/secrets on that node"
 
-/* What one cause does to the visitors that meet it. */
+/* A fault says how badly one cause affects a site's visitors, with a description and a suggested fix. */
 struct fault {
 	enum verdict verdict;
 	const char *text, *fix;
@@ -17,7 +17,8 @@ struct fault {
 
 static const struct fault no_fault = {VERDICT_OK};
 
-/* A certain fault for some visitors says more than a doubt. */
+/* Returns the more severe fault. "degraded" outranks "unsure", because a known failure for some visitors matters
+ * more than a doubt. */
 static struct fault worse_of(struct fault a, struct fault b)
 {
 	static const int weight[_VERDICT_N] = {[VERDICT_UNSURE] = 1,
@@ -28,7 +29,7 @@ static struct fault worse_of(struct fault a, struct fault b)
 	return weight[b.verdict] > weight[a.verdict] ? b : a;
 }
 
-/* The faults of nodes or paths that each take a share of the visitors. */
+/* This sums up the faults of several nodes or backends, each of which serves a part of a site's visitors. */
 struct parts {
 	struct fault worst;
 	bool any_works;
@@ -49,7 +50,8 @@ static struct fault sum_of(struct parts s)
 
 /* ---- one node ---- */
 
-/* What is wrong with the operator's file on this node; NULL: nothing. */
+/* Returns why the node cannot use the certificate file that is configured for the site. Returns NULL if it can, or
+ * if the site has no such file. */
 static const char *flaw_of_file(const struct site_node *n, const struct site *site)
 {
 	json_object *unfit = n->report.faults.unfit;
@@ -115,7 +117,7 @@ static struct fault check_target(
 			SITE_FIX_AUTHORITY};
 	if (down)
 		return (struct fault){VERDICT_DOWN, TEXT(in, "on %s, %s", n->host, down)};
-	/* These requests may all have been for one broken page, so the site is not called down. */
+	/* The failed requests may all have been for one broken page, so the site is only degraded, and not down. */
 	if (json_object_object_get(n->report.only_errors, t->backend))
 		return (struct fault){VERDICT_DEGRADED,
 			TEXT(in, "on %s, all recent requests got a status of 500 or above",
@@ -126,7 +128,8 @@ static struct fault check_target(
 	return no_fault;
 }
 
-/* With a carrier, some visitors may still arrive: from the same network, or at the last holder of a floating address. */
+/* Returns what keeps visitors from reaching the node. Only a lost carrier counts as down. With the other faults some
+ * visitors may still arrive: from the local network, or at the node that had a floating address last. */
 static struct fault check_way_in(const struct site_input *in, const struct site_node *n)
 {
 	const char *address_error = n->report.addresses[0].error;
@@ -166,7 +169,8 @@ static bool runs(const struct site_node *n)
 	       !str_equal(n->report.error, INSTANCE_ABSENT);
 }
 
-/* `which` is an index of pool_sites.addresses. A pool without that address gets visitors at all its nodes. */
+/* Returns whether visitors of one of the pool's addresses arrive at this node. `which` is 0 for the pool's `address`
+ * and 1 for its `address6`. A pool without that address gets visitors at all nodes that run it. */
 static bool gets_visitors(const struct site_input *in, const struct site_node *n, size_t which)
 {
 	return runs(n) && (!in->pool->addresses[which].family ||
@@ -210,7 +214,8 @@ static struct fault lack_of_entrance(
 	return f;
 }
 
-/* Without an address, DNS may still lead visitors to a node whose HAProxy is gone, unless another node has replaced it. */
+/* Returns a fault if HAProxy is gone or hangs on a node, and no other node has replaced that one. This matters only
+ * for a pool without an address of its own, because DNS may then still lead visitors to that node. */
 static struct fault find_dead_end(const struct site_input *in)
 {
 	const struct site_node *dead = NULL;

@@ -35,7 +35,8 @@ static const struct way *shared_way(const struct ways *ways, const struct servic
 	return ways_get(ways, vip, WAY_VIP) ?: ways_get(ways, vip, WAY_PORT);
 }
 
-/* The first of a VIP's ways that nothing makes safe; NULL: none. */
+/* A way is a second path from this host to a backend of the VIP, on which connections can collide with those of the
+ * VIP. Returns the first way against which vipd has no protection in place, or NULL if there is none. */
 static const struct way *open_way(
 	const struct why_input *in, const struct ways *ways, const struct service_key *vip)
 {
@@ -46,7 +47,8 @@ static const struct way *open_way(
 	return in->protection->hindrance == HINDRANCE_NONE ? NULL : shared_way(ways, vip);
 }
 
-/* Caller frees. */
+/* Returns a phrase that says how else this host reaches a VIP's backend: directly, or by another VIP. The caller
+ * frees it. */
 static char *way_text(const struct why_input *in, const struct way *way)
 {
 	const struct vip *other = vip_table_find(in->table, &way->other);
@@ -62,7 +64,9 @@ static char *way_text(const struct why_input *in, const struct way *way)
 		endpoint_format(&way->other.address, way->other.port, address), backend);
 }
 
-/* The ports of an address share a route, so the way of any of them protects all. */
+/* Returns the second path to a backend that explains why the VIP's address is protected against colliding
+ * connections, or NULL. The protection is set on the route, which all ports of the address share, so the path may
+ * belong to any port. */
 static const struct way *protecting_way(const struct ways *ways, const struct service_key *vip)
 {
 	const uint8_t protocols[] = {IPPROTO_TCP, IPPROTO_UDP};
@@ -79,7 +83,7 @@ static const struct way *protecting_way(const struct ways *ways, const struct se
 	return NULL;
 }
 
-/* Why nothing makes a way safe, and what to do. */
+/* Returns why vipd cannot protect connections against collisions on this host, and sets *ret_fix to the advice. */
 static const char *obstacle(const struct why_input *in, const char **ret_fix)
 {
 	static const struct {
@@ -139,7 +143,8 @@ struct collision_words collision_words_find(const struct why_input *in, const st
 	return in->protection ? find_words(in, vip) : (struct collision_words){0};
 }
 
-/* A database's names for writes and reads have the same backends, but mostly use different ones. */
+/* Returns whether both VIPs of `way` currently send connections to a common backend. Having the same backends is not
+ * enough: a database's VIPs for writes and for reads do, but usually give weight to different ones. */
 static bool use_one_backend(const struct kernel_state *have, const struct way *way)
 {
 	const struct service *one = kernel_state_find(have, &way->vip),

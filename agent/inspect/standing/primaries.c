@@ -15,7 +15,8 @@ struct trouble_context {
 	const struct primary_report *r;
 	char holder[HOST_STRLEN], other[HOST_STRLEN];
 	char *name;
-	char *command; /* gives the name to `other` */
+	/* This vipctl command points the VIP to the server `other`, or to `holder` if there is no other. */
+	char *command;
 };
 
 void primary_trouble_done(struct primary_trouble *t)
@@ -47,7 +48,8 @@ static const struct primary_words *words_of(
 	return &notes_or_none(backend_of(r, s)->notes)->primary;
 }
 
-/* Returns NULL if the server's check has no output. */
+/* Returns a sentence that quotes the output of the server's health check, or NULL if there is no output. The caller
+ * frees it. */
 static char *quote_check(const struct trouble_context *t, const struct primary_server *s)
 {
 	AUTO_FREE char *said = services_problem(t->in->services, backend_of(t->r, s));
@@ -57,7 +59,8 @@ static char *quote_check(const struct trouble_context *t, const struct primary_s
 	return said ? xasprintf("the check of %s says: %s", server, said) : NULL;
 }
 
-/* The trouble's text gets the quote only for a trusted reader. */
+/* Returns `trouble` with the output of the server's health check as its quote. The output is also appended to the
+ * text, but only for a trusted reader, who asks at the control socket. */
 static struct primary_trouble with_quote(const struct trouble_context *t,
 	const struct primary_server *s, struct primary_trouble trouble)
 {
@@ -70,7 +73,8 @@ static struct primary_trouble with_quote(const struct trouble_context *t,
 	return trouble;
 }
 
-/* Its address, and its port if another server has the same address. */
+/* Returns the vipctl command that points the VIP to the server `s`. It names the port only if another server has the
+ * same address, and has a placeholder if `s` is NULL. The caller frees it. */
 static char *format_command(const struct trouble_context *t, const struct primary_server *s)
 {
 	const struct primary_view *v = &t->r->view;
@@ -164,7 +168,8 @@ static bool is_on_host_that_left(const struct trouble_context *t, const struct v
 	return n && n->left && !options_or_none(b->options)->elsewhere;
 }
 
-/* A holder that has passed before, and still listens, may be well: a promotion would make two. */
+/* Explains why a VIP has no usable primary, and what to do. If the last primary still listens and has passed its
+ * check before, no promotion is suggested: the primary may be healthy, and there would then be two. */
 static struct primary_trouble describe_missing(const struct trouble_context *t)
 {
 	const struct primary_server *holder = t->r->outcome.holder;
@@ -268,7 +273,8 @@ static struct primary_trouble describe_unclear(const struct trouble_context *t, 
 		.is_warning = true};
 }
 
-/* Of a name that is served. */
+/* Returns a warning for a VIP whose primary works: about the first server whose role is unclear, or that does not
+ * replicate from the primary. Returns an empty struct if there is none. */
 static struct primary_trouble describe_warning(const struct trouble_context *t)
 {
 	const struct primary_view *v = &t->r->view;

@@ -5,7 +5,7 @@
 #include "agent/readiness/outlier/outlier.h"
 #include "agent/table/task_id.h"
 
-/* What makes a reason more specific. */
+/* These facts about a backend select a more specific message for the reason why it gets no connections. */
 enum circumstance {
 	KILLING = 1 << 0,
 	NO_RESULT = 1 << 1,
@@ -14,12 +14,14 @@ enum circumstance {
 	UNCONFIRMED = 1 << 4,
 	CHECKED = 1 << 5,
 	SERVICE = 1 << 6,
-	HOST_AWAY = 1 << 7, /* and not only held */
+	/* The backend's host is not merely waiting out a hold after repeated failures. */
+	HOST_AWAY = 1 << 7,
 	CUT_OFF = 1 << 8,
 	LOOPBACK4 = 1 << 9,
 	LOOPBACK6 = 1 << 10,
-	RESTING = 1 << 11,       /* it rests */
-	HOLDER_CLOSED = 1 << 12, /* so a promotion makes no second primary */
+	RESTING = 1 << 11, /* The backend gets no connections, but is not at fault. */
+	/* The primary's port is closed, so promoting a standby makes no second primary. */
+	HOLDER_CLOSED = 1 << 12,
 };
 
 _Static_assert(OUTLIER_FAILURES == 5 && OUTLIER_HALT / NSEC_PER_SEC == 30, "the words name these");
@@ -41,7 +43,8 @@ _Static_assert(OUTLIER_FAILURES == 5 && OUTLIER_HALT / NSEC_PER_SEC == 30, "the 
 #define UNREACHABLE \
 	"unhealthy", "it cannot be reached from this node", "this node cannot reach the port on"
 
-/* The first row that fits counts. A cause stands before what follows from it: a check fails when the port is closed. */
+/* The table has the messages for each reason why a backend gets no connections. The first matching row is used, so a
+ * cause stands before its effects: a closed port, for example, before the health check that it makes fail. */
 static const struct reason_row rows[] = {
 	{REASON_REFUSED, 0, "unhealthy", "it is refused", "the backend is refused on"},
 	{REASON_NO_PRIMARY, RESTING | HOLDER_CLOSED, NULL, "it gets the name when you promote it"},
@@ -178,7 +181,8 @@ static const struct reason_row *find_row(uint32_t reasons, unsigned int circumst
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
 		if (rows[i].reasons & reasons && !(rows[i].needs & ~circumstances))
 			return &rows[i];
-	return NULL; /* never: each reason has a row that needs nothing */
+	/* This is not reached, because each reason has a row that needs no circumstances. */
+	return NULL;
 }
 
 const struct reason_row *reasons_find(const struct standing *s, size_t backend, uint32_t reasons)

@@ -20,7 +20,8 @@ bool why_in_conflict(const struct why_input *in, const struct service_key *key)
 	for (size_t i = 0; i < in->n_conflicts; i++)
 		if (service_key_cmp(&in->conflicts[i], key) == 0)
 			return true;
-	/* Its signature is left when the sets and routes that say so, too, were removed. */
+	/* vipd marks its IPVS services by the timeout SERVICE_SIGNATURE. That mark remains even if somebody has
+	 * removed the ipsets and routes by which kernel_state_owns() recognizes them. */
 	return svc && svc->timeout != SERVICE_SIGNATURE && !kernel_state_owns(in->have, svc);
 }
 
@@ -33,7 +34,8 @@ const char *why_lost_address(const struct node *n, uint8_t family)
 		       : NULL;
 }
 
-/* Without its route, no packet reaches a service. */
+/* Returns whether the kernel has both the VIP's IPVS service and its route. Without the route, no packet reaches the
+ * service. */
 static bool is_in_kernel(const struct kernel_state *have, const struct service_key *key)
 {
 	return have && kernel_state_find(have, key) && kernel_state_find_route(have, &key->address);
@@ -52,7 +54,8 @@ static void look_at_node(struct standing *s)
 		s->obstacle =
 			"vipctl flush has removed it from this node; vipctl resume brings it back";
 	} else if (dcos_routes_have(in->dcos_routes, &s->vip->key.address)) {
-		s->kernel = "conflict"; /* The VIP works all the same, by dcos-l4lb's route. */
+		/* This conflict is no obstacle: the VIP still works, by the route of DC/OS's load balancer. */
+		s->kernel = "conflict";
 		return;
 	} else if (!in->in_step && why_in_conflict(in, &s->vip->key)) {
 		s->kernel = "conflict";
@@ -82,13 +85,16 @@ bool standing_is_cut_off(const struct standing *s)
 
 /* ---- the backends ---- */
 
-/* A waived reason counts, because the backend fails all the same; but a drained backend works. */
+/* Returns the reason bits that mean that something is wrong with a backend. Being a standby or backup does not. A
+ * reason that is waived, so that the backend is used anyway, still counts, except for a drain: a drained backend
+ * works. */
 static uint32_t faults_of(const struct ruling *r)
 {
 	return (r->reasons & ~REASONS_RESTING) | (r->waived & ~REASON_DRAINED);
 }
 
-/* While no server has the name, the judge holds it against a standby that it is one. */
+/* Returns whether the backend is a healthy standby of a database that has no primary. Such a server has fault bits
+ * only because it is not the primary, so it should not be blamed. */
 static bool awaits_promotion(const struct vip_backend *b, uint32_t faults)
 {
 	return faults & REASON_NO_PRIMARY && notes_or_none(b->notes)->primary.standby &&
@@ -133,7 +139,8 @@ static struct standing *look_at_backends(const struct why_input *in, const struc
 	return s;
 }
 
-/* Whether this task is a backend of the twin, and listens there. The order of the two mostly is the same. */
+/* Returns whether the task of `b` is also a backend of `twin`, the same VIP in the other address family, and listens
+ * there. The search starts at *at, the last match, because both VIPs usually list their backends in the same order. */
 static bool listens_at_twin(
 	const struct vip *twin, const struct judgement *j, const struct vip_backend *b, size_t *at)
 {
@@ -170,7 +177,7 @@ static void look_at_primary(struct standing *s)
 
 /* ---- the verdict ---- */
 
-/* What a new connection to this backend can expect. */
+/* Returns the verdict for one backend alone, which says how likely a new connection to it is to work. */
 static enum verdict verdict_of(const struct backend_standing *b)
 {
 	const uint32_t doubts = REASONS_OUTLIER | REASON_AWAITED;
@@ -182,7 +189,8 @@ static enum verdict verdict_of(const struct backend_standing *b)
 	return b->faults ? VERDICT_UNSURE : VERDICT_OK;
 }
 
-/* A host that shuts down for good makes the VIP smaller, and is not missed. */
+/* Returns whether backend `i` has a fault that makes the VIP degraded. An unused backend on a host that has left the
+ * cluster for good does not: the VIP has only become smaller. */
 static bool is_missed(const struct standing *s, size_t i)
 {
 	const struct overlay_node *host;

@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Makes sentences of a standing, with the table in reasons.c. */
+/* Writes the messages that explain the state of a VIP and its backends, from the table of phrases in reasons.c. */
 #include "agent/base/arena.h"
 #include "agent/inspect/put.h"
 #include "agent/inspect/standing/reasons.h"
 #include "agent/table/destination.h"
 
-/* The text of a VIP sums up so many backends, and names so many causes, each with so many hosts. */
+/* A VIP's message examines at most BACKENDS_READ faulty backends. It names at most CAUSES_NAMED causes, each with at
+ * most HOSTS_NAMED hosts. */
 #define BACKENDS_READ 32
 #define CAUSES_NAMED 3
 #define HOSTS_NAMED 3
 
 /* ---- a backend ---- */
 
-/* "10.0.0.5, 10.0.0.6"; NULL: there are none of this kind. */
+/* Returns the clients whose requests backend `i` has left unanswered, such as "10.0.0.5, 10.0.0.6", or NULL if there
+ * are none. `excused` selects failures that do not count against the backend, instead of those that do. */
 static const char *peers_text(struct standing *s, size_t i, bool excused)
 {
 	const struct failed_peers peers =
@@ -36,15 +38,17 @@ const char *standing_excuse(struct standing *s, size_t backend)
 		     : NULL;
 }
 
-/* Why a backend is as it is: a row, completed by what only this backend has. */
+/* A cause explains a backend's state: a row of generic messages from reasons.c, and details about this backend. */
 struct cause {
 	struct reason_row row;
-	const char *details;   /* The details follow the row's text or phrase. */
-	bool text_has_details; /* The row's text says the same, so only the phrase needs them. */
+	const char *details; /* The details are appended to row.text or row.phrase. */
+	/* row.text contains the details already, so they are appended only to row.phrase. */
+	bool text_has_details;
 };
 
-/* Only here do words decide. A check's answer is free text from the check's program, from Nomad,
- * Consul or Docker, or from the document of a node of any release. No field comes with it. */
+/* Adapts the cause's fix and text to a health check's answer. This has to compare words, because the answer is free
+ * text without a status field. It comes from the check's program, from Nomad, Consul or Docker, or from another
+ * node. */
 static void read_foreign_answer(struct cause *c, const char *answer)
 {
 	if (str_ends_with(answer, "timed out"))
@@ -74,7 +78,8 @@ static struct cause cause_of(struct standing *s, size_t i, uint32_t reasons)
 	} else if (reasons & (REASON_TASK | REASON_CHECK_FAILS)) {
 		answer = services_answer(in->services, b, in->trusted);
 		said = answer ?: notes_or_none(b->notes)->origin.objection;
-		/* Nodes of all releases send these words, which the row already has. */
+		/* Nodes send "no result yet" for a check that has not run. The row's text says that already, so it
+		 * is not repeated. */
 		if (s->backends[i].task_health == WEIGHT_NO_RESULT &&
 			str_equal(said, "no result yet"))
 			said = NULL;
@@ -100,8 +105,9 @@ static const char *state_of(const struct standing *s, size_t i, enum backend_sta
 		"working", "doubted", "drained", "unchecked", "unhealthy", "absent", "closed"};
 	const struct vip_backend *b = &s->vip->backends[i];
 	enum weight_reason task = s->backends[i].task_health;
-	enum backend_state ordered =
-		BACKEND_WORKING; /* by the table or an operator, of which the rules keep no record */
+	/* `ordered` is the state that follows from the task's health, a drain or the backend's faults. `state` does
+	 * not reflect these, so the worse of the two is shown. */
+	enum backend_state ordered = BACKEND_WORKING;
 
 	if (s->backends[i].use == USE_RESTING && options_or_none(b->options)->primary)
 		return "standby";
@@ -116,7 +122,8 @@ static const char *state_of(const struct standing *s, size_t i, enum backend_sta
 	return names[state > ordered ? state : ordered];
 }
 
-/* By this node's clock if it has seen the change, else as the backend's node says. */
+/* Returns for how many seconds backend `i` has been in its state, or -1 if that is unknown. It uses this node's
+ * clock if this node saw the change, and otherwise the time that the backend's node reports. */
 static double age_of(const struct standing *s, size_t i)
 {
 	const struct vip_backend *b = &s->vip->backends[i];
@@ -143,7 +150,8 @@ static const char *host_of(struct standing *s, size_t i)
 	return standing_printf(s, "%s", liveness_name(s->in->liveness, address, 0, host));
 }
 
-/* Its faults; or else why it rests, or is drained. During its next trial, one that has not answered has no fault. */
+/* Returns the reason bits that explain the state of backend `i`: its faults, or else why it is idle or drained. A
+ * backend that has stopped answering has no fault bit while it is tried again, so that reason is added here. */
 static uint32_t reasons_of(const struct standing *s, size_t i)
 {
 	const struct ruling *r = &s->judgement->backends[i];
@@ -205,10 +213,10 @@ struct backend_words standing_backend_words(struct standing *s, size_t backend)
 
 /* ---- a VIP ---- */
 
-/* Backends with the same cause. */
+/* A group has the backends of a VIP whose faults have the same cause, so that one phrase can name all their hosts. */
 struct group {
 	struct cause cause;
-	size_t first; /* backend */
+	size_t first; /* This is the index of the group's first backend in the VIP. */
 	size_t n_hosts;
 	const char *hosts[BACKENDS_READ];
 };
@@ -219,7 +227,8 @@ struct groups {
 	double age;
 };
 
-/* False: there is no room for its cause. */
+/* Adds backend `i` to the group for its cause. Returns false if that needs a new group, and there is no room for
+ * one. */
 static bool add_to_group(struct groups *all, struct standing *s, size_t i)
 {
 	const struct cause c = cause_of(s, i, reasons_of(s, i));
@@ -243,7 +252,8 @@ static bool add_to_group(struct groups *all, struct standing *s, size_t i)
 	return true;
 }
 
-/* Which backend a VIP names first. A standby may fail its check all the time, and a drain is wanted. */
+/* A VIP's message names its faulty backends in this order. Expected faults come last: a standby may fail its check
+ * all the time, and a drain is intended. */
 enum urgency { URGENCY_IN_USE, URGENCY_OUT, URGENCY_EXPECTED, URGENCY_NONE };
 
 static enum urgency urgency_of(const struct standing *s, const struct backend_standing *b)
@@ -256,7 +266,8 @@ static enum urgency urgency_of(const struct standing *s, const struct backend_st
 									       : URGENCY_EXPECTED;
 }
 
-/* "host1 and host2 are down", "the health check fails on host1: ..." */
+/* Returns the phrase for backends with the same cause, such as "host1 and host2 are down" or "the health check fails
+ * on host1: ...". */
 static const char *group_text(struct standing *s, const struct group *g)
 {
 	const char *phrase = g->cause.row.phrase, *hosts = g->hosts[0];
@@ -272,7 +283,7 @@ static const char *group_text(struct standing *s, const struct group *g)
 	return standing_printf(s, "%s %s%s", phrase, hosts, g->cause.details);
 }
 
-/* The first part gives the fix. */
+/* Appends `text` to the VIP's message. Only the first fix that is given is kept. */
 static void add_part(struct standing *s, struct vip_words *w, const char *text, const char *fix)
 {
 	w->text = w->text ? standing_printf(s, "%s; %s", w->text, text) : text;
@@ -292,7 +303,8 @@ static const char *coarse_reason(struct standing *s, const struct group *g)
 		       : "");
 }
 
-/* Only beside a backend that is out: all of them may be backups. */
+/* Adds to the VIP's message that a backup has taken over. That needs a faulty backend, because a VIP may also have
+ * only backups. */
 static void add_backup(struct standing *s, struct vip_words *w)
 {
 	for (size_t i = 0; s->n_blamed && i < s->vip->n_backends; i++)
@@ -319,7 +331,8 @@ static void add_backends(struct standing *s, struct vip_words *w)
 	if (s->n_blamed)
 		w->reason = coarse_reason(s, &all.list[0]);
 	if (s->trouble.id && !s->trouble.is_warning)
-		return; /* it says more */
+		/* The error about the VIP's primary explains more than a list of backends would. */
+		return;
 	for (const struct group *g = all.list; g < all.list + all.n; g++)
 		add_part(s, w, group_text(s, g), g->cause.row.fix);
 	if (all.n_unnamed)

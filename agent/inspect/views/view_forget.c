@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * POST /v1/forget?q=NODE&force=1: all nodes forget a host that has left (agent/cluster/forget/). NODE is one of its addresses,
- * or its id. An address means all ids of its host. The answer has "id" (one of them), "ids", "address", and "cannot_forget":
- * the addresses of the nodes whose vipd is too old for it.
+ * POST /v1/forget?q=NODE&force=1 makes all nodes forget a host that has left (agent/cluster/forget/). NODE is one of
+ * the host's addresses, which selects all its node ids, or a single id. The answer has "id" (one of them), "ids",
+ * "address", and "cannot_forget", which lists the nodes whose vipd is too old to forget a host.
  *
- * A node that is up is never forgotten, and one that is down always. If only its host answers, its vipd may just have stopped,
- * while its backends work. Then it takes `force`, unless none of them is in use. It also takes `force` on a node that
- * cannot judge the others: its operator may know that they are gone.
+ * A node that is up cannot be forgotten, and one that is down always can. If the host answers but its vipd does not,
+ * its backends may still work, so the request needs `force` if any of them is in use. The request also needs `force`
+ * if this node cannot tell which nodes are down; the operator may know better.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -17,7 +17,7 @@
 #include "agent/table/task_id.h"
 
 #define ID_STRLEN 17
-/* Backends that a refusal names; the others are counted. */
+/* The error of `vipctl forget` names at most this many backends that are still in use, and counts the others. */
 #define NAMED_MAX 5
 
 static const char *format_id(uint64_t id, char buf[static ID_STRLEN])
@@ -36,8 +36,8 @@ static bool is_meant(const struct overlay_node *n, const char *q)
 	return strcasecmp(q, format_id(n->id, id)) == 0;
 }
 
-/* The nodes that `q` means, with id, incarnation, status and addresses. Caller frees. A node that is
- * `unsure` has declared nobody down, so all without a path count as that. */
+/* Returns copies of the members whose address or id is `q`. The caller frees the array. `unsure` means that this
+ * node cannot judge the others, and so has declared none down; all unreachable members are then returned as down. */
 static struct overlay_node *find_nodes(
 	const struct overlay_snapshot *s, const char *q, bool unsure, size_t *ret_n)
 {
@@ -55,7 +55,8 @@ static struct overlay_node *find_nodes(
 	return nodes;
 }
 
-/* Whether the kernel at this address has answered a handshake. */
+/* Returns whether the host at `address` is known to be alive, because a probe of one of its backends was accepted or
+ * refused. */
 static bool answers_probes(const struct daemon *d, const struct ip_addr *address)
 {
 	const struct vip_table *t = d->intake.table;
@@ -73,7 +74,8 @@ static bool answers_probes(const struct daemon *d, const struct ip_addr *address
 	return false;
 }
 
-/* A host that did not return when all nodes restarted is in the memory of services, and not in the overlay. */
+/* Looks for the address `q` among the hosts whose services vipd has saved. If it is there, fills *ret and returns
+ * true. A host that did not come back after a restart of all nodes is known only there, and not to gossip. */
 static bool find_remembered(const struct daemon *d, const char *q, struct overlay_node *ret)
 {
 	const struct document_head *head;
@@ -92,7 +94,7 @@ static bool find_remembered(const struct daemon *d, const char *q, struct overla
 	return head != NULL;
 }
 
-/* Why this node cannot know who is gone; NULL: it can. */
+/* Returns why this node cannot know which nodes are gone, or NULL if it can. */
 static const char *find_doubt(const struct daemon *d, const struct overlay_snapshot *s)
 {
 	enum join_state join = cluster_join_state(d->cluster);
@@ -108,7 +110,7 @@ static const char *find_doubt(const struct daemon *d, const struct overlay_snaps
 						     : NULL;
 }
 
-/* Why the node must not be forgotten, even by force; NULL: it may. */
+/* Returns why the node must not be forgotten even with --force, or NULL if nothing forbids it. */
 static const char *find_objection(const struct daemon *d, const struct overlay_node *n)
 {
 	if (n->id == cluster_id(d->cluster))
@@ -120,7 +122,7 @@ static const char *find_objection(const struct daemon *d, const struct overlay_n
 	return NULL;
 }
 
-/* What forgetting its host would do to the clients of a backend; NULL: nothing. */
+/* Returns why clients of the backend `b` would suffer if the cluster forgot its host, or NULL if they would not. */
 static const char *find_harm(const struct daemon *d, const struct vip *vip,
 	const struct vip_backend *b, const struct backend_standing *s)
 {
@@ -128,7 +130,7 @@ static const char *find_harm(const struct daemon *d, const struct vip *vip,
 
 	if (port_state_refuses(state))
 		return NULL;
-	/* Mesos goes on listing it, while its drain ends with the node. */
+	/* Mesos keeps listing a task of a forgotten node, while the task's drain is forgotten with the node. */
 	if (!task_id_is_service(b->task))
 		return "a task, which would get connections while nobody watches its host";
 	if (state != PORT_DRAINED && state != PORT_UNHEALTHY)
@@ -140,7 +142,8 @@ static const char *find_harm(const struct daemon *d, const struct vip *vip,
 
 struct harms {
 	size_t n;
-	char *text; /* names the first ones; NULL: there are none */
+	/* The text names the first NAMED_MAX backends whose clients would suffer. It is NULL if there are none. */
+	char *text;
 };
 
 static void add_harm(
@@ -156,7 +159,8 @@ static void add_harm(
 		b->port, harm);
 }
 
-/* `t` may be NULL. */
+/* Adds to `to` each backend on the node `n` whose clients would suffer if the node were forgotten. The table `t` may
+ * be NULL. */
 static void add_harms(const struct daemon *d, const struct vip_table *t,
 	const struct overlay_node *n, struct harms *to)
 {
@@ -180,7 +184,7 @@ static void add_harms(const struct daemon *d, const struct vip_table *t,
 	}
 }
 
-/* Why it takes force to forget the node; NULL: it does not. Caller frees. */
+/* Returns why forgetting the node needs --force, or NULL if it does not. The caller frees the text. */
 static char *find_risk(const struct daemon *d, const char *q, const struct overlay_node *n)
 {
 	const struct vip_table *t = d->intake.table;
@@ -205,13 +209,14 @@ static char *find_risk(const struct daemon *d, const char *q, const struct overl
 		q, named, str_or(more, ""));
 }
 
-/* Why not all of these may be forgotten; NULL: they may. Caller frees. */
+/* Returns why the nodes that match `q` may not all be forgotten, or NULL if they may. The caller frees the text. */
 static char *find_refusal(const struct daemon *d, const char *q, const struct overlay_node *nodes,
 	size_t n, bool force)
 {
 	char id[ID_STRLEN], *risk = NULL;
 
-	for (size_t i = 1; i < n; i++) /* the address of a bridge, for example */
+	/* Different hosts can share the address `q`, such as that of a container bridge. */
+	for (size_t i = 1; i < n; i++)
 		if (!ip_addr_equal(&nodes[i].addresses[0], &nodes[0].addresses[0]))
 			return xasprintf("%zu nodes have the address %s; name one by its id from "
 					 "vipctl members",
@@ -257,7 +262,8 @@ static char *answer(const struct overlay_snapshot *s, const struct overlay_node 
 	return put_to_text(o);
 }
 
-/* The HTTP status. *ret_text is the answer if that is 200, and else the error; caller frees. */
+/* Makes the cluster forget the nodes that match `q`, and returns the HTTP status. *ret_text is the JSON answer for
+ * status 200, and otherwise the error message. The caller frees it. */
 static unsigned int forget(struct daemon *d, const struct overlay_snapshot *s, const char *q,
 	bool force, char **ret_text)
 {

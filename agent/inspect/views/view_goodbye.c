@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * POST /v1/goodbye: this host is about to shut down. To ask again changes nothing. The answer has "holds_address": whether
- * this node still has the address of a pool; and "hands_over": whether a pool without one is still leaving.
- * "for_good" is the setting leave_on_shutdown.
+ * POST /v1/goodbye tells vipd that this host is about to shut down. Repeating the request changes nothing. In the
+ * answer, "holds_address" says whether this node still has the address of a pool, and "hands_over" whether it is
+ * still handing a pool without an address over to another node. "for_good" is the setting leave_on_shutdown.
  */
 #include "agent/inspect/put.h"
 #include "agent/inspect/views/view.h"

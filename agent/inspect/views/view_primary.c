@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * GET /v1/primaries?q=NAME: the names with the option `primary`, each with its record and its servers; without q, all.
- * POST /v1/primary?q=NAME&server=ADDRESS[:PORT]&by=WHO: gives the name to that server. The answer is the name's entry.
+ * GET /v1/primaries?q=NAME lists the VIPs with the option `primary`, each with its current primary and all its
+ * servers. Without q, it lists all such VIPs.
+ *
+ * POST /v1/primary?q=NAME&server=ADDRESS[:PORT]&by=WHO points the VIP to that server. The answer is the VIP's entry
+ * of that list.
  */
 #include "agent/inspect/put.h"
 #include "agent/inspect/views/view.h"
@@ -90,7 +93,7 @@ static json_object *name_view(const struct daemon *d, const struct vip *vip)
 	return o;
 }
 
-/* Also by the first labels of its name: "db:5432". */
+/* Returns whether the query names the VIP. The DNS zone may be omitted, as in "db:5432". */
 static bool is_meant(const struct query *q, const struct daemon *d, const struct vip *vip)
 {
 	AUTO_FREE char *whole = xasprintf("%s.%s", q->host, d->config->services_zone);
@@ -116,7 +119,8 @@ void view_primaries(
 
 /* ---- an operator's order ---- */
 
-/* NULL: none or several are meant, as *ret_error says; caller frees that. */
+/* Returns the VIP with the option `primary` that `text` names. If none or several match, returns NULL and sets
+ * *ret_error, which the caller frees. */
 static const struct vip *find_name(const struct daemon *d, const char *text, char **ret_error)
 {
 	const struct vip *vip, *found = NULL;
@@ -138,7 +142,7 @@ static const struct vip *find_name(const struct daemon *d, const char *text, cha
 	return NULL;
 }
 
-/* By any address of its host. */
+/* Returns whether the query names the server. Any address of the server's host matches, and the port is optional. */
 static bool is_server(const struct daemon *d, const struct query *q, const struct primary_server *s)
 {
 	return (!q->port || q->port == s->id.port) &&
@@ -146,7 +150,8 @@ static bool is_server(const struct daemon *d, const struct query *q, const struc
 		       cluster_liveness(d->cluster), &d->node, &q->address, &s->id.address);
 }
 
-/* As find_name(). */
+/* Returns the VIP's server that `text` names as ADDRESS[:PORT]. If none or several match, returns NULL and sets
+ * *ret_error, which the caller frees. */
 static const struct primary_server *find_server(
 	const struct daemon *d, const struct primary_report *r, const char *text, char **ret_error)
 {
@@ -176,7 +181,9 @@ static const char *advice_for_failed_check(
 	return r->view.any ? "start it first" : "promote it first: vipd only moves the name";
 }
 
-/* The order ends the holder's connections. So it is refused where the name could not stay with the new server. */
+/* Returns why an operator may not point the VIP to the server `s`, or NULL if that is allowed. The switch ends the
+ * connections to the current primary, so it is refused if the VIP could not stay with `s`. The caller frees the
+ * text. */
 static char *find_objection(
 	const struct daemon *d, const struct primary_report *r, const struct primary_server *s)
 {

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* The list of problems as metrics. Each node has samples of its own problems, and only counts those of the others. */
+/* Exports the list of problems as Prometheus metrics. A node has a sample for each of its own problems, and only
+ * counts those of other nodes. */
 #include "agent/base/arena.h"
 #include "agent/inspect/metrics.h"
 #include "agent/inspect/problems/others.h"
 #include "agent/inspect/views/view.h"
 
-/* A sample must be unique, and a file can have several mistakes. */
+/* Returns true the first time that it sees this pair of problem id and object. Prometheus forbids duplicate samples,
+ * but a pair can repeat, as for a file with several mistakes. */
 static bool is_new(struct strset *seen, const char *id, const char *object)
 {
 	size_t before = seen->n;

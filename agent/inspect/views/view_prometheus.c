@@ -50,7 +50,8 @@ static json_object *group_of(struct standing *s, size_t i)
 	return o;
 }
 
-/* A refused backend is left out: its figures would count as those of another owner's VIP. */
+/* Returns a Prometheus target group for each backend of the VIP. A backend that vipd has refused is skipped, because
+ * its metrics would be attributed to another owner's VIP. */
 static json_object *groups_of(const struct daemon *d, const struct vip *vip)
 {
 	const struct why_input in = view_node(d, NULL);
@@ -63,14 +64,16 @@ static json_object *groups_of(const struct daemon *d, const struct vip *vip)
 	return groups;
 }
 
-/* Of a backend in both families: IPv4, unless only IPv6 works. */
+/* Returns whether a backend that has both address families should be listed by its IPv6 address. IPv4 is preferred,
+ * unless only IPv6 works. */
 static bool prefers_six(const struct vip_backend *four, const struct backend_standing *r4,
 	const struct vip_backend *six, const struct backend_standing *r6)
 {
 	return !six->refused && (four->refused || (r6->weight && !r4->weight));
 }
 
-/* The IPv4 VIP of twins lists the backends of both. */
+/* Returns the VIP's target groups so that a dual-stack backend appears only once. If a name has an IPv4 and an IPv6
+ * VIP, the IPv4 VIP lists the backends of both, and the IPv6 VIP none. */
 static json_object *groups_once(const struct daemon *d, const struct vip *four)
 {
 	const struct families *families = &d->forwarding.families;
@@ -78,7 +81,8 @@ static json_object *groups_once(const struct daemon *d, const struct vip *four)
 	const struct why_input in = view_node(d, NULL);
 	AUTO_STANDING struct standing *s4 = NULL, *s6 = NULL;
 	AUTO_FREE size_t *match = NULL;
-	AUTO_FREE bool *is_listed = NULL; /* of `four` */
+	/* This marks the backends of `four` that are listed by their IPv6 address. */
+	AUTO_FREE bool *is_listed = NULL;
 	json_object *groups;
 	bool no_four, no_six;
 
@@ -113,14 +117,16 @@ static json_object *groups_once(const struct daemon *d, const struct vip *four)
 	return groups;
 }
 
-/* An address means one of two twins. */
+/* Returns whether the text is an IP address, with or without a port, and not a name. An address selects only one of
+ * a name's IPv4 and IPv6 VIPs. */
 static bool is_address(const char *vip)
 {
 	return *vip && (*vip == '[' || !vip[strspn(vip, "0123456789.:")] ||
 			       strchr(vip, ':') != strrchr(vip, ':'));
 }
 
-/* After an error Prometheus keeps its targets. After a list it drops those that are missing. */
+/* Answers Prometheus' service discovery. While not all backends are known, the answer is an error: Prometheus then
+ * keeps its targets, whereas it would drop those that an incomplete list lacks. */
 void view_prometheus(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply)
 {

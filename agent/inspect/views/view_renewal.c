@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- *   POST /v1/renew?host=HOST    asks the nodes of the host's pools for a new certificate; answers as the next one
- *   GET  /v1/renewal?host=HOST  the host's last request: its number, how many nodes have followed it, how many still
- *                               wait, and why
+ * POST /v1/renew?host=HOST asks the nodes that serve the host name to order a new certificate. It answers like the
+ * GET.
+ *
+ * GET /v1/renewal?host=HOST describes the last such request: its number, how many nodes have renewed the
+ * certificate, how many still wait, and why.
  */
 #include <ctype.h>
 
@@ -12,7 +14,8 @@
 #include "agent/inspect/put.h"
 #include "agent/inspect/views/view.h"
 
-/* In lower case; NULL: the reply says why there is none. Caller frees. */
+/* Returns the request's argument "host" in lower case, which the caller frees. If that is no valid host name, writes
+ * an error to `reply` and returns NULL. */
 static char *host_of(const struct control_request *request, struct control_reply *reply)
 {
 	AUTO_FREE char *host = xstrdup(str_or(control_argument(request, "host"), ""));

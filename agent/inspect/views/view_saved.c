@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* The answers to commands whose change must survive a power cut. The change is in force, whatever the disk does. */
+/* Delays the answer to a command until its change is on the disk, where it survives a power cut. If the write fails,
+ * the change is still in force, and the answer has a warning. */
 #include "agent/inspect/put.h"
 #include "agent/inspect/views/view.h"
 

@@ -11,7 +11,7 @@ static const char *state_of(const struct source *s)
 	return s->knowledge == KNOWLEDGE_COMPLETE ? "complete" : "unknown";
 }
 
-/* The problems of sources, as version 0.2.0 had them. */
+/* Returns the problems with sources of backends as JSON, in the format that clients of release 0.2.0 expect. */
 static json_object *findings_view(const struct problems *p)
 {
 	struct findings f;
@@ -44,8 +44,8 @@ static json_object *locals_view(const struct daemon *d)
 	return list;
 }
 
-/* Services that count as healthy by an earlier result, which their last attempt does not confirm.
- * Only a trusted reader gets a check's output. */
+/* Returns the services that count as healthy by an earlier result, although their latest health check did not
+ * confirm it. Only a trusted reader gets the check's output. */
 static json_object *doubts_view(const struct daemon *d, bool trusted)
 {
 	size_t n;
@@ -95,7 +95,8 @@ void view_put_sources(
 	json_object_object_add(status, "source_findings", findings_view(p));
 }
 
-/* A line can have several mistakes, and a sample must be unique. */
+/* Returns whether an earlier mistake has the same file and line as mistake `at`. Both would give the same sample,
+ * and Prometheus forbids duplicates. */
 static bool is_repeated(const struct mistakes *m, size_t at)
 {
 	for (size_t i = 0; i < at; i++)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* What the options of a VIP and its backends do (readiness/roles.h). */
+/* These steps of `vipctl why` explain the effect of the options of a VIP and its backends (readiness/roles.h). */
 #include "agent/inspect/why/why_steps.h"
 #include "agent/readiness/roles.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* `why` for the name of a pool, or of an application that a pool's document selects. */
+/* Answers `vipctl why` for the name of a pool, or of an application to which a pool sends requests. */
 #include "agent/base/arena.h"
 #include "agent/inspect/put.h"
 #include "agent/inspect/sites/sites.h"
@@ -7,10 +7,11 @@
 #include "agent/inspect/why/why_steps.h"
 #include "agent/inspect/why/why_walk.h"
 
-/* Of one pool, so many backends and sites are shown. */
+/* `vipctl why` shows at most this many backends of a pool, and as many sites. */
 #define SHOWN_MAX 20
 
-/* By Marathon's id, which counts also without tasks; or by the beginning of a task's id. */
+/* Returns whether the pool's backend `b` leads to what the user asks about. The query may be the id of a Marathon
+ * application, even one without tasks, or a prefix of a task's id. */
 static bool selects(const struct walk *w, const struct place *p, const struct pool_backend *b)
 {
 	const char *id = w->in->query + (*w->in->query == '/');
@@ -30,7 +31,7 @@ static bool selects(const struct walk *w, const struct place *p, const struct po
 	return false;
 }
 
-/* A port that leads to the backend; -1: none does. */
+/* Returns the port of the first frontend that leads to the backend, or -1 if none does. */
 static int port_of(const struct pool_haproxy *h, const struct pool_backend *b)
 {
 	for (size_t i = 0; i < h->n_frontends; i++)
@@ -39,7 +40,8 @@ static int port_of(const struct pool_haproxy *h, const struct pool_backend *b)
 	return -1;
 }
 
-/* Returns how many backends are meant. */
+/* Adds steps for the pool's backends that match the user's query, or with `all` for every backend in use. Returns
+ * their number, including those beyond SHOWN_MAX. */
 static size_t check_backends(struct walk *w, const struct place *p, bool all)
 {
 	const struct pool_haproxy *h = p->pool->haproxy;
@@ -75,7 +77,7 @@ static void check_sites(struct walk *w, const char *pool)
 			walk_show_site(w, &list[i]);
 }
 
-/* NULL: the query means nothing in this pool. */
+/* Returns the JSON explanation for one pool, or NULL if the query names neither the pool nor an application in it. */
 static json_object *trace(struct walk *w, const struct place *p)
 {
 	bool is_pool = strcmp(p->pool->name, w->in->query) == 0;

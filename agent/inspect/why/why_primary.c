@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* The steps for a name with `primary`. */
+/* These steps of `vipctl why` explain a VIP with the option `primary`, which leads to a database's primary server. */
 #include "agent/inspect/why/why_steps.h"
 
-/* What the table says of such a server may be out of date, so this comes before any other advice. */
+/* Adds a step for database servers that nobody checks, because vipd on their host does not answer. Their known roles
+ * may be out of date, so this step comes before any other advice. */
 static void check_unwatched(struct trace *t, const struct primary_report *r, bool troubled)
 {
 	char server[ENDPOINT_STRLEN], agent[IP_ADDR_STRLEN];
@@ -24,7 +25,8 @@ static void check_unwatched(struct trace *t, const struct primary_report *r, boo
 	}
 }
 
-/* Without a word for it, a broken check fails just as that of a standby does. Only its output tells them apart. */
+/* Shows the output of the failing check of each server on this node. Unless a check reports the role explicitly, a
+ * broken check fails just like that of a standby, and only the output tells the two apart. */
 static void check_own_standbys(struct trace *t, const struct primary_report *r)
 {
 	char server[ENDPOINT_STRLEN];

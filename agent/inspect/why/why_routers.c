@@ -8,7 +8,7 @@
 #include "agent/traefik/router.h"
 #include "agent/traefik/traefik_rule.h"
 
-/* Of a service with many replicas, each has its own. */
+/* At most this many rejected routers are shown. Each replica of a service can add one. */
 #define SHOWN_MAX 10
 
 void why_add_router(struct findings *steps, enum severity severity, const struct rejection *r)
@@ -17,7 +17,8 @@ void why_add_router(struct findings *steps, enum severity severity, const struct
 		r->key, r->detail);
 }
 
-/* `routes` are words. */
+/* Returns whether the request `route`, written as "HOST/PATH", matches one of `routes`. These are separated by
+ * spaces, and each is a host pattern with a path prefix. */
 static bool covers(const char *routes, const char *route)
 {
 	AUTO_FREE char *words = xstrdup(routes), *host = xstrndup(route, strcspn(route, "/"));
@@ -31,7 +32,8 @@ static bool covers(const char *routes, const char *route)
 	return false;
 }
 
-/* With `route` NULL, those whose host is not known. Returns their number. */
+/* Adds a step for each rejected Traefik router that matches `route`. If `route` is NULL, it takes the routers whose
+ * hosts are unknown. Returns the number of steps. */
 static size_t add_routers(struct findings *steps, const struct left_out *l, const char *route)
 {
 	size_t n = 0;
@@ -46,7 +48,8 @@ static size_t add_routers(struct findings *steps, const struct left_out *l, cons
 	return n;
 }
 
-/* Whether an allow rule keeps the host from an application or a service. */
+/* Adds a step, and returns true, if an application or service has asked for this host name, but an allow rule
+ * reserves the name for others. */
 static bool add_reserved(struct findings *steps, const struct left_out *l, const char *host)
 {
 	AUTO_FREE char *of_tags = xasprintf("%s " REJECT_RESERVED, host);

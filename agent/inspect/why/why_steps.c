@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* What the checks of all files share. */
+/* These helpers are shared by the files that write the steps of `vipctl why`. */
 #include "agent/inspect/why/why_steps.h"
 
 #include "agent/inspect/put.h"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* The steps of `why` that say whether the connections to a VIP can collide. */
+/* These steps of `vipctl why` say whether connections to a VIP can collide with others that reach the same backend
+ * from the same source port. */
 #include "agent/inspect/standing/collisions.h"
 #include "agent/inspect/why/why_steps.h"
 
