@@ -256,7 +256,9 @@ void report_done(struct node_report *r)
 
 struct pool_report report_pool(const struct node_report *r, const char *pool)
 {
-	return pool_report_read(r ? json_object_object_get(r->pools, pool) : NULL);
+	json_object *json = r ? json_object_object_get(r->pools, pool) : NULL;
+
+	return json ? pool_report_read(json) : (struct pool_report){.serving = SERVING_NOT};
 }
 
 bool report_is_near(const struct node_report *r, const struct ip_addr *address)
