@@ -126,8 +126,9 @@ def wait_session(host):
     pytest.param(kind, marks=[needs(kind), pytest.mark.long]) for kind in (Redis, MariaDB, MySQL)])
 def test_a_primary_fills_up_while_vipd_has_a_slot(hosts, kind):
     """The clients stop trying, so that vipd gets its slot back at each login."""
-    a, _ = hosts
+    a, b = hosts
     db, gets_in = start_small(a, kind)
+    db.start(b, a)  # A replica takes a slot, except in PostgreSQL.
     watch_primary(a, db)
     wait_session(a)
     began = time.monotonic()

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #define PARSE(text) evidence_parse(text, sizeof(text) - 1, 1)
-#define QUESTION "\0redis\0info\0end\0role: loading:\0used:\0limit:\0"
+#define QUESTION "\0redis\0info\0end\0role: loading:\0used: replicas:\0limit:\0"
 
 static void test_only_the_values_count(void **state)
 {
@@ -47,6 +47,7 @@ static void test_slots_are_counted_beside_the_evidence(void **state)
 	assert_int_equal(evidence_read_slots(q, "used:9,limit:9,role:a"), SLOTS_FULL);
 	assert_int_equal(evidence_read_slots(q, "max_used: 9\nused: 8\nlimit: 9"), SLOTS_FREE);
 	assert_int_equal(evidence_read_slots(q, "used:10\r\nlimit:9"), SLOTS_OVERFULL);
+	assert_int_equal(evidence_read_slots(q, "used:8,limit:9,replicas:1"), SLOTS_FULL);
 	assert_int_equal(evidence_read_slots(q, "used:10"), SLOTS_UNKNOWN);
 	assert_int_equal(evidence_read_slots(q, "used:NULL,limit:9"), SLOTS_UNKNOWN);
 	assert_int_equal(evidence_read_slots(pooled, "9,used:9,limit:9"), SLOTS_UNKNOWN);

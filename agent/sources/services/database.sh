@@ -289,7 +289,7 @@ session_sentinel() {
 redis_evidence() {
 	[ -z "$busy$refusal" ] || return
 	tell_evidence "redis $login" info '# Keyspace' 'run_id: loading: role: master_link_status:' "$said" \
-		connected_clients: maxclients:
+		'connected_clients: connected_slaves: cluster_connections:' maxclients:
 	[ -z "$master" ] || tell_evidence "sentinel $sentinel" "sentinel get-master-addr-by-name \"${set_master:-mymaster}\"" \
 		'2) ' '1) 2)' "1) \"$master\"${newline}2) \"$master_port\""
 }

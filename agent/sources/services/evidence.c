@@ -50,19 +50,27 @@ bool evidence_is_confirmed(const struct evidence_question *q, const char *reply)
 	return digest_values(reply, q->keys) == q->digest;
 }
 
-/* Returns the number behind a key, or 0 if the reply has none. */
-static long read_number(const char *reply, const char *key)
+/* Adds up the numbers behind the keys. A key that the reply lacks counts as 0. */
+static uint64_t sum_numbers(const char *reply, const char *keys)
 {
-	const char *at = *key ? find_key(reply, reply, key) : NULL;
+	AUTO_FREE char *copy = xstrdup(keys);
+	uint64_t sum = 0;
+	char *rest;
 
-	return at ? strtol(at + strlen(key), NULL, 10) : 0;
+	for (char *key = strtok_r(copy, " ", &rest); key; key = strtok_r(NULL, " ", &rest)) {
+		const char *at = find_key(reply, reply, key);
+
+		if (at)
+			sum += strtoull(at + strlen(key), NULL, 10);
+	}
+	return sum;
 }
 
 enum slot_use evidence_read_slots(const struct evidence_question *q, const char *reply)
 {
-	long used = read_number(reply, q->used_key), limit = read_number(reply, q->limit_key);
+	uint64_t used = sum_numbers(reply, q->used_keys), limit = sum_numbers(reply, q->limit_key);
 
-	if (used <= 0 || limit <= 0)
+	if (used == 0 || limit == 0)
 		return SLOTS_UNKNOWN;
 	if (used < limit)
 		return SLOTS_FREE;
@@ -79,7 +87,7 @@ static bool add_question(struct evidence *e, const char *const fields[N_FIELDS])
 		.text = xasprintf("%s\n", fields[FIELD_TEXT]),
 		.end = xstrdup(fields[FIELD_END]),
 		.keys = xstrdup(fields[FIELD_KEYS]),
-		.used_key = xstrdup(fields[FIELD_USED]),
+		.used_keys = xstrdup(fields[FIELD_USED]),
 		.limit_key = xstrdup(fields[FIELD_LIMIT]),
 		.digest = digest};
 	return true;
@@ -108,7 +116,7 @@ struct evidence *evidence_free(struct evidence *e)
 		free(e->questions[i].text);
 		free(e->questions[i].end);
 		free(e->questions[i].keys);
-		free(e->questions[i].used_key);
+		free(e->questions[i].used_keys);
 		free(e->questions[i].limit_key);
 	}
 	free(e);

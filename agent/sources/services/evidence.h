@@ -17,9 +17,9 @@ struct evidence_question {
 	/* The prefixes that mark the values in a reply, such as "role:", separated by spaces. A value ends with its
 	 * line, or at a comma. */
 	char *keys;
-	/* The prefixes of the number of connection slots in use, and of their limit. Both are empty if slots do not
-	 * count. These numbers are no evidence: the check's answer does not depend on them. */
-	char *used_key, *limit_key;
+	/* The prefixes of the numbers that add up to the connection slots in use, and the prefix of their limit. Both are
+	 * empty if slots do not count. These numbers are no evidence: the check's answer does not depend on them. */
+	char *used_keys, *limit_key;
 	uint64_t digest; /* The checksum of the values that the check has read. */
 };
 
