@@ -28,23 +28,27 @@
  */
 #define LEFT_AFTER (600 * SEC)
 /*
- * A kernel must answer at a member's address for this long to disprove that the member has left. Within this time, a
- * node that was cut off or paused has reconnected and learned of the departure, so it no longer reports another machine
- * at that address.
+ * A host's kernel must answer probes at a member's address for this long to disprove that the member has left. A
+ * shorter report may come from a node that has missed the departure, and is probing another machine at that address.
+ * Such a node learns of the departure within this time.
  */
 #define STEADY (15 * SEC)
 /*
  * The least time between two pings of a member that is about to be marked as left. It is also the least time between
- * two notices of the departure to a node that still hears a kernel at the member's address.
+ * two notices of the departure to a node whose probes are still answered by a host at the member's address.
  */
 #define REPEAT (1 * SEC)
-/* An old record of a forgotten member is kept for this long, in case the member or its kernel turns out to be alive. */
+/*
+ * If a peer sends an old gossip record of a forgotten member, it is kept for this long, in case the member or its host
+ * turns out to be alive.
+ */
 #define PROBATION (60 * SEC)
 /*
- * Limits the address comparisons in one absence_find_successors(). One absent member is always looked up in addition.
+ * Limits the address comparisons in one search for members that have taken over an absent member's address. Each search
+ * handles one absent member beyond this limit, so that it always makes progress.
  */
 #define COMPARED_MAX 128
-/* The greatest age of an absence that is accepted from a received record, in seconds: a hundred years. */
+/* The longest absence of a member that is accepted from a received gossip record, in seconds: a hundred years. */
 #define AGE_MAX UINT64_C(3155760000)
 
 /* ---- The age of an absence ---- */
@@ -94,8 +98,8 @@ void absence_describe(const struct gossip *g, uint16_t m, struct wire_item *item
 /* ---- The notice that a member has left ---- */
 
 /*
- * Returns whether there is proof that the member has not left: some node hears a kernel at its address, and either that
- * has lasted for STEADY, or the application has vouched for the host with gossip_vouch().
+ * Returns whether there is proof that the member has not left: a host's kernel answers some node's probes at its
+ * address, and either that has lasted for STEADY, or the application has vouched for the host with gossip_vouch().
  */
 static bool is_refuted(const struct gossip *g, const struct absent *a)
 {
@@ -117,7 +121,7 @@ void absence_take_record(struct gossip *g, uint16_t m, const struct wire_item *i
 		return;
 	a->path_lost = beginning_of(g, item->record.age);
 	a->last_answer = beginning_of(g, item->record.silence ?: item->record.age);
-	/* The caller forwards a new record anyway, so the flag `left` needs no rumour of its own. */
+	/* The caller forwards a new record anyway, so the flag `left` need not be spread separately. */
 	if (is_new)
 		a->left = item->record.left;
 	else
@@ -198,7 +202,10 @@ static void successor_find(struct gossip *g, struct absent *a)
 	}
 }
 
-/* A search for a member's successor reads all members' addresses. So a call handles only a few members, round-robin. */
+/*
+ * Finds the members that have taken over the addresses of absent ones. Each search reads all members' addresses, so a
+ * call handles only a few absent members, round-robin.
+ */
 void absence_find_successors(struct gossip *g)
 {
 	size_t n_searches = 1 + COMPARED_MAX / g->n_members;
@@ -214,8 +221,9 @@ void absence_find_successors(struct gossip *g)
 }
 
 /*
- * Returns the status of a member that is no longer probed. Without a successor at its address, the member is down.
- * Otherwise it has the successor's status, except that "up" becomes "stalled": the host answers, but not this member.
+ * Returns the status of a member that is no longer probed. Without a successor (another member that has taken over its
+ * address), the member is down. Otherwise it has the successor's status, except that "up" becomes "stalled": the host
+ * answers, but not this member.
  */
 static enum gossip_status status_without_test(const struct gossip *g, const struct absent *a)
 {
@@ -228,9 +236,9 @@ static enum gossip_status status_without_test(const struct gossip *g, const stru
 /* ---- Periodic work ---- */
 
 /*
- * Handles reports that a kernel answers at an absent member's address; a->listener is a node that reports this. If the
- * reports count, the absence starts anew. Otherwise this node withdraws its own report, or tells the listener that the
- * member has left.
+ * Handles reports that a host's kernel answers probes at an absent member's address; a->listener is a node that reports
+ * this. Normally the absence then starts anew. But if the member has left or was replaced, another machine may be
+ * answering. This node then withdraws its own report, or tells the listener that the member has left.
  */
 static void kernel_follow(struct gossip *g, struct absent *a)
 {
@@ -244,7 +252,7 @@ static void kernel_follow(struct gossip *g, struct absent *a)
 	if (a->left && is_refuted(g, a)) {
 		a->left = false;
 		a->probation_ends = 0;
-		/* Judge the member again soon, because the reports about its kernel count again. */
+		/* Decide the member's status again soon, because its host's answers are no longer ignored. */
 		timer_by(g, TIMER_VERDICT, g->now + MSEC);
 	}
 	if (!absence_ignores_kernel(a) && (was_heard || a->listener != NONE)) {
@@ -269,7 +277,8 @@ static bool is_due_to_leave(const struct gossip *g, const struct absent *a)
 
 /*
  * Marks a member as left if it has been down long enough, and last pings get no answer within GOSSIP_ANSWER_TIME. That
- * wait starts again if this node was paused or could not judge, because it may have missed the member's return.
+ * wait starts again if this node was paused or doubted its own connectivity (`can_judge` is false), because it may have
+ * missed the member's return.
  */
 static void leave_if_due(struct gossip *g, struct absent *a, bool can_judge)
 {

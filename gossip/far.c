@@ -17,13 +17,13 @@
  */
 #define SLOW (50 * MSEC)
 /*
- * A single round trip of at least this length marks a node without links as far from the cluster. The limit is higher
- * than SLOW, because one late answer may only mean a busy host.
+ * A single round trip of at least this length marks a node that has no neighbours yet as far from the cluster, so that
+ * others wait longer for its answers. The limit is higher than SLOW, because one late answer may only mean a busy host.
  */
 #define CLEARLY_SLOW (250 * MSEC)
 /*
- * How long a member's slow links are ignored after its near neighbours have lost it. In this time a distant neighbour
- * can miss a heartbeat, wait for the answers to its pings, and send the result.
+ * When a member stops answering its near neighbours, its links to distant ones do not count as a sign of life for this
+ * long. In this time a distant neighbour can miss a heartbeat, wait for the answers to its pings, and send the result.
  */
 #define OUTVOTED_FOR (3 * GOSSIP_ANSWER_TIME)
 

@@ -79,8 +79,9 @@ bool tombstone_refuses(const struct gossip *g, uint64_t id, uint64_t incarnation
 }
 
 /*
- * Decides whether to accept the record of an unknown member. A long silence is a reason to refuse it only together with
- * the flag `left`. Without that flag, the sender may still need this node's vote to declare the member down.
+ * Decides whether to accept the record of an unknown member. If the member has been silent for longer than
+ * `forget_after`, the record is refused only if it also says that the member has left. Otherwise the sender may still
+ * need this node's vote to declare the member down.
  */
 enum admission forget_admission(const struct gossip *g, const struct wire_item *item)
 {
@@ -176,8 +177,8 @@ static void lottery_add(
 
 /*
  * Picks a random address of a lost member to reconnect to. Hosts that were deleted over the years must not crowd out
- * those behind a recent network split. So the k-th newest tombstone has 1/k of the chance of a member that is not
- * forgotten yet.
+ * those behind a recent network split. So the k-th most recently forgotten member has 1/k of the chance of a member
+ * that is not forgotten yet.
  */
 static struct gossip_addr address_draw(struct gossip *g)
 {

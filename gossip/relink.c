@@ -16,7 +16,10 @@
  * retransmit a lost segment twice.
  */
 #define STUCK_AFTER (1 * SEC)
-/* A stuck link is replaced only once it is this old, because on some network paths every new link gets stuck, too. */
+/*
+ * A stuck link (a TCP connection whose data stays unacknowledged) is replaced only once it is this old, because on some
+ * network paths every new link gets stuck, too.
+ */
 #define REPLACE_AGE (3 * SEC)
 
 void relink_keep(struct gossip *g, struct link *l)

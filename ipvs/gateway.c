@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * The state for checking a gateway by ARP, with a packet socket of its own. lease_ask() is not used for this, because
- * it would delete the gateway from the kernel's neighbour table, where other programs need it.
+ * The state for checking a gateway by ARP, with a packet socket of its own. lease_ask(), which has the kernel send the
+ * ARP request, is not used, because it would delete the gateway from the kernel's neighbour table, where other programs
+ * need it.
  */
 #include "gateway.h"
 

@@ -40,7 +40,10 @@ struct nft {
 	struct mnl_socket *socket, *news;
 	/* `batch` is for transactions, and `questions` for queries. Both send through `socket`. */
 	struct batch batch, questions;
-	/* The address families (NETCONF_* bits) in which the table NFT_TABLE_HELD exists. */
+	/*
+	 * The address families (NETCONF_* bits) in which the table NFT_TABLE_HELD exists, a copy of the NAT chains that
+	 * other programs cannot flush.
+	 */
 	unsigned int held;
 	/* A notification of another program's change may have been lost. */
 	bool missed;
@@ -396,8 +399,8 @@ static int list_rules(
 
 /*
  * Removes a chain that a vipd has made through iptables, and the jumps to it. That may take several transactions: vipd
- * 0.2.0 could leave thousands of jumps, one for each audit at which it did not see the others. If another program's
- * rule refers to the chain, the chain is only emptied.
+ * 0.2.0 could leave thousands of jumps, one for each periodic check at which it overlooked the existing ones. If
+ * another program's rule refers to the chain, the chain is only emptied.
  */
 static int sweep_chain(
 	struct nft *n, uint8_t family, const struct nftnl_chain *c, struct listing *l)

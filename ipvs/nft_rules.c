@@ -756,10 +756,10 @@ static void put_protect(struct nft_writer *w, const struct ip_addr *source)
 }
 
 /*
- * Writes the chain that replaces a reply between two containers with two copies. A copy is not tracked, so the chain
- * `correct` cannot fix its source address after IPVS. Therefore the first copy, which has the mark, only updates the
- * states and counters of IPVS, and is dropped in postrouting. The second copy is corrected beforehand, and goes to the
- * client.
+ * Writes the chain that replaces a reply between two containers with two copies. IPVS may put the wrong VIP into a
+ * reply's source, and the chain `correct` cannot fix that in a copy, which has no conntrack entry. Therefore the first
+ * copy, which has the mark, only updates the states and counters of IPVS, and is dropped in postrouting. The second
+ * copy gets the right VIP beforehand, and goes to the client.
  */
 static void put_twice(struct nft_writer *w, uint32_t mark)
 {
@@ -848,10 +848,10 @@ static void put_restore(struct nft_writer *w, uint8_t protocol, uint8_t directio
 }
 
 /*
- * Writes the chains that hide direct connections to backends from IPVS: HIDE sets the source port to 0, and SHOW
- * restores it. A connection is direct if its original destination is a backend, or if DNAT has led it to one, as for a
- * port that Docker publishes. Matching "not to a VIP" would be simpler, but IPVS must still see the replies for other
- * programs' services.
+ * Writes the chains that hide direct connections, which reach a backend without a VIP, from IPVS. It could take their
+ * replies for those of a VIP's connection. HIDE sets the source port to 0, and SHOW restores it. A connection is direct
+ * if its original destination is a backend, or if DNAT has led it to one, as for a port that Docker publishes. Matching
+ * "not to a VIP" would be simpler, but IPVS must still see the replies for other programs' services.
  */
 static void put_direct(struct nft_writer *w)
 {
@@ -910,8 +910,8 @@ static void put_show(struct nft_writer *w, const char *chain, uint32_t hook, int
 /*
  * Writes the chains that hide a packet's source port from the kernel's early socket lookup. That lookup runs before NAT
  * and IPVS rewrite the packet in the input hook, so it may find the socket of another connection with the same ports.
- * This affects a container's direct request whose port NAT changes, and a VIP's reply to this host. Packets from
- * loopback are left alone: they are already rewritten, and get no early lookup.
+ * This affects a container's request that bypasses the VIP and whose port NAT changes, and a VIP's reply to this host.
+ * Packets from loopback are left alone: they are already rewritten, and get no early lookup.
  */
 static void put_hide_early(struct nft_writer *w, const struct nft_rules *rules)
 {
@@ -942,8 +942,9 @@ static void put_hide_early(struct nft_writer *w, const struct nft_rules *rules)
 }
 
 /*
- * Writes the chains that hide the replies of direct connections to backends from IPVS, and restore them afterwards. The
- * output hook always needs them, because the replies of a backend on this host pass there.
+ * Writes the chains that hide a backend's replies from IPVS if their connection bypasses the VIP: the source port is
+ * set to 0 before IPVS, and restored after it. The output hook always needs these chains, because the replies of a
+ * backend on this host pass there.
  */
 static void put_hiding(struct nft_writer *w, const struct nft_rules *rules)
 {

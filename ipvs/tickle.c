@@ -298,9 +298,10 @@ int tickle_backend(const struct tickle *t, const struct vip_connection *c, uint3
 }
 
 /*
- * Sends a TCP segment that is cut off after its ports. IPVS renews the connection's entry, and then drops the segment,
- * which it cannot rewrite. A whole segment could reach a backend on this host without NAT, and be answered with a
- * reset. Connection tracking ignores the segment, so its entry is renewed by netlink.
+ * Keeps a connection's entries from expiring, by sending a TCP segment that is cut off after its ports. IPVS renews the
+ * connection's entry, and then drops the segment, which it cannot rewrite. A whole segment could reach a backend on
+ * this host without NAT, and be answered with a reset. Connection tracking ignores the segment, so its entry is renewed
+ * by netlink.
  */
 int tickle_keep(const struct tickle *t, const struct vip_connection *c)
 {

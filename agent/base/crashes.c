@@ -11,7 +11,7 @@
 
 #include "agent/base/log.h"
 
-/* For how many seconds a crash is shown: an operator who looks once a day sees it. */
+/* For how many seconds a crash of vipd is reported as a problem: an operator who looks once a day sees it. */
 #define SHOWN_FOR 86400
 #define HEAD "vipd running 1"
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * A retired block waits on the list of the newest epoch that still uses the block. When that epoch is freed, the block
- * moves to the list of the previous epoch, or is freed if no remaining epoch uses it.
+ * An epoch is one version of a value whose versions share memory blocks. A block is retired when the newest epoch stops
+ * using it. It then waits on the list of the newest epoch that still uses the block. When that epoch is freed, the
+ * block moves to the list of the previous epoch, or is freed if no remaining epoch uses it.
  */
 #include "agent/base/epoch.h"
 

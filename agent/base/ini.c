@@ -108,7 +108,7 @@ bool ini_has_quote(const char *text)
 
 /*
  * Returns a copy of `s` without a " ;" comment and without ASCII white space at the ends. Release 0.1.0 reads values in
- * this way, and all releases must read exactly the same bytes as a cluster's name.
+ * this way, and nodes of different releases join only if they read the cluster's name as the same bytes.
  */
 static char *verbatim(const char *s)
 {

@@ -10,8 +10,8 @@
 #include "agent/base/util.h"
 
 /*
- * How long a shortage is shown after it was last noted. Health checks and HAProxy pools retry more often than this, so
- * a lasting shortage is shown without a gap.
+ * How long a shortage of memory, processes or file descriptors is shown to the operator after it last occurred. Health
+ * checks and HAProxy pools retry more often than this, so a lasting shortage is shown without a gap.
  */
 #define SHOWN_FOR (8 * NSEC_PER_SEC)
 

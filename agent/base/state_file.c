@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * One lock guards all files and the list of troubles. No thread holds the lock while it uses the disk.
+ * One lock guards all files and the list of damaged and unwritable ones. No thread holds the lock while it uses the
+ * disk.
  *
  * Each saved content of a file gets the next number. A caller that waits for the disk notes the latest number, and
  * polls until the file's thread has tried to write that content or a later one. So the wait also ends if the file
@@ -26,7 +27,10 @@
 
 /* The pause between two writes, per byte written. It limits a file of any size to 400 kB/s. */
 #define PAUSE_PER_BYTE (5 * NSEC_PER_USEC / 2)
-/* A rate-limited file (`is_paced`) that has been quiet may be written this many times before STATE_PACE applies. */
+/*
+ * A rate-limited file (`is_paced`) that has been quiet may be written this many times in quick succession. After that,
+ * its writes are STATE_PACE apart.
+ */
 #define PACE_BURST 100
 /*
  * The pause per byte written, for a rate-limited file that is always written whole. It limits a large file to 86 MB a
@@ -39,7 +43,10 @@
 #define HANGS_AFTER (10 * NSEC_PER_SEC)
 /* How often state_wait() polls whether a write has finished. A fast disk needs about this long for a write. */
 #define LOOK_EVERY (2 * NSEC_PER_MSEC)
-/* A state file with more bytes than this counts as damaged. All shared documents of a cluster together are smaller. */
+/*
+ * A state file with more bytes than this counts as damaged. Even a file with all documents that the nodes share is
+ * smaller.
+ */
 #define FILE_MAX ((off_t)300 << 20)
 
 #define ASIDE ".damaged-"
@@ -49,7 +56,7 @@
 struct state_file {
 	const struct state_format *format;
 	char *path, *changes_path;
-	size_t n_added; /* The bytes of changes added since the last whole content. */
+	size_t n_added; /* The bytes of changes appended since the file was last saved whole. */
 	bool has_thread;
 	pthread_t thread;
 
@@ -74,7 +81,8 @@ struct state_file {
 		off_t n_changes;  /* The length of PATH.changes in bytes. */
 		uint64_t sum;     /* The checksum of the content in PATH and of all its changes. */
 	} disk;
-	nsec_t paced_until; /* When the pauses that pace() has charged for all writes so far end. */
+	/* Each write adds a pause to this time. Writes are delayed once it is too far in the future. */
+	nsec_t paced_until;
 
 	/* The global `lock` guards the fields from here to `stop`. */
 	pthread_cond_t changed;
@@ -135,8 +143,8 @@ static bool is_same_trouble(const struct state_trouble *a, const struct state_tr
 }
 
 /*
- * Adds `t` to the list of troubles, or replaces its earlier entry. If `t.why` is NULL, removes the entry instead.
- * Returns whether the list had such an entry before.
+ * Adds `t` to the list of damaged and unwritable files, or replaces its earlier entry. If `t.why` is NULL, removes the
+ * entry instead. Returns whether the list had such an entry before.
  */
 static bool set_trouble(struct state_trouble t)
 {
@@ -335,7 +343,10 @@ static char *checksum_line(const char *head, const char *bytes, size_t n)
 
 /* ---- damaged files ---- */
 
-/* Only one vipd uses a folder, so nobody takes the unused name between lstat() and rename(). */
+/*
+ * Renames the damaged file `path` to `beside` plus ".damaged-N", with the first unused N. Only one vipd uses a folder,
+ * so nobody takes the unused name between lstat() and rename().
+ */
 int state_set_aside(const char *path, const char *beside)
 {
 	AUTO_FREE char *aside = NULL;
@@ -563,7 +574,8 @@ static void make_bytes(
 
 /*
  * Starts an empty list of changes after PATH was written whole. The removal of the old PATH.changes is synced: if PATH
- * has the same content as before, the old changes would match it again after a power cut.
+ * has the same content as before, a power cut could otherwise bring the old changes back, and their checksums would
+ * still match.
  */
 static int restart_changes(struct state_file *f, const struct state_content *c)
 {
@@ -1005,7 +1017,10 @@ struct state_file *state_file_new(const struct state_format *format, const char 
 	pthread_condattr_t monotonic;
 
 	f->format = format;
-	/* Spell the path as state_find_asides() does, so that both are equal even if state_dir ends with a slash. */
+	/*
+	 * Normalise the path as state_find_asides() does for damaged copies of the file, so that the two paths compare
+	 * equal even if the setting `state_dir` ends with a slash.
+	 */
 	f->path = xasprintf("%s/%s", folder, slash ? slash + 1 : path);
 	f->changes_path = xasprintf("%s" STATE_CHANGES_SUFFIX, f->path);
 	pthread_condattr_init(&monotonic);

@@ -8,8 +8,8 @@
 
 #define KEY "clock"
 /*
- * The seconds between two checks of the clock. A node publishes its time with a probability of LOOK_EVERY divided by
- * the number of other nodes. So about one node per second does, however large the cluster is.
+ * The seconds between two checks of the clock. At each check, a node sends its time to the others with a probability of
+ * LOOK_EVERY divided by the number of other nodes. So about one node per second does, however large the cluster is.
  */
 #define LOOK_EVERY 5
 

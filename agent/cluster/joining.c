@@ -71,7 +71,10 @@ const char *join_state_text(enum join_state state)
 	return texts[state];
 }
 
-/* Lists the addresses whose calls ended with `failure`: "10.0.0.1, 10.0.0.2, 10.0.0.3 and 2 more". Caller frees. */
+/*
+ * Lists the addresses to which connecting ended with `failure`: "10.0.0.1, 10.0.0.2, 10.0.0.3 and 2 more". Caller
+ * frees.
+ */
 static char *name_addresses(const struct failures *f, enum failure failure)
 {
 	AUTO_FREE char *names = xstrdup("");

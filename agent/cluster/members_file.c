@@ -19,8 +19,8 @@
 #define GAP_PER_MEMBER (30 * NSEC_PER_MSEC)
 /*
  * For how many seconds a stored goodbye (the note that a member has shut down) is still believed when vipd starts. This
- * is longer than a reboot of this host. It is too short for the member to boot, become a primary and shut down again
- * unnoticed.
+ * is longer than a reboot of this host. It is too short for the member to boot, become a database's primary and shut
+ * down again unnoticed.
  */
 #define GOODBYE_HOLDS 600
 
@@ -36,7 +36,7 @@ struct members_file {
 	struct ip_addr *sorted; /* The addresses of `loaded`, sorted for binary search. */
 	uint64_t started;       /* When vipd started, in seconds since 1970. */
 	uint64_t heard;         /* When another member was last up, in seconds since 1970. */
-	/* For how many seconds no member had been heard when vipd started. */
+	/* For how many seconds no other member had been seen up when vipd started. */
 	uint64_t silence;
 	bool has_any;
 	size_t n_saved;
@@ -206,8 +206,8 @@ nsec_t members_file_gap(const struct members_file *m, size_t n_members)
 }
 
 /*
- * The node ids that a host had earlier are left out. Otherwise the host would count several times among the members
- * that vipd waits for at its next start.
+ * Saves the other members' addresses. If a host has got a new node id, its earlier ids are left out. Otherwise the host
+ * would count several times among the members that vipd waits for at its next start.
  */
 void members_file_save(
 	struct members_file *m, const struct overlay_snapshot *s, const struct liveness *liveness)

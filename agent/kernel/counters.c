@@ -39,8 +39,8 @@ static int look(struct audit *audit, struct kernel *kernel)
 }
 
 /*
- * Takes over a finished reading, and schedules the next one. A failure is not logged here, because the periodic audit
- * of the kernel reports it.
+ * Takes over a finished reading, and schedules the next one. A failure is not logged here, because the periodic check
+ * of the kernel's state also reads IPVS, and reports it.
  */
 static void on_read(struct audit *audit)
 {

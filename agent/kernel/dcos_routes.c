@@ -21,7 +21,10 @@ void dcos_routes_read(struct dcos_routes *r)
 	if (!link)
 		return;
 	(void)fib_each_local_of(link, AF_INET, add_route, r);
-	/* In IPv6, an address has its local route on loopback, and only a unicast route on dcos-l4lb's interface. */
+	/*
+	 * For IPv6, read the unicast routes of the interface of dcos-l4lb (the load balancer of DC/OS), because the
+	 * local routes of its addresses are on loopback.
+	 */
 	(void)fib_each_network_of(link, AF_INET6, add_route, r);
 	if (r->n)
 		r->n = addresses_sort(r->addresses, r->n);

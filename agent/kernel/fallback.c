@@ -7,8 +7,8 @@
 
 #define HEAD "vipd networks 1"
 /*
- * Once this many networks have fallback rules, only networks that contain this node's address are added. The limit
- * exists because the kernel tries routing rules one by one.
+ * Once this many networks have routing rules that keep their packets off the default route, only networks that contain
+ * this node's address are added. The limit exists because the kernel tries routing rules one by one.
  */
 #define NETWORKS_MAX 32
 
@@ -48,7 +48,8 @@ static void add_network(struct networks *all, const struct prefix *p)
 
 /*
  * Collects a route's network if it belongs to the cluster: it is private, and is either on-link or contains a node.
- * Other networks behind a gateway are left out, because the default route may be a valid path to them.
+ * Packets to these networks will be kept off the default route. Other networks behind a gateway are left out, because
+ * the default route may be a valid path to them.
  */
 static void take_route(void *userdata, const struct fib_route *route)
 {
@@ -65,7 +66,7 @@ static void take_route(void *userdata, const struct fib_route *route)
 
 /*
  * Collects the cluster's networks from the routes of the node's interface. If s->node is NULL, collects the networks
- * that have fallback rules in the kernel instead.
+ * that vipd's routing rules already keep off the default route instead.
  */
 static void read_networks(struct search *s)
 {
@@ -79,7 +80,10 @@ static void read_networks(struct search *s)
 			(void)fib_each_network_of(link, families[i], take_route, s);
 }
 
-/* Installs the fallback routing rules for the networks in `wanted`, and removes those of all other networks. */
+/*
+ * Installs routing rules that keep packets to the networks in `wanted` off the default route, and removes the rules of
+ * all other networks.
+ */
 static int set_all(const struct networks *wanted)
 {
 	struct search old = {0};

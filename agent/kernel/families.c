@@ -8,11 +8,14 @@
 
 #define NO_TWIN UINT32_MAX
 /*
- * VIPs fall into this many groups, by the hash of name and port. When a name changes, only the IPv4 and IPv6 VIPs in
- * its group are paired again.
+ * The IPv4 and the IPv6 VIP of one DNS name and port are paired. VIPs fall into this many groups by the hash of name
+ * and port, so that after a change only one group has to be paired again.
  */
 #define GROUPS 8192
-/* Once this many addresses wait to be checked again, families_hide() checks all VIPs, which is about as fast. */
+/*
+ * Once this many addresses wait for a new decision whether DNS should hide them, families_hide() checks all VIPs, which
+ * is about as fast.
+ */
 #define DOUBTS_MAX 1000
 
 struct pairing {
@@ -73,7 +76,10 @@ static int cmp_index(const void *pa, const void *pb, void *families)
 	return cmp_name(families, a, b) ?: COMPARE(a, b);
 }
 
-/* Returns the entry of a VIP that is not paired yet. If the VIP has a name, marks its hash group for pair_groups(). */
+/*
+ * Returns the entry of a VIP that is not yet paired with its twin in the other address family. If the VIP has a DNS
+ * name, marks its hash in `groups`, so that pair_groups() looks for the twin.
+ */
 static struct pairing unpaired(const struct vip *vip, bool groups[static GROUPS])
 {
 	const char *name = str_or(vip->name, "");
@@ -109,8 +115,8 @@ static void pair_groups(struct families *f, const bool groups[static GROUPS])
 }
 
 /*
- * Returns f->pairs, renumbered for the indices of the new `table`. VIPs that were added, removed or renamed are left
- * unpaired, and their hash groups are marked in `groups`.
+ * Returns f->pairs, which links the IPv4 and the IPv6 VIP of each DNS name, renumbered for the indices of the new
+ * `table`. VIPs that were added, removed or renamed are left unpaired, and their hash groups are marked in `groups`.
  */
 static struct pairing *move_pairs(struct families *f, const struct vip_table *table,
 	const struct vip_table_diff *diff, bool groups[static GROUPS])
@@ -209,9 +215,9 @@ static int rank_of(const struct desired *d, const struct vip *vip)
 }
 
 /*
- * Returns whether clients should use `twin`, the same name's VIP in the other address family, instead of `vip`. Many
- * clients have only IPv4. So the IPv4 VIP gives way only if none of its backends listens, and one is known to listen on
- * IPv6.
+ * Returns whether clients should use `twin`, the same DNS name's VIP in the other address family, instead of `vip`.
+ * Many clients have only IPv4. So the IPv4 VIP gives way only if none of its backends listens, and one is known to
+ * listen on IPv6.
  */
 static bool does_better(const struct desired *d, const struct vip *twin, const struct vip *vip)
 {
@@ -242,9 +248,9 @@ const char *families_unused(const struct families *f, const struct node *node,
 }
 
 /*
- * Returns whether DNS should hide the address `a`, and answer only with the name's address in the other family. The
- * address stays if some port depends on it. Otherwise it is hidden if some port cannot work here at all, or if some
- * port works worse here and none better.
+ * Returns whether DNS should hide the address `a`, and answer only with the name's address in the other family. `a`
+ * stays if, on some port, clients should avoid that other address. Otherwise `a` is hidden if some port cannot work on
+ * it at all, or if some port has worse backends on it and none has better ones.
  */
 static bool should_hide(const struct families *f, const struct node *node,
 	const struct desired *desired, const struct ip_addr *a)
@@ -312,7 +318,10 @@ static bool hide_address(struct families *f, const struct node *node, const stru
 	return true;
 }
 
-/* Queues each VIP that is in only one of `*seen` and `keys` for a new check. Then makes `*seen` a copy of `keys`. */
+/*
+ * Queues each VIP that is in only one of `*seen` and `keys` for a new decision whether DNS should hide it. Then makes
+ * `*seen` a copy of `keys`.
+ */
 static void recheck_changed(struct families *f, struct service_key **seen, size_t *n_seen,
 	const struct service_key *keys, size_t n)
 {
@@ -352,7 +361,9 @@ bool families_hide(struct families *f, const struct node *node, const struct des
 			changed |= hide_address(f, node, desired, &f->doubts[i]);
 	f->node_families = of_node;
 	f->n_doubts = 0;
-	/* Check the refused VIPs again in the next call, because they may be accepted by then. */
+	/*
+	 * Queue the VIPs that this node refuses to install for the next call too, because they may be accepted by then.
+	 */
 	recheck_refused(f, desired);
 	return changed;
 }

@@ -184,8 +184,9 @@ void former_sweep(struct former *f)
 {
 	struct barriers all = {0};
 	/*
-	 * Nothing expires before vipd has made the VIPs' routes. Until then, the barriers from former_bar_all(), which
-	 * are expired from the start, must keep packets for VIPs away from the default gateway.
+	 * No `unreachable` route expires before vipd has made the VIPs' own routes. Those that former_bar_all()
+	 * installs at boot are expired from the start, but must keep packets for VIPs away from the default gateway
+	 * until then.
 	 */
 	uint32_t now = f->has_followed ? metric_in(0) : 0;
 	size_t n_over = 0, n_before = f->known.n;
@@ -243,7 +244,10 @@ static bool restore(struct former *f, const char *state_dir)
 	char *rest;
 
 	f->file = state_file_new(&format, path);
-	/* If the kernel still has any barrier routes, they are more current than the file, so restore none. */
+	/*
+	 * If the kernel still has any of vipd's `unreachable` routes, they are more current than the file, so restore
+	 * none.
+	 */
 	restores = read_all(&f->known) == 0 && !f->known.n;
 	if (!state_file_read(f->file, &c))
 		return true;
@@ -263,7 +267,10 @@ void former_open(struct former *f, const char *state_dir)
 		state_file_set_aside(f->file);
 }
 
-/* The is_real() callback for use at boot. It need not check anything: addresses of real hosts are never saved. */
+/*
+ * The callback that tells whether a former VIP's address belongs to a real host, for use at boot. It need not check
+ * anything: the addresses come from the state file, where those of real hosts are never saved.
+ */
 static bool is_never_real(void *userdata, const struct ip_addr *address)
 {
 	return false;

@@ -18,7 +18,7 @@
  * connection's reset to such an entry, which then lasts for only 10 s.
  */
 #define MOVED_EVERY (4 * NSEC_PER_SEC)
-/* The most connections that are renewed at a time. Each takes the event loop about 5 microseconds. */
+/* The most connections whose IPVS entries are renewed at a time. Each takes the event loop about 5 microseconds. */
 #define SOCKETS_MAX 4096
 
 struct half_closed {

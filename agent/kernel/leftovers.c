@@ -52,8 +52,8 @@ static void take_out_backends(struct service *svc, const struct vip *vip, const 
 }
 
 /*
- * Removes the destinations at this node's own addresses from a service that the previous vipd has left in IPVS. They
- * need not be kept until other nodes have answered, because this node knows which services it offers itself.
+ * Removes the destinations at this node's own addresses from a service that the previous vipd has left in IPVS. Other
+ * destinations are kept until their nodes have reported, but this node already knows which services it offers itself.
  */
 static void take_out_own(struct service *svc, const struct node *node)
 {
@@ -114,8 +114,9 @@ void leftovers_add(const struct service *leftover, const struct vip *vip,
 	bool has_primary = used && vip && vip_options_of(vip).primary, has_other = used;
 
 	/*
-	 * If the table's primary backend comes only from saved state (it is "remembered"), the primary that was left in
-	 * the kernel is newer, and wins. A primary that its own node has reported wins over the kernel's.
+	 * Only one backend of a database's VIP, the primary, gets connections. If the VIP table knows it only from
+	 * saved state (it is "remembered"), the primary that the previous vipd has left in the kernel is newer, and
+	 * wins. A primary that its own node has reported wins over the kernel's.
 	 */
 	if (has_primary && find_used(leftover) && is_remembered(vip, used)) {
 		used->weight = used->share = 0;

@@ -8,8 +8,9 @@
 #include "agent/table/owners.h"
 
 /*
- * The most VIPs that are kept after losing their last backend. Without a limit they would pile up if a source of the
- * table never becomes complete, or if services get new names all the time.
+ * The most VIPs whose DNS names go on resolving for a while after their last backend has gone. Without a limit they
+ * would pile up if a source of VIPs, such as Mesos, never finishes its report, or if services get new names all the
+ * time.
  */
 #define LINGERING_MAX 10000
 
@@ -29,8 +30,9 @@ struct lingering {
 	/* A counted reference to the current table; NULL before the first. */
 	struct vip_table *table;
 	size_t n, n_hidden, n_unsaved;
-	struct entry *list; /* The VIPs that have left the table and still linger, sorted. */
-	struct vip *vips;   /* The entries of `list` as struct vip, for lingering_vips(). */
+	/* The VIPs that have left the table but whose DNS names still resolve, sorted. */
+	struct entry *list;
+	struct vip *vips; /* The entries of `list` as struct vip, for lingering_vips(). */
 	struct ip_addr *hidden;
 	struct service_key *unsaved; /* The VIPs whose lines in the state file may be outdated. */
 	uint64_t version;

@@ -27,8 +27,8 @@ static bool is_unused(const struct destination *d)
 
 /*
  * Returns how many destinations from the start of `list` must move to the front of the kernel's list. `list` is sorted
- * best first, and `place` is the position in the kernel. The count reaches to the last of the ORDER_DEPTH best that the
- * kernel has behind a worse one.
+ * best first, and `place` is the position in the kernel. If the kernel has one of the ORDER_DEPTH best behind a worse
+ * one, it must move, and so must all better ones.
  */
 static size_t count_misplaced(const struct ranked *list, size_t n)
 {
@@ -43,8 +43,9 @@ static size_t count_misplaced(const struct ranked *list, size_t n)
 }
 
 /*
- * Finds the idle destinations that must move to the front of the kernel's list, and returns their number. `ret` gets
- * the best-ranked one last, because IPVS inserts each new destination at the front.
+ * Of idle destinations, IPVS picks the first in its list, so each node ranks them differently, by `seed`. Finds those
+ * that must move to the front for that order, and returns their number. `ret` gets the best-ranked one last, because
+ * IPVS inserts each new destination at the front.
  */
 static size_t find_misplaced(const struct service *have, const struct service *want, uint64_t seed,
 	struct destination ret[static ORDER_DEPTH])

@@ -4,8 +4,8 @@
 #include "agent/base/array.h"
 
 /*
- * How long a restarted backend stays deleted from IPVS. Within this time, IPVS removes the connection entries of a
- * deleted destination in the background.
+ * How long a restarted backend stays deleted from IPVS. Within this time, IPVS removes its old connection entries,
+ * which could draw back sticky clients that have moved to another backend.
  */
 #define ABSENCE (NSEC_PER_SEC / 2)
 
@@ -15,7 +15,8 @@ enum phase {
 	PHASE_ABSENT,
 	/*
 	 * The destination is added to IPVS again, with weight 0 at first. If IPVS still counts its old connections,
-	 * sticky.c can then keep that weight, so that no sticky client is drawn back.
+	 * sticky.c can then keep that weight, so that these entries draw back no sticky client that has moved to
+	 * another backend.
 	 */
 	PHASE_RETURNING,
 };

@@ -64,8 +64,9 @@ struct ruleset {
 	/* The next check must scan the chains again, because a scan or the removal of old rules has failed. */
 	bool survey_again;
 	bool protect, notrack, has_old_rules;
-	bool has_tracked;   /* Some rule has needed connection tracking since vipd started. */
-	bool lacks_answers; /* The kernel lacks the modules for the chain NFT_CHAIN_ANSWERS. */
+	bool has_tracked; /* Some rule has needed connection tracking since vipd started. */
+	/* The kernel lacks the modules for the chain that passes replies between this node's containers. */
+	bool lacks_answers;
 	/* Each of these is a set of address families (NETCONF_* bits). */
 	unsigned int masquerade, foreign_dnat, containers, correct, hide_own;
 	struct table {
@@ -195,8 +196,8 @@ static void log_switches(const struct nft_rules *before, const struct nft_rules 
 }
 
 /*
- * Adds a backend to the list for the nftables set by which replies of direct connections are hidden from IPVS. A
- * backend that is itself an IPVS service is left out, because IPVS has to see its replies.
+ * Adds a backend to the list for the nftables set by which its replies are hidden from IPVS if their connection
+ * bypasses the VIP. A backend that is itself an IPVS service is left out, because IPVS has to see its replies.
  */
 static void list_backend(const struct kernel_state *have, const struct service_key *vip,
 	const struct destination *d, struct service_key **list, size_t *n)
@@ -236,8 +237,8 @@ static int write_rules(struct ruleset *r, const struct nft_rules *rules)
 }
 
 /*
- * Writes the rules. If the kernel lacks a feature, tries again without the chain `answers`, which needs kernel modules
- * that the other chains do not.
+ * Writes the rules. If the kernel lacks a feature, tries again without the chain `answers`, which passes replies
+ * between containers and needs kernel modules that the other chains do not.
  */
 static int write_what_works(struct ruleset *r, struct nft_rules *rules)
 {
@@ -461,7 +462,10 @@ static void renew_backends(struct ruleset *r)
 	const size_t n_services = reconcile_have(r->reconcile)->n_services;
 	AUTO_FREE struct service_key *list = NULL;
 
-	/* Another program may have made an IPVS service at a backend's address, which must then leave the sets. */
+	/*
+	 * Another program may have made an IPVS service at a backend's address, and that backend must then leave the
+	 * nftables sets. So a new number of services counts as a change.
+	 */
 	r->n_outdated += n_services != r->n_services;
 	r->n_services = n_services;
 	if (r->n_outdated <= (r->n_backends > BACKENDS_FEW ? r->n_backends / FORMER_SHARE : 0))

@@ -9,18 +9,22 @@
 #define SUMS_S 2.0
 /*
  * A backend's debt is the connections that it should have got and has not. This fraction of the debt is made up between
- * two readings. More would oscillate, because the kernel's totals lag by up to three readings.
+ * two readings of the IPVS counters. More would oscillate, because the kernel's totals lag by up to three readings.
  */
 #define REPAID 0.25
 /*
  * A backend's debt (the connections that it should have got and has not) is limited to what the whole service gets in
- * DEBT_INTERVALS readings, plus DEBT_FEW. Otherwise the debt of a hanging backend would grow without end.
+ * DEBT_INTERVALS readings of the IPVS counters, plus DEBT_FEW. Otherwise the debt of a hanging backend would grow
+ * without end.
  */
 #define DEBT_INTERVALS 4
 #define DEBT_FEW 4
 /* The weight of a new reading in the moving average of connections per second. */
 #define SMOOTHING 0.2
-/* With `is_strict`, a destination's target number of connections is at most this many times its share of the total. */
+/*
+ * After an operator has changed a weight (`is_strict`), a destination's target number of connections is at most this
+ * many times its share of the total.
+ */
 #define STRICT_FACTOR 4
 
 struct account {
@@ -98,7 +102,8 @@ static double per_interval(const struct shares *s)
 }
 
 /*
- * Updates the service's connection rate and each destination's debt. Call this once for each reading of the counters.
+ * Updates the service's connection rate and each destination's debt: the connections that it should have got and has
+ * not. Call this once for each reading of the IPVS counters.
  */
 static void settle_accounts(struct shares *s, nsec_t at)
 {
@@ -126,7 +131,8 @@ static void settle_accounts(struct shares *s, nsec_t at)
 		growth + 2 * ended / WLC_MEMORY_S * (double)s->interval / NSEC_PER_SEC);
 	limit = DEBT_INTERVALS * per_interval(s) + DEBT_FEW;
 	/*
-	 * The first measurement causes no debts, because it includes connections from before the newest backend came.
+	 * Add to each debt what the destination got less than its share. Skip the first measurement, because it
+	 * includes connections from before the newest backend came.
 	 */
 	for (size_t i = 0; i < s->n && s->measured; i++) {
 		struct account *a = &s->accounts[i];
@@ -150,7 +156,10 @@ static double target_of(const struct shares *s, const struct account *a, double 
 	       a->share * MAX(1, s->expected) + REPAID * a->debt - 0.5;
 }
 
-/* Returns target_of(), capped in strict mode. `sum` is the sum of target_of() over all accounts. */
+/*
+ * Returns target_of(), the load that IPVS should count for a destination. After an operator has changed a weight
+ * (`is_strict`), it is capped at STRICT_FACTOR times the destination's share of `sum`, the total of all targets.
+ */
 static double limited_target(
 	const struct shares *s, const struct account *a, double n_active, double sum)
 {

@@ -8,7 +8,8 @@
 
 /*
  * A backend's gap is how many fewer ended connections IPVS counts for it than for a typical backend. Only a gap above
- * this size suggests a slow backend: one that is worth a single open connection can be chance.
+ * this size suggests a slow backend: the scheduler counts an open connection as WLC_OPEN_COST ended ones, so a single
+ * open one can cause a smaller gap.
  */
 #define GAP_MIN (1.5 * WLC_OPEN_COST)
 /*
@@ -18,12 +19,19 @@
 #define PROBE_LENGTH 2
 /*
  * If a backend looks slow, its probe (a time with a low weight) ends when its open connections have not fallen for this
- * many readings. A longer probe is more exact, and would hurt only a healthy backend.
+ * many readings. This is longer than PROBE_LENGTH, because a longer probe is more exact, and the low weight does a slow
+ * backend no harm.
  */
 #define PROBE_LENGTH_IF_SLOW 10
-/* A slow backend is probed again after this many readings, because its number of idle connections may have changed. */
+/*
+ * After this many readings of the IPVS counters, a slow backend is probed again: its weight is lowered, to see how many
+ * of its open connections are only idle. That number may have changed.
+ */
 #define SLOW_LENGTH 30
-/* A backend that only looked slow because of idle connections is probed again after this many readings. */
+/*
+ * A backend that only looked slow because of idle connections is tested again, with a low weight, after this many
+ * readings of the IPVS counters.
+ */
 #define EXCUSED_LENGTH 600
 /* The weight of a new reading in `usual_open`, the moving average of a normal backend's open connections. */
 #define SMOOTHING 0.5
@@ -35,9 +43,15 @@ enum phase { PHASE_PROBE, PHASE_SLOW, PHASE_EXCUSED };
 struct slow_backend {
 	struct destination key;
 	enum phase phase;
-	/* The number of readings in this phase. During a probe, the count restarts whenever `n_idle` falls. */
+	/*
+	 * The number of counter readings in this phase. During a probe (a time with a low weight), the count restarts
+	 * whenever `n_idle` falls.
+	 */
 	unsigned int age;
-	/* The fewest open connections since the last probe began. At most this many connections are idle. */
+	/*
+	 * The fewest open connections since the last probe (a time with a low weight) began. Queued connections end
+	 * meanwhile, so at most this many are idle.
+	 */
 	uint32_t n_idle;
 	uint32_t n_ended; /* The ended connections at the last reading. */
 	/*
@@ -161,8 +175,8 @@ static size_t take_samples(
 /* ---- one backend ---- */
 
 /*
- * Returns the part of `gap`, the ended connections that a backend lacks, that its idle connections cannot explain. For
- * the scheduler, each idle connection takes the place of WLC_OPEN_COST ended ones.
+ * Returns the part of `gap`, the ended connections that a backend lacks compared with a typical one, that its idle
+ * connections cannot explain. For the scheduler, each idle connection takes the place of WLC_OPEN_COST ended ones.
  */
 static double unexplained(const struct slow_backend *b, double gap)
 {

@@ -9,8 +9,8 @@
 #include "ipvs/netconf.h"
 
 /*
- * The delay before a search for stale conntrack entries. A search reads all UDP entries of the host, so one search
- * should cover many changes of IPVS.
+ * The delay before a search for conntrack entries of UDP VIPs that lead to no current backend. A search reads all UDP
+ * entries of the host, so one search should cover many changes of IPVS.
  */
 #define DELAY (250 * NSEC_PER_MSEC)
 
@@ -36,7 +36,7 @@ static bool is_stale(void *userdata, const struct vip_connection *c)
 	       (!s->has_conflicts || tcp_end_cmp(&c->vip, &c->backend) == 0);
 }
 
-/* Deletes the stale UDP conntrack entries of each address family that has a UDP VIP. Runs in the auditor's thread. */
+/* Deletes the conntrack entries of UDP VIPs that lead to no current backend. Runs in a background thread. */
 static int look(struct audit *a, struct kernel *kernel)
 {
 	const struct kernel_state *want = ((struct stale_udp *)a->userdata)->want->state;

@@ -32,9 +32,9 @@ static bool draws_back(const struct service *have, const struct destination *d)
 }
 
 /*
- * Returns the destination that must get its weight although it could draw sticky clients back, because otherwise all
- * would stay at weight 0. It is the first of them in the kernel's list. Returns NULL if another destination can take
- * the connections.
+ * A destination that returns to service stays at weight 0 while its old IPVS entries could draw sticky clients back
+ * from other backends. If that would leave all at weight 0, returns the one to use anyway: the first of them in the
+ * kernel's list. Otherwise returns NULL.
  */
 static const struct destination *find_needed(const struct service *have, const struct service *want)
 {

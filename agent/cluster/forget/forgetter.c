@@ -15,7 +15,10 @@
  * wrong clocks.
  */
 #define SPARE_LIFE (7ULL * 86400)
-/* The intervals between two checks of the tombstones: CHECK_BUSY while a forgotten node is up, otherwise CHECK_IDLE. */
+/*
+ * The intervals between two checks for forgotten nodes that have returned or whose entry has expired: CHECK_BUSY while
+ * a forgotten node is up, otherwise CHECK_IDLE.
+ */
 #define CHECK_BUSY (200 * NSEC_PER_MSEC)
 #define CHECK_IDLE (3600 * NSEC_PER_SEC)
 /*
@@ -24,13 +27,13 @@
  */
 #define RETURN_TIME (3 * NSEC_PER_SEC)
 /*
- * A node waits for a random time of up to this long, plus a share for each node, before it adds missing tombstones to
- * the shared document. So in a large cluster only a few nodes write the document.
+ * A node waits for a random time of up to this long, plus a share for each node, before it adds missing entries to the
+ * cluster's shared list of forgotten nodes. Most nodes then see another node's write first, and need not write.
  */
 #define REPAIR_SPREAD (200 * NSEC_PER_MSEC)
 #define REPAIR_SPREAD_PER_NODE (2 * NSEC_PER_MSEC)
 
-/* A forgotten node that the overlay shows as up. */
+/* A forgotten node (one that was removed from the cluster) that gossip reports as up again. */
 struct returning {
 	uint64_t id;
 	nsec_t since;
@@ -41,7 +44,7 @@ struct forgetter {
 	struct cluster *cluster;
 	struct facts *facts;
 	struct forgetter_handler handler;
-	/* The tombstones, merged from all versions of the shared document that this node has seen. */
+	/* The forgotten nodes, merged from all versions of the cluster's shared list that this node has seen. */
 	struct tombstones tombstones;
 	size_t n_returning;
 	struct returning returning[TOMBSTONES_KEPT];
@@ -69,7 +72,10 @@ static void read_document(const struct forgetter *f, struct tombstones *ret)
 	tombstones_expire(ret, wall_seconds());
 }
 
-/* Writes the tombstones to the shared document. They take effect through on_fact(), on this node as on all others. */
+/*
+ * Writes the list of forgotten nodes to the document that all nodes share. The list takes effect through on_fact(), on
+ * this node as on all others.
+ */
 static int write_document(struct forgetter *f, const struct tombstones *s)
 {
 	AUTO_FREE char *text = tombstones_to_text(s);
@@ -79,8 +85,8 @@ static int write_document(struct forgetter *f, const struct tombstones *s)
 }
 
 /*
- * Writes the shared document again if it lacks tombstones that this node knows. Expired tombstones cause no write,
- * because nodes whose clocks differ would never agree on them.
+ * Writes the cluster's shared list of forgotten nodes again if it lacks entries that this node knows. Expired entries
+ * cause no write, because nodes whose clocks differ would never agree on them.
  */
 static int on_repair(sd_event_source *source, uint64_t usec, void *userdata)
 {
@@ -142,8 +148,8 @@ static void readmit(const struct forgetter *f, const struct node_tombstone *t, b
 }
 
 /*
- * Replaces this node's tombstones with `fresh`. Readmits the nodes whose tombstone is no longer in force, and forgets
- * the nodes that have a new one.
+ * Replaces this node's tombstones (its notes of which nodes are forgotten) with `fresh`. Readmits the nodes whose
+ * tombstone is no longer in force, and forgets the nodes that have a new one.
  */
 static void apply_tombstones(struct forgetter *f, const struct tombstones *fresh)
 {
@@ -248,8 +254,9 @@ static void add_tombstone(const struct forgetter *f, struct tombstones *to,
 	struct exchange_life life = {node->id, node->incarnation};
 
 	/*
-	 * Also cover later incarnations (runs of vipd) that are known only from the node's documents. But if the host
-	 * has announced its final shutdown, a later document means that it has booted again.
+	 * Extend the tombstone to later incarnations (runs of vipd) that are known only from documents that the node
+	 * has published. Skip that if the host has announced its final shutdown: a later document then means that it
+	 * has booted again.
 	 */
 	if (!node->for_good)
 		facts_each(f->facts, find_latest, &life);
@@ -272,8 +279,8 @@ int forgetter_forget(struct forgetter *f, const struct overlay_node *nodes, size
 
 /*
  * Forgets a host that has shut down for good, including the node ids that it had earlier. Every node does this by
- * itself. on_repair() then writes the shared document, for nodes that are away or run an older release. The time is
- * rounded to the hour, so that all nodes make the same tombstone, and one write is enough.
+ * itself. on_repair() then writes the cluster's shared list of forgotten nodes, for nodes that are away or run an older
+ * release. The expiry time is rounded to the hour, so that all nodes make the same tombstone, and one write is enough.
  */
 static void forget_host(struct forgetter *f, const struct overlay_node *host)
 {

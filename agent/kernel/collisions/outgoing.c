@@ -15,13 +15,13 @@
 /* The socket states that sock_diag is asked for. It reports a connected UDP socket as TCP_ESTABLISHED. */
 #define STATES (~(1U << TCP_LISTEN | 1U << TCP_CLOSE | 1U << TCP_SYN_RECV))
 /*
- * Source ports count as running out when the connections to one peer use this share of them. A single burst of
- * connections can take the rest.
+ * Source ports count as running out when the connections to one peer use this share of them. It is below 100, because a
+ * single burst of connections can take the rest.
  */
 #define NEARLY_ALL_PERCENT 80
 /*
- * Each PORTION_SOCKETS sockets of the host add PORTION_PAUSE to the pause between two readings. Reading that many takes
- * about 50 ms, so the readings use about 0.3 % of a core.
+ * Each PORTION_SOCKETS sockets of the host add PORTION_PAUSE to the pause between two listings of its sockets. Listing
+ * that many takes about 50 ms, so the listings use about 0.3 % of a core.
  */
 #define PORTION_SOCKETS 20000
 #define PORTION_PAUSE (20 * NSEC_PER_SEC)
@@ -55,7 +55,10 @@ static int on_socket(void *userdata, const struct nlmsghdr *message)
 	if (!ip_addr_equal(&own, &r->node->address) && !ip_addr_equal(&own, &r->node->address6))
 		o->from_vip |= own.family == AF_INET && ip_addr_equal(&own, &peer.address) &&
 			       ip_addr_is_usable(&own) && !node_owns(r->node, &own);
-	/* Leave out vipd's own health probes by their source port: they, too, are established for a moment. */
+	/*
+	 * Record the peer, unless the source port shows that this is one of vipd's health probes. The state does not
+	 * show that, because a probe is also established for a moment.
+	 */
 	else if (m->idiag_state != TCP_SYN_SENT && !is_check_port(ntohs(m->id.idiag_sport)) &&
 		 !handshake_has_port(ntohs(m->id.idiag_sport)) &&
 		 !(o->n_peers && service_key_equal(&o->peers[o->n_peers - 1], &peer)))

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * A VIP needs protection if this host has a second way to one of its backends: another VIP, or a direct connection.
- * Protection begins with the first VIP table that shows a second way, before the new VIP has a route. It ends only at a
- * periodic audit, and not while a source of the table is incomplete.
+ * IPVS can mix up connections if this host has a second way to a VIP's backend: another VIP, or a connection that
+ * bypasses the VIP. This file protects such VIPs. Protection begins with the first VIP table that shows a second way,
+ * before the new VIP has a route. It ends only at a periodic check, and not while the table may lack VIPs.
  *
- * Local clients of a protected VIP connect from the VIP's address, and a connection keeps its source address. So the
- * source NAT is installed before the first route changes, and stays until an audit finds no socket with a VIP's
- * address. Likewise, the rules that correct replies stay while any connection has a source port that NAT has changed.
+ * Local clients of a protected VIP connect from the VIP's address, and source NAT gives them the node's. A socket keeps
+ * its address, so the NAT is installed before the first route changes, and stays until a check finds no socket with a
+ * VIP's address. Likewise, the rules that put the right VIP into replies stay while any connection has a source port
+ * that NAT has changed.
  */
 #include "agent/kernel/collisions/protection.h"
 
@@ -18,8 +19,8 @@
 #include "agent/kernel/sysctl.h"
 
 /*
- * The input and the results of one search for backends that this host reaches in two ways. The search runs in the
- * auditor's background thread.
+ * The input and the results of one search for backends that this host reaches through two VIPs, or both with and
+ * without a VIP. The search runs in a background thread.
  */
 struct survey {
 	struct audit audit;
@@ -45,26 +46,37 @@ struct protection {
 	struct protection_state state;
 	struct state_file *file;
 	struct way_filter filter;
-	struct outgoing servers; /* The servers to which this node's HAProxy connects directly. */
+	/* The servers to which this node's HAProxy connects without a VIP. */
+	struct outgoing servers;
 	size_t n_addresses;
-	/* The sorted IPv4 VIP addresses that need protection, because their backends are also reached another way. */
+	/*
+	 * The sorted IPv4 VIP addresses whose backends are also reached through another VIP address, or without a VIP.
+	 */
 	struct ip_addr *addresses;
-	size_t n_protected; /* How many routes the last protection_apply() has protected. */
+	/*
+	 * How many VIP routes the last protection_apply() has left without a preferred source, so that local clients
+	 * connect from the VIP's address.
+	 */
+	size_t n_protected;
 	/* The address families (NETCONF_* bits) in which two VIPs share a backend. */
 	unsigned int shared;
 	/* The address families in which nftables must correct replies that IPVS has attributed to the wrong VIP. */
 	unsigned int correct;
-	/* The address families in which this host connects directly to a backend of an IPv6 or a sticky VIP. */
+	/*
+	 * The address families in which this host bypasses an IPv6 or a sticky VIP, and connects straight to a backend.
+	 */
 	unsigned int direct;
-	/* The address families in which nftables must hide the replies of direct connections from IPVS. */
+	/*
+	 * The address families in which nftables must hide backends' replies from IPVS if their connection bypasses the
+	 * VIP.
+	 */
 	unsigned int hide;
 	bool tracks; /* The sysctl net.ipv4.vs.conntrack is on. */
 	/* Source NAT must stay, because some socket may have a VIP as its local address. */
 	bool needs_nat;
-	bool unused; /* No route has been protected since the current survey began. */
-	/*
-	 * A newer table has added second ways to backends since the survey began, so the survey's result may lack some.
-	 */
+	/* Since `survey` began, no route has made clients connect from a VIP's address. */
+	bool unused;
+	/* Since `survey` began, a newer VIP table has shown VIPs that share a backend, which the result may lack. */
 	bool outdated;
 	bool is_applied;   /* The last protection_apply() has worked, and need not be repeated. */
 	nsec_t sockets_at; /* Surveys before this time do not list the host's sockets. */
@@ -130,8 +142,9 @@ static void list_addresses(struct protection *p)
 }
 
 /*
- * Merges the second ways to backends in `found` into the known ones. If that changes the list, saves it and returns
- * true. `is_whole` means that `found` covers the whole table, so ways between VIPs that it lacks have ended.
+ * Merges `found` into the list of VIPs whose backends are also reached through another VIP, or without one. If that
+ * changes the list, saves it and returns true. `is_whole` means that `found` covers the whole VIP table, so VIPs that
+ * it lacks no longer share a backend.
  */
 static bool learn(struct protection *p, const struct ways *found, bool is_whole)
 {
@@ -205,8 +218,9 @@ static unsigned int families_corrected(const struct protection *p)
 }
 
 /*
- * Returns the sorted addresses of the sticky VIPs; the caller frees them. Their routes must keep the preferred source,
- * because IPVS recognises a sticky client by its source address.
+ * Returns the sorted addresses of the sticky VIPs; the caller frees them. A sticky VIP keeps each client on one
+ * backend, and IPVS recognises the client by its source address. So these VIPs' routes must keep their preferred
+ * source.
  */
 static struct ip_addr *sticky_addresses(const struct kernel_state *want, size_t *ret_n)
 {
@@ -237,7 +251,10 @@ static unsigned int families_to_hide(const struct protection *p, const struct ke
 	return find_hindrance(p) == HINDRANCE_NONE ? found : 0;
 }
 
-/* Counts the IPv4 routes that need protection from collisions. With `change`, also clears their preferred source. */
+/*
+ * Counts the routes of IPv4 VIPs whose connections IPVS could mix up with others to the same backend. With `change`,
+ * also clears their preferred source, so that local clients connect from the VIP's address and can be told apart.
+ */
 static size_t choose_routes(const struct protection *p, struct kernel_state *want, bool change)
 {
 	size_t n_sticky, n = 0, k = 0;
@@ -312,8 +329,9 @@ static bool has_protected_route(const struct protection *p)
 /* --- audits ---------------------------------------------------------------- */
 
 /*
- * Searches for backends that this host reaches in two ways; runs in the auditor's thread. If the sockets are not read,
- * or reading fails, `from_vip` assumes that some socket has a VIP as its local address.
+ * Searches for backends that this host reaches through two VIPs, or both with and without a VIP. Runs in a background
+ * thread. If the sockets are not read, or reading fails, `from_vip` assumes that some socket has a VIP as its local
+ * address.
  */
 static int look(struct audit *audit, struct kernel *kernel)
 {
@@ -335,8 +353,9 @@ static int look(struct audit *audit, struct kernel *kernel)
 }
 
 /*
- * Stores the connections whose source port NAT has changed, and returns the address families that may have any. Only
- * those families count whose replies nftables corrects now, or is about to stop hiding from IPVS.
+ * Stores the connections whose source port NAT has changed, and returns the address families that may have any. IPVS
+ * can mistake the replies of such connections for those of others. A family counts only if nftables now corrects the
+ * VIP in its replies, or is about to stop hiding its replies from IPVS.
  */
 static unsigned int take_moved(struct protection *p, struct flows *flows)
 {

@@ -17,8 +17,8 @@
 #include "agent/base/array.h"
 
 /*
- * The time at which a direct connection was last seen is updated only after this many seconds, so that the state file
- * rarely changes.
+ * The time at which this host was last seen to bypass a VIP and connect straight to its backend is updated only after
+ * this many seconds, so that the state file rarely changes.
  */
 #define RENEW_AFTER 86400
 /* A hash table of counters has COUNTERS_EACH counters for each backend, and at least COUNTERS_MIN in all. */
@@ -321,8 +321,9 @@ static bool count_endpoint(struct way_filter *f, struct service_key k, int more)
 }
 
 /*
- * Counts a backend in the filter under both of its endpoints: the one for other hosts, and the one for its own host. So
- * the filter does not depend on this node's addresses. Returns true if either may now be a duplicate.
+ * Counts a backend in the Bloom filter under both of its endpoints: the one to which other hosts connect, and the one
+ * to which its own host connects. So the filter does not depend on this node's addresses. Returns true if either may
+ * now be a duplicate.
  */
 static bool count_backend(struct way_filter *f, const struct vip *vip, size_t i, int more)
 {
@@ -343,8 +344,8 @@ static bool is_same_backend(const struct vip_backend *a, const struct vip_backen
 }
 
 /*
- * Updates the filter for a VIP that changes from `old` to `fresh`; either may be NULL. Returns true if an added backend
- * may be in the filter more than once.
+ * Updates the Bloom filter of backends for a VIP that changes from `old` to `fresh`; either may be NULL. Returns true
+ * if an added backend may be in the filter more than once.
  */
 static bool count_change(struct way_filter *f, const struct vip *old, const struct vip *fresh)
 {

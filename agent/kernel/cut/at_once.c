@@ -24,7 +24,10 @@ static struct doomed_list find_doomed(struct kernel *kernel, const struct plan *
 	return d;
 }
 
-/* Applies the steps that need not wait for connections to be listed or reset, and leaves the other steps in `p`. */
+/*
+ * Applies the kernel commands in `p` that can run now. Leaves in `p` the deletions that must wait until a backend's
+ * connections are listed or reset.
+ */
 static int apply_part(const struct work *w, struct plan *p)
 {
 	struct plan later = {0};

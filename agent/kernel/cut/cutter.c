@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * The connections of IPVS destinations are listed before these are deleted. One listing is made at a time, in a thread
- * of its own (`lister`), so that it does not queue behind audits of the kernel. A listing begins after a plan has been
- * applied, because its destinations then have weight 0 and get no new connections. The result is discarded at the end
- * of the first plan that has used it.
+ * The connections of IPVS destinations are listed before these are deleted, so that both ends can be reset afterwards.
+ * One listing is made at a time, in a thread of its own (`lister`), so that it does not queue behind periodic checks of
+ * the kernel. A listing begins after a plan (a list of kernel commands) has been applied, because its destinations then
+ * have weight 0 and get no new connections. The result is discarded at the end of the first plan that has used it.
  */
 #include "agent/kernel/cut/cutter.h"
 
@@ -16,7 +16,7 @@
 
 /*
  * To see whether destinations have connections, the event loop itself reads at most this many services and destinations
- * from IPVS, at a few microseconds each. Larger changes are left to the lister's thread.
+ * from IPVS, at a few microseconds each. For a larger deletion, a background thread reads them.
  */
 #define COUNTED_SERVICES 100
 #define COUNTED_DESTINATIONS 2000
@@ -27,7 +27,7 @@ struct survey {
 	struct listing found;
 };
 
-/* The addresses of the VIPs whose connections the tickler thread is resetting. Their routes must stay meanwhile. */
+/* The addresses of the VIPs whose connections a background thread is resetting. Their routes must stay meanwhile. */
 struct reset {
 	size_t n;
 	struct ip_addr *list;
@@ -42,9 +42,12 @@ struct cutter {
 	struct survey known;
 	struct absent absent;
 	bool listing;
-	bool holds; /* Some steps of the current plan were held back. */
-	bool ended; /* All steps of the current plan that were not held back are applied. */
-	/* A listing or a reset has finished since the current plan began, so a new plan would get further. */
+	/* Some steps of the current plan (a list of kernel commands) wait until connections are listed or reset. */
+	bool holds;
+	bool ended; /* All kernel commands that need not wait have been applied. */
+	/*
+	 * Connections were listed or reset since the kernel commands were planned, so waiting ones may be able to run.
+	 */
 	bool has_progress;
 	size_t n_resets;
 	struct reset **resets;
@@ -236,7 +239,9 @@ bool cutter_end_plan(struct cutter *c)
 		c->listing = true;
 		auditor_submit(c->lister, &c->audit);
 	} else if (c->holds && !c->listing && c->n_resets == 0) {
-		/* The connections have ended by themselves, so the held steps have nothing left to wait for. */
+		/*
+		 * The connections have ended by themselves, so the postponed deletions have nothing left to wait for.
+		 */
 		note_progress(c);
 	}
 	return c->holds;

@@ -25,9 +25,9 @@ struct service_key *doomed_services(const struct plan *p, size_t *ret_n)
 }
 
 /*
- * Returns whether a destination has connections that are worth listing before it is deleted. Inactive connections are
- * nearly always closed, and only seldom half-closed. So they count only if the weight is already 0, as after a drain or
- * on a dead host: the listing then needs no extra kernel command.
+ * Returns whether a destination has connections that are worth listing, so that they can be reset when it is deleted.
+ * Inactive connections are nearly always closed, and only seldom half-closed. So they count only if the weight is
+ * already 0, as after a drain or on a dead host: a listing requires weight 0, and then costs no extra kernel command.
  */
 static bool is_used(const struct destination *dest)
 {
@@ -97,7 +97,10 @@ static void add_step(struct plan *p, const struct step *s)
 	p->steps_allocated = p->n_steps;
 }
 
-/* Adds the step that is possible now: deletes the destination if its connections are listed, else sets weight 0. */
+/*
+ * Adds the next kernel command for deleting a destination. The first sets weight 0, which stops new connections. The
+ * deletion follows once the existing ones are listed, so that they can be reset.
+ */
 static void add_next_step(struct plan *p, const struct doomed *d)
 {
 	const struct step s = {.kind = d->listed ? STEP_DESTINATION_DEL : STEP_DESTINATION_EDIT,

@@ -10,8 +10,9 @@
  * known when all of those are found. Handshakes are listed too, because they may end before the deletion.
  *
  * On a busy host with an older kernel, IPVS' table cannot be read in time. Such a host tracks its connections, or it
- * does not forward, so that all clients are its own. Then each socket to the VIP is taken for a connection of the
- * destination. A wrong guess costs a few packets, because a tickle does not harm a connection that works.
+ * does not forward, so that all clients are its own. So if connections are still missing, each local socket to the VIP
+ * is assumed to lead to the destination. A wrong guess costs a few packets, because a tickle does not harm a connection
+ * that works.
  */
 #include "agent/kernel/cut/listing.h"
 

@@ -12,8 +12,8 @@
 #include "ipvs/tickle.h"
 
 /*
- * The delay before the first attempt to reset connections. IPVS removes its entries for a deleted destination, and
- * those of connection tracking, only a timer tick later in a kernel worker.
+ * The delay before the first attempt to reset connections. A reset needs their IPVS and conntrack entries to be gone,
+ * and IPVS removes these only a timer tick after their destination is deleted.
  */
 #define FIRST_ROUND (40 * NSEC_PER_MSEC)
 /*
@@ -32,8 +32,9 @@
 /* At most this many connections may wait to be reset; they take 43 MB. */
 #define WAITING_MAX 524288
 /*
- * The limit for open jobs, each of which holds up to four sockets. Beyond it, tickler_add_now() queues no job for a
- * container's network namespace, and sends a single round of segments from the calling thread.
+ * The limit for open jobs. Each resets a list of connections, and holds up to four sockets. Beyond the limit,
+ * tickler_add_now() queues no job for a container's network namespace, and sends a single round of segments from the
+ * calling thread.
  */
 #define JOBS_MAX 128
 
@@ -188,7 +189,8 @@ static void log_cut(const struct listing *l, int error)
 
 /*
  * Makes a job that resets the connections in `l`, and takes ownership of them. If the sockets cannot be opened or too
- * many connections wait, the job is returned as finished. `again` means a repetition for hosts that were down.
+ * many connections wait, the job is returned as finished. `again` means that the resets are repeated for backends whose
+ * host was down the first time.
  */
 static struct job *job_new(struct tickler *t, struct listing *l, bool again)
 {
@@ -242,8 +244,9 @@ void tickler_add_now(struct tickler *t, struct listing *l, bool vips_stay)
 	uint64_t random = now_ns();
 
 	/*
-	 * If this round is the clients' only one, wait until IPVS has removed the connections' entries. While an entry
-	 * exists, IPVS drops the client's answer if connections are tracked, so no reset would follow.
+	 * If the clients get only this one segment to provoke a reset, wait until IPVS has removed the connections'
+	 * entries. While an entry exists, IPVS drops the client's answer if connections are tracked, so no reset would
+	 * follow.
 	 */
 	if (only_now || (j->connections.tracked && !vips_stay))
 		sleep_until(j->due);
