@@ -8,12 +8,13 @@
 #include "agent/base/resolve.h"
 #include "agent/table/names.h"
 
-/* BATCH names are looked up at once, about once a second. A pass over 1,000 names takes under four minutes. */
+/* To find VIP names that DC/OS resolves to other addresses, vipd looks up BATCH names about once a second. A pass over
+ * 1,000 names takes under four minutes. */
 #define BATCH 5
 #define BATCH_PAUSE (900 * NSEC_PER_MSEC)
 #define ROUND_PAUSE (10 * NSEC_PER_SEC)
 /* If a name resolves to another address than its VIP has, it is looked up again after this time before that is
- * reported. The time is longer than the TTL of dcos-net's answers, 5 s. */
+ * reported. The time is longer than the TTL of the answers from DC/OS' DNS server, 5 s. */
 #define CONFIRM_AFTER (6 * NSEC_PER_SEC)
 
 struct dcos_names {

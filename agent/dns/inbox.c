@@ -15,7 +15,7 @@
 
 #define RELEASE_BATCH 64
 /* Queries that were read but not yet removed may fill 1/HELD_SHARE of the socket's buffer, which is about 1,300
- * queries. The kernel walks over all of them at each read. */
+ * queries. The share is small because the kernel walks over all of them at each read. */
 #define HELD_SHARE 8
 
 static bool reset_offset(int fd)

@@ -21,11 +21,12 @@
 /* Name resolution counts as broken after this many failed look-ups in a row. They take 6 s or more, which is longer
  * than a resolver caches a negative answer (DNS_TTL). */
 #define FAILURES_MIN 3
-/* The pause between look-ups doubles with each failure. If names have resolved before, vipd shows a warning, and the
- * pause grows only to 32 s so that the warning ends soon after a fix. Otherwise it grows to 18 hours. */
+/* The pause between look-ups doubles with each failure. If the names of VIPs have resolved before, vipd shows a
+ * warning, and the pause grows only to 32 s so that the warning ends soon after a fix. Otherwise it grows to 18
+ * hours. */
 #define DOUBLINGS_WARNED 5U
 #define DOUBLINGS_MAX 16U
-/* A successful look-up is repeated after this time. */
+/* After a successful test of the host's resolver, the next test follows after this time. */
 #define REPEAT_AFTER (20 * NSEC_PER_SEC)
 
 static const char *const files[] = {"/etc/resolv.conf", "/etc/nsswitch.conf"};
@@ -105,8 +106,8 @@ static bool is_wrong(const struct hosts_entry *e, const struct dns_zone *zone)
 	       !ip_addr_equal(&e->address, &vip->v6);
 }
 
-/* Starts the look-up of the test name. The resolver calls this function again when the look-up has ended, however
- * late. That call records the result and schedules the next look-up. */
+/* Starts the look-up that tests whether the host's resolver forwards queries to vipd. The resolver calls this function
+ * again when the look-up has ended, however late. That call records the result and schedules the next look-up. */
 static void look_up(void *userdata)
 {
 	struct name_check *c = userdata;

@@ -27,7 +27,8 @@
 /* vipd's interface has an address only for the sake of systemd-resolved. The address is removed when
  * systemd-resolved has been absent at this many checks in a row. A restart takes fewer. */
 #define IDLE_ROUNDS 4
-/* A first failure is retried after this short time, because systemd-resolved may not know of a new interface yet. */
+/* The first failure to configure systemd-resolved is retried after this short time, because systemd-resolved may not
+ * know of a new interface yet. */
 #define SOON (200 * NSEC_PER_MSEC)
 /* At boot, systemd-resolved starts before D-Bus, and connects to it a moment later. vipd waits this long for that. */
 #define WAIT_FOR_BUS (5 * NSEC_PER_SEC)
@@ -35,14 +36,15 @@
 #define OWN_SOCKET "/run/systemd/resolve/io.systemd.Resolve"
 
 /* vipd gives its interface one of these dummy addresses, because systemd-resolved ignores an interface that has no
- * address, or only a link-local one. They are multicast addresses, so they hide no real host, and programs that
- * check do not take them for the host's own. Many programs use the first IPv4 address unchecked, so that one is only
+ * address, or only a link-local one. They are multicast addresses, so they hide no real host, and programs that check
+ * do not take them for the host's own. Many programs use the first IPv4 address unchecked, so the IPv4 address is only
  * for hosts without IPv6. */
 static const struct ip_addr link_address6 = {AF_INET6, {0xff, 0x15, [15] = 0x61}};
 static const struct ip_addr link_address4 = {AF_INET, {239, 255, 61, 61}};
 /* With AI_ADDRCONFIG, glibc returns only IPv6 addresses on a host that has a link-local IPv6 address, and no IPv4
- * address but 127.0.0.1. So vipd adds this address to the loopback interface of a host without a network. Unless
- * vipd renews it, the address expires after LOOPBACK_LEASE seconds, which is long enough for a restart of vipd. */
+ * address but 127.0.0.1. Names of IPv4 VIPs would not resolve there. So vipd adds this address to the loopback
+ * interface of a host without a network. Unless vipd renews it, the address expires after LOOPBACK_LEASE seconds, which
+ * is long enough for a restart of vipd. */
 static const struct ip_addr loopback_address = {AF_INET, {127, 61, 61, 61}};
 #define LOOPBACK_LEASE 15
 
@@ -284,8 +286,8 @@ static int connect_bus(struct resolved *r)
 		return 0;
 	r->call = sd_bus_slot_unref(r->call);
 	r->bus = sd_bus_close_unref(r->bus);
-	/* A restarted bus reuses its unique names, so the saved name no longer identifies a systemd-resolved
-	 * process. */
+	/* Forget the applied settings. They identify systemd-resolved by its unique bus name, which a restarted bus may
+	 * give to a new process. */
 	free(STEAL(r->applied));
 	x = sd_bus_open_system(&r->bus);
 	return x < 0 ? x : sd_bus_attach_event(r->bus, r->loop, SD_EVENT_PRIORITY_NORMAL);

@@ -22,7 +22,7 @@ struct startup {
 	sd_event_source *timer;
 };
 
-/* The timer only wakes the event loop at each deadline, so that the loop calls startup_look(). */
+/* The timer only wakes the event loop at each deadline, so that startup_look() runs and stops waiting. */
 static int on_timer(sd_event_source *source, uint64_t usec, void *userdata)
 {
 	struct startup *s = userdata;

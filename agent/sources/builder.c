@@ -15,8 +15,8 @@ struct job {
 	bool is_last; /* This job only tells the thread to end. */
 	size_t n;
 	struct source_content contents[BUILDER_SOURCES_MAX];
-	/* Bit masks of the sources that know nothing yet, that are not complete, and that know only what was on
-	 * disk. */
+	/* Bit masks of the sources of VIPs that have no data yet, that have not delivered all their data, and that have
+	 * only the data saved before vipd's restart. */
 	unsigned int lacks, incomplete, unchecked;
 	nsec_t since;
 	struct vip_table *table; /* The table that the thread has built. */
@@ -115,8 +115,8 @@ static int on_begin(sd_event_source *s, void *userdata)
 	return 0;
 }
 
-/* Schedules a job if a source has changed and the thread is idle. The job starts in the next turn of the event loop,
- * because the source may be in the middle of its change. */
+/* Schedules a build of the VIP table if a source has changed and the builder's thread is idle. The build starts in the
+ * next turn of the event loop, because the source may be in the middle of its change. */
 static void begin_soon(struct builder *b)
 {
 	if (b->since && !b->busy)

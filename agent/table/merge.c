@@ -8,12 +8,12 @@
 
 struct merger {
 	const struct vip_table *tasks, *last;
-	size_t n_passed; /* How many VIPs of `last` was_taken() has walked past. */
+	size_t n_passed; /* The position of was_taken() in the VIPs of `last`. */
 	/* The result. It has only the services' VIPs until merge_vips() ends. */
 	struct vip_table *table;
 	const char *zone;
-	/* The framework id of the last backend that was not a service. Many backends in a row share this pointer, which
-	 * saves comparing strings. */
+	/* The framework id of the last backend that was found to be a Mesos task. Many backends in a row share this
+	 * pointer, which saves comparing strings. */
 	const char *last_other;
 	/* The names of the services' VIPs. The set is filled at its first use. */
 	struct strset names;
@@ -21,8 +21,8 @@ struct merger {
 
 /* ---- before the services get their addresses ---- */
 
-/* Adds the addresses of tasks to `o->backends`, so that no IP VIP of a service takes one. Only the addresses that such
- * a VIP asks for are added. */
+/* Adds the addresses of Mesos' tasks to `o->backends`, so that no service can take one as its VIP. Only addresses that
+ * a service asks for are added. */
 static void note_backends(struct offers *o, const struct vip_table *tasks)
 {
 	struct ip_addr *wanted = arena_alloc(o->scratch, o->n * sizeof(*wanted));
@@ -62,8 +62,8 @@ static bool is_service(struct merger *m, const struct vip_backend *b)
 	return false;
 }
 
-/* Returns whether to drop a VIP of Mesos' tasks. A framework can choose a name in the services' DNS zone, and then
- * loses to a service with the same name, or the same address and port. */
+/* Returns whether to drop a VIP of Mesos' tasks. A Mesos framework can choose a name in the DNS zone of the services
+ * from outside Mesos. Its VIP then loses to such a service with the same name, or the same address and port. */
 static bool gives_way(struct merger *m, const struct vip *vip)
 {
 	if (!m->table->n_vips || !vip_is_in_zone(vip))
@@ -75,8 +75,8 @@ static bool gives_way(struct merger *m, const struct vip *vip)
 	       vip_table_find(m->table, &vip->key);
 }
 
-/* Returns whether the last merged table has this VIP unchanged, which shows that all its backends are tasks. Calls must
- * come in the order of the VIPs' keys. */
+/* Returns whether the last merged table has this VIP unchanged, which shows that all its backends are Mesos tasks.
+ * Calls must come in the order of the VIPs' keys. */
 static bool was_taken(struct merger *m, const struct vip *vip)
 {
 	while (m->last && m->n_passed < m->last->n_vips) {
@@ -92,8 +92,8 @@ static bool was_taken(struct merger *m, const struct vip *vip)
 	return false;
 }
 
-/* Returns a VIP of the tasks' table without those backends that are services. The result is all zeros if no backend is
- * left, or if the VIP loses to a service. */
+/* Returns a copy of a VIP with only those backends that are Mesos tasks. The result is all zeros if none is left, or if
+ * the VIP collides with that of a service from outside Mesos. */
 static struct vip only_tasks(struct merger *m, const struct vip *from)
 {
 	struct vip vip = *from;
@@ -124,8 +124,8 @@ static int cmp_granted_first(const void *pa, const void *pb)
 	return r ? r : COMPARE(a->refused, b->refused);
 }
 
-/* Merges two VIPs that have the same address and port. The backends of one are already marked as refused, and stay only
- * so that vipd can explain why they are not used. */
+/* Merges two VIPs that have the same address and port. Only one of them owns the address. The other's backends are
+ * already marked as refused, and stay only so that vipd can explain why they are not used. */
 static struct vip join(struct arena *arena, const struct vip *a, const struct vip *b)
 {
 	size_t n = a->n_backends + b->n_backends;
@@ -167,8 +167,8 @@ static void merge_vips(struct merger *m)
 
 /* ---- former owners, rejections and zones ---- */
 
-/* Merges the lists of addresses that stay reserved for their former owners. The services' table counts for owners that
- * are services, and the tasks' table for all others. */
+/* Merges the lists of addresses that stay reserved for their former owners. Entries of Mesos frameworks come from
+ * `m->tasks`, and those of services from outside Mesos from `m->table`. */
 static void merge_left(struct merger *m, uint64_t now)
 {
 	struct vip_table *t = m->table;
@@ -203,7 +203,8 @@ void vip_table_add_rejections(struct vip_table *t, const struct vip_table *from)
 		t->n_rejected[i] += from->n_rejected[i];
 }
 
-/* Merges two lists of the nodes' zones. For a node that is in both, `a` wins, which has the nodes' own settings. */
+/* Merges two lists of the nodes' availability zones. For a node that is in both, its own setting (`a`) wins over what
+ * Mesos reports (`b`). */
 static struct zones merge_zones(struct arena *arena, const struct zones *a, const struct zones *b)
 {
 	AUTO_FREE struct node_zone *both = NULL;

@@ -97,8 +97,8 @@ static bool has_name(const char *list, const char *name, int n)
 	return false;
 }
 
-/* Returns whether the pool's policy lists the middleware `name`, of length `n`, as safe to ignore. The policy may
- * write it with the suffix of a label provider, as in "gzip@docker". */
+/* Returns whether a load balancer's policy lists the Traefik middleware `name`, of length `n`, as safe to ignore. The
+ * policy may write it with the suffix of a label provider, as in "gzip@docker". */
 static bool is_ignored(const struct router_policy *policy, const char *name, int n)
 {
 	static const char providers[] = "docker,nomad,consulcatalog,marathon";
@@ -112,8 +112,8 @@ static bool is_ignored(const struct router_policy *policy, const char *name, int
 	return false;
 }
 
-/* Returns the router's first middleware that the pool may not ignore, or NULL if there is none. The result points
- * into a list, so the name ends at the next comma. */
+/* Returns a Traefik router's first middleware that `policy` does not list as safe to ignore, or NULL if there is none.
+ * The result points into a list, so the name ends at the next comma. */
 static const char *find_middleware(const struct router *r, const struct router_policy *policy)
 {
 	const char *list = r->middlewares, *name;

@@ -434,7 +434,7 @@ static struct traefik_rule take_rule(
 		return (struct traefik_rule){0};
 	}
 	/* If the router has conflicting rule labels, it is unknown which one Traefik follows. So the rule counts as
-	 * unreadable, with the highest priority. */
+	 * unreadable, with the highest priority, so that no other router serves what it may restrict. */
 	FOR_ENTRIES (other, g)
 		if (is_of(other, section, name) && strcmp(other->key, "rule") == 0 &&
 			other->fault) {
@@ -512,9 +512,10 @@ static bool add_route(
 	return true;
 }
 
-/* Sets the router's routes from its rule. A host pattern also gets a route for each matching name in `hosts`, which
- * has the hosts of all rules. A vague rule, which may match far less than its pattern, gets only these, because the
- * pattern would block all sites. Returns false if the routes are too many, or exceed the byte budget *left. */
+/* Sets the router's routes from its rule. A host pattern also gets a route for each matching name in `hosts`, which has
+ * the hosts of all rules. If vipd could not read a part of the rule (`is_vague`), the pattern itself gets no route: the
+ * routes of such a router are blocked, and "*" would block all sites. Returns false if the routes are too many, or
+ * exceed the byte budget *left. */
 static bool set_routes(struct arena *arena, struct router *r, const struct traefik_rule *rule,
 	const struct strset *hosts, size_t *left)
 {

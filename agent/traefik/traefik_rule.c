@@ -146,7 +146,8 @@ static struct set match_host_pattern(struct parser *p, const char *pattern)
 }
 
 /* Returns the route for a PathPrefix. The load balancer decodes a request's path and merges its slashes before it
- * compares. So the prefix is cut at the first special character or double slash, and the rule is then inexact. */
+ * compares. So the prefix is cut at the first special character or double slash, and the rule is marked as one that
+ * vipd cannot follow exactly. */
 static struct set match_prefix(struct parser *p, char *path)
 {
 	size_t n = 0;

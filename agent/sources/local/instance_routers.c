@@ -29,9 +29,9 @@ struct instance_hosts instance_name_hosts(const struct reading *r, const struct 
 
 /* ---- ports ---- */
 
-/* Returns the port for a router whose labels name none, or 0 if that is ambiguous. Traefik takes a container's lowest
- * port, published or not; vipd takes port 80 or the only published one. If the two differ, nothing says which the user
- * meant. */
+/* Returns the port for a Traefik router whose labels name none, or 0 if that is ambiguous. Traefik takes a container's
+ * lowest port, published or not; vipd takes port 80 or the only published one. If the two differ, nothing says which
+ * the user meant. */
 static uint16_t guess_port(const struct instance *i)
 {
 	uint16_t own = instance_guess_port(i, HTTP_PORT, IPPROTO_TCP);
@@ -52,8 +52,8 @@ static uint16_t find_named(const struct instance *i, const char *text)
 	return !i->is_container && i->n_ports && i->ports->outer == port ? i->ports->inner : port;
 }
 
-/* Returns the instance's port to which a router leads: the one in its label, else `otherwise`, else a guess. If that
- * port cannot be used, it marks the router as refused and returns 0. */
+/* Returns the instance's port to which a Traefik router leads: the one in its label, else `otherwise`, else a guess. If
+ * that port cannot be used, it marks the router as refused and returns 0. */
 static uint16_t find_port(const struct reading *r, const struct instance *i,
 	struct traefik_router *t, uint16_t otherwise)
 {
@@ -166,8 +166,8 @@ struct instance_routers instance_read_routers(
 			ports[k] == of_vip && (!t->port || !i->is_container || ports[k] == said);
 		struct group *g = groups;
 
-		/* A router that may not be published is also listed as idle. That keeps other routers from serving its
-		 * paths, even if its own service is rejected. */
+		/* List in `idle` each router that needs no backend, or that the load balancers may refuse. They then
+		 * keep other routers from serving its paths, even if its own service is rejected. */
 		if (!traefik_needs_port(&t->router) || !router_is_public(&t->router))
 			found.idle = router_format(r->arena, str_or(found.idle, ""), &t->router);
 		if (!traefik_needs_port(&t->router))

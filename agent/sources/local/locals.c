@@ -49,8 +49,8 @@ struct local {
 	/* For each instance, until when its last check result counts without a new one (holds.h). */
 	json_object *holds;
 	sd_event_source *again;
-	/* Since vipd started: the program has given a list of services; each request to it has been answered or has
-	 * failed. */
+	/* `has_answered`: Nomad, Consul or Docker has listed its services since vipd started. `was_tried`: each of the
+	 * first requests to it has been answered or has failed. */
 	bool has_answered, was_tried;
 	enum trouble trouble;
 	size_t n_left_out;

@@ -26,7 +26,8 @@
 /* How often allocations and services are polled if no connection is left for a blocking query. */
 #define SERVICES_EVERY (2 * NSEC_PER_SEC)
 #define TASK_NAME "${NOMAD_TASK_NAME}"
-/* The most variables that are replaced in a service's name. The final name has at most 63 bytes. */
+/* The most ${variables} that are replaced in a service's name. That is plenty, since the expanded name has at most 63
+ * bytes. */
 #define VARIABLES_MAX 16
 
 /* Returns this node's id in Nomad, or NULL. Only the client's gauges count, because a server's can have the ids of
@@ -139,8 +140,8 @@ static bool find_port(json_object *allocation, json_object *service, struct inst
 	return best > 0;
 }
 
-/* Returns the allocation's own addresses in bridge mode, and zeros otherwise. In other modes, such as a CNI network,
- * the node may not reach these addresses. */
+/* Returns a Nomad allocation's own addresses in bridge mode, and zeros otherwise. In other modes, such as a CNI
+ * network, the node may not reach these addresses. */
 static struct container_port find_container(json_object *allocation)
 {
 	json_object *shared = member(member(allocation, "AllocatedResources"), "Shared");

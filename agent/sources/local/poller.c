@@ -13,8 +13,8 @@
 #include "agent/base/http.h"
 #include "agent/base/loop.h"
 
-/* The most blocking queries, and the most other requests, that run at once. Nomad accepts 100 connections from one
- * address, and other programs on the host need some. */
+/* The most blocking queries (long polls), and the most other requests, that run at once. Nomad accepts 100 connections
+ * from one address, and other programs on the host need some. */
 #define BLOCKING_MAX 40
 #define SHORT_MAX 8
 /* The longest time, in seconds, for which the server is asked to hold a blocking query open. */
@@ -27,7 +27,8 @@
 #define PAUSE (20 * NSEC_PER_MSEC)
 /* A changed answer is reported after this delay, so that answers that come together are read in one pass. */
 #define GATHER (2 * NSEC_PER_MSEC)
-/* If an answer comes this long after its request was due, the server or vipd is taken to have been paused. */
+/* If an answer comes this long after its request was due, the server or vipd is taken to have been paused. Health
+ * checks may then have timed out although their services work. */
 #define LATE (500 * NSEC_PER_MSEC)
 /* The most bytes in an answer or an event. A small allocation of Nomad takes 8 kB. */
 #define ANSWER_MAX ((size_t)32 << 20)
@@ -35,7 +36,8 @@
 struct query {
 	struct poller *poller;
 	struct question question; /* The query owns `question.path`. */
-	bool wanted;              /* The current run of the driver has asked this question. */
+	/* The driver has asked for this path in its current run. Other queries are dropped after the run. */
+	bool wanted;
 	bool may_block;
 	nsec_t due, answered_at;
 
@@ -414,8 +416,9 @@ static void on_ended(void *userdata, CURL *easy, CURLcode code)
 
 /* ---- all questions ---- */
 
-/* Returns whether a query is exempt from the limit SHORT_MAX. That includes a blocking query while it does not block:
- * without a leader all such queries fail slowly, and requests for check results must not wait behind them. */
+/* Returns whether a query is exempt from the limit on parallel requests (SHORT_MAX). That includes a long poll even
+ * when it is sent as a plain request: while Nomad has no leader, all such queries fail slowly, and requests for check
+ * results must not wait behind them. */
 static bool has_own_connection(const struct query *q)
 {
 	return q->question.stream || q->may_block;

@@ -92,8 +92,8 @@ static void add(struct reading *r, const struct offered *o)
 	r->n_left_out += !offered_add_copy(r->to, o);
 }
 
-/* Adds an entry to the node's list that reports a mistake in a tag, unless there are too many. The entry has the name
- * `vip`, so that `vipctl why` shows it for that VIP. */
+/* Adds an entry to the node's list that reports a mistake in a tag, unless there are too many. The entry is filed under
+ * `vip`, so that the command `vipctl why` shows it for that VIP. */
 static void add_mistake(struct request *q, const char *vip, const char *what, const char *fix)
 {
 	struct offered o;
@@ -287,8 +287,8 @@ static void hold_last_result(const struct request *q, struct offered *o)
 	for (size_t i = 0; q->i->hold && i < q->r->before->n; i++) {
 		const struct offered *old = &q->r->before->list[i];
 
-		/* Find the same service in the last reading. The port is not enough, because an allocation of Nomad can
-		 * have several services at one port. */
+		/* Find the same service in the previous list, to keep its health. The port is not enough, because an
+		 * allocation of Nomad can have several services at one port. */
 		if ((old->state != OFFERED_PASSES && old->state != OFFERED_FAILS) ||
 			old->port != o->port || strcmp(old->origin, o->origin) != 0 ||
 			(strcmp(old->name, o->name) != 0 && strcmp(old->vip, o->vip) != 0))
@@ -374,9 +374,9 @@ static void offer_fixed_ports(struct request *q)
 	}
 }
 
-/* Reads the instance's Traefik routers, and adds the idle ones, which may not be published, to the node's list. An idle
- * router can restrict paths that another would make public. So it is added before the services, which are then the ones
- * left out if the list is full, and the limits on mistakes do not apply to it. */
+/* Reads the instance's Traefik routers. Those that need no backend or may be refused (`idle`) go into the node's list
+ * of services as a mistake. Such a router can restrict paths that another would make public, so it must not be lost: it
+ * is added before the services can fill the list, and ignores the limits on mistakes. */
 static struct instance_routers read_routers(struct request *q, const struct wanted_vip *first)
 {
 	struct instance_routers routers =

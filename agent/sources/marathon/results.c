@@ -8,17 +8,17 @@
 #define HASH_FUNCTION STRSET_UTHASH
 #include <uthash.h>
 
-/* The seconds for which an entry is kept after Marathon last listed it. That is longer than an election of Marathon's
- * leader takes. */
+/* The seconds for which the check results of a task or application are kept after Marathon last listed it. That is
+ * longer than an election of Marathon's leader takes. */
 #define KEPT 600
 
-/* For this many of Marathon's lists, a new task without a readiness result counts as not ready. The wait must end,
- * because Marathon drops these results at each step of a deployment, so vipd may never see one. Lists come every
+/* For this many polls of Marathon, a new task without a readiness result counts as not ready. The wait must end,
+ * because Marathon drops these results at each step of a deployment, so vipd may never see one. vipd polls every
  * second, and a check may take 10 s by default. */
 #define READINESS_PATIENCE 10
 
-/* The seconds for which tasks stay not ready after the first list from a new Marathon leader. In this time the leader
- * should resume the deployment and repeat its readiness checks. */
+/* The seconds for which tasks that were not ready stay so after the first answer from a new Marathon leader. In this
+ * time the leader should resume the deployment and repeat its readiness checks. */
 #define READINESS_HOLD 60
 
 /* The check results of a task. An application has an entry too, which applies to its tasks that have none. Only the ids
@@ -26,13 +26,13 @@
 struct entry {
 	UT_hash_handle hh;
 	enum weight_reason reason;
-	/* Ignore `reason`, and use the task's result in the last table. */
+	/* Ignore `reason`, and keep the health that the task has in the last table of VIPs. */
 	bool as_in_table;
 	/* Whether the task is not ready: now, and after Marathon's last complete list. */
 	bool unready, was_unready;
-	/* For this many more lists, the task is not ready while its first readiness result is missing. */
+	/* For this many more polls of Marathon, the task is not ready while its first readiness result is missing. */
 	uint8_t patience;
-	bool listed;   /* The list that is being read has this id. */
+	bool listed;   /* Marathon's current answer lists this id. */
 	bool replaces; /* The task's application still has tasks of an earlier version. */
 	uint64_t listed_at;
 	/* After Marathon has lost its leader, `unready` stays set until this time unless a result comes. Otherwise this

@@ -6,8 +6,8 @@
 
 /* The delay before a changed table is written to disk, so that the kernel is updated first. */
 #define WRITE_AFTER (100 * NSEC_PER_MSEC)
-/* The file's modification time says when the table was last confirmed, and may lag by this many seconds. That is well
- * below the lowest value of the setting `forget_after`. */
+/* The saved table's modification time says when Mesos last confirmed the table, and may lag by this many seconds. That
+ * is well below the age at which a saved table is ignored (the setting `forget_after`). */
 #define CONFIRMED_LAG 20
 
 struct memory_file {
@@ -55,8 +55,8 @@ void memory_put(FILE *f, const struct memory *m)
 	table_file_put(f, m->table, label);
 }
 
-/* Marks all backends of a loaded table as remembered. Those of unreachable agents become KEPT_FORGOTTEN, because
- * another Mesos master may lead by now, which does not list their tasks. */
+/* Marks all backends of a loaded table as `remembered`: no Mesos master has confirmed them since. Those on unreachable
+ * agents become KEPT_FORGOTTEN (kept although the master does not know them), because a new master may lead by now. */
 static void mark_remembered(struct vip_table *t)
 {
 	for (; t; t = t->pools)

@@ -6,8 +6,8 @@
 #include "agent/cluster/facts/exchange.h"
 
 #define NEVER UINT64_MAX
-/* The delay from hearing which table a neighbour has until fetching it. Meanwhile another neighbour, the publisher or a
- * master may provide a newer one. */
+/* A starting node waits this long before it fetches the table of Mesos' tasks that a neighbour has announced. Meanwhile
+ * another node or a Mesos master may provide a newer one. */
 #define LOOK_AFTER (300 * NSEC_PER_MSEC)
 /* How long to wait for the first part of a neighbour's table. Then this node asks again, and takes the answer that
  * comes first. */
@@ -136,7 +136,7 @@ static void take_stamps(struct memory_sync *r, nsec_t now, uint64_t from, struct
 	if (in->bad)
 		return;
 	advance(r, now, &clock);
-	/* A node's message may arrive before the overlay reports that node as a neighbour, so add it now. */
+	/* A node's message may arrive before the gossip layer reports that node as a neighbour, so add it now. */
 	if (!n && r->n_neighbours < PEER_NEIGHBOURS_MAX) {
 		n = &r->neighbours[r->n_neighbours++];
 		tell(r, from);

@@ -25,7 +25,8 @@
 
 struct task {
 	struct own_task known;
-	/* The task's health according to the master (enum weight_reason): now, and at the agent's last answer. */
+	/* The task's health according to the master (enum weight_reason): now, and when the Mesos agent last
+	 * answered. */
 	uint8_t reason, reason_then;
 	/* The task's state (enum agent_word) in the agent's answer that is being read. */
 	uint8_t heard;
@@ -230,7 +231,7 @@ struct listing {
 	struct own_tasks *all;
 	size_t n;
 	struct task *list;
-	/* The table has changed the health of a task on which the agent has reported. */
+	/* The new table changes the health of a task that the Mesos agent has listed, so the agent is asked again. */
 	bool has_news;
 };
 

@@ -14,8 +14,9 @@
 #define GONE_AFTER (10 * NSEC_PER_SEC)
 /* How often vipd checks whether backends on unreachable agents have ended. */
 #define UNREACHABLE_TICK (3 * NSEC_PER_SEC)
-/* For this long after a start, a table that still lacks a source is not published: nodes of version 0.1.0 take their
- * services from it, and would lose them. Other nodes wait a second longer before they poll the masters themselves. */
+/* For this long after its start, vipd sends other nodes no table of VIPs that still lacks the services from outside
+ * Mesos: nodes of version 0.1.0 take these from the table, and would lose them. Nodes wait a second longer for a table
+ * before they poll the Mesos masters themselves. */
 #define WAIT_FOR_OTHERS (3 * NSEC_PER_SEC)
 
 /* --- the table of tasks ------------------------------------------------------- */
@@ -32,7 +33,7 @@ static void arm_sync(struct mesos_source *m)
 	timer_at(m->memory_sync_tick, memory_sync_deadline(m->sync));
 }
 
-/* Records, also on disk, that a master or the publisher has just confirmed the table. */
+/* Records, also on disk, that the table of Mesos' tasks is known to be current at this time. */
 static void confirm(struct mesos_source *m)
 {
 	m->source.confirmed = m->memory.confirmed = (uint64_t)time(NULL);
@@ -81,8 +82,8 @@ static void on_synced(void *userdata, struct memory *newer)
 	}
 }
 
-/* Returns whether to fetch the table that a neighbour remembers. That is not needed while the publisher's table is
- * being fetched, which is likely the same. */
+/* Returns whether to fetch a neighbour's saved table of Mesos' tasks. That is not needed while a new table is being
+ * fetched from the publisher, the vipd beside the leading Mesos master. */
 static bool wants_memory(void *userdata)
 {
 	struct mesos_source *m = userdata;
@@ -128,7 +129,7 @@ static int on_sync_tick(sd_event_source *s, uint64_t usec, void *userdata)
 
 /* --- publishing --------------------------------------------------------------- */
 
-/* Returns the status of publishing, which is all zeros if this node runs without the gossip overlay. */
+/* Returns this node's status in distributing the table of VIPs among the nodes; all zeros if gossip is off. */
 static struct publish_status published(struct mesos_source *m)
 {
 	struct publish_status s = {0};
@@ -143,8 +144,9 @@ static bool is_fit_to_publish(const struct mesos_source *m, const struct vip_tab
 	       (!whole->lacks || now_ns() - m->opened > WAIT_FOR_OTHERS);
 }
 
-/* Publishes `whole`, if it is ready for that. Call this while the Mesos master on this node leads. Returns whether this
- * node should use that master's tables; it may still follow another publisher. */
+/* Sends `whole`, the table of all VIPs, to the other nodes if it is ready for that. Call this while the Mesos master on
+ * this node leads. Returns whether this node should use that master's tables, and not those that another node still
+ * sends. */
 static bool lead(struct mesos_source *m, const struct vip_table *whole)
 {
 	bool fit = is_fit_to_publish(m, whole);
@@ -161,8 +163,9 @@ static bool lead(struct mesos_source *m, const struct vip_table *whole)
 
 /* --- unreachable agents ------------------------------------------------------- */
 
-/* Returns whether a backend on an unreachable Mesos agent has ended. If the overlay knows the host, that must be down
- * or refuse the port for GONE_AFTER. For other hosts a silent port is enough, since nothing else would show the end. */
+/* Returns whether a backend on an unreachable Mesos agent has ended. A host that takes part in vipd's gossip must be
+ * down, or refuse connections to the port, for GONE_AFTER. For other hosts a silent port is enough, since nothing else
+ * would show the end. */
 static bool has_gone(void *userdata, const struct vip *vip, const struct vip_backend *b)
 {
 	const struct mesos_source *m = userdata;
@@ -175,15 +178,15 @@ static bool has_gone(void *userdata, const struct vip *vip, const struct vip_bac
 
 	if (health && !health->reported_up)
 		return now_ns() - health->since > GONE_AFTER;
-	/* The port may not be probed yet: probes begin only once the table keeps the backend without its agent. */
+	/* A port without a probe result has not ended. Its probes may begin only once its agent is unreachable. */
 	if (!port.since)
 		return false;
 	return !answers && wall_age_us(port.since) > GONE_AFTER / NSEC_PER_USEC;
 }
 
-/* Returns whether to drop a backend that the publisher's table lacks. The backend stays while its own Mesos agent lists
- * it and it has not ended. After a network split, the publisher lacks the tasks of the other side until their agents
- * register again, which can take minutes. */
+/* Returns whether to drop a backend that is missing in the table from the leading Mesos master's node. The backend
+ * stays while its own Mesos agent lists it and it has not ended. After a network split, the master lacks the tasks of
+ * the other side until their agents register again, which can take minutes. */
 static bool is_not_vouched_for(void *userdata, const struct vip *vip, const struct vip_backend *b)
 {
 	const struct mesos_source *m = userdata;
@@ -210,8 +213,8 @@ static bool has_any_gone(struct mesos_source *m, const struct vip_table *t)
 	return t->pools && has_any_gone(m, t->pools);
 }
 
-/* Takes ownership of a published table. Returns it, or a copy that also has the backends that the master has lost but
- * their agents still list as running. */
+/* Takes ownership of a table from the leading Mesos master's node. Returns it, or a copy that also has the backends
+ * that the master has lost but their agents still list as running. */
 static struct vip_table *keep_running(struct mesos_source *m, struct vip_table *published)
 {
 	const struct vip_keep_judge judge = {is_not_vouched_for, m, .new_master = true};
@@ -224,7 +227,7 @@ static struct vip_table *keep_running(struct mesos_source *m, struct vip_table *
 }
 
 /* Gets a new table if a backend on an unreachable agent has ended, so that the backend is removed. Mesos sends no event
- * for that, so a subscription must be restarted. */
+ * for that, so a subscription to the master's events is restarted to get the whole state. */
 static int on_unreachable_tick(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct mesos_source *m = userdata;
@@ -239,8 +242,9 @@ static int on_unreachable_tick(sd_event_source *s, uint64_t usec, void *userdata
 	return 0;
 }
 
-/* Copies backends of the last table into `fresh` whose tasks may run although the master does not list them. A table
- * from before vipd's start gets no judge: its master is not known, and its ports may not be probed yet. */
+/* Copies backends of the last table into `fresh` whose tasks may run although the master does not list them. If the
+ * last table is from before vipd's start, no backend is tested for having ended (`judge` is NULL): its master is not
+ * known, and its ports may not be probed yet. */
 static void keep_backends(struct mesos_source *m, struct vip_table *fresh)
 {
 	const struct vip_keep_judge known = {
@@ -254,15 +258,16 @@ static void keep_backends(struct mesos_source *m, struct vip_table *fresh)
 	vip_table_keep(fresh, old, &m->needs.options, judge);
 	if (fresh->pools) {
 		vip_table_keep(fresh->pools, old ? old->pools : NULL, NULL, judge);
-		/* The pools' table needed its agents only for vip_table_keep(). */
+		/* Drop the agents from the table for HAProxy pools: only vip_table_keep() needs them. */
 		fresh->pools->n_agents = 0;
 	}
 }
 
 /* --- from the masters --------------------------------------------------------- */
 
-/* Called when a table from a master is accepted. Returns whether this node uses it instead of a publisher's table. A
- * new table from this node's own leading master is published later, when it is in force. */
+/* Called with a table that this node has read from a Mesos master. Returns whether to use it; false if this node takes
+ * its tables from another vipd, the publisher. If the leading master runs on this node, a new table is sent to the
+ * other nodes later, once it is in force here. */
 static bool use_polled(void *userdata, const struct vip_table *table)
 {
 	struct mesos_source *m = userdata;
@@ -328,7 +333,7 @@ static void on_table(void *userdata, struct vip_table *fresh)
 }
 
 /* Takes a table that was rebuilt from a master's earlier answer, but only if the current table comes from that same
- * answer. A publisher may have sent newer tables since. */
+ * answer. Another node may have sent newer tables since. */
 static void on_rebuilt(void *userdata, struct vip_table *fresh)
 {
 	struct mesos_source *m = userdata;
@@ -430,8 +435,8 @@ static void on_confirmed(void *userdata)
 	follow(m, choice_confirmed(&m->choice));
 }
 
-/* Called when this node must publish its own master's current table. With a subscription the table is already current;
- * otherwise the master is polled first. */
+/* Called when this node must send the current table of its local Mesos master to the other nodes. With a subscription
+ * to the master's events the table is already current; otherwise the master is polled first. */
 static void on_lead(void *userdata)
 {
 	struct mesos_source *m = userdata;
@@ -445,8 +450,8 @@ static void on_lead(void *userdata)
 	}
 }
 
-/* Chooses which masters to ask in the new publishing mode. A node that runs a master always asks that one, since it may
- * become the leader. */
+/* Chooses which Mesos masters to ask: any while this node polls for itself, and none while another node sends it the
+ * table. A node that runs a master always asks that one, since it may become the leader. */
 static void on_mode(void *userdata, enum publish_mode mode, enum publish_mode before)
 {
 	struct mesos_source *m = userdata;
@@ -551,7 +556,8 @@ int mesos_source_init(struct mesos_source *m, const struct mesos_source_needs *n
 	r = open_feed(m);
 	if (r < 0)
 		return r;
-	/* This must precede publisher_new(), whose listener consumes all messages that earlier listeners leave. */
+	/* open_memory() listens for messages from other nodes. It must precede publisher_new(), whose listener consumes
+	 * all messages that earlier listeners leave. */
 	open_memory(m);
 	publisher_new(
 		needs->loop, needs->config, needs->node, needs->cluster, &handler, &m->publisher);

@@ -8,8 +8,8 @@
 #include "agent/table/owners.h"
 #include "agent/table/vip_label.h"
 
-/* The most claims on names that a node keeps after their services have ended. A tenant who keeps making new names must
- * not fill the node's list. */
+/* A claim reserves a VIP or host name for one tenant. A node keeps at most this many after their services have ended. A
+ * tenant who keeps making new names must not fill the node's list. */
 #define ENDED_MAX 100
 
 const char *claims_name_vip(const struct offered *o, struct arena *arena)
@@ -89,8 +89,8 @@ static void claim(const struct update *u, const char *owner, const char *what)
 	compare_with(&s, u->fresh, &c, u->now);
 	for (size_t i = 0; (!old || old->ended) && i < u->others->n; i++)
 		compare_with(&s, u->others->lists[i], &c, u->now);
-	/* An owner keeps the time of its oldest claim. A new owner ranks after all rivals, even if this node's clock is
-	 * behind. */
+	/* The oldest claim on a name wins it. An owner keeps the time of its oldest claim. A new owner ranks after all
+	 * rivals, even if this node's clock is behind. */
 	c.since = s.own != UINT64_MAX ? s.own : MAX(u->now, s.rivals + 1);
 	offered_add_claim(u->fresh, &c);
 }
@@ -110,8 +110,8 @@ uint64_t claims_update(struct offered_list *fresh, const struct offered_list *be
 		for (const char *route = NULL; (route = offered_next_route(o, route));)
 			claim(&u, o->owner, claims_name_host(route, arena));
 	}
-	/* Keep the unexpired claims whose services have ended. `before` has the most recently ended first, so the limit
-	 * drops the oldest. */
+	/* Keep a name reserved for its owner after its services have ended, until the claim expires. `before` has the
+	 * most recently ended first, so the limit drops the oldest. */
 	for (size_t i = 0; i < before->n_claims && n_ended < ENDED_MAX; i++) {
 		struct claim c = before->claims[i];
 

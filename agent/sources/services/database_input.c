@@ -154,10 +154,10 @@ static const struct diag_query *first_listener(const struct diag_query *q, size_
 }
 
 /* Returns the address at which to check a database. Loopback is best, because databases admit logins from there by
- * default. But another server may listen there, as when a container has the port at the node's address. So loopback
- * counts only if the same user listens at both. With `apart`, the port is not the one for clients (an API, or a server
- * behind a pooler), and may listen only on loopback. *ret_own says that the server is a process of this host, so its
- * Unix socket may be used. */
+ * default. But another server may listen there, as when a container has the port at the node's address. So loopback is
+ * used only if the sockets at both addresses have the same uid. `apart` means that `port` is not the clients' port (it
+ * is an API, or a server behind a pooler); then a listener on loopback alone is enough. *ret_own says that the server
+ * is a process of this host, so its Unix socket may be used. */
 static struct ip_addr find_server(
 	const struct attempt_target *t, uint16_t port, bool apart, bool *ret_own)
 {

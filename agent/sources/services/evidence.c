@@ -5,8 +5,8 @@
 
 #include "agent/base/checksum.h"
 
-/* The fields that database.sh prints for each question. Each follows a NUL. A shell variable cannot hold that byte, so
- * a server's reply cannot forge a field. */
+/* The fields that the health check script database.sh prints for each query that it has sent to a server. Each follows
+ * a NUL. A shell variable cannot hold that byte, so a server's reply cannot forge a field. */
 enum {
 	FIELD_CLIENT,
 	FIELD_TEXT,
@@ -50,7 +50,8 @@ bool evidence_is_confirmed(const struct evidence_question *q, const char *reply)
 	return digest_values(reply, q->keys) == q->digest;
 }
 
-/* Adds up the numbers behind the keys. A key that the reply lacks counts as 0. */
+/* Adds up the numbers that follow the space-separated `keys` in a server's reply. A key that the reply lacks counts as
+ * 0. */
 static uint64_t sum_numbers(const char *reply, const char *keys)
 {
 	AUTO_FREE char *copy = xstrdup(keys);

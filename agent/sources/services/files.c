@@ -52,7 +52,7 @@ static void add_mistake(struct mistakes *m, const char *path, unsigned int line,
 		*ARRAY_ADD(m->list, m->n) = (struct mistake){xstrdup(path), line, printable(text)};
 }
 
-/* Adds a remark, unless the list is full. Takes ownership of `text`. */
+/* Adds a remark (a notice that is no error), unless the list is full. Takes ownership of `text`. */
 static void add_remark(struct mistakes *m, char *text)
 {
 	if (m->n_remarks == MISTAKES_MAX)
@@ -200,8 +200,9 @@ static void read_folders(const struct config *config, const struct offered_file 
 	mention_skipped(mistakes, config->services_dir);
 }
 
-/* Reads the files a second time in two cases that show only after the last file: a section refers to a primary that no
- * file defines, or a new section has taken the room of an existing one that comes later. */
+/* Reads all service files. It reads them a second time in two cases that show only after the last file: a service
+ * refers to a database primary that no file defines, or a new service has filled the list and left no room for an
+ * existing one in a later file. */
 void service_files_read(const struct config *config, const struct offered_file *how,
 	struct offered_list *to, struct mistakes *mistakes)
 {

@@ -11,23 +11,24 @@
 #include <uthash.h>
 #include <utlist.h>
 
-/* Something that only one owner can hold: a VIP's name, a VIP's address, or a public host name. */
+/* Something that only one owner (a tenant, or the operator's service files) can hold: a VIP's name, a VIP's address, or
+ * a public host name. */
 struct name {
 	UT_hash_handle hh;
 	struct request *requests;
 	uint32_t n_files;
 	bool is_held, undecided;
 	struct holder holder; /* This struct owns the string `holder.owner`. */
-	uint64_t until;       /* When the holder's claim expires, in seconds since 1970. */
+	uint64_t until;       /* When the current owner's claim expires, in seconds since 1970. */
 	char what[];
 };
 
-/* A node's request for a name. It is either an owner's claim, which competes for the name, or a tagged service, whose
- * node only needs to hear when the holder changes. */
+/* A node's interest in a VIP or host name. It is either a tenant's claim, which competes to own the name, or a service
+ * from Nomad, Consul or Docker, whose node only needs to hear when the name's owner changes. */
 struct request {
 	struct request *prev, *next;
 	void *node;
-	/* When the claim began, and when it expires. Both are 0 for a service, which so never wins the name. */
+	/* When the claim began, and when it expires. Both are 0 for a service, which therefore never wins the name. */
 	uint64_t since, until;
 	char owner[];
 };
@@ -45,7 +46,7 @@ struct holders {
 	struct name *names;
 	size_t n_undecided;
 	struct name **undecided;
-	uint64_t until; /* No holder's claim expires before this time. */
+	uint64_t until; /* No name's winning claim expires before this time. */
 };
 
 struct holders *holders_new(void)
@@ -87,7 +88,7 @@ static void mark_undecided(struct holders *h, struct name *name)
 	name->undecided = true;
 }
 
-/* Returns whether the name's current holder has the owner and the start time of this request. */
+/* Returns whether this request is the claim that now owns the VIP or host name: its owner and start time match. */
 static bool is_holder(const struct name *name, const struct request *request)
 {
 	return name->is_held && name->holder.since == request->since &&
@@ -120,8 +121,8 @@ struct renewal {
 	size_t next; /* The entries of `old` from this index on have not been reused yet. */
 };
 
-/* Adds a node's reference to the name `what`, and takes ownership of `request`. If the node had the same reference
- * before, that is reused, and the holder is not decided anew: a name may have thousands of requests. */
+/* Adds a node's reference to the VIP or host name `what`, and takes ownership of `request`. If the node had the same
+ * reference before, that is reused, and the name's owner is not decided anew: a name may have thousands of requests. */
 static void add_ref(struct renewal *r, const char *what, struct request *request)
 {
 	struct name *name = find(r->holders, what);
@@ -201,8 +202,8 @@ static bool comes_before(const struct request *a, const struct request *b)
 	return a->until > b->until;
 }
 
-/* Gives a name to the service files if any uses it, or else to the oldest unexpired claim. Returns true if the holder
- * has changed. */
+/* Decides who owns a VIP or host name: the operator's service files if any uses it, or else the tenant with the oldest
+ * unexpired claim. Returns true if the result has changed. */
 static bool decide(struct name *name, uint64_t now)
 {
 	const struct request *first = NULL;

@@ -18,8 +18,8 @@ struct saved_state {
 	unsigned int unsure, stale, lives, doubt;
 };
 
-/* How far a host's earlier passed checks count after it was down: fully, as unconfirmed (a short silence), or not at
- * all (it may have rebooted). */
+/* Whether health checks that passed before a host was down still count after its return: fully, less than a fresh
+ * result (after a short outage), or not at all (the host may have rebooted). */
 enum doubt { DOUBT_NONE, DOUBT_UNCONFIRMED, DOUBT_LAPSED };
 
 struct host {
@@ -28,25 +28,27 @@ struct host {
 	const struct document *document;
 	struct offered_list *told; /* The parsed document, without its services. */
 	uint16_t n_services;
-	/* Whether any of the node's services has a check, the option `address`, or the option `primary`. */
+	/* Whether any of the node's services has a check, a backend on another machine (the option `address`), or a VIP
+	 * that leads only to a database's primary (the option `primary`). */
 	bool has_checks, has_addresses, has_primaries;
-	/* The flags that affect the node's offers, as update_offer_flags() last computed them. */
+	/* The flags that affect the node's backends, as update_offer_flags() last computed them. */
 	uint8_t offer_flags;
 	bool trusted;
-	/* Only a neighbour's copy of the document tells of this node; neither the overlay nor the state file has known
+	/* Only a neighbour's copy of the document tells of this node; neither gossip nor the state file has known
 	 * it. */
 	bool is_hearsay;
 	/* The host has been away for so long that another machine may have its address. */
 	bool left;
 	bool unheard_since_left; /* The host has left, and its vipd has not reported since. */
 	bool replaced;           /* A node with another id now has this node's address. */
-	/* The status is GOSSIP_STATUS_UNKNOWN if the overlay does not know the node. */
+	/* The status is GOSSIP_STATUS_UNKNOWN if gossip does not know the node. */
 	enum gossip_status status;
 	/* When the node was last known to be alive, in seconds since 1970. */
 	uint64_t seen;
 	/* The incarnation (start number) of the node's vipd when the node was found down; 0 if it was not. */
 	uint64_t fell;
-	/* The enum doubt about results from before the node was down. It is set when the node returns. */
+	/* How far check results from before the node was down still count (enum doubt). It is set when the node
+	 * returns. */
 	uint8_t doubt;
 	/* The local host has rebooted, and has not heard of this node since. */
 	bool unsure;
@@ -65,7 +67,8 @@ struct hosts {
 	size_t n;
 	struct host *list; /* The other nodes, sorted by id. */
 	size_t n_news;
-	/* The ids of the nodes whose offers have changed since hosts_offer(). An id may occur twice. */
+	/* The ids of the nodes whose services have changed since hosts_offer() last passed them on. An id may occur
+	 * twice. */
 	uint64_t *news;
 	size_t n_gone;
 	uint64_t *gone; /* The ids of removed nodes that the state file still has. */
@@ -109,8 +112,8 @@ static bool predates_fall(const struct host *host)
 	return host->fell && host->document->head.incarnation <= host->fell;
 }
 
-/* Returns whether a host's passed checks no longer count, because it may have rebooted since. Being down does not cause
- * that by itself: the rules for dead nodes apply until the host returns. */
+/* Returns whether a host's successful health checks no longer count, because it may have rebooted since. That is
+ * decided when the host returns; while it is down, its backends are treated like those of any dead node. */
 static bool has_lapsed(const struct host *host)
 {
 	return host->unsure || (predates_fall(host) && host->doubt == DOUBT_LAPSED) ||
@@ -141,8 +144,8 @@ static struct offering_node offer_of(const struct host *host)
 		.unconfirmed = doubts && is_unconfirmed(host), .document = host->document};
 }
 
-/* Call this after each change of a host. If a flag that affects the host's offers has changed, it queues the host for
- * hosts_offer() and returns true. */
+/* Call this after each change of a host. If a flag that affects the host's backends has changed, it queues the host for
+ * the next build of the VIP table, and returns true. */
 static bool update_offer_flags(struct hosts *h, struct host *host)
 {
 	const struct offering_node n = offer_of(host);
@@ -204,8 +207,9 @@ static void look_at(const struct hosts *h, struct host *host, uint64_t wall)
 		host->fell = node->incarnation;
 	else if (host->status == GOSSIP_STATUS_UP && node->incarnation == host->fell)
 		host->fell = 0; /* The same vipd process is back, so the host has not rebooted. */
-	/* A document from after the outage ends the doubt. So does a loaded host that turns out to be still down: state
-	 * files of earlier releases give DOUBT_LAPSED for every outage, even before its length is known. */
+	/* Drop the doubt about old check results if the node has listed its services since its outage. Drop it also if
+	 * a host from the state file is still down, so that its return decides: files of earlier releases give
+	 * DOUBT_LAPSED for every outage, however short. */
 	if (!predates_fall(host) || (before == GOSSIP_STATUS_UNKNOWN && !lives(host->status) &&
 					    host->doubt == DOUBT_LAPSED))
 		host->doubt = DOUBT_NONE;
@@ -353,8 +357,8 @@ static bool is_recent(uint64_t when, uint64_t wall, uint64_t max_age)
 	return when > wall || wall - when <= max_age;
 }
 
-/* Returns the latest time at which a host may have been alive. Getting its document from a neighbour is no sign of
- * life, or each new node would keep a dead host's services for longer. */
+/* Returns the latest time at which a host may have been alive. Getting its list of services from a neighbour is no sign
+ * of life, or each new node would keep a dead host's services for longer. */
 static uint64_t last_seen(const struct hosts *h, const struct host *host)
 {
 	return host->is_hearsay ? liveness_first_start(h->liveness, host->seen) : host->seen;
@@ -426,7 +430,8 @@ bool hosts_are_all_known(const struct hosts *h)
 }
 
 /* Returns whether a host belongs in the state file. A host that has left is kept only for backends on other machines
- * (the option `address`). An empty document needs no trust, and is kept so that an older one does not return. */
+ * (the option `address`). An empty list of services (`document`) is always kept, so that an older list cannot replace
+ * it. */
 static bool is_worth_keeping(const struct host *host)
 {
 	return (counts(host) && (!host->left || host->has_addresses)) || host->document->n == 0;
@@ -467,7 +472,8 @@ const struct document_head *hosts_find_remembered(
 
 /* ---- the state file ---- */
 
-/* One record of the state file: a line "node" with its document, or a line "gone". */
+/* One record of the state file: a line "node" with that node's list of services (its document), or a line "gone" for a
+ * removed node. */
 struct entry {
 	uint64_t id, incarnation, counter;
 	struct saved_state saved_state;

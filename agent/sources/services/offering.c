@@ -32,9 +32,10 @@ struct offering {
 	/* Only the thread that builds the table uses the fields below. */
 	struct known *nodes;
 	struct holders *holders;
-	uint64_t rules; /* The checksum of the allow rules with which the offers were made. */
+	/* The checksum of the allow rules (who may use which VIP) at the last build. */
+	uint64_t rules;
 	size_t n_outdated;
-	struct known **outdated; /* The nodes whose offers must be made anew. */
+	struct known **outdated; /* The nodes whose backends must be rebuilt. */
 };
 
 /* ---- offers ---- */
@@ -43,7 +44,8 @@ struct maker {
 	struct offers *to;
 	bool ipv6;
 	const char *zone;
-	/* The index in `to->frameworks` of the framework that stands for all service files. */
+	/* The table names each backend's owner as a Mesos framework. This is the index in `to->frameworks` of the
+	 * made-up one that owns the backends of all service files. */
 	uint32_t framework;
 	const struct holders *holders;
 	const struct offered_list *list;
@@ -63,8 +65,8 @@ static void reject(struct maker *g, const char *task, const struct offered *o, c
 }
 
 /* Sets the address at which the backend's own node reaches it. IPVS bypasses DNAT rules when it delivers to its own
- * node, so it must send to the container directly. A DNAT target that vipd has observed wins over the runtime's answer,
- * which may be old or about another of the container's networks. */
+ * node, so it must send to the container directly. A DNAT target that vipd has observed wins over the container
+ * runtime's answer, which may be old or about another of the container's networks. */
 static void set_local(struct offer *offer, const struct offered *o)
 {
 	bool six = offer->address.family == AF_INET6;
@@ -79,7 +81,7 @@ static void set_local(struct offer *offer, const struct offered *o)
 	}
 }
 
-/* Adds a copy of the offer `base` with its backend at `address`, if the VIP can use that address family. */
+/* Adds a backend at `address` to a VIP, with the other fields from `base`, if the VIP can use that address family. */
 static void add_at(struct maker *g, const struct offered *o, const struct offer *base,
 	const struct ip_addr *address)
 {
@@ -96,13 +98,13 @@ static void add_at(struct maker *g, const struct offered *o, const struct offer 
 	offers_add(g->to, &offer);
 }
 
-/* Returns whether a service may get connections (WEIGHT_HEALTHY), or why not. A service with a check gets none before
- * its first pass. */
+/* Returns whether a service may get connections (WEIGHT_HEALTHY), or why not. A service with a check gets none until
+ * that check has passed. */
 static enum weight_reason weight_reason(const struct offering_node *from, const struct offered *o)
 {
 	bool may_be_stranger = from->left && !o->options.elsewhere;
-	/* A primary's old pass does not count if its host may have rebooted or been replaced: the server may be a
-	 * replica now. For other services, agent/readiness handles that case. */
+	/* A database primary's last successful check does not count if its host may have rebooted or been replaced: the
+	 * server may be a replica now. For other services, agent/readiness handles that case. */
 	bool lapsed = o->options.primary && (from->lapsed || may_be_stranger);
 
 	switch (o->state) {
@@ -123,8 +125,8 @@ static enum weight_reason weight_reason(const struct offering_node *from, const 
 	return WEIGHT_HEALTHY;
 }
 
-/* Returns whether a service's passed check dates from before its node was down. If several nodes offer one backend by
- * the option `address`, the table prefers a confirmed pass. */
+/* Returns whether a service's passed check dates from before its node was down. If several nodes check the same backend
+ * on another machine (`elsewhere`), the table prefers a fresher result. */
 static bool is_unconfirmed(const struct offering_node *from, const struct offered *o)
 {
 	if (o->state != OFFERED_PASSES)
@@ -205,8 +207,9 @@ static void add_mistake(struct maker *g, const char *task, const struct offered 
 			o->fix);
 }
 
-/* Fills in the owner, origin and routes of a service that tags offer. `name` is NULL for an IP VIP. Returns false if
- * the owner does not hold the VIP and no allow rule covers it. */
+/* Fills in the owner, origin and routes of a service from Nomad, Consul or Docker. `name` is NULL if the VIP is given
+ * as an address. Returns false if the VIP does not belong to the service's owner, and no allow rule of the operator
+ * covers it. */
 static bool admit(struct maker *g, const struct offered *o, const char *name,
 	const struct ip_addr *address, struct offerer *by, struct backend_options *options,
 	struct backend_notes *notes)
@@ -230,8 +233,8 @@ static bool admit(struct maker *g, const struct offered *o, const char *name,
 	notes->origin = (struct service_origin){
 		.instance = o->origin, .owner = o->owner, .objection = o->problem};
 	options->routes = o->routes || o->routers ? grant_routes(g, by, o) : NULL;
-	/* An address can belong to only one framework. So a service that may share an IP VIP with service files joins
-	 * their framework. */
+	/* A VIP's address can have only one owner (`framework`). So a service that a rule allows to share an address
+	 * with service files takes their owner. */
 	if (!name && verdict == ALLOW_YES && h && !h->owner)
 		by->framework = g->framework;
 	return true;
@@ -350,7 +353,7 @@ static void drop_text(const struct offering_node *node)
 		free((char *)node->text);
 }
 
-/* Stores a node's new list of services, and marks its offers as outdated. Takes ownership of the text, and clears
+/* Stores a node's new list of services, and queues its backends to be rebuilt. Takes ownership of the text, and clears
  * *node. */
 static void take_node(struct offering *g, struct offering_node *node)
 {

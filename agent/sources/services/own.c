@@ -29,7 +29,8 @@ struct own_services {
 	void *userdata;
 	const struct hosts *hosts;
 	struct programs programs;
-	/* The services from files, those from tags, and both together with their claims on names. */
+	/* The services from files; those from Nomad, Consul and Docker; and both together, with the names that their
+	 * owners reserve. */
 	struct offered_list list, tagged, all;
 	bool known, awaits_tagged;
 	struct checks *checks;
@@ -168,7 +169,8 @@ static void gather(struct own_services *o)
 /* ---- checks ---- */
 
 /* Copies check results from the previous list. A result holds until there is a new one, even if the check was edited. A
- * service that gets its first check stays in use meanwhile, unless it has the option `primary`. */
+ * service that gets its first check stays in use meanwhile, unless the check must first show that it is a database's
+ * primary. */
 static void carry_results(struct offered_list *fresh, const struct offered_list *before)
 {
 	for (size_t i = 0; i < fresh->n; i++) {
@@ -204,8 +206,9 @@ static void on_checked(void *userdata)
 
 		if (!service->check)
 			continue;
-		/* A slow check makes a primary shaky only while it holds the VIP's name (`reign`). So a slow server can
-		 * get the name, but cannot keep it against a newly promoted one. */
+		/* `shaky` tells other nodes that a database primary may be failing. A slow check sets it only while the
+		 * VIP leads to this server (`reign`). So a slow server can get the VIP, but loses it to a newly
+		 * promoted one. */
 		service->slow = results[at].slow;
 		service->words.shaky =
 			service->options.primary &&

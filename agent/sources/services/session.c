@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * A session works in rounds: it writes a question to each of its clients, and waits until all have replied. It has one
- * client for the server, and one for a Sentinel if the check has asked one.
+ * A session keeps database clients, such as psql, logged in to repeat a health check's queries. In each round it writes
+ * a query to each client, and waits for all replies. It has one client for the server, and one for a Redis Sentinel if
+ * the check has asked one.
  *
  * To log out, the session ends the clients' input. To kill them would put an aborted connection into the server's log.
  */
@@ -17,9 +18,11 @@
 #include "agent/sources/services/database.h"
 #include "agent/sources/services/database_input.h"
 
-/* The session logs in again after this time, which tests the login. If it has confirmed nothing, it waits as long. */
+/* A lasting connection to a database is opened anew after this time, to test that logins still work. If a connection
+ * has confirmed no check result, the next login waits just as long. */
 #define LOGIN_EVERY (30 * NSEC_PER_SEC)
-/* A client has stalled if its reply is this late although the server has just answered a check. */
+/* A database client, such as redis-cli, has stalled if its reply is this late although the server has just answered a
+ * check. */
 #define STALLED_AFTER NSEC_PER_SEC
 /* The longest reply, in bytes. Redis' INFO has 6 kB, and the status of a MariaDB replica 3 kB for each primary. */
 #define REPLY_MAX 65536
@@ -27,11 +30,12 @@
 struct client {
 	struct session *session;
 	char *name, *question,
-		*end; /* Copies of `client`, `text` and `end` of a struct evidence_question. */
+		/* Which database client this is, the query to write to it, and the text that ends its reply. */
+		*end;
 	struct process *process;
 	int fd;
 	sd_event_source *io;
-	bool awaited; /* The reply of this round is not complete yet. */
+	bool awaited; /* The reply to the last query is not complete yet. */
 	char *reply;
 	size_t n_reply;
 };
@@ -46,11 +50,12 @@ struct session {
 	char *check;
 	struct attempt_target target;
 	const struct session_handlers *handlers;
-	sd_event_source *timer; /* The timer begins the next round. */
+	sd_event_source *timer; /* The timer sends the next queries. */
 	size_t n_members, n_clients;
 	struct session_member **members;
 	struct client **clients;
-	/* While the session is open, all members have evidence. Otherwise its clients, if any, are logging out. */
+	/* The clients are logged in, and each member (a health check) has values to compare their replies with. If this
+	 * is false, any clients that remain are logging out. */
 	bool is_open;
 	nsec_t opened, asked, earliest_login;
 };
@@ -96,7 +101,8 @@ static bool has_same_values(const struct session *s, const struct evidence *e)
 	return true;
 }
 
-/* Returns what this round says about the server's slots. Each member's first question is the one for the server. */
+/* Returns whether the database has free connection slots, according to its latest reply. A check's first query goes to
+ * the database itself; a second one would go to a Redis Sentinel. */
 static enum slot_use read_slots(const struct session *s)
 {
 	const struct evidence_question *q = &s->members[0]->evidence->questions[0];
@@ -164,12 +170,12 @@ static void begin_round(struct session *s)
 
 		c->awaited = true;
 		c->n_reply = 0;
-		/* A question that cannot be sent gets no reply, so it confirms nothing. */
+		/* A failed send can be ignored: without a reply, the full health check runs as usual. */
 		(void)send(c->fd, c->question, strlen(c->question), MSG_DONTWAIT | MSG_NOSIGNAL);
 	}
 }
 
-/* Whether a check would now read the same file, and ask the same address, as those that gave the evidence. */
+/* Returns whether the database check's settings and server address are still those of each member's last full check. */
 static bool has_same_input(const struct session *s)
 {
 	CLEANUP(database_input_done) struct database_input in = {0};
@@ -301,8 +307,9 @@ void session_set_evidence(struct session_member *m, struct evidence *e)
 		evidence_free(e);
 		return;
 	}
-	/* Log out if there is no evidence, if a client has stalled, or if the check's settings have changed: the
-	 * clients may then be logged in at another server, or as another user. */
+	/* Log out of the database if the check has left no values to watch (`e`), if a client has stalled, or if the
+	 * check's settings have changed. In the last case the clients may be logged in at another server, or as another
+	 * user. */
 	if (!e || (m->evidence && m->evidence->input != e->input) || has_stalled(m->session))
 		log_out(m->session);
 	evidence_free(m->evidence);

@@ -57,8 +57,8 @@ char *spelling_vip(const char *value, const char *zone, const char **ret_why)
 		"%.*s%s", (int)without_zone(vip, label.n_name, zone), vip, vip + label.n_name);
 }
 
-/* Sets *ret to which of the backend's addresses the host in a check's URL means. Returns false if `host` may be another
- * machine. */
+/* Interprets `host` from the URL of a health check, and sets *ret to say which of the backend's addresses to check.
+ * Returns false if `host` may be another machine. */
 static bool find_host(const char *host, const struct offered *service,
 	const struct offered_list *node, enum check_host *ret)
 {

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Builds the next table from the last one. A home is all offers that want one address, and is touched if one of them
+ * Builds the next table of VIPs from the last one.
+ *
+ * An offer is one backend for one VIP. A home is all offers whose VIPs want one address, and is touched if one of them
  * has changed. vip_table_build() gets only the touched homes, and its VIPs replace the old ones at these addresses.
  * The result equals a whole build, because a home whose offers all got their address depends on no other home.
  * There are three exceptions:
@@ -102,8 +104,8 @@ static void choose_addresses(struct build *b)
 	b->n_addresses = addresses_sort(b->addresses, b->n_addresses);
 }
 
-/* Returns a table with only those VIPs of `from` that are at b->addresses, and with all its former owners of addresses.
- * The result holds a reference to `from`. */
+/* Returns a table with only those VIPs of `from` that are at b->addresses, and with its whole list of addresses that
+ * stay reserved for former owners (`left`). The result holds a reference to `from`. */
 static struct vip_table *select_vips(const struct build *b, struct vip_table *from)
 {
 	struct vip_table *t = xcalloc(1, sizeof(*t));
@@ -125,8 +127,8 @@ static struct vip_table *select_vips(const struct build *b, struct vip_table *fr
 
 /* ---- building the chosen VIPs ---- */
 
-/* Appends the offers that want one address to `to`, which must have room for them. Their texts are not copied, because
- * the new table's backends must point into the catalog. */
+/* Appends the backends of all VIPs that want one address (`home`) to `to`, which must have room for them. Their texts
+ * are not copied, because the new table's backends must point into the catalog. */
 static void add_offers(const struct catalog *c, const struct home *home, struct offers *to)
 {
 	uint32_t framework = UINT32_MAX, number = 0, name = strset_number(&to->names, home->name);
@@ -238,7 +240,8 @@ static void note_outcome(struct catalog *c, const struct vip *vip)
 	for (size_t i = 0; i < vip->n_backends; i++)
 		refused |= vip->backends[i].refused != REFUSAL_NONE;
 	c->has_refused |= refused;
-	/* A VIP has no home in the catalog if the build has renamed it. The next build must then be a whole one. */
+	/* The catalog has no record (`home`) of the address that a VIP wants if the build has renamed the VIP. `is_cut`
+	 * then makes the next build start from scratch. */
 	c->is_cut |= !home;
 	if (!home || refused || !ip_addr_equal(&wanted, &vip->key.address)) {
 		*ARRAY_ADD(c->contested, c->n_contested) = wanted;
@@ -249,7 +252,7 @@ static void note_outcome(struct catalog *c, const struct vip *vip)
 }
 
 /* Copies the new VIPs into memory that later tables can share, and records which name has got each address, and which
- * addresses are contested. */
+ * addresses are contested: a VIP has wanted them in vain, or has got them instead. */
 static void keep_vips(struct catalog *c, struct vip_table *fresh)
 {
 	size_t n_contested = c->n_contested;
@@ -304,8 +307,8 @@ static void replace_vips(const struct build *b, struct vip_table *t)
 	vip_table_follow(t, last, changes, n);
 }
 
-/* Copies the results of a build that belong to no single VIP: the rejected offers, and the former owners of
- * addresses. */
+/* Copies the results of a build that belong to no single VIP: the rejected backends, and the addresses that stay
+ * reserved for their former owners. */
 static void copy_findings(struct vip_table *t, const struct vip_table *from)
 {
 	struct reject_list kept = {.arena = t->arena};

@@ -146,7 +146,7 @@ static uint32_t keep_framework(struct catalog *c, const struct offering_framewor
 	return i;
 }
 
-/* Returns a temporary entry for offer `i`. The entry's texts still point into `from`; copy_entry() makes it
+/* Returns a temporary entry for backend `i` of `from`. The entry's texts still point into `from`; copy_entry() makes it
  * permanent. */
 static struct entry draft_entry(
 	struct catalog *c, uint64_t part, const struct offers *from, size_t i)
@@ -229,8 +229,8 @@ static void remove_entry(struct catalog *c, struct entry *e)
 
 /* ---- parts: the offers of one node ---- */
 
-/* Replaces one node's entries with `offers`. An unchanged entry is kept only if its order among the kept ones stays the
- * same, because the lists that contain it are sorted by that order. */
+/* Replaces the catalog's entries for one node's backends with `offers`. An unchanged entry is kept only if its order
+ * among the kept ones stays the same, because the lists that contain it are sorted by that order. */
 static void replace_entries(struct catalog *c, struct part *p, const struct offers *offers)
 {
 	struct entry **list = xcalloc(offers->n, sizeof(*list));

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Keeps what a node reports besides its backends: its zone, its rejected labels, and its Traefik routers that lead to
- * no VIP. These seldom change, so after a change those of all nodes are collected anew. */
+/* Keeps what a node reports besides its backends: its availability zone, its rejected labels, and its Traefik routers
+ * that lead to no VIP. These seldom change, so after a change those of all nodes are collected anew. */
 #include "agent/table/catalog/internal.h"
 
 struct remarks {
