@@ -17,38 +17,39 @@
 
 #define KEY "primary/"
 /*
- * The period of the keeper's timer. It is shorter than the pause between two runs of a health check, so the keeper sees
- * every result.
+ * How often this module looks for a change of a database's primary. That is more often than a health check runs, so no
+ * result is missed.
  */
 #define INTERVAL (250 * NSEC_PER_MSEC)
-/* The period of the keeper's timer while this node offers no server with the option `primary`, so nothing is urgent. */
+/* The period of this module's timer while no server of this node has the option `primary`, so nothing is urgent. */
 #define IDLE_INTERVAL NSEC_PER_SEC
 /*
  * The primary's health check is reported as slow if it stays between passing and failing for this long. The three
  * failures that decide it come sooner, unless they are timeouts.
  */
 #define SLOW_AFTER (8 * NSEC_PER_SEC)
-/* The record of who is a name's primary is deleted when no node has offered that name for this long. */
+/* The record of which server is a VIP's primary is deleted when the VIP has not existed for this long. */
 #define RECORD_LIFE (86400 * NSEC_PER_SEC)
 /*
- * Many nodes may want to write the same change of a record. Each waits a random time of up to this value times the
- * number of nodes, so that usually only one writes.
+ * Many nodes may want to publish the same update of the record of a database's primary. Each waits a random time of up
+ * to this value times the number of nodes, so that usually only one writes.
  */
 #define SPREAD_PER_NODE (50 * NSEC_PER_MSEC)
 /*
- * This bit marks an id that a server has reported itself. The kernel's ids of sockets count from 1 and never reach it.
+ * This bit marks an id of a database process that the server has reported itself. Otherwise the kernel's id of its
+ * listening socket is used; those count from 1 and never reach this bit.
  */
 #define TOLD_BY_SERVER (UINT64_C(1) << 63)
 
 struct name {
 	uint64_t id; /* A checksum of `text`. */
-	/* The name, such as "tcp db.vip.internal:5432"; NULL if it has never been in the table of VIPs. */
+	/* The DNS name or address that leads to the primary, as "tcp db.vip.internal:5432"; NULL until known. */
 	char *text;
 	struct primary_record record;
 	/* The name's VIPs in the table, one for each address family. Unused elements are NULL. */
 	const struct vip *vips[2];
 	nsec_t offered_at;
-	/* Since when the primary still counts as passing although its last check failed or is slow; otherwise 0. */
+	/* Since when the primary's health check has been failing or slow, but not yet enough to count; or 0. */
 	nsec_t shaky_since;
 	/* When to send the record to the other nodes; 0 if their shared copy lacks nothing. */
 	nsec_t write_at;
@@ -192,8 +193,8 @@ static struct primary_report report_new(const struct keeper *k, const struct nam
 }
 
 /*
- * Adds the servers of one VIP to the report. If the name's other address family has already added a server, the better
- * entry stays: one that passes its check, or else one that listens.
+ * Adds the servers of one VIP to the report. A database may have an IPv4 and an IPv6 VIP. If the other one has already
+ * added a server, the better entry stays: one that passes its health check, or else one that listens.
  */
 static void report_add(const struct keeper *k, struct primary_report *r, const struct vip *vip,
 	const struct evidence *evidence)
@@ -245,8 +246,8 @@ static const struct primary_server *find_server(
 }
 
 /*
- * Sets the role, such as primary or standby, in the evidence of each of the VIP's servers. A name's IPv4 and IPv6 VIPs
- * share the record of who is the primary, but each goes by the state of its own ports.
+ * Sets the role, such as primary or standby, in the evidence of each of the VIP's servers. A database's IPv4 and IPv6
+ * VIPs share the record of who is the primary, but each goes by the state of its own ports.
  */
 static void assign_roles(void *userdata, const struct vip *vip, struct evidence *evidence)
 {
@@ -410,7 +411,8 @@ static void take_attempt(const struct keeper *k, struct own *own, const struct p
 
 /*
  * After an upgrade, copies into the record what the earlier release has stored about this node's server: that it was
- * replaced as the primary and is barred, or that it has since been a standby. Returns whether the record has changed.
+ * replaced as the primary and may not become it again, or that it has since been a standby. Returns whether the record
+ * has changed.
  */
 static bool import_old_state(struct name *n, const struct service_key *id, const struct offered *o)
 {
@@ -423,9 +425,9 @@ static bool import_old_state(struct name *n, const struct service_key *id, const
 }
 
 /*
- * Applies the last health check of this node's service number `i` to the name's record, and tells the other nodes the
- * server's state. Several nodes may offer the same server on another machine. Only the one whose offer is in the table
- * runs primary_step() for it.
+ * Applies the last health check of this node's service number `i` to the record of who is the primary, and tells the
+ * other nodes the server's state. A server on a machine without vipd may be checked by several nodes. Only the one that
+ * the table of VIPs lists for it (b->agent) runs primary_step().
  */
 static void step_own(struct keeper *k, struct name *n, size_t i)
 {
@@ -453,8 +455,8 @@ static void step_own(struct keeper *k, struct name *n, size_t i)
 	}
 	standing = primary_standing(&n->record, &r.view, &id);
 	/*
-	 * A standby that may follow the wrong server ("astray") keeps that mark while its check shows no replication or
-	 * no clear result, unless it is already known to have missed writes.
+	 * A standby that may replicate from the wrong server ("astray") keeps that mark while its check shows no
+	 * replication or no clear result, unless it is already known to have missed writes.
 	 */
 	in_doubt = o->words.astray && !own->watch.behind &&
 		   (own->watch.last.answer == ANSWER_DETACHED ||
@@ -507,9 +509,9 @@ static void step_name(struct keeper *k, struct name *n)
 }
 
 /*
- * Returns whether the nodes that had announced their shutdown have had time to answer, in case they are back. A switch
- * may forward nothing for long after this host boots, so the time counts from the first answer of another node or of
- * the gateway.
+ * Returns whether, since vipd's start, the nodes that had announced their shutdown have had time to answer, in case
+ * they are back. A network switch may forward nothing for long after this host boots, so the time counts from the first
+ * answer of another node or of the gateway.
  */
 static bool has_waited_for_departed(struct keeper *k, size_t n_up)
 {
@@ -627,7 +629,10 @@ void keeper_set_table(
 		n->text = text;
 		n->vips[n->vips[0] != NULL] = vip;
 	}
-	/* Update the records before the kernel gets the table, or a name would refuse clients after an upgrade. */
+	/*
+	 * Choose the primaries before the kernel gets the table. Otherwise, after an upgrade from a release that kept
+	 * no records of them, their VIPs would briefly refuse clients.
+	 */
 	step_names(k);
 	tell_judge(k);
 	timer_at(k->timer, 0);
@@ -659,7 +664,10 @@ const struct vip *keeper_next(const struct keeper *k, size_t *at)
 	return NULL;
 }
 
-/* An operator's order also ends this node's wait for the records of other nodes (`heard`), since it overrules them. */
+/*
+ * Makes `server` the primary by order of the operator `by`. The order overrules what other nodes have recorded, so a
+ * node that has just started stops waiting to hear from them (`heard`).
+ */
 int keeper_give(
 	struct keeper *k, const struct vip *vip, const struct service_key *server, const char *by)
 {

@@ -30,9 +30,9 @@ const struct primary_entry *primary_record_find(
 }
 
 /*
- * The later of two events counts: the server became the primary (in term `held`), or its node stated whether it is
- * barred (in term `stated`). If the terms are equal, the statement is the later one, because a new primary begins a new
- * term.
+ * Returns whether the server is the primary, may become it, or is barred from that. Each new primary begins a numbered
+ * term. The later of two events counts: the server became the primary (in term `held`), or its node declared it barred
+ * (odd `statement`) or free (in term `stated`). Within one term, the declaration is the later event.
  */
 enum primary_standing primary_record_standing(
 	const struct primary_record *r, const struct service_key *server)
@@ -104,8 +104,8 @@ bool primary_record_merge(struct primary_record *to, const struct primary_record
 }
 
 /*
- * Stores the operator's name; "-" means none. Spaces and unprintable characters become '?', because the name is
- * untrusted, must be one word in the record's text, and is shown to users.
+ * Stores the name of the operator who chose this primary; "-" means none. Spaces and unprintable characters become '?',
+ * because the name is untrusted, must be one word in the record's text, and is shown to users.
  */
 static void set_by(struct primary_entry *e, const char *by)
 {

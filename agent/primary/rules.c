@@ -18,8 +18,9 @@
 /* NOLINTEND(bugprone-macro-parentheses) */
 
 /*
- * A node that has just started trusts its records once it reaches a majority, or has waited long enough. In a majority,
- * some node has probably seen the last change of primary, and has passed it on.
+ * Returns whether a node that has just started may trust its records of who is primary: it has waited long enough, or
+ * has got another node's records (`compared`) and reaches a majority. In a majority, some node has probably seen the
+ * last failover, and has passed it on.
  */
 bool primary_has_heard(bool compared, size_t n_up, size_t n_members, bool waited)
 {
@@ -27,7 +28,8 @@ bool primary_has_heard(bool compared, size_t n_up, size_t n_members, bool waited
 }
 
 /*
- * Returns the next entry after `e` whose server holds the name as primary, or NULL. If `e` is NULL, returns the first.
+ * Returns the next entry after `e` whose server is recorded as the current primary, or NULL. If `e` is NULL, returns
+ * the first.
  */
 static const struct primary_entry *next_holder(
 	const struct primary_record *r, const struct primary_entry *e)
@@ -72,8 +74,8 @@ static const struct primary_server *find_holder(const struct primary_record *r,
 }
 
 /*
- * Returns whether the server could take connections now. Except with `primary = any`, one failed or slow check
- * (`shaky`) rules it out, because the server may just have been demoted.
+ * Returns whether the server could take connections now. One failed or slow health check (`shaky`) rules it out,
+ * because it may just have been demoted. That does not apply if any server may act as the primary (`any`).
  */
 static bool works(const struct primary_view *v, const struct primary_server *s)
 {
@@ -83,8 +85,8 @@ static bool works(const struct primary_view *v, const struct primary_server *s)
 /* ---- what every node does ---- */
 
 /*
- * Returns a server other than `holder` whose check says that it is a primary, or NULL. It prefers a server that is not
- * barred from taking the name, and among those one whose check result is not stale.
+ * Returns a server other than the recorded primary `holder` whose health check says that it is a primary, or NULL. It
+ * prefers a server that is allowed to take over (STANDING_FREE), and among those one with a current check result.
  */
 static const struct primary_server *find_other(const struct primary_record *r,
 	const struct primary_view *v, const struct primary_server *holder)
@@ -123,8 +125,8 @@ struct primary_outcome primary_decide(const struct primary_record *r, const stru
 		return (struct primary_outcome){
 			PRIMARY_CONFLICT, holder, find_holder(r, v, holder)};
 	/*
-	 * The name has no usable primary. If both servers' nodes run an earlier release, one failed check is enough for
-	 * that, because such nodes switch servers before they announce it.
+	 * There is no usable primary. If the nodes of the recorded primary (`holder`) and of `other` both run an
+	 * earlier release, one failed health check is enough for that: such nodes fail over before they announce it.
 	 */
 	if (!holder || !holder->passes || holder->forced ||
 		(holder->old && holder->shaky && other && other->old)) {
@@ -143,7 +145,7 @@ struct primary_outcome primary_decide(const struct primary_record *r, const stru
 
 /*
  * The roles other than ROLE_PRIMARY and ROLE_WAITING end a server's open connections. So a server gets one of them only
- * when another server is known to have the name.
+ * when another server is known to be the primary.
  */
 enum role primary_role(const struct primary_record *r, const struct primary_view *v,
 	const struct primary_outcome *outcome, const struct primary_server *s)
@@ -227,14 +229,14 @@ static unsigned int rank_of(const struct primary_record *r, const struct primary
 	enum primary_standing standing = primary_standing(r, v, &s->id);
 
 	/*
-	 * If two servers hold the name at once, each may have writes that the other lacks. Both get the top rank, so
-	 * that neither wins until an operator chooses or one is demoted.
+	 * If two servers are recorded as the primary at once, each may have writes that the other lacks. Both get the
+	 * top rank, so that neither wins until an operator chooses or one is demoted.
 	 */
 	if (standing == STANDING_HOLDS && has_conflict(r, v))
 		return s->drained ? 0 : UINT_MAX;
 	if (!works(v, s) || (standing != STANDING_HOLDS && standing != STANDING_FREE))
 		return 0;
-	/* Only a server's own vipd can take the name for it, so do not wait for one whose vipd does not answer. */
+	/* Only a server's own vipd can make it the primary, so do not wait for one whose vipd does not answer. */
 	if (v->any && standing == STANDING_FREE && s->unwatched)
 		return 0;
 	return s->drained ? 1 : 2;
@@ -259,8 +261,9 @@ static bool is_next(const struct primary_record *r, const struct primary_view *v
 }
 
 /*
- * A standby may still replicate from a former primary that runs, or that died too recently for the standby to notice.
- * That is ruled out if a failover tool is in charge (`elected`), which points all standbys to the new primary.
+ * Returns whether the standby `own` may still replicate from a former primary: one that runs, or that died too recently
+ * for the standby to notice. That is ruled out if a failover tool is in charge (`elected`), because the tool points all
+ * standbys to the new primary.
  */
 bool primary_may_follow_another(const struct primary_watch *w, const struct primary_record *r,
 	const struct primary_view *v, const struct primary_server *own, uint64_t wall)
@@ -302,8 +305,8 @@ bool primary_step(struct primary_watch *w, struct primary_record *r, const struc
 	const struct primary_server *holder = find_holder(r, v, own);
 	enum primary_standing standing = primary_standing(r, v, &own->id);
 	/*
-	 * If the name has had a primary, and this server's process was never seen as a standby, then a pass means that
-	 * it has restarted as a primary, not that it was promoted.
+	 * If there has been a primary before, and this server's process was never seen as a standby, then a passing
+	 * health check means that it has restarted as a primary, not that it was promoted.
 	 */
 	bool restarted = !v->any && standing == STANDING_FREE && primary_record_term(r) &&
 			 !w->standby_socket;
@@ -320,8 +323,8 @@ bool primary_step(struct primary_watch *w, struct primary_record *r, const struc
 		return false;
 	if (standing == STANDING_HOLDS && !has_conflict(r, v)) {
 		/*
-		 * Remember the primary's socket. If its host gets a new address, it looks like a new server, and must
-		 * not count as restarted.
+		 * Remember the primary's listening socket. If its host gets a new address, it looks like a new server;
+		 * the unchanged socket then shows that it has not restarted.
 		 */
 		w->standby_socket = w->last.socket;
 		return false;
@@ -330,17 +333,18 @@ bool primary_step(struct primary_watch *w, struct primary_record *r, const struc
 		primary_record_state(r, &own->id, true);
 		return true;
 	}
-	/* Wait while the current primary still counts as passing: its next checks tell whether it was demoted. */
+	/* Wait while the current primary still counts as healthy: its next checks tell whether it was demoted. */
 	if (restarted && holder && holder->passes && !holder->down && !holder->forced)
 		return false;
 	/*
-	 * Soon after vipd's start, wait for the current primary. After a power cut its host may just boot more slowly.
+	 * Soon after vipd's start, do not replace a primary that has not been heard of yet. After a power cut its host
+	 * may just boot more slowly.
 	 */
 	if (!v->waited && ((holder && holder->unknown) || (restarted && !w->saw_holder)))
 		return false;
 	/*
-	 * Do not take the name on an old pass: the next check is overdue, or the last one was so slow that another
-	 * server got the name meanwhile.
+	 * Do not become the primary on an outdated result of the health check: the next run is overdue, or the last one
+	 * was so slow that another server became the primary meanwhile.
 	 */
 	if (own->shaky || (w->last.late && w->term_before != primary_record_term(r)))
 		return false;

@@ -4,9 +4,9 @@
 #include "agent/base/array.h"
 #include "agent/readiness/ports/listeners.h"
 
-/* The most ended backends that are remembered. A further one replaces the backend that ended longest ago. */
+/* The most backends whose stops are remembered to detect crash loops. A further one replaces the least recent. */
 #define REMEMBERED_MAX 128
-/* Ends of a backend within this time count as one, because the ports of a container close one after the other. */
+/* Stops of a backend within this time count as one, because the ports of a container close one after the other. */
 #define SAME_END (50 * NSEC_PER_MSEC)
 
 struct ended_backend {
@@ -20,7 +20,7 @@ struct ended_backend {
 
 /*
  * Returns a hash that tells replicas apart, and stays the same when one restarts. A container may get another port with
- * each start, so the hash is of the ID in its origin, which begins "container ID". Other backends use task and port.
+ * each start, so the hash is of its container ID. Other backends use task and port.
  */
 static uint32_t instance_of(const struct vip_backend *b)
 {

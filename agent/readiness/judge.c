@@ -7,7 +7,7 @@
 #include "agent/readiness/outlier/ejection.h"
 #include "agent/readiness/roles.h"
 
-/* These reasons make a backend "weak": it keeps its state, but ranks below an otherwise equal backend. */
+/* These troubles do not mark a backend as down, but an otherwise equal backend without them is preferred. */
 #define REASONS_WEAK (REASONS_FAILING | REASON_QUEUE_FULL | REASONS_HOST)
 
 struct judging {
@@ -22,7 +22,7 @@ struct judging {
 
 /*
  * Some protocols never answer, or always end with a reset. So unless a healthy backend of the VIP does answer, this
- * clears those two findings. It keeps them for a backend that used to answer (CONDUCT_UNANSWERED).
+ * clears the findings "unanswered" and "resets". It keeps them for a backend that used to answer (CONDUCT_UNANSWERED).
  */
 static void excuse_protocol(const struct judging *c)
 {
@@ -35,8 +35,9 @@ static void excuse_protocol(const struct judging *c)
 }
 
 /*
- * Collects the reasons against each backend, and sets `all_down` and `silent` for the VIP. Returns whether some backend
- * has a failure that could make it an outlier.
+ * Collects the reasons to keep connections from each backend. Sets `all_down` if no backend's host is up, and `silent`
+ * if some backends refuse connections and none takes them. Returns whether some backend has a failure for which it
+ * could be ejected as an outlier.
  */
 static bool list_reasons(const struct judging *c)
 {
@@ -136,8 +137,9 @@ static void weaken_outliers(const struct judging *c, struct rank best)
 }
 
 /*
- * Returns whether a near backend, in the sense of the option `prefer`, works without failures. If none does, the far
- * backends must get clients too: a failing backend is only ejected in comparison with others that have clients.
+ * Returns whether a near backend (on this host or in its zone, as the option `prefer` says) works without failures. If
+ * none does, the far backends must get clients too: a failing backend is only ejected in comparison with others that
+ * have clients.
  */
 static bool has_sound_near_backend(const struct judging *c, struct rank best)
 {
@@ -189,7 +191,7 @@ static void choose(const struct judging *c)
 			 r->reasons & (REASONS_RESTING | REASON_REFUSED | REASON_MAPPED) ||
 			 flows_leave;
 		r->cut = e->record.cut;
-		/* Show the host as down instead of dead, as long as the backend's connections are not being ended. */
+		/* To users, "dead" means that the open connections are ended. Until then, show the host as "down". */
 		if (r->reasons & REASON_HOST_DEAD && !r->cut)
 			r->reasons ^= REASONS_HOST;
 	}

@@ -6,8 +6,8 @@
 #include "agent/readiness/outlier/outlier.h"
 
 /*
- * A node may go on reporting an accept queue as stuck for up to OUTLIER_PAUSE_LONGEST after it has moved. If the report
- * lasts for this longer time, the node has found the queue stuck again.
+ * A node may go on reporting an accept queue as stuck for up to OUTLIER_PAUSE_LONGEST after the backend has resumed
+ * accepting. If the report lasts for this longer time, the node has found the queue stuck again.
  */
 #define STUCK_RENEWED (OUTLIER_PAUSE_LONGEST + OUTLIER_PAUSE_FIRST)
 
@@ -15,14 +15,15 @@
 enum origin {
 	/* Nothing current is known. The port's last state is kept only for display. */
 	FROM_NOWHERE,
-	/* The state comes from a test handshake or the table, or is assumed after a long time without news. */
+	/* The state comes from a test handshake or the table of VIPs, or is assumed after a long time without news. */
 	FROM_OUTSIDE,
 	FROM_REPORT,
 };
 
 /*
- * Returns the health of the backend's host. A backend with the option `address` runs on a machine without vipd. It
- * counts as up while any node that offers it is up, and never as confirmed dead, because no node can know that.
+ * Returns the health of the backend's host. A backend with the option `address` (`elsewhere`) runs on a machine without
+ * vipd. It counts as up while any node that offers it is up, and never as confirmed dead, because no node can know
+ * that.
  */
 static enum health health_of(const struct detections *d)
 {
@@ -71,7 +72,7 @@ static bool outlasts_open_port(const struct port_word *last, const struct vip_ba
 
 /*
  * Updates the state of a port about which the backend's own node reports nothing now, from test handshakes and the
- * table. Returns FROM_NOWHERE if these tell nothing current.
+ * health check's result in the table of VIPs. Returns FROM_NOWHERE if these tell nothing current.
  */
 static enum origin look_from_outside(struct port_memory *m, const struct detections *d, nsec_t now)
 {
@@ -164,8 +165,9 @@ static uint32_t findings_of(const struct port_word *w, enum health health)
 }
 
 /*
- * Sums up what is known about a backend in one value, by the table in news.h. `found` has the REASON_ bits that the
- * settings let count. `lost` says that clients on this node get no answer from the backend, or would get none.
+ * Sums up what is known about a backend in one value, by the table in news.h. `found` has the REASON_ bits of the
+ * backend's troubles, without those that the settings turn off. `lost` says that clients on this node get no answer
+ * from the backend, or would get none.
  */
 static enum backend_news news_of(
 	const struct detections *d, enum origin origin, uint32_t found, bool lost)
@@ -188,8 +190,8 @@ static enum backend_news news_of(
 
 /*
  * Updates e->may_be_slow. Test handshakes time out quickly, so a backend that has just fallen silent may only be behind
- * a congested link. Other backends are then preferred, but the VIP's address stays in DNS. Returns when the silence
- * will be too long for that excuse, or UINT64_MAX if the excuse does not apply.
+ * a congested link. While the flag is set, other backends are preferred, but the VIP's address stays in DNS. Returns
+ * when the silence will be too long for that excuse, or UINT64_MAX if the excuse does not apply.
  */
 static nsec_t time_slowness(
 	struct port_memory *m, struct backend_record before, struct evidence *e, nsec_t now)
@@ -212,8 +214,8 @@ nsec_t news_update(struct port_memory *memory, const struct detections *d,
 	enum origin origin = update_port(memory, d, now);
 	nsec_t halted_at = time_stuck(memory, d, now);
 	/*
-	 * A long run of unanswered test handshakes also counts as lost clients, because clients that come through
-	 * HAProxy do not show in the counters of IPVS.
+	 * Clients count as getting no answer (`lost`) also after a long run of unanswered test handshakes. The usual
+	 * sign, the counters of IPVS, misses clients that come through HAProxy.
 	 */
 	bool lost =
 		d->reachability == UNREACHABLE_FOR_CLIENTS || (now >= halted_at && !d->reported);

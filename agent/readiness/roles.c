@@ -41,7 +41,7 @@ struct vip_options vip_options_of(const struct vip *vip)
 
 /*
  * Waives the signs of mild trouble, such as a full accept queue or a briefly silent host: they are shown, but have no
- * effect. They serve to prefer an equal backend, and a primary has none.
+ * effect. Their purpose is to move clients to an equivalent backend, and a database's primary has none.
  */
 static void waive_weak(struct ruling *r, const struct evidence *e)
 {
@@ -52,8 +52,8 @@ static void waive_weak(struct ruling *r, const struct evidence *e)
 }
 
 /*
- * Waives the reasons against the primary, because no other backend could take its clients. Only the wait for its node's
- * report (REASON_AWAITED) stays, unless the host has fallen silent and cannot send one.
+ * Lets the primary get connections despite any trouble, because no other backend could take its clients. It must only
+ * wait for its node to report on its port (REASON_AWAITED), unless that host has stopped answering.
  */
 static void judge_primary(struct ruling *r, const struct vip_backend *b, const struct evidence *e)
 {
@@ -105,8 +105,8 @@ void roles_follow_primary(const struct vip *vip, const struct evidence *evidence
 
 		waive_weak(r, &evidence[i]);
 		/*
-		 * A failed check counts even if the settings waive it: refusing a client is better than sending it to a
-		 * replica.
+		 * A failed health check counts even if the settings say to ignore it: refusing a client is better than
+		 * sending it to a replica.
 		 */
 		r->reasons |=
 			(r->waived & REASON_CHECK_FAILS) | (b->failing ? REASON_CHECK_FAILS : 0);
@@ -119,7 +119,7 @@ void roles_follow_primary(const struct vip *vip, const struct evidence *evidence
 			j->primary = b;
 	}
 	j->all_down = false;
-	/* IPv4 and IPv6 lead to the same primary, so neither family has a better prospect than the other. */
+	/* The IPv4 and the IPv6 VIP lead to the same primary, so both get the same rating and neither is preferred. */
 	j->prospect = PROSPECT_GOOD;
 	j->silent = !j->primary && (j->silent || (named && !here));
 	for (size_t i = 0; i < vip->n_backends; i++) {

@@ -45,7 +45,7 @@ void rules_take_news(struct backend_record *b, enum backend_news news, bool has_
 	}
 }
 
-/* ---- 2. A backend's silence counts only while clients have another backend to go to. ---- */
+/* ---- 2. A backend that does not answer is given up only if clients have another one to go to. ---- */
 
 bool rules_could_serve(const struct backend_record *b)
 {
@@ -66,7 +66,10 @@ nsec_t rules_count_silence(struct backend_record *b, struct silence_facts facts,
 	if (facts.host_off)
 		absent_at = cut_at = now;
 
-	/* An unhealthy backend stays unhealthy. If it became absent, a mere open port would improve its state later. */
+	/*
+	 * A backend whose health check has failed stays BACKEND_UNHEALTHY when it stops answering. As BACKEND_ABSENT,
+	 * it would later get a better state from a mere open port.
+	 */
 	if (now >= absent_at && b->state != BACKEND_UNHEALTHY)
 		b->state = MAX(b->state, BACKEND_ABSENT);
 	b->cut = facts.host_dead && (b->cut || now >= cut_at);
@@ -92,7 +95,8 @@ struct rank rules_rank(const struct backend_record *b, struct traits traits)
 	if (traits.drained)
 		r.drain = traits.leaving ? UINT64_MAX : UINT64_MAX - traits.drained;
 	/*
-	 * With sticky clients, mild trouble does not lower the rank: IPVS cannot refuse new clients and keep the old.
+	 * With client affinity, mild trouble does not lower the rank, because IPVS cannot keep new clients from a
+	 * backend without also moving those that are bound to it.
 	 */
 	if (!traits.sticky) {
 		r.silent = b->silent;

@@ -8,8 +8,8 @@
 #include "gossip/gossip.h"
 
 /*
- * A wait allows for this many round trips. Gossip needs three to reach a node, and three for the answer. A request by
- * TLS needs three to a proxy, and three more to its backend.
+ * vipctl extends its timeouts by this many round trips to the farthest neighbour. Gossip needs three to reach a node,
+ * and three for the answer. A request by TLS needs three to a proxy, and three more to its backend.
  */
 #define ROUND_TRIPS 6
 

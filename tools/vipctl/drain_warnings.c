@@ -40,8 +40,9 @@ static const char *find_lack(json_object *instance, json_object *holder)
 }
 
 /*
- * Returns whether the pool's address will move from `holder` to a node that has all its certificate files. Such a node
- * is preferred, unless a candidate runs an older release, which does not report its files ("copies").
+ * Returns whether the pool's floating address will move from its current node, `holder`, to one that has all of that
+ * node's certificate files. Such a node is preferred, unless a candidate runs an older release, which does not report
+ * its files ("copies").
  */
 static bool has_good_successor(json_object *pool, json_object *holder)
 {
@@ -58,8 +59,8 @@ static bool has_good_successor(json_object *pool, json_object *holder)
 }
 
 /*
- * Warns of each node that may take over the pool's address although its HAProxy cannot reach some servers. The choice
- * of the next holder ignores that, so any such node may get the address.
+ * Warns of each node that may take over the pool's floating address from `holder` although its HAProxy cannot reach
+ * some servers. The choice of the successor ignores that, so any such node may get the address.
  */
 static void warn_of_unreached_servers(
 	const struct options *o, json_object *pool, json_object *holder, const char *address)

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * vipctl expose, unexpose and pool create --labels. Each changes one pool's document, as expose/plan.h says.
+ * vipctl expose, unexpose and pool create --labels. Each changes the JSON configuration of one pool of HAProxy
+ * instances, as expose/plan.h says.
  *
  * Of two changes that are made at the same time on two nodes, the cluster keeps one. So the command plans again until
  * the nodes run the pool, and makes its change once more if it was lost.
  *
- * An `expose` that fails keeps its change, because vipd goes on trying. But the command undoes a change that has
- * broken something that worked.
+ * An `expose` that fails keeps its change, because vipd goes on trying. But the command undoes a change that has broken
+ * something that worked.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -29,7 +30,10 @@
 
 /* How long to wait for the nodes to run a changed pool. HAProxy may have to wait 3 s between two reloads. */
 #define PATIENCE (5 * NSEC_PER_SEC)
-/* With --https the wait for the nodes is longer: a node that has just been made public runs no pool for up to 20 s. */
+/*
+ * With --https the wait for HAProxy to run is longer: a node that has just got `vipctl join --public` starts none for
+ * up to 20 s.
+ */
 #define PATIENCE_HTTPS (25 * NSEC_PER_SEC)
 /* Within this time, a change of a pool or a new service on another node has reached this node. */
 #define SPREAD (500 * NSEC_PER_MSEC)
@@ -139,8 +143,9 @@ static int write_plan(struct change *c, struct expose_plan *plan, json_object *b
 }
 
 /*
- * Returns whether a node reports an error for the pool, other than that another pool has its port. The plan has found
- * no such pool, so that one is already deleted, and frees the port within 12 s.
+ * Returns whether a node reports an error for the pool, other than that another pool has its port. That error is
+ * temporary: this command has checked that no pool has the port, so the other one is already deleted, and frees the
+ * port within 12 s.
  */
 static bool has_errors(json_object *pool)
 {

@@ -8,7 +8,10 @@
 #include "client.h"
 #include "vipctl.h"
 
-/* The shortest wait. By then all nodes know that this host is drained, and connections that were under way are in. */
+/*
+ * The shortest wait before this host shuts down. By then all nodes know that it is drained, and the connections that
+ * they had already sent to it have arrived.
+ */
 #define WAIT_LEAST NSEC_PER_SEC
 /* The longest wait for another node to take over a pool's floating address from this host. */
 #define WAIT_FOR_ADDRESS (5 * NSEC_PER_SEC)

@@ -64,8 +64,8 @@ static bool start(struct setup *s)
 /* --- the token ---------------------------------------------------------------- */
 
 /*
- * Returns the addresses for a token, with commas: this node and the first others that are up. The caller frees them. On
- * failure, prints why and returns NULL.
+ * Returns the addresses through which a join token lets a new host join, with commas: this node and the first others
+ * that are up. The caller frees them. On failure, prints why and returns NULL.
  */
 static char *find_contacts(const char *socket, uint64_t port)
 {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* vipctl primary shows which server is the primary of a name, and lets an operator choose another one. */
+/* vipctl primary shows which database server a VIP uses as the primary, and lets an operator choose another one. */
 #include <errno.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -12,7 +12,9 @@
 #include "show.h"
 #include "vipctl.h"
 
-/* A server that was promoted a moment ago passes its check within this time. */
+/*
+ * How long to retry making a server the primary. One that was just promoted passes its health check within this time.
+ */
 #define CHECKED_WITHIN (3 * NSEC_PER_SEC)
 #define ASK_EVERY_US 200000
 

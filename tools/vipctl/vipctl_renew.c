@@ -8,7 +8,10 @@
 
 #include <stdio.h>
 
-/* If no node has reacted within this time, none serves the host name. Those that do react within milliseconds. */
+/*
+ * If no node has reacted to the request to renew within this time, none serves the host name. A node that serves it
+ * reacts within milliseconds.
+ */
 #define SILENCE (3 * NSEC_PER_SEC)
 /* How long to wait for the certificate. An ACME order takes some seconds, and may have to wait for another one. */
 #define PATIENCE (90 * NSEC_PER_SEC)

@@ -7,14 +7,15 @@
 #include "agent/base/loop.h"
 
 /*
- * After this node has turned a pending order into a drain of its own, the order stays for this long, so that every
- * other node always knows one of the two. It stays longer if the drain is not on the disk yet.
+ * The cluster stores an order to drain a node while that node's vipd is down. After vipd has applied the order, it
+ * keeps the order for this long, so that other nodes hear of the drain before the order is gone. The order stays longer
+ * if the drain is not on the disk yet.
  */
 #define OVERLAP (5 * NSEC_PER_SEC)
 
 struct takeover {
 	struct takeover_input in;
-	/* The orders that this node has turned into its own drains, and has not withdrawn yet. */
+	/* The cluster's orders to drain this node that it has applied, but has not deleted yet. */
 	struct drained_list taken;
 	nsec_t taken_until;
 	sd_event_source *timer;

@@ -6,27 +6,32 @@
 #include "agent/base/strset.h"
 
 /*
- * A backend counts as answering for LATELY after its last answer, or until it has failed SEVERAL requests of peers that
- * it used to answer.
+ * A backend counts as answering for LATELY after its last answer, or until it has failed SEVERAL requests of clients
+ * that it used to answer.
  */
 #define LATELY (60 * NSEC_PER_SEC)
 #define SEVERAL 2
 /*
- * A peer is forgotten when none of its requests has failed for this long. That outlasts a backend's longest ejection.
+ * A client's failed requests are forgotten when it has had none for this long. That is longer than a failing backend is
+ * ever ejected.
  */
 #define MEMORY (120 * NSEC_PER_SEC)
 /*
- * A backend counts as silent when it has not answered for this many times its usual gap between two answers. So if vipd
- * mistakes a proxy for a monitoring probe and excuses its failures, about this many requests fail, once.
+ * A monitoring probe's failed requests do not count against a backend that still answers others. That ends when it has
+ * not answered for this many times its usual gap between two answers. So if vipd mistakes a proxy for a probe, about
+ * this many requests fail, once.
  */
 #define SILENT_GAPS 8
 /*
- * A leaky bucket limits how many failed requests of a monitoring probe are excused. BURST is the bucket's depth, and
- * WINDOW_SHORTEST is the least time over which the probe's rate is measured.
+ * A leaky bucket limits how many failed requests of a monitoring probe are not held against a backend. BURST is the
+ * bucket's depth, and WINDOW_SHORTEST is the least time over which the probe's rate is measured.
  */
 #define BURST (2 * NSEC_PER_SEC)
 #define WINDOW_SHORTEST NSEC_PER_SEC
-/* Each answered peer sets this many of the 1,024 bits of a Bloom filter. With 100 peers, 3 % are false positives. */
+/*
+ * A Bloom filter of 1,024 bits remembers the clients that a backend has answered, and each sets this many bits. With
+ * 100 clients, 3 % of the lookups are false positives.
+ */
 #define N_HASHES 2
 
 static bool is_within(nsec_t then, nsec_t time, nsec_t now)
@@ -66,8 +71,8 @@ void clients_answered(struct clients *c, const struct ip_addr *peer, nsec_t when
 }
 
 /*
- * Returns a record's priority for staying in the list. The peer whose last failure is oldest is replaced first, and
- * monitoring probes, which have a `pace`, are replaced last.
+ * Returns a client's priority for staying in the short list of those with failed requests. The client whose last
+ * failure is oldest is replaced first, and monitoring probes, which have a `pace`, are replaced last.
  */
 static nsec_t priority_of(const struct client_record *k)
 {

@@ -15,8 +15,8 @@ static uint32_t free_from(const struct equal_backend *b)
 void ejection_pick(struct equal_backend *equals, size_t n)
 {
 	/*
-	 * At most half of the backends are ejected. Those that really fail go first, because most backends with an
-	 * unclear health check work.
+	 * At most half of the backends are ejected. Those that fail clients go first. Those whose health check has no
+	 * clear result go second, because most of them work.
 	 */
 	static const uint32_t rounds[] = {
 		REASON_QUEUE_STUCK | REASONS_REQUESTS, REASON_CHECK_UNCLEAR};

@@ -13,8 +13,8 @@
 #include "agent/readiness/ports/diag.h"
 
 /*
- * The observer reads up to REPORTS_MAX reports of closed sockets, and then pauses for REST. So a busy node reads a
- * sample of at most 3,200 per second.
+ * vipd reads up to REPORTS_MAX of the kernel's reports of closed sockets, and then pauses for REST. So a busy node
+ * reads a sample of at most 3,200 per second.
  */
 #define REST (20 * NSEC_PER_MSEC)
 #define REPORTS_MAX 64
@@ -22,7 +22,8 @@
 #define QUEUES_PAUSE (500 * NSEC_PER_MSEC)
 #define QUEUE_PAUSE (100 * NSEC_PER_MSEC)
 /*
- * The accept queues are read this long after listeners.c has polled the same sockets, whose results save most queries.
+ * The accept queues are read this long after listeners.c has polled the same sockets, so that a queue which it has just
+ * found empty needs no second query.
  */
 #define QUEUES_LAG (2 * NSEC_PER_MSEC)
 /* A search of the host's open connections may take milliseconds. Such searches may use 1/WALK_IDLE of the time. */
@@ -50,10 +51,10 @@ struct observed {
 	uint32_t task;
 	bool here; /* The backend has one of the host's own addresses, not that of a container. */
 	bool listens;
-	/* The walker thread is searching this backend's open connections for an answer. */
+	/* A thread is searching this backend's open connections for one on which it has lately sent data. */
 	bool awaits_walk;
 	struct observation told;
-	/* The earliest time for the next update of the clients' addresses in `told`. */
+	/* The earliest time to update the list of clients with failed requests in `told`, which other nodes get. */
 	nsec_t peers_at;
 	struct outlier_record record;
 };
@@ -84,7 +85,7 @@ struct observer {
 	struct observed *list; /* The watched backends, sorted by cmp_observed(). */
 	struct state_file *file;
 	struct state_content stored; /* What the previous run of vipd has left in the state file. */
-	/* The number of halted accept queues in the state file that are still valid. */
+	/* How many valid entries the state file has. Each is for an accept queue that has long been stuck. */
 	size_t n_saved;
 	nsec_t saved_at;
 };

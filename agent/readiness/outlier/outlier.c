@@ -11,24 +11,28 @@
 #define POINTS_QUICK 2
 #define POINTS_SLOW 1
 /*
- * The least time from a backend's first failed request to the decision that it fails. If other backends fail alike,
- * their nodes' reports arrive meanwhile.
+ * The least time from a backend's first failed request to the decision that it fails. The wait lets other nodes report
+ * whether their backends fail alike, in which case this one is not ejected.
  */
 #define SETTLE (100 * NSEC_PER_MSEC)
 /*
- * After an open connection has shown that a backend answers, the next such search waits this long, because it walks all
- * sockets of the host.
+ * Before a backend is declared failing, its open connections are searched for a recent answer. If there is one, the
+ * next search waits this long, because each walks all sockets of the host.
  */
 #define ACQUITTAL (2 * NSEC_PER_SEC)
 /*
- * A backend becomes doubtful if a request fails after fewer than DOUBT_BELOW answers in a row. The doubt ends after
- * DOUBT_ANSWERS answers in a row once DOUBT_SHORTEST has passed, and in any case after DOUBT_LONGEST.
+ * A backend becomes doubtful (it keeps its clients, but no longer counts as clearly healthy) if a request fails after
+ * fewer than DOUBT_BELOW answers in a row. The doubt ends after DOUBT_ANSWERS answers in a row once DOUBT_SHORTEST has
+ * passed, and in any case after DOUBT_LONGEST.
  */
 #define DOUBT_BELOW 8
 #define DOUBT_ANSWERS 20
 #define DOUBT_SHORTEST (5 * NSEC_PER_SEC)
 #define DOUBT_LONGEST (60 * NSEC_PER_SEC)
-/* A backend becomes doubtful when its accept queue has not shrunk for QUEUE_DOUBT, and fails after QUEUE_STUCK. */
+/*
+ * A backend whose accept queue has not shrunk for QUEUE_DOUBT no longer counts as clearly healthy. After QUEUE_STUCK it
+ * counts as failing.
+ */
 #define QUEUE_DOUBT (200 * NSEC_PER_MSEC)
 #define QUEUE_STUCK NSEC_PER_SEC
 /*
@@ -36,7 +40,7 @@
  * count as time in which the queue was stuck.
  */
 #define QUEUE_GAP (2 * NSEC_PER_SEC)
-/* This long after a backend is reported as failing, all nodes know it, and the requests that they had sent are in. */
+/* This long after a backend is reported as failing, all nodes know it, and their last requests have reached it. */
 #define OUT_EVERYWHERE (1500 * NSEC_PER_MSEC)
 
 /*
@@ -145,7 +149,7 @@ void outlier_tick(struct outlier_record *r, nsec_t now,
 {
 	if (r->failure && now >= r->pause_end) {
 		begin_trial(r, now);
-		/* The accept queue is still stuck, so begin the next pause before any client is sent there. */
+		/* The accept queue is still stuck, so mark the backend as failing again before it gets any client. */
 		if (stands_still(r, QUEUE_STUCK, now))
 			fail(r, CONDUCT_STUCK, now);
 	}

@@ -7,7 +7,8 @@
 /* The most backends that get test handshakes. With this many, each gets one every 2 s. */
 #define WATCHED_MAX 100
 /*
- * Backends that are tested only as a precaution may fill the list up to this length, since each slows the tests of all.
+ * Backends that no client has failed to reach get test handshakes only up to this total of tested backends, since each
+ * one slows the tests of all.
  */
 #define FORESEEN_MAX 50
 /* The bytes of IP and ICMP headers that an ICMP error has before the packet that it quotes. */
@@ -103,10 +104,11 @@ static struct traffic growth_of(
 }
 
 /*
- * IPVS counts resets and ICMP errors as packets from the backend, so they have to be recognized by number and size. If
- * they come at once, each TCP client sends only its SYN. After a failed ARP the errors come late, and each is as long
- * as the packet that it quotes plus its own headers. For a large datagram an error has the greatest size, and routers
- * send only a few errors per second.
+ * Returns whether clients have got no real answer from `d` since the reading `before`. IPVS counts resets and ICMP
+ * errors as packets from the backend, so they have to be recognized by number and size. If they come at once, each TCP
+ * client sends only its SYN. After a failed ARP the errors come late, and each is as long as the packet that it quotes
+ * plus its own headers. For a large datagram an error has the greatest size, and routers send only a few errors per
+ * second.
  */
 bool reach_gives_no_answer(
 	const struct service_traffic *before, const struct destination_traffic *d, uint8_t protocol)
@@ -121,8 +123,8 @@ bool reach_gives_no_answer(
 		       (only_errors || 2 * t.packets_out < t.packets_in ||
 			       t.bytes_out == t.packets_out * (six ? ICMP6_LONGEST : ICMP_LONGEST));
 	/*
-	 * Without new connections, judge only a destination that has active ones and still gets packets. A handshake
-	 * that hangs makes the scheduler avoid the destination, but repeats its SYN.
+	 * Without new connections, judge only a destination that has active ones and still gets packets. That is how a
+	 * hanging handshake looks: the scheduler avoids the destination, while the client repeats its SYN.
 	 */
 	if (!t.connections && !(d->n_active && t.packets_in))
 		return false;
@@ -217,7 +219,7 @@ static struct watched choose(const struct reach *r, const struct count *c)
 
 static void set_watched(struct reach *r, const struct watched *w)
 {
-	/* Test a backend again if it has just become a suspect, because its last successful handshake may be old. */
+	/* Retest a backend that clients have just failed to reach, because its last successful test may be old. */
 	for (size_t i = r->watched.n_suspects; i < r->watched.n; i++) {
 		const struct listener *l = &r->watched.list[i];
 
@@ -236,8 +238,9 @@ void reach_counted(struct reach *r, const struct traffic_table *before,
 	struct watched w;
 
 	/*
-	 * When gossip tells again which hosts are up, the other backends of a suspect's VIP become suspects too. So
-	 * each is tested until it has answered, instead of being trusted at once.
+	 * A suspect is a backend that seems unreachable, and is tested until it answers. While this node was cut off
+	 * from the cluster, it also tested the other backends of a suspect's VIP. Once it is back, these become
+	 * suspects too, instead of being trusted at once.
 	 */
 	if (readiness_knows_hosts(readiness))
 		r->watched.n_suspects = r->watched.n_doubted;

@@ -98,8 +98,9 @@ static bool was_missed(const struct udp_reach *u, const struct remote *b)
 }
 
 /*
- * Returns whether the backend's host is silent, and clients have gone without an answer, now or earlier. The earlier
- * result is needed because vipd removes such a backend from IPVS to move its flows, and then has no counters for it.
+ * Returns whether the backend's host ignores test handshakes, and clients have gone without an answer, now or earlier.
+ * The earlier result is needed because vipd removes such a backend from IPVS to move its flows, and then has no
+ * counters for it.
  */
 static bool is_missed(const struct udp_reach *u, const struct service_traffic *before,
 	const struct service_traffic *now, const struct remote *b)

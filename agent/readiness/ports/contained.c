@@ -11,14 +11,14 @@
 #include "agent/base/array.h"
 
 /*
- * The pause between two scans of /proc for a missing port grows with the time since the port was last seen, from
- * SCAN_SHORTEST to SCAN_LONGEST. Within that limit it is at least SCAN_IDLE times as long as a scan takes.
+ * The pause between two scans of /proc for a container's missing UDP port grows with the time since the port was last
+ * seen, from SCAN_SHORTEST to SCAN_LONGEST. Within that limit it is at least SCAN_IDLE times as long as a scan takes.
  */
 #define SCAN_SHORTEST (200 * NSEC_PER_MSEC)
 #define SCAN_LONGEST (30 * NSEC_PER_SEC)
 #define SCAN_IDLE 200
 /*
- * How many bytes of /proc/PID/net/udp are read. The kernel fills one page at a time, and can skip a socket between two.
+ * How many bytes of /proc/PID/net/udp are read. It is one page, because the kernel can skip a socket between two pages.
  */
 #define ONE_PASS 4096
 #define LINE_SIZE 256
@@ -36,7 +36,7 @@ struct container_view {
 	uint16_t *ports;
 };
 
-/* The caller frees the result. */
+/* Returns "/proc/PID/net/NAME". The caller frees it. */
 static char *path_of(int pid, const char *name)
 {
 	return xasprintf("/proc/%d/net/%s", pid, name);

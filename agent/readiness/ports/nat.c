@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* A conntrack entry has a tuple for each direction. The source of the replies is the connection's real destination. */
+/*
+ * Asks conntrack where DNAT has sent a connection. A conntrack entry has a tuple for each direction, and the source of
+ * the replies is the real destination.
+ */
 #include "agent/readiness/ports/nat.h"
 
 #include <libmnl/libmnl.h>

@@ -59,7 +59,10 @@ const struct ports *port_reports_find_current(const struct port_reports *r,
 	const struct liveness *liveness, const struct ip_addr *address)
 {
 	const struct overlay_node *n = liveness_find(liveness, address);
-	/* While this node is cut off it declares no other node dead, so their status "up" proves nothing. */
+	/*
+	 * While this node is cut off from the cluster it declares no other node dead, so their status "up" proves
+	 * nothing.
+	 */
 	bool linked = n && n->status == GOSSIP_STATUS_UP &&
 		      liveness_get_self(liveness) != GOSSIP_SELF_CUT_OFF;
 	const struct node_report *report = linked ? find(r, n->id) : NULL;

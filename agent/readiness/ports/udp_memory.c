@@ -4,7 +4,8 @@
 #include "agent/base/state_file.h"
 
 /*
- * The ports that the previous vipd has saved are used for this long after the start. A backend that comes later is new.
+ * vipd saves which UDP ports of containers it has seen open, and uses that list for this long after a restart. A
+ * backend that appears later is new, so the list does not apply to it.
  */
 #define RECALL_TIME (60 * NSEC_PER_SEC)
 

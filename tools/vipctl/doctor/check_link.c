@@ -19,8 +19,9 @@ static bool is_public(const char *text)
 }
 
 /*
- * The sign of NAT is that no UDP datagram gets through to any public peer. Each datagram is authenticated together with
- * the address that it was sent to, which NAT changes.
+ * Returns a peer's public address if NAT seems to lie between it and this host, or NULL. The sign of NAT is that no UDP
+ * datagram gets through to any public peer. Each datagram is authenticated together with the address that it was sent
+ * to, which NAT changes.
  */
 const char *facts_beyond_nat(const struct facts *f)
 {
@@ -77,7 +78,10 @@ static void note_open_ports(const struct facts *f, struct findings *out)
 			n, plural((int64_t)n));
 }
 
-/* Says so if close_public is on but finds no public interface. That is only a note, since many hosts have just one. */
+/*
+ * Reports if the setting close_public, which blocks containers' ports at the public interface, finds no such interface.
+ * That is only a note, since many hosts have just one interface.
+ */
 static void note_nothing_closed(const struct facts *f, struct findings *out)
 {
 	if (f->lacks_public_link && str_equal(facts_config(f, "close_public", "no"), "yes"))

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * vipctl doctor warns of values in vipd.conf of which quotes or a trailing comment have become a part. vipd keeps them
- * in the cluster's name and in existing paths, where removing them would break a working node.
+ * vipctl doctor warns if quotes or a trailing comment have become part of a value in vipd.conf. vipd usually strips
+ * them, but not from the cluster's name or from a path that exists with them, since that would break a working node.
  */
 #include "agent/base/ini.h"
 #include "tools/vipctl/doctor/facts.h"

@@ -6,12 +6,13 @@
 #include "tools/vipctl/doctor/facts.h"
 
 /*
- * Linux's default range of ephemeral ports begins here. Backends in that range get no warning, because their ports are
- * usually random, as Docker's are.
+ * Linux's default range of ephemeral ports begins here. vipctl doctor warns that a client may take a backend's port
+ * only for lower ports, because higher ones are usually assigned at random, as by Docker.
  */
 #define USUAL_LOWEST_PORT 32768
 /*
- * A lower net.ipv4.tcp_challenge_ack_limit gets a note. Its default was 1,000 before Linux 6.0, and is now unlimited.
+ * vipctl doctor mentions a net.ipv4.tcp_challenge_ack_limit below this, because vipd needs those ACKs to reset
+ * connections. The default was 1,000 before Linux 6.0, and is now unlimited.
  */
 #define FEW_CHALLENGE_ACKS 10000
 

@@ -24,8 +24,8 @@
 #include "tools/vipctl/doctor/probe.h"
 
 /*
- * The most groups of containers whose name servers are tested, since each group needs up to three sockets at once.
- * Further containers are reported as unknown.
+ * Containers with the same gateway and name servers form a group. At most this many groups are tested, since each group
+ * needs up to three sockets at once. Further containers are reported as unknown.
  */
 #define GROUPS_MAX 200
 /* The address of Docker's built-in name server, which containers use on all networks but the default one. */
@@ -286,7 +286,10 @@ static enum server_place place_of(const struct facts *f, int pid, const struct i
 		if (prefix_covers(&f->firewall.bridges[i].network, a))
 			return SERVER_IN_CONTAINER;
 	read_resolv_conf(f->texts[FACT_RESOLV_CONF], &host);
-	/* All servers in the host's resolv.conf should give the same answers, unless the first is a local resolver. */
+	/*
+	 * A server from the host's resolv.conf is assumed to answer as the host's resolver does. That does not hold if
+	 * the host first asks a local resolver, which may know more names.
+	 */
 	for (size_t i = 0; i < host.n_servers && !is_loopback(&host.servers[0].address); i++)
 		if (ip_addr_equal(&host.servers[i].address, a))
 			return SERVER_HOST_RESOLVER;

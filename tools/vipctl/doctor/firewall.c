@@ -27,7 +27,10 @@ static bool is_bridge(const char *name)
 	       strcmp(info.driver, "bridge") == 0;
 }
 
-/* Lists the bridges that have an IPv4 address other than `node`. A bridge without containers lacks IFF_RUNNING. */
+/*
+ * Lists the bridges that have an IPv4 address other than `node`. It skips those without IFF_RUNNING, which have no
+ * containers.
+ */
 static void find_bridges(struct host_firewall *f, const char *node)
 {
 	struct ifaddrs *list;

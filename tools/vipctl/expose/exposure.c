@@ -57,7 +57,8 @@ const char *entrance_target(const struct entrance *e)
 }
 
 /*
- * The name for --address has no port in it: only one node at a time holds the address, so its ports must share a pool.
+ * Returns the name of the pool of load balancers for `e`, which the caller frees. With --address the name has no port
+ * in it: only one node at a time has that floating address, so all its ports must share a pool.
  */
 char *entrance_pool_name(const struct entrance *e)
 {
@@ -274,8 +275,9 @@ static void add_name(json_object *document, const struct entrance *e)
 }
 
 /*
- * The bind option "transparent" lets HAProxy listen at the pool's address before this node holds it. So HAProxy needs
- * no wildcard address, and the port stays free at other addresses.
+ * Adds the frontend and backend for a TCP port at a floating address. The bind option "transparent" lets HAProxy listen
+ * there before its node has the address. So HAProxy needs no wildcard address, and the port stays free at other
+ * addresses.
  */
 void exposure_append(json_object *document, const struct entrance *e)
 {
@@ -292,7 +294,8 @@ void exposure_append(json_object *document, const struct entrance *e)
 }
 
 /*
- * Adds the frontend and backend for --on. HAProxy connects to the VIP, not to its backends; all releases can do that.
+ * Adds the frontend and backend for `vipctl expose --on=ADDRESS:PORT`. HAProxy connects to the VIP, not to the VIP's
+ * backends, which works with every release of vipd.
  */
 static void add_on(json_object *document, const struct entrance *e)
 {

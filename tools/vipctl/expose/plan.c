@@ -9,7 +9,7 @@
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/expose/exposure_options.h"
 
-/* A pool of the cluster, or one that is about to be made. */
+/* A pool (a group of HAProxy instances with one configuration) that exists, or is about to be made. */
 struct known {
 	json_object *pool; /* The pool as GET /v1/pools has it; NULL for a new pool. */
 	struct exposure x;
@@ -131,7 +131,7 @@ static char *say_taken(const struct known *k, const char *bound, int port)
 
 /*
  * Returns whether the port is free. Refuses the command if a pool that runs on at least `nodes` public nodes has the
- * port. The pool `but`, which may be NULL, is ignored.
+ * port. Public nodes are those that outside clients reach. The pool `but`, which may be NULL, is ignored.
  */
 static bool check_port(
 	struct planner *p, const char *address, int port, int nodes, const struct known *but)
@@ -161,7 +161,7 @@ static bool check_web(struct planner *p, const struct known *k)
 	return k->is_own || refuse(p, say_foreign(k, "has the name that vipctl needs"));
 }
 
-/* Returns whether nodes have tried to take the pool's address, and none holds it. */
+/* Returns whether nodes have tried to take the pool's floating address, and none has succeeded. */
 static bool lacks_address(const struct known *k)
 {
 	bool tried = false;
@@ -367,8 +367,8 @@ static bool leads_back(const struct exposure *x, const struct entrance *e)
 }
 
 /*
- * Removes the pool's address if nothing is bound to it and no node could take it. An address that a node holds stays,
- * because sites without --address are served there too, and DNS may point to it.
+ * Removes the pool's floating address if no site or port is bound to it and no node could take it. An address that a
+ * node holds stays, because sites without --address are served there too, and DNS may point to it.
  */
 static void drop_idle_address(struct planner *p, struct known *k)
 {
@@ -494,8 +494,9 @@ static void plan_port(struct planner *p)
 }
 
 /*
- * Plans `pool create --labels`. Its old spelling --marathon-lb acts like a plain `pool create`: it fails if its pool
- * exists, and does not check the ports. Both use vipctl's pool for the ports 80 and 443 if there is one.
+ * Plans `pool create --labels`, which serves the sites that services declare in their labels. Its old spelling
+ * --marathon-lb acts like a plain `pool create`: it fails if its pool exists, and does not check the ports. Both use
+ * vipctl's pool for the ports 80 and 443 if there is one.
  */
 static void plan_labels(struct planner *p)
 {

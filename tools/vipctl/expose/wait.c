@@ -17,8 +17,8 @@
 #include "tools/vipctl/trial_request.h"
 
 /*
- * How long to wait for a node to take the pool's address. A node reports an address conflict after 1.3 s, but a hosting
- * provider may need some seconds to move the address.
+ * How long to wait for a node to take the pool's floating address. A node reports an address conflict after 1.3 s, but
+ * a hosting provider may need some seconds to move the address.
  */
 #define ADDRESS_PATIENCE (15 * NSEC_PER_SEC)
 /* How long to wait for a certificate. An ACME order takes some seconds, and may have to wait for another one. */
@@ -100,9 +100,11 @@ static bool holds(const struct address_report *a, const char *address)
 	return a->holds.family && str_equal(ip_addr_format(&a->holds, text), address);
 }
 
-/* Returns whether clients can use the pool's address with the index `which`, or no node should have that address.
- * Otherwise *ret_error is the reason that a node reports, or NULL. A holder of an older release does not report when it
- * has announced the address, and counts as ready at once. */
+/*
+ * Returns whether clients can use the pool's floating address number `which`, or no node should have that address.
+ * Otherwise *ret_error is the reason that a node reports, or NULL. A node of an older release does not report when it
+ * has announced the address to the network, so it counts as ready as soon as it has the address.
+ */
 static bool has_address(json_object *pool, size_t which, const char **ret_error)
 {
 	char buf[IP_ADDR_STRLEN];
@@ -186,8 +188,8 @@ static const char *field_of(const struct curl_certinfo *info, const char *name)
 }
 
 /*
- * Returns whether the server's certificate is self-signed. A check of the name would not always reveal a node's
- * placeholder certificate, because that has the node's name, which can also be the site's.
+ * Returns whether the server's certificate is self-signed. That reveals the placeholder which a node serves until it
+ * has a real one. Checking the name is not enough: the placeholder has the node's name, which can also be the site's.
  */
 static bool is_self_signed(CURL *easy)
 {
@@ -277,7 +279,7 @@ static char *flaw_of(json_object *instance, const char *own)
 	return NULL;
 }
 
-/* Returns a node's state for a site with the operator's certificate file `own`, which may be self-signed. */
+/* Returns whether a node serves the certificate file `own` that the operator has supplied; it may be self-signed. */
 static enum certificate_state state_of_own(json_object *instance, const char *host, const char *own)
 {
 	AUTO_FREE char *flaw = flaw_of(instance, own);
@@ -430,7 +432,7 @@ static enum trial_outcome ask_site(const struct options *o, json_object *pool,
 		trial_request_send(&(struct trial_request){url, port, e->options.grpc,
 					   .allowance = distance_allowance(o->socket)},
 			ret_text);
-	/* The site's address may be in a network that this node is not in. */
+	/* Ask the backends instead if HAProxy denies this node, or the site's own address cannot be reached here. */
 	bool is_out = outcome == TRIAL_REFUSED || (outcome == TRIAL_UNREACHED && e->options.at[0]);
 
 	return is_out ? ask_backends(o, e, ret_text) : outcome;

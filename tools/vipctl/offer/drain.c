@@ -16,8 +16,8 @@
 #define COUNTED_AFTER (3 * NSEC_PER_SEC)
 #define ASK_EVERY_US 250000
 /*
- * The drain expires this many seconds after the longest wait, in case this command dies before it withdraws the
- * service. Normally the withdrawal ends the drain.
+ * `vipctl withdraw` drains a service before it removes it, which ends the drain. In case the command dies in between,
+ * the drain expires this many seconds after the command's longest wait.
  */
 #define DRAIN_MARGIN 5
 /* The time that vipd needs to notice that a service is withdrawn, and to tell the other nodes. */

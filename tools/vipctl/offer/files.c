@@ -169,9 +169,10 @@ static enum offer_author author_of(
 }
 
 /*
- * The unit's name comes from this process's cgroup. Cron jobs and SSH sessions can be in the cgroup of their daemon,
- * but lack INVOCATION_ID, so they get NULL. The jobs of a CI runner do inherit that variable. Since systemd 248,
- * SYSTEMD_EXEC_PID shows that they are neither the unit's command nor its child.
+ * Returns the name of the systemd service that runs this command, from the cgroup, or NULL. The caller frees it. Cron
+ * jobs and SSH sessions can be in the cgroup of their daemon, but lack INVOCATION_ID, so they get NULL. The jobs of a
+ * CI runner do inherit that variable. Since systemd 248, SYSTEMD_EXEC_PID shows that they are neither the unit's
+ * command nor its child, so they get NULL too.
  */
 char *offer_unit(void)
 {

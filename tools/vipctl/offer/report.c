@@ -106,7 +106,7 @@ static enum outcome look_at_table(
 
 /*
  * Puts the service's problem and its fix into the report as `vipctl why` gives them, with more details than the table
- * has. Returns false if `why` knows no problem of this kind.
+ * of VIPs has. Returns false if `why` knows no problem of this kind.
  */
 static bool look_at_why(
 	const struct options *o, const char *id, const char *kind, json_object *report)
@@ -122,8 +122,8 @@ static bool look_at_why(
 }
 
 /*
- * Returns the outcome for a database server that is not the primary, from the result of its health check. The table
- * cannot tell: while there is a primary, it shows every other server as a standby, even a broken one.
+ * Returns the outcome for a database server that is not the primary, from the result of its health check. The table of
+ * VIPs cannot tell: while there is a primary, it shows every other server as a standby, even a broken one.
  */
 static enum outcome look_at_role(
 	const struct options *o, const struct kept_offer *k, json_object *report)
@@ -201,7 +201,7 @@ static enum outcome look(const struct options *o, const struct kept_offer *k, js
 	put_cause(
 		report, "vipd has not taken the file yet", "vipctl status says what it waits for");
 	outcome = look_at_table(table, id, k->service, report);
-	/* If the file has a mistake, the table still shows its last good version, so the mistake takes precedence. */
+	/* vipd keeps using the last good version of a service file with a mistake, so ignore `outcome` then. */
 	if (look_at_mistakes(status, k->path, report))
 		return OUTCOME_REFUSED;
 	if (outcome == OUTCOME_UNREAD)
@@ -291,7 +291,7 @@ void offer_warn(const struct options *o, const struct kept_offer *k)
 	enum outcome outcome;
 	bool fails;
 
-	/* Keep asking after a refusal too, because it may be about the previous version of the file. */
+	/* Keep asking even if vipd refuses the service: it may not have read the new version of its file yet. */
 	do {
 		usleep(pause);
 		pause = PAUSE_US;

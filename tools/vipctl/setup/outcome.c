@@ -11,7 +11,10 @@
 /* How long to wait for vipd to join: 20 s for its start, and eight slow round trips to connect to another node. */
 #define PATIENCE (20 * NSEC_PER_SEC + 8 * GOSSIP_ANSWER_TIME)
 #define PAUSE_US 100000
-/* After this many seconds of uptime, vipd has asked local programs such as Docker, and has heard of the other nodes. */
+/*
+ * After this many seconds of uptime, vipd has queried local programs such as Docker, and has heard of the other nodes,
+ * so its status is worth reporting.
+ */
 #define SETTLED_S 1.0
 /*
  * How often a failed DNS lookup is repeated. A vipd that is starting may not have told systemd-resolved its zones yet.
@@ -113,7 +116,8 @@ static bool add_troubles(const struct facts *f, bool is_member, struct findings 
 		if (!is_mine || (!is_error && strcmp(severity, "warning") != 0))
 			continue;
 		/*
-		 * A host that has failed to join cannot know the other nodes' services, so that warning adds nothing.
+		 * Skip warnings about the sources of services if this host has failed to join: it cannot know the other
+		 * nodes' services then.
 		 */
 		if (!is_member && !is_error && strcmp(check, "source") == 0)
 			continue;

@@ -105,8 +105,8 @@ bool setup_has_failed_to_join(const struct setup *s)
 }
 
 /*
- * Returns whether a node that the token names accepts a TCP connection, and prints an error if none does. A host must
- * not leave a working cluster for one that it cannot reach.
+ * Returns whether a node that the join token names accepts a TCP connection, and prints an error if none does. A host
+ * must not leave a working cluster for one that it cannot reach.
  */
 static bool contact_answers(const struct setup *s)
 {
@@ -129,9 +129,9 @@ static bool contact_answers(const struct setup *s)
 }
 
 /*
- * Copies from the token the settings that all nodes share. A host that is already a member keeps its values unless
- * --force is given, and a host may keep its own `masters`. Any other conflicting value is an error, unless --force is
- * given or the host changes clusters.
+ * Copies from the join token the settings that all nodes share. A host that is already a member keeps its values unless
+ * --force is given, and a host may keep its own list of Mesos `masters`. Any other conflicting value is an error,
+ * unless --force is given or the host changes clusters.
  */
 static bool take_shared_settings(struct setup *s, bool is_member)
 {
@@ -162,7 +162,8 @@ static bool take_shared_settings(struct setup *s, bool is_member)
 }
 
 /*
- * Returns whether the token names this host (if `self`), or another live node of this host's cluster (if not `self`).
+ * Returns whether the join token lists this host (if `self`), or another live node of this host's cluster (if not
+ * `self`).
  */
 static bool has_contact(const struct setup *s, bool self)
 {
@@ -177,8 +178,8 @@ static bool has_contact(const struct setup *s, bool self)
 }
 
 /*
- * The advice when a token's key differs from this host's. Usually just one host has the wrong key, and that may be the
- * host that printed the token.
+ * The advice when the cluster key in a join token differs from this host's. Usually just one host has the wrong key,
+ * and that may be the host that printed the token.
  */
 #define BRING_BACK                                                                                \
 	"If the token's host was rebuilt and has run `vipctl init` again, bring that host back: " \
@@ -217,7 +218,10 @@ static bool plan_join(struct setup *s)
 	bool is_member = fits && m->keys.n && (*m->members || is_first) && *s->settings.text;
 
 	s->leaves_cluster = !fits && (m->keys.n || m->key_error || *m->members);
-	/* A rejected host also takes the token's keys if there are more of them: the cluster is changing its key. */
+	/*
+	 * A host that the cluster rejects also takes the token's keys if the token has more than the host: the cluster
+	 * is then rotating its key.
+	 */
 	s->gets_key = !fits || !m->keys.n ||
 		      (outcome_is_rejected(s->status) && s->token.keys.n > m->keys.n);
 	s->company = is_member ? COMPANY_IF_KNOWN : COMPANY_NEEDED;
@@ -229,7 +233,10 @@ static bool plan_join(struct setup *s)
 	if (s->leaves_cluster)
 		return settings_set(&s->settings, "contacts", s->token.contacts) &&
 		       (!*m->members || contact_answers(s));
-	/* A working member does not take the token's contacts, since an operator may have removed one on purpose. */
+	/*
+	 * A working member does not add the token's contacts (the nodes to join through), since an operator may have
+	 * removed one on purpose.
+	 */
 	if (is_member && !setup_has_failed_to_join(s))
 		return true;
 	return settings_add(&s->settings, "contacts", s->token.contacts);
@@ -301,9 +308,9 @@ static void append(char **list, const char *item)
 }
 
 /*
- * Returns an address of the member `node` in the network of `own`, or NULL. If the member is one of `contacts`, all its
- * addresses are tried, not only the main one: it may have moved to a WireGuard network first, and then this host has
- * not heard of its new main address.
+ * Returns an address of the member `node` in the network of `own`, or NULL. If the member is one of `contacts` (the
+ * nodes to join through), all its addresses are tried, not only the main one: it may have moved to a WireGuard network
+ * first, and then this host has not heard of its new main address.
  */
 static const char *find_address_beside(
 	json_object *node, const struct ip_addr *own, const struct contact_list *contacts)
@@ -397,8 +404,9 @@ static bool keeps_vips(const struct setup *s)
 }
 
 /*
- * Sets close_public = yes on a host that is new to its cluster, unless vipd.conf has that key. It is not vipd's
- * default, because clients of an existing node may come by the public interface.
+ * Sets close_public = yes, which blocks containers' ports at the public interface, on a host that is new to its
+ * cluster, unless vipd.conf has that key. It is not vipd's default, because clients of an existing node may come by the
+ * public interface.
  */
 static bool close_public_link(struct setup *s)
 {
@@ -448,7 +456,7 @@ static bool choose_range(struct setup *s)
 
 /*
  * Sets node_address6 on the first host of a new cluster if that host has only IPv6. Other hosts learn the family from
- * the nodes that they join. The first has none, and would choose the IPv4 address of Docker's bridge.
+ * the nodes that they join. The first joins nobody, and would choose the IPv4 address of Docker's bridge.
  */
 static bool choose_family(struct setup *s)
 {

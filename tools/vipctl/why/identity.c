@@ -13,8 +13,9 @@
 #include "tools/vipctl/why/visitor.h"
 
 /*
- * An unexpected certificate counts only if it stays for this long. During a renewal, HAProxy's certificate differs from
- * the one that its node reports: the reload can wait for 3 s, and so can the next report.
+ * An unexpected certificate is blamed on another program at HAProxy's port only if it stays for this long. During a
+ * renewal, HAProxy's certificate differs from the one that its node reports: the reload can wait for 3 s, and so can
+ * the next report.
  */
 #define RENEWAL_TIME (8 * NSEC_PER_SEC)
 

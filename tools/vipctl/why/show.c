@@ -11,7 +11,10 @@ struct ending {
 	enum style style;
 };
 
-/* Returns the object's first step of this severity that is no mere detail and does not repeat its summary, or NULL. */
+/*
+ * `o` is vipd's diagnosis of an object such as a VIP, with a step for each check. Returns the first step of this
+ * severity that is not marked as a detail and does not repeat the summary, or NULL.
+ */
 static json_object *find_step(json_object *o, const char *severity)
 {
 	FOR_ITEMS (step, get(o, "steps"))
@@ -23,8 +26,8 @@ static json_object *find_step(json_object *o, const char *severity)
 }
 
 /*
- * Chooses the object's final verdict. In order of precedence: it is down, a step has found an error, its state is
- * otherwise not good, a step has a warning, or all is OK.
+ * Chooses the verdict that `vipctl why` prints for an object such as a VIP. In order of precedence: it is down, a step
+ * has found an error, its state is otherwise not good, a step has a warning, or all is OK.
  */
 static struct ending ending_of(json_object *o)
 {
@@ -51,8 +54,8 @@ static const char *title_of(json_object *step)
 }
 
 /*
- * Returns whether a step is left out of the short output. Steps that pass are, except those that say what the object is
- * ("document"), where a request goes ("rule"), or what it gets ("answer").
+ * Returns whether a step of the diagnosis `o` is left out of the short output. Steps that pass are, except those that
+ * say what the object is ("document"), where a request goes ("rule"), or what it gets ("answer").
  */
 static bool folds(json_object *o, json_object *step)
 {
@@ -112,8 +115,8 @@ static void show_object(json_object *o, bool all)
 }
 
 /*
- * Prints the objects, the worst one last. A name has a VIP in each address family. Unless `all` is set, one of the two
- * is left out if it is unused or has the same verdict.
+ * Prints the objects, the worst one last. A service's DNS name has a VIP in each address family. Unless `all` is set,
+ * one of the two is left out if it is unused or has the same verdict.
  */
 static void show_objects(json_object *list, bool all)
 {

@@ -27,8 +27,8 @@ static bool is_among(json_object *texts, const char *wanted)
 }
 
 /*
- * Tests whether an address that DNS gives for the site accepts connections, unless the test request already goes there.
- * That request usually goes to a node's private address, while visitors come by another interface.
+ * Tests whether an address that DNS gives for the site accepts connections, unless the HTTP test `request` already goes
+ * there. That request usually goes to a node's private address, while visitors come by another interface.
  */
 static void try_address(
 	const char *host, const char *address, json_object *request, struct findings *found)
@@ -45,7 +45,10 @@ static void try_address(
 			"%s resolves to %s, to which this host gets no connection", host, address);
 }
 
-/* Checks that DNS leads the host name to its pool. No result is an error, because visitors may use another resolver. */
+/*
+ * Checks that DNS leads the host name to the load balancers that serve it. A failure is at most a warning, because
+ * visitors may use another resolver.
+ */
 static void check_name(const char *host, json_object *request, struct findings *found)
 {
 	json_object *of_pool = get(request, "addresses");
