@@ -21,7 +21,7 @@
 #include "tools/vipload/hostport.h"
 
 #define CONNECTIONS_MAX 1000
-/* A request with this number in place of a percentage stays open, and takes no worker. */
+/* "GET /N" normally asks for N % of the usual work. With this N, the request stays open and takes no worker. */
 #define STREAM 10000000
 
 static struct pollfd sockets[CONNECTIONS_MAX];

@@ -48,8 +48,8 @@ static void on_synced(void *userdata, struct memory *newer)
 		vip_table_free(newer->table);
 }
 
-/* Feeds the input to memory_sync as a neighbour's response, and as its request. The neighbour first announces a
- * newer table, so that this node asks for it and expects a response. */
+/* Feeds the input to memory_sync as a neighbour's response, and as its request. The neighbour first announces a newer
+ * table of VIPs, so that this node asks for it and expects a response. */
 static void as_message(const uint8_t *data, size_t size)
 {
 	const uint8_t stamps[2 + TABLE_LABEL + 1 + TABLE_LABEL] = {

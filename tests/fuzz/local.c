@@ -34,13 +34,14 @@ void local_check(const struct offered_list *list)
 	again = offered_to_text(&told);
 	REQUIRE(told.n == list->n && told.n_claims == 0);
 	REQUIRE(strcmp(text, again) == 0);
-	/* Only service files can name a command or an address. */
+	/* A service from a driver or from tags must have no check command and no address of its own. Only service files
+	 * may set those. */
 	for (size_t i = 0; i < told.n; i++)
 		REQUIRE(!list->list[i].check && !told.list[i].address.family);
 	offered_done(&told);
 }
 
-/* Filters a response as poller.c does. Returns its JSON, or `s->gone` for an expected 404. Returns NULL if the
+/* Validates an API response as poller.c does. Returns its JSON, or `s->gone` for an expected 404. Returns NULL if the
  * driver distrusts the response, or if the JSON has the wrong type. */
 static json_object *judge(const struct server *s, const struct question *q, const struct answer *a)
 {

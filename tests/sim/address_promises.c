@@ -3,11 +3,12 @@
 
 #include <sys/param.h>
 
-/* A node may act on information of this age. The time covers failure detection, one periodic check, and a report's
- * way through a congested link. */
+/* A node may take this long to learn of a change on another node. The time covers failure detection, one periodic
+ * check, and a report's way through a congested link. */
 #define NEWS_TAKE (2 * SECOND)
 #define HANGS_AFTER (9 * SECOND)
-/* The time allowed for HAProxy's health checks to notice a fault, and for another node to take the address. */
+/* The time allowed for HAProxy's health checks to notice a fault, and for another node to take over the public IP
+ * address. */
 #define RECOVERY (20 * SECOND)
 
 /* Returns how fit a host really is to hold the pool's address, as an enum true_rank; lower is better. HAProxy counts
@@ -34,8 +35,8 @@ static bool hears(const struct world *w, const struct host *a, const struct host
 
 /* ---- promise 1: in the end, one node has the address ---- */
 
-/* Returns whether an isolated node is allowed to leave the address alone. Such a node cannot tell whether all others
- * have failed, or whether the network is split and another node serves. */
+/* Returns whether an isolated node is allowed not to take the pool's public IP address. Such a node cannot tell whether
+ * all others have failed, or whether the network is split and another node serves. */
 static bool may_stand_back(const struct world *w, const struct host *h)
 {
 	return host_runs_vipd(h) && h->vipd.isolation.is_apart &&
@@ -223,7 +224,8 @@ static const char *check_visitors(const struct world *w)
 		       : NULL;
 }
 
-/* While nothing else changes, an address that a node has let go must not stay without a holder. */
+/* Checks that some node takes the pool's public IP address again after the last one has given it up, unless a fault has
+ * begun or ended meanwhile. Returns the broken promise, or NULL. */
 static const char *check_return(struct promises *p, const struct world *w)
 {
 	EACH_NODE (h, w) {
@@ -246,7 +248,8 @@ static const char *check_call(const struct promises *p, const struct world *w, c
 		return NULL;
 	if (host_has(h, FAULT_OUTDATED))
 		return "6: a host that is back after months calls the provider";
-	/* A node that had lost the other nodes before this fault notices it only by HAProxy's health checks. */
+	/* Allow more time if the node had already lost its peers when its private network failed. Only HAProxy's health
+	 * checks can then show it the failure. */
 	if (p->of[h - w->hosts].joined_at < lost_at)
 		lost_at += h->checks_take;
 	return host_has(h, FAULT_PRIVATE) && !h->has_server && w->now > lost_at + NEWS_TAKE

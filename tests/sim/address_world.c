@@ -11,8 +11,8 @@
 #define RELOAD (200 * MS)
 #define LEAVE (12 * SECOND)
 #define RETRY (5 * SECOND)
-/* The interval at which a node repeats address_command. It is far shorter than the daemon's, so that repetitions
- * occur within one simulated run. */
+/* The interval at which a node repeats address_command, which asks the hosting provider to route the floating IP
+ * address to it. The interval is far shorter than the daemon's, so that repetitions occur within one simulated run. */
 #define CALL_LATER (10 * SECOND)
 
 static const char *const fault_names[N_FAULTS] = {"power cut", "goodbye", "pause", "queue", "split",

@@ -16,7 +16,8 @@ struct moment {
 	unsigned int used, cut;
 	/* The backends that work, are not drained, and whose vipd can report to the observing node. */
 	unsigned int ready;
-	/* The backends whose accept queue is full, that leave requests unanswered, or whose host has HEALTH_HELD. */
+	/* The backends whose accept queue is full, that leave requests unanswered, or whose host keeps going down and
+	 * up (HEALTH_HELD). */
 	unsigned int weak;
 };
 
@@ -35,7 +36,7 @@ static bool works(const struct host *h, size_t vip)
 	return host_answers(h) && is_good(&h->programs[vip]) && !h->drained;
 }
 
-/* Returns whether the observing node has the host's current report and services. */
+/* Returns whether the observing node is up to date on the state of the host's ports and on its list of services. */
 static bool is_told(const struct world *w, const struct host *h)
 {
 	return world_has_report(w, h) && !h->report_is_late && !h->table_is_late;
@@ -203,8 +204,8 @@ void promises_note_event(struct promises *p, const struct world *w, bool is_rest
 	p->changed = w->deaf_until > w->now ? w->deaf_until : w->now;
 	for (size_t v = 0; v < N_VIPS && is_restart; v++)
 		for (struct history *t = p->of[v]; t < p->of[v] + N_HOSTS; t++) {
-			/* After a restart, vipd sees in the kernel which backends were in use, but not why the
-			 * others were not. */
+			/* A restarted vipd sees in the kernel which backends were in use, but not why the others were
+			 * not. So it is not held to what it knew before. */
 			t->excused |= !t->was_chosen;
 			t->hidden = true;
 			t->seen_bad = false;

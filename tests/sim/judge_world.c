@@ -77,8 +77,8 @@ static struct vip_backend backend_of(const struct world *w, size_t vip, size_t h
 		.options = &w->options[vip][host]};
 }
 
-/* Builds the next table of VIPs, and gives it to both instances of readiness. `have` is the kernel's state for the
- * first table, and otherwise NULL. */
+/* Builds the next table of VIPs, and gives it to both instances of the module that chooses backends (readiness). `have`
+ * is the kernel's state for the first table, and otherwise NULL. */
 static void give_table(struct world *w, const struct kernel_state *have)
 {
 	const struct table *old = &w->tables[w->n_tables % 2];
@@ -97,14 +97,15 @@ static void give_table(struct world *w, const struct kernel_state *have)
 	EACH_SIDE (s, w)
 		readiness_set_table(s->readiness,
 			&(struct readiness_table){&t->table, have, .has_overlay = true}, w->now);
-	/* A table's diff has only the VIPs whose backends have come or gone. */
+	/* As vipd does, choose backends anew only for VIPs that have gained or lost one. The first table needs that for
+	 * all VIPs. */
 	for (size_t v = 0; v < N_VIPS; v++)
 		if (have || t->vips[v].n_backends != old->vips[v].n_backends)
 			judge(w, &w->touched, v);
 }
 
-/* Returns whether a changed document reaches the node in this tick. Half of the changes are delayed by one tick,
- * which *is_late remembers. */
+/* Returns whether a host's update (there is one if `differs`) reaches the observing node in this tick. Half of the
+ * changes are delayed by one tick, which *is_late remembers. */
 static bool arrives(struct world *w, bool differs, bool *is_late)
 {
 	*is_late = differs && !*is_late && world_pick(w, 2);

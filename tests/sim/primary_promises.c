@@ -6,11 +6,12 @@
 #define FOLLOWS_WITHIN (2 * SECOND)
 /* This long after a disturbance, the last delayed message has arrived and the nodes agree again. */
 #define CALM_AFTER (LATE_MAX + 2 * SECOND)
-/* If a check cannot answer "standby", this many failures in a row mark a server as one. The numbers are the
- * manual's. */
+/* If a database's health check cannot answer "standby", this many failures in a row mark the server as a standby. The
+ * numbers are copied from the manual, not from the code under test. */
 #define FAILURES 3
 #define FAILURES_AFTER_BOOT 60
-/* A second primary that passes this many checks beside the current one may need the operator to take over. */
+/* If a second primary passes this many health checks while the current one still works, vipd may refuse to fail over to
+ * it without an operator's command. */
 #define PASSES_BESIDE 60
 
 const char *const promises_limits[N_LIMITS] = {
@@ -69,7 +70,8 @@ static bool holds(const struct news *news, int server)
 	return news->turn[server] && news->turn[server] == last_turn(news);
 }
 
-/* Returns the server that holds the primary's name according to `news`, or NOBODY if none or several do. */
+/* Returns the server that vipd has last chosen as the database's primary according to `news`, or NOBODY if there is
+ * none or a tie. */
 static int only_holder(const struct news *news)
 {
 	int found = NOBODY, n = 0;
@@ -87,8 +89,8 @@ static bool looks_well(const struct primary_server *s)
 	return s->passes && !s->shaky && !s->down;
 }
 
-/* Returns whether a server's node believes that another server holds the primary's name and is healthy. With
- * `the_only`, that server must be the only holder. */
+/* Returns whether a server's node believes that another server is the chosen primary, and is healthy. With `the_only`,
+ * no further server may be tied with that one. */
 static bool sees_a_holder(const struct world *w, int server, bool the_only)
 {
 	const struct host *h = &w->hosts[server];
@@ -100,8 +102,8 @@ static bool sees_a_holder(const struct world *w, int server, bool the_only)
 	return false;
 }
 
-/* Returns whether a server's node believes that another server holds the primary's name and still counts as passing,
- * even if its latest checks have failed. */
+/* Returns whether a server's node believes that another server is the chosen primary, and still counts it as healthy.
+ * That stays so during its first few failed checks. */
 static bool sees_a_pass(const struct world *w, int server)
 {
 	const struct host *h = &w->hosts[server];
@@ -113,8 +115,8 @@ static bool sees_a_pass(const struct world *w, int server)
 	return false;
 }
 
-/* Returns whether a server's node sees another primary that does not hold the name. As a standby, the server might
- * replicate from that rival. */
+/* Returns whether a server's node sees another server that runs as a primary, although vipd has not chosen it. As a
+ * standby, `server` might replicate from that rival. */
 static bool sees_a_rival(const struct world *w, int server)
 {
 	const struct host *h = &w->hosts[server];
@@ -279,8 +281,8 @@ void promises_before_step(struct world *w, int server)
 	if (w->mode != MODE_ELECTED && h->watch.n_doubled >= PASSES_BESIDE)
 		own->doubted = excuse(w, LIMIT_LONG_BESIDE, true);
 	if (own->seen_socket != own->socket && sees_a_pass(w, server))
-		/* The time for a takeover starts only when the holder stops counting as passing, at its third failed
-		 * check. */
+		/* Postpone this server's deadline for taking over. The current primary counts as healthy until its
+		 * third failed check. */
 		own->due_at = w->now + FOLLOWS_WITHIN;
 	if (own->beside && !own->noticed_at && own->socket == h->db.socket &&
 		w->promises->nodes[server].informed && sees_a_holder(w, server, true))
@@ -350,8 +352,8 @@ static bool has_lapsed(const struct world *w, int node, int holder)
 		w, LIMIT_LAPSED, w->hosts[holder].stopped && w->hosts[node].peers[holder].lapsed);
 }
 
-/* Returns whether a server whose vipd has just started must wait for the holder of the primary's name. After a power
- * cut of all hosts, the holder may only be slower to boot. */
+/* Returns whether a server whose vipd has just started must wait for the last chosen primary instead of taking over.
+ * After a power cut of all hosts, that primary may only be slower to boot. */
 static bool must_wait(const struct world *w, int server)
 {
 	const struct history *own = &w->promises->servers[server];
@@ -394,8 +396,8 @@ static bool knows_holder_is_well(const struct world *w, int server, int holder)
 	const struct host *own = &w->hosts[server], *h = &w->hosts[holder];
 	const struct result *told = &own->peers[holder].result;
 
-	/* The holder is not checked while its vipd is stopped, so the failover tool's choice is the newer
-	 * information. */
+	/* Nothing checks `holder` while its vipd is stopped. So if a failover tool (MODE_ELECTED) elects `server`, that
+	 * overrides the last result of `holder`. */
 	if (w->mode == MODE_ELECTED && h->stopped)
 		return false;
 	return promises_is_calm(w) && holds(&own->news, holder) &&
@@ -524,7 +526,7 @@ static void check_no_stranger(struct world *w)
 	}
 }
 
-/* ---- when the name has to be served ---- */
+/* ---- when clients must reach a primary ---- */
 
 static bool is_surely_barred(const struct world *w, int server)
 {
@@ -537,8 +539,8 @@ static bool is_surely_barred(const struct world *w, int server)
 		       own->noticed_at);
 }
 
-/* Returns whether a server's node has seen it as a standby with the same listening socket. Then a promotion has made
- * it a primary, not a restart. With `primary = any` that does not matter. */
+/* Returns whether a server's node has seen it as a standby with the same listening socket. Then a promotion has made it
+ * a primary, not a restart. Always true in MODE_ANY, where each server may serve as the primary without a promotion. */
 static bool was_promoted(const struct world *w, int server)
 {
 	return w->mode == MODE_ANY ||
@@ -557,7 +559,7 @@ static bool still_waits(const struct world *w, int server)
 	return waits || !was_promoted(w, server);
 }
 
-/* Returns whether `other` is a valid reason why `server` does not get the primary's name. */
+/* Returns whether `other` is a valid reason why vipd does not choose `server` as the database's primary. */
 static bool is_in_the_way(const struct world *w, int other, int server)
 {
 	const struct host *h = &w->hosts[other], *own = &w->hosts[server];
@@ -568,7 +570,8 @@ static bool is_in_the_way(const struct world *w, int other, int server)
 		return true;
 	if (!host_is_alive(h) || !h->db.socket || is_surely_barred(w, other))
 		return false;
-	/* A server that precedes `server` in the order still sees `other` pass, and so does not take over. */
+	/* In MODE_ANY, the first healthy server takes over, so `server` waits for those with lower numbers. One of them
+	 * may do nothing, because it still sees `other` pass its check. */
 	if (w->mode == MODE_ANY && holds(&own->news, other) && has_lapsed(w, server, other))
 		EACH_SERVER (s)
 			if (s < server && s != other && w->hosts[s].servers[other].passes)
@@ -583,8 +586,8 @@ static bool is_in_the_way(const struct world *w, int other, int server)
 				    : excuse(w, LIMIT_TWO_PRIMARIES, world_is_primary(w, other)));
 }
 
-/* Returns whether nothing excuses that `server` lacks the primary's name. With `primary = any`, another server may
- * hold the name instead. */
+/* Returns whether vipd must send the database's clients to `server`: it runs as a primary, and no known limit of vipd
+ * applies. In MODE_ANY, another primary will do as well. */
 static bool is_due(const struct world *w, int server)
 {
 	const struct host *h = &w->hosts[server];
@@ -612,7 +615,7 @@ static int time_allowed(const struct world *w)
 		if (!host_is_alive(&w->hosts[s]))
 			more = MAX(more, DOWN_AFTER);
 		else if (w->mode == MODE_ANY && (!world_answers(w, s) || w->hosts[s].db.full))
-			/* A server counts as passing until its third failed check. */
+			/* Allow time for more checks, because vipd gives up a server only at its third failed one. */
 			more = MAX(more, (FAILURES - 1) * SECOND);
 	return FOLLOWS_WITHIN + more;
 }

@@ -6,7 +6,7 @@
 #include "agent/base/array.h"
 #include "primary_promises.h"
 
-/* A server stops counting as passing after this many failed checks in a row. */
+/* A database server counts as unhealthy after this many failed health checks in a row. */
 #define CHECK_FAILURES 3
 #define RESTART_TAKES 2
 #define RECOVERY_TAKES (8 * SECOND)
@@ -158,7 +158,8 @@ static struct primary_server describe(struct host *h, int server, bool cut_off)
 
 	p->fell |= down;
 	p->died |= down && p->n_silent >= DEAD_AFTER;
-	/* A host that is back has probably rebooted if it was dead, or its port is closed. */
+	/* Discard the last passed check of a returning host that has probably rebooted: it was silent for DEAD_AFTER,
+	 * or it was down and its port is now closed. */
 	p->lapsed |= !p->n_silent && (p->died || (p->fell && p->closed));
 	p->lapsed |= down && p->n_silent >= LEFT_AFTER;
 	return (struct primary_server){.id = h->servers[server].id,
@@ -178,7 +179,7 @@ static bool is_same(const struct primary_server *a, const struct primary_server 
 	       a->in_kernel == b->in_kernel;
 }
 
-/* Returns what host `h` knows of a server, or NULL if the server is not among those offered. */
+/* Returns what host `h` knows of a server, or NULL if `h` has heard that the server's service is withdrawn. */
 static const struct primary_server *in_view(const struct host *h, int server)
 {
 	for (size_t i = 0; i < h->view.n; i++)
@@ -198,7 +199,8 @@ static void look(struct world *w, int node)
 			n_hosts++;
 			n_up += !w->hosts[i].stopped;
 		}
-	/* By the default of the setting `minority`, less than a third of the cluster is cut off. */
+	/* A node counts as cut off if its partition has less than a third of the cluster, which is the default of the
+	 * setting `minority`. */
 	cut_off = 3 * (n_hosts + 1) < N_NODES;
 	h->heard = h->heard || primary_has_heard(h->compared, n_up, N_NODES - 1, waited);
 	h->changed |=
@@ -498,8 +500,8 @@ void world_tick(struct world *w)
 	promises_ticked(w);
 }
 
-/* Sets up nodes that have run for a long time, and a service whose name no server holds yet. Server 0 is a primary;
- * in MODE_ANY all servers are. */
+/* Sets up nodes that have run for a long time, and a database for which vipd has chosen no primary yet. Server 0 runs
+ * as a primary; in MODE_ANY all servers do. */
 void world_init(struct world *w, enum mode mode, unsigned int seed, struct promises *promises)
 {
 	*w = (struct world){mode, seed, .n_sockets = 1, .promises = promises};

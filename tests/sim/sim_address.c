@@ -57,8 +57,9 @@ static void rough_event(struct life *l)
 	pass(l, draw_time(w, world_draw(w, 2) ? 3 * SECOND : 20 * SECOND));
 }
 
-/* Plays one fault to its end that must not move the address: a restart of vipd, a reload, a busy HAProxy, a short
- * pause, delayed packets, another node's absence, or an update that fails on all nodes and is undone. */
+/* Plays one fault to its end. The fault must not move the public IP address to another node. It is a restart of vipd, a
+ * reload, a busy HAProxy, a short pause, delayed packets, another node's absence, or an update that fails on all nodes
+ * and is undone. */
 static void gentle_event(struct life *l)
 {
 	static const struct {
@@ -96,8 +97,8 @@ static void wide_event(struct life *l)
 	pass(l, world_draw(w, 2) ? duration + 8 * SECOND : draw_time(w, 10 * SECOND));
 }
 
-/* Plays one network fault to its end that must not move the address: a short outage of one network, a restart of the
- * router or the public switch, or a firewall that blocks the overlay. */
+/* Plays one network fault to its end. The fault must not move the public IP address to another node. It is a short
+ * outage of one network, a restart of the router or the public switch, or a firewall that blocks the overlay. */
 static void gentle_wide_event(struct life *l)
 {
 	static const struct {
@@ -108,7 +109,8 @@ static void gentle_wide_event(struct life *l)
 		{FAULT_PRIVATE, false, 2 * SECOND}, {FAULT_GATEWAY, true, 20 * SECOND},
 		{FAULT_CARRIER, true, 20 * SECOND}, {FAULT_OVERLAY, false, 20 * SECOND}};
 	struct world *w = &l->world;
-	/* The last fault of the list would move a floating address, so it is left out for those. */
+	/* Leave out FAULT_OVERLAY if the hosting provider routes the address (`floats`), because that fault would move
+	 * such an address. */
 	size_t i = world_draw(w, ARRAY_SIZE(events) - w->floats);
 	nsec_t duration = draw_time(w, events[i].longest);
 	struct host *victim = draw_host(w);

@@ -18,7 +18,8 @@
 #define BACKENDS_MAX 20
 #define HOSTS_MAX 30
 #define WORKERS_MAX 8
-/* All times are in ms. The situation changes at CHANGE, and the figures are those from then on. */
+/* All times are in ms. At the time CHANGE a backend's speed or weight may change, or vipd may restart. Results are
+ * measured from then until END. */
 #define CHANGE 200000
 #define END 500000
 #define MEMORY 120000
@@ -70,7 +71,7 @@ struct result {
 	int p99;
 	double shares[BACKENDS_MAX], last_share;
 	double flood;    /* The last backend's greatest share in a WINDOW. */
-	bool ends_plain; /* The first host has the plain weights in the end. */
+	bool ends_plain; /* The first host ends with the configured weights. */
 };
 
 struct world {
@@ -80,7 +81,7 @@ struct world {
 	unsigned int random;
 	struct host hosts[HOSTS_MAX];
 	int busy_until[BACKENDS_MAX][WORKERS_MAX];
-	/* For each ms, the connections that end or are forgotten then. */
+	/* For each ms, the connections that close then, or that IPVS then stops counting as inactive. */
 	struct connection *due[END];
 	int n_by_time[LONGEST + 1], n_by_window[END / WINDOW][BACKENDS_MAX];
 };
@@ -246,7 +247,7 @@ static struct result sum_up(const struct world *w)
 static void run_hosts(struct world *w)
 {
 	for (struct host *h = w->hosts; h < w->hosts + w->situation->n_hosts; h++) {
-		/* The kernel sums its totals every 2 s. */
+		/* Like IPVS, update the visible totals of connections only every 2 s. */
 		for (int i = 0; w->now % 2000 == 700 && i < w->n_backends; i++)
 			h->counts[i].total.connections = h->n_made[i];
 		if (w->now % 1000 == 0)
@@ -392,8 +393,9 @@ static const struct situation situations[] = {
 	{"one turns slow", PROMISE_FASTER, 1, 50, {{25, 2}, {25, 2}, {25, 2, .later_ms = 250}}},
 	{"one is 3 times slower", PROMISE_FASTER, 1, 100, {{25, 2}, {25, 2}, {75, 2}}},
 	{"it recovers", PROMISE_RECOVERY, 1, 50, {{25, 2}, {25, 2}, {250, 2, .later_ms = 25}}},
-	/* The weights do not end plain here. The controller steps in again whenever IPVS forgets the burst of
-	 * connections that followed the recovery, and that goes on beyond the end of the run. */
+	/* This case does not end with the configured weights, so it cannot have PROMISE_RECOVERY. vipd adjusts the
+	 * weights again whenever IPVS forgets the burst of connections that followed the recovery, and that goes on
+	 * beyond the end of the run. */
 	{"it recovers, 1,000 a second", PROMISE_NO_HARM, 1, 1000,
 		{{5, 4}, {5, 4}, {50, 4, .later_ms = 5}}},
 	{"it recovers, with 2 idle", PROMISE_RECOVERY, 1, 100,

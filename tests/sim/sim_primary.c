@@ -140,8 +140,9 @@ static int first_primary(const struct world *w)
 	return NOBODY;
 }
 
-/* Plays the operator, who names a primary when the nodes have not settled on one. Each node must be asking for that,
- * and the command must work. Whether the nodes were right to refuse clients is checked elsewhere, after each step. */
+/* Plays the operator, who names a primary when the nodes have not settled on one. Each node's state must show that it
+ * needs an operator, and the command must work. Whether the nodes were right to refuse clients is checked elsewhere,
+ * after each step. */
 static void call_operator(struct run *r)
 {
 	struct world *w = &r->world;
@@ -313,8 +314,8 @@ static struct event random_event(unsigned int *seed)
 	return e;
 }
 
-/* Tries one random sequence. It often repeats an earlier fault of a node, which ends that fault. Otherwise little
- * would still work at the end of a sequence. */
+/* Tries one random sequence. Events for a node's faults are toggles, so it often repeats an earlier one to end that
+ * fault. Otherwise little would still work at the end of a sequence. */
 static void try_random(unsigned int seed)
 {
 	struct sequence q = {seed % N_MODES, seed};

@@ -379,8 +379,8 @@ static void test_the_last_two_hosts_judge_each_other(void **state)
 
 /* ---- Splits ---- */
 
-/* Splits the cluster for `duration`, and checks that it heals although the nodes' configured contact is gone. The
- * host SUBJECT runs on one side without its daemon, and must stay a member. */
+/* Splits the cluster for `duration`, and checks that it heals although host 0, through which the nodes have joined, is
+ * gone. The host SUBJECT runs on one side without its daemon, and must stay a member. */
 static void split(struct world *w, nsec_t duration, enum view meanwhile)
 {
 	unsigned half = w->size / 2 + 2, cut;

@@ -104,8 +104,8 @@ static struct source_content get_content(void *self)
 	}
 	if (f->source.knowledge == KNOWLEDGE_NONE)
 		return (struct source_content){0};
-	/* Like a table that another node has published, this one also has an outdated service, which no node offers
-	 * any more. */
+	/* Add an outdated backend of a service, which must not reach the kernel. A table of Mesos tasks from another
+	 * node can contain such backends. */
 	o = offers_new(NULL, 0);
 	add_backends(f, o);
 	offer(o, ZONE, NULL, key_of(1, 0), address_of(9, 0));
@@ -257,7 +257,7 @@ static void check(const struct world *w, const unsigned int *safe)
 		const struct fake *f = &w->fakes[s];
 
 		assert_int_equal(in_kernel(w, s) & safe[s], safe[s]);
-		/* No source waits for another one. */
+		/* A source's backends reach the kernel even while other sources are not ready. */
 		assert_int_equal(in_kernel(w, s) & f->has, f->has);
 		all_know &= f->source.knowledge != KNOWLEDGE_NONE;
 		all_complete &= f->source.knowledge == KNOWLEDGE_COMPLETE;
@@ -443,7 +443,8 @@ static void test_an_address_stays_with_its_task(void **state)
 	assert_non_null(find(w, 1, REFUSAL_BACKEND));
 }
 
-/* The range for names has only two addresses, so the task's name often hashes to the same address as the service's. */
+/* A named VIP gets its IP address from a hash of its name. The range here has only two addresses, so the task's name
+ * often hashes to the same address as the service's. */
 static void test_a_name_keeps_its_address_when_another_comes(void **state)
 {
 	struct world *w = *state;

@@ -200,7 +200,8 @@ static void test_twins_and_hidden_addresses(void **state)
 {
 	CLEANUP(families_done) struct families f = {0};
 	struct node node = {.address.family = AF_INET};
-	/* The state of each VIP: 0 is good, 1 puts it into `d.silent`, and 2 and 3 into the lists of `d.poor`. */
+	/* The state of each VIP: 0 is good, 1 refuses connections (`d.silent`), and 2 and 3 have only doubtful backends
+	 * (the two lists of `d.poor`). */
 	size_t ranks[SLOTS] = {0};
 	size_t n_changes = 0;
 

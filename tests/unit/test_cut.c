@@ -271,8 +271,8 @@ static void test_inactive_connections_cost_no_command(void **state)
 	}
 }
 
-/* While a VIP waits for its removal, its idle backends must be closed too. Otherwise a client that was just reset
- * would connect to one of them, and be reset again. */
+/* While a VIP waits for its removal so that its clients can be reset, its idle backends must get no new connections
+ * either. Otherwise a client that was just reset would connect to one of them, and be reset again. */
 static void test_an_idle_backend_of_a_vip_that_waits_takes_no_connections(void **state)
 {
 	struct world *w = *state;

@@ -125,7 +125,8 @@ static struct vip_table *table_of(const struct world *w)
 }
 
 /* Checks the table's backend. `wanted` is "-" for none, or else its weight and flags: "f" if its check fails, "u" if
- * the result is unconfirmed, and "r" if the backend is known only from the saved state. */
+ * the check has not passed again since its host was silent, and "r" if the backend is known only from the saved
+ * state. */
 static void expect(const struct world *w, const char *wanted)
 {
 	struct vip_table *t = table_of(w);
@@ -172,7 +173,8 @@ static void test_services_end_when_another_id_has_their_address(void **state)
 	expect(w, "-");
 	restart(w, "first", 1);
 	expect(w, "-");
-	tell(w, 1, PASSES); /* A neighbour still has the old node's document, and passes it on. */
+	tell(w, 1,
+		PASSES); /* A neighbour still has the old node's service list, and passes it on. */
 	hear(w, GOSSIP_STATUS_DOWN, 1);
 	hear_newcomer(w, GOSSIP_STATUS_DOWN, WALL);
 	expect(w, "-");
@@ -231,7 +233,7 @@ static void test_a_success_ends_when_its_host_was_dead(void **state)
 	hear(w, GOSSIP_STATUS_AGENTLESS, 1);
 	expect(w, "1");
 	hear(w, GOSSIP_STATUS_DOWN, 1);
-	/* The incarnation is the same, so only the network had failed. */
+	/* The node returns with the same incarnation, so its vipd has not restarted; only the network had failed. */
 	hear(w, GOSSIP_STATUS_UP, 1);
 	expect(w, "1");
 	return_without_vipd(w, DEAD);
@@ -243,8 +245,8 @@ static void test_a_success_ends_when_its_host_was_dead(void **state)
 	expect(w, "1");
 }
 
-/* An ordinary service keeps its passed check after its host was dead. The rules in agent/readiness/ handle that case
- * with BACKEND_UNCHECKED. */
+/* For a service without the option `primary`, a passed health check stays valid in the table after its host was dead.
+ * Waiting for a new check is left to agent/readiness/ (BACKEND_UNCHECKED). */
 static void test_the_success_of_a_service_without_a_primary_stays(void **state)
 {
 	struct world *w = *state;
@@ -399,7 +401,8 @@ static void test_a_pass_goes_stale_when_nobody_renews_it(void **state)
 	assert_true(is_stale_at(w, 232));
 	tell(w, 2, PASSES);
 	assert_false(is_stale_at(w, 300));
-	/* The time in which this node's own vipd was stopped does not count. */
+	/* The time in which this node's own vipd was stopped does not count towards the 30 s after which a check result
+	 * is stale. */
 	restart(w, "first", 3600);
 	assert_false(is_stale_at(w, 4000));
 	assert_true(is_stale_at(w, 4030));

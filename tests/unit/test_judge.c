@@ -146,7 +146,7 @@ static void test_weights(void **state)
 	expect(c, "271");
 	c->backends[1].weight_reason = WEIGHT_KILLING;
 	expect(c, "201");
-	/* A task that is being killed is out, like a drained one. */
+	/* A task that is being killed also loses its sticky clients and UDP flows (`out`). */
 	assert_true(c->j->backends[1].out);
 	c->backends[1].weight_reason = WEIGHT_NO_RESULT;
 	expect(c, "201");
@@ -340,7 +340,8 @@ static void test_at_most_half_are_outliers(void **state)
 	expect(c, "101");
 	c->known[1].port = PORT_STOPPED;
 	expect(c, "1001");
-	/* The limit of one half does not apply to unreachable backends, which would take no load off the others. */
+	/* At most half of the backends are left out for failing. That limit does not apply to unreachable ones, which
+	 * would take no load off the others. */
 	for (size_t i = 1; i < N; i++)
 		c->known[i] = (struct known){.reach = UNREACHABLE_FOR_HANDSHAKES};
 	expect(c, "1000");
@@ -358,8 +359,8 @@ static void test_an_unclear_check_gives_way_only_to_a_backend_beyond_doubt(void 
 		c->known[1] = doubts[i];
 		expect(c, i < 2 ? "11" : "10");
 	}
-	/* At most half of the backends are left out, and one that resets connections goes before one with an unclear
-	 * check. */
+	/* At most half of the backends are left out, and one that resets connections is left out before one whose
+	 * health check has no clear result. */
 	c->known[1] = (struct known){.conduct = CONDUCT_RESETS};
 	expect(c, "101");
 	expect(c, "0011");
@@ -410,7 +411,7 @@ static const struct known out[] = {
 };
 
 /* Checks that a weak sign of trouble at backend 0 leaves the weights `at_rest`, and that backend 1 takes over once
- * backend 0 is out. The caller has set the option under test. */
+ * backend 0 has clearly failed or is drained. The caller has set the option under test. */
 static void expect_no_move_unless_out(struct court *c, const char *at_rest)
 {
 	c->known[1].conduct = CONDUCT_ANSWERS;
@@ -502,7 +503,8 @@ static void test_far_backends_are_equals(void **state)
 	c->known[0] = (struct known){.unclear = true, .nearness = PREFER_HOST};
 	c->known[1] = (struct known){.unclear = true};
 	expect(c, "10");
-	/* The far backend 1 has had no clients, so it cannot show yet that it does better than the failing near one. */
+	/* The far backend 1 has had no clients, so it cannot show yet that it does better than the failing near backend
+	 * 0. So both get connections. */
 	c->known[0].conduct = CONDUCT_UNANSWERED;
 	c->known[2].nearness = PREFER_HOST;
 	c->options[2] = (struct backend_options){.prefer = PREFER_HOST, .backup = true};
@@ -540,8 +542,8 @@ static void test_a_backend_elsewhere_goes_by_the_table(void **state)
 
 /* ---- primaries ---- */
 
-/* Gives backends the option `primary`, and a role for each letter. P (primary), R (rival) and T (tied) pass their
- * checks; w (waiting) and s (standby) do not. */
+/* Gives backends the option `primary`, and a role for each letter. P (primary), R (a rival that also runs as a primary)
+ * and T (tied with another for that role) pass their checks; w (waiting) and s (standby) do not. */
 static void set_roles(struct court *c, const char *letters)
 {
 	static const char all[] = "wPsRT";

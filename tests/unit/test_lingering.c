@@ -107,7 +107,8 @@ static void test_a_withdrawn_name_lingers_for_a_minute(void **state)
 	assert_int_equal(lingering_deadline(l), UINT64_MAX);
 	assert_int_equal(take(l, 0, true, 128), DB);
 	assert_int_equal(lingering_deadline(l), 188 * NSEC_PER_SEC);
-	/* While the services are incomplete, a service's name (WEB) goes on lingering, but a task's name expires. */
+	/* While the table may lack some services, a missing service's VIP (WEB) stays beyond the usual minute. A Mesos
+	 * task's VIP (TASK) still expires. */
 	assert_int_equal(take(l, WEB | TASK, false, 200), 0);
 	assert_int_equal(take(l, 0, false, 201), WEB | TASK);
 	assert_int_equal(take(l, 0, false, 261), WEB);

@@ -57,8 +57,8 @@ int __wrap_connections_read(connection_fn fn, void *userdata)
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-/* The listing must have the source address after NAT, which only conntrack knows. A packet that is to provoke a
- * reset would miss the server's socket if it had the container's own address. */
+/* The listing must have the source address after NAT, which only conntrack knows. vipd ends a connection with a packet
+ * that provokes a reset, and that packet would miss the server's socket if it had the container's own address. */
 static void test_a_slow_table_still_tells_what_nat_has_chosen(void **state)
 {
 	struct doomed one = {.key = doomed_key_of(&tracked), .n_active = 1};

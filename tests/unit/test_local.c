@@ -349,8 +349,8 @@ static void test_nomad_reports_a_check_under_another_service(void **state)
 static void test_what_tags_mean(void **state)
 {
 	static const char *const cases[][3] = {
-		/* The columns are the tags, a text that the node's document must contain, and a text that it must
-		 * not contain. */
+		/* The columns are the tags, a text that the node's published list of services must contain, and a text
+		 * that it must not contain. */
 		{"'vipd.vip = Web.vip.internal:80, 10.200.0.1:81'", "31000 web:80 ", "wrong"},
 		{"'vipd.vip=a:1', 'vipd.vip=b:2', 'vipd.protocol=UDP'", "udp 31000 b:2 ", "wrong"},
 		{"'vipd.vip=a:1', 'vipd.weight=2', 'vipd.backup=yes'", "with backup=yes weight=2",
@@ -870,7 +870,7 @@ static void test_podman_is_asked_often_only_about_containers_that_are_not_well(v
 		assert_int_equal(
 			count_requests(&h, "/containers/json"), 9000 + cases[i].n_health_lists);
 	}
-	/* A check that has no status yet is watched, too. */
+	/* The list of unhealthy containers is polled even if the container's health check has no status yet. */
 	answer(&h, "/v1.41/containers/c1/json",
 		"{'State': {'Status': 'running'}, 'Config': {'Healthcheck': {}}}");
 	assert_true(read_at(&h, &driver_docker, NULL, NOW));
@@ -1101,8 +1101,8 @@ static bool ask_many(struct reading *r)
 	return true;
 }
 
-/* Blocking queries must not use up the poller's connections. They normally return at once the first time and after
- * an error, but a Nomad without a leader holds even those for 5 s. */
+/* Blocking queries must not use up the poller's connections. Such long polls normally return at once the first time and
+ * after an error, but a Nomad without a leader holds even those for 5 s. */
 static void test_blocking_queries_leave_room_for_others(void **state)
 {
 	const struct driver driver = {.read = ask_many};

@@ -166,8 +166,8 @@ static void test_the_newest_version_reaches_all(void **state)
 	assert_int_equal(w->n_sent, 0);
 }
 
-/* The last node polls the master later, so its table must count as newer. That holds although the first node has
- * seen many more changes, and is not its neighbour. */
+/* The last node polls the Mesos master later than the first one, so its table must count as newer. That holds although
+ * the first node has seen many more changes, and is not its neighbour. */
 static void test_a_later_poll_is_newer(void **state)
 {
 	struct world *w = *state;
@@ -207,8 +207,8 @@ static void test_late_answers_count(void **state)
 	assert_int_equal(count(&w->peers[1]), 5000);
 }
 
-/* A saved table that is truncated or has a flipped bit must be rejected. The damage starts after the first line,
- * where this version always writes a checksum. */
+/* A saved table that is truncated or has a flipped bit must be rejected. The test damages only what follows the first
+ * line, because the checksum begins there. */
 static void test_damage_is_noticed(void **state)
 {
 	struct memory m = {make_table(3), {{1, 2, 3}, 4}}, read = {0};

@@ -21,7 +21,8 @@
 #include "agent/readiness/ports/diag.h"
 
 #define PATIENCE (60 * NSEC_PER_SEC)
-/* Twice the failures that mark a backend as failing, because on a busy machine each request may count only half. */
+/* The number of requests that a test leaves unanswered. It is twice the number that marks a backend as failing, because
+ * a slow failure, as on a busy machine, counts only half. */
 #define N_REQUESTS (2 * OUTLIER_FAILURES)
 
 struct world {
@@ -186,14 +187,15 @@ static void test_an_answer_on_an_open_connection_acquits(void **state)
 	while (n_questions == 0)
 		run_once(w);
 	for (unsigned int before = n_searches; n_searches == before;)
-		/* The observer has decided by the time that its next scan starts. */
+		/* Wait for the observer's next scan of sockets; by then it has judged the backend. */
 		run_once(w);
 	assert_int_not_equal(observer_get(w->observer, &w->backend).conduct, CONDUCT_MUTE);
 	close_all(servers);
 }
 
-/* The observer reads the accept queues before each scan, and should reuse what the watcher of listeners has just
- * read. On a busy machine the observer may come first, so one scan without a query of its own is enough. */
+/* The observer needs the lengths of accept queues before each scan of sockets. It should reuse those that listeners.c
+ * has just read, and not query the kernel again. On a busy machine the observer may come first, so one scan without a
+ * query of its own is enough. */
 static void test_an_idle_port_is_not_asked_about_twice(void **state)
 {
 	do {

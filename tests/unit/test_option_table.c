@@ -164,7 +164,8 @@ static void test_labels(void **state)
 
 		mesos_state_free(s);
 		assert_int_equal(t->n_rejected[REJECT_LABEL], k->files_only);
-		/* The label for a host name sets no backend option, because pools read that label themselves. */
+		/* The label for a host name sets no backend option, because the code for HAProxy pools reads that label
+		 * directly. */
 		if (k->files_only || k->type == OPTION_HOST)
 			assert_null(t->vips[0].backends[0].options);
 		else

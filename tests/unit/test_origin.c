@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* The descriptions of instances, which nodes of all releases exchange, and the text for people. */
+/* Tests the texts that say which container, Nomad allocation or Consul registration a service comes from: the form that
+ * nodes of all releases exchange, and the form that people see. */
 #include "agent/table/origin.h"
 
 #include <setjmp.h>

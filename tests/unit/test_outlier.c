@@ -113,7 +113,8 @@ static void test_pauses_grow_and_a_trial_ends_at_its_first_failure(void **state)
 		assert_int_equal(ends(&s, "-"), CONDUCT_UNANSWERED);
 		assert_int_equal(after(&s, pauses[i] * S - 1), CONDUCT_UNANSWERED);
 		assert_int_equal(after(&s, 1), CONDUCT_DOUBTFUL);
-		/* A request that dates from before the trial does not count as its failure. */
+		/* The backend is now on trial: one new failure would take it out of use again. A request that began
+		 * earlier ("s") does not count. */
 		assert_int_equal(ends(&s, "s"), CONDUCT_DOUBTFUL);
 	}
 	assert_int_equal(ends(&s, "+++++-+"), CONDUCT_DOUBTFUL);
@@ -135,7 +136,8 @@ static void test_a_trial_is_passed_on_open_connections_or_in_a_minute(void **sta
 {
 	struct story s = on_trial();
 
-	/* The backend has sent data before its trial began, which does not count. */
+	/* A backend that is back in use after failing is on trial. Data that it sent before then does not end the
+	 * trial, so one failure takes it out again. */
 	s.sent = s.now - S;
 	after(&s, 59 * S);
 	assert_int_equal(ends(&s, "-"), CONDUCT_UNANSWERED);
@@ -190,8 +192,8 @@ static void test_a_stranger_counts_for_nothing_while_others_get_answers(void **s
 	assert_false(outlier_has_strangers(&s.record, s.now));
 }
 
-/* The backend breaks while the only client that it has ever answered is idle. Failures of a few unknown clients may
- * be probes, but those of many must count. */
+/* The backend breaks while the only client that it has ever answered is idle. Unanswered requests from a few other
+ * clients may be monitoring probes, but those from many must mark the backend as failing. */
 static void test_many_strangers_are_no_probe(void **state)
 {
 	struct story s = {.now = 100 * S};
@@ -203,8 +205,8 @@ static void test_many_strangers_are_no_probe(void **state)
 		from(&s, 6 - i, "-");
 	assert_int_equal(after(&s, 0), CONDUCT_UNANSWERED);
 
-	/* Each change of outlier_has_strangers() is sent to all nodes, so it must stay true while unanswered clients
-	 * come and go. */
+	/* outlier_has_strangers() tells of clients that have never got an answer. It must stay true while such clients
+	 * come and go, because each change is sent to all nodes. */
 	s = (struct story){.now = 100 * S};
 	from(&s, 1, "+");
 	from(&s, 2, "--");
@@ -259,8 +261,9 @@ static void test_a_probe_beside_clients_causes_one_pause(void **state)
 	assert_in_range(probed(&s, 120, 1, "", false), 100, 120);
 }
 
-/* The backend breaks, and a proxy on its clients' host keeps sending it requests directly, as often as the clients
- * do. These requests look like a probe, but the backend must still count as failing. */
+/* The backend breaks, and a proxy on its clients' host keeps sending it requests that bypass the VIP, as often as the
+ * clients send theirs. Like a monitoring probe, they go on while the VIP avoids the backend, but the backend must still
+ * count as failing. */
 static void test_direct_requests_hide_no_backend_that_answers_nobody(void **state)
 {
 	static const struct {
@@ -296,7 +299,7 @@ static void test_accept_queue(void **state)
 	assert_int_equal(queue(&s, 3, 9), CONDUCT_DOUBTFUL);
 	assert_int_equal(queue(&s, 2, 9), CONDUCT_DOUBTFUL);
 	assert_int_equal(queue(&s, 4, 2), CONDUCT_STUCK);
-	/* The backend gets no trial while its accept queue is stuck. */
+	/* The backend is not put back into use while its accept queue is stuck. */
 	assert_int_equal(queue(&s, 4, 50), CONDUCT_STUCK);
 	assert_int_equal(queue(&s, 0, 99), CONDUCT_STUCK);
 	assert_int_equal(queue(&s, 0, 1), CONDUCT_DOUBTFUL);

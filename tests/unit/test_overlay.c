@@ -106,8 +106,8 @@ static uint64_t count_dropped(const struct side *side)
 	return n;
 }
 
-/* The burst equals three documents from each of 10,000 hosts, which is more than gossip accepts in a second. The
- * main loop reads nothing while the burst is sent. */
+/* The burst equals three updates from each of 10,000 hosts, which is more than gossip accepts in a second. The main
+ * loop reads nothing while the burst is sent. */
 static void test_a_burst_arrives_whole(void **state)
 {
 	multicast(30000, 100);

@@ -54,8 +54,8 @@ static struct node_report report_with(struct liveness *l, uint64_t node, const c
 	return report_read(node, json_tokener_parse(text));
 }
 
-/* Returns whether the holder of a pool's address gives it to one of two other nodes. Each argument has the states of
- * one node's copies of the pool's files, as JSON; `own` is the holder's. */
+/* Returns whether the node that has an HAProxy pool's public IP address gives it to one of two other nodes. Each
+ * argument has the states of one node's copies of the pool's files, as JSON; `own` is for the node with the address. */
 static bool yields(const char *own, const char *second, const char *third)
 {
 	struct liveness *l = liveness_new(&(struct health_options){0});

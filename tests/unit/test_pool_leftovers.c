@@ -80,9 +80,9 @@ static struct pool *pool_with(const char *services)
 	return p;
 }
 
-/* Returns one group with a server for each character: '1' is ready, '0' is off, and '.' is absent. Letters are
- * servers known only from the saved state: 'r' is ready, 'h' is off only by that state, and 'e' is off by current
- * evidence. */
+/* Returns one group of HAProxy servers, with one for each character of `servers`: '1' is ready, '0' is off, and '.' is
+ * absent. Letters are servers known only from the saved state: 'r' is ready, 'h' is off only by that state, and 'e' is
+ * off by current evidence. */
 static struct slots *slots_of(const char *name, const char *servers, const char *wish)
 {
 	struct slots *s = slots_new();
@@ -268,8 +268,9 @@ static void remove_files(const char *folder)
 	folder_remove(folder);
 }
 
-/* The outdated list of tasks has the application without its closed path and its redirect, and routes a part of its
- * host name to another application. The routes in HAProxy's files must win. */
+/* After a restart, vipd has an outdated list of tasks (`tasks`). That list lacks the application's blocked path /admin
+ * and its redirect, and routes a part of its host name to another application. The routes in HAProxy's files must
+ * win. */
 static void test_an_application_is_read_back_and_kept(void **state)
 {
 	struct fixture *f = *state;
@@ -368,8 +369,9 @@ static void test_names_are_parsed_as_they_are_made(void **state)
 	assert_false(naming_error_cites_pool("parsing [/x/pool-pool-lb.cfg:7]", "lb"));
 }
 
-/* An application from a service is dropped once the services are complete, while one from Mesos stays. Waiting for
- * all sources would not do, because Mesos may be silent for hours. */
+/* After a restart, vipd keeps each application that HAProxy serves until its source has sent a complete list. Here the
+ * one from a service goes, and the one from Mesos stays. Waiting for all sources would not do, because Mesos may be
+ * silent for hours. */
 static void test_each_source_speaks_for_its_own(void **state)
 {
 	struct fixture *f = *state;

@@ -182,8 +182,8 @@ static void test_a_check_without_the_word_counts_failures(void **state)
 	/* Server 1 is promoted before server 0 is demoted. */
 	expect(g, "pp-", PRIMARY_DOUBLED, "1xx");
 	repeat(g, "-p-", PRIMARY_FAILURES);
-	/* Server 0 is one failure short of counting as a standby: at its first failure, server 1 had not taken over
-	 * yet. */
+	/* A former primary may return only after it has been a standby, which here means PRIMARY_FAILURES failed
+	 * checks. Server 0 is one short: its first failure came before server 1 took over. */
 	expect(g, "p--", PRIMARY_BARRED, "x0x");
 	repeat(g, ".p-", PRIMARY_FAILURES);
 	expect(g, "p--", PRIMARY_BARRED, "x0x");
@@ -191,7 +191,8 @@ static void test_a_check_without_the_word_counts_failures(void **state)
 	expect(g, "p--", PRIMARY_SERVED, "1xx");
 
 	g->attempts[1].passed_before = false;
-	/* With the failed check above, server 1 is one failure short of counting as a standby. */
+	/* A server that has passed no check since its boot needs more failures to count as a standby. With the failed
+	 * check above, server 1 stays one short, so it may not take over. */
 	repeat(g, "p--", PRIMARY_FAILURES_AFTER_BOOT - 2);
 	expect(g, "-p-", PRIMARY_BARRED, "0xx");
 	repeat(g, "p--", PRIMARY_FAILURES_AFTER_BOOT);
@@ -280,8 +281,8 @@ static void test_a_failover_tool_knows_more_than_an_unchecked_pass(void **state)
 	g->servers[0].unwatched = true;
 	expect(g, "pps", PRIMARY_DOUBLED, "x1x");
 
-	/* Servers 1 and 2 have both passed while both were checked. So a restart of vipd on server 1 must not move
-	 * the name to server 2. */
+	/* Servers 1 and 2 both pass their checks as primaries, so server 2's result is no sign of a later failover.
+	 * Clients must stay with server 1 when its vipd stops checking it (`unwatched`). */
 	run(g, "ppp");
 	g->servers[1].unwatched = true;
 	expect(g, "ppp", PRIMARY_DOUBLED, "x1x");
@@ -318,8 +319,8 @@ static void test_a_standby_may_follow_a_barred_server(void **state)
 	g->servers[0].down = false;
 	assert_true(is_astray(g, 2, 1000));
 
-	/* Server 2 may replicate from the barred server 0. So answering "standby" lifts its own bar only after
-	 * server 0 stops. */
+	/* Server 2 restarts as a primary, which bars it from taking over until it has been a standby. Its answer
+	 * "standby" counts only after the former primary 0 stops, because it might replicate from that one. */
 	run(g, "ppP");
 	run(g, "pps");
 	assert_int_equal(

@@ -181,7 +181,8 @@ static void test_this_node(void **state)
 	w.conflict = true;
 	expect("same-id", "another node has the same id", "remove `node`");
 	w.conflict = false;
-	/* A node in a minority cannot judge others, so this must not become a second problem. */
+	/* A node in a minority partition cannot tell whether others are down, so node 2 must not add the problem
+	 * "node-down". */
 	report(2, GOSSIP_STATUS_DOWN);
 	(void)liveness_self(w.liveness, GOSSIP_SELF_MINORITY);
 	expect("cut-off", "only a minority", "blocks UDP");
@@ -197,7 +198,7 @@ static void test_nodes_are_down(void **state)
 	expect("node-down", "2 nodes are down", "network failure");
 }
 
-/* A host that was installed anew has two ids. */
+/* A reinstalled host is known by its old and its new node id, but must count as one node in a problem. */
 static void test_a_host_counts_once(void **state)
 {
 	struct overlay_node earlier = *liveness_get(w.liveness, 2);
@@ -211,7 +212,8 @@ static void test_a_host_counts_once(void **state)
 	expect("node-without-vipd", "1 node runs no vipd: 10.0.0.2", "restart vipd");
 }
 
-/* A node that has changed to a key that this node lacks also looks stalled, so the advice must then name the key. */
+/* A node also looks stalled if it has changed to an encryption key that this node lacks, so the advice must then name
+ * the key. */
 static void test_a_node_is_stalled(void **state)
 {
 	report(2, GOSSIP_STATUS_STALLED);

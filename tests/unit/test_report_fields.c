@@ -84,7 +84,8 @@ static void test_each_flag_has_its_own_field(void **state)
 	}
 }
 
-/* Nodes recognize an older release by the lack of such keys. */
+/* Keys such as "holds_since" and "ready" must be written even with the value 0 or false, because nodes take their
+ * absence as a sign of an older release. */
 static void test_zero_differs_from_a_missing_key(void **state)
 {
 	const char *text = "{'state':'leaves','version':0,'next':0,'error':null,'ports':null,"

@@ -394,8 +394,8 @@ static void test_changes_that_are_damaged_in_the_middle_are_set_aside(void **sta
 	state_file_free(f);
 }
 
-/* A file of changes can outlive the content that it belongs to. An older release leaves it behind, and so does a
- * power cut right after the main file was replaced. */
+/* "file.changes" holds what was appended to one version of the main file, and must be ignored with any other. An older
+ * release leaves such a stale file behind, and so does a power cut right after the main file was replaced. */
 static void test_changes_of_another_content_do_not_count(void **state)
 {
 	struct state_file *f = store_large(&changing, "a");

@@ -152,7 +152,8 @@ static void test_how_long_ways_last(void **state)
 	assert_true(ways_merge(&known, &found, false, NOW));
 	list[1].seen = NOW + 60;
 	assert_false(ways_merge(&known, &found, true, NOW + 60));
-	/* An incomplete table must not remove a known way to reach a backend. */
+	/* A search of an incomplete table of VIPs (`false`) has found nothing. That must not remove the known ways to
+	 * reach a backend. */
 	assert_false(ways_merge(&known, &none, false, NOW + 60));
 	list[1].seen = NOW + 2 * DAY;
 	assert_true(ways_merge(&known, &direct, true, NOW + 2 * DAY));

@@ -27,13 +27,14 @@
 enum {
 	/* Each host has this many services. Those in odd slots have a health check. */
 	SLOTS = 10,
-	/* The services in this many first slots run on all hosts. Each other service runs on three hosts. */
+	/* A host's first WIDE_SLOTS services run on all hosts. Each other service runs on three hosts. */
 	WIDE_SLOTS = 2,
 	FIRST_PORT = 8000,
 	SPARE_HOSTS = 100, /* This many more hosts may join later. */
 	NEIGHBOURS = 8,
 	STARTED = 1767225600, /* When the simulated services have started, in seconds since 1970. */
-	/* The id of a simulated node that only asks whether vipd has all documents. */
+	/* The id of a simulated node that only asks whether vipd has received all that the simulated hosts have
+	 * published. */
 	OBSERVER = 1,
 };
 #define ASK_EVERY (100 * NSEC_PER_MSEC)
@@ -178,7 +179,8 @@ static void ask_whether_same(void)
 
 static void be_neighbour(void)
 {
-	/* The offset of the flag "same" in the response BUCKETS (exchange.h). It is set if vipd has all documents. */
+	/* The offset of a flag in vipd's response to OBSERVER (BUCKETS in exchange.h). The flag is set if vipd has the
+	 * same documents as the simulated neighbour. */
 	const size_t same = 6;
 	struct peer_message out;
 
@@ -227,7 +229,8 @@ static void say(struct overlay_message m)
 
 	*copy = m;
 	if (!queue_push(queues.from_thread, copy))
-		/* The real thread recovers from a full queue by repeating everything later. This stand-in cannot. */
+		/* The queue is full. The real overlay thread would repeat all its messages later, but this stand-in
+		 * cannot. */
 		abort();
 }
 

@@ -27,7 +27,8 @@
 #define ALARMS_MAX 256
 /* The size of a disk block: syncing a file writes at least this many bytes. */
 #define BLOCK 4096
-/* Reading a thread's clock is a system call, which vipd does not pay for otherwise. So it is read only this often. */
+/* The simulated clock reads the main thread's processor time at most this often. Each read is a system call that the
+ * real vipd does not make, and so distorts the benchmark. */
 #define RESOLUTION (20 * NSEC_PER_USEC)
 /* The virtual clock runs this far ahead of the real one, so that no deadline looks expired to the kernel. */
 #define AHEAD (86400 * NSEC_PER_SEC)
