@@ -79,8 +79,8 @@ static void note_open_ports(const struct facts *f, struct findings *out)
 }
 
 /*
- * Reports if the setting close_public, which blocks containers' ports at the public interface, finds no such interface.
- * That is only a note, since many hosts have just one interface.
+ * Reports if the setting close_public, which blocks VIPs and containers' ports at the public interface, finds no such
+ * interface. That is only a note, since many hosts have just one interface.
  */
 static void note_nothing_closed(const struct facts *f, struct findings *out)
 {

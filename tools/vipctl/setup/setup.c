@@ -404,9 +404,9 @@ static bool keeps_vips(const struct setup *s)
 }
 
 /*
- * Sets close_public = yes, which blocks containers' ports at the public interface, on a host that is new to its
- * cluster, unless vipd.conf has that key. It is not vipd's default, because clients of an existing node may come by the
- * public interface.
+ * Sets close_public = yes, which blocks VIPs and containers' ports at the public interface, on a host that is new to
+ * its cluster, unless vipd.conf has that key. It is not vipd's default, because clients of an existing node may come by
+ * the public interface.
  */
 static bool close_public_link(struct setup *s)
 {
