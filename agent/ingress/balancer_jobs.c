@@ -12,8 +12,8 @@
 #include "agent/ingress/watchdog.h"
 
 /* Each reload of HAProxy leaves an old process behind until its connections end. So reloads are limited to one per
- * RELOAD_GAP on average. RELOADS_EARLY more may come in a burst, because the clients of a dead node wait for a
- * reload. */
+ * RELOAD_GAP on average. RELOADS_EARLY more may come in a burst, because taking over from a dead node can need a
+ * reload, and that node's clients are waiting. */
 #define RELOAD_GAP (3 * NSEC_PER_SEC)
 #define RELOADS_EARLY 2
 /* A failed update of HAProxy is repeated after this time. By then HAProxy may have been started, or a busy port may be
@@ -66,7 +66,7 @@ void balancer_read_leftovers(struct balancer *b)
 }
 
 /* Gives the job the TCP ports of this host's servers that have the option `primary`, such as databases. Returns whether
- * any host has such a server, since a pool may lead to it directly or through its VIP. */
+ * any host has such a server. All of them count, because HAProxy may reach one directly or through its VIP. */
 static bool find_primaries(const struct balancer *b, struct job *j)
 {
 	bool any = false;
@@ -135,7 +135,8 @@ void balancer_start_job(struct balancer *b)
 	watchdog_set_short(b->watchdog, b->n && find_primaries(b, j));
 	if (b->acme)
 		j->news = acme_take(b->acme);
-	/* Only a thorough job puts new certificates into this node's report. */
+	/* New certificates get into this node's report only by a thorough job, which examines all of HAProxy's
+	 * state. */
 	j->thorough |= j->news.n > 0;
 	(void)find_stranded(b);
 	copy_instances(b, j);
@@ -238,8 +239,8 @@ static void take_copies(
 		found, before->copies, others, addresses_has(b->addresses, &after->address));
 }
 
-/* Replaces the balancer's instances with the job's copies, which have the worker thread's results. The list of
- * instances does not change while a job runs, so the indexes match. */
+/* Replaces the balancer's instances (one for each pool on this node) with the job's copies, which have the worker
+ * thread's results. The list of instances does not change while a job runs, so the indexes match. */
 static void take_results(struct balancer *b, struct job *j)
 {
 	b->settings.hop = j->settings.hop;
@@ -251,7 +252,7 @@ static void take_results(struct balancer *b, struct job *j)
 		else if (!result->error && j->report.outcome == HAPROXY_FAILED)
 			result->error = xstrdup(j->report.error);
 		else if (!result->error && j->report.outcome != HAPROXY_DONE && result->next)
-			/* The new version was not tried again, so its previous error still applies. */
+			/* The pool's new version was not tried again, so its previous error still applies. */
 			result->error = STEAL(b->instances[i].error);
 		if (result->text || (result->next && result->error))
 			result->failed_at = result->text ? 0 : now_ns();

@@ -153,8 +153,7 @@ static void want_address(const struct round *round, const struct instance *i, co
 	addresses_want(b->addresses, &p->address, &rivals);
 	addresses_listen(b->addresses, &p->address, askers, n_askers);
 	rivals.owned = candidates_find_owner(nodes, &round->reports, &p->address6).family;
-	/* The pool's second address goes to the node that has the first one. It has no influence on which node that
-	 * is. */
+	/* The pool's `address6` goes to the node that has its `address`, and has no influence on which node that is. */
 	if (instance_serves_at(&i->served6, &p->address6) &&
 		addresses_has(b->addresses, &p->address))
 		addresses_want(b->addresses, &p->address6, &rivals);
@@ -199,7 +198,7 @@ static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 		addresses_reset(b->addresses, &p->address);
 		addresses_reset(b->addresses, &p->address6);
 	}
-	/* The instances must not change while a job runs, because the job's copies will replace them. */
+	/* b->instances must not change while a job updates HAProxy, because the job's copies will replace them. */
 	if (!place.runs_here || b->job)
 		return;
 	if (!i)
@@ -209,8 +208,8 @@ static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 	i->awaits_others = place.awaits_others;
 	i->proven =
 		balancer_can_judge(b) && candidates_have_proven(&round->reports, p->name, version);
-	/* If the pool was leaving this node and now stays, the node's rank changes, so the pools must be placed
-	 * again. */
+	/* If the pool was leaving this node and now stays, the node is a better candidate for it than decide() has
+	 * assumed. So decide again. */
 	b->needs_another_job |= i->leave_at != 0;
 	i->leave_at = 0;
 	take_document(i, p, version);
@@ -239,8 +238,9 @@ static void remove_unwanted(struct balancer *b, nsec_t now)
 		bool stays = i->wanted || (i->text && !balancer_can_judge(b));
 		nsec_t end = stays ? UINT64_MAX : schedule_removal(i, now);
 
-		/* The instance stays while HAProxy does not answer, because HAProxy must still be told to drop the
-		 * pool. Also, without the instance the other nodes would expect this node to start the pool. */
+		/* This node's record of the pool stays while HAProxy does not answer, because HAProxy must still be
+		 * told to drop the pool. Also, without the record the other nodes would expect this node to start the
+		 * pool. */
 		if (pulse_is_silent(b->pulse))
 			end = UINT64_MAX;
 		if (end <= now) {

@@ -200,7 +200,7 @@ void balancer_tell(struct balancer *b)
 
 	report_shorten(o, DOCUMENT_BYTES_MAX);
 	if (!json_object_equal(networks, b->report.networks))
-		/* The subnets decide which addresses this node can take, so place the pools again. */
+		/* The subnets decide which addresses this node can take, so decide again who runs each pool. */
 		balancer_arm(b, now_ns());
 	if (has_news_of_servers(b))
 		balancer_arm(b, now_ns());

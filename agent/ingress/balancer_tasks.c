@@ -36,8 +36,9 @@ static void add_vips(const struct balancer *b, const struct instance *i,
 	}
 }
 
-/* Adds a group of servers with its routes to `to` for each VIP that the pool publishes under a host name. Other
- * applications lose the host names that service files have taken. Returns whether there is such a VIP. */
+/* Adds a group of servers with its routes to `to` for each VIP that the pool publishes under a host name. A host name
+ * that a service's configuration file asks for is taken away from the applications already in `to`. Returns whether
+ * there is such a VIP. */
 static bool add_hosts(const struct instance *i, const struct tasks_input *in,
 	const struct vip_table *table, struct slots *to)
 {

@@ -87,9 +87,9 @@ static const char *error_of(const struct instance *i, enum proxy_state proxy)
 	return i->text && i->holder.is_offline ? INSTANCE_OFFLINE : NULL;
 }
 
-/* A port that another program has counts against this node only once the pool's next version has failed, since an
- * untried version may not need the port. The port of a database's primary counts until a try shows that it is not
- * needed. */
+/* Returns how well this node serves the pool. If another program has a port that the pool's next version needs, that
+ * counts only once this version has been tried and has failed. A taken port that should lead to a database's primary
+ * counts until a try shows that the port is free or not needed. */
 enum serving instance_serving(const struct instance *i, enum proxy_state proxy)
 {
 	return pool_rules_serving((struct own_pool){.proxy = proxy,

@@ -231,8 +231,8 @@ static struct instance *find_named(const struct job *j)
 }
 
 /* Chooses what to leave out after HAProxy has refused a configuration. Of several new versions of pools, all but the
- * first are held back. A single one is blamed, and without any, the pool that the error cites is. Returns false if
- * nothing is left to blame. */
+ * first are held back. If there is only one new version, it is marked as refused. If there is none, the pool that the
+ * error cites is given up. Returns false if nothing is left to blame. */
 static bool narrow_down(struct job *j)
 {
 	struct instance *suspect = NULL;
@@ -253,8 +253,9 @@ static bool narrow_down(struct job *j)
 	return suspect != NULL;
 }
 
-/* Pools can clash with each other, and HAProxy finds some mistakes only when it starts. So new versions of pools are
- * tried one at a time, before any running pool is given up. The next job tries the versions that were held back. */
+/* Finds the pools that make HAProxy refuse its configuration. Pools can clash with each other, and HAProxy finds some
+ * mistakes only when it starts. So new versions of pools are tried one at a time, before any running pool is given up.
+ * The next job tries the versions that were held back. */
 static void find_culprits(struct job *j)
 {
 	while (j->report.refused && narrow_down(j))
@@ -284,7 +285,8 @@ static size_t count_old_processes(const struct job *j)
 }
 
 /* Returns whether a `server` line that the operator wrote into the pool names a healthy server on another host. Such a
- * server on this host mostly just shows an outage page, which is no reason to draw visitors here. */
+ * server on this host mostly just shows an outage page, so it does not count as a sign that this node can serve
+ * visitors. */
 static bool has_remote_raw_server(const struct job *j, const char *pool, const struct slots *have)
 {
 	AUTO_FREE char *prefix = xasprintf("%s.", pool);

@@ -16,7 +16,8 @@ struct leftover {
 	const char *vip; /* The VIP whose backends the service uses, or NULL. */
 	/* The name of the group of servers in the pool's latest version; NULL if that version has no such group. */
 	const char *name;
-	/* The source of the servers has told all that it has, so these old servers no longer count. */
+	/* vipd has the complete current list from the servers' source, such as Mesos, so these old servers no longer
+	 * count. */
 	bool settled;
 	struct slot_group *group;
 };
@@ -204,8 +205,8 @@ static unsigned int sources_of(const struct leftover *x, const struct pool_lefto
 {
 	const struct vip *vip = x->vip ? vips_find(in->table, in->zone, x->vip) : NULL;
 
-	/* An application from Mesos has its framework's id between the mark and the slash. A node's service has nothing
-	 * there. */
+	/* The group of a Mesos application is called "POOL.@FRAMEWORK-ID/APP". That of a service which a node offers
+	 * has no framework's id: "POOL.@/NAME". */
 	if (!x->selector)
 		return strstr(x->group->name, GRANT_MARK "/") ? TABLE_SERVICES : TABLE_TASKS;
 	if (!x->vip)
@@ -215,9 +216,9 @@ static unsigned int sources_of(const struct leftover *x, const struct pool_lefto
 	return vip_backend_is_service(&vip->backends[0], in->zone) ? TABLE_SERVICES : TABLE_TASKS;
 }
 
-/* Drops the old servers of `x` about which the current table can decide; `want` has the table's servers. A server that
- * the table lacks stays, unless it would be a service of this node, which knows its own services. Sets `settled` once
- * the servers' sources are complete. */
+/* `x` has servers that the previous vipd has left in HAProxy. Drops those about which the current VIP table can decide;
+ * `want` has the table's servers. A server that the table lacks stays, because the table may be incomplete, unless it
+ * would be one of this node's own services. Sets `settled` once the servers' sources are complete. */
 static void settle(
 	struct leftover *x, const struct pool_leftovers_input *in, const struct slot_group *want)
 {
@@ -237,9 +238,9 @@ static void settle(
 	g->n = n;
 }
 
-/* Returns `server`, switched off if its host is down or drained. Unless the drain is forced, that needs `others`, which
- * says that another server can do the work. If the host's death is confirmed, the server's connections are then cut,
- * too. */
+/* Returns `server`, switched off if its host is down or drained and another server can do the work (`others`). If the
+ * host's death is confirmed, its connections are then cut, too. A forced drain switches the server off even without
+ * `others`. */
 static struct slot apply_host_state(
 	const struct pool_leftovers_input *in, struct slot server, bool others)
 {

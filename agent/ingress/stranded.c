@@ -66,16 +66,18 @@ bool stranded_is(const struct stranded_input *in, const struct instance *pool)
 	       is_in_minority(in) && has_lost_peer(in);
 }
 
-/* A node that has lost all others cannot tell whether any of them runs pools. It assumes so only for an address that a
- * provider moves (`floats`), because for any other address it can ask the network who has it. */
+/* Returns whether this node reaches at most half of the cluster, and a lost node may have a pool's address. A node that
+ * has lost all others cannot tell whether any of them runs pools. It assumes so only for an address that a provider
+ * moves (`floats`), because for any other address it can ask the network who has it. */
 bool stranded_is_apart(const struct stranded_input *in, bool floats)
 {
 	return (floats && cluster_has_lost_all(in->cluster)) ||
 	       (is_in_minority(in) && has_lost_peer(in));
 }
 
-/* Returns whether the group has a server that is switched on and believed to be reachable. A remote server that is only
- * `remembered` does not count, because this vipd has not met its host since it started. */
+/* Returns whether the group has a server that is switched on and believed to be reachable. A remote server that is
+ * known only from saved state (`remembered`) does not count, because this vipd has not met its host since it
+ * started. */
 static bool has_usable_server(const struct stranded_input *in, const struct slot_group *g)
 {
 	for (const struct slot *s = g->slots; s && s < g->slots + g->n; s++)

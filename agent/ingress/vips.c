@@ -112,8 +112,9 @@ static bool is_of_tasks(struct gathering *g, const char *route)
 	return has_host(&g->of_tasks, route);
 }
 
-/* Adds a claim for each route of the routers in `text`, unless a service file or a Mesos application has the route's
- * host name. `vip` serves the routes, or is NULL if nothing does. */
+/* Adds each route of the Traefik routers in `text` to the competing routes in g->claims, unless a service's
+ * configuration file or a Mesos application has the route's host name. `vip` serves the routes, or is NULL if nothing
+ * does. */
 static void claim(struct gathering *g, const char *text, const char *owner, const struct vip *vip)
 {
 	struct router r;

@@ -6,8 +6,8 @@
 
 #include "agent/base/loop.h"
 
-/* The shortened time-out of systemd's watchdog. With the unit's RestartSec and vipd's start, HAProxy is told the
- * current primary of a database within 10 s after vipd hangs. */
+/* The time-out of systemd's watchdog while HAProxy may lead to a database's primary. A vipd that hangs cannot tell
+ * HAProxy of a failover. With this time-out, a restarted vipd does so within 10 s. */
 #define SHORT_US (6 * NSEC_PER_SEC / NSEC_PER_USEC)
 #define FEED NSEC_PER_SEC
 

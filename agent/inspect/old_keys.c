@@ -7,8 +7,8 @@
 #include "agent/inspect/put.h"
 #include "agent/table/reject.h"
 
-/* Converts a step's severity to the value of the legacy key "mark": "ok", "note" or "bad". Only an error becomes
- * "bad", because old clients take a bad step for the reason of a failure. */
+/* Converts the severity of a step of `vipctl why` to the value of the legacy key "mark": "ok", "note" or "bad". Only an
+ * error becomes "bad", because old clients take a bad step for the reason of a failure. */
 static json_object *mark(json_object *severity)
 {
 	const char *name = json_object_get_string(severity);

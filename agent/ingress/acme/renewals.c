@@ -44,8 +44,8 @@ static void look_at_request(void *userdata, const char *host, uint32_t number, s
 		fprintf(s->others, "%s %" PRIu32 "\n", host, number);
 }
 
-/* A request's number is at least the time in seconds. So numbers keep growing even if all nodes lose the list of
- * requests. */
+/* Asks all nodes to renew the certificate for `host`, and returns the request's number or a negative errno. The number
+ * is at least the time in seconds. So numbers keep growing even if all nodes lose the list of requests. */
 int64_t renewals_ask(struct facts *f, const char *host)
 {
 	AUTO_FREE char *others = NULL, *text = NULL;
@@ -76,8 +76,9 @@ void renewals_answer(
 	json_object_object_add(answers, host, o);
 }
 
-/* Counts one node as done or as waiting, by its answer about `host`. A node that answers an earlier request has not
- * heard of the latest one yet, and so is waiting. `answers` can be any JSON, or NULL. */
+/* Counts one node as done or as waiting, by its answer to the request to renew the certificate for `host`. A node that
+ * answers an earlier request has not heard of the latest one yet, and so is waiting. `answers` can be any JSON, or
+ * NULL. */
 static void count(struct renewal_state *state, json_object *answers, const char *host)
 {
 	json_object *o = json_object_object_get(answers, host);

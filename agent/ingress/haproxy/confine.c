@@ -87,7 +87,8 @@ int confine_rules(const struct haproxy_settings *settings, const char *folder,
 	allow_program(rules, settings->program);
 	landlock_allow(rules, folder);
 	allow_with_links(rules, settings->folder, 1);
-	/* A secret can be a folder of certificates, so links count two levels down. */
+	/* An entry in the folder of secrets can itself be a folder of certificates, so symbolic links are followed two
+	 * levels down. */
 	allow_with_links(rules, settings->secrets, 2);
 	for (size_t i = 0; i < n; i++)
 		named_files_each(settings, pools[i], allow_file, &rules);

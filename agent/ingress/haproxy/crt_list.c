@@ -30,7 +30,7 @@
 enum {
 	/* The certificate has the name itself, not only its wildcard. */
 	MERIT_EXACT = 1 << 0,
-	/* The wildcard site that covers the name is configured with this file. */
+	/* The pool configures this file for the wildcard, such as *.example.com, that covers the host name. */
 	MERIT_OF_WILDCARD = 1 << 1,
 	/* The pool no longer names this file, but keeps it for a site whose new file is unusable. */
 	MERIT_FORMER = 1 << 2,
@@ -113,8 +113,8 @@ static bool is_former(const struct pool *p, const char *path)
 struct choice {
 	const struct pool *pool;
 	int64_t now;
-	/* The files that are configured for the name's own site and for its wildcard site. Each is "$SECRETS/FILE" or
-	 * NULL. */
+	/* The certificate files that the pool configures for the host name itself, and for the wildcard that covers it.
+	 * Each is "$SECRETS/FILE" or NULL. */
 	const char *chosen, *of_wildcard;
 	const char *best; /* The path of the best file so far, or NULL. */
 	int best_merits;
@@ -202,8 +202,9 @@ static void put_exceptions(FILE *out, json_object *files, const char *wildcard)
 	}
 }
 
-/* A host name that uses the same file as its wildcard gets no line of its own. So the list stays the same when an ACME
- * certificate for that name arrives. */
+/* Returns the text of the pool's crt-list, which tells HAProxy the certificate file for each host name. A name with the
+ * same file as its wildcard gets no line, and neither does one with an ACME certificate. So the list stays the same
+ * when the former gets an ACME certificate. */
 char *crt_list_format(const struct haproxy_settings *settings, const struct pool *p,
 	json_object *copies, json_object *ordered, int64_t now)
 {

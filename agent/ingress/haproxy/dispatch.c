@@ -121,7 +121,7 @@ static void put_router_key(FILE *out, const char *scheme, const char *condition)
 
 /* Writes rules that put the backend's name into txn.app for hosts with separate routes for HTTP and HTTPS (wish.h). A
  * path with a segment "." or ".." gets no backend, because the server would take "/b/../a" for "/a", which may be
- * closed. */
+ * forbidden. */
 static void put_routers(FILE *out, const char *map, const struct pool *p)
 {
 	fprintf(out,
@@ -217,8 +217,8 @@ void dispatch_put_logging(FILE *out, const struct pool *p)
 
 /* ---- the inner hop ---- */
 
-/* Returns HAProxy's condition that a request at the inner frontend has come through the outer frontend `f`. An
- * application's own frontend is recognized by its port, because the number in its name can change in a reload. The
+/* Returns HAProxy's condition that a request on its second pass through HAProxy has first arrived at the frontend `f`.
+ * An application's own frontend is recognized by its port, because the number in its name can change in a reload. The
  * caller frees the result. */
 static char *came_by(const struct pool *p, const struct pool_frontend *f)
 {
@@ -312,8 +312,9 @@ void dispatch_put_hop(FILE *out, const struct haproxy_settings *settings, const 
 	if (!needed)
 		return;
 	put_inner_frontend(out, settings, p, file, abstract);
-	/* The inner frontend logs the request with its real server, so this backend silences the outer frontend's log.
-	 * It does not if a frontend has lines from the operator, which may configure that log. */
+	/* This backend passes a request to a second frontend, which logs it with its real server. So the backend
+	 * silences the first frontend's log, unless a frontend has lines from the operator, which may configure that
+	 * log. */
 	fprintf(out,
 		"\nbackend '%s:hop' from http\n"
 		"\ttimeout server " NO_LIMIT "\n"

@@ -123,7 +123,7 @@ static bool look_at_backend(struct pool_faults *faults, const struct pool *p,
 	t.n_working += !b->n_services && has_raw_server(p, b, have);
 	works = (t.n_working || t.n_unchecked) && !b->moved_to && is_used(p->haproxy, b);
 	/* A backend without services may answer by a redirect or by the operator's own HAProxy lines. It is not
-	 * reported as down, but does not count for the result either. */
+	 * reported as down, but does not make this function return true either. */
 	t.n_working += !b->n_services && (b->n_lines || b->moved_to);
 	t.n_working += !t.n_working && !is_used(p->haproxy, b);
 	conclude(faults, b->name, &t);

@@ -37,8 +37,8 @@ static bool has_content(const char *path, const char *text)
 	return same;
 }
 
-/* HAProxy may read the file after any of these steps, so each leaves it valid. First the file grows by empty lines.
- * Then one write replaces the text, and last the spare empty lines are cut off. */
+/* Rewrites a file in place. HAProxy may read it after any step, so each leaves it valid. First the file grows by empty
+ * lines. Then one write replaces the text, and last the spare empty lines are cut off. */
 int folder_overwrite(const char *path, const char *text)
 {
 	AUTO_CLOSE int fd = open(path, O_WRONLY | O_CLOEXEC);
@@ -69,8 +69,9 @@ static int replace(const char *path, const char *hidden, const char *text)
 	return 0;
 }
 
-/* After a failure, the temporary file `hidden` stays. That makes each later call write again even if the content is
- * current, so a full disk is reported for as long as it lasts. */
+/* Replaces a file by way of the temporary file `hidden`, or else in place. If the first way fails, `hidden` stays. That
+ * makes each later call write again even if the content is current, so a full disk is reported for as long as it
+ * lasts. */
 int folder_write(const char *folder, const char *name, const char *text)
 {
 	AUTO_FREE char *path = xasprintf("%s/%s", folder, name);
@@ -127,8 +128,8 @@ void folder_remove(const char *folder)
 	rmdir(folder);
 }
 
-/* An ACL lets the user haproxy enter the new folder, because neither vipd nor HAProxy has the capability to change a
- * file's owner. */
+/* Creates the folder for the sockets by which HAProxy connects to itself. An ACL lets the user haproxy enter it,
+ * because neither vipd nor HAProxy has the capability to change a file's owner. */
 int folder_make_hops(const char *folder)
 {
 	AUTO_FREE char *path = xasprintf("%s" DISPATCH_HOPS, folder),
@@ -197,7 +198,7 @@ static int run(const struct haproxy_settings *settings, int rules, const char *a
 }
 
 /* Returns whether the Landlock rules keep HAProxy from starting at all, for example because its libraries are in /opt.
- * This trial reads no configuration, so a crafted pool cannot get the rules turned off. */
+ * The caller then does without the rules. This trial reads no configuration, so a crafted pool cannot cause that. */
 static bool needs_other_files(const struct haproxy_settings *settings, int rules)
 {
 	AUTO_FREE char *output = xcalloc(OUTPUT_MAX, 1);

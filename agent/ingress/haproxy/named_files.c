@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Each version of HAProxy has more keywords that take a file. So every word and every argument in an operator's line
- * counts as a file name, unless it is known to be a request's path.
+ * Checks that a pool's raw configuration lines name no private file. Each version of HAProxy has more keywords that
+ * take a file. So every word and every argument in an operator's line counts as a file name, unless it is known to be a
+ * request's path.
  *
  * File permissions cannot replace this check. If HAProxy started as the user haproxy, the processes that talk to
  * clients could read all secrets, and use HAProxy's command sockets.

@@ -156,8 +156,9 @@ static bool is_valid_now(const char *text, const char *host)
 	return !certificate_examine(text, host, &v) && v.from <= time(NULL) && time(NULL) < v.until;
 }
 
-/* Returns whether `new` lacks the intermediate certificate that `old` has, while `old` is still valid. An expired
- * certificate is worse than a short chain, which some clients complete themselves. `old` may be NULL. */
+/* Returns whether `new` lacks the intermediate certificate that `old` has, while `old` is still valid. Once `old` has
+ * expired, the loss is accepted: an expired certificate is worse than a short chain, which some clients complete
+ * themselves. `old` may be NULL. */
 static bool loses_chain(const char *old, const char *new)
 {
 	return old && !str_equal(old, new) && certificate_loses_issuer(old, new) &&
@@ -227,8 +228,8 @@ static char *next_certificate(const struct haproxy_settings *settings, const str
 }
 
 /* Returns the text that should replace `old`, vipd's copy of a CA file, or NULL to keep the copy. HAProxy refuses the
- * whole pool if the copy is missing. The node's own certificate is a safe placeholder, because it has signed nothing.
- * The caller frees the result. */
+ * whole pool if the copy is missing. So without a usable file or a copy, the node's own certificate stands in. That is
+ * safe, because it has signed nothing. The caller frees the result. */
 static char *next_authority(
 	const struct haproxy_settings *settings, const struct own *own, const char *old)
 {
@@ -780,8 +781,8 @@ static json_object *add_hosts(const struct pool *p, const struct pool_frontend *
 	return hosts;
 }
 
-/* The choice for each host mirrors HAProxy's: the first certificate with the exact name, else the first with a matching
- * wildcard, else the first of all. */
+/* Returns the certificate that HAProxy serves for each of the pool's host names. The choice mirrors HAProxy's: the
+ * first certificate with the exact name, else the first with a matching wildcard, else the first of all. */
 json_object *own_certificates_of_sites(
 	const struct haproxy_settings *settings, const struct pool *p, const struct slots *tasks)
 {

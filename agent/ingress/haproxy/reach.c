@@ -97,8 +97,9 @@ static bool is_in(const char *path, const char *folder)
 	return real && str_starts_with(path, real) && strchr("/", path[strlen(real)]);
 }
 
-/* The path is resolved one component at a time, because HAProxy's sandbox sees other files than vipd. A path through
- * /proc, or through a folder that is missing here and back by "..", can lead elsewhere there. */
+/* Returns whether the file `name` is open to a pool's configuration, private, or in vipd's folder for HAProxy. The path
+ * is resolved one component at a time, because HAProxy's sandbox sees other files than vipd. A path through /proc, or
+ * through a folder that is missing here and back by "..", can lead elsewhere there. */
 enum reach reach_of(const struct haproxy_settings *settings, const char *name)
 {
 	AUTO_FREE char *steps = xstrdup(name), *at = xstrdup("/");

@@ -103,8 +103,8 @@ void returns_tell(const char *socket, const struct pool *const *pools, size_t n_
 	for (size_t i = 0; i < tasks->n; i++) {
 		const struct slot_group *g = &tasks->groups[i];
 
-		/* Remember the unreachable servers for the next call. Those that are switched off need no help, because
-		 * HAProxy forgets their failed checks. */
+		/* Remember the unreachable servers, so that the next call can mark those that are back as up. Servers
+		 * that are switched off are skipped, because HAProxy forgets their failed checks anyway. */
 		for (size_t k = 0; k < g->n; k++)
 			if (g->slots[k].away && g->slots[k].state != SLOT_OFF)
 				slot_group_add(slots_add_group(*away, g->name), &g->slots[k]);

@@ -76,8 +76,9 @@ static void blank_former(void *userdata, const char *group, const struct slot *s
 	c->is_needed = true;
 }
 
-/* The corrected text has the same length, so it fits on a full disk. If the write still fails, the file is deleted:
- * then HAProxy cannot start with a former primary, and another node takes over. */
+/* Blanks out, in the pool's configuration file, the address of each database server that is no longer the primary. The
+ * corrected text has the same length, so it fits on a full disk. If the write still fails, the file is deleted: then
+ * HAProxy cannot start with a former primary, and another node takes over. */
 void served_drop_former(const char *folder, const char *pool, const struct slots *tasks)
 {
 	AUTO_FREE char *path = naming_path(folder, pool, POOL_FILE_CONFIG),
@@ -175,8 +176,9 @@ static void take_served(struct map_reading *m, const char *key, const char *valu
 		*ARRAY_ADD(m->backend_of_host, m->n_hosts) = backend;
 }
 
-/* Takes an entry of the map file if it closes or redirects a route. The map does not say which application wanted such
- * a route. So the route goes to an application that serves the same host, or else to any that serves a host. */
+/* Takes an entry of the map file if it refuses or redirects the requests for a route. The map does not say which
+ * application wanted such a route. So the route goes to an application that serves the same host, or else to any that
+ * serves a host. */
 static void take_unserved(struct map_reading *m, const char *key, const char *value)
 {
 	uint32_t host = strset_find(&m->hosts, key, strcspn(key, ":/"));

@@ -10,7 +10,8 @@ struct expiry {
 	sd_event_source *timer;
 	void (*ended)(void *userdata);
 	void *userdata;
-	/* The pools' part of the current table, which lists the applications that have gone; can be NULL. */
+	/* The part of the VIP table with the applications behind HAProxy, including those that have lost all tasks; can
+	 * be NULL. */
 	const struct vip_table *services;
 	uint64_t told; /* When `ended` was last called, in seconds since 1970. */
 };

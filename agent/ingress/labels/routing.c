@@ -20,10 +20,11 @@ struct outcome {
 	const void *target;
 };
 
-/* A path prefix that some route of a host names. It has the winning claim and its outcome, for HTTP and for HTTPS. */
+/* A path prefix that some route of a host names. For HTTP and for HTTPS, `best` is the route that wins the requests for
+ * this path, and `outcomes` says what happens to them. */
 struct point {
 	const char *path;
-	/* The parent has the longest prefix of `path`. It is NULL for "/". */
+	/* The parent is the point whose path is the longest proper prefix of `path`. It is NULL for "/". */
 	const struct point *parent;
 	const struct routing_claim *best[N_SCHEMES];
 	struct outcome outcomes[N_SCHEMES];
@@ -69,7 +70,8 @@ static int64_t priority_of(const struct routing_claim *c)
 }
 
 /* Returns the rank that decides between two routers of equal priority, which Traefik leaves undefined; the higher one
- * wins. To be safe, a router that closes its route beats a published one, unless it is marked as weak. */
+ * wins. To be safe, a router that vipd rejects, and whose requests are therefore refused, beats an accepted one, unless
+ * its verdict has `is_weak`. */
 static int rank_of(const struct routing_claim *c)
 {
 	if (is_open(c))
@@ -105,14 +107,15 @@ static void decide(const struct host *h, struct point *p)
 	const struct outcome closed = {WISH_CLOSES};
 	bool redirects = plain && plain->router && plain->router->redirects;
 
-	/* Traefik uses a router without `tls` for HTTPS only if the entry point says so. So such a router does not open
-	 * a path by HTTPS that its owner has closed for HTTP. */
+	/* If a router is for both HTTP and HTTPS, and its owner's rejected router wins this path for HTTP, refuse
+	 * HTTPS, too. Traefik might not have used the former for HTTPS: without `tls`, that depends on the entry
+	 * point. */
 	if (!serves(tls) || (tls->verdict.schemes & ROUTER_HTTP && is_closed_by(tls, plain)))
 		p->outcomes[TLS] = closed;
 	else
 		p->outcomes[TLS] = (struct outcome){WISH_SERVES, tls->target};
-	/* A path that its owner protects for HTTPS is closed for HTTP, too. It is hardly meant to be open there:
-	 * Traefik's entry point may have redirected all HTTP. */
+	/* If the same owner's router for HTTPS was rejected, for example because it needs a login, refuse HTTP, too.
+	 * The path is hardly meant to be open by HTTP: Traefik's entry point may have redirected all HTTP. */
 	if (!is_open(plain) || is_closed_by(plain, tls))
 		p->outcomes[PLAIN] = closed;
 	else if (redirects && h->policy->has_https)
@@ -172,8 +175,8 @@ static bool has_closed_route(const struct host *h)
 }
 
 /* Passes the host's routes that name no scheme (HTTP or HTTPS) to the callback. A host without Traefik routers needs no
- * others. vipd 0.2.0 understands only these routes, and cannot close a path. So the routes of routers are left out if
- * any part of the host is closed. */
+ * others. vipd 0.2.0 understands only these routes, and cannot block a path. So the routes of routers are left out if
+ * any path of the host must be blocked. */
 static void emit_routes_without_scheme(const struct host *h)
 {
 	bool guarded = has_closed_route(h);
@@ -188,8 +191,9 @@ static void emit_routes_without_scheme(const struct host *h)
 	}
 }
 
-/* Returns the target that is to list the route for `p`: the one that serves this path or the nearest path above it, or
- * else `any`. That way a closed path stays closed for as long as the route around it exists. */
+/* Each route is stored with a target, such as a VIP, even if it only blocks a path. Returns that target for `p`: the
+ * one that serves this path or the nearest path above it, or else `any`. So a path stays blocked for as long as the
+ * route around it exists. */
 static const void *find_enclosing_target(
 	const struct point *p, unsigned int scheme, const void *any)
 {
@@ -262,8 +266,9 @@ static int compare_claims(const void *pa, const void *pb)
 	return r ? r : COMPARE(a->order, b->order);
 }
 
-/* Adds the claims with a wildcard host that match this host. Weak claims, as for unknown entry points of
- * Traefik, are skipped because they would close too much: a dashboard for the LAN claims /api of all hosts. */
+/* Adds the claims with a wildcard host that match this host. Rejected routers with `is_weak`, such as those for an
+ * unknown entry point of Traefik, are skipped because they would block too much: a dashboard for the LAN claims /api of
+ * all hosts. */
 static void add_patterns(struct host *h, const struct routing_claim *patterns, size_t n)
 {
 	struct routing_claim *all = NULL;

@@ -36,7 +36,7 @@ static const struct {
 	{"redirect", "*https*", "*_ACL*"},
 	{"redirect", "*https*", "*_GLUE"},
 	{"*", "*", "*ALLOWED_ACL"},
-	/* Such an ACL lets only some paths lead to the application. */
+	/* A frontend's ACL that tests the path lets only some paths lead to the application. */
 	{"path*", "*[ \t]/*", "*FRONTEND_ACL*"},
 };
 

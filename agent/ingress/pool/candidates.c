@@ -59,8 +59,8 @@ static void mark_lacking(struct candidate *list, json_object *const *copies, siz
 		if (is_serving(&list[i]) && !copies[i])
 			return;
 	for (size_t k = 0; k < n; k++) {
-		/* The files of the node with the address count even while that node is not ready. Otherwise a slow
-		 * moment of its HAProxy would raise the rank of the nodes that lack them. */
+		/* The files of the node with the pool's address count even while that node is not `ready`. Otherwise
+		 * one late answer of its HAProxy would clear the mark on the nodes that lack them. */
 		if (!is_serving(&list[k]) || !(list[k].ready || list[k].holds_address))
 			continue;
 		for (size_t i = 0; i < n; i++)
@@ -86,8 +86,8 @@ struct candidate *candidates_list(
 			continue;
 		list[n] = describe(in->liveness, node, r, p);
 		copies[n] = report_pool(r, p->name).copies;
-		/* If two nodes have the address, the one whose first client came later keeps it. vipd 0.3.0 and earlier
-		 * do not know that time, so all nodes ignore it while such a node has the address. */
+		/* If two nodes have the pool's address, the one whose first client came later keeps it. vipd 0.3.0 and
+		 * earlier do not know that time, so all nodes ignore it while such a node has the address. */
 		has_old_holder |= list[n].holds_address && list[n].presence == PRESENCE_UP &&
 				  !report_pool(r, p->name).has_clients_since;
 		n++;
@@ -148,7 +148,7 @@ static bool report_has_address(const struct node_report *r, const struct ip_addr
 static bool is_reached(
 	const struct liveness *l, const struct reports *reports, const struct ip_addr *address)
 {
-	/* A node that is cut off still lists its peers as up. */
+	/* If this node is cut off or in a minority, it still lists its peers as up, so that status proves nothing. */
 	if (liveness_get_self(l) != GOSSIP_SELF_WELL)
 		return false;
 	for (size_t i = 0; i < reports->n; i++)
@@ -176,8 +176,9 @@ struct ip_addr *candidates_lost_addresses(const struct liveness *l, const struct
 	return list;
 }
 
-/* The list of members can show a pool's address at a node that merely holds it for the pool, or has died holding it. So
- * if the node has a report, which lists only the host's own addresses, the report decides. */
+/* Returns the main address of the host that has `address` permanently, or zeros if none has. The list of members can
+ * show a pool's address at a node that merely holds it for the pool, or has died holding it. So if the node has a
+ * report, which lists only the host's own addresses, the report decides. */
 struct ip_addr candidates_find_owner(
 	const struct liveness *l, const struct reports *reports, const struct ip_addr *address)
 {

@@ -62,11 +62,12 @@ static enum copy_state judge_lack(
 		another_has |= copies_get(other, file) == COPY_USABLE;
 		another_lacks |= copies_lack(other, file);
 	}
-	/* Remember that another node had the file, because a node that reboots takes the pool out of its report. */
+	/* COPY_ELSEWHERE stays even if no other node reports the file now, because the node that had it may just be
+	 * rebooting. */
 	if (another_has || before == COPY_ELSEWHERE)
 		return COPY_ELSEWHERE;
-	/* The holder of the address is excused if no node had the file when it took the address. It can know that only
-	 * if some other node reports the same lack. */
+	/* The node with the pool's address does not lose it over a certificate file that no node has (COPY_EXCUSED). It
+	 * can know that no node has the file only if some other node reports the same lack. */
 	return holds_address && another_lacks ? COPY_EXCUSED : COPY_MISSING;
 }
 

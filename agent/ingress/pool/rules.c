@@ -16,8 +16,8 @@
 #define PROXY_GONE_AFTER (10 * NSEC_PER_SEC)
 /* A vipd that merely restarts is back within this time. */
 #define VIPD_BACK (2 * NSEC_PER_SEC)
-/* A node that comes back may have lost the pool's address or its rank meanwhile. Its report is trusted only after this
- * time, in which a new one arrives even over a congested network. */
+/* A node that comes back may have lost the pool's address or its ability to serve meanwhile. Its report is trusted only
+ * after this time, in which a new one arrives even over a congested network. */
 #define REPORT_RENEWED NSEC_PER_SEC
 /* Before a node takes an address, it asks the network who has it. The address counts as free after PATIENCE without an
  * answer, or after PATIENCE_AGAIN if a machine has answered before. PATIENCE_RELEASED applies after a handover, when
@@ -35,8 +35,8 @@
 /* During a split of the network, a node that had no servers waits for this time before it trusts one that is back. A
  * server seems to be back for a moment when vipd forgets its dead host, until vipd reads HAProxy's checks again. */
 #define SERVER_STAYS (5 * NSEC_PER_SEC)
-/* A node that has released the address for another node takes it back if nobody has it after this many times `pause`
- * (struct pool_view). The other node needs only one such time to take it. */
+/* A node that has released a pool's address for another node takes it back if nobody has it after this many times the
+ * wait for a silent node (`pause` in struct pool_view). The other node needs only one such wait to take it. */
 #define PAUSES_TO_TAKE 3
 
 /* ---- rule 1: a node's rank changes only by what it observes or is told ---- */
@@ -45,8 +45,8 @@ void pool_rules_take_news(struct proxy_record *r, enum proxy_news news, nsec_t w
 {
 	r->silent_for = news == PROXY_NEWS_ANSWER ? 0 : r->silent_for + watched;
 	r->refused_for = news == PROXY_NEWS_REFUSAL ? r->refused_for + watched : 0;
-	/* The first answer after a hang does not yet make this node ready to take an address over. The HAProxy of the
-	 * node with the address may be about to recover, too. */
+	/* The first answer after a hang leads only to PROXY_LATE, in which this node takes no pool's address from
+	 * another node. That node's HAProxy may be about to recover, too. */
 	if (news == PROXY_NEWS_ANSWER)
 		r->state = r->state == PROXY_HANGS ? PROXY_LATE : PROXY_WORKS;
 	else if (r->refused_for > PROXY_BACK || r->state >= PROXY_ENDED)
@@ -86,8 +86,9 @@ static bool has_better_uplink(const struct candidate *c, enum uplink_state own)
 	return own == UPLINK_SILENT ? c->uplink == UPLINK_ANSWERS : c->uplink < UPLINK_UNSTEADY;
 }
 
-/* A node goes offline only if another node has a better uplink. A router or switch that restarts fails for all nodes,
- * and must not move the address. */
+/* Returns whether this node should leave the pool's address to others because its carrier or gateway fails. That begins
+ * only if another node has a better uplink: a router or switch that restarts fails for all nodes, and must not move the
+ * address. */
 bool pool_rules_is_offline(const struct pool_view *v, bool was_offline)
 {
 	enum uplink_state own = v->list[0].uplink;
@@ -109,8 +110,8 @@ enum serving pool_rules_serving(struct own_pool own)
 		return SERVING_FAILED;
 	if (!own.has_address)
 		return SERVING_WHOLE;
-	/* In these cases another program could answer at the address in place of HAProxy, such as a standby database
-	 * at the port for the primary. */
+	/* In these cases the node must not have the pool's address, because another program could answer there in place
+	 * of HAProxy, such as a standby database at the port for the primary. */
 	if (own.proxy >= PROXY_ENDED || own.lacks_primary_port ||
 		(own.has_error && !own.at_address))
 		return SERVING_FAILED;
@@ -130,7 +131,7 @@ enum node_rank {
 	RANK_NONE,
 };
 
-/* Returns the node's rank on the assumption that the node is in the network of the pool's address. */
+/* Returns how well the node could serve at the pool's address, assuming that it is in the network of that address. */
 static enum node_rank rank_if_near(const struct candidate *c)
 {
 	if (c->serving == SERVING_NOT || c->serving == SERVING_FAILED)
@@ -146,7 +147,7 @@ static enum node_rank rank_if_near(const struct candidate *c)
 	return c->serving == SERVING_PARTLY ? RANK_LACKS_PORT : RANK_SERVES;
 }
 
-/* Returns the rank that follows from the node's own report alone. */
+/* Returns how well the node can serve at the pool's address, judged by the node's own report alone. */
 static enum node_rank reported_rank(const struct candidate *c)
 {
 	return c->remote ? RANK_NONE : rank_if_near(c);
@@ -154,14 +155,14 @@ static enum node_rank reported_rank(const struct candidate *c)
 
 /* ---- ranking the candidates ---- */
 
-/* What the rules conclude about one candidate. */
+/* What the rules conclude about one node that could run the pool. */
 struct ranked {
 	const struct candidate *candidate;
 	enum node_rank rank;
 	enum serving prospect; /* How well the node can be expected to run the pool. */
 	/* The node is in the network of the pool's address, and has a vipd to renew the address' limited lifetime. */
 	bool is_eligible;
-	/* The node reports that it has the pool's address, and its rank is not RANK_NONE. */
+	/* The node reports that it has the pool's address, and is fit to keep it (its rank is not RANK_NONE). */
 	bool is_holder;
 };
 
@@ -190,8 +191,8 @@ static nsec_t away_since(const struct candidate *c)
 	return MAX(c->presence_since, c->ping_answered_at + GOSSIP_ANSWER_TIME);
 }
 
-/* Returns whether the node counts in the decision. If only its host answers and its vipd does not, the node keeps a
- * pool or address that it has, but can take no new one. */
+/* Returns whether the node counts in choosing who runs the pool and has its address. If only its host answers and its
+ * vipd does not, the node keeps a pool or address that it has, but can take no new one. */
 static bool takes_part(const struct candidate *c)
 {
 	if (c->presence == PRESENCE_HOST_ONLY)
@@ -207,8 +208,8 @@ static bool loses_lease(struct deciding *d, const struct candidate *c)
 	       has_come(d, away_since(c) + VIPD_BACK);
 }
 
-/* Returns whether `c` is ready to take the address from this node. If another program has one of the pool's ports here,
- * the same may be true there. That shows only once `c` has tried the same version of the pool. */
+/* Returns whether `c` is ready to take the pool's address from this node. If another program has one of the pool's
+ * ports here, the same may be true there. That shows only once `c` has tried the same version of the pool. */
 static bool can_take_over(const struct pool_view *v, const struct candidate *c)
 {
 	const struct candidate *self = &v->list[0];
@@ -289,8 +290,8 @@ static int compare_equals(const char *pool, const struct ranked *first, const st
 
 /* ---- rule 2: wait before taking the address of a silent node ---- */
 
-/* Returns how long to wait for silent nodes that may still have the address. The last report of such a node claims the
- * address for ever, so it is ignored once another node has been seen with the address. */
+/* Returns how long to wait for silent nodes that may still have the pool's address. The last report of such a node
+ * claims the address for ever, so it is ignored once another node has been seen with the address. */
 static struct address_wait wait_for_holder(const struct pool_view *v, const struct holder_memory *m)
 {
 	struct address_wait wait = {0};
@@ -334,8 +335,8 @@ static bool goes_before(const char *pool, const struct ranked *a, const struct r
 	return a->rank != b->rank ? a->rank < b->rank : compare_equals(pool, a, b) < 0;
 }
 
-/* Returns whether this node, which has the address, must give it to `r`. At equal rank, that can happen only if `r` has
- * the address, too. */
+/* Returns whether this node, which has the pool's address, must give it to `r`. At equal rank, that can happen only if
+ * `r` has the address, too. */
 static bool must_yield_to(struct deciding *d, const struct ranked *r)
 {
 	bool is_ready = can_take_over(d->view, r->candidate);
@@ -395,9 +396,10 @@ static void note_since(nsec_t *since, bool applies, nsec_t now)
 		*since = now;
 }
 
-/* Returns whether a split of the network has cut this node off from both the cluster and the pool's servers. An address
- * that a provider moves (`floats`) would be taken before HAProxy's checks have failed. So until then, vipd's own
- * knowledge of dead hosts (`lacks_servers`) counts. */
+/* Returns whether a split of the network has cut this node off from both the cluster and the pool's servers. That
+ * normally shows by HAProxy's failed health checks, which take seconds. By then this node would have taken an address
+ * that a hosting provider moves (`floats`). So for such an address, vipd's own knowledge of dead hosts
+ * (`lacks_servers`) counts until then. */
 static bool is_stranded(struct deciding *d, const struct holder_memory *m)
 {
 	const struct isolation *own = &d->view->isolation;
@@ -410,9 +412,9 @@ static bool is_stranded(struct deciding *d, const struct holder_memory *m)
 	return d->view->floats && own->lacks_servers && !has_come(d, m->lacks_servers_since + wait);
 }
 
-/* Returns why this node must not take the address, if there is a reason. For an address that a provider moves, the
- * restraint outlasts its cause a little: when a split ends, a node can meet others before it hears which of them has
- * the address. */
+/* Returns why this node must not take the pool's address, if there is a reason. For an address that a provider moves,
+ * the restraint outlasts its cause a little: when a split ends, a node can meet others before it hears which of them
+ * has the address. */
 static enum restraint find_restraint(struct deciding *d, struct holder_memory *m)
 {
 	const struct pool_view *v = d->view;
@@ -423,8 +425,8 @@ static enum restraint find_restraint(struct deciding *d, struct holder_memory *m
 		return RESTRAINT_STRANDED;
 	if (!v->floats || m->restraint == RESTRAINT_NONE)
 		return RESTRAINT_NONE;
-	/* A server that appears early in a split is a backup or a standby that has taken over, so the node need not
-	 * wait to trust it. */
+	/* This node had no server of the pool, and has one again. Early in a split of the network, that is a backup or
+	 * a standby that has taken over, so the restraint ends without the wait below. */
 	if (m->restraint == RESTRAINT_STRANDED && v->isolation.is_apart &&
 		d->now < m->apart_since + CHECKS_TAKE)
 		return RESTRAINT_NONE;
@@ -434,8 +436,8 @@ static enum restraint find_restraint(struct deciding *d, struct holder_memory *m
 	return has_come(d, m->restrained_until) ? RESTRAINT_NONE : RESTRAINT_ENDING;
 }
 
-/* Gives the address up if this node is stranded, without cluster and servers, and another node asks the network who has
- * the address. A stranded node does not ask, so the other node may serve better. */
+/* Gives the pool's address up if this node has lost both the cluster and the pool's servers, and another node asks the
+ * network who has the address. A node with the same losses would not ask, so the one that asks may serve better. */
 static void let_go_if_asked(struct deciding *d, struct holder_memory *m)
 {
 	struct placement *p = &d->place;

@@ -19,8 +19,8 @@
 /* A batch has at most this many different events. The last one sums up all that do not fit. */
 #define EVENTS_MAX 50
 
-/* A condition is a state that the timeline tracks from poll to poll, to record when it changes or ends: a VIP that
- * is not ok, a problem, or who has a pool's address or a database's name. */
+/* A condition is a state that the timeline tracks from poll to poll, to record when it changes or ends: a VIP that is
+ * not ok, a problem, which node has a pool's address, or which server is a database's primary. */
 struct condition {
 	UT_hash_handle hh;
 	char *key, *subject;
@@ -56,7 +56,8 @@ struct timeline {
 	/* `n_looks` counts the polls. When it reaches `whole_at`, all VIPs are scanned, and not only the changed
 	 * ones. */
 	size_t n_looks, whole_at;
-	/* This ring has the change counter readiness_stamp() as it was at each of the last polls. */
+	/* This ring has readiness_stamp(), which grows when a backend's state changes, as it was at each of the last
+	 * polls. */
 	uint64_t stamps[RECENT_LOOKS];
 	/* These are the totals of the last full scan of the VIPs, or NULL before the first one. */
 	const struct vip_tally *tally;
@@ -171,8 +172,9 @@ static void sweep(struct condition **all, struct batch *b, nsec_t now)
 	}
 }
 
-/* Records that `holder` now has `thing`, which is a pool's address or a database's name. If another holder had it
- * before, adds an event about the move and returns that event. Otherwise returns NULL. */
+/* Records that `holder` now has `thing`, which is a pool's address (for a node) or the DNS name that leads to a
+ * database's primary (for a server). If another one had it before, adds an event about the move and returns that event.
+ * Otherwise returns NULL. */
 static struct merged_event *track_holder(
 	struct condition *e, struct batch *b, const char *thing, const char *holder)
 {

@@ -318,8 +318,8 @@ static void find_udp(const struct daemon *d, struct problems *to)
 	describe_udp(d, to, false);
 }
 
-/* Reports neighbours that answer by UDP but not by TCP. Its UDP heartbeats keep such a node up, but it misses all
- * updates, and cannot report its own problems. */
+/* Reports neighbours that answer by UDP but not by TCP. Such a node counts as up by its UDP heartbeats, but it misses
+ * all updates, and cannot report its own problems. */
 static void find_tcp(const struct daemon *d, struct problems *to)
 {
 	const struct overlay_snapshot *s = ask_overlay(d, to);
@@ -350,7 +350,7 @@ static const char *no_news_fix(const struct overlay_snapshot *s, const char *oth
 }
 
 /* Returns whether any known node runs a vipd that shares its problems, and so exchanges data with its neighbours.
- * The first release does not, so a lack of updates from such nodes is no fault. */
+ * vipd's first release does not, so a lack of updates from such nodes is no fault. */
 static bool knows_recent_release(const struct liveness *l)
 {
 	for (const struct overlay_node *n = liveness_next(l, NULL); n; n = liveness_next(l, n))

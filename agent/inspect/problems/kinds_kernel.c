@@ -16,8 +16,8 @@ static void find_refused(const struct daemon *d, struct problems *to)
 {
 	const struct reconcile_stats *s = reconcile_stats(d->forwarding.reconcile);
 
-	/* Each route that DC/OS's load balancer has to a VIP makes the kernel refuse one command. The problem
-	 * dcos-active reports those, so only further refusals count here. */
+	/* Each route that DC/OS's load balancer has to a VIP makes the kernel refuse one command. Those refusals are
+	 * reported as the problem "dcos-active", so only further refusals count here. */
 	if (s->n_failing > d->forwarding.dcos_routes.n)
 		problem_add(to, NULL, "the kernel refuses %zu command%s: %s", s->n_failing,
 			s->n_failing == 1 ? "" : "s", s->failing);
@@ -131,8 +131,9 @@ static void find_namespaces(const struct daemon *d, struct problems *to)
 		"namespaces of containers cannot be programmed");
 }
 
-/* Reports if the setting close_public names the cluster's own interface, or none that exists. if_nametoindex() also
- * accepts an interface's alternative names, but firewall rules do not, so the name is converted back and compared. */
+/* Reports if the setting `close_public`, the interface that vipd's firewall rules should close, names the cluster's own
+ * interface, or none that exists. if_nametoindex() also accepts an interface's alternative names, but firewall rules do
+ * not, so the name is converted back and compared. */
 static void find_wrong_public(const struct daemon *d, struct problems *to)
 {
 	const char *link = d->config->close_public.link;

@@ -97,7 +97,8 @@ static void find_failing_here(const struct daemon *d, struct problems *to)
 		const char *name = pools[i].name;
 		const char *error = report_pool(balancer_report(d->balancer), name).error;
 
-		/* The problem pool-address reports a node that is offline. */
+		/* Skip the error that visitors cannot reach this node, which is reported as the problem
+		 * "pool-address". */
 		if (error && !str_equal(error, INSTANCE_OFFLINE))
 			problem_add(to, name, "this node does not run pool %s as it should", name)
 				->evidence = problem_copy(to, error);

@@ -182,8 +182,8 @@ const struct problem_kind kinds_of_routing[] = {
 		"traffic to VIPs bypasses an IPsec policy",
 		"connect the hosts by a tunnel with an interface, such as WireGuard, and run "
 		"vipctl join --interface=NAME on each " MANUAL},
-	/* An ignored source rule is only a warning, because some networks accept the node's source address on the
-	 * other route, too. */
+	/* That VIPs ignore an `ip rule from` is only a warning, because some networks accept the node's source address
+	 * on the other route, too. */
 	{"source-rule", "addresses", SEVERITY_WARNING,
 		PROBLEM_TOLD | PROBLEM_SLOW | PROBLEM_HITS_VIPS, find_rule,
 		"traffic to VIPs ignores a routing rule", ADD_ROUTE "via GATEWAY dev LINK " MANUAL},

@@ -141,8 +141,8 @@ static void find_withdrawn(const struct daemon *d, struct problems *to)
 		"names have just lost their last offer, and refuse connections");
 }
 
-/* Reports the tasks, labels and services that vipd has rejected. This is only a note, because their owners must fix
- * them, and not the node's operator. */
+/* Reports the tasks, labels and services that vipd has rejected. This has only the severity "note", because their
+ * owners must fix them, and not the node's operator. */
 static void find_left_out(const struct daemon *d, struct problems *to)
 {
 	CLEANUP(left_out_done) struct left_out l = left_out_get(d);

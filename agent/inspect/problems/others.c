@@ -5,11 +5,11 @@
 #include "agent/base/array.h"
 #include "agent/inspect/put.h"
 
-/* At most this many different problems of other nodes are listed with their objects. Further ones are merged by
- * kind. */
+/* At most this many different problems of other nodes are listed with the object that they affect, such as a file or a
+ * pool. Further ones are merged by kind. */
 #define SHARED_MAX 100
-/* The list of other nodes' problems never grows beyond this length; the rest is only counted. Only kinds of problems
- * that this release does not know can fill it. */
+/* The list of other nodes' problems never grows beyond this length; the rest is only counted. Problems beyond
+ * SHARED_MAX are merged by kind, so only a flood of kinds that this release does not know can fill the list. */
 #define SHARED_LIMIT 200
 
 const char *node_state_text(enum node_state s)
@@ -115,9 +115,9 @@ static bool is_forgotten(const struct daemon *d, const struct ip_addr *address)
 	return false;
 }
 
-/* Counts as "not known" the hosts that were members before this vipd started, and have not come back. After a power
- * cut of the whole cluster, gossip does not know them. They are counted until `forget_after` has passed, like a node
- * that is down. */
+/* Counts as "not known" the hosts that were members before this vipd started, and have not come back. After a power cut
+ * of the whole cluster, gossip does not know them. They are counted for the time in the setting `forget_after`, like a
+ * node that is down. */
 static void add_missed(const struct daemon *d, struct others *o)
 {
 	char text[IP_ADDR_STRLEN];

@@ -25,7 +25,8 @@ struct finding_of_vip {
 /* A round is one pass over the table of VIPs. It may take several turns of the event loop. */
 struct round {
 	const struct survey_handler *handler;
-	/* Unless this is 0, the round skips VIPs that have not changed since readiness_stamp() had this value. */
+	/* Unless this is 0, the round skips VIPs that have not changed since the change counter readiness_stamp() had
+	 * this value. */
 	uint64_t stamp;
 	nsec_t begun;
 	bool resumes;

@@ -20,8 +20,8 @@ struct teller {
 	/* The expensive checks found these problems at their last run. */
 	struct problems slow;
 	struct told_list seen; /* The last poll found these problems. */
-	/* This text was last shared with the other nodes. If it is NULL, they may still have a text from before
-	 * vipd's restart. */
+	/* This text, the list of this node's problems, was last shared with the other nodes. If it is NULL, they may
+	 * still have a text from before vipd's restart. */
 	char *told;
 	/* A changed list of problems is shared at this time. It is 0 if no change is waiting. */
 	nsec_t due;

@@ -11,14 +11,14 @@
 
 /* Within this time after a node's death, another node has taken over its pools and their addresses. */
 #define MOVE_TIME (HEALTH_PAUSE + 2 * NSEC_PER_SEC)
-/* If judging all sites takes more CPU time than CHEAP, the result is cached for REST_FACTOR times as long as it
- * took. */
+/* If computing the health of all sites (the host names and ports that pools serve) takes more CPU time than CHEAP, the
+ * result is cached for REST_FACTOR times as long as it took. */
 #define CHEAP (5 * NSEC_PER_MSEC)
 #define REST_FACTOR 100
 
 struct watched_pool {
 	struct pool_sites sites;
-	/* At this time some node last took the pool's visitors (site_has_entrance()), or the pool was first seen. */
+	/* The last time at which visitors could reach the pool on some node, or else when the pool was first seen. */
 	nsec_t served_at;
 };
 

@@ -35,8 +35,9 @@ static const struct way *shared_way(const struct ways *ways, const struct servic
 	return ways_get(ways, vip, WAY_VIP) ?: ways_get(ways, vip, WAY_PORT);
 }
 
-/* A way is a second path from this host to a backend of the VIP, on which connections can collide with those of the
- * VIP. Returns the first way against which vipd has no protection in place, or NULL if there is none. */
+/* A way is a second path from this host to a backend of the VIP: another VIP, or the backend's own address. IPVS can
+ * mix up connections on the two paths that have the same source port. Returns the first way against which vipd has no
+ * protection in place, or NULL if there is none. */
 static const struct way *open_way(
 	const struct why_input *in, const struct ways *ways, const struct service_key *vip)
 {
@@ -47,8 +48,8 @@ static const struct way *open_way(
 	return in->protection->hindrance == HINDRANCE_NONE ? NULL : shared_way(ways, vip);
 }
 
-/* Returns a phrase that says how else this host reaches a VIP's backend: directly, or by another VIP. The caller
- * frees it. */
+/* Returns a phrase that says how else this host reaches a VIP's backend: at the backend's own address, or through
+ * another VIP. The caller frees it. */
 static char *way_text(const struct why_input *in, const struct way *way)
 {
 	const struct vip *other = vip_table_find(in->table, &way->other);
@@ -64,9 +65,9 @@ static char *way_text(const struct why_input *in, const struct way *way)
 		endpoint_format(&way->other.address, way->other.port, address), backend);
 }
 
-/* Returns the second path to a backend that explains why the VIP's address is protected against colliding
- * connections, or NULL. The protection is set on the route, which all ports of the address share, so the path may
- * belong to any port. */
+/* If this host also reaches a VIP's backend by a second path, IPVS can mix up the connections. vipd prevents that by
+ * changing the route to the VIP's address. Returns the path that has caused this change, or NULL. All ports of the
+ * address share the route, so the path may belong to any port. */
 static const struct way *protecting_way(const struct ways *ways, const struct service_key *vip)
 {
 	const uint8_t protocols[] = {IPPROTO_TCP, IPPROTO_UDP};
@@ -83,7 +84,8 @@ static const struct way *protecting_way(const struct ways *ways, const struct se
 	return NULL;
 }
 
-/* Returns why vipd cannot protect connections against collisions on this host, and sets *ret_fix to the advice. */
+/* Returns why vipd cannot keep IPVS on this host from mixing up connections that reach one backend by two paths, and
+ * sets *ret_fix to the advice. */
 static const char *obstacle(const struct why_input *in, const char **ret_fix)
 {
 	static const struct {

@@ -15,7 +15,8 @@ struct trouble_context {
 	const struct primary_report *r;
 	char holder[HOST_STRLEN], other[HOST_STRLEN];
 	char *name;
-	/* This vipctl command points the VIP to the server `other`, or to `holder` if there is no other. */
+	/* This vipctl command points the VIP to the server `other`, or to the last primary, `holder`, if there is no
+	 * other. */
 	char *command;
 };
 
@@ -384,7 +385,7 @@ struct primary_trouble why_primary_trouble(
 	return describe(&t);
 }
 
-/* ---- names for reads ---- */
+/* ---- VIPs for reading from a database ---- */
 
 const char *why_primary_withholds(const struct why_input *in, const struct vip_backend *b)
 {

@@ -14,7 +14,7 @@ enum circumstance {
 	UNCONFIRMED = 1 << 4,
 	CHECKED = 1 << 5,
 	SERVICE = 1 << 6,
-	/* The backend's host is not merely waiting out a hold after repeated failures. */
+	/* This is set unless the backend's host is up again, and only has to wait because it has failed too often. */
 	HOST_AWAY = 1 << 7,
 	CUT_OFF = 1 << 8,
 	LOOPBACK4 = 1 << 9,

@@ -93,8 +93,8 @@ static uint32_t faults_of(const struct ruling *r)
 	return (r->reasons & ~REASONS_RESTING) | (r->waived & ~REASON_DRAINED);
 }
 
-/* Returns whether the backend is a healthy standby of a database that has no primary. Such a server has fault bits
- * only because it is not the primary, so it should not be blamed. */
+/* Returns whether the backend is a healthy standby of a database that has no primary. Such a server has bits in
+ * `faults` only because it is not the primary, so it should not be blamed. */
 static bool awaits_promotion(const struct vip_backend *b, uint32_t faults)
 {
 	return faults & REASON_NO_PRIMARY && notes_or_none(b->notes)->primary.standby &&

@@ -46,8 +46,8 @@ struct cause {
 	bool text_has_details;
 };
 
-/* Adapts the cause's fix and text to a health check's answer. This has to compare words, because the answer is free
- * text without a status field. It comes from the check's program, from Nomad, Consul or Docker, or from another
+/* Adapts the advice and the message in `c` to a health check's answer. This has to compare strings, because the answer
+ * is free text without a status field. It comes from the check's program, from Nomad, Consul or Docker, or from another
  * node. */
 static void read_foreign_answer(struct cause *c, const char *answer)
 {
@@ -303,8 +303,8 @@ static const char *coarse_reason(struct standing *s, const struct group *g)
 		       : "");
 }
 
-/* Adds to the VIP's message that a backup has taken over. That needs a faulty backend, because a VIP may also have
- * only backups. */
+/* Adds to the VIP's message that a backup has taken over. That is said only if some backend is faulty: if a VIP has
+ * only backups, they serve without having taken over. */
 static void add_backup(struct standing *s, struct vip_words *w)
 {
 	for (size_t i = 0; s->n_blamed && i < s->vip->n_backends; i++)

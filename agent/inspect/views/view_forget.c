@@ -130,7 +130,8 @@ static const char *find_harm(const struct daemon *d, const struct vip *vip,
 
 	if (port_state_refuses(state))
 		return NULL;
-	/* Mesos keeps listing a task of a forgotten node, while the task's drain is forgotten with the node. */
+	/* Even a drained Mesos task is a risk: Mesos keeps listing the task, while its drain is forgotten with the
+	 * node. */
 	if (!task_id_is_service(b->task))
 		return "a task, which would get connections while nobody watches its host";
 	if (state != PORT_DRAINED && state != PORT_UNHEALTHY)

@@ -182,8 +182,8 @@ static const char *advice_for_failed_check(
 }
 
 /* Returns why an operator may not point the VIP to the server `s`, or NULL if that is allowed. The switch ends the
- * connections to the current primary, so it is refused if the VIP could not stay with `s`. The caller frees the
- * text. */
+ * connections to the current primary, so it is refused if the VIP would soon leave `s` again, as when the health check
+ * of `s` fails. The caller frees the text. */
 static char *find_objection(
 	const struct daemon *d, const struct primary_report *r, const struct primary_server *s)
 {

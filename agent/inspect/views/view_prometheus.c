@@ -50,8 +50,8 @@ static json_object *group_of(struct standing *s, size_t i)
 	return o;
 }
 
-/* Returns a Prometheus target group for each backend of the VIP. A backend that vipd has refused is skipped, because
- * its metrics would be attributed to another owner's VIP. */
+/* Returns a Prometheus target group for each backend of the VIP. A backend that vipd has not allowed to join the VIP is
+ * skipped, because its metrics would be attributed to another owner's VIP. */
 static json_object *groups_of(const struct daemon *d, const struct vip *vip)
 {
 	const struct why_input in = view_node(d, NULL);

@@ -44,8 +44,8 @@ static json_object *locals_view(const struct daemon *d)
 	return list;
 }
 
-/* Returns the services that count as healthy by an earlier result, although their latest health check did not
- * confirm it. Only a trusted reader gets the check's output. */
+/* Returns the services that count as healthy by an earlier result, although their latest health check did not confirm
+ * it. Only a trusted reader, who asks at the control socket, gets the check's output. */
 static json_object *doubts_view(const struct daemon *d, bool trusted)
 {
 	size_t n;

@@ -12,7 +12,8 @@ const char *why_instance_host(const struct liveness *l, const struct listed_inst
 	return instance->address.family ? liveness_name(l, &instance->address, 0, buf) : "a node";
 }
 
-/* Returns whether `node` is an address of the instance's host, or an address of the pool that this host holds. */
+/* `instance` is a pool as one host runs it. Returns whether `node` is an address of that host, or an address of the
+ * pool that the host has at present. */
 static bool is_meant(const struct listed_instance *instance, const struct ip_addr *node)
 {
 	return listed_instance_is_at(instance, node) || listed_instance_holds(instance, node);

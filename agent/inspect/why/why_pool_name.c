@@ -40,8 +40,8 @@ static int port_of(const struct pool_haproxy *h, const struct pool_backend *b)
 	return -1;
 }
 
-/* Adds steps for the pool's backends that match the user's query, or with `all` for every backend in use. Returns
- * their number, including those beyond SHOWN_MAX. */
+/* Adds lines to the output of `vipctl why` for the pool's backends that match the user's query, or with `all` for every
+ * backend in use. Returns their number, including those beyond SHOWN_MAX. */
 static size_t check_backends(struct walk *w, const struct place *p, bool all)
 {
 	const struct pool_haproxy *h = p->pool->haproxy;

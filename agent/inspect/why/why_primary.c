@@ -2,8 +2,8 @@
 /* These steps of `vipctl why` explain a VIP with the option `primary`, which leads to a database's primary server. */
 #include "agent/inspect/why/why_steps.h"
 
-/* Adds a step for database servers that nobody checks, because vipd on their host does not answer. Their known roles
- * may be out of date, so this step comes before any other advice. */
+/* Adds a line to the output of `vipctl why` for database servers that nobody checks, because vipd on their host does
+ * not answer. Their known roles may be out of date, so this line comes before any other advice. */
 static void check_unwatched(struct trace *t, const struct primary_report *r, bool troubled)
 {
 	char server[ENDPOINT_STRLEN], agent[IP_ADDR_STRLEN];

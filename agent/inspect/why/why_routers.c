@@ -8,7 +8,8 @@
 #include "agent/traefik/router.h"
 #include "agent/traefik/traefik_rule.h"
 
-/* At most this many rejected routers are shown. Each replica of a service can add one. */
+/* `vipctl why` shows at most this many Traefik routers that vipd has rejected. Each replica of a service can add
+ * one. */
 #define SHOWN_MAX 10
 
 void why_add_router(struct findings *steps, enum severity severity, const struct rejection *r)
@@ -32,8 +33,8 @@ static bool covers(const char *routes, const char *route)
 	return false;
 }
 
-/* Adds a step for each rejected Traefik router that matches `route`. If `route` is NULL, it takes the routers whose
- * hosts are unknown. Returns the number of steps. */
+/* Adds a line to the output of `vipctl why` for each rejected Traefik router that matches `route`. If `route` is NULL,
+ * it takes the routers whose hosts are unknown. Returns the number of lines. */
 static size_t add_routers(struct findings *steps, const struct left_out *l, const char *route)
 {
 	size_t n = 0;
@@ -48,8 +49,8 @@ static size_t add_routers(struct findings *steps, const struct left_out *l, cons
 	return n;
 }
 
-/* Adds a step, and returns true, if an application or service has asked for this host name, but an allow rule
- * reserves the name for others. */
+/* Adds a line to the output of `vipctl why`, and returns true, if an application or service has asked for this host
+ * name, but an allow rule reserves the name for others. */
 static bool add_reserved(struct findings *steps, const struct left_out *l, const char *host)
 {
 	AUTO_FREE char *of_tags = xasprintf("%s " REJECT_RESERVED, host);
