@@ -8,8 +8,8 @@
 #include "agent/ingress/labels/wish.h"
 #include "agent/traefik/traefik_rule.h"
 
-/* At most this many routes with a wildcard host count in a pool, because each is compared with every host. Further ones
- * restrict only the hosts that their own labels name. */
+/* At most this many routes with a wildcard host count in a pool, because each is compared with every host. The further
+ * wildcard routes are not applied to the hosts of other routes. */
 #define PATTERNS_MAX 200
 
 enum { PLAIN, TLS, N_SCHEMES };

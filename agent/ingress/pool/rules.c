@@ -11,8 +11,8 @@
 #define PROXY_BACK (2 * NSEC_PER_SEC)
 /* HAProxy counts as hanging if it is silent for this time, which is as long as a health check may take. */
 #define PROXY_HANGS_AFTER (9 * NSEC_PER_SEC)
-/* A pool without an address of its own moves only after HAProxy has been gone for this time, because the move needs a
- * change in DNS or in an external load balancer. */
+/* A pool (a load balancer in HAProxy) without a floating address moves to another node only after HAProxy has been
+ * gone for this time, because the move needs a change in DNS or in an external load balancer. */
 #define PROXY_GONE_AFTER (10 * NSEC_PER_SEC)
 /* A vipd that merely restarts is back within this time. */
 #define VIPD_BACK (2 * NSEC_PER_SEC)

@@ -143,7 +143,7 @@ static const char *find_harm(const struct daemon *d, const struct vip *vip,
 
 struct harms {
 	size_t n;
-	/* The text names the first NAMED_MAX backends whose clients would suffer. It is NULL if there are none. */
+	/* The text names the first NAMED_MAX backends whose clients would fail after `vipctl forget`; NULL if none. */
 	char *text;
 };
 
