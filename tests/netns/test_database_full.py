@@ -113,9 +113,9 @@ def start_small(host, kind):
     return db, lambda: host.run(client, check=False).stdout.strip() == "1"
 
 
-def watch_primary(host, db):
+def watch_primary(host, db, **options):
     (host.dir / "db.conf").write_text(SECTION.format("db", db.port, db.name))
-    host.start_vipd(masters=None, kernel="none", ipv6="no", services_dir=host.dir, log_level="debug")
+    host.start_vipd(masters=None, kernel="none", ipv6="no", services_dir=host.dir, log_level="debug", **options)
 
 
 def wait_session(host):
@@ -149,9 +149,33 @@ def test_the_slot_for_root_stays_free(hosts):
     a, _ = hosts
     db, _ = start_small(a, MariaDB)
     with full_slots(a, db.port, db.FILL):
+        (a.dir / "reads.conf").write_text("[reads]\nvip = reads:3306\ncheck = mariadb\n")
         watch_primary(a, db)
         wait_until(lambda: problems(a) == {"db": "primary-full"}, "status has the problem", 100, 1)
         wait_until(lambda: db.sql(a, "select 1", check=False) == "1", "an administrator gets in", 5, 0.3)
+        wait_until(lambda: db.sql(a, "select sleep(15)", check=False) == "0", "the administrator has stayed a while")
+        for _ in range(40):
+            time.sleep(0.5)
+            assert problems(a) == {"db": "primary-full"}
+
+
+@pytest.mark.long
+@needs(Redis)
+def test_a_full_standby_is_a_warning(hosts):
+    a, b = hosts
+    db, _ = start_small(b, Redis)
+    db.start(a)
+    db.follow(b, a)
+    key = a.cluster.new_key()
+    for host in hosts:
+        watch_primary(host, db, contacts=a.address, key_file=key)
+    wait_session(b)
+    with full_slots(b, db.port, db.FILL) as filler:
+        filler.send(signal.SIGSTOP)
+        wait_until(lambda: "no free connection slot for 30 s" in says(a, "status")[1], "status says so", 100, 1)
+        assert problems(a) == {"db": "primary-unclear"}
+        filler.kill()
+    wait_until(lambda: not problems(a), "the warning has ended")
 
 
 @pytest.mark.long

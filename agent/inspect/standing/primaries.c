@@ -263,6 +263,17 @@ static struct primary_trouble describe_behind(const struct trouble_context *t, c
 		.is_warning = true};
 }
 
+static struct primary_trouble describe_full_standby(const char *server)
+{
+	return (struct primary_trouble){"primary-unclear",
+		xasprintf(
+			"could miss a failover, and reads may fail: %s has had no free connection "
+			"slot for 30 s or more",
+			server),
+		xstrdup("find the clients that hold the connections, or raise the server's limit"),
+		.is_warning = true};
+}
+
 static struct primary_trouble describe_unclear(const struct trouble_context *t, const char *server)
 {
 	return (struct primary_trouble){"primary-unclear",
@@ -274,8 +285,8 @@ static struct primary_trouble describe_unclear(const struct trouble_context *t, 
 		.is_warning = true};
 }
 
-/* Returns a warning for a VIP whose primary works: about the first server whose role is unclear, or that does not
- * replicate from the primary. Returns an empty struct if there is none. */
+/* Returns a warning for a VIP whose primary works: about the first server that is full, has an unclear role, or does
+ * not replicate from the primary. Returns an empty struct if there is none. */
 static struct primary_trouble describe_warning(const struct trouble_context *t)
 {
 	const struct primary_view *v = &t->r->view;
@@ -285,6 +296,8 @@ static struct primary_trouble describe_warning(const struct trouble_context *t)
 		if (s->down || s->closed || s->drained)
 			continue;
 		liveness_name(t->in->liveness, &s->id.address, s->id.port, server);
+		if (words_of(t->r, s)->full && !s->unwatched)
+			return with_quote(t, s, describe_full_standby(server));
 		if (words_of(t->r, s)->unclear)
 			return with_quote(t, s, describe_unclear(t, server));
 		if (words_of(t->r, s)->behind)

@@ -57,6 +57,8 @@ struct session {
 	/* The clients are logged in, and each member (a health check) has values to compare their replies with. If this
 	 * is false, any clients that remain are logging out. */
 	bool is_open;
+	/* The server was over its limit of connections at the last reply. */
+	bool was_overfull;
 	nsec_t opened, asked, earliest_login;
 };
 
@@ -121,8 +123,9 @@ static void end_round(struct session *s)
 			doubt(s, "the reply has changed");
 			return;
 		}
-	s->earliest_login = slots == SLOTS_OVERFULL ? now_ns() + SESSION_MAKE_WAY : 0;
-	if (slots == SLOTS_OVERFULL || now_ns() >= s->opened + LOGIN_EVERY)
+	s->was_overfull = slots == SLOTS_OVERFULL;
+	s->earliest_login = s->was_overfull ? now_ns() + SESSION_MAKE_WAY : 0;
+	if (s->was_overfull || now_ns() >= s->opened + LOGIN_EVERY)
 		log_out(s);
 	else
 		timer_at(s->timer,
@@ -282,7 +285,8 @@ static void log_in_if_ready(struct session *s)
 		if (!s->members[i]->evidence)
 			return;
 	s->opened = now_ns();
-	s->earliest_login = s->opened + LOGIN_EVERY;
+	/* A login to an overfull server may lose the one reserved slot to a check, so it is repeated soon. */
+	s->earliest_login = s->opened + (s->was_overfull ? NSEC_PER_SEC : LOGIN_EVERY);
 	for (size_t i = 0; i < s->n_members; i++)
 		if (!add_clients(s, s->members[i]->evidence)) {
 			log_out(s);
