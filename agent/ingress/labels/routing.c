@@ -116,16 +116,15 @@ static void decide(const struct host *h, struct point *p)
 		p->outcomes[TLS] = (struct outcome){WISH_SERVES, tls->target};
 	/* If the same owner's router for HTTPS was rejected, for example because it needs a login, refuse HTTP, too.
 	 * The path is hardly meant to be open by HTTP: Traefik's entry point may have redirected all HTTP. */
+	p->outcomes[PLAIN] = closed;
 	if (!is_open(plain) || is_closed_by(plain, tls))
-		p->outcomes[PLAIN] = closed;
-	else if (redirects && h->policy->has_https)
+		return;
+	if (redirects && h->policy->has_https)
 		p->outcomes[PLAIN] = (struct outcome){WISH_REDIRECTS};
 	else if (redirects)
 		p->outcomes[PLAIN] = p->outcomes[TLS];
 	else if (serves(plain))
 		p->outcomes[PLAIN] = (struct outcome){WISH_SERVES, plain->target};
-	else
-		p->outcomes[PLAIN] = closed;
 }
 
 static struct point *add_point(struct host *h, const char *path)
