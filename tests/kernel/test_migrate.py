@@ -3,6 +3,7 @@
 import contextlib
 import itertools
 import re
+import shutil
 import socket
 import threading
 import time
@@ -338,9 +339,14 @@ def test_an_upgrade_of_dcos_starts_dcos_l4lb_again():
         assert "dcos-active" not in problems(dcos)
         # After a reboot, dcos-l4lb can be the first to make the services.
         dcos.conf.write_text(dcos.conf.read_text().replace("kernel = none", ""))
+        # A slow ip lets an audit of vipd come between the script's changes of the sets and of the routes.
+        slow_ip = dcos.programs / "ip"
+        slow_ip.write_text(f'#!/bin/sh\n[ "$1" != -batch ] || sleep 5\nexec {shutil.which("ip")} "$@"\n')
+        slow_ip.chmod(0o755)
         with losing_nothing(dcos):
             dcos.restart_vipd()
             assert_says_dcos_is_active(dcos)
+        slow_ip.unlink()
         wait_until(lambda: not dcos.node.status()["firewall"]["protecting"], "no client has a VIP's address", 90)
         with losing_nothing(dcos):
             dcos.off_switch.unlink()
