@@ -97,7 +97,7 @@ static void peer_free(struct peer *p)
 	close(p->fd);
 	free(p);
 	if (left && n_clients == 0)
-		exit(0);
+		_exit(0); /* Only epoll knows some peers, so exit() would report them as leaks. */
 }
 
 static int open_socket(const struct hostport *hp, int type)
@@ -255,7 +255,7 @@ static void stop_accepting(void)
 	n_listeners = 0;
 	left = true;
 	if (n_clients == 0)
-		exit(0);
+		_exit(0);
 }
 
 static void on_sigterm(struct peer *p)
