@@ -88,7 +88,8 @@ def test_a_pair_through_all_its_troubles(cluster, kind, own_check, request):
     assert not [w for w in writer.writes(since) if w.kind == "new" and w.server == a.address]
 
     # The primary's host dies: the replica gets nothing until it is promoted.
-    since = cluster.cut(b)
+    cluster.cut(b)
+    since = time.monotonic()
     request.addfinalizer(lambda: cluster.mend(b))
     pair.wait_status("PROBLEM: 1 of 1 VIP is down")
     time.sleep(3)
