@@ -24,7 +24,7 @@ struct ended_backend {
  */
 static uint32_t instance_of(const struct vip_backend *b)
 {
-	struct origin_parts parts = origin_parse(notes_or_none(b->notes)->origin.instance);
+	struct origin_parts parts = origin_split(notes_or_none(b->notes)->origin.instance);
 	AUTO_FREE char *name = NULL;
 
 	if (parts.n_id)

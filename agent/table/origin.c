@@ -22,7 +22,7 @@ const char *origin_describe_container(struct arena *arena, const char *id, const
 	return arena_printf(arena, "container %s (started %.23s)", id, started);
 }
 
-struct origin_parts origin_parse(const char *instance)
+struct origin_parts origin_split(const char *instance)
 {
 	const char *space = instance ? strchr(instance, ' ') : NULL, *of_job;
 

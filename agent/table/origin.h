@@ -36,7 +36,7 @@ struct origin_parts {
 	const char *job; /* Nomad's job; NULL if the description names none. */
 };
 /* Takes a description apart. `instance` may be NULL, cut short, or any text that another node has sent. */
-struct origin_parts origin_parse(const char *instance);
+struct origin_parts origin_split(const char *instance);
 
 /* Returns the origin for people, as "INSTANCE, owner OWNER: OBJECTION", or NULL if it is empty. Caller frees. */
 char *origin_format(const struct service_origin *o);

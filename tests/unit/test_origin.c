@@ -13,7 +13,7 @@
 
 static void assert_parts(const char *instance, const char *id, const char *job)
 {
-	struct origin_parts parts = origin_parse(instance);
+	struct origin_parts parts = origin_split(instance);
 
 	assert_int_equal(parts.n_id, strlen(id));
 	assert_memory_equal(parts.id, id, parts.n_id);

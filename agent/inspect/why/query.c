@@ -116,7 +116,7 @@ bool query_begins_task(const struct query *q, const char *id)
 /* Whether the query names this instance: by its id, which may be shortened or longer, or by its job. */
 static bool is_origin(const struct query *q, const struct service_origin *origin)
 {
-	struct origin_parts parts = origin_parse(origin->instance);
+	struct origin_parts parts = origin_split(origin->instance);
 	size_t n = strlen(q->text), n_id = parts.n_id;
 
 	if (n_id && n >= PREFIX_MIN && (n <= n_id || n == CONTAINER_ID_LENGTH) &&

@@ -112,7 +112,7 @@ static void add_mistake(struct request *q, const char *vip, const char *what, co
 
 const char *tags_id(struct reading *r, const struct offered *o)
 {
-	struct origin_parts parts = origin_parse(o->origin);
+	struct origin_parts parts = origin_split(o->origin);
 
 	return arena_strndup(r->arena, parts.id, parts.n_id);
 }

@@ -89,7 +89,7 @@ static void origin_done(struct origin *o)
 	curl_free(o->port);
 }
 
-static int url_origin_parse(const char *url, struct origin *ret)
+static int origin_parse(const char *url, struct origin *ret)
 {
 	CURLU *u = curl_url();
 	bool ok;
@@ -108,7 +108,7 @@ static int url_origin_parse(const char *url, struct origin *ret)
 static bool is_same_origin(const char *a, const char *b)
 {
 	struct origin x = {0}, y = {0};
-	bool same = url_origin_parse(a, &x) == 0 && url_origin_parse(b, &y) == 0 &&
+	bool same = origin_parse(a, &x) == 0 && origin_parse(b, &y) == 0 &&
 		    strcasecmp(x.scheme, y.scheme) == 0 && strcasecmp(x.host, y.host) == 0 &&
 		    strcmp(x.port, y.port) == 0;
 
