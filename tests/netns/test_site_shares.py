@@ -8,7 +8,7 @@ import pytest
 from cluster import HELLOWORLD, REPO, VIPD, Cluster, wait_until
 from port import metrics
 from public import ask_haproxy
-from releases import LAST_VIPD
+from releases import VIPD_0_7
 from sites import SHOP, Sites
 
 CANARY = {8001: 45, 8002: 45, 8003: 1}
@@ -99,15 +99,15 @@ def test_idle_streams_are_no_load(path, headers, status):
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
-def test_a_site_of_the_last_release_changes_and_stays_its_vipctls_own():
+@pytest.mark.skipif(not VIPD_0_7, reason="git does not have version 0.7.0")
+def test_a_site_of_0_7_changes_and_stays_its_vipctls_own():
     with Cluster(nodes=2) as cluster:
-        sites = start(cluster, LAST_VIPD)
+        sites = start(cluster, VIPD_0_7)
         wait_weights(sites, CANARY)
-        for number, (program, wanted) in enumerate([(VIPD, SCALED), (LAST_VIPD, CANARY)]):
+        for number, (program, wanted) in enumerate([(VIPD, SCALED), (VIPD_0_7, CANARY)]):
             sites.public.stop_vipd()
             sites.start_public(program=program)
             wait_weights(sites, wanted)
-            sites.private.run([LAST_VIPD.replace("agent/vipd", "tools/vipctl"), f"--socket={sites.private.socket}",
+            sites.private.run([VIPD_0_7.replace("agent/vipd", "tools/vipctl"), f"--socket={sites.private.socket}",
                                "expose", "web:80", f"--https=s{number}.example.com", "--certificate=wild.pem"])
             assert sites.curl("/").status == 200

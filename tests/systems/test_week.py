@@ -15,7 +15,7 @@ import vms
 from cluster import REPO
 from roots import output, run_in_guest
 
-LAST_RELEASE = "a571f97"
+LAST_RELEASE = "99f33cc"
 
 
 @pytest.mark.long
