@@ -307,17 +307,30 @@ static enum line_part part_of(json_object *problem)
 	return str_equal(get_text(problem, "severity", ""), "note") ? PART_NOTES : PART_WARNINGS;
 }
 
+/* Returns whether the problem is a name that waits until the operator says which server is the primary. */
+static bool awaits_operator(json_object *problem)
+{
+	const char *id = get_text(problem, "id", "");
+
+	return str_equal(id, "primary-replaced") || str_equal(id, "primary-unknown") ||
+	       str_equal(id, "several-primaries");
+}
+
 /* The causes follow the status line, which leaves the notes out if connections fail. */
 static void show_own_causes(json_object *problems, bool connections_fail)
 {
 	enum line_part last = connections_fail ? PART_WARNINGS : PART_NOTES;
-	AUTO_JSON json_object *sorted = json_object_new_array();
+	AUTO_JSON json_object *sorted = json_object_new_array(), *waiting = json_object_new_array();
 
 	for (enum line_part part = PART_FAILURES; part <= last; part++)
 		FOR_ITEMS (p, problems)
 			if (part_of(p) == part)
 				json_object_array_add(sorted, json_object_get(p));
 	show_causes("Cause", sorted, "evidence");
+	FOR_ITEMS (p, sorted)
+		if (awaits_operator(p))
+			json_object_array_add(waiting, json_object_get(p));
+	show_causes("Fix", waiting, "fix");
 }
 
 static void show_cluster(json_object *cluster)
