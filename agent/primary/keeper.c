@@ -175,7 +175,8 @@ static struct primary_server describe(
 		.forced = e->forced,
 		.in_kernel = e->in_kernel,
 		.old = notes->primary.old,
-		.reign = notes->primary.reign};
+		.reign = notes->primary.reign,
+		.system_id = notes->primary.system_id};
 }
 
 static struct primary_report report_new(const struct keeper *k, const struct name *n)

@@ -93,11 +93,23 @@ static bool merge_entry(struct primary_record *r, const struct primary_entry *fr
 	return term || statement;
 }
 
+static bool merge_database(struct primary_database *to, const struct primary_database *from)
+{
+	int order = COMPARE(from->term, to->term) ?: COMPARE(from->serial, to->serial);
+
+	if (order == 0)
+		order = COMPARE(to->since, from->since) ?: COMPARE(to->system_id, from->system_id);
+	if (order > 0)
+		*to = *from;
+	return order > 0;
+}
+
 bool primary_record_merge(struct primary_record *to, const struct primary_record *from)
 {
 	bool news = from->spoken > to->spoken;
 
 	to->spoken = MAX(to->spoken, from->spoken);
+	news |= merge_database(&to->database, &from->database);
 	for (size_t i = 0; i < from->n; i++)
 		news |= merge_entry(to, &from->entries[i]);
 	return news;
@@ -133,6 +145,14 @@ void primary_record_state(struct primary_record *r, const struct service_key *se
 	merge_entry(r, &e);
 }
 
+void primary_record_set_database(struct primary_record *r, uint64_t system_id, uint64_t since)
+{
+	uint32_t term = primary_record_term(r);
+	uint32_t serial = r->database.term == term ? r->database.serial + 1 : 1;
+
+	r->database = (struct primary_database){term, serial, since, system_id};
+}
+
 /* ---- the record as text ---- */
 
 char *primary_record_format(const struct primary_record *r, const char *name)
@@ -144,6 +164,10 @@ char *primary_record_format(const struct primary_record *r, const char *name)
 	if (!f)
 		abort(); /* out of memory */
 	fprintf(f, "name %s\nspoken %" PRIu32 "\n", name, r->spoken);
+	if (r->database.term)
+		fprintf(f, "database %" PRIu32 " %" PRIu32 " %" PRIu64 " %" PRIu64 "\n",
+			r->database.term, r->database.serial, r->database.since,
+			r->database.system_id);
 	for (const struct primary_entry *e = r->entries; e && e < r->entries + r->n; e++)
 		fprintf(f, "server %s %u %" PRIu32 " %" PRIu32 " %" PRIu32 " %" PRIu64 " %s\n",
 			ip_addr_format(&e->server.address, address), e->server.port, e->held,
@@ -174,6 +198,21 @@ static bool parse_entry(const char *line, struct primary_entry *e)
 	return true;
 }
 
+/* Parses a "database" line, and returns whether it is valid. Its counters have the same limit as a server's. */
+static bool parse_database(const char *line, struct primary_database *d)
+{
+	char term[11], serial[11], since[13], id[21];
+
+	if (sscanf(line, "database %10[0-9] %10[0-9] %12[0-9] %20[0-9]", term, serial, since, id) !=
+			4 ||
+		strlen(term) > 9 || strlen(serial) > 9 || strlen(since) > 11)
+		return false;
+	*d = (struct primary_database){(uint32_t)strtoul(term, NULL, 10),
+		(uint32_t)strtoul(serial, NULL, 10), strtoull(since, NULL, 10),
+		strtoull(id, NULL, 10)};
+	return d->term && d->system_id;
+}
+
 struct primary_record primary_record_parse(const void *bytes, size_t n)
 {
 	AUTO_FREE char *text = xstrndup(n ? bytes : "", n);
@@ -182,11 +221,17 @@ struct primary_record primary_record_parse(const void *bytes, size_t n)
 
 	for (char *line = strtok_r(text, "\n", &save); line; line = strtok_r(NULL, "\n", &save)) {
 		struct primary_entry e = {0};
+		struct primary_database d;
 
 		if (parse_entry(line, &e))
 			merge_entry(&r, &e);
+		else if (parse_database(line, &d))
+			merge_database(&r.database, &d);
 		else if (sscanf(line, "spoken %9[0-9]", spoken) == 1)
 			r.spoken = (uint32_t)strtoul(spoken, NULL, 10);
 	}
+	/* No holder could replace the database of a term that has not begun. */
+	if (r.database.term > primary_record_term(&r))
+		r.database = (struct primary_database){0};
 	return r;
 }

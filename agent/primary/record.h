@@ -9,6 +9,7 @@
  *
  *	name tcp db.vip.internal:5432
  *	spoken 3
+ *	database TERM SERIAL SINCE SYSTEM_ID
  *	server ADDRESS PORT HELD STATED STATEMENT SINCE BY
  */
 #include "ipvs/model.h"
@@ -30,6 +31,16 @@ struct primary_entry {
 	uint32_t stated, statement;
 };
 
+/* The database that the holder of one term serves. Only the holder's own node writes this. */
+struct primary_database {
+	uint32_t term;   /* The holder's term; 0 if no check has told an identifier. */
+	uint32_t serial; /* A counter of the databases in this term. The highest wins a merge. */
+	/* When this was recorded, in seconds since 1970. The earlier time wins a tie: a rebuilt host that starts alone
+	 * begins at the first term again, and its empty database must not replace the cluster's. */
+	uint64_t since;
+	uint64_t system_id; /* The identifier, as in struct primary_words. */
+};
+
 /* A struct of zeros is the record of a name that has had no holder yet. */
 struct primary_record {
 	size_t n;
@@ -38,6 +49,7 @@ struct primary_record {
 	/* The last term in which a check command that a user wrote has answered "standby". It shows that the command
 	 * can tell a standby from a failure. */
 	uint32_t spoken;
+	struct primary_database database;
 };
 void primary_record_done(struct primary_record *r);
 
@@ -50,6 +62,9 @@ enum primary_standing {
 	/* The server is barred: it came back from a restart as a primary, or has long been a primary beside the
 	 * holder. */
 	STANDING_RESTARTED,
+	/* The server is barred: it had the name, and came back with another database. Only primary_standing() of
+	 * rules.h returns this. */
+	STANDING_OTHER_DATABASE,
 };
 
 /* Returns the latest term, or 0 if no server has held the name. */
@@ -66,6 +81,8 @@ void primary_record_give(
 /* Records the statement of the server's own node that the server is barred, or is not. If the server holds the name,
  * that ends its term. */
 void primary_record_state(struct primary_record *r, const struct service_key *server, bool barred);
+/* Records which database the holder of the latest term serves. */
+void primary_record_set_database(struct primary_record *r, uint64_t system_id, uint64_t since);
 /* Merges `from` into `to`, and returns whether `to` has changed. */
 bool primary_record_merge(struct primary_record *to, const struct primary_record *from);
 

@@ -53,13 +53,70 @@ const struct primary_entry *primary_holder(
 	return has_conflict(r, v) ? NULL : next_holder(r, NULL);
 }
 
+/* Returns the identifier of the database that the name leads to in its latest term, or 0 if none is recorded. */
+static uint64_t recorded_id(const struct primary_record *r)
+{
+	return r->database.term == primary_record_term(r) ? r->database.system_id : 0;
+}
+
+const struct primary_server *primary_find_database(
+	const struct primary_record *r, const struct primary_view *v)
+{
+	const struct primary_server *found = NULL;
+	uint64_t wanted = recorded_id(r);
+
+	EACH_SERVER (s, v)
+		if (wanted && s->system_id == wanted && (!found || found->down))
+			found = s;
+	return found;
+}
+
+/* Returns whether the server shows another database than the recorded one, while some server still has that. */
+static bool shows_other_database(
+	const struct primary_record *r, const struct primary_view *v, const struct service_key *id)
+{
+	EACH_SERVER (s, v)
+		if (s->system_id && s->system_id != r->database.system_id &&
+			service_key_equal(&s->id, id))
+			return !has_conflict(r, v) && primary_find_database(r, v);
+	return false;
+}
+
+/* Returns whether the latest term went to this server and to no other. */
+static bool got_latest_term(const struct primary_record *r, const struct service_key *id)
+{
+	uint32_t term = primary_record_term(r);
+
+	for (size_t i = 0; i < r->n; i++)
+		if ((r->entries[i].held == term) != service_key_equal(&r->entries[i].server, id))
+			return false;
+	return true;
+}
+
+/*
+ * Each node bars a holder with another database as soon as it sees one. The holder's own node then writes an ordinary
+ * bar, which earlier releases obey, too. Nothing else ends the term of a sole holder before the next term begins, so the
+ * record needs no word for the reason.
+ */
+static enum primary_standing standing_with_database(
+	const struct primary_record *r, const struct primary_view *v, const struct service_key *id)
+{
+	enum primary_standing standing = primary_record_standing(r, id);
+
+	if (standing == STANDING_HOLDS && shows_other_database(r, v, id))
+		return STANDING_OTHER_DATABASE;
+	if (standing == STANDING_RESTARTED && recorded_id(r) && got_latest_term(r, id))
+		return STANDING_OTHER_DATABASE;
+	return standing;
+}
+
 enum primary_standing primary_standing(
 	const struct primary_record *r, const struct primary_view *v, const struct service_key *id)
 {
 	const struct primary_entry *first = v->any ? next_holder(r, NULL) : NULL;
 
 	if (!v->any)
-		return primary_record_standing(r, id);
+		return standing_with_database(r, v, id);
 	return first && service_key_equal(&first->server, id) ? STANDING_HOLDS : STANDING_FREE;
 }
 
@@ -299,6 +356,40 @@ static bool note_standby(struct primary_watch *w, struct primary_record *r,
 	return lifts || speaks;
 }
 
+/*
+ * Records the database of the holder `own`. A node that has just started replaces no recorded one, because the news of a
+ * standby that has it may still come.
+ */
+static bool note_database(struct primary_record *r, const struct primary_view *v,
+	const struct primary_server *own, uint64_t wall)
+{
+	if (v->any || !own->system_id || own->system_id == recorded_id(r) ||
+		(recorded_id(r) && !v->waited))
+		return false;
+	primary_record_set_database(r, own->system_id, wall);
+	return true;
+}
+
+/*
+ * Writes the bar of a holder with another database, so that it lasts if the standbys stop. When the recorded database is
+ * back, the server has missed no write, and takes the name again unless another has a claim.
+ */
+static bool bar_or_readmit(struct primary_record *r, const struct primary_view *v,
+	const struct primary_server *own, uint64_t wall)
+{
+	if (primary_record_standing(r, &own->id) == STANDING_HOLDS) {
+		primary_record_state(r, &own->id, true);
+		return true;
+	}
+	if (own->system_id != recorded_id(r) || !works(v, own) || v->cut_off)
+		return false;
+	EACH_SERVER (s, v)
+		if (rank_of(r, v, s) > 0)
+			return false;
+	primary_record_give(r, &own->id, wall, "");
+	return true;
+}
+
 bool primary_step(struct primary_watch *w, struct primary_record *r, const struct primary_view *v,
 	const struct primary_server *own, uint64_t wall)
 {
@@ -321,13 +412,15 @@ bool primary_step(struct primary_watch *w, struct primary_record *r, const struc
 		return note_standby(w, r, v, own, wall);
 	if (w->last.answer != ANSWER_PASSES)
 		return false;
+	if (standing == STANDING_OTHER_DATABASE)
+		return bar_or_readmit(r, v, own, wall);
 	if (standing == STANDING_HOLDS && !has_conflict(r, v)) {
 		/*
 		 * Remember the primary's listening socket. If its host gets a new address, it looks like a new server;
 		 * the unchanged socket then shows that it has not restarted.
 		 */
 		w->standby_socket = w->last.socket;
-		return false;
+		return note_database(r, v, own, wall);
 	}
 	if (restarted && (works(v, holder) || (can_say_standby(w, r, own) && !w->last.elected))) {
 		primary_record_state(r, &own->id, true);

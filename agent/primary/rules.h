@@ -7,6 +7,8 @@
  *
  * - Every node sends to the holder of the record while that passes, and otherwise to nobody: primary_decide().
  * - Only a server's own node writes about it: that it takes the name, is barred, or has been a standby: primary_step().
+ * - A holder that shows another database than the record's is barred, if some server still has the record's. It takes
+ *   the name again when that database is back, unless another server was promoted.
  * - An operator gives the name with primary_record_give(). That is the way out wherever vipd cannot know.
  *
  * They promise that the name never goes back to a barred server, and that nodes which have heard the same use the same server.
@@ -52,6 +54,7 @@ struct primary_server {
 	 * which such a node claims the name; see primary_reign(). */
 	bool old;
 	uint32_t reign;
+	uint64_t system_id; /* The identifier of the server's database; 0 if it is not known. */
 };
 
 struct primary_view {
@@ -106,6 +109,10 @@ const struct primary_entry *primary_holder(
 enum primary_standing primary_standing(
 	const struct primary_record *r, const struct primary_view *v, const struct service_key *id);
 
+/* Returns a server that has the database which the record has for its latest term, or NULL. It prefers a living host. */
+const struct primary_server *primary_find_database(
+	const struct primary_record *r, const struct primary_view *v);
+
 /* ---- what a server's own node does ---- */
 
 /* The result of one run of a server's check. */
@@ -149,9 +156,9 @@ struct primary_watch {
 void primary_watch_take(struct primary_watch *w, const struct primary_record *r,
 	const struct primary_view *v, const struct primary_server *own,
 	const struct primary_attempt *attempt);
-/* Writes into the record that this node's server `own` takes the name, is barred, or is free again, if one of these is
- * due. Call it whenever an argument may have changed. `wall` is in seconds since 1970. Returns whether the record has
- * changed. */
+/* Writes into the record that this node's server `own` takes the name, is barred, or is free again, or which database
+ * it serves, if one of these is due. Call it whenever an argument may have changed. `wall` is in seconds since 1970.
+ * Returns whether the record has changed. */
 bool primary_step(struct primary_watch *w, struct primary_record *r, const struct primary_view *v,
 	const struct primary_server *own, uint64_t wall);
 

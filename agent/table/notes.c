@@ -21,7 +21,8 @@ static bool words_equal(const struct primary_words *a, const struct primary_word
 {
 	return a->shaky == b->shaky && a->standby == b->standby && a->reign == b->reign &&
 	       a->behind == b->behind && a->astray == b->astray && a->replaced == b->replaced &&
-	       a->unclear == b->unclear && a->full == b->full && a->old == b->old;
+	       a->unclear == b->unclear && a->full == b->full && a->old == b->old &&
+	       a->system_id == b->system_id;
 }
 
 bool notes_equal(const struct backend_notes *a, const struct backend_notes *b)

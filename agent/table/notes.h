@@ -33,6 +33,9 @@ struct primary_words {
 	/* A node of an earlier release has written `reign` and `replaced`. Otherwise they are derived from the
 	 * record. */
 	bool old;
+	/* PostgreSQL's system identifier, which a primary shares with its standbys, and with no database that was made
+	 * anew. It is 0 if the check tells none. */
+	uint64_t system_id;
 };
 
 /* A struct of zeros means that the backend has no notes. */

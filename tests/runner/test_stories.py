@@ -18,6 +18,7 @@ NEEDS = {
     "netns/test_database_sessions.py": "databases",
     "netns/test_docker.py": "Docker or Podman",
     "netns/test_nomad.py": "Nomad",
+    "netns/test_other_database.py": "databases",
     "netns/test_overlay_versions.py": "an earlier release",
     "netns/test_page.py": "a browser",
     "netns/test_routers.py": "Docker",

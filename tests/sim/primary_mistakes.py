@@ -27,6 +27,12 @@ MISTAKES = [
      "3: "),
     ("rules.c", "ROLE_TIED : ROLE_WAITING", "ROLE_TIED : ROLE_STANDBY",
      "4: the holder's connections are cut"),
+    ("rules.c", "STANDING_HOLDS && shows_other_database", "STANDING_HOLDS && false && shows_other_database",
+     "1: a node uses a holder that has come back with another database"),
+    ("rules.c", "own->system_id != recorded_id(r) ||", "",
+     "1: a server takes the name back with another database"),
+    ("rules.c", "own->system_id != recorded_id(r) ||", "true ||",
+     "3: "),
 ]
 
 

@@ -39,6 +39,9 @@ const char *const promises_limits[N_LIMITS] = {
 	[LIMIT_JUST_STARTED] =
 		"a node that has started waits up to 30 s for the others and the holder",
 	[LIMIT_CUT_OFF] = "a node that is cut off takes no name",
+	[LIMIT_OTHER_DATABASE] =
+		"a holder with another database than a second server may need the operator",
+	[LIMIT_NO_COPY] = "a holder's new database counts if no server shows the former one",
 };
 
 void promises_break(struct world *w, int node, const char *promise)
@@ -67,7 +70,8 @@ static int last_turn(const struct news *news)
 
 static bool holds(const struct news *news, int server)
 {
-	return news->turn[server] && news->turn[server] == last_turn(news);
+	return news->turn[server] > news->barred_in[server] &&
+	       news->turn[server] == last_turn(news);
 }
 
 /* Returns the server that vipd has last chosen as the database's primary according to `news`, or NOBODY if there is
@@ -82,6 +86,27 @@ static int only_holder(const struct news *news)
 			n++;
 		}
 	return n == 1 ? found : NOBODY;
+}
+
+/* Returns whether a node sees an offered server with this database. */
+static bool sees_database(const struct host *h, uint64_t system_id)
+{
+	for (size_t i = 0; i < h->view.n; i++)
+		if (h->offered[i].system_id == system_id)
+			return true;
+	return false;
+}
+
+/* Returns whether a node has a reason to bar a holder: that has had two databases, and differs from another server. */
+static bool may_bar(const struct world *w, int node, int holder)
+{
+	const struct host *h = &w->hosts[node];
+	uint64_t shown = h->servers[holder].system_id;
+
+	for (size_t i = 0; shown && w->promises->servers[holder].swapped && i < h->view.n; i++)
+		if (h->offered[i].system_id && h->offered[i].system_id != shown)
+			return excuse(w, LIMIT_OTHER_DATABASE, true);
+	return false;
 }
 
 static bool looks_well(const struct primary_server *s)
@@ -136,16 +161,12 @@ void promises_event(struct world *w, const struct event *e)
 	bool returns = e->kind == EVENT_PAUSE && !h->paused;
 
 	w->promises->changed_at = w->now;
+	if (e->kind == EVENT_SWAP_VOLUME)
+		w->promises->servers[e->who].swapped = true;
 	if (e->who < N_SERVERS && (!world_is_primary(w, e->who) || h->db.fails_once))
 		w->promises->servers[e->who].unwell_at = w->now;
 	if (returns || e->kind >= EVENT_POWER_ALL)
 		w->promises->disturbed_at = w->now;
-}
-
-static void add_news(struct news *to, const struct news *from)
-{
-	EACH_SERVER (s)
-		to->turn[s] = MAX(to->turn[s], from->turn[s]);
 }
 
 /* Removes from the expected history each change of primary that no node remembers, in memory or on disk. */
@@ -155,7 +176,7 @@ static void drop_forgotten_moves(struct world *w)
 	struct news left = {0};
 
 	EACH_NODE (i)
-		add_news(&left, w->hosts[i].off ? &w->versions[w->hosts[i].stored].news
+		news_add(&left, w->hosts[i].off ? &w->versions[w->hosts[i].stored].news
 						: &w->hosts[i].news);
 	if (!excuse(w, LIMIT_NOT_STORED, memcmp(&left, &p->all, sizeof(left)) != 0))
 		return;
@@ -190,6 +211,7 @@ void promises_power_cut(struct world *w, int node)
 		return;
 	if (w->now <= own->noticed_at + STORED_AFTER || h->paused)
 		own->noticed_at = 0;
+	own->served_in = 0;
 	own->doubted = true;
 }
 
@@ -263,6 +285,44 @@ void promises_checked(struct world *w, int server, enum answer answer)
 	count_standby(w, server, answer);
 }
 
+/* Notes which database a server that passes serves as the holder. */
+static void note_served(struct world *w, int server)
+{
+	struct history *own = &w->promises->servers[server];
+	const struct host *h = &w->hosts[server];
+	uint64_t shown = h->servers[server].system_id;
+
+	if (!shown || only_holder(&h->news) != server || !w->promises->nodes[server].informed)
+		return;
+	if (own->served_in == h->news.turn[server] &&
+		!excuse(w, LIMIT_NO_COPY, h->view.waited && !sees_database(h, own->served_id)))
+		return;
+	own->served_id = shown;
+	own->served_in = h->news.turn[server];
+}
+
+/* Returns whether a server's node has barred it for another database, and knows of no later holder. */
+static bool awaits_database(const struct world *w, int server)
+{
+	const struct news *news = &w->hosts[server].news;
+
+	return news->barred_in[server] && news->barred_in[server] == last_turn(news);
+}
+
+void promises_resigned(struct world *w, int server)
+{
+	struct host *h = &w->hosts[server];
+
+	if (only_holder(&h->news) != server && h->watch.last.answer != ANSWER_PASSES)
+		return; /* A standby has given way in a tie. */
+	if (!may_bar(w, server, server))
+		promises_break(
+			w, server, "4: a holder is barred although it has the same database");
+	h->news.barred_in[server] = h->news.turn[server];
+	news_add(&w->promises->all, &h->news);
+	w->promises->servers[server].doubted = true;
+}
+
 void promises_before_step(struct world *w, int server)
 {
 	struct history *own = &w->promises->servers[server];
@@ -273,6 +333,7 @@ void promises_before_step(struct world *w, int server)
 		note_standby(w->promises, server);
 	if (w->mode == MODE_ANY || h->watch.last.answer != ANSWER_PASSES)
 		return;
+	note_served(w, server);
 	if (own->seen_socket != own->socket &&
 		(sees_a_holder(w, server, false) ||
 			(w->mode == MODE_BUILT_IN && last_turn(&h->news) &&
@@ -377,6 +438,10 @@ static void check_never_back(struct world *w, int server)
 	if (w->mode == MODE_BUILT_IN && own->seen_socket != own->socket && last_turn(news) &&
 		!news->turn[server])
 		promises_break(w, server, "1: a server takes the name although nobody promoted it");
+	if (awaits_database(w, server) && own->served_in == last_turn(news) &&
+		own->stood_by_in < own->served_in &&
+		w->hosts[server].result.system_id != own->served_id)
+		promises_break(w, server, "1: a server takes the name back with another database");
 	if (must_wait(w, server))
 		promises_break(
 			w, server, "1: a node that has started does not wait for the holder");
@@ -402,7 +467,7 @@ static bool knows_holder_is_well(const struct world *w, int server, int holder)
 		return false;
 	return promises_is_calm(w) && holds(&own->news, holder) &&
 	       w->now > w->promises->servers[holder].unwell_at + CALM_AFTER &&
-	       !has_lapsed(w, server, holder) &&
+	       !has_lapsed(w, server, holder) && !may_bar(w, server, holder) &&
 	       !excuse(w, LIMIT_NO_VIPD, h->stopped && (!told->passes || told->shaky));
 }
 
@@ -473,10 +538,11 @@ void promises_decided(struct world *w, int node, const enum role *roles)
 	int holder = only_holder(&h->news), n_used = 0;
 	int connected = p->nodes[node].connected - 1;
 
-	if (holder != NOBODY && holder == connected && roles[holder] > ROLE_PRIMARY)
+	if (holder != NOBODY && holder == connected && roles[holder] > ROLE_PRIMARY &&
+		!may_bar(w, node, holder))
 		promises_break(w, node, "4: the holder's connections are cut");
 	if (holder != NOBODY && p->nodes[node].informed && h->servers[holder].passes &&
-		roles[holder] != ROLE_PRIMARY &&
+		roles[holder] != ROLE_PRIMARY && !may_bar(w, node, holder) &&
 		!(h->servers[holder].stale && sees_another(h, holder)))
 		promises_break(w, node, "4: a holder that still passes is not used");
 	if (connected != NOBODY && p->nodes[node].informed && !holds(&h->news, connected) &&
@@ -524,6 +590,20 @@ static void check_no_stranger(struct world *w)
 			h->peers[h->uses].n_silent >= LEFT_AFTER)
 			promises_break(w, i, "4: a node uses a server whose host has left");
 	}
+}
+
+/* Checks that no node uses a holder that shows another database than it has served, while some server shows that one. */
+static void check_same_database(struct world *w, int node)
+{
+	const struct host *h = &w->hosts[node];
+	const struct history *used = &w->promises->servers[h->uses];
+	uint64_t shown = h->servers[h->uses].system_id;
+
+	if (shown && shown != used->served_id && used->served_in == last_turn(&h->news) &&
+		sees_database(h, used->served_id) &&
+		!excuse(w, LIMIT_NOT_HEARD, h->document != w->hosts[h->uses].document))
+		promises_break(w, node,
+			"1: a node uses a holder that has come back with another database");
 }
 
 /* ---- when clients must reach a primary ---- */
@@ -586,6 +666,19 @@ static bool is_in_the_way(const struct world *w, int other, int server)
 				    : excuse(w, LIMIT_TWO_PRIMARIES, world_is_primary(w, other)));
 }
 
+/* Returns whether a server was barred for another database, and has the former one again. */
+static bool has_database_back(const struct world *w, int server)
+{
+	const struct history *own = &w->promises->servers[server];
+	const struct host *h = &w->hosts[server];
+
+	EACH_SERVER (s)
+		if (s != server && h->news.turn[s] == h->news.turn[server])
+			return false;
+	return awaits_database(w, server) && own->served_in == h->news.turn[server] &&
+	       h->system_id == own->served_id;
+}
+
 /* Returns whether vipd must send the database's clients to `server`: it runs as a primary, and no known limit of vipd
  * applies. In MODE_ANY, another primary will do as well. */
 static bool is_due(const struct world *w, int server)
@@ -602,6 +695,8 @@ static bool is_due(const struct world *w, int server)
 	EACH_SERVER (s)
 		if (s != server && is_in_the_way(w, s, server))
 			return false;
+	if (has_database_back(w, server))
+		return !excuse(w, LIMIT_JUST_STARTED, !w->promises->nodes[server].informed);
 	return !excuse(w, LIMIT_JUST_STARTED, still_waits(w, server)) &&
 	       !excuse(w, LIMIT_NOT_SEEN_AS_STANDBY,
 		       w->mode != MODE_ANY && w->promises->servers[server].doubted);
@@ -660,5 +755,8 @@ void promises_ticked(struct world *w)
 		follow_database(w, s);
 	check_one_server(w);
 	check_no_stranger(w);
+	EACH_NODE (i)
+		if (is_serving(w, i))
+			check_same_database(w, i);
 	check_followed(w);
 }

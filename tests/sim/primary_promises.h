@@ -22,6 +22,8 @@ enum limit {
 	LIMIT_TIE,
 	LIMIT_JUST_STARTED,
 	LIMIT_CUT_OFF,
+	LIMIT_OTHER_DATABASE,
+	LIMIT_NO_COPY,
 	N_LIMITS,
 };
 extern const char *const promises_limits[N_LIMITS];
@@ -41,6 +43,10 @@ struct history {
 	uint64_t socket; /* of the last check */
 	uint64_t standby_socket,
 		seen_socket; /* with which it was a standby, and its node had the time to see that */
+	/* The database that the server served in its turn `served_in`. */
+	uint64_t served_id;
+	int served_in;
+	bool swapped;                       /* The server has had more than one database. */
 	bool checked_standby;               /* it was one at its last check */
 	int n_failed, n_standby, n_counted; /* checks in a row */
 };
@@ -67,6 +73,7 @@ void promises_looked(struct world *w, int node, size_t n_up);
 void promises_checked(struct world *w, int server, enum answer answer);
 void promises_before_step(struct world *w, int server);
 void promises_taken(struct world *w, int server);
+void promises_resigned(struct world *w, int server);
 void promises_named(struct world *w, int server, int node);
 void promises_decided(struct world *w, int node, const enum role *roles);
 void promises_ticked(struct world *w);

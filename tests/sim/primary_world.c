@@ -59,8 +59,8 @@ static void set_document(struct world *w, struct host *h, int document)
 static void write_record(struct world *w, int node)
 {
 	struct host *h = &w->hosts[node];
-	struct version v = {
-		w->versions[h->document].number + 1, node, h->record.n, .news = h->news};
+	struct version v = {w->versions[h->document].number + 1, node, h->record.n,
+		.database = h->record.database, .news = h->news};
 
 	for (size_t i = 0; i < v.n; i++)
 		v.entries[i] = h->record.entries[i];
@@ -75,13 +75,13 @@ static void take_document(struct world *w, struct host *h, int document)
 	struct primary_record told = {0};
 
 	set_document(w, h, document);
-	primary_record_merge(&told, &(struct primary_record){v->n, v->entries});
+	primary_record_merge(
+		&told, &(struct primary_record){v->n, v->entries, .database = v->database});
 	primary_record_merge(&h->record, &told);
 	if (primary_record_merge(&told, &h->record))
 		h->write_at = w->now + draw(w, 2);
 	primary_record_done(&told);
-	EACH_SERVER (s)
-		h->news.turn[s] = MAX(h->news.turn[s], v->news.turn[s]);
+	news_add(&h->news, &v->news);
 }
 
 /* Returns whether version `a` of the shared document replaces version `b`: the last writer wins. */
@@ -169,14 +169,15 @@ static struct primary_server describe(struct host *h, int server, bool cut_off)
 		.unknown = !p->known && !p->result.withdrawn,
 		.unwatched = !p->known || p->n_unwatched >= SECOND,
 		.stale = p->n_unwatched >= STALE_AFTER,
-		.in_kernel = !h->heard && h->uses == server};
+		.in_kernel = !h->heard && h->uses == server,
+		.system_id = p->result.system_id};
 }
 
 static bool is_same(const struct primary_server *a, const struct primary_server *b)
 {
 	return a->passes == b->passes && a->shaky == b->shaky && a->down == b->down &&
 	       a->unknown == b->unknown && a->unwatched == b->unwatched && a->stale == b->stale &&
-	       a->in_kernel == b->in_kernel;
+	       a->in_kernel == b->in_kernel && a->system_id == b->system_id;
 }
 
 /* Returns what host `h` knows of a server, or NULL if `h` has heard that the server's service is withdrawn. */
@@ -234,7 +235,8 @@ static enum answer ask_database(const struct world *w, int server)
 	if (db->primary || w->mode == MODE_PLAIN)
 		return db->primary ? ANSWER_PASSES : ANSWER_BROKEN;
 	EACH_SERVER (s)
-		if (world_is_primary(w, s) && reaches(w, server, s))
+		if (world_is_primary(w, s) && reaches(w, server, s) &&
+			w->hosts[s].system_id == w->hosts[server].system_id)
 			return ANSWER_STANDBY;
 	return w->mode == MODE_BUILT_IN ? ANSWER_DETACHED : ANSWER_STANDBY;
 }
@@ -246,8 +248,11 @@ static struct primary_attempt run_check(struct world *w, int server)
 	bool holds = answer == ANSWER_UNSURE && h->passed_with == h->db.socket;
 	bool ok = answer == ANSWER_PASSES || (holds && !h->db.slow);
 	bool slow = holds && h->db.slow && w->mode != MODE_ANY;
+	uint64_t system_id = answer == ANSWER_BROKEN ? 0 : h->system_id;
 	bool shaky;
 
+	if (answer == ANSWER_UNSURE)
+		system_id = h->result.system_id;
 	h->check_at = w->now + SECOND;
 	h->db.fails_once = false;
 	h->passed_with = ok || holds ? h->db.socket : 0;
@@ -256,9 +261,10 @@ static struct primary_attempt run_check(struct world *w, int server)
 	shaky = slow || (!ok && h->n_failed < CHECK_FAILURES && h->result.passes);
 	shaky &= !h->withdrawn;
 	if (h->result.run != h->run || h->result.passes != (ok || shaky) ||
-		h->result.shaky != shaky || h->result.withdrawn != h->withdrawn) {
+		h->result.shaky != shaky || h->result.withdrawn != h->withdrawn ||
+		h->result.system_id != system_id) {
 		h->result = (struct result){
-			h->result.serial + 1, h->run, ok || shaky, shaky, h->withdrawn};
+			h->result.serial + 1, h->run, ok || shaky, shaky, h->withdrawn, system_id};
 		h->peers[server].result = h->result;
 		send_to_all(w, server);
 	}
@@ -270,6 +276,8 @@ static void step_own(struct world *w, int server)
 {
 	struct host *h = &w->hosts[server];
 	uint32_t term = primary_record_term(&h->record);
+	const struct service_key id = id_of(server);
+	bool held = primary_record_standing(&h->record, &id) == STANDING_HOLDS;
 
 	promises_before_step(w, server);
 	if (!primary_step(
@@ -277,6 +285,8 @@ static void step_own(struct world *w, int server)
 		return;
 	if (primary_record_term(&h->record) != term)
 		promises_taken(w, server);
+	else if (held && primary_record_standing(&h->record, &id) != STANDING_HOLDS)
+		promises_resigned(w, server);
 	write_record(w, server);
 }
 
@@ -364,7 +374,7 @@ static void cut_power(struct world *w, int node, int boots_at)
 	h->off = true;
 	h->boots_at = boots_at;
 	h->paused = h->passed_before = h->result.passes = h->result.shaky = false;
-	h->db.socket = h->watch.standby_socket = 0;
+	h->db.socket = h->watch.standby_socket = h->result.system_id = 0;
 	h->uses = NOBODY;
 	EACH_SERVER (s)
 		h->peers[s].lapsed = true;
@@ -406,6 +416,20 @@ static bool toggle_vipd(struct world *w, int node)
 	return true;
 }
 
+static bool swap_volume(struct world *w, int server)
+{
+	struct host *h = &w->hosts[server];
+	uint64_t former = h->unmounted_id;
+
+	if (w->mode != MODE_BUILT_IN)
+		return false;
+	h->unmounted_id = former ? 0 : h->system_id;
+	h->system_id = former ?: ++w->n_sockets;
+	h->db.primary = true;
+	restart_database(w, server, 0);
+	return true;
+}
+
 static bool apply(struct world *w, const struct event *e)
 {
 	struct host *h = &w->hosts[e->who];
@@ -428,6 +452,8 @@ static bool apply(struct world *w, const struct event *e)
 		h->db.primary = true;
 		restart_database(w, e->who, 0);
 		break;
+	case EVENT_SWAP_VOLUME:
+		return swap_volume(w, e->who);
 	case EVENT_RESTART:
 	case EVENT_RECOVER:
 		restart_database(w, e->who, e->kind == EVENT_RECOVER ? RECOVERY_TAKES : 0);
@@ -510,7 +536,9 @@ void world_init(struct world *w, enum mode mode, unsigned int seed, struct promi
 	EACH_NODE (i) {
 		struct host *h = &w->hosts[i];
 
-		*h = (struct host){.db.primary = i == 0 || mode == MODE_ANY, .uses = NOBODY};
+		*h = (struct host){.db.primary = i == 0 || mode == MODE_ANY,
+			.system_id = mode == MODE_BUILT_IN,
+			.uses = NOBODY};
 		EACH_SERVER (s)
 			h->servers[s].id = id_of(s);
 		start_vipd(w, i);

@@ -5,6 +5,7 @@
  * model of agent/primary/keeper.c, of checks.c and hosts.c in agent/sources/services/, and of the overlay.
  */
 #include <limits.h>
+#include <sys/param.h>
 
 #include "agent/primary/rules.h"
 
@@ -44,8 +45,11 @@ enum event_kind {
 	EVENT_WITHDRAW, /* it stops, and is not offered until it listens again */
 	EVENT_RESTART,
 	EVENT_RESTART_EMPTY, /* it comes back as a primary, whatever it was */
-	EVENT_RECOVER,       /* it crashes, and listens for a while before it answers */
-	EVENT_FAIL,          /* its check does, once */
+	/* The server restarts as a primary with a database that was made anew, or with its former one again. Only
+	 * MODE_BUILT_IN has this event. */
+	EVENT_SWAP_VOLUME,
+	EVENT_RECOVER, /* it crashes, and listens for a while before it answers */
+	EVENT_FAIL,    /* its check does, once */
 	EVENT_FULL,    /* begins or ends: its check cannot tell, or with `arg` runs out of time */
 	EVENT_COMMAND, /* an operator names it, on node `arg` */
 	/* `who` is a node. Each begins or ends. */
@@ -69,6 +73,8 @@ struct event {
  * of them has come to a place. 0: it had no turn. */
 struct news {
 	int turn[N_SERVERS];
+	int barred_in
+		[N_SERVERS]; /* The last turn in which the server was barred for another database. */
 };
 
 /* One version of the cluster's document. */
@@ -76,6 +82,7 @@ struct version {
 	int number, author;
 	size_t n;
 	struct primary_entry entries[N_SERVERS];
+	struct primary_database database;
 	struct news news;
 };
 
@@ -83,6 +90,7 @@ struct version {
 struct result {
 	int serial, run; /* `run` counts the starts of its vipd */
 	bool passes, shaky, withdrawn;
+	uint64_t system_id;
 };
 
 struct database {
@@ -111,6 +119,8 @@ struct host {
 	struct peer peers[N_SERVERS];
 
 	struct database db;
+	/* The identifiers of the server's database, and of the one on its unmounted volume; 0 if there is none. */
+	uint64_t system_id, unmounted_id;
 	struct result result;
 	struct primary_watch watch;
 	int check_at, n_failed;
@@ -148,6 +158,14 @@ void world_done(struct world *w);
 /* False: it cannot happen now, and nothing has changed. */
 bool world_apply(struct world *w, const struct event *e);
 void world_tick(struct world *w);
+
+static inline void news_add(struct news *to, const struct news *from)
+{
+	EACH_SERVER (s) {
+		to->turn[s] = MAX(to->turn[s], from->turn[s]);
+		to->barred_in[s] = MAX(to->barred_in[s], from->barred_in[s]);
+	}
+}
 
 static inline bool host_is_alive(const struct host *h)
 {

@@ -73,8 +73,8 @@ static void pass_time(struct run *r, int ticks)
 static bool happen(struct run *r, struct event e)
 {
 	static const char *const names[N_EVENT_KINDS] = {"promote", "demote", "stop", "withdraw",
-		"restart", "restart empty", "crash recovery", "failed check", "full or not",
-		"command", "power off or on", "pause or go on", "stop or start vipd",
+		"restart", "restart empty", "swap volume", "crash recovery", "failed check",
+		"full or not", "command", "power off or on", "pause or go on", "stop or start vipd",
 		"power cut of all", "split", "rough network or not"};
 
 	if (r->promises.broken || !world_apply(&r->world, &e))
@@ -190,8 +190,10 @@ static void switch_over(struct run *r)
 	const struct history *next = &r->promises.servers[to];
 
 	EACH_SERVER (s)
-		if (s != from)
+		if (s != from) {
+			w->hosts[s].system_id = w->hosts[from].system_id;
 			happen(r, (struct event){EVENT_DEMOTE, s});
+		}
 	pass_time(r, SECOND);
 	for (int i = 0; i < PATIENCE && (next->doubted || next->seen_socket != next->socket); i++)
 		pass_time(r, 1);

@@ -38,13 +38,16 @@ static void test_copies_merge_in_any_order(void **state)
 		for (int step = 0; step < 20; step++) {
 			struct primary_record *r = &copies[rand_r(&seed) % N];
 			const struct service_key id = id_of((size_t)rand_r(&seed) % N);
-			int what = rand_r(&seed) % 4;
+			int what = rand_r(&seed) % 5;
 
 			if (what == 0)
 				primary_record_give(
 					r, &id, (uint64_t)rand_r(&seed) % 2, step % 2 ? "a b" : "");
 			else if (what == 1)
 				primary_record_merge(r, &copies[rand_r(&seed) % N]);
+			else if (what == 4 && primary_record_term(r))
+				primary_record_set_database(
+					r, UINT64_MAX - (uint64_t)step % 3, (uint64_t)step % 2);
 			else
 				primary_record_state(r, &id, what == 2);
 		}
@@ -72,10 +75,11 @@ static void test_what_is_no_entry_is_skipped(void **state)
 		"name tcp a:1\nlater 1\nserver 10.0.0.1 5432 2 0 0 17 root@a later\n"
 		"server 10.0.0.2 5432 -1 0 0 0 -\nserver 10.0.0.2 70000 3 0 0 0 -\n"
 		"server 10.0.0.2 5432 4294967295 0 0 0 -\nserver nobody 1 3 0 0 0 -\n"
-		"server 10.0.0.3 5432 3";
+		"database 3 1 5 7\nserver 10.0.0.3 5432 3";
 	struct primary_record r = primary_record_parse(text, sizeof(text) - 1);
 
 	assert_int_equal(r.n, 1);
+	assert_int_equal(r.database.term, 0);
 	assert_int_equal(primary_record_term(&r), 2);
 	assert_string_equal(r.entries[0].by, "root@a");
 	primary_record_done(&r);
@@ -430,6 +434,114 @@ static void test_servers_of_earlier_releases_are_followed(void **state)
 	expect(g, "-pp", PRIMARY_DOUBLED, "x1x");
 }
 
+/* ---- a holder that comes back with another database ---- */
+
+/* Sets the identifier that each server's check tells. `ids` has a digit for each server, and '0' means none. */
+static void show(struct group *g, const char *ids)
+{
+	for (size_t i = 0; i < N; i++)
+		g->servers[i].system_id = (uint64_t)(ids[i] - '0');
+}
+
+static struct group *serve_database(void **state)
+{
+	show(*state, "550");
+	repeat(*state, "ps.", 2);
+	return *state;
+}
+
+static struct group *lose_database(void **state)
+{
+	struct group *g = serve_database(state);
+
+	show(g, "750");
+	expect(g, "Ps.", PRIMARY_BARRED, "xxx");
+	return g;
+}
+
+static void test_another_database_is_barred_until_the_first_is_back(void **state)
+{
+	struct group *g = lose_database(state);
+
+	show(g, "700");
+	expect(g, "p..", PRIMARY_BARRED, "xxx");
+	show(g, "000");
+	expect(g, "P..", PRIMARY_BARRED, "xxx");
+	show(g, "500");
+	g->view.cut_off = true;
+	expect(g, "P..", PRIMARY_BARRED, "xxx");
+	g->view.cut_off = false;
+	expect(g, "p..", PRIMARY_SERVED, "1xx");
+}
+
+static void test_a_node_needs_no_written_bar_to_avoid_another_database(void **state)
+{
+	struct group *g = serve_database(state);
+
+	show(g, "750");
+	g->servers[0].unwatched = true;
+	expect(g, "Ps.", PRIMARY_BARRED, "xxx");
+}
+
+static void test_a_promotion_outranks_a_database_that_is_back(void **state)
+{
+	struct group *g = lose_database(state);
+
+	show(g, "550");
+	expect(g, "Pp.", PRIMARY_DOUBLED, "x1x");
+	run(g, "pp.");
+	expect(g, "p..", PRIMARY_BARRED, "x0x");
+}
+
+static void test_an_operator_accepts_another_database(void **state)
+{
+	struct group *g = lose_database(state);
+
+	primary_record_give(&g->record, &g->servers[0].id, 1, "operator");
+	expect(g, "ps.", PRIMARY_SERVED, "1xx");
+	assert_int_equal(g->record.database.system_id, 7);
+}
+
+static void test_another_database_counts_if_no_server_has_the_first(void **state)
+{
+	struct group *g = serve_database(state);
+
+	show(g, "700");
+	expect(g, "P..", PRIMARY_SERVED, "1xx");
+	show(g, "750");
+	expect(g, "ps.", PRIMARY_SERVED, "1xx");
+
+	/* After a boot, a standby with the recorded database may start later than the holder. */
+	g->view.waited = false;
+	show(g, "800");
+	expect(g, "P..", PRIMARY_SERVED, "1xx");
+	show(g, "870");
+	expect(g, "ps.", PRIMARY_BARRED, "xxx");
+}
+
+static void test_an_unknown_database_and_any_bar_nobody(void **state)
+{
+	struct group *g = serve_database(state);
+
+	show(g, "050");
+	expect(g, "Ps.", PRIMARY_SERVED, "1xx");
+	show(g, "750");
+	g->view.any = true;
+	expect(g, "Pp.", PRIMARY_SERVED, "1xx");
+}
+
+static void test_a_rebuilt_host_that_began_alone_is_barred_when_it_joins(void **state)
+{
+	struct group *g = serve_database(state);
+	CLEANUP(primary_record_done) struct primary_record alone = {0};
+
+	primary_record_give(&alone, &g->servers[0].id, 100, "");
+	primary_record_set_database(&alone, 3, 100);
+	primary_record_merge(&g->record, &alone);
+	show(g, "350");
+	expect(g, "Ps.", PRIMARY_BARRED, "xxx");
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
@@ -454,6 +566,13 @@ int main(void)
 		TEST(test_with_any_the_holder_stays),
 		TEST(test_a_node_that_has_not_heard_keeps_its_kernel),
 		TEST(test_servers_of_earlier_releases_are_followed),
+		TEST(test_another_database_is_barred_until_the_first_is_back),
+		TEST(test_a_node_needs_no_written_bar_to_avoid_another_database),
+		TEST(test_a_promotion_outranks_a_database_that_is_back),
+		TEST(test_an_operator_accepts_another_database),
+		TEST(test_another_database_counts_if_no_server_has_the_first),
+		TEST(test_an_unknown_database_and_any_bar_nobody),
+		TEST(test_a_rebuilt_host_that_began_alone_is_barred_when_it_joins),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -34,6 +34,8 @@ const char *why_primary_bar(enum primary_standing standing)
 	if (standing == STANDING_RESTARTED)
 		return "became a primary by a restart or while its check failed, or was one beside "
 		       "the holder for a minute";
+	if (standing == STANDING_OTHER_DATABASE)
+		return "came back with another database, which may be empty";
 	return NULL;
 }
 
@@ -89,17 +91,16 @@ static char *format_command(const struct trouble_context *t, const struct primar
 	return xasprintf("vipctl primary %s %s", t->name, text);
 }
 
-static const char *bar_of_other(const struct trouble_context *t)
+static enum primary_standing standing_of_other(const struct trouble_context *t)
 {
-	return why_primary_bar(
-		primary_standing(t->r->record, &t->r->view, &t->r->outcome.other->id));
+	return primary_standing(t->r->record, &t->r->view, &t->r->outcome.other->id);
 }
 
 static struct primary_trouble describe_doubled(const struct trouble_context *t)
 {
 	const struct primary_server *holder = t->r->outcome.holder;
 	bool is_here = holder && node_owns(t->in->node, &backend_of(t->r, holder)->agent);
-	const char *bar = bar_of_other(t);
+	const char *bar = why_primary_bar(standing_of_other(t));
 
 	if (!bar && holder && (holder->unwatched || (t->r->view.cut_off && !is_here)))
 		return (struct primary_trouble){SEVERAL,
@@ -226,14 +227,34 @@ static struct primary_trouble describe_missing(const struct trouble_context *t)
 	return trouble;
 }
 
+/* Returns the fix for a primary that has come back with another database. The caller frees it. */
+static char *fix_other_database(const struct trouble_context *t)
+{
+	const struct primary_server *copy = primary_find_database(t->r->record, &t->r->view);
+	char standby[HOST_STRLEN] = "a standby";
+
+	if (t->r->outcome.other->system_id == t->r->record->database.system_id)
+		return xasprintf(
+			"its former database is back. If no other server was promoted, run %s",
+			t->command);
+	if (copy)
+		liveness_name(t->in->liveness, &copy->id.address, copy->id.port, standby);
+	return xasprintf("start it with its former data, as by mounting its volume; or stop it and "
+			 "promote %s. If you have made the database anew on purpose, also by "
+			 "pg_upgrade, run %s",
+		standby, t->command);
+}
+
 static struct primary_trouble describe_barred(const struct trouble_context *t)
 {
 	const struct primary_server *holder = t->r->outcome.holder;
 	struct primary_trouble trouble = {"primary-replaced",
 		xasprintf("refuses connections: only %s passes its check, and that server %s",
-			t->other, bar_of_other(t))};
+			t->other, why_primary_bar(standing_of_other(t)))};
 
-	if (holder && words_of(t->r, holder)->standby)
+	if (standing_of_other(t) == STANDING_OTHER_DATABASE)
+		trouble.fix = fix_other_database(t);
+	else if (holder && words_of(t->r, holder)->standby)
 		trouble.fix = xasprintf("%s had the name last, and is a standby now. If %s has all "
 					"its writes, run %s; otherwise promote it again",
 			t->holder, t->other, t->command);

@@ -38,6 +38,8 @@
 
 /* The line that tell_full() of database.sh prints. */
 #define FULL_LINE "slots=full\n"
+/* The start of the line that tell_system() prints. */
+#define SYSTEM_LINE "\nsystem="
 
 struct attempt {
 	sd_event_source *io, *timer;
@@ -51,7 +53,7 @@ struct attempt {
 	size_t n_answer;
 	bool answered; /* `answer` has all that counts */
 	struct process *process;
-	uint64_t run;
+	uint64_t run, system_id;
 	uint64_t input; /* the digest of a database's input; 0 for other checks */
 	struct evidence *evidence;
 	bool found_full;
@@ -340,6 +342,10 @@ static void on_ended(void *userdata, const struct process_result *result)
 	const char *said = result->output + n_run;
 	char text[PROBLEM_MAX];
 
+	if (a->input && str_starts_with(said, SYSTEM_LINE)) {
+		a->system_id = strtoull(said + strlen(SYSTEM_LINE), NULL, 10);
+		said = strchrnul(said + 1, '\n');
+	}
 	a->found_full = a->input && str_starts_with(said, FULL_LINE);
 	if (a->found_full)
 		said += strlen(FULL_LINE);
@@ -412,6 +418,11 @@ static int ask_database(struct attempt *a, sd_event *loop, const char *check)
 struct evidence *attempt_take_evidence(struct attempt *a)
 {
 	return STEAL(a->evidence);
+}
+
+uint64_t attempt_system_id(const struct attempt *a)
+{
+	return a->system_id;
 }
 
 bool attempt_found_full(const struct attempt *a)

@@ -64,6 +64,8 @@ struct attempt *attempt_cancel(struct attempt *a); /* takes NULL; returns NULL *
 struct evidence *attempt_take_evidence(struct attempt *a);
 /* Within done(): whether a database has said that it has reached its limit for the connections of all users. */
 bool attempt_found_full(const struct attempt *a);
+/* Within done(): the system identifier that the built-in check of PostgreSQL has read, or 0. */
+uint64_t attempt_system_id(const struct attempt *a);
 
 /* Whether a check (may be NULL) is sure to give ANSWER_STANDBY for a standby: those of database.h are. */
 bool attempt_knows_standby(const char *check);

@@ -47,6 +47,7 @@ struct check_result {
 	bool closed;         /* its port was, so a success ends as soon as that opens */
 	uint64_t since;      /* us since 1970 */
 	uint64_t listener;   /* as in struct offered */
+	uint64_t system_id;  /* The database's identifier, as in struct primary_words. */
 	const char *gist;    /* of the last attempt (attempt.h); NULL: it has passed */
 	const char *problem; /* one printable line, also if it cannot tell; NULL: none */
 	const char *latest;  /* why its last attempt is no success, or that there was none; or NULL */

@@ -34,6 +34,8 @@ detached() { say "$@"; exit 176; }
 unreadable() { if [ -n "$primary" ]; then detached "$@"; else broken "$@"; fi; }
 # Comes before the answer, with a text that changes with each start of the server, and only then.
 tell_run() { [ -z "$1" ] || say "run=$1"; }
+# Follows tell_run, with a number that a primary shares with its standbys, and with no database that was made anew.
+tell_system() { [ -z "$1" ] || say "system=$1"; }
 # Comes in place of tell_run if the server has reached its limit for all users. A pooler may serve new clients all the same.
 tell_full() { [ -n "$other_port" ] || say 'slots=full'; }
 # tell_evidence CLIENT QUESTION END KEYS REPLY [USED LIMIT]: a check sets $evidence to a function that calls this for each question.
@@ -72,6 +74,7 @@ uses_tls() { [ -n "$set_tls$set_tls_ca$set_tls_cert" ]; }
 postgres_refused() {
 	why=${1%%"$newline"*}
 	why=${why#psql: error: }
+	why=${why#'psql:<stdin>:'*: }
 	why=${why#connection to server * failed: }
 	why=${why#*:  }
 	"${client%psql}pg_isready" -qt 0 || broken "$PGHOST port $port: $why"
@@ -104,6 +107,10 @@ postgres_role="select extract(epoch from pg_postmaster_start_time()), case
 	when pg_sleep(0.05) is null then null
 	when $postgres_connected and pg_last_wal_replay_lsn() <= pg_last_wal_receive_lsn() then 'standby'
 	else 'detached' end"
+# The identifier changes only with a restart, so it is no part of the evidence. The question for the right keeps refusals out of
+# the server's log.
+postgres_system="select 'select ''system='' || system_identifier from pg_control_system()'
+	where has_function_privilege(to_regprocedure('pg_control_system()'), 'execute') \\gexec"
 
 prepare_postgres() {
 	# Debian's /usr/bin/psql is a Perl script that takes ten times as long.
@@ -165,9 +172,10 @@ check_postgres() {
 	prepare_postgres
 	evidence=postgres_evidence
 	# A server in crash recovery accepts no connections.
-	said=$("$client" -XAtwc "$postgres_role" 2>&1)
-	row=${said##*"$newline"}
-	case $row in [0-9]*\|*) tell_run "${row%|*}" ;; esac
+	said=$(say "$postgres_system" | "$client" -XAtw -f - -c "$postgres_role" 2>&1)
+	row=${said##*"$newline"} system=
+	case $newline$said in *"${newline}system="*) system=${said#*system=} && said=${system#*"$newline"} ;; esac
+	case $row in [0-9]*\|*) tell_run "${row%|*}" && tell_system "${system%%"$newline"*}" ;; esac
 	case ${row#*|} in
 	primary) passes ;;
 	standby) standby 'PostgreSQL is a standby' ;;

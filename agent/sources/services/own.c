@@ -214,6 +214,7 @@ static void on_checked(void *userdata)
 			service->options.primary &&
 			(results[at].shaky || (service->slow && service->words.reign));
 		service->words.standby = service->options.primary && results[at].standby;
+		service->words.system_id = service->options.primary ? results[at].system_id : 0;
 		service->listener = results[at].listener;
 		service->state = results[at++].last;
 		all_tried &= service->state != OFFERED_UNTRIED;

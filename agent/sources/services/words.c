@@ -33,12 +33,14 @@ void words_write(FILE *f, const struct backend_options *options, const struct pr
 		fputs(" unclear=yes", f);
 	if (w->full)
 		fputs(" full=yes", f);
+	if (w->system_id)
+		fprintf(f, " system=%" PRIu64, w->system_id);
 	fputc('\n', f);
 }
 
 struct primary_words words_read(const char *line)
 {
-	const char *reign = strstr(line, " reign=");
+	const char *reign = strstr(line, " reign="), *system_id = strstr(line, " system=");
 	struct primary_words w = {.old = !strstr(line, " says="),
 		.standby = strstr(line, " says=standby"),
 		.behind = strstr(line, " behind=yes"),
@@ -50,5 +52,7 @@ struct primary_words words_read(const char *line)
 	w.shaky = strstr(line, w.old ? " shaky=yes" : " says=shaky");
 	if (reign)
 		(void)sscanf(reign, " reign=%9" SCNu32, &w.reign);
+	if (system_id)
+		(void)sscanf(system_id, " system=%20" SCNu64, &w.system_id);
 	return w;
 }
