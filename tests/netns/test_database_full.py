@@ -193,3 +193,19 @@ def test_one_free_slot_is_no_problem(hosts):
             assert not problems(a)
         wait_until(gets_in, "a client gets the last slot", 5)
         filler.kill()
+
+
+@pytest.mark.long
+@needs(Redis)
+def test_a_slot_that_is_free_now_and_then_is_a_problem(hosts):
+    def is_named_after_a_round():
+        with full_slots(a, db.port, db.FILL):
+            time.sleep(3)
+        time.sleep(2)
+        return problems(a) == {"db": "primary-full"}
+    a, _ = hosts
+    db, _ = start_small(a, Redis)
+    watch_primary(a, db)
+    wait_session(a)
+    wait_until(is_named_after_a_round, "status has the problem", 60)
+    wait_until(lambda: not problems(a), "the problem has ended")

@@ -289,7 +289,7 @@ static struct primary_trouble describe_full_standby(const char *server)
 	return (struct primary_trouble){"primary-unclear",
 		xasprintf(
 			"could miss a failover, and reads may fail: %s has had no free connection "
-			"slot for 30 s or more",
+			"slot for 30 s or more, or only now and then",
 			server),
 		xstrdup("find the clients that hold the connections, or raise the server's limit"),
 		.is_warning = true};
@@ -341,7 +341,7 @@ static struct primary_trouble describe_full(const struct trouble_context *t)
 {
 	return (struct primary_trouble){"primary-full",
 		xasprintf("refuses new clients: its primary %s has had no free connection slot for "
-			  "30 s or more",
+			  "30 s or more, or only now and then",
 			t->holder),
 		xstrdup("find the clients that hold the connections, or raise the server's limit. "
 			"The server keeps the name, and open connections go on")};
