@@ -223,6 +223,15 @@ void promises_looked(struct world *w, int node, size_t n_up)
 		(h->compared && n_up >= N_NODES / 2) || w->now >= h->started_at + START_WAIT;
 }
 
+void promises_watched(struct world *w, int node, int server, bool answers)
+{
+	bool *stranger = &w->promises->nodes[node].may_be_stranger[server];
+
+	if (answers)
+		*stranger = w->hosts[server].stopped &&
+			    (*stranger || w->hosts[node].peers[server].n_silent >= DEAD_AFTER);
+}
+
 static void note_standby(struct promises *p, int server)
 {
 	struct history *own = &p->servers[server];
@@ -580,7 +589,8 @@ static void check_one_server(struct world *w)
 		}
 }
 
-/* Checks that no node uses a server whose host has left the cluster, because another machine may have its address. */
+/* Checks that no node uses a server whose host has left the cluster, or is back from a long silence without its vipd.
+ * Another machine may have its address. */
 static void check_no_stranger(struct world *w)
 {
 	EACH_NODE (i) {
@@ -589,6 +599,9 @@ static void check_no_stranger(struct world *w)
 		if (is_serving(w, i) && !h->view.cut_off &&
 			h->peers[h->uses].n_silent >= LEFT_AFTER)
 			promises_break(w, i, "4: a node uses a server whose host has left");
+		if (is_serving(w, i) && w->promises->nodes[i].may_be_stranger[h->uses])
+			promises_break(w, i,
+				"4: a node uses a server whose host is back without its vipd");
 	}
 }
 

@@ -57,6 +57,8 @@ struct promises {
 	struct {
 		bool informed; /* it has asked a majority since its start, or has waited */
 		int connected; /* the server + 1 to which it has open connections */
+		/* Whether each server's host has answered only without its vipd since a long silence. */
+		bool may_be_stranger[N_SERVERS];
 	} nodes[N_NODES];
 	int changed_at;      /* a server, last */
 	int disturbed_at;    /* the network or a node, last */
@@ -70,6 +72,7 @@ void promises_event(struct world *w, const struct event *e);
 void promises_started(struct world *w, int node);
 void promises_power_cut(struct world *w, int node);
 void promises_looked(struct world *w, int node, size_t n_up);
+void promises_watched(struct world *w, int node, int server, bool answers);
 void promises_checked(struct world *w, int server, enum answer answer);
 void promises_before_step(struct world *w, int server);
 void promises_taken(struct world *w, int server);

@@ -142,6 +142,9 @@ static void watch_peer(struct world *w, int node, int server)
 	const struct host *other = &w->hosts[server];
 	bool answers = reaches(w, node, server), up = answers && !other->stopped;
 
+	/* A node that is cut off has not seen the host die, but knows for how long it was silent. */
+	p->died |= answers && !up && p->n_silent >= DEAD_AFTER;
+	promises_watched(w, node, server, answers);
 	p->n_silent = answers ? 0 : p->n_silent + 1;
 	p->n_unwatched = up ? 0 : p->n_unwatched + 1;
 	p->known |= up;

@@ -26,12 +26,12 @@ struct world {
 	struct offering *offering;
 	struct catalog *catalog;
 	uint64_t wall;
-	nsec_t now;
+	nsec_t now, dead_confirm;
 };
 
 static void start(struct world *w)
 {
-	w->liveness = liveness_new(&(struct health_options){.confirm = DEAD});
+	w->liveness = liveness_new(&(struct health_options){.confirm = w->dead_confirm});
 	w->hosts = hosts_new(w->liveness);
 	w->offering = offering_new("vip.internal", false);
 	w->catalog = catalog_new(&(struct vip_table_options){.zone = "vip.internal"});
@@ -51,6 +51,7 @@ static int set_up(void **state)
 
 	w->wall = WALL;
 	w->now = 1;
+	w->dead_confirm = DEAD;
 	start(w);
 	*state = w;
 	return 0;
@@ -243,6 +244,43 @@ static void test_a_success_ends_when_its_host_was_dead(void **state)
 	expect(w, "0");
 	tell(w, 2, PASSES);
 	expect(w, "1");
+}
+
+/* Reports that a host which was listed as up answers without its vipd, after `silence`. */
+static void answer_after(struct world *w, nsec_t silence)
+{
+	struct overlay_node node = *liveness_get(w->liveness, ID);
+
+	node.status = GOSSIP_STATUS_AGENTLESS;
+	node.silent = w->now;
+	node.told = w->now += silence;
+	liveness_node(w->liveness, &node, w->now);
+	hosts_node_changed(w->hosts, ID, w->wall);
+}
+
+static void test_a_long_silence_without_a_verdict_ends_a_success(void **state)
+{
+	static const nsec_t confirms[] = {0, 2 * NSEC_PER_SEC, DEAD, 4 * DEAD};
+	struct world *w = *state;
+
+	for (size_t i = 0; i < ARRAY_SIZE(confirms); i++) {
+		nsec_t enough = confirms[i] > DEAD ? confirms[i] : DEAD;
+
+		stop(w);
+		w->dead_confirm = confirms[i];
+		start(w);
+		hear(w, GOSSIP_STATUS_UP, 1);
+		tell(w, 1, PASSES);
+		answer_after(w, enough - 1);
+		expect(w, "1");
+		hear(w, GOSSIP_STATUS_UP, 1);
+		answer_after(w, enough);
+		expect(w, "0");
+		restart(w, "first", 1);
+		expect(w, "0r");
+		hear(w, GOSSIP_STATUS_UP, 1);
+		expect(w, "1");
+	}
 }
 
 /* For a service without the option `primary`, a passed health check stays valid in the table after its host was dead.
@@ -517,6 +555,8 @@ int main(void)
 			test_no_connection_before_the_first_success, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_a_success_ends_when_its_host_was_dead, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_long_silence_without_a_verdict_ends_a_success, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_a_restart_here_does_not_make_a_death_a_pause, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(

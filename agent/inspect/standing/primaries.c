@@ -170,6 +170,25 @@ static bool is_on_host_that_left(const struct trouble_context *t, const struct v
 	return n && n->left && !options_or_none(b->options)->elsewhere;
 }
 
+/* Returns whether the server's host answers without its vipd, and its last passed check no longer counts. */
+static bool awaits_its_vipd(const struct primary_report *r, const struct primary_server *s)
+{
+	return s && s->unwatched && !s->unknown && !s->down && !s->closed &&
+	       backend_of(r, s)->weight_reason == WEIGHT_NO_RESULT;
+}
+
+static struct primary_trouble describe_unchecked_host(const struct trouble_context *t)
+{
+	char host[HOST_STRLEN];
+
+	liveness_name(t->in->liveness, &backend_of(t->r, t->r->outcome.holder)->agent, 0, host);
+	return (struct primary_trouble){"primary-missing",
+		xasprintf("refuses new connections: nobody checks its primary %s. %s answers "
+			  "without its vipd, and may have rebooted or be another machine",
+			t->holder, host),
+		xasprintf("start vipd on %s. " PROMOTE, host)};
+}
+
 /* Explains why a VIP has no usable primary, and what to do. If the last primary still listens and has passed its
  * check before, no promotion is suggested: the primary may be healthy, and there would then be two. */
 static struct primary_trouble describe_missing(const struct trouble_context *t)
@@ -197,6 +216,8 @@ static struct primary_trouble describe_missing(const struct trouble_context *t)
 			t->holder);
 		trouble.fix =
 			xstrdup("bring that host back with its vipd, or " OPEN_PORT ". " PROMOTE);
+	} else if (awaits_its_vipd(t->r, holder)) {
+		trouble = describe_unchecked_host(t);
 	} else if (loopback) {
 		trouble.text = xasprintf("refuses connections: its primary %s listens on %s only",
 			t->holder, loopback);

@@ -8,6 +8,9 @@
 
 /* A node is expected to announce its services within this many seconds of its start. */
 #define TELLS_WITHIN 5
+/* The shortest silence that counts as a death without a verdict. With a small `dead_confirm`, the time that the overlay
+ * needs to notice a stopped vipd would otherwise count as one. */
+#define UNJUDGED_SILENCE_MIN (15 * NSEC_PER_SEC)
 /* The typical length in bytes of a node's line in the state file, to estimate the file's size. */
 #define LINE_TYPICAL 64
 
@@ -176,6 +179,16 @@ static void note_return(
 		host->fell = 0;
 }
 
+/* Returns whether a host that was listed as up answers without its vipd, after a silence as long as a death. A node that
+ * is cut off reaches no verdicts, so that is all that it sees of a reboot, or of a stranger at the address. */
+static bool returns_unjudged(const struct hosts *h, const struct overlay_node *node)
+{
+	nsec_t enough = MAX(liveness_dead_confirm(h->liveness), UNJUDGED_SILENCE_MIN);
+
+	return node->status == GOSSIP_STATUS_AGENTLESS && node->silent &&
+	       node->told >= node->silent + enough;
+}
+
 /* Updates a host from what the gossip overlay now knows about its node. */
 static void look_at(const struct hosts *h, struct host *host, uint64_t wall)
 {
@@ -196,6 +209,10 @@ static void look_at(const struct hosts *h, struct host *host, uint64_t wall)
 	}
 	if (!lives(before) && lives(host->status) && predates_fall(host))
 		note_return(h, host, before, wall);
+	if (node && before == GOSSIP_STATUS_UP && returns_unjudged(h, node)) {
+		host->fell = node->incarnation;
+		host->doubt = DOUBT_LAPSED;
+	}
 	if (lives(before) || lives(host->status))
 		host->seen = wall;
 	if (node && node->n_addresses)

@@ -10,6 +10,8 @@
  *   of one `address`; other backends have a state (readiness/rules.h). If it was dead or shut down, the successes of its checks
  *   end. If it was down for HEALTH_PAUSE, they are unconfirmed. They count again when the same vipd is back, or a new one has told
  *   new ones. After a reboot of this node they end for all nodes that the overlay does not know: those may have lost power, too.
+ * - A node that is cut off declares no host dead. There, a host counts as back from death if it answers without its vipd after a
+ *   long silence.
  * - Once a host has left, nobody watches its address, so any machine may be there. The successes of its own primaries end until
  *   its vipd reports again. Those of a primary with an `address` elsewhere stay.
  * - A node renews its results as long as its vipd is up and has told them itself. HOSTS_STALE_AFTER later they are stale.
