@@ -392,6 +392,7 @@ struct gossip {
 	nsec_t fill_not_before; /* a lost neighbour's place is left to the rings until then */
 	nsec_t linked_since;    /* the last time there was a neighbour */
 	unsigned contact_failures;
+	size_t next_contact; /* After a failure, the search for a contact goes on at this index. */
 	struct recent refused;        /* members that were asked lately, without success */
 	uint16_t rings[RINGS_MAX][2]; /* our successor and predecessor on each ring */
 	bool rings_known;             /* false: members have come or gone since */

@@ -28,9 +28,9 @@
  *    ask.
  *
  * Lost members are called. One lost member costs the whole cluster one call a second at first, and
- * one a minute later. The reachable members share these calls, so an isolated node makes five a
- * second. A host that has fallen silent without a process costs eight for a while. forget.c calls
- * those that have left.
+ * one a minute later. A node that is cut off stays at one a second. The reachable members share these
+ * calls, and each makes at most five a second. A host that has fallen silent without a process costs
+ * eight for a while. forget.c calls those that have left.
  */
 #include "internal.h"
 
@@ -1034,6 +1034,9 @@ static uint64_t dial_rate(const struct gossip *g, const struct absent *a)
 		return 0;
 	if (!a->stalled && !a->agentless && g->now - absent_silent(a) < DIAL_EAGER_FOR)
 		return (SEC << 16) / DIAL_EAGER;
+	/* A node that is cut off still uses the member's backends, so it must soon learn who answers there. */
+	if (g->self_state == GOSSIP_SELF_CUT_OFF)
+		return (SEC << 16) / DIAL_MIN;
 	return (SEC << 16) /
 	       (interval < DIAL_MIN ? DIAL_MIN : interval > DIAL_MAX ? DIAL_MAX : interval);
 }
@@ -1081,9 +1084,14 @@ void membership_contact(struct gossip *g)
 
 	if (g->now - g->started < START_TIME && contact_missing(g))
 		wait = CONTACT_STARTING;
-	if (alone) {
+	if (alone && g->n_contacts > 0) {
+		/* Most contacts may be gone, so each has its turn before the pauses get long. */
+		nsec_t longest = g->contact_failures < g->n_contacts ? CONTACT_AGAIN : CONTACT_MAX;
+
 		wait = CONTACT_MIN << (g->contact_failures < 8 ? g->contact_failures : 8);
-		wait = wait > CONTACT_MAX ? CONTACT_MAX : wait;
+		wait = wait > longest ? longest : wait;
+		if (g->contact_failures > 0)
+			first = g->next_contact;
 		g->contact_failures++;
 	}
 	g->timers[TIMER_CONTACT] = g->now + wait / 2 + random_below(g, wait);
@@ -1093,6 +1101,7 @@ void membership_contact(struct gossip *g)
 		if (gossip_addr_equal(a, &g->config.address) ||
 			link_under_way(g, NONE, a, CONTACT_AGAIN))
 			continue;
+		g->next_contact = (first + i + 1) % g->n_contacts;
 		if (alone || member_reachable_at(g, a) == NONE)
 			link_request(g, NONE, a, PURPOSE_JOIN);
 		return;

@@ -61,13 +61,19 @@ void sim_take_address(struct sim *s, unsigned i, unsigned of)
 	s->hosts[of].heir = i;
 }
 
+void sim_contacts(struct sim *s, unsigned i, const unsigned *hosts, size_t n)
+{
+	struct gossip_addr addresses[GOSSIP_CONTACTS_MAX] = {0};
+
+	for (size_t k = 0; k < n; k++)
+		sim_address(hosts[k], &addresses[k]);
+	gossip_set_contacts(s->hosts[i].gossip, node_time(s, &s->hosts[i]), addresses, n);
+	node_drain(s, i);
+}
+
 void sim_contact(struct sim *s, unsigned i, unsigned host)
 {
-	struct gossip_addr address;
-
-	sim_address(host, &address);
-	gossip_set_contacts(s->hosts[i].gossip, node_time(s, &s->hosts[i]), &address, 1);
-	node_drain(s, i);
+	sim_contacts(s, i, &host, 1);
 }
 
 void sim_skip(struct sim *s, nsec_t duration)

@@ -65,6 +65,8 @@ void sim_power_on(struct sim *s, unsigned i);
 void sim_take_address(struct sim *s, unsigned i, unsigned of);
 /* Process i joins through this host's first address from now on. */
 void sim_contact(struct sim *s, unsigned i, unsigned host);
+/* Process i joins through the first addresses of these n hosts from now on. */
+void sim_contacts(struct sim *s, unsigned i, const unsigned *hosts, size_t n);
 /* All clocks jump ahead, as if all hosts had stood still. */
 void sim_skip(struct sim *s, nsec_t duration);
 void sim_start_all(struct sim *s, nsec_t spread);

@@ -319,6 +319,36 @@ static void test_a_lone_survivor_loses_the_dead_when_new_hosts_come(void **state
 	in_each_world(replacements_come_late);
 }
 
+static uint64_t probes_in_a_minute(const struct world *w, unsigned i)
+{
+	struct gossip_stats before, after;
+
+	gossip_stats(sim_gossip(w->sim, i), &before);
+	sim_run(w->sim, MINUTE);
+	gossip_stats(sim_gossip(w->sim, i), &after);
+	return after.probes - before.probes;
+}
+
+static void stranger_comes_to_a_lone_survivor(struct world *w)
+{
+	unsigned n_lost = w->size - 1, expected = 60 * (n_lost < 5 ? n_lost : 5);
+
+	for (unsigned i = 1; i < w->size; i++)
+		sim_crash(w->sim, i);
+	skip_time(w, 2 * HOUR);
+	check(w, sim_self(w->sim, 0) == GOSSIP_SELF_CUT_OFF, "the survivor is cut off");
+	assert_in_range(probes_in_a_minute(w, 0), expected / 2, expected * 3 / 2);
+	sim_power_on(w->sim, SUBJECT);
+	sim_run(w->sim, 5 * SEC * w->size);
+	all_see(w, SUBJECT, HEARD, "it has found a kernel without a process");
+}
+
+static void test_a_cut_off_node_keeps_calling_at_a_limited_rate(void **state)
+{
+	in_world(stranger_comes_to_a_lone_survivor, 3);
+	in_each_world(stranger_comes_to_a_lone_survivor);
+}
+
 /* ---- Replaced hosts ---- */
 
 static void one_host_is_rebuilt_often(struct world *w)
@@ -375,6 +405,31 @@ static void contact_goes_and_then_the_peer(struct world *w)
 static void test_the_last_two_hosts_judge_each_other(void **state)
 {
 	in_world(contact_goes_and_then_the_peer, 3);
+}
+
+/* Of eight contacts, only host 0 runs. Every second host gets its contacts late, as from a slow name server. */
+static void hosts_join_through_dead_contacts(struct world *w)
+{
+	enum { N_CONTACTS = 8 };
+	unsigned contacts[N_CONTACTS] = {0};
+
+	for (unsigned i = 1; i < N_CONTACTS; i++)
+		contacts[i] = HOSTS_MAX - i;
+	while (w->n_used < HOSTS_MAX - N_CONTACTS) {
+		unsigned host = w->n_used++;
+
+		sim_start(w->sim, host);
+		sim_contacts(w->sim, host, NULL, 0);
+		sim_run(w->sim, host % 2 ? 10 * SEC : 0);
+		sim_contacts(w->sim, host, contacts, N_CONTACTS);
+		sim_run(w->sim, 3 * SEC);
+		check(w, view_of(w, host, 0) == UP, "the host has found the living contact");
+	}
+}
+
+static void test_contacts_are_tried_in_turn(void **state)
+{
+	in_world(hosts_join_through_dead_contacts, 1);
 }
 
 /* ---- Splits ---- */
@@ -439,9 +494,11 @@ int main(void)
 		cmocka_unit_test(test_a_node_that_was_away_brings_nobody_back),
 		cmocka_unit_test(test_nor_after_an_operators_order_has_expired),
 		cmocka_unit_test(test_a_lone_survivor_loses_the_dead_when_new_hosts_come),
+		cmocka_unit_test(test_a_cut_off_node_keeps_calling_at_a_limited_rate),
 		cmocka_unit_test(test_earlier_ids_cost_nothing_and_go),
 		cmocka_unit_test(test_hosts_that_have_left_cost_little),
 		cmocka_unit_test(test_the_last_two_hosts_judge_each_other),
+		cmocka_unit_test(test_contacts_are_tried_in_turn),
 		cmocka_unit_test(test_long_splits_heal),
 	};
 
