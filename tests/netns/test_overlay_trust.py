@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Who has the key, who has not, and how keys change. The counts of the stranger's packets and connections
 are scaled down; VIPD_STRANGER=1000000,10000 sends as many as may be wished."""
+import hashlib
 import json
 import os
 import resource
@@ -82,6 +83,25 @@ def test_keys_rotate_without_a_stop(overlay):
     wait_until(lambda: late.ask("/v1/links"), "it runs")
     time.sleep(2)
     assert late.members() == {late.address: "up"}
+
+
+def key_with_the_id_of(key):
+    def id_of(secret):
+        return hashlib.blake2b(b"vipd key id\0", key=secret, digest_size=16).digest()[0]
+    return next(k.hex() for k in iter(lambda: os.urandom(32), None) if id_of(k) == id_of(bytes.fromhex(key)))
+
+
+@pytest.mark.overlay(nodes=2)
+def test_a_removed_key_stays_out_if_the_new_one_has_its_id(overlay):
+    """Further reloads do not put off the end of its links."""
+    overlay.up()
+    node, other = overlay.nodes
+    overlay.write_keys([key_with_the_id_of(overlay.key_file.read_text())])
+
+    def is_out():
+        node.send(signal.SIGHUP)
+        return node.members()[other.address] != "up"
+    wait_until(is_out, "the node with the old key is out", 15)
 
 
 @pytest.mark.overlay(nodes=3)

@@ -480,6 +480,139 @@ static void test_link_rotation(void **state)
 }
 
 /* Any flipped bit of either direction ends the link before anything is believed. */
+/* Returns a random key that has this id. */
+static struct keys key_with_id(uint8_t id)
+{
+	struct keys k = {.n = 1, .list[0].id = id};
+
+	do
+		randombytes_buf(k.list[0].bytes, KEY_BYTES);
+	while (key_id(k.list[0].bytes) != id);
+	return k;
+}
+
+static struct seal_opened say(struct pair *p, nsec_t now)
+{
+	uint8_t packet[SEAL_PACKET_MAX];
+
+	return at_b_opens(p, now, packet, from_a(p, "text", packet));
+}
+
+/* Lets a answer the challenge of b, and returns what b makes of the answer. */
+static enum seal_verdict respond(struct pair *p, struct seal_opened challenge)
+{
+	struct seal_opened o;
+
+	assert_int_equal(challenge.verdict, SEAL_REPLY);
+	o = seal_open(p->a, S, &at_b, &at_a, challenge.bytes, challenge.n);
+	assert_int_equal(o.verdict, SEAL_REPLY);
+	return at_b_opens(p, S, o.bytes, o.n).verdict;
+}
+
+static void test_removed_key_ends_its_peers(void **state)
+{
+	struct keys between = one_key(2), twin = key_with_id(one_key(1).list[0].id);
+
+	for (int steps = 1; steps <= 2; steps++) {
+		struct pair p = pair_new();
+
+		meet(&p, S);
+		if (steps == 2)
+			seal_set_keys(p.b, &between);
+		seal_set_keys(p.b, &twin);
+		assert_int_equal(say(&p, S).verdict, SEAL_DROP);
+		seal_set_keys(p.a, &twin);
+		meet(&p, S);
+		pair_free(&p);
+	}
+}
+
+/* Returns a pair in which b has accepted a under key 1, and a has since begun to use key 2. */
+static struct pair pair_in_rotation(void)
+{
+	struct keys both = one_key(2);
+	struct pair p = pair_new();
+
+	both.list[both.n++] = one_key(1).list[0];
+	meet(&p, S);
+	seal_set_keys(p.a, &both);
+	seal_set_keys(p.b, &both);
+	return p;
+}
+
+static void test_removed_key_ends_its_challenges(void **state)
+{
+	struct pair p = pair_in_rotation();
+	struct keys rest = one_key(1);
+	struct seal_opened challenge = say(&p, S);
+
+	assert_int_equal(seal_stats(p.b)->n_held, 1);
+	rest.list[rest.n++] = key_with_id(one_key(2).list[0].id).list[0];
+	seal_set_keys(p.b, &rest);
+	assert_int_equal(seal_stats(p.b)->n_held, 0);
+	assert_int_equal(respond(&p, challenge), SEAL_DROP);
+	seal_set_keys(p.a, &rest);
+	assert_int_equal(say(&p, S).verdict, SEAL_DATA);
+	pair_free(&p);
+}
+
+static void test_removed_key_leaves_other_challenges(void **state)
+{
+	struct pair p = pair_in_rotation();
+	struct keys rest = one_key(2);
+	struct seal_opened challenge = say(&p, S);
+
+	seal_set_keys(p.b, &rest);
+	assert_int_equal(respond(&p, challenge), SEAL_HELD_DATA);
+	pair_free(&p);
+}
+
+/* One end replaces the key after one to three steps of the handshake. After the third, both ends are open. */
+static void test_removed_key_ends_its_links(void **state)
+{
+	struct keys twin = key_with_id(one_key(1).list[0].id);
+
+	for (int round = 0; round < 6; round++) {
+		struct pair p = pair_new();
+		struct seal_link *ends[] = {seal_link_new(p.a, true), seal_link_new(p.b, false)};
+		int end = round % 2, step = 0;
+		bool was_open;
+
+		for (; step <= round / 2; step++)
+			carry(ends[step % 2], ends[1 - step % 2], 1000);
+		was_open = seal_link_is_open(ends[end]);
+		assert_true(seal_link_is_current(ends[end]));
+		seal_set_keys(end ? p.b : p.a, &twin);
+		assert_false(seal_link_is_current(ends[end]));
+		for (; step < 3; step++)
+			carry(ends[step % 2], ends[1 - step % 2], 1000);
+		assert_int_equal(seal_link_is_open(ends[end]), was_open);
+		seal_link_free(ends[0]);
+		seal_link_free(ends[1]);
+		pair_free(&p);
+	}
+}
+
+/* A sender that is known but not accepted has a boot of zeros, which must not pass for one of the key 00. */
+static void test_zeros_are_no_key(void **state)
+{
+	enum { HEAD = 28 };
+	struct keys k = key_with_id(0);
+	struct pair p = {seal_new(&k, "cluster", 0xa), seal_new(&k, "cluster", 0xb)};
+	const uint8_t zeros[32] = {0};
+	const uint8_t head_and_destination[] = {
+		0x10, [9] = 0xa, [HEAD] = 4, 10, 0, 0, 2, [HEAD + 17] = 61420 >> 8, 61420 & 0xff};
+	uint8_t packet[SEAL_OVERHEAD + 1];
+
+	memcpy(packet, head_and_destination, HEAD);
+	crypto_aead_chacha20poly1305_ietf_encrypt(packet + HEAD, NULL, zeros, 1,
+		head_and_destination, sizeof(head_and_destination), NULL, zeros, zeros);
+	assert_int_equal(say(&p, S).verdict, SEAL_REPLY);
+	assert_int_equal(at_b_opens(&p, 2 * S, packet, sizeof(packet)).verdict, SEAL_DROP);
+	assert_int_equal(seal_stats(p.b)->forged, 1);
+	pair_free(&p);
+}
+
 static void test_link_tampering(void **state)
 {
 	for (int round = 0; round < 300; round++) {
@@ -529,6 +662,11 @@ int main(void)
 		cmocka_unit_test(test_link),
 		cmocka_unit_test(test_link_strangers),
 		cmocka_unit_test(test_link_rotation),
+		cmocka_unit_test(test_removed_key_ends_its_peers),
+		cmocka_unit_test(test_removed_key_ends_its_challenges),
+		cmocka_unit_test(test_removed_key_leaves_other_challenges),
+		cmocka_unit_test(test_removed_key_ends_its_links),
+		cmocka_unit_test(test_zeros_are_no_key),
 		cmocka_unit_test(test_link_tampering),
 	};
 

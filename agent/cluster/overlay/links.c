@@ -486,7 +486,8 @@ int links_listen(struct engine *e, int i)
 void links_end_stale(struct engine *e)
 {
 	for (struct link *l = e->links; l; l = l->next) {
-		if (seal_link_is_current(l->seal) || !l->told_open || l->closing)
+		/* A link that is opening, closing or already stale has a deadline, which must not move. */
+		if (sd_event_source_get_enabled(l->timer, NULL) > 0 || seal_link_is_current(l->seal))
 			continue;
 		sd_event_source_set_time_relative(
 			l->timer, randombytes_uniform(STALE_LINK_TIME / NSEC_PER_USEC));

@@ -184,8 +184,36 @@ struct seal *seal_free(struct seal *s)
 	return NULL;
 }
 
+/* Wipes the boots that have the key with this id. A peer that is changing its key has two boots, and keeps the other
+ * one. Its generation stays, so that it can still answer a challenge under another key. */
+static void forget_boots(struct seal *s, uint8_t id)
+{
+	for (struct peer *p = s->peers; p; p = p->hh.next) {
+		if (p->boot.key_id == id) {
+			p->accepted = false;
+			sodium_memzero(&p->boot, sizeof(p->boot));
+		}
+		if (p->candidate.key_id == id) {
+			p->asked = false;
+			sodium_memzero(&p->candidate, sizeof(p->candidate));
+			free(take_held(s, p));
+		}
+	}
+}
+
+static bool has_key(const struct keys *keys, const uint8_t *key)
+{
+	for (size_t i = 0; i < keys->n; i++)
+		if (sodium_memcmp(keys->list[i].bytes, key, KEY_BYTES) == 0)
+			return true;
+	return false;
+}
+
 void seal_set_keys(struct seal *s, const struct keys *keys)
 {
+	for (size_t i = 0; i < s->keys.n; i++)
+		if (!has_key(keys, s->keys.list[i].bytes))
+			forget_boots(s, s->keys.list[i].id);
 	s->keys = *keys;
 	own_boot(s); /* the counter goes on: another key makes another subkey, the same one does not
 			repeat */
@@ -450,7 +478,8 @@ struct seal_opened seal_open(struct seal *s, nsec_t now, const struct gossip_add
 		return dropped(&s->stats.unknown_key);
 	id = get(bytes + 2, 8);
 	HASH_FIND(hh, s->peers, &id, sizeof(id), p);
-	if (p && same_boot(&p->boot, bytes)) {
+	believed = p && p->accepted && same_boot(&p->boot, bytes);
+	if (believed) {
 		boot = p->boot;
 	} else {
 		boot.key_id = bytes[1];
@@ -461,7 +490,6 @@ struct seal_opened seal_open(struct seal *s, nsec_t now, const struct gossip_add
 		return dropped(&s->stats.forged);
 	/* The sender has the key, or had it when this was recorded. */
 	p = find_peer(s, id);
-	believed = p && p->accepted && same_boot(&p->boot, bytes);
 	if (believed && !window_take(p, get(bytes + 22, COUNTER)))
 		return dropped(&s->stats.replayed);
 	if (type == TYPE_CHALLENGE && !believed && answered_before(s, bytes, n))
@@ -610,7 +638,14 @@ enum seal_mismatch seal_link_mismatch(const struct seal_link *l)
 
 bool seal_link_is_current(const struct seal_link *l)
 {
-	return find_key(l->seal, l->key_id) != NULL;
+	const uint8_t *key = find_key(l->seal, l->key_id);
+	uint8_t mac[GREETING_MAC];
+
+	if (!key)
+		return false;
+	/* Another key can have the same id, but only the link's own key fits the dialler's greeting. */
+	greeting_mac(l, key, true, mac);
+	return sodium_memcmp(mac, l->greetings[0] + SEAL_GREETING - GREETING_MAC, sizeof(mac)) == 0;
 }
 
 static void push_frame(struct seal_link *l, const void *bytes, size_t n)

@@ -19,16 +19,17 @@
  *
  * Replays: each sender has a window of 1,024 counters, which only moves if the tag is right. A boot that is new to
  * this node must answer a challenge first, so that packets recorded from an earlier boot, or before a restart of this
- * node, are useless. The packet that caused the challenge waits for the answer. Nothing else that the boot sent
- * before is accepted.
+ * node, prove nothing. The packet that caused the challenge waits for the answer, and counts if it is among the boot's
+ * last 256. So after a restart of this node, one recent packet of each living sender can be replayed. No other data
+ * that the boot sent before is accepted.
  *
  * A link (TCP): both sides send a greeting with a random nonce, authenticated with the cluster's key, the dialler's
  * first; to anything else not a byte is answered. The streams' keys come from both greetings, so neither side accepts
  * a replayed one. Then libsodium's secretstream.
  *
- * Without the key nobody can read, change or replay anything. But anybody can see who talks to whom, when and how
- * much. A node with the key is a member, and can lie. Who gets the key later can read what was recorded in the
- * present boot.
+ * Without the key nobody can read or change anything. But anybody can see who talks to whom, when and how
+ * much. A node with the key is a member, and can lie. Whoever gets the key later can read all that was recorded under
+ * it, of any boot. A machine that is restored from a snapshot of its memory repeats nonces.
  */
 #include "agent/base/util.h"
 #include "agent/cluster/overlay/keys.h"
@@ -51,7 +52,8 @@ struct seal_stats {
 /* `cluster`: the cluster's name, authenticated with everything; `id`: this node's. */
 struct seal *seal_new(const struct keys *keys, const char *cluster, uint64_t id);
 struct seal *seal_free(struct seal *s);
-/* New keys; what was sealed with one that is not among them any more is refused. */
+/* Replaces the keys. A removed key opens no further datagram and completes no handshake, even if a new key has its id.
+ * The caller must end the open links for which seal_link_is_current() is false. */
 void seal_set_keys(struct seal *s, const struct keys *keys);
 const struct seal_stats *seal_stats(const struct seal *s);
 
@@ -92,7 +94,7 @@ struct seal_link *seal_link_free(struct seal_link *l);
 bool seal_link_is_open(const struct seal_link *l);
 /* Who the other side is; once open. */
 uint64_t seal_link_peer(const struct seal_link *l);
-/* False if the key that it was opened with is no key of the cluster any more. */
+/* Returns whether the link's key is still a key of the cluster. An acceptor has no key until it has read a greeting. */
 bool seal_link_is_current(const struct seal_link *l);
 /* Takes bytes of the stream; plaintext and what has to be sent come out of the two functions
  * below. 0 or -EBADMSG: close. */
