@@ -6,11 +6,13 @@
     stranger.py replay FILE                   puts all captured frames on the wire again
     stranger.py connections COUNT ADDRESS     opens connections: silent ones, and such that talk nonsense
     stranger.py hold COUNT ADDRESS SECONDS   opens connections, says one byte, and keeps them
+    stranger.py crowd COUNT ADDRESS           on that node: keeps one connection, and opens COUNT from another address
     stranger.py probes COUNT ADDRESS          connects and resets at once
 
 It prints one line of JSON."""
 import json
 import random
+import select
 import socket
 import struct
 import sys
@@ -133,6 +135,13 @@ def hold(count, address, seconds):
     return {"held": len(held)}
 
 
+def crowd(count, address):
+    first, *others = [socket.create_connection((address, PORT), source_address=(source, 0))
+                      for source in ["127.0.0.2"] + ["127.0.0.3"] * int(count)]
+    closed = select.select([first, others[0]], [], [], 10)[0]
+    return {"first_is_closed": first in closed, "second_is_closed": others[0] in closed}
+
+
 def probes(count, address):
     answered = 0
     for _ in range(int(count)):
@@ -149,5 +158,5 @@ def probes(count, address):
 
 
 if __name__ == "__main__":
-    print(json.dumps({f.__name__: f for f in (capture, packets, replay, connections, hold, probes)}
+    print(json.dumps({f.__name__: f for f in (capture, packets, replay, connections, hold, crowd, probes)}
                      [sys.argv[1]](*sys.argv[2:])))

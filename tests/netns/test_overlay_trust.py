@@ -104,6 +104,14 @@ def test_a_removed_key_stays_out_if_the_new_one_has_its_id(overlay):
     wait_until(is_out, "the node with the old key is out", 15)
 
 
+@pytest.mark.overlay(nodes=1)
+def test_an_address_with_many_greetings_displaces_only_its_own(overlay):
+    overlay.up()
+    [node] = overlay.nodes
+    with unless_stalled():
+        assert stranger(node, "crowd", 70, node.address) == {"first_is_closed": False, "second_is_closed": True}
+
+
 @pytest.mark.overlay(nodes=3)
 def test_a_broken_key_file_changes_nothing(overlay):
     overlay.up()

@@ -5,8 +5,8 @@
  * gossip knows each link by a handle. A connection that gossip asked for has one from the start. One that was
  * accepted gets it when the other side has proved the key.
  *
- * Bounds: GOSSIP_LINKS_MAX links with a handle; GREETINGS_MAX without (a new one replaces the oldest); LINK_BACKLOG
- * bytes that wait to be sent on each (then the link is closed).
+ * Bounds: GOSSIP_LINKS_MAX links with a handle; GREETINGS_MAX without (a new one replaces the oldest of the address
+ * that has most); LINK_BACKLOG bytes that wait to be sent on each (then the link is closed).
  */
 #include "agent/cluster/overlay/engine.h"
 
@@ -431,19 +431,35 @@ static void pause_accept(struct engine *e)
 	sd_event_source_set_enabled(e->accept_again, SD_EVENT_ONESHOT);
 }
 
-/* Makes room for one more link whose other side has not proved the key yet. */
-static void drop_oldest_greeting(struct engine *e)
+/* Counts the links without a proven key that come from the address of `first`, and are not older than it. */
+static size_t count_greetings(const struct link *first)
 {
-	struct link *oldest = NULL;
 	size_t n = 0;
 
-	for (struct link *l = e->links; l; l = l->next)
-		if (!l->handle) {
-			oldest = oldest ? oldest : l;
-			n++;
+	for (const struct link *l = first; l; l = l->next)
+		n += !l->handle && l->from.family == first->from.family &&
+		     memcmp(l->from.bytes, first->from.bytes, sizeof(l->from.bytes)) == 0;
+	return n;
+}
+
+/* Makes room for one more link whose other side has not proved the key yet. The address that has most such links
+ * loses its oldest, so that a flood from one host does not keep the others out. */
+static void make_room_for_greeting(struct engine *e)
+{
+	struct link *chosen = NULL;
+	size_t n = 0, most = 0;
+
+	for (struct link *l = e->links; l; l = l->next) {
+		size_t count = l->handle ? 0 : count_greetings(l);
+
+		n += !l->handle;
+		if (count > most) {
+			most = count;
+			chosen = l;
 		}
+	}
 	if (n >= GREETINGS_MAX)
-		link_broke(oldest, GOSSIP_CLOSE_ERROR);
+		link_broke(chosen, GOSSIP_CLOSE_ERROR);
 }
 
 static int on_accept(sd_event_source *s, int fd, uint32_t events, void *userdata)
@@ -459,7 +475,7 @@ static int on_accept(sd_event_source *s, int fd, uint32_t events, void *userdata
 			pause_accept(e);
 		return 0;
 	}
-	drop_oldest_greeting(e);
+	make_room_for_greeting(e);
 	l = xcalloc(1, sizeof(*l));
 	l->engine = e;
 	l->fd = conn;
