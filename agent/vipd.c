@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
+#include <sys/stat.h>
 #include <time.h>
 
 #include "agent/base/log.h"
@@ -196,6 +197,8 @@ static int run(struct command_line *cl, struct config *config)
 	bool needs_ipvs = !config->observe;
 	int r;
 
+	/* The unit sets the same mask. The documents of pools hold hashes of passwords. */
+	umask(0077);
 	if (curl_global_init(CURL_GLOBAL_DEFAULT) != 0)
 		return 1;
 	r = daemon_run(&options);

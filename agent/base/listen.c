@@ -16,8 +16,12 @@
 static int make_directory(const char *path)
 {
 	AUTO_FREE char *copy = xstrdup(path);
+	const char *folder = dirname(copy);
 
-	return mkdir(dirname(copy), 0755) < 0 && errno != EEXIST ? -errno : 0;
+	if (mkdir(folder, 0755) < 0)
+		return errno == EEXIST ? 0 : -errno;
+	/* The socket's own mode decides who may connect, so the umask must not close its folder. */
+	return chmod(folder, 0755) < 0 ? -errno : 0;
 }
 
 int listen_lock(const char *path, int *ret_lock)

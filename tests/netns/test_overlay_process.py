@@ -318,3 +318,19 @@ def test_libsodium_is_ready_before_the_first_thread(overlay):
     [node] = overlay.nodes
     node.start(before=["env", f"LD_PRELOAD={BUILD}/tests/netns/threadshim.so"])
     assert set(re.findall(r"a thread starts (\w+) sodium_init", node.log.read_text())) == {"after"}
+
+
+@pytest.mark.overlay(nodes=1)
+def test_files_have_the_modes_that_they_have_under_the_unit(overlay):
+    [node] = overlay.nodes
+    node.socket = node.dir / "run" / "socket"
+    state, offers = node.dir / "new-state", node.dir / "new-offers"
+    before = os.umask(0)
+    try:
+        node.start(state_dir=state, offers_dir=offers)
+    finally:
+        os.umask(before)
+    wait_until(lambda: node.ask("/v1/status") and list(state.iterdir()), "it has written a file")
+    assert [f.stat().st_mode & 0o777 for f in (node.socket, node.socket.parent, offers)] == [0o660, 0o755, 0o755]
+    node.stop()
+    assert not [f for f in (state, *state.rglob("*")) if f.stat().st_mode & 0o077]

@@ -449,8 +449,9 @@ int own_services_new(sd_event *loop, const struct config *config, const struct n
 	o->settle = loop_timer(loop, on_settled, o);
 	o->look = loop_timer(loop, on_look, o);
 	o->claim_ends = loop_timer(loop, on_claim_ends, o);
-	if (*config->offers_dir)
-		(void)mkdir(config->offers_dir, 0755);
+	/* The folder gets the mode that tmpfiles.conf gives it, in spite of the umask. */
+	if (*config->offers_dir && mkdir(config->offers_dir, 0755) == 0)
+		(void)chmod(config->offers_dir, 0755);
 	load(o, path);
 	*ret = o;
 	return 0;
