@@ -155,7 +155,8 @@ def test_a_value_does_not_become_syntax(host):
 
 def test_a_unit_undoes_only_its_own_offer(host):
     host.vipctl("offer", "web:8080", "--keep")
-    assert host.vipctl("offer", "web:8080") == "" and len(host.files()) == 2
+    assert f"also offered by --keep, in {host.kept}" in host.vipctl("offer", "web:8080")
+    assert len(host.files()) == 2
     assert str(host.kept) in host.vipctl("withdraw", "web:8080")
     assert host.files() == ["services/web-8080-tcp.conf"]
     # Here --keep has taken the place of the unit's offer.

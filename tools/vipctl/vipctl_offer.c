@@ -344,7 +344,7 @@ static int offer(const struct options *o, const struct service_options *s, const
 	CLEANUP(existing_done) struct existing e = {0};
 	AUTO_FREE char *unit = offer_unit(), *vip = NULL;
 	AUTO_FREE char *path = path_of(s, name, unit), *plain = path_of(s, name, NULL);
-	const char *error = NULL;
+	const char *error = NULL, *kept;
 
 	tell_dropped(s->vip, access(path, F_OK) == 0 ? path : plain, section);
 	if (tell(path, offer_file_write(path, section, false)))
@@ -354,6 +354,11 @@ static int offer(const struct options *o, const struct service_options *s, const
 	client_limit_wait(OFFER_WAIT_MS);
 	if ((unit && access(o->socket, W_OK) < 0) || !existing_find(&e, o, s, name, section))
 		return 0;
+	kept = existing_by(&e, OFFER_BY_KEEP);
+	if (kept)
+		fprintf(stderr,
+			"vipctl: warning: %s is also offered by --keep, in %s; both offers stay\n",
+			s->vip, kept);
 	if (!unit)
 		join_unit(&e, &path);
 	if (!unit && existing_remove(&e, OFFER_BY_UNIT, path))
