@@ -201,6 +201,20 @@ def test_another_key_or_cluster(overlay, what):
 
 
 @pytest.mark.overlay(nodes=1)
+def test_a_service_file_with_a_wrong_name(overlay):
+    [node] = overlay.nodes
+    folder = node.dir / "services"
+    (folder / "archive").mkdir(parents=True)
+    wrong = [".db.conf", "api", "web.conf.txt"]
+    for name in wrong + "a.conf a.conf~ #a.conf# .#a.conf .a.conf.swp a.conf.dpkg-old .gitignore README.md".split():
+        (folder / name).touch()
+    node.start(services_dir=folder)
+    wait_until(lambda: node.ask("/v1/status"), "it runs")
+    assert "rename" in finds(node, "source", "web.conf.txt", "does not end with .conf", severity="note")["fix"]
+    assert re.findall(rf"{folder}/([^\s,]+)", run_vipctl(node, "doctor").stdout) == wrong
+
+
+@pytest.mark.overlay(nodes=1)
 def test_a_key_file_that_will_not_do(overlay):
     [node] = overlay.nodes
     node.start()

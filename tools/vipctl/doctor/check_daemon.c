@@ -102,6 +102,11 @@ void check_source(const struct facts *f, struct findings *out)
 		findings_add(out, SEVERITY_WARNING, NULL,
 			"correct the file; vipd --check-config lists all mistakes", "%s",
 			f->service_mistake);
+	for (size_t i = 0; i < f->n_misnamed; i++)
+		findings_add(out, SEVERITY_NOTE, NULL, "if it is a service file, rename it",
+			"vipd skips %s/%s, because its name %s", facts_config(f, "services_dir", ""),
+			f->misnamed[i],
+			*f->misnamed[i] == '.' ? "begins with a dot" : "does not end with .conf");
 	if (!listed_is_well(f, out))
 		return;
 	if (is_follower(f))

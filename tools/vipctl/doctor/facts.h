@@ -115,6 +115,9 @@ struct facts {
 	int socket_error;   /* errno of connecting to the socket */
 	char *service;      /* what systemd says about vipd.service; NULL: nothing */
 	char *last_words;   /* of its log */
+	/* vipd skips the files with these names in its services_dir. */
+	size_t n_misnamed;
+	char **misnamed;
 	size_t n_addresses;
 	struct ip_addr *addresses; /* of this node */
 	int addresses_error, routes_error; /* Each is the errno of a failed reading, or 0. */

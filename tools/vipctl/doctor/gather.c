@@ -6,6 +6,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <ifaddrs.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -141,6 +142,30 @@ static void read_config(struct facts *f)
 	else if (status > 0 && errors && *errors)
 		f->config_error = xasprintf("%.*s", (int)strcspn(errors, "\n"), errors);
 	f->config_missing = f->config_error && access(CONFIG_DEFAULT_PATH, F_OK) < 0 && errno == ENOENT;
+}
+
+/* Selects the files that vipd skips for their names, except what editors and package managers leave, and READMEs. */
+static int is_misnamed(const struct dirent *e)
+{
+	static const char *const harmless[] = {"*~", "#*#", ".#*", "*.bak", "*.orig", "*.save",
+		"*.swp", "*.dpkg-*", "*.ucf-*", "*.rpm*", "README*"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(harmless); i++)
+		if (fnmatch(harmless[i], e->d_name, 0) == 0)
+			return false;
+	return e->d_type != DT_DIR && (*e->d_name == '.') == str_ends_with(e->d_name, ".conf");
+}
+
+static void find_misnamed(struct facts *f)
+{
+	struct dirent **entries = NULL;
+	int n = scandir(facts_config(f, "services_dir", ""), &entries, is_misnamed, alphasort);
+
+	for (int i = 0; i < n; i++) {
+		*ARRAY_ADD(f->misnamed, f->n_misnamed) = xstrdup(entries[i]->d_name);
+		free(entries[i]);
+	}
+	free((void *)entries);
 }
 
 /* The value of a property in what systemctl show prints, or "". */
@@ -480,6 +505,7 @@ void facts_gather(struct facts *f, const char *socket)
 	*f = (struct facts){.socket = socket, .is_root = geteuid() == 0, .is_dcos = dcos_is_here()};
 	read_files(f);
 	ask_daemon(f);
+	find_misnamed(f);
 	read_addresses(f);
 	read_routes(f);
 	read_key(f);
@@ -509,6 +535,9 @@ void facts_done(struct facts *f)
 	json_object_put(f->open_ports);
 	free(f->config_error);
 	free(f->service_mistake);
+	for (size_t i = 0; i < f->n_misnamed; i++)
+		free(f->misnamed[i]);
+	free((void *)f->misnamed);
 	free(f->key.mistake);
 	free(f->service);
 	free(f->last_words);
